@@ -113,7 +113,7 @@ func (a *Agent) resetStoreConns(ctx context.Context, n cluster.NodeName) (int, e
 	if !known || n == a.Config.Node || a.Config.Store.External() {
 		return 0, nil
 	}
-	return fence.ResetWith(ctx, node.Address, []uint16{uint16(a.Config.Store.PeerPort)})
+	return fence.ResetPeerConns(ctx, node.Address, []uint16{uint16(a.Config.Store.PeerPort)})
 }
 
 // resetStoreConnsOnAllNodes runs resetStoreConns on every node that responds.

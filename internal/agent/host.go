@@ -265,7 +265,7 @@ func (h *hostComponents) close(ctx context.Context) error {
 	} else if f != nil {
 		// Stopping the agent must not expose a writable server, so the gate stays in place and its
 		// timers keep running.
-		f.Leave()
+		f.Detach()
 	}
 
 	errs = append(errs, h.endpoints.Close())

@@ -30,7 +30,7 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 		return node.GateState{}, err
 	}
 	state := node.GateState{Mode: reconcile.GateMode(s.Mode), Cut: s.Cut}
-	if s.Mode == fence.Asking || s.Mode == fence.Held {
+	if s.Mode == fence.RequestsHeld || s.Mode == fence.Held {
 		state.Mode = reconcile.GateHeld
 	}
 	for n, at := range g.sources {
@@ -89,13 +89,15 @@ func (s clientSockets) DestroyClients(ctx context.Context) (int, error) {
 	return fence.DestroyClientSockets(ctx, s.scope)
 }
 
-func (s clientSockets) Unread(ctx context.Context) (int, error) { return fence.Unread(ctx, s.scope) }
+func (s clientSockets) Unread(ctx context.Context) (int, error) {
+	return fence.CountUnreadConns(ctx, s.scope)
+}
 
 // fenceScope returns the database ports and node addresses that define the traffic to be fenced.
 func fenceScope(c *config.Config) fence.Scope {
 	self := c.Self()
 	own := c.ServerOf(self.Name)
-	scope := fence.Scope{Ports: []uint16{uint16(own.Port)}, Own: []netip.Addr{self.Address},
+	scope := fence.Scope{Ports: []uint16{uint16(own.Port)}, OwnAddrs: []netip.Addr{self.Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
 	if own.ExtraPort != 0 {
 		scope.Ports = append(scope.Ports, uint16(own.ExtraPort))

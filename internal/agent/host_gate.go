@@ -14,7 +14,7 @@ import (
 
 // openGate takes control of the gate. The gate is closed unless it still holds a valid lease.
 func (h *hostComponents) openGate(ctx context.Context, a *Agent) error {
-	present, err := fence.Present(ctx, a.Config.Cluster)
+	present, err := fence.GateExists(ctx, a.Config.Cluster)
 	if err == nil && !present {
 		// A gate that is installed later has no fallback, so check kernel support now.
 		err = fence.Check(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: fenceScope(a.Config)})

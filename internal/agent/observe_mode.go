@@ -160,7 +160,7 @@ func (a *Agent) watchPrerequisites(ctx context.Context) {
 			missing = a.CheckPrerequisites(ctx)
 		}
 		leftoverGate := ""
-		if present, err := fence.Present(ctx, a.Config.Cluster); err == nil && present {
+		if present, err := fence.GateExists(ctx, a.Config.Cluster); err == nil && present {
 			leftoverGate = fmt.Sprintf("the firewall table %s of a previous agent is still on this host and may block clients: remove it with `nft delete table inet %s`",
 				fence.TableName(a.Config.Cluster), fence.TableName(a.Config.Cluster))
 		}

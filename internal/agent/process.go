@@ -162,7 +162,7 @@ func (p *serverProcess) awaitShutdown(ctx context.Context, begun chan<- struct{}
 	late := time.NewTimer(portCloseTimeout)
 	defer late.Stop()
 	for {
-		listens, err := fence.Listens(ctx, p.ports)
+		listens, err := fence.IsListening(ctx, p.ports)
 		if err == nil && !listens {
 			close(begun)
 			return

@@ -142,7 +142,7 @@ func (a *Agent) storeReconnectors() []*storeReconnector {
 		all = append(all, &storeReconnector{
 			node: n.Name, log: a.Log, dial: func(ctx context.Context) error { return canConnect(ctx, at) },
 			reset: func(ctx context.Context, silent time.Duration) (int, error) {
-				return fence.ResetSilent(ctx, at.Addr(), distinctPorts(self.Port(), at.Port()), silent)
+				return fence.ResetStalledConns(ctx, at.Addr(), distinctPorts(self.Port(), at.Port()), silent)
 			},
 			unresponsiveFor: func() time.Duration { return a.storeLiveness.overdue(clock.Now()) + s.PollInterval() },
 			threshold:       s.PollInterval() + s.StoreTimeout/4, dialInterval: max(s.StoreTimeout/4, 10*time.Millisecond), dialTimeout: s.StoreTimeout, slowDownAfter: 2 * s.GracePeriod(),

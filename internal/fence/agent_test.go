@@ -18,28 +18,28 @@ import (
 
 const agentLease = 300 * time.Millisecond
 
-func TestAKilledAgentsLeaseEndsWithNoCodeRunning(t *testing.T) {
+func TestGate_ClosesAfterAgentIsKilled(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	a := startAgent(l.host, agentLease)
-	l.client.dial(virtual4, dbPort)
-	wantShutAfter(t, l, a.kill(t))
+	l.client.dial(vip4, dbPort)
+	wantClosedAfter(t, l, a.kill(t))
 }
 
-func TestAFrozenAgentsLeaseEnds(t *testing.T) {
+func TestGate_ClosesWhileAgentIsSuspended(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	a := startAgent(l.host, agentLease)
-	l.client.dial(virtual4, dbPort)
+	l.client.dial(vip4, dbPort)
 	must(t, a.cmd.Process.Signal(syscall.SIGSTOP))
-	until(t, "every thread of the agent stands still", func() bool { return stopped(t, a.cmd.Process.Pid) })
-	end := clock.Now().Add(agentLease) // no end that it could have computed is later
-	wantShutAfter(t, l, end)
+	waitUntil(t, "all threads of the agent are suspended", func() bool { return isSuspended(t, a.cmd.Process.Pid) })
+	end := clock.Now().Add(agentLease) // an upper limit for any lease end that the agent has computed
+	wantClosedAfter(t, l, end)
 
-	// It goes on, late with what it was doing, and renews.
+	// The agent resumes, finishes its delayed operation, and renews the lease.
 	must(t, a.cmd.Process.Signal(syscall.SIGCONT))
-	until(t, "clients pass again", func() bool {
-		c, err := l.client.tryDial(virtual4, dbPort)
+	waitUntil(t, "clients pass again", func() bool {
+		c, err := l.client.tryDial(vip4, dbPort)
 		if err == nil {
 			c.Close()
 		}
@@ -47,7 +47,7 @@ func TestAFrozenAgentsLeaseEnds(t *testing.T) {
 	})
 }
 
-func stopped(t *testing.T, pid int) bool {
+func isSuspended(t *testing.T, pid int) bool {
 	t.Helper()
 	stats, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	must(t, err)
@@ -60,32 +60,32 @@ func stopped(t *testing.T, pid int) bool {
 	return len(stats) > 0
 }
 
-func TestANewAgentAdoptsTheGateAndItsTimer(t *testing.T) {
+func TestOpen_AdoptsGateWithRunningLease(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	a := startAgent(l.host, time.Minute)
-	c := l.client.dial(virtual4, dbPort)
-	if _, err := tryOpenGate(l.host, testConfig()); !errors.Is(err, ErrOwned) {
-		t.Fatalf("took the gate of a living agent: %v, want ErrOwned", err)
+	c := l.client.dial(vip4, dbPort)
+	if _, err := tryOpenGate(l.host, testConfig()); !errors.Is(err, ErrOwnedByOther) {
+		t.Fatalf("opening the gate of a running agent returned %v, want ErrOwnedByOther", err)
 	}
 	end := a.kill(t)
 	g := openGate(l.host, testConfig())
 	st, err := g.State(t.Context())
 	must(t, err)
 
-	// 50 ms for what the kernel rounds: two ticks at 100 Hz, and the reading.
+	// Allow 50 ms for the kernel's rounding (two ticks at 100 Hz) and for the read.
 	if left := end.Sub(clock.Now()); st.Mode != Leased || st.Remaining > left+50*time.Millisecond ||
 		st.Remaining < left-10*time.Second {
 		t.Fatalf("adopted %+v, want the lease that ends in %v", st, left)
 	}
-	must(t, echo(c)) // the client has not noticed
+	must(t, echo(c)) // the client's connection still works
 	must(t, g.Close(t.Context()))
-	l.client.wantRefused(virtual4, dbPort)
+	l.client.wantRefused(vip4, dbPort)
 }
 
-func TestAdoptionKeepsCutsAndBlocksAndTakesNewAddresses(t *testing.T) {
+func TestOpen_AdoptionKeepsStateAndUpdatesPeers(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	source := netip.AddrPortFrom(peer4, dbPort)
 	g := openGate(l.host, testConfig())
 	must(t, g.Cut(t.Context(), "db2"))
@@ -93,7 +93,7 @@ func TestAdoptionKeepsCutsAndBlocksAndTakesNewAddresses(t *testing.T) {
 	must(t, g.OpenReadOnly(t.Context()))
 	before, err := g.State(t.Context())
 	must(t, err)
-	g.Leave()
+	g.Detach()
 
 	cfg := testConfig()
 	cfg.Peers["db3"] = []netip.Addr{client4}
@@ -104,13 +104,13 @@ func TestAdoptionKeepsCutsAndBlocksAndTakesNewAddresses(t *testing.T) {
 		t.Fatalf("adopted %+v, was %+v", after, before)
 	}
 	must(t, g.Close(t.Context()))
-	l.client.dial(own4, dbPort) // the new node is one
+	l.client.dial(own4, dbPort) // the new peer passes the closed gate
 	l.peer.wantRefused(own4, dbPort)
 	must(t, g.Uncut(t.Context(), "db2"))
 	l.peer.dial(own4, dbPort)
 }
 
-func TestAGateThatIsNotBuiltLikeOursIsReplacedByAClosedOne(t *testing.T) {
+func TestOpen_ReplacesIncompatibleTable(t *testing.T) {
 	for name, script := range map[string][]string{
 		"an empty table": {"add table inet baton_bfe-test"},
 		"a set of another type": {"add table inet baton_bfe-test",
@@ -120,86 +120,86 @@ func TestAGateThatIsNotBuiltLikeOursIsReplacedByAClosedOne(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
-			serve(l.host)
+			startEchoServer(l.host)
 			for _, line := range script {
-				l.host.sh("nft", line)
+				l.host.runCommand("nft", line)
 			}
 			g := openGate(l.host, testConfig())
-			if m := mode(t, g); m != Closed {
+			if m := gateMode(t, g); m != Closed {
 				t.Fatalf("the gate is %s, want closed", m)
 			}
-			l.client.wantRefused(virtual4, dbPort)
+			l.client.wantRefused(vip4, dbPort)
 		})
 	}
 }
 
-func TestAGateForOtherPortsStartsClosed(t *testing.T) {
+func TestOpen_ClosesGateWhenPortsChange(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	must(t, g.OpenReadOnly(t.Context()))
-	g.Leave()
+	g.Detach()
 	other := testConfig()
 	other.Ports = []uint16{dbPort}
 	g = openGate(l.host, other)
-	if m := mode(t, g); m != Closed {
+	if m := gateMode(t, g); m != Closed {
 		t.Fatalf("the gate is %s, want closed", m)
 	}
 	must(t, g.Remove(t.Context()))
 }
 
-func TestRemoveLeavesNothingAndTouchesNoForeignTable(t *testing.T) {
+func TestRemove_DeletesOnlyOwnTable(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
-	l.host.sh("nft", "add table inet somebody; add chain inet somebody input { type filter hook input priority 0; }; add rule inet somebody input tcp dport 22 counter accept")
-	before := l.host.sh("nft", "list", "ruleset")
+	startEchoServer(l.host)
+	l.host.runCommand("nft", "add table inet somebody; add chain inet somebody input { type filter hook input priority 0; }; add rule inet somebody input tcp dport 22 counter accept")
+	before := l.host.runCommand("nft", "list", "ruleset")
 	g := openGate(l.host, testConfig())
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
-	if during := l.host.sh("nft", "list", "ruleset"); !strings.Contains(during, "baton_bfe-test") {
+	if during := l.host.runCommand("nft", "list", "ruleset"); !strings.Contains(during, "baton_bfe-test") {
 		t.Fatalf("nft does not show the gate:\n%s", during)
 	}
 	must(t, g.Remove(t.Context()))
-	if after := l.host.sh("nft", "list", "ruleset"); after != before {
+	if after := l.host.runCommand("nft", "list", "ruleset"); after != before {
 		t.Fatalf("the ruleset was\n%s\nand is\n%s", before, after)
 	}
-	l.client.dial(virtual4, dbPort)
+	l.client.dial(vip4, dbPort)
 }
 
-func TestWithoutPrivilegeTheGateIsUnavailable(t *testing.T) {
-	s := newSpace(t)
+func TestOpen_UnavailableWithoutPrivileges(t *testing.T) {
+	s := newNamespace(t)
 	_, out := startHelper(s, "unprivileged")
-	said, err := io.ReadAll(out)
+	output, err := io.ReadAll(out)
 	must(t, err)
-	if !bytes.HasPrefix(said, []byte("true ")) || !bytes.Contains(said, []byte("CAP_NET_ADMIN")) {
-		t.Fatalf("an unprivileged process was told %q, want ErrUnavailable and why", said)
+	if !bytes.HasPrefix(output, []byte("true ")) || !bytes.Contains(output, []byte("CAP_NET_ADMIN")) {
+		t.Fatalf("an unprivileged process got %q, want ErrUnavailable with the cause", output)
 	}
 }
 
-func TestAFlushedRulesetDoesNotReachAnOwnedGate(t *testing.T) {
+func TestGate_OwnedTableSurvivesRulesetFlush(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	if g.flags == 0 {
-		t.Skip("NOT TESTED: this kernel has no table owner that persists (Linux 6.9)")
+		t.Skip("NOT TESTED: this kernel does not support persistent owned tables (Linux 6.9)")
 	}
-	l.host.sh("nft", "flush", "ruleset")
-	l.client.wantRefused(virtual4, dbPort)
-	if m := mode(t, g); m != Closed {
+	l.host.runCommand("nft", "flush", "ruleset")
+	l.client.wantRefused(vip4, dbPort)
+	if m := gateMode(t, g); m != Closed {
 		t.Fatalf("the gate is %s, want closed", m)
 	}
 }
 
-// TestOthersChangeTheirTablesAllTheTime: the kernel's list of tables is never whole then.
-func TestOthersChangeTheirTablesAllTheTime(t *testing.T) {
+// While other processes change their tables, the kernel's list of tables is always incomplete.
+func TestFindTable_WorksWhileOtherTablesChange(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 
-	l.host.sh("sh", "-c", "seq 500 | sed 's/.*/add table inet other&/' | nft -f -")
+	l.host.runCommand("sh", "-c", "seq 500 | sed 's/.*/add table inet other&/' | nft -f -")
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		l.host.sh("sh", "-c", "for i in $(seq 20); do nft 'add table inet last; delete table inet last'; done")
+		l.host.runCommand("sh", "-c", "for i in $(seq 20); do nft 'add table inet last; delete table inet last'; done")
 	}()
 	for {
 		if info, err := findTable(t.Context(), g.nft, g.table); err != nil || !info.present {
@@ -213,7 +213,7 @@ func TestOthersChangeTheirTablesAllTheTime(t *testing.T) {
 	}
 }
 
-func TestTamperingIsRepairedAndReported(t *testing.T) {
+func TestTampering_IsRepairedAndReported(t *testing.T) {
 	for name, script := range map[string]string{
 		"flushed ruleset": "flush ruleset",
 		"deleted table":   "delete table inet baton_bfe-test",
@@ -224,9 +224,9 @@ func TestTamperingIsRepairedAndReported(t *testing.T) {
 		for _, want := range []Mode{Closed, ReadOnly, Leased} {
 			t.Run(name+", gate "+string(want), func(t *testing.T) {
 				l := newLab(t)
-				serve(l.host)
+				startEchoServer(l.host)
 				cfg := testConfig()
-				cfg.plain = true // otherwise the kernel keeps everybody else out
+				cfg.noOwnerFlag = true // otherwise the kernel rejects changes by other processes
 				g := openGate(l.host, cfg)
 				must(t, g.Cut(t.Context(), "db2"))
 				must(t, g.Block(t.Context(), netip.AddrPortFrom(peer6, dbPort)))
@@ -237,14 +237,14 @@ func TestTamperingIsRepairedAndReported(t *testing.T) {
 					must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
 				}
 
-				l.host.sh("nft", script)
+				l.host.runCommand("nft", script)
 				select {
-				case told := <-g.Tampered():
-					if told.Repaired != nil || !strings.HasPrefix(told.By, "nft (process ") {
-						t.Fatalf("told %+v, want it repaired and done by nft", told)
+				case report := <-g.Tampered():
+					if report.RepairErr != nil || !strings.HasPrefix(report.By, "nft (process ") {
+						t.Fatalf("got report %+v, want a repaired change by nft", report)
 					}
-				case <-time.After(patience):
-					t.Fatal("nobody noticed")
+				case <-time.After(testTimeout):
+					t.Fatal("the change was not detected")
 				}
 
 				st, err := g.State(t.Context())
@@ -260,54 +260,54 @@ func TestTamperingIsRepairedAndReported(t *testing.T) {
 	}
 }
 
-// Renewals must not be taken for tampering, nor somebody else's tables.
-func TestOnlyForeignChangesOfOurTableAreTampering(t *testing.T) {
+// Neither renewals nor changes to other tables count as tampering.
+func TestTampering_IgnoresRenewalsAndOtherTables(t *testing.T) {
 	l := newLab(t)
 	cfg := testConfig()
-	cfg.plain = true
+	cfg.noOwnerFlag = true
 	g := openGate(l.host, cfg)
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
-	l.host.sh("nft", "add table inet somebody; add chain inet somebody c; add table ip baton_bfe-test")
+	l.host.runCommand("nft", "add table inet somebody; add chain inet somebody c; add table ip baton_bfe-test")
 	must(t, g.Close(t.Context()))
-	l.host.sh("nft", "add chain inet baton_bfe-test last") // this is: notifications come in order
-	told := <-g.Tampered()
-	if told.Repaired != nil {
-		t.Fatal(told.Repaired)
+	l.host.runCommand("nft", "add chain inet baton_bfe-test last") // this is tampering; notifications arrive in order
+	report := <-g.Tampered()
+	if report.RepairErr != nil {
+		t.Fatal(report.RepairErr)
 	}
 	select {
 	case more := <-g.Tampered():
-		t.Fatalf("told of a second change: %+v", more)
+		t.Fatalf("unexpected second report: %+v", more)
 	default:
 	}
 
-	if rules := l.host.sh("nft", "list", "ruleset"); !strings.Contains(rules, "table inet somebody") ||
+	if rules := l.host.runCommand("nft", "list", "ruleset"); !strings.Contains(rules, "table inet somebody") ||
 		strings.Contains(rules, "chain last") {
 		t.Fatalf("after the repair:\n%s", rules)
 	}
 }
 
-func TestLostNotificationsAreNoTamperingIfTheGateIsAsWanted(t *testing.T) {
+func TestRecheck_RepairsOnlyModifiedGate(t *testing.T) {
 	l := newLab(t)
 	g := openGate(l.host, testConfig())
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
 	g.recheck()
 	select {
-	case told := <-g.Tampered():
-		t.Fatalf("told %+v of an untouched gate", told)
+	case report := <-g.Tampered():
+		t.Fatalf("unexpected report %+v for an unmodified gate", report)
 	default:
 	}
 
 	b := newBatch(g.table)
-	b.flushRules(chainRequests) // as somebody else would have done it
+	b.flushRules(chainRequests) // simulate a change by another process
 	must(t, b.commit(t.Context(), g.nft))
-	if m := mode(t, g); m != Missing {
+	if m := gateMode(t, g); m != Missing {
 		t.Fatalf("a gate without rules is %s, want missing", m)
 	}
 	g.recheck()
-	if told := <-g.Tampered(); told.Repaired != nil {
-		t.Fatal(told.Repaired)
+	if report := <-g.Tampered(); report.RepairErr != nil {
+		t.Fatal(report.RepairErr)
 	}
-	if m := mode(t, g); m != Leased {
+	if m := gateMode(t, g); m != Leased {
 		t.Fatalf("after the repair the gate is %s, want leased", m)
 	}
 }

@@ -13,12 +13,12 @@ const infoLastSent = 44
 // Answered counts the client connections on which the server has sent data within the last period,
 // after a request that is younger than asked. It works in the network namespace of the calling thread.
 func Answered(ctx context.Context, scope Scope, asked, period time.Duration) (n int, err error) {
-	err = eachClient(ctx, scope, true, func(s diagSocket) {
+	err = forEachClient(ctx, scope, true, func(s diagSocket) {
 		if len(s.info) < infoReceived+8 || binary.NativeEndian.Uint64(s.info[infoReceived:]) == 0 {
 			return
 		}
 		sent := time.Duration(binary.NativeEndian.Uint32(s.info[infoLastSent:])) * time.Millisecond
-		if sent < period && s.heard() < asked {
+		if sent < period && s.sinceLastData() < asked {
 			n++
 		}
 	})

@@ -17,8 +17,8 @@ import (
 
 // Constants of linux/netfilter/nf_tables.h that x/sys does not have.
 const (
-	nftTableOwner   = 0x2  // NFT_TABLE_F_OWNER, Linux 5.12: only the socket that made the table changes it
-	nftTablePersist = 0x4  // NFT_TABLE_F_PERSIST, Linux 6.9: the table stays when its owner is gone
+	nftTableOwner   = 0x2  // NFT_TABLE_F_OWNER, Linux 5.12: only the creating socket can change the table
+	nftTablePersist = 0x4  // NFT_TABLE_F_PERSIST, Linux 6.9: the table outlives its owner
 	nftaTableUdata  = 6    // NFTA_TABLE_USERDATA
 	nftaTableOwner  = 7    // NFTA_TABLE_OWNER
 	nftSetConcat    = 0x80 // NFT_SET_CONCAT, Linux 5.7
@@ -26,8 +26,8 @@ const (
 	nfAccept        = 1    // NF_ACCEPT, of linux/netfilter.h
 )
 
-// batch is one nftables transaction: all of it happens, at one instant for
-// every packet, or nothing.
+// batch is one nftables transaction. The kernel applies it atomically, so no packet sees a partial
+// change.
 type batch struct {
 	table string
 	msgs  []netlink.Message
@@ -35,10 +35,10 @@ type batch struct {
 }
 
 func newBatch(table string) *batch {
-	return &batch{table: table, msgs: []netlink.Message{batchMark(unix.NFNL_MSG_BATCH_BEGIN)}}
+	return &batch{table: table, msgs: []netlink.Message{batchDelimiter(unix.NFNL_MSG_BATCH_BEGIN)}}
 }
 
-func batchMark(kind netlink.HeaderType) netlink.Message {
+func batchDelimiter(kind netlink.HeaderType) netlink.Message {
 	return netlink.Message{
 		Header: netlink.Header{Type: kind, Flags: netlink.Request},
 		// struct nfgenmsg: family, version, big-endian resource id.
@@ -46,16 +46,16 @@ func batchMark(kind netlink.HeaderType) netlink.Message {
 	}
 }
 
-// commit sends the transaction and waits until it is in force.
+// commit sends the transaction and waits until the kernel has applied it.
 func (b *batch) commit(ctx context.Context, c *nlconn.Conn) error {
 	if b.err != nil {
 		return fmt.Errorf("encode nftables batch: %w", b.err)
 	}
 	last := len(b.msgs) - 1
-	return c.Change(ctx, append(b.msgs, batchMark(unix.NFNL_MSG_BATCH_END)), last)
+	return c.Change(ctx, append(b.msgs, batchDelimiter(unix.NFNL_MSG_BATCH_END)), last)
 }
 
-// nftMessage encodes one message about a table of family inet.
+// nftMessage encodes one nftables message for the inet family.
 func nftMessage(kind int, flags netlink.HeaderFlags, attrs func(*netlink.AttributeEncoder)) (netlink.Message, error) {
 	ae := netlink.NewAttributeEncoder()
 	ae.ByteOrder = binary.BigEndian
@@ -109,7 +109,7 @@ func (b *batch) addChain(c chain) {
 	})
 }
 
-func (b *batch) addSet(s set, id uint32) {
+func (b *batch) addSet(s setSpec, id uint32) {
 	flags := s.flags
 	if flags&nftSetConcat != 0 {
 		flags = nlconn.Request(nlconn.SetConcat, flags, 0x8000)
@@ -122,7 +122,7 @@ func (b *batch) addSet(s set, id uint32) {
 		ae.Uint32(unix.NFTA_SET_KEY_LEN, s.key.Bytes)
 		ae.Uint32(unix.NFTA_SET_ID, id)
 		if s.flags&nftSetConcat != 0 {
-			// nft prints the set wrongly without the lengths of the parts.
+			// Without the field lengths, nft(8) prints the set incorrectly.
 			ae.Nested(unix.NFTA_SET_DESC, func(ae *netlink.AttributeEncoder) error {
 				ae.Nested(nftables.NFTA_SET_DESC_CONCAT, concatLengths(s.key))
 				return nil
@@ -143,19 +143,19 @@ func concatLengths(key nftables.SetDatatype) func(*netlink.AttributeEncoder) err
 	}
 }
 
-// element is one key of a set; a zero timeout means that it stays.
-type element struct {
+// setElement is one key of an nftables set. With a zero timeout it never expires.
+type setElement struct {
 	key     []byte
 	timeout time.Duration
 }
 
-func (b *batch) addElements(setName string, elems []element) {
+func (b *batch) addElements(setName string, elems []setElement) {
 	if len(elems) > 0 {
-		b.elements(unix.NFT_MSG_NEWSETELEM, netlink.Create, setName, elems)
+		b.addElementMessage(unix.NFT_MSG_NEWSETELEM, netlink.Create, setName, elems)
 	}
 }
 
-func (b *batch) elements(kind int, flags netlink.HeaderFlags, setName string, elems []element) {
+func (b *batch) addElementMessage(kind int, flags netlink.HeaderFlags, setName string, elems []setElement) {
 	b.add(kind, flags, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_ELEM_LIST_TABLE, b.table)
 		ae.String(unix.NFTA_SET_ELEM_LIST_SET, setName)
@@ -168,7 +168,7 @@ func (b *batch) elements(kind int, flags netlink.HeaderFlags, setName string, el
 	})
 }
 
-func (e element) encode(ae *netlink.AttributeEncoder) error {
+func (e setElement) encode(ae *netlink.AttributeEncoder) error {
 	ae.Nested(unix.NFTA_SET_ELEM_KEY, func(ae *netlink.AttributeEncoder) error {
 		ae.Bytes(unix.NFTA_DATA_VALUE, e.key)
 		return nil
@@ -179,7 +179,7 @@ func (e element) encode(ae *netlink.AttributeEncoder) error {
 	return nil
 }
 
-// flushSet deletes all elements. It is no error if there are none.
+// flushSet deletes all elements of a set. An empty set is not an error.
 func (b *batch) flushSet(setName string) {
 	b.add(unix.NFT_MSG_DELSETELEM, 0, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_ELEM_LIST_TABLE, b.table)
@@ -187,7 +187,7 @@ func (b *batch) flushSet(setName string) {
 	})
 }
 
-// flushRules deletes the rules of one chain, or of all chains if it is "".
+// flushRules deletes the rules of one chain, or of all chains if chainName is empty.
 func (b *batch) flushRules(chainName string) {
 	b.add(unix.NFT_MSG_DELRULE, 0, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_RULE_TABLE, b.table)

@@ -12,13 +12,12 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// checkTable is a name that no cluster's gate has.
+// checkTable is the table name for dry runs. It cannot collide with any cluster's gate.
 const checkTable = "baton-check"
 
-// Check reports whether this host could have that gate. The kernel goes through
-// the whole of it, an open lease included, and then forgets it: a transaction
-// without its last message is thrown away, as `nft --check` does it. A gate that
-// is there is not looked at.
+// Check tests whether this host supports the given gate. The kernel validates the whole gate,
+// including an open lease, and then discards it, because the transaction lacks its final message.
+// `nft --check` works the same way. An existing gate is ignored.
 //
 // Errors: ErrUnavailable, ErrIncomplete.
 func Check(ctx context.Context, cfg GateConfig) error {
@@ -26,50 +25,50 @@ func Check(ctx context.Context, cfg GateConfig) error {
 		return fmt.Errorf("gate of cluster %q: %w", cfg.Cluster, err)
 	}
 	g := &Gate{cfg: cfg, table: checkTable, flags: nftTableOwner | nftTablePersist}
-	g.want = wanted{mode: Closed, until: clock.Now().Add(time.Minute), cut: cfg.peerNames()}
+	g.desired = desiredState{mode: Closed, until: clock.Now().Add(time.Minute), cut: cfg.peerNames()}
 	for _, protocol := range []int{unix.NETLINK_SOCK_DIAG, unix.NETLINK_NETFILTER} {
 		c, err := nlconn.Dial(protocol)
 		if err != nil {
-			return fmt.Errorf("rehearse the gate: %w", unavailable("connect", err))
+			return fmt.Errorf("check gate support: %w", wrapUnavailable("connect", err))
 		}
 		defer c.Close()
-		g.nft = c // the last one
+		g.nft = c // keep the last connection, which is netfilter
 	}
 
-	rehearse := func() error { return g.build(false).rehearse(ctx, g.nft) }
-	if err := g.withFallbacks(rehearse); errors.Is(err, unix.EINVAL) {
-		return fmt.Errorf("%w: it refuses the table: %w", ErrIncomplete, err)
+	tryBuild := func() error { return g.buildTable(false).dryRun(ctx, g.nft) }
+	if err := g.withFallbacks(tryBuild); errors.Is(err, unix.EINVAL) {
+		return fmt.Errorf("%w: it rejects the gate's table: %w", ErrIncomplete, err)
 	} else if err != nil {
-		return unavailable("rehearse the gate", err)
+		return wrapUnavailable("check gate support", err)
 	}
-	for _, g.want.mode = range []Mode{Leased, Asking} {
-		if err := rehearse(); isUnsupported(err) || errors.Is(err, unix.ENOENT) {
+	for _, g.desired.mode = range []Mode{Leased, RequestsHeld} {
+		if err := tryBuild(); isUnsupported(err) || errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("%w: it cannot open the gate for a lease (meta time): %w", ErrIncomplete, err)
 		} else if err != nil {
-			return fmt.Errorf("rehearse the gate: %w", err)
+			return fmt.Errorf("check gate support: %w", err)
 		}
 	}
 	return nil
 }
 
-// CheckDestroy reports whether this kernel can end connections of others. It is told to
-// end one that cannot be, as no connection has port 0.
+// CheckDestroy tests whether the kernel can destroy the sockets of other processes. It requests the
+// destruction of a connection with port 0, which cannot exist.
 //
-// Errors: unix.EOPNOTSUPP if it cannot, unix.EPERM without CAP_NET_ADMIN.
+// Errors: unix.EOPNOTSUPP if the kernel lacks support, unix.EPERM without CAP_NET_ADMIN.
 func CheckDestroy(ctx context.Context) error {
 	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		return fmt.Errorf("ask for the end of a connection: %w", err)
+		return fmt.Errorf("check support for destroying sockets: %w", err)
 	}
 	defer c.Close()
 	if _, err = destroySockets(ctx, c, []diagSocket{{family: unix.AF_INET}}); err != nil {
-		return fmt.Errorf("ask for the end of a connection: %w", err)
+		return fmt.Errorf("check support for destroying sockets: %w", err)
 	}
 	return nil
 }
 
-// rehearse has the kernel check the transaction and take nothing of it.
-func (b *batch) rehearse(ctx context.Context, c *nlconn.Conn) error {
+// dryRun makes the kernel validate the transaction without applying it.
+func (b *batch) dryRun(ctx context.Context, c *nlconn.Conn) error {
 	if b.err != nil {
 		return fmt.Errorf("encode nftables batch: %w", b.err)
 	}

@@ -7,46 +7,47 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-func TestCheckLeavesNothing(t *testing.T) {
-	s := newSpace(t)
-	before := s.sh("nft", "list", "ruleset")
+func TestCheck_LeavesRulesetUnchanged(t *testing.T) {
+	s := newNamespace(t)
+	before := s.runCommand("nft", "list", "ruleset")
 	for range 2 {
-		if err := s.try(func() error { return Check(t.Context(), testConfig()) }); err != nil {
+		if err := s.run(func() error { return Check(t.Context(), testConfig()) }); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if after := s.sh("nft", "list", "ruleset"); after != before {
+	if after := s.runCommand("nft", "list", "ruleset"); after != before {
 		t.Errorf("the check left behind:\n%s", after)
 	}
 }
 
-func TestCheckDisturbsNoLivingGate(t *testing.T) {
-	s := newSpace(t)
+func TestCheck_DoesNotAffectExistingGate(t *testing.T) {
+	s := newNamespace(t)
 	g := openGate(s, testConfig())
-	if err := s.try(func() error { return Check(t.Context(), testConfig()) }); err != nil {
+	if err := s.run(func() error { return Check(t.Context(), testConfig()) }); err != nil {
 		t.Fatal(err)
 	}
-	if m := mode(t, g); m != Closed {
+	if m := gateMode(t, g); m != Closed {
 		t.Errorf("the gate is %s after a check, want %s", m, Closed)
 	}
 }
 
-// What the kernel refuses in the middle must not pass for the want of a commit.
-func TestCheckHearsTheKernelsRefusal(t *testing.T) {
-	s := newSpace(t)
-	err := s.try(func() error {
+// An error in the middle of the transaction must not be mistaken for the effect of the missing
+// commit.
+func TestDryRun_ReportsKernelError(t *testing.T) {
+	s := newNamespace(t)
+	err := s.run(func() error {
 		c, err := nlconn.Dial(12 /* NETLINK_NETFILTER */)
 		if err != nil {
 			return err
 		}
 		defer c.Close()
 		g := &Gate{cfg: testConfig(), table: checkTable}
-		b := g.build(false)
-		b.addElements("no-such-set", []element{{key: []byte{1}}})
+		b := g.buildTable(false)
+		b.addElements("no-such-set", []setElement{{key: []byte{1}}})
 		b.addTable(0, "")
-		return unavailable("rehearse", b.rehearse(t.Context(), c))
+		return wrapUnavailable("rehearse", b.dryRun(t.Context(), c))
 	})
 	if !errors.Is(err, ErrUnavailable) {
-		t.Errorf("a set that is not there: %v, want %v", err, ErrUnavailable)
+		t.Errorf("with a missing set: %v, want %v", err, ErrUnavailable)
 	}
 }

@@ -10,42 +10,42 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Scope says which traffic is the database's, and which of it is between the
+// Scope defines which traffic belongs to the database, and which part of it flows between the
 // cluster's own nodes.
 type Scope struct {
 	// Ports are the server's TCP ports: its port, and its extra or
 	// administrative port if it has one.
 	Ports []uint16
-	// Own are this node's own addresses, to which the other nodes connect for
-	// replication and observation. A virtual address must never be among them.
-	Own []netip.Addr
+	// OwnAddrs are this node's own addresses, to which the other nodes connect for replication and
+	// monitoring. They must never include a VIP.
+	OwnAddrs []netip.Addr
 	// Peers are the addresses of every other node of the cluster.
 	Peers map[cluster.NodeName][]netip.Addr
 }
 
 // GateConfig describes one cluster's gate on this host.
 type GateConfig struct {
-	Cluster string // as in the configuration; names the table
+	Cluster string // the cluster name, which also determines the table name
 	Scope
 
-	// Initial is the mode of a gate where there was none (empty: Closed), and
-	// Until the end of its lease if that is Leased. A running cluster is taken
-	// over without shutting its clients out for a moment.
+	// Initial is the mode of a newly created gate; the default is Closed. Until is the end of the
+	// lease if Initial is Leased. This lets Baton take over a running cluster without blocking its
+	// clients even briefly.
 	Initial Mode
 	Until   cluster.Instant
 
-	// plain leaves the owner flag away, as on kernels before 6.9. For tests.
-	plain bool
+	// noOwnerFlag omits the table owner flag, as on kernels before 6.9. Only tests set it.
+	noOwnerFlag bool
 }
 
 // TableName returns the name of the nftables table (family inet) that belongs
 // to a cluster.
 func TableName(clusterName string) string { return "baton_" + clusterName }
 
-// tableNamePattern is what nft reads as a name without quotes.
+// tableNamePattern matches the names that nft(8) accepts without quotes.
 const tableNamePattern = `^[A-Za-z0-9][A-Za-z0-9_.-]*$`
 
-// Validate reports everything that is wrong with the configuration.
+// Validate returns all errors in the configuration.
 func (c GateConfig) Validate() error {
 	var errs []error
 	if !regexp.MustCompile(tableNamePattern).MatchString(c.Cluster) || len(c.Cluster) > 100 {
@@ -54,11 +54,11 @@ func (c GateConfig) Validate() error {
 	return errors.Join(append(errs, c.Scope.Validate())...)
 }
 
-// Validate reports everything that is wrong with the scope.
+// Validate returns all errors in the scope.
 func (s Scope) Validate() error {
 	var errs []error
 	if len(s.Ports) == 0 || slices.Contains(s.Ports, 0) {
-		errs = append(errs, fmt.Errorf("database ports %v: name at least one, each from 1 to 65535", s.Ports))
+		errs = append(errs, fmt.Errorf("database ports %v: specify at least one, each from 1 to 65535", s.Ports))
 	}
 	owner := map[netip.Addr]string{}
 	claim := func(a netip.Addr, who string) {
@@ -67,13 +67,13 @@ func (s Scope) Validate() error {
 			return
 		}
 		if other, taken := owner[a]; taken && other != who {
-			// A peer with an address of ours would let every local client pass.
+			// If a peer had one of this node's addresses, every local client could pass the gate.
 			errs = append(errs, fmt.Errorf("address %v belongs both to %s and to %s", a, other, who))
 		}
 		owner[a] = who
 	}
 
-	for _, a := range s.Own {
+	for _, a := range s.OwnAddrs {
 		claim(a, "this node")
 	}
 	for _, name := range s.peerNames() {
@@ -93,7 +93,7 @@ func (s Scope) peerNames() []cluster.NodeName {
 	return names
 }
 
-// peerAddrs returns the addresses of those nodes.
+// peerAddrs returns the addresses of the given nodes.
 func (s Scope) peerAddrs(nodes []cluster.NodeName) []netip.Addr {
 	var addrs []netip.Addr
 	for _, name := range nodes {
@@ -102,10 +102,10 @@ func (s Scope) peerAddrs(nodes []cluster.NodeName) []netip.Addr {
 	return addrs
 }
 
-// nodeTraffic says whether a connection of the server is one of another node
-// to an address of this node's own: the traffic that the gate always passes.
-func (s Scope) nodeTraffic(local, remote netip.Addr) bool {
-	if !slices.Contains(s.Own, local) {
+// isNodeTraffic reports whether a connection goes from another node to one of this node's own
+// addresses. The gate passes such traffic in every mode.
+func (s Scope) isNodeTraffic(local, remote netip.Addr) bool {
+	if !slices.Contains(s.OwnAddrs, local) {
 		return false
 	}
 	for _, addrs := range s.Peers {

@@ -11,61 +11,61 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// A Stage says how far connections have to be to be listed.
-type Stage uint32
+// TCPStates is a bit mask of TCP states that selects which connections are listed.
+type TCPStates uint32
 
-// The stages. In Established a client believes that it is connected and may wait
-// for an answer; Any is all that can be destroyed: everything but a listening socket, which
-// the kernel would close as well, and TIME_WAIT, of which nobody waits for anything.
+// The TCP state masks. In Established, a client considers itself connected and may be waiting for a
+// response. AnyConnected covers every socket that may be destroyed. It excludes listening sockets,
+// which the kernel would also close, and TIME_WAIT, in which no client is waiting.
 const (
-	Established Stage = 1<<1 | 1<<8 // ESTABLISHED, CLOSE_WAIT
-	Any         Stage = Established |
+	Established  TCPStates = 1<<1 | 1<<8 // ESTABLISHED, CLOSE_WAIT
+	AnyConnected TCPStates = Established |
 		1<<2 | // SYN_SENT
 		1<<3 | // SYN_RECV
 		1<<4 | // FIN_WAIT1
 		1<<5 | // FIN_WAIT2
 		1<<9 | // LAST_ACK
 		1<<11 // CLOSING
-	listening Stage = 1 << 10
+	stateListen TCPStates = 1 << 10
 )
 
-// Connections lists the connections of this host's own sockets at some addresses
-// and ports. The kernel chooses them, so that connections elsewhere cost next to
-// nothing. One goroutine at a time may use it.
-type Connections struct {
+// ConnectionLister lists this host's TCP connections on a set of local addresses and ports. The
+// kernel does the filtering, so other connections cost almost nothing. It is not safe for
+// concurrent use.
+type ConnectionLister struct {
 	conn  *nlconn.Conn
-	at    []netip.AddrPort
+	addrs []netip.AddrPort
 	query diagQuery
 }
 
-// OpenConnections prepares for listing what is connected to those of this host's
-// addresses, in the network namespace of the calling thread.
-func OpenConnections(at []netip.AddrPort) (*Connections, error) {
+// NewConnectionLister returns a lister for connections to the given local addresses, in the network
+// namespace of the calling thread.
+func NewConnectionLister(at []netip.AddrPort) (*ConnectionLister, error) {
 	if len(at) == 0 {
-		return nil, errors.New("list connections: no address to look at is given")
+		return nil, errors.New("list connections: no local address specified")
 	}
 	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return nil, fmt.Errorf("list the connections of %v: %w", at, err)
 	}
-	return &Connections{conn: c, at: at, query: atAddresses(at)}, nil
+	return &ConnectionLister{conn: c, addrs: at, query: localAddrQuery(at)}, nil
 }
 
-// Close ends it.
-func (c *Connections) Close() { c.conn.Close() }
+// Close closes the netlink socket.
+func (c *ConnectionLister) Close() { c.conn.Close() }
 
-// Each hands every connection to f, in no order.
-func (c *Connections) Each(ctx context.Context, stage Stage, f func(Socket)) error {
-	c.query.in = stage
-	if err := list(ctx, c.conn, c.query, func(s diagSocket) { f(s.Socket) }); err != nil {
-		return fmt.Errorf("list the connections of %v: %w", c.at, err)
+// Each calls f for every connection in the given states, in no particular order.
+func (c *ConnectionLister) Each(ctx context.Context, states TCPStates, f func(Socket)) error {
+	c.query.states = states
+	if err := listSockets(ctx, c.conn, c.query, func(s diagSocket) { f(s.Socket) }); err != nil {
+		return fmt.Errorf("list the connections of %v: %w", c.addrs, err)
 	}
 	return nil
 }
 
-// atAddresses is for all sockets whose own end is one of those.
-func atAddresses(at []netip.AddrPort) diagQuery {
-	q := diagQuery{in: Any, only6: true}
+// localAddrQuery returns a query for all sockets whose local address and port are in at.
+func localAddrQuery(at []netip.AddrPort) diagQuery {
+	q := diagQuery{states: AnyConnected, only6: true}
 	var conditions [][]byte
 	for _, a := range at {
 		family := byte(unix.AF_INET6)
@@ -74,31 +74,30 @@ func atAddresses(at []netip.AddrPort) diagQuery {
 		}
 		conditions = append(conditions, diagCondition(diagLocal, a.Port(), family, a.Addr().AsSlice()))
 	}
-	q.filter = anyOf(conditions)
+	q.filter = anyOfFilter(conditions)
 	return q
 }
 
-// ResetAt resets the connections of this host's own sockets at some addresses and ports,
-// and returns how many there were: before an address goes to another host, as long as the
-// resets still leave. Connections at other addresses stay. It works in the network
-// namespace of the calling thread.
-func ResetAt(ctx context.Context, at []netip.AddrPort) (int, error) {
-	n, err := resetSockets(ctx, atAddresses(at), 1, func(diagSocket) bool { return true })
+// ResetLocalAddrConns resets this host's connections on the given local addresses and ports, and
+// returns their number. Call it before an address moves to another host, while the resets can still
+// be sent. Connections on other addresses are not affected. It works in the network namespace of
+// the calling thread.
+func ResetLocalAddrConns(ctx context.Context, at []netip.AddrPort) (int, error) {
+	n, err := resetSockets(ctx, localAddrQuery(at), 1, func(diagSocket) bool { return true })
 	if err != nil {
-		return n, fmt.Errorf("reset the connections of %v (%d are): %w", at, n, err)
+		return n, fmt.Errorf("reset the connections of %v (%d were reset): %w", at, n, err)
 	}
 	return n, nil
 }
 
-// ResetWith resets the connections with another host that have one of the ports on either
-// side, and returns how many there were. To a host that is dead none of them ends by itself
-// for minutes, and whoever writes there waits. It works in the network namespace of the
-// calling thread.
-func ResetWith(ctx context.Context, other netip.Addr, ports []uint16) (int, error) {
-	n, err := resetSockets(ctx, diagQuery{in: Any, filter: onPorts(ports, diagLocal, diagRemote)}, 1,
+// ResetPeerConns resets the connections with another host that use one of the ports on either side,
+// and returns their number. If that host is dead, such connections take minutes to time out, and
+// writers block until then. It works in the network namespace of the calling thread.
+func ResetPeerConns(ctx context.Context, other netip.Addr, ports []uint16) (int, error) {
+	n, err := resetSockets(ctx, diagQuery{states: AnyConnected, filter: portFilter(ports, diagLocal, diagRemote)}, 1,
 		func(s diagSocket) bool { return s.Remote.Addr() == other })
 	if err != nil {
-		return n, fmt.Errorf("reset the connections with %s (%d are): %w", other, n, err)
+		return n, fmt.Errorf("reset the connections with %s (%d were reset): %w", other, n, err)
 	}
 	return n, nil
 }

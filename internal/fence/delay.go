@@ -10,33 +10,33 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// Delay gives those who connect to one of the addresses from another host no answer, for so
-// long at most. Connections that are there go on. Without addresses nobody waits any more,
-// nor where the gate is closed or opened for readers.
-func (g *Gate) Delay(ctx context.Context, at []netip.Addr, d time.Duration) error {
+// DelayNewConns drops connection attempts from other hosts to the given addresses, for at most d.
+// Existing connections are not affected. The delay ends early if it is called without addresses, or
+// if the gate is closed or opened read-only.
+func (g *Gate) DelayNewConns(ctx context.Context, at []netip.Addr, d time.Duration) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	b := newBatch(g.table)
-	delay(b, at, d)
+	setDelayedAddrs(b, at, d)
 	if err := b.commit(ctx, g.nft); err != nil {
-		return fmt.Errorf("have those wait who connect to %v: gate %s: %w", at, g.table, err)
+		return fmt.Errorf("delay new connections to %v: gate %s: %w", at, g.table, err)
 	}
 	return nil
 }
 
-func delay(b *batch, at []netip.Addr, d time.Duration) {
-	for _, f := range families() {
+func setDelayedAddrs(b *batch, at []netip.Addr, d time.Duration) {
+	for _, f := range ipFamilies() {
 		elements := f.addrElements(at)
 		for i := range elements {
 			elements[i].timeout = d
 		}
-		b.flushSet(setDelayed + f.suffix)
-		b.addElements(setDelayed+f.suffix, elements)
+		b.flushSet(setDelayed + f.familySuffix)
+		b.addElements(setDelayed+f.familySuffix, elements)
 	}
 }
 
-// fromOutside matches what has not come from this host itself.
-func fromOutside() []expr.Any {
+// matchNonLoopback matches packets that do not come from this host.
+func matchNonLoopback() []expr.Any {
 	const loopback = 1 // the index of lo, in every network namespace
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyIIF, Register: 1},

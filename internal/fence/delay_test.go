@@ -10,11 +10,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// silent says whether a connect gets no answer. It can only wait for a while; an answer comes
-// within a fraction of it.
-func silent(t *testing.T, s *space, to netip.Addr) bool {
+// connectTimesOut reports whether a connection attempt gets no response. It waits only briefly, but
+// a response would arrive in a fraction of that time.
+func connectTimesOut(t *testing.T, s *namespace, to netip.Addr) bool {
 	t.Helper()
-	err := s.try(func() error {
+	err := s.run(func() error {
 		c, err := net.DialTimeout("tcp", netip.AddrPortFrom(to, dbPort).String(), 100*time.Millisecond)
 		if err == nil {
 			c.Close()
@@ -25,16 +25,16 @@ func silent(t *testing.T, s *space, to netip.Addr) bool {
 	return errors.As(err, &late) && late.Timeout()
 }
 
-// TestWhoConnectsGetsNoAnswerForAWhile: nobody else notices, and whoever is refused later
-// learns it at once.
-func TestWhoConnectsGetsNoAnswerForAWhile(t *testing.T) {
-	l, g, _, clients := heldLab(t)
-	delayed := []netip.Addr{virtual4, virtual6}
-	must(t, g.Delay(t.Context(), delayed, time.Hour))
-	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute))) // a renewal ends nothing
+// A delay does not affect other clients, and after the gate closes, clients are rejected
+// immediately.
+func TestDelayNewConns_AffectsOnlyNewRemoteClients(t *testing.T) {
+	l, g, _, clients := newLabWithClients(t)
+	delayed := []netip.Addr{vip4, vip6}
+	must(t, g.DelayNewConns(t.Context(), delayed, time.Hour))
+	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute))) // a renewal does not end the delay
 	for _, to := range delayed {
-		if !silent(t, l.client, to) {
-			t.Errorf("who connects to %s has an answer", to)
+		if !connectTimesOut(t, l.client, to) {
+			t.Errorf("a connection attempt to %s was not delayed", to)
 		}
 		l.host.dial(to, dbPort)
 	}
@@ -43,44 +43,44 @@ func TestWhoConnectsGetsNoAnswerForAWhile(t *testing.T) {
 		must(t, echo(c))
 	}
 
-	must(t, g.Delay(t.Context(), nil, 0))
+	must(t, g.DelayNewConns(t.Context(), nil, 0))
 	for _, to := range delayed {
 		l.client.dial(to, dbPort)
 	}
 
-	must(t, g.Delay(t.Context(), delayed, time.Hour))
+	must(t, g.DelayNewConns(t.Context(), delayed, time.Hour))
 	must(t, g.Close(t.Context()))
-	l.client.wantRefused(virtual4, dbPort)
+	l.client.wantRefused(vip4, dbPort)
 
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
-	must(t, g.Delay(t.Context(), delayed, time.Hour))
-	g.Leave()
-	openGate(l.host, testConfig()) // of an agent that does not know who waits
-	l.client.dial(virtual4, dbPort)
+	must(t, g.DelayNewConns(t.Context(), delayed, time.Hour))
+	g.Detach()
+	openGate(l.host, testConfig()) // a new agent clears the delay, because it does not know the waiting clients
+	l.client.dial(vip4, dbPort)
 }
 
-func TestTheKernelEndsADelayByItself(t *testing.T) {
-	l, g, _, _ := heldLab(t)
-	must(t, g.Delay(t.Context(), []netip.Addr{virtual4}, 10*time.Millisecond))
-	until(t, "who connects has an answer", func() bool { return !silent(t, l.client, virtual4) })
+func TestDelayNewConns_ExpiresInKernel(t *testing.T) {
+	l, g, _, _ := newLabWithClients(t)
+	must(t, g.DelayNewConns(t.Context(), []netip.Addr{vip4}, 10*time.Millisecond))
+	waitUntil(t, "connection attempts get a response", func() bool { return !connectTimesOut(t, l.client, vip4) })
 }
 
-func TestWhoHasNotSaidAnythingYetIsSeen(t *testing.T) {
-	l, _, _, _ := heldLab(t) // whose clients have talked
-	speechless := func(younger time.Duration) (n int) {
-		l.host.do(func() (err error) { n, err = Speechless(t.Context(), testScope(), younger); return err })
+func TestCountPreLoginConns(t *testing.T) {
+	l, _, _, _ := newLabWithClients(t) // these clients have already sent data
+	countPreLogin := func(younger time.Duration) (n int) {
+		l.host.mustRun(func() (err error) { n, err = CountPreLoginConns(t.Context(), testScope(), younger); return err })
 		return n
 	}
-	if n := speechless(time.Hour); n != 0 {
+	if n := countPreLogin(time.Hour); n != 0 {
 		t.Fatalf("%d connections are new, want none", n)
 	}
-	c, err := l.client.tryDial(virtual4, dbPort)
+	c, err := l.client.tryDial(vip4, dbPort)
 	must(t, err)
 	defer c.Close()
-	until(t, "the new connection is seen", func() bool { return speechless(time.Hour) == 1 })
-	until(t, "it is new no more", func() bool { return speechless(time.Millisecond) == 0 })
+	waitUntil(t, "the new connection is counted", func() bool { return countPreLogin(time.Hour) == 1 })
+	waitUntil(t, "the connection is too old to be counted", func() bool { return countPreLogin(time.Millisecond) == 0 })
 	must(t, echo(c))
-	if n := speechless(time.Hour); n != 0 {
-		t.Errorf("%d connections are new once the client has talked, want none", n)
+	if n := countPreLogin(time.Hour); n != 0 {
+		t.Errorf("%d connections are counted after the client sent data, want none", n)
 	}
 }

@@ -18,12 +18,12 @@ import (
 func DropConnections(ctx context.Context, clusterName string, port uint16, until map[netip.AddrPort]time.Time) error {
 	c, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
-		return unavailable("drop connections", err)
+		return wrapUnavailable("drop connections", err)
 	}
 	defer c.Close()
 
 	b := newBatch(TableName(clusterName) + "/dropped")
-	b.addTable(0, "") // so that deleting it cannot fail
+	b.addTable(0, "") // create the table first, so that deleting it cannot fail
 	b.deleteTable()
 	if len(until) > 0 {
 		b.addTable(0, "connections of foreign replicas, dropped by baton")
@@ -35,22 +35,22 @@ func DropConnections(ctx context.Context, clusterName string, port uint16, until
 			b.addRule(r)
 		}
 	}
-	return unavailable(fmt.Sprintf("drop connections to port %d", port), b.commit(ctx, c))
+	return wrapUnavailable(fmt.Sprintf("drop connections to port %d", port), b.commit(ctx, c))
 }
 
 func dropRules(port uint16, remote netip.AddrPort, end time.Time) []rule {
 	equals := func(load []expr.Any, value []byte) []expr.Any {
-		return seq(load, one(&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value}))
+		return concatExprs(load, singleExpr(&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: value}))
 	}
-	f := families()[0]
+	f := ipFamilies()[0]
 	if !remote.Addr().Is4() {
-		f = families()[1]
+		f = ipFamilies()[1]
 	}
-	addr, drop := remote.Addr().AsSlice(), seq(before(end), verdict(expr.VerdictDrop))
+	addr, drop := remote.Addr().AsSlice(), concatExprs(matchTimeBefore(end), verdict(expr.VerdictDrop))
 	return []rule{
-		{chainInput, "from a foreign replica", seq(isTCP(), f.is(), equals(f.load(f.saddr), addr),
-			equals(sport(), portKey(remote.Port())), equals(dport(), portKey(port)), drop)},
-		{chainOutput, "to a foreign replica", seq(isTCP(), f.is(), equals(f.load(f.daddr), addr),
-			equals(dport(), portKey(remote.Port())), equals(sport(), portKey(port)), drop)},
+		{chainInput, "from a foreign replica", concatExprs(matchTCP(), f.matchFamily(), equals(f.loadAddr(f.saddr), addr),
+			equals(loadSrcPort(), portKey(remote.Port())), equals(loadDstPort(), portKey(port)), drop)},
+		{chainOutput, "to a foreign replica", concatExprs(matchTCP(), f.matchFamily(), equals(f.loadAddr(f.daddr), addr),
+			equals(loadDstPort(), portKey(remote.Port())), equals(loadSrcPort(), portKey(port)), drop)},
 	}
 }

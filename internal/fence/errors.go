@@ -9,42 +9,43 @@ import (
 )
 
 var (
-	// ErrUnavailable says that this host cannot have a gate: no nftables in the
-	// kernel, one that lacks a feature we need, or no permission (CAP_NET_ADMIN).
-	// What is left is read_only and destroying sockets, a weaker guarantee.
+	// ErrUnavailable reports that this host cannot have a gate: the kernel lacks nftables or a
+	// required feature, or the process lacks CAP_NET_ADMIN. Fencing then relies on read_only and on
+	// destroying sockets, which is a weaker guarantee.
 	ErrUnavailable = errors.New("nftables is not available")
-	// ErrIncomplete says that the kernel has nftables but not all that the gate needs. A
-	// primary could not be opened to its clients, so no agent may manage this host.
+	// ErrIncomplete reports that the kernel has nftables, but lacks a feature that the gate needs.
+	// The gate of a primary could not be opened for clients, so no agent may manage this host.
 	ErrIncomplete = errors.New("the kernel's nftables lacks a feature")
-	// ErrOwned says that another living process holds this cluster's gate.
-	ErrOwned = errors.New("the gate belongs to another process")
-	// ErrLate says that the lease ended before the gate could be opened for it.
-	// The gate is closed.
-	ErrLate = errors.New("too late for this lease")
+	// ErrOwnedByOther reports that another running process owns this cluster's gate.
+	ErrOwnedByOther = errors.New("the gate belongs to another process")
+	// ErrLeaseExpired reports that the lease expired before the gate could be opened for it. The
+	// gate is closed.
+	ErrLeaseExpired = errors.New("the lease has already expired")
 )
 
-// explain turns the kernel's answers into the errors that callers act on.
-func (g *Gate) explain(ctx context.Context, doing string, err error) error {
+// classifyError converts a kernel error to one of the errors that callers handle.
+func (g *Gate) classifyError(ctx context.Context, operation string, err error) error {
 	if errors.Is(err, unix.EPERM) {
 		info, lookErr := findTable(ctx, g.nft, g.table)
 		if lookErr == nil && info.owner != 0 && info.owner != g.nft.Port {
-			return fmt.Errorf("%s: %w (netlink port %d, usually its process id)", doing, ErrOwned, info.owner)
+			return fmt.Errorf("%s: %w (netlink port %d, usually its process ID)", operation, ErrOwnedByOther, info.owner)
 		}
 	}
-	return unavailable(doing, err)
+	return wrapUnavailable(operation, err)
 }
 
-// unavailable recognizes the errors which say that this host cannot have a gate.
-func unavailable(doing string, err error) error {
+// wrapUnavailable adds the operation to err, and wraps ErrUnavailable if err shows that this host
+// cannot have a gate.
+func wrapUnavailable(operation string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, unix.EPERM):
-		return fmt.Errorf("%s: %w: %w: this needs CAP_NET_ADMIN in the network namespace", doing, ErrUnavailable, err)
+		return fmt.Errorf("%s: %w: %w: this needs CAP_NET_ADMIN in the network namespace", operation, ErrUnavailable, err)
 	case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EAFNOSUPPORT),
 		errors.Is(err, unix.EPROTONOSUPPORT), errors.Is(err, unix.ENOENT):
 		return fmt.Errorf("%s: %w: %w: the kernel lacks nf_tables, family inet, or one of its parts (reject, meta time, set timeouts)",
-			doing, ErrUnavailable, err)
+			operation, ErrUnavailable, err)
 	}
-	return fmt.Errorf("%s: %w", doing, err)
+	return fmt.Errorf("%s: %w", operation, err)
 }

@@ -12,36 +12,36 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-var clientTargets = []netip.Addr{virtual4, virtual6, own4, own6}
+var clientTargets = []netip.Addr{vip4, vip6, own4, own6}
 
-func TestClosedGateRefusesEveryClientAtItsFirstSYN(t *testing.T) {
+func TestClosedGate_RejectsClientsAtFirstSYN(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
-	l.client.dial(virtual4, dbPort).Close() // before there is a gate, all is open
+	startEchoServer(l.host)
+	l.client.dial(vip4, dbPort).Close() // without a gate, all clients pass
 	g := openGate(l.host, testConfig())
-	if m := mode(t, g); m != Closed {
+	if m := gateMode(t, g); m != Closed {
 		t.Fatalf("a new gate is %s, want closed", m)
 	}
 	for _, to := range clientTargets {
 		l.client.wantRefused(to, dbPort)
 	}
-	l.client.wantRefused(virtual4, adminPort)
-	for _, to := range []netip.Addr{loopback4, loopback6, virtual4, own4} {
-		l.host.wantRefused(to, dbPort) // this host's own clients are clients too
+	l.client.wantRefused(vip4, adminPort)
+	for _, to := range []netip.Addr{loopback4, loopback6, vip4, own4} {
+		l.host.wantRefused(to, dbPort) // local clients are rejected too
 	}
 	must(t, g.OpenReadOnly(t.Context()))
 	for _, to := range clientTargets {
 		l.client.dial(to, dbPort)
 	}
 	l.host.dial(loopback6, dbPort)
-	if m := mode(t, g); m != ReadOnly {
+	if m := gateMode(t, g); m != ReadOnly {
 		t.Fatalf("the gate is %s, want read-only", m)
 	}
 }
 
-func TestOtherPortsStayOpenWhileTheGateIsClosed(t *testing.T) {
+func TestClosedGate_KeepsOtherPortsOpen(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	cfg := testConfig()
 	cfg.Ports = []uint16{dbPort}
 	openGate(l.host, cfg)
@@ -49,9 +49,9 @@ func TestOtherPortsStayOpenWhileTheGateIsClosed(t *testing.T) {
 	l.client.dial(own4, adminPort)
 }
 
-func TestClosingTheGateResetsAnEstablishedClientThatSpeaks(t *testing.T) {
+func TestClose_ResetsEstablishedClientOnSend(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
 	for _, to := range clientTargets {
@@ -65,13 +65,13 @@ func TestClosingTheGateResetsAnEstablishedClientThatSpeaks(t *testing.T) {
 	}
 }
 
-func TestNoByteOfALateAnswerLeaves(t *testing.T) {
+func TestClose_DropsLateServerResponse(t *testing.T) {
 	l := newLab(t)
-	srv := serve(l.host)
+	srv := startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
-	for _, open := range []bool{true, false} { // the first shows that the test can see an answer
+	for _, open := range []bool{true, false} { // the open case proves that the test can detect a response
 		must(t, g.OpenReadOnly(t.Context()))
-		c := l.client.dial(virtual4, dbPort)
+		c := l.client.dial(vip4, dbPort)
 		if _, err := io.WriteString(c, "hold\n"); err != nil {
 			t.Fatal(err)
 		}
@@ -89,15 +89,15 @@ func TestNoByteOfALateAnswerLeaves(t *testing.T) {
 			continue
 		}
 
-		// The reset travels behind whatever has left before it.
-		l.host.do(func() error { _, err := DestroyClientSockets(t.Context(), testScope()); return err })
+		// The reset arrives after any data that was sent before it.
+		l.host.mustRun(func() error { _, err := DestroyClientSockets(t.Context(), testScope()); return err })
 		wantReset(t, c)
 	}
 }
 
-func TestTheKernelEndsTheLeaseByItself(t *testing.T) {
+func TestOpenUntil_KernelClosesGateAtExpiry(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	end := clock.Now().Add(300 * time.Millisecond)
 	must(t, g.OpenUntil(t.Context(), end))
@@ -106,19 +106,19 @@ func TestTheKernelEndsTheLeaseByItself(t *testing.T) {
 	if st.Mode == Leased && (st.Remaining <= 0 || st.Remaining > 300*time.Millisecond) {
 		t.Fatalf("state %+v just after opening for 300ms", st)
 	}
-	wantShutAfter(t, l, end)
-	if m := mode(t, g); m != Closed {
+	wantClosedAfter(t, l, end)
+	if m := gateMode(t, g); m != Closed {
 		t.Fatalf("after the lease the gate is %s, want closed", m)
 	}
 }
 
-// wantShutAfter connects again and again, and fails if an attempt that began
-// after the end of the lease gets through.
-func wantShutAfter(t *testing.T, l *lab, end cluster.Instant) {
+// wantClosedAfter connects repeatedly, and fails if an attempt that started after the end of the
+// lease succeeds.
+func wantClosedAfter(t *testing.T, l *lab, end cluster.Instant) {
 	t.Helper()
 	for {
 		begun := clock.Now()
-		c, err := l.client.tryDial(virtual4, dbPort)
+		c, err := l.client.tryDial(vip4, dbPort)
 		if err == nil {
 			c.Close()
 		}
@@ -132,90 +132,90 @@ func wantShutAfter(t *testing.T, l *lab, end cluster.Instant) {
 	}
 }
 
-// The two bounds are shown one by one: with the other one far away.
-func TestEitherBoundAloneClosesTheGate(t *testing.T) {
+// Each of the two time limits is tested alone, with the other one far in the future.
+func TestGate_EitherTimerClosesGate(t *testing.T) {
 	hour := time.Hour
 	for name, tt := range map[string]struct {
 		timeout time.Duration
-		end     time.Duration // from now, on the wall clock
+		end     time.Duration // relative to now, on the wall clock
 		want    Mode
 	}{
-		"both in the future":                            {hour, hour, Leased},
-		"a late agent: the timeout began after the end": {hour, -time.Millisecond, Closed},
-		"the wall clock was set back by an hour":        {time.Millisecond, hour, Closed},
+		"both in the future": {hour, hour, Leased},
+		"a delayed agent: the timeout started after the lease expired": {hour, -time.Millisecond, Closed},
+		"the wall clock was set back by an hour":                       {time.Millisecond, hour, Closed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
-			serve(l.host)
+			startEchoServer(l.host)
 			g := openGate(l.host, testConfig())
 			b := newBatch(g.table)
 			g.addOpen(b, Leased, tt.timeout, time.Now().Add(tt.end))
 			must(t, b.commit(t.Context(), g.nft))
 			if tt.want == Leased {
-				l.client.dial(virtual4, dbPort)
+				l.client.dial(vip4, dbPort)
 			} else {
-				until(t, "the gate is shut", func() bool { return mode(t, g) == Closed })
-				l.client.wantRefused(virtual4, dbPort)
+				waitUntil(t, "the gate is closed", func() bool { return gateMode(t, g) == Closed })
+				l.client.wantRefused(vip4, dbPort)
 			}
-			if m := mode(t, g); m != tt.want {
+			if m := gateMode(t, g); m != tt.want {
 				t.Fatalf("the gate is %s, want %s", m, tt.want)
 			}
 		})
 	}
 }
 
-func TestAnAgentStoppedBetweenComputingAndCallingDoesNotOpen(t *testing.T) {
+func TestGate_RenewalAfterPauseDoesNotOpen(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	end := clock.Now().Add(50 * time.Millisecond)
 	timeout, wallEnd, ok := kernelBounds(end)
 	if !ok {
-		t.Fatal("the test itself was stopped for 50ms")
+		t.Fatal("the test itself was paused for 50ms")
 	}
 	b := newBatch(g.table)
-	g.addOpen(b, Leased, timeout+time.Hour, wallEnd) // however much was left
+	g.addOpen(b, Leased, timeout+time.Hour, wallEnd) // the relative timeout must not matter
 	<-time.After(end.Sub(clock.Now()) + 5*time.Millisecond)
 	must(t, b.commit(t.Context(), g.nft))
-	l.client.wantRefused(virtual4, dbPort)
+	l.client.wantRefused(vip4, dbPort)
 }
 
-func TestALeaseThatHasEndedIsRefusedAndClosesTheGate(t *testing.T) {
+func TestOpenUntil_ExpiredLeaseClosesGate(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	must(t, g.OpenReadOnly(t.Context()))
-	if err := g.OpenUntil(t.Context(), clock.Now()); !errors.Is(err, ErrLate) {
-		t.Fatalf("opened for a lease that has ended: %v, want ErrLate", err)
+	if err := g.OpenUntil(t.Context(), clock.Now()); !errors.Is(err, ErrLeaseExpired) {
+		t.Fatalf("opening for an expired lease returned %v, want ErrLeaseExpired", err)
 	}
-	l.client.wantRefused(virtual4, dbPort)
-	if m := mode(t, g); m != Closed {
+	l.client.wantRefused(vip4, dbPort)
+	if m := gateMode(t, g); m != Closed {
 		t.Fatalf("the gate is %s, want closed", m)
 	}
 }
 
-func TestRenewalKeepsAConnectionThatOutlivesManyLeases(t *testing.T) {
+func TestOpenUntil_RenewalsKeepConnectionAlive(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
-	c := l.client.dial(virtual4, dbPort)
-	for range 200 { // each replaces the lease while the client talks
+	c := l.client.dial(vip4, dbPort)
+	for range 200 { // each iteration renews the lease while the client is active
 		must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
 		must(t, echo(c))
 	}
 }
 
-func TestNodesPassUnlessTheyAreCut(t *testing.T) {
+func TestCut_BlocksPeerThatPassesClosedGate(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	idle4, idle6 := l.peer.dial(own4, dbPort), l.peer.dial(own6, dbPort) // the gate is closed
-	l.peer.wantRefused(virtual4, dbPort)                                 // a client on a node's host is a client
-	l.peer.wantRefused(virtual6, dbPort)
+	l.peer.wantRefused(vip4, dbPort)                                     // a connection to the VIP is a client, even from a node's host
+	l.peer.wantRefused(vip6, dbPort)
 
 	must(t, g.Cut(t.Context(), "db2"))
-	wantReset(t, idle4) // although it said nothing
+	wantReset(t, idle4) // even though the connection is idle
 	wantReset(t, idle6)
 	l.peer.wantRefused(own4, dbPort)
 	l.peer.wantRefused(own6, dbPort)
@@ -224,26 +224,26 @@ func TestNodesPassUnlessTheyAreCut(t *testing.T) {
 	if len(st.Cut) != 1 || st.Cut[0] != "db2" {
 		t.Fatalf("cut nodes %v, want db2", st.Cut)
 	}
-	must(t, g.OpenReadOnly(t.Context())) // opening for clients does not uncut
+	must(t, g.OpenReadOnly(t.Context())) // opening the gate for clients does not undo the cut
 	l.peer.wantRefused(own4, dbPort)
 
 	must(t, g.Uncut(t.Context(), "db2"))
 	l.peer.dial(own4, dbPort)
 	if err := g.Cut(t.Context(), "nobody"); err == nil {
-		t.Fatal("cut a node that does not exist")
+		t.Fatal("Cut accepted a node that does not exist")
 	}
 }
 
-func TestABlockedSourceIsGoneAtOnceForAReceiverThatWaits(t *testing.T) {
+func TestBlock_InterruptsWaitingReceiver(t *testing.T) {
 	l := newLab(t)
-	serve(l.peer) // the old source
+	startEchoServer(l.peer) // the old source
 	g := openGate(l.host, testConfig())
 	receiver4, receiver6 := l.host.dial(peer4, dbPort), l.host.dial(peer6, dbPort)
 	other := l.host.dial(peer4, adminPort)
 	must(t, g.Block(t.Context(), netip.AddrPortFrom(peer4, dbPort), netip.AddrPortFrom(peer6, dbPort)))
 	for _, r := range []io.Reader{receiver4, receiver6} {
 		if _, err := r.Read(make([]byte, 1)); err == nil || strings.Contains(err.Error(), "timeout") {
-			t.Fatalf("the receiver reads on: %v", err)
+			t.Fatalf("the receiver was not interrupted: %v", err)
 		}
 	}
 
@@ -260,11 +260,11 @@ func TestABlockedSourceIsGoneAtOnceForAReceiverThatWaits(t *testing.T) {
 	l.host.dial(peer6, dbPort)
 }
 
-// Traffic of an established connection is cut also where its socket could not
-// be destroyed: the rules alone are looked at.
-func TestBlockedSourceResetsWhoeverSpeaks(t *testing.T) {
+// This test checks the firewall rules alone. They must stop an established connection even if its
+// socket could not be destroyed.
+func TestBlock_RulesResetEitherSender(t *testing.T) {
 	l := newLab(t)
-	srv := serve(l.peer)
+	srv := startEchoServer(l.peer)
 	g := openGate(l.host, testConfig())
 	for _, sourceSpeaks := range []bool{false, true} {
 		c := l.host.dial(peer4, dbPort)
@@ -272,7 +272,7 @@ func TestBlockedSourceResetsWhoeverSpeaks(t *testing.T) {
 			t.Fatal(err)
 		}
 		held := <-srv.accepted
-		must(t, g.setSources(t.Context(), []netip.AddrPort{netip.AddrPortFrom(peer4, dbPort)}, true))
+		must(t, g.updateBlockedSources(t.Context(), []netip.AddrPort{netip.AddrPortFrom(peer4, dbPort)}, true))
 		if sourceSpeaks {
 			if _, err := io.WriteString(held, "event\n"); err != nil {
 				t.Fatal(err)
@@ -289,15 +289,15 @@ func TestBlockedSourceResetsWhoeverSpeaks(t *testing.T) {
 	}
 }
 
-// until waits for a condition.
-func until(t testing.TB, what string, holds func() bool) {
+// waitUntil polls cond until it is true, and fails the test after a timeout.
+func waitUntil(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for !holds() {
+	for !cond() {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited %v in vain until %s", patience, what)
+			t.Fatalf("timed out after %v waiting until %s", testTimeout, what)
 		}
 		<-tick.C
 	}

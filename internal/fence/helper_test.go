@@ -19,8 +19,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// The test binary is also the agents that the tests kill: an environment
-// variable says what to do instead of testing.
+// helperVar makes the test binary act as an agent that a test can kill. Its value selects what the
+// helper does instead of running tests.
 const helperVar = "BATON_FENCE_HELPER"
 
 func TestMain(m *testing.M) {
@@ -34,8 +34,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// runHelper does what a test asked for and waits to be killed, or for the end
-// of its input.
+// runHelper performs the action that a test requested. It runs until it is killed or its standard
+// input closes.
 func runHelper(what string) error {
 	ctx := context.Background()
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
@@ -56,29 +56,29 @@ func runHelper(what string) error {
 	if err != nil {
 		return err
 	}
-	go func() { // the test is gone
+	go func() { // exit when the test process is gone
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		os.Exit(0)
 	}()
 	renew := time.NewTicker(min(lease/4, 50*time.Millisecond))
 	for {
 		end := clock.Now().Add(lease)
-		fmt.Println(int64(end)) // before it is asked for: no end is unknown to the test
-		if err := g.OpenUntil(ctx, end); err != nil && !errors.Is(err, ErrLate) {
+		fmt.Println(int64(end)) // print before renewing, so that the test knows every lease end
+		if err := g.OpenUntil(ctx, end); err != nil && !errors.Is(err, ErrLeaseExpired) {
 			return err
 		}
 		<-renew.C
 	}
 }
 
-// agent is a helper process in the host's namespace that renews a lease.
-type agent struct {
-	cmd  *exec.Cmd
-	ends chan cluster.Instant // the end of each lease that it asked for
-	last cluster.Instant      // the one read last
+// helperAgent is a helper process that renews a lease in the host's namespace.
+type helperAgent struct {
+	cmd       *exec.Cmd
+	leaseEnds chan cluster.Instant // the end of each lease that it requested
+	lastEnd   cluster.Instant      // the last value read from leaseEnds
 }
 
-func startHelper(s *space, what string) (*exec.Cmd, io.Reader) {
+func startHelper(s *namespace, what string) (*exec.Cmd, io.Reader) {
 	s.t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), helperVar+"="+what)
@@ -87,7 +87,7 @@ func startHelper(s *space, what string) (*exec.Cmd, io.Reader) {
 	must(s.t, err)
 	out, err := cmd.StdoutPipe()
 	must(s.t, err)
-	s.do(cmd.Start)
+	s.mustRun(cmd.Start)
 	s.t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = stdin.Close()
@@ -96,41 +96,40 @@ func startHelper(s *space, what string) (*exec.Cmd, io.Reader) {
 	return cmd, out
 }
 
-func startAgent(s *space, lease time.Duration) *agent {
+func startAgent(s *namespace, lease time.Duration) *helperAgent {
 	s.t.Helper()
 	cmd, out := startHelper(s, lease.String())
-	a := &agent{cmd: cmd, ends: make(chan cluster.Instant, 1024)}
+	a := &helperAgent{cmd: cmd, leaseEnds: make(chan cluster.Instant, 1024)}
 	go func() {
-		defer close(a.ends)
+		defer close(a.leaseEnds)
 		lines := bufio.NewScanner(out)
 		for lines.Scan() {
 			n, err := strconv.ParseInt(strings.TrimSpace(lines.Text()), 10, 64)
 			if err != nil {
 				return
 			}
-			a.ends <- cluster.Instant(n)
+			a.leaseEnds <- cluster.Instant(n)
 		}
 	}()
 
-	// The second line shows that the first lease is in force.
+	// The second line shows that the first lease is active.
 	for range 2 {
-		end, ok := <-a.ends
+		end, ok := <-a.leaseEnds
 		if !ok {
-			s.t.Fatal("the helper process ended at once")
+			s.t.Fatal("the helper process exited immediately")
 		}
-		a.last = end
+		a.lastEnd = end
 	}
 	return a
 }
 
-// kill ends the agent as kill -9 does, and returns the end of the last lease
-// that it can have asked for.
-func (a *agent) kill(t *testing.T) cluster.Instant {
+// kill sends SIGKILL to the agent and returns the end of the last lease that it may have requested.
+func (a *helperAgent) kill(t *testing.T) cluster.Instant {
 	t.Helper()
 	must(t, a.cmd.Process.Kill())
-	for end := range a.ends { // until its output ends with it
-		a.last = end
+	for end := range a.leaseEnds { // drain the output until the process has exited
+		a.lastEnd = end
 	}
 	_ = a.cmd.Wait()
-	return a.last
+	return a.lastEnd
 }

@@ -9,58 +9,58 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// Hold keeps clients waiting, for the moment of a planned switch. What they send is
-// dropped, not refused: their kernels send it again, so that they go on as if nothing
-// had been if the switch is called off (Resume). With answers false nothing that the
-// server says leaves any more either: whatever was committed by then and not answered
-// is answered to nobody.
+// Hold makes clients wait during a switchover. Their packets are dropped, not rejected, so their
+// kernels retransmit them and the clients continue normally if the switchover is canceled (see
+// Resume). If passResponses is false, the server's responses are dropped too, so a commit that has
+// not been acknowledged by then is never acknowledged to the client.
 //
-// Who connects meanwhile is let in by the kernel and hears nothing yet, unless Delay keeps
-// him outside: a dropped SYN would be sent again only after a second.
+// Unless DelayNewConns is active, the kernel still accepts new connections, which receive no data
+// yet. A dropped SYN would be retransmitted only after a second.
 //
-// It ends with the lease, whose renewals extend it (OpenUntil), in a gate that is
-// closed. A gate that is not open for a lease stays as it is.
-func (g *Gate) Hold(ctx context.Context, answers bool) error {
+// The hold lasts as long as the lease, which OpenUntil extends. When the lease expires, the gate
+// closes. Hold does nothing if the gate is not open for a lease.
+func (g *Gate) Hold(ctx context.Context, passResponses bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.want.mode != Leased && !g.want.mode.holds() {
+	if g.desired.mode != Leased && !g.desired.mode.isHolding() {
 		return nil
 	}
-	if g.want.mode = Held; answers {
-		g.want.mode = Asking
+	if g.desired.mode = Held; passResponses {
+		g.desired.mode = RequestsHeld
 	}
 	return g.apply(ctx, "hold clients")
 }
 
-// Resume lets through again whom Hold has kept waiting, until the lease ends. A gate
-// that has been closed or opened otherwise since then stays as it is.
+// Resume ends a Hold and lets clients pass again until the lease expires. It does nothing if the
+// gate's mode has changed since.
 func (g *Gate) Resume(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.want.mode.holds() {
+	if !g.desired.mode.isHolding() {
 		return nil
 	}
-	g.want.mode = Leased
-	return g.apply(context.WithoutCancel(ctx), "let clients go on")
+	g.desired.mode = Leased
+	return g.apply(context.WithoutCancel(ctx), "resume clients")
 }
 
-// holdRules let pass what carries neither a request nor an answer.
+// holdRules returns rules that accept packets without a request or response: SYN, RST and bare
+// ACKs.
 func holdRules() []rule {
-	rules := []rule{{chainUntil, untilConnect, seq(hasFlag(flagSYN|flagRST), verdict(expr.VerdictAccept))}}
-	// Without data a packet is as long as its headers. Those of TCP have no options, or
-	// time stamps; others are dropped, and sent again.
-	for _, f := range families() {
+	rules := []rule{{chainUntil, commentSYNOrRST, concatExprs(matchTCPFlags(flagSYN|flagRST), verdict(expr.VerdictAccept))}}
+	// A packet without data is as long as its headers. The rules cover TCP headers without options
+	// or with timestamps. Other packets are dropped and retransmitted.
+	for _, f := range ipFamilies() {
 		for _, words := range []byte{5, 8} {
-			length := f.header + 4*uint32(words)
-			rules = append(rules, rule{chainUntil, untilBare,
-				seq(f.is(), headerWords(words), ofLength(length), verdict(expr.VerdictAccept))})
+			length := f.headerLen + 4*uint32(words)
+			rules = append(rules, rule{chainUntil, commentBareACK,
+				concatExprs(f.matchFamily(), matchTCPHeaderWords(words), matchPacketLength(length), verdict(expr.VerdictAccept))})
 		}
 	}
 	return rules
 }
 
-// headerWords matches the length of the TCP header, in units of four bytes.
-func headerWords(n byte) []expr.Any {
+// matchTCPHeaderWords matches the length of the TCP header, in units of four bytes.
+func matchTCPHeaderWords(n byte) []expr.Any {
 	const offset, mask = 12, 0xf0
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 1},
@@ -69,39 +69,39 @@ func headerWords(n byte) []expr.Any {
 	}
 }
 
-// ofLength matches the length of the whole IP packet.
-func ofLength(n uint32) []expr.Any {
+// matchPacketLength matches the length of the whole IP packet.
+func matchPacketLength(n uint32) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyLEN, Register: 1},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, n)},
 	}
 }
 
-// Unread counts the clients' connections on which something has arrived that the
-// server has not read yet. It works in the network namespace of the calling thread.
-func Unread(ctx context.Context, scope Scope) (n int, err error) {
-	err = eachClient(ctx, scope, false, func(s diagSocket) {
+// CountUnreadConns counts the client connections with received data that the server has not read
+// yet. It works in the network namespace of the calling thread.
+func CountUnreadConns(ctx context.Context, scope Scope) (n int, err error) {
+	err = forEachClient(ctx, scope, false, func(s diagSocket) {
 		if s.unread > 0 {
 			n++
 		}
 	})
 	if err != nil {
-		return 0, fmt.Errorf("look for unread requests on ports %v: %w", scope.Ports, err)
+		return 0, fmt.Errorf("count connections with unread requests on ports %v: %w", scope.Ports, err)
 	}
 	return n, nil
 }
 
-// Speechless counts the clients' connections that are younger than that, and on which the client
-// has not said anything yet: it is about to log in. It works in the network namespace of the
+// CountPreLoginConns counts the client connections younger than maxAge on which the client has not
+// sent any data yet. Such clients are about to log in. It works in the network namespace of the
 // calling thread.
-func Speechless(ctx context.Context, scope Scope, younger time.Duration) (n int, err error) {
-	err = eachClient(ctx, scope, true, func(s diagSocket) {
-		if len(s.info) >= infoReceived+8 && binary.NativeEndian.Uint64(s.info[infoReceived:]) == 0 && s.heard() < younger {
+func CountPreLoginConns(ctx context.Context, scope Scope, maxAge time.Duration) (n int, err error) {
+	err = forEachClient(ctx, scope, true, func(s diagSocket) {
+		if len(s.info) >= infoReceived+8 && binary.NativeEndian.Uint64(s.info[infoReceived:]) == 0 && s.sinceLastData() < maxAge {
 			n++
 		}
 	})
 	if err != nil {
-		return 0, fmt.Errorf("look for new connections on ports %v: %w", scope.Ports, err)
+		return 0, fmt.Errorf("count new connections on ports %v: %w", scope.Ports, err)
 	}
 	return n, nil
 }

@@ -23,13 +23,13 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// The tests' network: a database host, another node of the cluster, and a host
-// of clients, each in a nameless network namespace that vanishes with the test.
+// lab is the test network: a database host, another node of the cluster, and a client host. Each is
+// an anonymous network namespace that disappears with the test.
 //
 //	peer 10.77.1.2 ── 10.77.1.1 host 10.77.2.1 ── 10.77.2.3 client
-//	                  virtual 10.77.9.9, fd77:9::9
+//	                  VIPs 10.77.9.9, fd77:9::9
 type lab struct {
-	host, peer, client *space
+	host, peer, client *namespace
 }
 
 const (
@@ -38,57 +38,57 @@ const (
 )
 
 var (
-	own4, own6         = netip.MustParseAddr("10.77.1.1"), netip.MustParseAddr("fd77:1::1")
-	peer4, peer6       = netip.MustParseAddr("10.77.1.2"), netip.MustParseAddr("fd77:1::2")
-	virtual4, virtual6 = netip.MustParseAddr("10.77.9.9"), netip.MustParseAddr("fd77:9::9")
-	client4            = netip.MustParseAddr("10.77.2.3")
-	loopback4          = netip.MustParseAddr("127.0.0.1")
-	loopback6          = netip.MustParseAddr("::1")
+	own4, own6   = netip.MustParseAddr("10.77.1.1"), netip.MustParseAddr("fd77:1::1")
+	peer4, peer6 = netip.MustParseAddr("10.77.1.2"), netip.MustParseAddr("fd77:1::2")
+	vip4, vip6   = netip.MustParseAddr("10.77.9.9"), netip.MustParseAddr("fd77:9::9")
+	client4      = netip.MustParseAddr("10.77.2.3")
+	loopback4    = netip.MustParseAddr("127.0.0.1")
+	loopback6    = netip.MustParseAddr("::1")
 )
 
-// patience is how long a test waits for something that must happen.
-const patience = 20 * time.Second
+// testTimeout is how long a test waits for an expected event.
+const testTimeout = 20 * time.Second
 
 func testScope() Scope {
 	return Scope{
-		Ports: []uint16{dbPort, adminPort},
-		Own:   []netip.Addr{own4, own6},
-		Peers: map[cluster.NodeName][]netip.Addr{"db2": {peer4, peer6}},
+		Ports:    []uint16{dbPort, adminPort},
+		OwnAddrs: []netip.Addr{own4, own6},
+		Peers:    map[cluster.NodeName][]netip.Addr{"db2": {peer4, peer6}},
 	}
 }
 
 func testConfig() GateConfig { return GateConfig{Cluster: "bfe-test", Scope: testScope()} }
 
-// space is a network namespace.
-type space struct {
+// namespace is a network namespace.
+type namespace struct {
 	t  testing.TB
 	ns netns.NsHandle
 }
 
-func needRoot(t testing.TB) {
+func requireRoot(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: needs root, for network namespaces and nftables")
 	}
 }
 
-func newSpace(t testing.TB) *space {
+func newNamespace(t testing.TB) *namespace {
 	t.Helper()
-	needRoot(t)
-	s := &space{t: t}
+	requireRoot(t)
+	s := &namespace{t: t}
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends here
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		ns, err := netns.New()
 		s.ns = ns
 		done <- err
 	}()
 
 	if err := <-done; err != nil {
-		t.Skipf("NOT TESTED: needs the right to make network namespaces: %v", err)
+		t.Skipf("NOT TESTED: needs permission to create network namespaces: %v", err)
 	}
 	t.Cleanup(func() { s.ns.Close() })
-	s.do(func() error {
+	s.mustRun(func() error {
 		lo, err := netlink.LinkByName("lo")
 		if err != nil {
 			return err
@@ -98,11 +98,11 @@ func newSpace(t testing.TB) *space {
 	return s
 }
 
-// try runs f on a thread that is in the namespace.
-func (s *space) try(f func() error) error {
+// run calls f on a thread in the namespace.
+func (s *namespace) run(f func() error) error {
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends here
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		if err := netns.Set(s.ns); err != nil {
 			done <- err
 			return
@@ -112,27 +112,27 @@ func (s *space) try(f func() error) error {
 	return <-done
 }
 
-// do is try for what must succeed.
-func (s *space) do(f func() error) {
+// mustRun is like run, but fails the test on error.
+func (s *namespace) mustRun(f func() error) {
 	s.t.Helper()
-	if err := s.try(f); err != nil {
+	if err := s.run(f); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
 func newLab(t testing.TB) *lab {
 	t.Helper()
-	l := &lab{host: newSpace(t), peer: newSpace(t), client: newSpace(t)}
-	l.wire(l.peer, "1", "2")
-	l.wire(l.client, "2", "3")
-	l.host.do(func() error { return addAddrs("lo", virtual4.String()+"/32", virtual6.String()+"/128") })
+	l := &lab{host: newNamespace(t), peer: newNamespace(t), client: newNamespace(t)}
+	l.connectToHost(l.peer, "1", "2")
+	l.connectToHost(l.client, "2", "3")
+	l.host.mustRun(func() error { return addAddrs("lo", vip4.String()+"/32", vip6.String()+"/128") })
 	return l
 }
 
-// wire connects a space with the host over network 10.77.net.0/24.
-func (l *lab) wire(other *space, net, last string) {
+// connectToHost connects a namespace to the host over the network 10.77.net.0/24.
+func (l *lab) connectToHost(other *namespace, net, last string) {
 	l.host.t.Helper()
-	l.host.do(func() error {
+	l.host.mustRun(func() error {
 		veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "h" + net}, PeerName: "eth0",
 			PeerNamespace: netlink.NsFd(int(other.ns))}
 		if err := netlink.LinkAdd(veth); err != nil {
@@ -141,7 +141,7 @@ func (l *lab) wire(other *space, net, last string) {
 		return addAddrs("h"+net, "10.77."+net+".1/24", "fd77:"+net+"::1/64")
 	})
 
-	other.do(func() error {
+	other.mustRun(func() error {
 		if err := addAddrs("eth0", "10.77."+net+"."+last+"/24", "fd77:"+net+"::"+last+"/64"); err != nil {
 			return err
 		}
@@ -185,14 +185,14 @@ func addAddrs(ifname string, addrs ...string) error {
 	return nil
 }
 
-// sh runs a command in the namespace and returns what it prints.
-func (s *space) sh(args ...string) string {
+// runCommand runs a command in the namespace and returns its output.
+func (s *namespace) runCommand(args ...string) string {
 	s.t.Helper()
 	if _, err := exec.LookPath(args[0]); err != nil {
 		s.t.Skipf("NOT TESTED: needs %s", args[0])
 	}
 	var out []byte
-	if err := s.try(func() (err error) {
+	if err := s.run(func() (err error) {
 		out, err = exec.Command(args[0],
 			args[1:]...).CombinedOutput()
 		return err
@@ -202,18 +202,18 @@ func (s *space) sh(args ...string) string {
 	return string(out)
 }
 
-// server answers each line with the same line. It stands in for a database.
-type server struct {
-	accepted chan net.Conn // connections that have said "hold"
+// echoServer echoes each line. It stands in for a database server.
+type echoServer struct {
+	accepted chan net.Conn // connections on which the client has sent "hold"
 }
 
-// serve listens like a database: [::] on dbPort, 0.0.0.0 on adminPort.
-func serve(s *space) *server {
+// startEchoServer listens like a database server: on [::] for dbPort, and on 0.0.0.0 for adminPort.
+func startEchoServer(s *namespace) *echoServer {
 	s.t.Helper()
-	srv := &server{accepted: make(chan net.Conn, 16)}
+	srv := &echoServer{accepted: make(chan net.Conn, 16)}
 	for network, port := range map[string]int{"tcp": dbPort, "tcp4": adminPort} {
 		var ln net.Listener
-		s.do(func() (err error) {
+		s.mustRun(func() (err error) {
 			lc := net.ListenConfig{KeepAlive: -1}
 			ln, err = lc.Listen(context.Background(), network, fmt.Sprintf(":%d", port))
 			return err
@@ -224,18 +224,18 @@ func serve(s *space) *server {
 	return srv
 }
 
-func (srv *server) accept(t testing.TB, ln net.Listener) {
+func (srv *echoServer) accept(t testing.TB, ln net.Listener) {
 	for {
 		c, err := ln.Accept()
 		if err != nil {
 			return
 		}
 		t.Cleanup(func() { c.Close() })
-		go srv.answer(c)
+		go srv.handleConn(c)
 	}
 }
 
-func (srv *server) answer(c net.Conn) {
+func (srv *echoServer) handleConn(c net.Conn) {
 	r := bufio.NewReader(c)
 	for {
 		line, err := r.ReadString('\n')
@@ -244,7 +244,7 @@ func (srv *server) answer(c net.Conn) {
 			return
 		}
 		if line == "hold\n" {
-			srv.accepted <- c // its answer, and its end, are the test's business
+			srv.accepted <- c // the test sends the response and closes the connection
 			return
 		}
 		if _, err := io.WriteString(c, line); err != nil {
@@ -254,26 +254,27 @@ func (srv *server) answer(c net.Conn) {
 	}
 }
 
-func (s *space) tryDial(to netip.Addr, port int) (net.Conn, error) {
+func (s *namespace) tryDial(to netip.Addr, port int) (net.Conn, error) {
 	var c net.Conn
-	err := s.try(func() (err error) {
-		// Without keepalive: a probe would find out what the test wants to see told.
-		d := net.Dialer{Timeout: patience, KeepAlive: -1}
+	err := s.run(func() (err error) {
+		// Disable keepalive, because a probe would cause the reset that the test expects from the
+		// code.
+		d := net.Dialer{Timeout: testTimeout, KeepAlive: -1}
 		c, err = d.Dial("tcp", netip.AddrPortFrom(to, uint16(port)).String())
 		return err
 	})
 	return c, err
 }
 
-// dial connects and says one line, so that the server has taken the connection.
-func (s *space) dial(to netip.Addr, port int) net.Conn {
+// dial connects and exchanges one line, which ensures that the server has accepted the connection.
+func (s *namespace) dial(to netip.Addr, port int) net.Conn {
 	s.t.Helper()
 	c, err := s.tryDial(to, port)
 	if err != nil {
 		s.t.Fatalf("connect to %v port %d: %v", to, port, err)
 	}
 	s.t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(testTimeout))
 	if err := echo(c); err != nil {
 		s.t.Fatalf("talk to %v port %d: %v", to, port, err)
 	}
@@ -289,10 +290,10 @@ func echo(c net.Conn) error {
 	return err
 }
 
-// wantRefused fails unless a new connection is reset at once: by an answer to
-// its first SYN, not to a later one. It may try again: the first SYN to a neighbour waits
-// for its hardware address, on a busy machine for longer than a retransmission does.
-func (s *space) wantRefused(to netip.Addr, port int) {
+// wantRefused fails unless a new connection is reset in response to its first SYN, without a
+// retransmission. It retries, because on a busy machine the address resolution for the first SYN
+// can take longer than the retransmission timeout.
+func (s *namespace) wantRefused(to netip.Addr, port int) {
 	s.t.Helper()
 	var n int
 	for range 5 {
@@ -314,9 +315,9 @@ func (s *space) wantRefused(to netip.Addr, port int) {
 }
 
 // synRetransmissions reads TcpExt TCPSynRetrans of the namespace.
-func (s *space) synRetransmissions() (n int) {
+func (s *namespace) synRetransmissions() (n int) {
 	s.t.Helper()
-	s.do(func() error {
+	s.mustRun(func() error {
 		b, err := os.ReadFile("/proc/thread-self/net/netstat")
 		if err != nil {
 			return err
@@ -333,10 +334,10 @@ func (s *space) synRetransmissions() (n int) {
 	return n
 }
 
-// wantReset fails unless the connection ends by a reset, without a byte.
+// wantReset fails unless the connection is reset without receiving any data.
 func wantReset(t testing.TB, c net.Conn) {
 	t.Helper()
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(testTimeout))
 	b := make([]byte, 64)
 	n, err := c.Read(b)
 	if n != 0 {
@@ -347,7 +348,7 @@ func wantReset(t testing.TB, c net.Conn) {
 	}
 }
 
-func openGate(s *space, cfg GateConfig) *Gate {
+func openGate(s *namespace, cfg GateConfig) *Gate {
 	s.t.Helper()
 	g, err := tryOpenGate(s, cfg)
 	if err != nil {
@@ -356,12 +357,12 @@ func openGate(s *space, cfg GateConfig) *Gate {
 		}
 		s.t.Fatal(err)
 	}
-	s.t.Cleanup(g.Leave)
+	s.t.Cleanup(g.Detach)
 	return g
 }
 
-func tryOpenGate(s *space, cfg GateConfig) (g *Gate, err error) {
-	err = s.try(func() (err error) { g, err = Open(context.Background(), cfg, testLog(s.t)); return err })
+func tryOpenGate(s *namespace, cfg GateConfig) (g *Gate, err error) {
+	err = s.run(func() (err error) { g, err = Open(context.Background(), cfg, testLog(s.t)); return err })
 	return g, err
 }
 
@@ -369,7 +370,7 @@ func testLog(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo}))
 }
 
-func mode(t testing.TB, g *Gate) Mode {
+func gateMode(t testing.TB, g *Gate) Mode {
 	t.Helper()
 	st, err := g.State(t.Context())
 	if err != nil {

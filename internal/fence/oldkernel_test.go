@@ -11,12 +11,12 @@ import (
 )
 
 func TestCheck_OldKernels(t *testing.T) {
-	s := newSpace(t)
+	s := newNamespace(t)
 	for lacks, want := range map[nlconn.Feature]error{
 		nlconn.SetConcat: nil, nlconn.MetaTime: ErrIncomplete, nlconn.FilterChain: ErrUnavailable,
 	} {
 		t.Setenv(nlconn.LacksVariable, string(lacks))
-		err := s.try(func() error { return Check(t.Context(), testConfig()) })
+		err := s.run(func() error { return Check(t.Context(), testConfig()) })
 		if !errors.Is(err, want) || errors.Is(err, ErrIncomplete) && errors.Is(err, ErrUnavailable) {
 			t.Errorf("without %s: %v, want %v", lacks, err, want)
 		}
@@ -25,14 +25,14 @@ func TestCheck_OldKernels(t *testing.T) {
 
 func TestGate_WithoutSetConcatIsAdoptedOpen(t *testing.T) {
 	t.Setenv(nlconn.LacksVariable, string(nlconn.SetConcat))
-	s := newSpace(t)
+	s := newNamespace(t)
 	g := openGate(s, testConfig())
 	if err := errors.Join(g.OpenUntil(t.Context(), clock.Now().Add(time.Hour)),
 		g.Block(t.Context(), netip.MustParseAddrPort("10.0.0.2:3306"))); err != nil {
 		t.Fatal(err)
 	}
-	g.Leave()
-	if m := mode(t, openGate(s, testConfig())); m != Leased {
+	g.Detach()
+	if m := gateMode(t, openGate(s, testConfig())); m != Leased {
 		t.Errorf("the next agent finds the gate %s, want %s", m, Leased)
 	}
 }

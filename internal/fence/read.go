@@ -16,25 +16,27 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// tableInfo is what the kernel says of one table of family inet.
+// tableInfo is the kernel's description of one table of the inet family.
 type tableInfo struct {
 	present bool
 	flags   uint32
-	owner   uint32 // netlink port of the living socket that owns it, 0 if none does
+	owner   uint32 // netlink port of the owning socket; 0 if there is no owner
 }
 
-// dumpNft hands the attributes of each answer to f. Only family inet is read.
-func dumpNft(ctx context.Context, c *nlconn.Conn, kind int, ask func(*netlink.AttributeEncoder),
+// dumpNft runs an nftables dump and calls f with the attributes of each response. It reads only the
+// inet family.
+func dumpNft(ctx context.Context, c *nlconn.Conn, kind int, encodeRequest func(*netlink.AttributeEncoder),
 	f func(*netlink.AttributeDecoder) error) error {
-	req, err := nftMessage(kind, netlink.Dump, ask)
+	req, err := nftMessage(kind, netlink.Dump, encodeRequest)
 	if err != nil {
 		return err
 	}
-	return c.Ask(ctx, req, attributes(f))
+	return c.Ask(ctx, req, inetAttributeHandler(f))
 }
 
-// attributes hands what stands in an answer about family inet to f.
-func attributes(f func(*netlink.AttributeDecoder) error) func(body []byte) error {
+// inetAttributeHandler returns a response handler that calls f with the attributes of each message
+// of the inet family.
+func inetAttributeHandler(f func(*netlink.AttributeDecoder) error) func(body []byte) error {
 	const genmsg = 4 // struct nfgenmsg
 	return func(body []byte) error {
 		if len(body) < genmsg || body[0] != unix.NFPROTO_INET {
@@ -42,7 +44,7 @@ func attributes(f func(*netlink.AttributeDecoder) error) func(body []byte) error
 		}
 		ad, err := netlink.NewAttributeDecoder(body[genmsg:])
 		if err != nil {
-			return fmt.Errorf("decode answer: %w", err)
+			return fmt.Errorf("decode netlink response: %w", err)
 		}
 		ad.ByteOrder = binary.BigEndian
 		if err := f(ad); err != nil {
@@ -52,8 +54,8 @@ func attributes(f func(*netlink.AttributeDecoder) error) func(body []byte) error
 	}
 }
 
-// findTable looks for a table by its name. Among all the tables of a host it might be
-// looked for in vain, as long as others change theirs.
+// findTable looks up a table by name. It does not list all tables, because such a list can be
+// incomplete while other processes change their tables.
 func findTable(ctx context.Context, c *nlconn.Conn, name string) (tableInfo, error) {
 	req, err := nftMessage(unix.NFT_MSG_GETTABLE, netlink.Acknowledge, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_TABLE_NAME, name)
@@ -63,7 +65,7 @@ func findTable(ctx context.Context, c *nlconn.Conn, name string) (tableInfo, err
 	}
 
 	var found tableInfo
-	err = c.Ask(ctx, req, attributes(func(ad *netlink.AttributeDecoder) error {
+	err = c.Ask(ctx, req, inetAttributeHandler(func(ad *netlink.AttributeDecoder) error {
 		found.present = true
 		for ad.Next() {
 			switch ad.Type() {
@@ -83,14 +85,14 @@ func findTable(ctx context.Context, c *nlconn.Conn, name string) (tableInfo, err
 
 func dumpChains(ctx context.Context, c *nlconn.Conn, table string) ([]chain, error) {
 	var chains []chain
-	ask := func(ae *netlink.AttributeEncoder) { ae.String(unix.NFTA_CHAIN_TABLE, table) }
-	err := dumpNft(ctx, c, unix.NFT_MSG_GETCHAIN, ask, func(ad *netlink.AttributeDecoder) error {
+	encodeRequest := func(ae *netlink.AttributeEncoder) { ae.String(unix.NFTA_CHAIN_TABLE, table) }
+	err := dumpNft(ctx, c, unix.NFT_MSG_GETCHAIN, encodeRequest, func(ad *netlink.AttributeDecoder) error {
 		var got chain
-		var of string
+		var tableName string
 		for ad.Next() {
 			switch ad.Type() {
 			case unix.NFTA_CHAIN_TABLE:
-				of = ad.String()
+				tableName = ad.String()
 			case unix.NFTA_CHAIN_NAME:
 				got.name = ad.String()
 			case unix.NFTA_CHAIN_HOOK:
@@ -109,7 +111,7 @@ func dumpChains(ctx context.Context, c *nlconn.Conn, table string) ([]chain, err
 			}
 		}
 
-		if of == table { // the kernel does not filter chains
+		if tableName == table { // the kernel does not filter chains by table
 			chains = append(chains, got)
 		}
 		return nil
@@ -118,23 +120,23 @@ func dumpChains(ctx context.Context, c *nlconn.Conn, table string) ([]chain, err
 	return chains, err
 }
 
-// seenRule is a rule as the kernel holds it.
-type seenRule struct {
+// kernelRule is a rule as read from the kernel.
+type kernelRule struct {
 	chain, comment string
-	names          string // of its expressions, in order
-	cmp            []byte // what its last comparison compares with
+	exprList       string // the names of its expressions, in order
+	lastCmpData    []byte // the operand of its last comparison
 }
 
-func dumpRules(ctx context.Context, c *nlconn.Conn, table string) ([]seenRule, error) {
-	var rules []seenRule
-	ask := func(ae *netlink.AttributeEncoder) { ae.String(unix.NFTA_RULE_TABLE, table) }
-	err := dumpNft(ctx, c, unix.NFT_MSG_GETRULE, ask, func(ad *netlink.AttributeDecoder) error {
-		var got seenRule
-		var of string
+func dumpRules(ctx context.Context, c *nlconn.Conn, table string) ([]kernelRule, error) {
+	var rules []kernelRule
+	encodeRequest := func(ae *netlink.AttributeEncoder) { ae.String(unix.NFTA_RULE_TABLE, table) }
+	err := dumpNft(ctx, c, unix.NFT_MSG_GETRULE, encodeRequest, func(ad *netlink.AttributeDecoder) error {
+		var got kernelRule
+		var tableName string
 		for ad.Next() {
 			switch ad.Type() {
 			case unix.NFTA_RULE_TABLE:
-				of = ad.String()
+				tableName = ad.String()
 			case unix.NFTA_RULE_CHAIN:
 				got.chain = ad.String()
 			case unix.NFTA_RULE_USERDATA:
@@ -144,7 +146,7 @@ func dumpRules(ctx context.Context, c *nlconn.Conn, table string) ([]seenRule, e
 			}
 		}
 
-		if of == table {
+		if tableName == table {
 			rules = append(rules, got)
 		}
 		return nil
@@ -152,7 +154,7 @@ func dumpRules(ctx context.Context, c *nlconn.Conn, table string) ([]seenRule, e
 	return rules, err
 }
 
-func (r *seenRule) decodeExprs(list *netlink.AttributeDecoder) error {
+func (r *kernelRule) decodeExprs(list *netlink.AttributeDecoder) error {
 	var names []string
 	for list.Next() {
 		list.Nested(func(ad *netlink.AttributeDecoder) error {
@@ -168,18 +170,18 @@ func (r *seenRule) decodeExprs(list *netlink.AttributeDecoder) error {
 					if err := expr.Unmarshal(unix.NFPROTO_INET, ad.Bytes(), &cmp); err != nil {
 						return err
 					}
-					r.cmp = cmp.Data
+					r.lastCmpData = cmp.Data
 				}
 			}
 			return nil
 		})
 	}
 
-	r.names = strings.Join(names, " ")
+	r.exprList = strings.Join(names, " ")
 	return nil
 }
 
-// exprNames names the expressions of a rule as the kernel does.
+// exprNames returns the kernel's names for the expressions of a rule, separated by spaces.
 func exprNames(exprs []expr.Any) string {
 	names := make([]string, len(exprs))
 	for i, e := range exprs {
@@ -193,27 +195,28 @@ func exprNames(exprs []expr.Any) string {
 	return strings.Join(names, " ")
 }
 
-// seenElement is one element of a set; expires is what is left of its timeout.
-type seenElement struct {
+// kernelElement is a set element as read from the kernel. expires is the remaining part of its
+// timeout.
+type kernelElement struct {
 	key     []byte
 	timeout time.Duration
 	expires time.Duration
 }
 
-func dumpElements(ctx context.Context, c *nlconn.Conn, table, setName string) ([]seenElement, error) {
-	var elems []seenElement
-	ask := func(ae *netlink.AttributeEncoder) {
+func dumpElements(ctx context.Context, c *nlconn.Conn, table, setName string) ([]kernelElement, error) {
+	var elems []kernelElement
+	encodeRequest := func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_ELEM_LIST_TABLE, table)
 		ae.String(unix.NFTA_SET_ELEM_LIST_SET, setName)
 	}
-	err := dumpNft(ctx, c, unix.NFT_MSG_GETSETELEM, ask, func(ad *netlink.AttributeDecoder) error {
+	err := dumpNft(ctx, c, unix.NFT_MSG_GETSETELEM, encodeRequest, func(ad *netlink.AttributeDecoder) error {
 		for ad.Next() {
 			if ad.Type() != unix.NFTA_SET_ELEM_LIST_ELEMENTS {
 				continue
 			}
 			ad.Nested(func(list *netlink.AttributeDecoder) error {
 				for list.Next() {
-					var e seenElement
+					var e kernelElement
 					list.Nested(e.decode)
 					elems = append(elems, e)
 				}
@@ -225,7 +228,7 @@ func dumpElements(ctx context.Context, c *nlconn.Conn, table, setName string) ([
 	return elems, err
 }
 
-func (e *seenElement) decode(ad *netlink.AttributeDecoder) error {
+func (e *kernelElement) decode(ad *netlink.AttributeDecoder) error {
 	for ad.Next() {
 		switch ad.Type() {
 		case unix.NFTA_SET_ELEM_KEY:

@@ -14,32 +14,32 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// The names in the table. An administrator reads them in `nft list ruleset`.
+// The names of the chains and sets. Operators see them in `nft list ruleset`.
 const (
-	chainInput    = "input"    // base chain: everything that arrives for this host
-	chainOutput   = "output"   // base chain: everything that this host sends
-	chainRequests = "requests" // what arrives for the database port
-	chainAnswers  = "answers"  // what leaves the database port
-	chainNodeIn   = "node-requests"
-	chainNodeOut  = "node-answers"
-	chainBlocked  = "blocked" // between this host and a source it must not receive from
-	chainUntil    = "until"   // holds the one rule with the absolute end of the lease
+	chainInput     = "input"    // base chain for all incoming packets
+	chainOutput    = "output"   // base chain for all outgoing packets
+	chainRequests  = "requests" // packets to the database port
+	chainResponses = "answers"  // packets from the database port
+	chainNodeIn    = "node-requests"
+	chainNodeOut   = "node-answers"
+	chainBlocked   = "blocked" // packets between this host and a blocked replication source
+	chainUntil     = "until"   // contains the rule with the absolute end of the lease
 
 	setPorts = "ports" // the database ports
-	setOpen  = "open"  // holds "tcp" while clients may pass; the element's timeout is what is left of the lease
+	setOpen  = "open"  // contains "tcp" while clients may pass; the element's timeout is the remaining lease
 )
 
-// sets by address family
+// These sets exist once for each address family.
 const (
-	setOwn     = "own"     // this node's own addresses, never virtual ones
+	setOwn     = "own"     // this node's own addresses, never VIPs
 	setNodes   = "nodes"   // the other nodes of the cluster
-	setCut     = "cut"     // nodes whose replication from here is cut
-	setSources = "sources" // address and port that this host must not replicate from
-	setDelayed = "delayed" // addresses to which nobody new connects for the moment; see Delay
+	setCut     = "cut"     // nodes that must not replicate from this server
+	setSources = "sources" // addresses and ports that this host must not replicate from
+	setDelayed = "delayed" // addresses whose new connections are delayed; see DelayNewConns
 )
 
-// gatePriority puts the gate before the usual filter chains (0): a host's own
-// firewall that drops what we would reset would cost the client a second.
+// gatePriority runs the gate before the usual filter chains (priority 0). If the host's own
+// firewall dropped a packet that the gate would reset, the client would lose a second.
 const gatePriority = -10
 
 type chain struct {
@@ -49,7 +49,7 @@ type chain struct {
 	priority int32
 }
 
-type set struct {
+type setSpec struct {
 	name  string
 	key   nftables.SetDatatype
 	flags uint32
@@ -61,26 +61,26 @@ type rule struct {
 	exprs   []expr.Any
 }
 
-// family is what differs between IPv4 and IPv6 in a rule.
-type family struct {
-	suffix    string
-	nfproto   byte
-	addr      nftables.SetDatatype
-	saddr     uint32 // offset of the source address in the network header
-	daddr     uint32
-	addrLen   uint32
-	header    uint32 // how long the network header is, without options
-	registers uint32 // 32-bit registers that an address takes
+// ipFamily holds the rule parameters that differ between IPv4 and IPv6.
+type ipFamily struct {
+	familySuffix string
+	nfproto      byte
+	addr         nftables.SetDatatype
+	saddr        uint32 // offset of the source address in the network header
+	daddr        uint32
+	addrLen      uint32
+	headerLen    uint32 // length of the network header without options
+	registers    uint32 // number of 32-bit registers that an address needs
 }
 
-func families() []family {
-	return []family{
+func ipFamilies() []ipFamily {
+	return []ipFamily{
 		{"4", unix.NFPROTO_IPV4, nftables.TypeIPAddr, 12, 16, 4, 20, 1},
 		{"6", unix.NFPROTO_IPV6, nftables.TypeIP6Addr, 8, 24, 16, 40, 4},
 	}
 }
 
-func suffix(a netip.Addr) string {
+func familySuffix(a netip.Addr) string {
 	if a.Is4() {
 		return "4"
 	}
@@ -94,113 +94,113 @@ func gateChains() []chain {
 		{name: chainNodeOut},
 		{name: chainBlocked},
 		{name: chainRequests},
-		{name: chainAnswers},
+		{name: chainResponses},
 		{name: chainInput, base: true, hook: unix.NF_INET_LOCAL_IN, priority: gatePriority},
 		{name: chainOutput, base: true, hook: unix.NF_INET_LOCAL_OUT, priority: gatePriority},
 	}
 }
 
-func gateSets() []set {
-	sets := []set{
+func gateSets() []setSpec {
+	sets := []setSpec{
 		{name: setPorts, key: nftables.TypeInetService},
 		{name: setOpen, key: nftables.TypeInetProto, flags: unix.NFT_SET_TIMEOUT},
 	}
-	for _, f := range families() {
+	for _, f := range ipFamilies() {
 		sets = append(sets,
-			set{name: setOwn + f.suffix, key: f.addr},
-			set{name: setNodes + f.suffix, key: f.addr},
-			set{name: setCut + f.suffix, key: f.addr},
-			set{name: setDelayed + f.suffix, key: f.addr, flags: unix.NFT_SET_TIMEOUT},
-			set{name: setSources + f.suffix, key: nftables.MustConcatSetType(f.addr, nftables.TypeInetService),
+			setSpec{name: setOwn + f.familySuffix, key: f.addr},
+			setSpec{name: setNodes + f.familySuffix, key: f.addr},
+			setSpec{name: setCut + f.familySuffix, key: f.addr},
+			setSpec{name: setDelayed + f.familySuffix, key: f.addr, flags: unix.NFT_SET_TIMEOUT},
+			setSpec{name: setSources + f.familySuffix, key: nftables.MustConcatSetType(f.addr, nftables.TypeInetService),
 				flags: nftSetConcat},
 		)
 	}
 	return sets
 }
 
-// gateRules are all rules but the one in chainUntil.
+// gateRules returns all rules except those in chainUntil.
 func gateRules() []rule {
 	rules := []rule{
-		{chainInput, "to the database", seq(isTCP(), inSet(dport(), setPorts), jump(expr.VerdictGoto, chainRequests))},
-		{chainOutput, "from the database", seq(isTCP(), inSet(sport(), setPorts), jump(expr.VerdictGoto, chainAnswers))},
-		// The kernel's own resets, those of this gate included, must get out.
-		{chainAnswers, "resets leave", seq(isReset(), verdict(expr.VerdictAccept))},
-		{chainBlocked, "resets pass", seq(isReset(), verdict(expr.VerdictAccept))},
-		{chainBlocked, "no replication from an old source", reset()},
+		{chainInput, "to the database", concatExprs(matchTCP(), matchSet(loadDstPort(), setPorts), jump(expr.VerdictGoto, chainRequests))},
+		{chainOutput, "from the database", concatExprs(matchTCP(), matchSet(loadSrcPort(), setPorts), jump(expr.VerdictGoto, chainResponses))},
+		// The kernel's own resets, including those of this gate, must be able to leave.
+		{chainResponses, "resets leave", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
+		{chainBlocked, "resets pass", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
+		{chainBlocked, "no replication from an old source", rejectWithReset()},
 	}
 
-	for _, f := range families() {
+	for _, f := range ipFamilies() {
 		rules = append(rules,
-			rule{chainInput, "from an old source", seq(isTCP(), f.is(), f.inSources(f.saddr, 0),
+			rule{chainInput, "from an old source", concatExprs(matchTCP(), f.matchFamily(), f.matchSources(f.saddr, 0),
 				jump(expr.VerdictGoto, chainBlocked))},
-			rule{chainOutput, "to an old source", seq(isTCP(), f.is(), f.inSources(f.daddr, 2),
+			rule{chainOutput, "to an old source", concatExprs(matchTCP(), f.matchFamily(), f.matchSources(f.daddr, 2),
 				jump(expr.VerdictGoto, chainBlocked))},
-			rule{chainRequests, "who connects waits", seq(f.is(), fromOutside(), hasFlag(flagSYN),
-				inSet(f.load(f.daddr), setDelayed+f.suffix), verdict(expr.VerdictDrop))},
-			rule{chainRequests, "from a node, to an own address", seq(f.is(),
-				inSet(f.load(f.saddr), setNodes+f.suffix), inSet(f.load(f.daddr), setOwn+f.suffix),
+			rule{chainRequests, "who connects waits", concatExprs(f.matchFamily(), matchNonLoopback(), matchTCPFlags(flagSYN),
+				matchSet(f.loadAddr(f.daddr), setDelayed+f.familySuffix), verdict(expr.VerdictDrop))},
+			rule{chainRequests, "from a node, to an own address", concatExprs(f.matchFamily(),
+				matchSet(f.loadAddr(f.saddr), setNodes+f.familySuffix), matchSet(f.loadAddr(f.daddr), setOwn+f.familySuffix),
 				jump(expr.VerdictGoto, chainNodeIn))},
-			rule{chainAnswers, "to a node, from an own address", seq(f.is(),
-				inSet(f.load(f.daddr), setNodes+f.suffix), inSet(f.load(f.saddr), setOwn+f.suffix),
+			rule{chainResponses, "to a node, from an own address", concatExprs(f.matchFamily(),
+				matchSet(f.loadAddr(f.daddr), setNodes+f.familySuffix), matchSet(f.loadAddr(f.saddr), setOwn+f.familySuffix),
 				jump(expr.VerdictGoto, chainNodeOut))},
-			rule{chainNodeIn, "this node is cut off", seq(f.is(), inSet(f.load(f.saddr), setCut+f.suffix), reset())},
+			rule{chainNodeIn, "this node is cut off", concatExprs(f.matchFamily(), matchSet(f.loadAddr(f.saddr), setCut+f.familySuffix), rejectWithReset())},
 			rule{chainNodeOut, "this node is cut off",
-				seq(f.is(), inSet(f.load(f.daddr), setCut+f.suffix), verdict(expr.VerdictDrop))},
+				concatExprs(f.matchFamily(), matchSet(f.loadAddr(f.daddr), setCut+f.familySuffix), verdict(expr.VerdictDrop))},
 		)
 	}
 
-	open := seq(one(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}),
-		one(&expr.Lookup{SourceRegister: 1, SetName: setOpen}), jump(expr.VerdictJump, chainUntil))
+	open := concatExprs(singleExpr(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}),
+		singleExpr(&expr.Lookup{SourceRegister: 1, SetName: setOpen}), jump(expr.VerdictJump, chainUntil))
 	return append(rules,
 		rule{chainRequests, "clients, while the gate is open", open},
-		rule{chainRequests, "closed", reset()},
-		rule{chainAnswers, "to clients, while the gate is open", open},
-		rule{chainAnswers, "closed", verdict(expr.VerdictDrop)},
+		rule{chainRequests, "closed", rejectWithReset()},
+		rule{chainResponses, "to clients, while the gate is open", open},
+		rule{chainResponses, "closed", verdict(expr.VerdictDrop)},
 	)
 }
 
-// The comments of the rules in chainUntil.
+// The comments of the rules in chainUntil. parseUntilChain identifies the mode by them.
 const (
-	untilReadOnly = "read-only: no end"
-	untilLease    = "end of the lease, wall clock"
-	untilConnect  = "a connection begins, or is given up"
-	untilBare     = "an acknowledgement without data"
-	untilAsked    = "requests wait for the switch"
-	untilHeld     = "everything waits for the switch"
+	commentReadOnly     = "read-only: no end"
+	commentLeaseEnd     = "end of the lease, wall clock"
+	commentSYNOrRST     = "a connection begins, or is given up"
+	commentBareACK      = "an acknowledgement without data"
+	commentRequestsHeld = "requests wait for the switch"
+	commentAllHeld      = "everything waits for the switch"
 )
 
-// untilRules is what chainUntil holds in a mode.
+// untilRules returns the rules of chainUntil for a mode.
 func untilRules(m Mode, end time.Time) []rule {
 	switch m {
 	case ReadOnly:
-		return []rule{{chainUntil, untilReadOnly, verdict(expr.VerdictAccept)}}
+		return []rule{{chainUntil, commentReadOnly, verdict(expr.VerdictAccept)}}
 	case Leased:
-		return []rule{{chainUntil, untilLease, seq(before(end), verdict(expr.VerdictAccept))}}
-	case Asking:
+		return []rule{{chainUntil, commentLeaseEnd, concatExprs(matchTimeBefore(end), verdict(expr.VerdictAccept))}}
+	case RequestsHeld:
 		return append(holdRules(),
-			rule{chainUntil, untilAsked, seq(inSet(dport(), setPorts), verdict(expr.VerdictDrop))},
-			rule{chainUntil, untilLease, seq(before(end), verdict(expr.VerdictAccept))})
+			rule{chainUntil, commentRequestsHeld, concatExprs(matchSet(loadDstPort(), setPorts), verdict(expr.VerdictDrop))},
+			rule{chainUntil, commentLeaseEnd, concatExprs(matchTimeBefore(end), verdict(expr.VerdictAccept))})
 	case Held:
-		return append(holdRules(), rule{chainUntil, untilHeld, verdict(expr.VerdictDrop)})
+		return append(holdRules(), rule{chainUntil, commentAllHeld, verdict(expr.VerdictDrop)})
 	}
 	return nil
 }
 
-func seq(parts ...[]expr.Any) []expr.Any { return slices.Concat(parts...) }
-func one(e expr.Any) []expr.Any          { return []expr.Any{e} }
+func concatExprs(parts ...[]expr.Any) []expr.Any { return slices.Concat(parts...) }
+func singleExpr(e expr.Any) []expr.Any           { return []expr.Any{e} }
 
-func isTCP() []expr.Any {
+func matchTCP() []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{unix.IPPROTO_TCP}},
 	}
 }
 
-func sport() []expr.Any { return port(0, 1) }
-func dport() []expr.Any { return port(2, 1) }
+func loadSrcPort() []expr.Any { return loadPort(0, 1) }
+func loadDstPort() []expr.Any { return loadPort(2, 1) }
 
-func port(offset, register uint32) []expr.Any {
-	return one(&expr.Payload{DestRegister: register, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2})
+func loadPort(offset, register uint32) []expr.Any {
+	return singleExpr(&expr.Payload{DestRegister: register, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2})
 }
 
 // Flags of a TCP header: RFC 9293, section 3.1.
@@ -209,10 +209,10 @@ const (
 	flagRST = 0x04
 )
 
-func isReset() []expr.Any { return hasFlag(flagRST) }
+func matchReset() []expr.Any { return matchTCPFlags(flagRST) }
 
-// hasFlag matches packets with any of those flags.
-func hasFlag(flags byte) []expr.Any {
+// matchTCPFlags matches packets that have any of the given TCP flags.
+func matchTCPFlags(flags byte) []expr.Any {
 	const flagsOffset = 13
 	return []expr.Any{
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: flagsOffset, Len: 1},
@@ -221,42 +221,43 @@ func hasFlag(flags byte) []expr.Any {
 	}
 }
 
-func (f family) is() []expr.Any {
+func (f ipFamily) matchFamily() []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{f.nfproto}},
 	}
 }
 
-func (f family) load(offset uint32) []expr.Any {
-	return one(&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: f.addrLen})
+func (f ipFamily) loadAddr(offset uint32) []expr.Any {
+	return singleExpr(&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: f.addrLen})
 }
 
-// inSources matches an address and a port of the packet against setSources.
-func (f family) inSources(addrOffset, portOffset uint32) []expr.Any {
-	const first = unix.NFT_REG32_00 // the parts of a concatenation lie in consecutive 32-bit registers
-	return seq(
-		one(&expr.Payload{DestRegister: first, Base: expr.PayloadBaseNetworkHeader, Offset: addrOffset, Len: f.addrLen}),
-		port(portOffset, first+f.registers),
-		one(&expr.Lookup{SourceRegister: first, SetName: setSources + f.suffix}),
+// matchSources matches an address and a port of the packet against setSources.
+func (f ipFamily) matchSources(addrOffset, portOffset uint32) []expr.Any {
+	const first = unix.NFT_REG32_00 // the fields of a concatenation use consecutive 32-bit registers
+	return concatExprs(
+		singleExpr(&expr.Payload{DestRegister: first, Base: expr.PayloadBaseNetworkHeader, Offset: addrOffset, Len: f.addrLen}),
+		loadPort(portOffset, first+f.registers),
+		singleExpr(&expr.Lookup{SourceRegister: first, SetName: setSources + f.familySuffix}),
 	)
 }
 
-func inSet(load []expr.Any, name string) []expr.Any {
-	return seq(load, one(&expr.Lookup{SourceRegister: 1, SetName: name}))
+func matchSet(load []expr.Any, name string) []expr.Any {
+	return concatExprs(load, singleExpr(&expr.Lookup{SourceRegister: 1, SetName: name}))
 }
 
 func jump(kind expr.VerdictKind, to string) []expr.Any {
-	return one(&expr.Verdict{Kind: kind, Chain: to})
+	return singleExpr(&expr.Verdict{Kind: kind, Chain: to})
 }
 
-func verdict(kind expr.VerdictKind) []expr.Any { return one(&expr.Verdict{Kind: kind}) }
+func verdict(kind expr.VerdictKind) []expr.Any { return singleExpr(&expr.Verdict{Kind: kind}) }
 
-func reset() []expr.Any { return one(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}) }
+func rejectWithReset() []expr.Any { return singleExpr(&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}) }
 
-// before matches packets that are looked at before end on the wall clock. The
-// kernel loads the time in host order and compares bytes, so it is turned first.
-func before(end time.Time) []expr.Any {
+// matchTimeBefore matches packets that are processed before the wall-clock time end. The kernel
+// loads the time in host byte order but compares bytewise, so the time is converted to big-endian
+// first.
+func matchTimeBefore(end time.Time) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: nlconn.Request[expr.MetaKey](nlconn.MetaTime, nftMetaTimeNS, 200), Register: 1},
 		&expr.Byteorder{SourceRegister: 1, DestRegister: 1, Op: expr.ByteorderHton, Len: 8, Size: 8},
@@ -266,40 +267,40 @@ func before(end time.Time) []expr.Any {
 
 func portKey(p uint16) []byte { return binary.BigEndian.AppendUint16(nil, p) }
 
-// sourceKey is an address and a port as setSources holds them: each part
-// padded to a multiple of four bytes.
+// sourceKey encodes an address and port as a key of setSources. Each field is padded to a multiple
+// of four bytes.
 func sourceKey(a netip.AddrPort) []byte {
 	return append(binary.BigEndian.AppendUint16(a.Addr().AsSlice(), a.Port()), 0, 0)
 }
 
-func openElement(timeout time.Duration) []element {
-	return []element{{key: []byte{unix.IPPROTO_TCP}, timeout: timeout}}
+func openElement(timeout time.Duration) []setElement {
+	return []setElement{{key: []byte{unix.IPPROTO_TCP}, timeout: timeout}}
 }
 
-// elements are those of a set that holds them by such keys; what has none is not of it.
-func elements[T any](all []T, key func(T) []byte) []element {
-	var elems []element
+// toSetElements converts values to set elements. It skips values whose key is nil.
+func toSetElements[T any](all []T, key func(T) []byte) []setElement {
+	var elems []setElement
 	for _, one := range all {
 		if k := key(one); k != nil {
-			elems = append(elems, element{key: k})
+			elems = append(elems, setElement{key: k})
 		}
 	}
 	return elems
 }
 
-// addrElements returns those of addrs that are of the family.
-func (f family) addrElements(addrs []netip.Addr) []element {
-	return elements(addrs, func(a netip.Addr) []byte {
-		if suffix(a) != f.suffix {
+// addrElements returns set elements for the addresses that belong to this family.
+func (f ipFamily) addrElements(addrs []netip.Addr) []setElement {
+	return toSetElements(addrs, func(a netip.Addr) []byte {
+		if familySuffix(a) != f.familySuffix {
 			return nil
 		}
 		return a.AsSlice()
 	})
 }
 
-func (f family) sourceElements(sources []netip.AddrPort) []element {
-	return elements(sources, func(s netip.AddrPort) []byte {
-		if suffix(s.Addr()) != f.suffix {
+func (f ipFamily) sourceElements(sources []netip.AddrPort) []setElement {
+	return toSetElements(sources, func(s netip.AddrPort) []byte {
+		if familySuffix(s.Addr()) != f.familySuffix {
 			return nil
 		}
 		return sourceKey(s)

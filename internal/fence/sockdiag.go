@@ -25,25 +25,25 @@ const (
 const (
 	diagReqLen   = 56 // struct inet_diag_req_v2
 	diagIDLen    = 48 // struct inet_diag_sockid
-	diagReqID    = 8  // its offset in a request
-	diagMsgID    = 4  // its offset in an answer, struct inet_diag_msg
+	diagReqID    = 8  // offset of inet_diag_sockid in a request
+	diagMsgID    = 4  // offset of inet_diag_sockid in a response (struct inet_diag_msg)
 	diagMsgLen   = 72
 	diagBytecode = 1 // INET_DIAG_REQ_BYTECODE
-	diagInfo     = 2 // INET_DIAG_INFO: a struct tcp_info comes along
+	diagInfo     = 2 // INET_DIAG_INFO: include a struct tcp_info
 )
 
 // Offsets in struct tcp_info of linux/tcp.h; times are in milliseconds.
 const (
 	infoLastData   = 52
 	infoLastAck    = 56
-	infoReceived   = 128 // bytes
+	infoReceived   = 128 // bytes received
 	infoSegmentsIn = 140
 	infoDataIn     = 152
 	infoDataOut    = 156
-	infoLen        = 160 // up to there
+	infoLen        = 160 // the length that covers all of these fields
 )
 
-// diagSide says which of a socket's two ports is looked at.
+// diagSide selects the local or the remote end of a socket in a filter.
 type diagSide byte
 
 const (
@@ -51,45 +51,45 @@ const (
 	diagRemote diagSide = 8 // INET_DIAG_BC_D_COND
 )
 
-// diagSocket is one answer of a dump.
+// diagSocket is one socket from a sock_diag dump.
 type diagSocket struct {
 	Socket
-	family  byte
-	id      [diagIDLen]byte // goes back as it came, with the cookie that makes it unique
-	timer   Clock
-	repeats bool   // it has sent something again and still has no acknowledgement
-	expires uint32 // of the timer, in milliseconds
-	unread  uint32 // bytes that have arrived
-	info    []byte // struct tcp_info, if it was asked for; good until the next answer
+	family         byte
+	id             [diagIDLen]byte // passed back unchanged; includes the cookie that makes it unique
+	timer          TCPTimer
+	retransmitting bool   // a retransmitted segment is still unacknowledged
+	expires        uint32 // time until the timer fires, in milliseconds
+	unread         uint32 // received bytes that have not been read
+	info           []byte // struct tcp_info, if requested; valid until the next response
 }
 
-// heard is how long ago a connection last received something, or was opened; 0
-// if the kernel does not say.
-func (s diagSocket) heard() time.Duration {
+// sinceLastData returns the time since the connection last received data, or since it was opened.
+// It returns 0 if the kernel does not report it.
+func (s diagSocket) sinceLastData() time.Duration {
 	if len(s.info) < infoLastData+4 {
 		return 0
 	}
 	return time.Duration(binary.NativeEndian.Uint32(s.info[infoLastData:])) * time.Millisecond
 }
 
-// diagQuery says which TCP sockets are listed.
+// diagQuery selects the TCP sockets to list.
 type diagQuery struct {
-	in     Stage
-	filter []byte // the kernel's
-	info   bool   // a struct tcp_info comes along with each
-	only6  bool   // IPv4 ones of a [::] listener are among those
+	states TCPStates
+	filter []byte // inet_diag filter bytecode
+	info   bool   // include a struct tcp_info for each socket
+	only6  bool   // skip the IPv4 dump; IPv4 clients of a [::] listener are still listed
 }
 
-// list hands the sockets of a query to f, in no order. IPv4 connections of a [::]
-// listener appear in the IPv6 dump only, as IPv4-mapped addresses; here they come back as
-// IPv4.
-func list(ctx context.Context, c *nlconn.Conn, q diagQuery, f func(diagSocket)) error {
+// listSockets calls f for each socket that matches the query, in no particular order. The kernel
+// lists IPv4 connections of a [::] listener only in the IPv6 dump, with IPv4-mapped addresses.
+// listSockets converts those to plain IPv4 addresses.
+func listSockets(ctx context.Context, c *nlconn.Conn, q diagQuery, f func(diagSocket)) error {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
 		if family == unix.AF_INET && q.only6 {
 			continue
 		}
 		err := c.Ask(ctx, q.message(family), func(body []byte) error {
-			s, err := readDiag(body, q.info)
+			s, err := parseDiagSocket(body, q.info)
 			if err == nil {
 				f(s)
 			}
@@ -102,40 +102,40 @@ func list(ctx context.Context, c *nlconn.Conn, q diagQuery, f func(diagSocket)) 
 	return nil
 }
 
-// sockets is list over a connection to the kernel of its own.
-func sockets(ctx context.Context, q diagQuery, f func(diagSocket)) error {
+// dialAndListSockets is like listSockets, but opens its own netlink connection.
+func dialAndListSockets(ctx context.Context, q diagQuery, f func(diagSocket)) error {
 	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	return list(ctx, c, q, f)
+	return listSockets(ctx, c, q, f)
 }
 
-// message is an inet_diag_req_v2 for the sockets of one family.
+// message returns the inet_diag_req_v2 request for the sockets of one address family.
 func (q diagQuery) message(family byte) netlink.Message {
 	b := make([]byte, diagReqLen, diagReqLen+4+len(q.filter))
 	b[0], b[1] = family, unix.IPPROTO_TCP
 	if q.info {
 		b[2] = 1 << (diagInfo - 1) // idiag_ext
 	}
-	binary.NativeEndian.PutUint32(b[4:], uint32(q.in))
+	binary.NativeEndian.PutUint32(b[4:], uint32(q.states))
 	b = binary.NativeEndian.AppendUint16(b, uint16(4+len(q.filter)))
 	b = binary.NativeEndian.AppendUint16(b, diagBytecode)
 	return netlink.Message{Header: netlink.Header{Type: sockDiagByFamily, Flags: netlink.Dump}, Data: append(b, q.filter...)}
 }
 
-// onPorts is the kernel's filter for sockets that have one of the ports on one of those
-// sides. One filter for all of them: for each dump the kernel goes through its whole table
-// of connections, which takes it milliseconds.
-func onPorts(ports []uint16, sides ...diagSide) []byte {
+// portFilter returns a kernel filter for sockets that have one of the ports on one of the given
+// sides. It combines all ports in one filter, because each dump scans the kernel's whole connection
+// table, which takes milliseconds.
+func portFilter(ports []uint16, sides ...diagSide) []byte {
 	var conditions [][]byte
 	for _, side := range sides {
 		for _, port := range ports {
 			conditions = append(conditions, diagCondition(side, port, unix.AF_UNSPEC, nil))
 		}
 	}
-	return anyOf(conditions)
+	return anyOfFilter(conditions)
 }
 
 const (
@@ -144,29 +144,29 @@ const (
 	diagHostLen = 8 // struct inet_diag_hostcond without its address
 )
 
-// diagCondition is one of the kernel's filter; without an address any will do.
+// diagCondition encodes one condition of a kernel filter. If ip is nil, any address matches.
 func diagCondition(side diagSide, port uint16, family byte, ip []byte) []byte {
 	b := []byte{byte(side), byte(diagOpLen + diagHostLen + len(ip)), 0, 0, family, byte(8 * len(ip)), 0, 0}
 	b = binary.NativeEndian.AppendUint32(b, uint32(port))
 	return append(b, ip...)
 }
 
-// anyOf is the kernel's filter for sockets of which one of the conditions holds: each jumps
-// to the next one if it does not hold and falls through to a jump to the end, which
-// accepts. The last one jumps past the end, which refuses.
-func anyOf(conditions [][]byte) []byte {
+// anyOfFilter returns a kernel filter that accepts a socket if any of the conditions matches. A
+// matching condition falls through to a jump to the end of the program, which accepts. Otherwise it
+// jumps to the next condition. The last condition jumps past the end instead, which rejects.
+func anyOfFilter(conditions [][]byte) []byte {
 	left := 0
 	for _, b := range conditions {
 		left += len(b) + diagOpLen
 	}
 	var program []byte
 	for i, b := range conditions {
-		// Not matching, it goes on after the jump that follows; after the last
-		// condition there is none, and it ends 4 bytes past the end.
+		// On a mismatch, skip the jump that follows. The last condition has no such jump, so it
+		// lands 4 bytes past the end.
 		binary.NativeEndian.PutUint16(b[2:], uint16(len(b)+diagOpLen))
 		program = append(program, b...)
 		if left -= len(b) + diagOpLen; i < len(conditions)-1 {
-			// All that is left, but the jump that the last condition does without.
+			// Jump over the rest of the program, in which the last condition has no jump.
 			program = append(program, diagJump, diagOpLen)
 			program = binary.NativeEndian.AppendUint16(program, uint16(left))
 		}
@@ -174,14 +174,14 @@ func anyOf(conditions [][]byte) []byte {
 	return program
 }
 
-func readDiag(body []byte, info bool) (diagSocket, error) {
+func parseDiagSocket(body []byte, info bool) (diagSocket, error) {
 	if len(body) < diagMsgLen {
-		return diagSocket{}, fmt.Errorf("socket answer of %d bytes, want %d", len(body), diagMsgLen)
+		return diagSocket{}, fmt.Errorf("sock_diag response has %d bytes, want %d", len(body), diagMsgLen)
 	}
 	// struct inet_diag_msg
-	s := diagSocket{family: body[0], timer: Clock(body[2]), expires: binary.NativeEndian.Uint32(body[52:]),
+	s := diagSocket{family: body[0], timer: TCPTimer(body[2]), expires: binary.NativeEndian.Uint32(body[52:]),
 		unread: binary.NativeEndian.Uint32(body[56:])}
-	s.repeats = s.timer == Retransmission && body[3] > 0
+	s.retransmitting = s.timer == RetransmissionTimer && body[3] > 0
 	copy(s.id[:], body[diagMsgID:])
 	addr := func(at int) netip.Addr {
 		if s.family == unix.AF_INET {
@@ -197,7 +197,7 @@ func readDiag(body []byte, info bool) (diagSocket, error) {
 
 	attributes, err := netlink.NewAttributeDecoder(body[diagMsgLen:])
 	if err != nil {
-		return s, fmt.Errorf("read the answer about a socket: %w", err)
+		return s, fmt.Errorf("parse sock_diag response: %w", err)
 	}
 	for attributes.Next() {
 		if attributes.Type() == diagInfo {
@@ -207,15 +207,15 @@ func readDiag(body []byte, info bool) (diagSocket, error) {
 	return s, nil
 }
 
-// destroyBatch is how many sockets go into one system call. The kernel works
-// through it without giving up the processor, so it is bounded.
-const destroyBatch = 128
+// destroyBatchSize is the number of sockets per system call. It is limited because the kernel
+// processes a batch without yielding the CPU.
+const destroyBatchSize = 128
 
-// destroySockets destroys those sockets. A socket that ended by itself
-// meanwhile is not counted, and no error.
+// destroySockets destroys the given sockets. A socket that has already closed is not counted and is
+// not an error.
 func destroySockets(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destroyed int, err error) {
-	for some := range slices.Chunk(socks, destroyBatch) {
-		did, err := destroyOnce(ctx, c, some)
+	for some := range slices.Chunk(socks, destroyBatchSize) {
+		did, err := destroyInOneCall(ctx, c, some)
 		destroyed += did
 		if err != nil {
 			return destroyed, err
@@ -224,12 +224,12 @@ func destroySockets(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (de
 	return destroyed, nil
 }
 
-func destroyOnce(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destroyed int, err error) {
+func destroyInOneCall(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destroyed int, err error) {
 	msgs := make([]netlink.Message, len(socks))
 	for i, s := range socks {
 		data := make([]byte, diagReqLen)
 		data[0], data[1] = s.family, unix.IPPROTO_TCP
-		binary.NativeEndian.PutUint32(data[4:], uint32(Any))
+		binary.NativeEndian.PutUint32(data[4:], uint32(AnyConnected))
 		copy(data[diagReqID:], s.id[:])
 		msgs[i] = netlink.Message{Header: netlink.Header{Type: sockDestroy, Flags: netlink.Request}, Data: data}
 	}
@@ -237,7 +237,7 @@ func destroyOnce(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destr
 	last := &msgs[len(msgs)-1].Header
 	last.Flags |= netlink.Acknowledge
 
-	// The kernel reports each failure, and the last message in any case.
+	// The kernel reports each failure, and always acknowledges the last message.
 	destroyed = len(socks)
 	err = c.Exchange(ctx, msgs, func(h unix.NlMsghdr, body []byte) (bool, error) {
 		if h.Type != unix.NLMSG_ERROR {

@@ -17,20 +17,20 @@ import (
 
 func destroyClients(l *lab, scope Scope) (n int) {
 	l.host.t.Helper()
-	l.host.do(func() (err error) { n, err = DestroyClientSockets(l.host.t.Context(), scope); return err })
+	l.host.mustRun(func() (err error) { n, err = DestroyClientSockets(l.host.t.Context(), scope); return err })
 	return n
 }
 
-func clients(l *lab, scope Scope) (socks []Socket) {
+func mustListClients(l *lab, scope Scope) (socks []Socket) {
 	l.host.t.Helper()
-	l.host.do(func() (err error) { socks, err = listClients(l.host.t.Context(), scope); return err })
+	l.host.mustRun(func() (err error) { socks, err = listClients(l.host.t.Context(), scope); return err })
 	return socks
 }
 
 // listClients lists the client connections on the database ports: those that
 // DestroyClientSockets would destroy.
 func listClients(ctx context.Context, scope Scope) (clients []Socket, err error) {
-	err = sockets(ctx, diagQuery{in: Any, filter: onPorts(scope.Ports, diagLocal)}, func(s diagSocket) {
+	err = dialAndListSockets(ctx, diagQuery{states: AnyConnected, filter: portFilter(scope.Ports, diagLocal)}, func(s diagSocket) {
 		if scope.isClient(s) {
 			clients = append(clients, s.Socket)
 		}
@@ -38,24 +38,24 @@ func listClients(ctx context.Context, scope Scope) (clients []Socket, err error)
 	return clients, err
 }
 
-func TestEveryClientHasItsResetAndEveryNodeStays(t *testing.T) {
+func TestDestroyClientSockets_KeepsNodeConnections(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	reset := map[string]net.Conn{
-		"IPv4 client of the [::] listener":            l.client.dial(virtual4, dbPort),
-		"IPv6 client":                                 l.client.dial(virtual6, dbPort),
-		"IPv4 client of the 0.0.0.0 listener":         l.client.dial(virtual4, adminPort),
-		"client of an own address":                    l.client.dial(own4, dbPort),
-		"client on a node's host, by virtual IPv4":    l.peer.dial(virtual4, dbPort),
-		"client on a node's host, by virtual IPv6":    l.peer.dial(virtual6, dbPort),
-		"client on this host, by loopback":            l.host.dial(loopback4, dbPort),
-		"client on this host, by IPv6 loopback":       l.host.dial(loopback6, dbPort),
-		"client on this host, by the virtual address": l.host.dial(virtual4, dbPort),
+		"IPv4 client of the [::] listener":              l.client.dial(vip4, dbPort),
+		"IPv6 client":                                   l.client.dial(vip6, dbPort),
+		"IPv4 client of the 0.0.0.0 listener":           l.client.dial(vip4, adminPort),
+		"client of the node's own address":              l.client.dial(own4, dbPort),
+		"client on a node's host, through the IPv4 VIP": l.peer.dial(vip4, dbPort),
+		"client on a node's host, through the IPv6 VIP": l.peer.dial(vip6, dbPort),
+		"client on this host, by loopback":              l.host.dial(loopback4, dbPort),
+		"client on this host, by IPv6 loopback":         l.host.dial(loopback6, dbPort),
+		"client on this host, through the VIP":          l.host.dial(vip4, dbPort),
 	}
 	stay := []net.Conn{l.peer.dial(own4, dbPort), l.peer.dial(own6, dbPort), l.peer.dial(own4, adminPort)}
 
 	listed := map[Socket]bool{}
-	for _, s := range clients(l, testScope()) {
+	for _, s := range mustListClients(l, testScope()) {
 		listed[s] = true
 	}
 	for name, c := range reset {
@@ -76,9 +76,9 @@ func TestEveryClientHasItsResetAndEveryNodeStays(t *testing.T) {
 		must(t, echo(c))
 	}
 	for _, to := range clientTargets {
-		l.client.dial(to, dbPort) // the listeners live
+		l.client.dial(to, dbPort) // the listeners still work
 	}
-	l.client.dial(virtual4, adminPort)
+	l.client.dial(vip4, adminPort)
 }
 
 // serverSide is the server's socket of a client's connection.
@@ -91,30 +91,30 @@ func addrPort(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())
 }
 
-func TestDestroyingWithNobodyConnectedIsNoError(t *testing.T) {
+func TestDestroyClientSockets_NoClients(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	if n := destroyClients(l, testScope()); n != 0 {
-		t.Fatalf("destroyed %d sockets of nobody", n)
+		t.Fatalf("destroyed %d sockets, want none", n)
 	}
 }
 
-// Whoever asks whether connections can be ended ends none.
-func TestCheckDestroyLeavesConnectionsAlone(t *testing.T) {
+// The check for kernel support must not destroy any connection.
+func TestCheckDestroy_KeepsConnections(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
-	connected := []net.Conn{l.client.dial(virtual4, dbPort), l.client.dial(virtual6, dbPort)}
-	l.host.do(func() error { return CheckDestroy(t.Context()) })
+	startEchoServer(l.host)
+	connected := []net.Conn{l.client.dial(vip4, dbPort), l.client.dial(vip6, dbPort)}
+	l.host.mustRun(func() error { return CheckDestroy(t.Context()) })
 	for _, c := range connected {
 		must(t, echo(c))
 	}
-	l.client.dial(virtual4, dbPort) // the listener lives
+	l.client.dial(vip4, dbPort) // the listener still works
 }
 
-// More than one batch, and several answers of the dump.
-func TestManySocketsOfBothFamilies(t *testing.T) {
+// The test uses enough sockets for several destroy batches and several dump responses.
+func TestDestroyClientSockets_ManyIPv4AndIPv6Clients(t *testing.T) {
 	l := newLab(t)
-	serve(l.host)
+	startEchoServer(l.host)
 	var conns []net.Conn
 	for i := range 600 {
 		conns = append(conns, l.client.dial(clientTargets[i%len(clientTargets)], dbPort))
@@ -127,30 +127,30 @@ func TestManySocketsOfBothFamilies(t *testing.T) {
 	}
 }
 
-func TestScopeThatWouldLetClientsThroughIsRefused(t *testing.T) {
+func TestValidate_RejectsUnsafeScope(t *testing.T) {
 	bad := testScope()
 	bad.Ports = nil
-	bad.Own = append(bad.Own, netip.MustParseAddr("::ffff:10.0.0.1"))
+	bad.OwnAddrs = append(bad.OwnAddrs, netip.MustParseAddr("::ffff:10.0.0.1"))
 	bad.Peers["db3"] = []netip.Addr{own4}
 	bad.Peers["db4"] = []netip.Addr{peer4}
 	err := GateConfig{Cluster: "no such name", Scope: bad}.Validate()
 	for _, want := range []string{"cluster name", "database ports", "::ffff:10.0.0.1", "10.77.1.1", "10.77.1.2"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("the findings lack %q:\n%v", want, err)
+			t.Errorf("the errors do not mention %q:\n%v", want, err)
 		}
 	}
 	if err := testConfig().Validate(); err != nil {
-		t.Errorf("a good configuration: %v", err)
+		t.Errorf("a valid configuration was rejected: %v", err)
 	}
 }
 
-// BenchmarkOpenUntil is the cost of one renewal.
+// BenchmarkOpenUntil measures one lease renewal.
 func BenchmarkOpenUntil(b *testing.B) {
 	for name, plain := range map[string]bool{"owned": false, "plain": true} {
 		b.Run(name, func(b *testing.B) {
-			s := newSpace(b)
+			s := newNamespace(b)
 			cfg := testConfig()
-			cfg.plain = plain
+			cfg.noOwnerFlag = plain
 			g := openGate(s, cfg)
 			var worst time.Duration
 			for b.Loop() {
@@ -165,11 +165,11 @@ func BenchmarkOpenUntil(b *testing.B) {
 	}
 }
 
-// BenchmarkRenewalVariants compares what a renewal could consist of.
+// BenchmarkRenewalVariants compares alternative nftables transactions for a lease renewal.
 func BenchmarkRenewalVariants(b *testing.B) {
-	s := newSpace(b)
+	s := newNamespace(b)
 	g := openGate(s, testConfig())
-	g.mu.Lock() // its connection is used below, and the sentry may want to look
+	g.mu.Lock() // the benchmark uses the gate's connection, which the watcher may also need
 	b.Cleanup(g.mu.Unlock)
 	end := time.Now().Add(time.Hour)
 	for name, build := range map[string]func(*batch){
@@ -187,7 +187,7 @@ func BenchmarkRenewalVariants(b *testing.B) {
 		},
 		"add, delete, add": func(bt *batch) {
 			bt.addElements(setOpen, openElement(time.Hour))
-			bt.elements(unix.NFT_MSG_DELSETELEM, 0, setOpen, openElement(0))
+			bt.addElementMessage(unix.NFT_MSG_DELSETELEM, 0, setOpen, openElement(0))
 			bt.flushRules(chainUntil)
 			g.addOpen(bt, Leased, time.Hour, end)
 		},
@@ -204,13 +204,13 @@ func BenchmarkRenewalVariants(b *testing.B) {
 	}
 }
 
-// BenchmarkDestroy1000Sockets is the time until the last of a thousand clients
-// has its reset.
+// BenchmarkDestroy1000Sockets measures the time until the last of 1000 clients has received its
+// reset.
 func BenchmarkDestroy1000Sockets(b *testing.B) {
-	for name, to := range map[string]netip.Addr{"IPv4": virtual4, "IPv6": virtual6} {
+	for name, to := range map[string]netip.Addr{"IPv4": vip4, "IPv6": vip6} {
 		b.Run(name, func(b *testing.B) {
 			l := newLab(b)
-			serve(l.host)
+			startEchoServer(l.host)
 			var destroying, learning time.Duration
 			for b.Loop() {
 				b.StopTimer()

@@ -16,17 +16,17 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// State is what the kernel does now.
+// State is the current state of the gate in the kernel.
 type State struct {
 	Mode Mode
-	// Remaining is for how long clients still pass, or are held; not in mode ReadOnly.
+	// Remaining is how long clients can still pass, or remain held. It is not set in mode ReadOnly.
 	Remaining time.Duration
-	Cut       []cluster.NodeName // nodes whose replication from here is cut, sorted
-	Blocked   []netip.AddrPort   // sources that this host is kept from, sorted
+	Cut       []cluster.NodeName // nodes that must not replicate from this server, sorted
+	Blocked   []netip.AddrPort   // sources that this host must not replicate from, sorted
 }
 
-// State reads from the kernel, never from memory. A table that lacks any of
-// its chains, hooks or rules counts as Missing.
+// State reads the gate's state from the kernel, never from a cache. A table that lacks any of its
+// chains, hooks or rules is reported as Missing.
 func (g *Gate) State(ctx context.Context) (State, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -37,19 +37,20 @@ func (g *Gate) State(ctx context.Context) (State, error) {
 	return seen.state(g.cfg.Scope), nil
 }
 
-// seen is the gate as the kernel holds it.
-type seen struct {
-	whole bool // every chain, hook and rule is there
-	// until is the mode that chain "until" allows; end is its wall-clock end.
+// observedGate is the gate as read from the kernel.
+type observedGate struct {
+	complete bool // all chains, hooks and rules exist
+	// until is the mode that chain "until" allows. end is the wall-clock time at which that mode
+	// ends.
 	until Mode
 	end   time.Time
-	// open says that the set element is there; left is what its timeout has
-	// left, zero if it has none.
-	open  bool
-	timed bool
-	left  time.Duration
-	// boot was read before everything else, and wall after it, so that the end
-	// of a lease computed from them is rather too early than too late.
+	// open is true if the element of set "open" exists. timeoutLeft is its remaining timeout, or
+	// zero if it has none.
+	open        bool
+	timed       bool
+	timeoutLeft time.Duration
+	// boot is read before the gate, and wall after it, so that a lease expiry computed from them is
+	// too early rather than too late.
 	boot    cluster.Instant
 	wall    time.Time
 	ports   []uint16
@@ -57,10 +58,11 @@ type seen struct {
 	sources []netip.AddrPort
 }
 
-// mode is the stricter of what the element and chain "until" allow.
-func (s seen) mode() (Mode, time.Duration) {
+// mode returns the stricter of the modes that the set element and chain "until" allow, and its
+// remaining time.
+func (s observedGate) mode() (Mode, time.Duration) {
 	switch {
-	case !s.whole:
+	case !s.complete:
 		return Missing, 0
 	case !s.open || s.until == Closed:
 		return Closed, 0
@@ -68,7 +70,7 @@ func (s seen) mode() (Mode, time.Duration) {
 		return ReadOnly, 0
 	}
 
-	remaining := s.left
+	remaining := s.timeoutLeft
 	if byWall := s.end.Sub(s.wall); !s.end.IsZero() && (!s.timed || byWall < remaining) {
 		remaining = byWall
 	}
@@ -76,20 +78,20 @@ func (s seen) mode() (Mode, time.Duration) {
 	case remaining <= 0:
 		return Closed, 0
 	case s.until == ReadOnly:
-		return Leased, remaining // with a timeout, which is not how we open for readers
+		return Leased, remaining // OpenReadOnly never sets a timeout, so treat this as a lease
 	}
 	return s.until, remaining
 }
 
-func (s seen) state(scope Scope) State {
+func (s observedGate) state(scope Scope) State {
 	mode, remaining := s.mode()
 	st := State{Mode: mode, Remaining: remaining, Cut: s.cutNodes(scope), Blocked: slices.Clone(s.sources)}
 	slices.SortFunc(st.Blocked, netip.AddrPort.Compare)
 	return st
 }
 
-// cutNodes names the nodes any of whose addresses is cut.
-func (s seen) cutNodes(scope Scope) []cluster.NodeName {
+// cutNodes returns the nodes that have at least one address in the cut sets.
+func (s observedGate) cutNodes(scope Scope) []cluster.NodeName {
 	var nodes []cluster.NodeName
 	for _, name := range scope.peerNames() {
 		if slices.ContainsFunc(scope.Peers[name], func(a netip.Addr) bool { return slices.Contains(s.cut, a) }) {
@@ -99,54 +101,54 @@ func (s seen) cutNodes(scope Scope) []cluster.NodeName {
 	return nodes
 }
 
-// wanted is what an agent would have had to ask for to make the kernel do this.
-func (s seen) wanted(scope Scope) wanted {
+// toDesiredState returns the desired state that would result in this observed gate.
+func (s observedGate) toDesiredState(scope Scope) desiredState {
 	mode, remaining := s.mode()
-	w := wanted{mode: mode, cut: s.cutNodes(scope), sources: s.sources}
+	w := desiredState{mode: mode, cut: s.cutNodes(scope), sources: s.sources}
 	switch mode {
 	case Missing:
 		w.mode = Closed
-	case Leased, Asking, Held:
+	case Leased, RequestsHeld, Held:
 		w.until = s.boot.Add(remaining)
 	}
 	return w
 }
 
-// asWanted says whether clients are let through no longer than wanted, and the
-// same nodes and sources are kept apart.
-func (s seen) asWanted(w wanted, scope Scope) bool {
+// matchesDesired reports whether the gate has the desired mode, cut nodes and blocked sources. A
+// gate that has closed because its lease expired also matches.
+func (s observedGate) matchesDesired(w desiredState, scope Scope) bool {
 	mode, _ := s.mode()
-	ended := mode == Closed && (w.mode == Leased || w.mode.holds()) // by itself, or it was never renewed
+	ended := mode == Closed && (w.mode == Leased || w.mode.isHolding()) // the lease expired, or was never renewed
 	return (mode == w.mode || ended) &&
 		slices.Equal(s.cutNodes(scope), slices.Sorted(slices.Values(w.cut))) &&
 		sameElements(s.sources, w.sources)
 }
 
 func sameElements[T comparable](a, b []T) bool {
-	return len(changed(a, b, false)) == 0 && len(changed(b, a, false)) == 0
+	return len(withMembership(a, b, false)) == 0 && len(withMembership(b, a, false)) == 0
 }
 
-// observe reads the whole gate. A table that is not there is no error.
-func (g *Gate) observe(ctx context.Context) (seen, error) {
+// observe reads the whole gate from the kernel. A missing table is not an error.
+func (g *Gate) observe(ctx context.Context) (observedGate, error) {
 	for {
 		s, err := g.observeOnce(ctx)
 		switch {
 		case errors.Is(err, nlconn.ErrInterrupted):
-			continue // bounded by ctx: each dump looks at it
+			continue // ctx limits the retries, because each dump checks it
 		case errors.Is(err, unix.ENOENT):
-			return seen{}, nil // removed, or removed meanwhile
+			return observedGate{}, nil // the table was removed before or during the read
 		}
 		return s, err
 	}
 }
 
-func (g *Gate) observeOnce(ctx context.Context) (seen, error) {
+func (g *Gate) observeOnce(ctx context.Context) (observedGate, error) {
 	boot := clock.Now()
 	info, err := findTable(ctx, g.nft, g.table)
 	if err != nil || !info.present {
-		return seen{}, err
+		return observedGate{}, err
 	}
-	s := seen{boot: boot}
+	s := observedGate{boot: boot}
 	rules, err := dumpRules(ctx, g.nft, g.table)
 	if err != nil {
 		return s, fmt.Errorf("list rules: %w", err)
@@ -155,8 +157,8 @@ func (g *Gate) observeOnce(ctx context.Context) (seen, error) {
 	if err != nil {
 		return s, fmt.Errorf("list chains: %w", err)
 	}
-	s.whole = info.flags&unix.NFT_TABLE_F_DORMANT == 0 && sameRules(rules) && sameChains(chains)
-	s.until, s.end = readUntil(rules)
+	s.complete = info.flags&unix.NFT_TABLE_F_DORMANT == 0 && hasExpectedRules(rules) && hasExpectedChains(chains)
+	s.until, s.end = parseUntilChain(rules)
 	if err := g.observeSets(ctx, &s); err != nil {
 		return s, fmt.Errorf("list set elements: %w", err)
 	}
@@ -164,32 +166,32 @@ func (g *Gate) observeOnce(ctx context.Context) (seen, error) {
 	return s, nil
 }
 
-func (g *Gate) observeSets(ctx context.Context, s *seen) (err error) {
-	each := func(setName string, take func(seenElement)) {
+func (g *Gate) observeSets(ctx context.Context, s *observedGate) (err error) {
+	each := func(setName string, take func(kernelElement)) {
 		if err != nil {
 			return
 		}
-		var all []seenElement
+		var all []kernelElement
 		all, err = dumpElements(ctx, g.nft, g.table, setName)
 		for _, e := range all {
 			take(e)
 		}
 	}
 
-	each(setOpen, func(e seenElement) { s.open, s.timed, s.left = true, e.timeout > 0, e.expires })
-	each(setPorts, func(e seenElement) {
+	each(setOpen, func(e kernelElement) { s.open, s.timed, s.timeoutLeft = true, e.timeout > 0, e.expires })
+	each(setPorts, func(e kernelElement) {
 		if len(e.key) == 2 {
 			s.ports = append(s.ports, binary.BigEndian.Uint16(e.key))
 		}
 	})
 
-	for _, f := range families() {
-		each(setCut+f.suffix, func(e seenElement) {
+	for _, f := range ipFamilies() {
+		each(setCut+f.familySuffix, func(e kernelElement) {
 			if a, ok := netip.AddrFromSlice(e.key); ok {
 				s.cut = append(s.cut, a)
 			}
 		})
-		each(setSources+f.suffix, func(e seenElement) {
+		each(setSources+f.familySuffix, func(e kernelElement) {
 			if a, ok := readSourceKey(e.key, int(f.addrLen)); ok {
 				s.sources = append(s.sources, a)
 			}
@@ -208,9 +210,9 @@ func readSourceKey(key []byte, addrLen int) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(a, binary.BigEndian.Uint16(key[addrLen:])), ok
 }
 
-// sameRules compares place, order and expressions with what we install, chain
-// "until" left aside.
-func sameRules(got []seenRule) bool {
+// hasExpectedRules reports whether the rules have the expected chains, order, comments and
+// expressions. It ignores chain "until".
+func hasExpectedRules(got []kernelRule) bool {
 	type key struct{ chain, comment, exprs string }
 	byChain := func(chainName string) (want, have []key) {
 		for _, r := range gateRules() {
@@ -220,7 +222,7 @@ func sameRules(got []seenRule) bool {
 		}
 		for _, r := range got {
 			if r.chain == chainName {
-				have = append(have, key{r.chain, r.comment, r.names})
+				have = append(have, key{r.chain, r.comment, r.exprList})
 			}
 		}
 		return want, have
@@ -237,7 +239,7 @@ func sameRules(got []seenRule) bool {
 	return true
 }
 
-func sameChains(got []chain) bool {
+func hasExpectedChains(got []chain) bool {
 	for _, want := range gateChains() {
 		if !slices.Contains(got, want) {
 			return false
@@ -246,19 +248,19 @@ func sameChains(got []chain) bool {
 	return true
 }
 
-// readUntil says what chain "until" allows. Anything unknown in it counts as
-// closed.
-func readUntil(rules []seenRule) (Mode, time.Time) {
-	var until []seenRule
+// parseUntilChain returns the mode that chain "until" allows, and its end time. Unexpected rules
+// count as Closed.
+func parseUntilChain(rules []kernelRule) (Mode, time.Time) {
+	var until []kernelRule
 	for _, r := range rules {
 		if r.chain == chainUntil {
 			until = append(until, r)
 		}
 	}
 
-	for _, m := range []Mode{ReadOnly, Leased, Asking, Held} {
-		same := func(got seenRule, want rule) bool {
-			return got.comment == want.comment && got.names == exprNames(want.exprs)
+	for _, m := range []Mode{ReadOnly, Leased, RequestsHeld, Held} {
+		same := func(got kernelRule, want rule) bool {
+			return got.comment == want.comment && got.exprList == exprNames(want.exprs)
 		}
 		if !slices.EqualFunc(until, untilRules(m, time.Time{}), same) {
 			continue
@@ -266,7 +268,7 @@ func readUntil(rules []seenRule) (Mode, time.Time) {
 		if m == ReadOnly || m == Held {
 			return m, time.Time{}
 		}
-		if end := until[len(until)-1].cmp; len(end) == 8 {
+		if end := until[len(until)-1].lastCmpData; len(end) == 8 {
 			return m, time.Unix(0, int64(binary.BigEndian.Uint64(end)))
 		}
 	}

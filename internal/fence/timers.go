@@ -6,34 +6,34 @@ import (
 	"fmt"
 )
 
-// A Clock is the timer of a connection that runs.
-type Clock uint8
+// TCPTimer identifies the kernel timer that is running for a connection.
+type TCPTimer uint8
 
-// The timers that the kernel tells of (idiag_timer of struct inet_diag_msg).
+// The timers that the kernel reports (idiag_timer of struct inet_diag_msg).
 const (
-	NoTimer        Clock = 0
-	Retransmission Clock = 1 // something sent is not acknowledged yet
-	Keepalive      Clock = 2
+	NoTimer             TCPTimer = 0
+	RetransmissionTimer TCPTimer = 1 // sent data is not acknowledged yet
+	KeepaliveTimer      TCPTimer = 2
 )
 
-// Watch is how the kernel keeps watch over one connection.
-type Watch struct {
+// ConnTimers holds the kernel's timer and counters for one connection.
+type ConnTimers struct {
 	Socket
-	Timer   Clock
-	Expires int64 // of the timer, in milliseconds
-	// What the kernel has counted; Told is false if it does not say (struct tcp_info).
-	Told       bool
-	SegmentsIn uint32 // all that came in
-	DataIn     uint32 // those of them with data
+	Timer   TCPTimer
+	Expires int64 // time until the timer fires, in milliseconds
+	// The counters come from struct tcp_info. HasInfo is false if the kernel does not report them.
+	HasInfo    bool
+	SegmentsIn uint32 // all received segments
+	DataIn     uint32 // received segments with data
 	DataOut    uint32
-	SinceAckIn uint32 // in milliseconds
+	SinceAckIn uint32 // time since the last received ACK, in milliseconds
 }
 
-// Watches lists the clients' connections on the database ports with their timers.
-func Watches(ctx context.Context, scope Scope) (all []Watch, err error) {
-	err = eachClient(ctx, scope, true, func(s diagSocket) {
-		w := Watch{Socket: s.Socket, Timer: s.timer, Expires: int64(s.expires)}
-		if w.Told = len(s.info) >= infoLen; w.Told {
+// ListConnTimers lists the client connections on the database ports, with their timers.
+func ListConnTimers(ctx context.Context, scope Scope) (all []ConnTimers, err error) {
+	err = forEachClient(ctx, scope, true, func(s diagSocket) {
+		w := ConnTimers{Socket: s.Socket, Timer: s.timer, Expires: int64(s.expires)}
+		if w.HasInfo = len(s.info) >= infoLen; w.HasInfo {
 			at := func(offset int) uint32 { return binary.NativeEndian.Uint32(s.info[offset:]) }
 			w.SegmentsIn, w.DataIn, w.DataOut, w.SinceAckIn = at(infoSegmentsIn), at(infoDataIn), at(infoDataOut), at(infoLastAck)
 		}
@@ -45,11 +45,11 @@ func Watches(ctx context.Context, scope Scope) (all []Watch, err error) {
 	return all, nil
 }
 
-// eachClient hands the clients' connections on the database ports to f, with what the kernel
-// counts of them (info) or without.
-func eachClient(ctx context.Context, scope Scope, info bool, f func(diagSocket)) error {
-	q := diagQuery{in: Established, filter: onPorts(scope.Ports, diagLocal), info: info}
-	return sockets(ctx, q, func(s diagSocket) {
+// forEachClient calls f for each established client connection on the database ports. If info is
+// true, each includes its struct tcp_info.
+func forEachClient(ctx context.Context, scope Scope, info bool, f func(diagSocket)) error {
+	q := diagQuery{states: Established, filter: portFilter(scope.Ports, diagLocal), info: info}
+	return dialAndListSockets(ctx, q, func(s diagSocket) {
 		if scope.isClient(s) {
 			f(s)
 		}

@@ -8,31 +8,32 @@ import (
 	"time"
 )
 
-// watchOf is the server's end of a client's connection, once the client's connect is
-// accepted.
-func watchOf(t *testing.T, l *lab, c net.Conn) Watch {
+// timersOf returns the timers of the server's side of a client's connection. The connection must
+// already be accepted.
+func timersOf(t *testing.T, l *lab, c net.Conn) ConnTimers {
 	t.Helper()
-	var all []Watch
-	l.host.do(func() (err error) { all, err = Watches(t.Context(), testScope()); return err })
+	var all []ConnTimers
+	l.host.mustRun(func() (err error) { all, err = ListConnTimers(t.Context(), testScope()); return err })
 	for _, w := range all {
 		if w.Socket == serverSide(c) {
-			if !w.Told {
-				t.Fatalf("the kernel tells nothing of %+v", w)
+			if !w.HasInfo {
+				t.Fatalf("the kernel reports no tcp_info for %+v", w)
 			}
 			return w
 		}
 	}
 	t.Fatalf("%v is not among %+v", serverSide(c), all)
-	return Watch{}
+	return ConnTimers{}
 }
 
-// accepting serves one connection at a time, and hands the server's end over.
-func accepting(t *testing.T, s *space, port int) func() *net.TCPConn {
+// startListener starts a listener and returns a function that accepts one connection and returns
+// the server's side.
+func startListener(t *testing.T, s *namespace, port int) func() *net.TCPConn {
 	t.Helper()
 	var listener net.Listener
-	s.do(func() (err error) {
+	s.mustRun(func() (err error) {
 		without := net.ListenConfig{KeepAliveConfig: net.KeepAliveConfig{Enable: false}, KeepAlive: -1}
-		listener, err = without.Listen(t.Context(), "tcp", netip.AddrPortFrom(virtual4, uint16(port)).String())
+		listener, err = without.Listen(t.Context(), "tcp", netip.AddrPortFrom(vip4, uint16(port)).String())
 		return err
 	})
 
@@ -47,16 +48,17 @@ func accepting(t *testing.T, s *space, port int) func() *net.TCPConn {
 	}
 }
 
-// tick is how exactly the kernel tells times, in milliseconds: in jiffies, rounded.
-const tick = 20
+// tickToleranceMs is the precision of the kernel's times, which are rounded to jiffies, in
+// milliseconds.
+const tickToleranceMs = 20
 
-func TestWhoAsksWhetherTheOtherSideIsThere(t *testing.T) {
+func TestListConnTimers_DetectsKeepaliveProbes(t *testing.T) {
 	l := newLab(t)
-	accept := accepting(t, l.host, dbPort)
+	accept := startListener(t, l.host, dbPort)
 	dial := func(probes net.KeepAliveConfig) (client net.Conn, server *net.TCPConn) {
-		l.client.do(func() (err error) {
+		l.client.mustRun(func() (err error) {
 			d := net.Dialer{KeepAlive: -1, KeepAliveConfig: probes, Timeout: 5 * time.Second}
-			client, err = d.DialContext(context.Background(), "tcp", netip.AddrPortFrom(virtual4, dbPort).String())
+			client, err = d.DialContext(context.Background(), "tcp", netip.AddrPortFrom(vip4, dbPort).String())
 			return err
 		})
 		t.Cleanup(func() { client.Close() })
@@ -64,60 +66,61 @@ func TestWhoAsksWhetherTheOtherSideIsThere(t *testing.T) {
 	}
 
 	silent, _ := dial(net.KeepAliveConfig{})
-	quiet := watchOf(t, l, silent)
+	quiet := timersOf(t, l, silent)
 	if quiet.Timer != NoTimer {
-		t.Errorf("a connection that nobody watches has the timer %d", quiet.Timer)
+		t.Errorf("a connection without keepalive has the timer %d", quiet.Timer)
 	}
 
 	watched, server := dial(net.KeepAliveConfig{})
 	if err := server.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
-	if w := watchOf(t, l, watched); w.Timer != Keepalive || w.Expires > time.Hour.Milliseconds() ||
+	if w := timersOf(t, l, watched); w.Timer != KeepaliveTimer || w.Expires > time.Hour.Milliseconds() ||
 		w.Expires < (50*time.Minute).Milliseconds() {
-		t.Errorf("the server asks after an hour, but the timer is %d and has %d ms to go", w.Timer, w.Expires)
+		t.Errorf("the server's keepalive is one hour, but the timer is %d with %d ms remaining", w.Timer, w.Expires)
 	}
 
-	// A client's own probe: one more segment, no data, and no acknowledgement taken in.
+	// A keepalive probe from the client counts as one segment without data, and not as a received
+	// ACK.
 	asking, _ := dial(net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 100})
-	before := watchOf(t, l, asking)
+	before := timersOf(t, l, asking)
 	began := time.Now()
 	for again := time.NewTicker(100 * time.Millisecond); ; <-again.C {
 		passed := uint32(time.Since(began).Milliseconds())
-		w := watchOf(t, l, asking)
+		w := timersOf(t, l, asking)
 		if w.SegmentsIn > before.SegmentsIn {
 			if w.DataIn != before.DataIn || w.DataOut != before.DataOut || w.Timer != NoTimer {
 				t.Errorf("a probe counts as %+v, before %+v", w, before)
 			}
-			if least := before.SinceAckIn + passed; w.SinceAckIn+tick < least {
-				t.Errorf("after a probe the last acknowledgement is %d ms old, want %d: it counts as one", w.SinceAckIn, least)
+			if least := before.SinceAckIn + passed; w.SinceAckIn+tickToleranceMs < least {
+				t.Errorf("after a probe the last ACK is %d ms old, want %d: the probe was counted as an ACK", w.SinceAckIn, least)
 			}
 			break
 		}
 		if time.Since(began) > 20*time.Second {
-			t.Fatalf("no probe came: %+v", w)
+			t.Fatalf("no keepalive probe arrived: %+v", w)
 		}
 	}
-	if w := watchOf(t, l, silent); w.SegmentsIn != quiet.SegmentsIn {
-		t.Errorf("a client that asks nothing has sent %d segments since its connect", w.SegmentsIn-quiet.SegmentsIn)
+	if w := timersOf(t, l, silent); w.SegmentsIn != quiet.SegmentsIn {
+		t.Errorf("a client without keepalive has sent %d segments since it connected", w.SegmentsIn-quiet.SegmentsIn)
 	}
 
-	// The answer to a probe of the server's own is an acknowledgement taken in.
+	// The response to the server's own probe counts as a received ACK.
 	answering, server := dial(net.KeepAliveConfig{})
-	before = watchOf(t, l, answering)
+	before = timersOf(t, l, answering)
 	if err := server.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: time.Second,
 		Interval: time.Second}); err != nil {
 		t.Fatal(err)
 	}
 	for again, began := time.NewTicker(50*time.Millisecond), time.Now(); ; <-again.C {
-		if w := watchOf(t, l, answering); w.SegmentsIn > before.SegmentsIn {
+		if w := timersOf(t, l, answering); w.SegmentsIn > before.SegmentsIn {
 			if w.SinceAckIn >= uint32(time.Since(began).Milliseconds()) {
-				t.Errorf("after an answer the last acknowledgement is %d ms old: it does not count as one", w.SinceAckIn)
+				t.Errorf("after the probe response the last ACK is %d ms old: the response was not counted as an ACK", w.SinceAckIn)
 			}
 			break
 		}
 		if time.Since(began) > 20*time.Second {
-			t.Fatal("no answer came")
+			t.Fatal("no response to the keepalive probe arrived")
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 // results are only shown to operators.
 type KeepaliveMonitor struct {
 	isPrimary func() bool
-	list      func(context.Context) ([]fence.Watch, error)
+	list      func(context.Context) ([]fence.ConnTimers, error)
 	now       func() cluster.Instant
 
 	mu     sync.Mutex
@@ -25,8 +25,8 @@ type KeepaliveMonitor struct {
 // NewKeepaliveMonitor returns a monitor for this host's database ports. isPrimary reports whether
 // this node is the primary.
 func NewKeepaliveMonitor(scope fence.Scope, isPrimary func() bool) *KeepaliveMonitor {
-	return &KeepaliveMonitor{isPrimary: isPrimary, now: clock.Now, list: func(ctx context.Context) ([]fence.Watch, error) {
-		return fence.Watches(ctx, scope)
+	return &KeepaliveMonitor{isPrimary: isPrimary, now: clock.Now, list: func(ctx context.Context) ([]fence.ConnTimers, error) {
+		return fence.ListConnTimers(ctx, scope)
 	}}
 }
 
@@ -50,7 +50,7 @@ func (p *KeepaliveMonitor) poll(ctx context.Context) {
 			return // baton doctor reports this error on request
 		}
 		for _, w := range watches {
-			if w.Told {
+			if w.HasInfo {
 				counted = append(counted, convergence.ConnCounters{Client: w.Remote, SegmentsIn: w.SegmentsIn, DataIn: w.DataIn,
 					DataOut: w.DataOut, AckAge: time.Duration(w.SinceAckIn) * time.Millisecond})
 			}
@@ -84,11 +84,11 @@ func (p *KeepaliveMonitor) Clients(ctx context.Context) (convergence.ClientConne
 	return all, nil
 }
 
-func summarizeTimers(watches []fence.Watch) convergence.ClientConnections {
+func summarizeTimers(watches []fence.ConnTimers) convergence.ClientConnections {
 	all := make([]convergence.ConnTimer, len(watches))
 	for i, w := range watches {
-		all[i] = convergence.ConnTimer{KeepaliveRunning: w.Timer == fence.Keepalive,
-			OtherTimerRunning: w.Timer != fence.Keepalive && w.Timer != fence.NoTimer, Expires: w.Expires}
+		all[i] = convergence.ConnTimer{KeepaliveRunning: w.Timer == fence.KeepaliveTimer,
+			OtherTimerRunning: w.Timer != fence.KeepaliveTimer && w.Timer != fence.NoTimer, Expires: w.Expires}
 	}
 	return convergence.SummarizeTimers(all)
 }

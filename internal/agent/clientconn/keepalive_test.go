@@ -22,9 +22,9 @@ func TestKeepaliveMonitor_PollsOnlyWhilePrimary(t *testing.T) {
 		serves.Store(true)
 		segments.Store(5)
 		began := time.Now()
-		list := func(context.Context) ([]fence.Watch, error) {
+		list := func(context.Context) ([]fence.ConnTimers, error) {
 			client := netip.MustParseAddrPort("10.0.0.9:4000")
-			return []fence.Watch{{Socket: fence.Socket{Remote: client}, Told: true, SegmentsIn: segments.Load(), DataIn: 1,
+			return []fence.ConnTimers{{Socket: fence.Socket{Remote: client}, HasInfo: true, SegmentsIn: segments.Load(), DataIn: 1,
 				SinceAckIn: 500 + uint32(time.Since(began).Milliseconds())}}, nil
 		}
 
@@ -56,8 +56,8 @@ func TestKeepaliveMonitor_PollsOnlyWhilePrimary(t *testing.T) {
 }
 
 func TestSummarizeTimers(t *testing.T) {
-	got := summarizeTimers([]fence.Watch{{Timer: fence.Keepalive, Expires: 7000}, {Timer: fence.Keepalive, Expires: 9000},
-		{Timer: fence.Retransmission, Expires: 99999}, {Timer: fence.NoTimer}})
+	got := summarizeTimers([]fence.ConnTimers{{Timer: fence.KeepaliveTimer, Expires: 7000}, {Timer: fence.KeepaliveTimer, Expires: 9000},
+		{Timer: fence.RetransmissionTimer, Expires: 99999}, {Timer: fence.NoTimer}})
 	if diff := cmp.Diff(convergence.ClientConnections{Connections: 4, WithKeepalive: 2, WithOtherTimer: 1, WithoutTimer: 1, Longest: 9000}, got); diff != "" {
 		t.Error(diff)
 	}

@@ -43,7 +43,7 @@ const (
 
 // connLister lists this host's TCP connections.
 type connLister interface {
-	Each(ctx context.Context, stage fence.Stage, f func(fence.Socket)) error
+	Each(ctx context.Context, stage fence.TCPStates, f func(fence.Socket)) error
 	Close()
 }
 
@@ -78,7 +78,7 @@ type Ledger struct {
 // NewLedger returns an empty ledger.
 func NewLedger(o Options) *Ledger {
 	return &Ledger{Options: o, primaryChanged: make(chan struct{}), open: func() (connLister, error) {
-		list, err := fence.OpenConnections(o.Services)
+		list, err := fence.NewConnectionLister(o.Services)
 		if err != nil {
 			return nil, err // avoid an interface that holds a nil pointer
 		}

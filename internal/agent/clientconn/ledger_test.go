@@ -31,7 +31,7 @@ func (s *fakeSockets) set(ports ...uint16) {
 	s.ports = ports
 }
 
-func (s *fakeSockets) Each(_ context.Context, _ fence.Stage, f func(fence.Socket)) error {
+func (s *fakeSockets) Each(_ context.Context, _ fence.TCPStates, f func(fence.Socket)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.scans++

@@ -53,12 +53,12 @@ func (n *PendingConns) Pause(ctx context.Context) error {
 		addresses = append(addresses, a.Addr())
 	}
 	n.expiry.Reset(maxPauseDuration)
-	return gate.Delay(ctx, addresses, maxPauseDuration)
+	return gate.DelayNewConns(ctx, addresses, maxPauseDuration)
 }
 
 // CountAwaitingLogin counts the new connections on which the client has sent nothing yet.
 func (n *PendingConns) CountAwaitingLogin(ctx context.Context, younger time.Duration) (int, error) {
-	return fence.Speechless(ctx, n.Scope, younger)
+	return fence.CountPreLoginConns(ctx, n.Scope, younger)
 }
 
 // Resume forwards the paused connections to the host that has the VIPs now, which may be this one.
@@ -69,7 +69,7 @@ func (n *PendingConns) Resume(ctx context.Context) (int, error) {
 		return 0, nil
 	}
 	defer func() { go calls.Close() }()
-	gateErr := n.Gate().Delay(ctx, nil, 0)
+	gateErr := n.Gate().DelayNewConns(ctx, nil, 0)
 	ctx, cancel := context.WithTimeout(ctx, synRetransmitDelay)
 	defer cancel()
 	sent, err := calls.Forward(ctx)

@@ -173,6 +173,6 @@ func (t *Takeover) localConnections(ctx context.Context) (map[conntable.Connecti
 	}
 	defer list.Close()
 	here := map[conntable.Connection]bool{}
-	err = list.Each(ctx, fence.Any, func(s fence.Socket) { here[conntable.Connection(s)] = true })
+	err = list.Each(ctx, fence.AnyConnected, func(s fence.Socket) { here[conntable.Connection(s)] = true })
 	return here, err
 }

@@ -96,7 +96,7 @@ type Holder struct {
 // New returns a Holder without any VIPs.
 func New(o Options) *Holder {
 	lasts := lease.SafeWait(max(o.Hold, o.Settings.Lease), o.Settings) + kernelExpiryDelay
-	return &Holder{Options: o, interval: o.Hold / 8, reset: fence.ResetAt, now: clock.Now, wake: make(chan struct{}, 1),
+	return &Holder{Options: o, interval: o.Hold / 8, reset: fence.ResetLocalAddrConns, now: clock.Now, wake: make(chan struct{}, 1),
 		assignments:   readers.Assignments{GrantDuration: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
 		foreignClaims: map[string]cluster.Instant{}, assignedUntil: map[netip.Addr]cluster.Instant{}}
 }

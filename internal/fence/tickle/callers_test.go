@@ -37,10 +37,10 @@ func TestWhoConnectsWhileTheAddressesMoveGetsThrough(t *testing.T) {
 		callers, err = Hear(services())
 		return err
 	}))
-	defer gate.Leave()
+	defer gate.Detach()
 	defer callers.Close()
 	must(t, gate.OpenUntil(t.Context(), clock.Now().Add(time.Hour)))
-	must(t, gate.Delay(t.Context(), addresses(), time.Hour))
+	must(t, gate.DelayNewConns(t.Context(), addresses(), time.Hour))
 
 	connected := make(chan error)
 	for _, client := range []string{"near", "far"} {

@@ -170,7 +170,7 @@ func echo(c net.Conn) error {
 func (l *lab) connected(host string) (all []Connection) {
 	l.t.Helper()
 	must(l.t, l.Do(host, func() error {
-		c, err := fence.OpenConnections(services())
+		c, err := fence.NewConnectionLister(services())
 		if err != nil {
 			return err
 		}

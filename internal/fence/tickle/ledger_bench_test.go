@@ -38,7 +38,7 @@ func BenchmarkLedger(b *testing.B) {
 			before := heap()
 			feed := conntable.NewFeed(50_000)
 			must(b, l.Do("db1", func() error {
-				c, err := fence.OpenConnections(services())
+				c, err := fence.NewConnectionLister(services())
 				if err != nil {
 					return err
 				}

@@ -104,7 +104,7 @@ func (c *cleaner) routes() error {
 }
 
 func (c *cleaner) tables(ctx context.Context) error {
-	tables, err := fence.LeftTables()
+	tables, err := fence.ListLeftoverTables()
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (c *cleaner) tables(ctx context.Context) error {
 
 // protects says why a gate has to stay: there is a server behind it that may take writes,
 // although another one may be the primary by now.
-func (c *cleaner) protects(ctx context.Context, t fence.LeftTable) string {
+func (c *cleaner) protects(ctx context.Context, t fence.LeftoverTable) string {
 	if c.Open || len(t.Ports) == 0 || !listens(t.Ports) {
 		return ""
 	}

@@ -95,12 +95,12 @@ func leave(t *testing.T) {
 		}
 
 		gate, err := fence.Open(t.Context(), fence.GateConfig{Cluster: name,
-			Scope: fence.Scope{Ports: []uint16{uint16(3306 + i)}, Own: []netip.Addr{addr("10.76.0.11")},
+			Scope: fence.Scope{Ports: []uint16{uint16(3306 + i)}, OwnAddrs: []netip.Addr{addr("10.76.0.11")},
 				Peers: map[cluster.NodeName][]netip.Addr{"db2": {addr("10.76.0.12")}}}}, log)
 		if err != nil {
 			t.Fatal(err)
 		}
-		gate.Leave()
+		gate.Detach()
 
 		ways := map[cluster.NodeName][]route.NextHop{"db1": {{Gateway: addr("10.76.0.21"), Metric: 100, Weight: 2},
 			{Gateway: addr("10.76.0.22"), Metric: 100, Weight: 1}}}

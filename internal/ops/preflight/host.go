@@ -151,7 +151,7 @@ func (h Host) path(p string) string { return filepath.Join("/", h.root, p) }
 // scopeOf says which traffic is the database's and which is between the nodes.
 func scopeOf(c *config.Config) fence.Scope {
 	own := c.ServerOf(c.Node)
-	s := fence.Scope{Ports: []uint16{uint16(own.Port)}, Own: []netip.Addr{c.Self().Address},
+	s := fence.Scope{Ports: []uint16{uint16(own.Port)}, OwnAddrs: []netip.Addr{c.Self().Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
 	if own.ExtraPort != 0 {
 		s.Ports = append(s.Ports, uint16(own.ExtraPort))

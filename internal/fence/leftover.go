@@ -10,42 +10,43 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A LeftTable is a firewall table of some cluster's, as an agent that is dead left it.
-type LeftTable struct {
-	Family string // as nft(8) calls it
+// A LeftoverTable is a Baton firewall table of any cluster, left behind by an agent that is no
+// longer running.
+type LeftoverTable struct {
+	Family string // the family name as in nft(8)
 	Name   string
-	// Ports are those that it keeps clients from; none for the tables of virtual addresses.
+	// Ports are the database ports that the table protects. VIP tables have none.
 	Ports []uint16
 
 	table *nftables.Table
 }
 
-// tableFamilies are those in which Baton has tables: the gate, and those that keep a host from
-// speaking for a virtual address.
+// tableFamilies lists the nftables families that Baton uses: for the gate, and for the tables that
+// stop a host from responding for a VIP.
 var tableFamilies = map[nftables.TableFamily]string{nftables.TableFamilyARP: "arp", nftables.TableFamilyIPv6: "ip6",
 	nftables.TableFamilyINet: "inet"}
 
-// LeftTables lists the tables of all clusters, known by their names. The gates come last:
-// what they protect is to be looked at before.
-func LeftTables() ([]LeftTable, error) {
+// ListLeftoverTables lists the tables of all clusters, recognized by their names. The gates come
+// last, because the caller must first inspect the servers that they protect.
+func ListLeftoverTables() ([]LeftoverTable, error) {
 	c, err := nftables.New()
 	if err != nil {
 		return nil, fmt.Errorf("open nftables: %w", err)
 	}
 	tables, err := c.ListTables()
 	if errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
-		return nil, nil // this kernel cannot have any
+		return nil, nil // this kernel does not support nftables
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list the tables of nftables: %w", err)
+		return nil, fmt.Errorf("list nftables tables: %w", err)
 	}
-	var others, gates []LeftTable
+	var others, gates []LeftoverTable
 	for _, t := range tables {
-		left := LeftTable{Family: tableFamilies[t.Family], Name: t.Name, table: t}
+		left := LeftoverTable{Family: tableFamilies[t.Family], Name: t.Name, table: t}
 		if left.Family == "" || !strings.HasPrefix(t.Name, TableName("")) {
 			continue
 		}
-		if left.Ports, err = guarded(c, t); err != nil {
+		if left.Ports, err = protectedPorts(c, t); err != nil {
 			return nil, err
 		}
 		if len(left.Ports) > 0 {
@@ -58,8 +59,8 @@ func LeftTables() ([]LeftTable, error) {
 	return append(others, gates...), nil
 }
 
-// guarded returns the ports that a table keeps clients from.
-func guarded(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
+// protectedPorts returns the database ports that a table protects.
+func protectedPorts(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
 	sets, err := c.GetSets(t)
 	if err != nil {
 		return nil, fmt.Errorf("read table %s: %w", t.Name, err)
@@ -82,9 +83,9 @@ func guarded(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
 	return ports, nil
 }
 
-// Remove takes the table away. For a gate: whoever reaches the host may speak with the
-// server from then on.
-func (t LeftTable) Remove() error {
+// Remove deletes the table. After a gate is deleted, any client that can reach the host can connect
+// to the server.
+func (t LeftoverTable) Remove() error {
 	c, err := nftables.New()
 	if err != nil {
 		return fmt.Errorf("open nftables: %w", err)

@@ -1,0 +1,29 @@
+package fence
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"time"
+)
+
+// ResetStalledConns destroys stalled TCP connections with a peer that use one of the ports on
+// either side, and returns their number. A connection is stalled if it is retransmitting, or if it
+// has received nothing for idleLimit. An idleLimit of 0 disables the second condition. The peer
+// receives a reset if the network works. It works in the network namespace of the calling thread.
+//
+// It is for Baton's own connections after a brief network outage. TCP retransmits after 200, 600,
+// 1400 ms and so on, so a new connection recovers much sooner.
+//
+// It needs CAP_NET_ADMIN and CONFIG_INET_DIAG_DESTROY, and returns EOPNOTSUPP without the latter.
+func ResetStalledConns(ctx context.Context, peer netip.Addr, ports []uint16, idleLimit time.Duration) (int, error) {
+	q := diagQuery{states: AnyConnected, filter: portFilter(ports, diagLocal, diagRemote), info: true}
+	// Use a single pass, because the owner of a lost connection reconnects immediately.
+	n, err := resetSockets(ctx, q, 1, func(s diagSocket) bool {
+		return s.Remote.Addr() == peer && (s.retransmitting || idleLimit > 0 && s.sinceLastData() >= idleLimit)
+	})
+	if err != nil {
+		return n, fmt.Errorf("reset stalled connections with %s on ports %v (%d were reset): %w", peer, ports, n, err)
+	}
+	return n, nil
+}

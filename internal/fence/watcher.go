@@ -1,0 +1,175 @@
+package fence
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// Tampering describes a change to the gate by another process.
+type Tampering struct {
+	At        cluster.Instant // when the change was detected
+	By        string          // name and PID of the process, as far as the kernel reports them
+	RepairErr error           // nil if the gate was restored
+}
+
+// Tampered returns a channel that reports every external change to the gate, after the repair. A
+// slow reader loses reports, but repairs still happen. Detach and Remove close the channel.
+//
+// If the kernel supports the owner flag (Linux 6.9), no other process can change the gate, not even
+// by flushing the ruleset, so nothing is reported.
+func (g *Gate) Tampered() <-chan Tampering { return g.tampered }
+
+// repair restores the desired state of the gate. It does not extend the lease by the time that has
+// passed.
+func (g *Gate) repair(by string) {
+	g.mu.Lock()
+	err := g.reinstall(context.Background())
+	g.mu.Unlock()
+	t := Tampering{At: clock.Now(), By: by, RepairErr: err}
+	if err != nil {
+		t.RepairErr = fmt.Errorf("repair gate %s: %w", g.table, err)
+	}
+	g.log.Warn("the gate was changed by another process", "by", by, "repaired", err == nil, "err", err)
+	select {
+	case g.tampered <- t:
+	default: // drop the report if the channel is full; the change is already logged
+	}
+}
+
+// recheck reads the gate from the kernel after notifications were lost, and repairs it if it
+// differs from the desired state.
+func (g *Gate) recheck() {
+	g.mu.Lock()
+	seen, err := g.observe(context.Background())
+	asWanted := err == nil && seen.matchesDesired(g.desired, g.cfg.Scope)
+	g.mu.Unlock()
+	if !asWanted {
+		g.repair("unknown: notifications were lost")
+	}
+}
+
+// rulesetWatcher receives the kernel's notifications about nftables changes.
+type rulesetWatcher struct {
+	table    string
+	ownPort  uint32 // the gate's netlink port, whose changes are ignored
+	conn     *netlink.Conn
+	log      *slog.Logger
+	stopping chan struct{} // closed before conn is closed
+	done     sync.WaitGroup
+}
+
+func newRulesetWatcher(table string, own uint32, log *slog.Logger) (*rulesetWatcher, error) {
+	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, nil)
+	if err != nil {
+		return nil, fmt.Errorf("subscribe to nftables changes: %w", err)
+	}
+	if err := conn.JoinGroup(unix.NFNLGRP_NFTABLES); err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("subscribe to nftables changes: %w", err)
+	}
+	// A host with many rules sends many notifications. Losing some only causes a recheck.
+	_ = conn.SetReadBuffer(1 << 20)
+	return &rulesetWatcher{table: table, ownPort: own, conn: conn, log: log, stopping: make(chan struct{})}, nil
+}
+
+// start watches for changes until stop is called. It calls changed for every transaction of another
+// process that affects the gate's table, and missed when notifications were lost.
+func (s *rulesetWatcher) start(changed func(by string), missed func()) {
+	s.done.Go(func() {
+		touched := false
+		for {
+			msgs, err := s.conn.Receive()
+			select {
+			case <-s.stopping:
+				return
+			default:
+			}
+
+			switch {
+			case errors.Is(err, unix.ENOBUFS):
+				missed()
+				continue
+			case err != nil:
+				s.log.Error("failed to receive nftables notifications; external changes to the gate are no longer detected", "err", err)
+				return
+			}
+
+			for _, m := range msgs {
+				if by, ended := s.handleNotification(m, &touched); ended {
+					changed(by)
+				}
+			}
+		}
+	})
+}
+
+// handleNotification processes one notification. ended is true if it completes another process's
+// transaction that affected the gate's table.
+func (s *rulesetWatcher) handleNotification(m netlink.Message, touched *bool) (by string, ended bool) {
+	if m.Header.PID == s.ownPort || m.Header.Type>>8 != unix.NFNL_SUBSYS_NFTABLES {
+		return "", false
+	}
+	// NEWGEN is the last message of a transaction and identifies its author.
+	if m.Header.Type&0xff != unix.NFT_MSG_NEWGEN {
+		*touched = *touched || s.affectsTable(m)
+		return "", false
+	}
+	ended, *touched = *touched, false
+	return transactionAuthor(m), ended
+}
+
+func (s *rulesetWatcher) stop() {
+	close(s.stopping)
+	_ = s.conn.Close()
+	s.done.Wait()
+}
+
+// affectsTable reports whether a notification is about the gate's table. In every message type
+// except NEWGEN, attribute 1 is the table name.
+func (s *rulesetWatcher) affectsTable(m netlink.Message) bool {
+	if len(m.Data) < 4 || m.Data[0] != unix.NFPROTO_INET {
+		return false
+	}
+	ad, err := netlink.NewAttributeDecoder(m.Data[4:])
+	if err != nil {
+		return false
+	}
+	for ad.Next() {
+		if ad.Type() == unix.NFTA_TABLE_NAME {
+			return ad.String() == s.table
+		}
+	}
+	return false
+}
+
+// transactionAuthor returns the name and PID of the process that committed a transaction.
+func transactionAuthor(newGen netlink.Message) string {
+	if len(newGen.Data) < 4 {
+		return "unknown"
+	}
+	ad, err := netlink.NewAttributeDecoder(newGen.Data[4:])
+	if err != nil {
+		return "unknown"
+	}
+	ad.ByteOrder = binary.BigEndian
+	name, pid := "unknown", uint32(0)
+	for ad.Next() {
+		switch ad.Type() {
+		case unix.NFTA_GEN_PROC_NAME:
+			name = ad.String()
+		case unix.NFTA_GEN_PROC_PID:
+			pid = ad.Uint32()
+		}
+	}
+	return fmt.Sprintf("%s (process %d)", name, pid)
+}
