@@ -55,7 +55,7 @@ func (a *Agent) ConnectionTable(context.Context) (api.ConnectionTable, error) {
 	}
 
 	known, now := k.Snapshot(), clock.Now()
-	l.Limit, l.Untracked, l.StaleReason = k.Limit, known.Beyond, known.Why
+	l.Limit, l.Untracked, l.StaleReason = k.Limit, known.Overflow, known.Why
 	if known.At == 0 {
 		return l, nil
 	}

@@ -67,12 +67,12 @@ type Ledger struct {
 	open func() (connLister, error)
 
 	mu             sync.Mutex
-	primary        cluster.NodeName // the node that serves clients, as far as this node knows
-	primaryChanged chan struct{}    // closed when primary changes
-	feed           *conntable.Feed  // this node's own connections, while it is the primary
-	copy           *conntable.Copy  // the connections of the last other primary
-	copiedFrom     cluster.NodeName // the node that copy came from
-	staleReason    string           // why the copy is not up to date
+	primary        cluster.NodeName  // the node that serves clients, as far as this node knows
+	primaryChanged chan struct{}     // closed when primary changes
+	feed           *conntable.Feed   // this node's own connections, while it is the primary
+	copy           *conntable.Mirror // the connections of the last other primary
+	copiedFrom     cluster.NodeName  // the node that copy came from
+	staleReason    string            // why the copy is not up to date
 }
 
 // NewLedger returns an empty ledger.
@@ -164,7 +164,7 @@ func (k *Ledger) runScans(ctx context.Context) {
 
 		backoff.Reset()
 		wait = k.nextScanDelay(took)
-		if now := k.overflowDetail(feed.Beyond()); now != full {
+		if now := k.overflowDetail(feed.Overflow()); now != full {
 			full = now
 			k.SetCondition(cluster.LedgerFull, full)
 		}
@@ -182,7 +182,7 @@ func (k *Ledger) scanOnce(ctx context.Context, feed *conntable.Feed, list connLi
 	runtime.LockOSThread() // the CPU time is measured per thread
 	defer runtime.UnlockOSThread()
 	before := threadTime()
-	err := feed.Look(clock.Now(), func(saw func(conntable.Connection)) error {
+	err := feed.Update(clock.Now(), func(saw func(conntable.Connection)) error {
 		return list.Each(ctx, fence.Established, func(s fence.Socket) { saw(conntable.Connection(s)) })
 	})
 	if err != nil {
@@ -235,7 +235,7 @@ func (k *Ledger) streamChanges(ctx context.Context, w io.Writer) error {
 	var cursor uint64
 	var wire []byte
 	for {
-		frames, newest, changed, open := feed.After(cursor, clock.Now())
+		frames, newest, changed, open := feed.FramesAfter(cursor, clock.Now())
 		for _, f := range frames {
 			wire = f.Append(wire[:0])
 			if _, err := w.Write(wire); err != nil {

@@ -65,7 +65,7 @@ func (k *Ledger) copyFrom(ctx context.Context, primary cluster.NodeName) (receiv
 		return false, withCause(err)
 	}
 	defer stream.Close()
-	fresh := conntable.NewCopy(k.Limit)
+	fresh := conntable.NewMirror(k.Limit)
 	for in := bufio.NewReader(stream); ; {
 		frame, err := conntable.ReadFrame(in)
 		if errors.Is(err, io.EOF) {
@@ -84,7 +84,7 @@ func (k *Ledger) copyFrom(ctx context.Context, primary cluster.NodeName) (receiv
 }
 
 // applyFrame applies one frame to the new copy. The copy is used only once it is complete.
-func (k *Ledger) applyFrame(fresh *conntable.Copy, primary cluster.NodeName, f conntable.Frame) {
+func (k *Ledger) applyFrame(fresh *conntable.Mirror, primary cluster.NodeName, f conntable.Frame) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if fresh.Apply(f, clock.Now()); !f.More {

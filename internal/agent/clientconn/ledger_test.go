@@ -155,8 +155,8 @@ func TestLedger_ReplicatesPrimaryConnections(t *testing.T) {
 		if full := l.condition("db1 ledger-full"); !strings.Contains(full, "connections.limit (3)") {
 			t.Errorf("condition %q, want it to name the limit of 3", full)
 		}
-		if s := l.db2.Snapshot(); s.Beyond != 1 {
-			t.Errorf("%d beyond the limit on db2, want 1", s.Beyond)
+		if s := l.db2.Snapshot(); s.Overflow != 1 {
+			t.Errorf("%d beyond the limit on db2, want 1", s.Overflow)
 		}
 		l.kernel.set(2, 3)
 		time.Sleep(time.Second)

@@ -88,8 +88,8 @@ const ms = cluster.Instant(time.Millisecond)
 
 // setLedgerCopy gives a ledger a copy with one connection of db1.
 func setLedgerCopy(k *Ledger, c conntable.Connection) {
-	copied := conntable.NewCopy(10)
-	copied.Apply(conntable.Frame{Whole: true, Added: []conntable.Aged{{Connection: c}}}, clock.Now())
+	copied := conntable.NewMirror(10)
+	copied.Apply(conntable.Frame{Full: true, Added: []conntable.AgedConnection{{Connection: c}}}, clock.Now())
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.copy, k.copiedFrom = copied, "db1"

@@ -7,144 +7,144 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// feedLooks is how many looks a reader may be behind before it is told all anew.
-const feedLooks = 16
+// maxRetainedScans is how many scans a reader may lag behind before it gets a full snapshot.
+const maxRetainedScans = 16
 
-// Feed is a table that is being looked after, and what its readers are told of it.
-// A slow reader never slows the looking.
+// Feed maintains a connection table and publishes its changes to readers. A slow reader never
+// delays the scans.
 type Feed struct {
-	mu      sync.Mutex
-	table   *Table
-	beyond  int
-	at      cluster.Instant // when the newest look began
-	looks   uint64          // how many there were
-	changes []Change        // of the newest looks
-	news    chan struct{}   // closed by the next look, and by Close
-	closed  bool
+	mu        sync.Mutex
+	table     *Table
+	overflow  int
+	scannedAt cluster.Instant // start time of the latest scan
+	scans     uint64          // number of completed scans
+	changes   []Change        // changes of the latest scans
+	updated   chan struct{}   // closed by the next scan, and by Close
+	closed    bool
 }
 
-// NewFeed returns a feed of up to so many connections that has seen nothing yet.
-func NewFeed(limit int) *Feed { return &Feed{table: NewTable(limit), news: make(chan struct{})} }
+// NewFeed returns an empty feed for up to limit connections.
+func NewFeed(limit int) *Feed { return &Feed{table: NewTable(limit), updated: make(chan struct{})} }
 
-// Look has look tell everything that there is now. If it fails, nothing has been
-// seen: what was known stays. Readers wait for it meanwhile.
-func (f *Feed) Look(at cluster.Instant, look func(saw func(Connection)) error) error {
+// Update calls scan, which must report every current connection, and updates the table. If scan
+// fails, the table stays unchanged. Readers are blocked during the call.
+func (f *Feed) Update(at cluster.Instant, scan func(saw func(Connection)) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	l := f.table.Look(at)
-	if err := look(l.Saw); err != nil {
-		l.forget()
+	l := f.table.BeginScan(at)
+	if err := scan(l.Add); err != nil {
+		l.rollback()
 		return err
 	}
 	c := l.End()
-	f.at, f.beyond = at, c.Beyond
-	f.looks++
-	f.keep(c)
-	f.wake()
+	f.scannedAt, f.overflow = at, c.Overflow
+	f.scans++
+	f.retainChange(c)
+	f.wakeReaders()
 	return nil
 }
 
-// keep keeps a change for the readers that are a little behind. Together the kept
-// ones are no bigger than the table may be.
-func (f *Feed) keep(c Change) {
+// retainChange stores a change for readers that lag slightly. The total size of the retained
+// changes never exceeds the table's limit.
+func (f *Feed) retainChange(c Change) {
 	f.changes = append(f.changes, c)
 	size := 0
 	for i := len(f.changes) - 1; i >= 0; i-- {
-		size += len(f.changes[i].Added) + len(f.changes[i].Gone)
-		if len(f.changes)-i > feedLooks || size > f.table.limit {
+		size += len(f.changes[i].Added) + len(f.changes[i].Removed)
+		if len(f.changes)-i > maxRetainedScans || size > f.table.limit {
 			f.changes = slices.Delete(f.changes, 0, i+1)
 			return
 		}
 	}
 }
 
-func (f *Feed) wake() {
-	close(f.news)
-	f.news = make(chan struct{})
+func (f *Feed) wakeReaders() {
+	close(f.updated)
+	f.updated = make(chan struct{})
 }
 
-// Close tells the readers that there is no more to come.
+// Close signals to the readers that no more changes will follow.
 func (f *Feed) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
-	f.wake()
+	f.wakeReaders()
 }
 
-// After returns what came after the look of that number (0: everything), as it is at
-// now, the newest look's number, and what to wait for if there is nothing. open is
-// false once no more is to come.
-func (f *Feed) After(look uint64, now cluster.Instant) (frames []Frame, newest uint64,
-	news <-chan struct{}, open bool) {
+// FramesAfter returns the frames for all changes after the scan with the number lastScan, or a full
+// snapshot if lastScan is 0. Ages are computed at the time now. It also returns the number of the
+// latest scan and a channel that is closed at the next update. open is false after Close.
+func (f *Feed) FramesAfter(lastScan uint64, now cluster.Instant) (frames []Frame, newest uint64,
+	updated <-chan struct{}, open bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	switch missed := f.looks - look; {
-	case f.looks == 0 || missed == 0:
-	case look == 0 || missed > uint64(len(f.changes)):
-		frames = Frames(true, Change{Added: f.table.Entries(), Beyond: f.beyond}, now)
+	switch missed := f.scans - lastScan; {
+	case f.scans == 0 || missed == 0:
+	case lastScan == 0 || missed > uint64(len(f.changes)):
+		frames = SplitIntoFrames(true, Change{Added: f.table.Entries(), Overflow: f.overflow}, now)
 	default:
 		for _, c := range f.changes[len(f.changes)-int(missed):] {
-			frames = append(frames, Frames(false, c, now)...)
+			frames = append(frames, SplitIntoFrames(false, c, now)...)
 		}
 	}
-	return frames, f.looks, f.news, !f.closed
+	return frames, f.scans, f.updated, !f.closed
 }
 
-// Beyond is how many connections the newest look left out because the table is full.
-func (f *Feed) Beyond() int {
+// Overflow returns how many connections the latest scan omitted because the table was full.
+func (f *Feed) Overflow() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.beyond
+	return f.overflow
 }
 
-// A State is a ledger as it stands.
+// State is a snapshot of a connection table.
 type State struct {
-	Entries []Entry
-	Beyond  int             // connections that were left out because the table is full
-	At      cluster.Instant // when it was so; 0: nothing has been seen yet
+	Entries  []Entry
+	Overflow int             // number of connections omitted because the table was full
+	At       cluster.Instant // time of the snapshot; 0 if there is no data yet
 }
 
-// State returns what is known now.
+// State returns a snapshot of the feed's table.
 func (f *Feed) State() State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return State{Entries: f.table.Entries(), Beyond: f.beyond, At: f.at}
+	return State{Entries: f.table.Entries(), Overflow: f.overflow, At: f.scannedAt}
 }
 
-// Copy is what another node has told of its connections. It is no older than what
-// came last, and never a half of it: a new whole one takes the place of the old one
-// when it is complete. One goroutine at a time may use it.
-type Copy struct {
-	table  *Table
-	next   *Table // a whole one that is coming in
-	limit  int
-	beyond int // as it was told
-	over   int // of those told, how many this copy has no room for
-	at     cluster.Instant
+// Mirror is a copy of another node's connection table, built from its frames. It reflects the
+// latest received update. A full snapshot replaces the previous table only when it is complete. A
+// Mirror is not safe for concurrent use.
+type Mirror struct {
+	table         *Table
+	next          *Table // a full snapshot that is still being received
+	limit         int
+	overflow      int // as reported by the sender
+	localOverflow int // received connections that did not fit into this mirror
+	at            cluster.Instant
 }
 
-// NewCopy returns a copy of up to so many connections.
-func NewCopy(limit int) *Copy { return &Copy{limit: limit, table: NewTable(limit)} }
+// NewMirror returns an empty mirror for up to limit connections.
+func NewMirror(limit int) *Mirror { return &Mirror{limit: limit, table: NewTable(limit)} }
 
-// Apply takes in a frame that came at now.
-func (c *Copy) Apply(f Frame, now cluster.Instant) {
-	if f.Whole {
-		c.next, c.over = NewTable(c.limit), 0
+// Apply applies a frame that was received at the time now.
+func (c *Mirror) Apply(f Frame, now cluster.Instant) {
+	if f.Full {
+		c.next, c.localOverflow = NewTable(c.limit), 0
 	}
 	t := c.table
 	if c.next != nil {
 		t = c.next
 	}
-	for _, g := range f.Gone {
+	for _, g := range f.Removed {
 		t.remove(pack(g))
 	}
 	for _, a := range f.Added {
 		if !t.put(pack(a.Connection), now.Add(-a.Age)) {
-			c.over++
+			c.localOverflow++
 		}
 	}
 
-	c.beyond = f.Beyond
+	c.overflow = f.Overflow
 	if f.More {
 		return
 	}
@@ -154,7 +154,7 @@ func (c *Copy) Apply(f Frame, now cluster.Instant) {
 	c.at = now
 }
 
-// State returns what is known.
-func (c *Copy) State() State {
-	return State{Entries: c.table.Entries(), Beyond: c.beyond + c.over, At: c.at}
+// State returns a snapshot of the mirrored table.
+func (c *Mirror) State() State {
+	return State{Entries: c.table.Entries(), Overflow: c.overflow + c.localOverflow, At: c.at}
 }

@@ -11,56 +11,57 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// A Frame is a part of what the primary tells another node. On the wire:
+// A Frame is one message of the connection updates that the primary sends to another node. The wire
+// format is:
 //
-//	length   4 bytes, big-endian, of what follows
-//	flags    1 byte
-//	beyond, number gone, number added   varints
-//	gone     connections
-//	added    connections, each with its age in milliseconds as a varint
+//	length                    4 bytes, big-endian, of the rest of the frame
+//	flags                     1 byte
+//	overflow, removed, added  the three counts, as varints
+//	removed connections
+//	added connections         each followed by its age in milliseconds, as a varint
 //
-// and a connection is 4 or 6, then the two addresses and the two ports. Ages go
-// over the wire, for hosts do not share a clock.
+// A connection is encoded as the IP version (4 or 6), the two addresses and the two ports. Frames
+// carry ages instead of timestamps, because hosts do not share a clock.
 type Frame struct {
-	Whole  bool // what was told before does not count: all of it follows
-	More   bool // the look is not told to its end yet
-	Beyond int
-	Gone   []Connection
-	Added  []Aged
+	Full     bool // starts a full snapshot, which replaces all earlier data
+	More     bool // more frames of the same scan follow
+	Overflow int
+	Removed  []Connection
+	Added    []AgedConnection
 }
 
-// Aged is a connection and for how long it has been known.
-type Aged struct {
+// AgedConnection is a connection and the time since it was first seen.
+type AgedConnection struct {
 	Connection
 	Age time.Duration
 }
 
 const (
-	flagWhole = 1 << iota
+	flagFull = 1 << iota
 	flagMore
 )
 
-// frameRows is how many connections go into a frame, and maxFrame what it then
-// takes at most, in bytes.
+// maxFrameRows is the maximum number of connections per frame. maxFrameSize is the resulting
+// maximum frame size in bytes.
 const (
-	frameRows = 4096
-	maxFrame  = 64 + frameRows*(connectionMax+binary.MaxVarintLen64)
+	maxFrameRows = 4096
+	maxFrameSize = 64 + maxFrameRows*(maxConnectionSize+binary.MaxVarintLen64)
 
-	connectionMax = 1 + 2*16 + 2*2
+	maxConnectionSize = 1 + 2*16 + 2*2
 )
 
-// Frames cuts what a look found into frames, as it is at now. Whole, added is all
-// that there is.
-func Frames(whole bool, c Change, now cluster.Instant) []Frame {
+// SplitIntoFrames splits the changes of one scan into frames, with ages computed at the time now.
+// If full is true, c.Added must contain all connections.
+func SplitIntoFrames(full bool, c Change, now cluster.Instant) []Frame {
 	var all []Frame
-	gone, added := c.Gone, c.Added
+	gone, added := c.Removed, c.Added
 	for first := true; first || len(gone)+len(added) > 0; first = false {
-		f := Frame{Whole: whole && first, Beyond: c.Beyond}
-		n := min(len(gone), frameRows)
-		f.Gone, gone = gone[:n], gone[n:]
-		m := min(len(added), frameRows-n)
+		f := Frame{Full: full && first, Overflow: c.Overflow}
+		n := min(len(gone), maxFrameRows)
+		f.Removed, gone = gone[:n], gone[n:]
+		m := min(len(added), maxFrameRows-n)
 		for _, e := range added[:m] {
-			f.Added = append(f.Added, Aged{Connection: e.Connection, Age: now.Sub(e.Since)})
+			f.Added = append(f.Added, AgedConnection{Connection: e.Connection, Age: now.Sub(e.Since)})
 		}
 		added = added[m:]
 		f.More = len(gone)+len(added) > 0
@@ -69,22 +70,22 @@ func Frames(whole bool, c Change, now cluster.Instant) []Frame {
 	return all
 }
 
-// Append appends a frame's wire form.
+// Append appends the wire encoding of the frame to b.
 func (f Frame) Append(b []byte) []byte {
 	begin := len(b)
 	b = append(b, 0, 0, 0, 0)
 	var flags byte
-	if f.Whole {
-		flags |= flagWhole
+	if f.Full {
+		flags |= flagFull
 	}
 	if f.More {
 		flags |= flagMore
 	}
 	b = append(b, flags)
-	b = binary.AppendUvarint(b, uint64(f.Beyond))
-	b = binary.AppendUvarint(b, uint64(len(f.Gone)))
+	b = binary.AppendUvarint(b, uint64(f.Overflow))
+	b = binary.AppendUvarint(b, uint64(len(f.Removed)))
 	b = binary.AppendUvarint(b, uint64(len(f.Added)))
-	for _, c := range f.Gone {
+	for _, c := range f.Removed {
 		b = appendConnection(b, c)
 	}
 	for _, a := range f.Added {
@@ -112,94 +113,95 @@ func appendConnection(b []byte, c Connection) []byte {
 	return binary.BigEndian.AppendUint16(b, c.Remote.Port())
 }
 
-// ReadFrame reads one frame. The error is io.EOF only between two frames.
+// ReadFrame reads one frame. It returns io.EOF only at a frame boundary.
 func ReadFrame(r io.Reader) (Frame, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return Frame{}, err
 	}
 	n := binary.BigEndian.Uint32(head[:])
-	if n > maxFrame {
-		return Frame{}, fmt.Errorf("a frame of %d bytes, want no more than %d", n, maxFrame)
+	if n > maxFrameSize {
+		return Frame{}, fmt.Errorf("frame has %d bytes, want no more than %d", n, maxFrameSize)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
-		return Frame{}, fmt.Errorf("read a frame of %d bytes: %w", n, noEnd(err))
+		return Frame{}, fmt.Errorf("read a frame of %d bytes: %w", n, eofToUnexpected(err))
 	}
-	return decode(body)
+	return decodeFrame(body)
 }
 
-// noEnd keeps an end in the middle from looking like one between two frames.
-func noEnd(err error) error {
+// eofToUnexpected converts io.EOF to io.ErrUnexpectedEOF, so that a truncated frame does not look
+// like the normal end of the stream.
+func eofToUnexpected(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}
 	return err
 }
 
-var errShort = errors.New("a frame ends too early")
+var errTruncatedFrame = errors.New("frame is truncated")
 
-func decode(b []byte) (f Frame, err error) {
+func decodeFrame(b []byte) (f Frame, err error) {
 	if len(b) == 0 {
-		return f, errShort
+		return f, errTruncatedFrame
 	}
-	if b[0]&^(flagWhole|flagMore) != 0 {
-		return f, fmt.Errorf("a frame with flags %#x: it is of another version", b[0])
+	if b[0]&^(flagFull|flagMore) != 0 {
+		return f, fmt.Errorf("frame has unknown flags %#x: the sender runs another version", b[0])
 	}
-	f.Whole, f.More = b[0]&flagWhole != 0, b[0]&flagMore != 0
+	f.Full, f.More = b[0]&flagFull != 0, b[0]&flagMore != 0
 	b = b[1:]
 	var counts [3]uint64
 	for i := range counts {
-		if counts[i], b, err = varint(b); err != nil {
+		if counts[i], b, err = decodeVarint(b); err != nil {
 			return f, err
 		}
 	}
 
-	if counts[0] > 1<<31 || counts[1] > frameRows || counts[2] > frameRows {
-		return f, fmt.Errorf("a frame with %d connections gone, %d added and %d left out", counts[1], counts[2], counts[0])
+	if counts[0] > 1<<31 || counts[1] > maxFrameRows || counts[2] > maxFrameRows {
+		return f, fmt.Errorf("frame has invalid counts: %d connections removed, %d added and %d omitted", counts[1], counts[2], counts[0])
 	}
-	f.Beyond = int(counts[0])
+	f.Overflow = int(counts[0])
 	for range counts[1] {
 		var c Connection
-		if c, b, err = connection(b); err != nil {
+		if c, b, err = decodeConnection(b); err != nil {
 			return f, err
 		}
-		f.Gone = append(f.Gone, c)
+		f.Removed = append(f.Removed, c)
 	}
 
 	for range counts[2] {
-		var a Aged
+		var a AgedConnection
 		var age uint64
-		if a.Connection, b, err = connection(b); err != nil {
+		if a.Connection, b, err = decodeConnection(b); err != nil {
 			return f, err
 		}
-		if age, b, err = varint(b); err != nil {
+		if age, b, err = decodeVarint(b); err != nil {
 			return f, err
 		}
-		a.Age = time.Duration(min(age, maxAge)) * time.Millisecond
+		a.Age = time.Duration(min(age, maxAgeMs)) * time.Millisecond
 		f.Added = append(f.Added, a)
 	}
 
 	if len(b) > 0 {
-		return f, fmt.Errorf("a frame with %d bytes too many", len(b))
+		return f, fmt.Errorf("frame has %d trailing bytes", len(b))
 	}
 	return f, nil
 }
 
-// maxAge is a hundred years, in milliseconds.
-const maxAge = 100 * 365 * 24 * 3600 * 1000
+// maxAgeMs limits a decoded age to 100 years, in milliseconds.
+const maxAgeMs = 100 * 365 * 24 * 3600 * 1000
 
-func varint(b []byte) (uint64, []byte, error) {
+func decodeVarint(b []byte) (uint64, []byte, error) {
 	v, n := binary.Uvarint(b)
 	if n <= 0 {
-		return 0, nil, errShort
+		return 0, nil, errTruncatedFrame
 	}
 	return v, b[n:], nil
 }
 
-func connection(b []byte) (c Connection, rest []byte, err error) {
+func decodeConnection(b []byte) (c Connection, rest []byte, err error) {
 	if len(b) == 0 {
-		return c, nil, errShort
+		return c, nil, errTruncatedFrame
 	}
 	size := 4
 	switch b[0] {
@@ -207,11 +209,11 @@ func connection(b []byte) (c Connection, rest []byte, err error) {
 	case 6:
 		size = 16
 	default:
-		return c, nil, fmt.Errorf("a connection of family %d", b[0])
+		return c, nil, fmt.Errorf("connection has unknown address family %d", b[0])
 	}
 
 	if b = b[1:]; len(b) < 2*size+4 {
-		return c, nil, errShort
+		return c, nil, errTruncatedFrame
 	}
 	at := func(i int) netip.AddrPort {
 		a, _ := netip.AddrFromSlice(b[i*size : (i+1)*size])

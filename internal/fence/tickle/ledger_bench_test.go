@@ -45,7 +45,7 @@ func BenchmarkLedger(b *testing.B) {
 				defer c.Close()
 				begun := cpu(b)
 				for b.Loop() {
-					err := feed.Look(clock.Now(), func(saw func(conntable.Connection)) error {
+					err := feed.Update(clock.Now(), func(saw func(conntable.Connection)) error {
 						return c.Each(context.Background(), fence.Established, func(s fence.Socket) { saw(conntable.Connection(s)) })
 					})
 					if err != nil {
