@@ -28,7 +28,7 @@ type PendingConns struct {
 	Gate  func() *fence.Gate // returns nil without nftables; nothing is paused then
 
 	mu       sync.Mutex
-	captured *tickle.Callers // nil unless connections are paused
+	captured *tickle.SYNForwarder // nil unless connections are paused
 	expiry   *time.Timer
 }
 
@@ -41,7 +41,7 @@ func (n *PendingConns) Pause(ctx context.Context) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.captured == nil {
-		calls, err := tickle.Hear(n.At)
+		calls, err := tickle.NewSYNForwarder(n.At)
 		if err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (n *PendingConns) Resume(ctx context.Context) (int, error) {
 }
 
 // takeCaptured returns the captured connection attempts and removes them from n.
-func (n *PendingConns) takeCaptured() *tickle.Callers {
+func (n *PendingConns) takeCaptured() *tickle.SYNForwarder {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	calls := n.captured

@@ -154,13 +154,13 @@ func (t *Takeover) tickleOnce(ctx context.Context, o resetRequest) (summary stri
 		}
 	}
 
-	sent, err := tickle.Send(ctx, gone, tickle.Options{May: func() bool { return t.ownsVIPs(o.epoch) }})
+	sent, err := tickle.Send(ctx, gone, tickle.Options{IsAllowed: func() bool { return t.ownsVIPs(o.epoch) }})
 	summary = fmt.Sprintf("%d notified", sent.Connections)
 	if n := len(o.Entries) - len(gone); n > 0 {
 		summary += fmt.Sprintf(", %d already reconnected", n)
 	}
 	if sent.Failed > 0 {
-		summary += fmt.Sprintf(", %d failed (%v)", sent.Failed, sent.Why)
+		summary += fmt.Sprintf(", %d failed (%v)", sent.Failed, sent.FirstErr)
 	}
 	return summary, err
 }

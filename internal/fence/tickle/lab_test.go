@@ -25,8 +25,8 @@ import (
 	"github.com/baton-db/baton/test/lab/network"
 )
 
-// The tests' network: two database hosts and a client on a switch, and a client
-// behind a router.
+// lab is the test network: two database hosts and a client on a switch, and a client behind a
+// router.
 //
 //	db1 db2 near ── switch ── rt ── far
 type lab struct {
@@ -35,18 +35,18 @@ type lab struct {
 }
 
 const (
-	port     = 3306
-	patience = 20 * time.Second
+	dbPort      = 3306
+	testTimeout = 20 * time.Second
 )
 
-func addresses() []netip.Addr {
+func testVIPs() []netip.Addr {
 	return []netip.Addr{netip.MustParseAddr("10.77.0.50"), netip.MustParseAddr("fd77::50")}
 }
 
-func services() []netip.AddrPort {
+func serviceAddrs() []netip.AddrPort {
 	var all []netip.AddrPort
-	for _, a := range addresses() {
-		all = append(all, netip.AddrPortFrom(a, port))
+	for _, a := range testVIPs() {
+		all = append(all, netip.AddrPortFrom(a, dbPort))
 	}
 	return all
 }
@@ -78,20 +78,20 @@ func newLab(t testing.TB, name string) *lab {
 		must(t, l.AddHost(ctx, h))
 	}
 
-	for _, a := range addresses() {
+	for _, a := range testVIPs() {
 		must(t, l.Bind(ctx, "db1", a))
 	}
 	return l
 }
 
-// strict gives a host a firewall that lets pass what begins with a SYN to the port,
-// and what fits into it.
-func (l *lab) strict(host string) {
+// addStrictFirewall gives a host a stateful firewall. It accepts only connections that start with a
+// SYN to the database port, and packets that are valid for them.
+func (l *lab) addStrictFirewall(host string) {
 	l.t.Helper()
 	var rules strings.Builder
 	rules.WriteString("table inet strict {\n")
 	for _, hook := range []string{"forward", "input"} {
-		fmt.Fprintf(&rules, "chain %[1]s { type filter hook %[1]s priority 0; policy drop; iif lo accept; meta l4proto { icmp, ipv6-icmp } accept; ct state invalid drop; ct state established,related accept; tcp dport %[2]d tcp flags syn / syn,ack ct state new accept; }\n", hook, port)
+		fmt.Fprintf(&rules, "chain %[1]s { type filter hook %[1]s priority 0; policy drop; iif lo accept; meta l4proto { icmp, ipv6-icmp } accept; ct state invalid drop; ct state established,related accept; tcp dport %[2]d tcp flags syn / syn,ack ct state new accept; }\n", hook, dbPort)
 	}
 	rules.WriteString("}\n")
 	cmd := exec.Command("ip", "netns", "exec", l.Namespace(host), "nft", "-f", "-")
@@ -101,37 +101,38 @@ func (l *lab) strict(host string) {
 	}
 }
 
-// serve answers each line with the same line, on a host's port, in this process.
-func (l *lab) serve(host string) {
+// startEchoServer starts an echo server on a host's database port, in this process.
+func (l *lab) startEchoServer(host string) {
 	l.t.Helper()
 	var listener net.Listener
 	must(l.t, l.Do(host, func() (err error) {
 		lc := net.ListenConfig{KeepAlive: -1}
-		listener, err = lc.Listen(l.t.Context(), "tcp", fmt.Sprintf(":%d", port))
+		listener, err = lc.Listen(l.t.Context(), "tcp", fmt.Sprintf(":%d", dbPort))
 		return err
 	}))
 	l.t.Cleanup(func() { listener.Close() })
-	go answerAll(listener)
+	go serveEcho(listener)
 }
 
-func answerAll(listener net.Listener) {
+func serveEcho(listener net.Listener) {
 	for {
 		c, err := listener.Accept()
 		if err != nil {
 			return
 		}
-		// Nothing of it stays in the kernel once this process is gone.
+		// Disable lingering, so that no socket stays in the kernel after this process exits.
 		_ = c.(*net.TCPConn).SetLinger(0)
 		go func() {
 			defer c.Close()
-			// Not the connection itself: each would be given a pipe to splice with.
+			// Wrap the connection, because io.Copy would otherwise allocate a splice pipe for each
+			// one.
 			_, _ = io.Copy(struct{ io.Writer }{c}, struct{ io.Reader }{c})
 		}()
 	}
 }
 
-// dial connects from a host, from a port of its own if that is not 0, and says one
-// line.
+// dial connects from a host and exchanges one line. If from is not 0, it is used as the source
+// port.
 func (l *lab) dial(host string, to netip.AddrPort, from uint16) *net.TCPConn {
 	l.t.Helper()
 	var conn net.Conn
@@ -147,8 +148,8 @@ func (l *lab) dial(host string, to netip.AddrPort, from uint16) *net.TCPConn {
 }
 
 func dial(ctx context.Context, to netip.AddrPort, from uint16) (net.Conn, error) {
-	// Without keepalive: a probe would find out what the test wants to see told.
-	d := net.Dialer{Timeout: patience, KeepAlive: -1}
+	// Disable keepalive, because a probe would cause the reset that the test expects from the code.
+	d := net.Dialer{Timeout: testTimeout, KeepAlive: -1}
 	if from != 0 {
 		d.LocalAddr = &net.TCPAddr{Port: int(from)}
 	}
@@ -156,7 +157,7 @@ func dial(ctx context.Context, to netip.AddrPort, from uint16) (net.Conn, error)
 }
 
 func echo(c net.Conn) error {
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testTimeout)); err != nil {
 		return err
 	}
 	if _, err := io.WriteString(c, "hello\n"); err != nil {
@@ -166,11 +167,11 @@ func echo(c net.Conn) error {
 	return err
 }
 
-// connected lists the connections that a host's kernel has at the addresses.
-func (l *lab) connected(host string) (all []Connection) {
+// listConnections lists a host's established connections on the VIPs.
+func (l *lab) listConnections(host string) (all []Connection) {
 	l.t.Helper()
 	must(l.t, l.Do(host, func() error {
-		c, err := fence.NewConnectionLister(services())
+		c, err := fence.NewConnectionLister(serviceAddrs())
 		if err != nil {
 			return err
 		}
@@ -180,14 +181,14 @@ func (l *lab) connected(host string) (all []Connection) {
 	return all
 }
 
-// takeOver has db2 bind and announce the addresses, as an agent does.
-func (l *lab) takeOver() {
+// moveVIPsToDB2 makes db2 bind and announce the VIPs, as an agent does.
+func (l *lab) moveVIPsToDB2() {
 	l.t.Helper()
 	ns, err := netns.GetFromName(l.Namespace("db2"))
 	must(l.t, err)
 	l.t.Cleanup(func() { ns.Close() })
 	cfg := vip.Config{Cluster: "tickle", Namespace: int(ns)}
-	for _, a := range addresses() {
+	for _, a := range testVIPs() {
 		cfg.Addresses = append(cfg.Addresses, vip.Address{IP: a, Interface: "eth0"})
 	}
 	set, err := vip.New(cfg, slog.New(slog.DiscardHandler))
@@ -199,18 +200,18 @@ func (l *lab) takeOver() {
 	}
 }
 
-func (l *lab) send(all []Connection, o Options) (sent Sent, err error) {
-	doing := l.Do("db2", func() error {
+func (l *lab) send(all []Connection, o Options) (sent Result, err error) {
+	nsErr := l.Do("db2", func() error {
 		sent, err = Send(l.t.Context(), all, o)
 		return nil
 	})
-	return sent, errors.Join(err, doing)
+	return sent, errors.Join(err, nsErr)
 }
 
-// wantReset fails unless the connection ends by a reset, without a byte.
+// wantReset fails unless the connection is reset without receiving any data.
 func wantReset(t testing.TB, c net.Conn) {
 	t.Helper()
-	must(t, c.SetDeadline(time.Now().Add(patience)))
+	must(t, c.SetDeadline(time.Now().Add(testTimeout)))
 	n, err := c.Read(make([]byte, 1))
 	if n != 0 || !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("%s: read %d bytes and %v, want a reset", c.LocalAddr(), n, err)
@@ -224,26 +225,26 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// The test binary is also the server of the benchmark: with ten thousand clients
-// both do not fit into one process.
+// helperVar makes the test binary act as the benchmark's server. With 10,000 connections, the
+// clients and the server do not fit into one process.
 const helperVar = "BATON_TICKLE_HELPER"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(helperVar) == "" {
 		os.Exit(m.Run())
 	}
-	listener, err := net.Listen("tcp", ":"+strconv.Itoa(port))
+	listener, err := net.Listen("tcp", ":"+strconv.Itoa(dbPort))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "helper:", err)
 		os.Exit(1)
 	}
 	fmt.Println("listening")
-	go answerAll(listener)
-	_, _ = io.Copy(io.Discard, os.Stdin) // the test is gone
+	go serveEcho(listener)
+	_, _ = io.Copy(io.Discard, os.Stdin) // exit when the test process is gone
 }
 
-// serveApart is serve in a process of its own.
-func (l *lab) serveApart(host string) {
+// startEchoServerProcess is like startEchoServer, but uses a separate process.
+func (l *lab) startEchoServerProcess(host string) {
 	l.t.Helper()
 	cmd := exec.Command("ip", "netns", "exec", l.Namespace(host), os.Args[0])
 	cmd.Env = append(os.Environ(), helperVar+"=serve")
@@ -260,6 +261,6 @@ func (l *lab) serveApart(host string) {
 	})
 
 	if line, err := bufio.NewReader(out).ReadString('\n'); err != nil {
-		l.t.Fatalf("the helper said %q: %v", line, err)
+		l.t.Fatalf("the helper printed %q: %v", line, err)
 	}
 }

@@ -12,16 +12,15 @@ const (
 	ipv6Len = 40
 	tcpLen  = 20
 
-	hopLimit = 64
-	window   = 1234 // any
-	synFlag  = 0x02
-	ackFlag  = 0x10
+	hopLimit  = 64
+	tcpWindow = 1234 // an arbitrary value
+	synFlag   = 0x02
+	ackFlag   = 0x10
 )
 
-// packet is a segment without data from one end of a connection to the other, with the
-// IP header (RFC 791, RFC 8200) in front of the TCP one (RFC 9293). The kernel fills
-// in the IPv4 header's checksum.
-func packet(from, to netip.AddrPort, n number) []byte {
+// buildPacket returns a TCP segment without data (RFC 9293), including its IP header (RFC 791, RFC
+// 8200). The kernel fills in the IPv4 header checksum.
+func buildPacket(from, to netip.AddrPort, n segmentFields) []byte {
 	var b []byte
 	if from.Addr().Is4() {
 		b = make([]byte, ipv4Len+tcpLen)
@@ -46,13 +45,14 @@ func packet(from, to netip.AddrPort, n number) []byte {
 	binary.BigEndian.PutUint32(t[4:], n.seq)
 	binary.BigEndian.PutUint32(t[8:], n.ack)
 	t[12], t[13] = tcpLen/4<<4, n.flags
-	binary.BigEndian.PutUint16(t[14:], window)
-	binary.BigEndian.PutUint16(t[16:], checksum(from.Addr(), to.Addr(), t))
+	binary.BigEndian.PutUint16(t[14:], tcpWindow)
+	binary.BigEndian.PutUint16(t[16:], tcpChecksum(from.Addr(), to.Addr(), t))
 	return b
 }
 
-// checksum is that of a TCP segment whose own is still zero, with the pseudo header.
-func checksum(from, to netip.Addr, segment []byte) uint16 {
+// tcpChecksum computes the checksum of a TCP segment, including the pseudo header. The segment's
+// checksum field must be zero.
+func tcpChecksum(from, to netip.Addr, segment []byte) uint16 {
 	sum := uint32(unix.IPPROTO_TCP) + uint32(len(segment))
 	for _, part := range [][]byte{from.AsSlice(), to.AsSlice(), segment} {
 		for ; len(part) >= 2; part = part[2:] {

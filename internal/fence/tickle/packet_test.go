@@ -10,7 +10,7 @@ func TestChecksum_IncludesLastOddByte(t *testing.T) {
 	zero := netip.IPv4Unspecified()
 	segment := append(make([]byte, tcpLen), 0xab)
 	const protocol, length = 6, tcpLen + 1
-	if got, want := checksum(zero, zero, segment), ^uint16(protocol+length+0xab00); got != want {
+	if got, want := tcpChecksum(zero, zero, segment), ^uint16(protocol+length+0xab00); got != want {
 		t.Errorf("checksum = %#x, want %#x", got, want)
 	}
 }

@@ -1,30 +1,27 @@
-// Package tickle tells the clients of a dead host that their connections are over:
-// it has each of them find out by itself.
+// Package tickle resets the client connections of a dead host by sending "tickle ACKs", which make
+// each client discover that its connection is gone.
 //
-// For each connection it sends ACKs with numbers that mean nothing, from the virtual
-// address that this host has taken over. The client's kernel answers with the numbers
-// that it expects (RFC 9293, section 3.10.7.4; RFC 5961, section 5), this host's
-// kernel knows no such connection and answers with a reset that fits (section 3.5.2).
-// An idle client has ECONNRESET within milliseconds instead of never.
+// For each connection, it sends ACKs with arbitrary sequence numbers from the VIP that this host
+// has taken over. The client's kernel responds with the numbers that it expects (RFC 9293, section
+// 3.10.7.4; RFC 5961, section 5). This host's kernel does not know the connection and responds with
+// a matching reset (section 3.5.2). An idle client gets ECONNRESET within milliseconds instead of
+// waiting forever.
 //
-// It takes no connection away from anybody: the reset is the answer of this host's
-// own kernel, which gives it only where it has no such connection. So one that a
-// client has made to this host meanwhile, from the same port too, survives: its
-// answer to the ACK is a duplicate that its own end takes in. The rule that must not
-// be broken: nothing is sent from an address that is not this host's, nor once the
-// caller may not any more.
+// Working connections are never affected, because this host's kernel sends the reset only for
+// connections that it does not have. A new connection to this host survives, even from the same
+// client port: the client's response is just a duplicate ACK. The package must never send from an
+// address that this host does not have, or after the caller has withdrawn permission.
 //
-// A stateful firewall in between takes an ACK with a number above the window for invalid
-// and drops it, and lets one below pass as a late duplicate: one in four, if nothing is
-// known of a connection. So a SYN with ACK follows, which Linux's lets pass whatever its
-// numbers, because it may know less of the connection than the two ends do, and which the
-// client answers like the ACK (RFC 5961, section 4.2). Then come three more ACKs: with the
-// first they have the numbers of {0, 2³¹}², of which one is below both windows, whatever
-// they are. The SYN is not the first: a client's kernel may answer only so many of them
-// in a second.
+// A stateful firewall on the path drops an ACK above the window as invalid, and passes one below
+// the window as a late duplicate. With unknown sequence numbers, one ACK in four passes. The second
+// packet is therefore a SYN-ACK. The Linux firewall passes it regardless of its numbers, because it
+// may know less about the connection than the two ends do, and the client responds as it does to
+// the ACK (RFC 5961, section 4.2). Three more ACKs follow. Together with the first one they cover
+// the numbers {0, 2³¹}², so one of them is always below both windows. The SYN-ACK is not sent
+// first, because a client's kernel may limit its responses to SYNs per second.
 //
-// For those who connect while the addresses move, and whom the old host does not answer, see
-// Callers.
+// For clients that connect while the VIPs move and get no response from the old host, see
+// SYNForwarder.
 package tickle
 
 import (
@@ -40,74 +37,74 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// A Connection is one of a client with the old host.
+// A Connection is a client's TCP connection to the old host.
 type Connection struct {
-	Local, Remote netip.AddrPort // the virtual address, and the client
+	Local, Remote netip.AddrPort // the VIP and the client's address
 }
 
-// ErrMayNot says that the caller did not allow to go on.
-var ErrMayNot = errors.New("this host may not speak for the addresses any more")
+// ErrNotAllowed reports that sending stopped because Options.IsAllowed returned false.
+var ErrNotAllowed = errors.New("this host is no longer allowed to send from the VIPs")
 
-// Options say how to send.
+// Options configures Send.
 type Options struct {
-	// Rate is how many packets go out in a second; 0: 100,000, which is 54 Mbit/s
-	// and, of five packets each, ten thousand connections in half a second.
+	// Rate is the number of packets per second. The default is 100,000, which is 54 Mbit/s and
+	// covers 10,000 connections, with five packets each, in half a second.
 	Rate int
-	// May is asked before every burst, every few milliseconds, whether this host
-	// still speaks for the addresses.
-	May func() bool
+	// IsAllowed reports whether this host may still send from the VIPs. It is called before every
+	// burst, that is, every few milliseconds.
+	IsAllowed func() bool
 }
 
 const (
-	standardRate = 100_000
-	burst        = 64 // packets, sent or not needed, between two looks at the clock
-	// sendWait bounds the wait for room in the socket's buffer.
-	sendWait = 10 * time.Millisecond
+	defaultRate = 100_000
+	burstSize   = 64 // packets, sent or skipped, between two clock checks
+	// sendTimeout limits the wait for space in the socket's send buffer.
+	sendTimeout = 10 * time.Millisecond
 )
 
-// A Sent is what came of it.
-type Sent struct {
-	Connections int   // for which all packets that they need were handed to the kernel
-	Failed      int   // for which one could not be
-	Why         error // why, of the first of those
+// Result is the outcome of Send.
+type Result struct {
+	Connections int   // connections for which all necessary packets were handed to the kernel
+	Failed      int   // connections for which a packet could not be sent
+	FirstErr    error // the error of the first failed connection
 }
 
-// Send sends to each connection. All have their first packet before any has its
-// second, for the first one is all that most need; who has answered gets no more. It works in the network namespace
-// of the calling thread, and needs CAP_NET_RAW.
+// Send sends tickle packets to all connections. Every connection gets its first packet before any
+// gets its second, because most need only one. A client that has responded gets no more packets.
+// Send works in the network namespace of the calling thread, and needs CAP_NET_RAW.
 //
-// The error says why it ended early: ctx, ErrMayNot, or an address that is not this
-// host's.
-func Send(ctx context.Context, all []Connection, o Options) (Sent, error) {
-	sockets := sockets{}
+// It returns an error if it stops early: because ctx ended, with ErrNotAllowed, or because this
+// host does not have one of the addresses.
+func Send(ctx context.Context, all []Connection, o Options) (Result, error) {
+	sockets := rawSockets{}
 	defer sockets.close()
 	for _, c := range all {
 		if err := sockets.open(c.Local.Addr()); err != nil {
-			return Sent{}, err
+			return Result{}, err
 		}
 	}
 
-	heard, err := hear(all, sockets)
+	responses, err := newResponseTracker(all, sockets)
 	if err != nil {
-		return Sent{}, err
+		return Result{}, err
 	}
-	defer heard.close()
-	done := make([]bool, len(all)) // they have answered, or nothing can be sent to them
-	var sent Sent
-	p := pace{rate: o.Rate, begun: clock.Now()}
+	defer responses.close()
+	done := make([]bool, len(all)) // the client has responded, or sending to it failed
+	var sent Result
+	p := pacer{rate: o.Rate, begun: clock.Now()}
 	if p.rate == 0 {
-		p.rate = standardRate
+		p.rate = defaultRate
 	}
-	for round, n := range numbers() {
+	for round, n := range tickleSequence() {
 		for i, c := range all {
-			if (round*len(all)+i)%burst == 0 {
+			if (round*len(all)+i)%burstSize == 0 {
 				if err := p.wait(ctx); err != nil {
 					return sent, err
 				}
-				if o.May != nil && !o.May() {
-					return sent, ErrMayNot
+				if o.IsAllowed != nil && !o.IsAllowed() {
+					return sent, ErrNotAllowed
 				}
-				heard.take(func(i int) { done[i] = true })
+				responses.poll(func(i int) { done[i] = true })
 			}
 
 			if done[i] {
@@ -117,8 +114,8 @@ func Send(ctx context.Context, all []Connection, o Options) (Sent, error) {
 			if err := sockets.send(c, n); err != nil {
 				done[i] = true
 				sent.Failed++
-				if sent.Why == nil {
-					sent.Why = fmt.Errorf("send from %s to %s: %w", c.Local, c.Remote, err)
+				if sent.FirstErr == nil {
+					sent.FirstErr = fmt.Errorf("send from %s to %s: %w", c.Local, c.Remote, err)
 				}
 			}
 		}
@@ -128,28 +125,29 @@ func Send(ctx context.Context, all []Connection, o Options) (Sent, error) {
 	return sent, nil
 }
 
-// A number is the sequence and the acknowledgement number of a packet, and its flags.
-type number struct {
+// segmentFields holds the sequence number, the acknowledgement number and the flags of a TCP
+// segment.
+type segmentFields struct {
 	seq, ack uint32
 	flags    byte
 }
 
-func numbers() []number {
+func tickleSequence() []segmentFields {
 	const half = 1 << 31
-	return []number{{0, 0, ackFlag}, synAck(), {half, half, ackFlag}, {0, half, ackFlag}, {half, 0, ackFlag}}
+	return []segmentFields{{0, 0, ackFlag}, synAck(), {half, half, ackFlag}, {0, half, ackFlag}, {half, 0, ackFlag}}
 }
 
-func synAck() number { return number{0, 0, synFlag | ackFlag} }
+func synAck() segmentFields { return segmentFields{0, 0, synFlag | ackFlag} }
 
-// pace keeps the packets apart, so that no switch or neighbour table on the way has
-// to drop them.
-type pace struct {
+// pacer limits the packet rate, so that no switch or neighbour table on the path has to drop
+// packets.
+type pacer struct {
 	rate, sent int
 	begun      cluster.Instant
 }
 
-// wait waits until what has been sent was due.
-func (p *pace) wait(ctx context.Context) error {
+// wait blocks until the packets sent so far are within the rate limit.
+func (p *pacer) wait(ctx context.Context) error {
 	due := time.Duration(p.sent) * time.Second / time.Duration(p.rate)
 	ahead := due - clock.Now().Sub(p.begun)
 	if ahead >= time.Millisecond {
@@ -158,11 +156,11 @@ func (p *pace) wait(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// sockets are raw sockets, by the address that they send from. The kernel binds one
-// only to an address of this host.
-type sockets map[netip.Addr]int
+// rawSockets maps each source address to its raw socket. The kernel binds a socket only to an
+// address that this host has.
+type rawSockets map[netip.Addr]int
 
-func (s sockets) open(from netip.Addr) error {
+func (s rawSockets) open(from netip.Addr) error {
 	if _, is := s[from]; is {
 		return nil
 	}
@@ -172,17 +170,17 @@ func (s sockets) open(from netip.Addr) error {
 	}
 	s[from] = fd
 	if err := unix.Bind(fd, sockaddr(from)); err != nil {
-		return fmt.Errorf("speak for %s: %w", from, err)
+		return fmt.Errorf("bind a raw socket to %s: %w", from, err)
 	}
-	wait := unix.NsecToTimeval(sendWait.Nanoseconds())
+	wait := unix.NsecToTimeval(sendTimeout.Nanoseconds())
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &wait); err != nil {
-		return fmt.Errorf("bound the time to send: %w", err)
+		return fmt.Errorf("set the send timeout: %w", err)
 	}
 	return nil
 }
 
-func (s sockets) send(c Connection, n number) error {
-	b := packet(c.Local, c.Remote, n)
+func (s rawSockets) send(c Connection, n segmentFields) error {
+	b := buildPacket(c.Local, c.Remote, n)
 	for {
 		err := unix.Sendto(s[c.Local.Addr()], b, 0, sockaddr(c.Remote.Addr()))
 		if !errors.Is(err, unix.EINTR) {
@@ -191,7 +189,7 @@ func (s sockets) send(c Connection, n number) error {
 	}
 }
 
-func (s sockets) close() {
+func (s rawSockets) close() {
 	for _, fd := range s {
 		_ = unix.Close(fd)
 	}

@@ -16,11 +16,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Many of each, because a firewall drops a single ACK with a probability of 3 in 4,
-// by the numbers of the connection.
+// idlePerHost is large because a firewall drops a single ACK with a probability of 3 in 4,
+// depending on the connection's sequence numbers.
 const idlePerHost = 24
 
-func TestEveryIdleClientOfAHostThatVanishedIsReset(t *testing.T) {
+func TestSend_ResetsAllIdleClientsOfDeadHost(t *testing.T) {
 	for name, firewalls := range map[string][]string{
 		"behind a switch, and behind a router":                        nil,
 		"with strict stateful firewalls on the client and the router": {"near", "rt"},
@@ -28,38 +28,38 @@ func TestEveryIdleClientOfAHostThatVanishedIsReset(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t, fmt.Sprintf("f%d", len(firewalls)))
 			for _, host := range firewalls {
-				l.strict(host)
+				l.addStrictFirewall(host)
 			}
-			l.serve("db1")
+			l.startEchoServer("db1")
 			var idle []net.Conn
-			back := map[*net.TCPConn]dialled{} // those that will have come back from the same port
+			back := map[*net.TCPConn]dialParams{} // clients that will reconnect from the same port
 			for _, host := range []string{"near", "far"} {
-				for _, to := range services() {
+				for _, to := range serviceAddrs() {
 					for range idlePerHost {
 						idle = append(idle, l.dial(host, to, 0))
 					}
-					d := dialled{host, to, uint16(20_000 + len(back))} // none that the kernel would give to another
+					d := dialParams{host, to, uint16(20_000 + len(back))} // a port outside the ephemeral range
 					back[l.dial(d.host, d.to, d.from)] = d
 				}
 			}
-			known := l.connected("db1")
+			known := l.listConnections("db1")
 			if len(known) != len(idle)+len(back) {
 				t.Fatalf("the old host knows %d connections, want %d", len(known), len(idle)+len(back))
 			}
 
 			must(t, l.SetPort(t.Context(), "db1", false))
-			l.serve("db2")
-			l.takeOver()
+			l.startEchoServer("db2")
+			l.moveVIPsToDB2()
 			var alive []net.Conn
-			// Nothing may be started meanwhile: a fork holds the sockets for a moment.
+			// Start no process during this loop, because a fork briefly keeps the sockets open.
 			for c, d := range back {
 				must(t, c.SetLinger(0))
 				must(t, c.Close())
 				alive = append(alive, l.dial(d.host, d.to, d.from), l.dial(d.host, d.to, 0))
 			}
-			for range 2 { // again does no harm
+			for range 2 { // sending twice is harmless
 				sent, err := l.send(known, Options{})
-				if want := (Sent{Connections: len(known)}); err != nil || sent != want {
+				if want := (Result{Connections: len(known)}); err != nil || sent != want {
 					t.Fatalf("sent %+v and %v, want %+v", sent, err, want)
 				}
 			}
@@ -76,25 +76,25 @@ func TestEveryIdleClientOfAHostThatVanishedIsReset(t *testing.T) {
 	}
 }
 
-// TestWhoHasAnsweredIsHeard: the client's answer to one packet is enough.
-func TestWhoHasAnsweredIsHeard(t *testing.T) {
+// A client's response to a single packet is enough to detect it.
+func TestResponseTracker_DetectsClientResponses(t *testing.T) {
 	l := newLab(t, "heard")
-	l.serve("db1")
-	for _, to := range services() {
+	l.startEchoServer("db1")
+	for _, to := range serviceAddrs() {
 		for range 3 {
 			l.dial("near", to, 0)
 		}
 	}
 
-	known := l.connected("db1")
+	known := l.listConnections("db1")
 	must(t, l.SetPort(t.Context(), "db1", false))
-	l.takeOver()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	l.moveVIPsToDB2()
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	want := []int{1, len(known) - 2} // of the others nothing is heard, for nothing was sent
+	want := []int{1, len(known) - 2} // the other clients get no packet, so they do not respond
 	var got []int
 	must(t, l.Do("db2", func() error {
-		from := sockets{}
+		from := rawSockets{}
 		defer from.close()
 		for _, c := range known {
 			if err := from.open(c.Local.Addr()); err != nil {
@@ -102,50 +102,50 @@ func TestWhoHasAnsweredIsHeard(t *testing.T) {
 			}
 		}
 
-		heard, err := hear(known, from)
+		heard, err := newResponseTracker(known, from)
 		if err != nil {
 			return err
 		}
 		defer heard.close()
 		for _, i := range want {
-			if err := from.send(known[i], numbers()[0]); err != nil {
+			if err := from.send(known[i], tickleSequence()[0]); err != nil {
 				return err
 			}
 		}
 
 		for len(got) < len(want) && ctx.Err() == nil {
-			heard.take(func(i int) { got = append(got, i) })
+			heard.poll(func(i int) { got = append(got, i) })
 		}
 		return ctx.Err()
 	}))
 
 	slices.Sort(got)
 	if !slices.Equal(got, want) {
-		t.Errorf("heard %v, want %v", got, want)
+		t.Errorf("got responses from %v, want %v", got, want)
 	}
 }
 
-// TestASYNWithACKPassesAStrictFirewall: one packet for each, whatever the connection's
-// numbers; of ACKs with any one pair of numbers three in four are dropped.
-func TestASYNWithACKPassesAStrictFirewall(t *testing.T) {
+// One SYN-ACK per connection is enough, regardless of its sequence numbers. Of ACKs with fixed
+// numbers, three in four would be dropped.
+func TestSYNACK_PassesStrictFirewall(t *testing.T) {
 	l := newLab(t, "synack")
-	l.strict("near")
-	l.strict("rt")
-	l.serve("db1")
+	l.addStrictFirewall("near")
+	l.addStrictFirewall("rt")
+	l.startEchoServer("db1")
 	var idle []net.Conn
 	for _, host := range []string{"near", "far"} {
-		for _, to := range services() {
+		for _, to := range serviceAddrs() {
 			for range idlePerHost {
 				idle = append(idle, l.dial(host, to, 0))
 			}
 		}
 	}
 
-	known := l.connected("db1")
+	known := l.listConnections("db1")
 	must(t, l.SetPort(t.Context(), "db1", false))
-	l.takeOver()
+	l.moveVIPsToDB2()
 	must(t, l.Do("db2", func() error {
-		from := sockets{}
+		from := rawSockets{}
 		defer from.close()
 		for _, c := range known {
 			if err := errors.Join(from.open(c.Local.Addr()), from.send(c, synAck())); err != nil {
@@ -160,46 +160,46 @@ func TestASYNWithACKPassesAStrictFirewall(t *testing.T) {
 	}
 }
 
-type dialled struct {
+type dialParams struct {
 	host string
 	to   netip.AddrPort
 	from uint16
 }
 
-func TestNobodySpeaksForAnAddressThatIsNotHis(t *testing.T) {
+func TestSend_RequiresLocalAddressAndPermission(t *testing.T) {
 	l := newLab(t, "own")
-	l.serve("db1")
-	c := l.dial("near", services()[0], 0)
-	sent, err := l.send(l.connected("db1"), Options{})
-	if !errors.Is(err, syscall.EADDRNOTAVAIL) || sent != (Sent{}) {
+	l.startEchoServer("db1")
+	c := l.dial("near", serviceAddrs()[0], 0)
+	sent, err := l.send(l.listConnections("db1"), Options{})
+	if !errors.Is(err, syscall.EADDRNOTAVAIL) || sent != (Result{}) {
 		t.Fatalf("sent %+v and %v, want nothing: db1 has the address", sent, err)
 	}
 	must(t, echo(c))
 
-	known := l.connected("db1")
+	known := l.listConnections("db1")
 	must(t, l.SetPort(t.Context(), "db1", false))
-	l.takeOver()
-	asked := 0
-	sent, err = l.send(known, Options{May: func() bool { asked++; return false }})
-	if !errors.Is(err, ErrMayNot) || sent != (Sent{}) || asked != 1 {
-		t.Errorf("sent %+v and %v after %d questions, want nothing: it may not", sent, err, asked)
+	l.moveVIPsToDB2()
+	checks := 0
+	sent, err = l.send(known, Options{IsAllowed: func() bool { checks++; return false }})
+	if !errors.Is(err, ErrNotAllowed) || sent != (Result{}) || checks != 1 {
+		t.Errorf("got %+v and %v after %d permission checks, want nothing sent and ErrNotAllowed", sent, err, checks)
 	}
 }
 
-func TestAPacketIsWhatTheRFCsSayByteForByte(t *testing.T) {
+func TestBuildPacket_MatchesRFCEncoding(t *testing.T) {
 	for name, tt := range map[string]struct {
 		from, to string
 		want     string
 	}{
 		"IPv4": {"10.77.0.50:3306", "10.77.1.21:40000",
-			"45000028000040004006" + "0000" + "0a4d0032" + "0a4d0115" + // its checksum is the kernel's affair
+			"45000028000040004006" + "0000" + "0a4d0032" + "0a4d0115" + // the kernel fills in the IP checksum
 				"0cea9c40" + "80000000" + "00000000" + "501004d2" + "6bf7" + "0000"},
 		"IPv6": {"[fd77::50]:3306", "[fd77:1::21]:40000",
 			"6000000000140640" + "fd770000000000000000000000000050" + "fd770001000000000000000000000021" +
 				"0cea9c40" + "80000000" + "00000000" + "501004d2" + "8676" + "0000"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := packet(netip.MustParseAddrPort(tt.from), netip.MustParseAddrPort(tt.to), number{1 << 31, 0, ackFlag})
+			b := buildPacket(netip.MustParseAddrPort(tt.from), netip.MustParseAddrPort(tt.to), segmentFields{1 << 31, 0, ackFlag})
 			if got := hex.EncodeToString(b); got != tt.want {
 				t.Errorf("\ngot  %s\nwant %s", got, tt.want)
 			}
@@ -207,41 +207,41 @@ func TestAPacketIsWhatTheRFCsSayByteForByte(t *testing.T) {
 	}
 }
 
-func TestSendingEndsWithItsContext(t *testing.T) {
+func TestSend_StopsWhenContextIsCanceled(t *testing.T) {
 	l := newLab(t, "ctx")
 	must(t, l.SetPort(t.Context(), "db1", false))
-	l.takeOver()
+	l.moveVIPsToDB2()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	many := make([]Connection, 10*burst)
+	many := make([]Connection, 10*burstSize)
 	for i := range many {
-		many[i] = Connection{Local: services()[0], Remote: netip.AddrPortFrom(
+		many[i] = Connection{Local: serviceAddrs()[0], Remote: netip.AddrPortFrom(
 			netip.MustParseAddr("10.77.0.21"), uint16(20000+i))}
 	}
-	asked := 0
+	checks := 0
 	var err error
 	must(t, l.Do("db2", func() error {
-		// At this rate it would take an hour.
-		_, err = Send(ctx, many, Options{Rate: 1, May: func() bool {
-			if asked++; asked == 1 {
+		// At this rate, sending would take an hour.
+		_, err = Send(ctx, many, Options{Rate: 1, IsAllowed: func() bool {
+			if checks++; checks == 1 {
 				cancel()
 			}
 			return true
 		}})
 		return nil
 	}))
-	if !errors.Is(err, context.Canceled) || asked != 1 {
-		t.Errorf("%v after %d bursts, want the end of the context after one", err, asked)
+	if !errors.Is(err, context.Canceled) || checks != 1 {
+		t.Errorf("%v after %d bursts, want context.Canceled after one", err, checks)
 	}
 }
 
-// BenchmarkTakeover is the time from the moment at which the new host has the
-// addresses until the last idle client has its reset, with the tickle of each: of clients
-// on the same switch, and of those behind a router with a strict stateful firewall.
+// BenchmarkTakeover measures the time from when the new host has the VIPs until the last idle
+// client has received its reset. It covers clients on the same switch, and clients behind a router
+// with a strict stateful firewall.
 func BenchmarkTakeover(b *testing.B) {
 	for _, where := range []struct{ name, host, firewall string }{{"switch", "near", ""}, {"firewall", "far", "rt"}} {
 		for _, n := range []int{100, 1000, 10_000} {
-			for _, to := range services() {
+			for _, to := range serviceAddrs() {
 				b.Run(fmt.Sprintf("%s/%s/%d", where.name, map[bool]string{true: "IPv4", false: "IPv6"}[to.Addr().Is4()], n),
 					func(b *testing.B) {
 						var resets, sendings, worked []time.Duration
@@ -249,9 +249,9 @@ func BenchmarkTakeover(b *testing.B) {
 							b.StopTimer()
 							l := newLab(b, fmt.Sprintf("b%d-%d-%d", n, to.Addr().BitLen(), round))
 							if where.firewall != "" {
-								l.strict(where.firewall)
+								l.addStrictFirewall(where.firewall)
 							}
-							reset, sending, work := l.takeOverFrom(b, where.host, n, to)
+							reset, sending, work := l.measureTakeover(b, where.host, n, to)
 							resets, sendings, worked = append(resets, reset), append(sendings, sending), append(worked, work)
 							b.StartTimer()
 						}
@@ -272,33 +272,33 @@ func BenchmarkTakeover(b *testing.B) {
 	}
 }
 
-// takeOverFrom has a host's idle clients lose their server, and another host tell them. The
-// work of the sending thread has what the kernel does in its place in it: on one machine,
-// where hosts are namespaces, the way of every packet and of what answers it.
-func (l *lab) takeOverFrom(b *testing.B, host string, n int, to netip.AddrPort) (took, sending, work time.Duration) {
+// measureTakeover makes a host's idle clients lose their server, and has another host reset them.
+// The sending thread's CPU time includes the kernel's work on its behalf. Because all hosts are
+// namespaces on one machine, that covers the whole path of every packet and of its response.
+func (l *lab) measureTakeover(b *testing.B, host string, n int, to netip.AddrPort) (took, sending, work time.Duration) {
 	b.Helper()
-	l.serveApart("db1")
+	l.startEchoServerProcess("db1")
 	conns := make([]net.Conn, n)
 	must(b, l.Do(host, func() (err error) {
 		for i := range conns {
 			if conns[i], err = dial(b.Context(), to, 0); err != nil {
 				return err
 			}
-			if err = echo(conns[i]); err != nil { // accepted: no queue runs over
+			if err = echo(conns[i]); err != nil { // wait for the accept, so that the queue does not overflow
 				return err
 			}
 		}
 		return nil
 	}))
-	known := l.connected("db1")
+	known := l.listConnections("db1")
 	must(b, l.SetPort(b.Context(), "db1", false))
-	l.serve("db2")
-	l.takeOver()
+	l.startEchoServer("db2")
+	l.moveVIPsToDB2()
 
 	var last time.Duration
 	var mu sync.Mutex
 	var readers, waiting sync.WaitGroup
-	begun := clock.Now() // set anew below, before anything is sent
+	begun := clock.Now() // reset below, before anything is sent
 	waiting.Add(n)
 	for _, c := range conns {
 		must(b, c.SetDeadline(time.Time{}))
@@ -320,9 +320,9 @@ func (l *lab) takeOverFrom(b *testing.B, host string, n int, to netip.AddrPort) 
 	begun = clock.Now()
 	mu.Unlock()
 	must(b, l.Do("db2", func() error {
-		before := cpu(b)
+		before := threadCPUTime(b)
 		sent, err := Send(b.Context(), known, Options{})
-		work = time.Duration(cpu(b) - before)
+		work = time.Duration(threadCPUTime(b) - before)
 		if err == nil && sent.Connections != n {
 			err = fmt.Errorf("sent %+v", sent)
 		}

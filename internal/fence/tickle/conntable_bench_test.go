@@ -15,17 +15,17 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// BenchmarkLedger is what it costs the primary to know its connections: processor
-// time per look, the kernel's part included, and memory.
-func BenchmarkLedger(b *testing.B) {
+// BenchmarkConnTableScan measures the primary's cost of tracking its connections: the CPU time per
+// scan, including the kernel's part, and the memory.
+func BenchmarkConnTableScan(b *testing.B) {
 	for _, n := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			l := newLab(b, fmt.Sprintf("l%d-%d", n, b.N))
-			l.serveApart("db1")
+			l.startEchoServerProcess("db1")
 			conns := make([]net.Conn, n)
 			must(b, l.Do("near", func() (err error) {
 				for i := range conns {
-					if conns[i], err = dial(b.Context(), services()[i%2], 0); err != nil {
+					if conns[i], err = dial(b.Context(), serviceAddrs()[i%2], 0); err != nil {
 						return err
 					}
 					if err = echo(conns[i]); err != nil {
@@ -35,15 +35,15 @@ func BenchmarkLedger(b *testing.B) {
 				return nil
 			}))
 
-			before := heap()
+			before := heapAlloc()
 			feed := conntable.NewFeed(50_000)
 			must(b, l.Do("db1", func() error {
-				c, err := fence.NewConnectionLister(services())
+				c, err := fence.NewConnectionLister(serviceAddrs())
 				if err != nil {
 					return err
 				}
 				defer c.Close()
-				begun := cpu(b)
+				begun := threadCPUTime(b)
 				for b.Loop() {
 					err := feed.Update(clock.Now(), func(saw func(conntable.Connection)) error {
 						return c.Each(context.Background(), fence.Established, func(s fence.Socket) { saw(conntable.Connection(s)) })
@@ -53,11 +53,11 @@ func BenchmarkLedger(b *testing.B) {
 					}
 				}
 
-				b.ReportMetric(float64(cpu(b)-begun)/float64(b.N)/float64(time.Millisecond), "cpu-ms/look")
+				b.ReportMetric(float64(threadCPUTime(b)-begun)/float64(b.N)/float64(time.Millisecond), "cpu-ms/look")
 				return nil
 			}))
 
-			b.ReportMetric(float64(heap()-before)/1e6, "MB")
+			b.ReportMetric(float64(heapAlloc()-before)/1e6, "MB")
 			if got := len(feed.State().Entries); got != n {
 				b.Fatalf("%d connections, want %d", got, n)
 			}
@@ -68,14 +68,14 @@ func BenchmarkLedger(b *testing.B) {
 	}
 }
 
-// cpu is the processor time that this thread has taken.
-func cpu(b *testing.B) int64 {
+// threadCPUTime returns the CPU time that this thread has used, in nanoseconds.
+func threadCPUTime(b *testing.B) int64 {
 	var ts unix.Timespec
 	must(b, unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts))
 	return ts.Nano()
 }
 
-func heap() uint64 {
+func heapAlloc() uint64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -11,40 +11,40 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// TestWhoConnectsWhileTheAddressesMoveGetsThrough: the old host's gate answers nobody new,
-// and the new host answers what the clients have sent to the old one. They can send no
-// second SYN here, and one of them is behind a strict firewall.
-func TestWhoConnectsWhileTheAddressesMoveGetsThrough(t *testing.T) {
+// The old host's gate drops new connection attempts, and the new host responds to the SYNs that the
+// clients sent to the old one. The test prevents SYN retransmissions, and one client is behind a
+// strict firewall.
+func TestSYNForwarder_ConnectsClientsDuringVIPMove(t *testing.T) {
 	l := newLab(t, "callers")
-	l.strict("rt")
-	l.strict("db2")
-	l.serve("db1")
-	l.serve("db2")
+	l.addStrictFirewall("rt")
+	l.addStrictFirewall("db2")
+	l.startEchoServer("db1")
+	l.startEchoServer("db2")
 	var before []*net.TCPConn
 	for _, client := range []string{"near", "far"} {
-		for _, s := range services() {
+		for _, s := range serviceAddrs() {
 			before = append(before, l.dial(client, s, 0))
 		}
 	}
 
 	var gate *fence.Gate
-	var callers *Callers
+	var callers *SYNForwarder
 	must(t, l.Do("db1", func() (err error) {
 		if gate, err = fence.Open(t.Context(), fence.GateConfig{Cluster: "callers",
-			Scope: fence.Scope{Ports: []uint16{port}}}, slog.New(slog.DiscardHandler)); err != nil {
+			Scope: fence.Scope{Ports: []uint16{dbPort}}}, slog.New(slog.DiscardHandler)); err != nil {
 			return err
 		}
-		callers, err = Hear(services())
+		callers, err = NewSYNForwarder(serviceAddrs())
 		return err
 	}))
 	defer gate.Detach()
 	defer callers.Close()
 	must(t, gate.OpenUntil(t.Context(), clock.Now().Add(time.Hour)))
-	must(t, gate.DelayNewConns(t.Context(), addresses(), time.Hour))
+	must(t, gate.DelayNewConns(t.Context(), testVIPs(), time.Hour))
 
 	connected := make(chan error)
 	for _, client := range []string{"near", "far"} {
-		for _, s := range services() {
+		for _, s := range serviceAddrs() {
 			go func() {
 				connected <- l.Do(client, func() error {
 					c, err := dial(t.Context(), s, 0)
@@ -57,21 +57,21 @@ func TestWhoConnectsWhileTheAddressesMoveGetsThrough(t *testing.T) {
 			}()
 		}
 	}
-	var calls []call
-	from := map[string]bool{} // a client that waits for a second calls again
-	for end := time.Now().Add(patience); len(from) < len(before); time.Sleep(time.Millisecond) {
+	var calls []synPacket
+	from := map[string]bool{} // deduplicates clients that retransmit their SYN after a second
+	for end := time.Now().Add(testTimeout); len(from) < len(before); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%d clients were heard, want %d", len(from), len(before))
+			t.Fatalf("captured SYNs of %d clients, want %d", len(from), len(before))
 		}
-		for _, c := range callers.take() {
+		for _, c := range callers.drain() {
 			calls = append(calls, c)
-			from[string(c.packet[12:40])] = true // the client's address is in it
+			from[string(c.packet[12:40])] = true // these bytes include the client's address
 		}
 	}
-	for _, c := range before { // who is connected goes on
+	for _, c := range before { // existing connections still work
 		must(t, echo(c))
 	}
-	l.dial("db1", services()[0], 0) // and so do this host's own clients
+	l.dial("db1", serviceAddrs()[0], 0) // local clients can still connect
 	for _, client := range []string{"near", "far"} {
 		out, err := exec.Command("ip", "netns", "exec", l.Namespace(client), "nft",
 			"add table inet once; add chain inet once output { type filter hook output priority 0; }; add rule inet once output tcp flags & (syn | ack) == syn drop").CombinedOutput()
@@ -80,14 +80,14 @@ func TestWhoConnectsWhileTheAddressesMoveGetsThrough(t *testing.T) {
 		}
 	}
 
-	for _, a := range addresses() {
+	for _, a := range testVIPs() {
 		must(t, l.Unbind(t.Context(), "db1", a))
 	}
-	l.takeOver()
+	l.moveVIPsToDB2()
 	must(t, l.Do("db1", func() error {
 		sent, err := forward(t.Context(), calls)
 		if sent != len(calls) {
-			t.Errorf("%d were sent on, want %d", sent, len(calls))
+			t.Errorf("%d packets were forwarded, want %d", sent, len(calls))
 		}
 		return err
 	}))
