@@ -84,7 +84,7 @@ func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 		addresses = append(addresses, b)
 	}
 
-	h := hostnet.Look(c.Self().Address, addresses)
+	h := hostnet.Inspect(c.Self().Address, addresses)
 	h.Node = c.Node
 	h.EndpointLatency = a.host.endpoints.CallStats()
 	if c.IsWitness() {

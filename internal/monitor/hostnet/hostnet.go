@@ -1,10 +1,8 @@
-// Package hostnet answers what this host's kernel does with the neighbours, routes and
-// connections that a primary's address depends on, in the network namespace of the
-// thread that asks.
+// Package hostnet reads the kernel's neighbour, route and connection settings that affect a VIP
+// move. It reads them in the network namespace of the calling thread.
 //
-// It only reads: sysctls below /proc/sys/net, routes and the neighbour table. The rule
-// that must not be broken: what could not be read is left out, and said; it is never
-// replaced by what is usual.
+// It only reads: sysctls under /proc/sys/net, routes and the neighbour table. Invariant: a value
+// that cannot be read is omitted and reported as missing. It is never replaced by a typical value.
 package hostnet
 
 import (
@@ -25,36 +23,38 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// sysctls is where the kernel shows its settings.
-const sysctls = "/proc/sys/net"
+// sysctlRoot is the directory of the kernel's network sysctls.
+const sysctlRoot = "/proc/sys/net"
 
-// How the kernel puts conf/all and conf/INTERFACE together (include/linux/inetdevice.h,
-// net/ipv6/ndisc.c).
-type joined int
+// combineRule describes how the kernel combines conf/all and conf/INTERFACE
+// (include/linux/inetdevice.h, net/ipv6/ndisc.c).
+type combineRule int
 
 const (
-	greater joined = iota // the greater of the two counts
-	own                   // that of the interface alone
+	useMaximum        combineRule = iota // the greater of the two values applies
+	useInterfaceValue                    // only the interface's value applies
 )
 
-// ofInterface are the settings of an interface that matter for a move.
-func ofInterface(v6 bool) map[string]joined {
+// interfaceSysctls returns the per-interface sysctls that affect a VIP move, with the rule for
+// combining each.
+func interfaceSysctls(v6 bool) map[string]combineRule {
 	if v6 {
-		return map[string]joined{"drop_unsolicited_na": own, "ndisc_notify": greater}
+		return map[string]combineRule{"drop_unsolicited_na": useInterfaceValue, "ndisc_notify": useMaximum}
 	}
-	return map[string]joined{"arp_accept": greater, "arp_announce": greater, "arp_ignore": greater, "arp_notify": greater,
-		"drop_gratuitous_arp": greater, "rp_filter": greater, "promote_secondaries": greater}
+	return map[string]combineRule{"arp_accept": useMaximum, "arp_announce": useMaximum, "arp_ignore": useMaximum, "arp_notify": useMaximum,
+		"drop_gratuitous_arp": useMaximum, "rp_filter": useMaximum, "promote_secondaries": useMaximum}
 }
 
-// Binding is an address that moves with the primary, and the interface on which this
-// host has it while it is primary; empty: never, it is a witness.
+// Binding is a VIP that moves with the primary, and the interface on which this host binds it while
+// it is primary. Interface is empty on a witness, which never binds it.
 type Binding struct {
 	Address   netip.Addr
 	Interface string
 }
 
-// Look reads how this host, whose own address is self, stands to each of the addresses.
-func Look(self netip.Addr, addresses []Binding) (h convergence.Host) {
+// Inspect reads this host's route, neighbour entry and sysctls for each VIP. self is the host's own
+// address.
+func Inspect(self netip.Addr, addresses []Binding) (h convergence.Host) {
 	table, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		h.Missing = append(h.Missing, fmt.Sprintf("routes and neighbours: open netlink: %v", err))
@@ -64,13 +64,13 @@ func Look(self netip.Addr, addresses []Binding) (h convergence.Host) {
 
 	read := map[string]convergence.Sysctls{}
 	for _, b := range addresses {
-		p := convergence.AddressPath{Address: b.Address, ReadError: "its routes cannot be read"}
+		p := convergence.AddressPath{Address: b.Address, ReadError: "failed to read the routes of this host"}
 		if err == nil {
-			p = path(table, b)
+			p = lookupPath(table, b)
 		}
 		if p.Interface == "lo" {
 			p.Loopback = true
-			uplink, err := interfaceOf(self)
+			uplink, err := interfaceWithAddress(self)
 			if err != nil {
 				h.Missing = append(h.Missing, err.Error())
 			}
@@ -78,19 +78,20 @@ func Look(self netip.Addr, addresses []Binding) (h convergence.Host) {
 		}
 
 		if p.Interface != "" {
-			p.Sysctls = settingsOnce(&h, read, p.Interface, b.Address.Is6())
+			p.Sysctls = cachedInterfaceSettings(&h, read, p.Interface, b.Address.Is6())
 		}
 		h.Paths = append(h.Paths, p)
 	}
 
 	var missing []string
-	h.TCP, missing = readAll("ipv4", "tcp_keepalive_time", "tcp_keepalive_intvl", "tcp_keepalive_probes",
+	h.TCP, missing = readSysctls("ipv4", "tcp_keepalive_time", "tcp_keepalive_intvl", "tcp_keepalive_probes",
 		"tcp_retries2", "tcp_syn_retries")
 	h.Missing = append(h.Missing, missing...)
 
-	// Without the module there is nothing to read, and nothing is missing.
-	if _, err := os.Stat(filepath.Join(sysctls, "netfilter/nf_conntrack_max")); err == nil {
-		h.Conntrack, missing = readAll("netfilter", "nf_conntrack_max", "nf_conntrack_count",
+	// If the conntrack module is not loaded, its settings do not exist and are not reported as
+	// missing.
+	if _, err := os.Stat(filepath.Join(sysctlRoot, "netfilter/nf_conntrack_max")); err == nil {
+		h.Conntrack, missing = readSysctls("netfilter", "nf_conntrack_max", "nf_conntrack_count",
 			"nf_conntrack_tcp_timeout_established",
 			"nf_conntrack_tcp_timeout_unacknowledged", "nf_conntrack_tcp_be_liberal", "nf_conntrack_tcp_loose")
 		h.Missing = append(h.Missing, missing...)
@@ -101,10 +102,10 @@ func Look(self netip.Addr, addresses []Binding) (h convergence.Host) {
 	return h
 }
 
-// settingsOnce reads what matters of an interface, unless that was done for another
-// address on it.
-func settingsOnce(h *convergence.Host, known map[string]convergence.Sysctls, name string, v6 bool) convergence.Sysctls {
-	family := familyOf(v6)
+// cachedInterfaceSettings reads the sysctls of an interface, or reuses those that were read for
+// another address on it.
+func cachedInterfaceSettings(h *convergence.Host, known map[string]convergence.Sysctls, name string, v6 bool) convergence.Sysctls {
+	family := sysctlFamily(v6)
 	if s, done := known[family+name]; done {
 		return s
 	}
@@ -114,15 +115,15 @@ func settingsOnce(h *convergence.Host, known map[string]convergence.Sysctls, nam
 	return s
 }
 
-func familyOf(v6 bool) string {
+func sysctlFamily(v6 bool) string {
 	if v6 {
 		return "ipv6"
 	}
 	return "ipv4"
 }
 
-// interfaceOf is the interface that has an address.
-func interfaceOf(self netip.Addr) (string, error) {
+// interfaceWithAddress returns the name of the interface that has the given address.
+func interfaceWithAddress(self netip.Addr) (string, error) {
 	links, err := net.Interfaces()
 	if err != nil {
 		return "", fmt.Errorf("list the interfaces: %w", err)
@@ -138,18 +139,18 @@ func interfaceOf(self netip.Addr) (string, error) {
 			}
 		}
 	}
-	return "", fmt.Errorf("find the interface of %s: no interface has it", self)
+	return "", fmt.Errorf("find the interface of %s: no interface has this address", self)
 }
 
-// path asks the kernel how it would get to an address.
-func path(table *netlink.Handle, b Binding) convergence.AddressPath {
+// lookupPath queries the kernel for the route and the neighbour entry of an address.
+func lookupPath(table *netlink.Handle, b Binding) convergence.AddressPath {
 	a := b.Address
 	p := convergence.AddressPath{Address: a, Interface: b.Interface}
 	routes, err := table.RouteGet(a.AsSlice())
 	if err != nil || len(routes) == 0 {
 		if p.ReadError = "this host has no route to it"; err != nil && !errors.Is(err, unix.ENETUNREACH) &&
 			!errors.Is(err, unix.EHOSTUNREACH) {
-			p.ReadError = fmt.Sprintf("ask for the route to it: %v", err)
+			p.ReadError = fmt.Sprintf("look up the route to it: %v", err)
 		}
 		return p
 	}
@@ -179,15 +180,15 @@ func path(table *netlink.Handle, b Binding) convergence.AddressPath {
 	}
 	for _, n := range entries {
 		if ip, ok := netip.AddrFromSlice(n.IP); ok && ip.Unmap() == a {
-			p.Entry, p.MAC = stateName(n.State), n.HardwareAddr.String()
+			p.Entry, p.MAC = neighbourStateName(n.State), n.HardwareAddr.String()
 		}
 	}
 
 	return p
 }
 
-// stateName is a state of the neighbour table in ip-neighbour(8)'s words.
-func stateName(state int) string {
+// neighbourStateName returns the name of a neighbour table state as ip-neighbour(8) prints it.
+func neighbourStateName(state int) string {
 	names := map[int]string{unix.NUD_INCOMPLETE: "incomplete", unix.NUD_REACHABLE: "reachable",
 		unix.NUD_STALE: "stale", unix.NUD_DELAY: "delay",
 		unix.NUD_PROBE: "probe", unix.NUD_FAILED: "failed", unix.NUD_NOARP: "noarp", unix.NUD_PERMANENT: "permanent"}
@@ -197,16 +198,16 @@ func stateName(state int) string {
 	return fmt.Sprintf("state %d", state)
 }
 
-// interfaceSettings reads what matters of an interface, each put together with that of
-// all interfaces.
+// interfaceSettings reads the sysctls of an interface that affect a VIP move, each combined with
+// its conf/all value.
 func interfaceSettings(name, family string, v6 bool) (s convergence.Sysctls, missing []string) {
 	s = convergence.Sysctls{}
-	for setting, how := range ofInterface(v6) {
-		of, err := readOne(family, "conf", name, setting)
+	for setting, rule := range interfaceSysctls(v6) {
+		of, err := readSysctl(family, "conf", name, setting)
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // this kernel has no such setting
+			continue // this kernel does not have the setting
 		}
-		if all, errAll := readOne(family, "conf", "all", setting); how == greater {
+		if all, errAll := readSysctl(family, "conf", "all", setting); rule == useMaximum {
 			of, err = max(of, all), errors.Join(err, errAll)
 		}
 		if err != nil {
@@ -216,15 +217,15 @@ func interfaceSettings(name, family string, v6 bool) (s convergence.Sysctls, mis
 		s[setting] = of
 	}
 
-	neighbours, more := readAll(filepath.Join(family, "neigh", name), convergence.NeighbourSettingNames()...)
+	neighbours, more := readSysctls(filepath.Join(family, "neigh", name), convergence.NeighbourSettingNames()...)
 	maps.Copy(s, neighbours)
 	return s, append(missing, more...)
 }
 
-func readAll(folder string, names ...string) (s convergence.Sysctls, missing []string) {
+func readSysctls(folder string, names ...string) (s convergence.Sysctls, missing []string) {
 	s = convergence.Sysctls{}
 	for _, n := range names {
-		switch v, err := readOne(folder, n); {
+		switch v, err := readSysctl(folder, n); {
 		case err == nil:
 			s[n] = v
 		case !errors.Is(err, fs.ErrNotExist):
@@ -234,11 +235,11 @@ func readAll(folder string, names ...string) (s convergence.Sysctls, missing []s
 	return s, missing
 }
 
-func readOne(parts ...string) (int64, error) {
-	path := filepath.Join(append([]string{sysctls}, parts...)...)
+func readSysctl(parts ...string) (int64, error) {
+	path := filepath.Join(append([]string{sysctlRoot}, parts...)...)
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return 0, fmt.Errorf("read a setting of the kernel: %w", err)
+		return 0, fmt.Errorf("read sysctl: %w", err)
 	}
 	v, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
 	if err != nil {

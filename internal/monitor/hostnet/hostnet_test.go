@@ -16,19 +16,19 @@ import (
 	"github.com/baton-db/baton/internal/monitor/hostnet"
 )
 
-// inOwnNetwork runs the rest of a test in a network namespace of its own with an
-// interface that has two networks.
-func inOwnNetwork(t *testing.T) {
+// enterTestNamespace runs the rest of a test in a new network namespace, with one interface that
+// has an IPv4 and an IPv6 network.
+func enterTestNamespace(t *testing.T) {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("SKIPPED, NOTHING WAS TESTED: a network namespace needs root")
 	}
 
-	// Never unlocked: the thread, which is in the namespace, ends with the test.
+	// The thread is never unlocked, so it exits with the test and its namespace is not reused.
 	runtime.LockOSThread()
 	ns, err := netns.New()
 	if err != nil {
-		t.Fatalf("make a network namespace: %v", err)
+		t.Fatalf("create a network namespace: %v", err)
 	}
 	t.Cleanup(func() { ns.Close() })
 	for _, args := range [][]string{
@@ -37,47 +37,47 @@ func inOwnNetwork(t *testing.T) {
 		{"addr", "add", "10.9.0.1/24", "dev", "e0"}, {"addr", "add", "fd09::1/64", "dev", "e0", "nodad"},
 		{"route", "add", "10.8.0.0/24", "via", "10.9.0.254"},
 	} {
-		ip(t, args...)
+		runIP(t, args...)
 	}
 }
 
-func ip(t *testing.T, args ...string) {
+func runIP(t *testing.T, args ...string) {
 	t.Helper()
 	if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
 		t.Fatalf("ip %v: %v: %s", args, err, out)
 	}
 }
 
-func set(t *testing.T, name, value string) {
+func setSysctl(t *testing.T, name, value string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join("/proc/sys/net", name), []byte(value), 0); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestAHostIsReadAsItIsNow(t *testing.T) {
-	inOwnNetwork(t)
+func TestInspect_ReadsCurrentKernelState(t *testing.T) {
+	enterTestNamespace(t)
 	at := netip.MustParseAddr
-	set(t, "ipv4/conf/e0/arp_announce", "1")
-	set(t, "ipv4/conf/all/arp_announce", "2") // the greater one counts
-	set(t, "ipv4/conf/e0/arp_ignore", "1")
-	set(t, "ipv4/conf/all/arp_ignore", "0")
-	set(t, "ipv4/conf/e0/rp_filter", "2")
-	set(t, "ipv4/neigh/e0/base_reachable_time_ms", "4000")
-	set(t, "ipv4/tcp_keepalive_time", "33")
-	set(t, "ipv6/conf/e0/drop_unsolicited_na", "1")
-	set(t, "ipv6/neigh/e0/base_reachable_time_ms", "5000")
-	ip(t, "addr", "add", "10.9.0.50/32", "dev", "e0")
-	ip(t, "neigh", "add", "10.9.0.51", "lladdr", "02:00:00:00:00:51", "dev", "e0", "nud", "permanent")
-	ip(t, "addr", "add", "10.7.0.7/32", "dev", "lo")
+	setSysctl(t, "ipv4/conf/e0/arp_announce", "1")
+	setSysctl(t, "ipv4/conf/all/arp_announce", "2") // the greater value applies
+	setSysctl(t, "ipv4/conf/e0/arp_ignore", "1")
+	setSysctl(t, "ipv4/conf/all/arp_ignore", "0")
+	setSysctl(t, "ipv4/conf/e0/rp_filter", "2")
+	setSysctl(t, "ipv4/neigh/e0/base_reachable_time_ms", "4000")
+	setSysctl(t, "ipv4/tcp_keepalive_time", "33")
+	setSysctl(t, "ipv6/conf/e0/drop_unsolicited_na", "1")
+	setSysctl(t, "ipv6/neigh/e0/base_reachable_time_ms", "5000")
+	runIP(t, "addr", "add", "10.9.0.50/32", "dev", "e0")
+	runIP(t, "neigh", "add", "10.9.0.51", "lladdr", "02:00:00:00:00:51", "dev", "e0", "nud", "permanent")
+	runIP(t, "addr", "add", "10.7.0.7/32", "dev", "lo")
 
 	bound := func(a, on string) hostnet.Binding { return hostnet.Binding{Address: at(a), Interface: on} }
-	h := hostnet.Look(at("10.9.0.1"), []hostnet.Binding{
+	h := hostnet.Inspect(at("10.9.0.1"), []hostnet.Binding{
 		bound("10.9.0.50", "e0"), bound("10.9.0.51", "e0"), bound("10.9.0.52", ""), bound("10.8.0.1", ""),
 		bound("fd09::50", ""), bound("10.7.0.7", "lo"), bound("192.0.2.1", ""),
 	})
 	if len(h.Missing) > 0 {
-		t.Errorf("not read: %v", h.Missing)
+		t.Errorf("failed to read: %v", h.Missing)
 	}
 	want := []convergence.AddressPath{
 		{Address: at("10.9.0.50"), Interface: "e0", IsLocal: true},
@@ -97,7 +97,7 @@ func TestAHostIsReadAsItIsNow(t *testing.T) {
 		neighbours = append(neighbours, p.IsNeighbour())
 	}
 	if diff := cmp.Diff([]bool{false, true, true, false, true, false, false}, neighbours); diff != "" {
-		t.Errorf("who is a neighbour: %s", diff)
+		t.Errorf("Neighbour() of each path: %s", diff)
 	}
 	v4, v6 := h.Paths[0].Sysctls, h.Paths[4].Sysctls
 	for name, want := range map[string]int64{"arp_announce": 2, "arp_ignore": 1, "rp_filter": 2,
@@ -107,31 +107,31 @@ func TestAHostIsReadAsItIsNow(t *testing.T) {
 		}
 	}
 	if v6["drop_unsolicited_na"] != 1 || v6["base_reachable_time_ms"] != 5000 {
-		t.Errorf("of IPv6: %v", v6)
+		t.Errorf("IPv6 settings: %v", v6)
 	}
 	if h.TCP["tcp_keepalive_time"] != 33 || h.TCP["tcp_retries2"] == 0 {
-		t.Errorf("of TCP: %v", h.TCP)
+		t.Errorf("TCP settings: %v", h.TCP)
 	}
 	if _, err := os.Stat("/proc/sys/net/netfilter/nf_conntrack_max"); (err == nil) != (h.Conntrack != nil) {
-		t.Errorf("connection tracking: %v, and there is %v", h.Conntrack, err)
+		t.Errorf("connection tracking settings are %v, but stat returned %v", h.Conntrack, err)
 	}
-	// Asked again, it is read again.
-	set(t, "ipv4/conf/all/arp_announce", "0")
-	if again := hostnet.Look(at("10.9.0.1"), []hostnet.Binding{
+	// A second call reads the current values again.
+	setSysctl(t, "ipv4/conf/all/arp_announce", "0")
+	if again := hostnet.Inspect(at("10.9.0.1"), []hostnet.Binding{
 		bound("10.9.0.50", "e0")}); again.Paths[0].Sysctls["arp_announce"] != 1 {
 		t.Errorf("after a change: %v", again.Paths[0].Sysctls)
 	}
 }
 
-func TestAnInterfaceThatIsNotThere(t *testing.T) {
-	inOwnNetwork(t)
-	h := hostnet.Look(netip.MustParseAddr("10.9.0.1"),
+func TestInspect_MissingInterface(t *testing.T) {
+	enterTestNamespace(t)
+	h := hostnet.Inspect(netip.MustParseAddr("10.9.0.1"),
 		[]hostnet.Binding{{Address: netip.MustParseAddr("192.0.2.9"), Interface: "gone0"}})
 	if p := h.Paths[0]; p.ReadError == "" || len(p.Sysctls) > 0 {
 		t.Errorf("got %+v", p)
 	}
-	// Nor is the one of its own address.
-	h = hostnet.Look(netip.MustParseAddr("10.9.0.99"),
+	// No interface has the host's own address either.
+	h = hostnet.Inspect(netip.MustParseAddr("10.9.0.99"),
 		[]hostnet.Binding{{Address: netip.MustParseAddr("10.9.0.77"), Interface: "lo"}})
 	if len(h.Missing) != 1 || len(h.Paths[0].Sysctls) > 0 {
 		t.Errorf("got %+v", h)
