@@ -75,7 +75,7 @@ type hostComponents struct {
 	realtime     realtime.Granted
 
 	progress          progressMonitor
-	cpuQueue          hoststat.Queue
+	cpuQueue          hoststat.RunQueue
 	disk              atomic.Pointer[detect.Disk] // latest state of the data directory's disk
 	lastWriteDuration atomic.Int64                // in nanoseconds; 0 if no write probe succeeded in this epoch
 	readsLog          atomic.Bool                 // see cluster.ServerFact.ScanningBinlog

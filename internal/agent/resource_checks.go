@@ -27,10 +27,10 @@ type resourceChecker struct {
 
 	passwords map[string]config.Secret // of the Prometheus checks, by name
 
-	diskTime func(dir string) (hoststat.DiskTime, error)
+	diskTime func(dir string) (hoststat.DiskStats, error)
 
-	cpu     hoststat.CPU
-	disk    hoststat.DiskTime
+	cpu     hoststat.CPUTimes
+	disk    hoststat.DiskStats
 	diskAt  cluster.Instant // when disk was read; 0 if never
 	diskDir string          // the directory whose disk was read
 	load    db.Load
@@ -39,7 +39,7 @@ type resourceChecker struct {
 
 // runResourceChecks runs the resource checks periodically until ctx is cancelled.
 func (h *hostComponents) runResourceChecks(ctx context.Context, a *Agent) {
-	s := &resourceChecker{host: h, self: a.Config.Node, gauges: map[string]detect.Gauge{}, diskTime: hoststat.ReadDiskTime}
+	s := &resourceChecker{host: h, self: a.Config.Node, gauges: map[string]detect.Gauge{}, diskTime: hoststat.ReadDiskStats}
 	var reported []cluster.CheckBreach
 	for next := range clock.Rounds(ctx, nil) {
 		now := a.activeConfig()
@@ -116,7 +116,7 @@ func (s *resourceChecker) measureHost(observe func(detect.Threshold, float64), h
 	if cpu, err := hoststat.ReadCPU(); err != nil {
 		s.unknown["cpu"] = err.Error()
 	} else {
-		if percent, ok := cpu.Percent(s.cpu); ok {
+		if percent, ok := cpu.UsagePercent(s.cpu); ok {
 			observe(h.Threshold("cpu"), roundToTenth(percent))
 		}
 		s.cpu = cpu
@@ -142,7 +142,7 @@ func (s *resourceChecker) measureDiskLatency(observe func(detect.Threshold, floa
 	now := clock.Now()
 	switch {
 	case err == nil && s.diskAt != 0 && s.diskDir == dir:
-		took := disk.PerRequest(s.disk, now.Sub(s.diskAt))
+		took := disk.AverageLatency(s.disk, now.Sub(s.diskAt))
 		observe(h.Threshold("disk_latency"), roundToTenth(float64(took)/float64(time.Millisecond)))
 	case errors.Is(err, hoststat.ErrNoDisk) && h.DiskLatency.Action != config.ActionFailover:
 	case err != nil:
@@ -176,7 +176,7 @@ func (s *resourceChecker) measureServer(ctx context.Context, observe func(detect
 // measurePrometheus runs one Prometheus query. If the query fails, the check keeps its previous
 // state.
 func (s *resourceChecker) measurePrometheus(ctx context.Context, observe func(detect.Threshold, float64), q config.Query) {
-	values, err := hoststat.Query(ctx, q.URLWithLogin(s.passwords[q.Name]), strings.ReplaceAll(q.Query, "$node", string(s.self)))
+	values, err := hoststat.QueryPrometheus(ctx, q.URLWithLogin(s.passwords[q.Name]), strings.ReplaceAll(q.Query, "$node", string(s.self)))
 	switch {
 	case errors.Is(err, hoststat.ErrNoData):
 		s.unknown[q.Name] = err.Error()

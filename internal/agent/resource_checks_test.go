@@ -47,7 +47,7 @@ func TestResourceChecks_RaiseAndClearBreaches(t *testing.T) {
 	h.disk.Store(&detect.Disk{Dir: "/d", Free: 5, Size: 100})
 	h.lastWriteDuration.Store(int64(3e9))
 	s := &resourceChecker{host: h, self: "db1", gauges: map[string]detect.Gauge{},
-		diskTime: func(string) (hoststat.DiskTime, error) { return hoststat.DiskTime{}, nil }}
+		diskTime: func(string) (hoststat.DiskStats, error) { return hoststat.DiskStats{}, nil }}
 	settings := config.Health{
 		Connections: config.ResourceCheck{Above: 95}, Locks: config.ResourceCheck{Above: 50}, Latency: config.ResourceCheck{Above: 1000},
 		Disk:       config.ResourceCheck{Above: 90},
@@ -94,12 +94,12 @@ func TestResourceChecks_RaiseAndClearBreaches(t *testing.T) {
 
 // Disk latency is computed from the change of the kernel's counters since the previous measurement.
 func TestResourceChecks_DiskLatency(t *testing.T) {
-	var now hoststat.DiskTime
+	var now hoststat.DiskStats
 	var fails error
 	h := &hostComponents{}
 	h.disk.Store(&detect.Disk{Dir: "/d", Free: 50, Size: 100})
 	s := &resourceChecker{host: h, gauges: map[string]detect.Gauge{},
-		diskTime: func(string) (hoststat.DiskTime, error) { return now, fails }}
+		diskTime: func(string) (hoststat.DiskStats, error) { return now, fails }}
 	settings := config.Health{DiskLatency: config.ResourceCheck{Above: 500}}
 	find := func(what, want, unknown string) {
 		t.Helper()
@@ -114,15 +114,15 @@ func TestResourceChecks_DiskLatency(t *testing.T) {
 
 	const slow = "disk_latency: 600 ms per disk request, above 500 for 0s"
 	find("first measurement", "", "")
-	now = hoststat.DiskTime{Requests: 10, Took: 6 * time.Second}
+	now = hoststat.DiskStats{Requests: 10, TotalTime: 6 * time.Second}
 	find("ten requests took 600 ms each", slow, "")
-	now.Requests, now.Took = 20, 7*time.Second
+	now.Requests, now.TotalTime = 20, 7*time.Second
 	find("ten more took 100 ms each", "", "")
 	fails = hoststat.ErrNoDisk
 	find("no disk statistics, default action", "", "")
 	settings.DiskLatency.Action = config.ActionFailover
 	find("no disk statistics, failover action", "", "disk_latency: the directory is not on a local disk")
-	fails, now = nil, hoststat.DiskTime{Requests: 30, Took: time.Hour}
+	fails, now = nil, hoststat.DiskStats{Requests: 30, TotalTime: time.Hour}
 	find("earlier counters are discarded after an error", "", "")
 }
 

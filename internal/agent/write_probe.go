@@ -124,7 +124,7 @@ func (h *hostComponents) watchCPUStarvation(ctx context.Context, within time.Dur
 	var seen atomic.Bool
 	late := time.AfterFunc(within/2, func() {
 		for !seen.Load() && clock.Waited(ctx, within/12) {
-			seen.Store(hoststat.WantsProcessor(h.process.pid()))
+			seen.Store(hoststat.IsRunnable(h.process.pid()))
 		}
 	})
 	return func() bool {
@@ -137,7 +137,7 @@ func (h *hostComponents) watchCPUStarvation(ctx context.Context, within time.Dur
 // hangTimeout returns how long the server may be unresponsive before it counts as hung. The timeout
 // is longer if the server may only be waiting for a CPU.
 func (h *hostComponents) hangTimeout(s cluster.Settings) time.Duration {
-	if h.cpuQueue.Long() {
+	if h.cpuQueue.IsLong() {
 		return max(s.HangTimeout, 2*s.GracePeriod())
 	}
 	return s.HangTimeout
@@ -176,7 +176,7 @@ func (h *hostComponents) probeWrite(ctx context.Context, timeout time.Duration, 
 		if d := h.disk.Load(); d != nil {
 			w.Disk = *d
 		}
-		w.BlockedThreads = hoststat.WaitingThreads(h.process.pid())
+		w.BlockedThreads = hoststat.BlockedThreads(h.process.pid())
 	}
 	return w, answer
 }
@@ -246,7 +246,7 @@ func (h *hostComponents) watchDisk(ctx context.Context, a *Agent) {
 		if dir == "" {
 			continue // no server has been seen yet
 		}
-		d, err := hoststat.Disk(dir)
+		d, err := hoststat.ReadDisk(dir)
 		if err != nil {
 			a.Log.Debug("failed to check the data directory's disk", "err", err)
 			continue

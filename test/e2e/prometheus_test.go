@@ -58,7 +58,7 @@ func TestARealPrometheusIsAsked(t *testing.T) {
 	ask := func(query string) []float64 {
 		t.Helper()
 		for {
-			values, err := hoststat.Query(ctx, url, query)
+			values, err := hoststat.QueryPrometheus(ctx, url, query)
 			if err == nil || ctx.Err() != nil {
 				if err != nil {
 					t.Fatalf("%s: %v", query, err)
@@ -78,11 +78,11 @@ func TestARealPrometheusIsAsked(t *testing.T) {
 	if got := ask(`label_replace(vector(2), "a", "b", "", "") or vector(7)`); !slices.Equal(got, []float64{2, 7}) {
 		t.Errorf("a list: %v", got)
 	}
-	if got, err := hoststat.Query(ctx, url, `nobody_measures_this{instance="db1:9100"}`); !errors.Is(err, hoststat.ErrNoData) {
+	if got, err := hoststat.QueryPrometheus(ctx, url, `nobody_measures_this{instance="db1:9100"}`); !errors.Is(err, hoststat.ErrNoData) {
 		t.Errorf("what nobody measures: %v, %v", got, err)
 	}
 	for _, wrong := range []string{"sum(", "up[5m]"} {
-		if got, err := hoststat.Query(ctx, url, wrong); err == nil {
+		if got, err := hoststat.QueryPrometheus(ctx, url, wrong); err == nil {
 			t.Errorf("%s: %v", wrong, got)
 		}
 	}

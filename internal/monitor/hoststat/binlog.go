@@ -17,22 +17,22 @@ func isBinaryLog(path string) bool {
 	return binaryLogName.MatchString(name) && !strings.Contains(name, "relay")
 }
 
-// BinaryLogs is the state of a server's binary log files. It is read from the kernel, because
-// the server does not answer questions about its log during a large commit.
+// BinaryLogs is the state of a server's binary log files. It is read from the kernel, because the
+// server does not respond to queries about its log during a large commit.
 type BinaryLogs struct {
 	sizes   map[string]int64 // by path
 	offsets map[string]int64 // by path and file descriptor
 }
 
-// ReadBinaryLogs looks at the binary logs that a process has open. Where that is not permitted,
-// it looks at those in the data directory.
+// ReadBinaryLogs returns the state of the binary logs that a process has open. If it cannot inspect
+// the process, it uses the logs in the data directory.
 func ReadBinaryLogs(pid int, dataDir string) BinaryLogs {
 	logs := BinaryLogs{sizes: map[string]int64{}, offsets: map[string]int64{}}
-	addSize := func(path, through string) bool {
+	addSize := func(path, statPath string) bool {
 		if !isBinaryLog(path) {
 			return false
 		}
-		info, err := os.Stat(through)
+		info, err := os.Stat(statPath)
 		if err == nil {
 			logs.sizes[path] = info.Size()
 		}
@@ -62,11 +62,11 @@ func ReadBinaryLogs(pid int, dataDir string) BinaryLogs {
 
 // WrittenSince reports whether a log has grown, or the server has rotated to a new one.
 func (l BinaryLogs) WrittenSince(before BinaryLogs) bool {
-	return anyGrew(before.sizes, l.sizes) || len(before.sizes) > 0 && l.newest() > before.newest()
+	return anyGrew(before.sizes, l.sizes) || len(before.sizes) > 0 && l.highestSequence() > before.highestSequence()
 }
 
-// newest returns the highest sequence number of the logs.
-func (l BinaryLogs) newest() (number int) {
+// highestSequence returns the highest sequence number among the log file names.
+func (l BinaryLogs) highestSequence() (number int) {
 	for path := range l.sizes {
 		n, _ := strconv.Atoi(strings.TrimPrefix(filepath.Ext(path), "."))
 		number = max(number, n)

@@ -1,9 +1,8 @@
-// Package hoststat answers how this host is doing: whether its disks have room
-// and take writes, and which threads of a process wait for one.
+// Package hoststat reads resource statistics of the local host, such as free disk space, read-only
+// file systems, and the threads of a process that are blocked on disk I/O.
 //
-// It only reads what the kernel says, and judges nothing: package detect does.
-// The one rule: it never waits for a disk. What it asks is answered from
-// memory, also of a file system that is stalled.
+// It only reads data from the kernel. Package detect evaluates it. Invariant: it never waits for a
+// disk. The kernel serves all of these reads from memory, even for a stalled file system.
 package hoststat
 
 import (
@@ -22,77 +21,76 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// Disk looks at the file system that holds a directory: statfs(2) and
-// proc_pid_mountinfo(5).
-func Disk(dir string) (detect.Disk, error) {
+// ReadDisk returns the size, free space and read-only state of the file system that contains dir.
+// See statfs(2) and proc_pid_mountinfo(5).
+func ReadDisk(dir string) (detect.Disk, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return detect.Disk{}, fmt.Errorf("look for room in %s: %w", dir, err)
+		return detect.Disk{}, fmt.Errorf("read the free space of %s: %w", dir, err)
 	}
 	var st unix.Stat_t
 	if err := unix.Stat(dir, &st); err != nil {
-		return detect.Disk{}, fmt.Errorf("look at %s: %w", dir, err)
+		return detect.Disk{}, fmt.Errorf("stat %s: %w", dir, err)
 	}
 	d := detect.Disk{Dir: dir, Free: fs.Bavail * uint64(fs.Bsize), Size: fs.Blocks * uint64(fs.Bsize),
 		ReadOnly: fs.Flags&unix.ST_RDONLY != 0}
 
-	// Newer kernels do not call a file system read-only that was made so by an
-	// error: only its options say it.
+	// Newer kernels do not set ST_RDONLY on a file system that became read-only after an error.
+	// Only its mount options show that state.
 	mountinfo, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
-		return detect.Disk{}, fmt.Errorf("look how %s is mounted: %w", dir, err)
+		return detect.Disk{}, fmt.Errorf("read the mount options of %s: %w", dir, err)
 	}
-	d.ReadOnly = d.ReadOnly || readOnly(mountinfo, unix.Major(uint64(st.Dev)), unix.Minor(uint64(st.Dev)))
+	d.ReadOnly = d.ReadOnly || isReadOnlyFileSystem(mountinfo, unix.Major(uint64(st.Dev)), unix.Minor(uint64(st.Dev)))
 	return d, nil
 }
 
-// DiskTime is how many requests a disk has carried out since it appeared, how
-// long they took all together, from when they were queued, and how many wait.
-type DiskTime struct {
-	Requests uint64
-	Took     time.Duration
-	Waiting  uint64
-	Written  uint64 // bytes, discarded ones too
+// DiskStats holds a disk's I/O counters: the number of completed requests since it was attached,
+// their total time including queueing, and the number of requests in flight.
+type DiskStats struct {
+	Requests  uint64
+	TotalTime time.Duration
+	InFlight  uint64
+	Written   uint64 // bytes written or discarded
 }
 
-// ErrNoDisk says that a directory is on no disk of this host that counts: on a
-// network's file system, in memory.
-var ErrNoDisk = errors.New("it is on no disk of this host")
+// ErrNoDisk reports that a directory is not on a local disk with I/O counters, for example on a
+// network or in-memory file system.
+var ErrNoDisk = errors.New("the directory is not on a local disk")
 
-// ReadDiskTime reads what the kernel counts of the disk, or the partition, that
-// holds a directory: /proc/diskstats.
-func ReadDiskTime(dir string) (DiskTime, error) {
+// ReadDiskStats reads the counters in /proc/diskstats for the disk or partition that contains dir.
+func ReadDiskStats(dir string) (DiskStats, error) {
 	var st unix.Stat_t
 	if err := unix.Stat(dir, &st); err != nil {
-		return DiskTime{}, fmt.Errorf("look at %s: %w", dir, err)
+		return DiskStats{}, fmt.Errorf("stat %s: %w", dir, err)
 	}
 	major, minor := unix.Major(uint64(st.Dev)), unix.Minor(uint64(st.Dev))
-	if major == 0 { // the file system's own number (btrfs): the mount names the device
+	if major == 0 { // anonymous device (btrfs): use the mount source
 		mountinfo, err := os.ReadFile("/proc/self/mountinfo")
 		if err != nil {
-			return DiskTime{}, fmt.Errorf("look how %s is mounted: %w", dir, err)
+			return DiskStats{}, fmt.Errorf("read the mount options of %s: %w", dir, err)
 		}
 		var on unix.Stat_t
-		if name := source(mountinfo, major, minor); !strings.HasPrefix(name, "/dev/") || unix.Stat(name, &on) != nil {
-			return DiskTime{}, fmt.Errorf("disk of %s: %w", dir, ErrNoDisk)
+		if name := mountSource(mountinfo, major, minor); !strings.HasPrefix(name, "/dev/") || unix.Stat(name, &on) != nil {
+			return DiskStats{}, fmt.Errorf("disk of %s: %w", dir, ErrNoDisk)
 		}
 		major, minor = unix.Major(uint64(on.Rdev)), unix.Minor(uint64(on.Rdev))
 	}
 
 	stats, err := os.ReadFile("/proc/diskstats")
 	if err != nil {
-		return DiskTime{}, fmt.Errorf("read the disks' counters: %w", err)
+		return DiskStats{}, fmt.Errorf("read the disk statistics: %w", err)
 	}
-	t, err := parseDiskTime(stats, major, minor)
+	t, err := parseDiskStats(stats, major, minor)
 	if err != nil {
-		return DiskTime{}, fmt.Errorf("disk of %s: %w", dir, err)
+		return DiskStats{}, fmt.Errorf("disk of %s: %w", dir, err)
 	}
 	return t, nil
 }
 
-// mounts gives what follows the dash in the lines of mountinfo that are about a
-// device: the kind of file system, from where it is mounted, its own options.
-func mounts(mountinfo []byte, major, minor uint32) iter.Seq[[]string] {
+// mountEntries iterates over the mountinfo lines of a device. For each, it yields the fields after
+// the dash: the file system type, the mount source and the superblock options.
+func mountEntries(mountinfo []byte, major, minor uint32) iter.Seq[[]string] {
 	device := fmt.Sprintf("%d:%d", major, minor)
 	return func(yield func([]string) bool) {
 		for line := range bytes.Lines(mountinfo) {
@@ -107,17 +105,17 @@ func mounts(mountinfo []byte, major, minor uint32) iter.Seq[[]string] {
 	}
 }
 
-// source is from where a file system is mounted.
-func source(mountinfo []byte, major, minor uint32) string {
-	for fs := range mounts(mountinfo, major, minor) {
+// mountSource returns the source, usually a device path, from which a file system is mounted.
+func mountSource(mountinfo []byte, major, minor uint32) string {
+	for fs := range mountEntries(mountinfo, major, minor) {
 		return fs[1]
 	}
 	return ""
 }
 
-// parseDiskTime: Documentation/admin-guide/iostats.rst. Flushes are counted since
-// Linux 5.5.
-func parseDiskTime(stats []byte, major, minor uint32) (DiskTime, error) {
+// parseDiskStats extracts one device's counters from /proc/diskstats
+// (Documentation/admin-guide/iostats.rst). The kernel counts flushes since Linux 5.5.
+func parseDiskStats(stats []byte, major, minor uint32) (DiskStats, error) {
 	const reads, readMS, writes, writeMS, waiting, flushes, flushMS = 3, 6, 7, 10, 11, 18, 19
 	const written, discarded, sector = 9, 16, 512
 	for line := range bytes.Lines(stats) {
@@ -126,39 +124,39 @@ func parseDiskTime(stats []byte, major, minor uint32) (DiskTime, error) {
 			f[1] != strconv.FormatUint(uint64(minor), 10) {
 			continue
 		}
-		n := make([]uint64, max(len(f), flushMS+1)) // what an older kernel does not count is none
+		n := make([]uint64, max(len(f), flushMS+1)) // counters that an older kernel lacks stay zero
 		for i := reads; i < len(f); i++ {
 			var err error
 			if n[i], err = strconv.ParseUint(f[i], 10, 64); err != nil {
-				return DiskTime{}, fmt.Errorf("read the disks' counters: %w", err)
+				return DiskStats{}, fmt.Errorf("parse the disk statistics: %w", err)
 			}
 		}
 		took := n[readMS] + n[writeMS] + n[flushMS]
-		return DiskTime{Requests: n[reads] + n[writes] + n[flushes],
-			Took: time.Duration(took) * time.Millisecond, Waiting: n[waiting], Written: (n[written] + n[discarded]) * sector}, nil
+		return DiskStats{Requests: n[reads] + n[writes] + n[flushes],
+			TotalTime: time.Duration(took) * time.Millisecond, InFlight: n[waiting], Written: (n[written] + n[discarded]) * sector}, nil
 	}
-	return DiskTime{}, ErrNoDisk
+	return DiskStats{}, ErrNoDisk
 }
 
-// PerRequest is how long a request took on average since an earlier reading, so
-// long ago. While none has ended although some wait, it is at least that long. An
-// idle disk takes no time.
-func (t DiskTime) PerRequest(before DiskTime, ago time.Duration) time.Duration {
+// AverageLatency returns the average time per request since the reading before, which was taken
+// elapsed ago. If requests are in flight but none has completed, it returns elapsed as a lower
+// bound. It returns 0 for an idle disk.
+func (t DiskStats) AverageLatency(before DiskStats, elapsed time.Duration) time.Duration {
 	switch done := t.Requests - before.Requests; {
-	case t.Requests < before.Requests || t.Took < before.Took:
-		return 0 // another disk, or its counters began anew
+	case t.Requests < before.Requests || t.TotalTime < before.TotalTime:
+		return 0 // another disk, or the counters were reset
 	case done > 0:
-		return (t.Took - before.Took) / time.Duration(done)
-	case t.Waiting > 0 && before.Waiting > 0:
-		return ago
+		return (t.TotalTime - before.TotalTime) / time.Duration(done)
+	case t.InFlight > 0 && before.InFlight > 0:
+		return elapsed
 	}
 	return 0
 }
 
-// readOnly reports whether the file system of a device takes no writes, by its
-// own options.
-func readOnly(mountinfo []byte, major, minor uint32) bool {
-	for fs := range mounts(mountinfo, major, minor) {
+// isReadOnlyFileSystem reports whether the superblock options of a device's file system show that
+// it rejects writes.
+func isReadOnlyFileSystem(mountinfo []byte, major, minor uint32) bool {
+	for fs := range mountEntries(mountinfo, major, minor) {
 		for option := range strings.SplitSeq(fs[2], ",") {
 			switch option {
 			case "ro", "emergency_ro", "shutdown":
@@ -169,15 +167,15 @@ func readOnly(mountinfo []byte, major, minor uint32) bool {
 	return false
 }
 
-// WaitingThreads lists the threads of a process that wait uninterruptibly, as
-// for a disk: state D of proc_pid_stat(5).
-func WaitingThreads(pid int) []int { return threads(pid, 'D') }
+// BlockedThreads returns the threads of a process that are in uninterruptible sleep, typically
+// waiting for disk I/O (state D in proc_pid_stat(5)).
+func BlockedThreads(pid int) []int { return threadsInState(pid, 'D') }
 
-// WantsProcessor reports that a thread of the process runs, or waits for a processor: state R.
-func WantsProcessor(pid int) bool { return len(threads(pid, 'R')) > 0 }
+// IsRunnable reports whether any thread of the process is running or waiting for a CPU (state R).
+func IsRunnable(pid int) bool { return len(threadsInState(pid, 'R')) > 0 }
 
-// threads lists those of a process that are in a state.
-func threads(pid int, state byte) []int {
+// threadsInState returns the IDs of the threads of a process that are in the given state.
+func threadsInState(pid int, state byte) []int {
 	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/[0-9]*/stat", pid))
 	if err != nil {
 		return nil
@@ -186,9 +184,9 @@ func threads(pid int, state byte) []int {
 	for _, t := range tasks {
 		b, err := os.ReadFile(t)
 		if err != nil {
-			continue // it has ended
+			continue // the thread has exited
 		}
-		// The name in parentheses may hold anything.
+		// The thread name in parentheses may contain any character.
 		if end := bytes.LastIndexByte(b, ')'); end < 0 || len(b) < end+3 || b[end+2] != state {
 			continue
 		}

@@ -7,46 +7,46 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// CPU is how much time all processors of the host have spent since its boot, in seconds.
-type CPU struct{ Busy, All float64 }
+// CPUTimes holds the busy and total time of all CPUs since boot, in seconds.
+type CPUTimes struct{ Busy, Total float64 }
 
-// ReadCPU reads /proc/stat, proc_stat(5).
-func ReadCPU() (CPU, error) {
+// ReadCPU reads the CPU times from /proc/stat (proc_stat(5)).
+func ReadCPU() (CPUTimes, error) {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
-		return CPU{}, fmt.Errorf("read the processors' time: %w", err)
+		return CPUTimes{}, fmt.Errorf("read the CPU times: %w", err)
 	}
 	stat, err := fs.Stat()
 	if err != nil {
-		return CPU{}, fmt.Errorf("read the processors' time: %w", err)
+		return CPUTimes{}, fmt.Errorf("read the CPU times: %w", err)
 	}
 	t := stat.CPUTotal
-	busy := t.User + t.Nice + t.System + t.IRQ + t.SoftIRQ + t.Steal // what guests use is in User
-	return CPU{Busy: busy, All: busy + t.Idle + t.Iowait}, nil
+	busy := t.User + t.Nice + t.System + t.IRQ + t.SoftIRQ + t.Steal // User includes guest time
+	return CPUTimes{Busy: busy, Total: busy + t.Idle + t.Iowait}, nil
 }
 
-// Percent is how busy the processors were since an earlier reading; ok is false
-// if no time has passed.
-func (c CPU) Percent(before CPU) (percent float64, ok bool) {
-	if before.All == 0 || c.All <= before.All || c.Busy < before.Busy {
+// UsagePercent returns the CPU utilization since an earlier reading. ok is false if no time has
+// passed.
+func (c CPUTimes) UsagePercent(before CPUTimes) (percent float64, ok bool) {
+	if before.Total == 0 || c.Total <= before.Total || c.Busy < before.Busy {
 		return 0, false
 	}
-	return (c.Busy - before.Busy) * 100 / (c.All - before.All), true
+	return (c.Busy - before.Busy) * 100 / (c.Total - before.Total), true
 }
 
-// MemoryPercent is how much of the host's memory is in use and could not be
-// freed: proc_meminfo(5).
+// MemoryPercent returns the percentage of the host's memory that is in use and cannot be reclaimed
+// (proc_meminfo(5)).
 func MemoryPercent() (float64, error) {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
-		return 0, fmt.Errorf("read the memory: %w", err)
+		return 0, fmt.Errorf("read the memory usage: %w", err)
 	}
 	m, err := fs.Meminfo()
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("read the memory: %w", err)
+		return 0, fmt.Errorf("read the memory usage: %w", err)
 	case m.MemTotal == nil || m.MemAvailable == nil:
-		return 0, errors.New("read the memory: its size is missing")
+		return 0, errors.New("read the memory usage: MemTotal or MemAvailable is missing")
 	}
 	total := float64(*m.MemTotal)
 	return (total - float64(*m.MemAvailable)) * 100 / total, nil

@@ -2,24 +2,24 @@ package hoststat
 
 import "testing"
 
-func TestProcessorTime(t *testing.T) {
-	before, after := CPU{Busy: 150, All: 1000}, CPU{Busy: 250, All: 1200}
-	if p, ok := after.Percent(before); !ok || p != 50 {
+func TestCPUTimes_UsagePercent(t *testing.T) {
+	before, after := CPUTimes{Busy: 150, Total: 1000}, CPUTimes{Busy: 250, Total: 1200}
+	if p, ok := after.UsagePercent(before); !ok || p != 50 {
 		t.Errorf("%g %t, want 50", p, ok)
 	}
-	if _, ok := after.Percent(CPU{}); ok {
-		t.Error("one reading alone says nothing")
+	if _, ok := after.UsagePercent(CPUTimes{}); ok {
+		t.Error("got a result from a single reading")
 	}
-	if _, ok := before.Percent(before); ok {
-		t.Error("no time has passed")
+	if _, ok := before.UsagePercent(before); ok {
+		t.Error("got a result although no time has passed")
 	}
-	if c, err := ReadCPU(); err != nil || c.Busy <= 0 || c.All <= c.Busy {
-		t.Errorf("of this host: %+v, %v", c, err)
+	if c, err := ReadCPU(); err != nil || c.Busy <= 0 || c.Total <= c.Busy {
+		t.Errorf("ReadCPU() = %+v, %v", c, err)
 	}
 }
 
-func TestMemoryInUse(t *testing.T) {
+func TestMemoryPercent(t *testing.T) {
 	if got, err := MemoryPercent(); err != nil || got <= 0 || got > 100 {
-		t.Errorf("of this host: %g, %v", got, err)
+		t.Errorf("MemoryPercent() = %g, %v", got, err)
 	}
 }

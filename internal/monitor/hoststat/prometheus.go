@@ -13,45 +13,45 @@ import (
 	"strings"
 )
 
-// ErrNoData says that a query found nothing.
-var ErrNoData = errors.New("the query found nothing")
+// ErrNoData reports that a Prometheus query returned no values.
+var ErrNoData = errors.New("the query returned no data")
 
-// answerLimit bounds what is read of an answer.
-const answerLimit = 1 << 20
+// maxResponseSize is the maximum number of bytes that are read from a response.
+const maxResponseSize = 1 << 20
 
-// Query asks a Prometheus server (its HTTP API, "Instant queries") and returns
-// the values that it finds. What is no number, or has no end, as of a division by
-// nothing, is left out. A login in the server's URL is used, and appears in no error.
-func Query(ctx context.Context, server, query string) ([]float64, error) {
-	at := strings.TrimSuffix(server, "/") + "/api/v1/query?query=" + url.QueryEscape(query)
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
+// QueryPrometheus runs an instant query through the Prometheus HTTP API and returns the resulting
+// values. It skips NaN and infinite values, such as those from a division by zero. Credentials in
+// the server URL are used for basic authentication and never appear in errors.
+func QueryPrometheus(ctx context.Context, server, query string) ([]float64, error) {
+	queryURL := strings.TrimSuffix(server, "/") + "/api/v1/query?query=" + url.QueryEscape(query)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, queryURL, nil)
 	if err != nil {
-		return nil, errors.New("ask Prometheus: its URL cannot be parsed") // err quotes the URL
+		return nil, errors.New("query Prometheus: invalid URL") // err would reveal the URL
 	}
 	if login := request.URL.User; login != nil {
 		password, _ := login.Password()
 		request.SetBasicAuth(login.Username(), password)
-		request.URL.User = nil // errors quote the URL
+		request.URL.User = nil // errors would reveal the credentials
 	}
 	server = request.URL.Scheme + "://" + request.URL.Host
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("ask Prometheus at %s: %w", server, err)
+		return nil, fmt.Errorf("query Prometheus at %s: %w", server, err)
 	}
 	defer response.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(response.Body, answerLimit))
+	b, err := io.ReadAll(io.LimitReader(response.Body, maxResponseSize))
 	if err != nil {
-		return nil, fmt.Errorf("read the answer of Prometheus at %s: %w", server, err)
+		return nil, fmt.Errorf("read the response from Prometheus at %s: %w", server, err)
 	}
-	values, err := parseAnswer(b)
+	values, err := parseQueryResponse(b)
 	if err != nil {
-		return nil, fmt.Errorf("the answer of Prometheus at %s (%s): %w", server, response.Status, err)
+		return nil, fmt.Errorf("response from Prometheus at %s (%s): %w", server, response.Status, err)
 	}
 	return values, nil
 }
 
-func parseAnswer(b []byte) ([]float64, error) {
-	var answer struct {
+func parseQueryResponse(b []byte) ([]float64, error) {
+	var response struct {
 		Status   string   `json:"status"`
 		Error    string   `json:"error"`
 		Warnings []string `json:"warnings"`
@@ -61,17 +61,17 @@ func parseAnswer(b []byte) ([]float64, error) {
 		} `json:"data"`
 	}
 
-	if err := json.Unmarshal(b, &answer); err != nil {
+	if err := json.Unmarshal(b, &response); err != nil {
 		return nil, err
 	}
-	if answer.Status != "success" {
-		return nil, fmt.Errorf("it says %s: %s", answer.Status, answer.Error)
+	if response.Status != "success" {
+		return nil, fmt.Errorf("status %s: %s", response.Status, response.Error)
 	}
-	var samples [][2]any // each a time and a value, which is text
-	switch answer.Data.Type {
+	var samples [][2]any // each is a timestamp and a value as a string
+	switch response.Data.Type {
 	case "scalar":
 		var one [2]any
-		if err := json.Unmarshal(answer.Data.Result, &one); err != nil {
+		if err := json.Unmarshal(response.Data.Result, &one); err != nil {
 			return nil, err
 		}
 		samples = append(samples, one)
@@ -80,7 +80,7 @@ func parseAnswer(b []byte) ([]float64, error) {
 		var vector []struct {
 			Value [2]any `json:"value"`
 		}
-		if err := json.Unmarshal(answer.Data.Result, &vector); err != nil {
+		if err := json.Unmarshal(response.Data.Result, &vector); err != nil {
 			return nil, err
 		}
 		for _, v := range vector {
@@ -88,7 +88,7 @@ func parseAnswer(b []byte) ([]float64, error) {
 		}
 
 	default:
-		return nil, fmt.Errorf("a %s is no number: use an instant query", answer.Data.Type)
+		return nil, fmt.Errorf("unsupported result type %s: use an instant query that returns numbers", response.Data.Type)
 	}
 
 	var values []float64
@@ -96,7 +96,7 @@ func parseAnswer(b []byte) ([]float64, error) {
 		text, ok := s[1].(string)
 		v, err := strconv.ParseFloat(text, 64)
 		if !ok || err != nil {
-			return nil, fmt.Errorf("%v is no value", s[1])
+			return nil, fmt.Errorf("invalid sample value %v", s[1])
 		}
 		if !math.IsNaN(v) && !math.IsInf(v, 0) {
 			values = append(values, v)
@@ -104,8 +104,8 @@ func parseAnswer(b []byte) ([]float64, error) {
 	}
 
 	switch {
-	case len(values) == 0 && len(answer.Warnings) > 0:
-		return nil, fmt.Errorf("%w, and Prometheus warns: %s", ErrNoData, strings.Join(answer.Warnings, "; "))
+	case len(values) == 0 && len(response.Warnings) > 0:
+		return nil, fmt.Errorf("%w; Prometheus warnings: %s", ErrNoData, strings.Join(response.Warnings, "; "))
 	case len(values) == 0:
 		return nil, ErrNoData
 	}

@@ -6,8 +6,9 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// ServerIO returns how many bytes the database server that works in a data directory has read and
-// written. It finds a server that does not listen, as during crash recovery or a shutdown.
+// ServerIO returns the number of bytes that the database server running in dataDir has read and
+// written. It also finds a server that is not listening, for example during crash recovery or
+// shutdown.
 func ServerIO(dataDir string) (bytes uint64, found bool) {
 	dir, err := filepath.EvalSymlinks(dataDir)
 	if err != nil {
@@ -21,7 +22,8 @@ func ServerIO(dataDir string) (bytes uint64, found bool) {
 		if cwd, _ := p.Cwd(); cwd != dir {
 			continue
 		}
-		// Asynchronous I/O shows only in the last two counters, cached reads only in the first.
+		// Asynchronous I/O appears only in the last two counters, and cached reads only in the
+		// first.
 		io, _ := p.IO()
 		bytes, found = bytes+io.RChar+io.WChar+io.ReadBytes+io.WriteBytes, true
 	}

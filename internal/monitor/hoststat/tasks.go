@@ -15,8 +15,9 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// ReadTasks samples the given threads of a server, and those that wait in a system call on a log
-// or in the removal of a file. Such a wait replaces a given task, except that of a killed session.
+// ReadTasks samples the given threads of a server, and also the threads that are blocked in a
+// system call on a log file or in the removal of a file. The task of such a blocked call replaces
+// the given task, unless that is the end of a killed session.
 func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detect.ThreadSample {
 	process, err := procfs.NewProc(pid)
 	if err != nil {
@@ -24,8 +25,8 @@ func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detec
 	}
 	tasks, files := map[int]detect.Task{}, map[int]string{}
 	maps.Copy(tasks, given)
-	for _, id := range WaitingThreads(pid) {
-		if task, file := readWait(pid, id); task != detect.NoTask && tasks[id] != detect.EndSession {
+	for _, id := range BlockedThreads(pid) {
+		if task, file := readBlockedSyscall(pid, id); task != detect.NoTask && tasks[id] != detect.EndSession {
 			tasks[id], files[id] = task, file
 		}
 	}
@@ -34,7 +35,7 @@ func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detec
 	for id, task := range tasks {
 		thread, err := process.Thread(id)
 		if err != nil {
-			continue // it has ended
+			continue // the thread has exited
 		}
 		stat, statErr := thread.Stat()
 		status, statusErr := thread.NewStatus()
@@ -44,7 +45,7 @@ func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detec
 		t := detect.ThreadSample{Task: task, Blocked: stat.State == "D", Runnable: stat.State == "R",
 			CPU: time.Duration(stat.CPUTime() * float64(time.Second)), Sleeps: status.VoluntaryCtxtSwitches}
 		if t.Blocked {
-			disk, _ := ReadDiskTime(cmp.Or(files[id], dataDir)) // zero where there is no local disk
+			disk, _ := ReadDiskStats(cmp.Or(files[id], dataDir)) // zero if there is no local disk
 			t.DiskWritten = disk.Written
 		}
 		threads[id] = t
@@ -52,9 +53,9 @@ func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detec
 	return threads
 }
 
-// readWait returns the task of a blocked thread and the file that it waits for, from
-// proc_pid_syscall(5). Reading that needs CAP_SYS_PTRACE; without it the thread has no task.
-func readWait(pid, thread int) (task detect.Task, file string) {
+// readBlockedSyscall returns the task of a blocked thread and the file that it waits for, based on
+// proc_pid_syscall(5). Reading that file needs CAP_SYS_PTRACE. Without it, the result is NoTask.
+func readBlockedSyscall(pid, thread int) (task detect.Task, file string) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/syscall", pid, thread))
 	var call int
 	var fd uint64

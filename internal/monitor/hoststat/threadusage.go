@@ -6,7 +6,8 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// ThreadUsage is what some threads of a process have used since they started.
+// ThreadUsage holds the CPU time and I/O that selected threads of a process have used since they
+// started.
 type ThreadUsage struct {
 	CPU map[int]time.Duration // by thread id
 	IO  map[int]uint64        // bytes read from and written to storage, by thread id
@@ -14,7 +15,8 @@ type ThreadUsage struct {
 	ProcessWrites uint64
 }
 
-// ReadThreadUsage reads the usage of some threads of a process. What cannot be read is left out.
+// ReadThreadUsage reads the usage of the given threads of a process. It omits values that cannot be
+// read.
 func ReadThreadUsage(pid int, threads []int) ThreadUsage {
 	u := ThreadUsage{CPU: map[int]time.Duration{}, IO: map[int]uint64{}}
 	process, err := procfs.NewProc(pid)
@@ -39,15 +41,16 @@ func ReadThreadUsage(pid int, threads []int) ThreadUsage {
 	return u
 }
 
-// Since returns what was used after an earlier reading, by the threads that are in both.
+// Since returns the usage since an earlier reading, counting only the threads that are in both
+// readings.
 func (u ThreadUsage) Since(earlier ThreadUsage) (cpu time.Duration, io, processWrites uint64) {
 	if earlier.ProcessWrites > 0 && u.ProcessWrites > earlier.ProcessWrites {
 		processWrites = u.ProcessWrites - earlier.ProcessWrites
 	}
-	return growth(earlier.CPU, u.CPU), growth(earlier.IO, u.IO), processWrites
+	return totalIncrease(earlier.CPU, u.CPU), totalIncrease(earlier.IO, u.IO), processWrites
 }
 
-func growth[T time.Duration | uint64](before, after map[int]T) (sum T) {
+func totalIncrease[T time.Duration | uint64](before, after map[int]T) (sum T) {
 	for id, now := range after {
 		if then, ok := before[id]; ok && now > then {
 			sum += now - then

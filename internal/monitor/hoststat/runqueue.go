@@ -1,0 +1,56 @@
+package hoststat
+
+import (
+	"bytes"
+	"os"
+	"runtime"
+	"strconv"
+	"sync"
+)
+
+// RunQueue detects whether many threads on this host are waiting for a CPU. In that case, even a
+// healthy server may respond late. The zero value is ready to use.
+type RunQueue struct {
+	read       func() ([]byte, error) // reads /proc/loadavg (proc_loadavg(5))
+	processors int
+
+	mu      sync.Mutex
+	samples [4]bool // whether the queue was long in each recent sample
+	next    int
+}
+
+// maxRunnablePerCPU is the number of runnable threads per CPU above which the run queue counts as
+// long.
+const maxRunnablePerCPU = 3
+
+// IsLong takes a new sample and reports whether the run queue was long in at least half of the
+// recent samples. A single spike does not count.
+func (q *RunQueue) IsLong() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.samples[q.next] = q.sample()
+	q.next = (q.next + 1) % len(q.samples)
+	n := 0
+	for _, long := range q.samples {
+		if long {
+			n++
+		}
+	}
+	return 2*n >= len(q.samples)
+}
+
+func (q *RunQueue) sample() bool {
+	read, processors := q.read, q.processors
+	if read == nil {
+		read = func() ([]byte, error) { return os.ReadFile("/proc/loadavg") }
+		processors = runtime.NumCPU()
+	}
+	text, err := read()
+	fields := bytes.Fields(text)
+	if err != nil || len(fields) < 4 {
+		return false // the shorter hang limit then applies
+	}
+	running, _, _ := bytes.Cut(fields[3], []byte("/"))
+	n, err := strconv.Atoi(string(running))
+	return err == nil && n > maxRunnablePerCPU*processors
+}
