@@ -27,7 +27,7 @@ func (c candidateReader) Executed(ctx context.Context) (gtid.Set, error) {
 	switch {
 	case r.Class == probe.Answered:
 		return position, nil
-	case r.Alive():
+	case r.Responded():
 		return position, fmt.Errorf("%w: %s", executor.ErrPositionDenied, r.Detail)
 	}
 	return position, errors.New(r.Detail)

@@ -70,7 +70,7 @@ func (a *Agent) probeTarget(c *config.Config, n cluster.NodeName, port uint16, p
 	t := c.Detection.Timeout
 	return probe.Target{
 		Node: n, Address: node.Address, Port: port, User: server.Probe.User, Password: password,
-		Business: server.Business.Read, TLS: a.serverTLS(n),
+		BusinessQuery: server.Business.Read, TLS: a.serverTLS(n),
 		HostTimeout: t.Host, PortTimeout: t.Port, ServerTimeout: t.Server, BusinessTimeout: t.Business,
 	}
 }
@@ -108,7 +108,7 @@ func (w *nodeWatcher) watch(ctx context.Context, layer detect.ProbeKind) {
 	for next := range clock.Rounds(ctx, nil) {
 		sent := clock.Now()
 		track = track.ProbeStarted(sent, w.timeout(layer))
-		answer := w.prober.Ask(ctx, layer)
+		answer := w.prober.Probe(ctx, layer)
 		now := clock.Now()
 		if layer == detect.BusinessProbe && answer.Detail != readError && ctx.Err() == nil {
 			readError = answer.Detail
@@ -130,7 +130,7 @@ func (w *nodeWatcher) watch(ctx context.Context, layer detect.ProbeKind) {
 				w.onBlocked(is)
 			}
 		}
-		if why := probeRefusal(layer, answer); why != refused && answer.Alive() {
+		if why := probeRefusal(layer, answer); why != refused && answer.Responded() {
 			refused = why
 			w.onRefused(why)
 		}
@@ -141,7 +141,7 @@ func (w *nodeWatcher) watch(ctx context.Context, layer detect.ProbeKind) {
 		}
 
 		wait := track.NextInterval()
-		if wait == w.limits.Normal && answer.Alive() { // failures are counted at full intervals
+		if wait == w.limits.Normal && answer.Responded() { // failures are counted at full intervals
 			wait = clock.UntilTick(wait)
 		}
 		next.Reset(wait)

@@ -34,7 +34,7 @@ func tryLogins(ctx context.Context, ips []netip.Addr, server probe.Target) []Log
 			t := server
 			t.Address = ip
 			began := clock.Now()
-			id, r := probe.Who(ctx, t)
+			id, r := probe.ReadServerID(ctx, t)
 			all[i] = LoginResult{IP: ip, Server: id, After: clock.Now().Sub(began),
 				Failure: r.Detail, Denied: r.Class == probe.Denied || r.Class == probe.Blocked}
 		})

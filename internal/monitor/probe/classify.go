@@ -15,15 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// Error numbers of MySQL and MariaDB that have a class of their own, beside those of
-// package refusal.
+// MySQL and MariaDB error numbers that have their own class, in addition to those in package
+// flavor.
 const (
 	erTooManyConnections = 1040
 	erServerShutdown     = 1053
 )
 
-// classify says what an error means. Its text names the cause and nothing that
-// differs from one time to the next.
+// classify returns the class of a probe error and a description. The description names the cause
+// and contains nothing that varies between attempts.
 func classify(err error) (Class, string) {
 	var fromServer *mysql.MySQLError
 	switch {
@@ -32,10 +32,10 @@ func classify(err error) (Class, string) {
 	case dbtls.IsError(err): // the server has sent its greeting
 		return Denied, err.Error()
 	case errors.As(err, &fromServer):
-		return classifyServer(fromServer)
+		return classifyServerError(fromServer)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled),
 		errors.Is(err, os.ErrDeadlineExceeded):
-		return NoAnswer, "no answer in time"
+		return NoAnswer, "timed out waiting for a response"
 	}
 
 	var number syscall.Errno
@@ -56,16 +56,16 @@ func classify(err error) (Class, string) {
 	return Unavailable, err.Error()
 }
 
-func classifyServer(e *mysql.MySQLError) (Class, string) {
+func classifyServerError(e *mysql.MySQLError) (Class, string) {
 	if e.Number == flavor.CodeHostBlocked {
 		return Blocked, "the server blocks this host (max_connect_errors)"
 	}
-	if mend, refused := flavor.RemedyForRefusal(e.Number); refused {
-		return Denied, fmt.Sprintf("%v (%s)", e, mend)
+	if remedy, refused := flavor.RemedyForRefusal(e.Number); refused {
+		return Denied, fmt.Sprintf("%v (%s)", e, remedy)
 	}
 	switch e.Number {
 	case erTooManyConnections:
-		return TooManyConnections, "no slot is left"
+		return TooManyConnections, "too many connections"
 	case erServerShutdown:
 		return Refused, "the server is shutting down"
 	}

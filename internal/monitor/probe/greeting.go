@@ -11,18 +11,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// greetingDialer returns a connection once the server has sent its greeting, and keeps one
-// that is still waiting for the next probe.
+// greetingDialer returns a connection only after the server has sent its greeting. If the greeting
+// does not arrive in time, it keeps the connection for the next probe.
 //
-// The kernel of a frozen server accepts connections. When the server resumes, it counts each
-// one that was closed meanwhile toward max_connect_errors, and would block this host.
+// The kernel still accepts connections for a frozen server. When the server resumes, it counts each
+// connection that was closed in the meantime toward max_connect_errors, and would block this host.
 type greetingDialer struct {
 	mu      sync.Mutex
 	waiting *net.TCPConn
 }
 
 func (d *greetingDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if conn := d.swap(nil); conn != nil {
+	if conn := d.swapWaiting(nil); conn != nil {
 		if err := d.awaitGreeting(ctx, conn); err == nil {
 			return conn, nil
 		} else if ctx.Err() != nil {
@@ -30,7 +30,7 @@ func (d *greetingDialer) dial(ctx context.Context, network, address string) (net
 		}
 	}
 
-	// Keepalive ends a waiting connection whose host has restarted or is unreachable.
+	// TCP keepalive closes a waiting connection if the remote host has restarted or is unreachable.
 	dialer := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 2}}
 	conn, err := dialer.DialContext(ctx, network, address)
 	if err != nil {
@@ -51,15 +51,15 @@ func (d *greetingDialer) awaitGreeting(ctx context.Context, conn *net.TCPConn) e
 		_ = conn.SetReadDeadline(time.Unix(1, 0)) // fails only if the connection is closed
 		close(interrupted)
 	})
-	err := peek(conn)
+	err := peekFirstByte(conn)
 	if !stop() {
 		<-interrupted
 		if conn.SetReadDeadline(time.Time{}) == nil {
-			conn = d.swap(conn)
+			conn = d.swapWaiting(conn)
 		}
 		err = ctx.Err()
 	} else if err == nil {
-		err = conn.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true}) // the defaults
+		err = conn.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true}) // restore the default keepalive settings
 	}
 	if err != nil && conn != nil {
 		conn.Close()
@@ -67,7 +67,7 @@ func (d *greetingDialer) awaitGreeting(ctx context.Context, conn *net.TCPConn) e
 	return err
 }
 
-func peek(conn *net.TCPConn) error {
+func peekFirstByte(conn *net.TCPConn) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return err
@@ -89,8 +89,8 @@ func peek(conn *net.TCPConn) error {
 	return nil
 }
 
-// swap replaces the waiting connection and returns the previous one.
-func (d *greetingDialer) swap(conn *net.TCPConn) *net.TCPConn {
+// swapWaiting replaces the waiting connection and returns the previous one.
+func (d *greetingDialer) swapWaiting(conn *net.TCPConn) *net.TCPConn {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	conn, d.waiting = d.waiting, conn
@@ -98,7 +98,7 @@ func (d *greetingDialer) swap(conn *net.TCPConn) *net.TCPConn {
 }
 
 func (d *greetingDialer) close() {
-	if conn := d.swap(nil); conn != nil {
+	if conn := d.swapWaiting(nil); conn != nil {
 		conn.Close()
 	}
 }

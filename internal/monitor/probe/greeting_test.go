@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestGreetingDialer_SilentServerGetsOneConnection(t *testing.T) {
+func TestGreetingDialer_FrozenServerGetsOneConnection(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

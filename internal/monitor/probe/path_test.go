@@ -15,19 +15,19 @@ import (
 	"github.com/baton-db/baton/internal/monitor/probe"
 )
 
-// inOwnNetwork runs the rest of a test in a network namespace of its own, which
-// ends with it.
-func inOwnNetwork(t *testing.T, commands ...[]string) {
+// enterTestNamespace runs the rest of a test in a new network namespace, which is removed when the
+// test ends.
+func enterTestNamespace(t *testing.T, commands ...[]string) {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("SKIPPED, NOTHING WAS TESTED: a network namespace needs root")
 	}
 
-	// Never unlocked: the thread, which is in the namespace, ends with the test.
+	// The thread is never unlocked, so it exits with the test and its namespace is not reused.
 	runtime.LockOSThread()
 	ns, err := netns.New()
 	if err != nil {
-		t.Fatalf("make a network namespace: %v", err)
+		t.Fatalf("create a network namespace: %v", err)
 	}
 	t.Cleanup(func() { ns.Close() })
 	for _, c := range append([][]string{{"ip", "link", "set", "lo", "up"}}, commands...) {
@@ -37,8 +37,8 @@ func inOwnNetwork(t *testing.T, commands ...[]string) {
 	}
 }
 
-func TestPaths(t *testing.T) {
-	inOwnNetwork(t,
+func TestProbe_ClassifiesNetworkFailures(t *testing.T) {
+	enterTestNamespace(t,
 		[]string{"ip", "route", "add", "unreachable", "10.77.9.0/24"},
 		[]string{"ip", "-6", "route", "add", "unreachable", "fd77:9::/64"},
 		[]string{"nft", "add table inet t; add chain inet t i { type filter hook input priority 0; }; " +
@@ -55,43 +55,42 @@ func TestPaths(t *testing.T) {
 		target     probe.Target
 		host, port probe.Class
 	}{
-		"a host and a port that answer": {probe.Target{Address: loopback, Port: port},
+		"host and port respond": {probe.Target{Address: loopback, Port: port},
 			probe.Answered, probe.Answered},
-		"a host of the newer protocol, no port": {probe.Target{Address: netip.IPv6Loopback(), Port: 1},
+		"IPv6 host with a closed port": {probe.Target{Address: netip.IPv6Loopback(), Port: 1},
 			probe.Answered, probe.Refused},
-		"an address in the mapped form": {
+		"IPv4-mapped address": {
 			probe.Target{Address: netip.MustParseAddr("::ffff:127.0.0.1"), Port: port}, probe.Answered, probe.Answered},
-		"a path that swallows everything": {
+		"all packets are dropped": {
 			probe.Target{Address: netip.MustParseAddr("127.0.0.9"), Port: port, HostTimeout: short, PortTimeout: short},
 			probe.NoAnswer, probe.NoAnswer},
-		"no way there": {probe.Target{Address: netip.MustParseAddr("10.77.9.1"), Port: 1},
+		"no IPv4 route": {probe.Target{Address: netip.MustParseAddr("10.77.9.1"), Port: 1},
 			probe.Unreachable, probe.Unreachable},
-		"no way there in the newer protocol": {probe.Target{Address: netip.MustParseAddr("fd77:9::1"), Port: 1},
+		"no IPv6 route": {probe.Target{Address: netip.MustParseAddr("fd77:9::1"), Port: 1},
 			probe.Unreachable, probe.Unreachable},
-		"a firewall that says the host is no more": {probe.Target{Address: netip.MustParseAddr("127.0.0.8"), Port: 1},
+		"firewall rejects with host-unreachable": {probe.Target{Address: netip.MustParseAddr("127.0.0.8"), Port: 1},
 			probe.Answered, probe.Unreachable},
 	} {
-		p := prober(t, tt.target)
+		p := newTestProber(t, tt.target)
 		for range 2 {
-			want(t, name, p.Ask(t.Context(), detect.HostProbe), tt.host)
-			want(t, name, p.Ask(t.Context(), detect.PortProbe), tt.port)
+			wantClass(t, name, p.Probe(t.Context(), detect.HostProbe), tt.host)
+			wantClass(t, name, p.Probe(t.Context(), detect.PortProbe), tt.port)
 		}
 	}
 }
 
-// The server must not see the port being probed: it would count each probe as a
-// failed connection.
-func TestThePortIsProbedWithoutAConnection(t *testing.T) {
-	inOwnNetwork(t)
+// The server must not see port probes, because it would count each one as a failed connection.
+func TestProbePort_DoesNotCompleteHandshake(t *testing.T) {
+	enterTestNamespace(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
 	at := listener.Addr().(*net.TCPAddr)
-	p := prober(t, probe.Target{Address: loopback, Port: uint16(at.Port)})
+	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(at.Port)})
 	for range 20 {
-		want(t, "listening", p.Ask(t.Context(), detect.PortProbe), probe.Answered)
+		wantClass(t, "listening", p.Probe(t.Context(), detect.PortProbe), probe.Answered)
 	}
 	client, err := net.DialTCP("tcp", nil, at)
 	if err != nil {
@@ -99,7 +98,7 @@ func TestThePortIsProbedWithoutAConnection(t *testing.T) {
 	}
 	defer client.Close()
 
-	// Connections are accepted in the order in which they came.
+	// Connections are accepted in the order in which they arrived.
 	first, err := listener.Accept()
 	if err != nil {
 		t.Fatal(err)

@@ -13,20 +13,21 @@ type PositionReader struct {
 	query  string
 	dialer *greetingDialer
 	pool   *sql.DB
-	err    error // of opening the pool
+	err    error // the error from opening the pool
 }
 
-// NewPositionReader prepares a reader for a server of that flavor. It does not connect yet.
+// NewPositionReader returns a reader for a server of the given flavor. It does not connect yet.
 func NewPositionReader(t Target, flavor string) *PositionReader {
 	r := &PositionReader{query: "SELECT @@global.gtid_binlog_state", dialer: new(greetingDialer)}
 	if flavor == "mysql" {
 		r.query = "SELECT @@global.gtid_executed"
 	}
-	r.pool, r.err = open(t, r.dialer)
+	r.pool, r.err = openPool(t, r.dialer)
 	return r
 }
 
-// Read returns the transactions in the server's binary log, if the result's class is Answered.
+// Read returns the GTID set of the server's binary log. The set is valid only if the result's class
+// is Answered.
 func (r *PositionReader) Read(ctx context.Context) (position gtid.Set, result Result) {
 	var text string
 	err := r.err
@@ -40,7 +41,7 @@ func (r *PositionReader) Read(ctx context.Context) (position gtid.Set, result Re
 	return position, result
 }
 
-// Close ends the connection.
+// Close closes the connection.
 func (r *PositionReader) Close() {
 	if r.pool != nil {
 		r.pool.Close()

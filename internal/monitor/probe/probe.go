@@ -1,10 +1,9 @@
-// Package probe answers one question about one server or the path to it: did it
-// answer, how fast, and if not, what was in the way.
+// Package probe runs single health checks against a database server and the network path to it.
+// Each result reports whether there was a response, its latency, and the cause of a failure.
 //
-// It never judges a series of answers (package detect does) and has no schedule
-// of its own: its caller says when. The one rule: a connection that the kernel
-// of the other host accepts proves nothing of the server behind it. Only an
-// answer of the server itself, within the deadline, does.
+// It does not evaluate a series of results (package detect does), and the caller schedules the
+// probes. Invariant: a connection that the remote kernel accepts does not prove that the server
+// works. Only a response from the server itself, within the timeout, does.
 package probe
 
 import (
@@ -20,34 +19,33 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// Class says what came of a question.
+// Class is the category of a probe result.
 type Class string
 
-// The classes.
+// The classes of probe results.
 const (
 	Answered           Class = "answered"
-	NoAnswer           Class = "no-answer"            // the deadline passed
+	NoAnswer           Class = "no-answer"            // the probe timed out
 	Refused            Class = "refused"              // connection refused or reset
-	Unreachable        Class = "unreachable"          // a router or the own host says so
-	TooManyConnections Class = "too-many-connections" // the server has no slot left
-	Denied             Class = "denied"               // the server answers, the account may not
-	Blocked            Class = "blocked"              // the server answers, and blocks this host
-	ServerError        Class = "server-error"         // the server answers with another error
-	Unavailable        Class = "unavailable"          // this host cannot ask: no privilege, no socket
+	Unreachable        Class = "unreachable"          // a router or the local host reports no route
+	TooManyConnections Class = "too-many-connections" // the server has reached its connection limit
+	Denied             Class = "denied"               // the server responds but rejects the account
+	Blocked            Class = "blocked"              // the server responds but blocks this host
+	ServerError        Class = "server-error"         // the server responds with another error
+	Unavailable        Class = "unavailable"          // this host cannot send the probe: no privilege or no socket
 )
 
-// Result is what came of one question. It is evidence of nothing if its class
-// is Unavailable.
+// Result is the result of one probe. A result of class Unavailable says nothing about the target.
 type Result struct {
 	Layer   detect.ProbeKind
 	Class   Class
-	Sent    cluster.Instant // when the question was sent
-	Latency time.Duration   // until the answer, or until it was given up
-	Detail  string          // what went wrong, the same for the same cause
+	Sent    cluster.Instant // when the probe was sent
+	Latency time.Duration   // time until the response or the timeout
+	Detail  string          // the error description; identical for identical causes
 }
 
-// Alive reports whether the layer itself spoke, whatever it said.
-func (r Result) Alive() bool {
+// Responded reports whether the probed layer itself responded, even with an error.
+func (r Result) Responded() bool {
 	switch r.Class {
 	case Answered, Denied, Blocked, ServerError, TooManyConnections:
 		return true
@@ -55,8 +53,8 @@ func (r Result) Alive() bool {
 	return false
 }
 
-// Evidence puts a result in the words of package detect. ok is false if it is
-// no evidence.
+// Evidence converts the result for package detect. ok is false if the result says nothing about the
+// target.
 func (r Result) Evidence() (e detect.ProbeResult, ok bool) {
 	e = detect.ProbeResult{Sent: r.Sent, Latency: r.Latency, Error: r.Detail}
 	switch r.Class {
@@ -72,44 +70,44 @@ func (r Result) Evidence() (e detect.ProbeResult, ok bool) {
 	return e, true
 }
 
-// Target is a server and how to ask it.
+// Target describes a server and the credentials and timeouts for probing it.
 type Target struct {
 	Node     cluster.NodeName
-	Address  netip.Addr // of its host
+	Address  netip.Addr // the address of the server's host
 	Port     uint16
-	User     string // may do nothing but log in
+	User     string // needs only the right to log in
 	Password string
-	TLS      *dbtls.Client // nil: plain text
-	// Business is the user's own statement; empty: there is none.
-	Business string
+	TLS      *dbtls.Client // nil for unencrypted connections
+	// BusinessQuery is the user's own health check statement. It may be empty.
+	BusinessQuery string
 
-	// How long each layer may take; 0 means one second.
+	// The timeout of each type of probe. 0 means one second.
 	HostTimeout, PortTimeout, ServerTimeout, BusinessTimeout time.Duration
 }
 
-// Validate says what is wrong.
+// Validate returns an error if a required field is missing.
 func (t Target) Validate() error {
 	switch {
 	case !t.Address.IsValid():
-		return errors.New("no address")
+		return errors.New("the address is missing")
 	case t.Port == 0:
-		return errors.New("no port")
+		return errors.New("the port is missing")
 	case t.User == "":
-		return errors.New("no user")
+		return errors.New("the user is missing")
 	}
 	return nil
 }
 
-// Prober asks about one data node. Each layer may be asked at the same time as
-// the others, and by one caller at a time.
+// Prober probes one data node. Different layers may be probed concurrently, but each layer by only
+// one caller at a time.
 type Prober struct {
 	target   Target
 	host     pinger
-	server   *asker
-	business *asker
+	server   *queryProber
+	business *queryProber
 }
 
-// New prepares a prober. It opens nothing yet.
+// New returns a Prober for the target. It does not open any connection yet.
 func New(t Target) (*Prober, error) {
 	if err := t.Validate(); err != nil {
 		return nil, fmt.Errorf("probe %s: %w", t.Node, err)
@@ -122,52 +120,52 @@ func New(t Target) (*Prober, error) {
 
 	p := &Prober{target: t, host: pinger{address: t.Address}}
 	var errs [2]error
-	p.server, errs[0] = newAsker(t, "SELECT 1")
-	p.business, errs[1] = newAsker(t, t.Business)
+	p.server, errs[0] = newQueryProber(t, "SELECT 1")
+	p.business, errs[1] = newQueryProber(t, t.BusinessQuery)
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("probe %s: %w", t.Node, err)
 	}
 	return p, nil
 }
 
-// Layers returns the layers that can be asked about this target.
+// Layers returns the layers that can be probed for this target.
 func (p *Prober) Layers() []detect.ProbeKind {
 	layers := []detect.ProbeKind{detect.HostProbe, detect.PortProbe, detect.ServerProbe}
-	if p.target.Business != "" {
+	if p.target.BusinessQuery != "" {
 		layers = append(layers, detect.BusinessProbe)
 	}
 	return layers
 }
 
-// Ask asks one layer and returns within its timeout.
-func (p *Prober) Ask(ctx context.Context, layer detect.ProbeKind) Result {
-	var ask func(context.Context) (Class, string)
+// Probe probes one layer and returns within that layer's timeout.
+func (p *Prober) Probe(ctx context.Context, layer detect.ProbeKind) Result {
+	var run func(context.Context) (Class, string)
 	var timeout time.Duration
 	switch layer {
 	case detect.HostProbe:
-		ask, timeout = p.host.ping, p.target.HostTimeout
+		run, timeout = p.host.ping, p.target.HostTimeout
 	case detect.PortProbe:
-		ask, timeout = p.connect, p.target.PortTimeout
+		run, timeout = p.probePort, p.target.PortTimeout
 	case detect.BusinessProbe:
-		ask, timeout = p.business.ask, p.target.BusinessTimeout
+		run, timeout = p.business.probe, p.target.BusinessTimeout
 	default:
-		ask, timeout = p.server.ask, p.target.ServerTimeout
+		run, timeout = p.server.probe, p.target.ServerTimeout
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r := Result{Layer: layer, Sent: clock.Now()}
-	r.Class, r.Detail = ask(ctx)
+	r.Class, r.Detail = run(ctx)
 	r.Latency = clock.Now().Sub(r.Sent)
 	return r
 }
 
 // ResetConnectErrors logs in on a new connection, which resets the server's count of aborted
-// connections from this host. The held connections never do, so rare aborts, such as a port
-// probe that was delayed, would add up to max_connect_errors.
-func (p *Prober) ResetConnectErrors(ctx context.Context) { Who(ctx, p.target) }
+// connections from this host. The persistent connections never reset it, so rare aborts, such as a
+// delayed port probe, would add up to max_connect_errors.
+func (p *Prober) ResetConnectErrors(ctx context.Context) { ReadServerID(ctx, p.target) }
 
-// Close ends all connections. No question may be under way.
+// Close closes all connections. It must not be called while a probe is running.
 func (p *Prober) Close() {
 	p.host.close()
 	p.server.close()

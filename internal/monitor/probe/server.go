@@ -12,40 +12,40 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// patience is how long an unanswered question is left open, and its connection
-// with it, before the next one takes a new connection. That one is kept until
-// the server greets it: see greetingDialer.
-const patience = 2 * time.Second
+// pendingQueryTimeout is how long a query without a response and its connection stay open before
+// the next probe uses a new connection. The new connection is kept until the server sends its
+// greeting. See greetingDialer.
+const pendingQueryTimeout = 2 * time.Second
 
-// asker asks one statement of a server, over a connection that is held.
-type asker struct {
+// queryProber runs one SQL statement on a server over a persistent connection.
+type queryProber struct {
 	pool      *sql.DB
 	dialer    *greetingDialer
 	statement string
-	tls       *dbtls.Client // nil: plain text
-	mode      dbtls.Mode    // with which the held connection was opened; only put uses it
+	tls       *dbtls.Client // nil for unencrypted connections
+	mode      dbtls.Mode    // TLS mode of the open connection; used only by runWithRetry
 
 	mu      sync.Mutex
-	pending *question
+	pending *pendingQuery
 	running sync.WaitGroup
 }
 
-// question is one that may be under way for longer than a probe waits.
-type question struct {
-	giveUp context.CancelFunc
+// pendingQuery is a running query, which may outlive the probe that started it.
+type pendingQuery struct {
+	cancel context.CancelFunc
 	done   chan struct{} // closed once err is set
 	err    error
 }
 
-func newAsker(t Target, statement string) (*asker, error) {
+func newQueryProber(t Target, statement string) (*queryProber, error) {
 	dialer := new(greetingDialer)
-	pool, err := open(t, dialer)
-	return &asker{statement: statement, pool: pool, dialer: dialer, tls: t.TLS}, err
+	pool, err := openPool(t, dialer)
+	return &queryProber{statement: statement, pool: pool, dialer: dialer, tls: t.TLS}, err
 }
 
-// open prepares one connection that is held: the pool notices one that broke while it was
-// idle and takes a new one.
-func open(t Target, dialer *greetingDialer) (*sql.DB, error) {
+// openPool returns a pool with one persistent connection. The pool detects a connection that broke
+// while idle and opens a new one.
+func openPool(t Target, dialer *greetingDialer) (*sql.DB, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd = t.User, t.Password
 	c.Net, c.Addr = "tcp", netip.AddrPortFrom(t.Address, t.Port).String()
@@ -62,10 +62,10 @@ func open(t Target, dialer *greetingDialer) (*sql.DB, error) {
 	return pool, nil
 }
 
-// ask returns once the server has answered, or ctx has ended. A question that
-// is still open from before is waited for; it is answered now or not at all.
-func (a *asker) ask(ctx context.Context) (Class, string) {
-	q := a.begin()
+// probe waits until the server responds or ctx is done. If the query of an earlier probe is still
+// pending, it waits for that query instead of sending another.
+func (a *queryProber) probe(ctx context.Context) (Class, string) {
+	q := a.pendingOrStart()
 	select {
 	case <-q.done:
 		return classify(q.err)
@@ -74,9 +74,9 @@ func (a *asker) ask(ctx context.Context) (Class, string) {
 	}
 }
 
-// begin returns the question under way, or a new one. An answer that came while
-// nobody waited tells nothing of now.
-func (a *asker) begin() *question {
+// pendingOrStart returns the pending query, or starts a new one. It discards a response that
+// arrived between two probes, because that does not show the server's current state.
+func (a *queryProber) pendingOrStart() *pendingQuery {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if q := a.pending; q != nil {
@@ -87,42 +87,42 @@ func (a *asker) begin() *question {
 		}
 	}
 
-	ctx, giveUp := context.WithTimeout(context.Background(), patience)
-	q := &question{giveUp: giveUp, done: make(chan struct{})}
+	ctx, cancel := context.WithTimeout(context.Background(), pendingQueryTimeout)
+	q := &pendingQuery{cancel: cancel, done: make(chan struct{})}
 	a.pending = q
 	a.running.Go(func() {
-		defer giveUp()
+		defer cancel()
 		defer close(q.done)
-		q.err = a.put(ctx)
+		q.err = a.runWithRetry(ctx)
 	})
 	return q
 }
 
-// put asks and reads the whole answer. A held connection that turns out broken
-// says nothing of the server yet: it is asked again over a new one.
-func (a *asker) put(ctx context.Context) error {
+// runWithRetry runs the statement and reads the whole result. A broken persistent connection does
+// not prove that the server has failed, so it retries once on a new connection.
+func (a *queryProber) runWithRetry(ctx context.Context) error {
 	if a.tls != nil {
 		mode := a.tls.Mode()
 		if mode > a.mode {
-			a.dropConnection() // it may be unverified or in plain text
+			a.dropConnection() // it may be unverified or unencrypted
 		}
 		a.mode = mode
 	}
 	before := a.pool.Stats().OpenConnections
-	err := a.once(ctx)
+	err := a.runQuery(ctx)
 	class, _ := classify(err)
 	if class == Denied {
-		// What an account may do is looked up when it logs in: a session of an expired
-		// password is refused for ever.
+		// The server evaluates an account's state at login: a session that was opened with an
+		// expired password keeps failing.
 		a.dropConnection()
 	}
 	if class == Refused && before > 0 && ctx.Err() == nil {
-		return a.once(ctx)
+		return a.runQuery(ctx)
 	}
 	return err
 }
 
-func (a *asker) once(ctx context.Context) error {
+func (a *queryProber) runQuery(ctx context.Context) error {
 	rows, err := a.pool.QueryContext(ctx, a.statement)
 	if err != nil {
 		return err
@@ -133,10 +133,10 @@ func (a *asker) once(ctx context.Context) error {
 	return rows.Err()
 }
 
-func (a *asker) close() {
+func (a *queryProber) close() {
 	a.mu.Lock()
 	if a.pending != nil {
-		a.pending.giveUp()
+		a.pending.cancel()
 	}
 	a.mu.Unlock()
 	a.running.Wait()
@@ -144,8 +144,8 @@ func (a *asker) close() {
 	a.dialer.close()
 }
 
-// dropConnection closes the held connection, so that the next statement logs in again.
-func (a *asker) dropConnection() {
+// dropConnection closes the persistent connection, so that the next statement logs in again.
+func (a *queryProber) dropConnection() {
 	a.pool.SetMaxIdleConns(0)
 	a.pool.SetMaxIdleConns(1)
 }

@@ -15,24 +15,24 @@ import (
 	"golang.org/x/net/ipv6"
 )
 
-// pinger sends ICMP echo requests (RFC 792, RFC 4443 section 4) over a raw
-// socket that is connected: the kernel passes on only what comes from the host.
+// pinger sends ICMP echo requests (RFC 792, RFC 4443 section 4) over a connected raw socket, so the
+// kernel delivers only packets from the target host.
 type pinger struct {
 	address netip.Addr
 	conn    *net.IPConn
 	id, seq uint16
 }
 
-func (p *pinger) v4() bool { return p.address.Unmap().Is4() }
+func (p *pinger) isIPv4() bool { return p.address.Unmap().Is4() }
 
-// ping returns once the host has answered, or ctx has ended.
+// ping sends one echo request and waits until the host replies or ctx is done.
 func (p *pinger) ping(ctx context.Context) (Class, string) {
 	if err := p.open(); err != nil {
-		return classify(err) // there may be no way there
+		return classify(err) // there may be no route to the host
 	}
 	class, detail := classify(p.echo(ctx))
 	if class != Answered && class != NoAnswer {
-		p.close() // the next one begins anew
+		p.close() // the next ping opens a new socket
 	}
 	return class, detail
 }
@@ -42,7 +42,7 @@ func (p *pinger) open() error {
 		return nil
 	}
 	network := "ip6:ipv6-icmp"
-	if p.v4() {
+	if p.isIPv4() {
 		network = "ip4:icmp"
 	}
 	to := &net.IPAddr{IP: p.address.Unmap().AsSlice(), Zone: p.address.Zone()}
@@ -71,21 +71,21 @@ func (p *pinger) echo(ctx context.Context) error {
 		return err
 	}
 
-	// A context that is cancelled before its deadline ends the wait too.
+	// Cancelling the context before its deadline also interrupts the wait.
 	stop := context.AfterFunc(ctx, func() { conn.SetReadDeadline(time.Unix(1, 0)) })
 	defer func() {
 		if !stop() {
-			p.close() // it may still come, and would end the next ping's wait
+			p.close() // the callback may still run and would interrupt the next ping
 		}
 	}()
 	p.seq++
 	request := icmp.Message{Type: ipv6.ICMPTypeEchoRequest,
 		Body: &icmp.Echo{ID: int(p.id), Seq: int(p.seq), Data: p.payload()}}
 	reply, protocol := icmp.Type(ipv6.ICMPTypeEchoReply), 58
-	if p.v4() {
+	if p.isIPv4() {
 		request.Type, reply, protocol = ipv4.ICMPTypeEcho, ipv4.ICMPTypeEchoReply, 1
 	}
-	packet, err := request.Marshal(nil) // the kernel fills in the checksum of version 6
+	packet, err := request.Marshal(nil) // the kernel computes the ICMPv6 checksum
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,8 @@ func (p *pinger) echo(ctx context.Context) error {
 	}
 }
 
-// payload makes requests of this process look like nobody else's.
+// payload returns the echo data, which distinguishes this pinger's requests from those of other
+// programs.
 func (p *pinger) payload() []byte {
 	return binary.BigEndian.AppendUint32([]byte("baton"), uint32(p.id)<<16|uint32(p.seq))
 }

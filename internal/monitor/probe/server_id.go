@@ -9,8 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Who logs in anew, as a client would, and returns the id of the server that it finds.
-func Who(ctx context.Context, t Target) (id uint32, r Result) {
+// ReadServerID logs in on a new connection, as a client would, and returns the server_id of the
+// server that it reaches.
+func ReadServerID(ctx context.Context, t Target) (id uint32, r Result) {
 	r = Result{Layer: detect.ServerProbe, Sent: clock.Now()}
 	if t.ServerTimeout <= 0 {
 		t.ServerTimeout = time.Second
@@ -19,7 +20,7 @@ func Who(ctx context.Context, t Target) (id uint32, r Result) {
 	defer cancel()
 	dialer := new(greetingDialer)
 	defer dialer.close()
-	pool, err := open(t, dialer)
+	pool, err := openPool(t, dialer)
 	if err == nil {
 		defer pool.Close()
 		var text string
