@@ -34,7 +34,7 @@ type Explanation struct {
 	Verdict Verdict `json:"verdict"`
 	// Meaning explains the verdict's reason, what Baton does about it, and what the operator should
 	// do.
-	Meaning reasons.Row `json:"meaning"`
+	Meaning reasons.Entry `json:"meaning"`
 	// Evidence lists this node's observations about the health of the primary.
 	Evidence []string        `json:"evidence,omitempty"`
 	Waiting  []WaitCondition `json:"waiting,omitempty"`

@@ -80,9 +80,9 @@ func (e *Env) printVerdict(b *strings.Builder, x api.Explanation) {
 	}
 
 	if x.Verdict.Reason != "" {
-		printItem(b, "meaning", x.Meaning.Sign)
-		printItem(b, "baton", x.Meaning.Baton)
-		printItem(b, "you", x.Meaning.You)
+		printItem(b, "meaning", x.Meaning.Summary)
+		printItem(b, "baton", x.Meaning.BatonAction)
+		printItem(b, "you", x.Meaning.Remedy)
 	}
 }
 

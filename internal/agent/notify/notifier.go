@@ -40,7 +40,7 @@ func (t *Notifier) Run(ctx context.Context) { t.dispatcher.Run(ctx) }
 
 func explainReason(r cluster.Reason) ReasonInfo {
 	row, _ := reasons.Explain(r)
-	return ReasonInfo{Severity: Severity(row.Severity), Explanation: row.Sign, Advice: row.You}
+	return ReasonInfo{Severity: Severity(row.Severity), Explanation: row.Summary, Advice: row.Remedy}
 }
 
 // Update queues notifications for what has changed. own is this node's latest fact, even if it is

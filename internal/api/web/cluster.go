@@ -35,7 +35,7 @@ func (s clusterView) IsMaintained(n cluster.NodeName) bool {
 
 // alertGroup is one condition with all the nodes that report it.
 type alertGroup struct {
-	reasons.Row
+	reasons.Entry
 	Nodes            []cluster.NodeName
 	Detail           string
 	Acknowledgements []api.Acknowledgement // one for each node on which the condition is acknowledged
@@ -164,7 +164,7 @@ func groupAlerts(nodes []api.NodeStatus) []alertGroup {
 				continue
 			}
 			row, _ := reasons.Explain(c.Reason)
-			all = append(all, alertGroup{Row: row, Nodes: []cluster.NodeName{n.Name}, Detail: c.Detail})
+			all = append(all, alertGroup{Entry: row, Nodes: []cluster.NodeName{n.Name}, Detail: c.Detail})
 		}
 	}
 	order := []reasons.Severity{reasons.Critical, reasons.Warning, reasons.Notice, reasons.Normal}

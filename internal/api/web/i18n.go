@@ -57,7 +57,7 @@ func parseTemplates() map[string]*template.Template {
 			"moment": timeline.Moment,
 			"long":   func(d time.Duration) string { return timeline.Duration(d) },
 			"millis": func(m timeline.Millis) string { return timeline.Duration(m.D()) },
-			"row":    func(r reasons.Row) reasons.Row { return localizeReason(r, language) },
+			"row":    func(r reasons.Entry) reasons.Entry { return localizeReason(r, language) },
 		}).ParseFS(pageFS, "pages/*.html"))
 	}
 	return all
@@ -85,4 +85,4 @@ type nodeTemplateData struct {
 }
 
 // localizeReason returns the explanation of a condition in the given language.
-func localizeReason(r reasons.Row, language string) reasons.Row { return r.In(language) }
+func localizeReason(r reasons.Entry, language string) reasons.Entry { return r.Localize(language) }

@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-var conditionsZH = map[cluster.Reason]words{
+var conditionsZH = map[cluster.Reason]translation{
 	cluster.ServerDown: {"这个节点的数据库没有响应。",
 		"没有数据库进程，或者它正在启动、正在退出、卡住了；详情中注明是哪一种。作为选举中落选的原因时，含义相同。",
 		"如果是主库，会被替换。如果是从库，会被移出确认集合（提交因它而等待时立即移出），并且不会被提升。设置了 `server.start` 时，Baton 会启动已停止的数据库，但选举可能需要它的数据时除外。",

@@ -8,75 +8,75 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// page is what the catalogue's page has besides the catalogue.
-type page struct {
-	language string
-	file     string
-	head     string
-	index    string // the title and the head of the table of what people have to look at
-	row      string // a row's sign, severity, evidence, what Baton does, what is left to do
-	noReason string
+// docPage has the file name and the fixed texts of one generated documentation page.
+type docPage struct {
+	language    string
+	file        string
+	head        string
+	index       string // heading and table header of the index of problems
+	entryFormat string // format for an entry's summary, severity, evidence, action and remedy
+	noReason    string
 }
 
-var pages = []page{
+var docPages = []docPage{
 	{"en", "../../../docs/reference/reasons.md", documentHead,
-		"## What needs you\n\n| what you see | urgency | reason |",
+		"## Problems that need an operator\n\n| symptom | severity | reason |",
 		"**%s** (%s)\n\n- *Evidence:* %s\n- *Baton:* %s\n- *You:* %s\n", "(no reason)"},
 	{"zh", "../../../docs/reference/reasons.zh.md", documentHeadZH,
 		"## 需要你处理的问题\n\n| 现象 | 紧急程度 | 原因 |",
 		"**%s**（%s）\n\n- *依据*：%s\n- *Baton 的处理*：%s\n- *你要做的*：%s\n", "（没有原因）"},
 }
 
-// Document writes the catalogue as Markdown.
-func (p page) Document() string {
+// Render returns the catalogue as Markdown.
+func (p docPage) Render() string {
 	var b strings.Builder
 	b.WriteString(p.head)
 	p.writeIndex(&b)
 	for _, c := range Chapters() {
-		c = c.In(p.language)
+		c = c.Localize(p.language)
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n", c.Title, c.Intro)
-		for _, r := range gravestFirst(c.Rows) {
+		for _, r := range sortBySeverity(c.Entries) {
 			fmt.Fprintf(&b, "\n### %s\n\n", p.heading(r.Reason))
-			fmt.Fprintf(&b, p.row, r.Sign, r.Severity.In(p.language), r.Evidence, r.Baton, r.You)
+			fmt.Fprintf(&b, p.entryFormat, r.Summary, r.Severity.Localize(p.language), r.Evidence, r.BatonAction, r.Remedy)
 		}
 	}
 	return b.String()
 }
 
-// writeIndex lists what people have to look at, the gravest first, by what they see. Why a
-// node was passed over is no trouble of its own.
-func (p page) writeIndex(b *strings.Builder) {
-	all := slices.Concat(replaced(), changes(), waits(), backFilled(), conditions())
+// writeIndex lists the warnings and critical reasons by symptom, most severe first. It omits the
+// reasons for rejecting a candidate, which are not separate problems.
+func (p docPage) writeIndex(b *strings.Builder) {
+	all := slices.Concat(failoverEntries(), recordChangeEntries(), waitEntries(), backFillEntries(), conditionEntries())
 	fmt.Fprintf(b, "\n%s\n|---|---|---|\n", p.index)
-	for _, r := range gravestFirst(all) {
+	for _, r := range sortBySeverity(all) {
 		if r.Severity == Critical || r.Severity == Warning {
-			sign := strings.ReplaceAll(r.In(p.language).Sign, "|", `\|`)
-			fmt.Fprintf(b, "| %s | %s | [`%s`](#%s) |\n", sign, r.Severity.In(p.language), r.Reason, r.Reason)
+			sign := strings.ReplaceAll(r.Localize(p.language).Summary, "|", `\|`)
+			fmt.Fprintf(b, "| %s | %s | [`%s`](#%s) |\n", sign, r.Severity.Localize(p.language), r.Reason, r.Reason)
 		}
 	}
 }
 
-// gravestFirst keeps the order of rows that are as grave as each other.
-func gravestFirst(rows []Row) []Row {
+// sortBySeverity sorts entries with the most severe first, and keeps the order of equal ones.
+func sortBySeverity(rows []Entry) []Entry {
 	order := []Severity{Critical, Warning, Notice, Normal}
-	return slices.SortedStableFunc(slices.Values(rows), func(a, b Row) int {
+	return slices.SortedStableFunc(slices.Values(rows), func(a, b Entry) int {
 		return slices.Index(order, a.Severity) - slices.Index(order, b.Severity)
 	})
 }
 
-func (p page) heading(r cluster.Reason) string {
+func (p docPage) heading(r cluster.Reason) string {
 	if r == cluster.NoReason {
 		return p.noReason
 	}
 	return "`" + string(r) + "`"
 }
 
-const writtenByATest = `<!-- Written by a test from the catalogue in internal/monitor/reasons. Do not edit:
+const generatedNotice = `<!-- Written by a test from the catalogue in internal/monitor/reasons. Do not edit:
      change the catalogue, then run go test ./internal/monitor/reasons -run Documentation -update -->`
 
 const documentHead = `# Failures: every reason, what it means, what to do
 
-` + writtenByATest + `
+` + generatedNotice + `
 
 [中文](reasons.zh.md)
 

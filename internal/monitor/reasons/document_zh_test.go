@@ -2,7 +2,7 @@ package reasons
 
 const documentHeadZH = `# 故障原因：含义和处理办法
 
-` + writtenByATest + `
+` + generatedNotice + `
 
 [English](reasons.md)
 

@@ -10,48 +10,49 @@ import (
 )
 
 var (
-	quoted = regexp.MustCompile("`[^`]+`")
-	// key finds what is a name without quotes, too: timing.hang, max_connections.
-	key = regexp.MustCompile(`[a-z]+(?:[._][a-z*]+)+`)
-	// prose finds two English words side by side.
-	prose = regexp.MustCompile(`\b[a-z]+ [a-z]+\b`)
+	codeSpanPattern = regexp.MustCompile("`[^`]+`")
+	// keyPattern matches identifiers without backquotes, such as timing.hang or max_connections.
+	keyPattern = regexp.MustCompile(`[a-z]+(?:[._][a-z*]+)+`)
+	// englishWordsPattern matches two consecutive English words.
+	englishWordsPattern = regexp.MustCompile(`\b[a-z]+ [a-z]+\b`)
 )
 
-// TestEveryRowIsThereInChinese: whoever adds a row, or a command to one, is told to translate it.
-func TestEveryRowIsThereInChinese(t *testing.T) {
+// TestChinese_CoversEveryEntry fails if an entry, or a command in an entry, is missing from the
+// translation.
+func TestChinese_CoversEveryEntry(t *testing.T) {
 	for _, c := range Chapters() {
-		chinese := c.In("zh")
-		sameNames(t, c.Title, c.Title+" "+c.Intro, chinese.Title+" "+chinese.Intro)
-		inChinese(t, c.Title, chinese.Title)
-		inChinese(t, c.Title, chinese.Intro)
+		chinese := c.Localize("zh")
+		checkSameIdentifiers(t, c.Title, c.Title+" "+c.Intro, chinese.Title+" "+chinese.Intro)
+		checkIsChinese(t, c.Title, chinese.Title)
+		checkIsChinese(t, c.Title, chinese.Intro)
 
-		for i, r := range c.Rows {
-			zh := chinese.Rows[i]
+		for i, r := range c.Entries {
+			zh := chinese.Entries[i]
 			if zh.Reason != r.Reason || zh.Severity != r.Severity {
 				t.Errorf("%q became %q, %s", r.Reason, zh.Reason, zh.Severity)
 			}
-			for _, text := range [][2]string{{r.Sign, zh.Sign}, {r.Evidence, zh.Evidence}, {r.Baton, zh.Baton}, {r.You, zh.You}} {
-				sameNames(t, string(r.Reason), text[0], text[1])
-				inChinese(t, string(r.Reason), text[1])
+			for _, text := range [][2]string{{r.Summary, zh.Summary}, {r.Evidence, zh.Evidence}, {r.BatonAction, zh.BatonAction}, {r.Remedy, zh.Remedy}} {
+				checkSameIdentifiers(t, string(r.Reason), text[0], text[1])
+				checkIsChinese(t, string(r.Reason), text[1])
 				if !strings.HasSuffix(text[1], "。") {
-					t.Errorf("%q has what is no sentence: %s", r.Reason, text[1])
+					t.Errorf("%q has a text that is not a sentence: %s", r.Reason, text[1])
 				}
 			}
 		}
 	}
 
 	for _, s := range []Severity{Normal, Notice, Warning, Critical} {
-		inChinese(t, string(s), s.In("zh"))
+		checkIsChinese(t, string(s), s.Localize("zh"))
 	}
 }
 
-func TestEveryReasonIsTranslatedOnce(t *testing.T) {
-	known := reasons(t)
+func TestChinese_TranslatesEachReasonOnce(t *testing.T) {
+	known := declaredReasons(t)
 	seen := map[cluster.Reason]bool{}
-	for _, rows := range chineseRows {
+	for _, rows := range chineseEntries {
 		for r := range rows {
 			if known[r] == nil || seen[r] {
-				t.Errorf("%q is translated twice, or is no reason", r)
+				t.Errorf("%q is translated twice or is not a reason", r)
 			}
 			seen[r] = true
 		}
@@ -63,44 +64,44 @@ func TestEveryReasonIsTranslatedOnce(t *testing.T) {
 	}
 }
 
-func TestOtherLanguagesGetEnglish(t *testing.T) {
+func TestLocalize_DefaultsToEnglish(t *testing.T) {
 	row, _ := Explain(cluster.ServerDown)
 	for _, language := range []string{"", "en", "fr"} {
-		if row.In(language) != row || Critical.In(language) != "critical" || Chapters()[0].In(language).Title != Chapters()[0].Title {
+		if row.Localize(language) != row || Critical.Localize(language) != "critical" || Chapters()[0].Localize(language).Title != Chapters()[0].Title {
 			t.Errorf("%q changes the texts", language)
 		}
 	}
 }
 
-func TestAnUnknownReasonIsNamedInChinese(t *testing.T) {
+func TestLocalize_UnknownReasonInChinese(t *testing.T) {
 	row, _ := Explain("from-the-future")
-	row = row.In("zh")
-	if !strings.Contains(row.Sign, `"from-the-future"`) {
-		t.Errorf("its name is not in %s", row.Sign)
+	row = row.Localize("zh")
+	if !strings.Contains(row.Summary, `"from-the-future"`) {
+		t.Errorf("the reason's name is missing from %s", row.Summary)
 	}
-	for _, text := range []string{row.Sign, row.Evidence, row.Baton, row.You} {
-		inChinese(t, "from-the-future", text)
+	for _, text := range []string{row.Summary, row.Evidence, row.BatonAction, row.Remedy} {
+		checkIsChinese(t, "from-the-future", text)
 	}
 }
 
-// sameNames wants every command, key and file of the English text in the Chinese one, which may
-// send its reader to a page in Chinese.
-func sameNames(t *testing.T, where, english, chinese string) {
+// checkSameIdentifiers checks that every command, key and file in the English text also appears in
+// the Chinese text. The Chinese text may refer to a page's translation.
+func checkSameIdentifiers(t *testing.T, where, english, chinese string) {
 	t.Helper()
 	chinese = strings.ReplaceAll(chinese, ".zh.md", ".md")
-	for _, name := range append(quoted.FindAllString(english, -1), key.FindAllString(english, -1)...) {
+	for _, name := range append(codeSpanPattern.FindAllString(english, -1), keyPattern.FindAllString(english, -1)...) {
 		if !strings.Contains(chinese, name) {
 			t.Errorf("%s lacks %s in Chinese: %s", where, name, chinese)
 		}
 	}
 }
 
-func inChinese(t *testing.T, where, text string) {
+func checkIsChinese(t *testing.T, where, text string) {
 	t.Helper()
 	if !strings.ContainsFunc(text, func(r rune) bool { return unicode.Is(unicode.Han, r) }) {
 		t.Errorf("%s is not in Chinese: %q", where, text)
 	}
-	if english := prose.FindString(quoted.ReplaceAllString(text, "")); english != "" {
+	if english := englishWordsPattern.FindString(codeSpanPattern.ReplaceAllString(text, "")); english != "" {
 		t.Errorf("%s has English words, %q: %s", where, english, text)
 	}
 }

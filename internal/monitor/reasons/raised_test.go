@@ -10,10 +10,9 @@ import (
 	"testing"
 )
 
-// TestEveryReasonIsGivenSomewhere: a reason that the catalogue explains and no
-// code ever gives is a promise that nobody keeps.
-func TestEveryReasonIsGivenSomewhere(t *testing.T) {
-	given := map[string]bool{}
+// TestCatalogue_EveryReasonIsUsed fails if the catalogue documents a reason that no code reports.
+func TestCatalogue_EveryReasonIsUsed(t *testing.T) {
+	used := map[string]bool{}
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -30,7 +29,7 @@ func TestEveryReasonIsGivenSomewhere(t *testing.T) {
 		}
 		ast.Inspect(file, func(n ast.Node) bool {
 			if id, ok := n.(*ast.Ident); ok {
-				given[id.Name] = true
+				used[id.Name] = true
 			}
 			return true
 		})
@@ -39,10 +38,10 @@ func TestEveryReasonIsGivenSomewhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for reason, names := range reasons(t) {
+	for reason, names := range declaredReasons(t) {
 		for _, name := range names {
-			if !given[name] {
-				t.Errorf("%s (%s) is explained, and no code gives it", name, reason)
+			if !used[name] {
+				t.Errorf("%s (%s) is documented, but no code reports it", name, reason)
 			}
 		}
 	}

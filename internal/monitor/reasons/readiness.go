@@ -2,14 +2,14 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-func readiness() []Row {
-	return []Row{
+func readinessEntries() []Entry {
+	return []Entry{
 		{cluster.NoStoreQuorum, Critical, "The store would lose its quorum with the primary's host.",
 			"Without that host, no remaining node would reach a majority of the store's voting members.",
 			"The primary continues to serve. If its host fails, no node can be elected, not even with --force.",
 			"Start the nodes or store members that are down, or repair the network between them. `baton store member list` lists them."},
 		{cluster.NoLeaseQuorum, Critical, "Too few lease voters would remain to grant the lease to a new primary.",
-			"The nodes keep the lease, and without the primary's host no remaining node would reach a majority of them directly.",
+			"The nodes grant the lease, and without the primary's host no remaining node would reach a majority of them directly.",
 			"The primary continues to serve. If its host fails, no failover completes.",
 			"Start the agents that are down, or open the port between the agents of the remaining nodes."},
 		{cluster.NoPrimary, Normal, "There is no primary to fail over from.",

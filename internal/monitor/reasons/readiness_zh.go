@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-var readinessZH = map[cluster.Reason]words{
+var readinessZH = map[cluster.Reason]translation{
 	cluster.NoStoreQuorum: {"主库主机一旦故障，存储将失去多数派。",
 		"去掉这台主机后，剩余节点都无法连接到存储的多数投票成员。",
 		"主库继续提供服务。如果它的主机故障，将无法选出新主库，即使使用 --force 也不行。",

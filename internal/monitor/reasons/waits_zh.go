@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-var waitsZH = map[cluster.Reason]words{
+var waitsZH = map[cluster.Reason]translation{
 	cluster.NoReason: {"一切正常。",
 		"主库在提供服务，没有观察节点报告问题。",
 		"续约并持续观察。",

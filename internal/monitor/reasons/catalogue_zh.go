@@ -1,16 +1,16 @@
 package reasons
 
-// chaptersZH has the title and the intro of each chapter, by its English title.
+// chaptersZH maps each chapter's English title to its Chinese title and introduction.
 var chaptersZH = map[string][2]string{
 	"Why a primary was replaced": {"主库为什么被替换",
 		"新 epoch 的原因，显示在历史和 `baton status` 中。"},
 	"Steps of a switch, and other changes of the record": {"切换的步骤和集群记录的其他变化",
 		"在历史中各占一行。"},
-	"Why nothing is done": {"Baton 为什么没有动作",
+	"Why Baton takes no action": {"Baton 为什么没有动作",
 		"出现了问题或有操作正在进行，Baton 在等待。`baton status` 会显示原因。"},
-	"Why a node was passed over, or chosen": {"节点为什么落选或当选",
+	"Why a node was rejected or chosen": {"节点为什么落选或当选",
 		"历史中每个节点都有一条；`baton switchover --dry-run` 可以事先查看。"},
-	"What came of a back-fill": {"补取 binlog 的结果",
+	"Result of a back-fill": {"补取 binlog 的结果",
 		"异步模式的任期结束后：只存在于故障数据库 binlog 中的事务是否已全部取回？`baton history EPOCH` 会给出答案。"},
 	"Why a failover is at risk or not possible": {"故障切换为什么有风险或无法进行",
 		"`baton status` 中故障切换就绪状态的原因。它也会给出其他各章中的原因。"},

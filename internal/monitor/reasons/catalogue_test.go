@@ -18,10 +18,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-var update = flag.Bool("update", false, "write docs/reference/reasons.md and its translation anew")
+var update = flag.Bool("update", false, "regenerate docs/reference/reasons.md and its translation")
 
-// reasons reads every constant of type Reason from the source, by value.
-func reasons(t *testing.T) map[cluster.Reason][]string {
+// declaredReasons parses the source of package cluster and returns the names of all Reason
+// constants, by value.
+func declaredReasons(t *testing.T) map[cluster.Reason][]string {
 	t.Helper()
 	files, err := filepath.Glob("../../core/cluster/*.go")
 	if err != nil {
@@ -44,7 +45,7 @@ func reasons(t *testing.T) map[cluster.Reason][]string {
 			for i, name := range spec.Names {
 				lit, ok := spec.Values[i].(*ast.BasicLit)
 				if !ok || lit.Kind != token.STRING {
-					t.Fatalf("%s is no plain text", name.Name)
+					t.Fatalf("%s is not a string literal", name.Name)
 				}
 				r := cluster.Reason(constant.StringVal(constant.MakeFromLiteral(lit.Value, lit.Kind, 0)))
 				found[r] = append(found[r], name.Name)
@@ -56,72 +57,72 @@ func reasons(t *testing.T) map[cluster.Reason][]string {
 	return found
 }
 
-func TestEveryReasonHasOneRowAndEveryRowAReason(t *testing.T) {
-	want := reasons(t)
+func TestCatalogue_HasOneEntryPerReason(t *testing.T) {
+	want := declaredReasons(t)
 	if len(want) < 70 {
 		t.Fatalf("only %d reasons were found in the source", len(want))
 	}
 	rows := make(map[cluster.Reason]int)
 	for _, c := range Chapters() {
-		for _, r := range c.Rows {
+		for _, r := range c.Entries {
 			rows[r.Reason]++
 		}
 	}
 
 	for r, names := range want {
 		if rows[r] != 1 {
-			t.Errorf("%q (%s) has %d rows", r, strings.Join(names, ", "), rows[r])
+			t.Errorf("%q (%s) has %d entries", r, strings.Join(names, ", "), rows[r])
 		}
 	}
 
 	for r := range rows {
 		if _, ok := want[r]; !ok {
-			t.Errorf("there is a row for %q, but no such reason", r)
+			t.Errorf("there is an entry for %q, but no such reason", r)
 		}
 	}
 }
 
-func TestEveryRowIsCompleteAndWellFormed(t *testing.T) {
+func TestCatalogue_EntriesAreWellFormed(t *testing.T) {
 	for _, c := range Chapters() {
-		for _, r := range c.Rows {
-			for name, text := range map[string]string{"sign": r.Sign, "evidence": r.Evidence, "baton": r.Baton, "you": r.You} {
+		for _, r := range c.Entries {
+			for name, text := range map[string]string{"sign": r.Summary, "evidence": r.Evidence, "baton": r.BatonAction, "you": r.Remedy} {
 				switch {
 				case text == "":
 					t.Errorf("%q has no %s", r.Reason, name)
 				case text != strings.TrimSpace(text) || strings.Contains(text, "\n") || strings.Contains(text, "  "):
 					t.Errorf("the %s of %q has stray spaces", name, r.Reason)
 				case !strings.ContainsAny(text[len(text)-1:], ".?"):
-					t.Errorf("the %s of %q is no sentence: %s", name, r.Reason, text)
+					t.Errorf("the %s of %q is not a sentence: %s", name, r.Reason, text)
 				}
 			}
 
-			if len(r.Sign) > 120 {
-				t.Errorf("the sign of %q does not fit on a line: %d letters", r.Reason, len(r.Sign))
+			if len(r.Summary) > 120 {
+				t.Errorf("the summary of %q does not fit on a line: %d characters", r.Reason, len(r.Summary))
 			}
 			if !slices.Contains([]Severity{Normal, Notice, Warning, Critical}, r.Severity) {
 				t.Errorf("%q has severity %q", r.Reason, r.Severity)
 			}
 
-			// Somebody who is woken must be told to do something.
-			if (r.Severity == Critical || r.Severity == Warning) && r.You == "Nothing." {
-				t.Errorf("%q is %s, but nothing is to be done", r.Reason, r.Severity)
+			// A warning or critical reason must tell the operator what to do.
+			if (r.Severity == Critical || r.Severity == Warning) && r.Remedy == "Nothing." {
+				t.Errorf("%q is %s but has no remedy", r.Reason, r.Severity)
 			}
 		}
 	}
 }
 
-// The texts send people to commands, conditions and keys: they must exist.
-func TestTextsNameOnlyCommandsThatExist(t *testing.T) {
+// The baton commands that the texts mention must exist.
+func TestCatalogue_MentionsOnlyExistingCommands(t *testing.T) {
 	commands := []string{"run", "init", "status", "switchover", "failover", "explain", "pause", "resume", "maintenance",
 		"rejoin", "history", "lost", "conns", "store", "config", "restart", "version", "lab"}
 	for _, c := range Chapters() {
-		for _, r := range c.Rows {
-			for _, text := range []string{r.Sign, r.Evidence, r.Baton, r.You, c.Intro} {
+		for _, r := range c.Entries {
+			for _, text := range []string{r.Summary, r.Evidence, r.BatonAction, r.Remedy, c.Intro} {
 				for _, part := range strings.Split(text, "`baton ")[1:] {
 					word, _, _ := strings.Cut(strings.TrimRight(part, "`"), " ")
 					word, _, _ = strings.Cut(word, "`")
 					if !slices.Contains(commands, word) {
-						t.Errorf("%q speaks of baton %s", r.Reason, word)
+						t.Errorf("%q mentions the unknown command baton %s", r.Reason, word)
 					}
 				}
 			}
@@ -131,19 +132,19 @@ func TestTextsNameOnlyCommandsThatExist(t *testing.T) {
 
 func TestExplain(t *testing.T) {
 	got, ok := Explain(cluster.AwaitingPromises)
-	if !ok || got.Reason != cluster.AwaitingPromises || got.Severity != Critical || !strings.Contains(got.You, "--force") {
+	if !ok || got.Reason != cluster.AwaitingPromises || got.Severity != Critical || !strings.Contains(got.Remedy, "--force") {
 		t.Errorf("awaiting-promises: %v %+v", ok, got)
 	}
 	got, ok = Explain("from-the-future")
-	if ok || !strings.Contains(got.Sign, strconv.Quote("from-the-future")) {
+	if ok || !strings.Contains(got.Summary, strconv.Quote("from-the-future")) {
 		t.Errorf("an unknown reason: %v %+v", ok, got)
 	}
 }
 
-func TestDocumentationSaysWhatTheCatalogueSays(t *testing.T) {
-	for _, p := range pages {
+func TestDocumentation_MatchesCatalogue(t *testing.T) {
+	for _, p := range docPages {
 		if *update {
-			if err := os.WriteFile(p.file, []byte(p.Document()), 0o644); err != nil {
+			if err := os.WriteFile(p.file, []byte(p.Render()), 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -151,7 +152,7 @@ func TestDocumentationSaysWhatTheCatalogueSays(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(p.Document(), string(got)); diff != "" {
+		if diff := cmp.Diff(p.Render(), string(got)); diff != "" {
 			t.Errorf("%s is out of date (go test ./internal/monitor/reasons -run Documentation -update):\n%s", p.file, diff)
 		}
 	}

@@ -1,0 +1,73 @@
+// Package reasons is the catalogue of reason codes. For each code it gives the severity, the
+// symptom, the evidence, what Baton does, and what the operator should do.
+//
+// It makes no decisions and does no I/O. Invariant: every cluster.Reason has exactly one entry, and
+// that entry is correct everywhere the reason is shown. The files *_zh.go have the same texts in
+// Chinese. docs/reference/reasons.md and docs/reference/reasons.zh.md are generated from the
+// catalogue.
+package reasons
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// Severity is how urgently an operator should react.
+type Severity string
+
+// The severities.
+const (
+	Normal   Severity = "normal"   // informational; no action needed
+	Notice   Severity = "notice"   // check when convenient
+	Warning  Severity = "warning"  // safety is reduced; check today
+	Critical Severity = "critical" // clients cannot write, or the next failure will cause harm; check now
+)
+
+// Entry documents one reason code.
+type Entry struct {
+	Reason      cluster.Reason `json:"reason"`
+	Severity    Severity       `json:"severity"`
+	Summary     string         `json:"sign"`     // the symptom, in one line
+	Evidence    string         `json:"evidence"` // the observations behind the reason
+	BatonAction string         `json:"baton"`    // what Baton does
+	Remedy      string         `json:"you"`      // what the operator should do
+}
+
+// Chapter groups the entries of one kind of reason.
+type Chapter struct {
+	Title   string
+	Intro   string
+	Entries []Entry
+}
+
+// Chapters returns the whole catalogue.
+func Chapters() []Chapter {
+	return []Chapter{
+		{"Why a primary was replaced", "The reason for a new epoch, shown in the history and in `baton status`.", failoverEntries()},
+		{"Steps of a switch, and other changes of the record", "Each appears as one line in the history.", recordChangeEntries()},
+		{"Why Baton takes no action", "There is a problem or an operation in progress, and Baton waits. `baton status` shows the reason.", waitEntries()},
+		{"Why a node was rejected or chosen", "The history records one of these reasons for every node; `baton switchover --dry-run` shows them in advance.", candidateEntries()},
+		{"Result of a back-fill", "After an asynchronous epoch, Baton fetches the transactions that only the failed server's binlog contains. `baton history EPOCH` shows the result.", backFillEntries()},
+		{"Why a failover is at risk or not possible", "Reasons for the failover readiness shown in `baton status`. Reasons from the other chapters can appear there too.", readinessEntries()},
+		{"Conditions", "Problems on a host. `baton status` shows each one until it is resolved.", conditionEntries()},
+	}
+}
+
+// Explain returns the entry for a reason. For an unknown reason, such as one from a newer version,
+// it returns a placeholder entry and false.
+func Explain(r cluster.Reason) (row Entry, ok bool) {
+	for _, c := range Chapters() {
+		if i := slices.IndexFunc(c.Entries, func(row Entry) bool { return row.Reason == r }); i >= 0 {
+			return c.Entries[i], true
+		}
+	}
+	return Entry{
+		Reason: r, Severity: Notice,
+		Summary:     fmt.Sprintf("The reason %q is unknown to this version of Baton.", string(r)),
+		Evidence:    "A newer version on another node wrote it.",
+		BatonAction: "Keeps the value unchanged.",
+		Remedy:      "Look it up with the newer version, and finish the upgrade.",
+	}, false
+}
