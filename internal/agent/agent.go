@@ -199,7 +199,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	l.swapper = &recordSwapper{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.swap,
 		refuse: a.store.refuseRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onSwapResult}
 	l.facts = newPublisher(2*a.settings.StoreTimeout, a.store.PutFact, func(f cluster.Fact, rev cluster.Revision) {
-		a.recorder.Beacon(rev, true)
+		a.recorder.RecordBeacon(rev, true)
 		a.postEvent(func(l *loop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
 	})
 	l.views = newPublisher(2*a.settings.StoreTimeout, a.store.PutView, func(v cluster.View, rev cluster.Revision) {})
@@ -240,9 +240,9 @@ func (a *Agent) onSwapResult(s swapRequest, rev cluster.Revision, err error) {
 	}
 	a.Log.Info("record swapped", "epoch", s.next.Epoch, "phase", s.next.Phase, "primary", s.next.Primary, "why",
 		s.outcome.Why, "detail", s.outcome.Detail)
-	a.recorder.Swapped(s.next, rev, s.outcome.Why, s.outcome.Detail)
+	a.recorder.RecordSwap(s.next, rev, s.outcome.Why, s.outcome.Detail)
 	if c := s.outcome.Choice; c != nil {
-		a.recorder.Chose(s.next.Epoch, *c)
+		a.recorder.RecordChoice(s.next.Epoch, *c)
 	}
 	a.postEvent(func(l *loop) { l.onRecord(s.next, rev) })
 }

@@ -202,7 +202,7 @@ const timelineCompleteAfter = time.Second
 func (l *loop) lastOutage() *time.Duration {
 	if s := l.lastSwitch; s != nil && s.Epoch == l.Cache.Record.Epoch && l.Cache.Record.Phase == cluster.PhaseSteady &&
 		l.lastSwitchReadAt.Sub(l.Cache.PhaseStartedAt) > timelineCompleteAfter {
-		took := s.Took.D()
+		took := s.Took.Duration()
 		return &took
 	}
 	return nil
@@ -241,7 +241,7 @@ func (a *Agent) readLastSwitch(ctx context.Context) *api.SwitchSummary {
 	if err != nil {
 		return nil
 	}
-	switches := timeline.Switches(parts)
+	switches := timeline.GroupSwitches(parts)
 	if len(switches) == 0 {
 		return nil
 	}

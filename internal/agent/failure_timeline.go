@@ -45,7 +45,7 @@ func (l *loop) recordMissedRenewals() {
 		return // no renewals are expected, or they are already noted as missing
 	}
 	if late {
-		l.suspicionSpan = l.timeline.Since(timeline.StepDetect, seen, string(r.Primary)+" does not renew its lease")
+		l.suspicionSpan = l.timeline.BeginAt(timeline.StepDetect, seen, string(r.Primary)+" does not renew its lease")
 	}
 }
 
@@ -64,7 +64,7 @@ func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason
 		return
 	}
 	if at := l.lastResponses.get(primary); at != 0 && (!missed || at > l.voter.currentVote().LastContact(l.Cache.Lease)) {
-		l.timeline.Since(timeline.StepDetect, at, "the server of "+string(primary)+" had answered until then").End(
+		l.timeline.BeginAt(timeline.StepDetect, at, "the server of "+string(primary)+" had answered until then").End(
 			timeline.OK, "")
 	}
 	l.suspicionSpan.End(timeline.OK, "")
@@ -77,7 +77,7 @@ func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason
 func (a *Agent) renewLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
 	rev, err := a.store.writeLease(ctx, r)
 	if err == nil {
-		go a.recorder.Beacon(rev, true)
+		go a.recorder.RecordBeacon(rev, true)
 	}
 	return rev, err
 }

@@ -17,7 +17,7 @@ import (
 // events that follow.
 func newRecorderInSwitch(epoch cluster.Epoch) *timeline.Recorder {
 	r := timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "boot", Now: clock.Now})
-	r.Saw(cluster.Record{Epoch: epoch, Phase: cluster.PhasePromoting}, 1)
+	r.ObserveRecord(cluster.Record{Epoch: epoch, Phase: cluster.PhasePromoting}, 1)
 	return r
 }
 

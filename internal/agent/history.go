@@ -39,7 +39,7 @@ func (h *historyWriter) save(ctx context.Context) {
 		return
 	}
 
-	for _, p := range h.recorder.Unsaved() {
+	for _, p := range h.recorder.UnsavedParts() {
 		call, cancel := context.WithTimeout(ctx, time.Second)
 		err := h.write(call, p)
 		cancel()
@@ -47,7 +47,7 @@ func (h *historyWriter) save(ctx context.Context) {
 			h.log.Debug("failed to save the timeline", "epoch", p.Epoch, "err", err)
 			return
 		}
-		h.recorder.Saved(p)
+		h.recorder.MarkSaved(p)
 	}
 }
 

@@ -20,9 +20,9 @@ func TestHistoryWriter_ReadsPreviousRunBeforeWriting(t *testing.T) {
 	switching := cluster.Record{Epoch: 2, Phase: cluster.PhaseHandoff, Primary: "db1"}
 
 	before := recorder()
-	before.Saw(switching, 10)
+	before.ObserveRecord(switching, 10)
 	before.Begin(timeline.StepDrain, "").End(timeline.OK, "")
-	earlier := before.Unsaved()
+	earlier := before.UnsavedParts()
 	if len(earlier) != 1 {
 		t.Fatalf("an earlier run has %d parts to write", len(earlier))
 	}
@@ -35,7 +35,7 @@ func TestHistoryWriter_ReadsPreviousRunBeforeWriting(t *testing.T) {
 			written = append(written, p)
 			return nil
 		}}
-	h.recorder.Saw(switching, 10)
+	h.recorder.ObserveRecord(switching, 10)
 	h.recorder.Begin(timeline.StepFence, "").End(timeline.OK, "")
 	if h.save(t.Context()); len(written) > 0 {
 		t.Fatalf("wrote before reading the stored timeline: %+v", written)

@@ -85,7 +85,7 @@ func (h *hostComponents) openServer(a *Agent) error {
 	}
 	h.executor.Host = &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.activeConfig().settings }, Log: a.Log,
-		Time: executor.RealTime{}, BeginSpan: a.recorder.Timed, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
+		Time: executor.RealTime{}, BeginSpan: a.recorder.TimeStep, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Database: server, Process: h.process, OpenReplica: a.openCandidate, CommitDelay: h.commitDelay,
 		Observe: h.observer.observe, Hung: h.observer.hung, WriteTimedOut: h.writeTimedOut.Load,
 		Progress:        fenceProgress{&h.progress, h.observer.hangTimeout},

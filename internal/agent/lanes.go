@@ -48,7 +48,7 @@ func (l *laneRunner) setDesiredSteps(ctx context.Context, steps []reconcile.Step
 func (l *laneRunner) start(ctx context.Context, s reconcile.Step) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	l.cancels[s.Lane] = func() { cancel(executor.ErrStepCancelled) }
-	var span *timeline.Running
+	var span *timeline.RunningStep
 	if s.RequestID == "" { // a rejoin is not part of a failover or switchover, and can take hours
 		span = l.timeline.Begin(timelineStep(s), s.String())
 	}

@@ -65,7 +65,7 @@ type loop struct {
 	endpointSettings []api.EndpointSetting   // all configured endpoints, for display
 	addresses        api.ConfiguredAddresses // host addresses and VIPs, for display
 	announcer        *primaryAnnouncer       // nil without a link to the other agents
-	suspicionSpan    *timeline.Running       // open while the primary is suspected to have failed
+	suspicionSpan    *timeline.RunningStep   // open while the primary is suspected to have failed
 	lastResponses    *lastResponses          // of the other nodes' servers
 	storeStatus      api.StoreStatus
 	lastSwitch       *api.SwitchSummary
@@ -270,7 +270,7 @@ func (l *loop) onRecord(r cluster.Record, rev cluster.Revision) {
 	if r.Primary != before.Primary {
 		l.recordPrimaryFailure(before.Primary, r.Reason)
 	}
-	l.timeline.Saw(r, rev)
+	l.timeline.ObserveRecord(r, rev)
 	l.log.Info("record", "epoch", r.Epoch, "phase", r.Phase, "primary", r.Primary, "reason", r.Reason, "by", r.By, "acks",
 		r.CurrentAckQuorum().Members, "detail", r.Detail)
 	if r.Epoch > l.state.Epoch {

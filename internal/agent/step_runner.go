@@ -47,7 +47,7 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 		if err != nil {
 			return node.StepResult{}, err
 		}
-		e.timeline.BackFilled(f)
+		e.timeline.RecordBackFill(f)
 		return node.StepResult{Done: true}, nil
 	case reconcile.StepFetchRelayLog:
 		record, _ := e.ClusterState()

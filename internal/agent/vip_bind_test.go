@@ -131,7 +131,7 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 				setCondition: func(why cluster.Reason, detail string) { l.setConditionDetail(why, "bind", detail) }}
 			l.Cache.Record.Phase = cluster.PhasePromoting
 			l.timeline = h.timeline
-			h.timeline.Saw(l.Cache.Record, l.Cache.RecordRev)
+			h.timeline.ObserveRecord(l.Cache.Record, l.Cache.RecordRev)
 			l.lanes = &laneRunner{perform: h.perform, results: make(chan stepResult, 2), timeline: h.timeline, log: l.log,
 				cancels: map[reconcile.Lane]context.CancelFunc{}}
 			l.Host.AddressCount = 1

@@ -13,7 +13,7 @@ import (
 type writeStallTracker struct {
 	timeline    *timeline.Recorder
 	lastSuccess cluster.Instant // end of the last successful write in this epoch; 0 if none
-	span        *timeline.Running
+	span        *timeline.RunningStep
 }
 
 // observe records the result of a write probe. A write that took longer than threshold counts as a
@@ -26,7 +26,7 @@ func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold time.Durati
 			s.span.End(timeline.OK, "")
 			s.span = nil
 		case s.lastSuccess != 0 && slow > threshold:
-			s.timeline.Since(timeline.StepStall, w.StartedAt, "").End(timeline.OK,
+			s.timeline.BeginAt(timeline.StepStall, w.StartedAt, "").End(timeline.OK,
 				"a write took "+slow.Round(time.Millisecond).String())
 		}
 		s.lastSuccess = w.EndedAt
@@ -40,7 +40,7 @@ func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold time.Durati
 			if w.Outcome == detect.WriteAwaitsAck {
 				why = "commits wait for a replica's acknowledgement"
 			}
-			s.span = s.timeline.Since(timeline.StepStall, s.lastSuccess, why)
+			s.span = s.timeline.BeginAt(timeline.StepStall, s.lastSuccess, why)
 		}
 	}
 }

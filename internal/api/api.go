@@ -254,7 +254,7 @@ type SwitchSummary struct {
 func SummarizeSwitch(s timeline.Switch) SwitchSummary {
 	last := SwitchSummary{Epoch: s.Epoch, Kind: s.Kind, From: s.From, To: s.To, Reason: s.Reason, At: s.At, Took: s.Took}
 	if began, err := time.Parse(time.RFC3339, s.At); err == nil && !s.Ended && s.Stopped != nil && s.Writing == nil {
-		last.Ongoing, last.WritesStoppedAt = true, began.Add(s.Stopped.D()).UTC().Format(time.RFC3339Nano)
+		last.Ongoing, last.WritesStoppedAt = true, began.Add(s.Stopped.Duration()).UTC().Format(time.RFC3339Nano)
 	}
 	return last
 }
@@ -315,12 +315,12 @@ type Event struct {
 	Kind EventKind `json:"kind"`
 	At   string    `json:"at"` // wall clock of this node, RFC 3339
 
-	Record    *timeline.RecordSight `json:"record,omitempty"`
-	Paused    bool                  `json:"paused,omitempty"`
-	Node      cluster.NodeName      `json:"node,omitempty"`
-	Condition *cluster.Condition    `json:"condition,omitempty"`
-	Verdict   *Verdict              `json:"verdict,omitempty"`
-	Request   *RequestState         `json:"request,omitempty"`
+	Record    *timeline.RecordSummary `json:"record,omitempty"`
+	Paused    bool                    `json:"paused,omitempty"`
+	Node      cluster.NodeName        `json:"node,omitempty"`
+	Condition *cluster.Condition      `json:"condition,omitempty"`
+	Verdict   *Verdict                `json:"verdict,omitempty"`
+	Request   *RequestState           `json:"request,omitempty"`
 }
 
 // EventKind is the type of an event.

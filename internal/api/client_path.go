@@ -39,7 +39,7 @@ func firstAckDelay(s timeline.Switch) (timeline.Millis, bool) {
 		return 0, false
 	}
 	for _, m := range s.Milestones {
-		if m.Name == timeline.Marked {
+		if m.Name == timeline.MarkerAcknowledged {
 			return max(m.At-*s.Serving, 0), true
 		}
 	}
@@ -97,7 +97,7 @@ func summarizeNeighbours(hosts []convergence.Host) (n neighbourSummary) {
 }
 
 func (n neighbourSummary) phases(past []timeline.Switch) []OutagePhase {
-	updated := phaseFromHistory("neighbours that accept the announcement", timeline.Seen, past, "switch observed by another node")
+	updated := phaseFromHistory("neighbours that accept the announcement", timeline.VerificationDelay, past, "switch observed by another node")
 	updated.Source += fmt.Sprintf(", as seen from other nodes; the neighbours are %s", strings.Join(n.hosts, ", "))
 	if len(n.ignoringAnnouncements) > 0 {
 		updated.Source += fmt.Sprintf(", of which %s would ignore it: see the settings below", strings.Join(n.ignoringAnnouncements, ", "))

@@ -19,10 +19,10 @@ import (
 // from the earlier history, which excludes that outage.
 func TestEstimateOutage_ComparesLastOutage(t *testing.T) {
 	past := []timeline.Switch{
-		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 15, timeline.Promised, 20, timeline.Chosen,
+		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 15, timeline.PromisesReceived, 20, timeline.Chosen,
 			10, timeline.Promoted, 8, timeline.GateOpen, 40),
-		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 10, timeline.Promised, 20, timeline.Chosen,
-			10, timeline.Promoted, 8, timeline.GateOpen, 90, timeline.Marked, 70),
+		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 10, timeline.PromisesReceived, 20, timeline.Chosen,
+			10, timeline.Promoted, 8, timeline.GateOpen, 90, timeline.MarkerAcknowledged, 70),
 	}
 
 	past[0].Epoch = 8
@@ -44,7 +44,7 @@ func TestEstimateOutage_ComparesLastOutage(t *testing.T) {
 	}
 
 	if whole := millis(15 + 30 + 8 + 90); sum != whole {
-		t.Errorf("the phases of the last outage sum to %s, want %s", sum.D(), whole.D())
+		t.Errorf("the phases of the last outage sum to %s, want %s", sum.Duration(), whole.Duration())
 	}
 	for _, p := range b.ClientDelays {
 		if p.Name == "first commit: wait for a replica's acknowledgement" && (p.Duration == nil || *p.Duration != 0) {
@@ -110,7 +110,7 @@ func TestEstimateOutage_ClientDelays(t *testing.T) {
 			for _, p := range b.ClientDelays {
 				takes := "?"
 				if p.Duration != nil {
-					takes = p.Duration.D().String()
+					takes = p.Duration.Duration().String()
 				}
 				got[p.Name] = takes + " " + p.Source
 			}
@@ -123,7 +123,7 @@ func TestEstimateOutage_ClientDelays(t *testing.T) {
 
 			most := ""
 			if a := b.Advice[0]; a.Saves > 0 {
-				most = a.Saves.D().String() + " " + a.AppliesTo
+				most = a.Saves.Duration().String() + " " + a.AppliesTo
 			}
 			if !strings.HasPrefix(most, tt.topAdvice) || tt.topAdvice == "" && most != "" {
 				t.Errorf("the first advice is %q, want %q", most, tt.topAdvice)
@@ -152,12 +152,12 @@ func TestEstimateOutage_AdviceSortedBySaving(t *testing.T) {
 	around.Limits.Normal, around.Limits.Suspect, around.Limits.Critical, around.Limits.Failures = time.Second,
 		250*time.Millisecond, 100*time.Millisecond, 3
 	past := []timeline.Switch{recordedFailover(cluster.LeaseExpired, timeline.Fenced, 2000, timeline.Chosen, 10,
-		timeline.GateOpen, 40, timeline.Marked, 300)}
+		timeline.GateOpen, 40, timeline.MarkerAcknowledged, 300)}
 	*past[0].Serving -= millis(300) // the marker is acknowledged after serving starts
 
 	var got []string
 	for _, a := range api.EstimateOutage(s, past, around).Advice {
-		got = append(got, a.Saves.D().String()+" "+a.AppliesTo)
+		got = append(got, a.Saves.Duration().String()+" "+a.AppliesTo)
 	}
 	want := []string{"15s clients that use dns", "2s the server hangs",
 		"1.85s the server is unreachable", "1.25s the host is gone",
@@ -166,7 +166,7 @@ func TestEstimateOutage_AdviceSortedBySaving(t *testing.T) {
 		t.Error(diff)
 	}
 	probed := findScenario(t, api.EstimateOutage(s, past, around), "the server is unreachable, but its agent is running").Phases[0]
-	if probed.Duration == nil || probed.Duration.D() != 2850*time.Millisecond {
+	if probed.Duration == nil || probed.Duration.Duration() != 2850*time.Millisecond {
 		t.Errorf("wrong probe detection phase: %+v", probed)
 	}
 }

@@ -86,7 +86,7 @@ type DurationEstimate struct {
 	Lease timeline.Millis `json:"lease_ms,omitempty"`
 	// History is the duration of the remaining steps in past switches. It has zero runs if there
 	// were none.
-	History timeline.Typical `json:"history"`
+	History timeline.DurationStats `json:"history"`
 	// Backlog is the number of transactions that the new primary must apply first. Apply is the
 	// estimated time for that at its recent apply rate, or nil if the rate is unknown.
 	Backlog uint64           `json:"to_apply"`
@@ -116,7 +116,7 @@ func NewExplanation(s Snapshot, past []timeline.Switch) Explanation {
 		e.Switchover = new(plan)
 		if plan.Refused == "" && plan.Candidate != "" {
 			lag := s.lagOf(plan.Candidate)
-			took := estimateDuration(0, timeline.TypicalOf(past, timeline.WholeSwitchover), lag.Transactions, s.Facts[plan.Candidate].Value.Server, lag.PrimaryPosition)
+			took := estimateDuration(0, timeline.ComputeStats(past, timeline.SwitchoverDuration), lag.Transactions, s.Facts[plan.Candidate].Value.Server, lag.PrimaryPosition)
 			if !lag.Known {
 				took.Apply, took.Total = nil, nil
 			}
@@ -210,7 +210,7 @@ func newFailoverForecast(s Snapshot, o decide.FailoverForecast, past []timeline.
 	lease := s.World.Lease
 	lease.SeenAt, lease.StoreRecoveredAt = s.WorldAt, 0
 	g.Took = estimateDuration(timeline.Millis(lease.ExpiresAt(s.Settings).Sub(s.WorldAt)),
-		timeline.TypicalOf(past, timeline.Election), o.ToApply, s.Facts[o.Choice.Winner].Value.Server, o.Choice.Required)
+		timeline.ComputeStats(past, timeline.ElectionDuration), o.ToApply, s.Facts[o.Choice.Winner].Value.Server, o.Choice.Required)
 	g.Risks = describeRisks(s, o, g)
 	return g
 }
@@ -262,7 +262,7 @@ func formatAnyOf(nodes []cluster.NodeName) string {
 
 // estimateDuration estimates the duration of a switch in which the candidate must apply the GTID
 // set target, of which left transactions are not applied yet.
-func estimateDuration(lease timeline.Millis, history timeline.Typical, left uint64, candidate cluster.ServerFact, target gtid.Set) DurationEstimate {
+func estimateDuration(lease timeline.Millis, history timeline.DurationStats, left uint64, candidate cluster.ServerFact, target gtid.Set) DurationEstimate {
 	t := DurationEstimate{Lease: lease, History: history, Backlog: left}
 	switch estimate, known := candidate.ApplyTime(target); {
 	case left == 0:

@@ -24,7 +24,7 @@ func TestExplain_RoundTripsThroughClient(t *testing.T) {
 				t.Fatal(err)
 			}
 			near := cmp.Comparer(func(a, b timeline.Millis) bool {
-				return (a - b).D().Abs() < time.Millisecond
+				return (a - b).Duration().Abs() < time.Millisecond
 			}) // the JSON encoding keeps three decimals
 			if diff := cmp.Diff(api.NewExplanation(s, nil), got, cmpopts.EquateEmpty(), near); diff != "" {
 				t.Errorf("the explanation changed in transit (-sent +got):\n%s", diff)
@@ -104,7 +104,7 @@ func TestExplain_DurationEstimate(t *testing.T) {
 	at := timeline.Millis(60 * time.Millisecond)
 	past := []timeline.Switch{
 		{Kind: timeline.Failover, Ended: true, Serving: &at, Took: timeline.Millis(time.Second), Changes: []timeline.Change{
-			{RecordSight: timeline.RecordSight{Phase: cluster.PhaseElecting}, At: timeline.Millis(20 * time.Millisecond)}}},
+			{RecordSummary: timeline.RecordSummary{Phase: cluster.PhaseElecting}, At: timeline.Millis(20 * time.Millisecond)}}},
 		{Kind: timeline.Switchover, Ended: true, Serving: &at, Took: timeline.Millis(20 * time.Millisecond)},
 	}
 
@@ -112,8 +112,8 @@ func TestExplain_DurationEstimate(t *testing.T) {
 	x := api.NewExplanation(lagging, past)
 	lease := 777500 * time.Microsecond // 750 ms, 1 % of drift, 20 ms of margin
 	apply := time.Duration(591) * time.Second / 300
-	if got := x.Forecast.Took; got.Lease.D() != lease || got.Backlog != 591 || got.Total == nil ||
-		(got.Total.D()-lease-40*time.Millisecond-apply).Abs() > time.Millisecond {
+	if got := x.Forecast.Took; got.Lease.Duration() != lease || got.Backlog != 591 || got.Total == nil ||
+		(got.Total.Duration()-lease-40*time.Millisecond-apply).Abs() > time.Millisecond {
 		t.Errorf("wrong failover estimate: %+v", got)
 	}
 	blocked := lagging.Facts["db2"]
@@ -126,7 +126,7 @@ func TestExplain_DurationEstimate(t *testing.T) {
 		t.Errorf("got the estimate %+v, want no total without a history", got)
 	}
 	if got := api.NewExplanation(apitest.HealthyCluster(), past).SwitchoverEstimate; got == nil || got.Lease != 0 || got.Total == nil ||
-		got.Total.D() != 60*time.Millisecond {
+		got.Total.Duration() != 60*time.Millisecond {
 		t.Errorf("wrong switchover estimate: %+v", got)
 	}
 }

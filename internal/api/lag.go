@@ -41,7 +41,7 @@ func (r NodeStatus) LagText() string {
 	if r.Lag == nil {
 		return ""
 	}
-	return FormatLag(r.Lag.D(), r.LagAtLeast)
+	return FormatLag(r.Lag.Duration(), r.LagAtLeast)
 }
 
 // CanLag reports whether the node is a data node other than the primary, so that a missing lag means unknown.

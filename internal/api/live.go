@@ -95,7 +95,7 @@ func (l *LiveState) EventsSince(after uint64) ([]Event, <-chan struct{}) {
 func changesBetween(a, b Snapshot) []Event {
 	var events []Event
 	if b.Rev != a.Rev {
-		events = append(events, Event{Kind: RecordChanged, Record: new(timeline.SightOf(b.Record)), Paused: b.Record.Paused != nil})
+		events = append(events, Event{Kind: RecordChanged, Record: new(timeline.SummarizeRecord(b.Record)), Paused: b.Record.Paused != nil})
 	}
 	if b.Verdict.Reason != a.Verdict.Reason {
 		events = append(events, Event{Kind: VerdictChanged, Verdict: new(b.Verdict)})

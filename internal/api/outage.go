@@ -51,7 +51,7 @@ type OutageScenario struct {
 	// Total is the sum of the phases. It is nil if the duration of any phase is unknown.
 	Total *timeline.Millis `json:"total_ms,omitempty"`
 	// Measured is the actual duration of such outages in the recorded history.
-	Measured timeline.Typical `json:"real"`
+	Measured timeline.DurationStats `json:"real"`
 	// Last compares the latest such outage with the estimate that applied before it.
 	Last *LastOutage `json:"last,omitempty"`
 }
@@ -87,10 +87,10 @@ type durationFunc = func(timeline.Switch) (timeline.Millis, bool)
 
 // EndpointDelay describes the delay that an endpoint other than a VIP adds for its clients.
 type EndpointDelay struct {
-	Name       string           `json:"name"`
-	Kind       string           `json:"kind"`
-	UpdateTime timeline.Typical `json:"led"` // time it took to point the endpoint to a new primary
-	CacheTTL   *timeline.Millis `json:"cached_ms,omitempty"`
+	Name       string                 `json:"name"`
+	Kind       string                 `json:"kind"`
+	UpdateTime timeline.DurationStats `json:"led"` // time it took to point the endpoint to a new primary
+	CacheTTL   *timeline.Millis       `json:"cached_ms,omitempty"`
 	// Calls has the endpoint's call latencies since the managing agent started. It is nil if no
 	// agent has called the endpoint.
 	Calls *convergence.EndpointLatency `json:"calls,omitempty"`
@@ -126,8 +126,8 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 		b.Scenarios = append(b.Scenarios, switchoverScenario(*t, past))
 	}
 	for _, r := range s.Endpoints {
-		delay := EndpointDelay{Name: r.Name, Kind: r.Kind, Calls: endpointCallStats(clientPath.Hosts, r.Name), UpdateTime: timeline.TypicalOf(past,
-			timeline.Leading(timeline.Step("endpoint "+r.Name)))}
+		delay := EndpointDelay{Name: r.Name, Kind: r.Kind, Calls: endpointCallStats(clientPath.Hosts, r.Name), UpdateTime: timeline.ComputeStats(past,
+			timeline.StepDuration(timeline.Step("endpoint "+r.Name)))}
 		if r.CacheTTL > 0 {
 			delay.CacheTTL = new(timeline.Millis(r.CacheTTL))
 		}
@@ -171,19 +171,19 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 
 	lease := OutagePhase{Name: "wait for the lease to expire", Duration: &t.Lease,
 		Source:  fmt.Sprintf("at most: timing.lease %s, renewed every %s", set.Lease, set.RenewInterval),
-		measure: timeline.Stopping(gone...)}
+		measure: timeline.FencingDuration(gone...)}
 	noticed := phaseFromHistory("detect the crash and block clients",
-		timeline.Stopping(died...), past, "such failures")
+		timeline.FencingDuration(died...), past, "such failures")
 	hangTimeout := timeline.Millis(set.HangTimeout)
 	hangs := OutagePhase{Name: "detect the hang", Duration: &hangTimeout, Source: "timing.hang",
-		measure: capDuration(hangTimeout, timeline.Stopping(hung...))}
-	fenced := phaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.Stopping(hung...)), past, "such failures")
+		measure: capDuration(hangTimeout, timeline.FencingDuration(hung...))}
+	fenced := phaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.FencingDuration(hung...)), past, "such failures")
 
 	rest := phasesAfterFencing(t, past)
 	ways := []OutageScenario{
-		newScenario(ScenarioHostLost, timeline.Whole(gone...), past, append([]OutagePhase{lease}, rest...)),
-		newScenario(ScenarioServerCrash, timeline.Whole(died...), past, append([]OutagePhase{noticed}, rest...)),
-		newScenario(ScenarioServerHang, timeline.Whole(hung...), past, append([]OutagePhase{hangs, fenced}, rest...)),
+		newScenario(ScenarioHostLost, timeline.FailoverDuration(gone...), past, append([]OutagePhase{lease}, rest...)),
+		newScenario(ScenarioServerCrash, timeline.FailoverDuration(died...), past, append([]OutagePhase{noticed}, rest...)),
+		newScenario(ScenarioServerHang, timeline.FailoverDuration(hung...), past, append([]OutagePhase{hangs, fenced}, rest...)),
 	}
 	if clientPath.Limits.Normal == 0 {
 		return ways
@@ -191,9 +191,9 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 	unreachable := []cluster.Reason{cluster.PrimaryUnreachable}
 	probed := probeDetectionPhase(set, clientPath)
 	gateClosed := phaseFromHistory("block clients",
-		subtractDuration(*probed.Duration, timeline.Stopping(unreachable...)), past, "such failures")
-	probed.measure = capDuration(*probed.Duration, timeline.Stopping(unreachable...))
-	return append(ways, newScenario("the server is unreachable, but its agent is running", timeline.Whole(unreachable...), past,
+		subtractDuration(*probed.Duration, timeline.FencingDuration(unreachable...)), past, "such failures")
+	probed.measure = capDuration(*probed.Duration, timeline.FencingDuration(unreachable...))
+	return append(ways, newScenario("the server is unreachable, but its agent is running", timeline.FailoverDuration(unreachable...), past,
 		append([]OutagePhase{probed, gateClosed}, rest...)))
 }
 
@@ -232,21 +232,21 @@ func capDuration(most timeline.Millis, took durationFunc) durationFunc {
 // stopped.
 func phasesAfterFencing(t DurationEstimate, past []timeline.Switch) []OutagePhase {
 	return []OutagePhase{
-		phaseFromHistory("election", timeline.Reaching(timeline.Failover, timeline.Promised, timeline.Chosen), past, "failovers"),
+		phaseFromHistory("election", timeline.MilestoneDuration(timeline.Failover, timeline.PromisesReceived, timeline.Chosen), past, "failovers"),
 		backlogPhase(t, timeline.Failover),
 		sharedPhase("promotion", past, timeline.Promoted, timeline.LeaseHeld),
-		sharedPhase("gate and addresses", past, timeline.GateOpen, timeline.Addressed),
+		sharedPhase("gate and addresses", past, timeline.GateOpen, timeline.AddressBound),
 	}
 }
 
 // sharedPhase returns a phase that failovers and switchovers have in common. If the history has no
 // failover with this phase, the estimate comes from switchovers.
 func sharedPhase(name string, past []timeline.Switch, milestones ...string) OutagePhase {
-	failed := timeline.Reaching(timeline.Failover, milestones...)
+	failed := timeline.MilestoneDuration(timeline.Failover, milestones...)
 	if p := phaseFromHistory(name, failed, past, "failovers"); p.Duration != nil {
 		return p
 	}
-	p := phaseFromHistory(name, timeline.Reaching(timeline.Switchover, milestones...), past, "switches")
+	p := phaseFromHistory(name, timeline.MilestoneDuration(timeline.Switchover, milestones...), past, "switches")
 	p.measure = failed
 	return p
 }
@@ -255,14 +255,14 @@ func sharedPhase(name string, past []timeline.Switch, milestones ...string) Outa
 // drained.
 func switchoverScenario(t DurationEstimate, past []timeline.Switch) OutageScenario {
 	reaching := func(name string, milestones ...string) OutagePhase {
-		return phaseFromHistory(name, timeline.Reaching(timeline.Switchover, milestones...), past, "switchovers")
+		return phaseFromHistory(name, timeline.MilestoneDuration(timeline.Switchover, milestones...), past, "switchovers")
 	}
-	return newScenario(ScenarioSwitchover, timeline.WholeSwitchover, past, []OutagePhase{
+	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, []OutagePhase{
 		reaching("drain (clients can write until the old primary refuses writes)", timeline.Drained),
 		reaching("choose the new primary", timeline.Applied, timeline.Chosen),
 		backlogPhase(t, ""),
 		reaching("promotion", timeline.Promoted, timeline.LeaseHeld),
-		reaching("gate and addresses", timeline.GateOpen, timeline.Addressed),
+		reaching("gate and addresses", timeline.GateOpen, timeline.AddressBound),
 	})
 }
 
@@ -274,7 +274,7 @@ const backlogPhaseName = "apply the relay log"
 func backlogPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
 	p := OutagePhase{Name: backlogPhaseName, Duration: t.Apply}
 	if kind != "" {
-		p.measure = timeline.Reaching(kind, timeline.Applied)
+		p.measure = timeline.MilestoneDuration(kind, timeline.Applied)
 	}
 	switch {
 	case t.Backlog == 0:
@@ -289,7 +289,7 @@ func backlogPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
 
 // phaseFromHistory returns a phase whose duration is estimated from the history.
 func phaseFromHistory(name string, took durationFunc, past []timeline.Switch, of string) OutagePhase {
-	t := timeline.TypicalOf(past, took)
+	t := timeline.ComputeStats(past, took)
 	if t.Runs == 0 {
 		return OutagePhase{Name: name, Source: "the history has no " + of, measure: took, fromHistory: true}
 	}
@@ -298,7 +298,7 @@ func phaseFromHistory(name string, took durationFunc, past []timeline.Switch, of
 }
 
 func newScenario(name string, whole durationFunc, past []timeline.Switch, parts []OutagePhase) OutageScenario {
-	w := OutageScenario{Name: name, Phases: parts, Measured: timeline.TypicalOf(past, whole), Last: findLastOutage(whole, past, parts)}
+	w := OutageScenario{Name: name, Phases: parts, Measured: timeline.ComputeStats(past, whole), Last: findLastOutage(whole, past, parts)}
 	var total timeline.Millis
 	for _, p := range w.Phases {
 		if p.Duration == nil {

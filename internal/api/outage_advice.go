@@ -75,8 +75,8 @@ func (a *advisor) checkSettings(set cluster.Settings, clientPath ClientPath) {
 func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clientPath ClientPath, past []timeline.Switch) {
 	for _, w := range b.Scenarios[:min(1, len(b.Scenarios))] {
 		for _, p := range w.Phases {
-			if p.Duration != nil && p.Name == backlogPhaseName && p.Duration.D() > largeBacklogTime {
-				a.add(p.Duration.D(), "every switch", "the next primary has a large apply backlog (%s): use more applier threads on the replicas (slave_parallel_threads, replica_parallel_workers), or smaller transactions", p.Source)
+			if p.Duration != nil && p.Name == backlogPhaseName && p.Duration.Duration() > largeBacklogTime {
+				a.add(p.Duration.Duration(), "every switch", "the next primary has a large apply backlog (%s): use more applier threads on the replicas (slave_parallel_threads, replica_parallel_workers), or smaller transactions", p.Source)
 			}
 		}
 	}
@@ -84,31 +84,31 @@ func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clien
 	if set.Durability != cluster.Lossless {
 		return
 	}
-	if t := timeline.TypicalOf(past, firstAckDelay); t.Median.D() > slowAck {
-		a.add(t.Median.D(), "the first commits", "a new primary served for %s before a replica acknowledged its first transaction (worst %s): check in `baton history` how long the replicas took to reconnect", timeline.Duration(t.Median.D()), timeline.Duration(t.Worst.D()))
+	if t := timeline.ComputeStats(past, firstAckDelay); t.Median.Duration() > slowAck {
+		a.add(t.Median.Duration(), "the first commits", "a new primary served for %s before a replica acknowledged its first transaction (worst %s): check in `baton history` how long the replicas took to reconnect", timeline.FormatDuration(t.Median.Duration()), timeline.FormatDuration(t.Worst.Duration()))
 	}
 	if h, ok := clientPath.host(b.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {
 		if wait := time.Duration(*h.ServerLimits.AckWait) * time.Microsecond; wait > slowAck {
-			a.add(wait, "every commit", "since the server started, commits have waited %s on average for an acknowledgement; one long replica outage can explain most of that. If the wait is constant, use closer replicas or faster disks (sync_binlog, sync_relay_log)", timeline.Duration(wait))
+			a.add(wait, "every commit", "since the server started, commits have waited %s on average for an acknowledgement; one long replica outage can explain most of that. If the wait is constant, use closer replicas or faster disks (sync_binlog, sync_relay_log)", timeline.FormatDuration(wait))
 		}
 	}
 }
 
 func (a *advisor) checkEndpoints(b OutageEstimate) {
 	for _, r := range b.Endpoints {
-		if r.CacheTTL != nil && r.CacheTTL.D() > longCacheTTL {
-			a.add(r.CacheTTL.D()-longCacheTTL, "clients that use "+r.Name,
-				"the target of %s may be cached by clients for %s: use a shorter TTL", r.Name, r.CacheTTL.D())
+		if r.CacheTTL != nil && r.CacheTTL.Duration() > longCacheTTL {
+			a.add(r.CacheTTL.Duration()-longCacheTTL, "clients that use "+r.Name,
+				"the target of %s may be cached by clients for %s: use a shorter TTL", r.Name, r.CacheTTL.Duration())
 		}
-		if r.UpdateTime.Worst.D() > slowEndpoint {
-			a.add(r.UpdateTime.Worst.D(), "clients that use "+r.Name,
+		if r.UpdateTime.Worst.Duration() > slowEndpoint {
+			a.add(r.UpdateTime.Worst.Duration(), "clients that use "+r.Name,
 				"updating %s took up to %s: check in `baton history` what it waited for", r.Name,
-				r.UpdateTime.Worst.D().Round(time.Millisecond))
+				r.UpdateTime.Worst.Duration().Round(time.Millisecond))
 		} else if c := r.Calls; c != nil {
 			if median := time.Duration(c.Set.Median) * time.Microsecond; median > slowEndpoint {
 				a.add(median, "clients that use "+r.Name,
 					"an update of %s takes %s (median of %d calls), although no switch has been slow yet: check the service behind the endpoint", r.Name,
-					timeline.Duration(median), c.Set.Count)
+					timeline.FormatDuration(median), c.Set.Count)
 			}
 		}
 	}
@@ -136,6 +136,6 @@ func (a *advisor) addLongestPhase(w OutageScenario) {
 		return
 	}
 	longest := slices.MaxFunc(w.Phases, func(x, y OutagePhase) int { return cmp.Compare(*x.Duration, *y.Duration) })
-	a.add(0, "", "if %s, the longest phase is: %s, %s of %s", w.Name, longest.Name, timeline.Duration(longest.Duration.D()),
-		timeline.Duration(w.Total.D()))
+	a.add(0, "", "if %s, the longest phase is: %s, %s of %s", w.Name, longest.Name, timeline.FormatDuration(longest.Duration.Duration()),
+		timeline.FormatDuration(w.Total.Duration()))
 }

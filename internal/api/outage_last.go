@@ -74,7 +74,7 @@ func (p OutagePhase) compareWithEstimate(s timeline.Switch, earlier []timeline.S
 	}
 	switch {
 	case p.fromHistory:
-		if typical := timeline.TypicalOf(earlier, p.measure); typical.Runs > 0 {
+		if typical := timeline.ComputeStats(earlier, p.measure); typical.Runs > 0 {
 			t.Estimated = &typical.Median
 		}
 	case p.Name != backlogPhaseName:

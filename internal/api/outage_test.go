@@ -30,7 +30,7 @@ func recordedFailover(why cluster.Reason, names ...any) timeline.Switch {
 		Milestones: ms, Serving: &at, Took: at}
 	for _, m := range ms {
 		if m.Name == timeline.Fenced {
-			s.Changes = []timeline.Change{{RecordSight: timeline.RecordSight{Phase: cluster.PhaseElecting}, At: m.At}}
+			s.Changes = []timeline.Change{{RecordSummary: timeline.RecordSummary{Phase: cluster.PhaseElecting}, At: m.At}}
 		}
 	}
 	return s
@@ -51,15 +51,15 @@ func findScenario(t *testing.T, b api.OutageEstimate, name string) api.OutageSce
 // failovers, and past switchovers for the phases that both have in common.
 func TestEstimateOutage_SumsKnownPhases(t *testing.T) {
 	ms, at := buildMilestones(timeline.Accepted, 0, timeline.Drained, 10, timeline.Applied, 5, timeline.Chosen, 10,
-		timeline.Promoted, 30, timeline.GateOpen, 4, timeline.Addressed, 6)
+		timeline.Promoted, 30, timeline.GateOpen, 4, timeline.AddressBound, 6)
 	planned := timeline.Switch{Kind: timeline.Switchover, Epoch: 8, Ended: true, To: "db2",
 		Milestones: ms, Serving: &at, Took: at,
 		Spans: []timeline.Span{{Node: "db2", Step: "endpoint dns", Took: millis(700), Outcome: timeline.OK}}}
 	past := []timeline.Switch{
 		planned,
-		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 15, timeline.Promised, 20,
+		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 15, timeline.PromisesReceived, 20,
 			timeline.Chosen, 10, timeline.GateOpen, 40),
-		recordedFailover(cluster.PrimaryHung, timeline.Confirmed, 1005, timeline.Fenced, 45, timeline.Promised, 20,
+		recordedFailover(cluster.PrimaryHung, timeline.Confirmed, 1005, timeline.Fenced, 45, timeline.PromisesReceived, 20,
 			timeline.Chosen, 10, timeline.GateOpen, 40),
 	}
 
@@ -74,8 +74,8 @@ func TestEstimateOutage_SumsKnownPhases(t *testing.T) {
 		api.ScenarioSwitchover:                    millis(10 + 15 + 30 + 10),
 	} {
 		w := findScenario(t, b, name)
-		if w.Total == nil || w.Total.D().Round(time.Millisecond) != want.D() {
-			t.Errorf("%s: %+v, want a total of %s", name, w, want.D())
+		if w.Total == nil || w.Total.Duration().Round(time.Millisecond) != want.Duration() {
+			t.Errorf("%s: %+v, want a total of %s", name, w, want.Duration())
 		}
 	}
 
@@ -93,7 +93,7 @@ func TestEstimateOutage_SumsKnownPhases(t *testing.T) {
 	}
 	if len(b.Advice) != 3 || !strings.HasSuffix(b.Advice[2].Text,
 		"the longest phase is: wait for the lease to expire, 778 ms of 878 ms") ||
-		!strings.Contains(b.Advice[0].Text, "cached by clients for 1m0s") || b.Advice[0].Saves.D() != 55*time.Second ||
+		!strings.Contains(b.Advice[0].Text, "cached by clients for 1m0s") || b.Advice[0].Saves.Duration() != 55*time.Second ||
 		!strings.Contains(b.Advice[1].Text, "updating dns took up to 700ms") {
 		t.Errorf("the advice is %+v", b.Advice)
 	}
@@ -107,7 +107,7 @@ func TestEstimateOutage_LeavesUnknownPhasesEmpty(t *testing.T) {
 	b := api.EstimateOutage(s, nil, api.ClientPath{})
 	for _, w := range b.Scenarios {
 		if w.Total != nil {
-			t.Errorf("%s has a total of %s, want unknown", w.Name, w.Total.D())
+			t.Errorf("%s has a total of %s, want unknown", w.Name, w.Total.Duration())
 		}
 	}
 

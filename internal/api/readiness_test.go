@@ -48,7 +48,7 @@ func TestStatus_OutageOfBlockedElectionKeepsGrowing(t *testing.T) {
 	s.LastSwitch = new(api.SummarizeSwitch(timeline.Switch{Epoch: 8, Kind: timeline.Failover, From: "db1",
 		At:      s.Wall.Add(-26 * time.Second).UTC().Format(time.RFC3339Nano),
 		Stopped: new(timeline.Millis(-time.Second)), Took: timeline.Millis(1130 * time.Millisecond)}))
-	if got := api.NewStatus(s).LastSwitch; !got.Ongoing || got.Took.D() != 27*time.Second {
+	if got := api.NewStatus(s).LastSwitch; !got.Ongoing || got.Took.Duration() != 27*time.Second {
 		t.Errorf("after 27 s without a primary: %+v", got)
 	}
 

@@ -146,7 +146,7 @@ func (s *Server) readHistory(ctx context.Context) ([]timeline.Switch, error) {
 		return nil, &Error{Status: http.StatusServiceUnavailable,
 			Message: fmt.Sprintf("read the history from the store: %v", err)}
 	}
-	return timeline.Switches(parts), nil
+	return timeline.GroupSwitches(parts), nil
 }
 
 // History returns all recorded switches, oldest first.

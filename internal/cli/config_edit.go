@@ -230,7 +230,7 @@ func newConfigHistoryCommand(e *Env) *cobra.Command {
 				return
 			}
 			for _, v := range all {
-				fmt.Fprintf(b, "version %d  %s  %s  %s\n", v.Version, timeline.Moment(v.At), OrDash(v.By), OrDash(v.Why))
+				fmt.Fprintf(b, "version %d  %s  %s  %s\n", v.Version, timeline.FormatTimestamp(v.At), OrDash(v.By), OrDash(v.Why))
 				for _, c := range v.Changes {
 					fmt.Fprintf(b, "    %s\n", Printable(c))
 				}

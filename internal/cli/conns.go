@@ -32,7 +32,7 @@ func printConnectionTable(b *strings.Builder, l api.ConnectionTable) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "CLIENT\tADDRESS\tNODE\tKNOWN FOR")
 		for _, c := range l.Connections {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", Printable(c.Client), Printable(c.Address), l.Node, c.Age.D().Round(time.Second))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", Printable(c.Client), Printable(c.Address), l.Node, c.Age.Duration().Round(time.Second))
 		}
 		w.Flush()
 		fmt.Fprintln(b)
@@ -42,7 +42,7 @@ func printConnectionTable(b *strings.Builder, l api.ConnectionTable) {
 		fmt.Fprintln(b, "this node knows no client connections")
 	} else {
 		fmt.Fprintf(b, "%d connections on %s, as of %s ago\n", len(l.Connections), l.Node,
-			l.Age.D().Round(100*time.Millisecond))
+			l.Age.Duration().Round(100*time.Millisecond))
 	}
 
 	if l.Untracked > 0 {

@@ -61,7 +61,7 @@ func (e *Env) printOutageEstimate(b *strings.Builder, x api.OutageEstimate, all 
 		e.printTitle(b, "Recent switches")
 		t := NewTable(b)
 		for _, l := range x.RecentSwitches {
-			fmt.Fprintf(t, "  epoch %d\t%s\t%s\t%s\n", l.Epoch, l.Kind, timeline.Duration(l.Took.D()), l.Reason)
+			fmt.Fprintf(t, "  epoch %d\t%s\t%s\t%s\n", l.Epoch, l.Kind, timeline.FormatDuration(l.Took.Duration()), l.Reason)
 		}
 		t.Flush()
 	}
@@ -79,7 +79,7 @@ func adviceText(a api.Advice) string {
 	if a.Saves == 0 {
 		return Printable(a.Text)
 	}
-	text := "up to " + config.FormatDuration(a.Saves.D().Round(time.Millisecond))
+	text := "up to " + config.FormatDuration(a.Saves.Duration().Round(time.Millisecond))
 	if a.AppliesTo != "" {
 		text += " (" + a.AppliesTo + ")"
 	}
@@ -103,7 +103,7 @@ func (e *Env) printScenario(b *strings.Builder, w api.OutageScenario) {
 
 	t.Flush()
 	if w.Measured.Runs > 0 {
-		fmt.Fprintf(b, "  measured %s, %s\n", timeline.Duration(w.Measured.Median.D()), measuredText(w.Measured))
+		fmt.Fprintf(b, "  measured %s, %s\n", timeline.FormatDuration(w.Measured.Median.Duration()), measuredText(w.Measured))
 	}
 	if w.Last != nil {
 		fmt.Fprintf(b, "  last time, epoch %d: %s\n", w.Last.Epoch, lastOutageText(*w.Last))
@@ -112,7 +112,7 @@ func (e *Env) printScenario(b *strings.Builder, w api.OutageScenario) {
 
 // lastOutageText describes how much the last outage differed from its estimate.
 func lastOutageText(l api.LastOutage) string {
-	text := timeline.Duration(l.Took.D())
+	text := timeline.FormatDuration(l.Took.Duration())
 	switch compared := slices.ContainsFunc(l.Phases, func(t api.PhaseComparison) bool { _, ok := t.Deviation(); return ok }); {
 	case !compared:
 		return text + ", the first of its kind, so there was no estimate"
@@ -125,8 +125,8 @@ func lastOutageText(l api.LastOutage) string {
 	if off < 0 {
 		direction, off = "shorter", -off
 	}
-	return fmt.Sprintf("%s; largest deviation: %s, estimated %s, %s %s", text, l.LargestDeviation, timeline.Duration(then.Estimated.D()),
-		timeline.Duration(off.D()), direction)
+	return fmt.Sprintf("%s; largest deviation: %s, estimated %s, %s %s", text, l.LargestDeviation, timeline.FormatDuration(then.Estimated.Duration()),
+		timeline.FormatDuration(off.Duration()), direction)
 }
 
 // printClientDelays prints the additional delays of some clients. Long delays are rounded to
@@ -139,8 +139,8 @@ func (e *Env) printClientDelays(b *strings.Builder, all []api.OutagePhase) {
 	t := NewTable(b)
 	for _, p := range all {
 		takes := durationOrUnknown(p.Duration)
-		if p.Duration != nil && p.Duration.D() >= 10*time.Second {
-			takes = config.FormatDuration(p.Duration.D().Round(time.Second))
+		if p.Duration != nil && p.Duration.Duration() >= 10*time.Second {
+			takes = config.FormatDuration(p.Duration.Duration().Round(time.Second))
 		}
 		fmt.Fprintf(t, "  %s\t%s\t%s\n", p.Name, takes, Printable(phaseSourceText(p)))
 	}
@@ -156,10 +156,10 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 	for _, r := range endpoints {
 		delay := "not known: no update in the history"
 		if r.UpdateTime.Runs > 0 {
-			delay = fmt.Sprintf("%s (%s)", timeline.Duration(r.UpdateTime.Median.D()), measuredText(r.UpdateTime))
+			delay = fmt.Sprintf("%s (%s)", timeline.FormatDuration(r.UpdateTime.Median.Duration()), measuredText(r.UpdateTime))
 		}
 		if r.CacheTTL != nil {
-			delay += fmt.Sprintf(", plus up to %s until cached answers expire", config.FormatDuration(r.CacheTTL.D().Round(time.Millisecond)))
+			delay += fmt.Sprintf(", plus up to %s until cached answers expire", config.FormatDuration(r.CacheTTL.Duration().Round(time.Millisecond)))
 		}
 		if r.Calls != nil {
 			delay += "; " + endpointCallsText(*r.Calls)
@@ -176,7 +176,7 @@ func endpointCallsText(c convergence.EndpointLatency) string {
 		if d.Count == 0 {
 			return ""
 		}
-		micros := func(n int64) string { return timeline.Duration(time.Duration(n) * time.Microsecond) }
+		micros := func(n int64) string { return timeline.FormatDuration(time.Duration(n) * time.Microsecond) }
 		text := fmt.Sprintf("%s %s (worst %s of %d", what, micros(d.Median), micros(d.Worst), d.Count)
 		if d.Failed > 0 {
 			text += fmt.Sprintf(", %d failed", d.Failed)
@@ -201,34 +201,34 @@ func scenarioTotalText(w api.OutageScenario) string {
 		var known time.Duration
 		for _, p := range w.Phases {
 			if p.Duration != nil {
-				known += p.Duration.D()
+				known += p.Duration.Duration()
 			}
 		}
 		if known == 0 {
 			return "not known"
 		}
-		return fmt.Sprintf("at least %s; some phases are unknown", timeline.Duration(known))
+		return fmt.Sprintf("at least %s; some phases are unknown", timeline.FormatDuration(known))
 	}
-	return "about " + timeline.Duration(w.Total.D())
+	return "about " + timeline.FormatDuration(w.Total.Duration())
 }
 
 func durationOrUnknown(m *timeline.Millis) string {
 	if m == nil {
 		return "?"
 	}
-	return timeline.Duration(m.D())
+	return timeline.FormatDuration(m.Duration())
 }
 
 func phaseSourceText(p api.OutagePhase) string {
 	if p.Worst != nil {
-		return fmt.Sprintf("%s (worst %s)", p.Source, timeline.Duration(p.Worst.D()))
+		return fmt.Sprintf("%s (worst %s)", p.Source, timeline.FormatDuration(p.Worst.Duration()))
 	}
 	return p.Source
 }
 
-func measuredText(t timeline.Typical) string {
+func measuredText(t timeline.DurationStats) string {
 	if t.Runs == 1 {
 		return "the only occurrence in the history"
 	}
-	return fmt.Sprintf("the median of %d in the history, worst %s", t.Runs, timeline.Duration(t.Worst.D()))
+	return fmt.Sprintf("the median of %d in the history, worst %s", t.Runs, timeline.FormatDuration(t.Worst.Duration()))
 }

@@ -37,7 +37,7 @@ type DrillOptions struct {
 
 // DrillReport is the result of a drill. Its JSON encoding is the output of -o json.
 type DrillReport interface {
-	Text(timeline.Text) string
+	Text(timeline.TextRenderer) string
 	HTML() ([]byte, error)
 	Failed() bool // the state from before the drill was not restored
 }

@@ -67,7 +67,7 @@ func (e *Env) printVerdict(b *strings.Builder, x api.Explanation) {
 	}
 	e.printTitle(b, title)
 	if v := x.Verdict; v.Reason != "" {
-		printItem(b, "because", timeline.Because(v.Reason, v.Detail))
+		printItem(b, "because", timeline.FormatReason(v.Reason, v.Detail))
 	} else if x.Primary != "" {
 		printItem(b, "because", "nothing is wrong with "+string(x.Primary))
 	}
@@ -100,7 +100,7 @@ func (e *Env) printFailoverForecast(b *strings.Builder, x api.Explanation) {
 	}
 
 	if g.Blocked != nil && x.Readiness == nil { // an agent of an earlier version
-		printItem(b, "because", timeline.Because(g.Blocked.Reason, g.Blocked.Detail))
+		printItem(b, "because", timeline.FormatReason(g.Blocked.Reason, g.Blocked.Detail))
 	}
 	printRejected(b, g.Rejected, "")
 	if g.Blocked == nil && g.Held == nil {
@@ -138,7 +138,7 @@ func (e *Env) printSwitchoverForecast(b *strings.Builder, x api.Explanation) {
 func printRejected(b *strings.Builder, passed []api.RejectedCandidate, eligibleSuffix string) {
 	var all []string
 	for _, a := range passed {
-		text := fmt.Sprintf("%s: %s", a.Node, timeline.Because(a.Reason, a.Detail))
+		text := fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail))
 		if a.Eligible {
 			text += eligibleSuffix
 		}
@@ -151,7 +151,7 @@ func printRejected(b *strings.Builder, passed []api.RejectedCandidate, eligibleS
 func estimateText(t api.DurationEstimate, kind cluster.RequestKind) string {
 	var parts []string
 	if t.Lease > 0 {
-		parts = append(parts, fmt.Sprintf("at most %s until the lease expires", timeline.Duration(t.Lease.D())))
+		parts = append(parts, fmt.Sprintf("at most %s until the lease expires", timeline.FormatDuration(t.Lease.Duration())))
 	}
 	if h := t.History; h.Runs == 0 {
 		parts = append(parts, fmt.Sprintf("the duration of the switch itself is unknown: the history has no %s", kind))
@@ -161,7 +161,7 @@ func estimateText(t api.DurationEstimate, kind cluster.RequestKind) string {
 			then = "then "
 		}
 		parts = append(parts, fmt.Sprintf("%s%s, the median of %s in the history (worst %s)", then,
-			timeline.Duration(h.Median.D()), pluralize(h.Runs, string(kind)), timeline.Duration(h.Worst.D())))
+			timeline.FormatDuration(h.Median.Duration()), pluralize(h.Runs, string(kind)), timeline.FormatDuration(h.Worst.Duration())))
 	}
 
 	switch {
@@ -170,12 +170,12 @@ func estimateText(t api.DurationEstimate, kind cluster.RequestKind) string {
 		parts = append(parts, fmt.Sprintf("and %d transactions to apply, at an unknown rate", t.Backlog))
 	default:
 		parts = append(parts, fmt.Sprintf("and about %s to apply %d transactions at the recent rate",
-			timeline.Duration(t.Apply.D().Round(time.Millisecond)), t.Backlog))
+			timeline.FormatDuration(t.Apply.Duration().Round(time.Millisecond)), t.Backlog))
 	}
 
 	text := strings.Join(parts, ", ")
 	if t.Total != nil && len(parts) > 1 {
-		text = fmt.Sprintf("about %s: %s", timeline.Duration(t.Total.D()), text)
+		text = fmt.Sprintf("about %s: %s", timeline.FormatDuration(t.Total.Duration()), text)
 	}
 	return text
 }

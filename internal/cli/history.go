@@ -82,10 +82,10 @@ func pickSwitch(ctx context.Context, c *api.Client, arg string) (timeline.Switch
 func (e *Env) showSwitch(s timeline.Switch, svg string) error {
 	switch {
 	case svg == "-":
-		return timeline.SVG(e.Out, s)
+		return timeline.WriteSVG(e.Out, s)
 	case svg != "":
 		var b bytes.Buffer
-		if err := timeline.SVG(&b, s); err != nil {
+		if err := timeline.WriteSVG(&b, s); err != nil {
 			return err
 		}
 		if err := os.WriteFile(svg, b.Bytes(), 0o644); err != nil {

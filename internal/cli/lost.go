@@ -73,9 +73,9 @@ func printLostReports(b *strings.Builder, all []api.LostReport) {
 		}
 		changed := "?"
 		if l.Comparison != nil {
-			changed = fmt.Sprintf("%d rows (at %s)", l.Comparison.Changed, timeline.Moment(l.Comparison.At))
+			changed = fmt.Sprintf("%d rows (at %s)", l.Comparison.Changed, timeline.FormatTimestamp(l.Comparison.At))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, timeline.Moment(l.At), OrDash(string(l.Primary)),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, timeline.FormatTimestamp(l.At), OrDash(string(l.Primary)),
 			l.Headline, l.Acknowledged, changed, Printable(rewind), Printable(l.Directory))
 	}
 

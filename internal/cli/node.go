@@ -30,7 +30,7 @@ func newNodeCommand(e *Env) *cobra.Command {
 		for _, n := range all {
 			state := string(n.State)
 			if n.Expires != "" {
-				state += ", until " + timeline.Moment(n.Expires)
+				state += ", until " + timeline.FormatTimestamp(n.Expires)
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", n.Name, n.Role, n.Address, OrDash(n.Site), state)
 		}
@@ -154,7 +154,7 @@ func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n nodeAddF
 	}
 
 	return e.printResult(invitation, func(b *strings.Builder) {
-		fmt.Fprintf(b, "%s may join %s until %s. ", node.Name, st.Cluster, timeline.Moment(invitation.Expires))
+		fmt.Fprintf(b, "%s may join %s until %s. ", node.Name, st.Cluster, timeline.FormatTimestamp(invitation.Expires))
 		if n.file != "" {
 			fmt.Fprintf(b, "Copy %s to %s, and run there as root:\n\n", n.file, node.Address)
 		} else {

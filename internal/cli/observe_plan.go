@@ -29,22 +29,22 @@ func observePlanLines(w api.ObserveModePlan) []labeledLine {
 	if b := w.Bootstrap; b != nil {
 		switch {
 		case b.Primary != "":
-			add("would", "take over the cluster with %s as primary: %s", b.Primary, timeline.Because(b.Reason, b.Detail))
+			add("would", "take over the cluster with %s as primary: %s", b.Primary, timeline.FormatReason(b.Reason, b.Detail))
 		case b.NeedsElection:
-			add("would", "take over the cluster and elect a primary: %s", timeline.Because(b.Reason, b.Detail))
+			add("would", "take over the cluster and elect a primary: %s", timeline.FormatReason(b.Reason, b.Detail))
 		default:
-			add("would not", "take over the cluster: %s", timeline.Because(b.Reason, b.Detail))
+			add("would not", "take over the cluster: %s", timeline.FormatReason(b.Reason, b.Detail))
 		}
 	}
 
 	switch {
 	case w.Failover != nil:
-		add("would", "%s: %s", promotionText("fail over", *w.Failover), timeline.Because(w.Reason, w.Detail))
+		add("would", "%s: %s", promotionText("fail over", *w.Failover), timeline.FormatReason(w.Reason, w.Detail))
 		lines = append(lines, rejectedLines(*w.Failover)...)
 	case w.Changes:
-		add("would", "change the record: %s", timeline.Because(w.Reason, w.Detail))
+		add("would", "change the record: %s", timeline.FormatReason(w.Reason, w.Detail))
 	case w.Reason != cluster.NoReason && w.Primary != "":
-		add("would not", "fail over: %s", timeline.Because(w.Reason, w.Detail))
+		add("would not", "fail over: %s", timeline.FormatReason(w.Reason, w.Detail))
 	case w.Primary != "":
 		add("would not", "change the primary: it is healthy")
 	}
@@ -71,7 +71,7 @@ func promotionText(verb string, p api.SwitchPlan) string {
 func rejectedLines(p api.SwitchPlan) []labeledLine {
 	var lines []labeledLine
 	for _, a := range p.Rejected {
-		lines = append(lines, labeledLine{"not to", Printable(fmt.Sprintf("%s: %s", a.Node, timeline.Because(a.Reason, a.Detail)))})
+		lines = append(lines, labeledLine{"not to", Printable(fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail)))})
 	}
 	return lines
 }

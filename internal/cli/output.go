@@ -18,8 +18,8 @@ func (e *Env) JSON() bool { return e.output == "json" }
 func (e *Env) useColor() bool { return e.IsTerminal && !e.noColor }
 
 // timelineStyle returns the text style for timelines on this terminal.
-func (e *Env) timelineStyle() timeline.Text {
-	t := timeline.Text{Color: e.useColor()}
+func (e *Env) timelineStyle() timeline.TextRenderer {
+	t := timeline.TextRenderer{Color: e.useColor()}
 	if e.IsTerminal {
 		t.Width, t.Unicode = e.width(), e.utf8 && !e.noColor
 	}
@@ -83,7 +83,7 @@ func (e *Env) colorize(color, text string) string {
 
 // Printable removes terminal control characters from s. Much of the output comes from servers'
 // error messages.
-func Printable(s string) string { return timeline.Clean(s) }
+func Printable(s string) string { return timeline.Sanitize(s) }
 
 // OrDash returns the printable form of s, or "-" if it is empty.
 func OrDash(s string) string { return cmp.Or(Printable(s), "-") }

@@ -54,7 +54,7 @@ if there is no primary then, and for five minutes after, it is not done.`
 		w := NewTable(b)
 		fmt.Fprintln(w, "AT\tWHAT\tBY\tWHY\tID")
 		for _, p := range all {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", timeline.Moment(p.At),
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", timeline.FormatTimestamp(p.At),
 				strings.TrimSpace(fmt.Sprintf("%s %s%s", p.Kind, p.Node, p.To)), OrDash(p.By), OrDash(p.Why), p.ID)
 		}
 		w.Flush() // writing to a strings.Builder cannot fail

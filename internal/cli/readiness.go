@@ -31,7 +31,7 @@ func readinessLines(r *cluster.Readiness) []string {
 
 	lines := []string{Printable(verdict)}
 	for _, why := range r.Reasons {
-		text := timeline.Because(why.Reason, why.Detail)
+		text := timeline.FormatReason(why.Reason, why.Detail)
 		if why.Node != "" {
 			text = fmt.Sprintf("%s, %s", why.Node, text)
 		}

@@ -191,9 +191,9 @@ func failoverHistory() []timeline.NodePart {
 		{190, 13, cluster.PhaseSteady, "db1", cluster.EpochBegan},
 	} {
 		now = c.at
-		nodes["db1"].Swapped(rec(c.phase, c.primary), c.rev, c.why, "")
+		nodes["db1"].RecordSwap(rec(c.phase, c.primary), c.rev, c.why, "")
 		now += 2
-		nodes["db2"].Saw(rec(c.phase, c.primary), c.rev)
+		nodes["db2"].ObserveRecord(rec(c.phase, c.primary), c.rev)
 		if c.phase == cluster.PhasePromoting {
 			gate := nodes["db1"].Begin(timeline.StepOpenGate, "")
 			now += 40
@@ -201,5 +201,5 @@ func failoverHistory() []timeline.NodePart {
 		}
 	}
 
-	return append(nodes["db1"].Unsaved(), nodes["db2"].Unsaved()...)
+	return append(nodes["db1"].UnsavedParts(), nodes["db2"].UnsavedParts()...)
 }

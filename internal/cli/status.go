@@ -96,7 +96,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		}
 	}
 
-	line("reason", timeline.Because(st.Reason, st.Detail))
+	line("reason", timeline.FormatReason(st.Reason, st.Detail))
 	line("lease", leaseText(st))
 	line("writes", acksText(st))
 	line("store", storeText(st.Store))
@@ -109,17 +109,17 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		label = ""
 	}
 	if p := st.Paused; p != nil {
-		line("paused", e.colorize(yellow, Printable(fmt.Sprintf("by %s at %s: %s", p.By, timeline.Moment(p.At),
+		line("paused", e.colorize(yellow, Printable(fmt.Sprintf("by %s at %s: %s", p.By, timeline.FormatTimestamp(p.At),
 			cmp.Or(p.Why, "no reason given")))))
 	}
 	for _, m := range st.Maintenance {
 		line("maintained", e.colorize(yellow, Printable(
-			fmt.Sprintf("%s, by %s at %s: %s", m.Node, m.By, timeline.Moment(m.At), cmp.Or(m.Why, "no reason given")))))
+			fmt.Sprintf("%s, by %s at %s: %s", m.Node, m.By, timeline.FormatTimestamp(m.At), cmp.Or(m.Why, "no reason given")))))
 	}
 	if j := st.Rejoin; j != nil {
 		text := j.Rejoin.String()
 		if j.At != "" { // an automatic rejoin has no request time
-			text += " at " + timeline.Moment(j.At)
+			text += " at " + timeline.FormatTimestamp(j.At)
 		}
 		line("rejoin", Printable(text+": "+cmp.Or(j.Progress, "not started")))
 	}
@@ -148,7 +148,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		line("waits for", waitText(waiting))
 	}
 	if st.Verdict != nil && (st.HasRecord || st.ObservePlan == nil) { // the observe mode plan already includes the verdict
-		line("no action", timeline.Because(st.Verdict.Reason, st.Verdict.Detail))
+		line("no action", timeline.FormatReason(st.Verdict.Reason, st.Verdict.Detail))
 	}
 	for _, q := range st.Requests {
 		line("asked", requestText(q))
@@ -161,11 +161,11 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 func switchText(l api.SwitchSummary) string {
 	if l.Ongoing {
 		return fmt.Sprintf("%s from %s since %s, %s without writes so far (%s); baton history %d", l.Kind, l.From,
-			timeline.Moment(l.At), timeline.Duration(l.Took.D()), l.Reason, l.Epoch)
+			timeline.FormatTimestamp(l.At), timeline.FormatDuration(l.Took.Duration()), l.Reason, l.Epoch)
 	}
-	text := fmt.Sprintf("%s to %s at %s", l.Kind, l.To, timeline.Moment(l.At))
+	text := fmt.Sprintf("%s to %s at %s", l.Kind, l.To, timeline.FormatTimestamp(l.At))
 	if l.Kind != timeline.Bootstrap {
-		text += fmt.Sprintf(", %s without writes (%s)", timeline.Duration(l.Took.D()), l.Reason)
+		text += fmt.Sprintf(", %s without writes (%s)", timeline.FormatDuration(l.Took.Duration()), l.Reason)
 	}
 	return text + fmt.Sprintf("; baton history %d", l.Epoch)
 }
@@ -209,7 +209,7 @@ func storeText(s api.StoreStatus) string {
 }
 
 func waitText(w api.WaitCondition) string {
-	text := timeline.Because(w.For, w.Detail)
+	text := timeline.FormatReason(w.For, w.Detail)
 	if w.Node != "" {
 		return string(w.Node) + ", " + text
 	}
@@ -336,7 +336,7 @@ func agentText(r api.NodeStatus) string {
 	if r.AgentAgeMS == nil {
 		return "never seen"
 	}
-	return timeline.Duration(time.Duration(*r.AgentAgeMS)*time.Millisecond) + " ago"
+	return timeline.FormatDuration(time.Duration(*r.AgentAgeMS)*time.Millisecond) + " ago"
 }
 
 // printProblems lists each node's problems that need the operator's attention.
@@ -371,7 +371,7 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 		}
 		add("its server is unreachable from ", api.JoinNames(r.Unreachable))
 		for _, c := range r.Conditions {
-			add("", timeline.Because(c.Reason, c.Detail))
+			add("", timeline.FormatReason(c.Reason, c.Detail))
 		}
 	}
 

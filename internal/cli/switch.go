@@ -146,7 +146,7 @@ func (e *Env) printRequestResult(s api.RequestState, kind cluster.RequestKind) e
 	case api.Refused:
 		return exitErrorf(exitRefused, "the cluster refused the %s: %s", kind, OrDash(s.Detail))
 	case api.Failed:
-		return exitErrorf(exitFailed, "the %s failed: %s", kind, timeline.Because(s.Reason, s.Detail))
+		return exitErrorf(exitFailed, "the %s failed: %s", kind, timeline.FormatReason(s.Reason, s.Detail))
 	}
 
 	if e.JSON() {
@@ -224,7 +224,7 @@ func resolveCandidate(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (
 		return "", plan.Refused
 	case to == "" || to == plan.Candidate:
 		if b := plan.Blocked; b != nil {
-			return "", "no node could take over: " + timeline.Because(b.Reason, b.Detail)
+			return "", "no node could take over: " + timeline.FormatReason(b.Reason, b.Detail)
 		}
 		if plan.Candidate == "" {
 			return "", "no node could take over"
@@ -239,7 +239,7 @@ func resolveCandidate(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (
 			return to, ""
 		}
 		if a.Node == to {
-			return "", fmt.Sprintf("%s cannot be promoted, %s", to, timeline.Because(a.Reason, a.Detail))
+			return "", fmt.Sprintf("%s cannot be promoted, %s", to, timeline.FormatReason(a.Reason, a.Detail))
 		}
 	}
 	if plan.Blocked != nil && slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Name == to && r.Role == cluster.DataRole }) {
@@ -277,7 +277,7 @@ func printSwitchPlan(b *strings.Builder, p dryRunResult) {
 			if a.Eligible {
 				possible = "yes"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\n", a.Node, timeline.Because(a.Reason, a.Detail), possible)
+			fmt.Fprintf(w, "%s\t%s\t%s\n", a.Node, timeline.FormatReason(a.Reason, a.Detail), possible)
 		}
 
 		w.Flush()

@@ -32,12 +32,12 @@ token the cluster keeps a hash alone.
 		for _, t := range all {
 			until := "revoked"
 			if t.Expires != "" {
-				until = timeline.Moment(t.Expires)
+				until = timeline.FormatTimestamp(t.Expires)
 			}
 			if t.Expired {
 				until += ", expired"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", t.Name, t.Role, OrDash(t.By), timeline.Moment(t.Created), until)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", t.Name, t.Role, OrDash(t.By), timeline.FormatTimestamp(t.Created), until)
 		}
 		w.Flush() // writing to a strings.Builder cannot fail
 	})
@@ -122,7 +122,7 @@ thousand.`,
 				if a.Who.From != "" {
 					from = a.Who.From + " to " + a.Node
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", timeline.Moment(a.At), OrDash(a.Who.Name), Printable(from),
+				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", timeline.FormatTimestamp(a.At), OrDash(a.Who.Name), Printable(from),
 					Printable(a.What), OrDash(strings.TrimSpace(a.Result+" "+a.Detail)), OrDash(a.Why))
 			}
 			w.Flush() // writing to a strings.Builder cannot fail

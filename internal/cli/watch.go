@@ -44,7 +44,7 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 	if e.JSON() {
 		err = e.PrintJSONLine(st)
 	} else {
-		err = e.printText(fmt.Sprintf("%s %s: %s, epoch %d\n", timeline.Moment(st.At), st.Cluster, st.Headline(), st.Epoch))
+		err = e.printText(fmt.Sprintf("%s %s: %s, epoch %d\n", timeline.FormatTimestamp(st.At), st.Cluster, st.Headline(), st.Epoch))
 	}
 
 	for err == nil {
@@ -55,7 +55,7 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 		if e.JSON() {
 			err = e.PrintJSONLine(event)
 		} else {
-			err = e.printText(fmt.Sprintf("%s %s\n", timeline.Moment(event.At), eventText(event)))
+			err = e.printText(fmt.Sprintf("%s %s\n", timeline.FormatTimestamp(event.At), eventText(event)))
 		}
 	}
 	return err
@@ -75,19 +75,19 @@ func eventText(ev api.Event) string {
 		if ev.Paused {
 			text += ", paused"
 		}
-		return text + ", by " + OrDash(string(r.By)) + ", " + timeline.Because(r.Reason, r.Detail)
+		return text + ", by " + OrDash(string(r.By)) + ", " + timeline.FormatReason(r.Reason, r.Detail)
 
 	case ev.Condition != nil && ev.Kind == api.ConditionEnded:
-		return fmt.Sprintf("%s: resolved: %s", ev.Node, timeline.Because(ev.Condition.Reason, ""))
+		return fmt.Sprintf("%s: resolved: %s", ev.Node, timeline.FormatReason(ev.Condition.Reason, ""))
 	case ev.Condition != nil:
-		return fmt.Sprintf("%s: %s", ev.Node, timeline.Because(ev.Condition.Reason, ev.Condition.Detail))
+		return fmt.Sprintf("%s: %s", ev.Node, timeline.FormatReason(ev.Condition.Reason, ev.Condition.Detail))
 	case ev.Verdict != nil && ev.Verdict.Reason == cluster.NoReason:
 		return "no action is blocked any more"
 	case ev.Verdict != nil:
-		return "no action: " + timeline.Because(ev.Verdict.Reason, ev.Verdict.Detail)
+		return "no action: " + timeline.FormatReason(ev.Verdict.Reason, ev.Verdict.Detail)
 	case ev.Request != nil:
 		return fmt.Sprintf("request %s %s%s", ev.Request.ID, ev.Request.Status,
-			prefixIfNotEmpty(": ", timeline.Because(ev.Request.Reason, ev.Request.Detail)))
+			prefixIfNotEmpty(": ", timeline.FormatReason(ev.Request.Reason, ev.Request.Detail)))
 	}
 
 	return string(ev.Kind)

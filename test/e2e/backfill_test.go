@@ -26,7 +26,7 @@ func TestWhatOnlyTheDeadPrimaryHadIsBroughtOver(t *testing.T) {
 		t.Run(flavor, func(t *testing.T) {
 			l := up(t, lab.Options{Async: true, Flavor: flavor})
 			v, f := dieAhead(t, l, "")
-			if v.Lost != 0 || !f.Known || f.Left != 0 || f.Brought < ahead {
+			if v.Lost != 0 || !f.Known || f.Missing != 0 || f.Recovered < ahead {
 				t.Errorf("%d acknowledged writes are lost (%v); the history says: %s", v.Lost, v.LostSample, f)
 			}
 			ctx := inTime(t)
@@ -59,7 +59,7 @@ func TestWhatIsNotBroughtOverIsToldOf(t *testing.T) {
 		} {
 			t.Run(flavor+" "+name, func(t *testing.T) {
 				v, f := dieAhead(t, up(t, lab.Options{Async: true, Flavor: flavor, BackFill: how.budget}), how.also)
-				if v.Lost == 0 || f.Known && uint64(v.Lost) > f.Left {
+				if v.Lost == 0 || f.Known && uint64(v.Lost) > f.Missing {
 					t.Errorf("%d acknowledged writes are lost; the history says: %s", v.Lost, f)
 				}
 			})

@@ -51,7 +51,7 @@ func TestTheDoctorReadsEveryHost(t *testing.T) {
 	t.Cleanup(func() { heed("0") })
 	now := doctorOf(ctx, t, l, asked)
 	if len(now.Advice) == 0 || !strings.Contains(now.Advice[0].Text, "are ignored on "+deaf) ||
-		now.Advice[0].Saves.D().Seconds() != 53 {
+		now.Advice[0].Saves.Duration().Seconds() != 53 {
 		t.Errorf("what costs most is %+v", now.Advice)
 	}
 }

@@ -54,7 +54,7 @@ func TestADrillShowsWhatAnApplicationLivesThrough(t *testing.T) {
 			if wrong := json.Unmarshal(out, &r); err != nil || wrong != nil {
 				t.Fatalf("%v, %v: %s", complaintOf(err), wrong, out)
 			}
-			t.Log(r.Text(timeline.Text{}))
+			t.Log(r.Text(timeline.TextRenderer{}))
 			checkDrill(t, r, old)
 			text, err := os.ReadFile(html)
 			if err != nil || !bytes.Contains(text, []byte("<svg")) || !bytes.Contains(text, []byte("app@10.77.")) {

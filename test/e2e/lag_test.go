@@ -59,7 +59,7 @@ func awaitLag(t *testing.T, l *lab.Lab, nodes []string, replica string, transact
 		reports[string(st.Node)] = report
 		probes := uint64(4 * (actual + lagTolerance).Seconds()) // the agent's write probes are transactions, too
 		if *row.Behind < uint64(transactions) || *row.Behind > uint64(transactions)+probes ||
-			row.Lag.D() < 2*lagTolerance || (actual-row.Lag.D()).Abs() > lagTolerance {
+			row.Lag.Duration() < 2*lagTolerance || (actual-row.Lag.Duration()).Abs() > lagTolerance {
 			return errors.New(report)
 		}
 		return nil

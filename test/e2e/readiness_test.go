@@ -107,7 +107,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 
 		const outage = 5 * time.Second
 		must(t, waitStatus(ctx, l, "the outage keeps growing", []string{first, second}, func(st api.Status) error {
-			if last := st.LastSwitch; st.Phase != cluster.PhaseElecting || last == nil || !last.Ongoing || last.Took.D() < outage {
+			if last := st.LastSwitch; st.Phase != cluster.PhaseElecting || last == nil || !last.Ongoing || last.Took.Duration() < outage {
 				return fmt.Errorf("phase %s, last switch %+v", st.Phase, last)
 			}
 			return nil

@@ -63,7 +63,7 @@ func keepsAdoptedOptions(t *testing.T, l *lab.Lab) {
 		{"failover with back-fill after a restart of the agent", func(t *testing.T) {
 			baton(t, l, "db2", "restart") // the promotion has removed the channel of db2
 			waitSteady(t, l)
-			if v, f := dieAhead(t, l, ""); v.Lost != 0 || f.Brought < ahead {
+			if v, f := dieAhead(t, l, ""); v.Lost != 0 || f.Recovered < ahead {
 				t.Errorf("%d acknowledged writes are lost; the history says: %s", v.Lost, f)
 			}
 			_, err := l.Faults.Heal(inTime(t))

@@ -124,13 +124,13 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 	byteLimit.Store(20_000)
 	h := newCandidateReceiver(server, db1, time.Minute, 2*time.Second)
 	f, err := h.runBackFill(testContext(t), step)
-	if err == nil || !f.Known || f.Brought == 0 || f.Left == 0 || f.Brought+f.Left != all.Count() {
+	if err == nil || !f.Known || f.Recovered == 0 || f.Missing == 0 || f.Recovered+f.Missing != all.Count() {
 		t.Errorf("sender that freezes midway: %+v, %v", f, err)
 	}
-	dbtest.WaitUntil(t, func() bool { return has().Count() == f.Brought }, func() string {
+	dbtest.WaitUntil(t, func() bool { return has().Count() == f.Recovered }, func() string {
 		return fmt.Sprintf("the server has %s, and the back-fill copied %s", has(), f.GTIDs)
 	})
-	if tail := gtid.MustParse(f.LeftGTID); !all.Subtract(has()).Equal(tail) {
+	if tail := gtid.MustParse(f.MissingGTIDs); !all.Subtract(has()).Equal(tail) {
 		t.Errorf("reported as missing: %s, but the server lacks %s", tail, all.Subtract(has()))
 	}
 	short := step
@@ -145,10 +145,10 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 	}
 	// A new agent on this host resumes where the previous one stopped.
 	h = newCandidateReceiver(server, db1, time.Minute, time.Minute)
-	if f, err := h.runBackFill(testContext(t), step); err != nil || !f.Known || f.Left != 0 || !has().Contains(all) {
+	if f, err := h.runBackFill(testContext(t), step); err != nil || !f.Known || f.Missing != 0 || !has().Contains(all) {
 		t.Errorf("resumed back-fill: %+v, %v; the server has %s of %s", f, err, has(), all)
 	}
-	if f, err := h.runBackFill(testContext(t), step); err != nil || !f.Known || f.Brought != 0 || f.Left != 0 {
+	if f, err := h.runBackFill(testContext(t), step); err != nil || !f.Known || f.Recovered != 0 || f.Missing != 0 {
 		t.Errorf("repeated back-fill: %+v, %v", f, err)
 	}
 	if on := here.QueryValue(t, "SELECT @@global.read_only"); on != "1" {

@@ -97,8 +97,8 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 		held, err = t.replay(ctx, limited, in, own.Flavor)
 		left := tail.Set.Subtract(own.Executed.Union(held))
 		brought := tail.Set.Subtract(left)
-		f.Brought, f.GTIDs = brought.Count(), brought.String()
-		f.Left, f.LeftGTID = left.Count(), left.String()
+		f.Recovered, f.GTIDs = brought.Count(), brought.String()
+		f.Missing, f.MissingGTIDs = left.Count(), left.String()
 		if left.IsZero() {
 			err = nil // all transactions arrived despite the error
 		}

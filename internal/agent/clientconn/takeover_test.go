@@ -169,7 +169,7 @@ func TestTakeover_SkipsReconnectedClients(t *testing.T) {
 	gone := conntable.Connection{Local: at, Remote: netip.AddrPortFrom(netip.MustParseAddr("127.0.0.9"), back.Remote.Port())}
 
 	recorder := timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "boot", Now: clock.Now})
-	recorder.Saw(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2"}, 1)
+	recorder.ObserveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2"}, 1)
 	k := NewLedger(Options{Self: "db2", Services: []netip.AddrPort{at}, Log: slog.New(slog.DiscardHandler)})
 	may := true
 	ctx, cancel := context.WithCancel(t.Context())

@@ -43,7 +43,7 @@ func newFixture() *fixture {
 	r.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}
 	r.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"}
 	r.Cache.RecordRev = 51
-	r.timeline.Saw(r.Cache.Record, r.Cache.RecordRev)
+	r.timeline.ObserveRecord(r.Cache.Record, r.Cache.RecordRev)
 	return r
 }
 
@@ -180,7 +180,9 @@ func (r *fixture) condition() string {
 }
 
 // endpointEvents returns the timeline events for pointing an endpoint to this node.
-func (r *fixture) endpointEvents(name string) string { return r.stepEvents(timeline.Endpoint(name)) }
+func (r *fixture) endpointEvents(name string) string {
+	return r.stepEvents(timeline.EndpointStep(name))
+}
 
 // stepEvents returns the timeline events of a step.
 func (r *fixture) stepEvents(step timeline.Step) string {

@@ -15,7 +15,7 @@ const maxTimelineNotes = 3
 
 // endpointTimeline tracks what the timeline shows for an endpoint since its target last changed.
 type endpointTimeline struct {
-	span        *timeline.Running // open until the endpoint points to its target
+	span        *timeline.RunningStep // open until the endpoint points to its target
 	problems    map[timeline.Step][]string
 	lastStatus  string // the endpoint's own status, as last recorded
 	statusNotes int    // status changes recorded after the initial one
@@ -46,7 +46,7 @@ func (h *endpointTimeline) beginTarget(t *timeline.Recorder, before, now endpoin
 
 	*h = endpointTimeline{problems: map[timeline.Step][]string{}}
 	if now.Want.Node != "" {
-		h.span = t.Begin(timeline.Endpoint(now.Name), string(now.Kind))
+		h.span = t.Begin(timeline.EndpointStep(now.Name), string(now.Kind))
 	}
 }
 
@@ -75,9 +75,9 @@ func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.Stat
 		return
 	}
 
-	step := timeline.Endpoint(now.Name)
+	step := timeline.EndpointStep(now.Name)
 	if now.Converged {
-		step = timeline.SeenBy(now.Name)
+		step = timeline.SeenByStep(now.Name)
 	}
 	problem, recorded := now.Problem.Error(), h.problems[step]
 	if len(recorded) >= maxTimelineNotes || slices.Contains(recorded, problem) {
@@ -94,6 +94,6 @@ func (h *endpointTimeline) recordStatusChange(t *timeline.Recorder, before, now 
 		now.StatusText == "" || now.StatusText == h.lastStatus || h.statusNotes >= maxTimelineNotes {
 		return
 	}
-	t.Note(timeline.SeenBy(now.Name), timeline.OK, now.StatusText)
+	t.Note(timeline.SeenByStep(now.Name), timeline.OK, now.StatusText)
 	h.lastStatus, h.statusNotes = now.StatusText, h.statusNotes+1
 }

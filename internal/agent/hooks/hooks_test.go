@@ -55,7 +55,7 @@ func newHookFixture(node cluster.NodeName, all ...config.Hook) *hookFixture {
 		Timeline:          timeline.NewRecorder(timeline.Options{Node: node, Now: clock.Now}),
 		OnVerdict:         func(request, why string) { h.verdicts <- [2]string{request, why} },
 		OnFailuresChanged: func(which string) { h.failed.Store(&which) }})
-	h.opts.Timeline.Saw(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db1"}, 60)
+	h.opts.Timeline.ObserveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db1"}, 60)
 	return h
 }
 

@@ -61,7 +61,7 @@ func (s *Set) runHook(ctx context.Context, h hook, m hookEvent) {
 	}
 
 	what := m.When + " " + string(m.Phase)
-	span, began := s.opts.Timeline.Begin(timeline.Hook(h.Name), what), clock.Now()
+	span, began := s.opts.Timeline.Begin(timeline.HookStep(h.Name), what), clock.Now()
 	printed, err := runcmd.Command{Args: h.Command, Env: m.environment(), Input: append(input, '\n'),
 		Limit: h.Limit}.Run(ctx)
 	log := s.opts.Log.With("hook", h.Name, "when", m.When, "phase", m.Phase, "epoch", m.Epoch,

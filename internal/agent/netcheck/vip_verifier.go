@@ -189,9 +189,9 @@ func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeNa
 	reports := make([]nodeReport, len(nodes))
 	for i, n := range nodes {
 		all.Go(func() {
-			var span *timeline.Running
+			var span *timeline.RunningStep
 			if onTimeline(n) {
-				span = o.Timeline.Begin(timeline.SeenFrom(n), "")
+				span = o.Timeline.Begin(timeline.SeenFromStep(n), "")
 			}
 			call, cancel := context.WithTimeout(ctx, RequestTimeout)
 			defer cancel()

@@ -111,7 +111,7 @@ func newFakeNetwork() *fakeNetwork {
 			n.actions.conditions = all
 		}})
 
-	n.Timeline.Saw(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1"}, 60)
+	n.Timeline.ObserveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1"}, 60)
 	return n
 }
 

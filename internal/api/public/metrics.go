@@ -224,7 +224,7 @@ func collectStatus(emit emitFunc, st api.Status) {
 	emit("baton_cluster_acknowledging_replicas", float64(len(st.Acks.Members)))
 	emit("baton_cluster_nodes_online", float64(st.Online))
 	if last := st.LastSwitch; last != nil {
-		emit("baton_last_switch_duration_seconds", last.Took.D().Seconds(), string(last.Kind))
+		emit("baton_last_switch_duration_seconds", last.Took.Duration().Seconds(), string(last.Kind))
 		if at, err := time.Parse(time.RFC3339, last.At); err == nil {
 			emit("baton_last_switch_timestamp_seconds", float64(at.Unix()), string(last.Kind))
 		}
@@ -275,6 +275,6 @@ func collectNode(emit emitFunc, st api.Status, row api.NodeStatus) {
 		emit("baton_node_behind_transactions", float64(*row.Behind), node)
 	}
 	if row.Lag != nil {
-		emit("baton_node_lag_seconds", row.Lag.D().Seconds(), node)
+		emit("baton_node_lag_seconds", row.Lag.Duration().Seconds(), node)
 	}
 }

@@ -50,7 +50,7 @@ func (s *site) showSwitch(w http.ResponseWriter, r *http.Request, v *pageContext
 		}
 	}
 	var b bytes.Buffer
-	if err := (timeline.Text{Unicode: true, Width: 100}).Waterfall(&b, one); err != nil {
+	if err := (timeline.TextRenderer{Unicode: true, Width: 100}).Waterfall(&b, one); err != nil {
 		return fmt.Errorf("render the switch as text: %w", err)
 	}
 	view.Text, v.View = b.String(), view
@@ -64,7 +64,7 @@ func (s *site) serveSwitchSVG(w http.ResponseWriter, r *http.Request, v *pageCon
 		return err
 	}
 	var b bytes.Buffer
-	if err := timeline.SVG(&b, one); err != nil {
+	if err := timeline.WriteSVG(&b, one); err != nil {
 		return fmt.Errorf("render the switch as SVG: %w", err)
 	}
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")

@@ -54,9 +54,9 @@ func parseTemplates() map[string]*template.Template {
 			"title":  func(k cluster.RequestKind) string { return operationTitles[k] },
 			"gate":   func(mode string) string { return translate(language, gateText(mode)) },
 			"count":  func(n uint64) uint64 { return n },
-			"moment": timeline.Moment,
-			"long":   func(d time.Duration) string { return timeline.Duration(d) },
-			"millis": func(m timeline.Millis) string { return timeline.Duration(m.D()) },
+			"moment": timeline.FormatTimestamp,
+			"long":   func(d time.Duration) string { return timeline.FormatDuration(d) },
+			"millis": func(m timeline.Millis) string { return timeline.FormatDuration(m.Duration()) },
 			"row":    func(r reasons.Entry) reasons.Entry { return localizeReason(r, language) },
 		}).ParseFS(pageFS, "pages/*.html"))
 	}

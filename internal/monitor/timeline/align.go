@@ -8,75 +8,73 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// lateAfter is from when on a node counts as having been cut off rather than
-// as having a slow watch.
-const lateAfter = Millis(100 * time.Millisecond)
+// cutOffThreshold is the delay above which a node is considered to have been partitioned, and not
+// just to have a slow watch.
+const cutOffThreshold = Millis(100 * time.Millisecond)
 
-// unbounded is the offset about which nothing is known.
+// unbounded represents an unknown bound on a clock offset.
 const unbounded = time.Duration(math.MaxInt64)
 
-// align finds every clock's reading at the time of the first change.
+// alignClocks determines each node's clock reading at the time of the first record change.
 //
-// What a node wrote into the store at one reading of its clock, no other node
-// saw earlier. So each such pair bounds how far the two clocks are apart, from
-// one side; with writes in both directions the bounds close in on the truth,
-// and what is left between them is how exactly the clocks can be placed.
-func align(sources []*source, changes []Change) {
+// No node can observe a write to the store before its writer made it. Each pair of a write and an
+// observation therefore bounds the offset between two clocks from one side. Writes in both
+// directions bound it from both sides, and the remaining interval is the accuracy of the alignment.
+func alignClocks(sources []*clockSource, changes []Change) {
 	first := changes[0].Rev
-	ref := reference(sources, first)
+	ref := referenceSource(sources, first)
 	for _, src := range sources {
 		if src == ref {
 			continue
 		}
-		off, within, ok := apart(sources, ref, src)
-		src.zero, src.placing.Within, src.placing.Unplaced = cluster.Instant(off), toMillis(within), !ok
+		off, within, ok := clockOffset(sources, ref, src)
+		src.zero, src.alignment.Accuracy, src.alignment.Unaligned = cluster.Instant(off), toMillis(within), !ok
 	}
 
 	ref.zero = 0
 
-	// So far zero is the start of ref's clock. Move it to the first change: when
-	// the node says that made it, or the first that saw it. The parts of both may
-	// not have been saved yet: then to the next change of which somebody knows
-	// the time, or to the first thing that anybody did.
-	at, seen := begun(sources, first)
+	// So far, time zero is the start of ref's clock. Move it to the first record change, as timed
+	// by the node that made the change, or else by the first node that observed it. If neither has
+	// saved its part yet, use the next change with a known time, or else the earliest event.
+	at, seen := changeTime(sources, first)
 	for _, c := range changes[1:] {
 		if seen {
 			break
 		}
-		at, seen = begun(sources, c.Rev)
+		at, seen = changeTime(sources, c.Rev)
 	}
 
 	if !seen {
-		at = firstEvent(sources)
+		at = firstEventTime(sources)
 	}
 	for _, src := range sources {
 		src.zero += at
 	}
 }
 
-// begun is when the change was made, by ref's clock.
-func begun(sources []*source, rev cluster.Revision) (at cluster.Instant, seen bool) {
+// changeTime returns the time of a record change on the reference clock.
+func changeTime(sources []*clockSource, rev cluster.Revision) (at cluster.Instant, seen bool) {
 	for _, src := range sources {
-		m, ok := src.marks[rev]
-		if !ok || src.placing.Unplaced {
+		m, ok := src.observations[rev]
+		if !ok || src.alignment.Unaligned {
 			continue
 		}
-		if t := m.at - src.zero; !seen || m.mine || t < at {
+		if t := m.at - src.zero; !seen || m.isWriter || t < at {
 			at, seen = t, true
 		}
-		if m.mine {
+		if m.isWriter {
 			break
 		}
 	}
 	return at, seen
 }
 
-func firstEvent(sources []*source) cluster.Instant {
+func firstEventTime(sources []*clockSource) cluster.Instant {
 	var at cluster.Instant
 	seen := false
 	for _, src := range sources {
 		for _, e := range src.events {
-			if t := e.At - src.zero; !src.placing.Unplaced && (!seen || t < at) {
+			if t := e.At - src.zero; !src.alignment.Unaligned && (!seen || t < at) {
 				at, seen = t, true
 			}
 		}
@@ -84,16 +82,16 @@ func firstEvent(sources []*source) cluster.Instant {
 	return at
 }
 
-// reference is the source whose clock the others are placed by: the one that
-// made the first change, or else the most changes. Sources are sorted, so that
-// ties are split the same way everywhere.
-func reference(sources []*source, first cluster.Revision) *source {
+// referenceSource returns the source whose clock the others are aligned to: the one that made the
+// first change, or else the one that made the most changes. The sources are sorted, so every node
+// breaks ties in the same way.
+func referenceSource(sources []*clockSource, first cluster.Revision) *clockSource {
 	best, most := sources[0], -1
 	for _, src := range sources {
 		made := 0
-		for rev, m := range src.marks {
+		for rev, m := range src.observations {
 			switch {
-			case !m.mine:
+			case !m.isWriter:
 			case rev == first:
 				return src
 			default:
@@ -107,13 +105,13 @@ func reference(sources []*source, first cluster.Revision) *source {
 	return best
 }
 
-// apart returns by how much src's clock is ahead of ref's, how exact that is,
-// and whether anything is known at all.
-func apart(sources []*source, ref, src *source) (off, within time.Duration, ok bool) {
-	atMost, least := path(sources, ref, src), path(sources, src, ref)
+// clockOffset returns how far src's clock is ahead of ref's, the accuracy of that estimate, and
+// whether an estimate exists.
+func clockOffset(sources []*clockSource, ref, src *clockSource) (off, within time.Duration, ok bool) {
+	atMost, least := tightestOffsetBound(sources, ref, src), tightestOffsetBound(sources, src, ref)
 	switch {
 	case atMost == unbounded && least == unbounded:
-		off, ok = together(ref, src)
+		off, ok = medianObservationOffset(ref, src)
 		return off, 0, ok
 	case least == unbounded:
 		return atMost, 0, true
@@ -123,47 +121,47 @@ func apart(sources []*source, ref, src *source) (off, within time.Duration, ok b
 
 	atLeast := -least
 	width := atMost - atLeast
-	if width > lateAfter.D() {
-		// It saw others' writes late because it was cut off. What it wrote
-		// itself, it wrote while it was not.
+	if width > cutOffThreshold.Duration() {
+		// The node observed the others' writes late because it was partitioned. Its own writes are
+		// reliable, because it made them while it was connected.
 		return atLeast, 0, true
 	}
 	return atLeast + width/2, (width / 2).Abs(), true
 }
 
-// path is the tightest bound on how far b's clock is ahead of a's, directly or
-// by way of one other node.
-func path(sources []*source, a, b *source) time.Duration {
-	best := bound(a, b)
+// tightestOffsetBound returns the tightest upper bound on how far b's clock is ahead of a's, either
+// directly or through one other node.
+func tightestOffsetBound(sources []*clockSource, a, b *clockSource) time.Duration {
+	best := directOffsetBound(a, b)
 	for _, via := range sources {
 		if via == a || via == b {
 			continue
 		}
-		if x, y := bound(a, via), bound(via, b); x != unbounded && y != unbounded {
+		if x, y := directOffsetBound(a, via), directOffsetBound(via, b); x != unbounded && y != unbounded {
 			best = min(best, x+y)
 		}
 	}
 	return best
 }
 
-// bound is the most that b's clock can be ahead of a's: b saw nothing of a's
-// before a wrote it.
-func bound(a, b *source) time.Duration {
+// directOffsetBound returns an upper bound on how far b's clock is ahead of a's. It relies on the
+// fact that b cannot observe a write before a has made it.
+func directOffsetBound(a, b *clockSource) time.Duration {
 	best := unbounded
-	for rev, wrote := range a.marks {
-		if saw, ok := b.marks[rev]; ok && wrote.mine {
+	for rev, wrote := range a.observations {
+		if saw, ok := b.observations[rev]; ok && wrote.isWriter {
 			best = min(best, saw.at.Sub(wrote.at))
 		}
 	}
 	return best
 }
 
-// together takes what two nodes saw as seen at the same time; the best that
-// is left when the parts of all who wrote are missing.
-func together(a, b *source) (time.Duration, bool) {
+// medianObservationOffset estimates the clock offset by assuming that two nodes observed the same
+// changes simultaneously. It is the fallback if the parts of all writers are missing.
+func medianObservationOffset(a, b *clockSource) (time.Duration, bool) {
 	var diffs []time.Duration
-	for rev, m := range a.marks {
-		if o, ok := b.marks[rev]; ok {
+	for rev, m := range a.observations {
+		if o, ok := b.observations[rev]; ok {
 			diffs = append(diffs, o.at.Sub(m.at))
 		}
 	}

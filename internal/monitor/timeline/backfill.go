@@ -8,53 +8,53 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// BackFill is what came of fetching, after an asynchronous term, what only the
-// binary log of its dead primary held.
+// BackFill is the result of recovering unreplicated transactions from a failed primary's binary
+// log, after an epoch with asynchronous replication.
 type BackFill struct {
-	From    cluster.NodeName `json:"from"`
-	Reason  cluster.Reason   `json:"reason"`
-	Detail  string           `json:"detail,omitempty"`
-	Brought uint64           `json:"brought"`         // transactions that are on the new primary
-	GTIDs   string           `json:"gtids,omitempty"` // of those
+	From      cluster.NodeName `json:"from"`
+	Reason    cluster.Reason   `json:"reason"`
+	Detail    string           `json:"detail,omitempty"`
+	Recovered uint64           `json:"brought"`         // number of transactions applied on the new primary
+	GTIDs     string           `json:"gtids,omitempty"` // the GTIDs of those transactions
 
-	// Left is how many are not, where Known says that it is known: they are
-	// possibly lost, to clients that saw them acknowledged.
-	Known    bool   `json:"known"`
-	Left     uint64 `json:"left"`
-	LeftGTID string `json:"left_gtids,omitempty"`
+	// Missing is the number of transactions that were not recovered. It is valid only if Known is
+	// true. These transactions may be lost although they were confirmed to clients.
+	Known        bool   `json:"known"`
+	Missing      uint64 `json:"left"`
+	MissingGTIDs string `json:"left_gtids,omitempty"`
 }
 
-// String says it to a person.
+// String describes the result for an operator.
 func (f BackFill) String() string {
 	var parts []string
-	if f.Brought > 0 {
-		parts = append(parts, fmt.Sprintf("%s brought over from the binary log of %s: %s",
-			transactions(f.Brought), f.From, f.GTIDs))
+	if f.Recovered > 0 {
+		parts = append(parts, fmt.Sprintf("%s recovered from the binary log of %s: %s",
+			formatTransactionCount(f.Recovered), f.From, f.GTIDs))
 	}
 	switch {
 	case !f.Known:
 		parts = append(parts, fmt.Sprintf("possibly lost: an unknown number of the newest transactions of %s, which no replica had received", f.From))
-	case f.Left > 0:
-		parts = append(parts, fmt.Sprintf("possibly lost: %s of %s: %s", transactions(f.Left), f.From, f.LeftGTID))
+	case f.Missing > 0:
+		parts = append(parts, fmt.Sprintf("possibly lost: %s of %s: %s", formatTransactionCount(f.Missing), f.From, f.MissingGTIDs))
 	default:
-		parts = append(parts, fmt.Sprintf("nothing that %s had logged is lost", f.From))
+		parts = append(parts, fmt.Sprintf("no transaction in the binary log of %s was lost", f.From))
 	}
 
 	if f.Reason != cluster.BackFilled || f.Detail != "" {
-		parts = append(parts, Because(f.Reason, f.Detail))
+		parts = append(parts, FormatReason(f.Reason, f.Detail))
 	}
 	return strings.Join(parts, "; ")
 }
 
-func transactions(n uint64) string {
+func formatTransactionCount(n uint64) string {
 	if n == 1 {
 		return "1 transaction"
 	}
 	return fmt.Sprintf("%d transactions", n)
 }
 
-// BackFilled notes what came of the back-fill that runs, or ran last.
-func (r *Recorder) BackFilled(f BackFill) {
+// RecordBackFill attaches the result to the running or most recent back-fill step.
+func (r *Recorder) RecordBackFill(f BackFill) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range slices.Backward(r.parts) {

@@ -12,41 +12,42 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// row is one line of a waterfall, in text or as a picture: a step of a node,
-// or a change of the record.
-type row struct {
+// waterfallRow is one line of a waterfall chart, in text or SVG. It shows either a step of a node
+// or a record change.
+type waterfallRow struct {
 	change *Change
 	span   *Span
-	at     Millis // from the first sign
+	at     Millis // relative to Switch.Began
 	end    Millis
 }
 
-// scale is the stretch of time that a waterfall shows.
-type scale struct {
-	length Millis // from the first sign on; never zero
+// timeScale is the time range that a waterfall chart shows.
+type timeScale struct {
+	length Millis // measured from Switch.Began; never zero
 }
 
-// rows returns the lines of a switch's waterfall in order of time, a change of
-// the record before the steps that begin with it.
-func rows(s Switch) ([]row, scale) {
-	var rs []row
+// waterfallRows returns the rows of a switch's waterfall chart in chronological order. A record
+// change comes before the steps that start at the same time.
+func waterfallRows(s Switch) ([]waterfallRow, timeScale) {
+	var rs []waterfallRow
 	for i := range s.Changes {
 		at := s.Changes[i].At - s.Began
-		rs = append(rs, row{change: &s.Changes[i], at: at, end: at})
+		rs = append(rs, waterfallRow{change: &s.Changes[i], at: at, end: at})
 	}
 	for i := range s.Spans {
-		// What had ended before is of something else, but for the hooks that were awaited.
-		if sp := &s.Spans[i]; (sp.End() >= s.Began || sp.Step.hook()) && !s.blip(*sp) {
-			rs = append(rs, row{span: sp, at: sp.Start - s.Began, end: sp.End() - s.Began})
+		// Steps that ended before the switch began are unrelated, except the hooks that it waited
+		// for.
+		if sp := &s.Spans[i]; (sp.End() >= s.Began || sp.Step.isHook()) && !s.isTransientFailure(*sp) {
+			rs = append(rs, waterfallRow{span: sp, at: sp.Start - s.Began, end: sp.End() - s.Began})
 		}
 	}
-	slices.SortStableFunc(rs, func(a, b row) int { return cmp.Compare(a.at, b.at) })
-	return rs, scaleOf(s, rs)
+	slices.SortStableFunc(rs, func(a, b waterfallRow) int { return cmp.Compare(a.at, b.at) })
+	return rs, chooseTimeScale(s, rs)
 }
 
-// blip reports whether a step failed at once and worked when it was tried again: nobody
-// waited for that, and nobody need mend it.
-func (s Switch) blip(failed Span) bool {
+// isTransientFailure reports whether a step failed immediately and then succeeded on a prompt
+// retry. Such a failure caused no delay and needs no action from the operator.
+func (s Switch) isTransientFailure(failed Span) bool {
 	const atOnce, soon = Millis(10 * time.Millisecond), Millis(time.Second)
 	return failed.Outcome == Failed && failed.Took < atOnce && slices.ContainsFunc(s.Spans, func(sp Span) bool {
 		return sp.Node == failed.Node && sp.Step == failed.Step && sp.Outcome == OK &&
@@ -54,11 +55,11 @@ func (s Switch) blip(failed Span) bool {
 	})
 }
 
-// scaleOf shows everything up to the new term. What lasts much longer (a
-// replica that follows a minute later) runs off the edge instead of squeezing
-// the rest into nothing.
-func scaleOf(s Switch, rs []row) scale {
-	core := s.whole()
+// chooseTimeScale returns a scale that covers everything until the new epoch is steady. Much later
+// steps, such as a replica that reconnects a minute later, run off the edge so that they do not
+// compress the rest.
+func chooseTimeScale(s Switch, rs []waterfallRow) timeScale {
+	core := s.totalDuration()
 	for _, c := range s.Changes {
 		if c.Phase == cluster.PhaseSteady {
 			core = max(core, c.At-s.Began)
@@ -71,12 +72,12 @@ func scaleOf(s Switch, rs []row) scale {
 			length = max(length, r.end)
 		}
 	}
-	return scale{length: max(length, Millis(time.Microsecond))}
+	return timeScale{length: max(length, Millis(time.Microsecond))}
 }
 
-// ticks returns round instants along the scale, at most n of them after zero.
-func (sc scale) ticks(n int) []Millis {
-	step := sc.step(n)
+// ticks returns round times for the axis: zero and at most n more.
+func (sc timeScale) ticks(n int) []Millis {
+	step := sc.tickInterval(n)
 	var ticks []Millis
 	for at := Millis(0); at <= sc.length; at += step {
 		ticks = append(ticks, at)
@@ -84,9 +85,9 @@ func (sc scale) ticks(n int) []Millis {
 	return ticks
 }
 
-// step is the smallest of 1, 2, 5, 10, 20 … microseconds that goes into the
-// scale at most n times.
-func (sc scale) step(n int) Millis {
+// tickInterval returns the smallest of 1, 2, 5, 10, 20 … microseconds that fits into the scale at
+// most n times.
+func (sc timeScale) tickInterval(n int) Millis {
 	for base := Millis(time.Microsecond); ; base *= 10 {
 		for _, mul := range []Millis{1, 2, 5} {
 			if sc.length/(base*mul) <= Millis(n) {
@@ -96,9 +97,9 @@ func (sc scale) step(n int) Millis {
 	}
 }
 
-// tickText labels an instant on the axis: short, as ticks are round.
-func tickText(at Millis) string {
-	switch d := at.D(); {
+// tickLabel returns the short axis label of a tick.
+func tickLabel(at Millis) string {
+	switch d := at.Duration(); {
 	case d == 0:
 		return "0"
 	case d < time.Second:
@@ -108,8 +109,8 @@ func tickText(at Millis) string {
 	}
 }
 
-func (t Text) bars(b *strings.Builder, s Switch) {
-	rs, sc := rows(s)
+func (t TextRenderer) writeBars(b *strings.Builder, s Switch) {
+	rs, sc := waterfallRows(s)
 	nodeW, stepW := 4, 6
 	for _, r := range rs {
 		if r.span != nil {
@@ -125,23 +126,23 @@ func (t Text) bars(b *strings.Builder, s Switch) {
 	if barW > 72 {
 		detailW, barW = barW-60, 58
 	}
-	t.heading(b, "what happened")
+	t.writeHeading(b, "steps by node")
 	fmt.Fprintln(b, strings.TrimRight(fmt.Sprintf("  %-*s %-*s %9s %9s %s", nodeW, "NODE", stepW, "STEP", "AT",
-		"TOOK", t.axis(sc, barW)), " "))
+		"TOOK", t.formatAxis(sc, barW)), " "))
 	for _, r := range rs {
-		fmt.Fprintln(b, strings.TrimRight(t.line(s, r, sc, nodeW, stepW, barW, detailW), " "))
+		fmt.Fprintln(b, strings.TrimRight(t.formatRow(s, r, sc, nodeW, stepW, barW, detailW), " "))
 	}
 }
 
-func (t Text) line(s Switch, r row, sc scale, nodeW, stepW, barW, detailW int) string {
+func (t TextRenderer) formatRow(s Switch, r waterfallRow, sc timeScale, nodeW, stepW, barW, detailW int) string {
 	if c := r.change; c != nil {
 		head := fmt.Sprintf("%s e%d", c.Phase, c.Epoch)
-		return t.paint(dim, fmt.Sprintf("  %-*s %9s %9s %s", nodeW+stepW+1, clip(head, nodeW+stepW+1),
-			Duration(r.at.D()), "", t.mark(r, sc, barW)))
+		return t.colorize(dim, fmt.Sprintf("  %-*s %9s %9s %s", nodeW+stepW+1, truncateText(head, nodeW+stepW+1),
+			FormatDuration(r.at.Duration()), "", t.formatChangeMarker(r, sc, barW)))
 	}
 
 	sp := r.span
-	took := Duration(sp.Took.D())
+	took := FormatDuration(sp.Took.Duration())
 	switch sp.Outcome {
 	case Open:
 		took = "not ended"
@@ -149,26 +150,26 @@ func (t Text) line(s Switch, r row, sc scale, nodeW, stepW, barW, detailW int) s
 		took += "!"
 	}
 
-	line := fmt.Sprintf("  %-*s %-*s %9s %9s %s", nodeW, clip(Clean(string(sp.Node)), nodeW), stepW,
-		clip(Clean(string(sp.Step)), stepW),
-		Duration(r.at.D()), took, t.bar(r, sc, barW))
-	detail := Clean(sp.Detail)
+	line := fmt.Sprintf("  %-*s %-*s %9s %9s %s", nodeW, truncateText(Sanitize(string(sp.Node)), nodeW), stepW,
+		truncateText(Sanitize(string(sp.Step)), stepW),
+		FormatDuration(r.at.Duration()), took, t.formatBar(r, sc, barW))
+	detail := Sanitize(sp.Detail)
 	switch {
 	case detail == "" && sp.Outcome != Failed:
 	case detailW > 0 && sp.Outcome != Failed:
-		line += "  " + clip(detail, detailW-2)
+		line += "  " + truncateText(detail, detailW-2)
 	case sp.Outcome == Failed:
-		line = t.paint(red, strings.TrimRight(line, " ")) + "\n" + strings.Repeat(" ",
-			nodeW+3) + t.paint(red, clip("failed: "+cmp.Or(detail, "-"), t.width()-nodeW-3))
+		line = t.colorize(red, strings.TrimRight(line, " ")) + "\n" + strings.Repeat(" ",
+			nodeW+3) + t.colorize(red, truncateText("failed: "+cmp.Or(detail, "-"), t.width()-nodeW-3))
 	}
 	return line
 }
 
-func (t Text) axis(sc scale, width int) string {
+func (t TextRenderer) formatAxis(sc timeScale, width int) string {
 	axis := []rune(strings.Repeat(" ", width))
 	free := 0
 	for _, at := range sc.ticks(max(2, width/12)) {
-		label := []rune(tickText(at))
+		label := []rune(tickLabel(at))
 		pos := sc.column(at, width)
 		if pos < free || pos+len(label) > width {
 			continue
@@ -179,12 +180,13 @@ func (t Text) axis(sc scale, width int) string {
 	return string(axis)
 }
 
-func (sc scale) column(at Millis, width int) int {
+func (sc timeScale) column(at Millis, width int) int {
 	return min(width-1, int(int64(max(at, 0))*int64(width)/int64(sc.length)))
 }
 
-// bar draws a span; at least one character, with an arrow where it runs off.
-func (t Text) bar(r row, sc scale, width int) string {
+// formatBar draws a span as a bar of at least one character, with an arrow if it runs off the
+// scale.
+func (t TextRenderer) formatBar(r waterfallRow, sc timeScale, width int) string {
 	full, point, off := "#", "|", ">"
 	if t.Unicode {
 		full, point, off = "█", "▏", "▸"
@@ -197,10 +199,10 @@ func (t Text) bar(r row, sc scale, width int) string {
 	if r.span.Outcome == Open || r.end > sc.length {
 		return lead + strings.Repeat(full, width-1-from) + off
 	}
-	begin, end := sc.eighth(r.at, width), sc.eighth(r.end, width)
+	begin, end := sc.columnInEighths(r.at, width), sc.columnInEighths(r.end, width)
 	whole, rest := end/8-from, end%8
 	if end-begin < 8 {
-		whole, rest = 0, end-begin // one character is enough, also across two cells
+		whole, rest = 0, end-begin // one character is enough, even if the span crosses a cell boundary
 	}
 	switch {
 	case whole == 0 && (rest == 0 || !t.Unicode):
@@ -211,12 +213,12 @@ func (t Text) bar(r row, sc scale, width int) string {
 	return lead + strings.Repeat(full, whole) + string([]rune("▏▎▍▌▋▊▉")[rest-1])
 }
 
-// eighth is where an instant lies, in eighths of a character.
-func (sc scale) eighth(at Millis, width int) int {
+// columnInEighths returns the position of a time on the scale, in eighths of a character.
+func (sc timeScale) columnInEighths(at Millis, width int) int {
 	return int(int64(max(at, 0)) * int64(width) * 8 / int64(sc.length))
 }
 
-func (t Text) mark(r row, sc scale, width int) string {
+func (t TextRenderer) formatChangeMarker(r waterfallRow, sc timeScale, width int) string {
 	dot, mark, off := "-", "*", ">"
 	if t.Unicode {
 		dot, mark, off = "┄", "◆", "▸"
@@ -228,8 +230,8 @@ func (t Text) mark(r row, sc scale, width int) string {
 	return strings.Repeat(dot, col) + mark + strings.Repeat(dot, width-1-col)
 }
 
-// clip shortens text to n characters, saying so.
-func clip(s string, n int) string {
+// truncateText shortens s to n characters, ending with "..." if it was cut.
+func truncateText(s string, n int) string {
 	if utf8.RuneCountInString(s) <= n {
 		return s
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// golden compares with testdata/name; UPDATE_GOLDEN=1 writes it instead.
-func golden(t *testing.T, name string, got []byte) {
+// compareGolden compares got with testdata/name. With UPDATE_GOLDEN=1, it first rewrites the file.
+func compareGolden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if os.Getenv("UPDATE_GOLDEN") != "" {
@@ -33,13 +33,13 @@ func golden(t *testing.T, name string, got []byte) {
 	}
 }
 
-func TestWaterfalls(t *testing.T) {
-	stories := map[string]Switch{
-		"crash":     merged(t, crash(skewed()).parts()),
-		"partition": merged(t, partition(skewed()).parts()),
+func TestWaterfall_MatchesGolden(t *testing.T) {
+	switches := map[string]Switch{
+		"crash":     mustMerge(t, crashScenario(skewedClocks()).parts()),
+		"partition": mustMerge(t, partitionScenario(skewedClocks()).parts()),
 	}
-	for name, s := range stories {
-		for variant, text := range map[string]Text{
+	for name, s := range switches {
+		for variant, text := range map[string]TextRenderer{
 			"plain": {},
 			"wide":  {Width: 160, Unicode: true},
 			"color": {Width: 100, Unicode: true, Color: true},
@@ -49,16 +49,16 @@ func TestWaterfalls(t *testing.T) {
 				if err := text.Waterfall(&b, s); err != nil {
 					t.Fatal(err)
 				}
-				golden(t, name+"."+variant+".txt", b.Bytes())
+				compareGolden(t, name+"."+variant+".txt", b.Bytes())
 			})
 		}
 	}
 }
 
-func TestPlainWaterfallFitsAndIsPlain(t *testing.T) {
+func TestWaterfall_PlainIsASCIIAndFitsWidth(t *testing.T) {
 	for _, width := range []int{0, 60, 80, 132, 200} {
 		var b bytes.Buffer
-		if err := (Text{Width: width}).Waterfall(&b, merged(t, crash(skewed()).parts())); err != nil {
+		if err := (TextRenderer{Width: width}).Waterfall(&b, mustMerge(t, crashScenario(skewedClocks()).parts())); err != nil {
 			t.Fatal(err)
 		}
 		limit := width
@@ -68,7 +68,7 @@ func TestPlainWaterfallFitsAndIsPlain(t *testing.T) {
 		for line := range strings.Lines(b.String()) {
 			line = strings.TrimSuffix(line, "\n")
 			if len(line) > limit {
-				t.Errorf("at width %d this line has %d: %q", width, len(line), line)
+				t.Errorf("at width %d, a line has %d characters: %q", width, len(line), line)
 			}
 			for _, r := range line {
 				if r < ' ' || r > '~' {
@@ -79,86 +79,80 @@ func TestPlainWaterfallFitsAndIsPlain(t *testing.T) {
 	}
 }
 
-func TestAWaterfallTellsWhereClientsWereSeenToBeLed(t *testing.T) {
-	w := crash(skewed())
-	w.step("db2", SeenFrom("db3"), 200, 203, OK,
+func TestWaterfall_ShowsClientRouting(t *testing.T) {
+	w := crashScenario(skewedClocks())
+	w.recordStep("db2", SeenFromStep("db3"), 200, 203, OK,
 		"10.77.0.10 answers with 02:00:0a:4d:00:0c, 0.1 ms; fd77::10 answers with 02:00:0a:4d:00:0c, 0.3 ms")
-	w.step("db2", SeenFrom("w1"), 210, 220, Failed, "nobody answers for 10.77.0.10\x1b")
-	w.step("db2", Endpoint("app"), 220, 240, OK, "")
-	w.step("db2", Endpoint("proxy"), 230, 250, OK, "2 attempts, it finds db2 UP")
+	w.recordStep("db2", SeenFromStep("w1"), 210, 220, Failed, "nobody answers for 10.77.0.10\x1b")
+	w.recordStep("db2", EndpointStep("app"), 220, 240, OK, "")
+	w.recordStep("db2", EndpointStep("proxy"), 230, 250, OK, "2 attempts, it finds db2 UP")
 	var b bytes.Buffer
-	if err := (Text{}).Waterfall(&b, merged(t, w.parts())); err != nil {
+	if err := (TextRenderer{}).Waterfall(&b, mustMerge(t, w.parts())); err != nil {
 		t.Fatal(err)
 	}
-	want := `
-where clients were led
-  seen-from db3: 10.77.0.10 answers with 02:00:0a:4d:00:0c, 0.1 ms; fd77::10
-                 answers with 02:00:0a:4d:00:0c, 0.3 ms
-  seen-from w1: failed: nobody answers for 10.77.0.10
-  endpoint proxy: 2 attempts, it finds db2 UP
-
-`
+	want := "\nclient routing\n  seen-from db3: 10.77.0.10 answers with 02:00:0a:4d:00:0c, 0.1 ms; fd77::10\n                 answers with 02:00:0a:4d:00:0c, 0.3 ms\n  seen-from w1: failed: nobody answers for 10.77.0.10\n  endpoint proxy: 2 attempts, it finds db2 UP\n\n"
 
 	if !strings.Contains(b.String(), want) {
-		t.Errorf("it lacks:%s\n%s", want, b.String())
+		t.Errorf("the output does not contain:%s\n%s", want, b.String())
 	}
 }
 
-func TestAFailureThatTheNextTryMendedAtOnceIsNotShown(t *testing.T) {
+func TestWaterfall_HidesTransientFailure(t *testing.T) {
 	for name, tt := range map[string]struct {
 		took, again float64
 		shown       bool
 	}{"at once": {1, 20, false}, "after a while": {30, 20, true}, "much later": {1, 5000, true}} {
-		w := crash(skewed())
-		w.step("db1", StepApply, 3000, 3000+tt.took, Failed, "the session is broken")
-		w.step("db1", StepApply, 3000+tt.took+tt.again, 3200+tt.took+tt.again, OK, "")
+		w := crashScenario(skewedClocks())
+		w.recordStep("db1", StepApply, 3000, 3000+tt.took, Failed, "the session is broken")
+		w.recordStep("db1", StepApply, 3000+tt.took+tt.again, 3200+tt.took+tt.again, OK, "")
 		var b bytes.Buffer
-		if err := (Text{}).Waterfall(&b, merged(t, w.parts())); err != nil {
+		if err := (TextRenderer{}).Waterfall(&b, mustMerge(t, w.parts())); err != nil {
 			t.Fatal(err)
 		}
 		if strings.Contains(b.String(), "the session is broken") != tt.shown {
-			t.Errorf("%s: it is shown: %t", name, !tt.shown)
+			t.Errorf("%s: failure shown = %t", name, !tt.shown)
 		}
 	}
 }
 
-func TestList(t *testing.T) {
-	parts := append(crash(skewed()).parts(), partition(skewed()).parts()...)
+func TestList_MatchesGolden(t *testing.T) {
+	parts := append(crashScenario(skewedClocks()).parts(), partitionScenario(skewedClocks()).parts()...)
 	var b bytes.Buffer
-	if err := (Text{}).List(&b, Switches(parts)); err != nil {
+	if err := (TextRenderer{}).List(&b, GroupSwitches(parts)); err != nil {
 		t.Fatal(err)
 	}
-	golden(t, "list.txt", b.Bytes())
+	compareGolden(t, "list.txt", b.Bytes())
 }
 
-func TestSVG(t *testing.T) {
-	for name, w := range map[string]*world{"crash": crash(skewed()), "partition": partition(skewed())} {
+func TestWriteSVG_MatchesGolden(t *testing.T) {
+	for name, w := range map[string]*fakeCluster{"crash": crashScenario(skewedClocks()), "partition": partitionScenario(skewedClocks())} {
 		var b bytes.Buffer
-		if err := SVG(&b, merged(t, w.parts())); err != nil {
+		if err := WriteSVG(&b, mustMerge(t, w.parts())); err != nil {
 			t.Fatal(err)
 		}
-		wellFormed(t, b.Bytes())
-		golden(t, name+".svg", b.Bytes())
+		requireWellFormedSVG(t, b.Bytes())
+		compareGolden(t, name+".svg", b.Bytes())
 	}
 }
 
-func TestSVGStaysWellFormedWhateverAServerSays(t *testing.T) {
-	w := crash(skewed())
-	w.step("db2", Step("<script>"), 200, 201, Failed, "</title>]]>&\x00\x1b\"'\xff")
-	s := merged(t, w.parts())
+func TestWriteSVG_EscapesUntrustedText(t *testing.T) {
+	w := crashScenario(skewedClocks())
+	w.recordStep("db2", Step("<script>"), 200, 201, Failed, "</title>]]>&\x00\x1b\"'\xff")
+	s := mustMerge(t, w.parts())
 	s.Reason, s.Detail = cluster.Reason("<&>"), "\ufffe<b>"
 	var b bytes.Buffer
-	if err := SVG(&b, s); err != nil {
+	if err := WriteSVG(&b, s); err != nil {
 		t.Fatal(err)
 	}
-	wellFormed(t, b.Bytes())
+	requireWellFormedSVG(t, b.Bytes())
 	if strings.Contains(b.String(), "<script>") {
-		t.Error("a step's name became markup")
+		t.Error("a step name was not escaped")
 	}
 }
 
-// wellFormed reads the whole picture and wants one svg element with a bar.
-func wellFormed(t *testing.T, b []byte) {
+// requireWellFormedSVG parses the whole document and requires exactly one svg element, at least one
+// bar and no script.
+func requireWellFormedSVG(t *testing.T, b []byte) {
 	t.Helper()
 	d := xml.NewDecoder(bytes.NewReader(b))
 	elements := map[string]int{}
@@ -176,6 +170,6 @@ func wellFormed(t *testing.T, b []byte) {
 	}
 
 	if elements["svg"] != 1 || elements["rect"] == 0 || elements["script"] != 0 {
-		t.Errorf("elements of the picture: %v", elements)
+		t.Errorf("unexpected SVG elements: %v", elements)
 	}
 }

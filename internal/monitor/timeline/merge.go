@@ -8,62 +8,62 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// source is what one clock of one node tells of a switch.
-type source struct {
-	node    cluster.NodeName
-	clock   string
-	sights  map[cluster.Revision]Sight
-	marks   map[cluster.Revision]mark
-	events  []placedEvent
-	zero    cluster.Instant // this clock's reading at the switch's time zero
-	placing Placing
+// clockSource holds everything that one node recorded about a switch with one clock (one boot).
+type clockSource struct {
+	node               cluster.NodeName
+	clock              string
+	recordObservations map[cluster.Revision]RecordObservation
+	observations       map[cluster.Revision]storeObservation
+	events             []epochEvent
+	zero               cluster.Instant // this clock's reading at time zero of the switch
+	alignment          ClockAlignment
 }
 
-// mark is a reading of a source's clock at something in the store that other
-// nodes saw as well.
-type mark struct {
-	at   cluster.Instant
-	mine bool // this node wrote it: nobody saw it earlier
+// storeObservation is a source's clock reading at a store change that other nodes also observed.
+type storeObservation struct {
+	at       cluster.Instant
+	isWriter bool // this node wrote the change, so no other node saw it earlier
 }
 
-type placedEvent struct {
+type epochEvent struct {
 	Event
 	epoch cluster.Epoch
 }
 
-// Merge lays the parts of one switch over each other. The order of the parts
-// does not matter, nor what the nodes' clocks show. It returns false if no
-// part tells of a record change.
+// Merge combines the nodes' parts of one switch into a single timeline. The result depends neither
+// on the order of the parts nor on the offsets between the nodes' clocks. It returns false if no
+// part contains a record change.
 func Merge(parts []NodePart) (Switch, bool) {
 	for _, p := range parts {
-		parts = append(parts[:len(parts):len(parts)], p.Before...)
+		parts = append(parts[:len(parts):len(parts)], p.EarlierBoots...)
 	}
-	sources := gather(parts)
-	changes := chain(sources)
+	sources := groupByClock(parts)
+	changes := orderedChanges(sources)
 	if len(changes) == 0 {
 		return Switch{}, false
 	}
 	s := Switch{Schema: Schema, Changes: changes, Choice: lastChoice(parts)}
-	align(sources, changes)
-	timeChanges(sources, changes)
+	alignClocks(sources, changes)
+	assignChangeTimes(sources, changes)
 	for _, src := range sources {
-		src.judge(changes)
-		s.Nodes = append(s.Nodes, src.placing)
+		src.measureLateness(changes)
+		s.Nodes = append(s.Nodes, src.alignment)
 		s.Spans = append(s.Spans, src.spans()...)
 	}
 
 	slices.SortFunc(s.Spans, compareSpans)
-	slices.SortFunc(s.Nodes, func(a, b Placing) int {
+	slices.SortFunc(s.Nodes, func(a, b ClockAlignment) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Late, b.Late))
 	})
-	s.describe()
-	s.measure()
-	s.Milestones = milestones(s)
+	s.summarizeChanges()
+	s.measureOutage()
+	s.Milestones = extractMilestones(s)
 	return s, true
 }
 
-// gather sorts parts by clock. Of two versions of a part the newer one counts.
-func gather(parts []NodePart) []*source {
+// groupByClock groups the parts by node and clock. If a part exists in two versions, it uses the
+// newer one.
+func groupByClock(parts []NodePart) []*clockSource {
 	type key struct {
 		node  cluster.NodeName
 		epoch cluster.Epoch
@@ -78,100 +78,100 @@ func gather(parts []NodePart) []*source {
 		}
 	}
 
-	var sources []*source
+	var sources []*clockSource
 	for k, p := range newest {
-		i := slices.IndexFunc(sources, func(s *source) bool { return s.node == k.node && s.clock == k.clock })
+		i := slices.IndexFunc(sources, func(s *clockSource) bool { return s.node == k.node && s.clock == k.clock })
 		if i < 0 {
 			i = len(sources)
-			sources = append(sources, &source{
-				node: k.node, clock: k.clock, sights: map[cluster.Revision]Sight{}, marks: map[cluster.Revision]mark{},
-				placing: Placing{Node: k.node},
+			sources = append(sources, &clockSource{
+				node: k.node, clock: k.clock, recordObservations: map[cluster.Revision]RecordObservation{}, observations: map[cluster.Revision]storeObservation{},
+				alignment: ClockAlignment{Node: k.node},
 			})
 		}
 		sources[i].add(p)
 	}
 
-	slices.SortFunc(sources, func(a, b *source) int {
+	slices.SortFunc(sources, func(a, b *clockSource) int {
 		return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.clock, b.clock))
 	})
 	return sources
 }
 
-func (s *source) add(p NodePart) {
+func (s *clockSource) add(p NodePart) {
 	for _, b := range p.Beacons {
-		s.marks[b.Rev] = mark{b.At, b.Mine}
+		s.observations[b.Rev] = storeObservation{b.At, b.WrittenHere}
 	}
-	for _, sight := range p.Sights {
-		s.sights[sight.Rev] = sight
-		if !sight.Read {
-			s.marks[sight.Rev] = mark{sight.At, sight.Mine}
+	for _, sight := range p.Observations {
+		s.recordObservations[sight.Rev] = sight
+		if !sight.InitialRead {
+			s.observations[sight.Rev] = storeObservation{sight.At, sight.WrittenHere}
 		}
 	}
 	for _, e := range p.Events {
-		s.events = append(s.events, placedEvent{e, p.Epoch})
+		s.events = append(s.events, epochEvent{e, p.Epoch})
 	}
 }
 
-// chain returns the record changes that any source knows of, in order.
-func chain(sources []*source) []Change {
-	known := map[cluster.Revision]Sight{}
+// orderedChanges returns the record changes that any source observed, in revision order.
+func orderedChanges(sources []*clockSource) []Change {
+	known := map[cluster.Revision]RecordObservation{}
 	for _, src := range sources {
-		for rev, sight := range src.sights {
-			if old, ok := known[rev]; !ok || sight.Mine && !old.Mine {
+		for rev, sight := range src.recordObservations {
+			if old, ok := known[rev]; !ok || sight.WrittenHere && !old.WrittenHere {
 				known[rev] = sight
 			}
 		}
 	}
 	var changes []Change
 	for rev, sight := range known {
-		changes = append(changes, Change{Rev: rev, RecordSight: sight.Record, Why: sight.Why, Evidence: sight.Detail})
+		changes = append(changes, Change{Rev: rev, RecordSummary: sight.Record, Why: sight.Why, Evidence: sight.Detail})
 	}
 	slices.SortFunc(changes, func(a, b Change) int { return cmp.Compare(a.Rev, b.Rev) })
 	return changes
 }
 
-// timeChanges says when each change was: as the node says that made it, or
-// else no later than the first that saw it.
-func timeChanges(sources []*source, changes []Change) {
+// assignChangeTimes sets the time of each change. It uses the time from the node that made the
+// change, or else the earliest observation.
+func assignChangeTimes(sources []*clockSource, changes []Change) {
 	for i := range changes {
 		c := &changes[i]
 		at, seen, own := Millis(0), false, false
 		for _, src := range sources {
-			m, ok := src.marks[c.Rev]
-			if !ok || src.placing.Unplaced || own {
+			m, ok := src.observations[c.Rev]
+			if !ok || src.alignment.Unaligned || own {
 				continue
 			}
 			t := toMillis(m.at.Sub(src.zero))
-			if own = m.mine; own || !seen || t < at {
+			if own = m.isWriter; own || !seen || t < at {
 				at, seen = t, true
 			}
 		}
-		if c.Guessed = !seen && i > 0; i > 0 {
-			c.At = max(at, changes[i-1].At) // the store's order is beyond doubt
+		if c.TimeUnknown = !seen && i > 0; i > 0 {
+			c.At = max(at, changes[i-1].At) // the store's revision order takes precedence
 		}
 	}
 }
 
-// judge says how late the changes reached this node.
-func (s *source) judge(changes []Change) {
+// measureLateness computes how late the record changes reached this node.
+func (s *clockSource) measureLateness(changes []Change) {
 	var late []Millis
 	for _, c := range changes {
-		if m, ok := s.marks[c.Rev]; ok && !m.mine && !c.Guessed {
+		if m, ok := s.observations[c.Rev]; ok && !m.isWriter && !c.TimeUnknown {
 			late = append(late, toMillis(m.at.Sub(s.zero))-c.At)
 		}
 	}
-	if len(late) == 0 || s.placing.Unplaced {
+	if len(late) == 0 || s.alignment.Unaligned {
 		return
 	}
-	s.placing.Late = max(0, median(late))
-	s.placing.CutOff = slices.Min(late) > lateAfter
-	if s.placing.Within == 0 && !s.placing.CutOff {
-		s.placing.Within = s.placing.Late
+	s.alignment.Late = max(0, lowerMedian(late))
+	s.alignment.CutOff = slices.Min(late) > cutOffThreshold
+	if s.alignment.Accuracy == 0 && !s.alignment.CutOff {
+		s.alignment.Accuracy = s.alignment.Late
 	}
 }
 
-func (s *source) spans() []Span {
-	if s.placing.Unplaced {
+func (s *clockSource) spans() []Span {
+	if s.alignment.Unaligned {
 		return nil
 	}
 	var spans []Span
@@ -193,8 +193,8 @@ func compareSpans(a, b Span) int {
 	)
 }
 
-// lastChoice returns the choice of the last election. Equal epochs are split
-// by node, so that every order of parts gives the same one.
+// lastChoice returns the candidate choice of the last election. Ties between equal epochs are
+// broken by node name, so the result does not depend on the order of the parts.
 func lastChoice(parts []NodePart) *Choice {
 	var last NodePart
 	for _, p := range parts {
@@ -209,16 +209,16 @@ func lastChoice(parts []NodePart) *Choice {
 	return last.Choice
 }
 
-// longest is what the timeline calls for ever. It keeps the arithmetic of
-// pictures within its bounds, whatever was stored.
-const longest = 100 * time.Hour
+// maxDuration is the longest duration in a timeline. Clamping to it prevents overflows in the chart
+// arithmetic, whatever was stored.
+const maxDuration = 100 * time.Hour
 
 func toMillis(d time.Duration) Millis {
-	return Millis(min(max(d, -longest), longest).Round(time.Microsecond))
+	return Millis(min(max(d, -maxDuration), maxDuration).Round(time.Microsecond))
 }
 
-// median returns the lower of the two in the middle.
-func median(ms []Millis) Millis {
+// lowerMedian returns the median, or the lower of the two middle values for an even count.
+func lowerMedian(ms []Millis) Millis {
 	slices.Sort(ms)
 	return ms[(len(ms)-1)/2]
 }

@@ -7,38 +7,38 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Milestone is one point that every switch of its kind passes.
+// Milestone is a point that every failover or switchover of the same kind passes.
 type Milestone struct {
 	Name   string           `json:"name"`
 	At     Millis           `json:"at_ms"`
-	After  Millis           `json:"after_ms"` // time since the milestone before it
+	After  Millis           `json:"after_ms"` // time since the previous milestone
 	Node   cluster.NodeName `json:"node,omitempty"`
 	Detail string           `json:"detail,omitempty"`
 }
 
 // The names of the milestones, in their usual order.
 const (
-	Detected  = "detected"
-	Confirmed = "confirmed"
-	Accepted  = "accepted" // planned: instead of detected and confirmed
-	Drained   = "drained"
-	Fenced    = "fenced"
-	Promised  = "promises in"
-	Chosen    = "chosen"
-	Applied   = "applied"
-	Promoted  = "promoted"
-	LeaseHeld = "lease"
-	GateOpen  = "gate"
-	Addressed = "address"
-	Verified  = "verified"
-	Marked    = "marker"
-	NewTerm   = "steady"
-	Following = "replicas following"
+	Detected           = "detected"
+	Confirmed          = "confirmed"
+	Accepted           = "accepted" // a switchover has this instead of Detected and Confirmed
+	Drained            = "drained"
+	Fenced             = "fenced"
+	PromisesReceived   = "promises in"
+	Chosen             = "chosen"
+	Applied            = "applied"
+	Promoted           = "promoted"
+	LeaseHeld          = "lease"
+	GateOpen           = "gate"
+	AddressBound       = "address"
+	Verified           = "verified"
+	MarkerAcknowledged = "marker"
+	NewEpoch           = "steady"
+	ReplicasAttached   = "replicas following"
 )
 
-// milestones picks them out of changes and spans. What nobody recorded is left
-// out rather than guessed.
-func milestones(s Switch) []Milestone {
+// extractMilestones derives the milestones from the changes and spans. It omits a milestone that
+// was not recorded and does not guess it.
+func extractMilestones(s Switch) []Milestone {
 	var ms []Milestone
 	add := func(name string, at Millis, node cluster.NodeName, detail string) {
 		ms = append(ms, Milestone{Name: name, At: at, Node: node, Detail: detail})
@@ -54,10 +54,11 @@ func milestones(s Switch) []Milestone {
 	case Switchover, RolledBack:
 		add(Accepted, first.At, first.By, first.Detail)
 	case Failover:
-		// What others once missed of it tells only where it said nothing itself.
-		sp, ok := firstEnded(s.Spans, func(sp Span) bool { return sp.Step == StepDetect && s.stops(sp) })
-		if !ok || unseen(s.Reason) {
-			sp, ok = firstEnded(s.Spans, func(sp Span) bool { return sp.Step == StepDetect && (s.stops(sp) || s.misses(sp)) })
+		// Prefer the old primary's own detection. Use another node's only if there is none, or if
+		// the primary was replaced for being unreachable.
+		sp, ok := firstEnded(s.Spans, func(sp Span) bool { return sp.Step == StepDetect && s.stopsWrites(sp) })
+		if !ok || isUnreachableReason(s.Reason) {
+			sp, ok = firstEnded(s.Spans, func(sp Span) bool { return sp.Step == StepDetect && (s.stopsWrites(sp) || s.isLostContact(sp)) })
 		}
 		span(Detected, sp, ok)
 		add(Confirmed, first.At, first.By, first.Detail)
@@ -66,16 +67,16 @@ func milestones(s Switch) []Milestone {
 	span(Drained, sp, ok)
 	for i, c := range s.Changes {
 		switch {
-		case i == 0 && s.Kind == Bootstrap: // nobody was to be fenced
+		case i == 0 && s.Kind == Bootstrap: // there was no primary to fence
 		case c.Phase == cluster.PhaseElecting:
 			add(Fenced, c.At, c.By, cmp.Or(c.Evidence, string(c.Why)))
 		case c.Phase == cluster.PhasePromoting:
 			if sp, ok := lastEnded(s.Spans, func(sp Span) bool { return sp.Step == StepPromise && sp.Epoch == c.Epoch }); ok {
-				span(Promised, sp, true)
+				span(PromisesReceived, sp, true)
 			}
 			add(Chosen, c.At, c.By, cmp.Or(c.Evidence, string(c.Primary)))
 		case c.Phase == cluster.PhaseSteady && (i == 0 || s.Changes[i-1].Phase != cluster.PhaseSteady):
-			add(NewTerm, c.At, c.By, c.Evidence)
+			add(NewEpoch, c.At, c.By, c.Evidence)
 		}
 	}
 	for _, m := range []struct {
@@ -83,13 +84,13 @@ func milestones(s Switch) []Milestone {
 		step Step
 	}{
 		{Applied, StepApply}, {Promoted, StepPromote}, {LeaseHeld, StepLease}, {GateOpen, StepOpenGate},
-		{Addressed, StepAddress}, {Verified, StepVerify}, {Marked, StepMarker},
+		{AddressBound, StepAddress}, {Verified, StepVerify}, {MarkerAcknowledged, StepMarker},
 	} {
-		sp, ok := s.reached(m.step)
+		sp, ok := s.newPrimaryStep(m.step)
 		span(m.name, sp, ok)
 	}
 	sp, ok = lastEnded(s.Spans, func(sp Span) bool { return sp.Step == StepFollow && sp.Node != s.To })
-	span(Following, sp, ok)
+	span(ReplicasAttached, sp, ok)
 
 	slices.SortStableFunc(ms, func(a, b Milestone) int { return cmp.Compare(a.At, b.At) })
 	before := s.Began
@@ -100,10 +101,11 @@ func milestones(s Switch) []Milestone {
 	return ms
 }
 
-// reached is when the new primary had done a step for this switch. Once the record is
-// steady it may do it again for other reasons, such as an address that somebody took
-// away. Only what a switch that was rolled back opens again comes after that.
-func (s Switch) reached(step Step) (Span, bool) {
+// newPrimaryStep returns the span in which the new primary completed step for this switch. It
+// ignores repetitions after the record is steady, such as rebinding a VIP that was removed
+// externally. A span after that point is used only if there is no earlier one, as when a
+// rolled-back switchover reopens the gate.
+func (s Switch) newPrimaryStep(step Step) (Span, bool) {
 	here := func(sp Span) bool { return sp.Step == step && sp.Node == s.To }
 	steady := slices.IndexFunc(s.Changes, func(c Change) bool { return c.Phase == cluster.PhaseSteady })
 	if steady < 0 {
@@ -116,15 +118,15 @@ func (s Switch) reached(step Step) (Span, bool) {
 }
 
 func firstEnded(spans []Span, match func(Span) bool) (Span, bool) {
-	return ended(spans, match, func(a, b Span) bool { return a.End() < b.End() })
+	return bestSuccessfulSpan(spans, match, func(a, b Span) bool { return a.End() < b.End() })
 }
 
 func lastEnded(spans []Span, match func(Span) bool) (Span, bool) {
-	return ended(spans, match, func(a, b Span) bool { return a.End() > b.End() })
+	return bestSuccessfulSpan(spans, match, func(a, b Span) bool { return a.End() > b.End() })
 }
 
-// ended is the step that went well and is better than all others that match.
-func ended(spans []Span, match func(Span) bool, better func(a, b Span) bool) (best Span, found bool) {
+// bestSuccessfulSpan returns the successful span that matches and ranks first according to better.
+func bestSuccessfulSpan(spans []Span, match func(Span) bool, better func(a, b Span) bool) (best Span, found bool) {
 	for _, sp := range spans {
 		if match(sp) && sp.Outcome == OK && (!found || better(sp, best)) {
 			best, found = sp, true
@@ -133,9 +135,9 @@ func ended(spans []Span, match func(Span) bool, better func(a, b Span) bool) (be
 	return best, found
 }
 
-// Slowest is the milestone that clients waited longest for: since the one before it, or
-// since the last write if that was later.
-func (s Switch) Slowest() (Milestone, bool) {
+// SlowestMilestone returns the milestone that clients waited for longest. Each wait is measured
+// from the previous milestone, or from the last write if that was later.
+func (s Switch) SlowestMilestone() (Milestone, bool) {
 	var slowest Milestone
 	found := false
 	before, end := s.Began, s.Writing
@@ -150,8 +152,8 @@ func (s Switch) Slowest() (Milestone, bool) {
 			break
 		}
 		switch m.Name {
-		case Verified, NewTerm, Following:
-			continue // nobody waits for these
+		case Verified, NewEpoch, ReplicasAttached:
+			continue // clients do not wait for these
 		}
 		if m.After = m.At - before; m.After > 0 {
 			before = m.At

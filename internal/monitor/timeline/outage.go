@@ -7,15 +7,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Stall is a time in which the new primary, which had taken writes, answered none.
+// Stall is a period in which the new primary, after it had accepted writes, completed no write.
 type Stall struct {
 	At     Millis `json:"at_ms"`
 	Took   Millis `json:"took_ms"`
 	Detail string `json:"detail,omitempty"`
 }
 
-// measure fills in what clients lived through, and when the switch itself began.
-func (s *Switch) measure() {
+// measureOutage computes the write outage that clients experienced, and the start of the switch.
+func (s *Switch) measureOutage() {
 	end := s.Changes[0].At
 	for _, c := range s.Changes {
 		end = max(end, c.At)
@@ -24,10 +24,10 @@ func (s *Switch) measure() {
 		}
 	}
 
-	if at, ok := s.servingAt(); ok {
+	if at, ok := s.servingTime(); ok {
 		s.Serving = &at
 	}
-	if s.Kind == Bootstrap { // nobody could write before, and nobody had to stop
+	if s.Kind == Bootstrap { // there was no previous primary, so there is no outage
 		if s.Serving != nil {
 			end = *s.Serving
 		}
@@ -35,12 +35,12 @@ func (s *Switch) measure() {
 		return
 	}
 
-	stopped, known := s.stoppedAt()
+	stopped, known := s.lastWriteTime()
 	if !known && s.Kind == RolledBack {
-		return // the old primary took writes all the time
+		return // the old primary accepted writes the whole time
 	}
 	if s.Serving != nil {
-		writing := s.writingAt(*s.Serving)
+		writing := s.firstWriteTime(*s.Serving)
 		s.Writing, end = &writing, writing
 	}
 	s.Stopped, s.Began = &stopped, min(stopped, 0)
@@ -56,25 +56,25 @@ func (s *Switch) measure() {
 	}
 }
 
-// stoppedAt is the last moment at which the old primary is known to have taken writes:
-// by its own word, or by what others saw of it where that is all there is. Where nobody
-// tells, it is the first change of the record.
-func (s Switch) stoppedAt() (at Millis, known bool) {
-	over := s.overAt()
+// lastWriteTime returns the last time at which the old primary is known to have accepted writes. It
+// uses the old primary's own steps, or else the observations of other nodes. If neither exists, it
+// returns the time of the first record change.
+func (s Switch) lastWriteTime() (at Millis, known bool) {
+	over := s.fencedTime()
 	var own, others []Millis
 	for _, sp := range s.Spans {
 		switch {
 		case sp.Start > over:
-		case s.stops(sp):
+		case s.stopsWrites(sp):
 			own = append(own, sp.Start)
-		case s.misses(sp):
+		case s.isLostContact(sp):
 			others = append(others, sp.Start)
 		}
 	}
 
-	if len(others) > 0 && (len(own) == 0 || unseen(s.Reason)) {
-		// Who lost sight of it first may have been cut off itself: the last sign of
-		// life counts, whoever saw it.
+	if len(others) > 0 && (len(own) == 0 || isUnreachableReason(s.Reason)) {
+		// The node that lost contact first may itself have been partitioned, so use the latest
+		// contact that any node had.
 		own = append(own, slices.Max(others))
 	}
 
@@ -84,33 +84,34 @@ func (s Switch) stoppedAt() (at Millis, known bool) {
 	return slices.Min(own), true
 }
 
-// overAt is from when on the old primary surely took no writes any more.
-func (s Switch) overAt() Millis {
+// fencedTime returns the time from which the old primary certainly accepted no more writes.
+func (s Switch) fencedTime() Millis {
 	for _, c := range s.Changes {
 		if c.Phase == cluster.PhaseElecting || c.Phase == cluster.PhasePromoting || c.Phase == cluster.PhaseSteady {
 			return c.At
 		}
 	}
-	return Millis(longest)
+	return Millis(maxDuration)
 }
 
-// stops reports whether from this step on the old primary took no writes.
-func (s Switch) stops(sp Span) bool {
+// stopsWrites reports whether the old primary accepted no writes from the start of this span.
+func (s Switch) stopsWrites(sp Span) bool {
 	if sp.Node != s.From || sp.Outcome == Cleared {
 		return false
 	}
 	switch sp.Step {
-	case StepHoldGate, StepReadOnly: // of a planned switch; it may take several attempts
+	case StepHoldGate, StepReadOnly: // a switchover, which may need several attempts
 		return sp.Outcome == OK && sp.Phase == cluster.PhaseHandoff && !s.isUndone(sp)
 	case StepStall:
-		return sp.Outcome != OK // otherwise writes came back
+		return sp.Outcome != OK // if the stall ended, writes resumed
 	case StepDetect:
 		return true
 	}
-	return fences(sp.Step)
+	return isFenceStep(sp.Step)
 }
 
-// isUndone reports whether a span is part of an attempt to stop the writes after which clients wrote again.
+// isUndone reports whether a span belongs to an aborted attempt to stop the writes, after which
+// clients could write again.
 func (s Switch) isUndone(sp Span) bool {
 	return slices.ContainsFunc(s.Spans, func(hold Span) bool {
 		return hold.Step == StepHoldGate && hold.Node == sp.Node && hold.Outcome == Failed &&
@@ -118,73 +119,73 @@ func (s Switch) isUndone(sp Span) bool {
 	})
 }
 
-// misses reports whether another node lost sight of the old primary. What takes no time
-// is what a node notes of its own server.
-func (s Switch) misses(sp Span) bool {
+// isLostContact reports whether the span shows that another node lost contact with the old primary.
+// A detect span of zero length is a node's report about its own server.
+func (s Switch) isLostContact(sp Span) bool {
 	return sp.Node != s.From && sp.Step == StepDetect && sp.Outcome != Cleared && sp.Took > 0
 }
 
-// unseen reports whether a primary was replaced because others did not see it any more:
-// then clients may not have either, although it could still have taken their writes.
-func unseen(why cluster.Reason) bool {
+// isUnreachableReason reports whether the primary was replaced because other nodes could not reach
+// it. Clients may then have lost it too, although it could still have accepted writes.
+func isUnreachableReason(why cluster.Reason) bool {
 	return why == cluster.LeaseExpired || why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
 }
 
-// servingAt is when the last of what clients need was there on the new primary.
-func (s Switch) servingAt() (Millis, bool) {
-	gate, found := s.reached(StepOpenGate)
+// servingTime returns when the new primary completed the last step that clients need.
+func (s Switch) servingTime() (Millis, bool) {
+	gate, found := s.newPrimaryStep(StepOpenGate)
 	at := gate.End()
 	for _, step := range []Step{StepLease, StepWritable, StepAddress} {
-		if sp, ok := s.reached(step); ok {
+		if sp, ok := s.newPrimaryStep(step); ok {
 			at = max(at, sp.End())
 		}
 	}
 	return at, found
 }
 
-// writingAt is when the first write had come back: where commits wait for a replica, that
-// is later than when clients were let in.
-func (s Switch) writingAt(serving Millis) Millis {
-	if sp, ok := s.reached(StepMarker); ok {
+// firstWriteTime returns when the first write completed on the new primary. If commits wait for a
+// replica, this is later than when clients could connect.
+func (s Switch) firstWriteTime(serving Millis) Millis {
+	if sp, ok := s.newPrimaryStep(StepMarker); ok {
 		return max(serving, sp.End())
 	}
 	return serving
 }
 
-// Outage says for how long nobody could write, and from when to when; nothing of a
-// cluster's first term.
+// Outage describes the duration, start and end of the write outage. It returns "" for the first
+// epoch of a cluster.
 func (s Switch) Outage() string {
 	switch {
 	case s.Kind == Bootstrap:
 		return ""
 	case s.Stopped == nil:
-		return fmt.Sprintf("none: %s took writes all the time", s.From)
+		return fmt.Sprintf("none: %s accepted writes the whole time", s.From)
 	case s.Writing == nil:
-		return fmt.Sprintf("%s from the last write on %s to the last thing known", Duration(s.Took.D()), s.From)
+		return fmt.Sprintf("%s from the last write on %s to the last recorded event", FormatDuration(s.Took.Duration()), s.From)
 	}
 
 	first := *s.Writing - *s.Stopped
-	text := fmt.Sprintf("%s from the last write on %s until %s answered one", Duration(first.D()), s.From, s.To)
+	text := fmt.Sprintf("%s from the last write on %s to the first write on %s", FormatDuration(first.Duration()), s.From, s.To)
 	for _, again := range s.Stalls {
-		text += fmt.Sprintf(", and %s again, %s later", Duration(again.Took.D()), Duration((again.At - *s.Writing).D()))
+		text += fmt.Sprintf(", and a stall of %s that started %s later", FormatDuration(again.Took.Duration()), FormatDuration((again.At - *s.Writing).Duration()))
 		if again.Detail != "" {
-			text += " (" + Clean(again.Detail) + ")"
+			text += " (" + Sanitize(again.Detail) + ")"
 		}
 	}
 
 	if len(s.Stalls) > 0 {
-		text = Duration(s.Took.D()) + ": " + text
+		text = FormatDuration(s.Took.Duration()) + ": " + text
 	}
 	return text
 }
 
-// shortOutage is only how long it was.
-func (s Switch) shortOutage() string {
+// outageDuration returns only the duration of the outage, as text.
+func (s Switch) outageDuration() string {
 	switch {
 	case s.Kind == Bootstrap:
 		return ""
 	case s.Stopped == nil:
 		return "none"
 	}
-	return Duration(s.Took.D())
+	return FormatDuration(s.Took.Duration())
 }

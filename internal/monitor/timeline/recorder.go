@@ -10,151 +10,150 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Bounds of what one node keeps, so that a cluster that switches back and
-// forth for a week fills neither memory nor the store.
+// Limits on what one node keeps, so that a cluster that fails over repeatedly for a week exhausts
+// neither memory nor the store.
 const (
-	maxEvents  = 200 // per part
-	maxSights  = 64  // per part
-	maxParts   = 8   // in memory; the store has the rest
-	maxBeacons = 64
-	maxBoots   = 2 // of the host, per part
+	maxEvents       = 200 // per part
+	maxObservations = 64  // per part
+	maxParts        = 8   // in memory; older parts are only in the store
+	maxBeacons      = 64
+	maxBoots        = 2 // earlier boots of the host, per part
 
-	runUp  = time.Minute // how long before a switch an event may have begun to belong to it
-	settle = time.Minute // how long after the new term began the last steps of the switch may still begin
+	maxLeadTime  = time.Minute // how long before a switch an event may start and still belong to it
+	maxTrailTime = time.Minute // how long after the record is steady a step still belongs to the switch
 )
 
-// Options describe a Recorder.
+// Options configures a Recorder.
 type Options struct {
 	Node  cluster.NodeName
-	Clock string                 // identity of the clock: the host's boot id
-	Now   func() cluster.Instant // that clock
+	Clock string                 // identifies the clock: the host's boot ID
+	Now   func() cluster.Instant // reads that clock
 }
 
-// Recorder keeps one node's part of the timeline. All methods may be called
-// by several goroutines at once.
+// Recorder records one node's part of the timeline. It is safe for concurrent use.
 type Recorder struct {
 	Options
 
-	mu       sync.Mutex
-	parts    []*part // by epoch
-	known    bool    // a record has been seen
-	epoch    cluster.Epoch
-	phase    cluster.Phase
-	rev      cluster.Revision
-	steadyAt cluster.Instant
-	found    bool     // it was steady already when this agent started
-	before   []*event // begun in steady: may turn out to be the run-up to a switch
-	beacons  []Beacon
-	boots    map[cluster.Epoch][]NodePart // what was stored before this host started
+	mu              sync.Mutex
+	parts           []*epochPart // sorted by epoch
+	hasRecord       bool         // a record has been observed
+	epoch           cluster.Epoch
+	phase           cluster.Phase
+	rev             cluster.Revision
+	steadyAt        cluster.Instant
+	steadyAtStartup bool             // the record was already steady when this agent started
+	pending         []*recordedEvent // events from the steady phase that may precede the next switch
+	beacons         []Beacon
+	earlierBoots    map[cluster.Epoch][]NodePart // parts stored before the last reboot
 }
 
-type part struct {
+type epochPart struct {
 	NodePart
-	events []*event
+	events []*recordedEvent
 	saved  uint64
 }
 
-// event is shared between the part it belongs to and the Running that ends it.
-type event struct {
+// recordedEvent is shared between the part that contains it and the RunningStep that ends it.
+type recordedEvent struct {
 	Event
 	ended bool
-	in    *part // nil while it only waits in Recorder.before
+	owner *epochPart // nil while the event is in Recorder.pending
 }
 
-// NewRecorder returns a recorder that has seen nothing yet.
+// NewRecorder returns an empty Recorder.
 func NewRecorder(o Options) *Recorder { return &Recorder{Options: o} }
 
-// Saw notes that the watch delivered this record. The first one after a start
-// is what the node found, not what it saw happen.
-func (r *Recorder) Saw(rec cluster.Record, rev cluster.Revision) {
-	r.saw(Sight{Rev: rev, Record: SightOf(rec)})
+// ObserveRecord records that the watch delivered rec. The first record after a start is an initial
+// read, not an observed change.
+func (r *Recorder) ObserveRecord(rec cluster.Record, rev cluster.Revision) {
+	r.addObservation(RecordObservation{Rev: rev, Record: SummarizeRecord(rec)})
 }
 
-// Swapped notes that this node's swap made the record so, and why.
-func (r *Recorder) Swapped(rec cluster.Record, rev cluster.Revision, why cluster.Reason, detail string) {
-	r.saw(Sight{Rev: rev, Record: SightOf(rec), Mine: true, Why: why, Detail: detail})
+// RecordSwap records that this node's compare-and-swap wrote rec, and the reason.
+func (r *Recorder) RecordSwap(rec cluster.Record, rev cluster.Revision, why cluster.Reason, detail string) {
+	r.addObservation(RecordObservation{Rev: rev, Record: SummarizeRecord(rec), WrittenHere: true, Why: why, Detail: detail})
 }
 
-func (r *Recorder) saw(s Sight) {
+func (r *Recorder) addObservation(s RecordObservation) {
 	s.At = r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s.Rev <= r.rev {
-		// The answer to a swap and the watch bring the same change. The
-		// earlier one tells better when it was, the swap tells why.
-		r.explain(s)
+		// The response to a swap and the watch deliver the same change. The earlier one gives the
+		// more accurate time, and the swap gives the reason.
+		r.attachSwapReason(s)
 		return
 	}
 
-	s.Read = !r.known && !s.Mine
+	s.InitialRead = !r.hasRecord && !s.WrittenHere
 	newEpoch := s.Record.Epoch != r.epoch
-	wasSteady := r.known && r.phase == cluster.PhaseSteady
-	r.known = true
+	wasSteady := r.hasRecord && r.phase == cluster.PhaseSteady
+	r.hasRecord = true
 	r.epoch, r.phase, r.rev = s.Record.Epoch, s.Record.Phase, s.Rev
 	if s.Record.Phase == cluster.PhaseSteady {
 		if !wasSteady || newEpoch {
-			r.steadyAt, r.found = s.At, s.Read
-			if p := r.find(r.epoch); p != nil {
-				r.sinceBefore(p)
+			r.steadyAt, r.steadyAtStartup = s.At, s.InitialRead
+			if p := r.findPart(r.epoch); p != nil {
+				r.restoreSteadyTime(p)
 			}
 		}
-		if s.Read || (wasSteady && !newEpoch && s.At.Sub(r.steadyAt) > settle) {
-			return // part of no switch
+		if s.InitialRead || (wasSteady && !newEpoch && s.At.Sub(r.steadyAt) > maxTrailTime) {
+			return // not part of a switch
 		}
 	}
 
-	p := r.open(s.Record.Epoch)
-	if len(p.Sights) < maxSights && !slices.ContainsFunc(p.Sights, func(o Sight) bool { return o.Rev == s.Rev }) {
-		p.Sights = append(p.Sights, s)
+	p := r.findOrCreatePart(s.Record.Epoch)
+	if len(p.Observations) < maxObservations && !slices.ContainsFunc(p.Observations, func(o RecordObservation) bool { return o.Rev == s.Rev }) {
+		p.Observations = append(p.Observations, s)
 		p.Seq++
 	}
 	if newEpoch {
 		if wasSteady {
-			r.attachRunUp(p, s.At)
+			r.attachPrecedingEvents(p, s.At)
 		}
-		r.before = nil
+		r.pending = nil
 	}
 }
 
-func (r *Recorder) explain(s Sight) {
-	p := r.find(s.Record.Epoch)
-	if p == nil || !s.Mine {
+func (r *Recorder) attachSwapReason(s RecordObservation) {
+	p := r.findPart(s.Record.Epoch)
+	if p == nil || !s.WrittenHere {
 		return
 	}
-	for i := range p.Sights {
-		if p.Sights[i].Rev == s.Rev && !p.Sights[i].Mine {
-			p.Sights[i].Mine, p.Sights[i].Why, p.Sights[i].Detail = true, s.Why, s.Detail
+	for i := range p.Observations {
+		if p.Observations[i].Rev == s.Rev && !p.Observations[i].WrittenHere {
+			p.Observations[i].WrittenHere, p.Observations[i].Why, p.Observations[i].Detail = true, s.Why, s.Detail
 			p.Seq++
 		}
 	}
 }
 
-// attachRunUp gives a new switch what led to it.
-func (r *Recorder) attachRunUp(p *part, at cluster.Instant) {
+// attachPrecedingEvents adds the events that led to a new switch to its part.
+func (r *Recorder) attachPrecedingEvents(p *epochPart, at cluster.Instant) {
 	p.Beacons = slices.Clone(r.beacons)
-	for _, e := range append(r.stalled(), r.before...) {
-		// A node that was cut off fenced itself long before it learned why.
-		// So is what has been amiss ever since, however long.
+	for _, e := range append(r.detachOpenStalls(), r.pending...) {
+		// Keep fence steps of any age: a partitioned node fences itself long before it sees the new
+		// record. Also keep stalls and suspicions that are still open, however old.
 		lasts := !e.ended && (e.Step == StepStall || e.Step == StepDetect)
-		stale := at.Sub(e.At) > runUp && !fences(e.Step) && !lasts
+		stale := at.Sub(e.At) > maxLeadTime && !isFenceStep(e.Step) && !lasts
 		passed := e.Step == StepStall && e.Outcome == OK
 		if e.Outcome == Cleared || passed || stale || len(p.events) >= maxEvents {
 			continue
 		}
-		e.in = p
+		e.owner = p
 		p.events = append(p.events, e)
 	}
 }
 
-// stalled takes the stalls that go on out of the switch that they were taken to follow:
-// they have led to the next one.
-func (r *Recorder) stalled() (going []*event) {
+// detachOpenStalls removes the stalls that have not ended from the earlier switches and returns
+// them, because they led to the next switch.
+func (r *Recorder) detachOpenStalls() (stalls []*recordedEvent) {
 	for _, p := range r.parts {
 		before := len(p.events)
-		p.events = slices.DeleteFunc(p.events, func(e *event) bool {
+		p.events = slices.DeleteFunc(p.events, func(e *recordedEvent) bool {
 			is := e.Step == StepStall && !e.ended
 			if is {
-				going = append(going, e)
+				stalls = append(stalls, e)
 			}
 			return is
 		})
@@ -162,66 +161,67 @@ func (r *Recorder) stalled() (going []*event) {
 			p.Seq++
 		}
 	}
-	return going
+	return stalls
 }
 
-// Beacon notes a change in the store other than of the record, which all nodes
-// watch: a renewal of the lease, a fact. A node calls it when the watch
-// delivers the change and, with mine set, when the store has answered its own
-// write; the earlier of the two readings is kept.
-func (r *Recorder) Beacon(rev cluster.Revision, mine bool) {
+// RecordBeacon records a store change, other than a record change, that all nodes watch, such as a
+// lease renewal or a fact. A node calls it when the watch delivers the change, and with mine set
+// when the store confirms its own write. The earlier of the two times is kept.
+func (r *Recorder) RecordBeacon(rev cluster.Revision, mine bool) {
 	at := r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i, known := slices.BinarySearchFunc(r.beacons, rev,
 		func(b Beacon, rev cluster.Revision) int { return cmp.Compare(b.Rev, rev) })
 	if known {
-		r.beacons[i].Mine = r.beacons[i].Mine || mine
+		r.beacons[i].WrittenHere = r.beacons[i].WrittenHere || mine
 		return
 	}
-	r.beacons = slices.Insert(r.beacons, i, Beacon{Rev: rev, At: at, Mine: mine})
+	r.beacons = slices.Insert(r.beacons, i, Beacon{Rev: rev, At: at, WrittenHere: mine})
 	if len(r.beacons) > maxBeacons {
 		r.beacons = slices.Delete(r.beacons, 0, len(r.beacons)-maxBeacons)
 	}
 }
 
-// Chose notes how the candidate of that epoch's election was chosen. The node
-// whose swap it became calls it.
-func (r *Recorder) Chose(epoch cluster.Epoch, c candidate.Choice) {
-	choice := Choice{Chosen: c.Winner, By: c.DecidedBy}
+// RecordChoice records how the candidate of an epoch's election was chosen. The node whose swap
+// made the choice calls it.
+func (r *Recorder) RecordChoice(epoch cluster.Epoch, c candidate.Choice) {
+	choice := Choice{Chosen: c.Winner, DecidedBy: c.DecidedBy}
 	for _, p := range c.Rejected {
-		choice.Passed = append(choice.Passed, Passed(p))
+		choice.Rejected = append(choice.Rejected, RejectedCandidate(p))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.open(epoch)
+	p := r.findOrCreatePart(epoch)
 	p.Choice = &choice
 	p.Seq++
 }
 
-// Running is a step that has begun.
-type Running struct {
+// RunningStep is a step that has started and is finished by End.
+type RunningStep struct {
 	r *Recorder
-	e *event
+	e *recordedEvent
 }
 
-// Begin notes that a step begins. Whoever calls it must call End.
-func (r *Recorder) Begin(step Step, detail string) *Running { return r.Since(step, r.Now(), detail) }
+// Begin records the start of a step. The caller must call End.
+func (r *Recorder) Begin(step Step, detail string) *RunningStep {
+	return r.BeginAt(step, r.Now(), detail)
+}
 
-// Since notes that something has been so since at, by the recorder's clock, and goes on.
-func (r *Recorder) Since(step Step, at cluster.Instant, detail string) *Running {
+// BeginAt is like Begin for a step that started earlier, at the given time on the recorder's clock.
+func (r *Recorder) BeginAt(step Step, at cluster.Instant, detail string) *RunningStep {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e := &event{Event: Event{Step: step, Rev: r.rev, Phase: r.phase, At: at, Detail: detail}}
-	r.place(e)
-	return &Running{r: r, e: e}
+	e := &recordedEvent{Event: Event{Step: step, Rev: r.rev, Phase: r.phase, At: at, Detail: detail}}
+	r.assignEvent(e)
+	return &RunningStep{r: r, e: e}
 }
 
-// End notes how the step ended. A detail that is not empty replaces the one it
-// began with. Only the first call counts.
-func (s *Running) End(outcome Outcome, detail string) {
+// End records the outcome of the step. A non-empty detail replaces the initial one. Only the first
+// call has an effect.
+func (s *RunningStep) End(outcome Outcome, detail string) {
 	if s == nil {
-		return // nothing was begun that belongs on the timeline
+		return // no step was recorded
 	}
 	at := s.r.Now()
 	s.r.mu.Lock()
@@ -232,61 +232,61 @@ func (s *Running) End(outcome Outcome, detail string) {
 	s.e.ended = true
 	s.e.Took, s.e.Outcome = at.Sub(s.e.At), outcome
 	s.e.Detail = cmp.Or(detail, s.e.Detail)
-	if s.e.in != nil {
-		s.e.in.Seq++
+	if s.e.owner != nil {
+		s.e.owner.Seq++
 	}
 }
 
-// Note records a step that takes no time.
+// Note records a step of zero duration.
 func (r *Recorder) Note(step Step, outcome Outcome, detail string) {
 	r.Begin(step, "").End(outcome, detail)
 }
 
-// place puts an event where it belongs: into the switch that is going on or
-// has just ended, or aside, where the next switch may claim it.
-func (r *Recorder) place(e *event) {
-	if !r.known {
+// assignEvent adds an event to the switch that is in progress or has just ended. Otherwise it keeps
+// the event as pending, for the next switch to claim.
+func (r *Recorder) assignEvent(e *recordedEvent) {
+	if !r.hasRecord {
 		return
 	}
 	steady := r.phase == cluster.PhaseSteady
-	p := r.find(r.epoch)
+	p := r.findPart(r.epoch)
 	if !steady && p == nil {
-		p = r.open(r.epoch)
+		p = r.findOrCreatePart(r.epoch)
 	}
-	if steady && (p == nil || e.At.Sub(r.steadyAt) > settle || opensSwitch(e.Step)) {
-		r.putAside(e)
+	if steady && (p == nil || e.At.Sub(r.steadyAt) > maxTrailTime || startsSwitch(e.Step)) {
+		r.addPending(e)
 		return
 	}
 	if len(p.events) < maxEvents {
-		e.in = p
+		e.owner = p
 		p.events = append(p.events, e)
 		p.Seq++
 	}
 }
 
-// putAside keeps an event of a steady term for as long as it may turn out to
-// be what led to the next switch.
-func (r *Recorder) putAside(e *event) {
-	r.before = slices.DeleteFunc(r.before, func(o *event) bool {
+// addPending keeps an event from the steady phase for as long as it may turn out to be the cause of
+// the next switch.
+func (r *Recorder) addPending(e *recordedEvent) {
+	r.pending = slices.DeleteFunc(r.pending, func(o *recordedEvent) bool {
 		switch {
 		case !o.ended:
 			return false
-		case fences(o.Step):
-			return e.Step == StepOpenGate // it serves again: nobody replaced it
+		case isFenceStep(o.Step):
+			return e.Step == StepOpenGate // the node serves again, so it was not replaced
 		}
-		return o.Outcome == Cleared || e.At.Sub(o.At) > runUp
+		return o.Outcome == Cleared || e.At.Sub(o.At) > maxLeadTime
 	})
-	if len(r.before) >= maxEvents {
-		r.before = slices.Delete(r.before, 0, 1)
+	if len(r.pending) >= maxEvents {
+		r.pending = slices.Delete(r.pending, 0, 1)
 	}
-	r.before = append(r.before, e)
+	r.pending = append(r.pending, e)
 }
 
-// opensSwitch reports whether a step, taken under a steady record, must be the
-// beginning of the next switch and not the end of the last one.
-func opensSwitch(s Step) bool { return s == StepDetect || s == StepConfirm || fences(s) }
+// startsSwitch reports whether a step that occurs while the record is steady belongs to the next
+// switch and not to the previous one.
+func startsSwitch(s Step) bool { return s == StepDetect || s == StepConfirm || isFenceStep(s) }
 
-func fences(s Step) bool {
+func isFenceStep(s Step) bool {
 	switch s {
 	case StepFence, StepCloseGate, StepSockets, StepDropAddress, StepKillServer:
 		return true
@@ -294,8 +294,8 @@ func fences(s Step) bool {
 	return false
 }
 
-// Unsaved returns the parts that have changed since they were last saved.
-func (r *Recorder) Unsaved() []NodePart {
+// UnsavedParts returns the parts that have changed since they were last saved.
+func (r *Recorder) UnsavedParts() []NodePart {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var parts []NodePart
@@ -307,29 +307,29 @@ func (r *Recorder) Unsaved() []NodePart {
 	return parts
 }
 
-// Saved notes that this version of a part is in the store.
-func (r *Recorder) Saved(p NodePart) {
+// MarkSaved records that this version of a part is in the store.
+func (r *Recorder) MarkSaved(p NodePart) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if own := r.find(p.Epoch); own != nil {
+	if own := r.findPart(p.Epoch); own != nil {
 		own.saved = max(own.saved, p.Seq)
 	}
 }
 
-// Part returns the node's part of an epoch as it is now.
+// Part returns a snapshot of the node's part for an epoch.
 func (r *Recorder) Part(epoch cluster.Epoch) (NodePart, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.find(epoch)
+	p := r.findPart(epoch)
 	if p == nil {
 		return NodePart{}, false
 	}
 	return p.snapshot(), true
 }
 
-func (p *part) snapshot() NodePart {
+func (p *epochPart) snapshot() NodePart {
 	s := p.NodePart
-	s.Sights, s.Beacons = slices.Clone(p.Sights), slices.Clone(p.Beacons)
+	s.Observations, s.Beacons = slices.Clone(p.Observations), slices.Clone(p.Beacons)
 	s.Events = make([]Event, len(p.events))
 	for i, e := range p.events {
 		s.Events[i] = e.Event
@@ -337,33 +337,33 @@ func (p *part) snapshot() NodePart {
 	return s
 }
 
-func (r *Recorder) find(epoch cluster.Epoch) *part {
-	i := slices.IndexFunc(r.parts, func(p *part) bool { return p.Epoch == epoch })
+func (r *Recorder) findPart(epoch cluster.Epoch) *epochPart {
+	i := slices.IndexFunc(r.parts, func(p *epochPart) bool { return p.Epoch == epoch })
 	if i < 0 {
 		return nil
 	}
 	return r.parts[i]
 }
 
-func (r *Recorder) open(epoch cluster.Epoch) *part {
-	if p := r.find(epoch); p != nil {
+func (r *Recorder) findOrCreatePart(epoch cluster.Epoch) *epochPart {
+	if p := r.findPart(epoch); p != nil {
 		return p
 	}
-	p := &part{NodePart: NodePart{Schema: Schema, Node: r.Node, Epoch: epoch, Clock: r.Clock, Before: r.boots[epoch]}}
-	r.insert(p)
+	p := &epochPart{NodePart: NodePart{Schema: Schema, Node: r.Node, Epoch: epoch, Clock: r.Clock, EarlierBoots: r.earlierBoots[epoch]}}
+	r.insertPart(p)
 	return p
 }
 
-func (r *Recorder) insert(p *part) {
+func (r *Recorder) insertPart(p *epochPart) {
 	r.parts = append(r.parts, p)
-	slices.SortFunc(r.parts, func(a, b *part) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	slices.SortFunc(r.parts, func(a, b *epochPart) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	if len(r.parts) > maxParts {
 		r.parts = slices.Delete(r.parts, 0, len(r.parts)-maxParts)
 	}
 }
 
-// Timed begins a part of a step; what it returns ends it.
-func (r *Recorder) Timed(step Step) (end func(error)) {
+// TimeStep begins a sub-step and returns a function that ends it with the given error.
+func (r *Recorder) TimeStep(step Step) (end func(error)) {
 	span := r.Begin(step, "")
 	return func(err error) {
 		if err != nil {

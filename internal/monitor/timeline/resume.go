@@ -7,9 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Resume gives back what an earlier run of this agent stored of an epoch, so that what is
-// saved next does not take its place. It may come after this run has recorded something.
-// Of another boot it is only kept beside: its instants mean nothing to this clock.
+// Resume restores the part that an earlier run of this agent stored for an epoch, so that the next
+// save does not overwrite it. It may be called after this run has already recorded events. A part
+// from another boot is only kept alongside, because its times are meaningless on the current clock.
 func (r *Recorder) Resume(p NodePart) bool {
 	if p.Node != r.Node || p.Schema > Schema {
 		return false
@@ -17,33 +17,34 @@ func (r *Recorder) Resume(p NodePart) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p.Clock != r.Clock {
-		r.keepBefore(p)
+		r.keepEarlierBoot(p)
 		return false
 	}
-	own := r.find(p.Epoch)
+	own := r.findPart(p.Epoch)
 	if own == nil {
-		own = &part{NodePart: p, saved: p.Seq}
-		r.insert(own)
+		own = &epochPart{NodePart: p, saved: p.Seq}
+		r.insertPart(own)
 	} else {
 		own.Seq = max(own.Seq, p.Seq) + 1
-		own.Before = p.Before
+		own.EarlierBoots = p.EarlierBoots
 		own.Choice = cmp.Or(own.Choice, p.Choice)
-		own.Sights = joined(p.Sights, own.Sights, func(s Sight) cluster.Revision { return s.Rev })
-		own.Beacons = joined(p.Beacons, own.Beacons, func(b Beacon) cluster.Revision { return b.Rev })
+		own.Observations = mergeByRevision(p.Observations, own.Observations, func(s RecordObservation) cluster.Revision { return s.Rev })
+		own.Beacons = mergeByRevision(p.Beacons, own.Beacons, func(b Beacon) cluster.Revision { return b.Rev })
 	}
 
-	var before []*event
+	var before []*recordedEvent
 	for _, e := range p.Events {
-		// Whoever ran an open step is gone.
-		before = append(before, &event{Event: e, ended: true, in: own})
+		// A step that was still open ended with the previous agent process.
+		before = append(before, &recordedEvent{Event: e, ended: true, owner: own})
 	}
 	own.events = append(before, own.events...)
-	r.sinceBefore(own)
+	r.restoreSteadyTime(own)
 	return true
 }
 
-// joined is what two runs of an agent saw, by revision. The earlier one saw it happen.
-func joined[T any](earlier, later []T, rev func(T) cluster.Revision) []T {
+// mergeByRevision merges the observations of two agent runs, sorted by revision. For duplicates it
+// keeps the earlier run's, which saw the change when it happened.
+func mergeByRevision[T any](earlier, later []T, rev func(T) cluster.Revision) []T {
 	all := slices.Clone(earlier)
 	for _, s := range later {
 		if !slices.ContainsFunc(earlier, func(o T) bool { return rev(o) == rev(s) }) {
@@ -54,25 +55,27 @@ func joined[T any](earlier, later []T, rev func(T) cluster.Revision) []T {
 	return all
 }
 
-// sinceBefore goes by when the term began that this run found steady: what it has done
-// until now may belong to the end of that switch.
-func (r *Recorder) sinceBefore(p *part) {
-	if !r.known || r.phase != cluster.PhaseSteady || r.epoch != p.Epoch || !r.found {
+// restoreSteadyTime restores the time at which the epoch became steady, if this run found it
+// already steady. It then reassigns the pending events, because they may belong to the end of that
+// switch.
+func (r *Recorder) restoreSteadyTime(p *epochPart) {
+	if !r.hasRecord || r.phase != cluster.PhaseSteady || r.epoch != p.Epoch || !r.steadyAtStartup {
 		return
 	}
-	r.found, r.steadyAt = false, p.last()
-	aside := r.before
-	r.before = nil
-	for _, e := range aside {
-		r.place(e)
+	r.steadyAtStartup, r.steadyAt = false, p.steadyTime()
+	pendingEvents := r.pending
+	r.pending = nil
+	for _, e := range pendingEvents {
+		r.assignEvent(e)
 	}
 }
 
-// last is when the part first told that the term had begun, or else of anything.
-func (p *part) last() cluster.Instant {
+// steadyTime returns when the part first observed the steady phase, or else the time of its latest
+// entry.
+func (p *epochPart) steadyTime() cluster.Instant {
 	var at cluster.Instant
-	for _, s := range p.Sights {
-		if s.Record.Phase == cluster.PhaseSteady && !s.Read {
+	for _, s := range p.Observations {
+		if s.Record.Phase == cluster.PhaseSteady && !s.InitialRead {
 			return s.At
 		}
 		at = max(at, s.At)
@@ -83,20 +86,20 @@ func (p *part) last() cluster.Instant {
 	return at
 }
 
-// keepBefore keeps the part of an earlier boot of this host with what this one tells of
-// the same epoch, if it does.
-func (r *Recorder) keepBefore(p NodePart) {
-	all := append(p.Before, p)
-	all[len(all)-1].Before = nil
+// keepEarlierBoot stores the part from an earlier boot of this host, so that it is saved with this
+// boot's part of the same epoch, if there is one.
+func (r *Recorder) keepEarlierBoot(p NodePart) {
+	all := append(p.EarlierBoots, p)
+	all[len(all)-1].EarlierBoots = nil
 	if len(all) > maxBoots {
 		all = all[len(all)-maxBoots:]
 	}
-	if r.boots == nil {
-		r.boots = map[cluster.Epoch][]NodePart{}
+	if r.earlierBoots == nil {
+		r.earlierBoots = map[cluster.Epoch][]NodePart{}
 	}
-	r.boots[p.Epoch] = all
-	if own := r.find(p.Epoch); own != nil {
-		own.Before = all
+	r.earlierBoots[p.Epoch] = all
+	if own := r.findPart(p.Epoch); own != nil {
+		own.EarlierBoots = all
 		own.Seq++
 	}
 }

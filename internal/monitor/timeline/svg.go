@@ -12,18 +12,18 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Sizes of the picture, in its own units (pixels at 100 %).
+// Dimensions of the chart in SVG units (pixels at 100 % zoom).
 const (
-	svgWidth  = 960
-	svgLabels = 232 // the chart begins here
-	svgRight  = 84  // room for the last bar's duration
-	svgTop    = 92
-	svgRow    = 22
-	svgBar    = 12
+	svgWidth       = 960
+	svgChartLeft   = 232 // the width of the label column
+	svgRightMargin = 84  // space for the duration label of the last bar
+	svgTop         = 92
+	svgRowHeight   = 22
+	svgBarHeight   = 12
 )
 
-// svgStyle makes the picture readable on light and dark pages: it is
-// transparent, and its greys follow what the reader's browser prefers.
+// svgStyle makes the chart readable on light and dark pages. The background is transparent, and the
+// colours follow the browser's preferred colour scheme.
 const svgStyle = `
 text { font: 12px ui-sans-serif, system-ui, "Segoe UI", Helvetica, Arial, sans-serif; fill: #24292f }
 .title { font-size: 16px; font-weight: 600 }
@@ -40,21 +40,22 @@ text { fill: #e6edf3 }
 }
 `
 
-// svgColors tell nodes apart, also for the colour-blind, on light and on dark.
+// svgColors are the colours of the nodes. They are distinguishable for colour-blind readers, on
+// light and dark backgrounds.
 var svgColors = [...]string{"#0f8bd0", "#d9822b", "#1a9e77", "#b56fc4", "#8a8f3c", "#c25b5b"}
 
-// SVG writes the switch as a picture.
-func SVG(w io.Writer, s Switch) error {
-	rs, sc := rows(s)
-	p := picture{sc: sc, height: svgTop + len(rs)*svgRow + 16, colors: nodeColors(s)}
-	p.open(s)
-	p.axis()
+// WriteSVG writes the switch as an SVG waterfall chart.
+func WriteSVG(w io.Writer, s Switch) error {
+	rs, sc := waterfallRows(s)
+	p := svgChart{sc: sc, height: svgTop + len(rs)*svgRowHeight + 16, colors: nodeColors(s)}
+	p.writeHeader(s)
+	p.writeAxis()
 	for i, r := range rs {
-		y := svgTop + i*svgRow
+		y := svgTop + i*svgRowHeight
 		if r.change != nil {
-			p.change(r, y)
+			p.writeChange(r, y)
 		} else {
-			p.span(r, y)
+			p.writeSpan(r, y)
 		}
 	}
 	p.printf("</svg>\n")
@@ -62,9 +63,9 @@ func SVG(w io.Writer, s Switch) error {
 	return err
 }
 
-type picture struct {
+type svgChart struct {
 	b      strings.Builder
-	sc     scale
+	sc     timeScale
 	height int
 	colors map[cluster.NodeName]string
 }
@@ -81,61 +82,61 @@ func nodeColors(s Switch) map[cluster.NodeName]string {
 	return colors
 }
 
-func (p *picture) printf(format string, args ...any) { fmt.Fprintf(&p.b, format, args...) }
+func (p *svgChart) printf(format string, args ...any) { fmt.Fprintf(&p.b, format, args...) }
 
-// x is where an instant lies; what runs off the scale ends at its edges.
-func (p *picture) x(at Millis) float64 {
-	const chart = svgWidth - svgLabels - svgRight
-	return svgLabels + chart*min(1, float64(max(at, 0))/float64(p.sc.length))
+// xPosition returns the x coordinate of a time, clamped to the edges of the scale.
+func (p *svgChart) xPosition(at Millis) float64 {
+	const chart = svgWidth - svgChartLeft - svgRightMargin
+	return svgChartLeft + chart*min(1, float64(max(at, 0))/float64(p.sc.length))
 }
 
-func (p *picture) open(s Switch) {
+func (p *svgChart) writeHeader(s Switch) {
 	p.printf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %d %d" role="img">`+"\n",
 		svgWidth, p.height, svgWidth, p.height)
-	p.printf("<title>%s</title>\n<style>%s</style>\n", escape(s.Title()), svgStyle)
-	p.printf(`<text class="title" x="16" y="26">%s</text>`+"\n", escape(s.Title()))
-	sub := Because(s.Reason, s.Detail)
+	p.printf("<title>%s</title>\n<style>%s</style>\n", escapeXML(s.Title()), svgStyle)
+	p.printf(`<text class="title" x="16" y="26">%s</text>`+"\n", escapeXML(s.Title()))
+	sub := FormatReason(s.Reason, s.Detail)
 	if text := s.Outage(); text != "" {
 		sub = text + ". " + sub
 	}
-	p.printf(`<text class="quiet" x="16" y="46">%s</text>`+"\n", escape(clip(sub, 140)))
+	p.printf(`<text class="quiet" x="16" y="46">%s</text>`+"\n", escapeXML(truncateText(sub, 140)))
 }
 
-func (p *picture) axis() {
+func (p *svgChart) writeAxis() {
 	for _, at := range p.sc.ticks(8) {
-		x := p.x(at)
+		x := p.xPosition(at)
 		p.printf(`<line class="grid" x1="%.1f" x2="%.1f" y1="%d" y2="%d"/>`, x, x, svgTop-12, p.height-12)
 		p.printf(`<text class="quiet" x="%.1f" y="%d" text-anchor="middle">%s</text>`+"\n", x,
-			svgTop-18, escape(tickText(at)))
+			svgTop-18, escapeXML(tickLabel(at)))
 	}
 }
 
-func (p *picture) change(r row, y int) {
-	c, x, mid := r.change, p.x(r.at), float64(y)+svgRow/2.0
-	p.printf(`<line class="change" x1="%d" x2="%.1f" y1="%.1f" y2="%.1f"/>`, svgLabels, x, mid, mid)
+func (p *svgChart) writeChange(r waterfallRow, y int) {
+	c, x, mid := r.change, p.xPosition(r.at), float64(y)+svgRowHeight/2.0
+	p.printf(`<line class="change" x1="%d" x2="%.1f" y1="%.1f" y2="%.1f"/>`, svgChartLeft, x, mid, mid)
 	p.printf(`<line class="change" x1="%.1f" x2="%.1f" y1="%.1f" y2="%d"/>`, x, x, mid, p.height-12)
 	p.printf(`<path class="diamond" d="M%.1f %.1fl5 5l-5 5l-5 -5z"/>`, x, mid-5)
 	label := fmt.Sprintf("record: %s", c.Phase)
 	if c.By != "" {
 		label += ", by " + string(c.By)
 	}
-	p.printf(`<text class="quiet" x="16" y="%.1f">%s</text>`+"\n", mid+4, escape(clip(label, 34)))
+	p.printf(`<text class="quiet" x="16" y="%.1f">%s</text>`+"\n", mid+4, escapeXML(truncateText(label, 34)))
 }
 
-func (p *picture) span(r row, y int) {
-	sp, mid := r.span, float64(y)+svgRow/2.0
-	from, to := p.x(r.at), p.x(r.end)
-	took := Duration(sp.Took.D())
+func (p *svgChart) writeSpan(r waterfallRow, y int) {
+	sp, mid := r.span, float64(y)+svgRowHeight/2.0
+	from, to := p.xPosition(r.at), p.xPosition(r.end)
+	took := FormatDuration(sp.Took.Duration())
 	if sp.Outcome == Open {
-		to, took = p.x(p.sc.length), "not ended"
+		to, took = p.xPosition(p.sc.length), "not ended"
 	}
 	width := max(2, to-from)
 	p.printf(`<text x="16" y="%.1f"><tspan font-weight="600">%s</tspan> %s</text>`, mid+4,
-		escape(clip(string(sp.Node), 16)), escape(clip(string(sp.Step), 18)))
-	p.printf(`<rect x="%.1f" y="%.1f" width="%.1f" height="%d" rx="2" fill="%s">`, from, mid-svgBar/2,
-		width, svgBar, p.colors[sp.Node])
-	p.printf("<title>%s</title></rect>", escape(
-		fmt.Sprintf("%s %s, at %s for %s%s", sp.Node, sp.Step, Duration(r.at.D()), took, tail(sp.Detail))))
+		escapeXML(truncateText(string(sp.Node), 16)), escapeXML(truncateText(string(sp.Step), 18)))
+	p.printf(`<rect x="%.1f" y="%.1f" width="%.1f" height="%d" rx="2" fill="%s">`, from, mid-svgBarHeight/2,
+		width, svgBarHeight, p.colors[sp.Node])
+	p.printf("<title>%s</title></rect>", escapeXML(
+		fmt.Sprintf("%s %s, at %s for %s%s", sp.Node, sp.Step, FormatDuration(r.at.Duration()), took, detailSuffix(sp.Detail))))
 	class := "quiet"
 	if sp.Outcome == Failed {
 		class, took = "failed", took+", failed"
@@ -143,20 +144,20 @@ func (p *picture) span(r row, y int) {
 	if r.end > p.sc.length {
 		took += " →"
 	}
-	p.printf(`<text class="%s" x="%.1f" y="%.1f">%s</text>`+"\n", class, from+width+5, mid+4, escape(took))
+	p.printf(`<text class="%s" x="%.1f" y="%.1f">%s</text>`+"\n", class, from+width+5, mid+4, escapeXML(took))
 }
 
-func tail(detail string) string {
+func detailSuffix(detail string) string {
 	if detail == "" {
 		return ""
 	}
 	return ": " + detail
 }
 
-// escape makes text safe inside the picture, whatever a server said in it.
-func escape(s string) string {
+// escapeXML makes any text, including server error messages, safe to embed in the SVG.
+func escapeXML(s string) string {
 	var b strings.Builder
-	// EscapeText fails only if the writer does, and a Builder does not.
-	_ = xml.EscapeText(&b, []byte(Clean(s)))
+	// EscapeText fails only if the writer fails, and a strings.Builder never does.
+	_ = xml.EscapeText(&b, []byte(Sanitize(s)))
 	return cmp.Or(b.String(), "-")
 }

@@ -8,29 +8,29 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Kind says what sort of switch it was.
+// Kind is the type of a switch.
 type Kind string
 
-// The kinds of a switch.
+// The kinds of switches.
 const (
 	Bootstrap  Kind = "bootstrap"   // the cluster's first record
-	Switchover Kind = "switchover"  // planned, and the candidate became primary
-	RolledBack Kind = "rolled-back" // planned, and the old primary serves on
-	Failover   Kind = "failover"    // forced
+	Switchover Kind = "switchover"  // planned; the candidate became primary
+	RolledBack Kind = "rolled-back" // planned, but the old primary continues to serve
+	Failover   Kind = "failover"    // unplanned
 )
 
-// Switch is one change of primary, from all nodes. It may span several epochs:
-// a switchover takes two, a candidate that fails adds one more.
+// Switch is one change of primary (a failover or switchover), merged from the timelines of all
+// nodes. It may span several epochs: a switchover takes two, and each failed candidate adds one.
 //
-// All times in it count from its first record change, the moment at which the
-// cluster left steady. What led to it has negative times.
+// All its times are relative to the first record change, when the cluster left the steady phase.
+// Events that led to the switch have negative times.
 type Switch struct {
 	Schema int           `json:"schema"`
 	First  cluster.Epoch `json:"first_epoch"`
-	Epoch  cluster.Epoch `json:"epoch"` // the last one: that of the new term
+	Epoch  cluster.Epoch `json:"epoch"` // the last epoch, in which the new primary serves
 	Kind   Kind          `json:"kind"`
-	// Ended says that a term began. Without it the switch is going on, or the
-	// part that tells of its end is missing.
+	// Ended is true if the record became steady again. Otherwise the switch is still in progress,
+	// or the part that records its end is missing.
 	Ended bool `json:"ended"`
 
 	From   cluster.NodeName `json:"from,omitempty"`
@@ -39,49 +39,49 @@ type Switch struct {
 	Detail string           `json:"detail,omitempty"`
 	At     string           `json:"at,omitempty"` // wall clock of the first record change, RFC 3339
 
-	// Began is the first sign of trouble, at or before zero.
+	// Began is the time of the first sign of a problem. It is zero or negative.
 	Began Millis `json:"began_ms"`
-	// Serving is when the new primary let clients in: lease, gate, writable server
-	// and addresses. It is missing if nothing tells.
+	// Serving is when the new primary was ready for clients: it had the lease, an open gate, a
+	// writable server and the VIPs. It is nil if unknown.
 	Serving *Millis `json:"serving_ms,omitempty"`
-	// Stopped is the last moment at which the old primary is known to have taken
-	// writes, Writing when the first one on the new primary had come back. Stalls are
-	// when it answered none again soon after that.
+	// Stopped is the last time at which the old primary is known to have accepted writes. Writing
+	// is when the first write completed on the new primary. Stalls are the periods soon after that
+	// in which no write completed.
 	Stopped *Millis `json:"stopped_ms,omitempty"`
 	Writing *Millis `json:"writing_ms,omitempty"`
 	Stalls  []Stall `json:"stalls,omitempty"`
-	// Took is for how long nobody could write: from Stopped to Writing, or to the last
-	// thing known, and in the stalls.
+	// Took is the duration of the write outage: from Stopped to Writing (or to the last recorded
+	// event), plus the stalls.
 	Took Millis `json:"took_ms"`
 
-	Choice     *Choice     `json:"choice,omitempty"`
-	BackFill   *BackFill   `json:"back_fill,omitempty"`
-	Changes    []Change    `json:"changes"`
-	Milestones []Milestone `json:"milestones"`
-	Spans      []Span      `json:"spans"`
-	Nodes      []Placing   `json:"nodes"`
+	Choice     *Choice          `json:"choice,omitempty"`
+	BackFill   *BackFill        `json:"back_fill,omitempty"`
+	Changes    []Change         `json:"changes"`
+	Milestones []Milestone      `json:"milestones"`
+	Spans      []Span           `json:"spans"`
+	Nodes      []ClockAlignment `json:"nodes"`
 }
 
 // Change is one change of the record.
 type Change struct {
 	Rev cluster.Revision `json:"rev"`
-	RecordSight
-	// Why and Evidence are those of this step; Reason and Detail, in the
-	// record, those of the whole switch.
+	RecordSummary
+	// Why and Evidence explain this change. The record's Reason and Detail explain the whole
+	// switch.
 	Why      cluster.Reason `json:"why,omitempty"`
 	Evidence string         `json:"evidence,omitempty"`
 	At       Millis         `json:"at_ms"`
-	// Guessed says that no node's part tells how much later than the change
-	// before it this one was.
-	Guessed bool `json:"guessed,omitempty"`
+	// TimeUnknown is true if no node's part shows how long after the previous change this one
+	// happened.
+	TimeUnknown bool `json:"guessed,omitempty"`
 }
 
-// Span is one step of one node on the common scale.
+// Span is one step of one node, on the common time scale of the switch.
 type Span struct {
 	Node    cluster.NodeName `json:"node"`
 	Step    Step             `json:"step"`
 	Epoch   cluster.Epoch    `json:"epoch"`
-	Phase   cluster.Phase    `json:"phase"` // as the node knew it when the step began
+	Phase   cluster.Phase    `json:"phase"` // the phase that the node knew when the step started
 	Start   Millis           `json:"start_ms"`
 	Took    Millis           `json:"took_ms"`
 	Outcome Outcome          `json:"outcome,omitempty"`
@@ -90,26 +90,27 @@ type Span struct {
 	BackFill *BackFill `json:"back_fill,omitempty"`
 }
 
-// End is when the span ended.
+// End returns the time at which the span ended.
 func (s Span) End() Millis { return s.Start + s.Took }
 
-// Placing says how well one node's clock could be placed on the common scale.
-type Placing struct {
+// ClockAlignment describes how accurately one node's clock was aligned to the common time scale.
+type ClockAlignment struct {
 	Node cluster.NodeName `json:"node"`
-	// Within is by how much its spans may be off to either side.
-	Within Millis `json:"within_ms"`
-	// Late is how late this node typically learned of a record change.
+	// Accuracy is the maximum error of the node's span times, in either direction.
+	Accuracy Millis `json:"within_ms"`
+	// Late is the median delay with which this node observed record changes.
 	Late Millis `json:"late_ms"`
-	// CutOff says that even its quickest sight was late.
+	// CutOff is true if even the node's fastest observation was late, which indicates a network
+	// partition.
 	CutOff bool `json:"cut_off,omitempty"`
-	// Unplaced says that nothing this node saw is known to another one as
-	// well: its spans are left out.
-	Unplaced bool `json:"unplaced,omitempty"`
+	// Unaligned is true if this node shares no observation with any other node. Its spans are then
+	// omitted.
+	Unaligned bool `json:"unplaced,omitempty"`
 }
 
-// Switches sorts the parts of a cluster's history into switches, oldest first.
-// Epochs without any record change (bare events) are dropped.
-func Switches(parts []NodePart) []Switch {
+// GroupSwitches groups the parts of a cluster's history into switches, oldest first. It drops
+// epochs that have events but no record change.
+func GroupSwitches(parts []NodePart) []Switch {
 	byEpoch := map[cluster.Epoch][]NodePart{}
 	for _, p := range parts {
 		byEpoch[p.Epoch] = append(byEpoch[p.Epoch], p)
@@ -126,7 +127,7 @@ func Switches(parts []NodePart) []Switch {
 
 	for i, e := range epochs {
 		if i > 0 && e != epochs[i-1]+1 {
-			flush() // the epochs between are missing
+			flush() // the epochs in between are missing
 		}
 		group = append(group, byEpoch[e]...)
 		if slices.ContainsFunc(byEpoch[e], reachesSteady) {
@@ -148,13 +149,14 @@ func Find(switches []Switch, epoch cluster.Epoch) (Switch, bool) {
 }
 
 func reachesSteady(p NodePart) bool {
-	return slices.ContainsFunc(p.Sights, func(s Sight) bool { return s.Record.Phase == cluster.PhaseSteady })
+	return slices.ContainsFunc(p.Observations, func(s RecordObservation) bool { return s.Record.Phase == cluster.PhaseSteady })
 }
 
-// describe fills in what the chain of changes tells about the whole switch.
-func (s *Switch) describe() {
+// summarizeChanges derives the kind, reason, and old and new primary of the switch from its record
+// changes.
+func (s *Switch) summarizeChanges() {
 	first, last := s.Changes[0], s.Changes[len(s.Changes)-1]
-	term := last
+	steady := last
 	s.First, s.Epoch = first.Epoch, last.Epoch
 	s.At, s.Reason, s.Detail = first.Since, first.Reason, first.Detail
 	s.From = cmp.Or(first.Previous, first.Primary)
@@ -179,7 +181,7 @@ func (s *Switch) describe() {
 		}
 		forced = forced || c.Phase == cluster.PhaseFencing || c.Phase == cluster.PhaseElecting
 		if c.Phase == cluster.PhaseSteady {
-			s.Ended, term = true, c
+			s.Ended, steady = true, c
 			break
 		}
 	}
@@ -193,9 +195,9 @@ func (s *Switch) describe() {
 	switch {
 	case s.Kind != Switchover:
 	case forced:
-		s.Kind = Failover // the primary was lost while it handed over
+		s.Kind = Failover // the primary failed during the handoff
 	case s.Ended && s.To == s.From:
 		s.Kind = RolledBack
-		s.Reason, s.Detail = term.Reason, term.Detail
+		s.Reason, s.Detail = steady.Reason, steady.Detail
 	}
 }

@@ -14,14 +14,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Text says how to write for people. The zero value is plain ASCII, 80 wide.
-type Text struct {
-	Width   int  // columns; less than 60 counts as 60, 0 as 80
+// TextRenderer formats timelines for a terminal. The zero value writes plain ASCII, 80 columns
+// wide.
+type TextRenderer struct {
+	Width   int  // in columns; at least 60, and 80 if zero
 	Unicode bool // block characters for bars
 	Color   bool // ANSI colours
 }
 
-func (t Text) width() int {
+func (t TextRenderer) width() int {
 	if t.Width == 0 {
 		return 80
 	}
@@ -29,27 +30,27 @@ func (t Text) width() int {
 }
 
 // List writes one line per switch, newest first.
-func (t Text) List(w io.Writer, switches []Switch) error {
+func (t TextRenderer) List(w io.Writer, switches []Switch) error {
 	if len(switches) == 0 {
-		_, err := fmt.Fprintln(w, "no switch has been recorded yet")
+		_, err := fmt.Fprintln(w, "no failover or switchover has been recorded yet")
 		return err
 	}
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, "EPOCH\tAT\tKIND\tFROM\tTO\tOUTAGE\tREASON\tLONGEST")
 	for _, s := range slices.Backward(switches) {
 		longest := "-"
-		if m, ok := s.Slowest(); ok && m.After > 0 {
-			longest = fmt.Sprintf("%s %s", m.Name, Duration(m.After.D()))
+		if m, ok := s.SlowestMilestone(); ok && m.After > 0 {
+			longest = fmt.Sprintf("%s %s", m.Name, FormatDuration(m.After.Duration()))
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.epochs(), cmp.Or(Moment(s.At), "-"), s.kindText(),
-			cmp.Or(string(s.From), "-"), cmp.Or(s.toText(), "-"),
-			cmp.Or(s.shortOutage(), "-"), Clean(string(s.Reason)), longest)
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.epochRange(), cmp.Or(FormatTimestamp(s.At), "-"), s.kindText(),
+			cmp.Or(string(s.From), "-"), cmp.Or(s.newPrimaryText(), "-"),
+			cmp.Or(s.outageDuration(), "-"), Sanitize(string(s.Reason)), longest)
 	}
 	return tw.Flush()
 }
 
-// epochs are the numbers that it took.
-func (s Switch) epochs() string {
+// epochRange returns the epoch or range of epochs of the switch, such as "8-9".
+func (s Switch) epochRange() string {
 	if s.First == s.Epoch {
 		return fmt.Sprint(s.Epoch)
 	}
@@ -63,18 +64,18 @@ func (s Switch) kindText() string {
 	return string(s.Kind)
 }
 
-func (s Switch) toText() string {
+func (s Switch) newPrimaryText() string {
 	if !s.Ended && s.To != "" {
 		return string(s.To) + "?"
 	}
 	return string(s.To)
 }
 
-// Title is the switch in one line.
+// Title returns a one-line summary of the switch.
 func (s Switch) Title() string {
-	epochs := "epoch " + s.epochs()
+	epochs := "epoch " + s.epochRange()
 	if s.First != s.Epoch {
-		epochs = "epochs " + s.epochs()
+		epochs = "epochs " + s.epochRange()
 	}
 	title := fmt.Sprintf("%s, %s: ", epochs, s.kindText())
 	switch {
@@ -83,61 +84,61 @@ func (s Switch) Title() string {
 	case s.From == "":
 		return title + cmp.Or(string(s.To), "-")
 	}
-	return title + fmt.Sprintf("%s to %s", s.From, cmp.Or(s.toText(), "-"))
+	return title + fmt.Sprintf("%s to %s", s.From, cmp.Or(s.newPrimaryText(), "-"))
 }
 
-// Waterfall writes everything that is known of one switch.
-func (t Text) Waterfall(w io.Writer, s Switch) error {
+// Waterfall writes the full report of one switch, including its waterfall chart.
+func (t TextRenderer) Waterfall(w io.Writer, s Switch) error {
 	var b strings.Builder
-	fmt.Fprintln(&b, t.paint(bold, s.Title()))
-	t.summary(&b, s)
-	t.milestones(&b, s)
-	t.bars(&b, s)
-	t.chain(&b, s)
-	t.led(&b, s)
-	t.choice(&b, s)
-	t.accuracy(&b, s)
+	fmt.Fprintln(&b, t.colorize(bold, s.Title()))
+	t.writeSummary(&b, s)
+	t.writeMilestones(&b, s)
+	t.writeBars(&b, s)
+	t.writeRecordChanges(&b, s)
+	t.writeClientRouting(&b, s)
+	t.writeChoice(&b, s)
+	t.writeAccuracy(&b, s)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-func (t Text) summary(b *strings.Builder, s Switch) {
+func (t TextRenderer) writeSummary(b *strings.Builder, s Switch) {
 	if s.At != "" {
-		fmt.Fprintf(b, "  at       %s\n", Moment(s.At))
+		fmt.Fprintf(b, "  at       %s\n", FormatTimestamp(s.At))
 	}
-	t.wrapped(b, "  reason   ", Because(s.Reason, s.Detail))
+	t.writeWrapped(b, "  reason   ", FormatReason(s.Reason, s.Detail))
 	if text := s.Outage(); text != "" {
-		t.wrapped(b, "  outage   ", text)
+		t.writeWrapped(b, "  outage   ", text)
 	}
 	if s.Kind == Switchover && s.Serving != nil {
-		fmt.Fprintf(b, "  took     %s from the request until %s served\n", Duration(s.whole().D()), s.To)
+		fmt.Fprintf(b, "  took     %s from the request until %s was serving\n", FormatDuration(s.totalDuration().Duration()), s.To)
 	}
 	if f := s.BackFill; f != nil {
-		t.wrapped(b, "  data     ", Clean(f.String()))
+		t.writeWrapped(b, "  data     ", Sanitize(f.String()))
 	}
-	if m, ok := s.Slowest(); ok && m.After > 0 {
-		fmt.Fprintf(b, "  longest  %s, %s\n", m.Name, Duration(m.After.D()))
+	if m, ok := s.SlowestMilestone(); ok && m.After > 0 {
+		fmt.Fprintf(b, "  longest  %s, %s\n", m.Name, FormatDuration(m.After.Duration()))
 	}
 }
 
-func (t Text) milestones(b *strings.Builder, s Switch) {
+func (t TextRenderer) writeMilestones(b *strings.Builder, s Switch) {
 	if len(s.Milestones) == 0 {
 		return
 	}
-	t.heading(b, "where the time went")
+	t.writeHeading(b, "time breakdown")
 	tw := tabwriter.NewWriter(b, 0, 8, 2, ' ', tabwriter.AlignRight)
 	for _, m := range s.Milestones {
-		fmt.Fprintf(tw, "%s\t+%s\t  %s\n", Duration((m.At - s.Began).D()),
-			Duration(m.After.D()), join(m.Name, string(m.Node)))
+		fmt.Fprintf(tw, "%s\t+%s\t  %s\n", FormatDuration((m.At - s.Began).Duration()),
+			FormatDuration(m.After.Duration()), withParenthetical(m.Name, string(m.Node)))
 	}
 	tw.Flush()
 }
 
-func (t Text) chain(b *strings.Builder, s Switch) {
-	t.heading(b, "record")
+func (t TextRenderer) writeRecordChanges(b *strings.Builder, s Switch) {
+	t.writeHeading(b, "record")
 	for _, c := range s.Changes {
-		head := fmt.Sprintf("%9s  epoch %d %s", Duration((c.At - s.Began).D()), c.Epoch, c.Phase)
-		if c.Guessed {
+		head := fmt.Sprintf("%9s  epoch %d %s", FormatDuration((c.At - s.Began).Duration()), c.Epoch, c.Phase)
+		if c.TimeUnknown {
 			head = fmt.Sprintf("%9s  epoch %d %s", "?", c.Epoch, c.Phase)
 		}
 		switch {
@@ -155,65 +156,67 @@ func (t Text) chain(b *strings.Builder, s Switch) {
 		if why == "" {
 			why, detail = c.Reason, c.Detail
 		}
-		t.wrapped(b, "           ", Because(why, detail))
+		t.writeWrapped(b, "           ", FormatReason(why, detail))
 	}
 }
 
-func (t Text) choice(b *strings.Builder, s Switch) {
+func (t TextRenderer) writeChoice(b *strings.Builder, s Switch) {
 	if s.Choice == nil {
 		return
 	}
-	t.heading(b, "choice")
+	t.writeHeading(b, "choice")
 	line := fmt.Sprintf("  %s was chosen", cmp.Or(string(s.Choice.Chosen), "-"))
-	if s.Choice.By != "" {
-		line += fmt.Sprintf(" (decided by %s)", s.Choice.By)
+	if s.Choice.DecidedBy != "" {
+		line += fmt.Sprintf(" (decided by %s)", s.Choice.DecidedBy)
 	}
 	fmt.Fprintln(b, line)
-	for _, p := range s.Choice.Passed {
-		t.wrapped(b, fmt.Sprintf("  %s was passed over: ", p.Node), Because(p.Reason, p.Detail))
+	for _, p := range s.Choice.Rejected {
+		t.writeWrapped(b, fmt.Sprintf("  %s was not chosen: ", p.Node), FormatReason(p.Reason, p.Detail))
 	}
 }
 
-func (t Text) accuracy(b *strings.Builder, s Switch) {
+func (t TextRenderer) writeAccuracy(b *strings.Builder, s Switch) {
 	var worst Millis
 	var notes []string
 	for _, n := range s.Nodes {
-		worst = max(worst, n.Within)
+		worst = max(worst, n.Accuracy)
 		switch {
-		case n.Unplaced:
-			notes = append(notes, fmt.Sprintf("%s's steps are left out: nothing it saw was seen by another node.", n.Node))
+		case n.Unaligned:
+			notes = append(notes, fmt.Sprintf("The steps of %s are omitted: it shares no observation with another node, so its clock cannot be aligned.", n.Node))
 		case n.CutOff:
-			notes = append(notes, fmt.Sprintf("%s was cut off: it learned of the record's changes %s late.",
-				n.Node, Duration(n.Late.D())))
+			notes = append(notes, fmt.Sprintf("%s was partitioned: it observed the record changes %s late.",
+				n.Node, FormatDuration(n.Late.Duration())))
 		}
 	}
 
-	t.heading(b, "accuracy")
-	t.wrapped(b, "  ", fmt.Sprintf("Clocks of nodes are never compared; their steps are lined up at what all of them saw in the store, here to within %s.", Duration(worst.D())))
+	t.writeHeading(b, "accuracy")
+	t.writeWrapped(b, "  ", fmt.Sprintf("Node clocks are never compared directly. Steps are aligned on store changes that all nodes observed, here with an accuracy of %s.", FormatDuration(worst.Duration())))
 	for _, n := range notes {
-		t.wrapped(b, "  ", n)
+		t.writeWrapped(b, "  ", n)
 	}
 }
 
-func (t Text) heading(b *strings.Builder, text string) { fmt.Fprintf(b, "\n%s\n", t.paint(bold, text)) }
+func (t TextRenderer) writeHeading(b *strings.Builder, text string) {
+	fmt.Fprintf(b, "\n%s\n", t.colorize(bold, text))
+}
 
-// The colours, from the terminal's own palette.
+// ANSI codes, which use the terminal's own palette.
 const (
 	bold = "1"
 	dim  = "2"
 	red  = "31"
 )
 
-func (t Text) paint(color, s string) string {
+func (t TextRenderer) colorize(color, s string) string {
 	if !t.Color {
 		return s
 	}
 	return "\x1b[" + color + "m" + s + "\x1b[0m"
 }
 
-// wrapped writes text after a lead, broken at words, later lines indented to
-// the lead's width.
-func (t Text) wrapped(b *strings.Builder, lead, text string) {
+// writeWrapped writes text after the prefix lead and wraps it at word boundaries. Continuation
+// lines are indented to the width of lead.
+func (t TextRenderer) writeWrapped(b *strings.Builder, lead, text string) {
 	indent := strings.Repeat(" ", utf8.RuneCountInString(lead))
 	line := lead
 	used := 0
@@ -231,9 +234,9 @@ func (t Text) wrapped(b *strings.Builder, lead, text string) {
 	fmt.Fprintln(b, line)
 }
 
-// Duration prints a duration the way people compare them: with a unit that
-// fits and three digits that matter.
-func Duration(d time.Duration) string {
+// FormatDuration formats a duration for easy comparison, with a suitable unit and about three
+// significant digits.
+func FormatDuration(d time.Duration) string {
 	switch a := d.Abs(); {
 	case a < 10*time.Millisecond:
 		return fmt.Sprintf("%.1f ms", float64(d.Microseconds())/1000)
@@ -245,30 +248,30 @@ func Duration(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// Moment prints a time of RFC 3339 to the millisecond. What is none stays what it
-// is.
-func Moment(at string) string {
+// FormatTimestamp formats an RFC 3339 time with millisecond precision. It returns any other text
+// sanitized but otherwise unchanged.
+func FormatTimestamp(at string) string {
 	t, err := time.Parse(time.RFC3339Nano, at)
 	if err != nil {
-		return Clean(at)
+		return Sanitize(at)
 	}
 	return t.Format("2006-01-02T15:04:05.999Z07:00")
 }
 
-// Because joins a reason and its evidence.
-func Because[R ~string](r R, detail string) string {
+// FormatReason joins a reason code and its detail.
+func FormatReason[R ~string](r R, detail string) string {
 	switch {
 	case detail == "":
-		return Clean(string(r))
+		return Sanitize(string(r))
 	case r == "":
-		return Clean(detail)
+		return Sanitize(detail)
 	}
-	return Clean(string(r)) + ": " + Clean(detail)
+	return Sanitize(string(r)) + ": " + Sanitize(detail)
 }
 
-// Clean takes what would move the cursor or recolour the screen out of text
-// that may come from a server's error message.
-func Clean(s string) string {
+// Sanitize replaces control characters with spaces, so that text from a server's error message
+// cannot move the cursor or change the colours of a terminal.
+func Sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) || r == utf8.RuneError {
 			return ' '
@@ -277,7 +280,7 @@ func Clean(s string) string {
 	}, s)
 }
 
-func join(a, b string) string {
+func withParenthetical(a, b string) string {
 	if b == "" {
 		return a
 	}

@@ -38,7 +38,7 @@ func TestAClientIsBackWhenItIsWithTheNewPrimary(t *testing.T) {
 			t.Fatalf("%s: %+v, %s", name, all, why)
 		}
 		c := all[0]
-		if c.Missing != tt.missing || (c.Back == nil) != (tt.back == 0) || c.Back != nil && c.Back.D() != tt.back ||
+		if c.Missing != tt.missing || (c.Back == nil) != (tt.back == 0) || c.Back != nil && c.Back.Duration() != tt.back ||
 			c.Before != 3 || c.After != tt.now {
 			t.Errorf("%s: got %+v, %s", name, c, c.State())
 		}

@@ -57,7 +57,7 @@ func (d *drill) outlook(ctx context.Context) (expected string, err error) {
 		return "", refused("see `baton explain`", "nobody would be promoted")
 	case gone.Held != nil:
 		return "", refused("see `baton explain`", "Baton would not replace the primary now (%s)",
-			timeline.Because(gone.Held.Reason, gone.Held.Detail))
+			timeline.FormatReason(gone.Held.Reason, gone.Held.Detail))
 	}
 
 	budget, err := d.Daemon.OutageEstimate(ctx)
@@ -73,7 +73,7 @@ func expectation(b api.OutageEstimate, way string) string {
 		switch {
 		case w.Name != way:
 		case w.Total != nil:
-			return "about " + timeline.Duration(w.Total.D())
+			return "about " + timeline.FormatDuration(w.Total.Duration())
 		default:
 			var known timeline.Millis
 			for _, p := range w.Phases {
@@ -82,7 +82,7 @@ func expectation(b api.OutageEstimate, way string) string {
 				}
 			}
 			if known > 0 {
-				return fmt.Sprintf("at least %s (not all of it is known before the first time)", timeline.Duration(known.D()))
+				return fmt.Sprintf("at least %s (not all of it is known before the first time)", timeline.FormatDuration(known.Duration()))
 			}
 		}
 	}

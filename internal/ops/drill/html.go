@@ -16,14 +16,14 @@ var pageText string
 
 // What a server, a user or a page said goes through the template, which keeps it text.
 var pageTemplate = template.Must(template.New("report").Funcs(template.FuncMap{
-	"duration": func(m timeline.Millis) string { return timeline.Duration(m.D()) },
+	"duration": func(m timeline.Millis) string { return timeline.FormatDuration(m.Duration()) },
 	"day":      day,
 	// Every second part is what people type, between backticks.
 	"parts": func(text string) []string { return strings.Split(text, "`") },
 	"typed": func(i int) bool { return i%2 == 1 },
 	"picture": func(s timeline.Switch) (template.HTML, error) {
 		var b bytes.Buffer
-		err := timeline.SVG(&b, s) // it escapes all texts itself
+		err := timeline.WriteSVG(&b, s) // it escapes all texts itself
 		return template.HTML(b.String()), err
 	},
 }).Parse(pageText))

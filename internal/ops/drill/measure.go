@@ -22,7 +22,7 @@ func measure(answered []time.Time, began, broken, now time.Time) Watched {
 			w.Usual = max(w.Usual, timeline.Millis(gap))
 		default:
 			w.Longest = max(w.Longest, timeline.Millis(gap))
-			if gap > max(shortest, 2*w.Usual.D()) {
+			if gap > max(shortest, 2*w.Usual.Duration()) {
 				w.Outages = append(w.Outages, Outage{At: timeline.Millis(last.Sub(broken)), Took: timeline.Millis(gap)})
 				w.Out += timeline.Millis(gap)
 			}

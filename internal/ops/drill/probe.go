@@ -88,7 +88,7 @@ func reason(ctx context.Context, err error) string {
 	if ctx.Err() != nil {
 		return "no answer in time"
 	}
-	return timeline.Clean(err.Error())
+	return timeline.Sanitize(err.Error())
 }
 
 // failures counts them, and returns the newest.

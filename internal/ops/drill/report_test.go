@@ -20,7 +20,7 @@ func sample() *Report {
 			Errors: []Failed{{Error: "refused by " + evil, Times: 7}}}},
 		Clients: []Client{{User: evil, Host: "web1", Before: 3, After: 3, Back: new(ms(1200))}, {User: "old", Host: "web2", Before: 1, Missing: true}},
 		Switches: []timeline.Switch{{Kind: timeline.Failover, Ended: true, From: "db1", To: "db2", Detail: evil,
-			Changes: []timeline.Change{{RecordSight: timeline.RecordSight{Phase: cluster.PhaseSteady}}}}},
+			Changes: []timeline.Change{{RecordSummary: timeline.RecordSummary{Phase: cluster.PhaseSteady}}}}},
 		Problems: []string{evil}}
 }
 
@@ -66,7 +66,7 @@ func TestTheReportNamesTheNodeThatWaitsForAPerson(t *testing.T) {
 func TestTheReportSaysWhoIsMissing(t *testing.T) {
 	r := sample()
 	r.Advice = advice(r, api.OutageEstimate{Advice: []api.Advice{{Text: "timing.lease is long"}}})
-	text := r.Text(timeline.Text{})
+	text := r.Text(timeline.TextRenderer{})
 	for _, want := range []string{"db2 took over", "out for 910 ms", "within 1.20 s", "old@web2", "not yet", "7 × refused",
 		"have not come back", "timing.lease is long", "failover: db1 to db2"} {
 		if !strings.Contains(text, want) {

@@ -9,13 +9,13 @@ import (
 )
 
 // Text is the report for a terminal.
-func (r *Report) Text(t timeline.Text) string {
+func (r *Report) Text(t timeline.TextRenderer) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s\n", r.Cluster, r.headline())
 	for _, w := range r.Watched {
-		fmt.Fprintf(&b, "\n%s\n  %s\n", timeline.Clean(w.Name), w.Summary())
+		fmt.Fprintf(&b, "\n%s\n  %s\n", timeline.Sanitize(w.Name), w.Summary())
 		for _, f := range w.Errors {
-			fmt.Fprintf(&b, "  %d × %s\n", f.Times, timeline.Clean(f.Error))
+			fmt.Fprintf(&b, "  %d × %s\n", f.Times, timeline.Sanitize(f.Error))
 		}
 	}
 
@@ -25,7 +25,7 @@ func (r *Report) Text(t timeline.Text) string {
 		fmt.Fprintln(w, "  CLIENT\tBEFORE\tNOW\tBACK")
 	}
 	for _, c := range r.Clients {
-		fmt.Fprintf(w, "  %s\t%d\t%d\t%s\n", timeline.Clean(c.Name()), c.Before, c.After, c.State())
+		fmt.Fprintf(w, "  %s\t%d\t%d\t%s\n", timeline.Sanitize(c.Name()), c.Before, c.After, c.State())
 	}
 	w.Flush()
 	if text := r.noClients(); text != "" {
@@ -47,7 +47,7 @@ func list(b *strings.Builder, title string, lines []string) {
 	}
 	fmt.Fprintf(b, "\n%s\n", title)
 	for _, l := range lines {
-		fmt.Fprintln(b, "  - "+timeline.Clean(l))
+		fmt.Fprintln(b, "  - "+timeline.Sanitize(l))
 	}
 }
 
@@ -57,7 +57,7 @@ func (r *Report) headline() string {
 	if r.To != "" && r.To != r.From {
 		text += fmt.Sprintf("; %s took over", r.To)
 	}
-	took := timeline.Duration(r.Took.D())
+	took := timeline.FormatDuration(r.Took.Duration())
 	if r.Failed() {
 		return text + fmt.Sprintf(". After %s not all was as before", took)
 	}
@@ -67,7 +67,7 @@ func (r *Report) headline() string {
 func (r *Report) noClients() string {
 	switch {
 	case r.ClientsWhy != "":
-		return "not known: " + timeline.Clean(r.ClientsWhy)
+		return "not known: " + timeline.Sanitize(r.ClientsWhy)
 	case len(r.Clients) == 0:
 		return "nobody else was connected"
 	}
@@ -88,11 +88,11 @@ func (w Watched) Verdict() string {
 	case n == 0:
 		return "never out"
 	case w.Outages[n-1].Open:
-		return fmt.Sprintf("out since %s, and still", timeline.Duration(w.Outages[n-1].At.D()))
+		return fmt.Sprintf("out since %s, and still", timeline.FormatDuration(w.Outages[n-1].At.Duration()))
 	case n == 1:
-		return "out for " + timeline.Duration(w.Out.D())
+		return "out for " + timeline.FormatDuration(w.Out.Duration())
 	default:
-		return fmt.Sprintf("out for %s, in %d pieces", timeline.Duration(w.Out.D()), n)
+		return fmt.Sprintf("out for %s, in %d pieces", timeline.FormatDuration(w.Out.Duration()), n)
 	}
 }
 
@@ -101,8 +101,8 @@ func (w Watched) Waits() string {
 	if n := len(w.Outages); n == 1 || n > 1 && w.Outages[n-1].Open {
 		return ""
 	}
-	return fmt.Sprintf("the longest wait for an answer was %s, usually up to %s", timeline.Duration(w.Longest.D()),
-		timeline.Duration(w.Usual.D()))
+	return fmt.Sprintf("the longest wait for an answer was %s, usually up to %s", timeline.FormatDuration(w.Longest.Duration()),
+		timeline.FormatDuration(w.Usual.Duration()))
 }
 
 // Name is how a server calls the client.
@@ -116,5 +116,5 @@ func (c Client) State() string {
 	case c.Back == nil:
 		return "never gone"
 	}
-	return "within " + timeline.Duration(c.Back.D())
+	return "within " + timeline.FormatDuration(c.Back.Duration())
 }
