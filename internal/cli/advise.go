@@ -47,12 +47,12 @@ is enough; what is then not known is said. Nothing is changed.`,
 }
 
 func (e *Env) listClientKinds() error {
-	kinds := advise.Kinds()
+	kinds := advise.ClientKinds()
 	return e.printResult(kinds, func(b *strings.Builder) {
 		w := NewTable(b)
 		fmt.Fprintln(w, "KIND\tCLIENT\tALSO")
 		for _, k := range kinds {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", k.Name, k.Title, OrDash(strings.Join(k.Also, ", ")))
+			fmt.Fprintf(w, "%s\t%s\t%s\n", k.Name, k.Title, OrDash(strings.Join(k.Aliases, ", ")))
 		}
 		w.Flush()
 	})
@@ -66,13 +66,13 @@ type clientAdvice struct {
 	From    string `json:"from"`
 	Missing string `json:"missing,omitempty"`
 	advise.Advice
-	PrimaryAddresses []advise.Way `json:"ways"`
-	Readers          []advise.Way `json:"readers,omitempty"`
-	Proxies          []string     `json:"proxies,omitempty"`
+	PrimaryAddresses []advise.ConnectAddress `json:"ways"`
+	Readers          []advise.ConnectAddress `json:"readers,omitempty"`
+	Proxies          []string                `json:"proxies,omitempty"`
 }
 
 func (e *Env) adviseClient(ctx context.Context, kind string, longest time.Duration) error {
-	if _, err := advise.For(kind, advise.Facts{}); err != nil {
+	if _, err := advise.ForClient(kind, advise.Facts{}); err != nil {
 		return UsageErrorf("%w", err)
 	}
 	known, err := e.gatherClientFacts(ctx)
@@ -80,13 +80,13 @@ func (e *Env) adviseClient(ctx context.Context, kind string, longest time.Durati
 		return err
 	}
 
-	known.facts.Longest = longest
-	a, err := advise.For(kind, known.facts)
+	known.facts.LongestStatement = longest
+	a, err := advise.ForClient(kind, known.facts)
 	if err != nil {
 		return err
 	}
 	d := clientAdvice{Cluster: known.cluster, From: known.from, Missing: known.missing, Advice: a,
-		PrimaryAddresses: append([]advise.Way{}, known.facts.Ways...), Readers: known.facts.Readers, Proxies: known.facts.Proxies}
+		PrimaryAddresses: append([]advise.ConnectAddress{}, known.facts.PrimaryAddresses...), Readers: known.facts.Readers, Proxies: known.facts.Proxies}
 	return e.printResult(d, func(b *strings.Builder) { e.printAdvice(b, d) })
 }
 
@@ -110,8 +110,8 @@ func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
 		fmt.Fprintf(b, "  %s\n", e.colorize(yellow, a))
 	}
 
-	for _, place := range advise.Places() {
-		all := d.In(place.Where)
+	for _, place := range advise.Sections() {
+		all := d.SettingsIn(place.Where)
 		if len(all) == 0 {
 			continue
 		}
@@ -129,7 +129,7 @@ func (e *Env) printAdvice(b *strings.Builder, d clientAdvice) {
 	}
 	e.printTitle(b, "Reconnect with backoff")
 	fmt.Fprintf(b, "  after %d ms, doubling each time up to %d ms, with a random reduction of up to 50%%, for %s\n",
-		d.Retry.FirstMS, d.Retry.MostMS, config.FormatDuration(time.Duration(d.Retry.ForMS)*time.Millisecond))
+		d.Retry.InitialMS, d.Retry.MaxMS, config.FormatDuration(time.Duration(d.Retry.TotalMS)*time.Millisecond))
 	for _, a := range d.Answers {
 		e.printTitle(b, a.Question)
 		fmt.Fprintf(b, "  %s\n", a.Answer)

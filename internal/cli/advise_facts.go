@@ -52,8 +52,8 @@ func (e *Env) gatherClientFacts(ctx context.Context) (clusterFacts, error) {
 	}
 	k.cluster, k.from = st.Cluster, string(st.Node)
 	k.facts.Lease = time.Duration(st.Lease.LengthMS) * time.Millisecond
-	if len(k.facts.Ways) == 0 {
-		k.facts.Ways = primaryVIPs(st)
+	if len(k.facts.PrimaryAddresses) == 0 {
+		k.facts.PrimaryAddresses = primaryVIPs(st)
 	}
 	b, err := client.OutageEstimate(ctx)
 	if err != nil {
@@ -77,13 +77,13 @@ func minWaitTimeout(b api.OutageEstimate) (least time.Duration) {
 }
 
 // primaryVIPs returns the VIPs that the primary currently has.
-func primaryVIPs(st api.Status) (all []advise.Way) {
+func primaryVIPs(st api.Status) (all []advise.ConnectAddress) {
 	for _, n := range st.Nodes {
 		if n.Name != st.Primary {
 			continue
 		}
 		for _, a := range n.Addresses {
-			all = append(all, advise.Way{Host: a, Port: 3306, What: "a VIP; the default port is assumed"})
+			all = append(all, advise.ConnectAddress{Host: a, Port: 3306, What: "a VIP; the default port is assumed"})
 		}
 	}
 	return all
@@ -94,19 +94,19 @@ func factsFromConfig(c *config.Config) advise.Facts {
 	port := c.Server.Port
 	f := advise.Facts{Lease: c.Timing.Lease}
 	for _, a := range c.Addresses {
-		f.Ways = append(f.Ways, advise.Way{Host: a.Address.String(), Port: port, What: "a VIP"})
+		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: a.Address.String(), Port: port, What: "a VIP"})
 	}
 	for _, a := range c.Readers.Addresses {
-		f.Readers = append(f.Readers, advise.Way{Host: a.Address.String(), Port: port, What: "a VIP"})
+		f.Readers = append(f.Readers, advise.ConnectAddress{Host: a.Address.String(), Port: port, What: "a VIP"})
 	}
 	for i := range c.Endpoints {
 		addEndpoint(&f, c, i)
 	}
 
 	if d := c.DNS; d.Zone != "" {
-		name := advise.Way{Port: port, Name: true, Kept: d.TTL, What: "a DNS name served by the agents"}
+		name := advise.ConnectAddress{Port: port, Name: true, TTL: d.TTL, What: "a DNS name served by the agents"}
 		name.Host = d.Primary + "." + d.Zone
-		f.Ways = append(f.Ways, name)
+		f.PrimaryAddresses = append(f.PrimaryAddresses, name)
 		name.Host = d.Replicas + "." + d.Zone
 		f.Readers = append(f.Readers, name)
 	}
@@ -130,13 +130,13 @@ func addEndpoint(f *advise.Facts, c *config.Config, i int) {
 		endpoint.DNSPod.Name)
 	switch kind := c.EndpointKindOf(i); {
 	case name != "":
-		f.Ways = append(f.Ways, advise.Way{Host: name, Port: port, Name: true, Kept: c.EndpointTTL(i), What: "a DNS name"})
+		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: name, Port: port, Name: true, TTL: c.EndpointTTL(i), What: "a DNS name"})
 	case endpoint.AWSSecondaryIP.Address.IsValid():
-		f.Ways = append(f.Ways, advise.Way{Host: endpoint.AWSSecondaryIP.Address.String(), Port: port,
+		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: endpoint.AWSSecondaryIP.Address.String(), Port: port,
 			What: "a cloud IP address"})
 	case endpoint.MySQLRouter.Listen != "":
 		at, _ := netip.ParseAddrPort(endpoint.MySQLRouter.Listen)
-		f.Ways = append(f.Ways, advise.Way{Host: at.Addr().String(), Port: int(at.Port()),
+		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: at.Addr().String(), Port: int(at.Port()),
 			What: "MySQL Router, for clients on its host"})
 	case slices.Contains([]string{"haproxy", "proxysql", "nginx"}, kind):
 		f.Proxies = append(f.Proxies, fmt.Sprintf("%s (%s)", endpoint.Name, kind))

@@ -1,10 +1,9 @@
-// Package advise answers which settings a client's driver and pool need, so that it comes
-// through a switch of this cluster.
+// Package advise recommends the driver and connection pool settings that a client needs to survive
+// a failover or switchover of this cluster.
 //
-// It is pure: what is known of the cluster comes as Facts. How long something may take
-// follows from them in one place (rules.go); a kind of client only says what its driver calls
-// it, and in which unit. The rule that must not be broken: every key and unit is that of the
-// driver's own documentation or source.
+// It is pure: its input about the cluster is a Facts value. All timeouts are derived from it in
+// rules.go. Each client kind only supplies the names and units that its driver uses. Every key and
+// unit must match the driver's own documentation or source code.
 package advise
 
 import (
@@ -13,72 +12,73 @@ import (
 	"strings"
 )
 
-// Where says where a setting is written.
-type Where string
+// Location is the place where a setting is configured.
+type Location string
 
-// The places.
+// The locations of settings.
 const (
-	Pool   Where = "pool"   // the pool's own properties
-	URL    Where = "url"    // a parameter of the JDBC URL or DSN
-	Driver Where = "driver" // an argument or option in the code that connects
-	JVM    Where = "jvm"    // a security property of the JVM
-	Server Where = "server" // a variable of the database server
-	System Where = "system" // a sysctl of the client's host
+	Pool   Location = "pool"   // the pool's own properties
+	URL    Location = "url"    // a parameter of the JDBC URL or DSN
+	Driver Location = "driver" // an argument or option in the code that connects
+	JVM    Location = "jvm"    // a security property of the JVM
+	Server Location = "server" // a variable of the database server
+	System Location = "system" // a sysctl of the client's host
 )
 
-// Setting is one that a client needs.
+// Setting is one recommended client setting.
 type Setting struct {
-	Where  Where  `json:"where"`
-	Key    string `json:"key"`
-	Value  string `json:"value"` // as the driver takes it
-	Reason string `json:"reason"`
-	// Call takes it, where that is not the call that connects: setsockopt, ini_set, query.
+	Where  Location `json:"where"`
+	Key    string   `json:"key"`
+	Value  string   `json:"value"` // in the format that the driver expects
+	Reason string   `json:"reason"`
+	// Call is the function that applies the setting, if it is not the connect call: setsockopt,
+	// ini_set or query.
 	Call string `json:"call,omitempty"`
 }
 
-// Avoid is what does harm.
-type Avoid struct {
+// AntiPattern is a setting or practice that a client should avoid, with the reason.
+type AntiPattern struct {
 	What   string `json:"what"`
 	Reason string `json:"reason"`
 }
 
-// Retry is how a program connects again, or repeats work that is safe to run twice.
-// The pause doubles from First to Most, and each is shortened by chance, by up to a half, so
-// that not all clients come back at the same moment.
-type Retry struct {
-	FirstMS int64 `json:"first_ms"`
-	MostMS  int64 `json:"most_ms"`
-	ForMS   int64 `json:"for_ms"`
+// RetryPolicy describes how a program reconnects or repeats idempotent work. The delay doubles from
+// the initial to the maximum value. Each delay is shortened randomly by up to half, so that the
+// clients do not all reconnect at the same moment.
+type RetryPolicy struct {
+	InitialMS int64 `json:"first_ms"`
+	MaxMS     int64 `json:"most_ms"`
+	TotalMS   int64 `json:"for_ms"`
 }
 
-// Answer is what people ask after their first switch.
+// Answer is a frequently asked question about failovers, with its answer.
 type Answer struct {
 	Question string `json:"question"`
 	Answer   string `json:"answer"`
 }
 
-// Advice is what one kind of client needs.
+// Advice holds the recommendations for one kind of client.
 type Advice struct {
-	Kind     string    `json:"kind"`
-	Title    string    `json:"title"`
-	Connect  Way       `json:"connect"` // the way in that the snippet uses
-	Settings []Setting `json:"settings"`
-	Avoid    []Avoid   `json:"avoid"`
-	Retry    Retry     `json:"retry"`
-	// Snippet is the same, ready to be pasted, in Language.
+	Kind     string         `json:"kind"`
+	Title    string         `json:"title"`
+	Connect  ConnectAddress `json:"connect"` // the address that the snippet connects to
+	Settings []Setting      `json:"settings"`
+	Avoid    []AntiPattern  `json:"avoid"`
+	Retry    RetryPolicy    `json:"retry"`
+	// Snippet contains the settings as code in Language, ready to paste.
 	Snippet  string   `json:"snippet"`
 	Language string   `json:"language"`
 	Answers  []Answer `json:"answers"`
-	// Assumed is what was not known of the cluster, and what stands in for it.
+	// Assumed lists the unknown facts about the cluster and the values assumed for them.
 	Assumed []string `json:"assumed,omitempty"`
 }
 
-// In returns the settings that are written in one place.
-func (a Advice) In(w Where) []Setting {
+// SettingsIn returns the settings that are configured in the location w.
+func (a Advice) SettingsIn(w Location) []Setting {
 	return slices.DeleteFunc(slices.Clone(a.Settings), func(s Setting) bool { return s.Where != w })
 }
 
-// Value is that of a setting; empty if there is no such one.
+// Value returns the value of the setting with the given key, or "" if there is none.
 func (a Advice) Value(key string) string {
 	i := slices.IndexFunc(a.Settings, func(s Setting) bool { return s.Key == key })
 	if i < 0 {
@@ -87,34 +87,35 @@ func (a Advice) Value(key string) string {
 	return a.Settings[i].Value
 }
 
-// Kind is a kind of client.
+// Kind is a supported client driver or connection pool.
 type Kind struct {
-	Name  string   `json:"kind"`
-	Title string   `json:"title"`
-	Also  []string `json:"also,omitempty"` // other names that it is known by
+	Name    string   `json:"kind"`
+	Title   string   `json:"title"`
+	Aliases []string `json:"also,omitempty"` // alternative names
 
-	settings func(rules) []Setting
-	avoid    []Avoid
+	settings func(timeouts) []Setting
+	avoid    []AntiPattern
 	language string
 	snippet  func(Advice) string
 }
 
-// Kinds are all kinds of clients.
-func Kinds() []Kind {
-	return slices.Concat(java(), python(), php(), scripts(), golang())
+// ClientKinds returns all supported kinds of clients.
+func ClientKinds() []Kind {
+	return slices.Concat(javaKinds(), pythonKinds(), phpKinds(), scriptingLanguageKinds(), goKinds())
 }
 
-// For says which settings a kind of client needs in a cluster.
-func For(kind string, facts Facts) (Advice, error) {
-	k, err := find(kind)
+// ForClient returns the recommended settings for a kind of client in the cluster that facts
+// describes.
+func ForClient(kind string, facts Facts) (Advice, error) {
+	k, err := findKind(kind)
 	if err != nil {
 		return Advice{}, err
 	}
 
-	r := rulesOf(facts)
-	a := Advice{Kind: k.Name, Title: k.Title, Connect: facts.way(), Avoid: k.avoid, Retry: r.retry,
-		Language: k.language, Answers: answers(r), Assumed: facts.assumed()}
-	for _, s := range append(k.settings(r), r.server()) {
+	r := deriveTimeouts(facts)
+	a := Advice{Kind: k.Name, Title: k.Title, Connect: facts.preferredAddress(), Avoid: k.avoid, Retry: r.retry,
+		Language: k.language, Answers: buildFAQ(r), Assumed: facts.assumptions()}
+	for _, s := range append(k.settings(r), r.serverSetting()) {
 		if s.Key != "" {
 			a.Settings = append(a.Settings, s)
 		}
@@ -123,34 +124,34 @@ func For(kind string, facts Facts) (Advice, error) {
 	return a, nil
 }
 
-// find knows a kind by any of its names, however they are written.
-func find(name string) (Kind, error) {
-	plain := func(s string) string {
+// findKind looks up a client kind by its name or an alias, ignoring case and punctuation.
+func findKind(name string) (Kind, error) {
+	normalize := func(s string) string {
 		return strings.NewReplacer("-", "", "_", "", "/", "", " ", "", ".", "", ":", "").Replace(strings.ToLower(s))
 	}
 	var names []string
-	near, least := "", len(plain(name))/3+1
-	for _, k := range Kinds() {
-		for _, known := range append([]string{k.Name}, k.Also...) {
-			if plain(known) == plain(name) {
+	near, least := "", len(normalize(name))/3+1
+	for _, k := range ClientKinds() {
+		for _, known := range append([]string{k.Name}, k.Aliases...) {
+			if normalize(known) == normalize(name) {
 				return k, nil
 			}
-			if d := distance(plain(name), plain(known)); d < least {
+			if d := editDistance(normalize(name), normalize(known)); d < least {
 				near, least = k.Name, d
 			}
 		}
 		names = append(names, k.Name)
 	}
 
-	mend := ""
+	suggestion := ""
 	if near != "" {
-		mend = fmt.Sprintf("did you mean %s? ", near)
+		suggestion = fmt.Sprintf("did you mean %s? ", near)
 	}
-	return Kind{}, fmt.Errorf("%q is no kind of client that is known here; %sthere are %s", name, mend, strings.Join(names, ", "))
+	return Kind{}, fmt.Errorf("unknown client kind %q; %sthe supported kinds are %s", name, suggestion, strings.Join(names, ", "))
 }
 
-// distance is how many letters must be added, left out or changed to turn a into b.
-func distance(a, b string) int {
+// editDistance returns the Levenshtein distance between a and b.
+func editDistance(a, b string) int {
 	if len(a) > 64 {
 		return len(a)
 	}
@@ -173,14 +174,14 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// Place is where settings are written, in words.
-type Place struct {
-	Where Where
+// Section is a location of settings with its display title.
+type Section struct {
+	Where Location
 	Title string
 }
 
-// Places are all of them, in the order in which people look for them.
-func Places() []Place {
-	return []Place{{Pool, "The pool"}, {URL, "Parameters of the URL or DSN"}, {Driver, "Options in the code that connects"},
-		{JVM, "Security properties of the JVM"}, {System, "Kernel settings (sysctl) where the client runs"}, {Server, "The database servers"}}
+// Sections returns all locations of settings in display order.
+func Sections() []Section {
+	return []Section{{Pool, "The pool"}, {URL, "Parameters of the URL or DSN"}, {Driver, "Options in the code that connects"},
+		{JVM, "Security properties of the JVM"}, {System, "Kernel settings (sysctl) on the client host"}, {Server, "The database servers"}}
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// quick is a cluster with profile fast behind one address, whose servers end what is idle
-// for ten minutes.
-var quick = Facts{Lease: 750 * time.Millisecond, WaitTimeout: 10 * time.Minute, Longest: 30 * time.Second,
-	Ways: []Way{{Host: "10.77.0.50", Port: 3307}}}
+// fastProfileFacts describes a cluster with the profile fast, one address, and a wait_timeout of
+// ten minutes.
+var fastProfileFacts = Facts{Lease: 750 * time.Millisecond, WaitTimeout: 10 * time.Minute, LongestStatement: 30 * time.Second,
+	PrimaryAddresses: []ConnectAddress{{Host: "10.77.0.50", Port: 3307}}}
 
-func TestEveryKindGetsItsUnits(t *testing.T) {
+func TestForClient_UsesDriverUnits(t *testing.T) {
 	for kind, want := range map[string]map[string]string{
 		"hikari": {"connectTimeout": "2000", "socketTimeout": "32000", "maxLifetime": "540000", "idleTimeout": "180000",
 			"keepaliveTime": "30000", "validationTimeout": "1000", "connectionTimeout": "10000", "net.ipv4.tcp_retries2": "6"},
@@ -35,7 +35,7 @@ func TestEveryKindGetsItsUnits(t *testing.T) {
 		"go":          {"timeout": "2s", "readTimeout": "32s", "SetConnMaxLifetime": "9m", "SetConnMaxIdleTime": "3m"},
 		"baton":       {"timeout": "2s", "readTimeout": "32s", "Wait": "10s"},
 	} {
-		a, err := For(kind, quick)
+		a, err := ForClient(kind, fastProfileFacts)
 		if err != nil {
 			t.Error(err)
 			continue
@@ -50,13 +50,13 @@ func TestEveryKindGetsItsUnits(t *testing.T) {
 	}
 }
 
-// TestNoPoolKeepsAReadOnlyServer: what the statement does is seen on real servers, by make
-// bench-clients.
-func TestNoPoolKeepsAReadOnlyServer(t *testing.T) {
+// TestSnippet_RejectsReadOnlyServer checks that the snippets contain the initial statement. `make
+// bench-clients` tests its effect on real servers.
+func TestSnippet_RejectsReadOnlyServer(t *testing.T) {
 	const statement = "SET @read_only = (SELECT 0 UNION SELECT @@read_only <> 'OFF')"
 	for kind, line := range map[string]string{"hikari": "connection-init-sql: " + statement, "druid": "connection-init-sqls: " + statement,
 		"tomcat": "init-sql: " + statement, "sqlalchemy": `"init_command": "` + statement + `",`, "pymysql": `init_command="` + statement + `",`} {
-		a, err := For(kind, Facts{})
+		a, err := ForClient(kind, Facts{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,42 +66,44 @@ func TestNoPoolKeepsAReadOnlyServer(t *testing.T) {
 	}
 }
 
-func TestKindsAreKnownByOtherNames(t *testing.T) {
+func TestForClient_ResolvesAliases(t *testing.T) {
 	for name, want := range map[string]string{"HikariCP": "hikari", "Connector/J": "connectorj", "node": "mysql2", "PHP": "mysqli",
 		"MySQLdb": "mysqlclient", "golang": "go", "DBD::mysql": "perl", "mariadb_java": "mariadb-java"} {
-		if a, err := For(name, Facts{}); err != nil || a.Kind != want {
-			t.Errorf("%s is taken for %q: %v", name, a.Kind, err)
+		if a, err := ForClient(name, Facts{}); err != nil || a.Kind != want {
+			t.Errorf("%s resolved to %q: %v", name, a.Kind, err)
 		}
 	}
 
-	_, err := For("hikarri", Facts{})
+	_, err := ForClient("hikarri", Facts{})
 	if err == nil || !strings.Contains(err.Error(), "did you mean hikari?") || !strings.Contains(err.Error(), "mariadb-java") {
-		t.Errorf("a name that is nearly right: %v", err)
+		t.Errorf("misspelled name: got error %v", err)
 	}
-	if _, err = For("cobol", Facts{}); err == nil || strings.Contains(err.Error(), "did you mean") {
-		t.Errorf("a name like no other: %v", err)
+	if _, err = ForClient("cobol", Facts{}); err == nil || strings.Contains(err.Error(), "did you mean") {
+		t.Errorf("unrelated name: got error %v", err)
 	}
 }
 
-// TestPoolsLetGoBeforeTheServer holds the order of the limits, whatever the servers have.
-func TestPoolsLetGoBeforeTheServer(t *testing.T) {
+// TestTimeouts_PoolClosesBeforeWaitTimeout checks the order of the pool's limits for a wide range
+// of wait_timeout values.
+func TestTimeouts_PoolClosesBeforeWaitTimeout(t *testing.T) {
 	for _, wait := range []time.Duration{40 * time.Second, time.Minute, 10 * time.Minute, time.Hour, 8 * time.Hour, 365 * 24 * time.Hour} {
-		r := rulesOf(Facts{WaitTimeout: wait})
-		if !(wait > r.lifetime.is && r.lifetime.is > r.idle.is && r.lifetime.is > r.ping.is && r.idle.is > 0 && r.ping.is > 0) {
-			t.Errorf("wait_timeout %s: lifetime %s, idle %s, ping %s", wait, r.lifetime.is, r.idle.is, r.ping.is)
+		r := deriveTimeouts(Facts{WaitTimeout: wait})
+		if !(wait > r.lifetime.value && r.lifetime.value > r.idle.value && r.lifetime.value > r.ping.value && r.idle.value > 0 && r.ping.value > 0) {
+			t.Errorf("wait_timeout %s: lifetime %s, idle %s, ping %s", wait, r.lifetime.value, r.idle.value, r.ping.value)
 		}
 	}
 	for _, tt := range []struct{ is, want time.Duration }{
 		{time.Minute, time.Hour}, {2 * time.Hour, 2 * time.Hour}, {48 * time.Hour, 8 * time.Hour}} {
-		if got := rulesOf(Facts{WaitTimeout: tt.is}).server(); got.Value != because(tt.want, "").seconds(Server, "").Value {
+		if got := deriveTimeouts(Facts{WaitTimeout: tt.is}).serverSetting(); got.Value != newTimeLimit(tt.want, "").seconds(Server, "").Value {
 			t.Errorf("for a wait_timeout of %s %s is advised, want %s", tt.is, got.Value, tt.want)
 		}
 	}
 }
 
-// TestASlowNetworkGetsMorePatience is for profile wan and a report that takes an hour.
-func TestASlowNetworkGetsMorePatience(t *testing.T) {
-	a, err := For("pymysql", Facts{Lease: 10 * time.Second, Longest: time.Hour})
+// TestTimeouts_GrowWithLongLease uses the lease of the profile wan and a statement that takes an
+// hour.
+func TestTimeouts_GrowWithLongLease(t *testing.T) {
+	a, err := ForClient("pymysql", Facts{Lease: 10 * time.Second, LongestStatement: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,46 +113,45 @@ func TestASlowNetworkGetsMorePatience(t *testing.T) {
 			t.Errorf("%s is %s, want %s", key, got, value)
 		}
 	}
-	if a.Retry.ForMS != 33000 {
-		t.Errorf("it is tried again for %d ms", a.Retry.ForMS)
+	if a.Retry.TotalMS != 33000 {
+		t.Errorf("unexpected total retry time of %d ms", a.Retry.TotalMS)
 	}
 	if len(a.Assumed) != 2 || !strings.Contains(a.Snippet, `host="PRIMARY"`) {
-		t.Errorf("what is not known is not said: %q", a.Assumed)
+		t.Errorf("the unknown facts are not reported: %q", a.Assumed)
 	}
 }
 
-// TestSnippetsHaveEverySetting keeps what people paste complete: a program of a person who
-// reads no table gets them all.
-func TestSnippetsHaveEverySetting(t *testing.T) {
-	for _, k := range Kinds() {
-		a, err := For(k.Name, typical())
+// TestSnippet_ContainsAllSettings checks that a user who only pastes the snippet gets all settings.
+func TestSnippet_ContainsAllSettings(t *testing.T) {
+	for _, k := range ClientKinds() {
+		a, err := ForClient(k.Name, typicalFacts())
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, s := range a.Settings {
 			if s.Reason == "" || s.Value == "" {
-				t.Errorf("%s: %+v says too little", k.Name, s)
+				t.Errorf("%s: %+v has no reason or no value", k.Name, s)
 			}
-			named := strings.Contains(a.Snippet, s.Key) || strings.Contains(a.Snippet, kebab(s.Key))
+			named := strings.Contains(a.Snippet, s.Key) || strings.Contains(a.Snippet, kebabCase(s.Key))
 			inGo := a.Language == "go" && strings.HasPrefix(s.Key, "TCP_KEEP") // KeepAliveConfig
 			if s.Where != JVM && s.Where != System && s.Where != Server && !named && !inGo {
 				t.Errorf("%s: the snippet has no %s", k.Name, s.Key)
 			}
 		}
 		if left := regexp.MustCompile(`[^$]\{[a-z]+\}`).FindString(a.Snippet); left != "" {
-			t.Errorf("%s: nothing was put in for %s", k.Name, left)
+			t.Errorf("%s: the placeholder %s was not replaced", k.Name, left)
 		}
 		if !strings.Contains(a.Snippet, "10.77.0.50") {
-			t.Errorf("%s: the snippet leads nowhere", k.Name)
+			t.Errorf("%s: the snippet does not contain the cluster's address", k.Name)
 		}
 	}
 }
 
-func TestAddressesOfIPv6AreWrittenAsEachDriverWants(t *testing.T) {
-	six := Facts{Ways: []Way{{Host: "fd77::50", Port: 3306}}}
+func TestSnippet_FormatsIPv6PerDriver(t *testing.T) {
+	six := Facts{PrimaryAddresses: []ConnectAddress{{Host: "fd77::50", Port: 3306}}}
 	for kind, want := range map[string]string{"connectorj": "jdbc:mysql://[fd77::50]:3306/", "go": "tcp([fd77::50]:3306)",
 		"mysqli": "'[fd77::50]'", "pdo": "host=[fd77::50];", "perl": "host=[fd77::50];", "pymysql": `host="fd77::50"`} {
-		if a, err := For(kind, six); err != nil || !strings.Contains(a.Snippet, want) {
+		if a, err := ForClient(kind, six); err != nil || !strings.Contains(a.Snippet, want) {
 			t.Errorf("%s: no %s in its snippet (%v)", kind, want, err)
 		}
 	}

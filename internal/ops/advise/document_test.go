@@ -15,11 +15,11 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-var update = flag.Bool("update", false, "write docs/reference/client-settings.md anew")
+var update = flag.Bool("update", false, "regenerate docs/reference/client-settings.md")
 
 func TestDocumentation(t *testing.T) {
 	const file = "../../../docs/reference/client-settings.md"
-	want := document(t)
+	want := renderDocument(t)
 	if *update {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -34,87 +34,88 @@ func TestDocumentation(t *testing.T) {
 	}
 }
 
-// typical is a cluster with profile balanced, an address and a name.
-func typical() Facts {
-	return Facts{Lease: usualLease, WaitTimeout: usualWait, Longest: usualLongest, Ways: []Way{
-		{Host: "10.77.0.50", Port: 3306}, {Host: "db.example.org", Port: 3306, Name: true, Kept: time.Second}}}
+// typicalFacts describes a cluster with the profile balanced, an IP address and a DNS name.
+func typicalFacts() Facts {
+	return Facts{Lease: defaultLease, WaitTimeout: defaultWaitTimeout, LongestStatement: defaultLongestStatement, PrimaryAddresses: []ConnectAddress{
+		{Host: "10.77.0.50", Port: 3306}, {Host: "db.example.org", Port: 3306, Name: true, TTL: time.Second}}}
 }
 
-func document(t *testing.T) string {
+func renderDocument(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
-	b.WriteString(documentHead)
-	times(t, &b)
+	b.WriteString(documentHeader)
+	writeTimeoutTable(t, &b)
 
 	b.WriteString("\n## Every kind of client\n\nWith profile balanced, a `wait_timeout` of 8 hours and statements of up to a minute.\n")
-	for _, k := range Kinds() {
-		kind(t, &b, k)
+	for _, k := range ClientKinds() {
+		writeKindSection(t, &b, k)
 	}
 
 	b.WriteString("\n## The client's kernel, and the servers\n\n| where | key | value | what |\n|---|---|---|---|\n")
-	r := rulesOf(typical())
-	for _, s := range append(r.patient.system(), r.server()) {
-		row(&b, s)
+	r := deriveTimeouts(typicalFacts())
+	for _, s := range append(r.systemKeepalive.sysctlSettings(), r.serverSetting()) {
+		writeSettingRow(&b, s)
 	}
-	b.WriteString("\nThe first four are for clients that cannot set options of their own connections. In a container they hold for that alone.\n")
+	b.WriteString("\nThe first four are for clients that cannot set socket options. In a container they apply only to that container.\n")
 
 	b.WriteString("\n## What not to set\n\n| for | not | because |\n|---|---|---|\n")
-	for _, line := range avoided() {
+	for _, line := range antiPatternRows() {
 		b.WriteString(line)
 	}
-	b.WriteString("\n## After the first switch\n")
-	for _, a := range answers(r) {
+	b.WriteString("\n## Frequently asked questions\n")
+	for _, a := range buildFAQ(r) {
 		fmt.Fprintf(&b, "\n**%s** %s\n", a.Question, a.Answer)
 	}
 	return b.String()
 }
 
-// times shows what the rules come to with each profile.
-func times(t *testing.T, b *strings.Builder) {
+// writeTimeoutTable writes a table of the recommended timeouts for each profile.
+func writeTimeoutTable(t *testing.T, b *strings.Builder) {
 	t.Helper()
 	keys := config.Keys()
 	lease := keys[slices.IndexFunc(keys, func(k config.Key) bool { return k.Path == "timing.lease" })]
-	var columns [][]limit
+	var columns [][]timeLimit
 	for _, text := range []string{lease.Fast, lease.Balanced, lease.WAN} {
 		d, err := time.ParseDuration(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		f := typical()
+		f := typicalFacts()
 		f.Lease = d
-		r := rulesOf(f)
-		columns = append(columns, []limit{r.connect, r.acquire, r.read, r.write, r.check, r.lifetime, r.idle, r.ping, r.probe.idle,
-			r.probe.unanswered})
+		r := deriveTimeouts(f)
+		columns = append(columns, []timeLimit{r.connect, r.acquire, r.read, r.write, r.check, r.lifetime, r.idle, r.ping, r.socketKeepalive.idle,
+			r.socketKeepalive.userTimeout})
 	}
 
 	b.WriteString("| what | fast | balanced | wan |\n|---|---|---|---|\n")
 	for i, l := range columns[1] {
-		why := regexp.MustCompile(` \([^)]*\)`).ReplaceAllString(l.why, "") // a value of one profile
-		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", why, short(columns[0][i].is), short(l.is), short(columns[2][i].is))
+		why := regexp.MustCompile(` \([^)]*\)`).ReplaceAllString(l.reason, "") // remove values that are specific to one profile
+		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", why, formatDuration(columns[0][i].value), formatDuration(l.value), formatDuration(columns[2][i].value))
 	}
 }
 
-// kind has what only this one needs: what is alike for all stands below.
-func kind(t *testing.T, b *strings.Builder, k Kind) {
+// writeKindSection writes the settings that are specific to one client kind. The common settings
+// follow in a later section.
+func writeKindSection(t *testing.T, b *strings.Builder, k Kind) {
 	t.Helper()
-	a, err := For(k.Name, typical())
+	a, err := ForClient(k.Name, typicalFacts())
 	if err != nil {
 		t.Fatal(err)
 	}
 	fmt.Fprintf(b, "\n### %s\n\n`--for %s`", k.Title, k.Name)
-	if len(k.Also) > 0 {
-		fmt.Fprintf(b, ", also known as %s", strings.Join(k.Also, ", "))
+	if len(k.Aliases) > 0 {
+		fmt.Fprintf(b, ", also known as %s", strings.Join(k.Aliases, ", "))
 	}
 	b.WriteString("\n\n| where | key | value | what |\n|---|---|---|---|\n")
 	for _, s := range a.Settings {
 		if s.Where != System && s.Where != Server {
-			row(b, s)
+			writeSettingRow(b, s)
 		}
 	}
 }
 
-func row(b *strings.Builder, s Setting) {
-	what, _, _ := strings.Cut(s.Reason, ": ") // why stands in the first table
+func writeSettingRow(b *strings.Builder, s Setting) {
+	what, _, _ := strings.Cut(s.Reason, ": ") // the reason is in the first table
 	where := string(s.Where)
 	if s.Call != "" {
 		where += ", " + s.Call
@@ -122,11 +123,12 @@ func row(b *strings.Builder, s Setting) {
 	fmt.Fprintf(b, "| %s | `%s` | `%s` | %s |\n", where, s.Key, s.Value, what)
 }
 
-// avoided has a line for each thing that does harm, with all whom it concerns.
-func avoided() (lines []string) {
-	whom := map[Avoid][]string{}
-	var order []Avoid
-	for _, k := range Kinds() {
+// antiPatternRows returns a table row for each anti-pattern, with all client kinds that it applies
+// to.
+func antiPatternRows() (lines []string) {
+	whom := map[AntiPattern][]string{}
+	var order []AntiPattern
+	for _, k := range ClientKinds() {
 		for _, a := range k.avoid {
 			if whom[a] == nil {
 				order = append(order, a)
@@ -140,7 +142,7 @@ func avoided() (lines []string) {
 	return lines
 }
 
-const documentHead = `# Settings for clients
+const documentHeader = `# Settings for clients
 
 <!-- Written by a test from internal/ops/advise. Do not edit: change the rules or kinds there, then run
      go test ./internal/ops/advise -run Documentation -update -->

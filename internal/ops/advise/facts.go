@@ -9,74 +9,74 @@ import (
 	"time"
 )
 
-// Facts are what is known of a cluster. What is zero is not known, and a usual value stands
-// in for it.
+// Facts describes a cluster. A zero field is unknown, and a typical value is assumed for it.
 type Facts struct {
-	// Lease is for how long a primary that is gone may count as alive: timing.lease.
+	// Lease is timing.lease, the time for which a failed primary may still count as alive.
 	Lease time.Duration
-	// WaitTimeout is the servers' own wait_timeout, the shortest if they differ.
+	// WaitTimeout is the wait_timeout of the servers. If their values differ, it is the smallest
+	// one.
 	WaitTimeout time.Duration
-	// Longest is how long the client's longest statement takes.
-	Longest time.Duration
-	// Ways lead to the primary, the best first, and Readers to replicas.
-	Ways, Readers []Way
-	// Proxies are endpoints of which only the name and kind are known, and not where clients
-	// connect to them.
+	// LongestStatement is the duration of the client's longest statement.
+	LongestStatement time.Duration
+	// PrimaryAddresses point to the primary, the preferred one first. Readers point to the
+	// replicas.
+	PrimaryAddresses, Readers []ConnectAddress
+	// Proxies are endpoints whose name and kind are known, but whose client address is not.
 	Proxies []string
-	// Agents are the hosts whose agents answer over HTTP, on AgentPort.
+	// Agents are the hosts whose agents serve HTTP on AgentPort.
 	Agents    []string
 	AgentPort int
 }
 
-// Way is a way in.
-type Way struct {
+// ConnectAddress is an address at which clients connect to the cluster.
+type ConnectAddress struct {
 	Host string `json:"host"`
 	Port int    `json:"port"`
-	// Name says that Host is a name in DNS, and Kept for how long resolvers may keep what it
-	// leads to.
+	// Name reports whether Host is a DNS name. TTL is how long resolvers may cache its record.
 	Name bool          `json:"name,omitempty"`
-	Kept time.Duration `json:"-"`
-	What string        `json:"what,omitempty"` // in words, such as a virtual address
+	TTL  time.Duration `json:"-"`
+	What string        `json:"what,omitempty"` // description, such as "virtual IP"
 }
 
-// HostPort is the address with the port, IPv6 in brackets.
-func (w Way) HostPort() string { return net.JoinHostPort(w.Host, strconv.Itoa(w.Port)) }
+// HostPort returns the host and port, with an IPv6 address in brackets.
+func (w ConnectAddress) HostPort() string { return net.JoinHostPort(w.Host, strconv.Itoa(w.Port)) }
 
-// Bracketed is the host as some drivers want it, which put a colon and the port behind it.
-func (w Way) Bracketed() string {
+// BracketedHost returns the host with an IPv6 address in brackets, for drivers that append a colon
+// and the port.
+func (w ConnectAddress) BracketedHost() string {
 	if strings.Contains(w.Host, ":") {
 		return "[" + w.Host + "]"
 	}
 	return w.Host
 }
 
-// way is the one that a client takes. Without any there is a name to be replaced.
-func (f Facts) way() Way {
-	if len(f.Ways) == 0 {
-		return Way{Host: "PRIMARY", Port: 3306, What: "not known: put in what leads to the primary"}
+// preferredAddress returns the address that a client should use, or a placeholder if none is known.
+func (f Facts) preferredAddress() ConnectAddress {
+	if len(f.PrimaryAddresses) == 0 {
+		return ConnectAddress{Host: "PRIMARY", Port: 3306, What: "not known: replace it with the address that points to the primary"}
 	}
-	return f.Ways[0]
+	return f.PrimaryAddresses[0]
 }
 
-// name is the way by a name in DNS whose answer is kept the shortest.
-func (f Facts) name() (Way, bool) {
-	names := slices.DeleteFunc(slices.Clone(f.Ways), func(w Way) bool { return !w.Name })
+// shortestTTLName returns the DNS name with the shortest TTL among the primary's addresses.
+func (f Facts) shortestTTLName() (ConnectAddress, bool) {
+	names := slices.DeleteFunc(slices.Clone(f.PrimaryAddresses), func(w ConnectAddress) bool { return !w.Name })
 	if len(names) == 0 {
-		return Way{}, false
+		return ConnectAddress{}, false
 	}
-	return slices.MinFunc(names, func(a, b Way) int { return int(a.Kept - b.Kept) }), true
+	return slices.MinFunc(names, func(a, b ConnectAddress) int { return int(a.TTL - b.TTL) }), true
 }
 
-// assumed says what stands in for facts that are not known.
-func (f Facts) assumed() (all []string) {
-	say := func(known bool, format string, args ...any) {
+// assumptions describes the values that are assumed for unknown facts.
+func (f Facts) assumptions() (all []string) {
+	assume := func(known bool, format string, args ...any) {
 		if !known {
 			all = append(all, fmt.Sprintf(format, args...))
 		}
 	}
-	say(f.Lease != 0, "the lease is not known: %s, as in profile balanced", short(usualLease))
-	say(f.WaitTimeout != 0, "the servers' wait_timeout is not known: %s, their default", short(usualWait))
-	say(f.Longest != 0, "how long your longest statement takes is not known: %s (--longest)", short(usualLongest))
-	say(len(f.Ways) != 0, "what leads clients to the primary is not known: put it in for PRIMARY")
+	assume(f.Lease != 0, "the lease is not known: assuming %s, as in the profile balanced", formatDuration(defaultLease))
+	assume(f.WaitTimeout != 0, "the servers' wait_timeout is not known: assuming the default, %s", formatDuration(defaultWaitTimeout))
+	assume(f.LongestStatement != 0, "the duration of your longest statement is not known: assuming %s (--longest)", formatDuration(defaultLongestStatement))
+	assume(len(f.PrimaryAddresses) != 0, "the address that points to the primary is not known: replace PRIMARY with it")
 	return all
 }

@@ -7,21 +7,21 @@ import (
 	"time"
 )
 
-func golang() []Kind {
-	quick := Avoid{"a readTimeout of a few seconds", "it ends statements that are only slow, and their transaction with them"}
-	live := Avoid{"checkConnLiveness=false", "the pool would hand out connections that the server has ended"}
-	resend := Avoid{"rejectReadOnly=true", "after error 1290 it resends the whole request, so what a procedure or a multi-statement request has committed is applied twice"}
+func goKinds() []Kind {
+	quick := AntiPattern{"a readTimeout of a few seconds", "it aborts statements that are merely slow, together with their transaction"}
+	live := AntiPattern{"checkConnLiveness=false", "the pool would return connections that the server has closed"}
+	resend := AntiPattern{"rejectReadOnly=true", "after error 1290 it resends the whole request, so what a procedure or a multi-statement request has committed is applied twice"}
 
 	return []Kind{
-		{Name: "go", Title: "Go: go-sql-driver/mysql with database/sql", Also: []string{"golang", "go-sql-driver", "gorm", "sqlx"},
-			settings: func(r rules) []Setting {
+		{Name: "go", Title: "Go: go-sql-driver/mysql with database/sql", Aliases: []string{"golang", "go-sql-driver", "gorm", "sqlx"},
+			settings: func(r timeouts) []Setting {
 				return append(append([]Setting{
 					r.connect.duration(URL, "timeout"), r.read.duration(URL, "readTimeout"), r.write.duration(URL, "writeTimeout"),
 					primaryOnlyParameter(),
-				}, goPool(r)...), r.probe.sockets()...)
+				}, goPoolSettings(r)...), r.socketKeepalive.socketOptions()...)
 			},
-			avoid: []Avoid{live, quick, resend}, language: "go", snippet: func(a Advice) string {
-				return fill(`mysql.RegisterDialContext("tcp", func(ctx context.Context, address string) (net.Conn, error) {
+			avoid: []AntiPattern{live, quick, resend}, language: "go", snippet: func(a Advice) string {
+				return fillPlaceholders(`mysql.RegisterDialContext("tcp", func(ctx context.Context, address string) (net.Conn, error) {
 	d := net.Dialer{
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: {idle} * time.Second, Interval: {every} * time.Second, Count: {count}},
 		Control: func(_, _ string, c syscall.RawConn) error { // Linux
@@ -34,20 +34,20 @@ func golang() []Kind {
 })
 
 db, err := sql.Open("mysql", "app:"+os.Getenv("DB_PASSWORD")+"@tcp({host})/shop?{query}")
-{pool}`, "host", a.Connect.HostPort(), "query", dsnQuery(a), "pool", goPoolText(a), "idle", a.Value("TCP_KEEPIDLE"),
+{pool}`, "host", a.Connect.HostPort(), "query", dsnQuery(a), "pool", goPoolCode(a), "idle", a.Value("TCP_KEEPIDLE"),
 					"every", a.Value("TCP_KEEPINTVL"), "count", a.Value("TCP_KEEPCNT"), "unanswered", a.Value("TCP_USER_TIMEOUT"))
 			}},
 
-		{Name: "baton", Title: "Go: Baton's own package client", Also: []string{"baton-client", "client"},
-			settings: func(r rules) []Setting {
+		{Name: "baton", Title: "Go: Baton's client package", Aliases: []string{"baton-client", "client"},
+			settings: func(r timeouts) []Setting {
 				return append([]Setting{
 					r.connect.duration(URL, "timeout"), r.read.duration(URL, "readTimeout"), r.write.duration(URL, "writeTimeout"),
-					is(Driver, "Source", source(r.facts), "who knows the primary"),
+					fixedSetting(Driver, "Source", clientSourceExpr(r.facts), "how the connector finds the primary"),
 					r.acquire.duration(Driver, "Wait"),
-				}, goPool(r)...)
+				}, goPoolSettings(r)...)
 			},
-			avoid: []Avoid{live, quick, {"rejectReadOnly", "the connector ignores it, and resends only what is certain not to have run"}}, language: "go", snippet: func(a Advice) string {
-				return fill(`connector, err := client.NewConnector(client.Options{
+			avoid: []AntiPattern{live, quick, {"rejectReadOnly", "the connector ignores it, and resends only what is certain not to have run"}}, language: "go", snippet: func(a Advice) string {
+				return fillPlaceholders(`connector, err := client.NewConnector(client.Options{
 	DSN:    "app:" + os.Getenv("DB_PASSWORD") + "@/shop?{query}",
 	Source: {source},
 	Wait:   {wait},
@@ -56,57 +56,58 @@ if err != nil {
 	return err
 }
 db := sql.OpenDB(connector)
-{pool}`, "source", a.Value("Source"), "query", dsnQuery(a), "wait", goText(a.Value("Wait")), "pool", goPoolText(a))
+{pool}`, "source", a.Value("Source"), "query", dsnQuery(a), "wait", goDurationExpr(a.Value("Wait")), "pool", goPoolCode(a))
 			}},
 	}
 }
 
-// primaryOnlyParameter is primaryOnly as a parameter of the DSN. The driver sends parameters that
+// primaryOnlyParameter is rejectReadOnlySetting as a parameter of the DSN. The driver sends parameters that
 // it does not know as SET key = value on each new connection.
 func primaryOnlyParameter() Setting {
-	s := primaryOnly(URL, "")
+	s := rejectReadOnlySetting(URL, "")
 	s.Key, s.Value, _ = strings.Cut(strings.TrimPrefix(s.Value, "SET "), " = ")
 	return s
 }
 
 // dsnQuery returns the parameters of the DSN. The driver unescapes values, but not keys.
 func dsnQuery(a Advice) string {
-	parameters := a.In(URL)
+	parameters := a.SettingsIn(URL)
 	for i := range parameters {
 		parameters[i].Value = url.QueryEscape(parameters[i].Value)
 	}
-	return query(parameters)
+	return queryString(parameters)
 }
 
-// source is the quickest that there is: the agents, if they answer.
-func source(f Facts) string {
+// clientSourceExpr returns Go code for the fastest available client.Source: the agents if they
+// serve HTTP, and otherwise a fixed address.
+func clientSourceExpr(f Facts) string {
 	if len(f.Agents) == 0 {
-		return fmt.Sprintf("client.Address(%q)", f.way().HostPort())
+		return fmt.Sprintf("client.Address(%q)", f.preferredAddress().HostPort())
 	}
 	text := fmt.Sprintf("&client.Agents{Hosts: %#v", f.Agents)
 	if f.AgentPort != 0 {
 		text += fmt.Sprintf(", Port: %d", f.AgentPort)
 	}
-	if port := f.way().Port; port != 3306 {
+	if port := f.preferredAddress().Port; port != 3306 {
 		text += fmt.Sprintf(", ServerPort: %d", port)
 	}
 	return text + "}"
 }
 
-func goPool(r rules) []Setting {
+func goPoolSettings(r timeouts) []Setting {
 	return []Setting{r.lifetime.duration(Pool, "SetConnMaxLifetime"), r.idle.duration(Pool, "SetConnMaxIdleTime")}
 }
 
-func goPoolText(a Advice) (text string) {
-	for _, s := range a.In(Pool) {
-		text += fmt.Sprintf("db.%s(%s)\n", s.Key, goText(s.Value))
+func goPoolCode(a Advice) (text string) {
+	for _, s := range a.SettingsIn(Pool) {
+		text += fmt.Sprintf("db.%s(%s)\n", s.Key, goDurationExpr(s.Value))
 	}
 	return text
 }
 
-// goText writes a length of time as an expression.
-func goText(value string) string {
-	d, _ := time.ParseDuration(value) // it was written by short
+// goDurationExpr formats a duration as a Go expression.
+func goDurationExpr(value string) string {
+	d, _ := time.ParseDuration(value) // formatDuration produced the value, so it is valid
 	if d%time.Minute == 0 {
 		return fmt.Sprintf("%d * time.Minute", d/time.Minute)
 	}

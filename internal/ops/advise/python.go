@@ -5,22 +5,22 @@ import (
 	"strconv"
 )
 
-func python() []Kind {
-	quick := Avoid{"a read_timeout of a few seconds", "it ends statements that are only slow, and their transaction with them"}
-	ping := Avoid{"ping(reconnect=True) within a transaction", "the new connection knows nothing of it, and the program goes on as if it did"}
+func pythonKinds() []Kind {
+	quick := AntiPattern{"a read_timeout of a few seconds", "it aborts statements that are merely slow, together with their transaction"}
+	ping := AntiPattern{"ping(reconnect=True) within a transaction", "the transaction is lost on the new connection, but the program continues without noticing"}
 
 	return []Kind{
-		{Name: "sqlalchemy", Title: "SQLAlchemy", Also: []string{"sqla", "flask-sqlalchemy"},
-			settings: func(r rules) []Setting {
+		{Name: "sqlalchemy", Title: "SQLAlchemy", Aliases: []string{"sqla", "flask-sqlalchemy"},
+			settings: func(r timeouts) []Setting {
 				return append([]Setting{
-					is(Pool, "pool_pre_ping", "True", "a connection is tested before it is handed out"),
+					fixedSetting(Pool, "pool_pre_ping", "True", "a connection is validated before use"),
 					r.lifetime.seconds(Pool, "pool_recycle"),
 					r.acquire.seconds(Pool, "pool_timeout"),
-				}, pythonDriver(r)...)
+				}, pythonDriverSettings(r)...)
 			},
-			avoid:    []Avoid{quick, {"pool_recycle=-1 (the default)", "the server ends idle connections at wait_timeout, and the pool does not know"}},
+			avoid:    []AntiPattern{quick, {"pool_recycle=-1 (the default)", "the server closes idle connections at wait_timeout, and the pool does not notice"}},
 			language: "python", snippet: func(a Advice) string {
-				return fill(`import os, socket
+				return fillPlaceholders(`import os, socket
 from sqlalchemy import URL, create_engine, event
 
 engine = create_engine(
@@ -33,33 +33,33 @@ engine = create_engine(
 def keep_alive(connection, record):
     fd = connection.fileno() if hasattr(connection, "fileno") else connection._sock.fileno()
     with socket.socket(fileno=os.dup(fd)) as s:  # the options are the connection's, too
-{options}`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "pool", each(a.In(Pool), "    %s=%s,"),
-					"args", each(arguments(a), "        %q: %s,"), "options", socketOptions(a, "        s"))
+{options}`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "pool", formatSettings(a.SettingsIn(Pool), "    %s=%s,"),
+					"args", formatSettings(pythonConnectArgs(a), "        %q: %s,"), "options", socketOptions(a, "        s"))
 			}},
 
-		{Name: "pymysql", Title: "PyMySQL", Also: []string{"python"}, settings: pythonDriver, avoid: []Avoid{quick, ping},
+		{Name: "pymysql", Title: "PyMySQL", Aliases: []string{"python"}, settings: pythonDriverSettings, avoid: []AntiPattern{quick, ping},
 			language: "python", snippet: func(a Advice) string {
 				return pythonConnect("pymysql", "pymysql.err.OperationalError", "connection._sock.fileno()", a)
 			}},
 
-		{Name: "mysqlclient", Title: "mysqlclient (MySQLdb)", Also: []string{"MySQLdb", "django"}, settings: pythonDriver,
-			avoid:    []Avoid{quick, {"MYSQL_OPT_RECONNECT, ping(True)", ping.Reason}},
+		{Name: "mysqlclient", Title: "mysqlclient (MySQLdb)", Aliases: []string{"MySQLdb", "django"}, settings: pythonDriverSettings,
+			avoid:    []AntiPattern{quick, {"MYSQL_OPT_RECONNECT, ping(True)", ping.Reason}},
 			language: "python", snippet: func(a Advice) string {
 				return pythonConnect("MySQLdb", "MySQLdb.OperationalError", "connection.fileno()", a)
 			}},
 	}
 }
 
-// pythonDriver is what both drivers call the same.
-func pythonDriver(r rules) []Setting {
+// pythonDriverSettings returns the settings that have the same name in both Python drivers.
+func pythonDriverSettings(r timeouts) []Setting {
 	return append([]Setting{r.connect.seconds(Driver, "connect_timeout"), r.read.seconds(Driver, "read_timeout"),
-		r.write.seconds(Driver, "write_timeout"), primaryOnly(Driver, "init_command")}, r.probe.sockets()...)
+		r.write.seconds(Driver, "write_timeout"), rejectReadOnlySetting(Driver, "init_command")}, r.socketKeepalive.socketOptions()...)
 }
 
-// arguments are those settings of the driver that are no options of a socket, with their
-// values as Python writes them.
-func arguments(a Advice) (all []Setting) {
-	for _, s := range a.In(Driver) {
+// pythonConnectArgs returns the driver settings that are not socket options, with their values as
+// Python literals.
+func pythonConnectArgs(a Advice) (all []Setting) {
+	for _, s := range a.SettingsIn(Driver) {
 		if s.Call == "" {
 			if _, err := strconv.Atoi(s.Value); err != nil {
 				s.Value = strconv.Quote(s.Value)
@@ -72,7 +72,7 @@ func arguments(a Advice) (all []Setting) {
 
 func socketOptions(a Advice, socket string) string {
 	text := socket + ".setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)\n"
-	for _, s := range a.In(Driver) {
+	for _, s := range a.SettingsIn(Driver) {
 		if s.Call == setsockopt {
 			text += fmt.Sprintf("%s.setsockopt(socket.IPPROTO_TCP, socket.%s, %s)\n", socket, s.Key, s.Value)
 		}
@@ -81,7 +81,7 @@ func socketOptions(a Advice, socket string) string {
 }
 
 func pythonConnect(module, failure, fd string, a Advice) string {
-	return fill(`import os, random, socket, time
+	return fillPlaceholders(`import os, random, socket, time
 import {module}
 
 def connect():
@@ -100,6 +100,6 @@ def connect():
     with socket.socket(fileno=os.dup({fd})) as s:  # the options are the connection's, too
 {options}    return connection
 `, "module", module, "failure", failure, "fd", fd, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port),
-		"args", each(arguments(a), "                %s=%s,"), "options", socketOptions(a, "        s"),
-		"for", seconds(a.Retry.ForMS), "first", seconds(a.Retry.FirstMS), "most", seconds(a.Retry.MostMS))
+		"args", formatSettings(pythonConnectArgs(a), "                %s=%s,"), "options", socketOptions(a, "        s"),
+		"for", formatSeconds(a.Retry.TotalMS), "first", formatSeconds(a.Retry.InitialMS), "most", formatSeconds(a.Retry.MaxMS))
 }

@@ -7,131 +7,135 @@ import (
 	"time"
 )
 
-// What stands in for facts that are not known: profile balanced, the servers' default, and
-// the longest statement of most applications.
+// Values assumed for unknown facts: the lease of the profile balanced, the servers' default
+// wait_timeout, and the longest statement of most applications.
 const (
-	usualLease   = 2 * time.Second
-	usualWait    = 8 * time.Hour
-	usualLongest = time.Minute
+	defaultLease            = 2 * time.Second
+	defaultWaitTimeout      = 8 * time.Hour
+	defaultLongestStatement = time.Minute
 )
 
-// rules are how long things may take for a client of a cluster. All kinds of clients take
-// them from here.
-type rules struct {
-	connect, acquire, read, write, check limit // of one try, of all, of an answer, of a ping
-	lifetime, idle, ping                 limit // of a connection in a pool
-	names                                limit // how long the answer of a resolver is kept; zero: no name leads in
+// timeouts holds the recommended time limits for the clients of a cluster. All client kinds take
+// their values from it.
+type timeouts struct {
+	connect, acquire, read, write, check timeLimit // one connect, all attempts, a read, a write, a ping
+	lifetime, idle, ping                 timeLimit // for a pooled connection
+	dnsTTL                               timeLimit // DNS cache time; zero if clients use no DNS name
 
-	probe   probes // of one connection
-	patient probes // of all programs of a host
-	retry   Retry
+	socketKeepalive keepalive // per connection
+	systemKeepalive keepalive // for all programs on a host
+	retry           RetryPolicy
 
-	wait  time.Duration // the servers' wait_timeout
-	facts Facts
+	waitTimeout time.Duration // the servers' wait_timeout
+	facts       Facts
 }
 
-// limit is a length of time, and why it is that long.
-type limit struct {
-	is  time.Duration
-	why string
+// timeLimit is a duration with the reason for its value.
+type timeLimit struct {
+	value  time.Duration
+	reason string
 }
 
-// probes are TCP's own questions to a silent peer.
-type probes struct {
-	idle, every limit
-	count       int
-	unanswered  limit // how long something sent may wait for its acknowledgement
+// keepalive holds TCP keepalive parameters.
+type keepalive struct {
+	idle, interval timeLimit
+	count          int
+	userTimeout    timeLimit // how long sent data may remain unacknowledged
 }
 
-func rulesOf(f Facts) (r rules) {
+func deriveTimeouts(f Facts) (r timeouts) {
 	r.facts = f
-	lease := cmp.Or(f.Lease, usualLease)
-	longest := cmp.Or(f.Longest, usualLongest)
-	r.wait = cmp.Or(f.WaitTimeout, usualWait)
+	lease := cmp.Or(f.Lease, defaultLease)
+	longest := cmp.Or(f.LongestStatement, defaultLongestStatement)
+	r.waitTimeout = cmp.Or(f.WaitTimeout, defaultWaitTimeout)
 
-	// A second is enough for the election, the promotion and the address.
-	outage := whole(lease + time.Second)
+	// One second is enough for the election, the promotion and moving the address.
+	outage := ceilSeconds(lease + time.Second)
 
-	// The system repeats a connect that nobody answers after 1, 3 and 7 s: past that, a new
-	// one is sooner with the new primary.
-	r.connect = because(min(outage, 5*time.Second), "one try to connect: about as long as a switch (%s); then a new try is quicker", outage)
-	r.acquire = because(max(10*time.Second, 3*outage), "waiting for a connection: longer than a switch (%s), so that the program waits and does not fail", outage)
-	r.read = because(longest+outage, "waiting for an answer: the longest statement (%s) and a switch; a shorter time ends slow statements", longest)
-	r.write = because(r.acquire.is, "waiting until the server takes what is sent")
-	r.check = because(min(max(whole(lease/2), time.Second), 3*time.Second), "waiting for the answer to a ping: then the connection is given up")
+	// The kernel retransmits an unanswered SYN after 1, 3 and 7 s. After that, a new attempt
+	// reaches the new primary sooner.
+	r.connect = newTimeLimit(min(outage, 5*time.Second), "timeout of one connection attempt: about as long as a failover (%s); after that a new attempt is faster", outage)
+	r.acquire = newTimeLimit(max(10*time.Second, 3*outage), "time to wait for a connection: longer than a failover (%s), so that the program waits instead of failing", outage)
+	r.read = newTimeLimit(longest+outage, "read timeout: the longest statement (%s) plus a failover; a shorter value aborts slow statements", longest)
+	r.write = newTimeLimit(r.acquire.value, "write timeout, until the server accepts the data")
+	r.check = newTimeLimit(min(max(ceilSeconds(lease/2), time.Second), 3*time.Second), "ping timeout: after it the connection is closed")
 
-	r.lifetime = because(min(30*time.Minute, (r.wait*9/10).Truncate(time.Second)),
-		"age of a connection: less than wait_timeout (%s), after which the server ends idle ones", r.wait)
-	r.idle = because((r.lifetime.is / 3).Truncate(time.Second), "idle for so long: the pool closes it, well before the server does")
-	r.ping = because(min(30*time.Second, r.lifetime.is/2), "between two pings of an idle connection")
+	r.lifetime = newTimeLimit(min(30*time.Minute, (r.waitTimeout*9/10).Truncate(time.Second)),
+		"maximum connection lifetime: less than wait_timeout (%s), after which the server closes idle connections", r.waitTimeout)
+	r.idle = newTimeLimit((r.lifetime.value / 3).Truncate(time.Second), "idle timeout: the pool closes the connection well before the server does")
+	r.ping = newTimeLimit(min(30*time.Second, r.lifetime.value/2), "interval between pings of an idle connection")
 
-	if way, is := f.name(); is {
-		r.names = limit{max(way.Kept, time.Second),
-			fmt.Sprintf("the JVM's memory for names: as short as the time to live of %s, which leads elsewhere after a switch", way.Host)}
+	if way, ok := f.shortestTTLName(); ok {
+		r.dnsTTL = timeLimit{max(way.TTL, time.Second),
+			fmt.Sprintf("the JVM's DNS cache time: as short as the TTL of %s, which points to another server after a failover", way.Host)}
 	}
 
-	// A silence that the cluster forgives its own primary ends no connection either.
-	silence := whole(lease)
-	r.probe = probes{idle: because(silence, "silence before TCP asks whether the server's host is there"),
-		every: because(time.Second, "between two such questions"), count: 3,
-		unanswered: because(silence+2*time.Second, "the same for data that is not acknowledged; the system waits a quarter of an hour")}
-	r.patient = probes{idle: because(max(10*time.Second, silence),
-		"silence before TCP asks whether the server's host is there, for all programs of this host or container"),
-		every: because(max(3*time.Second, whole(silence/2)), "between two such questions"), count: 3}
+	// A pause that the cluster tolerates from its own primary must not close a client connection
+	// either.
+	idleTime := ceilSeconds(lease)
+	r.socketKeepalive = keepalive{idle: newTimeLimit(idleTime, "idle time before the first TCP keepalive probe"),
+		interval: newTimeLimit(time.Second, "interval between keepalive probes"), count: 3,
+		userTimeout: newTimeLimit(idleTime+2*time.Second, "timeout for unacknowledged data; the system default is about 15 minutes")}
+	r.systemKeepalive = keepalive{idle: newTimeLimit(max(10*time.Second, idleTime),
+		"idle time before the first TCP keepalive probe, for all programs on this host or in this container"),
+		interval: newTimeLimit(max(3*time.Second, ceilSeconds(idleTime/2)), "interval between keepalive probes"), count: 3}
 
-	r.retry = Retry{FirstMS: 50, MostMS: 1000, ForMS: r.acquire.is.Milliseconds()}
+	r.retry = RetryPolicy{InitialMS: 50, MaxMS: 1000, TotalMS: r.acquire.value.Milliseconds()}
 	return r
 }
 
-// because makes a limit. The reason may name another length of time.
-func because(is time.Duration, why string, other ...time.Duration) limit {
+// newTimeLimit returns a timeLimit. If another duration is given, why is a format string for it.
+func newTimeLimit(value time.Duration, why string, other ...time.Duration) timeLimit {
 	for _, d := range other {
-		why = fmt.Sprintf(why, short(d))
+		why = fmt.Sprintf(why, formatDuration(d))
 	}
-	return limit{is, why}
+	return timeLimit{value, why}
 }
 
-// server is the wait_timeout that suits both sides: pools need some time, and a forgotten
-// session holds its locks that long.
-func (r rules) server() Setting {
-	wait := min(max(r.wait, time.Hour), 8*time.Hour)
-	l := because(wait, "long enough for pools, and forgotten sessions end")
-	if wait != r.wait {
-		l = because(wait, "it is %s: pools do well with an hour or more, and forgotten sessions should end within 8 hours", r.wait)
+// serverSetting returns the recommended wait_timeout. It must be long enough for pools, but an
+// abandoned session holds its locks for that long.
+func (r timeouts) serverSetting() Setting {
+	wait := min(max(r.waitTimeout, time.Hour), 8*time.Hour)
+	l := newTimeLimit(wait, "long enough for pools, and abandoned sessions are still closed")
+	if wait != r.waitTimeout {
+		l = newTimeLimit(wait, "it is %s: pools need an hour or more, and abandoned sessions should be closed within 8 hours", r.waitTimeout)
 	}
 	return l.seconds(Server, "wait_timeout")
 }
 
-// atLeast is for drivers that take nothing shorter.
-func (l limit) atLeast(least time.Duration) limit {
-	if l.is < least {
-		return limit{least, l.why + fmt.Sprintf(" (no less than %s can be set)", short(least))}
+// atLeast raises the limit to the minimum that a driver accepts.
+func (l timeLimit) atLeast(least time.Duration) timeLimit {
+	if l.value < least {
+		return timeLimit{least, l.reason + fmt.Sprintf(" (the minimum is %s)", formatDuration(least))}
 	}
 	return l
 }
 
-func (l limit) as(where Where, key, value string) Setting {
-	if l.is == 0 {
-		return Setting{} // it does not apply here
+func (l timeLimit) toSetting(where Location, key, value string) Setting {
+	if l.value == 0 {
+		return Setting{} // the setting does not apply
 	}
-	return is(where, key, value, l.why)
+	return fixedSetting(where, key, value, l.reason)
 }
 
-func (l limit) millis(where Where, key string) Setting {
-	return l.as(where, key, strconv.FormatInt(l.is.Milliseconds(), 10))
+func (l timeLimit) millis(where Location, key string) Setting {
+	return l.toSetting(where, key, strconv.FormatInt(l.value.Milliseconds(), 10))
 }
 
-func (l limit) seconds(where Where, key string) Setting {
-	return l.as(where, key, strconv.FormatInt(int64(whole(l.is)/time.Second), 10))
+func (l timeLimit) seconds(where Location, key string) Setting {
+	return l.toSetting(where, key, strconv.FormatInt(int64(ceilSeconds(l.value)/time.Second), 10))
 }
 
-// duration is as Go writes it.
-func (l limit) duration(where Where, key string) Setting { return l.as(where, key, short(l.is)) }
+// duration returns a setting whose value is in Go's duration format.
+func (l timeLimit) duration(where Location, key string) Setting {
+	return l.toSetting(where, key, formatDuration(l.value))
+}
 
-// sockets are the options of one socket, by the names that all languages have for them.
-func (p probes) sockets() []Setting {
-	all := []Setting{p.idle.seconds(Driver, "TCP_KEEPIDLE"), p.every.seconds(Driver, "TCP_KEEPINTVL"),
-		p.questions(Driver, "TCP_KEEPCNT"), p.unanswered.millis(Driver, "TCP_USER_TIMEOUT")}
+// socketOptions returns the keepalive settings as socket options, whose names are the same in all
+// languages.
+func (p keepalive) socketOptions() []Setting {
+	all := []Setting{p.idle.seconds(Driver, "TCP_KEEPIDLE"), p.interval.seconds(Driver, "TCP_KEEPINTVL"),
+		p.probeCountSetting(Driver, "TCP_KEEPCNT"), p.userTimeout.millis(Driver, "TCP_USER_TIMEOUT")}
 	for i := range all {
 		all[i].Call = setsockopt
 	}
@@ -140,36 +144,38 @@ func (p probes) sockets() []Setting {
 
 const setsockopt = "setsockopt"
 
-// system are the kernel's settings for programs that cannot set their own.
-func (p probes) system() []Setting {
+// sysctlSettings returns the keepalive settings as kernel settings, for programs that cannot set
+// socket options.
+func (p keepalive) sysctlSettings() []Setting {
 	return []Setting{p.idle.seconds(System, "net.ipv4.tcp_keepalive_time"),
-		p.every.seconds(System, "net.ipv4.tcp_keepalive_intvl"), p.questions(System, "net.ipv4.tcp_keepalive_probes"),
-		is(System, "net.ipv4.tcp_retries2", "6", "tries to send a statement to a silent host: 25 s; by default a quarter of an hour")}
+		p.interval.seconds(System, "net.ipv4.tcp_keepalive_intvl"), p.probeCountSetting(System, "net.ipv4.tcp_keepalive_probes"),
+		fixedSetting(System, "net.ipv4.tcp_retries2", "6", "retransmissions to a host that does not respond: 25 s in total; the default is about 15 minutes")}
 }
 
-func (p probes) questions(where Where, key string) Setting {
-	return is(where, key, strconv.Itoa(p.count), "questions without an answer that end the connection")
+func (p keepalive) probeCountSetting(where Location, key string) Setting {
+	return fixedSetting(where, key, strconv.Itoa(p.count), "number of unanswered keepalive probes after which the connection is closed")
 }
 
-// primaryOnly is the first statement on a connection, and fails on a server that is read-only
-// (error 1242): the subquery has two rows there. It has no comma, at which Spring would split a list.
-func primaryOnly(where Where, key string) Setting {
-	return is(where, key, "SET @read_only = (SELECT 0 UNION SELECT @@read_only <> 'OFF')",
-		"fails on a read-only server, so that no pool keeps a former primary; leave it out where you read from replicas")
+// rejectReadOnlySetting returns an initial statement for new connections that fails on a read-only
+// server (error 1242), because the subquery returns two rows there. It contains no comma, because
+// Spring would split it into a list.
+func rejectReadOnlySetting(where Location, key string) Setting {
+	return fixedSetting(where, key, "SET @read_only = (SELECT 0 UNION SELECT @@read_only <> 'OFF')",
+		"fails on a read-only server, so that the pool keeps no connection to a former primary; omit it in pools that read from replicas")
 }
 
-// is is a setting that does not depend on the cluster.
-func is(where Where, key, value, reason string) Setting {
+// fixedSetting returns a setting whose value does not depend on the cluster.
+func fixedSetting(where Location, key, value, reason string) Setting {
 	return Setting{Where: where, Key: key, Value: value, Reason: reason}
 }
 
-// by names the call that takes a setting.
-func (s Setting) by(call string) Setting {
+// withCall sets the function that applies the setting.
+func (s Setting) withCall(call string) Setting {
 	s.Call = call
 	return s
 }
 
-// whole rounds up to seconds.
-func whole(d time.Duration) time.Duration {
+// ceilSeconds rounds d up to whole seconds.
+func ceilSeconds(d time.Duration) time.Duration {
 	return (d + time.Second - 1).Truncate(time.Second)
 }

@@ -2,30 +2,30 @@ package advise
 
 import "fmt"
 
-func scripts() []Kind {
-	reconnect := func(what string) Avoid {
-		return Avoid{what, "an open transaction is gone, and the program goes on as if it were not"}
+func scriptingLanguageKinds() []Kind {
+	reconnect := func(what string) AntiPattern {
+		return AntiPattern{what, "an open transaction is lost, but the program continues without noticing"}
 	}
-	quick := Avoid{"a read timeout of a few seconds", "it ends statements that are only slow, and their transaction with them"}
+	quick := AntiPattern{"a read timeout of a few seconds", "it aborts statements that are merely slow, together with their transaction"}
 
 	return []Kind{
-		{Name: "mysql2", Title: "Node.js mysql2", Also: []string{"node", "nodejs", "node-mysql2", "javascript", "typescript", "npm"},
-			settings: func(r rules) []Setting {
-				keep := because(r.probe.idle.is, "silence before TCP asks whether the server's host is there, ten times, every second")
-				idle := because(r.ping.is, "idle for so long: the pool closes it, as mysql2 tests no connection before it hands it out")
+		{Name: "mysql2", Title: "Node.js mysql2", Aliases: []string{"node", "nodejs", "node-mysql2", "javascript", "typescript", "npm"},
+			settings: func(r timeouts) []Setting {
+				keep := newTimeLimit(r.socketKeepalive.idle.value, "idle time before the first TCP keepalive probe; ten probes follow, one per second")
+				idle := newTimeLimit(r.ping.value, "idle timeout: the pool closes the connection, because mysql2 does not validate connections before use")
 				return []Setting{
 					r.connect.millis(Driver, "connectTimeout"),
-					is(Driver, "enableKeepAlive", "true", "TCP asks an idle server whether its host is there"),
+					fixedSetting(Driver, "enableKeepAlive", "true", "TCP keepalive detects a dead host on an idle connection"),
 					keep.millis(Driver, "keepAliveInitialDelay"),
-					is(Pool, "waitForConnections", "true", "the program waits while all connections are in use"),
-					is(Pool, "connectionLimit", "10", "as many as your program needs"),
-					is(Pool, "maxIdle", "9", "idleTimeout counts only if this is less than connectionLimit"),
+					fixedSetting(Pool, "waitForConnections", "true", "the program waits while all connections are in use"),
+					fixedSetting(Pool, "connectionLimit", "10", "as many as your program needs"),
+					fixedSetting(Pool, "maxIdle", "9", "idleTimeout applies only if this is less than connectionLimit"),
 					idle.millis(Pool, "idleTimeout"),
-					r.read.millis(Driver, "timeout").by("query"),
-					primaryOnly(Pool, "connection").by("pool.on"),
+					r.read.millis(Driver, "timeout").withCall("query"),
+					rejectReadOnlySetting(Pool, "connection").withCall("pool.on"),
 				}
 			},
-			avoid:    []Avoid{quick, {"createPoolCluster over the servers", "it would write to a replica or to an old primary"}},
+			avoid:    []AntiPattern{quick, {"createPoolCluster with all servers", "it would write to a replica or to an old primary"}},
 			language: "js", snippet: func(a Advice) string {
 				var options []Setting
 				for _, s := range a.Settings {
@@ -33,7 +33,7 @@ func scripts() []Kind {
 						options = append(options, s)
 					}
 				}
-				return fill(`const mysql = require('mysql2/promise');
+				return fillPlaceholders(`const mysql = require('mysql2/promise');
 
 const pool = mysql.createPool({
   host: '{host}', port: {port}, user: 'app', password: process.env.DB_PASSWORD, database: 'shop',
@@ -55,24 +55,24 @@ async function retry(work) {
 }
 
 // const [rows] = await retry((db) => db.query({ sql: 'SELECT 1', timeout: {timeout} }));
-`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "options", each(options, "  %s: %s,"), "timeout", a.Value("timeout"), "statement", a.Value("connection"),
-					"for", fmt.Sprint(a.Retry.ForMS), "first", fmt.Sprint(a.Retry.FirstMS),
-					"most", fmt.Sprint(a.Retry.MostMS))
+`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "options", formatSettings(options, "  %s: %s,"), "timeout", a.Value("timeout"), "statement", a.Value("connection"),
+					"for", fmt.Sprint(a.Retry.TotalMS), "first", fmt.Sprint(a.Retry.InitialMS),
+					"most", fmt.Sprint(a.Retry.MaxMS))
 			}},
 
-		{Name: "ruby", Title: "Ruby mysql2, Rails", Also: []string{"ruby-mysql2", "rails", "activerecord"},
-			settings: func(r rules) []Setting {
+		{Name: "ruby", Title: "Ruby mysql2, Rails", Aliases: []string{"ruby-mysql2", "rails", "activerecord"},
+			settings: func(r timeouts) []Setting {
 				return append([]Setting{
 					r.connect.seconds(Driver, "connect_timeout"), r.read.seconds(Driver, "read_timeout"),
 					r.write.seconds(Driver, "write_timeout"),
-					is(Driver, "reconnect", "false", "a connection that comes back by itself has lost its transaction"),
-					primaryOnly(Driver, "init_command"),
+					fixedSetting(Driver, "reconnect", "false", "an automatic reconnect loses the open transaction"),
+					rejectReadOnlySetting(Driver, "init_command"),
 					r.acquire.seconds(Pool, "checkout_timeout"),
 					r.idle.seconds(Pool, "idle_timeout"),
-				}, r.patient.system()...)
+				}, r.systemKeepalive.sysctlSettings()...)
 			},
-			avoid: []Avoid{reconnect("reconnect: true"), quick}, language: "yaml", snippet: func(a Advice) string {
-				return fill(`# config/database.yml; in plain Ruby the same names go to Mysql2::Client.new, but for the last two
+			avoid: []AntiPattern{reconnect("reconnect: true"), quick}, language: "yaml", snippet: func(a Advice) string {
+				return fillPlaceholders(`# config/database.yml; in plain Ruby the same names go to Mysql2::Client.new, but for the last two
 production:
   adapter: mysql2
   host: {host}
@@ -80,19 +80,19 @@ production:
   database: shop
   username: app
   password: <%= ENV["DB_PASSWORD"] %>
-{options}`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "options", each(append(a.In(Driver), a.In(Pool)...), "  %s: %s"))
+{options}`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "options", formatSettings(append(a.SettingsIn(Driver), a.SettingsIn(Pool)...), "  %s: %s"))
 			}},
 
-		{Name: "perl", Title: "Perl DBD::mysql", Also: []string{"DBD::mysql", "dbi"},
-			settings: func(r rules) []Setting {
+		{Name: "perl", Title: "Perl DBD::mysql", Aliases: []string{"DBD::mysql", "dbi"},
+			settings: func(r timeouts) []Setting {
 				return append([]Setting{
 					r.connect.seconds(URL, "mysql_connect_timeout"), r.read.seconds(URL, "mysql_read_timeout"),
 					r.write.seconds(URL, "mysql_write_timeout"),
-					is(Driver, "mysql_auto_reconnect", "0", "it is on by itself under mod_perl and CGI"),
-				}, r.patient.system()...)
+					fixedSetting(Driver, "mysql_auto_reconnect", "0", "it is enabled automatically under mod_perl and CGI"),
+				}, r.systemKeepalive.sysctlSettings()...)
 			},
-			avoid: []Avoid{reconnect("mysql_auto_reconnect=1"), quick}, language: "perl", snippet: func(a Advice) string {
-				return fill(`use DBI;
+			avoid: []AntiPattern{reconnect("mysql_auto_reconnect=1"), quick}, language: "perl", snippet: func(a Advice) string {
+				return fillPlaceholders(`use DBI;
 use Time::HiRes qw(sleep time);
 
 sub connect_db {
@@ -106,8 +106,8 @@ sub connect_db {
         $pause = $pause * 2 < {most} ? $pause * 2 : {most};
     }
 }
-`, "host", a.Connect.Bracketed(), "port", fmt.Sprint(a.Connect.Port), "dsn", each(a.In(URL), "            . ';%s=%s'"),
-					"for", seconds(a.Retry.ForMS), "first", seconds(a.Retry.FirstMS), "most", seconds(a.Retry.MostMS))
+`, "host", a.Connect.BracketedHost(), "port", fmt.Sprint(a.Connect.Port), "dsn", formatSettings(a.SettingsIn(URL), "            . ';%s=%s'"),
+					"for", formatSeconds(a.Retry.TotalMS), "first", formatSeconds(a.Retry.InitialMS), "most", formatSeconds(a.Retry.MaxMS))
 			}},
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"unicode"
 )
 
-// short writes a length of time without the zeros that time.Duration puts behind it.
-func short(d time.Duration) string {
+// formatDuration formats d without trailing zero units, for example "1h" instead of "1h0m0s".
+func formatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")
@@ -20,12 +20,13 @@ func short(d time.Duration) string {
 	return s
 }
 
-// kebab writes connectionTimeout as Spring's YAML does: connection-timeout.
-func kebab(key string) string {
+// kebabCase converts a key such as connectionTimeout to connection-timeout, as Spring's YAML
+// requires.
+func kebabCase(key string) string {
 	var b strings.Builder
 	capital := false
 	for _, c := range key {
-		if unicode.IsUpper(c) && !capital { // initSQL is init-sql
+		if unicode.IsUpper(c) && !capital { // initSQL becomes init-sql
 			b.WriteByte('-')
 		}
 		capital = unicode.IsUpper(c)
@@ -34,8 +35,8 @@ func kebab(key string) string {
 	return b.String()
 }
 
-// each writes a line for every setting, with key and value put in.
-func each(all []Setting, format string) string {
+// formatSettings formats the key and value of each setting on a separate line.
+func formatSettings(all []Setting, format string) string {
 	var b strings.Builder
 	for _, s := range all {
 		fmt.Fprintf(&b, format+"\n", s.Key, s.Value)
@@ -43,8 +44,8 @@ func each(all []Setting, format string) string {
 	return b.String()
 }
 
-// query joins parameters as URLs do.
-func query(all []Setting) string {
+// queryString joins the settings as URL query parameters.
+func queryString(all []Setting) string {
 	var parts []string
 	for _, s := range all {
 		parts = append(parts, s.Key+"="+s.Value)
@@ -52,13 +53,14 @@ func query(all []Setting) string {
 	return strings.Join(parts, "&")
 }
 
-// fill puts words into a text that has them in braces: {host}.
-func fill(text string, words ...string) string {
+// fillPlaceholders replaces placeholders such as {host} in text. words holds pairs of name and
+// value.
+func fillPlaceholders(text string, words ...string) string {
 	for i := 0; i+1 < len(words); i += 2 {
 		words[i] = "{" + words[i] + "}"
 	}
 	return strings.NewReplacer(words...).Replace(text)
 }
 
-// seconds writes milliseconds as a number of seconds, with what is behind the point.
-func seconds(ms int64) string { return strconv.FormatFloat(float64(ms)/1000, 'f', -1, 64) }
+// formatSeconds formats milliseconds as a decimal number of seconds.
+func formatSeconds(ms int64) string { return strconv.FormatFloat(float64(ms)/1000, 'f', -1, 64) }

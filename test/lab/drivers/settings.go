@@ -35,9 +35,9 @@ func (b *Bench) describe(s *slot, sysctls map[string]string) error {
 		return nil
 	}
 
-	facts := advise.Facts{Lease: b.lab.Lease(), Ways: []advise.Way{{Host: host, Port: port, Name: s.way.name}}}
+	facts := advise.Facts{Lease: b.lab.Lease(), PrimaryAddresses: []advise.ConnectAddress{{Host: host, Port: port, Name: s.way.name}}}
 	if s.way.name {
-		facts.Ways[0].Kept = time.Second
+		facts.PrimaryAddresses[0].TTL = time.Second
 	}
 	s.client.Settings, err = settingsOf(s.driver.Advise, facts, sysctls)
 	return err
@@ -48,7 +48,7 @@ func (b *Bench) describe(s *slot, sysctls map[string]string) error {
 func settingsOf(kinds []string, facts advise.Facts, sysctls map[string]string) (map[string]map[string]string, error) {
 	settings := map[string]map[string]string{}
 	for _, kind := range kinds {
-		advice, err := advise.For(kind, facts)
+		advice, err := advise.ForClient(kind, facts)
 		if err != nil {
 			return nil, fmt.Errorf("settings for %s: %w", kind, err)
 		}
