@@ -11,7 +11,7 @@ import (
 
 // clean takes away what a dead agent left.
 func clean(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
-	agents, err := cleanup.Agents()
+	agents, err := cleanup.FindRunningAgents()
 	if err != nil {
 		return cli.CleanResult{}, err
 	}
@@ -19,7 +19,7 @@ func clean(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
 		return cli.CleanResult{}, cli.AgentRunningError(agents[0])
 	}
 
-	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, Open: c.ForceOpen,
+	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, ForceOpen: c.ForceOpen,
 		ReadOnly: func(ctx context.Context) (bool, error) {
 			if c.Config == nil {
 				return false, errors.New("without a configuration it cannot be asked")

@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Agents returns the processes of `baton run` that share this process's network, whatever
-// their configuration is: what is on this host may be theirs.
-func Agents() ([]int, error) {
+// FindRunningAgents returns the PIDs of all `baton run` processes in this network namespace,
+// regardless of their configuration. Any of them may own the resources on this host.
+func FindRunningAgents() ([]int, error) {
 	network, err := os.Readlink("/proc/self/ns/net")
 	if err != nil {
 		return nil, err
@@ -26,19 +26,19 @@ func Agents() ([]int, error) {
 		if err != nil || pid == os.Getpid() {
 			continue
 		}
-		// A process that ends meanwhile is none.
+		// Skip a process that exits during the scan.
 		if in, err := os.Readlink(filepath.Join("/proc", entry.Name(), "ns/net")); err != nil || in != network {
 			continue
 		}
-		if command, err := os.ReadFile(filepath.Join("/proc", entry.Name(), "cmdline")); err == nil && runsAgent(command) {
+		if command, err := os.ReadFile(filepath.Join("/proc", entry.Name(), "cmdline")); err == nil && isAgentCommandLine(command) {
 			agents = append(agents, pid)
 		}
 	}
 	return agents, nil
 }
 
-// runsAgent reports whether a command line, as /proc has it, is that of an agent.
-func runsAgent(cmdline []byte) bool {
+// isAgentCommandLine reports whether the content of /proc/PID/cmdline belongs to an agent.
+func isAgentCommandLine(cmdline []byte) bool {
 	var words []string
 	for _, w := range bytes.Split(bytes.TrimRight(cmdline, "\x00"), []byte{0}) {
 		words = append(words, string(w))

@@ -68,7 +68,7 @@ func (p *plan) check(ctx context.Context) error {
 // leftovers refuses a host on which an agent that is gone has left something: it may
 // have been another cluster's, and closes this host's server to clients.
 func (p *plan) leftovers(ctx context.Context) config.Findings {
-	running, err := cleanup.Agents()
+	running, err := cleanup.FindRunningAgents()
 	if err != nil || len(running) > 0 {
 		return nil // an agent that runs here is found by its files
 	}

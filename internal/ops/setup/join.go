@@ -74,7 +74,7 @@ func Join(ctx context.Context, o JoinOptions) (Result, config.Findings, error) {
 // alreadyIn is what was set up before, if an agent runs on this host.
 func alreadyIn(file string) (Result, bool) {
 	cfg, _ := config.Load(file)
-	running, err := cleanup.Agents()
+	running, err := cleanup.FindRunningAgents()
 	if cfg == nil || err != nil || len(running) == 0 {
 		return Result{}, false
 	}

@@ -81,7 +81,7 @@ func Run(ctx context.Context, o Options) (Result, config.Findings, error) {
 }
 
 func newPlan(o Options) *plan {
-	return &plan{Options: o, systemctl: systemctl, agents: cleanup.Agents, optionDirs: optionDirs, shipped: "/usr/lib/systemd/system",
+	return &plan{Options: o, systemctl: systemctl, agents: cleanup.FindRunningAgents, optionDirs: optionDirs, shipped: "/usr/lib/systemd/system",
 		units: "/etc/systemd/system", defaultConfig: defaultConfig}
 }
 

@@ -29,18 +29,19 @@ import (
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// newHost puts this test, and the commands that it runs, into a network of its own, where
-// somebody else has an address, a route, a nexthop object, a macvlan and a table.
-func newHost(t *testing.T) {
+// enterTestNamespace moves the test and its commands into a new network namespace. The namespace
+// contains an address, a route, a nexthop object, a macvlan interface and tables that do not belong
+// to Baton.
+func enterTestNamespace(t *testing.T) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("SKIPPED: this test makes a network namespace and needs root")
+		t.Skip("SKIPPED: this test creates a network namespace and needs root")
 	}
-	runtime.LockOSThread() // for good: the thread ends with the test
+	runtime.LockOSThread() // never unlocked, so the thread ends with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatal(err)
 	}
-	sh(t, `ip link set lo up
+	runShell(t, `ip link set lo up
 		ip link add eth0 type veth peer name peer0
 		ip link set peer0 up; ip link set eth0 up
 		ip addr add 10.76.0.11/24 dev eth0
@@ -52,7 +53,7 @@ func newHost(t *testing.T) {
 		nft add table inet filter; nft add table inet batonish`)
 }
 
-func sh(t *testing.T, script string) string {
+func runShell(t *testing.T, script string) string {
 	t.Helper()
 	out, err := exec.Command("sh", "-ec", script).CombinedOutput()
 	if err != nil {
@@ -61,15 +62,16 @@ func sh(t *testing.T, script string) string {
 	return string(out)
 }
 
-// everything is what the host has: addresses, interfaces, routes, objects, tables. The
-// kernel gives itself link-local addresses at any moment.
-func everything(t *testing.T) string {
+// networkState returns the host's addresses, interfaces, routes, nexthop objects and tables. It
+// omits link-local addresses, which the kernel may add at any time.
+func networkState(t *testing.T) string {
 	t.Helper()
-	return sh(t, "("+`ip -o addr | sed 's/ *valid_lft.*//'; ip -o link | cut -d' ' -f2; ip route; ip -6 route; ip nexthop; nft list tables`+") | grep -v fe80::")
+	return runShell(t, "("+`ip -o addr | sed 's/ *valid_lft.*//'; ip -o link | cut -d' ' -f2; ip route; ip -6 route; ip nexthop; nft list tables`+") | grep -v fe80::")
 }
 
-// leave has two clusters' agents do all that they do on a host, and end without a word.
-func leave(t *testing.T) {
+// leaveAgentResources creates all resources that the agents of two clusters would create, and
+// leaves them behind as after a crash.
+func leaveAgentResources(t *testing.T) {
 	t.Helper()
 	here, err := netns.Get()
 	if err != nil {
@@ -115,12 +117,14 @@ func leave(t *testing.T) {
 	}
 }
 
-func unknown(context.Context) (bool, error) { return false, errors.New("nobody answers") }
+func unknownReadOnlyState(context.Context) (bool, error) {
+	return false, errors.New("the server does not respond")
+}
 
-func clean(t *testing.T, o cleanup.Options) cleanup.Report {
+func mustClean(t *testing.T, o cleanup.Options) cleanup.Report {
 	t.Helper()
 	if o.ReadOnly == nil {
-		o.ReadOnly = unknown
+		o.ReadOnly = unknownReadOnlyState
 	}
 	r, err := cleanup.Clean(t.Context(), o)
 	if err != nil {
@@ -129,36 +133,36 @@ func clean(t *testing.T, o cleanup.Options) cleanup.Report {
 	return r
 }
 
-func TestWhatDeadAgentsLeftIsRemovedAndNothingElse(t *testing.T) {
-	newHost(t)
-	before := everything(t)
-	leave(t)
-	left := everything(t)
+func TestClean_RemovesOnlyAgentResources(t *testing.T) {
+	enterTestNamespace(t)
+	before := networkState(t)
+	leaveAgentResources(t)
+	left := networkState(t)
 
-	planned := clean(t, cleanup.Options{DryRun: true})
-	if now := everything(t); now != left {
+	planned := mustClean(t, cleanup.Options{DryRun: true})
+	if now := networkState(t); now != left {
 		t.Errorf("a dry run changed the host:\n%s\nbefore:\n%s", now, left)
 	}
-	done := clean(t, cleanup.Options{})
-	if now := everything(t); now != before {
-		t.Errorf("the host is not as it was:\n%s\nit was:\n%s", now, before)
+	done := mustClean(t, cleanup.Options{})
+	if now := networkState(t); now != before {
+		t.Errorf("the network state was not restored:\n%s\nwant:\n%s", now, before)
 	}
 	if !slices.Equal(done.Removed, planned.Removed) || len(done.Kept) != 0 {
-		t.Errorf("planned was %v; done was %v, and kept %v", planned.Removed, done.Removed, done.Kept)
+		t.Errorf("the dry run listed %v; the real run removed %v and kept %v", planned.Removed, done.Removed, done.Kept)
 	}
 	for _, kind := range []string{"address", "interface", "route", "nexthop", "table"} {
-		if !slices.ContainsFunc(done.Removed, func(l cleanup.Thing) bool { return l.Kind == kind }) {
-			t.Errorf("no %s was left, so this shows nothing of them", kind)
+		if !slices.ContainsFunc(done.Removed, func(l cleanup.Resource) bool { return l.Kind == kind }) {
+			t.Errorf("no resource of kind %s was removed, so the test does not cover that kind", kind)
 		}
 	}
-	if again := clean(t, cleanup.Options{}); len(again.Removed)+len(again.Kept) != 0 {
-		t.Errorf("the second time there was still something: %+v", again)
+	if again := mustClean(t, cleanup.Options{}); len(again.Removed)+len(again.Kept) != 0 {
+		t.Errorf("the second run still found resources: %+v", again)
 	}
 }
 
-func TestNoWayIsOpenedToAServerThatMayTakeWrites(t *testing.T) {
-	newHost(t)
-	leave(t)
+func TestClean_KeepsGateOfWritableServer(t *testing.T) {
+	enterTestNamespace(t)
+	leaveAgentResources(t)
 	server, err := net.Listen("tcp4", ":3306")
 	if err != nil {
 		t.Fatal(err)
@@ -166,21 +170,21 @@ func TestNoWayIsOpenedToAServerThatMayTakeWrites(t *testing.T) {
 	defer server.Close()
 
 	takesWrites := func(context.Context) (bool, error) { return false, nil }
-	for name, readOnly := range map[string]func(context.Context) (bool, error){"nobody knows": unknown,
-		"it takes writes": takesWrites} {
-		r := clean(t, cleanup.Options{ReadOnly: readOnly})
+	for name, readOnly := range map[string]func(context.Context) (bool, error){"unknown state": unknownReadOnlyState,
+		"writable server": takesWrites} {
+		r := mustClean(t, cleanup.Options{ReadOnly: readOnly})
 		if len(r.Kept) != 1 || r.Kept[0].Name != "inet baton_shop" ||
-			!strings.Contains(sh(t, "nft list tables"), "baton_shop") {
-			t.Errorf("%s: kept was %+v, want the table of shop alone", name, r.Kept)
+			!strings.Contains(runShell(t, "nft list tables"), "baton_shop") {
+			t.Errorf("%s: kept %+v, want only the table of shop", name, r.Kept)
 		}
 	}
-	r := clean(t, cleanup.Options{ReadOnly: func(context.Context) (bool, error) { return true, nil }})
+	r := mustClean(t, cleanup.Options{ReadOnly: func(context.Context) (bool, error) { return true, nil }})
 	if len(r.Removed) != 1 || !r.ReadOnly {
-		t.Errorf("in front of a server that is read-only: %+v, want the table removed, and it said", r)
+		t.Errorf("read-only server: got %+v, want the table removed and ReadOnly set", r)
 	}
 
-	leave(t)
-	if r := clean(t, cleanup.Options{Open: true}); len(r.Kept) != 0 {
-		t.Errorf("a person wants it open, and it was kept: %+v", r.Kept)
+	leaveAgentResources(t)
+	if r := mustClean(t, cleanup.Options{ForceOpen: true}); len(r.Kept) != 0 {
+		t.Errorf("resources were kept despite ForceOpen: %+v", r.Kept)
 	}
 }

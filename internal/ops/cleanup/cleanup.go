@@ -1,0 +1,155 @@
+// Package cleanup finds and removes the resources that a dead agent left on this host: firewall
+// tables, VIPs and their interfaces, routes and nexthop objects.
+//
+// It recognizes them by the marks that agents set, and needs no configuration. It never touches
+// resources of other software. It never opens access to a server that may accept writes, unless the
+// operator requests that.
+package cleanup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/endpoint/routing/route"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/fence"
+)
+
+// Options configures Clean.
+type Options struct {
+	DryRun bool // only report what would be removed
+	// ForceOpen also removes the gate of a server that may accept writes.
+	ForceOpen bool
+	// ReadOnly reports whether this host's server is read-only. An error means that its state is
+	// unknown.
+	ReadOnly func(context.Context) (bool, error)
+}
+
+// Resource is a network resource that an agent left behind.
+type Resource struct {
+	Kind string `json:"kind"` // address, interface, route, nexthop or table
+	Name string `json:"name"`
+	Why  string `json:"why,omitempty"` // why it was kept
+}
+
+// Report lists the resources that were removed and those that were kept.
+type Report struct {
+	DryRun  bool       `json:"dry_run,omitempty"`
+	Removed []Resource `json:"removed"`
+	Kept    []Resource `json:"kept"`
+	// ReadOnly means that a server on this host is now reachable and is read-only.
+	ReadOnly bool `json:"read_only,omitempty"`
+}
+
+// cleaner removes resources and records the results in a report.
+type cleaner struct {
+	Options
+	report Report
+}
+
+func (c *cleaner) removeResource(kind, name string, remove func() error) {
+	resource := Resource{Kind: kind, Name: name}
+	if !c.DryRun {
+		if err := remove(); err != nil {
+			resource.Why = err.Error()
+			c.report.Kept = append(c.report.Kept, resource)
+			return
+		}
+	}
+	c.report.Removed = append(c.report.Removed, resource)
+}
+
+// Clean removes the leftover resources. No agent may be running on this host; see
+// FindRunningAgents.
+func Clean(ctx context.Context, o Options) (Report, error) {
+	c := &cleaner{Options: o, report: Report{DryRun: o.DryRun, Removed: []Resource{}, Kept: []Resource{}}}
+	// First remove what routes clients to this host, and last what blocks them from the server.
+	err := errors.Join(c.removeAddresses(), c.removeRoutes(), c.removeTables(ctx))
+	return c.report, err
+}
+
+func (c *cleaner) removeAddresses() error {
+	left, err := vip.FindLeftovers()
+	if err != nil {
+		return err
+	}
+	defer left.Close()
+	for _, one := range left.All {
+		kind, name := "address", one.Address.String()
+		if one.Device != "" {
+			kind, name = "interface", one.Device
+		}
+		c.removeResource(kind, name, func() error { return left.Remove(one) })
+	}
+	return nil
+}
+
+func (c *cleaner) removeRoutes() error {
+	left, err := route.FindLeftovers()
+	if err != nil {
+		return err
+	}
+	defer left.Close()
+	for _, r := range left.Routes {
+		c.removeResource("route", r.String(), func() error { return left.RemoveRoute(r) })
+	}
+	for _, id := range left.Nexthops {
+		c.removeResource("nexthop", fmt.Sprint(id), func() error { return left.RemoveNexthop(id) })
+	}
+	return nil
+}
+
+func (c *cleaner) removeTables(ctx context.Context) error {
+	tables, err := fence.ListLeftoverTables()
+	if err != nil {
+		return err
+	}
+	for _, t := range tables {
+		name := t.Family + " " + t.Name
+		if why := c.reasonToKeepGate(ctx, t); why != "" {
+			c.report.Kept = append(c.report.Kept, Resource{Kind: "table", Name: name, Why: why})
+			continue
+		}
+		c.removeResource("table", name, t.Remove)
+	}
+	return nil
+}
+
+// reasonToKeepGate returns why a gate must be kept, or "" if it can be removed. A gate is kept if
+// the server behind it may accept writes, because another server may be the primary by now.
+func (c *cleaner) reasonToKeepGate(ctx context.Context, t fence.LeftoverTable) string {
+	if c.ForceOpen || len(t.Ports) == 0 || !hasListener(t.Ports) {
+		return ""
+	}
+	readOnly, err := c.ReadOnly(ctx)
+	switch {
+	case err != nil:
+		return fmt.Sprintf("the server behind it may accept writes, and another server may be the primary by now (%v)", err)
+	case !readOnly:
+		return "the server behind it accepts writes, and another server may be the primary by now"
+	}
+	c.report.ReadOnly = true
+	return ""
+}
+
+// hasListener reports whether a TCP socket listens on one of the ports.
+func hasListener(ports []uint16) bool {
+	const listening = 10 // TCP_LISTEN
+	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
+		sockets, err := netlink.SocketDiagTCP(family)
+		if err != nil && family == unix.AF_INET {
+			return true // unknown, so assume a listener
+		}
+		if slices.ContainsFunc(sockets, func(s *netlink.Socket) bool {
+			return s.State == listening && slices.Contains(ports, s.ID.SourcePort)
+		}) {
+			return true
+		}
+	}
+	return false
+}
