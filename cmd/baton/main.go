@@ -32,8 +32,8 @@ import (
 )
 
 func main() {
-	if drill.IsMender() {
-		os.Exit(drill.Mend(os.Stdin, os.Stdout))
+	if drill.IsInjectorProcess() {
+		os.Exit(drill.RunInjector(os.Stdin, os.Stdout))
 	}
 	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, cli.Wiring{
 		Run: run, Check: preflight.Check, CheckStart: checkStart, IssueCertificates: issue, AccountsSQL: accountsSQL,

@@ -39,7 +39,7 @@ type DrillOptions struct {
 type DrillReport interface {
 	Text(timeline.TextRenderer) string
 	HTML() ([]byte, error)
-	Failed() bool // the state from before the drill was not restored
+	ErrorCount() bool // the state from before the drill was not restored
 }
 
 // DrillFunc runs a drill. Once a fault has been injected, it returns a report even with an error.
@@ -147,7 +147,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 	} else {
 		err = errors.Join(err, e.printText(r.Text(e.timelineStyle())))
 	}
-	if err == nil && r.Failed() {
+	if err == nil && r.ErrorCount() {
 		err = exitErrorf(exitFailed, "the state from before the drill was not fully restored; see the report and `baton status`")
 	}
 	return err

@@ -11,17 +11,18 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// look is who was connected to which server at one moment.
-type look struct {
+// clientSample records which clients were connected to which server at one moment.
+type clientSample struct {
 	began, ended time.Time
 	primary      cluster.NodeName
 	logins       []convergence.NodeLogins
-	own          convergence.Login // the drill's connections, as the servers list them
-	why          string            // it is not known
+	own          convergence.Login // the drill's own connections, as the servers list them
+	errText      string            // why the sample failed; empty on success
 }
 
-// at counts a client's connections to a server; known is false if that was not asked.
-func (l look) at(n cluster.NodeName, user, host string) (count int, known bool) {
+// connectionCount returns the number of a client's connections to a server, without the drill's
+// own. known is false if that server could not be queried.
+func (l clientSample) connectionCount(n cluster.NodeName, user, host string) (count int, known bool) {
 	i := slices.IndexFunc(l.logins, func(s convergence.NodeLogins) bool { return s.Node == n && s.ReadError == "" })
 	if i < 0 {
 		return 0, false
@@ -37,19 +38,19 @@ func (l look) at(n cluster.NodeName, user, host string) (count int, known bool) 
 	return max(count, 0), true
 }
 
-// clientsOf says who was connected to the primary before something was broken, and when he
-// was back.
-func clientsOf(before look, after []look, broken time.Time) (all []Client, why string) {
-	if before.why != "" {
-		return nil, before.why
+// trackClients returns the clients that were connected to the primary before the fault, with the
+// time at which each reconnected.
+func trackClients(before clientSample, after []clientSample, faultAt time.Time) (all []Client, why string) {
+	if before.errText != "" {
+		return nil, before.errText
 	}
 	for _, s := range before.logins {
 		if s.Node != before.primary {
 			continue
 		}
 		for _, c := range s.Clients {
-			if count, _ := before.at(s.Node, c.User, c.Host); count > 0 {
-				all = append(all, follow(Client{User: c.User, Host: c.Host, Before: count, After: count}, before, after, broken))
+			if count, _ := before.connectionCount(s.Node, c.User, c.Host); count > 0 {
+				all = append(all, trackClient(Client{User: c.User, Host: c.Host, Before: count, After: count}, before, after, faultAt))
 			}
 		}
 		why = s.ReadError
@@ -57,85 +58,86 @@ func clientsOf(before look, after []look, broken time.Time) (all []Client, why s
 	return all, why
 }
 
-// follow finds out when a client was with the primary for good.
-func follow(c Client, before look, after []look, broken time.Time) Client {
+// trackClient determines when a client reconnected to the primary and stayed connected.
+func trackClient(c Client, before clientSample, after []clientSample, faultAt time.Time) Client {
 	last := before.primary
 	for _, l := range after {
-		others := 0 // that it has had at this server all the time, as one that reads
+		others := 0 // connections that it already had to this server, for reads
 		if l.primary != before.primary {
-			others, _ = before.at(l.primary, c.User, c.Host)
+			others, _ = before.connectionCount(l.primary, c.User, c.Host)
 		}
-		count, known := l.at(l.primary, c.User, c.Host)
+		count, known := l.connectionCount(l.primary, c.User, c.Host)
 		c.After = max(count-others, 0)
-		switch there := known && c.After > 0; {
-		case !there:
+		switch connected := known && c.After > 0; {
+		case !connected:
 			c.Missing, c.Back = true, nil
 		case c.Missing || l.primary != last:
-			c.Missing, c.Back = false, new(timeline.Millis(l.ended.Sub(broken)))
+			c.Missing, c.Back = false, new(timeline.Millis(l.ended.Sub(faultAt)))
 		}
 		last = l.primary
 	}
 	return c
 }
 
-// looks are those of a drill. The first was taken before anything was broken.
-type looks struct {
-	mu  sync.Mutex
-	all []look
+// clientSampler collects the client samples of a drill. The first sample is taken before the fault.
+type clientSampler struct {
+	mu      sync.Mutex
+	samples []clientSample
 }
 
-// lookEvery is how often the servers' lists are read: they are long where there are many clients.
-const lookEvery = 500 * time.Millisecond
+// sampleInterval is how often the servers' connection lists are read. The lists are long if there
+// are many clients.
+const sampleInterval = 500 * time.Millisecond
 
-func (ls *looks) run(ctx context.Context, d *drill) {
-	tick := time.NewTicker(lookEvery)
+func (ls *clientSampler) run(ctx context.Context, d *drill) {
+	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			ls.take(ctx, d)
+			ls.takeSample(ctx, d)
 		}
 	}
 }
 
-func (ls *looks) take(ctx context.Context, d *drill) {
-	limited, cancel := context.WithTimeout(ctx, 5*time.Second) // the agent may hang: that may be the drill
+func (ls *clientSampler) takeSample(ctx context.Context, d *drill) {
+	limited, cancel := context.WithTimeout(ctx, 5*time.Second) // the agent may hang as part of the drill
 	defer cancel()
-	l := look{began: time.Now()}
-	if d.way != nil {
-		l.own = d.way.connections()
+	l := clientSample{began: time.Now()}
+	if d.dbClient != nil {
+		l.own = d.dbClient.ownConnections()
 	}
-	st, err := d.Daemon.Status(limited)
+	st, err := d.Agent.Status(limited)
 	if err == nil {
 		l.primary = st.Primary
-		l.logins, err = d.Daemon.Logins(limited)
+		l.logins, err = d.Agent.Logins(limited)
 	}
 	if ctx.Err() != nil {
 		return
 	}
 	if err != nil {
-		l.why = err.Error()
+		l.errText = err.Error()
 	}
 	l.ended = time.Now()
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	ls.all = append(ls.all, l)
+	ls.samples = append(ls.samples, l)
 }
 
-func (ls *looks) clients(broken time.Time) (all []Client, why string) {
+func (ls *clientSampler) clients(faultAt time.Time) (all []Client, why string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if len(ls.all) == 0 {
-		return nil, "nobody has looked"
+	if len(ls.samples) == 0 {
+		return nil, "no sample of the connections was taken"
 	}
-	after := slices.DeleteFunc(slices.Clone(ls.all), func(l look) bool { return l.began.Before(broken) })
-	return clientsOf(ls.all[0], after, broken)
+	after := slices.DeleteFunc(slices.Clone(ls.samples), func(l clientSample) bool { return l.began.Before(faultAt) })
+	return trackClients(ls.samples[0], after, faultAt)
 }
 
-// allBack reports that nobody is waited for any more.
-func (ls *looks) allBack(broken time.Time) bool {
-	all, _ := ls.clients(broken)
+// allReconnected reports whether all clients have reconnected.
+func (ls *clientSampler) allReconnected(faultAt time.Time) bool {
+	all, _ := ls.clients(faultAt)
 	return !slices.ContainsFunc(all, func(c Client) bool { return c.Missing })
 }

@@ -8,32 +8,32 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-func TestAClientIsBackWhenItIsWithTheNewPrimary(t *testing.T) {
+func TestTrackClients_DetectsReconnectToNewPrimary(t *testing.T) {
 	broken := time.Unix(1000, 0)
-	// db1 was primary; db2 has had two connections of the one that reads all the time.
-	lookAt := func(after time.Duration, primary cluster.NodeName, on1, on2 int) look {
+	// db1 was the primary. The client has had two read connections to db2 all along.
+	sampleAt := func(after time.Duration, primary cluster.NodeName, on1, on2 int) clientSample {
 		servers := []convergence.NodeLogins{{Node: "db1", Clients: []convergence.Login{{User: "shop", Host: "web1", Connections: on1}}},
 			{Node: "db2", Clients: []convergence.Login{{User: "shop", Host: "web1", Connections: on2}}}}
-		return look{began: broken.Add(after), ended: broken.Add(after), primary: primary, logins: servers}
+		return clientSample{began: broken.Add(after), ended: broken.Add(after), primary: primary, logins: servers}
 	}
-	silent := look{began: broken, ended: broken, why: "the daemon hangs"}
+	failedSample := clientSample{began: broken, ended: broken, errText: "the daemon hangs"}
 	const s = time.Second
 
 	for name, tt := range map[string]struct {
-		after   []look
-		back    time.Duration // 0: never gone, or missing
+		after   []clientSample
+		back    time.Duration // 0 if the client never disconnected or is missing
 		missing bool
 		now     int
 	}{
-		"never gone":             {[]look{lookAt(s, "db1", 3, 2), lookAt(2*s, "db1", 3, 2)}, 0, false, 3},
-		"only its readers there": {[]look{lookAt(s, "db1", 3, 2), lookAt(2*s, "db2", 0, 2)}, 0, true, 0},
-		"back before anybody looked": {[]look{lookAt(s, "db1", 3, 2), lookAt(2*s, "db2", 0, 5), lookAt(3*s, "db2", 0, 5)},
+		"never disconnected":               {[]clientSample{sampleAt(s, "db1", 3, 2), sampleAt(2*s, "db1", 3, 2)}, 0, false, 3},
+		"only the read connections remain": {[]clientSample{sampleAt(s, "db1", 3, 2), sampleAt(2*s, "db2", 0, 2)}, 0, true, 0},
+		"reconnected before the next sample": {[]clientSample{sampleAt(s, "db1", 3, 2), sampleAt(2*s, "db2", 0, 5), sampleAt(3*s, "db2", 0, 5)},
 			2 * s, false, 3},
-		"back, and gone again": {[]look{lookAt(s, "", 0, 2), lookAt(2*s, "db2", 0, 3), lookAt(3*s, "db2", 0, 2),
-			lookAt(4*s, "db2", 0, 4)}, 4 * s, false, 2},
-		"nobody could be asked": {[]look{silent, lookAt(9*s, "db2", 0, 5)}, 9 * s, false, 3},
+		"reconnected and disconnected again": {[]clientSample{sampleAt(s, "", 0, 2), sampleAt(2*s, "db2", 0, 3), sampleAt(3*s, "db2", 0, 2),
+			sampleAt(4*s, "db2", 0, 4)}, 4 * s, false, 2},
+		"a sample failed": {[]clientSample{failedSample, sampleAt(9*s, "db2", 0, 5)}, 9 * s, false, 3},
 	} {
-		all, why := clientsOf(lookAt(-s, "db1", 3, 2), tt.after, broken)
+		all, why := trackClients(sampleAt(-s, "db1", 3, 2), tt.after, broken)
 		if why != "" || len(all) != 1 {
 			t.Fatalf("%s: %+v, %s", name, all, why)
 		}
@@ -45,10 +45,10 @@ func TestAClientIsBackWhenItIsWithTheNewPrimary(t *testing.T) {
 	}
 }
 
-func TestTheDrillsOwnConnectionsAreNoClients(t *testing.T) {
+func TestTrackClients_IgnoresOwnConnections(t *testing.T) {
 	own := convergence.Login{User: "shop", Host: "db1", Connections: 4}
-	before := look{primary: "db1", own: own, logins: []convergence.NodeLogins{{Node: "db1", Clients: []convergence.Login{own}}}}
-	if all, why := clientsOf(before, nil, time.Time{}); len(all) > 0 || why != "" {
+	before := clientSample{primary: "db1", own: own, logins: []convergence.NodeLogins{{Node: "db1", Clients: []convergence.Login{own}}}}
+	if all, why := trackClients(before, nil, time.Time{}); len(all) > 0 || why != "" {
 		t.Errorf("got %+v, %s", all, why)
 	}
 }

@@ -10,15 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cutTable is the drill's own. The gate has another name, for no cluster's has an underscore;
-// `baton clean` knows both.
+// cutTable returns the drill's nftables table. Its name cannot collide with a gate's, because
+// cluster names contain no underscore. `baton clean` recognizes both.
 func cutTable(cluster string) *nftables.Table {
 	return &nftables.Table{Family: nftables.TableFamilyINet, Name: "baton_drill_" + cluster}
 }
 
-// cutNetwork has this host lose everything but what it says to itself. The kernel ends it by
-// itself when the time is over: the rule holds as long as an element is in its set.
-func cutNetwork(cluster string, lasts time.Duration) error {
+// cutNetwork drops all traffic of this host except on the loopback interface. The kernel ends the
+// cut by itself after the given duration, because the rule matches only until the elements of its
+// set expire.
+func cutNetwork(cluster string, duration time.Duration) error {
 	c, err := nftables.New()
 	if err != nil {
 		return fmt.Errorf("open nftables: %w", err)
@@ -26,7 +27,7 @@ func cutNetwork(cluster string, lasts time.Duration) error {
 	table := c.AddTable(cutTable(cluster))
 	while := &nftables.Set{Table: table, Name: "while", KeyType: nftables.TypeNFProto, HasTimeout: true}
 	if err := c.AddSet(while, []nftables.SetElement{
-		{Key: []byte{unix.NFPROTO_IPV4}, Timeout: lasts}, {Key: []byte{unix.NFPROTO_IPV6}, Timeout: lasts},
+		{Key: []byte{unix.NFPROTO_IPV4}, Timeout: duration}, {Key: []byte{unix.NFPROTO_IPV6}, Timeout: duration},
 	}); err != nil {
 		return fmt.Errorf("cut the network: %w", err)
 	}
@@ -41,7 +42,7 @@ func cutNetwork(cluster string, lasts time.Duration) error {
 	} {
 		chain := c.AddChain(&nftables.Chain{Name: name, Table: table, Type: nftables.ChainTypeFilter, Hooknum: at.hook,
 			Priority: nftables.ChainPriorityRaw, Policy: &accept})
-		const loopback = 1 // the index of lo, on every host
+		const loopback = 1 // interface index of lo on every host
 		c.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: []expr.Any{
 			&expr.Meta{Key: at.on, Register: 1},
 			&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte{loopback, 0, 0, 0}},
@@ -56,15 +57,15 @@ func cutNetwork(cluster string, lasts time.Duration) error {
 	return nil
 }
 
-// mendNetwork takes the table away. That it is gone is fine.
-func mendNetwork(cluster string) error {
+// restoreNetwork deletes the drill's table. It succeeds if the table does not exist.
+func restoreNetwork(cluster string) error {
 	c, err := nftables.New()
 	if err != nil {
 		return fmt.Errorf("open nftables: %w", err)
 	}
 	c.DelTable(cutTable(cluster))
 	if err := c.Flush(); err != nil && !errors.Is(err, unix.ENOENT) {
-		return fmt.Errorf("mend the network: %w", err)
+		return fmt.Errorf("restore the network: %w", err)
 	}
 	return nil
 }

@@ -11,12 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestTheKernelEndsACut: the host is cut off, and reached again although nobody mends it.
-func TestTheKernelEndsACut(t *testing.T) {
+// TestCutNetwork_ExpiresInKernel checks that a cut isolates the host, and that it ends even if
+// restoreNetwork is never called.
+func TestCutNetwork_ExpiresInKernel(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
-	runtime.LockOSThread() // and never unlocked: the thread stays in a network of its own
+	runtime.LockOSThread() // never unlocked, because the thread stays in its own network namespace
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		t.Fatal(err)
 	}
@@ -33,27 +34,27 @@ func TestTheKernelEndsACut(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		_, err = c.Write([]byte("x")) // the kernel refuses what a rule drops on its way out
+		_, err = c.Write([]byte("x")) // the write fails if a rule drops the outgoing packet
 		return err == nil
 	}
 	const outside, here = "10.77.9.2:9", "127.0.0.1:9"
 	if !sends(outside) {
-		t.Fatal("nothing leaves the host before it is cut off")
+		t.Fatal("cannot send packets before the cut")
 	}
 	if err := cutNetwork("shop", time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if sends(outside) || !sends(here) {
-		t.Error("a host that is cut off speaks to itself, and to nobody else")
+		t.Error("during the cut, only loopback traffic must pass")
 	}
-	if err := mendNetwork("shop"); err != nil || !sends(outside) {
-		t.Errorf("it was mended, and is cut off: %v", err)
+	if err := restoreNetwork("shop"); err != nil || !sends(outside) {
+		t.Errorf("the network is still cut after restoreNetwork: %v", err)
 	}
-	if err := mendNetwork("shop"); err != nil {
-		t.Errorf("mended twice: %v", err)
+	if err := restoreNetwork("shop"); err != nil {
+		t.Errorf("second call of restoreNetwork: %v", err)
 	}
 	if err := cutNetwork("shop", time.Second); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the kernel ends it", func() bool { return sends(outside) })
+	waitUntil(t, "the cut expires", func() bool { return sends(outside) })
 }

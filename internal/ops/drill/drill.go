@@ -1,10 +1,10 @@
-// Package drill answers what an outage does to somebody's own application: it breaks one
-// thing in a cluster that is there for it, watches the application's way to the database
-// and its health page meanwhile, mends what it broke, and reports.
+// Package drill shows how an outage affects the operator's application. It injects one fault into a
+// cluster that permits drills, monitors the application's database connection and health URL,
+// reverts the fault and writes a report.
 //
-// It decides nothing about the cluster, and breaks only what is on its own host. The rule
-// that must not be broken: a process of its own, which outlives everything that can happen
-// to the command, is what breaks, so that it also mends (see mender).
+// It makes no decisions for the cluster and injects faults only on its own host. A separate process
+// injects and reverts the fault (see RunInjector), so the fault is reverted even if the command is
+// killed.
 package drill
 
 import (
@@ -20,125 +20,127 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Options say what to break, and through what the application looks at the database.
+// Options specifies the fault to inject and how the application reaches the database.
 type Options struct {
-	Config  *config.Config // of this host
-	Daemon  *api.Client    // of this host
-	Cluster string         // as the person calls it
-	Fault   string         // one of Faults
-	Lasts   time.Duration  // how long something is broken that does not mend by itself
+	Config        *config.Config // configuration of this host
+	Agent         *api.Client    // client for this host's agent
+	Cluster       string         // cluster name as the operator entered it
+	Fault         string         // name of one of Faults
+	FaultDuration time.Duration  // duration of a fault that does not end by itself
 
-	Address  string // host:port, of whatever the application connects to; empty: it is not watched
+	Address  string // host:port that the application connects to; empty disables this probe
 	User     string
 	Password config.Secret
-	CA       string // file of the authority that must have signed the certificate at Address; empty: unverified
-	Write    string // the application's own statement; empty: whether the server takes writes
-	Health   string // URL; empty: none
+	CA       string // CA file for the certificate at Address; empty disables verification
+	Write    string // the application's own statement; if empty, read_only is checked
+	Health   string // URL of the application's health check; empty disables this probe
 
-	// Sure is told what will happen. What it returns ends the drill before anything does.
-	Sure func(what string) error
-	// Say tells a person how far it has come.
-	Say func(string)
+	// Confirm receives a description of the drill. If it returns an error, the drill ends before
+	// any fault is injected.
+	Confirm func(what string) error
+	// Progress reports the drill's progress to the operator.
+	Progress func(string)
 }
 
-// Times of a drill.
+// Timing of a drill.
 const (
-	warmUp    = 2 * time.Second  // all has to be well for so long before anything is broken
-	quiet     = 2 * time.Second  // and so long afterwards, until it is over
-	recovery  = 3 * time.Minute  // how long it is waited for that, at most
-	forAll    = 15 * time.Second // how long the last clients are waited for, once the rest is well
-	lookAgain = 250 * time.Millisecond
+	warmUp                 = 2 * time.Second  // all probes must succeed for this long before the fault
+	stablePeriod           = 2 * time.Second  // and for this long afterwards, before the drill ends
+	recoveryTimeout        = 3 * time.Minute  // maximum wait for recovery
+	clientReconnectTimeout = 15 * time.Second // extra wait for the last clients once everything else has recovered
+	pollInterval           = 250 * time.Millisecond
 )
 
-// drill is one that is under way.
+// drill is the state of a running drill.
 type drill struct {
 	Options
-	fault  Fault
-	began  time.Time
-	before api.Status
-	way    *way     // nil: there is none to watch
-	probes []*probe // what is watched
-	looks  looks
-	report *Report
+	fault    Fault
+	began    time.Time
+	before   api.Status
+	dbClient *dbClient // nil if no database address is monitored
+	probes   []*probe  // monitored targets
+	sampler  clientSampler
+	report   *Report
 }
 
-// Run does a drill. If something was broken there is a report, whatever the error is.
+// Run runs a drill. If a fault was injected, it returns a report even with an error.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	f, err := faultOf(o.Fault)
+	f, err := faultByName(o.Fault)
 	if err != nil {
 		return nil, err
 	}
 	d := &drill{Options: o, fault: f, began: time.Now()}
-	expected, err := d.guard(ctx)
+	expected, err := d.checkPreconditions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := d.open(ctx); err != nil {
+	if err := d.openProbes(ctx); err != nil {
 		return nil, err
 	}
 	defer d.close()
-	if err := o.Sure(d.announce(expected)); err != nil {
+	if err := o.Confirm(d.describePlan(expected)); err != nil {
 		return nil, err
 	}
 	return d.run(ctx, expected)
 }
 
-// open gets to where the application gets to, and fails if it cannot.
-func (d *drill) open(ctx context.Context) error {
+// openProbes connects to the application's database address and health URL, and fails if either
+// does not work.
+func (d *drill) openProbes(ctx context.Context) error {
 	if d.Address != "" {
-		w, err := openWay(ctx, d.Options)
+		w, err := openDBClient(ctx, d.Options)
 		if err != nil {
-			return wrong("the way to the database does not work, and nothing was broken: %w", err)
+			return invalidInputError("cannot use the database connection, so no fault was injected: %w", err)
 		}
-		d.way = w
-		d.probes = append(d.probes, newProbe("the database, over "+d.Address, w.ask, databasePace))
+		d.dbClient = w
+		d.probes = append(d.probes, newProbe("the database, through "+d.Address, w.check, databaseSchedule))
 	}
 	if d.Health != "" {
-		p := page{url: d.Health, client: &http.Client{}}
-		if err := once(ctx, p.ask); err != nil {
-			return errors.Join(wrong("the application's health page is not well, and nothing was broken: %w", err), d.close())
+		p := healthURL{url: d.Health, client: &http.Client{}}
+		if err := checkWithTimeout(ctx, p.check); err != nil {
+			return errors.Join(invalidInputError("the application's health check fails, so no fault was injected: %w", err), d.close())
 		}
-		d.probes = append(d.probes, newProbe("the application, "+d.Health, p.ask, pagePace))
+		d.probes = append(d.probes, newProbe("the application, "+d.Health, p.check, healthURLSchedule))
 	}
 	return nil
 }
 
 func (d *drill) close() error {
-	if d.way == nil {
+	if d.dbClient == nil {
 		return nil
 	}
-	return d.way.pool.Close()
+	return d.dbClient.pool.Close()
 }
 
 func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
-	d.looks.take(watching, d) // before the probes connect
+	d.sampler.takeSample(watching, d) // before the probes connect
 	for _, p := range d.probes {
 		p.start(watching)
 	}
 	clients := make(chan struct{})
-	go func() { defer close(clients); d.looks.run(watching, d) }()
-	if err := wait(ctx, warmUp); err != nil {
+	go func() { defer close(clients); d.sampler.run(watching, d) }()
+	if err := sleep(ctx, warmUp); err != nil {
 		return nil, err
 	}
 	for _, p := range d.probes {
 		if n, why := p.failures(); n > 0 {
-			return nil, wrong("%s failed %d times while all was well, and nothing was broken: %s", p.name, n, why)
+			return nil, invalidInputError("%s failed %d times during the warm-up, so no fault was injected: %s", p.name, n, why)
 		}
 	}
 
-	d.report = &Report{Schema: Schema, Cluster: d.Cluster, Fault: d.fault.Name, What: d.fault.did(d.before.Primary),
+	d.report = &Report{Schema: Schema, Cluster: d.Cluster, Fault: d.fault.Name, What: d.fault.describe(d.before.Primary),
 		At: time.Now().UTC().Format(time.RFC3339), Expected: expected, From: d.before.Primary}
-	broken := time.Now()
-	d.Say(d.report.What)
-	err := d.fault.hit(ctx, d)
+	faultAt := time.Now()
+	d.Progress(d.report.What)
+	err := d.fault.inject(ctx, d)
 	switch {
 	case err == nil:
-		d.Say("it is over, and the cluster is waited for")
-		err = d.recovered(ctx, broken)
-	case errors.Is(err, context.Canceled) && d.fault.kind != "":
-		d.Say("you have ended it, and what was broken is mended")
+		d.Progress("the fault has ended; waiting for the cluster to recover")
+		err = d.waitForRecovery(ctx, faultAt)
+	case errors.Is(err, context.Canceled) && d.fault.action != "":
+		d.Progress("the drill was interrupted, and the fault has been reverted")
 	}
 
 	stop()
@@ -146,49 +148,49 @@ func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 	for _, p := range d.probes {
 		p.running.Wait()
 	}
-	d.conclude(broken)
+	d.completeReport(faultAt)
 	return d.report, err
 }
 
-// recovered waits until everything is as before. That something is not is no error but a
-// part of the report.
-func (d *drill) recovered(ctx context.Context, broken time.Time) error {
-	limit := time.Now().Add(recovery)
-	var well time.Time // since when all but some clients are
+// waitForRecovery waits until the cluster and all probes are healthy again. An incomplete recovery
+// is not an error; it is recorded in the report.
+func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
+	limit := time.Now().Add(recoveryTimeout)
+	var healthySince time.Time // since when everything except some clients has been healthy
 	for {
-		st, err := d.Daemon.Status(ctx)
-		left := ""
+		st, err := d.Agent.Status(ctx)
+		problem := ""
 		switch {
 		case err != nil:
-			left = "the daemon of this host does not answer: " + err.Error()
+			problem = "the agent on this host does not respond: " + err.Error()
 		case !st.IsSettled():
-			left = "the cluster is not as before (" + unsettled(st) + "): see `baton status`"
+			problem = "the cluster has not recovered (" + describeUnsettled(st) + "): see `baton status`"
 		}
 		for _, p := range d.probes {
-			if left == "" && !p.well(quiet) {
-				left = p.name + " does not work again"
+			if problem == "" && !p.isStable(stablePeriod) {
+				problem = p.name + " has not recovered"
 			}
 		}
 
 		switch now := time.Now(); {
-		case left != "" && now.After(limit):
-			d.report.Problems = append(d.report.Problems, left)
+		case problem != "" && now.After(limit):
+			d.report.Problems = append(d.report.Problems, problem)
 			return nil
-		case left != "":
-			well = time.Time{}
-		case well.IsZero():
-			well = now
-		case d.looks.allBack(broken) || now.Sub(well) > forAll:
+		case problem != "":
+			healthySince = time.Time{}
+		case healthySince.IsZero():
+			healthySince = now
+		case d.sampler.allReconnected(faultAt) || now.Sub(healthySince) > clientReconnectTimeout:
 			return nil
 		}
-		if err := wait(ctx, lookAgain); err != nil {
+		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// unsettled names the nodes that are not where they belong.
-func unsettled(st api.Status) string {
+// describeUnsettled returns the cluster's headline and the nodes that are not in a normal state.
+func describeUnsettled(st api.Status) string {
 	text := st.Headline()
 	for _, n := range st.Nodes {
 		follows := n.Part == api.RoleReplica && n.Receiving
@@ -199,54 +201,55 @@ func unsettled(st api.Status) string {
 	return text
 }
 
-// conclude fills in what was seen. It is done even if a person has had enough.
-func (d *drill) conclude(broken time.Time) {
+// completeReport adds the observations to the report. It also runs if the operator has interrupted
+// the drill.
+func (d *drill) completeReport(faultAt time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	r := d.report
-	r.Took = timeline.Millis(time.Since(broken))
+	r.Took = timeline.Millis(time.Since(faultAt))
 	for _, p := range d.probes {
-		r.Watched = append(r.Watched, p.measured(broken))
+		r.Watched = append(r.Watched, p.result(faultAt))
 	}
-	r.Clients, r.ClientsWhy = d.looks.clients(broken)
+	r.Clients, r.ClientsWhy = d.sampler.clients(faultAt)
 
-	st, err := d.Daemon.Status(ctx)
+	st, err := d.Agent.Status(ctx)
 	if err != nil {
-		r.Problems = append(r.Problems, "what Baton did is not known: "+err.Error())
+		r.Problems = append(r.Problems, "cannot read what Baton did: "+err.Error())
 		return
 	}
 	r.To = st.Primary
-	past, err := d.Daemon.History(ctx)
+	past, err := d.Agent.History(ctx)
 	for _, s := range past {
 		if s.First > d.before.Epoch {
 			r.Switches = append(r.Switches, s)
 		}
 	}
-	budget, noBudget := d.Daemon.OutageEstimate(ctx)
+	budget, noBudget := d.Agent.OutageEstimate(ctx)
 	if err := errors.Join(err, noBudget); err != nil {
-		r.Problems = append(r.Problems, "not all is known of what Baton did: "+err.Error())
+		r.Problems = append(r.Problems, "cannot read all details of what Baton did: "+err.Error())
 	}
-	r.Advice = advice(r, budget)
+	r.Advice = buildAdvice(r, budget)
 }
 
-func wait(ctx context.Context, long time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-time.After(long):
+	case <-time.After(d):
 		return nil
 	}
 }
 
-// wrong is the error of what a person has to mend first, refused that of a cluster which is
-// not to be broken now. Neither has changed anything.
-func wrong(format string, args ...any) error {
+// invalidInputError returns an error that the operator must fix first. conflictError returns an
+// error for a cluster that cannot run a drill now. Both mean that nothing was changed.
+func invalidInputError(format string, args ...any) error {
 	return &api.Error{Status: http.StatusBadRequest, Message: fmt.Errorf(format, args...).Error()}
 }
 
-func refused(mend, format string, args ...any) error {
-	return &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf(format, args...), Hint: mend}
+func conflictError(hint, format string, args ...any) error {
+	return &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// primaryHere reports whether this host has the role.
-func (d *drill) primaryHere() bool { return d.before.Primary == cluster.NodeName(d.Config.Node) }
+// isPrimaryLocal reports whether this host is the primary.
+func (d *drill) isPrimaryLocal() bool { return d.before.Primary == cluster.NodeName(d.Config.Node) }

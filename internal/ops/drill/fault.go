@@ -11,40 +11,40 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Fault is one thing that a drill can do.
+// Fault is a type of failure that a drill can inject.
 type Fault struct {
 	Name string
 	Help string
-	// Way is the name of what it is to clients, in what `baton doctor` shows.
-	Way    string
-	Breaks bool // clients notice
-	Here   bool // it happens on the primary's host, and so does the command
-	Starts bool // the server has to be started afterwards
-	Apart  bool // the primary's host keeps its address meanwhile
+	// BudgetScenario is the name of the matching outage scenario in the output of `baton doctor`.
+	BudgetScenario   string
+	Disruptive       bool // clients notice the fault
+	OnPrimaryHost    bool // the command must run on the primary's host
+	NeedsServerStart bool // the server must be started afterwards
+	KeepsAddress     bool // the primary's host keeps its address during the fault
 
-	doing string // with the primary's name
-	kind  deed   // what the mender does; empty: nothing
+	descriptionFormat string      // takes the primary's name
+	action            faultAction // action of the injector process; empty if it is not needed
 }
 
-// Faults are all of them, the default first.
+// Faults returns all supported faults, the default first.
 func Faults() []Fault {
 	return []Fault{
-		{Name: "switchover", Help: "hand the role over as planned", Way: api.ScenarioSwitchover, Breaks: true,
-			doing: "the role of %s is handed over"},
-		{Name: "kill-server", Help: "kill the primary's server, as a crash does", Way: api.ScenarioServerCrash, Breaks: true,
-			Here: true, Starts: true, doing: "the server of %s is killed", kind: kill},
-		{Name: "hang-server", Help: "stop the primary's server in its tracks (SIGSTOP) for --for", Way: api.ScenarioServerHang,
-			Breaks: true, Here: true, Starts: true, doing: "the server of %s hangs", kind: hang},
-		{Name: "hang-agent", Help: "stop the primary's agent in its tracks for --for", Way: api.ScenarioHostLost, Breaks: true,
-			Here: true, Apart: true, doing: "the agent of %s hangs", kind: hangAgent},
-		{Name: "cut-network", Help: "have the primary's host lose every packet for --for", Way: api.ScenarioHostLost, Breaks: true,
-			Here: true, Apart: true, doing: "the host of %s is cut off from the network", kind: cut},
-		{Name: "none", Help: "only watch for --for, while you break something yourself",
-			doing: "nothing is broken; what happens to %s is watched"},
+		{Name: "switchover", Help: "run a switchover", BudgetScenario: api.ScenarioSwitchover, Disruptive: true,
+			descriptionFormat: "%s hands over the primary role"},
+		{Name: "kill-server", Help: "kill the primary's server, as in a crash", BudgetScenario: api.ScenarioServerCrash, Disruptive: true,
+			OnPrimaryHost: true, NeedsServerStart: true, descriptionFormat: "the server of %s is killed", action: actionKillServer},
+		{Name: "hang-server", Help: "freeze the primary's server (SIGSTOP) for the duration of --for", BudgetScenario: api.ScenarioServerHang,
+			Disruptive: true, OnPrimaryHost: true, NeedsServerStart: true, descriptionFormat: "the server of %s hangs", action: actionHangServer},
+		{Name: "hang-agent", Help: "freeze the primary's agent for the duration of --for", BudgetScenario: api.ScenarioHostLost, Disruptive: true,
+			OnPrimaryHost: true, KeepsAddress: true, descriptionFormat: "the agent of %s hangs", action: actionHangAgent},
+		{Name: "cut-network", Help: "drop all packets on the primary's host for the duration of --for", BudgetScenario: api.ScenarioHostLost, Disruptive: true,
+			OnPrimaryHost: true, KeepsAddress: true, descriptionFormat: "the host of %s is cut off from the network", action: actionCutNetwork},
+		{Name: "none", Help: "only monitor for the duration of --for, while you inject a fault yourself",
+			descriptionFormat: "no fault is injected; %s is only monitored"},
 	}
 }
 
-func faultOf(name string) (Fault, error) {
+func faultByName(name string) (Fault, error) {
 	var names []string
 	for _, f := range Faults() {
 		if f.Name == name {
@@ -52,40 +52,44 @@ func faultOf(name string) (Fault, error) {
 		}
 		names = append(names, f.Name)
 	}
-	return Fault{}, wrong("there is no fault %q; there are %s", name, strings.Join(names, ", "))
+	return Fault{}, invalidInputError("unknown fault %q; the supported faults are %s", name, strings.Join(names, ", "))
 }
 
-// lasts reports whether it takes as long as the person says.
-func (f Fault) lasts() bool { return f.kind != kill && f.Way != api.ScenarioSwitchover }
+// hasDuration reports whether the operator chooses how long the fault lasts.
+func (f Fault) hasDuration() bool {
+	return f.action != actionKillServer && f.BudgetScenario != api.ScenarioSwitchover
+}
 
-func (f Fault) did(primary cluster.NodeName) string { return fmt.Sprintf(f.doing, primary) }
+func (f Fault) describe(primary cluster.NodeName) string {
+	return fmt.Sprintf(f.descriptionFormat, primary)
+}
 
-func (f Fault) does(primary cluster.NodeName, long time.Duration) string {
-	if f.lasts() {
-		return f.did(primary) + " for " + long.String()
+func (f Fault) describeWithDuration(primary cluster.NodeName, duration time.Duration) string {
+	if f.hasDuration() {
+		return f.describe(primary) + " for " + duration.String()
 	}
-	return f.did(primary)
+	return f.describe(primary)
 }
 
-// hit does it, and returns when it is mended.
-func (f Fault) hit(ctx context.Context, d *drill) error {
+// inject injects the fault and returns after it has been reverted.
+func (f Fault) inject(ctx context.Context, d *drill) error {
 	switch {
-	case f.Way == api.ScenarioSwitchover:
+	case f.BudgetScenario == api.ScenarioSwitchover:
 		return d.switchOver(ctx)
-	case f.kind == "":
-		return wait(ctx, d.Lasts)
+	case f.action == "":
+		return sleep(ctx, d.FaultDuration)
 	}
-	o, err := d.order(ctx)
+	o, err := d.newFaultSpec(ctx)
 	if err != nil {
 		return err
 	}
-	return o.haveDone(ctx)
+	return o.runInInjector(ctx)
 }
 
 func (d *drill) switchOver(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, recovery)
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	state, err := d.Daemon.Submit(ctx, api.OperationRequest{Kind: cluster.RequestSwitchover, Why: "baton drill", Epoch: d.before.Epoch})
+	state, err := d.Agent.Submit(ctx, api.OperationRequest{Kind: cluster.RequestSwitchover, Why: "baton drill", Epoch: d.before.Epoch})
 	if err == nil {
 		state, err = d.await(ctx, state.ID)
 	}
@@ -98,13 +102,13 @@ func (d *drill) switchOver(ctx context.Context) error {
 // await waits for a switchover. It withdraws the request if the drill is interrupted or times out,
 // so that the primary does not move later.
 func (d *drill) await(ctx context.Context, id string) (api.RequestState, error) {
-	state, err := d.Daemon.Await(ctx, id)
+	state, err := d.Agent.Await(ctx, id)
 	if err == nil || ctx.Err() == nil {
 		return state, err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
-	if _, failed := d.Daemon.Withdraw(ctx, id); failed != nil {
+	if _, failed := d.Agent.Withdraw(ctx, id); failed != nil {
 		err = fmt.Errorf("%w; request %s could not be withdrawn and may go on: %w", err, id, failed)
 	}
 	return state, err

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-func TestAnOutageIsATimeWithoutAnAnswer(t *testing.T) {
+func TestMeasureOutages(t *testing.T) {
 	began := time.Unix(1000, 0)
 	at := func(all ...int) (times []time.Time) {
 		for _, ms := range all {
@@ -20,19 +20,19 @@ func TestAnOutageIsATimeWithoutAnAnswer(t *testing.T) {
 
 	for name, tt := range map[string]struct {
 		answered []time.Time
-		want     Watched
+		want     ProbeResult
 	}{
-		"none": {at(30, 90, 110, 150, 220), Watched{Usual: ms(60), Longest: ms(80), Answered: 5}},
-		"two": {at(50, 90, 600, 650, 1000, 1080), Watched{Usual: ms(50), Longest: ms(510), Answered: 6, Out: ms(860),
+		"none": {at(30, 90, 110, 150, 220), ProbeResult{Usual: ms(60), Longest: ms(80), Answered: 5}},
+		"two": {at(50, 90, 600, 650, 1000, 1080), ProbeResult{Usual: ms(50), Longest: ms(510), Answered: 6, Out: ms(860),
 			Outages: []Outage{{At: ms(-10), Took: ms(510)}, {At: ms(550), Took: ms(350)}}}},
-		"one without an end": {at(50, 90), Watched{Usual: ms(50), Longest: ms(1010), Answered: 2, Out: ms(1010),
+		"an outage that has not ended": {at(50, 90), ProbeResult{Usual: ms(50), Longest: ms(1010), Answered: 2, Out: ms(1010),
 			Outages: []Outage{{At: ms(-10), Took: ms(1010), Open: true}}}},
 	} {
 		now := at(1100)[0]
 		if name == "none" {
 			now = at(300)[0]
 		}
-		if got := measure(tt.answered, began, at(100)[0], now); !reflect.DeepEqual(got, tt.want) {
+		if got := measureOutages(tt.answered, began, at(100)[0], now); !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, tt.want)
 		}
 	}

@@ -11,31 +11,32 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// pace is how often something is asked, and how patiently.
-type pace struct {
-	askers int           // that ask at the same time: one that hangs does not hide that others are answered
-	every  time.Duration // an asker begins at most this often
-	limit  time.Duration // of one answer
+// probeSchedule specifies how often a probe runs, and its timeout.
+type probeSchedule struct {
+	workers  int           // run concurrently, so that one hung check does not hide successes
+	interval time.Duration // minimum time between the checks of one worker
+	timeout  time.Duration // for one check
 }
 
-// An application's pool has several connections. More askers would have a server that
-// hangs count so many broken handshakes that it shuts this host out (max_connect_errors).
+// An application's pool has several connections, so a probe uses several workers. With more
+// workers, a hung server would count so many aborted handshakes that it blocks this host
+// (max_connect_errors).
 var (
-	databasePace = pace{askers: 4, every: 100 * time.Millisecond, limit: time.Second}
-	pagePace     = pace{askers: 2, every: 200 * time.Millisecond, limit: 2 * time.Second}
+	databaseSchedule  = probeSchedule{workers: 4, interval: 100 * time.Millisecond, timeout: time.Second}
+	healthURLSchedule = probeSchedule{workers: 2, interval: 200 * time.Millisecond, timeout: 2 * time.Second}
 )
 
-// probe asks something again and again, and notes when it was answered.
+// probe checks a target repeatedly and records the time of each success and failure.
 type probe struct {
 	name    string
-	ask     func(context.Context) error
-	pace    pace
+	check   func(context.Context) error
+	pace    probeSchedule
 	running sync.WaitGroup
 
-	mu       sync.Mutex
-	began    time.Time
-	answered []time.Time // in this order
-	failed   []failure
+	mu        sync.Mutex
+	began     time.Time
+	successes []time.Time // in chronological order
+	failed    []failure
 }
 
 type failure struct {
@@ -43,23 +44,23 @@ type failure struct {
 	why string
 }
 
-func newProbe(name string, ask func(context.Context) error, p pace) *probe {
-	return &probe{name: name, ask: ask, pace: p}
+func newProbe(name string, check func(context.Context) error, p probeSchedule) *probe {
+	return &probe{name: name, check: check, pace: p}
 }
 
-// start asks until ctx ends.
+// start runs the checks in the background until ctx is done.
 func (p *probe) start(ctx context.Context) {
 	p.began = time.Now()
-	for i := range p.pace.askers {
+	for i := range p.pace.workers {
 		p.running.Go(func() {
-			apart := p.pace.every / time.Duration(p.pace.askers)
-			if wait(ctx, time.Duration(i)*apart) != nil {
+			apart := p.pace.interval / time.Duration(p.pace.workers)
+			if sleep(ctx, time.Duration(i)*apart) != nil {
 				return
 			}
-			tick := time.NewTicker(p.pace.every)
+			tick := time.NewTicker(p.pace.interval)
 			defer tick.Stop()
 			for ctx.Err() == nil {
-				p.askOnce(ctx)
+				p.checkOnce(ctx)
 				select {
 				case <-ctx.Done():
 				case <-tick.C:
@@ -69,29 +70,29 @@ func (p *probe) start(ctx context.Context) {
 	}
 }
 
-func (p *probe) askOnce(ctx context.Context) {
-	limited, cancel := context.WithTimeout(ctx, p.pace.limit)
+func (p *probe) checkOnce(ctx context.Context) {
+	limited, cancel := context.WithTimeout(ctx, p.pace.timeout)
 	defer cancel()
-	err := p.ask(limited)
+	err := p.check(limited)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch now := time.Now(); {
 	case err == nil:
-		p.answered = append(p.answered, now)
+		p.successes = append(p.successes, now)
 	case ctx.Err() == nil:
-		p.failed = append(p.failed, failure{now, reason(limited, err)})
+		p.failed = append(p.failed, failure{now, failureReason(limited, err)})
 	}
 }
 
-// reason is an error in the words that a table of them has once.
-func reason(ctx context.Context, err error) string {
+// failureReason returns the text under which an error is grouped in the report.
+func failureReason(ctx context.Context, err error) string {
 	if ctx.Err() != nil {
-		return "no answer in time"
+		return "timed out"
 	}
 	return timeline.Sanitize(err.Error())
 }
 
-// failures counts them, and returns the newest.
+// failures returns the number of failed checks and the reason for the most recent one.
 func (p *probe) failures() (n int, why string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -101,24 +102,26 @@ func (p *probe) failures() (n int, why string) {
 	return n, why
 }
 
-// well reports that for so long nothing has failed, and something was answered just now.
-func (p *probe) well(long time.Duration) bool {
+// isStable reports whether a check has succeeded recently and none has failed during the given
+// period.
+func (p *probe) isStable(period time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	fresh := len(p.answered) > 0 && time.Since(p.answered[len(p.answered)-1]) < p.pace.limit
-	return fresh && (len(p.failed) == 0 || time.Since(p.failed[len(p.failed)-1].at) > long)
+	fresh := len(p.successes) > 0 && time.Since(p.successes[len(p.successes)-1]) < p.pace.timeout
+	return fresh && (len(p.failed) == 0 || time.Since(p.failed[len(p.failed)-1].at) > period)
 }
 
-// measured is what came of it since something was broken.
-func (p *probe) measured(broken time.Time) Watched {
+// result returns the outages and errors that the probe has observed, relative to the time of the
+// fault.
+func (p *probe) result(faultAt time.Time) ProbeResult {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w := measure(p.answered, p.began, broken, time.Now())
+	w := measureOutages(p.successes, p.began, faultAt, time.Now())
 	w.Name = p.name
 	counts := map[string]int{}
 	for _, f := range p.failed {
 		if counts[f.why]++; counts[f.why] == 1 {
-			w.Errors = append(w.Errors, Failed{Error: f.why})
+			w.Errors = append(w.Errors, ErrorCount{Error: f.why})
 		}
 	}
 	for i := range w.Errors {
@@ -127,34 +130,35 @@ func (p *probe) measured(broken time.Time) Watched {
 	return w
 }
 
-// once asks without the others, for a person who waits.
-func once(ctx context.Context, ask func(context.Context) error) error {
+// checkWithTimeout runs a single check with a short timeout, because the operator is waiting for
+// it.
+func checkWithTimeout(ctx context.Context, check func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	return ask(ctx)
+	return check(ctx)
 }
 
-// page is the application's own answer to whether it is well.
-type page struct {
+// healthURL is the application's health check endpoint.
+type healthURL struct {
 	url    string
 	client *http.Client
 }
 
-func (p page) ask(ctx context.Context) error {
+func (p healthURL) check(ctx context.Context) error {
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url, nil)
 	if err != nil {
 		return err
 	}
-	answer, err := p.client.Do(q)
+	resp, err := p.client.Do(q)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if _, err := io.Copy(io.Discard, io.LimitReader(answer.Body, 1<<20)); err != nil {
+	defer resp.Body.Close()
+	if _, err := io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<20)); err != nil {
 		return err
 	}
-	if answer.StatusCode >= 400 {
-		return fmt.Errorf("%s answers %s", p.url, answer.Status)
+	if resp.StatusCode >= 400 {
+		return fmt.Errorf("%s returned %s", p.url, resp.Status)
 	}
 	return nil
 }

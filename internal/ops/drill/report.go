@@ -13,77 +13,79 @@ import (
 // Schema is the version of the Report document. New fields do not change it.
 const Schema = 1
 
-// Report is what a drill tells. All times count from when something was broken.
+// Report is the result of a drill. All times are relative to the moment of the fault.
 type Report struct {
 	Schema   int              `json:"schema"`
 	Cluster  string           `json:"cluster"`
 	Fault    string           `json:"fault"`
-	What     string           `json:"what"`     // that in words
+	What     string           `json:"what"`     // description of the fault
 	At       string           `json:"at"`       // wall clock, RFC 3339
-	Expected string           `json:"expected"` // for how long nobody would be able to write
-	Took     timeline.Millis  `json:"took_ms"`  // until all was as before
+	Expected string           `json:"expected"` // expected time without writes
+	Took     timeline.Millis  `json:"took_ms"`  // time until full recovery
 	From     cluster.NodeName `json:"from,omitempty"`
-	To       cluster.NodeName `json:"to,omitempty"` // the primary now
+	To       cluster.NodeName `json:"to,omitempty"` // primary after the drill
 
-	Watched []Watched `json:"watched"`
-	// Clients are those that were connected to the primary; ClientsWhy says why that is not known.
+	Watched []ProbeResult `json:"watched"`
+	// Clients lists the clients that were connected to the primary. If they are unknown, ClientsWhy
+	// gives the reason.
 	Clients    []Client `json:"clients"`
 	ClientsWhy string   `json:"clients_why,omitempty"`
-	// Switches are what Baton did, phase by phase.
+	// Switches are the failovers and switchovers that Baton ran, with their phases.
 	Switches []timeline.Switch `json:"switches,omitempty"`
 	Advice   []string          `json:"advice,omitempty"`
-	// Problems are what is not as before.
+	// Problems lists everything that has not recovered.
 	Problems []string `json:"problems,omitempty"`
 }
 
-// Watched is something that was asked again and again.
-type Watched struct {
+// ProbeResult is the result of monitoring one target.
+type ProbeResult struct {
 	Name     string          `json:"name"`
-	Out      timeline.Millis `json:"out_ms"`     // all outages together
-	Longest  timeline.Millis `json:"longest_ms"` // without an answer
-	Usual    timeline.Millis `json:"usual_ms"`   // the same while all was well
+	Out      timeline.Millis `json:"out_ms"`     // total duration of all outages
+	Longest  timeline.Millis `json:"longest_ms"` // longest gap between successful checks
+	Usual    timeline.Millis `json:"usual_ms"`   // longest gap before the fault
 	Outages  []Outage        `json:"outages"`
-	Errors   []Failed        `json:"errors,omitempty"`
+	Errors   []ErrorCount    `json:"errors,omitempty"`
 	Answered int             `json:"answered"`
 }
 
-// Outage is a time without an answer. An open one had not ended when the drill did.
+// Outage is a period without a successful check. Open means that it had not ended when the drill
+// ended.
 type Outage struct {
 	At   timeline.Millis `json:"at_ms"`
 	Took timeline.Millis `json:"took_ms"`
 	Open bool            `json:"open,omitempty"`
 }
 
-// Failed is an error, and how often it came.
-type Failed struct {
+// ErrorCount is an error with the number of its occurrences.
+type ErrorCount struct {
 	Error string `json:"error"`
 	Times int    `json:"times"`
 }
 
-// Client is one account from one host.
+// Client is a database account that connects from one host.
 type Client struct {
 	User   string `json:"user"`
 	Host   string `json:"host"`
 	Before int    `json:"before"` // connections to the primary
 	After  int    `json:"after"`
-	// Back is when it was connected to the primary again, at the latest; nil: it was never
-	// gone, or is Missing.
+	// Back is the time by which the client had reconnected to the primary. It is nil if the client
+	// never lost its connection or is Missing.
 	Back    *timeline.Millis `json:"back_ms,omitempty"`
 	Missing bool             `json:"missing,omitempty"`
 }
 
-// Failed reports that something is not as before.
-func (r *Report) Failed() bool {
-	return len(r.Problems) > 0 || slices.ContainsFunc(r.Watched, func(w Watched) bool {
+// ErrorCount reports whether anything has not recovered.
+func (r *Report) ErrorCount() bool {
+	return len(r.Problems) > 0 || slices.ContainsFunc(r.Watched, func(w ProbeResult) bool {
 		return slices.ContainsFunc(w.Outages, func(o Outage) bool { return o.Open })
 	})
 }
 
-// mostAdvice is how much of the doctor's advice is repeated.
-const mostAdvice = 3
+// maxDoctorAdvice is how many recommendations from `baton doctor` the report includes.
+const maxDoctorAdvice = 3
 
-// advice is what to set differently, the application's side first.
-func advice(r *Report, b api.OutageEstimate) (all []string) {
+// buildAdvice returns the recommended changes, those for the application first.
+func buildAdvice(r *Report, b api.OutageEstimate) (all []string) {
 	missing := 0
 	var slowest timeline.Millis
 	for _, c := range r.Clients {
@@ -98,25 +100,25 @@ func advice(r *Report, b api.OutageEstimate) (all []string) {
 	readOnly := false
 	for _, w := range r.Watched {
 		out = max(out, w.Out)
-		readOnly = readOnly || slices.ContainsFunc(w.Errors, func(f Failed) bool {
+		readOnly = readOnly || slices.ContainsFunc(w.Errors, func(f ErrorCount) bool {
 			return f.Error == errReadOnly.Error() || strings.Contains(f.Error, "read-only") || strings.Contains(f.Error, "read only")
 		})
 	}
 
 	if missing > 0 {
-		all = append(all, "Clients that have not come back go on with a dead connection, or connect only when they need one: shorten their time-outs and let their pools test connections.")
+		all = append(all, "Clients that have not come back are either stuck on a dead connection or connect only on demand: shorten their timeouts and let their pools validate connections.")
 	}
-	if slowest > 3*max(out, timeline.Millis(shortest)) {
-		all = append(all, "Some clients came back much later than the database did: have them connect again at once, without long pauses.")
+	if slowest > 3*max(out, timeline.Millis(minOutage)) {
+		all = append(all, "Some clients reconnected much later than the database recovered: make them reconnect immediately, without long delays.")
 	}
 	if readOnly {
-		all = append(all, "A server that takes no writes has answered: have the application drop a connection that gets error 1290 or 1836.")
+		all = append(all, "A read-only server responded: make the application close a connection that gets error 1290 or 1836.")
 	}
 	for i, a := range b.Advice {
-		if i < mostAdvice {
+		if i < maxDoctorAdvice {
 			all = append(all, cmp.Or(a.Text, a.AppliesTo))
 		}
 	}
-	return append(all, "What your application's driver and pool should be set to: `baton advise client`.",
-		"All that would shorten an outage: `baton doctor`.")
+	return append(all, "For the recommended driver and pool settings, run `baton advise client`.",
+		"For all ways to shorten an outage, run `baton doctor`.")
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Text is the report for a terminal.
+// Text renders the report for a terminal.
 func (r *Report) Text(t timeline.TextRenderer) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s\n", r.Cluster, r.headline())
@@ -28,20 +28,20 @@ func (r *Report) Text(t timeline.TextRenderer) string {
 		fmt.Fprintf(w, "  %s\t%d\t%d\t%s\n", timeline.Sanitize(c.Name()), c.Before, c.After, c.State())
 	}
 	w.Flush()
-	if text := r.noClients(); text != "" {
+	if text := r.noClientsReason(); text != "" {
 		fmt.Fprintln(&b, "  "+text)
 	}
 
-	list(&b, "Not as before", r.Problems)
-	list(&b, "What to set differently", r.Advice)
-	for _, s := range r.Switches { // last, for they are long
+	writeList(&b, "Not recovered", r.Problems)
+	writeList(&b, "Recommendations", r.Advice)
+	for _, s := range r.Switches { // printed last, because they are long
 		fmt.Fprintln(&b)
-		_ = t.Waterfall(&b, s) // a Builder takes everything
+		_ = t.Waterfall(&b, s) // writing to a Builder cannot fail
 	}
 	return b.String()
 }
 
-func list(b *strings.Builder, title string, lines []string) {
+func writeList(b *strings.Builder, title string, lines []string) {
 	if len(lines) == 0 {
 		return
 	}
@@ -51,70 +51,71 @@ func list(b *strings.Builder, title string, lines []string) {
 	}
 }
 
-// headline is the drill in one sentence.
+// headline summarizes the drill in one line.
 func (r *Report) headline() string {
 	text := r.What
 	if r.To != "" && r.To != r.From {
 		text += fmt.Sprintf("; %s took over", r.To)
 	}
 	took := timeline.FormatDuration(r.Took.Duration())
-	if r.Failed() {
-		return text + fmt.Sprintf(". After %s not all was as before", took)
+	if r.ErrorCount() {
+		return text + fmt.Sprintf(". Recovery was incomplete after %s", took)
 	}
-	return text + fmt.Sprintf(". All was as before after %s", took)
+	return text + fmt.Sprintf(". Fully recovered after %s", took)
 }
 
-func (r *Report) noClients() string {
+func (r *Report) noClientsReason() string {
 	switch {
 	case r.ClientsWhy != "":
 		return "not known: " + timeline.Sanitize(r.ClientsWhy)
 	case len(r.Clients) == 0:
-		return "nobody else was connected"
+		return "no other client was connected"
 	}
 	return ""
 }
 
-// Summary says for how long it was out.
-func (w Watched) Summary() string {
+// Summary describes the target's outages and response times.
+func (w ProbeResult) Summary() string {
 	if waits := w.Waits(); waits != "" {
 		return w.Verdict() + "; " + waits
 	}
 	return w.Verdict()
 }
 
-// Verdict is the same in a few words.
-func (w Watched) Verdict() string {
+// Verdict describes the target's outages in a few words.
+func (w ProbeResult) Verdict() string {
 	switch n := len(w.Outages); {
 	case n == 0:
-		return "never out"
+		return "no outage"
 	case w.Outages[n-1].Open:
-		return fmt.Sprintf("out since %s, and still", timeline.FormatDuration(w.Outages[n-1].At.Duration()))
+		return fmt.Sprintf("unavailable since %s, and not recovered", timeline.FormatDuration(w.Outages[n-1].At.Duration()))
 	case n == 1:
-		return "out for " + timeline.FormatDuration(w.Out.Duration())
+		return "unavailable for " + timeline.FormatDuration(w.Out.Duration())
 	default:
-		return fmt.Sprintf("out for %s, in %d pieces", timeline.FormatDuration(w.Out.Duration()), n)
+		return fmt.Sprintf("unavailable for %s, in %d outages", timeline.FormatDuration(w.Out.Duration()), n)
 	}
 }
 
-// Waits says how long an answer took, where that is not the verdict itself.
-func (w Watched) Waits() string {
+// Waits describes the longest wait for a response. It returns "" if Verdict already gives that
+// figure.
+func (w ProbeResult) Waits() string {
 	if n := len(w.Outages); n == 1 || n > 1 && w.Outages[n-1].Open {
 		return ""
 	}
-	return fmt.Sprintf("the longest wait for an answer was %s, usually up to %s", timeline.FormatDuration(w.Longest.Duration()),
+	return fmt.Sprintf("the longest wait for a response was %s, normally up to %s", timeline.FormatDuration(w.Longest.Duration()),
 		timeline.FormatDuration(w.Usual.Duration()))
 }
 
-// Name is how a server calls the client.
+// Name returns the client as user@host, as the server lists it.
 func (c Client) Name() string { return c.User + "@" + c.Host }
 
-// State says when the client was back.
+// State describes when the client reconnected.
 func (c Client) State() string {
 	switch {
 	case c.Missing:
 		return "not yet"
 	case c.Back == nil:
-		return "never gone"
+		return "never disconnected"
 	}
 	return "within " + timeline.FormatDuration(c.Back.Duration())
 }

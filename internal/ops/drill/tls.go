@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// verifiedTLS requires a certificate that the authority in the file ca has signed. The driver
-// adds the host that it connects to as the name to verify.
+// verifiedTLS returns a TLS configuration that requires a certificate signed by the CA in the file
+// ca. The driver adds the host that it connects to as the name to verify.
 func verifiedTLS(ca string) (*tls.Config, error) {
 	pem, err := os.ReadFile(ca)
 	if err != nil {

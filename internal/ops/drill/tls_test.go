@@ -13,7 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-func TestOpenWay_VerifiesWithCA(t *testing.T) {
+func TestOpenDBClient_VerifiesWithCA(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	for _, name := range []string{"right", "wrong"} {
@@ -31,13 +31,13 @@ func TestOpenWay_VerifiesWithCA(t *testing.T) {
 	s.Exec(t, "SET GLOBAL read_only = 0", "CREATE USER app@'127.0.0.1'")
 
 	o := Options{Address: fmt.Sprintf("127.0.0.1:%d", s.Port), User: "app", CA: file("right.ca")}
-	w, err := openWay(t.Context(), o)
+	w, err := openDBClient(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.pool.Close()
 	o.CA = file("wrong.ca")
-	if _, err := openWay(t.Context(), o); err == nil || !strings.Contains(err.Error(), "unknown authority") {
+	if _, err := openDBClient(t.Context(), o); err == nil || !strings.Contains(err.Error(), "unknown authority") {
 		t.Errorf("with the wrong CA: %v", err)
 	}
 }

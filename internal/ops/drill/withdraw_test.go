@@ -15,9 +15,9 @@ import (
 func TestWithdraw_AfterInterrupt(t *testing.T) {
 	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), apitest.HealthyCluster())
 	c.SetBehaviour(apitest.Ignores)
-	d := &drill{Options: Options{Daemon: api.NewClient(c.Socket)}}
-	defer d.Daemon.Close()
-	state, err := d.Daemon.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
+	d := &drill{Options: Options{Agent: api.NewClient(c.Socket)}}
+	defer d.Agent.Close()
+	state, err := d.Agent.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,19 +12,21 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// way is the application's own way to the database, as a program with a pool goes it.
-type way struct {
-	pool  *sql.DB
-	write string
-	// self is who we are to the server: a proxy's address, maybe.
+// dbClient connects to the database as the application does: at the same address, with a connection
+// pool.
+type dbClient struct {
+	pool           *sql.DB
+	writeStatement string
+	// self is the user and host under which the server lists this client. The host may be that of a
+	// proxy.
 	self convergence.Login
 }
 
-// openWay connects, and fails if the way does not lead to a server that takes writes.
-func openWay(ctx context.Context, o Options) (*way, error) {
+// openDBClient connects to the address, and fails if it does not point to a writable server.
+func openDBClient(ctx context.Context, o Options) (*dbClient, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr = o.User, o.Password.Reveal(), "tcp", o.Address
-	c.TLSConfig = "preferred" // as the server's own client programs do
+	c.TLSConfig = "preferred" // the default of the server's own client programs
 	if o.CA != "" {
 		verified, err := verifiedTLS(o.CA)
 		if err != nil {
@@ -38,9 +40,9 @@ func openWay(ctx context.Context, o Options) (*way, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &way{pool: sql.OpenDB(connector), write: o.Write}
-	w.pool.SetMaxIdleConns(databasePace.askers)
-	err = once(ctx, func(ctx context.Context) error {
+	w := &dbClient{pool: sql.OpenDB(connector), writeStatement: o.Write}
+	w.pool.SetMaxIdleConns(databaseSchedule.workers)
+	err = checkWithTimeout(ctx, func(ctx context.Context) error {
 		var self string
 		if err := w.pool.QueryRowContext(ctx, "SELECT USER()").Scan(&self); err != nil {
 			return err
@@ -48,7 +50,7 @@ func openWay(ctx context.Context, o Options) (*way, error) {
 		if i := strings.LastIndexByte(self, '@'); i >= 0 {
 			w.self = convergence.Login{User: self[:i], Host: self[i+1:]}
 		}
-		return w.ask(ctx)
+		return w.check(ctx)
 	})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s, as %s: %w", o.Address, o.User, err), w.pool.Close())
@@ -56,19 +58,19 @@ func openWay(ctx context.Context, o Options) (*way, error) {
 	return w, nil
 }
 
-// connections are our own, as a server lists them.
-func (w *way) connections() convergence.Login {
+// ownConnections returns the connections of this client, as a server lists them.
+func (w *dbClient) ownConnections() convergence.Login {
 	own := w.self
 	own.Connections = w.pool.Stats().OpenConnections
 	return own
 }
 
-var errReadOnly = errors.New("a server answers that takes no writes")
+var errReadOnly = errors.New("the server that responded is read-only")
 
-// ask has the server do what the person wants of it.
-func (w *way) ask(ctx context.Context) error {
-	if w.write != "" {
-		_, err := w.pool.ExecContext(ctx, w.write)
+// check runs the operator's statement. If there is none, it checks that the server is writable.
+func (w *dbClient) check(ctx context.Context) error {
+	if w.writeStatement != "" {
+		_, err := w.pool.ExecContext(ctx, w.writeStatement)
 		return err
 	}
 	var readOnly bool
