@@ -58,7 +58,7 @@ only their owner may read; otherwise nowhere. docs/migration.md tells how to go 
 	}
 
 	cmd.Flags().StringVar(&from, "from", "", "the `tool` that the files belong to (default: detected from their contents): "+
-		strings.Join(importer.Tools(), ", "))
+		strings.Join(importer.ToolNames(), ", "))
 	cmd.Flags().StringVar(&out, "out", "", "`file` to write (default: standard output)")
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.Balanced), "fast, balanced or wan")
 	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "active, or observe to monitor without acting")
@@ -70,7 +70,7 @@ only their owner may read; otherwise nowhere. docs/migration.md tells how to go 
 // printImport outputs the converted configuration and the import report. If out is set, the
 // configuration goes to that file and the report to standard output. Otherwise they go to standard
 // output and standard error.
-func (e *Env) printImport(result importer.Import, out string) error {
+func (e *Env) printImport(result importer.Result, out string) error {
 	var files []string
 	if out != "" {
 		var err error
@@ -123,17 +123,17 @@ func (e *Env) printImport(result importer.Import, out string) error {
 func importReport(settings []importer.Setting) string {
 	var b strings.Builder
 	for _, group := range []struct {
-		fate  importer.Fate
+		fate  importer.Outcome
 		title string
 	}{
 		{importer.Unknown, "Not recognized by baton import"},
-		{importer.NoEqual, "No equivalent, or your decision is needed"},
-		{importer.Taken, "Converted"},
-		{importer.ByItself, "Not needed"},
+		{importer.NoEquivalent, "No equivalent, or your decision is needed"},
+		{importer.Imported, "Converted"},
+		{importer.BuiltIn, "Not needed"},
 	} {
 		title := "\n" + group.title + ":\n"
 		for _, s := range settings {
-			if s.Became != group.fate {
+			if s.Outcome != group.fate {
 				continue
 			}
 			b.WriteString(title)
@@ -157,7 +157,7 @@ func importReport(settings []importer.Setting) string {
 
 // writeImport writes the configuration and its password files. Only the owner can read them,
 // because script arguments may contain passwords. It never overwrites a file.
-func writeImport(result importer.Import, out string) (files []string, err error) {
+func writeImport(result importer.Result, out string) (files []string, err error) {
 	contents := map[string]string{out: string(result.Text)}
 	files = []string{out}
 	for _, name := range slices.Sorted(maps.Keys(result.Secrets)) {

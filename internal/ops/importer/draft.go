@@ -15,32 +15,32 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// draft is a configuration as far as it is known.
+// draft is the Baton configuration while it is being built from the imported files.
 type draft struct {
-	known    generate.Options
-	unitOf   func(flavor string) string
-	cluster  string
-	nodes    []*node
-	named    bool // a name of a node was made up
-	adrs     []address
-	keys     map[string]string // single values, as they are written, by their paths
-	hooks    []hook
-	lists    map[string][]string // further entries of lists, a line each
-	secrets  map[string]config.Secret
-	repl     replicationAccount
-	settings []Setting
-	never    []*regexp.Regexp // hosts that are never promoted
-	sites    *regexp.Regexp   // finds the site in a host's name
+	known                generate.Options
+	unitOf               func(flavor string) string
+	cluster              string
+	nodes                []*node
+	generatedNames       bool // at least one node name was generated
+	addresses            []address
+	keys                 map[string]string // scalar values in YAML syntax, by key path
+	hooks                []hook
+	lists                map[string][]string // additional list entries, one line each
+	secrets              map[string]config.Secret
+	repl                 replicationAccount
+	settings             []Setting
+	neverPromotePatterns []*regexp.Regexp // match the hosts that must never be promoted
+	sitePattern          *regexp.Regexp   // extracts the site from a host name
 }
 
-// node is a member as the old files and the person tell of it.
+// node is a cluster node as described by the imported files and the operator's flags.
 type node struct {
 	name   string
-	host   string // what the old files call it
+	host   string // host name or address in the imported files
 	ip     netip.Addr
 	role   cluster.Role
 	site   string
-	port   int // 0: that of all
+	port   int // 0 means the cluster's common port
 	prefer int
 	never  bool
 }
@@ -51,17 +51,17 @@ type address struct {
 	mac    string
 }
 
-// hook is a script that Baton runs as the old tool did.
+// hook is a script of the old tool that Baton runs as a hook.
 type hook struct {
-	name  string
-	from  string // the setting that had it
-	args  []string
-	when  string // before: or after:, as it is written
-	on    string
-	limit time.Duration
-	veto  bool
-	// off says why it is only written as a comment; empty: it is run.
-	off string
+	name          string
+	sourceSetting string // name of the imported setting
+	args          []string
+	when          string // the before: or after: entry, in YAML syntax
+	on            string
+	timeout       time.Duration
+	veto          bool
+	// disabledReason is why the hook is written only as a comment. It is empty for an active hook.
+	disabledReason string
 }
 
 func newDraft(o Options) *draft {
@@ -69,10 +69,11 @@ func newDraft(o Options) *draft {
 		secrets: map[string]config.Secret{}}
 }
 
-// at finds the node that an old file calls host, which may be an address, or makes it.
-func (d *draft) at(host string) *node {
+// nodeForHost returns the node for a host name or IP address from an imported file, and creates it
+// if necessary.
+func (d *draft) nodeForHost(host string) *node {
 	host = strings.TrimSpace(host)
-	ip := addressOf(host)
+	ip := parseIP(host)
 	i := slices.IndexFunc(d.nodes, func(n *node) bool {
 		return host != "" && strings.EqualFold(n.host, host) || ip.IsValid() && n.ip == ip
 	})
@@ -84,17 +85,17 @@ func (d *draft) at(host string) *node {
 	return n
 }
 
-// server finds the node of a server that is written as HOST or HOST:PORT.
-func (d *draft) server(text string) *node {
+// nodeForServer returns the node for a server that is given as HOST or HOST:PORT.
+func (d *draft) nodeForServer(text string) *node {
 	host, port := splitPort(text)
-	n := d.at(host)
+	n := d.nodeForHost(host)
 	if port != 0 {
 		n.port = port
 	}
 	return n
 }
 
-// splitPort takes a port off HOST:PORT, [IPv6]:PORT, or an address without one.
+// splitPort splits HOST:PORT or [IPv6]:PORT. It returns port 0 if text has no port.
 func splitPort(text string) (host string, port int) {
 	text = strings.TrimSpace(text)
 	if _, err := netip.ParseAddr(text); err == nil {
@@ -111,42 +112,44 @@ func splitPort(text string) (host string, port int) {
 	return strings.Trim(text[:i], "[]"), port
 }
 
-// addressOf is the address that a text is; none if it is something else.
-func addressOf(text string) netip.Addr {
+// parseIP parses text as an IP address. It returns the zero Addr if text is not one.
+func parseIP(text string) netip.Addr {
 	ip, _ := netip.ParseAddr(strings.Trim(strings.TrimSpace(text), "[]"))
 	return ip
 }
 
-// portOf is how a port stands behind a host.
-func portOf(port string) string {
+// portSuffix returns ":PORT", or "" if port is empty.
+func portSuffix(port string) string {
 	if port == "" {
 		return ""
 	}
 	return ":" + port
 }
 
-// secret keeps a password for a file beside the configuration.
-func (d *draft) secret(file, text string) { d.secrets[file] = config.NewSecret(text) }
+// addSecret stores a password that will be written to a file next to the configuration.
+func (d *draft) addSecret(file, text string) { d.secrets[file] = config.NewSecret(text) }
 
-// replication notes the account that replicas connect with. Either part may be empty.
-func (d *draft) replication(user, password string) {
+// setReplicationAccount records the replication account. An empty user or password keeps the
+// earlier value.
+func (d *draft) setReplicationAccount(user, password string) {
 	d.repl = replicationAccount{cmp.Or(user, d.repl.user), cmp.Or(password, d.repl.password)}
 }
 
-// duration sets a key to a time, if the configuration takes it.
-func (d *draft) duration(s *Setting, key string, unit time.Duration) {
+// importDuration sets a configuration key to the setting's value, interpreted in unit. If the value
+// is not a positive number, Baton's default is used.
+func (d *draft) importDuration(s *Setting, key string, unit time.Duration) {
 	n, err := strconv.ParseFloat(s.Value, 64)
 	if err != nil || n <= 0 {
-		s.Became, s.Why = ByItself, "0 is no limit; Baton has its default for "+key
+		s.Outcome, s.Why = BuiltIn, "0 means no limit; Baton uses its default for "+key
 		return
 	}
-	text := short(time.Duration(n * float64(unit)))
+	text := formatDuration(time.Duration(n * float64(unit)))
 	d.keys[key] = text
-	s.taken(key, text)
+	s.markImported(key, text)
 }
 
-// short writes a time without the zeros at its end.
-func short(t time.Duration) string {
+// formatDuration formats t without trailing zero units, for example "1h" instead of "1h0m0s".
+func formatDuration(t time.Duration) string {
 	text := t.String()
 	if strings.HasSuffix(text, "m0s") {
 		text = strings.TrimSuffix(text, "0s")
@@ -157,8 +160,8 @@ func short(t time.Duration) string {
 	return text
 }
 
-// mail adds a target for messages.
-func (d *draft) mail(server, from string, to []string) {
+// addMailTarget adds an email notification target.
+func (d *draft) addMailTarget(server, from string, to []string) {
 	if server == "" || len(to) == 0 {
 		return
 	}

@@ -11,140 +11,143 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// place stands in the configuration where something is missing. No key takes it.
-const place = "FILL-IN"
+// placeholder marks a missing value in the generated configuration. It is not a valid value for any
+// key.
+const placeholder = "FILL-IN"
 
-// finish lays what the person said over the draft, and writes the configuration.
-func (d *draft) finish(files []string) Import {
+// finish applies the operator's flags to the draft and generates the configuration.
+func (d *draft) finish(files []string) Result {
 	for _, n := range d.known.Nodes {
-		d.join(n)
+		d.mergeNode(n)
 	}
-	d.name()
-	d.callHosts()
-	d.judgeHosts()
+	d.assignNodeNames()
+	d.addHostAliasesToHooks()
+	d.applyHostPatterns()
 	for _, a := range d.known.Addresses {
-		d.address(address{ip: a.Address, device: a.Interface})
+		d.addAddress(address{ip: a.Address, device: a.Interface})
 	}
-	d.withoutAddressScripts()
+	d.disableAddressScripts()
 	d.adoptReplicationAccount()
 
-	missing := d.missing()
-	text := d.text(files)
+	missing := d.missingSettings()
+	text := d.renderConfig(files)
 	_, found := config.Parse("", text)
 	for _, f := range found.Errors() {
-		f.Line = 0 // of a text that the person has not seen
-		if !strings.Contains(f.Problem, place) && !slices.ContainsFunc(missing, func(m config.Finding) bool { return m.Key == f.Key }) {
+		f.Line = 0 // the operator has not seen this text, so its line numbers are useless
+		if !strings.Contains(f.Problem, placeholder) && !slices.ContainsFunc(missing, func(m config.Finding) bool { return m.Key == f.Key }) {
 			missing = append(missing, f)
 		}
 	}
-	return Import{Text: text, Settings: d.settings, Missing: missing, Secrets: d.secrets}
+	return Result{Text: text, Settings: d.settings, Missing: missing, Secrets: d.secrets}
 }
 
-// join adds a node that the person named to what the files tell of it.
-func (d *draft) join(said config.Node) {
+// mergeNode merges a node from the operator's flags with what the files contain about it.
+func (d *draft) mergeNode(given config.Node) {
 	i := slices.IndexFunc(d.nodes, func(n *node) bool {
-		return n.ip == said.Address || strings.EqualFold(n.host, string(said.Name)) || nameOf(n.host) == string(said.Name)
+		return n.ip == given.Address || strings.EqualFold(n.host, string(given.Name)) || deriveName(n.host) == string(given.Name)
 	})
 	if i < 0 {
 		d.nodes = append(d.nodes, &node{})
 		i = len(d.nodes) - 1
 	}
 	n := d.nodes[i]
-	n.name, n.ip, n.role = string(said.Name), said.Address, said.Role
-	if said.Site != "" {
-		n.site = said.Site
+	n.name, n.ip, n.role = string(given.Name), given.Address, given.Role
+	if given.Site != "" {
+		n.site = given.Site
 	}
 }
 
-var nameShape = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
+var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
-// nameOf makes a name of what somebody called a host or a cluster; empty if it is none.
-func nameOf(text string) string {
+// deriveName derives a valid Baton name from a host or cluster name. It returns "" if that is not
+// possible.
+func deriveName(text string) string {
 	if _, err := netip.ParseAddr(text); err == nil {
 		return ""
 	}
 	name, _, _ := strings.Cut(text, ".")
 	name = strings.ToLower(strings.NewReplacer("_", "-", " ", "-").Replace(strings.TrimSpace(name)))
-	if !nameShape.MatchString(name) {
+	if !namePattern.MatchString(name) {
 		return ""
 	}
 	return name
 }
 
-// name gives every node a name: that of its host, or the next one of db1, db2 and so on.
-func (d *draft) name() {
+// assignNodeNames names every unnamed node after its host, or otherwise db1, db2 and so on.
+func (d *draft) assignNodeNames() {
 	taken := func(name string) bool {
 		return slices.ContainsFunc(d.nodes, func(n *node) bool { return n.name == name })
 	}
 	for i, n := range d.nodes {
-		if name := nameOf(n.host); n.name == "" && !taken(name) {
+		if name := deriveName(n.host); n.name == "" && !taken(name) {
 			n.name = name
 		}
 		for next := i + 1; n.name == ""; next++ {
 			if name := fmt.Sprintf("db%d", next); !taken(name) {
-				n.name, d.named = name, true
+				n.name, d.generatedNames = name, true
 			}
 		}
 	}
 }
 
-// judgeHosts applies what the old files say of hosts by patterns.
-func (d *draft) judgeHosts() {
+// applyHostPatterns applies the imported host name patterns for sites and for hosts that are never
+// promoted.
+func (d *draft) applyHostPatterns() {
 	for _, n := range d.nodes {
 		host := n.host
 		if host == "" {
 			host = n.name
 		}
-		n.never = n.never || slices.ContainsFunc(d.never, func(p *regexp.Regexp) bool { return p.MatchString(host) })
-		if d.sites == nil || n.site != "" {
+		n.never = n.never || slices.ContainsFunc(d.neverPromotePatterns, func(p *regexp.Regexp) bool { return p.MatchString(host) })
+		if d.sitePattern == nil || n.site != "" {
 			continue
 		}
-		if found := d.sites.FindStringSubmatch(host); len(found) > 1 {
+		if found := d.sitePattern.FindStringSubmatch(host); len(found) > 1 {
 			n.site = found[1]
 		}
 	}
 
-	// The files may not know the hosts that they mean.
-	idle := func(key, why string, has func(*node) bool) {
+	// A pattern may match no node, because the files need not list the hosts.
+	markUnmatched := func(key, why string, has func(*node) bool) {
 		for i, s := range d.settings {
 			if s.Key == key && strings.HasSuffix(s.Name, "Pattern") || s.Key == key && strings.HasSuffix(s.Name, "Filters") {
 				if !slices.ContainsFunc(d.nodes, has) {
-					d.settings[i].Became, d.settings[i].Key, d.settings[i].Why = NoEqual, "", "no node's name fits: "+why
+					d.settings[i].Outcome, d.settings[i].Key, d.settings[i].Why = NoEquivalent, "", "no node name matches: "+why
 				}
 			}
 		}
 	}
-	idle("nodes[].never", "write never: true at the nodes that are meant", func(n *node) bool { return n.never })
-	idle("nodes[].site", "say --data NAME=ADDRESS@SITE", func(n *node) bool { return n.site != "" })
+	markUnmatched("nodes[].never", "set never: true on the intended nodes", func(n *node) bool { return n.never })
+	markUnmatched("nodes[].site", "pass --data NAME=ADDRESS@SITE", func(n *node) bool { return n.site != "" })
 }
 
-// address adds a virtual address once.
-func (d *draft) address(a address) {
-	i := slices.IndexFunc(d.adrs, func(b address) bool { return b.ip == a.ip })
+// addAddress adds a VIP, or updates its interface if the VIP is already known.
+func (d *draft) addAddress(a address) {
+	i := slices.IndexFunc(d.addresses, func(b address) bool { return b.ip == a.ip })
 	switch {
 	case i < 0:
-		d.adrs = append(d.adrs, a)
+		d.addresses = append(d.addresses, a)
 	case a.device != "":
-		d.adrs[i].device = a.device
+		d.addresses[i].device = a.device
 	}
 }
 
-// withoutAddressScripts turns scripts off that would move the addresses which Baton moves.
-func (d *draft) withoutAddressScripts() {
+// disableAddressScripts disables the scripts that would move the VIPs that Baton manages.
+func (d *draft) disableAddressScripts() {
 	for i, h := range d.hooks {
-		moves := len(d.adrs) > 0 && strings.HasPrefix(h.from, "master_ip_") ||
-			slices.ContainsFunc(d.adrs, func(a address) bool { return strings.Contains(strings.Join(h.args, " "), a.ip.String()) })
-		if moves && h.off == "" {
-			d.hooks[i].off = "Baton moves the addresses itself, and two that do would fight"
+		moves := len(d.addresses) > 0 && strings.HasPrefix(h.sourceSetting, "master_ip_") ||
+			slices.ContainsFunc(d.addresses, func(a address) bool { return strings.Contains(strings.Join(h.args, " "), a.ip.String()) })
+		if moves && h.disabledReason == "" {
+			d.hooks[i].disabledReason = "Baton moves the addresses itself, and this script would conflict with it"
 		}
 	}
 }
 
-// missing is everything that nobody has said.
-func (d *draft) missing() config.Findings {
+// missingSettings returns the required settings that no input provides.
+func (d *draft) missingSettings() config.Findings {
 	var found config.Findings
-	add := func(key, what, mend string) {
-		found = append(found, config.Finding{Key: key, Problem: what, Remedy: mend, Severity: config.Error})
+	add := func(key, what, hint string) {
+		found = append(found, config.Finding{Key: key, Problem: what, Remedy: hint, Severity: config.Error})
 	}
 	if d.clusterName() == "" {
 		add("cluster", "no file names the cluster", "give it a name, such as --cluster shop")
@@ -155,27 +158,27 @@ func (d *draft) missing() config.Findings {
 		voters++
 		if !n.ip.IsValid() {
 			add(fmt.Sprintf("nodes[%d].address", i), "no file has the address of "+n.name,
-				fmt.Sprintf("say --data %s=ADDRESS", n.name))
+				fmt.Sprintf("pass --data %s=ADDRESS", n.name))
 		}
 	}
 	data := slices.ContainsFunc(d.nodes, func(n *node) bool { return n.role != cluster.WitnessRole })
 	switch {
 	case !data:
-		add("nodes", "no file names the servers", "name each, such as --data db1=10.77.0.11")
+		add("nodes", "no file names the servers", "specify each one, such as --data db1=10.77.0.11")
 	case voters < 3:
-		add("nodes", fmt.Sprintf("%d hosts have no majority when one is lost", voters),
-			"add a third: --data NAME=ADDRESS, or --witness NAME=ADDRESS for one without a server, such as that of the old manager")
+		add("nodes", fmt.Sprintf("%d hosts have no quorum if one fails", voters),
+			"add a third: --data NAME=ADDRESS, or --witness NAME=ADDRESS for a host without a database server, such as the old manager's host")
 	}
-	for i, a := range d.adrs {
+	for i, a := range d.addresses {
 		if a.device == "" {
 			add(fmt.Sprintf("addresses[%d].interface", i), fmt.Sprintf("no file has the interface of %s", a.ip),
-				fmt.Sprintf("say --address %s@INTERFACE", a.ip))
+				fmt.Sprintf("pass --address %s@INTERFACE", a.ip))
 		}
 	}
 	return found
 }
 
-// clusterName is the cluster's name; empty if it is not known.
+// clusterName returns the cluster name, or "" if it is unknown.
 func (d *draft) clusterName() string {
 	if d.known.Cluster != "" {
 		return d.known.Cluster

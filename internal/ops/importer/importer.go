@@ -1,9 +1,8 @@
-// Package importer answers what the configuration of another failover manager says in
-// Baton's words, and what became of each of its settings.
+// Package importer converts the configuration of another failover manager to a Baton configuration,
+// and reports how each setting was handled.
 //
-// It reads files and changes nothing. The rules that must not be broken: no setting is
-// passed over in silence, no password is shown, and what a file does not know is asked for,
-// all at once, and never guessed.
+// It only reads files. It never skips a setting silently and never prints a password. It never
+// guesses missing values; it lists all of them at once.
 package importer
 
 import (
@@ -22,15 +21,15 @@ import (
 	"github.com/baton-db/baton/internal/config/generate"
 )
 
-// tool is a failover manager whose files can be read.
+// tool is a failover manager whose configuration can be imported.
 type tool struct {
 	name string
-	// is reports whether a text looks like one of its files.
-	is   func(text string) bool
-	read func(d *draft, files []file) error
+	// matches reports whether text looks like a configuration file of this tool.
+	matches func(text string) bool
+	read    func(d *draft, files []inputFile) error
 }
 
-func tools() []tool {
+func supportedTools() []tool {
 	return []tool{
 		{"orchestrator", isOrchestrator, readOrchestrator},
 		{"replication-manager", isReplicationManager, readReplicationManager},
@@ -40,127 +39,129 @@ func tools() []tool {
 	}
 }
 
-// Tools names all of them.
-func Tools() (names []string) {
-	for _, t := range tools() {
+// ToolNames returns the names of the supported failover managers.
+func ToolNames() (names []string) {
+	for _, t := range supportedTools() {
 		names = append(names, t.name)
 	}
 	return names
 }
 
-// file is one that a person gave.
-type file struct {
+// inputFile is a file that the operator passed to the importer.
+type inputFile struct {
 	path, text string
 }
 
-// Options are what a person says besides the files.
+// Options holds the input files and the operator's flags.
 type Options struct {
-	// Known is what the files may not know. What stands here counts, whatever they say.
+	// Known holds the values from the operator's flags. They override the files.
 	Known generate.Options
-	// UnitOf is the systemd unit of a flavor's servers, for where Known has none.
+	// UnitOf returns the systemd unit for a server flavor. It is used if Known has no unit.
 	UnitOf func(flavor string) string
-	// From names the tool; empty: the files' contents tell.
+	// From is the name of the tool. If it is empty, the tool is detected from each file's content.
 	From string
-	// Files are to be read. Several are of one cluster, and may be of several tools.
+	// Files are the paths to read. All files must describe the same cluster, but may belong to
+	// different tools.
 	Files []string
 }
 
-// Import is what was made of the files.
-type Import struct {
-	// Text is the configuration. Where something is missing it says so in capital letters.
+// Result is the outcome of an import.
+type Result struct {
+	// Text is the generated configuration. Missing values appear as FILL-IN.
 	Text     []byte
 	Settings []Setting
-	// Missing is what no file knows, and what else keeps an agent from starting with Text.
+	// Missing lists the values that no input provides, and any other errors that would prevent an
+	// agent from starting with Text.
 	Missing config.Findings
-	// Secrets are the files that belong beside the configuration, by their names.
+	// Secrets are the password files to write next to the configuration, keyed by file name.
 	Secrets map[string]config.Secret
 }
 
-// Read reads the files of other tools.
-func Read(o Options) (Import, error) {
-	byTool, err := sorted(o)
+// Read imports the configuration files of other failover managers.
+func Read(o Options) (Result, error) {
+	byTool, err := readFilesByTool(o)
 	if err != nil {
-		return Import{}, err
+		return Result{}, err
 	}
 	d := newDraft(o)
-	for _, t := range tools() {
+	for _, t := range supportedTools() {
 		if files := byTool[t.name]; len(files) > 0 {
 			if err := t.read(d, files); err != nil {
-				return Import{}, err
+				return Result{}, err
 			}
 		}
 	}
 	return d.finish(o.Files), nil
 }
 
-// sorted reads the files and says whose they are. What is wrong is reported all at once.
-func sorted(o Options) (map[string][]file, error) {
-	if o.From != "" && !slices.Contains(Tools(), o.From) {
-		return nil, fmt.Errorf("--from %s: baton reads the files of %s", o.From, strings.Join(Tools(), ", "))
+// readFilesByTool reads the files and groups them by tool. It reports all errors at once.
+func readFilesByTool(o Options) (map[string][]inputFile, error) {
+	if o.From != "" && !slices.Contains(ToolNames(), o.From) {
+		return nil, fmt.Errorf("--from %s: unknown tool; baton can import the files of %s", o.From, strings.Join(ToolNames(), ", "))
 	}
-	byTool := map[string][]file{}
-	var wrong []error
+	byTool := map[string][]inputFile{}
+	var errs []error
 	for _, path := range o.Files {
-		f, err := open(path)
+		f, err := readInputFile(path)
 		if err != nil {
-			wrong = append(wrong, err)
+			errs = append(errs, err)
 			continue
 		}
 		name := o.From
-		if i := slices.IndexFunc(tools(), func(t tool) bool { return t.is(f.text) }); name == "" && i >= 0 {
-			name = tools()[i].name
+		if i := slices.IndexFunc(supportedTools(), func(t tool) bool { return t.matches(f.text) }); name == "" && i >= 0 {
+			name = supportedTools()[i].name
 		}
 		if name == "" {
-			wrong = append(wrong, fmt.Errorf("%s: it looks like no file of %s; if it is one, say --from",
-				path, strings.Join(Tools(), ", ")))
+			errs = append(errs, fmt.Errorf("%s: not recognized as a file of %s; if it is one, pass --from",
+				path, strings.Join(ToolNames(), ", ")))
 			continue
 		}
 		byTool[name] = append(byTool[name], f)
 	}
-	return byTool, errors.Join(wrong...)
+	return byTool, errors.Join(errs...)
 }
 
-// maxFile is how long a file may be, in bytes.
-const maxFile = 4 << 20
+// maxFileBytes limits the size of an input file.
+const maxFileBytes = 4 << 20
 
-// open reads a file as its editor has saved it.
-func open(path string) (file, error) {
+// readInputFile reads a file and normalizes its encoding and line endings.
+func readInputFile(path string) (inputFile, error) {
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
-		return file{}, fmt.Errorf("read %s: %w", path, errors.Unwrap(err))
+		return inputFile{}, fmt.Errorf("read %s: %w", path, errors.Unwrap(err))
 	case !info.Mode().IsRegular():
-		return file{}, fmt.Errorf("read %s: it is no regular file", path)
-	case info.Size() > maxFile:
-		return file{}, fmt.Errorf("read %s: it is longer than %d bytes", path, maxFile)
+		return inputFile{}, fmt.Errorf("read %s: not a regular file", path)
+	case info.Size() > maxFileBytes:
+		return inputFile{}, fmt.Errorf("read %s: the file is larger than %d bytes", path, maxFileBytes)
 	}
 	content, err := os.ReadFile(path)
 	if err != nil {
-		return file{}, fmt.Errorf("read %s: %w", path, errors.Unwrap(err))
+		return inputFile{}, fmt.Errorf("read %s: %w", path, errors.Unwrap(err))
 	}
-	text := plain(content)
+	text := normalizeText(content)
 	if strings.TrimSpace(text) == "" {
-		return file{}, fmt.Errorf("read %s: it is empty", path)
+		return inputFile{}, fmt.Errorf("read %s: the file is empty", path)
 	}
-	return file{path, text}, nil
+	return inputFile{path, text}, nil
 }
 
-// fence is what a page has around the file that it shows.
-var fence = regexp.MustCompile("(?m)^```.*$")
+// codeFencePattern matches the Markdown code fences around a file that was copied from a web page.
+var codeFencePattern = regexp.MustCompile("(?m)^```.*$")
 
-// plain is a text in UTF-8 with Unix's ends of lines. What is in another encoding is taken
-// for that of Western Windows: of these files, only comments are written in more than ASCII.
-func plain(content []byte) string {
+// normalizeText converts content to UTF-8 with Unix line endings. Invalid UTF-8 is decoded as
+// Windows-1252, which is safe because these files use non-ASCII characters only in comments.
+func normalizeText(content []byte) string {
 	content = config.DecodeText(content)
 	if !utf8.Valid(content) {
-		content, _ = charmap.Windows1252.NewDecoder().Bytes(content) // it has no invalid bytes
+		content, _ = charmap.Windows1252.NewDecoder().Bytes(content) // every byte is valid in Windows-1252
 	}
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n", "\u00a0", " ").Replace(string(content))
-	return fence.ReplaceAllString(strings.TrimRight(text, "\x1a\x00"), "")
+	return codeFencePattern.ReplaceAllString(strings.TrimRight(text, "\x1a\x00"), "")
 }
 
-// base is the name of a file without its endings.
-func base(path string) string {
+// baseName returns the name of a file without its directory and extensions.
+func baseName(path string) string {
 	name, _, _ := strings.Cut(filepath.Base(path), ".")
 	return name
 }

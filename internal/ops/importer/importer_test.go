@@ -11,8 +11,8 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// write makes files, and returns the path of the first.
-func write(t *testing.T, files ...string) string {
+// writeFiles writes pairs of file name and content, and returns the path of the first file.
+func writeFiles(t *testing.T, files ...string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for i := 0; i+1 < len(files); i += 2 {
@@ -23,13 +23,13 @@ func write(t *testing.T, files ...string) string {
 	return filepath.Join(dir, files[0])
 }
 
-func read(path string) (Import, error) {
+func importFile(path string) (Result, error) {
 	return Read(Options{Files: []string{path}, UnitOf: func(string) string { return "" }})
 }
 
-func mustRead(t *testing.T, files ...string) Import {
+func mustRead(t *testing.T, files ...string) Result {
 	t.Helper()
-	made, err := read(write(t, files...))
+	made, err := importFile(writeFiles(t, files...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,25 +49,25 @@ hostname=db3
 ip=10.77.0.13
 `
 
-// Files are the same however their editor saved them.
-func TestFilesComeFromManyEditors(t *testing.T) {
+// The result must not depend on the encoding or formatting of a file.
+func TestRead_NormalizesEncodings(t *testing.T) {
 	want := string(mustRead(t, "app1.cnf", mhaFile).Text)
-	if strings.Contains(want, place) {
-		t.Fatalf("something is missing:\n%s", want)
+	if strings.Contains(want, placeholder) {
+		t.Fatalf("the configuration contains a placeholder:\n%s", want)
 	}
 	utf16 := "\xff\xfe"
 	for _, c := range mhaFile {
 		utf16 += string([]byte{byte(c), 0})
 	}
 	for name, text := range map[string]string{
-		"Windows":            strings.ReplaceAll(mhaFile, "\n", "\r\n"),
-		"a byte-order mark":  "\ufeff" + mhaFile,
-		"UTF-16":             utf16,
-		"another encoding":   "# f\xfcr den Laden\n" + mhaFile,
-		"a page":             "```ini\n" + mhaFile + "```\n",
-		"tabs":               strings.ReplaceAll(mhaFile, "=", "\t=\t"),
-		"capitals":           strings.NewReplacer("server", "SERVER", "hostname", "HostName").Replace(mhaFile),
-		"spaces in brackets": strings.NewReplacer("[", " [ ", "]", " ] ").Replace(mhaFile),
+		"Windows":             strings.ReplaceAll(mhaFile, "\n", "\r\n"),
+		"a byte-order mark":   "\ufeff" + mhaFile,
+		"UTF-16":              utf16,
+		"another encoding":    "# f\xfcr den Laden\n" + mhaFile,
+		"Markdown code fence": "```ini\n" + mhaFile + "```\n",
+		"tabs":                strings.ReplaceAll(mhaFile, "=", "\t=\t"),
+		"capitals":            strings.NewReplacer("server", "SERVER", "hostname", "HostName").Replace(mhaFile),
+		"spaces in brackets":  strings.NewReplacer("[", " [ ", "]", " ] ").Replace(mhaFile),
 	} {
 		if diff := cmp.Diff(want, string(mustRead(t, "app1.cnf", text).Text)); diff != "" {
 			t.Errorf("%s: %s", name, diff)
@@ -75,8 +75,8 @@ func TestFilesComeFromManyEditors(t *testing.T) {
 	}
 }
 
-// Every form that keepalived's manual has for a virtual address.
-func TestAddressesOfKeepalived(t *testing.T) {
+// This test covers every VIP syntax in the keepalived manual.
+func TestKeepalived_AddressSyntax(t *testing.T) {
 	made := mustRead(t, "keepalived.conf", `
 ! what belongs to all
 include parts/*.conf
@@ -100,56 +100,56 @@ vrrp_instance "VI 1" { # a comment ! and more
 		`{address: "fd77::50", interface: eth0, mac: auto}`,
 	} {
 		if !strings.Contains(string(made.Text), want) {
-			t.Errorf("there is no %s in:\n%s", want, made.Text)
+			t.Errorf("missing %s in:\n%s", want, made.Text)
 		}
 	}
 	if strings.Contains(string(made.Text), "not-an-address") {
-		t.Error("it took over what is no address")
+		t.Error("an invalid address was imported")
 	}
 }
 
-func TestWhatIsBrokenIsNamedWithItsLine(t *testing.T) {
+func TestRead_ReportsSyntaxErrorsWithLine(t *testing.T) {
 	for want, files := range map[string][]string{
-		"orc.json:3: this is no JSON":            {"orc.json", "{\n\"RaftEnabled\": true\n\"Debug\": 1}"},
-		"ends too early":                         {"orc.json", "{\n\"RaftEnabled\": true,"},
-		"config.toml:3: this is no TOML":         {"config.toml", "[Default]\nfailover-mode = \"auto\"\nx = = 1"},
-		"no YAML: line 2: found a tab character": {"mysync.yaml", "zookeeper: 1\nmysql: 2\n\tx: 3"},
-		"a block that begins with { is not":      {"keepalived.conf", "vrrp_instance A {\n state MASTER"},
-		"keepalived.conf:3: this brace":          {"keepalived.conf", "vrrp_instance A {\n}\n}"},
-		"keepalived.conf:2: include":             {"keepalived.conf", "global_defs { }\ninclude missing.conf"},
-		"the files include each other":           {"keepalived.conf", "global_defs { }\ninclude keepalived.conf"},
-		"app.cnf:2: write NAME=VALUE, below":     {"app.cnf", "[server1]\nhostname"},
-		"app.cnf:2: the bracket is not closed":   {"app.cnf", "[server1]\n[server2"},
-		"it looks like no file of orchestrator":  {"x.cnf", "[mysqld]\nserver_id=1\n"},
-		"config.toml: it is empty":               {"config.toml", "\n"},
+		"orc.json:3: invalid JSON":                    {"orc.json", "{\n\"RaftEnabled\": true\n\"Debug\": 1}"},
+		"ends too early":                              {"orc.json", "{\n\"RaftEnabled\": true,"},
+		"config.toml:3: invalid TOML":                 {"config.toml", "[Default]\nfailover-mode = \"auto\"\nx = = 1"},
+		"invalid YAML: line 2: found a tab character": {"mysync.yaml", "zookeeper: 1\nmysql: 2\n\tx: 3"},
+		"a block that begins with { is not":           {"keepalived.conf", "vrrp_instance A {\n state MASTER"},
+		"keepalived.conf:3: unmatched closing brace":  {"keepalived.conf", "vrrp_instance A {\n}\n}"},
+		"keepalived.conf:2: include":                  {"keepalived.conf", "global_defs { }\ninclude missing.conf"},
+		"the files include each other":                {"keepalived.conf", "global_defs { }\ninclude keepalived.conf"},
+		"app.cnf:2: expected NAME=VALUE below":        {"app.cnf", "[server1]\nhostname"},
+		"app.cnf:2: the bracket is not closed":        {"app.cnf", "[server1]\n[server2"},
+		"not recognized as a file of orchestrator":    {"x.cnf", "[mysqld]\nserver_id=1\n"},
+		"config.toml: the file is empty":              {"config.toml", "\n"},
 	} {
-		_, err := read(write(t, files...))
+		_, err := importFile(writeFiles(t, files...))
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q says %v, want that it says %q", files[1], err, want)
+			t.Errorf("input %q: got error %v, want one that contains %q", files[1], err, want)
 		}
 	}
 }
 
-// A value that Baton does not take is told together with what is missing.
-func TestAllThatKeepsAnAgentFromStartingIsToldAtOnce(t *testing.T) {
+// An invalid value is reported together with the missing values.
+func TestRead_ReportsAllMissingAndInvalidValues(t *testing.T) {
 	made := mustRead(t, "mysync.yaml", "zookeeper: {namespace: /shop}\nhostname: db1\nmysql: {port: $MYSQL_PORT}\nsemi_sync: true\n")
 	got := made.Missing.String()
-	for _, want := range []string{"say --data db1=ADDRESS", "1 hosts have no majority", `server.port: "$MYSQL_PORT"`} {
+	for _, want := range []string{"pass --data db1=ADDRESS", "1 hosts have no quorum", `server.port: "$MYSQL_PORT"`} {
 		if !strings.Contains(got, want) {
-			t.Errorf("it does not say %q:\n%s", want, got)
+			t.Errorf("the findings do not contain %q:\n%s", want, got)
 		}
 	}
 }
 
-func nothing(string) string { return "" }
+func emptyLookup(string) string { return "" }
 
-// The lists of rules name settings by patterns, which are easily too wide or too narrow.
-func TestEverySettingThatTheToolsDocumentIsKnown(t *testing.T) {
+// Rules match settings by patterns, which can easily be too broad or too narrow.
+func TestRules_CoverDocumentedSettings(t *testing.T) {
 	for tool, tt := range map[string]struct {
 		rules []rule
 		names string
 	}{
-		"orchestrator": {orchestratorRules(nothing), `Debug EnableSyslog ListenAddress ListenSocket AgentsServerPort MySQLTopologyUser
+		"orchestrator": {orchestratorRules(emptyLookup), `Debug EnableSyslog ListenAddress ListenSocket AgentsServerPort MySQLTopologyUser
 			MySQLTopologySSLCAFile MySQLTopologyUseMixedTLS BackendDB RaftBind MySQLConnectTimeoutSeconds
 			MySQLDiscoveryReadTimeoutSeconds SlaveLagQuery InstancePollSeconds HostnameResolveMethod UnseenInstanceForgetHours
 			ReasonableReplicationLagSeconds AuditLogFile AuthenticationMethod PowerAuthUsers ClusterNameToAlias
@@ -160,7 +160,7 @@ func TestEverySettingThatTheToolsDocumentIsKnown(t *testing.T) {
 		"mha": {mhaRules(), `user password repl_user repl_password disable_log_bin master_pid_file handle_raw_binlog ssh_user
 			remote_workdir master_binlog_dir log_level manager_workdir manager_log check_repl_delay check_repl_filter latest_priority
 			multi_tier_slave ping_interval ping_type ignore_fail skip_init_ssh_check skip_reset_slave port`},
-		"replication-manager": {repmanRules(nothing), `title db-servers-hosts db-servers-connect-timeout
+		"replication-manager": {repmanRules(emptyLookup), `title db-servers-hosts db-servers-connect-timeout
 			replication-multi-master force-slave-heartbeat check-replication-state failover-limit failover-at-sync autorejoin-semisync
 			autorejoin-mysqldump switchover-wait-trx maxscale-port haproxy-write-port shardproxy graphite-metrics http-port api-port
 			arbitration-external-secret backup-restic scheduler-jobs-ssh prov-db-memory log-file monitoring-ticker alert-script verbose`},
@@ -172,23 +172,23 @@ func TestEverySettingThatTheToolsDocumentIsKnown(t *testing.T) {
 	} {
 		for _, name := range strings.Fields(tt.names) {
 			d := newDraft(Options{})
-			d.apply(tt.rules, Setting{Name: name, Value: "1"})
-			if s := d.settings[0]; s.Became == Unknown || s.Why == "" && s.Key == "" {
+			d.applyRules(tt.rules, Setting{Name: name, Value: "1"})
+			if s := d.settings[0]; s.Outcome == Unknown || s.Why == "" && s.Key == "" {
 				t.Errorf("%s: %s: %+v", tool, name, s)
 			}
 		}
 	}
 }
 
-// What one setting needs of another may stand behind it.
-func TestTheKeyInConsulIsThatOfOrchestrator(t *testing.T) {
+// A setting may depend on another one that comes later in the file.
+func TestOrchestrator_KeepsConsulKey(t *testing.T) {
 	made := mustRead(t, "orc.json", `{"RaftEnabled": true, "ConsulAddress": "10.77.0.9:8500", "KVClusterMasterPrefix": "db/main/"}`)
-	if want := "http://10.77.0.9:8500/v1/kv/db/main/" + place; !strings.Contains(string(made.Text), want) {
-		t.Errorf("there is no %s in:\n%s", want, made.Text)
+	if want := "http://10.77.0.9:8500/v1/kv/db/main/" + placeholder; !strings.Contains(string(made.Text), want) {
+		t.Errorf("missing %s in:\n%s", want, made.Text)
 	}
 }
 
-func TestPasswordsAreNotShown(t *testing.T) {
+func TestRead_RedactsPasswords(t *testing.T) {
 	made := mustRead(t, "config.toml", `db-servers-hosts = "10.77.0.11,10.77.0.12,10.77.0.13"
 db-servers-credential = "root:hunter2"
 replication-credential = "repl:hunter2"
@@ -198,7 +198,7 @@ arbitration-external-secret = "hunter2"
 `)
 	for _, s := range made.Settings {
 		if strings.Contains(s.Value+s.Key+s.Why, "hunter2") {
-			t.Errorf("it shows %+v", s)
+			t.Errorf("the report contains a password: %+v", s)
 		}
 	}
 	if strings.Contains(string(made.Text), "hunter2") {

@@ -16,80 +16,80 @@ var keepalivedBlock = regexp.MustCompile(`(?m)^\s*((vrrp_instance|vrrp_sync_grou
 
 func isKeepalived(text string) bool { return keepalivedBlock.MatchString(text) }
 
-// statement is a line of keepalived.conf, with what stands in braces behind it.
-type statement struct {
+// keepalivedStatement is a line of keepalived.conf, with the block in braces that follows it.
+type keepalivedStatement struct {
 	file  string
 	line  int
 	words []string
-	body  []statement
+	body  []keepalivedStatement
 }
 
-func (s statement) rest() string { return strings.Join(s.words[1:], " ") }
+func (s keepalivedStatement) arguments() string { return strings.Join(s.words[1:], " ") }
 
-// kaReader takes files of keepalived apart, with those that they include.
-type kaReader struct {
-	variables map[string]string // as $NAME=VALUE defines them
-	skipped   []statement       // lines for one host only
-	deep      int
+// keepalivedParser parses keepalived configuration files and the files that they include.
+type keepalivedParser struct {
+	variables    map[string]string     // defined by $NAME=VALUE lines
+	skipped      []keepalivedStatement // conditional lines that apply to only one host
+	includeCount int
 }
 
-// token is a word, a brace or the end of a line.
-type token struct {
+// keepalivedToken is a word, a brace or a line break.
+type keepalivedToken struct {
 	text string
 	line int
 }
 
 var (
-	kaWord     = regexp.MustCompile(`"[^"\n]*"|'[^'\n]*'|[!#][^\n]*|[{}\n]|[^\s{}"'!#]+`)
-	kaVariable = regexp.MustCompile(`\$\{?(\w+)\}?`)
-	kaDefines  = regexp.MustCompile(`^\s*\$(\w+)\s*=\s*(.*?)\s*$`)
+	keepalivedTokenPattern      = regexp.MustCompile(`"[^"\n]*"|'[^'\n]*'|[!#][^\n]*|[{}\n]|[^\s{}"'!#]+`)
+	keepalivedVariablePattern   = regexp.MustCompile(`\$\{?(\w+)\}?`)
+	keepalivedDefinitionPattern = regexp.MustCompile(`^\s*\$(\w+)\s*=\s*(.*?)\s*$`)
 )
 
 // read returns the statements of a file.
-func (r *kaReader) read(f file) ([]statement, error) {
-	var tokens []token
+func (r *keepalivedParser) read(f inputFile) ([]keepalivedStatement, error) {
+	var tokens []keepalivedToken
 	for i, line := range strings.Split(f.text, "\n") {
-		if m := kaDefines.FindStringSubmatch(line); m != nil {
-			r.variables[m[1]] = r.replaced(m[2])
+		if m := keepalivedDefinitionPattern.FindStringSubmatch(line); m != nil {
+			r.variables[m[1]] = r.expandVariables(m[2])
 			continue
 		}
 		if only := strings.TrimSpace(line); strings.HasPrefix(only, "@") {
-			r.skipped = append(r.skipped, statement{file: f.path, line: i + 1, words: strings.Fields(only)})
+			r.skipped = append(r.skipped, keepalivedStatement{file: f.path, line: i + 1, words: strings.Fields(only)})
 			continue
 		}
-		for _, word := range kaWord.FindAllString(r.replaced(line)+"\n", -1) {
+		for _, word := range keepalivedTokenPattern.FindAllString(r.expandVariables(line)+"\n", -1) {
 			if !strings.ContainsAny(word[:1], "!#") {
-				tokens = append(tokens, token{word, i + 1})
+				tokens = append(tokens, keepalivedToken{word, i + 1})
 			}
 		}
 	}
-	rest, found, err := r.block(f, tokens, false)
+	rest, found, err := r.parseBlock(f, tokens, false)
 	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("%s:%d: this brace closes nothing", f.path, rest[0].line)
+		err = fmt.Errorf("%s:%d: unmatched closing brace", f.path, rest[0].line)
 	}
 	return found, err
 }
 
-func (r *kaReader) replaced(line string) string {
-	return kaVariable.ReplaceAllStringFunc(line, func(text string) string {
-		if value, ok := r.variables[kaVariable.FindStringSubmatch(text)[1]]; ok {
+func (r *keepalivedParser) expandVariables(line string) string {
+	return keepalivedVariablePattern.ReplaceAllStringFunc(line, func(text string) string {
+		if value, ok := r.variables[keepalivedVariablePattern.FindStringSubmatch(text)[1]]; ok {
 			return value
 		}
 		return text
 	})
 }
 
-// block takes statements up to the brace that closes them.
-func (r *kaReader) block(f file, tokens []token, inner bool) (rest []token, all []statement, err error) {
-	var now statement
-	end := func() error {
-		if len(now.words) == 0 {
+// parseBlock parses statements up to the closing brace of the current block.
+func (r *keepalivedParser) parseBlock(f inputFile, tokens []keepalivedToken, inner bool) (rest []keepalivedToken, all []keepalivedStatement, err error) {
+	var current keepalivedStatement
+	endStatement := func() error {
+		if len(current.words) == 0 {
 			return nil
 		}
-		s := now
-		now = statement{}
+		s := current
+		current = keepalivedStatement{}
 		if strings.HasPrefix(s.words[0], "include") && len(s.words) > 1 {
-			included, err := r.include(f, s)
+			included, err := r.readIncludes(f, s)
 			all = append(all, included...)
 			return err
 		}
@@ -102,45 +102,46 @@ func (r *kaReader) block(f file, tokens []token, inner bool) (rest []token, all 
 		tokens = tokens[1:]
 		switch t.text {
 		case "\n":
-			if next := slices.IndexFunc(tokens, func(t token) bool { return t.text != "\n" }); next >= 0 &&
-				tokens[next].text == "{" && len(now.words) > 0 {
-				continue // the brace of this statement stands on a line of its own
+			if next := slices.IndexFunc(tokens, func(t keepalivedToken) bool { return t.text != "\n" }); next >= 0 &&
+				tokens[next].text == "{" && len(current.words) > 0 {
+				continue // the opening brace of this statement is on a later line
 			}
-			if err := end(); err != nil {
+			if err := endStatement(); err != nil {
 				return nil, nil, err
 			}
 		case "{":
-			if len(now.words) == 0 {
-				return nil, nil, fmt.Errorf("%s:%d: nothing stands before this brace", f.path, t.line)
+			if len(current.words) == 0 {
+				return nil, nil, fmt.Errorf("%s:%d: an opening brace has no keyword before it", f.path, t.line)
 			}
-			tokens, now.body, err = r.block(f, tokens, true)
+			tokens, current.body, err = r.parseBlock(f, tokens, true)
 			if err != nil {
 				return nil, nil, err
 			}
-			if err := end(); err != nil {
+			if err := endStatement(); err != nil {
 				return nil, nil, err
 			}
 		case "}":
-			if err := end(); err != nil || inner {
+			if err := endStatement(); err != nil || inner {
 				return tokens, all, err
 			}
-			return append([]token{t}, tokens...), all, nil
+			return append([]keepalivedToken{t}, tokens...), all, nil
 		default:
-			if len(now.words) == 0 {
-				now.file, now.line = f.path, t.line
+			if len(current.words) == 0 {
+				current.file, current.line = f.path, t.line
 			}
-			now.words = append(now.words, unquoted(t.text))
+			current.words = append(current.words, unquote(t.text))
 		}
 	}
 	if inner {
 		return nil, nil, fmt.Errorf("%s: a block that begins with { is not closed", f.path)
 	}
-	return nil, all, end()
+	return nil, all, endStatement()
 }
 
-// include reads the files that a pattern names, which counts from the file's own directory.
-func (r *kaReader) include(f file, s statement) ([]statement, error) {
-	pattern := s.rest()
+// readIncludes reads the files that an include pattern matches. A relative pattern is resolved from
+// the directory of the including file.
+func (r *keepalivedParser) readIncludes(f inputFile, s keepalivedStatement) ([]keepalivedStatement, error) {
+	pattern := s.arguments()
 	if !filepath.IsAbs(pattern) {
 		pattern = filepath.Join(filepath.Dir(f.path), pattern)
 	}
@@ -148,19 +149,19 @@ func (r *kaReader) include(f file, s statement) ([]statement, error) {
 	if err == nil && len(paths) == 0 && !strings.ContainsAny(pattern, "*?[") {
 		err = errors.New("there is no such file")
 	}
-	if r.deep++; r.deep > 100 {
+	if r.includeCount++; r.includeCount > 100 {
 		err = errors.New("the files include each other")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s:%d: include %s: %w", s.file, s.line, pattern, err)
 	}
 
-	var all []statement
+	var all []keepalivedStatement
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
 			continue
 		}
-		included, err := open(path)
+		included, err := readInputFile(path)
 		if err != nil {
 			return nil, fmt.Errorf("%s:%d: include: %w", s.file, s.line, err)
 		}
@@ -173,39 +174,39 @@ func (r *kaReader) include(f file, s statement) ([]statement, error) {
 	return all, nil
 }
 
-func readKeepalived(d *draft, files []file) error {
-	r := &kaReader{variables: map[string]string{}}
+func readKeepalived(d *draft, files []inputFile) error {
+	r := &keepalivedParser{variables: map[string]string{}}
 	for _, f := range files {
 		found, err := r.read(f)
 		if err != nil {
 			return err
 		}
-		k := kaFile{draft: d}
+		k := keepalivedImporter{draft: d}
 		for _, s := range found {
-			k.top(s)
+			k.importTopLevel(s)
 		}
-		d.mail(k.smtp, k.from, k.to)
+		d.addMailTarget(k.smtp, k.from, k.to)
 	}
 	for _, s := range r.skipped {
-		d.add(Setting{File: s.file, Line: s.line, Name: strings.Join(s.words, " "), Became: NoEqual,
-			Why: "the line is for one host only"})
+		d.recordSetting(Setting{File: s.file, Line: s.line, Name: strings.Join(s.words, " "), Outcome: NoEquivalent,
+			Why: "the line applies to only one host"})
 	}
 	return nil
 }
 
-// kaFile is what one host's keepalived is told.
-type kaFile struct {
+// keepalivedImporter imports the keepalived configuration of one host.
+type keepalivedImporter struct {
 	*draft
 	smtp, from string
 	to         []string
 }
 
-func (s statement) setting(block string) Setting {
+func (s keepalivedStatement) toSetting(block string) Setting {
 	name := s.words[0]
 	if block != "" {
 		name = block + "." + name
 	}
-	one := Setting{File: s.file, Line: s.line, Name: name, Value: s.rest()}
+	one := Setting{File: s.file, Line: s.line, Name: name, Value: s.arguments()}
 	for _, inner := range s.body {
 		one.list = append(one.list, strings.Join(inner.words, " "))
 	}
@@ -215,49 +216,49 @@ func (s statement) setting(block string) Setting {
 	return one
 }
 
-func (k *kaFile) top(s statement) {
+func (k *keepalivedImporter) importTopLevel(s keepalivedStatement) {
 	switch s.words[0] {
 	case "global_defs":
 		for _, one := range s.body {
-			k.global(one.setting("global_defs"))
+			k.importGlobalDef(one.toSetting("global_defs"))
 		}
 	case "vrrp_instance":
-		k.instance(s)
+		k.importInstance(s)
 	case "vrrp_sync_group":
 		for _, one := range s.body {
-			k.inInstance(s, one, "--group", nil)
+			k.importInstanceSetting(s, one, "--group", nil)
 		}
 	default:
-		k.apply(kaRules(), s.setting(""))
+		k.applyRules(keepalivedTopLevelRules(), s.toSetting(""))
 	}
 }
 
-func (k *kaFile) global(s Setting) {
+func (k *keepalivedImporter) importGlobalDef(s Setting) {
 	switch strings.TrimPrefix(s.Name, "global_defs.") {
 	case "notification_email":
 		k.to = s.list
 		if len(k.to) == 0 {
 			k.to = strings.Fields(s.Value)
 		}
-		s.taken("notify.targets", "mail")
+		s.markImported("notify.targets", "mail")
 	case "notification_email_from":
 		k.from = s.Value
-		s.taken("notify.targets", "mail")
+		s.markImported("notify.targets", "mail")
 	case "smtp_server":
 		k.smtp = strings.Join(strings.Fields(s.Value), ":")
-		s.taken("notify.targets", "mail")
+		s.markImported("notify.targets", "mail")
 	default:
-		s.Became, s.Why = ByItself, "it is about VRRP or keepalived itself, which Baton does without"
+		s.Outcome, s.Why = BuiltIn, "it configures VRRP or keepalived itself, which Baton does not use"
 	}
-	k.add(s)
+	k.recordSetting(s)
 }
 
-// instance reads a vrrp_instance.
-func (k *kaFile) instance(s statement) {
+// importInstance imports a vrrp_instance block.
+func (k *keepalivedImporter) importInstance(s keepalivedStatement) {
 	get := func(name string) string {
 		for _, one := range s.body {
 			if one.words[0] == name {
-				return one.rest()
+				return one.arguments()
 			}
 		}
 		return ""
@@ -265,38 +266,40 @@ func (k *kaFile) instance(s statement) {
 
 	var self *node
 	for _, name := range []string{"unicast_src_ip", "mcast_src_ip"} {
-		if ip := addressOf(get(name)); ip.IsValid() {
-			self = k.member(ip.String())
+		if ip := parseIP(get(name)); ip.IsValid() {
+			self = k.nodeForIP(ip.String())
 		}
 	}
 	for _, one := range s.body {
 		switch one.words[0] {
 		case "virtual_ipaddress", "virtual_ipaddress_excluded":
-			k.addresses(s, one, get("interface"), slices.ContainsFunc(s.body,
-				func(other statement) bool { return other.words[0] == "use_vmac" }))
+			k.importAddresses(s, one, get("interface"), slices.ContainsFunc(s.body,
+				func(other keepalivedStatement) bool { return other.words[0] == "use_vmac" }))
 		default:
-			k.inInstance(s, one, "--instance", self)
+			k.importInstanceSetting(s, one, "--instance", self)
 		}
 	}
 }
 
-// member is the node with an address. Scripts never heard of that one from keepalived.
-func (k *kaFile) member(ip string) *node {
+// nodeForIP returns the node with the given IP address. A new node gets no host name, because
+// keepalived never passed one to its scripts.
+func (k *keepalivedImporter) nodeForIP(ip string) *node {
 	known := len(k.nodes)
-	n := k.at(ip)
+	n := k.nodeForHost(ip)
 	if len(k.nodes) > known {
 		n.host = ""
 	}
 	return n
 }
 
-// addresses reads lines as ip addr add takes them: ADDRESS[/LENGTH] [dev NAME] [label NAME] …
-func (k *kaFile) addresses(instance, s statement, device string, mac bool) {
+// importAddresses imports lines in the syntax of `ip addr add`: ADDRESS[/LENGTH] [dev NAME] [label
+// NAME] …
+func (k *keepalivedImporter) importAddresses(instance, s keepalivedStatement, device string, mac bool) {
 	for _, line := range s.body {
-		one := line.setting(strings.Join(instance.words, " "))
+		one := line.toSetting(strings.Join(instance.words, " "))
 		one.Name, one.Value = strings.Join(instance.words, " ")+"."+s.words[0], strings.Join(line.words, " ")
 		text, _, _ := strings.Cut(line.words[0], "/")
-		a := address{ip: addressOf(text), device: device}
+		a := address{ip: parseIP(text), device: device}
 		for i, word := range line.words[:len(line.words)-1] {
 			if word == "dev" {
 				a.device = line.words[i+1]
@@ -306,62 +309,63 @@ func (k *kaFile) addresses(instance, s statement, device string, mac bool) {
 			a.mac = "auto"
 		}
 		if !a.ip.IsValid() {
-			one.Became, one.Why = NoEqual, "it is no address"
-			k.add(one)
+			one.Outcome, one.Why = NoEquivalent, "not a valid IP address"
+			k.recordSetting(one)
 			continue
 		}
-		k.address(a)
-		one.taken("addresses", a.ip.String())
-		one.Why = "stop keepalived before Baton is active, or keep it: `baton config keepalived`. An address for readers belongs into readers.addresses"
-		k.add(one)
+		k.addAddress(a)
+		one.markImported("addresses", a.ip.String())
+		one.Why = "stop keepalived before Baton becomes active, or keep it with `baton config keepalived`. Put addresses for readers in readers.addresses"
+		k.recordSetting(one)
 	}
 }
 
-// inInstance reads what else stands in a vrrp_instance or vrrp_sync_group.
-func (k *kaFile) inInstance(block, s statement, kind string, self *node) {
-	one := s.setting(strings.Join(block.words, " "))
+// importInstanceSetting imports any other statement of a vrrp_instance or vrrp_sync_group block.
+func (k *keepalivedImporter) importInstanceSetting(block, s keepalivedStatement, kind string, self *node) {
+	one := s.toSetting(strings.Join(block.words, " "))
 	switch name := s.words[0]; {
 	case name == "unicast_peer":
 		for _, peer := range s.body {
-			if addressOf(peer.words[0]).IsValid() {
-				k.member(peer.words[0])
+			if parseIP(peer.words[0]).IsValid() {
+				k.nodeForIP(peer.words[0])
 			}
 		}
-		one.taken("nodes", "")
+		one.markImported("nodes", "")
 	case name == "unicast_src_ip", name == "mcast_src_ip":
-		one.taken("nodes", "")
+		one.markImported("nodes", "")
 	case name == "priority" && self != nil:
 		self.prefer, _ = strconv.Atoi(one.Value)
-		one.taken("nodes[].prefer", one.Value)
-		one.Why = "it decides among equally good nodes; Baton does not move the role back by itself"
+		one.markImported("nodes[].prefer", one.Value)
+		one.Why = "it decides among equally good candidates; Baton does not fail back automatically"
 	case name == "use_vmac":
-		one.taken("addresses[].mac", "auto")
+		one.markImported("addresses[].mac", "auto")
 	case strings.HasPrefix(name, "notify"):
-		k.notify(block, s, kind, one)
+		k.importNotifyScript(block, s, kind, one)
 		return
 	default:
-		k.apply(kaInstanceRules(), Setting{File: s.file, Line: s.line, Name: name, Value: one.Value})
+		k.applyRules(keepalivedInstanceRules(), Setting{File: s.file, Line: s.line, Name: name, Value: one.Value})
 		k.settings[len(k.settings)-1].Name = one.Name
 		return
 	}
-	k.add(one)
+	k.recordSetting(one)
 }
 
-// notify takes over a script. Behind it may stand the user that runs it.
-func (k *kaFile) notify(block, s statement, kind string, one Setting) {
-	h := hook{name: dashed(strings.ReplaceAll(s.words[0], "_", "-")), from: s.words[0], when: "before: [steady]", on: "every",
-		limit: time.Minute}
+// importNotifyScript imports a notify script as a hook. The script name may be followed by the user
+// that runs it.
+func (k *keepalivedImporter) importNotifyScript(block, s keepalivedStatement, kind string, one Setting) {
+	h := hook{name: kebabCase(strings.ReplaceAll(s.words[0], "_", "-")), sourceSetting: s.words[0], when: "before: [steady]", on: "every",
+		timeout: time.Minute}
 	instance := strings.Join(block.words[1:], " ")
 	switch s.words[0] {
 	case "notify", "notify_master", "notify_backup":
 	default:
-		one.Became, one.Why = NoEqual, "Baton has no such state; notify.targets are told when something is out of order"
-		k.add(one)
+		one.Outcome, one.Why = NoEquivalent, "Baton has no such state; notify.targets are notified about problems"
+		k.recordSetting(one)
 		return
 	}
 	if len(s.words) < 2 {
-		one.Became, one.Why = ByItself, "it names no script"
-		k.add(one)
+		one.Outcome, one.Why = BuiltIn, "no script is configured"
+		k.recordSetting(one)
 		return
 	}
 
@@ -375,37 +379,37 @@ func (k *kaFile) notify(block, s statement, kind string, one Setting) {
 		}
 	}
 	if len(k.hooks) > 0 && slices.ContainsFunc(k.hooks, func(other hook) bool { return other.name == h.name }) {
-		h.name += "-" + nameOf(instance)
+		h.name += "-" + deriveName(instance)
 	}
-	if !slices.ContainsFunc(k.hooks, func(other hook) bool { return other.name == h.name }) { // another host's file has it, too
-		k.script(h, "keepalived", s.words[0], append(words, s.words[1])...)
+	if !slices.ContainsFunc(k.hooks, func(other hook) bool { return other.name == h.name }) { // another host's file may contain the same script
+		k.addScriptHook(h, "keepalived", s.words[0], append(words, s.words[1])...)
 	}
-	one.taken("hooks", h.name)
-	one.Why = "it runs as root, on the hosts that get or lose the role"
-	k.add(one)
+	one.markImported("hooks", h.name)
+	one.Why = "it runs as root, on the hosts that gain or lose the primary role"
+	k.recordSetting(one)
 }
 
-func kaInstanceRules() []rule {
+func keepalivedInstanceRules() []rule {
 	return []rule{
-		{names: "interface dont_track_primary", fate: ByItself, why: "it stands at the addresses"},
-		{names: "state nopreempt preempt* priority", fate: ByItself, why: "Baton leaves the role where it is; prefer: at a node decides among equals"},
+		{names: "interface dont_track_primary", outcome: BuiltIn, why: "the interface is configured for each address"},
+		{names: "state nopreempt preempt* priority", outcome: BuiltIn, why: "Baton does not fail back automatically; prefer: on a node decides among equal candidates"},
 		{names: "virtual_router_id advert_int authentication *garp* version *checksum* mcast* unicast* vmac* native_ipv6 accept no_accept debug strict_mode lower_prio* higher_prio* kernel_rx* skip_check*",
-			fate: ByItself, why: "it is about VRRP, which Baton does without"},
-		{names: "track_interface", fate: NoEqual,
-			why: "if clients come by a network of their own, write it at detection.track"},
-		{names: "track_*", fate: ByItself, why: "Baton itself looks whether the server works; a statement of your own: server.business"},
-		{names: "virtual_routes virtual_rules", fate: NoEqual, why: "a hook can set them"},
-		{names: "smtp_alert", fate: ByItself, why: "notify.targets are told of every switch"},
-		{names: "group global_tracking", fate: ByItself, why: "all addresses move together"},
+			outcome: BuiltIn, why: "it configures VRRP, which Baton does not use"},
+		{names: "track_interface", outcome: NoEquivalent,
+			why: "if clients use a separate network, configure it in detection.track"},
+		{names: "track_*", outcome: BuiltIn, why: "Baton runs its own health checks; for a custom statement, use server.business"},
+		{names: "virtual_routes virtual_rules", outcome: NoEquivalent, why: "a hook can set them"},
+		{names: "smtp_alert", outcome: BuiltIn, why: "notify.targets are notified about every failover and switchover"},
+		{names: "group global_tracking", outcome: BuiltIn, why: "all addresses move together"},
 	}
 }
 
-func kaRules() []rule {
+func keepalivedTopLevelRules() []rule {
 	return []rule{
-		{names: "vrrp_script vrrp_track_process vrrp_track_file track_file", fate: ByItself,
-			why: "Baton itself looks whether the server works; a statement of your own: server.business"},
-		{names: "virtual_server* ", fate: NoEqual, why: "keepalived can go on balancing, without the addresses"},
-		{names: "static_* bfd_instance garp_group linkbeat_interfaces net_namespace* instance", fate: NoEqual,
-			why: "it is not about the role: leave it to keepalived or to the host's network"},
+		{names: "vrrp_script vrrp_track_process vrrp_track_file track_file", outcome: BuiltIn,
+			why: "Baton runs its own health checks; for a custom statement, use server.business"},
+		{names: "virtual_server* ", outcome: NoEquivalent, why: "keepalived can continue to balance the load, without managing the addresses"},
+		{names: "static_* bfd_instance garp_group linkbeat_interfaces net_namespace* instance", outcome: NoEquivalent,
+			why: "it is unrelated to failover: leave it to keepalived or to the host's network configuration"},
 	}
 }

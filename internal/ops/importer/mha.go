@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-var mhaSection = regexp.MustCompile(`(?im)^\s*\[\s*server(\s+default|[^\s\]]+)\s*\]`)
+var mhaSectionPattern = regexp.MustCompile(`(?im)^\s*\[\s*server(\s+default|[^\s\]]+)\s*\]`)
 
-func isMHA(text string) bool { return mhaSection.MatchString(text) }
+func isMHA(text string) bool { return mhaSectionPattern.MatchString(text) }
 
-// section is one of an INI file.
-type section struct {
+// iniSection is a section of an INI file.
+type iniSection struct {
 	name     string
 	settings []Setting
 }
 
-// sections reads an INI file. Comments are lines that begin with # or ;, and what follows
-// a ; between spaces.
-func sections(f file) ([]section, error) {
-	var all []section
+// parseINI parses an INI file. A comment is a line that starts with # or ;, or the text after a ;
+// that is surrounded by spaces.
+func parseINI(f inputFile) ([]iniSection, error) {
+	var all []iniSection
 	for i, line := range strings.Split(f.text, "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || strings.ContainsAny(line[:1], "#;") {
@@ -32,23 +32,23 @@ func sections(f file) ([]section, error) {
 			if !closed {
 				return nil, fmt.Errorf("%s:%d: the bracket is not closed", f.path, i+1)
 			}
-			all = append(all, section{name: strings.ToLower(strings.Join(strings.Fields(name), " "))})
+			all = append(all, iniSection{name: strings.ToLower(strings.Join(strings.Fields(name), " "))})
 			continue
 		}
 		name, value, ok := strings.Cut(line, "=")
 		if !ok || len(all) == 0 {
-			return nil, fmt.Errorf("%s:%d: write NAME=VALUE, below [server default] or [server1]", f.path, i+1)
+			return nil, fmt.Errorf("%s:%d: expected NAME=VALUE below a section such as [server default] or [server1]", f.path, i+1)
 		}
 		value, _, _ = strings.Cut(value, " ; ")
 		last := &all[len(all)-1]
 		last.settings = append(last.settings, Setting{File: f.path, Line: i + 1,
-			Name: strings.ToLower(strings.TrimSpace(name)), Value: unquoted(value)})
+			Name: strings.ToLower(strings.TrimSpace(name)), Value: unquote(value)})
 	}
 	return all, nil
 }
 
-// unquoted takes the quotes off that some put around a value.
-func unquoted(text string) string {
+// unquote removes matching quotes around a value.
+func unquote(text string) string {
 	text = strings.TrimSpace(text)
 	if len(text) > 1 && strings.ContainsAny(text[:1], `'"`) && text[0] == text[len(text)-1] {
 		return text[1 : len(text)-1]
@@ -56,11 +56,11 @@ func unquoted(text string) string {
 	return text
 }
 
-func readMHA(d *draft, files []file) error {
-	// What stands in masterha_default.cnf counts where the application's own file is silent.
-	var defaults, own []section
+func readMHA(d *draft, files []inputFile) error {
+	// The settings in masterha_default.cnf apply unless the application's file overrides them.
+	var defaults, own []iniSection
 	for _, f := range files {
-		found, err := sections(f)
+		found, err := parseINI(f)
 		if err != nil {
 			return err
 		}
@@ -74,7 +74,7 @@ func readMHA(d *draft, files []file) error {
 		}
 		own = append(own, found...)
 		if d.cluster == "" {
-			d.cluster = nameOf(base(f.path))
+			d.cluster = deriveName(baseName(f.path))
 		}
 	}
 
@@ -86,8 +86,8 @@ func readMHA(d *draft, files []file) error {
 		}
 		for _, one := range s.settings {
 			if old, twice := all[one.Name]; twice {
-				old.Became, old.Why = ByItself, fmt.Sprintf("%s:%d says it anew", filepath.Base(one.File), one.Line)
-				d.add(old)
+				old.Outcome, old.Why = BuiltIn, fmt.Sprintf("overridden by %s:%d", filepath.Base(one.File), one.Line)
+				d.recordSetting(old)
 			} else {
 				order = append(order, one.Name)
 			}
@@ -97,23 +97,23 @@ func readMHA(d *draft, files []file) error {
 	common := func(name string) string { return all[name].Value }
 	for _, name := range order {
 		if s := all[name]; strings.HasSuffix(name, "_script") {
-			d.mhaScript(s, common)
+			d.importMHAScript(s, common)
 		} else {
-			d.apply(mhaRules(), s)
+			d.applyRules(mhaRules(), s)
 		}
 	}
-	d.replication(common("repl_user"), common("repl_password"))
+	d.setReplicationAccount(common("repl_user"), common("repl_password"))
 
 	for _, s := range own {
 		if s.name != "server default" {
-			d.mhaServer(s)
+			d.importMHAServer(s)
 		}
 	}
 	return nil
 }
 
-// mhaServer reads [server1] and the like.
-func (d *draft) mhaServer(s section) {
+// importMHAServer imports a server section such as [server1].
+func (d *draft) importMHAServer(s iniSection) {
 	get := func(name string) string {
 		for _, one := range s.settings {
 			if one.Name == name {
@@ -124,101 +124,101 @@ func (d *draft) mhaServer(s section) {
 	}
 	if !strings.HasPrefix(s.name, "server") {
 		for _, one := range s.settings {
-			one.Name, one.Became = s.name+"."+one.Name, NoEqual
-			one.Why = "Baton uses no binlog servers: durability says how many replicas have a commit"
-			d.add(one)
+			one.Name, one.Outcome = s.name+"."+one.Name, NoEquivalent
+			one.Why = "Baton uses no binlog servers: durability sets how many replicas must receive a commit"
+			d.recordSetting(one)
 		}
 		return
 	}
 
 	host := get("hostname")
-	n := d.server(host + portOf(get("port")))
+	n := d.nodeForServer(host + portSuffix(get("port")))
 	if ip := get("ip"); ip != "" {
-		n.ip = addressOf(ip)
+		n.ip = parseIP(ip)
 	}
 	for _, one := range s.settings {
 		name := one.Name
 		one.Name = s.name + "." + name
 		switch name {
 		case "hostname", "ip", "port":
-			one.taken("nodes", "")
+			one.markImported("nodes", "")
 		case "candidate_master":
-			if yes(one.Value) {
+			if isTruthy(one.Value) {
 				n.prefer = 10
 			}
-			one.taken("nodes[].prefer", "")
+			one.markImported("nodes[].prefer", "")
 		case "no_master":
-			n.never = yes(one.Value)
-			one.taken("nodes[].never", "")
+			n.never = isTruthy(one.Value)
+			one.markImported("nodes[].never", "")
 		default:
-			d.apply(append(mhaServerRules(), mhaRules()...), Setting{File: one.File, Line: one.Line, Name: name, Value: one.Value})
+			d.applyRules(append(mhaServerRules(), mhaRules()...), Setting{File: one.File, Line: one.Line, Name: name, Value: one.Value})
 			last := &d.settings[len(d.settings)-1]
 			last.Name = one.Name
 			continue
 		}
-		d.add(one)
+		d.recordSetting(one)
 	}
 }
 
 func mhaServerRules() []rule {
 	return []rule{
-		{names: "*_script repl_* user password", fate: NoEqual, why: "Baton has one for all nodes, that of [server default]"},
+		{names: "*_script repl_* user password", outcome: NoEquivalent, why: "Baton uses one value for all nodes, taken from [server default]"},
 	}
 }
 
 func mhaRules() []rule {
 	return []rule{
-		{names: "repl_user", take: func(_ *draft, s *Setting) { s.taken("server.replication.user", s.Value) }},
-		{names: "repl_password", take: func(_ *draft, s *Setting) { s.taken("server.replication.password_file", "repl.password") }},
-		{names: "port", take: portOfAll},
-		{names: "user password", fate: ByItself,
-			why: "`baton setup` makes accounts with fewer privileges; only scripts that log in to servers get this one"},
-		{names: "ssh_user ssh_*", fate: ByItself, why: "Baton needs no ssh; scripts get the user"},
-		{names: "ping_interval ping_type", fate: ByItself, why: "profile: sets how often and how patiently the nodes look at each other"},
-		{names: "master_binlog_dir master_pid_file remote_workdir handle_raw_binlog disable_log_bin", fate: ByItself,
-			why: "the agent beside the server knows its logs, and hands over what nobody received: durability.back_fill"},
-		{names: "manager_workdir manager_log log_level", fate: ByItself,
+		{names: "repl_user", action: func(_ *draft, s *Setting) { s.markImported("server.replication.user", s.Value) }},
+		{names: "repl_password", action: func(_ *draft, s *Setting) { s.markImported("server.replication.password_file", "repl.password") }},
+		{names: "port", action: importDefaultPort},
+		{names: "user password", outcome: BuiltIn,
+			why: "`baton setup` creates accounts with fewer privileges; this one is passed only to scripts that log in to servers"},
+		{names: "ssh_user ssh_*", outcome: BuiltIn, why: "Baton does not need ssh; the user is passed to scripts"},
+		{names: "ping_interval ping_type", outcome: BuiltIn, why: "profile: sets the intervals and timeouts of the health checks"},
+		{names: "master_binlog_dir master_pid_file remote_workdir handle_raw_binlog disable_log_bin", outcome: BuiltIn,
+			why: "the agent on each host finds the binlogs and supplies the transactions that no replica received: durability.back_fill"},
+		{names: "manager_workdir manager_log log_level", outcome: BuiltIn,
 			why: "there is no manager: every node can decide. The log goes to the journal"},
-		{names: "check_repl_delay latest_priority", fate: ByItself,
-			why: "a replica with all acknowledged transactions is promoted; among equals prefer: decides"},
-		{names: "check_repl_filter", fate: ByItself, why: "`baton config check` looks for filters"},
-		{names: "ignore_fail skip_init_ssh_check skip_reset_slave node_label", fate: ByItself, why: "no failover waits for a replica that is down"},
-		{names: "multi_tier_slave", fate: NoEqual, why: "with Baton all replicas follow the primary"},
+		{names: "check_repl_delay latest_priority", outcome: BuiltIn,
+			why: "a replica with all acknowledged transactions is promoted; prefer: decides among equal candidates"},
+		{names: "check_repl_filter", outcome: BuiltIn, why: "`baton config check` checks for replication filters"},
+		{names: "ignore_fail skip_init_ssh_check skip_reset_slave node_label", outcome: BuiltIn, why: "a failover does not wait for a replica that is down"},
+		{names: "multi_tier_slave", outcome: NoEquivalent, why: "with Baton all replicas replicate directly from the primary"},
 	}
 }
 
-func (d *draft) mhaScript(s Setting, common func(string) string) {
-	h := hook{name: strings.ReplaceAll(strings.TrimSuffix(s.Name, "_script"), "_", "-"), from: s.Name, on: "new", limit: time.Minute}
+func (d *draft) importMHAScript(s Setting, common func(string) string) {
+	h := hook{name: strings.ReplaceAll(strings.TrimSuffix(s.Name, "_script"), "_", "-"), sourceSetting: s.Name, on: "new", timeout: time.Minute}
 	var words []string
 	switch s.Name {
 	case "master_ip_failover_script", "master_ip_online_change_script":
 		h.when = "before: [promoting, steady]"
-		s.Why = "it runs on the new primary's host. If it moves an address, better have Baton do that: --address ADDRESS@INTERFACE"
+		s.Why = "it runs on the new primary's host. If it moves a VIP, let Baton do that instead: --address ADDRESS@INTERFACE"
 		if common("password") != "" {
 			words = []string{"--user", common("user"), "--password-file", "/etc/baton/mha.password"}
 			if common("user") == "" {
 				words[1] = "root"
 			}
-			d.secret("mha.password", common("password"))
+			d.addSecret("mha.password", common("password"))
 		}
 	case "report_script":
 		h.when = "before: [steady]"
-		s.Why = "it runs on the new primary's host; notify.targets can tell people, too"
+		s.Why = "it runs on the new primary's host; notify.targets can also notify operators"
 	case "shutdown_script":
 		h.when = "before: [promoting]"
-		h.off = "Baton keeps clients from the old primary without it, and its host has a vote that is lost when it is off"
-		s.Why = "it is written as a comment: " + h.off
+		h.disabledReason = "Baton fences the old primary without it, and powering off that host would lose its vote"
+		s.Why = "it is written as a comment: " + h.disabledReason
 	default:
-		s.Became, s.Why = NoEqual, "several nodes must agree before a failover"
+		s.Outcome, s.Why = NoEquivalent, "several nodes must agree before a failover"
 		if s.Name == "init_conf_load_script" {
-			s.Why = "run it, and write what it prints into the file before the import"
+			s.Why = "run it, and put its output into the file before the import"
 		}
-		d.add(s)
+		d.recordSetting(s)
 		return
 	}
 	if s.Value == "" {
-		s.Became, s.Why = ByItself, "it names no script"
-		d.add(s)
+		s.Outcome, s.Why = BuiltIn, "no script is configured"
+		d.recordSetting(s)
 		return
 	}
 	if user := common("ssh_user"); user != "" && s.Name != "report_script" {
@@ -227,7 +227,7 @@ func (d *draft) mhaScript(s Setting, common func(string) string) {
 	if port := common("ssh_port"); port != "" && s.Name != "report_script" {
 		words = append(words, "--ssh-port", port)
 	}
-	d.script(h, "mha", s.Name, append(words, s.Value)...)
-	s.taken("hooks", h.name)
-	d.add(s)
+	d.addScriptHook(h, "mha", s.Name, append(words, s.Value)...)
+	s.markImported("hooks", h.name)
+	d.recordSetting(s)
 }

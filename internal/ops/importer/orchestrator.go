@@ -17,14 +17,14 @@ import (
 )
 
 func isOrchestrator(text string) bool {
-	text = strings.TrimSpace(withoutComments(text))
+	text = strings.TrimSpace(stripJSONComments(text))
 	return strings.HasPrefix(text, "{") && regexp.MustCompile(
 		`(?i)"(MySQL(Topology|Orchestrator)\w+|Recover\w+|\w+Processes|InstancePollSeconds|Raft\w+)"\s*:`).MatchString(text)
 }
 
-// withoutComments makes plain JSON of what people write: comments, and a comma after the last
-// entry, become spaces.
-func withoutComments(text string) string {
+// stripJSONComments converts hand-written JSON to strict JSON by replacing comments and trailing
+// commas with spaces.
+func stripJSONComments(text string) string {
 	out := []byte(text)
 	blank := func(from, to int) {
 		for i := from; i < to; i++ {
@@ -40,7 +40,7 @@ func withoutComments(text string) string {
 		return len(text)
 	}
 
-	comma := -1 // the last one, as long as nothing but spaces follows it
+	comma := -1 // index of the last comma, while only white space follows it
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '"':
@@ -72,10 +72,10 @@ func withoutComments(text string) string {
 	return string(out)
 }
 
-func readOrchestrator(d *draft, files []file) error {
+func readOrchestrator(d *draft, files []inputFile) error {
 	var all []Setting
-	for _, f := range files { // a later file counts, as for orchestrator
-		settings, err := jsonSettings(f)
+	for _, f := range files { // a later file overrides an earlier one, as in orchestrator
+		settings, err := parseJSONSettings(f)
 		if err != nil {
 			return err
 		}
@@ -93,60 +93,60 @@ func readOrchestrator(d *draft, files []file) error {
 		again := func(other Setting) bool { return other.Name == s.Name }
 		if later := slices.IndexFunc(all[i+1:], again); later >= 0 {
 			other := all[i+1+later]
-			s.Became, s.Why = ByItself, fmt.Sprintf("%s:%d says it anew", filepath.Base(other.File), other.Line)
-			d.add(s)
+			s.Outcome, s.Why = BuiltIn, fmt.Sprintf("overridden by %s:%d", filepath.Base(other.File), other.Line)
+			d.recordSetting(s)
 		} else if strings.HasSuffix(s.Name, "Processes") {
-			d.processes(s, cmp.Or(get("ProcessesShellCommand"), "bash"))
+			d.importProcesses(s, cmp.Or(get("ProcessesShellCommand"), "bash"))
 		} else {
-			d.apply(orchestratorRules(get), s)
+			d.applyRules(orchestratorRules(get), s)
 		}
 	}
 	return nil
 }
 
-// jsonSettings are the keys of the one object in a file, in their order.
-func jsonSettings(f file) ([]Setting, error) {
-	text := withoutComments(f.text)
+// parseJSONSettings returns the keys of the file's top-level object, in file order.
+func parseJSONSettings(f inputFile) ([]Setting, error) {
+	text := stripJSONComments(f.text)
 	dec := json.NewDecoder(strings.NewReader(text))
 	line := func() int { return 1 + strings.Count(text[:min(int(dec.InputOffset()), len(text))], "\n") }
-	wrong := func(err error) error {
+	wrap := func(err error) error {
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			err = errors.New("it ends too early; a bracket or quote is not closed")
+			err = errors.New("the file ends too early; a bracket or quote is not closed")
 		}
 		at := line()
 		if bad := (*json.SyntaxError)(nil); errors.As(err, &bad) {
 			at = 1 + strings.Count(text[:min(int(bad.Offset), len(text))], "\n")
 		}
-		return fmt.Errorf("%s:%d: this is no JSON: %w", f.path, at, err)
+		return fmt.Errorf("%s:%d: invalid JSON: %w", f.path, at, err)
 	}
 	if t, err := dec.Token(); err != nil {
-		return nil, wrong(err)
+		return nil, wrap(err)
 	} else if t != json.Delim('{') {
-		return nil, wrong(errors.New("it does not begin with {"))
+		return nil, wrap(errors.New("the file does not begin with {"))
 	}
 
 	var all []Setting
 	for dec.More() {
 		name, err := dec.Token()
 		if err != nil {
-			return nil, wrong(err)
+			return nil, wrap(err)
 		}
 		s := Setting{File: f.path, Line: line(), Name: fmt.Sprint(name)}
 		var v any
 		if err := dec.Decode(&v); err != nil {
-			return nil, wrong(err)
+			return nil, wrap(err)
 		}
-		s.Value, s.list = written(v)
+		s.Value, s.list = formatValue(v)
 		all = append(all, s)
 	}
 	if _, err := dec.Token(); err != nil {
-		return nil, wrong(err)
+		return nil, wrap(err)
 	}
 	return all, nil
 }
 
-// written is a value as text, and its parts if it has several.
-func written(v any) (string, []string) {
+// formatValue returns a value as text. For a list, it also returns the elements.
+func formatValue(v any) (string, []string) {
 	switch v := v.(type) {
 	case nil:
 		return "", nil
@@ -155,12 +155,12 @@ func written(v any) (string, []string) {
 	case []any:
 		var all []string
 		for _, one := range v {
-			text, _ := written(one)
+			text, _ := formatValue(one)
 			all = append(all, text)
 		}
 		return strings.Join(all, "; "), all
 	case map[string]any:
-		b, _ := json.Marshal(v) // it was read from JSON, or from what is much the same
+		b, _ := json.Marshal(v) // cannot fail, because the value was parsed from JSON or TOML
 		return string(b), nil
 	case float64:
 		return strings.TrimSuffix(fmt.Sprintf("%f", v), ".000000"), nil
@@ -168,71 +168,73 @@ func written(v any) (string, []string) {
 	return fmt.Sprint(v), nil
 }
 
-// orchestratorLists are the lists of commands that have a moment in Baton.
-var orchestratorLists = map[string]hook{
-	"OnFailureDetectionProcesses": {when: "before: [promoting]", on: "new", limit: 10 * time.Minute},
-	"PreFailoverProcesses":        {when: "before: [promoting]", on: "new", limit: 10 * time.Minute},
-	"PostMasterFailoverProcesses": {when: "before: [steady]", on: "new", limit: 10 * time.Minute},
-	"PostFailoverProcesses":       {when: "before: [steady]", on: "new", limit: 10 * time.Minute},
-	"PreGracefulTakeoverProcesses": {when: "before: [handoff]", on: "old", limit: time.Minute,
+// orchestratorHooks maps orchestrator's command lists to the equivalent Baton hooks.
+var orchestratorHooks = map[string]hook{
+	"OnFailureDetectionProcesses": {when: "before: [promoting]", on: "new", timeout: 10 * time.Minute},
+	"PreFailoverProcesses":        {when: "before: [promoting]", on: "new", timeout: 10 * time.Minute},
+	"PostMasterFailoverProcesses": {when: "before: [steady]", on: "new", timeout: 10 * time.Minute},
+	"PostFailoverProcesses":       {when: "before: [steady]", on: "new", timeout: 10 * time.Minute},
+	"PreGracefulTakeoverProcesses": {when: "before: [handoff]", on: "old", timeout: time.Minute,
 		veto: true},
-	"PostGracefulTakeoverProcesses": {when: "before: [steady]", on: "new", limit: 10 * time.Minute},
+	"PostGracefulTakeoverProcesses": {when: "before: [steady]", on: "new", timeout: 10 * time.Minute},
 }
 
-func (d *draft) processes(s Setting, shell string) {
-	h, ok := orchestratorLists[s.Name]
+func (d *draft) importProcesses(s Setting, shell string) {
+	h, ok := orchestratorHooks[s.Name]
 	switch {
 	case len(s.list) == 0:
-		s.Became, s.Why = ByItself, "it names no command"
+		s.Outcome, s.Why = BuiltIn, "no command is configured"
 	case !ok:
-		s.Became, s.Why = NoEqual, "Baton has no such event; notify.targets are told when something is out of order"
+		s.Outcome, s.Why = NoEquivalent, "Baton has no such event; notify.targets are notified about problems"
 	default:
-		h.name, h.from = dashed(strings.TrimSuffix(s.Name, "Processes")), s.Name
+		h.name, h.sourceSetting = kebabCase(strings.TrimSuffix(s.Name, "Processes")), s.Name
 		var words []string
 		if shell != "bash" {
 			words = []string{"--shell", shell}
 		}
-		d.script(h, "orchestrator", s.Name, append(words, s.list...)...)
-		s.taken("hooks", h.name)
-		s.Why = "it runs on the new primary's host, where the programs must be"
+		d.addScriptHook(h, "orchestrator", s.Name, append(words, s.list...)...)
+		s.markImported("hooks", h.name)
+		s.Why = "it runs on the new primary's host, where the programs must be installed"
 		switch {
 		case h.veto:
-			s.Why = "it runs on the old primary's host, where the programs must be; if it fails, there is no switch"
+			s.Why = "it runs on the old primary's host, where the programs must be installed; if it fails, the switchover is canceled"
 		case s.Name == "PreFailoverProcesses":
-			s.Why += "; no failover waits for it, and it cannot refuse one"
+			s.Why += "; a failover does not wait for it, and it cannot veto one"
 		}
 	}
-	d.add(s)
+	d.recordSetting(s)
 }
 
-var capital = regexp.MustCompile(`([a-z])([A-Z])`)
+var camelBoundaryPattern = regexp.MustCompile(`([a-z])([A-Z])`)
 
-// dashed makes pre-failover of PreFailover.
-func dashed(name string) string { return strings.ToLower(capital.ReplaceAllString(name, "$1-$2")) }
+// kebabCase converts a name such as PreFailover to pre-failover.
+func kebabCase(name string) string {
+	return strings.ToLower(camelBoundaryPattern.ReplaceAllString(name, "$1-$2"))
+}
 
-// promotionIgnored keeps hosts from being promoted.
-func promotionIgnored(d *draft, s *Setting) {
+// importPromotionFilters imports the patterns for hosts that must never be promoted.
+func importPromotionFilters(d *draft, s *Setting) {
 	for _, text := range s.list {
 		p, err := regexp.Compile(text)
 		if err != nil {
-			s.Became, s.Why = NoEqual, fmt.Sprintf("%q is no regular expression: write never: true at the nodes that are meant", text)
+			s.Outcome, s.Why = NoEquivalent, fmt.Sprintf("%q is not a valid regular expression: set never: true on the intended nodes", text)
 			return
 		}
-		d.never = append(d.never, p)
+		d.neverPromotePatterns = append(d.neverPromotePatterns, p)
 	}
-	s.taken("nodes[].never", "")
+	s.markImported("nodes[].never", "")
 }
 
-func automaticFailover(_ *draft, s *Setting) {
+func explainAutomaticFailover(_ *draft, s *Setting) {
 	if len(s.list) == 0 {
-		s.Why = "it is empty, so that only people began failovers. Baton does by itself; `baton pause` stops that"
+		s.Why = "it is empty, so only operators started failovers. Baton fails over automatically; `baton pause` disables that"
 	}
 }
 
-// consulKey has Baton write what orchestrator wrote into Consul, below a prefix.
-func consulKey(d *draft, s *Setting, prefix string) {
+// importConsulKey adds an endpoint that writes the Consul key that orchestrator wrote below prefix.
+func importConsulKey(d *draft, s *Setting, prefix string) {
 	if s.Value == "" {
-		s.Became, s.Why = ByItself, "there is none"
+		s.Outcome, s.Why = BuiltIn, "it is not set"
 		return
 	}
 	server := s.Value
@@ -240,95 +242,95 @@ func consulKey(d *draft, s *Setting, prefix string) {
 		server = "http://" + server
 	}
 	if u, err := url.Parse(server); err != nil || u.Host == "" {
-		s.Became, s.Why = NoEqual, "it is no address of a Consul"
+		s.Outcome, s.Why = NoEquivalent, "not a valid Consul address"
 		return
 	}
 	prefix = cmp.Or(strings.Trim(prefix, "/"), "mysql/master")
-	name := cmp.Or(d.clusterName(), place)
+	name := cmp.Or(d.clusterName(), placeholder)
 	d.lists["endpoints"] = append(d.lists["endpoints"], fmt.Sprintf(
 		"{name: consul, webhook: {url: %s, method: PUT, body: '{{.Primary.HostPort}}', expect: 'true'}}",
 		generate.Quote(strings.TrimSuffix(server, "/")+"/v1/kv/"+prefix+"/"+name)))
-	s.taken("endpoints", "consul")
+	s.markImported("endpoints", "consul")
 	s.Why = "the key " + prefix + "/" + name + " gets the primary's address and port; hostname, port, ipv4 and ipv6 below it are not written"
 }
 
-func sitePattern(d *draft, s *Setting) {
+func importSitePattern(d *draft, s *Setting) {
 	p, err := regexp.Compile(s.Value)
 	if s.Value == "" || err != nil || p.NumSubexp() != 1 {
-		s.Became, s.Why = NoEqual, "write site: at every node"
+		s.Outcome, s.Why = NoEquivalent, "set site: on every node"
 		return
 	}
-	d.sites = p
-	s.taken("nodes[].site", "")
+	d.sitePattern = p
+	s.markImported("nodes[].site", "")
 }
 
-func seeds(d *draft, s *Setting) {
+func importSeeds(d *draft, s *Setting) {
 	for _, server := range s.list {
-		d.server(server)
+		d.nodeForServer(server)
 	}
-	s.taken("nodes", "")
+	s.markImported("nodes", "")
 }
 
-func portOfAll(d *draft, s *Setting) {
+func importDefaultPort(d *draft, s *Setting) {
 	if s.Value != "" && s.Value != "3306" {
 		d.keys["server.port"] = s.Value
 	}
-	s.taken("server.port", s.Value)
+	s.markImported("server.port", s.Value)
 }
 
-func coolDown(unit time.Duration) func(*draft, *Setting) {
-	return func(d *draft, s *Setting) { d.duration(s, "automation.cool_down", unit) }
+func importCoolDown(unit time.Duration) func(*draft, *Setting) {
+	return func(d *draft, s *Setting) { d.importDuration(s, "automation.cool_down", unit) }
 }
 
 func orchestratorRules(get func(string) string) []rule {
 	return []rule{
-		{names: "DiscoverySeeds", take: seeds},
-		{names: "DefaultInstancePort", take: portOfAll},
-		{names: "RecoveryPeriodBlockSeconds", take: coolDown(time.Second)},
-		{names: "RecoveryPeriodBlockMinutes", take: coolDown(time.Minute)},
-		{names: "PromotionIgnoreHostnameFilters", take: promotionIgnored},
-		{names: "DataCenterPattern", take: sitePattern},
-		{names: "ConsulAddress", take: func(d *draft, s *Setting) { consulKey(d, s, get("KVClusterMasterPrefix")) }},
-		{names: "KVClusterMasterPrefix", fate: ByItself, why: "it is part of the key for ConsulAddress"},
-		{names: "RecoverMasterClusterFilters", fate: ByItself, why: "Baton replaces a dead primary by itself", take: automaticFailover},
-		{names: "ProcessesShellCommand", fate: ByItself, why: "the hooks name it where it is not bash"},
+		{names: "DiscoverySeeds", action: importSeeds},
+		{names: "DefaultInstancePort", action: importDefaultPort},
+		{names: "RecoveryPeriodBlockSeconds", action: importCoolDown(time.Second)},
+		{names: "RecoveryPeriodBlockMinutes", action: importCoolDown(time.Minute)},
+		{names: "PromotionIgnoreHostnameFilters", action: importPromotionFilters},
+		{names: "DataCenterPattern", action: importSitePattern},
+		{names: "ConsulAddress", action: func(d *draft, s *Setting) { importConsulKey(d, s, get("KVClusterMasterPrefix")) }},
+		{names: "KVClusterMasterPrefix", outcome: BuiltIn, why: "it is part of the key for ConsulAddress"},
+		{names: "RecoverMasterClusterFilters", outcome: BuiltIn, why: "Baton fails over automatically", action: explainAutomaticFailover},
+		{names: "ProcessesShellCommand", outcome: BuiltIn, why: "the hooks specify the shell if it is not bash"},
 
-		{names: "MySQLTopologyUser MySQLTopologyPassword MySQLTopologyCredentialsConfigFile", fate: ByItself,
-			why: "`baton setup` makes accounts with fewer privileges; drop this one after the move"},
-		{names: "MySQLTopology*SSL* MySQLTopologyUse*TLS TLSCacheTTLFactor", fate: ByItself,
-			why: "the agent asks its own server over the unix socket; for replication see server.replication.tls"},
-		{names: "MySQLOrchestrator* BackendDB SQLite* Skip*DatabaseUpdate PanicIfDifferentDatabaseDeploy", fate: ByItself,
+		{names: "MySQLTopologyUser MySQLTopologyPassword MySQLTopologyCredentialsConfigFile", outcome: BuiltIn,
+			why: "`baton setup` creates accounts with fewer privileges; drop this one after the migration"},
+		{names: "MySQLTopology*SSL* MySQLTopologyUse*TLS TLSCacheTTLFactor", outcome: BuiltIn,
+			why: "the agent connects to its own server over the Unix socket; for replication see server.replication.tls"},
+		{names: "MySQLOrchestrator* BackendDB SQLite* Skip*DatabaseUpdate PanicIfDifferentDatabaseDeploy", outcome: BuiltIn,
 			why: "there is no backend database: the agents share an embedded store"},
-		{names: "Raft* DefaultRaftPort ExpectFailureAnalysisConcensus", fate: ByItself,
-			why: "the agents agree among themselves, on the ports store.peer_port and peer.port"},
-		{names: "PseudoGTID* AutoPseudoGTID DetectPseudoGTIDQuery BinlogEventsChunkSize SkipBinlogEventsContaining", fate: NoEqual,
+		{names: "Raft* DefaultRaftPort ExpectFailureAnalysisConcensus", outcome: BuiltIn,
+			why: "the agents reach consensus themselves, on the ports store.peer_port and peer.port"},
+		{names: "PseudoGTID* AutoPseudoGTID DetectPseudoGTIDQuery BinlogEventsChunkSize SkipBinlogEventsContaining", outcome: NoEquivalent,
 			why: "Baton needs GTIDs (docs/install.md)"},
-		{names: "RecoverIntermediateMasterClusterFilters CoMasterRecoveryMustPromoteOtherCoMaster", fate: NoEqual,
-			why: "with Baton all replicas follow the primary: there are no intermediate and no two masters"},
-		{names: "PreventCross* DetectDataCenterQuery DetectRegionQuery RegionPattern", fate: NoEqual,
-			why: "write site: at every node: the primary's own site is preferred, and never: true forbids a promotion"},
-		{names: "DetectPromotionRuleQuery CandidateInstanceExpireMinutes", fate: NoEqual,
-			why: "write prefer: or never: at the nodes"},
-		{names: "DetectClusterAliasQuery DetectClusterDomainQuery DetectInstanceAliasQuery ClusterNameToAlias", fate: NoEqual,
-			why: "cluster: and nodes[].name are the names; scripts get no domain"},
-		{names: "*SemiSync*", fate: ByItself, why: "Baton sets semi-synchronous replication: durability"},
-		{names: "*SQLThreadNotUpToDate FailMasterPromotionOnLagMinutes", fate: ByItself,
-			why: "a new primary serves only once it has applied all that it received"},
-		{names: "ApplyMySQLPromotionAfterMasterFailover MasterFailover* Detach* PostponeSlave* PostponeReplica*", fate: ByItself,
-			why: "Baton sets the new primary and all replicas, and the old one when it comes back"},
-		{names: "RemoteSSH*", fate: ByItself, why: "the agent on the old primary's host hands over what nobody received: durability.back_fill"},
+		{names: "RecoverIntermediateMasterClusterFilters CoMasterRecoveryMustPromoteOtherCoMaster", outcome: NoEquivalent,
+			why: "with Baton all replicas replicate directly from the primary: there are no intermediate masters or co-masters"},
+		{names: "PreventCross* DetectDataCenterQuery DetectRegionQuery RegionPattern", outcome: NoEquivalent,
+			why: "set site: on every node: the primary's own site is preferred, and never: true forbids a promotion"},
+		{names: "DetectPromotionRuleQuery CandidateInstanceExpireMinutes", outcome: NoEquivalent,
+			why: "set prefer: or never: on the nodes"},
+		{names: "DetectClusterAliasQuery DetectClusterDomainQuery DetectInstanceAliasQuery ClusterNameToAlias", outcome: NoEquivalent,
+			why: "names come from cluster: and nodes[].name; no domain is passed to scripts"},
+		{names: "*SemiSync*", outcome: BuiltIn, why: "Baton configures semi-synchronous replication: see durability"},
+		{names: "*SQLThreadNotUpToDate FailMasterPromotionOnLagMinutes", outcome: BuiltIn,
+			why: "a new primary serves clients only after it has applied all received transactions"},
+		{names: "ApplyMySQLPromotionAfterMasterFailover MasterFailover* Detach* PostponeSlave* PostponeReplica*", outcome: BuiltIn,
+			why: "Baton configures the new primary, all replicas, and the old primary when it returns"},
+		{names: "RemoteSSH*", outcome: BuiltIn, why: "the agent on the old primary's host supplies the transactions that no replica received: durability.back_fill"},
 		{names: "RecoveryIgnoreHostnameFilters RecoveryPollSeconds FailureDetectionPeriodBlockMinutes InstancePollSeconds MySQL*Timeout* InstanceBulk*",
-			fate: ByItself, why: "profile: sets how often and how patiently the nodes look at each other"},
-		{names: "SlaveLagQuery ReplicationLagQuery ReasonableReplicationLagSeconds ReasonableMaintenance*", fate: ByItself,
-			why: "Baton measures how far replicas are behind; readers.max_lag judges it"},
+			outcome: BuiltIn, why: "profile: sets the intervals and timeouts of the health checks"},
+		{names: "SlaveLagQuery ReplicationLagQuery ReasonableReplicationLagSeconds ReasonableMaintenance*", outcome: BuiltIn,
+			why: "Baton measures the replication lag itself; readers.max_lag sets the limit"},
 		{names: "Listen* HTTP* Auth* OAuth* PowerAuth* AccessToken* UseSSL UseMutualTLS SSL* Status* URLPrefix ReadOnly WebMessage StaticPath RemoveTextFromHostnameDisplay MaxOutdatedKeysToShow ProblemIgnore*",
-			fate: NoEqual, why: "http.listen has the web page and the API, and `baton token` says who may use them (docs/web-ui-and-api.md)"},
-		{names: "Graphite*", fate: NoEqual, why: "Prometheus can ask every node: http.listen"},
-		{names: "*Agent* StaleSeed* Seed*", fate: NoEqual, why: "`baton rejoin --reclone` copies data to a server"},
-		{names: "Zk*", fate: NoEqual, why: "endpoints[].zookeeper writes JSON into a node of ZooKeeper"},
-		{names: "Consul* KV*", fate: NoEqual, why: "write it at endpoints[].webhook, or use endpoints[].consul"},
-		{names: "Audit* Debug EnableSyslog", fate: ByItself, why: "the log goes to the journal, and `baton history` tells of every switch"},
+			outcome: NoEquivalent, why: "http.listen serves the web UI and the API, and `baton token` controls access to them (docs/web-ui-and-api.md)"},
+		{names: "Graphite*", outcome: NoEquivalent, why: "Prometheus can scrape every node: http.listen"},
+		{names: "*Agent* StaleSeed* Seed*", outcome: NoEquivalent, why: "`baton rejoin --reclone` copies data to a server"},
+		{names: "Zk*", outcome: NoEquivalent, why: "endpoints[].zookeeper writes JSON to a ZooKeeper node"},
+		{names: "Consul* KV*", outcome: NoEquivalent, why: "configure it in endpoints[].webhook, or use endpoints[].consul"},
+		{names: "Audit* Debug EnableSyslog", outcome: BuiltIn, why: "the log goes to the journal, and `baton history` lists every failover and switchover"},
 		{names: "Discover* Instance* Unseen* Snapshot* *Resolve* SkipMaxScaleCheck BufferInstanceWrites OSCIgnore* VerifyReplicationFilters SupportFuzzy* ReduceReplication* DetectPhysical* PhysicalEnvironmentPattern SkipBinlogServer*",
-			fate: ByItself, why: "the members of the cluster stand in nodes:, and nothing is searched for"},
+			outcome: BuiltIn, why: "the cluster's members are listed in nodes:, so there is no discovery"},
 	}
 }

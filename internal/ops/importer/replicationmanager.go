@@ -20,8 +20,8 @@ func isReplicationManager(text string) bool {
 		MatchString(text)
 }
 
-// oldNames are what replication-manager called some settings before.
-var oldNames = map[string]string{
+// repmanLegacyNames maps former setting names of replication-manager to their current names.
+var repmanLegacyNames = map[string]string{
 	"hosts": "db-servers-hosts", "user": "db-servers-credential", "rpluser": "replication-credential",
 	"prefmaster": "db-servers-prefered-master", "ignore-servers": "db-servers-ignored-hosts",
 	"wait-kill": "switchover-wait-kill", "pre-failover-script": "failover-pre-script",
@@ -35,8 +35,9 @@ var oldNames = map[string]string{
 // tomlSection holds the settings of one section.
 type tomlSection map[string]Setting
 
-func readReplicationManager(d *draft, files []file) error {
-	// [Default] counts where the cluster's own section is silent. Files of cluster.d have one each.
+func readReplicationManager(d *draft, files []inputFile) error {
+	// [Default] applies unless the cluster's section overrides it. Each file in cluster.d has one
+	// cluster section.
 	defaults, clusters := tomlSection{}, map[string]tomlSection{}
 	for _, f := range files {
 		if err := readTOML(f, defaults, clusters); err != nil {
@@ -44,24 +45,24 @@ func readReplicationManager(d *draft, files []file) error {
 		}
 	}
 
-	name, err := d.chosen(clusters, defaults)
+	name, err := d.selectClusterSection(clusters, defaults)
 	if err != nil {
 		return err
 	}
 	all := maps.Clone(defaults)
 	for key, s := range clusters[name] {
 		if old, twice := all[key]; twice {
-			old.Became, old.Why = ByItself, fmt.Sprintf("[%s] says it anew", name)
-			d.add(old)
+			old.Outcome, old.Why = BuiltIn, fmt.Sprintf("overridden by [%s]", name)
+			d.recordSetting(old)
 		}
 		all[key] = s
 	}
 	if d.cluster == "" {
-		d.cluster = nameOf(name)
+		d.cluster = deriveName(name)
 	}
 	for _, other := range slices.Sorted(maps.Keys(clusters)) {
 		if other != name {
-			d.add(Setting{File: files[0].path, Name: "[" + other + "]", Became: NoEqual, Why: "it is another cluster: import it by itself, with --cluster " + other})
+			d.recordSetting(Setting{File: files[0].path, Name: "[" + other + "]", Outcome: NoEquivalent, Why: "it is another cluster: import it separately, with --cluster " + other})
 		}
 	}
 
@@ -72,57 +73,58 @@ func readReplicationManager(d *draft, files []file) error {
 		return a.Line - b.Line
 	})
 	for _, s := range order {
-		said := s.Name
-		if newer, old := oldNames[s.Name]; old {
+		originalName := s.Name
+		if newer, old := repmanLegacyNames[s.Name]; old {
 			s.Name = newer
 		}
-		d.apply(repmanRules(func(key string) string { return all[key].Value }), s)
-		d.settings[len(d.settings)-1].Name = said
+		d.applyRules(repmanRules(func(key string) string { return all[key].Value }), s)
+		d.settings[len(d.settings)-1].Name = originalName
 	}
 	return nil
 }
 
-// chosen is the section of the cluster that is meant.
-func (d *draft) chosen(clusters map[string]tomlSection, defaults tomlSection) (string, error) {
+// selectClusterSection returns the name of the section for the cluster to import.
+func (d *draft) selectClusterSection(clusters map[string]tomlSection, defaults tomlSection) (string, error) {
 	names := slices.Sorted(maps.Keys(clusters))
 	for _, name := range names {
-		if d.known.Cluster != "" && (strings.EqualFold(name, d.known.Cluster) || nameOf(name) == d.known.Cluster) {
+		if d.known.Cluster != "" && (strings.EqualFold(name, d.known.Cluster) || deriveName(name) == d.known.Cluster) {
 			return name, nil
 		}
 	}
 	if _, alone := defaults["db-servers-hosts"]; len(names) > 1 && !alone {
-		return "", fmt.Errorf("the files have %d clusters: say --cluster with one of %s", len(names), strings.Join(names, ", "))
+		return "", fmt.Errorf("the files contain %d clusters: pass --cluster with one of %s", len(names), strings.Join(names, ", "))
 	}
 	return strings.Join(names[:min(1, len(names))], ""), nil
 }
 
-var tomlKey = regexp.MustCompile(`^\s*"?([\w-]+)"?\s*=`)
+var tomlKeyPattern = regexp.MustCompile(`^\s*"?([\w-]+)"?\s*=`)
 
-// readTOML adds the sections of a file. What stands above the first is part of [Default].
-func readTOML(f file, defaults tomlSection, clusters map[string]tomlSection) error {
+// readTOML adds the sections of a file to defaults and clusters. Keys before the first section
+// belong to [Default].
+func readTOML(f inputFile, defaults tomlSection, clusters map[string]tomlSection) error {
 	doc := map[string]any{}
 	if err := toml.Unmarshal([]byte(f.text), &doc); err != nil {
 		if bad := (*toml.DecodeError)(nil); errors.As(err, &bad) {
 			line, _ := bad.Position()
-			return fmt.Errorf("%s:%d: this is no TOML: %s", f.path, line, strings.TrimPrefix(bad.Error(), "toml: "))
+			return fmt.Errorf("%s:%d: invalid TOML: %s", f.path, line, strings.TrimPrefix(bad.Error(), "toml: "))
 		}
-		return fmt.Errorf("%s: this is no TOML: %w", f.path, err)
+		return fmt.Errorf("%s: invalid TOML: %w", f.path, err)
 	}
 
-	lines, now := map[string]int{}, ""
+	lines, currentSection := map[string]int{}, ""
 	for i, line := range strings.Split(f.text, "\n") {
 		if section := strings.TrimSpace(line); strings.HasPrefix(section, "[") {
-			now = strings.ToLower(strings.Trim(strings.SplitN(section, "]", 2)[0], `[" `))
-		} else if m := tomlKey.FindStringSubmatch(line); m != nil {
-			lines[now+"."+strings.ToLower(m[1])] = i + 1
+			currentSection = strings.ToLower(strings.Trim(strings.SplitN(section, "]", 2)[0], `[" `))
+		} else if m := tomlKeyPattern.FindStringSubmatch(line); m != nil {
+			lines[currentSection+"."+strings.ToLower(m[1])] = i + 1
 		}
 	}
 	put := func(into tomlSection, section, key string, v any) {
 		key = strings.ToLower(key)
 		s := Setting{File: f.path, Line: lines[strings.ToLower(section)+"."+key], Name: key}
-		s.Value, s.list = written(v)
+		s.Value, s.list = formatValue(v)
 		name := key
-		if newer, old := oldNames[key]; old {
+		if newer, old := repmanLegacyNames[key]; old {
 			name = newer
 		}
 		into[name] = s
@@ -147,8 +149,8 @@ func readTOML(f file, defaults tomlSection, clusters map[string]tomlSection) err
 	return nil
 }
 
-// each calls f for the parts of a list that is separated by commas.
-func each(text string, f func(string)) {
+// forEachCSV calls f for each non-empty element of a comma-separated list.
+func forEachCSV(text string, f func(string)) {
 	for _, part := range strings.Split(text, ",") {
 		if part = strings.TrimSpace(part); part != "" {
 			f(part)
@@ -156,31 +158,31 @@ func each(text string, f func(string)) {
 	}
 }
 
-func repmanScript(event, when string) func(*draft, *Setting) {
+func importRepmanScript(event, when string) func(*draft, *Setting) {
 	return func(d *draft, s *Setting) {
 		if s.Value == "" {
-			s.Became, s.Why = ByItself, "it names no script"
+			s.Outcome, s.Why = BuiltIn, "no script is configured"
 			return
 		}
-		h := hook{name: strings.TrimSuffix(event, "-script"), from: event, when: when, on: "new", limit: time.Minute}
-		d.script(h, "replication-manager", event, s.Value)
-		s.taken("hooks", h.name)
-		s.Why = "it runs on the new primary's host, where the program must be"
+		h := hook{name: strings.TrimSuffix(event, "-script"), sourceSetting: event, when: when, on: "new", timeout: time.Minute}
+		d.addScriptHook(h, "replication-manager", event, s.Value)
+		s.markImported("hooks", h.name)
+		s.Why = "it runs on the new primary's host, where the program must be installed"
 	}
 }
 
-// proxySQL has Baton set the servers of ProxySQL.
-func proxySQL(get func(string) string) func(*draft, *Setting) {
+// importProxySQL returns a rule action that adds a ProxySQL endpoint.
+func importProxySQL(get func(string) string) func(*draft, *Setting) {
 	return func(d *draft, s *Setting) {
-		if !yes(s.Value) {
-			s.Became, s.Why = ByItself, "it is off"
+		if !isTruthy(s.Value) {
+			s.Outcome, s.Why = BuiltIn, "it is disabled"
 			return
 		}
 		port, admins := get("proxysql-admin-port"), []string(nil)
 		if port == "" {
 			port = "6032"
 		}
-		each(get("proxysql-servers"), func(server string) {
+		forEachCSV(get("proxysql-servers"), func(server string) {
 			host, _ := splitPort(server)
 			admins = append(admins, generate.Quote(host+":"+port))
 		})
@@ -198,97 +200,97 @@ func proxySQL(get func(string) string) func(*draft, *Setting) {
 			text += ", user: admin"
 		}
 		if password := get("proxysql-password"); password != "" {
-			d.secret("proxysql.password", password)
+			d.addSecret("proxysql.password", password)
 		}
 		d.lists["endpoints"] = append(d.lists["endpoints"], text+", password_file: proxysql.password}}")
-		s.taken("endpoints", "proxysql")
+		s.markImported("endpoints", "proxysql")
 	}
 }
 
 func repmanRules(get func(string) string) []rule {
 	return []rule{
-		{names: "db-servers-hosts", take: func(d *draft, s *Setting) {
-			each(s.Value, func(server string) { d.server(server) })
-			s.taken("nodes", "")
+		{names: "db-servers-hosts", action: func(d *draft, s *Setting) {
+			forEachCSV(s.Value, func(server string) { d.nodeForServer(server) })
+			s.markImported("nodes", "")
 		}},
-		{names: "db-servers-prefered-master", take: func(d *draft, s *Setting) {
+		{names: "db-servers-prefered-master", action: func(d *draft, s *Setting) {
 			prefer := 10
-			each(s.Value, func(server string) { d.server(server).prefer = prefer; prefer-- })
-			s.taken("nodes[].prefer", "")
+			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).prefer = prefer; prefer-- })
+			s.markImported("nodes[].prefer", "")
 		}},
-		{names: "db-servers-ignored-hosts", take: func(d *draft, s *Setting) {
-			each(s.Value, func(server string) { d.server(server).never = true })
-			s.taken("nodes[].never", "")
+		{names: "db-servers-ignored-hosts", action: func(d *draft, s *Setting) {
+			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).never = true })
+			s.markImported("nodes[].never", "")
 		}},
-		{names: "replication-credential", take: func(d *draft, s *Setting) {
+		{names: "replication-credential", action: func(d *draft, s *Setting) {
 			user, password := splitCredential(s.Value)
-			d.replication(user, password)
-			s.taken("server.replication.user", user)
-			s.Why = "the password is for repl.password"
+			d.setReplicationAccount(user, password)
+			s.markImported("server.replication.user", user)
+			s.Why = "the password is written to repl.password"
 		}},
-		{names: "failover-pre-script", take: repmanScript("failover-pre-script", "before: [promoting]")},
-		{names: "failover-post-script", take: repmanScript("failover-post-script", "before: [steady]")},
-		{names: "failover-time-limit", take: coolDown(time.Second)},
-		{names: "switchover-wait-kill", take: func(d *draft, s *Setting) { d.duration(s, "timing.drain", time.Millisecond) }},
-		{names: "autorejoin-flashback", take: func(d *draft, s *Setting) {
-			if !yes(s.Value) {
-				s.Became, s.Why = ByItself, "what nobody was told of is undone where the server can: rejoin.unacknowledged"
+		{names: "failover-pre-script", action: importRepmanScript("failover-pre-script", "before: [promoting]")},
+		{names: "failover-post-script", action: importRepmanScript("failover-post-script", "before: [steady]")},
+		{names: "failover-time-limit", action: importCoolDown(time.Second)},
+		{names: "switchover-wait-kill", action: func(d *draft, s *Setting) { d.importDuration(s, "timing.drain", time.Millisecond) }},
+		{names: "autorejoin-flashback", action: func(d *draft, s *Setting) {
+			if !isTruthy(s.Value) {
+				s.Outcome, s.Why = BuiltIn, "unacknowledged transactions are rewound if the server supports it: rejoin.unacknowledged"
 				return
 			}
 			if d.known.Flavor == config.MySQL {
-				s.Became, s.Why = NoEqual, "MySQL cannot undo transactions"
+				s.Outcome, s.Why = NoEquivalent, "rewind is not supported on MySQL"
 				return
 			}
 			d.keys["rejoin.unacknowledged"] = "rewind"
-			s.taken("rejoin.unacknowledged", "rewind")
+			s.markImported("rejoin.unacknowledged", "rewind")
 		}},
-		{names: "proxysql", take: proxySQL(get)},
-		{names: "mail-to", take: func(d *draft, s *Setting) {
+		{names: "proxysql", action: importProxySQL(get)},
+		{names: "mail-to", action: func(d *draft, s *Setting) {
 			var to []string
-			each(s.Value, func(one string) { to = append(to, one) })
-			d.mail(get("mail-smtp-addr"), get("mail-from"), to)
-			s.taken("notify.targets", "mail")
+			forEachCSV(s.Value, func(one string) { to = append(to, one) })
+			d.addMailTarget(get("mail-smtp-addr"), get("mail-from"), to)
+			s.markImported("notify.targets", "mail")
 			if get("mail-smtp-addr") == "" {
-				s.Became, s.Key, s.Why = NoEqual, "", "no mail server is named: write it at notify.targets"
+				s.Outcome, s.Key, s.Why = NoEquivalent, "", "no mail server is configured: add one in notify.targets"
 			}
 		}},
-		{names: "mail-from mail-smtp-addr", take: func(_ *draft, s *Setting) { s.taken("notify.targets", "mail") }},
-		{names: "mail-*", fate: NoEqual, why: "see user, password_file and security at notify.targets"},
-		{names: "proxysql-*", fate: ByItself, why: "it stands at the endpoint proxysql, if there is one"},
+		{names: "mail-from mail-smtp-addr", action: func(_ *draft, s *Setting) { s.markImported("notify.targets", "mail") }},
+		{names: "mail-*", outcome: NoEquivalent, why: "see user, password_file and security at notify.targets"},
+		{names: "proxysql-*", outcome: BuiltIn, why: "it is part of the proxysql endpoint, if there is one"},
 
-		{names: "db-servers-credential", fate: ByItself,
-			why: "`baton setup` makes accounts with fewer privileges; drop this one after the move"},
-		{names: "db-servers-tls* replication-use-ssl", fate: NoEqual, why: "see server.replication.tls"},
-		{names: "db-servers-backup-hosts replication-delayed-*", fate: NoEqual, why: "write never: true at that node"},
-		{names: "failover-mode", fate: ByItself, why: "Baton replaces a dead primary by itself; `baton pause` stops that"},
-		{names: "failover-limit", fate: NoEqual, why: "automation.max_per_hour limits them, by the hour"},
-		{names: "failover-falsepositive* failcount* failover-reset-time arbitration-*", fate: ByItself,
-			why: "a failover needs a majority of the nodes, and none begins while a replica still receives from the primary"},
+		{names: "db-servers-credential", outcome: BuiltIn,
+			why: "`baton setup` creates accounts with fewer privileges; drop this one after the migration"},
+		{names: "db-servers-tls* replication-use-ssl", outcome: NoEquivalent, why: "see server.replication.tls"},
+		{names: "db-servers-backup-hosts replication-delayed-*", outcome: NoEquivalent, why: "set never: true on that node"},
+		{names: "failover-mode", outcome: BuiltIn, why: "Baton fails over automatically; `baton pause` disables that"},
+		{names: "failover-limit", outcome: NoEquivalent, why: "automation.max_per_hour limits the failovers per hour"},
+		{names: "failover-falsepositive* failcount* failover-reset-time arbitration-*", outcome: BuiltIn,
+			why: "a failover needs a quorum of the nodes, and does not start while a replica still receives from the primary"},
 		{names: "failover-at-sync failover-restart-unsafe failover-max-slave-delay failover-check-delay-stat switchover-at-* switchover-max-slave-delay",
-			fate: ByItself, why: "only a replica with all acknowledged transactions is promoted: durability"},
-		{names: "switchover-*", fate: ByItself, why: "timing.drain is for how long open transactions may go on; timing.handoff calls a switch off"},
-		{names: "failover-switch-to-prefered", fate: NoEqual, why: "Baton does not move the role back by itself: `baton switchover`"},
-		{names: "failover-event-*", fate: NoEqual, why: "a hook can switch events on and off"},
-		{names: "failover-*", fate: ByItself, why: "Baton sets the old and the new primary"},
-		{names: "autorejoin-mysqldump autorejoin-physical-backup autorejoin-*backup* autorejoin-force* autorejoin-zfs*", fate: NoEqual,
+			outcome: BuiltIn, why: "only a replica with all acknowledged transactions is promoted: durability"},
+		{names: "switchover-*", outcome: BuiltIn, why: "timing.drain limits the wait for open transactions; timing.handoff limits the whole switchover"},
+		{names: "failover-switch-to-prefered", outcome: NoEquivalent, why: "Baton does not fail back automatically: use `baton switchover`"},
+		{names: "failover-event-*", outcome: NoEquivalent, why: "a hook can enable and disable events"},
+		{names: "failover-*", outcome: BuiltIn, why: "Baton configures the old and the new primary"},
+		{names: "autorejoin-mysqldump autorejoin-physical-backup autorejoin-*backup* autorejoin-force* autorejoin-zfs*", outcome: NoEquivalent,
 			why: "`baton rejoin --reclone`, or rejoin.unacknowledged: reclone"},
-		{names: "autorejoin-script", fate: NoEqual, why: "Baton has no such event"},
-		{names: "autorejoin*", fate: ByItself, why: "an old primary comes back as a replica"},
+		{names: "autorejoin-script", outcome: NoEquivalent, why: "Baton has no such event"},
+		{names: "autorejoin*", outcome: BuiltIn, why: "an old primary rejoins as a replica"},
 		{names: "replication-multi-* replication-active-passive replication-multisource* replication-source-name replication-master-connection",
-			fate: NoEqual, why: "with Baton all replicas follow one primary"},
-		{names: "replication-* force-* check-*", fate: ByItself,
-			why: "`baton setup` writes the server's option file, and `baton config check` finds what differs"},
-		{names: "haproxy*", fate: NoEqual, why: "endpoints[].haproxy sets a running HAProxy over its socket (docs/endpoints/proxies.md)"},
-		{names: "maxscale* shardproxy* mdbshardproxy* extproxy* sphinx* myproxy* proxyjanitor* proxy-* *janitor*", fate: NoEqual,
-			why: "a proxy can follow the primary in other ways (docs/endpoints/proxies.md)"},
-		{names: "registry-* consul*", fate: NoEqual, why: "endpoints[].consul writes JSON into a key, and dns.zone serves names"},
-		{names: "alert-* monitoring-*-script *-script *-script-*", fate: NoEqual, why: "notify.targets has webhooks, chats and mail"},
-		{names: "graphite*", fate: NoEqual, why: "Prometheus can ask every node: http.listen"},
-		{names: "http-* api-* oauth* git-* cloud18*", fate: NoEqual,
-			why: "http.listen has the web page and the API, and `baton token` says who may use them (docs/web-ui-and-api.md)"},
-		{names: "backup-* scheduler-* prov-* opensvc-* kube-* slapos-* onpremise-* binlog-* sysbench-* test* optimize-* vault-* sst-*", fate: NoEqual,
-			why: "Baton makes no backups, installs no servers and runs no jobs"},
-		{names: "db-servers-* monitoring-* log-* verbose title include working-directory share-directory check-type daemon mariadb-*", fate: ByItself,
-			why: "it is about how replication-manager itself works"},
+			outcome: NoEquivalent, why: "with Baton all replicas replicate from one primary"},
+		{names: "replication-* force-* check-*", outcome: BuiltIn,
+			why: "`baton setup` writes the server's option file, and `baton config check` reports differences"},
+		{names: "haproxy*", outcome: NoEquivalent, why: "endpoints[].haproxy updates a running HAProxy through its socket (docs/endpoints/proxies.md)"},
+		{names: "maxscale* shardproxy* mdbshardproxy* extproxy* sphinx* myproxy* proxyjanitor* proxy-* *janitor*", outcome: NoEquivalent,
+			why: "a proxy can be pointed to the primary in other ways (docs/endpoints/proxies.md)"},
+		{names: "registry-* consul*", outcome: NoEquivalent, why: "endpoints[].consul writes JSON into a key, and dns.zone serves names"},
+		{names: "alert-* monitoring-*-script *-script *-script-*", outcome: NoEquivalent, why: "notify.targets supports webhooks, chat services and email"},
+		{names: "graphite*", outcome: NoEquivalent, why: "Prometheus can scrape every node: http.listen"},
+		{names: "http-* api-* oauth* git-* cloud18*", outcome: NoEquivalent,
+			why: "http.listen serves the web UI and the API, and `baton token` controls access to them (docs/web-ui-and-api.md)"},
+		{names: "backup-* scheduler-* prov-* opensvc-* kube-* slapos-* onpremise-* binlog-* sysbench-* test* optimize-* vault-* sst-*", outcome: NoEquivalent,
+			why: "Baton does not take backups, install servers or run jobs"},
+		{names: "db-servers-* monitoring-* log-* verbose title include working-directory share-directory check-type daemon mariadb-*", outcome: BuiltIn,
+			why: "it configures replication-manager itself"},
 	}
 }

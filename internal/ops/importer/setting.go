@@ -7,43 +7,44 @@ import (
 	"strings"
 )
 
-// Setting is one of an old file, and what became of it.
+// Setting is a setting from an imported file, with the outcome of its import.
 type Setting struct {
-	File   string `json:"file"`
-	Line   int    `json:"line,omitempty"`
-	Name   string `json:"name"`
-	Value  string `json:"value,omitempty"` // never a password
-	Became Fate   `json:"became"`
-	// Key is what stands for it in Baton's configuration, or what could.
+	File    string  `json:"file"`
+	Line    int     `json:"line,omitempty"`
+	Name    string  `json:"name"`
+	Value   string  `json:"value,omitempty"` // passwords are redacted
+	Outcome Outcome `json:"became"`
+	// Key is the equivalent key in Baton's configuration, or a key that could replace the setting.
 	Key string `json:"key,omitempty"`
 	Why string `json:"why,omitempty"`
 
-	list []string // the values of one that has several
+	list []string // elements, if the value is a list
 }
 
-// Fate is what can become of a setting.
-type Fate string
+// Outcome is how the importer handled a setting.
+type Outcome string
 
-// The fates.
+// The possible outcomes.
 const (
-	Taken    Fate = "taken"    // it stands in the configuration
-	ByItself Fate = "built-in" // Baton does it, or does without it, and needs no setting
-	NoEqual  Fate = "no-equal" // Baton has nothing like it, or somebody has to decide
-	Unknown  Fate = "unknown"  // nobody has told this package of it
+	Imported     Outcome = "taken"    // written to the configuration
+	BuiltIn      Outcome = "built-in" // Baton does this automatically or does not need it
+	NoEquivalent Outcome = "no-equal" // Baton has no equivalent, or the operator must decide
+	Unknown      Outcome = "unknown"  // no rule matches the setting
 )
 
-// rule says what becomes of the settings of some names.
+// rule specifies how the settings with matching names are imported.
 type rule struct {
-	names string // patterns as those of path.Match, separated by spaces
-	fate  Fate
-	why   string
-	// take puts it into the configuration. It may change what is said of the setting.
-	take func(d *draft, s *Setting)
+	names   string // path.Match patterns, separated by spaces
+	outcome Outcome
+	why     string
+	// action writes the setting to the configuration. It may change the setting's outcome and
+	// explanation.
+	action func(d *draft, s *Setting)
 }
 
-// apply finds the first rule for a setting, follows it, and keeps in mind what became of it.
-func (d *draft) apply(rules []rule, s Setting) {
-	s.Became, s.Why = Unknown, "baton import does not know it"
+// applyRules applies the first rule that matches the setting and records the outcome.
+func (d *draft) applyRules(rules []rule, s Setting) {
+	s.Outcome, s.Why = Unknown, "baton import does not know this setting"
 	i := slices.IndexFunc(rules, func(r rule) bool {
 		return slices.ContainsFunc(strings.Fields(r.names), func(pattern string) bool {
 			fits, _ := path.Match(strings.ToLower(pattern), strings.ToLower(s.Name))
@@ -51,37 +52,37 @@ func (d *draft) apply(rules []rule, s Setting) {
 		})
 	})
 	if i >= 0 {
-		s.Became, s.Why = rules[i].fate, rules[i].why
+		s.Outcome, s.Why = rules[i].outcome, rules[i].why
 		switch off := slices.Contains([]string{"", "0", "false", "off", "no"}, strings.ToLower(s.Value)); {
-		case rules[i].take != nil:
-			rules[i].take(d, &s)
-		case s.Became == NoEqual && off:
-			s.Became, s.Why = ByItself, "it is off, or empty"
+		case rules[i].action != nil:
+			rules[i].action(d, &s)
+		case s.Outcome == NoEquivalent && off:
+			s.Outcome, s.Why = BuiltIn, "it is disabled or empty"
 		}
 	}
-	d.add(s)
+	d.recordSetting(s)
 }
 
-// add keeps in mind what became of a setting.
-func (d *draft) add(s Setting) {
-	if s.Value != "" && secretName.MatchString(s.Name) {
+// recordSetting adds a setting to the report, with secret values redacted.
+func (d *draft) recordSetting(s Setting) {
+	if s.Value != "" && secretNamePattern.MatchString(s.Name) {
 		s.Value = "(secret)"
 	}
 	d.settings = append(d.settings, s)
 }
 
-var secretName = regexp.MustCompile(
+var secretNamePattern = regexp.MustCompile(
 	`(?i)password|passwd|secret|token|credential|auth_?pass|[-_]pass$|^(rpl)?user$|webhook|slack-url|teams-url|vault|access-key`)
 
-// taken says that a setting stands in the configuration.
-func (s *Setting) taken(key, value string) {
-	s.Became, s.Key = Taken, key
+// markImported records that the setting was written to the given configuration key.
+func (s *Setting) markImported(key, value string) {
+	s.Outcome, s.Key = Imported, key
 	if value != "" {
 		s.Key += ": " + value
 	}
 }
 
-// yes reads what these tools take for true.
-func yes(text string) bool {
+// isTruthy reports whether text is one of the values that the imported tools accept as true.
+func isTruthy(text string) bool {
 	return slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(text))
 }

@@ -13,30 +13,30 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-const head = `# Made by "baton import" from %s.
+const configHeader = `# Made by "baton import" from %s.
 # docs/migration.md says how to go on.
 `
 
-// text writes the configuration.
-func (d *draft) text(files []string) []byte {
+// renderConfig returns the configuration as YAML.
+func (d *draft) renderConfig(files []string) []byte {
 	names := make([]string, len(files))
 	for i, f := range files {
 		names[i] = filepath.Base(f)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, head, strings.Join(names, ", "))
+	fmt.Fprintf(&b, configHeader, strings.Join(names, ", "))
 
-	d.common()
+	d.setCommonKeys()
 	blocks := map[string]string{"nodes": d.nodesText(), "addresses": d.addressesText(), "hooks": d.hooksText()}
 	for list, entries := range d.lists {
-		blocks[list] = "\n" + strings.Join(indented(entries), "")
+		blocks[list] = "\n" + strings.Join(yamlListLines(entries), "")
 	}
 
 	var open []string
 	for _, k := range config.Keys() {
-		value, said := d.keys[k.Path]
+		value, isSet := d.keys[k.Path]
 		block := blocks[k.Path]
-		if !said && block == "" {
+		if !isSet && block == "" {
 			continue
 		}
 		parts := strings.Split(k.Path, ".")
@@ -56,7 +56,7 @@ func (d *draft) text(files []string) []byte {
 			continue
 		}
 		line := fmt.Sprintf("%s%s: %s", indent, parts[last], value)
-		if from := d.source(k.Path); from != "" {
+		if from := d.sourceSettings(k.Path); from != "" {
 			line += " # " + from
 		}
 		b.WriteString(line + "\n")
@@ -64,7 +64,7 @@ func (d *draft) text(files []string) []byte {
 	return []byte(b.String())
 }
 
-func indented(entries []string) []string {
+func yamlListLines(entries []string) []string {
 	lines := make([]string, len(entries))
 	for i, e := range entries {
 		lines[i] = "  - " + e + "\n"
@@ -72,30 +72,30 @@ func indented(entries []string) []string {
 	return lines
 }
 
-// source names the old settings that a key has its value from.
-func (d *draft) source(key string) string {
+// sourceSettings returns the names of the imported settings from which a key got its value.
+func (d *draft) sourceSettings(key string) string {
 	var names []string
 	for _, s := range d.settings {
-		if found, _, _ := strings.Cut(s.Key, ":"); s.Became == Taken && found == key && !slices.Contains(names, s.Name) {
+		if found, _, _ := strings.Cut(s.Key, ":"); s.Outcome == Imported && found == key && !slices.Contains(names, s.Name) {
 			names = append(names, s.Name)
 		}
 	}
 	return strings.Join(names, ", ")
 }
 
-// common sets what every configuration has.
-func (d *draft) common() {
+// setCommonKeys sets the keys that every configuration needs.
+func (d *draft) setCommonKeys() {
 	set := func(key, value string) {
-		if _, said := d.keys[key]; !said {
+		if _, isSet := d.keys[key]; !isSet {
 			d.keys[key] = value
 		}
 	}
-	name := place
+	name := placeholder
 	if len(d.nodes) > 0 {
 		name = generate.Quote(d.nodes[0].name)
 	}
 	set("node", name)
-	set("cluster", generate.Quote(cmp.Or(d.clusterName(), place)))
+	set("cluster", generate.Quote(cmp.Or(d.clusterName(), placeholder)))
 	set("mode", string(cmp.Or(d.known.Mode, "observe")))
 	if p := d.known.Profile; p != "" && p != config.Balanced {
 		set("profile", string(p))
@@ -130,9 +130,9 @@ func (d *draft) common() {
 	}
 }
 
-func ip(a netip.Addr) string {
+func ipOrPlaceholder(a netip.Addr) string {
 	if !a.IsValid() {
-		return place
+		return placeholder
 	}
 	return generate.Quote(a.String())
 }
@@ -140,11 +140,11 @@ func ip(a netip.Addr) string {
 func (d *draft) nodesText() string {
 	var b strings.Builder
 	b.WriteString("\n")
-	if d.named {
-		b.WriteString("  # No file has names for all. Others: --data NAME=ADDRESS\n")
+	if d.generatedNames {
+		b.WriteString("  # Some node names were generated. To choose others, pass --data NAME=ADDRESS\n")
 	}
 	for _, n := range d.nodes {
-		fmt.Fprintf(&b, "  - {name: %s, address: %s", generate.Quote(n.name), ip(n.ip))
+		fmt.Fprintf(&b, "  - {name: %s, address: %s", generate.Quote(n.name), ipOrPlaceholder(n.ip))
 		if n.role == cluster.WitnessRole {
 			b.WriteString(", role: witness")
 		}
@@ -163,19 +163,19 @@ func (d *draft) nodesText() string {
 		b.WriteString("}\n")
 	}
 	for i := len(d.nodes); i < 3; i++ {
-		fmt.Fprintf(&b, "  - {name: %s, address: %s}\n", place, place)
+		fmt.Fprintf(&b, "  - {name: %s, address: %s}\n", placeholder, placeholder)
 	}
 	return b.String()
 }
 
 func (d *draft) addressesText() string {
-	if len(d.adrs) == 0 {
+	if len(d.addresses) == 0 {
 		return ""
 	}
 	var b strings.Builder
 	b.WriteString("\n")
-	for _, a := range d.adrs {
-		fmt.Fprintf(&b, "  - {address: %s, interface: %s", ip(a.ip), generate.Quote(cmp.Or(a.device, place)))
+	for _, a := range d.addresses {
+		fmt.Fprintf(&b, "  - {address: %s, interface: %s", ipOrPlaceholder(a.ip), generate.Quote(cmp.Or(a.device, placeholder)))
 		if a.mac != "" {
 			fmt.Fprintf(&b, ", mac: %s", generate.Quote(a.mac))
 		}
@@ -184,27 +184,28 @@ func (d *draft) addressesText() string {
 	return b.String()
 }
 
-// hooksText writes the old scripts. One that is off is a comment, which says why.
+// hooksText renders the imported scripts as hooks. A disabled hook is rendered as a comment with
+// the reason.
 func (d *draft) hooksText() string {
 	if len(d.hooks) == 0 {
 		return ""
 	}
 	var b strings.Builder
-	on := slices.ContainsFunc(d.hooks, func(h hook) bool { return h.off == "" })
+	on := slices.ContainsFunc(d.hooks, func(h hook) bool { return h.disabledReason == "" })
 	if !on {
 		b.WriteString(" []")
 	}
 	b.WriteString("\n")
-	if on && len(d.adrs) > 0 {
-		b.WriteString("  # None of them may move an address that stands in addresses:.\n")
+	if on && len(d.addresses) > 0 {
+		b.WriteString("  # These hooks must not move an address that is listed in addresses:.\n")
 	}
 
 	for _, h := range d.hooks {
 		mark := "  "
-		fmt.Fprintf(&b, "  # %s\n", h.from)
-		if h.off != "" {
+		fmt.Fprintf(&b, "  # %s\n", h.sourceSetting)
+		if h.disabledReason != "" {
 			mark = "  # "
-			fmt.Fprintf(&b, "  # Off: %s.\n", h.off)
+			fmt.Fprintf(&b, "  # Off: %s.\n", h.disabledReason)
 		}
 		words := make([]string, len(h.args))
 		for i, w := range h.args {
@@ -212,7 +213,7 @@ func (d *draft) hooksText() string {
 		}
 		fmt.Fprintf(&b, "%s- name: %s\n", mark, h.name)
 		fmt.Fprintf(&b, "%s  command: [%s]\n", mark, strings.Join(words, ", "))
-		fmt.Fprintf(&b, "%s  %s\n%s  on: %s\n%s  limit: %s\n", mark, h.when, mark, h.on, mark, short(h.limit))
+		fmt.Fprintf(&b, "%s  %s\n%s  on: %s\n%s  limit: %s\n", mark, h.when, mark, h.on, mark, formatDuration(h.timeout))
 		if h.veto {
 			fmt.Fprintf(&b, "%s  veto: true\n", mark)
 		}
@@ -220,14 +221,16 @@ func (d *draft) hooksText() string {
 	return b.String()
 }
 
-// script adds an old script as a hook, for which baton calls it as the old tool did.
-func (d *draft) script(h hook, tool, event string, words ...string) {
+// addScriptHook adds a hook that runs an imported script through `baton hook`, with the arguments
+// that the old tool passed.
+func (d *draft) addScriptHook(h hook, tool, event string, words ...string) {
 	h.args = append([]string{"baton", "hook", tool, event}, words...)
 	d.hooks = append(d.hooks, h)
 }
 
-// callHosts has the scripts hear of hosts by the names that the old tool gave them.
-func (d *draft) callHosts() {
+// addHostAliasesToHooks passes the old tool's host names to the hooks, so that the scripts receive
+// the names that they expect.
+func (d *draft) addHostAliasesToHooks() {
 	var names []string
 	for _, n := range d.nodes {
 		if n.host != "" && n.host != n.name {
@@ -235,7 +238,7 @@ func (d *draft) callHosts() {
 		}
 	}
 	for i, h := range d.hooks {
-		if len(names) > 0 && h.args[2] != "keepalived" { // whose scripts hear of no hosts
+		if len(names) > 0 && h.args[2] != "keepalived" { // keepalived passes no host names to its scripts
 			d.hooks[i].args = slices.Insert(h.args, 3, "--hosts", strings.Join(names, ","))
 		}
 	}
