@@ -174,7 +174,7 @@ func (e *Env) runLegacyHook(ctx context.Context, hosts []string, calls func(lega
 	for _, c := range all {
 		if err := e.runScript(ctx, c); err != nil {
 			failed = append(failed, err)
-			if c.Last {
+			if c.AbortOnFailure {
 				break
 			}
 		}
@@ -192,8 +192,8 @@ func (e *Env) readHookEvent(hosts []string) (legacyhook.Event, error) {
 	if err != nil {
 		return legacyhook.Event{}, err
 	}
-	event := legacyhook.Event{Moment: legacyhook.Moment{Cluster: c.Cluster, Node: c.Node, Phase: cluster.PhaseSteady}}
-	if err := json.NewDecoder(io.LimitReader(e.in, 1<<20)).Decode(&event.Moment); err != nil {
+	event := legacyhook.Event{HookInput: legacyhook.HookInput{Cluster: c.Cluster, Node: c.Node, Phase: cluster.PhaseSteady}}
+	if err := json.NewDecoder(io.LimitReader(e.in, 1<<20)).Decode(&event.HookInput); err != nil {
 		return legacyhook.Event{}, UsageErrorf("read the hook event from standard input, such as {\"from\":\"db1\",\"to\":\"db2\"}: %w", err)
 	}
 
@@ -243,7 +243,7 @@ func (e *Env) runScript(ctx context.Context, c legacyhook.Call) error {
 
 	run.Stdout, run.Stderr = e.Out, e.Err
 	err := run.Run()
-	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && c.Proceed != 0 && exit.ExitCode() == c.Proceed {
+	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && c.AllowedExitCode != 0 && exit.ExitCode() == c.AllowedExitCode {
 		return nil
 	}
 	if err != nil {

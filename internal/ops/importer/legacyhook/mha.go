@@ -4,26 +4,28 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// MHA is what its scripts are told besides the hosts.
+// MHA holds the values that are passed to MHA scripts in addition to the hosts.
 type MHA struct {
 	SSHUser string
-	// User and Password are for scripts that log in to the servers; empty: they get neither.
+	// User and Password are passed to scripts that log in to the servers. If User is empty, neither
+	// is passed.
 	User, Password string
-	// Conf is a configuration file, which report_script hears of.
+	// Conf is the path of a configuration file that is passed to report_script.
 	Conf string
-	// Reachable reports whether ssh to a host may work.
+	// Reachable reports whether a host may be reachable over ssh.
 	Reachable func(Server) bool
 }
 
-// MHAScripts are the parameters whose scripts are called.
+// MHAScripts returns the names of the supported MHA script parameters.
 func MHAScripts() []string {
 	return []string{"master_ip_failover_script", "master_ip_online_change_script", "report_script", "shutdown_script"}
 }
 
-// Calls calls a script of MHA's. master_ip_failover_script, report_script and shutdown_script are
-// for failovers, master_ip_online_change_script is for planned switches.
+// Calls returns the invocations of an MHA script for an event. master_ip_failover_script,
+// report_script and shutdown_script run for failovers, and master_ip_online_change_script runs for
+// switchovers.
 func (m MHA) Calls(e Event, parameter, script string) []Call {
-	if !e.moves() || e.Planned != (parameter == "master_ip_online_change_script") {
+	if !e.changesPrimary() || e.Planned != (parameter == "master_ip_online_change_script") {
 		return nil
 	}
 	from, to := e.server(e.From), e.server(e.To)
@@ -35,20 +37,20 @@ func (m MHA) Calls(e Event, parameter, script string) []Call {
 	switch parameter {
 	case "master_ip_failover_script":
 		if stops {
-			args = append(orig, m.stop(from)...)
+			args = append(orig, m.stopArgs(from)...)
 			break
 		}
 		args = append([]string{"--command=start", "--ssh_user=" + m.SSHUser}, append(orig, next...)...)
-		args = append(args, m.account("new")...)
+		args = append(args, m.accountArgs("new")...)
 	case "master_ip_online_change_script":
 		args = []string{"--command=start"}
 		if stops {
 			args = []string{"--command=stop"}
 		}
-		args = append(append(append(args, orig...), m.account("orig")...), append(next, m.account("new")...)...)
+		args = append(append(append(args, orig...), m.accountArgs("orig")...), append(next, m.accountArgs("new")...)...)
 		args = append(args, "--orig_master_ssh_user="+m.SSHUser, "--new_master_ssh_user="+m.SSHUser, "--orig_master_is_new_slave")
 	case "shutdown_script":
-		args = append(m.stop(from), "--host="+from.Host, "--ip="+from.IP.String(), "--port="+from.port())
+		args = append(m.stopArgs(from), "--host="+from.Host, "--ip="+from.IP.String(), "--port="+from.port())
 	case "report_script":
 		slaves := Event{Servers: e.Servers}
 		slaves.Servers = nil
@@ -58,22 +60,23 @@ func (m MHA) Calls(e Event, parameter, script string) []Call {
 			}
 		}
 		args = []string{"--orig_master_host=" + from.Host, "--new_master_host=" + to.Host,
-			"--new_slave_hosts=" + slaves.others(e.To, func(s Server) string { return s.Host }), "--conf=" + m.Conf,
+			"--new_slave_hosts=" + slaves.joinOtherServers(e.To, func(s Server) string { return s.Host }), "--conf=" + m.Conf,
 			"--subject=" + e.Cluster + ": MySQL Master failover " + from.Host + " to " + to.Host + " succeeded",
 			"--body=Master " + from.Host + " is down. " + to.Host + " took over."}
 	}
-	return []Call{{Args: withArguments(script, args...), Proceed: 10}}
+	return []Call{{Args: shellCommand(script, args...), AllowedExitCode: 10}}
 }
 
-// stop is how MHA asks for the end of the old master, over ssh where that works.
-func (m MHA) stop(old Server) []string {
+// stopArgs returns the arguments with which MHA asks a script to stop the old master, over ssh if
+// the host is reachable.
+func (m MHA) stopArgs(old Server) []string {
 	if m.Reachable(old) {
 		return []string{"--command=stopssh", "--ssh_user=" + m.SSHUser}
 	}
 	return []string{"--command=stop"}
 }
 
-func (m MHA) account(of string) []string {
+func (m MHA) accountArgs(of string) []string {
 	if m.User == "" {
 		return nil
 	}

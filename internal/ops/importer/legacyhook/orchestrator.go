@@ -7,26 +7,27 @@ import (
 	"strings"
 )
 
-// OrchestratorLists are the lists of commands that are called.
+// OrchestratorLists returns the names of the supported orchestrator command lists.
 func OrchestratorLists() []string {
 	return []string{"OnFailureDetectionProcesses", "PreFailoverProcesses", "PostMasterFailoverProcesses",
 		"PostFailoverProcesses", "PreGracefulTakeoverProcesses", "PostGracefulTakeoverProcesses"}
 }
 
-// Orchestrator calls the commands of a list, one after the other. host is that of this node.
+// Orchestrator returns the invocations for the commands of a list, in order. host is this node's
+// host name.
 func Orchestrator(e Event, host, list, shell string, commands []string) []Call {
 	planned := strings.Contains(list, "Graceful")
-	if !e.moves() || planned && !e.Planned {
+	if !e.changesPrimary() || planned && !e.Planned {
 		return nil
 	}
-	facts := orchestratorFacts(e, host, strings.HasPrefix(list, "Post"))
+	facts := orchestratorVariables(e, host, strings.HasPrefix(list, "Post"))
 	var replaced, env []string
 	for _, f := range facts {
 		for _, name := range strings.Fields(f.placeholders) {
 			replaced = append(replaced, "{"+name+"}", f.value)
 		}
-		if f.variable != "" {
-			env = append(env, "ORC_"+f.variable+"="+f.value)
+		if f.envName != "" {
+			env = append(env, "ORC_"+f.envName+"="+f.value)
 		}
 	}
 
@@ -37,20 +38,21 @@ func Orchestrator(e Event, host, list, shell string, commands []string) []Call {
 		text = strings.TrimRight(text, "&")
 		calls = append(calls, Call{
 			Args: []string{shell, "-c", strings.NewReplacer(replaced...).Replace(text)}, Env: env,
-			Background: background, Last: !strings.HasPrefix(list, "Post"),
+			Background: background, AbortOnFailure: !strings.HasPrefix(list, "Post"),
 		})
 	}
 	return calls
 }
 
-// fact is something that orchestrator tells both ways.
-type fact struct {
+// hookVariable is a value that orchestrator passes both as a placeholder and as an environment
+// variable.
+type hookVariable struct {
 	placeholders string // separated by spaces
-	variable     string // without ORC_
+	envName      string // without the prefix ORC_
 	value        string
 }
 
-func orchestratorFacts(e Event, host string, done bool) []fact {
+func orchestratorVariables(e Event, host string, done bool) []hookVariable {
 	from, to := e.server(e.From), e.server(e.To)
 	command, description := "", "The master "+from.Host+" does not serve any more"
 	if e.Planned {
@@ -58,7 +60,7 @@ func orchestratorFacts(e Event, host string, done bool) []fact {
 	}
 	count := strconv.Itoa(max(0, len(e.Servers)-1))
 
-	facts := []fact{
+	facts := []hookVariable{
 		{"failureType", "FAILURE_TYPE", "DeadMaster"},
 		{"instanceType", "INSTANCE_TYPE", "master"},
 		{"isMaster", "IS_MASTER", "true"},
@@ -79,12 +81,12 @@ func orchestratorFacts(e Event, host string, done bool) []fact {
 		{"isSuccessful", "IS_SUCCESSFUL", strconv.FormatBool(done)},
 		{"lostReplicas lostSlaves", "LOST_REPLICAS", ""},
 		{"countLostReplicas", "", "0"},
-		{"replicaHosts slaveHosts", "REPLICA_HOSTS", e.others(e.From, Server.hostPort)},
+		{"replicaHosts slaveHosts", "REPLICA_HOSTS", e.joinOtherServers(e.From, Server.hostPort)},
 	}
 	if to.Node == "" {
 		return facts
 	}
-	return slices.Concat(facts, []fact{
+	return slices.Concat(facts, []hookVariable{
 		{"successorHost", "SUCCESSOR_HOST", to.Host},
 		{"successorPort", "SUCCESSOR_PORT", to.port()},
 		{"successorAlias", "SUCCESSOR_ALIAS", string(to.Node)},

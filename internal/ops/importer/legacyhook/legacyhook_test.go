@@ -11,16 +11,17 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func switched(phase cluster.Phase, planned bool) Event {
+func newEvent(phase cluster.Phase, planned bool) Event {
 	server := func(name, ip string) Server {
 		return Server{Node: cluster.NodeName(name), Host: name, IP: netip.MustParseAddr(ip), Port: 3306}
 	}
-	return Event{Moment{Cluster: "shop", Node: "db2", Phase: phase, Epoch: 8, From: "db1", To: "db2", Planned: planned},
+	return Event{HookInput{Cluster: "shop", Node: "db2", Phase: phase, Epoch: 8, From: "db1", To: "db2", Planned: planned},
 		[]Server{server("db1", "10.77.0.11"), server("db2", "10.77.0.12"), server("db3", "10.77.0.13")}}
 }
 
-// What MHA's scripts hear before a promotion depends on whether ssh to the old host may work.
-func TestMHAStopsTheOldMasterAsItCan(t *testing.T) {
+// The arguments of MHA scripts before a promotion depend on whether the old host is reachable over
+// ssh.
+func TestMHA_StopCommandDependsOnSSH(t *testing.T) {
 	orig := []string{"--orig_master_host=db1", "--orig_master_ip=10.77.0.11", "--orig_master_port=3306"}
 	for name, tt := range map[string]struct {
 		parameter string
@@ -29,12 +30,12 @@ func TestMHAStopsTheOldMasterAsItCan(t *testing.T) {
 	}{
 		"over ssh":    {"master_ip_failover_script", true, append(slices.Clone(orig), "--command=stopssh", "--ssh_user=root")},
 		"without ssh": {"master_ip_failover_script", false, append(slices.Clone(orig), "--command=stop")},
-		"its power": {"shutdown_script", true,
+		"shutdown script": {"shutdown_script", true,
 			[]string{"--command=stopssh", "--ssh_user=root", "--host=db1", "--ip=10.77.0.11", "--port=3306"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := MHA{SSHUser: "root", Reachable: func(s Server) bool { return tt.ssh && s.Node == "db1" }}
-			calls := m.Calls(switched(cluster.PhasePromoting, false), tt.parameter, "/x --y")
+			calls := m.Calls(newEvent(cluster.PhasePromoting, false), tt.parameter, "/x --y")
 			if len(calls) != 1 {
 				t.Fatalf("%d calls", len(calls))
 			}
@@ -45,9 +46,9 @@ func TestMHAStopsTheOldMasterAsItCan(t *testing.T) {
 	}
 }
 
-func TestNothingRunsWhereTheRoleStays(t *testing.T) {
-	for _, from := range []cluster.NodeName{"", "db2"} { // a cluster begins; a planned switch was called off
-		e := switched(cluster.PhaseSteady, false)
+func TestNoCallsWhenPrimaryIsUnchanged(t *testing.T) {
+	for _, from := range []cluster.NodeName{"", "db2"} { // cluster bootstrap, and a switchover that was rolled back
+		e := newEvent(cluster.PhaseSteady, false)
 		e.From = from
 		calls := slices.Concat(
 			Orchestrator(e, "db2", "PostFailoverProcesses", "bash", []string{"x"}),
@@ -59,17 +60,17 @@ func TestNothingRunsWhereTheRoleStays(t *testing.T) {
 	}
 }
 
-// Both ways in which orchestrator tells something have to say the same.
-func TestOrchestratorTellsTheSameInBothWays(t *testing.T) {
-	e := switched(cluster.PhaseSteady, true)
-	for _, f := range orchestratorFacts(e, "db2", true) {
+// Each placeholder and its environment variable must have the same value.
+func TestOrchestrator_PlaceholdersMatchEnvironment(t *testing.T) {
+	e := newEvent(cluster.PhaseSteady, true)
+	for _, f := range orchestratorVariables(e, "db2", true) {
 		for _, name := range strings.Fields(f.placeholders) {
 			call := Orchestrator(e, "db2", "PostFailoverProcesses", "bash", []string{"<{" + name + "}> &"})[0]
 			if got := call.Args[2]; got != "<"+f.value+"> " || !call.Background {
 				t.Errorf("{%s} is %q, in the background: %t", name, got, call.Background)
 			}
-			if f.variable != "" && !slices.Contains(call.Env, "ORC_"+f.variable+"="+f.value) {
-				t.Errorf("the environment has no ORC_%s=%s", f.variable, f.value)
+			if f.envName != "" && !slices.Contains(call.Env, "ORC_"+f.envName+"="+f.value) {
+				t.Errorf("the environment has no ORC_%s=%s", f.envName, f.value)
 			}
 		}
 	}
