@@ -61,12 +61,12 @@ func (a *Agent) invitations(ctx context.Context) (map[cluster.NodeName]join.Invi
 	}
 	valid := map[cluster.NodeName]join.Invitation{}
 	for name, b := range all {
-		i, err := join.Decode(b)
+		i, err := join.DecodeInvitation(b)
 		if err != nil {
 			a.Log.Warn("failed to decode an invitation", "of", name, "err", err)
 			continue
 		}
-		if !i.Expired(a.Wall()) && !a.hasJoined(i.Node.Name) {
+		if !i.IsExpired(a.Wall()) && !a.hasJoined(i.Node.Name) {
 			valid[i.Node.Name] = i
 		}
 	}
@@ -133,8 +133,8 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, request api.
 		return result, newAPIError(http.StatusBadRequest, "use data or witness", "%q is not a valid role", n.Role)
 	}
 
-	own := join.Pair{Cert: []byte(request.Cert), Key: []byte(request.Key)}
-	bundle, found := join.Files(c, n, own)
+	own := join.KeyPair{Cert: []byte(request.Cert), Key: []byte(request.Key)}
+	bundle, found := join.BuildBundle(c, n, own)
 	if bad := found.Errors(); len(bad) > 0 {
 		return result, newAPIError(http.StatusBadRequest, "", "%s cannot be a node of this cluster: %s", name, formatFindings(bad))
 	}
@@ -147,7 +147,7 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, request api.
 	}
 
 	secret := join.NewSecret()
-	i, err := join.New(secret, cluster.Node{Name: name, Role: n.Role, Site: n.Site, Preference: n.Prefer, NeverPromote: n.Never},
+	i, err := join.NewInvitation(secret, cluster.Node{Name: name, Role: n.Role, Site: n.Site, Preference: n.Prefer, NeverPromote: n.Never},
 		n.Address, own, auth.PrincipalFromContext(ctx).Name, a.Wall(), ttl)
 	if err != nil {
 		return result, err
@@ -155,10 +155,10 @@ func (a *Agent) AddNode(ctx context.Context, name cluster.NodeName, request api.
 	if err := a.putInvitation(ctx, i); err != nil {
 		return result, errStoreUnavailable(err)
 	}
-	word := join.Word{Secret: secret, Authority: a.identity.Fingerprint(), At: a.joinAddresses(c, n.Role)}
+	word := join.InvitationToken{Secret: secret, CAFingerprint: a.identity.Fingerprint(), Agents: a.joinAddresses(c, n.Role)}
 	result.Invitation, result.Expires = word.String(), i.Expires
 	if request.File {
-		bundle.Word = result.Invitation
+		bundle.Token = result.Invitation
 		if result.File, err = a.withVersions(bundle).Encode(); err != nil {
 			return result, err
 		}
@@ -223,10 +223,10 @@ func (a *Agent) joinWarnings(ctx context.Context, c *config.Config, n config.Nod
 	if away := a.unresponsiveNodes(); len(away) > 0 {
 		all = append(all, fmt.Sprintf("%s does not respond: it will learn about %s when it returns", joinNames(away), n.Name))
 	}
-	for _, file := range b.Lacks {
+	for _, file := range b.MissingFiles {
 		all = append(all, fmt.Sprintf("copy %s to the same path on %s: the file is outside the configuration directory", file, n.Name))
 	}
-	return append(all, join.ByHand(c, n)...)
+	return append(all, join.ManualSteps(c, n)...)
 }
 
 // checkNewHostPort returns a warning if the new host does not respond or the port is already in
@@ -269,7 +269,7 @@ func joinNames(names []cluster.NodeName) string {
 func (a *Agent) registerJoinHandlers(link *peer.Link) {
 	guest := func(path string, answer func(context.Context, join.Invitation, string) (any, error)) {
 		link.HandleGuest(path, func(ctx context.Context, from string, question []byte) (any, error) {
-			var q join.Ask
+			var q join.Request
 			if err := json.Unmarshal(question, &q); err != nil {
 				return nil, fmt.Errorf("decode the request: %w", err)
 			}
@@ -286,7 +286,7 @@ func (a *Agent) registerJoinHandlers(link *peer.Link) {
 
 // claimInvitation finds the invitation that a host presents. After its first use, an invitation is
 // valid only for that host.
-func (a *Agent) claimInvitation(ctx context.Context, q join.Ask) (join.Invitation, error) {
+func (a *Agent) claimInvitation(ctx context.Context, q join.Request) (join.Invitation, error) {
 	all, err := a.invitations(ctx)
 	if err != nil {
 		return join.Invitation{}, fmt.Errorf("%w: %w", peer.ErrRetryLater, err)
@@ -312,20 +312,20 @@ func invitedNode(i join.Invitation) config.Node {
 }
 
 func (a *Agent) joinBundle(i join.Invitation, secret string) (join.Bundle, error) {
-	own, err := i.Open(secret)
+	own, err := i.Unseal(secret)
 	if err != nil {
 		return join.Bundle{}, err
 	}
-	b, found := join.Files(a.activeConfig().config, invitedNode(i), own)
+	b, found := join.BuildBundle(a.activeConfig().config, invitedNode(i), own)
 	return a.withVersions(b), found.Err()
 }
 
 // admitNode performs the next step of adding a node to the cluster, and returns the progress. The
 // new host calls it repeatedly until its agent may start. If this agent is replaced meanwhile, the
 // host continues with another one.
-func (a *Agent) admitNode(ctx context.Context, i join.Invitation) (join.Entry, error) {
+func (a *Agent) admitNode(ctx context.Context, i join.Invitation) (join.Progress, error) {
 	n := i.Node.Name
-	e := join.Entry{Node: n, State: join.Spreading}
+	e := join.Progress{Node: n, State: join.StateSpreading}
 	if e.Waits = a.pendingSettingsRollout(ctx); e.Waits != "" {
 		return e, nil
 	}
@@ -355,7 +355,7 @@ func (a *Agent) admitNode(ctx context.Context, i join.Invitation) (join.Entry, e
 		e.Waits = err.Error() // a membership change needs all members to be up for a while
 		return e, nil
 	}
-	e.State = join.Expected
+	e.State = join.StateExpected
 	return e, nil
 }
 

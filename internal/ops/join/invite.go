@@ -29,33 +29,32 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// schema is the version of what this package stores and writes.
-const schema = 1
+// schemaVersion is the version of the invitations and bundles that this package writes.
+const schemaVersion = 1
 
-// DefaultPort is where agents speak with each other unless the configuration says
-// otherwise; a word leaves it out.
+// DefaultPort is the default port for connections between agents. An invitation token omits it.
 const DefaultPort = 7481
 
-// Fingerprint is the SHA-256 of the public key of a cluster's authority.
+// Fingerprint is the SHA-256 hash of the public key of a cluster's CA.
 type Fingerprint [sha256.Size]byte
 
-// Word is what a person carries to the new host.
-type Word struct {
-	Secret    string
-	Authority Fingerprint      // whoever answers must have a certificate of it
-	At        []netip.AddrPort // the agents that let the host in
+// InvitationToken is the token that the operator copies to the new host.
+type InvitationToken struct {
+	Secret        string
+	CAFingerprint Fingerprint      // the agents' certificates must be signed by this CA
+	Agents        []netip.AddrPort // addresses of the agents that can admit the host
 }
 
-// secretShape is what NewSecret makes: 130 random bits, which nobody can try out.
-var secretShape = regexp.MustCompile(`^[a-z2-7]{26}$`)
+// secretPattern matches the output of NewSecret: 130 random bits, which cannot be guessed.
+var secretPattern = regexp.MustCompile(`^[a-z2-7]{26}$`)
 
-// NewSecret makes the secret of a word.
+// NewSecret generates the secret of an invitation token.
 func NewSecret() string { return strings.ToLower(rand.Text()) }
 
-// String is the word as it is typed: SECRET.FINGERPRINT@10.0.0.11,10.0.0.12
-func (w Word) String() string {
+// String formats the token as the operator enters it: SECRET.FINGERPRINT@10.0.0.11,10.0.0.12
+func (w InvitationToken) String() string {
 	var at []string
-	for _, a := range w.At {
+	for _, a := range w.Agents {
 		switch {
 		case a.Port() == DefaultPort:
 			at = append(at, a.Addr().String())
@@ -63,30 +62,31 @@ func (w Word) String() string {
 			at = append(at, a.String())
 		}
 	}
-	return w.Secret + "." + base64.RawURLEncoding.EncodeToString(w.Authority[:]) + "@" + strings.Join(at, ",")
+	return w.Secret + "." + base64.RawURLEncoding.EncodeToString(w.CAFingerprint[:]) + "@" + strings.Join(at, ",")
 }
 
-// Parse reads a word. Where a terminal has broken it into lines, it is joined again.
-func Parse(text string) (w Word, err error) {
+// ParseToken parses an invitation token. It ignores white space, because a terminal may have
+// wrapped the token.
+func ParseToken(text string) (w InvitationToken, err error) {
 	text = strings.Trim(strings.Join(strings.Fields(text), ""), `'"`)
-	no := func(what string) (Word, error) {
-		return Word{}, fmt.Errorf("this is no invitation: %s; copy the whole line that `baton node add` has printed", what)
+	invalid := func(what string) (InvitationToken, error) {
+		return InvitationToken{}, fmt.Errorf("invalid invitation: %s; copy the whole line that `baton node add` printed", what)
 	}
-	shown, places, ok := strings.Cut(text, "@")
+	shown, addresses, ok := strings.Cut(text, "@")
 	if !ok {
-		return no("the addresses of the cluster are missing, behind an @")
+		return invalid("the addresses of the cluster after the @ are missing")
 	}
-	secret, print, ok := strings.Cut(shown, ".")
-	if !ok || !secretShape.MatchString(secret) {
-		return no("its first part is damaged")
+	secret, fingerprint, ok := strings.Cut(shown, ".")
+	if !ok || !secretPattern.MatchString(secret) {
+		return invalid("its first part is damaged")
 	}
-	sum, err := base64.RawURLEncoding.DecodeString(print)
-	if err != nil || len(sum) != len(w.Authority) {
-		return no("the part before the @ is damaged")
+	sum, err := base64.RawURLEncoding.DecodeString(fingerprint)
+	if err != nil || len(sum) != len(w.CAFingerprint) {
+		return invalid("the part before the @ is damaged")
 	}
 	w.Secret = secret
-	copy(w.Authority[:], sum)
-	for place := range strings.SplitSeq(places, ",") {
+	copy(w.CAFingerprint[:], sum)
+	for place := range strings.SplitSeq(addresses, ",") {
 		at, err := netip.ParseAddrPort(place)
 		if err != nil {
 			var addr netip.Addr
@@ -94,53 +94,55 @@ func Parse(text string) (w Word, err error) {
 			at = netip.AddrPortFrom(addr, DefaultPort)
 		}
 		if err != nil {
-			return no(strconv.Quote(place) + " is no address")
+			return invalid(strconv.Quote(place) + " is not a valid address")
 		}
-		w.At = append(w.At, at)
+		w.Agents = append(w.Agents, at)
 	}
 	return w, nil
 }
 
-// Invitation is what the cluster keeps of a word, under the name of the node.
+// Invitation is the stored form of an invitation token. The cluster stores it under the new node's
+// name.
 type Invitation struct {
 	Schema  int          `json:"schema"`
 	Node    cluster.Node `json:"node"`
 	Address netip.Addr   `json:"address"`
-	Hash    string       `json:"hash"`   // of the secret
-	Sealed  []byte       `json:"sealed"` // the node's certificate and key, for who has the secret
-	By      string       `json:"by"`     // who has invited
+	Hash    string       `json:"hash"`   // hash of the secret
+	Sealed  []byte       `json:"sealed"` // the node's certificate and key, encrypted with the secret
+	By      string       `json:"by"`     // the operator who created the invitation
 	Created string       `json:"created"`
 	Expires string       `json:"expires"` // RFC 3339
-	// Host is the one that has shown the word first: from then on it is of no use elsewhere.
+	// Host is the ID of the first host that presented the token. After that, no other host can use
+	// it.
 	Host string `json:"host,omitempty"`
 }
 
-// Pair is a certificate and its key, both PEM.
-type Pair struct {
+// KeyPair is a certificate and its private key, both PEM-encoded.
+type KeyPair struct {
 	Cert []byte `json:"cert"`
 	Key  []byte `json:"key"`
 }
 
-// New makes an invitation, whose certificate is sealed with the secret.
-func New(secret string, n cluster.Node, at netip.Addr, certified Pair, by string, now time.Time,
-	lasts time.Duration) (Invitation, error) {
+// NewInvitation creates an invitation whose certificate and key are encrypted with the secret.
+func NewInvitation(secret string, n cluster.Node, at netip.Addr, certified KeyPair, by string, now time.Time,
+	lifetime time.Duration) (Invitation, error) {
 	plain, err := json.Marshal(certified)
 	if err != nil {
 		return Invitation{}, err
 	}
-	box, err := boxOf(secret)
+	box, err := newAEAD(secret)
 	if err != nil {
 		return Invitation{}, err
 	}
-	return Invitation{Schema: schema, Node: n, Address: at, Hash: hashOf(secret),
+	return Invitation{Schema: schemaVersion, Node: n, Address: at, Hash: hashSecret(secret),
 		Sealed: box.Seal(nil, nil, plain, []byte(n.Name)), By: by, Created: now.UTC().Format(time.RFC3339),
-		Expires: now.Add(lasts).UTC().Format(time.RFC3339)}, nil
+		Expires: now.Add(lifetime).UTC().Format(time.RFC3339)}, nil
 }
 
-// Decode reads an invitation that the cluster keeps.
-func Decode(b []byte) (i Invitation, err error) {
-	if err = json.Unmarshal(b, &i); err == nil && i.Schema != schema {
-		err = fmt.Errorf("its schema is %d, this version knows %d", i.Schema, schema)
+// DecodeInvitation parses a stored invitation.
+func DecodeInvitation(b []byte) (i Invitation, err error) {
+	if err = json.Unmarshal(b, &i); err == nil && i.Schema != schemaVersion {
+		err = fmt.Errorf("its schema is %d, but this version supports only %d", i.Schema, schemaVersion)
 	}
 	if err != nil {
 		return i, fmt.Errorf("read an invitation: %w", err)
@@ -148,20 +150,21 @@ func Decode(b []byte) (i Invitation, err error) {
 	return i, nil
 }
 
-// Expired reports whether the invitation has run out. One whose time cannot be read has.
-func (i Invitation) Expired(now time.Time) bool {
+// IsExpired reports whether the invitation has expired. An invitation with an invalid expiry time
+// counts as expired.
+func (i Invitation) IsExpired(now time.Time) bool {
 	end, err := time.Parse(time.RFC3339, i.Expires)
 	return err != nil || !now.Before(end)
 }
 
-// Is reports whether it is the one with that secret.
+// Is reports whether secret is the secret of this invitation.
 func (i Invitation) Is(secret string) bool {
-	return subtle.ConstantTimeCompare([]byte(i.Hash), []byte(hashOf(secret))) == 1
+	return subtle.ConstantTimeCompare([]byte(i.Hash), []byte(hashSecret(secret))) == 1
 }
 
-// Open returns what was sealed.
-func (i Invitation) Open(secret string) (p Pair, err error) {
-	box, err := boxOf(secret)
+// Unseal decrypts the node's certificate and key with the secret.
+func (i Invitation) Unseal(secret string) (p KeyPair, err error) {
+	box, err := newAEAD(secret)
 	if err != nil {
 		return p, err
 	}
@@ -170,97 +173,97 @@ func (i Invitation) Open(secret string) (p Pair, err error) {
 		err = json.Unmarshal(plain, &p)
 	}
 	if err != nil {
-		return p, fmt.Errorf("open the invitation of %s: %w", i.Node.Name, err)
+		return p, fmt.Errorf("decrypt the invitation of %s: %w", i.Node.Name, err)
 	}
 	return p, nil
 }
 
-func hashOf(secret string) string {
+func hashSecret(secret string) string {
 	sum := sha256.Sum256([]byte("baton invitation " + secret))
 	return hex.EncodeToString(sum[:])
 }
 
-// boxOf seals with a key that only the secret leads to. Each secret seals once, and its
-// nonce is random and kept with the text.
-func boxOf(secret string) (cipher.AEAD, error) {
+// newAEAD returns a cipher whose key is derived from the secret. Each secret encrypts only once,
+// with a random nonce that is stored with the ciphertext.
+func newAEAD(secret string) (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, []byte(secret), nil, "baton invitation", 32)
 	if err != nil {
-		return nil, fmt.Errorf("make the key of an invitation: %w", err)
+		return nil, fmt.Errorf("derive the key of an invitation: %w", err)
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {
-		return nil, fmt.Errorf("make the key of an invitation: %w", err)
+		return nil, fmt.Errorf("derive the key of an invitation: %w", err)
 	}
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-// ConfigFile is the node's configuration among its files.
+// ConfigFile is the name of the configuration file in a bundle.
 const ConfigFile = "baton.yaml"
 
-// File is one of a node's own, below the directory of its configuration.
+// File is a file for the new node. Its path is relative to the configuration directory.
 type File struct {
 	Path    string      `json:"path"`
 	Mode    fs.FileMode `json:"mode"`
 	Content []byte      `json:"content"`
 }
 
-// Bundle is what a new host gets.
+// Bundle holds the files and metadata that a new host receives.
 type Bundle struct {
 	Schema  int              `json:"schema"`
 	Cluster string           `json:"cluster"`
 	Node    cluster.NodeName `json:"node"`
-	Word    string           `json:"word,omitempty"` // in a file that a person carries there
+	Token   string           `json:"word,omitempty"` // set if the operator copies the bundle as a file
 	Files   []File           `json:"files"`
-	// Lacks are files that the configuration names and that are elsewhere on the hosts: a
-	// person brings them.
-	Lacks []string `json:"lacks,omitempty"`
-	// Primary is what the primary's server calls itself, such as 11.8.3-MariaDB.
+	// MissingFiles are files that the configuration refers to but that are not in the bundle. The
+	// operator must copy them.
+	MissingFiles []string `json:"lacks,omitempty"`
+	// Primary is the version string of the primary's server, such as 11.8.3-MariaDB.
 	Primary string `json:"primary,omitempty"`
-	Build   string `json:"build,omitempty"` // version of Baton there
+	Build   string `json:"build,omitempty"` // Baton version of the node that created the bundle
 }
 
-// Encode writes the bundle as a file.
+// Encode returns the bundle as JSON, for writing to a file.
 func (b Bundle) Encode() ([]byte, error) {
-	b.Schema = schema
+	b.Schema = schemaVersion
 	return json.MarshalIndent(b, "", "  ")
 }
 
-// ReadBundle reads what Encode has written.
+// ReadBundle parses the output of Encode.
 func ReadBundle(text []byte) (b Bundle, err error) {
 	err = json.Unmarshal(text, &b)
 	switch {
 	case err != nil:
-		err = fmt.Errorf("it is no file of `baton node add --file`: %w", err)
-	case b.Schema != schema:
-		err = fmt.Errorf("it was written by another version of Baton (schema %d, this one knows %d): install the same here",
-			b.Schema, schema)
+		err = fmt.Errorf("the file was not created by `baton node add --file`: %w", err)
+	case b.Schema != schemaVersion:
+		err = fmt.Errorf("the file was written by another version of Baton (schema %d, this version supports %d): install the same version here",
+			b.Schema, schemaVersion)
 	case b.Node == "" || !slices.ContainsFunc(b.Files, func(f File) bool { return f.Path == ConfigFile }):
-		err = errors.New("it is no file of `baton node add --file`: there is no configuration in it")
+		err = errors.New("the file was not created by `baton node add --file`: it contains no configuration")
 	}
 	return b, err
 }
 
-// Ask is what a new host says to an agent.
-type Ask struct {
+// Request is the request that a joining host sends to an agent.
+type Request struct {
 	Secret string `json:"secret"`
-	Host   string `json:"host"` // a number that the host has given itself
+	Host   string `json:"host"` // ID that the host has generated for itself
 }
 
-// Entry is how far the cluster has taken the new node in.
-type Entry struct {
+// Progress reports how far a new node has joined the cluster.
+type Progress struct {
 	Node  cluster.NodeName `json:"node"`
 	State State            `json:"state"`
-	// Waits is what has to happen first, in words.
+	// Waits describes what must happen before the next state.
 	Waits string `json:"waits,omitempty"`
 }
 
-// State is a step on the way into the cluster.
+// State is a stage of joining the cluster.
 type State string
 
-// The states, in their order.
+// The states, in order.
 const (
-	Spreading State = "spreading" // the other nodes are told of it
-	Expected  State = "expected"  // its agent may start
-	Learning  State = "learning"  // it copies the store, and has no vote yet
-	Member    State = "member"
+	StateSpreading State = "spreading" // the other nodes are being informed about the new node
+	StateExpected  State = "expected"  // the new node's agent may start
+	StateLearning  State = "learning"  // the node is copying the store and does not vote yet
+	StateMember    State = "member"
 )

@@ -38,7 +38,7 @@ type JoinOptions struct {
 // joining is a host on its way into a cluster.
 type joining struct {
 	JoinOptions
-	word   join.Word
+	word   join.InvitationToken
 	bundle join.Bundle
 	host   string // this host's number, for the cluster
 	anew   bool   // what an earlier node has left is moved away
@@ -107,13 +107,13 @@ func (j *joining) read(ctx context.Context) error {
 		if j.bundle, err = join.ReadBundle(content); err != nil {
 			return fmt.Errorf("read %s: %w", text, err)
 		}
-		j.word, err = join.Parse(j.bundle.Word)
+		j.word, err = join.ParseToken(j.bundle.Token)
 		return err
 	} else if !errors.Is(err, fs.ErrNotExist) && !strings.Contains(text, "@") {
 		return fmt.Errorf("read the invitation: %w", err)
 	}
 	var err error
-	if j.word, err = join.Parse(text); err != nil {
+	if j.word, err = join.ParseToken(text); err != nil {
 		return err
 	}
 	for began := time.Now(); ; {
@@ -127,11 +127,11 @@ func (j *joining) read(ctx context.Context) error {
 // ask asks one agent of the cluster after the other, until one answers. What it refuses is
 // refused.
 func (j *joining) ask(ctx context.Context, path string, answer any) error {
-	conf := pki.GuestClientTLS(peer.GuestName, j.word.Authority, time.Now)
+	conf := pki.GuestClientTLS(peer.GuestName, j.word.CAFingerprint, time.Now)
 	var silent []error
-	for _, at := range j.word.At {
+	for _, at := range j.word.Agents {
 		call, cancel := context.WithTimeout(ctx, askLimit)
-		err := peer.CallAsGuest(call, at, conf, path, join.Ask{Secret: j.word.Secret, Host: j.host}, answer)
+		err := peer.CallAsGuest(call, at, conf, path, join.Request{Secret: j.word.Secret, Host: j.host}, answer)
 		cancel()
 		var no peer.Refusal
 		switch {
@@ -181,7 +181,7 @@ func unpack(b join.Bundle, dir string) error {
 
 // lacks are files that the configuration names and that a person has to bring.
 func (p *plan) lacks() (found config.Findings) {
-	for _, file := range p.joins.bundle.Lacks {
+	for _, file := range p.joins.bundle.MissingFiles {
 		if _, err := os.Stat(file); err != nil {
 			found = append(found, refuse(file, "the configuration names it, and it is not on this host",
 				"copy it from another node, to the same place"))
@@ -271,11 +271,11 @@ func (j *joining) enter(ctx context.Context) error {
 	defer cancel()
 	said := ""
 	for {
-		var e join.Entry
+		var e join.Progress
 		err := j.ask(ctx, "enter", &e)
 		var silent *unreachable
 		switch {
-		case err == nil && e.State != join.Spreading:
+		case err == nil && e.State != join.StateSpreading:
 			return nil
 		case err != nil && !errors.As(err, &silent):
 			return err

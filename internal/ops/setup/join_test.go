@@ -23,7 +23,7 @@ import (
 )
 
 // door is an agent of a cluster that lets hosts in, as answer says.
-func door(t *testing.T, answer func(join.Ask) (any, error)) join.Word {
+func door(t *testing.T, answer func(join.Request) (any, error)) join.InvitationToken {
 	t.Helper()
 	here := netip.MustParseAddr("127.0.0.1")
 	authority, err := pki.NewAuthority("shop", time.Now())
@@ -49,7 +49,7 @@ func door(t *testing.T, answer func(join.Ask) (any, error)) join.Word {
 	}
 	for _, path := range []string{"files", "enter"} {
 		link.HandleGuest(path, func(_ context.Context, _ string, question []byte) (any, error) {
-			var q join.Ask
+			var q join.Request
 			if err := json.Unmarshal(question, &q); err != nil {
 				return nil, err
 			}
@@ -67,12 +67,12 @@ func door(t *testing.T, answer func(join.Ask) (any, error)) join.Word {
 		}
 	})
 	nobody := netip.AddrPortFrom(here, 1) // an agent that is being replaced
-	return join.Word{Secret: join.NewSecret(), Authority: id.Fingerprint(),
-		At: []netip.AddrPort{nobody, netip.MustParseAddrPort(link.Addr().String())}}
+	return join.InvitationToken{Secret: join.NewSecret(), CAFingerprint: id.Fingerprint(),
+		Agents: []netip.AddrPort{nobody, netip.MustParseAddrPort(link.Addr().String())}}
 }
 
 // joins has a host join by that word.
-func (h *host) joins(w join.Word, change func(*JoinOptions)) {
+func (h *host) joins(w join.InvitationToken, change func(*JoinOptions)) {
 	o := JoinOptions{Options: h.Options, Patience: 10 * time.Second}
 	if change != nil {
 		change(&o)
@@ -83,22 +83,22 @@ func (h *host) joins(w join.Word, change func(*JoinOptions)) {
 
 func TestAHostIsLetInBeforeItsAgentStarts(t *testing.T) {
 	h := newHost(t, nil)
-	var asked []join.Ask
-	w := door(t, func(q join.Ask) (any, error) {
+	var asked []join.Request
+	w := door(t, func(q join.Request) (any, error) {
 		asked = append(asked, q)
 		if len(h.asked) > 0 && strings.Contains(strings.Join(h.asked, " "), "enable") {
 			t.Error("the agent was started before")
 		}
 		if len(asked) < 3 {
-			return join.Entry{Node: "db1", State: join.Spreading, Waits: "db2, db3"}, nil
+			return join.Progress{Node: "db1", State: join.StateSpreading, Waits: "db2, db3"}, nil
 		}
-		return join.Entry{Node: "db1", State: join.Expected}, nil
+		return join.Progress{Node: "db1", State: join.StateExpected}, nil
 	})
 	h.joins(w, nil)
 	if _, found := h.again(); len(found.Errors()) > 0 {
 		t.Fatal(found)
 	}
-	if want := (join.Ask{Secret: w.Secret, Host: "h1"}); len(asked) != 3 || asked[0] != want {
+	if want := (join.Request{Secret: w.Secret, Host: "h1"}); len(asked) != 3 || asked[0] != want {
 		t.Errorf("the cluster was asked %v", asked)
 	}
 	told := slices.DeleteFunc(slices.Clone(h.said), func(s string) bool { return !strings.Contains(s, "db2, db3") })
@@ -110,7 +110,7 @@ func TestAHostIsLetInBeforeItsAgentStarts(t *testing.T) {
 func TestDataThatNobodyHasSaidAWordAboutIsNotTouched(t *testing.T) {
 	h := newHost(t, nil)
 	h.server.Exec(t, "SET GLOBAL read_only = OFF", "CREATE DATABASE own")
-	w := door(t, func(join.Ask) (any, error) { return join.Entry{State: join.Expected}, nil })
+	w := door(t, func(join.Request) (any, error) { return join.Progress{State: join.StateExpected}, nil })
 	h.joins(w, nil)
 	h.refuses("it has data of its own; if that is a copy of the cluster's")
 	h.joins(w, func(o *JoinOptions) { o.ReplaceData = true })
@@ -131,7 +131,7 @@ func TestDataThatNobodyHasSaidAWordAboutIsNotTouched(t *testing.T) {
 
 func TestWhatTheClusterRefusesEndsIt(t *testing.T) {
 	h := newHost(t, nil)
-	w := door(t, func(join.Ask) (any, error) { return nil, errors.New("another host has used it") })
+	w := door(t, func(join.Request) (any, error) { return nil, errors.New("another host has used it") })
 	h.joins(w, nil)
 	_, _, err := run(t.Context(), h.plan)
 	if !errors.Is(err, ErrUsed) || !strings.Contains(err.Error(), "another host has used it") {
@@ -163,7 +163,7 @@ func TestWhatAnEarlierNodeLeftIsMovedAway(t *testing.T) {
 		os.WriteFile(filepath.Join(state, "agent.json"), []byte("{}"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	h.joins(door(t, func(join.Ask) (any, error) { return join.Entry{State: join.Expected}, nil }), nil)
+	h.joins(door(t, func(join.Request) (any, error) { return join.Progress{State: join.StateExpected}, nil }), nil)
 	h.plan.steps = nil
 	if err := h.plan.former(); err != nil || len(h.plan.steps) > 0 {
 		t.Errorf("a node that nobody has removed is moved away: %v", h.plan.steps)

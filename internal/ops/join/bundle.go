@@ -15,15 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Limits of what is carried: it travels in one piece.
+// Size limits of a bundle, which is sent in a single response.
 const (
-	mostOfAFile = 128 << 10
-	mostOfAll   = 512 << 10
+	maxFileBytes   = 128 << 10
+	maxBundleBytes = 512 << 10
 )
 
-// Files returns everything that a new node needs, and what is wrong with that. Without a
-// certificate it is only looked whether the node can be.
-func Files(c *config.Config, n config.Node, own Pair) (b Bundle, found config.Findings) {
+// BuildBundle returns the files that a new node needs, and any problems with them. Without a
+// certificate in own, it serves only to check that the node can be added.
+func BuildBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found config.Findings) {
 	refuse := func(err error) (Bundle, config.Findings) {
 		return b, config.Findings{{Problem: err.Error(), Severity: config.Error}}
 	}
@@ -38,7 +38,7 @@ func Files(c *config.Config, n config.Node, own Pair) (b Bundle, found config.Fi
 		return refuse(err)
 	}
 	dir := filepath.Dir(file)
-	if b.Files, err = beside(dir, c.FilesToCopy(), []string{file, c.TLS.Cert, c.TLS.Key}); err != nil {
+	if b.Files, err = collectConfigDirFiles(dir, c.FilesToCopy(), []string{file, c.TLS.Cert, c.TLS.Key}); err != nil {
 		return refuse(err)
 	}
 	mode := fs.FileMode(0o644)
@@ -47,7 +47,7 @@ func Files(c *config.Config, n config.Node, own Pair) (b Bundle, found config.Fi
 	}
 	b.Files = append(b.Files, File{Path: ConfigFile, Mode: mode, Content: []byte(text)})
 
-	next, found := tried(c, dir, []byte(text))
+	next, found := validateNodeConfig(c, dir, []byte(text))
 	if next == nil {
 		return b, found
 	}
@@ -59,7 +59,7 @@ func Files(c *config.Config, n config.Node, own Pair) (b Bundle, found config.Fi
 		name, err := filepath.Rel(dir, f.path)
 		if err != nil || !filepath.IsLocal(name) {
 			found = append(found, config.Finding{Key: f.key, Problem: f.path + " is outside of " + dir,
-				Remedy:   "a new node's certificate is put beside its configuration: write tls." + f.key + " as a path there",
+				Remedy:   "a new node's certificate is stored next to its configuration: set tls." + f.key + " to a path in that directory",
 				Severity: config.Error})
 			continue
 		}
@@ -75,23 +75,23 @@ func Files(c *config.Config, n config.Node, own Pair) (b Bundle, found config.Fi
 		if own := next.Server; next.IsWitness() && file != own.Probe.PasswordFile &&
 			(file == own.PasswordFile || file == own.Replication.PasswordFile) {
 			b.Files = slices.DeleteFunc(b.Files, func(f File) bool { return f.Path == name })
-			continue // it connects to no server but to look at it
+			continue // a witness connects to servers only with the probe account
 		}
 		if inside && (slices.ContainsFunc(b.Files, func(f File) bool { return f.Path == name }) ||
 			file == next.TLS.Cert || file == next.TLS.Key) {
 			continue
 		}
-		b.Lacks = append(b.Lacks, file)
+		b.MissingFiles = append(b.MissingFiles, file)
 	}
 	slices.SortFunc(b.Files, func(x, y File) int { return strings.Compare(x.Path, y.Path) })
 	return b, found
 }
 
-// tried reads the new node's configuration as it will be there.
-func tried(c *config.Config, dir string, text []byte) (*config.Config, config.Findings) {
+// validateNodeConfig parses and validates the configuration as the new node will read it.
+func validateNodeConfig(c *config.Config, dir string, text []byte) (*config.Config, config.Findings) {
 	next, found := config.Parse(filepath.Join(dir, ConfigFile), text)
 	for i := range found {
-		found[i].File, found[i].Line = "", 0 // of a file that the person has not written
+		found[i].File, found[i].Line = "", 0 // the operator did not write this file, so omit its location
 	}
 	if next == nil {
 		return nil, found
@@ -99,20 +99,20 @@ func tried(c *config.Config, dir string, text []byte) (*config.Config, config.Fi
 	if next.IsWitness() {
 		return next, found
 	}
-	// A witness has no passwords of the servers, and could not give them.
+	// A witness does not have the database passwords, so it cannot pass them on.
 	_, bad := next.Passwords()
 	for i := range bad {
 		bad[i].File, bad[i].Line = "", 0
 		if c.IsWitness() {
-			bad[i].Remedy = "ask a node with a server: this one is a witness, and does not have its passwords"
+			bad[i].Remedy = "ask a node with a server: this node is a witness and does not have the database passwords"
 		}
 	}
 	return next, append(found, bad...)
 }
 
-// beside are the files in the directory of the configuration but this node's own. Keys are
-// among them only if the configuration names them.
-func beside(dir string, named, own []string) (all []File, err error) {
+// collectConfigDirFiles returns the files in the configuration directory, except those that are
+// specific to this node. It includes a private key only if the configuration refers to it.
+func collectConfigDirFiles(dir string, named, own []string) (all []File, err error) {
 	sum := 0
 	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		name := d.Name()
@@ -127,7 +127,7 @@ func beside(dir string, named, own []string) (all []File, err error) {
 			strings.Contains(name, ".rpm"), name == generate.OptionFileName, slices.Contains(own, path):
 			return nil
 		}
-		info, err := os.Stat(path) // a link's target counts
+		info, err := os.Stat(path) // follow symbolic links
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
 			return nil
 		}
@@ -135,8 +135,8 @@ func beside(dir string, named, own []string) (all []File, err error) {
 			return err
 		}
 		isNamed := slices.Contains(named, path)
-		if info.Size() > mostOfAFile && !isNamed {
-			return nil // whatever that is, an agent does not need it
+		if info.Size() > maxFileBytes && !isNamed {
+			return nil // an agent does not need a large file that is not referenced
 		}
 		content, err := os.ReadFile(path)
 		if err != nil {
@@ -145,8 +145,8 @@ func beside(dir string, named, own []string) (all []File, err error) {
 		if !isNamed && bytes.Contains(content, []byte("PRIVATE KEY")) {
 			return nil
 		}
-		if sum += len(content); sum > mostOfAll {
-			return fmt.Errorf("there is more beside the configuration than a new node can be given: move what Baton does not need out of %s", dir)
+		if sum += len(content); sum > maxBundleBytes {
+			return fmt.Errorf("the configuration directory is too large to send to a new node: move the files that Baton does not need out of %s", dir)
 		}
 		rel, err := filepath.Rel(dir, path)
 		if err != nil {
@@ -161,9 +161,9 @@ func beside(dir string, named, own []string) (all []File, err error) {
 	return all, nil
 }
 
-// ByHand says what a person has to see to, as no agent can, so that endpoints lead to a new
-// node as well.
-func ByHand(c *config.Config, n config.Node) []string {
+// ManualSteps returns the steps that the operator must perform for a new node, such as firewall and
+// endpoint changes, because no agent can.
+func ManualSteps(c *config.Config, n config.Node) []string {
 	var notes []string
 	add := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	ports := fmt.Sprintf("%d and %d", c.Store.PeerPort, c.PeerLink.Port)
@@ -173,9 +173,9 @@ func ByHand(c *config.Config, n config.Node) []string {
 	if n.Role == cluster.DataRole {
 		ports = fmt.Sprintf("%d, ", c.ServerOf(n.Name).Port) + ports
 	}
-	add("a firewall between the hosts must let %s through to the ports %s of the others, and them to it", n.Address, ports)
+	add("a firewall between the hosts must allow traffic between %s and the other nodes on the ports %s, in both directions", n.Address, ports)
 	if c.Store.External() {
-		add("the store of store.endpoints must let %s in, too", n.Address)
+		add("the store at store.endpoints must also accept connections from %s", n.Address)
 	}
 	if n.Role != cluster.DataRole {
 		return notes
@@ -190,14 +190,14 @@ func ByHand(c *config.Config, n config.Node) []string {
 	}
 	slices.Sort(devices)
 	if devices = slices.Compact(devices); len(devices) > 0 {
-		add("%s must have the network interface %s, which takes the virtual addresses", n.Name, strings.Join(devices, ", "))
+		add("%s must have the network interface %s for the virtual IPs", n.Name, strings.Join(devices, ", "))
 	}
 	for i, e := range c.Endpoints {
 		switch kind := c.EndpointKindOf(i); kind {
 		case "bgp", "frr":
-			add("endpoint %s: the routers must take %s for a neighbour", e.Name, n.Address)
+			add("endpoint %s: the routers must accept %s as a neighbor", e.Name, n.Address)
 		case "aws_eip", "aws_route", "aws_secondary_ip", "aliyun_eip", "aliyun_havip", "tencent_havip":
-			add("endpoint %s: the host of %s must be in the same network of the cloud, and its role or keys allow to move the address", e.Name, n.Name)
+			add("endpoint %s: the host of %s must be in the same cloud network, and its role or keys must permit moving the address", e.Name, n.Name)
 		case "haproxy", "nginx", "mysqlrouter", "proxysql", "template":
 			if c.IsPerNodeEndpoint(i) {
 				add("endpoint %s: install the same program on %s if clients connect there", e.Name, n.Name)
@@ -205,7 +205,7 @@ func ByHand(c *config.Config, n config.Node) []string {
 		}
 	}
 	if len(c.HTTP.Listen) > 0 {
-		add("load balancers that ask /primary or /replica have a list of hosts of their own: add %s there", n.Address)
+		add("load balancers that check /primary or /replica have their own host lists: add %s there", n.Address)
 	}
 	return notes
 }
