@@ -24,7 +24,7 @@ func clean(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
 			if c.Config == nil {
 				return false, errors.New("without a configuration it cannot be asked")
 			}
-			return preflight.ReadOnly(ctx, c.Config)
+			return preflight.IsServerReadOnly(ctx, c.Config)
 		}})
 	done := cli.CleanResult{DryRun: report.DryRun, Removed: []cli.Leftover{}, Kept: []cli.Leftover{}, ReadOnly: report.ReadOnly}
 	for _, t := range report.Removed {

@@ -7,23 +7,23 @@ import (
 	"sync"
 )
 
-// greeting is the first packet of a server, which names its version to whoever connects:
-// one that is too old for Baton's accounts can be told by nothing else.
-type greeting struct {
+// greetingRecorder captures a server's first packet, which contains its version. That is the only
+// way to identify a server that is too old to have Baton's accounts.
+type greetingRecorder struct {
 	mu     sync.Mutex
 	packet []byte
 }
 
-func (g *greeting) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (g *greetingRecorder) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	return &heard{Conn: conn, by: g}, nil
+	return &recordingConn{Conn: conn, recorder: g}, nil
 }
 
-// version is empty if there was no greeting.
-func (g *greeting) version() string {
+// version returns the server version from the greeting, or "" if there was no greeting.
+func (g *greetingRecorder) version() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	const header, protocol = 4, 10
@@ -34,18 +34,18 @@ func (g *greeting) version() string {
 	return string(version)
 }
 
-// heard is a connection of which the first packet is kept.
-type heard struct {
+// recordingConn is a connection that saves the first packet that it reads.
+type recordingConn struct {
 	net.Conn
-	by *greeting
+	recorder *greetingRecorder
 }
 
-func (h *heard) Read(b []byte) (int, error) {
+func (h *recordingConn) Read(b []byte) (int, error) {
 	n, err := h.Conn.Read(b)
-	h.by.mu.Lock()
-	defer h.by.mu.Unlock()
-	if h.by.packet == nil && n > 0 {
-		h.by.packet = bytes.Clone(b[:n])
+	h.recorder.mu.Lock()
+	defer h.recorder.mu.Unlock()
+	if h.recorder.packet == nil && n > 0 {
+		h.recorder.packet = bytes.Clone(b[:n])
 	}
 	return n, err
 }

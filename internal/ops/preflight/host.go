@@ -23,41 +23,43 @@ import (
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
-// Host is this host, in the network namespace of the thread that asks.
+// Host inspects the local host, in the network namespace of the calling thread.
 type Host struct {
 	Config *config.Config
-	// Watch has the host be watched for a while, which an agent that starts has no time for.
-	Watch bool
-	root  string // of the file system; empty: /
+	// MeasureStalls enables a measurement of scheduling stalls. A starting agent has no time for
+	// it.
+	MeasureStalls bool
+	root          string // the file system root; "/" if empty
 }
 
-// A lease that is shorter than that suffers from a host that stands still now and then, which is watched for so long.
+// A lease shorter than stallSensitiveLease is at risk on a host that stalls occasionally. For such
+// a lease, stalls are measured for stallMeasurementTime.
 const (
-	shortLease  = 500 * time.Millisecond
-	watchStalls = time.Second
+	stallSensitiveLease  = 500 * time.Millisecond
+	stallMeasurementTime = time.Second
 )
 
-// LookAtHost is a config.Host.
-func (h Host) LookAtHost(ctx context.Context) (config.HostInfo, error) {
+// Inspect collects information about this host. It implements config.HostInspector.
+func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	seen := config.HostInfo{Now: time.Now()}
 	var err error
-	if seen.Interfaces, err = interfaces(); err != nil {
+	if seen.Interfaces, err = listInterfaces(); err != nil {
 		return config.HostInfo{}, err
 	}
-	seen.ClockSynchronised, err = synchronised()
-	seen.ClockStatusError = oneLine(err) // sandboxes forbid it, and no decision needs it
+	seen.ClockSynchronised, err = isClockSynchronised()
+	seen.ClockStatusError = oneLine(err) // not fatal: sandboxes forbid the call, and no decision needs it
 	seen.ClockSource = h.clockSource()
 	if h.Config.Realtime {
 		g := realtime.Permitted()
 		seen.RealtimeError = oneLine(errors.Join(g.Scheduling, g.Memory))
 	}
-	if h.Watch && h.Config.Timing.Lease < shortLease {
-		seen.LongestStall = realtime.LongestStall(watchStalls)
+	if h.MeasureStalls && h.Config.Timing.Lease < stallSensitiveLease {
+		seen.LongestStall = realtime.LongestStall(stallMeasurementTime)
 	}
 	if h.Config.IsWitness() {
 		return seen, nil
 	}
-	gate := fence.GateConfig{Cluster: h.Config.Cluster, Scope: scopeOf(h.Config)}
+	gate := fence.GateConfig{Cluster: h.Config.Cluster, Scope: fenceScope(h.Config)}
 	switch err := fence.Check(ctx, gate); {
 	case errors.Is(err, fence.ErrIncomplete):
 		seen.MissingGateFeature = oneLine(err)
@@ -66,37 +68,37 @@ func (h Host) LookAtHost(ctx context.Context) (config.HostInfo, error) {
 	default:
 		seen.SocketDestroyError = oneLine(fence.CheckDestroy(ctx))
 	}
-	seen.SocketUnits = SocketUnits(ctx)
-	seen.RulesetFlushers = h.flushers()
-	seen.RecloneProblems = noReclone(h.Config.ServerOf(h.Config.Node))
-	seen.Mismatches, err = misfits(h.Config)
+	seen.SocketUnits = ActiveSocketUnits(ctx)
+	seen.RulesetFlushers = h.findRulesetFlushers()
+	seen.RecloneProblems = recloneProblems(h.Config.ServerOf(h.Config.Node))
+	seen.Mismatches, err = vipMismatches(h.Config)
 	return seen, err
 }
 
-// noReclone says what is missing on a host whose server may be stopped and given
-// other data.
-func noReclone(s config.Server) (lacks []string) {
+// recloneProblems returns what this host lacks for a reclone. It returns nil if server.stop is not
+// configured.
+func recloneProblems(s config.Server) (problems []string) {
 	if len(s.Stop) == 0 {
 		return nil
 	}
 	if s.Flavor == config.MariaDB {
 		if _, err := datadir.FindBackupTool(nil); err != nil {
-			lacks = append(lacks, err.Error())
+			problems = append(problems, err.Error())
 		}
 	}
 
 	if len(s.Start) == 0 {
-		lacks = append(lacks, "server.start does not say how its server is started again")
+		problems = append(problems, "server.start is not set, so the server cannot be started again")
 	}
 	if s.DataDir != "" {
 		if _, err := datadir.Resolve(s.DataDir).Inspect(); err != nil {
-			lacks = append(lacks, err.Error())
+			problems = append(problems, err.Error())
 		}
 	}
-	return lacks
+	return problems
 }
 
-// oneLine is the text of joined errors; empty for none.
+// oneLine returns the text of joined errors on one line, or "" for nil.
 func oneLine(err error) string {
 	if err == nil {
 		return ""
@@ -104,8 +106,8 @@ func oneLine(err error) string {
 	return strings.ReplaceAll(err.Error(), "\n", "; ")
 }
 
-// interfaces lists the interfaces with their addresses, by netlink.
-func interfaces() ([]config.Interface, error) {
+// listInterfaces returns the network interfaces with their addresses, using netlink.
+func listInterfaces() ([]config.Interface, error) {
 	links, err := net.Interfaces()
 	if err != nil {
 		return nil, fmt.Errorf("list the interfaces: %w", err)
@@ -127,9 +129,9 @@ func interfaces() ([]config.Interface, error) {
 	return all, nil
 }
 
-// synchronised reports whether somebody keeps the wall clock right: adjtimex(2)
-// with no mode set only reads.
-func synchronised() (bool, error) {
+// isClockSynchronised reports whether the wall clock is synchronised, for example by NTP.
+// adjtimex(2) without a mode only reads the state.
+func isClockSynchronised() (bool, error) {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
 	if err != nil {
@@ -148,8 +150,8 @@ func (h Host) clockSource() string {
 
 func (h Host) path(p string) string { return filepath.Join("/", h.root, p) }
 
-// scopeOf says which traffic is the database's and which is between the nodes.
-func scopeOf(c *config.Config) fence.Scope {
+// fenceScope returns the database ports and the node addresses that the gate applies to.
+func fenceScope(c *config.Config) fence.Scope {
 	own := c.ServerOf(c.Node)
 	s := fence.Scope{Ports: []uint16{uint16(own.Port)}, OwnAddrs: []netip.Addr{c.Self().Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
@@ -164,8 +166,8 @@ func scopeOf(c *config.Config) fence.Scope {
 	return s
 }
 
-// misfits are the keys that those who will bind the addresses do not take.
-func misfits(c *config.Config) ([]config.HostMismatch, error) {
+// vipMismatches returns the configuration keys that package vip rejects for this host.
+func vipMismatches(c *config.Config) ([]config.HostMismatch, error) {
 	var all []config.HostMismatch
 	for _, of := range []struct {
 		block, group string
@@ -178,24 +180,24 @@ func misfits(c *config.Config) ([]config.HostMismatch, error) {
 		for _, a := range of.addresses {
 			mac, err := vip.ParseMAC(a.MAC, c.Cluster, a.Address)
 			if err != nil {
-				return nil, fmt.Errorf("look at the virtual address %s: %w", a.Address, err)
+				return nil, fmt.Errorf("check the VIP %s: %w", a.Address, err)
 			}
 			set.Addresses = append(set.Addresses, vip.Address{IP: a.Address, Interface: a.Interface, MAC: mac})
 		}
 
-		for _, err := range flat(vip.CheckHost(set)) {
-			wrong, ok := errors.AsType[*vip.ConfigError](err)
+		for _, err := range flattenErrors(vip.CheckHost(set)) {
+			configErr, ok := errors.AsType[*vip.ConfigError](err)
 			if !ok {
-				return nil, fmt.Errorf("look at the virtual addresses: %w", err)
+				return nil, fmt.Errorf("check the VIPs: %w", err)
 			}
-			all = append(all, config.HostMismatch{Key: of.block + wrong.Key, Problem: wrong.Problem, Remedy: wrong.Hint})
+			all = append(all, config.HostMismatch{Key: of.block + configErr.Key, Problem: configErr.Problem, Remedy: configErr.Hint})
 		}
 	}
 	return all, nil
 }
 
-// flat takes joined errors apart.
-func flat(err error) []error {
+// flattenErrors recursively splits joined errors into a list.
+func flattenErrors(err error) []error {
 	if err == nil {
 		return nil
 	}
@@ -205,38 +207,38 @@ func flat(err error) []error {
 	}
 	var all []error
 	for _, e := range joined.Unwrap() {
-		all = append(all, flat(e)...)
+		all = append(all, flattenErrors(e)...)
 	}
 	return all
 }
 
-// Where hosts keep firewalls of their own, and the units that load them.
+// The usual locations of a host's own nftables rules, and of the systemd units that load them.
 var (
-	rulesets = [...]string{"/etc/nftables.conf", "/etc/nftables.rules", "/etc/sysconfig/nftables.conf",
+	rulesetFilePatterns = [...]string{"/etc/nftables.conf", "/etc/nftables.rules", "/etc/sysconfig/nftables.conf",
 		"/etc/nftables/*.nft", "/etc/nftables.d/*"}
-	units = [...]string{"/usr/lib/systemd/system/nftables.service", "/lib/systemd/system/nftables.service",
+	nftablesUnitPatterns = [...]string{"/usr/lib/systemd/system/nftables.service", "/lib/systemd/system/nftables.service",
 		"/etc/systemd/system/nftables.service", "/etc/systemd/system/nftables.service.d/*.conf"}
 )
 
-// flushers are the files that remove every table when they are loaded, and the
-// units, if they are enabled, that do so when they are stopped or reloaded.
-func (h Host) flushers() []string {
-	enabled, _ := filepath.Glob(h.path("/etc/systemd/system/*.wants/nftables.service")) // the pattern is a constant
+// findRulesetFlushers returns the rule files that remove all tables when they are loaded, and the
+// enabled units that do so when they are stopped or reloaded.
+func (h Host) findRulesetFlushers() []string {
+	enabled, _ := filepath.Glob(h.path("/etc/systemd/system/*.wants/nftables.service")) // the patterns are valid constants
 	var found []string
-	look := func(patterns []string) {
+	scan := func(patterns []string) {
 		for _, p := range patterns {
 			files, _ := filepath.Glob(h.path(p))
 			for _, f := range files {
-				if flushes(f) && !slices.ContainsFunc(found, func(other string) bool { return sameFile(f, other) }) {
+				if containsFlushRuleset(f) && !slices.ContainsFunc(found, func(other string) bool { return sameFile(f, other) }) {
 					found = append(found, f)
 				}
 			}
 		}
 	}
 
-	look(rulesets[:])
+	scan(rulesetFilePatterns[:])
 	if len(enabled) > 0 {
-		look(units[:])
+		scan(nftablesUnitPatterns[:])
 	}
 	return found
 }
@@ -250,10 +252,10 @@ func sameFile(a, b string) bool {
 	return err == nil && os.SameFile(x, y)
 }
 
-// flushes reports whether a file holds the statement "flush ruleset", with or
-// without a family that our table is in, outside of a comment. A file that
-// cannot be read cannot be judged.
-func flushes(file string) bool {
+// containsFlushRuleset reports whether a file contains a "flush ruleset" statement that would
+// remove Baton's table. It ignores comments and statements for other address families. It returns
+// false for an unreadable file.
+func containsFlushRuleset(file string) bool {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return false
@@ -276,11 +278,11 @@ func flushes(file string) bool {
 	return false
 }
 
-// SocketUnits are the units for which systemd listens in place of a database server.
-// There are none on a host without systemd.
-func SocketUnits(ctx context.Context) (active []string) {
+// ActiveSocketUnits returns the active systemd socket units that listen on behalf of a database
+// server. It returns nil on a host without systemd.
+func ActiveSocketUnits(ctx context.Context) (active []string) {
 	units := []string{"mariadb.socket", "mariadb-extra.socket", "mysql.socket", "mysqld.socket"}
-	// It prints a state for each, and fails if any of them is not active.
+	// systemctl prints one state per unit, and exits with an error if any unit is not active.
 	out, _ := exec.CommandContext(ctx, "systemctl", append([]string{"is-active"}, units...)...).Output()
 	for i, state := range strings.Fields(string(out)) {
 		if i < len(units) && state == "active" {

@@ -20,9 +20,9 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-// inHost runs f on a thread that is in a host of its own: one with eth0, which
-// has 10.77.0.11/24, and 10.77.0.60 that somebody like keepalived has bound.
-func inHost(t *testing.T, f func() error) {
+// runInTestNamespace runs f on a thread in a new network namespace. Its eth0 has 10.77.0.11/24, and
+// 10.77.0.60 as if another program such as keepalived had bound it.
+func runInTestNamespace(t *testing.T, f func() error) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("SKIPPED, NOTHING WAS TESTED: needs root, for network namespaces")
@@ -33,11 +33,11 @@ func inHost(t *testing.T, f func() error) {
 		runtime.LockOSThread() // never unlocked: the thread ends here
 		ns, err := netns.NewNamed(name)
 		if err != nil {
-			done <- fmt.Errorf("make a network namespace: %w", err)
+			done <- fmt.Errorf("create a network namespace: %w", err)
 			return
 		}
 		defer ns.Close()
-		if err := patch(); err != nil {
+		if err := setUpTestInterface(); err != nil {
 			done <- err
 			return
 		}
@@ -53,29 +53,30 @@ func inHost(t *testing.T, f func() error) {
 	}
 }
 
-// Whoever may not read what the agent reads is told that, and not what it looks like.
-func TestSomebodyElseThanRootIsToldSo(t *testing.T) {
-	file := fileOf(t, &dbtest.Server{Socket: "/nowhere"}, [3]int{nobody, nobody, nobody}, "")
-	cfg := load(t, file)
-	told := make(chan string)
+// A user who cannot read the agent's files gets a permission error, and not the misleading findings
+// that would follow from it.
+func TestCheck_ReportsMissingPermission(t *testing.T) {
+	file := writeTestConfig(t, &dbtest.Server{Socket: "/nowhere"}, [3]int{closedPort, closedPort, closedPort}, "")
+	cfg := mustLoad(t, file)
+	result := make(chan string)
 	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends here, and nobody else has its user
-		const same, somebody = ^uintptr(0), 65534
-		if _, _, err := syscall.RawSyscall(syscall.SYS_SETRESUID, same, somebody, same); err != 0 {
-			told <- err.Error()
+		runtime.LockOSThread() // never unlocked, so no other goroutine inherits the changed user
+		const same, unprivilegedUID = ^uintptr(0), 65534
+		if _, _, err := syscall.RawSyscall(syscall.SYS_SETRESUID, same, unprivilegedUID, same); err != 0 {
+			result <- err.Error()
 			return
 		}
-		told <- Check(t.Context(), cfg).String()
+		result <- Check(t.Context(), cfg).String()
 	}()
 
-	want := file + ": you may not read " + filepath.Dir(file) +
-		"/agent.password, so this host and its server cannot be judged as the agent will see them; run this as root: sudo baton config check"
-	if got := <-told; got != want {
+	want := file + ": you do not have permission to read " + filepath.Dir(file) +
+		"/agent.password, so this host and its server cannot be checked as the agent would see them; run this as root: sudo baton config check"
+	if got := <-result; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
 
-func patch() error {
+func setUpTestInterface() error {
 	if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "peer0"}); err != nil {
 		return err
 	}
@@ -95,7 +96,7 @@ func patch() error {
 	return netlink.LinkSetUp(link)
 }
 
-func configOn(t *testing.T, more string) *config.Config {
+func parseTestConfig(t *testing.T, more string) *config.Config {
 	t.Helper()
 	cfg, found := config.Parse("baton.yaml", []byte(`node: db1
 cluster: shop
@@ -115,8 +116,8 @@ server:
 	return cfg
 }
 
-func TestAddressesThatDoNotFitARealHost(t *testing.T) {
-	cfg := configOn(t, `addresses:
+func TestCheck_VIPsThatDoNotMatchHost(t *testing.T) {
+	cfg := parseTestConfig(t, `addresses:
   - {address: 10.77.0.50, interface: eth0}
   - {address: 192.168.7.50, interface: eth0}
   - {address: 10.77.0.255, interface: eth0}
@@ -125,24 +126,24 @@ func TestAddressesThatDoNotFitARealHost(t *testing.T) {
 `)
 
 	want := []string{
-		"baton.yaml:13: addresses[1].address: 192.168.7.50 is outside of every network of eth0, which are 10.77.0.0/24; use an address of one of these networks",
-		"baton.yaml:14: addresses[2].address: 10.77.0.255 is the network's own address or its broadcast address in 10.77.0.0/24; use another one in it",
-		"baton.yaml:15: addresses[3].address: the host has 10.77.0.60/32 on eth0, and not from this cluster; remove it there, or stop what moves it: it would stay when the address moves",
+		"baton.yaml:13: addresses[1].address: 192.168.7.50 is not in any network of eth0 (10.77.0.0/24); use an address in one of these networks",
+		"baton.yaml:14: addresses[2].address: 10.77.0.255 is the network address or the broadcast address of 10.77.0.0/24; use another address in that network",
+		"baton.yaml:15: addresses[3].address: the host already has 10.77.0.60/32 on eth0, and this cluster did not add it; remove it, or stop the tool that manages it, because it would stay on this host when the VIP moves",
 		"baton.yaml:16: addresses[4].interface: this host has no interface eth9; use eth0",
 	}
 
 	for name, check := range map[string]func() config.Findings{
-		// No server is asked: that would be from this network namespace.
+		// No server is queried, because the connection would come from this network namespace.
 		"check": func() config.Findings {
-			return config.Check(t.Context(), cfg, Host{Config: cfg}.LookAtHost,
+			return config.Check(t.Context(), cfg, Host{Config: cfg}.Inspect,
 				func(context.Context, config.Node) (config.ServerInfo, error) {
-					return config.ServerInfo{}, errors.New("it was not asked")
+					return config.ServerInfo{}, errors.New("the test does not query servers")
 				})
 		},
 		"start": func() config.Findings { return CheckStart(t.Context(), cfg) },
 	} {
 		var got []string
-		inHost(t, func() error {
+		runInTestNamespace(t, func() error {
 			for _, f := range check() {
 				if strings.HasPrefix(f.Key, "addresses") || strings.HasPrefix(f.Key, "nodes") {
 					got = append(got, f.String())
@@ -156,11 +157,11 @@ func TestAddressesThatDoNotFitARealHost(t *testing.T) {
 	}
 }
 
-func TestTheFileOfAnotherHost(t *testing.T) {
-	cfg := configOn(t, "")
+func TestCheckStart_ConfigOfAnotherHost(t *testing.T) {
+	cfg := parseTestConfig(t, "")
 	cfg.Node = "db2"
-	inHost(t, func() error {
-		const want = "10.77.0.12 is no address of this host, which has 10.77.0.11, 10.77.0.60; is this db1? Then write node: db1"
+	runInTestNamespace(t, func() error {
+		const want = "10.77.0.12 is not an address of this host, which has 10.77.0.11, 10.77.0.60; if this host is db1, set node: db1"
 		if found := CheckStart(t.Context(), cfg).Errors().String(); !strings.Contains(found, want) {
 			t.Errorf("%q is not in %s", want, found)
 		}
@@ -168,14 +169,14 @@ func TestTheFileOfAnotherHost(t *testing.T) {
 	})
 }
 
-// The gate is gone through by the kernel, and nothing is left of that.
-func TestLookingAtAHostLeavesNothing(t *testing.T) {
+// The check tests the gate in the kernel and must leave nothing behind.
+func TestHostInspect_LeavesNoState(t *testing.T) {
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skipf("SKIPPED, NOTHING WAS TESTED: needs nft: %v", err)
 	}
-	cfg := configOn(t, "addresses:\n  - {address: 10.77.0.50, interface: eth0}\n")
-	inHost(t, func() error {
-		seen, err := Host{Config: cfg}.LookAtHost(t.Context())
+	cfg := parseTestConfig(t, "addresses:\n  - {address: 10.77.0.50, interface: eth0}\n")
+	runInTestNamespace(t, func() error {
+		seen, err := Host{Config: cfg}.Inspect(t.Context())
 		if err != nil {
 			return err
 		}
@@ -183,7 +184,7 @@ func TestLookingAtAHostLeavesNothing(t *testing.T) {
 			t.Logf("this host cannot have a gate: %s", seen.GateError)
 		}
 		if len(seen.Mismatches) > 0 {
-			t.Errorf("misfits: %v", seen.Mismatches)
+			t.Errorf("mismatches: %v", seen.Mismatches)
 		}
 		for _, look := range [][]string{{"nft", "list", "ruleset"}, {"ip", "-4", "-o", "addr", "show", "dev", "eth0"}} {
 			out, err := exec.Command(look[0], look[1:]...).CombinedOutput()
@@ -198,19 +199,19 @@ func TestLookingAtAHostLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestAWitnessNeedsNoGate(t *testing.T) {
-	cfg := configOn(t, "addresses:\n  - {address: 192.168.7.50, interface: eth0}\n")
+func TestHostInspect_WitnessSkipsGate(t *testing.T) {
+	cfg := parseTestConfig(t, "addresses:\n  - {address: 192.168.7.50, interface: eth0}\n")
 	cfg.Node = "w1"
-	seen, err := Host{Config: cfg}.LookAtHost(t.Context())
+	seen, err := Host{Config: cfg}.Inspect(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if seen.GateError != "" || seen.RulesetFlushers != nil || seen.Mismatches != nil {
-		t.Errorf("a witness was asked for a gate or an address: %+v", seen)
+		t.Errorf("the gate or the VIPs were checked on a witness: %+v", seen)
 	}
 }
 
-func TestWhoFlushesTheRuleset(t *testing.T) {
+func TestFindRulesetFlushers(t *testing.T) {
 	const unit = "[Service]\nExecStart=/usr/sbin/nft -f /etc/nftables.conf\nExecStop=/usr/sbin/nft flush ruleset\n"
 	for name, tt := range map[string]struct {
 		files map[string]string
@@ -226,14 +227,14 @@ func TestWhoFlushesTheRuleset(t *testing.T) {
 			"etc/nftables.conf": "# no flush ruleset here\ntable inet a {} # flush ruleset\n"}, nil},
 		"its own tables only": {map[string]string{
 			"etc/nftables.conf": "table inet filter {}\nflush table inet filter\n"}, nil},
-		"a family that we are not of": {map[string]string{"etc/nftables.conf": "flush ruleset ip\n"}, nil},
-		"the family that we are of": {map[string]string{"etc/nftables.conf": "flush ruleset inet\n"},
+		"another address family": {map[string]string{"etc/nftables.conf": "flush ruleset ip\n"}, nil},
+		"the inet family": {map[string]string{"etc/nftables.conf": "flush ruleset inet\n"},
 			[]string{"etc/nftables.conf"}},
-		"a unit that nobody enabled": {map[string]string{"usr/lib/systemd/system/nftables.service": unit}, nil},
-		"a unit that is stopped so": {map[string]string{"usr/lib/systemd/system/nftables.service": unit,
+		"disabled unit": {map[string]string{"usr/lib/systemd/system/nftables.service": unit}, nil},
+		"enabled unit that flushes on stop": {map[string]string{"usr/lib/systemd/system/nftables.service": unit,
 			"etc/systemd/system/sysinit.target.wants/nftables.service": ""},
 			[]string{"usr/lib/systemd/system/nftables.service"}},
-		"what Red Hat calls it instead": {map[string]string{"etc/sysconfig/nftables.conf": "flush ruleset\n"},
+		"Red Hat file location": {map[string]string{"etc/sysconfig/nftables.conf": "flush ruleset\n"},
 			[]string{"etc/sysconfig/nftables.conf"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -249,7 +250,7 @@ func TestWhoFlushesTheRuleset(t *testing.T) {
 			}
 
 			var got []string
-			for _, f := range (Host{root: root}).flushers() {
+			for _, f := range (Host{root: root}).findRulesetFlushers() {
 				got = append(got, strings.TrimPrefix(f, root+"/"))
 			}
 			if diff := cmp.Diff(tt.want, got); diff != "" {
@@ -259,7 +260,7 @@ func TestWhoFlushesTheRuleset(t *testing.T) {
 	}
 }
 
-func TestWhatKeepsAHostOutOfAReclone(t *testing.T) {
+func TestRecloneProblems(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -270,20 +271,20 @@ func TestWhatKeepsAHostOutOfAReclone(t *testing.T) {
 		server config.Server
 		want   []string
 	}{
-		"nobody means to reclone it": {config.Server{Flavor: config.MySQL, DataDir: file}, nil},
-		"all is there":               {config.Server{Flavor: config.MySQL, Stop: stop, Start: start, DataDir: dir}, nil},
-		"it could not be started":    {config.Server{Flavor: config.MySQL, Stop: stop}, []string{"server.start"}},
-		"its data is no directory": {config.Server{Flavor: config.MySQL, Stop: stop, Start: start, DataDir: file},
-			[]string{"no directory"}},
+		"reclone is not configured": {config.Server{Flavor: config.MySQL, DataDir: file}, nil},
+		"all requirements are met":  {config.Server{Flavor: config.MySQL, Stop: stop, Start: start, DataDir: dir}, nil},
+		"server.start is missing":   {config.Server{Flavor: config.MySQL, Stop: stop}, []string{"server.start"}},
+		"datadir is not a directory": {config.Server{Flavor: config.MySQL, Stop: stop, Start: start, DataDir: file},
+			[]string{"not a directory"}},
 	} {
-		got := noReclone(tt.server)
+		got := recloneProblems(tt.server)
 		if len(got) != len(tt.want) || len(got) > 0 && !strings.Contains(got[0], tt.want[0]) {
 			t.Errorf("%s: %q, want %q", name, got, tt.want)
 		}
 	}
 
 	t.Setenv("PATH", dir)
-	if got := noReclone(config.Server{Flavor: config.MariaDB, Stop: stop, Start: start}); len(got) != 1 ||
+	if got := recloneProblems(config.Server{Flavor: config.MariaDB, Stop: stop, Start: start}); len(got) != 1 ||
 		!strings.Contains(got[0], "mariadb-backup") {
 		t.Errorf("without mariadb-backup: %q", got)
 	}

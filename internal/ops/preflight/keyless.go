@@ -11,11 +11,11 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-const userSchemas = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
+const userSchemasCondition = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
-// lookAtKeys adds the tables of this host's server that have no usable key.
-func (s Servers) lookAtKeys(ctx context.Context, seen *config.ServerInfo) {
-	ctx, cancel := context.WithTimeout(ctx, s.patience)
+// addKeylessTables adds the tables of the local server that have no usable key to seen.
+func (s ServerInspector) addKeylessTables(ctx context.Context, seen *config.ServerInfo) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	var err error
 	// A rejected login has a finding of its own.
@@ -25,18 +25,19 @@ func (s Servers) lookAtKeys(ctx context.Context, seen *config.ServerInfo) {
 }
 
 // keylessTables lists the tables that have neither a primary key nor a unique key on NOT NULL
-// columns. A row count makes the server open the table, so it is read for these tables only.
-func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.TableSize, error) {
+// columns. It reads row counts only for these tables, because that makes the server open each
+// table.
+func (s ServerInspector) keylessTables(ctx context.Context, flavor string) ([]config.TableSize, error) {
 	server := s.cfg.ServerOf(s.cfg.Node)
-	pool, err := open("unix", server.Socket, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}, nil)
+	pool, err := openPool("unix", server.Socket, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}, nil)
 	if err != nil {
 		return nil, err
 	}
 	defer pool.Close()
 	pool.SetMaxOpenConns(1) // for the session variable below
 
-	// Without the privilege, information_schema leaves tables out and gives no error.
-	if _, err := query(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); sqlbase.ErrorCode(err) == erTableAccessDenied {
+	// Without the privilege, information_schema silently omits tables.
+	if _, err := queryRows(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); sqlbase.ErrorCode(err) == erTableAccessDenied {
 		return nil, fmt.Errorf("the account %s lacks SELECT ON *.*", server.User)
 	} else if err != nil {
 		return nil, err
@@ -48,11 +49,11 @@ func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.Tab
 	}
 
 	const names = "SELECT table_schema AS db, table_name AS name"
-	tables, err := query(ctx, pool, names+" FROM information_schema.tables WHERE "+userSchemas)
+	tables, err := queryRows(ctx, pool, names+" FROM information_schema.tables WHERE "+userSchemasCondition)
 	if err != nil {
 		return nil, fmt.Errorf("list the tables: %w", err)
 	}
-	keyParts, err := query(ctx, pool, names+", index_name AS idx, nullable AS nullable FROM information_schema.statistics WHERE non_unique = 0 AND "+userSchemas)
+	keyParts, err := queryRows(ctx, pool, names+", index_name AS idx, nullable AS nullable FROM information_schema.statistics WHERE non_unique = 0 AND "+userSchemasCondition)
 	if err != nil {
 		return nil, fmt.Errorf("list the unique keys: %w", err)
 	}
@@ -66,7 +67,7 @@ func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.Tab
 		wanted = append(wanted, t.name)
 	}
 	slices.Sort(wanted)
-	sizes, err := query(ctx, pool, names+", table_rows AS n, update_time > NOW() - INTERVAL 1 MINUTE AS recent FROM information_schema.tables WHERE "+userSchemas+
+	sizes, err := queryRows(ctx, pool, names+", table_rows AS n, update_time > NOW() - INTERVAL 1 MINUTE AS recent FROM information_schema.tables WHERE "+userSchemasCondition+
 		" AND table_name IN ("+sqlbase.QuoteList(slices.Compact(wanted))+")")
 	if err != nil {
 		return nil, fmt.Errorf("read the row counts: %w", err)
@@ -75,12 +76,12 @@ func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.Tab
 	counted := 0
 	for _, row := range sizes {
 		t := tableOf(row)
-		if !keyless[t] || row["n"] == "" { // a view has no count
+		if !keyless[t] || row["n"] == "" { // a view has no row count
 			continue
 		}
 		rows := sqlbase.ParseNumber(row["n"])
-		// MySQL updates its estimate only some seconds after a table was filled.
-		if flavor == config.MySQL && row["recent"] == "1" && rows < countedRows && counted < countedTables {
+		// MySQL updates its estimate only a few seconds after a table was filled.
+		if flavor == config.MySQL && row["recent"] == "1" && rows < maxCountedRows && counted < maxCountedTables {
 			counted++
 			rows = max(rows, countRows(ctx, pool, t))
 		}
@@ -89,16 +90,17 @@ func (s Servers) keylessTables(ctx context.Context, flavor string) ([]config.Tab
 	return found, nil
 }
 
-// At most so many rows of so many tables are counted.
+// Limits on the number of rows and tables that are counted exactly.
 const (
-	countedRows   = 10_000
-	countedTables = 20
+	maxCountedRows   = 10_000
+	maxCountedTables = 20
 )
 
-// countRows counts up to countedRows rows; 0 if the table is locked or gone.
+// countRows counts the rows of a table, up to maxCountedRows. It returns 0 if the table is locked
+// or no longer exists.
 func countRows(ctx context.Context, pool *sql.DB, t tableName) uint64 {
-	got, err := query(ctx, pool, fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(100) */ COUNT(*) AS n FROM (SELECT 1 FROM %s.%s LIMIT %d) AS head",
-		sqlbase.QuoteIdentifier(t.schema), sqlbase.QuoteIdentifier(t.name), countedRows))
+	got, err := queryRows(ctx, pool, fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(100) */ COUNT(*) AS n FROM (SELECT 1 FROM %s.%s LIMIT %d) AS head",
+		sqlbase.QuoteIdentifier(t.schema), sqlbase.QuoteIdentifier(t.name), maxCountedRows))
 	if err != nil {
 		return 0
 	}

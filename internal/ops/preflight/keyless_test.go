@@ -15,10 +15,10 @@ func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
 	for _, flavor := range []string{dbtest.MariaDB, dbtest.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			s := settled(t, dbtest.Options{Flavor: flavor})
-			cfg := load(t, fileOf(t, s, [3]int{s.Port, nobody, nobody}, ""))
+			s := startConfiguredServer(t, dbtest.Options{Flavor: flavor})
+			cfg := mustLoad(t, writeTestConfig(t, s, [3]int{s.Port, closedPort, closedPort}, ""))
 			if flavor == dbtest.MySQL {
-				cfg = onMySQL(t, s)
+				cfg = loadMySQLConfig(t, s)
 			}
 			values := make([]string, 1500)
 			for i := range values {
@@ -32,10 +32,10 @@ func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
 			}
 			s.ExecUnlogged(t, append(statements, "CREATE VIEW shop.viewed AS SELECT n FROM shop.indexed")...)
 
-			aboutKeys := func(found config.Findings) config.Findings {
+			keyFindings := func(found config.Findings) config.Findings {
 				return slices.DeleteFunc(found, func(f config.Finding) bool { return !strings.Contains(f.Problem, "primary key") })
 			}
-			found := aboutKeys(Check(t.Context(), cfg))
+			found := keyFindings(Check(t.Context(), cfg))
 			if len(found) != 1 || found[0].Severity != config.Warning {
 				t.Fatalf("got %v, want one warning", found)
 			}
@@ -44,12 +44,12 @@ func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
 					t.Errorf("%s: named is %t in %q", table, !want, found[0].Problem)
 				}
 			}
-			if found := aboutKeys(atStart(t, cfg)); len(found) != 0 {
+			if found := keyFindings(checkAtStart(t, cfg)); len(found) != 0 {
 				t.Errorf("an agent that starts reports %v", found)
 			}
 
 			s.ExecUnlogged(t, "REVOKE SELECT ON *.* FROM 'baton'@'localhost'")
-			if found := aboutKeys(Check(t.Context(), cfg)); len(found) != 1 || !strings.Contains(found[0].Problem, "lacks SELECT") {
+			if found := keyFindings(Check(t.Context(), cfg)); len(found) != 1 || !strings.Contains(found[0].Problem, "lacks SELECT") {
 				t.Errorf("without the privilege: got %v", found)
 			}
 		})

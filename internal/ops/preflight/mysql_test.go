@@ -18,10 +18,10 @@ import (
 	"github.com/baton-db/baton/internal/db/drivers"
 )
 
-// onMySQL loads a configuration whose servers are of that flavor.
-func onMySQL(t *testing.T, s *dbtest.Server) *config.Config {
+// loadMySQLConfig loads a test configuration with flavor: mysql.
+func loadMySQLConfig(t *testing.T, s *dbtest.Server) *config.Config {
 	t.Helper()
-	file := fileOf(t, s, [3]int{s.Port, nobody, nobody}, "")
+	file := writeTestConfig(t, s, [3]int{s.Port, closedPort, closedPort}, "")
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -30,63 +30,63 @@ func onMySQL(t *testing.T, s *dbtest.Server) *config.Config {
 		0o600); err != nil {
 		t.Fatal(err)
 	}
-	return load(t, file)
+	return mustLoad(t, file)
 }
 
-func TestARealMySQL(t *testing.T) {
+func TestCheckStart_MisconfiguredMySQL(t *testing.T) {
 	t.Parallel()
 	const (
-		option      = "into its option file and restart it"
-		skipsItsOwn = "warning: server of db1: if it loses what it once wrote itself (a power loss, a restored backup), it skips that silently for ever (…); " +
-			"write replicate_same_server_id = ON (with gtid_mode ON that makes no loops) "
+		option               = "in its option file and restart it"
+		skipsOwnTransactions = "warning: server of db1: if it loses transactions that it originated (after a power loss or a restore), replication silently skips them forever (…); " +
+			"set replicate_same_server_id = ON (with gtid_mode ON, this causes no loops) "
 	)
 
 	for name, tt := range map[string]struct {
 		args   []string
 		revoke string
-		stops  bool // server.stop is written
+		stops  bool // server.stop is configured
 		want   []string
 		starts bool
 	}{
-		"all is in order": {starts: true},
-		"options that Baton cannot do without": {args: []string{"--gtid-mode=ON_PERMISSIVE", "--performance-schema=OFF",
+		"valid setup": {starts: true},
+		"required options are missing": {args: []string{"--gtid-mode=ON_PERMISSIVE", "--performance-schema=OFF",
 			"--super-read-only=OFF", "--skip-replica-start=OFF", "--replicate-same-server-id=OFF"},
 			want: []string{
-				"server of db1: it would come up writable if somebody started it (…); write super_read_only = ON into its option file; nothing has to be restarted for that",
-				"server of db1: it would start replication by itself, from whatever source it had last (…); write skip_replica_start = ON into its option file; nothing has to be restarted for that",
-				"server of db1: its transactions have no identifiers that all servers know, by which Baton compares servers (SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency); write gtid_mode = ON and enforce_gtid_consistency = ON " + option,
-				"server of db1: it does not show when a heartbeat of its source came in, so that a replica of a dead source looks like one of an idle source (SELECT @@global.performance_schema); write performance_schema = ON " + option,
-				skipsItsOwn + option,
+				"server of db1: it would be writable after a restart (…); set super_read_only = ON in its option file; no restart is needed",
+				"server of db1: after a restart, it would automatically replicate from its previous source (…); set skip_replica_start = ON in its option file; no restart is needed",
+				"server of db1: GTIDs are disabled, but Baton needs them to compare servers (SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency); set gtid_mode = ON and enforce_gtid_consistency = ON " + option,
+				"server of db1: it does not report replication heartbeats, so Baton cannot distinguish a failed source from an idle one (SELECT @@global.performance_schema); set performance_schema = ON " + option,
+				skipsOwnTransactions + option,
 			}},
-		"options that weaken": {args: []string{"--relay-log-recovery=ON", "--replicate-same-server-id=OFF"}, starts: true,
+		"options that weaken the guarantees": {args: []string{"--relay-log-recovery=ON", "--replicate-same-server-id=OFF"}, starts: true,
 			want: []string{
-				"warning: server of db1: at every start it throws away what it received and has not applied; if the primary is dead by then, acknowledged transactions are lost (SELECT @@global.relay_log_recovery); write relay_log_recovery = OFF " + option,
-				skipsItsOwn + option,
+				"warning: server of db1: it discards unapplied relay logs at every start; if the primary has failed by then, acknowledged transactions are lost (SELECT @@global.relay_log_recovery); set relay_log_recovery = OFF " + option,
+				skipsOwnTransactions + option,
 			}},
 		"no clone plugin, and the node is to be recloned": {args: []string{}, stops: true, starts: true,
-			want: []string{"warning: server of db1: its clone plugin is not loaded, so `baton rejoin --reclone` can neither copy its data nor give it another server's " +
-				"(SELECT plugin_status FROM information_schema.plugins WHERE plugin_name = 'clone'); write plugin_load_add = mysql_clone.so " + option}},
+			want: []string{"warning: server of db1: its clone plugin is not loaded, so `baton rejoin --reclone` can neither copy data from it nor to it " +
+				"(SELECT plugin_status FROM information_schema.plugins WHERE plugin_name = 'clone'); set plugin_load_add = mysql_clone.so " + option}},
 		"the clone plugin is there": {args: []string{"--plugin-load-add=mysql_clone.so"}, stops: true, starts: true},
 		"a privilege that is missing": {revoke: "REVOKE SYSTEM_VARIABLES_ADMIN ON *.* FROM 'baton'@'localhost'",
 			want: []string{"server of db1: 'baton'@'localhost' lacks the privilege SYSTEM_VARIABLES_ADMIN (SHOW GRANTS FOR 'baton'@'localhost'); GRANT SYSTEM_VARIABLES_ADMIN ON *.* TO 'baton'@'localhost'"}},
-		"a privilege that the look itself needs": {revoke: "REVOKE REPLICATION CLIENT ON *.* FROM 'baton'@'localhost'",
+		"missing privilege that the check itself needs": {revoke: "REVOKE REPLICATION CLIENT ON *.* FROM 'baton'@'localhost'",
 			want: []string{"server of db1: 'baton'@'localhost' lacks the privilege REPLICATION CLIENT (SHOW GRANTS FOR 'baton'@'localhost'); GRANT REPLICATION CLIENT ON *.* TO 'baton'@'localhost'"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := settled(t, dbtest.Options{Flavor: dbtest.MySQL, Args: tt.args})
+			s := startConfiguredServer(t, dbtest.Options{Flavor: dbtest.MySQL, Args: tt.args})
 			if tt.revoke != "" {
 				s.ExecUnlogged(t, tt.revoke)
 			}
-			cfg := onMySQL(t, s)
+			cfg := loadMySQLConfig(t, s)
 			if tt.stops {
 				own := cfg.Nodes[0].Server
 				own.Start, own.Stop = []string{"true"}, []string{"true"}
 			}
-			found := atStart(t, cfg)
+			found := checkAtStart(t, cfg)
 			var got []string
-			for _, f := range aboutServers(found, s) {
-				// How the server is asked for its options is long, and differs.
+			for _, f := range serverFindings(found, s) {
+				// The command that prints the server's options is long and varies, so replace it.
 				if from, rest, asked := strings.Cut(f, " (/"); asked {
 					_, to, _ := strings.Cut(rest, "--print-defaults)")
 					f = from + " (…)" + to
@@ -98,14 +98,14 @@ func TestARealMySQL(t *testing.T) {
 				t.Error(diff)
 			}
 			if bad := found.Errors(); (len(bad) == 0) != tt.starts {
-				t.Errorf("an agent may start: %v, want %v: %s", len(bad) == 0, tt.starts, bad)
+				t.Errorf("agent may start = %v, want %v: %s", len(bad) == 0, tt.starts, bad)
 			}
 		})
 	}
 }
 
-// Of a server that is not supported that is said, and nothing else.
-func TestServersThatAreNotSupported(t *testing.T) {
+// For an unsupported server, that is the only finding.
+func TestCheckStart_UnsupportedServers(t *testing.T) {
 	t.Parallel()
 	const group = "2c7d3b3e-0000-4000-8000-000000000001"
 	for name, tt := range map[string]struct {
@@ -126,20 +126,20 @@ func TestServersThatAreNotSupported(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := settled(t, tt.options)
-			file := fileOf(t, s, [3]int{s.Port, nobody, nobody}, "")
-			found := atStart(t, load(t, file))
-			if got := aboutServers(found, s); len(got) != 1 || !strings.Contains(got[0], tt.want) {
+			s := startConfiguredServer(t, tt.options)
+			file := writeTestConfig(t, s, [3]int{s.Port, closedPort, closedPort}, "")
+			found := checkAtStart(t, mustLoad(t, file))
+			if got := serverFindings(found, s); len(got) != 1 || !strings.Contains(got[0], tt.want) {
 				t.Errorf("got %q, want %q and nothing else", got, tt.want)
 			}
 			if found.Err() == nil {
-				t.Error("an agent may start beside it")
+				t.Error("an agent may start with an unsupported server")
 			}
-			speaks, err := drivers.ForFlavor(orMariaDB(tt.options.Flavor))
+			flavorDriver, err := drivers.ForFlavor(orMariaDB(tt.options.Flavor))
 			if err != nil {
 				t.Fatal(err)
 			}
-			driver, err := speaks.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober,
+			driver, err := flavorDriver.Open(db.Config{Socket: s.Socket, Agent: agentAccount, Writer: probeAccount,
 				NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }})
 			if err != nil {
 				t.Fatal(err)
@@ -147,32 +147,32 @@ func TestServersThatAreNotSupported(t *testing.T) {
 			defer driver.Close()
 			_, err = driver.Observe(t.Context())
 			if _, refused := errors.AsType[*flavor.Error](err); !refused {
-				t.Errorf("the agent's driver says %v", err)
+				t.Errorf("the agent's driver returned %v, want a flavor error", err)
 			}
 		})
 	}
 }
 
-// What a server is, it says itself; a file that says otherwise is wrong, and
-// nothing more is said of such a server.
-func TestAServerOfAnotherFlavor(t *testing.T) {
+// The flavor that the server reports is authoritative. If the file disagrees, that is the only
+// error for the server.
+func TestCheckStart_WrongFlavor(t *testing.T) {
 	t.Parallel()
-	mysql := settled(t, dbtest.Options{Flavor: dbtest.MySQL})
-	found := atStart(t, load(t, fileOf(t, mysql, [3]int{mysql.Port, nobody, nobody}, "")))
+	mysql := startConfiguredServer(t, dbtest.Options{Flavor: dbtest.MySQL})
+	found := checkAtStart(t, mustLoad(t, writeTestConfig(t, mysql, [3]int{mysql.Port, closedPort, closedPort}, "")))
 	version := mysql.QueryValue(t, "SELECT VERSION()")
-	wants(t, found, mysql, "server.flavor: the server of db1 is mysql "+version+
-		", not mariadb; write flavor: mysql, if that is what you run")
+	wantOnlyError(t, found, mysql, "server.flavor: the server of db1 is mysql "+version+
+		", not mariadb; set flavor: mysql if that is the server you want to run")
 
-	mariadb := settled(t, dbtest.Options{})
-	found = atStart(t, onMySQL(t, mariadb))
+	mariadb := startConfiguredServer(t, dbtest.Options{})
+	found = checkAtStart(t, loadMySQLConfig(t, mariadb))
 	version = mariadb.QueryValue(t, "SELECT VERSION()")
-	wants(t, found, mariadb, "server.flavor: the server of db1 is mariadb "+version+
-		", not mysql; write flavor: mariadb, if that is what you run")
+	wantOnlyError(t, found, mariadb, "server.flavor: the server of db1 is mariadb "+version+
+		", not mysql; set flavor: mariadb if that is the server you want to run")
 }
 
-func wants(t *testing.T, found config.Findings, s *dbtest.Server, want string) {
+func wantOnlyError(t *testing.T, found config.Findings, s *dbtest.Server, want string) {
 	t.Helper()
-	if got := aboutServers(found, s); len(found.Errors()) != 1 || !slices.Contains(got, want) {
+	if got := serverFindings(found, s); len(found.Errors()) != 1 || !slices.Contains(got, want) {
 		t.Errorf("got %q, want %q and nothing else", found.Errors(), want)
 	}
 }

@@ -21,87 +21,88 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// Servers are those of the cluster: this host's over its unix socket as the
-// agent, the others over TCP as the account of probes, which may do nothing but
-// log in and read variables.
-type Servers struct {
+// ServerInspector queries the database servers of the cluster. It connects to the local server over
+// its unix socket as the agent's account. It connects to the others over TCP as the probe account,
+// which can only log in and read variables.
+type ServerInspector struct {
 	cfg       *config.Config
 	passwords config.Passwords
-	patience  time.Duration
+	timeout   time.Duration
 }
 
-func newServers(cfg *config.Config, patience time.Duration) Servers {
-	passwords, _ := cfg.Passwords() // what is wrong with the files is said by Config.CheckFiles
-	return Servers{cfg: cfg, passwords: passwords, patience: patience}
+func newServerInspector(cfg *config.Config, patience time.Duration) ServerInspector {
+	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the files
+	return ServerInspector{cfg: cfg, passwords: passwords, timeout: patience}
 }
 
-// LookAtServer is a config.ServerLooker.
-func (s Servers) LookAtServer(ctx context.Context, n config.Node) (config.ServerInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.patience)
+// Inspect collects information about the server of n. It implements config.ServerInspector.
+func (s ServerInspector) Inspect(ctx context.Context, n config.Node) (config.ServerInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	server := s.cfg.ServerOf(n.Name)
 	if n.Name != s.cfg.Node {
 		at := netip.AddrPortFrom(n.Address, uint16(server.Port)).String()
-		seen, err := askWith(ctx, "tcp", at, db.Account{User: server.Probe.User, Password: s.passwords.Probe.Reveal()}, s.tls(n))
+		seen, err := readServerInfoWithTLS(ctx, "tcp", at, db.Account{User: server.Probe.User, Password: s.passwords.Probe.Reveal()}, s.tlsPolicy(n))
 		if dbtls.IsError(err) {
 			return seen, fmt.Errorf("%w: %w", config.ErrServerTLS, err)
 		}
 		if err == nil && seen.Unsupported == nil && !s.cfg.IsWitness() {
-			seen.Privileges = s.replicationLogin(ctx, n, at)
+			seen.Privileges = s.checkReplicationLogin(ctx, n, at)
 		}
 		return seen, err
 	}
 
 	agent := db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}
-	seen, err := ask(ctx, "unix", server.Socket, agent)
+	seen, err := readServerInfo(ctx, "unix", server.Socket, agent)
 	if err != nil && !errors.Is(err, config.ErrServerUnreachable) {
-		return s.asAdministrator(ctx, server, err)
+		return s.inspectAsRoot(ctx, server, err)
 	}
 	if err != nil || seen.Unsupported != nil || seen.Flavor != server.Flavor {
-		return seen, err // of another flavor nothing more can be said
+		return seen, err // nothing more can be checked on another flavor
 	}
-	return s.own(ctx, seen, server, agent)
+	return s.inspectLocal(ctx, seen, server, agent)
 }
 
-// asAdministrator asks a server that turns the agent away for why, which is said once, and
-// for everything else, so that not only that is known.
-func (s Servers) asAdministrator(ctx context.Context, server config.Server, why error) (config.ServerInfo, error) {
-	root := db.Account{User: "root"} // by the socket, as `mysql` in the same shell
-	seen, err := ask(ctx, "unix", server.Socket, root)
+// inspectAsRoot inspects a server that rejected the agent's login with the error why. It reports
+// that failure once and checks everything else as root, so that the operator sees all problems
+// together.
+func (s ServerInspector) inspectAsRoot(ctx context.Context, server config.Server, why error) (config.ServerInfo, error) {
+	root := db.Account{User: "root"} // over the socket, like `mysql` run in the same shell
+	seen, err := readServerInfo(ctx, "unix", server.Socket, root)
 	if os.Geteuid() != 0 || err != nil {
 		return config.ServerInfo{}, why
 	}
 	if seen.Unsupported != nil || seen.Flavor != server.Flavor {
 		return seen, nil
 	}
-	seen, err = s.own(ctx, seen, server, root)
-	seen.Privileges = []config.PrivilegeProblem{turnedAway(server.User, "localhost", server.PasswordFile, why)}
+	seen, err = s.inspectLocal(ctx, seen, server, root)
+	seen.Privileges = []config.PrivilegeProblem{loginFailure(server.User, "localhost", server.PasswordFile, why)}
 	return seen, err
 }
 
-// open connects to this host's server as the agent does.
-func (s Servers) open(server config.Server, agent db.Account) (db.Server, error) {
-	speaks, err := drivers.ForFlavor(server.Flavor)
+// openDriver connects to the local server in the same way as the agent.
+func (s ServerInspector) openDriver(server config.Server, agent db.Account) (db.Server, error) {
+	flavorDriver, err := drivers.ForFlavor(server.Flavor)
 	if err != nil {
 		return nil, err
 	}
-	return speaks.Open(db.Config{
+	return flavorDriver.Open(db.Config{
 		Socket: server.Socket, ExtraPort: server.ExtraPort, Agent: agent,
 		Writer: db.Account{User: server.Writer.User, Password: s.passwords.Writer.Reveal()},
-		NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }, // whom it follows is not asked
+		NodeOf: func(string, int) (cluster.NodeName, bool) { return "", false }, // the replication source is not needed here
 	})
 }
 
-// ReadOnly reports whether this host's server refuses its clients' writes.
-func ReadOnly(ctx context.Context, cfg *config.Config) (bool, error) {
+// IsServerReadOnly reports whether the local server rejects client writes.
+func IsServerReadOnly(ctx context.Context, cfg *config.Config) (bool, error) {
 	if cfg.Self().Role == cluster.WitnessRole {
-		return false, errors.New("this node is a witness, and has no account on it")
+		return false, errors.New("this node is a witness and has no account on the server")
 	}
-	s := newServers(cfg, patience)
-	ctx, cancel := context.WithTimeout(ctx, s.patience)
+	s := newServerInspector(cfg, serverCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	server := cfg.ServerOf(cfg.Node)
-	driver, err := s.open(server, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()})
+	driver, err := s.openDriver(server, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()})
 	if err != nil {
 		return false, err
 	}
@@ -110,17 +111,17 @@ func ReadOnly(ctx context.Context, cfg *config.Config) (bool, error) {
 	return seen.Server.ReadOnly, err
 }
 
-// own asks this host's server what its driver knows.
-func (s Servers) own(ctx context.Context, seen config.ServerInfo, server config.Server,
+// inspectLocal adds the information that the driver provides about the local server.
+func (s ServerInspector) inspectLocal(ctx context.Context, seen config.ServerInfo, server config.Server,
 	agent db.Account) (config.ServerInfo, error) {
-	driver, err := s.open(server, agent)
+	driver, err := s.openDriver(server, agent)
 	if err != nil {
 		return seen, err
 	}
 	defer driver.Close()
 	id, err := driver.Identify(ctx)
 	if err != nil {
-		return seen, asSilence(err)
+		return seen, markUnreachable(err)
 	}
 	seen.Local = true
 	seen.Version, seen.ID, seen.BinLog, seen.LogUpdates = id.Version, id.ID, id.BinLog, id.LogUpdates
@@ -129,13 +130,13 @@ func (s Servers) own(ctx context.Context, seen config.ServerInfo, server config.
 	seen.NonDurableSettings, seen.CommitNotSynced, seen.GTIDDisabled, seen.PerfSchemaDisabled, seen.RelayLogRecovery = id.NonDurableSettings,
 		id.CommitNeedsBinlogRecovery, id.NoGTID, id.NoPerformanceSchema, id.RelayLogRecovery
 	seen.Startup = config.StartupOptions(id.RestartOptions)
-	if err := replicates(ctx, server, agent, &seen); err != nil && sqlbase.ErrorCode(err) == 0 {
-		return seen, asSilence(err)
-	} // what the server refuses for want of a privilege is found below
+	if err := addFiltersAndDelay(ctx, server, agent, &seen); err != nil && sqlbase.ErrorCode(err) == 0 {
+		return seen, markUnreachable(err)
+	} // missing privileges are reported below
 	seen.TLSError = s.certificateProblem(ctx, driver)
 	if server.ExtraPort != 0 && server.ExtraPort == seen.ExtraPort {
-		at := fmt.Sprintf("127.0.0.1:%d", server.ExtraPort) // as the agent's driver does
-		if _, err := askWith(ctx, "tcp", at, agent, &dbtls.Client{Mode: dbtls.Always(dbtls.Preferred)}); err != nil {
+		at := fmt.Sprintf("127.0.0.1:%d", server.ExtraPort) // the address that the agent's driver uses
+		if _, err := readServerInfoWithTLS(ctx, "tcp", at, agent, &dbtls.Client{Mode: dbtls.Always(dbtls.Preferred)}); err != nil {
 			seen.ExtraPortError = err.Error()
 		}
 	}
@@ -148,74 +149,74 @@ func (s Servers) own(ctx context.Context, seen config.ServerInfo, server config.
 		seen.Privileges = append(seen.Privileges, config.PrivilegeProblem{Account: f.Account, Name: f.Privilege,
 			Excess: f.Excess, Remedy: f.FixSQL})
 	}
-	switch err = asSilence(err); {
+	switch err = markUnreachable(err); {
 	case err == nil:
 	case errors.Is(err, config.ErrServerUnreachable):
 		return seen, err
-	default: // the agent was let in above, so it is the account of the write probe
-		seen.Privileges = append(seen.Privileges, turnedAway(server.Writer.User, "localhost",
+	default: // the agent's login worked above, so the write probe's account failed
+		seen.Privileges = append(seen.Privileges, loginFailure(server.Writer.User, "localhost",
 			server.Writer.PasswordFile, err))
 	}
 
 	return seen, nil
 }
 
-// turnedAway is an account that the server does not let in.
-func turnedAway(user, host, passwordFile string, why error) config.PrivilegeProblem {
-	mend := "run accounts.sql of `baton init` on the primary"
+// loginFailure returns the privilege problem for an account whose login the server rejects.
+func loginFailure(user, host, passwordFile string, why error) config.PrivilegeProblem {
+	remedy := "run accounts.sql of `baton init` on the primary"
 	if passwordFile != "" {
-		mend += ", or give the account the password in " + passwordFile
+		remedy += ", or give the account the password in " + passwordFile
 	}
 	if refused, is := errors.AsType[*db.AccountRefusedError](why); is {
-		why = refused.Err // the rest is said here
+		why = refused.Err // the remedy already contains the rest
 	}
 	return config.PrivilegeProblem{Account: "'" + user + "'@'" + host + "'", Name: "to log in",
-		Remedy: fmt.Sprintf("%s: %v", mend, why)}
+		Remedy: fmt.Sprintf("%s: %v", remedy, why)}
 }
 
-// replication reports what keeps this host's server from replicating from the
-// one at address.
-func (s Servers) replication(ctx context.Context, address string, tls *dbtls.Client) []config.PrivilegeProblem {
+// checkReplicationAccount reports the account problems that prevent the local server from
+// replicating from the server at address.
+func (s ServerInspector) checkReplicationAccount(ctx context.Context, address string, tls *dbtls.Client) []config.PrivilegeProblem {
 	account := s.cfg.ServerOf(s.cfg.Node).Replication
-	pool, err := openWith("tcp", address, db.Account{User: account.User, Password: s.passwords.Replication.Reveal()}, nil, tls)
+	pool, err := openPoolWithTLS("tcp", address, db.Account{User: account.User, Password: s.passwords.Replication.Reveal()}, nil, tls)
 	if err != nil {
-		return nil // an account without a name: the file is judged for that
+		return nil // empty user name; the configuration check reports it
 	}
 	defer pool.Close()
-	var who string
-	err = pool.QueryRowContext(ctx, "SELECT CONCAT(QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1)))").Scan(&who)
-	if err = asSilence(err); err != nil {
+	var grantee string
+	err = pool.QueryRowContext(ctx, "SELECT CONCAT(QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1)))").Scan(&grantee)
+	if err = markUnreachable(err); err != nil {
 		if errors.Is(err, config.ErrServerUnreachable) {
-			return nil // it has just answered; that will be said of it another time
+			return nil // it responded just before; a later check will report this
 		}
-		return []config.PrivilegeProblem{turnedAway(account.User, s.cfg.Self().Address.String(), account.PasswordFile, err)}
+		return []config.PrivilegeProblem{loginFailure(account.User, s.cfg.Self().Address.String(), account.PasswordFile, err)}
 	}
 
-	var may int
-	err = pool.QueryRowContext(ctx, "SELECT COUNT(*) FROM information_schema.user_privileges WHERE privilege_type IN ('REPLICATION SLAVE', 'REPLICATION REPLICA') AND grantee = ?", who).Scan(&may)
-	if err != nil || may > 0 {
+	var grants int
+	err = pool.QueryRowContext(ctx, "SELECT COUNT(*) FROM information_schema.user_privileges WHERE privilege_type IN ('REPLICATION SLAVE', 'REPLICATION REPLICA') AND grantee = ?", grantee).Scan(&grants)
+	if err != nil || grants > 0 {
 		return nil
 	}
 	const needs = "REPLICATION SLAVE"
-	return []config.PrivilegeProblem{{Account: who, Name: needs, Remedy: fmt.Sprintf("GRANT %s ON *.* TO %s", needs, who)}}
+	return []config.PrivilegeProblem{{Account: grantee, Name: needs, Remedy: fmt.Sprintf("GRANT %s ON *.* TO %s", needs, grantee)}}
 }
 
-// open prepares a connection, and connects to nothing yet. said, if it is not nil, hears
-// what the server says before anybody has logged in.
-func open(network, address string, a db.Account, said *greeting) (*sql.DB, error) {
-	return openWith(network, address, a, said, nil)
+// openPool creates a connection pool without connecting yet. If recorder is not nil, it captures
+// the greeting that the server sends before the login.
+func openPool(network, address string, a db.Account, recorder *greetingRecorder) (*sql.DB, error) {
+	return openPoolWithTLS(network, address, a, recorder, nil)
 }
 
-// openWith is open with a TLS policy.
-func openWith(network, address string, a db.Account, said *greeting, tls *dbtls.Client) (*sql.DB, error) {
+// openPoolWithTLS is like openPool, with a TLS policy.
+func openPoolWithTLS(network, address string, a db.Account, recorder *greetingRecorder, tls *dbtls.Client) (*sql.DB, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr = a.User, a.Password, network, address
 	c.InterpolateParams = true
 	c.Logger = &mysql.NopLogger{}
 	c.ConnectionAttributes = "program_name:baton-check"
 	c.Params = sqlbase.SessionVariables()
-	if said != nil {
-		c.DialFunc = said.dial
+	if recorder != nil {
+		c.DialFunc = recorder.dial
 	}
 	connector, err := tls.Connector(c)
 	if err != nil {
@@ -224,23 +225,23 @@ func openWith(network, address string, a db.Account, said *greeting, tls *dbtls.
 	return sql.OpenDB(connector), nil
 }
 
-// ask reads what every account may read of every server.
-func ask(ctx context.Context, network, address string, a db.Account) (config.ServerInfo, error) {
-	return askWith(ctx, network, address, a, nil)
+// readServerInfo reads the version and the settings that any account can read from a server.
+func readServerInfo(ctx context.Context, network, address string, a db.Account) (config.ServerInfo, error) {
+	return readServerInfoWithTLS(ctx, network, address, a, nil)
 }
 
-// askWith is ask with a TLS policy.
-func askWith(ctx context.Context, network, address string, a db.Account, tls *dbtls.Client) (config.ServerInfo, error) {
-	var said greeting
-	pool, err := openWith(network, address, a, &said, tls)
+// readServerInfoWithTLS is like readServerInfo, with a TLS policy.
+func readServerInfoWithTLS(ctx context.Context, network, address string, a db.Account, tls *dbtls.Client) (config.ServerInfo, error) {
+	var recorder greetingRecorder
+	pool, err := openPoolWithTLS(network, address, a, &recorder, tls)
 	if err != nil {
 		return config.ServerInfo{}, err
 	}
 	defer pool.Close()
-	v, err := variables(ctx, pool, flavor.IdentifyQuery)
+	v, err := queryVariables(ctx, pool, flavor.IdentifyQuery)
 	if err != nil {
-		err = fmt.Errorf("ask the server at %s as %s: %w", address, a.User, asSilence(err))
-		if v = map[string]string{"version": said.version()}; v["version"] == "" {
+		err = fmt.Errorf("query the server at %s as %s: %w", address, a.User, markUnreachable(err))
+		if v = map[string]string{"version": recorder.version()}; v["version"] == "" {
 			return config.ServerInfo{}, err
 		}
 	}
@@ -251,31 +252,32 @@ func askWith(ctx context.Context, network, address string, a db.Account, tls *db
 	if err != nil {
 		return config.ServerInfo{}, err
 	}
-	v, err = variables(ctx, pool, settings)
+	v, err = queryVariables(ctx, pool, checkedVariablesQuery)
 	if err != nil {
-		return config.ServerInfo{}, fmt.Errorf("ask the server at %s as %s: %w", address, a.User, asSilence(err))
+		return config.ServerInfo{}, fmt.Errorf("query the server at %s as %s: %w", address, a.User, markUnreachable(err))
 	}
-	id, _ := strconv.ParseUint(v["server_id"], 10, 32) // no number: unknown, as 0 is
+	id, _ := strconv.ParseUint(v["server_id"], 10, 32) // an invalid value becomes 0, which means unknown
 	return config.ServerInfo{Flavor: flavor.FlavorOf(v), Version: v["version"],
 		ID: uint32(id), BinLog: v["log_bin"] == "ON",
 		LogUpdates: v["log_slave_updates"] == "ON" ||
-			v["log_replica_updates"] == "ON", Settings: v, Filters: filtersIn("", v)}, nil
+			v["log_replica_updates"] == "ON", Settings: v, Filters: extractFilters("", v)}, nil
 }
 
-// settings are what is judged of every server. The flavors have different ones.
-const settings = `SHOW GLOBAL VARIABLES WHERE Variable_name IN
+// checkedVariablesQuery selects the variables that are validated on every server. Each flavor has
+// only some of them.
+const checkedVariablesQuery = `SHOW GLOBAL VARIABLES WHERE Variable_name IN
 	('version', 'server_id', 'log_bin', 'log_slave_updates', 'log_replica_updates', 'gtid_strict_mode', 'tx_read_only', 'transaction_read_only',
 	'bind_address', 'skip_networking', 'slave_skip_errors', 'replica_skip_errors',
 	'require_secure_transport', 'rpl_semi_sync_master_enabled', 'rpl_semi_sync_slave_enabled')
 	OR Variable_name LIKE 'replicate%'`
 
-// variables reads what SHOW VARIABLES answers.
-func variables(ctx context.Context, pool *sql.DB, show string) (map[string]string, error) {
-	rows, err := query(ctx, pool, show)
+// queryVariables runs a SHOW VARIABLES statement and returns the values by name.
+func queryVariables(ctx context.Context, pool *sql.DB, show string) (map[string]string, error) {
+	rows, err := queryRows(ctx, pool, show)
 	return sqlbase.VariablesByName(rows), err
 }
 
-func query(ctx context.Context, pool *sql.DB, q string) ([]map[string]string, error) {
+func queryRows(ctx context.Context, pool *sql.DB, q string) ([]map[string]string, error) {
 	rows, err := pool.QueryContext(ctx, q)
 	if err != nil {
 		return nil, err
@@ -284,9 +286,9 @@ func query(ctx context.Context, pool *sql.DB, q string) ([]map[string]string, er
 	return sqlbase.ScanRows(rows)
 }
 
-// asSilence marks every error but a refusal: that tells of the server, the others
-// only that there was no answer.
-func asSilence(err error) error {
+// markUnreachable wraps every error except an access denial in config.ErrServerUnreachable. A
+// denial shows how the server is configured, while other errors show only that it did not respond.
+func markUnreachable(err error) error {
 	if err == nil || errors.Is(err, config.ErrServerUnreachable) || sqlbase.VerdictOf(err) == db.VerdictDenied {
 		return err
 	}

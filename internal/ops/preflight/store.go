@@ -9,29 +9,29 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// checkStore looks at an etcd that somebody else runs.
+// checkStore checks that an external etcd is reachable and is not filling up.
 func checkStore(ctx context.Context, cfg *config.Config) config.Findings {
 	if !cfg.Store.External() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, serverCheckTimeout)
 	defer cancel()
-	what, mend := "", "have it forget what is old: start its members with --auto-compaction-mode=periodic --auto-compaction-retention=1h"
-	fills, err := fillsUp(ctx, cfg)
+	problem, remedy := "", "enable compaction: start its members with --auto-compaction-mode=periodic --auto-compaction-retention=1h"
+	growth, err := checkStoreGrowth(ctx, cfg)
 	switch {
 	case err != nil:
-		what, mend = fmt.Sprintf("the store cannot be asked: %v", err),
-			"see that it runs, and that store.tls and store.user are right"
-	case fills != "":
-		what = fills + "; once it is full no failover is possible"
+		problem, remedy = fmt.Sprintf("cannot query the store: %v", err),
+			"make sure that it is running, and that store.tls and store.user are correct"
+	case growth != "":
+		problem = growth + "; once it is full no failover is possible"
 	default:
 		return nil
 	}
-	return config.Findings{{File: cfg.File, Key: "store.endpoints", Problem: what, Remedy: mend, Severity: config.Warning}}
+	return config.Findings{{File: cfg.File, Key: "store.endpoints", Problem: problem, Remedy: remedy, Severity: config.Warning}}
 }
 
-func fillsUp(ctx context.Context, cfg *config.Config) (string, error) {
-	passwords, _ := cfg.Passwords() // what is wrong with the files is said by Config.CheckFiles
+func checkStoreGrowth(ctx context.Context, cfg *config.Config) (string, error) {
+	passwords, _ := cfg.Passwords() // Config.CheckFiles reports problems with the files
 	o := store.DialOptions{Endpoints: cfg.Store.Endpoints, User: cfg.Store.User, Password: passwords.Store.Reveal()}
 	if t := cfg.Store.TLS; t != (config.TLS{}) {
 		var err error

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-func TestSocketsThatSystemdHolds(t *testing.T) {
+func TestActiveSocketUnits(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	systemctl := "#!/bin/sh\nfor unit in \"$@\"; do case $unit in is-active) ;; mysql.socket) echo active ;; *) echo inactive ;; esac; done\nexit 3\n"
 	if err := os.WriteFile(filepath.Join(dir, "systemctl"), []byte(systemctl), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if got := SocketUnits(t.Context()); !slices.Equal(got, []string{"mysql.socket"}) {
+	if got := ActiveSocketUnits(t.Context()); !slices.Equal(got, []string{"mysql.socket"}) {
 		t.Errorf("got %q", got)
 	}
 }

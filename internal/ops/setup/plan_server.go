@@ -122,7 +122,7 @@ func (p *plan) options(ctx context.Context, own config.Server, about string) (fo
 
 	// While systemd listens for the server, one that is down seems to be up, and whoever
 	// connects starts it.
-	socketUnits := preflight.SocketUnits(ctx)
+	socketUnits := preflight.ActiveSocketUnits(ctx)
 	if len(socketUnits) > 0 && (p.found.empty || len(restart) > 0) {
 		restart = append(restart, "systemd's socket "+strings.Join(socketUnits, ", "))
 	}

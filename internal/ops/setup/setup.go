@@ -131,7 +131,7 @@ func (p *plan) checkStart(ctx context.Context) config.Findings {
 		}
 		return p.found.afterSetup(p.cfg.ServerOf(p.cfg.Node).Flavor), nil
 	}
-	return config.CheckStart(ctx, p.cfg, preflight.Host{Config: p.cfg}.LookAtHost, predicted).Errors()
+	return config.CheckStart(ctx, p.cfg, preflight.Host{Config: p.cfg}.Inspect, predicted).Errors()
 }
 
 // distinct returns each finding once.

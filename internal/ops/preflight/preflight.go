@@ -1,0 +1,80 @@
+// Package preflight collects the facts about this host and the database servers that Baton depends
+// on. Package config validates them.
+//
+// It never changes anything: its kernel checks leave no state behind. Invariant: a server that
+// could not be queried is reported neither as misconfigured nor as correct.
+package preflight
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// The timeouts for all queries to one server.
+const (
+	serverCheckTimeout = 5 * time.Second
+	// The timeout at startup is shorter, because the agent may be needed immediately.
+	startupCheckTimeout = 2 * time.Second
+)
+
+// Check reports all problems with the configuration, this host, all servers of the cluster and an
+// external store.
+func Check(ctx context.Context, cfg *config.Config) config.Findings {
+	if file := findUnreadableFile(cfg); file != "" {
+		return config.Findings{{File: cfg.File, Problem: "you do not have permission to read " + file +
+			", so this host and its server cannot be checked as the agent would see them",
+			Remedy: "run this as root: sudo baton config check", Severity: config.Error}}
+	}
+
+	servers := newServerInspector(cfg, serverCheckTimeout)
+	seen, failed := make([]config.ServerInfo, len(cfg.Nodes)), make([]error, len(cfg.Nodes))
+	var wg sync.WaitGroup // query in parallel, so that timeouts overlap
+	for i, n := range cfg.Nodes {
+		if n.Role == cluster.DataRole {
+			wg.Go(func() {
+				if seen[i], failed[i] = servers.Inspect(ctx, n); failed[i] == nil && seen[i].Local {
+					servers.addKeylessTables(ctx, &seen[i])
+				}
+			})
+		}
+	}
+
+	var store config.Findings
+	wg.Go(func() { store = checkStore(ctx, cfg) })
+	wg.Wait()
+	return append(config.Check(ctx, cfg, Host{Config: cfg, MeasureStalls: true}.Inspect,
+		func(_ context.Context, n config.Node) (config.ServerInfo, error) {
+			i := slices.IndexFunc(cfg.Nodes, func(o config.Node) bool { return o.Name == n.Name })
+			return seen[i], failed[i]
+		}), store...)
+}
+
+// findUnreadableFile returns a file that the agent needs and that the current user is not permitted
+// to read, or "".
+func findUnreadableFile(cfg *config.Config) string {
+	own := cfg.ServerOf(cfg.Node)
+	for _, file := range []string{own.PasswordFile, own.Probe.PasswordFile, cfg.TLS.Key} {
+		f, err := os.Open(file)
+		if errors.Is(err, fs.ErrPermission) {
+			return file
+		}
+		if err == nil {
+			f.Close()
+		}
+	}
+	return ""
+}
+
+// CheckStart reports the problems of this host and its server that matter to a starting agent.
+func CheckStart(ctx context.Context, cfg *config.Config) config.Findings {
+	return config.CheckStart(ctx, cfg, Host{Config: cfg}.Inspect,
+		newServerInspector(cfg, startupCheckTimeout).Inspect)
+}
