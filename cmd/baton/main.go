@@ -38,7 +38,7 @@ func main() {
 	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, cli.Wiring{
 		Run: run, Check: preflight.Check, CheckStart: checkStart, IssueCertificates: issue, AccountsSQL: accountsSQL,
 		Notify: tryNotify, Clean: clean, Setup: setUp, Join: join, IssueNodeCertificate: certify, Drill: runDrill,
-		StopsServer: setup.StopsServer,
+		StopsServer: setup.UnitRunsServer,
 	}))
 }
 

@@ -15,8 +15,8 @@ import (
 )
 
 func options(o cli.SetupOptions, say func(string)) setup.Options {
-	return setup.Options{From: o.From, Config: o.Config, Client: o.Client, Defaults: o.Defaults, Restart: o.Restart,
-		DryRun: o.DryRun, Say: say}
+	return setup.Options{From: o.From, Config: o.Config, Client: o.Client, DefaultsFile: o.Defaults, AllowRestart: o.Restart,
+		DryRun: o.DryRun, OnStep: say}
 }
 
 func done(r setup.Result) cli.SetupResult {
@@ -32,7 +32,7 @@ func setUp(ctx context.Context, o cli.SetupOptions, say func(string)) (cli.Setup
 // join has this host let into a cluster that runs.
 func join(ctx context.Context, o cli.JoinOptions, say func(string)) (cli.SetupResult, config.Findings, error) {
 	r, found, err := setup.Join(ctx, setup.JoinOptions{Options: options(o.SetupOptions, say), Invitation: o.Invitation,
-		KeepData: o.KeepData, ReplaceData: o.ReplaceData, Patience: 5 * time.Minute})
+		KeepData: o.KeepData, ReplaceData: o.ReplaceData, Timeout: 5 * time.Minute})
 	return done(r), found, err
 }
 
@@ -50,6 +50,6 @@ func certify(dir string, n config.Node) (generate.KeyPair, error) {
 // nodesAccounts has the server's accounts follow the nodes, as its administrator does.
 func nodesAccounts(c *config.Config) agent.AccountUpdater {
 	return func(ctx context.Context, gone []netip.Addr) error {
-		return setup.Accounts(ctx, options(cli.SetupOptions{Config: c.File}, func(string) {}), gone)
+		return setup.SyncAccounts(ctx, options(cli.SetupOptions{Config: c.File}, func(string) {}), gone)
 	}
 }

@@ -15,42 +15,42 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-func forEachFlavor(t *testing.T, test func(t *testing.T, h *host)) {
+func forEachFlavor(t *testing.T, test func(t *testing.T, h *testHost)) {
 	for flavor, args := range map[string][]string{config.MariaDB: nil, config.MySQL: {config.MySQL}} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			test(t, newHost(t, func(o *generate.Options) { o.Mode = cluster.ModeObserve }, args...))
+			test(t, newTestHost(t, func(o *generate.Options) { o.Mode = cluster.ModeObserve }, args...))
 		})
 	}
 }
 
-// source returns the path of a file in the directory that setup reads.
-func (h *host) source(name string) string {
+// sourcePath returns the path of a file in the directory that setup reads.
+func (h *testHost) sourcePath(name string) string {
 	if h.From == "" {
 		return filepath.Join(filepath.Dir(h.Config), name)
 	}
 	return filepath.Join(h.From, name)
 }
 
-func (h *host) write(name, text string) {
+func (h *testHost) writeSourceFile(name, text string) {
 	h.t.Helper()
-	if err := os.WriteFile(h.source(name), []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(h.sourcePath(name), []byte(text), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
 }
 
-func (h *host) editConfig(old, new string) {
+func (h *testHost) editConfig(old, new string) {
 	h.t.Helper()
-	text, err := os.ReadFile(h.source("baton.yaml"))
+	text, err := os.ReadFile(h.sourcePath("baton.yaml"))
 	if err != nil || !bytes.Contains(text, []byte(old)) {
 		h.t.Fatalf("no %q in %s (%v)", old, text, err)
 	}
-	h.write("baton.yaml", strings.Replace(string(text), old, new, 1))
+	h.writeSourceFile("baton.yaml", strings.Replace(string(text), old, new, 1))
 }
 
-func (h *host) succeeds() config.Findings {
+func (h *testHost) mustSucceed() config.Findings {
 	h.t.Helper()
-	_, found := h.again()
+	_, found := h.runSetup()
 	if err := found.Errors().Err(); err != nil {
 		h.t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func (h *host) succeeds() config.Findings {
 }
 
 // accountState returns the hosts, hashes and privileges of the accounts that match a LIKE pattern.
-func (h *host) accountState(user, host string) string {
+func (h *testHost) accountState(user, host string) string {
 	h.t.Helper()
 	grantee := "'" + user + "'@'" + host + "'"
 	return h.server.QueryValue(h.t, `SELECT CONCAT_WS(' ',
@@ -67,7 +67,7 @@ func (h *host) accountState(user, host string) string {
 		(SELECT COUNT(*) FROM information_schema.schema_privileges WHERE grantee LIKE ?))`, user, host, grantee, grantee)
 }
 
-func (h *host) logsIn(user, password string) {
+func (h *testHost) assertLogin(user, password string) {
 	h.t.Helper()
 	if err := h.server.Client(h.t, user, password).PingContext(h.t.Context()); err != nil {
 		h.t.Errorf("log in as %s: %v", user, err)
@@ -75,97 +75,99 @@ func (h *host) logsIn(user, password string) {
 }
 
 func TestAccounts_OperatorAccountIsNeverAltered(t *testing.T) {
-	forEachFlavor(t, func(t *testing.T, h *host) {
+	forEachFlavor(t, func(t *testing.T, h *testHost) {
 		h.server.ExecUnlogged(t, "CREATE USER repl@'127.0.0.%' IDENTIFIED BY 'operator'")
 		h.editConfig("user: baton_repl", "user: repl")
 		before := h.accountState("repl", "%")
 		want := []string{"'repl'@'127.0.0.%': its password is not the one in", "GRANT REPLICATION SLAVE ON *.* TO 'repl'@'127.0.0.%'"}
 		h.DryRun = true
-		h.refuses(want...)
+		h.assertRefuses(want...)
 		h.DryRun = false
-		h.refuses(want...)
+		h.assertRefuses(want...)
 		if now := h.accountState("repl", "%"); now != before {
 			t.Fatalf("a refused setup changed %s to %s", before, now)
 		}
 
 		h.server.ExecUnlogged(t, "GRANT REPLICATION SLAVE ON *.* TO repl@'127.0.0.%'")
 		before = h.accountState("repl", "%")
-		h.write("repl.password", "operator")
-		if found := h.succeeds(); (h.cfg.Server.Flavor == config.MySQL) != strings.Contains(fmt.Sprint(found), "lacks BACKUP_ADMIN") {
+		h.writeSourceFile("repl.password", "operator")
+		if found := h.mustSucceed(); (h.cfg.Server.Flavor == config.MySQL) != strings.Contains(fmt.Sprint(found), "lacks BACKUP_ADMIN") {
 			t.Errorf("warnings: %v", found)
 		}
-		h.logsIn("repl", "operator")
+		h.assertLogin("repl", "operator")
 
-		// Neither a rotation nor the agent, when the nodes change, reaches the account.
+		// Neither a password rotation nor the agent's update after a membership change may alter
+		// the account.
 		h.From = ""
 		h.server.ExecUnlogged(t, "CREATE USER repl@'127.0.1.9'")
-		if err := Accounts(t.Context(), h.Options, []netip.Addr{netip.MustParseAddr("127.0.1.9")}); err != nil {
+		if err := SyncAccounts(t.Context(), h.Options, []netip.Addr{netip.MustParseAddr("127.0.1.9")}); err != nil {
 			t.Error(err)
 		}
-		h.server.ExecUnlogged(t, "DROP USER repl@'127.0.1.9'") // fails if it is gone
-		h.write("repl.password", "rotated")
-		h.refuses(want[0])
-		if err := Accounts(t.Context(), h.Options, nil); err == nil || !strings.Contains(err.Error(), want[0]) {
+		h.server.ExecUnlogged(t, "DROP USER repl@'127.0.1.9'") // fails if the account was dropped
+		h.writeSourceFile("repl.password", "rotated")
+		h.assertRefuses(want[0])
+		if err := SyncAccounts(t.Context(), h.Options, nil); err == nil || !strings.Contains(err.Error(), want[0]) {
 			t.Errorf("the agent's update returns %v", err)
 		}
 
-		script, err := accounts(generate.Accounts{Flavor: h.cfg.Server.Flavor, Nodes: h.cfg.Nodes,
+		script, err := accountsSQL(generate.Accounts{Flavor: h.cfg.Server.Flavor, Nodes: h.cfg.Nodes,
 			Agent: generate.Account{User: "agent2", Password: "it's"}, Probe: generate.Account{User: "probe2", Password: `a\b`},
 			Replication: generate.Account{User: "repl", Password: "generated"}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if err := h.unbound(t.Context(), script+"DO 0"); err != nil {
+			if err := h.runUnlogged(t.Context(), script+"DO 0"); err != nil {
 				t.Fatal(err)
 			}
 		}
-		h.logsIn("agent2", "it's")
-		h.logsIn("probe2", `a\b`)
+		h.assertLogin("agent2", "it's")
+		h.assertLogin("probe2", `a\b`)
 		if now := h.accountState("repl", "%"); now != before {
 			t.Errorf("the account changed from %s to %s", before, now)
 		}
 	})
 }
 
-func TestAccounts_DefaultNameIsNoEvidenceOnANewServer(t *testing.T) {
-	h := newHost(t, nil)
+func TestAccounts_DefaultNameIsNotAdoptedOnNewServer(t *testing.T) {
+	h := newTestHost(t, nil)
 	h.server.ExecUnlogged(t, "CREATE USER baton_repl@'127.0.0.2' IDENTIFIED BY 'operator' ACCOUNT LOCK",
 		"GRANT REPLICATION SLAVE ON *.* TO baton_repl@'127.0.0.2'")
-	h.refuses("'baton_repl'@'127.0.0.2': its password is not", "it is locked")
+	h.assertRefuses("'baton_repl'@'127.0.0.2': its password is not", "it is locked")
 }
 
 func TestAccounts_Rotation(t *testing.T) {
-	forEachFlavor(t, func(t *testing.T, h *host) {
+	forEachFlavor(t, func(t *testing.T, h *testHost) {
 		h.editConfig("user: baton_repl", "user: repl")
-		h.succeeds()
+		h.mustSucceed()
 		h.From = ""
 		rotate := func(password string, users ...string) {
 			t.Helper()
 			for _, file := range []string{"agent", "repl", "probe", "writer"} {
-				h.write(file+".password", password)
+				h.writeSourceFile(file+".password", password)
 			}
-			h.succeeds()
+			h.mustSucceed()
 			for _, user := range append(users, "baton", "repl", "baton_probe") {
-				h.logsIn(user, password)
+				h.assertLogin(user, password)
 			}
 		}
 
-		// Earlier versions left the same accounts without the mark, and beside those of the operator.
+		// Earlier versions created the same accounts without the mark, alongside the operator's
+		// accounts.
 		h.server.ExecUnlogged(t, "DELETE FROM mysql.db WHERE db = "+sqlbase.Quote(sqlbase.ManagedSchema), "FLUSH NO_WRITE_TO_BINLOG PRIVILEGES",
 			"CREATE USER repl@'10.%' IDENTIFIED BY 'operator'", "GRANT REPLICATION SLAVE ON *.* TO repl@'10.%'")
 		before := h.accountState("repl", "10.%")
-		// With another password, the account with a name of the operator's choice could be the operator's.
-		password, err := os.ReadFile(h.source("repl.password"))
+		// With a different password, an account with a custom name could belong to the operator.
+		password, err := os.ReadFile(h.sourcePath("repl.password"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.write("repl.password", "second")
-		if _, found := h.again(); !strings.Contains(fmt.Sprint(found.Errors()), "GRANT SHOW VIEW") || len(h.said) > 0 {
-			t.Errorf("setup must refuse and name the mark; it found %v and did %q", found, h.said)
+		h.writeSourceFile("repl.password", "second")
+		if _, found := h.runSetup(); !strings.Contains(fmt.Sprint(found.Errors()), "GRANT SHOW VIEW") || len(h.reportedSteps) > 0 {
+			t.Errorf("setup must refuse and name the mark; it found %v and did %q", found, h.reportedSteps)
 		}
-		h.write("repl.password", string(password))
-		h.succeeds()
+		h.writeSourceFile("repl.password", string(password))
+		h.mustSucceed()
 		rotate("second")
 
 		h.editConfig("  probe:", "  writer: {user: shop_writer, password_file: writer.password}\n  probe:")

@@ -13,16 +13,16 @@ import (
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
-// admin speaks to this host's server as its administrator does: with the server's own
-// client program, which finds the account in the places where people keep it.
-type admin struct {
-	program  string // mariadb or mysql
-	socket   string
-	defaults string   // an option file with the account; empty: the usual ones
-	hidden   []string // what no error may tell
+// adminClient runs SQL on the local server as its administrator. It uses the server's own client
+// program, which finds the credentials in the usual option files.
+type adminClient struct {
+	program      string // mariadb or mysql
+	socket       string
+	defaultsFile string   // an option file with the credentials; the default files if empty
+	secrets      []string // values to redact from errors
 }
 
-func newAdmin(flavor, socket string, o Options) (admin, error) {
+func newAdminClient(flavor, socket string, o Options) (adminClient, error) {
 	programs := []string{"mariadb", "mysql"}
 	if flavor == config.MySQL {
 		programs = []string{"mysql"}
@@ -32,14 +32,15 @@ func newAdmin(flavor, socket string, o Options) (admin, error) {
 	}
 	for _, p := range programs {
 		if runcmd.Exists(p) {
-			return admin{program: p, socket: socket, defaults: o.Defaults}, nil
+			return adminClient{program: p, socket: socket, defaultsFile: o.DefaultsFile}, nil
 		}
 	}
-	return admin{}, fmt.Errorf("there is no program %s on this host, with which the server is set up: install the server's client", programs[0])
+	return adminClient{}, fmt.Errorf("the client program %s, which setup needs, is not installed on this host: install the server's client package", programs[0])
 }
 
-// home is that of whoever runs this. systemd tells its services none.
-func home() string {
+// homeDir returns the home directory of the current user. systemd does not set HOME for its
+// services.
+func homeDir() string {
 	if dir := os.Getenv("HOME"); dir != "" {
 		return dir
 	}
@@ -49,17 +50,17 @@ func home() string {
 	return "/root"
 }
 
-// run carries statements out, one after the other, and stops at the first that fails.
-func (a admin) run(ctx context.Context, statements ...string) (rows [][]string, err error) {
+// run executes the statements in order and stops at the first failure.
+func (a adminClient) run(ctx context.Context, statements ...string) (rows [][]string, err error) {
 	args := []string{a.program}
-	if a.defaults != "" {
-		args = append(args, "--defaults-extra-file="+a.defaults)
+	if a.defaultsFile != "" {
+		args = append(args, "--defaults-extra-file="+a.defaultsFile)
 	}
 	args = append(args, "--batch", "--skip-column-names", "--socket="+a.socket)
 	statements = append([]string{"SET SESSION sql_mode = ''"}, statements...) // sqlbase.Quote needs backslash escapes
 	printed, err := runcmd.Command{
-		Args: args, Input: []byte(strings.Join(statements, ";\n") + ";\n"), Limit: 5 * time.Minute, Hidden: a.hidden,
-		Env: []string{"HOME=" + home()}, // where the account is kept
+		Args: args, Input: []byte(strings.Join(statements, ";\n") + ";\n"), Limit: 5 * time.Minute, Hidden: a.secrets,
+		Env: []string{"HOME=" + homeDir()}, // the client reads credentials from there
 	}.Output(ctx)
 	if err != nil {
 		return nil, err
@@ -70,31 +71,31 @@ func (a admin) run(ctx context.Context, statements ...string) (rows [][]string, 
 	return rows, nil
 }
 
-// A server that has just been installed, upgraded or restored brings its own tables up to
-// date in the background. Of MariaDB the ALTER TABLE there and a CREATE USER of ours may wait
-// for each other for ever; lock_wait_timeout does not count for one of the two locks.
+// A server that was just installed, upgraded or restored updates its system tables in the
+// background. On MariaDB, that ALTER TABLE can deadlock with Baton's CREATE USER, and
+// lock_wait_timeout does not apply to one of the two locks.
 const (
-	lockWait     = 2 * time.Second // for how long one of our statements may wait for a lock
-	lockPatience = 5 * time.Minute // for how long it is tried again
+	maxLockWait      = 2 * time.Second // how long one of Baton's statements may wait for a lock
+	lockRetryTimeout = 5 * time.Minute // how long such a statement is retried
 )
 
-// unlock waits until the statements are done, and ends those of them that wait for a lock,
-// so that the other side gets on. It reports whether it ended any.
-func (a admin) unlock(ctx context.Context, done <-chan error, statements []string) (interrupted bool, err error) {
-	look := time.NewTicker(lockWait)
-	defer look.Stop()
+// killLockWaiters waits until the statements have finished. It kills any of them that waits too
+// long for a lock, so that the other session can proceed. It reports whether it killed any.
+func (a adminClient) killLockWaiters(ctx context.Context, done <-chan error, statements []string) (interrupted bool, err error) {
+	ticker := time.NewTicker(maxLockWait)
+	defer ticker.Stop()
 	for {
 		select {
 		case err := <-done:
 			return interrupted, err
-		case <-look.C:
+		case <-ticker.C:
 		}
 
 		rows, err := a.run(ctx, fmt.Sprintf(`SELECT id FROM information_schema.processlist
-			WHERE state LIKE 'Waiting for table%%lock' AND time >= %d AND info IN (%s)`, int(lockWait.Seconds()),
+			WHERE state LIKE 'Waiting for table%%lock' AND time >= %d AND info IN (%s)`, int(maxLockWait.Seconds()),
 			sqlbase.QuoteList(statements)))
 		if err != nil {
-			continue // what the statements themselves come to says more
+			continue // the statements' own result is more informative
 		}
 		for _, r := range rows {
 			if _, err := a.run(ctx, "KILL "+r[0]); err == nil {

@@ -14,19 +14,19 @@ import (
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
-// systemctl asks systemd, and returns what it prints.
+// systemctl runs systemctl with the given arguments and returns its output.
 func systemctl(ctx context.Context, words ...string) (string, error) {
 	return runcmd.Command{Args: append([]string{"systemctl"}, words...), Limit: 2 * time.Minute}.Run(ctx)
 }
 
-// agent plans to start the agent's unit, now and whenever the host starts.
-func (p *plan) agent() (found config.Findings) {
-	p.add("see whether the agent finds all that it needs", p.check)
-	if p.joins != nil {
-		p.add("be let into the cluster", p.joins.enter)
+// planAgentStart adds the steps that check the host and then enable and start the agent's unit.
+func (p *plan) planAgentStart() (found config.Findings) {
+	p.addStep("check the agent's prerequisites", p.runStartupCheck)
+	if p.joiner != nil {
+		p.addStep("join the cluster", p.joiner.requestAdmission)
 	}
 	if p.unit != "" {
-		p.add("start the agent, now and whenever this host starts", func(ctx context.Context) error {
+		p.addStep("start the agent and enable it at boot", func(ctx context.Context) error {
 			_, err := p.systemctl(ctx, "enable", "--now", p.unit)
 			return err
 		})
@@ -35,12 +35,12 @@ func (p *plan) agent() (found config.Findings) {
 		return nil
 	}
 
-	for _, dir := range []string{p.cfg.StateDir(), p.cfg.RunDir, p.units} {
+	for _, dir := range []string{p.cfg.StateDir(), p.cfg.RunDir, p.adminUnitDir} {
 		found = append(found, checkWritable(filepath.Join(dir, "new"))...)
 	}
 	checkPort := func(key string, at netip.AddrPort) {
-		if isInUse(at) {
-			found = append(found, refuse(key, "another program listens on "+at.String(),
+		if isPortInUse(at) {
+			found = append(found, errorFinding(key, "another program listens on "+at.String(),
 				"choose another port on every node; each cluster on a host needs its own"))
 		}
 	}
@@ -51,26 +51,26 @@ func (p *plan) agent() (found config.Findings) {
 	return found
 }
 
-// check looks at the host as the agent does when it starts. What does not keep it from
-// starting is told at the end.
-func (p *plan) check(ctx context.Context) error {
+// runStartupCheck runs the same checks as a starting agent. Warnings are saved and reported at the
+// end.
+func (p *plan) runStartupCheck(ctx context.Context) error {
 	cfg, found := config.Load(p.Config)
 	if cfg != nil {
 		found = append(found, preflight.CheckStart(ctx, cfg)...)
 	}
-	p.left = found
+	p.remainingFindings = found
 	if bad := found.Errors(); len(bad) > 0 {
 		return fmt.Errorf("the agent was not started:\n%w", bad.Err())
 	}
 	return nil
 }
 
-// leftovers refuses a host on which an agent that is gone has left something: it may
-// have been another cluster's, and closes this host's server to clients.
-func (p *plan) leftovers(ctx context.Context) config.Findings {
+// checkLeftovers refuses a host on which a former agent has left state behind. That state may
+// belong to another cluster, and it blocks clients from this host's server.
+func (p *plan) checkLeftovers(ctx context.Context) config.Findings {
 	running, err := cleanup.FindRunningAgents()
 	if err != nil || len(running) > 0 {
-		return nil // an agent that runs here is found by its files
+		return nil // a running agent is detected through its files
 	}
 	r, err := cleanup.Clean(ctx, cleanup.Options{DryRun: true,
 		ReadOnly: func(context.Context) (bool, error) { return true, nil }})
@@ -81,6 +81,6 @@ func (p *plan) leftovers(ctx context.Context) config.Findings {
 	for _, t := range r.Removed {
 		all = append(all, t.Kind+" "+t.Name)
 	}
-	return config.Findings{refuse("this host", "an agent that is gone has left "+strings.Join(all, ", "),
+	return config.Findings{errorFinding("this host", "a former agent has left "+strings.Join(all, ", "),
 		"remove it with `baton clean`")}
 }

@@ -18,15 +18,15 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// source finds the configuration of this host's node, and reads it.
-func (p *plan) source() config.Findings {
+// loadSourceConfig finds and loads the configuration of this host's node.
+func (p *plan) loadSourceConfig() config.Findings {
 	if p.From == "" {
 		cfg, found := config.Load(p.Config)
 		p.cfg = cfg
 		return found
 	}
 	if _, err := os.Stat(filepath.Join(p.From, "baton.yaml")); errors.Is(err, fs.ErrNotExist) {
-		dir, found := ownDirectory(p.From)
+		dir, found := findNodeDirectory(p.From)
 		if dir == "" {
 			return found
 		}
@@ -37,12 +37,13 @@ func (p *plan) source() config.Findings {
 	return found
 }
 
-// ownDirectory is, of a whole cluster's directories, that of the node that this host is.
-func ownDirectory(of string) (string, config.Findings) {
-	files, _ := filepath.Glob(filepath.Join(of, "*", "baton.yaml"))
+// findNodeDirectory returns the subdirectory of a cluster's directory that belongs to this host's
+// node.
+func findNodeDirectory(clusterDir string) (string, config.Findings) {
+	files, _ := filepath.Glob(filepath.Join(clusterDir, "*", "baton.yaml"))
 	if len(files) == 0 {
-		return "", config.Findings{refuse(of, "there is no baton.yaml in it, nor in a directory below it",
-			"give the directory that `baton init` made for this node")}
+		return "", config.Findings{errorFinding(clusterDir, "neither this directory nor its subdirectories contain a baton.yaml",
+			"specify the directory that `baton init` created for this node")}
 	}
 	var known []string
 	for _, f := range files {
@@ -55,18 +56,18 @@ func ownDirectory(of string) (string, config.Findings) {
 		}
 		known = append(known, fmt.Sprintf("%s (%s)", cfg.Node, cfg.Self().Address))
 	}
-	return "", config.Findings{refuse(of, fmt.Sprintf("this host has none of the addresses of %s",
-		strings.Join(known, ", ")), "run it on one of these hosts, or mend the addresses")}
+	return "", config.Findings{errorFinding(clusterDir, fmt.Sprintf("this host has none of the addresses of %s",
+		strings.Join(known, ", ")), "run setup on one of these hosts, or correct the addresses")}
 }
 
-// files plans to put the configuration into its place. What is there already is not
+// planFileInstall adds the step that installs the configuration files. Existing files are not
 // overwritten.
-func (p *plan) files(ctx context.Context) (found config.Findings) {
+func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 	if p.From == "" {
 		return nil
 	}
 	to := filepath.Dir(p.Config)
-	var lacking []string
+	var missing []string
 	err := filepath.WalkDir(p.From, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || d.Name() == generate.OptionFileName {
 			return err
@@ -80,28 +81,28 @@ func (p *plan) files(ctx context.Context) (found config.Findings) {
 			return err
 		}
 		switch have, err := os.ReadFile(filepath.Join(to, name)); {
-		case errors.Is(err, fs.ErrNotExist), p.joins != nil && p.joins.anew:
-			lacking = append(lacking, name)
+		case errors.Is(err, fs.ErrNotExist), p.joiner != nil && p.joiner.replacesFormerNode:
+			missing = append(missing, name)
 		case err != nil:
 			return err
 		case !bytes.Equal(have, want):
-			found = append(found, refuse(filepath.Join(to, name), "it is there already, and is another one",
-				"if this host is to belong to cluster "+p.cfg.Cluster+" from now on, stop the agent and move "+to+" away; "+
-					"a second cluster needs a directory of its own, named with --config"))
+			found = append(found, errorFinding(filepath.Join(to, name), "it already exists with different content",
+				"to move this host to cluster "+p.cfg.Cluster+", stop the agent and move "+to+" away; "+
+					"a second cluster needs its own directory, specified with --config"))
 		}
 		return nil
 	})
 	if err != nil {
-		found = append(found, refuse(p.From, err.Error(), "give a directory that can be read, as root"))
+		found = append(found, errorFinding(p.From, err.Error(), "specify a readable directory, and run this as root"))
 	}
-	if len(lacking) > 0 {
-		found = append(found, p.leftovers(ctx)...)
-		slices.Sort(lacking)
-		for _, name := range lacking {
+	if len(missing) > 0 {
+		found = append(found, p.checkLeftovers(ctx)...)
+		slices.Sort(missing)
+		for _, name := range missing {
 			found = append(found, checkWritable(filepath.Join(to, name))...)
 		}
-		p.add(fmt.Sprintf("put %s into %s", strings.Join(lacking, ", "), to), func(context.Context) error {
-			for _, name := range lacking {
+		p.addStep(fmt.Sprintf("install %s in %s", strings.Join(missing, ", "), to), func(context.Context) error {
+			for _, name := range missing {
 				if err := copyFile(filepath.Join(p.From, name), filepath.Join(to, name)); err != nil {
 					return err
 				}
@@ -113,7 +114,7 @@ func (p *plan) files(ctx context.Context) (found config.Findings) {
 	return found
 }
 
-// hasAddress reports whether this host has an address.
+// hasAddress reports whether a is configured on this host.
 func hasAddress(a netip.Addr) bool {
 	all, err := net.InterfaceAddrs()
 	return err == nil && slices.ContainsFunc(all, func(have net.Addr) bool {
@@ -122,7 +123,7 @@ func hasAddress(a netip.Addr) bool {
 	})
 }
 
-// copyFile makes a new file with the mode of another, whole or not at all.
+// copyFile atomically copies a file and preserves its permissions.
 func copyFile(from, to string) error {
 	info, err := os.Stat(from)
 	if err != nil {

@@ -23,36 +23,37 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// JoinOptions say how this host gets into a cluster that runs.
+// JoinOptions configures how this host joins a running cluster.
 type JoinOptions struct {
 	Options
-	// Invitation is the word that `baton node add` has printed, or the file that it wrote.
+	// Invitation is the token that `baton node add` printed, or the path of the file that it wrote.
 	Invitation string
-	// KeepData says that the server's data is a copy of the cluster's, ReplaceData that it may
-	// be replaced by one. Without either, a server that has data of its own is not touched.
+	// KeepData declares that the server's data is a copy of the cluster's data. ReplaceData allows
+	// replacing the data with such a copy. If neither is set, a server that has its own data is not
+	// modified.
 	KeepData, ReplaceData bool
-	// Patience is how long the cluster may take to let the host in.
-	Patience time.Duration
+	// Timeout is how long to wait for the cluster to admit the host.
+	Timeout time.Duration
 }
 
-// joining is a host on its way into a cluster.
-type joining struct {
+// joiner holds the state of a host that is joining a cluster.
+type joiner struct {
 	JoinOptions
-	word   join.InvitationToken
-	bundle join.Bundle
-	host   string // this host's number, for the cluster
-	anew   bool   // what an earlier node has left is moved away
+	invitation         join.InvitationToken
+	bundle             join.Bundle
+	hostID             string // identifies this host to the cluster
+	replacesFormerNode bool   // the files of a former node are moved aside
 }
 
-// ErrUsed says that the cluster does not know the invitation, or not any more.
-var ErrUsed = errors.New("the cluster does not take the invitation")
+// ErrInvitationRejected reports that the invitation is unknown to the cluster or no longer valid.
+var ErrInvitationRejected = errors.New("the cluster rejected the invitation")
 
-// Join sets this host up as the invitation says, and has the cluster let it in. With any error
-// among the findings nothing was changed.
+// Join sets up this host according to the invitation and asks the cluster to admit it. If the
+// findings contain an error, nothing was changed.
 func Join(ctx context.Context, o JoinOptions) (Result, config.Findings, error) {
-	j := &joining{JoinOptions: o, host: hostNumber()}
-	if err := j.read(ctx); err != nil {
-		if r, is := alreadyIn(o.Config); is && errors.Is(err, ErrUsed) {
+	j := &joiner{JoinOptions: o, hostID: computeHostID()}
+	if err := j.loadBundle(ctx); err != nil {
+		if r, is := existingMembership(o.Config); is && errors.Is(err, ErrInvitationRejected) {
 			return r, nil, nil
 		}
 		return Result{}, nil, err
@@ -62,17 +63,18 @@ func Join(ctx context.Context, o JoinOptions) (Result, config.Findings, error) {
 		return Result{}, nil, err
 	}
 	defer os.RemoveAll(dir)
-	if err := unpack(j.bundle, dir); err != nil {
+	if err := unpackBundle(j.bundle, dir); err != nil {
 		return Result{}, nil, err
 	}
-	o.From, o.Restart = dir, o.Restart || o.ReplaceData // whose data goes needs no mercy
+	o.From, o.AllowRestart = dir, o.AllowRestart || o.ReplaceData // a server whose data is replaced may be restarted
 	p := newPlan(o.Options)
-	p.joins = j
+	p.joiner = j
 	return p.join(ctx)
 }
 
-// alreadyIn is what was set up before, if an agent runs on this host.
-func alreadyIn(file string) (Result, bool) {
+// existingMembership returns the cluster and node that this host is already set up for, if an agent
+// is running on it.
+func existingMembership(file string) (Result, bool) {
 	cfg, _ := config.Load(file)
 	running, err := cleanup.FindRunningAgents()
 	if cfg == nil || err != nil || len(running) == 0 {
@@ -82,88 +84,91 @@ func alreadyIn(file string) (Result, bool) {
 }
 
 func (p *plan) join(ctx context.Context) (Result, config.Findings, error) {
-	found := p.lacks()
-	if err := p.former(); err != nil {
+	found := p.checkRequiredFiles()
+	if err := p.planFormerNodeCleanup(); err != nil {
 		return Result{}, nil, err
 	}
 	if len(found) > 0 {
 		return Result{}, found, nil
 	}
-	return run(ctx, p)
+	return executePlan(ctx, p)
 }
 
-// hostNumber tells this host from others, as far as these were not copied from it.
-func hostNumber() string {
-	id, _ := os.ReadFile("/etc/machine-id") // without one, the name has to do
+// computeHostID returns an ID that distinguishes this host from others, unless they are clones of
+// it.
+func computeHostID() string {
+	id, _ := os.ReadFile("/etc/machine-id") // without a machine ID, the host name is enough
 	name, _ := os.Hostname()
 	sum := sha256.Sum256([]byte("baton join " + strings.TrimSpace(string(id)) + " " + name))
 	return hex.EncodeToString(sum[:16])
 }
 
-// read gets the files of the new node: from a file, or from whoever of the cluster answers.
-func (j *joining) read(ctx context.Context) error {
+// loadBundle gets the files of the new node, either from an invitation file or from any agent of
+// the cluster that responds.
+func (j *joiner) loadBundle(ctx context.Context) error {
 	text := strings.TrimSpace(j.Invitation)
 	if content, err := os.ReadFile(text); err == nil {
 		if j.bundle, err = join.ReadBundle(content); err != nil {
 			return fmt.Errorf("read %s: %w", text, err)
 		}
-		j.word, err = join.ParseToken(j.bundle.Token)
+		j.invitation, err = join.ParseToken(j.bundle.Token)
 		return err
 	} else if !errors.Is(err, fs.ErrNotExist) && !strings.Contains(text, "@") {
 		return fmt.Errorf("read the invitation: %w", err)
 	}
 	var err error
-	if j.word, err = join.ParseToken(text); err != nil {
+	if j.invitation, err = join.ParseToken(text); err != nil {
 		return err
 	}
 	for began := time.Now(); ; {
-		err := j.ask(ctx, "files", &j.bundle)
-		if !errors.Is(err, peer.ErrRetryLater) || time.Since(began) > askLimit || !clock.Waited(ctx, enterAgain) {
+		err := j.callCluster(ctx, "files", &j.bundle)
+		if !errors.Is(err, peer.ErrRetryLater) || time.Since(began) > clusterCallTimeout || !clock.Waited(ctx, joinPollInterval) {
 			return err
 		}
 	}
 }
 
-// ask asks one agent of the cluster after the other, until one answers. What it refuses is
-// refused.
-func (j *joining) ask(ctx context.Context, path string, answer any) error {
-	conf := pki.GuestClientTLS(peer.GuestName, j.word.CAFingerprint, time.Now)
+// callCluster sends a request to the cluster's agents in turn until one responds. A refusal from
+// that agent is final.
+func (j *joiner) callCluster(ctx context.Context, path string, response any) error {
+	conf := pki.GuestClientTLS(peer.GuestName, j.invitation.CAFingerprint, time.Now)
 	var silent []error
-	for _, at := range j.word.Agents {
-		call, cancel := context.WithTimeout(ctx, askLimit)
-		err := peer.CallAsGuest(call, at, conf, path, join.Request{Secret: j.word.Secret, Host: j.host}, answer)
+	for _, at := range j.invitation.Agents {
+		call, cancel := context.WithTimeout(ctx, clusterCallTimeout)
+		err := peer.CallAsGuest(call, at, conf, path, join.Request{Secret: j.invitation.Secret, Host: j.hostID}, response)
 		cancel()
 		var no peer.Refusal
 		switch {
 		case err == nil:
 			return nil
 		case errors.Is(err, peer.ErrNoOpenInvitation):
-			return fmt.Errorf("%w: %w", ErrUsed, err)
+			return fmt.Errorf("%w: %w", ErrInvitationRejected, err)
 		case errors.As(err, &no):
-			return fmt.Errorf("%w: %s", ErrUsed, no.Why)
+			return fmt.Errorf("%w: %s", ErrInvitationRejected, no.Why)
 		}
 		silent = append(silent, err)
 	}
-	return &unreachable{silent}
+	return &clusterUnreachableError{silent}
 }
 
-// askLimit is what a step of the cluster may take: all nodes judge new settings.
-const askLimit = 40 * time.Second
+// clusterCallTimeout is the timeout of one request to the cluster. It is long because all nodes
+// must validate the new settings.
+const clusterCallTimeout = 40 * time.Second
 
-// unreachable says that nobody of the cluster answers.
-type unreachable struct{ each []error }
+// clusterUnreachableError reports that no agent of the cluster responds.
+type clusterUnreachableError struct{ errs []error }
 
-func (u *unreachable) Error() string {
-	return "nobody of the cluster answers: " + oneLine(errors.Join(u.each...))
+func (u *clusterUnreachableError) Error() string {
+	return "no agent of the cluster responds: " + oneLine(errors.Join(u.errs...))
 }
 
-func (u *unreachable) Unwrap() []error { return u.each }
+func (u *clusterUnreachableError) Unwrap() []error { return u.errs }
 
-// unpack writes the files of a bundle into an empty directory.
-func unpack(b join.Bundle, dir string) error {
+// unpackBundle writes the files of a bundle into an empty directory.
+func unpackBundle(b join.Bundle, dir string) error {
 	for _, f := range b.Files {
 		if !filepath.IsLocal(f.Path) {
-			return fmt.Errorf("the invitation has a file %q, which is no name of one", f.Path)
+			return fmt.Errorf("the invitation contains the invalid file name %q", f.Path)
 		}
 		to := filepath.Join(dir, f.Path)
 		if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
@@ -179,101 +184,106 @@ func unpack(b join.Bundle, dir string) error {
 	return nil
 }
 
-// lacks are files that the configuration names and that a person has to bring.
-func (p *plan) lacks() (found config.Findings) {
-	for _, file := range p.joins.bundle.MissingFiles {
+// checkRequiredFiles reports missing files that the configuration references and that the operator
+// must copy to this host.
+func (p *plan) checkRequiredFiles() (found config.Findings) {
+	for _, file := range p.joiner.bundle.MissingFiles {
 		if _, err := os.Stat(file); err != nil {
-			found = append(found, refuse(file, "the configuration names it, and it is not on this host",
-				"copy it from another node, to the same place"))
+			found = append(found, errorFinding(file, "the configuration references this file, but it does not exist on this host",
+				"copy it from another node to the same path"))
 		}
 	}
 	return found
 }
 
-// former plans to move away what a node has left here that was removed, or that never began.
-func (p *plan) former() error {
+// planFormerNodeCleanup adds the steps that move aside the files of a node that was removed or that
+// never started.
+func (p *plan) planFormerNodeCleanup() error {
 	old, _ := config.Load(p.Config)
 	if old == nil {
 		return nil
 	}
-	if running, err := p.agents(); err != nil || len(running) > 0 {
+	if running, err := p.runningAgents(); err != nil || len(running) > 0 {
 		return err
 	}
 	dir := filepath.Join(old.DataDir, old.Cluster)
 	_, begun := os.Stat(filepath.Join(old.StateDir(), "agent.json"))
 	_, removed := os.Stat(filepath.Join(old.StateDir(), "removed.json"))
-	same := old.Cluster == p.joins.bundle.Cluster && old.Node == p.joins.bundle.Node
+	same := old.Cluster == p.joiner.bundle.Cluster && old.Node == p.joiner.bundle.Node
 	neverBegan := same && begun != nil
-	if removed != nil && (!neverBegan || p.joins.begunBefore(filepath.Dir(p.Config))) {
-		return nil // files tells of it, or goes on with it
+	if removed != nil && (!neverBegan || p.joiner.isInterruptedJoin(filepath.Dir(p.Config))) {
+		return nil // planFileInstall reports the conflict or continues the join
 	}
 
-	p.joins.anew = true
+	p.joiner.replacesFormerNode = true
 	aside := ".before-join-" + time.Now().UTC().Format("20060102T150405")
 	for _, from := range []string{filepath.Dir(p.Config), dir} {
 		if _, err := os.Stat(from); err != nil {
 			continue
 		}
-		p.add(fmt.Sprintf("move %s away, to %s", from, from+aside), func(context.Context) error {
+		p.addStep(fmt.Sprintf("move %s to %s", from, from+aside), func(context.Context) error {
 			return os.Rename(from, from+aside)
 		})
 	}
 	return nil
 }
 
-// begunBefore reports whether these files are in their place already: this was interrupted.
-func (j *joining) begunBefore(dir string) bool {
+// isInterruptedJoin reports whether the files in dir match the bundle, which means that an earlier
+// join was interrupted.
+func (j *joiner) isInterruptedJoin(dir string) bool {
 	return !slices.ContainsFunc(j.bundle.Files, func(f join.File) bool {
 		have, err := os.ReadFile(filepath.Join(dir, f.Path))
 		return err == nil && !bytes.Equal(have, f.Content)
 	})
 }
 
-// data refuses a server whose data nobody has said a word about.
-func (p *plan) data() config.Findings {
-	j, s := p.joins, p.found
+// checkExistingData refuses a server that has its own data, unless the operator has specified
+// whether to keep or replace it.
+func (p *plan) checkExistingData() config.Findings {
+	j, s := p.joiner, p.serverState
 	if j == nil || s.version == "" {
 		return nil
 	}
 	about := "server of " + string(p.cfg.Node)
-	ofCluster := s.follows && slices.ContainsFunc(p.cfg.Nodes, func(n config.Node) bool {
+	ofCluster := s.isReplica && slices.ContainsFunc(p.cfg.Nodes, func(n config.Node) bool {
 		return n.Role == cluster.DataRole && n.Name != p.cfg.Node && (n.Address.String() == s.source || string(n.Name) == s.source)
 	})
 	copied := s.empty || j.ReplaceData
 	switch {
-	case copied && release(s.version) != release(j.bundle.Primary) && j.bundle.Primary != "":
-		return config.Findings{refuse(about, fmt.Sprintf("it is version %s, and the primary %s: it cannot get a copy of the data",
-			s.version, j.bundle.Primary), "install version "+release(j.bundle.Primary)+" here, too")}
+	case copied && releaseSeries(s.version) != releaseSeries(j.bundle.Primary) && j.bundle.Primary != "":
+		return config.Findings{errorFinding(about, fmt.Sprintf("it has version %s and the primary has %s, so it cannot be cloned from the cluster",
+			s.version, j.bundle.Primary), "install version "+releaseSeries(j.bundle.Primary)+" on this host")}
 	case copied, ofCluster, j.KeepData:
 		return nil
 	}
-	what := "it has data of its own"
-	if s.follows {
-		what += ", and follows " + s.source + ", which is no node of this cluster"
+	problem := "it has its own data"
+	if s.isReplica {
+		problem += ", and replicates from " + s.source + ", which is not a node of this cluster"
 	}
-	return config.Findings{refuse(about, what,
-		"if that is a copy of the cluster's, such as a backup, add --keep-data; if a copy may take its place, --replace-data: the old data stays beside it until you delete it")}
+	return config.Findings{errorFinding(about, problem,
+		"if the data is a copy of the cluster's, such as a backup, add --keep-data; to replace it with a copy, add --replace-data (the old data is kept until you delete it)")}
 }
 
-// release is the part of a version within which data can be copied: 11.8 of 11.8.3-MariaDB.
-func release(version string) string {
+// releaseSeries returns the major and minor version, such as 11.8 for 11.8.3-MariaDB. Data can be
+// cloned only within one series.
+func releaseSeries(version string) string {
 	parts := strings.SplitN(version, ".", 3)
 	return strings.Join(parts[:min(2, len(parts))], ".")
 }
 
-// enterAgain is the pause before the cluster is asked how far it is.
-const enterAgain = 300 * time.Millisecond
+// joinPollInterval is the pause between two requests for the status of the join.
+const joinPollInterval = 300 * time.Millisecond
 
-// enter has the cluster take the new node in. Its agents are replaced in place meanwhile, so one
-// or the other may not answer for a moment.
-func (j *joining) enter(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, j.Patience)
+// requestAdmission asks the cluster to admit the new node and waits until it has. The cluster's
+// agents restart in place meanwhile, so some of them may not respond for a moment.
+func (j *joiner) requestAdmission(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
 	defer cancel()
-	said := ""
+	lastStatus := ""
 	for {
 		var e join.Progress
-		err := j.ask(ctx, "enter", &e)
-		var silent *unreachable
+		err := j.callCluster(ctx, "enter", &e)
+		var silent *clusterUnreachableError
 		switch {
 		case err == nil && e.State != join.StateSpreading:
 			return nil
@@ -282,12 +292,12 @@ func (j *joining) enter(ctx context.Context) error {
 		case err != nil:
 			e.Waits = err.Error()
 		}
-		if e.Waits != said {
-			said = e.Waits
-			j.Say("  " + said)
+		if e.Waits != lastStatus {
+			lastStatus = e.Waits
+			j.OnStep("  " + lastStatus)
 		}
-		if !clock.Waited(ctx, enterAgain) {
-			return fmt.Errorf("the cluster has not let this host in for %s: %s. Run `baton join` again: it goes on where it was", j.Patience, said)
+		if !clock.Waited(ctx, joinPollInterval) {
+			return fmt.Errorf("the cluster has not admitted this host after %s: %s. Run `baton join` again to continue", j.Timeout, lastStatus)
 		}
 	}
 }

@@ -22,8 +22,9 @@ import (
 	"github.com/baton-db/baton/internal/ops/join"
 )
 
-// door is an agent of a cluster that lets hosts in, as answer says.
-func door(t *testing.T, answer func(join.Request) (any, error)) join.InvitationToken {
+// startFakeAgent starts an agent that handles join requests with respond, and returns an invitation
+// for it.
+func startFakeAgent(t *testing.T, respond func(join.Request) (any, error)) join.InvitationToken {
 	t.Helper()
 	here := netip.MustParseAddr("127.0.0.1")
 	authority, err := pki.NewAuthority("shop", time.Now())
@@ -53,7 +54,7 @@ func door(t *testing.T, answer func(join.Request) (any, error)) join.InvitationT
 			if err := json.Unmarshal(question, &q); err != nil {
 				return nil, err
 			}
-			return answer(q)
+			return respond(q)
 		})
 	}
 
@@ -66,59 +67,59 @@ func door(t *testing.T, answer func(join.Request) (any, error)) join.InvitationT
 			t.Error(err)
 		}
 	})
-	nobody := netip.AddrPortFrom(here, 1) // an agent that is being replaced
+	unreachableAgent := netip.AddrPortFrom(here, 1) // an agent that is restarting
 	return join.InvitationToken{Secret: join.NewSecret(), CAFingerprint: id.Fingerprint(),
-		Agents: []netip.AddrPort{nobody, netip.MustParseAddrPort(link.Addr().String())}}
+		Agents: []netip.AddrPort{unreachableAgent, netip.MustParseAddrPort(link.Addr().String())}}
 }
 
-// joins has a host join by that word.
-func (h *host) joins(w join.InvitationToken, change func(*JoinOptions)) {
-	o := JoinOptions{Options: h.Options, Patience: 10 * time.Second}
+// prepareJoin configures the host to join with the given invitation.
+func (h *testHost) prepareJoin(w join.InvitationToken, change func(*JoinOptions)) {
+	o := JoinOptions{Options: h.Options, Timeout: 10 * time.Second}
 	if change != nil {
 		change(&o)
 	}
-	h.plan.joins = &joining{JoinOptions: o, word: w, host: "h1",
+	h.plan.joiner = &joiner{JoinOptions: o, invitation: w, hostID: "h1",
 		bundle: join.Bundle{Cluster: "shop", Node: "db1", Primary: h.server.QueryValue(h.t, "SELECT VERSION()")}}
 }
 
-func TestAHostIsLetInBeforeItsAgentStarts(t *testing.T) {
-	h := newHost(t, nil)
-	var asked []join.Request
-	w := door(t, func(q join.Request) (any, error) {
-		asked = append(asked, q)
-		if len(h.asked) > 0 && strings.Contains(strings.Join(h.asked, " "), "enable") {
-			t.Error("the agent was started before")
+func TestJoin_AdmitsHostBeforeStartingAgent(t *testing.T) {
+	h := newTestHost(t, nil)
+	var requests []join.Request
+	w := startFakeAgent(t, func(q join.Request) (any, error) {
+		requests = append(requests, q)
+		if len(h.systemctlCalls) > 0 && strings.Contains(strings.Join(h.systemctlCalls, " "), "enable") {
+			t.Error("the agent was started before the host was admitted")
 		}
-		if len(asked) < 3 {
+		if len(requests) < 3 {
 			return join.Progress{Node: "db1", State: join.StateSpreading, Waits: "db2, db3"}, nil
 		}
 		return join.Progress{Node: "db1", State: join.StateExpected}, nil
 	})
-	h.joins(w, nil)
-	if _, found := h.again(); len(found.Errors()) > 0 {
+	h.prepareJoin(w, nil)
+	if _, found := h.runSetup(); len(found.Errors()) > 0 {
 		t.Fatal(found)
 	}
-	if want := (join.Request{Secret: w.Secret, Host: "h1"}); len(asked) != 3 || asked[0] != want {
-		t.Errorf("the cluster was asked %v", asked)
+	if want := (join.Request{Secret: w.Secret, Host: "h1"}); len(requests) != 3 || requests[0] != want {
+		t.Errorf("unexpected join requests %v", requests)
 	}
-	told := slices.DeleteFunc(slices.Clone(h.said), func(s string) bool { return !strings.Contains(s, "db2, db3") })
-	if len(told) != 1 || !slices.Contains(h.asked, "enable --now baton.service") {
-		t.Errorf("it said %q, and asked systemd %q", h.said, h.asked)
+	statusLines := slices.DeleteFunc(slices.Clone(h.reportedSteps), func(s string) bool { return !strings.Contains(s, "db2, db3") })
+	if len(statusLines) != 1 || !slices.Contains(h.systemctlCalls, "enable --now baton.service") {
+		t.Errorf("reported steps %q, systemctl calls %q", h.reportedSteps, h.systemctlCalls)
 	}
 }
 
-func TestDataThatNobodyHasSaidAWordAboutIsNotTouched(t *testing.T) {
-	h := newHost(t, nil)
+func TestJoin_RefusesExistingDataWithoutFlag(t *testing.T) {
+	h := newTestHost(t, nil)
 	h.server.Exec(t, "SET GLOBAL read_only = OFF", "CREATE DATABASE own")
-	w := door(t, func(join.Request) (any, error) { return join.Progress{State: join.StateExpected}, nil })
-	h.joins(w, nil)
-	h.refuses("it has data of its own; if that is a copy of the cluster's")
-	h.joins(w, func(o *JoinOptions) { o.ReplaceData = true })
-	h.plan.joins.bundle.Primary = "9.7.1"
-	h.refuses("it cannot get a copy of the data; install version 9.7 here, too")
+	w := startFakeAgent(t, func(join.Request) (any, error) { return join.Progress{State: join.StateExpected}, nil })
+	h.prepareJoin(w, nil)
+	h.assertRefuses("it has its own data; if the data is a copy of the cluster's")
+	h.prepareJoin(w, func(o *JoinOptions) { o.ReplaceData = true })
+	h.plan.joiner.bundle.Primary = "9.7.1"
+	h.assertRefuses("it cannot be cloned from the cluster; install version 9.7 on this host")
 
-	h.joins(w, func(o *JoinOptions) { o.KeepData = true })
-	if _, found := h.again(); len(found.Errors()) > 0 {
+	h.prepareJoin(w, func(o *JoinOptions) { o.KeepData = true })
+	if _, found := h.runSetup(); len(found.Errors()) > 0 {
 		t.Fatal(found)
 	}
 	if got := h.server.QueryValue(t, "SELECT @@read_only"); !sqlbase.IsReadOnly(got) {
@@ -129,25 +130,25 @@ func TestDataThatNobodyHasSaidAWordAboutIsNotTouched(t *testing.T) {
 	}
 }
 
-func TestWhatTheClusterRefusesEndsIt(t *testing.T) {
-	h := newHost(t, nil)
-	w := door(t, func(join.Request) (any, error) { return nil, errors.New("another host has used it") })
-	h.joins(w, nil)
-	_, _, err := run(t.Context(), h.plan)
-	if !errors.Is(err, ErrUsed) || !strings.Contains(err.Error(), "another host has used it") {
-		t.Errorf("it says %v", err)
+func TestJoin_StopsWhenClusterRejects(t *testing.T) {
+	h := newTestHost(t, nil)
+	w := startFakeAgent(t, func(join.Request) (any, error) { return nil, errors.New("another host has used it") })
+	h.prepareJoin(w, nil)
+	_, _, err := executePlan(t.Context(), h.plan)
+	if !errors.Is(err, ErrInvitationRejected) || !strings.Contains(err.Error(), "another host has used it") {
+		t.Errorf("got error %v", err)
 	}
-	if slices.Contains(h.asked, "enable --now baton.service") {
+	if slices.Contains(h.systemctlCalls, "enable --now baton.service") {
 		t.Error("the agent was started")
 	}
 	_, _, err = Join(t.Context(), JoinOptions{Options: h.Options, Invitation: w.String()})
-	if !errors.Is(err, ErrUsed) {
-		t.Errorf("its files are refused, and it says %v", err)
+	if !errors.Is(err, ErrInvitationRejected) {
+		t.Errorf("the request for the files was rejected, but Join returned %v", err)
 	}
 }
 
-func TestWhatAnEarlierNodeLeftIsMovedAway(t *testing.T) {
-	h := newHost(t, nil)
+func TestJoin_MovesFormerNodeFilesAside(t *testing.T) {
+	h := newTestHost(t, nil)
 	cfg, found := config.Load(filepath.Join(h.From, "baton.yaml"))
 	if found.Err() != nil {
 		t.Fatal(found)
@@ -163,10 +164,10 @@ func TestWhatAnEarlierNodeLeftIsMovedAway(t *testing.T) {
 		os.WriteFile(filepath.Join(state, "agent.json"), []byte("{}"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	h.joins(door(t, func(join.Request) (any, error) { return join.Progress{State: join.StateExpected}, nil }), nil)
+	h.prepareJoin(startFakeAgent(t, func(join.Request) (any, error) { return join.Progress{State: join.StateExpected}, nil }), nil)
 	h.plan.steps = nil
-	if err := h.plan.former(); err != nil || len(h.plan.steps) > 0 {
-		t.Errorf("a node that nobody has removed is moved away: %v", h.plan.steps)
+	if err := h.plan.planFormerNodeCleanup(); err != nil || len(h.plan.steps) > 0 {
+		t.Errorf("the files of a node that was not removed would be moved: %v", h.plan.steps)
 	}
 	if err := os.WriteFile(filepath.Join(state, "removed.json"), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
@@ -177,7 +178,7 @@ func TestWhatAnEarlierNodeLeftIsMovedAway(t *testing.T) {
 	}
 	now, err := os.ReadFile(h.Config)
 	if err != nil || strings.Contains(string(now), data) {
-		t.Errorf("it has the old configuration: %v", err)
+		t.Errorf("the old configuration is still installed: %v", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(data, "shop.before-join-*", "state", "removed.json")); len(left) != 1 {
 		t.Errorf("the old directory is %q", left)

@@ -16,36 +16,37 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// Where distributions have the server's option files. Ours comes last.
+// optionDirs lists the directories in which distributions keep the server's option files. Baton's
+// file is named so that it is read last.
 var optionDirs = map[string][]string{
 	config.MariaDB: {"/etc/mysql/mariadb.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
 	config.MySQL:   {"/etc/mysql/mysql.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
 }
 
-// optionFile plans Baton's option file, in a directory that the server reads. It refuses if the
-// server would start without an option that it needs: because it reads no such directory, or
-// because a later file, its command line or SET PERSIST overrides the option.
-func (p *plan) optionFile(own config.Server, wanted []generate.Option, about string) (found config.Findings) {
-	next := sqlbase.NextStart{PID: p.found.process.PID, Variables: p.found.variables, Persisted: p.found.persisted}
+// planOptionFile adds the step that writes Baton's option file to a directory that the server
+// reads. It refuses if the server would start without a required option, either because it reads no
+// such directory, or because a later file, its command line or SET PERSIST overrides the option.
+func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about string) (found config.Findings) {
+	next := sqlbase.NextStart{PID: p.serverState.process.PID, Variables: p.serverState.variables, Persisted: p.serverState.persisted}
 	start, unknown := next.Options()
-	var unread string
+	var unreadDir string
 	for _, dir := range p.optionDirs[own.Flavor] {
 		// The file applies to all servers of the host, so only the first cluster writes it.
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() || p.unit != defaultUnit {
 			continue
 		}
 		next.File = filepath.Join(dir, "zz-baton.cnf")
-		before, _ := os.ReadFile(next.File) // there is none before the first time
-		text := generate.OptionFile(p.found.lines(wanted, string(before)))
+		before, _ := os.ReadFile(next.File) // the file does not exist on the first run
+		text := generate.OptionFile(p.serverState.optionsToWrite(wanted, string(before)))
 		next.Text = string(text)
 		with, err := next.Options()
 		if err == nil && !with.ReadsFile {
-			unread = cmp.Or(unread, dir)
+			unreadDir = cmp.Or(unreadDir, dir)
 			continue
 		}
 		if file := next.File; !bytes.Equal(before, text) {
 			found = checkWritable(file)
-			p.add("write the server's options into "+file, func(context.Context) error { return atomicfile.Write(file, text, 0o644) })
+			p.addStep("write the server's options to "+file, func(context.Context) error { return atomicfile.Write(file, text, 0o644) })
 		}
 		if err != nil {
 			return found // the check before the agent's start reports that the options are unknown
@@ -56,9 +57,10 @@ func (p *plan) optionFile(own config.Server, wanted []generate.Option, about str
 
 	var lines []string
 	severity := config.Warning
-	for _, o := range p.found.lacksAtStart(wanted, start, readOnlyVariable(own.Flavor)) {
+	for _, o := range p.serverState.missingAtNextStart(wanted, start, readOnlyVariable(own.Flavor)) {
 		lines = append(lines, o.Name+" = "+o.Value)
-		// What SET GLOBAL provides until the next restart is no reason to refuse a running cluster.
+		// An option that SET GLOBAL provides until the next restart is not a reason to refuse a
+		// running cluster.
 		if o.TakesEffect != generate.Immediately || o.Install != "" || o.Name == "server_id" {
 			severity = config.Error
 		}
@@ -67,21 +69,21 @@ func (p *plan) optionFile(own config.Server, wanted []generate.Option, about str
 		return found
 	}
 	f := config.Finding{Key: about, Severity: severity, Problem: "it would start without " + strings.Join(lines, ", "),
-		Remedy: "write these options below [mysqld] in " + cmp.Or(start.MainFile, "its option file")}
+		Remedy: "add these options to the [mysqld] section of " + cmp.Or(start.MainFile, "its option file")}
 	switch {
 	case start.ReadsFile:
 		f.Problem += ", because " + next.File + " is overridden"
 		f.Remedy = "remove the other values from later option files, from its command line and from SET PERSIST"
 	case unknown != nil:
 		f.Severity, f.Problem = config.Warning, "its option files cannot be examined, and it needs "+strings.Join(lines, ", ")
-		if len(p.found.lacks(wanted)) > 0 {
+		if len(p.serverState.missingOptions(wanted)) > 0 {
 			f.Severity = config.Error
 		}
-	case unread != "" && start.MainFile != "":
-		f.Problem += ", because it does not read " + unread
-		f.Remedy = fmt.Sprintf("add the line `!includedir %s` at the end of %s", unread, start.MainFile)
+	case unreadDir != "" && start.MainFile != "":
+		f.Problem += ", because it does not read " + unreadDir
+		f.Remedy = fmt.Sprintf("add the line `!includedir %s` at the end of %s", unreadDir, start.MainFile)
 	case p.unit != defaultUnit:
-		f.Remedy = "write these options into the option group of this instance"
+		f.Remedy = "add these options to the option group of this instance"
 	}
 	return append(found, f)
 }
@@ -93,27 +95,28 @@ func readOnlyVariable(flavor string) string {
 	return "read_only"
 }
 
-// lacksAtStart returns the options that the server needs and would not get at its next start.
-func (s server) lacksAtStart(wanted []generate.Option, start sqlbase.StartOptions, readOnly string) (lacking []generate.Option) {
-	comesUp := start.Restart(readOnly)
+// missingAtNextStart returns the required options that the server would not have after its next
+// start.
+func (s serverState) missingAtNextStart(wanted []generate.Option, start sqlbase.StartOptions, readOnly string) (lacking []generate.Option) {
+	startup := start.Restart(readOnly)
 	for _, o := range wanted {
 		ok := true
 		switch {
 		case o.Name == readOnly:
-			ok = comesUp.ReadOnly
+			ok = startup.ReadOnly
 		case o.Name == "skip_slave_start" || o.Name == "skip_replica_start":
-			ok = comesUp.SkipReplicaStart
-		case o.TakesEffect == generate.StartupOnly || s.has(o):
-		case o.Install != "": // INSTALL PLUGIN lasts, and is used on a server with data
+			ok = startup.SkipReplicaStart
+		case o.TakesEffect == generate.StartupOnly || s.hasOption(o):
+		case o.Install != "": // INSTALL PLUGIN is permanent, and is used on a server with data
 			ok = !s.empty || slices.ContainsFunc(start.Args, func(a string) bool { return strings.Contains(a, o.Value) })
 		default:
-			value, set := lastValue(start.Args, o.Name)
+			value, set := lastOptionValue(start.Args, o.Name)
 			if o.Name == "log_bin" && value != "OFF" {
 				value = "ON" // the value is a file name
 			}
 			then := s
 			then.variables = map[string]string{o.Name: value}
-			ok = set && (then.has(o) || o.Value == "ON" && sqlbase.IsOn(value))
+			ok = set && (then.hasOption(o) || o.Value == "ON" && sqlbase.IsOn(value))
 		}
 		if !ok {
 			lacking = append(lacking, o)
@@ -122,8 +125,8 @@ func (s server) lacksAtStart(wanted []generate.Option, start sqlbase.StartOption
 	return lacking
 }
 
-// lastValue returns the value that an option has after all of args, in any of its spellings.
-func lastValue(args []string, name string) (value string, set bool) {
+// lastOptionValue returns the effective value of an option in args, accepting all of its spellings.
+func lastOptionValue(args []string, name string) (value string, set bool) {
 	canonical := strings.NewReplacer("-", "_", "slave", "replica")
 	name = canonical.Replace(name)
 	for _, a := range args {

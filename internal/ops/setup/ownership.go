@@ -19,7 +19,7 @@ import (
 type account struct {
 	user, host   string
 	plugin, hash string
-	bySocket     bool // it accepts the system user of its name
+	bySocket     bool // it accepts the system user of the same name
 	locked       bool
 	expired      bool
 	privileges   map[string][]string // by object, such as *.* and baton.*
@@ -28,12 +28,12 @@ type account struct {
 
 func (a account) String() string { return sqlbase.Quote(a.user) + "@" + sqlbase.Quote(a.host) }
 
-func (a account) is(g sqlbase.Grantee) bool { return a.user == g.User && a.host == g.Host }
+func (a account) matchesGrantee(g sqlbase.Grantee) bool { return a.user == g.User && a.host == g.Host }
 
 func (a account) isMarked() bool { return len(a.privileges[sqlbase.ManagedSchema+".*"]) > 0 }
 
 // readAccounts returns the server's accounts with the given user names.
-func (a admin) readAccounts(ctx context.Context, flavor string, users []string) (all []account, err error) {
+func (a adminClient) readAccounts(ctx context.Context, flavor string, users []string) (all []account, err error) {
 	query := `SELECT 'account', HEX(user), host, IFNULL(JSON_VALUE(priv, '$.plugin'), ''),
 		IFNULL(HEX(JSON_VALUE(priv, '$.authentication_string')), ''), priv LIKE '%unix_socket%',
 		JSON_VALUE(priv, '$.account_locked') IN ('1', 'true'), JSON_VALUE(priv, '$.password_last_changed') = 0 FROM mysql.global_priv`
@@ -67,38 +67,44 @@ func (a admin) readAccounts(ctx context.Context, flavor string, users []string) 
 // defaultUsers are the names that `baton init` gives the accounts.
 var defaultUsers = []string{"baton", "baton_repl", "baton_probe"}
 
-// classify decides which accounts Baton created. wanted are those that it would create.
+// markManagedAccounts determines which existing accounts Baton created. wanted lists the accounts
+// that Baton would create.
 //
-// The evidence is sqlbase.ManagedMark. Earlier versions set no mark. Their work is recognised by
-// the two local accounts of the probe user, which they always gave the write probe's privileges.
-// On such a server an account is Baton's if its host is one that Baton uses, and it either has a
-// default name or, as long as no account is marked, has exactly the privileges that Baton grants
-// and the configured password. The privileges alone are no evidence: a replication account of the
-// operator has the same.
-func classify(existing []account, wanted []sqlbase.Grantee, own config.Server) {
+// The evidence is sqlbase.ManagedMark. Earlier versions set no mark. A server that they set up is
+// recognised by the two local accounts of the probe user, which always got the write probe's
+// privileges. On such a server, an account is Baton's if its host is one that Baton uses and one of
+// these holds:
+//   - it has a default name
+//   - no account is marked yet, and it has exactly the privileges that Baton grants and the
+//     configured password
+//
+// The privileges alone are not evidence, because an operator's replication account has the same
+// ones.
+func markManagedAccounts(existing []account, wanted []sqlbase.Grantee, own config.Server) {
 	marked := slices.ContainsFunc(existing, account.isMarked)
-	earlier := true
+	setUpByEarlierVersion := true
 	for _, host := range []string{"localhost", "127.0.0.1"} {
-		earlier = earlier && slices.ContainsFunc(existing, func(a account) bool {
+		setUpByEarlierVersion = setUpByEarlierVersion && slices.ContainsFunc(existing, func(a account) bool {
 			return a.user == own.Probe.User && a.host == host && slices.Contains(a.privileges[db.Schema+".*"], "CREATE")
 		})
 	}
 	for i, a := range existing {
-		at := slices.IndexFunc(wanted, a.is)
+		at := slices.IndexFunc(wanted, a.matchesGrantee)
 		switch {
 		case a.isMarked():
 			existing[i].managed = true
-		case !earlier || at < 0:
+		case !setUpByEarlierVersion || at < 0:
 		case slices.Contains(defaultUsers, a.user):
 			existing[i].managed = true
-		case !marked && (a.user != own.Writer.User || a.user == own.Probe.User): // they created no separate writer
-			existing[i].managed = a.hasExactly(wanted[at]) && a.comparePassword(wanted[at].Password) == matches
+		case !marked && (a.user != own.Writer.User || a.user == own.Probe.User): // earlier versions created no separate writer
+			existing[i].managed = a.hasExactPrivileges(wanted[at]) && a.comparePassword(wanted[at].Password) == passwordMatches
 		}
 	}
 }
 
-// hasExactly reports whether the account has all privileges that g needs, and no other global ones.
-func (a account) hasExactly(g sqlbase.Grantee) bool {
+// hasExactPrivileges reports whether the account has all privileges that g needs, and no other
+// global ones.
+func (a account) hasExactPrivileges(g sqlbase.Grantee) bool {
 	return len(g.MissingPrivileges(a.privileges)) == 0 && !slices.ContainsFunc(a.privileges["*.*"], func(has string) bool {
 		return !slices.ContainsFunc(g.Required, func(n sqlbase.RequiredPrivilege) bool {
 			return n.On == "" && (n.Privilege == has || n.NameSQL != "" && strings.Contains(n.NameSQL, "'"+has+"'"))
@@ -125,7 +131,7 @@ func loginAccounts(existing []account, g sqlbase.Grantee, resolvesNames bool) []
 	return best
 }
 
-var hostName = regexp.MustCompile(`^[^:]*[a-zA-Z][^:]*$`)
+var hostNamePattern = regexp.MustCompile(`^[^:]*[a-zA-Z][^:]*$`)
 
 // hostRank returns how specifically an account's host matches a client: 0 if it does not.
 func hostRank(pattern, client string, resolvesNames bool) int {
@@ -148,7 +154,7 @@ func hostRank(pattern, client string, resolvesNames bool) int {
 	switch matched, _ := regexp.MatchString("(?i)^"+like+"$", client); {
 	case matched:
 		return byWildcard + len(strings.ReplaceAll(pattern, "%", ""))
-	case resolvesNames && address.IsValid() && hostName.MatchString(pattern) && (pattern == "localhost") == address.IsLoopback():
+	case resolvesNames && address.IsValid() && hostNamePattern.MatchString(pattern) && (pattern == "localhost") == address.IsLoopback():
 		return byName
 	}
 	return 0

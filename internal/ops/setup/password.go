@@ -15,12 +15,12 @@ type passwordMatch int
 
 const (
 	matchUnknown passwordMatch = iota // the authentication plugin is not supported here
-	matches
-	differs
+	passwordMatches
+	passwordDiffers
 )
 
-// comparePassword checks a password against the account's hash. A login would not do: most
-// accounts admit other hosts only, and a failed login can lock the account.
+// comparePassword checks a password against the account's hash. A test login is not an option: most
+// accounts accept only other hosts, and a failed login can lock the account.
 func (a account) comparePassword(password string) passwordMatch {
 	var same bool
 	switch {
@@ -47,9 +47,9 @@ func (a account) comparePassword(password string) passwordMatch {
 		return matchUnknown
 	}
 	if same {
-		return matches
+		return passwordMatches
 	}
-	return differs
+	return passwordDiffers
 }
 
 // shaCrypt returns the digest of the SHA-256 crypt scheme, which MySQL uses with a salt of 20 bytes.

@@ -13,24 +13,24 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// accountPlan is what has to be done about the accounts of one server.
+// accountPlan holds the required changes to the accounts of one server.
 type accountPlan struct {
 	own        config.Server
 	privileges sqlbase.Privileges
 	existing   []account
 
 	statements []string
-	managed    []sqlbase.Grantee // that the statements create or update
-	passwords  []sqlbase.Grantee // of these, those whose password is set
+	managed    []sqlbase.Grantee // the accounts that the statements create or update
+	passwords  []sqlbase.Grantee // the managed accounts whose password is set
 	found      config.Findings
 }
 
-// accounts plans Baton's accounts. They are created on each server separately and are not
-// replicated, so the order of the servers does not matter.
+// planAccounts adds the step that creates or updates Baton's accounts. They are created on each
+// server separately and are not replicated, so the order of the servers does not matter.
 //
-// An account that Baton did not create is verified and never altered. gone are the addresses
+// An account that Baton did not create is verified and never altered. removed lists the addresses
 // of removed nodes.
-func (p *plan) accounts(ctx context.Context, passwords config.Passwords, own config.Server, gone []netip.Addr) (*accountPlan, error) {
+func (p *plan) planAccounts(ctx context.Context, passwords config.Passwords, own config.Server, removed []netip.Addr) (*accountPlan, error) {
 	driver, err := drivers.ForFlavor(own.Flavor)
 	if err != nil {
 		return nil, err
@@ -45,7 +45,7 @@ func (p *plan) accounts(ctx context.Context, passwords config.Passwords, own con
 		wanted.ClientHosts = append(wanted.ClientHosts, n.Address.String())
 	}
 	grantees := driver.Privileges.Grantees(wanted)
-	for _, at := range gone {
+	for _, at := range removed {
 		wanted.ClientHosts = append(wanted.ClientHosts, at.String())
 	}
 
@@ -55,13 +55,13 @@ func (p *plan) accounts(ctx context.Context, passwords config.Passwords, own con
 	}
 	recognised := driver.Privileges.Grantees(wanted)
 	wanted.Writer = wanted.Probe // as in earlier versions
-	classify(a.existing, append(recognised, driver.Privileges.Grantees(wanted)...), own)
+	markManagedAccounts(a.existing, append(recognised, driver.Privileges.Grantees(wanted)...), own)
 
 	// Accounts that Baton no longer logs in with must not keep an old password either.
 	for _, e := range a.existing {
 		i := slices.IndexFunc(grantees, func(g sqlbase.Grantee) bool { return g.User == e.user })
-		if e.managed && i >= 0 && !slices.ContainsFunc(grantees, e.is) &&
-			!slices.ContainsFunc(gone, func(at netip.Addr) bool { return at.String() == e.host }) {
+		if e.managed && i >= 0 && !slices.ContainsFunc(grantees, e.matchesGrantee) &&
+			!slices.ContainsFunc(removed, func(at netip.Addr) bool { return at.String() == e.host }) {
 			grantees = append(grantees, sqlbase.Grantee{Account: grantees[i].Account, Host: e.host})
 		}
 	}
@@ -71,7 +71,7 @@ func (p *plan) accounts(ctx context.Context, passwords config.Passwords, own con
 				"use the same password in both files, or two different user names")
 			continue
 		}
-		a.plan(g, p.found.resolvesNames())
+		a.planLogin(g, p.serverState.resolvesNames())
 	}
 
 	if len(a.managed) > 0 {
@@ -85,7 +85,7 @@ func (p *plan) accounts(ctx context.Context, passwords config.Passwords, own con
 		if len(users) > 1 {
 			names = strings.Join(users[:len(users)-1], ", ") + " and " + names
 		}
-		p.add("make the accounts "+names, func(ctx context.Context) error { return p.unbound(ctx, a.statements...) })
+		p.addStep("create or update the accounts "+names, func(ctx context.Context) error { return p.runUnlogged(ctx, a.statements...) })
 	}
 	return a, nil
 }
@@ -100,11 +100,12 @@ func userNames(own config.Server) (names []string) {
 	return names
 }
 
-// plan creates, updates or verifies the account for one login. A new account is created only
-// where no account of the operator matches: it would take over that account's logins.
-func (a *accountPlan) plan(g sqlbase.Grantee, resolvesNames bool) {
+// planLogin creates, updates or verifies the account for one login. It creates an account only if
+// none of the operator's accounts matches, because the new account would take over that account's
+// logins.
+func (a *accountPlan) planLogin(g sqlbase.Grantee, resolvesNames bool) {
 	candidates := slices.DeleteFunc(loginAccounts(a.existing, g, resolvesNames),
-		func(c account) bool { return c.managed && !c.is(g) })
+		func(c account) bool { return c.managed && !c.matchesGrantee(g) })
 	switch {
 	case len(candidates) == 0:
 		a.statements, a.passwords = append(a.statements, a.privileges.CreateUserSQL(g)), append(a.passwords, g)
@@ -113,7 +114,7 @@ func (a *accountPlan) plan(g sqlbase.Grantee, resolvesNames bool) {
 			a.verify(c, g)
 		}
 		return
-	case g.Password != "" && (candidates[0].expired || candidates[0].comparePassword(g.Password) != matches):
+	case g.Password != "" && (candidates[0].expired || candidates[0].comparePassword(g.Password) != passwordMatches):
 		// An unchanged password is not set again: a password history would refuse it.
 		a.statements = append(a.statements, fmt.Sprintf("ALTER USER %s IDENTIFIED BY %s", g, sqlbase.Quote(g.Password)))
 		a.passwords = append(a.passwords, g)
@@ -121,21 +122,21 @@ func (a *accountPlan) plan(g sqlbase.Grantee, resolvesNames bool) {
 	a.statements, a.managed = append(a.statements, g.GrantSQL()...), append(a.managed, g)
 }
 
-// verify reports what keeps Baton from using an account of the operator as g.
+// verify reports the problems that prevent Baton from using the operator's account c as g.
 func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
-	key, file := a.keysOf(g)
-	problem := func(s config.Severity, what, remedy string) {
-		a.report(s, c.String(), what+", and Baton does not alter an account that it did not create",
+	key, file := a.configKeysOf(g)
+	problem := func(s config.Severity, problemText, remedy string) {
+		a.report(s, c.String(), problemText+", and Baton does not alter an account that it did not create",
 			remedy+"; or set "+key+" to an unused name on every node, and Baton creates its own account")
 	}
 	switch c.comparePassword(g.Password) {
-	case differs:
+	case passwordDiffers:
 		problem(config.Error, "its password is not the one in "+file,
 			fmt.Sprintf("write the account's password into that file on every node; or, to let Baton change it, run GRANT SHOW VIEW ON %s.* TO %s",
 				sqlbase.QuoteIdentifier(sqlbase.ManagedSchema), c))
 	case matchUnknown:
 		a.report(config.Warning, c.String(), "its password cannot be verified with the plugin "+c.plugin,
-			"run `baton config check` on every node, which logs in with it")
+			"run `baton config check` on every node to test the login")
 	}
 	if c.locked {
 		problem(config.Error, "it is locked", fmt.Sprintf("run ALTER USER %s ACCOUNT UNLOCK", c))
@@ -147,7 +148,7 @@ func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
 	g.Host = c.host
 	for _, lacks := range g.MissingPrivileges(c.privileges) {
 		if slices.ContainsFunc(a.privileges.Replica, func(n sqlbase.RequiredPrivilege) bool { return n.Privilege == lacks.Privilege }) && g.User != a.own.User {
-			problem(config.Warning, "it lacks "+lacks.Privilege+", which copying this server's data to another node needs", "run "+lacks.FixSQL)
+			problem(config.Warning, "it lacks "+lacks.Privilege+", which is needed to copy this server's data to another node", "run "+lacks.FixSQL)
 		} else {
 			problem(config.Error, "it lacks "+lacks.Privilege, "run "+lacks.FixSQL)
 		}
@@ -160,8 +161,9 @@ func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
 	}
 }
 
-// keysOf returns the configuration key of an account's name, and its password file.
-func (a *accountPlan) keysOf(g sqlbase.Grantee) (key, file string) {
+// configKeysOf returns the configuration key of an account's user name, and the path of its
+// password file.
+func (a *accountPlan) configKeysOf(g sqlbase.Grantee) (key, file string) {
 	switch {
 	case g.IsWriter() && (g.User != a.own.Probe.User || a.own.Writer.PasswordFile != a.own.Probe.PasswordFile):
 		key, file = "server.writer.", a.own.Writer.PasswordFile
@@ -178,7 +180,7 @@ func (a *accountPlan) keysOf(g sqlbase.Grantee) (key, file string) {
 	return key + "user", file
 }
 
-// report adds a finding about an account, once.
-func (a *accountPlan) report(s config.Severity, account, what, remedy string) {
-	a.found = distinct(append(a.found, config.Finding{Key: "account " + account, Problem: what, Remedy: remedy, Severity: s}))
+// report adds a finding about an account, unless the same finding already exists.
+func (a *accountPlan) report(s config.Severity, account, problemText, remedy string) {
+	a.found = deduplicate(append(a.found, config.Finding{Key: "account " + account, Problem: problemText, Remedy: remedy, Severity: s}))
 }

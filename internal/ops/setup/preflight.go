@@ -23,7 +23,7 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// checkWritable refuses a path at which no file can be created or replaced.
+// checkWritable returns an error finding if no file can be created or replaced at path.
 func checkWritable(path string) config.Findings {
 	dir := filepath.Dir(path)
 	info, err := os.Stat(dir)
@@ -47,13 +47,13 @@ func checkWritable(path string) config.Findings {
 		}
 	}
 	if err != nil {
-		return config.Findings{refuse(dir, "it cannot be written: "+err.Error(), "run this as root, and make it writable")}
+		return config.Findings{errorFinding(dir, "it is not writable: "+err.Error(), "run this as root, and make it writable")}
 	}
 	return nil
 }
 
-// accepts reports whether a program listens on a unix socket.
-func accepts(ctx context.Context, socket string) bool {
+// isSocketListening reports whether a program listens on a unix socket.
+func isSocketListening(ctx context.Context, socket string) bool {
 	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "unix", socket)
 	if err == nil {
 		_ = c.Close() // nothing was written to it
@@ -61,9 +61,9 @@ func accepts(ctx context.Context, socket string) bool {
 	return err == nil
 }
 
-// isInUse reports whether a program on this host listens at a TCP address. It only binds a
-// socket: the address may be another host's, and nothing is sent to it.
-func isInUse(at netip.AddrPort) bool {
+// isPortInUse reports whether a program on this host listens at a TCP address. It only tries to
+// bind a socket and sends nothing, because the address may belong to another host.
+func isPortInUse(at netip.AddrPort) bool {
 	family, address := unix.AF_INET6, unix.Sockaddr(&unix.SockaddrInet6{Addr: at.Addr().As16(), Port: int(at.Port())})
 	if at.Addr().Is4() {
 		family, address = unix.AF_INET, &unix.SockaddrInet4{Addr: at.Addr().As4(), Port: int(at.Port())}
@@ -77,39 +77,40 @@ func isInUse(at netip.AddrPort) bool {
 	return errors.Is(unix.Bind(fd, address), unix.EADDRINUSE)
 }
 
-// unreachableServer explains why the administrator could not query the server.
-func unreachableServer(about string, a admin, err error) config.Finding {
-	remedy := "start it, and see that `" + a.program + " --socket=" + a.socket +
-		"` lets you in; an account that is kept elsewhere is named with --defaults-file"
+// adminLoginFinding returns a finding that explains why the administrator could not query the
+// server.
+func adminLoginFinding(about string, a adminClient, err error) config.Finding {
+	remedy := "start it, and make sure that `" + a.program + " --socket=" + a.socket +
+		"` can log in; if the credentials are in another file, specify it with --defaults-file"
 	switch _, noSocket := os.Stat(a.socket); {
 	case strings.Contains(err.Error(), "expired") || strings.Contains(err.Error(), "ERROR 1820"):
-		remedy = "the administrator's password has expired: set a new one with ALTER USER, and write it into the file of --defaults-file"
+		remedy = "the administrator's password has expired: set a new one with ALTER USER, and write it into the file given by --defaults-file"
 	case regexp.MustCompile(`ERROR (1045|1698)`).MatchString(err.Error()):
-		remedy = "name an option file with the administrator's user and password below [client] with --defaults-file; " +
+		remedy = "use --defaults-file to specify an option file with the administrator's user and password in its [client] section; " +
 			"a new MySQL from an RPM has a temporary password in its error log, which you have to change first"
 	case noSocket != nil:
-		remedy = "start it, or write its socket into server.socket (baton init --server-socket)"
+		remedy = "start it, or set server.socket to its socket (baton init --server-socket)"
 		for _, other := range []string{"/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock", "/tmp/mysql.sock"} {
 			if _, err := os.Stat(other); err == nil {
 				remedy += "; this host has " + other
 			}
 		}
 	}
-	return refuse(about, "its administrator cannot ask it: "+oneLine(err), remedy)
+	return errorFinding(about, "cannot query it as the administrator: "+oneLine(err), remedy)
 }
 
-var globalGrant = regexp.MustCompile(`^GRANT (.+) ON \*\.\* TO `)
+var globalGrantPattern = regexp.MustCompile(`^GRANT (.+) ON \*\.\* TO `)
 
-// checkAdministrator refuses an administrator who could not see all schemas and sessions, grant
-// the privileges of Baton's accounts, or change the server's settings.
-func (a admin) checkAdministrator(ctx context.Context, about, flavor string, of sqlbase.Privileges, changesSettings bool) config.Findings {
+// checkAdministrator refuses an administrator account that cannot see all schemas and sessions,
+// grant the privileges of Baton's accounts, or change the server's settings.
+func (a adminClient) checkAdministrator(ctx context.Context, about, flavor string, privileges sqlbase.Privileges, changesSettings bool) config.Findings {
 	rows, err := a.run(ctx, "SHOW GRANTS") // includes the active roles
 	if err != nil {
-		return config.Findings{unreachableServer(about, a, err)}
+		return config.Findings{adminLoginFinding(about, a, err)}
 	}
 	has := map[string]bool{}
 	for _, r := range rows {
-		if m := globalGrant.FindStringSubmatch(r[0]); m != nil {
+		if m := globalGrantPattern.FindStringSubmatch(r[0]); m != nil {
 			for privilege := range strings.SplitSeq(m[1], ",") {
 				has[strings.TrimSpace(privilege)] = true
 			}
@@ -118,7 +119,7 @@ func (a admin) checkAdministrator(ctx context.Context, about, flavor string, of 
 	}
 
 	needs := []string{"CREATE", "CREATE USER", "DELETE", "INSERT", "REPLICATION SLAVE", "SELECT", "UPDATE", sqlbase.ManagedMark.Privilege}
-	for _, n := range of.Agent {
+	for _, n := range privileges.Agent {
 		// MySQL lets GRANT OPTION grant any dynamic privilege. Their names have no spaces.
 		if flavor != config.MySQL || !strings.Contains(n.Privilege, "_") {
 			needs = append(needs, n.Privilege)
@@ -140,29 +141,29 @@ func (a admin) checkAdministrator(ctx context.Context, about, flavor string, of 
 		return nil
 	}
 	slices.Sort(lacking)
-	return config.Findings{refuse(about, "its administrator lacks "+strings.Join(slices.Compact(lacking), ", ")+" on *.*",
-		"grant that, or name an account with all privileges and GRANT OPTION with --defaults-file")}
+	return config.Findings{errorFinding(about, "its administrator lacks "+strings.Join(slices.Compact(lacking), ", ")+" on *.*",
+		"grant these privileges, or use --defaults-file to specify an account with all privileges and GRANT OPTION")}
 }
 
-// checkPolicy reports the accounts that the server would refuse to create or to give their password.
-func (a *accountPlan) checkPolicy(ctx context.Context, admin admin, s server) error {
+// checkPasswordPolicy reports the accounts whose name or password the server would reject.
+func (a *accountPlan) checkPasswordPolicy(ctx context.Context, admin adminClient, s serverState) error {
 	for _, g := range a.passwords {
-		key, file := a.keysOf(g)
+		key, file := a.configKeysOf(g)
 		if limit := map[string]int{config.MySQL: 32, config.MariaDB: 80}[a.own.Flavor]; utf8.RuneCountInString(g.User) > limit {
 			a.report(config.Error, g.User, fmt.Sprintf("its name is longer than %d characters", limit), "shorten "+key)
 		}
 		query, want := "", "1"
-		what, remedy := "", "write another password into "+file+" on every node"
+		problem, remedy := "", "write another password into "+file+" on every node"
 		switch unmet := s.unmetPasswordRules(g.Password); {
 		case g.Password == "" && a.own.Flavor == config.MySQL:
 			query = "SELECT COUNT(*) FROM information_schema.plugins WHERE plugin_name = 'auth_socket' AND plugin_status = 'ACTIVE'"
-			what, remedy = "it has no password, and the server lacks the plugin auth_socket", "install that plugin, or set "+file
+			problem, remedy = "it has no password, and the server lacks the plugin auth_socket", "install that plugin, or set "+file
 		case g.Password == "":
 		case len(unmet) > 0:
 			a.report(config.Error, g.User, "its password does not satisfy "+strings.Join(unmet, ", "), remedy)
 		case s.passwordRule("policy") == "STRONG":
 			query, want = "SELECT VALIDATE_PASSWORD_STRENGTH("+sqlbase.Quote(g.Password)+")", "100"
-			what = "its password contains a word of the dictionary of validate_password"
+			problem = "its password contains a word from the validate_password dictionary"
 		}
 		if query == "" {
 			continue
@@ -172,20 +173,20 @@ func (a *accountPlan) checkPolicy(ctx context.Context, admin admin, s server) er
 			return err
 		}
 		if !slices.ContainsFunc(rows, func(r []string) bool { return r[0] == want }) {
-			a.report(config.Error, g.User, what, remedy)
+			a.report(config.Error, g.User, problem, remedy)
 		}
 	}
 	return nil
 }
 
 // passwordRule returns a setting of MySQL's validate_password, as a component or a plugin.
-func (s server) passwordRule(name string) string {
+func (s serverState) passwordRule(name string) string {
 	return s.variables["validate_password."+name] + s.variables["validate_password_"+name]
 }
 
 // unmetPasswordRules returns the settings of validate_password and simple_password_check that a
 // password violates.
-func (s server) unmetPasswordRules(password string) (unmet []string) {
+func (s serverState) unmetPasswordRules(password string) (unmet []string) {
 	var lower, upper, digits, others int
 	for _, r := range password {
 		switch {
@@ -218,11 +219,11 @@ func (s server) unmetPasswordRules(password string) (unmet []string) {
 	return unmet
 }
 
-// afterSetup is the server as the agent will find it at its start, provided that the planned
-// steps succeed. What is still wrong with it is nothing that setup changes.
-func (s server) afterSetup(flavor string) config.ServerInfo {
+// predictAfterSetup returns the server as the agent will find it at startup if all planned steps
+// succeed. Any remaining problem is one that setup does not fix.
+func (s serverState) predictAfterSetup(flavor string) config.ServerInfo {
 	number := func(name string) int {
-		n, _ := strconv.Atoi(s.variables[name]) // a variable that it lacks is 0
+		n, _ := strconv.Atoi(s.variables[name]) // a missing variable counts as 0
 		return n
 	}
 	return config.ServerInfo{Flavor: flavor, Version: s.version, ID: 1, BinLog: true, LogUpdates: true, Settings: s.variables,

@@ -13,22 +13,22 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// server is this host's database server as it is found.
-type server struct {
-	version   string
-	variables map[string]string
-	clients   int      // sessions that are neither ours nor the server's own
-	replicas  int      // that receive from it now
-	follows   bool     // it is somebody's replica
-	source    string   // whose, as it was told
-	empty     bool     // nobody has put anything into it
-	begun     bool     // it has Baton's tables: a cluster has run on it
-	persisted []string // MySQL's SET PERSIST, as options
-	process   proc.ID  // zero if it is not known
+// serverState is the current state of the local database server.
+type serverState struct {
+	version        string
+	variables      map[string]string
+	clients        int      // client sessions, excluding Baton's and the server's own
+	replicas       int      // replicas that are currently connected
+	isReplica      bool     // a replication source is configured
+	source         string   // the configured source host
+	empty          bool     // the server contains no user data
+	hasBatonTables bool     // a Baton cluster has run on this server
+	persisted      []string // MySQL's SET PERSIST values, as options
+	process        proc.ID  // zero if unknown
 }
 
-// identify reads what every version of every server answers.
-func (a admin) identify(ctx context.Context) (s server, err error) {
+// identify reads the global variables and the version, which works on every server version.
+func (a adminClient) identify(ctx context.Context) (s serverState, err error) {
 	rows, err := a.run(ctx, "SHOW GLOBAL VARIABLES")
 	if err != nil {
 		return s, err
@@ -40,12 +40,12 @@ func (a admin) identify(ctx context.Context) (s server, err error) {
 		}
 	}
 	s.version = s.variables["version"]
-	s.process, _ = proc.BySocket(ctx, a.socket) // the checks that need it are skipped without it
+	s.process, _ = proc.BySocket(ctx, a.socket) // if this fails, the checks that need the process are skipped
 	return s, nil
 }
 
-// look asks a supported server everything else that the steps depend on.
-func (a admin) look(ctx context.Context, s server, flavor string, own []string) (server, error) {
+// inspect reads the remaining state that the setup steps depend on, from a supported server.
+func (a adminClient) inspect(ctx context.Context, s serverState, flavor string, own []string) (serverState, error) {
 	const counts = `SELECT
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command NOT LIKE 'Binlog Dump%%' AND command NOT IN ('Daemon', 'Slave_IO', 'Slave_SQL', 'Slave_worker', 'Connect')
 			AND user NOT IN ('system user', 'event_scheduler') AND id <> CONNECTION_ID() AND user NOT IN (%s)),
@@ -59,8 +59,8 @@ func (a admin) look(ctx context.Context, s server, flavor string, own []string) 
 		return s, err
 	}
 	_, _ = fmt.Sscan(rows[0][0]+" "+rows[0][1], &s.clients, &s.replicas)
-	s.follows = len(rows) > 1
-	if s.follows && len(rows[1]) > host {
+	s.isReplica = len(rows) > 1
+	if s.isReplica && len(rows[1]) > host {
 		s.source = rows[1][host]
 	}
 	if flavor == config.MySQL && sqlbase.IsOn(s.variables["performance_schema"]) {
@@ -72,9 +72,9 @@ func (a admin) look(ctx context.Context, s server, flavor string, own []string) 
 	if rows, err = a.run(ctx, "SELECT 1 FROM information_schema.tables WHERE table_schema = "+sqlbase.Quote(db.Schema)); err != nil {
 		return s, err
 	}
-	s.begun = len(rows) > 0
+	s.hasBatonTables = len(rows) > 0
 
-	// Besides schemas and accounts, data can be in the schemas that the server comes with.
+	// Besides user schemas and accounts, the system schemas can also contain user data.
 	inSystemSchemas := `SELECT 1 FROM information_schema.tables WHERE table_schema IN ('mysql', 'sys') AND engine = 'InnoDB'
 		AND table_name NOT IN ('gtid_slave_pos', 'innodb_index_stats', 'innodb_table_stats', 'transaction_registry', 'sys_config')`
 	if flavor == config.MySQL {
@@ -83,50 +83,51 @@ func (a admin) look(ctx context.Context, s server, flavor string, own []string) 
 	}
 	rows, err = a.run(ctx, append(sqlbase.UserDataQueries(own...), inSystemSchemas, "SELECT 1 FROM information_schema.events",
 		"SELECT 1 FROM information_schema.routines WHERE routine_schema = 'test'")...)
-	s.empty = err == nil && len(rows) == 0 && !s.follows && s.replicas == 0
+	s.empty = err == nil && len(rows) == 0 && !s.isReplica && s.replicas == 0
 	return s, err
 }
 
 // resolvesNames reports whether accounts can match clients by host name.
-func (s server) resolvesNames() bool { return !sqlbase.IsOn(s.variables["skip_name_resolve"]) }
+func (s serverState) resolvesNames() bool { return !sqlbase.IsOn(s.variables["skip_name_resolve"]) }
 
-// lines are the options that the server's option file is to have. What somebody has
-// chosen already, and serves as well, is left to him; what an earlier file of ours has
-// stays in it.
-func (s server) lines(options []generate.Option, ours string) (lines []generate.Option) {
+// optionsToWrite returns the options for Baton's option file. It omits options for which the
+// operator has already chosen an acceptable value, unless an earlier version of Baton's file
+// contains them.
+func (s serverState) optionsToWrite(options []generate.Option, previousFile string) (lines []generate.Option) {
 	for _, o := range options {
 		chosen := slices.Contains([]string{"server_id", "bind_address", "log_bin", "slave_parallel_threads"}, o.Name) ||
 			o.Install != "" && !s.empty
-		if !chosen || !s.has(o) || strings.Contains(ours, "\n"+o.Name+" = ") {
+		if !chosen || !s.hasOption(o) || strings.Contains(previousFile, "\n"+o.Name+" = ") {
 			lines = append(lines, o)
 		}
 	}
 	return lines
 }
 
-// lacks are the options that the running server has not got as they must be. One that
-// only says how the server comes up is none of them.
-func (s server) lacks(options []generate.Option) (missing []generate.Option) {
+// missingOptions returns the options for which the running server does not have an acceptable
+// value. It ignores options that affect only startup.
+func (s serverState) missingOptions(options []generate.Option) (missing []generate.Option) {
 	for _, o := range options {
-		if o.TakesEffect != generate.StartupOnly && !s.has(o) {
+		if o.TakesEffect != generate.StartupOnly && !s.hasOption(o) {
 			missing = append(missing, o)
 		}
 	}
 	return missing
 }
 
-func (s server) has(o generate.Option) bool {
-	now, there := s.variables[strings.TrimPrefix(o.Name, "loose_")]
+func (s serverState) hasOption(o generate.Option) bool {
+	now, exists := s.variables[strings.TrimPrefix(o.Name, "loose_")]
 	switch {
 	case o.Install != "":
-		_, there = s.variables[o.Variable]
-		return there
+		_, exists = s.variables[o.Variable]
+		return exists
 	case o.Name == "server_id":
-		// Whoever takes part in replication has chosen it; 1 is what they all come with.
-		return now != "0" && (now != "1" || s.replicas > 0 || s.follows)
+		// 1 is the factory default. Accept it only on a server that already takes part in
+		// replication.
+		return now != "0" && (now != "1" || s.replicas > 0 || s.isReplica)
 	case o.Name == "slave_parallel_threads":
 		return now != "0"
 	}
-	return there && slices.ContainsFunc(append([]string{o.Value}, o.Alternatives...),
+	return exists && slices.ContainsFunc(append([]string{o.Value}, o.Alternatives...),
 		func(v string) bool { return strings.EqualFold(v, now) })
 }

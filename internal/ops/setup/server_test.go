@@ -9,11 +9,12 @@ import (
 	"github.com/baton-db/baton/internal/config/generate"
 )
 
-// TestAChosenNumberOfAppliersStays: any but none lets a replica keep up.
-func TestAChosenNumberOfAppliersStays(t *testing.T) {
+// Any non-zero number of applier threads lets a replica keep up, so setup keeps the operator's
+// value.
+func TestOptionsToWrite_KeepsConfiguredApplierCount(t *testing.T) {
 	options := generate.ServerOptions(config.MariaDB, netip.MustParseAddr("10.0.0.11"))
 	for now, want := range map[string]bool{"0": true, "16": false} {
-		lines := server{variables: map[string]string{"slave_parallel_threads": now}}.lines(options, "")
+		lines := serverState{variables: map[string]string{"slave_parallel_threads": now}}.optionsToWrite(options, "")
 		if got := slices.ContainsFunc(lines, func(o generate.Option) bool {
 			return o.Name == "slave_parallel_threads"
 		}); got != want {

@@ -1,10 +1,9 @@
-// Package setup answers what this host lacks before a node's agent can run on it, and
-// does it: the files below /etc/baton, the option file of the database server, Baton's
-// accounts, and the unit of the agent.
+// Package setup prepares a host for running a node's agent. It installs the files under /etc/baton,
+// the option file of the database server, Baton's accounts and the agent's systemd unit.
 //
-// It is for a person who sets a host up, not for the agent. The rule: everything that
-// stands in the way is found before anything is changed, and a server that has data is
-// restarted only if the person has said so.
+// It is meant for an operator who sets up a host, not for the agent. Invariants: all obstacles are
+// found before anything is changed, and a server that has data is restarted only with the
+// operator's permission.
 package setup
 
 import (
@@ -19,123 +18,125 @@ import (
 	"github.com/baton-db/baton/internal/ops/preflight"
 )
 
-// Options say what is set up.
+// Options configures the setup of a host.
 type Options struct {
-	// From is what `baton init` made: a node's directory, or that of the whole cluster.
-	// Empty: the configuration is in its place already.
+	// From is the directory that `baton init` created, either for one node or for the whole
+	// cluster. If it is empty, the configuration is already installed.
 	From string
-	// Config is the file that the agent reads.
+	// Config is the path of the configuration file that the agent reads.
 	Config string
-	// Restart permits to restart a server that has data.
-	Restart bool
-	// Client is the program that speaks to the server as its administrator, and Defaults
-	// an option file with the account. Empty: what people on this host use.
-	Client, Defaults string
-	// DryRun changes nothing, and tells what would be done.
+	// AllowRestart permits restarting a server that has data.
+	AllowRestart bool
+	// Client is the SQL client program for administrator access, and DefaultsFile is an option file
+	// with the credentials. If they are empty, the host's defaults are used.
+	Client, DefaultsFile string
+	// DryRun reports the steps without executing them.
 	DryRun bool
 
-	// Say tells of each step as it begins.
-	Say func(string)
+	// OnStep is called with the description of each step when it starts.
+	OnStep func(string)
 }
 
-// Result is what was set up.
+// Result describes a completed setup.
 type Result struct {
 	Cluster string
 	Node    cluster.NodeName
 	Steps   []string
 }
 
-// step is one change of this host.
+// step is one change to this host.
 type step struct {
-	what string
-	do   func(context.Context) error
+	description string
+	run         func(context.Context) error
 }
 
-// plan is all that is known before the first step.
+// plan holds the state of the host and the steps to execute. It is complete before the first step
+// runs.
 type plan struct {
 	Options
-	cfg   *config.Config // as it is in From, or in its place
-	admin admin
-	found server
-	steps []step
-	left  config.Findings // that the finished host still has
+	cfg               *config.Config // loaded from From, or from the installed file
+	admin             adminClient
+	serverState       serverState
+	steps             []step
+	remainingFindings config.Findings // the findings that remain after all steps
 
-	unit      string // that runs the agent with this configuration; empty: none is known
+	unit      string // the unit that runs the agent with this configuration; empty if unknown
 	agentRuns bool
 
-	// joins is how this host gets into a cluster that runs; nil if the cluster begins with it.
-	joins *joining
+	// joiner is set if this host joins a running cluster. It is nil if the host is part of a new
+	// cluster.
+	joiner *joiner
 
-	// How this host is made, which is different in tests.
-	systemctl     func(ctx context.Context, words ...string) (string, error)
-	agents        func() ([]int, error) // that run here, by process
-	optionDirs    map[string][]string
-	shipped       string // the directory of systemd's units that packages fill
-	units         string // that of the administrator's
-	defaultConfig string
+	// Access to the host, which tests replace.
+	systemctl      func(ctx context.Context, words ...string) (string, error)
+	runningAgents  func() ([]int, error) // returns the PIDs of the agents on this host
+	optionDirs     map[string][]string
+	packageUnitDir string // the directory of the systemd units installed by packages
+	adminUnitDir   string // the directory of the administrator's systemd units
+	defaultConfig  string
 }
 
-// Run sets this host up. With any error among the findings nothing was changed.
+// Run sets up this host. If the findings contain an error, nothing was changed.
 func Run(ctx context.Context, o Options) (Result, config.Findings, error) {
-	return run(ctx, newPlan(o))
+	return executePlan(ctx, newPlan(o))
 }
 
 func newPlan(o Options) *plan {
-	return &plan{Options: o, systemctl: systemctl, agents: cleanup.FindRunningAgents, optionDirs: optionDirs, shipped: "/usr/lib/systemd/system",
-		units: "/etc/systemd/system", defaultConfig: defaultConfig}
+	return &plan{Options: o, systemctl: systemctl, runningAgents: cleanup.FindRunningAgents, optionDirs: optionDirs, packageUnitDir: "/usr/lib/systemd/system",
+		adminUnitDir: "/etc/systemd/system", defaultConfig: defaultConfig}
 }
 
-func run(ctx context.Context, p *plan) (Result, config.Findings, error) {
-	found := p.look(ctx)
+func executePlan(ctx context.Context, p *plan) (Result, config.Findings, error) {
+	found := p.buildPlan(ctx)
 	if len(found.Errors()) > 0 {
 		return Result{}, found, nil
 	}
 	r := Result{Cluster: p.cfg.Cluster, Node: p.cfg.Node}
 	for _, s := range p.steps {
-		r.Steps = append(r.Steps, s.what)
-		p.Say(s.what)
+		r.Steps = append(r.Steps, s.description)
+		p.OnStep(s.description)
 		if p.DryRun {
 			continue
 		}
-		if err := s.do(ctx); err != nil {
-			return r, nil, fmt.Errorf("%s: %w", s.what, err)
+		if err := s.run(ctx); err != nil {
+			return r, nil, fmt.Errorf("%s: %w", s.description, err)
 		}
 	}
-	return r, distinct(append(found, p.left...)), nil
+	return r, deduplicate(append(found, p.remainingFindings...)), nil
 }
 
-// look finds everything that stands in the way, and plans the steps.
-func (p *plan) look(ctx context.Context) config.Findings {
-	found := p.source()
+// buildPlan finds all obstacles and plans the steps.
+func (p *plan) buildPlan(ctx context.Context) config.Findings {
+	found := p.loadSourceConfig()
 	if p.cfg == nil || len(found.Errors()) > 0 {
 		return found
 	}
-	p.agentRuns = accepts(ctx, p.cfg.Socket())
-	found = append(found, p.files(ctx)...)
+	p.agentRuns = isSocketListening(ctx, p.cfg.Socket())
+	found = append(found, p.planFileInstall(ctx)...)
 	found = append(found, p.findUnit(ctx)...)
 	if own := p.cfg.ServerOf(p.cfg.Node); !p.cfg.IsWitness() {
-		found = append(found, p.server(ctx)...)
+		found = append(found, p.planServer(ctx)...)
 		found = append(found, p.checkServerUnit(ctx, own)...)
-		found = append(found, p.data()...)
-		found = append(found, p.handover(own)...)
+		found = append(found, p.checkExistingData()...)
+		found = append(found, p.planSwitchoverDropIn(own)...)
 	}
-	found = append(found, p.agent()...)
-	return distinct(append(found, p.checkStart(ctx)...))
+	found = append(found, p.planAgentStart()...)
+	return deduplicate(append(found, p.checkStart(ctx)...))
 }
 
-// checkStart returns what would keep the agent from starting after all steps.
+// checkStart returns the errors that would prevent the agent from starting after all steps.
 func (p *plan) checkStart(ctx context.Context) config.Findings {
 	predicted := func(context.Context, config.Node) (config.ServerInfo, error) {
-		if p.found.version == "" {
-			return config.ServerInfo{}, config.ErrServerUnreachable // the cause is reported already
+		if p.serverState.version == "" {
+			return config.ServerInfo{}, config.ErrServerUnreachable // the cause was already reported
 		}
-		return p.found.afterSetup(p.cfg.ServerOf(p.cfg.Node).Flavor), nil
+		return p.serverState.predictAfterSetup(p.cfg.ServerOf(p.cfg.Node).Flavor), nil
 	}
 	return config.CheckStart(ctx, p.cfg, preflight.Host{Config: p.cfg}.Inspect, predicted).Errors()
 }
 
-// distinct returns each finding once.
-func distinct(all config.Findings) (found config.Findings) {
+// deduplicate returns the findings without duplicates.
+func deduplicate(all config.Findings) (found config.Findings) {
 	for _, f := range all {
 		if !slices.Contains(found, f) {
 			found = append(found, f)
@@ -144,14 +145,14 @@ func distinct(all config.Findings) (found config.Findings) {
 	return found
 }
 
-// refuse is a finding that keeps everything from beginning.
-func refuse(about, what, mend string) config.Finding {
-	return config.Finding{Key: about, Problem: what, Remedy: mend, Severity: config.Error}
+// errorFinding returns a finding that prevents setup from starting.
+func errorFinding(about, what, remedy string) config.Finding {
+	return config.Finding{Key: about, Problem: what, Remedy: remedy, Severity: config.Error}
 }
 
-// oneLine is the text of an error that may be several.
+// oneLine returns the text of a possibly joined error on one line.
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 
-func (p *plan) add(what string, do func(context.Context) error) {
+func (p *plan) addStep(what string, do func(context.Context) error) {
 	p.steps = append(p.steps, step{what, do})
 }

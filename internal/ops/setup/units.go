@@ -17,14 +17,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// The unit that the package has for the agent, and the file that it reads.
+// The agent's systemd unit from the package, and the configuration file that it reads.
 const (
 	defaultUnit   = "baton.service"
 	defaultConfig = "/etc/baton/baton.yaml"
 )
 
-// properties returns what systemd knows of a unit; nothing if it cannot be asked.
-func (p *plan) properties(ctx context.Context, unit string) map[string]string {
+// unitProperties returns the systemd properties of a unit. The map is empty if systemctl fails.
+func (p *plan) unitProperties(ctx context.Context, unit string) map[string]string {
 	out, _ := p.systemctl(ctx, "show", "--property=LoadState,ActiveState,MainPID,ExecStart", unit)
 	all := map[string]string{}
 	for line := range strings.Lines(out) {
@@ -34,33 +34,34 @@ func (p *plan) properties(ctx context.Context, unit string) map[string]string {
 	return all
 }
 
-var configFlag = regexp.MustCompile(`--config[= ](\S+)`)
+var configFlagPattern = regexp.MustCompile(`--config[= ](\S+)`)
 
-// findUnit finds the unit that runs the agent with this configuration. There may be none if the
-// agent runs already.
+// findUnit finds the unit that runs the agent with this configuration. No unit is required if the
+// agent is already running.
 func (p *plan) findUnit(ctx context.Context) config.Findings {
 	p.unit = ""
 	own := "baton-" + p.cfg.Cluster + ".service"
 	var other string // the configuration of the default unit
 	for _, unit := range []string{defaultUnit, own, "baton@" + p.cfg.Cluster + ".service"} {
-		is := p.properties(ctx, unit)
+		props := p.unitProperties(ctx, unit)
 		reads := p.defaultConfig
-		if m := configFlag.FindStringSubmatch(is["ExecStart"]); m != nil {
+		if m := configFlagPattern.FindStringSubmatch(props["ExecStart"]); m != nil {
 			reads = m[1]
 		}
 		if unit == defaultUnit {
 			other = reads
-			if _, err := p.systemctl(ctx, "cat", unit); err != nil || is["LoadState"] == "masked" {
+			if _, err := p.systemctl(ctx, "cat", unit); err != nil || props["LoadState"] == "masked" {
 				p.unit = unit
-				return config.Findings{refuse(unit, "systemd does not know it: "+oneLine(cmp.Or(err, errMasked)),
+				return config.Findings{errorFinding(unit, "systemd cannot load this unit: "+oneLine(cmp.Or(err, errMasked)),
 					"install the package, or run `make install` and `systemctl daemon-reload`; unmask it if it is masked")}
 			}
-			// Without an answer from systemd, only a file at the default place shows another cluster.
-			if _, err := os.Stat(p.defaultConfig); err != nil && is["ExecStart"] == "" {
+			// If systemd reports no ExecStart, only a file at the default path indicates that the
+			// unit belongs to another cluster.
+			if _, err := os.Stat(p.defaultConfig); err != nil && props["ExecStart"] == "" {
 				reads = p.Config
 			}
 		}
-		if (unit == defaultUnit || is["LoadState"] == "loaded") && samePath(reads, p.Config) {
+		if (unit == defaultUnit || props["LoadState"] == "loaded") && samePath(reads, p.Config) {
 			p.unit = unit
 			return nil
 		}
@@ -69,9 +70,9 @@ func (p *plan) findUnit(ctx context.Context) config.Findings {
 		return nil
 	}
 	file, _ := filepath.Abs(p.Config) // only for the message
-	return config.Findings{refuse(p.Config, "no unit would start an agent with it: "+defaultUnit+" reads "+other,
+	return config.Findings{errorFinding(p.Config, "no systemd unit starts an agent with this file: "+defaultUnit+" reads "+other,
 		fmt.Sprintf("copy %s to %s, add --config %s to its ExecStart, and run `systemctl daemon-reload`",
-			defaultUnit, filepath.Join(p.units, own), file))}
+			defaultUnit, filepath.Join(p.adminUnitDir, own), file))}
 }
 
 var errMasked = errors.New("it is masked")
@@ -88,25 +89,25 @@ func samePath(a, b string) bool {
 	return resolve(a) == resolve(b)
 }
 
-// unitIn returns the unit that a command such as [systemctl, stop, mariadb] acts on.
-func unitIn(words []string) (string, bool) {
+// unitOfCommand returns the unit that a command such as [systemctl, stop, mariadb] acts on.
+func unitOfCommand(words []string) (string, bool) {
 	if len(words) != 3 || filepath.Base(words[0]) != "systemctl" {
 		return "", false
 	}
 	return strings.TrimSuffix(words[2], ".service") + ".service", true
 }
 
-var unitInCgroup = regexp.MustCompile(`(?m)/([^/\n]+\.service)$`)
+var cgroupUnitPattern = regexp.MustCompile(`(?m)/([^/\n]+\.service)$`)
 
 // checkServerUnit refuses server.start and server.stop if they would not act on this server.
 func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found config.Findings) {
-	remedy := "name the server's unit in server.start and server.stop (baton init --server-unit)"
-	cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", p.found.process.PID)) // only for the message
-	if m := unitInCgroup.FindSubmatch(cgroup); m != nil {
+	remedy := "specify the server's unit in server.start and server.stop (baton init --server-unit)"
+	cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", p.serverState.process.PID)) // only for the message
+	if m := cgroupUnitPattern.FindSubmatch(cgroup); m != nil {
 		remedy += "; its process is in " + string(m[1])
 	}
-	report := func(fails bool, about, what string) {
-		f := refuse(about, what, remedy)
+	report := func(fails bool, about, problem string) {
+		f := errorFinding(about, problem, remedy)
 		if !fails || p.cfg.Mode == cluster.ModeObserve {
 			f.Severity = config.Warning
 		}
@@ -114,34 +115,36 @@ func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found co
 	}
 
 	for _, words := range [][]string{own.Start, own.Stop} {
-		unit, isUnit := unitIn(words)
+		unit, isUnit := unitOfCommand(words)
 		if !isUnit {
 			continue
 		}
-		is := p.properties(ctx, unit)
-		main, _ := strconv.Atoi(is["MainPID"]) // 0: there is none
+		props := p.unitProperties(ctx, unit)
+		main, _ := strconv.Atoi(props["MainPID"]) // 0 if the unit has no main process
 		switch _, err := p.systemctl(ctx, "cat", unit); {
-		case err != nil || is["LoadState"] == "masked":
-			report(true, unit, "systemd does not know the server's unit: "+oneLine(cmp.Or(err, errMasked)))
-		case p.found.process.PID == 0:
-		case is["ActiveState"] == "inactive" || is["ActiveState"] == "failed":
-			report(p.restarts(), unit, "it is not active, so it does not run the server at "+own.Socket)
-		case runsOtherServer(main, p.found.process):
-			report(true, unit, "it runs another server than the one at "+own.Socket)
+		case err != nil || props["LoadState"] == "masked":
+			report(true, unit, "systemd cannot load the server's unit: "+oneLine(cmp.Or(err, errMasked)))
+		case p.serverState.process.PID == 0:
+		case props["ActiveState"] == "inactive" || props["ActiveState"] == "failed":
+			report(p.plansRestart(), unit, "it is not active, so it does not run the server at "+own.Socket)
+		case runsOtherServer(main, p.serverState.process):
+			report(true, unit, "it runs a different server from the one at "+own.Socket)
 		}
 	}
 	return found
 }
 
-// runsOtherServer reports whether a unit's main process is a database server, and not this one.
+// runsOtherServer reports whether a unit's main process is a database server other than the given
+// one.
 func runsOtherServer(main int, server proc.ID) bool {
 	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", main))
 	ours, err := server.DescendsFrom(main)
 	return err == nil && !ours && regexp.MustCompile(`^(mysqld|mariadbd)`).Match(name)
 }
 
-// StopsServer reports whether the unit with that main process runs the server of cfg's node.
-func StopsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool, error) {
+// UnitRunsServer reports whether the unit with the given main process runs the server of cfg's
+// node.
+func UnitRunsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool, error) {
 	if cfg.IsWitness() {
 		return false, nil
 	}
@@ -152,36 +155,37 @@ func StopsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool, er
 	return server.DescendsFrom(mainPID)
 }
 
-var plainPath = regexp.MustCompile(`^[\w@+./-]+$`)
+var plainPathPattern = regexp.MustCompile(`^[\w@+./-]+$`)
 
-// handover plans the drop-in that switches over before the server's unit stops. The package has
-// one for the distributions' units and the default configuration. Any other unit or
-// configuration gets its own. A drop-in that the operator has edited is kept.
-func (p *plan) handover(own config.Server) config.Findings {
-	unit, isUnit := unitIn(own.Stop)
-	template, err := os.ReadFile(filepath.Join(p.shipped, "mariadb.service.d/baton.conf"))
+// planSwitchoverDropIn adds the step that installs a systemd drop-in, which performs a switchover
+// before the server's unit stops. The package includes one for the distributions' units and the
+// default configuration. Any other unit or configuration gets its own. A drop-in that the operator
+// has edited is kept.
+func (p *plan) planSwitchoverDropIn(own config.Server) config.Findings {
+	unit, isUnit := unitOfCommand(own.Stop)
+	template, err := os.ReadFile(filepath.Join(p.packageUnitDir, "mariadb.service.d/baton.conf"))
 	if !isUnit || err != nil {
-		return nil // the server or Baton was installed in another way
+		return nil // the server or Baton was not installed from a package
 	}
 	text := string(template)
 	if !samePath(p.Config, p.defaultConfig) {
 		file, _ := filepath.Abs(p.Config) // fails only without a working directory
-		if !plainPath.MatchString(file) {
-			return config.Findings{refuse(file, "a systemd drop-in cannot name it", "use a path of letters, digits and _@+./-")}
+		if !plainPathPattern.MatchString(file) {
+			return config.Findings{errorFinding(file, "this path cannot be used in a systemd drop-in", "use a path of letters, digits and _@+./-")}
 		}
 		text = strings.ReplaceAll(text, "/usr/bin/baton ", "/usr/bin/baton --config "+file+" ")
-	} else if _, err := os.Stat(filepath.Join(p.shipped, unit+".d/baton.conf")); err == nil {
+	} else if _, err := os.Stat(filepath.Join(p.packageUnitDir, unit+".d/baton.conf")); err == nil {
 		return nil
 	}
 	if p.unit != "" {
 		text += "\n# At shutdown the server stops before its agent.\n[Unit]\nAfter=" + p.unit + "\n"
 	}
 
-	to := filepath.Join(p.units, unit+".d/baton.conf")
-	if before, err := os.ReadFile(to); err == nil && (string(before) == text || directives(before) != directives(template)) {
+	to := filepath.Join(p.adminUnitDir, unit+".d/baton.conf")
+	if before, err := os.ReadFile(to); err == nil && (string(before) == text || unitDirectives(before) != unitDirectives(template)) {
 		return nil
 	}
-	p.add("have the role handed over before "+own.Stop[2]+" stops, by "+to, func(ctx context.Context) error {
+	p.addStep("configure a switchover before "+own.Stop[2]+" stops, in "+to, func(ctx context.Context) error {
 		if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 			return err
 		}
@@ -194,7 +198,7 @@ func (p *plan) handover(own config.Server) config.Findings {
 	return checkWritable(to)
 }
 
-// directives returns a unit file without comments and empty lines.
-func directives(file []byte) string {
+// unitDirectives returns the content of a unit file without comments and empty lines.
+func unitDirectives(file []byte) string {
 	return regexp.MustCompile(`(?m)^(#.*)?\n`).ReplaceAllString(string(file), "")
 }
