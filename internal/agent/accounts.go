@@ -36,9 +36,9 @@ func (a *Agent) syncAccounts(ctx context.Context) {
 
 	file := filepath.Join(c.StateDir(), "accounts.json")
 	var previous []netip.Addr
-	err := atomicfile.Load(file, &previous)
+	err := atomicfile.ReadJSON(file, &previous)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = atomicfile.Save(file, current)
+		err = atomicfile.WriteJSON(file, current)
 		previous = current
 	}
 	if err != nil {
@@ -49,7 +49,7 @@ func (a *Agent) syncAccounts(ctx context.Context) {
 	removed := slices.DeleteFunc(slices.Clone(previous), func(at netip.Addr) bool { return slices.Contains(current, at) })
 	for !slices.Equal(previous, current) {
 		if err = a.UpdateAccounts(ctx, removed); err == nil {
-			err = atomicfile.Save(file, current)
+			err = atomicfile.WriteJSON(file, current)
 			previous = current
 		}
 		if err == nil {

@@ -73,7 +73,7 @@ type tlsFailure struct {
 
 func newChannelManager(a *Agent) (*channelManager, error) {
 	m := &channelManager{agent: a, facts: a.facts, failed: map[cluster.ChannelTLS]tlsFailure{}}
-	if err := atomicfile.Load(m.stateFile(), &m.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.ReadJSON(m.stateFile(), &m.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the state of the replication channel: %w; delete %s so that the agent rebuilds it", err, m.stateFile())
 	}
 	m.saved = m.state
@@ -108,7 +108,7 @@ func (m *channelManager) save() {
 	if state.equal(m.saved) {
 		return
 	}
-	if err := atomicfile.Save(m.stateFile(), state); err != nil {
+	if err := atomicfile.WriteJSON(m.stateFile(), state); err != nil {
 		m.agent.Log.Debug("failed to save the state of the replication channel", "err", err)
 		return
 	}

@@ -60,7 +60,7 @@ func (s *savedGroupCommit) original(now db.GroupCommit) db.GroupCommit {
 func openCommitDelay(server db.GroupCommitter, stateDir string, log *slog.Logger) *commitDelay {
 	c := &commitDelay{server: server, path: filepath.Join(stateDir, commitDelayFile), log: log, wake: make(chan struct{}, 1)}
 	var saved savedGroupCommit
-	if err := atomicfile.Load(c.path, &saved); err == nil {
+	if err := atomicfile.ReadJSON(c.path, &saved); err == nil {
 		c.saved = &saved
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		log.Error("cannot read the saved group commit settings: check them on the server", "err", err)
@@ -125,7 +125,7 @@ func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 	if d > 0 {
 		want = db.GroupCommit{Wait: d.Truncate(time.Microsecond), Count: db.MaxGroupCommitCount}
 		saved.Waits = append(slices.Clone(saved.Waits), want.Wait)
-		if err := atomicfile.Save(c.path, saved); err != nil {
+		if err := atomicfile.WriteJSON(c.path, saved); err != nil {
 			return fmt.Errorf("save the group commit settings: %w", err)
 		}
 		c.saved = &saved

@@ -51,7 +51,7 @@ func (d removal) err(c *config.Config) error {
 // checkNotRemoved returns an error if this node no longer belongs to the cluster.
 func checkNotRemoved(c *config.Config) error {
 	var d removal
-	err := atomicfile.Load(removalFile(c), &d)
+	err := atomicfile.ReadJSON(removalFile(c), &d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -92,7 +92,7 @@ func (a *Agent) registerRemovalHandlers(link *peer.Link) {
 			return false, errors.New("the node is the primary: run a switchover first")
 		}
 		d := removal{Cluster: a.Config.Cluster, By: by, At: a.Wall().UTC().Format(time.RFC3339)}
-		if err := atomicfile.Save(removalFile(a.Config), d); err != nil {
+		if err := atomicfile.WriteJSON(removalFile(a.Config), d); err != nil {
 			return false, err
 		}
 		a.Log.Warn("this node was removed from the cluster", "by", by, "said", from)

@@ -37,7 +37,7 @@ func TestRemovedNode_AgentRefusesToStart(t *testing.T) {
 	if err := checkNotRemoved(c); err != nil {
 		t.Errorf("error for a node that was not removed: %v", err)
 	}
-	if err := atomicfile.Save(removalFile(c), removal{Cluster: "shop", By: "alice", At: "2026-03-01T12:00:00Z"}); err != nil {
+	if err := atomicfile.WriteJSON(removalFile(c), removal{Cluster: "shop", By: "alice", At: "2026-03-01T12:00:00Z"}); err != nil {
 		t.Fatal(err)
 	}
 	err := checkNotRemoved(c)
@@ -66,7 +66,7 @@ func TestSyncAccounts_RunsOnlyAfterNodeChanges(t *testing.T) {
 	}
 
 	before := []netip.Addr{netip.MustParseAddr("10.0.0.11"), netip.MustParseAddr("10.0.0.12"), netip.MustParseAddr("10.0.0.14")}
-	if err := atomicfile.Save(filepath.Join(a.Config.StateDir(), "accounts.json"), before); err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(a.Config.StateDir(), "accounts.json"), before); err != nil {
 		t.Fatal(err)
 	}
 	fails = 1

@@ -234,12 +234,12 @@ func (a *Agent) saveAndActivateSettings(next config.Shared, activate func() erro
 	if now.Before != nil {
 		before.Previous = &now.Before.Shared
 	}
-	err := atomicfile.Save(file, config.StoredSettings{Shared: next, Previous: &now.Shared})
+	err := atomicfile.WriteJSON(file, config.StoredSettings{Shared: next, Previous: &now.Shared})
 	if err != nil {
 		return fmt.Errorf("save the settings in %s: %w", filepath.Dir(file), err)
 	}
 	if err = activate(); err != nil {
-		err = errors.Join(err, atomicfile.Save(file, before))
+		err = errors.Join(err, atomicfile.WriteJSON(file, before))
 	}
 	return err
 }

@@ -33,7 +33,7 @@ const stateFileName = "agent.json"
 // there is none.
 func loadState(dir string) (persistentState, error) {
 	var m persistentState
-	err := atomicfile.Load(filepath.Join(dir, stateFileName), &m)
+	err := atomicfile.ReadJSON(filepath.Join(dir, stateFileName), &m)
 	if errors.Is(err, fs.ErrNotExist) {
 		return m, nil
 	}
@@ -46,7 +46,7 @@ func loadState(dir string) (persistentState, error) {
 // save writes m atomically, so that the file is complete after a crash at any moment.
 func (m persistentState) save(dir string) error {
 	m.HasErrant = true
-	if err := atomicfile.Save(filepath.Join(dir, stateFileName), m); err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(dir, stateFileName), m); err != nil {
 		return fmt.Errorf("save the agent's state for epoch %d: %w", m.Epoch, err)
 	}
 	return nil

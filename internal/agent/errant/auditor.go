@@ -165,7 +165,7 @@ func ListAudits(dir string) ([]Audit, error) {
 			continue
 		}
 		l := Audit{Dir: filepath.Join(dir, e.Name())}
-		if atomicfile.Load(filepath.Join(l.Dir, txreport.SummaryFile), &l.Summary) != nil {
+		if atomicfile.ReadJSON(filepath.Join(l.Dir, txreport.SummaryFile), &l.Summary) != nil {
 			continue // not an audit directory
 		}
 		l.errant = l.Summary.Errant

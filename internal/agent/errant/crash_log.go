@@ -162,14 +162,14 @@ func (d *crashLogArchive) saveLogLocation(ctx context.Context, incarnation strin
 		return err
 	}
 	at := logLocation{Incarnation: incarnation, Log: files[len(files)-1]}
-	if err := errors.Join(os.MkdirAll(d.dir, 0o700), atomicfile.Save(filepath.Join(d.dir, logLocationFile), at)); err != nil {
+	if err := errors.Join(os.MkdirAll(d.dir, 0o700), atomicfile.WriteJSON(filepath.Join(d.dir, logLocationFile), at)); err != nil {
 		return fmt.Errorf("save the location of the binary logs: %w", err)
 	}
 	return nil
 }
 
 func (d *crashLogArchive) loadLogLocation() (at logLocation, err error) {
-	err = atomicfile.Load(filepath.Join(d.dir, logLocationFile), &at)
+	err = atomicfile.ReadJSON(filepath.Join(d.dir, logLocationFile), &at)
 	return at, err
 }
 
@@ -281,7 +281,7 @@ func (d *crashLogArchive) listSavedLogs() (map[string]savedLog, error) {
 		}
 		dir := filepath.Join(d.dir, e.Name())
 		var k savedLog
-		if atomicfile.Load(filepath.Join(dir, savedLogFile), &k) == nil {
+		if atomicfile.ReadJSON(filepath.Join(dir, savedLogFile), &k) == nil {
 			all[dir] = k
 		}
 	}

@@ -55,7 +55,7 @@ type HistoryWatch struct {
 // finished yet.
 func OpenHistoryWatch(stateDir string, rewinding bool, log *slog.Logger) *HistoryWatch {
 	w := &HistoryWatch{path: filepath.Join(stateDir, historyFile), log: log, changed: make(chan struct{}, 1), paused: rewinding}
-	if err := atomicfile.Load(w.path, &w.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.ReadJSON(w.path, &w.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("failed to read the stored GTID history; a reset while the agent was stopped will not be detected", "err", err)
 		w.state = continuity.State{}
 	}
@@ -139,7 +139,7 @@ func (w *HistoryWatch) save() bool {
 	w.mu.Lock()
 	state := w.state
 	w.mu.Unlock()
-	err := atomicfile.Save(w.path, state)
+	err := atomicfile.WriteJSON(w.path, state)
 	if err != nil {
 		w.log.Warn("failed to save the GTID history", "err", err)
 	}

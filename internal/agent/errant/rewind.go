@@ -341,7 +341,7 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 // loadIntent reads the state of a rewind in progress. It discards that state if the server's data
 // has been replaced since.
 func (r *rewinder) loadIntent() (in rewindIntent, begun bool, err error) {
-	err = atomicfile.Load(filepath.Join(r.StateDir, intentFile), &in)
+	err = atomicfile.ReadJSON(filepath.Join(r.StateDir, intentFile), &in)
 	if errors.Is(err, fs.ErrNotExist) {
 		return rewindIntent{}, false, nil
 	}
@@ -371,7 +371,7 @@ func fileIdentity(path string) (string, error) {
 
 // saveIntent persists the state of the rewind, so that it can resume after a crash.
 func (r *rewinder) saveIntent(in rewindIntent) error {
-	if err := atomicfile.Save(filepath.Join(r.StateDir, intentFile), in); err != nil {
+	if err := atomicfile.WriteJSON(filepath.Join(r.StateDir, intentFile), in); err != nil {
 		return fmt.Errorf("save the state of the rewind of %s: %w", in.Errant, err)
 	}
 	return nil

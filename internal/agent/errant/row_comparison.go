@@ -206,7 +206,7 @@ func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.Ch
 // LastComparison returns the latest comparison with the primary's rows, or fs.ErrNotExist if there
 // is none.
 func (a Audit) LastComparison() (s RowComparison, err error) {
-	err = atomicfile.Load(filepath.Join(a.Dir, comparisonFile), &s)
+	err = atomicfile.ReadJSON(filepath.Join(a.Dir, comparisonFile), &s)
 	return s, err
 }
 

@@ -50,7 +50,7 @@ type Journal string
 // Load returns the saved state, or the zero RecloneState if no replacement is in progress.
 func (j Journal) Load() (RecloneState, error) {
 	var s RecloneState
-	err := atomicfile.Load(string(j), &s)
+	err := atomicfile.ReadJSON(string(j), &s)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	}
@@ -62,7 +62,7 @@ func (j Journal) Load() (RecloneState, error) {
 
 // Save writes s atomically, so that a crash cannot leave a partial file.
 func (j Journal) Save(s RecloneState) error {
-	if err := atomicfile.Save(string(j), s); err != nil {
+	if err := atomicfile.WriteJSON(string(j), s); err != nil {
 		return fmt.Errorf("write the reclone journal: %w", err)
 	}
 	return nil

@@ -253,7 +253,7 @@ func saveJSON(path string, what any) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return atomicfile.Save(path, what)
+	return atomicfile.WriteJSON(path, what)
 }
 
 // writeFile replaces the file atomically, so that readers see either the old or the new content.

@@ -1,5 +1,5 @@
-// Package atomicfile writes files that are the old ones or the new ones at any moment,
-// a loss of power included.
+// Package atomicfile writes files atomically and durably. A file always has either its old or its
+// new content, even after a power loss.
 package atomicfile
 
 import (
@@ -10,14 +10,14 @@ import (
 	"path/filepath"
 )
 
-// Write puts b into the file at path, which has that mode then. When it returns, the
-// new content survives a power loss.
+// Write atomically replaces the file at path with the content b and the given mode. When it
+// returns, the new content survives a power loss.
 func Write(path string, b []byte, mode fs.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) // of no effect once it is renamed
+	defer os.Remove(f.Name()) // has no effect after the rename
 
 	_, err = f.Write(b)
 	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
@@ -38,8 +38,8 @@ func Sync(path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// Save writes v as JSON, for nobody but its owner.
-func Save(path string, v any) error {
+// WriteJSON atomically writes v as JSON to a file that only its owner can access.
+func WriteJSON(path string, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err
@@ -47,8 +47,8 @@ func Save(path string, v any) error {
 	return Write(path, b, 0o600)
 }
 
-// Load reads what Save wrote.
-func Load(path string, v any) error {
+// ReadJSON reads the JSON file at path into v.
+func ReadJSON(path string, v any) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return err

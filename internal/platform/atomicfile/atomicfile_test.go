@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestAFileIsReplacedAsAWhole: with its mode, and nothing is left beside it, also when it
-// cannot be written.
-func TestAFileIsReplacedAsAWhole(t *testing.T) {
+// TestWrite_ReplacesFileAtomically checks the content and mode of the file, and that no temporary
+// file remains, even after a failed write.
+func TestWrite_ReplacesFileAtomically(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "state.json")
 	for _, text := range []string{"a longer one", "new"} {
@@ -22,14 +22,14 @@ func TestAFileIsReplacedAsAWhole(t *testing.T) {
 		}
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o640 {
-		t.Errorf("%v, %v", info.Mode(), err)
+		t.Errorf("got mode %v, error %v; want 0640", info.Mode(), err)
 	}
 
 	var got []int
-	if err := Load(path, &got); err == nil {
-		t.Error("what is no JSON was read")
+	if err := ReadJSON(path, &got); err == nil {
+		t.Error("ReadJSON accepted invalid JSON")
 	}
-	if err := errors.Join(Save(path, []int{1, 2}), Load(path, &got)); err != nil || !slices.Equal(got, []int{1, 2}) {
+	if err := errors.Join(WriteJSON(path, []int{1, 2}), ReadJSON(path, &got)); err != nil || !slices.Equal(got, []int{1, 2}) {
 		t.Errorf("%v, %v", got, err)
 	}
 
@@ -41,6 +41,6 @@ func TestAFileIsReplacedAsAWhole(t *testing.T) {
 		t.Error("a directory was replaced")
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 2 {
-		t.Errorf("there are %v, %v", left, err)
+		t.Errorf("unexpected directory entries %v, error %v", left, err)
 	}
 }
