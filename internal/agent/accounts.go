@@ -57,7 +57,7 @@ func (a *Agent) syncAccounts(ctx context.Context) {
 			return
 		}
 		a.Log.Warn("failed to update the database accounts, will retry: run `baton setup` on this host, or check why the server's administrator cannot log in", "err", err)
-		if !clock.Waited(ctx, accountRetryInterval) {
+		if !clock.Sleep(ctx, accountRetryInterval) {
 			return
 		}
 	}

@@ -156,7 +156,7 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 	var updatesUntil, read, polledAt cluster.Instant
 	var looks api.StoreStatus
 	var members cluster.StoreFact
-	clock.Every(ctx, 2*time.Second, func() {
+	clock.RunEvery(ctx, 2*time.Second, func() {
 		call, cancel := context.WithTimeout(ctx, time.Second)
 		if a.store.member != nil || looks.Members == 0 || clock.Now().Sub(polledAt) >= externalStorePollInterval {
 			looks, members = a.store.readStatus(call, a.Config.Nodes)

@@ -114,7 +114,7 @@ func (h *hostComponents) sampleTransaction(ctx context.Context, a *Agent) {
 	var reader transactionReader
 	var sample applierSample
 	started := false
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		server, latest := h.applier.latest()
 		if latest != since || !h.process.Alive() {
 			return

@@ -26,7 +26,7 @@ func (h *hostComponents) watchLogSearch(ctx context.Context, a *Agent) {
 	var logs hoststat.BinaryLogs
 	var advanced cluster.Instant
 	extended := false
-	clock.Every(ctx, a.settings.PollInterval(), func() {
+	clock.RunEvery(ctx, a.settings.PollInterval(), func() {
 		r, facts := h.executor.ClusterState()
 		before := logs
 		logs = hoststat.BinaryLogs{}

@@ -53,7 +53,7 @@ func isClusterWaitingForNode(self cluster.NodeName, r cluster.Record, own cluste
 }
 
 func (c *blockerKiller) run(ctx context.Context) {
-	clock.Every(ctx, blockerPollInterval, func() {
+	clock.RunEvery(ctx, blockerPollInterval, func() {
 		if limit := c.limit(); limit > 0 && c.needed() {
 			c.poll(ctx, clock.Now(), limit)
 		} else {

@@ -11,7 +11,7 @@ import (
 // watchCertificates raises a condition before a certificate expires. It runs until ctx is
 // cancelled.
 func (a *Agent) watchCertificates(ctx context.Context) {
-	clock.Every(ctx, time.Minute, func() {
+	clock.RunEvery(ctx, time.Minute, func() {
 		end := a.Config.CertificateExpiryWarning(a.Wall())
 		a.postEvent(func(l *loop) { l.Conditions.Set(cluster.CertificateExpiring, end) })
 	})

@@ -36,7 +36,7 @@ type certificateCheck struct {
 func (m *channelManager) watchCertificate(ctx context.Context) {
 	var checked string
 	var due cluster.Instant
-	clock.Every(ctx, channelPollInterval, func() {
+	clock.RunEvery(ctx, channelPollInterval, func() {
 		facts := m.facts()
 		m.mu.Lock()
 		start, ca := m.observed.Incarnation, m.policy().CA
@@ -100,7 +100,7 @@ func (m *channelManager) watchDrift(ctx context.Context) {
 			m.agent.postEvent(func(l *loop) { l.setAccountError("logging in with the replication account", why) })
 		}
 	}
-	clock.Every(ctx, channelPollInterval, func() {
+	clock.RunEvery(ctx, channelPollInterval, func() {
 		if m.save(); m.agent.Config.Mode == cluster.ModeObserve {
 			return
 		}

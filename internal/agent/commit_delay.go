@@ -77,7 +77,7 @@ func (c *commitDelay) allow(allowed bool) {
 
 // run restores the operator's settings whenever no delay is allowed, and when ctx ends.
 func (c *commitDelay) run(ctx context.Context) {
-	for next := range clock.Rounds(ctx, c.wake) {
+	for next := range clock.Wakeups(ctx, c.wake) {
 		if c.allowed.Load() {
 			continue
 		}

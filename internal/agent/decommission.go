@@ -292,7 +292,7 @@ func (a *Agent) submitMaintenance(ctx context.Context, kind cluster.RequestKind,
 	if err := a.Submit(ctx, q); err != nil {
 		return errStoreUnavailable(err)
 	}
-	clock.Waited(ctx, requestSettleDelay)
+	clock.Sleep(ctx, requestSettleDelay)
 	return nil
 }
 
@@ -324,7 +324,7 @@ func (a *Agent) sendRemovalRequest(ctx context.Context, n cluster.NodeName, path
 	case errors.As(err, &no):
 		return fmt.Sprintf("%s, but: %s", what, no.Why)
 	case err == nil:
-		clock.Waited(ctx, 2*removalExitDelay)
+		clock.Sleep(ctx, 2*removalExitDelay)
 		return what
 	case force:
 		return ""
@@ -342,7 +342,7 @@ func (a *Agent) watchOwnRemoval(ctx context.Context) {
 	if a.link == nil {
 		return
 	}
-	clock.Every(ctx, removalCheckInterval, func() {
+	clock.RunEvery(ctx, removalCheckInterval, func() {
 		silent, err := queryLoop(ctx, a, func(l *loop) bool {
 			silent, _ := l.storeLiveness.state(clock.Now())
 			return silent

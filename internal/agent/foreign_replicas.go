@@ -32,7 +32,7 @@ type foreignStream struct {
 func (h *hostComponents) watchForeignReplicas(ctx context.Context, a *Agent) {
 	dropped := map[netip.AddrPort]time.Time{}
 	var shown string
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		now := a.activeConfig()
 		next.Reset(clock.UntilTick(now.settings.PollInterval()))
 		_, peers := h.executor.ClusterState()

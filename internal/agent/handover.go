@@ -52,7 +52,7 @@ func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
 			requestID = s.request.ID
 		}
 
-		clock.Waited(ctx, 10*time.Millisecond)
+		clock.Sleep(ctx, 10*time.Millisecond)
 	}
 }
 

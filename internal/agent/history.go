@@ -26,7 +26,7 @@ type historyWriter struct {
 
 // run saves new timeline events periodically until ctx is cancelled.
 func (h *historyWriter) run(ctx context.Context) {
-	for clock.Waited(ctx, clock.UntilTick(historySaveInterval)) {
+	for clock.Sleep(ctx, clock.UntilTick(historySaveInterval)) {
 		h.save(ctx)
 	}
 }

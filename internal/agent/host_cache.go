@@ -22,7 +22,7 @@ func (h *hostComponents) unblockNodes(ctx context.Context, a *Agent) {
 		seq   uint64
 	}
 	self, handled := a.Config.Node, map[cluster.NodeName]version{}
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		next.Reset(clock.UntilTick(channelPollInterval))
 		record, facts := h.executor.ClusterState()
 		if record.Paused != nil || record.MaintenanceOf(self) != nil {

@@ -99,7 +99,7 @@ func (h *hostComponents) extendKernelLease(ctx context.Context, until cluster.In
 // pollKernelState reads the actual state of the gate and the VIPs from the kernel, at startup and
 // then once per second.
 func (h *hostComponents) pollKernelState(ctx context.Context, a *Agent) {
-	clock.Every(ctx, time.Second, func() {
+	clock.RunEvery(ctx, time.Second, func() {
 		if gate, err := h.gate.State(ctx); err == nil {
 			a.postEvent(func(l *loop) { l.onGateState(gate) })
 		}

@@ -168,7 +168,7 @@ func (a *Agent) serveWithRetry(ctx context.Context, addresses []string, retryInt
 					return
 				}
 				report(failures.update(address, err.Error()))
-				clock.Waited(ctx, retryInterval)
+				clock.Sleep(ctx, retryInterval)
 			}
 		})
 	}

@@ -180,7 +180,7 @@ func (a *Agent) queryLeaseExpiry(q node.ExpiryQuery) {
 func (a *Agent) sendHeartbeats(ctx context.Context) {
 	var answered sync.Map
 	begun := clock.Now()
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		missing := len(a.peerConns.conns)
 		answered.Range(func(any, any) bool { missing--; return true })
 		next.Reset(a.settings.HeartbeatInterval)
@@ -204,7 +204,7 @@ func (a *Agent) sendHeartbeats(ctx context.Context) {
 // renewByQuorum repeatedly requests the lease from the voters, for as long as they are the ones
 // that grant it. It runs until ctx is cancelled.
 func (k *leaseRenewer) renewByQuorum(ctx context.Context) {
-	for next := range clock.Rounds(ctx, k.requestVotesNow) {
+	for next := range clock.Wakeups(ctx, k.requestVotesNow) {
 		k.mu.Lock()
 		now := clock.Now()
 		q, voters := k.holder.NextVoteRequest(now, k.storeDowntime(now))

@@ -90,7 +90,7 @@ func (w *nodeWatcher) run(ctx context.Context) {
 	for _, layer := range w.prober.Layers() {
 		layers.Go(func() { w.watch(ctx, layer) })
 	}
-	for clock.Waited(ctx, time.Minute) {
+	for clock.Sleep(ctx, time.Minute) {
 		if w.responding.Load() {
 			w.prober.ResetConnectErrors(ctx)
 		}
@@ -105,7 +105,7 @@ func (w *nodeWatcher) watch(ctx context.Context, layer detect.ProbeKind) {
 	var readError string
 	var refused string
 	var blocked bool
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		sent := clock.Now()
 		track = track.ProbeStarted(sent, w.timeout(layer))
 		answer := w.prober.Probe(ctx, layer)

@@ -154,7 +154,7 @@ const prerequisiteCheckInterval = 30 * time.Second
 // also reports a gate left by a previous agent: that gate still filters clients, because an agent
 // in observe mode does not change it.
 func (a *Agent) watchPrerequisites(ctx context.Context) {
-	clock.Every(ctx, prerequisiteCheckInterval, func() {
+	clock.RunEvery(ctx, prerequisiteCheckInterval, func() {
 		var missing []string
 		if a.CheckPrerequisites != nil {
 			missing = a.CheckPrerequisites(ctx)

@@ -21,7 +21,7 @@ func (h *hostComponents) watchFitness(ctx context.Context, a *Agent) {
 	c := a.Config
 	var reported, start string
 	var checkedAt cluster.Instant
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		next.Reset(clock.UntilTick(time.Second))
 		_, peers := h.executor.ClusterState()
 		now, server := clock.Now(), peers[c.Node].Server

@@ -68,7 +68,7 @@ type serverProcess struct {
 }
 
 func (p *serverProcess) run(ctx context.Context) {
-	clock.Every(ctx, processSearchInterval, func() {
+	clock.RunEvery(ctx, processSearchInterval, func() {
 		if id, ok := p.find(ctx); ok {
 			p.onFound()
 			p.watch(ctx, id)
@@ -104,7 +104,7 @@ func (p *serverProcess) watch(ctx context.Context, id proc.ID) {
 		p.log.Warn("failed to watch the server's process, will retry; it counts as running meanwhile", "pid", id.PID, "err", err)
 	}
 	for err != nil && !errors.Is(err, proc.ErrGone) {
-		if !clock.Waited(ctx, processSearchInterval) {
+		if !clock.Sleep(ctx, processSearchInterval) {
 			return
 		}
 		events, err = proc.Watch(ctx, id, p.pollInterval)
@@ -301,7 +301,7 @@ func (p *serverProcess) Stop(ctx context.Context) error {
 		if _, listens := p.find(ctx); !listens && p.Gone() {
 			return nil
 		}
-		if !clock.Waited(ctx, processSearchInterval) {
+		if !clock.Sleep(ctx, processSearchInterval) {
 			return errors.New("the server is still running, although the stop command (server.stop) has finished")
 		}
 	}

@@ -25,7 +25,7 @@ func (p *serverProcess) awaitRecovery(ctx context.Context) {
 		if _, listens := p.find(ctx); listens {
 			return
 		}
-		if _, runs := hoststat.ServerIO(p.expectedDataDir()); !runs || !clock.Waited(ctx, 5*processSearchInterval) {
+		if _, runs := hoststat.ServerIO(p.expectedDataDir()); !runs || !clock.Sleep(ctx, 5*processSearchInterval) {
 			return
 		}
 	}

@@ -60,7 +60,7 @@ func (m *progressMonitor) isLate(d time.Duration) bool {
 
 // monitorProgress samples the server whenever its responses are late.
 func (h *hostComponents) monitorProgress(ctx context.Context, a *Agent) {
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		if h.needsSamples(a) {
 			h.sampleWhileLate(ctx, a)
 		}
@@ -93,7 +93,7 @@ func (h *hostComponents) sampleWhileLate(ctx context.Context, a *Agent) {
 	running.Go(func() { reader.run(ctx, h.database, period) })
 	var queued pendingWait
 	running.Go(func() {
-		for next := range clock.Rounds(ctx, nil) {
+		for next := range clock.Wakeups(ctx, nil) {
 			next.Reset(period)
 			call, cancel := context.WithTimeout(ctx, activityQueryTimeout)
 			queued.begin()
@@ -135,7 +135,7 @@ func (h *hostComponents) sampleWhileLate(ctx context.Context, a *Agent) {
 				a.Log.Info("the server is busy but making progress", "doing", e.What)
 			}
 		}
-		if !clock.Waited(ctx, period) {
+		if !clock.Sleep(ctx, period) {
 			return
 		}
 	}
@@ -160,7 +160,7 @@ func (r *activityReader) run(ctx context.Context, server db.Server, period time.
 			r.mu.Unlock()
 		}
 		// InnoDB refreshes its list of transactions only after 100 ms without a reader.
-		if !clock.Waited(ctx, max(period, 150*time.Millisecond)) {
+		if !clock.Sleep(ctx, max(period, 150*time.Millisecond)) {
 			return
 		}
 	}

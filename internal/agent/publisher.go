@@ -35,7 +35,7 @@ func (p *publisher[T]) put(v T) {
 }
 
 func (p *publisher[T]) run(ctx context.Context) {
-	for retry := range clock.Rounds(ctx, p.wake) {
+	for retry := range clock.Wakeups(ctx, p.wake) {
 		p.mu.Lock()
 		v := p.next
 		p.next = nil

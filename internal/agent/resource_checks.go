@@ -41,7 +41,7 @@ type resourceChecker struct {
 func (h *hostComponents) runResourceChecks(ctx context.Context, a *Agent) {
 	s := &resourceChecker{host: h, self: a.Config.Node, gauges: map[string]detect.Gauge{}, diskTime: hoststat.ReadDiskStats}
 	var reported []cluster.CheckBreach
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		now := a.activeConfig()
 		next.Reset(now.config.Health.Every)
 		s.passwords = now.passwords.Prometheus

@@ -168,7 +168,7 @@ func (k *leaseRenewer) awaitLeaseUntil(ctx context.Context, epoch cluster.Epoch,
 			return executor.ErrLeaseExpired
 		case held.Until >= until:
 			return nil
-		case !clock.Waited(ctx, k.holder.RetryInterval()/4):
+		case !clock.Sleep(ctx, k.holder.RetryInterval()/4):
 			return ctx.Err()
 		}
 	}

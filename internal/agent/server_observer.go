@@ -42,7 +42,7 @@ type serverObserver struct {
 }
 
 func (o *serverObserver) run(ctx context.Context) {
-	for next := range clock.Rounds(ctx, o.wake) {
+	for next := range clock.Wakeups(ctx, o.wake) {
 		next.Reset(clock.UntilTick(o.interval))
 		_, _ = o.observe(ctx)
 	}

@@ -102,7 +102,7 @@ func (a *Agent) watchSettings(ctx context.Context, updates chan<- config.Shared)
 		}
 		if err != nil && ctx.Err() == nil {
 			a.Log.Debug("failed to watch the cluster settings", "err", err)
-			clock.Waited(ctx, time.Second)
+			clock.Sleep(ctx, time.Second)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func (s *storeClient) forwardChanges(ctx context.Context, post func(event)) {
 // response proves that the store is alive. Without a response, missing updates from the store prove
 // nothing.
 func (s *storeClient) pollLease(ctx context.Context, post func(event)) {
-	for next := range clock.Rounds(ctx, s.wakePoller) {
+	for next := range clock.Wakeups(ctx, s.wakePoller) {
 		every := s.liveness.pollInterval()
 		next.Reset(clock.UntilTick(every / 2))
 		if !s.forcePoll.Swap(false) && s.liveness.sinceLastResponse(clock.Now()) < every {

@@ -28,7 +28,7 @@ func (a *Agent) maintainStore(ctx context.Context) {
 		check = func(ctx context.Context) (string, error) { return upkeep.RunOnce(ctx, time.Now()) }
 	}
 
-	clock.Every(ctx, every, func() {
+	clock.RunEvery(ctx, every, func() {
 		call, cancel := context.WithTimeout(ctx, storeMaintenanceTimeout)
 		problem, err := check(call)
 		cancel()

@@ -26,7 +26,7 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 	stalls := writeStallTracker{timeline: a.recorder}
 	var recorded cluster.Instant
 	var commits commitProgress
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		now := a.activeConfig()
 		next.Reset(now.config.Detection.Normal)
 		r, _ := h.executor.ClusterState()
@@ -123,7 +123,7 @@ func (h *hostComponents) watchCPUStarvation(ctx context.Context, within time.Dur
 	ctx, cancel := context.WithCancel(ctx)
 	var seen atomic.Bool
 	late := time.AfterFunc(within/2, func() {
-		for !seen.Load() && clock.Waited(ctx, within/12) {
+		for !seen.Load() && clock.Sleep(ctx, within/12) {
 			seen.Store(hoststat.IsRunnable(h.process.pid()))
 		}
 	})
@@ -240,7 +240,7 @@ func (l *loop) onWriteProbeResult(p writeProbeResult) {
 // even this check can hang on a network file system.
 func (h *hostComponents) watchDisk(ctx context.Context, a *Agent) {
 	var unfit string
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		next.Reset(clock.UntilTick(a.activeConfig().config.Detection.Normal))
 		dir := cmp.Or(h.process.dataDir(), a.activeConfig().config.ServerOf(a.Config.Node).DataDir)
 		if dir == "" {

@@ -48,7 +48,7 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
 	defer cancel()
-	for ; ctx.Err() == nil; clock.Waited(ctx, 10*time.Millisecond) {
+	for ; ctx.Err() == nil; clock.Sleep(ctx, 10*time.Millisecond) {
 		snap, _ := s.Live.Snapshot()
 		if snap.Record.Request == id {
 			return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("the handoff of request %s has begun", id),

@@ -71,7 +71,7 @@ func (e *Env) showProgress(cmd *cobra.Command) (stop func()) {
 	}
 	p.restart()
 	e.progress, e.Out, e.Err = p, progressAwareWriter{p, out}, progressAwareWriter{p, errOut}
-	stopDrawing := clock.Repeat(cmd.Context(), progressRedrawInterval, p.draw)
+	stopDrawing := clock.StartPeriodic(cmd.Context(), progressRedrawInterval, p.draw)
 	return func() {
 		stopDrawing()
 		p.erase()
@@ -88,7 +88,7 @@ func (e *Env) followStatus(cmd *cobra.Command, c *api.Client) (stop func()) {
 	ctx, cancel := context.WithCancel(cmd.Context())
 	var polling sync.WaitGroup
 	polling.Go(func() {
-		for clock.Waited(ctx, statusPollInterval) {
+		for clock.Sleep(ctx, statusPollInterval) {
 			if st, err := c.Status(ctx); err == nil { // the command itself reports an agent that is down
 				p.set(cmp.Or(stepOf(st), pendingStep(ctx, c, st)))
 			}

@@ -176,7 +176,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		if state.Converged || state.SetUnverified {
 			state.Attempts = 0
 		}
-		if !clock.Waited(ctx, max(pause, retryAfterDelay(setErr))) {
+		if !clock.Sleep(ctx, max(pause, retryAfterDelay(setErr))) {
 			return
 		}
 		pause = min(2*pause, r.Timing.Check)
@@ -196,7 +196,7 @@ func (r *Reconciler) standBy(ctx context.Context, local HostLocal) {
 			pause = r.Timing.Retry
 		}
 		r.reportState(before, state)
-		if !clock.Waited(ctx, pause) {
+		if !clock.Sleep(ctx, pause) {
 			return
 		}
 	}

@@ -136,7 +136,7 @@ func fenceWaitsForRollback(t *testing.T, l *lab.Lab) {
 		if opened {
 			t.Fatal("the gate opened for readers while the server was writable")
 		}
-		clock.Waited(ctx, 200*time.Millisecond) // InnoDB refreshes the table only after 100 ms without a reader
+		clock.Sleep(ctx, 200*time.Millisecond) // InnoDB refreshes the table only after 100 ms without a reader
 		return errors.New("rows are left")
 	}))
 	t.Logf("the rollback has ended after %s", time.Since(began).Round(time.Millisecond))

@@ -67,7 +67,7 @@ func (r *switchoverRun) startCostlyWrites(pace time.Duration) (stop func()) {
 	var writers sync.WaitGroup
 	for range 4 {
 		writers.Go(func() {
-			clock.Every(ctx, pace, func() { _, _ = db.ExecContext(ctx, insert) }) // fails once the server is read-only
+			clock.RunEvery(ctx, pace, func() { _, _ = db.ExecContext(ctx, insert) }) // fails once the server is read-only
 		})
 	}
 	stop = func() {

@@ -203,7 +203,7 @@ func watchPeakMemory(t *testing.T, l *lab.Lab, node string) (peak func() uint64)
 		t.Fatalf("%s has no agent", node)
 	}
 	var most uint64
-	stop := clock.Repeat(t.Context(), 200*time.Millisecond, func() {
+	stop := clock.StartPeriodic(t.Context(), 200*time.Millisecond, func() {
 		if cost, err := agent.Cost(); err == nil {
 			most = max(most, cost.Resident)
 		}

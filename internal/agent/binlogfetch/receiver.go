@@ -73,7 +73,7 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 
 	// The back-fill has its own time limit. Report progress regularly, so that the candidate is not
 	// considered stalled during one long transaction.
-	defer clock.Repeat(limited, t.Settings().PollInterval(), func() {
+	defer clock.StartPeriodic(limited, t.Settings().PollInterval(), func() {
 		n++
 		t.ReportProgress(fmt.Sprintf("back-fill from %s, %d", s.Node, n))
 	})()

@@ -36,7 +36,7 @@ const keepalivePollInterval = 30 * time.Second
 
 // Run polls the connections while this node is the primary, until ctx is cancelled.
 func (p *KeepaliveMonitor) Run(ctx context.Context) {
-	clock.Every(ctx, keepalivePollInterval, func() { p.poll(ctx) })
+	clock.RunEvery(ctx, keepalivePollInterval, func() { p.poll(ctx) })
 }
 
 func (p *KeepaliveMonitor) poll(ctx context.Context) {

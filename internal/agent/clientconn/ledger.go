@@ -146,8 +146,8 @@ func (k *Ledger) runScans(ctx context.Context) {
 		}
 	}()
 
-	backoff := clock.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
-	for wait := time.Duration(0); clock.Waited(ctx, wait); {
+	backoff := clock.Backoff{Initial: minRetryDelay, Max: maxRetryDelay}
+	for wait := time.Duration(0); clock.Sleep(ctx, wait); {
 		var err error
 		if list == nil {
 			list, err = k.open()
@@ -157,7 +157,7 @@ func (k *Ledger) runScans(ctx context.Context) {
 			took, err = k.scanOnce(ctx, feed, list)
 		}
 		if err != nil && ctx.Err() == nil {
-			wait = backoff.Pause()
+			wait = backoff.NextDelay()
 			k.Log.Warn("failed to list the clients' connections", "err", err, "again_in", wait)
 			continue
 		}

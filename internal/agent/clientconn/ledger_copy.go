@@ -19,7 +19,7 @@ import (
 func (k *Ledger) replicate(ctx context.Context, primary cluster.NodeName) {
 	lastReceived := time.Now()
 	defer k.setStale("")
-	backoff := clock.Backoff{First: minRetryDelay, Longest: maxRetryDelay}
+	backoff := clock.Backoff{Initial: minRetryDelay, Max: maxRetryDelay}
 	for {
 		received, err := k.copyFrom(ctx, primary)
 		if ctx.Err() != nil {
@@ -29,13 +29,13 @@ func (k *Ledger) replicate(ctx context.Context, primary cluster.NodeName) {
 			backoff.Reset()
 			lastReceived = time.Now()
 		}
-		wait := backoff.Pause()
+		wait := backoff.NextDelay()
 		k.Log.Debug("failed to update the copy of the connection ledger",
 			"of", primary, "err", err, "again_in", wait)
 		if age := time.Since(lastReceived); age >= streamIdleTimeout {
 			k.setStale(fmt.Sprintf("no update of the connections of %s for %s: %v", primary, age.Round(time.Second), err))
 		}
-		if !clock.Waited(ctx, wait) {
+		if !clock.Sleep(ctx, wait) {
 			return
 		}
 	}

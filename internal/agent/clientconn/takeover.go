@@ -130,7 +130,7 @@ func (t *Takeover) resetClients(ctx context.Context, o resetRequest) {
 	}
 
 	for _, pause := range tickleRepeatDelays() {
-		if !clock.Waited(ctx, pause) {
+		if !clock.Sleep(ctx, pause) {
 			return
 		}
 		if summary, err = t.tickleOnce(ctx, o); err != nil {

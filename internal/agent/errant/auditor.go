@@ -82,7 +82,7 @@ func (a *auditor) update(s nodeState) {
 const auditRetryInterval = 30 * time.Second
 
 func (a *auditor) run(ctx context.Context) {
-	for retry := range clock.Rounds(ctx, a.wake) {
+	for retry := range clock.Wakeups(ctx, a.wake) {
 		a.mu.Lock()
 		now := a.target
 		a.mu.Unlock()

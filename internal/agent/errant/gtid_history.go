@@ -127,7 +127,7 @@ func (w *HistoryWatch) Resume(repaired bool) {
 
 // Run stores the state whenever it has changed, until ctx ends.
 func (w *HistoryWatch) Run(ctx context.Context) {
-	for again := range clock.Rounds(ctx, w.changed) {
+	for again := range clock.Wakeups(ctx, w.changed) {
 		if !w.save() {
 			again.Reset(saveRetryInterval)
 		}

@@ -191,7 +191,7 @@ func (r *rewinder) awaitAudit(ctx context.Context) (errant gtid.Set, found *Audi
 				return errant, found, err
 			}
 		}
-		if !clock.Waited(ctx, 100*time.Millisecond) {
+		if !clock.Sleep(ctx, 100*time.Millisecond) {
 			return errant, nil, nil
 		}
 	}

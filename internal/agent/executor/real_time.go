@@ -15,7 +15,7 @@ type RealTime struct{}
 func (RealTime) Now() cluster.Instant { return clock.Now() }
 
 // Sleep returns after d, or when ctx ends.
-func (RealTime) Sleep(ctx context.Context, d time.Duration) { clock.Waited(ctx, d) }
+func (RealTime) Sleep(ctx context.Context, d time.Duration) { clock.Sleep(ctx, d) }
 
 // WithTimeout returns a context that is cancelled after d.
 func (RealTime) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {

@@ -59,7 +59,7 @@ func (s *StrayRemover) otherPrimary() (primary cluster.NodeName, epoch cluster.E
 
 // Run checks for stray VIPs until ctx is cancelled.
 func (s *StrayRemover) Run(ctx context.Context) {
-	for s.check(ctx, clock.Now()); clock.Waited(ctx, clock.UntilTick(strayCheckInterval)); s.check(ctx, clock.Now()) {
+	for s.check(ctx, clock.Now()); clock.Sleep(ctx, clock.UntilTick(strayCheckInterval)); s.check(ctx, clock.Now()) {
 	}
 }
 

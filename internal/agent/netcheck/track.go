@@ -136,7 +136,7 @@ type linkProber interface {
 func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Track, report func(cluster.HealthResult)) {
 	var track linkState
 	var reported cluster.HealthResult
-	for next := range clock.Rounds(ctx, nil) {
+	for next := range clock.Wakeups(ctx, nil) {
 		c := o.Config()
 		d, settings := c.Detection, c.Settings()
 		began := clock.Now()

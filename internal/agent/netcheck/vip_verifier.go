@@ -114,7 +114,7 @@ func (o *VIPVerifier) Run(ctx context.Context) {
 func (o *VIPVerifier) watch(ctx context.Context, t servingEpoch) {
 	defer o.SetConditions(nil)
 	var before vipProblems
-	backoff := clock.Backoff{First: minCheckInterval, Longest: maxCheckInterval}
+	backoff := clock.Backoff{Initial: minCheckInterval, Max: maxCheckInterval}
 	for n := 0; ; n++ {
 		nodes := o.Others
 		if n == 0 {
@@ -136,7 +136,7 @@ func (o *VIPVerifier) watch(ctx context.Context, t servingEpoch) {
 			backoff.Reset()
 		}
 		before = now
-		if !clock.Waited(ctx, backoff.Pause()) {
+		if !clock.Sleep(ctx, backoff.NextDelay()) {
 			return
 		}
 	}

@@ -168,7 +168,7 @@ func (r *Holder) setView(look clusterView) {
 
 // Run requests and applies assignments until ctx is cancelled.
 func (r *Holder) Run(ctx context.Context) {
-	for next := range clock.Rounds(ctx, r.wake) {
+	for next := range clock.Wakeups(ctx, r.wake) {
 		// Report a released VIP immediately, so that it can be assigned to another node.
 		for released := r.syncOnce(ctx); released && ctx.Err() == nil; {
 			released = r.syncOnce(ctx)

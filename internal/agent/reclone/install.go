@@ -68,7 +68,7 @@ func (c *Cloner) awaitSession(ctx context.Context) (db.Session, error) {
 		try, cancel := context.WithTimeout(ctx, 5*time.Second)
 		session, err := c.Database.Session(try)
 		cancel()
-		if err == nil || !clock.Waited(ctx, 200*time.Millisecond) {
+		if err == nil || !clock.Sleep(ctx, 200*time.Millisecond) {
 			return session, err
 		}
 	}

@@ -29,7 +29,7 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 	if err != nil {
 		return err
 	}
-	stop := clock.Repeat(ctx, progressInterval, func() {
+	stop := clock.StartPeriodic(ctx, progressInterval, func() {
 		n, _ := datadir.CopyBytes(place.CopyPath()) // only for display; the directory may not exist yet
 		c.ReportProgress(cluster.CopyProgress{Copied: n, Total: donor.Bytes, Donor: s.Node}.String())
 	})

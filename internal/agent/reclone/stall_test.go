@@ -23,7 +23,7 @@ func TestRunWithStallTimeout(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var n uint64
 				err := runWithStallTimeout(t.Context(), func() uint64 { n += tt.bytesPerPoll; return n }, func(ctx context.Context) error {
-					clock.Waited(ctx, 10*time.Hour)
+					clock.Sleep(ctx, 10*time.Hour)
 					return ctx.Err()
 				})
 				if (err != nil) != tt.stalls || tt.stalls && !strings.Contains(err.Error(), "no progress for 5m") {

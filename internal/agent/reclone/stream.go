@@ -58,7 +58,7 @@ func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir
 	if link == nil {
 		return d, errors.New("there is no direct link to the other agents: configure tls")
 	}
-	for until := time.Now().Add(donorReadyTimeout); ; clock.Waited(ctx, time.Second) {
+	for until := time.Now().Add(donorReadyTimeout); ; clock.Sleep(ctx, time.Second) {
 		err = link.Call(ctx, s.Node, statePath, rejoinRef{s.RequestID}, &d)
 		if err == nil {
 			break
@@ -92,7 +92,7 @@ func (c *Cloner) copyFrom(ctx context.Context, s reconcile.Step, place datadir.D
 		return "", err
 	}
 	counted := &countingReader{Reader: stream}
-	stop := clock.Repeat(ctx, progressInterval, func() {
+	stop := clock.StartPeriodic(ctx, progressInterval, func() {
 		c.ReportProgress(cluster.CopyProgress{Copied: counted.n.Load(), Total: before.Bytes, Donor: s.Node}.String())
 	})
 	err = errors.Join(tool.Receive(ctx, counted, place.CopyPath()), stream.Close())

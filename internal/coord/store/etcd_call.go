@@ -49,7 +49,7 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 		if !v.retryable || k == writeCall && !v.notApplied || ctx.Err() != nil {
 			return v.wrapError(ctx, k, err)
 		}
-		if tries >= len(e.endpoints) && !clock.Waited(ctx, retryDelay) {
+		if tries >= len(e.endpoints) && !clock.Sleep(ctx, retryDelay) {
 			return v.wrapError(ctx, k, err)
 		}
 	}

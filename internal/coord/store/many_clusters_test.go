@@ -45,12 +45,12 @@ func BenchmarkManyClusters(b *testing.B) {
 			for i := range 3 * size.clusters {
 				if i < size.clients {
 					backends = append(backends, backend(i))
-					clock.Waited(ctx, 15*time.Millisecond) // leave time for the TLS handshakes
+					clock.Sleep(ctx, 15*time.Millisecond) // leave time for the TLS handshakes
 				}
 				others.addNode(ctx, backends[i%size.clients], fmt.Sprint("c", i/3), cluster.NodeName(fmt.Sprint("db", i%3)), size.beat)
-				clock.Waited(ctx, time.Millisecond)
+				clock.Sleep(ctx, time.Millisecond)
 			}
-			clock.Waited(ctx, 20*time.Second) // until all clients have connected to every member
+			clock.Sleep(ctx, 20*time.Second) // until all clients have connected to every member
 			others.calls.Store(0)
 			used := cpuTime(all)
 
@@ -61,7 +61,7 @@ func BenchmarkManyClusters(b *testing.B) {
 				began := time.Now()
 				rev = must(s.SwapRecord(ctx, rev, nil, newRecord(1)))
 				took = append(took, time.Since(began).Seconds()*1000)
-				clock.Waited(ctx, 50*time.Millisecond)
+				clock.Sleep(ctx, 50*time.Millisecond)
 			}
 
 			slices.Sort(took)
@@ -106,7 +106,7 @@ func (c *backgroundLoad) addNode(ctx context.Context, backend *store.Etcd, name 
 
 func (c *backgroundLoad) callPeriodically(ctx context.Context, pause time.Duration, call func() (any, error)) {
 	c.Go(func() {
-		for wait := rand.N(pause); clock.Waited(ctx, wait); wait = pause {
+		for wait := rand.N(pause); clock.Sleep(ctx, wait); wait = pause {
 			c.calls.Add(1)
 			if _, err := call(); err != nil {
 				c.failed.Add(1)

@@ -155,7 +155,7 @@ func (p Dir) killOrphanedHelper() error {
 	ctx, cancel := context.WithTimeout(context.Background(), helperExitTimeout)
 	defer cancel()
 	for !hasExited(pid) {
-		if !clock.Waited(ctx, 10*time.Millisecond) {
+		if !clock.Sleep(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("the temporary clone server (process %d) is still running %s after it was killed", pid, helperExitTimeout)
 		}
 	}

@@ -54,7 +54,7 @@ func (p *rateLimitedWriter) wait(limited bool) error {
 		p.next = now
 		return p.ctx.Err()
 	}
-	if !clock.Waited(p.ctx, p.next.Sub(now)) {
+	if !clock.Sleep(p.ctx, p.next.Sub(now)) {
 		return p.ctx.Err()
 	}
 	return nil

@@ -74,7 +74,7 @@ func (s *session) stopLaggingApplier(ctx context.Context) error {
 // interruptApplier interrupts the applier's statements until ctx ends. It does nothing on a server
 // with non-transactional tables, where a partial transaction could not be rolled back.
 func (s *Server) interruptApplier(ctx context.Context) error {
-	if !clock.Waited(ctx, interruptAfter) {
+	if !clock.Sleep(ctx, interruptAfter) {
 		return nil
 	}
 	l, err := s.DialAgent(ctx)
@@ -104,7 +104,7 @@ func (s *Server) interruptApplier(ctx context.Context) error {
 				return fmt.Errorf("interrupt the applier: %w", err)
 			}
 		}
-		if !clock.Waited(ctx, pause) {
+		if !clock.Sleep(ctx, pause) {
 			return nil
 		}
 	}
@@ -152,7 +152,7 @@ func (s *session) refetchBacklog(ctx context.Context, backlog gtid.Set) error {
 		if err != nil || r.IsReceiverStopped() || r.IOErrno != 0 || hasReached(r.received, backlog) {
 			return err
 		}
-		if !clock.Waited(ctx, 10*time.Millisecond) {
+		if !clock.Sleep(ctx, 10*time.Millisecond) {
 			return context.Cause(ctx)
 		}
 	}

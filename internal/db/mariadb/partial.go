@@ -44,7 +44,7 @@ func (s *session) beginRollback(ctx context.Context) error {
 	defer statement.Wait()
 	defer end()
 
-	for clock.Waited(stopping, 2*time.Millisecond) {
+	for clock.Sleep(stopping, 2*time.Millisecond) {
 		threads, err := s.Conn.Query(ctx, "SHOW PROCESSLIST")
 		if err != nil || slices.ContainsFunc(threads, func(t map[string]string) bool { return t["Info"] == stop && t["State"] == "Killing slave" }) {
 			return err

@@ -34,7 +34,7 @@ func TestObserve_WhileCommitsHoldTheBinaryLog(t *testing.T) {
 		before := s.QueryValue(t, "SELECT @@global.gtid_binlog_state")
 		commits.Go(func() { _, _ = clients.ExecContext(ctx, insert) })
 		for s.QueryValue(t, "SELECT @@global.gtid_binlog_state") == before {
-			if !clock.Waited(ctx, 10*time.Millisecond) {
+			if !clock.Sleep(ctx, 10*time.Millisecond) {
 				t.Fatalf("%s did not reach the binary log", insert)
 			}
 		}

@@ -94,7 +94,7 @@ func (s *session) waitForFirstReplica(ctx context.Context) error {
 		if err != nil || sqlbase.ParseNumber(replicas) > 0 {
 			return err
 		}
-		if !clock.Waited(ctx, pollInterval) {
+		if !clock.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}

@@ -53,7 +53,7 @@ func (s *session) ResendAck(ctx context.Context) error {
 
 	// Wait outside a step, so that cancellation does not break the session. In that case the
 	// replica stays connected by file and offset until the next ReplicateFrom.
-	if !clock.Waited(ctx, ackSettleTime) {
+	if !clock.Sleep(ctx, ackSettleTime) {
 		return context.Cause(ctx)
 	}
 	return s.RunStep(ctx, "switch back to GTID replication", func() error {
@@ -145,7 +145,7 @@ func (s *session) waitForSourceData(ctx context.Context, tick string) error {
 		case r.IsReceiverStopped():
 			return sqlbase.RefusalError("the replication receiver stopped: " + r.IOError)
 		}
-		if !clock.Waited(ctx, 5*time.Millisecond) {
+		if !clock.Sleep(ctx, 5*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

@@ -213,7 +213,7 @@ func (s *session) waitForSessionsToEnd(ctx context.Context, waiters []db.AckWait
 		if !anyLeft {
 			return nil
 		}
-		if !clock.Waited(ctx, 2*time.Millisecond) {
+		if !clock.Sleep(ctx, 2*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

@@ -77,7 +77,7 @@ func (s *session) ResendAck(ctx context.Context) error {
 	}
 
 	// Wait outside the step, so that cancellation does not break the session.
-	if !clock.Waited(ctx, ackSettleTime) {
+	if !clock.Sleep(ctx, ackSettleTime) {
 		return context.Cause(ctx)
 	}
 	return nil

@@ -23,7 +23,7 @@ func (s *Session) RunWithLockDiagnosis(ctx context.Context, limit time.Duration,
 	found := make(chan string, 1)
 	go func() {
 		defer close(found)
-		if clock.Waited(ctx, limit/2) {
+		if clock.Sleep(ctx, limit/2) {
 			found <- s.server.describeLockHolders(ctx)
 		}
 	}()
@@ -55,7 +55,7 @@ func (s *Session) ExecWithKillTimeout(ctx context.Context, limit time.Duration, 
 	running, ended := context.WithCancel(ctx)
 	var killer sync.WaitGroup
 	killer.Go(func() {
-		if !clock.Waited(running, limit) {
+		if !clock.Sleep(running, limit) {
 			return
 		}
 		// If this fails, the server's own timeout ends the statement.

@@ -150,7 +150,7 @@ func pollUntilDone(ctx context.Context, pause time.Duration, next pollStep) erro
 			return err
 		}
 		switch {
-		case clock.Waited(ctx, pause):
+		case clock.Sleep(ctx, pause):
 		case errors.Is(ctx.Err(), context.Canceled):
 			return ctx.Err()
 		default:

@@ -249,7 +249,7 @@ func (k *kernelClient) awaitLocalRoute(ctx context.Context, ip netip.Addr, limit
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %v", limit))
 	defer cancel()
 	for !k.hasLocalRoute(ip) {
-		if !clock.Waited(ctx, 500*time.Microsecond) {
+		if !clock.Sleep(ctx, 500*time.Microsecond) {
 			return fmt.Errorf("wait for the local route: %w", context.Cause(ctx))
 		}
 	}

@@ -151,7 +151,7 @@ func (p *pacer) wait(ctx context.Context) error {
 	due := time.Duration(p.sent) * time.Second / time.Duration(p.rate)
 	ahead := due - clock.Now().Sub(p.begun)
 	if ahead >= time.Millisecond {
-		clock.Waited(ctx, ahead)
+		clock.Sleep(ctx, ahead)
 	}
 	return ctx.Err()
 }

@@ -122,7 +122,7 @@ func (j *joiner) loadBundle(ctx context.Context) error {
 	}
 	for began := time.Now(); ; {
 		err := j.callCluster(ctx, "files", &j.bundle)
-		if !errors.Is(err, peer.ErrRetryLater) || time.Since(began) > clusterCallTimeout || !clock.Waited(ctx, joinPollInterval) {
+		if !errors.Is(err, peer.ErrRetryLater) || time.Since(began) > clusterCallTimeout || !clock.Sleep(ctx, joinPollInterval) {
 			return err
 		}
 	}
@@ -296,7 +296,7 @@ func (j *joiner) requestAdmission(ctx context.Context) error {
 			lastStatus = e.Waits
 			j.OnStep("  " + lastStatus)
 		}
-		if !clock.Waited(ctx, joinPollInterval) {
+		if !clock.Sleep(ctx, joinPollInterval) {
 			return fmt.Errorf("the cluster has not admitted this host after %s: %s. Run `baton join` again to continue", j.Timeout, lastStatus)
 		}
 	}

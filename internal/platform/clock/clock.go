@@ -1,12 +1,13 @@
-// Package clock reads this host's monotonic clock.
+// Package clock reads this host's monotonic clock, and provides helpers for waiting and retrying.
 //
-// Baton's lease arithmetic runs on CLOCK_BOOTTIME, which goes on while the
-// machine is suspended: a lease must not look valid after a suspension that
-// was longer than it. Go's own monotonic time (CLOCK_MONOTONIC) stands still
-// then, and the wall clock jumps; neither may be used for a lease.
+// Lease calculations use CLOCK_BOOTTIME, which keeps running while the machine is suspended, so a
+// lease does not appear valid after a suspension that outlasted it. Go's monotonic time
+// (CLOCK_MONOTONIC) stops during a suspension, and the wall clock can jump. Neither may be used for
+// a lease.
 //
-// An NTP daemon that removes a large offset also changes the rate of CLOCK_BOOTTIME, chrony by
-// up to a twelfth. That is more than the lease protocol allows, so Now takes it out again.
+// An NTP daemon that corrects a large offset also changes the rate of CLOCK_BOOTTIME, by up to one
+// twelfth in the case of chrony. That is more than the lease protocol tolerates, so Now compensates
+// for it.
 package clock
 
 import (
@@ -18,25 +19,24 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Now returns the time since this host booted, suspension included.
-// It panics where the kernel has no CLOCK_BOOTTIME (before Linux 2.6.39):
-// without it no lease can be held at all.
+// Now returns the time since this host booted, including suspensions. It panics if the kernel has
+// no CLOCK_BOOTTIME (before Linux 2.6.39), because leases cannot work without it.
 func Now() cluster.Instant {
-	return cluster.Instant(slew.correct(read(unix.CLOCK_BOOTTIME), takeSample))
+	return cluster.Instant(slew.correct(readClock(unix.CLOCK_BOOTTIME), takeSample))
 }
 
-// KernelTimeout returns the timeout with which a timer of the kernel, which is slewed, expires
-// no later than d from now on the clock of Now.
-func KernelTimeout(d time.Duration) time.Duration { return slew.onKernelClock(d) }
+// KernelTimeout converts d to a timeout for a kernel timer. Kernel timers are subject to NTP
+// slewing, so the result is chosen to expire no later than d from now, as measured by Now.
+func KernelTimeout(d time.Duration) time.Duration { return slew.toKernelDuration(d) }
 
 var slew slewFilter
 
-func takeSample() sample {
-	before, slewed, after := read(unix.CLOCK_MONOTONIC_RAW), read(unix.CLOCK_MONOTONIC), read(unix.CLOCK_MONOTONIC_RAW)
-	return sample{slewed: slewed, raw: after, spread: after - before}
+func takeSample() clockSample {
+	before, slewed, after := readClock(unix.CLOCK_MONOTONIC_RAW), readClock(unix.CLOCK_MONOTONIC), readClock(unix.CLOCK_MONOTONIC_RAW)
+	return clockSample{slewed: slewed, raw: after, spread: after - before}
 }
 
-func read(id int32) time.Duration {
+func readClock(id int32) time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(id, &ts); err != nil {
 		panic(fmt.Sprintf("read clock %d: %v", id, err))

@@ -21,7 +21,7 @@ func WithIdleTimeout(ctx context.Context, limit time.Duration, count func() uint
 	running.Go(func() {
 		var last uint64
 		for idle := 0; idle < ioSamples; idle++ {
-			if !Waited(ctx, limit/ioSamples) {
+			if !Sleep(ctx, limit/ioSamples) {
 				return
 			}
 			now := count()

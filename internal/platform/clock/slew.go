@@ -7,33 +7,35 @@ import (
 )
 
 const (
-	// normalSlew is the change of rate that is left uncorrected: twice what adjtimex(2)
-	// allows for the frequency. Only a daemon that removes a large offset goes beyond it.
+	// normalSlew is the largest rate deviation that is left uncorrected: twice the frequency
+	// adjustment that adjtimex(2) allows. Only an NTP daemon that corrects a large offset exceeds
+	// it.
 	normalSlew = 0.001
-	// sampleEvery is the shortest interval over which the rate is measured.
-	sampleEvery = 10 * time.Millisecond
-	// sampleError is the longest time that the readings of one sample may take.
-	sampleError = 5 * time.Microsecond
+	// sampleInterval is the shortest interval over which the rate is measured.
+	sampleInterval = 10 * time.Millisecond
+	// maxSampleSpread is the longest time that the clock readings of one sample may take.
+	maxSampleSpread = 5 * time.Microsecond
 )
 
-// sample is CLOCK_MONOTONIC, which NTP slews like CLOCK_BOOTTIME, and CLOCK_MONOTONIC_RAW, which it
-// does not. spread bounds the time between the two readings.
-type sample struct{ slewed, raw, spread time.Duration }
+// clockSample holds a reading of CLOCK_MONOTONIC, which NTP slews like CLOCK_BOOTTIME, and one of
+// CLOCK_MONOTONIC_RAW, which NTP does not slew. spread is an upper bound for the time between the
+// two readings.
+type clockSample struct{ slewed, raw, spread time.Duration }
 
 // slewFilter removes fast slewing from readings of CLOCK_BOOTTIME.
 type slewFilter struct {
-	due    atomic.Int64 // the reading from which the next sample is taken
-	gained atomic.Int64 // what the clock has gained by fast slewing; negative if it has lost
-	rate   atomic.Int64 // of the slewing in the last interval, in parts per million
-	latest atomic.Int64 // the highest corrected reading
+	nextSampleAt atomic.Int64 // clock reading at which the next sample is due
+	gained       atomic.Int64 // time gained by fast slewing; negative if time was lost
+	rate         atomic.Int64 // slew rate in the last interval, in parts per million
+	latest       atomic.Int64 // the highest corrected reading
 
 	mu   sync.Mutex
-	last sample
+	last clockSample
 }
 
-// correct returns a reading without what slewing has added or removed. It never goes back.
-func (f *slewFilter) correct(boot time.Duration, take func() sample) time.Duration {
-	if int64(boot) >= f.due.Load() {
+// correct returns the reading boot without the effect of fast slewing. Its results never decrease.
+func (f *slewFilter) correct(boot time.Duration, take func() clockSample) time.Duration {
+	if int64(boot) >= f.nextSampleAt.Load() {
 		f.measure(boot, take)
 	}
 	now := int64(boot) - f.gained.Load()
@@ -45,14 +47,14 @@ func (f *slewFilter) correct(boot time.Duration, take func() sample) time.Durati
 	}
 }
 
-func (f *slewFilter) measure(boot time.Duration, take func() sample) {
+func (f *slewFilter) measure(boot time.Duration, take func() clockSample) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if int64(boot) < f.due.Load() {
+	if int64(boot) < f.nextSampleAt.Load() {
 		return
 	}
 	s := take()
-	for try := 0; try < 2 && s.spread > sampleError; try++ { // the thread was interrupted
+	for try := 0; try < 2 && s.spread > maxSampleSpread; try++ { // the thread was interrupted
 		s = take()
 	}
 	elapsed := s.raw - f.last.raw
@@ -64,10 +66,10 @@ func (f *slewFilter) measure(boot time.Duration, take func() sample) {
 	}
 	f.last = s
 	f.rate.Store(int64(rate * 1e6))
-	f.due.Store(int64(boot + sampleEvery))
+	f.nextSampleAt.Store(int64(boot + sampleInterval))
 }
 
-// onKernelClock returns how much of the slewed clock passes, at most d, while d passes.
-func (f *slewFilter) onKernelClock(d time.Duration) time.Duration {
+// toKernelDuration returns how far the slewed clock advances during d, but at most d.
+func (f *slewFilter) toKernelDuration(d time.Duration) time.Duration {
 	return d + time.Duration(float64(d)*float64(min(f.rate.Load(), 0))/1e6)
 }

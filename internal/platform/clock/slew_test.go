@@ -9,7 +9,7 @@ func TestSlewFilter(t *testing.T) {
 	const lease, step = 2 * time.Second, 3 * time.Millisecond
 	for name, c := range map[string]struct {
 		slew float64
-		want time.Duration // on the corrected clock, while a lease passes
+		want time.Duration // corrected time that passes during one lease
 		gate time.Duration // the kernel's timeout for a lease
 	}{
 		"chrony speeds the clock up":  {1.0 / 12, lease, lease},
@@ -18,8 +18,8 @@ func TestSlewFilter(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var f slewFilter
-			s := sample{slewed: time.Hour, raw: time.Minute}
-			read := func() time.Duration { return f.correct(s.slewed, func() sample { return s }) }
+			s := clockSample{slewed: time.Hour, raw: time.Minute}
+			read := func() time.Duration { return f.correct(s.slewed, func() clockSample { return s }) }
 			began := read()
 			last := began
 			for range lease / step {
@@ -34,7 +34,7 @@ func TestSlewFilter(t *testing.T) {
 			if got := last - began + lease%step; (got - c.want).Abs() > time.Millisecond {
 				t.Errorf("%v passed, want %v", got, c.want)
 			}
-			if got := f.onKernelClock(lease); (got - c.gate).Abs() > time.Millisecond {
+			if got := f.toKernelDuration(lease); (got - c.gate).Abs() > time.Millisecond {
 				t.Errorf("the kernel's timeout is %v, want %v", got, c.gate)
 			}
 		})
@@ -43,8 +43,8 @@ func TestSlewFilter(t *testing.T) {
 
 func TestSlewFilter_KeepsSuspension(t *testing.T) {
 	var f slewFilter
-	s := sample{slewed: time.Minute, raw: time.Minute}
-	take := func() sample { return s }
+	s := clockSample{slewed: time.Minute, raw: time.Minute}
+	take := func() clockSample { return s }
 	began := f.correct(time.Minute, take)
 	if got := f.correct(time.Minute+time.Hour, take) - began; got != time.Hour {
 		t.Errorf("a suspension of an hour counts as %v", got)

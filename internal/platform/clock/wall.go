@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Wall returns a reader of this host's wall clock. For tests of what happens when
-// it is wrong, the clock is ahead by the duration that a file holds, such as 1h or
-// -1h; without the file, or with no name of one, it shows what the host's does.
+// Wall returns a function that reads this host's wall clock. To test a wrong clock, shift can name
+// a file that contains an offset such as 1h or -1h. If shift is empty or the file is missing, no
+// offset is added.
 //
-// Nothing may be decided on it that another node could not correct: see Now.
+// Do not use the wall clock for a decision that another node cannot correct; use Now instead.
 func Wall(shift string) func() time.Time {
 	if shift == "" {
 		return time.Now
@@ -25,6 +25,6 @@ func Wall(shift string) func() time.Time {
 		if err != nil {
 			return now
 		}
-		return now.Round(0).Add(ahead) // without its monotonic part, as after a jump
+		return now.Round(0).Add(ahead) // drop the monotonic reading, to simulate a clock jump
 	}
 }

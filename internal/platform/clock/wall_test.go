@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestTheWallClockIsAheadByWhatTheFileSays(t *testing.T) {
+func TestWall_AddsOffsetFromFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ahead")
 	wall := Wall(file)
 	for _, tt := range []struct {
@@ -22,11 +22,11 @@ func TestTheWallClockIsAheadByWhatTheFileSays(t *testing.T) {
 		before := time.Now().Round(0).Add(tt.want)
 		got := wall()
 		if after := time.Now().Round(0).Add(tt.want); got.Before(before) || got.After(after) {
-			t.Errorf("%q: it shows %s, want from %s to %s", tt.holds, got, before, after)
+			t.Errorf("offset %q: got %s, want between %s and %s", tt.holds, got, before, after)
 		}
 	}
 
 	if Wall("")().IsZero() {
-		t.Error("without a file there is no time")
+		t.Error("Wall returned the zero time without an offset file")
 	}
 }

@@ -72,7 +72,7 @@ func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberMarker) (
 				m.opts.Self, "waiting", waits)
 			lastLogged = waits
 		}
-		if !clock.Waited(ctx, peerPollInterval) {
+		if !clock.Sleep(ctx, peerPollInterval) {
 			return bootstrapConfig{}, fmt.Errorf("%w: no response yet from %s (%w). Start baton there; if a node is permanently lost, replace it with another node in the configuration", ErrBootstrapUnconfirmed, waits, ctx.Err())
 		}
 	}

@@ -34,7 +34,7 @@ func (m *Member) CheckConsistency(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("hash the store's data: %w", err)
 	}
 
-	if !clock.Waited(ctx, 100*time.Millisecond) { // let the other members reach this revision
+	if !clock.Sleep(ctx, 100*time.Millisecond) { // let the other members reach this revision
 		return "", ctx.Err()
 	}
 	sums := map[uint32][]string{own.Hash: {string(m.opts.Self)}}
@@ -65,7 +65,7 @@ func (m *Member) hashAtRevision(ctx context.Context, n cluster.NodeName, rev int
 		if !errors.Is(err, rpctypes.ErrFutureRev) {
 			return 0, 0, err
 		}
-		if !clock.Waited(ctx, 10*time.Millisecond) {
+		if !clock.Sleep(ctx, 10*time.Millisecond) {
 			return 0, 0, ctx.Err()
 		}
 	}

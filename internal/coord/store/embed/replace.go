@@ -125,7 +125,7 @@ func (m *Member) retryMemberChange(ctx context.Context, change func() error, als
 		if !slices.ContainsFunc(slices.Concat(transientErrors, also), func(e error) bool { return errors.Is(err, e) }) {
 			return err
 		}
-		if !clock.Waited(ctx, memberChangeRetryDelay) {
+		if !clock.Sleep(ctx, memberChangeRetryDelay) {
 			return errors.Join(err, ctx.Err())
 		}
 	}

@@ -68,7 +68,7 @@ func (e *Endpoint) waitForAddress(ctx context.Context, socket string, want netip
 		if servers[e.o.Server].addr == want {
 			return nil
 		}
-		if !clock.Waited(ctx, pause) {
+		if !clock.Sleep(ctx, pause) {
 			return fmt.Errorf("%s/%s still has the address %s, want %s: %w", e.o.Backend, e.o.Server,
 				servers[e.o.Server].addr, want, ctx.Err())
 		}

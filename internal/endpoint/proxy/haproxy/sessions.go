@@ -50,7 +50,7 @@ func (e *Endpoint) shutdownSessions(ctx context.Context, socket, server string) 
 		if pause >= connectingSessionWait {
 			return runInBatches(ctx, socket, connected)
 		}
-		if !clock.Waited(ctx, pause) {
+		if !clock.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

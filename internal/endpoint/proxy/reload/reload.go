@@ -107,7 +107,7 @@ func PollUntil(ctx context.Context, cond func() (bool, error)) error {
 		if done, err := cond(); done || err != nil {
 			return err
 		}
-		if !clock.Waited(ctx, pollInterval) {
+		if !clock.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}

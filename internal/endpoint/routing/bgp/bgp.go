@@ -137,7 +137,7 @@ func (s *Speaker) Run(ctx context.Context) {
 		s.mu.Lock()
 		s.problem = err
 		s.mu.Unlock()
-		clock.Waited(ctx, retryDelay)
+		clock.Sleep(ctx, retryDelay)
 	}
 }
 

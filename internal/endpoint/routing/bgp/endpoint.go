@@ -40,7 +40,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		if problem == nil {
 			problem = e.checkAdvertised()
 		}
-		if problem == nil || !clock.Waited(ctx, advertisePollInterval) {
+		if problem == nil || !clock.Sleep(ctx, advertisePollInterval) {
 			return problem // more informative than the context's timeout error
 		}
 		problem = e.syncAnnouncements()

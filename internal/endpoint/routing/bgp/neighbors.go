@@ -45,7 +45,7 @@ func (s *Speaker) runBFD(ctx context.Context, lost chan<- netip.Addr) {
 		}
 		s.log.WarnContext(ctx, "failed to run BFD", "err", err)
 		s.setProblem(err)
-		if clock.Waited(ctx, retryDelay) {
+		if clock.Sleep(ctx, retryDelay) {
 			s.setProblem(nil)
 		}
 	}

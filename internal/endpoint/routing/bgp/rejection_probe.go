@@ -33,7 +33,7 @@ func (s *Speaker) probeRejections(ctx context.Context, links map[netip.Addr]*nei
 				case <-w.needsProbe:
 				}
 				for range probeAttempts {
-					if !clock.Waited(ctx, probeDelay) {
+					if !clock.Sleep(ctx, probeDelay) {
 						return
 					}
 					if text := s.probeRejection(ctx, n); text != "" {

@@ -87,7 +87,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		if !here {
 			problem = v.checkWithdrawn()
 		}
-		if problem == nil || !clock.Waited(ctx, pollInterval) {
+		if problem == nil || !clock.Sleep(ctx, pollInterval) {
 			return problem
 		}
 		next, err := e.queryStatus(ctx)

@@ -8,30 +8,30 @@ import (
 	"time"
 )
 
-func TestPausesDoubleUpToTheLongest(t *testing.T) {
-	b := Backoff{First: time.Second, Longest: 5 * time.Second}
+func TestBackoff_DoublesUpToMax(t *testing.T) {
+	b := Backoff{Initial: time.Second, Max: 5 * time.Second}
 	var got []time.Duration
 	for range 5 {
-		got = append(got, b.Pause())
+		got = append(got, b.NextDelay())
 	}
 	b.Reset()
-	got = append(got, b.Pause(), b.Pause())
+	got = append(got, b.NextDelay(), b.NextDelay())
 	s := time.Second
 	if want := []time.Duration{s, 2 * s, 4 * s, 5 * s, 5 * s, s, 2 * s}; !slices.Equal(got, want) {
-		t.Errorf("pauses of %v, want %v", got, want)
+		t.Errorf("got delays %v, want %v", got, want)
 	}
 }
 
-func TestAPauseIsCutShortByTheEnd(t *testing.T) {
+func TestSleep_ReturnsEarlyWhenContextIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		if !Waited(t.Context(), time.Minute) || time.Since(began) != time.Minute {
-			t.Errorf("cut short after %s", time.Since(began))
+		if !Sleep(t.Context(), time.Minute) || time.Since(began) != time.Minute {
+			t.Errorf("Sleep returned after %s, want a full minute", time.Since(began))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if Waited(ctx, time.Hour) || time.Since(began) != time.Minute+time.Second {
-			t.Errorf("not cut short, but over after %s", time.Since(began))
+		if Sleep(ctx, time.Hour) || time.Since(began) != time.Minute+time.Second {
+			t.Errorf("Sleep did not return false at the deadline; elapsed time %s", time.Since(began))
 		}
 	})
 }
@@ -53,29 +53,29 @@ func TestUntilTick_IsNeverLongerThanThePeriod(t *testing.T) {
 	}
 }
 
-func TestWhatIsRepeatedEndsWhenItIsToldTo(t *testing.T) {
+func TestStartPeriodic_EndsOnStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := 0
-		stop := Repeat(t.Context(), time.Second, func() { n++ })
+		stop := StartPeriodic(t.Context(), time.Second, func() { n++ })
 		time.Sleep(2500 * time.Millisecond)
 		stop()
 		if n != 3 {
-			t.Errorf("done %d times in 2.5 s, want 3", n)
+			t.Errorf("called %d times in 2.5 s, want 3", n)
 		}
 		time.Sleep(time.Minute)
 		if n != 3 {
-			t.Errorf("it went on: %d times", n)
+			t.Errorf("still called after stop: %d calls", n)
 		}
 	})
 }
 
-func TestRoundsGoOnWhenTheyAreToldToAndWhenTheirTimeHasCome(t *testing.T) {
+func TestWakeups_YieldsOnWakeAndTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		began, wake := time.Now(), make(chan struct{}, 1)
 		var at []time.Duration
-		for next := range Rounds(ctx, wake) {
+		for next := range Wakeups(ctx, wake) {
 			switch at = append(at, time.Since(began)); len(at) {
 			case 1:
 				next.Reset(time.Minute)
@@ -86,7 +86,7 @@ func TestRoundsGoOnWhenTheyAreToldToAndWhenTheirTimeHasCome(t *testing.T) {
 			}
 		}
 		if want := []time.Duration{0, time.Minute, time.Minute}; !slices.Equal(at, want) {
-			t.Errorf("rounds after %v, want %v", at, want)
+			t.Errorf("got wakeups at %v, want %v", at, want)
 		}
 	})
 }

@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// Backoff are the pauses between tries: the first, and each twice as long as the one
-// before, up to the longest.
+// Backoff computes exponential retry delays. The first delay is Initial, and each later one
+// doubles, up to Max.
 type Backoff struct {
-	First, Longest time.Duration
+	Initial, Max time.Duration
 
 	next time.Duration
 }
 
-// Reset has the next pause be the first again.
-func (b *Backoff) Reset() { b.next = b.First }
+// Reset restarts the sequence at the initial delay.
+func (b *Backoff) Reset() { b.next = b.Initial }
 
-// Pause is how long to wait now; the one after it is longer.
-func (b *Backoff) Pause() time.Duration {
-	d := max(b.next, b.First)
-	b.next = min(2*d, b.Longest)
+// NextDelay returns the current delay and doubles the following one.
+func (b *Backoff) NextDelay() time.Duration {
+	d := max(b.next, b.Initial)
+	b.next = min(2*d, b.Max)
 	return d
 }
 
-// Waited waits, and reports whether that was not cut short by the end of ctx.
-func Waited(ctx context.Context, d time.Duration) bool {
+// Sleep waits for d. It returns false if ctx is done first.
+func Sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -52,17 +52,17 @@ func untilTick(elapsed, period time.Duration) time.Duration {
 	return period - elapsed%period
 }
 
-// Every calls do at once and then at each tick of period (see UntilTick), until ctx ends.
+// RunEvery calls do at once and then at each tick of period (see UntilTick), until ctx ends.
 // Ticks that pass while do runs are skipped.
-func Every(ctx context.Context, period time.Duration, do func()) {
-	for do(); Waited(ctx, UntilTick(period)); {
+func RunEvery(ctx context.Context, period time.Duration, do func()) {
+	for do(); Sleep(ctx, UntilTick(period)); {
 		do()
 	}
 }
 
-// Rounds has a loop go round at once, and then whenever wake says so (nil: never) or the
-// timer has run out that it hands to the loop, until ctx ends.
-func Rounds(ctx context.Context, wake <-chan struct{}) iter.Seq[*time.Timer] {
+// Wakeups returns an iterator that yields immediately, and then whenever wake receives a value or
+// the yielded timer fires, until ctx is done. The loop body resets the timer. wake may be nil.
+func Wakeups(ctx context.Context, wake <-chan struct{}) iter.Seq[*time.Timer] {
 	return func(round func(*time.Timer) bool) {
 		next := time.NewTimer(0)
 		defer next.Stop()
@@ -78,14 +78,14 @@ func Rounds(ctx context.Context, wake <-chan struct{}) iter.Seq[*time.Timer] {
 	}
 }
 
-// Repeat does something at once and again and again, until ctx ends or it is told to stop.
-// It is over when stop returns.
-func Repeat(ctx context.Context, every time.Duration, do func()) (stop func()) {
+// StartPeriodic calls do in a goroutine, immediately and then periodically, until ctx is done or
+// stop is called. stop waits for the goroutine to end.
+func StartPeriodic(ctx context.Context, every time.Duration, do func()) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		Every(ctx, every, do)
+		RunEvery(ctx, every, do)
 	}()
 	return func() { cancel(); <-ended }
 }
