@@ -49,7 +49,7 @@ func TLSOptions(t cluster.ChannelTLS, prefix string) []string {
 // Certificates implements db.ConnectivityChecker. It uses the Unix socket, which neither the gate
 // nor the server's host cache affects.
 func (s *Server) Certificates(ctx context.Context) ([]*x509.Certificate, error) {
-	chain, err := dbtls.Certificates(ctx, driverConfig(s.withCurrentPassword(s.Agent), "unix", s.Socket))
+	chain, err := dbtls.FetchCertificates(ctx, driverConfig(s.withCurrentPassword(s.Agent), "unix", s.Socket))
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate of the server at %s: %w", s.Socket, err)
 	}
@@ -82,7 +82,7 @@ func (s *Server) CheckSourceLogin(ctx context.Context, source db.Source) error {
 	t := source.TLS
 	var client *dbtls.Client
 	if t.Enabled {
-		client = &dbtls.Client{Mode: dbtls.Always(dbtls.Required), Addresses: []netip.Addr{address}, Cert: t.Cert, Key: t.Key}
+		client = &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Required), Addresses: []netip.Addr{address}, Cert: t.Cert, Key: t.Key}
 	}
 	if t.Verify {
 		client.CA = t.CA

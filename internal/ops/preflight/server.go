@@ -136,7 +136,7 @@ func (s ServerInspector) inspectLocal(ctx context.Context, seen config.ServerInf
 	seen.TLSError = s.certificateProblem(ctx, driver)
 	if server.ExtraPort != 0 && server.ExtraPort == seen.ExtraPort {
 		at := fmt.Sprintf("127.0.0.1:%d", server.ExtraPort) // the address that the agent's driver uses
-		if _, err := readServerInfoWithTLS(ctx, "tcp", at, agent, &dbtls.Client{Mode: dbtls.Always(dbtls.Preferred)}); err != nil {
+		if _, err := readServerInfoWithTLS(ctx, "tcp", at, agent, &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Preferred)}); err != nil {
 			seen.ExtraPortError = err.Error()
 		}
 	}

@@ -16,9 +16,9 @@ import (
 func (s ServerInspector) tlsPolicy(n config.Node) *dbtls.Client {
 	r := s.cfg.ServerOf(s.cfg.Node).Replication
 	if !r.TLS {
-		return &dbtls.Client{Mode: dbtls.Always(dbtls.Preferred)}
+		return &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Preferred)}
 	}
-	return &dbtls.Client{Mode: dbtls.Always(dbtls.Required), CA: r.CA, Addresses: []netip.Addr{n.Address}, CheckFirst: true}
+	return &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Required), CA: r.CA, Addresses: []netip.Addr{n.Address}, CheckFirst: true}
 }
 
 // certificateProblem explains why replicas could not use the configured TLS with the local server.

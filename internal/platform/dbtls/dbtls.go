@@ -19,12 +19,12 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// Error reports that a server answered and that TLS with it failed.
+// Error reports that a server responded, but TLS negotiation with it failed.
 type Error struct{ error }
 
 func (e *Error) Unwrap() error { return e.error }
 
-// ErrNotOffered reports that a server has no certificate.
+// ErrNotOffered reports that a server does not support TLS because it has no certificate.
 var ErrNotOffered error = &Error{errors.New("the server offers no TLS")}
 
 // IsError reports whether err is or wraps an *Error.
@@ -33,8 +33,8 @@ func IsError(err error) bool {
 	return is
 }
 
-// The errors with which a server refuses plain text. REQUIRE SSL gives the first, and so does
-// require_secure_transport on MariaDB 10.11.
+// Error numbers with which a server rejects an unencrypted login. REQUIRE SSL causes the first, and
+// so does require_secure_transport on MariaDB 10.11.
 const (
 	erAccessDenied            = 1045
 	erSecureTransportRequired = 3159
@@ -43,31 +43,31 @@ const (
 // Mode is how strictly a connection uses TLS.
 type Mode int
 
-// The modes.
+// The TLS modes.
 const (
 	OnDemand  Mode = iota // plain text until the server refuses a login, then Preferred
 	Preferred             // TLS without verification if the server offers it, else plain text
 	Required              // TLS, verified if there is a CA
 )
 
-// Always returns a Client.Mode that does not change.
-func Always(m Mode) func() Mode { return func() Mode { return m } }
+// FixedMode returns a function for Client.Mode that always returns m.
+func FixedMode(m Mode) func() Mode { return func() Mode { return m } }
 
 // Client opens connections to one server. A nil Client uses plain text.
 type Client struct {
-	Mode func() Mode // asked for each connection
-	// CA is the file of the authority that must have signed the server's certificate, for
-	// one of Addresses. Empty: any certificate is accepted.
+	Mode func() Mode // called for each connection
+	// CA is the file of the CA that must have signed the server's certificate. The certificate must
+	// be valid for one of Addresses. If CA is empty, any certificate is accepted.
 	CA        string
 	Addresses []netip.Addr
-	// Cert and Key are the files of a client certificate; empty: none is presented.
+	// Cert and Key are the files of the client certificate. If they are empty, none is presented.
 	Cert, Key string
-	// CheckFirst inspects the certificate anonymously before every login. It is for clients
-	// that live too briefly to remember a failed handshake.
+	// CheckFirst verifies the certificate over an anonymous connection before every login. It is
+	// for short-lived clients, which cannot remember a failed handshake.
 	CheckFirst bool
 
-	demanded atomic.Bool // the server has refused a login in plain text
-	failed   atomic.Bool // the last handshake failed
+	tlsDemanded     atomic.Bool // the server has refused a login in plain text
+	handshakeFailed atomic.Bool // the last handshake failed
 }
 
 // Connector returns a connector for cfg that applies the client's policy.
@@ -87,11 +87,11 @@ type connector struct {
 
 func (k connector) Connect(ctx context.Context) (driver.Conn, error) {
 	c, mode := k.client, k.client.Mode()
-	if mode == OnDemand && !c.demanded.Load() {
+	if mode == OnDemand && !c.tlsDemanded.Load() {
 		conn, err := k.Connector.Connect(ctx)
 		refusal, is := errors.AsType[*mysql.MySQLError](err)
 		if is && (refusal.Number == erAccessDenied || refusal.Number == erSecureTransportRequired) {
-			c.demanded.Store(true) // for the next login: a retry now would count twice toward max_password_errors
+			c.tlsDemanded.Store(true) // for the next login: a retry now would count twice toward max_password_errors
 		}
 		return conn, err
 	}
@@ -104,10 +104,10 @@ func (k connector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 
 	verify := func(chain []*x509.Certificate) error { return Verify(ctx, chain, c.CA, c.Addresses...) }
-	if c.CheckFirst || c.failed.Load() {
+	if c.CheckFirst || c.handshakeFailed.Load() {
 		anonymous := k.cfg.Clone()
 		anonymous.User, anonymous.Passwd = "", ""
-		chain, err := Certificates(ctx, anonymous)
+		chain, err := FetchCertificates(ctx, anonymous)
 		if err == nil {
 			err = verify(chain)
 		}
@@ -116,7 +116,7 @@ func (k connector) Connect(ctx context.Context) (driver.Conn, error) {
 		}
 	}
 	conn, err := c.connect(ctx, k.cfg, verify, false)
-	c.failed.Store(IsError(err))
+	c.handshakeFailed.Store(IsError(err))
 	return conn, err
 }
 
@@ -126,7 +126,7 @@ func (c *Client) connect(ctx context.Context, cfg *mysql.Config, verify func([]*
 	allowPlain bool) (driver.Conn, error) {
 	cfg = cfg.Clone()
 	cfg.AllowFallbackToPlaintext = allowPlain
-	cfg.TLS = &tls.Config{InsecureSkipVerify: true} // the built-in check knows one name, and no common names
+	cfg.TLS = &tls.Config{InsecureSkipVerify: true} // the built-in check supports only one name and ignores common names
 	if verify != nil {
 		cfg.TLS.VerifyConnection = func(s tls.ConnectionState) error { return verify(s.PeerCertificates) }
 	}
@@ -152,10 +152,10 @@ func (c *Client) connect(ctx context.Context, cfg *mysql.Config, verify func([]*
 	return conn, err
 }
 
-// Certificates returns the certificate chain that a server presents, or none if it offers
-// no TLS. It completes the handshake, and the login need not succeed. The password in cfg
-// goes to an unverified server: use it with a Unix socket only.
-func Certificates(ctx context.Context, cfg *mysql.Config) (chain []*x509.Certificate, err error) {
+// FetchCertificates returns the certificate chain that a server presents, or nil if the server
+// offers no TLS. It completes the handshake, but the login need not succeed. The password in cfg is
+// sent to an unverified server, so pass one only for a Unix socket.
+func FetchCertificates(ctx context.Context, cfg *mysql.Config) (chain []*x509.Certificate, err error) {
 	conn, err := new(Client).connect(ctx, cfg, func(c []*x509.Certificate) error { chain = c; return nil }, true)
 	if err == nil {
 		_ = conn.Close() // the chain is valid either way

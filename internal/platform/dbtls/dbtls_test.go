@@ -22,8 +22,8 @@ import (
 
 var loopback = netip.MustParseAddr("127.0.0.1")
 
-// issue writes a new CA and a certificate for the loopback address, and returns their directory.
-func issue(t *testing.T) string {
+// writeCerts writes a new CA and a certificate for the loopback address, and returns their directory.
+func writeCerts(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	authority, err := pki.NewAuthority("test", time.Now())
@@ -60,7 +60,7 @@ func login(t *testing.T, s *dbtest.Server, c *dbtls.Client) (cipher string, err 
 }
 
 func TestExtraPort_UsesTLS(t *testing.T) {
-	dir, extra := issue(t), dbtest.FreePort(t)
+	dir, extra := writeCerts(t), dbtest.FreePort(t)
 	s := dbtest.Start(t, dbtest.Options{Args: []string{"--ssl-cert=" + filepath.Join(dir, "server.crt"),
 		"--ssl-key=" + filepath.Join(dir, "server.key"), "--extra-port=" + strconv.Itoa(extra), "--max-connections=10"}})
 	s.ExecUnlogged(t, "CREATE USER app@'127.0.0.1'", "CREATE USER baton@localhost", "CREATE USER baton@'127.0.0.1' REQUIRE SSL")
@@ -68,7 +68,7 @@ func TestExtraPort_UsesTLS(t *testing.T) {
 	for c, err := clients.Conn(t.Context()); err == nil; c, err = clients.Conn(t.Context()) {
 		defer c.Close()
 	}
-	verified := &dbtls.Client{Mode: dbtls.Always(dbtls.Required), CA: filepath.Join(dir, "ca.crt"), Addresses: []netip.Addr{loopback}}
+	verified := &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Required), CA: filepath.Join(dir, "ca.crt"), Addresses: []netip.Addr{loopback}}
 	for _, tt := range []struct {
 		tls  *dbtls.Client
 		want db.Verdict
@@ -86,8 +86,8 @@ func TestExtraPort_UsesTLS(t *testing.T) {
 }
 
 func TestClient(t *testing.T) {
-	dir := issue(t)
-	ca, otherCA := filepath.Join(dir, "ca.crt"), filepath.Join(issue(t), "ca.crt")
+	dir := writeCerts(t)
+	ca, otherCA := filepath.Join(dir, "ca.crt"), filepath.Join(writeCerts(t), "ca.crt")
 	withTLS := dbtest.Start(t, dbtest.Options{Args: []string{"--ssl", "--ssl-cert=" + filepath.Join(dir, "server.crt"),
 		"--ssl-key=" + filepath.Join(dir, "server.key")}})
 	withoutTLS := dbtest.Start(t, dbtest.Options{Args: []string{"--skip-ssl"}})
@@ -112,8 +112,8 @@ func TestClient(t *testing.T) {
 		"missing CA":             {withTLS, dbtls.Required, ca + ".gone", "127.0.0.1", false, "no such file"},
 		"required, not offered":  {withoutTLS, dbtls.Required, "", "127.0.0.1", false, "offers no TLS"},
 	} {
-		c := &dbtls.Client{Mode: dbtls.Always(tt.mode), CA: tt.ca, Addresses: []netip.Addr{netip.MustParseAddr(tt.address)}}
-		for range 2 { // after a failure the client takes another path
+		c := &dbtls.Client{Mode: dbtls.FixedMode(tt.mode), CA: tt.ca, Addresses: []netip.Addr{netip.MustParseAddr(tt.address)}}
+		for range 2 { // after a failure the client uses a different code path
 			cipher, err := login(t, tt.server, c)
 			if tt.failure != "" && (!dbtls.IsError(err) || !strings.Contains(err.Error(), tt.failure)) {
 				t.Errorf("%s: got %v, want a TLS error with %q", name, err, tt.failure)
@@ -130,7 +130,7 @@ func TestClient(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := &dbtls.Client{Mode: dbtls.Always(dbtls.Required), CA: otherCA, Addresses: []netip.Addr{loopback}}
+		c := &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Required), CA: otherCA, Addresses: []netip.Addr{loopback}}
 		for range 4 {
 			if _, err := login(t, withTLS, c); !dbtls.IsError(err) {
 				t.Fatalf("got %v, want a TLS error", err)
@@ -145,7 +145,7 @@ func TestClient(t *testing.T) {
 
 	t.Run("on demand with require_secure_transport", func(t *testing.T) {
 		withTLS.Exec(t, "SET GLOBAL require_secure_transport = ON")
-		c := &dbtls.Client{Mode: dbtls.Always(dbtls.OnDemand)}
+		c := &dbtls.Client{Mode: dbtls.FixedMode(dbtls.OnDemand)}
 		if _, err := login(t, withTLS, c); err == nil {
 			t.Error("the server accepted plain text")
 		}

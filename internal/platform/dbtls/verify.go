@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// Verify checks that the authority in the file ca has signed a server's certificate chain,
-// and that the certificate is for one of the addresses. Without a file any certificate passes.
+// Verify checks that the CA in the file ca has signed a server's certificate chain, and that the
+// certificate is valid for one of the addresses. If ca is empty, any certificate is accepted.
 func Verify(ctx context.Context, chain []*x509.Certificate, ca string, addresses ...netip.Addr) error {
 	if len(chain) == 0 {
 		return ErrNotOffered
@@ -21,13 +21,13 @@ func Verify(ctx context.Context, chain []*x509.Certificate, ca string, addresses
 	if ca == "" {
 		return nil
 	}
-	if err := verify(ctx, chain, ca, addresses); err != nil {
+	if err := verifyChain(ctx, chain, ca, addresses); err != nil {
 		return &Error{fmt.Errorf("the server's certificate cannot be verified with %s: %w", ca, err)}
 	}
 	return nil
 }
 
-func verify(ctx context.Context, chain []*x509.Certificate, ca string, addresses []netip.Addr) error {
+func verifyChain(ctx context.Context, chain []*x509.Certificate, ca string, addresses []netip.Addr) error {
 	pem, err := os.ReadFile(ca)
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func verify(ctx context.Context, chain []*x509.Certificate, ca string, addresses
 	}
 	if _, err := chain[0].Verify(o); err != nil {
 		if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.Expired {
-			return errors.New("it has expired or is not valid yet") // the library's text changes with the time
+			return errors.New("it has expired or is not valid yet") // crypto/x509 would include the current time in the text
 		}
 		return err
 	}
@@ -57,7 +57,7 @@ func hasAddress(cert *x509.Certificate, addresses []netip.Addr) bool {
 	})
 }
 
-// reverseNames returns the names of the addresses that the certificate is valid for.
+// reverseNames returns the reverse DNS names of the addresses for which the certificate is valid.
 func reverseNames(ctx context.Context, cert *x509.Certificate, addresses []netip.Addr) (valid []string) {
 	for _, a := range addresses {
 		names, _ := net.DefaultResolver.LookupAddr(ctx, a.String()) // an address without a name does not match
@@ -86,7 +86,7 @@ func HostName(ctx context.Context, cert *x509.Certificate, addresses ...netip.Ad
 	}
 	for _, name := range names {
 		if name == "" || strings.ContainsAny(name, " _*") {
-			continue // a wildcard, or the title of a certificate that the server generated
+			continue // a wildcard, or the subject of a certificate that the server generated
 		}
 		found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", name) // a name that does not resolve does not match
 		if slices.ContainsFunc(found, func(a netip.Addr) bool { return slices.Contains(addresses, a.Unmap()) }) {

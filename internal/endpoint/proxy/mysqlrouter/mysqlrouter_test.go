@@ -105,7 +105,7 @@ func TestEndpoint_RoutesAndVerifiesRealServers(t *testing.T) {
 	}
 	unverifiable := r.open(at, func(o *mysqlrouter.Options) {
 		o.User, o.Password = "who", "x"
-		o.TLS = map[cluster.NodeName]*dbtls.Client{"db2": {Mode: dbtls.Always(dbtls.Required), CA: "/no/such/ca.pem"}}
+		o.TLS = map[cluster.NodeName]*dbtls.Client{"db2": {Mode: dbtls.FixedMode(dbtls.Required), CA: "/no/such/ca.pem"}}
 	})
 	if _, err := unverifiable.Observe(t.Context()); !dbtls.IsError(err) {
 		t.Errorf("a server that cannot be verified: %v", err)
