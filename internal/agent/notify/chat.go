@@ -60,7 +60,7 @@ func (h Webhook) Send(ctx context.Context, all ...Notice) error {
 		header.Set(httpclient.HeaderSignature, httpclient.Signature(h.Secret, seconds, text))
 	}
 	answer, err := h.Client.Do(ctx, httpclient.Request{Method: http.MethodPost, URL: target, Header: header,
-		Body: text, Hidden: h.secrets()})
+		Body: text, Secrets: h.secrets()})
 	if err != nil {
 		return err
 	}

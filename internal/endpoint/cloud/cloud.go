@@ -74,13 +74,13 @@ func (a APIClient) do(ctx context.Context, c apiCall, into any) error {
 	}
 	hidden := []string{keys.Secret, keys.Token}
 	answer, err := a.Client.Do(ctx, httpclient.Request{Method: c.Method, URL: at, Header: c.sign(c.request, keys),
-		Body: c.Body, Hidden: hidden})
+		Body: c.Body, Secrets: hidden})
 	var status *httpclient.StatusError
 	if err != nil && !errors.As(err, &status) {
 		return fmt.Errorf("%s: %w", c.action, err)
 	}
 	if status != nil {
-		answer = status.Answer
+		answer = status.Body
 	}
 	f, bad := c.parseError(answer)
 	if status == nil && !bad {
@@ -95,9 +95,9 @@ func (a APIClient) do(ctx context.Context, c apiCall, into any) error {
 
 	f.Action, f.Message = c.action, httpclient.Excerpt([]byte(f.Message), hidden)
 	if status != nil {
-		f.Status, f.retryAfter = status.Status, status.After
+		f.Status, f.retryAfter = status.Status, status.RetryDelay
 		if !bad {
-			f.Code, f.Message = "", status.Said
+			f.Code, f.Message = "", status.BodyExcerpt
 		}
 	}
 	return &f

@@ -151,5 +151,5 @@ func (i *InstanceRole) fetchKeys(ctx context.Context) (Keys, time.Time, error) {
 
 func (i *InstanceRole) requestMetadata(ctx context.Context, method, path string, header http.Header) ([]byte, error) {
 	base, _ := APIClient{URL: i.URL}.baseURL(i.DefaultURL)
-	return httpclient.Client{Direct: true}.Do(ctx, httpclient.Request{Method: method, URL: base + path, Header: header})
+	return httpclient.Client{NoProxy: true}.Do(ctx, httpclient.Request{Method: method, URL: base + path, Header: header})
 }

@@ -185,5 +185,5 @@ func (e *Endpoint) doRequest(ctx context.Context, method string, at tmpl.Templat
 		h.Set(httpclient.HeaderTime, now)
 		h.Set(httpclient.HeaderSignature, httpclient.Signature(e.o.Secret, now, body))
 	}
-	return e.o.Client.Do(ctx, httpclient.Request{Method: method, URL: url, Header: h, Body: body, Hidden: e.secretsToRedact()})
+	return e.o.Client.Do(ctx, httpclient.Request{Method: method, URL: url, Header: h, Body: body, Secrets: e.secretsToRedact()})
 }

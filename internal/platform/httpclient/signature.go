@@ -6,15 +6,14 @@ import (
 	"encoding/hex"
 )
 
-// The headers of a signature.
+// HTTP headers of a signed request.
 const (
-	HeaderTime      = "X-Baton-Timestamp" // seconds since 1970, UTC, as text
+	HeaderTime      = "X-Baton-Timestamp" // Unix time in seconds
 	HeaderSignature = "X-Baton-Signature"
 )
 
-// Signature is what HeaderSignature holds: the HMAC-SHA256 of the time in
-// HeaderTime, a dot and the body, under the secret; in hexadecimal digits after
-// "sha256=".
+// Signature returns the value of HeaderSignature: "sha256=" followed by a hexadecimal HMAC-SHA256.
+// The HMAC uses secret as the key and covers the value of HeaderTime, a dot and the body.
 func Signature(secret, at string, body []byte) string {
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write([]byte(at + "."))

@@ -96,7 +96,7 @@ func (e *Endpoint) request(ctx context.Context, method, query string, body []byt
 		at := strings.TrimSuffix(server, "/") + "/v1/kv/" +
 			(&url.URL{Path: strings.TrimPrefix(e.o.Key, "/")}).EscapedPath() + "?" + query
 		answer, err = e.o.Client.Do(ctx, httpclient.Request{Method: method, URL: at, Header: header,
-			Body: body, Hidden: []string{e.o.Token}})
+			Body: body, Secrets: []string{e.o.Token}})
 		return err
 	}, func(err error) bool {
 		var status *httpclient.StatusError
