@@ -52,7 +52,7 @@ func (b *batch) commit(ctx context.Context, c *nlconn.Conn) error {
 		return fmt.Errorf("encode nftables batch: %w", b.err)
 	}
 	last := len(b.msgs) - 1
-	return c.Change(ctx, append(b.msgs, batchDelimiter(unix.NFNL_MSG_BATCH_END)), last)
+	return c.SendBatch(ctx, append(b.msgs, batchDelimiter(unix.NFNL_MSG_BATCH_END)), last)
 }
 
 // nftMessage encodes one nftables message for the inet family.
@@ -105,14 +105,14 @@ func (b *batch) addChain(c chain) {
 			return nil
 		})
 		ae.Uint32(unix.NFTA_CHAIN_POLICY, nfAccept)
-		ae.String(unix.NFTA_CHAIN_TYPE, nlconn.Request(nlconn.FilterChain, "filter", "unknown"))
+		ae.String(unix.NFTA_CHAIN_TYPE, nlconn.FeatureValue(nlconn.FilterChain, "filter", "unknown"))
 	})
 }
 
 func (b *batch) addSet(s setSpec, id uint32) {
 	flags := s.flags
 	if flags&nftSetConcat != 0 {
-		flags = nlconn.Request(nlconn.SetConcat, flags, 0x8000)
+		flags = nlconn.FeatureValue(nlconn.SetConcat, flags, 0x8000)
 	}
 	b.add(unix.NFT_MSG_NEWSET, netlink.Create, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_TABLE, b.table)

@@ -72,5 +72,5 @@ func (b *batch) dryRun(ctx context.Context, c *nlconn.Conn) error {
 	if b.err != nil {
 		return fmt.Errorf("encode nftables batch: %w", b.err)
 	}
-	return c.Change(ctx, b.msgs, len(b.msgs)-1)
+	return c.SendBatch(ctx, b.msgs, len(b.msgs)-1)
 }

@@ -15,7 +15,7 @@ func TestCheck_OldKernels(t *testing.T) {
 	for lacks, want := range map[nlconn.Feature]error{
 		nlconn.SetConcat: nil, nlconn.MetaTime: ErrIncomplete, nlconn.FilterChain: ErrUnavailable,
 	} {
-		t.Setenv(nlconn.LacksVariable, string(lacks))
+		t.Setenv(nlconn.MissingFeaturesEnv, string(lacks))
 		err := s.run(func() error { return Check(t.Context(), testConfig()) })
 		if !errors.Is(err, want) || errors.Is(err, ErrIncomplete) && errors.Is(err, ErrUnavailable) {
 			t.Errorf("without %s: %v, want %v", lacks, err, want)
@@ -24,7 +24,7 @@ func TestCheck_OldKernels(t *testing.T) {
 }
 
 func TestGate_WithoutSetConcatIsAdoptedOpen(t *testing.T) {
-	t.Setenv(nlconn.LacksVariable, string(nlconn.SetConcat))
+	t.Setenv(nlconn.MissingFeaturesEnv, string(nlconn.SetConcat))
 	s := newNamespace(t)
 	g := openGate(s, testConfig())
 	if err := errors.Join(g.OpenUntil(t.Context(), clock.Now().Add(time.Hour)),

@@ -31,7 +31,7 @@ func dumpNft(ctx context.Context, c *nlconn.Conn, kind int, encodeRequest func(*
 	if err != nil {
 		return err
 	}
-	return c.Ask(ctx, req, inetAttributeHandler(f))
+	return c.Query(ctx, req, inetAttributeHandler(f))
 }
 
 // inetAttributeHandler returns a response handler that calls f with the attributes of each message
@@ -65,7 +65,7 @@ func findTable(ctx context.Context, c *nlconn.Conn, name string) (tableInfo, err
 	}
 
 	var found tableInfo
-	err = c.Ask(ctx, req, inetAttributeHandler(func(ad *netlink.AttributeDecoder) error {
+	err = c.Query(ctx, req, inetAttributeHandler(func(ad *netlink.AttributeDecoder) error {
 		found.present = true
 		for ad.Next() {
 			switch ad.Type() {

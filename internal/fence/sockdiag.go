@@ -88,7 +88,7 @@ func listSockets(ctx context.Context, c *nlconn.Conn, q diagQuery, f func(diagSo
 		if family == unix.AF_INET && q.only6 {
 			continue
 		}
-		err := c.Ask(ctx, q.message(family), func(body []byte) error {
+		err := c.Query(ctx, q.message(family), func(body []byte) error {
 			s, err := parseDiagSocket(body, q.info)
 			if err == nil {
 				f(s)
@@ -243,7 +243,7 @@ func destroyInOneCall(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (
 		if h.Type != unix.NLMSG_ERROR {
 			return false, nil
 		}
-		if ackErr := nlconn.Refusal(h, body); ackErr != nil {
+		if ackErr := nlconn.DecodeError(h, body); ackErr != nil {
 			destroyed--
 			if !errors.Is(ackErr, unix.ENOENT) {
 				return true, ackErr

@@ -133,7 +133,7 @@ func (g *Gate) observe(ctx context.Context) (observedGate, error) {
 	for {
 		s, err := g.observeOnce(ctx)
 		switch {
-		case errors.Is(err, nlconn.ErrInterrupted):
+		case errors.Is(err, nlconn.ErrDumpInterrupted):
 			continue // ctx limits the retries, because each dump checks it
 		case errors.Is(err, unix.ENOENT):
 			return observedGate{}, nil // the table was removed before or during the read

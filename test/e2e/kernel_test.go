@@ -17,7 +17,7 @@ import (
 // emulateKernel writes a program that runs baton on a kernel that refuses features, separated by commas.
 func emulateKernel(t *testing.T, program string, lacks nlconn.Feature) {
 	t.Helper()
-	script := fmt.Sprintf("#!/bin/sh\nexport %s=%s\nexec %s \"$@\"\n", nlconn.LacksVariable, lacks, rig.binary)
+	script := fmt.Sprintf("#!/bin/sh\nexport %s=%s\nexec %s \"$@\"\n", nlconn.MissingFeaturesEnv, lacks, rig.binary)
 	if err := os.WriteFile(program, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}

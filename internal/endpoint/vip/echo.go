@@ -135,7 +135,7 @@ func (s *Set) listenICMP(v6, requests bool) (conn net.PacketConn, err error) {
 	if v6 {
 		network, at = "ip6:ipv6-icmp", "::"
 	}
-	err = nlconn.In(int(s.ns), func() (err error) {
+	err = nlconn.RunInNamespace(int(s.ns), func() (err error) {
 		conn, err = new(net.ListenConfig).ListenPacket(context.Background(), network, at)
 		return err
 	})

@@ -29,7 +29,7 @@ func (g *multicastGroups) join(ip netip.Addr, index int) error {
 	}
 	g.leave(ip)
 	if g.fd == 0 {
-		err := nlconn.In(int(g.ns), func() (err error) {
+		err := nlconn.RunInNamespace(int(g.ns), func() (err error) {
 			g.fd, err = unix.Socket(unix.AF_INET6, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 			return err
 		})

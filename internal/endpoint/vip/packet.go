@@ -22,7 +22,7 @@ type frameSender struct{ fd int }
 
 func openSender(ns netns.NsHandle) (*frameSender, error) {
 	s := &frameSender{}
-	err := nlconn.In(int(ns), func() (err error) {
+	err := nlconn.RunInNamespace(int(ns), func() (err error) {
 		s.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 		return err
 	})
@@ -73,7 +73,7 @@ func (s *Set) listen(l link, v6 bool) (*packet.Conn, error) {
 	}
 
 	var conn *packet.Conn
-	err := nlconn.In(int(s.ns), func() (err error) {
+	err := nlconn.RunInNamespace(int(s.ns), func() (err error) {
 		conn, err = packet.Listen(&net.Interface{Index: l.index, Name: l.name, HardwareAddr: l.mac}, packet.Raw, proto, cfg)
 		return err
 	})

@@ -157,7 +157,7 @@ func setMacvlanSysctls(ns netns.NsHandle, name string, ip netip.Addr) error {
 			[2]string{"ipv6/conf/" + name + "/autoconf", "0"},
 		)
 	}
-	return nlconn.In(int(ns), func() error {
+	return nlconn.RunInNamespace(int(ns), func() error {
 		for _, s := range set {
 			err := os.WriteFile("/proc/sys/net/"+s[0], []byte(s[1]), 0)
 			if errors.Is(err, os.ErrNotExist) && ip.Is4() && s[0][:5] == "ipv6/" {

@@ -226,6 +226,6 @@ func TestPreflight_KernelWithoutMetaTime(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("checking nftables requires root")
 	}
-	t.Setenv(nlconn.LacksVariable, string(nlconn.MetaTime))
+	t.Setenv(nlconn.MissingFeaturesEnv, string(nlconn.MetaTime))
 	newTestHost(t, nil).assertAlwaysRefuses("gate: the kernel's nftables lacks a feature")
 }

@@ -7,7 +7,7 @@ import (
 )
 
 func TestWithoutPidfd(t *testing.T) {
-	t.Setenv(nlconn.LacksVariable, string(nlconn.Pidfd))
+	t.Setenv(nlconn.MissingFeaturesEnv, string(nlconn.Pidfd))
 	t.Run("stopped and running", TestAStoppedProcessIsSeenStoppedAndRunningAgain)
 	t.Run("zombie", TestAZombieIsGone)
 	t.Run("reused pid", TestAProcessThatOnlyHasThePIDIsLeftAlone)

@@ -124,7 +124,7 @@ const noPidfd = -1
 // open returns a pidfd of exactly this process, or noPidfd. Since the start time is looked
 // at after it was opened, the pid cannot have passed to another one between.
 func open(id ID) (int, error) {
-	fd, err := unix.PidfdOpen(id.PID, nlconn.Request(nlconn.Pidfd, 0, 1<<30))
+	fd, err := unix.PidfdOpen(id.PID, nlconn.FeatureValue(nlconn.Pidfd, 0, 1<<30))
 	if errors.Is(err, unix.ESRCH) {
 		return noPidfd, fmt.Errorf("open process: %w", ErrGone)
 	} else if err != nil {

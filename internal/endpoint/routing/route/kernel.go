@@ -28,7 +28,7 @@ type routingTables struct{ conn *nlconn.Conn }
 
 func openRoutingTables(namespace int) (*routingTables, error) {
 	t := &routingTables{}
-	err := nlconn.In(namespace, func() (err error) {
+	err := nlconn.RunInNamespace(namespace, func() (err error) {
 		t.conn, err = nlconn.Dial(unix.NETLINK_ROUTE)
 		return err
 	})
@@ -96,7 +96,7 @@ func (t *routingTables) request(kind uint16, flags netlink.HeaderFlags, header [
 	if err != nil {
 		return nil, err
 	}
-	err = t.conn.Ask(context.Background(), m, func(data []byte) error {
+	err = t.conn.Query(context.Background(), m, func(data []byte) error {
 		answers = append(answers, bytes.Clone(data))
 		return nil
 	})
@@ -117,17 +117,17 @@ func dump[T any](t *routingTables, kind uint16, header []byte, read func(data []
 			return nil, err
 		}
 		var all []T
-		err = t.conn.Ask(context.Background(), m, func(data []byte) error {
+		err = t.conn.Query(context.Background(), m, func(data []byte) error {
 			one, want, err := read(data)
 			if err == nil && want {
 				all = append(all, one)
 			}
 			return err
 		})
-		if try == dumpTries && errors.Is(err, nlconn.ErrInterrupted) {
+		if try == dumpTries && errors.Is(err, nlconn.ErrDumpInterrupted) {
 			return all, nil
 		}
-		if !errors.Is(err, nlconn.ErrInterrupted) {
+		if !errors.Is(err, nlconn.ErrDumpInterrupted) {
 			return all, err
 		}
 	}

@@ -1,7 +1,7 @@
-// Package nlconn hands requests to the kernel over netlink, and answers what it says.
+// Package nlconn sends requests to the kernel over netlink and reads the responses.
 //
-// It knows no routes, firewalls and connections: what is in a message is its callers'
-// business. The rule: an answer that came too late is not taken for that to the next question.
+// It does not interpret the messages; routes, firewall rules and connections are handled by its
+// callers. A late response is never mistaken for the response to a later request.
 package nlconn
 
 import (
@@ -17,18 +17,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// answerWait bounds the wait for an answer of the kernel. It answers inside
-// the send; only a kernel that is out of memory stays silent.
-const answerWait = 2 * time.Second
+// responseTimeout limits the wait for a response. The kernel responds during the send call, so it
+// fails to respond only when it is out of memory.
+const responseTimeout = 2 * time.Second
 
-// Conn is one netlink socket with one request in flight.
+// Conn is a netlink socket with at most one request in flight.
 //
-// The libraries' connections are not used for requests because a table with
-// the owner flag belongs to one socket, whose port number the caller must know
-// and which must outlive an error; and because one answer for a whole batch,
-// instead of one for each message, is half of the cost of a renewal.
+// It replaces the connections of the netlink libraries for two reasons. First, an nftables table
+// with the owner flag belongs to one socket, so the caller must know the socket's port ID and the
+// socket must survive errors. Second, one acknowledgement per batch instead of one per message
+// halves the cost of a lease renewal.
 type Conn struct {
-	Port uint32 // the kernel's name for this socket, in every message's header
+	Port uint32 // netlink port ID of this socket, sent in every message header
 	fd   int
 	seq  uint32
 	buf  []byte
@@ -41,49 +41,51 @@ func Dial(protocol int) (*Conn, error) {
 		return nil, fmt.Errorf("open netlink socket, protocol %d: %w", protocol, err)
 	}
 	c := &Conn{fd: fd, buf: make([]byte, 256<<10)}
-	if err := c.prepare(); err != nil {
+	if err := c.configure(); err != nil {
 		c.Close()
 		return nil, fmt.Errorf("prepare netlink socket, protocol %d: %w", protocol, err)
 	}
 	return c, nil
 }
 
-func (c *Conn) prepare() error {
+func (c *Conn) configure() error {
 	if err := unix.Bind(c.fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return fmt.Errorf("bind: %w", err)
 	}
 	name, err := unix.Getsockname(c.fd)
 	if err != nil {
-		return fmt.Errorf("read own port: %w", err)
+		return fmt.Errorf("read the netlink port ID: %w", err)
 	}
 	sa, ok := name.(*unix.SockaddrNetlink)
 	if !ok {
-		return fmt.Errorf("read own port: the socket's name is a %T", name)
+		return fmt.Errorf("read the netlink port ID: unexpected address type %T", name)
 	}
 	c.Port = sa.Pid
-	wait := unix.NsecToTimeval(answerWait.Nanoseconds())
+	wait := unix.NsecToTimeval(responseTimeout.Nanoseconds())
 	if err := unix.SetsockoptTimeval(c.fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &wait); err != nil {
-		return fmt.Errorf("bound the wait for answers: %w", err)
+		return fmt.Errorf("set the receive timeout: %w", err)
 	}
 
-	// Larger buffers and short errors with a text are a convenience: a kernel
-	// without them works as well.
+	// Larger buffers and short, descriptive error messages are optional. The connection also works
+	// if the kernel does not support them.
 	_ = unix.SetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 4<<20)
 	_ = unix.SetsockoptInt(c.fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, 4<<20)
 	_ = unix.SetsockoptInt(c.fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1)
 	_ = unix.SetsockoptInt(c.fd, unix.SOL_NETLINK, unix.NETLINK_EXT_ACK, 1)
 
-	// Strictly, dumps of routes are of the table that was asked for; before 4.20 of all.
+	// With strict checking, a route dump contains only the requested table. Kernels before 4.20
+	// dump all tables.
 	_ = unix.SetsockoptInt(c.fd, unix.SOL_NETLINK, unix.NETLINK_GET_STRICT_CHK, 1)
 	return nil
 }
 
-// Close ends the connection.
+// Close closes the socket.
 func (c *Conn) Close() error { return unix.Close(c.fd) }
 
-// number gives the messages consecutive sequence numbers and returns their
-// wire form. Only the last one asks for an acknowledgement; errors come for any.
-func (c *Conn) number(msgs []netlink.Message) ([]byte, error) {
+// encodeBatch assigns consecutive sequence numbers to the messages and returns their wire format.
+// Only one message of a batch requests an acknowledgement, but the kernel reports errors for any of
+// them.
+func (c *Conn) encodeBatch(msgs []netlink.Message) ([]byte, error) {
 	var wire []byte
 	for i := range msgs {
 		c.seq++
@@ -108,7 +110,7 @@ func (c *Conn) send(wire []byte) error {
 	}
 }
 
-// receive hands each waiting message to f, until f says that it was the last.
+// receive passes each received message to f, until f reports the last one.
 func (c *Conn) receive(f func(unix.NlMsghdr, []byte) (last bool, err error)) error {
 	for {
 		n, _, err := unix.Recvfrom(c.fd, c.buf, 0)
@@ -116,7 +118,7 @@ func (c *Conn) receive(f func(unix.NlMsghdr, []byte) (last bool, err error)) err
 			continue
 		}
 		if errors.Is(err, unix.EAGAIN) {
-			return fmt.Errorf("the kernel did not answer within %v: %w", answerWait, err)
+			return fmt.Errorf("the kernel did not respond within %v: %w", responseTimeout, err)
 		}
 		if err != nil {
 			return err
@@ -141,8 +143,8 @@ func (c *Conn) receive(f func(unix.NlMsghdr, []byte) (last bool, err error)) err
 	}
 }
 
-// drain throws away what is left of an answer. The kernel has queued all of it
-// before the send returned.
+// drain discards the rest of a response. The kernel has queued all of it before the send call
+// returns.
 func (c *Conn) drain() {
 	for {
 		if _, _, err := unix.Recvfrom(c.fd, c.buf, unix.MSG_DONTWAIT); err != nil && !errors.Is(err, unix.EINTR) {
@@ -151,14 +153,14 @@ func (c *Conn) drain() {
 	}
 }
 
-// Exchange sends messages in one datagram and hands each answer to f, until f says that it
-// was the last.
+// Exchange sends the messages in one datagram and passes each response to f, until f reports the
+// last one.
 func (c *Conn) Exchange(ctx context.Context, msgs []netlink.Message,
 	f func(unix.NlMsghdr, []byte) (last bool, err error)) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	wire, err := c.number(msgs)
+	wire, err := c.encodeBatch(msgs)
 	if err != nil {
 		return err
 	}
@@ -172,47 +174,47 @@ func (c *Conn) Exchange(ctx context.Context, msgs []netlink.Message,
 	return err
 }
 
-// Change sends a batch, reads until the acknowledgement of message acked, and returns
+// SendBatch sends a batch of changes and waits for the acknowledgement of msgs[acked]. It returns
 // the first error that the kernel reports.
-func (c *Conn) Change(ctx context.Context, msgs []netlink.Message, acked int) error {
+func (c *Conn) SendBatch(ctx context.Context, msgs []netlink.Message, acked int) error {
 	msgs[acked].Header.Flags |= netlink.Acknowledge
 	return c.Exchange(ctx, msgs, func(h unix.NlMsghdr, body []byte) (bool, error) {
 		if h.Type != unix.NLMSG_ERROR || h.Seq < msgs[0].Header.Sequence {
 			return false, nil
 		}
-		err := Refusal(h, body)
+		err := DecodeError(h, body)
 		return err != nil || h.Seq == msgs[acked].Header.Sequence, err
 	})
 }
 
-// Ask hands each answer to a question to f. It is for everything of a kind (flag Dump), or
-// for one thing by its name (Acknowledge), which no change of others interrupts. What was
-// given may have holes where the error is ErrInterrupted.
-func (c *Conn) Ask(ctx context.Context, question netlink.Message, f func(body []byte) error) error {
-	question.Header.Flags |= netlink.Request
+// Query sends a request and passes each response to f. The request either lists all objects of a
+// kind (flag Dump) or gets one object by name (flag Acknowledge). Concurrent changes can interrupt
+// only a dump. After ErrDumpInterrupted, the results passed to f may be incomplete.
+func (c *Conn) Query(ctx context.Context, request netlink.Message, f func(body []byte) error) error {
+	request.Header.Flags |= netlink.Request
 	var interrupted error
-	return c.Exchange(ctx, []netlink.Message{question}, func(h unix.NlMsghdr, body []byte) (bool, error) {
+	return c.Exchange(ctx, []netlink.Message{request}, func(h unix.NlMsghdr, body []byte) (bool, error) {
 		if h.Seq != c.seq {
 			return false, nil
 		}
 		if h.Flags&unix.NLM_F_DUMP_INTR != 0 {
-			interrupted = ErrInterrupted
+			interrupted = ErrDumpInterrupted
 		}
 		if h.Type == unix.NLMSG_DONE || h.Type == unix.NLMSG_ERROR {
-			return true, cmp.Or(Refusal(h, body), interrupted)
+			return true, cmp.Or(DecodeError(h, body), interrupted)
 		}
 		return false, f(body)
 	})
 }
 
-// ErrInterrupted says that what was dumped changed meanwhile: dump again.
-var ErrInterrupted = errors.New("the dump was interrupted by a change")
+// ErrDumpInterrupted means that the data changed during a dump. The caller should repeat the dump.
+var ErrDumpInterrupted = errors.New("the dump was interrupted by a change")
 
-// Refusal decodes the body of an NLMSG_ERROR, or of the end of a dump; nil where the kernel
-// refuses nothing. It has the kernel's own words, if there are any.
-func Refusal(h unix.NlMsghdr, body []byte) error {
+// DecodeError decodes the body of an NLMSG_ERROR or NLMSG_DONE message. It returns nil if the
+// kernel reports success. The error includes the kernel's message text, if there is one.
+func DecodeError(h unix.NlMsghdr, body []byte) error {
 	if len(body) < 4 {
-		return errors.New("netlink acknowledgement is cut short")
+		return errors.New("truncated netlink acknowledgement")
 	}
 	code := int32(binary.NativeEndian.Uint32(body))
 	if code == 0 {
@@ -238,15 +240,16 @@ func Refusal(h unix.NlMsghdr, body []byte) error {
 	return errno
 }
 
-// In runs f on a thread that is in the network namespace of that file descriptor, if it is
-// one; for sockets that can only be opened in the namespace of the thread. They stay in it.
-func In(namespace int, f func() error) error {
+// RunInNamespace runs f on a thread in the network namespace with the given file descriptor. If
+// namespace is not positive, it calls f directly. Use it for sockets that can be opened only in the
+// thread's namespace; they remain in that namespace afterwards.
+func RunInNamespace(namespace int, f func() error) error {
 	if namespace <= 0 {
 		return f()
 	}
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // and never unlock: the thread ends with the goroutine
+		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
 		if err := unix.Setns(namespace, unix.CLONE_NEWNET); err != nil {
 			done <- fmt.Errorf("enter the network namespace: %w", err)
 			return

@@ -1,0 +1,31 @@
+package nlconn
+
+import (
+	"os"
+	"slices"
+	"strings"
+)
+
+// Feature is a kernel feature that old kernels do not have.
+type Feature string
+
+// The features whose absence tests can emulate.
+const (
+	Pidfd       Feature = "pidfd"        // pidfd_open, Linux 5.3
+	MetaTime    Feature = "meta-time"    // nftables: meta time, Linux 5.4
+	SetConcat   Feature = "set-concat"   // nftables: NFT_SET_CONCAT, Linux 5.7
+	FilterChain Feature = "filter-chain" // nftables: filter chains, which the gate requires
+)
+
+// MissingFeaturesEnv is the environment variable in which tests list the features to emulate as
+// missing, separated by commas.
+const MissingFeaturesEnv = "BATON_KERNEL_LACKS"
+
+// FeatureValue returns value, which requests the feature f from the kernel. If a test emulates a
+// kernel without f, it returns unknown instead, so that the running kernel rejects the request.
+func FeatureValue[T any](f Feature, value, unknown T) T {
+	if slices.Contains(strings.Split(os.Getenv(MissingFeaturesEnv), ","), string(f)) {
+		return unknown
+	}
+	return value
+}
