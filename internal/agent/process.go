@@ -80,7 +80,7 @@ func (p *serverProcess) run(ctx context.Context) {
 func (p *serverProcess) find(ctx context.Context) (proc.ID, bool) {
 	call, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	id, err := proc.BySocket(call, p.socket)
+	id, err := proc.FindBySocket(call, p.socket)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.searched = true

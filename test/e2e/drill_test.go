@@ -97,7 +97,7 @@ func TestADrillThatIsKilledLeavesNothingBroken(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := primaryOf(t, l)
-	agent, err := proc.BySocket(inTime(t), l.ControlSocket(old))
+	agent, err := proc.FindBySocket(inTime(t), l.ControlSocket(old))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestADrillThatIsKilledLeavesNothingBroken(t *testing.T) {
 	if err := l.Settle(inTime(t)); err != nil {
 		t.Error(err)
 	}
-	if now, err := proc.BySocket(inTime(t), l.ControlSocket(old)); err != nil || now != agent {
+	if now, err := proc.FindBySocket(inTime(t), l.ControlSocket(old)); err != nil || now != agent {
 		t.Errorf("the agent was %v and is %v, %v", agent, now, err)
 	}
 }

@@ -63,7 +63,7 @@ func (d *drill) newFaultSpec(ctx context.Context) (order, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var err error
-	o.Process, err = proc.BySocket(ctx, socket)
+	o.Process, err = proc.FindBySocket(ctx, socket)
 	return o, err
 }
 
@@ -106,7 +106,7 @@ func (o order) startServer(ctx context.Context) error {
 	var failed error
 	for next := time.Now().Add(o.StartGrace); ctx.Err() == nil; {
 		findCtx, cancel := context.WithTimeout(ctx, time.Second)
-		now, err := proc.BySocket(findCtx, o.Socket)
+		now, err := proc.FindBySocket(findCtx, o.Socket)
 		cancel()
 		if killed := o.Action == actionKillServer && now == o.Process; err == nil && !killed { // the killed process may still exist briefly
 			return nil

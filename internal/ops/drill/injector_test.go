@@ -52,7 +52,7 @@ func startFakeServer(t *testing.T, d faultAction) order {
 	t.Cleanup(func() { _ = start.Process.Kill(); _ = start.Wait() })
 	o := order{Action: d, Duration: time.Hour, Socket: socket,
 		Start: []string{"sh", "-c", serveVar + "=" + socket + " setsid " + self + " >/dev/null 2>&1 &"}}
-	waitUntil(t, "the server listens", func() bool { o.Process, err = proc.BySocket(t.Context(), socket); return err == nil })
+	waitUntil(t, "the server listens", func() bool { o.Process, err = proc.FindBySocket(t.Context(), socket); return err == nil })
 	return o
 }
 
@@ -122,7 +122,7 @@ func TestInjector_RestartsKilledServer(t *testing.T) {
 	if err := o.runInInjector(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	again, err := proc.BySocket(t.Context(), o.Socket)
+	again, err := proc.FindBySocket(t.Context(), o.Socket)
 	if err != nil || again == o.Process {
 		t.Fatalf("the server was not restarted: old process %v, new process %v, error %v", o.Process, again, err)
 	}

@@ -40,7 +40,7 @@ func (a adminClient) identify(ctx context.Context) (s serverState, err error) {
 		}
 	}
 	s.version = s.variables["version"]
-	s.process, _ = proc.BySocket(ctx, a.socket) // if this fails, the checks that need the process are skipped
+	s.process, _ = proc.FindBySocket(ctx, a.socket) // if this fails, the checks that need the process are skipped
 	return s, nil
 }
 

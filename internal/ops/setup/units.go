@@ -148,7 +148,7 @@ func UnitRunsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool,
 	if cfg.IsWitness() {
 		return false, nil
 	}
-	server, err := proc.BySocket(ctx, cfg.ServerOf(cfg.Node).Socket)
+	server, err := proc.FindBySocket(ctx, cfg.ServerOf(cfg.Node).Socket)
 	if err != nil {
 		return false, err
 	}

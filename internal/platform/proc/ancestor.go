@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// DescendsFrom reports whether the process is ancestor itself or one of its descendants, as a
-// server is that mysqld_safe has started.
+// DescendsFrom reports whether the process is ancestor or one of its descendants. For example, a
+// server descends from the mysqld_safe that started it.
 func (id ID) DescendsFrom(ancestor int) (bool, error) {
 	for pid := id.PID; pid > 0; {
 		if pid == ancestor {

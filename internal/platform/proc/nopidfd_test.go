@@ -8,8 +8,8 @@ import (
 
 func TestWithoutPidfd(t *testing.T) {
 	t.Setenv(nlconn.MissingFeaturesEnv, string(nlconn.Pidfd))
-	t.Run("stopped and running", TestAStoppedProcessIsSeenStoppedAndRunningAgain)
-	t.Run("zombie", TestAZombieIsGone)
-	t.Run("reused pid", TestAProcessThatOnlyHasThePIDIsLeftAlone)
-	t.Run("killed", TestAProcessThatIsNoChildIsWatchedAndKilled)
+	t.Run("stopped and running", TestWatch_ReportsStopAndContinue)
+	t.Run("zombie", TestZombie_CountsAsGone)
+	t.Run("reused pid", TestSignal_SkipsReusedPID)
+	t.Run("killed", TestWatchAndSignal_NonChildProcess)
 }

@@ -1,13 +1,11 @@
-// Package proc answers: which process is the database server, and is it alive?
+// Package proc identifies the database server's process and monitors whether it is alive.
 //
-// It looks only at the kernel's own account of a process (pidfd, /proc, the
-// credentials of a unix socket), so that it works for a server that somebody
-// else started, and it never talks to the server.
+// It uses only information from the kernel (pidfd, /proc and Unix socket credentials) and never
+// sends anything to the server. It therefore also works for a server that Baton did not start.
 //
-// The one rule that must not be broken: a process is its ID, never its pid.
-// Whatever is done to a process is done through a pidfd whose start time was
-// compared after it was opened, so that a reused pid is never signalled. Where the
-// kernel gives no pidfd, the start time is compared immediately before the signal.
+// A process is identified by its ID, never by its PID alone. Every action goes through a pidfd, and
+// the process start time is checked after the pidfd is opened, so a reused PID is never signaled.
+// If the kernel provides no pidfd, the start time is checked immediately before the signal.
 package proc
 
 import (
@@ -24,29 +22,29 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// ErrGone says that the process does not run any more: its pid is free, a
-// zombie's, or another process's.
-var ErrGone = errors.New("the process is gone")
+// ErrGone means that the process is no longer running: its PID is unused, or belongs to a zombie or
+// to another process.
+var ErrGone = errors.New("the process has exited")
 
-// ID names one process for ever: no other one, on this host or after a boot of
-// it, has the same.
+// ID identifies a process uniquely. No other process on this host has the same ID, even after a
+// reboot.
 type ID struct {
 	PID   int
-	Start uint64 // clock ticks from boot to its start: field 22 of /proc/PID/stat, proc_pid_stat(5)
+	Start uint64 // start time in clock ticks since boot: field 22 in proc_pid_stat(5)
 	Boot  string // /proc/sys/kernel/random/boot_id
 }
 
 // String returns "pid@start@boot".
 func (id ID) String() string { return fmt.Sprintf("%d@%d@%s", id.PID, id.Start, id.Boot) }
 
-// Identify returns the identity of the process that has this pid now.
-// A zombie is ErrGone.
+// Identify returns the ID of the process that currently has this PID. It returns ErrGone for a
+// zombie.
 func Identify(pid int) (ID, error) {
 	st, err := readStat(pid)
 	if err != nil {
 		return ID{}, fmt.Errorf("identify process %d: %w", pid, err)
 	}
-	if st.dead() {
+	if st.isDead() {
 		return ID{}, fmt.Errorf("identify process %d: %w: a zombie that its parent has not reaped", pid, ErrGone)
 	}
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
@@ -56,14 +54,14 @@ func Identify(pid int) (ID, error) {
 	return ID{PID: pid, Start: st.start, Boot: string(bytes.TrimSpace(boot))}, nil
 }
 
-// BySocket returns the process that listens on a unix socket. It connects and
-// hangs up, which the server may count as an aborted connection: ask once after
-// each start of the server.
+// FindBySocket returns the process that listens on a Unix socket. It connects and disconnects,
+// which the server may count as an aborted connection, so call it only once after each server
+// start.
 //
-// An error that is ECONNREFUSED, ENOENT or ErrGone means that no server listens. With any
-// other one there may be a server, and it is not known which process it is: EAGAIN says
-// that it takes no connections (it is frozen or full).
-func BySocket(ctx context.Context, path string) (ID, error) {
+// ECONNREFUSED, ENOENT and ErrGone mean that no server is listening. After any other error, a
+// server with an unknown process may exist. For example, EAGAIN means that the server does not
+// accept connections because it is frozen or its backlog is full.
+func FindBySocket(ctx context.Context, path string) (ID, error) {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "unix", path)
 	if err != nil {
@@ -82,13 +80,13 @@ func BySocket(ctx context.Context, path string) (ID, error) {
 	})
 	switch err := errors.Join(err, credErr); {
 	case err != nil:
-		return ID{}, fmt.Errorf("find the server by its socket %s: read who listens: %w", path, err)
+		return ID{}, fmt.Errorf("find the server by its socket %s: read the peer credentials: %w", path, err)
 	case cred.Pid <= 0:
-		return ID{}, fmt.Errorf("find the server by its socket %s: it is in another pid namespace", path)
+		return ID{}, fmt.Errorf("find the server by its socket %s: the server is in another PID namespace", path)
 	case cred.Pid == 1 && os.Getpid() != 1:
-		// The credentials are those of whoever called listen(2): systemd, for a server
-		// that it passes the socket to.
-		id, err := heir(path, int(cred.Pid))
+		// The credentials belong to the process that called listen(2). With socket activation, that
+		// is systemd.
+		id, err := findSocketInheritor(path, int(cred.Pid))
 		if err != nil {
 			return ID{}, fmt.Errorf("find the server by its socket %s: %w", path, err)
 		}
@@ -97,9 +95,9 @@ func BySocket(ctx context.Context, path string) (ID, error) {
 	return Identify(int(cred.Pid))
 }
 
-// Signal sends a signal to the process, and to nobody else.
+// Signal sends a signal to the process. It never signals another process that has reused the PID.
 func Signal(id ID, sig syscall.Signal) error {
-	fd, err := open(id)
+	fd, err := openPidfd(id)
 	if err != nil {
 		return fmt.Errorf("signal %v to process %v: %w", sig, id, err)
 	}
@@ -118,12 +116,12 @@ func Signal(id ID, sig syscall.Signal) error {
 	return nil
 }
 
-// noPidfd stands for a pidfd where the kernel gives none: before Linux 5.3, or in a sandbox.
+// noPidfd replaces a pidfd if the kernel provides none: before Linux 5.3, or in a sandbox.
 const noPidfd = -1
 
-// open returns a pidfd of exactly this process, or noPidfd. Since the start time is looked
-// at after it was opened, the pid cannot have passed to another one between.
-func open(id ID) (int, error) {
+// openPidfd returns a pidfd for exactly this process, or noPidfd. It checks the start time after
+// opening the pidfd, so the pidfd cannot refer to a process that has reused the PID.
+func openPidfd(id ID) (int, error) {
 	fd, err := unix.PidfdOpen(id.PID, nlconn.FeatureValue(nlconn.Pidfd, 0, 1<<30))
 	if errors.Is(err, unix.ESRCH) {
 		return noPidfd, fmt.Errorf("open process: %w", ErrGone)
@@ -133,7 +131,7 @@ func open(id ID) (int, error) {
 
 	now, err := Identify(id.PID)
 	if err == nil && now != id {
-		err = fmt.Errorf("%w: the pid is now that of %v", ErrGone, now)
+		err = fmt.Errorf("%w: the PID now belongs to %v", ErrGone, now)
 	}
 	if err != nil {
 		closePidfd(fd)

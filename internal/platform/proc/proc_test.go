@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	helperVar = "BATON_PROC_HELPER"
-	patience  = 30 * time.Second
+	helperVar   = "BATON_PROC_HELPER"
+	testTimeout = 30 * time.Second
 )
 
-// TestMain: the test binary is also the processes that the tests look at.
+// TestMain lets the test binary also run as the helper processes that the tests observe.
 func TestMain(m *testing.M) {
 	what, arg, _ := strings.Cut(os.Getenv(helperVar), " ")
 	if what == "" {
@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 
 func runHelper(what, arg string) error {
 	switch what {
-	case "touch": // so many MiB of memory
+	case "touch": // allocate and touch arg MiB of memory
 		mib, err := strconv.Atoi(arg)
 		if err != nil {
 			return err
@@ -51,14 +51,14 @@ func runHelper(what, arg string) error {
 			b[i] = 1
 		}
 
-	case "listen": // on a unix socket
+	case "listen": // listen on a Unix socket
 		ln, err := net.Listen("unix", arg)
 		if err != nil {
 			return err
 		}
 		defer ln.Close()
 
-	case "orphan": // start a process and leave it to whoever adopts it
+	case "orphan": // start a process and exit, so that it is reparented
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), helperVar+"=touch 1")
 		cmd.Stdin = os.Stdin
@@ -74,8 +74,8 @@ func runHelper(what, arg string) error {
 	return err
 }
 
-// startHelper starts a process that waits to be killed. The first line that it
-// says is returned with it.
+// startHelper starts a helper process that waits to be killed, and returns it with the first line
+// of its output.
 func startHelper(t testing.TB, what string, env ...string) (*exec.Cmd, string) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
@@ -111,16 +111,16 @@ func identify(t testing.TB, cmd *exec.Cmd) ID {
 	return id
 }
 
-func watch(t testing.TB, id ID) <-chan Event {
+func startWatch(t testing.TB, id ID) <-chan Event {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
-	events, err := Watch(ctx, id, often)
+	events, err := Watch(ctx, id, fastInterval)
 	must(t, err)
 	return events
 }
 
-func next(t testing.TB, events <-chan Event) Kind {
+func nextState(t testing.TB, events <-chan Event) Kind {
 	t.Helper()
 	select {
 	case e, ok := <-events:
@@ -128,23 +128,23 @@ func next(t testing.TB, events <-chan Event) Kind {
 			t.Fatal("the watch ended")
 		}
 		return e.Kind
-	case <-time.After(patience):
-		t.Fatalf("nothing seen for %v", patience)
+	case <-time.After(testTimeout):
+		t.Fatalf("no event within %v", testTimeout)
 	}
 	return ""
 }
 
-func wantNext(t testing.TB, events <-chan Event, want Kind) {
+func expectState(t testing.TB, events <-chan Event, want Kind) {
 	t.Helper()
-	if got := next(t, events); got != want {
-		t.Fatalf("seen %s, want %s", got, want)
+	if got := nextState(t, events); got != want {
+		t.Fatalf("got state %s, want %s", got, want)
 	}
 }
 
-// The death of a large process is seen while its memory is being freed. How
-// long that takes is the machine's business, so one success in a few tries is
-// asked for; without the flags there would be none.
-func TestTheDeathOfALargeProcessIsSeenBeforeItsEnd(t *testing.T) {
+// The exit of a large process is detected while its memory is being freed. The duration depends on
+// the machine, so the test requires one success in several attempts. Without the process flags, no
+// attempt would succeed.
+func TestWatch_ReportsExitingBeforeGone(t *testing.T) {
 	for name, tt := range map[string]struct {
 		signal syscall.Signal
 		env    []string
@@ -158,53 +158,53 @@ func TestTheDeathOfALargeProcessIsSeenBeforeItsEnd(t *testing.T) {
 				id := identify(t, cmd)
 				must(t, unix.Prlimit(cmd.Process.Pid, unix.RLIMIT_CORE,
 					&unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}, nil))
-				events := watch(t, id)
-				wantNext(t, events, Running)
+				events := startWatch(t, id)
+				expectState(t, events, Running)
 				must(t, Signal(id, tt.signal))
-				kind := next(t, events)
+				kind := nextState(t, events)
 				if kind == Exiting {
-					wantNext(t, events, Gone)
+					expectState(t, events, Gone)
 					if _, open := <-events; open {
-						t.Fatal("the watch goes on after the end")
+						t.Fatal("the channel is still open after the process exited")
 					}
 					return
 				}
 			}
 
-			t.Fatal("never seen exiting before it was gone")
+			t.Fatal("the Exiting state was never reported before Gone")
 		})
 	}
 }
 
-func TestAStoppedProcessIsSeenStoppedAndRunningAgain(t *testing.T) {
+func TestWatch_ReportsStopAndContinue(t *testing.T) {
 	cmd, _ := startHelper(t, "touch 1")
 	id := identify(t, cmd)
-	events := watch(t, id)
-	wantNext(t, events, Running)
+	events := startWatch(t, id)
+	expectState(t, events, Running)
 	must(t, Signal(id, syscall.SIGSTOP))
-	wantNext(t, events, Stopped)
+	expectState(t, events, Stopped)
 	must(t, Signal(id, syscall.SIGCONT))
-	wantNext(t, events, Running)
+	expectState(t, events, Running)
 }
 
-func TestAWatchThatBeginsLateStartsWithThePresentState(t *testing.T) {
+func TestWatch_StartsWithCurrentState(t *testing.T) {
 	cmd, _ := startHelper(t, "touch 1")
 	id := identify(t, cmd)
 	must(t, Signal(id, syscall.SIGSTOP))
-	first := watch(t, id)
-	for next(t, first) != Stopped { // the signal is on its way
+	first := startWatch(t, id)
+	for nextState(t, first) != Stopped { // the signal may not have been delivered yet
 	}
-	wantNext(t, watch(t, id), Stopped)
+	expectState(t, startWatch(t, id), Stopped)
 }
 
 func kill(id ID) error { return Signal(id, syscall.SIGKILL) }
 
-func TestAZombieIsGone(t *testing.T) {
+func TestZombie_CountsAsGone(t *testing.T) {
 	cmd, _ := startHelper(t, "touch 1")
 	id := identify(t, cmd)
-	events := watch(t, id)
+	events := startWatch(t, id)
 	must(t, kill(id))
-	for next(t, events) != Gone { // nobody waits for it: its pid stays
+	for nextState(t, events) != Gone { // the process is not reaped, so its PID remains
 	}
 	if _, err := Identify(id.PID); !errors.Is(err, ErrGone) {
 		t.Fatalf("identify a zombie: %v, want ErrGone", err)
@@ -212,46 +212,46 @@ func TestAZombieIsGone(t *testing.T) {
 	if err := kill(id); !errors.Is(err, ErrGone) {
 		t.Fatalf("kill a zombie: %v, want ErrGone", err)
 	}
-	if _, err := Watch(t.Context(), id, often); !errors.Is(err, ErrGone) {
+	if _, err := Watch(t.Context(), id, fastInterval); !errors.Is(err, ErrGone) {
 		t.Fatalf("watch a zombie: %v, want ErrGone", err)
 	}
 }
 
-func TestAProcessThatOnlyHasThePIDIsLeftAlone(t *testing.T) {
+func TestSignal_SkipsReusedPID(t *testing.T) {
 	cmd, _ := startHelper(t, "touch 1")
 	id := identify(t, cmd)
 	for name, other := range map[string]ID{
-		"started at another time": {id.PID, id.Start - 1, id.Boot},
-		"before a boot":           {id.PID, id.Start, "00000000-0000-0000-0000-000000000000"},
+		"different start time": {id.PID, id.Start - 1, id.Boot},
+		"different boot ID":    {id.PID, id.Start, "00000000-0000-0000-0000-000000000000"},
 	} {
 		if err := kill(other); !errors.Is(err, ErrGone) {
 			t.Errorf("%s: kill: %v, want ErrGone", name, err)
 		}
-		if _, err := Watch(t.Context(), other, often); !errors.Is(err, ErrGone) {
+		if _, err := Watch(t.Context(), other, fastInterval); !errors.Is(err, ErrGone) {
 			t.Errorf("%s: watch: %v, want ErrGone", name, err)
 		}
 	}
-	wantNext(t, watch(t, id), Running)
+	expectState(t, startWatch(t, id), Running)
 	must(t, kill(id))
 }
 
-func TestAProcessThatIsNoChildIsWatchedAndKilled(t *testing.T) {
-	_, said := startHelper(t, "orphan")
-	pid, err := strconv.Atoi(said)
+func TestWatchAndSignal_NonChildProcess(t *testing.T) {
+	_, pidText := startHelper(t, "orphan")
+	pid, err := strconv.Atoi(pidText)
 	must(t, err)
 	id, err := Identify(pid)
 	must(t, err)
-	events := watch(t, id)
-	wantNext(t, events, Running)
+	events := startWatch(t, id)
+	expectState(t, events, Running)
 	must(t, kill(id))
-	for next(t, events) != Gone {
+	for nextState(t, events) != Gone {
 	}
 }
 
-func TestTheServerIsFoundByItsSocketEvenWhenFrozen(t *testing.T) {
+func TestFindBySocket_FindsFrozenServer(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "server.sock")
-	if _, err := BySocket(t.Context(), path); !errors.Is(err, os.ErrNotExist) {
-		t.Fatalf("no socket: %v, want that it does not exist", err)
+	if _, err := FindBySocket(t.Context(), path); !errors.Is(err, os.ErrNotExist) {
+		t.Fatalf("missing socket: got %v, want ErrNotExist", err)
 	}
 	cmd, _ := startHelper(t, "listen "+path)
 	want := identify(t, cmd)
@@ -259,7 +259,7 @@ func TestTheServerIsFoundByItsSocketEvenWhenFrozen(t *testing.T) {
 		if frozen {
 			must(t, Signal(want, syscall.SIGSTOP))
 		}
-		got, err := BySocket(t.Context(), path)
+		got, err := FindBySocket(t.Context(), path)
 		must(t, err)
 		if got != want {
 			t.Fatalf("found %v, want %v", got, want)
@@ -268,12 +268,12 @@ func TestTheServerIsFoundByItsSocketEvenWhenFrozen(t *testing.T) {
 
 	must(t, kill(want))
 	_ = cmd.Wait()
-	if _, err := BySocket(t.Context(), path); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Fatalf("nobody listens any more: %v, want ECONNREFUSED", err)
+	if _, err := FindBySocket(t.Context(), path); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Fatalf("socket without a listener: got %v, want ECONNREFUSED", err)
 	}
 }
 
-func TestTheServerIsFoundThatAnotherProcessListensFor(t *testing.T) {
+func TestFindSocketInheritor_SocketActivation(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.Mkdir(dir+"/run", 0o755))
 	must(t, os.Symlink(dir+"/run", dir+"/var-run"))
@@ -281,8 +281,8 @@ func TestTheServerIsFoundThatAnotherProcessListensFor(t *testing.T) {
 	must(t, err)
 	defer l.Close()
 	path := dir + "/var-run/server of mine.sock"
-	if id, err := heir(path, os.Getpid()); !errors.Is(err, ErrGone) {
-		t.Fatalf("nobody has it yet: %v, %v", id, err)
+	if id, err := findSocketInheritor(path, os.Getpid()); !errors.Is(err, ErrGone) {
+		t.Fatalf("socket not inherited yet: got %v, %v; want ErrGone", id, err)
 	}
 
 	f, err := l.(*net.UnixListener).File()
@@ -293,28 +293,28 @@ func TestTheServerIsFoundThatAnotherProcessListensFor(t *testing.T) {
 	must(t, server.Start())
 	defer server.Wait()
 	defer server.Process.Kill()
-	if id, err := heir(path, os.Getpid()); err != nil || id.PID != server.Process.Pid {
+	if id, err := findSocketInheritor(path, os.Getpid()); err != nil || id.PID != server.Process.Pid {
 		t.Errorf("found %v, %v; want process %d", id, err, server.Process.Pid)
 	}
 }
 
-func TestAProgramMayHaveAnyName(t *testing.T) {
+func TestParseStat_AcceptsAnyProgramName(t *testing.T) {
 	tail := " S 1 2 3 4 5 4194560 7 8 9 10 11 12 13 14 15 16 17 18 987654 20"
 	for _, name := range []string{"mariadbd", "a) R (b", ")", ""} {
 		got, err := parseStat([]byte("42 (" + name + ")" + tail))
-		if want := (stat{state: 'S', flags: 4194560, start: 987654, threads: 17}); err != nil || got != want {
+		if want := (procStat{state: 'S', flags: 4194560, start: 987654, threads: 17}); err != nil || got != want {
 			t.Errorf("%q: read %+v, %v, want %+v", name, got, err, want)
 		}
 	}
 	for _, bad := range []string{"", "42 mariadbd S", "42 (x) S 1"} {
 		if _, err := parseStat([]byte(bad)); err == nil {
-			t.Errorf("%q was read as a state", bad)
+			t.Errorf("invalid input %q was parsed without an error", bad)
 		}
 	}
 }
 
-// BenchmarkLook is the cost of one look: divide by the interval.
-func BenchmarkLook(b *testing.B) {
+// BenchmarkPoll measures one poll. Divide the result by the poll interval to get the CPU usage.
+func BenchmarkPoll(b *testing.B) {
 	cmd, _ := startHelper(b, "touch 1")
 	id := identify(b, cmd)
 	fd, err := unix.Open(statPath(id.PID), unix.O_RDONLY|unix.O_CLOEXEC, 0)
@@ -322,27 +322,27 @@ func BenchmarkLook(b *testing.B) {
 	defer unix.Close(fd)
 	w := &watcher{id: id, statFD: fd}
 	for b.Loop() {
-		if w.look() != Running {
+		if w.poll() != Running {
 			b.Fatal("not running")
 		}
 	}
 }
 
-// BenchmarkDeath is the time from kill -9 of a process with 256 MiB until it is
-// seen exiting, and until it is seen gone.
-func BenchmarkDeath(b *testing.B) {
+// BenchmarkExitDetection measures the time from SIGKILL of a 256 MiB process until Watch reports
+// Exiting, and until it reports Gone.
+func BenchmarkExitDetection(b *testing.B) {
 	var seen, gone time.Duration
 	n := 0
 	for b.Loop() {
 		cmd, _ := startHelper(b, "touch 256")
 		id := identify(b, cmd)
-		events := watch(b, id)
-		next(b, events)
+		events := startWatch(b, id)
+		nextState(b, events)
 		begun := time.Now()
 		must(b, kill(id))
-		if next(b, events) == Exiting {
+		if nextState(b, events) == Exiting {
 			seen += time.Since(begun)
-			next(b, events)
+			nextState(b, events)
 			gone += time.Since(begun)
 			n++
 		}
@@ -353,15 +353,15 @@ func BenchmarkDeath(b *testing.B) {
 	b.ReportMetric(float64(gone.Microseconds())/float64(max(n, 1)), "µs/gone")
 }
 
-func often() time.Duration { return time.Millisecond }
+func fastInterval() time.Duration { return time.Millisecond }
 
-func TestTicksChangeTheirPace(t *testing.T) {
-	clock, err := newTicks(time.Hour)
+func TestFDTicker_SetInterval(t *testing.T) {
+	clock, err := newFDTicker(time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer clock.close()
-	if err := clock.set(often()); err != nil {
+	if err := clock.setInterval(fastInterval()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -369,6 +369,6 @@ func TestTicksChangeTheirPace(t *testing.T) {
 	clock.wait()
 	clock.wait()
 	if !late.Stop() {
-		t.Error("it ticks as seldom as before")
+		t.Error("the ticker still uses the old interval")
 	}
 }

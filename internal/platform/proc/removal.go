@@ -9,22 +9,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// AwaitRemoval returns once there is nothing at path any more. A server that is shut
-// down removes its unix socket first, long before its process ends. It waits in the
-// kernel and costs nothing meanwhile.
+// AwaitRemoval blocks until path no longer exists. A server that shuts down removes its Unix socket
+// long before its process exits. AwaitRemoval uses inotify, so waiting costs no CPU time.
 func AwaitRemoval(ctx context.Context, path string) error {
 	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC)
 	if err != nil {
 		return fmt.Errorf("await the removal of %s: %w", path, err)
 	}
-	events, err := pollable(fd, "inotify")
+	events, err := newPollableFile(fd, "inotify")
 	if err != nil {
 		return fmt.Errorf("await the removal of %s: %w", path, err)
 	}
 	defer events.Close()
-	defer context.AfterFunc(ctx, func() { _ = events.SetReadDeadline(longAgo()) })()
+	defer context.AfterFunc(ctx, func() { _ = events.SetReadDeadline(expiredDeadline()) })()
 
-	// An open socket's file is not deleted while it is open: its count of links changes.
+	// Removing a socket that is still open does not delete its inode. It only changes the link
+	// count, which IN_ATTRIB reports.
 	_, err = unix.InotifyAddWatch(fd, path, unix.IN_ATTRIB|unix.IN_DELETE_SELF|unix.IN_MOVE_SELF)
 	if err != nil && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("await the removal of %s: %w", path, err)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestTheRemovalOfASocketIsSeen(t *testing.T) {
+func TestAwaitRemoval_DetectsSocketRemoval(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "server.sock")
 	listener, err := net.Listen("unix", path)
 	must(t, err)
@@ -17,18 +17,18 @@ func TestTheRemovalOfASocketIsSeen(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- AwaitRemoval(t.Context(), path) }()
 
-	must(t, os.Chmod(path, 0o700)) // tells of the file, and removes nothing
+	must(t, os.Chmod(path, 0o700)) // causes an inotify event without removing the file
 	select {
 	case err := <-ended:
-		t.Fatalf("it ended with %v, and the socket is there", err)
+		t.Fatalf("AwaitRemoval returned %v while the socket still exists", err)
 	default:
 	}
-	must(t, os.Remove(path)) // as servers do, which have it open still
+	must(t, os.Remove(path)) // like a server, remove the socket while it is still open
 	must(t, <-ended)
 	must(t, AwaitRemoval(t.Context(), path))
 }
 
-func TestNobodyAwaitsARemovalForEver(t *testing.T) {
+func TestAwaitRemoval_ReturnsOnCancel(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "server.sock")
 	must(t, os.WriteFile(path, nil, 0o600))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -36,6 +36,6 @@ func TestNobodyAwaitsARemovalForEver(t *testing.T) {
 	go func() { ended <- AwaitRemoval(ctx, path) }()
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
-		t.Fatalf("it ended with %v, want %v", err, context.Canceled)
+		t.Fatalf("AwaitRemoval returned %v, want %v", err, context.Canceled)
 	}
 }

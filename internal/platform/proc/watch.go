@@ -15,53 +15,53 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Kind says what a process turned to.
+// Kind is the state of a process in an Event.
 type Kind string
 
-// What Watch reports.
+// The process states that Watch reports.
 const (
 	Running Kind = "running"
-	Stopped Kind = "stopped" // by SIGSTOP or a debugger: it keeps its sockets and answers nothing
-	// Exiting: it cannot come back, but is still there. A killed process frees
-	// its memory, about 90 ms per GiB, before its sockets close and its pidfd
-	// fires; a crashed one writes its core dump before that.
+	Stopped Kind = "stopped" // by SIGSTOP or a debugger; sockets stay open but do not respond
+	// Exiting means that the process is terminating but still exists. A killed process frees its
+	// memory (about 90 ms per GiB) before its sockets close and its pidfd fires. A crashed process
+	// first writes its core dump.
 	Exiting Kind = "exiting"
-	Gone    Kind = "gone" // ended; perhaps a zombie, which holds nothing but its pid
+	Gone    Kind = "gone" // exited; may be a zombie, which holds only its PID
 )
 
 // Event is one change of a process's state.
 type Event struct {
 	Kind Kind
-	At   cluster.Instant // when it was seen
+	At   cluster.Instant // when the change was observed
 }
 
-// Watch reports the state of a process, first the present one, then each
-// change, until it is Gone or ctx is done; then the channel is closed. The end
-// itself is seen at once if there is a pidfd; what comes before it, within what every says after each look.
-// It is ErrGone if the process has ended already.
-func Watch(ctx context.Context, id ID, every func() time.Duration) (<-chan Event, error) {
-	fd, err := open(id)
+// Watch reports the current state of a process and then each change. It closes the channel when the
+// process is Gone or ctx is done. With a pidfd, the exit is detected immediately. Other changes are
+// polled, and interval is called after each poll to get the next delay. Watch returns ErrGone if
+// the process has already exited.
+func Watch(ctx context.Context, id ID, interval func() time.Duration) (<-chan Event, error) {
+	fd, err := openPidfd(id)
 	if err != nil {
 		return nil, fmt.Errorf("watch process %v: %w", id, err)
 	}
 
-	// The file stays that thread's even if its pid is used again. It is opened
-	// after the pidfd and read before anything is believed of it.
+	// The open file keeps referring to the same thread even if the PID is reused. It is opened
+	// after the pidfd, and each poll checks the start time in it.
 	statFD, err := unix.Open(statPath(id.PID), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		closePidfd(fd)
 		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) {
 			err = ErrGone
 		}
-		return nil, fmt.Errorf("watch process %v: open its state: %w", id, err)
+		return nil, fmt.Errorf("watch process %v: open its stat file: %w", id, err)
 	}
 
-	w := &watcher{id: id, every: every, statFD: statFD, events: make(chan Event, 8), ended: make(chan struct{})}
+	w := &watcher{id: id, interval: interval, statFD: statFD, events: make(chan Event, 8), exited: make(chan struct{})}
 	if fd != noPidfd {
-		w.pidfd, err = pollable(fd, "pidfd")
+		w.pidfd, err = newPollableFile(fd, "pidfd")
 	}
 	if err == nil {
-		w.clock, err = newTicks(every())
+		w.ticker, err = newFDTicker(interval())
 	}
 	if err != nil {
 		w.close()
@@ -72,23 +72,23 @@ func Watch(ctx context.Context, id ID, every func() time.Duration) (<-chan Event
 }
 
 type watcher struct {
-	id     ID
-	pidfd  *os.File // nil: the end is found by polling
-	clock  *ticks
-	every  func() time.Duration
-	statFD int
-	buf    [1024]byte
-	last   Kind
-	events chan Event
-	ended  chan struct{} // closed once the pidfd tells the end
+	id       ID
+	pidfd    *os.File // nil if the exit is detected by polling
+	ticker   *fdTicker
+	interval func() time.Duration
+	statFD   int
+	buf      [1024]byte
+	last     Kind
+	events   chan Event
+	exited   chan struct{} // closed when the pidfd reports the exit
 }
 
 func (w *watcher) close() {
 	if w.pidfd != nil {
-		_ = w.pidfd.Close() // nothing was written to it
+		_ = w.pidfd.Close() // no written data can be lost
 	}
-	if w.clock != nil {
-		w.clock.close()
+	if w.ticker != nil {
+		w.ticker.close()
 	}
 	unix.Close(w.statFD)
 }
@@ -98,13 +98,13 @@ func (w *watcher) run(ctx context.Context) {
 	defer w.close()
 	if w.pidfd != nil {
 		var waiting sync.WaitGroup
-		waiting.Go(w.awaitEnd)
+		waiting.Go(w.waitForExit)
 		defer waiting.Wait()
-		defer func() { _ = w.pidfd.SetReadDeadline(longAgo()) }() // ends awaitEnd
+		defer func() { _ = w.pidfd.SetReadDeadline(expiredDeadline()) }() // ends waitForExit
 	}
-	defer context.AfterFunc(ctx, w.clock.stop)()
+	defer context.AfterFunc(ctx, w.ticker.stop)()
 	for ctx.Err() == nil {
-		kind := w.look()
+		kind := w.poll()
 		if kind != w.last {
 			w.last = kind
 			select {
@@ -115,17 +115,16 @@ func (w *watcher) run(ctx context.Context) {
 		if kind == Gone {
 			return
 		}
-		_ = w.clock.set(w.every()) // else it ticks on as before
-		w.clock.wait()
+		_ = w.ticker.setInterval(w.interval()) // on failure the old interval stays in effect
+		w.ticker.wait()
 	}
 }
 
-// awaitEnd waits for the end of the process, which only the pidfd knows, or for
-// the end of the watch.
-func (w *watcher) awaitEnd() {
+// waitForExit blocks until the pidfd reports that the process has exited, or until the watch ends.
+func (w *watcher) waitForExit() {
 	conn, err := w.pidfd.SyscallConn()
 	if err != nil {
-		return // closed, which happens only after this has returned
+		return // the file is closed, which happens only after this function returns
 	}
 	err = conn.Read(func(fd uintptr) bool {
 		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
@@ -133,15 +132,15 @@ func (w *watcher) awaitEnd() {
 		return err == nil && n > 0
 	})
 	if err == nil {
-		close(w.ended)
-		w.clock.stop()
+		close(w.exited)
+		w.ticker.stop()
 	}
 }
 
-// look reads what the kernel says of the process.
-func (w *watcher) look() Kind {
+// poll reads the current state of the process from the kernel.
+func (w *watcher) poll() Kind {
 	select {
-	case <-w.ended:
+	case <-w.exited:
 		return Gone
 	default:
 	}
@@ -151,26 +150,27 @@ func (w *watcher) look() Kind {
 	case errors.Is(err, unix.ESRCH) && w.pidfd == nil:
 		return Gone
 	case errors.Is(err, unix.ESRCH):
-		return Exiting // the main thread has been reaped, the pidfd follows
+		return Exiting // the main thread was reaped; the pidfd will fire next
 	case err != nil:
-		return w.last // an unknown error is no evidence
+		return w.last // an unknown error does not prove a change
 	}
 	st, err := parseStat(w.buf[:n])
 	switch {
 	case err != nil:
 		return w.last
-	case w.pidfd == nil && (st.start != w.id.Start || st.dead() && st.threads <= 1):
-		return Gone // the main thread is a zombie while the others are still exiting
-	case st.dying() || st.start != w.id.Start:
+	case w.pidfd == nil && (st.start != w.id.Start || st.isDead() && st.threads <= 1):
+		return Gone // count threads: the main thread is a zombie while others still exit
+	case st.isExiting() || st.start != w.id.Start:
 		return Exiting
-	case st.stopped():
+	case st.isStopped():
 		return Stopped
 	}
 	return Running
 }
 
-// readStat reads the state without telling the Go runtime: the kernel answers
-// from memory in some microseconds, and telling would wake another thread.
+// readStat reads the stat file with a raw system call that bypasses the Go scheduler. The kernel
+// responds from memory in a few microseconds, and notifying the scheduler would wake another
+// thread.
 func (w *watcher) readStat() (int, error) {
 	n, _, errno := unix.RawSyscall6(unix.SYS_PREAD64, uintptr(w.statFD),
 		uintptr(unsafe.Pointer(&w.buf[0])), uintptr(len(w.buf)), 0, 0, 0)
