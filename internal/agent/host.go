@@ -72,7 +72,7 @@ type hostComponents struct {
 
 	binlogSender *binlogfetch.Sender
 	probes       *clientconn.KeepaliveMonitor // nil on a witness
-	realtime     realtime.Granted
+	realtime     realtime.Permissions
 
 	progress          progressMonitor
 	cpuQueue          hoststat.RunQueue

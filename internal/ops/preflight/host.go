@@ -50,11 +50,11 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	seen.ClockStatusError = oneLine(err) // not fatal: sandboxes forbid the call, and no decision needs it
 	seen.ClockSource = h.clockSource()
 	if h.Config.Realtime {
-		g := realtime.Permitted()
+		g := realtime.CheckPermissions()
 		seen.RealtimeError = oneLine(errors.Join(g.Scheduling, g.Memory))
 	}
 	if h.MeasureStalls && h.Config.Timing.Lease < stallSensitiveLease {
-		seen.LongestStall = realtime.LongestStall(stallMeasurementTime)
+		seen.LongestStall = realtime.MeasureLongestStall(stallMeasurementTime)
 	}
 	if h.Config.IsWitness() {
 		return seen, nil

@@ -6,9 +6,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Permitted says what Enable would be granted, and enables nothing: one thread,
-// which ends with the question, is real-time for an instant.
-func Permitted() Granted { return Granted{Scheduling: tryScheduling(), Memory: mayLockMemory()} }
+// CheckPermissions reports what Enable would be granted, without enabling anything. Only one
+// temporary thread briefly runs with real-time priority.
+func CheckPermissions() Permissions {
+	return Permissions{Scheduling: tryScheduling(), Memory: checkMemoryLockAllowed()}
+}
 
 func tryScheduling() error {
 	done := make(chan error, 1)
@@ -16,9 +18,9 @@ func tryScheduling() error {
 	return <-done
 }
 
-// tryOnThread ends while locked to its thread, and the runtime ends the thread
-// with it. The main thread cannot be ended; it is kept busy while another one
-// does the work.
+// tryOnThread tries to set real-time priority on the current thread. It returns while still locked
+// to the thread, so the runtime terminates the thread. The main thread cannot be terminated, so it
+// stays locked while another thread runs the check.
 func tryOnThread() error {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {
@@ -26,7 +28,7 @@ func tryOnThread() error {
 		return tryScheduling()
 	}
 	if err := setRR(0, Priority, 0); err != nil {
-		return explainScheduling(err)
+		return explainSchedulingError(err)
 	}
 	return nil
 }

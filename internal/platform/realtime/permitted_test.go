@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// It runs in this process itself: asking must not leave a trace.
-func TestAskingWhatIsPermittedEnablesNothing(t *testing.T) {
-	g := Permitted()
+// This test runs in the test process itself, because the check must not change it.
+func TestCheckPermissions_HasNoSideEffects(t *testing.T) {
+	g := CheckPermissions()
 	if err := errors.Join(g.Scheduling, g.Memory); err != nil {
-		t.Logf("this host does not permit all: %v", err)
+		t.Logf("this host denies some permissions: %v", err)
 	}
-	err := until(func() error { // the thread that was tried ends on its own
-		threads, err := Threads()
+	err := retryUntilOK(func() error { // the temporary thread exits asynchronously
+		threads, err := ListThreads()
 		for _, th := range threads {
 			if th.Realtime {
 				err = errors.Join(err, fmt.Errorf("thread %d is real-time", th.ID))

@@ -1,12 +1,11 @@
-// Package realtime answers: will this process be on time when its host is busy?
+// Package realtime keeps this process responsive when the host is under load.
 //
-// It puts every thread of the process, present and future, under SCHED_RR
-// and locks its memory, as corosync does, where the host permits it; and starts
-// other programs so that they inherit none of that. What was not granted is
-// said with the reason. It never changes another process or a kernel setting.
+// If the host permits it, the package runs all current and future threads under SCHED_RR and locks
+// the process's memory, as corosync does. It reports the reason for anything that is not permitted.
+// It never changes another process or a kernel setting.
 //
-// The one rule that must not be broken: programs are started by Start only. One
-// started otherwise runs at our priority and can starve the host.
+// Child programs must be started with Start, so that they inherit neither setting. A program
+// started in another way runs at real-time priority and can starve the host.
 package realtime
 
 import (
@@ -18,39 +17,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Priority is above all ordinary programs and below the kernel's interrupt threads (50)
-// and watchdogs (99).
+// Priority is the SCHED_RR priority of this process. It is above all normal programs and below the
+// kernel's interrupt threads (50) and watchdogs (99).
 const Priority = 10
 
-// Granted is what the host permitted. A nil error means granted.
-type Granted struct {
+// Permissions reports what the host permits. A nil error means permitted.
+type Permissions struct {
 	Scheduling error // SCHED_RR for all threads
-	Memory     error // locked: no page of ours waits for a disk
+	Memory     error // locked memory, so that the process never waits for paging
 }
 
-// Enable asks for real-time priority and for locked memory. Each is granted or not by
-// itself.
+// Enable requests real-time priority and locked memory. Each request succeeds or fails
+// independently.
 //
-// Locked memory is locked as it is touched, and never given back: the Go
-// runtime's returning of unused memory has no effect on it, so the process
-// stays as large as it has once been. A process that gives up CAP_IPC_LOCK
-// afterwards dies at its next large allocation.
-func Enable() Granted { return Granted{Scheduling: scheduleAll(), Memory: lockMemory()} }
+// Pages are locked when they are first touched and are never released. The Go runtime cannot return
+// locked memory to the system, so the process keeps its peak size. A process that drops
+// CAP_IPC_LOCK afterwards crashes at its next large allocation.
+func Enable() Permissions { return Permissions{Scheduling: scheduleAllThreads(), Memory: lockMemory()} }
 
-// schedPasses bounds how often the list of threads is gone through. A thread
-// that is made while it is inherits the priority of its maker, so that a second
-// pass finds only those whose makers had not been reached.
-const schedPasses = 100
+// maxSchedulePasses limits the passes over the thread list. A thread that is created during a pass
+// inherits its creator's priority, so a later pass finds only threads whose creator had not been
+// changed yet.
+const maxSchedulePasses = 100
 
-// scheduleAll puts every thread under SCHED_RR. It is not SCHED_FIFO, for there
-// threads of one priority never take turns: threads of the Go runtime wait for
-// each other by spinning for short, and with more of them than processors two
-// that spun kept the one they waited for from ever running (seen with three
-// agents on two processors, in one start of four). Threads that are made later
-// inherit it from their makers, all of which have it.
-func scheduleAll() error {
-	for range schedPasses {
-		threads, err := Threads()
+// scheduleAllThreads puts every thread under SCHED_RR. Threads created later inherit the policy.
+//
+// It does not use SCHED_FIFO, under which threads of equal priority never take turns. Go runtime
+// threads spin briefly while waiting for each other. With more threads than CPUs, two spinning
+// threads can starve the thread that they wait for. This happened in one of four starts with three
+// agents on two CPUs.
+func scheduleAllThreads() error {
+	for range maxSchedulePasses {
+		threads, err := ListThreads()
 		if err != nil {
 			return err
 		}
@@ -61,7 +59,7 @@ func scheduleAll() error {
 			}
 			changed = true
 			if err := setRR(t.ID, Priority, 0); err != nil && !errors.Is(err, unix.ESRCH) {
-				return explainScheduling(err)
+				return explainSchedulingError(err)
 			}
 		}
 
@@ -69,7 +67,7 @@ func scheduleAll() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("put all threads under SCHED_RR %d: new ones without it appeared in %d passes", Priority, schedPasses)
+	return fmt.Errorf("put all threads under SCHED_RR %d: new threads without it still appeared after %d passes", Priority, maxSchedulePasses)
 }
 
 func setRR(tid, priority int, flags uint64) error {
@@ -78,18 +76,18 @@ func setRR(tid, priority int, flags uint64) error {
 	}, 0)
 }
 
-// Thread is one thread of this process as the kernel schedules it.
+// Thread describes how the kernel schedules one thread of this process.
 type Thread struct {
 	ID       int
 	Realtime bool
-	Priority int // of SCHED_RR
+	Priority int // SCHED_RR priority
 }
 
-// Threads lists this process's threads.
-func Threads() ([]Thread, error) {
+// ListThreads returns the threads of this process.
+func ListThreads() ([]Thread, error) {
 	entries, err := os.ReadDir("/proc/self/task")
 	if err != nil {
-		return nil, fmt.Errorf("list own threads: %w", err)
+		return nil, fmt.Errorf("list the threads of this process: %w", err)
 	}
 	var threads []Thread
 	for _, e := range entries {
@@ -99,7 +97,7 @@ func Threads() ([]Thread, error) {
 		}
 		attr, err := unix.SchedGetAttr(tid, 0)
 		if errors.Is(err, unix.ESRCH) {
-			continue // it has ended
+			continue // the thread has exited
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read scheduling of thread %d: %w", tid, err)
@@ -109,9 +107,9 @@ func Threads() ([]Thread, error) {
 	return threads, nil
 }
 
-// lockMemory locks what is mapped and what will be, each page once it is touched.
+// lockMemory locks all current and future mappings. Each page is locked when it is first touched.
 func lockMemory() error {
-	if err := mayLockMemory(); err != nil {
+	if err := checkMemoryLockAllowed(); err != nil {
 		return err
 	}
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT); err != nil {
@@ -120,9 +118,9 @@ func lockMemory() error {
 	return nil
 }
 
-// mayLockMemory: with a limit and without the capability, every later mapping
-// beyond the limit would fail, and the Go runtime dies of that.
-func mayLockMemory() error {
+// checkMemoryLockAllowed returns an error unless the process has CAP_IPC_LOCK or an unlimited
+// RLIMIT_MEMLOCK. Otherwise any later mapping beyond the limit would fail and crash the Go runtime.
+func checkMemoryLockAllowed() error {
 	const capability = 14 // CAP_IPC_LOCK
 	have, err := hasCapability(capability)
 	switch {
@@ -134,7 +132,7 @@ func mayLockMemory() error {
 
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
-		return fmt.Errorf("lock memory: read its limit: %w", err)
+		return fmt.Errorf("lock memory: read RLIMIT_MEMLOCK: %w", err)
 	}
 	if limit.Cur != unix.RLIM_INFINITY {
 		return fmt.Errorf("lock memory: not permitted: give the service CAP_IPC_LOCK, or LimitMEMLOCK=infinity (the limit is %d KiB)", limit.Cur>>10)

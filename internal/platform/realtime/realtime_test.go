@@ -18,9 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Real-time priority is for ever: everything that asks for it happens in
-// helper processes, which this test binary is too. They print "ok", "skip: why"
-// or what is wrong.
+// helperVar selects the helper that the test binary runs. Real-time priority is permanent, so every
+// test that enables it runs in a helper process. A helper prints "ok", "skip: REASON" or an error.
 const helperVar = "BATON_REALTIME_HELPER"
 
 func TestMain(m *testing.M) {
@@ -41,27 +40,27 @@ func TestMain(m *testing.M) {
 
 func helpers() map[string]func() error {
 	return map[string]func() error{
-		"threads":      helpThreads,
-		"children":     helpChildren,
-		"memory":       helpMemory,
-		"dropped":      helpDropped,
-		"unprivileged": helpUnprivileged,
-		"cgroup":       helpCgroup,
+		"threads":      threadsHelper,
+		"children":     childrenHelper,
+		"memory":       memoryHelper,
+		"dropped":      droppedPrivilegesHelper,
+		"unprivileged": unprivilegedHelper,
+		"cgroup":       cgroupHelper,
 	}
 }
 
 var errSkip = errors.New("skip")
 
-func enabled() error {
+func enableOrSkip() error {
 	if g := Enable(); g.Scheduling != nil {
 		return fmt.Errorf("%w: %w", errSkip, g.Scheduling)
 	}
 	return nil
 }
 
-// manyThreads makes the runtime make threads: each goroutine blocks one in a
-// system call. They stay until the process ends.
-func manyThreads(n int) error {
+// spawnThreads makes the runtime create n threads by blocking n goroutines in system calls. The
+// threads remain until the process exits.
+func spawnThreads(n int) error {
 	var blocked sync.WaitGroup
 	for range n {
 		var p [2]int
@@ -76,8 +75,8 @@ func manyThreads(n int) error {
 	}
 
 	blocked.Wait()
-	return until(func() error {
-		threads, err := Threads()
+	return retryUntilOK(func() error {
+		threads, err := ListThreads()
 		if err == nil && len(threads) < n {
 			err = fmt.Errorf("%d threads, waiting for %d", len(threads), n)
 		}
@@ -85,55 +84,55 @@ func manyThreads(n int) error {
 	})
 }
 
-// until repeats f until it returns nil, or patience is over.
-func until(f func() error) error {
-	give := time.Now().Add(20 * time.Second)
+// retryUntilOK calls f until it returns nil or 20 seconds have passed.
+func retryUntilOK(f func() error) error {
+	deadline := time.Now().Add(20 * time.Second)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for {
 		err := f()
-		if err == nil || time.Now().After(give) {
+		if err == nil || time.Now().After(deadline) {
 			return err
 		}
 		<-tick.C
 	}
 }
 
-func allFIFO() error {
-	threads, err := Threads()
+func checkAllThreadsRealtime() error {
+	threads, err := ListThreads()
 	if err != nil {
 		return err
 	}
 	for _, t := range threads {
 		if !t.Realtime || t.Priority != Priority {
-			return fmt.Errorf("of %d threads, %d is %+v", len(threads), t.ID, t)
+			return fmt.Errorf("among %d threads, thread %d has the wrong scheduling: %+v", len(threads), t.ID, t)
 		}
 		attr, err := unix.SchedGetAttr(t.ID, 0)
 		if err == nil && attr.Flags&unix.SCHED_FLAG_RESET_ON_FORK != 0 {
-			return fmt.Errorf("thread %d would make normal threads", t.ID)
+			return fmt.Errorf("thread %d still has SCHED_RESET_ON_FORK set", t.ID)
 		}
 	}
 	return nil
 }
 
-func helpThreads() error {
-	if err := manyThreads(8); err != nil { // those that are there already
+func threadsHelper() error {
+	if err := spawnThreads(8); err != nil { // threads that exist before Enable
 		return err
 	}
-	if err := enabled(); err != nil {
+	if err := enableOrSkip(); err != nil {
 		return err
 	}
-	if err := allFIFO(); err != nil {
+	if err := checkAllThreadsRealtime(); err != nil {
 		return err
 	}
-	if err := manyThreads(24); err != nil { // those that come
+	if err := spawnThreads(24); err != nil { // threads that are created after Enable
 		return err
 	}
-	return allFIFO()
+	return checkAllThreadsRealtime()
 }
 
-// waiter is a child that waits to be let go.
-func waiter(start func(*exec.Cmd) error) (pid int, end func(), err error) {
+// startWaitingChild starts a child process that runs until end is called.
+func startWaitingChild(start func(*exec.Cmd) error) (pid int, end func(), err error) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), helperVar+"=wait")
 	stdin, err := cmd.StdinPipe()
@@ -146,24 +145,24 @@ func waiter(start func(*exec.Cmd) error) (pid int, end func(), err error) {
 	return cmd.Process.Pid, func() { stdin.Close(); _ = cmd.Wait() }, nil
 }
 
-func helpChildren() error {
-	if err := enabled(); err != nil {
+func childrenHelper() error {
+	if err := enableOrSkip(); err != nil {
 		return err
 	}
-	pid, end, err := waiter(func(c *exec.Cmd) error { return c.Start() })
+	pid, end, err := startWaitingChild(func(c *exec.Cmd) error { return c.Start() })
 	if err != nil {
 		return err
 	}
 	defer end()
 	if attr, err := unix.SchedGetAttr(pid, 0); err != nil || attr.Policy != unix.SCHED_RR {
-		return fmt.Errorf("the test shows nothing: a plainly started child has policy %v (%v)", attr, err)
+		return fmt.Errorf("invalid test setup: a child started with cmd.Start did not inherit SCHED_RR: %v (%v)", attr, err)
 	}
-	return childrenAreNormal()
+	return checkChildrenHaveNormalPriority()
 }
 
-func childrenAreNormal() error {
+func checkChildrenHaveNormalPriority() error {
 	for range 20 {
-		pid, end, err := waiter(Start)
+		pid, end, err := startWaitingChild(Start)
 		if err != nil {
 			return err
 		}
@@ -173,13 +172,13 @@ func childrenAreNormal() error {
 			return fmt.Errorf("a child started at normal priority has %+v (%v)", attr, err)
 		}
 	}
-	if err := manyThreads(24); err != nil { // the flag must not have reached threads
+	if err := spawnThreads(24); err != nil { // new threads must not be affected by the flag
 		return err
 	}
-	return until(allFIFO) // a thread that could not be cleared is about to end
+	return retryUntilOK(checkAllThreadsRealtime) // a thread whose flag could not be cleared exits soon
 }
 
-func helpMemory() error {
+func memoryHelper() error {
 	g := Enable()
 	if g.Memory != nil {
 		return fmt.Errorf("%w: %w", errSkip, g.Memory)
@@ -204,18 +203,18 @@ func helpMemory() error {
 	return errors.New("no VmLck in /proc/self/status")
 }
 
-// helpDropped gives its privileges up once it is real-time. Then the thread
-// that started a program cannot be made what it was, and must end. (Memory is
-// not locked here: whoever gives up CAP_IPC_LOCK after that dies of it.)
-func helpDropped() error {
-	if err := scheduleAll(); err != nil {
+// droppedPrivilegesHelper drops its privileges after becoming real-time. The thread that starts a
+// program then cannot clear its flag and must exit. Memory is not locked here, because dropping
+// CAP_IPC_LOCK afterwards would crash the process.
+func droppedPrivilegesHelper() error {
+	if err := scheduleAllThreads(); err != nil {
 		return fmt.Errorf("%w: %w", errSkip, err)
 	}
 	if err := syscall.Setuid(65534); err != nil {
 		return err
 	}
 
-	// Nobody cannot run the test binary again: any program will do.
+	// The unprivileged user cannot execute the test binary, so use another program.
 	cmd := exec.Command("/bin/cat")
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -230,39 +229,39 @@ func helpDropped() error {
 	if err != nil || attr.Policy != unix.SCHED_NORMAL {
 		return fmt.Errorf("a child started at normal priority has %+v (%v)", attr, err)
 	}
-	if err := manyThreads(24); err != nil {
+	if err := spawnThreads(24); err != nil {
 		return err
 	}
-	return until(allFIFO)
+	return retryUntilOK(checkAllThreadsRealtime)
 }
 
-func helpUnprivileged() error {
+func unprivilegedHelper() error {
 	if err := syscall.Setuid(65534); err != nil {
 		return err
 	}
 	g := Enable()
 	if g.Scheduling == nil || !strings.Contains(g.Scheduling.Error(), "CAP_SYS_NICE") {
-		return fmt.Errorf("scheduling: %v, want to be told of CAP_SYS_NICE", g.Scheduling)
+		return fmt.Errorf("scheduling: got %v, want an error that names CAP_SYS_NICE", g.Scheduling)
 	}
 	if g.Memory == nil || !strings.Contains(g.Memory.Error(), "CAP_IPC_LOCK") {
-		return fmt.Errorf("memory: %v, want to be told of CAP_IPC_LOCK", g.Memory)
+		return fmt.Errorf("memory: got %v, want an error that names CAP_IPC_LOCK", g.Memory)
 	}
-	_ = make([]byte, 256<<20) // the refusal has not left a limit behind that kills
+	_ = make([]byte, 256<<20) // a large allocation must still work after the failed Enable
 	return Start(exec.Command("/bin/true"))
 }
 
-func helpCgroup() error {
-	if _, err := bufio.NewReader(os.Stdin).ReadString('\n'); err != nil { // until we are in the group
+func cgroupHelper() error {
+	if _, err := bufio.NewReader(os.Stdin).ReadString('\n'); err != nil { // wait until the test has moved this process into the cgroup
 		return err
 	}
 	g := Enable()
 	if g.Scheduling == nil || !strings.Contains(g.Scheduling.Error(), "cpu.rt_runtime_us") {
-		return fmt.Errorf("scheduling: %v, want to be told of cpu.rt_runtime_us", g.Scheduling)
+		return fmt.Errorf("scheduling: got %v, want an error that names cpu.rt_runtime_us", g.Scheduling)
 	}
 	return nil
 }
 
-// runHelper runs one and fails or skips as it says.
+// runHelper runs a helper process, and fails or skips the test according to its output.
 func runHelper(t *testing.T, what string, prepare func(pid int, stdin io.Writer)) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -284,26 +283,26 @@ func runHelper(t *testing.T, what string, prepare func(pid int, stdin io.Writer)
 	}
 	stdin.Close()
 	err = cmd.Wait()
-	switch said := strings.TrimSpace(out.String()); {
-	case strings.HasPrefix(said, errSkip.Error()+":"):
-		t.Skipf("NOT TESTED: %s", said)
-	case err != nil || said != "ok":
-		t.Fatalf("%v: %s", err, said)
+	switch output := strings.TrimSpace(out.String()); {
+	case strings.HasPrefix(output, errSkip.Error()+":"):
+		t.Skipf("NOT TESTED: %s", output)
+	case err != nil || output != "ok":
+		t.Fatalf("%v: %s", err, output)
 	}
 }
 
-func TestAllThreadsPresentAndFutureAreRealTime(t *testing.T)         { runHelper(t, "threads", nil) }
-func TestProgramsStartAtNormalPriority(t *testing.T)                 { runHelper(t, "children", nil) }
-func TestMemoryIsLockedAlsoWhenItGrows(t *testing.T)                 { runHelper(t, "memory", nil) }
-func TestProgramsStartAtNormalPriorityAlsoUnprivileged(t *testing.T) { runHelper(t, "dropped", nil) }
-func TestARefusalSaysWhichPrivilegeIsMissing(t *testing.T)           { runHelper(t, "unprivileged", nil) }
+func TestEnable_AppliesToAllThreads(t *testing.T)          { runHelper(t, "threads", nil) }
+func TestStart_UsesNormalPriority(t *testing.T)            { runHelper(t, "children", nil) }
+func TestEnable_LocksNewMemory(t *testing.T)               { runHelper(t, "memory", nil) }
+func TestStart_UsesNormalPriorityAfterSetuid(t *testing.T) { runHelper(t, "dropped", nil) }
+func TestEnable_ErrorNamesMissingCapability(t *testing.T)  { runHelper(t, "unprivileged", nil) }
 
-func TestARefusalNamesTheCgroupWithoutRealTime(t *testing.T) {
+func TestEnable_ErrorNamesCgroupWithoutBudget(t *testing.T) {
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		t.Fatal(err)
 	}
-	root, ok := cpuMount(mounts)
+	root, ok := parseCPUCgroupMount(mounts)
 	if !ok {
 		t.Skip("NOT TESTED: no cpu hierarchy of cgroup v1 here")
 	}
@@ -313,7 +312,7 @@ func TestARefusalNamesTheCgroupWithoutRealTime(t *testing.T) {
 	}
 	t.Cleanup(func() {
 		if err := os.Remove(dir); err != nil {
-			t.Errorf("leave no cgroup behind: %v", err)
+			t.Errorf("remove the test cgroup: %v", err)
 		}
 	})
 
@@ -330,7 +329,7 @@ func TestARefusalNamesTheCgroupWithoutRealTime(t *testing.T) {
 	})
 }
 
-func TestPdeathsigIsRefused(t *testing.T) {
+func TestStart_RejectsPdeathsig(t *testing.T) {
 	cmd := exec.Command("/bin/true")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := Start(cmd); err == nil {
@@ -339,7 +338,7 @@ func TestPdeathsigIsRefused(t *testing.T) {
 	}
 }
 
-func TestTheCgroupOfAProcessIsFound(t *testing.T) {
+func TestParseCPUCgroup(t *testing.T) {
 	for name, tt := range map[string]struct{ own, want string }{
 		"cpu alone":            {"2:cpuset:/\n1:cpu:/a/b\n0::/x\n", "/a/b"},
 		"cpu with cpuacct":     {"4:cpu,cpuacct:/system.slice\n", "/system.slice"},
@@ -348,14 +347,14 @@ func TestTheCgroupOfAProcessIsFound(t *testing.T) {
 		"cpuset is not cpu":    {"2:cpuset:/\n", ""},
 		"no controller at all": {"", ""},
 	} {
-		if got, ok := cpuPath([]byte(tt.own)); got != tt.want || ok != (tt.want != "") {
+		if got, ok := parseCPUCgroupPath([]byte(tt.own)); got != tt.want || ok != (tt.want != "") {
 			t.Errorf("%s: %q, %v, want %q", name, got, ok, tt.want)
 		}
 	}
 
 	mounts := "30 23 0:26 / /sys/fs/cgroup/cpuset rw - cgroup cgroup rw,cpuset\n" +
 		"31 23 0:27 / /sys/fs/cgroup/cpu,cpuacct rw,nosuid shared:9 - cgroup cgroup rw,cpu,cpuacct\n"
-	if got, ok := cpuMount([]byte(mounts)); !ok || got != "/sys/fs/cgroup/cpu,cpuacct" {
+	if got, ok := parseCPUCgroupMount([]byte(mounts)); !ok || got != "/sys/fs/cgroup/cpu,cpuacct" {
 		t.Errorf("mounted at %q, %v", got, ok)
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-func TestAStallIsNoLongerThanTheTimeThatWasWatched(t *testing.T) {
+func TestMeasureLongestStall_BoundedByElapsedTime(t *testing.T) {
 	begun := time.Now()
-	if got := LongestStall(50 * time.Millisecond); got < 0 || got > time.Since(begun) {
-		t.Errorf("%s within %s", got, time.Since(begun))
+	if got := MeasureLongestStall(50 * time.Millisecond); got < 0 || got > time.Since(begun) {
+		t.Errorf("got a stall of %s in a measurement of %s", got, time.Since(begun))
 	}
 }

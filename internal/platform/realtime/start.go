@@ -9,32 +9,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Start is cmd.Start for a program that is to run at normal priority, whatever
-// ours is.
+// Start is like cmd.Start, but runs the program at normal priority regardless of this process's
+// priority.
 //
-// The thread that forks has SCHED_RESET_ON_FORK set meanwhile, sched(7), so
-// that the child is SCHED_OTHER, nice 0, from its first instant, and this
-// thread stays real-time. The flag must never be on a thread that makes others
-// of ours, or those would be normal too; but while a goroutine is locked to its
-// thread, the Go runtime makes new threads from another one.
+// The forking thread temporarily sets SCHED_RESET_ON_FORK (see sched(7)), so the child starts with
+// SCHED_OTHER and nice 0 while the thread stays real-time. A thread with that flag must never
+// create threads of this process, because they would get normal priority too. This is safe because
+// the Go runtime creates new threads from another thread while a goroutine is locked to its thread.
 //
-// Memory locks are not inherited. Do not set SysProcAttr.Pdeathsig: it follows
-// the thread, which may end here.
+// Memory locks are not inherited. Do not set SysProcAttr.Pdeathsig: it is tied to the forking
+// thread, which may exit here.
 func Start(cmd *exec.Cmd) error {
 	if cmd.SysProcAttr != nil && cmd.SysProcAttr.Pdeathsig != 0 {
-		return errors.New("start program: Pdeathsig is not possible here: it follows a thread that may end at once")
+		return errors.New("start program: Pdeathsig is not supported, because the forking thread may exit immediately")
 	}
 	done := make(chan error, 1)
 	go func() { done <- startOnThread(cmd) }()
 	return <-done
 }
 
-// startOnThread starts cmd from a thread of its own. If the flag cannot be
-// taken off again (that needs CAP_SYS_NICE) the goroutine ends while locked to
-// the thread, and the runtime ends the thread with it.
+// startOnThread starts cmd from a locked thread. If the flag cannot be cleared afterwards (that
+// requires CAP_SYS_NICE), the goroutine exits while still locked, so the runtime terminates the
+// thread.
 //
-// The main thread cannot be ended; with the flag left on it, it would have to
-// be put aside for ever. So it is kept busy while another one does the work.
+// The main thread cannot be terminated and would stay unusable with the flag set. It therefore
+// stays locked while another thread starts the program.
 func startOnThread(cmd *exec.Cmd) error {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {
@@ -44,11 +43,11 @@ func startOnThread(cmd *exec.Cmd) error {
 	attr, err := unix.SchedGetAttr(0, 0)
 	if err != nil {
 		runtime.UnlockOSThread()
-		return fmt.Errorf("start program %s: read own scheduling: %w", cmd.Path, err)
+		return fmt.Errorf("start program %s: read the thread's scheduling policy: %w", cmd.Path, err)
 	}
 	if attr.Policy != unix.SCHED_RR {
 		defer runtime.UnlockOSThread()
-		return cmd.Start() // nothing to inherit
+		return cmd.Start() // there is no real-time priority to inherit
 	}
 	if err := setRR(0, int(attr.Priority), unix.SCHED_FLAG_RESET_ON_FORK); err != nil {
 		runtime.UnlockOSThread()
