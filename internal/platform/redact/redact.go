@@ -30,8 +30,8 @@ var credentialPatterns = []*regexp.Regexp{
 	regexp.MustCompile(`(?i)(` + credentialName + `=)([^\s'"&{][^\s'"&]*)`),
 }
 
-// Credentials replaces what its context identifies as a credential: the password in a URL, the
-// value of an authorization header, and values such as password=… or "token": "…".
+// Credentials replaces the credentials that can be recognized from their context: the password in a
+// URL, the value of an authorization header, and values such as password=… or "token": "…".
 func Credentials(text string) string {
 	for _, pattern := range credentialPatterns {
 		for _, m := range slices.Backward(pattern.FindAllStringSubmatchIndex(text, -1)) {
@@ -44,7 +44,7 @@ func Credentials(text string) string {
 // HasCredentials reports whether Credentials would change the text.
 func HasCredentials(text string) bool { return Credentials(text) != text }
 
-// Secrets replaces the given secrets, and whatever Credentials recognizes.
+// Secrets replaces the given secrets and all credentials that Credentials recognizes.
 func Secrets(text string, secrets []string) string {
 	// Longest first, because one secret may contain another.
 	byLength := slices.SortedFunc(slices.Values(secrets), func(a, b string) int { return cmp.Compare(len(b), len(a)) })

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// valueFree are the server errors whose message names only objects, accounts, files and
+// valueFreeErrors lists the server errors whose message names only objects, accounts, files and
 // limits. Any other message may quote a row or a statement, with or without quotation marks.
-var valueFree = []int{
+var valueFreeErrors = []int{
 	3, 144, 145, 1004, 1005, 1016, 1017, 1021, 1026, 1030, 1036, 1114, 1180, 1194, 1195, 1598, 1932, // storage
 	1007, 1008, 1046, 1049, 1050, 1051, 1054, 1060, 1061, 1091, 1109, 1136, 1146, 1305, // schema
 	1048, 1264, 1265, 1364, 1406, 1451, 1452, // constraints, reported by column
@@ -18,8 +18,8 @@ var valueFree = []int{
 	1590, 1594, 1677, 1872, 1950, 13121, 13146, // relay log and GTID order
 }
 
-// summaries describe frequent errors whose message is withheld.
-var summaries = map[int]string{
+// errorSummaries describes frequent errors whose original message is withheld.
+var errorSummaries = map[int]string{
 	1032: "Can't find record",
 	1048: "Column cannot be null",
 	1062: "Duplicate entry",
@@ -39,16 +39,16 @@ var summaries = map[int]string{
 // ServerMessage returns the server's message for an error in a user's statement, or a summary
 // if the message may quote row values.
 func ServerMessage(code int, message string) string {
-	if slices.Contains(valueFree, code) {
+	if slices.Contains(valueFreeErrors, code) {
 		return message
 	}
-	return strings.TrimSpace(summaries[code] + " (message withheld: it may quote row values)")
+	return strings.TrimSpace(errorSummaries[code] + " (message withheld: it may quote row values)")
 }
 
 // IsDataError reports whether an error is about the values or the text of a statement. Of the
 // errors in Baton's own statements, only these can quote a row or a password.
 func IsDataError(code int, sqlState string) bool {
-	_, summarized := summaries[code]
+	_, summarized := errorSummaries[code]
 	return summarized || strings.HasPrefix(sqlState, "22") || strings.HasPrefix(sqlState, "23") || strings.HasPrefix(sqlState, "45")
 }
 
@@ -61,12 +61,12 @@ var (
 // that the server quotes in it.
 func ApplierError(code int, message string) string {
 	event := failedRowEvent.FindStringSubmatch(message) // followed by every warning of the event
-	if event == nil && slices.Contains(valueFree, code) {
+	if event == nil && slices.Contains(valueFreeErrors, code) {
 		head, _, _ := strings.Cut(message, " Query: ")
 		return fmt.Sprintf("error %d: %s", code, head)
 	}
 	text := fmt.Sprintf("error %d", code)
-	if summary := summaries[code]; summary != "" {
+	if summary := errorSummaries[code]; summary != "" {
 		text += " (" + summary + ")"
 	}
 	if worker := failedWorker.FindStringSubmatch(message); worker != nil {
