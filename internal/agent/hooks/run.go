@@ -63,7 +63,7 @@ func (s *Set) runHook(ctx context.Context, h hook, m hookEvent) {
 	what := m.When + " " + string(m.Phase)
 	span, began := s.opts.Timeline.Begin(timeline.HookStep(h.Name), what), clock.Now()
 	printed, err := runcmd.Command{Args: h.Command, Env: m.environment(), Input: append(input, '\n'),
-		Limit: h.Limit}.Run(ctx)
+		Timeout: h.Limit}.Run(ctx)
 	log := s.opts.Log.With("hook", h.Name, "when", m.When, "phase", m.Phase, "epoch", m.Epoch,
 		"took", clock.Now().Sub(began).Round(time.Millisecond))
 	if err != nil {

@@ -234,7 +234,7 @@ func (e *Endpoint) runCommand(ctx context.Context, what string, args, env []stri
 	if len(args) == 0 {
 		return nil
 	}
-	if _, err := (runcmd.Command{Args: args, Env: env, Limit: e.o.Timeout}).Run(ctx); err != nil {
+	if _, err := (runcmd.Command{Args: args, Env: env, Timeout: e.o.Timeout}).Run(ctx); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil

@@ -278,7 +278,7 @@ func TestSet_RollsBackWhenCanceled(t *testing.T) {
 		t.Fatal(err)
 	}
 	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) || errors.Is(err, runcmd.ErrTooLong) {
+	if err := <-done; !errors.Is(err, context.Canceled) || errors.Is(err, runcmd.ErrTimeout) {
 		t.Errorf("got %v", err)
 	}
 	if w.read(t, "loaded") != db1Content+db1Content || w.read(t, "primary.conf") != db1Content {

@@ -59,7 +59,7 @@ func (a adminClient) run(ctx context.Context, statements ...string) (rows [][]st
 	args = append(args, "--batch", "--skip-column-names", "--socket="+a.socket)
 	statements = append([]string{"SET SESSION sql_mode = ''"}, statements...) // sqlbase.Quote needs backslash escapes
 	printed, err := runcmd.Command{
-		Args: args, Input: []byte(strings.Join(statements, ";\n") + ";\n"), Limit: 5 * time.Minute, Hidden: a.secrets,
+		Args: args, Input: []byte(strings.Join(statements, ";\n") + ";\n"), Timeout: 5 * time.Minute, Secrets: a.secrets,
 		Env: []string{"HOME=" + homeDir()}, // the client reads credentials from there
 	}.Output(ctx)
 	if err != nil {

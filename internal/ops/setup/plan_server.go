@@ -251,7 +251,7 @@ func (p *plan) runUnloggedOnce(ctx context.Context, statements ...string) error 
 // restartServer disables the given systemd socket units, and then stops and starts the server.
 func (p *plan) restartServer(ctx context.Context, own config.Server, sockets []string) error {
 	run := func(words []string) error {
-		_, err := runcmd.Command{Args: words, Limit: 10 * time.Minute}.Run(ctx)
+		_, err := runcmd.Command{Args: words, Timeout: 10 * time.Minute}.Run(ctx)
 		return err
 	}
 	if len(sockets) > 0 { // otherwise any connection would start the server again

@@ -1,10 +1,9 @@
-// Package runcmd answers how a person's command went: a hook, the check of a
-// file, the reload of a proxy.
+// Package runcmd runs commands that the operator has configured, such as a hook, a file check or a
+// proxy reload.
 //
-// It starts the program itself, without a shell, and waits for it; what it may
-// start and for how long is for the caller to say. The rule: a command that
-// is over its time is killed with its whole process group before Run returns, and
-// what it printed is told only as far as a limit, without the hidden texts.
+// It starts the program directly, without a shell, and waits for it. The caller chooses the program
+// and the timeout. A command that times out is killed with its whole process group before Run
+// returns. Its output is reported only up to a size limit, with secrets removed.
 package runcmd
 
 import (
@@ -22,79 +21,80 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// Command is what to run.
+// Command describes a program to run.
 type Command struct {
 	Args []string // the program and its arguments
-	// Env is all of the environment but PATH, as NAME=value.
-	Env   []string
-	Input []byte // on its standard input
-	Limit time.Duration
-	// Hidden are secrets to remove from its output, beside those of WithSecrets.
-	Hidden []string
-	// Quiet says that what it prints may hold secrets: no error tells of it.
+	// Env holds the environment as NAME=value entries. Only PATH and LANG are added to it.
+	Env     []string
+	Input   []byte // standard input
+	Timeout time.Duration
+	// Secrets are removed from the output, in addition to those from WithSecrets.
+	Secrets []string
+	// Quiet keeps the output out of error messages, because it may contain secrets.
 	Quiet bool
 }
 
-// searched is the PATH of a command.
-const searched = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+// defaultPathEnv is the PATH entry in the environment of every command.
+const defaultPathEnv = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// told is how much of what a command prints is told, in bytes.
-const told = 4 << 10
+// maxExcerptBytes limits how much of a command's output is reported.
+const maxExcerptBytes = 4 << 10
 
-// longestSecret is how much more is kept, so that a secret at the limit is recognized.
-const longestSecret = 4 << 10
+// maxSecretBytes is how much extra output is buffered, so that a secret that crosses the limit is
+// still recognized.
+const maxSecretBytes = 4 << 10
 
-// afterwards is how long something that the command has left behind may keep its
-// output open: a reload starts things that live on.
-const afterwards = 200 * time.Millisecond
+// outputWaitDelay is how long Run waits for the output to be closed after the command has exited. A
+// reload may start daemons that keep it open.
+const outputWaitDelay = 200 * time.Millisecond
 
-// ErrTooLong says that the command was killed at its limit.
-var ErrTooLong = errors.New("it did not end in time and was killed")
+// ErrTimeout means that the command was killed because it exceeded its timeout.
+var ErrTimeout = errors.New("the command timed out and was killed")
 
-// Run runs the command and returns the beginning of what it printed. At its limit,
-// or when ctx ends, it is killed with everything that it started in its process group.
+// Run runs the command and returns the start of its output. On timeout, or when ctx is done, the
+// command's whole process group is killed.
 func (c Command) Run(ctx context.Context) (printed string, err error) {
-	out := head{most: told + longestSecret}
+	out := prefixBuffer{limit: maxExcerptBytes + maxSecretBytes}
 	return c.run(ctx, &out)
 }
 
-// whole is how much may be printed by what is read by Output, in bytes.
-const whole = 4 << 20
+// maxOutputBytes limits the size of the output that Output returns.
+const maxOutputBytes = 4 << 20
 
-// Output runs the command as Run does, and returns all that it printed as it printed it.
+// Output is like Run, but returns the complete, unmodified output.
 func (c Command) Output(ctx context.Context) (printed string, err error) {
-	out := head{most: whole}
+	out := prefixBuffer{limit: maxOutputBytes}
 	if _, err := c.run(ctx, &out); err != nil {
 		return "", err
 	}
-	if out.more {
-		return "", fmt.Errorf("run %s: it prints more than %d bytes", c.Args[0], whole)
+	if out.truncated {
+		return "", fmt.Errorf("run %s: the output exceeds %d bytes", c.Args[0], maxOutputBytes)
 	}
-	return string(out.kept), nil
+	return string(out.data), nil
 }
 
-func (c Command) run(ctx context.Context, out *head) (printed string, err error) {
+func (c Command) run(ctx context.Context, out *prefixBuffer) (printed string, err error) {
 	if len(c.Args) == 0 {
-		return "", errors.New("run a command: there is none")
+		return "", errors.New("run a command: no program is given")
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, c.Limit, fmt.Errorf("%w (limit %s)", ErrTooLong, c.Limit))
+	ctx, cancel := context.WithTimeoutCause(ctx, c.Timeout, fmt.Errorf("%w (limit %s)", ErrTimeout, c.Timeout))
 	defer cancel()
-	program, err := find(c.Args[0])
+	program, err := lookPath(c.Args[0])
 	if err != nil {
 		return "", fmt.Errorf("run %s: %w", c.Args[0], err)
 	}
 	run := exec.CommandContext(ctx, program, c.Args[1:]...)
-	run.Env, run.Dir, run.Stdout, run.Stderr = append([]string{searched, "LANG=C.UTF-8"}, c.Env...), "/", out, out
+	run.Env, run.Dir, run.Stdout, run.Stderr = append([]string{defaultPathEnv, "LANG=C.UTF-8"}, c.Env...), "/", out, out
 	if len(c.Input) > 0 {
 		run.Stdin = strings.NewReader(string(c.Input))
 	}
 	run.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	run.Cancel = func() error { return unix.Kill(-run.Process.Pid, unix.SIGKILL) }
-	run.WaitDelay = afterwards
+	run.WaitDelay = outputWaitDelay
 	err = run.Run()
-	printed = out.excerpt(append(secretsOf(ctx), c.Hidden...))
+	printed = out.excerpt(append(secretsFromContext(ctx), c.Secrets...))
 	switch {
-	case errors.Is(err, exec.ErrWaitDelay): // it has ended well, and left something behind
+	case errors.Is(err, exec.ErrWaitDelay): // the command succeeded, but a child keeps its output open
 		return printed, nil
 	case err == nil:
 		return printed, nil
@@ -103,23 +103,23 @@ func (c Command) run(ctx context.Context, out *head) (printed string, err error)
 	}
 
 	if printed != "" && !c.Quiet {
-		return printed, fmt.Errorf("run %s: %w: it says: %s", c.Args[0], err, printed)
+		return printed, fmt.Errorf("run %s: %w: output: %s", c.Args[0], err, printed)
 	}
 	return "", fmt.Errorf("run %s: %w", c.Args[0], err)
 }
 
-// Exists reports whether there is a program of that name, or at that path.
+// Exists reports whether an executable with that name or path exists.
 func Exists(name string) bool {
-	path, err := find(name)
+	path, err := lookPath(name)
 	return err == nil && unix.Access(path, unix.X_OK) == nil
 }
 
-// find returns the path of a program: the agent's own PATH says nothing about it.
-func find(name string) (string, error) {
+// vipCheckPath searches defaultPathEnv for a program. It ignores the agent's own PATH.
+func lookPath(name string) (string, error) {
 	if strings.Contains(name, "/") {
 		return name, nil
 	}
-	for _, dir := range strings.Split(strings.TrimPrefix(searched, "PATH="), ":") {
+	for _, dir := range strings.Split(strings.TrimPrefix(defaultPathEnv, "PATH="), ":") {
 		if path := dir + "/" + name; unix.Access(path, unix.X_OK) == nil {
 			return path, nil
 		}
@@ -127,32 +127,32 @@ func find(name string) (string, error) {
 	return "", exec.ErrNotFound
 }
 
-// head keeps the beginning of what is written to it, and takes all of it.
-type head struct {
-	most int
+// prefixBuffer is a writer that keeps the first limit bytes and discards the rest.
+type prefixBuffer struct {
+	limit int
 
-	mu   sync.Mutex
-	kept []byte
-	more bool
+	mu        sync.Mutex
+	data      []byte
+	truncated bool
 }
 
-func (h *head) Write(b []byte) (int, error) {
+func (h *prefixBuffer) Write(b []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	n := min(len(b), h.most-len(h.kept))
-	h.kept = append(h.kept, b[:n]...)
-	h.more = h.more || n < len(b)
+	n := min(len(b), h.limit-len(h.data))
+	h.data = append(h.data, b[:n]...)
+	h.truncated = h.truncated || n < len(b)
 	return len(b), nil
 }
 
 // excerpt returns the beginning of the output on one line, without secrets.
-func (h *head) excerpt(secrets []string) string {
+func (h *prefixBuffer) excerpt(secrets []string) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	// Secrets are replaced first: the cut must not leave the start of one.
-	text := redact.Secrets(string(h.kept[:min(told+longestSecret, len(h.kept))]), secrets)
-	if len(h.kept) > told {
-		text = text[:min(told, len(text))] + " …"
+	// Replace secrets before truncating, so that no partial secret remains.
+	text := redact.Secrets(string(h.data[:min(maxExcerptBytes+maxSecretBytes, len(h.data))]), secrets)
+	if len(h.data) > maxExcerptBytes {
+		text = text[:min(maxExcerptBytes, len(text))] + " …"
 	}
 	return strings.Join(strings.Fields(strings.ToValidUTF8(text, "?")), " ")
 }

@@ -18,14 +18,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
 
-func sh(script string) runcmd.Command {
-	return runcmd.Command{Args: []string{"sh", "-c", script}, Limit: time.Minute,
-		Env: []string{"BATON_X=1"}, Hidden: []string{"hunter2"}}
+func shellCommand(script string) runcmd.Command {
+	return runcmd.Command{Args: []string{"sh", "-c", script}, Timeout: time.Minute,
+		Env: []string{"BATON_X=1"}, Secrets: []string{"hunter2"}}
 }
 
-func TestWhatACommandIsGivenAndWhatItPrints(t *testing.T) {
+func TestRun_InputEnvironmentAndOutput(t *testing.T) {
 	t.Setenv("AGENTS_OWN", "x")
-	c := sh(`cat; echo " $BATON_X $AGENTS_OWN $PWD"; echo oops >&2`)
+	c := shellCommand(`cat; echo " $BATON_X $AGENTS_OWN $PWD"; echo oops >&2`)
 	c.Input = []byte(`{"epoch":7}`)
 	got, err := c.Run(t.Context())
 	if want := `{"epoch":7} 1 / oops`; err != nil || got != want {
@@ -33,15 +33,15 @@ func TestWhatACommandIsGivenAndWhatItPrints(t *testing.T) {
 	}
 }
 
-func TestWhatACommandPrintsIsBoundedAndHidden(t *testing.T) {
-	got, err := sh(`echo my password is hunter2; head -c 10000000 /dev/zero | tr '\0' x; exit 3`).Run(t.Context())
-	if err == nil || !strings.Contains(err.Error(), "run sh: exit status 3: it says: my password is (secret) xxx") ||
+func TestRun_TruncatesAndRedactsOutput(t *testing.T) {
+	got, err := shellCommand(`echo my password is hunter2; head -c 10000000 /dev/zero | tr '\0' x; exit 3`).Run(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "run sh: exit status 3: output: my password is (secret) xxx") ||
 		len(got) > 5000 || !strings.HasSuffix(got, "x …") {
-		t.Errorf("it prints %d bytes, %.100v", len(got), err)
+		t.Errorf("got %d bytes of output, error %.100v", len(got), err)
 	}
 }
 
-func TestACommandThatCannotBeRun(t *testing.T) {
+func TestRun_StartErrors(t *testing.T) {
 	dir := t.TempDir()
 	plain, broken := filepath.Join(dir, "plain"), filepath.Join(dir, "broken")
 	for path, mode := range map[string]os.FileMode{plain: 0o644, broken: 0o755} {
@@ -52,7 +52,7 @@ func TestACommandThatCannotBeRun(t *testing.T) {
 
 	for args, want := range map[string]error{"baton-no-such-program": exec.ErrNotFound, "/no/such/file": fs.ErrNotExist,
 		plain: fs.ErrPermission, broken: fs.ErrNotExist, "": nil} {
-		c := runcmd.Command{Limit: time.Minute}
+		c := runcmd.Command{Timeout: time.Minute}
 		if args != "" {
 			c.Args = []string{args}
 		}
@@ -62,9 +62,8 @@ func TestACommandThatCannotBeRun(t *testing.T) {
 	}
 }
 
-// A command that hangs is killed with what it has started, and the file that its
-// child holds a lock on is free afterwards.
-func TestACommandThatHangsIsKilledWithItsChildren(t *testing.T) {
+// A hung command is killed together with the processes that it has started.
+func TestRun_KillsProcessGroupOnCancel(t *testing.T) {
 	pids := filepath.Join(t.TempDir(), "pids")
 	ready := filepath.Join(t.TempDir(), "ready")
 	if err := unix.Mkfifo(ready, 0o600); err != nil {
@@ -73,12 +72,12 @@ func TestACommandThatHangsIsKilledWithItsChildren(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	done := make(chan error, 1)
 	go func() {
-		_, err := sh(fmt.Sprintf(`trap "" TERM INT; sleep 1000 & echo $$ $! > %s; echo hunter2 is stuck; echo > %s; wait`,
+		_, err := shellCommand(fmt.Sprintf(`trap "" TERM INT; sleep 1000 & echo $$ $! > %s; echo hunter2 is stuck; echo > %s; wait`,
 			pids, ready)).Run(ctx)
 		done <- err
 	}()
 
-	if _, err := os.ReadFile(ready); err != nil { // until it has begun
+	if _, err := os.ReadFile(ready); err != nil { // wait until the command has started
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(pids)
@@ -100,35 +99,36 @@ func TestACommandThatHangsIsKilledWithItsChildren(t *testing.T) {
 	}
 
 	if len(alive) != 2 {
-		t.Fatalf("it has written %q", text)
+		t.Fatalf("got %q, want two PIDs", text)
 	}
-	cancel(runcmd.ErrTooLong)
-	if err := <-done; !errors.Is(err, runcmd.ErrTooLong) ||
-		!strings.HasSuffix(err.Error(), "it says: (secret) is stuck") {
+	cancel(runcmd.ErrTimeout)
+	if err := <-done; !errors.Is(err, runcmd.ErrTimeout) ||
+		!strings.HasSuffix(err.Error(), "output: (secret) is stuck") {
 		t.Errorf("got %v", err)
 	}
-	for _, one := range alive { // killed; the kernel may take a moment to end it
+	for _, one := range alive { // a killed process may take a moment to exit
 		n, err := unix.Poll([]unix.PollFd{one}, 30_000)
 		for err == unix.EINTR {
 			n, err = unix.Poll([]unix.PollFd{one}, 30_000)
 		}
 		if n != 1 || err != nil {
-			t.Errorf("a process of it still runs (%d, %v)", n, err)
+			t.Errorf("a process of the command is still running (%d, %v)", n, err)
 		}
 	}
 }
 
-func TestALimitIsKept(t *testing.T) {
-	c := sh("exec sleep 1000")
-	c.Limit = 20 * time.Millisecond
-	if _, err := c.Run(t.Context()); !errors.Is(err, runcmd.ErrTooLong) || !strings.Contains(err.Error(), "limit 20ms") {
+func TestRun_EnforcesTimeout(t *testing.T) {
+	c := shellCommand("exec sleep 1000")
+	c.Timeout = 20 * time.Millisecond
+	if _, err := c.Run(t.Context()); !errors.Is(err, runcmd.ErrTimeout) || !strings.Contains(err.Error(), "limit 20ms") {
 		t.Errorf("got %v", err)
 	}
 }
 
-// What a reload leaves running, with its output open, is no failure and is left alone.
-func TestWhatLivesOnIsWaitedForNoLonger(t *testing.T) {
-	got, err := sh(`sleep 1000 & echo $!`).Run(t.Context())
+// A background child that keeps the output open, as after a proxy reload, causes no error and is
+// not killed.
+func TestRun_DoesNotWaitForBackgroundChild(t *testing.T) {
+	got, err := shellCommand(`sleep 1000 & echo $!`).Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,26 +137,26 @@ func TestWhatLivesOnIsWaitedForNoLonger(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := unix.Kill(pid, unix.SIGKILL); err != nil {
-		t.Errorf("it lives on no longer: %v", err)
+		t.Errorf("the background child is no longer running: %v", err)
 	}
 }
 
-func TestAllOfWhatACommandPrints(t *testing.T) {
-	got, err := sh(`i=0; while [ $i -lt 2000 ]; do echo "  $i"; i=$((i+1)); done`).Output(t.Context())
+func TestOutput(t *testing.T) {
+	got, err := shellCommand(`i=0; while [ $i -lt 2000 ]; do echo "  $i"; i=$((i+1)); done`).Output(t.Context())
 	if err != nil || strings.Count(got, "\n") != 2000 || !strings.HasPrefix(got, "  0\n  1\n") {
 		t.Errorf("%d lines, %.20q, %v", strings.Count(got, "\n"), got, err)
 	}
-	if _, err := sh(`head -c 5000000 /dev/zero | tr '\0' x`).Output(t.Context()); err == nil ||
-		!strings.Contains(err.Error(), "prints more than") {
+	if _, err := shellCommand(`head -c 5000000 /dev/zero | tr '\0' x`).Output(t.Context()); err == nil ||
+		!strings.Contains(err.Error(), "output exceeds") {
 		t.Errorf("5 MB: %v", err)
 	}
-	quiet := sh(`echo something; exit 3`)
+	quiet := shellCommand(`echo something; exit 3`)
 	quiet.Quiet = true
 	if _, err := quiet.Output(t.Context()); err == nil || strings.Contains(err.Error(), "something") {
-		t.Errorf("one that is quiet: %v", err)
+		t.Errorf("quiet command: got error %v", err)
 	}
-	if got, err := sh(`echo hunter2; exit 3`).Output(t.Context()); got != "" || err == nil ||
-		!strings.Contains(err.Error(), "exit status 3: it says: (secret)") {
-		t.Errorf("one that fails: %q, %v", got, err)
+	if got, err := shellCommand(`echo hunter2; exit 3`).Output(t.Context()); got != "" || err == nil ||
+		!strings.Contains(err.Error(), "exit status 3: output: (secret)") {
+		t.Errorf("failing command: got %q, %v", got, err)
 	}
 }

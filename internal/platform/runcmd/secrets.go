@@ -9,13 +9,14 @@ import (
 
 type secretsKey struct{}
 
-// WithSecrets returns a context under which the output of every command is cleared of the
-// secrets. The function is called for each command, because a reload can change them.
+// WithSecrets returns a context under which the secrets are removed from the output of every
+// command. The function is called for each command, because a configuration reload can change the
+// secrets.
 func WithSecrets(ctx context.Context, secrets func() []string) context.Context {
 	return context.WithValue(ctx, secretsKey{}, secrets)
 }
 
-func secretsOf(ctx context.Context) []string {
+func secretsFromContext(ctx context.Context) []string {
 	if secrets, ok := ctx.Value(secretsKey{}).(func() []string); ok {
 		return slices.Clone(secrets())
 	}
@@ -24,4 +25,6 @@ func secretsOf(ctx context.Context) []string {
 
 // Redact removes the secrets of ctx from the command line or output of a program that was not
 // started through Command.
-func Redact(ctx context.Context, text string) string { return redact.Secrets(text, secretsOf(ctx)) }
+func Redact(ctx context.Context, text string) string {
+	return redact.Secrets(text, secretsFromContext(ctx))
+}

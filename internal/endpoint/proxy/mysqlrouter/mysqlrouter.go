@@ -170,7 +170,7 @@ func (e *Endpoint) restart(ctx context.Context, isRollback bool) error {
 	if err := reload.WaitForNextTick(ctx, since); err != nil {
 		return err
 	}
-	if _, err := (runcmd.Command{Args: e.o.Restart, Limit: e.o.Timeout}).Run(ctx); err != nil {
+	if _, err := (runcmd.Command{Args: e.o.Restart, Timeout: e.o.Timeout}).Run(ctx); err != nil {
 		return fmt.Errorf("restart MySQL Router: %w", err)
 	}
 	if isRollback {

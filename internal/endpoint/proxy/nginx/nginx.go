@@ -126,7 +126,7 @@ func (e *Endpoint) load(ctx context.Context, isRollback bool) error {
 		return err
 	}
 	if len(e.o.Reload) > 0 {
-		_, err = (runcmd.Command{Args: e.o.Reload, Limit: e.o.Timeout}).Run(ctx)
+		_, err = (runcmd.Command{Args: e.o.Reload, Timeout: e.o.Timeout}).Run(ctx)
 	} else {
 		err = unix.Kill(m.pid, unix.SIGHUP)
 	}

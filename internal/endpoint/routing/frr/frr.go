@@ -280,5 +280,5 @@ func (e *Endpoint) runVtysh(ctx context.Context, quiet bool, commands ...string)
 	for _, c := range commands {
 		args = append(args, "-c", c)
 	}
-	return runcmd.Command{Args: args, Limit: e.o.Timeout, Quiet: quiet}.Output(ctx)
+	return runcmd.Command{Args: args, Timeout: e.o.Timeout, Quiet: quiet}.Output(ctx)
 }
