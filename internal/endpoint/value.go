@@ -37,7 +37,7 @@ func NewTemplateData(cluster string, target Target, all []tmpl.Server) (tmpl.Dat
 		return tmpl.Data{}, fmt.Errorf("encode the value: %w", err)
 	}
 	primary := tmpl.Server{Node: target.Node, Address: value.Address, Port: target.Port}
-	d := tmpl.Among(all, cluster, target.Epoch, primary, target.Planned)
+	d := tmpl.NewData(all, cluster, target.Epoch, primary, target.Planned)
 	d.Value = string(text)
 	return d, nil
 }

@@ -119,7 +119,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err != nil {
 		return err
 	}
-	text, err := e.text.Text(data)
+	text, err := e.text.Render(data)
 	if err != nil {
 		return fmt.Errorf("render %s: %w", e.o.File, err)
 	}

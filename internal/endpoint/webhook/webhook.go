@@ -148,7 +148,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 }
 
 func (e *Endpoint) send(ctx context.Context, r requestTemplate, d tmpl.Data) error {
-	body, err := r.body.Text(d)
+	body, err := r.body.Render(d)
 	if err != nil {
 		return fmt.Errorf("render the body: %w", err)
 	}
@@ -167,13 +167,13 @@ func (e *Endpoint) secretsToRedact() []string { return []string{e.o.Secret} }
 // doRequest sends one request with all configured headers and the signature.
 func (e *Endpoint) doRequest(ctx context.Context, method string, at tmpl.Template, body []byte,
 	d tmpl.Data) ([]byte, error) {
-	url, err := at.Text(d)
+	url, err := at.Render(d)
 	if err != nil {
 		return nil, fmt.Errorf("render the URL: %w", err)
 	}
 	h := http.Header{}
 	for _, x := range e.headers {
-		value, err := x.value.Text(d)
+		value, err := x.value.Render(d)
 		if err != nil {
 			return nil, fmt.Errorf("render the header %s: %w", x.name, err)
 		}

@@ -1,0 +1,112 @@
+// Package tmpl renders operator-defined templates with cluster data, for example a webhook body or
+// a proxy configuration file.
+//
+// It does no I/O. Parse also renders sample data, so that a template error is reported when the
+// configuration is loaded and not during a failover or switchover.
+package tmpl
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"strings"
+	"text/template"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// Server is a node's database server.
+type Server struct {
+	Node    cluster.NodeName
+	Address netip.Addr
+	Port    int
+}
+
+// HostPort returns the address and port, with an IPv6 address in brackets.
+func (s Server) HostPort() string {
+	return netip.AddrPortFrom(s.Address, uint16(s.Port)).String()
+}
+
+// Data is the input of a template.
+type Data struct {
+	Cluster string
+	Epoch   cluster.Epoch
+	Primary Server
+	// Replicas lists all other configured data nodes, whether or not they are healthy.
+	Replicas []Server
+	Planned  bool
+	// Value is the JSON document that identifies the primary in key-value stores.
+	Value string
+}
+
+// NewData returns the template data for a primary. All other servers become the replicas.
+func NewData(all []Server, name string, epoch cluster.Epoch, primary Server, planned bool) Data {
+	d := Data{Cluster: name, Epoch: epoch, Primary: primary, Planned: planned}
+	for _, s := range all {
+		if s.Node != primary.Node {
+			d.Replicas = append(d.Replicas, s)
+		}
+	}
+	return d
+}
+
+// sampleData returns the data with which Parse tests a template.
+func sampleData() Data {
+	at := func(node, address string) Server {
+		return Server{Node: cluster.NodeName(node), Address: netip.MustParseAddr(address), Port: 3306}
+	}
+	return Data{Cluster: "shop", Epoch: 7, Primary: at("db1", "10.77.0.11"), Value: "{}",
+		Replicas: []Server{at("db2", "10.77.0.12"), at("db3", "10.77.0.13")}}
+}
+
+// Template renders Data as text. In addition to the functions of text/template, it provides json
+// (encodes any value as JSON), secret (returns the content of the secret file) and join.
+type Template struct{ parsed *template.Template }
+
+// maxOutputBytes limits the size of a rendered template.
+const maxOutputBytes = 1 << 20
+
+// Parse parses a template and validates it by rendering sample data.
+func Parse(text, secret string) (Template, error) {
+	parsed, err := template.New("template").Option("missingkey=error").Funcs(template.FuncMap{
+		"json": func(v any) (string, error) {
+			b, err := json.Marshal(v)
+			return string(b), err
+		},
+		"secret": func() string { return secret },
+		"join":   strings.Join,
+	}).Parse(text)
+	if err != nil {
+		return Template{}, trimErrorPrefix(err)
+	}
+	t := Template{parsed}
+	_, err = t.Render(sampleData())
+	return t, err
+}
+
+// Render executes the template with d and returns the text.
+func (t Template) Render(d Data) (string, error) {
+	var b limitedBuffer
+	if err := t.parsed.Execute(&b, d); err != nil {
+		return "", trimErrorPrefix(err)
+	}
+	return b.String(), nil
+}
+
+// trimErrorPrefix removes the prefix "template:" from an error of text/template.
+func trimErrorPrefix(err error) error {
+	return errors.New(strings.TrimPrefix(strings.TrimPrefix(err.Error(), "template: "), "template:"))
+}
+
+// limitedBuffer is a buffer whose writes fail at maxOutputBytes, which stops a runaway loop in a
+// template.
+type limitedBuffer struct{ bytes.Buffer }
+
+func (l *limitedBuffer) Write(b []byte) (int, error) {
+	if l.Len()+len(b) > maxOutputBytes {
+		return 0, fmt.Errorf("the template's output exceeds %d bytes", maxOutputBytes)
+	}
+	return l.Buffer.Write(b)
+}
