@@ -15,8 +15,9 @@ import (
 	"time"
 )
 
-// Agents is a [Source] that polls Baton's agents over HTTP, which needs http.listen in their
-// configuration. It learns of a new primary first, and knows the replication lag.
+// Agents is a [Source] that polls Baton's agents over HTTP, which requires http.listen in their
+// configuration. It is the fastest source to detect a new primary, and it knows the replication
+// lag.
 type Agents struct {
 	// Hosts are the host names or IP addresses of the data nodes, without ports.
 	Hosts []string
@@ -28,100 +29,101 @@ type Agents struct {
 	// TLS is the configuration for agents that have http.tls. If it is nil, plain HTTP is used.
 	TLS *tls.Config
 
-	once sync.Once
-	http http.Client
-	mu   sync.Mutex
-	last string // who was primary when it was asked last
+	once        sync.Once
+	http        http.Client
+	mu          sync.Mutex
+	lastPrimary string // host that was the primary at the last poll
 }
 
-func (a *Agents) check() error {
-	var wrong []error
-	wrong = append(wrong, hosts("Agents.Hosts", a.Hosts, func(h string) error {
+func (a *Agents) validate() error {
+	var errs []error
+	errs = append(errs, validateHosts("Agents.Hosts", a.Hosts, func(h string) error {
 		if h == "" || strings.ContainsAny(h, "/ ") || strings.Contains(h, ":") && net.ParseIP(h) == nil {
-			return fmt.Errorf("%q in Agents.Hosts is no host: write a name or an address, without a port", h)
+			return fmt.Errorf("%q in Agents.Hosts is not a valid host: use a name or an IP address without a port", h)
 		}
 		return nil
 	}))
 
 	for name, port := range map[string]int{"Agents.Port": a.Port, "Agents.ServerPort": a.ServerPort} {
 		if port < 0 || port > 65535 {
-			wrong = append(wrong, fmt.Errorf("%s is %d: a port is a number from 1 to 65535", name, port))
+			errs = append(errs, fmt.Errorf("%s is %d: a port must be between 1 and 65535", name, port))
 		}
 	}
 
 	if a.MaxLag < 0 {
-		wrong = append(wrong, errors.New("Agents.MaxLag cannot be less than 0"))
+		errs = append(errs, errors.New("Agents.MaxLag must not be negative"))
 	}
-	return errors.Join(wrong...)
+	return errors.Join(errs...)
 }
 
-func (a *Agents) begin() {
+func (a *Agents) initTransport() {
 	a.http.Transport = &http.Transport{TLSClientConfig: a.TLS, MaxIdleConnsPerHost: 1, IdleConnTimeout: 20 * time.Second}
 }
 
 // Close implements [io.Closer]. It closes the idle HTTP connections.
 func (a *Agents) Close() error {
-	a.once.Do(a.begin) // otherwise it would close those of http.DefaultTransport
+	a.once.Do(a.initTransport) // otherwise this would close the connections of http.DefaultTransport
 	a.http.CloseIdleConnections()
 	return nil
 }
 
-// alone is how long the node that was primary is asked by itself: while all is well, no other
-// one is bothered.
-const alone = 50 * time.Millisecond
+// lastPrimaryTimeout is how long the previous primary has to confirm its role before all nodes are
+// polled. While the cluster is healthy, the other nodes get no requests.
+const lastPrimaryTimeout = 50 * time.Millisecond
 
 // Primary implements [Source].
 func (a *Agents) Primary(ctx context.Context) (string, error) {
 	a.mu.Lock()
-	last := a.last
+	last := a.lastPrimary
 	a.mu.Unlock()
-	if last != "" && a.stays(ctx, last) {
-		return a.server(last), nil
+	if last != "" && a.isStillPrimary(ctx, last) {
+		return a.serverAddress(last), nil
 	}
 
-	var ask []func(context.Context) (string, error)
+	var queries []func(context.Context) (string, error)
 	for _, host := range a.Hosts {
-		ask = append(ask, func(ctx context.Context) (string, error) { return host, a.yes(ctx, host, "primary") })
+		queries = append(queries, func(ctx context.Context) (string, error) { return host, a.checkRole(ctx, host, "primary") })
 	}
-	host, err := first(ctx, ask)
+	host, err := firstSuccess(ctx, queries)
 	a.mu.Lock()
-	a.last = host // nobody, if nobody is: then all are asked at once
+	a.lastPrimary = host // empty without a primary, so the next poll queries all nodes at once
 	a.mu.Unlock()
 	if err != nil {
-		return "", fmt.Errorf("no agent says that its node is primary: %w", err)
+		return "", fmt.Errorf("no agent reports that its node is the primary: %w", err)
 	}
-	return a.server(host), nil
+	return a.serverAddress(host), nil
 }
 
-func (a *Agents) stays(ctx context.Context, host string) bool {
-	ctx, cancel := context.WithTimeout(ctx, alone)
+func (a *Agents) isStillPrimary(ctx context.Context, host string) bool {
+	ctx, cancel := context.WithTimeout(ctx, lastPrimaryTimeout)
 	defer cancel()
-	return a.yes(ctx, host, "primary") == nil
+	return a.checkRole(ctx, host, "primary") == nil
 }
 
 // Replicas implements [Source].
 func (a *Agents) Replicas(ctx context.Context) ([]string, error) {
-	follows := make([]bool, len(a.Hosts))
+	usable := make([]bool, len(a.Hosts))
 	inParallel(a.Hosts, func(i int, host string) {
-		follows[i] = a.yes(ctx, host, "replica?lag="+cmp.Or(a.MaxLag, 10*time.Second).String()) == nil
+		usable[i] = a.checkRole(ctx, host, "replica?lag="+cmp.Or(a.MaxLag, 10*time.Second).String()) == nil
 	})
 
 	var found []string
 	for i, host := range a.Hosts {
-		if follows[i] {
-			found = append(found, a.server(host))
+		if usable[i] {
+			found = append(found, a.serverAddress(host))
 		}
 	}
 	return found, nil
 }
 
-func (a *Agents) server(host string) string {
+func (a *Agents) serverAddress(host string) string {
 	return net.JoinHostPort(host, strconv.Itoa(cmp.Or(a.ServerPort, 3306)))
 }
 
-// yes asks an agent, and returns what it says if that is not yes.
-func (a *Agents) yes(ctx context.Context, host, what string) error {
-	a.once.Do(a.begin)
+// checkRole calls an agent's health check at the path what. It returns nil for status 200, and
+// otherwise an error with the agent's response.
+func (a *Agents) checkRole(ctx context.Context, host, what string) error {
+	a.once.Do(a.initTransport)
 	scheme := "http"
 	if a.TLS != nil {
 		scheme = "https"
@@ -131,14 +133,14 @@ func (a *Agents) yes(ctx context.Context, host, what string) error {
 	if err != nil {
 		return err
 	}
-	answer, err := a.http.Do(q)
+	resp, err := a.http.Do(q)
 	if err != nil {
-		return fmt.Errorf("%w (is http.listen set there?)", err)
+		return fmt.Errorf("%w (is http.listen configured on that node?)", err)
 	}
-	defer answer.Body.Close()
-	said, _ := io.ReadAll(io.LimitReader(answer.Body, 1000))
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", host, strings.TrimSpace(string(said)))
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1000))
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", host, strings.TrimSpace(string(body)))
 	}
 	return nil
 }

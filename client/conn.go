@@ -7,8 +7,8 @@ import (
 	"io"
 )
 
-// full is the set of interfaces that a connection of go-sql-driver/mysql implements.
-type full interface {
+// driverConn is the set of interfaces that a connection of go-sql-driver/mysql implements.
+type driverConn interface {
 	driver.Conn
 	driver.ConnBeginTx
 	driver.ConnPrepareContext
@@ -22,20 +22,20 @@ type full interface {
 
 // pool opens connections, either to the primary or to replicas.
 type pool interface {
-	open(ctx context.Context) (opened, error)
-	fits(*wire) bool // the server still belongs to this pool
-	writes() bool
-	alarm()
-	tell(Event)
+	open(ctx context.Context) (openConn, error)
+	canReuse(*trackedSocket) bool // reports whether the connection's server still belongs to this pool
+	isForWrites() bool
+	requestPoll()
+	emit(Event)
 }
 
 // conn wraps a connection of the driver, and passes every request through [execute].
 type conn struct {
-	opened
+	openConn
 	pool pool
 
 	session session
-	request request // the current or last one
+	request request // the current or most recent request
 	unused  bool    // no statement has run since database/sql took it from its pool
 	broken  bool
 }
@@ -52,11 +52,11 @@ func connect(ctx context.Context, p pool) (driver.Conn, error) {
 // ExecContext implements [driver.ExecerContext].
 func (c *conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
 	return executeAndComplete(ctx, c, classify(query, c.multiStatements), func() (driver.Result, error) {
-		result, err := c.full.ExecContext(ctx, query, args)
+		result, err := c.driverConn.ExecContext(ctx, query, args)
 		if !errors.Is(err, driver.ErrSkip) {
 			return result, err
 		}
-		s, err := c.prepared(ctx, query)
+		s, err := c.prepareOnCurrentConn(ctx, query)
 		if err != nil {
 			return nil, err
 		}
@@ -77,11 +77,11 @@ func executeAndComplete[T any](ctx context.Context, c *conn, s statement, send f
 // QueryContext implements [driver.QueryerContext].
 func (c *conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
 	return execute(ctx, c, classify(query, c.multiStatements), func() (driver.Rows, error) {
-		found, err := c.full.QueryContext(ctx, query, args)
+		found, err := c.driverConn.QueryContext(ctx, query, args)
 		if !errors.Is(err, driver.ErrSkip) {
 			return c.wrapRows(found, nil, err)
 		}
-		s, err := c.prepared(ctx, query)
+		s, err := c.prepareOnCurrentConn(ctx, query)
 		if err != nil {
 			return nil, err
 		}
@@ -92,28 +92,29 @@ func (c *conn) QueryContext(ctx context.Context, query string, args []driver.Nam
 	})
 }
 
-// prepared prepares a statement on the current connection, for a function passed to execute.
-func (c *conn) prepared(ctx context.Context, query string) (fullStmt, error) {
-	s, err := c.full.PrepareContext(ctx, query)
+// prepareOnCurrentConn prepares a statement on the current connection. It is meant for functions
+// that are passed to execute.
+func (c *conn) prepareOnCurrentConn(ctx context.Context, query string) (driverStmt, error) {
+	s, err := c.driverConn.PrepareContext(ctx, query)
 	if err != nil {
 		return nil, prepareError{err}
 	}
-	return s.(fullStmt), nil
+	return s.(driverStmt), nil
 }
 
 // PrepareContext implements [driver.ConnPrepareContext].
 func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	s, err := execute(ctx, c, statement{effect: effectNone}, func() (fullStmt, error) { return c.prepared(ctx, query) })
+	s, err := execute(ctx, c, statement{effect: effectNone}, func() (driverStmt, error) { return c.prepareOnCurrentConn(ctx, query) })
 	if err != nil {
 		return nil, err
 	}
-	return &stmt{fullStmt: s, conn: c, wire: c.wire, query: query, statement: classify(query, c.multiStatements)}, nil
+	return &stmt{driverStmt: s, conn: c, socket: c.socket, query: query, statement: classify(query, c.multiStatements)}, nil
 }
 
 // BeginTx implements [driver.ConnBeginTx].
 func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
 	begin := statement{effect: effectCommit} // START TRANSACTION commits an open transaction
-	t, err := executeAndComplete(ctx, c, begin, func() (driver.Tx, error) { return c.full.BeginTx(ctx, options) })
+	t, err := executeAndComplete(ctx, c, begin, func() (driver.Tx, error) { return c.driverConn.BeginTx(ctx, options) })
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx
 
 // Ping implements [driver.Pinger].
 func (c *conn) Ping(ctx context.Context) error {
-	_, err := executeAndComplete(ctx, c, statement{effect: effectNone}, func() (struct{}, error) { return struct{}{}, c.full.Ping(ctx) })
+	_, err := executeAndComplete(ctx, c, statement{effect: effectNone}, func() (struct{}, error) { return struct{}{}, c.driverConn.Ping(ctx) })
 	return err
 }
 
@@ -139,21 +140,21 @@ func (c *conn) ResetSession(ctx context.Context) error {
 		// replaced silently, the rest of that transaction would run in autocommit mode.
 		return nil
 	}
-	if !c.pool.fits(c.wire) {
+	if !c.pool.canReuse(c.socket) {
 		return driver.ErrBadConn
 	}
-	if err := c.full.ResetSession(ctx); err != nil || c.session.status.known {
+	if err := c.driverConn.ResetSession(ctx); err != nil || c.session.status.known {
 		return err
 	}
-	if c.full.Ping(ctx) != nil { // its response has the status that the last error lacked
+	if c.driverConn.Ping(ctx) != nil { // the ping response carries the status that the last error lacked
 		return driver.ErrBadConn
 	}
-	c.session.completed(request{}, serverStatus(c.full))
+	c.session.completed(request{}, serverStatus(c.driverConn))
 	return nil
 }
 
 // IsValid implements [driver.Validator]. database/sql calls it before it pools a connection.
-func (c *conn) IsValid() bool { return !c.broken && c.full.IsValid() }
+func (c *conn) IsValid() bool { return !c.broken && c.driverConn.IsValid() }
 
 // tx is a transaction begun by BeginTx.
 type tx struct {
@@ -178,7 +179,7 @@ func (t *tx) Rollback() error {
 		err := t.Tx.Rollback()
 		if err == nil {
 			c.session.tx = transaction{}
-			c.session.status = serverStatus(c.full)
+			c.session.status = serverStatus(c.driverConn)
 			return nil
 		}
 		fatal := c.isFatal(err)
@@ -192,13 +193,13 @@ func (t *tx) Rollback() error {
 
 var errReadOnly = errors.New("the server is read-only")
 
-// takesWrites returns a row if the server is writable. MariaDB 12 reports read_only as a word,
+// writableQuery returns a row if the server is writable. MariaDB 12 reports read_only as a word,
 // other servers as a number.
-const takesWrites = "SELECT 1 FROM DUAL WHERE CONCAT(@@global.read_only) IN ('0', 'OFF')"
+const writableQuery = "SELECT 1 FROM DUAL WHERE CONCAT(@@global.read_only) IN ('0', 'OFF')"
 
-// checkWrites returns an error unless the server is writable.
-func checkWrites(ctx context.Context, c full) error {
-	rows, err := c.QueryContext(ctx, takesWrites, nil)
+// checkWritable returns an error unless the server is writable.
+func checkWritable(ctx context.Context, c driverConn) error {
+	rows, err := c.QueryContext(ctx, writableQuery, nil)
 	if err != nil {
 		return err
 	}

@@ -19,22 +19,22 @@ import (
 type Connector struct {
 	options Options
 	login   *mysql.Config
-	wires   wires
+	sockets socketSet
 
-	work   context.Context // until Close
-	stop   context.CancelFunc
-	parts  sync.WaitGroup
-	alarms chan struct{} // a connection has failed, so the source is polled early
+	backgroundCtx context.Context // canceled by Close
+	stop          context.CancelFunc
+	goroutines    sync.WaitGroup
+	pollRequests  chan struct{} // signals a failed connection, so that the source is polled early
 
 	mu      sync.Mutex
-	now     state
-	changed chan struct{} // closed when now changes
+	current primaryState
+	changed chan struct{} // closed when the primary changes or on Close
 }
 
-// state is what is known of the cluster.
-type state struct {
-	primary string // the last one that was known, as host:port
-	why     error  // why the source names none now; nil: it does
+// primaryState is what the connector knows about the primary.
+type primaryState struct {
+	primary string // last known primary, as host:port
+	err     error  // why the source currently reports no primary; nil if it reports one
 	closed  bool
 }
 
@@ -43,13 +43,13 @@ var _ driver.Connector = (*Connector)(nil)
 // NewConnector validates the options and starts to poll the source in the background. It does
 // not wait for a primary; the first connection does.
 func NewConnector(o Options) (*Connector, error) {
-	login, err := o.prepared()
+	login, err := o.validateAndApplyDefaults()
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(withLogin(context.Background(), login))
-	c := &Connector{options: o, login: login, work: ctx, stop: stop, wires: wires{all: map[*wire]bool{}},
-		alarms: make(chan struct{}, 1), changed: make(chan struct{}), now: state{why: errors.New("the source has not responded yet")}}
+	c := &Connector{options: o, login: login, backgroundCtx: ctx, stop: stop, sockets: socketSet{all: map[*trackedSocket]bool{}},
+		pollRequests: make(chan struct{}, 1), changed: make(chan struct{}), current: primaryState{err: errors.New("the source has not responded yet")}}
 	if s, ok := o.Source.(*Servers); ok {
 		s.adoptLogin(ctx)
 	}
@@ -59,10 +59,10 @@ func NewConnector(o Options) (*Connector, error) {
 
 // start runs a goroutine that Close stops and waits for.
 func (c *Connector) start(run func(context.Context)) {
-	c.parts.Add(1)
+	c.goroutines.Add(1)
 	go func() {
-		defer c.parts.Done()
-		run(c.work)
+		defer c.goroutines.Done()
+		run(c.backgroundCtx)
 	}()
 }
 
@@ -73,55 +73,55 @@ func (c *Connector) Driver() driver.Driver { return mysql.MySQLDriver{} }
 // also closes the source, if that is an [io.Closer].
 func (c *Connector) Close() error {
 	c.stop()
-	c.parts.Wait()
-	c.set(state{closed: true, why: ErrClosed})
-	c.wires.end(func(*wire) bool { return false })
+	c.goroutines.Wait()
+	c.setState(primaryState{closed: true, err: ErrClosed})
+	c.sockets.closeExcept(func(*trackedSocket) bool { return false })
 	if s, ok := c.options.Source.(io.Closer); ok {
 		return s.Close()
 	}
 	return nil
 }
 
-// Primary returns the primary that the source named in its last response, as host:port. It
-// returns "" if the source named none.
+// Primary returns the primary that the source reported in its last response, as host:port. It
+// returns "" if the source reported none.
 func (c *Connector) Primary() string {
-	s, _ := c.state()
-	if s.why != nil {
+	s, _ := c.currentState()
+	if s.err != nil {
 		return ""
 	}
 	return s.primary
 }
 
-func (c *Connector) state() (now state, changed <-chan struct{}) {
+func (c *Connector) currentState() (now primaryState, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.now, c.changed
+	return c.current, c.changed
 }
 
-func (c *Connector) set(s state) {
+func (c *Connector) setState(s primaryState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.now.closed {
+	if c.current.closed {
 		return
 	}
-	before := c.now
-	if c.now = s; s.primary != before.primary || s.closed {
+	before := c.current
+	if c.current = s; s.primary != before.primary || s.closed {
 		close(c.changed)
 		c.changed = make(chan struct{})
 	}
 }
 
-func (c *Connector) writes() bool { return true }
+func (c *Connector) isForWrites() bool { return true }
 
-func (c *Connector) fits(w *wire) bool {
-	now, _ := c.state()
+func (c *Connector) canReuse(w *trackedSocket) bool {
+	now, _ := c.currentState()
 	return now.primary == w.server
 }
 
-// alarm triggers a poll of the source.
-func (c *Connector) alarm() {
+// requestPoll triggers an early poll of the source.
+func (c *Connector) requestPoll() {
 	select {
-	case c.alarms <- struct{}{}:
+	case c.pollRequests <- struct{}{}:
 	default:
 	}
 }
@@ -131,14 +131,14 @@ func (c *Connector) alarm() {
 // certificate, is returned at once.
 func (c *Connector) Connect(ctx context.Context) (driver.Conn, error) { return connect(ctx, c) }
 
-// opened is a connection that has logged in.
-type opened struct {
-	full
-	wire            *wire
+// openConn is an authenticated connection.
+type openConn struct {
+	driverConn
+	socket          *trackedSocket
 	multiStatements bool
 }
 
-func (c *Connector) open(ctx context.Context) (opened, error) {
+func (c *Connector) open(ctx context.Context) (openConn, error) {
 	o, err := c.awaitPrimary(ctx)
 	if errors.Is(err, ErrNoPrimary) && ctx.Value(attemptKey{}) == nil {
 		err = untrackedError{err}
@@ -146,51 +146,52 @@ func (c *Connector) open(ctx context.Context) (opened, error) {
 	return o, err
 }
 
-func (c *Connector) awaitPrimary(ctx context.Context) (opened, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, c.options.Wait, errWaited)
+func (c *Connector) awaitPrimary(ctx context.Context) (openConn, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, c.options.Wait, errWaitTimeout)
 	defer cancel()
 	var last error
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
-		now, changed := c.state()
+		now, changed := c.currentState()
 		switch {
 		case now.closed:
-			return opened{}, ErrClosed
-		case now.primary == "" && errors.Is(now.why, errLoginRefused):
-			return opened{}, fmt.Errorf("client: %w: %w", ErrNoPrimary, now.why)
+			return openConn{}, ErrClosed
+		case now.primary == "" && errors.Is(now.err, errLoginRefused):
+			return openConn{}, fmt.Errorf("client: %w: %w", ErrNoPrimary, now.err)
 		case now.primary == "":
-			last = now.why
+			last = now.err
 		default:
 			o, err := c.dialUntil(ctx, changed, now.primary)
 			if err == nil {
 				return o, nil
 			}
-			if final(err) {
-				return opened{}, err
+			if isPermanentLoginError(err) {
+				return openConn{}, err
 			}
-			last = errors.Join(err, now.why)
-			c.alarm()
+			last = errors.Join(err, now.err)
+			c.requestPoll()
 		}
 
-		// Jitter keeps the waiting connections from arriving together.
-		again := time.NewTimer(pause + rand.N(pause))
+		// Jitter prevents the waiting connections from retrying at the same time.
+		retry := time.NewTimer(pause + rand.N(pause))
 		select {
 		case <-changed:
-		case <-again.C:
+		case <-retry.C:
 		case <-ctx.Done():
 		}
-		again.Stop()
+		retry.Stop()
 		if ctx.Err() == nil {
 			continue
 		}
-		if errors.Is(context.Cause(ctx), errWaited) {
-			return opened{}, fmt.Errorf("client: %w that takes writes was found within %s: %w", ErrNoPrimary, c.options.Wait, last)
+		if errors.Is(context.Cause(ctx), errWaitTimeout) {
+			return openConn{}, fmt.Errorf("client: %w that accepts writes was found within %s: %w", ErrNoPrimary, c.options.Wait, last)
 		}
-		return opened{}, fmt.Errorf("client: %w that takes writes was found by then: %w: %w", ErrNoPrimary, ctx.Err(), last)
+		return openConn{}, fmt.Errorf("client: %w that accepts writes was found before the context ended: %w: %w", ErrNoPrimary, ctx.Err(), last)
 	}
 }
 
-// dialUntil gives up when the primary changes, because a lost host does not refuse connections.
-func (c *Connector) dialUntil(ctx context.Context, changed <-chan struct{}, server string) (opened, error) {
+// dialUntil connects to server and aborts when the primary changes, because a connection attempt to
+// a lost host hangs instead of failing.
+func (c *Connector) dialUntil(ctx context.Context, changed <-chan struct{}, server string) (openConn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -203,16 +204,16 @@ func (c *Connector) dialUntil(ctx context.Context, changed <-chan struct{}, serv
 	return c.dial(ctx, server, true)
 }
 
-var errWaited = errors.New("waited for a primary")
+var errWaitTimeout = errors.New("timed out waiting for a primary")
 
 // dial logs in to a server. For writes it also checks that the server is writable: the source
 // can be out of date, and an address can point to a server that has just become read-only.
-func (c *Connector) dial(ctx context.Context, server string, writes bool) (o opened, err error) {
+func (c *Connector) dial(ctx context.Context, server string, writes bool) (o openConn, err error) {
 	cfg := c.login.Clone()
 	cfg.Addr = server
 	cfg.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		w, err := c.wires.dial(ctx, server, writes)
-		o.wire = w
+		w, err := c.sockets.dial(ctx, server, writes)
+		o.socket = w
 		return w, err
 	}
 	connector, err := mysql.NewConnector(cfg)
@@ -226,12 +227,12 @@ func (c *Connector) dial(ctx context.Context, server string, writes bool) (o ope
 	if err != nil {
 		return o, err
 	}
-	o.full, o.multiStatements = made.(full), cfg.MultiStatements
+	o.driverConn, o.multiStatements = made.(driverConn), cfg.MultiStatements
 	if writes {
-		err = checkWrites(ctx, o.full)
+		err = checkWritable(ctx, o.driverConn)
 	}
-	if now, _ := c.state(); err == nil && writes && now.primary != server {
-		err = fmt.Errorf("%s is primary no longer", server)
+	if now, _ := c.currentState(); err == nil && writes && now.primary != server {
+		err = fmt.Errorf("%s is no longer the primary", server)
 	}
 	if err != nil {
 		return o, errors.Join(err, made.Close())

@@ -81,12 +81,13 @@ func mayHaveActedByDefault(err error) bool {
 		case 1180, 1317, 3100: // error during COMMIT, interrupted, error in a replication hook
 			return true
 		}
-		return readOnly(err) || lost(err)
+		return isReadOnlyError(err) || isConnectionLost(err)
 	}
 	return true
 }
 
-// markActedIf returns an error for which MayHaveActed is true if acted is, and otherwise err.
+// markActedIf returns err unchanged if acted is false. Otherwise it returns an equivalent error for
+// which MayHaveActed is true.
 func markActedIf(acted bool, err error) error {
 	if !acted || MayHaveActed(err) {
 		return err
@@ -100,26 +101,26 @@ func markActedIf(acted bool, err error) error {
 	return &Error{Err: err, MayHaveActed: true}
 }
 
-// marked is the set of server errors that followed a possible commit. These errors cannot be
+// markedErrors is the set of server errors that followed a possible commit. These errors cannot be
 // wrapped, because applications and libraries assert the type *mysql.MySQLError.
-var marked sync.Map // from the address of an error to a weak pointer, as addresses are reused
+var markedErrors sync.Map // maps an error's address to a weak pointer, because addresses are reused
 
 // markedCopy returns a copy of err that is marked until it is garbage collected.
 func markedCopy(err *mysql.MySQLError) error {
 	copied := *err
 	address, entry := reflect.ValueOf(&copied).Pointer(), weak.Make(&copied)
-	marked.Store(address, entry)
-	runtime.AddCleanup(&copied, func(address uintptr) { marked.CompareAndDelete(address, entry) }, address)
+	markedErrors.Store(address, entry)
+	runtime.AddCleanup(&copied, func(address uintptr) { markedErrors.CompareAndDelete(address, entry) }, address)
 	return &copied
 }
 
 func isMarked(err *mysql.MySQLError) bool {
-	entry, ok := marked.Load(reflect.ValueOf(err).Pointer())
+	entry, ok := markedErrors.Load(reflect.ValueOf(err).Pointer())
 	return ok && entry.(weak.Pointer[mysql.MySQLError]).Value() == err
 }
 
-// readOnly reports whether a server rejected a statement because it is read-only.
-func readOnly(err error) bool {
+// isReadOnlyError reports whether a server rejected a statement because it is read-only.
+func isReadOnlyError(err error) bool {
 	var refused *mysql.MySQLError
 	if !errors.As(err, &refused) {
 		return false
@@ -133,9 +134,9 @@ func readOnly(err error) bool {
 	return false
 }
 
-// final reports whether a login failed for a reason that waiting does not remove. Unlisted
-// errors are transient: proxies have their own codes for a missing backend.
-func final(err error) bool {
+// isPermanentLoginError reports whether a login failed for a reason that a retry cannot fix.
+// Unlisted errors count as transient, because proxies have their own codes for a missing backend.
+func isPermanentLoginError(err error) bool {
 	var refused *mysql.MySQLError
 	if errors.As(err, &refused) {
 		switch refused.Number {
@@ -153,8 +154,8 @@ func final(err error) bool {
 		errors.Is(err, mysql.ErrCleartextPassword) || errors.Is(err, mysql.ErrNativePassword) || errors.Is(err, mysql.ErrOldPassword)
 }
 
-// lost reports whether err means that the connection to the server has ended.
-func lost(err error) bool {
+// isConnectionLost reports whether err means that the connection to the server has ended.
+func isConnectionLost(err error) bool {
 	var refused *mysql.MySQLError
 	if err == nil || errors.Is(err, driver.ErrSkip) || errors.Is(err, context.Canceled) ||
 		errors.Is(err, context.DeadlineExceeded) {
@@ -169,5 +170,5 @@ func lost(err error) bool {
 		}
 		return false
 	}
-	return errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn) || isNetwork(err)
+	return errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn) || isNetworkError(err)
 }

@@ -12,22 +12,22 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-func TestWhatMayHaveActed(t *testing.T) {
+func TestMayHaveActed(t *testing.T) {
 	for name, tt := range map[string]struct {
 		err  error
 		want bool
 	}{
-		"it succeeded":                        {nil, true},
-		"the connection was lost afterwards":  {fmt.Errorf("insert: %w", &Error{Err: io.EOF, MayHaveActed: true}), true},
-		"the connection was lost before":      {fmt.Errorf("insert: %w", &Error{Err: io.EOF}), false},
-		"the server refused it":               {&mysql.MySQLError{Number: 1062}, false},
+		"no error":                            {nil, true},
+		"connection lost after sending":       {fmt.Errorf("insert: %w", &Error{Err: io.EOF, MayHaveActed: true}), true},
+		"connection lost before sending":      {fmt.Errorf("insert: %w", &Error{Err: io.EOF}), false},
+		"rejected by the server":              {&mysql.MySQLError{Number: 1062}, false},
 		"a read-only error of another driver": {&mysql.MySQLError{Number: 1836}, true},
 		"the session was killed":              {&mysql.MySQLError{Number: 1927}, true},
 		"a server error after a commit":       {fmt.Errorf("call: %w", markActedIf(true, &mysql.MySQLError{Number: 1062})), true},
 		"no primary after a commit":           {markActedIf(true, ErrNoPrimary), true},
 		"there was no primary":                {fmt.Errorf("connect: %w", ErrNoPrimary), false},
 		"nothing was sent":                    {driver.ErrBadConn, false},
-		"the caller did not wait":             {context.Canceled, true},
+		"canceled by the caller":              {context.Canceled, true},
 	} {
 		if got := MayHaveActed(tt.err); got != tt.want {
 			t.Errorf("%s: %t", name, got)
@@ -35,7 +35,7 @@ func TestWhatMayHaveActed(t *testing.T) {
 	}
 }
 
-func TestWhoTurnedReadOnlySaysSo(t *testing.T) {
+func TestIsReadOnlyError(t *testing.T) {
 	for err, want := range map[error]bool{
 		&mysql.MySQLError{Number: 1290, Message: "The MariaDB server is running with the --read-only option so it cannot execute this statement"}:      true,
 		&mysql.MySQLError{Number: 1290, Message: "The MySQL server is running with the --secure-file-priv option so it cannot execute this statement"}: false,
@@ -43,7 +43,7 @@ func TestWhoTurnedReadOnlySaysSo(t *testing.T) {
 		&mysql.MySQLError{Number: 1792, Message: "Cannot execute statement in a READ ONLY transaction."}:                                               false,
 		io.EOF: false,
 	} {
-		if got := readOnly(err); got != want {
+		if got := isReadOnlyError(err); got != want {
 			t.Errorf("%v: %t", err, got)
 		}
 	}
@@ -58,13 +58,13 @@ func TestRetry(t *testing.T) {
 		calls int
 		want  error
 	}{
-		"it works":                                {t.Context(), nil, 1, nil},
-		"nothing was done, twice":                 {t.Context(), []error{gone, gone}, 3, nil},
-		"something may have been done":            {t.Context(), []error{acted, gone}, 1, acted},
-		"something may, and that does not matter": {Idempotent(t.Context()), []error{acted, acted}, 3, nil},
-		"there is no primary at first":            {t.Context(), []error{ErrNoPrimary, gone}, 3, nil},
-		"every attempt fails":                     {t.Context(), slices.Repeat([]error{gone}, 9), 8, gone},
-		"it fails for another reason":             {t.Context(), []error{gone, other}, 2, other},
+		"succeeds at once":                            {t.Context(), nil, 1, nil},
+		"fails twice without effect":                  {t.Context(), []error{gone, gone}, 3, nil},
+		"the request may have been applied":           {t.Context(), []error{acted, gone}, 1, acted},
+		"an idempotent request may have been applied": {Idempotent(t.Context()), []error{acted, acted}, 3, nil},
+		"there is no primary at first":                {t.Context(), []error{ErrNoPrimary, gone}, 3, nil},
+		"every attempt fails":                         {t.Context(), slices.Repeat([]error{gone}, 9), 8, gone},
+		"fails with an unrelated error":               {t.Context(), []error{gone, other}, 2, other},
 	} {
 		t.Run(name, func(t *testing.T) {
 			calls := 0

@@ -14,7 +14,7 @@ const (
 	// Switched reports that the primary has changed from one server to another. It is not sent
 	// for the first primary that a connector finds.
 	Switched EventKind = "switched"
-	// NoPrimary reports that the source does not name a primary.
+	// NoPrimary reports that the source has not found a primary.
 	NoPrimary EventKind = "no-primary"
 	// NoReplicas reports that the source has failed to list the replicas. The last list stays in use.
 	NoReplicas EventKind = "no-replicas"
@@ -29,11 +29,11 @@ type Event struct {
 	Kind     EventKind
 	From, To string        // the old and the new server, as host:port; To is set for Switched only
 	Closed   int           // for Switched: the number of connections to the old primary that were closed
-	Took     time.Duration // for Switched: how long the source named no primary
+	Took     time.Duration // for Switched: how long the source reported no primary
 	Err      error         // the cause, for all other kinds
 }
 
-func (c *Connector) tell(e Event) {
+func (c *Connector) emit(e Event) {
 	if c.options.OnEvent != nil {
 		c.options.OnEvent(e)
 	}

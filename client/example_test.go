@@ -37,7 +37,7 @@ func ExampleAddress() {
 // The transfer is repeated if its connection is lost before the commit. If the response to the
 // commit is lost, the application has to check the outcome.
 func ExampleRetry() {
-	var db *sql.DB // of sql.OpenDB
+	var db *sql.DB // opened with sql.OpenDB
 	err := client.Retry(context.Background(), func(ctx context.Context) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {
@@ -53,13 +53,13 @@ func ExampleRetry() {
 		return tx.Commit()
 	})
 	if err != nil && client.MayHaveActed(err) {
-		fmt.Println("see whether the transfer was made:", err)
+		fmt.Println("check whether the transfer was made:", err)
 	}
 }
 
 // An INSERT IGNORE with a unique key is safe to send twice.
 func ExampleIdempotent() {
-	var db *sql.DB // of sql.OpenDB
+	var db *sql.DB // opened with sql.OpenDB
 	_, err := db.ExecContext(client.Idempotent(context.Background()),
 		"INSERT IGNORE INTO orders (id, item) VALUES (?, ?)", "0f6b2c1e", "tea")
 	if err != nil {

@@ -15,9 +15,9 @@ const maxResends = 3
 // prepareError is a failure to prepare a statement, which therefore was not executed.
 type prepareError struct{ error }
 
-// execute sends a request and translates its error. It is the only place that decides on a
-// resend: that needs a request that is idempotent or certain to have had no effect, and a
-// connection that a new one can replace without the caller losing a transaction or session state.
+// execute sends a request and translates its error. It is the only function that decides to resend.
+// A resend requires that the request is idempotent or certainly had no effect, and that the
+// connection can be replaced without losing a transaction or session state.
 //
 // The caller reports the end of a successful response with [conn.complete].
 func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, error)) (T, error) {
@@ -29,14 +29,14 @@ func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, e
 	acted := false // an earlier transmission may have been applied
 	for resends := 0; ; resends++ {
 		c.request = c.session.start(s, attemptOf(ctx))
-		sent := c.wire.sent.Load()
+		sent := c.socket.sent.Load()
 		result, err := send()
 		if err == nil {
 			c.session.executed(c.request)
 			return result, nil
 		}
 
-		delivered := c.wire.sent.Load() != sent && !errors.Is(err, driver.ErrBadConn)
+		delivered := c.socket.sent.Load() != sent && !errors.Is(err, driver.ErrBadConn)
 		if p, ok := err.(prepareError); ok {
 			err, delivered = p.error, false
 		}
@@ -53,7 +53,7 @@ func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, e
 			return result, c.report(failure)
 		}
 
-		c.pool.tell(Event{Kind: SentAgain, From: c.wire.server, Err: err})
+		c.pool.emit(Event{Kind: SentAgain, From: c.socket.server, Err: err})
 		if err := c.reconnect(ctx); err != nil {
 			c.unused = false
 			return result, markActedIf(acted, err)
@@ -61,9 +61,9 @@ func execute[T any](ctx context.Context, c *conn, s statement, send func() (T, e
 	}
 }
 
-// visibleCause controls whether database/sql finds [driver.ErrBadConn] in the cause of an
-// [Error]. On a sql.Conn or sql.Tx that only discards the connection, which is harmless. On the
-// pool it would resend the request.
+// visibleCause controls whether database/sql finds [driver.ErrBadConn] in the cause of an [Error].
+// On a sql.Conn or sql.Tx, ErrBadConn only discards the connection, which is harmless. On the pool,
+// it would make database/sql resend the request.
 func visibleCause(err error, harmless, clean bool) error {
 	switch isBadConn := errors.Is(err, driver.ErrBadConn); {
 	case isBadConn && !harmless:
@@ -75,7 +75,7 @@ func visibleCause(err error, harmless, clean bool) error {
 }
 
 // complete records that the response to the current request has been read without an error.
-func (c *conn) complete() { c.session.completed(c.request, serverStatus(c.full)) }
+func (c *conn) complete() { c.session.completed(c.request, serverStatus(c.driverConn)) }
 
 // streamError translates an error that arrives after the first result set has begun. The caller
 // has seen a part of the response, so the request is never resent.
@@ -93,9 +93,9 @@ func (c *conn) isFatal(err error) bool {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return false
 	case errors.As(err, &server):
-		return lost(err) || c.pool.writes() && readOnly(err)
+		return isConnectionLost(err) || c.pool.isForWrites() && isReadOnlyError(err)
 	}
-	return lost(err) || !c.full.IsValid() // the driver has unexported errors, too
+	return isConnectionLost(err) || !c.driverConn.IsValid() // the driver also has unexported errors
 }
 
 // recordError records an error that is not fatal, and returns it with its type unchanged.
@@ -110,15 +110,15 @@ func (c *conn) recordError(err error, delivered bool) error {
 // abandon closes the connection after a fatal error and determines the outcome of the current
 // request and of its transaction.
 func (c *conn) abandon(err error, delivered bool) *Error {
-	s, r, rejected := &c.session, c.request, readOnly(err)
-	if delivered && r.mayPersist(rejected) || rejected && s.tx.hasWrites && rollbackIsIncomplete(c.full) {
+	s, r, rejected := &c.session, c.request, isReadOnlyError(err)
+	if delivered && r.mayPersist(rejected) || rejected && s.tx.hasWrites && rollbackIsIncomplete(c.driverConn) {
 		s.markCommitted(r)
 	}
 	if delivered && !rejected {
 		s.addTargets(r.targets)
 	}
 	c.disconnect()
-	c.pool.alarm()
+	c.pool.requestPoll()
 
 	failure := &Error{Err: err, MayHaveActed: s.tx.committed}
 	if !failure.MayHaveActed {
@@ -128,7 +128,7 @@ func (c *conn) abandon(err error, delivered bool) *Error {
 }
 
 func (c *conn) report(failure *Error) error {
-	c.pool.tell(Event{Kind: Lost, From: c.wire.server, Err: failure})
+	c.pool.emit(Event{Kind: Lost, From: c.socket.server, Err: failure})
 	return failure
 }
 
@@ -136,8 +136,8 @@ func (c *conn) report(failure *Error) error {
 // sql.Conn would keep the session, and its next BEGIN would commit that transaction.
 func (c *conn) disconnect() {
 	c.broken = true
-	_ = c.wire.Close() // first, because the driver would send COM_QUIT to a host that may be gone
-	_ = c.full.Close()
+	_ = c.socket.Close() // close this first, or the driver would send COM_QUIT to a host that may be down
+	_ = c.driverConn.Close()
 }
 
 // reconnect replaces the connection that disconnect has closed.
@@ -146,7 +146,7 @@ func (c *conn) reconnect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	initial := serverStatus(o.full)
-	c.opened, c.session, c.broken = o, session{initial: initial, status: initial}, false
+	initial := serverStatus(o.driverConn)
+	c.openConn, c.session, c.broken = o, session{initial: initial, status: initial}, false
 	return nil
 }

@@ -9,22 +9,22 @@ import (
 	"time"
 )
 
-// rollbackTimeout bounds rollbackIsIncomplete: the server may be about to be fenced.
+// rollbackTimeout limits rollbackIsIncomplete, because the server may be about to be fenced.
 const rollbackTimeout = time.Second
 
 // rollbackIsIncomplete rolls back the open transaction and reports whether the server warns
 // that it has changed a non-transactional table.
-func rollbackIsIncomplete(c full) bool {
+func rollbackIsIncomplete(c driverConn) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), rollbackTimeout)
 	defer cancel()
-	if hasRollbackWarning(ctx, c) { // a rejected COMMIT has rolled back already
+	if hasRollbackWarning(ctx, c) { // a rejected COMMIT has already rolled back
 		return true
 	}
 	_, err := c.ExecContext(ctx, "ROLLBACK", nil)
 	return err == nil && hasRollbackWarning(ctx, c)
 }
 
-func hasRollbackWarning(ctx context.Context, c full) bool {
+func hasRollbackWarning(ctx context.Context, c driverConn) bool {
 	const notCompleteRollback = 1196
 	rows, err := c.QueryContext(ctx, "SHOW WARNINGS", nil)
 	if err != nil {
@@ -80,7 +80,7 @@ func (w *writeSet) hasNonTransactional(ctx context.Context) (bool, error) {
 	for i := range args {
 		args[i] = driver.NamedValue{Ordinal: i + 1, Value: w.names[i%len(w.names)]}
 	}
-	rows, err := s.(fullStmt).QueryContext(ctx, args)
+	rows, err := s.(driverStmt).QueryContext(ctx, args)
 	if err != nil {
 		return false, err
 	}

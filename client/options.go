@@ -41,55 +41,55 @@ type Options struct {
 }
 
 const (
-	defaultWait  = 10 * time.Second
-	defaultEvery = 500 * time.Millisecond
+	defaultWait         = 10 * time.Second
+	defaultPollInterval = 500 * time.Millisecond
 
-	// defaultTimeout is how long one attempt to connect takes, if the DSN has no timeout.
+	// defaultTimeout limits one connection attempt if the DSN sets no timeout.
 	defaultTimeout = time.Second
 
-	// search is the pause between questions while there is no primary, and lookLimit how
-	// long one of them may take.
-	search    = 20 * time.Millisecond
-	lookLimit = time.Second
+	// fastPollInterval is the poll interval while there is no primary. pollTimeout limits one poll.
+	fastPollInterval = 20 * time.Millisecond
+	pollTimeout      = time.Second
 )
 
-// A checker is a source that can validate its own fields.
-type checker interface{ check() error }
+// A validator is a source that can validate its own fields.
+type validator interface{ validate() error }
 
-// prepared validates the options, reports all problems at once, and fills in defaults.
-func (o *Options) prepared() (*mysql.Config, error) {
-	var wrong []error
-	say := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf("client: "+format, args...)) }
+// validateAndApplyDefaults validates the options, reports all problems at once, and fills in
+// defaults. It returns the parsed DSN.
+func (o *Options) validateAndApplyDefaults() (*mysql.Config, error) {
+	var errs []error
+	addErr := func(format string, args ...any) { errs = append(errs, fmt.Errorf("client: "+format, args...)) }
 
 	cfg, err := mysql.ParseDSN(o.DSN)
 	if err != nil {
-		say("Options.DSN: %v; write it as app:secret@/shop", err)
+		addErr("Options.DSN: %v; write it as app:secret@/shop", err)
 		cfg = mysql.NewConfig()
 	}
 	if o.DSN == "" {
-		say("Options.DSN is missing: write the account and the database as app:secret@/shop")
+		addErr("Options.DSN is missing: write the account and the database as app:secret@/shop")
 	}
 	if err == nil && (cfg.Net != "tcp" || cfg.Addr != "127.0.0.1:3306") {
-		say("Options.DSN names the server %s(%s): leave that out, Options.Source says where the primary is", cfg.Net, cfg.Addr)
+		addErr("Options.DSN contains the server address %s(%s): remove it, because Options.Source finds the primary", cfg.Net, cfg.Addr)
 	}
 	if err == nil && !cfg.CheckConnLiveness {
-		say("Options.DSN has checkConnLiveness=false: the pool would hand out dead connections; remove it")
+		addErr("Options.DSN has checkConnLiveness=false: the pool would return dead connections; remove it")
 	}
 	if o.Wait < 0 || o.Every < 0 {
-		say("Options.Wait and Options.Every are lengths of time, and cannot be less than 0")
+		addErr("Options.Wait and Options.Every must not be negative")
 	}
 
 	if o.Wait == 0 {
 		o.Wait = defaultWait
 	}
 	if o.Every == 0 {
-		o.Every = defaultEvery
+		o.Every = defaultPollInterval
 	}
 	if cfg.Timeout == 0 {
 		cfg.Timeout = min(defaultTimeout, o.Wait)
 	}
 	if cfg.Timeout > o.Wait && o.Wait > 0 {
-		say("Options.DSN has timeout=%s, and Options.Wait is %s: one attempt would use up all the time; write timeout=1s", cfg.Timeout, o.Wait)
+		addErr("Options.DSN has timeout=%s, and Options.Wait is %s: one attempt would use the whole wait time; set timeout=1s", cfg.Timeout, o.Wait)
 	}
 	cfg.Logger = &mysql.NopLogger{} // errors and events carry the same information
 	cfg.RejectReadOnly = false      // it would resend procedures and scripts; see execute
@@ -100,13 +100,13 @@ func (o *Options) prepared() (*mysql.Config, error) {
 
 	switch source := o.Source.(type) {
 	case nil:
-		say("Options.Source is missing: who knows the primary? Agents, Zone, Servers or Address")
-	case checker:
-		if err := source.check(); err != nil {
-			say("Options.Source: %v", err)
+		addErr("Options.Source is missing: set it to Agents, Zone, Servers or Address, so that the primary can be found")
+	case validator:
+		if err := source.validate(); err != nil {
+			addErr("Options.Source: %v", err)
 		}
 	}
-	return cfg, errors.Join(wrong...)
+	return cfg, errors.Join(errs...)
 }
 
 // hasDerivedServerName reports whether the driver took the TLS server name from its default

@@ -9,33 +9,33 @@ import (
 	"time"
 )
 
-// readers opens connections to replicas, one after the other, and to the primary while there
-// is none that may be read from.
-type readers struct {
+// replicaConnector opens connections to the replicas in round-robin order. It connects to the
+// primary while no replica is available.
+type replicaConnector struct {
 	*Connector
 
-	mu       sync.Mutex
-	replicas []string
-	next     int
-	failed   bool // the source could not say when it was asked last
+	mu         sync.Mutex
+	replicas   []string
+	next       int
+	pollFailed bool // the last poll of the source failed
 }
 
 // Readers returns a connector for read-only statements. Pass it to [database/sql.OpenDB]. It
 // distributes connections over the replicas, and falls back to the primary while no replica is
 // available. It stops working when c is closed.
 func (c *Connector) Readers() driver.Connector {
-	r := &readers{Connector: c, next: rand.Int()}
+	r := &replicaConnector{Connector: c, next: rand.Int()}
 	c.start(r.watch)
 	return r
 }
 
-// Close does nothing: the connector of the primary is closed.
-func (r *readers) Close() error { return nil }
+// Close does nothing. Closing the primary's connector also closes the replica connections.
+func (r *replicaConnector) Close() error { return nil }
 
 // watch keeps the list of replicas up to date until ctx ends.
-func (r *readers) watch(ctx context.Context) {
+func (r *replicaConnector) watch(ctx context.Context) {
 	for {
-		r.look(ctx)
+		r.pollReplicas(ctx)
 		select {
 		case <-ctx.Done():
 			return
@@ -44,28 +44,28 @@ func (r *readers) watch(ctx context.Context) {
 	}
 }
 
-func (r *readers) look(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, lookLimit)
+func (r *replicaConnector) pollReplicas(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	found, err := r.options.Source.Replicas(ctx)
 	r.mu.Lock()
-	known := r.failed
-	r.failed = err != nil
+	alreadyFailed := r.pollFailed
+	r.pollFailed = err != nil
 	if err == nil {
 		slices.Sort(found)
 		r.replicas = found
 	}
 	r.mu.Unlock()
-	if err != nil && !known && ctx.Err() == nil {
-		r.tell(Event{Kind: NoReplicas, Err: err})
+	if err != nil && !alreadyFailed && ctx.Err() == nil {
+		r.emit(Event{Kind: NoReplicas, Err: err})
 	}
 }
 
 // Connect implements [driver.Connector].
-func (r *readers) Connect(ctx context.Context) (driver.Conn, error) { return connect(ctx, r) }
+func (r *replicaConnector) Connect(ctx context.Context) (driver.Conn, error) { return connect(ctx, r) }
 
-func (r *readers) open(ctx context.Context) (opened, error) {
-	for _, server := range r.turn() {
+func (r *replicaConnector) open(ctx context.Context) (openConn, error) {
+	for _, server := range r.rotateReplicas() {
 		if o, err := r.dial(ctx, server, false); err == nil {
 			return o, nil
 		}
@@ -73,8 +73,8 @@ func (r *readers) open(ctx context.Context) (opened, error) {
 	return r.Connector.open(ctx)
 }
 
-// turn lists the replicas, beginning with the one whose turn it is.
-func (r *readers) turn() []string {
+// rotateReplicas returns the replicas, starting with the next one in round-robin order.
+func (r *replicaConnector) rotateReplicas() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.replicas) == 0 {
@@ -84,10 +84,10 @@ func (r *readers) turn() []string {
 	return slices.Concat(r.replicas[r.next:], r.replicas[:r.next])
 }
 
-func (r *readers) writes() bool { return false }
+func (r *replicaConnector) isForWrites() bool { return false }
 
-func (r *readers) fits(w *wire) bool {
+func (r *replicaConnector) canReuse(w *trackedSocket) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Contains(r.replicas, w.server) || len(r.replicas) == 0 && r.Connector.fits(w)
+	return slices.Contains(r.replicas, w.server) || len(r.replicas) == 0 && r.Connector.canReuse(w)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-type idempotent struct{}
+type idempotentKey struct{}
 
 // Idempotent returns a context that marks requests as safe to execute more than once, such as a
 // SELECT, or an INSERT IGNORE with a unique key. After a lost connection or a read-only error,
@@ -17,13 +17,13 @@ type idempotent struct{}
 // It is not resent inside a transaction, after the first statement on a [database/sql.Conn], or
 // once its rows are being read. Pass the context to [Retry] for these cases.
 func Idempotent(ctx context.Context) context.Context {
-	return context.WithValue(ctx, idempotent{}, true)
+	return context.WithValue(ctx, idempotentKey{}, true)
 }
 
-func isIdempotent(ctx context.Context) bool { return ctx.Value(idempotent{}) != nil }
+func isIdempotent(ctx context.Context) bool { return ctx.Value(idempotentKey{}) != nil }
 
-// tries is the maximum number of attempts that [Retry] makes.
-const tries = 8
+// maxAttempts is the maximum number of attempts that [Retry] makes.
+const maxAttempts = 8
 
 // Retry calls do, which is typically one transaction, and calls it again if it fails with an
 // [Error] or [ErrNoPrimary] and has changed nothing. With an [Idempotent] context it does so even
@@ -53,7 +53,7 @@ func Retry(ctx context.Context, do func(context.Context) error) error {
 		if MayHaveActed(err) {
 			a.markCommitted()
 		}
-		if a.committed.Load() && !a.idempotent || try == tries || !sleep(ctx, pause/2+rand.N(pause)) {
+		if a.committed.Load() && !a.idempotent || try == maxAttempts || !sleep(ctx, pause/2+rand.N(pause)) {
 			break
 		}
 
@@ -71,7 +71,7 @@ func Retry(ctx context.Context, do func(context.Context) error) error {
 	return markActedIf(a.committed.Load(), err)
 }
 
-// sleep reports whether d elapsed before ctx ended.
+// sleep waits for d, and returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -85,7 +85,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // attempt records whether the function passed to Retry may have committed anything.
 type attempt struct {
-	outer      *attempt // of an enclosing Retry
+	outer      *attempt // attempt of an enclosing Retry
 	idempotent bool
 	committed  atomic.Bool
 }
@@ -98,8 +98,8 @@ type untrackedError struct{ error }
 
 func (e untrackedError) Unwrap() error { return e.error }
 
-// attemptOf returns the attempt that a request counts toward, or nil. An idempotent request
-// does not prevent the repetition of a function that is not.
+// attemptOf returns the attempt that a request counts toward, or nil. An idempotent request does
+// not prevent a non-idempotent function from being retried.
 func attemptOf(ctx context.Context) *attempt {
 	a, _ := ctx.Value(attemptKey{}).(*attempt)
 	if a != nil && isIdempotent(ctx) && !a.idempotent {
@@ -108,7 +108,7 @@ func attemptOf(ctx context.Context) *attempt {
 	return a
 }
 
-// markCommitted may be called on a nil attempt.
+// markCommitted records a possible commit in a and in all enclosing attempts. a may be nil.
 func (a *attempt) markCommitted() {
 	for ; a != nil; a = a.outer {
 		a.committed.Store(true)

@@ -8,14 +8,16 @@ import (
 	"time"
 )
 
-type noPrimary struct{}
+type noPrimarySource struct{}
 
-func (noPrimary) Primary(context.Context) (string, error)    { return "", errors.New("none is elected") }
-func (noPrimary) Replicas(context.Context) ([]string, error) { return nil, nil }
+func (noPrimarySource) Primary(context.Context) (string, error) {
+	return "", errors.New("none is elected")
+}
+func (noPrimarySource) Replicas(context.Context) ([]string, error) { return nil, nil }
 
 // A function that does not pass its context on may have committed statements that Retry has not seen.
 func TestRetry_RepeatsAfterNoPrimaryOnlyWithItsContext(t *testing.T) {
-	c, err := NewConnector(Options{DSN: "app@/app", Source: noPrimary{}, Wait: time.Millisecond})
+	c, err := NewConnector(Options{DSN: "app@/app", Source: noPrimarySource{}, Wait: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}

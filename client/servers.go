@@ -27,8 +27,8 @@ type Servers struct {
 	MaxLag time.Duration
 
 	mu    sync.Mutex
-	login *mysql.Config      // of the connector
-	open  map[string]*sql.DB // one connection each
+	login *mysql.Config      // login configuration of the connector
+	pools map[string]*sql.DB // one connection per server
 }
 
 var (
@@ -54,10 +54,10 @@ func (s *Servers) adoptLogin(ctx context.Context) bool {
 	return s.login != nil
 }
 
-func (s *Servers) check() error {
-	err := hosts("Servers.Addresses", s.Addresses, hostPort)
+func (s *Servers) validate() error {
+	err := validateHosts("Servers.Addresses", s.Addresses, validateHostPort)
 	if s.MaxLag < 0 {
-		err = errors.Join(err, errors.New("Servers.MaxLag cannot be less than 0"))
+		err = errors.Join(err, errors.New("Servers.MaxLag must not be negative"))
 	}
 	return err
 }
@@ -68,11 +68,11 @@ func (s *Servers) Primary(ctx context.Context) (string, error) {
 		return "", errNoLogin
 	}
 	var refused atomic.Int32
-	var asked []func(context.Context) (string, error)
+	var queries []func(context.Context) (string, error)
 	for _, at := range s.Addresses {
-		asked = append(asked, func(ctx context.Context) (string, error) {
-			if err := s.writes(ctx, at); err != nil {
-				if final(err) {
+		queries = append(queries, func(ctx context.Context) (string, error) {
+			if err := s.checkWritable(ctx, at); err != nil {
+				if isPermanentLoginError(err) {
 					refused.Add(1)
 				}
 				return "", fmt.Errorf("%s: %w", at, err)
@@ -81,12 +81,12 @@ func (s *Servers) Primary(ctx context.Context) (string, error) {
 		})
 	}
 
-	at, err := first(ctx, asked)
-	if err != nil && int(refused.Load()) == len(asked) {
+	at, err := firstSuccess(ctx, queries)
+	if err != nil && int(refused.Load()) == len(queries) {
 		return "", fmt.Errorf("%w: %w", errLoginRefused, err)
 	}
 	if err != nil {
-		return "", fmt.Errorf("none of the servers takes writes: %w", err)
+		return "", fmt.Errorf("no server accepts writes: %w", err)
 	}
 	return at, nil
 }
@@ -96,51 +96,53 @@ func (s *Servers) Replicas(ctx context.Context) ([]string, error) {
 	if !s.adoptLogin(ctx) {
 		return nil, errNoLogin
 	}
-	follows, errs := make([]bool, len(s.Addresses)), make([]error, len(s.Addresses))
+	usable, errs := make([]bool, len(s.Addresses)), make([]error, len(s.Addresses))
 	inParallel(s.Addresses, func(i int, at string) {
-		if !errors.Is(s.writes(ctx, at), errReadOnly) {
+		if !errors.Is(s.checkWritable(ctx, at), errReadOnly) {
 			return // the primary, or a server that does not respond
 		}
 		if s.MaxLag == 0 {
-			follows[i] = true
+			usable[i] = true
 			return
 		}
-		lag, known, err := s.lag(ctx, at)
-		follows[i] = err == nil && known && lag <= s.MaxLag
+		lag, known, err := s.replicationLag(ctx, at)
+		usable[i] = err == nil && known && lag <= s.MaxLag
 		errs[i] = err
 	})
 
 	var found []string
 	for i, at := range s.Addresses {
-		if follows[i] {
+		if usable[i] {
 			found = append(found, at)
 		}
 	}
 	return found, errors.Join(errs...)
 }
 
-// writes says why a server does not take them.
-func (s *Servers) writes(ctx context.Context, at string) error {
-	db, err := s.at(at)
+// checkWritable returns nil if the server accepts writes, errReadOnly if it is read-only, and any
+// other error if it cannot be queried.
+func (s *Servers) checkWritable(ctx context.Context, at string) error {
+	db, err := s.pollDB(at)
 	if err != nil {
 		return err
 	}
-	err = db.QueryRowContext(ctx, takesWrites).Scan(new(int))
+	err = db.QueryRowContext(ctx, writableQuery).Scan(new(int))
 	if errors.Is(err, sql.ErrNoRows) {
 		return errReadOnly
 	}
 	return err
 }
 
-// lag is how far a server is behind, as far as it knows: it does not if it stands still.
-func (s *Servers) lag(ctx context.Context, at string) (lag time.Duration, known bool, err error) {
-	db, err := s.at(at)
+// replicationLag returns the replication lag that a server reports. known is false if replication
+// is not running.
+func (s *Servers) replicationLag(ctx context.Context, at string) (lag time.Duration, known bool, err error) {
+	db, err := s.pollDB(at)
 	if err != nil {
 		return 0, false, err
 	}
 	rows, err := db.QueryContext(ctx, "SHOW REPLICA STATUS")
 	if err != nil {
-		return 0, false, fmt.Errorf("how far %s is behind: %w", at, err)
+		return 0, false, fmt.Errorf("read the replication lag of %s: %w", at, err)
 	}
 	defer rows.Close()
 	columns, err := rows.Columns()
@@ -165,16 +167,16 @@ func (s *Servers) lag(ctx context.Context, at string) (lag time.Duration, known 
 	return 0, false, nil
 }
 
-// at returns the connection that is kept for questions to a server.
-func (s *Servers) at(server string) (*sql.DB, error) {
+// pollDB returns the cached connection that is used to poll a server.
+func (s *Servers) pollDB(server string) (*sql.DB, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if db := s.open[server]; db != nil {
+	if db := s.pools[server]; db != nil {
 		return db, nil
 	}
 
 	cfg := s.login.Clone()
-	cfg.Addr, cfg.DBName = server, "" // which may not be there yet
+	cfg.Addr, cfg.DBName = server, "" // the database may not exist yet
 	cfg.Logger = &mysql.NopLogger{}
 	connector, err := mysql.NewConnector(cfg)
 	if err != nil {
@@ -182,10 +184,10 @@ func (s *Servers) at(server string) (*sql.DB, error) {
 	}
 	db := sql.OpenDB(connector)
 	db.SetMaxOpenConns(1)
-	if s.open == nil {
-		s.open = map[string]*sql.DB{}
+	if s.pools == nil {
+		s.pools = map[string]*sql.DB{}
 	}
-	s.open[server] = db
+	s.pools[server] = db
 	return db, nil
 }
 
@@ -194,9 +196,9 @@ func (s *Servers) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var errs []error
-	for _, db := range s.open {
+	for _, db := range s.pools {
 		errs = append(errs, db.Close())
 	}
-	s.open = nil
+	s.pools = nil
 	return errors.Join(errs...)
 }

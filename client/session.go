@@ -9,9 +9,9 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// status is the transaction state that the server reports with every successful response. The
-// zero value means that it is not known.
-type status struct {
+// txStatus is the transaction state that the server reports with every successful response. The
+// zero value means that it is unknown.
+type txStatus struct {
 	known, inTransaction, autocommit bool
 }
 
@@ -21,44 +21,44 @@ type status struct {
 // open. The driver keeps the flags but does not export them, and MySQL has no variable for
 // them, so they are read by reflection. With a driver that lacks the field the status is
 // unknown, and nothing is resent.
-func serverStatus(c driver.Conn) status {
+func serverStatus(c driver.Conn) txStatus {
 	const serverStatusInTrans, serverStatusAutocommit = 1, 2
 	v := reflect.Indirect(reflect.ValueOf(c))
 	if v.Kind() != reflect.Struct {
-		return status{}
+		return txStatus{}
 	}
 	if v = v.FieldByName("status"); !v.CanUint() {
-		return status{}
+		return txStatus{}
 	}
-	return status{known: true, inTransaction: v.Uint()&serverStatusInTrans != 0, autocommit: v.Uint()&serverStatusAutocommit != 0}
+	return txStatus{known: true, inTransaction: v.Uint()&serverStatusInTrans != 0, autocommit: v.Uint()&serverStatusAutocommit != 0}
 }
 
 // defersCommit reports whether a write is certain to wait for a COMMIT.
-func (s status) defersCommit() bool { return s.known && (s.inTransaction || !s.autocommit) }
+func (s txStatus) defersCommit() bool { return s.known && (s.inTransaction || !s.autocommit) }
 
 // isAutocommit reports whether it is certain that no transaction is open.
-func (s status) isAutocommit() bool { return s.known && !s.defersCommit() }
+func (s txStatus) isAutocommit() bool { return s.known && !s.defersCommit() }
 
 // session tracks what the requests on one connection may have made permanent. It performs no I/O.
 type session struct {
-	initial status // after login
-	status  status // after the last request
+	initial txStatus // after login
+	status  txStatus // after the last request
 	tx      transaction
 }
 
 // transaction describes the open transaction, however it was begun.
 type transaction struct {
-	explicit  bool            // it is a sql.Tx, which lasts until Commit or Rollback whatever the server does
-	attempt   *attempt        // the call by Retry that began the sql.Tx
+	explicit  bool            // begun as a sql.Tx, which lasts until Commit or Rollback
+	attempt   *attempt        // the Retry attempt that began the sql.Tx
 	hasWrites bool            // a COMMIT could make something permanent
-	committed bool            // a part of it may be permanent already
-	targets   map[string]bool // of its writes
+	committed bool            // a part of it may already be permanent
+	targets   map[string]bool // tables and schemas that it wrote to
 }
 
 // request is a statement and the circumstances in which it was sent.
 type request struct {
 	statement
-	before  status
+	before  txStatus
 	attempt *attempt // nil outside Retry
 }
 
@@ -119,7 +119,7 @@ func (s *session) addTargets(names []string) {
 }
 
 // completed records the status that came with the last packet of a successful request.
-func (s *session) completed(r request, now status) {
+func (s *session) completed(r request, now txStatus) {
 	s.status = now
 	if !s.tx.explicit && (now.isAutocommit() || r.effect == effectCommit || r.effect == effectRollback) {
 		s.tx = transaction{}
@@ -134,11 +134,11 @@ func (s *session) failed(r request, err error) {
 	}
 	switch {
 	case r.effect != effectRead && r.effect != effectWrite:
-		s.status = status{}
+		s.status = txStatus{}
 	case r.before.isAutocommit():
 		s.completed(r, r.before)
 	case !rollsBackStatementOnly(err):
-		s.status = status{} // a deadlock, for example, ends the transaction
+		s.status = txStatus{} // a deadlock, for example, ends the transaction
 	}
 }
 
@@ -152,8 +152,8 @@ func rollsBackStatementOnly(err error) bool {
 	return class == "22" || class == "23" || class == "42"
 }
 
-// mayPersist reports whether anything that r did can outlast its connection. rejected says that
-// the server answered with a read-only error.
+// mayPersist reports whether any effect of r can remain after its connection is closed. rejected
+// means that the server responded with a read-only error.
 func (r request) mayPersist(rejected bool) bool {
 	switch r.effect {
 	case effectUnknown:

@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// control has the kernel give up a connection on which what was sent is not acknowledged:
-// by default that takes a quarter of an hour.
-func control(_, _ string, c syscall.RawConn) error {
+// setSocketOptions sets TCP_USER_TIMEOUT, so that the kernel closes a connection whose data is not
+// acknowledged. By default that takes about 15 minutes.
+func setSocketOptions(_, _ string, c syscall.RawConn) error {
 	var set error
 	err := c.Control(func(fd uintptr) {
-		set = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadAfter.Milliseconds()))
+		set = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(deadHostTimeout.Milliseconds()))
 	})
 	return errors.Join(err, set)
 }

@@ -30,32 +30,33 @@ func (a Address) Primary(context.Context) (string, error) { return string(a), ni
 // Replicas implements [Source].
 func (a Address) Replicas(context.Context) ([]string, error) { return nil, nil }
 
-func (a Address) check() error { return hostPort(string(a)) }
+func (a Address) validate() error { return validateHostPort(string(a)) }
 
-func hostPort(s string) error {
+func validateHostPort(s string) error {
 	if host, port, err := net.SplitHostPort(s); err != nil || host == "" || port == "" {
-		return fmt.Errorf("%q is no host with a port, such as 10.0.0.50:3306", s)
+		return fmt.Errorf("%q is not a valid host:port, such as 10.0.0.50:3306", s)
 	}
 	return nil
 }
 
-// hosts checks a list of them.
-func hosts(field string, list []string, each func(string) error) error {
+// validateHosts checks that list is not empty and has no duplicates, and validates every entry with
+// each.
+func validateHosts(field string, list []string, each func(string) error) error {
 	if len(list) == 0 {
-		return fmt.Errorf("%s is empty: name all servers of the cluster", field)
+		return fmt.Errorf("%s is empty: list all servers of the cluster", field)
 	}
-	var wrong []error
+	var errs []error
 	seen := map[string]bool{}
 	for _, s := range list {
 		if err := each(s); err != nil {
-			wrong = append(wrong, err)
+			errs = append(errs, err)
 		}
 		if seen[s] {
-			wrong = append(wrong, fmt.Errorf("%s is in %s twice", s, field))
+			errs = append(errs, fmt.Errorf("%s appears in %s twice", s, field))
 		}
 		seen[s] = true
 	}
-	return errors.Join(wrong...)
+	return errors.Join(errs...)
 }
 
 // inParallel calls do for each server concurrently, and waits for all calls.
@@ -71,20 +72,22 @@ func inParallel(servers []string, do func(i int, server string)) {
 	all.Wait()
 }
 
-// straggle is how long somebody may take to answer once another one has: a host that is gone
-// is not to hold up the question to the others, who may know more a moment later.
-const straggle = 20 * time.Millisecond
+// stragglerTimeout is how long the remaining queries may take after the first one has failed. An
+// unreachable host must not delay the next poll of the other hosts, which may soon know the
+// primary.
+const stragglerTimeout = 20 * time.Millisecond
 
-// first asks several at once, and returns the first answer that is no error; else all errors.
-func first[T any](ctx context.Context, ask []func(context.Context) (T, error)) (T, error) {
+// firstSuccess runs the queries concurrently and returns the first successful result. If none
+// succeeds, it returns all errors.
+func firstSuccess[T any](ctx context.Context, queries []func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type answer struct {
 		value T
 		err   error
 	}
-	answers := make(chan answer, len(ask))
-	for _, f := range ask {
+	answers := make(chan answer, len(queries))
+	for _, f := range queries {
 		go func() {
 			value, err := f(ctx)
 			answers <- answer{value, err}
@@ -93,7 +96,7 @@ func first[T any](ctx context.Context, ask []func(context.Context) (T, error)) (
 
 	var why []string
 	var late <-chan time.Time
-	for range ask {
+	for range queries {
 		select {
 		case a := <-answers:
 			if a.err == nil {
@@ -101,11 +104,11 @@ func first[T any](ctx context.Context, ask []func(context.Context) (T, error)) (
 			}
 			why = append(why, a.err.Error())
 			if late == nil {
-				late = time.After(straggle)
+				late = time.After(stragglerTimeout)
 			}
 			continue
 		case <-late:
-			why = append(why, "the others do not answer")
+			why = append(why, "the others do not respond")
 		}
 		break
 	}

@@ -12,16 +12,16 @@ import (
 	"testing"
 )
 
-// agents are three that answer on one port, each at an address of its own.
-type agents struct {
+// fakeAgents simulates three agents that listen on the same port at different loopback addresses.
+type fakeAgents struct {
 	Agents
-	primary atomic.Int32 // which of them; 0: none
-	asked   [4]atomic.Int32
+	primary  atomic.Int32 // number of the primary; 0 if there is none
+	requests [4]atomic.Int32
 }
 
-func newAgents(t *testing.T) *agents {
+func newFakeAgents(t *testing.T) *fakeAgents {
 	t.Helper()
-	a := &agents{}
+	a := &fakeAgents{}
 	for i := 1; i <= 3; i++ {
 		host := fmt.Sprintf("127.0.0.%d", 10+i)
 		l, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(a.Port)))
@@ -31,7 +31,7 @@ func newAgents(t *testing.T) *agents {
 		a.Port = l.Addr().(*net.TCPAddr).Port
 		a.Hosts = append(a.Hosts, host)
 		s := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			a.asked[i].Add(1)
+			a.requests[i].Add(1)
 			is := int(a.primary.Load()) == i
 			if r.URL.Path == "/replica" {
 				is = !is && i != 3 && r.URL.Query().Get("lag") == "10s"
@@ -47,8 +47,8 @@ func newAgents(t *testing.T) *agents {
 	return a
 }
 
-func TestAgentsAreAsked(t *testing.T) {
-	a := newAgents(t)
+func TestAgents_FindsPrimaryAndReplicas(t *testing.T) {
+	a := newFakeAgents(t)
 	defer a.Close()
 	if _, err := a.Agents.Primary(t.Context()); err == nil || strings.Count(err.Error(), "no: the primary is another one") != 3 {
 		t.Errorf("without a primary: %v", err)
@@ -56,28 +56,28 @@ func TestAgentsAreAsked(t *testing.T) {
 	for _, i := range []int32{2, 1} {
 		a.primary.Store(i)
 		if got, err := a.Agents.Primary(t.Context()); err != nil || got != fmt.Sprintf("127.0.0.%d:3306", 10+i) {
-			t.Errorf("the primary is %d, and the source says %s, %v", i, got, err)
+			t.Errorf("the primary is agent %d, but the source returned %s, %v", i, got, err)
 		}
 	}
 	if got, err := a.Replicas(t.Context()); err != nil || !slices.Equal(got, []string{"127.0.0.12:3306"}) {
 		t.Errorf("replicas: %v, %v", got, err)
 	}
 
-	before := a.asked[3].Load()
+	before := a.requests[3].Load()
 	for range 10 {
 		if _, err := a.Agents.Primary(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if now := a.asked[3].Load(); now > before+5 { // a busy machine may answer late now and then
-		t.Errorf("while all is well another node was asked %d times", now-before)
+	if now := a.requests[3].Load(); now > before+5 { // on a busy machine the primary may occasionally respond late
+		t.Errorf("another node was polled %d times while the primary was healthy", now-before)
 	}
 }
 
-func TestAgentsThatAreNotThereAreNamed(t *testing.T) {
+func TestAgents_ErrorNamesUnreachableAgent(t *testing.T) {
 	a := &Agents{Hosts: []string{"127.0.0.11"}, Port: 1}
 	if _, err := a.Primary(t.Context()); err == nil || !strings.Contains(err.Error(), "127.0.0.11:1") ||
 		!strings.Contains(err.Error(), "http.listen") {
-		t.Errorf("it says %v", err)
+		t.Errorf("unexpected error: %v", err)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// effect is the most that a request can do to stored data.
+// effect is the worst-case effect of a request on stored data.
 type effect int
 
 const (
@@ -26,7 +26,7 @@ const (
 	effectRollback
 )
 
-// statement is what the text of a request reveals.
+// statement is the classification of a request's SQL text.
 type statement struct {
 	effect effect
 	// targets are the names that precede the values and conditions of a write. They include
@@ -34,8 +34,8 @@ type statement struct {
 	targets []string
 }
 
-// classify determines the effect of a request. multi says whether the connection accepts
-// several statements in one request.
+// classify determines the effect of a request. multi reports whether the connection accepts several
+// statements in one request.
 func classify(query string, multi bool) statement {
 	s := scanner{rest: query, multi: multi}
 	verb := s.next()
@@ -107,7 +107,7 @@ func classifyRead(s *scanner, verb token) statement {
 			commits = true
 		case t.is("UPDATE", "DELETE", "INSERT") && !previous.is("FOR"): // WITH … UPDATE
 			result = statement{effectWrite, scanTargets(s)}
-		case t.is("(") && previous.isName() && (qualified || !previous.is(builtins...)):
+		case t.is("(") && previous.isName() && (qualified || !previous.is(builtinNames...)):
 			result.effect = effectWrite // a stored function can write, but cannot commit
 		}
 		qualified = previous.is(".")
@@ -122,9 +122,9 @@ func classifyRead(s *scanner, verb token) statement {
 	return result
 }
 
-// builtins are keywords and common built-in functions that precede a parenthesis. Any other
-// name in that position is taken for a stored function.
-var builtins = strings.Fields(`SELECT FROM WHERE JOIN ON USING AND OR NOT IN EXISTS AS BY HAVING UNION ALL ANY DISTINCT
+// builtinNames are the keywords and common built-in functions that precede a parenthesis. Any other
+// name in that position is treated as a stored function.
+var builtinNames = strings.Fields(`SELECT FROM WHERE JOIN ON USING AND OR NOT IN EXISTS AS BY HAVING UNION ALL ANY DISTINCT
 	OVER WHEN THEN ELSE LIKE BETWEEN VALUES ROW INDEX KEY COUNT SUM MIN MAX AVG GROUP_CONCAT ROW_NUMBER COALESCE IF IFNULL
 	NULLIF CAST CONVERT CHAR DECIMAL CONCAT LOWER UPPER LENGTH SUBSTRING TRIM REPLACE ROUND ABS GREATEST LEAST NOW DATE
 	DATE_ADD DATE_SUB DATE_FORMAT UNIX_TIMESTAMP JSON_EXTRACT JSON_UNQUOTE UUID VERSION DATABASE CONNECTION_ID
@@ -171,13 +171,13 @@ func (s *scanner) next() token {
 	case c == ';':
 		s.rest = s.rest[1:]
 		if s.skipComments(); s.rest != "" {
-			s.giveUp()
+			s.markOpaque()
 		}
 		return token{}
 	case c == '\'':
-		return s.quoted(tokenString)
+		return s.scanQuoted(tokenString)
 	case c == '"' || c == '`':
-		return s.quoted(tokenQuoted)
+		return s.scanQuoted(tokenQuoted)
 	case !isWordByte(c):
 		return s.take(tokenSymbol, 1)
 	}
@@ -186,7 +186,7 @@ func (s *scanner) next() token {
 		n++
 	}
 	if s.rest[n-1] >= 0x80 && strings.HasPrefix(s.rest[n:], "`") {
-		s.ambiguous()
+		s.noteAmbiguousQuote()
 	}
 	return s.take(tokenWord, n)
 }
@@ -197,31 +197,31 @@ func (s *scanner) take(kind tokenKind, n int) token {
 	return t
 }
 
-// quoted reads up to the closing quote. A doubled quote yields two tokens, which is harmless.
-func (s *scanner) quoted(kind tokenKind) token {
+// scanQuoted reads up to the closing quote. A doubled quote yields two tokens, which is harmless.
+func (s *scanner) scanQuoted(kind tokenKind) token {
 	quote := s.rest[0]
 	for i := 1; i < len(s.rest); i++ {
 		switch c := s.rest[i]; {
 		case c == '\\' && quote != '`':
-			s.ambiguous()
+			s.noteAmbiguousQuote()
 			i++
 		case c == quote:
 			if quote == '`' && s.rest[i-1] >= 0x80 {
-				s.ambiguous()
+				s.noteAmbiguousQuote()
 			}
 			t := token{kind, s.rest[1:i]}
 			s.rest = s.rest[i+1:]
 			return t
 		}
 	}
-	s.giveUp()
+	s.markOpaque()
 	return token{}
 }
 
-// ambiguous is called where the end of a quoted text depends on the session: on sql_mode for a
-// backslash, and on the character set for a backtick that can be the second byte of a
+// noteAmbiguousQuote is called where the end of a quoted text depends on the session: on sql_mode
+// for a backslash, and on the character set for a backtick that can be the second byte of a
 // character. From there on, any semicolon could separate two statements.
-func (s *scanner) ambiguous() {
+func (s *scanner) noteAmbiguousQuote() {
 	if s.multi && strings.Contains(strings.TrimRight(s.rest, "; \t\r\n"), ";") {
 		s.opaque = true
 	}
@@ -237,11 +237,11 @@ func (s *scanner) skipComments() {
 		case r[0] == '#', strings.HasPrefix(r, "--") && (len(r) == 2 || r[2] <= ' ' || r[2] == 0x7f):
 			_, s.rest, _ = strings.Cut(r, "\n")
 		case strings.HasPrefix(r, "/*!"), strings.HasPrefix(r, "/*M!"): // the server executes these
-			s.giveUp()
+			s.markOpaque()
 		case strings.HasPrefix(r, "/*"):
 			var closed bool
 			if _, s.rest, closed = strings.Cut(r[2:], "*/"); !closed {
-				s.giveUp()
+				s.markOpaque()
 			}
 		default:
 			return
@@ -249,7 +249,7 @@ func (s *scanner) skipComments() {
 	}
 }
 
-func (s *scanner) giveUp() { s.rest, s.opaque = "", true }
+func (s *scanner) markOpaque() { s.rest, s.opaque = "", true }
 
 func isWordByte(c byte) bool {
 	return c >= 0x80 || c == '_' || c == '$' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'

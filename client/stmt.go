@@ -6,8 +6,8 @@ import (
 	"io"
 )
 
-// fullStmt is the set of interfaces that a statement of go-sql-driver/mysql implements.
-type fullStmt interface {
+// driverStmt is the set of interfaces that a statement of go-sql-driver/mysql implements.
+type driverStmt interface {
 	driver.Stmt
 	driver.StmtExecContext
 	driver.StmtQueryContext
@@ -15,9 +15,9 @@ type fullStmt interface {
 
 // stmt is a prepared statement.
 type stmt struct {
-	fullStmt
+	driverStmt
 	conn      *conn
-	wire      *wire // on which fullStmt was prepared
+	socket    *trackedSocket // socket on which the statement was prepared
 	query     string
 	statement statement
 }
@@ -30,7 +30,7 @@ func (s *stmt) ExecContext(ctx context.Context, args []driver.NamedValue) (drive
 		if err := s.reprepare(ctx); err != nil {
 			return nil, err
 		}
-		return s.fullStmt.ExecContext(ctx, args)
+		return s.driverStmt.ExecContext(ctx, args)
 	})
 }
 
@@ -40,19 +40,19 @@ func (s *stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driv
 		if err := s.reprepare(ctx); err != nil {
 			return nil, err
 		}
-		found, err := s.fullStmt.QueryContext(ctx, args)
+		found, err := s.driverStmt.QueryContext(ctx, args)
 		return s.conn.wrapRows(found, nil, err)
 	})
 }
 
 // reprepare prepares the statement again if its connection has been replaced.
 func (s *stmt) reprepare(ctx context.Context) error {
-	if s.wire == s.conn.wire {
+	if s.socket == s.conn.socket {
 		return nil
 	}
-	prepared, err := s.conn.prepared(ctx, s.query)
+	prepared, err := s.conn.prepareOnCurrentConn(ctx, s.query)
 	if err == nil {
-		s.fullStmt, s.wire = prepared, s.conn.wire
+		s.driverStmt, s.socket = prepared, s.conn.socket
 	}
 	return err
 }
@@ -60,8 +60,8 @@ func (s *stmt) reprepare(ctx context.Context) error {
 // CheckNamedValue implements [driver.NamedValueChecker].
 func (s *stmt) CheckNamedValue(v *driver.NamedValue) error { return s.conn.CheckNamedValue(v) }
 
-// fullRows is the set of interfaces that the rows of go-sql-driver/mysql implement.
-type fullRows interface {
+// driverRows is the set of interfaces that the rows of go-sql-driver/mysql implement.
+type driverRows interface {
 	driver.RowsNextResultSet
 	driver.RowsColumnTypeDatabaseTypeName
 	driver.RowsColumnTypeNullable
@@ -71,9 +71,9 @@ type fullRows interface {
 
 // rows translates the errors that arrive while a response is read.
 type rows struct {
-	fullRows
+	driverRows
 	conn      *conn
-	statement io.Closer // prepared for these rows alone, or nil
+	statement io.Closer // statement prepared only for these rows, or nil
 	failed    bool
 }
 
@@ -82,20 +82,20 @@ func (c *conn) wrapRows(found driver.Rows, statement io.Closer, err error) (driv
 	if err != nil {
 		return nil, err
 	}
-	return &rows{fullRows: found.(fullRows), conn: c, statement: statement}, nil
+	return &rows{driverRows: found.(driverRows), conn: c, statement: statement}, nil
 }
 
 // Next implements [driver.Rows].
-func (r *rows) Next(dest []driver.Value) error { return r.translate(r.fullRows.Next(dest)) }
+func (r *rows) Next(dest []driver.Value) error { return r.translate(r.driverRows.Next(dest)) }
 
 // NextResultSet implements [driver.RowsNextResultSet].
-func (r *rows) NextResultSet() error { return r.translate(r.fullRows.NextResultSet()) }
+func (r *rows) NextResultSet() error { return r.translate(r.driverRows.NextResultSet()) }
 
 // Close implements [driver.Rows]. It reads the rest of the response, which can hold an error.
 func (r *rows) Close() error {
-	err := r.fullRows.Close()
+	err := r.driverRows.Close()
 	if r.failed {
-		err = nil // the caller has the first error
+		err = nil // the caller has already received the first error
 	}
 	if err = r.translate(err); !r.failed {
 		r.conn.complete()

@@ -5,59 +5,61 @@ import (
 	"time"
 )
 
-// hurry is for how long the source is asked every [search] while it names no primary. No
-// switch takes longer: after that it is asked as seldom as at other times.
-const hurry = 15 * time.Second
+// fastPollPeriod is how long the source is polled at [fastPollInterval] while it reports no
+// primary. No failover or switchover should take longer, so the normal interval applies afterwards.
+const fastPollPeriod = 15 * time.Second
 
-// watch asks the source for the primary until ctx ends: seldom while all is well.
+// watch polls the source for the primary until ctx is done. When the primary changes, it closes the
+// connections to the old one.
 func (c *Connector) watch(ctx context.Context) {
-	var failing time.Time // since then; zero: it is not
+	var failingSince time.Time // zero while the source reports a primary
 	for {
-		primary, err := c.look(ctx)
+		primary, err := c.pollPrimary(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 
-		before, _ := c.state()
+		before, _ := c.currentState()
 		pause := c.options.Every
 		if err != nil {
-			if failing.IsZero() {
-				failing = time.Now()
-				c.tell(Event{Kind: NoPrimary, From: before.primary, Err: err})
+			if failingSince.IsZero() {
+				failingSince = time.Now()
+				c.emit(Event{Kind: NoPrimary, From: before.primary, Err: err})
 			}
-			if time.Since(failing) < hurry {
-				pause = search
+			if time.Since(failingSince) < fastPollPeriod {
+				pause = fastPollInterval
 			}
 			primary = before.primary // the source may have failed while the primary is healthy
 		}
-		c.set(state{primary: primary, why: err})
+		c.setState(primaryState{primary: primary, err: err})
 		if primary != before.primary && before.primary != "" {
-			closed := c.wires.end(func(w *wire) bool { return !w.writes || w.server == primary })
+			closed := c.sockets.closeExcept(func(w *trackedSocket) bool { return !w.forWrites || w.server == primary })
 			e := Event{Kind: Switched, From: before.primary, To: primary, Closed: closed}
-			if !failing.IsZero() {
-				e.Took = time.Since(failing)
+			if !failingSince.IsZero() {
+				e.Took = time.Since(failingSince)
 			}
-			c.tell(e)
+			c.emit(e)
 		}
 		if err == nil {
-			failing = time.Time{}
+			failingSince = time.Time{}
 		}
 
-		if !c.rest(ctx, pause) {
+		if !c.waitForNextPoll(ctx, pause) {
 			return
 		}
 	}
 }
 
-func (c *Connector) look(ctx context.Context) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, lookLimit)
+func (c *Connector) pollPrimary(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	return c.options.Source.Primary(ctx)
 }
 
-// rest waits until it is time to look again, or somebody raises an alarm. After one it
-// waits for a moment all the same: who has met a dead server meets it again at once.
-func (c *Connector) rest(ctx context.Context, pause time.Duration) bool {
+// waitForNextPoll waits for pause or for an early poll request, and returns false if ctx is done.
+// After a request it still waits briefly, because a client that has hit a dead server immediately
+// hits it again.
+func (c *Connector) waitForNextPoll(ctx context.Context, pause time.Duration) bool {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	select {
@@ -65,10 +67,10 @@ func (c *Connector) rest(ctx context.Context, pause time.Duration) bool {
 		return false
 	case <-timer.C:
 		return true
-	case <-c.alarms:
+	case <-c.pollRequests:
 	}
 
-	timer.Reset(min(pause, search))
+	timer.Reset(min(pause, fastPollInterval))
 	select {
 	case <-ctx.Done():
 		return false

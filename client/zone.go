@@ -24,52 +24,52 @@ type Zone struct {
 	PrimaryLabel, ReplicasLabel string
 }
 
-func (z *Zone) check() error {
-	var wrong []error
+func (z *Zone) validate() error {
+	var errs []error
 	if strings.Trim(z.Name, ".") == "" || strings.ContainsAny(z.Name, "/: ") {
-		wrong = append(wrong, fmt.Errorf("Zone.Name is %q: write the zone of the agents, such as shop.db.example.org", z.Name))
+		errs = append(errs, fmt.Errorf("Zone.Name is %q: use the DNS zone of the agents, such as shop.db.example.org", z.Name))
 	}
 	for _, label := range [][2]string{{"PrimaryLabel", z.PrimaryLabel}, {"ReplicasLabel", z.ReplicasLabel}} {
 		if strings.ContainsAny(label[1], "./: ") {
-			wrong = append(wrong, fmt.Errorf("the field Zone.%s is %q: write one DNS label, without the zone", label[0], label[1]))
+			errs = append(errs, fmt.Errorf("the field Zone.%s is %q: use a single DNS label, without the zone", label[0], label[1]))
 		}
 	}
-	return errors.Join(append(wrong, hosts("Zone.NameServers", z.NameServers, hostPort))...)
+	return errors.Join(append(errs, validateHosts("Zone.NameServers", z.NameServers, validateHostPort))...)
 }
 
-var errNone = errors.New("there is none now")
+var errNoRecords = errors.New("no DNS record exists at the moment")
 
 // Primary implements [Source].
 func (z *Zone) Primary(ctx context.Context) (string, error) {
-	found, err := z.servers(ctx, cmp.Or(z.PrimaryLabel, "primary"), errNone)
+	found, err := z.resolveServers(ctx, cmp.Or(z.PrimaryLabel, "primary"), errNoRecords)
 	if err != nil {
-		return "", fmt.Errorf("the zone %s names no primary: %w", z.Name, err)
+		return "", fmt.Errorf("the zone %s has no primary: %w", z.Name, err)
 	}
 	return found[0], nil
 }
 
 // Replicas implements [Source].
 func (z *Zone) Replicas(ctx context.Context) ([]string, error) {
-	return z.servers(ctx, cmp.Or(z.ReplicasLabel, "replicas"), nil)
+	return z.resolveServers(ctx, cmp.Or(z.ReplicasLabel, "replicas"), nil)
 }
 
-// servers are those that a name leads to, by the name server that answers first; none is an
-// answer, or that error.
-func (z *Zone) servers(ctx context.Context, name string, none error) ([]string, error) {
-	var ask []func(context.Context) ([]string, error)
+// resolveServers returns the servers that a name resolves to, according to the name server that
+// responds first. An empty result counts as the error errIfEmpty, unless that is nil.
+func (z *Zone) resolveServers(ctx context.Context, name string, errIfEmpty error) ([]string, error) {
+	var queries []func(context.Context) ([]string, error)
 	for _, at := range z.NameServers {
-		ask = append(ask, func(ctx context.Context) ([]string, error) {
-			found, err := z.ask(ctx, at, name)
+		queries = append(queries, func(ctx context.Context) ([]string, error) {
+			found, err := z.queryNameServer(ctx, at, name)
 			if err == nil && len(found) == 0 {
-				err = none
+				err = errIfEmpty
 			}
 			return found, err
 		})
 	}
-	return first(ctx, ask)
+	return firstSuccess(ctx, queries)
 }
 
-func (z *Zone) ask(ctx context.Context, at, name string) ([]string, error) {
+func (z *Zone) queryNameServer(ctx context.Context, at, name string) ([]string, error) {
 	r := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, at)
 	}}

@@ -1,0 +1,91 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// trackedSocket is the TCP connection below the driver. It can be closed regardless of the driver's
+// state, and it counts the bytes sent.
+type trackedSocket struct {
+	*net.TCPConn
+	server     string
+	forWrites  bool // closed when another server becomes the primary
+	sent       atomic.Int64
+	unregister func()
+}
+
+// Write implements net.Conn.
+func (w *trackedSocket) Write(b []byte) (int, error) {
+	n, err := w.TCPConn.Write(b)
+	w.sent.Add(int64(n))
+	return n, err
+}
+
+// Close implements net.Conn.
+func (w *trackedSocket) Close() error {
+	w.unregister()
+	return w.TCPConn.Close()
+}
+
+// socketSet holds all open sockets.
+type socketSet struct {
+	mu  sync.Mutex
+	all map[*trackedSocket]bool
+}
+
+// deadHostTimeout is how soon a dead host is detected without help from the source: through
+// unacknowledged data while a statement runs, and through keepalive probes otherwise.
+const deadHostTimeout = 5 * time.Second
+
+func (ws *socketSet) dial(ctx context.Context, server string, writes bool) (*trackedSocket, error) {
+	d := net.Dialer{Control: setSocketOptions, KeepAliveConfig: net.KeepAliveConfig{
+		Enable: true, Idle: time.Second, Interval: time.Second, Count: int(deadHostTimeout/time.Second) - 1}}
+	c, err := d.DialContext(ctx, "tcp", server)
+	if err != nil {
+		return nil, err
+	}
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
+		return nil, errors.Join(errors.New("the connection is not a TCP connection"), c.Close())
+	}
+
+	w := &trackedSocket{TCPConn: tcp, server: server, forWrites: writes}
+	w.unregister = sync.OnceFunc(func() {
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		delete(ws.all, w)
+	})
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.all[w] = true
+	return w, nil
+}
+
+// closeExcept closes all sockets for which keep returns false, and returns how many it closed.
+func (ws *socketSet) closeExcept(keep func(*trackedSocket) bool) int {
+	ws.mu.Lock()
+	var closing []*trackedSocket
+	for w := range ws.all {
+		if !keep(w) {
+			closing = append(closing, w)
+		}
+	}
+	ws.mu.Unlock()
+
+	for _, w := range closing {
+		_ = w.Close()
+	}
+	return len(closing)
+}
+
+func isNetworkError(err error) bool {
+	var network net.Error
+	return errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, net.ErrClosed)
+}
