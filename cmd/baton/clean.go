@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/ops/preflight"
 )
 
-// clean takes away what a dead agent left.
-func clean(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
+// cleanHost removes the network state that a dead agent left on this host.
+func cleanHost(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
 	agents, err := cleanup.FindRunningAgents()
 	if err != nil {
 		return cli.CleanResult{}, err
@@ -22,16 +22,16 @@ func clean(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
 	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, ForceOpen: c.ForceOpen,
 		ReadOnly: func(ctx context.Context) (bool, error) {
 			if c.Config == nil {
-				return false, errors.New("without a configuration it cannot be asked")
+				return false, errors.New("the server cannot be queried without a configuration")
 			}
 			return preflight.IsServerReadOnly(ctx, c.Config)
 		}})
-	done := cli.CleanResult{DryRun: report.DryRun, Removed: []cli.Leftover{}, Kept: []cli.Leftover{}, ReadOnly: report.ReadOnly}
+	result := cli.CleanResult{DryRun: report.DryRun, Removed: []cli.Leftover{}, Kept: []cli.Leftover{}, ReadOnly: report.ReadOnly}
 	for _, t := range report.Removed {
-		done.Removed = append(done.Removed, cli.Leftover(t))
+		result.Removed = append(result.Removed, cli.Leftover(t))
 	}
 	for _, t := range report.Kept {
-		done.Kept = append(done.Kept, cli.Leftover(t))
+		result.Kept = append(result.Kept, cli.Leftover(t))
 	}
-	return done, err
+	return result, err
 }

@@ -7,11 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/ops/drill"
 )
 
-// runDrill breaks something on this host, or has the role moved.
+// runDrill injects a fault on this host or requests a switchover, and returns the report.
 func runDrill(ctx context.Context, o cli.DrillOptions) (cli.DrillReport, error) {
 	r, err := drill.Run(ctx, drill.Options(o))
 	if r == nil {
-		return nil, err // a nil *Report would be no nil DrillReport
+		return nil, err // a nil *Report would make a non-nil DrillReport interface
 	}
 	return r, err
 }

@@ -1,7 +1,7 @@
-// Command baton moves the write role of a database cluster. See `baton --help`.
+// Command baton provides automatic failover for MySQL and MariaDB clusters. See `baton --help`.
 //
-// It joins what may not see each other: the command line, which cannot reach a
-// database or a host's network, and the packages that can.
+// It wires together packages that may not import each other: the command line, which has no access
+// to databases or the host's network, and the packages that do.
 package main
 
 import (
@@ -36,52 +36,52 @@ func main() {
 		os.Exit(drill.RunInjector(os.Stdin, os.Stdout))
 	}
 	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, cli.Wiring{
-		Run: run, Check: preflight.Check, CheckStart: checkStart, IssueCertificates: issue, AccountsSQL: accountsSQL,
-		Notify: tryNotify, Clean: clean, Setup: setUp, Join: join, IssueNodeCertificate: certify, Drill: runDrill,
+		Run: runAgent, Check: preflight.Check, CheckStart: checkStart, IssueCertificates: issueCertificates, AccountsSQL: accountsSQL,
+		Notify: sendTestNotification, Clean: cleanHost, Setup: setUpHost, Join: joinCluster, IssueNodeCertificate: issueNodeCertificate, Drill: runDrill,
 		StopsServer: setup.UnitRunsServer,
 	}))
 }
 
-// run runs the daemon, and tells systemd when it watches and when it stops.
-func run(ctx context.Context, c *config.Config) error {
+// runAgent runs the agent and notifies systemd when the agent is ready.
+func runAgent(ctx context.Context, c *config.Config) error {
 	level := new(slog.LevelVar)
 	level.Set(c.Log.SlogLevel())
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, unix.SIGHUP)
 	defer signal.Stop(reload)
-	err := agent.Run(ctx, agent.Options{Config: c, Build: cli.Version(), Log: slog.New(handler(c.Log, level)),
+	err := agent.Run(ctx, agent.Options{Config: c, Build: cli.Version(), Log: slog.New(newLogHandler(c.Log, level)),
 		Ready: func() {
-			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // no systemd: nothing to tell
+			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // does nothing without systemd
 		},
-		CheckPrerequisites: lacks(c),
-		UpdateAccounts:     nodesAccounts(c),
-		Successor:          successor(c.File),
-		FailpointFile:      os.Getenv("BATON_DIE_AT"),                  // the end-to-end tests set it
-		Wall:               clock.Wall(os.Getenv("BATON_CLOCK_AHEAD")), // likewise
+		CheckPrerequisites: activeModeBlockers(c),
+		UpdateAccounts:     newAccountUpdater(c),
+		Successor:          newSuccessor(c.File),
+		FailpointFile:      os.Getenv("BATON_DIE_AT"),                  // set by the end-to-end tests
+		Wall:               clock.Wall(os.Getenv("BATON_CLOCK_AHEAD")), // set by the end-to-end tests
 		Reload:             reload, Reloaded: func(c *config.Config) { level.Set(c.Log.SlogLevel()) },
 	})
 	if errors.Is(err, agent.ErrNodeRemoved) {
-		return cli.UsageErrorf("%w", err) // systemd would start it again for ever
+		return cli.UsageErrorf("%w", err) // with any other exit code, systemd would restart it forever
 	}
 	return err
 }
 
-func tryNotify(ctx context.Context, c *config.Config, only string) ([]cli.NotifyResult, error) {
+func sendTestNotification(ctx context.Context, c *config.Config, only string) ([]cli.NotifyResult, error) {
 	tried, err := notify.SendTest(ctx, c, only)
 	var all []cli.NotifyResult
 	for _, t := range tried {
-		told := cli.NotifyResult{Name: t.Name, Kind: t.Kind}
+		result := cli.NotifyResult{Name: t.Name, Kind: t.Kind}
 		if t.Err != nil {
-			told.Error = t.Err.Error()
+			result.Error = t.Err.Error()
 		}
-		all = append(all, told)
+		all = append(all, result)
 	}
 	return all, err
 }
 
-// lacks says what would keep an agent from starting on this host if it were to
-// act.
-func lacks(c *config.Config) func(context.Context) []string {
+// activeModeBlockers returns a function that lists the problems that would prevent the agent from
+// starting in active mode on this host.
+func activeModeBlockers(c *config.Config) func(context.Context) []string {
 	active := *c
 	active.Mode = cluster.ModeActive
 	return func(ctx context.Context) []string {
@@ -93,7 +93,7 @@ func lacks(c *config.Config) func(context.Context) []string {
 	}
 }
 
-func handler(l config.Log, level slog.Leveler) slog.Handler {
+func newLogHandler(l config.Log, level slog.Leveler) slog.Handler {
 	o := &slog.HandlerOptions{Level: level}
 	if l.Format == "json" {
 		return slog.NewJSONHandler(os.Stderr, o)
@@ -101,39 +101,40 @@ func handler(l config.Log, level slog.Leveler) slog.Handler {
 	return slog.NewTextHandler(os.Stderr, o)
 }
 
-// checkStart logs what is no reason to stay away; the rest is the command's.
+// checkStart runs the startup checks. If there is no error, it logs the warnings; otherwise the
+// command reports all findings.
 func checkStart(ctx context.Context, c *config.Config) config.Findings {
 	found := preflight.CheckStart(ctx, c)
 	if len(found.Errors()) == 0 {
-		log := slog.New(handler(c.Log, c.Log.SlogLevel()))
-		_, ofFile := config.Load(c.File)
-		for _, f := range append(ofFile, found...) {
-			log.WarnContext(ctx, "config check", "finding", f.String())
+		log := slog.New(newLogHandler(c.Log, c.Log.SlogLevel()))
+		_, fileFindings := config.Load(c.File)
+		for _, f := range append(fileFindings, found...) {
+			log.WarnContext(ctx, "configuration check found a problem", "finding", f.String())
 		}
 	}
 	return found
 }
 
-// issue makes a new authority and what it signs.
-func issue(clusterName string, nodes []config.Node) (generate.Certificates, error) {
+// issueCertificates creates a new CA and a certificate for each node.
+func issueCertificates(clusterName string, nodes []config.Node) (generate.Certificates, error) {
 	now := time.Now()
 	authority, err := pki.NewAuthority(clusterName, now)
 	if err != nil {
 		return generate.Certificates{}, err
 	}
-	made := generate.Certificates{CA: authority.KeyPair().Cert, CAKey: authority.KeyPair().Key,
+	certs := generate.Certificates{CA: authority.KeyPair().Cert, CAKey: authority.KeyPair().Key,
 		Nodes: map[cluster.NodeName]generate.KeyPair{}}
 	for _, n := range nodes {
 		p, err := authority.Issue(string(n.Name), []netip.Addr{n.Address}, now)
 		if err != nil {
 			return generate.Certificates{}, err
 		}
-		made.Nodes[n.Name] = generate.KeyPair(p)
+		certs.Nodes[n.Name] = generate.KeyPair(p)
 	}
-	return made, nil
+	return certs, nil
 }
 
-// accountsSQL is a script for the server's own client program.
+// accountsSQL returns a script for the server's command-line client that creates Baton's accounts.
 func accountsSQL(a generate.Accounts) (string, error) {
 	driver, err := drivers.ForFlavor(a.Flavor)
 	if err != nil {

@@ -14,22 +14,22 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"baton": main})
 }
 
-// The whole program, on the files that it makes itself. Every script may say
+// TestScripts runs the whole program on files that it generates itself. Scripts can use these
+// commands:
 //
-//	host ADDRESS/BITS…    a host of its own, with these addresses on eth0, in
-//	                      the network namespace $HOST; needs root
-//	code N command…       the command ends with exactly that code
+//	host ADDRESS/BITS…  create the network namespace $HOST with these addresses on eth0 (needs root)
+//	code N command…     expect the command to exit with code N
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                 "testdata/script",
 		RequireExplicitExec: true,
 		Condition: func(cond string) (bool, error) {
 			if cond != "root" {
-				return false, fmt.Errorf("no condition %q", cond)
+				return false, fmt.Errorf("unknown condition %q", cond)
 			}
 			return os.Geteuid() == 0, nil
 		},
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"host": makeHost, "code": exitsWith},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){"host": makeHost, "code": expectExitCode},
 	})
 }
 
@@ -53,7 +53,7 @@ func makeHost(ts *testscript.TestScript, _ bool, addresses []string) {
 	ts.Setenv("HOST", name)
 }
 
-func exitsWith(ts *testscript.TestScript, _ bool, args []string) {
+func expectExitCode(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) < 2 {
 		ts.Fatalf("usage: code N command…")
 	}
@@ -66,6 +66,6 @@ func exitsWith(ts *testscript.TestScript, _ bool, args []string) {
 		got = strconv.Itoa(exit.ExitCode())
 	}
 	if got != args[0] {
-		ts.Fatalf("%v ended with %s, want %s", args[1:], got, args[0])
+		ts.Fatalf("%v exited with %s, want %s", args[1:], got, args[0])
 	}
 }

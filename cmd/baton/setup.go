@@ -14,30 +14,30 @@ import (
 	"github.com/baton-db/baton/internal/ops/setup"
 )
 
-func options(o cli.SetupOptions, say func(string)) setup.Options {
+func toSetupOptions(o cli.SetupOptions, report func(string)) setup.Options {
 	return setup.Options{From: o.From, Config: o.Config, Client: o.Client, DefaultsFile: o.Defaults, AllowRestart: o.Restart,
-		DryRun: o.DryRun, OnStep: say}
+		DryRun: o.DryRun, OnStep: report}
 }
 
-func done(r setup.Result) cli.SetupResult {
+func toSetupResult(r setup.Result) cli.SetupResult {
 	return cli.SetupResult{Cluster: r.Cluster, Node: string(r.Node), Steps: r.Steps}
 }
 
-// setUp makes this host a node of a cluster.
-func setUp(ctx context.Context, o cli.SetupOptions, say func(string)) (cli.SetupResult, config.Findings, error) {
-	r, found, err := setup.Run(ctx, options(o, say))
-	return done(r), found, err
+// setUpHost configures this host as a node of a cluster.
+func setUpHost(ctx context.Context, o cli.SetupOptions, report func(string)) (cli.SetupResult, config.Findings, error) {
+	r, found, err := setup.Run(ctx, toSetupOptions(o, report))
+	return toSetupResult(r), found, err
 }
 
-// join has this host let into a cluster that runs.
-func join(ctx context.Context, o cli.JoinOptions, say func(string)) (cli.SetupResult, config.Findings, error) {
-	r, found, err := setup.Join(ctx, setup.JoinOptions{Options: options(o.SetupOptions, say), Invitation: o.Invitation,
+// joinCluster adds this host to a running cluster.
+func joinCluster(ctx context.Context, o cli.JoinOptions, report func(string)) (cli.SetupResult, config.Findings, error) {
+	r, found, err := setup.Join(ctx, setup.JoinOptions{Options: toSetupOptions(o.SetupOptions, report), Invitation: o.Invitation,
 		KeepData: o.KeepData, ReplaceData: o.ReplaceData, Timeout: 5 * time.Minute})
-	return done(r), found, err
+	return toSetupResult(r), found, err
 }
 
-// certify makes the certificate of a new node.
-func certify(dir string, n config.Node) (generate.KeyPair, error) {
+// issueNodeCertificate issues a certificate for a new node with the CA in dir.
+func issueNodeCertificate(dir string, n config.Node) (generate.KeyPair, error) {
 	now := time.Now()
 	a, err := pki.ReadAuthority(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key"), now)
 	if err != nil {
@@ -47,9 +47,10 @@ func certify(dir string, n config.Node) (generate.KeyPair, error) {
 	return generate.KeyPair(p), err
 }
 
-// nodesAccounts has the server's accounts follow the nodes, as its administrator does.
-func nodesAccounts(c *config.Config) agent.AccountUpdater {
-	return func(ctx context.Context, gone []netip.Addr) error {
-		return setup.SyncAccounts(ctx, options(cli.SetupOptions{Config: c.File}, func(string) {}), gone)
+// newAccountUpdater returns a function that updates the database accounts when nodes change. It
+// connects as the server's administrator.
+func newAccountUpdater(c *config.Config) agent.AccountUpdater {
+	return func(ctx context.Context, removed []netip.Addr) error {
+		return setup.SyncAccounts(ctx, toSetupOptions(cli.SetupOptions{Config: c.File}, func(string) {}), removed)
 	}
 }

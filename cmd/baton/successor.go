@@ -18,12 +18,12 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// replacement is the program file that this process was started from, as it will be
-// when it is needed: a package manager may have put another one there.
-type replacement struct{ program, config string }
+// successorBinary is the executable from which this process was started. A package manager may have
+// replaced the file by the time it is executed again.
+type successorBinary struct{ program, config string }
 
-// successor returns nil if the program's file is not known.
-func successor(config string) agent.Successor {
+// newSuccessor returns the executable for an in-place restart, or nil if its path is unknown.
+func newSuccessor(config string) agent.Successor {
 	program, err := exec.LookPath(os.Args[0])
 	if err == nil {
 		program, err = filepath.Abs(program)
@@ -31,21 +31,21 @@ func successor(config string) agent.Successor {
 	if err != nil {
 		return nil
 	}
-	return replacement{program, config}
+	return successorBinary{program, config}
 }
 
-// checkLimit bounds how long the program may take to read its configuration.
-const checkLimit = 10 * time.Second
+// successorCheckTimeout limits how long the new executable may take to read the configuration.
+const successorCheckTimeout = 10 * time.Second
 
-// Check has the program read the configuration, and say whether its store can go on with
-// what this one's has written.
-func (r replacement) Check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, checkLimit)
+// Check verifies that the new executable can read the configuration and that its embedded store can
+// use the current store's data.
+func (r successorBinary) Check(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, successorCheckTimeout)
 	defer cancel()
-	if _, err := r.ask(ctx, "config", "show", "--config", r.config); err != nil {
+	if _, err := r.runCommand(ctx, "config", "show", "--config", r.config); err != nil {
 		return err
 	}
-	said, err := r.ask(ctx, "version", "-o", "json")
+	output, err := r.runCommand(ctx, "version", "-o", "json")
 	if err != nil {
 		return err
 	}
@@ -53,11 +53,11 @@ func (r replacement) Check(ctx context.Context) error {
 		Version string `json:"version"`
 		Store   string `json:"store"`
 	}
-	if err := json.Unmarshal(said, &next); err != nil {
+	if err := json.Unmarshal(output, &next); err != nil {
 		return fmt.Errorf("%s version: %w", r.program, err)
 	}
 	if next.Store == "" {
-		return nil // the first release does not say it, and has the store of the second
+		return nil // the first release omits it and has the same store as the second
 	}
 	if err := store.CheckUpgradePath(store.EtcdVersion(), next.Store); err != nil {
 		return fmt.Errorf("%s is version %s: %w", r.program, next.Version, err)
@@ -65,19 +65,19 @@ func (r replacement) Check(ctx context.Context) error {
 	return nil
 }
 
-func (r replacement) ask(ctx context.Context, words ...string) ([]byte, error) {
-	var wrong bytes.Buffer
-	asked := exec.CommandContext(ctx, r.program, words...)
-	asked.Stderr = &wrong
-	out, err := asked.Output()
-	var ended *exec.ExitError
-	if errors.As(err, &ended) {
-		return nil, fmt.Errorf("%s %s %s: %s", r.program, words[0], words[1], strings.TrimSpace(string(out)+wrong.String()))
+func (r successorBinary) runCommand(ctx context.Context, args ...string) ([]byte, error) {
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, r.program, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	var exitErr *exec.ExitError
+	if errors.As(err, &exitErr) {
+		return nil, fmt.Errorf("%s %s %s: %s", r.program, args[0], args[1], strings.TrimSpace(string(out)+stderr.String()))
 	}
 	return out, err
 }
 
-// Exec replaces this process by the program, with the same arguments.
-func (r replacement) Exec() error {
-	return fmt.Errorf("start %s anew: %w", r.program, unix.Exec(r.program, os.Args, os.Environ()))
+// Exec replaces this process with the new executable, keeping the arguments.
+func (r successorBinary) Exec() error {
+	return fmt.Errorf("re-execute %s: %w", r.program, unix.Exec(r.program, os.Args, os.Environ()))
 }

@@ -9,15 +9,15 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-// TestWhatReplacesADaemonCanTakeItsStoreOver: asked before the daemon ends, so that one
-// that cannot changes nothing.
-func TestWhatReplacesADaemonCanTakeItsStoreOver(t *testing.T) {
+// TestSuccessorCheck_RejectsIncompatibleBinary covers the check that runs before the agent exits,
+// so that an incompatible executable changes nothing.
+func TestSuccessorCheck_RejectsIncompatibleBinary(t *testing.T) {
 	for name, tt := range map[string]struct{ version, show, want string }{
 		"the same store":    {`{"version": "v2", "store": "` + store.EtcdVersion() + `"}`, "exit 0", ""},
 		"the first release": {`{"version": "v1"}`, "exit 0", ""},
 		"a version was skipped": {`{"version": "v9", "store": "3.99.0"}`, "exit 0",
-			"is version v9: its store is of version 3.99.0, and takes over from 3.98 at the earliest"},
-		"a key it has not": {`{}`, "echo 'baton.yaml:3: unknown key' >&2; exit 2",
+			"is version v9: the embedded store has version 3.99.0 and can upgrade only from 3.98 or later"},
+		"an unknown configuration key": {`{}`, "echo 'baton.yaml:3: unknown key' >&2; exit 2",
 			"config show: baton.yaml:3: unknown key"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestWhatReplacesADaemonCanTakeItsStoreOver(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := ""
-			if err := (replacement{program, "baton.yaml"}).Check(t.Context()); err != nil {
+			if err := (successorBinary{program, "baton.yaml"}).Check(t.Context()); err != nil {
 				got = err.Error()
 			}
 			if (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
