@@ -1,5 +1,5 @@
-// Command baton-lab builds clusters on one machine and breaks them. People call it as `baton
-// lab`: see `baton lab --help`. It is no part of baton, which runs beside people's databases.
+// Command baton-lab builds test clusters on one machine and injects faults. Users run it as `baton
+// lab`; see `baton lab --help`. It is separate from baton, which runs on production database hosts.
 package main
 
 import (
