@@ -9,14 +9,15 @@ import (
 	"testing"
 )
 
-// TestPackages builds them, for this machine alone, and looks at what is in them.
-func TestPackages(t *testing.T) {
+// TestPackages_ContentsAndVersions builds the packages for this machine's architecture and checks
+// their contents.
+func TestPackages_ContentsAndVersions(t *testing.T) {
 	for _, needed := range []string{"dpkg-deb", "rpm", "git"} {
 		if _, err := exec.LookPath(needed); err != nil {
-			t.Skipf("SKIPPED: there is no %s here", needed)
+			t.Skipf("SKIPPED: %s is not installed", needed)
 		}
 	}
-	out := output(t, "make", "-C", "..", "packages", "ARCHES="+runtime.GOARCH)
+	out := commandOutput(t, "make", "-C", "..", "packages", "ARCHES="+runtime.GOARCH)
 	built := regexp.MustCompile(`created package: (\S+)`).FindAllStringSubmatch(out, -1)
 	if len(built) != 4 {
 		t.Fatalf("these packages were built, want two debs and two rpms: %v", built)
@@ -24,7 +25,7 @@ func TestPackages(t *testing.T) {
 	deb, labDeb := filepath.Join("..", built[0][1]), filepath.Join("..", built[1][1])
 	rpm, labRPM := filepath.Join("..", built[2][1]), filepath.Join("..", built[3][1])
 
-	inDeb, inRPM := holds(t, deb, rpm,
+	inDeb, inRPM := checkPackageContents(t, deb, rpm,
 		`-rwxr-xr-x .* /usr/bin/baton`, `-rw-r--r-- .* /usr/lib/systemd/system/baton.service`,
 		`-rw-r--r-- .* /usr/lib/systemd/system/mariadb.service.d/baton.conf`, `drwxr-xr-x .* /etc/baton/?`,
 		`/usr/share/man/man1/baton.1.gz`, `/usr/share/man/man1/baton-switchover.1.gz`, `/usr/share/man/man5/baton.yaml.5.gz`,
@@ -34,44 +35,46 @@ func TestPackages(t *testing.T) {
 		`/usr/share/doc/baton/copyright`, `/usr/share/doc/baton/third-party-licenses.gz`,
 	)
 	if more := regexp.MustCompile(`(?m)/etc/baton/.+$`).FindString(inDeb + inRPM); more != "" {
-		t.Errorf("a package brings %s: an upgrade would ask about it", more)
+		t.Errorf("a package contains %s, which would cause a prompt on upgrade", more)
 	}
 
-	// What only the lab needs is in its own package, and nothing is in two.
-	inLabDeb, inLabRPM := holds(t, labDeb, labRPM, `-rwxr-xr-x .* /usr/bin/baton-lab`,
+	// Files that only the lab needs are in its own package, and no file is in both packages.
+	inLabDeb, inLabRPM := checkPackageContents(t, labDeb, labRPM, `-rwxr-xr-x .* /usr/bin/baton-lab`,
 		`/usr/share/man/man1/baton-lab.1.gz`, `/usr/share/man/man1/baton-lab-up.1.gz`, `/usr/share/doc/baton-lab/copyright`)
 	for _, both := range [][2]string{{inDeb, inLabDeb}, {inRPM, inLabRPM}} {
 		for _, file := range regexp.MustCompile(`(?m) /\S+[^/\s]$`).FindAllString(both[1], -1) {
 			if regexp.MustCompile(`(?m)^-.*` + regexp.QuoteMeta(file) + `$`).MatchString(both[0]) {
-				t.Errorf("two packages bring%s", file)
+				t.Errorf("both packages contain%s", file)
 			}
 		}
 	}
 
-	// All say the version that the program says, and the lab wants no older baton: a newer one may come alone.
+	// All packages have the program's version. The lab requires at least that version of baton, so
+	// baton can be upgraded alone.
 	root := t.TempDir()
-	output(t, "dpkg-deb", "-x", deb, root)
-	version := strings.TrimSpace(output(t, "dpkg-deb", "-f", deb, "Version"))
-	commit := strings.TrimSpace(output(t, "git", "rev-parse", "--short=12", "HEAD"))
-	if said := output(t, filepath.Join(root, "usr/bin/baton"), "version"); !strings.HasPrefix(said,
+	commandOutput(t, "dpkg-deb", "-x", deb, root)
+	version := strings.TrimSpace(commandOutput(t, "dpkg-deb", "-f", deb, "Version"))
+	commit := strings.TrimSpace(commandOutput(t, "git", "rev-parse", "--short=12", "HEAD"))
+	if reported := commandOutput(t, filepath.Join(root, "usr/bin/baton"), "version"); !strings.HasPrefix(reported,
 		"baton "+version+" ("+commit) {
-		t.Errorf("the program says %q, the package %s of commit %s", said, version, commit)
+		t.Errorf("the program reports %q, but the package is %s at commit %s", reported, version, commit)
 	}
-	if got := output(t, "rpm", "-qp", "--qf", "%{VERSION}", rpm); got != version {
+	if got := commandOutput(t, "rpm", "-qp", "--qf", "%{VERSION}", rpm); got != version {
 		t.Errorf("the rpm is version %s, the deb %s", got, version)
 	}
-	if needs := output(t, "dpkg-deb", "-f", labDeb, "Depends"); !strings.Contains(needs, "baton (>= "+version+")") {
+	if needs := commandOutput(t, "dpkg-deb", "-f", labDeb, "Depends"); !strings.Contains(needs, "baton (>= "+version+")") {
 		t.Errorf("the lab's deb of version %s needs %s", version, needs)
 	}
-	if needs := output(t, "rpm", "-qp", "--requires", labRPM); !strings.Contains(needs, "baton >= "+version+"\n") {
+	if needs := commandOutput(t, "rpm", "-qp", "--requires", labRPM); !strings.Contains(needs, "baton >= "+version+"\n") {
 		t.Errorf("the lab's rpm of version %s needs %s", version, needs)
 	}
 }
 
-// holds lists what is in a deb and an rpm, and wants these lines in both.
-func holds(t *testing.T, deb, rpm string, wanted ...string) (inDeb, inRPM string) {
+// checkPackageContents lists the files of a deb and an rpm, and checks that both lists match the
+// wanted patterns.
+func checkPackageContents(t *testing.T, deb, rpm string, wanted ...string) (inDeb, inRPM string) {
 	t.Helper()
-	inDeb, inRPM = output(t, "dpkg-deb", "-c", deb), output(t, "rpm", "-qlpv", rpm)
+	inDeb, inRPM = commandOutput(t, "dpkg-deb", "-c", deb), commandOutput(t, "rpm", "-qlpv", rpm)
 	inDeb = strings.ReplaceAll(inDeb, " ./", " /")
 	for _, want := range wanted {
 		line := regexp.MustCompile(`(?m)` + want + `$`)
@@ -85,23 +88,24 @@ func holds(t *testing.T, deb, rpm string, wanted ...string) (inDeb, inRPM string
 	return inDeb, inRPM
 }
 
-// TestALaterCommitIsANewerVersion: also one of the same second, and releases in between.
-func TestALaterCommitIsANewerVersion(t *testing.T) {
+// TestVersionScript_IncreasesWithEachCommit checks that each commit gets a higher version, also
+// within the same second and across releases.
+func TestVersionScript_IncreasesWithEachCommit(t *testing.T) {
 	if _, err := exec.LookPath("dpkg"); err != nil {
-		t.Skip("SKIPPED: there is no dpkg here to compare versions")
+		t.Skip("SKIPPED: dpkg is not installed, so versions cannot be compared")
 	}
 	checkout := t.TempDir()
-	output(t, "sh", "-ec", `mkdir "$0/scripts"; cp ../scripts/version.sh "$0/scripts"; cd "$0"; git init -q; git add .`,
+	commandOutput(t, "sh", "-ec", `mkdir "$0/scripts"; cp ../scripts/version.sh "$0/scripts"; cd "$0"; git init -q; git add .`,
 		checkout)
 	before := "0"
 	for _, step := range []string{
 		"commit", "commit", "tag v0.1.0-rc1", "commit", "tag v0.1.0", "commit", "commit", "tag v0.1.1", "tag v0.2.0",
 	} {
-		output(t, "sh", "-ec", `cd "$0"; export GIT_COMMITTER_DATE='2026-12-18T10:00:00Z' GIT_AUTHOR_DATE='2026-12-18T10:00:00Z'
+		commandOutput(t, "sh", "-ec", `cd "$0"; export GIT_COMMITTER_DATE='2026-12-18T10:00:00Z' GIT_AUTHOR_DATE='2026-12-18T10:00:00Z'
 			set -- $1
 			commit() { git -c user.name=x -c user.email=x@example.org commit -q --allow-empty -m next; }
 			case $1 in commit) commit ;; *) commit; git tag "$2" ;; esac`, checkout, step)
-		version := strings.TrimSpace(output(t, "env", "-u", "VERSION", filepath.Join(checkout, "scripts/version.sh")))
+		version := strings.TrimSpace(commandOutput(t, "env", "-u", "VERSION", filepath.Join(checkout, "scripts/version.sh")))
 		if err := exec.Command("dpkg", "--compare-versions", version, "gt", before).Run(); err != nil {
 			t.Errorf("after %s the version is %s, which is not newer than %s", step, version, before)
 		}
@@ -109,11 +113,11 @@ func TestALaterCommitIsANewerVersion(t *testing.T) {
 	}
 
 	if before != "0.2.0" {
-		t.Errorf("the release v0.2.0 is called %s", before)
+		t.Errorf("the release v0.2.0 has the version %s", before)
 	}
 }
 
-func output(t *testing.T, command string, args ...string) string {
+func commandOutput(t *testing.T, command string, args ...string) string {
 	t.Helper()
 	cmd := exec.Command(command, args...)
 	var problems strings.Builder

@@ -8,20 +8,20 @@ import (
 	"testing"
 )
 
-// TestWhatPackageManagersHaveDone runs the packages' scripts as dpkg and rpm do, with a
-// systemctl and a baton that only write down what they are told.
-func TestWhatPackageManagersHaveDone(t *testing.T) {
+// TestMaintainerScripts runs the package scripts as dpkg and rpm do, with fake systemctl and baton
+// commands that only record their arguments.
+func TestMaintainerScripts(t *testing.T) {
 	const restart, stop = "baton restart\n", "systemctl stop baton.service\nbaton clean\nsystemctl disable baton.service\n"
 	for _, tt := range []struct {
 		name, script, args string
 		inactive           bool
-		fails              string // a command, and its exit code
-		did                string // but for questions
+		fails              string // pairs of a baton command and its exit code
+		did                string // expected commands, excluding queries
 		said               string
 		refused            bool
 	}{
 		{name: "deb: installed", script: "installed.sh", args: "configure", inactive: true},
-		{name: "deb: installed over a program that runs", script: "installed.sh", args: "configure", did: restart},
+		{name: "deb: installed while the agent is running", script: "installed.sh", args: "configure", did: restart},
 		{name: "deb: upgraded", script: "installed.sh", args: "configure 0.1.0", did: restart},
 		{name: "deb: upgraded, no agent runs", script: "installed.sh", args: "configure 0.1.0", inactive: true},
 		{name: "deb: a removal was refused", script: "installed.sh", args: "abort-remove"},
@@ -38,24 +38,24 @@ func TestWhatPackageManagersHaveDone(t *testing.T) {
 		{name: "rpm: removed", script: "removing.sh", args: "0", did: stop},
 		{name: "removed, the agent was dead", script: "removing.sh", args: "remove", inactive: true,
 			did: "baton clean\nsystemctl disable baton.service\n"},
-		{name: "a primary that nobody can follow", script: "removing.sh", args: "remove", fails: "switchover 3",
+		{name: "a primary that no replica can replace", script: "removing.sh", args: "remove", fails: "switchover 3",
 			said: "no other server can take the role", refused: true},
-		{name: "a replica, while there could be no switch", script: "removing.sh", args: "remove",
+		{name: "a replica while a switchover is impossible", script: "removing.sh", args: "remove",
 			fails: "switchover 3 check 1", did: stop},
-		{name: "something has to stay", script: "removing.sh", args: "remove", fails: "clean 1",
+		{name: "baton clean cannot remove everything", script: "removing.sh", args: "remove", fails: "clean 1",
 			did: "systemctl stop baton.service\nbaton clean\n", said: "baton clean --open", refused: true},
 
-		{name: "deb: gone", script: "removed.sh", args: "remove"},
-		{name: "rpm: gone", script: "removed.sh", args: "0"},
+		{name: "deb: after the removal", script: "removed.sh", args: "remove"},
+		{name: "rpm: after the removal", script: "removed.sh", args: "0"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
-			fake(t, dir, "systemctl", `case $1 in
+			writeFakeCommand(t, dir, "systemctl", `case $1 in
 is-active) [ -z "$INACTIVE" ]; exit ;;
 daemon-reload) exit ;;
 esac
 echo "systemctl $*" >>"$0.did"`)
-			fake(t, dir, "baton", `case "$*" in
+			writeFakeCommand(t, dir, "baton", `case "$*" in
 "check primary" | "switchover --dry-run") ;;
 *) echo "baton $*" >>"${0%/*}/systemctl.did" ;;
 esac
@@ -72,20 +72,20 @@ done`)
 			}
 			out, err := cmd.CombinedOutput()
 			if (err != nil) != tt.refused {
-				t.Errorf("it ended with %v: %s", err, out)
+				t.Errorf("the script exited with %v: %s", err, out)
 			}
-			did, _ := os.ReadFile(filepath.Join(dir, "systemctl.did")) // not there: nothing was done
+			did, _ := os.ReadFile(filepath.Join(dir, "systemctl.did")) // a missing file means that no command ran
 			if string(did) != tt.did {
-				t.Errorf("it did:\n%swant:\n%s", did, tt.did)
+				t.Errorf("commands:\n%swant:\n%s", did, tt.did)
 			}
 			if !strings.Contains(string(out), tt.said) {
-				t.Errorf("it said %q, want %q in it", out, tt.said)
+				t.Errorf("output is %q, want it to contain %q", out, tt.said)
 			}
 		})
 	}
 }
 
-func fake(t *testing.T, dir, name, script string) {
+func writeFakeCommand(t *testing.T, dir, name, script string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
 		t.Fatal(err)
