@@ -1,12 +1,12 @@
-// Command manual writes what packages have beside the programs, all of it from the programs
-// themselves: pages for man(1), the shells' completions, and the front page of the
-// documentation. What belongs to baton-lab is in a directory lab.
+// Command manual generates the supporting files for the packages: man pages, shell completions, and
+// the front pages of the documentation. The man pages and completions come from the programs' own
+// command definitions. Files for baton-lab go to the subdirectory lab.
 //
 //	manual DIRECTORY
 //
-// SOURCE_DATE_EPOCH is the day that stands below the pages (default: today).
+// SOURCE_DATE_EPOCH sets the date in the man pages (default: today).
 //
-// It is no command of baton, which would have to carry the writer of manual pages along.
+// It is a separate program so that baton does not need to link the man page generator.
 package main
 
 import (
@@ -33,13 +33,13 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: manual DIRECTORY")
 		os.Exit(2)
 	}
-	if err := write(os.Args[1]); err != nil {
+	if err := writeAll(os.Args[1]); err != nil {
 		fmt.Fprintln(os.Stderr, "manual:", err)
 		os.Exit(1)
 	}
 }
 
-func write(dir string) error {
+func writeAll(dir string) error {
 	root := cli.Commands()
 	return errors.Join(
 		writeCommandPages(root, filepath.Join(dir, "man1")),
@@ -50,13 +50,13 @@ func write(dir string) error {
 	)
 }
 
-// writeCommandPages writes baton.1, and one page for each command: `man baton status`
-// finds baton-status.1.
+// writeCommandPages writes baton.1 and one page per command, so that `man baton status` finds
+// baton-status.1.
 func writeCommandPages(cmd *cobra.Command, dir string) error {
-	cmd.DisableAutoGenTag = true // it has the day of the build in it
+	cmd.DisableAutoGenTag = true // the tag would contain the build date
 	for _, sub := range cmd.Commands() {
-		another := sub.DisableFlagParsing // program's, which has pages of its own
-		if sub.IsAvailableCommand() && !sub.IsAdditionalHelpTopicCommand() && !another {
+		isExternal := sub.DisableFlagParsing // implemented by another program with its own pages
+		if sub.IsAvailableCommand() && !sub.IsAdditionalHelpTopicCommand() && !isExternal {
 			if err := writeCommandPages(sub, dir); err != nil {
 				return err
 			}
@@ -93,8 +93,8 @@ func writeCompletions(root *cobra.Command, dir string) error {
 	return nil
 }
 
-// writeFrontPages writes the pages that stand above docs/ in the sources, and beside its
-// pages in a package.
+// writeFrontPages copies the repository's top-level pages and adjusts their links, because a
+// package installs them in the same directory as the pages from docs/.
 func writeFrontPages(dir string) error {
 	for _, page := range []string{"README.md", "README.zh.md", "ARCHITECTURE.md", "CHANGELOG.md"} {
 		text, err := os.ReadFile(page)
