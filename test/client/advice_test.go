@@ -11,7 +11,7 @@ import (
 )
 
 // testAdvisedDSN uses the plain driver with the parameters that baton advise client prints.
-func testAdvisedDSN(run runner) {
+func testAdvisedDSN(run subtestRunner) {
 	run("advised DSN of the plain driver", "", func(f *fixture) {
 		advice, err := advise.ForClient("go", advise.Facts{})
 		f.must(err)
@@ -23,7 +23,7 @@ func testAdvisedDSN(run runner) {
 		f.must(err)
 		defer db.Close()
 
-		err = f.during(f.demote, func() error {
+		err = f.runWithFault(f.demote, func() error {
 			_, err := db.Exec("CALL two(1)")
 			return err
 		})

@@ -22,20 +22,21 @@ import (
 
 const dsn = "app:secret@/app"
 
-// pair are two servers, of which one takes writes, and a source that says so when it is told.
-type pair struct {
+// serverPair is two servers, one of them writable. It is also a client.Source that reports the
+// primary that the test sets.
+type serverPair struct {
 	servers [2]*dbtest.Server
 	primary atomic.Value
 }
 
-func newPair(t *testing.T) *pair {
+func newServerPair(t *testing.T) *serverPair {
 	t.Helper()
-	return newPairOf(t, dbtest.MariaDB)
+	return newServerPairOf(t, dbtest.MariaDB)
 }
 
-func newPairOf(t *testing.T, flavor string) *pair {
+func newServerPairOf(t *testing.T, flavor string) *serverPair {
 	t.Helper()
-	p := &pair{}
+	p := &serverPair{}
 	for i := range p.servers {
 		s := dbtest.Start(t, dbtest.Options{ID: uint32(i + 1), Flavor: flavor})
 		s.Exec(t, "SET GLOBAL read_only = 0", "CREATE DATABASE app", "CREATE TABLE app.t (id BIGINT PRIMARY KEY, v VARCHAR(20)) ENGINE=InnoDB",
@@ -43,24 +44,24 @@ func newPairOf(t *testing.T, flavor string) *pair {
 			fmt.Sprintf("SET GLOBAL read_only = %d", i))
 		p.servers[i] = s
 	}
-	p.leads(p.servers[0])
+	p.setPrimary(p.servers[0])
 	return p
 }
 
 func address(s *dbtest.Server) string { return net.JoinHostPort(s.Host, strconv.Itoa(s.Port)) }
 
-func (p *pair) leads(s *dbtest.Server) { p.primary.Store(address(s)) }
+func (p *serverPair) setPrimary(s *dbtest.Server) { p.primary.Store(address(s)) }
 
 // Primary implements client.Source.
-func (p *pair) Primary(context.Context) (string, error) {
+func (p *serverPair) Primary(context.Context) (string, error) {
 	if at := p.primary.Load().(string); at != "" {
 		return at, nil
 	}
-	return "", errors.New("nobody is asked in this test")
+	return "", errors.New("no primary is set in this test")
 }
 
 // Replicas implements client.Source.
-func (p *pair) Replicas(context.Context) ([]string, error) {
+func (p *serverPair) Replicas(context.Context) ([]string, error) {
 	var others []string
 	for _, s := range p.servers {
 		if at := address(s); at != p.primary.Load() {
@@ -70,7 +71,7 @@ func (p *pair) Replicas(context.Context) ([]string, error) {
 	return others, nil
 }
 
-func open(t *testing.T, o client.Options) *sql.DB {
+func openDB(t *testing.T, o client.Options) *sql.DB {
 	t.Helper()
 	o.DSN = cmp.Or(o.DSN, dsn)
 	if o.Wait == 0 {
@@ -89,7 +90,7 @@ func open(t *testing.T, o client.Options) *sql.DB {
 	return db
 }
 
-func serverOf(t *testing.T, db *sql.DB) (id int) {
+func serverID(t *testing.T, db *sql.DB) (id int) {
 	t.Helper()
 	if err := db.QueryRowContext(client.Idempotent(t.Context()), "SELECT @@server_id").Scan(&id); err != nil {
 		t.Fatal(err)
@@ -97,11 +98,11 @@ func serverOf(t *testing.T, db *sql.DB) (id int) {
 	return id
 }
 
-// TestAPlannedSwitchIsNoError: the old primary turns read-only, some time later the new one
-// takes writes, and only then the source knows. Every row is there once.
-func TestAPlannedSwitchIsNoError(t *testing.T) {
-	p := newPair(t)
-	db := open(t, client.Options{Source: p})
+// TestSwitchover_CausesNoErrors makes the old primary read-only, then makes the new one writable,
+// and only then updates the source. Every row must be written exactly once.
+func TestSwitchover_CausesNoErrors(t *testing.T) {
+	p := newServerPair(t)
+	db := openDB(t, client.Options{Source: p})
 	var next atomic.Int64
 	var writers sync.WaitGroup
 	stop := make(chan struct{})
@@ -145,16 +146,16 @@ func TestAPlannedSwitchIsNoError(t *testing.T) {
 	await := func(s *dbtest.Server) {
 		before := s.QueryValue(t, "SELECT COUNT(*) FROM app.t")
 		dbtest.WaitUntil(t, func() bool { return s.QueryValue(t, "SELECT COUNT(*) FROM app.t") != before },
-			func() string { return fmt.Sprintf("nobody writes on server %d", s.ID) })
+			func() string { return fmt.Sprintf("no writes arrive on server %d", s.ID) })
 	}
 	for i := range 4 {
 		old, now := p.servers[i%2], p.servers[(i+1)%2]
 		await(old)
 		old.Exec(t, "SET GLOBAL read_only = 1")
-		time.Sleep(30 * time.Millisecond) // nobody takes writes
+		time.Sleep(30 * time.Millisecond) // no server is writable
 		now.Exec(t, "SET GLOBAL read_only = 0")
-		time.Sleep(30 * time.Millisecond) // nobody knows
-		p.leads(now)
+		time.Sleep(30 * time.Millisecond) // the source still reports the old primary
+		p.setPrimary(now)
 		await(now)
 	}
 	close(stop)
@@ -169,15 +170,16 @@ func TestAPlannedSwitchIsNoError(t *testing.T) {
 		rows += n
 	}
 	if rows != int(next.Load()) {
-		t.Errorf("%d rows were written, and there are %d", next.Load(), rows)
+		t.Errorf("%d rows were written, but %d exist", next.Load(), rows)
 	}
 }
 
-// TestAStatementOnADeadHostEndsWithTheSwitch: nothing answers there, and nothing refuses.
-func TestAStatementOnADeadHostEndsWithTheSwitch(t *testing.T) {
-	p := newPair(t)
+// TestFailover_EndsStatementsOnDeadHost freezes the primary, so that it neither responds nor
+// refuses connections.
+func TestFailover_EndsStatementsOnDeadHost(t *testing.T) {
+	p := newServerPair(t)
 	var events sync.Map
-	db := open(t, client.Options{Source: p, OnEvent: func(e client.Event) { events.Store(e.Kind, e) }})
+	db := openDB(t, client.Options{Source: p, OnEvent: func(e client.Event) { events.Store(e.Kind, e) }})
 	begin := func() *sql.Tx {
 		t.Helper()
 		tx, err := db.BeginTx(t.Context(), nil)
@@ -190,8 +192,8 @@ func TestAStatementOnADeadHostEndsWithTheSwitch(t *testing.T) {
 	if _, err := commits.ExecContext(t.Context(), "INSERT INTO t VALUES (1, 'commits')"); err != nil {
 		t.Fatal(err)
 	}
-	if serverOf(t, db) != 1 {
-		t.Fatal("this is not the primary")
+	if serverID(t, db) != 1 {
+		t.Fatal("not connected to the primary")
 	}
 
 	p.servers[0].Freeze(t)
@@ -221,9 +223,9 @@ func TestAStatementOnADeadHostEndsWithTheSwitch(t *testing.T) {
 	})
 	do("commit", commits.Commit)
 
-	time.Sleep(50 * time.Millisecond) // they are under way, most probably
+	time.Sleep(50 * time.Millisecond) // the statements have very likely been sent by now
 	p.servers[1].Exec(t, "SET GLOBAL read_only = 0")
-	p.leads(p.servers[1])
+	p.setPrimary(p.servers[1])
 	all.Wait()
 	for name, acted := range map[string]bool{"in a transaction": false, "commit": true} {
 		var lost *client.Error
@@ -232,22 +234,23 @@ func TestAStatementOnADeadHostEndsWithTheSwitch(t *testing.T) {
 		}
 	}
 	if err := got["idempotent"]; err != nil {
-		t.Errorf("what may be repeated is not: %v", err)
+		t.Errorf("the idempotent statement was not resent: %v", err)
 	}
-	if err := got["alone"]; err != nil && !client.MayHaveActed(err) { // it may have waited for a connection
-		t.Errorf("alone: %v", err)
+	if err := got["alone"]; err != nil && !client.MayHaveActed(err) { // it may still have been waiting for a connection
+		t.Errorf("autocommit statement: %v", err)
 	}
-	if serverOf(t, db) != 2 {
-		t.Error("the new primary is not asked")
+	if serverID(t, db) != 2 {
+		t.Error("queries do not reach the new primary")
 	}
 	if e, ok := events.Load(client.Switched); !ok || e.(client.Event).To != address(p.servers[1]) || e.(client.Event).Closed == 0 {
-		t.Errorf("told of %+v", e)
+		t.Errorf("unexpected Switched event: %+v", e)
 	}
 }
 
-// TestTheServersErrorsStayWhatTheyAre: programs and libraries look at their type.
-func TestTheServersErrorsStayWhatTheyAre(t *testing.T) {
-	db := open(t, client.Options{Source: newPair(t)})
+// TestServerErrors_KeepTheirType checks that server errors are not wrapped, because programs and
+// libraries assert their type.
+func TestServerErrors_KeepTheirType(t *testing.T) {
+	db := openDB(t, client.Options{Source: newServerPair(t)})
 	const row = "INSERT INTO t VALUES (1, ?)"
 	if _, err := db.ExecContext(t.Context(), row, "first"); err != nil {
 		t.Fatal(err)
@@ -261,19 +264,20 @@ func TestTheServersErrorsStayWhatTheyAre(t *testing.T) {
 	}
 }
 
-func TestWithoutAPrimaryItIsSaidWhy(t *testing.T) {
-	p := &pair{}
+func TestNoPrimary_ErrorIncludesCause(t *testing.T) {
+	p := &serverPair{}
 	p.primary.Store("")
-	db := open(t, client.Options{Source: p, Wait: 50 * time.Millisecond})
+	db := openDB(t, client.Options{Source: p, Wait: 50 * time.Millisecond})
 	err := db.PingContext(t.Context())
-	if !errors.Is(err, client.ErrNoPrimary) || !strings.Contains(err.Error(), "within 50ms: nobody is asked in this test") {
-		t.Errorf("it says %v", err)
+	if !errors.Is(err, client.ErrNoPrimary) || !strings.Contains(err.Error(), "within 50ms: no primary is set in this test") {
+		t.Errorf("unexpected error: %v", err)
 	}
 }
 
-// TestServersAreAsked: who is not read-only is primary, and the others are read from.
-func TestServersAreAsked(t *testing.T) {
-	p := newPair(t)
+// TestServers_FindsPrimaryAndReplicas checks that the writable server becomes the primary and that
+// the others serve reads.
+func TestServers_FindsPrimaryAndReplicas(t *testing.T) {
+	p := newServerPair(t)
 	list := []string{address(p.servers[0]), address(p.servers[1])}
 	c, err := client.NewConnector(client.Options{DSN: dsn, Source: &client.Servers{Addresses: list}, Wait: dbtest.WaitTimeout,
 		Every: 10 * time.Millisecond})
@@ -286,21 +290,21 @@ func TestServersAreAsked(t *testing.T) {
 			t.Error(err)
 		}
 		if err := db.PingContext(t.Context()); err == nil {
-			t.Error("a closed database answers")
+			t.Error("Ping succeeded on a closed database")
 		}
 	}()
 
 	for i := range 2 {
 		old, now := p.servers[i], p.servers[1-i]
-		if got := serverOf(t, db); got != int(old.ID) {
-			t.Errorf("server %d takes the writes, want %d", got, old.ID)
+		if got := serverID(t, db); got != int(old.ID) {
+			t.Errorf("writes go to server %d, want %d", got, old.ID)
 		}
-		dbtest.WaitUntil(t, func() bool { return serverOf(t, readers) == int(now.ID) },
-			func() string { return "the primary is read from although there is a replica" })
+		dbtest.WaitUntil(t, func() bool { return serverID(t, readers) == int(now.ID) },
+			func() string { return "reads go to the primary although a replica is available" })
 		old.Exec(t, "SET GLOBAL read_only = 1")
 		now.Exec(t, "SET GLOBAL read_only = 0")
-		dbtest.WaitUntil(t, func() bool { return serverOf(t, db) == int(now.ID) },
-			func() string { return "the new primary is not asked" })
+		dbtest.WaitUntil(t, func() bool { return serverID(t, db) == int(now.ID) },
+			func() string { return "queries do not reach the new primary" })
 	}
 
 	for _, s := range p.servers {
@@ -309,6 +313,6 @@ func TestServersAreAsked(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if _, err := db.ExecContext(ctx, "INSERT INTO t VALUES (9, 'nowhere')"); err == nil || !strings.Contains(err.Error(), "read-only") {
-		t.Errorf("nobody takes writes: %v", err)
+		t.Errorf("without a writable server: got %v, want a read-only error", err)
 	}
 }

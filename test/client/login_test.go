@@ -45,8 +45,8 @@ func selfSigned(t *testing.T, ip, name string) ([]string, *x509.CertPool) {
 	return []string{"--ssl-cert=" + file, "--ssl-key=" + file}, roots
 }
 
-// wrapped hides the type of a source.
-type wrapped struct{ client.Source }
+// wrappedSource hides the concrete type of a source.
+type wrappedSource struct{ client.Source }
 
 func TestConnect_VerifiesCertificateAgainstServer(t *testing.T) {
 	args, roots := selfSigned(t, "127.0.0.2", "db.test")
@@ -55,7 +55,7 @@ func TestConnect_VerifiesCertificateAgainstServer(t *testing.T) {
 
 	for name, tt := range map[string]struct {
 		config *tls.Config
-		want   string // in the error
+		want   string // expected substring of the error
 	}{
 		"address":       {&tls.Config{RootCAs: roots}, ""},
 		"own-name":      {&tls.Config{RootCAs: roots, ServerName: "db.test"}, ""},
@@ -68,9 +68,9 @@ func TestConnect_VerifiesCertificateAgainstServer(t *testing.T) {
 		servers, inner := &client.Servers{Addresses: []string{address(s)}}, &client.Servers{Addresses: []string{address(s)}}
 		t.Cleanup(func() { _ = inner.Close() })
 		for kind, source := range map[string]client.Source{"Address": client.Address(address(s)), "Servers": servers,
-			"wrapped Servers": wrapped{inner}} {
+			"wrapped Servers": wrappedSource{inner}} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
-				err := open(t, client.Options{DSN: "app:secret@/?timeout=20s&tls=" + name, Source: source}).Ping()
+				err := openDB(t, client.Options{DSN: "app:secret@/?timeout=20s&tls=" + name, Source: source}).Ping()
 				if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 					t.Errorf("got %v, want %q", err, tt.want)
 				}
@@ -93,8 +93,8 @@ func TestServers_WithoutConnectorReturnsError(t *testing.T) {
 	}
 }
 
-// TestConnect_RetriesTransientLoginErrors uses a proxy that answers its first two connections
-// with errors for a missing backend, and the third with 1045.
+// TestConnect_RetriesTransientLoginErrors uses a proxy that rejects its first two connections with
+// errors for a missing backend, and the third with error 1045.
 func TestConnect_RetriesTransientLoginErrors(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -113,14 +113,14 @@ func TestConnect_RetriesTransientLoginErrors(t *testing.T) {
 		}
 	}()
 
-	err = open(t, client.Options{DSN: dsn + "?timeout=20s", Source: client.Address(l.Addr().String())}).Ping()
+	err = openDB(t, client.Options{DSN: dsn + "?timeout=20s", Source: client.Address(l.Addr().String())}).Ping()
 	if refused, ok := err.(*mysql.MySQLError); !ok || refused.Number != 1045 {
 		t.Errorf("got %v, want error 1045", err)
 	}
 }
 
 func TestConnector_PrimaryAndSwitchedFollowSource(t *testing.T) {
-	p := &pair{}
+	p := &serverPair{}
 	p.primary.Store("127.0.0.1:1")
 	var switches atomic.Int32
 	var last atomic.Value

@@ -14,29 +14,30 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-// pause is a statement that waits until [fixture.during] has injected its fault.
-const pause = "DO GET_LOCK('pause', 60) + RELEASE_LOCK('pause')"
+// pauseStatement blocks until [fixture.runWithFault] has injected its fault.
+const pauseStatement = "DO GET_LOCK('pause', 60) + RELEASE_LOCK('pause')"
 
-// fixture has two writable servers that do not replicate, so each shows what was sent to it. The
-// source names the second one only after the connector has met a failure on the first.
+// fixture has two writable servers without replication, so each one contains exactly what was sent
+// to it. The source reports the second one only after the connector has seen a failure on the
+// first.
 type fixture struct {
 	*testing.T
-	*pair
+	*serverPair
 	old, next *dbtest.Server
 	db        *sql.DB
 }
 
-func newFixture(t *testing.T, p *pair, parameters string) *fixture {
+func newFixture(t *testing.T, p *serverPair, parameters string) *fixture {
 	t.Helper()
-	f := &fixture{T: t, pair: p, old: p.servers[0], next: p.servers[1]}
+	f := &fixture{T: t, serverPair: p, old: p.servers[0], next: p.servers[1]}
 	f.disconnect()
 	for _, s := range p.servers {
 		s.Exec(t, "SET GLOBAL read_only = 0", "DELETE FROM app.log", "DELETE FROM app.plain")
 	}
-	p.leads(f.old)
-	f.db = open(t, client.Options{DSN: dsn + "?multiStatements=true" + parameters, Source: p, OnEvent: func(e client.Event) {
+	p.setPrimary(f.old)
+	f.db = openDB(t, client.Options{DSN: dsn + "?multiStatements=true" + parameters, Source: p, OnEvent: func(e client.Event) {
 		if e.Kind == client.SentAgain || e.Kind == client.Lost {
-			p.leads(f.next)
+			p.setPrimary(f.next)
 		}
 	}})
 	f.db.SetMaxOpenConns(1)
@@ -76,14 +77,15 @@ func (f *fixture) disconnect() {
 	const session = "SELECT id FROM information_schema.processlist WHERE user = 'app' LIMIT 1"
 	for id := f.old.QueryValue(f, session); id != "NULL"; id = f.old.QueryValue(f, session) {
 		admin := f.old.Client(f, "admin", "secret")
-		_, _ = admin.Exec("KILL " + id) // it may have ended meanwhile
+		_, _ = admin.Exec("KILL " + id) // the session may have ended already
 		f.must(admin.Close())
 		f.old.WaitForValue(f, "0", "SELECT COUNT(*) FROM information_schema.processlist WHERE id = "+id)
 	}
 }
 
-// during runs a request that contains pause, and injects a fault while it waits there.
-func (f *fixture) during(fault func(), request func() error) error {
+// runWithFault runs a request that contains pauseStatement, and injects a fault while the request
+// is blocked there.
+func (f *fixture) runWithFault(fault func(), request func() error) error {
 	f.Helper()
 	admin := f.old.Client(f, "admin", "secret")
 	admin.SetMaxOpenConns(1)
@@ -113,7 +115,8 @@ func (f *fixture) wantError(err error, acted bool) {
 	}
 }
 
-// retryTransaction runs a transaction inside Retry. In the first attempt a fault precedes last.
+// retryTransaction runs the statements first and last as a transaction inside Retry. The first
+// attempt injects the fault between them.
 func (f *fixture) retryTransaction(fault func(), first, last string) error {
 	return client.Retry(f.Context(), func(ctx context.Context) error {
 		tx, err := f.db.BeginTx(ctx, nil)
@@ -151,13 +154,13 @@ func readAll(rows *sql.Rows, err error) error {
 func TestResend(t *testing.T) {
 	for _, flavor := range []string{dbtest.MariaDB, dbtest.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
-			p := newPairOf(t, flavor)
+			p := newServerPairOf(t, flavor)
 			for _, s := range p.servers {
 				s.Exec(t, "SET GLOBAL read_only = 0", "CREATE USER admin@'%' IDENTIFIED BY 'secret'", "GRANT ALL ON *.* TO admin@'%'",
 					"GRANT ALL ON app.* TO app@'%'", "CREATE TABLE app.log (n INT) ENGINE=InnoDB", "CREATE TABLE app.plain (n INT) ENGINE=MyISAM")
 				for name, body := range map[string]string{
-					"two(a INT)":    insert(1) + ";" + pause + ";" + insert(2),
-					"with_rows()":   insert(1) + "; SELECT 1;" + pause + ";" + insert(2),
+					"two(a INT)":    insert(1) + ";" + pauseStatement + ";" + insert(2),
+					"with_rows()":   insert(1) + "; SELECT 1;" + pauseStatement + ";" + insert(2),
 					"fails()":       insert(1) + "; SIGNAL SQLSTATE '45000'",
 					"commits()":     insert(1) + "; COMMIT; START TRANSACTION",
 					"leaves_open()": "START TRANSACTION;" + insert(1),
@@ -179,11 +182,11 @@ func TestResend(t *testing.T) {
 	}
 }
 
-type runner func(name, parameters string, test func(*fixture))
+type subtestRunner func(name, parameters string, test func(*fixture))
 
 // testPartialRequests makes the server read-only after the first commit of a request.
-func testPartialRequests(run runner, flavor string) {
-	script := insert(1) + ";" + pause + ";" + insert(2)
+func testPartialRequests(run subtestRunner, flavor string) {
+	script := insert(1) + ";" + pauseStatement + ";" + insert(2)
 	exec := func(query string, args ...any) func(context.Context, *sql.DB) error {
 		return func(ctx context.Context, db *sql.DB) error {
 			_, err := db.ExecContext(ctx, query, args...)
@@ -218,7 +221,7 @@ func testPartialRequests(run runner, flavor string) {
 			if name == "EXECUTE" {
 				f.exec(f.db, "PREPARE prepared_call FROM 'CALL two(1)'")
 			}
-			f.wantError(f.during(f.demote, func() error {
+			f.wantError(f.runWithFault(f.demote, func() error {
 				return client.Retry(f.Context(), func(ctx context.Context) error { return request(ctx, f.db) })
 			}), true)
 			f.wantRows("log", "1|")
@@ -241,8 +244,8 @@ func testPartialRequests(run runner, flavor string) {
 	})
 }
 
-// testSingleStatements checks that what is certain not to have run is still resent.
-func testSingleStatements(run runner) {
+// testSingleStatements checks that statements that certainly did not run are still resent.
+func testSingleStatements(run subtestRunner) {
 	run("single statement after a procedure", "", func(f *fixture) {
 		f.exec(f.db, "CALL one()")
 		f.demote()
@@ -268,7 +271,7 @@ func testSingleStatements(run runner) {
 	})
 }
 
-func testTransactions(run runner) {
+func testTransactions(run subtestRunner) {
 	for name, tt := range map[string]struct {
 		parameters string
 		begin      []string
@@ -326,7 +329,7 @@ func testTransactions(run runner) {
 	})
 }
 
-func testRetry(run runner, flavor string) {
+func testRetry(run subtestRunner, flavor string) {
 	for fault, inject := range map[string]func(*fixture){"read-only": (*fixture).demote, "lost": (*fixture).fence} {
 		run("Retry with comments, "+fault, "", func(f *fixture) {
 			f.must(f.retryTransaction(func() { inject(f) }, "/* first */ "+insert(1), "-- name: Add :exec\n"+insert(2)))
@@ -377,9 +380,9 @@ func testRetry(run runner, flavor string) {
 }
 
 // testIdempotent checks that the outcome of the first transmission is not forgotten.
-func testIdempotent(run runner) {
+func testIdempotent(run subtestRunner) {
 	run("idempotent procedure", "", func(f *fixture) {
-		f.must(f.during(f.demote, func() error {
+		f.must(f.runWithFault(f.demote, func() error {
 			_, err := f.db.ExecContext(client.Idempotent(f.Context()), "CALL two(1)")
 			return err
 		}))
@@ -393,8 +396,8 @@ func testIdempotent(run runner) {
 			}
 			ctx, cancel := context.WithCancel(client.Idempotent(f.Context()))
 			defer cancel()
-			err := f.during(f.demote, func() error {
-				go func() { // ends the wait for a primary once it has begun
+			err := f.runWithFault(f.demote, func() error {
+				go func() { // cancel the wait for a primary once it has begun
 					for f.primary.Load() != address(f.next) && ctx.Err() == nil {
 						time.Sleep(time.Millisecond)
 					}

@@ -15,7 +15,7 @@ import (
 	"github.com/baton-db/baton/client"
 )
 
-func TestTheZoneIsAsked(t *testing.T) {
+func TestZone_ResolvesPrimaryAndReplicas(t *testing.T) {
 	var primary atomic.Value
 	primary.Store("")
 	answer := func(w dns.ResponseWriter, q *dns.Msg) {
@@ -58,7 +58,7 @@ func TestTheZoneIsAsked(t *testing.T) {
 	z := &client.Zone{Name: "shop.test", NameServers: []string{"127.0.0.1:1", packets.LocalAddr().String()}}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if _, err := z.Primary(ctx); err == nil || !strings.Contains(err.Error(), "the zone shop.test names no primary") {
+	if _, err := z.Primary(ctx); err == nil || !strings.Contains(err.Error(), "the zone shop.test has no primary") {
 		t.Errorf("without a primary: %v", err)
 	}
 	primary.Store("db2")
