@@ -37,7 +37,7 @@ func main() {
 	}
 }
 
-// run writes until in ends.
+// run writes rows until in is closed.
 func run(p workload.Config, in io.Reader) (w workload.Report, _ error) {
 	var mu sync.Mutex
 	connector, err := client.NewConnector(client.Options{DSN: p.DSN, Source: &client.Agents{Hosts: p.Hosts, Port: p.Port},
@@ -70,7 +70,7 @@ func run(p workload.Config, in io.Reader) (w workload.Report, _ error) {
 			for ctx.Err() == nil {
 				id := next.Add(1)
 				if i%2 == 0 {
-					server, err := once(db, id)
+					server, err := insertInTransaction(db, id)
 					mu.Lock()
 					switch {
 					case err == nil:
@@ -108,8 +108,9 @@ func recordAck(w *workload.Report, server int) {
 	}
 }
 
-// once writes a row in a transaction, and returns which server took it.
-func once(db *sql.DB, id int64) (server int, err error) {
+// insertInTransaction inserts a row in a transaction and returns the ID of the server that
+// committed it.
+func insertInTransaction(db *sql.DB, id int64) (server int, err error) {
 	err = client.Retry(context.Background(), func(ctx context.Context) error {
 		tx, err := db.BeginTx(ctx, nil)
 		if err != nil {

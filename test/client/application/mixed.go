@@ -14,51 +14,51 @@ import (
 	"github.com/baton-db/baton/test/lab/workload"
 )
 
-// kind is one way to write the rows of an operation.
-type kind struct {
+// writeMethod is one way to write the rows of an operation.
+type writeMethod struct {
 	name               string
 	atomic, rolledBack bool
 	write              func(ctx context.Context, db *sql.DB, id int64) error
 }
 
-var kinds = []kind{
-	{"procedure", false, false, func(ctx context.Context, db *sql.DB, id int64) error { return call(ctx, db, id) }},
-	{"procedure on a sql.Conn", false, false, onConn(func(ctx context.Context, c *sql.Conn, id int64) error { return call(ctx, c, id) })},
+var writeMethods = []writeMethod{
+	{"procedure", false, false, func(ctx context.Context, db *sql.DB, id int64) error { return callProcedure(ctx, db, id) }},
+	{"procedure on a sql.Conn", false, false, withDedicatedConn(func(ctx context.Context, c *sql.Conn, id int64) error { return callProcedure(ctx, c, id) })},
 	{"script", false, false, func(ctx context.Context, db *sql.DB, id int64) error {
-		return exec(ctx, db, strings.Join(inserts(id), "; "+workload.Filler))
+		return exec(ctx, db, strings.Join(insertStatements(id), "; "+workload.Filler))
 	}},
 	{"autocommit statements", false, false, func(ctx context.Context, db *sql.DB, id int64) error {
-		return client.Retry(ctx, func(ctx context.Context) error { return exec(ctx, db, inserts(id)...) })
+		return client.Retry(ctx, func(ctx context.Context) error { return exec(ctx, db, insertStatements(id)...) })
 	}},
 	{"transaction", true, false, func(ctx context.Context, db *sql.DB, id int64) error {
-		return transact(ctx, db, (*sql.Tx).Commit, inserts(id)...)
+		return runTransaction(ctx, db, (*sql.Tx).Commit, insertStatements(id)...)
 	}},
 	{"procedure in a transaction", true, false, func(ctx context.Context, db *sql.DB, id int64) error {
-		return transact(ctx, db, (*sql.Tx).Commit, fmt.Sprintf("CALL write_parts(%d)", id))
+		return runTransaction(ctx, db, (*sql.Tx).Commit, fmt.Sprintf("CALL write_parts(%d)", id))
 	}},
-	{"BEGIN on a sql.Conn", true, false, onConn(func(ctx context.Context, c *sql.Conn, id int64) error {
-		return exec(ctx, c, append(append([]string{"BEGIN"}, inserts(id)...), "COMMIT")...)
+	{"BEGIN on a sql.Conn", true, false, withDedicatedConn(func(ctx context.Context, c *sql.Conn, id int64) error {
+		return exec(ctx, c, append(append([]string{"BEGIN"}, insertStatements(id)...), "COMMIT")...)
 	})},
 	{"BEGIN on the pool", true, false, func(ctx context.Context, db *sql.DB, id int64) error {
-		return exec(ctx, db, append(append([]string{"BEGIN"}, inserts(id)...), "COMMIT")...)
+		return exec(ctx, db, append(append([]string{"BEGIN"}, insertStatements(id)...), "COMMIT")...)
 	}},
 	{"ROLLBACK on the pool", true, true, func(ctx context.Context, db *sql.DB, id int64) error {
-		return exec(ctx, db, append(append([]string{"BEGIN"}, inserts(id)...), "ROLLBACK")...)
+		return exec(ctx, db, append(append([]string{"BEGIN"}, insertStatements(id)...), "ROLLBACK")...)
 	}},
-	{"rollback on a sql.Conn", true, true, onConn(func(ctx context.Context, c *sql.Conn, id int64) error {
-		err := transact(ctx, c, (*sql.Tx).Rollback, inserts(id)...)
-		_ = transact(ctx, c, (*sql.Tx).Commit) // it would commit whatever the rollback has left
+	{"rollback on a sql.Conn", true, true, withDedicatedConn(func(ctx context.Context, c *sql.Conn, id int64) error {
+		err := runTransaction(ctx, c, (*sql.Tx).Rollback, insertStatements(id)...)
+		_ = runTransaction(ctx, c, (*sql.Tx).Commit) // this would commit anything that the rollback left open
 		return err
 	})},
 }
 
-// writeMixed runs one writer for each kind until stop ends. Each has a pool of one connection,
-// which is the only way in which Exec("BEGIN") on a pool works.
+// writeMixed runs one writer for each write method until stop is done. Each writer has a pool of
+// one connection, because Exec("BEGIN") on a pool works only then.
 func writeMixed(stop context.Context, connector *client.Connector) (operations []workload.Operation) {
 	var mu sync.Mutex
 	var writers sync.WaitGroup
 	var next atomic.Int64
-	for _, k := range kinds {
+	for _, k := range writeMethods {
 		db := sql.OpenDB(connector) // closed with the connector
 		db.SetMaxOpenConns(1)
 		writers.Go(func() {
@@ -89,18 +89,18 @@ type execer interface {
 	ExecContext(context.Context, string, ...any) (sql.Result, error)
 }
 
-type beginner interface {
+type txBeginner interface {
 	BeginTx(context.Context, *sql.TxOptions) (*sql.Tx, error)
 }
 
-func inserts(id int64) (statements []string) {
+func insertStatements(id int64) (statements []string) {
 	for part := range workload.Parts {
 		statements = append(statements, fmt.Sprintf("-- name: AddPart :exec\nINSERT INTO parts VALUES (%d, %d)", id, part))
 	}
 	return statements
 }
 
-func call(ctx context.Context, on execer, id int64) error {
+func callProcedure(ctx context.Context, on execer, id int64) error {
 	_, err := on.ExecContext(ctx, "CALL write_parts(?)", id)
 	return err
 }
@@ -116,7 +116,7 @@ func exec(ctx context.Context, on execer, statements ...string) error {
 	return nil
 }
 
-func transact(ctx context.Context, on beginner, end func(*sql.Tx) error, statements ...string) error {
+func runTransaction(ctx context.Context, on txBeginner, end func(*sql.Tx) error, statements ...string) error {
 	tx, err := on.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -128,7 +128,7 @@ func transact(ctx context.Context, on beginner, end func(*sql.Tx) error, stateme
 	return end(tx)
 }
 
-func onConn(write func(context.Context, *sql.Conn, int64) error) func(context.Context, *sql.DB, int64) error {
+func withDedicatedConn(write func(context.Context, *sql.Conn, int64) error) func(context.Context, *sql.DB, int64) error {
 	return func(ctx context.Context, db *sql.DB, id int64) error {
 		c, err := db.Conn(ctx)
 		if err != nil {
