@@ -1,6 +1,6 @@
-// Command driver writes through database/sql and prints a line for each attempt: with
-// go-sql-driver/mysql, or with Baton's own connector. The argument is a file that describes the
-// client (drivers.Client).
+// Command driver writes through database/sql, with go-sql-driver/mysql or with Baton's connector,
+// and prints a line for each attempt. Its argument is a JSON file that describes the client
+// (drivers.ClientConfig).
 package main
 
 import (
@@ -26,7 +26,7 @@ import (
 
 func main() {
 	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "name the file that describes the client")
+		fmt.Fprintln(os.Stderr, "pass the file that describes the client")
 		os.Exit(2)
 	}
 	if err := run(os.Args[1]); err != nil {
@@ -44,20 +44,20 @@ func run(file string) error {
 	if err := json.Unmarshal(b, &c); err != nil {
 		return fmt.Errorf("read %s: %w", file, err)
 	}
-	db, err := open(c)
+	db, err := openDB(c)
 	if err != nil {
 		return err
 	}
 	defer db.Close()
 	for worker := 1; worker < c.Workers; worker++ {
-		go write(c, db, worker)
+		go writeLoop(c, db, worker)
 	}
-	write(c, db, 0)
+	writeLoop(c, db, 0)
 	return nil
 }
 
-// open is what a program does with the settings.
-func open(c drivers.Client) (db *sql.DB, err error) {
+// openDB opens a database with the client's settings, as an application would.
+func openDB(c drivers.Client) (db *sql.DB, err error) {
 	var pairs []string
 	for key, value := range c.Settings["url"] {
 		pairs = append(pairs, key+"="+url.QueryEscape(value)) // the driver does not unescape keys
@@ -65,7 +65,7 @@ func open(c drivers.Client) (db *sql.DB, err error) {
 	parameters := strings.Join(pairs, "&")
 	account := c.User + ":" + c.Password + "@"
 	if c.Kind == "connector" {
-		wait, err := duration(c.Settings["driver"]["Wait"])
+		wait, err := parseOptionalDuration(c.Settings["driver"]["Wait"])
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +77,7 @@ func open(c drivers.Client) (db *sql.DB, err error) {
 		db = sql.OpenDB(connector)
 	} else {
 		if len(c.Settings["driver"]) > 0 {
-			mysql.RegisterDialContext("tcp", dialer(c.Settings["driver"]))
+			mysql.RegisterDialContext("tcp", newDialer(c.Settings["driver"]))
 		}
 		db, err = sql.Open("mysql", fmt.Sprintf("%stcp(%s)/%s?%s", account, net.JoinHostPort(c.Host, strconv.Itoa(c.Port)),
 			c.Database, parameters))
@@ -90,7 +90,7 @@ func open(c drivers.Client) (db *sql.DB, err error) {
 	db.SetMaxIdleConns(c.Pool)
 	for key, set := range map[string]func(time.Duration){
 		"SetConnMaxLifetime": db.SetConnMaxLifetime, "SetConnMaxIdleTime": db.SetConnMaxIdleTime} {
-		d, err := duration(c.Settings["pool"][key])
+		d, err := parseOptionalDuration(c.Settings["pool"][key])
 		if err != nil {
 			return nil, err
 		}
@@ -101,15 +101,16 @@ func open(c drivers.Client) (db *sql.DB, err error) {
 	return db, nil
 }
 
-func duration(text string) (time.Duration, error) {
+func parseOptionalDuration(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil
 	}
 	return time.ParseDuration(text)
 }
 
-// dialer sets options of each socket, by the names that TCP has for them.
-func dialer(settings map[string]string) mysql.DialContextFunc {
+// newDialer returns a dial function that sets the TCP socket options in settings on each
+// connection.
+func newDialer(settings map[string]string) mysql.DialContextFunc {
 	number := func(key string) int { n, _ := strconv.Atoi(settings[key]); return n }
 	d := net.Dialer{
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: time.Duration(number("TCP_KEEPIDLE")) * time.Second,
@@ -124,23 +125,23 @@ func dialer(settings map[string]string) mysql.DialContextFunc {
 	return func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
 }
 
-func write(c drivers.Client, db *sql.DB, worker int) {
+func writeLoop(c drivers.Client, db *sql.DB, worker int) {
 	pause := time.Duration(c.Pause) * time.Millisecond
 	for n := 1; ; n++ {
-		a := drivers.Attempt{Client: c.Number, Worker: worker, N: n, Start: now()}
+		a := drivers.Attempt{Client: c.Number, Worker: worker, N: n, Start: nowMillis()}
 		stage, err := insert(c, db, worker, n)
-		a.End, a.OK = now(), err == nil
+		a.End, a.OK = nowMillis(), err == nil
 		if err != nil {
 			a.Stage, a.Text = stage, err.Error()
-			var said *mysql.MySQLError
-			if errors.As(err, &said) {
-				a.Code = int(said.Number)
+			var serverErr *mysql.MySQLError
+			if errors.As(err, &serverErr) {
+				a.Code = int(serverErr.Number)
 			}
 		}
 
 		line, err := json.Marshal(a)
 		if err != nil {
-			panic(err) // it holds nothing that JSON has not
+			panic(err) // an Attempt can always be encoded as JSON
 		}
 		fmt.Println(strings.ToValidUTF8(string(line), "?"))
 		time.Sleep(pause)
@@ -159,4 +160,4 @@ func insert(c drivers.Client, db *sql.DB, worker, n int) (stage string, err erro
 	return "execute", err
 }
 
-func now() float64 { return float64(time.Now().UnixNano()) / float64(time.Millisecond) }
+func nowMillis() float64 { return float64(time.Now().UnixNano()) / float64(time.Millisecond) }
