@@ -57,14 +57,14 @@ FLAVOR ?= mariadb
 NEWER     := $(wildcard $(CURDIR)/.cache/mariadb/bin/mariadbd)
 ON_NEWER   = BATON_MARIADBD=$(NEWER) BATON_BINARY=$(CURDIR)/$(BIN) $(GO) test -count 1
 SERVERS   := ./internal/db/binlog/txreport ./internal/db/binlog/backfill ./internal/db/datadir ./internal/db/mariadb ./internal/ops/preflight
-MOST      := TestFaultsAtThePrimary$$/^(crash|power|freeze|agent-kill|partition)$$|TestSwitchoverUnderLoad$$|TestANodeGetsNewData$$
+MOST      := TestFailover_PrimaryFaults$$/^(crash|power|freeze|agent-kill|partition)$$|TestSwitchoverUnderLoad$$|TestReclone_Replica$$
 
 # Likewise the versions of MySQL that most people run. In `make test` the faults that matter
 # most happen on 8.4, and what else needs a lab of MySQL runs on Debian's.
 MYSQL_8_0 := $(wildcard $(CURDIR)/.cache/mysql-8.0/bin/mysqld)
 MYSQL_8_4 := $(wildcard $(CURDIR)/.cache/mysql-8.4/bin/mysqld)
 OLDER     := $(MYSQL_8_0) $(MYSQL_8_4)
-ON_BOTH   := TestWhatOnlyTheDeadPrimaryHadIsBroughtOver|TestBadInputChangesNothing|TestASwitchDoesNotWaitForAReceiverThatConnectsToAFrozenSource|TestADivergedPrimaryIsRecloned
+ON_BOTH   := TestBackfill_RecoversUnreplicatedWrites|TestInvalidRequests_RejectedWithoutChanges|TestFailover_FrozenSourceDoesNotDelayStopReplica|TestReclone_DivergedOldPrimary
 
 # Likewise HAProxy, and in .cache FRR and PowerDNS.
 PROXIES   := $(wildcard $(CURDIR)/.cache/haproxy/bin/haproxy)
@@ -229,7 +229,7 @@ older-all: build
 	@for server in $(OLDER); do \
 		echo "on $$server" && export BATON_MYSQLD=$$server BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_MYSQL=all && \
 		$(GO) test -count 1 -p 1 -timeout 1h ./internal/db/mysql ./internal/ops/setup $(filter-out %/mariadb,$(SERVERS)) && \
-		$(GO) test -v -count 1 -parallel 1 -timeout 2h -run '^(TestOnMySQL|TestANewNodeOfMySQLGetsItsData)$$|^($(ON_BOTH))$$/^mysql' $(E2E) || exit 1; \
+		$(GO) test -v -count 1 -parallel 1 -timeout 2h -run '^(TestOnMySQL|TestReclone_EmptyMySQLNode)$$|^($(ON_BOTH))$$/^mysql' $(E2E) || exit 1; \
 	done
 
 pure:
@@ -256,7 +256,7 @@ page: build
 	scripts/setup.sh page
 	mkdir -p .cache/browser && cp internal/api/web/browser/package*.json .cache/browser/ && cd .cache/browser && npm ci --silent
 	BATON_BROWSER=$(CURDIR)/.cache/browser $(GO) test -v -count 1 -vet=off -run InARealBrowser ./internal/api/web
-	BATON_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -count 1 -vet=off -run TestThePageInARealBrowser $(E2E)
+	BATON_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -count 1 -vet=off -run TestWebUI_InRealBrowser $(E2E)
 
 test-all:
 	scripts/setup.sh test

@@ -23,25 +23,25 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// TestPrometheusWatchesACluster: a real one, with the alerts and the dashboard that people
-// get. Nothing is alerted of while the cluster is steady. In the rarer runs every alert has
-// its fault, which sets it off, and every query of the dashboard finds something.
-func TestPrometheusWatchesACluster(t *testing.T) {
+// TestPrometheus_AlertRulesAndDashboard runs a real Prometheus with the alert rules and the
+// dashboard that Baton ships. No alert may fire while the cluster is steady. Extended runs also
+// trigger every alert with a fault, and check that every dashboard query returns data.
+func TestPrometheus_AlertRulesAndDashboard(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("prometheus"); err != nil {
-		t.Skip("NOT TESTED: no prometheus on this machine (Debian: apt-get install prometheus)")
+		t.Skip("NOT TESTED: prometheus is not installed (Debian: apt-get install prometheus)")
 	}
-	l := withEndpoints(t, "dns")
-	w := watch(t, l)
-	w.lint()
-	w.silent()
-	w.look()
-	if !often() {
+	l := startLabWithEndpoints(t, "dns")
+	w := startLabPrometheus(t, l)
+	w.lintMetrics()
+	w.waitForNoAlerts()
+	w.runDashboardQueries()
+	if !isExtendedRun() {
 		return
 	}
 
-	primary := primaryOf(t, l)
-	rest := replicas(l, primary)
+	primary := currentPrimary(t, l)
+	rest := replicaNames(l, primary)
 	for _, f := range []struct {
 		fault  string
 		hosts  []string
@@ -53,57 +53,57 @@ func TestPrometheusWatchesACluster(t *testing.T) {
 		{"backup-lock", rest[:1], []string{"BatonReplicaBehind"}},
 	} {
 		for _, h := range f.hosts {
-			w.breaks(f.fault, h)
+			w.injectFault(f.fault, h)
 		}
-		if err := l.Servers.Do(inTime(t), primary, "CREATE DATABASE "+strings.ReplaceAll(f.fault, "-", "_")); err != nil {
+		if err := l.Servers.Do(testContext(t), primary, "CREATE DATABASE "+strings.ReplaceAll(f.fault, "-", "_")); err != nil {
 			t.Fatal(err)
 		}
-		w.fires(f.alerts...)
-		w.heals()
+		w.waitForAlerts(f.alerts...)
+		w.healFaults()
 	}
 
-	baton(t, l, primary, "pause", "--why", "a test")
-	w.breaks("crash", primary)
-	w.fires("BatonPaused", "BatonNoPrimary")
-	baton(t, l, rest[0], "resume")
-	w.heals()
+	mustRunBaton(t, l, primary, "pause", "--why", "a test")
+	w.injectFault("crash", primary)
+	w.waitForAlerts("BatonPaused", "BatonNoPrimary")
+	mustRunBaton(t, l, rest[0], "resume")
+	w.healFaults()
 
-	w.second.Store(true)
-	w.fires("BatonTwoPrimaries")
-	w.second.Store(false)
-	w.silent()
+	w.fakePrimary.Store(true)
+	w.waitForAlerts("BatonTwoPrimaries")
+	w.fakePrimary.Store(false)
+	w.waitForNoAlerts()
 
-	if err := l.Network.SetPort(inTime(t), "cl", false); err != nil {
+	if err := l.Network.SetPort(testContext(t), "cl", false); err != nil {
 		t.Fatal(err)
 	}
-	w.fires("BatonUnwatched")
-	if err := l.Network.SetPort(inTime(t), "cl", true); err != nil {
+	w.waitForAlerts("BatonUnwatched")
+	if err := l.Network.SetPort(testContext(t), "cl", true); err != nil {
 		t.Fatal(err)
 	}
-	w.silent()
-	for query, title := range w.queries {
-		t.Errorf("the dashboard's %s never found anything: %s", title, query)
+	w.waitForNoAlerts()
+	for query, title := range w.unmatchedQueries {
+		t.Errorf("the query of dashboard panel %s never returned data: %s", title, query)
 	}
 }
 
-// A watcher is a Prometheus on the clients' host of a lab.
-type watcher struct {
-	t       *testing.T
-	l       *lab.Lab
-	client  http.Client
-	queries map[string]string // of the dashboard, with the panel's title; without those that have found something
-	second  atomic.Bool       // somebody else says that he is the primary
+// labPrometheus is a Prometheus server that runs on the client host of a lab.
+type labPrometheus struct {
+	t                *testing.T
+	l                *lab.Lab
+	client           http.Client
+	unmatchedQueries map[string]string // dashboard queries that have returned no data yet, mapped to panel titles
+	fakePrimary      atomic.Bool       // if set, a fake scrape target reports a second primary
 }
 
-// The files that people get.
+// The example files that Baton ships to users.
 const (
 	alertsFile    = "../../docs/examples/prometheus/alerts.yaml"
 	dashboardFile = "../../docs/examples/prometheus/dashboard.json"
 )
 
-func watch(t *testing.T, l *lab.Lab) *watcher {
+func startLabPrometheus(t *testing.T, l *lab.Lab) *labPrometheus {
 	t.Helper()
-	w := &watcher{t: t, l: l, queries: queriesOf(t, dashboardFile)}
+	w := &labPrometheus{t: t, l: l, unmatchedQueries: loadDashboardQueries(t, dashboardFile)}
 	w.client.Transport = &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return l.Network.DialContext(ctx, "cl", network, address)
@@ -114,8 +114,8 @@ func watch(t *testing.T, l *lab.Lab) *watcher {
 	if err != nil {
 		t.Fatal(err)
 	}
-	soon := regexp.MustCompile(`( for:) \w+`).ReplaceAll(rules, []byte("$1 2s")) // nobody waits here for an hour
-	targets, err := json.Marshal(w.targets())
+	soon := regexp.MustCompile(`( for:) \w+`).ReplaceAll(rules, []byte("$1 2s")) // shorten the pending periods of the alerts to 2 s
+	targets, err := json.Marshal(w.scrapeTargets())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ scrape_configs: [{job_name: baton, static_configs: [{targets: %s}]}, {job_name: 
 		}
 	}
 
-	w.pretend()
+	w.serveFakePrimary()
 	if _, err := process.Start(process.Spec{Lab: l.Dir, Name: "prometheus", Namespace: l.Network.Namespace("cl"),
 		Log: filepath.Join(l.Dir, "prometheus.log"),
 		Args: []string{"prometheus", "--config.file=" + filepath.Join(dir, "prometheus.yml"),
@@ -146,8 +146,8 @@ scrape_configs: [{job_name: baton, static_configs: [{targets: %s}]}, {job_name: 
 	return w
 }
 
-// targets are where the agents answer Prometheus.
-func (w *watcher) targets() (all []string) {
+// scrapeTargets returns the addresses at which the agents serve metrics.
+func (w *labPrometheus) scrapeTargets() (all []string) {
 	w.t.Helper()
 	for _, n := range w.l.Nodes() {
 		c, found := config.Load(w.l.ConfigFile(n))
@@ -159,23 +159,25 @@ func (w *watcher) targets() (all []string) {
 	return all
 }
 
-// pretend has somebody else be scraped, who is of the same cluster, or says so.
-func (w *watcher) pretend() {
+// serveFakePrimary starts an extra scrape target. While fakePrimary is set, the target claims to be
+// a primary of the same cluster.
+func (w *labPrometheus) serveFakePrimary() {
 	l, err := w.l.Network.Listen("cl", "127.0.0.1:9091")
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	server := http.Server{Handler: http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
-		if w.second.Load() {
-			_, _ = io.WriteString(out, "baton_primary{cluster=\"shop\"} 1\n") // Prometheus asks again
+		if w.fakePrimary.Load() {
+			_, _ = io.WriteString(out, "baton_primary{cluster=\"shop\"} 1\n") // Prometheus retries at the next scrape
 		}
 	})}
+	go server.Serve(l) // nolint:errcheck // returns when the server is closed
 	go server.Serve(l) //nolint:errcheck // until it is closed
 	w.t.Cleanup(func() { _ = server.Close() })
 }
 
-// get asks Prometheus.
-func (w *watcher) get(ctx context.Context, path string, answer any) error {
+// get sends a request to the Prometheus HTTP API and decodes the JSON response.
+func (w *labPrometheus) get(ctx context.Context, path string, answer any) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:9090/api/v1/"+path, nil)
 	if err != nil {
 		return err
@@ -188,8 +190,8 @@ func (w *watcher) get(ctx context.Context, path string, answer any) error {
 	return json.NewDecoder(response.Body).Decode(answer)
 }
 
-// found is what a query finds: the labels of each series, and its value.
-func (w *watcher) found(ctx context.Context, query string) ([]map[string]string, error) {
+// runQuery runs a PromQL query and returns the labels of each series in the result.
+func (w *labPrometheus) runQuery(ctx context.Context, query string) ([]map[string]string, error) {
 	var answer struct {
 		Error string
 		Data  struct {
@@ -207,104 +209,107 @@ func (w *watcher) found(ctx context.Context, query string) ([]map[string]string,
 	return all, err
 }
 
-func (w *watcher) until(what string, check func(context.Context) error) {
+func (w *labPrometheus) waitUntil(what string, check func(context.Context) error) {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(w.t), 2*waitLimit)
+	ctx, cancel := context.WithTimeout(testContext(w.t), 2*waitLimit)
 	defer cancel()
 	if err := lab.Until(ctx, what, check); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-// lint holds what agents serve against the conventions.
-func (w *watcher) lint() {
+// lintMetrics checks the agents' metrics against the Prometheus conventions with promtool.
+func (w *labPrometheus) lintMetrics() {
 	w.t.Helper()
-	for _, at := range w.targets() {
+	for _, at := range w.scrapeTargets() {
 		answer, err := w.client.Get("http://" + at + "/metrics")
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		tool := exec.CommandContext(inTime(w.t), "promtool", "check", "metrics")
+		tool := exec.CommandContext(testContext(w.t), "promtool", "check", "metrics")
 		tool.Stdin = answer.Body
 		if out, err := tool.CombinedOutput(); err != nil || len(out) > 0 {
-			w.t.Errorf("promtool says of %s: %v\n%s", at, err, out)
+			w.t.Errorf("promtool check metrics failed for %s: %v\n%s", at, err, out)
 		}
 		_ = answer.Body.Close()
 	}
 }
 
-// silent waits until all nodes have been scraped ten times since the last alert.
-func (w *watcher) silent() {
+// waitForNoAlerts waits until Prometheus has scraped all nodes ten times since the last alert
+// fired.
+func (w *labPrometheus) waitForNoAlerts() {
 	w.t.Helper()
-	w.until("Prometheus reaches all nodes, and nothing is alerted of", func(ctx context.Context) error {
-		alerts, err := w.found(ctx, `max by (alertname, node, reason) (max_over_time(ALERTS{alertstate="firing"}[10s]))`)
+	w.waitUntil("Prometheus scrapes all nodes and no alert is firing", func(ctx context.Context) error {
+		alerts, err := w.runQuery(ctx, `max by (alertname, node, reason) (max_over_time(ALERTS{alertstate="firing"}[10s]))`)
 		if err == nil && len(alerts) > 0 {
-			err = fmt.Errorf("it alerts of %v", alerts)
+			err = fmt.Errorf("alerts are still firing: %v", alerts)
 		}
 		if err != nil {
 			return err
 		}
-		well, err := w.found(ctx, `sum_over_time(up{job="baton"}[11s]) >= 10`)
+		well, err := w.runQuery(ctx, `sum_over_time(up{job="baton"}[11s]) >= 10`)
 		if err == nil && len(well) < len(w.l.Nodes()) {
-			err = fmt.Errorf("it has reached only %v", well)
+			err = fmt.Errorf("Prometheus has scraped only these targets: %v", well)
 		}
 		return err
 	})
 }
 
-// fires waits for alerts, and meanwhile looks at the dashboard.
-func (w *watcher) fires(names ...string) {
+// waitForAlerts waits until the named alerts fire, and then runs the dashboard queries.
+func (w *labPrometheus) waitForAlerts(names ...string) {
 	w.t.Helper()
-	w.until("there are alerts "+strings.Join(names, " and "), func(ctx context.Context) error {
-		alerts, err := w.found(ctx, `ALERTS{alertstate="firing"}`)
+	w.waitUntil("these alerts fire: "+strings.Join(names, " and "), func(ctx context.Context) error {
+		alerts, err := w.runQuery(ctx, `ALERTS{alertstate="firing"}`)
 		for _, n := range names {
 			if !slices.ContainsFunc(alerts, func(a map[string]string) bool { return a["alertname"] == n }) {
-				return fmt.Errorf("no %s in %v (%w)", n, alerts, err)
+				return fmt.Errorf("alert %s is not among the firing alerts %v (%w)", n, alerts, err)
 			}
 		}
 		return err
 	})
-	w.look()
+	w.runDashboardQueries()
 }
 
-// look asks what the dashboard asks, and strikes out what finds something.
-func (w *watcher) look() {
+// runDashboardQueries runs the dashboard queries in unmatchedQueries and removes those that return
+// data.
+func (w *labPrometheus) runDashboardQueries() {
 	w.t.Helper()
-	for query := range w.queries {
-		found, err := w.found(inTime(w.t), strings.NewReplacer("$cluster", "shop", "$__rate_interval", "10s").Replace(query))
+	for query := range w.unmatchedQueries {
+		found, err := w.runQuery(testContext(w.t), strings.NewReplacer("$cluster", "shop", "$__rate_interval", "10s").Replace(query))
 		if err != nil {
 			w.t.Errorf("%s: %v", query, err)
 		}
 		if len(found) > 0 {
-			delete(w.queries, query)
+			delete(w.unmatchedQueries, query)
 		}
 	}
 }
 
-func (w *watcher) breaks(fault, host string) {
+func (w *labPrometheus) injectFault(fault, host string) {
 	w.t.Helper()
 	f, err := lab.FaultByName(fault)
 	if err == nil {
-		err = w.l.Faults.Inject(inTime(w.t), f, host)
+		err = w.l.Faults.Inject(testContext(w.t), f, host)
 	}
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *watcher) heals() {
+func (w *labPrometheus) healFaults() {
 	w.t.Helper()
-	if _, err := w.l.Faults.Heal(inTime(w.t)); err != nil {
+	if _, err := w.l.Faults.Heal(testContext(w.t)); err != nil {
 		w.t.Fatal(err)
 	}
-	if err := w.l.Settle(inTime(w.t)); err != nil {
+	if err := w.l.Settle(testContext(w.t)); err != nil {
 		w.t.Fatal(err)
 	}
-	w.silent()
+	w.waitForNoAlerts()
 }
 
-// queriesOf are those of a dashboard, with the titles of their panels.
-func queriesOf(t *testing.T, file string) map[string]string {
+// loadDashboardQueries returns the queries of a dashboard file, mapped to the titles of their
+// panels.
+func loadDashboardQueries(t *testing.T, file string) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -330,7 +335,7 @@ func queriesOf(t *testing.T, file string) map[string]string {
 		}
 	}
 	if len(all) < 20 {
-		t.Fatalf("%s asks only %v", file, all)
+		t.Fatalf("dashboard %s has too few queries: %v", file, all)
 	}
 	return all
 }

@@ -11,15 +11,16 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestAReplicaWhoseReplicationIsBrokenIsPassedOver: somebody wrote a row there by hand that
-// the primary wrote later. It goes on receiving, and would never have served.
-func TestAReplicaWhoseReplicationIsBrokenIsPassedOver(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestFailover_SkipsReplicaWithBrokenApplier inserts a row on a replica and later the same row on
+// the primary, which stops the replica's applier. The replica still receives transactions, but it
+// could never complete a promotion.
+func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	broken, next := replicas(l, primary)[0], replicas(l, primary)[1]
+	primary := currentPrimary(t, l)
+	broken, next := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	if err := l.Servers.Do(ctx, primary, "CREATE OR REPLACE TABLE app.clash (n INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
 	}
@@ -33,12 +34,12 @@ func TestAReplicaWhoseReplicationIsBrokenIsPassedOver(t *testing.T) {
 	}
 	if detail, err := waitCondition(ctx, l, broken, cluster.ReplicaBroken, true); err != nil ||
 		!strings.Contains(detail, "Duplicate entry") {
-		t.Fatalf("people are told %q, %v", detail, err)
+		t.Fatalf("got condition detail %q and error %v, want a duplicate entry error", detail, err)
 	}
-	leavesAckSet(t, l, primary, broken)
+	waitUntilOutOfAckSet(t, l, primary, broken)
 
-	inject(t, l, "power", primary)
-	becomesPrimary(t, l, next)
+	mustInjectFault(t, l, "power", primary)
+	waitUntilPrimary(t, l, next)
 
 	if err := l.Servers.Do(ctx, broken, "SET SESSION sql_log_bin = 0", "DELETE FROM app.clash", "START SLAVE"); err != nil {
 		t.Fatal(err)
@@ -51,21 +52,21 @@ func TestAReplicaWhoseReplicationIsBrokenIsPassedOver(t *testing.T) {
 	}
 }
 
-// TestClientsWriteWhileTheCandidateIsLocked: a backup holds its lock on the one that is to
-// take over.
-func TestClientsWriteWhileTheCandidateIsLocked(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestSwitchover_LockedCandidateDoesNotBlockWrites requests a switchover while a backup holds a
+// global read lock on the candidate. The switchover must fail without affecting clients.
+func TestSwitchover_LockedCandidateDoesNotBlockWrites(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	locked := replicas(l, primary)[0]
+	primary := currentPrimary(t, l)
+	locked := replicaNames(l, primary)[0]
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Stop()
-	release, err := keep(ctx, l, locked, "FLUSH TABLES WITH READ LOCK")
+	release, err := holdSessionLock(ctx, l, locked, "FLUSH TABLES WITH READ LOCK")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +76,7 @@ func TestClientsWriteWhileTheCandidateIsLocked(t *testing.T) {
 	}
 
 	if err := l.Agents.Switchover(ctx, locked); err == nil || !strings.Contains(err.Error(), "has to apply") {
-		t.Errorf("told %v, want what the candidate lacks", err)
+		t.Errorf("switchover returned %v, want an error about the candidate's unapplied transactions", err)
 	}
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
 		t.Fatal(err)
@@ -84,9 +85,9 @@ func TestClientsWriteWhileTheCandidateIsLocked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 	if len(v.Failures) != 0 || v.Servers[primary] != v.Acknowledged {
-		t.Errorf("clients noticed: failures %v, by server %v", v.Failures, v.Servers)
+		t.Errorf("clients were affected: failures %v, writes per server %v", v.Failures, v.Servers)
 	}
 	t.Logf("outage %.0f ms", v.OutageMS)
 }

@@ -12,24 +12,24 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestWhatOnlyTheDeadPrimaryHadIsBroughtOver: where commits wait for nobody, a
-// primary dies whose replicas had not received the newest writes. Its agent lives:
-// the new primary has every one that clients saw acknowledged before it serves, and
-// in the end all servers have the same rows.
-func TestWhatOnlyTheDeadPrimaryHadIsBroughtOver(t *testing.T) {
+// TestBackfill_RecoversUnreplicatedWrites crashes the server of an asynchronous primary before the
+// replicas have received its newest writes. The old primary's agent keeps running. The new primary
+// must have every acknowledged write before it accepts clients, and all servers must end with the
+// same rows.
+func TestBackfill_RecoversUnreplicatedWrites(t *testing.T) {
 	t.Parallel()
 	flavors := []string{config.MariaDB}
-	if often() {
+	if isExtendedRun() {
 		flavors = append(flavors, config.MySQL)
 	}
 	for _, flavor := range flavors {
 		t.Run(flavor, func(t *testing.T) {
-			l := up(t, lab.Options{Async: true, Flavor: flavor})
-			v, f := dieAhead(t, l, "")
-			if v.Lost != 0 || !f.Known || f.Missing != 0 || f.Recovered < ahead {
-				t.Errorf("%d acknowledged writes are lost (%v); the history says: %s", v.Lost, v.LostSample, f)
+			l := startLab(t, lab.Options{Async: true, Flavor: flavor})
+			v, f := crashWithUnreplicatedWrites(t, l, "")
+			if v.Lost != 0 || !f.Known || f.Missing != 0 || f.Recovered < minUnreplicatedWrites {
+				t.Errorf("%d acknowledged writes were lost (%v); the history reports: %s", v.Lost, v.LostSample, f)
 			}
-			ctx := inTime(t)
+			ctx := testContext(t)
 			if _, err := l.Faults.Heal(ctx); err != nil {
 				t.Fatal(err)
 			}
@@ -39,44 +39,46 @@ func TestWhatOnlyTheDeadPrimaryHadIsBroughtOver(t *testing.T) {
 			sums := map[string]string{}
 			for _, n := range l.DataNodes() {
 				var err error
-				if sums[n], err = checksum(ctx, l, n, "app.writes"); err != nil || sums[n] != sums[l.DataNodes()[0]] {
-					t.Errorf("the checksums of the rows are %v, %v", sums, err)
+				if sums[n], err = tableChecksum(ctx, l, n, "app.writes"); err != nil || sums[n] != sums[l.DataNodes()[0]] {
+					t.Errorf("table checksums differ or cannot be read: %v, %v", sums, err)
 				}
 			}
 		})
 	}
 }
 
-// TestWhatIsNotBroughtOverIsToldOf: the same with no time for it, and with an agent
-// that stands still and cannot say that its server is dead. Nobody waits, and no more
-// is lost than the history says.
-func TestWhatIsNotBroughtOverIsToldOf(t *testing.T) {
-	rare(t)
+// TestBackfill_ReportsUnrecoveredWrites crashes an asynchronous primary when backfill cannot
+// complete: either its time budget is too small, or the old agent is frozen and cannot report that
+// its server has exited. The failover must not wait, and must not lose more writes than the history
+// reports.
+func TestBackfill_ReportsUnrecoveredWrites(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		for name, how := range map[string]struct{ budget, also string }{
-			"no time":             {budget: "1ms"},
-			"its agent is frozen": {also: "agent-freeze"},
+			"time budget exceeded": {budget: "1ms"},
+			"agent frozen":         {also: "agent-freeze"},
 		} {
 			t.Run(flavor+" "+name, func(t *testing.T) {
-				v, f := dieAhead(t, up(t, lab.Options{Async: true, Flavor: flavor, BackFill: how.budget}), how.also)
+				v, f := crashWithUnreplicatedWrites(t, startLab(t, lab.Options{Async: true, Flavor: flavor, BackFill: how.budget}), how.also)
 				if v.Lost == 0 || f.Known && uint64(v.Lost) > f.Missing {
-					t.Errorf("%d acknowledged writes are lost; the history says: %s", v.Lost, f)
+					t.Errorf("%d acknowledged writes were lost; the history reports: %s", v.Lost, f)
 				}
 			})
 		}
 	}
 }
 
-// ahead is how many writes clients saw acknowledged that no replica has.
-const ahead = 200
+// minUnreplicatedWrites is the minimum number of acknowledged writes that every replica must lack
+// when the primary crashes.
+const minUnreplicatedWrites = 200
 
-// dieAhead kills the server of a primary that is ahead of its replicas, after one
-// more thing broke there. It returns what clients lived through and what the history
-// says.
-func dieAhead(t *testing.T, l *lab.Lab, also string) (lab.Verdict, timeline.BackFill) {
+// crashWithUnreplicatedWrites kills the primary's server while it is ahead of its replicas. If also
+// is not empty, it first injects that fault on the primary. It returns the clients' verdict and the
+// backfill result from the history.
+func crashWithUnreplicatedWrites(t *testing.T, l *lab.Lab, also string) (lab.Verdict, timeline.BackFill) {
 	t.Helper()
-	ctx := inTime(t)
-	old := primaryOf(t, l)
+	ctx := testContext(t)
+	old := currentPrimary(t, l)
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +86,7 @@ func dieAhead(t *testing.T, l *lab.Lab, also string) (lab.Verdict, timeline.Back
 	if err := c.UntilEach(ctx, 0); err != nil {
 		t.Fatal(err)
 	}
-	leaveBehind(t, l, c, old)
+	stallReplicasUntilBehind(t, l, c, old)
 	for _, name := range []string{also, "crash"} {
 		if name == "" {
 			continue
@@ -98,7 +100,7 @@ func dieAhead(t *testing.T, l *lab.Lab, also string) (lab.Verdict, timeline.Back
 		}
 	}
 
-	primary := anotherServes(t, l, old)
+	primary := waitForNewPrimary(t, l, old)
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
@@ -107,39 +109,40 @@ func dieAhead(t *testing.T, l *lab.Lab, also string) (lab.Verdict, timeline.Back
 		t.Fatal(err)
 	}
 	if v.DoubleWriters != 0 {
-		t.Errorf("two servers took writes: %v", v.DoubleSample)
+		t.Errorf("split-brain: two servers accepted writes at the same time: %v", v.DoubleSample)
 	}
 	if err := l.Replication.Resume(ctx); err != nil {
 		t.Fatal(err)
 	}
 	var s timeline.Switch
-	dbtest.WaitUntil(t, func() bool { // each node writes its part by and by
+	dbtest.WaitUntil(t, func() bool { // each node writes its part of the history asynchronously
 		s = timeline.Switch{}
-		err := json.Unmarshal([]byte(baton(t, l, primary, "history", "last", "-o", "json")), &s)
+		err := json.Unmarshal([]byte(mustRunBaton(t, l, primary, "history", "last", "-o", "json")), &s)
 		return err == nil && s.BackFill != nil
 	}, func() string {
-		return "the history says nothing of the data:\n" + baton(t, l, primary, "history", "last")
+		return "the history has no backfill result:\n" + mustRunBaton(t, l, primary, "history", "last")
 	})
 
 	t.Logf("%d writes acknowledged, %d lost, outage %.0f ms; %s", v.Acknowledged, v.Lost, v.OutageMS, s.BackFill)
 	return v, *s.BackFill
 }
 
-// leaveBehind returns once the replicas lack so much of what the primary has told
-// clients. On a busy machine they may have connected again before.
-func leaveBehind(t *testing.T, l *lab.Lab, c *load.Client, primary string) {
+// stallReplicasUntilBehind stalls replication until every replica lacks at least
+// minUnreplicatedWrites acknowledged writes. It retries because on a busy machine the replicas may
+// reconnect too early.
+func stallReplicasUntilBehind(t *testing.T, l *lab.Lab, c *load.Client, primary string) {
 	t.Helper()
-	ctx := inTime(t)
+	ctx := testContext(t)
 	for try := 1; ; try++ {
 		if err := l.Replication.Stall(ctx, primary); err != nil {
 			t.Fatal(err)
 		}
 		acked := 0
-		if _, err := c.Until(ctx, c.Now(), func(load.Ack) bool { acked++; return acked > ahead+50 }); err != nil {
+		if _, err := c.Until(ctx, c.Now(), func(load.Ack) bool { acked++; return acked > minUnreplicatedWrites+50 }); err != nil {
 			t.Fatal(err)
 		}
 		behind := true
-		for _, n := range replicas(l, primary) {
+		for _, n := range replicaNames(l, primary) {
 			text, err := l.Servers.Ask(ctx, n, "SELECT COUNT(*) FROM app.writes")
 			var has int
 			if err == nil {
@@ -148,14 +151,14 @@ func leaveBehind(t *testing.T, l *lab.Lab, c *load.Client, primary string) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			behind = behind && len(c.Journal().Acks) >= has+ahead
+			behind = behind && len(c.Journal().Acks) >= has+minUnreplicatedWrites
 		}
 
 		switch {
 		case behind:
 			return
 		case try == 10:
-			t.Fatal("the replicas came back again and again")
+			t.Fatal("failed to stall replication: the replicas reconnected in all 10 attempts")
 		}
 	}
 }

@@ -14,18 +14,18 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestBadInputChangesNothing: on real servers, what cannot be meant is refused with
-// the reason and what to do instead, and nothing has changed. What a rejoin refuses
-// is in TestANodeGetsNewData, every case of either in package decide.
-func TestBadInputChangesNothing(t *testing.T) {
-	rare(t)
+// TestInvalidRequests_RejectedWithoutChanges checks on real servers that an invalid request is
+// rejected with a reason and a remedy, and changes nothing. TestReclone_Replica covers invalid
+// rejoin requests. The tests of package decide cover all cases of both.
+func TestInvalidRequests_RejectedWithoutChanges(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) { badInput(t, flavor) })
+		t.Run(flavor, func(t *testing.T) { testInvalidRequests(t, flavor) })
 	}
 }
 
-func badInput(t *testing.T, flavor string) {
-	l, ctx := shared(t, flavor), inTime(t)
+func testInvalidRequests(t *testing.T, flavor string) {
+	l, ctx := useSharedLab(t, flavor), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -34,46 +34,46 @@ func badInput(t *testing.T, flavor string) {
 		t.Fatal(err)
 	}
 	primary := string(before.Primary)
-	late, other := replicas(l, primary)[0], replicas(l, primary)[1]
+	late, other := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	for _, tt := range []struct{ args, reason, instead string }{
-		{"switchover --to db9", `"db9" is no data node`, "one of db1, db2, db3"},
-		{"failover --yes --to db9", `"db9" is no data node`, "one of db1, db2, db3"},
-		{"maintenance db9 on", `"db9" is no node`, "one of db1, db2, db3"},
+		{"switchover --to db9", "\"db9\" is not a data node", "one of db1, db2, db3"},
+		{"failover --yes --to db9", "\"db9\" is not a data node", "one of db1, db2, db3"},
+		{"maintenance db9 on", "\"db9\" is not a node", "one of db1, db2, db3"},
 		{"switchover --to " + primary, primary + " is the primary already", "name another node"},
 		{"rejoin " + primary + " --reclone --yes", primary + " is the primary", "baton switchover"},
 	} {
 		args := strings.Fields(tt.args)
-		refused(t, l, other, tt.reason, args...)
-		refused(t, l, other, tt.instead, args...)
+		assertCommandRejected(t, l, other, tt.reason, args...)
+		assertCommandRejected(t, l, other, tt.instead, args...)
 	}
 
-	release := behindBy(t, l, primary, late, 2500)
-	refused(t, l, other, "transactions still to apply", "switchover", "--to", late)
-	refused(t, l, other, "wait until it has caught up", "switchover", "--to", late)
+	release := createApplyBacklog(t, l, primary, late, 2500)
+	assertCommandRejected(t, l, other, "transactions still to apply", "switchover", "--to", late)
+	assertCommandRejected(t, l, other, "wait until it has caught up", "switchover", "--to", late)
 	release()
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	awaitLeft(t, l, late, "has caught up, as all know", func(left uint64) bool { return left == 0 })
+	waitForApplyBacklog(t, l, late, "has caught up according to all agents", func(left uint64) bool { return left == 0 })
 	if now, err := l.Agents.Status(ctx, primary); err != nil || now.Epoch != before.Epoch ||
 		now.Primary != before.Primary {
-		t.Errorf("it was epoch %d of %s, it is %d of %s, %v", before.Epoch, before.Primary, now.Epoch, now.Primary, err)
+		t.Errorf("the cluster changed from epoch %d with primary %s to epoch %d with primary %s (error: %v)", before.Epoch, before.Primary, now.Epoch, now.Primary, err)
 	}
-	twoAtOnce(t, l, primary, late, other)
+	testConcurrentSwitchovers(t, l, primary, late, other)
 }
 
-// behindBy keeps a replica from applying what it receives, and writes until all
-// nodes know how far it is behind.
-func behindBy(t *testing.T, l *lab.Lab, primary, late string, transactions int) (release func()) {
+// createApplyBacklog blocks a replica's applier, commits the given number of transactions, and
+// waits until all agents report the backlog.
+func createApplyBacklog(t *testing.T, l *lab.Lab, primary, late string, transactions int) (release func()) {
 	t.Helper()
-	ctx := inTime(t)
+	ctx := testContext(t)
 	if err := l.Servers.Do(ctx, primary, "CREATE TABLE IF NOT EXISTS app.many (id INT AUTO_INCREMENT PRIMARY KEY, v INT) ENGINE=InnoDB"); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	release, err := keep(ctx, l, late, "FLUSH TABLES WITH READ LOCK")
+	release, err := holdSessionLock(ctx, l, late, "FLUSH TABLES WITH READ LOCK")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,23 +85,23 @@ func behindBy(t *testing.T, l *lab.Lab, primary, late string, transactions int) 
 	if err := l.Servers.Do(ctx, primary, writes...); err != nil {
 		t.Fatal(err)
 	}
-	awaitLeft(t, l, late, "is behind, as all know", func(left uint64) bool { return left >= uint64(transactions) })
+	waitForApplyBacklog(t, l, late, "has a backlog according to all agents", func(left uint64) bool { return left >= uint64(transactions) })
 	return release
 }
 
-// awaitLeft waits until all agents know of so many transactions that a replica has
-// received and not applied. A replica's position is news for them once in a beat.
-func awaitLeft(t *testing.T, l *lab.Lab, late, what string, so func(left uint64) bool) {
+// waitForApplyBacklog waits until, on every agent, isWanted accepts the number of transactions that
+// a replica has received but not applied. The agents learn a replica's position once per heartbeat.
+func waitForApplyBacklog(t *testing.T, l *lab.Lab, late, what string, isWanted func(left uint64) bool) {
 	t.Helper()
-	ctx := inTime(t)
+	ctx := testContext(t)
 	err := waitStatus(ctx, l, late+" "+what, l.DataNodes(), func(api.Status) error {
 		var errs []error
 		for _, n := range l.DataNodes() {
-			switch left, err := leftToApply(ctx, l, n, late); {
+			switch left, err := countUnappliedTransactions(ctx, l, n, late); {
 			case err != nil:
 				errs = append(errs, err)
-			case !so(left):
-				errs = append(errs, fmt.Errorf("%s knows of %d transactions that %s has not applied", n, left, late))
+			case !isWanted(left):
+				errs = append(errs, fmt.Errorf("%s reports %d transactions that %s has not applied", n, left, late))
 			}
 		}
 		return errors.Join(errs...)
@@ -111,8 +111,9 @@ func awaitLeft(t *testing.T, l *lab.Lab, late, what string, so func(left uint64)
 	}
 }
 
-// leftToApply asks a node's agent what the newest fact of a replica says.
-func leftToApply(ctx context.Context, l *lab.Lab, at, late string) (uint64, error) {
+// countUnappliedTransactions returns the number of transactions that a replica has received but not
+// applied, according to its latest fact on the given agent.
+func countUnappliedTransactions(ctx context.Context, l *lab.Lab, at, late string) (uint64, error) {
 	c := api.NewClient(l.ControlSocket(at))
 	defer c.Close()
 	all, err := c.Facts(ctx)
@@ -120,45 +121,45 @@ func leftToApply(ctx context.Context, l *lab.Lab, at, late string) (uint64, erro
 	return srv.Replica.Received.Subtract(srv.Executed).Count(), err
 }
 
-// twoAtOnce has two people hand the role over at the same time, to different nodes:
-// one gets what he wants, the other is told why not.
-func twoAtOnce(t *testing.T, l *lab.Lab, primary, a, b string) {
+// testConcurrentSwitchovers requests two switchovers to different nodes at the same time. One must
+// succeed, and the other must be rejected with a reason.
+func testConcurrentSwitchovers(t *testing.T, l *lab.Lab, primary, a, b string) {
 	t.Helper()
-	type said struct {
+	type commandResult struct {
 		to, text string
 		err      error
 	}
-	answers := make(chan said, 2)
+	results := make(chan commandResult, 2)
 	for at, to := range map[string]string{a: a, b: b} {
 		go func() {
-			out, err := exec.CommandContext(inTime(t), rig.binary, "switchover", "--to", to, "--socket",
+			out, err := exec.CommandContext(testContext(t), testEnv.binary, "switchover", "--to", to, "--socket",
 				l.ControlSocket(at)).CombinedOutput()
-			answers <- said{to, string(out), err}
+			results <- commandResult{to, string(out), err}
 		}()
 	}
 
 	won, refusals := "", 0
 	for range 2 {
-		s := <-answers
+		s := <-results
 		var exit *exec.ExitError
 		switch {
 		case s.err == nil:
 			won = s.to
 		case errors.As(s.err, &exit) && exit.ExitCode() == 3 &&
-			(strings.Contains(s.text, "wait for it to end") || strings.Contains(s.text, "look again")):
+			(strings.Contains(s.text, "wait for it to end") || strings.Contains(s.text, "try again")):
 			refusals++
 		default:
-			t.Errorf("handing over to %s: %v, %s", s.to, s.err, s.text)
+			t.Errorf("switchover to %s failed unexpectedly: %v, %s", s.to, s.err, s.text)
 		}
 	}
 
 	if won == "" || refusals != 1 {
-		t.Fatalf("%q got it, %d were refused", won, refusals)
+		t.Fatalf("want one successful and one rejected switchover; got new primary %q and %d rejections", won, refusals)
 	}
-	if err := l.WaitSteady(inTime(t)); err != nil {
+	if err := l.WaitSteady(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if now := primaryOf(t, l); now != won || now == primary {
-		t.Errorf("%s is primary, %s was handed the role", now, won)
+	if now := currentPrimary(t, l); now != won || now == primary {
+		t.Errorf("the primary is %s, but the successful switchover was to %s", now, won)
 	}
 }

@@ -15,26 +15,27 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// The measures that inject no fault run in every test run, the others in the full one.
+// TestBench_SysbenchWorkload runs `baton lab bench` with sysbench. Measurements that inject no
+// fault are part of every test run; the others are only part of extended runs.
 func TestBench_SysbenchWorkload(t *testing.T) {
 	t.Parallel()
 	flavors, measures := []string{config.MariaDB}, "throughput,script"
 	want := []string{"throughput/semi-sync", "throughput/baton", "script/script", "script/baton"}
-	if often() {
+	if isExtendedRun() {
 		flavors, measures = append(flavors, config.MySQL), "outage,lag,"+measures
 		want = append([]string{"outage/idle", "outage/sysbench", "lag/default", "lag/slow writers"}, want...)
 	}
 	for _, flavor := range flavors {
 		t.Run(flavor, func(t *testing.T) {
-			needLab(t, flavor)
-			needSysbench(t)
+			skipUnlessLabAvailable(t, flavor)
+			skipUnlessSysbenchInstalled(t)
 			dir, err := os.MkdirTemp("", "be2e")
 			noError(t, err)
 			defer os.RemoveAll(dir)
-			cmd := exec.CommandContext(inTime(t), rig.binary, "lab", "bench", "--workload", "sysbench", "-o", "json",
+			cmd := exec.CommandContext(testContext(t), testEnv.binary, "lab", "bench", "--workload", "sysbench", "-o", "json",
 				"--name", fmt.Sprintf("b%d", os.Getpid()), "--dir", filepath.Join(dir, "lab"), "--flavor", flavor,
 				"--measure", measures, "--runs", "1", "--seconds", "1", "--threads", "1", "--fault", "crash", "--lag", "1s", "--rate", "20")
-			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) } // it then removes its lab
+			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) } // on SIGINT the command removes its lab
 			cmd.Stderr = t.Output()
 			output, err := cmd.Output()
 			noError(t, err)
@@ -58,9 +59,9 @@ func TestBench_SysbenchWorkload(t *testing.T) {
 }
 
 func TestLab_SevenServersFailOver(t *testing.T) {
-	rare(t)
-	l := up(t, lab.Options{Flavor: config.MariaDB, Servers: 7})
-	noError(t, l.Agents.Switchover(inTime(t), "db7"))
-	inject(t, l, "power", "db7")
-	anotherServes(t, l, "db7")
+	skipUnlessExtendedRun(t)
+	l := startLab(t, lab.Options{Flavor: config.MariaDB, Servers: 7})
+	noError(t, l.Agents.Switchover(testContext(t), "db7"))
+	mustInjectFault(t, l, "power", "db7")
+	waitForNewPrimary(t, l, "db7")
 }

@@ -10,22 +10,23 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestABlipOfThePrimarysLinkMovesNothing: its link is away for the better part of
-// the lease. What is too long because this machine was busy is tried again.
-func TestABlipOfThePrimarysLinkMovesNothing(t *testing.T) {
-	rare(t)
-	t.Run("short", func(t *testing.T) { blipsMoveNothing(t, up(t, lab.Options{Profile: "short"})) })
-	t.Run("fast", func(t *testing.T) { blipsMoveNothing(t, shared(t, config.MariaDB)) })
-	t.Run("balanced", func(t *testing.T) { blipsMoveNothing(t, up(t, lab.Options{})) })
+// TestLinkFlap_OnPrimaryCausesNoFailover interrupts the primary's network link for up to 75 % of
+// the lease duration. An attempt is repeated if the interruption lasted too long because the
+// machine was busy.
+func TestLinkFlap_OnPrimaryCausesNoFailover(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	t.Run("short", func(t *testing.T) { testPrimaryLinkFlaps(t, startLab(t, lab.Options{Profile: "short"})) })
+	t.Run("fast", func(t *testing.T) { testPrimaryLinkFlaps(t, useSharedLab(t, config.MariaDB)) })
+	t.Run("balanced", func(t *testing.T) { testPrimaryLinkFlaps(t, startLab(t, lab.Options{})) })
 }
 
-func blipsMoveNothing(t *testing.T, l *lab.Lab) {
-	for _, part := range []time.Duration{25, 50, 75} { // in hundredths of the lease
+func testPrimaryLinkFlaps(t *testing.T, l *lab.Lab) {
+	for _, part := range []time.Duration{25, 50, 75} { // percent of the lease duration
 		for how, silent := range map[string]bool{"unplugged": false, "silent": true} {
-			for i := range runs(t) {
+			for i := range runsPerFault(t) {
 				t.Run(fmt.Sprintf("%d percent/%s/%d", part, how, i+1), func(t *testing.T) {
-					for !blip(t, l, l.Lease()*part/100, silent) {
-						t.Log("it was too long, and ended the term: once more")
+					for !flapPrimaryLink(t, l, l.Lease()*part/100, silent) {
+						t.Log("the interruption lasted too long and caused a failover; retrying")
 					}
 				})
 			}
@@ -33,20 +34,21 @@ func blipsMoveNothing(t *testing.T, l *lab.Lab) {
 	}
 }
 
-// blip takes the primary's link away and judges what came of it, unless it took
-// longer than it should have and ended the term.
-func blip(t *testing.T, l *lab.Lab, length time.Duration, silent bool) (judged bool) {
+// flapPrimaryLink interrupts the primary's link briefly and checks that no failover happens. It
+// returns false if the attempt is inconclusive because the interruption lasted longer than intended
+// and ended the epoch.
+func flapPrimaryLink(t *testing.T, l *lab.Lab, length time.Duration, dropSilently bool) (conclusive bool) {
 	t.Helper()
-	ctx := inTime(t)
+	ctx := testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
 	}
-	took, err := l.Faults.Blip(ctx, primary, length, silent)
+	took, err := l.Faults.Blip(ctx, primary, length, dropSilently)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +59,7 @@ func blip(t *testing.T, l *lab.Lab, length time.Duration, silent bool) (judged b
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 	after, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
@@ -66,38 +68,38 @@ func blip(t *testing.T, l *lab.Lab, length time.Duration, silent bool) (judged b
 		if took > length+l.Lease()/20 {
 			return false
 		}
-		t.Errorf("a blip of %s, with a lease of %s, ended the term of %s: %s (%s)", took, l.Lease(),
+		t.Errorf("a link interruption of %s with a lease of %s ended the epoch of primary %s: %s (%s)", took, l.Lease(),
 			primary, after.Reason, after.Detail)
 	}
 	return true
 }
 
-// TestABlipOfAnotherLinkMovesNothing: for 2 to 10 s a replica's link is away, that
-// between it and the primary, or the clients'.
-func TestABlipOfAnotherLinkMovesNothing(t *testing.T) {
-	rare(t)
+// TestLinkFlap_OnOtherLinksCausesNoFailover interrupts a replica's link, or the link between a
+// replica and the primary, for 2 to 10 s. The primary must not change.
+func TestLinkFlap_OnOtherLinksCausesNoFailover(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	for _, what := range []string{"link", "partition", "partition-in", "partition-out", "partition-pair"} {
 		for _, length := range []time.Duration{2 * time.Second, 5 * time.Second, 10 * time.Second} {
 			t.Run(fmt.Sprintf("%s/%s", what, length), func(t *testing.T) {
-				l, ctx := shared(t, config.MariaDB), inTime(t)
+				l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 				if err := l.WaitSteady(ctx); err != nil {
 					t.Fatal(err)
 				}
-				primary := primaryOf(t, l)
+				primary := currentPrimary(t, l)
 				before, err := l.Agents.Status(ctx, primary)
 				if err != nil {
 					t.Fatal(err)
 				}
-				node := replicas(l, primary)[1]
+				node := replicaNames(l, primary)[1]
 				if what == "partition-pair" {
 					node = primary
 				}
-				inject(t, l, what, node)
+				mustInjectFault(t, l, what, node)
 				v, err := l.Load.Watch(ctx, load.Options{}, length, length/2)
 				if err != nil {
 					t.Fatal(err)
 				}
-				sound(t, v)
+				assertSafetyGuarantees(t, v)
 				if _, err := l.Faults.Heal(ctx); err != nil {
 					t.Fatal(err)
 				}
@@ -109,7 +111,7 @@ func TestABlipOfAnotherLinkMovesNothing(t *testing.T) {
 					t.Fatal(err)
 				}
 				if after.Epoch != before.Epoch || after.Primary != before.Primary || v.Servers[primary] != v.Acknowledged {
-					t.Errorf("%s of %s for %s ended the term of %s: %s (%s); writes went to %v", what, node, length, primary,
+					t.Errorf("fault %s on %s for %s ended the epoch of primary %s: %s (%s); writes per server: %v", what, node, length, primary,
 						after.Reason, after.Detail, v.Servers)
 				}
 			})

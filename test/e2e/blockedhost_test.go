@@ -10,31 +10,32 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// unblocksHost has the primary's server block a replica's host, in a lab with host names.
-// The cluster is paused at first, so that the block lasts until the status shows it.
-func unblocksHost(t *testing.T, l *lab.Lab) {
-	primary := primaryOf(t, l)
-	node := replicas(l, primary)[0]
-	baton(t, l, primary, "pause")
-	noError(t, letAgentsLook(inTime(t), l, 2))
+// testBlockedHostIsUnblocked makes the primary's server block a replica's host, and checks that
+// Baton unblocks it. The lab must use host names. The cluster is paused at first, so that the block
+// lasts until the status shows it.
+func testBlockedHostIsUnblocked(t *testing.T, l *lab.Lab) {
+	primary := currentPrimary(t, l)
+	node := replicaNames(l, primary)[0]
+	mustRunBaton(t, l, primary, "pause")
+	noError(t, waitForAgentPolls(testContext(t), l, 2))
 	execOn(t, l, primary, "SET GLOBAL max_connect_errors = 3")
-	noError(t, lab.Until(withinMinute(t), "the server blocks "+node, func(ctx context.Context) error {
+	noError(t, lab.Until(oneMinuteContext(t), "the server blocks "+node, func(ctx context.Context) error {
 		conn, err := l.Network.DialContext(ctx, node, "tcp", l.DirectAddress(primary))
 		if err != nil {
 			return err
 		}
-		defer conn.Close() // in the middle of the handshake
+		defer conn.Close() // aborts the handshake
 		var packet [5]byte
 		if _, err := io.ReadFull(conn, packet[:]); err != nil || packet[4] == 0xff {
 			return err
 		}
-		return errors.New("it sends its greeting")
+		return errors.New("the server still sends its handshake packet")
 	}))
-	endSessionsOf(t, l, primary, "baton_repl")
-	waitDetail(t, l, node, cluster.HostBlocked, primary)
+	killUserSessions(t, l, primary, "baton_repl")
+	waitForConditionDetail(t, l, node, cluster.HostBlocked, primary)
 
-	baton(t, l, primary, "resume")
-	waitWithout(t, l, cluster.HostBlocked)
-	alike(t, l, primary, node)
+	mustRunBaton(t, l, primary, "resume")
+	waitConditionClearedOnAllNodes(t, l, cluster.HostBlocked)
+	assertReplicaMatchesPrimary(t, l, primary, node)
 	execOn(t, l, primary, "SET GLOBAL max_connect_errors = DEFAULT")
 }

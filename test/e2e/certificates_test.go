@@ -11,24 +11,24 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestCertificatesThatRunOutMoveNoRole: those of all nodes do at the same moment, as they
-// were made together. People are told, clients write on, and a person can still move the
-// role.
-func TestCertificatesThatRunOutMoveNoRole(t *testing.T) {
-	rare(t)
-	l, ctx := up(t, lab.Options{Defaults: true, CertificatesLast: time.Minute}), inTime(t)
+// TestCertificateExpiry_CausesNoFailover lets the certificates of all nodes expire at the same
+// time, because they were created together. The status must report the expiry, clients must keep
+// writing, and a switchover must still work.
+func TestCertificateExpiry_CausesNoFailover(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	l, ctx := startLab(t, lab.Options{Defaults: true, CertificatesLast: time.Minute}), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if err := lab.Until(ctx, "people are told that the certificates have expired", func(context.Context) error {
-		if said := baton(t, l, primary, "status"); !strings.Contains(said, primary+".crt expired on") {
-			return errors.New(said)
+	if err := lab.Until(ctx, "the status reports that the certificates have expired", func(context.Context) error {
+		if output := mustRunBaton(t, l, primary, "status"); !strings.Contains(output, primary+".crt expired on") {
+			return errors.New(output)
 		}
 		return nil
 	}); err != nil {
@@ -38,17 +38,17 @@ func TestCertificatesThatRunOutMoveNoRole(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 	after, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if after.Epoch != before.Epoch {
-		t.Errorf("%s was primary at epoch %d and well, and now it is %s at epoch %d: %s", primary, before.Epoch,
+		t.Errorf("unexpected failover from healthy primary %s (epoch %d) to %s (epoch %d): %s", primary, before.Epoch,
 			after.Primary, after.Epoch, after.Detail)
 	}
 
-	if err := l.Agents.Switchover(ctx, replicas(l, primary)[0]); err != nil {
-		t.Errorf("a switchover with expired certificates: %v", err)
+	if err := l.Agents.Switchover(ctx, replicaNames(l, primary)[0]); err != nil {
+		t.Errorf("switchover with expired certificates failed: %v", err)
 	}
 }

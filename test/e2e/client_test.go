@@ -15,20 +15,20 @@ import (
 	"github.com/baton-db/baton/test/lab/workload"
 )
 
-// TestAProgramThatUsesTheClientComesBack: whatever happens to the primary, no error reaches
-// code that allows a repetition, and nothing is written twice.
-func TestAProgramThatUsesTheClientComesBack(t *testing.T) {
-	programComesBack(t, config.MariaDB)
+// TestConnector_RecoversFromPrimaryFaults injects faults on the primary while an application uses
+// the Go connector. Code that allows retries must see no error, and no row may be written twice.
+func TestConnector_RecoversFromPrimaryFaults(t *testing.T) {
+	testConnectorRecovers(t, config.MariaDB)
 }
 
-func programComesBack(t *testing.T, flavor string) {
-	program := buildProgram(t)
-	l := shared(t, flavor)
-	if err := l.WaitSteady(inTime(t)); err != nil {
+func testConnectorRecovers(t *testing.T, flavor string) {
+	program := buildTestApplication(t)
+	l := useSharedLab(t, flavor)
+	if err := l.WaitSteady(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	for name, columns := range map[string]string{"once": "id BIGINT NOT NULL, KEY (id)", "often": "id BIGINT PRIMARY KEY"} {
-		if err := l.Servers.Do(inTime(t), primaryOf(t, l), "DROP TABLE IF EXISTS app."+name,
+		if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "DROP TABLE IF EXISTS app."+name,
 			"CREATE TABLE app."+name+" ("+columns+") ENGINE=InnoDB"); err != nil {
 			t.Fatal(err)
 		}
@@ -36,47 +36,47 @@ func programComesBack(t *testing.T, flavor string) {
 
 	for _, fault := range []string{"switchover", "crash", "power", "freeze", "partition", "agent-kill"} {
 		t.Run(fault, func(t *testing.T) {
-			if err := l.WaitSteady(inTime(t)); err != nil {
+			if err := l.WaitSteady(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			old := primaryOf(t, l)
-			if err := l.Servers.Do(inTime(t), old, "DELETE FROM app.once", "DELETE FROM app.often"); err != nil {
+			old := currentPrimary(t, l)
+			if err := l.Servers.Do(testContext(t), old, "DELETE FROM app.once", "DELETE FROM app.often"); err != nil {
 				t.Fatal(err)
 			}
-			others, err := l.Load.Start(inTime(t), load.Options{})
+			others, err := l.Load.Start(testContext(t), load.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer others.Stop()
-			told := startProgram(t, l, program, false)
-			if err := others.UntilEach(inTime(t), others.Now()); err != nil {
+			finish := startTestApplication(t, l, program, false)
+			if err := others.UntilEach(testContext(t), others.Now()); err != nil {
 				t.Fatal(err)
 			}
 
-			waitRows(t, l, old, "app.once")
-			inject(t, l, fault, old)
-			anotherServes(t, l, old)
-			if err := others.UntilEach(inTime(t), others.Now()); err != nil {
+			waitForNewRows(t, l, old, "app.once")
+			mustInjectFault(t, l, fault, old)
+			waitForNewPrimary(t, l, old)
+			if err := others.UntilEach(testContext(t), others.Now()); err != nil {
 				t.Fatal(err)
 			}
-			waitRows(t, l, primaryOf(t, l), "app.once")
-			w := told()
-			if _, err := l.Faults.Heal(inTime(t)); err != nil {
+			waitForNewRows(t, l, currentPrimary(t, l), "app.once")
+			w := finish()
+			if _, err := l.Faults.Heal(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			if err := l.Settle(inTime(t)); err != nil {
+			if err := l.Settle(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			judge(t, l, w)
-			t.Logf("%d and %d writes, %d unsure; after others over the virtual address: %s", len(w.Once), len(w.Often),
-				len(w.Unsure), behind(w, others.Stop()))
+			checkApplicationWrites(t, l, w)
+			t.Logf("%d non-idempotent writes, %d idempotent writes, %d with unknown outcome; recovered later than the VIP clients by %s", len(w.Once), len(w.Often),
+				len(w.Unsure), connectorRecoveryDelay(w, others.Stop()))
 		})
 	}
 }
 
-// behind is how long after the first client that writes all the time the program had an
-// answer of the new primary.
-func behind(w workload.Report, j load.Journal) time.Duration {
+// connectorRecoveryDelay returns how much later than the first continuously writing client the
+// application got a response from the new primary.
+func connectorRecoveryDelay(w workload.Report, j load.Journal) time.Duration {
 	if len(w.Acks) < 2 {
 		return 0
 	}
@@ -90,19 +90,20 @@ func behind(w workload.Report, j load.Journal) time.Duration {
 	return now.At.Sub(j.Start.Add(first))
 }
 
-// buildProgram builds the application that uses the connector, and returns its path.
-func buildProgram(t *testing.T) string {
+// buildTestApplication builds the application that uses the connector, and returns its path.
+func buildTestApplication(t *testing.T) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "application")
-	build := exec.CommandContext(inTime(t), "go", "build", "-C", "../client", "-o", program, "./application")
+	build := exec.CommandContext(testContext(t), "go", "build", "-C", "../client", "-o", program, "./application")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the application: %v\n%s", err, out)
 	}
 	return program
 }
 
-// startProgram runs a program on a client's host. told ends it, and returns what it wrote.
-func startProgram(t *testing.T, l *lab.Lab, program string, mixed bool) (told func() workload.Report) {
+// startTestApplication runs the application on a client host. The returned function stops it and
+// returns its report of the rows that it wrote.
+func startTestApplication(t *testing.T, l *lab.Lab, program string, mixed bool) (finish func() workload.Report) {
 	t.Helper()
 	p := workload.Config{DSN: "app:" + l.Secrets.App + "@/app", Port: lab.HTTPPort, Mixed: mixed}
 	if mixed {
@@ -117,9 +118,9 @@ func startProgram(t *testing.T, l *lab.Lab, program string, mixed bool) (told fu
 		t.Fatal(err)
 	}
 
-	cmd := exec.CommandContext(inTime(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.Clients()[0], program, string(text))
-	var out, complaint bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaint
+	cmd := exec.CommandContext(testContext(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.Clients()[0], program, string(text))
+	var out, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	in, err := cmd.StdinPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -131,7 +132,7 @@ func startProgram(t *testing.T, l *lab.Lab, program string, mixed bool) (told fu
 		t.Helper()
 		_ = in.Close()
 		if err := cmd.Wait(); err != nil {
-			t.Fatalf("%v: %s", err, complaint.String())
+			t.Fatalf("%v: %s", err, stderr.String())
 		}
 		if err := json.Unmarshal(out.Bytes(), &w); err != nil {
 			t.Fatal(err)
@@ -140,10 +141,10 @@ func startProgram(t *testing.T, l *lab.Lab, program string, mixed bool) (told fu
 	}
 }
 
-// waitRows waits until a table grows.
-func waitRows(t *testing.T, l *lab.Lab, node, table string) {
+// waitForNewRows waits until the number of rows in a table changes.
+func waitForNewRows(t *testing.T, l *lab.Lab, node, table string) {
 	t.Helper()
-	count := func() (string, error) { return l.Servers.Ask(inTime(t), node, "SELECT COUNT(*) FROM "+table) }
+	count := func() (string, error) { return l.Servers.Ask(testContext(t), node, "SELECT COUNT(*) FROM "+table) }
 	before, err := count()
 	for now := before; err == nil && now == before; now, err = count() {
 		time.Sleep(10 * time.Millisecond)
@@ -153,18 +154,19 @@ func waitRows(t *testing.T, l *lab.Lab, node, table string) {
 	}
 }
 
-// judge compares what a program was told with what is there.
-func judge(t *testing.T, l *lab.Lab, w workload.Report) {
+// checkApplicationWrites compares the results that the application received with the rows stored on
+// the primary.
+func checkApplicationWrites(t *testing.T, l *lab.Lab, w workload.Report) {
 	t.Helper()
 	if len(w.Once) == 0 || len(w.Often) == 0 || len(w.Acks) < 2 {
-		t.Errorf("the program wrote %d and %d rows, on %v: nothing is shown", len(w.Once), len(w.Often), w.Acks)
+		t.Errorf("test is inconclusive: the application wrote %d and %d rows, with acknowledgements %v", len(w.Once), len(w.Often), w.Acks)
 	}
 	for _, e := range w.Errors {
-		t.Errorf("an error reached the program: %s", e)
+		t.Errorf("the application received an error: %s", e)
 	}
 	times := map[string]map[int64]int{"once": {}, "often": {}}
 	for table, seen := range times {
-		list, err := l.Servers.Ask(inTime(t), primaryOf(t, l), "SELECT JSON_ARRAYAGG(id) FROM app."+table)
+		list, err := l.Servers.Ask(testContext(t), currentPrimary(t, l), "SELECT JSON_ARRAYAGG(id) FROM app."+table)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -179,12 +181,12 @@ func judge(t *testing.T, l *lab.Lab, w workload.Report) {
 
 	for _, id := range w.Once {
 		if n := times["once"][id]; n != 1 {
-			t.Errorf("row %d, which was acknowledged, is there %d times", id, n)
+			t.Errorf("acknowledged row %d is stored %d times, want once", id, n)
 		}
 	}
 	for _, id := range w.Unsure {
 		if n := times["once"][id]; n > 1 {
-			t.Errorf("row %d, of which nobody knows, is there %d times", id, n)
+			t.Errorf("row %d, whose write had an unknown outcome, is stored %d times, want at most once", id, n)
 		}
 	}
 	for _, id := range w.Often {

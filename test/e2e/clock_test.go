@@ -14,57 +14,58 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestAClockThatJumpsMovesNothing: the wall clock of one node's agent is an hour
-// off, the primary's or a replica's.
-func TestAClockThatJumpsMovesNothing(t *testing.T) {
-	rare(t)
+// TestClockJump_CausesNoFailover shifts the wall clock of the primary's agent, or of a replica's
+// agent, by one hour.
+func TestClockJump_CausesNoFailover(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	for _, name := range []string{"clock-ahead", "clock-behind"} {
 		for _, who := range []string{"primary", "replica"} {
 			t.Run(name+"/"+who, func(t *testing.T) {
-				l := shared(t, config.MariaDB)
-				before := primaryOf(t, l)
+				l := useSharedLab(t, config.MariaDB)
+				before := currentPrimary(t, l)
 				target := before
 				if who == "replica" {
-					target = replicas(l, before)[0]
+					target = replicaNames(l, before)[0]
 				}
-				v := drill(t, l, name, target)
-				stayed(t, before, v)
-				t.Logf("longest time without an acknowledgement: %.0f ms", v.OutageMS)
+				v := runFaultUnderLoad(t, l, name, target)
+				assertPrimaryUnchanged(t, before, v)
+				t.Logf("longest time without an acknowledged write: %.0f ms", v.OutageMS)
 			})
 		}
 	}
 }
 
-// TestASwitchoverWhileAClockJumps: the clock of one of those who take part jumps
-// there and back all the time.
-func TestASwitchoverWhileAClockJumps(t *testing.T) {
-	rare(t)
+// TestClockJump_DuringSwitchover runs a switchover while the clock of the primary or of the
+// candidate jumps forward and backward continuously.
+func TestClockJump_DuringSwitchover(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	for _, who := range []string{"primary", "replica"} {
 		t.Run(who, func(t *testing.T) {
-			l := shared(t, config.MariaDB)
-			before := primaryOf(t, l)
+			l := useSharedLab(t, config.MariaDB)
+			before := currentPrimary(t, l)
 			target := before
 			if who == "replica" {
-				target = replicas(l, before)[0] // of equal ones the first is chosen
+				target = replicaNames(l, before)[0] // among equal replicas the first is promoted
 			}
-			ctx, stop := context.WithCancel(inTime(t))
+			ctx, stop := context.WithCancel(testContext(t))
 			stopped := make(chan error, 1)
-			go func() { stopped <- jump(ctx, l, target) }()
-			v := drill(t, l, "switchover", "")
+			go func() { stopped <- jumpClockRepeatedly(ctx, l, target) }()
+			v := runFaultUnderLoad(t, l, "switchover", "")
 			stop()
 			if err := <-stopped; err != nil {
 				t.Fatal(err)
 			}
 			if v.Primary == before || len(v.Servers) != 2 {
-				t.Errorf("the role went from %s to %s, and writes to %v", before, v.Primary, v.Servers)
+				t.Errorf("the primary changed from %s to %s with writes per server %v, want writes on two different primaries", before, v.Primary, v.Servers)
 			}
-			t.Logf("outage %.0f ms, connects %+v", v.OutageMS, v.Connects)
+			t.Logf("outage %.0f ms, connection attempts %+v", v.OutageMS, v.Connects)
 		})
 	}
 }
 
-// jump has a node's clock jump by an hour, there and back, until ctx ends.
-func jump(ctx context.Context, l *lab.Lab, node string) error {
+// jumpClockRepeatedly sets a node's clock alternately one hour ahead and one hour behind until ctx
+// ends.
+func jumpClockRepeatedly(ctx context.Context, l *lab.Lab, node string) error {
 	tick := time.NewTicker(30 * time.Millisecond)
 	defer tick.Stop()
 	for ahead := time.Hour; ; ahead = -ahead {
@@ -79,27 +80,28 @@ func jump(ctx context.Context, l *lab.Lab, node string) error {
 	}
 }
 
-// TestNoLimitAndNoClockKeepsAClusterWithoutAWriter: the limit of the hour is reached, a
-// replica's clock jumps by an hour, and the primary's host is gone.
-func TestNoLimitAndNoClockKeepsAClusterWithoutAWriter(t *testing.T) {
-	rare(t)
+// TestClockJump_FailoverSucceedsAtHourlyLimit checks that the cluster gets a new primary although
+// the hourly failover limit has been reached and a replica's clock has jumped by one hour. The
+// primary's host loses power.
+func TestClockJump_FailoverSucceedsAtHourlyLimit(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	for _, name := range []string{"clock-ahead", "clock-behind"} {
 		t.Run(name, func(t *testing.T) {
-			l, ctx := up(t, lab.Options{}), inTime(t)
-			drill(t, l, "crash", "")
+			l, ctx := startLab(t, lab.Options{}), testContext(t)
+			runFaultUnderLoad(t, l, "crash", "")
 			if err := l.Agents.Reconfigure(func(text string) string {
 				return strings.Replace(text, "max_per_hour: 0", "max_per_hour: 1", 1)
 			}); err != nil {
 				t.Fatal(err)
 			}
 
-			primary := primaryOf(t, l)
-			wrong, right := replicas(l, primary)[0], replicas(l, primary)[1]
-			inject(t, l, name, wrong)
-			inject(t, l, "power", primary)
-			if err := waitStatus(ctx, l, "another is primary", []string{wrong, right}, func(st api.Status) error {
+			primary := currentPrimary(t, l)
+			wrong, right := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
+			mustInjectFault(t, l, name, wrong)
+			mustInjectFault(t, l, "power", primary)
+			if err := waitStatus(ctx, l, "another node is primary", []string{wrong, right}, func(st api.Status) error {
 				if st.Phase != cluster.PhaseSteady || string(st.Primary) == primary {
-					return fmt.Errorf("%s, with %s as primary", st.Phase, st.Primary)
+					return fmt.Errorf("the phase is %s and the primary is %s", st.Phase, st.Primary)
 				}
 				return nil
 			}); err != nil {
@@ -113,7 +115,7 @@ func TestNoLimitAndNoClockKeepsAClusterWithoutAWriter(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			sound(t, v)
+			assertSafetyGuarantees(t, v)
 		})
 	}
 }

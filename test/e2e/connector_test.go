@@ -13,17 +13,17 @@ import (
 // TestConnector_SwitchoversApplyNothingTwice runs procedures, multi-statement requests,
 // transactions and sql.Conn through switchovers, and compares every result with the stored rows.
 func TestConnector_SwitchoversApplyNothingTwice(t *testing.T) {
-	connectorAppliesNothingTwice(t, config.MariaDB)
+	testConnectorAppliesNothingTwice(t, config.MariaDB)
 }
 
-func connectorAppliesNothingTwice(t *testing.T, flavor string) {
-	program := buildProgram(t)
-	l := shared(t, flavor)
-	if err := l.WaitSteady(inTime(t)); err != nil {
+func testConnectorAppliesNothingTwice(t *testing.T, flavor string) {
+	program := buildTestApplication(t)
+	l := useSharedLab(t, flavor)
+	if err := l.WaitSteady(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	// The table has no unique key, so that a duplicate is stored and not rejected.
-	if err := l.Servers.Do(inTime(t), primaryOf(t, l), "DROP TABLE IF EXISTS app.parts",
+	if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "DROP TABLE IF EXISTS app.parts",
 		"CREATE TABLE app.parts (id BIGINT NOT NULL, part INT NOT NULL, KEY (id)) ENGINE=InnoDB",
 		fmt.Sprintf(`CREATE PROCEDURE app.write_parts(operation BIGINT) SQL SECURITY INVOKER BEGIN
 			DECLARE i INT DEFAULT 0;
@@ -33,23 +33,23 @@ func connectorAppliesNothingTwice(t *testing.T, flavor string) {
 		t.Fatal(err)
 	}
 
-	finish := startProgram(t, l, program, true)
-	for range 4 * runs(t) {
-		old := primaryOf(t, l)
-		waitRows(t, l, old, "app.parts")
-		inject(t, l, "switchover", old)
-		anotherServes(t, l, old)
-		if _, err := l.Faults.Heal(inTime(t)); err != nil {
+	finish := startTestApplication(t, l, program, true)
+	for range 4 * runsPerFault(t) {
+		old := currentPrimary(t, l)
+		waitForNewRows(t, l, old, "app.parts")
+		mustInjectFault(t, l, "switchover", old)
+		waitForNewPrimary(t, l, old)
+		if _, err := l.Faults.Heal(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.WaitSteady(inTime(t)); err != nil {
+		if err := l.WaitSteady(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	waitRows(t, l, primaryOf(t, l), "app.parts")
+	waitForNewRows(t, l, currentPrimary(t, l), "app.parts")
 	operations := finish().Operations
 
-	text, err := l.Servers.Ask(inTime(t), primaryOf(t, l), "SELECT JSON_ARRAYAGG(JSON_ARRAY(id, part)) FROM app.parts")
+	text, err := l.Servers.Ask(testContext(t), currentPrimary(t, l), "SELECT JSON_ARRAYAGG(JSON_ARRAY(id, part)) FROM app.parts")
 	var rows [][2]int64
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &rows)
@@ -58,7 +58,7 @@ func connectorAppliesNothingTwice(t *testing.T, flavor string) {
 		t.Fatal(err)
 	}
 	checkOperations(t, operations, rows)
-	if err := l.Servers.Do(inTime(t), primaryOf(t, l), "DROP PROCEDURE app.write_parts", "DROP TABLE app.parts"); err != nil {
+	if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "DROP PROCEDURE app.write_parts", "DROP TABLE app.parts"); err != nil {
 		t.Error(err)
 	}
 }
@@ -80,13 +80,13 @@ func checkOperations(t *testing.T, operations []workload.Operation, rows [][2]in
 		case len(slices.Compact(slices.Clone(parts))) != n:
 			violation = "was applied twice"
 		case op.RolledBack && n > 0:
-			violation = "was rolled back, and has rows"
+			violation = "was rolled back, but its rows are stored"
 		case op.Error == "" && !op.RolledBack && n != workload.Parts:
-			violation = "was acknowledged, and lacks rows"
+			violation = "was acknowledged, but rows are missing"
 		case op.Error != "" && !op.MayHaveActed && n > 0:
-			violation = "was reported as not applied, and has rows"
+			violation = "was reported as not applied, but its rows are stored"
 		case op.Atomic && n != 0 && n != workload.Parts:
-			violation = "is a transaction that was applied in part"
+			violation = "is a transaction that was partially applied"
 		case n != 0 && n != workload.Parts:
 			partial++
 		}
@@ -98,8 +98,8 @@ func checkOperations(t *testing.T, operations []workload.Operation, rows [][2]in
 		}
 	}
 
-	t.Logf("%d operations, of which %d failed and %d were applied in part", len(operations), failed, partial)
+	t.Logf("%d operations, of which %d failed and %d were partially applied", len(operations), failed, partial)
 	if partial == 0 || failed == len(operations) {
-		t.Error("the run shows nothing: it needs successful operations, and some that a switchover interrupted")
+		t.Error("test is inconclusive: it needs both successful operations and operations that a switchover interrupted")
 	}
 }

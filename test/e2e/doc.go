@@ -1,7 +1,6 @@
-// Package e2e answers whether Baton as a whole holds what it promises: the real
-// binary, real servers and real clients in a lab, one fault after another.
+// Package e2e contains Baton's end-to-end tests. They run the real binary, real database servers
+// and real clients in a lab, inject one fault after another, and check Baton's guarantees.
 //
-// It never judges how fast something was: that is what `baton lab bench` is
-// for. The one rule: every test leaves the cluster healed and steady, or a new
-// one in its place.
+// The tests do not evaluate speed; use `baton lab bench` for that. Every test must leave the
+// cluster healed and steady, or replace it with a new cluster.
 package e2e

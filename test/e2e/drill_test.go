@@ -25,153 +25,155 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestADrillShowsWhatAnApplicationLivesThrough: the role moves, the application's page and
-// the way to the database are out and come back, clients are found again, and all is mended.
-func TestADrillShowsWhatAnApplicationLivesThrough(t *testing.T) {
-	l := up(t, lab.Options{Flavor: config.MariaDB, Rewind: true}) // a host that was cut off comes back by itself
-	page := application503(t, l)
+// TestDrill_ReportsApplicationOutage runs `baton drill` with several faults. The report must show
+// the primary change, the outage and recovery of the application's health page and of the database
+// connection, and the reconnected clients. The drill must revert its fault.
+func TestDrill_ReportsApplicationOutage(t *testing.T) {
+	l := startLab(t, lab.Options{Flavor: config.MariaDB, Rewind: true}) // with rewind, a partitioned host rejoins automatically
+	page := serveAppHealthPage(t, l)
 	for _, fault := range []string{"switchover", "kill-server", "hang-server", "cut-network"} {
 		t.Run(fault, func(t *testing.T) {
-			if err := l.WaitSteady(inTime(t)); err != nil {
+			if err := l.WaitSteady(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			clients, err := l.Load.Start(inTime(t), load.Options{})
+			clients, err := l.Load.Start(testContext(t), load.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer clients.Stop()
-			if err := clients.UntilEach(inTime(t), clients.Now()); err != nil {
+			if err := clients.UntilEach(testContext(t), clients.Now()); err != nil {
 				t.Fatal(err)
 			}
 
-			old, html := primaryOf(t, l), filepath.Join(t.TempDir(), "drill.html")
-			words := []string{"--health", page, "--fault", fault, "--for", "15s", "--report", html, "-o", "json"}
-			if fault == "kill-server" { // the others ask whether the server takes writes
-				words = append(words, "--write", "REPLACE INTO app.writes VALUES (0, 0, 0, 0)")
+			old, html := currentPrimary(t, l), filepath.Join(t.TempDir(), "drill.html")
+			flags := []string{"--health", page, "--fault", fault, "--for", "15s", "--report", html, "-o", "json"}
+			if fault == "kill-server" { // the other cases only query whether the server is writable
+				flags = append(flags, "--write", "REPLACE INTO app.writes VALUES (0, 0, 0, 0)")
 			}
-			out, err := drillOn(inTime(t), l, old, words...).Output()
+			out, err := drillCommand(testContext(t), l, old, flags...).Output()
 			var r drills.Report
-			if wrong := json.Unmarshal(out, &r); err != nil || wrong != nil {
-				t.Fatalf("%v, %v: %s", complaintOf(err), wrong, out)
+			if decodeErr := json.Unmarshal(out, &r); err != nil || decodeErr != nil {
+				t.Fatalf("%v, %v: %s", errorWithStderr(err), decodeErr, out)
 			}
 			t.Log(r.Text(timeline.TextRenderer{}))
-			checkDrill(t, r, old)
+			checkDrillReport(t, r, old)
 			text, err := os.ReadFile(html)
 			if err != nil || !bytes.Contains(text, []byte("<svg")) || !bytes.Contains(text, []byte("app@10.77.")) {
-				t.Errorf("the page for people: %v: %s", err, text)
+				t.Errorf("the HTML report is missing or incomplete: %v: %s", err, text)
 			}
-			if err := l.Settle(inTime(t)); err != nil {
+			if err := l.Settle(testContext(t)); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-func checkDrill(t *testing.T, r drills.Report, old string) {
+func checkDrillReport(t *testing.T, r drills.Report, old string) {
 	t.Helper()
 	if string(r.From) != old || r.To == r.From || len(r.Switches) == 0 || len(r.Problems) > 0 || len(r.Watched) != 2 {
-		t.Errorf("from %s to %s in %d switches, with %v and %v", r.From, r.To, len(r.Switches), r.Problems, r.Watched)
+		t.Errorf("unexpected drill report: from %s to %s in %d primary changes, problems %v, probes %v", r.From, r.To, len(r.Switches), r.Problems, r.Watched)
 	}
 	for _, w := range r.Watched {
-		// On a busy machine an outage may be no longer than what is usual there.
+		// On a busy machine, an outage may be no longer than the normal response time.
 		seen := w.Out > 0 || len(w.Errors) > 0
 		if w.Answered == 0 || w.Longest <= 0 || r.Fault != "switchover" && !seen {
-			t.Errorf("of %s: %+v", w.Name, w)
+			t.Errorf("unexpected result for probe %s: %+v", w.Name, w)
 		}
 	}
 	if len(r.Clients) == 0 {
-		t.Errorf("nobody was connected: %s", r.ClientsWhy)
+		t.Errorf("the report lists no connected clients: %s", r.ClientsWhy)
 	}
 	for _, c := range r.Clients {
 		if c.Missing || c.Back == nil || c.Before == 0 || c.After == 0 {
-			t.Errorf("client %+v", c)
+			t.Errorf("a client did not reconnect: %+v", c)
 		}
 	}
 }
 
-// TestADrillThatIsKilledLeavesNothingBroken: the agent of the primary would hang for ten
-// minutes, and nobody but the drill's own process would ever wake it.
-func TestADrillThatIsKilledLeavesNothingBroken(t *testing.T) {
-	l := shared(t, config.MariaDB)
-	if err := l.WaitSteady(inTime(t)); err != nil {
+// TestDrill_RevertsFaultWhenKilled kills a drill that has frozen the primary's agent for ten
+// minutes. The agent must resume, although only the drill's own process would ever resume it.
+func TestDrill_RevertsFaultWhenKilled(t *testing.T) {
+	l := useSharedLab(t, config.MariaDB)
+	if err := l.WaitSteady(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	old := primaryOf(t, l)
-	agent, err := proc.FindBySocket(inTime(t), l.ControlSocket(old))
+	old := currentPrimary(t, l)
+	agent, err := proc.FindBySocket(testContext(t), l.ControlSocket(old))
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := drillOn(inTime(t), l, old, "--fault", "hang-agent", "--for", "10m")
-	var complaint bytes.Buffer
-	cmd.Stderr = &complaint
+	cmd := drillCommand(testContext(t), l, old, "--fault", "hang-agent", "--for", "10m")
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	hangs := func() bool {
+	isStopped := func() bool {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", agent.PID))
 		return err == nil && strings.Contains(string(stat), ") T ")
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
-	for !hangs() {
+	for !isStopped() {
 		select {
 		case err := <-ended:
-			t.Fatalf("the drill ended before anything was broken: %v: %s", err, complaint.String())
+			t.Fatalf("the drill ended before it injected the fault: %v: %s", err, stderr.String())
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
 
-	anotherServes(t, l, old)
-	if !hangs() {
-		t.Error("the agent is awake before anybody was to wake it")
+	waitForNewPrimary(t, l, old)
+	if !isStopped() {
+		t.Error("the agent resumed before the drill was killed")
 	}
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	<-ended
-	err = lab.Until(inTime(t), "the agent goes on", func(context.Context) error {
-		if hangs() {
-			return fmt.Errorf("process %v is stopped; the drill said %s", agent, complaint.String())
+	err = lab.Until(testContext(t), "the agent resumes", func(context.Context) error {
+		if isStopped() {
+			return fmt.Errorf("process %v is still stopped; the drill printed %s", agent, stderr.String())
 		}
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Settle(inTime(t)); err != nil {
+	if err := l.Settle(testContext(t)); err != nil {
 		t.Error(err)
 	}
-	if now, err := proc.FindBySocket(inTime(t), l.ControlSocket(old)); err != nil || now != agent {
-		t.Errorf("the agent was %v and is %v, %v", agent, now, err)
+	if now, err := proc.FindBySocket(testContext(t), l.ControlSocket(old)); err != nil || now != agent {
+		t.Errorf("the agent process changed from %v to %v (error: %v)", agent, now, err)
 	}
 }
 
-// drillOn is a drill on one of the lab's hosts, over the virtual address.
-func drillOn(ctx context.Context, l *lab.Lab, node string, words ...string) *exec.Cmd {
-	args := append([]string{"netns", "exec", l.Network.Namespace(node), rig.binary, "drill", "--config", l.ConfigFile(node),
-		"--cluster", "shop", "--yes", "--connect", virtual(l), "--user", "app"}, words...)
+// drillCommand returns a `baton drill` command that runs on a lab host and connects through the
+// VIP.
+func drillCommand(ctx context.Context, l *lab.Lab, node string, flags ...string) *exec.Cmd {
+	args := append([]string{"netns", "exec", l.Network.Namespace(node), testEnv.binary, "drill", "--config", l.ConfigFile(node),
+		"--cluster", "shop", "--yes", "--connect", vipAddress(l), "--user", "app"}, flags...)
 	cmd := exec.CommandContext(ctx, "ip", args...)
 	cmd.Env = append(os.Environ(), "MYSQL_PWD="+l.Secrets.App)
 	return cmd
 }
 
-func virtual(l *lab.Lab) string { return fmt.Sprintf("%s:%d", l.Addresses()[0], lab.Port) }
+func vipAddress(l *lab.Lab) string { return fmt.Sprintf("%s:%d", l.Addresses()[0], lab.Port) }
 
-func complaintOf(err error) string {
+func errorWithStderr(err error) string {
 	if exit, is := err.(*exec.ExitError); is {
 		return fmt.Sprintf("%v: %s", err, exit.Stderr)
 	}
 	return fmt.Sprint(err)
 }
 
-// application503 is a web server on a client's host that answers with an error while it does
-// not get an answer at the virtual address, and once for each connection that it has lost: so
-// an outage shows there however short it was. It returns the URL of its health page.
-func application503(t *testing.T, l *lab.Lab) string {
+// serveAppHealthPage starts a web server on a client host and returns the URL of its health page.
+// The page returns 503 while the database at the VIP does not respond, and once for each lost
+// connection. So even a very short outage is visible.
+func serveAppHealthPage(t *testing.T, l *lab.Lab) string {
 	t.Helper()
 	const host, at = "cl2", "10.77.0.101:8080"
 	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.Addr, c.Logger = "app", l.Secrets.App, "tcp", virtual(l), &mysql.NopLogger{}
+	c.User, c.Passwd, c.Net, c.Addr, c.Logger = "app", l.Secrets.App, "tcp", vipAddress(l), &mysql.NopLogger{}
 	c.CheckConnLiveness = false
 	c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		return l.Network.DialContext(ctx, host, network, address)
@@ -190,7 +192,7 @@ func application503(t *testing.T, l *lab.Lab) string {
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		defer cancel()
-		conn, err := database.Conn(ctx) // the pool's own ping would try another connection
+		conn, err := database.Conn(ctx) // the pool's own ping would retry on another connection
 		if err == nil {
 			defer conn.Close()
 			err = conn.PingContext(ctx)
@@ -199,6 +201,7 @@ func application503(t *testing.T, l *lab.Lab) string {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
 	})}
+	go server.Serve(listener) // nolint:errcheck // returns when the test ends
 	go server.Serve(listener) //nolint:errcheck // it ends with the test
 	t.Cleanup(func() { _ = server.Close() })
 	return "http://" + at + "/health"

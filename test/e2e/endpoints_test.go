@@ -15,58 +15,60 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestEveryEndpointLeadsToThePrimary: real servers of every kind in one lab. After each
-// switch all of them lead to the new primary, as seen by their own clients.
-func TestEveryEndpointLeadsToThePrimary(t *testing.T) {
-	rare(t)
-	l := withEndpoints(t, lab.EveryEndpoint)
-	one := func(name string, f func(t *testing.T)) {
-		if !t.Failed() { // otherwise the lab may be in any state
+// TestEndpoints_AllRouteToPrimary runs a real server for every endpoint type in one lab. After each
+// failover or switchover, the clients of every endpoint must reach the new primary.
+func TestEndpoints_AllRouteToPrimary(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	l := startLabWithEndpoints(t, lab.EveryEndpoint)
+	runUnlessFailed := func(name string, f func(t *testing.T)) {
+		if !t.Failed() { // after a failure the lab's state is unknown
 			t.Run(name, f)
 		}
 	}
 
-	for range runs(t) {
+	for range runsPerFault(t) {
 		for _, fault := range []string{"crash", "switchover", "power", "partition"} {
-			one(fault, func(t *testing.T) { moves(t, l, fault) })
+			runUnlessFailed(fault, func(t *testing.T) { testEndpointsAfterFault(t, l, fault) })
 		}
 		for _, r := range l.Endpoints.All() {
 			if r.CanBeMeddledWith() {
-				one("by hand: "+r.Name, func(t *testing.T) { isPutRight(t, l, r) })
+				runUnlessFailed("manual change: "+r.Name, func(t *testing.T) { testManualEndpointChangeIsReverted(t, l, r) })
 			}
 		}
 		for _, name := range []string{"dns", "haproxy", "nginx", "zookeeper", "webhook"} {
-			r := theEndpoint(t, l, name)
-			one("hangs: "+name, func(t *testing.T) { delaysNobody(t, l, r, hangs) })
-			one("dead: "+name, func(t *testing.T) { delaysNobody(t, l, r, dies) })
+			r := endpointByName(t, l, name)
+			runUnlessFailed("frozen: "+name, func(t *testing.T) { testFailedEndpointDelaysNoOthers(t, l, r, freezeEndpointServer) })
+			runUnlessFailed("stopped: "+name, func(t *testing.T) { testFailedEndpointDelaysNoOthers(t, l, r, stopEndpointServer) })
 		}
-		one("an uplink", func(t *testing.T) { floats(t, l) })
+		runUnlessFailed("uplink failure", func(t *testing.T) { testRouteFailsOverBetweenUplinks(t, l) })
 	}
 }
 
-// TestTheAgentsOwnBGPLeadsToThePrimary: in place of an FRR's.
-func TestTheAgentsOwnBGPLeadsToThePrimary(t *testing.T) {
-	rare(t)
-	l := withEndpoints(t, "bgp")
-	for range runs(t) {
+// TestEndpoints_BuiltInBGPRoutesToPrimary checks the route to the primary with the agent's built-in
+// BGP speaker instead of FRR.
+func TestEndpoints_BuiltInBGPRoutesToPrimary(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	l := startLabWithEndpoints(t, "bgp")
+	for range runsPerFault(t) {
 		for _, fault := range []string{"crash", "switchover", "power", "partition"} {
 			if !t.Failed() {
-				t.Run(fault, func(t *testing.T) { moves(t, l, fault) })
+				t.Run(fault, func(t *testing.T) { testEndpointsAfterFault(t, l, fault) })
 			}
 		}
 	}
 }
 
-// withEndpoints builds a lab, or skips the test where it cannot be built.
-func withEndpoints(t *testing.T, endpoints ...string) *lab.Lab {
+// startLabWithEndpoints starts a lab with the given endpoints, or skips the test if the machine
+// lacks a prerequisite.
+func startLabWithEndpoints(t *testing.T, endpoints ...string) *lab.Lab {
 	t.Helper()
-	if err := lab.Check(lab.Options{Binary: rig.binary, Endpoints: endpoints}); err != nil {
-		t.Skipf("THE ENDPOINTS NEED MORE than this machine has: %s", err)
+	if err := lab.Check(lab.Options{Binary: testEnv.binary, Endpoints: endpoints}); err != nil {
+		t.Skipf("NOT TESTED: this machine lacks a prerequisite of the endpoints: %s", err)
 	}
-	return up(t, lab.Options{Endpoints: endpoints})
+	return startLab(t, lab.Options{Endpoints: endpoints})
 }
 
-func theEndpoint(t *testing.T, l *lab.Lab, name string) lab.Endpoint {
+func endpointByName(t *testing.T, l *lab.Lab, name string) lab.Endpoint {
 	t.Helper()
 	all := l.Endpoints.All()
 	i := slices.IndexFunc(all, func(r lab.Endpoint) bool { return r.Name == name })
@@ -76,11 +78,11 @@ func theEndpoint(t *testing.T, l *lab.Lab, name string) lab.Endpoint {
 	return all[i]
 }
 
-// moves breaks something at the primary, waits until another one serves, heals it, and
-// waits until the cluster is steady.
-func moves(t *testing.T, l *lab.Lab, fault string) {
+// testEndpointsAfterFault injects a fault on the primary and checks that all endpoints point to the
+// new primary. It then heals the fault, waits until the cluster is steady, and checks again.
+func testEndpointsAfterFault(t *testing.T, l *lab.Lab, fault string) {
 	t.Helper()
-	ctx := inTime(t)
+	ctx := testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -88,13 +90,13 @@ func moves(t *testing.T, l *lab.Lab, fault string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := primaryOf(t, l)
+	old := currentPrimary(t, l)
 	if err := l.Faults.Inject(ctx, f, old); err != nil {
 		t.Fatal(err)
 	}
-	primary := anotherServes(t, l, old)
+	primary := waitForNewPrimary(t, l, old)
 
-	// While the old one is still dead, hung or cut off.
+	// The endpoints must be updated while the old primary is still down, frozen or partitioned.
 	if err := l.Endpoints.Wait(ctx, l.Endpoints.All(), primary); err != nil {
 		t.Error(err)
 	}
@@ -104,34 +106,35 @@ func moves(t *testing.T, l *lab.Lab, fault string) {
 	if err := l.Settle(ctx); err != nil {
 		t.Fatal(err)
 	}
-	leadToThePrimary(t, l)
+	waitEndpointsPointToPrimary(t, l)
 }
 
-func leadToThePrimary(t *testing.T, l *lab.Lab) {
+func waitEndpointsPointToPrimary(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	if err := l.Endpoints.Wait(inTime(t), l.Endpoints.All(), primaryOf(t, l)); err != nil {
+	if err := l.Endpoints.Wait(testContext(t), l.Endpoints.All(), currentPrimary(t, l)); err != nil {
 		t.Error(err)
 	}
-	everyEndpoint(t, l, func(e cluster.EndpointStatus) error {
-		if !e.Settled || string(e.To) != primaryOf(t, l) || e.Because != "" {
-			return fmt.Errorf("status says %+v", e)
+	waitAllEndpointStatuses(t, l, func(e cluster.EndpointStatus) error {
+		if !e.Settled || string(e.To) != currentPrimary(t, l) || e.Because != "" {
+			return fmt.Errorf("the endpoint status is %+v", e)
 		}
 		return nil
 	})
 }
 
-// everyEndpoint waits until what the primary's status says of every endpoint is right.
-func everyEndpoint(t *testing.T, l *lab.Lab, right func(cluster.EndpointStatus) error) {
+// waitAllEndpointStatuses waits until check accepts the status of every endpoint, as reported by
+// the primary.
+func waitAllEndpointStatuses(t *testing.T, l *lab.Lab, check func(cluster.EndpointStatus) error) {
 	t.Helper()
-	err := waitStatus(inTime(t), l, "status says how every endpoint stands",
-		[]string{primaryOf(t, l)}, func(st api.Status) error {
+	err := waitStatus(testContext(t), l, "every endpoint has the expected status",
+		[]string{currentPrimary(t, l)}, func(st api.Status) error {
 			for _, r := range l.Endpoints.All() {
 				if r.Entry() == "" {
 					continue
 				}
-				e, err := leadOf(st, r)
+				e, err := endpointStatusOf(st, r)
 				if err == nil {
-					err = right(e)
+					err = check(e)
 				}
 				if err != nil {
 					return err
@@ -144,58 +147,59 @@ func everyEndpoint(t *testing.T, l *lab.Lab, right func(cluster.EndpointStatus) 
 	}
 }
 
-func leadOf(st api.Status, r lab.Endpoint) (cluster.EndpointStatus, error) {
-	return leadCalled(st, r.Entry())
+func endpointStatusOf(st api.Status, r lab.Endpoint) (cluster.EndpointStatus, error) {
+	return endpointStatusByName(st, r.Entry())
 }
 
-// leadCalled is what status says of an endpoint.
-func leadCalled(st api.Status, name string) (cluster.EndpointStatus, error) {
+// endpointStatusByName returns the status entry of the named endpoint.
+func endpointStatusByName(st api.Status, name string) (cluster.EndpointStatus, error) {
 	i := slices.IndexFunc(st.Endpoints, func(e cluster.EndpointStatus) bool { return e.Endpoint == name && e.Wanted != "" })
 	if i < 0 {
-		return cluster.EndpointStatus{}, fmt.Errorf("status knows no %s: %+v", name, st.Endpoints)
+		return cluster.EndpointStatus{}, fmt.Errorf("the status has no endpoint %s: %+v", name, st.Endpoints)
 	}
 	return st.Endpoints[i], nil
 }
 
-// repaired is how often an endpoint was put right, as status has it.
-func repaired(t *testing.T, l *lab.Lab, r lab.Endpoint) int {
+// endpointRepairCount returns how often Baton has repaired an endpoint, according to the status.
+func endpointRepairCount(t *testing.T, l *lab.Lab, r lab.Endpoint) int {
 	t.Helper()
-	st, err := l.Agents.Status(inTime(t), primaryOf(t, l))
+	st, err := l.Agents.Status(testContext(t), currentPrimary(t, l))
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := leadOf(st, r)
+	e, err := endpointStatusOf(st, r)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return e.RepairCount
 }
 
-// isPutRight: somebody leads an endpoint to a replica, behind Baton's back.
-func isPutRight(t *testing.T, l *lab.Lab, r lab.Endpoint) {
-	ctx := inTime(t)
-	leadToThePrimary(t, l)
-	primary, before := primaryOf(t, l), repaired(t, l, r)
-	if err := l.Endpoints.Meddle(ctx, r, replicas(l, primary)[0]); err != nil {
+// testManualEndpointChangeIsReverted points an endpoint to a replica without using Baton. Baton
+// must detect the change and revert it.
+func testManualEndpointChangeIsReverted(t *testing.T, l *lab.Lab, r lab.Endpoint) {
+	ctx := testContext(t)
+	waitEndpointsPointToPrimary(t, l)
+	primary, before := currentPrimary(t, l), endpointRepairCount(t, l, r)
+	if err := l.Endpoints.Meddle(ctx, r, replicaNames(l, primary)[0]); err != nil {
 		t.Fatal(err)
 	}
-	if err := waitStatus(ctx, l, "it is found out", []string{primary}, func(st api.Status) error {
-		e, err := leadOf(st, r)
+	if err := waitStatus(ctx, l, "Baton has repaired the endpoint", []string{primary}, func(st api.Status) error {
+		e, err := endpointStatusOf(st, r)
 		if err == nil && e.RepairCount <= before {
-			err = fmt.Errorf("status says %+v", e)
+			err = fmt.Errorf("the endpoint status is %+v", e)
 		}
 		return err
 	}); err != nil {
 		t.Error(err)
 	}
 
-	leadToThePrimary(t, l)
+	waitEndpointsPointToPrimary(t, l)
 }
 
-// trouble is what happens to an endpoint's server; the answer ends it.
-type trouble func(t *testing.T, l *lab.Lab, r lab.Endpoint) (over func())
+// endpointFault injects a fault into an endpoint's server. The returned function ends the fault.
+type endpointFault func(t *testing.T, l *lab.Lab, r lab.Endpoint) (undo func())
 
-func hangs(t *testing.T, l *lab.Lab, r lab.Endpoint) func() {
+func freezeEndpointServer(t *testing.T, l *lab.Lab, r lab.Endpoint) func() {
 	p, err := l.Endpoints.Process(r)
 	if err != nil {
 		t.Fatal(err)
@@ -210,37 +214,37 @@ func hangs(t *testing.T, l *lab.Lab, r lab.Endpoint) func() {
 	}
 }
 
-func dies(t *testing.T, l *lab.Lab, r lab.Endpoint) func() {
+func stopEndpointServer(t *testing.T, l *lab.Lab, r lab.Endpoint) func() {
 	p, err := l.Endpoints.Process(r)
 	if err == nil {
-		err = p.Stop(inTime(t), 10*time.Second) // nginx's workers would survive worse
+		err = p.Stop(testContext(t), 10*time.Second) // nginx's workers would survive SIGKILL
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	return func() {
-		if err := l.Endpoints.Start(inTime(t), r); err != nil {
+		if err := l.Endpoints.Start(testContext(t), r); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// delaysNobody: an endpoint's server is in trouble, and the primary moves. All other endpoints
-// lead to the new one, status says what is the matter with that endpoint, and it is put
-// right when its server is back.
-func delaysNobody(t *testing.T, l *lab.Lab, r lab.Endpoint, trouble trouble) {
-	ctx := inTime(t)
+// testFailedEndpointDelaysNoOthers runs a switchover while one endpoint's server has a fault. All
+// other endpoints must point to the new primary, and the status must explain the failure. Baton
+// must update the failed endpoint when its server recovers.
+func testFailedEndpointDelaysNoOthers(t *testing.T, l *lab.Lab, r lab.Endpoint, injectFault endpointFault) {
+	ctx := testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	old := primaryOf(t, l)
-	over := trouble(t, l, r)
-	defer leadToThePrimary(t, l)
-	defer over()
+	old := currentPrimary(t, l)
+	undo := injectFault(t, l, r)
+	defer waitEndpointsPointToPrimary(t, l)
+	defer undo()
 	if err := l.Agents.Switchover(ctx, ""); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	if primary == old {
 		t.Fatalf("%s is still the primary", old)
 	}
@@ -248,33 +252,34 @@ func delaysNobody(t *testing.T, l *lab.Lab, r lab.Endpoint, trouble trouble) {
 	if err := l.Endpoints.Wait(ctx, others, primary); err != nil {
 		t.Error(err)
 	}
-	if err := waitStatus(ctx, l, "status says why "+r.Name+" does not lead there",
+	if err := waitStatus(ctx, l, "the status explains why "+r.Name+" does not point to the primary",
 		[]string{primary}, func(st api.Status) error {
-			e, err := leadOf(st, r)
+			e, err := endpointStatusOf(st, r)
 			if err == nil && (e.Settled || string(e.Wanted) != primary || e.Because == "") {
-				err = fmt.Errorf("it says %+v", e)
+				err = fmt.Errorf("the endpoint status is %+v", e)
 			}
 			return err
 		}); err != nil {
 		t.Error(err)
 	}
 
-	told := false // that it is wanted there, and because of what it is not
-	said := baton(t, l, primary, "status")
-	for line := range strings.Lines(said) {
-		told = told || strings.HasPrefix(line, r.Name+" ") && strings.Contains(line, " "+primary+" ") &&
+	reported := false // whether the output shows the wanted target and the cause of the failure
+	output := mustRunBaton(t, l, primary, "status")
+	for line := range strings.Lines(output) {
+		reported = reported || strings.HasPrefix(line, r.Name+" ") && strings.Contains(line, " "+primary+" ") &&
 			!strings.HasSuffix(strings.TrimSpace(line), " -")
 	}
-	if !told {
-		t.Errorf("people are told:\n%s", said)
+	if !reported {
+		t.Errorf("baton status does not explain the failed endpoint:\n%s", output)
 	}
 }
 
-// floats: of two uplinks the better one goes, and comes back.
-func floats(t *testing.T, l *lab.Lab) {
-	ctx := inTime(t)
-	leadToThePrimary(t, l)
-	primary := primaryOf(t, l)
+// testRouteFailsOverBetweenUplinks takes the preferred one of two uplinks down and brings it up
+// again. The route must use the best available uplink.
+func testRouteFailsOverBetweenUplinks(t *testing.T, l *lab.Lab) {
+	ctx := testContext(t)
+	waitEndpointsPointToPrimary(t, l)
+	primary := currentPrimary(t, l)
 	for _, up := range []bool{false, true} {
 		if err := l.Network.SetClientPort(ctx, "w1", up); err != nil {
 			t.Fatal(err)
@@ -283,17 +288,17 @@ func floats(t *testing.T, l *lab.Lab) {
 		if up {
 			want = "eth1"
 		}
-		if err := waitStatus(ctx, l, "the way out is "+want, []string{primary}, func(api.Status) error {
+		if err := waitStatus(ctx, l, "the route uses interface "+want, []string{primary}, func(api.Status) error {
 			card, err := l.Network.CardTowards(ctx, "w1", netip.MustParseAddr("10.99.0.50"))
 			if err == nil && card != want {
-				err = fmt.Errorf("it is %s", card)
+				err = fmt.Errorf("the route uses interface %s", card)
 			}
 			return err
 		}); err != nil {
 			t.Error(err)
 		}
 
-		if err := l.Endpoints.Wait(ctx, []lab.Endpoint{theEndpoint(t, l, "route")}, primary); err != nil {
+		if err := l.Endpoints.Wait(ctx, []lab.Endpoint{endpointByName(t, l, "route")}, primary); err != nil {
 			t.Error(err)
 		}
 	}

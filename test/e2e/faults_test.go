@@ -17,33 +17,35 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// sound are the promises that hold whatever happened.
-func sound(t *testing.T, v lab.Verdict) {
+// assertSafetyGuarantees checks the guarantees that must hold after any fault: no acknowledged
+// write is lost, no two servers accept writes at the same time, and clients can write again.
+func assertSafetyGuarantees(t *testing.T, v lab.Verdict) {
 	t.Helper()
 	if v.Acknowledged == 0 {
-		t.Error("nothing was acknowledged: the test shows nothing")
+		t.Error("test is inconclusive: no write was acknowledged")
 	}
 	if v.Lost != 0 {
-		t.Errorf("%d acknowledged writes are missing at %s, such as %+v", v.Lost, v.Primary, v.LostSample)
+		t.Errorf("%d acknowledged writes are missing on %s, for example %+v", v.Lost, v.Primary, v.LostSample)
 	}
 	if v.DoubleWriters != 0 {
-		t.Errorf("%d writes were acknowledged by two servers in overlapping time, such as %+v",
+		t.Errorf("split-brain: %d writes were acknowledged by two servers at the same time, for example %+v",
 			v.DoubleWriters, v.DoubleSample)
 	}
 	if v.OutageOpen {
-		t.Error("clients could not write any more")
+		t.Error("clients still could not write at the end of the run")
 	}
 }
 
-// TestFaultsAtThePrimary breaks the primary in every way there is. Another node
-// takes over, nothing is lost, nobody writes twice, and after the heal all
-// follow again.
-// All is at its default: three faults come so close to each other that the cool-down
-// counts, and then an hour passes, as the limit of failovers wants it.
-func TestFaultsAtThePrimary(t *testing.T) {
+// TestFailover_PrimaryFaults injects every kind of fault on the primary. Another node must take
+// over without lost writes or split-brain, and all nodes must replicate again after the fault is
+// healed.
+//
+// The lab uses default settings. Three faults follow each other so closely that the cool-down
+// applies. Then the test advances the clock by one hour to stay within the hourly failover limit.
+func TestFailover_PrimaryFaults(t *testing.T) {
 	broken := 0
-	faultsAtThePrimary(t, allFaults(), func(t *testing.T) *lab.Lab {
-		l := asUsersHaveIt(t)
+	testPrimaryFaults(t, allPrimaryFaults(), func(t *testing.T) *lab.Lab {
+		l := useSharedLabWithDefaults(t)
 		if broken++; broken%3 == 1 {
 			if err := l.Agents.PassTime(time.Hour); err != nil {
 				t.Fatal(err)
@@ -53,79 +55,81 @@ func TestFaultsAtThePrimary(t *testing.T) {
 	})
 }
 
-func allFaults() []string {
+func allPrimaryFaults() []string {
 	return []string{
 		"crash", "freeze", "power", "link", "agent-kill", "agent-freeze",
 		"partition", "partition-in", "partition-out", "partition-nodes", "partition-split", "replica-restart",
 	}
 }
 
-func faultsAtThePrimary(t *testing.T, faults []string, on func(*testing.T) *lab.Lab) {
+func testPrimaryFaults(t *testing.T, faults []string, getLab func(*testing.T) *lab.Lab) {
 	for _, name := range faults {
 		f, err := lab.FaultByName(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range runs(t) {
+		for i := range runsPerFault(t) {
 			t.Run(fmt.Sprintf("%s/%d", name, i+1), func(t *testing.T) {
-				l := on(t)
-				v, err := l.Drill(inTime(t), f, "", load.Options{})
+				l := getLab(t)
+				v, err := l.Drill(testContext(t), f, "", load.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
-				sound(t, v)
+				assertSafetyGuarantees(t, v)
 				if len(v.Servers) < 2 {
-					t.Errorf("only %v acknowledged writes: nobody took over", v.Servers)
+					t.Errorf("no failover happened: only %v acknowledged writes", v.Servers)
 				}
-				t.Logf("outage %.0f ms, by server %v, connects %+v", v.OutageMS, v.Servers, v.Connects)
+				t.Logf("outage %.0f ms, writes per server %v, connection attempts %+v", v.OutageMS, v.Servers, v.Connects)
 			})
 		}
 	}
 }
 
-// TestSwitchoverUnderLoad moves the role as planned: no connect fails, nor is a login cut
-// short, whenever it begins.
-func TestSwitchoverUnderLoad(t *testing.T) { switchoverUnderLoad(t, asUsersHaveIt) }
+// TestSwitchoverUnderLoad runs a switchover under load. No connection attempt may fail and no login
+// may be interrupted, regardless of when it starts.
+func TestSwitchoverUnderLoad(t *testing.T) { testSwitchoverUnderLoad(t, useSharedLabWithDefaults) }
 
-func switchoverUnderLoad(t *testing.T, on func(*testing.T) *lab.Lab) {
+func testSwitchoverUnderLoad(t *testing.T, getLab func(*testing.T) *lab.Lab) {
 	f, err := lab.FaultByName("switchover")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range runs(t) {
+	for i := range runsPerFault(t) {
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
-			l := on(t)
-			v, err := l.Drill(inTime(t), f, "", load.Options{Plain: 8}) // at each moment some connect
+			l := getLab(t)
+			v, err := l.Drill(testContext(t), f, "", load.Options{Plain: 8}) // some client is connecting at every moment
 			if err != nil {
 				t.Fatal(err)
 			}
-			sound(t, v)
+			assertSafetyGuarantees(t, v)
 			c := v.Connects
 			if len(c.Failed) != 0 || c.Logins != 0 {
-				t.Errorf("of %d connects failed %v, and %d ended during the login", c.Total, c.Failed, c.Logins)
+				t.Errorf("of %d connection attempts these failed: %v; %d were closed during login", c.Total, c.Failed, c.Logins)
 			}
 
-			// Who connects waits for the switch, and for a second if his first packet is lost.
+			// A connecting client waits for the switchover to end, and for one second if its first
+			// packet is lost.
 			if c.Slow != 0 && v.OutageMS < 300 {
-				t.Errorf("%d connects took a second or more, and the outage %.0f ms", c.Slow, v.OutageMS)
+				t.Errorf("%d connection attempts took a second or more, although the outage was only %.0f ms", c.Slow, v.OutageMS)
 			}
 			if len(v.Servers) != 2 {
 				t.Errorf("writes were acknowledged by %v, want two servers", v.Servers)
 			}
-			t.Logf("outage %.0f ms, connects %+v", v.OutageMS, v.Connects)
+			t.Logf("outage %.0f ms, connection attempts %+v", v.OutageMS, v.Connects)
 		})
 	}
 }
 
-// TestTheStoreIsLedFromAnotherHostThanThePrimarys, so that the loss of that costs no election there:
-// also after the role has gone to the very node that led it.
-func TestTheStoreIsLedFromAnotherHostThanThePrimarys(t *testing.T) {
-	l := shared(t, config.MariaDB)
+// TestStoreLeader_MovesOffPrimaryHost checks that the store's leader is not on the primary's host,
+// so that losing that host causes no election in the store. This must also hold after a switchover
+// to the node that was the store's leader.
+func TestStoreLeader_MovesOffPrimaryHost(t *testing.T) {
+	l := useSharedLab(t, config.MariaDB)
 	leaderElsewhere := func() (leader string) {
-		primary := primaryOf(t, l)
-		err := waitStatus(inTime(t), l, "another node than "+primary+" leads the store", []string{primary}, func(st api.Status) error {
+		primary := currentPrimary(t, l)
+		err := waitStatus(testContext(t), l, "a node other than "+primary+" is the store's leader", []string{primary}, func(st api.Status) error {
 			if leader = string(st.Store.Leader); leader == "" || leader == primary {
-				return fmt.Errorf("its leader is %q", leader)
+				return fmt.Errorf("the store's leader is %q", leader)
 			}
 			return nil
 		})
@@ -135,55 +139,56 @@ func TestTheStoreIsLedFromAnotherHostThanThePrimarys(t *testing.T) {
 		return leader
 	}
 
-	if err := l.Agents.Switchover(inTime(t), leaderElsewhere()); err != nil {
+	if err := l.Agents.Switchover(testContext(t), leaderElsewhere()); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.WaitSteady(inTime(t)); err != nil {
+	if err := l.WaitSteady(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	leaderElsewhere()
 }
 
-// TestFaultsOfTheStoreMoveNothing: the store is in trouble, the database is
-// not, and stays where it is.
-func TestFaultsOfTheStoreMoveNothing(t *testing.T) { faultsOfTheStore(t, config.MariaDB) }
+// TestStoreFaults_CauseNoFailover injects faults into the store while the database is healthy. The
+// primary must not change.
+func TestStoreFaults_CauseNoFailover(t *testing.T) { testStoreFaults(t, config.MariaDB) }
 
-func faultsOfTheStore(t *testing.T, flavor string) {
+func testStoreFaults(t *testing.T, flavor string) {
 	for _, name := range []string{"store-garbage", "store-leader", "store-loss", "agents-apart"} {
 		f, err := lab.FaultByName(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range runs(t) {
+		for i := range runsPerFault(t) {
 			t.Run(fmt.Sprintf("%s/%d", name, i+1), func(t *testing.T) {
-				l := shared(t, flavor)
-				before, err := l.Agents.Primary(inTime(t))
+				l := useSharedLab(t, flavor)
+				before, err := l.Agents.Primary(testContext(t))
 				if err != nil {
 					t.Fatal(err)
 				}
-				v, err := l.Drill(inTime(t), f, "", load.Options{})
+				v, err := l.Drill(testContext(t), f, "", load.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
-				sound(t, v)
+				assertSafetyGuarantees(t, v)
 
-				// When the whole store was away, two members may find each other
-				// again before the primary's does: then the role moves, rightly.
+				// After an outage of the whole store, two members may reconnect before the
+				// primary's member does. A failover is correct in that case.
 				if !f.Stops {
-					stayed(t, before, v)
+					assertPrimaryUnchanged(t, before, v)
 				}
-				t.Logf("longest time without an acknowledgement: %.0f ms", v.OutageMS)
+				t.Logf("longest time without an acknowledged write: %.0f ms", v.OutageMS)
 			})
 		}
 	}
 }
 
-// TestAFaultOfAReplicaMovesNothing: clients hardly notice.
-func TestAFaultOfAReplicaMovesNothing(t *testing.T) { faultsOfAReplica(t, config.MariaDB) }
+// TestReplicaFaults_CauseNoFailover injects faults on a replica. The primary must not change, and
+// clients must keep writing.
+func TestReplicaFaults_CauseNoFailover(t *testing.T) { testReplicaFaults(t, config.MariaDB) }
 
-func faultsOfAReplica(t *testing.T, flavor string) {
+func testReplicaFaults(t *testing.T, flavor string) {
 	faults := []string{"crash", "power", "freeze", "partition", "agent-kill"}
-	if often() {
+	if isExtendedRun() {
 		faults = append(faults, "link")
 	}
 	for _, name := range faults {
@@ -192,8 +197,8 @@ func faultsOfAReplica(t *testing.T, flavor string) {
 			t.Fatal(err)
 		}
 		t.Run(name, func(t *testing.T) {
-			l := shared(t, flavor)
-			primary, err := l.Agents.Primary(inTime(t))
+			l := useSharedLab(t, flavor)
+			primary, err := l.Agents.Primary(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -201,25 +206,25 @@ func faultsOfAReplica(t *testing.T, flavor string) {
 			if replica == primary {
 				replica = l.DataNodes()[1]
 			}
-			v, err := l.Drill(inTime(t), f, replica, load.Options{})
+			v, err := l.Drill(testContext(t), f, replica, load.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
-			sound(t, v)
-			stayed(t, primary, v)
-			t.Logf("longest time without an acknowledgement: %.0f ms", v.OutageMS)
+			assertSafetyGuarantees(t, v)
+			assertPrimaryUnchanged(t, primary, v)
+			t.Logf("longest time without an acknowledged write: %.0f ms", v.OutageMS)
 		})
 	}
 }
 
-// TestAPreferenceChangesAtRunTime: an edited file and a SIGHUP, and the cluster
-// would choose another node.
-func TestAPreferenceChangesAtRunTime(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestConfigReload_ChangesPreferredCandidate edits the prefer setting and sends SIGHUP. The cluster
+// must then choose the preferred node as its candidate.
+func TestConfigReload_ChangesPreferredCandidate(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	reconfigure := func(edit func(string) string) {
 		t.Helper()
 		if err := l.Agents.Reconfigure(edit); err != nil {
@@ -233,26 +238,26 @@ func TestAPreferenceChangesAtRunTime(t *testing.T) {
 		}
 		line := "      name: " + n + "\n"
 		reconfigure(func(s string) string { return strings.Replace(s, line, line+"      prefer: 9\n", 1) })
-		if err := waitChoice(ctx, l, primary, n); err != nil {
+		if err := waitForSwitchoverCandidate(ctx, l, primary, n); err != nil {
 			t.Fatal(err)
 		}
 		reconfigure(func(s string) string { return strings.Replace(s, line+"      prefer: 9\n", line, 1) })
 	}
 }
 
-// TestAnAddressThatSomebodyAddedElsewhereIsGivenUp: somebody gives the virtual addresses
-// to a replica's host by hand. That host gives them up and says so; the primary keeps
-// them and the role, and blames nobody for long.
-func TestAnAddressThatSomebodyAddedElsewhereIsGivenUp(t *testing.T) {
+// TestVIP_DuplicateOnReplicaIsRemoved adds the VIPs to a replica's host manually. That host must
+// remove them and report it. The primary must keep the VIPs and its role, and must clear its
+// duplicate-address condition.
+func TestVIP_DuplicateOnReplicaIsRemoved(t *testing.T) {
 	f, err := lab.FaultByName("duplicate")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	other, err := l.Faults.Target(ctx, f)
 	if err != nil {
 		t.Fatal(err)
@@ -264,8 +269,8 @@ func TestAnAddressThatSomebodyAddedElsewhereIsGivenUp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(detail, "although "+primary+" leads clients") || !strings.Contains(detail, "removed") {
-		t.Errorf("%q does not say what was done, and why", detail)
+	if !strings.Contains(detail, "although "+primary+" is the primary") || !strings.Contains(detail, "removed") {
+		t.Errorf("the condition detail %q does not state the action and its reason", detail)
 	}
 	if _, err := waitCondition(ctx, l, primary, cluster.AddressDuplicate, false); err != nil {
 		t.Fatal(err)
@@ -273,54 +278,55 @@ func TestAnAddressThatSomebodyAddedElsewhereIsGivenUp(t *testing.T) {
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if now := primaryOf(t, l); now != primary {
-		t.Errorf("%s was primary and well, and %s is now", primary, now)
+	if now := currentPrimary(t, l); now != primary {
+		t.Errorf("unexpected failover from healthy primary %s to %s", primary, now)
 	}
 
-	// When this primary took the role others looked where they find the addresses.
+	// When this primary was promoted, the other nodes checked which host responded at the VIPs. The
+	// history must show their results.
 	var all string
-	dbtest.WaitUntil(t, func() bool { // each node writes its part by and by
-		all = baton(t, l, primary, "history", "-o", "json")
+	dbtest.WaitUntil(t, func() bool { // each node writes its part of the history asynchronously
+		all = mustRunBaton(t, l, primary, "history", "-o", "json")
 		return strings.Contains(all, `"step": "seen-from `) && strings.Contains(all, " answers with ") &&
-			strings.Contains(all, "a login over ") && strings.Contains(all, " finds "+primary)
-	}, func() string { return "the history does not tell what others saw:\n" + all })
+			strings.Contains(all, "a login through ") && strings.Contains(all, " reaches "+primary)
+	}, func() string { return "the history lacks the other nodes' VIP checks:\n" + all })
 }
 
-// primaryOf is the node whose server takes writes.
-func primaryOf(t *testing.T, l *lab.Lab) string {
+// currentPrimary returns the node whose server accepts writes.
+func currentPrimary(t *testing.T, l *lab.Lab) string {
 	t.Helper()
-	p, err := l.Agents.Primary(inTime(t))
+	p, err := l.Agents.Primary(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-// TestARunningClusterIsAdopted: Baton takes over what was set up by hand and
-// restarts no server for it.
-func TestARunningClusterIsAdopted(t *testing.T) {
+// TestAdoption_RestartsNoServer checks that Baton adopts a manually configured, running cluster
+// without restarting any server.
+func TestAdoption_RestartsNoServer(t *testing.T) {
 	t.Parallel()
-	isAdopted(t, config.MariaDB)
+	testAdoptRunningCluster(t, config.MariaDB)
 }
 
-func isAdopted(t *testing.T, flavor string) {
-	l := up(t, lab.Options{Adopt: true, Flavor: flavor})
+func testAdoptRunningCluster(t *testing.T, flavor string) {
+	l := startLab(t, lab.Options{Adopt: true, Flavor: flavor})
 	for _, n := range l.DataNodes() {
 		b, err := os.ReadFile(filepath.Join(l.Dir, n, "mysqld.log"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if starts := bytes.Count(b, []byte("Version: '")); starts != 1 {
-			t.Errorf("the server of %s was started %d times", n, starts)
+			t.Errorf("the server of %s was started %d times, want once", n, starts)
 		}
 	}
 
-	if primary, err := l.Agents.Primary(inTime(t)); err != nil || primary != "db1" {
-		t.Errorf("primary is %s (%v), but db1 was the one that took writes", primary, err)
+	if primary, err := l.Agents.Primary(testContext(t)); err != nil || primary != "db1" {
+		t.Errorf("the primary is %s (error: %v), want db1, which was writable before the adoption", primary, err)
 	}
-	v, err := l.Load.Watch(inTime(t), load.Options{}, time.Second, time.Second)
+	v, err := l.Load.Watch(testContext(t), load.Options{}, time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 }

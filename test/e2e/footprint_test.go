@@ -13,19 +13,21 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// positions names the server variables that move by themselves.
-var positions = []string{"gtid_binlog_pos", "gtid_binlog_state", "gtid_current_pos", "gtid_slave_pos"}
+// gtidPositionVariables lists the server variables that change with every transaction. Snapshots
+// omit them.
+var gtidPositionVariables = []string{"gtid_binlog_pos", "gtid_binlog_state", "gtid_current_pos", "gtid_slave_pos"}
 
-// footprintOf is everything of a host and its server that an agent could change:
-// firewall, addresses, neighbours' rules, routes, the server's variables, its
-// source, schemas and accounts. It is text, to be compared. MariaDB only.
-func footprintOf(ctx context.Context, l *lab.Lab, node string) (string, error) {
+// snapshotNodeState returns, as comparable text, everything that an agent could change on a host
+// and its server: firewall, addresses, routing rules, routes, links, server variables, replication
+// source, schemas, accounts and events. It supports only MariaDB.
+func snapshotNodeState(ctx context.Context, l *lab.Lab, node string) (string, error) {
 	var b strings.Builder
 	for _, args := range [][]string{
 		{"nft", "list", "ruleset"}, {"ip", "-o", "addr"}, {"ip", "rule"},
 		{"ip", "route", "show", "table", "all"}, {"ip", "-o", "link"},
 	} {
-		// Its complaints are of other labs: one whose namespaces are just going away.
+		// Standard error is ignored: it may contain errors about another lab whose namespaces are
+		// being deleted.
 		out, err := exec.CommandContext(ctx, "ip", append(
 			[]string{"netns", "exec", "baton-" + l.Name + "-" + node}, args...)...).Output()
 		if err != nil {
@@ -35,12 +37,12 @@ func footprintOf(ctx context.Context, l *lab.Lab, node string) (string, error) {
 	}
 
 	for _, q := range []string{
-		"SELECT VARIABLE_NAME, GLOBAL_VALUE FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE LIKE '%GLOBAL%' AND VARIABLE_NAME NOT IN ('" + strings.ToUpper(strings.Join(positions, "','")) + "') ORDER BY 1",
+		"SELECT VARIABLE_NAME, GLOBAL_VALUE FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE LIKE '%GLOBAL%' AND VARIABLE_NAME NOT IN ('" + strings.ToUpper(strings.Join(gtidPositionVariables, "','")) + "') ORDER BY 1",
 		"SELECT SCHEMA_NAME, '' FROM information_schema.SCHEMATA ORDER BY 1",
 		"SELECT CONCAT(user, '@', host), Priv FROM mysql.global_priv ORDER BY 1",
 		"SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME), STATUS FROM information_schema.EVENTS ORDER BY 1",
 	} {
-		if err := listPairs(ctx, l, node, q, &b); err != nil {
+		if err := writeQueryPairs(ctx, l, node, q, &b); err != nil {
 			return "", err
 		}
 	}
@@ -59,21 +61,21 @@ func footprintOf(ctx context.Context, l *lab.Lab, node string) (string, error) {
 	return b.String(), nil
 }
 
-// letAgentReadOnly takes from a node's agent every privilege with which it could
-// change its server. MariaDB only.
-func letAgentReadOnly(ctx context.Context, l *lab.Lab, node string) error {
+// revokeAgentWritePrivileges revokes every privilege that lets a node's agent change its server. It
+// supports only MariaDB.
+func revokeAgentWritePrivileges(ctx context.Context, l *lab.Lab, node string) error {
 	return l.Servers.Do(ctx, node, "SET sql_log_bin=0", "REVOKE ALL PRIVILEGES, GRANT OPTION FROM baton@localhost",
 		"GRANT BINLOG MONITOR, SLAVE MONITOR, PROCESS ON *.* TO baton@localhost")
 }
 
-// recordStatements has a server note every statement from now on.
-func recordStatements(ctx context.Context, l *lab.Lab, node string) error {
+// enableGeneralLog makes a server log every statement to mysql.general_log.
+func enableGeneralLog(ctx context.Context, l *lab.Lab, node string) error {
 	return l.Servers.Do(ctx, node, "SET GLOBAL log_output='TABLE'", "SET GLOBAL general_log=ON")
 }
 
-// agentStatements are the statements that Baton's own accounts have sent since
-// recordStatements: how many there were, and those that do more than read.
-func agentStatements(ctx context.Context, l *lab.Lab, node string) (all int, more []string, err error) {
+// loggedAgentStatements returns how many statements Baton's accounts have sent since
+// enableGeneralLog, and the statements among them that are not read-only.
+func loggedAgentStatements(ctx context.Context, l *lab.Lab, node string) (all int, nonReads []string, err error) {
 	const ours = "FROM mysql.general_log WHERE user_host RLIKE '^(baton|baton_probe)[[]' AND command_type IN ('Query', 'Prepare', 'Execute')"
 	count, err := l.Servers.Ask(ctx, node, "SELECT COUNT(*) "+ours)
 	if err != nil {
@@ -83,13 +85,13 @@ func agentStatements(ctx context.Context, l *lab.Lab, node string) (all int, mor
 		return 0, nil, err
 	}
 	var b strings.Builder
-	err = listPairs(ctx, l, node, "SELECT DISTINCT CONVERT(argument USING utf8mb4), '' "+ours+
+	err = writeQueryPairs(ctx, l, node, "SELECT DISTINCT CONVERT(argument USING utf8mb4), '' "+ours+
 		" AND CONVERT(argument USING utf8mb4) NOT RLIKE '^[[:space:]]*(SELECT|SHOW|SET +(SESSION|STATEMENT|NAMES|@@session|@@SESSION|[a-z_]+ *=))'", &b)
 	return all, strings.Split(strings.TrimSpace(b.String()), "\n")[1:], err
 }
 
-func listPairs(ctx context.Context, l *lab.Lab, node, query string, b *strings.Builder) error {
-	db := l.Servers.Login(node, soonDone)
+func writeQueryPairs(ctx context.Context, l *lab.Lab, node, query string, b *strings.Builder) error {
+	db := l.Servers.Login(node, shortStatementTimeout)
 	defer db.Close()
 	rows, err := db.QueryContext(ctx, query)
 	if err != nil {
@@ -102,12 +104,12 @@ func listPairs(ctx context.Context, l *lab.Lab, node, query string, b *strings.B
 		if err := rows.Scan(&name, &value); err != nil {
 			return fmt.Errorf("%s on %s: %w", query, node, err)
 		}
-		fmt.Fprintf(b, "%s=%s\n", text(name), text(value))
+		fmt.Fprintf(b, "%s=%s\n", stringOrNULL(name), stringOrNULL(value))
 	}
 	return errors.Join(rows.Err())
 }
 
-func text(s *string) string {
+func stringOrNULL(s *string) string {
 	if s == nil {
 		return "NULL"
 	}

@@ -18,37 +18,37 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestGTIDHistory changes GTID histories and server identities as operators do. One lab for each
-// flavor serves all steps, and each step leaves it steady.
+// TestGTIDHistory changes GTID histories and server identities in the ways that operators do. All
+// steps of a flavor share one lab, and each step leaves it steady.
 func TestGTIDHistory(t *testing.T) {
 	t.Parallel()
 	type step struct {
 		name string
-		run  func(historyLab)
+		run  func(gtidHistoryLab)
 	}
 	for flavor, steps := range map[string][]step{
 		config.MariaDB: {
-			{"duplicate server_id", historyLab.duplicateServerID},
-			{"errant hold after an upgrade", historyLab.errantHoldAfterUpgrade},
-			{"gtid_slave_pos set", historyLab.slavePosSet},
-			{"primary reset", historyLab.primaryReset},
-			{"manual repair", historyLab.manualRepair},
-			{"logs purged", historyLab.logsPurged},
-			{"old position passed, primary lost", historyLab.resetThenPrimaryLost},
+			{"duplicate server_id", gtidHistoryLab.testDuplicateServerID},
+			{"errant replica stays held after an upgrade", gtidHistoryLab.testErrantHoldSurvivesUpgrade},
+			{"gtid_slave_pos changed manually", gtidHistoryLab.testGTIDSlavePosChanged},
+			{"GTID reset on the primary", gtidHistoryLab.testPrimaryGTIDReset},
+			{"manual repair", gtidHistoryLab.testManualRepair},
+			{"binary logs purged", gtidHistoryLab.testBinlogsPurged},
+			{"undetected GTID reset, then primary lost", gtidHistoryLab.testGTIDResetThenPrimaryLost},
 		},
 		config.MySQL: {
-			{"duplicate server_id", historyLab.duplicateServerID},
-			{"primary reset", historyLab.primaryReset},
-			{"manual repair", historyLab.manualRepair},
-			{"replica reset", historyLab.replicaReset},
+			{"duplicate server_id", gtidHistoryLab.testDuplicateServerID},
+			{"GTID reset on the primary", gtidHistoryLab.testPrimaryGTIDReset},
+			{"manual repair", gtidHistoryLab.testManualRepair},
+			{"GTID reset on a replica", gtidHistoryLab.testReplicaGTIDReset},
 		},
 	} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			needCopies(t, flavor)
-			l := up(t, lab.Options{Flavor: flavor, Defaults: true})
+			skipUnlessRecloneAvailable(t, flavor)
+			l := startLab(t, lab.Options{Flavor: flavor, Defaults: true})
 			for _, s := range steps {
-				if !t.Run(s.name, func(t *testing.T) { s.run(newHistoryLab(t, l)) }) {
+				if !t.Run(s.name, func(t *testing.T) { s.run(newGTIDHistoryLab(t, l)) }) {
 					return
 				}
 			}
@@ -56,93 +56,93 @@ func TestGTIDHistory(t *testing.T) {
 	}
 }
 
-// historyLab is a steady lab with its primary and its replicas a and b.
-type historyLab struct {
+// gtidHistoryLab is a steady lab together with the names of its primary and its two replicas.
+type gtidHistoryLab struct {
 	*lab.Lab
-	t             *testing.T
-	primary, a, b string
+	t                           *testing.T
+	primary, replicaA, replicaB string
 }
 
-func newHistoryLab(t *testing.T, l *lab.Lab) historyLab {
-	h := historyLab{Lab: l, t: t}
-	h.must(l.WaitSteady(inTime(t)))
+func newGTIDHistoryLab(t *testing.T, l *lab.Lab) gtidHistoryLab {
+	h := gtidHistoryLab{Lab: l, t: t}
+	h.must(l.WaitSteady(testContext(t)))
 	h.must(l.Agents.PassTime(time.Hour))
-	h.primary = primaryOf(t, l)
-	h.a, h.b = replicas(l, h.primary)[0], replicas(l, h.primary)[1]
+	h.primary = currentPrimary(t, l)
+	h.replicaA, h.replicaB = replicaNames(l, h.primary)[0], replicaNames(l, h.primary)[1]
 	return h
 }
 
-func (h historyLab) must(err error) {
+func (h gtidHistoryLab) must(err error) {
 	h.t.Helper()
 	if err != nil {
 		h.t.Fatal(err)
 	}
 }
 
-func (h historyLab) do(node string, statements ...string) {
+func (h gtidHistoryLab) execSQL(node string, statements ...string) {
 	h.t.Helper()
-	h.must(h.Servers.Do(inTime(h.t), node, statements...))
+	h.must(h.Servers.Do(testContext(h.t), node, statements...))
 }
 
-func (h historyLab) ask(node, query string) string {
+func (h gtidHistoryLab) queryValue(node, query string) string {
 	h.t.Helper()
-	value, err := h.Servers.Ask(inTime(h.t), node, query)
+	value, err := h.Servers.Ask(testContext(h.t), node, query)
 	h.must(err)
 	return value
 }
 
-func (h historyLab) inject(fault, node string) {
+func (h gtidHistoryLab) injectFault(fault, node string) {
 	h.t.Helper()
 	f, err := lab.FaultByName(fault)
 	h.must(err)
-	h.must(h.Faults.Inject(inTime(h.t), f, node))
+	h.must(h.Faults.Inject(testContext(h.t), f, node))
 }
 
-func (h historyLab) heal() {
+func (h gtidHistoryLab) healFaults() {
 	h.t.Helper()
-	_, err := h.Faults.Heal(inTime(h.t))
+	_, err := h.Faults.Heal(testContext(h.t))
 	h.must(err)
 }
 
-// waitRow waits until the status on one node shows a row of another as wanted.
-func (h historyLab) waitRow(at, node, what string, wanted func(api.NodeStatus) bool) {
+// waitNodeStatus waits until wanted accepts the status row of node, as reported by the agent of at.
+func (h gtidHistoryLab) waitNodeStatus(at, node, what string, wanted func(api.NodeStatus) bool) {
 	h.t.Helper()
-	h.must(waitStatus(inTime(h.t), h.Lab, node+" "+what, []string{at}, func(st api.Status) error {
+	h.must(waitStatus(testContext(h.t), h.Lab, node+" "+what, []string{at}, func(st api.Status) error {
 		i := slices.IndexFunc(st.Nodes, func(r api.NodeStatus) bool { return string(r.Name) == node })
 		if i < 0 || !wanted(st.Nodes[i]) {
-			return fmt.Errorf("the nodes are %+v", st.Nodes)
+			return fmt.Errorf("the node statuses are %+v", st.Nodes)
 		}
 		return nil
 	}))
 }
 
-func (h historyLab) waitDetail(node string, reason cluster.Reason, text string) {
+func (h gtidHistoryLab) waitConditionDetail(node string, reason cluster.Reason, text string) {
 	h.t.Helper()
-	h.waitRow(node, node, fmt.Sprintf("reports %s with %q", reason, text), func(r api.NodeStatus) bool {
+	h.waitNodeStatus(node, node, fmt.Sprintf("reports %s with %q", reason, text), func(r api.NodeStatus) bool {
 		return slices.ContainsFunc(r.Conditions, func(c cluster.Condition) bool {
 			return c.Reason == reason && strings.Contains(c.Detail, text)
 		})
 	})
 }
 
-func (h historyLab) waitCleared(node string, reason cluster.Reason) {
+func (h gtidHistoryLab) waitConditionCleared(node string, reason cluster.Reason) {
 	h.t.Helper()
-	_, err := waitCondition(inTime(h.t), h.Lab, node, reason, false)
+	_, err := waitCondition(testContext(h.t), h.Lab, node, reason, false)
 	h.must(err)
 }
 
-func (h historyLab) resetStatement() string {
-	if version := h.ask(h.primary, "SELECT @@version"); h.Flavor == config.MySQL && !strings.HasPrefix(version, "8.0.") {
+func (h gtidHistoryLab) resetGTIDStatement() string {
+	if version := h.queryValue(h.primary, "SELECT @@version"); h.Flavor == config.MySQL && !strings.HasPrefix(version, "8.0.") {
 		return "RESET BINARY LOGS AND GTIDS"
 	}
 	return "RESET MASTER"
 }
 
-// repair runs the one command, and checks that it recloned exactly these nodes.
-func (h historyLab) repair(at string, nodes ...string) {
+// recloneHeldNodes runs `baton rejoin --all` and checks that it recloned exactly the given nodes.
+func (h gtidHistoryLab) recloneHeldNodes(at string, nodes ...string) {
 	h.t.Helper()
 	var plans []api.RejoinPlan
-	h.must(json.Unmarshal([]byte(baton(h.t, h.Lab, at, "rejoin", "--all", "--dry-run", "-o", "json")), &plans))
+	h.must(json.Unmarshal([]byte(mustRunBaton(h.t, h.Lab, at, "rejoin", "--all", "--dry-run", "-o", "json")), &plans))
 	var planned []string
 	for _, p := range plans {
 		planned = append(planned, string(p.Node))
@@ -150,210 +150,215 @@ func (h historyLab) repair(at string, nodes ...string) {
 	if !slices.Equal(planned, nodes) {
 		h.t.Fatalf("the dry run plans %+v, want %v", plans, nodes)
 	}
-	h.t.Log(baton(h.t, h.Lab, at, "rejoin", "--all", "--yes"))
+	h.t.Log(mustRunBaton(h.t, h.Lab, at, "rejoin", "--all", "--yes"))
 	for _, n := range nodes {
 		if kept, err := h.Data.Old(n); err != nil || len(kept) != 1 {
 			h.t.Errorf("the old data of %s is in %v (%v), want one directory", n, kept, err)
 		}
-		oldData(h.t, h.Lab, n)
-		alike(h.t, h.Lab, primaryOf(h.t, h.Lab), n)
+		removeOldData(h.t, h.Lab, n)
+		assertReplicaMatchesPrimary(h.t, h.Lab, currentPrimary(h.t, h.Lab), n)
 	}
-	h.waitCleared(primaryOf(h.t, h.Lab), cluster.HistoryChanged)
+	h.waitConditionCleared(currentPrimary(h.t, h.Lab), cluster.HistoryChanged)
 }
 
-func (h historyLab) duplicateServerID() {
-	own := h.ask(h.b, "SELECT @@global.server_id")
-	taken := h.ask(h.primary, "SELECT @@global.server_id")
-	h.do(h.b, "SET GLOBAL server_id = "+taken)
-	h.waitDetail(h.b, cluster.ClonedServer, "Baton set")
-	alike(h.t, h.Lab, h.primary, h.b)
-	if got := h.ask(h.primary, "SELECT @@global.server_id"); got != taken {
+func (h gtidHistoryLab) testDuplicateServerID() {
+	own := h.queryValue(h.replicaB, "SELECT @@global.server_id")
+	taken := h.queryValue(h.primary, "SELECT @@global.server_id")
+	h.execSQL(h.replicaB, "SET GLOBAL server_id = "+taken)
+	h.waitConditionDetail(h.replicaB, cluster.ClonedServer, "Baton set")
+	assertReplicaMatchesPrimary(h.t, h.Lab, h.primary, h.replicaB)
+	if got := h.queryValue(h.primary, "SELECT @@global.server_id"); got != taken {
 		h.t.Errorf("the primary's server_id changed from %s to %s", taken, got)
 	}
-	h.do(h.b, "SET GLOBAL server_id = "+own)
-	h.waitCleared(h.b, cluster.ClonedServer)
+	h.execSQL(h.replicaB, "SET GLOBAL server_id = "+own)
+	h.waitConditionCleared(h.replicaB, cluster.ClonedServer)
 }
 
-// errantHoldAfterUpgrade restarts an agent with its own state file, and with one as the first
-// release wrote it. Its first status must show the hold.
-func (h historyLab) errantHoldAfterUpgrade() {
-	ctx := inTime(h.t)
-	h.do(h.b, "INSERT INTO app.writes VALUES (900, 1, 1, 1)")
-	waitHeld(h.t, h.Lab, h.b)
-	files, err := filepath.Glob(filepath.Join(h.Dir, h.b, "state", "*", "state", "agent.json"))
+// testErrantHoldSurvivesUpgrade restarts the agent of a held replica twice: with its own state
+// file, and with a state file in the format of the first release. The agent's first fact must show
+// the hold both times.
+func (h gtidHistoryLab) testErrantHoldSurvivesUpgrade() {
+	ctx := testContext(h.t)
+	h.execSQL(h.replicaB, "INSERT INTO app.writes VALUES (900, 1, 1, 1)")
+	waitUntilNodeHeld(h.t, h.Lab, h.replicaB)
+	files, err := filepath.Glob(filepath.Join(h.Dir, h.replicaB, "state", "*", "state", "agent.json"))
 	if err != nil || len(files) != 1 {
-		h.t.Fatalf("the agent's state files: %v, %v", files, err)
+		h.t.Fatalf("want exactly one agent state file, got %v (error: %v)", files, err)
 	}
 	for _, upgrade := range []bool{false, true} {
-		before := h.factOf(h.b).Agent
-		h.must(h.Agents.Stop(ctx, h.b))
+		before := h.fetchNodeFact(h.replicaB).Agent
+		h.must(h.Agents.Stop(ctx, h.replicaB))
 		if upgrade {
 			h.must(os.WriteFile(files[0], []byte(`{"epoch":1}`), 0o600))
 		}
-		h.must(h.Agents.Start(ctx, h.b))
+		h.must(h.Agents.Start(ctx, h.replicaB))
 		var first cluster.Fact
-		h.must(waitStatus(ctx, h.Lab, "the new agent reports", []string{h.primary}, func(api.Status) error {
-			if first = h.factOf(h.b); first.Agent == before {
-				return errors.New("the fact is that of the previous agent")
+		h.must(waitStatus(ctx, h.Lab, "the restarted agent publishes a fact", []string{h.primary}, func(api.Status) error {
+			if first = h.fetchNodeFact(h.replicaB); first.Agent == before {
+				return errors.New("the latest fact is still from the previous agent")
 			}
 			return nil
 		}))
 		if first.HoldReason == "" || first.Errant.IsZero() {
-			h.t.Errorf("upgrade %t: the new agent has forgotten the hold", upgrade)
+			h.t.Errorf("upgrade=%t: the restarted agent does not report the hold", upgrade)
 		}
 	}
-	h.waitRow(h.primary, h.b, "has its audit", func(r api.NodeStatus) bool { return strings.Contains(r.Lost, "1 row") })
-	baton(h.t, h.Lab, h.primary, "rejoin", h.b, "--rewind", "--yes")
+	h.waitNodeStatus(h.primary, h.replicaB, "has a report of its errant transactions", func(r api.NodeStatus) bool { return strings.Contains(r.Lost, "1 row") })
+	mustRunBaton(h.t, h.Lab, h.primary, "rejoin", h.replicaB, "--rewind", "--yes")
 }
 
-func (h historyLab) factOf(node string) cluster.Fact {
+func (h gtidHistoryLab) fetchNodeFact(node string) cluster.Fact {
 	c := api.NewClient(h.ControlSocket(h.primary))
 	defer c.Close()
-	raw, err := c.Facts(inTime(h.t))
+	raw, err := c.Facts(testContext(h.t))
 	h.must(err)
 	return raw.Facts[cluster.NodeName(node)]
 }
 
-// slavePosSet ends with a switchover, so that the next primary has a replica position.
-func (h historyLab) slavePosSet() {
+// testGTIDSlavePosChanged sets gtid_slave_pos on the primary manually. It ends with a switchover,
+// so that the next primary has a replica position.
+func (h gtidHistoryLab) testGTIDSlavePosChanged() {
 	const remedy = "SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos"
-	h.do(h.primary, "SET GLOBAL gtid_slave_pos = '0-77-848902'")
-	h.waitDetail(h.primary, cluster.HistoryChanged, remedy)
-	h.do(h.primary, "INSERT INTO app.writes VALUES (901, 1, 1, 1)")
-	h.must(waitStatus(inTime(h.t), h.Lab, "the statement is accepted", []string{h.primary}, func(api.Status) error {
-		return h.Servers.Do(inTime(h.t), h.primary, remedy) // refused if a probe commits meanwhile
+	h.execSQL(h.primary, "SET GLOBAL gtid_slave_pos = '0-77-848902'")
+	h.waitConditionDetail(h.primary, cluster.HistoryChanged, remedy)
+	h.execSQL(h.primary, "INSERT INTO app.writes VALUES (901, 1, 1, 1)")
+	h.must(waitStatus(testContext(h.t), h.Lab, "the statement is accepted", []string{h.primary}, func(api.Status) error {
+		return h.Servers.Do(testContext(h.t), h.primary, remedy) // fails if a write probe commits at the same time
 	}))
-	h.waitCleared(h.primary, cluster.HistoryChanged)
-	h.must(h.Agents.Switchover(inTime(h.t), h.a))
+	h.waitConditionCleared(h.primary, cluster.HistoryChanged)
+	h.must(h.Agents.Switchover(testContext(h.t), h.replicaA))
 }
 
-// primaryReset resets the primary under load, and crashes it before and after the repair.
-func (h historyLab) primaryReset() {
-	ctx := inTime(h.t)
+// testPrimaryGTIDReset resets the primary's GTID history under load, and crashes the primary before
+// and after the repair.
+func (h gtidHistoryLab) testPrimaryGTIDReset() {
+	ctx := testContext(h.t)
 	c, err := h.Load.Start(ctx, load.Options{Workers: 2, Pace: 20 * time.Millisecond})
 	h.must(err)
 	defer c.Stop()
 	h.must(c.UntilEach(ctx, c.Now()))
-	h.do(h.primary, "INSERT INTO app.writes VALUES (902, 1, 1, 1)", h.resetStatement())
-	h.waitDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
+	h.execSQL(h.primary, "INSERT INTO app.writes VALUES (902, 1, 1, 1)", h.resetGTIDStatement())
+	h.waitConditionDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
 	h.must(c.UntilEach(ctx, c.Now()))
 	if h.Flavor == config.MySQL {
-		h.do(h.primary, "SET GLOBAL gtid_purged = '+dddddddd-0000-0000-0000-000000000001:1-500'")
-		h.waitDetail(h.primary, cluster.HistoryChanged, "gtid_purged")
-		h.cloneUUID()
+		h.execSQL(h.primary, "SET GLOBAL gtid_purged = '+dddddddd-0000-0000-0000-000000000001:1-500'")
+		h.waitConditionDetail(h.primary, cluster.HistoryChanged, "gtid_purged")
+		h.duplicateServerUUID()
 	}
 
-	h.must(h.Agents.Stop(ctx, h.b))
-	h.must(h.Agents.Start(ctx, h.b))
-	h.waitDetail(h.b, cluster.HistoryChanged, "baton rejoin --all")
-	refused(h.t, h.Lab, h.primary, "--reclone", "rejoin", h.a, "--rewind", "--yes")
-	refused(h.t, h.Lab, h.primary, "GTID history", "switchover", "--to", h.a)
+	h.must(h.Agents.Stop(ctx, h.replicaB))
+	h.must(h.Agents.Start(ctx, h.replicaB))
+	h.waitConditionDetail(h.replicaB, cluster.HistoryChanged, "baton rejoin --all")
+	assertCommandRejected(h.t, h.Lab, h.primary, "--reclone", "rejoin", h.replicaA, "--rewind", "--yes")
+	assertCommandRejected(h.t, h.Lab, h.primary, "GTID history", "switchover", "--to", h.replicaA)
 
 	h.crashPrimary(func(now string) bool { return now == h.primary })
 	h.must(c.UntilEach(ctx, c.Now()))
-	for _, n := range []string{h.a, h.b} {
-		if got := h.ask(n, "SELECT COUNT(*) FROM app.writes WHERE run = 902"); got != "1" {
+	for _, n := range []string{h.replicaA, h.replicaB} {
+		if got := h.queryValue(n, "SELECT COUNT(*) FROM app.writes WHERE run = 902"); got != "1" {
 			h.t.Errorf("%s has lost a row from before the reset", n)
 		}
 	}
 
-	h.repair(h.b, h.a, h.b)
-	h.waitCleared(h.b, cluster.ClonedServer)
+	h.recloneHeldNodes(h.replicaB, h.replicaA, h.replicaB)
+	h.waitConditionCleared(h.replicaB, cluster.ClonedServer)
 	h.crashPrimary(func(now string) bool { return now != h.primary })
 	h.must(c.UntilEach(ctx, c.Now()))
 	v, err := h.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
 	h.must(err)
-	sound(h.t, v)
+	assertSafetyGuarantees(h.t, v)
 	h.must(h.Settle(ctx))
-	oldData(h.t, h.Lab, h.primary)
+	removeOldData(h.t, h.Lab, h.primary)
 }
 
-// crashPrimary kills the primary's server, and checks who serves in the next epoch.
-func (h historyLab) crashPrimary(expected func(primary string) bool) {
+// crashPrimary kills the primary's server and checks which node is primary in the next epoch.
+func (h gtidHistoryLab) crashPrimary(expected func(primary string) bool) {
 	h.t.Helper()
-	before, err := h.Agents.Status(inTime(h.t), h.a)
+	before, err := h.Agents.Status(testContext(h.t), h.replicaA)
 	h.must(err)
-	h.inject("crash", h.primary)
-	h.heal()
+	h.injectFault("crash", h.primary)
+	h.healFaults()
 	var primary string
-	h.must(waitStatus(inTime(h.t), h.Lab, "the next epoch is steady", []string{h.a}, func(st api.Status) error {
+	h.must(waitStatus(testContext(h.t), h.Lab, "the next epoch is steady", []string{h.replicaA}, func(st api.Status) error {
 		if primary = string(st.Primary); st.Epoch == before.Epoch || st.Phase != cluster.PhaseSteady {
-			return fmt.Errorf("epoch %d is %s: %+v", st.Epoch, st.Phase, st.Verdict)
+			return fmt.Errorf("epoch %d is in phase %s: %+v", st.Epoch, st.Phase, st.Verdict)
 		}
 		return nil
 	}))
 	if !expected(primary) {
-		h.t.Fatalf("after the crash of %s, %s is primary", h.primary, primary)
+		h.t.Fatalf("after the crash of %s, the wrong node %s is primary", h.primary, primary)
 	}
 }
 
-// cloneUUID restarts replica b with the server_uuid of replica a.
-func (h historyLab) cloneUUID() {
-	uuid := h.ask(h.a, "SELECT @@server_uuid")
-	h.must(os.WriteFile(filepath.Join(h.ask(h.b, "SELECT @@datadir"), "auto.cnf"), []byte("[auto]\nserver-uuid="+uuid+"\n"), 0o640))
-	h.inject("crash", h.b)
-	h.heal()
-	h.waitDetail(h.a, cluster.ClonedServer, uuid+" is also that of "+h.b)
+// duplicateServerUUID restarts replicaB with the server_uuid of replicaA.
+func (h gtidHistoryLab) duplicateServerUUID() {
+	uuid := h.queryValue(h.replicaA, "SELECT @@server_uuid")
+	h.must(os.WriteFile(filepath.Join(h.queryValue(h.replicaB, "SELECT @@datadir"), "auto.cnf"), []byte("[auto]\nserver-uuid="+uuid+"\n"), 0o640))
+	h.injectFault("crash", h.replicaB)
+	h.healFaults()
+	h.waitConditionDetail(h.replicaA, cluster.ClonedServer, uuid+" is also used by "+h.replicaB)
 }
 
-// manualRepair repairs a reset of an idle primary without a copy, as the manual describes it.
-func (h historyLab) manualRepair() {
-	h.do(h.primary, h.resetStatement())
-	h.waitDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
-	for _, n := range []string{h.a, h.b} {
-		h.waitDetail(n, cluster.HistoryChanged, "baton rejoin --all")
-		refused(h.t, h.Lab, n, "correct its GTID state", "rejoin", n, "--as-is", "--yes")
-		h.do(n, "STOP REPLICA", "RESET REPLICA ALL", h.resetStatement())
+// testManualRepair resets the GTID history of an idle primary and repairs the cluster without a
+// reclone, as described in the manual.
+func (h gtidHistoryLab) testManualRepair() {
+	h.execSQL(h.primary, h.resetGTIDStatement())
+	h.waitConditionDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
+	for _, n := range []string{h.replicaA, h.replicaB} {
+		h.waitConditionDetail(n, cluster.HistoryChanged, "baton rejoin --all")
+		assertCommandRejected(h.t, h.Lab, n, "correct its GTID state", "rejoin", n, "--as-is", "--yes")
+		h.execSQL(n, "STOP REPLICA", "RESET REPLICA ALL", h.resetGTIDStatement())
 		if h.Flavor == config.MariaDB {
-			h.do(n, "SET GLOBAL gtid_slave_pos = ''")
+			h.execSQL(n, "SET GLOBAL gtid_slave_pos = ''")
 		}
-		h.must(waitStatus(inTime(h.t), h.Lab, "the position is accepted", []string{n}, func(api.Status) error {
-			_, err := say(h.t, h.Lab, n, "rejoin", n, "--as-is", "--dry-run")
+		h.must(waitStatus(testContext(h.t), h.Lab, "the position is accepted", []string{n}, func(api.Status) error {
+			_, err := runBaton(h.t, h.Lab, n, "rejoin", n, "--as-is", "--dry-run")
 			return err
 		}))
 	}
-	baton(h.t, h.Lab, h.b, "rejoin", "--all", "--as-is", "--yes")
-	alike(h.t, h.Lab, h.primary, h.b)
-	h.waitCleared(h.primary, cluster.HistoryChanged)
+	mustRunBaton(h.t, h.Lab, h.replicaB, "rejoin", "--all", "--as-is", "--yes")
+	assertReplicaMatchesPrimary(h.t, h.Lab, h.primary, h.replicaB)
+	h.waitConditionCleared(h.primary, cluster.HistoryChanged)
 }
 
-// replicaReset empties a MySQL replica's GTID state.
-func (h historyLab) replicaReset() {
-	h.do(h.b, "STOP REPLICA", h.resetStatement())
-	h.waitDetail(h.b, cluster.HistoryChanged, "baton rejoin --all")
-	refused(h.t, h.Lab, h.primary, "GTID history", "switchover", "--to", h.b)
-	if st, err := h.Agents.Status(inTime(h.t), h.primary); err != nil || !slices.Contains(st.Acks.Members, cluster.NodeName(h.a)) {
-		h.t.Errorf("%s has left the ack set: %v, %v", h.a, st.Acks.Members, err)
+// testReplicaGTIDReset clears the GTID state of a MySQL replica.
+func (h gtidHistoryLab) testReplicaGTIDReset() {
+	h.execSQL(h.replicaB, "STOP REPLICA", h.resetGTIDStatement())
+	h.waitConditionDetail(h.replicaB, cluster.HistoryChanged, "baton rejoin --all")
+	assertCommandRejected(h.t, h.Lab, h.primary, "GTID history", "switchover", "--to", h.replicaB)
+	if st, err := h.Agents.Status(testContext(h.t), h.primary); err != nil || !slices.Contains(st.Acks.Members, cluster.NodeName(h.replicaA)) {
+		h.t.Errorf("%s has left the ack set: %v, %v", h.replicaA, st.Acks.Members, err)
 	}
-	h.repair(h.primary, h.b)
+	h.recloneHeldNodes(h.primary, h.replicaB)
 }
 
-func (h historyLab) logsPurged() {
-	ctx := inTime(h.t)
-	baton(h.t, h.Lab, h.primary, "maintenance", h.b, "on")
-	h.do(h.b, "STOP SLAVE")
-	h.do(h.primary, "INSERT INTO app.writes VALUES (903, 1, 1, 1)", "FLUSH BINARY LOGS")
+func (h gtidHistoryLab) testBinlogsPurged() {
+	ctx := testContext(h.t)
+	mustRunBaton(h.t, h.Lab, h.primary, "maintenance", h.replicaB, "on")
+	h.execSQL(h.replicaB, "STOP SLAVE")
+	h.execSQL(h.primary, "INSERT INTO app.writes VALUES (903, 1, 1, 1)", "FLUSH BINARY LOGS")
 	h.must(waitStatus(ctx, h.Lab, "the purge is reported", []string{h.primary}, func(st api.Status) error {
-		h.do(h.primary, "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY") // has no effect before the checkpoint
-		if text := fmt.Sprint(st.Nodes); !strings.Contains(text, h.b+" still needs") {
+		h.execSQL(h.primary, "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY") // has no effect before the checkpoint
+		if text := fmt.Sprint(st.Nodes); !strings.Contains(text, h.replicaB+" still needs") {
 			return errors.New(text)
 		}
 		return nil
 	}))
-	baton(h.t, h.Lab, h.primary, "maintenance", h.b, "off")
-	h.repair(h.primary, h.b)
-	h.waitCleared(h.primary, cluster.LogsPurged)
+	mustRunBaton(h.t, h.Lab, h.primary, "maintenance", h.replicaB, "off")
+	h.recloneHeldNodes(h.primary, h.replicaB)
+	h.waitConditionCleared(h.primary, cluster.LogsPurged)
 }
 
-// resetThenPrimaryLost resets the primary and passes its old position before the agent's next
-// reading, so that all GTID sets look consistent. Then the primary's host is lost.
-func (h historyLab) resetThenPrimaryLost() {
-	ctx := inTime(h.t)
-	h.do(h.primary, "RESET MASTER", "SET gtid_seq_no = 90000000000", "INSERT INTO app.writes VALUES (904, 1, 1, 1)")
-	h.waitDetail(h.b, cluster.HistoryChanged, "baton rejoin --all")
+// testGTIDResetThenPrimaryLost resets the primary's GTID history and advances it past the old
+// position before the agent polls again, so all GTID sets look consistent. Then the primary's host
+// loses power.
+func (h gtidHistoryLab) testGTIDResetThenPrimaryLost() {
+	ctx := testContext(h.t)
+	h.execSQL(h.primary, "RESET MASTER", "SET gtid_seq_no = 90000000000", "INSERT INTO app.writes VALUES (904, 1, 1, 1)")
+	h.waitConditionDetail(h.replicaB, cluster.HistoryChanged, "baton rejoin --all")
 
-	h.inject("power", h.primary)
-	h.must(waitStatus(ctx, h.Lab, "the election waits", []string{h.a, h.b}, func(st api.Status) error {
+	h.injectFault("power", h.primary)
+	h.must(waitStatus(ctx, h.Lab, "the election waits for promises", []string{h.replicaA, h.replicaB}, func(st api.Status) error {
 		if st.Primary != "" && string(st.Primary) != h.primary {
 			h.t.Fatalf("%s was promoted without the writes since the reset", st.Primary)
 		}
@@ -362,13 +367,14 @@ func (h historyLab) resetThenPrimaryLost() {
 		}
 		return nil
 	}))
-	baton(h.t, h.Lab, h.a, "failover", "--force", "--yes")
-	h.heal()
-	h.waitDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
-	if got := h.ask(h.primary, "SELECT COUNT(*) FROM app.writes WHERE run = 904"); got != "1" {
-		h.t.Errorf("the write after the reset is gone from %s", h.primary)
+	mustRunBaton(h.t, h.Lab, h.replicaA, "failover", "--force", "--yes")
+	h.healFaults()
+	h.waitConditionDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
+	if got := h.queryValue(h.primary, "SELECT COUNT(*) FROM app.writes WHERE run = 904"); got != "1" {
+		h.t.Errorf("the row written after the reset is missing on %s", h.primary)
 	}
-	// The restarted agent reports its own condition before the other nodes have heard from it.
-	insist(h.t, h.Lab, h.a, "rejoin", h.primary, "--dry-run")
-	h.repair(h.a, h.primary)
+	// Retry, because the restarted agent reports its own condition before the other nodes have
+	// received its fact.
+	retryBatonUntilSuccess(h.t, h.Lab, h.replicaA, "rejoin", h.primary, "--dry-run")
+	h.recloneHeldNodes(h.replicaA, h.primary)
 }

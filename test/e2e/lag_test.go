@@ -19,17 +19,19 @@ func TestLoad_LagAndThrottle(t *testing.T) {
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			inOneLab(t, lab.Options{Flavor: flavor, Servers: 3, Witness: true, Defaults: fullSize()},
-				labCheck{"blocked applier", blockedApplierLag},
-				labCheck{"receiver cut off", cutOffReceiverLag})
+			runSubtestsInOneLab(t, lab.Options{Flavor: flavor, Servers: 3, Witness: true, Defaults: isFullSizeRun()},
+				labSubtest{"blocked applier", testLagWithBlockedApplier},
+				labSubtest{"partitioned receiver", testLagWithPartitionedReceiver})
 		})
 	}
 }
 
-// lagTolerance is the documented accuracy of one beat, and one beat for the age of the reading.
+// lagTolerance is the allowed error of a reported lag: one heartbeat interval for the documented
+// accuracy, and one for the age of the measurement.
 const lagTolerance = 2 * time.Second
 
-// insertRows commits transactions of one row each, and returns when the first was committed.
+// insertRows commits count transactions of one row each, and returns the commit time of the first
+// one.
 func insertRows(t *testing.T, l *lab.Lab, primary string, from, count int) time.Time {
 	t.Helper()
 	var statements []string
@@ -44,18 +46,18 @@ func insertRows(t *testing.T, l *lab.Lab, primary string, from, count int) time.
 	return first
 }
 
-// awaitLag waits until the nodes report that a replica lacks these transactions, the oldest of
-// which was committed at oldest, and a lag of at least twice the tolerance.
+// awaitLag waits until the nodes report that a replica lacks the given number of transactions and
+// lags by at least twice lagTolerance. oldest is the commit time of the oldest missing transaction.
 func awaitLag(t *testing.T, l *lab.Lab, nodes []string, replica string, transactions int, oldest time.Time) {
 	t.Helper()
 	reports := map[string]string{}
-	noError(t, waitStatus(inTime(t), l, "the lag of "+replica+" is reported", nodes, func(st api.Status) error {
+	noError(t, waitStatus(testContext(t), l, "the lag of "+replica+" is reported", nodes, func(st api.Status) error {
 		row := st.Nodes[slices.IndexFunc(st.Nodes, func(r api.NodeStatus) bool { return string(r.Name) == replica })]
 		if row.Lag == nil || row.LagAtLeast {
 			return fmt.Errorf("the lag is unknown: %q", row.LagText())
 		}
 		actual := time.Since(oldest)
-		report := fmt.Sprintf("%d transactions, %s (actual: %d and the write probes, %s)", *row.Behind, row.LagText(), transactions, api.FormatLag(actual, false))
+		report := fmt.Sprintf("%d transactions, %s (actual: %d plus the write probes, %s)", *row.Behind, row.LagText(), transactions, api.FormatLag(actual, false))
 		reports[string(st.Node)] = report
 		probes := uint64(4 * (actual + lagTolerance).Seconds()) // the agent's write probes are transactions, too
 		if *row.Behind < uint64(transactions) || *row.Behind > uint64(transactions)+probes ||
@@ -67,14 +69,15 @@ func awaitLag(t *testing.T, l *lab.Lab, nodes []string, replica string, transact
 	t.Logf("lag of %s: %v", replica, reports)
 }
 
-// awaitThrottle waits until the nodes answer an anonymous HEAD request, as gh-ost sends it, with a status.
-func awaitThrottle(t *testing.T, l *lab.Lab, nodes []string, query string, want int) {
+// waitForThrottleStatus waits until /throttle on each node returns the wanted HTTP status. It sends
+// an anonymous HEAD request, as gh-ost does.
+func waitForThrottleStatus(t *testing.T, l *lab.Lab, nodes []string, query string, want int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(t), waitLimit)
+	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
 	caller := anonymousCaller(t, l)
 	for _, n := range nodes {
-		noError(t, lab.Until(ctx, fmt.Sprintf("/throttle%s on %s answers %d", query, n, want), func(ctx context.Context) error {
+		noError(t, lab.Until(ctx, fmt.Sprintf("/throttle%s on %s returns HTTP status %d", query, n, want), func(ctx context.Context) error {
 			request, err := http.NewRequestWithContext(ctx, http.MethodHead, agentURL(l, "http", n)+"/throttle"+query, nil)
 			if err != nil {
 				return err
@@ -91,69 +94,72 @@ func awaitThrottle(t *testing.T, l *lab.Lab, nodes []string, query string, want 
 	}
 }
 
-// awaitLagMetric waits until a node's metric shows a replica's lag of at least the tolerance.
+// awaitLagMetric waits until a node's metrics show that a replica lags by at least lagTolerance.
 func awaitLagMetric(t *testing.T, caller httpCaller, address, replica string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(t), waitLimit)
+	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
 	noError(t, lab.Until(ctx, address+" shows the lag of "+replica, func(context.Context) error {
 		_, page := caller.fetch(t, address, "")
 		_, value, _ := strings.Cut(page, fmt.Sprintf("baton_node_lag_seconds{cluster=\"shop\",node=%q} ", replica))
 		var seconds float64
 		if _, err := fmt.Sscan(value, &seconds); err != nil || seconds < lagTolerance.Seconds() {
-			return fmt.Errorf("it is missing or too low: %g s", seconds)
+			return fmt.Errorf("the lag metric is missing or too low: %g s", seconds)
 		}
 		return nil
 	}))
 }
 
-func blockedApplierLag(t *testing.T, l *lab.Lab) {
-	ctx, primary, caller := inTime(t), primaryOf(t, l), anonymousCaller(t, l)
-	late, transactions := replicas(l, primary)[1], 50
-	if fullSize() {
+func testLagWithBlockedApplier(t *testing.T, l *lab.Lab) {
+	ctx, primary, caller := testContext(t), currentPrimary(t, l), anonymousCaller(t, l)
+	late, transactions := replicaNames(l, primary)[1], 50
+	if isFullSizeRun() {
 		transactions = 5000
 	}
 	awaitValue(t, l, late, "SELECT COUNT(*) FROM app.promised", "0")
-	awaitThrottle(t, l, l.Nodes(), "?lag=1ms", http.StatusOK) // current replicas have no lag
+	waitForThrottleStatus(t, l, l.Nodes(), "?lag=1ms", http.StatusOK) // up-to-date replicas have no lag
 	caller.awaitStatus(t, agentURL(l, "http", late)+"/replica?lag=1ms", http.StatusOK)
 
 	noError(t, l.Agents.JumpClock(late, time.Hour))
-	release, err := keep(ctx, l, late, "LOCK TABLES app.promised READ")
+	release, err := holdSessionLock(ctx, l, late, "LOCK TABLES app.promised READ")
 	noError(t, err)
 	defer release()
 	oldest := insertRows(t, l, primary, 0, transactions)
 	awaitLag(t, l, l.Nodes(), late, transactions, oldest)
-	awaitThrottle(t, l, l.Nodes(), "", http.StatusTooManyRequests)
-	awaitThrottle(t, l, l.Nodes(), "?lag=1h", http.StatusOK)
+	waitForThrottleStatus(t, l, l.Nodes(), "", http.StatusTooManyRequests)
+	waitForThrottleStatus(t, l, l.Nodes(), "?lag=1h", http.StatusOK)
 	caller.awaitStatus(t, agentURL(l, "http", late)+"/replica?lag=2s", http.StatusServiceUnavailable)
 	for _, n := range l.Nodes() {
 		awaitLagMetric(t, caller, agentURL(l, "http", n)+"/metrics", late)
 	}
 
-	// The new agent never saw the primary commit these transactions.
+	// The restarted agent must report the lag although it never saw the primary commit these
+	// transactions.
 	noError(t, l.Agents.Stop(ctx, "w1"))
 	noError(t, l.Agents.Start(ctx, "w1"))
 	awaitLag(t, l, []string{"w1"}, late, transactions, oldest)
 
-	insist(t, l, primary, "maintenance", late, "on")
-	awaitThrottle(t, l, l.Nodes(), "", http.StatusOK)
-	caller.expect(t, agentURL(l, "http", "w1")+"/throttle", "", http.StatusOK, "ignored: "+late+" (maintenance)")
-	insist(t, l, primary, "maintenance", late, "off")
-	awaitThrottle(t, l, l.Nodes(), "", http.StatusTooManyRequests)
+	retryBatonUntilSuccess(t, l, primary, "maintenance", late, "on")
+	waitForThrottleStatus(t, l, l.Nodes(), "", http.StatusOK)
+	caller.expectResponse(t, agentURL(l, "http", "w1")+"/throttle", "", http.StatusOK, "ignored: "+late+" (maintenance)")
+	retryBatonUntilSuccess(t, l, primary, "maintenance", late, "off")
+	waitForThrottleStatus(t, l, l.Nodes(), "", http.StatusTooManyRequests)
 	release()
-	awaitThrottle(t, l, l.Nodes(), "?lag=1ms", http.StatusOK)
+	waitForThrottleStatus(t, l, l.Nodes(), "?lag=1ms", http.StatusOK)
 }
 
-// Seconds_Behind_Master is 0 on a replica that has applied everything it received.
-func cutOffReceiverLag(t *testing.T, l *lab.Lab) {
-	primary, data := primaryOf(t, l), l.DataNodes()
+// testLagWithPartitionedReceiver checks the lag of a replica that cannot reach the primary.
+// Seconds_Behind_Master would be 0 there, because the replica has applied everything that it
+// received.
+func testLagWithPartitionedReceiver(t *testing.T, l *lab.Lab) {
+	primary, data := currentPrimary(t, l), l.DataNodes()
 	late := data[(slices.Index(data, primary)+1)%len(data)]
 	others := slices.DeleteFunc(slices.Clone(l.Nodes()), func(n string) bool { return n == late || n == primary })
-	inject(t, l, "partition-pair", primary)
+	mustInjectFault(t, l, "partition-pair", primary)
 	awaitLag(t, l, others, late, 10, insertRows(t, l, primary, 10_000, 10))
-	awaitThrottle(t, l, others, "", http.StatusTooManyRequests)
+	waitForThrottleStatus(t, l, others, "", http.StatusTooManyRequests)
 
-	inject(t, l, "power", late)
-	awaitThrottle(t, l, append(others, primary), "", http.StatusOK)
-	anonymousCaller(t, l).expect(t, agentURL(l, "http", primary)+"/throttle", "", http.StatusOK, "ignored: "+late+" (down)")
+	mustInjectFault(t, l, "power", late)
+	waitForThrottleStatus(t, l, append(others, primary), "", http.StatusOK)
+	anonymousCaller(t, l).expectResponse(t, agentURL(l, "http", primary)+"/throttle", "", http.StatusOK, "ignored: "+late+" (down)")
 }

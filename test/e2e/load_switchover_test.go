@@ -22,12 +22,13 @@ import (
 
 // switchoverFlavor holds what the switchover tests need to know about a flavor.
 type switchoverFlavor struct {
-	oneApplier  string // server option
-	setFormat   string // privilege for SET binlog_format
-	wait, count string // group commit variables
+	singleApplierOption            string // server option for a single applier thread
+	binlogFormatPrivilege          string // privilege for SET binlog_format
+	commitDelayVar, commitCountVar string // names of the group commit variables
 }
 
-// TestLoad_Switchover checks that a switchover blocks clients only once its candidate is close.
+// TestLoad_Switchover checks that a switchover blocks clients only when the candidate has almost
+// caught up.
 func TestLoad_Switchover(t *testing.T) {
 	t.Parallel()
 	for flavor, f := range map[string]switchoverFlavor{
@@ -37,33 +38,34 @@ func TestLoad_Switchover(t *testing.T) {
 	} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			inOneLab(t, lab.Options{Flavor: flavor, Defaults: fullSize(), Settings: []string{f.oneApplier, "slow_launch_time=0"}},
-				labCheck{"prepare", f.prepare},
-				labCheck{"lag is caught up", switchoverCatchesUp},
-				labCheck{"overload", f.switchoverUnderOverload},
-				labCheck{"long statement", switchoverAfterLongStatement},
-				labCheck{"DDL", switchoverAfterDDL},
-				labCheck{"attempt is undone", switchoverAttemptIsUndone},
-				labCheck{"agent is killed", f.commitDelayOutlivesAgent})
+			runSubtestsInOneLab(t, lab.Options{Flavor: flavor, Defaults: isFullSizeRun(), Settings: []string{f.singleApplierOption, "slow_launch_time=0"}},
+				labSubtest{"prepare", f.createUserAndTables},
+				labSubtest{"candidate catches up", testSwitchoverWaitsForCatchUp},
+				labSubtest{"overload", f.testSwitchoverUnderOverload},
+				labSubtest{"long statement", testSwitchoverAfterLongStatement},
+				labSubtest{"DDL", testSwitchoverAfterDDL},
+				labSubtest{"attempt is rolled back", testSwitchoverAttemptRollsBack},
+				labSubtest{"agent is killed", f.testCommitDelayRevertedAfterAgentCrash})
 		})
 	}
 }
 
-func (f switchoverFlavor) prepare(t *testing.T, l *lab.Lab) {
-	execOn(t, l, primaryOf(t, l), "CREATE USER batch@localhost", "GRANT INSERT, "+f.setFormat+" ON *.* TO batch@localhost",
+func (f switchoverFlavor) createUserAndTables(t *testing.T, l *lab.Lab) {
+	execOn(t, l, currentPrimary(t, l), "CREATE USER batch@localhost", "GRANT INSERT, "+f.binlogFormatPrivilege+" ON *.* TO batch@localhost",
 		"CREATE TABLE app.costly (id INT AUTO_INCREMENT PRIMARY KEY, n INT) ENGINE=InnoDB",
 		"CREATE TABLE app.altered (id INT PRIMARY KEY) ENGINE=InnoDB")
 }
 
-// startCostlyWrites starts four writers on the old primary. Their writes are logged as statements
-// that sleep for a spare variable's value, so that setApplyCost slows a replica down without using CPU.
-func (r *switchoverRun) startCostlyWrites(pace time.Duration) (stop func()) {
+// startSlowToApplyWrites starts four writers on the old primary. Their writes are logged as
+// statements that sleep for the value of an otherwise unused variable. setApplyDelay can therefore
+// slow a replica down without using CPU.
+func (r *switchoverRun) startSlowToApplyWrites(pace time.Duration) (stop func()) {
 	db, err := sql.Open("mysql", "batch@unix("+filepath.Join(r.l.Dir, r.old, "mysqld.sock")+")/app?binlog_format=STATEMENT")
 	noError(r.t, err)
 	const insert = "INSERT INTO costly (n) VALUES (SLEEP(@@global.slow_launch_time / 1000))"
-	_, err = db.ExecContext(inTime(r.t), insert)
+	_, err = db.ExecContext(testContext(r.t), insert)
 	noError(r.t, err)
-	ctx, cancel := context.WithCancel(inTime(r.t))
+	ctx, cancel := context.WithCancel(testContext(r.t))
 	var writers sync.WaitGroup
 	for range 4 {
 		writers.Go(func() {
@@ -79,12 +81,12 @@ func (r *switchoverRun) startCostlyWrites(pace time.Duration) (stop func()) {
 	return stop
 }
 
-func setApplyCost(t *testing.T, l *lab.Lab, node string, cost time.Duration) {
+func setApplyDelay(t *testing.T, l *lab.Lab, node string, cost time.Duration) {
 	t.Helper()
 	execOn(t, l, node, fmt.Sprintf("SET GLOBAL slow_launch_time = %d", cost.Milliseconds()))
 }
 
-// switchoverRun is a switchover from old to next with clients that write.
+// switchoverRun is a switchover from node old to node next while clients write.
 type switchoverRun struct {
 	t         *testing.T
 	l         *lab.Lab
@@ -94,10 +96,10 @@ type switchoverRun struct {
 
 func startSwitchoverRun(t *testing.T, l *lab.Lab) *switchoverRun {
 	t.Helper()
-	r := &switchoverRun{t: t, l: l, old: primaryOf(t, l)}
-	r.next = replicas(l, r.old)[0]
+	r := &switchoverRun{t: t, l: l, old: currentPrimary(t, l)}
+	r.next = replicaNames(l, r.old)[0]
 	var err error
-	r.clients, err = l.Load.Start(inTime(t), load.Options{Workers: 2, Pace: 100 * time.Millisecond, Plain: -1, Idle: -1,
+	r.clients, err = l.Load.Start(testContext(t), load.Options{Workers: 2, Pace: 100 * time.Millisecond, Plain: -1, Idle: -1,
 		Connect: 10 * time.Second, Answer: 30 * time.Second})
 	noError(t, err)
 	t.Cleanup(func() { r.clients.Stop() })
@@ -107,16 +109,17 @@ func startSwitchoverRun(t *testing.T, l *lab.Lab) *switchoverRun {
 
 func (r *switchoverRun) awaitWrites() {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(r.t), 30*time.Second)
+	ctx, cancel := context.WithTimeout(testContext(r.t), 30*time.Second)
 	defer cancel()
 	noError(r.t, r.clients.UntilEach(ctx, r.clients.Now()))
 }
 
-// start runs the command in the background. wait returns its output and error.
-func (r *switchoverRun) start(flags ...string) (cmd *exec.Cmd, wait func() (string, error)) {
+// startSwitchover runs `baton switchover` in the background. wait returns the command's output and
+// error.
+func (r *switchoverRun) startSwitchover(flags ...string) (cmd *exec.Cmd, wait func() (string, error)) {
 	r.t.Helper()
 	args := append([]string{"switchover", "--to", r.next, "--socket", r.l.ControlSocket(r.next)}, flags...)
-	cmd = exec.CommandContext(inTime(r.t), rig.binary, args...)
+	cmd = exec.CommandContext(testContext(r.t), testEnv.binary, args...)
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
 	noError(r.t, cmd.Start())
@@ -126,10 +129,11 @@ func (r *switchoverRun) start(flags ...string) (cmd *exec.Cmd, wait func() (stri
 	}
 }
 
-// awaitWaiting waits until the status shows text, and checks that clients write on the old primary then.
-func (r *switchoverRun) awaitWaiting(phase cluster.Phase, text string) {
+// awaitWaitReason waits until the status lists text as a reason for waiting. It then checks that
+// clients can still write on the old primary.
+func (r *switchoverRun) awaitWaitReason(phase cluster.Phase, text string) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(r.t), 30*time.Second)
+	ctx, cancel := context.WithTimeout(testContext(r.t), 30*time.Second)
 	defer cancel()
 	noError(r.t, waitStatus(ctx, r.l, "the switchover reports "+text, []string{r.next}, func(st api.Status) error {
 		if waiting := fmt.Sprint(st.Waiting); st.Phase != phase || !strings.Contains(waiting, text) {
@@ -138,44 +142,45 @@ func (r *switchoverRun) awaitWaiting(phase cluster.Phase, text string) {
 		return nil
 	}))
 	r.awaitWrites()
-	if got := primaryOf(r.t, r.l); got != r.old {
-		r.t.Fatalf("clients write only after %s has become primary", got)
+	if got := currentPrimary(r.t, r.l); got != r.old {
+		r.t.Fatalf("clients could not write until %s became primary", got)
 	}
 }
 
-func (r *switchoverRun) succeeds(wait func() (string, error)) {
+func (r *switchoverRun) requireSuccess(wait func() (string, error)) {
 	r.t.Helper()
 	if out, err := wait(); err != nil {
 		r.t.Fatalf("switchover: %v: %s", err, out)
 	}
-	becomesPrimary(r.t, r.l, r.next)
-	r.finish()
+	waitUntilPrimary(r.t, r.l, r.next)
+	r.stopClientsAndCheck()
 }
 
-// finish stops the clients and checks that no acknowledged write is lost. The time that it logs
+// stopClientsAndCheck stops the clients and checks that no acknowledged write is lost. The time that it logs
 // includes up to 100 ms between two writes.
-func (r *switchoverRun) finish() lab.Verdict {
+func (r *switchoverRun) stopClientsAndCheck() lab.Verdict {
 	r.t.Helper()
 	r.awaitWrites()
-	v, err := r.l.Load.Judge(inTime(r.t), r.clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := r.l.Load.Judge(testContext(r.t), r.clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
 	noError(r.t, err)
-	sound(r.t, v)
+	assertSafetyGuarantees(r.t, v)
 	r.t.Logf("longest time without writes: %.0f ms", v.OutageMS)
 	return v
 }
 
-// hold runs a statement and keeps its locks until release is called or the test ends.
-func (r *switchoverRun) hold(node, statement string) (release func()) {
+// holdLocks runs a statement and keeps its locks until release is called or the test ends.
+func (r *switchoverRun) holdLocks(node, statement string) (release func()) {
 	r.t.Helper()
-	release, err := keep(inTime(r.t), r.l, node, statement)
+	release, err := holdSessionLock(testContext(r.t), r.l, node, statement)
 	noError(r.t, err)
 	r.t.Cleanup(release)
 	return release
 }
 
-// background runs statements without a time limit of their own.
-func (r *switchoverRun) background(node, statements string) (wait func()) {
-	ctx, done := inTime(r.t), make(chan error, 1)
+// execInBackground runs statements in a goroutine, with the long timeout waitLimit. The returned
+// function waits for them.
+func (r *switchoverRun) execInBackground(node, statements string) (wait func()) {
+	ctx, done := testContext(r.t), make(chan error, 1)
 	go func() {
 		db := r.l.Servers.Login(node, waitLimit)
 		defer db.Close()
@@ -190,51 +195,52 @@ func (r *switchoverRun) awaitStatement(node, like string) {
 	awaitValue(r.t, r.l, node, "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE '"+like+"'", "1")
 }
 
-func switchoverCatchesUp(t *testing.T, l *lab.Lab) {
+func testSwitchoverWaitsForCatchUp(t *testing.T, l *lab.Lab) {
 	r := startSwitchoverRun(t, l)
-	release := r.hold(r.next, "FLUSH TABLES WITH READ LOCK")
+	release := r.holdLocks(r.next, "FLUSH TABLES WITH READ LOCK")
 	r.awaitWrites()
-	_, wait := r.start()
-	r.awaitWaiting(cluster.PhaseSteady, "transactions still to apply")
+	_, wait := r.startSwitchover()
+	r.awaitWaitReason(cluster.PhaseSteady, "transactions still to apply")
 	release()
-	r.succeeds(wait)
-	if !fullSize() {
+	r.requireSuccess(wait)
+	if !isFullSizeRun() {
 		return
 	}
 
 	for _, lag := range []int{0, 1, 10, 30} {
 		t.Run(fmt.Sprintf("%d s", lag), func(t *testing.T) {
-			noError(t, l.WaitSteady(inTime(t)))
+			noError(t, l.WaitSteady(testContext(t)))
 			r := startSwitchoverRun(t, l)
-			r.background(r.next, fmt.Sprintf("FLUSH TABLES WITH READ LOCK; DO SLEEP(%d); UNLOCK TABLES", lag))()
-			insist(t, l, r.next, "switchover", "--to", r.next, "--dry-run") // refused until the applier runs again
-			_, wait := r.start()
-			r.succeeds(wait)
+			r.execInBackground(r.next, fmt.Sprintf("FLUSH TABLES WITH READ LOCK; DO SLEEP(%d); UNLOCK TABLES", lag))()
+			retryBatonUntilSuccess(t, l, r.next, "switchover", "--to", r.next, "--dry-run") // rejected until the applier runs again
+			_, wait := r.startSwitchover()
+			r.requireSuccess(wait)
 		})
 	}
 }
 
-// setGroupCommit gives a server settings of the operator's, and returns a wait for their return.
+// setGroupCommit sets custom group commit values on a server, as an operator might. The returned
+// function waits until Baton has restored these values.
 func (f switchoverFlavor) setGroupCommit(t *testing.T, l *lab.Lab, node string) (awaitRestored func()) {
-	execOn(t, l, node, fmt.Sprintf("SET GLOBAL %s = 70, GLOBAL %s = 3", f.wait, f.count))
+	execOn(t, l, node, fmt.Sprintf("SET GLOBAL %s = 70, GLOBAL %s = 3", f.commitDelayVar, f.commitCountVar))
 	return func() {
 		t.Helper()
-		awaitValue(t, l, node, fmt.Sprintf("SELECT CONCAT(@@global.%s, '/', @@global.%s)", f.wait, f.count), "70/3")
+		awaitValue(t, l, node, fmt.Sprintf("SELECT CONCAT(@@global.%s, '/', @@global.%s)", f.commitDelayVar, f.commitCountVar), "70/3")
 	}
 }
 
-func (f switchoverFlavor) switchoverUnderOverload(t *testing.T, l *lab.Lab) {
+func (f switchoverFlavor) testSwitchoverUnderOverload(t *testing.T, l *lab.Lab) {
 	const pace, cost = 50 * time.Millisecond, 14 * time.Millisecond // 80 writes a second, of which at most 71 are applied
 	r := startSwitchoverRun(t, l)
 	awaitRestored := f.setGroupCommit(t, l, r.old)
-	before, err := l.Agents.Status(inTime(t), r.old)
+	before, err := l.Agents.Status(testContext(t), r.old)
 	noError(t, err)
 
-	stop := r.startCostlyWrites(pace)
-	setApplyCost(t, l, r.next, 4*cost) // an overload even if a busy machine slows the clients down
-	defer setApplyCost(t, l, r.next, 0)
-	awaitLeft(t, l, r.next, "is behind", func(left uint64) bool { return left > 20 })
-	_, wait := r.start()
+	stop := r.startSlowToApplyWrites(pace)
+	setApplyDelay(t, l, r.next, 4*cost) // overloads the replica even if a busy machine slows the clients
+	defer setApplyDelay(t, l, r.next, 0)
+	waitForApplyBacklog(t, l, r.next, "is behind", func(left uint64) bool { return left > 20 })
+	_, wait := r.startSwitchover()
 	out, err := wait()
 	if err == nil || !strings.Contains(out, "refused") || !strings.Contains(out, r.next+" cannot keep up") ||
 		!strings.Contains(out, "--slow-writers") {
@@ -242,130 +248,131 @@ func (f switchoverFlavor) switchoverUnderOverload(t *testing.T, l *lab.Lab) {
 	}
 	t.Log(out)
 
-	cmd, wait := r.start("--slow-writers")
-	r.awaitWaiting(cluster.PhaseSteady, "commits are delayed")
+	cmd, wait := r.startSwitchover("--slow-writers")
+	r.awaitWaitReason(cluster.PhaseSteady, "commits are delayed")
 	noError(t, cmd.Process.Signal(os.Interrupt))
 	if out, err := wait(); err == nil || !strings.Contains(out, "is withdrawn") {
 		t.Errorf("want the request to be withdrawn after an interrupt, got %v: %s", err, out)
 	}
 	awaitRestored()
-	if after, err := l.Agents.Status(inTime(t), r.old); err != nil || after.Epoch != before.Epoch {
-		t.Errorf("epoch %d has become %d, %v", before.Epoch, after.Epoch, err)
+	if after, err := l.Agents.Status(testContext(t), r.old); err != nil || after.Epoch != before.Epoch {
+		t.Errorf("the epoch changed from %d to %d (error: %v)", before.Epoch, after.Epoch, err)
 	}
-	if v := r.finish(); len(v.Failures) > 0 {
+	if v := r.stopClientsAndCheck(); len(v.Failures) > 0 {
 		t.Errorf("clients had failures: %v", v.Failures)
 	}
 
 	stop()
-	setApplyCost(t, l, r.next, 0)
-	awaitLeft(t, l, r.next, "has caught up", func(left uint64) bool { return left == 0 })
-	setApplyCost(t, l, r.next, cost)
+	setApplyDelay(t, l, r.next, 0)
+	waitForApplyBacklog(t, l, r.next, "has caught up", func(left uint64) bool { return left == 0 })
+	setApplyDelay(t, l, r.next, cost)
 	r = startSwitchoverRun(t, l)
-	r.startCostlyWrites(pace)
+	r.startSlowToApplyWrites(pace)
 	backlog := uint64(20)
-	if fullSize() {
+	if isFullSizeRun() {
 		backlog = 500
 	}
-	release := r.hold(r.next, "FLUSH TABLES WITH READ LOCK")
-	awaitLeft(t, l, r.next, "is behind", func(left uint64) bool { return left > backlog })
-	_, wait = r.start("--slow-writers")
-	r.awaitWaiting(cluster.PhaseSteady, "transactions still to apply")
+	release := r.holdLocks(r.next, "FLUSH TABLES WITH READ LOCK")
+	waitForApplyBacklog(t, l, r.next, "is behind", func(left uint64) bool { return left > backlog })
+	_, wait = r.startSwitchover("--slow-writers")
+	r.awaitWaitReason(cluster.PhaseSteady, "transactions still to apply")
 	release()
-	r.succeeds(wait)
+	r.requireSuccess(wait)
 	awaitRestored()
 }
 
-func switchoverAfterLongStatement(t *testing.T, l *lab.Lab) {
-	if !fullSize() {
-		baton(t, l, primaryOf(t, l), "config", "set", "timing.drain=1s", "timing.handoff=1m") // for a busy machine
+func testSwitchoverAfterLongStatement(t *testing.T, l *lab.Lab) {
+	if !isFullSizeRun() {
+		mustRunBaton(t, l, currentPrimary(t, l), "config", "set", "timing.drain=1s", "timing.handoff=1m") // allow extra time on a busy machine
 	}
 	r := startSwitchoverRun(t, l)
 	seconds := 1
-	if fullSize() {
+	if isFullSizeRun() {
 		seconds = 12 // with its replay, longer than timing.handoff
 	}
 	// The lock makes it last until the switchover waits; the candidate runs it again.
 	// MySQL's applier takes no user locks, so RELEASE_LOCK returns NULL there.
-	release := r.hold(r.old, "DO GET_LOCK('statement', 0)")
-	ended := r.background(r.old, fmt.Sprintf("SET binlog_format = 'STATEMENT'; "+
+	release := r.holdLocks(r.old, "DO GET_LOCK('statement', 0)")
+	ended := r.execInBackground(r.old, fmt.Sprintf("SET binlog_format = 'STATEMENT'; "+
 		"INSERT INTO app.altered SELECT GET_LOCK('statement', 100) + IFNULL(RELEASE_LOCK('statement'), 1) + SLEEP(%d)", seconds))
 	awaitValue(t, l, r.old, "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'INSERT INTO app.altered%' AND time > 0", "1")
-	releaseCandidate := r.hold(r.next, "LOCK TABLES app.altered READ")
-	_, wait := r.start()
-	r.awaitWaiting(cluster.PhaseSteady, "of root")
+	releaseCandidate := r.holdLocks(r.next, "LOCK TABLES app.altered READ")
+	_, wait := r.startSwitchover()
+	r.awaitWaitReason(cluster.PhaseSteady, "of root")
 	release()
 	ended()
-	r.awaitWaiting(cluster.PhaseSteady, "transactions still to apply")
+	r.awaitWaitReason(cluster.PhaseSteady, "transactions still to apply")
 	releaseCandidate()
-	r.succeeds(wait)
+	r.requireSuccess(wait)
 }
 
-func switchoverAfterDDL(t *testing.T, l *lab.Lab) {
+func testSwitchoverAfterDDL(t *testing.T, l *lab.Lab) {
 	r := startSwitchoverRun(t, l)
 	const metadataLock = "BEGIN; SELECT COUNT(*) FROM app.altered"
-	release, releaseCandidate := r.hold(r.old, metadataLock), r.hold(r.next, metadataLock)
-	ended := r.background(r.old, "ALTER TABLE app.altered ADD COLUMN added INT")
+	release, releaseCandidate := r.holdLocks(r.old, metadataLock), r.holdLocks(r.next, metadataLock)
+	ended := r.execInBackground(r.old, "ALTER TABLE app.altered ADD COLUMN added INT")
 	r.awaitStatement(r.old, "ALTER TABLE%")
-	_, wait := r.start()
-	r.awaitWaiting(cluster.PhaseSteady, "ALTER of root")
+	_, wait := r.startSwitchover()
+	r.awaitWaitReason(cluster.PhaseSteady, "ALTER of root")
 	release()
 	ended()
-	r.awaitWaiting(cluster.PhaseSteady, "transactions still to apply")
+	r.awaitWaitReason(cluster.PhaseSteady, "transactions still to apply")
 	releaseCandidate()
-	r.succeeds(wait)
+	r.requireSuccess(wait)
 }
 
-// switchoverAttemptIsUndone lets one attempt meet a lock on the primary, and the next one a last
-// transaction that the candidate cannot apply. Clients keep their connections through both.
-func switchoverAttemptIsUndone(t *testing.T, l *lab.Lab) {
-	baton(t, l, primaryOf(t, l), "config", "set", "timing.max_block=3s", "timing.handoff=2m")
-	execOn(t, l, primaryOf(t, l), `CREATE PROCEDURE app.await_attempt(running BOOL)
+// testSwitchoverAttemptRollsBack makes two handoff attempts fail. The first is blocked by a lock on
+// the primary. In the second, the candidate cannot apply the last transaction. Clients must keep
+// their connections during both.
+func testSwitchoverAttemptRollsBack(t *testing.T, l *lab.Lab) {
+	mustRunBaton(t, l, currentPrimary(t, l), "config", "set", "timing.max_block=3s", "timing.handoff=2m")
+	execOn(t, l, currentPrimary(t, l), `CREATE PROCEDURE app.await_attempt(running BOOL)
 		WHILE running <> EXISTS (SELECT 1 FROM information_schema.processlist WHERE info LIKE 'SET GLOBAL %read_only = ON') DO
 			DO SLEEP(0.01);
 		END WHILE`)
 	r := startSwitchoverRun(t, l)
-	releaseCandidate := r.hold(r.next, "LOCK TABLES app.promised READ")
+	releaseCandidate := r.holdLocks(r.next, "LOCK TABLES app.promised READ")
 	db := l.Servers.Login(r.old, waitLimit)
 	defer db.Close()
-	locker, err := db.Conn(inTime(t))
+	locker, err := db.Conn(testContext(t))
 	noError(t, err)
 	defer locker.Close()
-	_, err = locker.ExecContext(inTime(t), "LOCK TABLES app.promised WRITE")
+	_, err = locker.ExecContext(testContext(t), "LOCK TABLES app.promised WRITE")
 	noError(t, err)
 
-	_, wait := r.start()
+	_, wait := r.startSwitchover()
 	// The server itself waits for the second attempt, so that no delay of this test can miss it.
-	_, err = locker.ExecContext(inTime(t), "CALL app.await_attempt(TRUE); CALL app.await_attempt(FALSE); CALL app.await_attempt(TRUE); "+
+	_, err = locker.ExecContext(testContext(t), "CALL app.await_attempt(TRUE); CALL app.await_attempt(FALSE); CALL app.await_attempt(TRUE); "+
 		"INSERT INTO app.promised VALUES (1); UNLOCK TABLES")
 	noError(t, err)
-	r.awaitWaiting(cluster.PhaseHandoff, "did not fit into timing.max_block")
-	if v := r.finish(); v.Failures[load.Reset]+v.Failures[load.Closed] > 0 {
+	r.awaitWaitReason(cluster.PhaseHandoff, "did not fit into timing.max_block")
+	if v := r.stopClientsAndCheck(); v.Failures[load.Reset]+v.Failures[load.Closed] > 0 {
 		t.Errorf("clients lost their connections: %v", v.Failures)
 	}
 	r = startSwitchoverRun(t, l)
 	releaseCandidate()
-	r.succeeds(wait)
+	r.requireSuccess(wait)
 }
 
-// commitDelayOutlivesAgent kills the agent while it delays commits. The next agent restores the
-// operator's settings, whether or not the primary was replaced meanwhile.
-func (f switchoverFlavor) commitDelayOutlivesAgent(t *testing.T, l *lab.Lab) {
+// testCommitDelayRevertedAfterAgentCrash kills the agent while it delays commits. The restarted
+// agent must restore the operator's settings, whether or not a failover happened in the meantime.
+func (f switchoverFlavor) testCommitDelayRevertedAfterAgentCrash(t *testing.T, l *lab.Lab) {
 	r := startSwitchoverRun(t, l)
 	awaitRestored := f.setGroupCommit(t, l, r.old)
-	stop := r.startCostlyWrites(50 * time.Millisecond)
-	setApplyCost(t, l, r.next, 100*time.Millisecond) // more than the longest delay can offset
-	awaitLeft(t, l, r.next, "is behind", func(left uint64) bool { return left > 20 })
-	_, wait := r.start("--slow-writers")
-	r.awaitWaiting(cluster.PhaseSteady, "commits are delayed")
-	release := r.hold(r.next, "FLUSH TABLES WITH READ LOCK")
+	stop := r.startSlowToApplyWrites(50 * time.Millisecond)
+	setApplyDelay(t, l, r.next, 100*time.Millisecond) // more than the longest delay can offset
+	waitForApplyBacklog(t, l, r.next, "is behind", func(left uint64) bool { return left > 20 })
+	_, wait := r.startSwitchover("--slow-writers")
+	r.awaitWaitReason(cluster.PhaseSteady, "commits are delayed")
+	release := r.holdLocks(r.next, "FLUSH TABLES WITH READ LOCK")
 	stop()
-	setApplyCost(t, l, r.next, 0)
-	inject(t, l, "agent-kill", r.old)
+	setApplyDelay(t, l, r.next, 0)
+	mustInjectFault(t, l, "agent-kill", r.old)
 	release()
 	if out, err := wait(); err == nil {
 		t.Errorf("the switchover succeeded without the primary's agent: %s", out)
 	}
-	_, err := l.Faults.Heal(inTime(t))
+	_, err := l.Faults.Heal(testContext(t))
 	noError(t, err)
 	awaitRestored()
 }

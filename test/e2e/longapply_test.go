@@ -11,17 +11,18 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// The primary is lost while both replicas apply one statement that takes longer than
-// timing.promote_stall. The statement is slow on read-only servers only.
+// TestFailover_WaitsForOneLongTransaction cuts the primary's power while both replicas apply one
+// statement that takes longer than timing.promote_stall. The statement is slow only on read-only
+// servers.
 func TestFailover_WaitsForOneLongTransaction(t *testing.T) {
 	t.Parallel()
 	const slowRows = "INSERT INTO app.promised SELECT a.id + 1000 + SLEEP(IF(@@global.read_only, 0.1, 0)) FROM app.numbers a"
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			inOneLab(t, lab.Options{Flavor: flavor}, labCheck{"rows", func(t *testing.T, l *lab.Lab) {
-				ctx, primary := inTime(t), primaryOf(t, l)
-				baton(t, l, primary, "config", "set", "timing.promote_stall=3s")
+			runSubtestsInOneLab(t, lab.Options{Flavor: flavor}, labSubtest{"rows", func(t *testing.T, l *lab.Lab) {
+				ctx, primary := testContext(t), currentPrimary(t, l)
+				mustRunBaton(t, l, primary, "config", "set", "timing.promote_stall=3s")
 				numbers := make([]string, 120)
 				for i := range numbers {
 					numbers[i] = fmt.Sprintf("(%d)", i)
@@ -33,15 +34,15 @@ func TestFailover_WaitsForOneLongTransaction(t *testing.T) {
 				noError(t, err)
 
 				execOn(t, l, primary, "SET SESSION binlog_format = STATEMENT", slowRows)
-				inject(t, l, "power", primary)
-				others := replicas(l, primary)
+				mustInjectFault(t, l, "power", primary)
+				others := replicaNames(l, primary)
 				noError(t, waitStatus(ctx, l, "the status shows the applier's progress", others[:1], func(st api.Status) error {
 					if text := fmt.Sprint(st.Waiting); !strings.Contains(text, "rows/s") || !strings.Contains(text, "app.promised") {
-						return fmt.Errorf("it waits for %s", text)
+						return fmt.Errorf("the status is waiting for %s", text)
 					}
 					return nil
 				}))
-				next := anotherServes(t, l, primary)
+				next := waitForNewPrimary(t, l, primary)
 				after, err := l.Agents.Status(ctx, next)
 				noError(t, err)
 				if want := before.Epoch + cluster.Epoch(1); after.Epoch != want {

@@ -16,14 +16,15 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestSomebodyWeakensTheAcknowledgement: a time limit after which commits are
-// answered without one is noticed, told, and taken back; so is its end altogether.
-func TestSomebodyWeakensTheAcknowledgement(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestSemiSync_WeakenedSettingsAreRestored changes settings so that commits can return without an
+// acknowledgement, for example with a short timeout or by disabling semi-sync. The agent must
+// detect, log and revert each change.
+func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	for _, c := range []struct{ set, name, want, told string }{
 		{"SET GLOBAL rpl_semi_sync_master_timeout = 1", "rpl_semi_sync_master_timeout", "31536000000",
 			"rpl_semi_sync_master_timeout is 1"},
@@ -39,10 +40,10 @@ func TestSomebodyWeakensTheAcknowledgement(t *testing.T) {
 		if err := l.Servers.Do(ctx, primary, c.set); err != nil {
 			t.Fatal(err)
 		}
-		err = waitStatus(ctx, l, c.name+" is as it was", []string{primary}, func(api.Status) error {
+		err = waitStatus(ctx, l, c.name+" is restored", []string{primary}, func(api.Status) error {
 			got, err := l.Servers.Ask(ctx, primary, "SELECT @@global."+c.name)
 			if err == nil && got != c.want {
-				err = fmt.Errorf("it is %s", got)
+				err = fmt.Errorf("the value is %s", got)
 			}
 			return err
 		})
@@ -53,9 +54,9 @@ func TestSomebodyWeakensTheAcknowledgement(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if said := string(after[len(before):]); !strings.Contains(said, "what=semi-sync-off") ||
-			!strings.Contains(said, c.told) {
-			t.Errorf("after %s the agent does not say %q", c.set, c.told)
+		if newLog := string(after[len(before):]); !strings.Contains(newLog, "what=semi-sync-off") ||
+			!strings.Contains(newLog, c.told) {
+			t.Errorf("after %s the agent did not log %q", c.set, c.told)
 		}
 	}
 
@@ -64,28 +65,29 @@ func TestSomebodyWeakensTheAcknowledgement(t *testing.T) {
 	}
 }
 
-// TestNobodyIsLeftToAcknowledge: the policy is to continue. Clients write on, it is
-// an alarm; the replicas come back, and count again. That only this primary's data
-// may be elected meanwhile is shown by the simulator and by core/decide.
-func TestNobodyIsLeftToAcknowledge(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestSemiSync_WritesContinueWithEmptyAckSet freezes all replicas while durability.alone is
+// continue. Clients must keep writing, and Baton must report the empty ack set. The replicas must
+// rejoin the ack set when they recover. The simulator and the tests of core/decide check that only
+// a server with this primary's data can be elected in the meantime.
+func TestSemiSync_WritesContinueWithEmptyAckSet(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Stop()
-	for _, n := range replicas(l, primary) {
-		inject(t, l, "freeze", n) // a dead one would be started again
+	for _, n := range replicaNames(l, primary) {
+		mustInjectFault(t, l, "freeze", n) // a killed server would be restarted
 	}
 	if _, err := waitCondition(ctx, l, primary, cluster.AckSetEmpty, true); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
-		t.Fatalf("nobody is left to acknowledge, and clients cannot write: %v", err)
+		t.Fatalf("clients cannot write while the ack set is empty: %v", err)
 	}
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
@@ -100,20 +102,21 @@ func TestNobodyIsLeftToAcknowledge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
-	if _, err := waitCondition(ctx, l, primaryOf(t, l), cluster.AckSetEmpty, false); err != nil {
+	assertSafetyGuarantees(t, v)
+	if _, err := waitCondition(ctx, l, currentPrimary(t, l), cluster.AckSetEmpty, false); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestASwitchoverWhileNobodyAcknowledges ends, one way or the other: the demotion
-// does not hang behind commits that wait, and clients write again in the end.
-func TestASwitchoverWhileNobodyAcknowledges(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestSwitchover_EndsWhenNoReplicaAcknowledges checks that a switchover either completes or fails
+// while all replicas are frozen. The demotion must not hang behind commits that wait for an
+// acknowledgement, and clients must be able to write afterwards.
+func TestSwitchover_EndsWhenNoReplicaAcknowledges(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -122,15 +125,16 @@ func TestASwitchoverWhileNobodyAcknowledges(t *testing.T) {
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
-	rest := replicas(l, primary)
+	rest := replicaNames(l, primary)
 	for _, n := range rest {
-		inject(t, l, "freeze", n)
+		mustInjectFault(t, l, "freeze", n)
 	}
 
-	// It may be refused at once, for the candidate does not answer, or be rolled back.
-	t.Logf("told: %v", l.Agents.Switchover(ctx, rest[0]))
+	// The switchover may be rejected immediately because the candidate does not respond, or it may
+	// be rolled back.
+	t.Logf("switchover result: %v", l.Agents.Switchover(ctx, rest[0]))
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
-		t.Fatalf("the replicas stand still, and clients cannot write: %v", err)
+		t.Fatalf("clients cannot write while the replicas are frozen: %v", err)
 	}
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
@@ -145,17 +149,17 @@ func TestASwitchoverWhileNobodyAcknowledges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 }
 
-// inject breaks one thing and leaves it broken.
-func inject(t *testing.T, l *lab.Lab, fault, target string) {
+// mustInjectFault injects a fault on a host and does not heal it.
+func mustInjectFault(t *testing.T, l *lab.Lab, fault, target string) {
 	t.Helper()
 	f, err := lab.FaultByName(fault)
 	if err == nil {
-		err = l.Faults.Inject(inTime(t), f, target)
+		err = l.Faults.Inject(testContext(t), f, target)
 	}
 	if err != nil {
-		t.Fatal(errors.Join(errors.New("break "+target), err))
+		t.Fatal(errors.Join(errors.New("failed to inject a fault on "+target), err))
 	}
 }

@@ -17,35 +17,35 @@ import (
 	"github.com/baton-db/baton/test/lab/disk"
 )
 
-// The environment that the Makefile sets.
+// Environment variables that the Makefile sets.
 const (
-	binaryVar = "BATON_BINARY"     // the baton to test, with baton-lab beside it; otherwise they are built
-	logsVar   = "BATON_E2E_LOGS"   // where logs go after a failure; otherwise a temporary directory
-	runsVar   = "BATON_E2E_RUNS"   // how often each fault is tried; otherwise once
-	deathsVar = "BATON_E2E_DEATHS" // "all": agents die at every step; otherwise at a few
-	mysqlVar  = "BATON_E2E_MYSQL"  // "all": every test runs on MySQL, too; otherwise the most important faults
-	mysqldVar = "BATON_E2E_MYSQLD" // the mysqld of TestOnMySQL, if that is to be another one than the other tests'
+	binaryVar       = "BATON_BINARY"     // baton binary to test, with baton-lab in the same directory; default: build both
+	logsVar         = "BATON_E2E_LOGS"   // directory for the logs of failed tests; default: a temporary directory
+	runsVar         = "BATON_E2E_RUNS"   // number of runs for each fault; default: 1
+	agentCrashesVar = "BATON_E2E_DEATHS" // "all": crash agents at every failpoint; default: at a few
+	mysqlVar        = "BATON_E2E_MYSQL"  // "all": run every test on MySQL too; default: only the main faults
+	mysqldVar       = "BATON_E2E_MYSQLD" // mysqld binary for TestOnMySQL; default: the same as for the other tests
 )
 
-var rig struct {
-	binary string
-	lab    *lab.Lab     // shared by tests that want the same one, made when the first one asks
-	own    atomic.Int32 // labs that were made for one test
+var testEnv struct {
+	binary            string
+	lab               *lab.Lab     // shared by tests with the same options; started on first use
+	dedicatedLabCount atomic.Int32 // number of labs started for a single test
 }
 
 func TestMain(m *testing.M) {
-	os.Exit(run(m))
+	os.Exit(runTests(m))
 }
 
-func run(m *testing.M) int {
+func runTests(m *testing.M) int {
 	dir, err := os.MkdirTemp("", "be2e")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	if rig.binary = os.Getenv(binaryVar); rig.binary == "" {
-		rig.binary = filepath.Join(dir, "baton")
+	if testEnv.binary = os.Getenv(binaryVar); testEnv.binary == "" {
+		testEnv.binary = filepath.Join(dir, "baton")
 		build := exec.Command("go", "build", "-o", dir, "github.com/baton-db/baton/cmd/baton",
 			"github.com/baton-db/baton/cmd/baton-lab")
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -56,21 +56,21 @@ func run(m *testing.M) int {
 	}
 
 	code := m.Run()
-	if rig.lab != nil {
-		if err := rig.lab.Down(context.Background()); err != nil {
-			fmt.Fprintf(os.Stderr, "take the lab down: %v\n", err)
+	if testEnv.lab != nil {
+		if err := testEnv.lab.Down(context.Background()); err != nil {
+			fmt.Fprintf(os.Stderr, "failed to stop the shared lab: %v\n", err)
 			return 1
 		}
 	}
 	return code
 }
 
-// up builds a lab of its own for one test, which may be parallel to others. Two labs share
-// a machine and its disk, which stands still for a second now and then: unless a test is
-// about the fast profile, that moves no role.
-func up(t *testing.T, o lab.Options) *lab.Lab {
+// startLab starts a dedicated lab for one test, which may run in parallel with others. Parallel
+// labs share the machine and its disk, which sometimes stalls for a second. The default profile is
+// therefore balanced, so that such a stall causes no failover.
+func startLab(t *testing.T, o lab.Options) *lab.Lab {
 	t.Helper()
-	needLab(t, o.Flavor)
+	skipUnlessLabAvailable(t, o.Flavor)
 	if o.Profile == "" {
 		o.Profile = string(config.Balanced)
 	}
@@ -79,14 +79,14 @@ func up(t *testing.T, o lab.Options) *lab.Lab {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	o.Name, o.Dir, o.Binary = fmt.Sprintf("x%dn%d", os.Getpid(), rig.own.Add(1)%100), filepath.Join(dir, "lab"), rig.binary
-	l, err := lab.Up(inTime(t), o, t.Output())
+	o.Name, o.Dir, o.Binary = fmt.Sprintf("x%dn%d", os.Getpid(), testEnv.dedicatedLabCount.Add(1)%100), filepath.Join(dir, "lab"), testEnv.binary
+	l, err := lab.Up(testContext(t), o, t.Output())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			autopsy(t, l)
+			saveFailureLogs(t, l)
 		}
 		if err := l.Down(context.Background()); err != nil {
 			t.Error(err)
@@ -95,59 +95,59 @@ func up(t *testing.T, o lab.Options) *lab.Lab {
 	return l
 }
 
-func needLab(t *testing.T, flavor string) {
+func skipUnlessLabAvailable(t *testing.T, flavor string) {
 	t.Helper()
 	if flavor == config.MySQL {
-		dbtest.RequireServer(t, flavor) // which may be asked for
+		dbtest.RequireServer(t, flavor) // skips or fails the test if MySQL is not installed
 	}
-	if err := lab.Check(lab.Options{Binary: rig.binary, Flavor: flavor}); err != nil {
-		t.Skipf("END-TO-END TESTS NEED A LAB, and this machine lacks something:\n%s", err)
+	if err := lab.Check(lab.Options{Binary: testEnv.binary, Flavor: flavor}); err != nil {
+		t.Skipf("NOT TESTED: end-to-end tests need a lab, and this machine lacks a prerequisite:\n%s", err)
 	}
 }
 
-// shared returns the lab that all tests on a flavor use one after the other,
-// steady. When the test fails, its logs are kept and the next test gets a new lab.
-// It is not for parallel tests.
-func shared(t *testing.T, flavor string) *lab.Lab {
+// useSharedLab returns the steady lab that all sequential tests of a flavor share. If a test fails,
+// its logs are saved and the next test gets a new lab. Parallel tests must not use it.
+func useSharedLab(t *testing.T, flavor string) *lab.Lab {
 	t.Helper()
-	return sharedLab(t, lab.Options{Flavor: flavor, Disks: disk.Check() == nil})
+	return useSharedLabWithOptions(t, lab.Options{Flavor: flavor, Disks: disk.Check() == nil})
 }
 
-// asUsersHaveIt is shared, with a lab in which all is at its default.
-func asUsersHaveIt(t *testing.T) *lab.Lab {
+// useSharedLabWithDefaults is like useSharedLab, but returns a MariaDB lab with Baton's default
+// settings.
+func useSharedLabWithDefaults(t *testing.T) *lab.Lab {
 	t.Helper()
-	return sharedLab(t, lab.Options{Flavor: config.MariaDB, Defaults: true})
+	return useSharedLabWithOptions(t, lab.Options{Flavor: config.MariaDB, Defaults: true})
 }
 
-func sharedLab(t *testing.T, o lab.Options) *lab.Lab {
+func useSharedLabWithOptions(t *testing.T, o lab.Options) *lab.Lab {
 	t.Helper()
-	needLab(t, o.Flavor)
-	if err := inTime(t).Err(); err != nil {
-		t.Fatalf("the time of the whole test run is used up, so this was not tried: %v", err)
+	skipUnlessLabAvailable(t, o.Flavor)
+	if err := testContext(t).Err(); err != nil {
+		t.Fatalf("test not run because the deadline of the test binary has been reached: %v", err)
 	}
-	if rig.lab != nil && (rig.lab.Flavor != o.Flavor || rig.lab.Defaults != o.Defaults) {
-		sharedDown(t)
+	if testEnv.lab != nil && (testEnv.lab.Flavor != o.Flavor || testEnv.lab.Defaults != o.Defaults) {
+		stopSharedLab(t)
 	}
-	if rig.lab == nil {
+	if testEnv.lab == nil {
 		dir, err := os.MkdirTemp("", "be2e")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Remove(dir); err != nil { // only its name is wanted
+		if err := os.Remove(dir); err != nil { // only a unique directory name is needed
 			t.Fatal(err)
 		}
-		o.Name, o.Dir, o.Binary = fmt.Sprintf("e%d", os.Getpid()), dir, rig.binary
-		rig.lab, err = lab.Up(inTime(t), o, t.Output())
+		o.Name, o.Dir, o.Binary = fmt.Sprintf("e%d", os.Getpid()), dir, testEnv.binary
+		testEnv.lab, err = lab.Up(testContext(t), o, t.Output())
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	l := rig.lab
+	l := testEnv.lab
 	t.Cleanup(func() {
 		if t.Failed() {
-			autopsy(t, l)
-			rig.lab = nil
+			saveFailureLogs(t, l)
+			testEnv.lab = nil
 			if err := l.Down(context.Background()); err != nil {
 				t.Error(err)
 			}
@@ -157,38 +157,38 @@ func sharedLab(t *testing.T, o lab.Options) *lab.Lab {
 	return l
 }
 
-func sharedDown(t *testing.T) {
+func stopSharedLab(t *testing.T) {
 	t.Helper()
-	if rig.lab == nil {
+	if testEnv.lab == nil {
 		return
 	}
-	l := rig.lab
-	rig.lab = nil
+	l := testEnv.lab
+	testEnv.lab = nil
 	if err := l.Down(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// cleanUp is kept free at the end: a test binary that runs out of time ends
-// without cleaning up.
-const cleanUp = 90 * time.Second
+// cleanupReserve is the time reserved for cleanup before the test deadline. A test binary that
+// reaches its timeout exits without cleaning up.
+const cleanupReserve = 90 * time.Second
 
-// inTime is the test's context, ending early enough to clean up.
-func inTime(t *testing.T) context.Context {
+// testContext returns the test's context with a deadline that leaves enough time for cleanup.
+func testContext(t *testing.T) context.Context {
 	t.Helper()
 	end, ok := t.Deadline()
 	if !ok {
 		return t.Context()
 	}
-	ctx, cancel := context.WithDeadline(t.Context(), end.Add(-cleanUp))
+	ctx, cancel := context.WithDeadline(t.Context(), end.Add(-cleanupReserve))
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// autopsy keeps what a failure left to be read.
-func autopsy(t *testing.T, l *lab.Lab) {
+// saveFailureLogs saves the diagnostics and logs of a lab after a test has failed.
+func saveFailureLogs(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), cleanUp/3)
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupReserve/3)
 	defer cancel()
 	if err := l.Agents.Autopsy(ctx); err != nil {
 		t.Error(err)
@@ -197,21 +197,21 @@ func autopsy(t *testing.T, l *lab.Lab) {
 	if dir != "" {
 		dir = filepath.Join(dir, filepath.FromSlash(t.Name()))
 		if err := os.MkdirAll(dir, 0o755); err != nil {
-			t.Errorf("save the logs: %v", err)
+			t.Errorf("failed to save the logs: %v", err)
 			return
 		}
 	}
 
 	saved, err := l.SaveLogs(dir)
 	if err != nil {
-		t.Errorf("save the logs: %v", err)
+		t.Errorf("failed to save the logs: %v", err)
 		return
 	}
 	t.Logf("LOGS of all agents and servers: %s", saved)
 }
 
-// runs is how often each fault is tried.
-func runs(t *testing.T) int {
+// runsPerFault returns how many times each fault is injected.
+func runsPerFault(t *testing.T) int {
 	t.Helper()
 	text := os.Getenv(runsVar)
 	if text == "" {
@@ -219,7 +219,7 @@ func runs(t *testing.T) int {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {
-		t.Fatalf("%s=%q is no number of runs", runsVar, text)
+		t.Fatalf("%s=%q is not a valid number of runs", runsVar, text)
 	}
 	return n
 }

@@ -12,33 +12,33 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestANodeInMaintenanceIsPassedOver: the replica that would be chosen is being
-// worked on when the primary dies: the other one takes over, and nothing is lost.
-func TestANodeInMaintenanceIsPassedOver(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestFailover_SkipsNodeInMaintenance crashes the primary while the first candidate is in
+// maintenance mode. The other replica must take over without lost writes.
+func TestFailover_SkipsNodeInMaintenance(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	rest := replicas(l, primary)
-	worked, other := rest[0], rest[1] // of equal ones the first is chosen
-	maintenance(t, l, primary, worked, "on")
-	if err := waitChoice(ctx, l, primary, other); err != nil {
+	primary := currentPrimary(t, l)
+	rest := replicaNames(l, primary)
+	inMaintenance, other := rest[0], rest[1] // among equal replicas the first is promoted
+	setMaintenance(t, l, primary, inMaintenance, "on")
+	if err := waitForSwitchoverCandidate(ctx, l, primary, other); err != nil {
 		t.Fatal(err)
 	}
 
-	v := drill(t, l, "crash", "")
-	if v.Servers[worked] > 0 || v.Servers[other] == 0 {
-		t.Errorf("%s was being worked on, and writes went to %v", worked, v.Servers)
+	v := runFaultUnderLoad(t, l, "crash", "")
+	if v.Servers[inMaintenance] > 0 || v.Servers[other] == 0 {
+		t.Errorf("%s was in maintenance and must not be promoted; writes per server: %v", inMaintenance, v.Servers)
 	}
-	maintenance(t, l, primary, worked, "off")
-	err := waitStatus(ctx, l, worked+" may be promoted again", []string{other}, func(st api.Status) error {
+	setMaintenance(t, l, primary, inMaintenance, "off")
+	err := waitStatus(ctx, l, inMaintenance+" may be promoted again", []string{other}, func(st api.Status) error {
 		if st.Preview == nil {
-			return errors.New("it has not thought about a switch yet")
+			return errors.New("the status has no switchover preview yet")
 		}
 		for _, p := range st.Preview.Switchover.Rejected {
-			if p.Node == cluster.NodeName(worked) && p.Reason == cluster.RejectedMaintenance {
-				return fmt.Errorf("%s is passed over: %s", worked, p.Detail)
+			if p.Node == cluster.NodeName(inMaintenance) && p.Reason == cluster.RejectedMaintenance {
+				return fmt.Errorf("%s is still rejected as a candidate: %s", inMaintenance, p.Detail)
 			}
 		}
 		return nil
@@ -48,10 +48,10 @@ func TestANodeInMaintenanceIsPassedOver(t *testing.T) {
 	}
 }
 
-func maintenance(t *testing.T, l *lab.Lab, at, node, onOff string) {
+func setMaintenance(t *testing.T, l *lab.Lab, at, node, onOff string) {
 	t.Helper()
 	args := []string{"maintenance", node, onOff, "--socket", l.ControlSocket(at)}
-	if out, err := exec.CommandContext(inTime(t), rig.binary, args...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(testContext(t), testEnv.binary, args...).CombinedOutput(); err != nil {
 		t.Fatalf("baton %v: %v: %s", args, err, out)
 	}
 }

@@ -12,62 +12,63 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestMySQLRouterLeadsToThePrimary: the real one, in front of real MySQL servers.
-func TestMySQLRouterLeadsToThePrimary(t *testing.T) {
-	rare(t)
-	needLab(t, config.MySQL)
-	o := lab.Options{Binary: rig.binary, Flavor: config.MySQL, Endpoints: []string{"mysqlrouter"}}
+// TestMySQLRouter_RoutesToPrimary runs a real MySQL Router in front of real MySQL servers.
+func TestMySQLRouter_RoutesToPrimary(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	skipUnlessLabAvailable(t, config.MySQL)
+	o := lab.Options{Binary: testEnv.binary, Flavor: config.MySQL, Endpoints: []string{"mysqlrouter"}}
 	if err := lab.Check(o); err != nil {
 		t.Skipf("MYSQL ROUTER WAS NOT TESTED: %v", err)
 	}
-	l := up(t, o)
-	r := theEndpoint(t, l, "mysqlrouter")
-	one := func(name string, f func(t *testing.T)) {
-		if !t.Failed() { // otherwise the lab may be in any state
+	l := startLab(t, o)
+	r := endpointByName(t, l, "mysqlrouter")
+	runUnlessFailed := func(name string, f func(t *testing.T)) {
+		if !t.Failed() { // after a failure the lab's state is unknown
 			t.Run(name, f)
 		}
 	}
 
-	for range runs(t) {
+	for range runsPerFault(t) {
 		for _, fault := range []string{"crash", "switchover", "power", "partition"} {
-			one(fault, func(t *testing.T) {
-				moves(t, l, fault)
-				takesWrites(t, l, l.RouterAddress())
+			runUnlessFailed(fault, func(t *testing.T) {
+				testEndpointsAfterFault(t, l, fault)
+				assertAddressAcceptsWrites(t, l, l.RouterAddress())
 			})
 		}
-		one("by hand", func(t *testing.T) { isPutRight(t, l, r) })
-		one("dead", func(t *testing.T) { delaysNobody(t, l, r, dies) })
-		one("hangs", func(t *testing.T) { isNamedAndWoken(t, l, r) })
+		runUnlessFailed("manual change", func(t *testing.T) { testManualEndpointChangeIsReverted(t, l, r) })
+		runUnlessFailed("dead", func(t *testing.T) { testFailedEndpointDelaysNoOthers(t, l, r, stopEndpointServer) })
+		runUnlessFailed("hangs", func(t *testing.T) { testFrozenRouterIsReportedAndRestarted(t, l, r) })
 	}
 }
 
-// takesWrites: clients that connect there write, and nothing of it is lost.
-func takesWrites(t *testing.T, l *lab.Lab, address string) {
+// assertAddressAcceptsWrites checks that clients can write to the primary through an address, and
+// that no write is lost.
+func assertAddressAcceptsWrites(t *testing.T, l *lab.Lab, address string) {
 	t.Helper()
-	v, err := l.Load.Watch(inTime(t), load.Options{Addresses: []string{address}}, time.Second, time.Second)
+	v, err := l.Load.Watch(testContext(t), load.Options{Addresses: []string{address}}, time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
-	if v.Acknowledged == 0 || v.Servers[primaryOf(t, l)] != v.Acknowledged {
-		t.Errorf("of %d writes to %s, servers have acknowledged %v", v.Acknowledged, address, v.Servers)
+	assertSafetyGuarantees(t, v)
+	if v.Acknowledged == 0 || v.Servers[currentPrimary(t, l)] != v.Acknowledged {
+		t.Errorf("of %d writes to %s, the primary should have acknowledged all; writes per server: %v", v.Acknowledged, address, v.Servers)
 	}
 }
 
-// isNamedAndWoken: a router that hangs is named, and one that is restarted for a switch
-// hangs no longer.
-func isNamedAndWoken(t *testing.T, l *lab.Lab, r lab.Endpoint) {
-	ctx := inTime(t)
+// testFrozenRouterIsReportedAndRestarted freezes the router. The status must report it, and the
+// router must work again after Baton restarts it for a switchover.
+func testFrozenRouterIsReportedAndRestarted(t *testing.T, l *lab.Lab, r lab.Endpoint) {
+	ctx := testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	leadToThePrimary(t, l)
-	defer hangs(t, l, r)()
-	primary := primaryOf(t, l)
-	if err := waitStatus(ctx, l, "status says that nobody answers there", []string{primary}, func(st api.Status) error {
-		e, err := leadOf(st, r)
-		if err == nil && !strings.Contains(e.Because, "ask who answers at "+l.RouterAddress()) {
-			err = fmt.Errorf("it says %+v", e)
+	waitEndpointsPointToPrimary(t, l)
+	defer freezeEndpointServer(t, l, r)()
+	primary := currentPrimary(t, l)
+	if err := waitStatus(ctx, l, "the status reports that the router does not respond", []string{primary}, func(st api.Status) error {
+		e, err := endpointStatusOf(st, r)
+		if err == nil && !strings.Contains(e.Because, "identify the server behind "+l.RouterAddress()) {
+			err = fmt.Errorf("the endpoint status is %+v", e)
 		}
 		return err
 	}); err != nil {
@@ -80,8 +81,8 @@ func isNamedAndWoken(t *testing.T, l *lab.Lab, r lab.Endpoint) {
 	if err := l.Agents.Switchover(ctx, ""); err != nil {
 		t.Fatal(err)
 	}
-	if now := primaryOf(t, l); now == primary {
+	if now := currentPrimary(t, l); now == primary {
 		t.Fatalf("%s is still the primary", primary)
 	}
-	leadToThePrimary(t, l)
+	waitEndpointsPointToPrimary(t, l)
 }

@@ -14,55 +14,55 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// wellObserved is what an observing node says of a cluster in which db1 is
-// primary and well. Something is in the way of those that lack.
-func wellObserved(st api.Status, lack ...cluster.NodeName) error {
+// checkHealthyObserverStatus checks the status that an agent in observe mode reports for a cluster
+// with the healthy primary db1. Exactly the nodes in unprivileged must report missing privileges.
+func checkHealthyObserverStatus(st api.Status, unprivileged ...cluster.NodeName) error {
 	w := st.ObservePlan
 	switch {
 	case st.HasRecord:
-		return fmt.Errorf("there is a record, of epoch %d", st.Epoch)
+		return fmt.Errorf("unexpected cluster record with epoch %d", st.Epoch)
 	case w == nil || !w.Inferred || w.Primary != "db1" || !slices.Equal(w.Replicas, []cluster.NodeName{"db2", "db3"}):
-		return fmt.Errorf("it sees %+v", w)
+		return fmt.Errorf("unexpected observed topology: %+v", w)
 	case w.Changes || w.Failover != nil:
-		return fmt.Errorf("it would change something: %s %s", w.Reason, w.Detail)
+		return fmt.Errorf("the agent plans an unexpected change: %s %s", w.Reason, w.Detail)
 	case w.Bootstrap == nil || w.Bootstrap.Primary != "db1":
-		return fmt.Errorf("it would begin like this: %+v", w.Bootstrap)
+		return fmt.Errorf("unexpected bootstrap plan: %+v", w.Bootstrap)
 	case w.IfLost == nil || w.IfLost.Candidate == "" || w.DataLossRisk == "":
-		return fmt.Errorf("if db1 were lost: %+v (%s)", w.IfLost, w.DataLossRisk)
+		return fmt.Errorf("unexpected failover preview for the loss of db1: %+v (%s)", w.IfLost, w.DataLossRisk)
 	}
 
 	for _, r := range st.Nodes {
-		if len(r.PlannedSteps) == 0 || slices.Contains(lack, r.Name) != slices.ContainsFunc(r.MissingPrerequisites,
+		if len(r.PlannedSteps) == 0 || slices.Contains(unprivileged, r.Name) != slices.ContainsFunc(r.MissingPrerequisites,
 			func(l string) bool { return strings.Contains(l, "privilege") }) {
-			return fmt.Errorf("%s would do %v, in its way is %v", r.Name, r.PlannedSteps, r.MissingPrerequisites)
+			return fmt.Errorf("unexpected plan for %s: steps %v, missing prerequisites %v", r.Name, r.PlannedSteps, r.MissingPrerequisites)
 		}
 	}
 	return nil
 }
 
-// TestObservingDoesNothing: agents watch a running cluster, then the death of its
-// primary. They say what they would do, and neither a host nor a server is touched:
-// what an agent could change is compared with what it was before any ran, and every
-// statement that they sent was one that reads (MariaDB says so). The agent of db3 may not even write,
-// and says what it lacks.
-func TestObservingDoesNothing(t *testing.T) {
+// TestObserveMode_ChangesNothing lets agents in observe mode watch a running cluster and then a
+// crash of its primary. They must report their plans without changing any host or server. The test
+// compares each node with a snapshot taken while the agents were stopped, and checks in MariaDB's
+// general log that they sent only read statements. The agent of db3 has no write privileges and
+// must report that.
+func TestObserveMode_ChangesNothing(t *testing.T) {
 	t.Parallel()
-	l := up(t, lab.Options{Flavor: config.MariaDB, Observe: true})
-	ctx := inTime(t)
+	l := startLab(t, lab.Options{Flavor: config.MariaDB, Observe: true})
+	ctx := testContext(t)
 	before := map[string]string{}
 	for _, n := range l.DataNodes() {
 		if err := l.Agents.Stop(ctx, n); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := letAgentReadOnly(ctx, l, "db3"); err != nil {
+	if err := revokeAgentWritePrivileges(ctx, l, "db3"); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range l.DataNodes() {
-		if err := recordStatements(ctx, l, n); err != nil {
+		if err := enableGeneralLog(ctx, l, n); err != nil {
 			t.Fatal(err)
 		}
-		before[n] = footprint(t, l, n)
+		before[n] = mustSnapshotNodeState(t, l, n)
 	}
 	for _, n := range l.DataNodes() {
 		if err := l.Agents.Start(ctx, n); err != nil {
@@ -71,24 +71,24 @@ func TestObservingDoesNothing(t *testing.T) {
 	}
 	unchanged := func(nodes ...string) {
 		t.Helper()
-		if err := letAgentsLook(ctx, l, 2); err != nil {
+		if err := waitForAgentPolls(ctx, l, 2); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range nodes {
-			if now := footprint(t, l, n); now != before[n] {
-				t.Errorf("%s has been changed. Before:\n%s\nnow:\n%s", n, before[n], now)
+			if now := mustSnapshotNodeState(t, l, n); now != before[n] {
+				t.Errorf("the state of %s has changed. Before:\n%s\nnow:\n%s", n, before[n], now)
 			}
-			all, more, err := agentStatements(ctx, l, n)
+			all, nonReads, err := loggedAgentStatements(ctx, l, n)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if all == 0 || len(more) > 0 {
-				t.Errorf("of %d statements of Baton's accounts on %s these do more than read: %q", all, n, more)
+			if all == 0 || len(nonReads) > 0 {
+				t.Errorf("Baton's accounts sent %d statements to %s, and these are not read-only: %q", all, n, nonReads)
 			}
 		}
 	}
-	err := waitStatus(ctx, l, "all say what they would do", l.Nodes(),
-		func(st api.Status) error { return wellObserved(st, "db3") })
+	err := waitStatus(ctx, l, "all agents report their plans", l.Nodes(),
+		func(st api.Status) error { return checkHealthyObserverStatus(st, "db3") })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,15 +101,15 @@ func TestObservingDoesNothing(t *testing.T) {
 	if err := l.Faults.Inject(ctx, crash, "db1"); err != nil {
 		t.Fatal(err)
 	}
-	err = waitStatus(ctx, l, "all would fail over", l.Nodes(), func(st api.Status) error {
+	err = waitStatus(ctx, l, "all agents plan a failover", l.Nodes(), func(st api.Status) error {
 		w := st.ObservePlan
 		if w == nil || !w.Changes || w.Reason != cluster.PrimaryResigned || w.Failover == nil ||
 			!slices.Contains([]cluster.NodeName{"db2", "db3"}, w.Failover.Candidate) {
-			return fmt.Errorf("it would %+v", w)
+			return fmt.Errorf("the agent's plan is %+v", w)
 		}
 		for _, r := range st.Nodes {
 			if r.Name == w.Failover.Candidate && !slices.Contains(r.PlannedSteps, "read_only off") {
-				return fmt.Errorf("%s is to be promoted, and would %q", r.Name, r.PlannedSteps)
+				return fmt.Errorf("%s is the failover candidate, but its planned steps are %q", r.Name, r.PlannedSteps)
 			}
 		}
 		return nil
@@ -119,39 +119,39 @@ func TestObservingDoesNothing(t *testing.T) {
 	}
 	unchanged("db2", "db3")
 	if w := l.Servers.Writable(ctx); len(w) > 0 {
-		t.Errorf("%v have been made writable", w)
+		t.Errorf("the servers %v were made writable in observe mode", w)
 	}
 	for _, n := range l.Nodes() {
 		if st, err := l.Agents.Status(ctx, n); err != nil || st.HasRecord {
-			t.Errorf("%s knows a record of epoch %d (%v)", n, st.Epoch, err)
+			t.Errorf("%s has a cluster record with epoch %d, want none (error: %v)", n, st.Epoch, err)
 		}
 	}
 }
 
-func footprint(t *testing.T, l *lab.Lab, node string) string {
+func mustSnapshotNodeState(t *testing.T, l *lab.Lab, node string) string {
 	t.Helper()
-	f, err := footprintOf(inTime(t), l, node)
+	f, err := snapshotNodeState(testContext(t), l, node)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return f
 }
 
-// TestAClusterIsTakenOverUnderLoad: clients write to the primary's own address
-// without a break, while agents observe and are told to act, one by one. No
-// server is restarted and no write fails. One replica knows its source by an address that
-// no configuration has, and follows the right one afterwards. Then one agent goes back to observing:
-// it is counted on for nothing, and the others fail over without it.
-func TestAClusterIsTakenOverUnderLoad(t *testing.T) {
+// TestObserveMode_ActivationUnderLoad switches the agents from observe mode to active mode one by
+// one, while clients write continuously to the primary's own address. No server may be restarted
+// and no write may fail. One replica uses a source address that is not in the configuration, and
+// must use the configured address afterwards. Finally one agent returns to observe mode. The
+// cluster must not rely on that node and must fail over without it.
+func TestObserveMode_ActivationUnderLoad(t *testing.T) {
 	t.Parallel()
-	l := up(t, lab.Options{Flavor: config.MariaDB, Observe: true})
-	ctx := inTime(t)
-	err := waitStatus(ctx, l, "all say what they would do", l.Nodes(),
-		func(st api.Status) error { return wellObserved(st) })
+	l := startLab(t, lab.Options{Flavor: config.MariaDB, Observe: true})
+	ctx := testContext(t)
+	err := waitStatus(ctx, l, "all agents report their plans", l.Nodes(),
+		func(st api.Status) error { return checkHealthyObserverStatus(st) })
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := recordStatements(ctx, l, "db2"); err != nil {
+	if err := enableGeneralLog(ctx, l, "db2"); err != nil {
 		t.Fatal(err)
 	}
 	byIPv6 := "baton_repl@'fd77::%'"
@@ -167,50 +167,50 @@ func TestAClusterIsTakenOverUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken := takeOver(t, l)
+	activationErr := activateAllAgents(t, l)
 	journal := c.Stop()
-	if taken != nil {
-		t.Fatal(taken)
+	if activationErr != nil {
+		t.Fatal(activationErr)
 	}
 	v, err := l.Load.Judge(ctx, journal, lab.WholeRun(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 	if len(v.Failures) > 0 || len(v.Connects.Failed) > 0 || len(v.Reconnects.Failed) > 0 ||
 		v.Servers["db1"] != v.Acknowledged {
-		t.Errorf("writes failed: %v, connects: %v and %v, by server %v", v.Failures, v.Connects.Failed,
+		t.Errorf("clients were affected: write failures %v, connection failures %v, reconnection failures %v, writes per server %v", v.Failures, v.Connects.Failed,
 			v.Reconnects.Failed, v.Servers)
 	}
 
-	t.Logf("%d writes, the longest time without one %.0f ms", v.Acknowledged, v.OutageMS)
+	t.Logf("%d writes; longest time without a write: %.0f ms", v.Acknowledged, v.OutageMS)
 	for _, n := range l.DataNodes() {
-		if starts, err := starts(l, n); err != nil || starts != 1 {
-			t.Errorf("the server of %s was started %d times (%v)", n, starts, err)
+		if starts, err := countServerStarts(l, n); err != nil || starts != 1 {
+			t.Errorf("the server of %s was started %d times, want once (error: %v)", n, starts, err)
 		}
 	}
 
-	if _, more, err := agentStatements(ctx, l, "db2"); err != nil || len(more) == 0 {
-		t.Errorf("the agent of db2 acted, and not one of its statements looks so (%v): the test that observing does nothing is blind", err)
+	if _, nonReads, err := loggedAgentStatements(ctx, l, "db2"); err != nil || len(nonReads) == 0 {
+		t.Errorf("no write statement of the active agent of db2 was detected (error: %v), so TestObserveMode_ChangesNothing cannot detect one either", err)
 	}
 	if st, err := l.Replication.Status(ctx, "db3"); err != nil ||
 		!strings.HasPrefix(l.DirectAddress("db1"), st["Source_Host"]+":") {
-		t.Errorf("db3 follows %s, %v; its source is %s", st["Source_Host"], err, l.DirectAddress("db1"))
+		t.Errorf("db3 replicates from %s (error: %v), want %s", st["Source_Host"], err, l.DirectAddress("db1"))
 	}
-	anObserverAmongActiveNodes(t, l)
+	testObserverAmongActiveNodes(t, l)
 }
 
-// takeOver tells one agent after the other to act.
-func takeOver(t *testing.T, l *lab.Lab) error {
-	ctx := inTime(t)
+// activateAllAgents switches the agents to active mode one after the other.
+func activateAllAgents(t *testing.T, l *lab.Lab) error {
+	ctx := testContext(t)
 	for _, n := range l.Nodes() {
 		if err := l.Agents.SetMode(ctx, n, cluster.ModeActive); err != nil {
 			return err
 		}
-		err := waitStatus(ctx, l, "its store is well again", []string{n}, func(st api.Status) error {
+		err := waitStatus(ctx, l, "the agent is active and the store is healthy", []string{n}, func(st api.Status) error {
 			if st.Mode != cluster.ModeActive || st.Online != len(l.Nodes()) || st.Store.Members == 0 ||
 				st.Store.Healthy != st.Store.Members {
-				return fmt.Errorf("mode %s, %d agents heard of, %d of %d members", st.Mode, st.Online,
+				return fmt.Errorf("mode %s, %d agents online, %d of %d store members healthy", st.Mode, st.Online,
 					st.Store.Healthy, st.Store.Members)
 			}
 			return nil
@@ -223,22 +223,22 @@ func takeOver(t *testing.T, l *lab.Lab) error {
 	if err := l.WaitSteady(ctx); err != nil {
 		return err
 	}
-	if p := primaryOf(t, l); p != "db1" {
-		return fmt.Errorf("%s is primary, and db1 took the writes", p)
+	if p := currentPrimary(t, l); p != "db1" {
+		return fmt.Errorf("the primary is %s, want db1, which was writable before the activation", p)
 	}
 	return nil
 }
 
-func anObserverAmongActiveNodes(t *testing.T, l *lab.Lab) {
-	ctx := inTime(t)
+func testObserverAmongActiveNodes(t *testing.T, l *lab.Lab) {
+	ctx := testContext(t)
 	if err := l.Agents.SetMode(ctx, "db2", cluster.ModeObserve); err != nil {
 		t.Fatal(err)
 	}
-	err := waitStatus(ctx, l, "db2 is counted on for nothing", []string{"db1", "db3"}, func(st api.Status) error {
+	err := waitStatus(ctx, l, "db2 is neither in the ack set nor a candidate", []string{"db1", "db3"}, func(st api.Status) error {
 		for _, r := range st.Nodes {
 			if r.Name == "db2" && !slices.ContainsFunc(r.Conditions,
 				func(c cluster.Condition) bool { return c.Reason == cluster.SemiSyncForeignReplica }) {
-				return fmt.Errorf("db2, in mode %s, does not say that it acknowledges for nobody: %v", r.Mode, r.Conditions)
+				return fmt.Errorf("db2 in mode %s does not report that it acknowledges outside the ack set: %v", r.Mode, r.Conditions)
 			}
 		}
 
@@ -247,11 +247,11 @@ func anObserverAmongActiveNodes(t *testing.T, l *lab.Lab) {
 		case !slices.Equal(st.Acks.Members, []cluster.NodeName{"db3"}):
 			return fmt.Errorf("the ack set is %v", st.Acks.Members)
 		case p == nil || p.Switchover.Candidate != "db3":
-			return fmt.Errorf("a switchover would lead to %+v", p)
+			return fmt.Errorf("want db3 as the switchover candidate, got preview %+v", p)
 		case !slices.ContainsFunc(p.Switchover.Rejected, func(a api.RejectedCandidate) bool {
 			return a.Node == "db2" && a.Reason == cluster.RejectedObserveOnly && !a.Eligible
 		}):
-			return fmt.Errorf("it is not said that db2 only observes: %+v", p.Switchover.Rejected)
+			return fmt.Errorf("db2 is not rejected as a candidate because of observe mode: %+v", p.Switchover.Rejected)
 		}
 		return nil
 	})
@@ -265,9 +265,9 @@ func anObserverAmongActiveNodes(t *testing.T, l *lab.Lab) {
 	if err := l.Faults.Inject(ctx, crash, "db1"); err != nil {
 		t.Fatal(err)
 	}
-	err = waitStatus(ctx, l, "db3 serves", []string{"db3", "db2"}, func(st api.Status) error {
+	err = waitStatus(ctx, l, "db3 is primary", []string{"db3", "db2"}, func(st api.Status) error {
 		if st.Primary != "db3" || st.Phase == cluster.PhaseElecting {
-			return fmt.Errorf("%s, primary %s", st.Phase, st.Primary)
+			return fmt.Errorf("the phase is %s and the primary is %s", st.Phase, st.Primary)
 		}
 		return nil
 	})

@@ -14,10 +14,12 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// openIDAddress is on the loopback interface of db1.
+// openIDAddress is the address of the mock OpenID Connect provider, on the loopback interface of
+// db1.
 const openIDAddress = "127.0.0.1:8090"
 
-// serveOpenID runs a mock OpenID Connect provider that logs in alice, of the group dba.
+// serveOpenID runs a mock OpenID Connect provider that logs in the user alice as a member of the
+// group dba.
 func serveOpenID(t *testing.T, l *lab.Lab) {
 	const issuer = "http://" + openIDAddress
 	public, private, err := ed25519.GenerateKey(nil)
@@ -26,7 +28,7 @@ func serveOpenID(t *testing.T, l *lab.Lab) {
 	noError(t, err)
 	reply := func(w http.ResponseWriter, v any) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(v) // the login fails if this does
+		_ = json.NewEncoder(w).Encode(v) // an error here makes the login fail
 	}
 
 	mux := http.NewServeMux()
@@ -58,6 +60,6 @@ func serveOpenID(t *testing.T, l *lab.Lab) {
 	listener, err := l.Network.Listen("db1", openIDAddress)
 	noError(t, err)
 	server := &http.Server{Handler: mux}
-	go func() { _ = server.Serve(listener) }() // ends with Close
+	go func() { _ = server.Serve(listener) }() // returns when the server is closed
 	t.Cleanup(func() { server.Close() })
 }

@@ -16,42 +16,42 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestAPreheatedReplicaHasInMemoryWhatClientsRead: the role goes to a replica that
-// was not preheated and then to one that was. Clients read the same rows before and
-// after; the first of them tell the two apart.
-func TestAPreheatedReplicaHasInMemoryWhatClientsRead(t *testing.T) {
-	rare(t)
+// TestPreheat_ReducesDiskReadsAfterSwitchover switches over first to a replica that was not
+// preheated and then to a preheated one. Clients read the same rows each time. Their first reads
+// must cause far fewer disk reads on the preheated server.
+func TestPreheat_ReducesDiskReadsAfterSwitchover(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) { preheatedHasInMemory(t, flavor) })
+		t.Run(flavor, func(t *testing.T) { testPreheatReducesDiskReads(t, flavor) })
 	}
 }
 
-func preheatedHasInMemory(t *testing.T, flavor string) {
-	l, ctx := up(t, lab.Options{Flavor: flavor}), inTime(t)
-	primary := primaryOf(t, l)
-	rest := replicas(l, primary)
-	if err := fillBig(ctx, l, primary); err != nil {
+func testPreheatReducesDiskReads(t *testing.T, flavor string) {
+	l, ctx := startLab(t, lab.Options{Flavor: flavor}), testContext(t)
+	primary := currentPrimary(t, l)
+	rest := replicaNames(l, primary)
+	if err := fillBigTable(ctx, l, primary); err != nil {
 		t.Fatal(err)
 	}
-	if err := letHeat(ctx, l, primary); err != nil {
+	if err := grantPreheatPrivilege(ctx, l, primary); err != nil {
 		t.Fatal(err)
 	}
 	if flavor == config.MySQL {
-		// It applies in parallel, so that its rows are in other pages: the data of
-		// both must be copies of one another.
+		// MySQL applies transactions in parallel, so each replica stores the same rows in different
+		// pages. Reclone both replicas so that their page layouts match.
 		for _, n := range rest {
-			baton(t, l, primary, "rejoin", n, "--reclone", "--drop-old", "--yes")
+			mustRunBaton(t, l, primary, "rejoin", n, "--reclone", "--drop-old", "--yes")
 		}
 	}
-	read := func(node string, count int) reads {
+	read := func(node string, count int) readStats {
 		t.Helper()
-		r, err := readHot(ctx, l, node, count)
+		r, err := readHotRows(ctx, l, node, count)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return r
 	}
-	move := func(to string) reads {
+	switchOverAndRead := func(to string) readStats {
 		t.Helper()
 		if err := l.WaitSteady(ctx); err != nil {
 			t.Fatal(err)
@@ -61,67 +61,68 @@ func preheatedHasInMemory(t *testing.T, flavor string) {
 		}
 		return read(to, 500)
 	}
-	heated := func(node, by string) {
+	waitPreheated := func(node, by string) {
 		t.Helper()
 		if err := waitStatus(ctx, l, node+" is preheated", []string{by}, func(st api.Status) error {
 			for _, r := range st.Nodes {
 				if string(r.Name) == node && strings.HasSuffix(r.Preheated, "pages that "+by+" uses") {
 					return nil
 				} else if string(r.Name) == node {
-					return fmt.Errorf("it says %q", r.Preheated)
+					return fmt.Errorf("the preheat status is %q", r.Preheated)
 				}
 			}
-			return errors.New("it is not to be heard of")
+			return errors.New("the node is missing from the status")
 		}); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	before := read(primary, 3000)
-	cold := move(rest[0])
+	cold := switchOverAndRead(rest[0])
 	read(rest[0], 3000)
 	if err := l.Agents.Reconfigure(func(text string) string {
 		return text + "preheat: {every: 10s, percent: 90}\n"
 	}); err != nil {
 		t.Fatal(err)
 	}
-	heated(rest[1], rest[0])
-	warm := move(rest[1])
-	for what, r := range map[string]reads{"before": before, "not preheated": cold, "preheated": warm} {
-		t.Logf("%s: %d reads, median %s, 99 %% within %s, longest %s, %d pages from disk", what, r.Count,
+	waitPreheated(rest[1], rest[0])
+	warm := switchOverAndRead(rest[1])
+	for what, r := range map[string]readStats{"before": before, "not preheated": cold, "preheated": warm} {
+		t.Logf("%s: %d reads, median %s, 99 %% within %s, maximum %s, %d pages from disk", what, r.Count,
 			r.Median, r.P99, r.Worst, r.FromDisk)
 	}
 	if cold.FromDisk < 100 {
-		t.Errorf("the one that was not preheated read only %d pages from its disk: the test shows nothing", cold.FromDisk)
+		t.Errorf("test is inconclusive: the cold replica read only %d pages from disk", cold.FromDisk)
 	}
 	if warm.FromDisk*3 > cold.FromDisk {
-		t.Errorf("the preheated one read %d pages from its disk, and the other %d", warm.FromDisk, cold.FromDisk)
+		t.Errorf("the preheated replica read %d pages from disk, want at most a third of the cold replica's %d", warm.FromDisk, cold.FromDisk)
 	}
 }
 
-// rowsInBig are the rows of the table app.big, of some 250 bytes each: twice as much
-// as the buffer pool of a lab's server holds.
-func rowsInBig(l *lab.Lab) int {
+// bigTableRowCount returns the number of rows in app.big. At about 250 bytes per row, the table is
+// twice as large as the buffer pool of a lab server.
+func bigTableRowCount(l *lab.Lab) int {
 	if l.Flavor == config.MySQL {
 		return 520_000
 	}
 	return 260_000
 }
 
-// hotRows of them are what clients read.
-const hotRows = 20_000
+// hotRowCount is the number of rows in app.big that clients read.
+const hotRowCount = 20_000
 
-// heatLimit is how long one of their statements may take on a busy machine.
-const heatLimit = 2 * time.Minute
+// preheatStatementTimeout is the timeout for one statement of the preheat test. It allows for a
+// busy machine.
+const preheatStatementTimeout = 2 * time.Minute
 
-// fillBig makes a table on the primary that is larger than its buffer pool.
-func fillBig(ctx context.Context, l *lab.Lab, primary string) error {
-	db := l.Servers.Login(primary, heatLimit)
+// fillBigTable creates a table on the primary that is larger than the buffer pool.
+func fillBigTable(ctx context.Context, l *lab.Lab, primary string) error {
+	db := l.Servers.Login(primary, preheatStatementTimeout)
 	defer db.Close()
 	const step = 10_000
 	run := func(statement string, args ...any) error {
 		if _, err := db.ExecContext(ctx, statement, args...); err != nil {
-			return fmt.Errorf("fill a large table at %s: %w", primary, err)
+			return fmt.Errorf("fill the large table on %s: %w", primary, err)
 		}
 		return nil
 	}
@@ -131,7 +132,7 @@ func fillBig(ctx context.Context, l *lab.Lab, primary string) error {
 	}
 	digits := "(SELECT 0 d UNION SELECT 1 UNION SELECT 2 UNION SELECT 3 UNION SELECT 4 UNION SELECT 5 UNION SELECT 6 UNION SELECT 7 UNION SELECT 8 UNION SELECT 9)"
 	numbers := fmt.Sprintf("SELECT a.d + 10*b.d + 100*c.d + 1000*e.d AS n FROM %[1]s a, %[1]s b, %[1]s c, %[1]s e", digits)
-	for from := 0; from < rowsInBig(l); from += step {
+	for from := 0; from < bigTableRowCount(l); from += step {
 		if err := run("INSERT INTO app.big SELECT n + ?, REPEAT('x', 230) FROM ("+numbers+") numbers", from); err != nil {
 			return err
 		}
@@ -139,62 +140,61 @@ func fillBig(ctx context.Context, l *lab.Lab, primary string) error {
 	return nil
 }
 
-// letHeat allows the agents to have the servers list and read pages.
-func letHeat(ctx context.Context, l *lab.Lab, primary string) error {
-	db := l.Servers.Login(primary, heatLimit)
+// grantPreheatPrivilege grants the agents the privilege to dump and load buffer pool pages.
+func grantPreheatPrivilege(ctx context.Context, l *lab.Lab, primary string) error {
+	db := l.Servers.Login(primary, preheatStatementTimeout)
 	defer db.Close()
 	if _, err := db.ExecContext(ctx, "GRANT SUPER ON *.* TO baton@localhost"); err != nil {
-		return fmt.Errorf("give the agent's account SUPER: %w", err)
+		return fmt.Errorf("grant SUPER to the agent's account: %w", err)
 	}
 	return nil
 }
 
-// reads are how long point reads took.
-type reads struct {
+// readStats contains the latencies of a series of single-row reads.
+type readStats struct {
 	Count              int
 	Median, P99, Worst time.Duration
-	FromDisk           int // pages that the server had not in memory meanwhile
+	FromDisk           int // pages that the server read from disk during the series
 }
 
-// readHot reads so many single rows among the hot ones of app.big, one after the
-// other.
-func readHot(ctx context.Context, l *lab.Lab, node string, count int) (reads, error) {
-	db := l.Servers.Login(node, heatLimit)
+// readHotRows reads count random hot rows of app.big, one at a time.
+func readHotRows(ctx context.Context, l *lab.Lab, node string, count int) (readStats, error) {
+	db := l.Servers.Login(node, preheatStatementTimeout)
 	defer db.Close()
 	conn, err := db.Conn(ctx)
 	if err != nil {
-		return reads{}, fmt.Errorf("log in to the server of %s: %w", node, err)
+		return readStats{}, fmt.Errorf("log in to the server of %s: %w", node, err)
 	}
 	defer conn.Close()
-	before, err := pagesRead(ctx, conn)
+	before, err := pagesReadFromDisk(ctx, conn)
 	if err != nil {
-		return reads{}, err
+		return readStats{}, err
 	}
 	var took []time.Duration
 	for range count {
 		var text string
 		at := time.Now()
-		if err := conn.QueryRowContext(ctx, fmt.Sprintf("SELECT text FROM app.big WHERE id = %d", rand.IntN(hotRows))).Scan(
+		if err := conn.QueryRowContext(ctx, fmt.Sprintf("SELECT text FROM app.big WHERE id = %d", rand.IntN(hotRowCount))).Scan(
 			&text); err != nil {
-			return reads{}, fmt.Errorf("read a row at %s: %w", node, err)
+			return readStats{}, fmt.Errorf("read a row on %s: %w", node, err)
 		}
 		took = append(took, time.Since(at))
 	}
 
-	after, err := pagesRead(ctx, conn)
+	after, err := pagesReadFromDisk(ctx, conn)
 	if err != nil {
-		return reads{}, err
+		return readStats{}, err
 	}
 	slices.Sort(took)
 	n := len(took)
-	return reads{Count: n, Median: took[n/2], P99: took[n*99/100], Worst: took[n-1], FromDisk: after - before}, nil
+	return readStats{Count: n, Median: took[n/2], P99: took[n*99/100], Worst: took[n-1], FromDisk: after - before}, nil
 }
 
-// pagesRead is how many pages a server has had to read from its disk for somebody.
-func pagesRead(ctx context.Context, conn *sql.Conn) (n int, err error) {
+// pagesReadFromDisk returns the number of page requests that missed the server's buffer pool.
+func pagesReadFromDisk(ctx context.Context, conn *sql.Conn) (n int, err error) {
 	var name string
 	if err := conn.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_reads'").Scan(&name, &n); err != nil {
-		return 0, fmt.Errorf("ask how many pages were read: %w", err)
+		return 0, fmt.Errorf("query Innodb_buffer_pool_reads: %w", err)
 	}
 	return n, nil
 }

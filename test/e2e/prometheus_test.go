@@ -16,19 +16,20 @@ import (
 	"github.com/baton-db/baton/internal/monitor/hoststat"
 )
 
-// TestARealPrometheusIsAsked: what layer 4 asks, of a server as it is installed.
-func TestARealPrometheusIsAsked(t *testing.T) {
-	rare(t)
+// TestPrometheusHealthCheck_QueriesRealServer runs the queries of the resource health checks
+// against the installed Prometheus server.
+func TestPrometheusHealthCheck_QueriesRealServer(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
-		t.Skip("NOT TESTED: no prometheus on this machine (Debian: apt-get install prometheus)")
+		t.Skip("NOT TESTED: prometheus is not installed (Debian: apt-get install prometheus)")
 	}
 	dir := t.TempDir()
 	config := filepath.Join(dir, "prometheus.yml")
 	if err := os.WriteFile(config, []byte("global: {}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(inTime(t), time.Minute)
+	ctx, cancel := context.WithTimeout(testContext(t), time.Minute)
 	defer cancel()
 	server := exec.CommandContext(ctx, program, "--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "data"),
 		"--web.listen-address=127.0.0.1:0")
@@ -41,7 +42,7 @@ func TestARealPrometheusIsAsked(t *testing.T) {
 	}
 	defer func() {
 		_ = server.Process.Kill()
-		_ = server.Wait() // it was killed
+		_ = server.Wait() // the error only reports the kill
 	}()
 	url := ""
 	listens := regexp.MustCompile(`(?:address=|Listening on.*)(127\.0\.0\.1:[1-9]\d*)`)
@@ -51,11 +52,12 @@ func TestARealPrometheusIsAsked(t *testing.T) {
 		}
 	}
 
+	go io.Copy(io.Discard, logs) // nolint:errcheck // returns when Prometheus exits
 	go io.Copy(io.Discard, logs) //nolint:errcheck // until it ends
 	if url == "" {
-		t.Fatal("prometheus does not say where it listens")
+		t.Fatal("prometheus did not log its listen address")
 	}
-	ask := func(query string) []float64 {
+	runQuery := func(query string) []float64 {
 		t.Helper()
 		for {
 			values, err := hoststat.QueryPrometheus(ctx, url, query)
@@ -65,25 +67,25 @@ func TestARealPrometheusIsAsked(t *testing.T) {
 				}
 				return values
 			}
-			select { // it is still starting
+			select { // Prometheus is still starting
 			case <-time.After(50 * time.Millisecond):
 			case <-ctx.Done():
 			}
 		}
 	}
 
-	if got := ask("scalar(vector(1.5))"); !slices.Equal(got, []float64{1.5}) {
-		t.Errorf("a number: %v", got)
+	if got := runQuery("scalar(vector(1.5))"); !slices.Equal(got, []float64{1.5}) {
+		t.Errorf("scalar query returned %v, want [1.5]", got)
 	}
-	if got := ask(`label_replace(vector(2), "a", "b", "", "") or vector(7)`); !slices.Equal(got, []float64{2, 7}) {
-		t.Errorf("a list: %v", got)
+	if got := runQuery(`label_replace(vector(2), "a", "b", "", "") or vector(7)`); !slices.Equal(got, []float64{2, 7}) {
+		t.Errorf("vector query returned %v, want [2 7]", got)
 	}
 	if got, err := hoststat.QueryPrometheus(ctx, url, `nobody_measures_this{instance="db1:9100"}`); !errors.Is(err, hoststat.ErrNoData) {
-		t.Errorf("what nobody measures: %v, %v", got, err)
+		t.Errorf("query of an unknown metric returned %v, %v, want ErrNoData", got, err)
 	}
 	for _, wrong := range []string{"sum(", "up[5m]"} {
 		if got, err := hoststat.QueryPrometheus(ctx, url, wrong); err == nil {
-			t.Errorf("%s: %v", wrong, got)
+			t.Errorf("invalid query %s returned %v, want an error", wrong, got)
 		}
 	}
 }

@@ -13,87 +13,87 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// Where the stand-in for ProxySQL has its admin interface: on the host cl2.
+// The admin interface of the fake ProxySQL listens on the host cl2.
 const (
-	adminHost = "cl2"
-	adminAt   = "10.77.0.101:6032"
+	proxySQLAdminHost    = "cl2"
+	proxySQLAdminAddress = "10.77.0.101:6032"
 )
 
-// TestProxySQLLeadsToThePrimary: real agents and a server of ours that speaks ProxySQL's
-// admin protocol and keeps its tables, as ProxySQL itself is not to be had.
-func TestProxySQLLeadsToThePrimary(t *testing.T) {
-	rare(t)
+// TestProxySQL_RoutesToPrimary runs real agents against a fake ProxySQL, which implements the admin
+// protocol and its tables. The real ProxySQL is not available in the test environment.
+func TestProxySQL_RoutesToPrimary(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	password := filepath.Join(t.TempDir(), "proxysql.password")
 	if err := os.WriteFile(password, []byte(proxysqltest.Password+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l := up(t, lab.Options{Entries: []map[string]any{{
+	l := startLab(t, lab.Options{Entries: []map[string]any{{
 		"name": "proxysql", "check": "1s", "timeout": "2s",
-		"proxysql": map[string]any{"admins": []string{adminAt}, "user": proxysqltest.User, "password_file": password,
+		"proxysql": map[string]any{"admins": []string{proxySQLAdminAddress}, "user": proxysqltest.User, "password_file": password,
 			"writer_hostgroup": 10, "reader_hostgroup": 20},
 	}}})
 
-	isNamed(t, l) // nobody is there yet
-	listener, err := l.Network.Listen(adminHost, adminAt)
+	waitProxySQLReportedDown(t, l) // the fake ProxySQL has not started yet
+	listener, err := l.Network.Listen(proxySQLAdminHost, proxySQLAdminAddress)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := proxysqltest.StartOn(t, listener,
 		"INSERT INTO mysql_servers (hostgroup_id, hostname, max_connections, comment) VALUES (10, '10.77.0.11', 500, 'as a person wrote it'), (20, '10.77.0.12', 200, '')")
-	proxyLeads(t, l, p)
-	one := func(name string, f func(t *testing.T)) {
-		if !t.Failed() { // otherwise the lab may be in any state
+	waitProxySQLRoutesToPrimary(t, l, p)
+	runUnlessFailed := func(name string, f func(t *testing.T)) {
+		if !t.Failed() { // after a failure the lab's state is unknown
 			t.Run(name, f)
 		}
 	}
 
-	for range runs(t) {
+	for range runsPerFault(t) {
 		for _, fault := range []string{"crash", "switchover", "power"} {
-			one(fault, func(t *testing.T) {
-				old := primaryOf(t, l)
-				inject(t, l, fault, old)
-				anotherServes(t, l, old)
-				proxyLeads(t, l, p) // while the old one is still dead
-				if _, err := l.Faults.Heal(inTime(t)); err != nil {
+			runUnlessFailed(fault, func(t *testing.T) {
+				old := currentPrimary(t, l)
+				mustInjectFault(t, l, fault, old)
+				waitForNewPrimary(t, l, old)
+				waitProxySQLRoutesToPrimary(t, l, p) // while the old primary is still down
+				if _, err := l.Faults.Heal(testContext(t)); err != nil {
 					t.Fatal(err)
 				}
-				if err := l.Settle(inTime(t)); err != nil {
+				if err := l.Settle(testContext(t)); err != nil {
 					t.Fatal(err)
 				}
-				proxyLeads(t, l, p)
+				waitProxySQLRoutesToPrimary(t, l, p)
 			})
 		}
 
-		one("by hand", func(t *testing.T) { handEditIsPutRight(t, l, p) })
-		one("dead", func(t *testing.T) { deadAdminDelaysNobody(t, l, p) })
+		runUnlessFailed("manual change", func(t *testing.T) { testManualProxySQLChangeIsReverted(t, l, p) })
+		runUnlessFailed("dead", func(t *testing.T) { testSwitchoverWithProxySQLDown(t, l, p) })
 	}
 }
 
-// proxyLeads waits until ProxySQL sends writers to the primary alone and readers to every
-// replica, in its memory and on its disk, and until status says that it does.
-func proxyLeads(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
+// waitProxySQLRoutesToPrimary waits until ProxySQL routes writes only to the primary and reads to
+// every replica, both at runtime and on disk, and until Baton's status confirms it.
+func waitProxySQLRoutesToPrimary(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
 	t.Helper()
-	primary := primaryOf(t, l)
-	if err := waitStatus(inTime(t), l, "ProxySQL leads to "+primary, []string{primary}, func(st api.Status) error {
+	primary := currentPrimary(t, l)
+	if err := waitStatus(testContext(t), l, "ProxySQL routes writes to "+primary, []string{primary}, func(st api.Status) error {
 		for _, table := range []string{"runtime_mysql_servers", "disk.mysql_servers"} {
 			at := func(hostgroup int) []string {
 				return p.Query(fmt.Sprintf("SELECT hostname || ':' || port FROM %s WHERE hostgroup_id=%d AND status='ONLINE'", table,
 					hostgroup))
 			}
 			if got := at(10); !slices.Equal(got, []string{l.DirectAddress(primary)}) {
-				return fmt.Errorf("%s sends writers to %v", table, got)
+				return fmt.Errorf("table %s routes writes to %v", table, got)
 			}
 			readers := at(20)
-			for _, n := range replicas(l, primary) {
+			for _, n := range replicaNames(l, primary) {
 				if !slices.Contains(readers, l.DirectAddress(n)) {
-					return fmt.Errorf("%s sends readers to %v, and not to %s", table, readers, n)
+					return fmt.Errorf("table %s routes reads to %v, but not to %s", table, readers, n)
 				}
 			}
 		}
 
-		e, err := leadCalled(st, "proxysql")
+		e, err := endpointStatusByName(st, "proxysql")
 		if err == nil && (!e.Settled || string(e.To) != primary || e.Because != "") {
-			err = fmt.Errorf("status says %+v", e)
+			err = fmt.Errorf("the endpoint status is %+v", e)
 		}
 		return err
 	}); err != nil {
@@ -101,37 +101,39 @@ func proxyLeads(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
 	}
 }
 
-// handEditIsPutRight: somebody has ProxySQL send writers to a replica, too.
-func handEditIsPutRight(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
-	proxyLeads(t, l, p)
-	primary := primaryOf(t, l)
-	st, err := l.Agents.Status(inTime(t), primary)
+// testManualProxySQLChangeIsReverted adds a replica to ProxySQL's writer hostgroup manually. Baton
+// must detect the change and revert it.
+func testManualProxySQLChangeIsReverted(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
+	waitProxySQLRoutesToPrimary(t, l, p)
+	primary := currentPrimary(t, l)
+	st, err := l.Agents.Status(testContext(t), primary)
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, err := leadCalled(st, "proxysql")
+	before, err := endpointStatusByName(st, "proxysql")
 	if err != nil {
 		t.Fatal(err)
 	}
-	replica, _, _ := strings.Cut(l.DirectAddress(replicas(l, primary)[0]), ":")
+	replica, _, _ := strings.Cut(l.DirectAddress(replicaNames(l, primary)[0]), ":")
 	p.Exec("INSERT OR REPLACE INTO mysql_servers (hostgroup_id, hostname, status) VALUES (10, '"+replica+"', 'ONLINE')",
 		"LOAD MYSQL SERVERS TO RUNTIME")
-	if err := waitStatus(inTime(t), l, "it is found out", []string{primary}, func(st api.Status) error {
-		e, err := leadCalled(st, "proxysql")
+	if err := waitStatus(testContext(t), l, "Baton has repaired the ProxySQL configuration", []string{primary}, func(st api.Status) error {
+		e, err := endpointStatusByName(st, "proxysql")
 		if err == nil && e.RepairCount <= before.RepairCount {
-			err = fmt.Errorf("status says %+v", e)
+			err = fmt.Errorf("the endpoint status is %+v", e)
 		}
 		return err
 	}); err != nil {
 		t.Error(err)
 	}
 
-	proxyLeads(t, l, p)
+	waitProxySQLRoutesToPrimary(t, l, p)
 }
 
-// deadAdminDelaysNobody: nobody answers at the admin interface while the primary moves.
-func deadAdminDelaysNobody(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
-	ctx := inTime(t)
+// testSwitchoverWithProxySQLDown runs a switchover while ProxySQL's admin interface does not
+// respond. The switchover must succeed.
+func testSwitchoverWithProxySQLDown(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
+	ctx := testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -139,32 +141,32 @@ func deadAdminDelaysNobody(t *testing.T, l *lab.Lab, p *proxysqltest.Server) {
 	if err := l.Agents.Switchover(ctx, ""); err != nil {
 		t.Error(err)
 	}
-	isNamed(t, l)
-	takesWrites(t, l, "10.77.0.50:3306")
-	listener, err := l.Network.Listen(adminHost, adminAt)
+	waitProxySQLReportedDown(t, l)
+	assertAddressAcceptsWrites(t, l, "10.77.0.50:3306")
+	listener, err := l.Network.Listen(proxySQLAdminHost, proxySQLAdminAddress)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p.Serve(listener)
-	proxyLeads(t, l, p)
+	waitProxySQLRoutesToPrimary(t, l, p)
 }
 
-// isNamed waits until status says that nobody answers at ProxySQL's admin interface, to
-// people, too.
-func isNamed(t *testing.T, l *lab.Lab) {
+// waitProxySQLReportedDown waits until the status API reports that ProxySQL's admin interface does
+// not respond, and checks that `baton status` shows it too.
+func waitProxySQLReportedDown(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	primary := primaryOf(t, l)
-	if err := waitStatus(inTime(t), l, "status says that nobody answers at "+adminAt,
+	primary := currentPrimary(t, l)
+	if err := waitStatus(testContext(t), l, "the status reports no response from "+proxySQLAdminAddress,
 		[]string{primary}, func(st api.Status) error {
-			e, err := leadCalled(st, "proxysql")
-			if err == nil && (e.Settled || string(e.Wanted) != primary || !strings.Contains(e.Because, adminAt)) {
-				err = fmt.Errorf("it says %+v", e)
+			e, err := endpointStatusByName(st, "proxysql")
+			if err == nil && (e.Settled || string(e.Wanted) != primary || !strings.Contains(e.Because, proxySQLAdminAddress)) {
+				err = fmt.Errorf("the endpoint status is %+v", e)
 			}
 			return err
 		}); err != nil {
 		t.Fatal(err)
 	}
-	if said := baton(t, l, primary, "status"); !strings.Contains(said, adminAt) {
-		t.Errorf("people are told:\n%s", said)
+	if output := mustRunBaton(t, l, primary, "status"); !strings.Contains(output, proxySQLAdminAddress) {
+		t.Errorf("baton status does not name the admin address:\n%s", output)
 	}
 }

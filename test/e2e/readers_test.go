@@ -15,76 +15,76 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestReadersAreLedToReplicas: the addresses, the name and HAProxy's back-end for readers
-// lead to replicas that are well, whatever becomes of those, while clients read at the
-// addresses all the time.
-func TestReadersAreLedToReplicas(t *testing.T) {
-	rare(t)
-	o := lab.Options{Binary: rig.binary, Readers: true, Endpoints: []string{"zone", "checks"}}
+// TestReaderEndpoints_RouteToHealthyReplicas checks that the reader VIPs, the DNS name and
+// HAProxy's reader backend route to healthy replicas through various faults. Clients read from the
+// reader VIPs during the whole test.
+func TestReaderEndpoints_RouteToHealthyReplicas(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	o := lab.Options{Binary: testEnv.binary, Readers: true, Endpoints: []string{"zone", "checks"}}
 	if err := lab.Check(o); err != nil {
-		t.Skipf("READERS NEED MORE than this machine has: %s", err)
+		t.Skipf("NOT TESTED: this machine lacks a prerequisite of the reader endpoints: %s", err)
 	}
-	l := up(t, o)
-	w := watchReaders(t, l)
-	one := func(name string, f func(t *testing.T)) {
-		if t.Failed() { // otherwise the lab may be in any state
+	l := startLab(t, o)
+	w := startReaderVIPMonitor(t, l)
+	runUnlessFailed := func(name string, f func(t *testing.T)) {
+		if t.Failed() { // after a failure the lab's state is unknown
 			return
 		}
 		t.Run(name, func(t *testing.T) {
 			f(t)
-			if _, err := l.Faults.Heal(inTime(t)); err != nil {
+			if _, err := l.Faults.Heal(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			if err := l.Settle(inTime(t)); err != nil {
+			if err := l.Settle(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			readersAreAt(t, l, w)
-			w.sound(t)
+			waitReadersRoutedToReplicas(t, l, w)
+			w.assertNoViolations(t)
 		})
 	}
 
-	for range runs(t) {
-		one("nothing happens", func(*testing.T) {})
-		one("a replica falls behind", func(t *testing.T) { fallsBehind(t, l, w) })
-		one("all replicas fall behind", func(t *testing.T) { allFallBehind(t, l) })
+	for range runsPerFault(t) {
+		runUnlessFailed("no fault", func(*testing.T) {})
+		runUnlessFailed("a replica falls behind", func(t *testing.T) { testLaggingReplicaLosesReaderVIP(t, l, w) })
+		runUnlessFailed("all replicas fall behind", func(t *testing.T) { testAllReplicasLagging(t, l) })
 		for _, fault := range []string{"power", "agent-freeze", "crash"} {
-			one(fault+" of a replica", func(t *testing.T) {
-				at := readerHolder(t, l)
-				inject(t, l, fault, at)
-				if fault != "crash" { // a server that was killed is soon back
-					readersAreAt(t, l, w, at)
+			runUnlessFailed(fault+" of a replica", func(t *testing.T) {
+				at := replicaWithReaderVIP(t, l)
+				mustInjectFault(t, l, fault, at)
+				if fault != "crash" { // a killed server restarts quickly
+					waitReadersRoutedToReplicas(t, l, w, at)
 				}
 			})
 		}
 
-		one("its replica becomes primary", func(t *testing.T) {
-			at := readerHolder(t, l)
-			if err := l.Agents.Switchover(inTime(t), at); err != nil {
+		runUnlessFailed("the replica with a reader VIP becomes primary", func(t *testing.T) {
+			at := replicaWithReaderVIP(t, l)
+			if err := l.Agents.Switchover(testContext(t), at); err != nil {
 				t.Fatal(err)
 			}
 		})
 
 		for _, fault := range []string{"crash", "power"} {
-			one(fault+" of the primary", func(t *testing.T) {
-				old := primaryOf(t, l)
-				inject(t, l, fault, old)
-				anotherServes(t, l, old)
+			runUnlessFailed(fault+" of the primary", func(t *testing.T) {
+				old := currentPrimary(t, l)
+				mustInjectFault(t, l, fault, old)
+				waitForNewPrimary(t, l, old)
 				if fault == "power" {
-					readersAreAt(t, l, w, old)
+					waitReadersRoutedToReplicas(t, l, w, old)
 				}
 			})
 		}
 	}
 }
 
-// readerHolder is the replica that has the first of the addresses for readers.
-func readerHolder(t *testing.T, l *lab.Lab) (at string) {
+// replicaWithReaderVIP returns the replica that has the first reader VIP.
+func replicaWithReaderVIP(t *testing.T, l *lab.Lab) (at string) {
 	t.Helper()
-	err := waitStatus(inTime(t), l, "an address for readers is on a replica",
-		[]string{primaryOf(t, l)}, func(api.Status) error {
-			holders, err := l.Virtual.HoldersOf(inTime(t), l.ReaderAddresses()[0])
+	err := waitStatus(testContext(t), l, "the first reader VIP is on one replica",
+		[]string{currentPrimary(t, l)}, func(api.Status) error {
+			holders, err := l.Virtual.HoldersOf(testContext(t), l.ReaderAddresses()[0])
 			if err == nil && len(holders) != 1 {
-				err = fmt.Errorf("it is on %v", holders)
+				err = fmt.Errorf("the reader VIP is on %v", holders)
 			}
 			if err == nil {
 				at = holders[0]
@@ -97,38 +97,39 @@ func readerHolder(t *testing.T, l *lab.Lab) (at string) {
 	return at
 }
 
-// fallsBehind: a replica that has an address falls behind, loses it, and gets one again
-// when it has caught up.
-func fallsBehind(t *testing.T, l *lab.Lab, w *readerWatch) {
-	primary, late := primaryOf(t, l), readerHolder(t, l)
-	release := behindBy(t, l, primary, late, 20)
+// testLaggingReplicaLosesReaderVIP makes a replica with a reader VIP lag. The replica must lose the
+// VIP, and must get one again after it has caught up.
+func testLaggingReplicaLosesReaderVIP(t *testing.T, l *lab.Lab, w *readerVIPMonitor) {
+	primary, late := currentPrimary(t, l), replicaWithReaderVIP(t, l)
+	release := createApplyBacklog(t, l, primary, late, 20)
 	defer release()
-	readersAreAt(t, l, w, late)
+	waitReadersRoutedToReplicas(t, l, w, late)
 	release()
-	if err := waitStatus(inTime(t), l, late+" has an address for readers again",
+	if err := waitStatus(testContext(t), l, late+" has a reader VIP again",
 		[]string{primary}, func(st api.Status) error {
 			for _, n := range st.Nodes {
 				if string(n.Name) == late && len(n.Readers) > 0 {
 					return nil
 				}
 			}
-			return errors.New("it has none")
+			return errors.New("the replica has no reader VIP")
 		}); err != nil {
 		t.Error(err)
 	}
 }
 
-// allFallBehind: nobody has an address then, and people are told.
-func allFallBehind(t *testing.T, l *lab.Lab) {
-	ctx, primary := inTime(t), primaryOf(t, l)
+// testAllReplicasLagging makes all replicas lag. No node may have a reader VIP then, and Baton must
+// report the condition.
+func testAllReplicasLagging(t *testing.T, l *lab.Lab) {
+	ctx, primary := testContext(t), currentPrimary(t, l)
 	if err := l.Servers.Do(ctx, primary, "CREATE TABLE IF NOT EXISTS app.many (id INT AUTO_INCREMENT PRIMARY KEY, v INT) ENGINE=InnoDB"); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range replicas(l, primary) {
-		release, err := keep(ctx, l, n, "FLUSH TABLES WITH READ LOCK")
+	for _, n := range replicaNames(l, primary) {
+		release, err := holdSessionLock(ctx, l, n, "FLUSH TABLES WITH READ LOCK")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -143,37 +144,38 @@ func allFallBehind(t *testing.T, l *lab.Lab) {
 	}
 	for _, a := range l.ReaderAddresses() {
 		if holders, err := l.Virtual.HoldersOf(ctx, a); err != nil || len(holders) > 0 {
-			t.Errorf("%s is on %v (%v), and no replica is well", a, holders, err)
+			t.Errorf("reader VIP %s is on %v (error: %v), although no replica is healthy", a, holders, err)
 		}
 	}
 }
 
-// readersAreAt waits until readers are led to replicas but those, on every way. Which one
-// is primary is asked again and again: on a machine with much to do it may move by itself.
-func readersAreAt(t *testing.T, l *lab.Lab, w *readerWatch, but ...string) {
+// waitReadersRoutedToReplicas waits until every reader endpoint routes to replicas that are not in
+// excluded. It looks up the primary for every check, because a busy machine can cause an unplanned
+// failover.
+func waitReadersRoutedToReplicas(t *testing.T, l *lab.Lab, w *readerVIPMonitor, excluded ...string) {
 	t.Helper()
-	ctx := inTime(t)
-	may := func(n string) bool {
+	ctx := testContext(t)
+	isAllowed := func(n string) bool {
 		primary, err := l.Agents.Primary(ctx)
-		return err == nil && n != primary && !slices.Contains(but, n)
+		return err == nil && n != primary && !slices.Contains(excluded, n)
 	}
-	if err := waitReaders(ctx, l, fmt.Sprintf("the addresses for readers are on replicas, and not on %v", but),
-		may); err != nil {
+	if err := waitForReaderVIPs(ctx, l, fmt.Sprintf("the reader VIPs are on replicas other than %v", excluded),
+		isAllowed); err != nil {
 		t.Fatal(err)
 	}
-	if err := waitStatus(ctx, l, fmt.Sprintf("readers come to replicas, and not to %v", but),
-		[]string{primaryOf(t, l)}, func(api.Status) error {
+	if err := waitStatus(ctx, l, fmt.Sprintf("DNS and HAProxy route readers to replicas other than %v", excluded),
+		[]string{currentPrimary(t, l)}, func(api.Status) error {
 			node, _, err := l.Visitor.ReadAt(ctx, "cl", l.ReadersAddress())
 			if err != nil {
 				return err
 			}
-			named, err := l.Visitor.ReplicasByName(ctx, primaryOf(t, l))
+			named, err := l.Visitor.ReplicasByName(ctx, currentPrimary(t, l))
 			if err != nil {
 				return err
 			}
 			for _, n := range append(named, node) {
-				if !may(n) {
-					return fmt.Errorf("the name leads to %v, HAProxy to %s", named, node)
+				if !isAllowed(n) {
+					return fmt.Errorf("the DNS name points to %v and HAProxy routes to %s", named, node)
 				}
 			}
 			return nil
@@ -182,39 +184,38 @@ func readersAreAt(t *testing.T, l *lab.Lab, w *readerWatch, but ...string) {
 	}
 
 	for _, a := range l.ReaderAddresses() {
-		if err := w.reads(ctx, a, may); err != nil {
+		if err := w.waitForRead(ctx, a, isAllowed); err != nil {
 			t.Error(err)
 		}
 	}
 }
 
-// readerWatch are clients that read at the addresses for readers all the time, and
-// somebody who looks where those are.
-type readerWatch struct {
-	mu      sync.Mutex
-	wrong   []string
-	early   int // answers of a new primary while it was still becoming one
-	answers map[netip.Addr]answer
-	changed chan struct{} // closed with the next answer
+// readerVIPMonitor continuously reads from the reader VIPs and polls which hosts have them.
+type readerVIPMonitor struct {
+	mu                   sync.Mutex
+	violations           []string
+	readsDuringPromotion int // responses from a new primary before its promotion ended
+	responses            map[netip.Addr]readResponses
+	changed              chan struct{} // closed when the next response arrives
 }
 
-type answer struct {
-	count int
-	node  string
+type readResponses struct {
+	count    int
+	lastNode string
 }
 
-// watchReaders reads and looks until the test ends.
-func watchReaders(t *testing.T, l *lab.Lab) *readerWatch {
+// startReaderVIPMonitor starts a monitor that runs until the test ends.
+func startReaderVIPMonitor(t *testing.T, l *lab.Lab) *readerVIPMonitor {
 	t.Helper()
-	w := &readerWatch{answers: map[netip.Addr]answer{}, changed: make(chan struct{})}
-	ctx, cancel := context.WithCancel(inTime(t))
+	w := &readerVIPMonitor{responses: map[netip.Addr]readResponses{}, changed: make(chan struct{})}
+	ctx, cancel := context.WithCancel(testContext(t))
 	var all sync.WaitGroup
 	for _, a := range l.ReaderAddresses() {
 		all.Go(func() {
-			every(ctx, 20*time.Millisecond, func() { w.read(ctx, l, a) })
+			runPeriodically(ctx, 20*time.Millisecond, func() { w.readOnce(ctx, l, a) })
 		})
 		all.Go(func() {
-			every(ctx, 50*time.Millisecond, func() { w.look(ctx, l, a) })
+			runPeriodically(ctx, 50*time.Millisecond, func() { w.checkVIPHolders(ctx, l, a) })
 		})
 	}
 
@@ -225,7 +226,7 @@ func watchReaders(t *testing.T, l *lab.Lab) *readerWatch {
 	return w
 }
 
-func every(ctx context.Context, pause time.Duration, do func()) {
+func runPeriodically(ctx context.Context, pause time.Duration, do func()) {
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -237,38 +238,38 @@ func every(ctx context.Context, pause time.Duration, do func()) {
 	}
 }
 
-func (w *readerWatch) read(ctx context.Context, l *lab.Lab, a netip.Addr) {
+func (w *readerVIPMonitor) readOnce(ctx context.Context, l *lab.Lab, a netip.Addr) {
 	at := netip.AddrPortFrom(a, lab.Port).String()
 	node, writable, err := l.Visitor.ReadAt(ctx, "cl", at)
 	if err != nil {
-		return // a gap; that it ends is waited for
+		return // temporary errors are allowed; waitForRead checks the recovery
 	}
 	again := func() bool {
 		next, writable, err := l.Visitor.ReadAt(ctx, "cl", at)
 		return err == nil && writable && next == node
 	}
-	wrong := writable && w.leads(ctx, l, node) && again()
+	wrong := writable && w.isSteadyPrimary(ctx, l, node) && again()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if wrong {
-		w.wrong = append(w.wrong, fmt.Sprintf("at %s %s answered, which is the primary", a, node))
+		w.violations = append(w.violations, fmt.Sprintf("a read from reader VIP %s reached the primary %s", a, node))
 	} else if writable {
-		w.early++
+		w.readsDuringPromotion++
 	}
 
-	w.answers[a] = answer{w.answers[a].count + 1, node}
+	w.responses[a] = readResponses{w.responses[a].count + 1, node}
 	close(w.changed)
 	w.changed = make(chan struct{})
 }
 
-// leads reports whether a node says that it is the primary, and that its switch is over:
-// none waits for addresses for readers, so meanwhile one may still be where it was.
-func (w *readerWatch) leads(ctx context.Context, l *lab.Lab, node string) bool {
+// isSteadyPrimary reports whether a node is the primary and its promotion has ended. A promotion
+// does not wait for the reader VIPs, so until then the node may still have one.
+func (w *readerVIPMonitor) isSteadyPrimary(ctx context.Context, l *lab.Lab, node string) bool {
 	st, err := l.Agents.Status(ctx, node)
 	return err == nil && string(st.Primary) == node && st.Phase == cluster.PhaseSteady
 }
 
-func (w *readerWatch) look(ctx context.Context, l *lab.Lab, a netip.Addr) {
+func (w *readerVIPMonitor) checkVIPHolders(ctx context.Context, l *lab.Lab, a netip.Addr) {
 	holders, err := l.Virtual.HoldersOf(ctx, a)
 	if err != nil {
 		return
@@ -278,51 +279,51 @@ func (w *readerWatch) look(ctx context.Context, l *lab.Lab, a netip.Addr) {
 		wrong = append(wrong, fmt.Sprintf("%s was on %v at the same time", a, holders))
 	}
 	for _, n := range holders {
-		if !w.leads(ctx, l, n) {
+		if !w.isSteadyPrimary(ctx, l, n) {
 			continue
 		}
-		// It may have been given up between the look and the question.
-		if holders, err = l.Virtual.HoldersOf(ctx, a); err == nil && slices.Contains(holders, n) && w.leads(ctx, l, n) {
-			wrong = append(wrong, fmt.Sprintf("%s was on %s, which is the primary", a, n))
+		// Check again: the node may have released the VIP between the two queries.
+		if holders, err = l.Virtual.HoldersOf(ctx, a); err == nil && slices.Contains(holders, n) && w.isSteadyPrimary(ctx, l, n) {
+			wrong = append(wrong, fmt.Sprintf("reader VIP %s was on the primary %s", a, n))
 		}
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.wrong = append(w.wrong, wrong...)
+	w.violations = append(w.violations, wrong...)
 }
 
-// reads waits for an answer at an address that comes from now on, from a node that may
-// give it.
-func (w *readerWatch) reads(ctx context.Context, a netip.Addr, may func(node string) bool) error {
+// waitForRead waits until a read that starts after the call gets a response from a node that
+// isAllowed accepts.
+func (w *readerVIPMonitor) waitForRead(ctx context.Context, a netip.Addr, isAllowed func(node string) bool) error {
 	w.mu.Lock()
-	first := w.answers[a]
+	first := w.responses[a]
 	for {
-		now, changed := w.answers[a], w.changed
+		now, changed := w.responses[a], w.changed
 		w.mu.Unlock()
-		if now.count > first.count+1 && may(now.node) { // the next one may have been asked for before
+		if now.count > first.count+1 && isAllowed(now.lastNode) { // the next response may belong to an earlier request
 			return nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("wait until clients read at %s again: %w; the last answer was %s's",
-				a, context.Cause(ctx), now.node)
+			return fmt.Errorf("wait until clients read from %s again: %w; the last response came from %s",
+				a, context.Cause(ctx), now.lastNode)
 		}
 		w.mu.Lock()
 	}
 }
 
-// sound reports what should never be.
-func (w *readerWatch) sound(t *testing.T) {
+// assertNoViolations fails the test for every violation that the monitor has recorded.
+func (w *readerVIPMonitor) assertNoViolations(t *testing.T) {
 	t.Helper()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, what := range w.wrong {
+	for _, what := range w.violations {
 		t.Error(what)
 	}
-	t.Logf("a primary answered %d times while it was becoming one", w.early)
-	for a, n := range w.answers {
-		t.Logf("%d answers at %s, the last one from %s", n.count, a, n.node)
+	t.Logf("a new primary served %d reads during its promotion", w.readsDuringPromotion)
+	for a, n := range w.responses {
+		t.Logf("%d responses from %s, the last one from node %s", n.count, a, n.lastNode)
 	}
 }

@@ -22,11 +22,11 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestReadiness_SameVerdictEverywhere degrades a cluster of three in several ways, and compares the
-// verdict on every node in the CLI, the API, the metrics and the web UI.
+// TestReadiness_SameVerdictEverywhere degrades a three-node cluster in several ways. Every node
+// must report the same readiness verdict in the CLI, the API, the metrics and the web UI.
 func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 	t.Parallel()
-	l, ctx := up(t, lab.Options{Flavor: config.MariaDB}), inTime(t)
+	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB}), testContext(t)
 	must := func(t *testing.T, err error) {
 		t.Helper()
 		if err != nil {
@@ -34,9 +34,9 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 		}
 	}
 	must(t, l.WaitSteady(ctx))
-	all, primary := l.Nodes(), primaryOf(t, l)
-	first, second := replicas(l, primary)[0], replicas(l, primary)[1]
-	ready := wantVerdict{state: cluster.FailoverReady, winner: first}
+	all, primary := l.Nodes(), currentPrimary(t, l)
+	first, second := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
+	ready := expectedReadiness{state: cluster.FailoverReady, winner: first}
 	step := func(name string, run func(t *testing.T)) {
 		if !t.Run(name, run) {
 			t.FailNow()
@@ -52,9 +52,9 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 		ready.await(t, l, all...)
 	})
 	step("paused", func(t *testing.T) {
-		baton(t, l, primary, "pause")
-		wantVerdict{state: cluster.FailoverNotPossible, reason: cluster.ClusterPaused}.await(t, l, all...)
-		baton(t, l, primary, "resume")
+		mustRunBaton(t, l, primary, "pause")
+		expectedReadiness{state: cluster.FailoverNotPossible, reason: cluster.ClusterPaused}.await(t, l, all...)
+		mustRunBaton(t, l, primary, "resume")
 	})
 	step("filter and lag", func(t *testing.T) {
 		filter := func(tables string) {
@@ -62,88 +62,88 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 				"START SLAVE SQL_THREAD"))
 		}
 		filter("billing.%")
-		wantVerdict{state: cluster.FailoverAtRisk, winner: second, lossy: true, reason: cluster.ReplicationFilter}.await(t, l, all...)
+		expectedReadiness{state: cluster.FailoverAtRisk, winner: second, lossy: true, reason: cluster.ReplicationFilter}.await(t, l, all...)
 		filter("")
 
-		release, err := keep(ctx, l, first, "FLUSH TABLES WITH READ LOCK")
+		release, err := holdSessionLock(ctx, l, first, "FLUSH TABLES WITH READ LOCK")
 		must(t, err)
 		defer release()
 		must(t, l.Servers.Do(ctx, primary, "CREATE DATABASE lagging"))
-		wantVerdict{state: cluster.FailoverAtRisk, winner: second, reason: cluster.ReplicaLag}.await(t, l, all...)
+		expectedReadiness{state: cluster.FailoverAtRisk, winner: second, reason: cluster.ReplicaLag}.await(t, l, all...)
 	})
 	step("purged binary logs", func(t *testing.T) {
-		maintenance(t, l, primary, second, "on")
+		setMaintenance(t, l, primary, second, "on")
 		must(t, l.Servers.Do(ctx, second, "STOP SLAVE IO_THREAD"))
 		must(t, l.Servers.Do(ctx, primary, "CREATE DATABASE purged"))
-		must(t, lab.Until(ctx, first+" applies it", func(ctx context.Context) error { return l.Servers.Do(ctx, first, "SHOW TABLES IN purged") }))
-		removeLogs(t, l, first)
-		wantVerdict{state: cluster.FailoverAtRisk, winner: first, reason: cluster.BinlogPurged}.await(t, l, all...)
-		maintenance(t, l, primary, second, "off")
+		must(t, lab.Until(ctx, first+" has applied the transaction", func(ctx context.Context) error { return l.Servers.Do(ctx, first, "SHOW TABLES IN purged") }))
+		purgeBinaryLogs(t, l, first)
+		expectedReadiness{state: cluster.FailoverAtRisk, winner: first, reason: cluster.BinlogPurged}.await(t, l, all...)
+		setMaintenance(t, l, primary, second, "off")
 		must(t, l.WaitSteady(ctx))
 		ready.await(t, l, all...)
 	})
-	step("one of three hosts cut off", func(t *testing.T) {
-		inject(t, l, "partition-nodes", second)
-		wantVerdict{state: cluster.FailoverNotPossible, reason: cluster.NoStoreQuorum}.await(t, l, primary, first)
-		wantVerdict{state: cluster.FailoverNotPossible, reason: cluster.StoreUnavailable}.await(t, l, second)
+	step("one of three hosts partitioned", func(t *testing.T) {
+		mustInjectFault(t, l, "partition-nodes", second)
+		expectedReadiness{state: cluster.FailoverNotPossible, reason: cluster.NoStoreQuorum}.await(t, l, primary, first)
+		expectedReadiness{state: cluster.FailoverNotPossible, reason: cluster.StoreUnavailable}.await(t, l, second)
 		_, err := l.Faults.Heal(ctx)
 		must(t, err)
 		must(t, l.Settle(ctx))
 	})
 	step("blocked election", func(t *testing.T) {
-		baton(t, l, primary, "pause")
+		mustRunBaton(t, l, primary, "pause")
 		for _, n := range []string{first, second} {
-			must(t, waitStatus(ctx, l, n+" knows of the pause", []string{n}, func(st api.Status) error {
+			must(t, waitStatus(ctx, l, n+" reports the pause", []string{n}, func(st api.Status) error {
 				if st.Paused == nil {
-					return errors.New("it does not")
+					return errors.New("the status does not show the pause")
 				}
 				return nil
 			}))
 			must(t, l.Servers.Do(ctx, n, "STOP SLAVE IO_THREAD"))
 		}
-		wantVerdict{state: cluster.FailoverNotPossible, lossy: true, reason: cluster.AckSetEmpty}.await(t, l, all...)
-		inject(t, l, "power", primary)
-		insist(t, l, first, "resume")
+		expectedReadiness{state: cluster.FailoverNotPossible, lossy: true, reason: cluster.AckSetEmpty}.await(t, l, all...)
+		mustInjectFault(t, l, "power", primary)
+		retryBatonUntilSuccess(t, l, first, "resume")
 
 		const outage = 5 * time.Second
-		must(t, waitStatus(ctx, l, "the outage keeps growing", []string{first, second}, func(st api.Status) error {
+		must(t, waitStatus(ctx, l, "the reported outage keeps growing", []string{first, second}, func(st api.Status) error {
 			if last := st.LastSwitch; st.Phase != cluster.PhaseElecting || last == nil || !last.Ongoing || last.Took.Duration() < outage {
-				return fmt.Errorf("phase %s, last switch %+v", st.Phase, last)
+				return fmt.Errorf("phase %s, last primary change %+v", st.Phase, last)
 			}
 			return nil
 		}))
-		if out, err := say(t, l, first, "failover", "--dry-run"); err == nil {
+		if out, err := runBaton(t, l, first, "failover", "--dry-run"); err == nil {
 			t.Errorf("a failover without --force would be accepted:\n%s", out)
 		}
-		out := baton(t, l, first, "failover", "--force", "--dry-run")
+		out := mustRunBaton(t, l, first, "failover", "--force", "--dry-run")
 		if !strings.Contains(out, "would promote "+first) || !strings.Contains(out, "acknowledged writes could be lost") {
-			t.Errorf("the dry run of --force says:\n%s", out)
+			t.Errorf("unexpected output of failover --force --dry-run:\n%s", out)
 		}
-		baton(t, l, first, "failover", "--force", "--yes")
-		becomesPrimary(t, l, first)
+		mustRunBaton(t, l, first, "failover", "--force", "--yes")
+		waitUntilPrimary(t, l, first)
 	})
 	step("one of three hosts down", func(t *testing.T) {
-		wantVerdict{state: cluster.FailoverNotPossible, reason: cluster.NoStoreQuorum}.await(t, l, first, second)
+		expectedReadiness{state: cluster.FailoverNotPossible, reason: cluster.NoStoreQuorum}.await(t, l, first, second)
 	})
 }
 
-// TestReadiness_ExternalStoreOutlivesTheWitness checks that an external store keeps a failover
-// possible with one of three hosts down, and that the failover then happens.
-func TestReadiness_ExternalStoreOutlivesTheWitness(t *testing.T) {
+// TestReadiness_ExternalStoreToleratesWitnessLoss checks that an external store keeps a failover
+// possible while the witness is down, and that the failover then happens.
+func TestReadiness_ExternalStoreToleratesWitnessLoss(t *testing.T) {
 	t.Parallel()
-	l, ctx := up(t, lab.Options{Flavor: config.MariaDB, Servers: 2, Witness: true, Store: lab.StoreExternal}), inTime(t)
+	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB, Servers: 2, Witness: true, Store: lab.StoreExternal}), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
 	primary, replica := "db1", "db2"
-	if primaryOf(t, l) != primary {
+	if currentPrimary(t, l) != primary {
 		primary, replica = replica, primary
 	}
-	ready := wantVerdict{state: cluster.FailoverReady, winner: replica}
+	ready := expectedReadiness{state: cluster.FailoverReady, winner: replica}
 	ready.await(t, l, primary, replica, "w1")
 
-	inject(t, l, "power", "w1")
-	err := waitStatus(ctx, l, "the witness is missed", []string{primary, replica}, func(st api.Status) error {
+	mustInjectFault(t, l, "power", "w1")
+	err := waitStatus(ctx, l, "the witness is reported as offline", []string{primary, replica}, func(st api.Status) error {
 		if st.Online != 2 {
 			return fmt.Errorf("%d nodes are online", st.Online)
 		}
@@ -153,22 +153,24 @@ func TestReadiness_ExternalStoreOutlivesTheWitness(t *testing.T) {
 		t.Fatal(err)
 	}
 	ready.await(t, l, primary, replica)
-	inject(t, l, "power", primary)
-	becomesPrimary(t, l, replica)
+	mustInjectFault(t, l, "power", primary)
+	waitUntilPrimary(t, l, replica)
 }
 
-// wantVerdict is an expected readiness verdict. reason is one of its reasons.
-type wantVerdict struct {
+// expectedReadiness is an expected readiness verdict. If reason is set, the verdict must include it
+// among its reasons.
+type expectedReadiness struct {
 	state  cluster.ReadinessState
 	winner string
 	lossy  bool
 	reason cluster.Reason
 }
 
-// await waits until all the nodes give the same verdict, in every interface, and it is the expected one.
-func (want wantVerdict) await(t *testing.T, l *lab.Lab, nodes ...string) {
+// await waits until all given nodes report the expected verdict, and report it identically in every
+// interface.
+func (want expectedReadiness) await(t *testing.T, l *lab.Lab, nodes ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(t), waitLimit)
+	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
 	err := lab.Until(ctx, fmt.Sprintf("%v give the verdict %+v", nodes, want), func(ctx context.Context) error {
 		var common *cluster.Readiness
@@ -179,12 +181,12 @@ func (want wantVerdict) await(t *testing.T, l *lab.Lab, nodes ...string) {
 			}
 			r := st.Readiness
 			if r == nil || !want.matches(*r) || common != nil && !cmp.Equal(common, r) {
-				return fmt.Errorf("%s says %+v, the node before it %+v", n, r, common)
+				return fmt.Errorf("%s reports %+v, the previous node reports %+v", n, r, common)
 			}
 			common = r
 		}
 		for _, n := range nodes {
-			if err := errors.Join(commandsShow(t, l, n, *common), httpShows(ctx, l, n, *common)); err != nil {
+			if err := errors.Join(checkVerdictInCLI(t, l, n, *common), checkVerdictInHTTP(ctx, l, n, *common)); err != nil {
 				return fmt.Errorf("%s: %w", n, err)
 			}
 		}
@@ -195,28 +197,28 @@ func (want wantVerdict) await(t *testing.T, l *lab.Lab, nodes ...string) {
 	}
 }
 
-func (want wantVerdict) matches(r cluster.Readiness) bool {
+func (want expectedReadiness) matches(r cluster.Readiness) bool {
 	return r.State == want.state && string(r.Winner) == want.winner && r.MayLoseWrites == want.lossy && (want.reason == "" ||
 		slices.ContainsFunc(r.Reasons, func(why cluster.ReadinessReason) bool { return why.Reason == want.reason }))
 }
 
-// commandsShow checks the verdict in the output of a node's commands.
-func commandsShow(t *testing.T, l *lab.Lab, node string, r cluster.Readiness) error {
+// checkVerdictInCLI checks the readiness verdict in the output of baton commands on a node.
+func checkVerdictInCLI(t *testing.T, l *lab.Lab, node string, r cluster.Readiness) error {
 	commands := [][]string{{"status"}, {"explain"}}
-	if len(r.Reasons) == 0 || len(r.Reasons) == 1 && r.Reasons[0].Reason == cluster.ClusterPaused { // in the other states they may be refused
+	if len(r.Reasons) == 0 || len(r.Reasons) == 1 && r.Reasons[0].Reason == cluster.ClusterPaused { // in other states the dry runs may be rejected
 		commands = append(commands, []string{"switchover", "--dry-run"}, []string{"failover", "--dry-run"})
 	}
 	for _, command := range commands {
-		out, err := say(t, l, node, command...)
+		out, err := runBaton(t, l, node, command...)
 		if err != nil {
 			return err
 		}
 		if words := strings.ReplaceAll(string(r.State), "-", " "); !strings.Contains(out, "  "+words+": "+string(r.Winner)) {
-			return fmt.Errorf("baton %v does not say %q:\n%s", command, words, out)
+			return fmt.Errorf("the output of baton %v does not contain %q:\n%s", command, words, out)
 		}
 	}
 
-	out, err := say(t, l, node, "explain", "-o", "json")
+	out, err := runBaton(t, l, node, "explain", "-o", "json")
 	if err != nil {
 		return err
 	}
@@ -232,8 +234,9 @@ func commandsShow(t *testing.T, l *lab.Lab, node string, r cluster.Readiness) er
 	return nil
 }
 
-// httpShows checks the verdict in a node's metrics, public status and first page.
-func httpShows(ctx context.Context, l *lab.Lab, node string, r cluster.Readiness) error {
+// checkVerdictInHTTP checks the readiness verdict in a node's metrics, public status and web UI
+// main page.
+func checkVerdictInHTTP(ctx context.Context, l *lab.Lab, node string, r cluster.Readiness) error {
 	c, findings := config.Load(l.ConfigFile(node))
 	if c == nil {
 		return fmt.Errorf("load the configuration: %v", findings)

@@ -24,23 +24,23 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// TestLoad_Reclone logs the duration of a reclone and the agents' peak memory for each size of
-// data, and checks that the announced size omits the donor's logs.
+// TestLoad_Reclone logs the duration of a reclone and the agents' peak memory for each data size.
+// It checks that the announced size does not include the donor's logs.
 func TestLoad_Reclone(t *testing.T) {
 	sizes := []int{30} // MB
-	if fullSize() {
+	if isFullSizeRun() {
 		sizes = []int{200, 2000}
 	} else {
 		t.Parallel()
 	}
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
-			needCopies(t, flavor)
-			l := up(t, lab.Options{Flavor: flavor, Defaults: true, Settings: []string{"innodb_buffer_pool_size=256M",
+			skipUnlessRecloneAvailable(t, flavor)
+			l := startLab(t, lab.Options{Flavor: flavor, Defaults: true, Settings: []string{"innodb_buffer_pool_size=256M",
 				"loose_innodb_log_file_size=128M", "loose_innodb_redo_log_capacity=128M"}})
 			waitSteady(t, l)
-			primary := primaryOf(t, l)
-			donor, node := replicas(l, primary)[0], replicas(l, primary)[1]
+			primary := currentPrimary(t, l)
+			donor, node := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 			filled := 0
 			for _, mb := range sizes {
 				fillDocuments(t, l, filled, mb)
@@ -48,7 +48,7 @@ func TestLoad_Reclone(t *testing.T) {
 				announced := planReclone(t, l, node, donor).DonorBytes
 				donorPeak, nodePeak := watchPeakMemory(t, l, donor), watchPeakMemory(t, l, node)
 				began := time.Now()
-				baton(t, l, primary, "rejoin", node, "--reclone", "--from", donor, "--drop-old", "--yes")
+				mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--from", donor, "--drop-old", "--yes")
 				t.Logf("%s, %d MB: reclone in %.1f s; announced %d MiB; peak memory of the agents: donor %d MiB, recipient %d MiB",
 					flavor, mb, time.Since(began).Seconds(), announced>>20, donorPeak()>>20, nodePeak()>>20)
 				requireDocuments(t, l, node, mb)
@@ -58,8 +58,9 @@ func TestLoad_Reclone(t *testing.T) {
 	}
 }
 
-// TestReclone_MountPointAndSymlink reclones a node whose data directory is a link to a mount
-// point, and from there a node whose data directory is a link to an ordinary directory.
+// TestReclone_MountPointAndSymlink reclones a node whose data directory is a symbolic link to a
+// mount point. It then uses that node as the donor for a node whose data directory is a symbolic
+// link to an ordinary directory.
 func TestReclone_MountPointAndSymlink(t *testing.T) {
 	t.Parallel()
 	if err := disk.Check(); err != nil {
@@ -67,41 +68,42 @@ func TestReclone_MountPointAndSymlink(t *testing.T) {
 	}
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
-			needCopies(t, flavor)
-			l := up(t, lab.Options{Flavor: flavor, Defaults: true, Disks: true})
+			skipUnlessRecloneAvailable(t, flavor)
+			l := startLab(t, lab.Options{Flavor: flavor, Defaults: true, Disks: true})
 			waitSteady(t, l)
-			primary := primaryOf(t, l)
-			linked, mounted := replicas(l, primary)[0], replicas(l, primary)[1]
+			primary := currentPrimary(t, l)
+			linked, mounted := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 			linkedDir, mountPoint := filepath.Join(l.Dir, "disks", linked, "data"), filepath.Join(l.Dir, "disks", mounted)
 			linkDataDir(t, l, linked, linkedDir)
 			linkDataDir(t, l, mounted, mountPoint)
 			const mb = 10
 			fillDocuments(t, l, 0, mb)
 
-			look := planReclone(t, l, mounted, linked)
-			if look.DonorBytes < mb<<20 || look.FreeBytes > 1<<30 || look.OldPrefix != mountPoint+"/baton_reclone/.before-reclone-" {
-				t.Errorf("want the donor's size, and the free space of the node's disk: %+v", look)
+			plan := planReclone(t, l, mounted, linked)
+			if plan.DonorBytes < mb<<20 || plan.FreeBytes > 1<<30 || plan.OldPrefix != mountPoint+"/baton_reclone/.before-reclone-" {
+				t.Errorf("want the donor's data size and the free space of the node's disk in the plan, got %+v", plan)
 			}
-			// The copy lasts long enough for a rate to be shown.
-			limit := fmt.Sprintf("rejoin:\n    rate: %dMiB/s\n", look.DonorBytes>>20/7)
+			// Limit the rate, so that the copy lasts long enough for the progress bar to show a
+			// rate.
+			limit := fmt.Sprintf("rejoin:\n    rate: %dMiB/s\n", plan.DonorBytes>>20/7)
 			noError(t, l.Agents.Reconfigure(func(text string) string { return text + limit }))
 			stdout, screen := batonOnTerminal(t, l, primary, "rejoin", mounted, "--reclone", "--from", linked, "--yes")
 			bar := regexp.MustCompile(`copying \w+ to \w+ \[#+-+\] \d+% of [\d.]+ MiB, [\d.]+ .iB/s, \w+ left`).FindString(screen)
 			if bar == "" || !strings.HasSuffix(screen, "\r\x1b[K") || strings.ContainsAny(stdout, "\r\x1b") {
-				t.Errorf("want a bar on the terminal only, erased at the end; terminal %q, stdout %q", screen, stdout)
+				t.Errorf("want a progress bar only on the terminal, erased at the end; terminal %q, stdout %q", screen, stdout)
 			}
 			t.Log(bar)
 			requireDocuments(t, l, mounted, mb)
-			requireOldData(t, stdout, look.OldPrefix)
+			requireOldData(t, stdout, plan.OldPrefix)
 			noError(t, l.Agents.Reconfigure(func(text string) string { return strings.TrimSuffix(text, limit) }))
-			if flavor == config.MariaDB { // it takes the directory of the old data for a schema
-				noError(t, process.Run(inTime(t), "mariadb-dump", "--no-defaults", "--all-databases", "--no-data",
+			if flavor == config.MariaDB { // MariaDB treats the directory with the old data as a schema
+				noError(t, process.Run(testContext(t), "mariadb-dump", "--no-defaults", "--all-databases", "--no-data",
 					"--socket="+filepath.Join(l.Dir, mounted, "mysqld.sock")))
 			}
 
 			// The old data inside the donor's directory is neither counted nor copied.
 			announced := planReclone(t, l, linked, mounted).DonorBytes
-			stdout = baton(t, l, primary, "rejoin", linked, "--reclone", "--from", mounted, "--yes")
+			stdout = mustRunBaton(t, l, primary, "rejoin", linked, "--reclone", "--from", mounted, "--yes")
 			requireDocuments(t, l, linked, mb)
 			requireOldData(t, stdout, linkedDir+".before-reclone-")
 			requireTablespaceSize(t, linkedDir, announced)
@@ -119,8 +121,8 @@ func TestReclone_MountPointAndSymlink(t *testing.T) {
 func linkDataDir(t *testing.T, l *lab.Lab, node, target string) {
 	t.Helper()
 	dir, link := filepath.Join(l.Dir, "disks", node, "data"), filepath.Join(l.Dir, node, "link")
-	noError(t, l.Agents.Stop(inTime(t), node))
-	noError(t, l.Servers.Stop(inTime(t), node))
+	noError(t, l.Agents.Stop(testContext(t), node))
+	noError(t, l.Servers.Stop(testContext(t), node))
 	if target != dir {
 		entries, err := os.ReadDir(dir)
 		noError(t, err)
@@ -130,17 +132,18 @@ func linkDataDir(t *testing.T, l *lab.Lab, node, target string) {
 		noError(t, os.Remove(dir))
 	}
 	noError(t, os.Symlink(target, link))
-	editFile(t, optionFileOf(l, node), dir, link)
-	editFile(t, l.ConfigFile(node), dir, link)
-	noError(t, l.Servers.Start(inTime(t), node))
-	noError(t, l.Agents.Start(inTime(t), node))
+	replaceInFile(t, optionFilePath(l, node), dir, link)
+	replaceInFile(t, l.ConfigFile(node), dir, link)
+	noError(t, l.Servers.Start(testContext(t), node))
+	noError(t, l.Agents.Start(testContext(t), node))
 	waitSteady(t, l)
 }
 
-// fillDocuments grows app.documents from one size to another, in MB, and waits for the replicas.
+// fillDocuments grows app.documents from one size to another, both in MB, and waits for the
+// replicas.
 func fillDocuments(t *testing.T, l *lab.Lab, from, to int) {
 	t.Helper()
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	execOn(t, l, primary, "CREATE TABLE IF NOT EXISTS app.documents (id INT PRIMARY KEY, body MEDIUMBLOB NOT NULL)")
 	for mb := from; mb < to; mb += 10 {
 		var rows []string
@@ -149,7 +152,7 @@ func fillDocuments(t *testing.T, l *lab.Lab, from, to int) {
 		}
 		execOn(t, l, primary, "INSERT INTO app.documents VALUES "+strings.Join(rows, ", "))
 	}
-	for _, node := range replicas(l, primary) {
+	for _, node := range replicaNames(l, primary) {
 		requireDocuments(t, l, node, to)
 	}
 }
@@ -163,12 +166,13 @@ func requireDocuments(t *testing.T, l *lab.Lab, node string, mb int) {
 func planReclone(t *testing.T, l *lab.Lab, node, donor string) api.RejoinInspection {
 	t.Helper()
 	var plan api.RejoinPlan
-	out := baton(t, l, donor, "rejoin", node, "--reclone", "--from", donor, "--dry-run", "-o", "json")
+	out := mustRunBaton(t, l, donor, "rejoin", node, "--reclone", "--from", donor, "--dry-run", "-o", "json")
 	noError(t, json.Unmarshal([]byte(out), &plan))
 	return *plan.Inspection
 }
 
-// requireTablespaceSize checks that the announced size is that of the copy's tablespaces, within a fifth.
+// requireTablespaceSize checks that the announced size is within 20 % of the size of the copied
+// tablespaces.
 func requireTablespaceSize(t *testing.T, dir string, announced int64) {
 	t.Helper()
 	var size int64
@@ -186,7 +190,7 @@ func requireTablespaceSize(t *testing.T, dir string, announced int64) {
 	}
 }
 
-// requireOldData checks that the directory which a reclone reported has the old data.
+// requireOldData checks that the directory named in the reclone's output contains the old data.
 func requireOldData(t *testing.T, stdout, prefix string) {
 	t.Helper()
 	_, dir, _ := strings.Cut(strings.TrimSpace(stdout), "the old data is kept in ")
@@ -200,7 +204,7 @@ func watchPeakMemory(t *testing.T, l *lab.Lab, node string) (peak func() uint64)
 	t.Helper()
 	agent, found := process.Recorded(l.Dir, node+"-agent")
 	if !found {
-		t.Fatalf("%s has no agent", node)
+		t.Fatalf("no agent process was found on %s", node)
 	}
 	var most uint64
 	stop := clock.StartPeriodic(t.Context(), 200*time.Millisecond, func() {
@@ -226,7 +230,7 @@ func batonOnTerminal(t *testing.T, l *lab.Lab, node string, args ...string) (std
 	noError(t, err)
 
 	var out bytes.Buffer
-	cmd := exec.CommandContext(inTime(t), rig.binary, append(args, "--socket", l.ControlSocket(node))...)
+	cmd := exec.CommandContext(testContext(t), testEnv.binary, append(args, "--socket", l.ControlSocket(node))...)
 	cmd.Stdout, cmd.Stderr, cmd.Env = &out, terminal, append(os.Environ(), "TERM=xterm")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Ctty: 2}
 	err = cmd.Start()

@@ -17,41 +17,41 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestANodeGetsNewData: a server that has what nobody else has, and one that has
-// nothing at all, get a copy of a replica's data and follow; what cannot be meant
-// is refused and changes nothing.
-func TestANodeGetsNewData(t *testing.T) { getsNewData(t, config.MariaDB) }
+// TestReclone_Replica reclones a server with errant transactions and a server without any data.
+// Each must get a copy of a replica's data and replicate again. Invalid rejoin requests must be
+// rejected without any change.
+func TestReclone_Replica(t *testing.T) { testRecloneReplica(t, config.MariaDB) }
 
-// needCopies skips where MariaDB's own program for copies is missing.
-func needCopies(t *testing.T, flavor string) {
+// skipUnlessRecloneAvailable skips a MariaDB test if mariadb-backup is not installed.
+func skipUnlessRecloneAvailable(t *testing.T, flavor string) {
 	t.Helper()
 	if _, err := exec.LookPath("mariadb-backup"); err != nil && flavor == config.MariaDB {
-		t.Skip("SKIPPED, NOTHING WAS TESTED: there is no mariadb-backup on this machine (package mariadb-backup; scripts/setup.sh test installs it)")
+		t.Skip("NOT TESTED: mariadb-backup is not installed (package mariadb-backup; scripts/setup.sh test installs it)")
 	}
 }
 
-func getsNewData(t *testing.T, flavor string) {
-	needCopies(t, flavor)
-	l, ctx := shared(t, flavor), inTime(t)
+func testRecloneReplica(t *testing.T, flavor string) {
+	skipUnlessRecloneAvailable(t, flavor)
+	l, ctx := useSharedLab(t, flavor), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	node := replicas(l, primary)[1]
+	primary := currentPrimary(t, l)
+	node := replicaNames(l, primary)[1]
 	for name, args := range map[string][]string{
-		"no data node":     {"rejoin", "db9", "--reclone", "--yes"},
-		"baton switchover": {"rejoin", primary, "--reclone", "--yes"},
-		"follows by":       {"rejoin", node},
-		"nothing to undo":  {"rejoin", node, "--rewind", "--yes"},
+		"not a data node":                   {"rejoin", "db9", "--reclone", "--yes"},
+		"baton switchover":                  {"rejoin", primary, "--reclone", "--yes"},
+		"resumes replication automatically": {"rejoin", node},
+		"nothing to undo":                   {"rejoin", node, "--rewind", "--yes"},
 	} {
-		refused(t, l, primary, name, args...)
+		assertCommandRejected(t, l, primary, name, args...)
 	}
 
-	errant(t, l, node)
-	// The two transactions may have been noticed one after the other.
-	err := waitStatus(ctx, l, "a new table with a row is written down", []string{node}, func(api.Status) error {
+	createErrantTransactions(t, l, node)
+	// The agent may have detected the two transactions separately.
+	err := waitStatus(ctx, l, "the report of lost transactions has the new table and its row", []string{node}, func(api.Status) error {
 		var all []api.LostReport
-		if err := json.Unmarshal([]byte(baton(t, l, node, "lost", "-o", "json")), &all); err != nil {
+		if err := json.Unmarshal([]byte(mustRunBaton(t, l, node, "lost", "-o", "json")), &all); err != nil {
 			return err
 		}
 		for _, found := range all {
@@ -60,78 +60,79 @@ func getsNewData(t *testing.T, flavor string) {
 				return nil
 			}
 		}
-		return fmt.Errorf("there is %+v", all)
+		return fmt.Errorf("the reports are %+v", all)
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	written(t, l, node, 0) // and its agent has said so
+	waitForLostReport(t, l, node, 0) // wait until the status shows the report too
 	why := "is logged as a statement and not as rows: CREATE TABLE app.stray"
 	if flavor == config.MySQL {
 		why = "MySQL cannot undo"
 	}
-	refused(t, l, primary, why, "rejoin", node, "--rewind", "--yes")
-	refused(t, l, primary, "--drop-old", "rejoin", node, "--reclone", "--drop-old", "--yes")
-	plan := baton(t, l, primary, "rejoin", node, "--reclone", "--dry-run")
-	if !strings.Contains(plan, "reclone from "+replicas(l, primary)[0]) || !strings.Contains(plan, "would be kept as") {
-		t.Errorf("the dry run says:\n%s", plan)
+	assertCommandRejected(t, l, primary, why, "rejoin", node, "--rewind", "--yes")
+	assertCommandRejected(t, l, primary, "--drop-old", "rejoin", node, "--reclone", "--drop-old", "--yes")
+	plan := mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--dry-run")
+	if !strings.Contains(plan, "reclone from "+replicaNames(l, primary)[0]) || !strings.Contains(plan, "would be kept as") {
+		t.Errorf("unexpected output of the dry run:\n%s", plan)
 	}
-	said := baton(t, l, primary, "rejoin", node, "--reclone", "--yes")
-	if !strings.Contains(said, node+" follows again") || !strings.Contains(said, "the old data is kept in") {
-		t.Errorf("the reclone said: %s", said)
+	output := mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--yes")
+	if !strings.Contains(output, node+" is replicating again") || !strings.Contains(output, "the old data is kept in") {
+		t.Errorf("unexpected output of the reclone: %s", output)
 	}
-	alike(t, l, primary, node)
+	assertReplicaMatchesPrimary(t, l, primary, node)
 	if n, err := l.Servers.Ask(ctx, node, "SELECT COUNT(*) FROM information_schema.tables WHERE table_name = 'stray'"); err != nil || n != "0" {
-		t.Errorf("what only %s had is still there: %s, %v", node, n, err)
+		t.Errorf("the errant table still exists on %s: count %s (error: %v)", node, n, err)
 	}
-	oldData(t, l, node)
+	removeOldData(t, l, node)
 
 	if os.Getenv(mysqlVar) != "all" {
-		return // left to make test-all
+		return // the rest runs only in make test-all
 	}
 	if err := l.Data.Wipe(ctx, node); err != nil {
 		t.Fatal(err)
 	}
-	baton(t, l, primary, "rejoin", node, "--reclone", "--drop-old", "--yes")
-	alike(t, l, primary, node)
-	oldData(t, l, node)
+	mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--drop-old", "--yes")
+	assertReplicaMatchesPrimary(t, l, primary, node)
+	removeOldData(t, l, node)
 }
 
-// TestANewNodeOfMySQLGetsItsData: an empty data directory is all there is. It is
-// the end of getsNewData, without the rest of that.
-func TestANewNodeOfMySQLGetsItsData(t *testing.T) {
+// TestReclone_EmptyMySQLNode reclones a MySQL node whose data directory is empty. It runs only the
+// last part of testRecloneReplica.
+func TestReclone_EmptyMySQLNode(t *testing.T) {
 	if os.Getenv(mysqlVar) != "all" {
-		t.Skip("left to make test-all")
+		t.Skip("this test runs only in make test-all")
 	}
-	l, ctx := shared(t, config.MySQL), inTime(t)
+	l, ctx := useSharedLab(t, config.MySQL), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	node := replicas(l, primary)[1]
+	primary := currentPrimary(t, l)
+	node := replicaNames(l, primary)[1]
 	if err := l.Data.Wipe(ctx, node); err != nil {
 		t.Fatal(err)
 	}
-	plan := baton(t, l, primary, "rejoin", node, "--reclone", "--dry-run")
-	if !strings.Contains(plan, "reclone from "+replicas(l, primary)[0]) {
-		t.Errorf("the dry run says:\n%s", plan)
+	plan := mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--dry-run")
+	if !strings.Contains(plan, "reclone from "+replicaNames(l, primary)[0]) {
+		t.Errorf("unexpected output of the dry run:\n%s", plan)
 	}
-	baton(t, l, primary, "rejoin", node, "--reclone", "--drop-old", "--yes")
-	alike(t, l, primary, node)
-	oldData(t, l, node)
+	mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--drop-old", "--yes")
+	assertReplicaMatchesPrimary(t, l, primary, node)
+	removeOldData(t, l, node)
 }
 
-// errant writes on a replica what nobody else has, as an administrator may.
-func errant(t *testing.T, l *lab.Lab, node string) {
+// createErrantTransactions writes directly on a replica, as an administrator might, and waits until
+// the node is held.
+func createErrantTransactions(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
-	if err := unguarded(t, l, node, "CREATE TABLE app.stray (id INT PRIMARY KEY) ENGINE=InnoDB",
+	if err := execOnReadOnlyServer(t, l, node, "CREATE TABLE app.stray (id INT PRIMARY KEY) ENGINE=InnoDB",
 		"INSERT INTO app.stray VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
-	err := waitStatus(inTime(t), l, node+" is held", l.DataNodes(), func(st api.Status) error {
+	err := waitStatus(testContext(t), l, node+" is held", l.DataNodes(), func(st api.Status) error {
 		for _, r := range st.Nodes {
 			if string(r.Name) == node && r.Errant == "" {
-				return errors.New("nobody has noticed that it has what the primary lacks")
+				return errors.New("the status does not show the errant transactions yet")
 			}
 		}
 		return nil
@@ -141,10 +142,10 @@ func errant(t *testing.T, l *lab.Lab, node string) {
 	}
 }
 
-// unguarded writes on a read-only server, as an administrator may.
-func unguarded(t *testing.T, l *lab.Lab, node string, statements ...string) error {
+// execOnReadOnlyServer runs write statements on a read-only server, as an administrator can.
+func execOnReadOnlyServer(t *testing.T, l *lab.Lab, node string, statements ...string) error {
 	t.Helper()
-	ctx := inTime(t)
+	ctx := testContext(t)
 	if l.Flavor != config.MySQL {
 		return l.Servers.Do(ctx, node, statements...)
 	}
@@ -171,49 +172,51 @@ func unguarded(t *testing.T, l *lab.Lab, node string, statements ...string) erro
 	return nil
 }
 
-// refused runs a command that must be turned down for a reason, and see that
-// nothing comes of it.
-func refused(t *testing.T, l *lab.Lab, at, why string, args ...string) {
+// assertCommandRejected runs a baton command that must fail with the given reason, and checks that
+// no rejoin has started.
+func assertCommandRejected(t *testing.T, l *lab.Lab, at, why string, args ...string) {
 	t.Helper()
 	args = append(args, "--socket", l.ControlSocket(at))
-	out, err := exec.CommandContext(inTime(t), rig.binary, args...).CombinedOutput()
+	out, err := exec.CommandContext(testContext(t), testEnv.binary, args...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), why) {
-		t.Errorf("baton %v: %v, want a refusal that says %q:\n%s", args, err, why, out)
+		t.Errorf("baton %v returned %v, want a rejection that contains %q:\n%s", args, err, why, out)
 	}
-	st, err := l.Agents.Status(inTime(t), at)
+	st, err := l.Agents.Status(testContext(t), at)
 	if err != nil || st.Rejoin != nil {
-		t.Errorf("a rejoin has begun all the same: %+v, %v", st.Rejoin, err)
+		t.Errorf("a rejoin started although the command was rejected: %+v (error: %v)", st.Rejoin, err)
 	}
 }
 
-// alike waits until the cluster is steady with all its replicas, and compares rows.
-func alike(t *testing.T, l *lab.Lab, primary, node string) {
+// assertReplicaMatchesPrimary writes a row, waits until the cluster is steady with all replicas,
+// and compares the data of a node with the primary's.
+func assertReplicaMatchesPrimary(t *testing.T, l *lab.Lab, primary, node string) {
 	t.Helper()
-	if err := l.Servers.Do(inTime(t), primary, "CREATE TABLE IF NOT EXISTS app.after (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(50)) ENGINE=InnoDB", "INSERT INTO app.after (v) VALUES ('written afterwards')"); err != nil {
+	if err := l.Servers.Do(testContext(t), primary, "CREATE TABLE IF NOT EXISTS app.after (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(50)) ENGINE=InnoDB", "INSERT INTO app.after (v) VALUES ('written afterwards')"); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.WaitSteady(inTime(t)); err != nil {
+	if err := l.WaitSteady(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	a, errA := checksum(inTime(t), l, primary, "app.after")
-	b, errB := checksum(inTime(t), l, node, "app.after")
+	a, errA := tableChecksum(testContext(t), l, primary, "app.after")
+	b, errB := tableChecksum(testContext(t), l, node, "app.after")
 	if err := errors.Join(errA, errB); err != nil || a != b {
-		t.Errorf("the rows of app.after: %s on %s, %s on %s, %v", a, primary, b, node, err)
+		t.Errorf("the checksums of app.after differ: %s on %s, %s on %s (error: %v)", a, primary, b, node, err)
 	}
 	for _, query := range []string{
 		"SELECT GROUP_CONCAT(CONCAT_WS('|', id, v) ORDER BY id) FROM app.after",
 		"SELECT GROUP_CONCAT(CONCAT_WS('.', table_schema, table_name) ORDER BY 1) FROM information_schema.tables WHERE table_schema IN ('app', 'baton')",
 	} {
-		a, errA := l.Servers.Ask(inTime(t), primary, query)
-		b, errB := l.Servers.Ask(inTime(t), node, query)
+		a, errA := l.Servers.Ask(testContext(t), primary, query)
+		b, errB := l.Servers.Ask(testContext(t), node, query)
 		if err := errors.Join(errA, errB); err != nil || a != b || a == "" {
 			t.Errorf("%s: %s has %q, %s has %q, %v", query, primary, a, node, b, err)
 		}
 	}
 }
 
-// oldData removes what a reclone kept, and sees that nothing else is left.
-func oldData(t *testing.T, l *lab.Lab, node string) {
+// removeOldData removes the old data directories that a reclone kept, and checks that the reclone
+// left nothing else behind.
+func removeOldData(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
 	kept, err := l.Data.Old(node)
 	if err != nil {
@@ -221,7 +224,7 @@ func oldData(t *testing.T, l *lab.Lab, node string) {
 	}
 	for _, dir := range kept {
 		if !strings.Contains(dir, ".before-reclone-") {
-			t.Errorf("%s was left behind", dir)
+			t.Errorf("the reclone left %s behind", dir)
 		}
 		if err := os.RemoveAll(dir); err != nil {
 			t.Error(err)
@@ -229,30 +232,30 @@ func oldData(t *testing.T, l *lab.Lab, node string) {
 	}
 }
 
-// TestADonorThatDiesLeavesTheOldDataAsItWas holds the copy up in the middle, kills
-// the donor's server, and copies from another one afterwards.
-func TestADonorThatDiesLeavesTheOldDataAsItWas(t *testing.T) {
+// TestReclone_DonorCrashKeepsOldData blocks a reclone during the copy and kills the donor's server.
+// The node's old data must be unchanged, and a second reclone must succeed.
+func TestReclone_DonorCrashKeepsOldData(t *testing.T) {
 	if os.Getenv(mysqlVar) != "all" {
-		t.Skip("left to make test-all")
+		t.Skip("this test runs only in make test-all")
 	}
-	needCopies(t, config.MariaDB)
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+	skipUnlessRecloneAvailable(t, config.MariaDB)
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	donor, node := replicas(l, primary)[0], replicas(l, primary)[1]
-	errant(t, l, node)
-	before, err := starts(l, node)
+	primary := currentPrimary(t, l)
+	donor, node := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
+	createErrantTransactions(t, l, node)
+	before, err := countServerStarts(l, node)
 	if err != nil {
 		t.Fatal(err)
 	}
-	release := copyHalfWay(t, l, primary, donor, node)
+	release := startBlockedReclone(t, l, primary, donor, node)
 	defer release()
-	out, err := exec.CommandContext(ctx, rig.binary, "rejoin", node, "--reclone", "--yes", "--socket",
+	out, err := exec.CommandContext(ctx, testEnv.binary, "rejoin", node, "--reclone", "--yes", "--socket",
 		l.ControlSocket(primary)).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "one rejoin at a time") {
-		t.Errorf("a second one while it lasts: %v, %s", err, out)
+		t.Errorf("want a second concurrent rejoin to be rejected, got %v, %s", err, out)
 	}
 	crash, err := lab.FaultByName("crash")
 	if err != nil {
@@ -261,96 +264,97 @@ func TestADonorThatDiesLeavesTheOldDataAsItWas(t *testing.T) {
 	if err := l.Faults.Inject(ctx, crash, donor); err != nil {
 		t.Fatal(err)
 	}
-	waitRejoin(t, l, "it has failed", func(st api.Status) error {
+	waitForRejoinStatus(t, l, "the rejoin has failed", func(st api.Status) error {
 		if st.Rejoin != nil || st.Rejoined == nil || st.Rejoined.Failed == "" {
-			return fmt.Errorf("it is %+v, %+v", st.Rejoin, st.Rejoined)
+			return fmt.Errorf("the current rejoin is %+v, the last finished one is %+v", st.Rejoin, st.Rejoined)
 		}
 		return nil
 	})
 
 	if n, err := l.Servers.Ask(ctx, node, "SELECT COUNT(*) FROM app.stray"); err != nil || n != "1" {
-		t.Errorf("the old data of %s is not as it was: %s, %v", node, n, err)
+		t.Errorf("the old data of %s has changed: %s rows (error: %v)", node, n, err)
 	}
-	if now, err := starts(l, node); err != nil || now != before {
-		t.Errorf("its server was started %d times, %d before; %v", now, before, err)
+	if now, err := countServerStarts(l, node); err != nil || now != before {
+		t.Errorf("the node's server was restarted: %d starts now, %d before (error: %v)", now, before, err)
 	}
-	oldData(t, l, node)
+	removeOldData(t, l, node)
 	release()
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
 	}
-	baton(t, l, primary, "rejoin", node, "--reclone", "--yes")
-	alike(t, l, primary, node)
-	oldData(t, l, node)
+	mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--yes")
+	assertReplicaMatchesPrimary(t, l, primary, node)
+	removeOldData(t, l, node)
 }
 
-// copyHalfWay has a node get a copy of donor's data, which stands still until release is
-// called: the donor's server is locked by a backup of somebody else's.
-func copyHalfWay(t *testing.T, l *lab.Lab, primary, donor, node string) (release func()) {
+// startBlockedReclone starts a reclone of node from donor. An unrelated backup lock on the donor
+// blocks the copy until release is called.
+func startBlockedReclone(t *testing.T, l *lab.Lab, primary, donor, node string) (release func()) {
 	t.Helper()
-	release, err := keep(inTime(t), l, donor, "BACKUP STAGE START")
+	release, err := holdSessionLock(testContext(t), l, donor, "BACKUP STAGE START")
 	if err != nil {
 		t.Fatal(err)
 	}
-	baton(t, l, primary, "rejoin", node, "--reclone", "--from", donor, "--yes", "--wait=false")
-	waitRejoin(t, l, "the copy is under way", func(st api.Status) error {
+	mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--from", donor, "--yes", "--wait=false")
+	waitForRejoinStatus(t, l, "the copy is in progress", func(st api.Status) error {
 		if st.Rejoin == nil || !strings.Contains(st.Rejoin.Progress, "copied") {
-			return fmt.Errorf("it is %+v", st.Rejoin)
+			return fmt.Errorf("the rejoin status is %+v", st.Rejoin)
 		}
 		return nil
 	})
 	return release
 }
 
-func waitRejoin(t *testing.T, l *lab.Lab, what string, check func(api.Status) error) {
+func waitForRejoinStatus(t *testing.T, l *lab.Lab, what string, check func(api.Status) error) {
 	t.Helper()
-	if err := waitStatus(inTime(t), l, what, l.DataNodes()[:1], check); err != nil {
+	if err := waitStatus(testContext(t), l, what, l.DataNodes()[:1], check); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestADivergedPrimaryIsRecloned: the whole story of a primary that was cut off.
-func TestADivergedPrimaryIsRecloned(t *testing.T) {
+// TestReclone_DivergedOldPrimary covers the whole recovery of a partitioned primary: it diverges,
+// is reported and held, and is recloned.
+func TestReclone_DivergedOldPrimary(t *testing.T) {
 	if os.Getenv(mysqlVar) != "all" {
-		t.Skip("left to make test-all")
+		t.Skip("this test runs only in make test-all")
 	}
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
-			needCopies(t, flavor)
-			l := up(t, lab.Options{Async: true, Flavor: flavor})
-			old, primary := diverge(t, l, func(old, _ string) error {
-				return unguarded(t, l, old, "UPDATE app.kept SET v = 'lost' WHERE id = 2",
+			skipUnlessRecloneAvailable(t, flavor)
+			l := startLab(t, lab.Options{Async: true, Flavor: flavor})
+			old, primary := createDivergedPrimary(t, l, func(old, _ string) error {
+				return execOnReadOnlyServer(t, l, old, "UPDATE app.kept SET v = 'lost' WHERE id = 2",
 					"INSERT INTO app.kept VALUES (4, 'lost')")
 			})
-			if found := written(t, l, old, 2); found.Transactions < 2 || found.Rows != 2 || len(found.Findings) != 0 ||
+			if found := waitForLostReport(t, l, old, 2); found.Transactions < 2 || found.Rows != 2 || len(found.Findings) != 0 ||
 				found.Comparison == nil || found.Comparison.Unchanged != 2 {
-				t.Errorf("written down is %+v", found)
+				t.Errorf("unexpected report of lost transactions: %+v", found)
 			}
-			waitHeld(t, l, old)
-			refused(t, l, primary, old+" cannot take over: diverged", "switchover", "--to", old)
-			refused(t, l, primary, "baton rejoin "+old, "switchover", "--to", old)
+			waitUntilNodeHeld(t, l, old)
+			assertCommandRejected(t, l, primary, old+" cannot take over: diverged", "switchover", "--to", old)
+			assertCommandRejected(t, l, primary, "baton rejoin "+old, "switchover", "--to", old)
 			if flavor == config.MySQL {
-				refused(t, l, primary, "MySQL cannot undo transactions: give "+old+" new data instead",
+				assertCommandRejected(t, l, primary, "MySQL cannot undo transactions: reclone "+old+" instead",
 					"rejoin", old, "--rewind", "--yes")
 			}
-			baton(t, l, primary, "rejoin", old, "--reclone", "--yes")
-			alike(t, l, primary, old)
+			mustRunBaton(t, l, primary, "rejoin", old, "--reclone", "--yes")
+			assertReplicaMatchesPrimary(t, l, primary, old)
 			query := "SELECT GROUP_CONCAT(CONCAT_WS('|', id, v) ORDER BY id) FROM app.kept"
-			a, errA := l.Servers.Ask(inTime(t), primary, query)
-			b, errB := l.Servers.Ask(inTime(t), old, query)
+			a, errA := l.Servers.Ask(testContext(t), primary, query)
+			b, errB := l.Servers.Ask(testContext(t), old, query)
 			if err := errors.Join(errA, errB); err != nil || a != b || strings.Contains(a, "lost") {
-				t.Errorf("%s has %s, %s has %s, %v", primary, a, old, b, err)
+				t.Errorf("want equal rows without the lost writes; %s has %s, %s has %s (error: %v)", primary, a, old, b, err)
 			}
 		})
 	}
 }
 
-func waitHeld(t *testing.T, l *lab.Lab, node string) {
+func waitUntilNodeHeld(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
-	err := waitStatus(inTime(t), l, node+" is held", l.DataNodes(), func(st api.Status) error {
+	err := waitStatus(testContext(t), l, node+" is held", l.DataNodes(), func(st api.Status) error {
 		for _, r := range st.Nodes {
 			if r.Name == cluster.NodeName(node) && r.Errant == "" {
-				return errors.New("it is not")
+				return errors.New("the node is not held yet")
 			}
 		}
 		return nil

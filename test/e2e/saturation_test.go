@@ -14,27 +14,29 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// sysbench writes as fast as the primary commits. That causes no failover, kills no server
-// and never empties the ack set. The test is not parallel, because it takes the whole machine.
+// TestLoad_Saturation lets sysbench write as fast as the primary can commit. The load must not
+// cause a failover, a server kill or an empty ack set. The test is not parallel, because it uses
+// the whole machine.
 func TestLoad_Saturation(t *testing.T) {
-	// The short run outlasts timing.hang and timing.ack_leave.
+	// Even the short run lasts longer than timing.hang and timing.ack_leave.
 	length, workload := 6*time.Second, lab.SysbenchOptions{Rows: 1000, Threads: 16}
-	if fullSize() {
+	if isFullSizeRun() {
 		length, workload = 10*time.Minute, lab.SysbenchOptions{Rows: 100_000, Threads: 64}
 	}
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
-			needSysbench(t)
-			l, ctx := up(t, lab.Options{Flavor: flavor, Defaults: true}.ForLoadBench()), inTime(t)
+			skipUnlessSysbenchInstalled(t)
+			l, ctx := startLab(t, lab.Options{Flavor: flavor, Defaults: true}.ForLoadBench()), testContext(t)
 			noError(t, l.Sysbench.Prepare(ctx, workload))
-			primary := primaryOf(t, l)
+			primary := currentPrimary(t, l)
 			before, err := l.Agents.Status(ctx, primary)
 			noError(t, err)
 			servers := map[string]process.Process{}
 			for _, n := range l.DataNodes() {
 				servers[n], _ = process.Recorded(l.Dir, n+"-server")
 			}
-			// The agent logs every version of the record, also one that lasts less than a poll.
+			// Use the log, because the agent logs every version of the record, including one that
+			// polling would miss.
 			emptyAckSets := func() int {
 				log, err := os.ReadFile(filepath.Join(l.Dir, primary, "agent.log"))
 				noError(t, err)
@@ -52,7 +54,7 @@ func TestLoad_Saturation(t *testing.T) {
 				st, err := l.Agents.Status(ctx, primary)
 				noError(t, err)
 				if st.Epoch != before.Epoch || len(st.Acks.Members) == 0 {
-					t.Fatalf("after %s the epoch is %d and the ack set %v, want %d and a member: %s",
+					t.Fatalf("after %s the epoch is %d and the ack set is %v, want epoch %d and a non-empty ack set: %s",
 						clients.Now().Round(time.Second), st.Epoch, st.Acks.Members, before.Epoch, st.Headline())
 				}
 			}
@@ -79,7 +81,7 @@ func TestLoad_Saturation(t *testing.T) {
 	}
 }
 
-func needSysbench(t *testing.T) {
+func skipUnlessSysbenchInstalled(t *testing.T) {
 	t.Helper()
 	if err := lab.CheckSysbench(); err != nil {
 		t.Skipf("THIS TEST NEEDS SYSBENCH: %v", err)

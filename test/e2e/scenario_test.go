@@ -11,19 +11,19 @@ import (
 	"github.com/baton-db/baton/test/scenario"
 )
 
-// cheapScenarios are those that every run of the tests tries on a lab.
-var cheapScenarios = []string{"host-death-seen-late", "transactions-left-behind"}
+// quickScenarios lists the scenarios that are part of every test run.
+var quickScenarios = []string{"host-death-seen-late", "transactions-left-behind"}
 
-// TestScenariosOnALab runs the scripts that the simulator runs, with real servers.
-func TestScenariosOnALab(t *testing.T) {
+// TestScenarios_OnRealServers runs the simulator's scenario scripts in a lab with real servers.
+func TestScenarios_OnRealServers(t *testing.T) {
 	files, err := filepath.Glob("../scenario/scripts/*.scenario")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no scripts: %v", err)
+		t.Fatalf("no scenario scripts found: %v", err)
 	}
 	all := os.Getenv(runsVar) != ""
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".scenario")
-		if !all && !slices.Contains(cheapScenarios, name) {
+		if !all && !slices.Contains(quickScenarios, name) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -36,9 +36,9 @@ func TestScenariosOnALab(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !s.Runs(scenario.InLab) {
-				t.Skipf("only in the %s: %s", s.Only, s.Because)
+				t.Skipf("this scenario runs only in the %s: %s", s.Only, s.Because)
 			}
-			if err := shared(t, config.MariaDB).Scenario(inTime(t), s, t.Logf); err != nil {
+			if err := useSharedLab(t, config.MariaDB).Scenario(testContext(t), s, t.Logf); err != nil {
 				t.Fatal(err)
 			}
 		})

@@ -12,22 +12,22 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// soonDone is how long a statement may take that has little to do.
-const soonDone = 10 * time.Second
+// shortStatementTimeout is the timeout for a statement that does little work.
+const shortStatementTimeout = 10 * time.Second
 
-// checksum is that of a table's rows on a node's server.
-func checksum(ctx context.Context, l *lab.Lab, node, table string) (string, error) {
-	db := l.Servers.Login(node, soonDone)
+// tableChecksum returns the result of CHECKSUM TABLE on a node's server.
+func tableChecksum(ctx context.Context, l *lab.Lab, node, table string) (string, error) {
+	db := l.Servers.Login(node, shortStatementTimeout)
 	defer db.Close()
 	var name, sum string
 	err := db.QueryRowContext(ctx, "CHECKSUM TABLE "+table).Scan(&name, &sum)
 	return sum, err
 }
 
-// keep runs a statement on a node's server, over a connection that stays open
-// until release is called: for a lock.
-func keep(ctx context.Context, l *lab.Lab, node, statement string) (release func(), err error) {
-	db := l.Servers.Login(node, soonDone)
+// holdSessionLock runs a locking statement on a node's server, and keeps the connection open until
+// release is called.
+func holdSessionLock(ctx context.Context, l *lab.Lab, node, statement string) (release func(), err error) {
+	db := l.Servers.Login(node, shortStatementTimeout)
 	conn, err := db.Conn(ctx)
 	if err == nil {
 		_, err = conn.ExecContext(ctx, statement)
@@ -36,13 +36,13 @@ func keep(ctx context.Context, l *lab.Lab, node, statement string) (release func
 		return nil, errors.Join(fmt.Errorf("%s on %s: %w", statement, node, err), db.Close())
 	}
 	return func() {
-		_ = conn.Close() // a server that was killed has let go already
+		_ = conn.Close() // fails only if the server was killed, which also releases the lock
 		_ = db.Close()
 	}, nil
 }
 
-// starts is how often a node's server has been started.
-func starts(l *lab.Lab, node string) (int, error) {
+// countServerStarts returns how many times a node's server has started, according to its log.
+func countServerStarts(l *lab.Lab, node string) (int, error) {
 	b, err := os.ReadFile(filepath.Join(l.Dir, node, "mysqld.log"))
 	if err != nil {
 		return 0, fmt.Errorf("count the starts of the server of %s: %w", node, err)

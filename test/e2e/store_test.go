@@ -12,37 +12,37 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// TestALostMemberOfTheStoreIsReplaced: a replica's store directory is wiped. Its
-// agent does not start on that; it does once the member is replaced, and then the
-// loss of the third node's leaves a majority.
-func TestALostMemberOfTheStoreIsReplaced(t *testing.T) {
-	l := shared(t, config.MariaDB)
-	primary := primaryOf(t, l)
-	rest := replicas(l, primary)
+// TestStoreMember_ReplacedAfterDataLoss deletes a replica's store directory. Its agent must refuse
+// to start until the store member is replaced. Afterwards the store must keep its quorum when the
+// third node fails.
+func TestStoreMember_ReplacedAfterDataLoss(t *testing.T) {
+	l := useSharedLab(t, config.MariaDB)
+	primary := currentPrimary(t, l)
+	rest := replicaNames(l, primary)
 	lost, third := rest[0], rest[1]
 	kill, err := lab.FaultByName("agent-kill")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Faults.Inject(inTime(t), kill, lost); err != nil {
+	if err := l.Faults.Inject(testContext(t), kill, lost); err != nil {
 		t.Fatal(err)
 	}
-	wipe(t, l, lost)
+	deleteStoreData(t, l, lost)
 
-	mustRefuseToStart(t, l, lost)
-	replace(t, l, primary, lost, "--wait=false")
-	if _, err := l.Faults.Heal(inTime(t)); err != nil { // starts the agent
+	assertAgentRefusesToStart(t, l, lost)
+	replaceStoreMember(t, l, primary, lost, "--wait=false")
+	if _, err := l.Faults.Heal(testContext(t)); err != nil { // starts the agent
 		t.Fatal(err)
 	}
-	if said := replace(t, l, primary, lost); !bytes.Contains(said, []byte(`"state": "voter"`)) {
-		t.Errorf("it ended well and says %s", said)
+	if output := replaceStoreMember(t, l, primary, lost); !bytes.Contains(output, []byte(`"state": "voter"`)) {
+		t.Errorf("the replacement succeeded, but the member is not a voter: %s", output)
 	}
 
-	stayed(t, primary, drill(t, l, "power", third))
+	assertPrimaryUnchanged(t, primary, runFaultUnderLoad(t, l, "power", third))
 }
 
-// replicas are the data nodes but the primary.
-func replicas(l *lab.Lab, primary string) []string {
+// replicaNames returns all data nodes except the primary.
+func replicaNames(l *lab.Lab, primary string) []string {
 	var rest []string
 	for _, n := range l.DataNodes() {
 		if n != primary {
@@ -52,31 +52,30 @@ func replicas(l *lab.Lab, primary string) []string {
 	return rest
 }
 
-// wipe removes what a node's member of the store holds.
-func wipe(t *testing.T, l *lab.Lab, node string) {
+// deleteStoreData deletes the data directory of a node's store member.
+func deleteStoreData(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
 	c, found := config.Load(l.ConfigFile(node))
 	if c == nil {
 		t.Fatal(found)
 	}
 	if _, err := os.Stat(filepath.Join(c.StoreDir(), "member")); err != nil {
-		t.Fatalf("%s keeps its member elsewhere: %v", node, err)
+		t.Fatalf("the store directory of %s has no member data: %v", node, err)
 	}
 	if err := os.RemoveAll(c.StoreDir()); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// mustRefuseToStart starts a node's agent and expects it to end, and to say what
-// to do.
-func mustRefuseToStart(t *testing.T, l *lab.Lab, node string) {
+// assertAgentRefusesToStart starts a node's agent and checks that it exits and logs the remedy.
+func assertAgentRefusesToStart(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
-	if err := l.Agents.Start(inTime(t), node); err != nil {
+	if err := l.Agents.Start(testContext(t), node); err != nil {
 		t.Fatal(err)
 	}
 	if p, ok := process.Recorded(l.Dir, node+"-agent"); ok {
-		if err := p.Wait(inTime(t)); err != nil {
-			t.Fatalf("the agent of %s has lost its store and runs on: %v", node, err)
+		if err := p.Wait(testContext(t)); err != nil {
+			t.Fatalf("the agent of %s keeps running although its store data was deleted: %v", node, err)
 		}
 	}
 
@@ -85,16 +84,16 @@ func mustRefuseToStart(t *testing.T, l *lab.Lab, node string) {
 		t.Fatal(err)
 	}
 	if !bytes.Contains(log, []byte("baton store member replace "+node)) {
-		t.Errorf("the agent of %s does not say what to do", node)
+		t.Errorf("the agent of %s did not log the command that replaces the store member", node)
 	}
 }
 
-// replace has a node's member of the store replaced, asked of another node.
-func replace(t *testing.T, l *lab.Lab, at, node string, more ...string) []byte {
+// replaceStoreMember runs `baton store member replace` for node against the agent of at.
+func replaceStoreMember(t *testing.T, l *lab.Lab, at, node string, more ...string) []byte {
 	t.Helper()
 	args := append([]string{"store", "member", "replace", node, "--socket", l.ControlSocket(at), "--yes", "-o", "json"},
 		more...)
-	out, err := exec.CommandContext(inTime(t), rig.binary, args...).CombinedOutput()
+	out, err := exec.CommandContext(testContext(t), testEnv.binary, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("baton %v: %v: %s", args, err, out)
 	}

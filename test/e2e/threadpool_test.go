@@ -19,12 +19,12 @@ func TestLoad_SaturatedThreadPool(t *testing.T) {
 	t.Parallel()
 	const clients, rounds = 80, 2
 	pool := []string{"thread_handling=pool-of-threads", "thread_pool_size=1", "thread_pool_max_threads=6"}
-	inOneLab(t, lab.Options{Settings: pool}, labCheck{"mariadb", func(t *testing.T, l *lab.Lab) {
-		ctx, primary := inTime(t), primaryOf(t, l)
+	runSubtestsInOneLab(t, lab.Options{Settings: pool}, labSubtest{"mariadb", func(t *testing.T, l *lab.Lab) {
+		ctx, primary := testContext(t), currentPrimary(t, l)
 		before, err := l.Agents.Status(ctx, primary)
 		noError(t, err)
 		c := mysql.NewConfig()
-		c.User, c.Passwd, c.Net, c.Addr, c.Logger = "app", l.Secrets.App, "tcp", virtual(l), &mysql.NopLogger{}
+		c.User, c.Passwd, c.Net, c.Addr, c.Logger = "app", l.Secrets.App, "tcp", vipAddress(l), &mysql.NopLogger{}
 		c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 			return l.Network.DialContext(ctx, l.Clients()[0], network, address)
 		}
@@ -53,8 +53,8 @@ func TestLoad_SaturatedThreadPool(t *testing.T) {
 		noError(t, l.WaitSteady(ctx))
 		after, err := l.Agents.Status(ctx, primary)
 		noError(t, err)
-		failovers, kills := after.Epoch-before.Epoch, countLogged(t, l, logKilled, primary)
-		if busy := countLogged(t, l, "answering other clients", primary); failovers != 0 || kills != 0 || busy == 0 {
+		failovers, kills := after.Epoch-before.Epoch, countLogOccurrences(t, l, logKilled, primary)
+		if busy := countLogOccurrences(t, l, "answering other clients", primary); failovers != 0 || kills != 0 || busy == 0 {
 			t.Errorf("%d failovers, %d kills, %d times busy; want only a busy server", failovers, kills, busy)
 		}
 	}})

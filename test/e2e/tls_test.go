@@ -19,132 +19,134 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestTLS_HardenedCluster runs the routine operations on servers that refuse plain text, so
-// that any connection without TLS fails the test.
+// TestTLS_HardenedCluster runs routine operations on servers that reject unencrypted connections,
+// so any connection without TLS fails the test.
 func TestTLS_HardenedCluster(t *testing.T) {
 	t.Parallel()
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			needCopies(t, flavor)
-			l := up(t, lab.Options{Flavor: flavor, Hardened: true})
-			verified := channelOptions{"Allowed": "Yes", "Verify_Server_Cert": "Yes", "CA_File": l.ServerCA()}
-			inOrder(t, func(t *testing.T) { waitChannels(t, l, verified) }, []subtest{
-				{"config check", func(t *testing.T) { passesConfigCheck(t, l) }},
-				{"probes", func(t *testing.T) { probesLogIn(t, l) }},
-				{"manual change", func(t *testing.T) { repairsManualChange(t, l, verified) }},
-				{"switchover", func(t *testing.T) { moved(t, drill(t, l, "switchover", "")) }},
-				{"failover", func(t *testing.T) { moved(t, drill(t, l, "crash", "")) }},
-				{"password rotation", func(t *testing.T) { rotatesPasswords(t, l) }},
-				{"reclone", func(t *testing.T) { recloneReplica(t, l) }},
+			skipUnlessRecloneAvailable(t, flavor)
+			l := startLab(t, lab.Options{Flavor: flavor, Hardened: true})
+			verified := channelTLSOptions{"Allowed": "Yes", "Verify_Server_Cert": "Yes", "CA_File": l.ServerCA()}
+			runSubtestsInOrder(t, func(t *testing.T) { waitAllChannelsHaveOptions(t, l, verified) }, []subtest{
+				{"config check", func(t *testing.T) { assertConfigCheckPasses(t, l) }},
+				{"probes", func(t *testing.T) { testProbesLogIn(t, l) }},
+				{"manual change", func(t *testing.T) { testManualTLSChangeIsReverted(t, l, verified) }},
+				{"switchover", func(t *testing.T) { assertPrimaryChanged(t, runFaultUnderLoad(t, l, "switchover", "")) }},
+				{"failover", func(t *testing.T) { assertPrimaryChanged(t, runFaultUnderLoad(t, l, "crash", "")) }},
+				{"password rotation", func(t *testing.T) { testPasswordRotation(t, l) }},
+				{"reclone", func(t *testing.T) { testRecloneOverTLS(t, l) }},
 			})
 		})
 	}
 }
 
-// TestTLS_AdoptedChannelsKeepTheirOptions: the files do not mention TLS, the replication
-// account requires a client certificate, and channels and certificates use host names.
+// TestTLS_AdoptedChannelsKeepTheirOptions adopts a cluster whose replication uses TLS, although
+// Baton's configuration does not mention TLS. The replication account requires a client
+// certificate, and the channels and certificates use host names.
 func TestTLS_AdoptedChannelsKeepTheirOptions(t *testing.T) {
 	t.Parallel()
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
 			t.Parallel()
-			keepsAdoptedOptions(t, up(t, lab.Options{Flavor: flavor, AdoptTLS: true, HostNames: true, Async: true}))
+			testAdoptedTLSOptionsAreKept(t, startLab(t, lab.Options{Flavor: flavor, AdoptTLS: true, HostNames: true, Async: true}))
 		})
 	}
 }
 
-func keepsAdoptedOptions(t *testing.T, l *lab.Lab) {
-	found := channelOptions{"Allowed": "Yes", "Verify_Server_Cert": "Yes", "CA_File": l.ServerCA()}
-	inOrder(t, func(t *testing.T) { waitChannels(t, l, found) }, []subtest{
-		{"config check", func(t *testing.T) { passesConfigCheck(t, l) }},
+func testAdoptedTLSOptionsAreKept(t *testing.T, l *lab.Lab) {
+	found := channelTLSOptions{"Allowed": "Yes", "Verify_Server_Cert": "Yes", "CA_File": l.ServerCA()}
+	runSubtestsInOrder(t, func(t *testing.T) { waitAllChannelsHaveOptions(t, l, found) }, []subtest{
+		{"config check", func(t *testing.T) { assertConfigCheckPasses(t, l) }},
 		{"switchover", func(t *testing.T) { switchOver(t, l, "db2") }}, // db1 has never had a channel
-		{"blocked host", func(t *testing.T) { unblocksHost(t, l) }},
+		{"blocked host", func(t *testing.T) { testBlockedHostIsUnblocked(t, l) }},
 		{"failover with back-fill after a restart of the agent", func(t *testing.T) {
-			baton(t, l, "db2", "restart") // the promotion has removed the channel of db2
+			mustRunBaton(t, l, "db2", "restart") // the promotion has removed the channel of db2
 			waitSteady(t, l)
-			if v, f := dieAhead(t, l, ""); v.Lost != 0 || f.Recovered < ahead {
-				t.Errorf("%d acknowledged writes are lost; the history says: %s", v.Lost, f)
+			if v, f := crashWithUnreplicatedWrites(t, l, ""); v.Lost != 0 || f.Recovered < minUnreplicatedWrites {
+				t.Errorf("%d acknowledged writes were lost; the history reports: %s", v.Lost, f)
 			}
-			_, err := l.Faults.Heal(inTime(t))
+			_, err := l.Faults.Heal(testContext(t))
 			noError(t, err)
 			cert, key := l.ServerCertificate("db2")
-			waitChannel(t, l, "db2", channelOptions{"Cert": cert, "Key": key})
+			waitChannelHasOptions(t, l, "db2", channelTLSOptions{"Cert": cert, "Key": key})
 		}},
 	})
 }
 
-// TestTLS_EnabledWithoutCertificates starts from a cluster whose files ask for TLS that its
-// servers lack, and fixes one mistake after the other.
+// TestTLS_EnabledWithoutCertificates starts with a configuration that requires TLS on servers
+// without certificates, and fixes one mistake after the other.
 func TestTLS_EnabledWithoutCertificates(t *testing.T) {
 	t.Parallel()
-	l := up(t, lab.Options{Settings: []string{"skip_ssl"}})
+	l := startLab(t, lab.Options{Settings: []string{"skip_ssl"}})
 	ca := filepath.Join(l.Dir, "configured-ca.crt")
-	copyFile(t, filepath.Join(l.Dir, "tls", "ca.crt"), ca) // the agents' CA, which has signed no server
+	copyFile(t, filepath.Join(l.Dir, "tls", "ca.crt"), ca) // the agents' CA, which has signed no server certificate
 	for _, n := range l.Nodes() {
-		editFile(t, l.ConfigFile(n), "    replication:\n", "    replication:\n        tls: true\n        ca: "+ca+"\n")
-		baton(t, l, n, "restart")
+		replaceInFile(t, l.ConfigFile(n), "    replication:\n", "    replication:\n        tls: true\n        ca: "+ca+"\n")
+		mustRunBaton(t, l, n, "restart")
 	}
 	reports := func(t *testing.T, text string) {
 		t.Helper()
 		for _, n := range l.DataNodes() {
-			waitDetail(t, l, n, cluster.ReplicationTLS, text)
+			waitForConditionDetail(t, l, n, cluster.ReplicationTLS, text)
 		}
-		if out, err := checkConfig(t, l, "db2"); err == nil || !strings.Contains(out, text) {
-			t.Errorf("config check: %v, want a failure that says %q:\n%s", err, text, out)
+		if out, err := runConfigCheck(t, l, "db2"); err == nil || !strings.Contains(out, text) {
+			t.Errorf("config check returned %v, want a failure that contains %q:\n%s", err, text, out)
 		}
 	}
 
-	inOrder(t, func(t *testing.T) { waitSteady(t, l) }, []subtest{
+	runSubtestsInOrder(t, func(t *testing.T) { waitSteady(t, l) }, []subtest{
 		{"no certificates", func(t *testing.T) {
 			reports(t, "offers no TLS")
 			switchOver(t, l, "db2")
-			waitChannels(t, l, channelOptions{"Allowed": "No"})
+			waitAllChannelsHaveOptions(t, l, channelTLSOptions{"Allowed": "No"})
 		}},
 		{"wrong CA", func(t *testing.T) {
 			for _, n := range []string{"db1", "db3", "db2"} {
 				if n == "db2" {
 					switchOver(t, l, "db1")
 				}
-				editFile(t, optionFileOf(l, n), "skip_ssl\n", l.TLSSettings(n))
+				replaceInFile(t, optionFilePath(l, n), "skip_ssl\n", l.TLSSettings(n))
 				restartServer(t, l, n)
 				waitSteady(t, l)
 			}
 			reports(t, "cannot be verified")
-			waitChannels(t, l, channelOptions{"Allowed": "Yes", "Verify_Server_Cert": "No"})
+			waitAllChannelsHaveOptions(t, l, channelTLSOptions{"Allowed": "Yes", "Verify_Server_Cert": "No"})
 		}},
-		{"no fallback to plain text", func(t *testing.T) { keepsOffPlainText(t, l) }},
+		{"no fallback to plain text", func(t *testing.T) { testNoPlainTextFallback(t, l) }},
 		{"CA that only the server rejects", func(t *testing.T) {
 			copyFile(t, l.ServerCA(), ca)
 			appendToFile(t, ca, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
-			for _, n := range replicas(l, primaryOf(t, l)) {
-				waitDetail(t, l, n, cluster.ReplicationTLS, "is not verified with "+ca+": error")
+			for _, n := range replicaNames(l, currentPrimary(t, l)) {
+				waitForConditionDetail(t, l, n, cluster.ReplicationTLS, "is not verified with "+ca+": error")
 			}
-			waitChannels(t, l, channelOptions{"Allowed": "Yes", "Verify_Server_Cert": "No"})
+			waitAllChannelsHaveOptions(t, l, channelTLSOptions{"Allowed": "Yes", "Verify_Server_Cert": "No"})
 		}},
-		{"right CA", func(t *testing.T) {
+		{"correct CA", func(t *testing.T) {
 			writers := startWriters(t, l)
 			copyFile(t, l.ServerCA(), ca)
 			reloadAgents(t, l)
-			waitChannels(t, l, channelOptions{"Verify_Server_Cert": "Yes", "CA_File": ca})
+			waitAllChannelsHaveOptions(t, l, channelTLSOptions{"Verify_Server_Cert": "Yes", "CA_File": ca})
 			writers()
-			waitWithout(t, l, cluster.ReplicationTLS)
-			passesConfigCheck(t, l)
+			waitConditionClearedOnAllNodes(t, l, cluster.ReplicationTLS)
+			assertConfigCheckPasses(t, l)
 		}},
 	})
 }
 
-// keepsOffPlainText takes the certificates from both replicas and then loses the primary. The
-// channels do not verify, so MariaDB itself would connect to the new primary in plain text.
-func keepsOffPlainText(t *testing.T, l *lab.Lab) {
+// testNoPlainTextFallback removes the certificates from both replicas and then crashes the primary.
+// The channels do not verify certificates, so without Baton, MariaDB would connect to the new
+// primary unencrypted.
+func testNoPlainTextFallback(t *testing.T, l *lab.Lab) {
 	for _, n := range []string{"db2", "db3"} {
-		editFile(t, optionFileOf(l, n), l.TLSSettings(n), "skip_ssl\n")
+		replaceInFile(t, optionFilePath(l, n), l.TLSSettings(n), "skip_ssl\n")
 		restartServer(t, l, n)
-		waitDetail(t, l, n, cluster.UnfitAsPrimary, "offers no TLS")
+		waitForConditionDetail(t, l, n, cluster.UnfitAsPrimary, "offers no TLS")
 		waitSteady(t, l)
 	}
-	noError(t, lab.Until(withinMinute(t), "a switchover is refused for lack of TLS", func(context.Context) error {
-		_, err := say(t, l, "db1", "switchover", "--to", "db3")
+	noError(t, lab.Until(oneMinuteContext(t), "a switchover is rejected because the candidate has no TLS", func(context.Context) error {
+		_, err := runBaton(t, l, "db1", "switchover", "--to", "db3")
 		if err == nil {
 			t.Fatal("the switchover to a server without TLS was accepted")
 		}
@@ -154,51 +156,52 @@ func keepsOffPlainText(t *testing.T, l *lab.Lab) {
 		return err
 	}))
 
-	inject(t, l, "crash", "db1")
-	primary := anotherServes(t, l, "db1")
-	for _, n := range replicas(l, primary) {
+	mustInjectFault(t, l, "crash", "db1")
+	primary := waitForNewPrimary(t, l, "db1")
+	for _, n := range replicaNames(l, primary) {
 		if n != "db1" {
-			waitDetail(t, l, n, cluster.ReplicationTLS, "offers no TLS")
+			waitForConditionDetail(t, l, n, cluster.ReplicationTLS, "offers no TLS")
 		}
 	}
-	_, err := l.Faults.Heal(inTime(t))
+	_, err := l.Faults.Heal(testContext(t))
 	noError(t, err)
-	noError(t, letAgentsLook(inTime(t), l, 2))
-	if dumps := dumpThreads(t, l, primary); len(dumps) > 0 {
+	noError(t, waitForAgentPolls(testContext(t), l, 2))
+	if dumps := binlogDumpThreadIDs(t, l, primary); len(dumps) > 0 {
 		t.Errorf("%d replicas are connected in plain text", len(dumps))
 	}
 	for _, n := range []string{"db2", "db3"} {
-		editFile(t, optionFileOf(l, n), "skip_ssl\n", l.TLSSettings(n))
+		replaceInFile(t, optionFilePath(l, n), "skip_ssl\n", l.TLSSettings(n))
 	}
 	for _, n := range append(slices.DeleteFunc([]string{"db2", "db3"}, func(n string) bool { return n == primary }), primary) {
 		restartServer(t, l, n)
 	}
 }
 
-// repairsManualChange turns verification off on every replica, under load.
-func repairsManualChange(t *testing.T, l *lab.Lab, want channelOptions) {
-	primary := primaryOf(t, l)
+// testManualTLSChangeIsReverted turns certificate verification off on every replica, and checks
+// that Baton turns it on again under load.
+func testManualTLSChangeIsReverted(t *testing.T, l *lab.Lab, want channelTLSOptions) {
+	primary := currentPrimary(t, l)
 	weaken := []string{"STOP SLAVE", "CHANGE MASTER TO MASTER_SSL_VERIFY_SERVER_CERT = 0", "START SLAVE"}
 	if l.Flavor == config.MySQL {
 		weaken = []string{"STOP REPLICA IO_THREAD", "CHANGE REPLICATION SOURCE TO SOURCE_SSL_VERIFY_SERVER_CERT = 0", "START REPLICA"}
 	}
-	baton(t, l, primary, "pause")
-	noError(t, letAgentsLook(inTime(t), l, 2))
-	for _, n := range replicas(l, primary) {
-		noError(t, l.Servers.Do(inTime(t), n, weaken...))
-		waitDetail(t, l, n, cluster.ReplicationTLS, "is not verified")
+	mustRunBaton(t, l, primary, "pause")
+	noError(t, waitForAgentPolls(testContext(t), l, 2))
+	for _, n := range replicaNames(l, primary) {
+		noError(t, l.Servers.Do(testContext(t), n, weaken...))
+		waitForConditionDetail(t, l, n, cluster.ReplicationTLS, "is not verified")
 	}
 	writers := startWriters(t, l)
-	baton(t, l, primary, "resume")
-	waitChannels(t, l, want)
+	mustRunBaton(t, l, primary, "resume")
+	waitAllChannelsHaveOptions(t, l, want)
 	writers()
-	waitWithout(t, l, cluster.ReplicationTLS)
+	waitConditionClearedOnAllNodes(t, l, cluster.ReplicationTLS)
 }
 
-// rotatesPasswords changes all passwords node by node, the primary last: one replica's agent is
-// restarted and the other agents are reloaded. Then all connections of the accounts are killed.
-func rotatesPasswords(t *testing.T, l *lab.Lab) {
-	primary := primaryOf(t, l)
+// testPasswordRotation changes all passwords node by node, the primary last. It restarts one
+// replica's agent and reloads the other agents. Then it kills all connections of the accounts.
+func testPasswordRotation(t *testing.T, l *lab.Lab) {
+	primary := currentPrimary(t, l)
 	files := map[string]string{"baton": "agent", "baton_repl": "repl", "baton_probe": "probe"}
 	for user, file := range files {
 		noError(t, os.WriteFile(filepath.Join(l.Dir, "secrets", file+".password"), []byte("New-"+user+"\n"), 0o600))
@@ -206,32 +209,32 @@ func rotatesPasswords(t *testing.T, l *lab.Lab) {
 	alter := func(node string) {
 		statements := []string{"SET sql_log_bin = 0"}
 		for user := range files {
-			hosts, err := l.Servers.Ask(inTime(t), node, "SELECT GROUP_CONCAT(host) FROM mysql.user WHERE user = '"+user+"'")
+			hosts, err := l.Servers.Ask(testContext(t), node, "SELECT GROUP_CONCAT(host) FROM mysql.user WHERE user = '"+user+"'")
 			noError(t, err)
 			for host := range strings.SplitSeq(hosts, ",") {
 				statements = append(statements, fmt.Sprintf("ALTER USER %s@'%s' IDENTIFIED BY 'New-%[1]s'", user, host))
 			}
 		}
 		if node == primary {
-			noError(t, l.Servers.Do(inTime(t), node, statements...))
+			noError(t, l.Servers.Do(testContext(t), node, statements...))
 			return
 		}
-		maintenance(t, l, primary, node, "on") // MySQL must be writable for a moment
-		noError(t, lab.Until(withinMinute(t), "the passwords are changed", func(context.Context) error {
-			return unguarded(t, l, node, statements...)
+		setMaintenance(t, l, primary, node, "on") // MySQL must be writable for a moment
+		noError(t, lab.Until(oneMinuteContext(t), "the passwords are changed", func(context.Context) error {
+			return execOnReadOnlyServer(t, l, node, statements...)
 		}))
-		maintenance(t, l, primary, node, "off")
+		setMaintenance(t, l, primary, node, "off")
 	}
 
-	before, others := dumpThreads(t, l, primary), replicas(l, primary)
+	before, others := binlogDumpThreadIDs(t, l, primary), replicaNames(l, primary)
 	alter(others[0])
-	baton(t, l, others[0], "restart")
+	mustRunBaton(t, l, others[0], "restart")
 	alter(others[1])
 	reloadAgents(t, l)
 	for _, n := range others {
-		waitDetail(t, l, n, cluster.AccountRefused, "trying the replication account")
+		waitForConditionDetail(t, l, n, cluster.AccountRefused, "logging in with the replication account")
 	}
-	if now := dumpThreads(t, l, primary); !slices.Equal(now, before) {
+	if now := binlogDumpThreadIDs(t, l, primary); !slices.Equal(now, before) {
 		t.Errorf("the replicas' connections changed from %v to %v while the primary had the old password", before, now)
 	}
 	alter(primary)
@@ -239,51 +242,51 @@ func rotatesPasswords(t *testing.T, l *lab.Lab) {
 
 	for _, n := range l.DataNodes() {
 		for user := range files {
-			endSessionsOf(t, l, n, user)
+			killUserSessions(t, l, n, user)
 		}
 	}
-	alike(t, l, primary, others[0])
-	waitWithout(t, l, cluster.AccountRefused)
-	if now := primaryOf(t, l); now != primary {
-		t.Errorf("the rotation moved the primary from %s to %s", primary, now)
+	assertReplicaMatchesPrimary(t, l, primary, others[0])
+	waitConditionClearedOnAllNodes(t, l, cluster.AccountRefused)
+	if now := currentPrimary(t, l); now != primary {
+		t.Errorf("the password rotation caused a failover from %s to %s", primary, now)
 	}
 }
 
-// probesLogIn waits until every server has a session of the other nodes' probes.
-func probesLogIn(t *testing.T, l *lab.Lab) {
+// testProbesLogIn waits until every server has probe sessions from all other nodes.
+func testProbesLogIn(t *testing.T, l *lab.Lab) {
 	for _, n := range l.DataNodes() {
-		noError(t, lab.Until(withinMinute(t), "the probes are logged in to "+n, func(ctx context.Context) error {
+		noError(t, lab.Until(oneMinuteContext(t), "the probes are logged in to "+n, func(ctx context.Context) error {
 			count, err := l.Servers.Ask(ctx, n, "SELECT COUNT(DISTINCT SUBSTRING_INDEX(host, ':', 1)) "+
 				"FROM information_schema.processlist WHERE user = 'baton_probe' AND host LIKE '10.%'")
 			if want := fmt.Sprint(len(l.Nodes()) - 1); err == nil && count != want {
-				err = fmt.Errorf("from %s hosts, want %s", count, want)
+				err = fmt.Errorf("probes are logged in from %s hosts, want %s", count, want)
 			}
 			return err
 		}))
 	}
-	waitWithout(t, l, cluster.AccountRefused)
-	waitWithout(t, l, cluster.ReplicationTLS)
+	waitConditionClearedOnAllNodes(t, l, cluster.AccountRefused)
+	waitConditionClearedOnAllNodes(t, l, cluster.ReplicationTLS)
 }
 
-func recloneReplica(t *testing.T, l *lab.Lab) {
-	primary := primaryOf(t, l)
-	node := replicas(l, primary)[0]
-	errant(t, l, node)
-	baton(t, l, primary, "rejoin", node, "--reclone", "--yes")
-	alike(t, l, primary, node)
+func testRecloneOverTLS(t *testing.T, l *lab.Lab) {
+	primary := currentPrimary(t, l)
+	node := replicaNames(l, primary)[0]
+	createErrantTransactions(t, l, node)
+	mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--yes")
+	assertReplicaMatchesPrimary(t, l, primary, node)
 }
 
-func passesConfigCheck(t *testing.T, l *lab.Lab) {
+func assertConfigCheckPasses(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	for _, n := range l.DataNodes() {
-		if out, err := checkConfig(t, l, n); err != nil || strings.Contains(out, "cannot be asked") || strings.Contains(out, "extra_port") {
+		if out, err := runConfigCheck(t, l, n); err != nil || strings.Contains(out, "cannot query it") || strings.Contains(out, "extra_port") {
 			t.Errorf("config check on %s: %v\n%s", n, err, out)
 		}
 	}
 }
 
-func checkConfig(t *testing.T, l *lab.Lab, node string) (string, error) {
-	out, err := exec.CommandContext(inTime(t), "ip", "netns", "exec", l.Network.Namespace(node), rig.binary,
+func runConfigCheck(t *testing.T, l *lab.Lab, node string) (string, error) {
+	out, err := exec.CommandContext(testContext(t), "ip", "netns", "exec", l.Network.Namespace(node), testEnv.binary,
 		"--config", l.ConfigFile(node), "config", "check").CombinedOutput()
 	return string(out), err
 }
@@ -293,8 +296,9 @@ type subtest struct {
 	run  func(*testing.T)
 }
 
-// inOrder runs subtests that build on each other, with a check after each, until one fails.
-func inOrder(t *testing.T, check func(*testing.T), all []subtest) {
+// runSubtestsInOrder runs subtests that depend on each other, and calls check after each one. It
+// stops at the first failure.
+func runSubtestsInOrder(t *testing.T, check func(*testing.T), all []subtest) {
 	t.Helper()
 	for _, s := range all {
 		if !t.Run(s.name, func(t *testing.T) { s.run(t); check(t) }) {
@@ -303,22 +307,24 @@ func inOrder(t *testing.T, check func(*testing.T), all []subtest) {
 	}
 }
 
-// channelOptions are values of the columns Source_SSL_* of a replica's status.
-type channelOptions map[string]string
+// channelTLSOptions contains values of the Source_SSL_* columns of a replica's status, keyed by the
+// column's suffix.
+type channelTLSOptions map[string]string
 
-// waitChannels waits until the cluster is steady and all replicas have the options.
-func waitChannels(t *testing.T, l *lab.Lab, want channelOptions) {
+// waitAllChannelsHaveOptions waits until the cluster is steady and the channels of all replicas
+// have the wanted TLS options.
+func waitAllChannelsHaveOptions(t *testing.T, l *lab.Lab, want channelTLSOptions) {
 	t.Helper()
 	waitSteady(t, l)
-	for _, n := range replicas(l, primaryOf(t, l)) {
-		waitChannel(t, l, n, want)
+	for _, n := range replicaNames(l, currentPrimary(t, l)) {
+		waitChannelHasOptions(t, l, n, want)
 	}
 	waitSteady(t, l)
 }
 
-func waitChannel(t *testing.T, l *lab.Lab, node string, want channelOptions) {
+func waitChannelHasOptions(t *testing.T, l *lab.Lab, node string, want channelTLSOptions) {
 	t.Helper()
-	noError(t, lab.Until(withinMinute(t), fmt.Sprintf("the channel of %s has %v", node, want), func(ctx context.Context) error {
+	noError(t, lab.Until(oneMinuteContext(t), fmt.Sprintf("the channel of %s has %v", node, want), func(ctx context.Context) error {
 		status, err := l.Replication.Status(ctx, node)
 		for option, value := range want {
 			if got := status["Source_SSL_"+option]; got != value {
@@ -329,51 +335,52 @@ func waitChannel(t *testing.T, l *lab.Lab, node string, want channelOptions) {
 	}))
 }
 
-// waitDetail waits until a node has a condition whose detail contains text.
-func waitDetail(t *testing.T, l *lab.Lab, node string, reason cluster.Reason, text string) {
+// waitForConditionDetail waits until a node has a condition whose detail contains text.
+func waitForConditionDetail(t *testing.T, l *lab.Lab, node string, reason cluster.Reason, text string) {
 	t.Helper()
-	noError(t, waitStatus(withinMinute(t), l, fmt.Sprintf("%s has %s with %q", node, reason, text), []string{node}, func(st api.Status) error {
+	noError(t, waitStatus(oneMinuteContext(t), l, fmt.Sprintf("%s has %s with %q", node, reason, text), []string{node}, func(st api.Status) error {
 		row := st.Nodes[slices.IndexFunc(st.Nodes, func(r api.NodeStatus) bool { return string(r.Name) == node })]
 		if !slices.ContainsFunc(row.Conditions, func(c cluster.Condition) bool {
 			return c.Reason == reason && strings.Contains(c.Detail, text)
 		}) {
-			return fmt.Errorf("its conditions are %v", row.Conditions)
+			return fmt.Errorf("the node's conditions are %v", row.Conditions)
 		}
 		return nil
 	}))
 }
 
-// waitWithout waits until no node has the condition.
-func waitWithout(t *testing.T, l *lab.Lab, reason cluster.Reason) {
+// waitConditionClearedOnAllNodes waits until no node has the condition.
+func waitConditionClearedOnAllNodes(t *testing.T, l *lab.Lab, reason cluster.Reason) {
 	t.Helper()
 	for _, n := range l.Nodes() {
-		_, err := waitCondition(inTime(t), l, n, reason, false)
+		_, err := waitCondition(testContext(t), l, n, reason, false)
 		noError(t, err)
 	}
 }
 
-// startWriters starts a load. The returned function stops it and checks that nothing was lost.
+// startWriters starts clients that write. The returned function stops them and checks that no write
+// was lost.
 func startWriters(t *testing.T, l *lab.Lab) (stop func()) {
 	t.Helper()
-	c, err := l.Load.Start(inTime(t), load.Options{})
+	c, err := l.Load.Start(testContext(t), load.Options{})
 	noError(t, err)
 	t.Cleanup(func() { c.Stop() })
-	noError(t, c.UntilEach(inTime(t), c.Now()))
+	noError(t, c.UntilEach(testContext(t), c.Now()))
 	return func() {
 		t.Helper()
-		noError(t, c.UntilEach(inTime(t), c.Now()))
+		noError(t, c.UntilEach(testContext(t), c.Now()))
 		journal := c.Stop()
 		waitSteady(t, l)
-		v, err := l.Load.Judge(inTime(t), journal, lab.WholeRun(), lab.ShortestTerm)
+		v, err := l.Load.Judge(testContext(t), journal, lab.WholeRun(), lab.ShortestTerm)
 		noError(t, err)
-		sound(t, v)
+		assertSafetyGuarantees(t, v)
 	}
 }
 
-// dumpThreads returns the IDs of the replicas' sessions on a server.
-func dumpThreads(t *testing.T, l *lab.Lab, node string) []string {
+// binlogDumpThreadIDs returns the IDs of the replicas' sessions on a server.
+func binlogDumpThreadIDs(t *testing.T, l *lab.Lab, node string) []string {
 	t.Helper()
-	ids, err := l.Servers.Ask(inTime(t), node,
+	ids, err := l.Servers.Ask(testContext(t), node,
 		"SELECT GROUP_CONCAT(id ORDER BY id SEPARATOR ' ') FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'")
 	noError(t, err)
 	return strings.Fields(ids)
@@ -382,14 +389,14 @@ func dumpThreads(t *testing.T, l *lab.Lab, node string) []string {
 func switchOver(t *testing.T, l *lab.Lab, to string) {
 	t.Helper()
 	waitSteady(t, l)
-	noError(t, l.Agents.Switchover(inTime(t), to))
+	noError(t, l.Agents.Switchover(testContext(t), to))
 	waitSteady(t, l)
 }
 
 func restartServer(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
-	noError(t, l.Servers.Stop(inTime(t), node))
-	noError(t, l.Servers.Start(inTime(t), node))
+	noError(t, l.Servers.Stop(testContext(t), node))
+	noError(t, l.Servers.Start(testContext(t), node))
 }
 
 func reloadAgents(t *testing.T, l *lab.Lab) {
@@ -399,16 +406,16 @@ func reloadAgents(t *testing.T, l *lab.Lab) {
 
 func waitSteady(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	noError(t, l.WaitSteady(inTime(t)))
+	noError(t, l.WaitSteady(testContext(t)))
 }
 
-func withinMinute(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(inTime(t), time.Minute)
+func oneMinuteContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(testContext(t), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-func editFile(t *testing.T, path, old, replacement string) {
+func replaceInFile(t *testing.T, path, old, replacement string) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	noError(t, err)

@@ -25,75 +25,75 @@ func TestTools_SwitchoverAndFailover(t *testing.T) {
 	}
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {
 		t.Run(flavor, func(t *testing.T) {
-			l := up(t, lab.Options{Flavor: flavor, Defaults: true})
+			l := startLab(t, lab.Options{Flavor: flavor, Defaults: true})
 			waitSteady(t, l)
 			workload := lab.SysbenchOptions{Tables: 1, Rows: 2000, Threads: 2, Rate: 20}
-			noError(t, l.Sysbench.Prepare(inTime(t), workload))
-			noError(t, l.Sysbench.Start(inTime(t), workload))
-			execOn(t, l, primaryOf(t, l), "CREATE TABLE app.heartbeat (id INT PRIMARY KEY, ts VARCHAR(26) NOT NULL)",
+			noError(t, l.Sysbench.Prepare(testContext(t), workload))
+			noError(t, l.Sysbench.Start(testContext(t), workload))
+			execOn(t, l, currentPrimary(t, l), "CREATE TABLE app.heartbeat (id INT PRIMARY KEY, ts VARCHAR(26) NOT NULL)",
 				"INSERT INTO app.heartbeat VALUES (1, '')")
 			heartbeat := startTool(t, l, "app", "pt-heartbeat", "--update", "--database=app", vipDSN(l))
 			awaitHeartbeat(t, l)
 
 			interruptSchemaChange(t, l, func(old string) {
-				baton(t, l, old, "switchover")
+				mustRunBaton(t, l, old, "switchover")
 			})
 			interruptSchemaChange(t, l, func(old string) {
-				inject(t, l, "power", old)
-				anotherServes(t, l, old)
-				_, err := l.Faults.Heal(inTime(t))
+				mustInjectFault(t, l, "power", old)
+				waitForNewPrimary(t, l, old)
+				_, err := l.Faults.Heal(testContext(t))
 				noError(t, err)
-				noError(t, l.Settle(inTime(t))) // the old primary may have an unacknowledged transaction
+				noError(t, l.Settle(testContext(t))) // the old primary may have an unacknowledged transaction
 			})
 			if code, out := startSchemaChange(t, l).wait(); code != 0 {
-				t.Fatalf("the repeated schema change ended with %d:\n%s", code, out)
+				t.Fatalf("the repeated schema change exited with code %d:\n%s", code, out)
 			}
 			for _, node := range l.DataNodes() {
-				awaitValue(t, l, node, hasNewColumn, "1")
+				awaitValue(t, l, node, hasNewColumnSQL, "1")
 			}
 
-			// The checksums are valid while clients write.
+			// The checksums must be correct even while clients write.
 			if differing := checksumReplicas(t, l); len(differing) > 0 {
 				t.Errorf("replicas differ: %v", differing)
 			}
-			result, err := l.Sysbench.Stop(inTime(t))
+			result, err := l.Sysbench.Stop(testContext(t))
 			noError(t, err)
 			t.Logf("sysbench: %d transactions, %d reconnects", result.Transactions, result.Reconnects)
 			heartbeat.stop()
-			checksumFindsChangedRow(t, l)
+			testChecksumFindsChangedRow(t, l)
 			if flavor == config.MariaDB {
-				privilegedHeartbeatIsReported(t, l)
+				testPrivilegedHeartbeatIsReported(t, l)
 			}
 		})
 	}
 }
 
-const hasNewColumn = "SELECT COUNT(*) FROM information_schema.columns WHERE table_name = 'sbtest1' AND column_name = 'note'"
+const hasNewColumnSQL = "SELECT COUNT(*) FROM information_schema.columns WHERE table_name = 'sbtest1' AND column_name = 'note'"
 
-// interruptSchemaChange moves the primary while pt-online-schema-change copies rows. The tool
-// fails and leaves its triggers and its new table; sysbench and pt-heartbeat continue.
+// interruptSchemaChange changes the primary while pt-online-schema-change copies rows. The tool
+// fails and leaves its triggers and its new table behind. sysbench and pt-heartbeat continue.
 func interruptSchemaChange(t *testing.T, l *lab.Lab, movePrimary func(old string)) {
 	t.Helper()
-	old := primaryOf(t, l)
+	old := currentPrimary(t, l)
 	execOn(t, l, old, "ANALYZE TABLE app.sbtest1") // a table that seems empty is copied in one chunk
 	change := startSchemaChange(t, l, "--chunk-size=1", "--sleep=0.2")
 	const triggers = "SELECT COUNT(*) FROM information_schema.triggers WHERE trigger_schema = 'app'"
-	noError(t, lab.Until(inTime(t), "the schema change copies rows", func(context.Context) error {
+	noError(t, lab.Until(testContext(t), "the schema change copies rows", func(context.Context) error {
 		if out := change.output(); !strings.Contains(out, "Copying approximately") {
-			return fmt.Errorf("it printed %q", out)
+			return fmt.Errorf("pt-online-schema-change printed %q", out)
 		}
 		return nil
 	}))
 	movePrimary(old)
 	if code, out := change.wait(); code == 0 || !strings.Contains(out, "was not altered") {
-		t.Fatalf("the interrupted schema change ended with %d:\n%s", code, out)
+		t.Fatalf("the interrupted schema change exited with code %d:\n%s", code, out)
 	}
-	noError(t, l.Sysbench.AwaitCommits(inTime(t)))
+	noError(t, l.Sysbench.AwaitCommits(testContext(t)))
 	waitSteady(t, l)
 	awaitHeartbeat(t, l)
 
-	primary := primaryOf(t, l)
-	awaitValue(t, l, primary, hasNewColumn, "0")
+	primary := currentPrimary(t, l)
+	awaitValue(t, l, primary, hasNewColumnSQL, "0")
 	awaitValue(t, l, primary, triggers, "3")
 	execOn(t, l, primary, "DROP TRIGGER app.pt_osc_app_sbtest1_ins", "DROP TRIGGER app.pt_osc_app_sbtest1_upd",
 		"DROP TRIGGER app.pt_osc_app_sbtest1_del", "DROP TABLE app._sbtest1_new")
@@ -102,13 +102,14 @@ func interruptSchemaChange(t *testing.T, l *lab.Lab, movePrimary func(old string
 
 func startSchemaChange(t *testing.T, l *lab.Lab, options ...string) *runningTool {
 	t.Helper()
-	return startTool(t, l, "boss", "pt-online-schema-change", slices.Concat(options, flavorOptions(l),
+	return startTool(t, l, "boss", "pt-online-schema-change", slices.Concat(options, toolkitFlavorOptions(l),
 		[]string{"--alter=ADD COLUMN note INT", "--execute", vipDSN(l) + ",D=app,t=sbtest1"})...)
 }
 
-// flavorOptions are the options that differ by flavor. Percona Toolkit 3.2 finds replicas with
-// statements that MySQL 8.4 has removed, and cannot read the default EXPLAIN format of MySQL 9.
-func flavorOptions(l *lab.Lab) []string {
+// toolkitFlavorOptions returns the Percona Toolkit options that differ by flavor. Percona Toolkit
+// 3.2 finds replicas with statements that MySQL 8.4 has removed, and cannot read the default
+// EXPLAIN format of MySQL 9.
+func toolkitFlavorOptions(l *lab.Lab) []string {
 	if l.Flavor == config.MySQL {
 		return []string{"--recursion-method=none", "--set-vars=explain_format=TRADITIONAL"}
 	}
@@ -118,7 +119,7 @@ func flavorOptions(l *lab.Lab) []string {
 // awaitHeartbeat waits until every server has a heartbeat that was written after the call.
 func awaitHeartbeat(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	before, err := l.Servers.Ask(inTime(t), primaryOf(t, l), "SELECT ts FROM app.heartbeat")
+	before, err := l.Servers.Ask(testContext(t), currentPrimary(t, l), "SELECT ts FROM app.heartbeat")
 	noError(t, err)
 	for _, node := range l.DataNodes() {
 		awaitValue(t, l, node, fmt.Sprintf("SELECT ts > '%s' FROM app.heartbeat", before), "1")
@@ -129,18 +130,18 @@ func awaitHeartbeat(t *testing.T, l *lab.Lab) {
 // No node may have errant transactions afterwards.
 func checksumReplicas(t *testing.T, l *lab.Lab) (differing []string) {
 	t.Helper()
-	code, out := startTool(t, l, "boss", "pt-table-checksum", append(flavorOptions(l),
+	code, out := startTool(t, l, "boss", "pt-table-checksum", append(toolkitFlavorOptions(l),
 		"--no-check-binlog-format", "--ignore-databases=mysql,sys,baton", vipDSN(l))...).wait()
 	if !strings.Contains(out, "app.sbtest1") {
-		t.Fatalf("pt-table-checksum ended with %d:\n%s", code, out)
+		t.Fatalf("pt-table-checksum exited with code %d:\n%s", code, out)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	const lastRun = "SELECT CONCAT(COUNT(*), ' ', SUM(CRC32(CONCAT(master_crc, ts)))) FROM percona.checksums"
-	want, err := l.Servers.Ask(inTime(t), primary, lastRun)
+	want, err := l.Servers.Ask(testContext(t), primary, lastRun)
 	noError(t, err)
-	for _, node := range replicas(l, primary) {
+	for _, node := range replicaNames(l, primary) {
 		awaitValue(t, l, node, lastRun, want)
-		tables, err := l.Servers.Ask(inTime(t), node, "SELECT GROUP_CONCAT(DISTINCT db, '.', tbl) FROM percona.checksums "+
+		tables, err := l.Servers.Ask(testContext(t), node, "SELECT GROUP_CONCAT(DISTINCT db, '.', tbl) FROM percona.checksums "+
 			"WHERE NOT (master_cnt <=> this_cnt AND master_crc <=> this_crc)")
 		noError(t, err)
 		if tables != "" {
@@ -152,46 +153,46 @@ func checksumReplicas(t *testing.T, l *lab.Lab) (differing []string) {
 		wantCode = 16 // TABLE_DIFF
 	}
 	if code != wantCode {
-		t.Errorf("pt-table-checksum ended with %d, want %d:\n%s", code, wantCode, out)
+		t.Errorf("pt-table-checksum exited with code %d, want %d:\n%s", code, wantCode, out)
 	}
 	waitSteady(t, l)
-	noError(t, waitStatus(inTime(t), l, "no node has errant transactions", l.DataNodes(), func(st api.Status) error {
+	noError(t, waitStatus(testContext(t), l, "no node has errant transactions", l.DataNodes(), func(st api.Status) error {
 		if slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Errant != "" || r.Held != "" }) {
-			return fmt.Errorf("the nodes are %+v", st.Nodes)
+			return fmt.Errorf("the node statuses are %+v", st.Nodes)
 		}
 		return nil
 	}))
 	return differing
 }
 
-func checksumFindsChangedRow(t *testing.T, l *lab.Lab) {
+func testChecksumFindsChangedRow(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	node := replicas(l, primaryOf(t, l))[1]
-	noError(t, unguarded(t, l, node, "SET sql_log_bin = 0", "UPDATE app.sbtest1 SET pad = 'changed' ORDER BY id LIMIT 1"))
+	node := replicaNames(l, currentPrimary(t, l))[1]
+	noError(t, execOnReadOnlyServer(t, l, node, "SET sql_log_bin = 0", "UPDATE app.sbtest1 SET pad = 'changed' ORDER BY id LIMIT 1"))
 	if got, want := checksumReplicas(t, l), []string{node + " app.sbtest1"}; !slices.Equal(got, want) {
 		t.Errorf("the differences are %v, want %v", got, want)
 	}
 }
 
-// privilegedHeartbeatIsReported runs pt-heartbeat as root on a replica. MariaDB lets it write
-// there despite --check-read-only; Baton holds the replica, and a rewind repairs it.
-func privilegedHeartbeatIsReported(t *testing.T, l *lab.Lab) {
+// testPrivilegedHeartbeatIsReported runs pt-heartbeat as root on a replica. MariaDB lets it write
+// there despite --check-read-only. Baton must hold the replica, and a rewind must repair it.
+func testPrivilegedHeartbeatIsReported(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	primary := primaryOf(t, l)
-	node := replicas(l, primary)[0]
+	primary := currentPrimary(t, l)
+	node := replicaNames(l, primary)[0]
 	code, out := startTool(t, l, "root", "pt-heartbeat", "--update", "--check-read-only", "--run-time=1", "--database=app",
 		"S="+filepath.Join(l.Dir, node, "mysqld.sock")).wait()
 	if code != 0 {
-		t.Fatalf("pt-heartbeat ended with %d:\n%s", code, out)
+		t.Fatalf("pt-heartbeat exited with code %d:\n%s", code, out)
 	}
-	waitHeld(t, l, node)
-	insist(t, l, primary, "rejoin", node, "--rewind", "--yes")
+	waitUntilNodeHeld(t, l, node)
+	retryBatonUntilSuccess(t, l, primary, "rejoin", node, "--rewind", "--yes")
 	waitSteady(t, l)
 }
 
 func vipDSN(l *lab.Lab) string { return "h=" + l.Addresses()[0].String() }
 
-// runningTool is a program of Percona Toolkit on the client host.
+// runningTool is a Percona Toolkit process that runs on the client host.
 type runningTool struct {
 	cmd    *exec.Cmd
 	log    string
@@ -210,7 +211,7 @@ func startTool(t *testing.T, l *lab.Lab, user, program string, args ...string) *
 	noError(t, err)
 	defer log.Close()
 
-	ctx, cancel := context.WithCancel(inTime(t))
+	ctx, cancel := context.WithCancel(testContext(t))
 	// Without --no-version-check the tools contact their vendor.
 	cmd := exec.CommandContext(ctx, "ip", slices.Concat([]string{"netns", "exec", l.Network.Namespace(l.Clients()[0]),
 		program, "--no-version-check", "--defaults-file=" + login}, args)...)
@@ -231,7 +232,7 @@ func (r *runningTool) output() string {
 }
 
 func (r *runningTool) wait() (exitCode int, output string) {
-	_ = r.cmd.Wait() // the exit code says how it ended
+	_ = r.cmd.Wait() // the caller checks the exit code
 	return r.cmd.ProcessState.ExitCode(), r.output()
 }
 

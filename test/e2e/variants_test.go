@@ -16,156 +16,157 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// drill breaks one thing in a lab, and expects the promises to hold.
-func drill(t *testing.T, l *lab.Lab, fault, target string) lab.Verdict {
+// runFaultUnderLoad injects one fault while clients write, and checks the safety guarantees.
+func runFaultUnderLoad(t *testing.T, l *lab.Lab, fault, target string) lab.Verdict {
 	t.Helper()
 	f, err := lab.FaultByName(fault)
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Drill(inTime(t), f, target, load.Options{})
+	v, err := l.Drill(testContext(t), f, target, load.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 	for host, o := range v.Hosts {
 		if o.Open {
-			t.Errorf("%s %s: the clients on %s could not write any more", fault, target, host)
+			t.Errorf("fault %s on %s: the clients on %s still could not write at the end of the run", fault, target, host)
 		}
 	}
 
-	t.Logf("%s %s: outage %.0f ms, by client host %v, by server %v", fault, target, v.OutageMS, v.Hosts, v.Servers)
+	t.Logf("%s %s: outage %.0f ms, per client host %v, writes per server %v", fault, target, v.OutageMS, v.Hosts, v.Servers)
 	return v
 }
 
-// moved expects that another server than the first took writes, too.
-func moved(t *testing.T, v lab.Verdict) {
+// assertPrimaryChanged checks that at least two servers acknowledged writes.
+func assertPrimaryChanged(t *testing.T, v lab.Verdict) {
 	t.Helper()
 	if len(v.Servers) < 2 {
-		t.Errorf("only %v acknowledged writes: nobody took over", v.Servers)
+		t.Errorf("the primary did not change: only %v acknowledged writes", v.Servers)
 	}
 }
 
-// stayed expects that one server took all writes.
-func stayed(t *testing.T, primary string, v lab.Verdict) {
+// assertPrimaryUnchanged checks that the given primary acknowledged all writes.
+func assertPrimaryUnchanged(t *testing.T, primary string, v lab.Verdict) {
 	t.Helper()
 	if v.Servers[primary] != v.Acknowledged {
-		t.Errorf("%s was primary and well, yet writes went to %v", primary, v.Servers)
+		t.Errorf("unexpected failover from healthy primary %s; writes per server: %v", primary, v.Servers)
 	}
 }
 
-// TestTwoServersAndAWitness: the witness is the third voice, and not needed for
-// anything while both servers are well. The smallest cluster that there is, with
-// the settings that one gets who sets nothing.
-func TestTwoServersAndAWitness(t *testing.T) {
+// TestWitness_WithTwoServers runs the smallest possible cluster with the default profile. The
+// witness provides the third vote, and is not needed while both servers are healthy.
+func TestWitness_WithTwoServers(t *testing.T) {
 	t.Parallel()
-	l := up(t, lab.Options{Witness: true})
-	moved(t, drill(t, l, "partition", ""))
-	stayed(t, primaryOf(t, l), drill(t, l, "power", "w1"))
-	upgraded(t, l)
+	l := startLab(t, lab.Options{Witness: true})
+	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "partition", ""))
+	assertPrimaryUnchanged(t, currentPrimary(t, l), runFaultUnderLoad(t, l, "power", "w1"))
+	testRollingAgentRestart(t, l)
 }
 
-// TestAnUpgradeUnderAShortLease: a lease of 750 ms would end before the next agent renews it.
-func TestAnUpgradeUnderAShortLease(t *testing.T) {
+// TestAgentRestart_WithShortLease restarts the agents with a lease of 750 ms, which would normally
+// expire before the new agent renews it.
+func TestAgentRestart_WithShortLease(t *testing.T) {
 	t.Parallel()
-	upgraded(t, up(t, lab.Options{Profile: "fast"}))
+	testRollingAgentRestart(t, startLab(t, lab.Options{Profile: "fast"}))
 }
 
-// upgraded restarts the agents in place, one after the other, under load: nobody
-// notices.
-func upgraded(t *testing.T, l *lab.Lab) {
+// testRollingAgentRestart restarts the agents in place, one after the other, under load. Clients
+// must not be affected.
+func testRollingAgentRestart(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	primary := primaryOf(t, l)
-	if err := l.WaitSteady(inTime(t)); err != nil {
+	primary := currentPrimary(t, l)
+	if err := l.WaitSteady(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	c, err := l.Load.Start(inTime(t), load.Options{})
+	c, err := l.Load.Start(testContext(t), load.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range l.Nodes() {
-		out, err := exec.CommandContext(inTime(t), rig.binary, "restart", "--socket", l.ControlSocket(n)).CombinedOutput()
+		out, err := exec.CommandContext(testContext(t), testEnv.binary, "restart", "--socket", l.ControlSocket(n)).CombinedOutput()
 		if err != nil {
 			t.Errorf("restart the agent of %s: %v: %s", n, err, out)
 		}
 		t.Logf("%s", out)
 	}
 
-	v, err := l.Load.Judge(inTime(t), c.Stop(), lab.WholeRun(), time.Second)
+	v, err := l.Load.Judge(testContext(t), c.Stop(), lab.WholeRun(), time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
-	stayed(t, primary, v)
+	assertSafetyGuarantees(t, v)
+	assertPrimaryUnchanged(t, primary, v)
 	if len(v.Connects.Failed) != 0 || v.Connects.Logins != 0 {
-		t.Errorf("clients noticed: connects failed %v, %d logins ended", v.Connects.Failed, v.Connects.Logins)
+		t.Errorf("clients were affected: failed connection attempts %v, %d interrupted logins", v.Connects.Failed, v.Connects.Logins)
 	}
-	t.Logf("longest time without an acknowledgement: %.0f ms", v.OutageMS)
+	t.Logf("longest time without an acknowledged write: %.0f ms", v.OutageMS)
 }
 
-// TestAClientBehindARouter: the router, whose neighbour table nobody but the new
-// primary can refresh, leads its clients on like those on the same network.
-func TestAClientBehindARouter(t *testing.T) {
+// TestVIP_ClientBehindRouter checks that clients behind a router reach the new primary, like
+// clients on the same network. Only the new primary can refresh the router's neighbour table.
+func TestVIP_ClientBehindRouter(t *testing.T) {
 	t.Parallel()
-	l := up(t, lab.Options{Routed: true})
+	l := startLab(t, lab.Options{Routed: true})
 	for _, fault := range []string{"power", "switchover"} {
-		moved(t, drill(t, l, fault, ""))
-		if err := l.Virtual.RouterFollows(inTime(t), primaryOf(t, l)); err != nil {
+		assertPrimaryChanged(t, runFaultUnderLoad(t, l, fault, ""))
+		if err := l.Virtual.RouterFollows(testContext(t), currentPrimary(t, l)); err != nil {
 			t.Errorf("after %s: %v", fault, err)
 		}
 	}
 }
 
-// TestAnExternalStore: etcd's own server, as the distribution packs it, on hosts
-// of its own, spoken to by mutual TLS.
-func TestAnExternalStore(t *testing.T) {
+// TestExternalStore_WithMutualTLS runs the distribution's etcd server on separate hosts. The agents
+// connect to it with mutual TLS.
+func TestExternalStore_WithMutualTLS(t *testing.T) {
 	t.Parallel()
-	needEtcd(t)
-	l := up(t, lab.Options{Store: lab.StoreExternal})
-	told(t, l)
-	moved(t, drill(t, l, "crash", ""))
-	told(t, l)
-	if err := l.Store.MeddleWithApp(inTime(t), "db9"); err != nil {
+	skipUnlessEtcdInstalled(t)
+	l := startLab(t, lab.Options{Store: lab.StoreExternal})
+	waitEtcdKeyPointsToPrimary(t, l)
+	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "crash", ""))
+	waitEtcdKeyPointsToPrimary(t, l)
+	if err := l.Store.MeddleWithApp(testContext(t), "db9"); err != nil {
 		t.Fatal(err)
 	}
-	told(t, l)
-	stayed(t, primaryOf(t, l), drill(t, l, "store-leader", ""))
-	keptBy(t, l, len(l.Nodes()))
-	// Three servers that reach each other need no store to go on as they are.
-	stayed(t, primaryOf(t, l), drill(t, l, "store-loss", ""))
+	waitEtcdKeyPointsToPrimary(t, l)
+	assertPrimaryUnchanged(t, currentPrimary(t, l), runFaultUnderLoad(t, l, "store-leader", ""))
+	waitForLeaseVoters(t, l, len(l.Nodes()))
+	// Three nodes that can reach each other keep their primary even without the store.
+	assertPrimaryUnchanged(t, currentPrimary(t, l), runFaultUnderLoad(t, l, "store-loss", ""))
 }
 
-// TestAnExternalStoreWithoutCertificates: the agents know each other by their own keys.
-func TestAnExternalStoreWithoutCertificates(t *testing.T) {
+// TestExternalStore_WithoutCertificates uses an external store without TLS certificates. The agents
+// authenticate each other with their own keys.
+func TestExternalStore_WithoutCertificates(t *testing.T) {
 	t.Parallel()
-	needEtcd(t)
-	l := up(t, lab.Options{Store: lab.StoreExternal, Without: []string{"tls"}})
-	keptBy(t, l, len(l.Nodes()))
-	stayed(t, primaryOf(t, l), drill(t, l, "store-loss", ""))
-	moved(t, drill(t, l, "partition-split", ""))
+	skipUnlessEtcdInstalled(t)
+	l := startLab(t, lab.Options{Store: lab.StoreExternal, Without: []string{"tls"}})
+	waitForLeaseVoters(t, l, len(l.Nodes()))
+	assertPrimaryUnchanged(t, currentPrimary(t, l), runFaultUnderLoad(t, l, "store-loss", ""))
+	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "partition-split", ""))
 }
 
-func needEtcd(t *testing.T) {
+func skipUnlessEtcdInstalled(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("etcd"); err != nil {
-		t.Skip("NEEDS etcd, which is not installed: scripts/setup.sh test installs it")
+		t.Skip("NOT TESTED: etcd is not installed (scripts/setup.sh test installs it)")
 	}
 }
 
-// told waits until applications that watch a key are told who the primary is, and
-// until `baton status` says so.
-func told(t *testing.T, l *lab.Lab) {
+// waitEtcdKeyPointsToPrimary waits until the etcd key that applications watch names the current
+// primary, and until `baton status` confirms it.
+func waitEtcdKeyPointsToPrimary(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	primary := primaryOf(t, l)
-	err := waitStatus(inTime(t), l, "applications are led to "+primary, l.DataNodes(), func(st api.Status) error {
-		v, err := l.Store.AppPrimary(inTime(t))
+	primary := currentPrimary(t, l)
+	err := waitStatus(testContext(t), l, "the etcd key for applications points to "+primary, l.DataNodes(), func(st api.Status) error {
+		v, err := l.Store.AppPrimary(testContext(t))
 		switch i := slices.IndexFunc(st.Endpoints, func(e cluster.EndpointStatus) bool { return e.Endpoint == lab.AppEndpoint }); {
 		case err != nil:
 			return err
 		case string(v.Node) != primary || v.Epoch != st.Epoch || v.Port == 0 || !v.Address.IsValid():
-			return fmt.Errorf("they are told %+v at epoch %d", v, st.Epoch)
+			return fmt.Errorf("the etcd key contains %+v at epoch %d", v, st.Epoch)
 		case i < 0 || !st.Endpoints[i].Settled || string(st.Endpoints[i].To) != primary:
-			return fmt.Errorf("status says %v", st.Endpoints)
+			return fmt.Errorf("the endpoint statuses are %v", st.Endpoints)
 		}
 		return nil
 	})
@@ -174,73 +175,74 @@ func told(t *testing.T, l *lab.Lab) {
 	}
 }
 
-// TestTheClientsNetworkIsLost: replication and the store still work, yet no
-// client reaches the primary. The role moves; but not when no node is better off.
-func TestTheClientsNetworkIsLost(t *testing.T) {
+// TestFailover_ClientNetworkLoss disconnects the primary from the clients while replication and the
+// store still work. Baton must fail over, unless all nodes have lost the client network.
+func TestFailover_ClientNetworkLoss(t *testing.T) {
 	t.Parallel()
-	l := up(t, lab.Options{ClientNet: true})
-	moved(t, drill(t, l, "clients-link", ""))
-	moved(t, drill(t, l, "clients-cut", ""))
-	primary := primaryOf(t, l)
-	if err := l.Network.SetPort(inTime(t), "gw", false); err != nil {
+	l := startLab(t, lab.Options{ClientNet: true})
+	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "clients-link", ""))
+	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "clients-cut", ""))
+	primary := currentPrimary(t, l)
+	if err := l.Network.SetPort(testContext(t), "gw", false); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range l.DataNodes() {
-		if _, err := waitCondition(inTime(t), l, n, cluster.NetworkLost, true); err != nil {
+		if _, err := waitCondition(testContext(t), l, n, cluster.NetworkLost, true); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	v, err := l.Load.Watch(inTime(t), load.Options{}, time.Second, time.Second)
+	v, err := l.Load.Watch(testContext(t), load.Options{}, time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
-	stayed(t, primary, v)
-	if err := l.Network.SetPort(inTime(t), "gw", true); err != nil {
+	assertSafetyGuarantees(t, v)
+	assertPrimaryUnchanged(t, primary, v)
+	if err := l.Network.SetPort(testContext(t), "gw", true); err != nil {
 		t.Fatal(err)
 	}
 
-	// Nor does it move when one node sees the gateway's return before another.
+	// There must also be no failover if one node sees the gateway recover before another node does.
 	for _, n := range l.DataNodes() {
-		if _, err := waitCondition(inTime(t), l, n, cluster.NetworkLost, false); err != nil {
+		if _, err := waitCondition(testContext(t), l, n, cluster.NetworkLost, false); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if now := primaryOf(t, l); now != primary {
-		t.Errorf("the gateway came back, and the role went from %s to %s", primary, now)
+	if now := currentPrimary(t, l); now != primary {
+		t.Errorf("unexpected failover from %s to %s after the gateway recovered", primary, now)
 	}
 }
 
-func onMySQL(t *testing.T) *lab.Lab { return shared(t, config.MySQL) }
+func useSharedMySQLLab(t *testing.T) *lab.Lab { return useSharedLab(t, config.MySQL) }
 
-// TestOnMySQL is what matters most on the other flavor, or all of it where there is
-// time. It comes last of those that share a lab: that has servers of one flavor.
+// TestOnMySQL runs the most important tests on MySQL, or all of them if BATON_E2E_MYSQL is "all".
+// It must be the last test that uses the shared lab, because that lab has servers of only one
+// flavor.
 func TestOnMySQL(t *testing.T) {
 	if server := os.Getenv(mysqldVar); server != "" {
 		t.Setenv(serverbin.MySQLVar, server)
-		sharedDown(t) // it may have another one
+		stopSharedLab(t) // the shared lab may use a different mysqld
 	}
-	defer sharedDown(t) // the parallel tests, which are left, have their own
-	needLab(t, config.MySQL)
+	defer stopSharedLab(t) // the remaining parallel tests use their own labs
+	skipUnlessLabAvailable(t, config.MySQL)
 	all := os.Getenv(mysqlVar) == "all"
 	faults := []string{"crash", "power", "freeze", "agent-kill", "partition"}
 	if all {
-		faults = allFaults()
+		faults = allPrimaryFaults()
 	}
-	t.Run("faults at the primary", func(t *testing.T) { faultsAtThePrimary(t, faults, onMySQL) })
-	t.Run("switchover under load", func(t *testing.T) { switchoverUnderLoad(t, onMySQL) })
+	t.Run("primary faults", func(t *testing.T) { testPrimaryFaults(t, faults, useSharedMySQLLab) })
+	t.Run("switchover under load", func(t *testing.T) { testSwitchoverUnderLoad(t, useSharedMySQLLab) })
 	if !all {
 		return
 	}
-	t.Run("a program that uses the client", func(t *testing.T) { programComesBack(t, config.MySQL) })
-	t.Run("the connector applies nothing twice", func(t *testing.T) { connectorAppliesNothingTwice(t, config.MySQL) })
-	t.Run("faults of the store", func(t *testing.T) { faultsOfTheStore(t, config.MySQL) })
-	t.Run("faults of a replica", func(t *testing.T) { faultsOfAReplica(t, config.MySQL) })
-	t.Run("a useless primary", func(t *testing.T) { uselessPrimaryIsReplaced(t, config.MySQL) })
-	t.Run("a busy primary", func(t *testing.T) { busyPrimaryIsLeftAlone(t, config.MySQL) })
-	t.Run("a strain", func(t *testing.T) { strainAlerts(t, config.MySQL) })
-	t.Run("a running cluster is adopted", func(t *testing.T) { isAdopted(t, config.MySQL) })
-	t.Run("a node gets new data", func(t *testing.T) { getsNewData(t, config.MySQL) })
+	t.Run("the connector recovers from faults", func(t *testing.T) { testConnectorRecovers(t, config.MySQL) })
+	t.Run("the connector applies nothing twice", func(t *testing.T) { testConnectorAppliesNothingTwice(t, config.MySQL) })
+	t.Run("store faults", func(t *testing.T) { testStoreFaults(t, config.MySQL) })
+	t.Run("replica faults", func(t *testing.T) { testReplicaFaults(t, config.MySQL) })
+	t.Run("primary resource failures", func(t *testing.T) { testPrimaryResourceFailures(t, config.MySQL) })
+	t.Run("busy primary", func(t *testing.T) { testBusyPrimaryCausesNoFailover(t, config.MySQL) })
+	t.Run("health check actions", func(t *testing.T) { testHealthCheckActions(t, config.MySQL) })
+	t.Run("a running cluster is adopted", func(t *testing.T) { testAdoptRunningCluster(t, config.MySQL) })
+	t.Run("reclone of a replica", func(t *testing.T) { testRecloneReplica(t, config.MySQL) })
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// waitLimit is how long a cluster may take to come to what a test waits for.
+// waitLimit is the maximum time that a test waits for the cluster to reach an expected state.
 const waitLimit = 2 * time.Minute
 
-// waitStatus waits until every one of the nodes' agents says what check wants to
-// hear; check returns what is missing.
+// waitStatus waits until check accepts the status of every given node. check returns an error that
+// describes what is still missing.
 func waitStatus(ctx context.Context, l *lab.Lab, what string, nodes []string, check func(api.Status) error) error {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
@@ -36,15 +36,15 @@ func waitStatus(ctx context.Context, l *lab.Lab, what string, nodes []string, ch
 	})
 }
 
-// waitCondition waits until a node has a condition, or no longer has it, and
-// returns its detail.
+// waitCondition waits until a node has a condition, or until it no longer has it if has is false.
+// It returns the condition's detail.
 func waitCondition(ctx context.Context, l *lab.Lab, node string, reason cluster.Reason,
 	has bool) (detail string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
 	what := fmt.Sprintf("%s has the condition %s", node, reason)
 	if !has {
-		what = fmt.Sprintf("%s has the condition %s no longer", node, reason)
+		what = fmt.Sprintf("%s no longer has the condition %s", node, reason)
 	}
 	err = lab.Until(ctx, what, func(ctx context.Context) error {
 		st, err := l.Agents.Status(ctx, node)
@@ -60,7 +60,7 @@ func waitCondition(ctx context.Context, l *lab.Lab, node string, reason cluster.
 				detail = r.Conditions[i].Detail
 			}
 			if (i >= 0) != has {
-				return fmt.Errorf("its conditions are %v", r.Conditions)
+				return fmt.Errorf("the node's conditions are %v", r.Conditions)
 			}
 		}
 		return nil
@@ -68,58 +68,58 @@ func waitCondition(ctx context.Context, l *lab.Lab, node string, reason cluster.
 	return detail, err
 }
 
-// waitChoice waits until a switchover for which nobody is named would go to a
-// node, in the eyes of another.
-func waitChoice(ctx context.Context, l *lab.Lab, asked, want string) error {
+// waitForSwitchoverCandidate waits until queriedNode reports want as the candidate for a switchover
+// without an explicit target.
+func waitForSwitchoverCandidate(ctx context.Context, l *lab.Lab, queriedNode, want string) error {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
-	return lab.Until(ctx, "a switchover would go to "+want, func(ctx context.Context) error {
-		st, err := l.Agents.Status(ctx, asked)
+	return lab.Until(ctx, "the switchover candidate is "+want, func(ctx context.Context) error {
+		st, err := l.Agents.Status(ctx, queriedNode)
 		switch {
 		case err != nil:
 			return err
 		case st.Preview == nil:
-			return errors.New("it has not thought about a switch yet")
+			return errors.New("the status has no switchover preview yet")
 		case string(st.Preview.Switchover.Candidate) != want:
-			return fmt.Errorf("it would go to %s (%s)", st.Preview.Switchover.Candidate, st.Preview.Switchover.DecidedBy)
+			return fmt.Errorf("the switchover candidate is %s (%s)", st.Preview.Switchover.Candidate, st.Preview.Switchover.DecidedBy)
 		}
 		return nil
 	})
 }
 
-// letAgentsLook waits until each agent has looked at the whole a number of times
-// more, by what it tells another one each time.
-func letAgentsLook(ctx context.Context, l *lab.Lab, times int) error {
+// waitForAgentPolls waits until each agent has polled the cluster the given number of times. It
+// counts the updates of each agent's fact, as seen by another agent.
+func waitForAgentPolls(ctx context.Context, l *lab.Lab, times int) error {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
 	nodes := l.Nodes()
-	told, last := map[string]int{}, map[string]int64{}
-	return lab.Until(ctx, fmt.Sprintf("each agent has told %d times what it sees", times), func(ctx context.Context) error {
+	updates, last := map[string]int{}, map[string]int64{}
+	return lab.Until(ctx, fmt.Sprintf("each agent has updated its fact %d times", times), func(ctx context.Context) error {
 		for i, n := range nodes {
 			other := nodes[(i+1)%len(nodes)]
 			c := api.NewClient(l.ControlSocket(other))
 			raw, err := c.Facts(ctx)
 			c.Close()
 			if err != nil {
-				return fmt.Errorf("ask the agent of %s: %w", other, err)
+				return fmt.Errorf("query the agent of %s: %w", other, err)
 			}
 			now := raw.Facts[cluster.NodeName(n)].WallTime
 			if before, known := last[n]; known && now != before {
-				told[n]++
+				updates[n]++
 			}
 			last[n] = now
 		}
 		for _, n := range nodes {
-			if told[n] < times {
-				return fmt.Errorf("%s has told it %d times", n, told[n])
+			if updates[n] < times {
+				return fmt.Errorf("%s has updated its fact only %d times", n, updates[n])
 			}
 		}
 		return nil
 	})
 }
 
-// waitReaders waits until each address for readers is on a node that may have it.
-func waitReaders(ctx context.Context, l *lab.Lab, what string, may func(node string) bool) error {
+// waitForReaderVIPs waits until each reader VIP is on exactly one node that isAllowed accepts.
+func waitForReaderVIPs(ctx context.Context, l *lab.Lab, what string, isAllowed func(node string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
 	return lab.Until(ctx, what, func(ctx context.Context) error {
@@ -128,18 +128,18 @@ func waitReaders(ctx context.Context, l *lab.Lab, what string, may func(node str
 			if err != nil {
 				return err
 			}
-			if len(holders) != 1 || !may(holders[0]) {
-				return fmt.Errorf("%s is on %v", a, holders)
+			if len(holders) != 1 || !isAllowed(holders[0]) {
+				return fmt.Errorf("reader VIP %s is on %v", a, holders)
 			}
 		}
 		return nil
 	})
 }
 
-// leavesAckSet waits until commits on the primary count on a replica no more.
-func leavesAckSet(t *testing.T, l *lab.Lab, primary, replica string) {
+// waitUntilOutOfAckSet waits until a replica is no longer in the primary's ack set.
+func waitUntilOutOfAckSet(t *testing.T, l *lab.Lab, primary, replica string) {
 	t.Helper()
-	err := waitStatus(inTime(t), l, replica+" acknowledges no more", []string{primary}, func(st api.Status) error {
+	err := waitStatus(testContext(t), l, replica+" has left the ack set", []string{primary}, func(st api.Status) error {
 		if slices.Contains(st.Acks.Members, cluster.NodeName(replica)) {
 			return fmt.Errorf("the ack set is %v", st.Acks.Members)
 		}
@@ -150,12 +150,12 @@ func leavesAckSet(t *testing.T, l *lab.Lab, primary, replica string) {
 	}
 }
 
-// becomesPrimary waits until that node is, and its term has begun.
-func becomesPrimary(t *testing.T, l *lab.Lab, node string) {
+// waitUntilPrimary waits until node is the primary and the cluster is in the steady phase.
+func waitUntilPrimary(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
-	err := waitStatus(inTime(t), l, node+" is primary", []string{node}, func(st api.Status) error {
+	err := waitStatus(testContext(t), l, node+" is primary", []string{node}, func(st api.Status) error {
 		if string(st.Primary) != node || st.Phase != cluster.PhaseSteady {
-			return fmt.Errorf("it is %q in phase %s: %s", st.Primary, st.Phase, st.Detail)
+			return fmt.Errorf("the primary is %q in phase %s: %s", st.Primary, st.Phase, st.Detail)
 		}
 		return nil
 	})

@@ -12,14 +12,14 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestWhoStopsThePrimarysAgentGetsAPlannedSwitch: nobody is refused, nothing is lost, and
-// no failure is counted.
-func TestWhoStopsThePrimarysAgentGetsAPlannedSwitch(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestAgentStop_OnPrimaryTriggersSwitchover stops the primary's agent. No connection may be
+// refused, no write may be lost, and the change must count as a switchover, not as a failover.
+func TestAgentStop_OnPrimaryTriggersSwitchover(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -34,10 +34,10 @@ func TestWhoStopsThePrimarysAgentGetsAPlannedSwitch(t *testing.T) {
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
-	others := replicas(l, primary)
-	err = waitStatus(ctx, l, "the role has moved as planned", others, func(s api.Status) error {
+	others := replicaNames(l, primary)
+	err = waitStatus(ctx, l, "the switchover has completed", others, func(s api.Status) error {
 		if string(s.Primary) == primary || s.Phase != cluster.PhaseSteady || s.Reason != cluster.SwitchoverRequested {
-			return fmt.Errorf("%s is primary, %s, because of %s", s.Primary, s.Phase, s.Reason)
+			return fmt.Errorf("the primary is %s, the phase is %s, the reason is %s", s.Primary, s.Phase, s.Reason)
 		}
 		return nil
 	})
@@ -50,28 +50,28 @@ func TestWhoStopsThePrimarysAgentGetsAPlannedSwitch(t *testing.T) {
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if told := baton(t, l, primary, "history", "last"); strings.Contains(told, "not ended") {
-		t.Errorf("the agent left without having told how it handed the role over:\n%s", told)
+	if history := mustRunBaton(t, l, primary, "history", "last"); strings.Contains(history, "not ended") {
+		t.Errorf("the agent exited without recording its part of the switchover in the history:\n%s", history)
 	}
 	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 	if len(v.Connects.Failed) != 0 {
-		t.Errorf("connects failed: %v", v.Connects.Failed)
+		t.Errorf("connection attempts failed: %v", v.Connects.Failed)
 	}
-	t.Logf("outage %.0f ms, failures %v, connects %+v", v.OutageMS, v.Failures, v.Connects)
+	t.Logf("outage %.0f ms, failures %v, connection attempts %+v", v.OutageMS, v.Failures, v.Connects)
 }
 
-// TestWhoShutsTheServerDownIsTakenAtHisWord: nobody waits until its process has
-// ended, which may take minutes.
-func TestWhoShutsTheServerDownIsTakenAtHisWord(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestServerShutdown_TriggersImmediateFailover sends SHUTDOWN to the primary's server. The failover
+// must not wait for the process to exit, which can take minutes.
+func TestServerShutdown_TriggersImmediateFailover(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -83,11 +83,11 @@ func TestWhoShutsTheServerDownIsTakenAtHisWord(t *testing.T) {
 	if err := l.Servers.Do(ctx, primary, "SHUTDOWN"); err != nil {
 		t.Fatal(err)
 	}
-	others := replicas(l, primary)
-	err = waitStatus(ctx, l, "another one is primary, and it is said why", others, func(s api.Status) error {
+	others := replicaNames(l, primary)
+	err = waitStatus(ctx, l, "another node is primary and the status gives the reason", others, func(s api.Status) error {
 		if string(s.Primary) == primary || s.Phase != cluster.PhaseSteady ||
 			s.Detail != "the server of "+primary+" was shut down" {
-			return fmt.Errorf("%s is primary, %s, because %s", s.Primary, s.Phase, s.Detail)
+			return fmt.Errorf("the primary is %s, the phase is %s, the detail is: %s", s.Primary, s.Phase, s.Detail)
 		}
 		return nil
 	})
@@ -104,6 +104,6 @@ func TestWhoShutsTheServerDownIsTakenAtHisWord(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 	t.Logf("outage %.0f ms, failures %v", v.OutageMS, v.Failures)
 }

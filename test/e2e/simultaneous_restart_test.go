@@ -13,10 +13,11 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestAllServersAreRestartedAtOnce, as by upgrades at the same hour on all hosts: whoever
-// was primary before and cut somebody off then can be followed again.
-func TestAllServersAreRestartedAtOnce(t *testing.T) {
-	l, ctx := asUsersHaveIt(t), inTime(t)
+// TestRestart_AllServersAtOnce restarts all servers at the same time, as scheduled package upgrades
+// would. Replicas must be able to replicate from a former primary again, even if it blocked them in
+// its earlier epoch.
+func TestRestart_AllServersAtOnce(t *testing.T) {
+	l, ctx := useSharedLabWithDefaults(t), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +54,7 @@ func TestAllServersAreRestartedAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		if now := epoch(); now > before+2 {
-			t.Errorf("round %d: the role moved %d times before clients could write", round, now-before)
+			t.Errorf("round %d: the primary changed %d times before clients could write", round, now-before)
 		}
 	}
 
@@ -61,14 +62,14 @@ func TestAllServersAreRestartedAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 }
 
-// TestServersWithDomainsOfTheirOwn: each writes in a domain of GTIDs of its own, as those
-// do that had several sources.
-func TestServersWithDomainsOfTheirOwn(t *testing.T) {
-	rare(t)
-	l, ctx := up(t, lab.Options{Defaults: true}), inTime(t)
+// TestFailover_WithDistinctGTIDDomains gives each server its own GTID domain, as is usual after
+// multi-source replication.
+func TestFailover_WithDistinctGTIDDomains(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	l, ctx := startLab(t, lab.Options{Defaults: true}), testContext(t)
 	for i, n := range l.DataNodes() {
 		file := filepath.Join(l.Dir, n, "my.cnf")
 		text, err := os.ReadFile(file)
@@ -81,7 +82,7 @@ func TestServersWithDomainsOfTheirOwn(t *testing.T) {
 	}
 
 	for _, fault := range []string{"switchover", "crash", "power", "switchover"} {
-		moved(t, drill(t, l, fault, ""))
+		assertPrimaryChanged(t, runFaultUnderLoad(t, l, fault, ""))
 	}
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Error(err)

@@ -9,29 +9,29 @@ import (
 
 func TestForcedFailover_ExternalStoreAndOneSurvivor(t *testing.T) {
 	t.Parallel()
-	needEtcd(t)
-	l, ctx := up(t, lab.Options{Store: lab.StoreExternal, Sites: []string{"a", "a", "b"}}), inTime(t)
+	skipUnlessEtcdInstalled(t)
+	l, ctx := startLab(t, lab.Options{Store: lab.StoreExternal, Sites: []string{"a", "a", "b"}}), testContext(t)
 	const survivor = "db3"
 	noError(t, l.WaitSteady(ctx))
-	if primaryOf(t, l) == survivor {
+	if currentPrimary(t, l) == survivor {
 		noError(t, l.Agents.Switchover(ctx, "db1"))
 		noError(t, l.WaitSteady(ctx))
 	}
-	keptBy(t, l, len(l.Nodes()))
+	waitForLeaseVoters(t, l, len(l.Nodes()))
 	clients, err := l.Load.Start(ctx, load.Options{})
 	noError(t, err)
 	defer clients.Stop()
-	requireWrites(t, clients)
+	requireClientsCanWrite(t, clients)
 
-	inject(t, l, "site", "db1")
-	baton(t, l, survivor, "failover", "--force", "--yes")
-	becomesPrimary(t, l, survivor)
-	requireWrites(t, clients)
+	mustInjectFault(t, l, "site", "db1")
+	mustRunBaton(t, l, survivor, "failover", "--force", "--yes")
+	waitUntilPrimary(t, l, survivor)
+	requireClientsCanWrite(t, clients)
 
 	_, err = l.Faults.Heal(ctx)
 	noError(t, err)
-	keptBy(t, l, len(l.Nodes()))
+	waitForLeaseVoters(t, l, len(l.Nodes()))
 	v, err := l.Load.Judge(ctx, clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
 	noError(t, err)
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 }

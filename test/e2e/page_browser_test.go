@@ -13,10 +13,10 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestThePageInARealBrowser looks at every page of a living cluster with Chromium, steers it
-// by mouse, keyboard and phone, and listens to it as a screen reader does. `make page` brings
-// what it needs.
-func TestThePageInARealBrowser(t *testing.T) {
+// TestWebUI_InRealBrowser opens every page of a running cluster's web UI in Chromium. It operates
+// the UI with a mouse, a keyboard and a phone layout, and checks what a screen reader would
+// announce. `make page` installs the dependencies.
+func TestWebUI_InRealBrowser(t *testing.T) {
 	programs, err := filepath.Abs("../../.cache/browser")
 	if err != nil {
 		t.Fatal(err)
@@ -24,7 +24,7 @@ func TestThePageInARealBrowser(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(programs, "node_modules/playwright-core")); err != nil {
 		t.Skip("needs Playwright: run make page")
 	}
-	l := up(t, lab.Options{})
+	l := startLab(t, lab.Options{})
 	c := api.NewClient(l.ControlSocket("db1"))
 	defer c.Close()
 	token, err := c.AddToken(t.Context(), api.CreateTokenRequest{Name: "tester", Role: auth.Administrator})
@@ -34,13 +34,13 @@ func TestThePageInARealBrowser(t *testing.T) {
 	script := filepath.Join(programs, "page.mjs")
 	text, err := os.ReadFile("../../internal/api/web/browser/page.mjs")
 	if err == nil {
-		err = os.WriteFile(script, text, 0o644) // Node looks for packages beside it
+		err = os.WriteFile(script, text, 0o644) // Node.js resolves packages relative to the script
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	host, _, _ := strings.Cut(l.DirectAddress("db1"), ":")
-	out, err := exec.CommandContext(inTime(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.Clients()[0],
+	out, err := exec.CommandContext(testContext(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.Clients()[0],
 		"node", script, fmt.Sprintf("https://%s:%d", host, lab.HTTPPort), token.Token).CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {

@@ -11,15 +11,16 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestHabitsOfAdministrators: what people do to servers by hand, and forget about, moves no
-// role. All follow again by themselves, and clients go on writing.
-func TestHabitsOfAdministrators(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestManualServerChanges_CauseNoFailover makes changes that administrators often make manually and
+// forget to undo. None may cause a failover. Replication must recover automatically, and clients
+// must keep writing.
+func TestManualServerChanges_CauseNoFailover(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	a, b := replicas(l, primary)[0], replicas(l, primary)[1]
+	primary := currentPrimary(t, l)
+	a, b := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	do := func(node string, statements ...string) {
 		t.Helper()
 		if err := l.Servers.Do(ctx, node, statements...); err != nil {
@@ -31,7 +32,7 @@ func TestHabitsOfAdministrators(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Stop()
-	for _, habit := range []struct {
+	for _, change := range []struct {
 		name string
 		do   func()
 	}{
@@ -39,17 +40,17 @@ func TestHabitsOfAdministrators(t *testing.T) {
 		{"a replica is set writable", func() { do(a, "SET GLOBAL read_only = OFF") }},
 		{"replication is stopped everywhere", func() { do(a, "STOP SLAVE"); do(b, "STOP SLAVE") }},
 		{"an applier is stopped", func() { do(a, "STOP SLAVE SQL_THREAD") }},
-		{"a replica forgets its source", func() { do(b, "STOP SLAVE", "RESET SLAVE ALL") }},
+		{"a replica's source configuration is reset", func() { do(b, "STOP SLAVE", "RESET SLAVE ALL") }},
 		{"a replica's binary logs are removed", func() { do(a, "RESET MASTER") }},
 		{"logs are rotated and purged", func() {
 			for _, n := range l.DataNodes() {
 				do(n, "FLUSH LOGS", "FLUSH HOSTS", "FLUSH PRIVILEGES", "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY")
 			}
 		}},
-		{"sessions are ended again and again, Baton's and replication's among them", func() {
+		{"Baton's and the replicas' sessions are killed repeatedly", func() {
 			for range 10 {
 				for _, user := range []string{"baton", "baton_probe", "baton_repl"} {
-					endSessionsOf(t, l, primary, user)
+					killUserSessions(t, l, primary, user)
 				}
 			}
 		}},
@@ -64,28 +65,28 @@ func TestHabitsOfAdministrators(t *testing.T) {
 		}},
 	} {
 		done := c.Now()
-		habit.do()
+		change.do()
 		if err := l.WaitSteady(ctx); err != nil {
-			t.Fatalf("%s: %v", habit.name, err)
+			t.Fatalf("%s: %v", change.name, err)
 		}
 		if err := c.UntilEach(ctx, c.Now()); err != nil {
-			t.Fatalf("%s: %v", habit.name, err)
+			t.Fatalf("%s: %v", change.name, err)
 		}
-		t.Logf("%s: all is well %s later", habit.name, (c.Now() - done).Round(time.Millisecond))
+		t.Logf("%s: the cluster recovered after %s", change.name, (c.Now() - done).Round(time.Millisecond))
 	}
 	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
-	stayed(t, primary, v)
+	assertSafetyGuarantees(t, v)
+	assertPrimaryUnchanged(t, primary, v)
 	for _, n := range l.DataNodes() {
 		if got, err := l.Servers.Ask(ctx, n, "SELECT @@read_only"); err != nil || (got == "0") != (n == primary) {
-			t.Errorf("read_only of %s is %s, %v", n, got, err)
+			t.Errorf("unexpected read_only on %s: %s (error: %v)", n, got, err)
 		}
 	}
 
-	// A prepared transaction is replicated, and holds up no planned switch.
+	// A prepared XA transaction is replicated and does not block a switchover.
 	do(primary, "XA START 'left'", "INSERT INTO app.writes VALUES (1, 1, 1, 1)", "XA END 'left'", "XA PREPARE 'left'")
 	if err := l.Agents.Switchover(ctx, a); err != nil {
 		t.Fatal(err)

@@ -19,49 +19,49 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestWhatIsWrongWithBatonsOwnAccountsMovesNoRole: the password of the account that
-// probes and writes markers expires, as all do by somebody's rule. People are told, the
-// role stays, and it can still be moved by hand.
-func TestWhatIsWrongWithBatonsOwnAccountsMovesNoRole(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestExpiredProbePassword_CausesNoFailover expires the password of the account that runs probes
+// and writes markers, as a password policy would. Baton must report the problem without a failover,
+// and a switchover must still work.
+func TestExpiredProbePassword_CausesNoFailover(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
 	}
-	onProbes := func(change string) { alterUser(t, l, primary, "baton_probe", change) }
-	onProbes("PASSWORD EXPIRE")
-	endSessionsOf(t, l, primary, "baton_probe")
+	alterProbeUser := func(change string) { alterUser(t, l, primary, "baton_probe", change) }
+	alterProbeUser("PASSWORD EXPIRE")
+	killUserSessions(t, l, primary, "baton_probe")
 	detail, err := waitCondition(ctx, l, primary, cluster.AccountRefused, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(detail, "baton_probe") || !strings.Contains(detail, "PASSWORD EXPIRE NEVER") {
-		t.Errorf("people are not told what is wrong and what mends it: %s", detail)
+		t.Errorf("the condition does not name the account and the remedy: %s", detail)
 	}
 	v, err := l.Load.Watch(ctx, load.Options{}, 4*time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 	after, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if after.Epoch != before.Epoch {
-		t.Errorf("%s was primary at epoch %d and well, and now it is %s at epoch %d: %s", primary, before.Epoch,
+		t.Errorf("unexpected failover from healthy primary %s (epoch %d) to %s (epoch %d): %s", primary, before.Epoch,
 			after.Primary, after.Epoch, after.Detail)
 	}
 
-	next := replicas(l, primary)[0]
+	next := replicaNames(l, primary)[0]
 	if err := l.Agents.Switchover(ctx, next); err != nil {
-		t.Errorf("a switchover meanwhile: %v", err)
+		t.Errorf("switchover with an expired probe password failed: %v", err)
 	}
 	primary = next
-	onProbes("IDENTIFIED BY " + "'" + l.Secrets.Probe + "' PASSWORD EXPIRE NEVER")
+	alterProbeUser("IDENTIFIED BY " + "'" + l.Secrets.Probe + "' PASSWORD EXPIRE NEVER")
 	if _, err := waitCondition(ctx, l, primary, cluster.AccountRefused, false); err != nil {
 		t.Error(err)
 	}
@@ -70,23 +70,23 @@ func TestWhatIsWrongWithBatonsOwnAccountsMovesNoRole(t *testing.T) {
 	}
 }
 
-// TestAChangedPasswordOfTheAgentsMovesNoRole: it is replicated, so that no agent may look at
-// its own server any more. Replicas go on acknowledging, and nobody is cut off for what is
-// not known of them.
-func TestAChangedPasswordOfTheAgentsMovesNoRole(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestChangedAgentPassword_CausesNoFailover changes the password of the agents' account. The change
+// replicates, so no agent can query its own server. The replicas must keep acknowledging, and Baton
+// must not disconnect a replica only because its state is unknown.
+func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
 	}
 	alterUser(t, l, primary, "baton", "IDENTIFIED BY 'another-1'")
 	for _, n := range l.DataNodes() {
-		err := lab.Until(ctx, n+" refuses its agent", func(context.Context) error {
-			endSessionsOf(t, l, n, "baton")
+		err := lab.Until(ctx, n+" rejects the login of its agent", func(context.Context) error {
+			killUserSessions(t, l, n, "baton")
 			st, err := l.Agents.Status(ctx, n)
 			if err != nil {
 				return err
@@ -94,7 +94,7 @@ func TestAChangedPasswordOfTheAgentsMovesNoRole(t *testing.T) {
 			for _, r := range st.Nodes {
 				if string(r.Name) == n && !slices.ContainsFunc(r.Conditions,
 					func(c cluster.Condition) bool { return c.Reason == cluster.AccountRefused }) {
-					return fmt.Errorf("its conditions are %v", r.Conditions)
+					return fmt.Errorf("the node's conditions are %v", r.Conditions)
 				}
 			}
 			return nil
@@ -104,11 +104,11 @@ func TestAChangedPasswordOfTheAgentsMovesNoRole(t *testing.T) {
 		}
 	}
 
-	v, err := l.Load.Watch(ctx, load.Options{}, 5*time.Second, time.Second) // longer than a silent member may stay
+	v, err := l.Load.Watch(ctx, load.Options{}, 5*time.Second, time.Second) // longer than an unresponsive replica may stay in the ack set
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 	alterUser(t, l, primary, "baton", "IDENTIFIED BY '"+l.Secrets.Agent+"'")
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
@@ -118,32 +118,33 @@ func TestAChangedPasswordOfTheAgentsMovesNoRole(t *testing.T) {
 		t.Fatal(err)
 	}
 	if after.Epoch != before.Epoch || v.OutageMS > 1000 {
-		t.Errorf("for %.0f ms nobody could write, and %s at epoch %d is %s at epoch %d now: %s", v.OutageMS, primary,
+		t.Errorf("want no outage or failover; got an outage of %.0f ms, primary %s at epoch %d before and %s at epoch %d now: %s", v.OutageMS, primary,
 			before.Epoch, after.Primary, after.Epoch, after.Detail)
 	}
 }
 
-// alterUser changes an account, from wherever it logs in.
+// alterUser runs ALTER USER for every account with the given user name, whatever its host.
 func alterUser(t *testing.T, l *lab.Lab, primary, name, change string) {
 	t.Helper()
-	users, err := l.Servers.Ask(inTime(t), primary, "SELECT GROUP_CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE user = '"+name+"'")
+	users, err := l.Servers.Ask(testContext(t), primary, "SELECT GROUP_CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE user = '"+name+"'")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for user := range strings.SplitSeq(users, ",") {
-		if err := l.Servers.Do(inTime(t), primary, fmt.Sprintf("ALTER USER %s %s", user, change)); err != nil {
+		if err := l.Servers.Do(testContext(t), primary, fmt.Sprintf("ALTER USER %s %s", user, change)); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// TestADroppedSchemaIsMadeAnew: it is no backup that somebody dropped, and no role moves.
-func TestADroppedSchemaIsMadeAnew(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestDroppedBatonSchema_IsRecreated drops the baton schema on the primary. Baton must recreate it,
+// and no failover may happen.
+func TestDroppedBatonSchema_IsRecreated(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
+	primary := currentPrimary(t, l)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
@@ -152,10 +153,10 @@ func TestADroppedSchemaIsMadeAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range l.DataNodes() {
-		if err := lab.Until(ctx, n+" to have the marker of the term again", func(ctx context.Context) error {
+		if err := lab.Until(ctx, n+" has the marker of the current epoch again", func(ctx context.Context) error {
 			got, err := l.Servers.Ask(ctx, n, "SELECT MAX(epoch) FROM baton.epochs")
 			if err == nil && got != fmt.Sprint(before.Epoch) {
-				err = fmt.Errorf("it has %s, want %d", got, before.Epoch)
+				err = fmt.Errorf("the latest marker has epoch %s, want %d", got, before.Epoch)
 			}
 			return err
 		}); err != nil {
@@ -163,21 +164,22 @@ func TestADroppedSchemaIsMadeAnew(t *testing.T) {
 		}
 	}
 
-	if now := primaryOf(t, l); now != primary {
-		t.Errorf("%s was primary, and %s is now", primary, now)
+	if now := currentPrimary(t, l); now != primary {
+		t.Errorf("unexpected failover from %s to %s", primary, now)
 	}
 }
 
-// TestABackupOfTheOnlyReplicaKeepsNobodyFromWriting: it holds its lock on all tables when
-// the primary's host is lost. The session is ended, and the history says whose it was.
-func TestABackupOfTheOnlyReplicaKeepsNobodyFromWriting(t *testing.T) {
+// TestFailover_KillsBackupLockOnOnlyReplica cuts the primary's power while a backup holds a global
+// read lock on the only replica. Baton must kill the backup's session, and the history must name
+// its user.
+func TestFailover_KillsBackupLockOnOnlyReplica(t *testing.T) {
 	t.Parallel()
-	l, ctx := up(t, lab.Options{Witness: true}), inTime(t)
+	l, ctx := startLab(t, lab.Options{Witness: true}), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	replica := replicas(l, primary)[0]
+	primary := currentPrimary(t, l)
+	replica := replicaNames(l, primary)[0]
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -187,27 +189,27 @@ func TestABackupOfTheOnlyReplicaKeepsNobodyFromWriting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	release, err := keep(ctx, l, replica, "FLUSH TABLES WITH READ LOCK")
+	release, err := holdSessionLock(ctx, l, replica, "FLUSH TABLES WITH READ LOCK")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer release()
 	if _, err := c.Until(ctx, c.Now(), func(load.Ack) bool { return true }); err != nil {
-		t.Fatalf("clients write while the replica is locked: %v", err)
+		t.Fatalf("clients cannot write while the replica is locked: %v", err)
 	}
 	broken := c.Now()
-	inject(t, l, "power", primary)
+	mustInjectFault(t, l, "power", primary)
 	soon, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	after, err := c.Until(soon, broken, func(a load.Ack) bool { return a.Server != before.Server })
 	if err != nil {
-		t.Fatalf("nobody can write while the backup runs: %v", err)
+		t.Fatalf("clients cannot write after the failover while the backup runs: %v", err)
 	}
 	t.Logf("clients wrote again %s after the host was lost", after.Acked-broken)
-	err = lab.Until(ctx, "the history says whose session was ended", func(context.Context) error {
-		if said := baton(t, l, replica, "history", "-o", "json", "last"); !strings.Contains(said,
+	err = lab.Until(ctx, "the history names the user of the killed session", func(context.Context) error {
+		if history := mustRunBaton(t, l, replica, "history", "-o", "json", "last"); !strings.Contains(history,
 			"ended root from localhost") {
-			return errors.New(said)
+			return errors.New(history)
 		}
 		return nil
 	})
@@ -221,31 +223,32 @@ func TestABackupOfTheOnlyReplicaKeepsNobodyFromWriting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, v)
+	assertSafetyGuarantees(t, v)
 }
 
-// TestAReplicaByWhichClientsWouldMissSomethingIsPassedOver: the first by name applies an
-// hour late. Another one is promoted, and it follows that one, as late as before.
-func TestAReplicaByWhichClientsWouldMissSomethingIsPassedOver(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestFailover_SkipsDelayedReplica gives the first candidate a replication delay of one hour.
+// Another replica must be promoted, and the delayed replica must replicate from it with the same
+// delay.
+func TestFailover_SkipsDelayedReplica(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	late, next := replicas(l, primary)[0], replicas(l, primary)[1]
-	baton(t, l, primary, "maintenance", late, "on")
+	primary := currentPrimary(t, l)
+	late, next := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
+	mustRunBaton(t, l, primary, "maintenance", late, "on")
 	if err := l.Servers.Do(ctx, late, "STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY = 3600", "START SLAVE"); err != nil {
 		t.Fatal(err)
 	}
-	baton(t, l, primary, "maintenance", late, "off")
+	mustRunBaton(t, l, primary, "maintenance", late, "off")
 	if detail, err := waitCondition(ctx, l, late, cluster.UnfitAsPrimary, true); err != nil ||
 		!strings.Contains(detail, "3600 s late") {
-		t.Fatalf("people are told %q, %v", detail, err)
+		t.Fatalf("got condition detail %q and error %v, want the replication delay", detail, err)
 	}
-	leavesAckSet(t, l, primary, late)
-	inject(t, l, "crash", primary)
-	becomesPrimary(t, l, next)
-	if err := lab.Until(ctx, late+" follows "+next+" an hour late", func(ctx context.Context) error {
+	waitUntilOutOfAckSet(t, l, primary, late)
+	mustInjectFault(t, l, "crash", primary)
+	waitUntilPrimary(t, l, next)
+	if err := lab.Until(ctx, late+" replicates from "+next+" with a delay of one hour", func(ctx context.Context) error {
 		st, err := l.Replication.Status(ctx, late)
 		if err == nil && !(strings.HasPrefix(l.DirectAddress(next), st["Source_Host"]+":") &&
 			st["Replica_IO_Running"] == "Yes" && st["SQL_Delay"] == "3600") {
@@ -267,15 +270,15 @@ func TestAReplicaByWhichClientsWouldMissSomethingIsPassedOver(t *testing.T) {
 	}
 }
 
-// TestAReplicaThatLeavesDataOutIsNamedBeforeItIsNeeded: so is one that clients cannot
-// reach.
-func TestAReplicaThatLeavesDataOutIsNamedBeforeItIsNeeded(t *testing.T) {
-	l, ctx := shared(t, config.MariaDB), inTime(t)
+// TestUnfitReplica_IsReportedBeforeFailover checks that Baton reports a replica as unfit for
+// promotion if it has a replication filter, or if clients could not reach it at the VIP.
+func TestUnfitReplica_IsReportedBeforeFailover(t *testing.T) {
+	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	primary := primaryOf(t, l)
-	partial, whole := replicas(l, primary)[0], replicas(l, primary)[1]
+	primary := currentPrimary(t, l)
+	partial, whole := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	filter := func(tables string) {
 		t.Helper()
 		if err := l.Servers.Do(ctx, partial, "STOP SLAVE SQL_THREAD", "SET GLOBAL replicate_wild_ignore_table = '"+tables+"'",
@@ -286,9 +289,9 @@ func TestAReplicaThatLeavesDataOutIsNamedBeforeItIsNeeded(t *testing.T) {
 	filter("billing.%")
 	if detail, err := waitCondition(ctx, l, partial, cluster.UnfitAsPrimary, true); err != nil ||
 		!strings.Contains(detail, "billing.%") {
-		t.Fatalf("people are told %q, %v", detail, err)
+		t.Fatalf("got condition detail %q and error %v, want the replication filter", detail, err)
 	}
-	if err := waitChoice(ctx, l, primary, whole); err != nil {
+	if err := waitForSwitchoverCandidate(ctx, l, primary, whole); err != nil {
 		t.Error(err)
 	}
 	filter("")
@@ -314,14 +317,14 @@ func TestAReplicaThatLeavesDataOutIsNamedBeforeItIsNeeded(t *testing.T) {
 	}
 	listen("bind_address=" + host + "\n")
 	if detail, err := waitCondition(ctx, l, partial, cluster.UnfitAsPrimary, true); err != nil ||
-		!strings.Contains(detail, "it listens on "+host+" alone") {
-		t.Fatalf("people are told %q, %v", detail, err)
+		!strings.Contains(detail, "it listens only on "+host+", and not on") {
+		t.Fatalf("got condition detail %q and error %v, want the bind address", detail, err)
 	}
-	if err := waitChoice(ctx, l, primary, whole); err != nil {
+	if err := waitForSwitchoverCandidate(ctx, l, primary, whole); err != nil {
 		t.Error(err)
 	}
-	inject(t, l, "crash", primary)
-	becomesPrimary(t, l, whole)
+	mustInjectFault(t, l, "crash", primary)
+	waitUntilPrimary(t, l, whole)
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -334,9 +337,9 @@ func TestAReplicaThatLeavesDataOutIsNamedBeforeItIsNeeded(t *testing.T) {
 	}
 }
 
-func endSessionsOf(t *testing.T, l *lab.Lab, node, user string) {
+func killUserSessions(t *testing.T, l *lab.Lab, node, user string) {
 	t.Helper()
-	ids, err := l.Servers.Ask(inTime(t), node, "SELECT COALESCE(GROUP_CONCAT(id), '') FROM information_schema.processlist WHERE user = '"+user+"'")
+	ids, err := l.Servers.Ask(testContext(t), node, "SELECT COALESCE(GROUP_CONCAT(id), '') FROM information_schema.processlist WHERE user = '"+user+"'")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -344,7 +347,7 @@ func endSessionsOf(t *testing.T, l *lab.Lab, node, user string) {
 		if id == "" {
 			continue
 		}
-		if err := l.Servers.Do(inTime(t), node, "KILL CONNECTION "+id); err != nil &&
+		if err := l.Servers.Do(testContext(t), node, "KILL CONNECTION "+id); err != nil &&
 			!strings.Contains(err.Error(), "Unknown thread") {
 			t.Fatal(err)
 		}

@@ -20,32 +20,33 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// Markers are planted in the configuration and the data, and searched for in the output.
+// The tests put these marker strings into the configuration and the data, and then search for them
+// in Baton's output.
 const (
-	secretMarker   = "MARKED-SECRET"    // must appear nowhere
-	rowMarker      = "MARKED-ROW"       // must appear nowhere
-	freeTextMarker = "MARKED-FREE-TEXT" // for viewers, not for anonymous callers
+	secretMarker   = "MARKED-SECRET"    // must not appear in any output
+	rowMarker      = "MARKED-ROW"       // must not appear in any output
+	freeTextMarker = "MARKED-FREE-TEXT" // visible to viewers, hidden from anonymous callers
 )
 
-// TestAccessSecretsAndSwitchoverSettings runs agents with authentication, hooks, checks and
-// endpoints configured, and with a marker in every secret.
+// TestAccessSecretsAndSwitchoverSettings runs agents with authentication, hooks, health checks and
+// endpoints configured. Every secret contains a marker string, so that leaks can be detected.
 func TestAccessSecretsAndSwitchoverSettings(t *testing.T) {
 	t.Parallel()
-	inOneLab(t, lab.Options{},
-		labCheck{"configure", configureAccessAndHooks},
-		labCheck{"roles are enforced", rolesAreEnforced},
-		labCheck{"a revoked token ends on every node", revokedTokenEndsOnEveryNode},
-		labCheck{"a token needs TLS", tokenNeedsTLS},
-		labCheck{"wrong tokens block one address", wrongTokensBlockOneAddress},
-		labCheck{"client certificates give roles", clientCertificatesGiveRoles},
-		labCheck{"only a named proxy is trusted", onlyNamedProxyIsTrusted},
-		labCheck{"an OpenID Connect login gives a role", openIDLoginGivesRole},
-		labCheck{"only root redirects secrets", onlyRootRedirectsSecrets},
-		labCheck{"a hook delays a switchover", hookDelaysSwitchover},
-		labCheck{"a scheduled switchover runs at its time", scheduledSwitchoverRuns},
-		labCheck{"a hook vetoes a switchover", hookVetoesSwitchover},
-		labCheck{"no secret or row value leaks", noSecretOrRowLeaks},
-		labCheck{"a never node is not promoted", neverNodeIsNotPromoted},
+	runSubtestsInOneLab(t, lab.Options{},
+		labSubtest{"configure", configureAccessAndHooks},
+		labSubtest{"roles are enforced", testRolesAreEnforced},
+		labSubtest{"a revoked token is rejected on every node", testRevokedTokenRejectedOnAllNodes},
+		labSubtest{"a token requires TLS", testTokenRequiresTLS},
+		labSubtest{"invalid tokens block only the client's address", testInvalidTokensBlockClientAddress},
+		labSubtest{"client certificates grant roles", testClientCertificateGrantsRole},
+		labSubtest{"only a configured proxy is trusted", testOnlyConfiguredProxyIsTrusted},
+		labSubtest{"an OpenID Connect login grants a role", testOpenIDLoginGrantsRole},
+		labSubtest{"only root can change where a secret is sent", testSecretURLChangeRequiresRoot},
+		labSubtest{"a hook delays a switchover", testHookDelaysSwitchover},
+		labSubtest{"a scheduled switchover runs at its time", testScheduledSwitchover},
+		labSubtest{"a hook vetoes a switchover", testHookVetoesSwitchover},
+		labSubtest{"no secret or row value leaks", testNoSecretOrRowValueLeaks},
+		labSubtest{"a node with never=true is not promoted", testNodeMarkedNeverIsNotPromoted},
 	)
 }
 
@@ -98,55 +99,56 @@ func configureAccessAndHooks(t *testing.T, l *lab.Lab) {
 		text, err = yaml.Marshal(c)
 		noError(t, err)
 		noError(t, os.WriteFile(l.ConfigFile(n), text, 0o640))
-		baton(t, l, n, "restart")
+		mustRunBaton(t, l, n, "restart")
 	}
 }
 
-func hookDelaysSwitchover(t *testing.T, l *lab.Lab) {
-	old := primaryOf(t, l)
-	next := replicas(l, old)[0]
+func testHookDelaysSwitchover(t *testing.T, l *lab.Lab) {
+	old := currentPrimary(t, l)
+	next := replicaNames(l, old)[0]
 	noError(t, os.WriteFile(fixtureFile(l, "hold"), nil, 0o600))
-	baton(t, l, old, "switchover", "--to", next, "--wait=false")
-	noError(t, lab.Until(inTime(t), "the hook runs", func(context.Context) error {
+	mustRunBaton(t, l, old, "switchover", "--to", next, "--wait=false")
+	noError(t, lab.Until(testContext(t), "the hook runs", func(context.Context) error {
 		_, err := os.Stat(fixtureFile(l, "started"))
 		return err
 	}))
-	noError(t, letAgentsLook(inTime(t), l, 2))
+	noError(t, waitForAgentPolls(testContext(t), l, 2))
 	execOn(t, l, old, "INSERT INTO app.promised VALUES (1)")
-	if now := primaryOf(t, l); now != old {
-		t.Fatalf("%s is primary while the hook still runs", now)
+	if now := currentPrimary(t, l); now != old {
+		t.Fatalf("%s became primary while the hook was still running", now)
 	}
 	noError(t, os.Remove(fixtureFile(l, "hold")))
-	becomesPrimary(t, l, next)
+	waitUntilPrimary(t, l, next)
 }
 
-func hookVetoesSwitchover(t *testing.T, l *lab.Lab) {
-	old := primaryOf(t, l)
+func testHookVetoesSwitchover(t *testing.T, l *lab.Lab) {
+	old := currentPrimary(t, l)
 	noError(t, os.WriteFile(fixtureFile(l, "veto"), nil, 0o600))
-	refused(t, l, old, "the hook veto is against it", "switchover")
+	assertCommandRejected(t, l, old, "the hook veto is against it", "switchover")
 	noError(t, os.Remove(fixtureFile(l, "veto")))
-	if now := primaryOf(t, l); now != old {
-		t.Errorf("%s is primary after the veto", now)
+	if now := currentPrimary(t, l); now != old {
+		t.Errorf("%s became primary although the hook vetoed the switchover", now)
 	}
 }
 
-func scheduledSwitchoverRuns(t *testing.T, l *lab.Lab) {
-	old := primaryOf(t, l)
-	next, due := replicas(l, old)[0], time.Now().Add(6*time.Second).Truncate(time.Second)
-	baton(t, l, old, "switchover", "--to", next, "--at", due.Format(time.RFC3339))
-	becomesPrimary(t, l, next)
-	st, err := l.Agents.Status(inTime(t), next)
+func testScheduledSwitchover(t *testing.T, l *lab.Lab) {
+	old := currentPrimary(t, l)
+	next, due := replicaNames(l, old)[0], time.Now().Add(6*time.Second).Truncate(time.Second)
+	mustRunBaton(t, l, old, "switchover", "--to", next, "--at", due.Format(time.RFC3339))
+	waitUntilPrimary(t, l, next)
+	st, err := l.Agents.Status(testContext(t), next)
 	noError(t, err)
 	if since, err := time.Parse(time.RFC3339, st.Since); err != nil || since.Before(due) {
-		t.Errorf("%s is primary since %s, and the switchover was due at %s", next, st.Since, due)
+		t.Errorf("%s became primary at %s, but the switchover was scheduled for %s", next, st.Since, due)
 	}
 }
 
-// noSecretOrRowLeaks breaks replication on a duplicate key, while the hook, the checks and the
-// endpoints have failed with secrets in their output, and searches for the markers.
-func noSecretOrRowLeaks(t *testing.T, l *lab.Lab) {
-	primary := primaryOf(t, l)
-	broken := "db1" // its routes are searched
+// testNoSecretOrRowValueLeaks searches Baton's output for the marker strings. Before that,
+// replication fails on a duplicate key, and the hook, the health checks and the endpoints fail with
+// secrets in their output.
+func testNoSecretOrRowValueLeaks(t *testing.T, l *lab.Lab) {
+	primary := currentPrimary(t, l)
+	broken := "db1" // the test searches this node's HTTP routes
 	if primary == broken {
 		broken = "db2"
 	}
@@ -155,18 +157,18 @@ func noSecretOrRowLeaks(t *testing.T, l *lab.Lab) {
 	awaitValue(t, l, broken, "SELECT COUNT(*) FROM app.private", "0")
 	execOn(t, l, broken, "SET SESSION sql_log_bin = 0", insert)
 	execOn(t, l, primary, insert)
-	baton(t, l, primary, "pause", "--why", freeTextMarker)
+	mustRunBaton(t, l, primary, "pause", "--why", freeTextMarker)
 
 	anonymous := anonymousCaller(t, l)
-	viewer, agent := anonymous.with(newToken(t, l, broken, "reader", auth.Viewer)), agentURL(l, "https", broken)
-	ctx, cancel := context.WithTimeout(inTime(t), waitLimit)
+	viewer, agent := anonymous.withToken(newToken(t, l, broken, "reader", auth.Viewer)), agentURL(l, "https", broken)
+	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
 	noError(t, lab.Until(ctx, "a viewer sees every failure", func(context.Context) error {
 		_, facts := viewer.fetch(t, agent+"/v1/facts", "")
 		var missing []error
-		for _, want := range []string{"Duplicate entry", "ask Prometheus", "veto, before handoff", "check: run sh", "error 1105", "Error 1105"} {
+		for _, want := range []string{"Duplicate entry", "query Prometheus", "veto, before handoff", "check: run sh", "error 1105", "Error 1105"} {
 			if !strings.Contains(facts, want) {
-				missing = append(missing, fmt.Errorf("the facts lack %q", want))
+				missing = append(missing, fmt.Errorf("the facts do not contain %q", want))
 			}
 		}
 		return errors.Join(missing...)
@@ -187,9 +189,9 @@ func noSecretOrRowLeaks(t *testing.T, l *lab.Lab) {
 		_, text := anonymous.fetch(t, agent+path, "")
 		search("anonymous "+path, text, append(private, freeTextMarker)...)
 	}
-	search("anonymous /live", firstLiveUpdate(t, anonymous, agent), append(private, freeTextMarker)...)
-	anonymous.expect(t, agent+"/cluster", "", http.StatusOK, `"replication_error": "`+api.Withheld)
-	viewer.expect(t, agent+"/cluster", "", http.StatusOK, freeTextMarker)
+	search("anonymous /live", readFirstLiveUpdate(t, anonymous, agent), append(private, freeTextMarker)...)
+	anonymous.expectResponse(t, agent+"/cluster", "", http.StatusOK, `"replication_error": "`+api.Withheld)
+	viewer.expectResponse(t, agent+"/cluster", "", http.StatusOK, freeTextMarker)
 	for _, route := range new(api.Server).Routes() {
 		if route.Method == http.MethodGet && route.ResponseType != nil && !strings.Contains(route.Path, "{") {
 			_, text := viewer.fetch(t, agent+route.Path, "")
@@ -200,19 +202,19 @@ func noSecretOrRowLeaks(t *testing.T, l *lab.Lab) {
 		log, err := os.ReadFile(filepath.Join(l.Dir, n, "agent.log"))
 		noError(t, err)
 		search("the log of "+n, string(log), private...)
-		search("config show on "+n, baton(t, l, n, "config", "show", "--config", l.ConfigFile(n)), private...)
+		search("config show on "+n, mustRunBaton(t, l, n, "config", "show", "--config", l.ConfigFile(n)), private...)
 		if !strings.Contains(string(log), "contains a credential") {
-			t.Errorf("%s did not warn of the credentials in its file at start", n)
+			t.Errorf("%s did not warn at startup about the credentials in its configuration file", n)
 		}
 	}
 
 	execOn(t, l, broken, "SET SESSION sql_log_bin = 0", "DELETE FROM app.private", "START SLAVE")
-	baton(t, l, primary, "resume")
+	mustRunBaton(t, l, primary, "resume")
 }
 
-// firstLiveUpdate reads the event stream of the first page up to its last section.
-func firstLiveUpdate(t *testing.T, c httpCaller, agent string) string {
-	resp, err := c.send(inTime(t), agent+"/live", "")
+// readFirstLiveUpdate reads the event stream of the web UI's main page up to its last section.
+func readFirstLiveUpdate(t *testing.T, c httpCaller, agent string) string {
+	resp, err := c.send(testContext(t), agent+"/live", "")
 	noError(t, err)
 	defer resp.Body.Close()
 	var text string
@@ -224,14 +226,14 @@ func firstLiveUpdate(t *testing.T, c httpCaller, agent string) string {
 	return text
 }
 
-func neverNodeIsNotPromoted(t *testing.T, l *lab.Lab) {
-	primary := primaryOf(t, l)
-	never, other := replicas(l, primary)[0], replicas(l, primary)[1]
-	baton(t, l, primary, "config", "set", "nodes["+never+"].prefer=100", "nodes["+never+"].never=true", "nodes["+primary+"].never=true")
-	_, err := waitCondition(inTime(t), l, primary, cluster.PrimaryMarkedNever, true)
+func testNodeMarkedNeverIsNotPromoted(t *testing.T, l *lab.Lab) {
+	primary := currentPrimary(t, l)
+	never, other := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
+	mustRunBaton(t, l, primary, "config", "set", "nodes["+never+"].prefer=100", "nodes["+never+"].never=true", "nodes["+primary+"].never=true")
+	_, err := waitCondition(testContext(t), l, primary, cluster.PrimaryMarkedNever, true)
 	noError(t, err)
-	noError(t, waitChoice(inTime(t), l, never, other))
-	refused(t, l, primary, "never", "switchover", "--to", never)
-	inject(t, l, "power", primary)
-	becomesPrimary(t, l, other)
+	noError(t, waitForSwitchoverCandidate(testContext(t), l, never, other))
+	assertCommandRejected(t, l, primary, "never", "switchover", "--to", never)
+	mustInjectFault(t, l, "power", primary)
+	waitUntilPrimary(t, l, other)
 }

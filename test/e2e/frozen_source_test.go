@@ -12,40 +12,40 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestASwitchDoesNotWaitForAReceiverThatConnectsToAFrozenSource: a server that is
-// frozen still accepts connections and says nothing, and a receiver that has just
-// connected waits for its greeting: STOP REPLICA then takes two seconds, however the
-// source's host is cut off afterwards. The agents destroy the connection first.
-func TestASwitchDoesNotWaitForAReceiverThatConnectsToAFrozenSource(t *testing.T) {
-	rare(t)
+// TestFailover_FrozenSourceDoesNotDelayStopReplica reconnects the replicas to a frozen primary. A
+// frozen server still accepts TCP connections but sends nothing, so the receiver waits for the
+// handshake. STOP REPLICA then takes two seconds, even if the source's host is blocked afterwards.
+// The agents avoid this delay by destroying the connection first.
+func TestFailover_FrozenSourceDoesNotDelayStopReplica(t *testing.T) {
+	skipUnlessExtendedRun(t)
 	for _, flavor := range []string{config.MySQL, config.MariaDB} {
-		t.Run(flavor, func(t *testing.T) { frozenSource(t, flavor) })
+		t.Run(flavor, func(t *testing.T) { testFrozenSource(t, flavor) })
 	}
 }
 
-func frozenSource(t *testing.T, flavor string) {
-	l, ctx := up(t, lab.Options{Flavor: flavor}), inTime(t)
+func testFrozenSource(t *testing.T, flavor string) {
+	l, ctx := startLab(t, lab.Options{Flavor: flavor}), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	old := primaryOf(t, l)
+	old := currentPrimary(t, l)
 	reconnect := []string{"STOP SLAVE IO_THREAD", "START SLAVE IO_THREAD"}
 	if flavor == config.MySQL {
 		reconnect = []string{"STOP REPLICA IO_THREAD", "START REPLICA IO_THREAD"}
 	}
-	inject(t, l, "freeze", old)
-	for _, n := range replicas(l, old) {
+	mustInjectFault(t, l, "freeze", old)
+	for _, n := range replicaNames(l, old) {
 		if err := l.Servers.Do(ctx, n, reconnect...); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	primary := anotherServes(t, l, old)
+	primary := waitForNewPrimary(t, l, old)
 	var spans []timeline.Span
-	err := waitStatus(ctx, l, "every replica says how long its receiver took to stop",
+	err := waitStatus(ctx, l, "every replica has reported how long its receiver took to stop",
 		[]string{primary}, func(st api.Status) error {
 			var s timeline.Switch
-			if err := json.Unmarshal([]byte(baton(t, l, primary, "history", fmt.Sprint(st.Epoch), "-o", "json")),
+			if err := json.Unmarshal([]byte(mustRunBaton(t, l, primary, "history", fmt.Sprint(st.Epoch), "-o", "json")),
 				&s); err != nil {
 				return err
 			}
@@ -56,7 +56,7 @@ func frozenSource(t *testing.T, flavor string) {
 				}
 			}
 			if len(spans) < 2 {
-				return fmt.Errorf("%d have said so", len(spans))
+				return fmt.Errorf("only %d replicas have reported it", len(spans))
 			}
 			return nil
 		})
@@ -66,7 +66,7 @@ func frozenSource(t *testing.T, flavor string) {
 	for _, span := range spans {
 		t.Logf("%s: %.0f ms", span.Node, float64(time.Duration(span.Took))/float64(time.Millisecond))
 		if time.Duration(span.Took) > 1500*time.Millisecond {
-			t.Errorf("the receiver of %s took %s to stop: the two seconds were waited for", span.Node, time.Duration(span.Took))
+			t.Errorf("the receiver of %s took %s to stop, so it waited for the two-second timeout", span.Node, time.Duration(span.Took))
 		}
 	}
 }

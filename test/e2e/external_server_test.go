@@ -17,21 +17,22 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// outsideServer is a database server on the clients' host that is not a node of the cluster.
-type outsideServer struct {
+// externalServer is a database server on the client host that is not a node of the cluster.
+type externalServer struct {
 	process.Process
 	db   *sql.DB
 	host string
 }
 
-// startOutsideServer starts one with server_id 900 and the data that the lab's nodes started with.
-func startOutsideServer(t *testing.T, l *lab.Lab, options ...string) *outsideServer {
+// startExternalServer starts a server outside the cluster, with server_id 900 and the same initial
+// data as the lab's nodes.
+func startExternalServer(t *testing.T, l *lab.Lab, options ...string) *externalServer {
 	t.Helper()
 	const host = "cl"
 	dir := filepath.Join(l.Dir, "outside")
 	socket, log := filepath.Join(dir, "mysqld.sock"), filepath.Join(dir, "mysqld.log")
 	noError(t, os.Mkdir(dir, 0o755))
-	noError(t, process.Run(inTime(t), "cp", "-a", filepath.Join(l.Dir, "template"), filepath.Join(dir, "data")))
+	noError(t, process.Run(testContext(t), "cp", "-a", filepath.Join(l.Dir, "template"), filepath.Join(dir, "data")))
 	args := []string{l.Program, "--no-defaults", "--user=root", "--datadir=" + filepath.Join(dir, "data"), "--tmpdir=" + dir,
 		"--socket=" + socket, "--pid-file=" + filepath.Join(dir, "pid"), "--server-id=900", "--skip-name-resolve",
 		"--log-bin=outside", "--binlog-format=ROW", "--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2",
@@ -50,27 +51,28 @@ func startOutsideServer(t *testing.T, l *lab.Lab, options ...string) *outsideSer
 	cfg.User, cfg.Net, cfg.Addr, cfg.Logger = "root", "unix", socket, &mysql.NopLogger{}
 	connector, err := mysql.NewConnector(cfg)
 	noError(t, err)
-	s := &outsideServer{Process: p, db: sql.OpenDB(connector)}
+	s := &externalServer{Process: p, db: sql.OpenDB(connector)}
 	s.host, _, _ = strings.Cut(l.DirectAddress(host), ":")
 	t.Cleanup(func() { _ = s.db.Close() })
-	noError(t, lab.Await(inTime(t), p, "the outside server accepts connections", log, s.db.PingContext))
+	noError(t, lab.Await(testContext(t), p, "the external server accepts connections", log, s.db.PingContext))
 	return s
 }
 
-func (s *outsideServer) exec(t *testing.T, statements ...string) {
+func (s *externalServer) exec(t *testing.T, statements ...string) {
 	t.Helper()
 	for _, q := range statements {
-		if _, err := s.db.ExecContext(inTime(t), q); err != nil {
-			t.Fatalf("%s on the outside server: %v", q, err)
+		if _, err := s.db.ExecContext(testContext(t), q); err != nil {
+			t.Fatalf("%s failed on the external server: %v", q, err)
 		}
 	}
 }
 
-// replicationAccount creates the account that changeSource logs in with.
-var replicationAccount = []string{"CREATE USER outside@'%' IDENTIFIED BY 'Outside-1'", "GRANT REPLICATION SLAVE ON *.* TO outside@'%'"}
+// createReplicationAccountSQL contains the statements that create the account used by
+// changeSourceStatements.
+var createReplicationAccountSQL = []string{"CREATE USER outside@'%' IDENTIFIED BY 'Outside-1'", "GRANT REPLICATION SLAVE ON *.* TO outside@'%'"}
 
-// changeSource returns the statements that configure and start a channel.
-func changeSource(flavor, channel, host string) []string {
+// changeSourceStatements returns the statements that configure and start a replication channel.
+func changeSourceStatements(flavor, channel, host string) []string {
 	if flavor == config.MySQL {
 		return []string{fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_USER='outside', SOURCE_PASSWORD='Outside-1', "+
 			"SOURCE_AUTO_POSITION=1, SOURCE_CONNECT_RETRY=1, GET_SOURCE_PUBLIC_KEY=1 FOR CHANNEL '%s'", host, channel),
@@ -83,13 +85,13 @@ func changeSource(flavor, channel, host string) []string {
 // requireCondition waits for a condition on a node and checks its detail.
 func requireCondition(t *testing.T, l *lab.Lab, node string, reason cluster.Reason, texts ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(t), waitLimit)
+	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
 	noError(t, lab.Until(ctx, fmt.Sprintf("%s reports %s with %q", node, reason, texts), func(ctx context.Context) error {
 		detail, err := waitCondition(ctx, l, node, reason, true)
 		for _, text := range texts {
 			if err == nil && !strings.Contains(detail, text) {
-				err = fmt.Errorf("the detail is %q", detail)
+				err = fmt.Errorf("the condition detail is %q", detail)
 			}
 		}
 		return err
@@ -98,19 +100,19 @@ func requireCondition(t *testing.T, l *lab.Lab, node string, reason cluster.Reas
 
 func requireNoCondition(t *testing.T, l *lab.Lab, node string, reason cluster.Reason) {
 	t.Helper()
-	_, err := waitCondition(inTime(t), l, node, reason, false)
+	_, err := waitCondition(testContext(t), l, node, reason, false)
 	noError(t, err)
 }
 
-// waitValue waits until a query on a node's server returns a value.
-func waitValue(t *testing.T, l *lab.Lab, node, query, want string) {
+// waitForQueryResult waits until a query on a node's server returns the wanted value.
+func waitForQueryResult(t *testing.T, l *lab.Lab, node, query, want string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(t), waitLimit)
+	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
 	noError(t, lab.Until(ctx, fmt.Sprintf("%s returns %s on %s", query, want, node), func(ctx context.Context) error {
 		got, err := l.Servers.Ask(ctx, node, query)
 		if err == nil && got != want {
-			err = fmt.Errorf("it returns %s", got)
+			err = fmt.Errorf("the query returned %s", got)
 		}
 		return err
 	}))

@@ -1,0 +1,108 @@
+package e2e_test
+
+import (
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/load"
+)
+
+// attachForeignReplica starts a semi-synchronous replica outside the cluster that replicates from
+// the VIP. It also starts clients that write.
+func attachForeignReplica(t *testing.T, l *lab.Lab, options ...string) (*externalServer, *load.Client) {
+	t.Helper()
+	noError(t, l.WaitSteady(testContext(t)))
+	noError(t, l.Servers.Do(testContext(t), currentPrimary(t, l), createReplicationAccountSQL...))
+	foreign := startExternalServer(t, l, options...)
+	foreign.exec(t, changeSourceStatements(l.Flavor, "", l.Addresses()[0].String())...)
+	clients, err := l.Load.Start(testContext(t), load.Options{})
+	noError(t, err)
+	t.Cleanup(func() { clients.Stop() })
+	return foreign, clients
+}
+
+func requireClientsCanWrite(t *testing.T, clients *load.Client) {
+	t.Helper()
+	noError(t, clients.UntilEach(testContext(t), clients.Now()))
+}
+
+// TestForeignReplica_MariaDB attaches a semi-synchronous replica from outside the cluster. MariaDB
+// cannot wait for more than one acknowledgement, so Baton cannot compensate for it.
+func TestForeignReplica_MariaDB(t *testing.T) {
+	t.Parallel()
+	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB, Rewind: true}), testContext(t)
+	foreign, clients := attachForeignReplica(t, l, "--rpl-semi-sync-slave-enabled=ON", "--rpl-semi-sync-slave-kill-conn-timeout=1")
+	old := currentPrimary(t, l)
+	requireCondition(t, l, old, cluster.SemiSyncForeignReplica, "server_id 900", foreign.host, "SET GLOBAL rpl_semi_sync_slave_enabled = OFF")
+
+	// With disconnect_foreign_replicas, Baton disconnects the replica and it does not reconnect.
+	// Clients on the replica's host are not affected.
+	mustRunBaton(t, l, old, "config", "set", "durability.disconnect_foreign_replicas=true")
+	const dumpThreads = "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'outside'"
+	waitForQueryResult(t, l, old, dumpThreads, "0")
+	requireNoCondition(t, l, old, cluster.SemiSyncForeignReplica)
+	requireClientsCanWrite(t, clients)
+	mustRunBaton(t, l, old, "config", "set", "durability.disconnect_foreign_replicas=false")
+	if n, err := l.Servers.Ask(ctx, old, dumpThreads); err != nil || n != "0" {
+		t.Errorf("the disconnected replica has %s connections, want 0 (error: %v)", n, err)
+	}
+	foreign.exec(t, "STOP SLAVE", "START SLAVE")
+	requireCondition(t, l, old, cluster.SemiSyncForeignReplica, "server_id 900")
+
+	// Until its lease expires, the primary completes commits that only the foreign replica has
+	// acknowledged.
+	mustInjectFault(t, l, "partition-nodes", old)
+	waitForNewPrimary(t, l, old)
+	clients.Stop()
+	noError(t, l.Agents.Stop(ctx, old))
+	noError(t, l.Agents.Start(ctx, old))
+	_, err := l.Faults.Heal(ctx)
+	noError(t, err)
+	lost := waitForLostReport(t, l, old, 1)
+	if lost.Acknowledged != "possibly" || !strings.Contains(lost.AckWhy, "outside the cluster") {
+		t.Errorf("got acknowledged=%s (%s), want possibly because of the foreign replica", lost.Acknowledged, lost.AckWhy)
+	}
+	noError(t, waitForAgentPolls(ctx, l, 2))
+	waitUntilNodeHeld(t, l, old)
+	if st, err := l.Agents.Status(ctx, old); err != nil || st.Rejoin != nil {
+		t.Errorf("the old primary must not be rewound automatically, got rejoin %+v (error: %v)", st.Rejoin, err)
+	}
+}
+
+func TestForeignReplica_MySQL(t *testing.T) {
+	t.Parallel()
+	l, ctx := startLab(t, lab.Options{Flavor: config.MySQL}), testContext(t)
+	foreign, clients := attachForeignReplica(t, l, "--rpl-semi-sync-replica-enabled=ON", "--replicate-do-db=none")
+	const waitCount = "SELECT @@rpl_semi_sync_source_wait_for_replica_count"
+	old := currentPrimary(t, l)
+	requireCondition(t, l, old, cluster.SemiSyncCompensated, "server_id 900", foreign.host, "2 acknowledgements")
+
+	// The old primary stays partitioned, so the ack set has only one member for the rest of the
+	// test.
+	mustInjectFault(t, l, "partition-nodes", old)
+	primary := waitForNewPrimary(t, l, old)
+	foreign.exec(t, "STOP REPLICA", "START REPLICA")
+	requireCondition(t, l, primary, cluster.SemiSyncCompensated)
+	requireClientsCanWrite(t, clients)
+
+	// The foreign replica disconnects.
+	foreign.exec(t, "STOP REPLICA")
+	waitForQueryResult(t, l, primary, waitCount, "1")
+	requireClientsCanWrite(t, clients)
+
+	// The foreign replica stays connected but stops acknowledging.
+	foreign.exec(t, "START REPLICA")
+	waitForQueryResult(t, l, primary, waitCount, "2")
+	noError(t, foreign.Signal(unix.SIGSTOP))
+	requireCondition(t, l, primary, cluster.SemiSyncForeignReplica, "SET GLOBAL rpl_semi_sync_replica_enabled = OFF")
+	requireClientsCanWrite(t, clients)
+
+	v, err := l.Load.Judge(ctx, clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	noError(t, err)
+	assertSafetyGuarantees(t, v)
+}

@@ -1,0 +1,109 @@
+package e2e_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/load"
+)
+
+// TestIdleClients_AreResetAfterHostFailure cuts the power or the client network of the primary's
+// host, so that the host cannot close its client connections. The other nodes track these
+// connections, and the new primary must cause a TCP reset for each of them.
+func TestIdleClients_AreResetAfterHostFailure(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	for _, name := range []string{"power", "clients-cut"} {
+		f, err := lab.FaultByName(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range runsPerFault(t) {
+			t.Run(fmt.Sprintf("%s/%d", name, i+1), func(t *testing.T) { testIdleClientsAreReset(t, f) })
+		}
+	}
+}
+
+func testIdleClientsAreReset(t *testing.T, f lab.Fault) {
+	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB, ClientNet: f.ClientNet}), testContext(t)
+	if err := l.WaitSteady(ctx); err != nil {
+		t.Fatal(err)
+	}
+	const idle = 32
+	old := currentPrimary(t, l)
+	c, err := l.Load.Start(ctx, load.Options{Idle: idle})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.UntilEach(ctx, 0); err != nil {
+		t.Fatal(err)
+	}
+	waitReplicasTrackClients(t, l, old, idle)
+	if err := l.Faults.Inject(ctx, f, old); err != nil {
+		t.Fatal(err)
+	}
+	primary := waitForNewPrimary(t, l, old)
+	soon, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	if _, err := c.Until(soon, c.Now(), func(load.Ack) bool { return len(c.Journal().Idle) >= idle }); err != nil {
+		t.Fatalf("only %d of %d idle clients noticed that %s failed: %v\n%s", len(c.Journal().Idle), idle, old, err,
+			mustRunBaton(t, l, primary, "history"))
+	}
+	if e := load.CountIdle(c.Stop(), 0); e.Unaware != 0 || e.Learned != idle {
+		t.Errorf("got idle clients %+v, want all %d to notice the failure", e, idle)
+	}
+	waitForHistoryStep(t, l, primary, timeline.StepTickle)
+}
+
+// waitReplicasTrackClients waits until every replica's agent tracks at least count client
+// connections of the primary.
+func waitReplicasTrackClients(t *testing.T, l *lab.Lab, primary string, count int) {
+	t.Helper()
+	ctx := testContext(t)
+	if err := waitStatus(ctx, l, "the replicas track the primary's client connections", []string{primary}, func(api.Status) error {
+		for _, n := range replicaNames(l, primary) {
+			c := api.NewClient(l.ControlSocket(n))
+			known, err := c.ConnectionTable(ctx)
+			c.Close()
+			if err != nil {
+				return err
+			}
+			if string(known.Node) != primary || len(known.Connections) < count {
+				return fmt.Errorf("%s tracks %d connections of %q (%s)", n, len(known.Connections), known.Node, known.StaleReason)
+			}
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// waitForHistoryStep waits until a node's history shows that the given step succeeded.
+func waitForHistoryStep(t *testing.T, l *lab.Lab, node string, step timeline.Step) {
+	t.Helper()
+	ctx := testContext(t)
+	if err := waitStatus(ctx, l, "the history shows the step", []string{node}, func(api.Status) error {
+		c := api.NewClient(l.ControlSocket(node))
+		defer c.Close()
+		all, err := c.History(ctx)
+		if err != nil {
+			return err
+		}
+		for _, s := range all {
+			for _, span := range s.Spans {
+				if span.Step == step && span.Outcome == timeline.OK {
+					t.Log(span.Detail)
+					return nil
+				}
+			}
+		}
+		return fmt.Errorf("the history has no successful step %s", step)
+	}); err != nil {
+		t.Fatal(err)
+	}
+}
