@@ -108,7 +108,7 @@ func testHookDelaysSwitchover(t *testing.T, l *lab.Lab) {
 	next := replicaNames(l, old)[0]
 	noError(t, os.WriteFile(fixtureFile(l, "hold"), nil, 0o600))
 	mustRunBaton(t, l, old, "switchover", "--to", next, "--wait=false")
-	noError(t, lab.Until(testContext(t), "the hook runs", func(context.Context) error {
+	noError(t, lab.WaitUntil(testContext(t), "the hook runs", func(context.Context) error {
 		_, err := os.Stat(fixtureFile(l, "started"))
 		return err
 	}))
@@ -163,7 +163,7 @@ func testNoSecretOrRowValueLeaks(t *testing.T, l *lab.Lab) {
 	viewer, agent := anonymous.withToken(newToken(t, l, broken, "reader", auth.Viewer)), agentURL(l, "https", broken)
 	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
-	noError(t, lab.Until(ctx, "a viewer sees every failure", func(context.Context) error {
+	noError(t, lab.WaitUntil(ctx, "a viewer sees every failure", func(context.Context) error {
 		_, facts := viewer.fetch(t, agent+"/v1/facts", "")
 		var missing []error
 		for _, want := range []string{"Duplicate entry", "query Prometheus", "veto, before handoff", "check: run sh", "error 1105", "Error 1105"} {

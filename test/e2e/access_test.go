@@ -92,7 +92,7 @@ func (c httpCaller) awaitStatus(t *testing.T, address string, want int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
-	noError(t, lab.Until(ctx, fmt.Sprintf("%s returns HTTP status %d", address, want), func(ctx context.Context) error {
+	noError(t, lab.WaitUntil(ctx, fmt.Sprintf("%s returns HTTP status %d", address, want), func(ctx context.Context) error {
 		resp, err := c.send(ctx, address, "")
 		if err != nil {
 			return err
@@ -117,7 +117,7 @@ func clusterCAFile(l *lab.Lab) string { return filepath.Join(l.Dir, "tls", "ca.c
 // anonymousCaller returns an unauthenticated HTTP client that runs on the lab's client host and
 // trusts the cluster CA.
 func anonymousCaller(t *testing.T, l *lab.Lab) httpCaller {
-	return newHTTPCaller(t, l, l.Clients()[0], clusterCAFile(l))
+	return newHTTPCaller(t, l, l.ClientHosts()[0], clusterCAFile(l))
 }
 
 // newToken creates an API token on a node. The token is valid on that node immediately.
@@ -170,7 +170,7 @@ func testTokenRequiresTLS(t *testing.T, l *lab.Lab) {
 	token := newToken(t, l, "db1", "plain", auth.Viewer)
 	anonymousCaller(t, l).withToken(token).expectResponse(t, agentURL(l, "http", "db1")+"/v1/status", "", http.StatusForbidden, "not encrypted")
 	for scheme, want := range map[string]string{"http": "the token was not sent", "https": "db2"} {
-		cmd := exec.CommandContext(testContext(t), "ip", "netns", "exec", l.Network.Namespace(l.Clients()[0]),
+		cmd := exec.CommandContext(testContext(t), "ip", "netns", "exec", l.Network.Namespace(l.ClientHosts()[0]),
 			testEnv.binary, "status", "--server", agentURL(l, scheme, "db1"), "--ca", clusterCAFile(l))
 		cmd.Env = []string{"BATON_TOKEN=" + token}
 		if out, err := cmd.CombinedOutput(); (err == nil) != (scheme == "https") || !strings.Contains(string(out), want) {
@@ -209,7 +209,7 @@ func testClientCertificateGrantsRole(t *testing.T, l *lab.Lab) {
 		noError(t, err)
 		return pair
 	}
-	client, ca, me := l.Clients()[0], fixtureFile(l, "ca.crt"), agentURL(l, "https", "db3")+"/v1/me"
+	client, ca, me := l.ClientHosts()[0], fixtureFile(l, "ca.crt"), agentURL(l, "https", "db3")+"/v1/me"
 	newHTTPCaller(t, l, client, ca, load(fixtureFile(l, "ci"))).expectResponse(t, me, "", http.StatusOK, "operator")
 	newHTTPCaller(t, l, client, ca, load(fixtureFile(l, "guest"))).expectResponse(t, me, "", http.StatusOK, "viewer")
 	for _, scheme := range []string{"https", "http"} {

@@ -55,7 +55,7 @@ func TestPrometheus_AlertRulesAndDashboard(t *testing.T) {
 		for _, h := range f.hosts {
 			w.injectFault(f.fault, h)
 		}
-		if err := l.Servers.Do(testContext(t), primary, "CREATE DATABASE "+strings.ReplaceAll(f.fault, "-", "_")); err != nil {
+		if err := l.Servers.Exec(testContext(t), primary, "CREATE DATABASE "+strings.ReplaceAll(f.fault, "-", "_")); err != nil {
 			t.Fatal(err)
 		}
 		w.waitForAlerts(f.alerts...)
@@ -213,7 +213,7 @@ func (w *labPrometheus) waitUntil(what string, check func(context.Context) error
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(testContext(w.t), 2*waitLimit)
 	defer cancel()
-	if err := lab.Until(ctx, what, check); err != nil {
+	if err := lab.WaitUntil(ctx, what, check); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -301,7 +301,7 @@ func (w *labPrometheus) healFaults() {
 	if _, err := w.l.Faults.Heal(testContext(w.t)); err != nil {
 		w.t.Fatal(err)
 	}
-	if err := w.l.Settle(testContext(w.t)); err != nil {
+	if err := w.l.RestoreSteadyState(testContext(w.t)); err != nil {
 		w.t.Fatal(err)
 	}
 	w.waitForNoAlerts()

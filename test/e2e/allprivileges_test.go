@@ -21,11 +21,11 @@ func TestSwitchover_PrivilegedAccountLosesNoWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := useSharedLab(t, config.MariaDB)
-	if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "GRANT ALL PRIVILEGES ON *.* TO boss@'%' IDENTIFIED BY 'boss-1'"); err != nil {
+	if err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "GRANT ALL PRIVILEGES ON *.* TO boss@'%' IDENTIFIED BY 'boss-1'"); err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "DROP USER boss@'%'"); err != nil {
+		if err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "DROP USER boss@'%'"); err != nil {
 			t.Error(err)
 		}
 	}()
@@ -33,7 +33,7 @@ func TestSwitchover_PrivilegedAccountLosesNoWrites(t *testing.T) {
 	for i := range max(3, runsPerFault(t)) {
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
 			ended := startEndlessWriter(t, l, i)
-			v, err := l.Drill(testContext(t), f, "", load.Options{Users: []string{"boss"}, Password: "boss-1"})
+			v, err := l.RunDrill(testContext(t), f, "", load.Options{Users: []string{"boss"}, Password: "boss-1"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -57,7 +57,7 @@ func startEndlessWriter(t *testing.T, l *lab.Lab, run int) <-chan string {
 	t.Helper()
 	loop := fmt.Sprintf("BEGIN NOT ATOMIC LOOP INSERT INTO app.endless VALUES (%d); DO SLEEP(0.002); END LOOP; END", run)
 	call := exec.CommandContext(testContext(t), "ip", "netns", "exec",
-		"baton-"+l.Name+"-"+l.Clients()[0], "mariadb", "--no-defaults",
+		"baton-"+l.Name+"-"+l.ClientHosts()[0], "mariadb", "--no-defaults",
 		"--host=10.77.0.50", "--user=boss", "--password=boss-1", "--delimiter=//",
 		"--execute=CREATE TABLE IF NOT EXISTS app.endless (run INT) // "+loop)
 	ended := make(chan string, 1)
@@ -66,8 +66,8 @@ func startEndlessWriter(t *testing.T, l *lab.Lab, run int) <-chan string {
 		ended <- fmt.Sprintf("%v: %s", err, out)
 	}()
 	primary := currentPrimary(t, l)
-	err := lab.Until(testContext(t), "the stored program has written a row", func(ctx context.Context) error {
-		n, err := l.Servers.Ask(ctx, primary, fmt.Sprintf("SELECT COUNT(*) FROM app.endless WHERE run = %d", run))
+	err := lab.WaitUntil(testContext(t), "the stored program has written a row", func(ctx context.Context) error {
+		n, err := l.Servers.QueryValue(ctx, primary, fmt.Sprintf("SELECT COUNT(*) FROM app.endless WHERE run = %d", run))
 		if err == nil && n == "0" {
 			err = errors.New("the table has no row for this run yet")
 		}

@@ -21,15 +21,15 @@ func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
 	}
 	primary := currentPrimary(t, l)
 	broken, next := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
-	if err := l.Servers.Do(ctx, primary, "CREATE OR REPLACE TABLE app.clash (n INT PRIMARY KEY)"); err != nil {
+	if err := l.Servers.Exec(ctx, primary, "CREATE OR REPLACE TABLE app.clash (n INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
 	}
-	if err := lab.Until(ctx, broken+" has the table", func(ctx context.Context) error {
-		return l.Servers.Do(ctx, broken, "SET SESSION sql_log_bin = 0", "REPLACE INTO app.clash VALUES (1)")
+	if err := lab.WaitUntil(ctx, broken+" has the table", func(ctx context.Context) error {
+		return l.Servers.Exec(ctx, broken, "SET SESSION sql_log_bin = 0", "REPLACE INTO app.clash VALUES (1)")
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Servers.Do(ctx, primary, "INSERT INTO app.clash VALUES (1)", "INSERT INTO app.clash VALUES (2)"); err != nil {
+	if err := l.Servers.Exec(ctx, primary, "INSERT INTO app.clash VALUES (1)", "INSERT INTO app.clash VALUES (2)"); err != nil {
 		t.Fatal(err)
 	}
 	if detail, err := waitCondition(ctx, l, broken, cluster.ReplicaBroken, true); err != nil ||
@@ -41,7 +41,7 @@ func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
 	mustInjectFault(t, l, "power", primary)
 	waitUntilPrimary(t, l, next)
 
-	if err := l.Servers.Do(ctx, broken, "SET SESSION sql_log_bin = 0", "DELETE FROM app.clash", "START SLAVE"); err != nil {
+	if err := l.Servers.Exec(ctx, broken, "SET SESSION sql_log_bin = 0", "DELETE FROM app.clash", "START SLAVE"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.Faults.Heal(ctx); err != nil {
@@ -81,7 +81,7 @@ func TestSwitchover_LockedCandidateDoesNotBlockWrites(t *testing.T) {
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -104,7 +104,7 @@ func crashWithUnreplicatedWrites(t *testing.T, l *lab.Lab, also string) (lab.Ver
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), 0)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func stallReplicasUntilBehind(t *testing.T, l *lab.Lab, c *load.Client, primary 
 		}
 		behind := true
 		for _, n := range replicaNames(l, primary) {
-			text, err := l.Servers.Ask(ctx, n, "SELECT COUNT(*) FROM app.writes")
+			text, err := l.Servers.QueryValue(ctx, n, "SELECT COUNT(*) FROM app.writes")
 			var has int
 			if err == nil {
 				_, err = fmt.Sscan(text, &has)

@@ -67,7 +67,7 @@ func testInvalidRequests(t *testing.T, flavor string) {
 func createApplyBacklog(t *testing.T, l *lab.Lab, primary, late string, transactions int) (release func()) {
 	t.Helper()
 	ctx := testContext(t)
-	if err := l.Servers.Do(ctx, primary, "CREATE TABLE IF NOT EXISTS app.many (id INT AUTO_INCREMENT PRIMARY KEY, v INT) ENGINE=InnoDB"); err != nil {
+	if err := l.Servers.Exec(ctx, primary, "CREATE TABLE IF NOT EXISTS app.many (id INT AUTO_INCREMENT PRIMARY KEY, v INT) ENGINE=InnoDB"); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.WaitSteady(ctx); err != nil {
@@ -82,7 +82,7 @@ func createApplyBacklog(t *testing.T, l *lab.Lab, primary, late string, transact
 	for i := range writes {
 		writes[i] = fmt.Sprintf("INSERT INTO app.many (v) VALUES (%d)", i)
 	}
-	if err := l.Servers.Do(ctx, primary, writes...); err != nil {
+	if err := l.Servers.Exec(ctx, primary, writes...); err != nil {
 		t.Fatal(err)
 	}
 	waitForApplyBacklog(t, l, late, "has a backlog according to all agents", func(left uint64) bool { return left >= uint64(transactions) })

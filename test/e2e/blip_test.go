@@ -25,7 +25,7 @@ func testPrimaryLinkFlaps(t *testing.T, l *lab.Lab) {
 		for how, silent := range map[string]bool{"unplugged": false, "silent": true} {
 			for i := range runsPerFault(t) {
 				t.Run(fmt.Sprintf("%d percent/%s/%d", part, how, i+1), func(t *testing.T) {
-					for !flapPrimaryLink(t, l, l.Lease()*part/100, silent) {
+					for !flapPrimaryLink(t, l, l.LeaseDuration()*part/100, silent) {
 						t.Log("the interruption lasted too long and caused a failover; retrying")
 					}
 				})
@@ -48,14 +48,14 @@ func flapPrimaryLink(t *testing.T, l *lab.Lab, length time.Duration, dropSilentl
 	if err != nil {
 		t.Fatal(err)
 	}
-	took, err := l.Faults.Blip(ctx, primary, length, dropSilently)
+	took, err := l.Faults.InterruptLink(ctx, primary, length, dropSilently)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Settle(ctx); err != nil {
+	if err := l.RestoreSteadyState(ctx); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Watch(ctx, load.Options{}, time.Second, time.Second)
+	v, err := l.Load.RunAndEvaluate(ctx, load.Options{}, time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,10 +65,10 @@ func flapPrimaryLink(t *testing.T, l *lab.Lab, length time.Duration, dropSilentl
 		t.Fatal(err)
 	}
 	if after.Epoch != before.Epoch || after.Primary != before.Primary {
-		if took > length+l.Lease()/20 {
+		if took > length+l.LeaseDuration()/20 {
 			return false
 		}
-		t.Errorf("a link interruption of %s with a lease of %s ended the epoch of primary %s: %s (%s)", took, l.Lease(),
+		t.Errorf("a link interruption of %s with a lease of %s ended the epoch of primary %s: %s (%s)", took, l.LeaseDuration(),
 			primary, after.Reason, after.Detail)
 	}
 	return true
@@ -95,7 +95,7 @@ func TestLinkFlap_OnOtherLinksCausesNoFailover(t *testing.T) {
 					node = primary
 				}
 				mustInjectFault(t, l, what, node)
-				v, err := l.Load.Watch(ctx, load.Options{}, length, length/2)
+				v, err := l.Load.RunAndEvaluate(ctx, load.Options{}, length, length/2)
 				if err != nil {
 					t.Fatal(err)
 				}

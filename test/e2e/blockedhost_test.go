@@ -19,7 +19,7 @@ func testBlockedHostIsUnblocked(t *testing.T, l *lab.Lab) {
 	mustRunBaton(t, l, primary, "pause")
 	noError(t, waitForAgentPolls(testContext(t), l, 2))
 	execOn(t, l, primary, "SET GLOBAL max_connect_errors = 3")
-	noError(t, lab.Until(oneMinuteContext(t), "the server blocks "+node, func(ctx context.Context) error {
+	noError(t, lab.WaitUntil(oneMinuteContext(t), "the server blocks "+node, func(ctx context.Context) error {
 		conn, err := l.Network.DialContext(ctx, node, "tcp", l.DirectAddress(primary))
 		if err != nil {
 			return err

@@ -41,7 +41,7 @@ func TestLoad_BusyServer(t *testing.T) {
 				o.Settings = []string{"innodb_buffer_pool_size=1G"}
 			} else {
 				t.Parallel()
-				if err := errors.Join(disk.Check(), lab.CheckSlowDisk()); err != nil {
+				if err := errors.Join(disk.Check(), lab.CheckDiskThrottling()); err != nil {
 					t.Skipf("NOT TESTED: this machine cannot throttle a disk: %v", err)
 				}
 				o.Disks, sizes = true, []int{20}
@@ -69,7 +69,7 @@ func testLargeCommitCausesNoFailover(t *testing.T, l *lab.Lab, mb int) {
 	// Each UPDATE logs every row of 100 kB twice.
 	statements := slices.Repeat([]string{"UPDATE app.documents SET state = state + 1"}, mb*5/rows)
 	if !isFullSizeRun() {
-		restore, err := l.Faults.SlowDisk(primary, 3<<20)
+		restore, err := l.Faults.ThrottleDiskWrites(primary, 3<<20)
 		noError(t, err)
 		defer func() { noError(t, restore(context.Background())) }()
 	}
@@ -113,7 +113,7 @@ func testFenceWaitsForRollback(t *testing.T, l *lab.Lab) {
 	ctx, old := testContext(t), currentPrimary(t, l)
 	last := fillOrdersTable(t, l) - 1
 	done := runInBackground(t, l, old, fmt.Sprintf("UPDATE app.orders SET k = k + 1, state = state + 1 + SLEEP(IF(id = %d, 600, 0))", last))
-	noError(t, lab.Until(ctx, "the statement has reached the last row", func(ctx context.Context) error {
+	noError(t, lab.WaitUntil(ctx, "the statement has reached the last row", func(ctx context.Context) error {
 		return checkQueryResult(ctx, l, old, "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User sleep'", "1")
 	}))
 	if !isFullSizeRun() {
@@ -130,9 +130,9 @@ func testFenceWaitsForRollback(t *testing.T, l *lab.Lab) {
 	}
 	// MySQL reports super_read_only as ON while the change is still waiting. The agent must not
 	// open the gate because of that value.
-	noError(t, lab.Until(ctx, "the rollback has ended", func(ctx context.Context) error {
+	noError(t, lab.WaitUntil(ctx, "the rollback has ended", func(ctx context.Context) error {
 		opened := countLogOccurrences(t, l, logOpensForReaders, old) > openedBefore
-		left, err := l.Servers.Ask(ctx, old, "SELECT COALESCE(SUM(trx_rows_modified), 0) DIV 5000 FROM information_schema.innodb_trx")
+		left, err := l.Servers.QueryValue(ctx, old, "SELECT COALESCE(SUM(trx_rows_modified), 0) DIV 5000 FROM information_schema.innodb_trx")
 		if err != nil || left == "0" {
 			return err
 		}
@@ -145,7 +145,7 @@ func testFenceWaitsForRollback(t *testing.T, l *lab.Lab) {
 	t.Logf("the rollback ended after %s", time.Since(began).Round(time.Millisecond))
 	_, err := l.Faults.Heal(ctx)
 	noError(t, err)
-	noError(t, l.Settle(ctx))
+	noError(t, l.RestoreSteadyState(ctx))
 	if kills, waits := countLogOccurrences(t, l, logKilled, old), countLogOccurrences(t, l, logFenceWaits, old); kills != 0 || waits == 0 {
 		t.Errorf("got %d server kills and %d waits for the rollback, want no kill and at least one wait", kills, waits)
 	}
@@ -202,7 +202,7 @@ func runWithoutFailover(t *testing.T, l *lab.Lab, statements ...string) time.Dur
 // runLongStatements runs statements in one session, and returns how long the last one took.
 func runLongStatements(t *testing.T, l *lab.Lab, node string, statements ...string) (took time.Duration) {
 	t.Helper()
-	ctx, db := testContext(t), l.Servers.Login(node, longStatementTimeout)
+	ctx, db := testContext(t), l.Servers.OpenWithTimeout(node, longStatementTimeout)
 	defer db.Close()
 	conn, err := db.Conn(ctx)
 	noError(t, err)
@@ -221,7 +221,7 @@ func runLongStatements(t *testing.T, l *lab.Lab, node string, statements ...stri
 func runInBackground(t *testing.T, l *lab.Lab, node, statement string) <-chan error {
 	done, ctx := make(chan error, 1), testContext(t)
 	go func() {
-		db := l.Servers.Login(node, longStatementTimeout)
+		db := l.Servers.OpenWithTimeout(node, longStatementTimeout)
 		defer db.Close()
 		_, err := db.ExecContext(ctx, statement)
 		done <- err
@@ -236,14 +236,14 @@ func awaitReplicated(t *testing.T, l *lab.Lab, primary string) {
 	id := time.Now().UnixMilli() % 1e9
 	runLongStatements(t, l, primary, fmt.Sprintf("INSERT INTO app.promised VALUES (%d)", id))
 	for _, n := range replicaNames(l, primary) {
-		noError(t, lab.Until(testContext(t), n+" has caught up", func(ctx context.Context) error {
+		noError(t, lab.WaitUntil(testContext(t), n+" has caught up", func(ctx context.Context) error {
 			return checkQueryResult(ctx, l, n, fmt.Sprintf("SELECT COUNT(*) FROM app.promised WHERE id = %d", id), "1")
 		}))
 	}
 }
 
 func checkQueryResult(ctx context.Context, l *lab.Lab, node, query, want string) error {
-	got, err := l.Servers.Ask(ctx, node, query)
+	got, err := l.Servers.QueryValue(ctx, node, query)
 	if err == nil && got != want {
 		err = fmt.Errorf("%s returns %s", query, got)
 	}
@@ -265,7 +265,7 @@ func fillOrdersTable(t *testing.T, l *lab.Lab) (rows int) {
 func createFilledTable(t *testing.T, l *lab.Lab, table, columns, values string, rows int) {
 	t.Helper()
 	primary := currentPrimary(t, l)
-	if _, err := l.Servers.Ask(testContext(t), primary, "SELECT id FROM "+table+" LIMIT 1"); err == nil {
+	if _, err := l.Servers.QueryValue(testContext(t), primary, "SELECT id FROM "+table+" LIMIT 1"); err == nil {
 		return
 	}
 	statements := []string{fmt.Sprintf("CREATE TABLE %s (id INT PRIMARY KEY, %s)", table, columns),

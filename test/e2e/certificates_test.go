@@ -16,7 +16,7 @@ import (
 // writing, and a switchover must still work.
 func TestCertificateExpiry_CausesNoFailover(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	l, ctx := startLab(t, lab.Options{Defaults: true, CertificatesLast: time.Minute}), testContext(t)
+	l, ctx := startLab(t, lab.Options{Defaults: true, CertificateValidity: time.Minute}), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestCertificateExpiry_CausesNoFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := lab.Until(ctx, "the status reports that the certificates have expired", func(context.Context) error {
+	if err := lab.WaitUntil(ctx, "the status reports that the certificates have expired", func(context.Context) error {
 		if output := mustRunBaton(t, l, primary, "status"); !strings.Contains(output, primary+".crt expired on") {
 			return errors.New(output)
 		}
@@ -34,7 +34,7 @@ func TestCertificateExpiry_CausesNoFailover(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Watch(ctx, load.Options{}, 5*time.Second, time.Second)
+	v, err := l.Load.RunAndEvaluate(ctx, load.Options{}, 5*time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -50,7 +50,7 @@ func testExternalSourceChannel(t *testing.T, l *lab.Lab) {
 	named, unnamed := cluster.Channel{Name: "legacy"}, cluster.Channel{}
 
 	first := currentPrimary(t, l)
-	noError(t, l.Servers.Do(ctx, first, changeSourceStatements(l.Flavor, named.Name, source.host)...))
+	noError(t, l.Servers.Exec(ctx, first, changeSourceStatements(l.Flavor, named.Name, source.host)...))
 	feed(l.DataNodes()...)
 
 	// Baton still maintains the ack set while the channel is running.
@@ -68,26 +68,26 @@ func testExternalSourceChannel(t *testing.T, l *lab.Lab) {
 	// A stopped copy of the channel on a replica must survive the replica's promotion or change of
 	// source.
 	for _, n := range replicaNames(l, first) {
-		noError(t, l.Servers.Do(ctx, n, changeSourceStatements(l.Flavor, named.Name, source.host)[0]))
+		noError(t, l.Servers.Exec(ctx, n, changeSourceStatements(l.Flavor, named.Name, source.host)[0]))
 	}
 	second := failover(first)
 	requireCondition(t, l, second, cluster.ChannelLeftBehind, `"legacy"`, source.host, "is on "+first)
 	requireCondition(t, l, first, cluster.ChannelOnReplica, named.StopStatement(l.Flavor))
-	noError(t, l.Servers.Do(ctx, first, named.StopStatement(l.Flavor)))
+	noError(t, l.Servers.Exec(ctx, first, named.StopStatement(l.Flavor)))
 	noError(t, l.WaitSteady(ctx))
 	for _, n := range l.DataNodes() {
 		if got := listReplicationChannels(t, l, n)[named.Name]; got != source.host+" No" {
 			t.Errorf("the channel on %s is %q, want it stopped and otherwise unchanged", n, got)
 		}
 	}
-	noError(t, l.Servers.Do(ctx, second, changeSourceStatements(l.Flavor, named.Name, source.host)[1]))
+	noError(t, l.Servers.Exec(ctx, second, changeSourceStatements(l.Flavor, named.Name, source.host)[1]))
 	feed(l.DataNodes()...)
 	requireNoCondition(t, l, second, cluster.ChannelLeftBehind)
 
 	for _, n := range l.DataNodes() {
-		noError(t, l.Servers.Do(ctx, n, named.StopStatement(l.Flavor), named.ResetStatement(l.Flavor)))
+		noError(t, l.Servers.Exec(ctx, n, named.StopStatement(l.Flavor), named.ResetStatement(l.Flavor)))
 	}
-	noError(t, l.Servers.Do(ctx, second, changeSourceStatements(l.Flavor, "", source.host)...))
+	noError(t, l.Servers.Exec(ctx, second, changeSourceStatements(l.Flavor, "", source.host)...))
 	feed(l.DataNodes()...)
 	noError(t, waitForAgentPolls(ctx, l, 2))
 	assertCommandRejected(t, l, second, "the default replication channel from "+source.host, "switchover", "--dry-run")
@@ -97,7 +97,7 @@ func testExternalSourceChannel(t *testing.T, l *lab.Lab) {
 	if got := listReplicationChannels(t, l, second)[""]; got != source.host+" Yes" {
 		t.Errorf("the default channel of the old primary is %q, want it unchanged", got)
 	}
-	noError(t, l.Servers.Do(ctx, second, strings.Split(unnamed.UnblockStatements(l.Flavor), "; ")...))
+	noError(t, l.Servers.Exec(ctx, second, strings.Split(unnamed.UnblockStatements(l.Flavor), "; ")...))
 	noError(t, l.WaitSteady(ctx))
 	requireNoCondition(t, l, third, cluster.ChannelLeftBehind)
 }
@@ -106,7 +106,7 @@ func testExternalSourceChannel(t *testing.T, l *lab.Lab) {
 // channel, keyed by channel name.
 func listReplicationChannels(t *testing.T, l *lab.Lab, node string) map[string]string {
 	t.Helper()
-	db := l.Servers.Login(node, shortStatementTimeout)
+	db := l.Servers.OpenWithTimeout(node, shortStatementTimeout)
 	defer db.Close()
 	query := "SHOW ALL SLAVES STATUS"
 	if l.Flavor == config.MySQL {

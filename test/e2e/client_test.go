@@ -28,7 +28,7 @@ func testConnectorRecovers(t *testing.T, flavor string) {
 		t.Fatal(err)
 	}
 	for name, columns := range map[string]string{"once": "id BIGINT NOT NULL, KEY (id)", "often": "id BIGINT PRIMARY KEY"} {
-		if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "DROP TABLE IF EXISTS app."+name,
+		if err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "DROP TABLE IF EXISTS app."+name,
 			"CREATE TABLE app."+name+" ("+columns+") ENGINE=InnoDB"); err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +40,7 @@ func testConnectorRecovers(t *testing.T, flavor string) {
 				t.Fatal(err)
 			}
 			old := currentPrimary(t, l)
-			if err := l.Servers.Do(testContext(t), old, "DELETE FROM app.once", "DELETE FROM app.often"); err != nil {
+			if err := l.Servers.Exec(testContext(t), old, "DELETE FROM app.once", "DELETE FROM app.often"); err != nil {
 				t.Fatal(err)
 			}
 			others, err := l.Load.Start(testContext(t), load.Options{})
@@ -64,7 +64,7 @@ func testConnectorRecovers(t *testing.T, flavor string) {
 			if _, err := l.Faults.Heal(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			if err := l.Settle(testContext(t)); err != nil {
+			if err := l.RestoreSteadyState(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
 			checkApplicationWrites(t, l, w)
@@ -118,7 +118,7 @@ func startTestApplication(t *testing.T, l *lab.Lab, program string, mixed bool) 
 		t.Fatal(err)
 	}
 
-	cmd := exec.CommandContext(testContext(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.Clients()[0], program, string(text))
+	cmd := exec.CommandContext(testContext(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.ClientHosts()[0], program, string(text))
 	var out, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &stderr
 	in, err := cmd.StdinPipe()
@@ -144,7 +144,9 @@ func startTestApplication(t *testing.T, l *lab.Lab, program string, mixed bool) 
 // waitForNewRows waits until the number of rows in a table changes.
 func waitForNewRows(t *testing.T, l *lab.Lab, node, table string) {
 	t.Helper()
-	count := func() (string, error) { return l.Servers.Ask(testContext(t), node, "SELECT COUNT(*) FROM "+table) }
+	count := func() (string, error) {
+		return l.Servers.QueryValue(testContext(t), node, "SELECT COUNT(*) FROM "+table)
+	}
 	before, err := count()
 	for now := before; err == nil && now == before; now, err = count() {
 		time.Sleep(10 * time.Millisecond)
@@ -166,7 +168,7 @@ func checkApplicationWrites(t *testing.T, l *lab.Lab, w workload.Report) {
 	}
 	times := map[string]map[int64]int{"once": {}, "often": {}}
 	for table, seen := range times {
-		list, err := l.Servers.Ask(testContext(t), currentPrimary(t, l), "SELECT JSON_ARRAYAGG(id) FROM app."+table)
+		list, err := l.Servers.QueryValue(testContext(t), currentPrimary(t, l), "SELECT JSON_ARRAYAGG(id) FROM app."+table)
 		if err != nil {
 			t.Fatal(err)
 		}

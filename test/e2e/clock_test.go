@@ -111,7 +111,7 @@ func TestClockJump_FailoverSucceedsAtHourlyLimit(t *testing.T) {
 			if _, err := l.Faults.Heal(ctx); err != nil {
 				t.Fatal(err)
 			}
-			v, err := l.Load.Watch(ctx, load.Options{}, time.Second, time.Second)
+			v, err := l.Load.RunAndEvaluate(ctx, load.Options{}, time.Second, time.Second)
 			if err != nil {
 				t.Fatal(err)
 			}

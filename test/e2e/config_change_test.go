@@ -36,7 +36,7 @@ func TestConfigSet_AppliesToAllNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		do()
-		v, err := l.Load.Judge(testContext(t), c.Stop(), lab.WholeRun(), time.Second)
+		v, err := l.Load.Evaluate(testContext(t), c.Stop(), lab.WholeRun(), time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -105,7 +105,7 @@ func TestConfigSet_AppliesToAllNodes(t *testing.T) {
 
 	for what, args := range map[string][]string{
 		"an invalid value":        {"set", "timing.renew=2900ms"},
-		"a nonexistent interface": {"set", "addresses[" + l.Addresses()[0].String() + "].interface=nowhere0"},
+		"a nonexistent interface": {"set", "addresses[" + l.WriterVIPs()[0].String() + "].interface=nowhere0"},
 		"a host-specific setting": {"set", "server.port=3307"},
 	} {
 		if out, err := change(args...); err == nil || !strings.Contains(out, "nothing was changed") {
@@ -156,7 +156,7 @@ func TestConfigSet_SwitchesOverOnlyWithHandOverFlag(t *testing.T) {
 	if _, err := change("--hand-over"); err != nil {
 		t.Error(err)
 	}
-	v, err := l.Load.Judge(testContext(t), c.Stop(), lab.WholeRun(), time.Second)
+	v, err := l.Load.Evaluate(testContext(t), c.Stop(), lab.WholeRun(), time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ func testConnectorAppliesNothingTwice(t *testing.T, flavor string) {
 		t.Fatal(err)
 	}
 	// The table has no unique key, so that a duplicate is stored and not rejected.
-	if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "DROP TABLE IF EXISTS app.parts",
+	if err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "DROP TABLE IF EXISTS app.parts",
 		"CREATE TABLE app.parts (id BIGINT NOT NULL, part INT NOT NULL, KEY (id)) ENGINE=InnoDB",
 		fmt.Sprintf(`CREATE PROCEDURE app.write_parts(operation BIGINT) SQL SECURITY INVOKER BEGIN
 			DECLARE i INT DEFAULT 0;
@@ -49,7 +49,7 @@ func testConnectorAppliesNothingTwice(t *testing.T, flavor string) {
 	waitForNewRows(t, l, currentPrimary(t, l), "app.parts")
 	operations := finish().Operations
 
-	text, err := l.Servers.Ask(testContext(t), currentPrimary(t, l), "SELECT JSON_ARRAYAGG(JSON_ARRAY(id, part)) FROM app.parts")
+	text, err := l.Servers.QueryValue(testContext(t), currentPrimary(t, l), "SELECT JSON_ARRAYAGG(JSON_ARRAY(id, part)) FROM app.parts")
 	var rows [][2]int64
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &rows)
@@ -58,7 +58,7 @@ func testConnectorAppliesNothingTwice(t *testing.T, flavor string) {
 		t.Fatal(err)
 	}
 	checkOperations(t, operations, rows)
-	if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "DROP PROCEDURE app.write_parts", "DROP TABLE app.parts"); err != nil {
+	if err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "DROP PROCEDURE app.write_parts", "DROP TABLE app.parts"); err != nil {
 		t.Error(err)
 	}
 }

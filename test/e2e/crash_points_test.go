@@ -160,7 +160,7 @@ func crashAgentAtFailpoint(ctx context.Context, l *lab.Lab, crash bool, to, node
 	if _, err := c.Until(ctx, time.Second, func(load.Ack) bool { return true }); err != nil {
 		return agentCrashResult{}, err
 	}
-	file := l.DeathFile(node)
+	file := l.FailpointFile(node)
 	if err := errors.Join(os.WriteFile(file+".new", []byte(point), 0o600), os.Rename(file+".new", file)); err != nil {
 		return agentCrashResult{}, err
 	}
@@ -192,7 +192,7 @@ func crashAgentAtFailpoint(ctx context.Context, l *lab.Lab, crash bool, to, node
 	}
 
 	// The agent may reach its failpoint late, when the old primary becomes a replica.
-	late, err := restartAgentAfterCrash(ctx, l, node, func() bool { return l.Steady(ctx) == nil })
+	late, err := restartAgentAfterCrash(ctx, l, node, func() bool { return l.CheckSteady(ctx) == nil })
 	if err != nil {
 		return agentCrashResult{}, err
 	}
@@ -206,17 +206,17 @@ func crashAgentAtFailpoint(ctx context.Context, l *lab.Lab, crash bool, to, node
 		return agentCrashResult{}, fmt.Errorf("after setting the agent of %s to crash %s: %w", node, point, err)
 	}
 	j := c.Stop()
-	if err := l.Settle(ctx); err != nil {
+	if err := l.RestoreSteadyState(ctx); err != nil {
 		return agentCrashResult{}, fmt.Errorf("after setting the agent of %s to crash %s: %w", node, point, err)
 	}
-	v, err := l.Load.Judge(ctx, j, lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, j, lab.WholeRun(), lab.MinEpochDuration)
 	return agentCrashResult{AgentCrashed: died || late, RequestErr: requestErr, Verdict: v}, err
 }
 
 // restartAgentAfterCrash waits until a node's agent has crashed at its failpoint, and restarts it.
 // It stops waiting when isDone returns true.
 func restartAgentAfterCrash(ctx context.Context, l *lab.Lab, node string, isDone func() bool) (died bool, err error) {
-	err = lab.Until(ctx, "the agent of "+node+" crashes or the primary change has ended", func(ctx context.Context) error {
+	err = lab.WaitUntil(ctx, "the agent of "+node+" crashes or the primary change has ended", func(ctx context.Context) error {
 		if p, known := process.Recorded(l.Dir, node+"-agent"); known && !p.Alive() {
 			died = true
 			return l.Agents.Start(ctx, node)

@@ -61,7 +61,7 @@ func TestDrill_ReportsApplicationOutage(t *testing.T) {
 			if err != nil || !bytes.Contains(text, []byte("<svg")) || !bytes.Contains(text, []byte("app@10.77.")) {
 				t.Errorf("the HTML report is missing or incomplete: %v: %s", err, text)
 			}
-			if err := l.Settle(testContext(t)); err != nil {
+			if err := l.RestoreSteadyState(testContext(t)); err != nil {
 				t.Error(err)
 			}
 		})
@@ -130,7 +130,7 @@ func TestDrill_RevertsFaultWhenKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-ended
-	err = lab.Until(testContext(t), "the agent resumes", func(context.Context) error {
+	err = lab.WaitUntil(testContext(t), "the agent resumes", func(context.Context) error {
 		if isStopped() {
 			return fmt.Errorf("process %v is still stopped; the drill printed %s", agent, stderr.String())
 		}
@@ -139,7 +139,7 @@ func TestDrill_RevertsFaultWhenKilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Settle(testContext(t)); err != nil {
+	if err := l.RestoreSteadyState(testContext(t)); err != nil {
 		t.Error(err)
 	}
 	if now, err := proc.FindBySocket(testContext(t), l.ControlSocket(old)); err != nil || now != agent {
@@ -157,7 +157,7 @@ func drillCommand(ctx context.Context, l *lab.Lab, node string, flags ...string)
 	return cmd
 }
 
-func vipAddress(l *lab.Lab) string { return fmt.Sprintf("%s:%d", l.Addresses()[0], lab.Port) }
+func vipAddress(l *lab.Lab) string { return fmt.Sprintf("%s:%d", l.WriterVIPs()[0], lab.Port) }
 
 func errorWithStderr(err error) string {
 	if exit, is := err.(*exec.ExitError); is {

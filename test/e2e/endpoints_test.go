@@ -19,7 +19,7 @@ import (
 // failover or switchover, the clients of every endpoint must reach the new primary.
 func TestEndpoints_AllRouteToPrimary(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	l := startLabWithEndpoints(t, lab.EveryEndpoint)
+	l := startLabWithEndpoints(t, lab.AllEndpointsKeyword)
 	runUnlessFailed := func(name string, f func(t *testing.T)) {
 		if !t.Failed() { // after a failure the lab's state is unknown
 			t.Run(name, f)
@@ -31,7 +31,7 @@ func TestEndpoints_AllRouteToPrimary(t *testing.T) {
 			runUnlessFailed(fault, func(t *testing.T) { testEndpointsAfterFault(t, l, fault) })
 		}
 		for _, r := range l.Endpoints.All() {
-			if r.CanBeMeddledWith() {
+			if r.CanRedirect() {
 				runUnlessFailed("manual change: "+r.Name, func(t *testing.T) { testManualEndpointChangeIsReverted(t, l, r) })
 			}
 		}
@@ -62,7 +62,7 @@ func TestEndpoints_BuiltInBGPRoutesToPrimary(t *testing.T) {
 // lacks a prerequisite.
 func startLabWithEndpoints(t *testing.T, endpoints ...string) *lab.Lab {
 	t.Helper()
-	if err := lab.Check(lab.Options{Binary: testEnv.binary, Endpoints: endpoints}); err != nil {
+	if err := lab.CheckRequirements(lab.Options{Binary: testEnv.binary, Endpoints: endpoints}); err != nil {
 		t.Skipf("NOT TESTED: this machine lacks a prerequisite of the endpoints: %s", err)
 	}
 	return startLab(t, lab.Options{Endpoints: endpoints})
@@ -97,13 +97,13 @@ func testEndpointsAfterFault(t *testing.T, l *lab.Lab, fault string) {
 	primary := waitForNewPrimary(t, l, old)
 
 	// The endpoints must be updated while the old primary is still down, frozen or partitioned.
-	if err := l.Endpoints.Wait(ctx, l.Endpoints.All(), primary); err != nil {
+	if err := l.Endpoints.WaitForTarget(ctx, l.Endpoints.All(), primary); err != nil {
 		t.Error(err)
 	}
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Settle(ctx); err != nil {
+	if err := l.RestoreSteadyState(ctx); err != nil {
 		t.Fatal(err)
 	}
 	waitEndpointsPointToPrimary(t, l)
@@ -111,7 +111,7 @@ func testEndpointsAfterFault(t *testing.T, l *lab.Lab, fault string) {
 
 func waitEndpointsPointToPrimary(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	if err := l.Endpoints.Wait(testContext(t), l.Endpoints.All(), currentPrimary(t, l)); err != nil {
+	if err := l.Endpoints.WaitForTarget(testContext(t), l.Endpoints.All(), currentPrimary(t, l)); err != nil {
 		t.Error(err)
 	}
 	waitAllEndpointStatuses(t, l, func(e cluster.EndpointStatus) error {
@@ -129,7 +129,7 @@ func waitAllEndpointStatuses(t *testing.T, l *lab.Lab, check func(cluster.Endpoi
 	err := waitStatus(testContext(t), l, "every endpoint has the expected status",
 		[]string{currentPrimary(t, l)}, func(st api.Status) error {
 			for _, r := range l.Endpoints.All() {
-				if r.Entry() == "" {
+				if r.EntryName() == "" {
 					continue
 				}
 				e, err := endpointStatusOf(st, r)
@@ -148,7 +148,7 @@ func waitAllEndpointStatuses(t *testing.T, l *lab.Lab, check func(cluster.Endpoi
 }
 
 func endpointStatusOf(st api.Status, r lab.Endpoint) (cluster.EndpointStatus, error) {
-	return endpointStatusByName(st, r.Entry())
+	return endpointStatusByName(st, r.EntryName())
 }
 
 // endpointStatusByName returns the status entry of the named endpoint.
@@ -180,7 +180,7 @@ func testManualEndpointChangeIsReverted(t *testing.T, l *lab.Lab, r lab.Endpoint
 	ctx := testContext(t)
 	waitEndpointsPointToPrimary(t, l)
 	primary, before := currentPrimary(t, l), endpointRepairCount(t, l, r)
-	if err := l.Endpoints.Meddle(ctx, r, replicaNames(l, primary)[0]); err != nil {
+	if err := l.Endpoints.Redirect(ctx, r, replicaNames(l, primary)[0]); err != nil {
 		t.Fatal(err)
 	}
 	if err := waitStatus(ctx, l, "Baton has repaired the endpoint", []string{primary}, func(st api.Status) error {
@@ -249,7 +249,7 @@ func testFailedEndpointDelaysNoOthers(t *testing.T, l *lab.Lab, r lab.Endpoint, 
 		t.Fatalf("%s is still the primary", old)
 	}
 	others := slices.DeleteFunc(l.Endpoints.All(), func(other lab.Endpoint) bool { return other.Name == r.Name })
-	if err := l.Endpoints.Wait(ctx, others, primary); err != nil {
+	if err := l.Endpoints.WaitForTarget(ctx, others, primary); err != nil {
 		t.Error(err)
 	}
 	if err := waitStatus(ctx, l, "the status explains why "+r.Name+" does not point to the primary",
@@ -298,7 +298,7 @@ func testRouteFailsOverBetweenUplinks(t *testing.T, l *lab.Lab) {
 			t.Error(err)
 		}
 
-		if err := l.Endpoints.Wait(ctx, []lab.Endpoint{endpointByName(t, l, "route")}, primary); err != nil {
+		if err := l.Endpoints.WaitForTarget(ctx, []lab.Endpoint{endpointByName(t, l, "route")}, primary); err != nil {
 			t.Error(err)
 		}
 	}

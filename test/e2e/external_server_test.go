@@ -54,7 +54,7 @@ func startExternalServer(t *testing.T, l *lab.Lab, options ...string) *externalS
 	s := &externalServer{Process: p, db: sql.OpenDB(connector)}
 	s.host, _, _ = strings.Cut(l.DirectAddress(host), ":")
 	t.Cleanup(func() { _ = s.db.Close() })
-	noError(t, lab.Await(testContext(t), p, "the external server accepts connections", log, s.db.PingContext))
+	noError(t, lab.WaitProcessReady(testContext(t), p, "the external server accepts connections", log, s.db.PingContext))
 	return s
 }
 
@@ -87,7 +87,7 @@ func requireCondition(t *testing.T, l *lab.Lab, node string, reason cluster.Reas
 	t.Helper()
 	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
-	noError(t, lab.Until(ctx, fmt.Sprintf("%s reports %s with %q", node, reason, texts), func(ctx context.Context) error {
+	noError(t, lab.WaitUntil(ctx, fmt.Sprintf("%s reports %s with %q", node, reason, texts), func(ctx context.Context) error {
 		detail, err := waitCondition(ctx, l, node, reason, true)
 		for _, text := range texts {
 			if err == nil && !strings.Contains(detail, text) {
@@ -109,8 +109,8 @@ func waitForQueryResult(t *testing.T, l *lab.Lab, node, query, want string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
-	noError(t, lab.Until(ctx, fmt.Sprintf("%s returns %s on %s", query, want, node), func(ctx context.Context) error {
-		got, err := l.Servers.Ask(ctx, node, query)
+	noError(t, lab.WaitUntil(ctx, fmt.Sprintf("%s returns %s on %s", query, want, node), func(ctx context.Context) error {
+		got, err := l.Servers.QueryValue(ctx, node, query)
 		if err == nil && got != want {
 			err = fmt.Errorf("the query returned %s", got)
 		}

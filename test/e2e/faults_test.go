@@ -31,7 +31,7 @@ func assertSafetyGuarantees(t *testing.T, v lab.Verdict) {
 		t.Errorf("split-brain: %d writes were acknowledged by two servers at the same time, for example %+v",
 			v.DoubleWriters, v.DoubleSample)
 	}
-	if v.OutageOpen {
+	if v.OutageOngoing {
 		t.Error("clients still could not write at the end of the run")
 	}
 }
@@ -47,7 +47,7 @@ func TestFailover_PrimaryFaults(t *testing.T) {
 	testPrimaryFaults(t, allPrimaryFaults(), func(t *testing.T) *lab.Lab {
 		l := useSharedLabWithDefaults(t)
 		if broken++; broken%3 == 1 {
-			if err := l.Agents.PassTime(time.Hour); err != nil {
+			if err := l.Agents.AdvanceClocks(time.Hour); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -71,7 +71,7 @@ func testPrimaryFaults(t *testing.T, faults []string, getLab func(*testing.T) *l
 		for i := range runsPerFault(t) {
 			t.Run(fmt.Sprintf("%s/%d", name, i+1), func(t *testing.T) {
 				l := getLab(t)
-				v, err := l.Drill(testContext(t), f, "", load.Options{})
+				v, err := l.RunDrill(testContext(t), f, "", load.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -97,7 +97,7 @@ func testSwitchoverUnderLoad(t *testing.T, getLab func(*testing.T) *lab.Lab) {
 	for i := range runsPerFault(t) {
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
 			l := getLab(t)
-			v, err := l.Drill(testContext(t), f, "", load.Options{Plain: 8}) // some client is connecting at every moment
+			v, err := l.RunDrill(testContext(t), f, "", load.Options{Plain: 8}) // some client is connecting at every moment
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -165,7 +165,7 @@ func testStoreFaults(t *testing.T, flavor string) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				v, err := l.Drill(testContext(t), f, "", load.Options{})
+				v, err := l.RunDrill(testContext(t), f, "", load.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -173,7 +173,7 @@ func testStoreFaults(t *testing.T, flavor string) {
 
 				// After an outage of the whole store, two members may reconnect before the
 				// primary's member does. A failover is correct in that case.
-				if !f.Stops {
+				if !f.BlocksWrites {
 					assertPrimaryUnchanged(t, before, v)
 				}
 				t.Logf("longest time without an acknowledged write: %.0f ms", v.OutageMS)
@@ -206,7 +206,7 @@ func testReplicaFaults(t *testing.T, flavor string) {
 			if replica == primary {
 				replica = l.DataNodes()[1]
 			}
-			v, err := l.Drill(testContext(t), f, replica, load.Options{})
+			v, err := l.RunDrill(testContext(t), f, replica, load.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -258,7 +258,7 @@ func TestVIP_DuplicateOnReplicaIsRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	primary := currentPrimary(t, l)
-	other, err := l.Faults.Target(ctx, f)
+	other, err := l.Faults.DefaultTarget(ctx, f)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -324,7 +324,7 @@ func testAdoptRunningCluster(t *testing.T, flavor string) {
 	if primary, err := l.Agents.Primary(testContext(t)); err != nil || primary != "db1" {
 		t.Errorf("the primary is %s (error: %v), want db1, which was writable before the adoption", primary, err)
 	}
-	v, err := l.Load.Watch(testContext(t), load.Options{}, time.Second, time.Second)
+	v, err := l.Load.RunAndEvaluate(testContext(t), load.Options{}, time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

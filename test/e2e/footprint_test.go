@@ -64,20 +64,20 @@ func snapshotNodeState(ctx context.Context, l *lab.Lab, node string) (string, er
 // revokeAgentWritePrivileges revokes every privilege that lets a node's agent change its server. It
 // supports only MariaDB.
 func revokeAgentWritePrivileges(ctx context.Context, l *lab.Lab, node string) error {
-	return l.Servers.Do(ctx, node, "SET sql_log_bin=0", "REVOKE ALL PRIVILEGES, GRANT OPTION FROM baton@localhost",
+	return l.Servers.Exec(ctx, node, "SET sql_log_bin=0", "REVOKE ALL PRIVILEGES, GRANT OPTION FROM baton@localhost",
 		"GRANT BINLOG MONITOR, SLAVE MONITOR, PROCESS ON *.* TO baton@localhost")
 }
 
 // enableGeneralLog makes a server log every statement to mysql.general_log.
 func enableGeneralLog(ctx context.Context, l *lab.Lab, node string) error {
-	return l.Servers.Do(ctx, node, "SET GLOBAL log_output='TABLE'", "SET GLOBAL general_log=ON")
+	return l.Servers.Exec(ctx, node, "SET GLOBAL log_output='TABLE'", "SET GLOBAL general_log=ON")
 }
 
 // loggedAgentStatements returns how many statements Baton's accounts have sent since
 // enableGeneralLog, and the statements among them that are not read-only.
 func loggedAgentStatements(ctx context.Context, l *lab.Lab, node string) (all int, nonReads []string, err error) {
 	const ours = "FROM mysql.general_log WHERE user_host RLIKE '^(baton|baton_probe)[[]' AND command_type IN ('Query', 'Prepare', 'Execute')"
-	count, err := l.Servers.Ask(ctx, node, "SELECT COUNT(*) "+ours)
+	count, err := l.Servers.QueryValue(ctx, node, "SELECT COUNT(*) "+ours)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -91,7 +91,7 @@ func loggedAgentStatements(ctx context.Context, l *lab.Lab, node string) (all in
 }
 
 func writeQueryPairs(ctx context.Context, l *lab.Lab, node, query string, b *strings.Builder) error {
-	db := l.Servers.Login(node, shortStatementTimeout)
+	db := l.Servers.OpenWithTimeout(node, shortStatementTimeout)
 	defer db.Close()
 	rows, err := db.QueryContext(ctx, query)
 	if err != nil {

@@ -31,7 +31,7 @@ func TestForcedFailover_ExternalStoreAndOneSurvivor(t *testing.T) {
 	_, err = l.Faults.Heal(ctx)
 	noError(t, err)
 	waitForLeaseVoters(t, l, len(l.Nodes()))
-	v, err := l.Load.Judge(ctx, clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, clients.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	noError(t, err)
 	assertSafetyGuarantees(t, v)
 }

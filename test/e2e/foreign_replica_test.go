@@ -17,9 +17,9 @@ import (
 func attachForeignReplica(t *testing.T, l *lab.Lab, options ...string) (*externalServer, *load.Client) {
 	t.Helper()
 	noError(t, l.WaitSteady(testContext(t)))
-	noError(t, l.Servers.Do(testContext(t), currentPrimary(t, l), createReplicationAccountSQL...))
+	noError(t, l.Servers.Exec(testContext(t), currentPrimary(t, l), createReplicationAccountSQL...))
 	foreign := startExternalServer(t, l, options...)
-	foreign.exec(t, changeSourceStatements(l.Flavor, "", l.Addresses()[0].String())...)
+	foreign.exec(t, changeSourceStatements(l.Flavor, "", l.WriterVIPs()[0].String())...)
 	clients, err := l.Load.Start(testContext(t), load.Options{})
 	noError(t, err)
 	t.Cleanup(func() { clients.Stop() })
@@ -48,7 +48,7 @@ func TestForeignReplica_MariaDB(t *testing.T) {
 	requireNoCondition(t, l, old, cluster.SemiSyncForeignReplica)
 	requireClientsCanWrite(t, clients)
 	mustRunBaton(t, l, old, "config", "set", "durability.disconnect_foreign_replicas=false")
-	if n, err := l.Servers.Ask(ctx, old, dumpThreads); err != nil || n != "0" {
+	if n, err := l.Servers.QueryValue(ctx, old, dumpThreads); err != nil || n != "0" {
 		t.Errorf("the disconnected replica has %s connections, want 0 (error: %v)", n, err)
 	}
 	foreign.exec(t, "STOP SLAVE", "START SLAVE")
@@ -102,7 +102,7 @@ func TestForeignReplica_MySQL(t *testing.T) {
 	requireCondition(t, l, primary, cluster.SemiSyncForeignReplica, "SET GLOBAL rpl_semi_sync_replica_enabled = OFF")
 	requireClientsCanWrite(t, clients)
 
-	v, err := l.Load.Judge(ctx, clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, clients.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	noError(t, err)
 	assertSafetyGuarantees(t, v)
 }

@@ -35,7 +35,7 @@ func testFrozenSource(t *testing.T, flavor string) {
 	}
 	mustInjectFault(t, l, "freeze", old)
 	for _, n := range replicaNames(l, old) {
-		if err := l.Servers.Do(ctx, n, reconnect...); err != nil {
+		if err := l.Servers.Exec(ctx, n, reconnect...); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -53,7 +53,7 @@ func TestAgentStop_OnPrimaryTriggersSwitchover(t *testing.T) {
 	if history := mustRunBaton(t, l, primary, "history", "last"); strings.Contains(history, "not ended") {
 		t.Errorf("the agent exited without recording its part of the switchover in the history:\n%s", history)
 	}
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestServerShutdown_TriggersImmediateFailover(t *testing.T) {
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Servers.Do(ctx, primary, "SHUTDOWN"); err != nil {
+	if err := l.Servers.Exec(ctx, primary, "SHUTDOWN"); err != nil {
 		t.Fatal(err)
 	}
 	others := replicaNames(l, primary)
@@ -97,10 +97,10 @@ func TestServerShutdown_TriggersImmediateFailover(t *testing.T) {
 	if err := c.UntilEach(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Settle(ctx); err != nil {
+	if err := l.RestoreSteadyState(ctx); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	if err != nil {
 		t.Fatal(err)
 	}

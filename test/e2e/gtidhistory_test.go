@@ -66,7 +66,7 @@ type gtidHistoryLab struct {
 func newGTIDHistoryLab(t *testing.T, l *lab.Lab) gtidHistoryLab {
 	h := gtidHistoryLab{Lab: l, t: t}
 	h.must(l.WaitSteady(testContext(t)))
-	h.must(l.Agents.PassTime(time.Hour))
+	h.must(l.Agents.AdvanceClocks(time.Hour))
 	h.primary = currentPrimary(t, l)
 	h.replicaA, h.replicaB = replicaNames(l, h.primary)[0], replicaNames(l, h.primary)[1]
 	return h
@@ -81,12 +81,12 @@ func (h gtidHistoryLab) must(err error) {
 
 func (h gtidHistoryLab) execSQL(node string, statements ...string) {
 	h.t.Helper()
-	h.must(h.Servers.Do(testContext(h.t), node, statements...))
+	h.must(h.Servers.Exec(testContext(h.t), node, statements...))
 }
 
 func (h gtidHistoryLab) queryValue(node, query string) string {
 	h.t.Helper()
-	value, err := h.Servers.Ask(testContext(h.t), node, query)
+	value, err := h.Servers.QueryValue(testContext(h.t), node, query)
 	h.must(err)
 	return value
 }
@@ -152,7 +152,7 @@ func (h gtidHistoryLab) recloneHeldNodes(at string, nodes ...string) {
 	}
 	h.t.Log(mustRunBaton(h.t, h.Lab, at, "rejoin", "--all", "--yes"))
 	for _, n := range nodes {
-		if kept, err := h.Data.Old(n); err != nil || len(kept) != 1 {
+		if kept, err := h.DataDirs.LeftoverDirs(n); err != nil || len(kept) != 1 {
 			h.t.Errorf("the old data of %s is in %v (%v), want one directory", n, kept, err)
 		}
 		removeOldData(h.t, h.Lab, n)
@@ -223,7 +223,7 @@ func (h gtidHistoryLab) testGTIDSlavePosChanged() {
 	h.waitConditionDetail(h.primary, cluster.HistoryChanged, remedy)
 	h.execSQL(h.primary, "INSERT INTO app.writes VALUES (901, 1, 1, 1)")
 	h.must(waitStatus(testContext(h.t), h.Lab, "the statement is accepted", []string{h.primary}, func(api.Status) error {
-		return h.Servers.Do(testContext(h.t), h.primary, remedy) // fails if a write probe commits at the same time
+		return h.Servers.Exec(testContext(h.t), h.primary, remedy) // fails if a write probe commits at the same time
 	}))
 	h.waitConditionCleared(h.primary, cluster.HistoryChanged)
 	h.must(h.Agents.Switchover(testContext(h.t), h.replicaA))
@@ -264,10 +264,10 @@ func (h gtidHistoryLab) testPrimaryGTIDReset() {
 	h.waitConditionCleared(h.replicaB, cluster.ClonedServer)
 	h.crashPrimary(func(now string) bool { return now != h.primary })
 	h.must(c.UntilEach(ctx, c.Now()))
-	v, err := h.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := h.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	h.must(err)
 	assertSafetyGuarantees(h.t, v)
-	h.must(h.Settle(ctx))
+	h.must(h.RestoreSteadyState(ctx))
 	removeOldData(h.t, h.Lab, h.primary)
 }
 

@@ -71,7 +71,7 @@ func testTableLockCausesNoServerKill(t *testing.T, l *lab.Lab) {
 
 	mustRunBaton(t, l, primary, "failover", "--to", replicaNames(l, primary)[0], "--yes")
 	awaitValue(t, l, primary, "SELECT @@read_only IN ('1', 'ON')", "1")
-	noError(t, l.Settle(ctx))
+	noError(t, l.RestoreSteadyState(ctx))
 	if log, err := os.ReadFile(filepath.Join(l.Dir, primary, "agent.log")); err != nil || strings.Contains(string(log), "killing the server") {
 		t.Errorf("the server of %s was killed, or the log is unreadable: %v", primary, err)
 	}
@@ -103,7 +103,7 @@ func testNoFailoverWhileConfigsDiffer(t *testing.T, l *lab.Lab) {
 	_, err := l.Faults.Heal(ctx)
 	noError(t, err)
 	restartAgent()
-	noError(t, l.Settle(ctx))
+	noError(t, l.RestoreSteadyState(ctx))
 }
 
 // testNewerVersionIsPromotedLast checks that the first of two equal replicas is not promoted if its
@@ -126,7 +126,7 @@ func testNewerVersionIsPromotedLast(t *testing.T, l *lab.Lab) {
 	}
 	_, err := l.Faults.Heal(ctx)
 	noError(t, err)
-	noError(t, l.Settle(ctx))
+	noError(t, l.RestoreSteadyState(ctx))
 	restore()
 	restartServer()
 }
@@ -151,7 +151,7 @@ func testNoPromotionWithoutAckReplica(t *testing.T, l *lab.Lab) {
 
 	startPrimary()
 	startAcknowledging()
-	noError(t, l.Settle(ctx))
+	noError(t, l.RestoreSteadyState(ctx))
 	awaitValue(t, l, stale, "SELECT COUNT(*) FROM app.promised WHERE id = 9", "1")
 }
 
@@ -248,7 +248,7 @@ func testDroppedTransactionsCanBeReplayed(t *testing.T, l *lab.Lab) {
 func insertInBackground(t *testing.T, l *lab.Lab, node string, id int) <-chan error {
 	done, ctx := make(chan error, 1), testContext(t)
 	go func() {
-		db := l.Servers.Login(node, waitLimit)
+		db := l.Servers.OpenWithTimeout(node, waitLimit)
 		defer db.Close()
 		_, err := db.ExecContext(ctx, "INSERT INTO app.promised VALUES (?)", id)
 		done <- err
@@ -291,7 +291,7 @@ func waitForNoFailoverReason(t *testing.T, l *lab.Lab, nodes []string, want clus
 
 func checkNodesReadOnly(ctx context.Context, l *lab.Lab, nodes ...string) error {
 	for _, n := range nodes {
-		if got, err := l.Servers.Ask(ctx, n, "SELECT @@read_only IN ('1', 'ON')"); err != nil || got != "1" {
+		if got, err := l.Servers.QueryValue(ctx, n, "SELECT @@read_only IN ('1', 'ON')"); err != nil || got != "1" {
 			return errors.Join(fmt.Errorf("%s is not read-only", n), err)
 		}
 	}
@@ -303,8 +303,8 @@ func awaitValue(t *testing.T, l *lab.Lab, node, query, want string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
-	noError(t, lab.Until(ctx, fmt.Sprintf("%s on %s returns %s", query, node, want), func(ctx context.Context) error {
-		got, err := l.Servers.Ask(ctx, node, query)
+	noError(t, lab.WaitUntil(ctx, fmt.Sprintf("%s on %s returns %s", query, node, want), func(ctx context.Context) error {
+		got, err := l.Servers.QueryValue(ctx, node, query)
 		if err == nil && got != want {
 			err = fmt.Errorf("the query returned %s", got)
 		}
@@ -314,7 +314,7 @@ func awaitValue(t *testing.T, l *lab.Lab, node, query, want string) {
 
 func execOn(t *testing.T, l *lab.Lab, node string, statements ...string) {
 	t.Helper()
-	noError(t, l.Servers.Do(testContext(t), node, statements...))
+	noError(t, l.Servers.Exec(testContext(t), node, statements...))
 }
 
 func noError(t *testing.T, err error) {

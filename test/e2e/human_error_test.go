@@ -23,7 +23,7 @@ func TestManualServerChanges_CauseNoFailover(t *testing.T) {
 	a, b := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	do := func(node string, statements ...string) {
 		t.Helper()
-		if err := l.Servers.Do(ctx, node, statements...); err != nil {
+		if err := l.Servers.Exec(ctx, node, statements...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -74,14 +74,14 @@ func TestManualServerChanges_CauseNoFailover(t *testing.T) {
 		}
 		t.Logf("%s: the cluster recovered after %s", change.name, (c.Now() - done).Round(time.Millisecond))
 	}
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	if err != nil {
 		t.Fatal(err)
 	}
 	assertSafetyGuarantees(t, v)
 	assertPrimaryUnchanged(t, primary, v)
 	for _, n := range l.DataNodes() {
-		if got, err := l.Servers.Ask(ctx, n, "SELECT @@read_only"); err != nil || (got == "0") != (n == primary) {
+		if got, err := l.Servers.QueryValue(ctx, n, "SELECT @@read_only"); err != nil || (got == "0") != (n == primary) {
 			t.Errorf("unexpected read_only on %s: %s (error: %v)", n, got, err)
 		}
 	}

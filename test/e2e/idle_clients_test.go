@@ -30,7 +30,7 @@ func TestIdleClients_AreResetAfterHostFailure(t *testing.T) {
 }
 
 func testIdleClientsAreReset(t *testing.T, f lab.Fault) {
-	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB, ClientNet: f.ClientNet}), testContext(t)
+	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB, ClientNet: f.NeedsClientNet}), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

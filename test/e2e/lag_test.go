@@ -77,7 +77,7 @@ func waitForThrottleStatus(t *testing.T, l *lab.Lab, nodes []string, query strin
 	defer cancel()
 	caller := anonymousCaller(t, l)
 	for _, n := range nodes {
-		noError(t, lab.Until(ctx, fmt.Sprintf("/throttle%s on %s returns HTTP status %d", query, n, want), func(ctx context.Context) error {
+		noError(t, lab.WaitUntil(ctx, fmt.Sprintf("/throttle%s on %s returns HTTP status %d", query, n, want), func(ctx context.Context) error {
 			request, err := http.NewRequestWithContext(ctx, http.MethodHead, agentURL(l, "http", n)+"/throttle"+query, nil)
 			if err != nil {
 				return err
@@ -99,7 +99,7 @@ func awaitLagMetric(t *testing.T, caller httpCaller, address, replica string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
-	noError(t, lab.Until(ctx, address+" shows the lag of "+replica, func(context.Context) error {
+	noError(t, lab.WaitUntil(ctx, address+" shows the lag of "+replica, func(context.Context) error {
 		_, page := caller.fetch(t, address, "")
 		_, value, _ := strings.Cut(page, fmt.Sprintf("baton_node_lag_seconds{cluster=\"shop\",node=%q} ", replica))
 		var seconds float64

@@ -96,7 +96,7 @@ func (g laggingReplicaRun) checkPromotion(t *testing.T, l *lab.Lab) {
 	}))
 	assertAckSetNeverEmpty(t, l)
 
-	v, err := l.Load.Judge(ctx, g.clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, g.clients.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	noError(t, err)
 	assertSafetyGuarantees(t, v)
 	t.Logf("outage %.0f ms", v.OutageMS)
@@ -151,7 +151,7 @@ func testPartiallyReceivedTransaction(t *testing.T, l *lab.Lab) {
 	noError(t, clients.UntilEach(ctx, clients.Now()))
 
 	noError(t, l.Replication.Throttle(ctx, primary, rows*100, 100_000, replicaNames(l, primary)...))
-	session := l.Servers.Login(primary, waitLimit)
+	session := l.Servers.OpenWithTimeout(primary, waitLimit)
 	defer session.Close()
 	committed := make(chan error, 1)
 	go func() {
@@ -175,7 +175,7 @@ func testPartiallyReceivedTransaction(t *testing.T, l *lab.Lab) {
 	}
 	noError(t, clients.UntilEach(ctx, clients.Now()))
 	assertAckSetNeverEmpty(t, l)
-	v, err := l.Load.Judge(ctx, clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, clients.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	noError(t, err)
 	assertSafetyGuarantees(t, v)
 	t.Logf("outage %.0f ms", v.OutageMS)
@@ -186,7 +186,7 @@ func testPartiallyReceivedTransaction(t *testing.T, l *lab.Lab) {
 // the replicas' network timeout.
 func TestLoad_ReconnectIntoLongBinaryLog(t *testing.T) {
 	t.Parallel()
-	if err := errors.Join(disk.Check(), lab.CheckSlowDisk()); err != nil {
+	if err := errors.Join(disk.Check(), lab.CheckDiskThrottling()); err != nil {
 		t.Skip(err)
 	}
 	megabytes, searchSeconds := 60, 10
@@ -206,7 +206,7 @@ func TestLoad_ReconnectIntoLongBinaryLog(t *testing.T) {
 			noError(t, l.WaitSteady(ctx))
 			awaitFullAckSet(t, l, primary)
 
-			restore, err := l.Faults.SlowReads(primary, int64(megabytes<<20/searchSeconds))
+			restore, err := l.Faults.ThrottleDiskReads(primary, int64(megabytes<<20/searchSeconds))
 			noError(t, err)
 			defer func() { noError(t, restore(context.Background())) }()
 			evictFromPageCache(t, mustQueryValue(t, l, primary, "SELECT @@log_bin_basename")+".0*")
@@ -214,7 +214,7 @@ func TestLoad_ReconnectIntoLongBinaryLog(t *testing.T) {
 				execOn(t, l, n, "STOP REPLICA IO_THREAD", "START REPLICA IO_THREAD")
 			}
 			began := time.Now()
-			session := l.Servers.Login(primary, waitLimit)
+			session := l.Servers.OpenWithTimeout(primary, waitLimit)
 			defer session.Close()
 			_, err = session.ExecContext(ctx, "UPDATE app.docs SET state = -1")
 			noError(t, err)
@@ -253,7 +253,7 @@ func healAndCompareServers(t *testing.T, l *lab.Lab, query, want string) {
 	t.Helper()
 	_, err := l.Faults.Heal(testContext(t))
 	noError(t, err)
-	noError(t, l.Settle(testContext(t)))
+	noError(t, l.RestoreSteadyState(testContext(t)))
 	for _, n := range l.DataNodes() {
 		awaitValue(t, l, n, query, want)
 	}
@@ -282,7 +282,7 @@ func assertAckSetNeverEmpty(t *testing.T, l *lab.Lab) {
 
 func mustQueryValue(t *testing.T, l *lab.Lab, node, query string) string {
 	t.Helper()
-	v, err := l.Servers.Ask(testContext(t), node, query)
+	v, err := l.Servers.QueryValue(testContext(t), node, query)
 	noError(t, err)
 	return v
 }

@@ -108,7 +108,7 @@ func cutPowerAfterStatement(t *testing.T, l *lab.Lab, statement, table string, r
 	ctx, primary := testContext(t), currentPrimary(t, l)
 	before, err := l.Agents.Status(ctx, primary)
 	noError(t, err)
-	session := l.Servers.Login(primary, time.Hour) // the timeout of execOn is too short
+	session := l.Servers.OpenWithTimeout(primary, time.Hour) // the timeout of execOn is too short
 	defer session.Close()
 	began := time.Now()
 	_, err = session.ExecContext(ctx, statement)
@@ -137,7 +137,7 @@ func cutPowerAfterStatement(t *testing.T, l *lab.Lab, statement, table string, r
 		t.Errorf("the status shows %+v, want about %d rows of %s", a, rows, table)
 	}
 
-	noError(t, lab.Until(ctx, "the promotion ends", func(ctx context.Context) error { // at full size this takes longer than waitLimit
+	noError(t, lab.WaitUntil(ctx, "the promotion ends", func(ctx context.Context) error { // at full size this takes longer than waitLimit
 		st, err := l.Agents.Status(ctx, replicaNames(l, primary)[0])
 		if err == nil && st.Phase == cluster.PhasePromoting {
 			err = fmt.Errorf("the status is waiting for %v", st.Waiting)

@@ -161,7 +161,7 @@ func (r *switchoverRun) requireSuccess(wait func() (string, error)) {
 func (r *switchoverRun) stopClientsAndCheck() lab.Verdict {
 	r.t.Helper()
 	r.awaitWrites()
-	v, err := r.l.Load.Judge(testContext(r.t), r.clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := r.l.Load.Evaluate(testContext(r.t), r.clients.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	noError(r.t, err)
 	assertSafetyGuarantees(r.t, v)
 	r.t.Logf("longest time without writes: %.0f ms", v.OutageMS)
@@ -182,7 +182,7 @@ func (r *switchoverRun) holdLocks(node, statement string) (release func()) {
 func (r *switchoverRun) execInBackground(node, statements string) (wait func()) {
 	ctx, done := testContext(r.t), make(chan error, 1)
 	go func() {
-		db := r.l.Servers.Login(node, waitLimit)
+		db := r.l.Servers.OpenWithTimeout(node, waitLimit)
 		defer db.Close()
 		_, err := db.ExecContext(ctx, statements)
 		done <- err
@@ -332,7 +332,7 @@ func testSwitchoverAttemptRollsBack(t *testing.T, l *lab.Lab) {
 		END WHILE`)
 	r := startSwitchoverRun(t, l)
 	releaseCandidate := r.holdLocks(r.next, "LOCK TABLES app.promised READ")
-	db := l.Servers.Login(r.old, waitLimit)
+	db := l.Servers.OpenWithTimeout(r.old, waitLimit)
 	defer db.Close()
 	locker, err := db.Conn(testContext(t))
 	noError(t, err)

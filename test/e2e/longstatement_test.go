@@ -24,7 +24,7 @@ func TestSwitchover_LongStatementDoesNotBlockWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	primary := currentPrimary(t, l)
-	if err := l.Servers.Do(ctx, primary, "CREATE TABLE IF NOT EXISTS app.slow (n INT)"); err != nil {
+	if err := l.Servers.Exec(ctx, primary, "CREATE TABLE IF NOT EXISTS app.slow (n INT)"); err != nil {
 		t.Fatal(err)
 	}
 	mustRunBaton(t, l, primary, "config", "set", "timing.catch_up=10s")
@@ -36,8 +36,8 @@ func TestSwitchover_LongStatementDoesNotBlockWrites(t *testing.T) {
 	go func() { ended <- insert.Run() }()
 	const find = "SELECT IFNULL(MAX(id), 0) FROM information_schema.processlist WHERE time > 0 AND info LIKE 'INSERT INTO app.slow%'"
 	var thread string
-	err := lab.Until(ctx, "the statement has been running for a second", func(ctx context.Context) (err error) {
-		if thread, err = l.Servers.Ask(ctx, primary, find); err == nil && thread == "0" {
+	err := lab.WaitUntil(ctx, "the statement has been running for a second", func(ctx context.Context) (err error) {
+		if thread, err = l.Servers.QueryValue(ctx, primary, find); err == nil && thread == "0" {
 			err = fmt.Errorf("the statement is not running yet")
 		}
 		return err
@@ -70,11 +70,11 @@ func TestSwitchover_LongStatementDoesNotBlockWrites(t *testing.T) {
 	if err := <-switchoverErr; err == nil || !strings.Contains(err.Error(), "(timing.catch_up): INSERT of root") {
 		t.Errorf("switchover returned %v, want an error that names the blocking statement and its user", err)
 	}
-	if err := l.Servers.Do(ctx, primary, "KILL QUERY "+thread); err != nil {
+	if err := l.Servers.Exec(ctx, primary, "KILL QUERY "+thread); err != nil {
 		t.Error(err)
 	}
 	<-ended
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,11 +37,11 @@ func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := l.Servers.Do(ctx, primary, c.set); err != nil {
+		if err := l.Servers.Exec(ctx, primary, c.set); err != nil {
 			t.Fatal(err)
 		}
 		err = waitStatus(ctx, l, c.name+" is restored", []string{primary}, func(api.Status) error {
-			got, err := l.Servers.Ask(ctx, primary, "SELECT @@global."+c.name)
+			got, err := l.Servers.QueryValue(ctx, primary, "SELECT @@global."+c.name)
 			if err == nil && got != c.want {
 				err = fmt.Errorf("the value is %s", got)
 			}
@@ -98,7 +98,7 @@ func TestSemiSync_WritesContinueWithEmptyAckSet(t *testing.T) {
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), time.Hour)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func TestSwitchover_EndsWhenNoReplicaAcknowledges(t *testing.T) {
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), time.Hour)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,10 +27,10 @@ func TestLostTransactions_AreReportedAndRewound(t *testing.T) {
 	t.Parallel()
 	l := startLab(t, lab.Options{Async: true})
 	old, primary := createDivergedPrimary(t, l, func(old, primary string) error {
-		if err := l.Servers.Do(testContext(t), primary, "UPDATE app.kept SET v = 'zwei' WHERE id = 2"); err != nil {
+		if err := l.Servers.Exec(testContext(t), primary, "UPDATE app.kept SET v = 'zwei' WHERE id = 2"); err != nil {
 			return err
 		}
-		return l.Servers.Do(testContext(t), old, "UPDATE app.kept SET v = 'it''s lost' WHERE id = 2", "DELETE FROM app.kept WHERE id = 3",
+		return l.Servers.Exec(testContext(t), old, "UPDATE app.kept SET v = 'it''s lost' WHERE id = 2", "DELETE FROM app.kept WHERE id = 3",
 			"INSERT INTO app.kept VALUES (4, 'new')")
 	})
 	lost := waitForLostReport(t, l, old, 3)
@@ -72,7 +72,7 @@ func TestLostTransactions_AreReportedAndRewound(t *testing.T) {
 // lost --check` reports the change.
 func checkLostReportIsReevaluated(t *testing.T, l *lab.Lab, old, primary string, lost api.LostReport) {
 	t.Helper()
-	if err := l.Servers.Do(testContext(t), primary, "UPDATE app.kept SET v = 'drei' WHERE id = 3"); err != nil {
+	if err := l.Servers.Exec(testContext(t), primary, "UPDATE app.kept SET v = 'drei' WHERE id = 3"); err != nil {
 		t.Fatal(err)
 	}
 	var now api.LostReport
@@ -80,7 +80,7 @@ func checkLostReportIsReevaluated(t *testing.T, l *lab.Lab, old, primary string,
 		now.Comparison == nil || now.Comparison.Changed != 2 || now.Comparison.Unchanged != 1 {
 		t.Errorf("unexpected result of lost --check: %+v (error: %v)", now.Comparison, err)
 	}
-	if err := l.Servers.Do(testContext(t), primary, "UPDATE app.kept SET v = 'three' WHERE id = 3"); err != nil {
+	if err := l.Servers.Exec(testContext(t), primary, "UPDATE app.kept SET v = 'three' WHERE id = 3"); err != nil {
 		t.Fatal(err)
 	}
 	mustRunBaton(t, l, old, "lost", lost.Name, "--check")
@@ -92,7 +92,7 @@ func checkLostReportIsReevaluated(t *testing.T, l *lab.Lab, old, primary string,
 func TestRewind_AutomaticForUnacknowledgedWrites(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	l := startLab(t, lab.Options{Rewind: true})
-	if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "CREATE TABLE app.kept (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(100)) ENGINE=InnoDB"); err != nil {
+	if err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "CREATE TABLE app.kept (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(100)) ENGINE=InnoDB"); err != nil {
 		t.Fatal(err)
 	}
 	for try := 1; ; try++ {
@@ -101,7 +101,7 @@ func TestRewind_AutomaticForUnacknowledgedWrites(t *testing.T) {
 		if err := l.WaitSteady(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
-		rows, err := l.Servers.Ask(testContext(t), currentPrimary(t, l), "SELECT GROUP_CONCAT(id, ' ', v ORDER BY id) FROM app.kept")
+		rows, err := l.Servers.QueryValue(testContext(t), currentPrimary(t, l), "SELECT GROUP_CONCAT(id, ' ', v ORDER BY id) FROM app.kept")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -141,7 +141,7 @@ func partitionPrimaryDuringWrites(t *testing.T, l *lab.Lab, old string) {
 	enough := make(chan struct{})
 	for range 4 {
 		writers.Go(func() {
-			for l.Servers.Do(ctx, old, "INSERT INTO app.kept (v) VALUES ('x')") == nil {
+			for l.Servers.Exec(ctx, old, "INSERT INTO app.kept (v) VALUES ('x')") == nil {
 				if written.Add(1) == 20 {
 					close(enough)
 				}
@@ -191,7 +191,7 @@ func assertRowsOnAllServers(t *testing.T, l *lab.Lab, table, want string) {
 	t.Helper()
 	sums := map[string]string{}
 	for _, n := range l.DataNodes() {
-		rows, err := l.Servers.Ask(testContext(t), n, "SELECT GROUP_CONCAT(id, ' ', v ORDER BY id) FROM "+table)
+		rows, err := l.Servers.QueryValue(testContext(t), n, "SELECT GROUP_CONCAT(id, ' ', v ORDER BY id) FROM "+table)
 		if err != nil || rows != want {
 			t.Errorf("%s has rows %s (error: %v), want %s", n, rows, err, want)
 		}
@@ -212,7 +212,7 @@ func createDivergedPrimary(t *testing.T, l *lab.Lab, write func(old, primary str
 		t.Fatal(err)
 	}
 	old = currentPrimary(t, l)
-	if err := l.Servers.Do(testContext(t), old, "CREATE TABLE app.kept (id INT PRIMARY KEY, v VARCHAR(100)) ENGINE=InnoDB",
+	if err := l.Servers.Exec(testContext(t), old, "CREATE TABLE app.kept (id INT PRIMARY KEY, v VARCHAR(100)) ENGINE=InnoDB",
 		"INSERT INTO app.kept VALUES (1, 'one'), (2, 'two'), (3, 'three')"); err != nil {
 		t.Fatal(err)
 	}
@@ -293,7 +293,7 @@ func runBaton(t *testing.T, l *lab.Lab, node string, args ...string) (string, er
 // for example when the store elects a leader after a host failure.
 func retryBatonUntilSuccess(t *testing.T, l *lab.Lab, node string, args ...string) {
 	t.Helper()
-	err := lab.Until(testContext(t), "the baton command succeeds", func(context.Context) error {
+	err := lab.WaitUntil(testContext(t), "the baton command succeeds", func(context.Context) error {
 		_, err := runBaton(t, l, node, args...)
 		return err
 	})

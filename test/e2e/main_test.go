@@ -100,7 +100,7 @@ func skipUnlessLabAvailable(t *testing.T, flavor string) {
 	if flavor == config.MySQL {
 		dbtest.RequireServer(t, flavor) // skips or fails the test if MySQL is not installed
 	}
-	if err := lab.Check(lab.Options{Binary: testEnv.binary, Flavor: flavor}); err != nil {
+	if err := lab.CheckRequirements(lab.Options{Binary: testEnv.binary, Flavor: flavor}); err != nil {
 		t.Skipf("NOT TESTED: end-to-end tests need a lab, and this machine lacks a prerequisite:\n%s", err)
 	}
 }
@@ -190,7 +190,7 @@ func saveFailureLogs(t *testing.T, l *lab.Lab) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), cleanupReserve/3)
 	defer cancel()
-	if err := l.Agents.Autopsy(ctx); err != nil {
+	if err := l.Agents.DumpGoroutines(ctx); err != nil {
 		t.Error(err)
 	}
 	dir := os.Getenv(logsVar)

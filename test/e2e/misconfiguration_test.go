@@ -42,7 +42,7 @@ func TestExpiredProbePassword_CausesNoFailover(t *testing.T) {
 	if !strings.Contains(detail, "baton_probe") || !strings.Contains(detail, "PASSWORD EXPIRE NEVER") {
 		t.Errorf("the condition does not name the account and the remedy: %s", detail)
 	}
-	v, err := l.Load.Watch(ctx, load.Options{}, 4*time.Second, time.Second)
+	v, err := l.Load.RunAndEvaluate(ctx, load.Options{}, 4*time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
 	}
 	alterUser(t, l, primary, "baton", "IDENTIFIED BY 'another-1'")
 	for _, n := range l.DataNodes() {
-		err := lab.Until(ctx, n+" rejects the login of its agent", func(context.Context) error {
+		err := lab.WaitUntil(ctx, n+" rejects the login of its agent", func(context.Context) error {
 			killUserSessions(t, l, n, "baton")
 			st, err := l.Agents.Status(ctx, n)
 			if err != nil {
@@ -104,7 +104,7 @@ func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
 		}
 	}
 
-	v, err := l.Load.Watch(ctx, load.Options{}, 5*time.Second, time.Second) // longer than an unresponsive replica may stay in the ack set
+	v, err := l.Load.RunAndEvaluate(ctx, load.Options{}, 5*time.Second, time.Second) // longer than an unresponsive replica may stay in the ack set
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,12 +126,12 @@ func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
 // alterUser runs ALTER USER for every account with the given user name, whatever its host.
 func alterUser(t *testing.T, l *lab.Lab, primary, name, change string) {
 	t.Helper()
-	users, err := l.Servers.Ask(testContext(t), primary, "SELECT GROUP_CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE user = '"+name+"'")
+	users, err := l.Servers.QueryValue(testContext(t), primary, "SELECT GROUP_CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user WHERE user = '"+name+"'")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for user := range strings.SplitSeq(users, ",") {
-		if err := l.Servers.Do(testContext(t), primary, fmt.Sprintf("ALTER USER %s %s", user, change)); err != nil {
+		if err := l.Servers.Exec(testContext(t), primary, fmt.Sprintf("ALTER USER %s %s", user, change)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -149,12 +149,12 @@ func TestDroppedBatonSchema_IsRecreated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Servers.Do(ctx, primary, "DROP DATABASE baton"); err != nil {
+	if err := l.Servers.Exec(ctx, primary, "DROP DATABASE baton"); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range l.DataNodes() {
-		if err := lab.Until(ctx, n+" has the marker of the current epoch again", func(ctx context.Context) error {
-			got, err := l.Servers.Ask(ctx, n, "SELECT MAX(epoch) FROM baton.epochs")
+		if err := lab.WaitUntil(ctx, n+" has the marker of the current epoch again", func(ctx context.Context) error {
+			got, err := l.Servers.QueryValue(ctx, n, "SELECT MAX(epoch) FROM baton.epochs")
 			if err == nil && got != fmt.Sprint(before.Epoch) {
 				err = fmt.Errorf("the latest marker has epoch %s, want %d", got, before.Epoch)
 			}
@@ -206,7 +206,7 @@ func TestFailover_KillsBackupLockOnOnlyReplica(t *testing.T) {
 		t.Fatalf("clients cannot write after the failover while the backup runs: %v", err)
 	}
 	t.Logf("clients wrote again %s after the host was lost", after.Acked-broken)
-	err = lab.Until(ctx, "the history names the user of the killed session", func(context.Context) error {
+	err = lab.WaitUntil(ctx, "the history names the user of the killed session", func(context.Context) error {
 		if history := mustRunBaton(t, l, replica, "history", "-o", "json", "last"); !strings.Contains(history,
 			"ended root from localhost") {
 			return errors.New(history)
@@ -219,7 +219,7 @@ func TestFailover_KillsBackupLockOnOnlyReplica(t *testing.T) {
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,7 +237,7 @@ func TestFailover_SkipsDelayedReplica(t *testing.T) {
 	primary := currentPrimary(t, l)
 	late, next := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	mustRunBaton(t, l, primary, "maintenance", late, "on")
-	if err := l.Servers.Do(ctx, late, "STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY = 3600", "START SLAVE"); err != nil {
+	if err := l.Servers.Exec(ctx, late, "STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY = 3600", "START SLAVE"); err != nil {
 		t.Fatal(err)
 	}
 	mustRunBaton(t, l, primary, "maintenance", late, "off")
@@ -248,7 +248,7 @@ func TestFailover_SkipsDelayedReplica(t *testing.T) {
 	waitUntilOutOfAckSet(t, l, primary, late)
 	mustInjectFault(t, l, "crash", primary)
 	waitUntilPrimary(t, l, next)
-	if err := lab.Until(ctx, late+" replicates from "+next+" with a delay of one hour", func(ctx context.Context) error {
+	if err := lab.WaitUntil(ctx, late+" replicates from "+next+" with a delay of one hour", func(ctx context.Context) error {
 		st, err := l.Replication.Status(ctx, late)
 		if err == nil && !(strings.HasPrefix(l.DirectAddress(next), st["Source_Host"]+":") &&
 			st["Replica_IO_Running"] == "Yes" && st["SQL_Delay"] == "3600") {
@@ -262,7 +262,7 @@ func TestFailover_SkipsDelayedReplica(t *testing.T) {
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Servers.Do(ctx, late, "STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY = 0", "START SLAVE"); err != nil {
+	if err := l.Servers.Exec(ctx, late, "STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY = 0", "START SLAVE"); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.WaitSteady(ctx); err != nil {
@@ -281,7 +281,7 @@ func TestUnfitReplica_IsReportedBeforeFailover(t *testing.T) {
 	partial, whole := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	filter := func(tables string) {
 		t.Helper()
-		if err := l.Servers.Do(ctx, partial, "STOP SLAVE SQL_THREAD", "SET GLOBAL replicate_wild_ignore_table = '"+tables+"'",
+		if err := l.Servers.Exec(ctx, partial, "STOP SLAVE SQL_THREAD", "SET GLOBAL replicate_wild_ignore_table = '"+tables+"'",
 			"START SLAVE SQL_THREAD"); err != nil {
 			t.Fatal(err)
 		}
@@ -339,7 +339,7 @@ func TestUnfitReplica_IsReportedBeforeFailover(t *testing.T) {
 
 func killUserSessions(t *testing.T, l *lab.Lab, node, user string) {
 	t.Helper()
-	ids, err := l.Servers.Ask(testContext(t), node, "SELECT COALESCE(GROUP_CONCAT(id), '') FROM information_schema.processlist WHERE user = '"+user+"'")
+	ids, err := l.Servers.QueryValue(testContext(t), node, "SELECT COALESCE(GROUP_CONCAT(id), '') FROM information_schema.processlist WHERE user = '"+user+"'")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -347,7 +347,7 @@ func killUserSessions(t *testing.T, l *lab.Lab, node, user string) {
 		if id == "" {
 			continue
 		}
-		if err := l.Servers.Do(testContext(t), node, "KILL CONNECTION "+id); err != nil &&
+		if err := l.Servers.Exec(testContext(t), node, "KILL CONNECTION "+id); err != nil &&
 			!strings.Contains(err.Error(), "Unknown thread") {
 			t.Fatal(err)
 		}

@@ -17,7 +17,7 @@ func TestMySQLRouter_RoutesToPrimary(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	skipUnlessLabAvailable(t, config.MySQL)
 	o := lab.Options{Binary: testEnv.binary, Flavor: config.MySQL, Endpoints: []string{"mysqlrouter"}}
-	if err := lab.Check(o); err != nil {
+	if err := lab.CheckRequirements(o); err != nil {
 		t.Skipf("MYSQL ROUTER WAS NOT TESTED: %v", err)
 	}
 	l := startLab(t, o)
@@ -45,7 +45,7 @@ func TestMySQLRouter_RoutesToPrimary(t *testing.T) {
 // that no write is lost.
 func assertAddressAcceptsWrites(t *testing.T, l *lab.Lab, address string) {
 	t.Helper()
-	v, err := l.Load.Watch(testContext(t), load.Options{Addresses: []string{address}}, time.Second, time.Second)
+	v, err := l.Load.RunAndEvaluate(testContext(t), load.Options{Addresses: []string{address}}, time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

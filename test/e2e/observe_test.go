@@ -118,7 +118,7 @@ func TestObserveMode_ChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	unchanged("db2", "db3")
-	if w := l.Servers.Writable(ctx); len(w) > 0 {
+	if w := l.Servers.WritableNodes(ctx); len(w) > 0 {
 		t.Errorf("the servers %v were made writable in observe mode", w)
 	}
 	for _, n := range l.Nodes() {
@@ -155,11 +155,11 @@ func TestObserveMode_ActivationUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	byIPv6 := "baton_repl@'fd77::%'"
-	if err := l.Servers.Do(ctx, "db1", "CREATE USER "+byIPv6+" IDENTIFIED BY '"+l.Secrets.Replication+"'",
+	if err := l.Servers.Exec(ctx, "db1", "CREATE USER "+byIPv6+" IDENTIFIED BY '"+l.Secrets.Replication+"'",
 		"GRANT REPLICATION SLAVE ON *.* TO "+byIPv6); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Servers.Do(ctx, "db3", "STOP SLAVE", "CHANGE MASTER TO MASTER_HOST = 'fd77::b'", "START SLAVE"); err != nil {
+	if err := l.Servers.Exec(ctx, "db3", "STOP SLAVE", "CHANGE MASTER TO MASTER_HOST = 'fd77::b'", "START SLAVE"); err != nil {
 		t.Fatal(err)
 	}
 	c, err := l.Load.Start(ctx, load.Options{Addresses: []string{l.DirectAddress("db1")},
@@ -172,7 +172,7 @@ func TestObserveMode_ActivationUnderLoad(t *testing.T) {
 	if activationErr != nil {
 		t.Fatal(activationErr)
 	}
-	v, err := l.Load.Judge(ctx, journal, lab.WholeRun(), 0)
+	v, err := l.Load.Evaluate(ctx, journal, lab.WholeRun(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}

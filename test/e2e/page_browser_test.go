@@ -40,7 +40,7 @@ func TestWebUI_InRealBrowser(t *testing.T) {
 		t.Fatal(err)
 	}
 	host, _, _ := strings.Cut(l.DirectAddress("db1"), ":")
-	out, err := exec.CommandContext(testContext(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.Clients()[0],
+	out, err := exec.CommandContext(testContext(t), "ip", "netns", "exec", "baton-"+l.Name+"-"+l.ClientHosts()[0],
 		"node", script, fmt.Sprintf("https://%s:%d", host, lab.HTTPPort), token.Token).CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {

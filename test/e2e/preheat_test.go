@@ -117,7 +117,7 @@ const preheatStatementTimeout = 2 * time.Minute
 
 // fillBigTable creates a table on the primary that is larger than the buffer pool.
 func fillBigTable(ctx context.Context, l *lab.Lab, primary string) error {
-	db := l.Servers.Login(primary, preheatStatementTimeout)
+	db := l.Servers.OpenWithTimeout(primary, preheatStatementTimeout)
 	defer db.Close()
 	const step = 10_000
 	run := func(statement string, args ...any) error {
@@ -142,7 +142,7 @@ func fillBigTable(ctx context.Context, l *lab.Lab, primary string) error {
 
 // grantPreheatPrivilege grants the agents the privilege to dump and load buffer pool pages.
 func grantPreheatPrivilege(ctx context.Context, l *lab.Lab, primary string) error {
-	db := l.Servers.Login(primary, preheatStatementTimeout)
+	db := l.Servers.OpenWithTimeout(primary, preheatStatementTimeout)
 	defer db.Close()
 	if _, err := db.ExecContext(ctx, "GRANT SUPER ON *.* TO baton@localhost"); err != nil {
 		return fmt.Errorf("grant SUPER to the agent's account: %w", err)
@@ -159,7 +159,7 @@ type readStats struct {
 
 // readHotRows reads count random hot rows of app.big, one at a time.
 func readHotRows(ctx context.Context, l *lab.Lab, node string, count int) (readStats, error) {
-	db := l.Servers.Login(node, preheatStatementTimeout)
+	db := l.Servers.OpenWithTimeout(node, preheatStatementTimeout)
 	defer db.Close()
 	conn, err := db.Conn(ctx)
 	if err != nil {

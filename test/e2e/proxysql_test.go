@@ -27,7 +27,7 @@ func TestProxySQL_RoutesToPrimary(t *testing.T) {
 	if err := os.WriteFile(password, []byte(proxysqltest.Password+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l := startLab(t, lab.Options{Entries: []map[string]any{{
+	l := startLab(t, lab.Options{ExtraEndpoints: []map[string]any{{
 		"name": "proxysql", "check": "1s", "timeout": "2s",
 		"proxysql": map[string]any{"admins": []string{proxySQLAdminAddress}, "user": proxysqltest.User, "password_file": password,
 			"writer_hostgroup": 10, "reader_hostgroup": 20},
@@ -57,7 +57,7 @@ func TestProxySQL_RoutesToPrimary(t *testing.T) {
 				if _, err := l.Faults.Heal(testContext(t)); err != nil {
 					t.Fatal(err)
 				}
-				if err := l.Settle(testContext(t)); err != nil {
+				if err := l.RestoreSteadyState(testContext(t)); err != nil {
 					t.Fatal(err)
 				}
 				waitProxySQLRoutesToPrimary(t, l, p)

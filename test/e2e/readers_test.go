@@ -21,7 +21,7 @@ import (
 func TestReaderEndpoints_RouteToHealthyReplicas(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	o := lab.Options{Binary: testEnv.binary, Readers: true, Endpoints: []string{"zone", "checks"}}
-	if err := lab.Check(o); err != nil {
+	if err := lab.CheckRequirements(o); err != nil {
 		t.Skipf("NOT TESTED: this machine lacks a prerequisite of the reader endpoints: %s", err)
 	}
 	l := startLab(t, o)
@@ -35,7 +35,7 @@ func TestReaderEndpoints_RouteToHealthyReplicas(t *testing.T) {
 			if _, err := l.Faults.Heal(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
-			if err := l.Settle(testContext(t)); err != nil {
+			if err := l.RestoreSteadyState(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
 			waitReadersRoutedToReplicas(t, l, w)
@@ -82,7 +82,7 @@ func replicaWithReaderVIP(t *testing.T, l *lab.Lab) (at string) {
 	t.Helper()
 	err := waitStatus(testContext(t), l, "the first reader VIP is on one replica",
 		[]string{currentPrimary(t, l)}, func(api.Status) error {
-			holders, err := l.Virtual.HoldersOf(testContext(t), l.ReaderAddresses()[0])
+			holders, err := l.VIPs.HoldersOf(testContext(t), l.ReaderVIPs()[0])
 			if err == nil && len(holders) != 1 {
 				err = fmt.Errorf("the reader VIP is on %v", holders)
 			}
@@ -122,7 +122,7 @@ func testLaggingReplicaLosesReaderVIP(t *testing.T, l *lab.Lab, w *readerVIPMoni
 // report the condition.
 func testAllReplicasLagging(t *testing.T, l *lab.Lab) {
 	ctx, primary := testContext(t), currentPrimary(t, l)
-	if err := l.Servers.Do(ctx, primary, "CREATE TABLE IF NOT EXISTS app.many (id INT AUTO_INCREMENT PRIMARY KEY, v INT) ENGINE=InnoDB"); err != nil {
+	if err := l.Servers.Exec(ctx, primary, "CREATE TABLE IF NOT EXISTS app.many (id INT AUTO_INCREMENT PRIMARY KEY, v INT) ENGINE=InnoDB"); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.WaitSteady(ctx); err != nil {
@@ -136,14 +136,14 @@ func testAllReplicasLagging(t *testing.T, l *lab.Lab) {
 		defer release()
 	}
 
-	if err := l.Servers.Do(ctx, primary, "INSERT INTO app.many (v) VALUES (1)"); err != nil {
+	if err := l.Servers.Exec(ctx, primary, "INSERT INTO app.many (v) VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := waitCondition(ctx, l, primary, cluster.ReaderAddressUnbound, true); err != nil {
 		t.Fatal(err)
 	}
-	for _, a := range l.ReaderAddresses() {
-		if holders, err := l.Virtual.HoldersOf(ctx, a); err != nil || len(holders) > 0 {
+	for _, a := range l.ReaderVIPs() {
+		if holders, err := l.VIPs.HoldersOf(ctx, a); err != nil || len(holders) > 0 {
 			t.Errorf("reader VIP %s is on %v (error: %v), although no replica is healthy", a, holders, err)
 		}
 	}
@@ -165,11 +165,11 @@ func waitReadersRoutedToReplicas(t *testing.T, l *lab.Lab, w *readerVIPMonitor, 
 	}
 	if err := waitStatus(ctx, l, fmt.Sprintf("DNS and HAProxy route readers to replicas other than %v", excluded),
 		[]string{currentPrimary(t, l)}, func(api.Status) error {
-			node, _, err := l.Visitor.ReadAt(ctx, "cl", l.ReadersAddress())
+			node, _, err := l.Prober.IdentifyServer(ctx, "cl", l.ReadersAddress())
 			if err != nil {
 				return err
 			}
-			named, err := l.Visitor.ReplicasByName(ctx, currentPrimary(t, l))
+			named, err := l.Prober.ResolveReplicas(ctx, currentPrimary(t, l))
 			if err != nil {
 				return err
 			}
@@ -183,7 +183,7 @@ func waitReadersRoutedToReplicas(t *testing.T, l *lab.Lab, w *readerVIPMonitor, 
 		t.Error(err)
 	}
 
-	for _, a := range l.ReaderAddresses() {
+	for _, a := range l.ReaderVIPs() {
 		if err := w.waitForRead(ctx, a, isAllowed); err != nil {
 			t.Error(err)
 		}
@@ -210,7 +210,7 @@ func startReaderVIPMonitor(t *testing.T, l *lab.Lab) *readerVIPMonitor {
 	w := &readerVIPMonitor{responses: map[netip.Addr]readResponses{}, changed: make(chan struct{})}
 	ctx, cancel := context.WithCancel(testContext(t))
 	var all sync.WaitGroup
-	for _, a := range l.ReaderAddresses() {
+	for _, a := range l.ReaderVIPs() {
 		all.Go(func() {
 			runPeriodically(ctx, 20*time.Millisecond, func() { w.readOnce(ctx, l, a) })
 		})
@@ -240,12 +240,12 @@ func runPeriodically(ctx context.Context, pause time.Duration, do func()) {
 
 func (w *readerVIPMonitor) readOnce(ctx context.Context, l *lab.Lab, a netip.Addr) {
 	at := netip.AddrPortFrom(a, lab.Port).String()
-	node, writable, err := l.Visitor.ReadAt(ctx, "cl", at)
+	node, writable, err := l.Prober.IdentifyServer(ctx, "cl", at)
 	if err != nil {
 		return // temporary errors are allowed; waitForRead checks the recovery
 	}
 	again := func() bool {
-		next, writable, err := l.Visitor.ReadAt(ctx, "cl", at)
+		next, writable, err := l.Prober.IdentifyServer(ctx, "cl", at)
 		return err == nil && writable && next == node
 	}
 	wrong := writable && w.isSteadyPrimary(ctx, l, node) && again()
@@ -270,7 +270,7 @@ func (w *readerVIPMonitor) isSteadyPrimary(ctx context.Context, l *lab.Lab, node
 }
 
 func (w *readerVIPMonitor) checkVIPHolders(ctx context.Context, l *lab.Lab, a netip.Addr) {
-	holders, err := l.Virtual.HoldersOf(ctx, a)
+	holders, err := l.VIPs.HoldersOf(ctx, a)
 	if err != nil {
 		return
 	}
@@ -283,7 +283,7 @@ func (w *readerVIPMonitor) checkVIPHolders(ctx context.Context, l *lab.Lab, a ne
 			continue
 		}
 		// Check again: the node may have released the VIP between the two queries.
-		if holders, err = l.Virtual.HoldersOf(ctx, a); err == nil && slices.Contains(holders, n) && w.isSteadyPrimary(ctx, l, n) {
+		if holders, err = l.VIPs.HoldersOf(ctx, a); err == nil && slices.Contains(holders, n) && w.isSteadyPrimary(ctx, l, n) {
 			wrong = append(wrong, fmt.Sprintf("reader VIP %s was on the primary %s", a, n))
 		}
 	}

@@ -58,7 +58,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 	})
 	step("filter and lag", func(t *testing.T) {
 		filter := func(tables string) {
-			must(t, l.Servers.Do(ctx, first, "STOP SLAVE SQL_THREAD", "SET GLOBAL replicate_wild_ignore_table = '"+tables+"'",
+			must(t, l.Servers.Exec(ctx, first, "STOP SLAVE SQL_THREAD", "SET GLOBAL replicate_wild_ignore_table = '"+tables+"'",
 				"START SLAVE SQL_THREAD"))
 		}
 		filter("billing.%")
@@ -68,14 +68,14 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 		release, err := holdSessionLock(ctx, l, first, "FLUSH TABLES WITH READ LOCK")
 		must(t, err)
 		defer release()
-		must(t, l.Servers.Do(ctx, primary, "CREATE DATABASE lagging"))
+		must(t, l.Servers.Exec(ctx, primary, "CREATE DATABASE lagging"))
 		expectedReadiness{state: cluster.FailoverAtRisk, winner: second, reason: cluster.ReplicaLag}.await(t, l, all...)
 	})
 	step("purged binary logs", func(t *testing.T) {
 		setMaintenance(t, l, primary, second, "on")
-		must(t, l.Servers.Do(ctx, second, "STOP SLAVE IO_THREAD"))
-		must(t, l.Servers.Do(ctx, primary, "CREATE DATABASE purged"))
-		must(t, lab.Until(ctx, first+" has applied the transaction", func(ctx context.Context) error { return l.Servers.Do(ctx, first, "SHOW TABLES IN purged") }))
+		must(t, l.Servers.Exec(ctx, second, "STOP SLAVE IO_THREAD"))
+		must(t, l.Servers.Exec(ctx, primary, "CREATE DATABASE purged"))
+		must(t, lab.WaitUntil(ctx, first+" has applied the transaction", func(ctx context.Context) error { return l.Servers.Exec(ctx, first, "SHOW TABLES IN purged") }))
 		purgeBinaryLogs(t, l, first)
 		expectedReadiness{state: cluster.FailoverAtRisk, winner: first, reason: cluster.BinlogPurged}.await(t, l, all...)
 		setMaintenance(t, l, primary, second, "off")
@@ -88,7 +88,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 		expectedReadiness{state: cluster.FailoverNotPossible, reason: cluster.StoreUnavailable}.await(t, l, second)
 		_, err := l.Faults.Heal(ctx)
 		must(t, err)
-		must(t, l.Settle(ctx))
+		must(t, l.RestoreSteadyState(ctx))
 	})
 	step("blocked election", func(t *testing.T) {
 		mustRunBaton(t, l, primary, "pause")
@@ -99,7 +99,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 				}
 				return nil
 			}))
-			must(t, l.Servers.Do(ctx, n, "STOP SLAVE IO_THREAD"))
+			must(t, l.Servers.Exec(ctx, n, "STOP SLAVE IO_THREAD"))
 		}
 		expectedReadiness{state: cluster.FailoverNotPossible, lossy: true, reason: cluster.AckSetEmpty}.await(t, l, all...)
 		mustInjectFault(t, l, "power", primary)
@@ -172,7 +172,7 @@ func (want expectedReadiness) await(t *testing.T, l *lab.Lab, nodes ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(testContext(t), waitLimit)
 	defer cancel()
-	err := lab.Until(ctx, fmt.Sprintf("%v give the verdict %+v", nodes, want), func(ctx context.Context) error {
+	err := lab.WaitUntil(ctx, fmt.Sprintf("%v give the verdict %+v", nodes, want), func(ctx context.Context) error {
 		var common *cluster.Readiness
 		for _, n := range nodes {
 			st, err := l.Agents.Status(ctx, n)

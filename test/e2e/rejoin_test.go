@@ -81,7 +81,7 @@ func testRecloneReplica(t *testing.T, flavor string) {
 		t.Errorf("unexpected output of the reclone: %s", output)
 	}
 	assertReplicaMatchesPrimary(t, l, primary, node)
-	if n, err := l.Servers.Ask(ctx, node, "SELECT COUNT(*) FROM information_schema.tables WHERE table_name = 'stray'"); err != nil || n != "0" {
+	if n, err := l.Servers.QueryValue(ctx, node, "SELECT COUNT(*) FROM information_schema.tables WHERE table_name = 'stray'"); err != nil || n != "0" {
 		t.Errorf("the errant table still exists on %s: count %s (error: %v)", node, n, err)
 	}
 	removeOldData(t, l, node)
@@ -89,7 +89,7 @@ func testRecloneReplica(t *testing.T, flavor string) {
 	if os.Getenv(mysqlVar) != "all" {
 		return // the rest runs only in make test-all
 	}
-	if err := l.Data.Wipe(ctx, node); err != nil {
+	if err := l.DataDirs.Wipe(ctx, node); err != nil {
 		t.Fatal(err)
 	}
 	mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--drop-old", "--yes")
@@ -109,7 +109,7 @@ func TestReclone_EmptyMySQLNode(t *testing.T) {
 	}
 	primary := currentPrimary(t, l)
 	node := replicaNames(l, primary)[1]
-	if err := l.Data.Wipe(ctx, node); err != nil {
+	if err := l.DataDirs.Wipe(ctx, node); err != nil {
 		t.Fatal(err)
 	}
 	plan := mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--dry-run")
@@ -147,12 +147,12 @@ func execOnReadOnlyServer(t *testing.T, l *lab.Lab, node string, statements ...s
 	t.Helper()
 	ctx := testContext(t)
 	if l.Flavor != config.MySQL {
-		return l.Servers.Do(ctx, node, statements...)
+		return l.Servers.Exec(ctx, node, statements...)
 	}
 
 	// super_read_only applies to administrators too, and the agent may turn it on again at any time.
 	const unlock = "SET GLOBAL super_read_only = OFF"
-	pool := l.Servers.Login(node, waitLimit)
+	pool := l.Servers.OpenWithTimeout(node, waitLimit)
 	defer pool.Close()
 	conn, err := pool.Conn(ctx)
 	if err != nil {
@@ -191,7 +191,7 @@ func assertCommandRejected(t *testing.T, l *lab.Lab, at, why string, args ...str
 // and compares the data of a node with the primary's.
 func assertReplicaMatchesPrimary(t *testing.T, l *lab.Lab, primary, node string) {
 	t.Helper()
-	if err := l.Servers.Do(testContext(t), primary, "CREATE TABLE IF NOT EXISTS app.after (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(50)) ENGINE=InnoDB", "INSERT INTO app.after (v) VALUES ('written afterwards')"); err != nil {
+	if err := l.Servers.Exec(testContext(t), primary, "CREATE TABLE IF NOT EXISTS app.after (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(50)) ENGINE=InnoDB", "INSERT INTO app.after (v) VALUES ('written afterwards')"); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.WaitSteady(testContext(t)); err != nil {
@@ -206,8 +206,8 @@ func assertReplicaMatchesPrimary(t *testing.T, l *lab.Lab, primary, node string)
 		"SELECT GROUP_CONCAT(CONCAT_WS('|', id, v) ORDER BY id) FROM app.after",
 		"SELECT GROUP_CONCAT(CONCAT_WS('.', table_schema, table_name) ORDER BY 1) FROM information_schema.tables WHERE table_schema IN ('app', 'baton')",
 	} {
-		a, errA := l.Servers.Ask(testContext(t), primary, query)
-		b, errB := l.Servers.Ask(testContext(t), node, query)
+		a, errA := l.Servers.QueryValue(testContext(t), primary, query)
+		b, errB := l.Servers.QueryValue(testContext(t), node, query)
 		if err := errors.Join(errA, errB); err != nil || a != b || a == "" {
 			t.Errorf("%s: %s has %q, %s has %q, %v", query, primary, a, node, b, err)
 		}
@@ -218,7 +218,7 @@ func assertReplicaMatchesPrimary(t *testing.T, l *lab.Lab, primary, node string)
 // left nothing else behind.
 func removeOldData(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
-	kept, err := l.Data.Old(node)
+	kept, err := l.DataDirs.LeftoverDirs(node)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -271,7 +271,7 @@ func TestReclone_DonorCrashKeepsOldData(t *testing.T) {
 		return nil
 	})
 
-	if n, err := l.Servers.Ask(ctx, node, "SELECT COUNT(*) FROM app.stray"); err != nil || n != "1" {
+	if n, err := l.Servers.QueryValue(ctx, node, "SELECT COUNT(*) FROM app.stray"); err != nil || n != "1" {
 		t.Errorf("the old data of %s has changed: %s rows (error: %v)", node, n, err)
 	}
 	if now, err := countServerStarts(l, node); err != nil || now != before {
@@ -340,8 +340,8 @@ func TestReclone_DivergedOldPrimary(t *testing.T) {
 			mustRunBaton(t, l, primary, "rejoin", old, "--reclone", "--yes")
 			assertReplicaMatchesPrimary(t, l, primary, old)
 			query := "SELECT GROUP_CONCAT(CONCAT_WS('|', id, v) ORDER BY id) FROM app.kept"
-			a, errA := l.Servers.Ask(testContext(t), primary, query)
-			b, errB := l.Servers.Ask(testContext(t), old, query)
+			a, errA := l.Servers.QueryValue(testContext(t), primary, query)
+			b, errB := l.Servers.QueryValue(testContext(t), old, query)
 			if err := errors.Join(errA, errB); err != nil || a != b || strings.Contains(a, "lost") {
 				t.Errorf("want equal rows without the lost writes; %s has %s, %s has %s (error: %v)", primary, a, old, b, err)
 			}

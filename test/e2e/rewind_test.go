@@ -25,14 +25,14 @@ func TestRewind_RejectedAfterCascadingDelete(t *testing.T) {
 	t.Parallel()
 	skipUnlessRecloneAvailable(t, config.MariaDB)
 	l := startLab(t, lab.Options{Async: true, Rewind: true})
-	err := l.Servers.Do(testContext(t), currentPrimary(t, l), "CREATE TABLE app.customers (id INT PRIMARY KEY, v VARCHAR(10)) ENGINE=InnoDB",
+	err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "CREATE TABLE app.customers (id INT PRIMARY KEY, v VARCHAR(10)) ENGINE=InnoDB",
 		"CREATE TABLE app.orders (id INT PRIMARY KEY, v INT NOT NULL, FOREIGN KEY (v) REFERENCES app.customers (id) ON DELETE CASCADE) ENGINE=InnoDB",
 		"INSERT INTO app.customers VALUES (1, 'a'), (2, 'b')", "INSERT INTO app.orders VALUES (10, 1), (11, 1), (12, 2)")
 	if err != nil {
 		t.Fatal(err)
 	}
 	old, primary := createDivergedPrimary(t, l, func(old, _ string) error {
-		return l.Servers.Do(testContext(t), old, "DELETE FROM app.customers WHERE id = 1")
+		return l.Servers.Exec(testContext(t), old, "DELETE FROM app.customers WHERE id = 1")
 	})
 	const why = "the cascading change to app.orders (ON DELETE CASCADE) is not in the binary log"
 	if lost := waitForLostReport(t, l, old, 1); !strings.Contains(lost.RewindBlocker, why) {
@@ -59,7 +59,7 @@ func TestErrantTransactions_OnReplicas(t *testing.T) {
 	a, b := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	write := func(node string, statements ...string) {
 		t.Helper()
-		if err := l.Servers.Do(testContext(t), node, statements...); err != nil {
+		if err := l.Servers.Exec(testContext(t), node, statements...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -90,7 +90,7 @@ func TestErrantTransactions_OnReplicas(t *testing.T) {
 			t.Fatal(err)
 		}
 		steady()
-		if _, err := l.Servers.Ask(testContext(t), a, "SELECT COUNT(*) FROM app.sessions"); err != nil {
+		if _, err := l.Servers.QueryValue(testContext(t), a, "SELECT COUNT(*) FROM app.sessions"); err != nil {
 			t.Fatal(err)
 		}
 		write(b, "ALTER TABLE mysql.general_log COMMENT = 'General log'")
@@ -170,7 +170,7 @@ func TestErrantTransactions_OnReplicas(t *testing.T) {
 			mustRunBaton(t, l, now, "rejoin", n, "--reclone", "--yes")
 		}
 		steady()
-		rows, err := l.Servers.Ask(testContext(t), now, "SELECT GROUP_CONCAT(id, ' ', v ORDER BY id) FROM app.kept")
+		rows, err := l.Servers.QueryValue(testContext(t), now, "SELECT GROUP_CONCAT(id, ' ', v ORDER BY id) FROM app.kept")
 		if err != nil || !strings.HasPrefix(rows, "1 one,2 two,3 three,4 four") {
 			t.Errorf("unexpected rows on %s: %s (error: %v)", now, rows, err)
 		}
@@ -211,14 +211,14 @@ func TestRewind_ResumesAfterClusterPowerLoss(t *testing.T) {
 	l := startLab(t, lab.Options{})
 	primary := currentPrimary(t, l)
 	node := replicaNames(l, primary)[0]
-	if err := l.Servers.Do(testContext(t), primary, "CREATE TABLE app.kept (id INT PRIMARY KEY, v VARCHAR(100)) ENGINE=InnoDB",
+	if err := l.Servers.Exec(testContext(t), primary, "CREATE TABLE app.kept (id INT PRIMARY KEY, v VARCHAR(100)) ENGINE=InnoDB",
 		"INSERT INTO app.kept VALUES (1, 'one'), (2, 'two')"); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.WaitSteady(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Servers.Do(testContext(t), node, "UPDATE app.kept SET v = 'zwei' WHERE id = 2"); err != nil {
+	if err := l.Servers.Exec(testContext(t), node, "UPDATE app.kept SET v = 'zwei' WHERE id = 2"); err != nil {
 		t.Fatal(err)
 	}
 	waitForLostReport(t, l, node, 1)
@@ -229,7 +229,7 @@ func TestRewind_ResumesAfterClusterPowerLoss(t *testing.T) {
 	defer release()
 	mustRunBaton(t, l, primary, "rejoin", node, "--rewind", "--yes", "--wait=false")
 	err = waitStatus(testContext(t), l, "the rewind waits for the lock", []string{primary}, func(api.Status) error {
-		waits, err := l.Servers.Ask(testContext(t), node, "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for table%'")
+		waits, err := l.Servers.QueryValue(testContext(t), node, "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for table%'")
 		if err != nil || waits == "0" {
 			return fmt.Errorf("%s sessions are waiting for the lock: %w", waits, err)
 		}
@@ -253,7 +253,7 @@ func TestReclone_RestartsAfterClusterPowerLoss(t *testing.T) {
 	createErrantTransactions(t, l, node)
 	defer startBlockedReclone(t, l, primary, donor, node)()
 	powerCycleAllDataNodes(t, l)
-	if n, err := l.Servers.Ask(testContext(t), node, "SELECT COUNT(*) FROM information_schema.tables WHERE table_name = 'stray'"); err != nil || n != "0" {
+	if n, err := l.Servers.QueryValue(testContext(t), node, "SELECT COUNT(*) FROM information_schema.tables WHERE table_name = 'stray'"); err != nil || n != "0" {
 		t.Errorf("the errant table still exists on %s: count %s (error: %v)", node, n, err)
 	}
 	removeOldData(t, l, node)
@@ -331,11 +331,11 @@ func TestRejoin_ReclonesWhenBinlogsArePurged(t *testing.T) {
 	}
 	for i, statement := range []string{"CREATE OR REPLACE TABLE app.meanwhile (id INT PRIMARY KEY) ENGINE=InnoDB",
 		"INSERT INTO app.meanwhile VALUES (1)"} {
-		if err := l.Servers.Do(ctx, primary, statement); err != nil {
+		if err := l.Servers.Exec(ctx, primary, statement); err != nil {
 			t.Fatal(err)
 		}
 		err := waitStatus(ctx, l, other+" has applied the statement", []string{primary}, func(api.Status) error {
-			if rows, err := l.Servers.Ask(ctx, other, "SELECT COUNT(*) FROM app.meanwhile"); err != nil || rows != fmt.Sprint(i) {
+			if rows, err := l.Servers.QueryValue(ctx, other, "SELECT COUNT(*) FROM app.meanwhile"); err != nil || rows != fmt.Sprint(i) {
 				return fmt.Errorf("got %s rows, want %d: %w", rows, i, err)
 			}
 			return nil
@@ -379,7 +379,7 @@ func TestRejoin_ReclonesWhenBinlogsArePurged(t *testing.T) {
 func purgeBinaryLogs(t *testing.T, l *lab.Lab, node string) {
 	t.Helper()
 	ctx := testContext(t)
-	name, err := l.Servers.Ask(ctx, node, "SELECT @@log_bin_basename")
+	name, err := l.Servers.QueryValue(ctx, node, "SELECT @@log_bin_basename")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -387,8 +387,8 @@ func purgeBinaryLogs(t *testing.T, l *lab.Lab, node string) {
 	if err != nil || len(logs) == 0 {
 		t.Fatalf("%s has no binary logs at %s: %v", node, name, err)
 	}
-	err = lab.Until(ctx, node+" has purged its binary logs", func(context.Context) error {
-		if err := l.Servers.Do(ctx, node, "FLUSH BINARY LOGS", "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY"); err != nil {
+	err = lab.WaitUntil(ctx, node+" has purged its binary logs", func(context.Context) error {
+		if err := l.Servers.Exec(ctx, node, "FLUSH BINARY LOGS", "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY"); err != nil {
 			return err
 		}
 		if _, err := os.Stat(logs[len(logs)-1]); !errors.Is(err, fs.ErrNotExist) {

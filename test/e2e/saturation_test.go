@@ -61,7 +61,7 @@ func TestLoad_Saturation(t *testing.T) {
 
 			result, err := l.Sysbench.Stop(ctx)
 			noError(t, err)
-			v, err := l.Load.Judge(ctx, clients.Stop(), lab.WholeRun(), lab.ShortestTerm)
+			v, err := l.Load.Evaluate(ctx, clients.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 			noError(t, err)
 			if n := emptyAckSets() - emptyBefore; n > 0 {
 				t.Errorf("%d versions of the record had an empty ack set", n)

@@ -38,7 +38,7 @@ func TestScenarios_OnRealServers(t *testing.T) {
 			if !s.Runs(scenario.InLab) {
 				t.Skipf("this scenario runs only in the %s: %s", s.Only, s.Because)
 			}
-			if err := useSharedLab(t, config.MariaDB).Scenario(testContext(t), s, t.Logf); err != nil {
+			if err := useSharedLab(t, config.MariaDB).RunScenario(testContext(t), s, t.Logf); err != nil {
 				t.Fatal(err)
 			}
 		})

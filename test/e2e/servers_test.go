@@ -17,7 +17,7 @@ const shortStatementTimeout = 10 * time.Second
 
 // tableChecksum returns the result of CHECKSUM TABLE on a node's server.
 func tableChecksum(ctx context.Context, l *lab.Lab, node, table string) (string, error) {
-	db := l.Servers.Login(node, shortStatementTimeout)
+	db := l.Servers.OpenWithTimeout(node, shortStatementTimeout)
 	defer db.Close()
 	var name, sum string
 	err := db.QueryRowContext(ctx, "CHECKSUM TABLE "+table).Scan(&name, &sum)
@@ -27,7 +27,7 @@ func tableChecksum(ctx context.Context, l *lab.Lab, node, table string) (string,
 // holdSessionLock runs a locking statement on a node's server, and keeps the connection open until
 // release is called.
 func holdSessionLock(ctx context.Context, l *lab.Lab, node, statement string) (release func(), err error) {
-	db := l.Servers.Login(node, shortStatementTimeout)
+	db := l.Servers.OpenWithTimeout(node, shortStatementTimeout)
 	conn, err := db.Conn(ctx)
 	if err == nil {
 		_, err = conn.ExecContext(ctx, statement)

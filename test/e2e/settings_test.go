@@ -65,7 +65,7 @@ func TestUnusualServerSettings_AreTolerated(t *testing.T) {
 	l := startLab(t, lab.Options{Defaults: true, Settings: append(unusualServerSettings, "init_file="+statements,
 		"plugin_load_add=file_key_management", "file_key_management_filename="+keys, "encrypt_binlog=ON",
 		"innodb_encrypt_tables=ON", "encrypt_tmp_files=ON")})
-	if err := l.Servers.Do(testContext(t), currentPrimary(t, l), "CREATE TABLE app.ticks (id BIGINT PRIMARY KEY AUTO_INCREMENT) ENGINE=InnoDB",
+	if err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "CREATE TABLE app.ticks (id BIGINT PRIMARY KEY AUTO_INCREMENT) ENGINE=InnoDB",
 		"CREATE EVENT app.tick ON SCHEDULE EVERY 1 SECOND DO INSERT INTO app.ticks VALUES ()"); err != nil {
 		t.Fatal(err)
 	}

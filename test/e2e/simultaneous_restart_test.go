@@ -58,7 +58,7 @@ func TestRestart_AllServersAtOnce(t *testing.T) {
 		}
 	}
 
-	v, err := l.Load.Judge(ctx, c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	if err != nil {
 		t.Fatal(err)
 	}

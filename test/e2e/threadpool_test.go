@@ -26,7 +26,7 @@ func TestLoad_SaturatedThreadPool(t *testing.T) {
 		c := mysql.NewConfig()
 		c.User, c.Passwd, c.Net, c.Addr, c.Logger = "app", l.Secrets.App, "tcp", vipAddress(l), &mysql.NopLogger{}
 		c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-			return l.Network.DialContext(ctx, l.Clients()[0], network, address)
+			return l.Network.DialContext(ctx, l.ClientHosts()[0], network, address)
 		}
 		connector, err := mysql.NewConnector(c)
 		noError(t, err)

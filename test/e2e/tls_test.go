@@ -145,7 +145,7 @@ func testNoPlainTextFallback(t *testing.T, l *lab.Lab) {
 		waitForConditionDetail(t, l, n, cluster.UnfitAsPrimary, "offers no TLS")
 		waitSteady(t, l)
 	}
-	noError(t, lab.Until(oneMinuteContext(t), "a switchover is rejected because the candidate has no TLS", func(context.Context) error {
+	noError(t, lab.WaitUntil(oneMinuteContext(t), "a switchover is rejected because the candidate has no TLS", func(context.Context) error {
 		_, err := runBaton(t, l, "db1", "switchover", "--to", "db3")
 		if err == nil {
 			t.Fatal("the switchover to a server without TLS was accepted")
@@ -188,7 +188,7 @@ func testManualTLSChangeIsReverted(t *testing.T, l *lab.Lab, want channelTLSOpti
 	mustRunBaton(t, l, primary, "pause")
 	noError(t, waitForAgentPolls(testContext(t), l, 2))
 	for _, n := range replicaNames(l, primary) {
-		noError(t, l.Servers.Do(testContext(t), n, weaken...))
+		noError(t, l.Servers.Exec(testContext(t), n, weaken...))
 		waitForConditionDetail(t, l, n, cluster.ReplicationTLS, "is not verified")
 	}
 	writers := startWriters(t, l)
@@ -209,18 +209,18 @@ func testPasswordRotation(t *testing.T, l *lab.Lab) {
 	alter := func(node string) {
 		statements := []string{"SET sql_log_bin = 0"}
 		for user := range files {
-			hosts, err := l.Servers.Ask(testContext(t), node, "SELECT GROUP_CONCAT(host) FROM mysql.user WHERE user = '"+user+"'")
+			hosts, err := l.Servers.QueryValue(testContext(t), node, "SELECT GROUP_CONCAT(host) FROM mysql.user WHERE user = '"+user+"'")
 			noError(t, err)
 			for host := range strings.SplitSeq(hosts, ",") {
 				statements = append(statements, fmt.Sprintf("ALTER USER %s@'%s' IDENTIFIED BY 'New-%[1]s'", user, host))
 			}
 		}
 		if node == primary {
-			noError(t, l.Servers.Do(testContext(t), node, statements...))
+			noError(t, l.Servers.Exec(testContext(t), node, statements...))
 			return
 		}
 		setMaintenance(t, l, primary, node, "on") // MySQL must be writable for a moment
-		noError(t, lab.Until(oneMinuteContext(t), "the passwords are changed", func(context.Context) error {
+		noError(t, lab.WaitUntil(oneMinuteContext(t), "the passwords are changed", func(context.Context) error {
 			return execOnReadOnlyServer(t, l, node, statements...)
 		}))
 		setMaintenance(t, l, primary, node, "off")
@@ -255,8 +255,8 @@ func testPasswordRotation(t *testing.T, l *lab.Lab) {
 // testProbesLogIn waits until every server has probe sessions from all other nodes.
 func testProbesLogIn(t *testing.T, l *lab.Lab) {
 	for _, n := range l.DataNodes() {
-		noError(t, lab.Until(oneMinuteContext(t), "the probes are logged in to "+n, func(ctx context.Context) error {
-			count, err := l.Servers.Ask(ctx, n, "SELECT COUNT(DISTINCT SUBSTRING_INDEX(host, ':', 1)) "+
+		noError(t, lab.WaitUntil(oneMinuteContext(t), "the probes are logged in to "+n, func(ctx context.Context) error {
+			count, err := l.Servers.QueryValue(ctx, n, "SELECT COUNT(DISTINCT SUBSTRING_INDEX(host, ':', 1)) "+
 				"FROM information_schema.processlist WHERE user = 'baton_probe' AND host LIKE '10.%'")
 			if want := fmt.Sprint(len(l.Nodes()) - 1); err == nil && count != want {
 				err = fmt.Errorf("probes are logged in from %s hosts, want %s", count, want)
@@ -324,7 +324,7 @@ func waitAllChannelsHaveOptions(t *testing.T, l *lab.Lab, want channelTLSOptions
 
 func waitChannelHasOptions(t *testing.T, l *lab.Lab, node string, want channelTLSOptions) {
 	t.Helper()
-	noError(t, lab.Until(oneMinuteContext(t), fmt.Sprintf("the channel of %s has %v", node, want), func(ctx context.Context) error {
+	noError(t, lab.WaitUntil(oneMinuteContext(t), fmt.Sprintf("the channel of %s has %v", node, want), func(ctx context.Context) error {
 		status, err := l.Replication.Status(ctx, node)
 		for option, value := range want {
 			if got := status["Source_SSL_"+option]; got != value {
@@ -371,7 +371,7 @@ func startWriters(t *testing.T, l *lab.Lab) (stop func()) {
 		noError(t, c.UntilEach(testContext(t), c.Now()))
 		journal := c.Stop()
 		waitSteady(t, l)
-		v, err := l.Load.Judge(testContext(t), journal, lab.WholeRun(), lab.ShortestTerm)
+		v, err := l.Load.Evaluate(testContext(t), journal, lab.WholeRun(), lab.MinEpochDuration)
 		noError(t, err)
 		assertSafetyGuarantees(t, v)
 	}
@@ -380,7 +380,7 @@ func startWriters(t *testing.T, l *lab.Lab) (stop func()) {
 // binlogDumpThreadIDs returns the IDs of the replicas' sessions on a server.
 func binlogDumpThreadIDs(t *testing.T, l *lab.Lab, node string) []string {
 	t.Helper()
-	ids, err := l.Servers.Ask(testContext(t), node,
+	ids, err := l.Servers.QueryValue(testContext(t), node,
 		"SELECT GROUP_CONCAT(id ORDER BY id SEPARATOR ' ') FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%'")
 	noError(t, err)
 	return strings.Fields(ids)

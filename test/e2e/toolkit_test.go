@@ -43,7 +43,7 @@ func TestTools_SwitchoverAndFailover(t *testing.T) {
 				waitForNewPrimary(t, l, old)
 				_, err := l.Faults.Heal(testContext(t))
 				noError(t, err)
-				noError(t, l.Settle(testContext(t))) // the old primary may have an unacknowledged transaction
+				noError(t, l.RestoreSteadyState(testContext(t))) // the old primary may have an unacknowledged transaction
 			})
 			if code, out := startSchemaChange(t, l).wait(); code != 0 {
 				t.Fatalf("the repeated schema change exited with code %d:\n%s", code, out)
@@ -78,7 +78,7 @@ func interruptSchemaChange(t *testing.T, l *lab.Lab, movePrimary func(old string
 	execOn(t, l, old, "ANALYZE TABLE app.sbtest1") // a table that seems empty is copied in one chunk
 	change := startSchemaChange(t, l, "--chunk-size=1", "--sleep=0.2")
 	const triggers = "SELECT COUNT(*) FROM information_schema.triggers WHERE trigger_schema = 'app'"
-	noError(t, lab.Until(testContext(t), "the schema change copies rows", func(context.Context) error {
+	noError(t, lab.WaitUntil(testContext(t), "the schema change copies rows", func(context.Context) error {
 		if out := change.output(); !strings.Contains(out, "Copying approximately") {
 			return fmt.Errorf("pt-online-schema-change printed %q", out)
 		}
@@ -119,7 +119,7 @@ func toolkitFlavorOptions(l *lab.Lab) []string {
 // awaitHeartbeat waits until every server has a heartbeat that was written after the call.
 func awaitHeartbeat(t *testing.T, l *lab.Lab) {
 	t.Helper()
-	before, err := l.Servers.Ask(testContext(t), currentPrimary(t, l), "SELECT ts FROM app.heartbeat")
+	before, err := l.Servers.QueryValue(testContext(t), currentPrimary(t, l), "SELECT ts FROM app.heartbeat")
 	noError(t, err)
 	for _, node := range l.DataNodes() {
 		awaitValue(t, l, node, fmt.Sprintf("SELECT ts > '%s' FROM app.heartbeat", before), "1")
@@ -137,11 +137,11 @@ func checksumReplicas(t *testing.T, l *lab.Lab) (differing []string) {
 	}
 	primary := currentPrimary(t, l)
 	const lastRun = "SELECT CONCAT(COUNT(*), ' ', SUM(CRC32(CONCAT(master_crc, ts)))) FROM percona.checksums"
-	want, err := l.Servers.Ask(testContext(t), primary, lastRun)
+	want, err := l.Servers.QueryValue(testContext(t), primary, lastRun)
 	noError(t, err)
 	for _, node := range replicaNames(l, primary) {
 		awaitValue(t, l, node, lastRun, want)
-		tables, err := l.Servers.Ask(testContext(t), node, "SELECT GROUP_CONCAT(DISTINCT db, '.', tbl) FROM percona.checksums "+
+		tables, err := l.Servers.QueryValue(testContext(t), node, "SELECT GROUP_CONCAT(DISTINCT db, '.', tbl) FROM percona.checksums "+
 			"WHERE NOT (master_cnt <=> this_cnt AND master_crc <=> this_crc)")
 		noError(t, err)
 		if tables != "" {
@@ -190,7 +190,7 @@ func testPrivilegedHeartbeatIsReported(t *testing.T, l *lab.Lab) {
 	waitSteady(t, l)
 }
 
-func vipDSN(l *lab.Lab) string { return "h=" + l.Addresses()[0].String() }
+func vipDSN(l *lab.Lab) string { return "h=" + l.WriterVIPs()[0].String() }
 
 // runningTool is a Percona Toolkit process that runs on the client host.
 type runningTool struct {
@@ -213,7 +213,7 @@ func startTool(t *testing.T, l *lab.Lab, user, program string, args ...string) *
 
 	ctx, cancel := context.WithCancel(testContext(t))
 	// Without --no-version-check the tools contact their vendor.
-	cmd := exec.CommandContext(ctx, "ip", slices.Concat([]string{"netns", "exec", l.Network.Namespace(l.Clients()[0]),
+	cmd := exec.CommandContext(ctx, "ip", slices.Concat([]string{"netns", "exec", l.Network.Namespace(l.ClientHosts()[0]),
 		program, "--no-version-check", "--defaults-file=" + login}, args)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	tool := &runningTool{cmd: cmd, log: log.Name(), cancel: cancel}

@@ -37,7 +37,7 @@ func faultOrSkip(t *testing.T, l *lab.Lab, name string) lab.Fault {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Faults.Fits(f, primary); err != nil {
+	if err := l.Faults.Validate(f, primary); err != nil {
 		t.Skipf("NOT TESTED: this machine cannot inject the fault: %v", err)
 	}
 	return f
@@ -67,7 +67,7 @@ func testPrimaryResourceFailures(t *testing.T, flavor string) {
 		for i := range runsPerFault(t) {
 			t.Run(fmt.Sprintf("%s/%d", name, i+1), func(t *testing.T) {
 				l := useSharedLab(t, flavor)
-				v, err := l.Drill(testContext(t), faultOrSkip(t, l, name), "", load.Options{})
+				v, err := l.RunDrill(testContext(t), faultOrSkip(t, l, name), "", load.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -105,7 +105,7 @@ func testBusyPrimaryCausesNoFailover(t *testing.T, flavor string) {
 				l := useSharedLab(t, flavor)
 				f := faultOrSkip(t, l, name)
 				before := currentPrimary(t, l)
-				v, err := l.Drill(testContext(t), f, "", load.Options{})
+				v, err := l.RunDrill(testContext(t), f, "", load.Options{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -192,8 +192,8 @@ func testHealthCheckActions(t *testing.T, flavor string) {
 		t.Fatalf("unexpected failover from %s to %s after a check that should only alert", before, now)
 	}
 	f := faultOrSkip(t, l, "metadata-lock")
-	f.Moves, f.Stops = true, false
-	v, err := l.Drill(ctx, f, "", load.Options{})
+	f.MovesPrimary, f.BlocksWrites = true, false
+	v, err := l.RunDrill(ctx, f, "", load.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func TestRollingUpgrade_FromFirstReleaseAndBack(t *testing.T) {
 	for name, o := range map[string]lab.Options{
 		"embedded":             {},
 		"external":             {Store: lab.StoreExternal},
-		"external without tls": {Store: lab.StoreExternal, Without: []string{"tls"}},
+		"external without tls": {Store: lab.StoreExternal, OmitSections: []string{"tls"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if o.Store == lab.StoreExternal {
@@ -33,8 +33,8 @@ func TestRollingUpgrade_FromFirstReleaseAndBack(t *testing.T) {
 			if name == "external" {
 				skipUnlessExtendedRun(t)
 			}
-			o.Agent, o.Without = filepath.Join(t.TempDir(), "baton"), append(o.Without, "drills")
-			installAgentBinary(t, first, o.Agent)
+			o.AgentBinary, o.OmitSections = filepath.Join(t.TempDir(), "baton"), append(o.OmitSections, "drills")
+			installAgentBinary(t, first, o.AgentBinary)
 			testUpgradeAndDowngrade(t, startLab(t, o), first)
 		})
 	}
@@ -57,16 +57,16 @@ func testUpgradeAndDowngrade(t *testing.T, l *lab.Lab, first string) {
 	}
 	defer c.Stop()
 
-	installAgentBinary(t, testEnv.binary, l.Agent)
+	installAgentBinary(t, testEnv.binary, l.AgentBinary)
 	restart(others[0], primary, others[1])
 	waitForLeaseVoters(t, l, len(l.Nodes()))
 
-	installAgentBinary(t, first, l.Agent)
+	installAgentBinary(t, first, l.AgentBinary)
 	restart(others[0])
 	waitForLeaseVoters(t, l, 0)
 	restart(others[1], primary)
 
-	v, err := l.Load.Judge(testContext(t), c.Stop(), lab.WholeRun(), lab.ShortestTerm)
+	v, err := l.Load.Evaluate(testContext(t), c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	if err != nil {
 		t.Fatal(err)
 	}

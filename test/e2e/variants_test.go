@@ -23,13 +23,13 @@ func runFaultUnderLoad(t *testing.T, l *lab.Lab, fault, target string) lab.Verdi
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Drill(testContext(t), f, target, load.Options{})
+	v, err := l.RunDrill(testContext(t), f, target, load.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	assertSafetyGuarantees(t, v)
 	for host, o := range v.Hosts {
-		if o.Open {
+		if o.Ongoing {
 			t.Errorf("fault %s on %s: the clients on %s still could not write at the end of the run", fault, target, host)
 		}
 	}
@@ -91,7 +91,7 @@ func testRollingAgentRestart(t *testing.T, l *lab.Lab) {
 		t.Logf("%s", out)
 	}
 
-	v, err := l.Load.Judge(testContext(t), c.Stop(), lab.WholeRun(), time.Second)
+	v, err := l.Load.Evaluate(testContext(t), c.Stop(), lab.WholeRun(), time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +110,7 @@ func TestVIP_ClientBehindRouter(t *testing.T) {
 	l := startLab(t, lab.Options{Routed: true})
 	for _, fault := range []string{"power", "switchover"} {
 		assertPrimaryChanged(t, runFaultUnderLoad(t, l, fault, ""))
-		if err := l.Virtual.RouterFollows(testContext(t), currentPrimary(t, l)); err != nil {
+		if err := l.VIPs.CheckRouterPointsTo(testContext(t), currentPrimary(t, l)); err != nil {
 			t.Errorf("after %s: %v", fault, err)
 		}
 	}
@@ -125,7 +125,7 @@ func TestExternalStore_WithMutualTLS(t *testing.T) {
 	waitEtcdKeyPointsToPrimary(t, l)
 	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "crash", ""))
 	waitEtcdKeyPointsToPrimary(t, l)
-	if err := l.Store.MeddleWithApp(testContext(t), "db9"); err != nil {
+	if err := l.Store.OverwriteAppKey(testContext(t), "db9"); err != nil {
 		t.Fatal(err)
 	}
 	waitEtcdKeyPointsToPrimary(t, l)
@@ -140,7 +140,7 @@ func TestExternalStore_WithMutualTLS(t *testing.T) {
 func TestExternalStore_WithoutCertificates(t *testing.T) {
 	t.Parallel()
 	skipUnlessEtcdInstalled(t)
-	l := startLab(t, lab.Options{Store: lab.StoreExternal, Without: []string{"tls"}})
+	l := startLab(t, lab.Options{Store: lab.StoreExternal, OmitSections: []string{"tls"}})
 	waitForLeaseVoters(t, l, len(l.Nodes()))
 	assertPrimaryUnchanged(t, currentPrimary(t, l), runFaultUnderLoad(t, l, "store-loss", ""))
 	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "partition-split", ""))
@@ -192,7 +192,7 @@ func TestFailover_ClientNetworkLoss(t *testing.T) {
 		}
 	}
 
-	v, err := l.Load.Watch(testContext(t), load.Options{}, time.Second, time.Second)
+	v, err := l.Load.RunAndEvaluate(testContext(t), load.Options{}, time.Second, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

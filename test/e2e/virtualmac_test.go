@@ -13,11 +13,11 @@ import (
 func TestVirtualMAC_NeedsNoNeighbourCacheUpdate(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	l := startLab(t, lab.Options{VirtualMAC: true})
-	for _, a := range l.Addresses() {
+	for _, a := range l.WriterVIPs() {
 		assertAddressAcceptsWrites(t, l, netip.AddrPortFrom(a, lab.Port).String())
 	}
 	known := map[netip.Addr]string{}
-	for _, a := range l.Addresses() {
+	for _, a := range l.WriterVIPs() {
 		mac, err := l.Network.Neighbour(testContext(t), "cl", a)
 		if err != nil {
 			t.Fatal(err)

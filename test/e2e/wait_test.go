@@ -21,7 +21,7 @@ const waitLimit = 2 * time.Minute
 func waitStatus(ctx context.Context, l *lab.Lab, what string, nodes []string, check func(api.Status) error) error {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
-	return lab.Until(ctx, what, func(ctx context.Context) error {
+	return lab.WaitUntil(ctx, what, func(ctx context.Context) error {
 		var missing []error
 		for _, n := range nodes {
 			st, err := l.Agents.Status(ctx, n)
@@ -46,7 +46,7 @@ func waitCondition(ctx context.Context, l *lab.Lab, node string, reason cluster.
 	if !has {
 		what = fmt.Sprintf("%s no longer has the condition %s", node, reason)
 	}
-	err = lab.Until(ctx, what, func(ctx context.Context) error {
+	err = lab.WaitUntil(ctx, what, func(ctx context.Context) error {
 		st, err := l.Agents.Status(ctx, node)
 		if err != nil {
 			return err
@@ -73,7 +73,7 @@ func waitCondition(ctx context.Context, l *lab.Lab, node string, reason cluster.
 func waitForSwitchoverCandidate(ctx context.Context, l *lab.Lab, queriedNode, want string) error {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
-	return lab.Until(ctx, "the switchover candidate is "+want, func(ctx context.Context) error {
+	return lab.WaitUntil(ctx, "the switchover candidate is "+want, func(ctx context.Context) error {
 		st, err := l.Agents.Status(ctx, queriedNode)
 		switch {
 		case err != nil:
@@ -94,7 +94,7 @@ func waitForAgentPolls(ctx context.Context, l *lab.Lab, times int) error {
 	defer cancel()
 	nodes := l.Nodes()
 	updates, last := map[string]int{}, map[string]int64{}
-	return lab.Until(ctx, fmt.Sprintf("each agent has updated its fact %d times", times), func(ctx context.Context) error {
+	return lab.WaitUntil(ctx, fmt.Sprintf("each agent has updated its fact %d times", times), func(ctx context.Context) error {
 		for i, n := range nodes {
 			other := nodes[(i+1)%len(nodes)]
 			c := api.NewClient(l.ControlSocket(other))
@@ -122,9 +122,9 @@ func waitForAgentPolls(ctx context.Context, l *lab.Lab, times int) error {
 func waitForReaderVIPs(ctx context.Context, l *lab.Lab, what string, isAllowed func(node string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
-	return lab.Until(ctx, what, func(ctx context.Context) error {
-		for _, a := range l.ReaderAddresses() {
-			holders, err := l.Virtual.HoldersOf(ctx, a)
+	return lab.WaitUntil(ctx, what, func(ctx context.Context) error {
+		for _, a := range l.ReaderVIPs() {
+			holders, err := l.VIPs.HoldersOf(ctx, a)
 			if err != nil {
 				return err
 			}

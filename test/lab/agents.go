@@ -17,33 +17,34 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// The accounts that Baton uses.
+// The database accounts that Baton uses.
 const (
 	agentUser       = "baton"
 	replicationUser = "baton_repl"
 	probeUser       = "baton_probe"
 )
 
-func agentName(node string) string { return node + "-agent" }
+func agentProcessName(node string) string { return node + "-agent" }
 
-// Agents are Baton's, or what the lab has in their place.
+// Agents controls the Baton agents of a lab, or the keepalived processes that replace them.
 type Agents struct {
-	ground
+	labEnv
 	servers   *Servers
-	virtual   *Virtual
+	vips      *VIPs
 	store     *Store
 	endpoints *Endpoints
 }
 
-// build writes what all agents need, and starts the external store, if there is one, and them.
-func (a *Agents) build(ctx context.Context) error {
-	return InTurn(
+// setUpHost writes the files that the agents need, starts the external store if the lab has one,
+// and starts the agents.
+func (a *Agents) setUp(ctx context.Context) error {
+	return RunSteps(
 		a.writeSecrets,
 		a.writeCertificates,
-		func() error { return Each(a.StoreHosts(), a.store.startMember) },
+		func() error { return ForEachParallel(a.StoreHosts(), a.store.startMember) },
 		a.endpoints.writeFiles,
 		func() error {
-			return Each(a.Nodes(), func(n string) error {
+			return ForEachParallel(a.Nodes(), func(n string) error {
 				if err := a.writeConfig(n); err != nil {
 					return err
 				}
@@ -53,36 +54,36 @@ func (a *Agents) build(ctx context.Context) error {
 	)
 }
 
-// Start starts a node's agent, or what the lab has in its place, unless
-// it runs.
+// Start starts the node's agent, or keepalived in a keepalived lab. It does nothing if the process
+// is already running.
 func (a *Agents) Start(_ context.Context, node string) error {
-	if _, err := a.running(agentName(node)); err == nil {
+	if _, err := a.runningProcess(agentProcessName(node)); err == nil {
 		return nil
 	}
-	if a.Manager == ByKeepalived {
+	if a.Manager == ManagerKeepalived {
 		return a.startKeepalived(node)
 	}
-	_, err := a.start(node, agentName(node), "agent.log", []string{cmp.Or(a.Agent, a.Binary), "run", "--config", a.ConfigFile(node)},
-		"BATON_DIE_AT="+a.DeathFile(node), "BATON_CLOCK_AHEAD="+a.clockAhead(node), "PATH="+a.programs())
+	_, err := a.start(node, agentProcessName(node), "agent.log", []string{cmp.Or(a.AgentBinary, a.Binary), "run", "--config", a.ConfigFile(node)},
+		"BATON_DIE_AT="+a.FailpointFile(node), "BATON_CLOCK_AHEAD="+a.clockOffsetFile(node), "PATH="+a.agentPATH())
 	return err
 }
 
-// Stop stops a node's agent in good order.
+// Stop shuts down the node's agent gracefully.
 func (a *Agents) Stop(ctx context.Context, node string) error {
-	return a.stop(ctx, agentName(node), 30*time.Second)
+	return a.stop(ctx, agentProcessName(node), 30*time.Second)
 }
 
 // SetMode writes the mode into a node's configuration and restarts its agent,
 // as an administrator would.
 func (a *Agents) SetMode(ctx context.Context, node string, mode cluster.Mode) error {
 	if !slices.Contains(a.Nodes(), node) {
-		return fmt.Errorf("%q is no node of this lab; there are %s", node, strings.Join(a.Nodes(), ", "))
+		return fmt.Errorf("unknown node %q; the nodes of this lab are %s", node, strings.Join(a.Nodes(), ", "))
 	}
 	if a.Modes == nil {
 		a.Modes = map[string]cluster.Mode{}
 	}
 	a.Modes[node] = mode
-	return InTurn(
+	return RunSteps(
 		a.save,
 		func() error { return a.writeConfig(node) },
 		func() error { return a.Stop(ctx, node) },
@@ -90,7 +91,7 @@ func (a *Agents) SetMode(ctx context.Context, node string, mode cluster.Mode) er
 	)
 }
 
-// Reconfigure edits every node's configuration file and has the agents read it.
+// Reconfigure edits the configuration file of every node and makes the agents reload it.
 func (a *Agents) Reconfigure(edit func(text string) string) error {
 	for _, n := range a.Nodes() {
 		b, err := os.ReadFile(a.ConfigFile(n))
@@ -100,53 +101,53 @@ func (a *Agents) Reconfigure(edit func(text string) string) error {
 		if err := writeFile(a.ConfigFile(n), []byte(edit(string(b))), 0o640); err != nil {
 			return err
 		}
-		if err := a.signal(agentName(n), unix.SIGHUP); err != nil {
+		if err := a.signal(agentProcessName(n), unix.SIGHUP); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// askAgent is how long an agent may take to answer the lab.
-const askAgent = 2 * time.Second
+// agentRequestTimeout limits each request from the lab to an agent.
+const agentRequestTimeout = 2 * time.Second
 
-// Status is what a node's agent says of the cluster.
+// Status returns the cluster status that the node's agent reports.
 func (a *Agents) Status(ctx context.Context, node string) (api.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, askAgent)
+	ctx, cancel := context.WithTimeout(ctx, agentRequestTimeout)
 	defer cancel()
 	c := api.NewClient(a.ControlSocket(node))
 	defer c.Close()
 	st, err := c.Status(ctx)
 	if err != nil {
-		return api.Status{}, fmt.Errorf("ask the agent of %s: %w", node, err)
+		return api.Status{}, fmt.Errorf("get status from the agent of %s: %w", node, err)
 	}
 	return st, nil
 }
 
-// newest is the status of the agent that knows the newest record.
-func (a *Agents) newest(ctx context.Context) (api.Status, error) {
+// latestStatus queries all agents and returns the status with the highest epoch.
+func (a *Agents) latestStatus(ctx context.Context) (api.Status, error) {
 	var newest api.Status
-	var silent []error
+	var errs []error
 	for _, n := range a.Nodes() {
 		st, err := a.Status(ctx, n)
 		if err != nil {
-			silent = append(silent, err)
+			errs = append(errs, err)
 		} else if !newest.HasRecord || st.Epoch > newest.Epoch {
 			newest = st
 		}
 	}
 	if !newest.HasRecord {
-		return newest, errors.Join(append(silent, errors.New("no agent knows a record"))...)
+		return newest, errors.Join(append(errs, errors.New("no agent has a cluster record"))...)
 	}
 	return newest, nil
 }
 
-// Primary is the node that clients are led to.
+// Primary returns the node that clients are routed to.
 func (a *Agents) Primary(ctx context.Context) (string, error) {
-	if a.Manager == ByKeepalived {
-		holders, err := a.virtual.HoldersOf(ctx, a.Addresses()[0])
+	if a.Manager == ManagerKeepalived {
+		holders, err := a.vips.HoldersOf(ctx, a.WriterVIPs()[0])
 		if err == nil && len(holders) != 1 {
-			err = fmt.Errorf("the address is held by %v", holders)
+			err = fmt.Errorf("expected exactly one node with the VIP, found %v", holders)
 		}
 		if err != nil {
 			return "", err
@@ -154,23 +155,23 @@ func (a *Agents) Primary(ctx context.Context) (string, error) {
 		return holders[0], nil
 	}
 
-	if a.Manager == ByNobody || !slices.ContainsFunc(a.Nodes(),
+	if a.Manager == ManagerNone || !slices.ContainsFunc(a.Nodes(),
 		func(n string) bool { return a.modeOf(n) == cluster.ModeActive }) {
 		return a.servers.WritablePrimary(ctx)
 	}
-	st, err := a.newest(ctx)
+	st, err := a.latestStatus(ctx)
 	if err == nil && st.Primary == "" {
-		err = errors.New("no agent names a primary")
+		err = errors.New("no agent reports a primary")
 	}
 	return string(st.Primary), err
 }
 
-// storeLeader is the node whose member leads the store. The agents look at the
-// store now and then only, so it may take a moment until one knows.
+// storeLeader returns the node whose store member is the leader. The agents poll the store only
+// periodically, so it waits until one of them reports a leader.
 func (a *Agents) storeLeader(ctx context.Context) (leader string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, steadyLimit)
+	ctx, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
-	err = Until(ctx, "an agent knows who leads the store", func(ctx context.Context) error {
+	err = WaitUntil(ctx, "an agent reports the store leader", func(ctx context.Context) error {
 		for _, n := range a.Nodes() {
 			st, err := a.Status(ctx, n)
 			if err == nil && st.Store.Leader != "" {
@@ -178,46 +179,50 @@ func (a *Agents) storeLeader(ctx context.Context) (leader string, err error) {
 				return nil
 			}
 		}
-		return errors.New("no agent knows who leads the store")
+		return errors.New("no agent reports a store leader")
 	})
 	return leader, err
 }
 
-// Switchover asks for a planned switch, as a person would, and returns once it
-// is done. Without a name the cluster chooses. flags are added to the command.
+// Switchover runs `baton switchover` as an operator would, and returns when the switchover is
+// complete. If to is empty, the cluster chooses the candidate. The flags are appended to the
+// command.
 func (a *Agents) Switchover(ctx context.Context, to string, flags ...string) error {
 	primary, err := a.Primary(ctx)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute) // longer than the catch-up may take
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute) // longer than the catch-up timeout
 	defer cancel()
-	args := []string{"switchover", "--socket", a.ControlSocket(primary), "--why", "the lab asks"}
+	args := []string{"switchover", "--socket", a.ControlSocket(primary), "--why", "requested by the lab"}
 	if to != "" {
 		args = append(args, "--to", to)
 	}
 	return process.Run(ctx, a.Binary, append(args, flags...)...)
 }
 
-// agreed reports what the agents are not of one mind about.
-func (a *Agents) agreed(ctx context.Context) error {
-	st, err := Agreed(ctx, a.Nodes(), a.Status)
+// checkAgreement returns an error unless all agents report the same steady cluster and only the
+// primary has the VIPs.
+func (a *Agents) checkAgreement(ctx context.Context) error {
+	st, err := CheckAgreement(ctx, a.Nodes(), a.Status)
 	if err != nil {
 		return err
 	}
 	if since, err := time.Parse(time.RFC3339Nano, st.Since); err == nil && len(st.Lease.Voters) == 0 &&
-		a.Agent == "" && time.Since(since) < takesOver {
-		return errors.New("the store keeps the lease as yet")
+		a.AgentBinary == "" && time.Since(since) < quorumLeaseTimeout {
+		return errors.New("the lease is still renewed through the store, not by a quorum of nodes")
 	}
-	return a.virtual.at(ctx, string(st.Primary))
+	return a.vips.checkOnlyHolder(ctx, string(st.Primary))
 }
 
-// takesOver is within how long the nodes keep the lease themselves, if they can: agents of earlier versions cannot.
-const takesOver = 8 * time.Second
+// quorumLeaseTimeout is how long the lab waits for lease renewal to move from the store to a quorum
+// of nodes. Agents of earlier versions do not support this.
+const quorumLeaseTimeout = 8 * time.Second
 
-// observed reports what keeps a lab in which agents only observe from being as it
-// is after Up: they know who is primary and how they would begin.
-func (a *Agents) observed(ctx context.Context) error {
+// checkObserveMode returns an error until every agent in observe mode sees all nodes, has
+// identified the primary, and has a plan for taking over the cluster. This is the expected state
+// after Up.
+func (a *Agents) checkObserveMode(ctx context.Context) error {
 	for _, n := range a.Nodes() {
 		if a.modeOf(n) != cluster.ModeObserve {
 			continue
@@ -227,49 +232,48 @@ func (a *Agents) observed(ctx context.Context) error {
 		case err != nil:
 			return err
 		case st.ObservePlan == nil || st.ObservePlan.Primary == "":
-			return fmt.Errorf("%s does not know yet what would be done: %+v", n, st.ObservePlan)
+			return fmt.Errorf("%s has no observe mode plan yet: %+v", n, st.ObservePlan)
 		case st.Online != len(a.Nodes()):
-			return fmt.Errorf("%s hears of %d of %d agents", n, st.Online, len(a.Nodes()))
+			return fmt.Errorf("%s sees only %d of %d agents online", n, st.Online, len(a.Nodes()))
 		}
 	}
 	return nil
 }
 
-// Autopsy makes every agent write down what it was doing (SIGQUIT: the Go
-// runtime prints all goroutines into the agent's log and ends it). The lab is
-// of no use afterwards.
-func (a *Agents) Autopsy(ctx context.Context) error {
-	if a.Manager != ByBaton {
+// DumpGoroutines sends SIGQUIT to every agent. The Go runtime then writes all goroutine stacks to
+// the agent's log and exits. The lab cannot be used afterwards.
+func (a *Agents) DumpGoroutines(ctx context.Context) error {
+	if a.Manager != ManagerBaton {
 		return nil
 	}
 	for _, n := range a.Nodes() {
-		p, err := a.running(agentName(n))
+		p, err := a.runningProcess(agentProcessName(n))
 		if err != nil {
-			continue // it has ended, and its log says how
+			continue // the agent has already exited, and its log shows why
 		}
 		if err := errors.Join(p.Signal(unix.SIGQUIT), p.Signal(unix.SIGCONT), p.Wait(ctx)); err != nil {
-			return fmt.Errorf("look into the agent of %s: %w", n, err)
+			return fmt.Errorf("dump the goroutines of the agent of %s: %w", n, err)
 		}
 	}
 	return nil
 }
 
-// JumpClock sets the wall clock of a node's agent ahead by so much, or behind. It
-// is the agent's alone: the hosts of a lab share one kernel, and its clock.
+// JumpClock sets the wall clock offset of the node's agent. The offset may be negative. Only the
+// agent is affected, because all hosts of a lab share one kernel and its clock.
 func (a *Agents) JumpClock(node string, ahead time.Duration) error {
-	return writeFile(a.clockAhead(node), []byte(ahead.String()), 0o600)
+	return writeFile(a.clockOffsetFile(node), []byte(ahead.String()), 0o600)
 }
 
-// PassTime has the wall clocks of all agents go on by so much, as if it had passed.
-func (a *Agents) PassTime(d time.Duration) error {
+// AdvanceClocks moves the wall clocks of all agents forward by d to simulate elapsed time.
+func (a *Agents) AdvanceClocks(d time.Duration) error {
 	for _, n := range a.Nodes() {
 		var ahead time.Duration
-		b, err := os.ReadFile(a.clockAhead(n))
+		b, err := os.ReadFile(a.clockOffsetFile(n))
 		if err == nil {
 			ahead, err = time.ParseDuration(string(b))
 		}
-		if Unless(os.ErrNotExist, err) != nil {
-			return fmt.Errorf("read the clock of %s: %w", n, err)
+		if IgnoreError(os.ErrNotExist, err) != nil {
+			return fmt.Errorf("read the clock offset of %s: %w", n, err)
 		}
 		if err := a.JumpClock(n, ahead+d); err != nil {
 			return err
@@ -278,6 +282,6 @@ func (a *Agents) PassTime(d time.Duration) error {
 	return nil
 }
 
-func (a *Agents) setClock(_ context.Context, node string) error {
-	return Unless(os.ErrNotExist, os.Remove(a.clockAhead(node)))
+func (a *Agents) resetClock(_ context.Context, node string) error {
+	return IgnoreError(os.ErrNotExist, os.Remove(a.clockOffsetFile(node)))
 }

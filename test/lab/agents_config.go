@@ -14,15 +14,15 @@ import (
 	"github.com/baton-db/baton/test/lab/network"
 )
 
-// section is one block of the configuration file.
-type section = map[string]any
+// configSection is one block of the configuration file.
+type configSection = map[string]any
 
-// config is the configuration file of a node. The hosts of a lab share
-// one file system, so paths differ where on real hosts they would not.
-func (a *Agents) config(node string) section {
-	var nodes, addresses []section
+// buildConfig returns the agent configuration of a node. The hosts of a lab share one file system,
+// so each node has its own paths, unlike on real hosts.
+func (a *Agents) buildConfig(node string) configSection {
+	var nodes, addresses []configSection
 	for _, n := range a.Nodes() {
-		entry := section{"name": n, "role": "data", "address": a.address(n)}
+		entry := configSection{"name": n, "role": "data", "address": a.address(n)}
 		if n == witnessName {
 			entry["role"] = "witness"
 		}
@@ -32,8 +32,8 @@ func (a *Agents) config(node string) section {
 		nodes = append(nodes, entry)
 	}
 
-	for _, at := range a.Addresses() {
-		virtual := section{"address": at.String(), "interface": network.Card(at)}
+	for _, at := range a.WriterVIPs() {
+		virtual := configSection{"address": at.String(), "interface": network.Card(at)}
 		if a.VirtualMAC {
 			virtual["mac"] = "auto"
 		}
@@ -41,15 +41,15 @@ func (a *Agents) config(node string) section {
 	}
 
 	password := func(name string) string { return a.path("secrets", name+".password") }
-	keeper := section{"peer_port": PeerPort}
+	storeSection := configSection{"peer_port": PeerPort}
 	if a.Store == StoreExternal {
-		keeper = section{"endpoints": a.storeEndpoints(), "tls": a.storeTLS()}
+		storeSection = configSection{"endpoints": a.storeEndpoints(), "tls": a.storeTLS()}
 	}
-	detection := section{}
+	detection := configSection{}
 	if a.ClientNet {
-		detection["track"] = []section{{"interface": "eth1", "gateway": "10.77.2.1"}}
+		detection["track"] = []configSection{{"interface": "eth1", "gateway": "10.77.2.1"}}
 	}
-	durability := section{}
+	durability := configSection{}
 	if a.Async {
 		durability["mode"] = string(cluster.Async)
 		if a.BackFill != "" {
@@ -57,12 +57,12 @@ func (a *Agents) config(node string) section {
 		}
 	}
 
-	server := section{
-		"flavor": a.Flavor, "port": Port, "socket": a.socket(node),
-		"binlog_program": a.program(a.words().binlog),
+	server := configSection{
+		"flavor": a.Flavor, "port": Port, "socket": a.serverSocket(node),
+		"binlog_program": a.serverTool(a.dialect().binlog),
 		"user":           agentUser, "password_file": password("agent"),
-		"replication": section{"user": replicationUser, "password_file": password("repl")},
-		"probe":       section{"user": probeUser, "password_file": password("probe")},
+		"replication": configSection{"user": replicationUser, "password_file": password("repl")},
+		"probe":       configSection{"user": probeUser, "password_file": password("probe")},
 		"start":       []string{a.Binary, "lab", "server", "start", node, "--dir", a.Dir, "--name", a.Name},
 		"stop":        []string{a.Binary, "lab", "server", "stop", node, "--dir", a.Dir, "--name", a.Name},
 		"datadir":     a.dataDir(node),
@@ -70,78 +70,79 @@ func (a *Agents) config(node string) section {
 	}
 
 	if a.Hardened {
-		replication := server["replication"].(section)
+		replication := server["replication"].(configSection)
 		replication["tls"], replication["ca"] = true, a.ServerCA()
 	}
 
-	config := section{
+	config := configSection{
 		"node": node, "cluster": clusterName, "profile": a.Profile, "mode": string(a.modeOf(node)),
 		"data_dir": a.path(node, "state"), "run_dir": filepath.Dir(a.ControlSocket(node)),
-		"nodes": nodes, "addresses": addresses, "endpoints": a.entries(),
-		"store": keeper, "peer": section{"port": LinkPort},
-		"tls": section{"ca": a.path("tls", "ca.crt"), "cert": a.path("tls", node+".crt"),
+		"nodes": nodes, "addresses": addresses, "endpoints": a.endpointsConfig(),
+		"store": storeSection, "peer": configSection{"port": LinkPort},
+		"tls": configSection{"ca": a.path("tls", "ca.crt"), "cert": a.path("tls", node+".crt"),
 			"key": a.path("tls", node+".key")},
 		"server":     server,
 		"detection":  detection,
 		"durability": durability,
-		"log":        section{"level": "debug"},
+		"log":        configSection{"level": "debug"},
 		"drills":     true,
-		"http":       section{"listen": []string{fmt.Sprintf("%s:%d", a.address(node), HTTPPort)}},
+		"http":       configSection{"listen": []string{fmt.Sprintf("%s:%d", a.address(node), HTTPPort)}},
 	}
 
 	if !a.Defaults {
 		server["extra_port"] = Port + 1
-		// What is done with a diverged server is each test's business.
-		rejoin := section{"acknowledged": "hold", "unacknowledged": "hold"}
+		// Each test decides how to handle a diverged server.
+		rejoin := configSection{"acknowledged": "hold", "unacknowledged": "hold"}
 		if a.Rewind {
 			rejoin["unacknowledged"] = "rewind"
 		}
 		config["rejoin"] = rejoin
-		// A bench breaks things again and again.
-		config["automation"] = section{"cool_down": "0s", "max_per_hour": 0}
+		// Disable the failover rate limits, because a benchmark injects faults repeatedly.
+		config["automation"] = configSection{"cool_down": "0s", "max_per_hour": 0}
 	}
 
 	if a.Readers {
-		config["readers"] = a.readers()
+		config["readers"] = a.readersConfig()
 	}
 	a.endpoints.configure(config)
-	for _, block := range a.Without {
+	for _, block := range a.OmitSections {
 		delete(config, block)
 	}
 	return config
 }
 
-// readersLag is how far a replica may be behind that readers are led to.
-const readersLag = "2s"
+// readerMaxLag is the maximum replication lag of a replica that serves readers.
+const readerMaxLag = "2s"
 
-// readers is the agents' configuration of them: nobody has one while no replica is well.
-func (a *Agents) readers() section {
-	var all []section
-	for _, at := range a.ReaderAddresses() {
-		all = append(all, section{"address": at.String(), "interface": network.Card(at)})
+// readersConfig returns the readers section of the agent configuration. No node has the reader VIPs
+// while no replica is healthy.
+func (a *Agents) readersConfig() configSection {
+	var all []configSection
+	for _, at := range a.ReaderVIPs() {
+		all = append(all, configSection{"address": at.String(), "interface": network.Card(at)})
 	}
-	return section{"addresses": all, "max_lag": readersLag, "no_replica": "nobody"}
+	return configSection{"addresses": all, "max_lag": readerMaxLag, "no_replica": "nobody"}
 }
 
-// entries is the agents' configuration of what leads clients beside addresses.
-func (a *Agents) entries() []section {
-	all := slices.Clone(a.Entries)
+// endpointsConfig returns the endpoints section of the agent configuration.
+func (a *Agents) endpointsConfig() []configSection {
+	all := slices.Clone(a.ExtraEndpoints)
 	if a.Store == StoreExternal {
-		all = append(all, section{"name": AppEndpoint, "check": "1s",
-			"etcd": section{"endpoints": a.storeEndpoints(), "key": appKey, "tls": a.storeTLS()}})
+		all = append(all, configSection{"name": AppEndpoint, "check": "1s",
+			"etcd": configSection{"endpoints": a.storeEndpoints(), "key": appKey, "tls": a.storeTLS()}})
 	}
 	return all
 }
 
 func (a *Agents) writeConfig(node string) error {
-	b, err := yaml.Marshal(a.config(node))
+	b, err := yaml.Marshal(a.buildConfig(node))
 	if err != nil {
 		return fmt.Errorf("write the configuration of %s: %w", node, err)
 	}
 	return writeFile(a.ConfigFile(node), b, 0o640)
 }
 
-// writeSecrets puts the passwords where the agents read them.
+// writeSecrets writes the password files that the agents read.
 func (a *Agents) writeSecrets() error {
 	for name, secret := range map[string]string{
 		"agent": a.Secrets.Agent, "repl": a.Secrets.Replication, "probe": a.Secrets.Probe, "app": a.Secrets.App,
@@ -153,12 +154,12 @@ func (a *Agents) writeSecrets() error {
 	return nil
 }
 
-// writeCertificates makes a certificate authority and one certificate for each
-// node, as `baton init` does.
+// writeCertificates creates a certificate authority and one certificate for each node, as `baton
+// init` does.
 func (a *Agents) writeCertificates() error {
 	now := time.Now()
-	if a.CertificatesLast > 0 {
-		now = now.Add(a.CertificatesLast - pki.Validity) // as if they had been made so long ago
+	if a.CertificateValidity > 0 {
+		now = now.Add(a.CertificateValidity - pki.Validity) // backdate the certificates so that they expire early
 	}
 	authority, err := pki.NewAuthority(clusterName, now)
 	if err != nil {

@@ -8,19 +8,19 @@ import (
 	"strings"
 )
 
-// The yardstick: what tutorials tell people to set up, run on the same rig.
-// One address moved by VRRP with an advertisement a second, a script that asks
-// the server whether it lives, scripts that promote and demote, replicas that
-// follow whoever has the address.
+// This file implements the baseline for benchmarks: the keepalived setup that tutorials recommend,
+// running in the same lab. VRRP moves the VIP and sends one advertisement per second. Scripts
+// check, promote and demote the server, and the replicas replicate from the VIP.
 
-// keepalivedFaults are the faults that mean something without Baton.
+// keepalivedFaults lists the faults that also apply to a lab without Baton.
 var keepalivedFaults = []string{
 	"crash", "power", "link", "freeze", "partition", "partition-in", "partition-out", "partition-nodes",
 	"partition-split", "switchover",
 }
 
-// keepalivedPriorities are by data node; the first one wins the address back.
-var keepalivedPriorities = [len(dataNodes)]int{150, 100, 90, 80, 70, 60, 50}
+// keepalivedPriorities has the VRRP priority of each data node. The first node takes the VIP back
+// when it recovers.
+var keepalivedPriorities = [len(dataNodeNames)]int{150, 100, 90, 80, 70, 60, 50}
 
 const keepalivedConfig = `global_defs {
     router_id NODE
@@ -55,22 +55,22 @@ vrrp_instance database {
 }
 `
 
-// sqlScript runs statements on this node's server, one script at a time:
-// keepalived does not wait for one before it starts the next.
+// sqlScript is the template of a script that runs SQL statements on the local server. It takes a
+// lock because keepalived does not wait for one script before it starts the next.
 const sqlScript = `#!/bin/sh
 exec flock DIR/LOCK timeout 10 mariadb --no-defaults --socket=SOCKET --connect-timeout=2 -e "STATEMENTS"
 `
 
-func (a *Agents) writeKeepalived(node string) error {
+func (a *Agents) writeKeepalivedFiles(node string) error {
 	fill := strings.NewReplacer(
-		"NODE", node, "DIR", a.path(node), "SOCKET", a.socket(node),
+		"NODE", node, "DIR", a.path(node), "SOCKET", a.serverSocket(node),
 		"PRIORITY", fmt.Sprint(keepalivedPriorities[slices.Index(a.DataNodes(), node)]),
-		"ADDRESS4", a.Addresses()[0].String(), "ADDRESS6", a.Addresses()[1].String())
+		"ADDRESS4", a.WriterVIPs()[0].String(), "ADDRESS6", a.WriterVIPs()[1].String())
 	script := func(lock, statements string) string {
 		return fill.Replace(strings.NewReplacer("LOCK", lock, "STATEMENTS", statements).Replace(sqlScript))
 	}
 
-	// keepalived skips a configuration file that can be executed.
+	// keepalived ignores a configuration file that is executable.
 	if err := writeFile(a.path(node, "keepalived.conf"), []byte(fill.Replace(keepalivedConfig)), 0o600); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (a *Agents) writeKeepalived(node string) error {
 		"demote.sh": script("notify.lock", fmt.Sprintf(
 			"SET GLOBAL read_only=ON; SET GLOBAL slave_net_timeout=3; STOP SLAVE; CHANGE MASTER TO MASTER_HOST='%s', MASTER_PORT=%d, MASTER_USER='%s', "+
 				"MASTER_PASSWORD='%s', MASTER_USE_GTID=current_pos, MASTER_CONNECT_RETRY=1, MASTER_HEARTBEAT_PERIOD=0.5; START SLAVE",
-			a.Addresses()[0], Port, replicationUser, a.Secrets.Replication)),
+			a.WriterVIPs()[0], Port, replicationUser, a.Secrets.Replication)),
 	} {
 		if err := writeFile(a.path(node, file), []byte(text), 0o700); err != nil {
 			return err
@@ -89,9 +89,9 @@ func (a *Agents) writeKeepalived(node string) error {
 	return nil
 }
 
-func (l *Lab) buildKeepalived(ctx context.Context) error {
+func (l *Lab) setUpKeepalived(ctx context.Context) error {
 	for _, n := range l.DataNodes() {
-		if err := l.Agents.writeKeepalived(n); err != nil {
+		if err := l.Agents.writeKeepalivedFiles(n); err != nil {
 			return err
 		}
 		if err := l.Agents.Start(ctx, n); err != nil {
@@ -101,27 +101,32 @@ func (l *Lab) buildKeepalived(ctx context.Context) error {
 	return l.WaitSteady(ctx)
 }
 
-// startKeepalived runs keepalived in the foreground, away from a system-wide one.
+// startKeepalived runs keepalived in the foreground with its own files, so that it does not
+// conflict with a system-wide instance.
 func (a *Agents) startKeepalived(node string) error {
 	pids := []string{a.path(node, "keepalived.pid"), a.path(node, "vrrp.pid")}
-	for _, f := range pids { // it takes any process that has the number in an old one for itself
-		if err := Unless(os.ErrNotExist, os.Remove(f)); err != nil {
+	for _, f := range pids { // keepalived mistakes any process with the PID in a stale file for itself
+		if err := IgnoreError(os.ErrNotExist, os.Remove(f)); err != nil {
 			return fmt.Errorf("remove a stale pid file: %w", err)
 		}
 	}
-	_, err := a.start(node, agentName(node), "keepalived.log", []string{
+	_, err := a.start(node, agentProcessName(node), "keepalived.log", []string{
 		"keepalived", "--dont-fork", "--log-console", "--log-detail", "--vrrp",
 		"--use-file=" + a.path(node, "keepalived.conf"), "--pid=" + pids[0], "--vrrp_pid=" + pids[1]})
 	return err
 }
 
-// renewAll makes all hosts and servers of the yardstick new. It needs that after
-// each run: nothing in it repairs what a failover has torn.
-func (l *Lab) renewAll(ctx context.Context) error {
-	return InTurn(
-		func() error { return Each(l.DataNodes(), func(n string) error { return l.Power.off(ctx, n) }) },
-		func() error { return Each(l.DataNodes(), func(n string) error { return l.Power.add(ctx, n) }) },
-		func() error { return l.renewServers(ctx) },
-		func() error { return l.buildKeepalived(ctx) },
+// recreateDataNodes recreates all hosts and servers of a keepalived lab. This is needed after each
+// run, because the keepalived setup does not repair replication after a failover.
+func (l *Lab) recreateDataNodes(ctx context.Context) error {
+	return RunSteps(
+		func() error {
+			return ForEachParallel(l.DataNodes(), func(n string) error { return l.Power.powerOff(ctx, n) })
+		},
+		func() error {
+			return ForEachParallel(l.DataNodes(), func(n string) error { return l.Power.addHost(ctx, n) })
+		},
+		func() error { return l.resetAndStartServers(ctx) },
+		func() error { return l.setUpKeepalived(ctx) },
 	)
 }

@@ -14,62 +14,63 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// A Result is what many runs of one drill came to.
-type Result struct {
-	Fault         string    `json:"fault"`
-	With          string    `json:"with"` // who moved the primary
-	Profile       string    `json:"profile,omitempty"`
-	Runs          int       `json:"runs"`
-	OutageMS      Range     `json:"outage_ms"`
-	AfterHealMS   Range     `json:"after_heal_ms"`
-	Lost          int       `json:"lost"`
-	DoubleWriters int       `json:"double_writers"`
-	Acknowledged  int       `json:"acknowledged"`
-	FailedConnect int       `json:"connects_failed"` // of clients without a time limit of their own
-	EndedLogins   int       `json:"logins_ended"`    // connected, and ended before the login was through
-	SlowConnects  int       `json:"connects_slow"`   // a second or more: a SYN was retransmitted
-	Machine       Machine   `json:"machine"`
-	Verdicts      []Verdict `json:"verdicts"`
+// BenchResult summarizes repeated runs of one fault drill.
+type BenchResult struct {
+	Fault          string    `json:"fault"`
+	Manager        string    `json:"with"` // failover manager: baton or keepalived
+	Profile        string    `json:"profile,omitempty"`
+	Runs           int       `json:"runs"`
+	OutageMS       Range     `json:"outage_ms"`
+	AfterHealMS    Range     `json:"after_heal_ms"`
+	Lost           int       `json:"lost"`
+	DoubleWriters  int       `json:"double_writers"`
+	Acknowledged   int       `json:"acknowledged"`
+	FailedConnects int       `json:"connects_failed"` // failed connection attempts of clients without a short timeout
+	AbortedLogins  int       `json:"logins_ended"`    // connections that closed before the login completed
+	SlowConnects   int       `json:"connects_slow"`   // connects that took 1 s or more because a SYN was retransmitted
+	Machine        Machine   `json:"machine"`
+	Verdicts       []Verdict `json:"verdicts"`
 }
 
-// A Range is of milliseconds, or of what its field says.
+// Range holds the minimum, median and maximum of a measurement. The unit is milliseconds unless the
+// field that holds the Range specifies another.
 type Range struct {
 	Min    float64 `json:"min"`
 	Median float64 `json:"median"`
 	Max    float64 `json:"max"`
 }
 
-// Machine is where and under what load it was measured.
+// Machine describes the machine that ran a benchmark, and its load.
 type Machine struct {
 	Cores      int    `json:"cores"`
-	LoadBefore string `json:"load_before"` // of one, five and fifteen minutes
+	LoadBefore string `json:"load_before"` // load averages over 1, 5 and 15 minutes
 	LoadAfter  string `json:"load_after"`
 	Kernel     string `json:"kernel"`
 }
 
-// Bench runs a drill again and again. Every run starts from a steady cluster;
-// one that cannot is an error and not left out.
-func (l *Lab) Bench(ctx context.Context, f Fault, runs int, o load.Options, progress io.Writer) (Result, error) {
-	if l.Manager == ByKeepalived && !slices.Contains(keepalivedFaults, f.Name) {
-		return Result{}, fmt.Errorf("%s has no meaning with keepalived; it has %s", f.Name,
+// Bench repeats a fault drill and summarizes the results. Every run starts from a steady cluster.
+// If the cluster does not become steady, Bench returns an error instead of skipping the run.
+func (l *Lab) Bench(ctx context.Context, f Fault, runs int, o load.Options, progress io.Writer) (BenchResult, error) {
+	if l.Manager == ManagerKeepalived && !slices.Contains(keepalivedFaults, f.Name) {
+		return BenchResult{}, fmt.Errorf("fault %s is not supported with keepalived; supported faults: %s", f.Name,
 			strings.Join(keepalivedFaults, ", "))
 	}
-	r := Result{Fault: f.Name, With: l.Manager, Machine: ThisMachine()}
-	if l.Manager == ByBaton {
+	r := BenchResult{Fault: f.Name, Manager: l.Manager, Machine: LocalMachine()}
+	if l.Manager == ManagerBaton {
 		r.Profile = l.Profile
 	}
 	for i := range runs {
-		if i > 0 && l.Manager == ByKeepalived {
-			if err := l.renewAll(ctx); err != nil {
-				return r, fmt.Errorf("run %d of %d: make the rig new: %w", i+1, runs, err)
+		if i > 0 && l.Manager == ManagerKeepalived {
+			if err := l.recreateDataNodes(ctx); err != nil {
+				return r, fmt.Errorf("run %d of %d: recreate the data nodes: %w", i+1, runs, err)
 			}
 		}
-		v, err := l.Drill(ctx, f, "", o)
+		v, err := l.RunDrill(ctx, f, "", o)
 		if err != nil {
 			return r, fmt.Errorf("run %d of %d: %w", i+1, runs, err)
 		}
-		if f.Moves && l.Manager == ByBaton {
-			v.GateMS = l.untilGate(ctx, v)
+		if f.MovesPrimary && l.Manager == ManagerBaton {
+			v.GateMS = l.msUntilGateOpened(ctx, v)
 		}
 		r.add(v)
 		fmt.Fprintf(progress, "run %d of %d: outage %.1f ms, lost %d, double writers %d, primary now %s\n",
@@ -80,39 +81,39 @@ func (l *Lab) Bench(ctx context.Context, f Fault, runs int, o load.Options, prog
 	return r, nil
 }
 
-// untilGate is how much of an outage passed before the present primary's gate opened; 0 if
-// the history does not tell, or tells of another outage.
-func (l *Lab) untilGate(ctx context.Context, v Verdict) float64 {
-	gate, _, err := l.historyOfEndpoints(ctx, v.Primary)
-	took := since(v.began.Add(v.lastAck), gate)
+// msUntilGateOpened returns the milliseconds from the start of the outage until the current primary
+// opened its gate. It returns 0 if the history has no such event or describes a different outage.
+func (l *Lab) msUntilGateOpened(ctx context.Context, v Verdict) float64 {
+	gate, _, err := l.readEndpointHistory(ctx, v.Primary)
+	took := msBetween(v.began.Add(v.lastAck), gate)
 	if err != nil || took < 0 || took > v.OutageMS {
 		return 0
 	}
 	return took
 }
 
-func (r *Result) add(v Verdict) {
+func (r *BenchResult) add(v Verdict) {
 	r.Verdicts = append(r.Verdicts, v)
 	r.Runs = len(r.Verdicts)
-	r.OutageMS = middle(r.Verdicts, func(v Verdict) float64 { return v.OutageMS })
-	r.AfterHealMS = middle(r.Verdicts, func(v Verdict) float64 { return v.AfterHealMS })
+	r.OutageMS = rangeOf(r.Verdicts, func(v Verdict) float64 { return v.OutageMS })
+	r.AfterHealMS = rangeOf(r.Verdicts, func(v Verdict) float64 { return v.AfterHealMS })
 	r.Lost += v.Lost
 	r.DoubleWriters += v.DoubleWriters
 	r.Acknowledged += v.Acknowledged
-	r.FailedConnect += countAll(v.Connects.Failed)
-	r.EndedLogins += v.Connects.Logins
+	r.FailedConnects += sumCounts(v.Connects.Failed)
+	r.AbortedLogins += v.Connects.Logins
 	r.SlowConnects += v.Connects.Slow
 }
 
-// ThisMachine is the machine, with its load at the beginning.
-func ThisMachine() Machine {
-	return Machine{Cores: runtime.NumCPU(), LoadBefore: LoadAverage(), Kernel: firstWords("/proc/sys/kernel/osrelease", 1)}
+// LocalMachine describes this machine and records its current load average in LoadBefore.
+func LocalMachine() Machine {
+	return Machine{Cores: runtime.NumCPU(), LoadBefore: LoadAverage(), Kernel: readFirstFields("/proc/sys/kernel/osrelease", 1)}
 }
 
-// LoadAverage is that of one, five and fifteen minutes.
-func LoadAverage() string { return firstWords("/proc/loadavg", 3) }
+// LoadAverage returns the system load averages over 1, 5 and 15 minutes.
+func LoadAverage() string { return readFirstFields("/proc/loadavg", 3) }
 
-func firstWords(file string, n int) string {
+func readFirstFields(file string, n int) string {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		return errors.Unwrap(err).Error()
@@ -121,9 +122,9 @@ func firstWords(file string, n int) string {
 	return strings.Join(words[:min(n, len(words))], " ")
 }
 
-// middle is the smallest, the middle and the largest value; of an even number
-// of values the middle is the mean of two.
-func middle[T any](all []T, value func(T) float64) Range {
+// rangeOf returns the minimum, median and maximum of the values. For an even number of values, the
+// median is the mean of the two middle values.
+func rangeOf[T any](all []T, value func(T) float64) Range {
 	values := make([]float64, 0, len(all))
 	for _, v := range all {
 		values = append(values, value(v))

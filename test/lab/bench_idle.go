@@ -14,53 +14,52 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// settleDown is how long a lab is left alone before its agents' cost is
-// measured: what a start leaves behind, such as elections and a first
-// collection of garbage, is over then.
-const settleDown = 5 * time.Second
+// idleSettleTime is the wait before the agents' resource usage is measured. By then, startup work
+// such as elections and the first garbage collection has finished.
+const idleSettleTime = 5 * time.Second
 
-// A Burden is what one whole agent, its member of the store included, takes of
-// its host while nothing happens. Of several spans each figure is the median.
-type Burden struct {
-	Node      string  `json:"node"`
-	Part      string  `json:"part"` // primary, replica or witness
-	Profile   string  `json:"profile"`
-	Load      bool    `json:"load"` // clients wrote meanwhile
-	Runs      int     `json:"runs"`
-	Seconds   float64 `json:"seconds"` // of each run
-	CPU       Range   `json:"cpu_percent"`
-	Resident  float64 `json:"resident_mb"`
-	Share     float64 `json:"proportional_mb"` // pages shared with the other agents of the lab by part
-	Threads   float64 `json:"threads"`
-	Writes    float64 `json:"store_writes_per_second"` // facts, views and renewals
-	Wakeups   float64 `json:"wakeups_per_second"`
-	Forced    float64 `json:"preempted_per_second"`
-	DiskKB    float64 `json:"disk_kb_per_second"`
-	Machine   Machine `json:"machine"`
-	measuring []spent
+// AgentUsage is the resource usage of one idle agent, including its embedded store member. Each
+// value is the median of several runs.
+type AgentUsage struct {
+	Node         string  `json:"node"`
+	Role         string  `json:"part"` // primary, replica or witness
+	Profile      string  `json:"profile"`
+	Load         bool    `json:"load"` // whether clients were writing during the measurement
+	Runs         int     `json:"runs"`
+	Seconds      float64 `json:"seconds"` // duration of each run
+	CPU          Range   `json:"cpu_percent"`
+	Resident     float64 `json:"resident_mb"`
+	Proportional float64 `json:"proportional_mb"` // proportional set size (PSS): shared pages are split among the agents
+	Threads      float64 `json:"threads"`
+	StoreWrites  float64 `json:"store_writes_per_second"` // writes of facts, views and lease renewals
+	Wakeups      float64 `json:"wakeups_per_second"`
+	Preemptions  float64 `json:"preempted_per_second"`
+	DiskKB       float64 `json:"disk_kb_per_second"`
+	Machine      Machine `json:"machine"`
+	samples      []usageSample
 }
 
-// spent is what one agent took in one span.
-type spent struct {
+// usageSample is the resource usage of one agent in one run.
+type usageSample struct {
 	seconds float64
 	process.Cost
 	writes uint64
 }
 
-func (s spent) cpuPercent() float64 { return 100 * s.CPU.Seconds() / s.seconds }
+func (s usageSample) cpuPercent() float64 { return 100 * s.CPU.Seconds() / s.seconds }
 
-// Idle measures what each agent takes of its host, in several spans of the same
-// length. With load, clients write meanwhile.
-func (l *Lab) Idle(ctx context.Context, runs int, span time.Duration, loaded bool,
-	progress io.Writer) ([]Burden, error) {
-	if l.Manager != ByBaton {
-		return nil, fmt.Errorf("what an agent costs is measured with %s, not with %s", ByBaton, l.Manager)
+// BenchIdle measures the resource usage of each agent in several runs of equal length. If loaded is
+// true, clients write during the measurement.
+func (l *Lab) BenchIdle(ctx context.Context, runs int, span time.Duration, loaded bool,
+	progress io.Writer) ([]AgentUsage, error) {
+	if l.Manager != ManagerBaton {
+		return nil, fmt.Errorf("measuring agent resource usage requires the manager %s, not %s", ManagerBaton, l.Manager)
 	}
 	if err := l.WaitSteady(ctx); err != nil {
 		return nil, err
 	}
-	machine := ThisMachine()
-	st, err := l.Agents.newest(ctx)
+	machine := LocalMachine()
+	st, err := l.Agents.latestStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -72,54 +71,54 @@ func (l *Lab) Idle(ctx context.Context, runs int, span time.Duration, loaded boo
 		defer c.Stop()
 	}
 
-	if err := letPass(ctx, settleDown); err != nil {
+	if err := sleepContext(ctx, idleSettleTime); err != nil {
 		return nil, err
 	}
-	var all []Burden
+	var all []AgentUsage
 	for _, r := range st.Nodes {
-		all = append(all, Burden{Node: string(r.Name), Part: string(r.Part), Profile: l.Profile, Load: loaded,
+		all = append(all, AgentUsage{Node: string(r.Name), Role: string(r.Part), Profile: l.Profile, Load: loaded,
 			Machine: machine})
 	}
 	for run := range runs {
-		if err := l.measure(ctx, all, span, string(st.Primary)); err != nil {
+		if err := l.sampleUsage(ctx, all, span, string(st.Primary)); err != nil {
 			return nil, fmt.Errorf("run %d of %d: %w", run+1, runs, err)
 		}
-		fmt.Fprintf(progress, "run %d of %d is over\n", run+1, runs)
+		fmt.Fprintf(progress, "run %d of %d finished\n", run+1, runs)
 	}
 
-	now, err := l.Agents.newest(ctx)
+	now, err := l.Agents.latestStatus(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if now.Primary != st.Primary {
-		return nil, fmt.Errorf("the primary moved from %s to %s meanwhile: that was not idle", st.Primary, now.Primary)
+		return nil, fmt.Errorf("the cluster was not idle: the primary changed from %s to %s during the measurement", st.Primary, now.Primary)
 	}
 	for i := range all {
-		all[i].sum()
+		all[i].summarize()
 		all[i].Machine.LoadAfter = LoadAverage()
 	}
 	return all, nil
 }
 
-// measure adds one span to each burden.
-func (l *Lab) measure(ctx context.Context, all []Burden, span time.Duration, primary string) error {
-	before, err := l.costs(ctx, primary)
+// sampleUsage measures for the duration span and appends one sample to each AgentUsage.
+func (l *Lab) sampleUsage(ctx context.Context, all []AgentUsage, span time.Duration, primary string) error {
+	before, err := l.readUsageCounters(ctx, primary)
 	if err != nil {
 		return err
 	}
 	begun := time.Now()
-	if err := letPass(ctx, span); err != nil {
+	if err := sleepContext(ctx, span); err != nil {
 		return err
 	}
-	after, err := l.costs(ctx, primary)
+	after, err := l.readUsageCounters(ctx, primary)
 	if err != nil {
 		return err
 	}
 	seconds := time.Since(begun).Seconds()
 	for i := range all {
 		a, b := after[all[i].Node], before[all[i].Node]
-		all[i].measuring = append(all[i].measuring, spent{seconds: seconds, writes: a.writes - b.writes, Cost: process.Cost{
-			CPU: a.CPU - b.CPU, Switches: less(a.Switches, b.Switches), Forced: less(a.Forced, b.Forced),
+		all[i].samples = append(all[i].samples, usageSample{seconds: seconds, writes: a.writes - b.writes, Cost: process.Cost{
+			CPU: a.CPU - b.CPU, Switches: counterDelta(a.Switches, b.Switches), Forced: counterDelta(a.Forced, b.Forced),
 			Written:  a.Written - b.Written,
 			Resident: a.Resident, Share: a.Share, Threads: a.Threads,
 		}})
@@ -127,34 +126,35 @@ func (l *Lab) measure(ctx context.Context, all []Burden, span time.Duration, pri
 	return nil
 }
 
-// less is a - b; 0 where a thread took its counter with it when it ended.
-func less(a, b uint64) uint64 { return max(a, b) - b }
+// counterDelta returns a - b, or 0 if the counter decreased. A sum of per-thread counters decreases
+// when a thread exits.
+func counterDelta(a, b uint64) uint64 { return max(a, b) - b }
 
-func (l *Lab) costs(ctx context.Context, primary string) (map[string]spent, error) {
-	all := map[string]spent{}
+func (l *Lab) readUsageCounters(ctx context.Context, primary string) (map[string]usageSample, error) {
+	all := map[string]usageSample{}
 	for _, n := range l.Nodes() {
-		p, err := l.Agents.running(agentName(n))
+		p, err := l.Agents.runningProcess(agentProcessName(n))
 		if err != nil {
 			return nil, err
 		}
 		c, err := p.Cost()
 		if err != nil {
-			return nil, fmt.Errorf("of the agent of %s: %w", n, err)
+			return nil, fmt.Errorf("read the resource usage of the agent of %s: %w", n, err)
 		}
-		all[n] = spent{Cost: c}
+		all[n] = usageSample{Cost: c}
 	}
-	return all, l.countWrites(ctx, primary, all)
+	return all, l.countStoreWrites(ctx, primary, all)
 }
 
-// countWrites adds how much each agent has written to the store, by the sequence numbers of
-// what it wrote last.
-func (l *Lab) countWrites(ctx context.Context, primary string, all map[string]spent) error {
+// countStoreWrites adds the number of store writes of each agent to all. It derives the number from
+// the sequence numbers of the agent's latest values.
+func (l *Lab) countStoreWrites(ctx context.Context, primary string, all map[string]usageSample) error {
 	add := func(node cluster.NodeName, writes uint64) {
 		s := all[string(node)]
 		s.writes += writes
 		all[string(node)] = s
 	}
-	return l.Store.use(ctx, primary, func(ctx context.Context, e *store.Etcd) error {
+	return l.Store.withClient(ctx, primary, func(ctx context.Context, e *store.Etcd) error {
 		s, err := store.New(e, clusterName, store.Options{}).Snapshot(ctx)
 		if err != nil {
 			return fmt.Errorf("count the writes to the store: %w", err)
@@ -173,27 +173,27 @@ func (l *Lab) countWrites(ctx context.Context, primary string, all map[string]sp
 	})
 }
 
-// sum makes the figures of the spans.
-func (b *Burden) sum() {
-	median := func(of func(spent) float64) float64 { return middle(b.measuring, of).Median }
-	perSecond := func(of func(spent) uint64) float64 {
-		return median(func(s spent) float64 { return float64(of(s)) / s.seconds })
+// summarize computes the result fields from the samples.
+func (b *AgentUsage) summarize() {
+	median := func(of func(usageSample) float64) float64 { return rangeOf(b.samples, of).Median }
+	perSecond := func(of func(usageSample) uint64) float64 {
+		return median(func(s usageSample) float64 { return float64(of(s)) / s.seconds })
 	}
 	const mb = 1e6
-	b.Runs = len(b.measuring)
-	b.Seconds = math.Round(median(func(s spent) float64 { return s.seconds })*10) / 10
-	b.CPU = middle(b.measuring, spent.cpuPercent)
-	b.Resident = median(func(s spent) float64 { return float64(s.Resident) / mb })
-	b.Share = median(func(s spent) float64 { return float64(s.Share) / mb })
-	b.Threads = median(func(s spent) float64 { return float64(s.Threads) })
-	b.Writes = perSecond(func(s spent) uint64 { return s.writes })
-	b.Wakeups = perSecond(func(s spent) uint64 { return s.Switches })
-	b.Forced = perSecond(func(s spent) uint64 { return s.Forced })
-	b.DiskKB = perSecond(func(s spent) uint64 { return s.Written }) / 1000
+	b.Runs = len(b.samples)
+	b.Seconds = math.Round(median(func(s usageSample) float64 { return s.seconds })*10) / 10
+	b.CPU = rangeOf(b.samples, usageSample.cpuPercent)
+	b.Resident = median(func(s usageSample) float64 { return float64(s.Resident) / mb })
+	b.Proportional = median(func(s usageSample) float64 { return float64(s.Share) / mb })
+	b.Threads = median(func(s usageSample) float64 { return float64(s.Threads) })
+	b.StoreWrites = perSecond(func(s usageSample) uint64 { return s.writes })
+	b.Wakeups = perSecond(func(s usageSample) uint64 { return s.Switches })
+	b.Preemptions = perSecond(func(s usageSample) uint64 { return s.Forced })
+	b.DiskKB = perSecond(func(s usageSample) uint64 { return s.Written }) / 1000
 }
 
-// letPass waits.
-func letPass(ctx context.Context, d time.Duration) error {
+// sleepContext waits for d, or until ctx is cancelled.
+func sleepContext(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil

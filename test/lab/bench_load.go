@@ -28,14 +28,14 @@ func LoadMeasures() []string {
 	return []string{MeasureIdle, MeasureOutage, MeasureLag, MeasureThroughput, MeasureScript}
 }
 
-// LoadBenchOptions say what BenchLoad measures.
+// LoadBenchOptions configures what BenchLoad measures.
 type LoadBenchOptions struct {
 	Measures []string
-	Runs     int             // of each variant
-	Span     time.Duration   // of one run of MeasureIdle and MeasureThroughput
-	Faults   []Fault         // of MeasureOutage
-	Lags     []time.Duration // of MeasureLag
-	Clients  load.Options    // only Pace and Connect are used
+	Runs     int             // number of runs of each variant
+	Span     time.Duration   // duration of one run of MeasureIdle and MeasureThroughput
+	Faults   []Fault         // faults that MeasureOutage injects
+	Lags     []time.Duration // replication lags that MeasureLag tests
+	Clients  load.Options    // only WriteInterval and ConnectTimeout are used
 	// Sysbench.Rate applies to MeasureOutage and MeasureLag. 0 means half of the
 	// throughput that a short unlimited run reaches.
 	Sysbench SysbenchOptions
@@ -67,12 +67,12 @@ type Comparison struct {
 	Ratio      float64 `json:"ratio"`
 }
 
-// A Sample is one run.
+// A Sample is the result of one benchmark run.
 type Sample struct {
 	Value    float64         `json:"value"`
-	Outcome  string          `json:"outcome,omitempty"` // of a switchover: done, refused or rolled back
-	Detail   string          `json:"detail,omitempty"`  // why it was not done
-	TookMS   float64         `json:"took_ms,omitempty"` // of the switchover command
+	Outcome  string          `json:"outcome,omitempty"` // switchover result: done, refused or rolled back
+	Detail   string          `json:"detail,omitempty"`  // why the switchover did not complete
+	TookMS   float64         `json:"took_ms,omitempty"` // duration of the switchover command
 	Rate     int             `json:"rate,omitempty"`    // sysbench's limit in transactions per second
 	Sysbench *SysbenchResult `json:"sysbench,omitempty"`
 	Verdict  *Verdict        `json:"verdict,omitempty"`
@@ -90,7 +90,7 @@ func (all *loadResults) add(key LoadResult, s Sample) {
 	}
 	r := &(*all)[i]
 	r.Samples = append(r.Samples, s)
-	r.Runs, r.Value = len(r.Samples), middle(r.Samples, func(s Sample) float64 { return s.Value })
+	r.Runs, r.Value = len(r.Samples), rangeOf(r.Samples, func(s Sample) float64 { return s.Value })
 	r.Machine.LoadAfter = LoadAverage()
 	if v := s.Verdict; v != nil {
 		r.Lost += v.Lost
@@ -108,7 +108,7 @@ func (all *loadResults) add(key LoadResult, s Sample) {
 	}
 }
 
-// loadBench is one run of BenchLoad.
+// loadBench holds the state of one BenchLoad call.
 type loadBench struct {
 	lab      *Lab
 	options  LoadBenchOptions
@@ -130,16 +130,16 @@ func (o Options) ForLoadBench() Options {
 	return o
 }
 
-// BenchLoad takes the measures, alternating between the variants of each. After an error
-// it also returns what it has measured so far.
+// BenchLoad runs the selected measurements, alternating between the variants of each. After an
+// error it also returns the results so far.
 func (l *Lab) BenchLoad(ctx context.Context, o LoadBenchOptions, progress io.Writer) ([]LoadResult, error) {
 	b := &loadBench{lab: l, options: o, progress: progress}
 	if err := b.prepare(ctx); err != nil {
 		return nil, err
 	}
 	measures := map[string]func(context.Context) error{
-		MeasureIdle: b.idle, MeasureOutage: b.outage, MeasureLag: b.lag,
-		MeasureThroughput: b.throughput, MeasureScript: b.script,
+		MeasureIdle: b.measureIdle, MeasureOutage: b.measureOutage, MeasureLag: b.measureLag,
+		MeasureThroughput: b.measureThroughput, MeasureScript: b.measureScript,
 	}
 	for _, name := range LoadMeasures() {
 		if !slices.Contains(o.Measures, name) {
@@ -154,7 +154,7 @@ func (l *Lab) BenchLoad(ctx context.Context, o LoadBenchOptions, progress io.Wri
 	return b.results, nil
 }
 
-// prepare creates sysbench's tables, and lifts the default limits on automatic failovers.
+// prepare creates the sysbench tables and disables the default rate limits on automatic failovers.
 func (b *loadBench) prepare(ctx context.Context) error {
 	l := b.lab
 	if l.Defaults {
@@ -166,9 +166,9 @@ func (b *loadBench) prepare(ctx context.Context) error {
 	return l.Sysbench.Prepare(ctx, b.options.Sysbench)
 }
 
-func (b *loadBench) record(measure, name, variant, unit string, s Sample) {
+func (b *loadBench) recordSample(measure, name, variant, unit string, s Sample) {
 	b.results.add(LoadResult{Measure: measure, Case: name, Variant: variant, Unit: unit,
-		Flavor: b.lab.Flavor, Profile: b.lab.Profile, Machine: ThisMachine()}, s)
+		Flavor: b.lab.Flavor, Profile: b.lab.Profile, Machine: LocalMachine()}, s)
 	line := fmt.Sprintf("%s, %s, %s: %.1f %s", measure, name, variant, s.Value, unit)
 	if s.Outcome != "" {
 		line += fmt.Sprintf(", %s after %.1f s", s.Outcome, s.TookMS/1000)
@@ -182,11 +182,11 @@ func (b *loadBench) record(measure, name, variant, unit string, s Sample) {
 	fmt.Fprintln(b.progress, line)
 }
 
-func (b *loadBench) idle(ctx context.Context) error {
-	burdens, err := b.lab.Idle(ctx, b.options.Runs, b.options.Span, false, io.Discard)
-	for _, burden := range burdens {
-		for _, s := range burden.measuring {
-			b.record(MeasureIdle, burden.Node, burden.Part, "%", Sample{Value: s.cpuPercent()})
+func (b *loadBench) measureIdle(ctx context.Context) error {
+	usages, err := b.lab.BenchIdle(ctx, b.options.Runs, b.options.Span, false, io.Discard)
+	for _, usage := range usages {
+		for _, s := range usage.samples {
+			b.recordSample(MeasureIdle, usage.Node, usage.Role, "%", Sample{Value: s.cpuPercent()})
 		}
 	}
 	return err
@@ -202,26 +202,28 @@ func (b *loadBench) startClients(ctx context.Context) (*load.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := b.awaitWrites(ctx, c, warmUp); err != nil {
+	if err := b.awaitWrites(ctx, c, warmUpTime); err != nil {
 		c.Stop()
 		return nil, err
 	}
 	return c, nil
 }
 
-// awaitWrites waits until each client host has a write acknowledged that it sent at least d from now.
+// awaitWrites waits until each client host has an acknowledged write that was sent at least d after
+// this call.
 func (b *loadBench) awaitWrites(ctx context.Context, c *load.Client, d time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, moveLimit)
+	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	return c.UntilEach(ctx, c.Now()+d)
 }
 
-// A disruption acts on a steady cluster while the clients c write, and returns when it did.
-type disruption func(ctx context.Context, c *load.Client, primary string) (Span, error)
+// A disruption injects a fault or requests a switchover in a steady cluster while the clients c
+// write. It returns the start and end times of the disruption.
+type disruption func(ctx context.Context, c *load.Client, primary string) (FaultSpan, error)
 
-// trial runs a disruption, optionally under sysbench, and waits until the cluster is steady
+// runTrial runs a disruption, optionally under sysbench, and waits until the cluster is steady
 // again. The sample's value is the longest time without an acknowledged write.
-func (b *loadBench) trial(ctx context.Context, withSysbench bool, disrupt disruption) (s Sample, err error) {
+func (b *loadBench) runTrial(ctx context.Context, withSysbench bool, disrupt disruption) (s Sample, err error) {
 	l := b.lab
 	if err := l.WaitSteady(ctx); err != nil {
 		return s, err
@@ -251,12 +253,12 @@ func (b *loadBench) trial(ctx context.Context, withSysbench bool, disrupt disrup
 	if err != nil {
 		return s, err
 	}
-	if err := l.Settle(ctx); err != nil {
+	if err := l.RestoreSteadyState(ctx); err != nil {
 		return s, err
 	}
-	v, err := l.Load.Judge(ctx, journal, span, ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, journal, span, MinEpochDuration)
 	if v.began = began; err == nil && v.Primary != primary {
-		v.GateMS = l.untilGate(ctx, v)
+		v.GateMS = l.msUntilGateOpened(ctx, v)
 	}
 	s.Value, s.Verdict = v.OutageMS, &v
 	return s, err

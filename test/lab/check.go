@@ -11,53 +11,53 @@ import (
 	"github.com/baton-db/baton/test/lab/disk"
 )
 
-// Check says what this machine lacks for a lab, all at once, each with its
-// mend.
-func Check(o Options) error {
+// CheckRequirements checks that this machine can run a lab. The error lists every missing
+// requirement and how to fix it.
+func CheckRequirements(o Options) error {
 	if o.Flavor == "" {
 		o.Flavor = config.MariaDB
 	}
-	var lacks []error
+	var missing []error
 	if os.Geteuid() != 0 {
-		lacks = append(lacks, errors.New("a lab makes network namespaces: run it as root"))
+		missing = append(missing, errors.New("a lab creates network namespaces: run this command as root"))
 	}
-	needs := []need{{file: "ip", pack: "iproute2"}, {file: "nft", pack: "nftables"}}
+	needs := []requirement{{file: "ip", debianPackage: "iproute2"}, {file: "nft", debianPackage: "nftables"}}
 	if server, _, err := serverbin.Find(o.Flavor); err != nil {
-		lacks = append(lacks, err)
+		missing = append(missing, err)
 	} else if o.Flavor == config.MariaDB {
-		needs = append(needs, need{file: serverbin.ToolPath(server, "mariadb-install-db"), pack: "mariadb-server"})
+		needs = append(needs, requirement{file: serverbin.ToolPath(server, "mariadb-install-db"), debianPackage: "mariadb-server"})
 	}
 
-	if o.Manager == ByKeepalived {
-		needs = append(needs, need{file: "keepalived", pack: "keepalived"})
+	if o.Manager == ManagerKeepalived {
+		needs = append(needs, requirement{file: "keepalived", debianPackage: "keepalived"})
 	}
 	if o.Store == StoreExternal {
-		needs = append(needs, need{file: "etcd", pack: "etcd-server"})
+		needs = append(needs, requirement{file: "etcd", debianPackage: "etcd-server"})
 	}
-	endpoints, err := endpointsOf(AllEndpoints(), o.Endpoints)
+	endpoints, err := selectEndpoints(AllEndpoints(), o.Endpoints)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrOptions, err)
+		return fmt.Errorf("%w: %w", ErrInvalidOptions, err)
 	}
 	for _, r := range endpoints {
-		lacks = append(lacks, r.lacks()...)
+		missing = append(missing, r.missingRequirements()...)
 	}
 	if o.Disks {
 		if err := disk.Check(); err != nil {
-			lacks = append(lacks, err)
+			missing = append(missing, err)
 		}
 	}
 
 	for _, n := range needs {
 		if _, err := exec.LookPath(n.file); err != nil {
-			lacks = append(lacks, fmt.Errorf("no program %s: install the package %s", n.file, n.pack))
+			missing = append(missing, fmt.Errorf("program %s not found: install the package %s", n.file, n.debianPackage))
 		}
 	}
 
-	if o.Manager == ByBaton || o.Manager == "" {
+	if o.Manager == ManagerBaton || o.Manager == "" {
 		if _, err := os.Stat(o.Binary); err != nil {
-			lacks = append(lacks, fmt.Errorf("no baton binary: %w; `make build` makes one", err))
+			missing = append(missing, fmt.Errorf("baton binary not found: %w; build it with `make build`", err))
 		}
 	}
 
-	return errors.Join(lacks...)
+	return errors.Join(missing...)
 }

@@ -10,30 +10,31 @@ import (
 	"github.com/baton-db/baton/test/lab/disk"
 )
 
-// diskSize is what a disk of a data node holds.
+// diskSize is the capacity of a data node's disk in bytes.
 const diskSize = 1 << 30
 
-// buildDisks gives every data node a disk, if the lab has them. What is mounted below here, or taken
-// away, has to reach processes that run already: each of the lab's has a mount
-// namespace of its own (`ip netns exec`), which follows shared mounts only.
-func (d *Data) buildDisks(ctx context.Context) error {
+// createDisks creates and mounts a disk for every data node if Options.Disks is set. The parent
+// directory is a shared mount so that later mounts and unmounts reach running processes. Each lab
+// process has its own mount namespace (`ip netns exec`), which receives changes only from shared
+// mounts.
+func (d *DataDirs) createDisks(ctx context.Context) error {
 	if !d.Disks {
 		return nil
 	}
 	base := d.path("disks")
 	if err := os.MkdirAll(base, 0o750); err != nil {
-		return fmt.Errorf("make the directory of the disks: %w", err)
+		return fmt.Errorf("create the directory for the disks: %w", err)
 	}
 	for _, m := range []struct {
 		source string
 		flags  uintptr
 	}{{base, unix.MS_BIND}, {"", unix.MS_PRIVATE}, {"", unix.MS_SHARED}} {
 		if err := unix.Mount(m.source, base, "", m.flags, ""); err != nil {
-			return fmt.Errorf("share what is mounted below %s: %w", base, err)
+			return fmt.Errorf("make %s a shared mount: %w", base, err)
 		}
 	}
-	return Each(d.DataNodes(), func(n string) error {
-		return InTurn(
+	return ForEachParallel(d.DataNodes(), func(n string) error {
+		return RunSteps(
 			func() error { return os.MkdirAll(d.disk(n).At, 0o750) },
 			func() error { return d.disk(n).Make(ctx, diskSize) },
 			func() error { return d.disk(n).Mount(ctx) },
@@ -41,13 +42,13 @@ func (d *Data) buildDisks(ctx context.Context) error {
 	})
 }
 
-// unmountDisk waits until nothing of a node's disk is open any more, and takes it off.
-func (d *Data) unmountDisk(ctx context.Context, node string) error {
-	return Until(ctx, "nobody uses the disk of "+node, func(context.Context) error { return d.disk(node).Unmount() })
+// unmountDisk unmounts the node's disk. It retries while files on the disk are still open.
+func (d *DataDirs) unmountDisk(ctx context.Context, node string) error {
+	return WaitUntil(ctx, "no process uses the disk of "+node, func(context.Context) error { return d.disk(node).Unmount() })
 }
 
-// removeDisks takes all disks away. No process of the lab is left by then.
-func (d *Data) removeDisks(ctx context.Context) error {
+// removeDisks unmounts all disks. All processes of the lab must have exited.
+func (d *DataDirs) removeDisks(ctx context.Context) error {
 	for _, n := range d.DataNodes() {
 		if err := d.unmountDisk(ctx, n); err != nil {
 			return err
@@ -56,17 +57,17 @@ func (d *Data) removeDisks(ctx context.Context) error {
 	return disk.Disk{At: d.path("disks")}.Unmount()
 }
 
-// thawDisks ends every stall: a process that waits for a stalled disk cannot be
+// thawDisks resumes all stalled disks, because a process that waits for a stalled disk cannot be
 // killed.
-func (d *Data) thawDisks() error {
-	return Each(d.DataNodes(), func(n string) error { return d.disk(n).GoOn() })
+func (d *DataDirs) thawDisks() error {
+	return ForEachParallel(d.DataNodes(), func(n string) error { return d.disk(n).GoOn() })
 }
 
-// repairDisk checks a broken disk and starts the server on it again.
-func (d *Data) repairDisk(ctx context.Context, node string) error {
-	if err := d.locked(node, func() error { // its agent must not start the server meanwhile
-		return InTurn(
-			func() error { return d.kill(ctx, serverName(node)) },
+// repairDisk runs a file system check on a broken disk, remounts it and restarts the server.
+func (d *DataDirs) repairDisk(ctx context.Context, node string) error {
+	if err := d.withLock(node, func() error { // the agent must not start the server during the repair
+		return RunSteps(
+			func() error { return d.kill(ctx, serverProcessName(node)) },
 			func() error { return d.unmountDisk(ctx, node) },
 			func() error { return d.disk(node).Repair(ctx) },
 			func() error { return d.disk(node).Mount(ctx) },

@@ -10,28 +10,28 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// Times of one run of a drill.
+// Durations of the phases of one drill run.
 const (
-	warmUp    = time.Second      // the load runs so long before anything breaks
-	afterMove = time.Second      // and so long after clients were led elsewhere
-	stay      = 4 * time.Second  // how long a fault lasts that must move nothing
-	afterHeal = 2 * time.Second  // the load goes on so long after the heal
-	moveLimit = 90 * time.Second // nobody takes over any more after that
+	warmUpTime       = time.Second      // how long clients write before the fault is injected
+	postFailoverTime = time.Second      // how long clients write to the new primary before the fault is healed
+	faultDuration    = 4 * time.Second  // duration of a fault that must not cause a failover
+	postHealTime     = 2 * time.Second  // how long clients write after the fault is healed
+	failoverTimeout  = 90 * time.Second // maximum wait for a new primary
 )
 
-// Drill breaks one thing under load, waits for what follows, heals it under
-// load, waits until the lab is as before, and judges what the clients saw. The
-// target may be empty: then it is the one that the fault is made for.
-func (l *Lab) Drill(ctx context.Context, f Fault, target string, o load.Options) (Verdict, error) {
+// RunDrill injects one fault while clients write, waits for the cluster to react, and heals the
+// fault. It then waits until the lab is steady again and evaluates what the clients observed. An
+// empty target selects the fault's default target.
+func (l *Lab) RunDrill(ctx context.Context, f Fault, target string, o load.Options) (Verdict, error) {
 	if err := l.WaitSteady(ctx); err != nil {
-		return Verdict{}, fmt.Errorf("before %s: %w", f.Name, err)
+		return Verdict{}, fmt.Errorf("before injecting %s: %w", f.Name, err)
 	}
 	primary, err := l.Agents.Primary(ctx)
 	if err != nil {
 		return Verdict{}, err
 	}
 	if target == "" {
-		if target, err = l.Faults.Target(ctx, f); err != nil {
+		if target, err = l.Faults.DefaultTarget(ctx, f); err != nil {
 			return Verdict{}, err
 		}
 	}
@@ -42,63 +42,64 @@ func (l *Lab) Drill(ctx context.Context, f Fault, target string, o load.Options)
 	}
 	defer c.Stop()
 	began := clock.Now().Add(-c.Now())
-	span, err := l.breakAndHeal(ctx, c, f, target, primary)
+	span, err := l.injectAndHeal(ctx, c, f, target, primary)
 	if err != nil {
-		return Verdict{}, fmt.Errorf("%s at %s: %w", f.Name, target, err)
+		return Verdict{}, fmt.Errorf("fault %s on %s: %w", f.Name, target, err)
 	}
 	j := c.Stop()
-	if l.Manager == ByBaton {
-		if err := l.Settle(ctx); err != nil {
-			return Verdict{}, fmt.Errorf("after %s at %s was healed: %w", f.Name, target, err)
+	if l.Manager == ManagerBaton {
+		if err := l.RestoreSteadyState(ctx); err != nil {
+			return Verdict{}, fmt.Errorf("after healing %s on %s: %w", f.Name, target, err)
 		}
 	}
 
-	v, err := l.Load.Judge(ctx, j, span, ShortestTerm)
+	v, err := l.Load.Evaluate(ctx, j, span, MinEpochDuration)
 	v.began = began
 	return v, err
 }
 
-// breakAndHeal is the part of a drill for which the load runs.
-func (l *Lab) breakAndHeal(ctx context.Context, c *load.Client, f Fault, target, primary string) (Span, error) {
-	ctx, cancel := context.WithTimeout(ctx, moveLimit)
+// injectAndHeal runs the part of a drill during which the clients write.
+func (l *Lab) injectAndHeal(ctx context.Context, c *load.Client, f Fault, target, primary string) (FaultSpan, error) {
+	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
-	if _, err := c.Until(ctx, warmUp, func(load.Ack) bool { return true }); err != nil {
-		return Span{}, fmt.Errorf("before anything was broken: %w", err)
+	if _, err := c.Until(ctx, warmUpTime, func(load.Ack) bool { return true }); err != nil {
+		return FaultSpan{}, fmt.Errorf("before injecting the fault: %w", err)
 	}
-	span := Span{Broken: c.Now()}
+	span := FaultSpan{InjectedAt: c.Now()}
 	if err := l.Faults.Inject(ctx, f, target); err != nil {
-		return Span{}, err
+		return FaultSpan{}, err
 	}
-	settled, elsewhere := stay, false
-	if f.Moves && target == primary {
-		first, err := c.Until(ctx, span.Broken, func(a load.Ack) bool { return l.nodeOf(a.Server) != primary })
+	settled, elsewhere := faultDuration, false
+	if f.MovesPrimary && target == primary {
+		first, err := c.Until(ctx, span.InjectedAt, func(a load.Ack) bool { return l.nodeByServerID(a.Server) != primary })
 		if err != nil {
-			return Span{}, fmt.Errorf("no other server than %s took over: %w", primary, err)
+			return FaultSpan{}, fmt.Errorf("no other server took over from %s: %w", primary, err)
 		}
-		settled, elsewhere = first.Acked-span.Broken+afterMove, true
+		settled, elsewhere = first.Acked-span.InjectedAt+postFailoverTime, true
 	}
 
-	if f.Stops {
-		if err := letPass(ctx, settled); err != nil {
-			return Span{}, err
+	if f.BlocksWrites {
+		if err := sleepContext(ctx, settled); err != nil {
+			return FaultSpan{}, err
 		}
-	} else if _, err := c.Until(ctx, span.Broken+settled,
-		func(a load.Ack) bool { return !elsewhere || l.nodeOf(a.Server) != primary }); err != nil {
-		return Span{}, fmt.Errorf("while %s was broken: %w", f.Name, err)
+	} else if _, err := c.Until(ctx, span.InjectedAt+settled,
+		func(a load.Ack) bool { return !elsewhere || l.nodeByServerID(a.Server) != primary }); err != nil {
+		return FaultSpan{}, fmt.Errorf("while fault %s was active: %w", f.Name, err)
 	}
 
-	span.Healed = c.Now()
+	span.HealedAt = c.Now()
 	if _, err := l.Faults.Heal(ctx); err != nil {
-		return Span{}, err
+		return FaultSpan{}, err
 	}
-	if err := c.UntilEach(ctx, span.Healed+afterHeal); err != nil {
-		return Span{}, fmt.Errorf("after the heal: %w", err)
+	if err := c.UntilEach(ctx, span.HealedAt+postHealTime); err != nil {
+		return FaultSpan{}, fmt.Errorf("after healing the fault: %w", err)
 	}
 	return span, nil
 }
 
-// Span says when, on the load's clock, something was broken and healed.
-type Span struct{ Broken, Healed time.Duration }
+// FaultSpan holds the times at which a fault was injected and healed, measured from the start of
+// the load.
+type FaultSpan struct{ InjectedAt, HealedAt time.Duration }
 
-// WholeRun counts everything.
-func WholeRun() Span { return Span{Healed: math.MaxInt64} }
+// WholeRun returns a FaultSpan that covers the entire run.
+func WholeRun() FaultSpan { return FaultSpan{HealedAt: math.MaxInt64} }

@@ -13,49 +13,50 @@ import (
 )
 
 const (
-	hostAS   = 65001
-	routerAS = 65000
-	frrLibs  = "/usr/lib/frr"
+	hostAS    = 65001
+	routerAS  = 65000
+	frrLibDir = "/usr/lib/frr"
 )
 
-// peering is BGP with the lab's router.
-type peering struct{ *Endpoints }
+// bgpEndpoints builds the endpoints that use BGP sessions with the lab's router.
+type bgpEndpoints struct{ *Endpoints }
 
-// bgp is an address on loopback that the agents themselves announce, with BFD, to the same
-// router as FRR would.
-func (p peering) bgp() Endpoint {
+// builtinEndpoint returns an endpoint where the agents announce a loopback VIP with their built-in
+// BGP and BFD. It uses the same router as the FRR endpoint.
+func (p bgpEndpoints) builtinEndpoint() Endpoint {
 	r := Endpoint{
-		Name: "bgp", Help: "an address on loopback that each agent announces to the router by BGP itself",
-		router: true, instead: "frr",
-		needs: []need{{file: "bird", pack: "bird2"}},
-		entry: func() section {
-			var neighbors []section
+		Name: "bgp", Help: "a loopback VIP that the agents announce to the router with their built-in BGP",
+		needsRouter: true, replaces: "frr",
+		requirements: []requirement{{file: "bird", debianPackage: "bird2"}},
+		configEntry: func() configSection {
+			var neighbors []configSection
 			for _, a := range p.routerAddresses() {
-				neighbors = append(neighbors, section{"address": a, "as": routerAS, "bfd": "50ms", "bfd_multiplier": 5})
+				neighbors = append(neighbors, configSection{"address": a, "as": routerAS, "bfd": "50ms", "bfd_multiplier": 5})
 			}
-			return section{"bgp": section{"as": hostAS, "neighbors": neighbors}}
+			return configSection{"bgp": configSection{"as": hostAS, "neighbors": neighbors}}
 		},
-		leads: func(ctx context.Context) (string, error) { return p.visitor.overLoopbacks(ctx, "rc") },
-		source: func(ctx context.Context) (string, error) {
-			return p.visitor.overKernel(ctx, routerName, loopbacks()[0])
+		clientTarget: func(ctx context.Context) (string, error) { return p.prober.probeLoopbackVIPs(ctx, "rc") },
+		directTarget: func(ctx context.Context) (string, error) {
+			return p.prober.routeTarget(ctx, routerName, loopbackVIPs()[0])
 		},
 	}
 
-	r.daemons = func() []daemon { return []daemon{p.bird(r)} }
+	r.daemons = func() []daemon { return []daemon{p.birdDaemon(r)} }
 	return r
 }
 
-// routerAddresses are those to which the hosts have their sessions, one for each family:
-// an IPv6 route that was told over IPv4 was missing at the router now and then, after the
-// session had been made anew.
-func (p peering) routerAddresses() []string {
+// routerAddresses returns the router's BGP neighbor addresses, one for each address family. With a
+// single IPv4 session, the router sometimes lacked the IPv6 route after the session was
+// re-established.
+func (p bgpEndpoints) routerAddresses() []string {
 	h := p.host(routerName)
 	return []string{h.IPv4().String(), h.IPv6().String()}
 }
 
-// bird is the router's: it puts what it is told into the kernel. With graceful restart it
-// would keep the routes to a host that died without a word for two minutes.
-func (p peering) bird(r Endpoint) daemon {
+// birdDaemon returns the router's BIRD daemon, which installs the received routes in the kernel.
+// Graceful restart is off, because BIRD would otherwise keep the routes to a crashed host for two
+// minutes.
+func (p bgpEndpoints) birdDaemon(r Endpoint) daemon {
 	file := p.path(routerName, "bird.conf")
 	conf := fmt.Sprintf(`router id %s;
 log stderr all;
@@ -76,45 +77,45 @@ protocol bfd { interface "eth0" { min rx interval 50 ms; min tx interval 50 ms; 
 		}
 	}
 	return daemon{
-		name: "bird", host: routerName, args: []string{r.program("bird"), "-f", "-c", file, "-s",
+		name: "bird", host: routerName, args: []string{r.programPath("bird"), "-f", "-c", file, "-s",
 			p.path(routerName, "bird.ctl"), "-P", p.path(routerName, "bird.pid")},
 		files: map[string]string{file: conf},
 	}
 }
 
-type frr struct{ peering }
+type frrEndpoint struct{ bgpEndpoints }
 
-// endpoint is an address on loopback that the FRR of each data node announces by BGP, with BFD,
-// to the router of the lab, which is a BIRD. Its client is behind the router.
-func (f frr) endpoint() Endpoint {
+// endpoint returns an endpoint where FRR on each data node announces a loopback VIP with BGP and
+// BFD. The lab's router runs BIRD, and the client is behind that router.
+func (f frrEndpoint) endpoint() Endpoint {
 	r := Endpoint{
-		Name: "frr", Help: "an address on loopback that each host's FRR announces to the router by BGP",
-		router: true,
-		needs: []need{{file: "vtysh", pack: "frr"}, {file: "zebra", dirs: []string{frrLibs}, pack: "frr"},
-			{file: "bgpd", dirs: []string{frrLibs}, pack: "frr"},
-			{file: "bfdd", dirs: []string{frrLibs}, pack: "frr"}, {file: "bird", pack: "bird2"}},
-		files: f.writeVtysh,
-		entry: func() section {
-			return section{"frr": section{"vtysh": []string{f.vtysh()}, "neighbors": f.routerAddresses()}}
+		Name: "frr", Help: "a loopback VIP that FRR on each host announces to the router with BGP",
+		needsRouter: true,
+		requirements: []requirement{{file: "vtysh", debianPackage: "frr"}, {file: "zebra", dirs: []string{frrLibDir}, debianPackage: "frr"},
+			{file: "bgpd", dirs: []string{frrLibDir}, debianPackage: "frr"},
+			{file: "bfdd", dirs: []string{frrLibDir}, debianPackage: "frr"}, {file: "bird", debianPackage: "bird2"}},
+		writeFiles: f.writeVtysh,
+		configEntry: func() configSection {
+			return configSection{"frr": configSection{"vtysh": []string{f.vtyshPath()}, "neighbors": f.routerAddresses()}}
 		},
-		leads: func(ctx context.Context) (string, error) { return f.visitor.overLoopbacks(ctx, "rc") },
-		source: func(ctx context.Context) (string, error) {
-			return f.visitor.overKernel(ctx, routerName, loopbacks()[0])
+		clientTarget: func(ctx context.Context) (string, error) { return f.prober.probeLoopbackVIPs(ctx, "rc") },
+		directTarget: func(ctx context.Context) (string, error) {
+			return f.prober.routeTarget(ctx, routerName, loopbackVIPs()[0])
 		},
-		meddle: func(ctx context.Context, _ string) error {
-			primary, err := f.visitor.overLoopbacks(ctx, "rc")
+		redirect: func(ctx context.Context, _ string) error {
+			primary, err := f.prober.probeLoopbackVIPs(ctx, "rc")
 			if err != nil {
 				return err
 			}
-			return f.tell(ctx, primary, "configure terminal", fmt.Sprintf("router bgp %d", hostAS),
+			return f.runCommands(ctx, primary, "configure terminal", fmt.Sprintf("router bgp %d", hostAS),
 				"address-family ipv4 unicast", "no network 10.99.0.50/32")
 		},
 	}
 
 	r.daemons = func() []daemon {
-		daemons := []daemon{f.bird(r)}
+		daemons := []daemon{f.birdDaemon(r)}
 		for _, n := range f.DataNodes() {
-			daemons = append(daemons, f.daemons(r, n)...)
+			daemons = append(daemons, f.nodeDaemons(r, n)...)
 		}
 		return daemons
 	}
@@ -122,40 +123,43 @@ func (f frr) endpoint() Endpoint {
 	return r
 }
 
-// frrDir is where the daemons of a host's FRR have their sockets. They run as a user who
-// may not come into the lab's directory. Down removes it by the lab's name.
+// frrDir returns the directory for the sockets of the FRR daemons. It is outside the lab's
+// directory, which the FRR user cannot access. Down finds it by the lab's name and removes it.
 func (l *Layout) frrDir() string { return "/run/baton-lab-" + l.Name }
 
-// dir is that of one host: by the address of its card, which a script on it can read.
-func (f frr) dir(node string) string { return filepath.Join(f.frrDir(), f.host(node).MAC()) }
-
-// vtysh is the command that speaks with the FRR of the host on which it is called: the
-// agents of all nodes have the same configuration, and here they share a file system.
-func (f frr) vtysh() string { return f.path("vtysh") }
-
-func (f frr) writeVtysh() error {
-	script := fmt.Sprintf("#!/bin/sh\nread -r mac </sys/class/net/eth0/address && exec vtysh --vty_socket %s/$mac \"$@\"\n", f.frrDir())
-	return writeFile(f.vtysh(), []byte(script), 0o700)
+// socketDir returns the FRR socket directory of one host. It is named after the host's MAC address,
+// which a script on that host can read.
+func (f frrEndpoint) socketDir(node string) string {
+	return filepath.Join(f.frrDir(), f.host(node).MAC())
 }
 
-// tell has the FRR of a node carry commands out.
-func (f frr) tell(ctx context.Context, node string, commands ...string) error {
-	args := []string{"--vty_socket", f.dir(node)}
+// vtyshPath returns the path of a vtysh wrapper that connects to the FRR of the calling host. The
+// wrapper is needed because all agents have the same configuration and share one file system.
+func (f frrEndpoint) vtyshPath() string { return f.path("vtysh") }
+
+func (f frrEndpoint) writeVtysh() error {
+	script := fmt.Sprintf("#!/bin/sh\nread -r mac </sys/class/net/eth0/address && exec vtysh --vty_socket %s/$mac \"$@\"\n", f.frrDir())
+	return writeFile(f.vtyshPath(), []byte(script), 0o700)
+}
+
+// runCommands runs vtysh commands against the FRR of a node.
+func (f frrEndpoint) runCommands(ctx context.Context, node string, commands ...string) error {
+	args := []string{"--vty_socket", f.socketDir(node)}
 	for _, c := range commands {
 		args = append(args, "-c", c)
 	}
 	out, err := exec.CommandContext(ctx, "vtysh", args...).CombinedOutput()
 	if err == nil && strings.Contains(string(out), "Unknown command") {
-		err = fmt.Errorf("it knows no such command")
+		err = fmt.Errorf("vtysh does not support the command")
 	}
 	if err != nil {
-		return fmt.Errorf("tell the FRR of %s %q: %w: %s", node, commands, err, out)
+		return fmt.Errorf("run FRR commands on %s %q: %w: %s", node, commands, err, out)
 	}
 	return nil
 }
 
-// daemons are the daemons of a data node.
-func (f frr) daemons(r Endpoint, node string) []daemon {
+// nodeDaemons returns the FRR daemons of a data node.
+func (f frrEndpoint) nodeDaemons(r Endpoint, node string) []daemon {
 	to := f.routerAddresses()
 	bgp := fmt.Sprintf(`frr defaults traditional
 router bgp %[1]d
@@ -181,29 +185,29 @@ exit
 
 	bfd := "bfd\n profile fast\n  receive-interval 50\n  transmit-interval 50\n  detect-multiplier 5\n exit\nexit\n"
 	return []daemon{
-		f.daemon(r, node, "zebra", "", "show version"),
-		f.daemon(r, node, "bfdd", bfd, "show bfd peers json"),
-		f.daemon(r, node, "bgpd", bgp, "show bgp summary json"),
+		f.newDaemon(r, node, "zebra", "", "show version"),
+		f.newDaemon(r, node, "bfdd", bfd, "show bfd peers json"),
+		f.newDaemon(r, node, "bgpd", bgp, "show bgp summary json"),
 	}
 }
 
-// daemon is one of them, which is up when it answers a question.
-func (f frr) daemon(r Endpoint, node, name, config, question string) daemon {
-	dir := f.dir(node)
+// newDaemon describes one FRR daemon. The daemon is ready when readyCommand succeeds.
+func (f frrEndpoint) newDaemon(r Endpoint, node, name, config, readyCommand string) daemon {
+	dir := f.socketDir(node)
 	file := filepath.Join(dir, name+".conf")
-	d := daemon{name: name, host: node, args: []string{r.program(name), "-z", dir + "/zserv.api", "--vty_socket", dir,
+	d := daemon{name: name, host: node, args: []string{r.programPath(name), "-z", dir + "/zserv.api", "--vty_socket", dir,
 		"-f", file, "-i", filepath.Join(dir, name+".pid"), "-P", "0"}}
 	if name == "bfdd" {
 		d.args = append(d.args, "--bfdctl", dir+"/bfdd.sock")
 	}
 	d.prepare = func(ctx context.Context) error {
-		return InTurn(
+		return RunSteps(
 			func() error { return os.MkdirAll(dir, 0o755) },
 			func() error { return writeFile(file, []byte(config), 0o600) },
 			func() error { return process.Run(ctx, "chown", "frr:frr", dir, file) },
 		)
 	}
 
-	d.ready = func(ctx context.Context) error { return f.tell(ctx, node, question) }
+	d.ready = func(ctx context.Context) error { return f.runCommands(ctx, node, readyCommand) }
 	return d
 }

@@ -7,16 +7,16 @@ import (
 	"os/exec"
 )
 
-// An address that keepalived moves, by VRRP, to the host of which Baton says that it is
-// the primary's (`baton check primary`).
+// vrrpAddress is a VIP that keepalived moves with VRRP to the host where `baton check primary`
+// succeeds.
 
 const vrrpAddress = "10.77.0.60"
 
-func (e *Endpoints) keepalived() Endpoint {
+func (e *Endpoints) keepalivedEndpoint() Endpoint {
 	r := Endpoint{
-		Name: "keepalived", Help: "an address that keepalived moves by what Baton answers its check",
-		needs: []need{{file: "keepalived", pack: "keepalived"}},
-		leads: e.visitor.at(func() string { return fmt.Sprintf("%s:%d", vrrpAddress, Port) }),
+		Name: "keepalived", Help: "a VIP that keepalived moves based on Baton's health check",
+		requirements: []requirement{{file: "keepalived", debianPackage: "keepalived"}},
+		clientTarget: e.prober.lookupByAddress(func() string { return fmt.Sprintf("%s:%d", vrrpAddress, Port) }),
 	}
 
 	r.daemons = func() []daemon {
@@ -26,18 +26,18 @@ func (e *Endpoints) keepalived() Endpoint {
 			pids := []string{e.path(n, "endpoint-keepalived.pid"), e.path(n, "endpoint-vrrp.pid")}
 			daemons = append(daemons, daemon{
 				name: "keepalived", host: n,
-				args: []string{r.program("keepalived"), "--dont-fork", "--log-console", "--log-detail", "--vrrp",
+				args: []string{r.programPath("keepalived"), "--dont-fork", "--log-console", "--log-detail", "--vrrp",
 					"--use-file=" + file, "--pid=" + pids[0], "--vrrp_pid=" + pids[1]},
 				prepare: func(ctx context.Context) error {
-					for _, f := range pids { // it takes any process that has the number in an old one for itself
-						if err := Unless(os.ErrNotExist, os.Remove(f)); err != nil {
+					for _, f := range pids { // keepalived mistakes any process with the PID in a stale file for itself
+						if err := IgnoreError(os.ErrNotExist, os.Remove(f)); err != nil {
 							return fmt.Errorf("remove a stale pid file: %w", err)
 						}
 					}
 					text, err := exec.CommandContext(ctx, e.Binary, "config", "keepalived", "--config", e.ConfigFile(n),
 						"--address", vrrpAddress+"/24", "--interface", "eth0", "--router-id", "60").Output()
 					if err != nil {
-						return fmt.Errorf("have keepalived's configuration written: %w", err)
+						return fmt.Errorf("generate the keepalived configuration: %w", err)
 					}
 					return writeFile(file, text, 0o600)
 				},

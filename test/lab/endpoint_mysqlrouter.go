@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// A MySQL Router on the witness's host, whose agent writes its destinations and has it
-// restarted.
+// Settings of the MySQL Router on the witness host. The agent on that host writes the router's
+// destinations and restarts it.
 
 const (
 	mysqlRouterName = "mysqlrouter"
@@ -18,43 +18,45 @@ const (
 	routerPort      = 6446
 )
 
-type mysqlRouter struct{ *Endpoints }
+type mysqlRouterEndpoint struct{ *Endpoints }
 
-func (m mysqlRouter) endpoint() Endpoint {
+func (m mysqlRouterEndpoint) endpoint() Endpoint {
 	r := Endpoint{
-		Name: mysqlRouterName, Help: "a MySQL Router on the witness's host, which is restarted with other destinations",
-		apart: true, witness: true,
-		needs: []need{{file: "mysqlrouter", beside: config.MySQL,
-			pack: "mysql-router, or have scripts/setup.sh mysql unpack one"}},
-		entry: func() section {
-			return section{"nodes": []string{witnessName}, "timeout": "10s", "mysqlrouter": section{
-				"file": m.file(), "routing": routerSection, "listen": m.RouterAddress(), "pid_file": m.pidFile(),
+		Name: mysqlRouterName, Help: "a MySQL Router on the witness host, which the agent restarts with new destinations",
+		optional: true, needsWitness: true,
+		requirements: []requirement{{file: "mysqlrouter", serverFlavor: config.MySQL,
+			debianPackage: "mysql-router, or run `scripts/setup.sh mysql` to unpack it"}},
+		configEntry: func() configSection {
+			return configSection{"nodes": []string{witnessName}, "timeout": "10s", "mysqlrouter": configSection{
+				"file": m.destinationsFile(), "routing": routerSection, "listen": m.RouterAddress(), "pid_file": m.pidFile(),
 				"restart": []string{m.Binary, "lab", "restart", mysqlRouterName, "--dir", m.Dir, "--name", m.Name},
 				"user":    appUser, "password_file": m.path("secrets", "app.password")}}
 		},
-		leads: m.visitor.at(m.RouterAddress),
+		clientTarget: m.prober.lookupByAddress(m.RouterAddress),
 	}
 
 	r.daemons = func() []daemon {
 		conf, program := m.path(witnessName, "router.conf"), m.path(witnessName, "mysqlrouter")
 		return []daemon{{
-			name: "router", host: witnessName, args: []string{program, "--config=" + conf, "--extra-config=" + m.file()},
-			files: map[string]string{conf: m.config()},
+			name: "router", host: witnessName, args: []string{program, "--config=" + conf, "--extra-config=" + m.destinationsFile()},
+			files: map[string]string{conf: m.baseConfig()},
 			prepare: func(context.Context) error {
 				return errors.Join(
-					// An agent's commands do not have the environment in which it was found.
-					Unless(os.ErrExist, os.Symlink(r.program("mysqlrouter"), program)),
-					writeOnce(m.file(), destinations("127.0.0.1:1")),
-					// It does not start where it finds the file of one that was killed.
-					Unless(os.ErrNotExist, os.Remove(m.pidFile())))
+					// Link the program, because commands that an agent runs lack the environment in
+					// which the lab found it.
+					IgnoreError(os.ErrExist, os.Symlink(r.programPath("mysqlrouter"), program)),
+					writeIfMissing(m.destinationsFile(), destinationsConfig("127.0.0.1:1")),
+					// MySQL Router does not start if a killed instance has left its PID file.
+					IgnoreError(os.ErrNotExist, os.Remove(m.pidFile())))
 			},
-			// Nobody connects: servers count connections that end in the handshake.
-			ready: func(ctx context.Context) error { return m.visitor.listens(ctx, witnessName, routerPort) },
+			// Check the port without connecting, because servers count aborted handshakes as
+			// errors.
+			ready: func(ctx context.Context) error { return m.prober.checkListening(ctx, witnessName, routerPort) },
 		}}
 	}
 
-	r.meddle = func(ctx context.Context, to string) error {
-		if err := writeFile(m.file(), []byte(destinations(m.DirectAddress(to))), 0o644); err != nil {
+	r.redirect = func(ctx context.Context, to string) error {
+		if err := writeFile(m.destinationsFile(), []byte(destinationsConfig(m.DirectAddress(to))), 0o644); err != nil {
 			return err
 		}
 		return m.Restart(ctx, r)
@@ -63,22 +65,24 @@ func (m mysqlRouter) endpoint() Endpoint {
 	return r
 }
 
-// RouterAddress is where clients of MySQL Router connect.
+// RouterAddress returns the address that clients of MySQL Router connect to.
 func (l *Layout) RouterAddress() string {
 	return fmt.Sprintf("%s:%d", l.address(witnessName), routerPort)
 }
 
-// destinations is the part of the configuration that the agent writes.
-func destinations(address string) string {
+// destinationsConfig returns the part of the MySQL Router configuration that the agent writes.
+func destinationsConfig(address string) string {
 	return fmt.Sprintf("[routing:%s]\nrouting_strategy = first-available\ndestinations = %s\n", routerSection, address)
 }
 
-func (m mysqlRouter) file() string    { return m.path(witnessName, "router-shop.conf") }
-func (m mysqlRouter) pidFile() string { return m.path(witnessName, "router.pid") }
+func (m mysqlRouterEndpoint) destinationsFile() string {
+	return m.path(witnessName, "router-shop.conf")
+}
+func (m mysqlRouterEndpoint) pidFile() string { return m.path(witnessName, "router.pid") }
 
-// config is what MySQL Router is told beside the destinations. What it has to say
-// comes out of its standard error.
-func (m mysqlRouter) config() string {
+// baseConfig returns the MySQL Router configuration without the destinations. It makes the router
+// log to standard error.
+func (m mysqlRouterEndpoint) baseConfig() string {
 	return fmt.Sprintf(`[DEFAULT]
 logging_folder =
 runtime_folder = %[1]s

@@ -7,24 +7,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An nginx on the witness's host, whose agent renders its upstream and has it loaded.
+// nginxStreamModule is the module that nginx needs to proxy TCP. nginx runs on the witness host,
+// whose agent generates the upstream file and reloads nginx.
 
-const nginxStream = "/usr/lib/nginx/modules/ngx_stream_module.so"
+const nginxStreamModule = "/usr/lib/nginx/modules/ngx_stream_module.so"
 
-type nginx struct{ *Endpoints }
+type nginxEndpoint struct{ *Endpoints }
 
-func (n nginx) endpoint() Endpoint {
+func (n nginxEndpoint) endpoint() Endpoint {
 	r := Endpoint{
-		Name: "nginx", Help: "an nginx on the witness's host, whose upstream is rendered and loaded",
-		witness: true,
-		needs:   []need{{file: "nginx", pack: "nginx"}, {file: nginxStream, pack: "libnginx-mod-stream"}},
-		leads:   n.visitor.at(func() string { return n.DirectAddress(witnessName) }),
-		meddle:  n.editUpstream,
+		Name: "nginx", Help: "an nginx on the witness host, whose upstream file the agent generates and reloads",
+		needsWitness: true,
+		requirements: []requirement{{file: "nginx", debianPackage: "nginx"}, {file: nginxStreamModule, debianPackage: "libnginx-mod-stream"}},
+		clientTarget: n.prober.lookupByAddress(func() string { return n.DirectAddress(witnessName) }),
+		redirect:     n.editUpstream,
 	}
 
-	r.entry = func() section {
-		return section{"nodes": []string{witnessName}, "timeout": "5s", "nginx": section{
-			"file": n.upstream(), "upstream": "shop_primary", "pid_file": n.path(witnessName, "nginx.pid"),
+	r.configEntry = func() configSection {
+		return configSection{"nodes": []string{witnessName}, "timeout": "5s", "nginx": configSection{
+			"file": n.upstreamFile(), "upstream": "shop_primary", "pid_file": n.path(witnessName, "nginx.pid"),
 			"check": n.command(r, "-t", "-q")}}
 	}
 
@@ -43,9 +44,9 @@ stream {
     include %s;
     server { listen %s:3306; proxy_pass shop_primary; proxy_connect_timeout 1s; }
 }
-`, nginxStream, n.path(witnessName, "nginx.pid"), n.path(witnessName, "nginx-error.log"), n.upstream(), n.address(witnessName))},
+`, nginxStreamModule, n.path(witnessName, "nginx.pid"), n.path(witnessName, "nginx-error.log"), n.upstreamFile(), n.address(witnessName))},
 			prepare: func(context.Context) error {
-				return writeOnce(n.upstream(), "upstream shop_primary { server 127.0.0.1:1; }\n")
+				return writeIfMissing(n.upstreamFile(), "upstream shop_primary { server 127.0.0.1:1; }\n")
 			},
 			ready: func(ctx context.Context) error {
 				conn, err := n.net.DialContext(ctx, witnessName, "tcp", n.address(witnessName)+":3306")
@@ -60,19 +61,19 @@ stream {
 	return r
 }
 
-// command is its command.
-func (n nginx) command(r Endpoint, more ...string) []string {
-	return append([]string{r.program("nginx"), "-c", n.path(witnessName, "nginx.conf"), "-e",
+// command returns the nginx command line with the extra arguments appended.
+func (n nginxEndpoint) command(r Endpoint, more ...string) []string {
+	return append([]string{r.programPath("nginx"), "-c", n.path(witnessName, "nginx.conf"), "-e",
 		n.path(witnessName, "nginx-error.log")}, more...)
 }
 
-func (n nginx) upstream() string { return n.path(witnessName, "upstream.conf") }
+func (n nginxEndpoint) upstreamFile() string { return n.path(witnessName, "upstream.conf") }
 
-// editUpstream has nginx lead to another node, as a person would who has it loaded, too.
-func (n nginx) editUpstream(_ context.Context, to string) error {
+// editUpstream points nginx to another node and reloads it, as an operator would.
+func (n nginxEndpoint) editUpstream(_ context.Context, to string) error {
 	text := fmt.Sprintf("upstream shop_primary { server %s:%d; }\n", n.address(to), Port)
-	if err := writeFile(n.upstream(), []byte(text), 0o644); err != nil {
+	if err := writeFile(n.upstreamFile(), []byte(text), 0o644); err != nil {
 		return err
 	}
-	return n.signal(n.endpoint().daemons()[0].recorded(), unix.SIGHUP)
+	return n.signal(n.endpoint().daemons()[0].processName(), unix.SIGHUP)
 }

@@ -7,48 +7,50 @@ import (
 	"github.com/baton-db/baton/test/lab/network"
 )
 
-// Routes to the addresses on loopback on the witness's host, which is a router in two
-// networks: every data node has an uplink in each. Its client sends through it.
+// routeEndpoint returns an endpoint that uses kernel routes to the loopback VIPs. The routes are on
+// the witness host, which acts as a router in two networks. Every data node has an uplink in each
+// network, and the client sends its packets through the witness host.
 
-func (e *Endpoints) route() Endpoint {
+func (e *Endpoints) routeEndpoint() Endpoint {
 	return Endpoint{
-		Name: "route", Help: "routes on the witness's host, over two uplinks, to an address on loopback",
-		witness: true, uplinks: true,
-		entry: func() section {
-			var ways []section
+		Name: "route", Help: "kernel routes on the witness host to a loopback VIP, over two uplinks",
+		needsWitness: true, needsUplinks: true,
+		configEntry: func() configSection {
+			var ways []configSection
 			for _, n := range e.DataNodes() {
 				h := e.host(n)
 				for _, on := range []struct {
 					host   network.Host
 					metric int
 				}{{h.OnSecond(), 100}, {h, 200}} {
-					ways = append(ways, section{"node": n, "gateway": on.host.IPv4().String(), "metric": on.metric},
-						section{"node": n, "gateway": on.host.IPv6().String(), "metric": on.metric})
+					ways = append(ways, configSection{"node": n, "gateway": on.host.IPv4().String(), "metric": on.metric},
+						configSection{"node": n, "gateway": on.host.IPv6().String(), "metric": on.metric})
 				}
 			}
-			return section{"nodes": []string{witnessName}, "route": section{"ways": ways}}
+			return configSection{"nodes": []string{witnessName}, "route": configSection{"ways": ways}}
 		},
 		sysctls: func(host string) []string {
 			if host != witnessName {
 				return nil
 			}
-			// A route over a card without a carrier is no route. It is not so by default.
+			// Ignore routes over an interface without carrier. By default the kernel still uses
+			// them.
 			return []string{"net.ipv4.conf.all.ignore_routes_with_linkdown=1", "net.ipv6.conf.all.ignore_routes_with_linkdown=1"}
 		},
-		links: func(host string) []string {
+		ipCommands: func(host string) []string {
 			if host != "cl" {
 				return nil
 			}
-			to, w := loopbacks(), e.host(witnessName)
+			to, w := loopbackVIPs(), e.host(witnessName)
 			return []string{fmt.Sprintf("route add %s/32 via %s", to[0], w.IPv4()),
 				fmt.Sprintf("route add %s/128 via %s", to[1], w.IPv6())}
 		},
-		leads: func(ctx context.Context) (string, error) { return e.visitor.overLoopbacks(ctx, "cl") },
-		source: func(ctx context.Context) (string, error) {
-			return e.visitor.overKernel(ctx, witnessName, loopbacks()[0])
+		clientTarget: func(ctx context.Context) (string, error) { return e.prober.probeLoopbackVIPs(ctx, "cl") },
+		directTarget: func(ctx context.Context) (string, error) {
+			return e.prober.routeTarget(ctx, witnessName, loopbackVIPs()[0])
 		},
-		meddle: func(ctx context.Context, to string) error {
-			return e.net.IP(ctx, witnessName, fmt.Sprintf("route replace %s/32 via %s metric 100", loopbacks()[0],
+		redirect: func(ctx context.Context, to string) error {
+			return e.net.IP(ctx, witnessName, fmt.Sprintf("route replace %s/32 via %s metric 100", loopbackVIPs()[0],
 				e.host(to).OnSecond().IPv4()))
 		},
 	}

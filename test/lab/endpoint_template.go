@@ -8,40 +8,41 @@ import (
 	"strings"
 )
 
-// A file on the witness's host that its agent renders, and a program that has loaded it:
-// what stands in the copy is what counts.
+// templateEndpoint returns an endpoint that is a file on the witness host, which the agent renders
+// from a template. The reload command copies the file, and the lab reads the primary from that
+// copy.
 
-func (e *Endpoints) template() Endpoint {
+func (e *Endpoints) templateEndpoint() Endpoint {
 	return Endpoint{
-		Name: "template", Help: "a file on the witness's host, rendered and loaded by a command",
-		witness: true,
-		entry: func() section {
-			return section{"nodes": []string{witnessName}, "template": section{
-				"file": e.rendered(), "source": e.path("secrets", "primary.tmpl"),
-				"reload": []string{"cp", e.rendered(), e.rendered() + ".loaded"}}}
+		Name: "template", Help: "a file on the witness host that the agent renders from a template and reloads with a command",
+		needsWitness: true,
+		configEntry: func() configSection {
+			return configSection{"nodes": []string{witnessName}, "template": configSection{
+				"file": e.renderedFile(), "source": e.path("secrets", "primary.tmpl"),
+				"reload": []string{"cp", e.renderedFile(), e.renderedFile() + ".loaded"}}}
 		},
-		files: func() error {
+		writeFiles: func() error {
 			return writeFile(e.path("secrets", "primary.tmpl"), []byte(primaryTemplate), 0o600)
 		},
-		leads: func(_ context.Context) (string, error) {
-			b, err := os.ReadFile(e.rendered() + ".loaded")
+		clientTarget: func(_ context.Context) (string, error) {
+			b, err := os.ReadFile(e.renderedFile() + ".loaded")
 			if err != nil {
-				return "", fmt.Errorf("read what was loaded: %w", err)
+				return "", fmt.Errorf("read the reloaded file: %w", err)
 			}
 			for line := range strings.Lines(string(b)) {
 				if node, ok := strings.CutPrefix(strings.TrimSpace(line), "PRIMARY="); ok {
 					return node, nil
 				}
 			}
-			return "", fmt.Errorf("what was loaded names no primary: %q", b)
+			return "", fmt.Errorf("the reloaded file has no PRIMARY line: %q", b)
 		},
-		meddle: func(_ context.Context, to string) error {
+		redirect: func(_ context.Context, to string) error {
 			text := fmt.Appendf(nil, "PRIMARY=%s\n", to)
-			return errors.Join(writeFile(e.rendered(), text, 0o640), writeFile(e.rendered()+".loaded", text, 0o640))
+			return errors.Join(writeFile(e.renderedFile(), text, 0o640), writeFile(e.renderedFile()+".loaded", text, 0o640))
 		},
 	}
 }
 
 const primaryTemplate = "# epoch {{.Epoch}}\nPRIMARY={{.Primary.Node}}\nADDRESS={{.Primary.HostPort}}\n"
 
-func (e *Endpoints) rendered() string { return e.path(witnessName, "primary.env") }
+func (e *Endpoints) renderedFile() string { return e.path(witnessName, "primary.env") }

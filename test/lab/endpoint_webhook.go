@@ -13,37 +13,38 @@ import (
 	"github.com/baton-db/baton/internal/platform/httpclient"
 )
 
-// A config centre that is told by signed HTTP requests, and tells whoever asks.
+// webhookEndpoint builds the endpoint for a configuration service that the agents update with
+// signed HTTP requests. Any client can read the value.
 
-type centre struct{ *Endpoints }
+type webhookEndpoint struct{ *Endpoints }
 
-func (c centre) endpoint() Endpoint {
+func (c webhookEndpoint) endpoint() Endpoint {
 	r := Endpoint{
-		Name: "webhook", Help: "a config centre that takes signed HTTP requests, which applications ask",
-		files: func() error { return writeFile(c.secret(), []byte(c.Secrets.Probe+"\n"), 0o600) },
-		entry: func() section {
-			return section{"webhook": section{"url": c.url(), "method": http.MethodPut, "body": "{{.Value}}",
-				"secret_file": c.secret(),
-				"observe":     section{"url": c.url()}}}
+		Name: "webhook", Help: "a configuration service that the agents update with signed HTTP requests and applications query",
+		writeFiles: func() error { return writeFile(c.secretFile(), []byte(c.Secrets.Probe+"\n"), 0o600) },
+		configEntry: func() configSection {
+			return configSection{"webhook": configSection{"url": c.url(), "method": http.MethodPut, "body": "{{.Value}}",
+				"secret_file": c.secretFile(),
+				"observe":     configSection{"url": c.url()}}}
 		},
-		leads: func(ctx context.Context) (string, error) {
-			body, err := c.visitor.overHTTP(ctx, "cl", c.url())
+		clientTarget: func(ctx context.Context) (string, error) {
+			body, err := c.prober.httpGet(ctx, "cl", c.url())
 			if err != nil {
 				return "", err
 			}
-			return c.nodeIn(body)
+			return c.nodeFromValue(body)
 		},
-		meddle: func(_ context.Context, to string) error {
-			return writeFile(c.file(), c.valueFor(to), 0o600)
+		redirect: func(_ context.Context, to string) error {
+			return writeFile(c.valueFile(), c.endpointValueFor(to), 0o600)
 		},
 	}
 
 	r.daemons = func() []daemon {
 		return []daemon{{
-			name: "centre", host: servicesName,
-			args: []string{c.Binary, "lab", "centre", c.address(servicesName) + ":8080", c.file(), c.secret()},
+			name: "centre", host: servicesHost,
+			args: []string{c.Binary, "lab", "centre", c.address(servicesHost) + ":8080", c.valueFile(), c.secretFile()},
 			ready: func(ctx context.Context) error {
-				_, err := c.visitor.overHTTP(ctx, servicesName, fmt.Sprintf("http://%s:8080/health", c.address(servicesName)))
+				_, err := c.prober.httpGet(ctx, servicesHost, fmt.Sprintf("http://%s:8080/health", c.address(servicesHost)))
 				return err
 			},
 		}}
@@ -52,16 +53,18 @@ func (c centre) endpoint() Endpoint {
 	return r
 }
 
-func (c centre) url() string    { return fmt.Sprintf("http://%s:8080/primary", c.address(servicesName)) }
-func (c centre) file() string   { return c.path(servicesName, "centre.json") }
-func (c centre) secret() string { return c.path("secrets", "centre.secret") }
+func (c webhookEndpoint) url() string {
+	return fmt.Sprintf("http://%s:8080/primary", c.address(servicesHost))
+}
+func (c webhookEndpoint) valueFile() string  { return c.path(servicesHost, "centre.json") }
+func (c webhookEndpoint) secretFile() string { return c.path("secrets", "centre.secret") }
 
-// mostInCentre is how much a value may have, in bytes.
-const mostInCentre = 64 << 10
+// maxConfigValueSize is the maximum size in bytes of the value in the configuration service.
+const maxConfigValueSize = 64 << 10
 
-// Centre is a config centre of one value, kept in a file. It believes only who knows the
-// secret, and tells everybody.
-func Centre(file, secret string) http.Handler {
+// ConfigServiceHandler implements a configuration service that stores one value in a file. Updates
+// must be signed with the secret. Reads need no authentication.
+func ConfigServiceHandler(file, secret string) http.Handler {
 	var mu sync.Mutex
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /health", func(http.ResponseWriter, *http.Request) {})
@@ -70,17 +73,17 @@ func Centre(file, secret string) http.Handler {
 		defer mu.Unlock()
 		b, err := os.ReadFile(file)
 		if err != nil {
-			http.Error(w, "there is no value yet", http.StatusNotFound)
+			http.Error(w, "no value has been set yet", http.StatusNotFound)
 			return
 		}
 		_, _ = w.Write(b)
 	})
 
 	mux.HandleFunc("PUT /primary", func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, mostInCentre))
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxConfigValueSize))
 		want := httpclient.Signature(secret, r.Header.Get(httpclient.HeaderTime), body)
 		if err == nil && !hmac.Equal([]byte(want), []byte(r.Header.Get(httpclient.HeaderSignature))) {
-			err = errors.New("the signature is wrong")
+			err = errors.New("invalid signature")
 		}
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusForbidden)

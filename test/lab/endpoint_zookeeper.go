@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/kv/zookeeper"
 )
 
-// A node in a ZooKeeper, which applications read.
+// Settings of the ZooKeeper server and of the znode from which applications read the primary.
 
 const (
 	zookeeperJar  = "/usr/share/java/zookeeper.jar"
@@ -19,35 +19,35 @@ const (
 	zookeeperPort = 2181
 )
 
-type zooKeeper struct{ *Endpoints }
+type zooKeeperEndpoint struct{ *Endpoints }
 
-func (z zooKeeper) endpoint() Endpoint {
+func (z zooKeeperEndpoint) endpoint() Endpoint {
 	r := Endpoint{
-		Name: "zookeeper", Help: "a node in a ZooKeeper, which applications read",
-		needs: []need{{file: "java", pack: "default-jre-headless"}, {file: zookeeperJar, pack: "libzookeeper-java"}},
-		entry: func() section {
-			return section{"zookeeper": section{"servers": []string{z.at()}, "node": zookeeperNode}}
+		Name: "zookeeper", Help: "a ZooKeeper znode from which applications read the primary",
+		requirements: []requirement{{file: "java", debianPackage: "default-jre-headless"}, {file: zookeeperJar, debianPackage: "libzookeeper-java"}},
+		configEntry: func() configSection {
+			return configSection{"zookeeper": configSection{"servers": []string{z.serverAddress()}, "node": zookeeperNode}}
 		},
-		leads: func(ctx context.Context) (node string, err error) {
-			err = z.do("cl", func(e *zookeeper.Endpoint) error {
+		clientTarget: func(ctx context.Context) (node string, err error) {
+			err = z.withClient("cl", func(e *zookeeper.Endpoint) error {
 				text, _, err := e.Read(ctx)
 				if err != nil {
 					return err
 				}
-				node, err = z.nodeIn(text)
+				node, err = z.nodeFromValue(text)
 				return err
 			})
 			return node, err
 		},
-		meddle: func(ctx context.Context, to string) error {
-			return z.do("cl", func(e *zookeeper.Endpoint) error {
+		redirect: func(ctx context.Context, to string) error {
+			return z.withClient("cl", func(e *zookeeper.Endpoint) error {
 				_, version, err := e.Read(ctx)
 				if err != nil {
 					return err
 				}
-				done, err := e.Swap(ctx, z.valueFor(to), version)
+				done, err := e.Swap(ctx, z.endpointValueFor(to), version)
 				if err == nil && !done {
-					err = errors.New("somebody else was faster")
+					err = errors.New("another client changed the znode concurrently")
 				}
 				return err
 			})
@@ -55,16 +55,16 @@ func (z zooKeeper) endpoint() Endpoint {
 	}
 
 	r.daemons = func() []daemon {
-		conf := z.path(servicesName, "zoo.cfg")
+		conf := z.path(servicesHost, "zoo.cfg")
 		return []daemon{{
-			name: "zookeeper", host: servicesName,
-			args: []string{r.program("java"), "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", zookeeperJar,
+			name: "zookeeper", host: servicesHost,
+			args: []string{r.programPath("java"), "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", zookeeperJar,
 				"org.apache.zookeeper.server.quorum.QuorumPeerMain", conf},
 			files: map[string]string{conf: fmt.Sprintf(
 				"tickTime=500\ndataDir=%s\nclientPort=%d\nclientPortAddress=%s\nadmin.enableServer=false\n",
-				z.path(servicesName, "zookeeper"), zookeeperPort, z.address(servicesName))},
+				z.path(servicesHost, "zookeeper"), zookeeperPort, z.address(servicesHost))},
 			ready: func(ctx context.Context) error {
-				return z.do(servicesName, func(e *zookeeper.Endpoint) error {
+				return z.withClient(servicesHost, func(e *zookeeper.Endpoint) error {
 					_, _, err := e.Read(ctx)
 					return err
 				})
@@ -75,32 +75,34 @@ func (z zooKeeper) endpoint() Endpoint {
 	return r
 }
 
-func (z zooKeeper) at() string { return fmt.Sprintf("%s:%d", z.address(servicesName), zookeeperPort) }
+func (z zooKeeperEndpoint) serverAddress() string {
+	return fmt.Sprintf("%s:%d", z.address(servicesHost), zookeeperPort)
+}
 
-// do does something as a client of it on a host.
-func (z zooKeeper) do(host string, do func(*zookeeper.Endpoint) error) error {
+// withClient calls do with a ZooKeeper client that runs on the given host.
+func (z zooKeeperEndpoint) withClient(host string, do func(*zookeeper.Endpoint) error) error {
 	return z.net.Do(host, func() error {
-		return do(zookeeper.Open("lab", zookeeper.Options{Servers: []string{z.at()},
+		return do(zookeeper.Open("lab", zookeeper.Options{Servers: []string{z.serverAddress()},
 			Node: zookeeperNode, Cluster: clusterName}))
 	})
 }
 
-// nodeIn is the node that the value of a config store names, if what else it says of
-// that node is true.
-func (l *Layout) nodeIn(text []byte) (string, error) {
+// nodeFromValue parses a value from a configuration store and returns the node with that address.
+// It returns an error if the other fields of the value do not match that node.
+func (l *Layout) nodeFromValue(text []byte) (string, error) {
 	var v endpoint.Value
 	if err := json.Unmarshal(text, &v); err != nil {
-		return "", fmt.Errorf("read %q: %w", text, err)
+		return "", fmt.Errorf("parse %q: %w", text, err)
 	}
-	node, err := l.nodeAt(v.Address)
+	node, err := l.nodeByAddress(v.Address)
 	if err == nil && (string(v.Node) != node || v.Port != Port || v.Cluster != clusterName) {
-		err = fmt.Errorf("%s has that address, and it says %s", node, text)
+		err = fmt.Errorf("the address belongs to %s, but the value is %s", node, text)
 	}
 	return node, err
 }
 
-// valueFor is one that leads to a node, of no term.
-func (l *Layout) valueFor(node string) []byte {
+// endpointValueFor returns a configuration store value that points to the node and has no epoch.
+func (l *Layout) endpointValueFor(node string) []byte {
 	b, err := json.Marshal(endpoint.Value{Cluster: clusterName, Node: cluster.NodeName(node),
 		Address: l.host(node).IPv4(), Port: Port})
 	if err != nil {

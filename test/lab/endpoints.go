@@ -9,76 +9,82 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Endpoints are the ways in that a lab has beside the virtual addresses.
+// Endpoints manages the endpoints of a lab other than the VIPs, such as proxies, DNS names and
+// routes.
 type Endpoints struct {
-	ground
-	visitor *Visitor
+	labEnv
+	prober *Prober
 }
 
-// An Endpoint is one more way, beside the virtual addresses, on which clients of a lab come
-// to its primary: what runs for it, what the agents are told of it, and where it leads
-// as a client finds out. Adding one is adding a file, and a line in kinds.
+// An Endpoint is a way for clients to reach the primary, other than the VIPs. It defines the
+// daemons to run, the agent configuration, and how a client finds the target node. To add an
+// endpoint, add a file and list the endpoint in Endpoints.supported.
 type Endpoint struct {
 	Name string
 	Help string
 
-	// instead is the endpoint whose place it takes, if that is not in the lab; all of them
-	// are those without it.
-	instead string
-	apart   bool // it is not among all of them: not everybody can have what it needs
-	needs   []need
-	witness bool // part of it is on the witness's host
-	router  bool // its clients are behind the router
-	uplinks bool // the nodes, the witness's too, have a second card
-	// links are the commands of ip(8) with which a host comes up; nil: none.
-	links func(host string) []string
-	// sysctls are settings of a host's kernel, such as a.b=1; nil: none.
+	// replaces names the endpoint that this one is an alternative to. A lab cannot have both, and
+	// "all" selects the other one.
+	replaces     string
+	optional     bool // excluded from "all" because its software is not available everywhere
+	requirements []requirement
+	needsWitness bool // part of the endpoint runs on the witness host
+	needsRouter  bool // the endpoint's clients are behind the router
+	needsUplinks bool // all nodes, including the witness, need a second network interface
+	// ipCommands returns the ip(8) commands to run when a host starts. It may be nil.
+	ipCommands func(host string) []string
+	// sysctls returns the kernel settings for a host, such as a.b=1. It may be nil.
 	sysctls func(host string) []string
-	// daemons run for it. The first is the one that agents speak with; nil: none do.
+	// daemons returns the programs that run for the endpoint. The agents communicate with the first
+	// one. It may be nil.
 	daemons func() []daemon
-	// entry is that of the agents' endpoints:, but for the name; nil: it has none.
-	entry func() section
-	// files are written before any agent starts; nil: none.
-	files func() error
-	// settings adds what else the agents' configuration has to have; nil: nothing.
-	settings func(config section)
-	// leads asks, as a client of it does, where it leads.
-	leads asks
-	// source asks the thing itself, where others stand between it and the clients; nil:
-	// none do.
-	source asks
-	// meddle has it lead to that node, as a person might; nil: nobody could.
-	meddle func(ctx context.Context, to string) error
+	// configEntry returns the endpoint's entry, without the name, for the endpoints section of the
+	// agent configuration. It is nil if the endpoint has no entry.
+	configEntry func() configSection
+	// writeFiles writes the endpoint's files before any agent starts. It may be nil.
+	writeFiles func() error
+	// extendConfig adds other settings that the endpoint needs to the agent configuration. It may
+	// be nil.
+	extendConfig func(config configSection)
+	// clientTarget returns the node that a client of the endpoint reaches.
+	clientTarget targetLookup
+	// directTarget queries the endpoint directly and bypasses intermediaries such as a DNS
+	// resolver. It is nil if there are no intermediaries.
+	directTarget targetLookup
+	// redirect points the endpoint to the given node, as an operator might do manually. It is nil
+	// if that is not possible.
+	redirect func(ctx context.Context, to string) error
 }
 
-// Entry is what `baton status` calls it; empty if it is no entry of endpoints:.
-func (r Endpoint) Entry() string {
-	if r.entry == nil {
+// EntryName returns the endpoint's name in `baton status`, or "" if it has no entry in the
+// endpoints section of the configuration.
+func (r Endpoint) EntryName() string {
+	if r.configEntry == nil {
 		return ""
 	}
 	return r.Name
 }
 
-// CanBeMeddledWith reports whether a person could lead it elsewhere by hand.
-func (r Endpoint) CanBeMeddledWith() bool { return r.meddle != nil }
+// CanRedirect reports whether an operator could manually point the endpoint to another node.
+func (r Endpoint) CanRedirect() bool { return r.redirect != nil }
 
-// ByNameOnly reports whether the endpoint is not among all of them.
-func (r Endpoint) ByNameOnly() bool { return r.instead != "" || r.apart }
+// IsOptIn reports whether the endpoint is excluded from "all" and must be requested by name.
+func (r Endpoint) IsOptIn() bool { return r.replaces != "" || r.optional }
 
-// asks finds out to which node an endpoint leads.
-type asks func(ctx context.Context) (node string, err error)
+// targetLookup returns the node that an endpoint points to.
+type targetLookup func(ctx context.Context) (node string, err error)
 
-// AllEndpoints are all endpoints there are.
-func AllEndpoints() []Endpoint { return assemble(new(Layout)).Endpoints.kinds() }
+// AllEndpoints returns all endpoints that the lab supports.
+func AllEndpoints() []Endpoint { return newLab(new(Layout)).Endpoints.supported() }
 
-// kinds are all that there are, as they are in this lab.
-func (e *Endpoints) kinds() []Endpoint {
-	names, proxies, bgp := nameServers{e}, haproxies{e}, peering{e}
+// supported returns all supported endpoints, configured for this lab.
+func (e *Endpoints) supported() []Endpoint {
+	names, proxies, bgp := dnsEndpoints{e}, haproxyEndpoints{e}, bgpEndpoints{e}
 	kinds := []Endpoint{
-		names.dns(), names.zone(),
-		proxies.one(), proxies.checks(), nginx{e}.endpoint(), mysqlRouter{e}.endpoint(),
-		zooKeeper{e}.endpoint(), centre{e}.endpoint(), e.template(),
-		frr{bgp}.endpoint(), bgp.bgp(), e.route(), e.keepalived(),
+		names.dynamicUpdateEndpoint(), names.agentZoneEndpoint(),
+		proxies.runtimeAPIEndpoint(), proxies.healthCheckEndpoint(), nginxEndpoint{e}.endpoint(), mysqlRouterEndpoint{e}.endpoint(),
+		zooKeeperEndpoint{e}.endpoint(), webhookEndpoint{e}.endpoint(), e.templateEndpoint(),
+		frrEndpoint{bgp}.endpoint(), bgp.builtinEndpoint(), e.routeEndpoint(), e.keepalivedEndpoint(),
 	}
 	for i := range kinds {
 		if kinds[i].daemons == nil {
@@ -88,7 +94,7 @@ func (e *Endpoints) kinds() []Endpoint {
 	return kinds
 }
 
-// EndpointNames are the names of all.
+// EndpointNames returns the names of all supported endpoints.
 func EndpointNames() []string {
 	var names []string
 	for _, r := range AllEndpoints() {
@@ -97,106 +103,105 @@ func EndpointNames() []string {
 	return names
 }
 
-// EveryEndpoint is what stands for all of them, but for those that have to be asked for by
-// name.
-const EveryEndpoint = "all"
+// AllEndpointsKeyword selects all endpoints except those that must be requested by name.
+const AllEndpointsKeyword = "all"
 
-// endpointsOf are the endpoints of that name.
-func endpointsOf(all []Endpoint, names []string) ([]Endpoint, error) {
-	if slices.Contains(names, EveryEndpoint) {
-		return slices.DeleteFunc(all, Endpoint.ByNameOnly), nil
+// selectEndpoints returns the endpoints with the given names.
+func selectEndpoints(all []Endpoint, names []string) ([]Endpoint, error) {
+	if slices.Contains(names, AllEndpointsKeyword) {
+		return slices.DeleteFunc(all, Endpoint.IsOptIn), nil
 	}
 	var found []Endpoint
 	for _, name := range names {
 		i := slices.IndexFunc(all, func(r Endpoint) bool { return r.Name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("no endpoint is called %q; there are %s, and %s for all of them", name,
-				strings.Join(EndpointNames(), ", "), EveryEndpoint)
+			return nil, fmt.Errorf("unknown endpoint %q; use any of %s, or %s", name,
+				strings.Join(EndpointNames(), ", "), AllEndpointsKeyword)
 		}
 		if !slices.ContainsFunc(found, func(r Endpoint) bool { return r.Name == name }) {
 			found = append(found, all[i])
 		}
 	}
-	return found, exclusive(found)
+	return found, checkConflicts(found)
 }
 
-// exclusive refuses two endpoints of which one takes the place of the other: a host speaks
-// BFD once.
-func exclusive(endpoints []Endpoint) error {
+// checkConflicts returns an error if one endpoint replaces another in the list. A host can run only
+// one BFD implementation.
+func checkConflicts(endpoints []Endpoint) error {
 	for _, r := range endpoints {
 		for _, other := range endpoints {
-			if r.instead == other.Name {
-				return fmt.Errorf("a lab has the endpoint %s or %s, not both", r.Name, other.Name)
+			if r.replaces == other.Name {
+				return fmt.Errorf("endpoints %s and %s cannot be used together", r.Name, other.Name)
 			}
 		}
 	}
 	return nil
 }
 
-// All are those that this lab has.
+// All returns the endpoints that are enabled in this lab.
 func (e *Endpoints) All() []Endpoint {
-	endpoints, err := endpointsOf(e.kinds(), e.Endpoints)
+	endpoints, err := selectEndpoints(e.supported(), e.Endpoints)
 	if err != nil {
-		panic(err) // refused before it was built
+		panic(err) // the names were validated before the lab was created
 	}
 	return endpoints
 }
 
-// configure adds what the agents have to know to their configuration.
-func (e *Endpoints) configure(config section) {
-	all, _ := config["endpoints"].([]section)
-	addresses, _ := config["addresses"].([]section)
-	if slices.ContainsFunc(e.All(), func(r Endpoint) bool { return r.router || r.uplinks }) {
-		for _, a := range loopbacks() {
-			addresses = append(addresses, section{"address": a.String(), "interface": "lo"})
+// configure adds the settings of the enabled endpoints to an agent configuration.
+func (e *Endpoints) configure(config configSection) {
+	all, _ := config["endpoints"].([]configSection)
+	addresses, _ := config["addresses"].([]configSection)
+	if slices.ContainsFunc(e.All(), func(r Endpoint) bool { return r.needsRouter || r.needsUplinks }) {
+		for _, a := range loopbackVIPs() {
+			addresses = append(addresses, configSection{"address": a.String(), "interface": "lo"})
 		}
 	}
 
 	for _, r := range e.All() {
-		if r.entry != nil {
-			entry := r.entry()
+		if r.configEntry != nil {
+			entry := r.configEntry()
 			entry["name"], entry["check"] = r.Name, "1s"
 			all = append(all, entry)
 		}
-		if r.settings != nil {
-			r.settings(config)
+		if r.extendConfig != nil {
+			r.extendConfig(config)
 		}
 	}
 
 	config["endpoints"], config["addresses"] = all, addresses
 }
 
-// writeFiles writes what agents read that have endpoints.
+// writeFiles writes the files that the agents need for the enabled endpoints.
 func (e *Endpoints) writeFiles() error {
 	for _, r := range e.All() {
-		if r.files == nil {
+		if r.writeFiles == nil {
 			continue
 		}
-		if err := r.files(); err != nil {
-			return fmt.Errorf("the endpoint %s: %w", r.Name, err)
+		if err := r.writeFiles(); err != nil {
+			return fmt.Errorf("write the files of endpoint %s: %w", r.Name, err)
 		}
 	}
 	return nil
 }
 
-// Leads asks where an endpoint leads, as a client of it does.
-func (e *Endpoints) Leads(ctx context.Context, r Endpoint) (node string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+// Target returns the node that a client of the endpoint reaches.
+func (e *Endpoints) Target(ctx context.Context, r Endpoint) (node string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	return r.leads(ctx)
+	return r.clientTarget(ctx)
 }
 
-// Wait waits until clients on every one of these endpoints are led to a node.
-func (e *Endpoints) Wait(ctx context.Context, endpoints []Endpoint, to string) error {
-	ctx, cancel := context.WithTimeout(ctx, steadyLimit)
+// WaitForTarget waits until all the given endpoints route clients to the node.
+func (e *Endpoints) WaitForTarget(ctx context.Context, endpoints []Endpoint, to string) error {
+	ctx, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
 	var g errgroup.Group
 	for _, r := range endpoints {
 		g.Go(func() error {
-			return Until(ctx, fmt.Sprintf("the endpoint %s leads to %s", r.Name, to), func(ctx context.Context) error {
-				node, err := e.Leads(ctx, r)
+			return WaitUntil(ctx, fmt.Sprintf("endpoint %s points to %s", r.Name, to), func(ctx context.Context) error {
+				node, err := e.Target(ctx, r)
 				if err == nil && node != to {
-					err = fmt.Errorf("it leads to %s", node)
+					err = fmt.Errorf("the endpoint points to %s", node)
 				}
 				return err
 			})
@@ -205,13 +210,13 @@ func (e *Endpoints) Wait(ctx context.Context, endpoints []Endpoint, to string) e
 	return g.Wait()
 }
 
-// Meddle leads an endpoint to a node by hand, behind the agents' backs.
-func (e *Endpoints) Meddle(ctx context.Context, r Endpoint, to string) error {
-	if r.meddle == nil {
-		return fmt.Errorf("nobody can lead the endpoint %s elsewhere by hand", r.Name)
+// Redirect points an endpoint to a node manually, without notifying the agents.
+func (e *Endpoints) Redirect(ctx context.Context, r Endpoint, to string) error {
+	if r.redirect == nil {
+		return fmt.Errorf("endpoint %s cannot be redirected manually", r.Name)
 	}
-	if err := r.meddle(ctx, to); err != nil {
-		return fmt.Errorf("meddle with the endpoint %s: %w", r.Name, err)
+	if err := r.redirect(ctx, to); err != nil {
+		return fmt.Errorf("redirect endpoint %s: %w", r.Name, err)
 	}
 	return nil
 }

@@ -15,69 +15,71 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// An EndpointResult is how long one endpoint took to lead to new primaries.
+// EndpointResult reports how long one endpoint took to point to a new primary.
 type EndpointResult struct {
 	Endpoint string `json:"road"`
 	Runs     int    `json:"runs"`
-	// Settled is from the gate's opening on the new primary until the agent saw the endpoint
-	// lead there; of those that are an entry of endpoints:.
+	// Settled is the time from the opening of the new primary's gate until the agent saw the
+	// endpoint point to that primary. It is set only for endpoints with an entry in the agent
+	// configuration.
 	Settled Range `json:"settled_ms"`
-	// Own is the part of it that the agent worked on the endpoint.
-	Own Range `json:"own_ms"`
-	// Seen is from the gate's opening until somebody outside saw it: at the server, the
-	// proxy or the router's kernel, where no resolver remembers anything.
-	Seen Range `json:"seen_ms"`
+	// AgentTime is the part of Settled that the agent spent updating the endpoint.
+	AgentTime Range `json:"own_ms"`
+	// Observed is the time from the opening of the gate until an external poller saw the change.
+	// The poller queries the server, the proxy or the router's kernel directly, so resolver caches
+	// have no effect.
+	Observed Range `json:"seen_ms"`
 
 	runs []endpointRun
 }
 
-// endpointRun is what one endpoint took in one switch, in milliseconds after the gate's opening.
+// endpointRun holds the times of one endpoint in one failover or switchover, in milliseconds after
+// the gate opened.
 type endpointRun struct {
-	settled, own, seen float64
+	settled, agentTime, observed float64
 }
 
-// EndpointsResult is a bench of all endpoints of a lab at once.
+// EndpointsResult is the result of a benchmark of all endpoints of a lab.
 type EndpointsResult struct {
 	Fault     string           `json:"fault"`
 	Runs      int              `json:"runs"`
 	Endpoints []EndpointResult `json:"roads"`
-	// Whole is until the last endpoint was settled, and Slowest what the slowest one of each
-	// run took for itself.
-	Whole   Range   `json:"whole_ms"`
-	Slowest Range   `json:"slowest_ms"`
-	Machine Machine `json:"machine"`
+	// AllSettled is the time until the last endpoint pointed to the new primary. Slowest is the
+	// longest AgentTime of any endpoint in each run.
+	AllSettled Range   `json:"whole_ms"`
+	Slowest    Range   `json:"slowest_ms"`
+	Machine    Machine `json:"machine"`
 
-	runs []endpointRun // of the last one, and of the slowest
+	runs []endpointRun // per run, the maximum times over all endpoints
 }
 
-// BenchEndpoints moves the primary again and again and measures when each endpoint leads to the
-// new one. No clients write meanwhile: those who look at each
-// endpoint every look are load enough. All hosts of a lab have one clock, so that its
-// readings may be compared.
-func (l *Lab) BenchEndpoints(ctx context.Context, f Fault, runs int, look time.Duration,
+// BenchEndpoints changes the primary repeatedly and measures when each endpoint points to the new
+// primary. No clients write, because polling every endpoint already causes enough load. All hosts
+// of a lab share one clock, so their timestamps are comparable.
+func (l *Lab) BenchEndpoints(ctx context.Context, f Fault, runs int, pollInterval time.Duration,
 	progress io.Writer) (EndpointsResult, error) {
-	r := EndpointsResult{Fault: f.Name, Machine: ThisMachine()}
-	if !f.Moves {
-		return r, fmt.Errorf("%s moves no primary, so no endpoint leads elsewhere", f.Name)
+	r := EndpointsResult{Fault: f.Name, Machine: LocalMachine()}
+	if !f.MovesPrimary {
+		return r, fmt.Errorf("fault %s does not change the primary, so no endpoint would be updated", f.Name)
 	}
 	for _, endpoint := range l.Endpoints.All() {
 		r.Endpoints = append(r.Endpoints, EndpointResult{Endpoint: endpoint.Name})
 	}
 	for i := range runs {
-		if err := l.benchEndpoints(ctx, f, look, &r); err != nil {
+		if err := l.runEndpointsBenchOnce(ctx, f, pollInterval, &r); err != nil {
 			return r, fmt.Errorf("run %d of %d: %w", i+1, runs, err)
 		}
 		last := r.runs[len(r.runs)-1]
 		fmt.Fprintf(progress, "run %d of %d: all endpoints settled after %.1f ms, the slowest took %.1f ms\n", i+1,
-			runs, last.settled, last.own)
+			runs, last.settled, last.agentTime)
 	}
 
 	r.Machine.LoadAfter = LoadAverage()
 	return r, nil
 }
 
-// benchEndpoints is one run of it.
-func (l *Lab) benchEndpoints(ctx context.Context, f Fault, look time.Duration, r *EndpointsResult) error {
+// runEndpointsBenchOnce performs one run of BenchEndpoints.
+func (l *Lab) runEndpointsBenchOnce(ctx context.Context, f Fault, pollInterval time.Duration, r *EndpointsResult) error {
 	if err := l.WaitSteady(ctx); err != nil {
 		return err
 	}
@@ -85,16 +87,16 @@ func (l *Lab) benchEndpoints(ctx context.Context, f Fault, look time.Duration, r
 	if err != nil {
 		return err
 	}
-	if err := l.Endpoints.Wait(ctx, l.Endpoints.All(), old); err != nil {
+	if err := l.Endpoints.WaitForTarget(ctx, l.Endpoints.All(), old); err != nil {
 		return err
 	}
-	limited, cancel := context.WithTimeout(ctx, moveLimit)
+	limited, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	seen := make([]cluster.Instant, len(r.Endpoints))
 	var watchers errgroup.Group
 	for i, e := range l.Endpoints.All() {
 		watchers.Go(func() (err error) {
-			seen[i], err = e.leaves(limited, old, look)
+			seen[i], err = e.waitForNewTarget(limited, old, pollInterval)
 			return err
 		})
 	}
@@ -111,14 +113,15 @@ func (l *Lab) benchEndpoints(ctx context.Context, f Fault, look time.Duration, r
 	return l.addRun(ctx, r, seen)
 }
 
-// leaves waits until the endpoint leads elsewhere than to old, and says when it did.
-func (r Endpoint) leaves(ctx context.Context, old string, look time.Duration) (cluster.Instant, error) {
-	const limit = 250 * time.Millisecond // of one question, and of a connect to a dead host
-	ask := r.source
+// waitForNewTarget polls until the endpoint points to a node other than old, and returns the time
+// at which it saw the change.
+func (r Endpoint) waitForNewTarget(ctx context.Context, old string, pollInterval time.Duration) (cluster.Instant, error) {
+	const limit = 250 * time.Millisecond // timeout of one query, including a connect to a dead host
+	ask := r.directTarget
 	if ask == nil {
-		ask = r.leads
+		ask = r.clientTarget
 	}
-	tick := time.NewTicker(look)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		short, cancel := context.WithTimeout(ctx, limit)
@@ -130,15 +133,15 @@ func (r Endpoint) leaves(ctx context.Context, old string, look time.Duration) (c
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return 0, fmt.Errorf("wait until the endpoint %s leaves %s: %w", r.Name, old, errors.Join(context.Cause(ctx), err))
+			return 0, fmt.Errorf("wait until endpoint %s no longer points to %s: %w", r.Name, old, errors.Join(context.Cause(ctx), err))
 		}
 	}
 }
 
-// addRun takes a run in: when each endpoint was seen to lead elsewhere, and what the agents'
-// own timelines say.
+// addRun adds one run to the result. It combines the times at which the poller saw each endpoint
+// change with the agents' own timelines.
 func (l *Lab) addRun(ctx context.Context, r *EndpointsResult, seen []cluster.Instant) error {
-	if err := l.Settle(ctx); err != nil {
+	if err := l.RestoreSteadyState(ctx); err != nil {
 		return err
 	}
 	primary, err := l.Agents.Primary(ctx)
@@ -147,10 +150,10 @@ func (l *Lab) addRun(ctx context.Context, r *EndpointsResult, seen []cluster.Ins
 	}
 	var gate cluster.Instant
 	var ended map[timeline.Step]timeline.Event
-	short, cancel := context.WithTimeout(ctx, steadyLimit)
+	short, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
-	if err := Until(short, "the history tells of every endpoint", func(ctx context.Context) error {
-		gate, ended, err = l.historyOfEndpoints(ctx, primary)
+	if err := WaitUntil(short, "the history includes every endpoint", func(ctx context.Context) error {
+		gate, ended, err = l.readEndpointHistory(ctx, primary)
 		return err
 	}); err != nil {
 		return err
@@ -159,44 +162,45 @@ func (l *Lab) addRun(ctx context.Context, r *EndpointsResult, seen []cluster.Ins
 	whole := endpointRun{}
 	for i := range r.Endpoints {
 		endpoint := &r.Endpoints[i]
-		run := endpointRun{seen: since(gate, seen[i])}
-		if e, led := ended[endpointStep(endpoint.Endpoint)]; led {
-			run.settled, run.own = since(gate, e.At.Add(e.Took)), milliseconds(e.Took)
-			whole.settled, whole.own = max(whole.settled, run.settled), max(whole.own, run.own)
+		run := endpointRun{observed: msBetween(gate, seen[i])}
+		if e, found := ended[endpointStep(endpoint.Endpoint)]; found {
+			run.settled, run.agentTime = msBetween(gate, e.At.Add(e.Took)), milliseconds(e.Took)
+			whole.settled, whole.agentTime = max(whole.settled, run.settled), max(whole.agentTime, run.agentTime)
 		}
 		endpoint.add(run)
 	}
 
 	r.runs = append(r.runs, whole)
 	r.Runs = len(r.runs)
-	r.Whole = middle(r.runs, func(x endpointRun) float64 { return x.settled })
-	r.Slowest = middle(r.runs, func(x endpointRun) float64 { return x.own })
+	r.AllSettled = rangeOf(r.runs, func(x endpointRun) float64 { return x.settled })
+	r.Slowest = rangeOf(r.runs, func(x endpointRun) float64 { return x.agentTime })
 	return nil
 }
 
 func (r *EndpointResult) add(run endpointRun) {
 	r.runs = append(r.runs, run)
 	r.Runs = len(r.runs)
-	r.Settled = middle(r.runs, func(x endpointRun) float64 { return x.settled })
-	r.Own = middle(r.runs, func(x endpointRun) float64 { return x.own })
-	r.Seen = middle(r.runs, func(x endpointRun) float64 { return x.seen })
+	r.Settled = rangeOf(r.runs, func(x endpointRun) float64 { return x.settled })
+	r.AgentTime = rangeOf(r.runs, func(x endpointRun) float64 { return x.agentTime })
+	r.Observed = rangeOf(r.runs, func(x endpointRun) float64 { return x.observed })
 }
 
-func since(from, to cluster.Instant) float64 { return milliseconds(to.Sub(from)) }
+func msBetween(from, to cluster.Instant) float64 { return milliseconds(to.Sub(from)) }
 
-// endpointStep is an endpoint's step in the timeline.
+// endpointStep returns the timeline step of an endpoint.
 func endpointStep(endpoint string) timeline.Step { return timeline.Step("endpoint " + endpoint) }
 
-// historyOfEndpoints is when the gate was opened for the present term, and the steps with
-// which endpoints were settled in it. All of them have to have ended.
-func (l *Lab) historyOfEndpoints(ctx context.Context, primary string) (gate cluster.Instant,
+// readEndpointHistory returns the time at which the gate opened in the current epoch, and the
+// completed steps of that epoch. It returns an error until the step of every configured endpoint
+// has completed.
+func (l *Lab) readEndpointHistory(ctx context.Context, primary string) (gate cluster.Instant,
 	ended map[timeline.Step]timeline.Event, err error) {
 	st, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		return 0, nil, err
 	}
 	var parts []store.HistoryPart
-	if err := l.Store.use(ctx, primary, func(ctx context.Context, e *store.Etcd) (err error) {
+	if err := l.Store.withClient(ctx, primary, func(ctx context.Context, e *store.Etcd) (err error) {
 		parts, err = store.New(e, clusterName, store.Options{}).History(ctx)
 		return err
 	}); err != nil {
@@ -226,11 +230,11 @@ func (l *Lab) historyOfEndpoints(ctx context.Context, primary string) (gate clus
 	}
 
 	if gate == 0 {
-		return 0, nil, fmt.Errorf("nobody tells of a gate that was opened in epoch %d", st.Epoch)
+		return 0, nil, fmt.Errorf("the history has no gate opening in epoch %d", st.Epoch)
 	}
 	for _, r := range l.Endpoints.All() {
-		if _, there := ended[endpointStep(r.Name)]; !there && r.Entry() != "" {
-			return 0, nil, fmt.Errorf("nobody tells of the endpoint %s in epoch %d", r.Name, st.Epoch)
+		if _, there := ended[endpointStep(r.Name)]; !there && r.EntryName() != "" {
+			return 0, nil, fmt.Errorf("the history has no completed step for endpoint %s in epoch %d", r.Name, st.Epoch)
 		}
 	}
 

@@ -14,25 +14,25 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// need is something that has to be installed.
-type need struct {
-	file string   // a program's name, or an absolute path
-	dirs []string // where else a program may be
-	// beside is the flavor of the server beside which a program may be; empty: none.
-	beside string
-	pack   string // Debian's package
+// requirement is a program or file that must be installed.
+type requirement struct {
+	file string   // program name or absolute path
+	dirs []string // directories to search in addition to PATH
+	// serverFlavor, if set, adds the directory of that flavor's server binary to the search.
+	serverFlavor  string
+	debianPackage string // Debian package that provides the file
 }
 
-// find is where the thing is.
-func (n need) find() (string, error) {
+// find returns the path of the required program or file.
+func (n requirement) find() (string, error) {
 	if filepath.IsAbs(n.file) {
 		_, err := os.Stat(n.file)
 		return n.file, err
 	}
 	path, err := exec.LookPath(n.file)
-	dirs := append(administrators[:], n.dirs...)
-	if err != nil && n.beside != "" {
-		if server, _, none := serverbin.Find(n.beside); none == nil {
+	dirs := append(sbinDirs[:], n.dirs...)
+	if err != nil && n.serverFlavor != "" {
+		if server, _, none := serverbin.Find(n.serverFlavor); none == nil {
 			dirs = append(dirs, filepath.Dir(server))
 		}
 	}
@@ -45,23 +45,25 @@ func (n need) find() (string, error) {
 	return path, err
 }
 
-// administrators' are the directories that are not on everybody's PATH.
-var administrators = [...]string{"/usr/sbin", "/sbin"}
+// sbinDirs lists the system program directories that are not on every user's PATH.
+var sbinDirs = [...]string{"/usr/sbin", "/sbin"}
 
-// lacks is what this machine lacks for it.
-func (r Endpoint) lacks() []error {
+// missingRequirements returns an error for each program or file that the endpoint needs and that is
+// not installed.
+func (r Endpoint) missingRequirements() []error {
 	var lacks []error
-	for _, n := range r.needs {
+	for _, n := range r.requirements {
 		if _, err := n.find(); err != nil {
-			lacks = append(lacks, fmt.Errorf("the endpoint %s needs %s: install the package %s", r.Name, n.file, n.pack))
+			lacks = append(lacks, fmt.Errorf("endpoint %s needs %s: install the package %s", r.Name, n.file, n.debianPackage))
 		}
 	}
 	return lacks
 }
 
-// program is where a program of an endpoint's needs is; it was looked for when the lab was built.
-func (r Endpoint) program(name string) string {
-	for _, n := range r.needs {
+// programPath returns the path of a program that the endpoint requires. The lab checked that it
+// exists when the lab was created.
+func (r Endpoint) programPath(name string) string {
+	for _, n := range r.requirements {
 		if n.file == name {
 			if path, err := n.find(); err == nil {
 				return path
@@ -73,65 +75,65 @@ func (r Endpoint) program(name string) string {
 
 // daemon is a program that runs on a host for an endpoint.
 type daemon struct {
-	name  string // of one on that host
+	name  string // unique on the host
 	host  string
 	args  []string
-	files map[string]string // what it reads, written before it starts: texts by path
-	// prepare does what else has to be done before; nil: nothing.
+	files map[string]string // file contents by path, written before the daemon starts
+	// prepare performs any other setup before the daemon starts. It may be nil.
 	prepare func(ctx context.Context) error
-	// ready is asked again and again until it finds nothing wrong; nil: it is, at once.
+	// ready is polled until it returns nil. If the field is nil, the daemon is ready immediately.
 	ready func(ctx context.Context) error
 }
 
-// recorded is the name under which the process is kept.
-func (d daemon) recorded() string { return d.host + "-" + d.name }
+// processName returns the name under which the lab records the daemon's process.
+func (d daemon) processName() string { return d.host + "-" + d.name }
 
-// startOn starts everything that runs for endpoints on a host, or if it is empty on all.
-func (e *Endpoints) startOn(ctx context.Context, host string) error {
+// startOnHost starts all endpoint daemons on a host, or on all hosts if host is empty.
+func (e *Endpoints) startOnHost(ctx context.Context, host string) error {
 	var g errgroup.Group
 	for _, r := range e.All() {
 		g.Go(func() error {
-			return e.each(r, func(d daemon) error {
+			return e.forEachDaemon(r, func(d daemon) error {
 				if host != "" && d.host != host {
 					return nil
 				}
-				return e.launch(ctx, d)
+				return e.startDaemon(ctx, d)
 			})
 		})
 	}
 	return g.Wait()
 }
 
-// Start starts what runs for an endpoint, and does not.
+// Start starts the endpoint's daemons that are not already running.
 func (e *Endpoints) Start(ctx context.Context, r Endpoint) error {
-	return e.each(r, func(d daemon) error { return e.launch(ctx, d) })
+	return e.forEachDaemon(r, func(d daemon) error { return e.startDaemon(ctx, d) })
 }
 
-// Restart ends what runs for an endpoint and starts it again, as a service manager would.
+// Restart stops and starts the endpoint's daemons, as a service manager would.
 func (e *Endpoints) Restart(ctx context.Context, r Endpoint) error {
-	const patience = 20 * time.Second // to end, before it is killed
-	return e.each(r, func(d daemon) error {
-		if err := e.stop(ctx, d.recorded(), patience); err != nil {
+	const gracePeriod = 20 * time.Second // time to exit before the daemon is killed
+	return e.forEachDaemon(r, func(d daemon) error {
+		if err := e.stop(ctx, d.processName(), gracePeriod); err != nil {
 			return err
 		}
-		return e.launch(ctx, d)
+		return e.startDaemon(ctx, d)
 	})
 }
 
-// each does something with what runs for an endpoint, one after the other. An agent may be
-// having it restarted meanwhile, and waits.
-func (e *Endpoints) each(r Endpoint, do func(daemon) error) error {
+// forEachDaemon calls do for each daemon of the endpoint in order. It holds the daemon's lock, so a
+// concurrent restart by an agent waits.
+func (e *Endpoints) forEachDaemon(r Endpoint, do func(daemon) error) error {
 	for _, d := range r.daemons() {
-		if err := e.locked(d.recorded(), func() error { return do(d) }); err != nil {
-			return fmt.Errorf("the endpoint %s: %w", r.Name, err)
+		if err := e.withLock(d.processName(), func() error { return do(d) }); err != nil {
+			return fmt.Errorf("endpoint %s: %w", r.Name, err)
 		}
 	}
 	return nil
 }
 
-// launch starts it unless it runs, and waits until it answers.
-func (e *Endpoints) launch(ctx context.Context, d daemon) error {
-	if _, err := e.running(d.recorded()); err == nil {
+// startDaemon starts the daemon unless it is already running, and waits until it is ready.
+func (e *Endpoints) startDaemon(ctx context.Context, d daemon) error {
+	if _, err := e.runningProcess(d.processName()); err == nil {
 		return nil
 	}
 	for path, text := range d.files {
@@ -146,27 +148,27 @@ func (e *Endpoints) launch(ctx context.Context, d daemon) error {
 		}
 	}
 
-	p, err := e.start(d.host, d.recorded(), d.name+".log", d.args)
+	p, err := e.start(d.host, d.processName(), d.name+".log", d.args)
 	if err != nil || d.ready == nil {
 		return err
 	}
-	return Await(ctx, p, d.recorded()+" answers", e.path(d.host, d.name+".log"), func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, askLimit)
+	return WaitProcessReady(ctx, p, d.processName()+" responds", e.path(d.host, d.name+".log"), func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		return d.ready(ctx)
 	})
 }
 
-// Process is the process that the agents speak with.
+// Process returns the endpoint's process that the agents communicate with.
 func (e *Endpoints) Process(r Endpoint) (process.Process, error) {
 	if len(r.daemons()) == 0 {
-		return process.Process{}, fmt.Errorf("nothing runs for the endpoint %s", r.Name)
+		return process.Process{}, fmt.Errorf("endpoint %s has no daemon", r.Name)
 	}
-	return e.running(r.daemons()[0].recorded())
+	return e.runningProcess(r.daemons()[0].processName())
 }
 
-// unconfined copies a program to a host's directory: Debian confines some
-// name servers to their own directories (AppArmor), by the path of the program.
-func (e *Endpoints) unconfined(ctx context.Context, host, program string) error {
+// copyToHostDir copies a program to a host's directory. Debian's AppArmor profiles restrict some
+// name servers to their standard directories, and these profiles match on the path of the program.
+func (e *Endpoints) copyToHostDir(ctx context.Context, host, program string) error {
 	return process.Run(ctx, "cp", "--remove-destination", program, e.path(host))
 }

@@ -12,43 +12,43 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-func TestWhatEndpointsNeedOfALab(t *testing.T) {
+func TestOptions_EndpointRequirements(t *testing.T) {
 	for name, tt := range map[string]struct {
-		ask             Options
+		options         Options
 		endpoints       string
 		witness, routed bool
 		servers         int
 		refused         string
 	}{
-		"none asked for":       {servers: 3},
-		"a name needs nothing": {ask: Options{Endpoints: []string{"dns"}}, endpoints: "dns", servers: 3},
-		"nginx is on the witness's host": {ask: Options{Endpoints: []string{"nginx", "dns", "nginx"}},
+		"no endpoints":            {servers: 3},
+		"DNS needs no extra host": {options: Options{Endpoints: []string{"dns"}}, endpoints: "dns", servers: 3},
+		"nginx enables the witness": {options: Options{Endpoints: []string{"nginx", "dns", "nginx"}},
 			endpoints: "nginx dns", witness: true, servers: 2},
-		"BGP needs a router": {ask: Options{Endpoints: []string{"frr"}},
+		"BGP needs a router": {options: Options{Endpoints: []string{"frr"}},
 			endpoints: "frr", routed: true, servers: 3},
-		"all of them but those by name only": {ask: Options{Endpoints: []string{"all"}},
+		"all excludes opt-in endpoints": {options: Options{Endpoints: []string{"all"}},
 			endpoints: "dns zone haproxy checks nginx zookeeper webhook template frr route keepalived",
 			witness:   true, routed: true, servers: 2},
-		"one that there is not": {ask: Options{Endpoints: []string{"dns", "hapoxy"}},
-			refused: "no endpoint is called \"hapoxy\"; there are dns, "},
-		"MySQL Router has to be asked for": {ask: Options{Endpoints: []string{"mysqlrouter"}},
+		"unknown endpoint": {options: Options{Endpoints: []string{"dns", "hapoxy"}},
+			refused: "unknown endpoint \"hapoxy\"; use any of dns, "},
+		"MySQL Router requested by name": {options: Options{Endpoints: []string{"mysqlrouter"}},
 			endpoints: "mysqlrouter", witness: true, servers: 2},
-		"two that speak BFD on the same host": {ask: Options{Endpoints: []string{"frr", "bgp"}},
-			refused: "a lab has the endpoint bgp or frr, not both"},
-		"nobody would lead them": {ask: Options{Endpoints: []string{"dns"}, Manager: ByKeepalived},
-			refused: "nobody but baton leads endpoints"},
-		"the clients are in another network": {ask: Options{Endpoints: []string{"dns"}, ClientNet: true},
-			refused: "endpoints do not go with"},
-		"a lab that was saved with its endpoints": {ask: Options{Endpoints: []string{"frr"}, Routed: true, Servers: 3},
+		"two BFD implementations conflict": {options: Options{Endpoints: []string{"frr", "bgp"}},
+			refused: "endpoints bgp and frr cannot be used together"},
+		"endpoints require Baton as manager": {options: Options{Endpoints: []string{"dns"}, Manager: ManagerKeepalived},
+			refused: "only baton supports endpoints"},
+		"endpoints conflict with a separate client network": {options: Options{Endpoints: []string{"dns"}, ClientNet: true},
+			refused: "endpoints cannot be combined with"},
+		"options of a saved lab remain valid": {options: Options{Endpoints: []string{"frr"}, Routed: true, Servers: 3},
 			endpoints: "frr", routed: true, servers: 3},
-		"three servers and a witness are fine": {ask: Options{Endpoints: []string{"nginx"}, Servers: 3},
+		"three servers and a witness are fine": {options: Options{Endpoints: []string{"nginx"}, Servers: 3},
 			endpoints: "nginx", witness: true, servers: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := tt.ask.withDefaults()
+			got, err := tt.options.withDefaults()
 			if tt.refused != "" {
 				if err == nil || !strings.Contains(err.Error(), tt.refused) {
-					t.Errorf("it said %v, want %q", err, tt.refused)
+					t.Errorf("got error %v, want %q", err, tt.refused)
 				}
 				return
 			}
@@ -63,20 +63,21 @@ func TestWhatEndpointsNeedOfALab(t *testing.T) {
 	}
 }
 
-// TestAgentsTakeTheConfigurationOfEveryEndpoint: one by one, and all at once, with addresses
-// for readers and link-layer addresses that move.
-func TestAgentsTakeTheConfigurationOfEveryEndpoint(t *testing.T) {
-	for _, name := range append(EndpointNames(), EveryEndpoint) {
+// TestAgentConfig_ValidForEveryEndpoint checks that the generated agent configuration loads with
+// each endpoint and with all of them together. Reader VIPs and virtual MAC addresses are enabled.
+func TestAgentConfig_ValidForEveryEndpoint(t *testing.T) {
+	for _, name := range append(EndpointNames(), AllEndpointsKeyword) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			// A lab's own directory has to be short; this one is never built.
+			// The lab directory must have a short path. This lab is never created, so a placeholder
+			// is enough.
 			o, err := Options{Endpoints: []string{name}, Dir: "/nowhere", Readers: true, VirtualMAC: true}.withDefaults()
 			if err != nil {
 				t.Fatal(err)
 			}
 			o.Dir = dir
-			l := assemble(&Layout{Options: o, Secrets: newSecrets()})
-			b, err := yaml.Marshal(l.Agents.config("db1"))
+			l := newLab(&Layout{Options: o, Secrets: newSecrets()})
+			b, err := yaml.Marshal(l.Agents.buildConfig("db1"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -89,12 +90,12 @@ func TestAgentsTakeTheConfigurationOfEveryEndpoint(t *testing.T) {
 				t.Fatalf("%v\n%s", err, b)
 			}
 			if len(c.Readers.Addresses) != 2 || len(c.Addresses) == 0 || c.Addresses[0].MAC != config.AutoMAC {
-				t.Errorf("for readers %v, and %v", c.Readers.Addresses, c.Addresses)
+				t.Errorf("unexpected reader VIPs %v or writer VIPs %v", c.Readers.Addresses, c.Addresses)
 			}
 			var want, got []string
 			for _, r := range l.Endpoints.All() {
-				if r.Entry() != "" {
-					want = append(want, r.Entry())
+				if r.EntryName() != "" {
+					want = append(want, r.EntryName())
 				}
 			}
 
@@ -108,19 +109,19 @@ func TestAgentsTakeTheConfigurationOfEveryEndpoint(t *testing.T) {
 	}
 }
 
-func TestEveryProgramThatIsMissingIsNamedWithItsPackage(t *testing.T) {
+func TestMissingRequirements_NameThePackage(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	r := Endpoint{Name: "dns", needs: []need{{file: "no-such-named", pack: "bind9"},
-		{file: "/no/such/module.so", pack: "libnginx-mod-stream"}, {file: "/dev/null", pack: "base"}}}
-	var said []string
-	for _, err := range r.lacks() {
-		said = append(said, err.Error())
+	r := Endpoint{Name: "dns", requirements: []requirement{{file: "no-such-named", debianPackage: "bind9"},
+		{file: "/no/such/module.so", debianPackage: "libnginx-mod-stream"}, {file: "/dev/null", debianPackage: "base"}}}
+	var got []string
+	for _, err := range r.missingRequirements() {
+		got = append(got, err.Error())
 	}
 	want := []string{
-		"the endpoint dns needs no-such-named: install the package bind9",
-		"the endpoint dns needs /no/such/module.so: install the package libnginx-mod-stream",
+		"endpoint dns needs no-such-named: install the package bind9",
+		"endpoint dns needs /no/such/module.so: install the package libnginx-mod-stream",
 	}
-	if !slices.Equal(said, want) {
-		t.Errorf("it said %q", said)
+	if !slices.Equal(got, want) {
+		t.Errorf("unexpected errors: %q", got)
 	}
 }

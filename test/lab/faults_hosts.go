@@ -12,71 +12,74 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// signals sends a signal to a host's server or agent, which has to run.
-func (fs *Faults) signals(name func(host string) string, sig unix.Signal) act {
+// signalAction returns an action that sends a signal to a host's server or agent. The process must
+// be running.
+func (fs *Faults) signalAction(name func(host string) string, sig unix.Signal) hostAction {
 	return func(_ context.Context, host string) error { return fs.signal(name(host), sig) }
 }
 
-// thawServer lets a frozen server go on, or starts one if it was killed
-// meanwhile, as a hung server may be.
+// thawServer resumes a frozen server. If the server was killed while it was frozen, which can
+// happen to a hung server, thawServer starts it again.
 func (fs *Faults) thawServer(ctx context.Context, host string) error {
-	p, _ := process.Recorded(fs.Dir, serverName(host))
+	p, _ := process.Recorded(fs.Dir, serverProcessName(host))
 	if err := p.Signal(unix.SIGCONT); err != nil {
 		return err
 	}
 	return fs.servers.Start(ctx, host)
 }
 
-// killAgent returns when it is dead: one that dies still would be taken for alive
-// by whoever starts it again.
+// killAgent kills the agent and waits until it has exited. Otherwise a following Start could
+// mistake the exiting process for a running agent.
 func (fs *Faults) killAgent(ctx context.Context, host string) error {
-	return fs.kill(ctx, agentName(host))
+	return fs.kill(ctx, agentProcessName(host))
 }
 
-// killAndRestartReplica kills the primary's server and, as soon as it is dead,
-// restarts a replica's: whatever that one had received and promised, it must
-// not be believed any more.
+// killAndRestartReplica kills the primary's server and immediately restarts the server of one
+// replica. After the restart, the cluster must not rely on what that replica had received or
+// promised.
 func (fs *Faults) killAndRestartReplica(ctx context.Context, primary string) error {
 	replica := fs.dataNodeAfter(primary)
-	return InTurn(
-		func() error { return fs.signal(serverName(primary), unix.SIGKILL) },
-		func() error { return fs.kill(ctx, serverName(replica)) },
+	return RunSteps(
+		func() error { return fs.signal(serverProcessName(primary), unix.SIGKILL) },
+		func() error { return fs.kill(ctx, serverProcessName(replica)) },
 		func() error { return fs.servers.Start(ctx, replica) },
 	)
 }
 
-// plug switches a port of a host on or off.
-func (fs *Faults) plug(set func(ctx context.Context, host string, up bool) error, up bool) act {
+// portAction returns an action that sets a host's switch port up or down.
+func (fs *Faults) portAction(set func(ctx context.Context, host string, up bool) error, up bool) hostAction {
 	return func(ctx context.Context, host string) error { return set(ctx, host, up) }
 }
 
-// blip takes the host's link away and gives it back before it returns.
-func (fs *Faults) blip(ctx context.Context, node string) error {
-	_, err := fs.Blip(ctx, node, fs.Lease()/5, false)
+// injectBlip takes the host's link down for a fifth of the lease duration, and restores it before
+// returning.
+func (fs *Faults) injectBlip(ctx context.Context, node string) error {
+	_, err := fs.InterruptLink(ctx, node, fs.LeaseDuration()/5, false)
 	return err
 }
 
-// Blip takes a host's link away for so long, or loses its packets in silence. It says how long that
-// was: what switches it needs a while itself, and on a busy machine not the same both times.
-func (fs *Faults) Blip(ctx context.Context, node string, length time.Duration, silent bool) (time.Duration, error) {
-	away, back := fs.plug(fs.net.SetPort, false), fs.plug(fs.net.SetPort, true)
+// InterruptLink takes a host's link down for the given time, or drops its packets if silent is
+// true. It returns the actual duration of the interruption, because changing the link takes time,
+// and that time varies on a busy machine.
+func (fs *Faults) InterruptLink(ctx context.Context, node string, length time.Duration, silent bool) (time.Duration, error) {
+	disconnect, reconnect := fs.portAction(fs.net.SetPort, false), fs.portAction(fs.net.SetPort, true)
 	if silent {
-		away, back = fs.cut(isolated), fs.mend
+		disconnect, reconnect = fs.dropPackets(isolateHost), fs.restoreNetwork
 	}
 
 	begun := time.Now()
-	if err := away(ctx, node); err != nil {
+	if err := disconnect(ctx, node); err != nil {
 		return 0, err
 	}
 	gone := time.Now()
-	_ = letPass(ctx, length-time.Since(begun)) // it is given back in any case
+	_ = sleepContext(ctx, length-time.Since(begun)) // restore the link even if ctx is cancelled
 	waited := time.Since(begun)
-	err := back(context.WithoutCancel(ctx), node)
+	err := reconnect(context.WithoutCancel(ctx), node)
 	return max(waited, time.Since(gone)), err
 }
 
-// burners are the processes that keep one host's processors busy.
-func burners(node string) []string {
+// cpuHogNames returns the names of the processes that saturate the CPUs for one host.
+func cpuHogNames(node string) []string {
 	names := make([]string, 4*runtime.NumCPU())
 	for i := range names {
 		names[i] = fmt.Sprintf("%s-burner-%d", node, i)
@@ -84,19 +87,19 @@ func burners(node string) []string {
 	return names
 }
 
-func (fs *Faults) burn(_ context.Context, node string) error {
-	return Each(burners(node), func(name string) error {
+func (fs *Faults) startCPUHogs(_ context.Context, node string) error {
+	return ForEachParallel(cpuHogNames(node), func(name string) error {
 		_, err := fs.start(node, name, "burner.log", []string{"sh", "-c", "while :; do :; done"})
 		return err
 	})
 }
 
-func (fs *Faults) stopBurning(ctx context.Context, node string) error {
-	return Each(burners(node), func(name string) error { return fs.kill(ctx, name) })
+func (fs *Faults) stopCPUHogs(ctx context.Context, node string) error {
+	return ForEachParallel(cpuHogNames(node), func(name string) error { return fs.kill(ctx, name) })
 }
 
-// cutPowerOfStoreLeader makes a host lead the store and cuts its power. Left to
-// themselves the agents would choose the host.
+// cutPowerOfStoreLeader moves the store leadership to the host and then cuts the host's power.
+// Without the move, the agents would decide which host is the leader.
 func (fs *Faults) cutPowerOfStoreLeader(ctx context.Context, node string) error {
 	leader := ""
 	if fs.Store == StoreEmbedded {
@@ -105,18 +108,18 @@ func (fs *Faults) cutPowerOfStoreLeader(ctx context.Context, node string) error 
 			return err
 		}
 	}
-	if err := fs.store.use(ctx, leader, func(ctx context.Context, e *store.Etcd) error {
+	if err := fs.store.withClient(ctx, leader, func(ctx context.Context, e *store.Etcd) error {
 		return e.MoveLeader(ctx, node)
 	}); err != nil {
-		return fmt.Errorf("have %s lead the store: %w", node, err)
+		return fmt.Errorf("move the store leadership to %s: %w", node, err)
 	}
-	return fs.power.off(ctx, node)
+	return fs.power.powerOff(ctx, node)
 }
 
-// switchover asks for one. That of the yardstick is to stop keepalived in good order where it
-// holds the address.
+// switchover requests a switchover. In a keepalived lab, it gracefully stops keepalived on the host
+// that has the VIP.
 func (fs *Faults) switchover(ctx context.Context, _ string) error {
-	if fs.Manager != ByKeepalived {
+	if fs.Manager != ManagerKeepalived {
 		return fs.agents.Switchover(ctx, "")
 	}
 	primary, err := fs.agents.Primary(ctx)
@@ -126,11 +129,11 @@ func (fs *Faults) switchover(ctx context.Context, _ string) error {
 	return fs.agents.Stop(ctx, primary)
 }
 
-// undoSwitchover has nothing to do but where the switch consisted of stopping
-// something.
+// undoSwitchover restarts the keepalived process that switchover stopped. It does nothing in other
+// labs.
 func (fs *Faults) undoSwitchover(ctx context.Context, _ string) error {
-	if fs.Manager != ByKeepalived {
+	if fs.Manager != ManagerKeepalived {
 		return nil
 	}
-	return Each(fs.DataNodes(), func(n string) error { return fs.agents.Start(ctx, n) })
+	return ForEachParallel(fs.DataNodes(), func(n string) error { return fs.agents.Start(ctx, n) })
 }

@@ -14,30 +14,30 @@ import (
 	"github.com/baton-db/baton/test/lab/disk"
 )
 
-// path is a file or directory of the lab, or of one of its hosts.
+// path returns a path inside the lab's directory.
 func (l *Layout) path(elements ...string) string {
 	return filepath.Join(append([]string{l.Dir}, elements...)...)
 }
 
-// ConfigFile is the configuration of a node's agent.
+// ConfigFile returns the path of the configuration file of the node's agent.
 func (l *Layout) ConfigFile(node string) string { return l.path(node, "baton.yaml") }
 
-// ControlSocket is where a node's agent takes commands.
+// ControlSocket returns the path of the socket on which the node's agent accepts commands.
 func (l *Layout) ControlSocket(node string) string {
 	return l.path(node, "run", clusterName+".sock")
 }
 
-// DeathFile is where a node's agent looks for the point at which it is to be killed the next
-// time: before or after a step or a swap of the record, such as "after promote" or "before
-// swap steady".
-func (l *Layout) DeathFile(node string) string { return l.path(node, "die-at") }
+// FailpointFile returns the file that specifies the next point at which the node's agent is killed.
+// The point is before or after a step or a compare-and-swap of the record, such as "after promote"
+// or "before swap steady".
+func (l *Layout) FailpointFile(node string) string { return l.path(node, "die-at") }
 
-// clockAhead is the file in which an agent looks by how much its clock is wrong.
-func (l *Layout) clockAhead(node string) string { return l.path(node, "clock-ahead") }
+// clockOffsetFile returns the file from which an agent reads its simulated wall clock offset.
+func (l *Layout) clockOffsetFile(node string) string { return l.path(node, "clock-ahead") }
 
-func (l *Layout) socket(node string) string { return l.path(node, "mysqld.sock") }
+func (l *Layout) serverSocket(node string) string { return l.path(node, "mysqld.sock") }
 
-// dataDir is where a node's server keeps its data.
+// dataDir returns the data directory of the node's server.
 func (l *Layout) dataDir(node string) string {
 	if l.Disks {
 		return l.path("disks", node, "data")
@@ -45,16 +45,17 @@ func (l *Layout) dataDir(node string) string {
 	return l.path(node, "data")
 }
 
-// disk is that of a data node.
+// disk returns the dedicated disk of a data node.
 func (l *Layout) disk(node string) disk.Disk {
 	return disk.Disk{Image: l.path(node, "disk.img"), At: l.path("disks", node)}
 }
 
-// program is a program that comes with the servers'.
-func (l *Layout) program(name string) string { return serverbin.ToolPath(l.Program, name) }
+// serverTool returns the path of a program that is installed with the database server.
+func (l *Layout) serverTool(name string) string { return serverbin.ToolPath(l.Program, name) }
 
-// programs is the PATH of the agents: mariadb-backup is to be of the server's version.
-func (l *Layout) programs() string {
+// agentPATH returns the PATH for the agents. The server's directory comes first, so that
+// mariadb-backup has the same version as the server.
+func (l *Layout) agentPATH() string {
 	path := os.Getenv("PATH")
 	if filepath.IsAbs(l.Program) {
 		path = filepath.Dir(l.Program) + string(filepath.ListSeparator) + path
@@ -62,7 +63,7 @@ func (l *Layout) programs() string {
 	return path
 }
 
-// stateFile is what makes a directory a lab's.
+// stateFile stores the state of a lab. Its presence identifies a lab directory.
 const stateFile = "lab.json"
 
 // save writes the state, so that other invocations find the lab.
@@ -74,7 +75,7 @@ func (l *Layout) save() error {
 	return writeFile(l.path(stateFile), b, 0o600)
 }
 
-// LockFile waits until no other process holds the file, and holds it.
+// LockFile takes an exclusive lock on the file. It waits while another process holds the lock.
 func LockFile(path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -90,13 +91,13 @@ func LockFile(path string) (unlock func(), err error) {
 	return func() { f.Close() }, nil
 }
 
-// lock keeps other invocations from changing what has that name meanwhile.
+// lock takes the named lock, which excludes other processes that use this lab.
 func (l *Layout) lock(name string) (unlock func(), err error) {
 	return LockFile(l.path(name + ".lock"))
 }
 
-// locked does something while no other invocation of the lab does anything of that name.
-func (l *Layout) locked(name string, do func() error) error {
+// withLock calls do while holding the named lock.
+func (l *Layout) withLock(name string, do func() error) error {
 	unlock, err := l.lock(name)
 	if err != nil {
 		return err
@@ -105,25 +106,26 @@ func (l *Layout) locked(name string, do func() error) error {
 	return do()
 }
 
-// makeDirs makes the directories of the lab and of its hosts.
+// makeDirs creates the directories of the lab and of its hosts.
 func (l *Layout) makeDirs() error {
 	dirs := []string{l.path("tmp"), l.path("tls"), l.path("secrets")}
 	for _, h := range l.hosts() {
 		dirs = append(dirs, l.path(h.Name))
 	}
 	for _, n := range l.Nodes() {
-		// A server that starts removes temporary tables of all others in its tmpdir.
+		// Each server needs its own tmpdir, because at startup a server deletes all temporary
+		// tables in it.
 		dirs = append(dirs, l.path(n, "tmp"), l.path(n, "state"), filepath.Dir(l.ControlSocket(n)))
 	}
 	for _, dir := range dirs {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return fmt.Errorf("make the directories of the hosts: %w", err)
+			return fmt.Errorf("create the host directories: %w", err)
 		}
 	}
 	return nil
 }
 
-// writeFile replaces a file in one step.
+// writeFile replaces a file atomically.
 func writeFile(path string, b []byte, mode os.FileMode) error {
 	tmp := path + ".new"
 	if err := os.WriteFile(tmp, b, mode); err != nil {
@@ -135,16 +137,17 @@ func writeFile(path string, b []byte, mode os.FileMode) error {
 	return nil
 }
 
-// writeOnce writes a file that its owner changes afterwards.
-func writeOnce(path, text string) error {
+// writeIfMissing creates a file unless it exists. It is for files that another program modifies
+// later.
+func writeIfMissing(path, text string) error {
 	if _, err := os.Stat(path); err == nil {
 		return nil
 	}
 	return writeFile(path, []byte(text), 0o600)
 }
 
-// tail returns the last bytes of a file, on one line.
-func tail(path string, n int) string {
+// readTail returns the last n bytes of a file, joined into one line.
+func readTail(path string, n int) string {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return err.Error()
@@ -152,16 +155,16 @@ func tail(path string, n int) string {
 	return strings.Join(strings.Fields(string(b[max(0, len(b)-n):])), " ")
 }
 
-// Unless is err unless it is that one.
-func Unless(that, err error) error {
-	if errors.Is(err, that) {
+// IgnoreError returns nil if err matches ignored, and err otherwise.
+func IgnoreError(ignored, err error) error {
+	if errors.Is(err, ignored) {
 		return nil
 	}
 	return err
 }
 
-// InTurn runs steps until one fails.
-func InTurn(steps ...func() error) error {
+// RunSteps runs the steps in order and stops at the first error.
+func RunSteps(steps ...func() error) error {
 	for _, s := range steps {
 		if err := s(); err != nil {
 			return err

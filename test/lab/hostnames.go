@@ -7,8 +7,10 @@ import (
 	"path/filepath"
 )
 
-// etcOf is the directory whose files replace those of /etc for a host: see ip-netns(8).
-func (g ground) etcOf(host string) string { return filepath.Join("/etc/netns", g.net.Namespace(host)) }
+// netnsEtcDir returns the directory whose files replace those in /etc for a host. See ip-netns(8).
+func (g labEnv) netnsEtcDir(host string) string {
+	return filepath.Join("/etc/netns", g.net.Namespace(host))
+}
 
 // writeHostNames lets the nodes resolve each other's names, without DNS.
 func (s *Servers) writeHostNames() error {
@@ -20,11 +22,11 @@ func (s *Servers) writeHostNames() error {
 		hosts += s.address(n) + " " + n + "\n"
 	}
 	for _, n := range s.Nodes() {
-		if err := os.MkdirAll(s.etcOf(n), 0o755); err != nil {
-			return fmt.Errorf("give %s host names: %w", n, err)
+		if err := os.MkdirAll(s.netnsEtcDir(n), 0o755); err != nil {
+			return fmt.Errorf("write the hosts file of %s: %w", n, err)
 		}
-		if err := errors.Join(writeFile(filepath.Join(s.etcOf(n), "hosts"), []byte(hosts), 0o644),
-			writeFile(filepath.Join(s.etcOf(n), "nsswitch.conf"), []byte("passwd: files\ngroup: files\nhosts: files\n"), 0o644)); err != nil {
+		if err := errors.Join(writeFile(filepath.Join(s.netnsEtcDir(n), "hosts"), []byte(hosts), 0o644),
+			writeFile(filepath.Join(s.netnsEtcDir(n), "nsswitch.conf"), []byte("passwd: files\ngroup: files\nhosts: files\n"), 0o644)); err != nil {
 			return err
 		}
 	}
@@ -35,10 +37,11 @@ func (s *Servers) removeHostNames() error {
 	if !s.HostNames {
 		return nil
 	}
-	return Each(s.Nodes(), func(n string) error { return os.RemoveAll(s.etcOf(n)) })
+	return ForEachParallel(s.Nodes(), func(n string) error { return os.RemoveAll(s.netnsEtcDir(n)) })
 }
 
-// sourceHost is the host by which an operator names a node's server as a source.
+// sourceHost returns the host name or address that an operator would use to replicate from the
+// node's server.
 func (l *Layout) sourceHost(node string) string {
 	if l.HostNames {
 		return node

@@ -1,11 +1,10 @@
-// Package lab answers whether the real thing holds: it builds hosts from
-// network namespaces, starts a real database server and a real agent on each,
-// drives real clients, breaks things by name, and judges what the clients saw.
+// Package lab provides an end-to-end test environment for Baton. It creates hosts from network
+// namespaces, starts a real database server and a real agent on each, runs real clients, injects
+// faults by name, and evaluates what the clients observed.
 //
-// It never touches the machine's own network, nor a process that it did not
-// start. The one rule: whatever a lab has made is found again by another
-// invocation and taken away by Down, also after a failure or a kill in the
-// middle of Up.
+// A lab never changes the machine's own network, or a process that the lab did not start. Another
+// invocation can find everything that a lab has created, and Down removes it, even if Up failed or
+// was killed partway.
 package lab
 
 import (
@@ -18,47 +17,48 @@ import (
 	"github.com/baton-db/baton/test/lab/network"
 )
 
-// A Lab is one set of hosts, up or on its way. Each part of it has one job; Lab itself
-// builds and removes them, and does what takes several.
+// A Lab is a set of test hosts that is running or being created. Each component has one task. Lab
+// itself creates and removes the components, and implements the operations that involve several of
+// them.
 type Lab struct {
 	*Layout
-	Network     network.Network // cables, cuts, and who has which address
-	Servers     *Servers        // start, stop, SQL
-	Data        *Data           // what the servers keep, and their disks
-	Replication *Replication    // who follows whom, by the servers' own word
-	Sessions    *Sessions       // locks and connections that somebody holds at a server
-	Store       *Store          // of the agents, or of applications
-	Endpoints   *Endpoints      // ways in beside the virtual addresses: proxies, names, routes
-	Agents      *Agents         // or what the lab has in their place
-	Virtual     *Virtual        // the virtual addresses
-	Power       *Power          // hosts that come and go
-	Faults      *Faults         // what can be broken, and is
-	Visitor     *Visitor        // who answers, as a client sees it
-	Load        *Load           // clients that write, and the judgement of what they saw
+	Network     network.Network // links, partitions and host addresses
+	Servers     *Servers        // starts and stops servers, and runs SQL on them
+	DataDirs    *DataDirs       // data directories and disks of the servers
+	Replication *Replication    // replication topology as the servers report it
+	Sessions    *Sessions       // holds locks and connections on a server
+	Store       *Store          // the etcd store that agents and applications use
+	Endpoints   *Endpoints      // proxies, DNS names and routes that point to the primary
+	Agents      *Agents         // Baton agents, or keepalived in their place
+	VIPs        *VIPs           // virtual IP addresses that clients connect to
+	Power       *PowerControl   // powers hosts off and on
+	Faults      *Faults         // injects and heals faults
+	Prober      *Prober         // checks which node a client reaches
+	Load        *Load           // runs writing clients and evaluates their results
 	Sysbench    *Sysbench       // an OLTP workload through the VIP
 }
 
-// assemble gives a lab its parts.
-func assemble(l *Layout) *Lab {
-	g := ground{l, network.Network{Prefix: "baton-" + l.Name + "-"}}
-	servers, virtual, visitor, store := &Servers{g}, &Virtual{g}, &Visitor{g}, &Store{g}
-	data, sessions := &Data{g, servers}, &Sessions{g, servers}
+// newLab returns a Lab with all components initialized for the layout.
+func newLab(l *Layout) *Lab {
+	g := labEnv{l, network.Network{Prefix: "baton-" + l.Name + "-"}}
+	servers, virtual, visitor, store := &Servers{g}, &VIPs{g}, &Prober{g}, &Store{g}
+	data, sessions := &DataDirs{g, servers}, &Sessions{g, servers}
 	endpoints := &Endpoints{g, visitor}
 	agents := &Agents{g, servers, virtual, store, endpoints}
-	power := &Power{g, servers, agents, store, endpoints}
+	power := &PowerControl{g, servers, agents, store, endpoints}
 	return &Lab{
-		Layout: l, Network: g.net, Servers: servers, Data: data, Replication: &Replication{g, servers},
-		Sessions: sessions, Store: store, Endpoints: endpoints, Agents: agents, Virtual: virtual, Power: power,
-		Faults:  &Faults{g, servers, data, sessions, store, agents, virtual, power},
-		Visitor: visitor, Load: &Load{g, servers, agents}, Sysbench: &Sysbench{g, servers},
+		Layout: l, Network: g.net, Servers: servers, DataDirs: data, Replication: &Replication{g, servers},
+		Sessions: sessions, Store: store, Endpoints: endpoints, Agents: agents, VIPs: virtual, Power: power,
+		Faults: &Faults{g, servers, data, sessions, store, agents, virtual, power},
+		Prober: visitor, Load: &Load{g, servers, agents}, Sysbench: &Sysbench{g, servers},
 	}
 }
 
-// ErrNoLab says that there is no lab at that place.
-var ErrNoLab = errors.New("no lab is up")
+// ErrNoLab is returned if the directory contains no lab.
+var ErrNoLab = errors.New("no lab is running")
 
-// Open finds a lab that another invocation has built. Of the options, only the
-// name and the directory matter.
+// Open returns a lab that another invocation has created. It uses only the name and the directory
+// from the options.
 func Open(o Options) (*Lab, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -66,7 +66,7 @@ func Open(o Options) (*Lab, error) {
 	}
 	b, err := os.ReadFile(filepath.Join(o.Dir, stateFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%w in %s; `baton lab up` makes one", ErrNoLab, o.Dir)
+		return nil, fmt.Errorf("%w in %s; create one with `baton lab up`", ErrNoLab, o.Dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the lab's state: %w", err)
@@ -75,6 +75,6 @@ func Open(o Options) (*Lab, error) {
 	if err := json.Unmarshal(b, l); err != nil {
 		return nil, fmt.Errorf("read the lab's state in %s: %w", o.Dir, err)
 	}
-	l.Options, err = l.withEndpoints() // a lab that is up may be of another version
-	return assemble(l), err
+	l.Options, err = l.withEndpoints() // another version may have created the running lab
+	return newLab(l), err
 }

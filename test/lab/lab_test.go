@@ -13,17 +13,17 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// patience is how long a test waits for something that is sure to happen.
-const patience = time.Minute
+// testTimeout is how long a test waits for an expected event.
+const testTimeout = time.Minute
 
-// testLab builds a lab that goes with the test.
-func testLab(t *testing.T, o Options) *Lab {
+// newTestLab creates a lab that is removed when the test ends.
+func newTestLab(t *testing.T, o Options) *Lab {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("NEEDS ROOT: builds a lab from network namespaces")
 	}
 	for _, program := range []string{"mariadbd", "nft", "ip", "keepalived"} {
-		if _, err := exec.LookPath(program); err != nil && (program != "keepalived" || o.Manager == ByKeepalived) {
+		if _, err := exec.LookPath(program); err != nil && (program != "keepalived" || o.Manager == ManagerKeepalived) {
 			t.Skipf("NEEDS %s, which is not installed: scripts/setup.sh installs it", program)
 		}
 	}
@@ -54,7 +54,7 @@ func testLab(t *testing.T, o Options) *Lab {
 	return l
 }
 
-func start(t *testing.T, l *Lab) *load.Client {
+func startLoad(t *testing.T, l *Lab) *load.Client {
 	t.Helper()
 	c, err := l.Load.Start(t.Context(), load.Options{})
 	if err != nil {
@@ -64,10 +64,10 @@ func start(t *testing.T, l *Lab) *load.Client {
 	return c
 }
 
-// await waits for a write that was sent from now on and acknowledged.
-func await(t *testing.T, c *load.Client, what string, want func(load.Ack) bool) load.Ack {
+// waitForAck waits for an acknowledged write that was sent after the call and satisfies want.
+func waitForAck(t *testing.T, c *load.Client, what string, want func(load.Ack) bool) load.Ack {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	a, err := c.Until(ctx, c.Now(), want)
 	if err != nil {
@@ -78,7 +78,7 @@ func await(t *testing.T, c *load.Client, what string, want func(load.Ack) bool) 
 
 func anyAck(load.Ack) bool { return true }
 
-func inject(t *testing.T, l *Lab, fault, target string) {
+func injectFault(t *testing.T, l *Lab, fault, target string) {
 	t.Helper()
 	f, err := FaultByName(fault)
 	if err != nil {
@@ -89,23 +89,22 @@ func inject(t *testing.T, l *Lab, fault, target string) {
 	}
 }
 
-// TestServersHostsAndClientsWithoutAnyManager breaks and heals by hand all that
-// needs no agent.
-func TestServersHostsAndClientsWithoutAnyManager(t *testing.T) {
-	l := testLab(t, Options{Manager: ByNobody, Routed: true})
+// TestLab_InjectAndHealWithoutManager injects and heals the faults that need no agent.
+func TestLab_InjectAndHealWithoutManager(t *testing.T) {
+	l := newTestLab(t, Options{Manager: ManagerNone, Routed: true})
 	again, err := Open(Options{Name: l.Name, Dir: l.Dir})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l = again // as another invocation of baton lab would
-	c := start(t, l)
-	if a := await(t, c, "before anything is broken", anyAck); l.nodeOf(a.Server) != "db1" {
-		t.Fatalf("%+v was acknowledged by %s, want db1", a, l.nodeOf(a.Server))
+	c := startLoad(t, l)
+	if a := waitForAck(t, c, "before the first fault", anyAck); l.nodeByServerID(a.Server) != "db1" {
+		t.Fatalf("%+v was acknowledged by %s, want db1", a, l.nodeByServerID(a.Server))
 	}
 	for _, fault := range []string{"crash", "link", "freeze", "partition", "partition-in", "partition-out", "power"} {
 		broken := c.Now()
-		inject(t, l, fault, "db1")
-		if err := Until(t.Context(), "clients notice", func(context.Context) error {
+		injectFault(t, l, fault, "db1")
+		if err := WaitUntil(t.Context(), "clients see a failed statement", func(context.Context) error {
 			if len(load.CountFailures(c.Journal(), broken)) == 0 {
 				return fmt.Errorf("%s: no statement failed", fault)
 			}
@@ -114,41 +113,41 @@ func TestServersHostsAndClientsWithoutAnyManager(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if f, _ := FaultByName(fault); l.Faults.Fits(f, "db1") == nil {
-			t.Errorf("%s can hit a host again that it has hit already", fault)
+		if f, _ := FaultByName(fault); l.Faults.Validate(f, "db1") == nil {
+			t.Errorf("Validate accepted %s on a host where it is already active", fault)
 		}
 		healed, err := l.Faults.Heal(t.Context())
 		if err != nil || len(healed) != 1 {
 			t.Fatalf("heal %s: %v, %v", fault, healed, err)
 		}
-		if fault == "power" { // two faults may have taken the host, and both are healed
-			if err := l.Power.on(t.Context(), "db1"); err != nil {
+		if fault == "power" { // powering on twice must work, because two faults can power off the same host
+			if err := l.Power.powerOn(t.Context(), "db1"); err != nil {
 				t.Fatal(err)
 			}
 		}
 
-		// After a start nobody lets clients write, nor leads them there.
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		if err := l.Servers.Do(ctx, "db1", "SET GLOBAL read_only=OFF"); err != nil {
+		// Without a manager, the test must make the restarted server writable and restore its VIPs.
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		if err := l.Servers.Exec(ctx, "db1", "SET GLOBAL read_only=OFF"); err != nil {
 			t.Fatal(err)
 		}
 		if fault == "power" {
-			if err := l.Virtual.give(ctx, "db1"); err != nil {
+			if err := l.VIPs.addTo(ctx, "db1"); err != nil {
 				t.Fatal(err)
 			}
 		}
 
-		await(t, c, "after the heal of "+fault, anyAck)
+		waitForAck(t, c, "after healing "+fault, anyAck)
 		cancel()
 	}
 
 	j := c.Stop()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	if err := Until(ctx, "replicas follow again", l.Replication.Check); err != nil {
+	if err := WaitUntil(ctx, "the replicas replicate again", l.Replication.Check); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Judge(ctx, j, WholeRun(), math.MaxInt64)
+	v, err := l.Load.Evaluate(ctx, j, WholeRun(), math.MaxInt64)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,56 +157,57 @@ func TestServersHostsAndClientsWithoutAnyManager(t *testing.T) {
 	t.Logf("verdict: %+v", v)
 }
 
-// TestTheVerdictSeesWhatWentWrong plants a split brain and a lost tail: it
-// shows that the lab would find them.
-func TestTheVerdictSeesWhatWentWrong(t *testing.T) {
-	l := testLab(t, Options{Manager: ByNobody})
-	c := start(t, l)
-	await(t, c, "before", anyAck)
+// TestVerdict_DetectsSplitBrainAndLostWrites deliberately causes a split-brain and lost writes, to
+// show that the lab detects both.
+func TestVerdict_DetectsSplitBrainAndLostWrites(t *testing.T) {
+	l := newTestLab(t, Options{Manager: ManagerNone})
+	c := startLoad(t, l)
+	waitForAck(t, c, "before", anyAck)
 
-	// Half of the clients stay with db1, the others are led to db2.
-	inject(t, l, "partition-split", "db1")
-	if err := l.Servers.Do(t.Context(), "db2", "STOP SLAVE", "SET GLOBAL read_only=OFF"); err != nil {
+	// Half of the clients stay on db1, and the others are routed to db2.
+	injectFault(t, l, "partition-split", "db1")
+	if err := l.Servers.Exec(t.Context(), "db2", "STOP SLAVE", "SET GLOBAL read_only=OFF"); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Virtual.give(t.Context(), "db2"); err != nil {
+	if err := l.VIPs.addTo(t.Context(), "db2"); err != nil {
 		t.Fatal(err)
 	}
 
-	// Nobody has announced that, and clients would believe what they know for half a minute.
+	// The VIP move was not announced, so the clients would use their cached neighbor entries for 30
+	// s.
 	if out, err := exec.CommandContext(t.Context(), "ip", "-n", l.Network.Namespace("cl"), "neigh", "flush", "dev",
 		"eth0").CombinedOutput(); err != nil {
-		t.Fatalf("have the clients ask again who has the addresses: %v: %s", err, out)
+		t.Fatalf("flush the neighbor cache of the client host: %v: %s", err, out)
 	}
 	for range 2 {
 		for _, node := range []string{"db2", "db1"} {
-			await(t, c, "from both sides", func(a load.Ack) bool { return l.nodeOf(a.Server) == node })
+			waitForAck(t, c, "writes on both sides of the partition", func(a load.Ack) bool { return l.nodeByServerID(a.Server) == node })
 		}
 	}
 
 	j := c.Stop()
-	if err := l.Servers.Do(t.Context(), "db1", "SET GLOBAL read_only=ON"); err != nil {
+	if err := l.Servers.Exec(t.Context(), "db1", "SET GLOBAL read_only=ON"); err != nil {
 		t.Fatal(err)
 	}
-	v, err := l.Load.Judge(t.Context(), j, WholeRun(), math.MaxInt64)
+	v, err := l.Load.Evaluate(t.Context(), j, WholeRun(), math.MaxInt64)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if v.Primary != "db2" || v.DoubleWriters == 0 || v.Lost == 0 || v.Lost >= v.Acknowledged {
-		t.Errorf("the verdict has not seen the split brain: %+v", v)
+		t.Errorf("the verdict did not detect the split-brain: %+v", v)
 	}
 }
 
-func TestDownLeavesNothingBehind(t *testing.T) {
-	l := testLab(t, Options{Manager: ByNobody})
-	inject(t, l, "freeze", "db2")
-	inject(t, l, "power", "db3")
+func TestDown_RemovesEverything(t *testing.T) {
+	l := newTestLab(t, Options{Manager: ManagerNone})
+	injectFault(t, l, "freeze", "db2")
+	injectFault(t, l, "power", "db3")
 	dir := l.Dir
 	if err := l.Down(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
-		t.Errorf("%s is still there: %v", dir, err)
+		t.Errorf("%s still exists: %v", dir, err)
 	}
 	if left, err := l.Network.Namespaces(t.Context()); err != nil || len(left) > 0 {
 		t.Errorf("namespaces left: %v, %v", left, err)
@@ -220,7 +220,7 @@ func TestDownLeavesNothingBehind(t *testing.T) {
 		t.Errorf("processes left:\n%s", out)
 	}
 
-	// testLab takes it down once more, which must find an empty place.
+	// The cleanup of newTestLab calls Down again, so recreate an empty lab directory for it.
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		t.Fatal(err)
 	}
@@ -229,9 +229,9 @@ func TestDownLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-// TestTheYardstickFailsOver shows that the rig works without Baton.
-func TestTheYardstickFailsOver(t *testing.T) {
-	l := testLab(t, Options{Manager: ByKeepalived})
+// TestKeepalivedBaseline_FailsOver shows that the lab works without Baton.
+func TestKeepalivedBaseline_FailsOver(t *testing.T) {
+	l := newTestLab(t, Options{Manager: ManagerKeepalived})
 	f, err := FaultByName("crash")
 	if err != nil {
 		t.Fatal(err)

@@ -13,15 +13,16 @@ import (
 	"github.com/baton-db/baton/test/lab/network"
 )
 
-// A Layout says what a lab is made of: hosts, their names, addresses and files. It asks nobody.
+// A Layout describes the hosts of a lab and their names, addresses and files. It is static and does
+// not query any host.
 type Layout struct {
 	Options
 	Secrets Secrets `json:"secrets"`
-	// Modes are those of nodes whose agent was given another one since Up.
+	// Modes holds the mode of each node whose mode was changed after Up.
 	Modes map[string]cluster.Mode `json:"modes,omitempty"`
 }
 
-// Secrets are the passwords of a lab's accounts, made anew for each.
+// Secrets holds the passwords of a lab's accounts. Each lab generates new ones.
 type Secrets struct {
 	Agent       string `json:"agent"`
 	Replication string `json:"replication"`
@@ -33,10 +34,10 @@ func newSecrets() Secrets {
 	return Secrets{Agent: rand.Text(), Replication: rand.Text(), Probe: rand.Text(), App: rand.Text()}
 }
 
-// dataNodes are as many as a lab can have.
-var dataNodes = [...]string{"db1", "db2", "db3", "db4", "db5", "db6", "db7"}
+// dataNodeNames lists the names of all data nodes that a lab can have.
+var dataNodeNames = [...]string{"db1", "db2", "db3", "db4", "db5", "db6", "db7"}
 
-// gatewayName is the host that is the gateway of the clients' own network.
+// gatewayName is the host that acts as the gateway of the separate client network.
 const gatewayName = "gw"
 
 // witnessName is the host of the witness, if there is one.
@@ -45,24 +46,24 @@ const witnessName = "w1"
 // routerName is the host of the router, if there is one.
 const routerName = "rt"
 
-// servicesName is the host on which what belongs to no node runs.
-const servicesName = "sv"
+// servicesHost is the host for services that belong to no node, such as DNS servers and proxies.
+const servicesHost = "sv"
 
-// The names that the lab's cluster, accounts and port have.
+// The cluster name, account names and ports of a lab.
 const (
 	clusterName = "shop"
 	appUser     = "app"
-	bossUser    = "boss" // of applications that were given all privileges
+	superUser   = "boss" // application account with all privileges
 	Port        = 3306
 	PeerPort    = 7480
 	LinkPort    = 7481
-	HTTPPort    = 7482 // where the agents answer load balancers
+	HTTPPort    = 7482 // port of the agents' health checks for load balancers
 )
 
-// DataNodes are the hosts with a database server, in order.
-func (l *Layout) DataNodes() []string { return slices.Clone(dataNodes[:l.Servers]) }
+// DataNodes returns the hosts with a database server, in order.
+func (l *Layout) DataNodes() []string { return slices.Clone(dataNodeNames[:l.Servers]) }
 
-// Nodes are all hosts with an agent, in order.
+// Nodes returns all hosts with an agent, in order.
 func (l *Layout) Nodes() []string {
 	if l.Witness {
 		return append(l.DataNodes(), witnessName)
@@ -70,17 +71,17 @@ func (l *Layout) Nodes() []string {
 	return l.DataNodes()
 }
 
-func (l *Layout) othersThan(node string) []string {
+func (l *Layout) nodesExcept(node string) []string {
 	return slices.DeleteFunc(l.Nodes(), func(n string) bool { return n == node })
 }
 
-// dataNodeAfter is the data node that comes after this one.
+// dataNodeAfter returns the next data node in order. It wraps around after the last one.
 func (l *Layout) dataNodeAfter(node string) string {
 	all := l.DataNodes()
 	return all[(slices.Index(all, node)+1)%len(all)]
 }
 
-// siteOf is the site of a node; empty if there are none.
+// siteOf returns the site of a node, or "" if the lab has no sites.
 func (l *Layout) siteOf(node string) string {
 	if len(l.Sites) == 0 {
 		return ""
@@ -88,21 +89,21 @@ func (l *Layout) siteOf(node string) string {
 	return l.Sites[slices.Index(l.Nodes(), node)]
 }
 
-// inSite are the nodes of a node's site.
-func (l *Layout) inSite(node string) []string {
+// nodesInSameSite returns all nodes in the given node's site, including that node.
+func (l *Layout) nodesInSameSite(node string) []string {
 	return slices.DeleteFunc(l.Nodes(), func(n string) bool { return l.siteOf(n) != l.siteOf(node) })
 }
 
-// Clients are the hosts that clients run on.
-func (l *Layout) Clients() []string {
+// ClientHosts returns the hosts that clients run on.
+func (l *Layout) ClientHosts() []string {
 	if l.Routed {
 		return []string{"cl", "cl2", "rc"}
 	}
 	return []string{"cl", "cl2"}
 }
 
-// StoreHosts are the hosts of the external store, in order; none if the agents
-// keep it.
+// StoreHosts returns the hosts of the external store in order, or nil if the store is embedded in
+// the agents.
 func (l *Layout) StoreHosts() []string {
 	if l.Store == StoreExternal {
 		return []string{"et1", "et2", "et3"}
@@ -110,15 +111,15 @@ func (l *Layout) StoreHosts() []string {
 	return nil
 }
 
-// endpointHosts are the hosts that endpoints add.
+// endpointHosts returns the additional hosts that the endpoints need.
 func (l *Layout) endpointHosts() []network.Host {
 	if len(l.Endpoints) == 0 {
 		return nil
 	}
-	return []network.Host{{Name: servicesName, Number: 40}}
+	return []network.Host{{Name: servicesHost, Number: 40}}
 }
 
-// hosts are all machines in the order in which they are plugged in.
+// hosts returns all hosts of the lab in the order in which they are connected to the network.
 func (l *Layout) hosts() []network.Host {
 	clients := 0
 	if l.ClientNet {
@@ -144,35 +145,35 @@ func (l *Layout) hosts() []network.Host {
 	return append(hosts, l.endpointHosts()...)
 }
 
-// host is a machine by its name.
+// host returns the host with the given name. It panics if the name is unknown.
 func (l *Layout) host(name string) network.Host {
 	hosts := l.hosts()
 	i := slices.IndexFunc(hosts, func(h network.Host) bool { return h.Name == name })
 	if i < 0 {
-		panic(fmt.Sprintf("this lab has no host %q", name)) // names come from this package, or were looked up
+		panic(fmt.Sprintf("this lab has no host %q", name)) // names are constants of this package or were validated
 	}
 	return hosts[i]
 }
 
-// address is a host's own IPv4 address.
+// address returns a host's own IPv4 address.
 func (l *Layout) address(name string) string { return l.host(name).IPv4().String() }
 
-// nodeAt is the data node that has an address on one of its cards.
-func (l *Layout) nodeAt(a netip.Addr) (string, error) {
+// nodeByAddress returns the data node that has the address on one of its network interfaces.
+func (l *Layout) nodeByAddress(a netip.Addr) (string, error) {
 	for _, n := range l.DataNodes() {
 		one, other := l.host(n), l.host(n).OnSecond()
 		if slices.Contains([]netip.Addr{one.IPv4(), one.IPv6(), other.IPv4(), other.IPv6()}, a) {
 			return n, nil
 		}
 	}
-	return "", fmt.Errorf("%s is no data node's address", a)
+	return "", fmt.Errorf("address %s does not belong to a data node", a)
 }
 
-// serverID is the server_id of a data node.
+// serverID returns the server_id of a data node.
 func (l *Layout) serverID(node string) uint32 { return uint32(l.host(node).Number) }
 
-// nodeOf returns the data node that has a server_id.
-func (l *Layout) nodeOf(serverID uint32) string {
+// nodeByServerID returns the data node with the given server_id.
+func (l *Layout) nodeByServerID(serverID uint32) string {
 	for _, n := range l.DataNodes() {
 		if l.serverID(n) == serverID {
 			return n
@@ -181,26 +182,25 @@ func (l *Layout) nodeOf(serverID uint32) string {
 	return fmt.Sprintf("server %d", serverID)
 }
 
-// Addresses are the virtual addresses that clients connect to.
-func (l *Layout) Addresses() []netip.Addr {
+// WriterVIPs returns the VIPs through which clients connect to the primary.
+func (l *Layout) WriterVIPs() []netip.Addr {
 	if l.ClientNet {
 		return []netip.Addr{netip.MustParseAddr("10.77.2.50"), netip.MustParseAddr("fd77:2::50")}
 	}
 	return []netip.Addr{netip.MustParseAddr("10.77.0.50"), netip.MustParseAddr("fd77::50")}
 }
 
-// clientAddresses are host:port of every virtual address.
+// clientAddresses returns host:port for every writer VIP.
 func (l *Layout) clientAddresses() []string {
 	var all []string
-	for _, a := range l.Addresses() {
+	for _, a := range l.WriterVIPs() {
 		all = append(all, net.JoinHostPort(a.String(), strconv.Itoa(Port)))
 	}
 	return all
 }
 
-// ReaderAddresses are the virtual addresses that lead readers to replicas, if the lab has
-// some.
-func (l *Layout) ReaderAddresses() []netip.Addr {
+// ReaderVIPs returns the VIPs that route readers to replicas, or nil if the lab has none.
+func (l *Layout) ReaderVIPs() []netip.Addr {
 	switch {
 	case !l.Readers:
 		return nil
@@ -210,28 +210,28 @@ func (l *Layout) ReaderAddresses() []netip.Addr {
 	return []netip.Addr{netip.MustParseAddr("10.77.0.70"), netip.MustParseAddr("fd77::70")}
 }
 
-// The loopback addresses that routes lead to.
-func loopbacks() []netip.Addr {
+// loopbackVIPs returns the VIPs on the loopback interface, which clients reach through routes.
+func loopbackVIPs() []netip.Addr {
 	return []netip.Addr{netip.MustParseAddr("10.99.0.50"), netip.MustParseAddr("fd99::50")}
 }
 
-// Application is the account that applications have.
-func (l *Layout) Application() (user, password string) { return appUser, l.Secrets.App }
+// AppCredentials returns the user name and password of the application account.
+func (l *Layout) AppCredentials() (user, password string) { return appUser, l.Secrets.App }
 
-// DirectAddress is where clients reach a node's server under its host's own
-// address.
+// DirectAddress returns the host:port of a node's server on the host's own address instead of a
+// VIP.
 func (l *Layout) DirectAddress(node string) string {
 	return fmt.Sprintf("%s:%d", l.address(node), Port)
 }
 
-// leases are those of the profiles.
-var leases = map[string]time.Duration{"short": 350 * time.Millisecond, "fast": 750 * time.Millisecond,
+// leaseByProfile maps each timing profile to its lease duration.
+var leaseByProfile = map[string]time.Duration{"short": 350 * time.Millisecond, "fast": 750 * time.Millisecond,
 	"balanced": 2 * time.Second, "wan": 10 * time.Second}
 
-// Lease is the length of the lease that the lab's agents have.
-func (l *Layout) Lease() time.Duration { return leases[l.Profile] }
+// LeaseDuration returns the lease duration that the lab's agents use.
+func (l *Layout) LeaseDuration() time.Duration { return leaseByProfile[l.Profile] }
 
-// modeOf is the mode that a node's agent runs in.
+// modeOf returns the mode that a node's agent runs in.
 func (l *Layout) modeOf(node string) cluster.Mode {
 	if m, set := l.Modes[node]; set {
 		return m
@@ -242,7 +242,7 @@ func (l *Layout) modeOf(node string) cluster.Mode {
 	return cluster.ModeActive
 }
 
-// observes reports whether any agent of the lab only observes.
-func (l *Layout) observes() bool {
+// hasObserveModeAgent reports whether any agent of the lab runs in observe mode.
+func (l *Layout) hasObserveModeAgent() bool {
 	return slices.ContainsFunc(l.Nodes(), func(n string) bool { return l.modeOf(n) == cluster.ModeObserve })
 }

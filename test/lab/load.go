@@ -13,29 +13,29 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// Load is clients that write, and the judgement of what they saw.
+// Load runs clients that write continuously, and evaluates what they observed.
 type Load struct {
-	ground
+	labEnv
 	servers *Servers
 	agents  *Agents
 }
 
-// Start starts clients that write over the virtual addresses, unless o names
-// others. Zero values of what o says about how many and how often mean the defaults.
+// Start starts clients that write through the VIPs, unless o specifies other addresses. Zero values
+// for the client counts and intervals in o select the defaults.
 func (l *Load) Start(ctx context.Context, o load.Options) (*load.Client, error) {
-	o.Hosts, o.TLS = l.Clients(), l.Hardened
+	o.Hosts, o.TLS = l.ClientHosts(), l.Hardened
 	if len(o.Addresses) == 0 {
 		o.Addresses = l.clientAddresses()
 	}
 	if len(o.Users) == 0 {
 		o.Users, o.Password = []string{appUser}, l.Secrets.App
 		if l.Defaults {
-			o.Users = append(o.Users, bossUser)
+			o.Users = append(o.Users, superUser)
 		}
 	}
 
 	if len(l.Settings) > 0 {
-		o.Session = map[string]string{"autocommit": "1"} // whatever the servers' default is
+		o.Session = map[string]string{"autocommit": "1"} // override the servers' default
 	}
 	o.Dial = func(ctx context.Context, host, network, address string) (net.Conn, error) {
 		return l.net.DialContext(ctx, host, network, address)
@@ -43,93 +43,95 @@ func (l *Load) Start(ctx context.Context, o load.Options) (*load.Client, error) 
 	return load.Start(ctx, o)
 }
 
-// A Verdict is what clients lived through, judged against what the primary
-// holds in the end. Durations are in milliseconds.
+// A Verdict summarizes what the clients observed, compared with the final data on the primary.
+// Durations are in milliseconds.
 type Verdict struct {
 	Acknowledged  int                `json:"acknowledged"`
 	OutageMS      float64            `json:"outage_ms"`
-	OutageOpen    bool               `json:"outage_open,omitempty"` // nothing was acknowledged any more
-	AfterHealMS   float64            `json:"after_heal_ms"`         // the longest outage that began after the heal
+	OutageOngoing bool               `json:"outage_open,omitempty"` // the outage lasted until the end of the run
+	AfterHealMS   float64            `json:"after_heal_ms"`         // longest outage that began after the fault was healed
 	Lost          int                `json:"lost"`
 	LostSample    []load.Ack         `json:"lost_sample,omitempty"`
 	DoubleWriters int                `json:"double_writers"`
 	DoubleSample  []load.Ack         `json:"double_sample,omitempty"`
-	Connects      load.Connects      `json:"connects"`   // of clients without a time limit of their own
-	Reconnects    load.Connects      `json:"reconnects"` // of the writers, who have one
-	Failures      map[load.Class]int `json:"failures"`   // statements without an acknowledgement
-	Idle          load.IdleEnds      `json:"idle"`       // connections that were left alone
-	Servers       map[string]int     `json:"servers"`    // acknowledgements by node
-	Hosts         map[string]Outage  `json:"hosts"`      // what each client host lived through
-	Primary       string             `json:"primary"`    // whom the rows were compared with
+	Connects      load.Connects      `json:"connects"`   // connection attempts of clients without a short timeout
+	Reconnects    load.Connects      `json:"reconnects"` // connection attempts of the writers, which have a short timeout
+	Failures      map[load.Class]int `json:"failures"`   // statements that were not acknowledged, by error class
+	Idle          load.IdleEnds      `json:"idle"`       // what happened to the idle connections
+	Servers       map[string]int     `json:"servers"`    // number of acknowledged writes by node
+	Hosts         map[string]Outage  `json:"hosts"`      // longest outage by client host
+	Primary       string             `json:"primary"`    // node whose rows were compared with the acknowledged writes
 
-	// GateMS is the part of the outage until the next primary's gate opened. Only a bench asks for it.
+	// GateMS is the part of the outage before the new primary opened its gate. Only benchmarks set
+	// it.
 	GateMS  float64         `json:"gate_ms,omitempty"`
-	lastAck time.Duration   // before the outage, on the load's clock
-	began   cluster.Instant // of the load's clock, on that of the hosts
+	lastAck time.Duration   // last acknowledgement before the outage, from the start of the load
+	began   cluster.Instant // start of the load on the hosts' clock
 }
 
-// An Outage is the longest time in which the clients of one host had nothing
-// acknowledged.
+// An Outage is the longest time during which no write from one client host was acknowledged.
 type Outage struct {
-	MS   float64 `json:"ms"`
-	Open bool    `json:"open,omitempty"` // nothing was acknowledged any more
+	MS      float64 `json:"ms"`
+	Ongoing bool    `json:"open,omitempty"` // the outage lasted until the end of the run
 }
 
-// outages are those of the client hosts.
-func (l *Load) outages(j load.Journal, s Span) map[string]Outage {
+// outagesByHost returns the longest outage of each client host.
+func (l *Load) outagesByHost(j load.Journal, s FaultSpan) map[string]Outage {
 	all := map[string]Outage{}
-	clients := l.Clients()
+	clients := l.ClientHosts()
 	for i, host := range clients {
 		own := j
 		own.Acks = slices.DeleteFunc(slices.Clone(j.Acks),
 			func(a load.Ack) bool { return load.HostOf(a.Worker, len(clients)) != i })
-		gap := load.LongestGap(own, s.Broken, s.Healed)
-		all[host] = Outage{MS: milliseconds(gap.Length()), Open: gap.Open}
+		gap := load.LongestGap(own, s.InjectedAt, s.HealedAt)
+		all[host] = Outage{MS: milliseconds(gap.Length()), Ongoing: gap.Open}
 	}
 	return all
 }
 
-// sampleSize is how many of the writes that went wrong are listed.
-const sampleSize = 10
+// maxSampleSize is the maximum number of lost writes, and of overlapping writes, that a Verdict
+// lists.
+const maxSampleSize = 10
 
-// Judge compares what clients saw with what the primary holds now. No server
-// can legitimately have had the role for less than term.
-func (l *Load) Judge(ctx context.Context, j load.Journal, s Span, term time.Duration) (Verdict, error) {
+// Evaluate compares the clients' journal with the current data on the primary. minEpoch is the
+// shortest time for which a server can legitimately be the primary.
+func (l *Load) Evaluate(ctx context.Context, j load.Journal, s FaultSpan, minEpoch time.Duration) (Verdict, error) {
 	primary, err := l.agents.Primary(ctx)
 	if err != nil {
-		return Verdict{}, fmt.Errorf("judge: %w", err)
+		return Verdict{}, fmt.Errorf("evaluate the client results: %w", err)
 	}
-	return l.judgeAt(ctx, primary, j, s, term)
+	return l.evaluateAgainst(ctx, primary, j, s, minEpoch)
 }
 
-// judgeAt is Judge with a given primary.
-func (l *Load) judgeAt(ctx context.Context, primary string, j load.Journal, s Span, term time.Duration) (Verdict, error) {
-	have, err := l.written(ctx, primary, j.Run)
+// evaluateAgainst is like Evaluate, but compares the journal with the given primary.
+func (l *Load) evaluateAgainst(ctx context.Context, primary string, j load.Journal, s FaultSpan, minEpoch time.Duration) (Verdict, error) {
+	have, err := l.readWrittenRows(ctx, primary, j.Run)
 	if err != nil {
-		return Verdict{}, fmt.Errorf("judge: %w", err)
+		return Verdict{}, fmt.Errorf("evaluate the client results: %w", err)
 	}
-	gap := load.LongestGap(j, s.Broken, s.Healed)
-	lost, double := load.Missing(j.Acks, have), load.Overlaps(j.Acks, term)
+	gap := load.LongestGap(j, s.InjectedAt, s.HealedAt)
+	lost, double := load.Missing(j.Acks, have), load.Overlaps(j.Acks, minEpoch)
 	v := Verdict{
-		Acknowledged: len(j.Acks), OutageMS: milliseconds(gap.Length()), OutageOpen: gap.Open,
-		Lost: len(lost), LostSample: lost[:min(len(lost), sampleSize)],
-		DoubleWriters: len(double), DoubleSample: double[:min(len(double), sampleSize)],
-		Connects: load.CountConnects(j, s.Broken, true), Reconnects: load.CountConnects(j, s.Broken, false),
-		Failures: load.CountFailures(j, s.Broken), Idle: load.CountIdle(j, s.Broken),
-		Servers: map[string]int{}, Hosts: l.outages(j, s), Primary: primary, lastAck: gap.From,
+		Acknowledged: len(j.Acks), OutageMS: milliseconds(gap.Length()), OutageOngoing: gap.Open,
+		Lost: len(lost), LostSample: lost[:min(len(lost), maxSampleSize)],
+		DoubleWriters: len(double), DoubleSample: double[:min(len(double), maxSampleSize)],
+		Connects: load.CountConnects(j, s.InjectedAt, true), Reconnects: load.CountConnects(j, s.InjectedAt, false),
+		Failures: load.CountFailures(j, s.InjectedAt), Idle: load.CountIdle(j, s.InjectedAt),
+		Servers: map[string]int{}, Hosts: l.outagesByHost(j, s), Primary: primary, lastAck: gap.From,
 	}
 
-	if s.Healed < j.Length {
-		v.AfterHealMS = milliseconds(load.LongestGap(j, s.Healed, math.MaxInt64).Length())
+	if s.HealedAt < j.Length {
+		v.AfterHealMS = milliseconds(load.LongestGap(j, s.HealedAt, math.MaxInt64).Length())
 	}
 	for _, a := range j.Acks {
-		v.Servers[l.nodeOf(a.Server)]++
+		v.Servers[l.nodeByServerID(a.Server)]++
 	}
 	return v, nil
 }
 
-// written is what a server holds of one run: who took each write.
-func (l *Load) written(ctx context.Context, node string, run uint64) (map[uint64]uint32, error) {
+// readWrittenRows reads the rows of one run from a server. It maps each write ID to the server_id
+// that accepted the write.
+func (l *Load) readWrittenRows(ctx context.Context, node string, run uint64) (map[uint64]uint32, error) {
 	db := l.servers.open(node)
 	defer db.Close()
 	rows, err := db.QueryContext(ctx, "SELECT id, server FROM app.writes WHERE run = ?", int64(run))
@@ -155,13 +157,13 @@ func milliseconds(d time.Duration) float64 {
 	return math.Round(float64(d)/float64(time.Millisecond)*10) / 10
 }
 
-// lastWrite is how long clients may take to write once more at the end.
-const lastWrite = 10 * time.Second
+// finalWriteTimeout is how long the clients may take for their final write at the end of a run.
+const finalWriteTimeout = 10 * time.Second
 
-// Watch runs clients for a time, or until ctx ends, and judges what they saw. At
-// the end each of them has to write once more: the time since the last write is
-// an outage only if there is no other.
-func (l *Load) Watch(ctx context.Context, o load.Options, length, term time.Duration) (Verdict, error) {
+// RunAndEvaluate runs clients for the given time, or until ctx is cancelled, and evaluates what
+// they observed. At the end it waits for one more write from each client host. The time since the
+// last write counts as an ongoing outage only if that write does not succeed.
+func (l *Load) RunAndEvaluate(ctx context.Context, o load.Options, length, minEpoch time.Duration) (Verdict, error) {
 	after := context.WithoutCancel(ctx)
 	c, err := l.Start(after, o)
 	if err != nil {
@@ -175,12 +177,12 @@ func (l *Load) Watch(ctx context.Context, o load.Options, length, term time.Dura
 	case <-over.C:
 	}
 	end := c.Now()
-	last, cancel := context.WithTimeout(after, lastWrite)
+	last, cancel := context.WithTimeout(after, finalWriteTimeout)
 	defer cancel()
 	if err := c.UntilEach(last, end); err != nil && last.Err() == nil {
 		return Verdict{}, err
 	}
-	v, err := l.Judge(after, c.Stop(), Span{Healed: end}, term)
-	v.AfterHealMS = 0 // nothing was broken, nothing healed
+	v, err := l.Evaluate(after, c.Stop(), FaultSpan{HealedAt: end}, minEpoch)
+	v.AfterHealMS = 0 // no fault was injected or healed
 	return v, err
 }

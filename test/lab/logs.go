@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// SaveLogs copies the logs and the configuration of all hosts into a directory, a new one
-// below the system's temporary directory if none is named, and returns its path.
+// SaveLogs copies the logs and configuration files of all hosts into dir and returns its path. If
+// dir is empty, it creates a temporary directory.
 func (l *Lab) SaveLogs(dir string) (string, error) {
 	fail := func(err error) (string, error) { return "", fmt.Errorf("save the logs: %w", err) }
 	if dir == "" {
@@ -39,8 +39,8 @@ func (l *Lab) SaveLogs(dir string) (string, error) {
 	return dir, nil
 }
 
-// withLogs saves the logs before the lab goes and says where they are.
-func (l *Lab) withLogs(err error) error {
+// wrapWithSavedLogs saves the logs before the lab is removed, and adds their location to err.
+func (l *Lab) wrapWithSavedLogs(err error) error {
 	dir, saveErr := l.SaveLogs("")
 	if saveErr != nil {
 		return errors.Join(err, saveErr)

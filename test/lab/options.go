@@ -15,88 +15,91 @@ import (
 	"github.com/baton-db/baton/internal/db/drivers"
 )
 
-// Who moves the primary in a lab.
+// The failover managers that a lab can run.
 const (
-	ByBaton      = "baton"
-	ByKeepalived = "keepalived" // the yardstick
-	ByNobody     = "nobody"     // servers and hosts only
+	ManagerBaton      = "baton"
+	ManagerKeepalived = "keepalived" // baseline for benchmarks
+	ManagerNone       = "nobody"     // no failover manager, only hosts and servers
 )
 
-// Options describe a lab. Zero values mean the defaults given.
+// Options describes a lab. Zero values select the defaults that the field comments give.
 type Options struct {
-	Name    string `json:"name"`    // "lab"; part of the names of its namespaces
-	Dir     string `json:"dir"`     // /var/lib/baton-lab/<name>
-	Binary  string `json:"binary"`  // the baton to run; the one beside this program, or on the PATH
-	Profile string `json:"profile"` // "fast"; with Defaults "balanced"
-	Flavor  string `json:"flavor"`  // of the servers; "mariadb"
-	Program string `json:"program"` // the servers'; found on this machine
-	Manager string `json:"manager"` // ByBaton
-	Servers int    `json:"servers"` // data nodes, 2 to 7; 3, with a witness 2
-	Witness bool   `json:"witness"` // with w1
-	// Sites are those of the nodes, in order, the witness last; empty: there are none.
+	Name    string `json:"name"`    // part of the namespace names; default "lab"
+	Dir     string `json:"dir"`     // default /var/lib/baton-lab/<name>
+	Binary  string `json:"binary"`  // baton binary; default: next to this program, or on the PATH
+	Profile string `json:"profile"` // timing profile; default "fast", or "balanced" with Defaults
+	Flavor  string `json:"flavor"`  // server flavor; default "mariadb"
+	Program string `json:"program"` // server binary; found automatically on this machine
+	Manager string `json:"manager"` // failover manager; default ManagerBaton
+	Servers int    `json:"servers"` // number of data nodes, 2 to 7; default 3, or 2 with a witness
+	Witness bool   `json:"witness"` // adds the witness host w1
+	// Sites lists the site of each node in order, with the witness last. It is empty in a lab
+	// without sites.
 	Sites  []string `json:"sites,omitempty"`
-	Store  string   `json:"store"`  // StoreEmbedded
-	Routed bool     `json:"routed"` // with a client rc behind a router rt
-	// Uplinks gives the nodes, the witness too, a second card in another network.
+	Store  string   `json:"store"`  // store type; default StoreEmbedded
+	Routed bool     `json:"routed"` // adds the client host rc behind the router rt
+	// Uplinks gives all nodes, including the witness, a second interface in another network.
 	Uplinks bool `json:"uplinks,omitempty"`
-	// ClientNet gives the clients a network of their own, which neither the store
-	// nor replication uses, behind eth1 of the nodes. They track it.
+	// ClientNet gives the clients a separate network, which neither the store nor replication uses.
+	// The nodes connect to it through eth1, and the agents monitor that interface.
 	ClientNet bool `json:"client_net"`
-	// Disks gives every server a disk of its own, a file system on a loop device.
+	// Disks gives every server a dedicated disk, which is a file system on a loop device.
 	Disks bool `json:"disks"`
-	Async bool `json:"async"` // commits wait for nobody (durability.mode: async)
-	// BackFill is durability.back_fill, where commits wait for nobody; empty: as it is
-	// by default.
+	Async bool `json:"async"` // use asynchronous replication (durability.mode: async)
+	// BackFill is the value of durability.back_fill with asynchronous replication. Empty selects
+	// the default.
 	BackFill string `json:"back_fill"`
-	// Endpoints are the names of more ways to the primary, beside the virtual addresses.
+	// Endpoints lists the names of the endpoints to set up in addition to the VIPs.
 	Endpoints []string `json:"roads,omitempty"`
-	// Readers gives the lab virtual addresses for readers, which are on replicas.
+	// Readers adds VIPs that route read-only clients to replicas.
 	Readers bool `json:"readers,omitempty"`
-	// VirtualMAC gives the virtual addresses link-layer addresses that move with them.
+	// VirtualMAC gives each VIP a MAC address that moves with it.
 	VirtualMAC bool `json:"virtual_mac,omitempty"`
-	// Entries are more entries of the agents' endpoints:, for servers that whoever
-	// builds the lab brings.
-	Entries []map[string]any `json:"endpoints,omitempty"`
+	// ExtraEndpoints holds additional entries for the endpoints section of the agent configuration.
+	// The caller runs the servers that they refer to.
+	ExtraEndpoints []map[string]any `json:"endpoints,omitempty"`
 
-	// Defaults leaves everything at its default that `baton init` and `baton setup` leave
-	// there: limits of failovers, what becomes of diverged servers, the servers' options.
-	// Clients' accounts have all privileges, some of them on everything.
+	// Defaults keeps the default settings of `baton init` and `baton setup`: the failover limits,
+	// the handling of diverged servers, and the server options. The client accounts have all
+	// privileges, either on the application's database or globally.
 	Defaults bool `json:"defaults,omitempty"`
-	// Hardened makes the servers refuse plain text (require_secure_transport, REQUIRE SSL) and
-	// gives them certificates of their own CA, which the agents' files name.
+	// Hardened makes the servers reject unencrypted connections (require_secure_transport, REQUIRE
+	// SSL). The servers get certificates from a separate CA, which the agent configuration
+	// references.
 	Hardened bool `json:"hardened,omitempty"`
-	// AdoptTLS is Adopt with channels that use TLS and client certificates (REQUIRE X509).
-	// The agents' files do not mention TLS.
+	// AdoptTLS is like Adopt, but the replication channels use TLS and client certificates (REQUIRE
+	// X509). The agent configuration has no TLS settings for replication.
 	AdoptTLS bool `json:"adopt_tls,omitempty"`
 	// HostNames lets the nodes and their servers resolve the nodes' names. The servers'
 	// certificates then contain names instead of addresses.
 	HostNames bool `json:"host_names,omitempty"`
-	// CertificatesLast is for how long the agents' certificates are valid; 0: for years.
-	CertificatesLast time.Duration `json:"certificates_last,omitempty"`
-	// Agent is the program that the agents run, if it is another one than Binary.
-	Agent string `json:"agent,omitempty"`
-	// Without are blocks that the agents' files do not have.
-	Without []string `json:"without,omitempty"`
-	// Settings are more lines of every server's option file.
+	// CertificateValidity is how long the agents' certificates remain valid. 0 selects the default
+	// of several years.
+	CertificateValidity time.Duration `json:"certificates_last,omitempty"`
+	// AgentBinary is the program that runs the agents, if it differs from Binary.
+	AgentBinary string `json:"agent,omitempty"`
+	// OmitSections lists the sections to leave out of the agent configuration.
+	OmitSections []string `json:"without,omitempty"`
+	// Settings holds additional lines for every server's option file.
 	Settings []string `json:"settings,omitempty"`
 
-	Rewind  bool `json:"rewind"`  // a diverged server is rewound if no client was told (rejoin.unacknowledged: rewind)
-	Adopt   bool `json:"adopt"`   // set replication up by hand first, and let Baton take it over
-	Observe bool `json:"observe"` // the same, with agents that only observe
+	Rewind  bool `json:"rewind"`  // rewind unacknowledged errant transactions (rejoin.unacknowledged: rewind)
+	Adopt   bool `json:"adopt"`   // set up replication manually first, then let Baton take over
+	Observe bool `json:"observe"` // set up replication manually, and run the agents in observe mode
 }
 
-// Where the record of a lab is kept.
+// The types of store that can hold a lab's cluster record.
 const (
-	StoreEmbedded = "embedded" // in the agents
-	StoreExternal = "external" // by etcd's own server, on three hosts of its own
+	StoreEmbedded = "embedded" // etcd embedded in the agents
+	StoreExternal = "external" // standalone etcd cluster on three separate hosts
 )
 
-// BaseDir is where labs live unless they are told otherwise.
+// BaseDir is the default parent directory of all labs.
 const BaseDir = "/var/lib/baton-lab"
 
-var nameForm = regexp.MustCompile(`^[a-z0-9]{1,12}$`)
+var labNamePattern = regexp.MustCompile(`^[a-z0-9]{1,12}$`)
 
-// withDefaults fills in what is not given and refuses what cannot be.
+// withDefaults fills in the defaults and returns an error for invalid options.
 func (o Options) withDefaults() (Options, error) {
 	or := func(v *string, d string) {
 		if *v == "" {
@@ -110,7 +113,7 @@ func (o Options) withDefaults() (Options, error) {
 		or(&o.Profile, string(config.Balanced))
 	}
 	or(&o.Profile, "fast")
-	or(&o.Manager, ByBaton)
+	or(&o.Manager, ManagerBaton)
 	or(&o.Flavor, config.MariaDB)
 	or(&o.Store, StoreEmbedded)
 	var err error
@@ -126,7 +129,7 @@ func (o Options) withDefaults() (Options, error) {
 
 	or(&o.Dir, filepath.Join(BaseDir, o.Name))
 	if o.Binary == "" {
-		if o.Binary, err = theBaton(); err != nil {
+		if o.Binary, err = findBatonBinary(); err != nil {
 			return o, err
 		}
 	}
@@ -135,31 +138,31 @@ func (o Options) withDefaults() (Options, error) {
 		return o, err
 	}
 	switch {
-	case !nameForm.MatchString(o.Name):
-		return o, fmt.Errorf("lab name %q: use one to twelve of a-z and 0-9, it becomes part of namespace names", o.Name)
-	case !slices.Contains([]string{ByBaton, ByKeepalived, ByNobody}, o.Manager):
-		return o, fmt.Errorf("manager %q: use %s, %s or %s", o.Manager, ByBaton, ByKeepalived, ByNobody)
+	case !labNamePattern.MatchString(o.Name):
+		return o, fmt.Errorf("lab name %q: use 1 to 12 characters from a-z and 0-9, because it becomes part of the namespace names", o.Name)
+	case !slices.Contains([]string{ManagerBaton, ManagerKeepalived, ManagerNone}, o.Manager):
+		return o, fmt.Errorf("manager %q: use %s, %s or %s", o.Manager, ManagerBaton, ManagerKeepalived, ManagerNone)
 	case !slices.Contains([]string{"short", "fast", "balanced", "wan"}, o.Profile):
 		return o, fmt.Errorf("profile %q: use short, fast, balanced or wan", o.Profile)
-	case o.Servers < 2 || o.Servers > len(dataNodes):
-		return o, fmt.Errorf("%d servers: use 2 to %d", o.Servers, len(dataNodes))
+	case o.Servers < 2 || o.Servers > len(dataNodeNames):
+		return o, fmt.Errorf("%d servers: use 2 to %d", o.Servers, len(dataNodeNames))
 	case len(o.Sites) > 0 && len(o.Sites) != len((&Layout{Options: o}).Nodes()):
-		return o, fmt.Errorf("%d sites for %d nodes: name that of each node in order, the witness last, such as a,a,b,b,c",
+		return o, fmt.Errorf("%d sites for %d nodes: specify the site of each node in order, with the witness last, such as a,a,b,b,c",
 			len(o.Sites), len((&Layout{Options: o}).Nodes()))
 	case !slices.Contains([]string{StoreEmbedded, StoreExternal}, o.Store):
 		return o, fmt.Errorf("store %q: use %s or %s", o.Store, StoreEmbedded, StoreExternal)
-	case o.Manager == ByBaton && o.Servers == 2 && !o.Witness:
-		return o, errors.New("two nodes have no majority when one is lost: add the witness")
-	case o.Manager != ByBaton && (o.Readers || o.VirtualMAC):
-		return o, fmt.Errorf("nobody but %s moves addresses for readers, or with a link-layer address of their own: leave them out with %s", ByBaton, o.Manager)
-	case o.Hardened && (o.Manager == ByKeepalived || len(o.Endpoints) > 0):
-		return o, errors.New("a hardened lab has neither keepalived nor endpoints: their checks do not use TLS")
+	case o.Manager == ManagerBaton && o.Servers == 2 && !o.Witness:
+		return o, errors.New("two nodes have no quorum if one fails: add a witness with --witness")
+	case o.Manager != ManagerBaton && (o.Readers || o.VirtualMAC):
+		return o, fmt.Errorf("only %s supports reader VIPs and virtual MAC addresses: do not use them with %s", ManagerBaton, o.Manager)
+	case o.Hardened && (o.Manager == ManagerKeepalived || len(o.Endpoints) > 0):
+		return o, errors.New("a hardened lab does not support keepalived or endpoints, because their health checks do not use TLS")
 	case o.Defaults && (o.Async || o.Rewind):
-		return o, errors.New("what commits wait for, and what becomes of diverged servers, is at its default, too")
-	case o.ClientNet && (o.Routed || o.Manager == ByKeepalived):
-		return o, errors.New("a network of the clients' own goes neither with a router nor with keepalived")
-	case o.Manager == ByKeepalived && o.Flavor != config.MariaDB:
-		return o, fmt.Errorf("keepalived, the yardstick, moves servers of flavor %s only, not %s", config.MariaDB, o.Flavor)
+		return o, errors.New("default settings cannot be combined with asynchronous replication or automatic rewind")
+	case o.ClientNet && (o.Routed || o.Manager == ManagerKeepalived):
+		return o, errors.New("a separate client network cannot be combined with a router or with keepalived")
+	case o.Manager == ManagerKeepalived && o.Flavor != config.MariaDB:
+		return o, fmt.Errorf("the keepalived baseline supports only the flavor %s, not %s", config.MariaDB, o.Flavor)
 	}
 
 	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
@@ -169,41 +172,42 @@ func (o Options) withDefaults() (Options, error) {
 		return o, fmt.Errorf("baton binary %s: %w", o.Binary, err)
 	}
 
-	// sun_path holds 107 bytes, and the sockets lie below this.
+	// A Unix socket path (sun_path) is limited to 107 bytes, and the sockets are inside this
+	// directory.
 	if len(o.Dir) > 60 {
-		return o, fmt.Errorf("lab directory %s: unix sockets below it would have too long a path; use one of at most 60 bytes", o.Dir)
+		return o, fmt.Errorf("lab directory %s: the path is too long for the Unix sockets inside it; use a path of at most 60 bytes", o.Dir)
 	}
 	return o, nil
 }
 
-// withEndpoints gives a lab what its endpoints need of it.
+// withEndpoints validates the endpoints and enables the options that they require.
 func (o Options) withEndpoints() (Options, error) {
-	endpoints, err := endpointsOf(AllEndpoints(), o.Endpoints)
+	endpoints, err := selectEndpoints(AllEndpoints(), o.Endpoints)
 	if err != nil || len(endpoints) == 0 {
 		return o, err
 	}
-	if o.Manager != "" && o.Manager != ByBaton {
-		return o, fmt.Errorf("nobody but %s leads endpoints: leave them out with %s", ByBaton, o.Manager)
+	if o.Manager != "" && o.Manager != ManagerBaton {
+		return o, fmt.Errorf("only %s supports endpoints: do not use them with %s", ManagerBaton, o.Manager)
 	}
 	if o.ClientNet {
-		return o, errors.New("endpoints do not go with a network of the clients' own")
+		return o, errors.New("endpoints cannot be combined with a separate client network")
 	}
 	o.Endpoints = nil
 	for _, r := range endpoints {
 		o.Endpoints = append(o.Endpoints, r.Name)
-		o.Witness = o.Witness || r.witness
-		o.Routed = o.Routed || r.router
-		o.Uplinks = o.Uplinks || r.uplinks
+		o.Witness = o.Witness || r.needsWitness
+		o.Routed = o.Routed || r.needsRouter
+		o.Uplinks = o.Uplinks || r.needsUplinks
 	}
 	return o, nil
 }
 
-// theBaton is the one that was built or installed together with this program, or else one on
-// the PATH. Where there is none, Check says so.
-func theBaton() (string, error) {
+// findBatonBinary returns the baton binary next to this program, or else the one on the PATH. If
+// neither exists, CheckRequirements reports the error later.
+func findBatonBinary() (string, error) {
 	self, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("find this program's own file: %w", err)
+		return "", fmt.Errorf("find the path of this executable: %w", err)
 	}
 	if found, err := exec.LookPath(serverbin.ToolPath(self, "baton")); err == nil {
 		return found, nil
@@ -211,5 +215,5 @@ func theBaton() (string, error) {
 	return filepath.Join(filepath.Dir(self), "baton"), nil
 }
 
-// ErrOptions says that what was asked for is no lab that could be built.
-var ErrOptions = errors.New("no such lab can be built")
+// ErrInvalidOptions is returned if the options do not describe a valid lab.
+var ErrInvalidOptions = errors.New("invalid lab options")

@@ -14,40 +14,40 @@ import (
 	"github.com/baton-db/baton/test/scenario"
 )
 
-// stage is a lab on which a script runs.
-type stage struct {
-	l     *Lab
-	load  *load.Client
-	begun time.Time
-	at    time.Duration // on the load's clock
-	epoch cluster.Epoch // at the start
-	no    bool          // a request was turned down
+// labWorld implements scenario.World, so that a script can run on a lab.
+type labWorld struct {
+	l          *Lab
+	load       *load.Client
+	begun      time.Time
+	loadOffset time.Duration // start of the script, measured from the start of the load
+	epoch      cluster.Epoch // epoch at the start of the script
+	refused    bool          // whether the cluster has refused a request
 }
 
-var _ scenario.World = (*stage)(nil)
+var _ scenario.World = (*labWorld)(nil)
 
-// stagePatience is how many times longer than in a script things may take here: the
-// machine may be small, and busy with other labs.
-const stagePatience = 5
+// labTimeoutFactor multiplies the timeouts of a script that runs on a lab, because the machine may
+// be slow or busy with other labs.
+const labTimeoutFactor = 5
 
-// ShortestTerm is less than any term lasts in which clients come to write: on a
-// machine that is busy enough the role may go there and back while clients look on,
-// and that is no overlap.
-const ShortestTerm = 500 * time.Millisecond
+// MinEpochDuration is shorter than any epoch in which clients write. On a busy machine, the primary
+// role may move to another node and back while clients write, and that must not count as two
+// simultaneous writers.
+const MinEpochDuration = 500 * time.Millisecond
 
-// Scenario runs a script on the lab and tells say what happens. Everything that it
-// broke is mended in the end.
-func (l *Lab) Scenario(ctx context.Context, s scenario.Script, say func(string, ...any)) error {
+// RunScenario runs a script on the lab and reports its progress through logf. It heals all injected
+// faults at the end.
+func (l *Lab) RunScenario(ctx context.Context, s scenario.Script, logf func(string, ...any)) error {
 	c := s.Cluster
 	switch {
 	case !s.Runs(scenario.InLab):
 		return fmt.Errorf("this scenario runs only in the %s: %s", s.Only, s.Because)
 	case c.Servers != l.Options.Servers || c.Witness != l.Witness:
-		return fmt.Errorf("this scenario is about %s, the lab has %d servers, witness: %t", c, l.Options.Servers, l.Witness)
+		return fmt.Errorf("this scenario needs %s, but the lab has %d servers (witness: %t)", c, l.Options.Servers, l.Witness)
 	}
 
-	w := &stage{l: l}
-	err := scenario.Run(ctx, s, w, say)
+	w := &labWorld{l: l}
+	err := scenario.Run(ctx, s, w, logf)
 	if w.load != nil {
 		w.load.Stop()
 	}
@@ -58,22 +58,22 @@ func (l *Lab) Scenario(ctx context.Context, s scenario.Script, say func(string, 
 	return nil
 }
 
-// Begin is scenario.World's.
-func (w *stage) Begin(ctx context.Context) (scenario.Cast, error) {
+// Begin implements scenario.World.
+func (w *labWorld) Begin(ctx context.Context) (scenario.Cast, error) {
 	if err := w.l.WaitSteady(ctx); err != nil {
 		return scenario.Cast{}, err
 	}
-	st, err := w.l.Agents.newest(ctx)
+	st, err := w.l.Agents.latestStatus(ctx)
 	if err != nil {
 		return scenario.Cast{}, err
 	}
 	if w.load, err = w.l.Load.Start(ctx, load.Options{}); err != nil {
 		return scenario.Cast{}, err
 	}
-	if _, err := w.load.Until(ctx, warmUp, func(load.Ack) bool { return true }); err != nil {
+	if _, err := w.load.Until(ctx, warmUpTime, func(load.Ack) bool { return true }); err != nil {
 		return scenario.Cast{}, err
 	}
-	w.begun, w.at, w.epoch = time.Now(), w.load.Now(), st.Epoch
+	w.begun, w.loadOffset, w.epoch = time.Now(), w.load.Now(), st.Epoch
 	cast := scenario.Cast{Primary: string(st.Primary),
 		Replicas: slices.DeleteFunc(w.l.DataNodes(), func(n string) bool { return n == string(st.Primary) })}
 	if w.l.Witness {
@@ -82,34 +82,34 @@ func (w *stage) Begin(ctx context.Context) (scenario.Cast, error) {
 	return cast, nil
 }
 
-// Do is scenario.World's.
-func (w *stage) Do(ctx context.Context, a scenario.Action, node string) error {
+// Do implements scenario.World.
+func (w *labWorld) Do(ctx context.Context, a scenario.Action, node string) error {
 	switch a {
 	case scenario.Heal:
 		_, err := w.l.Faults.Heal(ctx)
 		return err
 	case scenario.Switchover:
 		if err := w.l.Agents.Switchover(ctx, node); err != nil {
-			w.no = true
+			w.refused = true
 		}
 		return nil
 	}
 
 	f, err := FaultByName(string(a))
 	if err != nil {
-		return fmt.Errorf("a lab knows no %s: %w", a, err)
+		return fmt.Errorf("the lab does not support the action %s: %w", a, err)
 	}
 	if node == "" {
-		if node, err = w.l.Faults.Target(ctx, f); err != nil {
+		if node, err = w.l.Faults.DefaultTarget(ctx, f); err != nil {
 			return err
 		}
 	}
 	return w.l.Faults.Inject(ctx, f, node)
 }
 
-// Pass is scenario.World's.
-func (w *stage) Pass(ctx context.Context, d time.Duration, done func() bool) error {
-	end, tick := time.NewTimer(d), time.NewTicker(lookEvery)
+// Advance implements scenario.World.
+func (w *labWorld) Pass(ctx context.Context, d time.Duration, done func() bool) error {
+	end, tick := time.NewTimer(d), time.NewTicker(conditionPollInterval)
 	defer end.Stop()
 	defer tick.Stop()
 	for !done() {
@@ -124,38 +124,39 @@ func (w *stage) Pass(ctx context.Context, d time.Duration, done func() bool) err
 	return nil
 }
 
-// Since is scenario.World's.
-func (w *stage) Since() time.Duration { return time.Since(w.begun) }
+// Elapsed implements scenario.World.
+func (w *labWorld) Since() time.Duration { return time.Since(w.begun) }
 
-// Patience is scenario.World's.
-func (w *stage) Patience() time.Duration { return stagePatience }
+// TimeoutFactor implements scenario.World.
+func (w *labWorld) Patience() time.Duration { return labTimeoutFactor }
 
-// Look is scenario.World's.
-func (w *stage) Look(ctx context.Context) (scenario.Observation, error) {
-	st, err := w.l.Agents.newest(ctx)
+// Observe implements scenario.World.
+func (w *labWorld) Look(ctx context.Context) (scenario.Observation, error) {
+	st, err := w.l.Agents.latestStatus(ctx)
 	if err != nil {
 		return scenario.Observation{}, err
 	}
-	s := scenario.Observation{Primary: string(st.Primary), Phase: st.Phase, Writable: w.l.Servers.Writable(ctx), Refused: w.no,
+	s := scenario.Observation{Primary: string(st.Primary), Phase: st.Phase, Writable: w.l.Servers.WritableNodes(ctx), Refused: w.refused,
 		Why: []cluster.Reason{st.Reason}}
 	for _, a := range w.load.Journal().Acks {
-		if a.Acked >= w.at {
+		if a.Acked >= w.loadOffset {
 			s.Acked++
 		}
 	}
 
-	s.Following = func(node string) error { return w.l.Replication.following(ctx, node, s.Primary) }
-	s.Trace = func() ([]cluster.Reason, error) { return w.trace(ctx, s.Primary) }
-	if s.Address, err = w.l.Virtual.HoldersOf(ctx, w.l.Addresses()[0]); err != nil {
+	s.Following = func(node string) error { return w.l.Replication.checkReplica(ctx, node, s.Primary) }
+	s.Trace = func() ([]cluster.Reason, error) { return w.changeReasons(ctx, s.Primary) }
+	if s.Address, err = w.l.VIPs.HoldersOf(ctx, w.l.WriterVIPs()[0]); err != nil {
 		return scenario.Observation{}, err
 	}
 	return s, nil
 }
 
-// trace is why the record changed since the start, from the history.
-func (w *stage) trace(ctx context.Context, node string) ([]cluster.Reason, error) {
+// changeReasons reads the history and returns the reasons for all record changes since the script
+// started.
+func (w *labWorld) changeReasons(ctx context.Context, node string) ([]cluster.Reason, error) {
 	if node == "" {
-		return nil, errors.New("nobody is primary: no one to ask for the history")
+		return nil, errors.New("cannot read the history: the cluster has no primary")
 	}
 	c := api.NewClient(w.l.ControlSocket(node))
 	defer c.Close()
@@ -175,18 +176,18 @@ func (w *stage) trace(ctx context.Context, node string) ([]cluster.Reason, error
 	return why, nil
 }
 
-// Finish is scenario.World's.
-func (w *stage) Finish(ctx context.Context) (scenario.Verdict, error) {
+// Finish implements scenario.World.
+func (w *labWorld) Finish(ctx context.Context) (scenario.Verdict, error) {
 	if _, err := w.l.Faults.Heal(ctx); err != nil {
 		return scenario.Verdict{}, err
 	}
-	if err := w.l.Settle(ctx); err != nil {
+	if err := w.l.RestoreSteadyState(ctx); err != nil {
 		return scenario.Verdict{}, err
 	}
 	if err := w.load.UntilEach(ctx, w.load.Now()); err != nil {
 		return scenario.Verdict{}, err
 	}
-	v, err := w.l.Load.Judge(ctx, w.load.Stop(), Span{Broken: w.at, Healed: math.MaxInt64}, ShortestTerm)
+	v, err := w.l.Load.Evaluate(ctx, w.load.Stop(), FaultSpan{InjectedAt: w.loadOffset, HealedAt: math.MaxInt64}, MinEpochDuration)
 	if err != nil {
 		return scenario.Verdict{}, err
 	}

@@ -19,24 +19,25 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// Servers are the database servers of the data nodes.
-type Servers struct{ ground }
+// Servers controls the database servers of the data nodes.
+type Servers struct{ labEnv }
 
-// serverName is under which a node's server is recorded.
-func serverName(node string) string { return node + "-server" }
+// serverProcessName returns the name under which the lab records the node's server process.
+func serverProcessName(node string) string { return node + "-server" }
 
 // writeConfig writes a node's my.cnf.
 func (s *Servers) writeConfig(node string) error {
 	cnf := fmt.Sprintf("%sserver_id=%d\nport=%d\ndatadir=%s\ntmpdir=%s\nsocket=%s\npid_file=%s\nlog_error=%s\n",
-		s.settings(node), s.serverID(node), Port,
-		s.dataDir(node), s.path(node, "tmp"), s.socket(node), s.path(node, "mysqld.pid"), s.path(node, "mysqld.log"))
+		s.commonOptions(node), s.serverID(node), Port,
+		s.dataDir(node), s.path(node, "tmp"), s.serverSocket(node), s.path(node, "mysqld.pid"), s.path(node, "mysqld.log"))
 	return writeFile(s.path(node, "my.cnf"), []byte(cnf), 0o640)
 }
 
-// settings are those of a node's server that do not follow from where its files are.
-func (s *Servers) settings(node string) string {
-	w := s.words()
-	text := w.section + w.shared
+// commonOptions returns the part of a server's option file that does not depend on the data
+// directory layout.
+func (s *Servers) commonOptions(node string) string {
+	w := s.dialect()
+	text := w.section + w.sharedHostOptions
 	if s.Defaults {
 		for _, o := range generate.ServerOptions(s.Flavor, netip.MustParseAddr(s.address(node))) {
 			text += o.Name + "=" + o.Value + "\n"
@@ -56,66 +57,68 @@ func (s *Servers) settings(node string) string {
 	return text
 }
 
-// Start starts a node's server unless it runs, and returns once it takes
-// connections. The agent beside it calls it too, as it would a service manager.
+// Start starts the node's server unless it is running, and waits until it accepts connections. The
+// node's agent also calls it, in place of a service manager.
 func (s *Servers) Start(ctx context.Context, node string) error {
-	up := "the server of " + node + " takes connections"
-	return s.locked(node, func() error {
+	up := "the server of " + node + " accepts connections"
+	return s.withLock(node, func() error {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 
-		// One that was killed may take its time to die, and is no start that went wrong.
-		p, _ := process.Recorded(s.Dir, serverName(node))
-		err := Until(ctx, up, func(ctx context.Context) error {
+		// A killed server may take time to exit. Do not treat that as a failed start.
+		p, _ := process.Recorded(s.Dir, serverProcessName(node))
+		err := WaitUntil(ctx, up, func(ctx context.Context) error {
 			if !p.Alive() {
 				return nil
 			}
-			return s.answers(ctx, node)
+			return s.ping(ctx, node)
 		})
 		if err != nil || p.Alive() {
 			return err
 		}
 
-		// MySQL takes one that is dead and not yet reaped for a living owner of the socket.
-		if err := Unless(os.ErrNotExist, os.Remove(s.socket(node)+".lock")); err != nil {
-			return fmt.Errorf("remove what a dead server has left: %w", err)
+		// Remove the lock file, because MySQL treats a zombie process as a live owner of the
+		// socket.
+		if err := IgnoreError(os.ErrNotExist, os.Remove(s.serverSocket(node)+".lock")); err != nil {
+			return fmt.Errorf("remove the stale socket lock file: %w", err)
 		}
-		p, err = s.start(node, serverName(node), "mysqld.log",
+		p, err = s.start(node, serverProcessName(node), "mysqld.log",
 			[]string{s.Program, "--defaults-file=" + s.path(node, "my.cnf")})
 		if err != nil {
 			return err
 		}
-		return Await(ctx, p, up, s.path(node, "mysqld.log"),
-			func(ctx context.Context) error { return s.answers(ctx, node) })
+		return WaitProcessReady(ctx, p, up, s.path(node, "mysqld.log"),
+			func(ctx context.Context) error { return s.ping(ctx, node) })
 	})
 }
 
-// Stop shuts a node's server down in good order.
+// Stop shuts down the node's server gracefully.
 func (s *Servers) Stop(ctx context.Context, node string) error {
-	return s.locked(node, func() error { return s.stop(ctx, serverName(node), 20*time.Second) })
+	return s.withLock(node, func() error { return s.stop(ctx, serverProcessName(node), 20*time.Second) })
 }
 
-// open is Login for statements that are soon done.
-func (s *Servers) open(node string) *sql.DB { return s.Login(node, 10*time.Second) }
+// open is like OpenWithTimeout, with a timeout for short statements.
+func (s *Servers) open(node string) *sql.DB { return s.OpenWithTimeout(node, 10*time.Second) }
 
-// Login logs in to a node's server as root, over its unix socket, for statements that may
-// take so long.
-func (s *Servers) Login(node string, statement time.Duration) *sql.DB {
+// OpenWithTimeout connects to the node's server as root over its Unix socket, with the given
+// timeout for each statement.
+func (s *Servers) OpenWithTimeout(node string, statement time.Duration) *sql.DB {
 	cfg := mysql.NewConfig()
-	cfg.User, cfg.Net, cfg.Addr = "root", "unix", s.socket(node)
+	cfg.User, cfg.Net, cfg.Addr = "root", "unix", s.serverSocket(node)
 	cfg.Timeout, cfg.ReadTimeout, cfg.WriteTimeout = 2*time.Second, statement, 2*time.Second
 	cfg.InterpolateParams, cfg.MultiStatements = true, true
 	cfg.Logger = &mysql.NopLogger{}
 	cfg.Params = sqlbase.SessionVariables()
 	connector, err := mysql.NewConnector(cfg)
 	if err != nil {
-		panic(fmt.Sprintf("the lab's own driver settings are wrong: %v", err))
+		panic(fmt.Sprintf("invalid MySQL driver settings in the lab: %v", err))
 	}
 	return sql.OpenDB(connector)
 }
 
-// session logs in and runs statements. What they hold is held until the session is closed.
-func (s *Servers) session(ctx context.Context, db *sql.DB, node string, statements ...string) (*sql.Conn, error) {
+// openSession opens a connection and runs the statements on it. Locks that they acquire remain
+// until the session is closed.
+func (s *Servers) openSession(ctx context.Context, db *sql.DB, node string, statements ...string) (*sql.Conn, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("log in to the server of %s: %w", node, err)
@@ -128,19 +131,19 @@ func (s *Servers) session(ctx context.Context, db *sql.DB, node string, statemen
 	return conn, nil
 }
 
-// Do runs statements on a node's server as an administrator of that host would.
-func (s *Servers) Do(ctx context.Context, node string, statements ...string) error {
+// Exec runs statements on the node's server as root.
+func (s *Servers) Exec(ctx context.Context, node string, statements ...string) error {
 	db := s.open(node)
 	defer db.Close()
-	conn, err := s.session(ctx, db, node, statements...)
+	conn, err := s.openSession(ctx, db, node, statements...)
 	if err != nil {
 		return err
 	}
 	return conn.Close()
 }
 
-// Ask reads one value from a node's server.
-func (s *Servers) Ask(ctx context.Context, node, query string) (string, error) {
+// QueryValue runs a query on the node's server and returns its single value.
+func (s *Servers) QueryValue(ctx context.Context, node, query string) (string, error) {
 	db := s.open(node)
 	defer db.Close()
 	var v sql.NullString
@@ -150,13 +153,14 @@ func (s *Servers) Ask(ctx context.Context, node, query string) (string, error) {
 	return v.String, nil
 }
 
-func (s *Servers) answers(ctx context.Context, node string) error {
-	_, err := s.Ask(ctx, node, "SELECT 1")
+func (s *Servers) ping(ctx context.Context, node string) error {
+	_, err := s.QueryValue(ctx, node, "SELECT 1")
 	return err
 }
 
-// rows reads all rows from a node's server, by the names of their columns.
-func (s *Servers) rows(ctx context.Context, node, query string, args ...any) ([]map[string]string, error) {
+// queryRows runs a query on the node's server and returns each row as a map from column name to
+// value.
+func (s *Servers) queryRows(ctx context.Context, node, query string, args ...any) ([]map[string]string, error) {
 	db := s.open(node)
 	defer db.Close()
 	rows, err := db.QueryContext(ctx, query, args...)
@@ -171,21 +175,22 @@ func (s *Servers) rows(ctx context.Context, node, query string, args ...any) ([]
 	return all, nil
 }
 
-// Writable returns the data nodes whose server takes writes. Servers that do
-// not answer are not among them.
-func (s *Servers) Writable(ctx context.Context) []string {
+// WritableNodes returns the data nodes whose server accepts writes. It excludes servers that do not
+// respond.
+func (s *Servers) WritableNodes(ctx context.Context) []string {
 	var writable sync.Map
-	_ = Each(s.DataNodes(), func(n string) error { // no answer is an answer
-		readOnly, err := s.Ask(ctx, n, "SELECT @@read_only")
+	_ = ForEachParallel(s.DataNodes(), func(n string) error { // a server that does not respond counts as not writable
+		readOnly, err := s.QueryValue(ctx, n, "SELECT @@read_only")
 		writable.Store(n, err == nil && !sqlbase.IsReadOnly(readOnly))
 		return nil
 	})
 	return slices.DeleteFunc(s.DataNodes(), func(n string) bool { is, _ := writable.Load(n); return is != true })
 }
 
-// WritablePrimary is the one data node whose server takes writes.
+// WritablePrimary returns the data node whose server accepts writes. It returns an error unless
+// there is exactly one.
 func (s *Servers) WritablePrimary(ctx context.Context) (string, error) {
-	writable := s.Writable(ctx)
+	writable := s.WritableNodes(ctx)
 	if len(writable) != 1 {
 		return "", fmt.Errorf("want one writable server, found %d: %v", len(writable), writable)
 	}

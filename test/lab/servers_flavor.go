@@ -4,54 +4,56 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-// words are what a lab says to servers of one flavor where the flavors differ.
-type words struct {
-	called   string // the flavor's name for people
-	section  string // of an option file, for the servers
-	shared   string // settings that servers need which share a machine
-	settings string // more of them, unless the lab has those of users
+// flavorDialect holds the statements, options and program names that differ between MySQL and
+// MariaDB.
+type flavorDialect struct {
+	displayName       string // flavor name shown to users
+	section           string // header of the server section in an option file
+	sharedHostOptions string // options for servers that share one machine
+	settings          string // further options, used unless Options.Defaults is set
 
-	stop, start, status string // of replication
-	timeout             string // variable: after how many silent seconds a replica connects anew
-	changeSource        string // with source, port, user and password to fill in
-	position            string // query: what the server has
-	await               string // query: 0 once the server has a position, to fill in
+	stop, start, status string // statements that stop, start and show replication
+	timeout             string // variable for the seconds without data after which a replica reconnects
+	changeSource        string // format string that takes source host, port, user and password
+	position            string // query that returns the server's GTID position
+	waitForPosition     string // format of a query that returns 0 once the given position is reached
 
-	source, replica string   // the roles in statements and variable names
-	readOnly        string   // variable that stops the writes of applications
+	source, replica string   // role names in statements and variable names
+	readOnly        string   // variable that blocks application writes
 	demote          []string // statements that a former primary needs before it replicates
 
-	client, dump, binlog string // programs
+	client, dump, binlog string // names of the client, dump and binlog programs
 	dumpArgs, loaderArgs []string
 }
 
-// words are those of the lab's flavor.
-func (l *Layout) words() words {
+// dialect returns the flavorDialect of the lab's servers.
+func (l *Layout) dialect() flavorDialect {
 	if l.Flavor == config.MySQL {
-		return words{
-			called: "MySQL", section: "[mysqld]\n", shared: mysqlShared, settings: mysqlSettings,
+		return flavorDialect{
+			displayName: "MySQL", section: "[mysqld]\n", sharedHostOptions: mysqlShared, settings: mysqlSettings,
 			stop: "STOP REPLICA", start: "START REPLICA", status: "SHOW REPLICA STATUS", timeout: "replica_net_timeout",
 			changeSource: "CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_PORT=%d, SOURCE_USER='%s', SOURCE_PASSWORD='%s', " +
 				"SOURCE_AUTO_POSITION=1, GET_SOURCE_PUBLIC_KEY=1, SOURCE_CONNECT_RETRY=1, SOURCE_HEARTBEAT_PERIOD=0.5",
-			position: "SELECT @@gtid_executed", await: "SELECT WAIT_FOR_EXECUTED_GTID_SET('%s', 1)",
+			position: "SELECT @@gtid_executed", waitForPosition: "SELECT WAIT_FOR_EXECUTED_GTID_SET('%s', 1)",
 			source: "source", replica: "replica", readOnly: "super_read_only",
 			client: "mysql", dump: "mysqldump", binlog: "mysqlbinlog", dumpArgs: []string{"--set-gtid-purged=ON"},
-			// A dump says SET GTID_PURGED, which super_read_only does not let in.
+			// A dump contains SET GTID_PURGED, which super_read_only rejects.
 			loaderArgs: []string{"--skip-super-read-only"},
 		}
 	}
-	return words{
-		called: "MariaDB", section: "[mariadbd]\n", shared: mariadbShared, settings: mariadbSettings,
+	return flavorDialect{
+		displayName: "MariaDB", section: "[mariadbd]\n", sharedHostOptions: mariadbShared, settings: mariadbSettings,
 		stop: "STOP SLAVE", start: "START SLAVE", status: "SHOW SLAVE STATUS", timeout: "slave_net_timeout",
 		changeSource: "CHANGE MASTER TO MASTER_HOST='%s', MASTER_PORT=%d, MASTER_USER='%s', MASTER_PASSWORD='%s', " +
 			"MASTER_USE_GTID=slave_pos, MASTER_CONNECT_RETRY=1, MASTER_HEARTBEAT_PERIOD=0.5",
-		position: "SELECT @@gtid_binlog_pos", await: "SELECT MASTER_GTID_WAIT('%s', 1)",
+		position: "SELECT @@gtid_binlog_pos", waitForPosition: "SELECT MASTER_GTID_WAIT('%s', 1)",
 		source: "master", replica: "slave", readOnly: "read_only", demote: []string{"SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos"},
 		client: "mariadb", dump: "mariadb-dump", binlog: "mariadb-binlog", dumpArgs: []string{"--gtid", "--master-data=1"},
 	}
 }
 
-// Servers that share a machine are small, and have no file that is every server's.
+// Options for servers that share one machine. They reduce memory usage and avoid files that all
+// servers would share.
 const (
 	mariadbShared = `user=root
 key_buffer_size=1M
@@ -59,7 +61,8 @@ innodb_buffer_pool_size=32M
 innodb_log_file_size=16M
 aria_pagecache_buffer_size=8M
 `
-	// MySQL keeps much of a small buffer pool free and for itself.
+	// MySQL needs a larger buffer pool, because it reserves much of a small one for free pages and
+	// internal use.
 	mysqlShared = `user=root
 key_buffer_size=1M
 innodb_buffer_pool_size=64M
@@ -73,9 +76,9 @@ secure_file_priv=NULL
 `
 )
 
-// commonSettings are quick, and survive a kill: what has been
-// written is in the kernel's cache. They would not survive a real power cut;
-// in a lab even a host without power keeps its kernel.
+// commonSettings favors speed over durability. The data survives a killed process because it is in
+// the kernel's page cache. It would not survive a real power failure, but in a lab the kernel keeps
+// running when a host is powered off.
 const commonSettings = `skip_name_resolve=ON
 max_connections=200
 log_bin=binlog

@@ -8,33 +8,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ioController is the name of the controller that limits disks.
+// ioController returns the name of the cgroup controller that limits disk I/O.
 func ioController() string {
-	if unified("io") {
+	if isCgroupV2("io") {
 		return "io"
 	}
 	return "blkio"
 }
 
-// CheckSlowDisk says why this machine cannot limit a server's writes.
-func CheckSlowDisk() error { return canCgroup(ioController()) }
+// CheckDiskThrottling returns an error if this machine cannot throttle a server's disk I/O.
+func CheckDiskThrottling() error { return checkCgroupSupport(ioController()) }
 
-// SlowDisk limits the writes of a node's server, in bytes a second, until restore is called.
-// The lab needs disks of its own: on a shared file system the limit would hold up the journal of all.
-func (fs *Faults) SlowDisk(node string, rate int64) (restore func(context.Context) error, err error) {
+// ThrottleDiskWrites limits the disk writes of the node's server to rate bytes per second, until
+// restore is called. The lab needs dedicated disks, because on a shared file system the limit would
+// delay the journal for all servers.
+func (fs *Faults) ThrottleDiskWrites(node string, rate int64) (restore func(context.Context) error, err error) {
 	return fs.limitDisk(node, "write", rate)
 }
 
-// SlowReads is SlowDisk for what the server reads, unless that is in the page cache.
-func (fs *Faults) SlowReads(node string, rate int64) (restore func(context.Context) error, err error) {
+// ThrottleDiskReads is like ThrottleDiskWrites, but limits reads. Reads from the page cache are not
+// limited.
+func (fs *Faults) ThrottleDiskReads(node string, rate int64) (restore func(context.Context) error, err error) {
 	return fs.limitDisk(node, "read", rate)
 }
 
 func (fs *Faults) limitDisk(node, direction string, rate int64) (restore func(context.Context) error, err error) {
 	if !fs.Disks {
-		return nil, errors.New("limit a server's disk: the lab has no disks of its own")
+		return nil, errors.New("throttle the server's disk: the lab has no dedicated disks")
 	}
-	p, err := fs.running(serverName(node))
+	p, err := fs.runningProcess(serverProcessName(node))
 	if err != nil {
 		return nil, err
 	}
@@ -45,10 +47,10 @@ func (fs *Faults) limitDisk(node, direction string, rate int64) (restore func(co
 	device := fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))
 	g := fs.cgroup(ioController(), node)
 	limit := [2]string{"blkio.throttle." + direction + "_bps_device", fmt.Sprintf("%s %d", device, rate)}
-	if g.two {
+	if g.isV2 {
 		limit = [2]string{"io.max", fmt.Sprintf("%s %cbps=%d", device, direction[0], rate)}
 	}
-	if err := g.limit(p.PID, limit); err != nil {
+	if err := g.applyLimits(p.PID, limit); err != nil {
 		return nil, errors.Join(err, g.remove(context.Background()))
 	}
 	return g.remove, nil

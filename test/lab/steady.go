@@ -12,30 +12,30 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// WaitSteady waits until the lab is as it is after Up: one primary that
-// clients reach, and everybody else following it.
+// WaitSteady waits until the lab is in the same state as after Up: clients reach one primary, and
+// all other data nodes replicate from it.
 func (l *Lab) WaitSteady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, steadyLimit)
+	ctx, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
-	return Until(ctx, "the cluster is steady", l.Steady)
+	return WaitUntil(ctx, "the cluster is steady", l.CheckSteady)
 }
 
-// Steady reports what keeps the lab from being steady.
-func (l *Lab) Steady(ctx context.Context) error {
+// CheckSteady returns an error that explains why the lab is not steady, or nil if it is steady.
+func (l *Lab) CheckSteady(ctx context.Context) error {
 	switch l.Manager {
-	case ByBaton:
-		agree := l.Agents.agreed
-		if l.observes() {
-			agree = l.Agents.observed
+	case ManagerBaton:
+		agree := l.Agents.checkAgreement
+		if l.hasObserveModeAgent() {
+			agree = l.Agents.checkObserveMode
 		}
 		if err := agree(ctx); err != nil {
 			return err
 		}
 
-	case ByKeepalived:
+	case ManagerKeepalived:
 		primary, err := l.Servers.WritablePrimary(ctx)
 		if err == nil {
-			err = l.Virtual.at(ctx, primary)
+			err = l.VIPs.checkOnlyHolder(ctx, primary)
 		}
 		if err != nil {
 			return err
@@ -44,9 +44,9 @@ func (l *Lab) Steady(ctx context.Context) error {
 	return l.Replication.Check(ctx)
 }
 
-// Agreed reports what the agents of some nodes are not of one mind about, and else what they
-// say.
-func Agreed(ctx context.Context, nodes []string,
+// CheckAgreement returns an error unless the agents of all given nodes report the same epoch and
+// primary, and a steady cluster. It returns the status of the first node.
+func CheckAgreement(ctx context.Context, nodes []string,
 	status func(ctx context.Context, node string) (api.Status, error)) (first api.Status, err error) {
 	for i, n := range nodes {
 		st, err := status(ctx, n)
@@ -57,29 +57,29 @@ func Agreed(ctx context.Context, nodes []string,
 			first = st
 		}
 		if st.Epoch != first.Epoch || st.Primary != first.Primary {
-			return first, fmt.Errorf("%s knows epoch %d with primary %s, %s knows epoch %d with primary %s",
+			return first, fmt.Errorf("%s reports epoch %d with primary %s, but %s reports epoch %d with primary %s",
 				first.Node, first.Epoch, first.Primary, n, st.Epoch, st.Primary)
 		}
-		if err := settled(st, nodes); err != nil {
-			return first, fmt.Errorf("says %s: %w", n, err)
+		if err := checkStatusSteady(st, nodes); err != nil {
+			return first, fmt.Errorf("status of %s: %w", n, err)
 		}
 	}
 	return first, nil
 }
 
-// settled reports what one node's status still waits for.
-func settled(st api.Status, nodes []string) error {
+// checkStatusSteady returns an error if one node's status shows that the cluster is not yet steady.
+func checkStatusSteady(st api.Status, nodes []string) error {
 	switch {
 	case !st.HasRecord:
-		return errors.New("there is no record yet")
+		return errors.New("the cluster record does not exist yet")
 	case st.Phase != cluster.PhaseSteady:
 		return fmt.Errorf("the phase is %s (%s %s)", st.Phase, st.Reason, st.Detail)
 	case st.Online != len(nodes):
-		return fmt.Errorf("%d of %d agents are heard of", st.Online, len(nodes))
-	case st.Acks.Durability == cluster.Lossless && len(st.Acks.Members) != acknowledging(st):
+		return fmt.Errorf("only %d of %d agents are online", st.Online, len(nodes))
+	case st.Acks.Durability == cluster.Lossless && len(st.Acks.Members) != expectedAckSetSize(st):
 		return fmt.Errorf("the ack set is %v", st.Acks.Members)
 	case st.Store.Unreachable || st.Store.Healthy != st.Store.Members:
-		return fmt.Errorf("of the store's %d members, %d are well: %s", st.Store.Members, st.Store.Healthy, st.Store.Detail)
+		return fmt.Errorf("the store has %d members, of which %d are healthy: %s", st.Store.Members, st.Store.Healthy, st.Store.Detail)
 	}
 
 	for _, r := range st.Nodes {
@@ -90,9 +90,9 @@ func settled(st api.Status, nodes []string) error {
 	return nil
 }
 
-// acknowledging is how many replicas do while all is well: those of other sites, if there
-// are any.
-func acknowledging(st api.Status) int {
+// expectedAckSetSize returns the size of the ack set in a healthy cluster. This is the number of
+// replicas in other sites, or the number of all replicas if no replica is in another site.
+func expectedAckSetSize(st api.Status) int {
 	site := map[cluster.NodeName]string{}
 	for _, r := range st.Nodes {
 		site[r.Name] = r.Site
@@ -109,30 +109,30 @@ func acknowledging(st api.Status) int {
 	return cmp.Or(elsewhere, replicas)
 }
 
-// byItself is how long nodes are left to take back what they alone have, as they do by
-// default if no client was told.
-const byItself = 10 * time.Second
+// autoRewindTimeout is how long the lab waits for nodes to rewind their errant transactions
+// automatically. By default they do so if no client received an acknowledgement.
+const autoRewindTimeout = 10 * time.Second
 
-// Settle waits until the lab is as it was after Up, giving new data to nodes
-// that are held meanwhile.
-func (l *Lab) Settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, steadyLimit)
+// RestoreSteadyState waits until the lab is in the same state as after Up. While it waits, it
+// restores held nodes from a dump of the primary.
+func (l *Lab) RestoreSteadyState(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
-	renewed, began := map[string]bool{}, time.Now()
-	return Until(ctx, "the cluster is steady", func(ctx context.Context) error {
-		if !l.Defaults || time.Since(began) >= byItself {
-			if err := l.renewHeld(ctx, renewed); err != nil {
+	restored, began := map[string]bool{}, time.Now()
+	return WaitUntil(ctx, "the cluster is steady", func(ctx context.Context) error {
+		if !l.Defaults || time.Since(began) >= autoRewindTimeout {
+			if err := l.restoreHeldNodes(ctx, restored); err != nil {
 				return err
 			}
 		}
-		return l.Steady(ctx)
+		return l.CheckSteady(ctx)
 	})
 }
 
-// renewHeld gives new data to every node that is held because of errant
-// transactions, as a person would after having looked at them. Their agents start the servers
-// again. Nodes that were renewed are left alone: their agents have yet to find out.
-func (l *Lab) renewHeld(ctx context.Context, renewed map[string]bool) error {
+// restoreHeldNodes replaces the data of every node that is held because of errant transactions, as
+// an operator would after reviewing them. The agents then restart the servers. It skips nodes that
+// it has already restored, because their agents may not have noticed yet.
+func (l *Lab) restoreHeldNodes(ctx context.Context, restored map[string]bool) error {
 	primary, err := l.Agents.Primary(ctx)
 	if err != nil {
 		return err
@@ -143,13 +143,13 @@ func (l *Lab) renewHeld(ctx context.Context, renewed map[string]bool) error {
 			return err
 		}
 		for _, row := range st.Nodes {
-			if string(row.Name) != n || row.Errant == "" || renewed[n] {
+			if string(row.Name) != n || row.Errant == "" || restored[n] {
 				continue
 			}
-			if err := l.Data.renew(ctx, n, primary); err != nil {
-				return fmt.Errorf("give new data to %s, which has %s: %w", n, row.Errant, err)
+			if err := l.DataDirs.restoreFromPrimary(ctx, n, primary); err != nil {
+				return fmt.Errorf("restore %s, which has the errant transactions %s: %w", n, row.Errant, err)
 			}
-			renewed[n] = true
+			restored[n] = true
 		}
 	}
 	return nil

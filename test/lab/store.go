@@ -22,12 +22,12 @@ const (
 	externalPeerPort = 2380
 )
 
-// Store is where the agents keep the record: in themselves, or in an etcd on hosts of its own,
-// which then serves applications, too.
-type Store struct{ ground }
+// Store gives access to the etcd store that holds the cluster record. The store is either embedded
+// in the agents or external. An external store runs on separate hosts and also serves applications.
+type Store struct{ labEnv }
 
-// storeName is under which a member of the external store is recorded.
-func storeName(host string) string { return host + "-etcd" }
+// storeProcessName returns the name under which the lab records a member of the external store.
+func storeProcessName(host string) string { return host + "-etcd" }
 
 func (l *Layout) storeEndpoints() []string {
 	var all []string
@@ -37,17 +37,17 @@ func (l *Layout) storeEndpoints() []string {
 	return all
 }
 
-// storeTLS is how an agent shows itself to the external store. One certificate
-// for all: the store's authority knows clients, not nodes.
+// storeTLS returns the TLS files with which an agent authenticates to the external store. All
+// agents share one certificate, because the store authenticates clients, not individual nodes.
 func (l *Layout) storeTLS() pki.Files {
 	client := l.StoreHosts()[0]
 	return pki.Files{CA: l.path("tls", "ca.crt"), Cert: l.path("tls", client+".crt"), Key: l.path("tls", client+".key")}
 }
 
-// startMember starts a member of the external store unless it runs. It does not wait: the
-// agents do.
+// startMember starts a member of the external store unless it is running. It does not wait for the
+// member, because the agents wait for it.
 func (s *Store) startMember(host string) error {
-	if _, err := s.running(storeName(host)); err == nil {
+	if _, err := s.runningProcess(storeProcessName(host)); err == nil {
 		return nil
 	}
 	client, peer := fmt.Sprintf("https://%s:%d", s.address(host), externalPort),
@@ -57,7 +57,7 @@ func (s *Store) startMember(host string) error {
 		initial = append(initial, fmt.Sprintf("%s=https://%s:%d", h, s.address(h), externalPeerPort))
 	}
 	ca, cert, key := s.path("tls", "ca.crt"), s.path("tls", host+".crt"), s.path("tls", host+".key")
-	_, err := s.start(host, storeName(host), "etcd.log", []string{
+	_, err := s.start(host, storeProcessName(host), "etcd.log", []string{
 		"etcd", "--name", host, "--data-dir", s.path(host, "etcd"),
 		"--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
@@ -69,8 +69,8 @@ func (s *Store) startMember(host string) error {
 	return err
 }
 
-// dial connects to the store: to the embedded one through a node's member, to the external
-// one from a client's host.
+// dial connects to the embedded store through the node's member, or to the external store from a
+// client host.
 func (s *Store) dial(node string) (*store.Etcd, error) {
 	if s.Store != StoreExternal {
 		socket := embed.Options{Cluster: clusterName, Self: cluster.NodeName(node),
@@ -83,12 +83,13 @@ func (s *Store) dial(node string) (*store.Etcd, error) {
 	}
 	return store.Dial(store.DialOptions{Endpoints: s.storeEndpoints(), TLS: tls,
 		Dialer: func(ctx context.Context, address string) (net.Conn, error) {
-			return s.net.DialContext(ctx, s.Clients()[0], "tcp", address)
+			return s.net.DialContext(ctx, s.ClientHosts()[0], "tcp", address)
 		}})
 }
 
-// use does something with the store, through a node if its member is there.
-func (s *Store) use(ctx context.Context, node string, do func(context.Context, *store.Etcd) error) error {
+// withClient calls do with a store client. If the store is embedded, the client connects through
+// the given node.
+func (s *Store) withClient(ctx context.Context, node string, do func(context.Context, *store.Etcd) error) error {
 	e, err := s.dial(node)
 	if err != nil {
 		return err
@@ -99,14 +100,15 @@ func (s *Store) use(ctx context.Context, node string, do func(context.Context, *
 	return do(ctx, e)
 }
 
-const strayRequest = "/baton/" + clusterName + "/requests/stray"
+const invalidRequestKey = "/baton/" + clusterName + "/requests/stray"
 
-// writeGarbage puts what cannot be read over every value that a decision rests
-// on but the record, several times, and a request that names another than its key.
+// writeGarbage repeatedly overwrites the lease, the facts and the views with invalid data. These
+// are all the inputs of a decision except the record. It also writes a request whose ID does not
+// match its key.
 func (s *Store) writeGarbage(ctx context.Context, node string) error {
 	prefix := "/baton/" + clusterName + "/"
 	ops := []store.Op{
-		{Key: strayRequest, Value: []byte(`{"schema":1,"id":"another","kind":"switchover","by":"nobody","epoch":0}`)},
+		{Key: invalidRequestKey, Value: []byte(`{"schema":1,"id":"another","kind":"switchover","by":"nobody","epoch":0}`)},
 		{Key: prefix + "lease", Value: []byte(`{"schema":1,"epoch":1,"holder":"nobody","length":9223372036854775807}`)},
 	}
 	for i, n := range s.Nodes() {
@@ -115,8 +117,8 @@ func (s *Store) writeGarbage(ctx context.Context, node string) error {
 			store.Op{Key: prefix + "facts/" + n, Value: []byte(odd[i%len(odd)])},
 			store.Op{Key: prefix + "views/" + n, Value: []byte(odd[(i+1)%len(odd)])})
 	}
-	return s.use(ctx, node, func(ctx context.Context, e *store.Etcd) error {
-		for range 5 { // each time some of the agents write over some of it at once
+	return s.withClient(ctx, node, func(ctx context.Context, e *store.Etcd) error {
+		for range 5 { // repeat, because the agents quickly overwrite some of the values
 			if _, err := e.Commit(ctx, nil, ops); err != nil {
 				return err
 			}
@@ -126,40 +128,40 @@ func (s *Store) writeGarbage(ctx context.Context, node string) error {
 	})
 }
 
-// takeGarbage removes the request, which nobody else would; the rest has been
-// written over by those whom it belongs to.
-func (s *Store) takeGarbage(ctx context.Context, node string) error {
-	return s.use(ctx, node, func(ctx context.Context, e *store.Etcd) error {
-		_, err := e.Commit(ctx, nil, []store.Op{{Key: strayRequest}})
+// removeGarbage deletes the invalid request, which no agent would delete. The agents have already
+// overwritten the other invalid values.
+func (s *Store) removeGarbage(ctx context.Context, node string) error {
+	return s.withClient(ctx, node, func(ctx context.Context, e *store.Etcd) error {
+		_, err := e.Commit(ctx, nil, []store.Op{{Key: invalidRequestKey}})
 		return err
 	})
 }
 
-// appKey is the key in which applications of a lab find the primary, where there is
-// an etcd of somebody else's.
+// appKey is the key in the external etcd from which applications read the primary.
 const appKey = "/app/primary"
 
-// AppEndpoint is the name of the endpoint behind it.
+// AppEndpoint is the name of the endpoint that updates appKey.
 const AppEndpoint = "app-config"
 
-// AppPrimary is who applications are told is the primary.
+// AppPrimary returns the primary that applications read from the external etcd.
 func (s *Store) AppPrimary(ctx context.Context) (v endpoint.Value, err error) {
-	err = s.use(ctx, "", func(ctx context.Context, e *store.Etcd) error {
+	err = s.withClient(ctx, "", func(ctx context.Context, e *store.Etcd) error {
 		kv, err := e.Get(ctx, appKey)
 		if err != nil {
 			return err
 		}
 		if err := json.Unmarshal(kv.Value, &v); err != nil {
-			return fmt.Errorf("read %s, which is %q: %w", appKey, kv.Value, err)
+			return fmt.Errorf("parse key %s with value %q: %w", appKey, kv.Value, err)
 		}
 		return nil
 	})
 	return v, err
 }
 
-// MeddleWithApp writes something else there, as a person might.
-func (s *Store) MeddleWithApp(ctx context.Context, value string) error {
-	return s.use(ctx, "", func(ctx context.Context, e *store.Etcd) error {
+// OverwriteAppKey overwrites the key from which applications read the primary, as an operator might
+// do manually.
+func (s *Store) OverwriteAppKey(ctx context.Context, value string) error {
+	return s.withClient(ctx, "", func(ctx context.Context, e *store.Etcd) error {
 		_, err := e.Commit(ctx, nil, []store.Op{{Key: appKey, Value: []byte(value)}})
 		return err
 	})

@@ -20,15 +20,15 @@ import (
 // repoint and move the IPv4 VIP. It keeps semi-sync, but has no lease, fence, drain or
 // rollback. All connections and sockets are opened in advance, and independent steps overlap.
 type switchoverScript struct {
-	lab      *Lab
-	from, to string
-	sessions map[string]*sql.Conn
-	cards    map[string]*vipCard
-	closers  []func() error
+	lab        *Lab
+	from, to   string
+	sessions   map[string]*sql.Conn
+	interfaces map[string]*vipInterface
+	closers    []func() error
 }
 
 func (l *Lab) openSwitchoverScript(ctx context.Context, from, to string) (_ *switchoverScript, err error) {
-	s := &switchoverScript{lab: l, from: from, to: to, sessions: map[string]*sql.Conn{}, cards: map[string]*vipCard{}}
+	s := &switchoverScript{lab: l, from: from, to: to, sessions: map[string]*sql.Conn{}, interfaces: map[string]*vipInterface{}}
 	defer func() {
 		if err != nil {
 			s.close()
@@ -37,28 +37,28 @@ func (l *Lab) openSwitchoverScript(ctx context.Context, from, to string) (_ *swi
 	for _, n := range l.DataNodes() {
 		db := l.Servers.open(n)
 		s.closers = append(s.closers, db.Close)
-		if s.sessions[n], err = l.Servers.session(ctx, db, n); err != nil {
+		if s.sessions[n], err = l.Servers.openSession(ctx, db, n); err != nil {
 			return nil, err
 		}
 		s.closers = append(s.closers, s.sessions[n].Close)
 	}
 	for _, n := range []string{from, to} {
-		if s.cards[n], err = openVIPCard(l.Network, n, l.Addresses()[0]); err != nil {
-			return nil, fmt.Errorf("open the network card of %s: %w", n, err)
+		if s.interfaces[n], err = openVIPInterface(l.Network, n, l.WriterVIPs()[0]); err != nil {
+			return nil, fmt.Errorf("open the network interface of %s: %w", n, err)
 		}
-		s.closers = append(s.closers, s.cards[n].close)
+		s.closers = append(s.closers, s.interfaces[n].close)
 	}
 	return s, nil
 }
 
 func (s *switchoverScript) close() {
 	for _, closeOne := range slices.Backward(s.closers) {
-		_ = closeOne() // nothing is pending on any of them
+		_ = closeOne() // no operation is pending, so close errors do not matter
 	}
 }
 
 func (s *switchoverScript) run(ctx context.Context) error {
-	l, w := s.lab, s.lab.words()
+	l, w := s.lab, s.lab.dialect()
 	if err := s.exec(ctx, s.from, "SET GLOBAL "+w.readOnly+" = ON"); err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (s *switchoverScript) run(ctx context.Context) error {
 	if err := s.sessions[s.from].QueryRowContext(ctx, w.position).Scan(&position); err != nil {
 		return fmt.Errorf("read the position of %s: %w", s.from, err)
 	}
-	if err := s.sessions[s.to].QueryRowContext(ctx, fmt.Sprintf(w.await, position)).Scan(&timedOut); err != nil {
+	if err := s.sessions[s.to].QueryRowContext(ctx, fmt.Sprintf(w.waitForPosition, position)).Scan(&timedOut); err != nil {
 		return fmt.Errorf("wait for %s: %w", s.to, err)
 	}
 	if timedOut != "0" {
@@ -74,15 +74,15 @@ func (s *switchoverScript) run(ctx context.Context) error {
 	}
 
 	semiSync := "SET GLOBAL rpl_semi_sync_" + w.source
-	return Each(l.DataNodes(), func(n string) error {
+	return ForEachParallel(l.DataNodes(), func(n string) error {
 		if n == s.to {
-			return InTurn(
+			return RunSteps(
 				func() error {
 					return s.exec(ctx, n, w.stop, semiSync+"_wait_point = AFTER_SYNC", semiSync+"_timeout = 3600000",
 						semiSync+"_enabled = ON", "SET GLOBAL read_only = OFF")
 				},
-				s.cards[s.from].release,
-				s.cards[s.to].acquire,
+				s.interfaces[s.from].release,
+				s.interfaces[s.to].acquire,
 				func() error { return s.exec(ctx, n, "RESET "+w.replica+" ALL") },
 			)
 		}
@@ -98,28 +98,29 @@ func (s *switchoverScript) run(ctx context.Context) error {
 func (s *switchoverScript) exec(ctx context.Context, node string, statements ...string) error {
 	for i, statement := range statements {
 		if _, err := s.sessions[node].ExecContext(ctx, statement); err != nil {
-			return fmt.Errorf("statement %d of the script on %s: %w", i+1, node, err) // its text may hold a password
+			return fmt.Errorf("statement %d of the script on %s: %w", i+1, node, err) // omit the SQL, which may contain a password
 		}
 	}
 	return nil
 }
 
-// vipCard adds an IPv4 VIP to a host's network card, or removes it, without starting a process.
-type vipCard struct {
-	vip     netip.Addr
-	handle  *netlink.Handle
-	link    netlink.Link
-	packets int // socket for the gratuitous ARP
+// vipInterface adds an IPv4 VIP to a host's network interface, or removes it, without starting a
+// process.
+type vipInterface struct {
+	vip       netip.Addr
+	handle    *netlink.Handle
+	link      netlink.Link
+	arpSocket int // socket for the gratuitous ARP
 }
 
-func openVIPCard(n network.Network, host string, vip netip.Addr) (*vipCard, error) {
-	c := &vipCard{vip: vip}
+func openVIPInterface(n network.Network, host string, vip netip.Addr) (*vipInterface, error) {
+	c := &vipInterface{vip: vip}
 	return c, n.Do(host, func() (err error) {
 		if c.handle, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
 			return err
 		}
 		if c.link, err = c.handle.LinkByName(network.Card(vip)); err == nil {
-			c.packets, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+			c.arpSocket, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 		}
 		if err != nil {
 			c.handle.Close()
@@ -128,16 +129,16 @@ func openVIPCard(n network.Network, host string, vip netip.Addr) (*vipCard, erro
 	})
 }
 
-func (c *vipCard) close() error {
+func (c *vipInterface) close() error {
 	c.handle.Close()
-	return unix.Close(c.packets)
+	return unix.Close(c.arpSocket)
 }
 
-func (c *vipCard) address() *netlink.Addr {
+func (c *vipInterface) address() *netlink.Addr {
 	return &netlink.Addr{IPNet: &net.IPNet{IP: c.vip.AsSlice(), Mask: net.CIDRMask(32, 32)}}
 }
 
-func (c *vipCard) release() error {
+func (c *vipInterface) release() error {
 	if err := c.handle.AddrDel(c.link, c.address()); err != nil {
 		return fmt.Errorf("remove the VIP: %w", err)
 	}
@@ -145,13 +146,13 @@ func (c *vipCard) release() error {
 }
 
 // acquire adds the VIP and announces it with a gratuitous ARP request (RFC 5227).
-func (c *vipCard) acquire() error {
+func (c *vipInterface) acquire() error {
 	card := c.link.Attrs()
-	header := []byte{0, 1, 8, 0, 6, 4, 0, 1} // Ethernet, IPv4, their address lengths, request
+	header := []byte{0, 1, 8, 0, 6, 4, 0, 1} // ARP header: Ethernet, IPv4, their address lengths, request opcode
 	request := slices.Concat(header, card.HardwareAddr, c.vip.AsSlice(), make([]byte, 6), c.vip.AsSlice())
 	broadcast := &unix.SockaddrLinklayer{Ifindex: card.Index, Halen: 6, Addr: [8]byte{255, 255, 255, 255, 255, 255},
 		Protocol: binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ARP))}
-	if err := errors.Join(c.handle.AddrAdd(c.link, c.address()), unix.Sendto(c.packets, request, 0, broadcast)); err != nil {
+	if err := errors.Join(c.handle.AddrAdd(c.link, c.address()), unix.Sendto(c.arpSocket, request, 0, broadcast)); err != nil {
 		return fmt.Errorf("add and announce the VIP: %w", err)
 	}
 	return nil

@@ -18,18 +18,18 @@ import (
 // Sysbench runs sysbench's OLTP workloads on the tables app.sbtest1, app.sbtest2 and so on.
 // A lab has one run at a time.
 type Sysbench struct {
-	ground
+	labEnv
 	servers *Servers
 }
 
-// SysbenchOptions describe a workload. Zero values mean the defaults given.
-// Prepare and Start need the same Tables and Rows.
+// SysbenchOptions describes a workload. Zero values select the defaults that the field comments
+// give. Prepare and Start need the same Tables and Rows.
 type SysbenchOptions struct {
-	Script  string // oltp_write_only
-	Tables  int    // 4
-	Rows    int    // of each table; 10,000
-	Threads int    // 8
-	Rate    int    // transactions per second; unlimited
+	Script  string // sysbench script; default oltp_write_only
+	Tables  int    // number of tables; default 4
+	Rows    int    // rows per table; default 10,000
+	Threads int    // number of threads; default 8
+	Rate    int    // transactions per second; default unlimited
 }
 
 func (o SysbenchOptions) script() string { return cmp.Or(o.Script, "oltp_write_only") }
@@ -69,7 +69,7 @@ var sysbenchScript []byte
 // CheckSysbench returns an error with the remedy if sysbench is not installed.
 func CheckSysbench() error {
 	if _, err := exec.LookPath("sysbench"); err != nil {
-		return errors.New("no program sysbench: install the package sysbench, or run `scripts/setup.sh bench` in Baton's source tree")
+		return errors.New("program sysbench not found: install the package sysbench, or run `scripts/setup.sh bench` in Baton's source tree")
 	}
 	return nil
 }
@@ -85,13 +85,13 @@ func (s *Sysbench) Prepare(ctx context.Context, o SysbenchOptions) error {
 		return fmt.Errorf("prepare sysbench: %w", err)
 	}
 	for _, command := range []string{"cleanup", "prepare"} {
-		// As root: the application's account may lack CREATE.
-		args := append(o.tableFlags(), "--mysql-user=root", "--mysql-socket="+s.socket(primary), o.script(), command)
+		// Connect as root, because the application account may lack the CREATE privilege.
+		args := append(o.tableFlags(), "--mysql-user=root", "--mysql-socket="+s.serverSocket(primary), o.script(), command)
 		if err := process.Run(ctx, "sysbench", args...); err != nil {
 			return err
 		}
 	}
-	return (&Replication{s.ground, s.servers}).await(ctx)
+	return (&Replication{s.labEnv, s.servers}).waitUntilSynced(ctx)
 }
 
 // Start starts sysbench on a client host, with the application's account and through the VIP.
@@ -104,7 +104,7 @@ func (s *Sysbench) Start(ctx context.Context, o SysbenchOptions) error {
 	if s.Hardened {
 		return errors.New("sysbench connects without TLS: use a lab without --hardened")
 	}
-	if _, err := s.running(sysbenchName); err == nil {
+	if _, err := s.runningProcess(sysbenchName); err == nil {
 		return errors.New("sysbench is already running in this lab: stop it first")
 	}
 	script, login := s.path(sysbenchHost, "sysbench.lua"), s.path(sysbenchHost, "sysbench.conf")
@@ -115,14 +115,14 @@ func (s *Sysbench) Start(ctx context.Context, o SysbenchOptions) error {
 	); err != nil {
 		return err
 	}
-	args := append([]string{"sysbench", script, "--config-file=" + login, "--mysql-host=" + s.Addresses()[0].String(),
+	args := append([]string{"sysbench", script, "--config-file=" + login, "--mysql-host=" + s.WriterVIPs()[0].String(),
 		"--threads=" + strconv.Itoa(cmp.Or(o.Threads, 8)), "--rate=" + strconv.Itoa(o.Rate),
 		"--time=0", "--report-interval=1", "--db-ps-mode=disable"}, o.tableFlags()...)
 	if _, err := s.start(sysbenchHost, sysbenchName, sysbenchLog, append(args, "run"),
 		"BATON_SYSBENCH_SCRIPT="+o.script()); err != nil {
 		return err
 	}
-	if err := s.await(ctx, "sysbench commits", func(r SysbenchResult) bool { return r.Transactions > 0 }); err != nil {
+	if err := s.waitForResult(ctx, "sysbench commits", func(r SysbenchResult) bool { return r.Transactions > 0 }); err != nil {
 		return errors.Join(err, s.kill(context.WithoutCancel(ctx), sysbenchName))
 	}
 	return nil
@@ -134,7 +134,7 @@ func (s *Sysbench) AwaitCommits(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.await(ctx, "sysbench commits again", func(r SysbenchResult) bool {
+	return s.waitForResult(ctx, "sysbench commits again", func(r SysbenchResult) bool {
 		n := len(r.PerSecond)
 		return n >= len(before.PerSecond)+2 && r.PerSecond[n-1] > 0
 	})
@@ -149,10 +149,10 @@ func (s *Sysbench) Measure(ctx context.Context, o SysbenchOptions, length time.D
 	warm, err := s.Result()
 	skip := len(warm.PerSecond)
 	if err == nil {
-		err = letPass(ctx, length-time.Second)
+		err = sleepContext(ctx, length-time.Second)
 	}
 	if err == nil {
-		err = s.await(ctx, "sysbench has reported the last second", func(r SysbenchResult) bool {
+		err = s.waitForResult(ctx, "sysbench has reported the last second", func(r SysbenchResult) bool {
 			return len(r.PerSecond) >= skip+int(length/time.Second)
 		})
 	}
@@ -162,16 +162,16 @@ func (s *Sysbench) Measure(ctx context.Context, o SysbenchOptions, length time.D
 	return s.resultAfter(skip)
 }
 
-// await waits until the result of the current run satisfies done.
-func (s *Sysbench) await(ctx context.Context, what string, done func(SysbenchResult) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, steadyLimit)
+// waitForResult waits until the result of the current run satisfies done.
+func (s *Sysbench) waitForResult(ctx context.Context, what string, done func(SysbenchResult) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
 	p, _ := process.Recorded(s.Dir, sysbenchName)
 	log := s.path(sysbenchHost, sysbenchLog)
-	return Await(ctx, p, what, log, func(context.Context) error {
+	return WaitProcessReady(ctx, p, what, log, func(context.Context) error {
 		r, err := s.Result()
 		if err == nil && !done(r) {
-			err = fmt.Errorf("its output ends with: %s", tail(log, 400))
+			err = fmt.Errorf("the sysbench output ends with: %s", readTail(log, 400))
 		}
 		return err
 	})
@@ -190,8 +190,8 @@ func (s *Sysbench) resultAfter(skip int) (SysbenchResult, error) {
 
 // Stop ends the run and returns its result. It is an error if sysbench has exited by itself.
 func (s *Sysbench) Stop(ctx context.Context) (SysbenchResult, error) {
-	if _, err := s.running(sysbenchName); err != nil {
-		return SysbenchResult{}, fmt.Errorf("%w: %s", err, tail(s.path(sysbenchHost, sysbenchLog), 400))
+	if _, err := s.runningProcess(sysbenchName); err != nil {
+		return SysbenchResult{}, fmt.Errorf("%w: %s", err, readTail(s.path(sysbenchHost, sysbenchLog), 400))
 	}
 	if err := s.kill(context.WithoutCancel(ctx), sysbenchName); err != nil {
 		return SysbenchResult{}, err
@@ -220,6 +220,6 @@ func parseSysbench(output string, skip int) SysbenchResult {
 			latencies = append(latencies, p95)
 		}
 	}
-	r.P95MS = middle(latencies, func(ms float64) float64 { return ms }).Median
+	r.P95MS = rangeOf(latencies, func(ms float64) float64 { return ms }).Median
 	return r
 }

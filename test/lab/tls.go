@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/coord/pki"
 )
 
-// ServerCA is the file of the authority that signs the servers' certificates. It is not
-// the agents' authority.
+// ServerCA returns the certificate file of the CA that signs the servers' certificates. The agents
+// use a different CA.
 func (l *Layout) ServerCA() string { return l.path("tls", "servers-ca.crt") }
 
 // ServerCertificate returns the certificate and key files of a node's server.
@@ -22,7 +22,7 @@ func (l *Layout) ServerCertificate(node string) (cert, key string) {
 // hasServerTLS reports whether the servers use their certificates.
 func (l *Layout) hasServerTLS() bool { return l.Hardened || l.AdoptTLS }
 
-// writeCertificates creates the servers' authority and a certificate for each of them.
+// writeCertificates creates the servers' CA and a certificate for each server.
 func (s *Servers) writeCertificates() error {
 	now := time.Now()
 	authority, err := pki.NewAuthority("servers", now)
@@ -58,8 +58,9 @@ func (l *Layout) TLSSettings(node string) string {
 	return text
 }
 
-// requireTLS returns the statements that make Baton's accounts of these hosts require TLS.
-func (l *Layout) requireTLS(hosts []string) (statements []string) {
+// requireTLSStatements returns the statements that make Baton's accounts for these hosts require
+// TLS.
+func (l *Layout) requireTLSStatements(hosts []string) (statements []string) {
 	for _, host := range hosts {
 		switch {
 		case l.Hardened:
@@ -72,8 +73,9 @@ func (l *Layout) requireTLS(hosts []string) (statements []string) {
 	return statements
 }
 
-// channelTLS returns the options with which an operator sets up a node's channel.
-func (l *Layout) channelTLS(node string) string {
+// channelTLSOptions returns the TLS options with which an operator would set up the node's
+// replication channel.
+func (l *Layout) channelTLSOptions(node string) string {
 	if !l.hasServerTLS() {
 		return ""
 	}

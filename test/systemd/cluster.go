@@ -40,8 +40,8 @@ func (h *Hosts) WaitSteady(ctx context.Context, of ...string) (st api.Status, er
 	if len(of) == 0 {
 		of = h.Names
 	}
-	err = lab.Until(ctx, "the cluster is steady", func(ctx context.Context) error {
-		if st, err = lab.Agreed(ctx, of, h.Status); err != nil {
+	err = lab.WaitUntil(ctx, "the cluster is steady", func(ctx context.Context) error {
+		if st, err = lab.CheckAgreement(ctx, of, h.Status); err != nil {
 			return err
 		}
 		for _, n := range of {
@@ -115,7 +115,7 @@ func (h *Hosts) Judge(ctx context.Context, primary string, j load.Journal) error
 		wrong = append(wrong, fmt.Errorf("%d of %d acknowledged writes are missing on %s, such as %+v", len(lost),
 			len(j.Acks), primary, lost[0]))
 	}
-	if double := load.Overlaps(j.Acks, lab.ShortestTerm); len(double) > 0 {
+	if double := load.Overlaps(j.Acks, lab.MinEpochDuration); len(double) > 0 {
 		wrong = append(wrong, fmt.Errorf("%d writes were acknowledged by two servers at the same time, such as %+v",
 			len(double), double[0]))
 	}

@@ -64,7 +64,7 @@ func (h *Hosts) removeGroup(ctx context.Context, host string) error {
 		return fmt.Errorf("remove the control group of %s: %w", host, err)
 	}
 	defer unix.Unmount(root, unix.MNT_DETACH) //nolint:errcheck // nothing is lost with it
-	return lab.Until(ctx, "the control group of "+host+" is empty", func(context.Context) error {
+	return lab.WaitUntil(ctx, "the control group of "+host+" is empty", func(context.Context) error {
 		var groups []string
 		err := filepath.WalkDir(filepath.Join(root, h.group(host)), func(path string, d fs.DirEntry, err error) error {
 			if err == nil && d.IsDir() {

@@ -177,7 +177,7 @@ var initScript string
 func (h *Hosts) PowerOn(ctx context.Context, names ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, bootLimit)
 	defer cancel()
-	return lab.Each(names, func(n string) error {
+	return lab.ForEachParallel(names, func(n string) error {
 		if err := h.plugIn(ctx, n); err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func (h *Hosts) PowerOn(ctx context.Context, names ...string) error {
 		if err != nil {
 			return err
 		}
-		return lab.Await(ctx, p, n+" has booted", h.path(n, "console.log"), func(ctx context.Context) error {
+		return lab.WaitProcessReady(ctx, p, n+" has booted", h.path(n, "console.log"), func(ctx context.Context) error {
 			out, err := h.Run(ctx, n, "systemctl is-system-running")
 			if state := strings.TrimSpace(out); state != "running" && state != "degraded" {
 				return fmt.Errorf("it is %q (%w)", state, err)
@@ -202,11 +202,11 @@ func (h *Hosts) PowerOn(ctx context.Context, names ...string) error {
 // not synced is gone, and so is all that their kernels held.
 func (h *Hosts) PowerOff(ctx context.Context, names ...string) error {
 	// The cables first: nobody shall hear what a host says whose disk is dead.
-	err := lab.Each(names, func(n string) error { return h.net.SetPort(ctx, n, false) })
+	err := lab.ForEachParallel(names, func(n string) error { return h.net.SetPort(ctx, n, false) })
 	if err != nil {
 		return err
 	}
-	return lab.Each(names, func(n string) error {
+	return lab.ForEachParallel(names, func(n string) error {
 		p, ok := process.Recorded(h.Dir, n)
 		if !ok || !p.Alive() {
 			return fmt.Errorf("%s has no power", n)
@@ -233,15 +233,15 @@ func (h *Hosts) ShutDown(ctx context.Context, name string) error {
 
 // end kills what runs on a host, and takes its network away.
 func (h *Hosts) end(ctx context.Context, name string) error {
-	return lab.InTurn(
+	return lab.RunSteps(
 		func() error {
-			return lab.Unless(os.ErrNotExist, process.KillMarked(ctx, h.Dir, h.net.Namespace(name)))
+			return lab.IgnoreError(os.ErrNotExist, process.KillMarked(ctx, h.Dir, h.net.Namespace(name)))
 		},
-		func() error { return lab.Unless(os.ErrNotExist, os.Remove(h.path(name, "init"))) },
+		func() error { return lab.IgnoreError(os.ErrNotExist, os.Remove(h.path(name, "init"))) },
 		func() error { return h.net.RemoveHost(ctx, name) },
 		func() error { return h.removeGroup(ctx, name) },
 		func() error {
-			return lab.Until(ctx, "nobody uses the disk of "+name,
+			return lab.WaitUntil(ctx, "nobody uses the disk of "+name,
 				func(context.Context) error { return unused(h.path(name, "disk.img")) })
 		},
 	)
@@ -254,8 +254,8 @@ const downLimit = time.Minute
 func (h *Hosts) Down(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), downLimit)
 	defer cancel()
-	return lab.InTurn(
-		func() error { return lab.Each(h.Names, func(n string) error { return h.end(ctx, n) }) },
+	return lab.RunSteps(
+		func() error { return lab.ForEachParallel(h.Names, func(n string) error { return h.end(ctx, n) }) },
 		func() error { return h.net.Remove(ctx) },
 		func() error { return os.RemoveAll(h.Dir) },
 	)
@@ -268,7 +268,7 @@ func (h *Hosts) SetLink(ctx context.Context, host string, up bool) error {
 
 // SaveLogs writes what every host's journal holds to a directory.
 func (h *Hosts) SaveLogs(ctx context.Context, dir string) error {
-	return lab.Each(h.Names, func(n string) error {
+	return lab.ForEachParallel(h.Names, func(n string) error {
 		f, err := os.Create(filepath.Join(dir, n+".journal"))
 		if err != nil {
 			return fmt.Errorf("save the journal of %s: %w", n, err)

@@ -92,7 +92,7 @@ func Run(ctx context.Context, o Options, progress io.Writer) (r Result, err erro
 	options := lab.Options{Name: "drivers", Binary: o.Binary, Profile: o.Profile, Flavor: o.Flavor, Servers: 3,
 		Rewind: true, Settings: []string{"max_connections=2000"}}
 	options.Endpoints = []string{"zone"} // its host has the clients' resolver
-	if err := lab.Check(options); err != nil {
+	if err := lab.CheckRequirements(options); err != nil {
 		return r, err
 	}
 	var there []*slot
@@ -100,7 +100,7 @@ func Run(ctx context.Context, o Options, progress io.Writer) (r Result, err erro
 		if s.way.endpoint != "" && !slices.Contains(options.Endpoints, s.way.endpoint) {
 			with := options
 			with.Endpoints = append(options.Endpoints[:len(options.Endpoints):len(options.Endpoints)], s.way.endpoint)
-			if err := lab.Check(with); err != nil {
+			if err := lab.CheckRequirements(with); err != nil {
 				r.Missing = append(r.Missing, Missing{s.driver.Name, s.way.Name, s.settings, err.Error()})
 				continue
 			}
@@ -110,9 +110,9 @@ func Run(ctx context.Context, o Options, progress io.Writer) (r Result, err erro
 	}
 	b.groups = groupsOf(there)
 
-	err = lab.With(ctx, options, progress, func(l *lab.Lab) error {
+	err = lab.WithLab(ctx, options, progress, func(l *lab.Lab) error {
 		b.lab = l
-		r.Machine = lab.ThisMachine()
+		r.Machine = lab.LocalMachine()
 		measured := b.measure(ctx, faults)
 		var counted error
 		r, counted = b.result(ctx, r)
@@ -188,7 +188,7 @@ func faultsOf(names []string) ([]lab.Fault, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !f.Moves {
+		if !f.MovesPrimary {
 			return nil, fmt.Errorf("%s does not change the primary", name)
 		}
 		all = append(all, f)
@@ -232,7 +232,7 @@ func (b *Bench) createTable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return b.lab.Servers.Do(ctx, primary, "CREATE TABLE "+table+" (id BIGINT AUTO_INCREMENT PRIMARY KEY, "+
+	return b.lab.Servers.Exec(ctx, primary, "CREATE TABLE "+table+" (id BIGINT AUTO_INCREMENT PRIMARY KEY, "+
 		"client INT NOT NULL, worker INT NOT NULL, n INT NOT NULL, KEY (client, worker, n)) ENGINE=InnoDB")
 }
 
@@ -306,7 +306,7 @@ func (b *Bench) once(ctx context.Context, g *group, f lab.Fault) error {
 	if err != nil {
 		return err
 	}
-	if err := b.lab.Endpoints.Wait(ctx, b.lab.Endpoints.All(), old); err != nil {
+	if err := b.lab.Endpoints.WaitForTarget(ctx, b.lab.Endpoints.All(), old); err != nil {
 		return err
 	}
 	if err := b.revive(ctx, g); err != nil {
@@ -319,7 +319,7 @@ func (b *Bench) once(ctx context.Context, g *group, f lab.Fault) error {
 	}
 	moving, cancel := context.WithTimeout(ctx, moveLimit)
 	defer cancel()
-	if err := lab.Until(moving, "another server takes writes", func(ctx context.Context) error {
+	if err := lab.WaitUntil(moving, "another server takes writes", func(ctx context.Context) error {
 		return b.movedFrom(ctx, old)
 	}); err != nil {
 		return err
@@ -353,7 +353,7 @@ func (b *Bench) movedFrom(ctx context.Context, old string) error {
 		if n == old {
 			continue
 		}
-		readOnly, err := b.lab.Servers.Ask(ctx, n, "SELECT @@read_only")
+		readOnly, err := b.lab.Servers.QueryValue(ctx, n, "SELECT @@read_only")
 		if err != nil {
 			return err
 		}

@@ -46,7 +46,7 @@ func (b *Bench) start(p *program) error {
 		return fmt.Errorf("make a directory for clients: %w", err)
 	}
 	resolver := filepath.Join(dir, "resolv.conf")
-	if err := os.WriteFile(resolver, []byte("nameserver "+b.lab.Resolver()+"\n"), 0o644); err != nil {
+	if err := os.WriteFile(resolver, []byte("nameserver "+b.lab.ResolverAddress()+"\n"), 0o644); err != nil {
 		return fmt.Errorf("name the clients' resolver: %w", err)
 	}
 
@@ -149,7 +149,7 @@ func (g *group) wait(ctx context.Context, since, limit time.Duration, fault stri
 		}
 		return nil
 	}
-	if late := lab.Until(short, "all clients write", all); late != nil && ctx.Err() != nil {
+	if late := lab.WaitUntil(short, "all clients write", all); late != nil && ctx.Err() != nil {
 		return nil, late
 	}
 	return quiet, err

@@ -73,7 +73,7 @@ func (b *Bench) result(ctx context.Context, r Result) (Result, error) {
 	if err != nil {
 		return r, err
 	}
-	if r.Server, err = b.lab.Servers.Ask(ctx, primary, "SELECT VERSION()"); err != nil {
+	if r.Server, err = b.lab.Servers.QueryValue(ctx, primary, "SELECT VERSION()"); err != nil {
 		return r, err
 	}
 	rows, err := b.rows(ctx, primary)
@@ -179,7 +179,7 @@ func (c *Cell) count(s *slot, span Span, rows map[row]int) {
 
 // rows are how often each row is there.
 func (b *Bench) rows(ctx context.Context, node string) (map[row]int, error) {
-	db := b.lab.Servers.Login(node, 2*time.Minute)
+	db := b.lab.Servers.OpenWithTimeout(node, 2*time.Minute)
 	defer db.Close()
 	found, err := db.QueryContext(ctx, "SELECT client, worker, n FROM "+table)
 	if err != nil {

@@ -21,7 +21,7 @@ func (b *Bench) describe(s *slot, sysctls map[string]string) error {
 	if err != nil {
 		return err
 	}
-	user, password := b.lab.Application()
+	user, password := b.lab.AppCredentials()
 	s.client = Client{Kind: s.driver.Name, Host: host, Port: port, User: user, Password: password,
 		Database: "app", Table: table, Pool: poolSize, Workers: s.driver.workers, Pause: pause}
 	for _, n := range b.lab.DataNodes() {
@@ -35,7 +35,7 @@ func (b *Bench) describe(s *slot, sysctls map[string]string) error {
 		return nil
 	}
 
-	facts := advise.Facts{Lease: b.lab.Lease(), PrimaryAddresses: []advise.ConnectAddress{{Host: host, Port: port, Name: s.way.name}}}
+	facts := advise.Facts{Lease: b.lab.LeaseDuration(), PrimaryAddresses: []advise.ConnectAddress{{Host: host, Port: port, Name: s.way.name}}}
 	if s.way.name {
 		facts.PrimaryAddresses[0].TTL = time.Second
 	}

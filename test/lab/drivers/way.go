@@ -25,10 +25,10 @@ func Ways() []Way {
 	return []Way{
 		{Name: "address", Title: "virtual address",
 			leads: func(l *lab.Lab) string {
-				return net.JoinHostPort(l.Addresses()[0].String(), strconv.Itoa(lab.Port))
+				return net.JoinHostPort(l.WriterVIPs()[0].String(), strconv.Itoa(lab.Port))
 			}},
 		{Name: "dns", Title: "DNS name", endpoint: "zone", name: true,
-			leads: func(l *lab.Lab) string { return net.JoinHostPort(lab.PrimaryName, strconv.Itoa(lab.Port)) }},
+			leads: func(l *lab.Lab) string { return net.JoinHostPort(lab.PrimaryDNSName, strconv.Itoa(lab.Port)) }},
 		{Name: "haproxy", Title: "HAProxy", endpoint: "haproxy", leads: (*lab.Lab).HAProxyAddress},
 		{Name: "router", Title: "MySQL Router", endpoint: "mysqlrouter",
 			leads: func(l *lab.Lab) string { return l.RouterAddress() }},

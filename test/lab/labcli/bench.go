@@ -21,7 +21,7 @@ func printVerdict(e *cli.Env, v lab.Verdict) error {
 	w := cli.NewTable(e.Out)
 	fmt.Fprintf(w, "acknowledged writes\t%d\t%s\n", v.Acknowledged, counts(v.Servers))
 	open := ""
-	if v.OutageOpen {
+	if v.OutageOngoing {
 		open = "and nothing was acknowledged any more"
 	}
 	fmt.Fprintf(w, "longest outage\t%.1f ms\t%s\n", v.OutageMS, open)
@@ -135,8 +135,8 @@ the member of the store in it included, in several spans of --seconds.` + worklo
 // bench builds a lab, measures and takes the lab away. What was measured
 // before something went wrong is printed all the same.
 func bench(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault, runs int, clients load.Options) error {
-	var results []lab.Result
-	failed := lab.With(ctx, o, e.Err, func(l *lab.Lab) error {
+	var results []lab.BenchResult
+	failed := lab.WithLab(ctx, o, e.Err, func(l *lab.Lab) error {
 		for _, f := range faults {
 			r, err := l.Bench(ctx, f, runs, clients, e.Err)
 			if r.Runs > 0 {
@@ -161,9 +161,9 @@ func bench(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault, r
 	w := cli.NewTable(e.Out)
 	fmt.Fprintln(w, "FAULT\tWITH\tRUNS\tOUTAGE MIN\tMEDIAN\tMAX\tLOST\tDOUBLE\tWRITES\tCONNECTS FAILED\tSLOW\tLOGINS ENDED")
 	for _, r := range results {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%.0f ms\t%.0f ms\t%.0f ms\t%d\t%d\t%d\t%d\t%d\t%d\n", r.Fault, r.With, r.Runs,
-			r.OutageMS.Min, r.OutageMS.Median, r.OutageMS.Max, r.Lost, r.DoubleWriters, r.Acknowledged, r.FailedConnect,
-			r.SlowConnects, r.EndedLogins)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%.0f ms\t%.0f ms\t%.0f ms\t%d\t%d\t%d\t%d\t%d\t%d\n", r.Fault, r.Manager, r.Runs,
+			r.OutageMS.Min, r.OutageMS.Median, r.OutageMS.Max, r.Lost, r.DoubleWriters, r.Acknowledged, r.FailedConnects,
+			r.SlowConnects, r.AbortedLogins)
 	}
 
 	below := ""
@@ -203,7 +203,7 @@ func newServerCommand(o *lab.Options) *cobra.Command {
 	add("stop NODE", "Shut a server down", 1,
 		func(ctx context.Context, l *lab.Lab, args []string) error { return l.Servers.Stop(ctx, args[0]) })
 	add("wipe NODE", "Kill a server and empty its data directory, as on a new host", 1,
-		func(ctx context.Context, l *lab.Lab, args []string) error { return l.Data.Wipe(ctx, args[0]) })
+		func(ctx context.Context, l *lab.Lab, args []string) error { return l.DataDirs.Wipe(ctx, args[0]) })
 	add("hold NODE WHAT", "Hold a lock or all connections at a server until the end", 2,
 		func(ctx context.Context, l *lab.Lab, args []string) error {
 			return l.Sessions.Hold(ctx, args[0], args[1])

@@ -71,7 +71,7 @@ func (w *workloadOptions) check(cmd *cobra.Command, o lab.Options) error {
 		}
 		require(w.Sysbench.Threads > 0, "--threads %d: use one or more", w.Sysbench.Threads)
 		require(w.Sysbench.Rate >= 0, "--rate %d: use one or more, or leave it out", w.Sysbench.Rate)
-		require(o.Manager == lab.ByBaton, "--workload measures Baton: leave out --with %s", o.Manager)
+		require(o.Manager == lab.ManagerBaton, "--workload measures Baton: leave out --with %s", o.Manager)
 		for _, name := range []string{"idle", "load", "endpoints", "roads", "hardened", "mac"} {
 			require(!cmd.Flags().Changed(name), "--workload cannot be combined with --%s", name)
 		}
@@ -92,11 +92,11 @@ func benchWorkload(e *cli.Env, ctx context.Context, o lab.Options, bench lab.Loa
 		return err
 	}
 	var results []lab.LoadResult
-	failed := lab.With(ctx, o.ForLoadBench(), e.Err, func(l *lab.Lab) (err error) {
+	failed := lab.WithLab(ctx, o.ForLoadBench(), e.Err, func(l *lab.Lab) (err error) {
 		results, err = l.BenchLoad(ctx, bench, e.Err)
 		return err
 	})
-	if errors.Is(failed, lab.ErrOptions) {
+	if errors.Is(failed, lab.ErrInvalidOptions) {
 		return cli.UsageErrorf("%w", failed)
 	}
 	return errors.Join(printLoadResults(e, results), failed)

@@ -27,8 +27,8 @@ func newEndpointsCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var list strings.Builder
 	for _, r := range lab.AllEndpoints() {
 		byName := ""
-		if r.ByNameOnly() {
-			byName = " (by name only: not one of " + lab.EveryEndpoint + ")"
+		if r.IsOptIn() {
+			byName = " (by name only: not one of " + lab.AllEndpointsKeyword + ")"
 		}
 		fmt.Fprintf(&list, "  %-12s %s%s\n", r.Name, r.Help, byName)
 	}
@@ -51,7 +51,7 @@ func printEndpoints(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 	all := []endpointState{}
 	for _, r := range l.Endpoints.All() {
 		s := endpointState{Endpoint: r.Name, Help: r.Help}
-		node, err := l.Endpoints.Leads(ctx, r)
+		node, err := l.Endpoints.Target(ctx, r)
 		if err != nil {
 			s.Why = err.Error()
 		}
@@ -88,7 +88,7 @@ func newCentreCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("read the secret: %w", err)
 			}
-			s := &http.Server{Addr: args[0], Handler: lab.Centre(args[1], strings.TrimSpace(string(secret)))}
+			s := &http.Server{Addr: args[0], Handler: lab.ConfigServiceHandler(args[1], strings.TrimSpace(string(secret)))}
 			stop := context.AfterFunc(cmd.Context(), func() { _ = s.Close() })
 			defer stop()
 			if err := s.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
@@ -117,7 +117,7 @@ func newRestartCommand(o *lab.Options) *cobra.Command {
 func benchEndpoints(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault,
 	runs int, look time.Duration) error {
 	var results []lab.EndpointsResult
-	failed := lab.With(ctx, o, e.Err, func(l *lab.Lab) error {
+	failed := lab.WithLab(ctx, o, e.Err, func(l *lab.Lab) error {
 		for _, f := range faults {
 			r, err := l.BenchEndpoints(ctx, f, runs, look, e.Err)
 			if r.Runs > 0 {
@@ -146,15 +146,15 @@ func printEndpointsResult(e *cli.Env, r lab.EndpointsResult) error {
 	fmt.Fprintf(w, "ENDPOINT\tAFTER\tRUNS\tSETTLED MIN\tMEDIAN\tMAX\tOWN MEDIAN\tSEEN MIN\tMEDIAN\tMAX\n")
 	for _, endpoint := range r.Endpoints {
 		settled := "-\t-\t-\t-"
-		if endpoint.Own.Max > 0 || endpoint.Settled.Max > 0 {
+		if endpoint.AgentTime.Max > 0 || endpoint.Settled.Max > 0 {
 			settled = fmt.Sprintf("%.1f\t%.1f\t%.1f\t%.1f", endpoint.Settled.Min, endpoint.Settled.Median,
-				endpoint.Settled.Max, endpoint.Own.Median)
+				endpoint.Settled.Max, endpoint.AgentTime.Median)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%.1f\t%.1f\t%.1f\n", endpoint.Endpoint, r.Fault, endpoint.Runs, settled,
-			endpoint.Seen.Min, endpoint.Seen.Median, endpoint.Seen.Max)
+			endpoint.Observed.Min, endpoint.Observed.Median, endpoint.Observed.Max)
 	}
 
-	fmt.Fprintf(w, "all\t%s\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t\t\t\n", r.Fault, r.Runs, r.Whole.Min, r.Whole.Median,
-		r.Whole.Max, r.Slowest.Median)
+	fmt.Fprintf(w, "all\t%s\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t\t\t\n", r.Fault, r.Runs, r.AllSettled.Min, r.AllSettled.Median,
+		r.AllSettled.Max, r.Slowest.Median)
 	return finish(e, w, "milliseconds after the gate opened; OWN of all is that of the slowest\n"+measuredOn(r.Machine))
 }

@@ -114,7 +114,7 @@ func shapeFlags(cmd *cobra.Command, o *lab.Options) {
 		"the virtual addresses have link-layer addresses that move with them, so that neighbours have nothing to learn")
 	cmd.Flags().BoolVar(&o.Routed, "routed", false, "with a client, rc, behind a router, rt")
 	cmd.Flags().StringSliceVar(&o.Endpoints, "endpoints", nil,
-		"more `ways` to the primary: "+strings.Join(lab.EndpointNames(), ", ")+", or "+lab.EveryEndpoint+
+		"more `ways` to the primary: "+strings.Join(lab.EndpointNames(), ", ")+", or "+lab.AllEndpointsKeyword+
 			"; `baton lab endpoints --help` says what they are")
 	cmd.Flags().StringSliceVar(&o.Endpoints, "roads", nil, "as people may have --endpoints in scripts")
 	if err := cmd.Flags().MarkHidden("roads"); err != nil {
@@ -129,8 +129,8 @@ func flavorFlag(cmd *cobra.Command, o *lab.Options) {
 }
 
 func withFlag(cmd *cobra.Command, o *lab.Options) {
-	cmd.Flags().StringVar(&o.Manager, "with", lab.ByBaton,
-		"who moves the primary: "+strings.Join([]string{lab.ByBaton, lab.ByKeepalived, lab.ByNobody}, ", "))
+	cmd.Flags().StringVar(&o.Manager, "with", lab.ManagerBaton,
+		"who moves the primary: "+strings.Join([]string{lab.ManagerBaton, lab.ManagerKeepalived, lab.ManagerNone}, ", "))
 }
 
 // progress is where a lab says what it does: not in the way of JSON.
@@ -148,7 +148,7 @@ func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := lab.Up(cmd.Context(), *o, progress(e))
-			if errors.Is(err, lab.ErrOptions) {
+			if errors.Is(err, lab.ErrInvalidOptions) {
 				return cli.UsageErrorf("%w", err)
 			}
 			if err != nil {
@@ -187,26 +187,26 @@ func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 
 // labState is what `baton lab status` says.
 type labState struct {
-	Name   string          `json:"name"`
-	Dir    string          `json:"dir"`
-	With   string          `json:"with"`
-	Steady bool            `json:"steady"`
-	Wait   string          `json:"waiting_for,omitempty"`
-	Hosts  []lab.HostState `json:"hosts"`
-	Broken []lab.Broken    `json:"broken"`
+	Name   string            `json:"name"`
+	Dir    string            `json:"dir"`
+	With   string            `json:"with"`
+	Steady bool              `json:"steady"`
+	Wait   string            `json:"waiting_for,omitempty"`
+	Hosts  []lab.HostState   `json:"hosts"`
+	Broken []lab.ActiveFault `json:"broken"`
 }
 
 func printLab(e *cli.Env, ctx context.Context, l *lab.Lab) error {
-	hosts, err := l.Look(ctx)
+	hosts, err := l.HostStates(ctx)
 	if err != nil {
 		return err
 	}
-	broken, err := l.Faults.Broken()
+	broken, err := l.Faults.Active()
 	if err != nil {
 		return err
 	}
 	s := labState{Name: l.Name, Dir: l.Dir, With: l.Manager, Hosts: hosts, Broken: broken}
-	if err := l.Steady(ctx); err != nil {
+	if err := l.CheckSteady(ctx); err != nil {
 		s.Wait = err.Error()
 	} else {
 		s.Steady = true
@@ -277,18 +277,18 @@ func newFaultCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			target := ""
 			if len(args) == 2 {
 				target = args[1]
-			} else if target, err = l.Faults.Target(ctx, f); err != nil {
+			} else if target, err = l.Faults.DefaultTarget(ctx, f); err != nil {
 				return err
 			}
 
-			if err := l.Faults.Fits(f, target); err != nil {
+			if err := l.Faults.Validate(f, target); err != nil {
 				return cli.UsageErrorf("%w", err)
 			}
 			if err := l.Faults.Inject(ctx, f, target); err != nil {
 				return err
 			}
 			if e.JSON() {
-				return e.PrintJSON(lab.Broken{Fault: f.Name, Target: target})
+				return e.PrintJSON(lab.ActiveFault{Fault: f.Name, Target: target})
 			}
 			fmt.Fprintf(e.Out, "%s at %s: %s\n", f.Name, target, f.Help)
 			return nil
@@ -314,7 +314,7 @@ func newHealCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			}
 
 			if e.JSON() {
-				return e.PrintJSON(append([]lab.Broken{}, healed...))
+				return e.PrintJSON(append([]lab.ActiveFault{}, healed...))
 			}
 			if len(healed) == 0 {
 				fmt.Fprintln(e.Out, "nothing was broken")
@@ -369,10 +369,10 @@ overlapping time.`,
 				return cli.UsageErrorf("--workers, --pace and --for must be more than nothing")
 			}
 			if e.IsTerminal && !e.JSON() {
-				fmt.Fprintf(e.Err, "writing to %s; Ctrl-C ends it and shows what came of it\n", l.Addresses()[0])
+				fmt.Fprintf(e.Err, "writing to %s; Ctrl-C ends it and shows what came of it\n", l.WriterVIPs()[0])
 			}
 			// A person may switch there and back: a term of a second is one.
-			v, err := l.Load.Watch(ctx, load, length, time.Second)
+			v, err := l.Load.RunAndEvaluate(ctx, load, length, time.Second)
 			if err != nil {
 				return err
 			}

@@ -37,7 +37,7 @@ func newScenarioCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 				return cli.UsageErrorf("%w", err)
 			}
 			fmt.Fprintf(progress(e), "%s\n", s.Complaint)
-			return l.Scenario(cmd.Context(), s, func(format string,
+			return l.RunScenario(cmd.Context(), s, func(format string,
 				args ...any) {
 				fmt.Fprintf(progress(e), format+"\n", args...)
 			})

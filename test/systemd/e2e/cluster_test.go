@@ -12,7 +12,7 @@ var nodes = []string{"db1", "db2", "db3"}
 // all does something on all nodes at once.
 func all(t *testing.T, do func(node string) error) {
 	t.Helper()
-	if err := lab.Each(nodes, do); err != nil {
+	if err := lab.ForEachParallel(nodes, do); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -153,7 +153,7 @@ func powerLoss(t *testing.T, h *systemd.Hosts, names ...string) {
 // waitFor waits until a script succeeds on a host.
 func waitFor(t *testing.T, h *systemd.Hosts, host, script string) {
 	t.Helper()
-	err := lab.Until(inTime(t), fmt.Sprintf("on %s: %s", host, script), func(context.Context) error {
+	err := lab.WaitUntil(inTime(t), fmt.Sprintf("on %s: %s", host, script), func(context.Context) error {
 		_, err := h.Run(inTime(t), host, script)
 		return err
 	})

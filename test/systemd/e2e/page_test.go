@@ -74,7 +74,7 @@ func follow(t *testing.T, h *systemd.Hosts, extra map[string]string) {
 	typed, began := 0, time.Now()
 	for _, b := range blocks {
 		typed += len(b.Commands) * len(b.Hosts)
-		err := lab.Each(b.Hosts, func(n string) error {
+		err := lab.ForEachParallel(b.Hosts, func(n string) error {
 			for _, c := range b.Commands {
 				for begin, words := range extra {
 					if strings.HasPrefix(c, begin) && n == "db1" {

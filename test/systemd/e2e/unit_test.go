@@ -133,7 +133,7 @@ func killed(t *testing.T, h *systemd.Hosts, node, signal string) {
 	t.Helper()
 	before := mainPID(t, h, node)
 	on(t, h, node, "kill -"+signal+" "+before)
-	err := lab.Until(inTime(t), "another agent runs on "+node, func(context.Context) error {
+	err := lab.WaitUntil(inTime(t), "another agent runs on "+node, func(context.Context) error {
 		if now := mainPID(t, h, node); now == "0" || now == before {
 			return fmt.Errorf("its number is %s", now)
 		}

@@ -13,5 +13,5 @@ func (r *Replication) Throttle(ctx context.Context, node string, first, rate int
 	for _, replica := range replicas {
 		cut = cut.And(network.Trickle(node, Port, replica, first, rate))
 	}
-	return r.net.Cut(ctx, theStall, cut)
+	return r.net.Cut(ctx, stallCutName, cut)
 }

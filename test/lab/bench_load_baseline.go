@@ -11,9 +11,10 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// alternate calls each function so many times, in the order plain, baton, baton, plain and so on,
-// which cancels a drift of the machine and needs few restarts. plain runs without the agents.
-func (b *loadBench) alternate(ctx context.Context, times int, plain func(primary string) error, baton func() error) error {
+// runAlternating calls each function the given number of times, in the order plain, baton, baton,
+// plain and so on. This order cancels out gradual changes in machine speed and needs few restarts.
+// plain runs without the agents.
+func (b *loadBench) runAlternating(ctx context.Context, times int, plain func(primary string) error, baton func() error) error {
 	for left := times; left > 0; left -= 2 {
 		if err := b.lab.withoutAgents(ctx, plain); err != nil {
 			return err
@@ -35,12 +36,12 @@ func (b *loadBench) alternate(ctx context.Context, times int, plain func(primary
 // throughputPause precedes each run, so that the work of starting agents is not measured.
 const throughputPause = 3 * time.Second
 
-// throughput measures unlimited sysbench with plain semi-sync and with Baton.
-func (b *loadBench) throughput(ctx context.Context) error {
+// measureThroughput measures unthrottled sysbench with plain semi-sync and with Baton.
+func (b *loadBench) measureThroughput(ctx context.Context) error {
 	l, o := b.lab, b.options.Sysbench
 	o.Rate = 0
 	measure := func(variant string) error {
-		if err := letPass(ctx, throughputPause); err != nil {
+		if err := sleepContext(ctx, throughputPause); err != nil {
 			return err
 		}
 		primary, err := l.Servers.WritablePrimary(ctx)
@@ -62,19 +63,19 @@ func (b *loadBench) throughput(ctx context.Context) error {
 		if after != before {
 			return fmt.Errorf("%s: %d commits on %s were not semi-synchronous", variant, after-before, primary)
 		}
-		b.record(MeasureThroughput, o.script(), variant, "tps", Sample{Value: r.TPS(), Sysbench: &r})
-		return l.Replication.await(ctx)
+		b.recordSample(MeasureThroughput, o.script(), variant, "tps", Sample{Value: r.TPS(), Sysbench: &r})
+		return l.Replication.waitUntilSynced(ctx)
 	}
-	return b.alternate(ctx, b.options.Runs,
+	return b.runAlternating(ctx, b.options.Runs,
 		func(string) error { return measure("semi-sync") },
-		func() error { return measure(ByBaton) })
+		func() error { return measure(ManagerBaton) })
 }
 
 // unacknowledgedCommits returns how many commits of a server no replica has acknowledged.
 // It is an error if semi-sync is off.
 func (s *Servers) unacknowledgedCommits(ctx context.Context, node string) (int, error) {
-	prefix := "Rpl_semi_sync_" + s.words().source
-	rows, err := s.rows(ctx, node, "SHOW GLOBAL STATUS LIKE ?", prefix+"%")
+	prefix := "Rpl_semi_sync_" + s.dialect().source
+	rows, err := s.queryRows(ctx, node, "SHOW GLOBAL STATUS LIKE ?", prefix+"%")
 	if err != nil {
 		return 0, err
 	}
@@ -88,37 +89,37 @@ func (s *Servers) unacknowledgedCommits(ctx context.Context, node string) (int, 
 	return strconv.Atoi(status[prefix+"_no_tx"])
 }
 
-// script measures idle switchovers by the minimal script and by Baton. Each run consists of
-// two, so that the script ends on the primary that the agents know.
-func (b *loadBench) script(ctx context.Context) error {
+// measureScript measures switchovers of an idle cluster by the minimal script and by Baton. Each
+// run has two switchovers, so that the script restores the primary that the agents expect.
+func (b *loadBench) measureScript(ctx context.Context) error {
 	const name = "idle switchover"
-	return b.alternate(ctx, b.options.Runs, func(primary string) error {
+	return b.runAlternating(ctx, b.options.Runs, func(primary string) error {
 		other := b.lab.dataNodeAfter(primary)
 		for _, move := range [][2]string{{primary, other}, {other, primary}} {
-			s, err := b.scriptedSwitchover(ctx, move[0], move[1])
+			s, err := b.measureScriptedSwitchover(ctx, move[0], move[1])
 			if err != nil {
 				return fmt.Errorf("scripted switchover from %s to %s: %w", move[0], move[1], err)
 			}
-			b.record(MeasureScript, name, "script", "ms", s)
+			b.recordSample(MeasureScript, name, "script", "ms", s)
 		}
 		return nil
 	}, func() error {
 		for range 2 {
-			s, err := b.switchover(ctx, false, 0)
+			s, err := b.measureSwitchover(ctx, false, 0)
 			if err != nil {
 				return err
 			}
 			if s.Outcome != outcomeDone {
 				return fmt.Errorf("idle switchover %s: %s", s.Outcome, s.Detail)
 			}
-			b.record(MeasureScript, name, ByBaton, "ms", s)
+			b.recordSample(MeasureScript, name, ManagerBaton, "ms", s)
 		}
 		return nil
 	})
 }
 
-// scriptedSwitchover is the counterpart of switchover in a lab without agents.
-func (b *loadBench) scriptedSwitchover(ctx context.Context, from, to string) (s Sample, err error) {
+// measureScriptedSwitchover is the counterpart of measureSwitchover for a lab without agents.
+func (b *loadBench) measureScriptedSwitchover(ctx context.Context, from, to string) (s Sample, err error) {
 	script, err := b.lab.openSwitchoverScript(ctx, from, to)
 	if err != nil {
 		return s, err
@@ -129,20 +130,20 @@ func (b *loadBench) scriptedSwitchover(ctx context.Context, from, to string) (s 
 		return s, err
 	}
 	defer c.Stop()
-	span := Span{Broken: c.Now()}
+	span := FaultSpan{InjectedAt: c.Now()}
 	if err := script.run(ctx); err != nil {
 		return s, err
 	}
-	s.Outcome, s.TookMS = outcomeDone, milliseconds(c.Now()-span.Broken)
-	if err := b.awaitWrites(ctx, c, afterMove); err != nil {
+	s.Outcome, s.TookMS = outcomeDone, milliseconds(c.Now()-span.InjectedAt)
+	if err := b.awaitWrites(ctx, c, postFailoverTime); err != nil {
 		return s, err
 	}
-	span.Healed = c.Now()
+	span.HealedAt = c.Now()
 	journal := c.Stop()
-	if err := b.lab.Replication.await(ctx); err != nil {
+	if err := b.lab.Replication.waitUntilSynced(ctx); err != nil {
 		return s, err
 	}
-	v, err := b.lab.Load.judgeAt(ctx, to, journal, span, ShortestTerm)
+	v, err := b.lab.Load.evaluateAgainst(ctx, to, journal, span, MinEpochDuration)
 	s.Value, s.Verdict = v.OutageMS, &v
 	return s, err
 }
@@ -159,19 +160,19 @@ func (l *Lab) withoutAgents(ctx context.Context, do func(primary string) error) 
 		return err
 	}
 	onAll := func(step func(node string) error) func() error {
-		return func() error { return Each(l.Nodes(), step) }
+		return func() error { return ForEachParallel(l.Nodes(), step) }
 	}
-	return InTurn(
-		onAll(func(n string) error { return l.Agents.signal(agentName(n), unix.SIGSTOP) }), // none sees another die
-		onAll(func(n string) error { return l.Agents.kill(ctx, agentName(n)) }),
+	return RunSteps(
+		onAll(func(n string) error { return l.Agents.signal(agentProcessName(n), unix.SIGSTOP) }), // freeze all first, so that no agent sees another die
+		onAll(func(n string) error { return l.Agents.kill(ctx, agentProcessName(n)) }),
 		onAll(func(n string) error {
 			return process.Run(ctx, "ip", "netns", "exec", l.Network.Namespace(n), "nft", "flush", "ruleset")
 		}),
-		func() error { return l.Virtual.take(ctx, primary) },
-		func() error { return l.Virtual.give(ctx, primary) },
-		func() error { return l.Replication.await(ctx) },
+		func() error { return l.VIPs.removeFrom(ctx, primary) },
+		func() error { return l.VIPs.addTo(ctx, primary) },
+		func() error { return l.Replication.waitUntilSynced(ctx) },
 		func() error { return do(primary) },
-		func() error { return l.Virtual.take(ctx, primary) },
+		func() error { return l.VIPs.removeFrom(ctx, primary) },
 		onAll(func(n string) error { return l.Agents.Start(ctx, n) }),
 		func() error { return l.WaitSteady(ctx) },
 	)

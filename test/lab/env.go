@@ -1,0 +1,58 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/test/lab/network"
+	"github.com/baton-db/baton/test/lab/process"
+)
+
+// labEnv is embedded in every component of a lab. It provides the layout and the network, and
+// controls the processes on the hosts by name.
+type labEnv struct {
+	*Layout
+	net network.Network
+}
+
+// start starts a program on a host. The output goes to a log file in that host's directory.
+func (g labEnv) start(host, name, log string, args []string, env ...string) (process.Process, error) {
+	return process.Start(process.Spec{Lab: g.Dir, Name: name, Namespace: g.net.Namespace(host),
+		Log: g.path(host, log), Args: args, Env: env})
+}
+
+// runningProcess returns the named process, or an error if it is not running.
+func (g labEnv) runningProcess(name string) (process.Process, error) {
+	p, ok := process.Recorded(g.Dir, name)
+	if !ok || !p.Alive() {
+		return p, fmt.Errorf("%s is not running", name)
+	}
+	return p, nil
+}
+
+// signal sends a signal to the named process, which must be running.
+func (g labEnv) signal(name string, sig unix.Signal) error {
+	p, err := g.runningProcess(name)
+	if err != nil {
+		return err
+	}
+	return p.Signal(sig)
+}
+
+// stop terminates the named process if it is running, and kills it after gracePeriod.
+func (g labEnv) stop(ctx context.Context, name string, gracePeriod time.Duration) error {
+	p, _ := process.Recorded(g.Dir, name)
+	if err := p.Stop(ctx, gracePeriod); err != nil {
+		return fmt.Errorf("stop %s: %w", name, err)
+	}
+	return nil
+}
+
+// kill kills the named process if it is running.
+func (g labEnv) kill(ctx context.Context, name string) error {
+	p, _ := process.Recorded(g.Dir, name)
+	return p.Kill(ctx)
+}

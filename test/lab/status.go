@@ -1,0 +1,89 @@
+package lab
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/test/lab/process"
+)
+
+// HostState is the state of a host as observed by the lab itself, not as reported by an agent.
+type HostState struct {
+	Host      string   `json:"host"`
+	Namespace string   `json:"namespace"` // empty if the host is powered off
+	Address   string   `json:"address"`
+	Server    string   `json:"server,omitempty"` // server state: "runs", "frozen", "down" or "silent" (not responding)
+	Writable  bool     `json:"writable"`
+	Store     string   `json:"store,omitempty"` // state of the external store member: "runs", "frozen" or "down"
+	Agent     string   `json:"agent,omitempty"` // agent state: "runs", "frozen" or "down"
+	Addresses []string `json:"addresses,omitempty"`
+	Readers   []string `json:"readers,omitempty"` // reader VIPs on this host
+	Socket    string   `json:"socket,omitempty"`  // control socket of the agent
+}
+
+// HostStates returns the state of every node and external store host of the lab.
+func (l *Lab) HostStates(ctx context.Context) ([]HostState, error) {
+	names, err := l.Network.Namespaces(ctx)
+	if err != nil {
+		return nil, err
+	}
+	held := func(host string, addresses []netip.Addr) (all []string) {
+		for _, a := range addresses {
+			if has, err := l.Network.Holds(ctx, host, a); err == nil && has {
+				all = append(all, a.String())
+			}
+		}
+		return all
+	}
+
+	writable := l.Servers.WritableNodes(ctx)
+	var states []HostState
+	for _, n := range append(l.StoreHosts(), l.Nodes()...) {
+		s := HostState{Host: n, Address: l.address(n)}
+		if ns := l.Network.Namespace(n); slices.Contains(names, ns) {
+			s.Namespace = ns
+		}
+		if slices.Contains(l.StoreHosts(), n) {
+			s.Store = l.processState(storeProcessName(n))
+			states = append(states, s)
+			continue
+		}
+
+		if n != witnessName {
+			s.Server, s.Writable = l.processState(serverProcessName(n)), slices.Contains(writable, n)
+			if s.Server == "runs" && !l.isServerResponding(ctx, n) {
+				s.Server = "silent"
+			}
+		}
+
+		if l.Manager != ManagerNone {
+			s.Agent = l.processState(agentProcessName(n))
+		}
+		if l.Manager == ManagerBaton {
+			s.Socket = l.ControlSocket(n)
+		}
+		s.Addresses, s.Readers = held(n, l.WriterVIPs()), held(n, l.ReaderVIPs())
+		states = append(states, s)
+	}
+
+	return states, nil
+}
+
+func (l *Lab) processState(name string) string {
+	p, _ := process.Recorded(l.Dir, name)
+	switch {
+	case !p.Alive():
+		return "down"
+	case p.Stopped():
+		return "frozen"
+	}
+	return "runs"
+}
+
+func (l *Lab) isServerResponding(ctx context.Context, node string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return l.Servers.ping(ctx, node) == nil
+}

@@ -1,0 +1,84 @@
+package lab
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+)
+
+// VIPs manages and inspects the virtual IP addresses that clients connect to.
+type VIPs struct{ labEnv }
+
+// addTo manually adds the VIPs to a host.
+func (v *VIPs) addTo(ctx context.Context, host string) error {
+	for _, a := range v.WriterVIPs() {
+		if err := v.net.Bind(ctx, host, a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeFrom removes the VIPs from a host. It is not an error if the agent has already removed
+// them.
+func (v *VIPs) removeFrom(ctx context.Context, host string) error {
+	for _, a := range v.WriterVIPs() {
+		if err := v.net.Unbind(ctx, host, a); err != nil {
+			if has, checkErr := v.net.Holds(ctx, host, a); has || checkErr != nil {
+				return errors.Join(err, checkErr)
+			}
+		}
+	}
+	return nil
+}
+
+// HoldersOf returns the data nodes that have the address. If it finds several, it checks them
+// again, because the address may have moved from one node to another during the first pass.
+func (v *VIPs) HoldersOf(ctx context.Context, a netip.Addr) ([]string, error) {
+	holders := v.DataNodes()
+	for pass := 0; pass == 0 || pass == 1 && len(holders) > 1; pass++ {
+		var left []string
+		for _, n := range holders {
+			has, err := v.net.Holds(ctx, n, a)
+			if err != nil {
+				return nil, err
+			}
+			if has {
+				left = append(left, n)
+			}
+		}
+		holders = left
+	}
+	return holders, nil
+}
+
+// checkOnlyHolder returns an error unless the node, and no other node, has all VIPs.
+func (v *VIPs) checkOnlyHolder(ctx context.Context, node string) error {
+	for _, a := range v.WriterVIPs() {
+		holders, err := v.HoldersOf(ctx, a)
+		if err != nil {
+			return err
+		}
+		if !slices.Equal(holders, []string{node}) {
+			return fmt.Errorf("the primary is %s, but VIP %s is on %v", node, a, holders)
+		}
+	}
+	return nil
+}
+
+// CheckRouterPointsTo returns an error unless the router's neighbor table maps every VIP to the
+// node's MAC address.
+func (v *VIPs) CheckRouterPointsTo(ctx context.Context, node string) error {
+	for _, a := range v.WriterVIPs() {
+		mac, err := v.net.Neighbour(ctx, routerName, a)
+		if err != nil {
+			return err
+		}
+		if mac != v.host(node).MAC() {
+			return fmt.Errorf("%s has VIP %s, but the router maps it to %s", node, a, mac)
+		}
+	}
+	return nil
+}
