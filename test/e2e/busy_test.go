@@ -41,7 +41,7 @@ func TestLoad_BusyServer(t *testing.T) {
 				o.Settings = []string{"innodb_buffer_pool_size=1G"}
 			} else {
 				t.Parallel()
-				if err := errors.Join(disk.Check(), lab.CheckDiskThrottling()); err != nil {
+				if err := errors.Join(disk.CheckRequirements(), lab.CheckDiskThrottling()); err != nil {
 					t.Skipf("NOT TESTED: this machine cannot throttle a disk: %v", err)
 				}
 				o.Disks, sizes = true, []int{20}

@@ -186,7 +186,7 @@ func testPartiallyReceivedTransaction(t *testing.T, l *lab.Lab) {
 // the replicas' network timeout.
 func TestLoad_ReconnectIntoLongBinaryLog(t *testing.T) {
 	t.Parallel()
-	if err := errors.Join(disk.Check(), lab.CheckDiskThrottling()); err != nil {
+	if err := errors.Join(disk.CheckRequirements(), lab.CheckDiskThrottling()); err != nil {
 		t.Skip(err)
 	}
 	megabytes, searchSeconds := 60, 10

@@ -109,7 +109,7 @@ func skipUnlessLabAvailable(t *testing.T, flavor string) {
 // its logs are saved and the next test gets a new lab. Parallel tests must not use it.
 func useSharedLab(t *testing.T, flavor string) *lab.Lab {
 	t.Helper()
-	return useSharedLabWithOptions(t, lab.Options{Flavor: flavor, Disks: disk.Check() == nil})
+	return useSharedLabWithOptions(t, lab.Options{Flavor: flavor, Disks: disk.CheckRequirements() == nil})
 }
 
 // useSharedLabWithDefaults is like useSharedLab, but returns a MariaDB lab with Baton's default

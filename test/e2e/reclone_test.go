@@ -63,7 +63,7 @@ func TestLoad_Reclone(t *testing.T) {
 // link to an ordinary directory.
 func TestReclone_MountPointAndSymlink(t *testing.T) {
 	t.Parallel()
-	if err := disk.Check(); err != nil {
+	if err := disk.CheckRequirements(); err != nil {
 		t.Skipf("NOT TESTED: %v", err)
 	}
 	for _, flavor := range []string{config.MariaDB, config.MySQL} {

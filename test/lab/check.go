@@ -42,7 +42,7 @@ func CheckRequirements(o Options) error {
 		missing = append(missing, r.missingRequirements()...)
 	}
 	if o.Disks {
-		if err := disk.Check(); err != nil {
+		if err := disk.CheckRequirements(); err != nil {
 			missing = append(missing, err)
 		}
 	}

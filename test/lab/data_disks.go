@@ -35,8 +35,8 @@ func (d *DataDirs) createDisks(ctx context.Context) error {
 	}
 	return ForEachParallel(d.DataNodes(), func(n string) error {
 		return RunSteps(
-			func() error { return os.MkdirAll(d.disk(n).At, 0o750) },
-			func() error { return d.disk(n).Make(ctx, diskSize) },
+			func() error { return os.MkdirAll(d.disk(n).MountPoint, 0o750) },
+			func() error { return d.disk(n).Create(ctx, diskSize) },
 			func() error { return d.disk(n).Mount(ctx) },
 		)
 	})
@@ -54,13 +54,13 @@ func (d *DataDirs) removeDisks(ctx context.Context) error {
 			return err
 		}
 	}
-	return disk.Disk{At: d.path("disks")}.Unmount()
+	return disk.Disk{MountPoint: d.path("disks")}.Unmount()
 }
 
 // thawDisks resumes all stalled disks, because a process that waits for a stalled disk cannot be
 // killed.
 func (d *DataDirs) thawDisks() error {
-	return ForEachParallel(d.DataNodes(), func(n string) error { return d.disk(n).GoOn() })
+	return ForEachParallel(d.DataNodes(), func(n string) error { return d.disk(n).Resume() })
 }
 
 // repairDisk runs a file system check on a broken disk, remounts it and restarts the server.

@@ -120,16 +120,16 @@ func (fs *Faults) supported() []Fault {
 		{Name: "disk-full", MovesPrimary: true, NeedsDisks: true, Help: "the server's data disk is full",
 			inject: func(_ context.Context, h string) error { return fs.disk(h).Fill() },
 			heal: func(ctx context.Context, h string) error {
-				return errors.Join(fs.disk(h).Free(), fs.servers.Start(ctx, h))
+				return errors.Join(fs.disk(h).FreeSpace(), fs.servers.Start(ctx, h))
 			}},
 		{Name: "disk-read-only", MovesPrimary: true, NeedsDisks: true,
 			Help:   "the kernel detects an error on the server's data disk and remounts it read-only",
-			inject: func(_ context.Context, h string) error { return fs.disk(h).Break() }, heal: fs.data.repairDisk},
+			inject: func(_ context.Context, h string) error { return fs.disk(h).InjectError() }, heal: fs.data.repairDisk},
 		{Name: "disk-stall", MovesPrimary: true, NeedsDisks: true,
 			Help:   "writes to the server's data disk hang (fsfreeze)",
 			inject: func(_ context.Context, h string) error { return fs.disk(h).Stall() },
 			heal: func(ctx context.Context, h string) error {
-				return errors.Join(fs.disk(h).GoOn(), fs.servers.Start(ctx, h))
+				return errors.Join(fs.disk(h).Resume(), fs.servers.Start(ctx, h))
 			}},
 		{Name: "out-of-memory", MovesPrimary: true, Cgroup: memory,
 			Help:   "the OOM killer kills the server (cgroup memory limit)",

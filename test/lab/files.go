@@ -47,7 +47,7 @@ func (l *Layout) dataDir(node string) string {
 
 // disk returns the dedicated disk of a data node.
 func (l *Layout) disk(node string) disk.Disk {
-	return disk.Disk{Image: l.path(node, "disk.img"), At: l.path("disks", node)}
+	return disk.Disk{Image: l.path(node, "disk.img"), MountPoint: l.path("disks", node)}
 }
 
 // serverTool returns the path of a program that is installed with the database server.

@@ -41,7 +41,7 @@ func (fs *Faults) limitDisk(node, direction string, rate int64) (restore func(co
 		return nil, err
 	}
 	var st unix.Stat_t
-	if err := unix.Stat(fs.disk(node).At, &st); err != nil {
+	if err := unix.Stat(fs.disk(node).MountPoint, &st); err != nil {
 		return nil, fmt.Errorf("find the disk of %s: %w", node, err)
 	}
 	device := fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))

@@ -70,7 +70,7 @@ func (h *Hosts) plug(name string) network.Host {
 
 // Check says what this machine lacks for hosts, all at once.
 func Check() error {
-	lacks := []error{disk.Check()}
+	lacks := []error{disk.CheckRequirements()}
 	for _, p := range [][2]string{
 		{"ip", "iproute2"}, {"unshare", "util-linux"}, {"nsenter", "util-linux"},
 		{"pivot_root", "util-linux"}, {"mmdebstrap", "mmdebstrap"},
@@ -161,7 +161,7 @@ func (h *Hosts) install(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	return disk.Disk{Image: h.path(name, "disk.img")}.Make(ctx, diskSize)
+	return disk.Disk{Image: h.path(name, "disk.img")}.Create(ctx, diskSize)
 }
 
 // bootLimit is how long a host may take to boot on a slow and busy machine.

@@ -1,5 +1,5 @@
-// Package disk makes disks for hosts that share a machine: ext4 on loop devices, which can be
-// filled, stalled and broken without harm to anything else.
+// Package disk provides ext4 file systems on loop devices for test hosts that share one machine.
+// Tests can fill, stall and break these disks without affecting anything else.
 package disk
 
 import (
@@ -16,51 +16,51 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// Check says what this machine lacks for disks.
-func Check() error {
+// CheckRequirements returns an error if this machine cannot create and mount loop disks.
+func CheckRequirements() error {
 	if os.Geteuid() != 0 {
-		return errors.New("disks of the nodes' own are mounted: run it as root")
+		return errors.New("dedicated disks must be mounted: run this command as root")
 	}
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
-		return fmt.Errorf("disks of the nodes' own are loop devices: %w", err)
+		return fmt.Errorf("dedicated disks require loop devices: %w", err)
 	}
 	for _, p := range []string{"mkfs.ext4", "e2fsck", "mount", "umount"} {
 		if _, err := exec.LookPath(p); err != nil {
-			return fmt.Errorf("no program %s: install the packages e2fsprogs and mount", p)
+			return fmt.Errorf("program %s not found: install the packages e2fsprogs and mount", p)
 		}
 	}
 	return nil
 }
 
-// A Disk is a file that is mounted somewhere, or will be. It takes no more room than what is
-// written to it.
+// A Disk is a file system image and its mount point. The image is a sparse file, so it uses space
+// only for the data written to it.
 type Disk struct {
-	Image string // the file
-	At    string // the directory
+	Image      string // path of the image file
+	MountPoint string // directory where the image is mounted
 }
 
-// Make makes it, empty, of so many bytes.
-func (d Disk) Make(ctx context.Context, size int64) error {
+// Create creates an empty disk of the given size in bytes.
+func (d Disk) Create(ctx context.Context, size int64) error {
 	image, err := os.Create(d.Image)
 	if err != nil {
-		return fmt.Errorf("make the disk %s: %w", d.Image, err)
+		return fmt.Errorf("create disk %s: %w", d.Image, err)
 	}
 	if err := errors.Join(image.Truncate(size), image.Close()); err != nil {
-		return fmt.Errorf("make the disk %s: %w", d.Image, err)
+		return fmt.Errorf("create disk %s: %w", d.Image, err)
 	}
-	// No block is kept for root, who runs the servers here.
+	// Reserve no blocks for root, because the lab's servers run as root.
 	return process.Run(ctx, "mkfs.ext4", "-q", "-F", "-m", "0", "-E", "nodiscard,lazy_itable_init=1,lazy_journal_init=1", d.Image)
 }
 
-// Mount mounts it as most hosts have theirs: an error makes it read-only.
+// Mount mounts the disk with errors=remount-ro, as on most real hosts.
 func (d Disk) Mount(ctx context.Context) error {
-	return process.Run(ctx, "mount", "-t", "ext4", "-o", "loop,noatime,errors=remount-ro", d.Image, d.At)
+	return process.Run(ctx, "mount", "-t", "ext4", "-o", "loop,noatime,errors=remount-ro", d.Image, d.MountPoint)
 }
 
-// Unmount takes it off. It fails with EBUSY while anything of it is open. One that is not
-// mounted is no error.
+// Unmount unmounts the disk. It fails with EBUSY while a file on the disk is open. It returns nil
+// if the disk is not mounted.
 func (d Disk) Unmount() error {
-	err := unix.Unmount(d.At, unix.UMOUNT_NOFOLLOW)
+	err := unix.Unmount(d.MountPoint, unix.UMOUNT_NOFOLLOW)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) {
 		return nil
 	}
@@ -73,45 +73,45 @@ const (
 	ioctlThaw   = 0xC0045878
 )
 
-// Stall lets every write to it wait: ioctl_fs(2), as fsfreeze(8) does.
+// Stall blocks all writes to the disk, as fsfreeze(8) does. See ioctl_fs(2).
 func (d Disk) Stall() error {
 	if _, err := d.device(); err != nil {
 		return err
 	}
-	return d.control(ioctlFreeze)
+	return d.ioctl(ioctlFreeze)
 }
 
-// GoOn ends that. A disk that is not stalled, or not there, is no error.
-func (d Disk) GoOn() error {
-	err := d.control(ioctlThaw)
+// Resume ends a stall. It returns nil if the disk is not stalled or does not exist.
+func (d Disk) Resume() error {
+	err := d.ioctl(ioctlThaw)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EOPNOTSUPP) {
 		return nil
 	}
 	return err
 }
 
-func (d Disk) control(request uint) error {
-	dir, err := os.Open(d.At)
+func (d Disk) ioctl(request uint) error {
+	dir, err := os.Open(d.MountPoint)
 	if err != nil {
-		return fmt.Errorf("open the disk at %s: %w", d.At, err)
+		return fmt.Errorf("open the disk at %s: %w", d.MountPoint, err)
 	}
 	defer dir.Close()
 	if err := unix.IoctlSetInt(int(dir.Fd()), request, 0); err != nil {
-		return fmt.Errorf("stall the disk at %s, or let it go on: %w", d.At, err)
+		return fmt.Errorf("freeze or thaw the disk at %s: %w", d.MountPoint, err)
 	}
 	return nil
 }
 
-func (d Disk) filler() string { return filepath.Join(d.At, "filler") }
+func (d Disk) fillerFile() string { return filepath.Join(d.MountPoint, "filler") }
 
-// Fill leaves no block free.
+// Fill allocates all free blocks of the disk.
 func (d Disk) Fill() error {
 	if _, err := d.device(); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(d.filler(), os.O_CREATE|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(d.fillerFile(), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
-		return fmt.Errorf("fill the disk at %s: %w", d.At, err)
+		return fmt.Errorf("fill the disk at %s: %w", d.MountPoint, err)
 	}
 	defer f.Close()
 	at := int64(0)
@@ -123,24 +123,24 @@ func (d Disk) Fill() error {
 			piece /= 2
 		case errors.Is(err, unix.EINTR):
 		default:
-			return fmt.Errorf("fill the disk at %s: %w", d.At, err)
+			return fmt.Errorf("fill the disk at %s: %w", d.MountPoint, err)
 		}
 	}
 	return nil
 }
 
-// Free ends that. A disk that was not filled is no error.
-func (d Disk) Free() error {
-	if err := os.Remove(d.filler()); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("free the disk at %s: %w", d.At, err)
+// FreeSpace releases the space that Fill allocated. It returns nil if the disk was not filled.
+func (d Disk) FreeSpace() error {
+	if err := os.Remove(d.fillerFile()); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return fmt.Errorf("free space on the disk at %s: %w", d.MountPoint, err)
 	}
 	return nil
 }
 
-// Break makes the kernel find an error on it, upon which it turns it read-only. Everything is
-// written out first, and nothing comes in between: servers that do not sync would have data
-// as after a power loss.
-func (d Disk) Break() error {
+// InjectError triggers a file system error, after which the kernel remounts the disk read-only. It
+// first flushes the disk and blocks new writes. Otherwise, servers that do not fsync would lose
+// data as in a power failure.
+func (d Disk) InjectError() error {
 	device, err := d.device()
 	if err != nil {
 		return err
@@ -149,26 +149,26 @@ func (d Disk) Break() error {
 		return err
 	}
 	if err := os.WriteFile("/sys/fs/ext4/"+device+"/trigger_fs_error", []byte("baton lab"), 0o200); err != nil {
-		return errors.Join(fmt.Errorf("break the disk at %s: %w", d.At, err), d.GoOn())
+		return errors.Join(fmt.Errorf("inject an error on the disk at %s: %w", d.MountPoint, err), d.Resume())
 	}
-	return d.GoOn()
+	return d.Resume()
 }
 
-// device is the one that it is on, such as loop3. Where nothing is mounted, the machine's own
-// disk would be hit.
+// device returns the loop device of the disk, such as loop3. It returns an error if the disk is not
+// mounted, because a fault would then affect the machine's own disk.
 func (d Disk) device() (string, error) {
 	var st, above unix.Stat_t
-	if err := errors.Join(unix.Stat(d.At, &st), unix.Stat(filepath.Dir(d.At), &above)); err != nil {
-		return "", fmt.Errorf("look at the disk at %s: %w", d.At, err)
+	if err := errors.Join(unix.Stat(d.MountPoint, &st), unix.Stat(filepath.Dir(d.MountPoint), &above)); err != nil {
+		return "", fmt.Errorf("stat the disk at %s: %w", d.MountPoint, err)
 	}
-	const loopMajor = 7 // Documentation/admin-guide/devices.txt
+	const loopMajor = 7 // see Documentation/admin-guide/devices.txt in the Linux source
 	if unix.Major(st.Dev) != loopMajor || st.Dev == above.Dev {
-		return "", fmt.Errorf("no disk is mounted at %s", d.At)
+		return "", fmt.Errorf("no disk is mounted at %s", d.MountPoint)
 	}
 	return fmt.Sprintf("loop%d", unix.Minor(st.Dev)), nil
 }
 
-// Repair checks a broken one, which is not mounted, as an administrator would.
+// Repair runs e2fsck on a broken disk, as an administrator would. The disk must not be mounted.
 func (d Disk) Repair(ctx context.Context) error {
 	// Exit status 1: errors were found and corrected, e2fsck(8).
 	var status *exec.ExitError

@@ -11,104 +11,104 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A mounted disk that a test can write to.
-func mounted(t *testing.T) Disk {
+// newMountedDisk returns a mounted disk that the test can write to.
+func newMountedDisk(t *testing.T) Disk {
 	t.Helper()
-	if err := Check(); err != nil {
+	if err := CheckRequirements(); err != nil {
 		t.Skipf("SKIPPED: %v", err)
 	}
-	d := Disk{Image: filepath.Join(t.TempDir(), "disk.img"), At: t.TempDir()}
-	if err := d.Make(t.Context(), 64<<20); err != nil {
+	d := Disk{Image: filepath.Join(t.TempDir(), "disk.img"), MountPoint: t.TempDir()}
+	if err := d.Create(t.Context(), 64<<20); err != nil {
 		t.Fatal(err)
 	}
 	if err := d.Mount(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := errors.Join(d.GoOn(), d.Unmount()); err != nil {
+		if err := errors.Join(d.Resume(), d.Unmount()); err != nil {
 			t.Error(err)
 		}
 	})
 	return d
 }
 
-func write(d Disk, size int) error {
-	return os.WriteFile(filepath.Join(d.At, "file"), make([]byte, size), 0o600)
+func writeTestFile(d Disk, size int) error {
+	return os.WriteFile(filepath.Join(d.MountPoint, "file"), make([]byte, size), 0o600)
 }
 
-func TestAFullDiskTakesNothingUntilItIsFreed(t *testing.T) {
-	d := mounted(t)
+func TestFill_WritesFailUntilSpaceIsFreed(t *testing.T) {
+	d := newMountedDisk(t)
 	if err := d.Fill(); err != nil {
 		t.Fatal(err)
 	}
-	if err := write(d, 1<<20); !errors.Is(err, unix.ENOSPC) {
-		t.Errorf("a write to a full disk ended with %v", err)
+	if err := writeTestFile(d, 1<<20); !errors.Is(err, unix.ENOSPC) {
+		t.Errorf("write to a full disk returned %v, want ENOSPC", err)
 	}
-	if err := d.Free(); err != nil {
+	if err := d.FreeSpace(); err != nil {
 		t.Fatal(err)
 	}
-	if err := write(d, 1<<20); err != nil {
-		t.Errorf("a write to a disk that was freed: %v", err)
+	if err := writeTestFile(d, 1<<20); err != nil {
+		t.Errorf("write failed after freeing space: %v", err)
 	}
 }
 
-func TestABrokenDiskIsReadOnlyUntilItIsRepaired(t *testing.T) {
-	d := mounted(t)
-	if err := write(d, 1); err != nil {
+func TestInjectError_ReadOnlyUntilRepaired(t *testing.T) {
+	d := newMountedDisk(t)
+	if err := writeTestFile(d, 1); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Break(); err != nil {
+	if err := d.InjectError(); err != nil {
 		t.Fatal(err)
 	}
-	if err := write(d, 1); !errors.Is(err, unix.EROFS) {
-		t.Errorf("a write to a broken disk ended with %v", err)
+	if err := writeTestFile(d, 1); !errors.Is(err, unix.EROFS) {
+		t.Errorf("write to a broken disk returned %v, want EROFS", err)
 	}
 	if err := errors.Join(d.Unmount(), d.Repair(t.Context()), d.Mount(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	if err := write(d, 1); err != nil {
-		t.Errorf("a write to a disk that was repaired: %v", err)
+	if err := writeTestFile(d, 1); err != nil {
+		t.Errorf("write failed after the repair: %v", err)
 	}
 }
 
-func TestWritesToAStalledDiskWait(t *testing.T) {
-	d := mounted(t)
+func TestStall_BlocksWrites(t *testing.T) {
+	d := newMountedDisk(t)
 	if err := d.Stall(); err != nil {
 		t.Fatal(err)
 	}
 	written := make(chan error, 1)
-	go func() { written <- write(d, 1) }()
+	go func() { written <- writeTestFile(d, 1) }()
 	select {
 	case err := <-written:
-		t.Errorf("a write to a stalled disk ended with %v", err)
+		t.Errorf("write to a stalled disk returned %v instead of blocking", err)
 		return
 	case <-time.After(100 * time.Millisecond):
 	}
 
-	if err := d.GoOn(); err != nil {
+	if err := d.Resume(); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-written; err != nil {
-		t.Errorf("a write that waited: %v", err)
+		t.Errorf("the blocked write failed after Resume: %v", err)
 	}
 }
 
-func TestWhatIsNotThereIsNoError(t *testing.T) {
-	d := Disk{Image: filepath.Join(t.TempDir(), "none.img"), At: filepath.Join(t.TempDir(), "none")}
-	if err := errors.Join(d.GoOn(), d.Free(), d.Unmount()); err != nil {
+func TestCleanup_IgnoresMissingDisk(t *testing.T) {
+	d := Disk{Image: filepath.Join(t.TempDir(), "none.img"), MountPoint: filepath.Join(t.TempDir(), "none")}
+	if err := errors.Join(d.Resume(), d.FreeSpace(), d.Unmount()); err != nil {
 		t.Error(err)
 	}
 }
 
-// Whatever harms a disk asks first which device it is. This only asks: should the answer be
-// wrong, nothing is harmed here.
-func TestADirectoryIsNoDisk(t *testing.T) {
-	if device, err := (Disk{At: t.TempDir()}).device(); err == nil ||
+// Every destructive operation calls device first. This test calls only device, so a wrong result
+// cannot damage the machine's own disk.
+func TestDevice_RejectsPlainDirectory(t *testing.T) {
+	if device, err := (Disk{MountPoint: t.TempDir()}).device(); err == nil ||
 		!strings.Contains(err.Error(), "no disk is mounted") {
-		t.Errorf("it is on %q, %v", device, err)
+		t.Errorf("device of a plain directory = %q, %v; want an error", device, err)
 	}
-	d := mounted(t)
+	d := newMountedDisk(t)
 	if device, err := d.device(); err != nil || !strings.HasPrefix(device, "loop") {
-		t.Errorf("a disk is on %q, %v", device, err)
+		t.Errorf("device of a mounted disk = %q, %v; want a loop device", device, err)
 	}
 }
