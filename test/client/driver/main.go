@@ -40,7 +40,7 @@ func run(file string) error {
 	if err != nil {
 		return err
 	}
-	var c drivers.Client
+	var c drivers.ClientConfig
 	if err := json.Unmarshal(b, &c); err != nil {
 		return fmt.Errorf("read %s: %w", file, err)
 	}
@@ -57,7 +57,7 @@ func run(file string) error {
 }
 
 // openDB opens a database with the client's settings, as an application would.
-func openDB(c drivers.Client) (db *sql.DB, err error) {
+func openDB(c drivers.ClientConfig) (db *sql.DB, err error) {
 	var pairs []string
 	for key, value := range c.Settings["url"] {
 		pairs = append(pairs, key+"="+url.QueryEscape(value)) // the driver does not unescape keys
@@ -125,10 +125,10 @@ func newDialer(settings map[string]string) mysql.DialContextFunc {
 	return func(ctx context.Context, address string) (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
 }
 
-func writeLoop(c drivers.Client, db *sql.DB, worker int) {
+func writeLoop(c drivers.ClientConfig, db *sql.DB, worker int) {
 	pause := time.Duration(c.Pause) * time.Millisecond
 	for n := 1; ; n++ {
-		a := drivers.Attempt{Client: c.Number, Worker: worker, N: n, Start: nowMillis()}
+		a := drivers.AttemptReport{ClientNumber: c.Number, Worker: worker, N: n, Start: nowMillis()}
 		stage, err := insert(c, db, worker, n)
 		a.End, a.OK = nowMillis(), err == nil
 		if err != nil {
@@ -148,7 +148,7 @@ func writeLoop(c drivers.Client, db *sql.DB, worker int) {
 	}
 }
 
-func insert(c drivers.Client, db *sql.DB, worker, n int) (stage string, err error) {
+func insert(c drivers.ClientConfig, db *sql.DB, worker, n int) (stage string, err error) {
 	ctx := context.Background()
 	conn, err := db.Conn(ctx)
 	if err != nil {

@@ -1,9 +1,9 @@
-// Package drivers answers how long programs are away when the primary changes: real drivers
-// and pools in their own languages write in a lab, on every way in, with their defaults and with
-// the settings that Baton advises.
+// Package drivers measures how long applications cannot write when the primary changes. Real
+// drivers and connection pools in several languages write to a lab through every access method,
+// both with their default settings and with the settings that Baton advises.
 //
-// The harness knows nothing of a language: it tells a program which clients to be, and reads
-// what it prints of every write.
+// The harness is independent of the language. It passes client configurations to a program, and
+// reads the result that the program prints for every write.
 package drivers
 
 import (
@@ -21,166 +21,169 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// Options say what is measured. Empty lists mean everything.
+// Options selects what is measured. An empty list selects all values.
 type Options struct {
-	Only      []string // words in the names of drivers
-	Ways      []string
-	Settings  []string
-	Faults    []string
-	Runs      int
-	Limit     time.Duration // no fault is begun after that time; 0: no limit
-	Flavor    string
-	Profile   string
-	Binary    string // the baton that moves the primary
-	Installed string // the directory that scripts/install-drivers.sh has filled
+	DriverFilter  []string // substrings of the names of the drivers to measure
+	AccessMethods []string
+	Settings      []string
+	FaultNames    []string
+	Runs          int
+	TimeLimit     time.Duration // no new fault starts after this time; 0 means no limit
+	Flavor        string
+	Profile       string
+	Binary        string // baton binary that runs the agents
+	InstallDir    string // directory where scripts/install-drivers.sh installed the drivers
 }
 
-// A Bench is one lab, in which one group of clients after the other lives through all faults.
+// A Bench runs all faults in one lab, for one group of clients at a time.
 type Bench struct {
 	Options
-	lab      *lab.Lab
-	groups   []*group
-	started  int // clients so far
-	progress io.Writer
+	lab            *lab.Lab
+	groups         []*clientGroup
+	clientsStarted int // number of clients started so far
+	progress       io.Writer
 }
 
-// A group are clients that run at the same time: those on one way in. All of them at once
-// would keep two cores so busy that nothing else would be measured.
-type group struct {
-	slots    []*slot
-	programs []*program
+// A clientGroup holds the clients that use the same access method and run at the same time. Running
+// all groups at once would saturate two cores and distort the measurement.
+type clientGroup struct {
+	cases    []*benchCase
+	programs []*clientProcess
 	spans    []faultSpan
 }
 
-// faultSpan is one fault of one run.
+// faultSpan is the time span of one fault in one run.
 type faultSpan struct {
-	Span
+	TimeSpan
 	fault string
 }
 
-// The settings that clients have.
+// The sets of driver settings that clients can use.
 const (
-	ByDefault = "default"
-	Advised   = "advised"
+	DefaultSettings = "default"
+	AdvisedSettings = "advised"
 )
 
-// Times of one fault.
+// Timeouts and delays of one fault run.
 const (
-	startLimit = 2 * time.Minute // until a client writes for the first time
-	Cap        = time.Minute     // nobody is waited for longer after a fault
-	after      = 2 * time.Second // the clients go on for so long before the fault is mended
-	mended     = 5 * time.Second // who does not write so long after all is well is started anew
-	moveLimit  = time.Minute
+	firstWriteTimeout = 2 * time.Minute // maximum wait for a client's first write
+	RecoveryTimeout   = time.Minute     // maximum wait for clients to write again after a fault
+	healDelay         = 2 * time.Second // how long the clients keep writing before the fault is healed
+	restartTimeout    = 5 * time.Second // a client that does not write for this long after recovery is restarted
+	failoverTimeout   = time.Minute
 )
 
-// table is where clients write. It lets a row in twice, so that this is seen.
-const table = "app.driver_writes"
+// writesTable is the table that clients write to. It allows duplicate rows, so that repeated writes
+// can be detected.
+const writesTable = "app.driver_writes"
 
-// Run builds a lab, measures, and takes it away. What was measured before something went wrong
-// is returned with the error.
+// Run creates a lab, runs the measurements, and removes the lab. After an error it also returns the
+// results so far.
 func Run(ctx context.Context, o Options, progress io.Writer) (r Result, err error) {
 	b := &Bench{Options: o, progress: progress}
-	slots, err := b.slots()
+	slots, err := b.selectedCases()
 	if err != nil {
 		return r, err
 	}
-	faults, err := faultsOf(o.Faults)
+	faults, err := selectFaults(o.FaultNames)
 	if err != nil {
 		return r, err
 	}
 
 	options := lab.Options{Name: "drivers", Binary: o.Binary, Profile: o.Profile, Flavor: o.Flavor, Servers: 3,
 		Rewind: true, Settings: []string{"max_connections=2000"}}
-	options.Endpoints = []string{"zone"} // its host has the clients' resolver
+	options.Endpoints = []string{"zone"} // this endpoint provides the clients' DNS resolver
 	if err := lab.CheckRequirements(options); err != nil {
 		return r, err
 	}
-	var there []*slot
+	var available []*benchCase
 	for _, s := range slots {
-		if s.way.endpoint != "" && !slices.Contains(options.Endpoints, s.way.endpoint) {
+		if s.accessMethod.endpoint != "" && !slices.Contains(options.Endpoints, s.accessMethod.endpoint) {
 			with := options
-			with.Endpoints = append(options.Endpoints[:len(options.Endpoints):len(options.Endpoints)], s.way.endpoint)
+			with.Endpoints = append(options.Endpoints[:len(options.Endpoints):len(options.Endpoints)], s.accessMethod.endpoint)
 			if err := lab.CheckRequirements(with); err != nil {
-				r.Missing = append(r.Missing, Missing{s.driver.Name, s.way.Name, s.settings, err.Error()})
+				r.Skipped = append(r.Skipped, SkippedCase{s.driver.Name, s.accessMethod.Name, s.settings, err.Error()})
 				continue
 			}
 			options = with
 		}
-		there = append(there, s)
+		available = append(available, s)
 	}
-	b.groups = groupsOf(there)
+	b.groups = groupByAccessMethod(available)
 
 	err = lab.WithLab(ctx, options, progress, func(l *lab.Lab) error {
 		b.lab = l
 		r.Machine = lab.LocalMachine()
-		measured := b.measure(ctx, faults)
+		measured := b.measureGroups(ctx, faults)
 		var counted error
-		r, counted = b.result(ctx, r)
+		r, counted = b.collectResult(ctx, r)
 		return errors.Join(measured, counted)
 	})
 	return r, err
 }
 
-// groupsOf has a group for each way in, but the connector's few clients go with the first.
-func groupsOf(slots []*slot) (all []*group) {
-	of := map[string]*group{}
+// groupByAccessMethod returns one group for each access method. The few clients of the Go connector
+// join the first group.
+func groupByAccessMethod(slots []*benchCase) (all []*clientGroup) {
+	of := map[string]*clientGroup{}
 	for _, s := range slots {
-		g := of[s.way.Name]
-		if s.way.own && len(all) > 0 {
+		g := of[s.accessMethod.Name]
+		if s.accessMethod.connectorOnly && len(all) > 0 {
 			g = all[0]
 		}
 		if g == nil {
-			g = new(group)
+			g = new(clientGroup)
 			all = append(all, g)
 		}
-		of[s.way.Name] = g
-		g.slots = append(g.slots, s)
+		of[s.accessMethod.Name] = g
+		g.cases = append(g.cases, s)
 	}
 	return all
 }
 
-// slots are all clients that are wanted.
-func (b *Bench) slots() ([]*slot, error) {
-	drivers, err := Only(b.Only)
+// selectedCases returns all combinations of driver, access method and settings that the options
+// select.
+func (b *Bench) selectedCases() ([]*benchCase, error) {
+	drivers, err := SelectDrivers(b.DriverFilter)
 	if err != nil {
 		return nil, err
 	}
-	ways, err := WaysOf(b.Ways)
+	ways, err := SelectAccessMethods(b.AccessMethods)
 	if err != nil {
 		return nil, err
 	}
-	settings := []string{ByDefault, Advised}
+	settings := []string{DefaultSettings, AdvisedSettings}
 	if len(b.Settings) > 0 {
 		settings = b.Settings
 	}
 	for _, s := range settings {
-		if s != ByDefault && s != Advised {
-			return nil, fmt.Errorf("there are no settings %q; use %s or %s", s, ByDefault, Advised)
+		if s != DefaultSettings && s != AdvisedSettings {
+			return nil, fmt.Errorf("unknown settings %q; use %s or %s", s, DefaultSettings, AdvisedSettings)
 		}
 	}
 
-	var all []*slot
+	var all []*benchCase
 	for _, d := range drivers {
 		for _, w := range ways {
 			for _, s := range settings {
-				if d.takes(w) && (s == ByDefault || d.Advise != nil) {
-					all = append(all, &slot{driver: d, way: w, settings: s})
+				if d.supports(w) && (s == DefaultSettings || d.AdviceKinds != nil) {
+					all = append(all, &benchCase{driver: d, accessMethod: w, settings: s})
 				}
 			}
 		}
 	}
 	if len(all) == 0 {
-		return nil, errors.New("none of these drivers is measured on these ways in")
+		return nil, errors.New("none of the selected drivers supports the selected access methods")
 	}
 	return all, nil
 }
 
-// Faults are the names of what is done to the primary if nothing else is asked for.
-var Faults = []string{"switchover", "crash", "freeze", "power"}
+// DefaultFaults lists the faults that are injected on the primary if the user selects none.
+var DefaultFaults = []string{"switchover", "crash", "freeze", "power"}
 
-func faultsOf(names []string) ([]lab.Fault, error) {
+func selectFaults(names []string) ([]lab.Fault, error) {
 	if len(names) == 0 {
-		names = Faults
+		names = DefaultFaults
 	}
 	var all []lab.Fault
 	for _, name := range names {
@@ -196,14 +199,14 @@ func faultsOf(names []string) ([]lab.Fault, error) {
 	return all, nil
 }
 
-// measure has one group after the other live through everything.
-func (b *Bench) measure(ctx context.Context, faults []lab.Fault) error {
+// measureGroups runs all faults for one client group after another.
+func (b *Bench) measureGroups(ctx context.Context, faults []lab.Fault) error {
 	if err := b.createTable(ctx); err != nil {
 		return err
 	}
 	began := time.Now()
 	for _, g := range b.groups {
-		if err := b.prepare(ctx, g); err != nil {
+		if err := b.startGroup(ctx, g); err != nil {
 			return err
 		}
 		for run := range b.Runs {
@@ -211,16 +214,16 @@ func (b *Bench) measure(ctx context.Context, faults []lab.Fault) error {
 				break
 			}
 			for _, f := range faults {
-				if b.Limit > 0 && time.Since(began) > b.Limit {
-					fmt.Fprintf(b.progress, "%s are over: no more faults\n", b.Limit)
+				if b.TimeLimit > 0 && time.Since(began) > b.TimeLimit {
+					fmt.Fprintf(b.progress, "time limit of %s reached: skipping the remaining faults\n", b.TimeLimit)
 					return nil
 				}
-				if err := b.once(ctx, g, f); err != nil {
+				if err := b.runFault(ctx, g, f); err != nil {
 					return fmt.Errorf("%s, run %d of %d: %w", f.Name, run+1, b.Runs, err)
 				}
 			}
 		}
-		if err := g.end(ctx); err != nil {
+		if err := g.stopClients(ctx); err != nil {
 			return err
 		}
 	}
@@ -232,60 +235,61 @@ func (b *Bench) createTable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return b.lab.Servers.Exec(ctx, primary, "CREATE TABLE "+table+" (id BIGINT AUTO_INCREMENT PRIMARY KEY, "+
+	return b.lab.Servers.Exec(ctx, primary, "CREATE TABLE "+writesTable+" (id BIGINT AUTO_INCREMENT PRIMARY KEY, "+
 		"client INT NOT NULL, worker INT NOT NULL, n INT NOT NULL, KEY (client, worker, n)) ENGINE=InnoDB")
 }
 
-// prepare has every client of a group write for the first time. Those that do not are left out,
-// by name.
-func (b *Bench) prepare(ctx context.Context, g *group) error {
-	if err := b.plan(ctx, g); err != nil {
+// startGroup starts the clients of a group and waits for their first write. It reports and skips
+// clients that fail to write.
+func (b *Bench) startGroup(ctx context.Context, g *clientGroup) error {
+	if err := b.assignProcesses(ctx, g); err != nil {
 		return err
 	}
-	fmt.Fprintf(b.progress, "%s: %d clients in %d processes\n", g.slots[0].way.Title, len(g.slots), len(g.programs))
+	fmt.Fprintf(b.progress, "%s: %d clients in %d processes\n", g.cases[0].accessMethod.Title, len(g.cases), len(g.programs))
 	for _, p := range g.programs {
-		if err := b.start(p); err != nil {
+		if err := b.startProcess(p); err != nil {
 			return err
 		}
 	}
-	quiet, err := g.wait(ctx, 0, startLimit, "")
+	notWriting, err := g.waitForWrites(ctx, 0, firstWriteTimeout, "")
 	if err != nil {
 		return err
 	}
-	for _, s := range quiet {
-		s.gone = s.program.lastError(s)
-		fmt.Fprintf(b.progress, "left out: %s: %s\n", s, s.gone)
+	for _, s := range notWriting {
+		s.skipReason = s.clientProcess.lastError(s)
+		fmt.Fprintf(b.progress, "skipped %s: %s\n", s, s.skipReason)
 	}
 	return nil
 }
 
-// plan says which process is which clients.
-func (b *Bench) plan(ctx context.Context, g *group) error {
+// assignProcesses decides which process runs which clients.
+func (b *Bench) assignProcesses(ctx context.Context, g *clientGroup) error {
 	sysctls := map[string]string{}
-	together := map[string]*program{}
-	for _, s := range g.slots {
-		if _, err := os.Stat(filepath.Join(b.Installed, "bin", s.driver.Language)); err != nil {
-			s.gone = "not installed"
-			fmt.Fprintf(b.progress, "left out: %s is not installed\n", s)
+	together := map[string]*clientProcess{}
+	for _, s := range g.cases {
+		if _, err := os.Stat(filepath.Join(b.InstallDir, "bin", s.driver.Language)); err != nil {
+			s.skipReason = "not installed"
+			fmt.Fprintf(b.progress, "skipped %s: not installed\n", s)
 			continue
 		}
-		if err := b.describe(s, sysctls); err != nil {
+		if err := b.configureClient(s, sysctls); err != nil {
 			return err
 		}
 
-		// A JVM takes long to start and is made for many threads. Settings of the kernel hold
-		// for a host: so each kind of settings has its own.
+		// Java clients share a process, because a JVM starts slowly and handles many threads well.
+		// Kernel settings apply to a whole host, so default and advised settings use different
+		// hosts.
 		host := "cl"
-		if s.settings == Advised {
+		if s.settings == AdvisedSettings {
 			host = "cl2"
 		}
 		p := together[s.driver.Language+host]
 		if p == nil || s.driver.Language != "java" {
-			p = &program{language: s.driver.Language, host: host}
+			p = &clientProcess{language: s.driver.Language, host: host}
 			together[s.driver.Language+host] = p
 			g.programs = append(g.programs, p)
 		}
-		p.slots, s.program = append(p.slots, s), p
+		p.cases, s.clientProcess = append(p.cases, s), p
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(sysctls)) {
@@ -296,9 +300,9 @@ func (b *Bench) plan(ctx context.Context, g *group) error {
 	return nil
 }
 
-// once is one fault: break, wait until all clients write again, mend, and wait until all is as
-// before.
-func (b *Bench) once(ctx context.Context, g *group, f lab.Fault) error {
+// runFault waits until the lab is steady, injects one fault, waits until all clients write again,
+// and heals the fault.
+func (b *Bench) runFault(ctx context.Context, g *clientGroup, f lab.Fault) error {
 	if err := b.lab.WaitSteady(ctx); err != nil {
 		return err
 	}
@@ -309,32 +313,32 @@ func (b *Bench) once(ctx context.Context, g *group, f lab.Fault) error {
 	if err := b.lab.Endpoints.WaitForTarget(ctx, b.lab.Endpoints.All(), old); err != nil {
 		return err
 	}
-	if err := b.revive(ctx, g); err != nil {
+	if err := b.restartStuckClients(ctx, g); err != nil {
 		return err
 	}
 
-	span := faultSpan{fault: f.Name, Span: Span{From: now()}}
+	span := faultSpan{fault: f.Name, TimeSpan: TimeSpan{From: now()}}
 	if err := b.lab.Faults.Inject(ctx, f, old); err != nil {
 		return err
 	}
-	moving, cancel := context.WithTimeout(ctx, moveLimit)
+	moving, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
-	if err := lab.WaitUntil(moving, "another server takes writes", func(ctx context.Context) error {
-		return b.movedFrom(ctx, old)
+	if err := lab.WaitUntil(moving, "another server accepts writes", func(ctx context.Context) error {
+		return b.checkNewPrimary(ctx, old)
 	}); err != nil {
 		return err
 	}
-	quiet, err := g.wait(ctx, now(), Cap-(now()-span.From), f.Name)
+	notWriting, err := g.waitForWrites(ctx, now(), RecoveryTimeout-(now()-span.From), f.Name)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(b.progress, "%s at %s: %d clients do not write after %.1f s\n", f.Name, old, len(quiet),
+	fmt.Fprintf(b.progress, "%s on %s: %d clients still cannot write after %.1f s\n", f.Name, old, len(notWriting),
 		(now() - span.From).Seconds())
-	for _, s := range quiet {
-		s.stuck = append(s.stuck, f.Name)
+	for _, s := range notWriting {
+		s.stuckFaults = append(s.stuckFaults, f.Name)
 	}
 
-	pause := time.NewTimer(after)
+	pause := time.NewTimer(healDelay)
 	defer pause.Stop()
 	select {
 	case <-pause.C:
@@ -347,8 +351,9 @@ func (b *Bench) once(ctx context.Context, g *group, f lab.Fault) error {
 	return err
 }
 
-// movedFrom reports whether another server takes writes. The old one is not asked: it may hang.
-func (b *Bench) movedFrom(ctx context.Context, old string) error {
+// checkNewPrimary returns an error unless a server other than old accepts writes. It does not query
+// the old primary, which may hang.
+func (b *Bench) checkNewPrimary(ctx context.Context, old string) error {
 	for _, n := range b.lab.DataNodes() {
 		if n == old {
 			continue
@@ -361,35 +366,36 @@ func (b *Bench) movedFrom(ctx context.Context, old string) error {
 			return nil
 		}
 	}
-	return errors.New("all others are read-only")
+	return errors.New("all other servers are read-only")
 }
 
-// revive starts programs anew of which some clients do not write though all is well again.
-func (b *Bench) revive(ctx context.Context, g *group) error {
-	quiet, err := g.wait(ctx, now(), mended, "")
-	if err != nil || len(quiet) == 0 {
+// restartStuckClients restarts each process that has a client that cannot write although the
+// cluster has recovered.
+func (b *Bench) restartStuckClients(ctx context.Context, g *clientGroup) error {
+	notWriting, err := g.waitForWrites(ctx, now(), restartTimeout, "")
+	if err != nil || len(notWriting) == 0 {
 		return err
 	}
-	var stuck []*program
-	for _, s := range quiet {
-		if !slices.Contains(stuck, s.program) {
-			stuck = append(stuck, s.program)
+	var stuck []*clientProcess
+	for _, s := range notWriting {
+		if !slices.Contains(stuck, s.clientProcess) {
+			stuck = append(stuck, s.clientProcess)
 		}
 	}
-	fmt.Fprintf(b.progress, "started anew: %d of %d processes, for %d clients such as %s\n", len(stuck), len(g.programs),
-		len(quiet), quiet[0])
+	fmt.Fprintf(b.progress, "restarting %d of %d processes because %d clients cannot write, for example %s\n", len(stuck), len(g.programs),
+		len(notWriting), notWriting[0])
 	for _, p := range stuck {
 		if err := errors.Join(p.process.Kill(ctx), p.journal.read()); err != nil {
 			return err
 		}
-		if err := b.start(p); err != nil {
+		if err := b.startProcess(p); err != nil {
 			return err
 		}
 	}
 
-	quiet, err = g.wait(ctx, now(), startLimit, "")
-	if err == nil && len(quiet) > 0 {
-		err = fmt.Errorf("%s does not write any more: %s", quiet[0], quiet[0].program.lastError(quiet[0]))
+	notWriting, err = g.waitForWrites(ctx, now(), firstWriteTimeout, "")
+	if err == nil && len(notWriting) > 0 {
+		err = fmt.Errorf("%s cannot write even after a restart: %s", notWriting[0], notWriting[0].clientProcess.lastError(notWriting[0]))
 	}
 	return err
 }

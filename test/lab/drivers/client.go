@@ -6,10 +6,10 @@ import (
 	"os"
 )
 
-// A Client is what the program of a language is told: who it is, where it connects, and with
-// which settings. It writes rows until it is killed, and prints an attempt for each.
-type Client struct {
-	Number   int    `json:"number"` // unique, and part of each row
+// ClientConfig tells a driver program which client to run, where to connect, and which settings to
+// use. The program writes rows until it is killed, and prints an AttemptReport for each row.
+type ClientConfig struct {
+	Number   int    `json:"number"` // unique client number, stored in each row
 	Kind     string `json:"kind"`   // the driver's name
 	Host     string `json:"host"`
 	Port     int    `json:"port"`
@@ -18,40 +18,43 @@ type Client struct {
 	Database string `json:"database"`
 	Table    string `json:"table"`
 
-	Pool    int `json:"pool"`     // connections, where there is a pool
-	Workers int `json:"workers"`  // parts of the program that write at the same time
-	Pause   int `json:"pause_ms"` // of each worker between two writes
+	Pool    int `json:"pool"`     // pool size, if the client uses a connection pool
+	Workers int `json:"workers"`  // number of concurrent writers in the program
+	Pause   int `json:"pause_ms"` // pause of each worker between two writes
 
-	// Settings are by the place where they are written, as package advise names it.
+	// Settings holds the driver settings, grouped by where they are configured. Package advise
+	// defines the group names.
 	Settings map[string]map[string]string `json:"settings"`
 
-	// Agents are the data nodes' hosts, for package client.
+	// Agents lists the hosts of the data nodes, for the Go connector.
 	Agents []string `json:"agents,omitempty"`
 }
 
-// write writes the description, which holds a password.
-func (c Client) write(file string) error {
+// writeFile saves the configuration as JSON. Only the owner can read the file, because it contains
+// a password.
+func (c ClientConfig) writeFile(file string) error {
 	b, err := json.Marshal(c)
 	if err == nil {
 		err = os.WriteFile(file, b, 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("describe client %d: %w", c.Number, err)
+		return fmt.Errorf("write the configuration of client %d: %w", c.Number, err)
 	}
 	return nil
 }
 
-// An Attempt is what a program prints of each write. Its times are milliseconds since 1970.
-type Attempt struct {
-	Client int     `json:"client"`
-	Worker int     `json:"worker"`
-	N      int     `json:"n"` // of that worker, from 1 on
-	Start  float64 `json:"start"`
-	End    float64 `json:"end"`
-	OK     bool    `json:"ok"`
+// AttemptReport is the line that a program prints for each write. Its times are Unix milliseconds.
+type AttemptReport struct {
+	ClientNumber int     `json:"client"`
+	Worker       int     `json:"worker"`
+	N            int     `json:"n"` // sequence number within the worker, starting at 1
+	Start        float64 `json:"start"`
+	End          float64 `json:"end"`
+	OK           bool    `json:"ok"`
 
-	// Of one that failed: while the program waited for a connection (borrow) or for an answer
-	// (execute), with the number and the text that the driver gives.
+	// The following fields describe a failed write. Stage is "borrow" if the program was waiting
+	// for a connection, or "execute" if it was waiting for a response. Code and Text come from the
+	// driver's error.
 	Stage string `json:"stage,omitempty"`
 	Code  int    `json:"code,omitempty"`
 	Text  string `json:"text,omitempty"`

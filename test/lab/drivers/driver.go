@@ -6,55 +6,55 @@ import (
 	"strings"
 )
 
-// A Driver is a way in which programs speak with the database: a driver, with a pool if
-// that is how people use it.
+// A Driver is a database driver to measure, combined with a connection pool if applications
+// typically use one.
 type Driver struct {
-	Name     string   // on command lines
-	Title    string   // as people call it
-	Language string   // whose program it runs in
-	Advise   []string // the kinds of clients under which package advise has its settings; nil: it advises against it
+	Name        string   // name used on the command line
+	Title       string   // display name
+	Language    string   // language of the program that runs the driver
+	AdviceKinds []string // client kinds in package advise; nil if Baton advises against this driver
 
-	workers int
-	ways    []string // the only ones that make sense; nil: all but the connector's own
+	workers       int
+	accessMethods []string // supported access methods; nil means all except the Go connector's
 }
 
-// Drivers are all that are measured.
-func Drivers() []Driver {
+// AllDrivers returns all drivers that can be measured.
+func AllDrivers() []Driver {
 	all := []Driver{
 		{Name: "hikari-mysql", Title: "HikariCP, MySQL Connector/J", Language: "java",
-			Advise: []string{"hikari", "connectorj"}, workers: 2},
+			AdviceKinds: []string{"hikari", "connectorj"}, workers: 2},
 		{Name: "hikari-mariadb", Title: "HikariCP, MariaDB Connector/J", Language: "java",
-			Advise: []string{"hikari", "mariadb-java"}, workers: 2},
+			AdviceKinds: []string{"hikari", "mariadb-java"}, workers: 2},
 		{Name: "druid-mysql", Title: "Druid, MySQL Connector/J", Language: "java",
-			Advise: []string{"druid", "connectorj"}, workers: 2},
+			AdviceKinds: []string{"druid", "connectorj"}, workers: 2},
 		{Name: "druid-mariadb", Title: "Druid, MariaDB Connector/J", Language: "java",
-			Advise: []string{"druid", "mariadb-java"}, workers: 2},
+			AdviceKinds: []string{"druid", "mariadb-java"}, workers: 2},
 		{Name: "tomcat-mysql", Title: "Tomcat JDBC, MySQL Connector/J", Language: "java",
-			Advise: []string{"tomcat", "connectorj"}, workers: 2},
+			AdviceKinds: []string{"tomcat", "connectorj"}, workers: 2},
 		{Name: "tomcat-mariadb", Title: "Tomcat JDBC, MariaDB Connector/J", Language: "java",
-			Advise: []string{"tomcat", "mariadb-java"}, workers: 2},
+			AdviceKinds: []string{"tomcat", "mariadb-java"}, workers: 2},
 		{Name: "pymysql", Title: "PyMySQL", Language: "python",
-			Advise: []string{"pymysql"}},
+			AdviceKinds: []string{"pymysql"}},
 		{Name: "mysqlclient", Title: "mysqlclient", Language: "python",
-			Advise: []string{"mysqlclient"}},
+			AdviceKinds: []string{"mysqlclient"}},
 		{Name: "sqlalchemy", Title: "SQLAlchemy with PyMySQL", Language: "python",
-			Advise: []string{"sqlalchemy"}, workers: 2},
+			AdviceKinds: []string{"sqlalchemy"}, workers: 2},
 		{Name: "mysqli-request", Title: "PHP mysqli", Language: "php",
-			Advise: []string{"mysqli"}},
+			AdviceKinds: []string{"mysqli"}},
 		{Name: "mysqli-persistent", Title: "PHP mysqli, persistent", Language: "php"},
 		{Name: "pdo-request", Title: "PHP PDO", Language: "php",
-			Advise: []string{"pdo"}},
+			AdviceKinds: []string{"pdo"}},
 		{Name: "pdo-persistent", Title: "PHP PDO, persistent", Language: "php"},
 		{Name: "node-mysql2", Title: "Node mysql2", Language: "node",
-			Advise: []string{"mysql2"}, workers: 2},
+			AdviceKinds: []string{"mysql2"}, workers: 2},
 		{Name: "ruby-mysql2", Title: "Ruby mysql2", Language: "ruby",
-			Advise: []string{"ruby"}},
+			AdviceKinds: []string{"ruby"}},
 		{Name: "dbd-mysql", Title: "Perl DBD::mysql", Language: "perl",
-			Advise: []string{"perl"}},
+			AdviceKinds: []string{"perl"}},
 		{Name: "go-sql-driver", Title: "go-sql-driver/mysql", Language: "golang",
-			Advise: []string{"go"}, workers: 2},
+			AdviceKinds: []string{"go"}, workers: 2},
 		{Name: "connector", Title: "Baton's connector for Go", Language: "golang",
-			Advise: []string{"baton"}, workers: 2, ways: []string{"connector"}},
+			AdviceKinds: []string{"baton"}, workers: 2, accessMethods: []string{"connector"}},
 	}
 	for i := range all {
 		all[i].workers = max(all[i].workers, 1)
@@ -62,22 +62,23 @@ func Drivers() []Driver {
 	return all
 }
 
-// takes reports whether a driver is measured on a way in.
-func (d Driver) takes(w Way) bool {
-	if d.ways == nil {
-		return !w.own
+// supports reports whether the driver is measured with the access method.
+func (d Driver) supports(w AccessMethod) bool {
+	if d.accessMethods == nil {
+		return !w.connectorOnly
 	}
-	return slices.Contains(d.ways, w.Name)
+	return slices.Contains(d.accessMethods, w.Name)
 }
 
-// Only returns those of which the name contains one of the words; all if there are none.
-func Only(words []string) ([]Driver, error) {
+// SelectDrivers returns the drivers whose name contains one of the words, or all drivers if words
+// is empty.
+func SelectDrivers(words []string) ([]Driver, error) {
 	if len(words) == 0 {
-		return Drivers(), nil
+		return AllDrivers(), nil
 	}
 	var chosen []Driver
 	matched := map[string]bool{}
-	for _, d := range Drivers() {
+	for _, d := range AllDrivers() {
 		hit := false
 		for _, w := range words {
 			if strings.Contains(d.Name, w) {
@@ -92,10 +93,10 @@ func Only(words []string) ([]Driver, error) {
 	for _, w := range words {
 		if !matched[w] {
 			var names []string
-			for _, d := range Drivers() {
+			for _, d := range AllDrivers() {
 				names = append(names, d.Name)
 			}
-			return nil, fmt.Errorf("no driver is called %q; there are %s", w, strings.Join(names, ", "))
+			return nil, fmt.Errorf("no driver name contains %q; the drivers are %s", w, strings.Join(names, ", "))
 		}
 	}
 	return chosen, nil

@@ -10,46 +10,46 @@ import (
 	"time"
 )
 
-// A journal is what the clients of one process have printed so far.
+// A journal holds the parsed output of the clients of one process.
 type journal struct {
 	file   string
 	offset int64
-	// attempts are those of each worker of each client, in order.
-	attempts map[worker][]attempt
-	// noise is the end of what else it printed.
-	noise string
+	// attempts holds the write attempts of each worker of each client, in order.
+	attempts map[workerID][]attempt
+	// otherOutput is the end of the output that is not an attempt report.
+	otherOutput string
 }
 
-// A worker is one part of a client that writes.
-type worker struct{ client, number int }
+// A workerID identifies one concurrent writer of a client.
+type workerID struct{ client, number int }
 
-// An attempt is an Attempt, kept small: there are millions.
+// An attempt is the compact form of an AttemptReport. A run stores millions of them.
 type attempt struct {
-	n          int32
-	start, end time.Duration // since 1970
-	failure    *failure      // nil: the write was acknowledged
+	n            int32
+	start, end   time.Duration // time since the Unix epoch
+	writeFailure *writeFailure // nil if the write was acknowledged
 }
 
-// A failure is why one was not.
-type failure struct {
-	borrowing bool
-	code      int
-	text      string
+// A writeFailure describes why a write was not acknowledged.
+type writeFailure struct {
+	whileConnecting bool
+	code            int
+	text            string
 }
 
-// read takes in what was printed since the last time.
+// read parses the output that was added since the previous call.
 func (j *journal) read() error {
 	f, err := os.Open(j.file)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // it has just been started
+		return nil // the process has just started and has no log yet
 	}
 	if err != nil {
-		return fmt.Errorf("read what a client printed: %w", err)
+		return fmt.Errorf("read the client output: %w", err)
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.NewSectionReader(f, j.offset, 1<<40))
 	if err != nil {
-		return fmt.Errorf("read what a client printed: %w", err)
+		return fmt.Errorf("read the client output: %w", err)
 	}
 
 	whole := b[:bytes.LastIndexByte(b, '\n')+1]
@@ -61,31 +61,31 @@ func (j *journal) read() error {
 }
 
 func (j *journal) add(line []byte) {
-	var a Attempt
-	if err := json.Unmarshal(line, &a); err != nil || a.Client == 0 {
-		const enough = 2000
-		j.noise += string(line)
-		j.noise = j.noise[max(0, len(j.noise)-enough):]
+	var a AttemptReport
+	if err := json.Unmarshal(line, &a); err != nil || a.ClientNumber == 0 {
+		const maxOutput = 2000
+		j.otherOutput += string(line)
+		j.otherOutput = j.otherOutput[max(0, len(j.otherOutput)-maxOutput):]
 		return
 	}
 	ms := func(at float64) time.Duration { return time.Duration(at * float64(time.Millisecond)) }
 	taken := attempt{n: int32(a.N), start: ms(a.Start), end: ms(a.End)}
 	if !a.OK {
-		taken.failure = &failure{borrowing: a.Stage != "execute", code: a.Code, text: a.Text}
+		taken.writeFailure = &writeFailure{whileConnecting: a.Stage != "execute", code: a.Code, text: a.Text}
 	}
 	if j.attempts == nil {
-		j.attempts = map[worker][]attempt{}
+		j.attempts = map[workerID][]attempt{}
 	}
-	w := worker{a.Client, a.Worker}
+	w := workerID{a.ClientNumber, a.Worker}
 	j.attempts[w] = append(j.attempts[w], taken)
 }
 
-// wroteSince reports whether a worker began a write after a time that was acknowledged, with
-// no failure since.
-func wroteSince(all []attempt, after time.Duration) bool {
+// hasWrittenSince reports whether a worker's latest write started after the given time and was
+// acknowledged.
+func hasWrittenSince(all []attempt, after time.Duration) bool {
 	if len(all) == 0 {
 		return false
 	}
 	last := all[len(all)-1]
-	return last.failure == nil && last.start > after
+	return last.writeFailure == nil && last.start > after
 }

@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-func TestAJournalIsReadAsItGrows(t *testing.T) {
+func TestJournal_ReadsAppendedOutput(t *testing.T) {
 	j := journal{file: filepath.Join(t.TempDir(), "log")}
 	if err := j.read(); err != nil {
-		t.Fatalf("before it is there: %v", err)
+		t.Fatalf("read failed before the log file exists: %v", err)
 	}
 	grow := func(text string) {
 		t.Helper()
@@ -29,17 +29,17 @@ func TestAJournalIsReadAsItGrows(t *testing.T) {
 		}
 	}
 
-	of := worker{3, 1}
+	of := workerID{3, 1}
 	grow("WARNING: something\n" + `{"client":3,"worker":1,"n":1,"start":1000.5,"end":1001.5,"ok":true}` + "\n" + `{"client":3,"wor`)
-	if got := j.attempts[of]; len(got) != 1 || got[0].end-got[0].start != ms(1) || !wroteSince(got, ms(1000)) || wroteSince(got, ms(1001)) {
-		t.Errorf("after the first line: %+v", got)
+	if got := j.attempts[of]; len(got) != 1 || got[0].end-got[0].start != ms(1) || !hasWrittenSince(got, ms(1000)) || hasWrittenSince(got, ms(1001)) {
+		t.Errorf("unexpected attempts after the first line: %+v", got)
 	}
 	grow(`ker":1,"n":2,"start":1100,"end":1101,"ok":false,"stage":"borrow","code":2003,"text":"no"}` + "\n")
 	got := j.attempts[of]
-	if len(got) != 2 || got[1].failure == nil || got[1].failure.code != 2003 || !got[1].failure.borrowing || wroteSince(got, 0) {
-		t.Errorf("after the second: %+v", got)
+	if len(got) != 2 || got[1].writeFailure == nil || got[1].writeFailure.code != 2003 || !got[1].writeFailure.whileConnecting || hasWrittenSince(got, 0) {
+		t.Errorf("unexpected attempts after the second line: %+v", got)
 	}
-	if !strings.Contains(j.noise, "something") {
-		t.Errorf("what else was printed: %q", j.noise)
+	if !strings.Contains(j.otherOutput, "something") {
+		t.Errorf("the non-JSON output was not kept: %q", j.otherOutput)
 	}
 }

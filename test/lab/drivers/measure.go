@@ -6,75 +6,77 @@ import (
 	"time"
 )
 
-// A Span is the time of one fault: from when something was broken until it was mended.
-type Span struct{ From, Until time.Duration } // since 1970
+// A TimeSpan is the period of one fault, from its injection until it was healed.
+type TimeSpan struct{ From, Until time.Duration } // times since the Unix epoch
 
-// A Measurement is what one client lived through in one span.
+// A Measurement is what one client observed during one fault.
 type Measurement struct {
-	// Away is the longest time in which one of its workers had nothing acknowledged, in
-	// milliseconds. With Open it had not ended when the fault was mended.
-	Away float64 `json:"away_ms"`
-	Open bool    `json:"open,omitempty"`
-	// Errors are those that the program saw, by what they are called in Label.
+	// OutageMS is the longest time in milliseconds during which one of the client's workers had no
+	// acknowledged write. Ongoing is true if the outage had not ended when the fault was healed.
+	OutageMS float64 `json:"away_ms"`
+	Ongoing  bool    `json:"open,omitempty"`
+	// Errors counts the errors that the program saw, by ErrorLabel.
 	Errors map[string]int `json:"errors,omitempty"`
-	// Dead is how many connections were handed out after the fault that led nowhere.
-	Dead int `json:"dead,omitempty"`
+	// DeadConns counts the unusable connections that the driver or pool returned after the fault.
+	DeadConns int `json:"dead,omitempty"`
 }
 
-// measure looks at the workers of one client.
-func measure(workers [][]attempt, s Span) Measurement {
+// measureClient computes the Measurement of one client from the attempts of its workers.
+func measureClient(workers [][]attempt, s TimeSpan) Measurement {
 	m := Measurement{Errors: map[string]int{}}
 	for _, all := range workers {
 		away, open := longestGap(all, s)
-		if ms := float64(away.Microseconds()) / 1000; ms > m.Away {
-			m.Away, m.Open = ms, open
+		if ms := float64(away.Microseconds()) / 1000; ms > m.OutageMS {
+			m.OutageMS, m.Ongoing = ms, open
 		}
 		for _, a := range all {
-			if a.failure == nil || a.end < s.From || a.start > s.Until {
+			if a.writeFailure == nil || a.end < s.From || a.start > s.Until {
 				continue
 			}
-			m.Errors[Label(a.failure.code, a.failure.text)]++
-			if !a.failure.borrowing && a.start > s.From {
-				m.Dead++
+			m.Errors[ErrorLabel(a.writeFailure.code, a.writeFailure.text)]++
+			if !a.writeFailure.whileConnecting && a.start > s.From {
+				m.DeadConns++
 			}
 		}
 	}
 	return m
 }
 
-// longestGap is the longest time without an acknowledgement that ended in the span, or did
-// not end in it.
-func longestGap(all []attempt, s Span) (gap time.Duration, open bool) {
+// longestGap returns the longest time without an acknowledged write that overlaps the span. open is
+// true if that gap had not ended by the end of the span.
+func longestGap(all []attempt, s TimeSpan) (gap time.Duration, open bool) {
 	last := s.From
 	for _, a := range all {
 		switch {
-		case a.failure != nil:
+		case a.writeFailure != nil:
 		case a.end <= s.From:
 			last = a.end
 		case a.end > s.Until:
-			// Those after it are later still.
-			return later(gap, s.Until-last)
+			// All remaining attempts also end after the span.
+			return longerGap(gap, s.Until-last)
 		default:
 			gap, last = max(gap, a.end-last), a.end
 		}
 	}
-	return later(gap, s.Until-last)
+	return longerGap(gap, s.Until-last)
 }
 
-// pausing is how long a worker that is well may have written nothing when a span ends.
-const pausing = time.Second
+// maxNormalPause is how long a healthy worker may have gone without a write when a span ends.
+const maxNormalPause = time.Second
 
-// later is the longer of a gap that ended and one that did not.
-func later(ended, lasts time.Duration) (gap time.Duration, open bool) {
-	if lasts > max(ended, pausing) {
+// longerGap returns the longer of a finished gap and an ongoing gap. It ignores an ongoing gap of
+// at most maxNormalPause.
+func longerGap(ended, lasts time.Duration) (gap time.Duration, open bool) {
+	if lasts > max(ended, maxNormalPause) {
 		return lasts, true
 	}
 	return ended, false
 }
 
-// Label is what an error is called in tables: the number of the server or of the C library
-// that all drivers below scripts share, or else what happened to the connection.
-func Label(code int, text string) string {
+// ErrorLabel returns the name of an error in the result tables. This is the error code of the
+// server or of the C client library that the scripting languages share. For other errors, it is a
+// short description of what happened to the connection.
+func ErrorLabel(code int, text string) string {
 	if code >= 1000 {
 		return strconv.Itoa(code)
 	}

@@ -14,54 +14,55 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// A program is one process with its clients, as they stay from its start to its end.
-type program struct {
+// A clientProcess is one process and the fixed set of clients that it runs.
+type clientProcess struct {
 	language string
-	host     string // in the lab
-	slots    []*slot
+	host     string // lab host that runs the process
+	cases    []*benchCase
 	process  process.Process
 	journal  journal
 }
 
-// A slot is one line of the results: a driver on a way in with its settings. Its client gets
-// a new number whenever its program is started anew.
-type slot struct {
-	driver   Driver
-	way      Way
-	settings string
-	client   Client
-	program  *program
-	before   []Client // those whose programs were ended
-	stuck    []string // faults after which it did not write in time
-	gone     string   // why it is not measured; empty: it is
+// A benchCase is one line of the results: a combination of driver, access method and settings. Its
+// client gets a new number each time the process restarts.
+type benchCase struct {
+	driver          Driver
+	accessMethod    AccessMethod
+	settings        string
+	client          ClientConfig
+	clientProcess   *clientProcess
+	previousClients []ClientConfig // earlier clients of this case, from before process restarts
+	stuckFaults     []string       // faults after which the client did not write in time
+	skipReason      string         // why the case is not measured; empty if it is measured
 }
 
-func (s *slot) String() string { return s.driver.Name + "/" + s.way.Name + "/" + s.settings }
+func (s *benchCase) String() string {
+	return s.driver.Name + "/" + s.accessMethod.Name + "/" + s.settings
+}
 
-// start starts a program on its host of the lab, which has to be one where names are resolved
-// by the lab's own resolver.
-func (b *Bench) start(p *program) error {
+// startProcess starts a client process on its lab host, and makes it use the lab's DNS resolver.
+func (b *Bench) startProcess(p *clientProcess) error {
 	dir := filepath.Join(b.lab.Dir, "drivers")
 	if err := os.MkdirAll(dir, 0o750); err != nil {
-		return fmt.Errorf("make a directory for clients: %w", err)
+		return fmt.Errorf("create the directory for client files: %w", err)
 	}
 	resolver := filepath.Join(dir, "resolv.conf")
 	if err := os.WriteFile(resolver, []byte("nameserver "+b.lab.ResolverAddress()+"\n"), 0o644); err != nil {
-		return fmt.Errorf("name the clients' resolver: %w", err)
+		return fmt.Errorf("write the clients' resolv.conf: %w", err)
 	}
 
 	var files []string
-	for _, s := range p.slots {
-		if s.gone != "" {
+	for _, s := range p.cases {
+		if s.skipReason != "" {
 			continue
 		}
 		if s.client.Number != 0 {
-			s.before = append(s.before, s.client)
+			s.previousClients = append(s.previousClients, s.client)
 		}
-		b.started++
-		s.client.Number = b.started
+		b.clientsStarted++
+		s.client.Number = b.clientsStarted
 		file := filepath.Join(dir, fmt.Sprintf("%d.json", s.client.Number))
-		if err := s.client.write(file); err != nil {
+		if err := s.client.writeFile(file); err != nil {
 			return err
 		}
 		files = append(files, file)
@@ -70,93 +71,95 @@ func (b *Bench) start(p *program) error {
 		return nil
 	}
 
-	name := fmt.Sprintf("clients-%d", b.started)
+	name := fmt.Sprintf("clients-%d", b.clientsStarted)
 	p.journal.file, p.journal.offset = filepath.Join(dir, name+".log"), 0
 
-	// A host of a lab has its own network and the machine's files; a program that is started
-	// there has its own mounts.
+	// A lab host has its own network but shares the machine's files. A process on it has its own
+	// mount namespace, so this bind mount affects only that process.
 	const there = `mount --bind "$0" /etc/resolv.conf && exec "$@"`
-	args := append([]string{"sh", "-c", there, resolver, filepath.Join(b.Installed, "bin", p.language)}, files...)
+	args := append([]string{"sh", "-c", there, resolver, filepath.Join(b.InstallDir, "bin", p.language)}, files...)
 	started, err := process.Start(process.Spec{Lab: b.lab.Dir, Name: name, Namespace: b.lab.Network.Namespace(p.host),
 		Log: p.journal.file, Args: args})
 	if err != nil {
-		return fmt.Errorf("start clients in %s: %w", p.language, err)
+		return fmt.Errorf("start the %s clients: %w", p.language, err)
 	}
 	p.process = started
 	return nil
 }
 
-// workers are what the workers of a slot have done, since its first start or of its present
-// client only.
-func (p *program) workers(s *slot, present bool) [][]attempt {
-	clients := []Client{s.client}
-	if !present {
-		clients = append(s.before[:len(s.before):len(s.before)], s.client)
+// workerAttempts returns the attempts of each worker of a case. It includes the attempts from
+// before process restarts unless currentOnly is true.
+func (p *clientProcess) workerAttempts(s *benchCase, currentOnly bool) [][]attempt {
+	clients := []ClientConfig{s.client}
+	if !currentOnly {
+		clients = append(s.previousClients[:len(s.previousClients):len(s.previousClients)], s.client)
 	}
 	var all [][]attempt
 	for i := range s.driver.workers {
 		var own []attempt
 		for _, c := range clients {
-			own = append(own, p.journal.attempts[worker{c.Number, i}]...)
+			own = append(own, p.journal.attempts[workerID{c.Number, i}]...)
 		}
 		all = append(all, own)
 	}
 	return all
 }
 
-// writes reports whether all workers of a client have written since a time.
-func (p *program) writes(s *slot, since time.Duration) bool {
-	for _, all := range p.workers(s, true) {
-		if !wroteSince(all, since) {
+// allWorkersWroteSince reports whether every worker of the case's client has written since the
+// given time.
+func (p *clientProcess) allWorkersWroteSince(s *benchCase, since time.Duration) bool {
+	for _, all := range p.workerAttempts(s, true) {
+		if !hasWrittenSince(all, since) {
 			return false
 		}
 	}
 	return true
 }
 
-// lastError is what a client that does not write says.
-func (p *program) lastError(s *slot) string {
-	for _, all := range p.workers(s, true) {
-		if len(all) > 0 && all[len(all)-1].failure != nil {
-			return all[len(all)-1].failure.text
+// lastError returns the latest error or other output of a client that cannot write.
+func (p *clientProcess) lastError(s *benchCase) string {
+	for _, all := range p.workerAttempts(s, true) {
+		if len(all) > 0 && all[len(all)-1].writeFailure != nil {
+			return all[len(all)-1].writeFailure.text
 		}
 	}
-	if noise := strings.TrimSpace(p.journal.noise); noise != "" {
+	if noise := strings.TrimSpace(p.journal.otherOutput); noise != "" {
 		return noise
 	}
-	return "it says nothing"
+	return "the client printed no error"
 }
 
-// wait waits until every client has written since a time, for so long at the most, and returns
-// those that have not. Those that were stuck in that fault before are not waited for again.
-func (g *group) wait(ctx context.Context, since, limit time.Duration, fault string) (quiet []*slot, err error) {
+// waitForWrites waits, up to limit, until every client has written since the given time. It returns
+// the clients that have not. It does not wait for clients that were stuck in an earlier run of the
+// same fault.
+func (g *clientGroup) waitForWrites(ctx context.Context, since, limit time.Duration, fault string) (notWriting []*benchCase, err error) {
 	short, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	all := func(context.Context) error {
-		quiet = nil
+		notWriting = nil
 		for _, p := range g.programs {
 			if err = p.journal.read(); err != nil {
 				return nil
 			}
-			for _, s := range p.slots {
-				if s.gone == "" && !slices.Contains(s.stuck, fault) && !p.writes(s, since) {
-					quiet = append(quiet, s)
+			for _, s := range p.cases {
+				if s.skipReason == "" && !slices.Contains(s.stuckFaults, fault) && !p.allWorkersWroteSince(s, since) {
+					notWriting = append(notWriting, s)
 				}
 			}
 		}
-		if len(quiet) > 0 {
-			return fmt.Errorf("%d do not, such as %s", len(quiet), quiet[0])
+		if len(notWriting) > 0 {
+			return fmt.Errorf("%d clients have not written, for example %s", len(notWriting), notWriting[0])
 		}
 		return nil
 	}
 	if late := lab.WaitUntil(short, "all clients write", all); late != nil && ctx.Err() != nil {
 		return nil, late
 	}
-	return quiet, err
+	return notWriting, err
 }
 
-// end ends the clients of a group.
-func (g *group) end(ctx context.Context) error {
+// stopClients kills the client processes of the group and reads their remaining output.
+func (g *clientGroup) stopClients(ctx context.Context) error {
 	for _, p := range g.programs {
 		if err := errors.Join(p.process.Kill(ctx), p.journal.read()); err != nil {
 			return err
@@ -165,5 +168,5 @@ func (g *group) end(ctx context.Context) error {
 	return nil
 }
 
-// now is the time as the clients' programs have it.
+// now returns the time since the Unix epoch, which is the time base of the client programs.
 func now() time.Duration { return time.Duration(time.Now().UnixNano()) }

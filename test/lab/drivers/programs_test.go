@@ -6,25 +6,26 @@ import (
 	"testing"
 )
 
-// TestProgramsAreWellFormed has each language look at its program, where it is installed.
-func TestProgramsAreWellFormed(t *testing.T) {
+// TestPrograms_HaveValidSyntax runs the syntax check of each installed language on its driver
+// program.
+func TestPrograms_HaveValidSyntax(t *testing.T) {
 	for language, check := range map[string][]string{
 		"python": {"python3", "-c", "import ast, sys; ast.parse(open(sys.argv[1]).read())", "python/drivers.py"},
 		"php":    {"php", "-l", "php/drivers.php"},
 		"node":   {"node", "--check", "node/drivers.js"},
 		"ruby":   {"ruby", "-c", "ruby/drivers.rb"},
-		// Without its modules, which may be missing.
-		"java": {"javac", "-proc:none", "-Xdiags:compact", "-cp", filepath.Join(installed, "java", "lib", "*"), "-d", "", "java/Drivers.java"},
+		// The Java and Perl checks need their libraries, and are skipped if those are missing.
+		"java": {"javac", "-proc:none", "-Xdiags:compact", "-cp", filepath.Join(driverInstallDir, "java", "lib", "*"), "-d", "", "java/Drivers.java"},
 		"perl": {"perl", "-c", "perl/drivers.pl"},
 	} {
 		t.Run(language, func(t *testing.T) {
 			if _, err := exec.LookPath(check[0]); err != nil {
 				t.Skipf("%s is not installed", check[0])
 			}
-			needs := map[string]string{"java": filepath.Join(installed, "java", "lib"), "perl": "/usr/share/doc/libdbd-mysql-perl"}
+			needs := map[string]string{"java": filepath.Join(driverInstallDir, "java", "lib"), "perl": "/usr/share/doc/libdbd-mysql-perl"}
 			if need := needs[language]; need != "" {
 				if found, _ := filepath.Glob(need); len(found) == 0 {
-					t.Skipf("what it is written for is not installed: %s", need)
+					t.Skipf("required library is not installed: %s", need)
 				}
 			}
 			for i, a := range check {
@@ -39,21 +40,21 @@ func TestProgramsAreWellFormed(t *testing.T) {
 	}
 }
 
-// installed is where scripts/install-drivers.sh puts what the programs need.
-var installed = filepath.Join("..", "..", "..", ".cache", "drivers")
+// driverInstallDir is where scripts/install-drivers.sh installs the dependencies of the programs.
+var driverInstallDir = filepath.Join("..", "..", "..", ".cache", "drivers")
 
-func TestEveryDriverHasItsProgram(t *testing.T) {
+func TestDrivers_EachHasAProgram(t *testing.T) {
 	seen := map[string]bool{}
-	for _, d := range Drivers() {
+	for _, d := range AllDrivers() {
 		dir := d.Language
 		if dir == "golang" {
-			dir = "../../client/driver" // it imports the module client
+			dir = "../../client/driver" // the Go program is there because it imports the client module
 		}
 		if found, _ := filepath.Glob(filepath.Join(dir, "*")); len(found) == 0 {
 			t.Errorf("%s: there is no program in %s", d.Name, dir)
 		}
 		if seen[d.Name] {
-			t.Errorf("%s is there twice", d.Name)
+			t.Errorf("duplicate driver name %s", d.Name)
 		}
 		seen[d.Name] = true
 	}

@@ -11,57 +11,59 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// A Result is everything that was measured.
+// A Result holds all measurements of a driver benchmark.
 type Result struct {
-	Machine lab.Machine `json:"machine"`
-	Server  string      `json:"server"` // flavor and version
-	Profile string      `json:"profile"`
-	CapMS   float64     `json:"cap_ms"` // nobody was waited for longer
-	Clients int         `json:"clients"`
-	Writes  int         `json:"writes"` // acknowledged, faults or not
-	Cells   []Cell      `json:"cells"`
-	Missing []Missing   `json:"missing,omitempty"`
+	Machine           lab.Machine   `json:"machine"`
+	Server            string        `json:"server"` // flavor and version
+	Profile           string        `json:"profile"`
+	RecoveryTimeoutMS float64       `json:"cap_ms"` // maximum wait for clients to write again
+	Clients           int           `json:"clients"`
+	Writes            int           `json:"writes"` // acknowledged writes, both during and between faults
+	Cells             []ResultCell  `json:"cells"`
+	Skipped           []SkippedCase `json:"missing,omitempty"`
 }
 
-// A Cell is one driver on one way in with its settings, through one kind of fault.
-type Cell struct {
-	Driver   string `json:"driver"`
-	Way      string `json:"way"`
-	Settings string `json:"settings"`
-	Fault    string `json:"fault"`
+// A ResultCell holds the results of one driver, access method and set of settings for one type of
+// fault.
+type ResultCell struct {
+	Driver       string `json:"driver"`
+	AccessMethod string `json:"way"`
+	Settings     string `json:"settings"`
+	Fault        string `json:"fault"`
 
 	Runs   int     `json:"runs"`
 	Median float64 `json:"median_ms"`
 	Worst  float64 `json:"worst_ms"`
-	// Open is how many runs had not ended at the cap.
-	Open int `json:"open,omitempty"`
+	// OngoingRuns counts the runs whose outage had not ended at RecoveryTimeout.
+	OngoingRuns int `json:"open,omitempty"`
 
-	// Errors and Dead are sums of all runs.
-	Errors map[string]int `json:"errors,omitempty"`
-	Dead   int            `json:"dead,omitempty"`
+	// Errors and DeadConns are totals over all runs.
+	Errors    map[string]int `json:"errors,omitempty"`
+	DeadConns int            `json:"dead,omitempty"`
 
-	// Of the writes: Lost were acknowledged and are not there, Doubled are there twice, and
-	// Done are there though the program was told of an error.
-	Lost    int `json:"lost,omitempty"`
-	Doubled int `json:"doubled,omitempty"`
-	Done    int `json:"done,omitempty"`
+	// Lost counts acknowledged writes that are missing from the table. Duplicated counts writes
+	// that were stored twice. CommittedDespiteError counts writes that were stored although the
+	// program received an error.
+	Lost                  int `json:"lost,omitempty"`
+	Duplicated            int `json:"doubled,omitempty"`
+	CommittedDespiteError int `json:"done,omitempty"`
 
-	Each []Measurement `json:"each"`
+	Measurements []Measurement `json:"each"`
 }
 
-// Missing is what could not be measured.
-type Missing struct {
-	Driver   string `json:"driver"`
-	Way      string `json:"way"`
-	Settings string `json:"settings"`
-	Why      string `json:"why"`
+// SkippedCase describes a case that could not be measured.
+type SkippedCase struct {
+	Driver       string `json:"driver"`
+	AccessMethod string `json:"way"`
+	Settings     string `json:"settings"`
+	Why          string `json:"why"`
 }
 
-// result ends the clients and compares what they saw with what the primary has.
-func (b *Bench) result(ctx context.Context, r Result) (Result, error) {
-	r.Profile, r.CapMS = b.lab.Profile, float64(Cap.Milliseconds())
+// collectResult stops the clients and compares their reports with the rows on the primary.
+func (b *Bench) collectResult(ctx context.Context, r Result) (Result, error) {
+	r.Profile, r.RecoveryTimeoutMS = b.lab.Profile, float64(RecoveryTimeout.Milliseconds())
 	for _, g := range b.groups {
-		if err := g.end(ctx); err != nil {
+		if err := g.stopClients(ctx); err != nil {
 			return r, err
 		}
 	}
@@ -76,47 +78,48 @@ func (b *Bench) result(ctx context.Context, r Result) (Result, error) {
 	if r.Server, err = b.lab.Servers.QueryValue(ctx, primary, "SELECT VERSION()"); err != nil {
 		return r, err
 	}
-	rows, err := b.rows(ctx, primary)
+	rows, err := b.countRows(ctx, primary)
 	if err != nil {
 		return r, err
 	}
 	for _, g := range b.groups {
-		for _, s := range g.slots {
+		for _, s := range g.cases {
 			r.add(g, s, rows)
 		}
 	}
 	return r, nil
 }
 
-// add adds the cells of a client.
-func (r *Result) add(g *group, s *slot, rows map[row]int) {
-	if s.gone != "" {
-		r.Missing = append(r.Missing, Missing{s.driver.Name, s.way.Name, s.settings, s.gone})
+// add adds the result cells of one case.
+func (r *Result) add(g *clientGroup, s *benchCase, rows map[rowKey]int) {
+	if s.skipReason != "" {
+		r.Skipped = append(r.Skipped, SkippedCase{s.driver.Name, s.accessMethod.Name, s.settings, s.skipReason})
 		return
 	}
 	if len(g.spans) == 0 {
 		return
 	}
 	r.Clients++
-	for _, all := range s.program.workers(s, false) {
+	for _, all := range s.clientProcess.workerAttempts(s, false) {
 		for _, a := range all {
-			if a.failure == nil {
+			if a.writeFailure == nil {
 				r.Writes++
 			}
 		}
 	}
 
-	var cells []*Cell
+	var cells []*ResultCell
 	for _, span := range g.spans {
-		i := slices.IndexFunc(cells, func(c *Cell) bool { return c.Fault == span.fault })
+		i := slices.IndexFunc(cells, func(c *ResultCell) bool { return c.Fault == span.fault })
 		if i < 0 {
 			i = len(cells)
-			cells = append(cells, &Cell{Driver: s.driver.Name, Way: s.way.Name, Settings: s.settings, Fault: span.fault})
+			cells = append(cells, &ResultCell{Driver: s.driver.Name, AccessMethod: s.accessMethod.Name, Settings: s.settings, Fault: span.fault})
 		}
-		// Who was stuck once is not waited for again, so later runs say nothing of it.
-		if c := cells[i]; c.Open == 0 {
-			c.add(measure(s.program.workers(s, false), span.Span))
-			c.count(s, span.Span, rows)
+		// The benchmark does not wait again for a client that was stuck once, so its later runs are
+		// not valid measurements.
+		if c := cells[i]; c.OngoingRuns == 0 {
+			c.add(measureClient(s.clientProcess.workerAttempts(s, false), span.TimeSpan))
+			c.compareWithRows(s, span.TimeSpan, rows)
 		}
 	}
 	for _, c := range cells {
@@ -124,16 +127,16 @@ func (r *Result) add(g *group, s *slot, rows map[row]int) {
 	}
 }
 
-// add takes a run in.
-func (c *Cell) add(m Measurement) {
-	c.Each = append(c.Each, m)
-	c.Runs = len(c.Each)
+// add adds the measurement of one run to the cell.
+func (c *ResultCell) add(m Measurement) {
+	c.Measurements = append(c.Measurements, m)
+	c.Runs = len(c.Measurements)
 	var away []float64
-	c.Open = 0
-	for _, m := range c.Each {
-		away = append(away, m.Away)
-		if m.Open {
-			c.Open++
+	c.OngoingRuns = 0
+	for _, m := range c.Measurements {
+		away = append(away, m.OutageMS)
+		if m.Ongoing {
+			c.OngoingRuns++
 		}
 	}
 	slices.Sort(away)
@@ -145,55 +148,56 @@ func (c *Cell) add(m Measurement) {
 	for label, n := range m.Errors {
 		c.Errors[label] += n
 	}
-	c.Dead += m.Dead
+	c.DeadConns += m.DeadConns
 }
 
-// A row is one that a worker has written, or tried to.
-type row struct {
-	worker
+// A rowKey identifies a row that a worker wrote or tried to write.
+type rowKey struct {
+	workerID
 	n int32
 }
 
-// count compares the writes of a span with the rows that are there.
-func (c *Cell) count(s *slot, span Span, rows map[row]int) {
-	for _, client := range append(s.before[:len(s.before):len(s.before)], s.client) {
+// compareWithRows compares the writes in a span with the rows in the table, and updates the cell's
+// counters.
+func (c *ResultCell) compareWithRows(s *benchCase, span TimeSpan, rows map[rowKey]int) {
+	for _, client := range append(s.previousClients[:len(s.previousClients):len(s.previousClients)], s.client) {
 		for i := range s.driver.workers {
-			w := worker{client.Number, i}
-			for _, a := range s.program.journal.attempts[w] {
+			w := workerID{client.Number, i}
+			for _, a := range s.clientProcess.journal.attempts[w] {
 				if a.end < span.From || a.start > span.Until {
 					continue
 				}
-				there := rows[row{w, a.n}]
+				there := rows[rowKey{w, a.n}]
 				switch {
 				case there > 1:
-					c.Doubled++
-				case there == 0 && a.failure == nil:
+					c.Duplicated++
+				case there == 0 && a.writeFailure == nil:
 					c.Lost++
-				case there == 1 && a.failure != nil:
-					c.Done++
+				case there == 1 && a.writeFailure != nil:
+					c.CommittedDespiteError++
 				}
 			}
 		}
 	}
 }
 
-// rows are how often each row is there.
-func (b *Bench) rows(ctx context.Context, node string) (map[row]int, error) {
+// countRows returns how many times each row occurs in the table.
+func (b *Bench) countRows(ctx context.Context, node string) (map[rowKey]int, error) {
 	db := b.lab.Servers.OpenWithTimeout(node, 2*time.Minute)
 	defer db.Close()
-	found, err := db.QueryContext(ctx, "SELECT client, worker, n FROM "+table)
+	found, err := db.QueryContext(ctx, "SELECT client, worker, n FROM "+writesTable)
 	if err != nil {
-		return nil, fmt.Errorf("read what the clients wrote: %w", err)
+		return nil, fmt.Errorf("read the rows that the clients wrote: %w", err)
 	}
 	defer found.Close()
-	rows := map[row]int{}
+	rows := map[rowKey]int{}
 	for err == nil && found.Next() {
-		var r row
+		var r rowKey
 		err = found.Scan(&r.client, &r.number, &r.n)
 		rows[r]++
 	}
 	if err = errors.Join(err, found.Err()); err != nil && !errors.Is(err, sql.ErrNoRows) {
-		return nil, fmt.Errorf("read what the clients wrote: %w", err)
+		return nil, fmt.Errorf("read the rows that the clients wrote: %w", err)
 	}
 	return rows, nil
 }

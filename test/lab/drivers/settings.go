@@ -8,44 +8,44 @@ import (
 	"github.com/baton-db/baton/internal/ops/advise"
 )
 
-// poolSize is that of every pool, and pause that of every worker.
+// The size of every connection pool, and the pause of every worker between writes.
 const (
-	poolSize = 3
-	pause    = 100 // ms
+	poolSize      = 3
+	workerPauseMS = 100 // milliseconds
 )
 
-// describe fills in what a client is told. Settings of the kernel are for its host: they are
-// collected in sysctls.
-func (b *Bench) describe(s *slot, sysctls map[string]string) error {
-	host, port, err := s.way.at(b.lab)
+// configureClient fills in the ClientConfig of a case. Kernel settings apply to the whole host, so
+// it collects them in sysctls.
+func (b *Bench) configureClient(s *benchCase, sysctls map[string]string) error {
+	host, port, err := s.accessMethod.hostPort(b.lab)
 	if err != nil {
 		return err
 	}
 	user, password := b.lab.AppCredentials()
-	s.client = Client{Kind: s.driver.Name, Host: host, Port: port, User: user, Password: password,
-		Database: "app", Table: table, Pool: poolSize, Workers: s.driver.workers, Pause: pause}
+	s.client = ClientConfig{Kind: s.driver.Name, Host: host, Port: port, User: user, Password: password,
+		Database: "app", Table: writesTable, Pool: poolSize, Workers: s.driver.workers, Pause: workerPauseMS}
 	for _, n := range b.lab.DataNodes() {
 		node, _, err := net.SplitHostPort(b.lab.DirectAddress(n))
 		if err != nil {
-			return fmt.Errorf("where %s is: %w", n, err)
+			return fmt.Errorf("parse the address of %s: %w", n, err)
 		}
 		s.client.Agents = append(s.client.Agents, node)
 	}
-	if s.settings == ByDefault {
+	if s.settings == DefaultSettings {
 		return nil
 	}
 
-	facts := advise.Facts{Lease: b.lab.LeaseDuration(), PrimaryAddresses: []advise.ConnectAddress{{Host: host, Port: port, Name: s.way.name}}}
-	if s.way.name {
+	facts := advise.Facts{Lease: b.lab.LeaseDuration(), PrimaryAddresses: []advise.ConnectAddress{{Host: host, Port: port, Name: s.accessMethod.usesDNS}}}
+	if s.accessMethod.usesDNS {
 		facts.PrimaryAddresses[0].TTL = time.Second
 	}
-	s.client.Settings, err = settingsOf(s.driver.Advise, facts, sysctls)
+	s.client.Settings, err = advisedDriverSettings(s.driver.AdviceKinds, facts, sysctls)
 	return err
 }
 
-// settingsOf are those that `baton advise` prints for some kinds of clients, by the place where
-// they are written: of a pool, and of the driver below it.
-func settingsOf(kinds []string, facts advise.Facts, sysctls map[string]string) (map[string]map[string]string, error) {
+// advisedDriverSettings returns the settings that `baton advise` prints for the given client kinds,
+// such as a pool and its driver. They are grouped by where they are configured.
+func advisedDriverSettings(kinds []string, facts advise.Facts, sysctls map[string]string) (map[string]map[string]string, error) {
 	settings := map[string]map[string]string{}
 	for _, kind := range kinds {
 		advice, err := advise.ForClient(kind, facts)
@@ -56,7 +56,7 @@ func settingsOf(kinds []string, facts advise.Facts, sysctls map[string]string) (
 			switch where := string(set.Where); set.Where {
 			case advise.System:
 				sysctls[set.Key] = set.Value
-			case advise.Server: // the lab's servers have their defaults
+			case advise.Server: // the lab's servers keep their defaults
 			default:
 				if settings[where] == nil {
 					settings[where] = map[string]string{}

@@ -7,20 +7,21 @@ import (
 	"strings"
 )
 
-// Sizes of the picture, in pixels.
+// Dimensions of the chart in pixels.
 const (
-	names      = 214 // the column with the drivers' names
-	cellWidth  = 42
-	cellHeight = 17
-	betweenWay = 6
-	first      = 44 // above the first table
-	head       = 58 // above the rows of each
-	belowTable = 14
-	margin     = 12
+	nameColumnWidth   = 214 // width of the column with the driver names
+	cellWidth         = 42
+	cellHeight        = 17
+	columnGroupGap    = 6
+	topMargin         = 44 // space above the first table
+	tableHeaderHeight = 58 // space above the rows of each table
+	tableGap          = 14
+	margin            = 12
 )
 
-// Its colours go with a white and with a black page: they let it shine through.
-const style = `<style>
+// svgStyle uses semi-transparent colors, so that the chart is readable on both light and dark
+// pages.
+const svgStyle = `<style>
 text { font: 11px ui-sans-serif, system-ui, "Segoe UI", Helvetica, Arial, sans-serif; fill: #24292f }
 .title { font-size: 15px; font-weight: 600 }
 .table { font-size: 13px; font-weight: 600 }
@@ -37,113 +38,115 @@ text { fill: #e6edf3 }
 </style>
 `
 
-// Draw draws the result: a table for each kind of settings, with a row for each driver and a
-// column for each fault on each way in. The same result makes the same picture.
-func Draw(r Result) []byte {
-	var ways []Way
-	for _, w := range Ways() {
-		if !w.own && slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Way == w.Name }) {
+// RenderSVG draws the result as a chart with one table for each set of settings. Each table has a
+// row for each driver, and a column for each fault and access method. The output is deterministic.
+func RenderSVG(r Result) []byte {
+	var ways []AccessMethod
+	for _, w := range AllAccessMethods() {
+		if !w.connectorOnly && slices.ContainsFunc(r.Cells, func(c ResultCell) bool { return c.AccessMethod == w.Name }) {
 			ways = append(ways, w)
 		}
 	}
-	faults := r.faults()
-	tables := []string{ByDefault, Advised}
+	faults := r.faultNames()
+	tables := []string{DefaultSettings, AdvisedSettings}
 	drivers := map[string][]Driver{}
 	rows := 0
 	for _, settings := range tables {
-		for _, d := range Drivers() {
-			if slices.ContainsFunc(r.Cells, func(c Cell) bool { return c.Driver == d.Name && c.Settings == settings }) {
+		for _, d := range AllDrivers() {
+			if slices.ContainsFunc(r.Cells, func(c ResultCell) bool { return c.Driver == d.Name && c.Settings == settings }) {
 				drivers[settings] = append(drivers[settings], d)
 				rows++
 			}
 		}
 	}
 
-	group := len(faults)*cellWidth + betweenWay
-	width := max(names+len(ways)*group+margin, 640)
-	height := first + len(tables)*(head+belowTable) + rows*cellHeight + 24
+	group := len(faults)*cellWidth + columnGroupGap
+	width := max(nameColumnWidth+len(ways)*group+margin, 640)
+	height := topMargin + len(tables)*(tableHeaderHeight+tableGap) + rows*cellHeight + 24
 
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="%[2]d" viewBox="0 0 %[1]d %[2]d" role="img">`+"\n", width, height)
 	const title = "Seconds until clients write again after a change of the primary"
-	fmt.Fprintf(&b, "<title>%s</title>\n%s", title, style)
-	write(&b, "title", margin, 24, title)
+	fmt.Fprintf(&b, "<title>%s</title>\n%s", title, svgStyle)
+	writeText(&b, "title", margin, 24, title)
 
-	top := first
+	top := topMargin
 	for _, settings := range tables {
-		write(&b, "table", margin, top+14, map[string]string{ByDefault: "With the drivers' defaults",
-			Advised: "With the settings of baton advise client"}[settings])
+		writeText(&b, "table", margin, top+14, map[string]string{DefaultSettings: "With the drivers' defaults",
+			AdvisedSettings: "With the settings of baton advise client"}[settings])
 		for j, w := range ways {
-			left := names + j*group
-			write(&b, "table", left, top+32, w.Title)
+			left := nameColumnWidth + j*group
+			writeText(&b, "table", left, top+32, w.Title)
 			for k, f := range faults {
-				write(&b, "quiet number", left+k*cellWidth+cellWidth/2, top+48, shortTitles[f])
+				writeText(&b, "quiet number", left+k*cellWidth+cellWidth/2, top+48, shortFaultTitles[f])
 			}
 		}
 
 		for row, d := range drivers[settings] {
-			y := top + head + row*cellHeight
-			write(&b, "", margin, y+12, d.Title)
+			y := top + tableHeaderHeight + row*cellHeight
+			writeText(&b, "", margin, y+12, d.Title)
 			for _, c := range r.Cells {
 				if c.Driver != d.Name || c.Settings != settings {
 					continue
 				}
-				// The connector's own way has no column: it stands in the first one.
-				way := max(0, slices.IndexFunc(ways, func(w Way) bool { return w.Name == c.Way }))
-				cell(&b, c, names+way*group+slices.Index(faults, c.Fault)*cellWidth, y)
+				// The Go connector's access method has no columns of its own, so it uses the first
+				// group of columns.
+				way := max(0, slices.IndexFunc(ways, func(w AccessMethod) bool { return w.Name == c.AccessMethod }))
+				writeCell(&b, c, nameColumnWidth+way*group+slices.Index(faults, c.Fault)*cellWidth, y)
 			}
 		}
-		top += head + len(drivers[settings])*cellHeight + belowTable
+		top += tableHeaderHeight + len(drivers[settings])*cellHeight + tableGap
 	}
 
-	legend(&b, height-12)
+	writeLegend(&b, height-12)
 	b.WriteString("</svg>\n")
 	return []byte(b.String())
 }
 
-// shortTitles fit above a column.
-var shortTitles = map[string]string{"switchover": "planned", "crash": "killed", "freeze": "hangs", "power": "lost"}
+// shortFaultTitles holds fault names that are short enough for a column header.
+var shortFaultTitles = map[string]string{"switchover": "planned", "crash": "killed", "freeze": "hangs", "power": "lost"}
 
-func write(b *strings.Builder, class string, x, y int, text string) {
+func writeText(b *strings.Builder, class string, x, y int, text string) {
 	if class != "" {
 		class = fmt.Sprintf(` class="%s"`, class)
 	}
 	fmt.Fprintf(b, `<text%s x="%d" y="%d">%s</text>`+"\n", class, x, y, html.EscapeString(text))
 }
 
-func cell(b *strings.Builder, c Cell, x, y int) {
-	text := strings.TrimSuffix(c.text(c.Median), " s")
-	fmt.Fprintf(b, `<rect class="%s" x="%d" y="%d" width="%d" height="%d" rx="2"><title>%s</title></rect>`+"\n", c.class(), x, y,
-		cellWidth-1, cellHeight-1, html.EscapeString(fmt.Sprintf("%s, %s, %s: median %s, worst %s", c.Driver, c.Way,
-			titleOf(c.Fault), c.text(c.Median), c.text(c.Worst))))
-	write(b, "number", x+cellWidth/2, y+12, text)
+func writeCell(b *strings.Builder, c ResultCell, x, y int) {
+	text := strings.TrimSuffix(c.formatDuration(c.Median), " s")
+	fmt.Fprintf(b, `<rect class="%s" x="%d" y="%d" width="%d" height="%d" rx="2"><title>%s</title></rect>`+"\n", c.cssClass(), x, y,
+		cellWidth-1, cellHeight-1, html.EscapeString(fmt.Sprintf("%s, %s, %s: median %s, worst %s", c.Driver, c.AccessMethod,
+			faultTitle(c.Fault), c.formatDuration(c.Median), c.formatDuration(c.Worst))))
+	writeText(b, "number", x+cellWidth/2, y+12, text)
 }
 
-// classes are how long it took, the shortest first.
-var classes = []struct {
+// durationClasses lists the ranges of outage duration that determine a cell's color, shortest
+// first.
+var durationClasses = []struct {
 	name, title string
-	below       float64 // ms
+	below       float64 // upper bound in milliseconds
 }{
-	{"second", "less than 2 s", 2000}, {"seconds", "less than 5 s", 5000}, {"minute", "less than a minute", Cap.Seconds() * 1000},
+	{"second", "less than 2 s", 2000}, {"seconds", "less than 5 s", 5000}, {"minute", "less than a minute", RecoveryTimeout.Seconds() * 1000},
 	{"never", "not within a minute", 0},
 }
 
-func (c Cell) class() string {
-	if c.Open == 0 || c.text(c.Median)[0] != '>' {
-		for _, class := range classes {
+func (c ResultCell) cssClass() string {
+	if c.OngoingRuns == 0 || c.formatDuration(c.Median)[0] != '>' {
+		for _, class := range durationClasses {
 			if c.Median < class.below {
 				return class.name
 			}
 		}
 	}
-	return classes[len(classes)-1].name
+	return durationClasses[len(durationClasses)-1].name
 }
 
-func legend(b *strings.Builder, y int) {
+func writeLegend(b *strings.Builder, y int) {
 	x := margin
-	for _, class := range classes {
+	for _, class := range durationClasses {
 		fmt.Fprintf(b, `<rect class="%s" x="%d" y="%d" width="14" height="12" rx="2"/>`+"\n", class.name, x, y-10)
-		write(b, "quiet", x+19, y, class.title)
+		writeText(b, "quiet", x+19, y, class.title)
 		x += 140
 	}
 }

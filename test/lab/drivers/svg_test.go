@@ -9,15 +9,15 @@ import (
 	"testing"
 )
 
-func TestThePicture(t *testing.T) {
-	never := Cell{Driver: "pymysql", Way: "dns", Settings: ByDefault, Fault: "power"}
-	never.add(Measurement{Away: 60100, Open: true})
-	soon := Cell{Driver: "connector", Way: "connector", Settings: Advised, Fault: "power"}
-	soon.add(Measurement{Away: 700})
-	r := Result{Cells: []Cell{never, soon}}
-	picture := Draw(r)
-	if !bytes.Equal(picture, Draw(r)) {
-		t.Error("the same result makes two pictures")
+func TestRenderSVG(t *testing.T) {
+	never := ResultCell{Driver: "pymysql", AccessMethod: "dns", Settings: DefaultSettings, Fault: "power"}
+	never.add(Measurement{OutageMS: 60100, Ongoing: true})
+	soon := ResultCell{Driver: "connector", AccessMethod: "connector", Settings: AdvisedSettings, Fault: "power"}
+	soon.add(Measurement{OutageMS: 700})
+	r := Result{Cells: []ResultCell{never, soon}}
+	picture := RenderSVG(r)
+	if !bytes.Equal(picture, RenderSVG(r)) {
+		t.Error("the same result produced two different charts")
 	}
 
 	d := xml.NewDecoder(bytes.NewReader(picture))
@@ -37,7 +37,7 @@ func TestThePicture(t *testing.T) {
 	all := strings.Join(texts, "|")
 	for _, want := range []string{"|PyMySQL|", "|> 60|", "|Baton's connector for Go|", "|0.7|"} {
 		if strings.Count(all, want) != 1 {
-			t.Errorf("the picture does not have %q once: %s", want, all)
+			t.Errorf("the chart must contain %q exactly once: %s", want, all)
 		}
 	}
 }

@@ -9,41 +9,42 @@ import (
 	"text/tabwriter"
 )
 
-// faultTitles are what the faults are called where people read of them.
-var faultTitles = map[string]string{"switchover": "planned switch", "crash": "server killed", "freeze": "server hangs",
+// faultTitles holds the display names of the faults.
+var faultTitles = map[string]string{"switchover": "switchover", "crash": "server killed", "freeze": "server hangs",
 	"power": "host lost"}
 
-func titleOf(fault string) string {
+func faultTitle(fault string) string {
 	if title, ok := faultTitles[fault]; ok {
 		return title
 	}
 	return fault
 }
 
-// Print writes the result as tables for people: a line for each driver, way in and settings.
-func Print(out io.Writer, r Result) error {
-	faults := r.faults()
+// PrintTable writes the result as a text table with one line for each driver, access method and set
+// of settings.
+func PrintTable(out io.Writer, r Result) error {
+	faults := r.faultNames()
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprint(w, "DRIVER\tWAY IN\tSETTINGS")
+	fmt.Fprint(w, "DRIVER\tACCESS METHOD\tSETTINGS")
 	for _, f := range faults {
-		fmt.Fprintf(w, "\t%s", strings.ToUpper(titleOf(f)))
+		fmt.Fprintf(w, "\t%s", strings.ToUpper(faultTitle(f)))
 	}
 	fmt.Fprintln(w, "\tERRORS\tDEAD\tLOST\tDOUBLED")
 
-	for _, line := range r.lines() {
+	for _, line := range r.tableRows() {
 		errors, dead, lost, doubled := map[string]int{}, 0, 0, 0
-		fmt.Fprintf(w, "%s\t%s\t%s", line[0].Driver, line[0].Way, line[0].Settings)
+		fmt.Fprintf(w, "%s\t%s\t%s", line[0].Driver, line[0].AccessMethod, line[0].Settings)
 		for _, c := range line {
-			fmt.Fprintf(w, "\t%s (%s)", c.text(c.Median), c.text(c.Worst))
+			fmt.Fprintf(w, "\t%s (%s)", c.formatDuration(c.Median), c.formatDuration(c.Worst))
 			for label, n := range c.Errors {
 				errors[label] += n
 			}
-			dead, lost, doubled = dead+c.Dead, lost+c.Lost, doubled+c.Doubled
+			dead, lost, doubled = dead+c.DeadConns, lost+c.Lost, doubled+c.Duplicated
 		}
-		fmt.Fprintf(w, "\t%s\t%d\t%d\t%d\n", counts(errors), dead, lost, doubled)
+		fmt.Fprintf(w, "\t%s\t%d\t%d\t%d\n", formatCounts(errors), dead, lost, doubled)
 	}
-	for _, m := range r.Missing {
-		fmt.Fprintf(w, "%s\t%s\t%s\tnot measured: %s\n", m.Driver, m.Way, m.Settings, firstLine(m.Why))
+	for _, m := range r.Skipped {
+		fmt.Fprintf(w, "%s\t%s\t%s\tnot measured: %s\n", m.Driver, m.AccessMethod, m.Settings, firstLine(m.Why))
 	}
 	if err := w.Flush(); err != nil {
 		return fmt.Errorf("write the table: %w", err)
@@ -59,8 +60,8 @@ func firstLine(s string) string {
 	return line
 }
 
-// faults are those of the result, in order.
-func (r Result) faults() (all []string) {
+// faultNames returns the faults that occur in the result, in order.
+func (r Result) faultNames() (all []string) {
 	for _, c := range r.Cells {
 		if !slices.Contains(all, c.Fault) {
 			all = append(all, c.Fault)
@@ -69,24 +70,24 @@ func (r Result) faults() (all []string) {
 	return all
 }
 
-// lines are the cells of each client.
-func (r Result) lines() (all [][]Cell) {
+// tableRows groups the cells into one row for each case.
+func (r Result) tableRows() (all [][]ResultCell) {
 	for _, c := range r.Cells {
-		if last := len(all) - 1; last >= 0 && all[last][0].Driver == c.Driver && all[last][0].Way == c.Way &&
+		if last := len(all) - 1; last >= 0 && all[last][0].Driver == c.Driver && all[last][0].AccessMethod == c.AccessMethod &&
 			all[last][0].Settings == c.Settings {
 			all[last] = append(all[last], c)
 			continue
 		}
-		all = append(all, []Cell{c})
+		all = append(all, []ResultCell{c})
 	}
 	return all
 }
 
-// text is a time of the cell for people.
-func (c Cell) text(ms float64) string {
-	for _, m := range c.Each {
-		if m.Open && m.Away == ms {
-			return fmt.Sprintf("> %.0f s", Cap.Seconds())
+// formatDuration formats one of the cell's durations for display.
+func (c ResultCell) formatDuration(ms float64) string {
+	for _, m := range c.Measurements {
+		if m.Ongoing && m.OutageMS == ms {
+			return fmt.Sprintf("> %.0f s", RecoveryTimeout.Seconds())
 		}
 	}
 	if ms < 9950 {
@@ -95,8 +96,8 @@ func (c Cell) text(ms float64) string {
 	return fmt.Sprintf("%.0f s", ms/1000)
 }
 
-// counts shows how many of what, the most first.
-func counts(n map[string]int) string {
+// formatCounts formats the counts as a list, largest first.
+func formatCounts(n map[string]int) string {
 	keys := slices.Sorted(maps.Keys(n))
 	slices.SortStableFunc(keys, func(a, b string) int { return n[b] - n[a] })
 	var parts []string

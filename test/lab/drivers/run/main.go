@@ -39,16 +39,16 @@ func run(ctx context.Context) error {
 		})
 	}
 
-	list(&o.Only, "only", "`words` in the names of drivers, such as hikari,pymysql")
-	list(&o.Ways, "ways", "`ways` in: address, dns, haproxy, router, connector")
+	list(&o.DriverFilter, "only", "`words` in the names of drivers, such as hikari,pymysql")
+	list(&o.AccessMethods, "ways", "`ways` in: address, dns, haproxy, router, connector")
 	list(&o.Settings, "settings", "`settings`: default, advised")
-	list(&o.Faults, "faults", "`faults`, as `baton lab fault --help` lists them")
+	list(&o.FaultNames, "faults", "`faults`, as `baton lab fault --help` lists them")
 	flag.IntVar(&o.Runs, "runs", 3, "how often each fault is made")
-	flag.DurationVar(&o.Limit, "limit", 0, "begin no fault after that `time`")
+	flag.DurationVar(&o.TimeLimit, "limit", 0, "begin no fault after that `time`")
 	flag.StringVar(&o.Flavor, "flavor", "mariadb", "of the servers: mariadb or mysql")
 	flag.StringVar(&o.Binary, "binary", filepath.Join("bin", "baton"), "the baton that moves the primary")
 	flag.StringVar(&o.Profile, "profile", "balanced", "of the agents")
-	flag.StringVar(&o.Installed, "installed", filepath.Join(".cache", "drivers"), "what scripts/install-drivers.sh has filled")
+	flag.StringVar(&o.InstallDir, "installed", filepath.Join(".cache", "drivers"), "what scripts/install-drivers.sh has filled")
 	format := flag.String("o", "table", "table or json")
 	save := flag.String("save", "", "a `file` that gets the JSON as well")
 	picture := flag.String("picture", "", "draw a `file` from the JSON on the standard input, and measure nothing")
@@ -58,7 +58,7 @@ func run(ctx context.Context) error {
 	}
 
 	var err error
-	if o.Installed, err = filepath.Abs(o.Installed); err != nil {
+	if o.InstallDir, err = filepath.Abs(o.InstallDir); err != nil {
 		return err
 	}
 	r, failed := drivers.Run(ctx, o, os.Stderr)
@@ -72,7 +72,7 @@ func run(ctx context.Context) error {
 	if err == nil && *format == "json" {
 		_, err = fmt.Printf("%s\n", text)
 	} else if err == nil {
-		err = drivers.Print(os.Stdout, r)
+		err = drivers.PrintTable(os.Stdout, r)
 	}
 	return errors.Join(failed, err)
 }
@@ -82,5 +82,5 @@ func draw(file string) error {
 	if err := json.NewDecoder(os.Stdin).Decode(&r); err != nil {
 		return fmt.Errorf("read the result: %w", err)
 	}
-	return os.WriteFile(file, drivers.Draw(r), 0o644)
+	return os.WriteFile(file, drivers.RenderSVG(r), 0o644)
 }
