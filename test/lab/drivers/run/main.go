@@ -1,5 +1,5 @@
-// Command run measures how long real drivers and pools are away when the primary changes, on a
-// lab of its own.
+// Command run measures how long real drivers and connection pools cannot write when the primary
+// changes. It uses a temporary lab.
 //
 //	go run ./test/lab/drivers/run -only hikari,pymysql -faults crash -ways address -runs 3
 //	go run ./test/lab/drivers/run -o json >clients.json
@@ -39,22 +39,22 @@ func run(ctx context.Context) error {
 		})
 	}
 
-	list(&o.DriverFilter, "only", "`words` in the names of drivers, such as hikari,pymysql")
-	list(&o.AccessMethods, "ways", "`ways` in: address, dns, haproxy, router, connector")
-	list(&o.Settings, "settings", "`settings`: default, advised")
-	list(&o.FaultNames, "faults", "`faults`, as `baton lab fault --help` lists them")
-	flag.IntVar(&o.Runs, "runs", 3, "how often each fault is made")
-	flag.DurationVar(&o.TimeLimit, "limit", 0, "begin no fault after that `time`")
-	flag.StringVar(&o.Flavor, "flavor", "mariadb", "of the servers: mariadb or mysql")
-	flag.StringVar(&o.Binary, "binary", filepath.Join("bin", "baton"), "the baton that moves the primary")
-	flag.StringVar(&o.Profile, "profile", "balanced", "of the agents")
-	flag.StringVar(&o.InstallDir, "installed", filepath.Join(".cache", "drivers"), "what scripts/install-drivers.sh has filled")
-	format := flag.String("o", "table", "table or json")
-	save := flag.String("save", "", "a `file` that gets the JSON as well")
-	picture := flag.String("picture", "", "draw a `file` from the JSON on the standard input, and measure nothing")
+	list(&o.DriverFilter, "only", "measure only drivers whose name contains one of these `words`, such as hikari,pymysql")
+	list(&o.AccessMethods, "ways", "access `methods` to measure: address, dns, haproxy, router, connector")
+	list(&o.Settings, "settings", "driver `settings` to measure: default, advised")
+	list(&o.FaultNames, "faults", "`faults` to inject, as listed by `baton lab fault --help`")
+	flag.IntVar(&o.Runs, "runs", 3, "number of runs of each fault")
+	flag.DurationVar(&o.TimeLimit, "limit", 0, "do not start a new fault after this `time`")
+	flag.StringVar(&o.Flavor, "flavor", "mariadb", "server flavor: mariadb or mysql")
+	flag.StringVar(&o.Binary, "binary", filepath.Join("bin", "baton"), "path of the baton binary")
+	flag.StringVar(&o.Profile, "profile", "balanced", "timing profile of the agents")
+	flag.StringVar(&o.InstallDir, "installed", filepath.Join(".cache", "drivers"), "directory where scripts/install-drivers.sh installed the drivers")
+	format := flag.String("o", "table", "output format: table or json")
+	save := flag.String("save", "", "also save the result as JSON in this `file`")
+	picture := flag.String("picture", "", "do not measure; read a JSON result from standard input and write an SVG chart to this `file`")
 	flag.Parse()
 	if *picture != "" {
-		return draw(*picture)
+		return writeChart(*picture)
 	}
 
 	var err error
@@ -77,7 +77,7 @@ func run(ctx context.Context) error {
 	return errors.Join(failed, err)
 }
 
-func draw(file string) error {
+func writeChart(file string) error {
 	var r drivers.Result
 	if err := json.NewDecoder(os.Stdin).Decode(&r); err != nil {
 		return fmt.Errorf("read the result: %w", err)
