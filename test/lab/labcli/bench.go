@@ -19,31 +19,31 @@ import (
 
 func printVerdict(e *cli.Env, v lab.Verdict) error {
 	w := cli.NewTable(e.Out)
-	fmt.Fprintf(w, "acknowledged writes\t%d\t%s\n", v.Acknowledged, counts(v.Servers))
+	fmt.Fprintf(w, "acknowledged writes\t%d\t%s\n", v.Acknowledged, formatCounts(v.Servers))
 	open := ""
 	if v.OutageOngoing {
-		open = "and nothing was acknowledged any more"
+		open = "still ongoing at the end of the run"
 	}
 	fmt.Fprintf(w, "longest outage\t%.1f ms\t%s\n", v.OutageMS, open)
 	for _, host := range slices.Sorted(maps.Keys(v.Hosts)) {
-		fmt.Fprintf(w, "\t%.1f ms\tof the clients on %s\n", v.Hosts[host].MS, host)
+		fmt.Fprintf(w, "\t%.1f ms\tfor the clients on %s\n", v.Hosts[host].MS, host)
 	}
-	fmt.Fprintf(w, "lost\t%d\tmissing at %s\n", v.Lost, cli.OrDash(v.Primary))
+	fmt.Fprintf(w, "lost writes\t%d\tmissing on %s\n", v.Lost, cli.OrDash(v.Primary))
 	fmt.Fprintf(w, "double writers\t%d\t\n", v.DoubleWriters)
-	fmt.Fprintf(w, "writes that failed\t\t%s\n", counts(v.Failures))
-	fmt.Fprintf(w, "plain connects\t%d\tfailed: %s; %d ended during the login; %d took 1 s or more\n",
-		v.Connects.Total, counts(v.Connects.Failed), v.Connects.Logins, v.Connects.Slow)
-	fmt.Fprintf(w, "writers' connects\t%d\tfailed: %s; %d ended during the login\n", v.Reconnects.Total,
-		counts(v.Reconnects.Failed), v.Reconnects.Logins)
-	fmt.Fprintf(w, "idle connections\t%d\t%d learnt of their end, %d know of none\n", v.Idle.Total,
+	fmt.Fprintf(w, "failed writes\t\t%s\n", formatCounts(v.Failures))
+	fmt.Fprintf(w, "new connections\t%d\tfailed: %s; %d closed during login; %d took 1 s or more\n",
+		v.Connects.Total, formatCounts(v.Connects.Failed), v.Connects.Logins, v.Connects.Slow)
+	fmt.Fprintf(w, "writer connections\t%d\tfailed: %s; %d closed during login\n", v.Reconnects.Total,
+		formatCounts(v.Reconnects.Failed), v.Reconnects.Logins)
+	fmt.Fprintf(w, "idle connections\t%d\t%d saw the connection close, %d still appear open\n", v.Idle.Total,
 		v.Idle.Learned, v.Idle.Unaware)
-	return finish(e, w, "")
+	return flushTable(e, w, "")
 }
 
-// counts shows how many of what, the most first.
-func counts[K ~string](n map[K]int) string {
+// formatCounts formats the counts as a list, largest first.
+func formatCounts[K ~string](n map[K]int) string {
 	var parts []string
-	for _, k := range byCount(n) {
+	for _, k := range keysByCount(n) {
 		parts = append(parts, fmt.Sprintf("%d %s", n[k], k))
 	}
 	if len(parts) == 0 {
@@ -55,12 +55,12 @@ func counts[K ~string](n map[K]int) string {
 func newBenchCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var faults []string
 	var runs int
-	var look time.Duration
+	var pollInterval time.Duration
 	var idle idleOptions
 	var clients load.Options
 	var workload workloadOptions
 	cmd := &cobra.Command{
-		Use: "bench", Short: "Measure the outage that clients see, fault by fault",
+		Use: "bench", Short: "Measure the client outage that each fault causes",
 		Long: `Builds a lab of its own and runs each fault again and again under load: break,
 wait until clients write elsewhere, heal, wait until all replicas follow. With
 -o json every fault is one object on one line.
@@ -75,7 +75,7 @@ the member of the store in it included, in several spans of --seconds.` + worklo
 		Example: "  baton lab bench --fault crash --runs 10\n  baton lab bench --fault crash,power,switchover --runs 10 -o json\n  baton lab bench --fault partition --runs 3 --with keepalived\n  baton lab bench --idle --profile balanced --seconds 20\n  baton lab bench --endpoints all --fault switchover,crash --runs 10\n  baton lab bench --workload sysbench --defaults --runs 3\n  baton lab bench --workload sysbench --measure lag --lag 0s,10s --runs 1",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := workload.check(cmd, *o); err != nil {
+			if err := workload.validate(cmd, *o); err != nil {
 				return err
 			}
 			if workload.name != "" && !cmd.Flags().Changed("fault") {
@@ -85,14 +85,14 @@ the member of the store in it included, in several spans of --seconds.` + worklo
 			case runs < 1:
 				return cli.UsageErrorf("--runs %d: use one or more", runs)
 			case clients.Pace <= 0:
-				return cli.UsageErrorf("--pace %s: use more than 0", clients.Pace)
+				return cli.UsageErrorf("--pace %s: use a value greater than 0", clients.Pace)
 			case idle.seconds < 1:
 				return cli.UsageErrorf("--seconds %d: use one or more", idle.seconds)
-			case look < time.Millisecond:
-				return cli.UsageErrorf("--look %s: use 1ms or more", look)
-			case idle.on && cmd.Flags().Changed("fault"):
-				return cli.UsageErrorf("--idle breaks nothing: use it without --fault")
-			case idle.on:
+			case pollInterval < time.Millisecond:
+				return cli.UsageErrorf("--look %s: use 1ms or more", pollInterval)
+			case idle.enabled && cmd.Flags().Changed("fault"):
+				return cli.UsageErrorf("--idle cannot be combined with --fault, because it injects no faults")
+			case idle.enabled:
 				return benchIdle(e, cmd.Context(), *o, runs, idle)
 			}
 
@@ -111,30 +111,30 @@ the member of the store in it included, in several spans of --seconds.` + worklo
 				return benchWorkload(e, cmd.Context(), *o, workload.LoadBenchOptions)
 			}
 			if len(o.Endpoints) > 0 {
-				return benchEndpoints(e, cmd.Context(), *o, wanted, runs, look)
+				return benchEndpoints(e, cmd.Context(), *o, wanted, runs, pollInterval)
 			}
-			return bench(e, cmd.Context(), *o, wanted, runs, clients)
+			return benchFaults(e, cmd.Context(), *o, wanted, runs, clients)
 		},
 	}
 
 	cmd.Flags().StringSliceVar(&faults, "fault", []string{"crash"}, "`faults` to measure, in this order")
-	cmd.Flags().IntVar(&runs, "runs", 10, "runs of each")
-	cmd.Flags().DurationVar(&clients.Connect, "connect", 250*time.Millisecond, "`time` after which clients give up a connect")
-	cmd.Flags().DurationVar(&clients.Pace, "pace", 10*time.Millisecond, "each client begins a write at most this often")
-	cmd.Flags().BoolVar(&idle.on, "idle", false, "measure what each agent costs while nothing happens")
+	cmd.Flags().IntVar(&runs, "runs", 10, "number of runs of each fault")
+	cmd.Flags().DurationVar(&clients.Connect, "connect", 250*time.Millisecond, "`timeout` of the clients' connection attempts")
+	cmd.Flags().DurationVar(&clients.Pace, "pace", 10*time.Millisecond, "minimum interval between the writes of each client")
+	cmd.Flags().BoolVar(&idle.enabled, "idle", false, "measure the resource usage of each agent in an idle cluster")
 	cmd.Flags().IntVar(&idle.seconds, "seconds", 10, "with --idle or --workload: `length` of each run")
-	cmd.Flags().BoolVar(&idle.load, "load", false, "with --idle: clients write meanwhile")
-	cmd.Flags().DurationVar(&look, "look", 10*time.Millisecond, "with --endpoints: how `often` each is asked from outside")
+	cmd.Flags().BoolVar(&idle.load, "load", false, "with --idle: run writing clients during the measurement")
+	cmd.Flags().DurationVar(&pollInterval, "look", 10*time.Millisecond, "with --endpoints: `interval` at which each endpoint is polled")
 	workload.addFlags(cmd)
-	shapeFlags(cmd, o)
-	withFlag(cmd, o)
-	cmd.Flags().Lookup("with").Usage = "who moves the primary: baton, or keepalived as the yardstick"
+	addLayoutFlags(cmd, o)
+	addManagerFlag(cmd, o)
+	cmd.Flags().Lookup("with").Usage = "failover manager: baton, or keepalived as a baseline"
 	return cmd
 }
 
-// bench builds a lab, measures and takes the lab away. What was measured
-// before something went wrong is printed all the same.
-func bench(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault, runs int, clients load.Options) error {
+// benchFaults creates a lab, measures the outage of each fault, and removes the lab. After an error
+// it still prints the results so far.
+func benchFaults(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault, runs int, clients load.Options) error {
 	var results []lab.BenchResult
 	failed := lab.WithLab(ctx, o, e.Err, func(l *lab.Lab) error {
 		for _, f := range faults {
@@ -159,7 +159,7 @@ func bench(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault, r
 	}
 
 	w := cli.NewTable(e.Out)
-	fmt.Fprintln(w, "FAULT\tWITH\tRUNS\tOUTAGE MIN\tMEDIAN\tMAX\tLOST\tDOUBLE\tWRITES\tCONNECTS FAILED\tSLOW\tLOGINS ENDED")
+	fmt.Fprintln(w, "FAULT\tMANAGER\tRUNS\tOUTAGE MIN\tMEDIAN\tMAX\tLOST\tDOUBLE\tWRITES\tCONNECTS FAILED\tSLOW\tLOGINS ABORTED")
 	for _, r := range results {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%.0f ms\t%.0f ms\t%.0f ms\t%d\t%d\t%d\t%d\t%d\t%d\n", r.Fault, r.Manager, r.Runs,
 			r.OutageMS.Min, r.OutageMS.Median, r.OutageMS.Max, r.Lost, r.DoubleWriters, r.Acknowledged, r.FailedConnects,
@@ -170,49 +170,49 @@ func bench(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault, r
 	if len(results) > 0 {
 		m := results[0].Machine
 		m.LoadAfter = results[len(results)-1].Machine.LoadAfter
-		below = measuredOn(m)
+		below = formatMachine(m)
 	}
 
-	return errors.Join(finish(e, w, below), failed)
+	return errors.Join(flushTable(e, w, below), failed)
 }
 
 func newDemoCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "demo", Short: "Show a crash of the primary and a switch back, and clean up",
+		Use: "demo", Short: "Demonstrate a failover and a switchover in a temporary lab",
 		Example: "  baton lab demo\n  baton lab demo --flavor mysql",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return lab.Demo(cmd.Context(), *o, e.Out)
 		},
 	}
-	flavorFlag(cmd, o)
+	addFlavorFlag(cmd, o)
 	return cmd
 }
 
-// newServerCommand is what a lab's agents have in place of a service
+// newServerCommand returns the hidden command that a lab's agents use in place of a service
 // manager.
 func newServerCommand(o *lab.Options) *cobra.Command {
-	cmd := &cobra.Command{Use: "server", Short: "Start or stop a server of a lab, as its agent does",
+	cmd := &cobra.Command{Use: "server", Short: "Start or stop a lab server (used by the agents)",
 		Hidden: true, Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	add := func(use, short string, args int, do func(context.Context, *lab.Lab, []string) error) {
-		cmd.AddCommand(&cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(args), RunE: onLab(o, do)})
+		cmd.AddCommand(&cobra.Command{Use: use, Short: short, Args: cobra.ExactArgs(args), RunE: withRunningLab(o, do)})
 	}
-	add("start NODE", "Start a server and wait until it takes connections", 1,
+	add("start NODE", "Start a server and wait until it accepts connections", 1,
 		func(ctx context.Context, l *lab.Lab, args []string) error { return l.Servers.Start(ctx, args[0]) })
 	add("stop NODE", "Shut a server down", 1,
 		func(ctx context.Context, l *lab.Lab, args []string) error { return l.Servers.Stop(ctx, args[0]) })
 	add("wipe NODE", "Kill a server and empty its data directory, as on a new host", 1,
 		func(ctx context.Context, l *lab.Lab, args []string) error { return l.DataDirs.Wipe(ctx, args[0]) })
-	add("hold NODE WHAT", "Hold a lock or all connections at a server until the end", 2,
+	add("hold NODE WHAT", "Hold a lock or all connections on a server until this command is stopped", 2,
 		func(ctx context.Context, l *lab.Lab, args []string) error {
 			return l.Sessions.Hold(ctx, args[0], args[1])
 		})
 	return cmd
 }
 
-// byCount sorts keys: the most frequent first, then by name.
-func byCount[K ~string](n map[K]int) []K {
+// keysByCount returns the keys sorted by descending count, and then by name.
+func keysByCount[K ~string](n map[K]int) []K {
 	return slices.SortedFunc(maps.Keys(n), func(a, b K) int {
 		return cmp.Or(cmp.Compare(n[b], n[a]), cmp.Compare(a, b))
 	})

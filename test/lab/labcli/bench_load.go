@@ -39,16 +39,16 @@ type workloadOptions struct {
 func (w *workloadOptions) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&w.name, "workload", "", "measure under this `load`: "+sysbenchWorkload)
-	f.StringSliceVar(&w.Measures, "measure", lab.LoadMeasures(), "with --workload: the `measures` to take")
+	f.StringSliceVar(&w.Measures, "measure", lab.LoadMeasures(), "with --workload: the `measurements` to run")
 	f.DurationSliceVar(&w.Lags, "lag", []time.Duration{0, time.Second, 10 * time.Second, 30 * time.Second},
 		"with --workload: the replication `lags` at which a switchover is requested")
-	f.IntVar(&w.Sysbench.Threads, "threads", 16, "with --workload: `number` of sysbench's connections")
+	f.IntVar(&w.Sysbench.Threads, "threads", 16, "with --workload: `number` of sysbench connections")
 	f.IntVar(&w.Sysbench.Rate, "rate", 0,
 		"with --workload: `transactions` per second during outage and lag (default: half of the measured maximum)")
 }
 
-// check returns a usage error that lists every flag that does not fit.
-func (w *workloadOptions) check(cmd *cobra.Command, o lab.Options) error {
+// validate returns a usage error that lists every invalid or conflicting flag.
+func (w *workloadOptions) validate(cmd *cobra.Command, o lab.Options) error {
 	var problems []string
 	require := func(ok bool, format string, args ...any) {
 		if !ok {
@@ -127,7 +127,7 @@ func printLoadResults(e *cli.Env, results []lab.LoadResult) error {
 		for _, s := range r.Samples {
 			if s.Outcome != "" {
 				outcomes[s.Outcome]++
-				outcome = counts(outcomes)
+				outcome = formatCounts(outcomes)
 			}
 			if s.Rate > 0 {
 				rate = fmt.Sprintf(", sysbench at %d transactions per second during outage and lag", s.Rate)
@@ -138,5 +138,5 @@ func printLoadResults(e *cli.Env, results []lab.LoadResult) error {
 	}
 	first := results[0]
 	first.Machine.LoadAfter = lab.LoadAverage()
-	return finish(e, w, fmt.Sprintf("%s, profile %s%s\n%s", first.Flavor, first.Profile, rate, measuredOn(first.Machine)))
+	return flushTable(e, w, fmt.Sprintf("%s, profile %s%s\n%s", first.Flavor, first.Profile, rate, formatMachine(first.Machine)))
 }

@@ -18,8 +18,8 @@ import (
 // endpointState is one line of `baton lab endpoints`.
 type endpointState struct {
 	Endpoint string `json:"road"`
-	Leads    string `json:"leads_to,omitempty"`
-	Why      string `json:"why,omitempty"` // it does not lead anywhere
+	Target   string `json:"leads_to,omitempty"`
+	Error    string `json:"why,omitempty"` // why the target could not be determined
 	Help     string `json:"help"`
 }
 
@@ -28,12 +28,12 @@ func newEndpointsCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	for _, r := range lab.AllEndpoints() {
 		byName := ""
 		if r.IsOptIn() {
-			byName = " (by name only: not one of " + lab.AllEndpointsKeyword + ")"
+			byName = " (must be named explicitly; not included in " + lab.AllEndpointsKeyword + ")"
 		}
 		fmt.Fprintf(&list, "  %-12s %s%s\n", r.Name, r.Help, byName)
 	}
 	return &cobra.Command{
-		Use: "endpoints", Aliases: []string{"roads"}, Short: "Show where each endpoint of a lab leads its clients",
+		Use: "endpoints", Aliases: []string{"roads"}, Short: "Show which node each endpoint of a lab points to",
 		Long: `Asks every endpoint that was built with ` + "`baton lab up --endpoints`" + ` where it leads, as a client of
 it does: with a DNS question, over a connection through the load balancer, by reading
 the key. The endpoints:
@@ -41,7 +41,7 @@ the key. The endpoints:
 ` + list.String(),
 		Example: "  baton lab up --endpoints dns,haproxy,nginx\n  baton lab endpoints\n  baton lab endpoints -o json",
 		Args:    cli.NoArgs,
-		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
+		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
 			return printEndpoints(e, ctx, l)
 		}),
 	}
@@ -53,9 +53,9 @@ func printEndpoints(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 		s := endpointState{Endpoint: r.Name, Help: r.Help}
 		node, err := l.Endpoints.Target(ctx, r)
 		if err != nil {
-			s.Why = err.Error()
+			s.Error = err.Error()
 		}
-		s.Leads = node
+		s.Target = node
 		all = append(all, s)
 	}
 
@@ -63,26 +63,27 @@ func printEndpoints(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 		return e.PrintJSON(all)
 	}
 	if len(all) == 0 {
-		fmt.Fprintln(e.Out, "this lab has the virtual addresses only; `baton lab up --endpoints` builds more")
+		fmt.Fprintln(e.Out, "this lab has only the VIPs; use `baton lab up --endpoints` to create a lab with endpoints")
 		return nil
 	}
 	w := cli.NewTable(e.Out)
-	fmt.Fprintln(w, "ENDPOINT\tLEADS TO\tWHAT IT IS")
+	fmt.Fprintln(w, "ENDPOINT\tPOINTS TO\tDESCRIPTION")
 	for _, s := range all {
 		what := s.Help
-		if s.Why != "" {
-			what = cli.Printable(s.Why)
+		if s.Error != "" {
+			what = cli.Printable(s.Error)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\n", s.Endpoint, cli.OrDash(s.Leads), what)
+		fmt.Fprintf(w, "%s\t%s\t%s\n", s.Endpoint, cli.OrDash(s.Target), what)
 	}
 
-	return finish(e, w, "")
+	return flushTable(e, w, "")
 }
 
-// newCentreCommand is the config centre of a lab.
-func newCentreCommand() *cobra.Command {
+// newConfigServiceCommand returns the hidden command that runs the configuration service of the
+// webhook endpoint.
+func newConfigServiceCommand() *cobra.Command {
 	return &cobra.Command{Use: "centre ADDRESS FILE SECRET",
-		Short: "Be a config centre of one value, as the endpoint webhook has it", Hidden: true, Args: cobra.ExactArgs(3),
+		Short: "Run the single-value configuration service of the webhook endpoint", Hidden: true, Args: cobra.ExactArgs(3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			secret, err := os.ReadFile(args[2])
 			if err != nil {
@@ -92,18 +93,18 @@ func newCentreCommand() *cobra.Command {
 			stop := context.AfterFunc(cmd.Context(), func() { _ = s.Close() })
 			defer stop()
 			if err := s.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
-				return fmt.Errorf("be a config centre on %s: %w", args[0], err)
+				return fmt.Errorf("run the configuration service on %s: %w", args[0], err)
 			}
 			return nil
 		}}
 }
 
-// newRestartCommand is what an agent of a lab has in place of a service manager, for
-// what an endpoint needs restarted.
+// newRestartCommand returns the hidden command that a lab's agents use in place of a service
+// manager to restart an endpoint's daemons.
 func newRestartCommand(o *lab.Options) *cobra.Command {
-	return &cobra.Command{Use: "restart ENDPOINT", Short: "Restart what runs for an endpoint, as an agent does",
+	return &cobra.Command{Use: "restart ENDPOINT", Short: "Restart the daemons of an endpoint (used by the agents)",
 		Hidden: true, Args: cobra.ExactArgs(1),
-		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, args []string) error {
+		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, args []string) error {
 			for _, r := range l.Endpoints.All() {
 				if r.Name == args[0] {
 					return l.Endpoints.Restart(ctx, r)
@@ -113,13 +114,13 @@ func newRestartCommand(o *lab.Options) *cobra.Command {
 		})}
 }
 
-// benchEndpoints builds a lab, measures its endpoints and takes it away.
+// benchEndpoints creates a lab, measures its endpoints, and removes the lab.
 func benchEndpoints(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fault,
-	runs int, look time.Duration) error {
+	runs int, pollInterval time.Duration) error {
 	var results []lab.EndpointsResult
 	failed := lab.WithLab(ctx, o, e.Err, func(l *lab.Lab) error {
 		for _, f := range faults {
-			r, err := l.BenchEndpoints(ctx, f, runs, look, e.Err)
+			r, err := l.BenchEndpoints(ctx, f, runs, pollInterval, e.Err)
 			if r.Runs > 0 {
 				results = append(results, r)
 			}
@@ -156,5 +157,5 @@ func printEndpointsResult(e *cli.Env, r lab.EndpointsResult) error {
 
 	fmt.Fprintf(w, "all\t%s\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t\t\t\n", r.Fault, r.Runs, r.AllSettled.Min, r.AllSettled.Median,
 		r.AllSettled.Max, r.Slowest.Median)
-	return finish(e, w, "milliseconds after the gate opened; OWN of all is that of the slowest\n"+measuredOn(r.Machine))
+	return flushTable(e, w, "times are milliseconds after the gate opened; in the row \"all\", OWN is the time of the slowest endpoint\n"+formatMachine(r.Machine))
 }

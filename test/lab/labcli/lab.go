@@ -1,5 +1,5 @@
-// Package labcli is what a person types after `baton lab`: it turns command lines into calls
-// of package lab, and answers into tables, as package cli does for a cluster.
+// Package labcli implements the `baton lab` commands. It translates command lines into calls to
+// package lab and prints the results as tables, as package cli does for a cluster.
 package labcli
 
 import (
@@ -23,20 +23,20 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// Main runs a command line of the lab, what comes after `baton lab`, and returns the exit
-// code.
+// Main runs the lab command in args, which are the arguments after `baton lab`, and returns the
+// exit code.
 func Main(args []string, stdin, stdout, stderr *os.File) int {
-	return cli.Run(newRoot, args, stdin, stdout, stderr)
+	return cli.Run(newRootCommand, args, stdin, stdout, stderr)
 }
 
-// Commands are all commands of `baton lab`, for whoever writes about them.
-func Commands() *cobra.Command { return newRoot(&cli.Env{Out: io.Discard, Err: io.Discard}) }
+// Commands returns the command tree of `baton lab`, for generating and checking documentation.
+func Commands() *cobra.Command { return newRootCommand(&cli.Env{Out: io.Discard, Err: io.Discard}) }
 
-func newRoot(e *cli.Env) *cobra.Command {
+func newRootCommand(e *cli.Env) *cobra.Command {
 	var o lab.Options
 	root := &cobra.Command{
 		Use: "baton-lab", Short: cli.LabSummary,
-		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "baton lab"}, // as people call it
+		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "baton lab"}, // the name that users type
 		Long: `Builds hosts from network namespaces, with a real MariaDB or MySQL server and
 a real baton on each, drives real clients, and breaks things by name. Nothing leads
 out of a lab, and ` + "`baton lab down`" + ` leaves nothing of it behind. It needs root, and
@@ -48,12 +48,12 @@ says which programs it lacks.`,
   baton lab down`,
 	}
 
-	root.PersistentFlags().StringVar(&o.Name, "name", "lab", "`name` of the lab: a-z and 0-9; several can be up")
+	root.PersistentFlags().StringVar(&o.Name, "name", "lab", "`name` of the lab (a-z and 0-9); several labs can run at the same time")
 	root.PersistentFlags().StringVar(&o.Dir, "dir", "", "`directory` of the lab (default: "+lab.BaseDir+"/NAME)")
 	root.AddCommand(
 		newUpCommand(e, &o), newStatusCommand(e, &o), newFaultCommand(e, &o), newHealCommand(e, &o),
 		newClientCommand(e, &o), newBenchCommand(e, &o), newDemoCommand(e, &o), newDownCommand(e, &o),
-		newServerCommand(&o), newEndpointsCommand(e, &o), newCentreCommand(), newRestartCommand(&o),
+		newServerCommand(&o), newEndpointsCommand(e, &o), newConfigServiceCommand(), newRestartCommand(&o),
 		newModeCommand(e, &o), newScenarioCommand(e, &o),
 	)
 
@@ -61,8 +61,8 @@ says which programs it lacks.`,
 	return root
 }
 
-// onLab is a command that needs a lab which is up.
-func onLab(o *lab.Options, do func(context.Context, *lab.Lab, []string) error) func(*cobra.Command, []string) error {
+// withRunningLab returns a command function that opens the running lab and passes it to do.
+func withRunningLab(o *lab.Options, do func(context.Context, *lab.Lab, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		l, err := lab.Open(*o)
 		if err != nil {
@@ -72,69 +72,70 @@ func onLab(o *lab.Options, do func(context.Context, *lab.Lab, []string) error) f
 	}
 }
 
-// finish writes what a table still holds, and what is said below it.
-func finish(e *cli.Env, w *tabwriter.Writer, below string) error {
+// flushTable writes the buffered rows of a table, followed by a footer.
+func flushTable(e *cli.Env, w *tabwriter.Writer, footer string) error {
 	err := w.Flush()
 	if err == nil {
-		_, err = io.WriteString(e.Out, below)
+		_, err = io.WriteString(e.Out, footer)
 	}
 	if err != nil {
-		return fmt.Errorf("write the answer: %w", err)
+		return fmt.Errorf("write the output: %w", err)
 	}
 	return nil
 }
 
-// measuredOn says where and under what load something was measured.
-func measuredOn(m lab.Machine) string {
+// formatMachine returns a line that describes the machine and its load during a measurement.
+func formatMachine(m lab.Machine) string {
 	return fmt.Sprintf("%d cores, Linux %s, load average %s before and %s after\n", m.Cores, m.Kernel, m.LoadBefore,
 		m.LoadAfter)
 }
 
-// shapeFlags are those that say what to build.
-func shapeFlags(cmd *cobra.Command, o *lab.Options) {
-	cmd.Flags().StringVar(&o.Profile, "profile", "", "short, fast, balanced or wan (default: fast, with --defaults balanced)")
-	flavorFlag(cmd, o)
-	cmd.Flags().BoolVar(&o.Witness, "witness", false, "two servers and a witness, w1")
-	cmd.Flags().IntVar(&o.Servers, "servers", 0, "`number` of servers, 2 to 7 (default: 3, with a witness 2)")
+// addLayoutFlags adds the flags that describe the lab to create.
+func addLayoutFlags(cmd *cobra.Command, o *lab.Options) {
+	cmd.Flags().StringVar(&o.Profile, "profile", "", "timing profile: short, fast, balanced or wan (default: fast, or balanced with --defaults)")
+	addFlavorFlag(cmd, o)
+	cmd.Flags().BoolVar(&o.Witness, "witness", false, "use two servers and a witness (w1)")
+	cmd.Flags().IntVar(&o.Servers, "servers", 0, "`number` of servers, 2 to 7 (default: 3, or 2 with a witness)")
 	cmd.Flags().StringSliceVar(&o.Sites, "sites", nil,
 		"the `site` of each node in order, the witness last, such as a,a,b,b,c")
 	cmd.Flags().BoolVar(&o.ClientNet, "client-net", false,
-		"the clients have a network of their own, which the nodes track")
+		"put the clients in a separate network, which the agents monitor")
 	cmd.Flags().BoolVar(&o.Disks, "disks", false,
-		"every server has a disk of its own, which faults can fill, stall and break")
+		"give every server a dedicated disk, which faults can fill, stall or break")
 	cmd.Flags().BoolVar(&o.Defaults, "defaults", false,
-		"all settings as baton init and baton setup leave them, and clients with all privileges")
+		"use the default settings of baton init and baton setup, and give clients all privileges")
 	cmd.Flags().BoolVar(&o.Hardened, "hardened", false,
-		"the servers refuse plain text, and all connections to them use TLS with the lab's own CA")
+		"require TLS for all server connections, with certificates from the lab's own CA")
 	cmd.Flags().StringArrayVar(&o.Settings, "server-option", nil,
-		"one more `line` of the servers' option files, such as sql_mode=ANSI_QUOTES; repeat it")
+		"add a `line` to the servers' option files, such as sql_mode=ANSI_QUOTES; can be repeated")
 	cmd.Flags().BoolVar(&o.Readers, "readers", false,
-		"with addresses for readers, 10.77.0.70 and fd77::70, which are on replicas")
+		"add the reader VIPs 10.77.0.70 and fd77::70, which point to replicas")
 	cmd.Flags().BoolVar(&o.VirtualMAC, "mac", false,
-		"the virtual addresses have link-layer addresses that move with them, so that neighbours have nothing to learn")
-	cmd.Flags().BoolVar(&o.Routed, "routed", false, "with a client, rc, behind a router, rt")
+		"give the VIPs MAC addresses that move with them, so that neighbor caches stay valid")
+	cmd.Flags().BoolVar(&o.Routed, "routed", false, "add a client host (rc) behind a router (rt)")
 	cmd.Flags().StringSliceVar(&o.Endpoints, "endpoints", nil,
-		"more `ways` to the primary: "+strings.Join(lab.EndpointNames(), ", ")+", or "+lab.AllEndpointsKeyword+
-			"; `baton lab endpoints --help` says what they are")
-	cmd.Flags().StringSliceVar(&o.Endpoints, "roads", nil, "as people may have --endpoints in scripts")
+		"additional `endpoints` that point to the primary: "+strings.Join(lab.EndpointNames(), ", ")+", or "+lab.AllEndpointsKeyword+
+			"; `baton lab endpoints --help` describes them")
+	cmd.Flags().StringSliceVar(&o.Endpoints, "roads", nil, "alias of --endpoints, kept for existing scripts")
 	if err := cmd.Flags().MarkHidden("roads"); err != nil {
 		panic(err)
 	}
 	cmd.Flags().StringVar(&o.Store, "store", lab.StoreEmbedded,
-		"embedded, or external: etcd on three hosts of its own, et1 to et3")
+		"store type: embedded, or external (etcd on three separate hosts, et1 to et3)")
 }
 
-func flavorFlag(cmd *cobra.Command, o *lab.Options) {
+func addFlavorFlag(cmd *cobra.Command, o *lab.Options) {
 	cmd.Flags().StringVar(&o.Flavor, "flavor", config.MariaDB, "`flavor` of the servers: mariadb or mysql")
 }
 
-func withFlag(cmd *cobra.Command, o *lab.Options) {
+func addManagerFlag(cmd *cobra.Command, o *lab.Options) {
 	cmd.Flags().StringVar(&o.Manager, "with", lab.ManagerBaton,
-		"who moves the primary: "+strings.Join([]string{lab.ManagerBaton, lab.ManagerKeepalived, lab.ManagerNone}, ", "))
+		"failover manager: "+strings.Join([]string{lab.ManagerBaton, lab.ManagerKeepalived, lab.ManagerNone}, ", "))
 }
 
-// progress is where a lab says what it does: not in the way of JSON.
-func progress(e *cli.Env) io.Writer {
+// progressWriter returns the writer for progress messages. With JSON output it is standard error,
+// so that standard output contains only JSON.
+func progressWriter(e *cli.Env) io.Writer {
 	if e.JSON() {
 		return e.Err
 	}
@@ -143,11 +144,11 @@ func progress(e *cli.Env) io.Writer {
 
 func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "up", Short: "Build a lab and leave it running",
+		Use: "up", Short: "Create a lab and leave it running",
 		Example: "  baton lab up\n  baton lab up --witness --profile balanced\n  baton lab up --routed\n  baton lab up --store external\n  baton lab up --endpoints dns,haproxy,nginx\n  baton lab up --flavor mysql --endpoints mysqlrouter\n  baton lab up --readers --mac\n  baton lab up --adopt\n  baton lab up --mode observe\n  baton lab up --flavor mysql",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := lab.Up(cmd.Context(), *o, progress(e))
+			l, err := lab.Up(cmd.Context(), *o, progressWriter(e))
 			if errors.Is(err, lab.ErrInvalidOptions) {
 				return cli.UsageErrorf("%w", err)
 			}
@@ -155,48 +156,48 @@ func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 				return err
 			}
 			if e.JSON() {
-				return printLab(e, cmd.Context(), l)
+				return printLabStatus(e, cmd.Context(), l)
 			}
 			node := l.DataNodes()[0]
-			its := ""
+			nameFlag := ""
 			if l.Name != "lab" {
-				its = " --name " + l.Name
+				nameFlag = " --name " + l.Name
 			}
-			fmt.Fprintf(e.Out, "\nthe lab is up in %[1]s. Try:\n"+
+			fmt.Fprintf(e.Out, "\nthe lab is running in %[1]s. Try:\n"+
 				"  baton lab status%[5]s\n  baton status --socket %[2]s --watch\n"+
 				"  baton lab client%[5]s\n  baton lab fault crash%[5]s\n  baton lab heal%[5]s\n  ip netns exec baton-%[3]s-%[4]s bash\n  baton lab down%[5]s\n",
-				l.Dir, l.ControlSocket(node), l.Name, node, its)
+				l.Dir, l.ControlSocket(node), l.Name, node, nameFlag)
 			return nil
 		},
 	}
 
-	shapeFlags(cmd, o)
-	withFlag(cmd, o)
+	addLayoutFlags(cmd, o)
+	addManagerFlag(cmd, o)
 	mode := cmd.Flags().String("mode", "active",
-		"`mode` of the agents; observe: set replication up by hand first, and let Baton only watch; baton lab mode active then takes the cluster over")
+		"`mode` of the agents; with observe, replication is set up manually and Baton only monitors it until you run baton lab mode active")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
-		m, err := labMode(*mode)
+		m, err := parseMode(*mode)
 		o.Observe = m == cluster.ModeObserve
 		return err
 	}
 
 	cmd.Flags().BoolVar(&o.Adopt, "adopt", false,
-		"set replication up by hand first, and let Baton take the running cluster over")
+		"set up replication manually first, then let Baton take over the running cluster")
 	return cmd
 }
 
-// labState is what `baton lab status` says.
+// labState is the output of `baton lab status`.
 type labState struct {
-	Name   string            `json:"name"`
-	Dir    string            `json:"dir"`
-	With   string            `json:"with"`
-	Steady bool              `json:"steady"`
-	Wait   string            `json:"waiting_for,omitempty"`
-	Hosts  []lab.HostState   `json:"hosts"`
-	Broken []lab.ActiveFault `json:"broken"`
+	Name         string            `json:"name"`
+	Dir          string            `json:"dir"`
+	Manager      string            `json:"with"`
+	Steady       bool              `json:"steady"`
+	WaitingFor   string            `json:"waiting_for,omitempty"`
+	Hosts        []lab.HostState   `json:"hosts"`
+	ActiveFaults []lab.ActiveFault `json:"broken"`
 }
 
-func printLab(e *cli.Env, ctx context.Context, l *lab.Lab) error {
+func printLabStatus(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 	hosts, err := l.HostStates(ctx)
 	if err != nil {
 		return err
@@ -205,9 +206,9 @@ func printLab(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 	if err != nil {
 		return err
 	}
-	s := labState{Name: l.Name, Dir: l.Dir, With: l.Manager, Hosts: hosts, Broken: broken}
+	s := labState{Name: l.Name, Dir: l.Dir, Manager: l.Manager, Hosts: hosts, ActiveFaults: broken}
 	if err := l.CheckSteady(ctx); err != nil {
-		s.Wait = err.Error()
+		s.WaitingFor = err.Error()
 	} else {
 		s.Steady = true
 	}
@@ -233,23 +234,23 @@ func printLab(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 			cli.OrDash(h.Agent), cli.OrDash(strings.Join(holds, " ")))
 	}
 
-	below := ""
+	footer := ""
 	for _, b := range broken {
-		below += fmt.Sprintf("broken: %s at %s\n", b.Fault, b.Target)
+		footer += fmt.Sprintf("active fault: %s on %s\n", b.Fault, b.Target)
 	}
 	if !s.Steady {
-		below += fmt.Sprintf("not steady: %s\n", cli.Printable(s.Wait))
+		footer += fmt.Sprintf("not steady: %s\n", cli.Printable(s.WaitingFor))
 	}
-	return finish(e, w, below)
+	return flushTable(e, w, footer)
 }
 
 func newStatusCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show the hosts of a lab and what is broken",
+		Use: "status", Short: "Show the hosts and active faults of a lab",
 		Example: "  baton lab status\n  baton lab status -o json",
 		Args:    cli.NoArgs,
-		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
-			return printLab(e, ctx, l)
+		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
+			return printLabStatus(e, ctx, l)
 		}),
 	}
 }
@@ -260,16 +261,16 @@ func newFaultCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		fmt.Fprintf(&list, "  %-16s %s\n", f.Name, f.Help)
 	}
 	return &cobra.Command{
-		Use: "fault FAULT [NODE]", Short: "Break something; without a node, at the primary",
-		Long:    "Breaks something in a lab, until `baton lab heal`. The faults:\n\n" + list.String(),
+		Use: "fault FAULT [NODE]", Short: "Inject a fault (on the primary, unless a node is given)",
+		Long:    "Injects a fault into a lab. It lasts until you run `baton lab heal`. Available faults:\n\n" + list.String(),
 		Example: "  baton lab fault crash\n  baton lab fault partition db2\n  baton lab heal",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 1 || len(args) > 2 {
-				return cli.UsageErrorf("name a fault and, if you like, the node that it is to hit; `baton lab fault --help` lists the faults")
+				return cli.UsageErrorf("specify a fault and optionally a target node; `baton lab fault --help` lists the faults")
 			}
 			return nil
 		},
-		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, args []string) error {
+		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, args []string) error {
 			f, err := lab.FaultByName(args[0])
 			if err != nil {
 				return cli.UsageErrorf("%w", err)
@@ -290,7 +291,7 @@ func newFaultCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			if e.JSON() {
 				return e.PrintJSON(lab.ActiveFault{Fault: f.Name, Target: target})
 			}
-			fmt.Fprintf(e.Out, "%s at %s: %s\n", f.Name, target, f.Help)
+			fmt.Fprintf(e.Out, "injected %s on %s: %s\n", f.Name, target, f.Help)
 			return nil
 		}),
 	}
@@ -299,10 +300,10 @@ func newFaultCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 func newHealCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
-		Use: "heal", Short: "End every fault",
+		Use: "heal", Short: "End all active faults",
 		Example: "  baton lab heal\n  baton lab heal --wait",
 		Args:    cli.NoArgs,
-		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
+		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
 			healed, err := l.Faults.Heal(ctx)
 			if err != nil {
 				return err
@@ -317,10 +318,10 @@ func newHealCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 				return e.PrintJSON(append([]lab.ActiveFault{}, healed...))
 			}
 			if len(healed) == 0 {
-				fmt.Fprintln(e.Out, "nothing was broken")
+				fmt.Fprintln(e.Out, "no active faults")
 			}
 			for _, b := range healed {
-				fmt.Fprintf(e.Out, "healed: %s at %s\n", b.Fault, b.Target)
+				fmt.Fprintf(e.Out, "healed: %s on %s\n", b.Fault, b.Target)
 			}
 			return nil
 		}),
@@ -332,13 +333,13 @@ func newHealCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 
 func newDownCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	return &cobra.Command{
-		Use: "down", Short: "End everything that a lab has started, and remove it",
+		Use: "down", Short: "Stop all processes of a lab and remove it",
 		Example: "  baton lab down\n  baton lab down --name other",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := lab.Open(*o)
 			if errors.Is(err, lab.ErrNoLab) {
-				fmt.Fprintf(e.Err, "baton: %v\n", err) // what was wanted is so
+				fmt.Fprintf(e.Err, "baton: %v\n", err) // not a failure: the lab is already removed
 				return nil
 			}
 			if err != nil {
@@ -347,7 +348,7 @@ func newDownCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			if err := l.Down(cmd.Context()); err != nil {
 				return err
 			}
-			fmt.Fprintf(progress(e), "lab %s is gone: nothing of it is left\n", l.Name)
+			fmt.Fprintf(progressWriter(e), "lab %s was removed completely\n", l.Name)
 			return nil
 		},
 	}
@@ -357,21 +358,22 @@ func newClientCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var load load.Options
 	var length time.Duration
 	cmd := &cobra.Command{
-		Use: "client", Short: "Write over the virtual addresses and judge what was acknowledged",
+		Use: "client", Short: "Write through the VIPs and report outages and lost writes",
 		Long: `Writes an increasing id from several clients until --for has passed or Ctrl-C,
 then reports the longest time without an acknowledged write, every acknowledged
 write that the primary lacks, and writes that two servers acknowledged in
 overlapping time.`,
 		Example: "  baton lab client --for 30s\n  baton lab client --workers 2 -o json",
 		Args:    cli.NoArgs,
-		RunE: onLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
+		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
 			if load.Workers < 1 || load.Pace <= 0 || length <= 0 {
-				return cli.UsageErrorf("--workers, --pace and --for must be more than nothing")
+				return cli.UsageErrorf("--workers, --pace and --for must be greater than 0")
 			}
 			if e.IsTerminal && !e.JSON() {
-				fmt.Fprintf(e.Err, "writing to %s; Ctrl-C ends it and shows what came of it\n", l.WriterVIPs()[0])
+				fmt.Fprintf(e.Err, "writing to %s; press Ctrl-C to stop and show the results\n", l.WriterVIPs()[0])
 			}
-			// A person may switch there and back: a term of a second is one.
+			// An operator may switch over and back quickly, so accept epochs as short as one
+			// second.
 			v, err := l.Load.RunAndEvaluate(ctx, load, length, time.Second)
 			if err != nil {
 				return err
@@ -383,9 +385,9 @@ overlapping time.`,
 		}),
 	}
 
-	cmd.Flags().IntVar(&load.Workers, "workers", 8, "clients that write")
-	cmd.Flags().DurationVar(&load.Pace, "pace", 10*time.Millisecond, "each begins a write at most this often")
-	cmd.Flags().DurationVar(&length, "for", math.MaxInt64, "how long (default: until Ctrl-C)")
-	cmd.Flags().Lookup("for").DefValue = "0s" // not shown: the text says it
+	cmd.Flags().IntVar(&load.Workers, "workers", 8, "number of writing clients")
+	cmd.Flags().DurationVar(&load.Pace, "pace", 10*time.Millisecond, "minimum interval between the writes of each client")
+	cmd.Flags().DurationVar(&length, "for", math.MaxInt64, "how long to write (default: until Ctrl-C)")
+	cmd.Flags().Lookup("for").DefValue = "0s" // hide the default value, because the usage text describes it
 	return cmd
 }

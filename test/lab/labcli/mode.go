@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// labMode reads a mode that a person typed.
-func labMode(text string) (cluster.Mode, error) {
+// parseMode parses an agent mode from the command line.
+func parseMode(text string) (cluster.Mode, error) {
 	switch m := cluster.Mode(text); m {
 	case cluster.ModeActive, cluster.ModeObserve:
 		return m, nil
@@ -21,11 +21,11 @@ func labMode(text string) (cluster.Mode, error) {
 
 func newModeCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	return &cobra.Command{
-		Use: "mode active|observe [NODE]...", Short: "Write the mode into nodes' files and restart their agents; without nodes, of all",
+		Use: "mode active|observe [NODE]...", Short: "Set the mode of the given nodes (default: all) and restart their agents",
 		Example: "  baton lab up --mode observe\n  baton lab mode active\n  baton lab mode observe db3",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			mode, err := labMode(args[0])
+			mode, err := parseMode(args[0])
 			if err != nil {
 				return err
 			}

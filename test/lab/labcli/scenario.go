@@ -14,12 +14,12 @@ import (
 
 func newScenarioCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	return &cobra.Command{
-		Use: "scenario FILE", Short: "Run a script of faults and expectations on a lab that is up",
-		Long:    "Runs a script: what happens, and what must follow. docs/dev/scenarios.md describes the language.",
+		Use: "scenario FILE", Short: "Run a script of faults and expectations on a running lab",
+		Long:    "Runs a script that injects faults and checks the expected results. docs/dev/scenarios.md describes the language.",
 		Example: "  baton lab scenario test/scenario/scripts/host-death-seen-late.scenario",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return cli.UsageErrorf("name the file of one scenario")
+				return cli.UsageErrorf("specify exactly one scenario file")
 			}
 			return nil
 		},
@@ -36,10 +36,10 @@ func newScenarioCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 			if err != nil {
 				return cli.UsageErrorf("%w", err)
 			}
-			fmt.Fprintf(progress(e), "%s\n", s.Complaint)
+			fmt.Fprintf(progressWriter(e), "%s\n", s.Complaint)
 			return l.RunScenario(cmd.Context(), s, func(format string,
 				args ...any) {
-				fmt.Fprintf(progress(e), format+"\n", args...)
+				fmt.Fprintf(progressWriter(e), format+"\n", args...)
 			})
 		},
 	}
