@@ -71,14 +71,14 @@ func TestSwitchover_LockedCandidateDoesNotBlockWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer release()
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
 
 	if err := l.Agents.Switchover(ctx, locked); err == nil || !strings.Contains(err.Error(), "has to apply") {
 		t.Errorf("switchover returned %v, want an error about the candidate's unapplied transactions", err)
 	}
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
 	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)

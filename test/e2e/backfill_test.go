@@ -83,7 +83,7 @@ func crashWithUnreplicatedWrites(t *testing.T, l *lab.Lab, also string) (lab.Ver
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.UntilEach(ctx, 0); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, 0); err != nil {
 		t.Fatal(err)
 	}
 	stallReplicasUntilBehind(t, l, c, old)
@@ -101,7 +101,7 @@ func crashWithUnreplicatedWrites(t *testing.T, l *lab.Lab, also string) (lab.Ver
 	}
 
 	primary := waitForNewPrimary(t, l, old)
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
 	v, err := l.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), 0)
@@ -138,7 +138,7 @@ func stallReplicasUntilBehind(t *testing.T, l *lab.Lab, c *load.Client, primary 
 			t.Fatal(err)
 		}
 		acked := 0
-		if _, err := c.Until(ctx, c.Now(), func(load.Ack) bool { acked++; return acked > minUnreplicatedWrites+50 }); err != nil {
+		if _, err := c.WaitForAck(ctx, c.Now(), func(load.Ack) bool { acked++; return acked > minUnreplicatedWrites+50 }); err != nil {
 			t.Fatal(err)
 		}
 		behind := true

@@ -49,14 +49,14 @@ func testConnectorRecovers(t *testing.T, flavor string) {
 			}
 			defer others.Stop()
 			finish := startTestApplication(t, l, program, false)
-			if err := others.UntilEach(testContext(t), others.Now()); err != nil {
+			if err := others.WaitForAckOnEachHost(testContext(t), others.Now()); err != nil {
 				t.Fatal(err)
 			}
 
 			waitForNewRows(t, l, old, "app.once")
 			mustInjectFault(t, l, fault, old)
 			waitForNewPrimary(t, l, old)
-			if err := others.UntilEach(testContext(t), others.Now()); err != nil {
+			if err := others.WaitForAckOnEachHost(testContext(t), others.Now()); err != nil {
 				t.Fatal(err)
 			}
 			waitForNewRows(t, l, currentPrimary(t, l), "app.once")

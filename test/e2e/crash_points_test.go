@@ -157,7 +157,7 @@ func crashAgentAtFailpoint(ctx context.Context, l *lab.Lab, crash bool, to, node
 		return agentCrashResult{}, err
 	}
 	defer c.Stop()
-	if _, err := c.Until(ctx, time.Second, func(load.Ack) bool { return true }); err != nil {
+	if _, err := c.WaitForAck(ctx, time.Second, func(load.Ack) bool { return true }); err != nil {
 		return agentCrashResult{}, err
 	}
 	file := l.FailpointFile(node)
@@ -187,7 +187,7 @@ func crashAgentAtFailpoint(ctx context.Context, l *lab.Lab, crash bool, to, node
 		return agentCrashResult{}, err
 	}
 	<-requestDone // the agent restarts a killed server
-	if err := c.UntilEach(ctx, c.Now()+time.Second); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()+time.Second); err != nil {
 		return agentCrashResult{}, fmt.Errorf("after setting the agent of %s to crash %s: %w", node, point, err)
 	}
 
@@ -202,7 +202,7 @@ func crashAgentAtFailpoint(ctx context.Context, l *lab.Lab, crash bool, to, node
 		}
 	}
 
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		return agentCrashResult{}, fmt.Errorf("after setting the agent of %s to crash %s: %w", node, point, err)
 	}
 	j := c.Stop()

@@ -41,7 +41,7 @@ func TestDrill_ReportsApplicationOutage(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer clients.Stop()
-			if err := clients.UntilEach(testContext(t), clients.Now()); err != nil {
+			if err := clients.WaitForAckOnEachHost(testContext(t), clients.Now()); err != nil {
 				t.Fatal(err)
 			}
 

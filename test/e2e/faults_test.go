@@ -97,14 +97,14 @@ func testSwitchoverUnderLoad(t *testing.T, getLab func(*testing.T) *lab.Lab) {
 	for i := range runsPerFault(t) {
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
 			l := getLab(t)
-			v, err := l.RunDrill(testContext(t), f, "", load.Options{Plain: 8}) // some client is connecting at every moment
+			v, err := l.RunDrill(testContext(t), f, "", load.Options{PlainClients: 8}) // some client is connecting at every moment
 			if err != nil {
 				t.Fatal(err)
 			}
 			assertSafetyGuarantees(t, v)
 			c := v.Connects
-			if len(c.Failed) != 0 || c.Logins != 0 {
-				t.Errorf("of %d connection attempts these failed: %v; %d were closed during login", c.Total, c.Failed, c.Logins)
+			if len(c.Failed) != 0 || c.AbortedLogins != 0 {
+				t.Errorf("of %d connection attempts these failed: %v; %d were closed during login", c.Total, c.Failed, c.AbortedLogins)
 			}
 
 			// A connecting client waits for the switchover to end, and for one second if its first

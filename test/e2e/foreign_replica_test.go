@@ -28,7 +28,7 @@ func attachForeignReplica(t *testing.T, l *lab.Lab, options ...string) (*externa
 
 func requireClientsCanWrite(t *testing.T, clients *load.Client) {
 	t.Helper()
-	noError(t, clients.UntilEach(testContext(t), clients.Now()))
+	noError(t, clients.WaitForAckOnEachHost(testContext(t), clients.Now()))
 }
 
 // TestForeignReplica_MariaDB attaches a semi-synchronous replica from outside the cluster. MariaDB

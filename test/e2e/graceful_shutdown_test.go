@@ -25,13 +25,13 @@ func TestAgentStop_OnPrimaryTriggersSwitchover(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Stop()
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.Agents.Stop(ctx, primary); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
 	others := replicaNames(l, primary)
@@ -77,7 +77,7 @@ func TestServerShutdown_TriggersImmediateFailover(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Stop()
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.Servers.Exec(ctx, primary, "SHUTDOWN"); err != nil {
@@ -94,7 +94,7 @@ func TestServerShutdown_TriggersImmediateFailover(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.RestoreSteadyState(ctx); err != nil {

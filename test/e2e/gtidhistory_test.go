@@ -233,13 +233,13 @@ func (h gtidHistoryLab) testGTIDSlavePosChanged() {
 // and after the repair.
 func (h gtidHistoryLab) testPrimaryGTIDReset() {
 	ctx := testContext(h.t)
-	c, err := h.Load.Start(ctx, load.Options{Workers: 2, Pace: 20 * time.Millisecond})
+	c, err := h.Load.Start(ctx, load.Options{Workers: 2, WriteInterval: 20 * time.Millisecond})
 	h.must(err)
 	defer c.Stop()
-	h.must(c.UntilEach(ctx, c.Now()))
+	h.must(c.WaitForAckOnEachHost(ctx, c.Now()))
 	h.execSQL(h.primary, "INSERT INTO app.writes VALUES (902, 1, 1, 1)", h.resetGTIDStatement())
 	h.waitConditionDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
-	h.must(c.UntilEach(ctx, c.Now()))
+	h.must(c.WaitForAckOnEachHost(ctx, c.Now()))
 	if h.Flavor == config.MySQL {
 		h.execSQL(h.primary, "SET GLOBAL gtid_purged = '+dddddddd-0000-0000-0000-000000000001:1-500'")
 		h.waitConditionDetail(h.primary, cluster.HistoryChanged, "gtid_purged")
@@ -253,7 +253,7 @@ func (h gtidHistoryLab) testPrimaryGTIDReset() {
 	assertCommandRejected(h.t, h.Lab, h.primary, "GTID history", "switchover", "--to", h.replicaA)
 
 	h.crashPrimary(func(now string) bool { return now == h.primary })
-	h.must(c.UntilEach(ctx, c.Now()))
+	h.must(c.WaitForAckOnEachHost(ctx, c.Now()))
 	for _, n := range []string{h.replicaA, h.replicaB} {
 		if got := h.queryValue(n, "SELECT COUNT(*) FROM app.writes WHERE run = 902"); got != "1" {
 			h.t.Errorf("%s has lost a row from before the reset", n)
@@ -263,7 +263,7 @@ func (h gtidHistoryLab) testPrimaryGTIDReset() {
 	h.recloneHeldNodes(h.replicaB, h.replicaA, h.replicaB)
 	h.waitConditionCleared(h.replicaB, cluster.ClonedServer)
 	h.crashPrimary(func(now string) bool { return now != h.primary })
-	h.must(c.UntilEach(ctx, c.Now()))
+	h.must(c.WaitForAckOnEachHost(ctx, c.Now()))
 	v, err := h.Load.Evaluate(ctx, c.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	h.must(err)
 	assertSafetyGuarantees(h.t, v)

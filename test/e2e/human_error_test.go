@@ -69,7 +69,7 @@ func TestManualServerChanges_CauseNoFailover(t *testing.T) {
 		if err := l.WaitSteady(ctx); err != nil {
 			t.Fatalf("%s: %v", change.name, err)
 		}
-		if err := c.UntilEach(ctx, c.Now()); err != nil {
+		if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 			t.Fatalf("%s: %v", change.name, err)
 		}
 		t.Logf("%s: the cluster recovered after %s", change.name, (c.Now() - done).Round(time.Millisecond))

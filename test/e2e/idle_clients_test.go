@@ -36,11 +36,11 @@ func testIdleClientsAreReset(t *testing.T, f lab.Fault) {
 	}
 	const idle = 32
 	old := currentPrimary(t, l)
-	c, err := l.Load.Start(ctx, load.Options{Idle: idle})
+	c, err := l.Load.Start(ctx, load.Options{IdleConns: idle})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.UntilEach(ctx, 0); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, 0); err != nil {
 		t.Fatal(err)
 	}
 	waitReplicasTrackClients(t, l, old, idle)
@@ -50,11 +50,11 @@ func testIdleClientsAreReset(t *testing.T, f lab.Fault) {
 	primary := waitForNewPrimary(t, l, old)
 	soon, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	if _, err := c.Until(soon, c.Now(), func(load.Ack) bool { return len(c.Journal().Idle) >= idle }); err != nil {
-		t.Fatalf("only %d of %d idle clients noticed that %s failed: %v\n%s", len(c.Journal().Idle), idle, old, err,
+	if _, err := c.WaitForAck(soon, c.Now(), func(load.Ack) bool { return len(c.Journal().IdleConns) >= idle }); err != nil {
+		t.Fatalf("only %d of %d idle clients noticed that %s failed: %v\n%s", len(c.Journal().IdleConns), idle, old, err,
 			mustRunBaton(t, l, primary, "history"))
 	}
-	if e := load.CountIdle(c.Stop(), 0); e.Unaware != 0 || e.Learned != idle {
+	if e := load.CountIdleConns(c.Stop(), 0); e.StillOpen != 0 || e.SawClose != idle {
 		t.Errorf("got idle clients %+v, want all %d to notice the failure", e, idle)
 	}
 	waitForHistoryStep(t, l, primary, timeline.StepTickle)

@@ -64,10 +64,10 @@ func startLaggingReplicaRun(t *testing.T, l *lab.Lab) laggingReplicaRun {
 		backlog[i] = "INSERT INTO app.promised SELECT COALESCE(MAX(id), 0) + 1 FROM app.promised"
 	}
 	execOn(t, l, primary, backlog...)
-	g.clients, err = l.Load.Start(ctx, load.Options{Workers: 2, Pace: 50 * time.Millisecond})
+	g.clients, err = l.Load.Start(ctx, load.Options{Workers: 2, WriteInterval: 50 * time.Millisecond})
 	noError(t, err)
 	t.Cleanup(func() { g.clients.Stop() })
-	noError(t, g.clients.UntilEach(ctx, g.clients.Now()))
+	noError(t, g.clients.WaitForAckOnEachHost(ctx, g.clients.Now()))
 	// After 3 s of waiting for the lock, the replica's agent reports the applier as blocked.
 	awaitValue(t, l, g.blocked, "SELECT MAX(time) >= 3 FROM information_schema.processlist WHERE state LIKE 'Waiting for%lock'", "1")
 	return g
@@ -82,7 +82,7 @@ func (g laggingReplicaRun) checkPromotion(t *testing.T, l *lab.Lab) {
 	if next := waitForNewPrimary(t, l, g.primary); next != g.upToDate {
 		t.Fatalf("%s is the primary, want %s", next, g.upToDate)
 	}
-	noError(t, g.clients.UntilEach(ctx, g.clients.Now()))
+	noError(t, g.clients.WaitForAckOnEachHost(ctx, g.clients.Now()))
 	const rows = "SELECT COUNT(*) FROM app.promised"
 	want := mustQueryValue(t, l, g.upToDate, rows)
 	if mustQueryValue(t, l, g.blocked, rows) == want {
@@ -145,10 +145,10 @@ func testPartiallyReceivedTransaction(t *testing.T, l *lab.Lab) {
 	}
 	execOn(t, l, primary, "CREATE TABLE app.orders (id INT PRIMARY KEY, c CHAR(200), KEY (c))")
 	noError(t, l.WaitSteady(ctx))
-	clients, err := l.Load.Start(ctx, load.Options{Workers: 2, Pace: 50 * time.Millisecond})
+	clients, err := l.Load.Start(ctx, load.Options{Workers: 2, WriteInterval: 50 * time.Millisecond})
 	noError(t, err)
 	defer clients.Stop()
-	noError(t, clients.UntilEach(ctx, clients.Now()))
+	noError(t, clients.WaitForAckOnEachHost(ctx, clients.Now()))
 
 	noError(t, l.Replication.Throttle(ctx, primary, rows*100, 100_000, replicaNames(l, primary)...))
 	session := l.Servers.OpenWithTimeout(primary, waitLimit)
@@ -173,7 +173,7 @@ func testPartiallyReceivedTransaction(t *testing.T, l *lab.Lab) {
 	for _, n := range replicaNames(l, primary) {
 		awaitValue(t, l, n, "SELECT GROUP_CONCAT(c) FROM app.orders", "the row was locked")
 	}
-	noError(t, clients.UntilEach(ctx, clients.Now()))
+	noError(t, clients.WaitForAckOnEachHost(ctx, clients.Now()))
 	assertAckSetNeverEmpty(t, l)
 	v, err := l.Load.Evaluate(ctx, clients.Stop(), lab.WholeRun(), lab.MinEpochDuration)
 	noError(t, err)

@@ -99,8 +99,8 @@ func startSwitchoverRun(t *testing.T, l *lab.Lab) *switchoverRun {
 	r := &switchoverRun{t: t, l: l, old: currentPrimary(t, l)}
 	r.next = replicaNames(l, r.old)[0]
 	var err error
-	r.clients, err = l.Load.Start(testContext(t), load.Options{Workers: 2, Pace: 100 * time.Millisecond, Plain: -1, Idle: -1,
-		Connect: 10 * time.Second, Answer: 30 * time.Second})
+	r.clients, err = l.Load.Start(testContext(t), load.Options{Workers: 2, WriteInterval: 100 * time.Millisecond, PlainClients: -1, IdleConns: -1,
+		ConnectTimeout: 10 * time.Second, ResponseTimeout: 30 * time.Second})
 	noError(t, err)
 	t.Cleanup(func() { r.clients.Stop() })
 	r.awaitWrites()
@@ -111,7 +111,7 @@ func (r *switchoverRun) awaitWrites() {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(testContext(r.t), 30*time.Second)
 	defer cancel()
-	noError(r.t, r.clients.UntilEach(ctx, r.clients.Now()))
+	noError(r.t, r.clients.WaitForAckOnEachHost(ctx, r.clients.Now()))
 }
 
 // startSwitchover runs `baton switchover` in the background. wait returns the command's output and

@@ -63,7 +63,7 @@ func TestSwitchover_LongStatementDoesNotBlockWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 10 {
-		if err := c.UntilEach(ctx, c.Now()); err != nil {
+		if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 			t.Fatalf("clients cannot write while the switchover waits: %v", err)
 		}
 	}

@@ -86,13 +86,13 @@ func TestSemiSync_WritesContinueWithEmptyAckSet(t *testing.T) {
 	if _, err := waitCondition(ctx, l, primary, cluster.AckSetEmpty, true); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatalf("clients cannot write while the ack set is empty: %v", err)
 	}
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.UntilEach(ctx, c.Now()+time.Second); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()+time.Second); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.WaitSteady(ctx); err != nil {
@@ -122,7 +122,7 @@ func TestSwitchover_EndsWhenNoReplicaAcknowledges(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Stop()
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatal(err)
 	}
 	rest := replicaNames(l, primary)
@@ -133,13 +133,13 @@ func TestSwitchover_EndsWhenNoReplicaAcknowledges(t *testing.T) {
 	// The switchover may be rejected immediately because the candidate does not respond, or it may
 	// be rolled back.
 	t.Logf("switchover result: %v", l.Agents.Switchover(ctx, rest[0]))
-	if err := c.UntilEach(ctx, c.Now()); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 		t.Fatalf("clients cannot write while the replicas are frozen: %v", err)
 	}
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.UntilEach(ctx, c.Now()+time.Second); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, c.Now()+time.Second); err != nil {
 		t.Fatalf("the cluster was left without a writable primary: %v", err)
 	}
 	if err := l.WaitSteady(ctx); err != nil {

@@ -185,7 +185,7 @@ func TestFailover_KillsBackupLockOnOnlyReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Stop()
-	before, err := c.Until(ctx, 0, func(load.Ack) bool { return true })
+	before, err := c.WaitForAck(ctx, 0, func(load.Ack) bool { return true })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,14 +194,14 @@ func TestFailover_KillsBackupLockOnOnlyReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer release()
-	if _, err := c.Until(ctx, c.Now(), func(load.Ack) bool { return true }); err != nil {
+	if _, err := c.WaitForAck(ctx, c.Now(), func(load.Ack) bool { return true }); err != nil {
 		t.Fatalf("clients cannot write while the replica is locked: %v", err)
 	}
 	broken := c.Now()
 	mustInjectFault(t, l, "power", primary)
 	soon, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	after, err := c.Until(soon, broken, func(a load.Ack) bool { return a.Server != before.Server })
+	after, err := c.WaitForAck(soon, broken, func(a load.Ack) bool { return a.Server != before.Server })
 	if err != nil {
 		t.Fatalf("clients cannot write after the failover while the backup runs: %v", err)
 	}

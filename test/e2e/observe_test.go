@@ -163,7 +163,7 @@ func TestObserveMode_ActivationUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, err := l.Load.Start(ctx, load.Options{Addresses: []string{l.DirectAddress("db1")},
-		Answer: 10 * time.Second, Connect: 5 * time.Second})
+		ResponseTimeout: 10 * time.Second, ConnectTimeout: 5 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,7 +47,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 		clients, err := l.Load.Start(ctx, load.Options{})
 		must(t, err)
 		defer clients.Stop()
-		_, err = clients.Until(ctx, 200, func(load.Ack) bool { return true })
+		_, err = clients.WaitForAck(ctx, 200, func(load.Ack) bool { return true })
 		must(t, err)
 		ready.await(t, l, all...)
 	})

@@ -43,7 +43,7 @@ func TestLoad_Saturation(t *testing.T) {
 				return bytes.Count(log, []byte(" acks=[] "))
 			}
 			emptyBefore := emptyAckSets()
-			clients, err := l.Load.Start(ctx, load.Options{Workers: 2, Pace: 50 * time.Millisecond, Plain: -1, Idle: -1})
+			clients, err := l.Load.Start(ctx, load.Options{Workers: 2, WriteInterval: 50 * time.Millisecond, PlainClients: -1, IdleConns: -1})
 			noError(t, err)
 			defer clients.Stop()
 			noError(t, l.Sysbench.Start(ctx, workload))

@@ -47,7 +47,7 @@ func TestRestart_AllServersAtOnce(t *testing.T) {
 		}
 
 		all.Wait()
-		if err := c.UntilEach(ctx, c.Now()); err != nil {
+		if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
 			t.Fatal(err)
 		}
 		if err := l.WaitSteady(ctx); err != nil {

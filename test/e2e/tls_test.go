@@ -365,10 +365,10 @@ func startWriters(t *testing.T, l *lab.Lab) (stop func()) {
 	c, err := l.Load.Start(testContext(t), load.Options{})
 	noError(t, err)
 	t.Cleanup(func() { c.Stop() })
-	noError(t, c.UntilEach(testContext(t), c.Now()))
+	noError(t, c.WaitForAckOnEachHost(testContext(t), c.Now()))
 	return func() {
 		t.Helper()
-		noError(t, c.UntilEach(testContext(t), c.Now()))
+		noError(t, c.WaitForAckOnEachHost(testContext(t), c.Now()))
 		journal := c.Stop()
 		waitSteady(t, l)
 		v, err := l.Load.Evaluate(testContext(t), journal, lab.WholeRun(), lab.MinEpochDuration)

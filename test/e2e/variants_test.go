@@ -97,8 +97,8 @@ func testRollingAgentRestart(t *testing.T, l *lab.Lab) {
 	}
 	assertSafetyGuarantees(t, v)
 	assertPrimaryUnchanged(t, primary, v)
-	if len(v.Connects.Failed) != 0 || v.Connects.Logins != 0 {
-		t.Errorf("clients were affected: failed connection attempts %v, %d interrupted logins", v.Connects.Failed, v.Connects.Logins)
+	if len(v.Connects.Failed) != 0 || v.Connects.AbortedLogins != 0 {
+		t.Errorf("clients were affected: failed connection attempts %v, %d interrupted logins", v.Connects.Failed, v.Connects.AbortedLogins)
 	}
 	t.Logf("longest time without an acknowledged write: %.0f ms", v.OutageMS)
 }

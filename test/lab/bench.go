@@ -101,7 +101,7 @@ func (r *BenchResult) add(v Verdict) {
 	r.DoubleWriters += v.DoubleWriters
 	r.Acknowledged += v.Acknowledged
 	r.FailedConnects += sumCounts(v.Connects.Failed)
-	r.AbortedLogins += v.Connects.Logins
+	r.AbortedLogins += v.Connects.AbortedLogins
 	r.SlowConnects += v.Connects.Slow
 }
 

@@ -197,8 +197,8 @@ func (b *loadBench) measureIdle(ctx context.Context) error {
 // has no privilege that overrides read_only.
 func (b *loadBench) startClients(ctx context.Context) (*load.Client, error) {
 	l := b.lab
-	c, err := l.Load.Start(ctx, load.Options{Pace: b.options.Clients.Pace, Connect: b.options.Clients.Connect,
-		Workers: 4, Plain: -1, Idle: -1, Addresses: l.clientAddresses()[:1], Users: []string{appUser}, Password: l.Secrets.App})
+	c, err := l.Load.Start(ctx, load.Options{WriteInterval: b.options.Clients.WriteInterval, ConnectTimeout: b.options.Clients.ConnectTimeout,
+		Workers: 4, PlainClients: -1, IdleConns: -1, Addresses: l.clientAddresses()[:1], Users: []string{appUser}, Password: l.Secrets.App})
 	if err != nil {
 		return nil, err
 	}
@@ -214,7 +214,7 @@ func (b *loadBench) startClients(ctx context.Context) (*load.Client, error) {
 func (b *loadBench) awaitWrites(ctx context.Context, c *load.Client, d time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
-	return c.UntilEach(ctx, c.Now()+d)
+	return c.WaitForAckOnEachHost(ctx, c.Now()+d)
 }
 
 // A disruption injects a fault or requests a switchover in a steady cluster while the clients c

@@ -64,11 +64,11 @@ func (l *Lab) printSwitch(ctx context.Context, out io.Writer, v Verdict) error {
 	fmt.Fprintf(out, "\n%s\nClient results: outage of %.0f ms; %d writes acknowledged, %d lost, "+
 		"%d acknowledged by two servers at the same time.\n%d new connections: %d failed, %d closed during login, %d took 1 s or more. The primary is now %s.\n",
 		text, v.OutageMS, v.Acknowledged, v.Lost, v.DoubleWriters,
-		v.Connects.Total, sumCounts(v.Connects.Failed), v.Connects.Logins, v.Connects.Slow, v.Primary)
+		v.Connects.Total, sumCounts(v.Connects.Failed), v.Connects.AbortedLogins, v.Connects.Slow, v.Primary)
 	return nil
 }
 
-func sumCounts(byClass map[load.Class]int) int {
+func sumCounts(byClass map[load.ErrorClass]int) int {
 	sum := 0
 	for _, n := range byClass {
 		sum += n

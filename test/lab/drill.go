@@ -62,7 +62,7 @@ func (l *Lab) RunDrill(ctx context.Context, f Fault, target string, o load.Optio
 func (l *Lab) injectAndHeal(ctx context.Context, c *load.Client, f Fault, target, primary string) (FaultSpan, error) {
 	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
-	if _, err := c.Until(ctx, warmUpTime, func(load.Ack) bool { return true }); err != nil {
+	if _, err := c.WaitForAck(ctx, warmUpTime, func(load.Ack) bool { return true }); err != nil {
 		return FaultSpan{}, fmt.Errorf("before injecting the fault: %w", err)
 	}
 	span := FaultSpan{InjectedAt: c.Now()}
@@ -71,7 +71,7 @@ func (l *Lab) injectAndHeal(ctx context.Context, c *load.Client, f Fault, target
 	}
 	settled, elsewhere := faultDuration, false
 	if f.MovesPrimary && target == primary {
-		first, err := c.Until(ctx, span.InjectedAt, func(a load.Ack) bool { return l.nodeByServerID(a.Server) != primary })
+		first, err := c.WaitForAck(ctx, span.InjectedAt, func(a load.Ack) bool { return l.nodeByServerID(a.Server) != primary })
 		if err != nil {
 			return FaultSpan{}, fmt.Errorf("no other server took over from %s: %w", primary, err)
 		}
@@ -82,7 +82,7 @@ func (l *Lab) injectAndHeal(ctx context.Context, c *load.Client, f Fault, target
 		if err := sleepContext(ctx, settled); err != nil {
 			return FaultSpan{}, err
 		}
-	} else if _, err := c.Until(ctx, span.InjectedAt+settled,
+	} else if _, err := c.WaitForAck(ctx, span.InjectedAt+settled,
 		func(a load.Ack) bool { return !elsewhere || l.nodeByServerID(a.Server) != primary }); err != nil {
 		return FaultSpan{}, fmt.Errorf("while fault %s was active: %w", f.Name, err)
 	}
@@ -91,7 +91,7 @@ func (l *Lab) injectAndHeal(ctx context.Context, c *load.Client, f Fault, target
 	if _, err := l.Faults.Heal(ctx); err != nil {
 		return FaultSpan{}, err
 	}
-	if err := c.UntilEach(ctx, span.HealedAt+postHealTime); err != nil {
+	if err := c.WaitForAckOnEachHost(ctx, span.HealedAt+postHealTime); err != nil {
 		return FaultSpan{}, fmt.Errorf("after healing the fault: %w", err)
 	}
 	return span, nil

@@ -69,7 +69,7 @@ func waitForAck(t *testing.T, c *load.Client, what string, want func(load.Ack) b
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	a, err := c.Until(ctx, c.Now(), want)
+	a, err := c.WaitForAck(ctx, c.Now(), want)
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}

@@ -46,21 +46,21 @@ func (l *Load) Start(ctx context.Context, o load.Options) (*load.Client, error) 
 // A Verdict summarizes what the clients observed, compared with the final data on the primary.
 // Durations are in milliseconds.
 type Verdict struct {
-	Acknowledged  int                `json:"acknowledged"`
-	OutageMS      float64            `json:"outage_ms"`
-	OutageOngoing bool               `json:"outage_open,omitempty"` // the outage lasted until the end of the run
-	AfterHealMS   float64            `json:"after_heal_ms"`         // longest outage that began after the fault was healed
-	Lost          int                `json:"lost"`
-	LostSample    []load.Ack         `json:"lost_sample,omitempty"`
-	DoubleWriters int                `json:"double_writers"`
-	DoubleSample  []load.Ack         `json:"double_sample,omitempty"`
-	Connects      load.Connects      `json:"connects"`   // connection attempts of clients without a short timeout
-	Reconnects    load.Connects      `json:"reconnects"` // connection attempts of the writers, which have a short timeout
-	Failures      map[load.Class]int `json:"failures"`   // statements that were not acknowledged, by error class
-	Idle          load.IdleEnds      `json:"idle"`       // what happened to the idle connections
-	Servers       map[string]int     `json:"servers"`    // number of acknowledged writes by node
-	Hosts         map[string]Outage  `json:"hosts"`      // longest outage by client host
-	Primary       string             `json:"primary"`    // node whose rows were compared with the acknowledged writes
+	Acknowledged  int                     `json:"acknowledged"`
+	OutageMS      float64                 `json:"outage_ms"`
+	OutageOngoing bool                    `json:"outage_open,omitempty"` // the outage lasted until the end of the run
+	AfterHealMS   float64                 `json:"after_heal_ms"`         // longest outage that began after the fault was healed
+	Lost          int                     `json:"lost"`
+	LostSample    []load.Ack              `json:"lost_sample,omitempty"`
+	DoubleWriters int                     `json:"double_writers"`
+	DoubleSample  []load.Ack              `json:"double_sample,omitempty"`
+	Connects      load.ConnectStats       `json:"connects"`   // connection attempts of clients without a short timeout
+	Reconnects    load.ConnectStats       `json:"reconnects"` // connection attempts of the writers, which have a short timeout
+	Failures      map[load.ErrorClass]int `json:"failures"`   // statements that were not acknowledged, by error class
+	Idle          load.IdleConnStats      `json:"idle"`       // what happened to the idle connections
+	Servers       map[string]int          `json:"servers"`    // number of acknowledged writes by node
+	Hosts         map[string]Outage       `json:"hosts"`      // longest outage by client host
+	Primary       string                  `json:"primary"`    // node whose rows were compared with the acknowledged writes
 
 	// GateMS is the part of the outage before the new primary opened its gate. Only benchmarks set
 	// it.
@@ -82,9 +82,9 @@ func (l *Load) outagesByHost(j load.Journal, s FaultSpan) map[string]Outage {
 	for i, host := range clients {
 		own := j
 		own.Acks = slices.DeleteFunc(slices.Clone(j.Acks),
-			func(a load.Ack) bool { return load.HostOf(a.Worker, len(clients)) != i })
+			func(a load.Ack) bool { return load.HostIndex(a.Worker, len(clients)) != i })
 		gap := load.LongestGap(own, s.InjectedAt, s.HealedAt)
-		all[host] = Outage{MS: milliseconds(gap.Length()), Ongoing: gap.Open}
+		all[host] = Outage{MS: milliseconds(gap.Length()), Ongoing: gap.Ongoing}
 	}
 	return all
 }
@@ -105,18 +105,18 @@ func (l *Load) Evaluate(ctx context.Context, j load.Journal, s FaultSpan, minEpo
 
 // evaluateAgainst is like Evaluate, but compares the journal with the given primary.
 func (l *Load) evaluateAgainst(ctx context.Context, primary string, j load.Journal, s FaultSpan, minEpoch time.Duration) (Verdict, error) {
-	have, err := l.readWrittenRows(ctx, primary, j.Run)
+	have, err := l.readWrittenRows(ctx, primary, j.RunID)
 	if err != nil {
 		return Verdict{}, fmt.Errorf("evaluate the client results: %w", err)
 	}
 	gap := load.LongestGap(j, s.InjectedAt, s.HealedAt)
-	lost, double := load.Missing(j.Acks, have), load.Overlaps(j.Acks, minEpoch)
+	lost, double := load.LostWrites(j.Acks, have), load.OverlappingAcks(j.Acks, minEpoch)
 	v := Verdict{
-		Acknowledged: len(j.Acks), OutageMS: milliseconds(gap.Length()), OutageOngoing: gap.Open,
+		Acknowledged: len(j.Acks), OutageMS: milliseconds(gap.Length()), OutageOngoing: gap.Ongoing,
 		Lost: len(lost), LostSample: lost[:min(len(lost), maxSampleSize)],
 		DoubleWriters: len(double), DoubleSample: double[:min(len(double), maxSampleSize)],
 		Connects: load.CountConnects(j, s.InjectedAt, true), Reconnects: load.CountConnects(j, s.InjectedAt, false),
-		Failures: load.CountFailures(j, s.InjectedAt), Idle: load.CountIdle(j, s.InjectedAt),
+		Failures: load.CountFailures(j, s.InjectedAt), Idle: load.CountIdleConns(j, s.InjectedAt),
 		Servers: map[string]int{}, Hosts: l.outagesByHost(j, s), Primary: primary, lastAck: gap.From,
 	}
 
@@ -179,7 +179,7 @@ func (l *Load) RunAndEvaluate(ctx context.Context, o load.Options, length, minEp
 	end := c.Now()
 	last, cancel := context.WithTimeout(after, finalWriteTimeout)
 	defer cancel()
-	if err := c.UntilEach(last, end); err != nil && last.Err() == nil {
+	if err := c.WaitForAckOnEachHost(last, end); err != nil && last.Err() == nil {
 		return Verdict{}, err
 	}
 	v, err := l.Evaluate(after, c.Stop(), FaultSpan{HealedAt: end}, minEpoch)

@@ -70,7 +70,7 @@ func (w *labWorld) Begin(ctx context.Context) (scenario.Cast, error) {
 	if w.load, err = w.l.Load.Start(ctx, load.Options{}); err != nil {
 		return scenario.Cast{}, err
 	}
-	if _, err := w.load.Until(ctx, warmUpTime, func(load.Ack) bool { return true }); err != nil {
+	if _, err := w.load.WaitForAck(ctx, warmUpTime, func(load.Ack) bool { return true }); err != nil {
 		return scenario.Cast{}, err
 	}
 	w.begun, w.loadOffset, w.epoch = time.Now(), w.load.Now(), st.Epoch
@@ -184,7 +184,7 @@ func (w *labWorld) Finish(ctx context.Context) (scenario.Verdict, error) {
 	if err := w.l.RestoreSteadyState(ctx); err != nil {
 		return scenario.Verdict{}, err
 	}
-	if err := w.load.UntilEach(ctx, w.load.Now()); err != nil {
+	if err := w.load.WaitForAckOnEachHost(ctx, w.load.Now()); err != nil {
 		return scenario.Verdict{}, err
 	}
 	v, err := w.l.Load.Evaluate(ctx, w.load.Stop(), FaultSpan{InjectedAt: w.loadOffset, HealedAt: math.MaxInt64}, MinEpochDuration)

@@ -93,7 +93,7 @@ func (h *Hosts) StartClients(ctx context.Context, address string) (*load.Client,
 // Judge says what is wrong with what clients saw: writes that were acknowledged and are
 // not on the primary, or that two servers have acknowledged at the same time.
 func (h *Hosts) Judge(ctx context.Context, primary string, j load.Journal) error {
-	text, err := h.Ask(ctx, primary, fmt.Sprintf("SELECT id, server FROM app.writes WHERE run = %d", j.Run))
+	text, err := h.Ask(ctx, primary, fmt.Sprintf("SELECT id, server FROM app.writes WHERE run = %d", j.RunID))
 	if err != nil {
 		return err
 	}
@@ -111,11 +111,11 @@ func (h *Hosts) Judge(ctx context.Context, primary string, j load.Journal) error
 	if len(j.Acks) == 0 {
 		wrong = append(wrong, errors.New("nothing was acknowledged"))
 	}
-	if lost := load.Missing(j.Acks, have); len(lost) > 0 {
+	if lost := load.LostWrites(j.Acks, have); len(lost) > 0 {
 		wrong = append(wrong, fmt.Errorf("%d of %d acknowledged writes are missing on %s, such as %+v", len(lost),
 			len(j.Acks), primary, lost[0]))
 	}
-	if double := load.Overlaps(j.Acks, lab.MinEpochDuration); len(double) > 0 {
+	if double := load.OverlappingAcks(j.Acks, lab.MinEpochDuration); len(double) > 0 {
 		wrong = append(wrong, fmt.Errorf("%d writes were acknowledged by two servers at the same time, such as %+v",
 			len(double), double[0]))
 	}

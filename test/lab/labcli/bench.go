@@ -32,11 +32,11 @@ func printVerdict(e *cli.Env, v lab.Verdict) error {
 	fmt.Fprintf(w, "double writers\t%d\t\n", v.DoubleWriters)
 	fmt.Fprintf(w, "failed writes\t\t%s\n", formatCounts(v.Failures))
 	fmt.Fprintf(w, "new connections\t%d\tfailed: %s; %d closed during login; %d took 1 s or more\n",
-		v.Connects.Total, formatCounts(v.Connects.Failed), v.Connects.Logins, v.Connects.Slow)
+		v.Connects.Total, formatCounts(v.Connects.Failed), v.Connects.AbortedLogins, v.Connects.Slow)
 	fmt.Fprintf(w, "writer connections\t%d\tfailed: %s; %d closed during login\n", v.Reconnects.Total,
-		formatCounts(v.Reconnects.Failed), v.Reconnects.Logins)
+		formatCounts(v.Reconnects.Failed), v.Reconnects.AbortedLogins)
 	fmt.Fprintf(w, "idle connections\t%d\t%d saw the connection close, %d still appear open\n", v.Idle.Total,
-		v.Idle.Learned, v.Idle.Unaware)
+		v.Idle.SawClose, v.Idle.StillOpen)
 	return flushTable(e, w, "")
 }
 
@@ -84,8 +84,8 @@ the member of the store in it included, in several spans of --seconds.` + worklo
 			switch {
 			case runs < 1:
 				return cli.UsageErrorf("--runs %d: use one or more", runs)
-			case clients.Pace <= 0:
-				return cli.UsageErrorf("--pace %s: use a value greater than 0", clients.Pace)
+			case clients.WriteInterval <= 0:
+				return cli.UsageErrorf("--pace %s: use a value greater than 0", clients.WriteInterval)
 			case idle.seconds < 1:
 				return cli.UsageErrorf("--seconds %d: use one or more", idle.seconds)
 			case pollInterval < time.Millisecond:
@@ -119,8 +119,8 @@ the member of the store in it included, in several spans of --seconds.` + worklo
 
 	cmd.Flags().StringSliceVar(&faults, "fault", []string{"crash"}, "`faults` to measure, in this order")
 	cmd.Flags().IntVar(&runs, "runs", 10, "number of runs of each fault")
-	cmd.Flags().DurationVar(&clients.Connect, "connect", 250*time.Millisecond, "`timeout` of the clients' connection attempts")
-	cmd.Flags().DurationVar(&clients.Pace, "pace", 10*time.Millisecond, "minimum interval between the writes of each client")
+	cmd.Flags().DurationVar(&clients.ConnectTimeout, "connect", 250*time.Millisecond, "`timeout` of the clients' connection attempts")
+	cmd.Flags().DurationVar(&clients.WriteInterval, "pace", 10*time.Millisecond, "minimum interval between the writes of each client")
 	cmd.Flags().BoolVar(&idle.enabled, "idle", false, "measure the resource usage of each agent in an idle cluster")
 	cmd.Flags().IntVar(&idle.seconds, "seconds", 10, "with --idle or --workload: `length` of each run")
 	cmd.Flags().BoolVar(&idle.load, "load", false, "with --idle: run writing clients during the measurement")

@@ -366,7 +366,7 @@ overlapping time.`,
 		Example: "  baton lab client --for 30s\n  baton lab client --workers 2 -o json",
 		Args:    cli.NoArgs,
 		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
-			if load.Workers < 1 || load.Pace <= 0 || length <= 0 {
+			if load.Workers < 1 || load.WriteInterval <= 0 || length <= 0 {
 				return cli.UsageErrorf("--workers, --pace and --for must be greater than 0")
 			}
 			if e.IsTerminal && !e.JSON() {
@@ -386,7 +386,7 @@ overlapping time.`,
 	}
 
 	cmd.Flags().IntVar(&load.Workers, "workers", 8, "number of writing clients")
-	cmd.Flags().DurationVar(&load.Pace, "pace", 10*time.Millisecond, "minimum interval between the writes of each client")
+	cmd.Flags().DurationVar(&load.WriteInterval, "pace", 10*time.Millisecond, "minimum interval between the writes of each client")
 	cmd.Flags().DurationVar(&length, "for", math.MaxInt64, "how long to write (default: until Ctrl-C)")
 	cmd.Flags().Lookup("for").DefValue = "0s" // hide the default value, because the usage text describes it
 	return cmd

@@ -12,27 +12,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Class is how an attempt ended, in the words of someone who reads an
-// application's log.
-type Class string
+// An ErrorClass describes how an attempt ended, in terms that are familiar from application logs.
+type ErrorClass string
 
-// The classes.
+// The error classes. OK means that the attempt succeeded.
 const (
-	OK          Class = ""
-	Refused     Class = "refused"     // reset in answer to the first packet
-	Reset       Class = "reset"       // reset later
-	Closed      Class = "closed"      // ended by the server in good order, or without a word
-	Timeout     Class = "timeout"     //
-	Unreachable Class = "unreachable" // no route, no neighbour
-	ReadOnly    Class = "read-only"   // the server takes no writes
-	Server      Class = "server"      // any other error that the server named
-	Other       Class = "other"       //
+	OK          ErrorClass = ""
+	Refused     ErrorClass = "refused"     // TCP reset in response to the SYN
+	Reset       ErrorClass = "reset"       // TCP reset on an established connection
+	Closed      ErrorClass = "closed"      // the server closed the connection, with or without notice
+	Timeout     ErrorClass = "timeout"     // a deadline expired
+	Unreachable ErrorClass = "unreachable" // no route to the host, or neighbor resolution failed
+	ReadOnly    ErrorClass = "read-only"   // the server is read-only
+	ServerError ErrorClass = "server"      // any other error that the server returned
+	OtherError  ErrorClass = "other"       // none of the other classes applies
 )
 
 // errReadOnly is ER_OPTION_PREVENTS_STATEMENT of MariaDB and MySQL.
 const errReadOnly = 1290
 
-func classify(err error) Class {
+func classifyError(err error) ErrorClass {
 	var server *mysql.MySQLError
 	var network net.Error
 	switch {
@@ -41,7 +40,7 @@ func classify(err error) Class {
 	case errors.As(err, &server) && server.Number == errReadOnly:
 		return ReadOnly
 	case errors.As(err, &server):
-		return Server
+		return ServerError
 	case errors.Is(err, unix.ECONNREFUSED):
 		return Refused
 	case errors.Is(err, unix.ECONNRESET), errors.Is(err, unix.EPIPE):
@@ -55,5 +54,5 @@ func classify(err error) Class {
 		errors.Is(err, driver.ErrBadConn):
 		return Closed
 	}
-	return Other
+	return OtherError
 }

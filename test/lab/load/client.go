@@ -1,11 +1,11 @@
-// Package load answers what a cluster's clients live through: it writes from
-// several client hosts, notes every acknowledgement with its times, and judges
-// afterwards how long nothing was acknowledged, what was lost, and whether two
-// servers acknowledged at the same time.
+// Package load generates a write load and measures what the clients of a cluster observe. It writes
+// from several client hosts and records every acknowledgement with its timestamps. Afterwards it
+// computes the longest outage, the lost writes, and whether two servers acknowledged writes at the
+// same time.
 //
-// It knows nothing of Baton: it would judge any way of moving a database. The
-// one rule: a write counts as acknowledged only once its answer has been read
-// to the end, and from then on it must never be missing.
+// The package does not depend on Baton and can evaluate any failover method. A write counts as
+// acknowledged only after its response has been read completely. From then on it must never be
+// missing.
 package load
 
 import (
@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Schema returns the statements that create the table that is written to.
+// Schema returns the statements that create the table that the clients write to.
 func Schema() []string {
 	return []string{
 		"CREATE DATABASE IF NOT EXISTS app",
@@ -28,14 +28,14 @@ func Schema() []string {
 	}
 }
 
-// Options say who writes where. Zero values mean the defaults given.
+// Options configures the clients. Zero values select the defaults that the field comments give.
 type Options struct {
-	Hosts     []string // client hosts, taken in turn
-	Addresses []string // host:port that clients connect to, taken in turn
-	Users     []string // accounts of the clients, taken in turn
-	Password  string   // of all of them
+	Hosts     []string // client hosts, assigned round-robin
+	Addresses []string // host:port addresses to connect to, assigned round-robin
+	Users     []string // client accounts, assigned round-robin
+	Password  string   // password of all client accounts
 
-	// Session are variables that every connection sets, as many drivers do.
+	// Session holds variables that every connection sets, as many drivers do.
 	Session map[string]string
 	// TLS encrypts the connections, without verification.
 	TLS bool
@@ -43,18 +43,18 @@ type Options struct {
 	// Dial connects from a client host.
 	Dial func(ctx context.Context, host, network, address string) (net.Conn, error)
 
-	Run     uint64        // number of the run; 0: from the wall clock
-	Workers int           // clients that write all the time; 0: 8
-	Pace    time.Duration // a worker begins a write at most this often; 0: 10 ms
-	Connect time.Duration // time limit of a worker's connect; 0: 250 ms
-	Answer  time.Duration // time limit of each answer; 0: 500 ms
-	Plain   int           // clients that connect, say hello and leave, without a time limit worth the name; 0: 2, -1: none
-	Idle    int           // connections that are opened and left alone; 0: 4, -1: none
+	RunID           uint64        // identifies the run; default: derived from the wall clock
+	Workers         int           // number of clients that write continuously; default 8
+	WriteInterval   time.Duration // minimum interval between a worker's writes; default 10 ms
+	ConnectTimeout  time.Duration // timeout of a worker's connection attempt; default 250 ms
+	ResponseTimeout time.Duration // timeout of each response; default 500 ms
+	PlainClients    int           // clients that only log in and disconnect, with a long timeout; default 2, -1 for none
+	IdleConns       int           // connections that are opened and never used; default 4, -1 for none
 }
 
-// PlainLimit is when a plain client gives a connect up: late enough for three
-// retransmissions of its SYN.
-const PlainLimit = 10 * time.Second
+// PlainClientTimeout is the connect timeout of the clients that only log in and disconnect. It
+// allows three SYN retransmissions.
+const PlainClientTimeout = 10 * time.Second
 
 func (o Options) withDefaults() Options {
 	or := func(v *int, d int) {
@@ -71,18 +71,18 @@ func (o Options) withDefaults() Options {
 	}
 
 	or(&o.Workers, 8)
-	or(&o.Plain, 2)
-	or(&o.Idle, 4)
-	span(&o.Pace, 10*time.Millisecond)
-	span(&o.Connect, 250*time.Millisecond)
-	span(&o.Answer, 500*time.Millisecond)
-	if o.Run == 0 {
-		o.Run = uint64(time.Now().UnixNano())
+	or(&o.PlainClients, 2)
+	or(&o.IdleConns, 4)
+	span(&o.WriteInterval, 10*time.Millisecond)
+	span(&o.ConnectTimeout, 250*time.Millisecond)
+	span(&o.ResponseTimeout, 500*time.Millisecond)
+	if o.RunID == 0 {
+		o.RunID = uint64(time.Now().UnixNano())
 	}
 	return o
 }
 
-// Validate names what is missing.
+// Validate returns an error if a required option is missing.
 func (o Options) Validate() error {
 	switch {
 	case len(o.Hosts) == 0:
@@ -90,14 +90,14 @@ func (o Options) Validate() error {
 	case len(o.Addresses) == 0:
 		return errors.New("load: no addresses to connect to")
 	case len(o.Users) == 0:
-		return errors.New("load: no accounts of clients")
+		return errors.New("load: no client accounts")
 	case o.Dial == nil:
-		return errors.New("load: no way to dial")
+		return errors.New("load: no Dial function")
 	}
 	return nil
 }
 
-// A Client is a running load.
+// A Client controls a running set of load-generating connections.
 type Client struct {
 	opts   Options
 	rec    *recorder
@@ -106,44 +106,44 @@ type Client struct {
 	group  *errgroup.Group
 }
 
-// Start starts the load. It runs until Stop, or the end of ctx.
+// Start starts the load. It runs until Stop is called or ctx is cancelled.
 func Start(ctx context.Context, opts Options) (*Client, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
 	opts = opts.withDefaults()
 	ctx, stop := context.WithCancel(ctx)
-	c := &Client{opts: opts, rec: newRecorder(opts.Run), stop: stop, group: new(errgroup.Group)}
+	c := &Client{opts: opts, rec: newRecorder(opts.RunID), stop: stop, group: new(errgroup.Group)}
 	for i := range opts.Workers {
-		w := &worker{client: c, number: i, peer: c.peer(i)}
+		w := &worker{client: c, number: i, route: c.routeFor(i)}
 		c.group.Go(func() error { w.run(ctx); return nil })
 	}
-	for i := range opts.Plain {
-		p := c.peer(i)
-		c.group.Go(func() error { c.connectAgainAndAgain(ctx, p); return nil })
+	for i := range opts.PlainClients {
+		p := c.routeFor(i)
+		c.group.Go(func() error { c.runPlainClient(ctx, p); return nil })
 	}
-	for i := range opts.Idle {
-		p := c.peer(i)
-		c.group.Go(func() error { c.watchIdle(ctx, p); return nil })
+	for i := range opts.IdleConns {
+		p := c.routeFor(i)
+		c.group.Go(func() error { c.watchIdleConn(ctx, p); return nil })
 	}
 	return c, nil
 }
 
-// peer spreads clients over hosts first, addresses second and accounts third, so that
-// all that can go together does.
-func (c *Client) peer(i int) peer {
+// routeFor returns the host, address and account of client i. It varies the host first, then the
+// address, then the account, so that all combinations are covered.
+func (c *Client) routeFor(i int) clientRoute {
 	hosts, addresses := len(c.opts.Hosts), len(c.opts.Addresses)
-	return peer{
-		host:    c.opts.Hosts[HostOf(i, hosts)],
+	return clientRoute{
+		host:    c.opts.Hosts[HostIndex(i, hosts)],
 		address: c.opts.Addresses[(i/hosts)%addresses],
 		user:    c.opts.Users[(i/hosts/addresses)%len(c.opts.Users)],
 	}
 }
 
-// HostOf says which of so many client hosts a worker is on.
-func HostOf(worker, hosts int) int { return worker % hosts }
+// HostIndex returns the index of the client host that a worker runs on.
+func HostIndex(worker, hosts int) int { return worker % hosts }
 
-// Now is the time since the load started, as in the journal.
+// Now returns the time since the load started, which is the time base of the journal.
 func (c *Client) Now() time.Duration { return c.rec.now() }
 
 // Journal returns what the clients have seen so far.
@@ -159,11 +159,11 @@ func (c *Client) Stop() Journal {
 	return c.Journal()
 }
 
-// Until waits for an acknowledgement that was sent for after a time and that
-// satisfies want.
-func (c *Client) Until(ctx context.Context, after time.Duration, want func(Ack) bool) (Ack, error) {
+// WaitForAck waits for an acknowledged write that was sent at or after the given time and satisfies
+// want.
+func (c *Client) WaitForAck(ctx context.Context, after time.Duration, want func(Ack) bool) (Ack, error) {
 	for seen := 0; ; {
-		acks, more := c.rec.tail(seen)
+		acks, more := c.rec.acksFrom(seen)
 		seen += len(acks)
 		for _, a := range acks {
 			if a.Sent >= after && want(a) {
@@ -178,13 +178,13 @@ func (c *Client) Until(ctx context.Context, after time.Duration, want func(Ack) 
 	}
 }
 
-// UntilEach waits until, on every client host, a write was acknowledged that was
-// sent after a time.
-func (c *Client) UntilEach(ctx context.Context, after time.Duration) error {
+// WaitForAckOnEachHost waits until every client host has an acknowledged write that was sent at or
+// after the given time.
+func (c *Client) WaitForAckOnEachHost(ctx context.Context, after time.Duration) error {
 	hosts := len(c.opts.Hosts)
 	for i := range min(hosts, c.opts.Workers) {
-		if _, err := c.Until(ctx, after, func(a Ack) bool { return HostOf(a.Worker, hosts) == i }); err != nil {
-			return fmt.Errorf("from %s: %w", c.opts.Hosts[i], err)
+		if _, err := c.WaitForAck(ctx, after, func(a Ack) bool { return HostIndex(a.Worker, hosts) == i }); err != nil {
+			return fmt.Errorf("client host %s: %w", c.opts.Hosts[i], err)
 		}
 	}
 	return nil

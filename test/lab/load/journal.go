@@ -11,73 +11,73 @@ import (
 type Ack struct {
 	ID     uint64        `json:"id"`
 	Worker int           `json:"worker"`
-	Server uint32        `json:"server"` // server_id of the one that acknowledged
-	Sent   time.Duration `json:"sent"`   // nanoseconds
-	Acked  time.Duration `json:"acked"`  // nanoseconds
+	Server uint32        `json:"server"` // server_id of the server that acknowledged the write
+	Sent   time.Duration `json:"sent"`   // when the write was sent, in nanoseconds
+	Acked  time.Duration `json:"acked"`  // when the acknowledgement arrived, in nanoseconds
 }
 
-// A Connect is one attempt to connect, log in included.
-type Connect struct {
-	Began time.Duration // from the journal's start
+// A ConnectAttempt is one attempt to connect and log in.
+type ConnectAttempt struct {
+	Began time.Duration // time since the start of the journal
 	Took  time.Duration
-	Plain bool // by a client without a time limit of its own
-	Class Class
+	Plain bool // made by a client without a short timeout
+	Class ErrorClass
 }
 
 // A Failure is a statement that was not acknowledged. Whether it took effect
 // is unknown.
 type Failure struct {
 	At    time.Duration
-	Class Class
+	Class ErrorClass
 }
 
-// An Idle is one connection that was opened and left alone.
-type Idle struct {
+// An IdleConn is a connection that was opened and never used.
+type IdleConn struct {
 	Opened time.Duration
-	Ended  time.Duration // when the client learnt of its end; 0: it never did
+	Ended  time.Duration // when the client saw the connection close; 0 if it never did
 }
 
-// A Journal is everything that the clients saw.
+// A Journal records everything that the clients observed.
 type Journal struct {
-	Run      uint64    // tells the rows of this run from those of others
-	Start    time.Time // with its monotonic reading
-	Length   time.Duration
-	Acks     []Ack
-	Connects []Connect
-	Failures []Failure
-	Idle     []Idle
+	RunID     uint64    // distinguishes the rows of this run from those of other runs
+	Start     time.Time // includes a monotonic clock reading
+	Length    time.Duration
+	Acks      []Ack
+	Connects  []ConnectAttempt
+	Failures  []Failure
+	IdleConns []IdleConn
 }
 
 // recorder collects a journal from many goroutines.
 type recorder struct {
-	mu      sync.Mutex
-	journal Journal
-	grown   chan struct{} // closed and replaced with every ack
+	mu       sync.Mutex
+	journal  Journal
+	ackAdded chan struct{} // closed and replaced after every acknowledgement
 }
 
 func newRecorder(run uint64) *recorder {
-	return &recorder{journal: Journal{Run: run, Start: time.Now()}, grown: make(chan struct{})}
+	return &recorder{journal: Journal{RunID: run, Start: time.Now()}, ackAdded: make(chan struct{})}
 }
 
 func (r *recorder) now() time.Duration { return time.Since(r.journal.Start) }
 
-func (r *recorder) ack(a Ack) {
+func (r *recorder) recordAck(a Ack) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.journal.Acks = append(r.journal.Acks, a)
-	close(r.grown)
-	r.grown = make(chan struct{})
+	close(r.ackAdded)
+	r.ackAdded = make(chan struct{})
 }
 
-// note adds anything else.
-func (r *recorder) note(add func(*Journal)) {
+// update calls add to modify the journal while holding the lock.
+func (r *recorder) update(add func(*Journal)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	add(&r.journal)
 }
 
-// snapshot returns what there is so far, acks in the order of their arrival,
-// and a channel that is closed when there are more.
+// snapshot returns a copy of the journal, with the acknowledgements in order of arrival. It also
+// returns a channel that is closed when the next one arrives.
 func (r *recorder) snapshot() (Journal, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,14 +86,14 @@ func (r *recorder) snapshot() (Journal, <-chan struct{}) {
 	j.Acks = slices.Clone(j.Acks)
 	j.Connects = slices.Clone(j.Connects)
 	j.Failures = slices.Clone(j.Failures)
-	j.Idle = slices.Clone(j.Idle)
-	return j, r.grown
+	j.IdleConns = slices.Clone(j.IdleConns)
+	return j, r.ackAdded
 }
 
-// tail returns the acks from the given one on, and a channel that is closed
-// when there are more.
-func (r *recorder) tail(from int) ([]Ack, <-chan struct{}) {
+// acksFrom returns the acknowledgements starting at the given index, and a channel that is closed
+// when the next one arrives.
+func (r *recorder) acksFrom(from int) ([]Ack, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.journal.Acks[min(from, len(r.journal.Acks)):]), r.grown
+	return slices.Clone(r.journal.Acks[min(from, len(r.journal.Acks)):]), r.ackAdded
 }

@@ -6,19 +6,18 @@ import (
 	"time"
 )
 
-// A Gap is a time in which nothing was acknowledged.
+// A Gap is a period in which no write was acknowledged.
 type Gap struct {
-	From time.Duration `json:"from"` // last acknowledgement before, from the journal's start
-	To   time.Duration `json:"to"`   // first acknowledgement after, or the end of what was seen
-	Open bool          `json:"open"` // nothing was acknowledged any more
+	From    time.Duration `json:"from"` // last acknowledgement before the gap, from the start of the journal
+	To      time.Duration `json:"to"`   // first acknowledgement after the gap, or the end of the journal
+	Ongoing bool          `json:"open"` // the gap lasted until the end of the journal
 }
 
-// Length is the outage as a client sees it.
+// Length returns the duration of the outage as a client sees it.
 func (g Gap) Length() time.Duration { return g.To - g.From }
 
-// LongestGap returns the longest time without an acknowledgement that ended
-// after begin and started before end. A journal without a single one is one
-// open gap.
+// LongestGap returns the longest period without an acknowledgement that ended after begin and
+// started before end. A journal without any acknowledgement is one ongoing gap.
 func LongestGap(j Journal, begin, end time.Duration) Gap {
 	times := make([]time.Duration, 0, len(j.Acks))
 	for _, a := range j.Acks {
@@ -37,16 +36,18 @@ func LongestGap(j Journal, begin, end time.Duration) Gap {
 		consider(Gap{From: from, To: t})
 		from = t
 	}
-	consider(Gap{From: from, To: j.Length, Open: true})
+	consider(Gap{From: from, To: j.Length, Ongoing: true})
 	return longest
 }
 
-// Overlaps returns the acknowledgements of a server that lie between two of
-// another one: sent after the one had arrived, and answered before the other
-// was sent. Two servers took writes at the same time then, unless the role
-// went there and back, so the two count only if they are less than term
-// apart: the shortest time for which a server can have the role.
-func Overlaps(acks []Ack, term time.Duration) []Ack {
+// OverlappingAcks returns the writes that one server acknowledged between two writes of another
+// server. Such a write was sent after the first of the two was acknowledged, and was acknowledged
+// before the second was sent.
+//
+// This shows that two servers accepted writes at the same time, unless the primary role moved away
+// and back. The two writes therefore count only if they are less than minEpoch apart, which is the
+// shortest time for which a server can be the primary.
+func OverlappingAcks(acks []Ack, minEpoch time.Duration) []Ack {
 	byServer := map[uint32]*serverAcks{}
 	for _, a := range acks {
 		s := byServer[a.Server]
@@ -65,7 +66,7 @@ func Overlaps(acks []Ack, term time.Duration) []Ack {
 	var double []Ack
 	for _, a := range acks {
 		for server, s := range byServer {
-			if server != a.Server && s.around(a, term) {
+			if server != a.Server && s.surrounds(a, minEpoch) {
 				double = append(double, a)
 				break
 			}
@@ -76,12 +77,12 @@ func Overlaps(acks []Ack, term time.Duration) []Ack {
 	return double
 }
 
-type serverAcks struct{ acked, sent []time.Duration } // each sorted
+type serverAcks struct{ acked, sent []time.Duration } // both slices are sorted
 
-// around reports whether this server answered before a was sent and was sent
-// to after a was answered, both within term.
-func (s *serverAcks) around(a Ack, term time.Duration) bool {
-	before, _ := slices.BinarySearch(s.acked, a.Sent) // the first that is not before
+// surrounds reports whether this server acknowledged a write before a was sent, and was sent
+// another write after a was acknowledged, less than minEpoch apart.
+func (s *serverAcks) surrounds(a Ack, minEpoch time.Duration) bool {
+	before, _ := slices.BinarySearch(s.acked, a.Sent) // index of the first acknowledgement at or after a.Sent
 	after, same := slices.BinarySearch(s.sent, a.Acked)
 	for same && after < len(s.sent) && s.sent[after] == a.Acked {
 		after++
@@ -89,12 +90,12 @@ func (s *serverAcks) around(a Ack, term time.Duration) bool {
 	if before == 0 || after == len(s.sent) {
 		return false
 	}
-	return s.sent[after]-s.acked[before-1] < term
+	return s.sent[after]-s.acked[before-1] < minEpoch
 }
 
-// Missing returns the acknowledged writes that a server does not have. have
-// maps the identity of each row to the server that wrote it.
-func Missing(acks []Ack, have map[uint64]uint32) []Ack {
+// LostWrites returns the acknowledged writes that are missing on a server. have maps the ID of each
+// stored row to the server that wrote it.
+func LostWrites(acks []Ack, have map[uint64]uint32) []Ack {
 	var lost []Ack
 	for _, a := range acks {
 		if server, ok := have[a.ID]; !ok || server != a.Server {
@@ -104,21 +105,21 @@ func Missing(acks []Ack, have map[uint64]uint32) []Ack {
 	return lost
 }
 
-// Connects counts the attempts to connect.
-type Connects struct {
-	Total  int           `json:"total"`
-	Failed map[Class]int `json:"failed"` // nobody was there, or nobody spoke
-	// Connected, and ended before the login was through: a session like any
-	// other that a switch ends, except that it had not begun to work.
-	Logins int           `json:"logins_ended"`
-	Slow   int           `json:"slow"` // succeeded, after a second or more: a SYN was retransmitted
-	Worst  time.Duration `json:"worst_ns"`
+// ConnectStats summarizes connection attempts.
+type ConnectStats struct {
+	Total  int                `json:"total"`
+	Failed map[ErrorClass]int `json:"failed"` // attempts that were refused or got no response, by class
+	// AbortedLogins counts connections that closed before the login completed. A failover or
+	// switchover closes them like any other session, but they had not started any work.
+	AbortedLogins int           `json:"logins_ended"`
+	Slow          int           `json:"slow"` // succeeded after 1 s or more because a SYN was retransmitted
+	Worst         time.Duration `json:"worst_ns"`
 }
 
-// CountConnects counts the attempts that ended after begin, of the plain
-// clients or of the workers.
-func CountConnects(j Journal, begin time.Duration, plain bool) Connects {
-	c := Connects{Failed: map[Class]int{}}
+// CountConnects counts the connection attempts that ended after begin. It counts those of the plain
+// clients if plain is true, and those of the workers otherwise.
+func CountConnects(j Journal, begin time.Duration, plain bool) ConnectStats {
+	c := ConnectStats{Failed: map[ErrorClass]int{}}
 	for _, k := range j.Connects {
 		if k.Plain != plain || k.Began+k.Took < begin {
 			continue
@@ -127,7 +128,7 @@ func CountConnects(j Journal, begin time.Duration, plain bool) Connects {
 		c.Worst = max(c.Worst, k.Took)
 		switch {
 		case k.Class == Reset || k.Class == Closed:
-			c.Logins++
+			c.AbortedLogins++
 		case k.Class != OK:
 			c.Failed[k.Class]++
 		case k.Took >= time.Second:
@@ -138,8 +139,8 @@ func CountConnects(j Journal, begin time.Duration, plain bool) Connects {
 }
 
 // CountFailures counts the statements that were not acknowledged, by class.
-func CountFailures(j Journal, begin time.Duration) map[Class]int {
-	n := map[Class]int{}
+func CountFailures(j Journal, begin time.Duration) map[ErrorClass]int {
+	n := map[ErrorClass]int{}
 	for _, f := range j.Failures {
 		if f.At >= begin {
 			n[f.Class]++
@@ -148,28 +149,28 @@ func CountFailures(j Journal, begin time.Duration) map[Class]int {
 	return n
 }
 
-// IdleEnds says how the idle connections fared.
-type IdleEnds struct {
-	Total   int           `json:"total"`
-	Learned int           `json:"learned"` // that they had ended
-	Last    time.Duration `json:"last_ns"` // when the last one learned of it, counted from begin
-	Unaware int           `json:"unaware"` // still thought to be open when the load stopped
+// IdleConnStats summarizes what happened to the idle connections.
+type IdleConnStats struct {
+	Total     int           `json:"total"`
+	SawClose  int           `json:"learned"` // connections whose client saw them close
+	LastClose time.Duration `json:"last_ns"` // when the last client saw its connection close, measured from begin
+	StillOpen int           `json:"unaware"` // connections that still appeared open when the load stopped
 }
 
-// CountIdle counts the idle connections that had not ended at begin.
-func CountIdle(j Journal, begin time.Duration) IdleEnds {
-	var e IdleEnds
-	for _, i := range j.Idle {
+// CountIdleConns summarizes the idle connections that were still open at begin.
+func CountIdleConns(j Journal, begin time.Duration) IdleConnStats {
+	var e IdleConnStats
+	for _, i := range j.IdleConns {
 		if i.Ended != 0 && i.Ended < begin {
 			continue
 		}
 		e.Total++
 		if i.Ended == 0 {
-			e.Unaware++
+			e.StillOpen++
 			continue
 		}
-		e.Learned++
-		e.Last = max(e.Last, i.Ended-begin)
+		e.SawClose++
+		e.LastClose = max(e.LastClose, i.Ended-begin)
 	}
 	return e
 }

@@ -10,10 +10,10 @@ import (
 
 const ms = time.Millisecond
 
-// acks builds acknowledgements from a picture: one letter a millisecond, A for
-// server 1, B for server 2, a dot for none. Each was sent half a millisecond
-// before it was answered.
-func acks(picture string) []Ack {
+// acksFromPattern builds acknowledgements from a pattern with one character per millisecond: A for
+// server 1, B for server 2, and a dot for no acknowledgement. Each write was sent half a
+// millisecond before it was acknowledged.
+func acksFromPattern(picture string) []Ack {
 	var all []Ack
 	for i, c := range picture {
 		if c == '.' {
@@ -25,91 +25,91 @@ func acks(picture string) []Ack {
 	return all
 }
 
-func journal(picture string) Journal {
-	return Journal{Acks: acks(picture), Length: time.Duration(len(picture)) * ms}
+func journalFromPattern(picture string) Journal {
+	return Journal{Acks: acksFromPattern(picture), Length: time.Duration(len(picture)) * ms}
 }
 
 func TestLongestGap(t *testing.T) {
 	for name, tt := range map[string]struct {
-		picture    string
+		pattern    string
 		begin, end time.Duration
 		want       Gap
 	}{
-		"between two servers":                        {"AAA....BBB", 0, time.Hour, Gap{From: 2 * ms, To: 7 * ms}},
-		"the longest of several":                     {"A..A....A.A", 0, time.Hour, Gap{From: 3 * ms, To: 8 * ms}},
-		"one that ended before the fault is no part": {"A....AAA..BBB", 6 * ms, time.Hour, Gap{From: 7 * ms, To: 10 * ms}},
-		"one that began after the heal is no part":   {"AA..BBB......A", 0, 5 * ms, Gap{From: 1 * ms, To: 4 * ms}},
-		"a fault in the middle of one counts whole":  {"A.....B", 3 * ms, time.Hour, Gap{From: 0, To: 6 * ms}},
-		"nothing came any more": {"AAA.......", 0, time.Hour,
-			Gap{From: 2 * ms, To: 10 * ms, Open: true}},
-		"nothing ever came": {"....", 0, time.Hour, Gap{From: 0, To: 4 * ms, Open: true}},
+		"between two servers":                          {"AAA....BBB", 0, time.Hour, Gap{From: 2 * ms, To: 7 * ms}},
+		"the longest of several":                       {"A..A....A.A", 0, time.Hour, Gap{From: 3 * ms, To: 8 * ms}},
+		"ignores a gap that ended before the fault":    {"A....AAA..BBB", 6 * ms, time.Hour, Gap{From: 7 * ms, To: 10 * ms}},
+		"ignores a gap that began after the heal":      {"AA..BBB......A", 0, 5 * ms, Gap{From: 1 * ms, To: 4 * ms}},
+		"counts the whole gap that contains the fault": {"A.....B", 3 * ms, time.Hour, Gap{From: 0, To: 6 * ms}},
+		"writes never resume": {"AAA.......", 0, time.Hour,
+			Gap{From: 2 * ms, To: 10 * ms, Ongoing: true}},
+		"no write was ever acknowledged": {"....", 0, time.Hour, Gap{From: 0, To: 4 * ms, Ongoing: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := LongestGap(journal(tt.picture), tt.begin, tt.end); got != tt.want {
-				t.Errorf("LongestGap(%s) = %+v, want %+v", tt.picture, got, tt.want)
+			if got := LongestGap(journalFromPattern(tt.pattern), tt.begin, tt.end); got != tt.want {
+				t.Errorf("LongestGap(%s) = %+v, want %+v", tt.pattern, got, tt.want)
 			}
 		})
 	}
 }
 
-func TestLongestGapSortsByArrival(t *testing.T) {
+func TestLongestGap_SortsByArrival(t *testing.T) {
 	j := Journal{Length: 9 * ms, Acks: []Ack{{Acked: 8 * ms}, {Acked: 1 * ms}, {Acked: 5 * ms}}}
 	if got, want := LongestGap(j, 0, time.Hour), (Gap{From: 1 * ms, To: 5 * ms}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
-func TestOverlaps(t *testing.T) {
+func TestOverlappingAcks(t *testing.T) {
 	for name, tt := range map[string]struct {
-		picture string
+		pattern string
 		term    time.Duration
-		want    []uint64 // at which millisecond
+		want    []uint64 // times of the overlapping writes in milliseconds
 	}{
-		"one server":                              {"AAAA", math.MaxInt64, nil},
-		"the role moved once":                     {"AAA...BBB", math.MaxInt64, nil},
-		"the old one answered once more":          {"AAA..BBABB", math.MaxInt64, []uint64{5, 6, 7}},
-		"the new one answered once too early":     {"AAABAA...BB", 5 * ms, []uint64{3}},
-		"both wrote, in turn":                     {"AAABABAB", math.MaxInt64, []uint64{3, 4, 5, 6}},
-		"there and back, each for long enough":    {"AAAABBBBAAAA", 3 * ms, nil},
-		"there and back, quicker than can be":     {"AAAABBBBAAAA", 20 * ms, []uint64{4, 5, 6, 7}},
-		"the newer one wrote only after the last": {"AAAB", math.MaxInt64, nil},
+		"one server":               {"AAAA", math.MaxInt64, nil},
+		"the primary changed once": {"AAA...BBB", math.MaxInt64, nil},
+		"the old primary acknowledged one late write":                {"AAA..BBABB", math.MaxInt64, []uint64{5, 6, 7}},
+		"the new primary acknowledged one early write":               {"AAABAA...BB", 5 * ms, []uint64{3}},
+		"both servers acknowledged alternately":                      {"AAABABAB", math.MaxInt64, []uint64{3, 4, 5, 6}},
+		"switchover and back after the minimum epoch duration":       {"AAAABBBBAAAA", 3 * ms, nil},
+		"switchover and back faster than the minimum epoch duration": {"AAAABBBBAAAA", 20 * ms, []uint64{4, 5, 6, 7}},
+		"the new primary wrote only after the old one stopped":       {"AAAB", math.MaxInt64, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []uint64
-			for _, a := range Overlaps(acks(tt.picture), tt.term) {
+			for _, a := range OverlappingAcks(acksFromPattern(tt.pattern), tt.term) {
 				got = append(got, a.ID)
 			}
 			if diff := cmp.Diff(tt.want, got); diff != "" {
-				t.Errorf("Overlaps(%s): -want +got\n%s", tt.picture, diff)
+				t.Errorf("OverlappingAcks(%s): -want +got\n%s", tt.pattern, diff)
 			}
 		})
 	}
 }
 
-func TestAnAnswerOnItsWayWhenTheOtherBeganIsNoOverlap(t *testing.T) {
+func TestOverlappingAcks_IgnoresResponseInFlight(t *testing.T) {
 	acks := []Ack{
 		{ID: 1, Server: 1, Sent: 0, Acked: 10 * ms}, // may have been committed at 1 ms
 		{ID: 2, Server: 2, Sent: 5 * ms, Acked: 6 * ms},
 		{ID: 3, Server: 2, Sent: 12 * ms, Acked: 13 * ms},
 	}
-	if got := Overlaps(acks, math.MaxInt64); got != nil {
-		t.Errorf("Overlaps = %+v: the old server may have committed before the new one began", got)
+	if got := OverlappingAcks(acks, math.MaxInt64); got != nil {
+		t.Errorf("OverlappingAcks = %+v, want none: the old server may have committed before the new one began", got)
 	}
 }
 
-func TestMissing(t *testing.T) {
-	all := acks("ABC")
+func TestLostWrites(t *testing.T) {
+	all := acksFromPattern("ABC")
 	for name, tt := range map[string]struct {
 		have map[uint64]uint32
 		want []Ack
 	}{
-		"all are there":                      {map[uint64]uint32{0: 1, 1: 2, 2: 3}, nil},
-		"more than was acknowledged":         {map[uint64]uint32{0: 1, 1: 2, 2: 3, 9: 1}, nil},
-		"one is gone":                        {map[uint64]uint32{0: 1, 2: 3}, all[1:2]},
-		"a row of the same name, by another": {map[uint64]uint32{0: 1, 1: 1, 2: 3}, all[1:2]},
+		"all rows exist":                    {map[uint64]uint32{0: 1, 1: 2, 2: 3}, nil},
+		"extra unacknowledged row":          {map[uint64]uint32{0: 1, 1: 2, 2: 3, 9: 1}, nil},
+		"one row is missing":                {map[uint64]uint32{0: 1, 2: 3}, all[1:2]},
+		"same ID written by another server": {map[uint64]uint32{0: 1, 1: 1, 2: 3}, all[1:2]},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if diff := cmp.Diff(tt.want, Missing(all, tt.have)); diff != "" {
+			if diff := cmp.Diff(tt.want, LostWrites(all, tt.have)); diff != "" {
 				t.Errorf("-want +got\n%s", diff)
 			}
 		})
@@ -117,7 +117,7 @@ func TestMissing(t *testing.T) {
 }
 
 func TestCountConnects(t *testing.T) {
-	j := Journal{Connects: []Connect{
+	j := Journal{Connects: []ConnectAttempt{
 		{Began: 0, Took: 2 * ms, Plain: true}, // before the fault
 		{Began: 9 * ms, Took: 2 * ms, Plain: true},
 		{Began: 20 * ms, Took: 1020 * ms, Plain: true},
@@ -126,24 +126,24 @@ func TestCountConnects(t *testing.T) {
 		{Began: 20 * ms, Took: 250 * ms, Class: Timeout},
 	}}
 
-	if diff := cmp.Diff(Connects{Total: 4, Failed: map[Class]int{Refused: 1}, Logins: 1, Slow: 1, Worst: 1020 * ms},
+	if diff := cmp.Diff(ConnectStats{Total: 4, Failed: map[ErrorClass]int{Refused: 1}, AbortedLogins: 1, Slow: 1, Worst: 1020 * ms},
 		CountConnects(j, 10*ms, true)); diff != "" {
 		t.Errorf("plain: -want +got\n%s", diff)
 	}
-	if diff := cmp.Diff(Connects{Total: 1, Failed: map[Class]int{Timeout: 1}, Worst: 250 * ms},
+	if diff := cmp.Diff(ConnectStats{Total: 1, Failed: map[ErrorClass]int{Timeout: 1}, Worst: 250 * ms},
 		CountConnects(j, 10*ms, false)); diff != "" {
 		t.Errorf("workers: -want +got\n%s", diff)
 	}
 }
 
-func TestCountIdle(t *testing.T) {
-	j := Journal{Idle: []Idle{
+func TestCountIdleConns(t *testing.T) {
+	j := Journal{IdleConns: []IdleConn{
 		{Opened: 1 * ms, Ended: 30 * ms},
 		{Opened: 1 * ms},
 		{Opened: 1 * ms, Ended: 5 * ms}, // ended before the fault
 	}}
-	want := IdleEnds{Total: 2, Learned: 1, Last: 20 * ms, Unaware: 1}
-	if got := CountIdle(j, 10*ms); got != want {
+	want := IdleConnStats{Total: 2, SawClose: 1, LastClose: 20 * ms, StillOpen: 1}
+	if got := CountIdleConns(j, 10*ms); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

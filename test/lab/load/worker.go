@@ -7,28 +7,27 @@ import (
 	"time"
 )
 
-// insert stores the server that takes the write, which comes back in the one
-// packet that says that it is committed.
-const insert = "INSERT INTO writes (run, id, worker, server) VALUES (?, ?, ?, LAST_INSERT_ID(@@server_id))"
+// insertStatement stores the server_id of the server that accepts the write. LAST_INSERT_ID returns
+// that ID in the same packet that confirms the commit.
+const insertStatement = "INSERT INTO writes (run, id, worker, server) VALUES (?, ?, ?, LAST_INSERT_ID(@@server_id))"
 
-// A worker writes again and again over one connection, and after any failure
-// over a new one.
+// A worker writes repeatedly over one connection, and reconnects after any failure.
 type worker struct {
 	client *Client
 	number int
-	peer   peer
+	route  clientRoute
 	conn   *conn
 }
 
 func (w *worker) run(ctx context.Context) {
-	pace := time.NewTicker(w.client.opts.Pace)
+	pace := time.NewTicker(w.client.opts.WriteInterval)
 	defer pace.Stop()
-	defer w.hangUp()
+	defer w.disconnect()
 	for {
 		if w.conn != nil {
 			w.write(ctx)
 		} else {
-			w.conn, _ = w.client.connect(ctx, w.peer, w.client.opts.Connect, w.client.opts.Answer)
+			w.conn, _ = w.client.connect(ctx, w.route, w.client.opts.ConnectTimeout, w.client.opts.ResponseTimeout)
 		}
 		select {
 		case <-pace.C:
@@ -38,7 +37,7 @@ func (w *worker) run(ctx context.Context) {
 	}
 }
 
-func (w *worker) hangUp() {
+func (w *worker) disconnect() {
 	if w.conn != nil {
 		w.conn.Close() //nolint:errcheck // whatever it says, it is not used again
 		w.conn = nil
@@ -48,22 +47,22 @@ func (w *worker) hangUp() {
 func (w *worker) write(ctx context.Context) {
 	rec := w.client.rec
 	ack := Ack{ID: w.client.nextID.Add(1), Worker: w.number, Sent: rec.now()}
-	// Not ctx: a write that has begun is seen to its end, within its time limit.
-	server, err := writeOnce(context.WithoutCancel(ctx), w.conn, rec.journal.Run, ack)
+	// Ignore the cancellation of ctx: a write that has started must complete or time out.
+	server, err := insertRow(context.WithoutCancel(ctx), w.conn, rec.journal.RunID, ack)
 	ack.Acked = rec.now()
 	if err != nil {
-		failure := Failure{At: ack.Acked, Class: w.conn.class(err)}
-		rec.note(func(j *Journal) { j.Failures = append(j.Failures, failure) })
-		w.hangUp()
+		failure := Failure{At: ack.Acked, Class: w.conn.errorClass(err)}
+		rec.update(func(j *Journal) { j.Failures = append(j.Failures, failure) })
+		w.disconnect()
 		return
 	}
 	ack.Server = server
-	rec.ack(ack)
+	rec.recordAck(ack)
 }
 
-// writeOnce returns who acknowledged the write.
-func writeOnce(ctx context.Context, c *conn, run uint64, a Ack) (uint32, error) {
-	result, err := c.Conn.(driver.ExecerContext).ExecContext(ctx, insert, []driver.NamedValue{
+// insertRow writes one row and returns the server_id of the server that acknowledged it.
+func insertRow(ctx context.Context, c *conn, run uint64, a Ack) (uint32, error) {
+	result, err := c.Conn.(driver.ExecerContext).ExecContext(ctx, insertStatement, []driver.NamedValue{
 		{Ordinal: 1, Value: int64(run)}, {Ordinal: 2, Value: int64(a.ID)}, {Ordinal: 3, Value: int64(a.Worker)},
 	})
 	if err != nil {
@@ -74,18 +73,18 @@ func writeOnce(ctx context.Context, c *conn, run uint64, a Ack) (uint32, error) 
 		return 0, err
 	}
 	if server == 0 {
-		return 0, errors.New("no server_id came back")
+		return 0, errors.New("the response contains no server_id")
 	}
 	return uint32(server), nil
 }
 
-// connectAgainAndAgain is a client that sets no time limits, as most do not:
-// what a lost SYN costs it, it pays in full.
-func (c *Client) connectAgainAndAgain(ctx context.Context, p peer) {
-	pace := time.NewTicker(4 * c.opts.Pace)
+// runPlainClient repeatedly connects and disconnects. Like most real clients it has no short
+// timeout, so it waits for the full retransmission delay of a lost SYN.
+func (c *Client) runPlainClient(ctx context.Context, p clientRoute) {
+	pace := time.NewTicker(4 * c.opts.WriteInterval)
 	defer pace.Stop()
 	for {
-		if conn, class := c.connect(ctx, p, PlainLimit, PlainLimit); class == OK {
+		if conn, class := c.connect(ctx, p, PlainClientTimeout, PlainClientTimeout); class == OK {
 			conn.Close() //nolint:errcheck // whatever it says, it is not used again
 		}
 		select {
@@ -96,26 +95,27 @@ func (c *Client) connectAgainAndAgain(ctx context.Context, p peer) {
 	}
 }
 
-// watchIdle opens one connection, never uses it, and notes when the client's
-// kernel learns that it has ended.
-func (c *Client) watchIdle(ctx context.Context, p peer) {
+// watchIdleConn opens one connection, never uses it, and records when the client's kernel detects
+// that it has closed.
+func (c *Client) watchIdleConn(ctx context.Context, p clientRoute) {
 	var conn *conn
 	for conn == nil {
 		if ctx.Err() != nil {
 			return
 		}
-		conn, _ = c.connect(ctx, p, c.opts.Connect, PlainLimit)
+		conn, _ = c.connect(ctx, p, c.opts.ConnectTimeout, PlainClientTimeout)
 	}
 
-	idle := Idle{Opened: c.rec.now()}
+	idle := IdleConn{Opened: c.rec.now()}
 
-	// The driver reads only when it is used, so the wire is ours to listen on.
-	conn.wire.SetReadDeadline(time.Time{}) //nolint:errcheck // then the read fails at once
-	hangUp := context.AfterFunc(ctx, func() { conn.wire.Conn.Close() })
-	_, err := conn.wire.Conn.Read(make([]byte, 1))
-	if hangUp() && err != nil {
+	// The driver reads only during a request, so it is safe to read directly from the network
+	// connection.
+	conn.netConn.SetReadDeadline(time.Time{}) //nolint:errcheck // then the read fails at once
+	stopClose := context.AfterFunc(ctx, func() { conn.netConn.Conn.Close() })
+	_, err := conn.netConn.Conn.Read(make([]byte, 1))
+	if stopClose() && err != nil {
 		idle.Ended = c.rec.now()
 	}
-	c.rec.note(func(j *Journal) { j.Idle = append(j.Idle, idle) })
+	c.rec.update(func(j *Journal) { j.IdleConns = append(j.IdleConns, idle) })
 	conn.Close() //nolint:errcheck // whatever it says, it is not used again
 }

@@ -39,7 +39,7 @@ func write(t *testing.T, c *load.Client) {
 	defer cancel()
 	now := c.Now()
 	for _, after := range []time.Duration{0, time.Second} {
-		if _, err := c.Until(ctx, now+after, func(load.Ack) bool { return true }); err != nil {
+		if _, err := c.WaitForAck(ctx, now+after, func(load.Ack) bool { return true }); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -130,7 +130,7 @@ func afterAllWereLost(t *testing.T) (served, followed time.Duration) {
 		waitFor(t, h, n, "mariadb -e 'SELECT 1'")
 	}
 	started := c.Now()
-	first, err := c.Until(inTime(t), lost, func(load.Ack) bool { return true })
+	first, err := c.WaitForAck(inTime(t), lost, func(load.Ack) bool { return true })
 	if err != nil {
 		t.Fatal(err)
 	}
