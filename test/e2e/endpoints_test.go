@@ -289,7 +289,7 @@ func testRouteFailsOverBetweenUplinks(t *testing.T, l *lab.Lab) {
 			want = "eth1"
 		}
 		if err := waitStatus(ctx, l, "the route uses interface "+want, []string{primary}, func(api.Status) error {
-			card, err := l.Network.CardTowards(ctx, "w1", netip.MustParseAddr("10.99.0.50"))
+			card, err := l.Network.OutgoingInterface(ctx, "w1", netip.MustParseAddr("10.99.0.50"))
 			if err == nil && card != want {
 				err = fmt.Errorf("the route uses interface %s", card)
 			}

@@ -18,12 +18,12 @@ func TestVirtualMAC_NeedsNoNeighbourCacheUpdate(t *testing.T) {
 	}
 	known := map[netip.Addr]string{}
 	for _, a := range l.WriterVIPs() {
-		mac, err := l.Network.Neighbour(testContext(t), "cl", a)
+		mac, err := l.Network.NeighborMAC(testContext(t), "cl", a)
 		if err != nil {
 			t.Fatal(err)
 		}
 		known[a] = mac
-		if err := l.Network.FixNeighbour(testContext(t), "cl2", a); err != nil {
+		if err := l.Network.PinNeighbor(testContext(t), "cl2", a); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -37,7 +37,7 @@ func TestVirtualMAC_NeedsNoNeighbourCacheUpdate(t *testing.T) {
 					t.Errorf("%s is still the primary", old)
 				}
 				for a, mac := range known {
-					if now, err := l.Network.Neighbour(testContext(t), "cl", a); err != nil || now != mac {
+					if now, err := l.Network.NeighborMAC(testContext(t), "cl", a); err != nil || now != mac {
 						t.Errorf("the neighbour entry of %s changed from %s to %s (error: %v)", a, mac, now, err)
 					}
 				}

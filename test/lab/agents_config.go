@@ -33,7 +33,7 @@ func (a *Agents) buildConfig(node string) configSection {
 	}
 
 	for _, at := range a.WriterVIPs() {
-		virtual := configSection{"address": at.String(), "interface": network.Card(at)}
+		virtual := configSection{"address": at.String(), "interface": network.InterfaceFor(at)}
 		if a.VirtualMAC {
 			virtual["mac"] = "auto"
 		}
@@ -119,7 +119,7 @@ const readerMaxLag = "2s"
 func (a *Agents) readersConfig() configSection {
 	var all []configSection
 	for _, at := range a.ReaderVIPs() {
-		all = append(all, configSection{"address": at.String(), "interface": network.Card(at)})
+		all = append(all, configSection{"address": at.String(), "interface": network.InterfaceFor(at)})
 	}
 	return configSection{"addresses": all, "max_lag": readerMaxLag, "no_replica": "nobody"}
 }

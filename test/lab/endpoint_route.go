@@ -22,7 +22,7 @@ func (e *Endpoints) routeEndpoint() Endpoint {
 				for _, on := range []struct {
 					host   network.Host
 					metric int
-				}{{h.OnSecond(), 100}, {h, 200}} {
+				}{{h.SecondInterface(), 100}, {h, 200}} {
 					ways = append(ways, configSection{"node": n, "gateway": on.host.IPv4().String(), "metric": on.metric},
 						configSection{"node": n, "gateway": on.host.IPv6().String(), "metric": on.metric})
 				}
@@ -50,8 +50,8 @@ func (e *Endpoints) routeEndpoint() Endpoint {
 			return e.prober.routeTarget(ctx, witnessName, loopbackVIPs()[0])
 		},
 		redirect: func(ctx context.Context, to string) error {
-			return e.net.IP(ctx, witnessName, fmt.Sprintf("route replace %s/32 via %s metric 100", loopbackVIPs()[0],
-				e.host(to).OnSecond().IPv4()))
+			return e.net.RunIP(ctx, witnessName, fmt.Sprintf("route replace %s/32 via %s metric 100", loopbackVIPs()[0],
+				e.host(to).SecondInterface().IPv4()))
 		},
 	}
 }

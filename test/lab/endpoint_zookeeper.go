@@ -81,7 +81,7 @@ func (z zooKeeperEndpoint) serverAddress() string {
 
 // withClient calls do with a ZooKeeper client that runs on the given host.
 func (z zooKeeperEndpoint) withClient(host string, do func(*zookeeper.Endpoint) error) error {
-	return z.net.Do(host, func() error {
+	return z.net.RunOnHost(host, func() error {
 		return do(zookeeper.Open("lab", zookeeper.Options{Servers: []string{z.serverAddress()},
 			Node: zookeeperNode, Cluster: clusterName}))
 	})

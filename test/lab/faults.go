@@ -84,25 +84,25 @@ func (fs *Faults) supported() []Fault {
 			inject: fs.portAction(fs.net.SetClientPort, false), heal: fs.portAction(fs.net.SetClientPort, true)},
 		{Name: "clients-cut", MovesPrimary: true, NeedsClientNet: true,
 			Help:   "the client network silently drops the host's packets; the node network still works",
-			inject: fs.dropPackets(network.Clients), heal: fs.restoreNetwork},
+			inject: fs.dropPackets(network.DropClientNet), heal: fs.restoreNetwork},
 		{Name: "partition", MovesPrimary: true, Help: "all packets to and from the host are silently dropped",
 			inject: fs.dropPackets(isolateHost), heal: fs.restoreNetwork},
 		{Name: "partition-in", MovesPrimary: true, Help: "packets to the host are dropped; packets from it still arrive",
-			inject: fs.dropPackets(network.To), heal: fs.restoreNetwork},
+			inject: fs.dropPackets(network.DropTo), heal: fs.restoreNetwork},
 		{Name: "partition-out", MovesPrimary: true, Help: "all packets from the host are dropped",
-			inject: fs.dropPackets(network.From), heal: fs.restoreNetwork},
+			inject: fs.dropPackets(network.DropFrom), heal: fs.restoreNetwork},
 		{Name: "partition-nodes", MovesPrimary: true, Help: "the host is partitioned from the other nodes; all clients can still reach it",
-			inject: fs.dropPackets(func(h string) network.Cut { return network.Between([]string{h}, fs.nodesExcept(h)) }),
+			inject: fs.dropPackets(func(h string) network.DropRules { return network.DropBetween([]string{h}, fs.nodesExcept(h)) }),
 			heal:   fs.restoreNetwork},
 		{Name: "partition-split", MovesPrimary: true, Help: "the host and half of the clients (cl2) are partitioned from all other hosts",
 			inject: fs.dropPackets(fs.splitNetwork), heal: fs.restoreNetwork},
 		{Name: "store-loss", Help: "the store members cannot reach each other; agents, servers and clients still can",
-			inject: fs.dropPackets(func(string) network.Cut {
-				return network.TCPPort(PeerPort).And(network.TCPPort(externalPeerPort))
+			inject: fs.dropPackets(func(string) network.DropRules {
+				return network.DropTCPPort(PeerPort).And(network.DropTCPPort(externalPeerPort))
 			}), heal: fs.restoreNetwork},
 		{Name: "agents-apart", BlocksWrites: true, Help: "neither store members nor agents can reach each other; servers and clients still can",
-			inject: fs.dropPackets(func(string) network.Cut {
-				return network.TCPPort(PeerPort).And(network.TCPPort(externalPeerPort)).And(network.TCPPort(LinkPort))
+			inject: fs.dropPackets(func(string) network.DropRules {
+				return network.DropTCPPort(PeerPort).And(network.DropTCPPort(externalPeerPort)).And(network.DropTCPPort(LinkPort))
 			}), heal: fs.restoreNetwork},
 		{Name: "store-leader", Help: "the host of the store leader, which is not the primary, loses power",
 			inject: fs.cutPowerOfStoreLeader, heal: fs.power.powerOn},
@@ -154,8 +154,8 @@ func (fs *Faults) supported() []Fault {
 			inject: func(_ context.Context, h string) error { return fs.agents.JumpClock(h, -time.Hour) },
 			heal:   fs.agents.resetClock},
 		{Name: "partition-pair", Help: "the host and one replica cannot reach each other; all other hosts reach both",
-			inject: fs.dropPackets(func(h string) network.Cut {
-				return network.Between([]string{h}, []string{fs.dataNodeAfter(h)})
+			inject: fs.dropPackets(func(h string) network.DropRules {
+				return network.DropBetween([]string{h}, []string{fs.dataNodeAfter(h)})
 			}), heal: fs.restoreNetwork},
 	}
 }
@@ -311,18 +311,20 @@ const faultCutName = "fault"
 
 // dropPackets returns an action that makes the switch drop the packets that the function of selects
 // for a host.
-func (fs *Faults) dropPackets(of func(host string) network.Cut) func(context.Context, string) error {
-	return func(ctx context.Context, host string) error { return fs.net.Cut(ctx, faultCutName, of(host)) }
+func (fs *Faults) dropPackets(of func(host string) network.DropRules) func(context.Context, string) error {
+	return func(ctx context.Context, host string) error { return fs.net.StartDropping(ctx, faultCutName, of(host)) }
 }
 
 func (fs *Faults) restoreNetwork(ctx context.Context, _ string) error {
-	return fs.net.Mend(ctx, faultCutName)
+	return fs.net.StopDropping(ctx, faultCutName)
 }
 
-func isolateHost(host string) network.Cut { return network.From(host).And(network.To(host)) }
+func isolateHost(host string) network.DropRules {
+	return network.DropFrom(host).And(network.DropTo(host))
+}
 
 // splitNetwork partitions the host and the second client host from all other hosts.
-func (fs *Faults) splitNetwork(host string) network.Cut {
+func (fs *Faults) splitNetwork(host string) network.DropRules {
 	rest := append(append(fs.nodesExcept(host), fs.StoreHosts()...), "cl")
 	for _, h := range fs.endpointHosts() {
 		rest = append(rest, h.Name)
@@ -330,5 +332,5 @@ func (fs *Faults) splitNetwork(host string) network.Cut {
 	if fs.Routed {
 		rest = append(rest, routerName)
 	}
-	return network.Between([]string{host, "cl2"}, rest)
+	return network.DropBetween([]string{host, "cl2"}, rest)
 }

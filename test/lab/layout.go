@@ -130,16 +130,16 @@ func (l *Layout) hosts() []network.Host {
 		hosts = append(hosts, network.Host{Name: gatewayName, Number: 1, Network: clients})
 	}
 	for i, n := range l.DataNodes() {
-		hosts = append(hosts, network.Host{Name: n, Number: 11 + i, Second: l.ClientNet || l.Uplinks})
+		hosts = append(hosts, network.Host{Name: n, Number: 11 + i, HasSecondInterface: l.ClientNet || l.Uplinks})
 	}
 	for i, n := range l.StoreHosts() {
 		hosts = append(hosts, network.Host{Name: n, Number: 31 + i})
 	}
 	if l.Witness {
-		hosts = append(hosts, network.Host{Name: witnessName, Number: 20, Router: l.Uplinks, Second: l.Uplinks})
+		hosts = append(hosts, network.Host{Name: witnessName, Number: 20, IsRouter: l.Uplinks, HasSecondInterface: l.Uplinks})
 	}
 	if l.Routed {
-		hosts = append(hosts, network.Host{Name: routerName, Number: 1, Router: true},
+		hosts = append(hosts, network.Host{Name: routerName, Number: 1, IsRouter: true},
 			network.Host{Name: "rc", Number: 100, Network: 1})
 	}
 	return append(hosts, l.endpointHosts()...)
@@ -161,7 +161,7 @@ func (l *Layout) address(name string) string { return l.host(name).IPv4().String
 // nodeByAddress returns the data node that has the address on one of its network interfaces.
 func (l *Layout) nodeByAddress(a netip.Addr) (string, error) {
 	for _, n := range l.DataNodes() {
-		one, other := l.host(n), l.host(n).OnSecond()
+		one, other := l.host(n), l.host(n).SecondInterface()
 		if slices.Contains([]netip.Addr{one.IPv4(), one.IPv6(), other.IPv4(), other.IPv6()}, a) {
 			return n, nil
 		}

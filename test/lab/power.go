@@ -27,7 +27,7 @@ func (p *PowerControl) addHost(ctx context.Context, name string) error {
 	for _, r := range p.endpoints.All() {
 		var err error
 		if r.ipCommands != nil {
-			err = p.net.IP(ctx, name, r.ipCommands(name)...)
+			err = p.net.RunIP(ctx, name, r.ipCommands(name)...)
 		}
 		if r.sysctls != nil && err == nil {
 			err = p.net.Sysctl(ctx, name, r.sysctls(name)...)
@@ -46,7 +46,7 @@ func (p *PowerControl) powerOff(ctx context.Context, name string) error {
 	if err := p.net.SetPort(ctx, name, false); err != nil {
 		return err
 	}
-	if p.host(name).Second {
+	if p.host(name).HasSecondInterface {
 		if err := p.net.SetClientPort(ctx, name, false); err != nil {
 			return err
 		}
@@ -90,17 +90,17 @@ func (p *PowerControl) powerOn(ctx context.Context, name string) error {
 // powerOffSite cuts the power of all hosts in a node's site. It first disconnects all of them at
 // once, so that they appear to fail at the same time.
 func (p *PowerControl) powerOffSite(ctx context.Context, node string) error {
-	var frames network.Cut
+	var frames network.DropRules
 	for _, n := range p.nodesInSameSite(node) {
-		frames = frames.And(network.From(n)).And(network.To(n))
+		frames = frames.And(network.DropFrom(n)).And(network.DropTo(n))
 	}
 	const unplugged = "site"
 	return RunSteps(
-		func() error { return p.net.Cut(ctx, unplugged, frames) },
+		func() error { return p.net.StartDropping(ctx, unplugged, frames) },
 		func() error {
 			return ForEachParallel(p.nodesInSameSite(node), func(n string) error { return p.powerOff(ctx, n) })
 		},
-		func() error { return p.net.Mend(ctx, unplugged) },
+		func() error { return p.net.StopDropping(ctx, unplugged) },
 	)
 }
 

@@ -129,8 +129,8 @@ func (r *Replication) Stall(ctx context.Context, node string) error {
 	if len(ports) == 0 {
 		return fmt.Errorf("stall replication from %s: the server has no replicas", node)
 	}
-	return r.net.Cut(ctx, stallCutName, network.Streams(node, Port, ports))
+	return r.net.StartDropping(ctx, stallCutName, network.DropConnections(node, Port, ports))
 }
 
 // Resume ends a replication stall or throttle.
-func (r *Replication) Resume(ctx context.Context) error { return r.net.Mend(ctx, stallCutName) }
+func (r *Replication) Resume(ctx context.Context) error { return r.net.StopDropping(ctx, stallCutName) }

@@ -9,9 +9,9 @@ import (
 // Throttle lets each of these replicas receive the first bytes from a node at full speed, and the rest
 // at rate bytes a second, until Resume.
 func (r *Replication) Throttle(ctx context.Context, node string, first, rate int, replicas ...string) error {
-	var cut network.Cut
+	var cut network.DropRules
 	for _, replica := range replicas {
-		cut = cut.And(network.Trickle(node, Port, replica, first, rate))
+		cut = cut.And(network.RateLimit(node, Port, replica, first, rate))
 	}
-	return r.net.Cut(ctx, stallCutName, cut)
+	return r.net.StartDropping(ctx, stallCutName, cut)
 }

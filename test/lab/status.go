@@ -31,7 +31,7 @@ func (l *Lab) HostStates(ctx context.Context) ([]HostState, error) {
 	}
 	held := func(host string, addresses []netip.Addr) (all []string) {
 		for _, a := range addresses {
-			if has, err := l.Network.Holds(ctx, host, a); err == nil && has {
+			if has, err := l.Network.HasAddress(ctx, host, a); err == nil && has {
 				all = append(all, a.String())
 			}
 		}

@@ -115,11 +115,11 @@ type vipInterface struct {
 
 func openVIPInterface(n network.Network, host string, vip netip.Addr) (*vipInterface, error) {
 	c := &vipInterface{vip: vip}
-	return c, n.Do(host, func() (err error) {
+	return c, n.RunOnHost(host, func() (err error) {
 		if c.handle, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
 			return err
 		}
-		if c.link, err = c.handle.LinkByName(network.Card(vip)); err == nil {
+		if c.link, err = c.handle.LinkByName(network.InterfaceFor(vip)); err == nil {
 			c.arpSocket, err = unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 		}
 		if err != nil {

@@ -14,7 +14,7 @@ type VIPs struct{ labEnv }
 // addTo manually adds the VIPs to a host.
 func (v *VIPs) addTo(ctx context.Context, host string) error {
 	for _, a := range v.WriterVIPs() {
-		if err := v.net.Bind(ctx, host, a); err != nil {
+		if err := v.net.AddAddress(ctx, host, a); err != nil {
 			return err
 		}
 	}
@@ -25,8 +25,8 @@ func (v *VIPs) addTo(ctx context.Context, host string) error {
 // them.
 func (v *VIPs) removeFrom(ctx context.Context, host string) error {
 	for _, a := range v.WriterVIPs() {
-		if err := v.net.Unbind(ctx, host, a); err != nil {
-			if has, checkErr := v.net.Holds(ctx, host, a); has || checkErr != nil {
+		if err := v.net.RemoveAddress(ctx, host, a); err != nil {
+			if has, checkErr := v.net.HasAddress(ctx, host, a); has || checkErr != nil {
 				return errors.Join(err, checkErr)
 			}
 		}
@@ -41,7 +41,7 @@ func (v *VIPs) HoldersOf(ctx context.Context, a netip.Addr) ([]string, error) {
 	for pass := 0; pass == 0 || pass == 1 && len(holders) > 1; pass++ {
 		var left []string
 		for _, n := range holders {
-			has, err := v.net.Holds(ctx, n, a)
+			has, err := v.net.HasAddress(ctx, n, a)
 			if err != nil {
 				return nil, err
 			}
@@ -72,7 +72,7 @@ func (v *VIPs) checkOnlyHolder(ctx context.Context, node string) error {
 // node's MAC address.
 func (v *VIPs) CheckRouterPointsTo(ctx context.Context, node string) error {
 	for _, a := range v.WriterVIPs() {
-		mac, err := v.net.Neighbour(ctx, routerName, a)
+		mac, err := v.net.NeighborMAC(ctx, routerName, a)
 		if err != nil {
 			return err
 		}

@@ -54,7 +54,7 @@ func (h *Hosts) plugIn(ctx context.Context, name string) error {
 	if err := h.net.AddHost(ctx, h.plug(name)); err != nil {
 		return err
 	}
-	return h.net.IP(ctx, name, "addr flush dev eth0 scope global", "addr add "+h.Address(name)+"/24 dev eth0")
+	return h.net.RunIP(ctx, name, "addr flush dev eth0 scope global", "addr add "+h.Address(name)+"/24 dev eth0")
 }
 
 func (h *Hosts) plug(name string) network.Host {

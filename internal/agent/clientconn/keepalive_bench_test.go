@@ -47,7 +47,7 @@ func BenchmarkKeepaliveMonitor(b *testing.B) {
 			}
 
 			before := heapInUse()
-			requireNoError(b, l.Do("db1", func() error { // runs on its own thread
+			requireNoError(b, l.RunOnHost("db1", func() error { // runs on its own thread
 				begun := threadTime()
 				for b.Loop() {
 					p.poll(b.Context())
@@ -73,7 +73,7 @@ const probedPort = 3306
 // treats them as established.
 func connectMany(b *testing.B, l labnet.Network, n int) {
 	b.Helper()
-	requireNoError(b, l.Do("db1", func() error {
+	requireNoError(b, l.RunOnHost("db1", func() error {
 		if err := os.WriteFile("/proc/sys/net/core/somaxconn", fmt.Appendln(nil, n+1), 0o600); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func connectMany(b *testing.B, l labnet.Network, n int) {
 	}))
 
 	address := netip.AddrPortFrom(netip.MustParseAddr("10.77.0.11"), probedPort).String()
-	requireNoError(b, l.Do("near", func() error {
+	requireNoError(b, l.RunOnHost("near", func() error {
 		for range n {
 			c, err := net.Dial("tcp", address)
 			if err != nil {

@@ -23,7 +23,7 @@ func BenchmarkConnTableScan(b *testing.B) {
 			l := newLab(b, fmt.Sprintf("l%d-%d", n, b.N))
 			l.startEchoServerProcess("db1")
 			conns := make([]net.Conn, n)
-			must(b, l.Do("near", func() (err error) {
+			must(b, l.RunOnHost("near", func() (err error) {
 				for i := range conns {
 					if conns[i], err = dial(b.Context(), serviceAddrs()[i%2], 0); err != nil {
 						return err
@@ -37,7 +37,7 @@ func BenchmarkConnTableScan(b *testing.B) {
 
 			before := heapAlloc()
 			feed := conntable.NewFeed(50_000)
-			must(b, l.Do("db1", func() error {
+			must(b, l.RunOnHost("db1", func() error {
 				c, err := fence.NewConnectionLister(serviceAddrs())
 				if err != nil {
 					return err

@@ -72,14 +72,14 @@ func newLab(t testing.TB, name string) *lab {
 	ctx := t.Context()
 	must(t, l.Build(ctx))
 	for _, h := range []network.Host{
-		{Name: "rt", Number: 1, Router: true}, {Name: "db1", Number: 11}, {Name: "db2", Number: 12},
+		{Name: "rt", Number: 1, IsRouter: true}, {Name: "db1", Number: 11}, {Name: "db2", Number: 12},
 		{Name: "near", Number: 21}, {Name: "far", Number: 21, Network: 1},
 	} {
 		must(t, l.AddHost(ctx, h))
 	}
 
 	for _, a := range testVIPs() {
-		must(t, l.Bind(ctx, "db1", a))
+		must(t, l.AddAddress(ctx, "db1", a))
 	}
 	return l
 }
@@ -105,7 +105,7 @@ func (l *lab) addStrictFirewall(host string) {
 func (l *lab) startEchoServer(host string) {
 	l.t.Helper()
 	var listener net.Listener
-	must(l.t, l.Do(host, func() (err error) {
+	must(l.t, l.RunOnHost(host, func() (err error) {
 		lc := net.ListenConfig{KeepAlive: -1}
 		listener, err = lc.Listen(l.t.Context(), "tcp", fmt.Sprintf(":%d", dbPort))
 		return err
@@ -136,7 +136,7 @@ func serveEcho(listener net.Listener) {
 func (l *lab) dial(host string, to netip.AddrPort, from uint16) *net.TCPConn {
 	l.t.Helper()
 	var conn net.Conn
-	must(l.t, l.Do(host, func() (err error) {
+	must(l.t, l.RunOnHost(host, func() (err error) {
 		conn, err = dial(l.t.Context(), to, from)
 		return err
 	}))
@@ -170,7 +170,7 @@ func echo(c net.Conn) error {
 // listConnections lists a host's established connections on the VIPs.
 func (l *lab) listConnections(host string) (all []Connection) {
 	l.t.Helper()
-	must(l.t, l.Do(host, func() error {
+	must(l.t, l.RunOnHost(host, func() error {
 		c, err := fence.NewConnectionLister(serviceAddrs())
 		if err != nil {
 			return err
@@ -201,7 +201,7 @@ func (l *lab) moveVIPsToDB2() {
 }
 
 func (l *lab) send(all []Connection, o Options) (sent Result, err error) {
-	nsErr := l.Do("db2", func() error {
+	nsErr := l.RunOnHost("db2", func() error {
 		sent, err = Send(l.t.Context(), all, o)
 		return nil
 	})

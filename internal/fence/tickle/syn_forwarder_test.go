@@ -29,7 +29,7 @@ func TestSYNForwarder_ConnectsClientsDuringVIPMove(t *testing.T) {
 
 	var gate *fence.Gate
 	var callers *SYNForwarder
-	must(t, l.Do("db1", func() (err error) {
+	must(t, l.RunOnHost("db1", func() (err error) {
 		if gate, err = fence.Open(t.Context(), fence.GateConfig{Cluster: "callers",
 			Scope: fence.Scope{Ports: []uint16{dbPort}}}, slog.New(slog.DiscardHandler)); err != nil {
 			return err
@@ -46,7 +46,7 @@ func TestSYNForwarder_ConnectsClientsDuringVIPMove(t *testing.T) {
 	for _, client := range []string{"near", "far"} {
 		for _, s := range serviceAddrs() {
 			go func() {
-				connected <- l.Do(client, func() error {
+				connected <- l.RunOnHost(client, func() error {
 					c, err := dial(t.Context(), s, 0)
 					if err != nil {
 						return err
@@ -81,10 +81,10 @@ func TestSYNForwarder_ConnectsClientsDuringVIPMove(t *testing.T) {
 	}
 
 	for _, a := range testVIPs() {
-		must(t, l.Unbind(t.Context(), "db1", a))
+		must(t, l.RemoveAddress(t.Context(), "db1", a))
 	}
 	l.moveVIPsToDB2()
-	must(t, l.Do("db1", func() error {
+	must(t, l.RunOnHost("db1", func() error {
 		sent, err := forward(t.Context(), calls)
 		if sent != len(calls) {
 			t.Errorf("%d packets were forwarded, want %d", sent, len(calls))

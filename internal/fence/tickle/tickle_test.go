@@ -93,7 +93,7 @@ func TestResponseTracker_DetectsClientResponses(t *testing.T) {
 	defer cancel()
 	want := []int{1, len(known) - 2} // the other clients get no packet, so they do not respond
 	var got []int
-	must(t, l.Do("db2", func() error {
+	must(t, l.RunOnHost("db2", func() error {
 		from := rawSockets{}
 		defer from.close()
 		for _, c := range known {
@@ -144,7 +144,7 @@ func TestSYNACK_PassesStrictFirewall(t *testing.T) {
 	known := l.listConnections("db1")
 	must(t, l.SetPort(t.Context(), "db1", false))
 	l.moveVIPsToDB2()
-	must(t, l.Do("db2", func() error {
+	must(t, l.RunOnHost("db2", func() error {
 		from := rawSockets{}
 		defer from.close()
 		for _, c := range known {
@@ -220,7 +220,7 @@ func TestSend_StopsWhenContextIsCanceled(t *testing.T) {
 	}
 	checks := 0
 	var err error
-	must(t, l.Do("db2", func() error {
+	must(t, l.RunOnHost("db2", func() error {
 		// At this rate, sending would take an hour.
 		_, err = Send(ctx, many, Options{Rate: 1, IsAllowed: func() bool {
 			if checks++; checks == 1 {
@@ -279,7 +279,7 @@ func (l *lab) measureTakeover(b *testing.B, host string, n int, to netip.AddrPor
 	b.Helper()
 	l.startEchoServerProcess("db1")
 	conns := make([]net.Conn, n)
-	must(b, l.Do(host, func() (err error) {
+	must(b, l.RunOnHost(host, func() (err error) {
 		for i := range conns {
 			if conns[i], err = dial(b.Context(), to, 0); err != nil {
 				return err
@@ -319,7 +319,7 @@ func (l *lab) measureTakeover(b *testing.B, host string, n int, to netip.AddrPor
 	mu.Lock()
 	begun = clock.Now()
 	mu.Unlock()
-	must(b, l.Do("db2", func() error {
+	must(b, l.RunOnHost("db2", func() error {
 		before := threadCPUTime(b)
 		sent, err := Send(b.Context(), known, Options{})
 		work = time.Duration(threadCPUTime(b) - before)

@@ -1,9 +1,8 @@
-// Package network builds the hosts of a lab from network namespaces: a switch
-// (a namespace with a bridge), and hosts that hang on it by veth cables.
+// Package network creates the hosts of a lab from network namespaces. One namespace contains a
+// bridge and acts as the switch. The hosts connect to it with veth pairs.
 //
-// It never touches the machine's own network: nothing leads from a lab to the
-// outside. The one rule: it removes only namespaces that carry the lab's own
-// prefix.
+// The package never changes the machine's own network, and a lab has no route to the outside. It
+// removes only namespaces that have the lab's prefix.
 package network
 
 import (
@@ -18,65 +17,65 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// A Host is a machine of the lab with one network card, eth0.
+// A Host is a machine in the lab. Its main network interface is eth0.
 type Host struct {
-	Name    string
-	Number  int  // last part of its addresses, 1 to 254
-	Network int  // 0: on the switch; 1: behind the router; ClientNet: on the clients' own switch
-	Router  bool // forwards between the switch and network 1
-	// Second says that the host has another card, eth1, in ClientNet.
-	Second bool
+	Name     string
+	Number   int  // last byte of the host's addresses, 1 to 254
+	Network  int  // 0 for the main switch, 1 for behind the router, or ClientNet
+	IsRouter bool // forwards packets between the main switch and network 1
+	// HasSecondInterface is true if the host also has the interface eth1 in ClientNet.
+	HasSecondInterface bool
 }
 
-// ClientNet is the network that the clients have to themselves, if they do.
+// ClientNet is the number of the optional separate network for clients.
 const ClientNet = 2
 
-// OnSecond is the host by its other card, as a host of its own.
-func (h Host) OnSecond() Host { return Host{Name: h.Name, Number: h.Number, Network: ClientNet} }
+// SecondInterface returns a Host that has the addresses of this host's second interface.
+func (h Host) SecondInterface() Host { return Host{Name: h.Name, Number: h.Number, Network: ClientNet} }
 
-// IPv4 is the host's address.
+// IPv4 returns the host's IPv4 address.
 func (h Host) IPv4() netip.Addr {
 	return netip.AddrFrom4([4]byte{10, 77, byte(h.Network), byte(h.Number)})
 }
 
-// IPv6 is the host's address.
+// IPv6 returns the host's IPv6 address.
 func (h Host) IPv6() netip.Addr {
 	a := netip.MustParseAddr("fd77::").As16()
 	a[3], a[15] = byte(h.Network), byte(h.Number)
 	return netip.AddrFrom16(a)
 }
 
-// MAC is the hardware address of the host's card.
+// MAC returns the hardware address of the host's network interface.
 func (h Host) MAC() string { return fmt.Sprintf("02:00:0a:4d:%02x:%02x", h.Network, h.Number) }
 
-// A Network is the hosts and the switch of one lab.
+// A Network consists of the hosts and the switch of one lab.
 type Network struct {
-	Prefix string // of all namespaces, such as "baton-lab-"
+	Prefix string // prefix of all namespace names, such as "baton-lab-"
 }
 
 const switchName = "sw"
 
-// Namespace is the network namespace of a host.
+// Namespace returns the name of a host's network namespace.
 func (n Network) Namespace(host string) string { return n.Prefix + host }
 
 func (n Network) switchNamespace() string { return n.Prefix + switchName }
 
-// port is the name of a host's port on the switch.
-func port(host string) string { return "p-" + host }
+// switchPort returns the name of a host's port on the switch.
+func switchPort(host string) string { return "p-" + host }
 
-// clientPort is the name of the port of a host's second card.
+// clientPort returns the name of the switch port for a host's second interface.
 func clientPort(host string) string { return "c-" + host }
 
-// bridge is the switch of a network.
-func bridge(number int) string { return fmt.Sprintf("br%d", number) }
+// bridgeName returns the name of the bridge for a network number.
+func bridgeName(number int) string { return fmt.Sprintf("br%d", number) }
 
-// Build makes the switches.
+// Build creates the switch namespace and its bridges.
 func (n Network) Build(ctx context.Context) error {
 	sw := n.switchNamespace()
 	if err := process.Run(ctx, "ip", "netns", "add", sw); err != nil {
 		return err
 	}
-	return batch(ctx, sw, []string{
+	return runIPBatch(ctx, sw, []string{
 		"link set lo up",
 		"link add br0 type bridge stp_state 0 forward_delay 0 mcast_snooping 0",
 		"link set br0 up",
@@ -85,38 +84,40 @@ func (n Network) Build(ctx context.Context) error {
 	})
 }
 
-// forwards are the settings that make a router of a host which has no links yet. Without
-// duplicate address detection it can ask for IPv6 neighbours from the first packet on.
-var forwards = []string{"net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1",
+// routerSysctls holds the kernel settings that turn a host into a router. They must be applied
+// before the host has links. Duplicate address detection is off, so that the router can resolve
+// IPv6 neighbors from the first packet.
+var routerSysctls = []string{"net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1",
 	"net.ipv6.conf.default.accept_dad=0", "net.ipv4.conf.all.rp_filter=0",
 	"net.ipv4.conf.all.send_redirects=0", "net.ipv4.conf.default.send_redirects=0"}
 
-// AddHost makes a host and plugs it in. A host of network 1 hangs on the
-// router, which must be there.
+// AddHost creates a host and connects it to the network. A host in network 1 connects to the
+// router, which must already exist.
 func (n Network) AddHost(ctx context.Context, h Host) error {
 	if err := process.Run(ctx, "ip", "netns", "add", n.Namespace(h.Name)); err != nil {
 		return err
 	}
-	if h.Router {
-		if err := n.Sysctl(ctx, h.Name, forwards...); err != nil {
+	if h.IsRouter {
+		if err := n.Sysctl(ctx, h.Name, routerSysctls...); err != nil {
 			return err
 		}
 	}
 
 	if h.Network == 1 {
-		return n.plug(ctx, h, "eth0", n.Namespace("rt"), "eth1", "link set eth1 up", "addr add 10.77.1.1/24 dev eth1",
+		return n.connectVeth(ctx, h, "eth0", n.Namespace("rt"), "eth1", "link set eth1 up", "addr add 10.77.1.1/24 dev eth1",
 			"addr add fd77:1::1/64 dev eth1 nodad")
 	}
-	join := fmt.Sprintf("link set %s master %s up", port(h.Name), bridge(h.Network))
-	if err := n.plug(ctx, h, "eth0", n.switchNamespace(), port(h.Name), join); err != nil || !h.Second {
+	join := fmt.Sprintf("link set %s master %s up", switchPort(h.Name), bridgeName(h.Network))
+	if err := n.connectVeth(ctx, h, "eth0", n.switchNamespace(), switchPort(h.Name), join); err != nil || !h.HasSecondInterface {
 		return err
 	}
-	join = fmt.Sprintf("link set %s master %s up", clientPort(h.Name), bridge(ClientNet))
-	return n.plug(ctx, h.OnSecond(), "eth1", n.switchNamespace(), clientPort(h.Name), join)
+	join = fmt.Sprintf("link set %s master %s up", clientPort(h.Name), bridgeName(ClientNet))
+	return n.connectVeth(ctx, h.SecondInterface(), "eth1", n.switchNamespace(), clientPort(h.Name), join)
 }
 
-// plug connects a host's card with a port at the far end, where more commands follow.
-func (n Network) plug(ctx context.Context, h Host, card, far, farPort string, there ...string) error {
+// connectVeth connects a host's interface to a port in the namespace far with a veth pair, and then
+// runs farCommands in that namespace.
+func (n Network) connectVeth(ctx context.Context, h Host, card, far, farPort string, farCommands ...string) error {
 	if err := process.Run(ctx, "ip", "link", "add", farPort, "netns", far, "type", "veth", "peer", "name",
 		card, "netns", n.Namespace(h.Name)); err != nil {
 		return err
@@ -129,17 +130,17 @@ func (n Network) plug(ctx context.Context, h Host, card, far, farPort string, th
 	}
 
 	switch {
-	case h.Router, h.Network == ClientNet:
+	case h.IsRouter, h.Network == ClientNet:
 	case h.Network != 0:
 		here = append(here, "route add default via 10.77.1.1", "route add ::/0 via fd77:1::1")
 	default:
 		here = append(here, "route add 10.77.1.0/24 via 10.77.0.1", "route add fd77:1::/64 via fd77::1")
 	}
 
-	if err := n.IP(ctx, h.Name, here...); err != nil {
+	if err := n.RunIP(ctx, h.Name, here...); err != nil {
 		return err
 	}
-	return batch(ctx, far, there)
+	return runIPBatch(ctx, far, farCommands)
 }
 
 // Sysctl changes settings of a host's kernel, such as net.ipv4.ip_forward=1.
@@ -150,8 +151,8 @@ func (n Network) Sysctl(ctx context.Context, host string, settings ...string) er
 	return process.Run(ctx, "ip", append([]string{"netns", "exec", n.Namespace(host), "sysctl", "-qw"}, settings...)...)
 }
 
-// RemoveHost pulls the plug and takes the host away, with all that its kernel
-// held: addresses, firewall, connections. Calling it again is no error.
+// RemoveHost disconnects a host and deletes its namespace, including its addresses, firewall rules
+// and connections. It is idempotent.
 func (n Network) RemoveHost(ctx context.Context, host string) error {
 	names, err := n.Namespaces(ctx)
 	if err != nil {
@@ -161,19 +162,19 @@ func (n Network) RemoveHost(ctx context.Context, host string) error {
 		return nil
 	}
 
-	// The cable first: as long as somebody is inside, the namespace stays and
-	// would keep it plugged in.
-	for _, p := range []string{port(host), clientPort(host)} {
+	// Delete the veth pairs first. The namespace exists for as long as a process is inside it, and
+	// it would otherwise stay connected.
+	for _, p := range []string{switchPort(host), clientPort(host)} {
 		cable := exec.CommandContext(ctx, "ip", "-n", n.switchNamespace(), "link", "del", p)
 		if out, err := cable.CombinedOutput(); err != nil && !bytes.Contains(out, []byte("Cannot find device")) {
-			return fmt.Errorf("pull the cable of %s: %w: %s", host, err, bytes.TrimSpace(out))
+			return fmt.Errorf("delete the veth link of %s: %w: %s", host, err, bytes.TrimSpace(out))
 		}
 	}
 	return process.Run(ctx, "ip", "netns", "del", n.Namespace(host))
 }
 
-// Card is the card of a node on whose network an address is.
-func Card(a netip.Addr) string {
+// InterfaceFor returns the name of the node interface whose network contains the address.
+func InterfaceFor(a netip.Addr) string {
 	b := a.AsSlice()
 	if len(b) == 4 && b[2] == ClientNet || len(b) == 16 && b[3] == ClientNet {
 		return "eth1"
@@ -181,46 +182,45 @@ func Card(a netip.Addr) string {
 	return "eth0"
 }
 
-// Bind gives a host one more address.
-func (n Network) Bind(ctx context.Context, host string, a netip.Addr) error {
-	args := []string{"-n", n.Namespace(host), "addr", "add", netip.PrefixFrom(a, a.BitLen()).String(), "dev", Card(a)}
+// AddAddress adds an IP address to a host.
+func (n Network) AddAddress(ctx context.Context, host string, a netip.Addr) error {
+	args := []string{"-n", n.Namespace(host), "addr", "add", netip.PrefixFrom(a, a.BitLen()).String(), "dev", InterfaceFor(a)}
 	if a.Is6() {
 		args = append(args, "nodad")
 	}
 	return process.Run(ctx, "ip", args...)
 }
 
-// Unbind takes such an address away again.
-func (n Network) Unbind(ctx context.Context, host string, a netip.Addr) error {
+// RemoveAddress removes an IP address that AddAddress added.
+func (n Network) RemoveAddress(ctx context.Context, host string, a netip.Addr) error {
 	return process.Run(ctx, "ip", "-n", n.Namespace(host), "addr", "del",
-		netip.PrefixFrom(a, a.BitLen()).String(), "dev", Card(a))
+		netip.PrefixFrom(a, a.BitLen()).String(), "dev", InterfaceFor(a))
 }
 
-// Holds reports whether a host has an address. One that is gone has none.
-func (n Network) Holds(ctx context.Context, host string, a netip.Addr) (bool, error) {
+// HasAddress reports whether a host has an IP address. It returns false if the host does not exist.
+func (n Network) HasAddress(ctx context.Context, host string, a netip.Addr) (bool, error) {
 	names, err := n.Namespaces(ctx)
 	if err != nil || !slices.Contains(names, n.Namespace(host)) {
 		return false, err
 	}
 	out, err := exec.CommandContext(ctx, "ip", "-n", n.Namespace(host), "-o", "addr", "show", "to", a.String()).Output()
 	if err != nil {
-		return false, fmt.Errorf("look for %s at %s: %w", a, host, err)
+		return false, fmt.Errorf("check for address %s on %s: %w", a, host, err)
 	}
 	return len(bytes.TrimSpace(out)) > 0, nil
 }
 
-// SetPort switches the far end of a host's cable on or off. The host sees its
-// carrier come or go.
+// SetPort sets the host's switch port up or down. The host detects the change of carrier.
 func (n Network) SetPort(ctx context.Context, host string, up bool) error {
-	return n.set(ctx, port(host), up)
+	return n.setPortState(ctx, switchPort(host), up)
 }
 
-// SetClientPort does that with its second card, in ClientNet.
+// SetClientPort sets the switch port of the host's second interface, in ClientNet, up or down.
 func (n Network) SetClientPort(ctx context.Context, host string, up bool) error {
-	return n.set(ctx, clientPort(host), up)
+	return n.setPortState(ctx, clientPort(host), up)
 }
 
-func (n Network) set(ctx context.Context, port string, up bool) error {
+func (n Network) setPortState(ctx context.Context, port string, up bool) error {
 	state := "down"
 	if up {
 		state = "up"
@@ -228,7 +228,7 @@ func (n Network) set(ctx context.Context, port string, up bool) error {
 	return process.Run(ctx, "ip", "-n", n.switchNamespace(), "link", "set", port, state)
 }
 
-// Namespaces lists what exists of the lab's namespaces.
+// Namespaces returns the existing namespaces of the lab.
 func (n Network) Namespaces(ctx context.Context) ([]string, error) {
 	out, err := exec.CommandContext(ctx, "ip", "netns", "list").Output()
 	if err != nil {
@@ -243,7 +243,7 @@ func (n Network) Namespaces(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// Remove takes the whole network away. Calling it again is no error.
+// Remove deletes all namespaces of the lab. It is idempotent.
 func (n Network) Remove(ctx context.Context) error {
 	names, err := n.Namespaces(ctx)
 	if err != nil {
@@ -257,50 +257,51 @@ func (n Network) Remove(ctx context.Context) error {
 	return nil
 }
 
-// CardTowards is the card over which a host sends what is for an address.
-func (n Network) CardTowards(ctx context.Context, host string, a netip.Addr) (card string, err error) {
-	return n.word(ctx, host, "dev", "route", "get", a.String())
+// OutgoingInterface returns the interface through which a host sends packets to the address.
+func (n Network) OutgoingInterface(ctx context.Context, host string, a netip.Addr) (card string, err error) {
+	return n.queryIPField(ctx, host, "dev", "route", "get", a.String())
 }
 
-// Neighbour is the link-layer address that a host's kernel has for an address.
-func (n Network) Neighbour(ctx context.Context, host string, a netip.Addr) (mac string, err error) {
-	return n.word(ctx, host, "lladdr", "neigh", "show", "to", a.String(), "dev", "eth0")
+// NeighborMAC returns the MAC address in the host's neighbor table for an IP address.
+func (n Network) NeighborMAC(ctx context.Context, host string, a netip.Addr) (mac string, err error) {
+	return n.queryIPField(ctx, host, "lladdr", "neigh", "show", "to", a.String(), "dev", "eth0")
 }
 
-// FixNeighbour has a host keep what it has for an address, whatever it hears.
-func (n Network) FixNeighbour(ctx context.Context, host string, a netip.Addr) error {
-	mac, err := n.Neighbour(ctx, host, a)
+// PinNeighbor makes the host's neighbor entry for an address permanent, so that the host ignores
+// later announcements.
+func (n Network) PinNeighbor(ctx context.Context, host string, a netip.Addr) error {
+	mac, err := n.NeighborMAC(ctx, host, a)
 	if err != nil {
 		return err
 	}
-	return n.IP(ctx, host, fmt.Sprintf("neigh replace %s lladdr %s dev eth0 nud permanent", a, mac))
+	return n.RunIP(ctx, host, fmt.Sprintf("neigh replace %s lladdr %s dev eth0 nud permanent", a, mac))
 }
 
-// word is what follows a keyword where ip(8) on a host tells of one thing.
-func (n Network) word(ctx context.Context, host, keyword string, question ...string) (string, error) {
-	asked := strings.Join(question, " ")
-	out, err := exec.CommandContext(ctx, "ip", append([]string{"-n", n.Namespace(host)}, question...)...).Output()
+// queryIPField runs ip(8) on a host and returns the word that follows keyword in the output.
+func (n Network) queryIPField(ctx context.Context, host, keyword string, args ...string) (string, error) {
+	command := strings.Join(args, " ")
+	out, err := exec.CommandContext(ctx, "ip", append([]string{"-n", n.Namespace(host)}, args...)...).Output()
 	if err != nil {
-		return "", fmt.Errorf("ask %s for ip %s: %w", host, asked, err)
+		return "", fmt.Errorf("on host %s, run ip %s: %w", host, command, err)
 	}
 	_, after, _ := strings.Cut(string(out), " "+keyword+" ")
 	word, _, found := strings.Cut(after, " ")
 	if !found {
-		return "", fmt.Errorf("ask %s for ip %s: %q names no %s", host, asked, out, keyword)
+		return "", fmt.Errorf("on host %s, run ip %s: the output %q has no field %s", host, command, out, keyword)
 	}
 	return word, nil
 }
 
-// IP runs commands of ip(8) on a host.
-func (n Network) IP(ctx context.Context, host string, commands ...string) error {
+// RunIP runs ip(8) commands on a host.
+func (n Network) RunIP(ctx context.Context, host string, commands ...string) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	return batch(ctx, n.Namespace(host), commands)
+	return runIPBatch(ctx, n.Namespace(host), commands)
 }
 
-// batch runs ip(8) commands in a namespace.
-func batch(ctx context.Context, namespace string, commands []string) error {
+// runIPBatch runs ip(8) commands in a namespace.
+func runIPBatch(ctx context.Context, namespace string, commands []string) error {
 	cmd := exec.CommandContext(ctx, "ip", "-n", namespace, "-batch", "-")
 	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
 	if err := process.RunCommand(cmd); err != nil {
