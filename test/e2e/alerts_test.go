@@ -130,14 +130,14 @@ scrape_configs: [{job_name: baton, static_configs: [{targets: %s}]}, {job_name: 
 	}
 
 	w.serveFakePrimary()
-	if _, err := process.Start(process.Spec{Lab: l.Dir, Name: "prometheus", Namespace: l.Network.Namespace("cl"),
+	if _, err := process.Start(process.Spec{LabDir: l.Dir, Name: "prometheus", Namespace: l.Network.Namespace("cl"),
 		Log: filepath.Join(l.Dir, "prometheus.log"),
 		Args: []string{"prometheus", "--config.file=" + filepath.Join(dir, "prometheus.yml"),
 			"--storage.tsdb.path=" + filepath.Join(dir, "data"), "--web.listen-address=127.0.0.1:9090"}}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if p, ok := process.Recorded(l.Dir, "prometheus"); ok {
+		if p, ok := process.Lookup(l.Dir, "prometheus"); ok {
 			if err := p.Kill(context.Background()); err != nil {
 				t.Error(err)
 			}

@@ -217,7 +217,7 @@ func crashAgentAtFailpoint(ctx context.Context, l *lab.Lab, crash bool, to, node
 // It stops waiting when isDone returns true.
 func restartAgentAfterCrash(ctx context.Context, l *lab.Lab, node string, isDone func() bool) (died bool, err error) {
 	err = lab.WaitUntil(ctx, "the agent of "+node+" crashes or the primary change has ended", func(ctx context.Context) error {
-		if p, known := process.Recorded(l.Dir, node+"-agent"); known && !p.Alive() {
+		if p, known := process.Lookup(l.Dir, node+"-agent"); known && !p.IsAlive() {
 			died = true
 			return l.Agents.Start(ctx, node)
 		}
@@ -232,8 +232,8 @@ func restartAgentAfterCrash(ctx context.Context, l *lab.Lab, node string, isDone
 // killServer kills a node's server without registering a fault, so Heal does not restart it. The
 // process that started the server restarts it.
 func killServer(l *lab.Lab, node string) error {
-	p, ok := process.Recorded(l.Dir, node+"-server")
-	if !ok || !p.Alive() {
+	p, ok := process.Lookup(l.Dir, node+"-server")
+	if !ok || !p.IsAlive() {
 		return fmt.Errorf("no server is running on %s", node)
 	}
 	return p.Signal(unix.SIGKILL)

@@ -43,7 +43,7 @@ func startExternalServer(t *testing.T, l *lab.Lab, options ...string) *externalS
 	} else {
 		args = append(args, "--gtid-domain-id=9", "--innodb-log-file-size=16M")
 	}
-	p, err := process.Start(process.Spec{Lab: l.Dir, Name: "outside-server", Namespace: l.Network.Namespace(host),
+	p, err := process.Start(process.Spec{LabDir: l.Dir, Name: "outside-server", Namespace: l.Network.Namespace(host),
 		Args: append(args, options...), Log: log})
 	noError(t, err)
 

@@ -45,7 +45,7 @@ func TestOldKernel_AdoptedClusterStaysWritable(t *testing.T) {
 		if err := l.Agents.SetMode(testContext(t), "db1", cluster.ModeActive); err != nil {
 			t.Fatal(err)
 		}
-		if p, runs := process.Recorded(l.Dir, "db1-agent"); runs {
+		if p, runs := process.Lookup(l.Dir, "db1-agent"); runs {
 			if err := p.Wait(testContext(t)); err != nil {
 				t.Fatal(err)
 			}

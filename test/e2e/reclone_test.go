@@ -202,13 +202,13 @@ func requireOldData(t *testing.T, stdout, prefix string) {
 // watchPeakMemory samples the resident memory of a node's agent until peak is called.
 func watchPeakMemory(t *testing.T, l *lab.Lab, node string) (peak func() uint64) {
 	t.Helper()
-	agent, found := process.Recorded(l.Dir, node+"-agent")
+	agent, found := process.Lookup(l.Dir, node+"-agent")
 	if !found {
 		t.Fatalf("no agent process was found on %s", node)
 	}
 	var most uint64
 	stop := clock.StartPeriodic(t.Context(), 200*time.Millisecond, func() {
-		if cost, err := agent.Cost(); err == nil {
+		if cost, err := agent.ReadUsage(); err == nil {
 			most = max(most, cost.Resident)
 		}
 	})

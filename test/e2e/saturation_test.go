@@ -33,7 +33,7 @@ func TestLoad_Saturation(t *testing.T) {
 			noError(t, err)
 			servers := map[string]process.Process{}
 			for _, n := range l.DataNodes() {
-				servers[n], _ = process.Recorded(l.Dir, n+"-server")
+				servers[n], _ = process.Lookup(l.Dir, n+"-server")
 			}
 			// Use the log, because the agent logs every version of the record, including one that
 			// polling would miss.
@@ -67,7 +67,7 @@ func TestLoad_Saturation(t *testing.T) {
 				t.Errorf("%d versions of the record had an empty ack set", n)
 			}
 			for n, p := range servers {
-				if !p.Alive() {
+				if !p.IsAlive() {
 					t.Errorf("the server of %s was killed or restarted", n)
 				}
 			}

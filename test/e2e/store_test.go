@@ -73,7 +73,7 @@ func assertAgentRefusesToStart(t *testing.T, l *lab.Lab, node string) {
 	if err := l.Agents.Start(testContext(t), node); err != nil {
 		t.Fatal(err)
 	}
-	if p, ok := process.Recorded(l.Dir, node+"-agent"); ok {
+	if p, ok := process.Lookup(l.Dir, node+"-agent"); ok {
 		if err := p.Wait(testContext(t)); err != nil {
 			t.Fatalf("the agent of %s keeps running although its store data was deleted: %v", node, err)
 		}

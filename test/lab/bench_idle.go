@@ -42,7 +42,7 @@ type AgentUsage struct {
 // usageSample is the resource usage of one agent in one run.
 type usageSample struct {
 	seconds float64
-	process.Cost
+	process.Usage
 	writes uint64
 }
 
@@ -117,10 +117,10 @@ func (l *Lab) sampleUsage(ctx context.Context, all []AgentUsage, span time.Durat
 	seconds := time.Since(begun).Seconds()
 	for i := range all {
 		a, b := after[all[i].Node], before[all[i].Node]
-		all[i].samples = append(all[i].samples, usageSample{seconds: seconds, writes: a.writes - b.writes, Cost: process.Cost{
-			CPU: a.CPU - b.CPU, Switches: counterDelta(a.Switches, b.Switches), Forced: counterDelta(a.Forced, b.Forced),
-			Written:  a.Written - b.Written,
-			Resident: a.Resident, Share: a.Share, Threads: a.Threads,
+		all[i].samples = append(all[i].samples, usageSample{seconds: seconds, writes: a.writes - b.writes, Usage: process.Usage{
+			CPU: a.CPU - b.CPU, VoluntarySwitches: counterDelta(a.VoluntarySwitches, b.VoluntarySwitches), InvoluntarySwitches: counterDelta(a.InvoluntarySwitches, b.InvoluntarySwitches),
+			BytesWritten: a.BytesWritten - b.BytesWritten,
+			Resident:     a.Resident, Proportional: a.Proportional, Threads: a.Threads,
 		}})
 	}
 	return nil
@@ -137,11 +137,11 @@ func (l *Lab) readUsageCounters(ctx context.Context, primary string) (map[string
 		if err != nil {
 			return nil, err
 		}
-		c, err := p.Cost()
+		c, err := p.ReadUsage()
 		if err != nil {
 			return nil, fmt.Errorf("read the resource usage of the agent of %s: %w", n, err)
 		}
-		all[n] = usageSample{Cost: c}
+		all[n] = usageSample{Usage: c}
 	}
 	return all, l.countStoreWrites(ctx, primary, all)
 }
@@ -184,12 +184,12 @@ func (b *AgentUsage) summarize() {
 	b.Seconds = math.Round(median(func(s usageSample) float64 { return s.seconds })*10) / 10
 	b.CPU = rangeOf(b.samples, usageSample.cpuPercent)
 	b.Resident = median(func(s usageSample) float64 { return float64(s.Resident) / mb })
-	b.Proportional = median(func(s usageSample) float64 { return float64(s.Share) / mb })
+	b.Proportional = median(func(s usageSample) float64 { return float64(s.Proportional) / mb })
 	b.Threads = median(func(s usageSample) float64 { return float64(s.Threads) })
 	b.StoreWrites = perSecond(func(s usageSample) uint64 { return s.writes })
-	b.Wakeups = perSecond(func(s usageSample) uint64 { return s.Switches })
-	b.Preemptions = perSecond(func(s usageSample) uint64 { return s.Forced })
-	b.DiskKB = perSecond(func(s usageSample) uint64 { return s.Written }) / 1000
+	b.Wakeups = perSecond(func(s usageSample) uint64 { return s.VoluntarySwitches })
+	b.Preemptions = perSecond(func(s usageSample) uint64 { return s.InvoluntarySwitches })
+	b.DiskKB = perSecond(func(s usageSample) uint64 { return s.BytesWritten }) / 1000
 }
 
 // sleepContext waits for d, or until ctx is cancelled.

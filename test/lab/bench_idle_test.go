@@ -10,8 +10,8 @@ import (
 // A single outlier run must not determine the reported values.
 func TestAgentUsage_ReportsMedianPerSecond(t *testing.T) {
 	span := func(cpu time.Duration, switches, written, writes uint64) usageSample {
-		return usageSample{seconds: 10, writes: writes, Cost: process.Cost{CPU: cpu, Switches: switches, Written: written,
-			Resident: 50e6, Share: 30e6, Threads: 9}}
+		return usageSample{seconds: 10, writes: writes, Usage: process.Usage{CPU: cpu, VoluntarySwitches: switches, BytesWritten: written,
+			Resident: 50e6, Proportional: 30e6, Threads: 9}}
 	}
 	b := AgentUsage{samples: []usageSample{
 		span(200*time.Millisecond, 5000, 700_000, 40), span(5*time.Second, 90_000, 9_000_000, 400),

@@ -20,14 +20,14 @@ type labEnv struct {
 
 // start starts a program on a host. The output goes to a log file in that host's directory.
 func (g labEnv) start(host, name, log string, args []string, env ...string) (process.Process, error) {
-	return process.Start(process.Spec{Lab: g.Dir, Name: name, Namespace: g.net.Namespace(host),
+	return process.Start(process.Spec{LabDir: g.Dir, Name: name, Namespace: g.net.Namespace(host),
 		Log: g.path(host, log), Args: args, Env: env})
 }
 
 // runningProcess returns the named process, or an error if it is not running.
 func (g labEnv) runningProcess(name string) (process.Process, error) {
-	p, ok := process.Recorded(g.Dir, name)
-	if !ok || !p.Alive() {
+	p, ok := process.Lookup(g.Dir, name)
+	if !ok || !p.IsAlive() {
 		return p, fmt.Errorf("%s is not running", name)
 	}
 	return p, nil
@@ -44,7 +44,7 @@ func (g labEnv) signal(name string, sig unix.Signal) error {
 
 // stop terminates the named process if it is running, and kills it after gracePeriod.
 func (g labEnv) stop(ctx context.Context, name string, gracePeriod time.Duration) error {
-	p, _ := process.Recorded(g.Dir, name)
+	p, _ := process.Lookup(g.Dir, name)
 	if err := p.Stop(ctx, gracePeriod); err != nil {
 		return fmt.Errorf("stop %s: %w", name, err)
 	}
@@ -53,6 +53,6 @@ func (g labEnv) stop(ctx context.Context, name string, gracePeriod time.Duration
 
 // kill kills the named process if it is running.
 func (g labEnv) kill(ctx context.Context, name string) error {
-	p, _ := process.Recorded(g.Dir, name)
+	p, _ := process.Lookup(g.Dir, name)
 	return p.Kill(ctx)
 }

@@ -111,7 +111,7 @@ func (fs *Faults) triggerOOMKill(ctx context.Context, node string) error {
 		return err
 	}
 	defer conn.Close()
-	for i := 0; p.Alive() && err == nil; i++ {
+	for i := 0; p.IsAlive() && err == nil; i++ {
 		_, err = conn.ExecContext(ctx, fmt.Sprintf("SET @memory%d = REPEAT('x', 8 * 1024 * 1024)", i))
 	}
 	if waiting := p.Wait(ctx); waiting != nil {

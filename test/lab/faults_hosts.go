@@ -21,7 +21,7 @@ func (fs *Faults) signalAction(name func(host string) string, sig unix.Signal) h
 // thawServer resumes a frozen server. If the server was killed while it was frozen, which can
 // happen to a hung server, thawServer starts it again.
 func (fs *Faults) thawServer(ctx context.Context, host string) error {
-	p, _ := process.Recorded(fs.Dir, serverProcessName(host))
+	p, _ := process.Lookup(fs.Dir, serverProcessName(host))
 	if err := p.Signal(unix.SIGCONT); err != nil {
 		return err
 	}

@@ -51,7 +51,7 @@ func (p *PowerControl) powerOff(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	if err := process.KillMarked(ctx, p.Dir, p.net.Namespace(name)); err != nil {
+	if err := process.KillLabProcesses(ctx, p.Dir, p.net.Namespace(name)); err != nil {
 		return err
 	}
 	return p.net.RemoveHost(ctx, name)
@@ -64,7 +64,7 @@ func (p *PowerControl) powerOn(ctx context.Context, name string) error {
 		// Kill the processes that an incomplete power-off has left, or that an earlier heal has
 		// started. They would be unreachable after their namespace is removed.
 		func() error {
-			return IgnoreError(os.ErrNotExist, process.KillMarked(ctx, p.Dir, p.net.Namespace(name)))
+			return IgnoreError(os.ErrNotExist, process.KillLabProcesses(ctx, p.Dir, p.net.Namespace(name)))
 		},
 		func() error { return p.net.RemoveHost(ctx, name) },
 		func() error { return p.addHost(ctx, name) },

@@ -66,14 +66,14 @@ func (s *Servers) Start(ctx context.Context, node string) error {
 		defer cancel()
 
 		// A killed server may take time to exit. Do not treat that as a failed start.
-		p, _ := process.Recorded(s.Dir, serverProcessName(node))
+		p, _ := process.Lookup(s.Dir, serverProcessName(node))
 		err := WaitUntil(ctx, up, func(ctx context.Context) error {
-			if !p.Alive() {
+			if !p.IsAlive() {
 				return nil
 			}
 			return s.ping(ctx, node)
 		})
-		if err != nil || p.Alive() {
+		if err != nil || p.IsAlive() {
 			return err
 		}
 

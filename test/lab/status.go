@@ -72,11 +72,11 @@ func (l *Lab) HostStates(ctx context.Context) ([]HostState, error) {
 }
 
 func (l *Lab) processState(name string) string {
-	p, _ := process.Recorded(l.Dir, name)
+	p, _ := process.Lookup(l.Dir, name)
 	switch {
-	case !p.Alive():
+	case !p.IsAlive():
 		return "down"
-	case p.Stopped():
+	case p.IsStopped():
 		return "frozen"
 	}
 	return "runs"

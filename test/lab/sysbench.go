@@ -166,7 +166,7 @@ func (s *Sysbench) Measure(ctx context.Context, o SysbenchOptions, length time.D
 func (s *Sysbench) waitForResult(ctx context.Context, what string, done func(SysbenchResult) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
-	p, _ := process.Recorded(s.Dir, sysbenchName)
+	p, _ := process.Lookup(s.Dir, sysbenchName)
 	log := s.path(sysbenchHost, sysbenchLog)
 	return WaitProcessReady(ctx, p, what, log, func(context.Context) error {
 		r, err := s.Result()

@@ -147,7 +147,7 @@ func (l *Lab) Down(ctx context.Context) error {
 	}
 	return RunSteps(
 		l.DataDirs.thawDisks,
-		func() error { return process.KillMarked(ctx, l.Dir, "") },
+		func() error { return process.KillLabProcesses(ctx, l.Dir, "") },
 		func() error { return errors.Join(l.Faults.removeCgroups(ctx), l.DataDirs.removeDisks(ctx)) },
 		func() error { return l.Network.Remove(ctx) },
 		l.Servers.removeHostNames,

@@ -50,7 +50,7 @@ func ForEachParallel(hosts []string, do func(host string) error) error {
 func WaitProcessReady(ctx context.Context, p process.Process, what, log string, ready func(context.Context) error) error {
 	var ended error
 	err := WaitUntil(ctx, what, func(ctx context.Context) error {
-		if !p.Alive() {
+		if !p.IsAlive() {
 			ended = fmt.Errorf("wait until %s: the process exited, see %s: %s", what, log, readTail(log, 400))
 			return nil
 		}

@@ -182,7 +182,7 @@ func (h *Hosts) PowerOn(ctx context.Context, names ...string) error {
 			return err
 		}
 		p, err := process.Start(process.Spec{
-			Lab: h.Dir, Name: n, Namespace: h.net.Namespace(n), Log: h.path(n, "console.log"),
+			LabDir: h.Dir, Name: n, Namespace: h.net.Namespace(n), Log: h.path(n, "console.log"),
 			Args: []string{"sh", "-c", bootScript, "boot", h.path(n), n, h.Image, h.group(n), initScript},
 		})
 		if err != nil {
@@ -207,8 +207,8 @@ func (h *Hosts) PowerOff(ctx context.Context, names ...string) error {
 		return err
 	}
 	return lab.ForEachParallel(names, func(n string) error {
-		p, ok := process.Recorded(h.Dir, n)
-		if !ok || !p.Alive() {
+		p, ok := process.Lookup(h.Dir, n)
+		if !ok || !p.IsAlive() {
 			return fmt.Errorf("%s has no power", n)
 		}
 		// That process sees the disk, which is mounted for the host alone.
@@ -221,8 +221,8 @@ func (h *Hosts) PowerOff(ctx context.Context, names ...string) error {
 
 // ShutDown has a host shut itself down, as an administrator does, and returns once it is off.
 func (h *Hosts) ShutDown(ctx context.Context, name string) error {
-	p, ok := process.Recorded(h.Dir, name)
-	if !ok || !p.Alive() {
+	p, ok := process.Lookup(h.Dir, name)
+	if !ok || !p.IsAlive() {
 		return fmt.Errorf("%s has no power", name)
 	}
 	if out, err := h.Run(ctx, name, "systemctl poweroff --no-block"); err != nil {
@@ -235,7 +235,7 @@ func (h *Hosts) ShutDown(ctx context.Context, name string) error {
 func (h *Hosts) end(ctx context.Context, name string) error {
 	return lab.RunSteps(
 		func() error {
-			return lab.IgnoreError(os.ErrNotExist, process.KillMarked(ctx, h.Dir, h.net.Namespace(name)))
+			return lab.IgnoreError(os.ErrNotExist, process.KillLabProcesses(ctx, h.Dir, h.net.Namespace(name)))
 		},
 		func() error { return lab.IgnoreError(os.ErrNotExist, os.Remove(h.path(name, "init"))) },
 		func() error { return h.net.RemoveHost(ctx, name) },

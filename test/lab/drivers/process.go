@@ -78,7 +78,7 @@ func (b *Bench) startProcess(p *clientProcess) error {
 	// mount namespace, so this bind mount affects only that process.
 	const there = `mount --bind "$0" /etc/resolv.conf && exec "$@"`
 	args := append([]string{"sh", "-c", there, resolver, filepath.Join(b.InstallDir, "bin", p.language)}, files...)
-	started, err := process.Start(process.Spec{Lab: b.lab.Dir, Name: name, Namespace: b.lab.Network.Namespace(p.host),
+	started, err := process.Start(process.Spec{LabDir: b.lab.Dir, Name: name, Namespace: b.lab.Network.Namespace(p.host),
 		Log: p.journal.file, Args: args})
 	if err != nil {
 		return fmt.Errorf("start the %s clients: %w", p.language, err)

@@ -1,11 +1,10 @@
-// Package process answers which processes belong to a lab, and starts, stops,
-// freezes and kills them.
+// Package process starts, stops, freezes and kills the processes of a lab, and tracks which
+// processes belong to it.
 //
-// It never looks a process up by its command's name. The one rule: a signal
-// goes only to a process that the lab started, or that such a process started:
-// the one is known by its number and start time, the other by a mark in its
-// environment or by its session, and both are held by a pidfd before they are looked at, so that
-// a number that was used again is never hit.
+// It never finds a process by its command name. It signals only processes that the lab started,
+// identified by PID and start time, and their descendants, identified by an environment marker or
+// by their session. It opens a pidfd before it verifies a process, so it never signals a reused
+// PID.
 package process
 
 import (
@@ -25,32 +24,32 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// markVar is the environment variable that all processes of a lab inherit. Its
-// value is the lab's directory.
-const markVar = "BATON_LAB"
+// markerEnvVar is the environment variable that all processes of a lab inherit. Its value is the
+// lab's directory.
+const markerEnvVar = "BATON_LAB"
 
-// A Process is one process, identified for all time since the host booted.
+// A Process identifies one process uniquely within the current boot of the host.
 type Process struct {
-	PID   int    `json:"pid"`
-	Start uint64 `json:"start"` // clock ticks after boot, field 22 of /proc/PID/stat (proc(5))
+	PID       int    `json:"pid"`
+	StartTime uint64 `json:"start"` // clock ticks after boot, field 22 of /proc/PID/stat (proc(5))
 }
 
-// started is a process as it is recorded: the record outlives a boot of the host, after
-// which somebody else may have the same number and start time.
-type started struct {
+// processRecord is the stored form of a Process. It includes the boot ID, because the record
+// survives a reboot, after which another process may have the same PID and start time.
+type processRecord struct {
 	Process
-	Boot      string `json:"boot"`      // /proc/sys/kernel/random/boot_id
-	Namespace uint64 `json:"namespace"` // inode of its network namespace
+	Boot      string `json:"boot"`      // content of /proc/sys/kernel/random/boot_id
+	Namespace uint64 `json:"namespace"` // inode of the process's network namespace
 }
 
-// A Spec says what to start and where.
+// A Spec describes a process to start and where to run it.
 type Spec struct {
-	Lab       string   // the lab's directory: the mark, and where records are kept
+	LabDir    string   // lab directory; serves as the marker and holds the process records
 	Name      string   // unique in the lab, such as "db1-server"
 	Namespace string   // network namespace to run in
 	Args      []string // program and arguments
 	Log       string   // file that output is appended to
-	Env       []string // besides this process's own
+	Env       []string // variables added to the caller's environment
 }
 
 // Start starts a process in its own session, so that it survives the command
@@ -63,31 +62,31 @@ func Start(spec Spec) (Process, error) {
 	}
 	defer log.Close()
 	args := append([]string{"netns", "exec", spec.Namespace}, spec.Args...)
-	cmd := exec.Command("ip", args...) // execs the program: the number stays
+	cmd := exec.Command("ip", args...) // ip execs the program, so the PID stays the same
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = append(append(os.Environ(), markVar+"="+spec.Lab), spec.Env...)
+	cmd.Env = append(append(os.Environ(), markerEnvVar+"="+spec.LabDir), spec.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return Process{}, fmt.Errorf("start %s: %w", spec.Name, err)
 	}
-	stat, err := readStat(cmd.Process.Pid) // a zombie at worst: nobody has waited for it yet
+	stat, err := readStat(cmd.Process.Pid) // the entry exists even after an exit, because Wait has not been called
 	go cmd.Wait()                          //nolint:errcheck // how it ended is seen by those who look after it
 	if err != nil {
-		return Process{}, fmt.Errorf("look at %s, just started: %w", spec.Name, err)
+		return Process{}, fmt.Errorf("read the status of the new process %s: %w", spec.Name, err)
 	}
-	p := Process{PID: cmd.Process.Pid, Start: stat.start}
-	if err := record(spec, p); err != nil {
+	p := Process{PID: cmd.Process.Pid, StartTime: stat.start}
+	if err := saveRecord(spec, p); err != nil {
 		return Process{}, errors.Join(err, p.Signal(unix.SIGKILL))
 	}
 	return p, nil
 }
 
-// Run runs a program to its end. What it printed is part of the error.
+// Run runs a program and waits for it to exit. If the program fails, the error includes its output.
 func Run(ctx context.Context, name string, args ...string) error {
 	return RunCommand(exec.CommandContext(ctx, name, args...))
 }
 
-// RunCommand does that with a command that has more to it.
+// RunCommand is like Run, but takes a prepared command.
 func RunCommand(cmd *exec.Cmd) error {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args, " "), err, bytes.TrimSpace(out))
@@ -99,12 +98,12 @@ func recordPath(lab, name string) string {
 	return filepath.Join(lab, "processes", name+".json")
 }
 
-func record(spec Spec, p Process) error {
-	boot, noBoot := bootID()
-	namespace, noNamespace := namespaceInode(spec.Namespace)
-	b, noText := json.Marshal(started{p, boot, namespace})
-	path := recordPath(spec.Lab, spec.Name)
-	err := errors.Join(noBoot, noNamespace, noText, os.MkdirAll(filepath.Dir(path), 0o750))
+func saveRecord(spec Spec, p Process) error {
+	boot, bootErr := bootID()
+	namespace, namespaceErr := namespaceInode(spec.Namespace)
+	b, marshalErr := json.Marshal(processRecord{p, boot, namespace})
+	path := recordPath(spec.LabDir, spec.Name)
+	err := errors.Join(bootErr, namespaceErr, marshalErr, os.MkdirAll(filepath.Dir(path), 0o750))
 	if err == nil {
 		err = os.WriteFile(path+".new", b, 0o640)
 	}
@@ -117,51 +116,51 @@ func record(spec Spec, p Process) error {
 	return nil
 }
 
-// Recorded returns the process that was last started under that name, since the host
-// booted. It may have ended since.
-func Recorded(lab, name string) (Process, bool) {
-	s, ok := recorded(lab, name)
+// Lookup returns the process that was started most recently under the name during the current boot.
+// The process may have exited.
+func Lookup(lab, name string) (Process, bool) {
+	s, ok := loadRecord(lab, name)
 	return s.Process, ok
 }
 
-func recorded(lab, name string) (started, bool) {
+func loadRecord(lab, name string) (processRecord, bool) {
 	b, err := os.ReadFile(recordPath(lab, name))
 	if err != nil {
-		return started{}, false
+		return processRecord{}, false
 	}
-	var s started
+	var s processRecord
 	if json.Unmarshal(b, &s) != nil || s.PID <= 1 {
-		return started{}, false
+		return processRecord{}, false
 	}
 	if boot, err := bootID(); err != nil || s.Boot != boot {
-		return started{}, false // it ended with the boot that it was of
+		return processRecord{}, false // the record is from an earlier boot
 	}
 	return s, true
 }
 
-// bootID identifies the present boot of this host.
+// bootID returns the ID of the current boot of this host.
 func bootID() (string, error) {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return string(bytes.TrimSpace(b)), err
 }
 
-// Alive reports whether the process runs (stopped by a signal counts, a zombie
-// does not).
-func (p Process) Alive() bool {
+// IsAlive reports whether the process is running. A process that is stopped by a signal counts as
+// running, and a zombie does not.
+func (p Process) IsAlive() bool {
 	stat, err := readStat(p.PID)
-	return err == nil && stat.start == p.Start && stat.state != 'Z' && stat.state != 'X'
+	return err == nil && stat.start == p.StartTime && stat.state != 'Z' && stat.state != 'X'
 }
 
-// Stopped reports whether the process is frozen by SIGSTOP.
-func (p Process) Stopped() bool {
+// IsStopped reports whether the process is frozen by SIGSTOP.
+func (p Process) IsStopped() bool {
 	stat, err := readStat(p.PID)
-	return err == nil && stat.start == p.Start && stat.state == 'T'
+	return err == nil && stat.start == p.StartTime && stat.state == 'T'
 }
 
-// Signal sends a signal to this process and to no other. A process that has
-// ended is no error.
+// Signal sends a signal to the process, and never to another process with the same PID. It returns
+// nil if the process has exited.
 func (p Process) Signal(sig unix.Signal) error {
-	fd, err := p.open()
+	fd, err := p.openPidfd()
 	if errors.Is(err, unix.ESRCH) {
 		return nil
 	}
@@ -175,8 +174,8 @@ func (p Process) Signal(sig unix.Signal) error {
 	return nil
 }
 
-// open returns a pidfd of the process, or ESRCH if it has ended.
-func (p Process) open() (int, error) {
+// openPidfd returns a pidfd of the process, or ESRCH if it has exited.
+func (p Process) openPidfd() (int, error) {
 	fd, err := unix.PidfdOpen(p.PID, 0)
 	if err != nil {
 		if errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EINVAL) {
@@ -184,17 +183,18 @@ func (p Process) open() (int, error) {
 		}
 		return -1, fmt.Errorf("open process %d: %w", p.PID, err)
 	}
-	// Only now is the number held: what we see from here on is what we signal.
-	if stat, err := readStat(p.PID); err != nil || stat.start != p.Start {
+	// Verify the start time only after opening the pidfd, so that the verified process is the one
+	// that receives the signal.
+	if stat, err := readStat(p.PID); err != nil || stat.start != p.StartTime {
 		unix.Close(fd)
 		return -1, unix.ESRCH
 	}
 	return fd, nil
 }
 
-// Wait waits until the process has ended.
+// Wait waits until the process has exited.
 func (p Process) Wait(ctx context.Context) error {
-	fd, err := p.open()
+	fd, err := p.openPidfd()
 	if errors.Is(err, unix.ESRCH) {
 		return nil
 	}
@@ -202,21 +202,21 @@ func (p Process) Wait(ctx context.Context) error {
 		return err
 	}
 	defer unix.Close(fd)
-	const look = 50 * time.Millisecond // how late a cancelled context is noticed
+	const pollInterval = 50 * time.Millisecond // maximum delay before a cancelled context is noticed
 	for {
-		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(look.Milliseconds()))
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(pollInterval.Milliseconds()))
 		switch {
 		case n > 0:
 			return nil
 		case err != nil && !errors.Is(err, unix.EINTR):
 			return fmt.Errorf("wait for process %d: %w", p.PID, err)
 		case ctx.Err() != nil:
-			return fmt.Errorf("wait for process %d to end: %w", p.PID, context.Cause(ctx))
+			return fmt.Errorf("wait for process %d to exit: %w", p.PID, context.Cause(ctx))
 		}
 	}
 }
 
-// Kill ends the process at once and waits until it is gone.
+// Kill sends SIGKILL to the process and waits until it has exited.
 func (p Process) Kill(ctx context.Context) error {
 	if err := p.Signal(unix.SIGKILL); err != nil {
 		return err
@@ -224,16 +224,15 @@ func (p Process) Kill(ctx context.Context) error {
 	return p.Wait(ctx)
 }
 
-// Stop asks the process to end, and kills it when it has not by the end of
-// patience.
-func (p Process) Stop(ctx context.Context, patience time.Duration) error {
+// Stop sends SIGTERM to the process, and kills it if it has not exited after gracePeriod.
+func (p Process) Stop(ctx context.Context, gracePeriod time.Duration) error {
 	if err := p.Signal(unix.SIGTERM); err != nil {
 		return err
 	}
-	if err := p.Signal(unix.SIGCONT); err != nil { // a frozen one hears nothing
+	if err := p.Signal(unix.SIGCONT); err != nil { // a frozen process cannot handle SIGTERM
 		return err
 	}
-	short, cancel := context.WithTimeout(ctx, patience)
+	short, cancel := context.WithTimeout(ctx, gracePeriod)
 	defer cancel()
 	if p.Wait(short) == nil {
 		return nil
@@ -241,11 +240,11 @@ func (p Process) Stop(ctx context.Context, patience time.Duration) error {
 	return p.Kill(ctx)
 }
 
-// procStat is what is of interest in /proc/PID/stat, proc(5).
+// procStat holds the fields of /proc/PID/stat that this package uses. See proc(5).
 type procStat struct {
 	state   byte
 	session int
-	ticks   uint64 // of the processor, for user and kernel
+	ticks   uint64 // user and system CPU time in clock ticks
 	start   uint64
 }
 
@@ -257,15 +256,15 @@ func readStat(pid int) (procStat, error) {
 	return parseStat(b)
 }
 
-// parseStat reads a line of /proc/PID/stat. The command's name, in brackets,
-// may hold blanks and brackets itself.
+// parseStat parses a line of /proc/PID/stat. The command name is in parentheses and may itself
+// contain spaces and parentheses.
 func parseStat(b []byte) (procStat, error) {
 	i := bytes.LastIndexByte(b, ')')
 	if i < 0 {
 		return procStat{}, fmt.Errorf("no command in %q", b)
 	}
 	f := strings.Fields(string(b[i+1:]))
-	const first = 3 // is the first of them
+	const first = 3 // number of the first field after the command name
 	numbers := map[int]uint64{6: 0, 14: 0, 15: 0, 22: 0}
 	for n := range numbers {
 		if len(f) <= n-first {

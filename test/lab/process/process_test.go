@@ -26,10 +26,10 @@ func TestParseStat(t *testing.T) {
 		want procStat
 		bad  bool
 	}{
-		"a plain name":                   {line: "7 (sh) S" + tail, want: procStat{'S', 3, 11 + 12, 4711}},
-		"a name with brackets and blank": {line: "7 (a) b) T" + tail, want: procStat{'T', 3, 11 + 12, 4711}},
-		"no command":                     {line: "7 sh S" + tail, bad: true},
-		"cut off":                        {line: "7 (sh) S 1 2", bad: true},
+		"a plain name":                          {line: "7 (sh) S" + tail, want: procStat{'S', 3, 11 + 12, 4711}},
+		"a name with a parenthesis and a space": {line: "7 (a) b) T" + tail, want: procStat{'T', 3, 11 + 12, 4711}},
+		"no command":                            {line: "7 sh S" + tail, bad: true},
+		"truncated line":                        {line: "7 (sh) S 1 2", bad: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := parseStat([]byte(tt.line))
@@ -40,8 +40,8 @@ func TestParseStat(t *testing.T) {
 	}
 }
 
-// inNamespace makes a network namespace for one test.
-func inNamespace(t *testing.T) string {
+// newTestNamespace creates a network namespace for one test.
+func newTestNamespace(t *testing.T) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("NEEDS ROOT: starts processes in a network namespace")
@@ -58,42 +58,42 @@ func inNamespace(t *testing.T) string {
 	return name
 }
 
-func TestAProcessIsFoundAgainFrozenAndKilled(t *testing.T) {
-	ns, lab := inNamespace(t), t.TempDir()
+func TestProcess_LookupFreezeAndKill(t *testing.T) {
+	ns, lab := newTestNamespace(t), t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	p, err := Start(Spec{Lab: lab, Name: "db1-server", Namespace: ns, Args: []string{"tail", "-f", "/dev/null"},
+	p, err := Start(Spec{LabDir: lab, Name: "db1-server", Namespace: ns, Args: []string{"tail", "-f", "/dev/null"},
 		Log: filepath.Join(lab, "log")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if q, ok := Recorded(lab, "db1-server"); !ok || q != p {
+	if q, ok := Lookup(lab, "db1-server"); !ok || q != p {
 		t.Fatalf("recorded %v, %v; want %v", q, ok, p)
 	}
 	if err := p.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	for !p.Stopped() {
+	for !p.IsStopped() {
 		if ctx.Err() != nil {
-			t.Fatal("not frozen")
+			t.Fatal("the process did not stop after SIGSTOP")
 		}
 	}
 
-	if !p.Alive() {
-		t.Error("a frozen process counts as ended")
+	if !p.IsAlive() {
+		t.Error("IsAlive returned false for a frozen process")
 	}
 	if err := p.Kill(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if p.Alive() {
-		t.Error("alive after it was killed")
+	if p.IsAlive() {
+		t.Error("the process is alive after Kill")
 	}
 	if err := p.Signal(0); err != nil {
-		t.Errorf("a signal to a process that has ended: %v", err)
+		t.Errorf("signaling an exited process failed: %v", err)
 	}
 }
 
-func TestANumberUsedAgainIsNotHit(t *testing.T) {
+func TestSignal_SkipsReusedPID(t *testing.T) {
 	cmd := exec.Command("cat")
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -106,42 +106,42 @@ func TestANumberUsedAgainIsNotHit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := Process{PID: cmd.Process.Pid, Start: stat.start - 1}
+	other := Process{PID: cmd.Process.Pid, StartTime: stat.start - 1}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	if err := other.Kill(ctx); err != nil {
-		t.Errorf("killing a process that has ended: %v", err)
+		t.Errorf("killing an exited process failed: %v", err)
 	}
-	if !(Process{PID: cmd.Process.Pid, Start: stat.start}).Alive() {
-		t.Error("killed a process with the same number")
+	if !(Process{PID: cmd.Process.Pid, StartTime: stat.start}).IsAlive() {
+		t.Error("killed a different process with the same PID")
 	}
 	in.Close()
 	if err := cmd.Wait(); err != nil {
-		t.Errorf("the bystander ended with %v", err)
+		t.Errorf("the unrelated process exited with %v", err)
 	}
 }
 
-func TestDescendantsAreKilledByTheirMarkAndOthersAreSpared(t *testing.T) {
-	ns, lab := inNamespace(t), t.TempDir()
+func TestKillLabProcesses_KillsOnlyOwnDescendants(t *testing.T) {
+	ns, lab := newTestNamespace(t), t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 
-	// The shell leaves two children behind that nobody recorded.
+	// The shell starts two children that the lab has not recorded.
 	fifo := filepath.Join(lab, "fifo")
 	script := "mkfifo " + fifo + "; cat " + fifo + " & cat " + fifo + " & wait"
-	parent, err := Start(Spec{Lab: lab, Name: "db1-agent", Namespace: ns, Args: []string{"sh", "-c", script},
+	parent, err := Start(Spec{LabDir: lab, Name: "db1-agent", Namespace: ns, Args: []string{"sh", "-c", script},
 		Log: filepath.Join(lab, "log")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, err := Start(Spec{Lab: t.TempDir(), Name: "x", Namespace: ns, Args: []string{"tail", "-f", "/dev/null"},
+	other, err := Start(Spec{LabDir: t.TempDir(), Name: "x", Namespace: ns, Args: []string{"tail", "-f", "/dev/null"},
 		Log: filepath.Join(lab, "other")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer other.Kill(context.Background()) //nolint:errcheck // checked below
 	for {
-		ps, err := marked(lab, ns)
+		ps, err := findLabProcesses(lab, ns)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -153,27 +153,27 @@ func TestDescendantsAreKilledByTheirMarkAndOthersAreSpared(t *testing.T) {
 		}
 	}
 
-	if err := KillMarked(ctx, lab, ns); err != nil {
+	if err := KillLabProcesses(ctx, lab, ns); err != nil {
 		t.Fatal(err)
 	}
-	if ps, err := marked(lab, ""); err != nil || len(ps) != 0 {
-		t.Errorf("left over: %v, %v", ps, err)
+	if ps, err := findLabProcesses(lab, ""); err != nil || len(ps) != 0 {
+		t.Errorf("processes remain after the kill: %v, %v", ps, err)
 	}
-	if parent.Alive() {
-		t.Error("the parent lives")
+	if parent.IsAlive() {
+		t.Error("the parent process is still alive")
 	}
-	if !other.Alive() {
+	if !other.IsAlive() {
 		t.Error("a process of another lab was killed")
 	}
 }
 
-// TestAChildWithoutAMarkIsKilledByItsSession: its environment is empty, as that of one
-// that has written a title over it, and its parent has ended.
-func TestAChildWithoutAMarkIsKilledByItsSession(t *testing.T) {
-	ns, lab := inNamespace(t), t.TempDir()
+// TestKillLabProcesses_FindsUnmarkedChildBySession uses a child whose parent has exited. The
+// child's environment is empty, as if it had been overwritten with a process title.
+func TestKillLabProcesses_FindsUnmarkedChildBySession(t *testing.T) {
+	ns, lab := newTestNamespace(t), t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	parent, err := Start(Spec{Lab: lab, Name: "w1-nginx", Namespace: ns, Log: filepath.Join(lab, "log"),
+	parent, err := Start(Spec{LabDir: lab, Name: "w1-nginx", Namespace: ns, Log: filepath.Join(lab, "log"),
 		Args: []string{"sh", "-c", "env -i tail -f /dev/null & echo $! >" + filepath.Join(lab, "pid.new") + "; mv " +
 			filepath.Join(lab, "pid.new") + " " + filepath.Join(lab, "pid")}})
 	if err != nil {
@@ -194,21 +194,21 @@ func TestAChildWithoutAMarkIsKilledByItsSession(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	child := Process{PID: pid, Start: stat.start}
-	if elsewhere, err := marked(t.TempDir(), ""); err != nil || slices.Contains(elsewhere, child) {
-		t.Errorf("it counts as another lab's: %v, %v", elsewhere, err)
+	child := Process{PID: pid, StartTime: stat.start}
+	if elsewhere, err := findLabProcesses(t.TempDir(), ""); err != nil || slices.Contains(elsewhere, child) {
+		t.Errorf("the child was attributed to another lab: %v, %v", elsewhere, err)
 	}
-	if err := KillMarked(ctx, lab, ""); err != nil {
+	if err := KillLabProcesses(ctx, lab, ""); err != nil {
 		t.Fatal(err)
 	}
-	if child.Alive() {
-		t.Error("it lives")
+	if child.IsAlive() {
+		t.Error("the child process is still alive")
 		_ = child.Signal(unix.SIGKILL)
 	}
 }
 
-// orphan starts a process whose parent began a session and has ended.
-func orphan(t *testing.T) (parent, child Process) {
+// startOrphan starts a process whose parent started a session and then exited.
+func startOrphan(t *testing.T) (parent, child Process) {
 	t.Helper()
 	var out bytes.Buffer
 	cmd := exec.Command("sh", "-c", "tail -f /dev/null >/dev/null 2>&1 & echo $!; read wait")
@@ -226,7 +226,7 @@ func orphan(t *testing.T) (parent, child Process) {
 		t.Fatal(err)
 	}
 	in.Close()
-	_ = cmd.Wait() // what read makes of the end of its input
+	_ = cmd.Wait() // the exit status of read at EOF does not matter
 	pid, err := strconv.Atoi(strings.TrimSpace(out.String()))
 	if err != nil {
 		t.Fatal(err)
@@ -235,23 +235,23 @@ func orphan(t *testing.T) (parent, child Process) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	child = Process{PID: pid, Start: of.start}
+	child = Process{PID: pid, StartTime: of.start}
 	t.Cleanup(func() {
-		if !child.Alive() {
-			t.Error("the bystander was killed")
+		if !child.IsAlive() {
+			t.Error("the unrelated process was killed")
 		}
 		if err := child.Signal(unix.SIGKILL); err != nil {
 			t.Error(err)
 		}
 	})
 
-	return Process{PID: cmd.Process.Pid, Start: stat.start}, child
+	return Process{PID: cmd.Process.Pid, StartTime: stat.start}, child
 }
 
-// TestStrangersWithANumberThatWasOurs: the host was booted, or our process and its whole
-// session have ended, and a stranger with the same number, which began a session and has
-// ended too, left a child.
-func TestStrangersWithANumberThatWasOurs(t *testing.T) {
+// TestFindLabProcesses_IgnoresReusedSessionID covers PID reuse after a reboot, or after a lab
+// process and its whole session have ended. An unrelated process with the same PID has started a
+// session, exited and left a child, which must not be killed.
+func TestFindLabProcesses_IgnoresReusedSessionID(t *testing.T) {
 	here, err := inodeOf("/proc/self/ns/net")
 	if err != nil {
 		t.Fatal(err)
@@ -260,15 +260,15 @@ func TestStrangersWithANumberThatWasOurs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	parent, child := orphan(t)
+	parent, child := startOrphan(t)
 	for name, tt := range map[string]struct {
-		recorded started
+		recorded processRecord
 		ours     bool
 	}{
-		"it is ours indeed":                         {started{parent, boot, here}, true},
-		"the host was booted since":                 {started{parent, "5f0c2a1e", here}, false},
-		"written by who did not know of boots":      {started{parent, "", here}, false},
-		"it is in no network namespace of this lab": {started{parent, boot, here + 1}, false},
+		"the session belongs to the lab":                      {processRecord{parent, boot, here}, true},
+		"the record is from an earlier boot":                  {processRecord{parent, "5f0c2a1e", here}, false},
+		"the record has no boot ID":                           {processRecord{parent, "", here}, false},
+		"the process is outside the lab's network namespaces": {processRecord{parent, boot, here + 1}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			lab := t.TempDir()
@@ -280,17 +280,17 @@ func TestStrangersWithANumberThatWasOurs(t *testing.T) {
 				os.WriteFile(recordPath(lab, "w1-nginx"), b, 0o600)); err != nil {
 				t.Fatal(err)
 			}
-			found, err := marked(lab, "")
+			found, err := findLabProcesses(lab, "")
 			if err != nil {
 				t.Fatal(err)
 			}
 			if slices.Contains(found, child) != tt.ours {
-				t.Errorf("found %v; the child is %v, ours: %v", found, child, tt.ours)
+				t.Errorf("found %v; child %v should be included: %v", found, child, tt.ours)
 			}
 			if tt.ours {
 				return
 			}
-			if err := KillMarked(t.Context(), lab, ""); err != nil {
+			if err := KillLabProcesses(t.Context(), lab, ""); err != nil {
 				t.Error(err)
 			}
 		})
