@@ -1,5 +1,5 @@
-// Package released answers, for tests of upgrades, what the first version was that people have: it
-// builds that one from the history of this checkout, and changes nothing in it.
+// Package released builds the first released version of Baton for upgrade tests. It takes the
+// source from the Git history and does not modify the checkout.
 package released
 
 import (
@@ -7,23 +7,24 @@ import (
 	"testing"
 )
 
-// commit is of the time before there were packages.
-const commit = "cf39f9a"
+// firstReleaseCommit is the first released version. It predates the OS packages.
+const firstReleaseCommit = "cf39f9a"
 
-// Build returns a directory with that version's source and its program, baton. Its unit had a line
-// with which no agent started, and which everybody had to take out.
+// Build returns a directory with the source of the first release and its baton binary. It removes
+// the ProtectClock line from the systemd unit, as all users had to, because the agent did not start
+// with it.
 func Build(t *testing.T) string {
 	t.Helper()
-	if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
-		t.Skipf("THE UPGRADE WAS NOT TESTED: this checkout has no commit %s", commit)
+	if exec.Command("git", "cat-file", "-e", firstReleaseCommit).Run() != nil {
+		t.Skipf("THE UPGRADE WAS NOT TESTED: this checkout has no commit %s", firstReleaseCommit)
 	}
 
 	dir := t.TempDir()
 	sh := exec.Command("sh", "-ec", `git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$2"; cd "$2"
 		CGO_ENABLED=0 go build -trimpath -o baton ./cmd/baton
-		sed -i /ProtectClock/d packaging/systemd/baton.service`, "build", commit, dir)
+		sed -i /ProtectClock/d packaging/systemd/baton.service`, "build", firstReleaseCommit, dir)
 	if out, err := sh.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", commit, err, out)
+		t.Fatalf("build %s: %v\n%s", firstReleaseCommit, err, out)
 	}
 	return dir
 }
