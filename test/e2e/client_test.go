@@ -68,8 +68,8 @@ func testConnectorRecovers(t *testing.T, flavor string) {
 				t.Fatal(err)
 			}
 			checkApplicationWrites(t, l, w)
-			t.Logf("%d non-idempotent writes, %d idempotent writes, %d with unknown outcome; recovered later than the VIP clients by %s", len(w.Once), len(w.Often),
-				len(w.Unsure), connectorRecoveryDelay(w, others.Stop()))
+			t.Logf("%d non-idempotent writes, %d idempotent writes, %d with unknown outcome; recovered later than the VIP clients by %s", len(w.Transactional), len(w.Idempotent),
+				len(w.Uncertain), connectorRecoveryDelay(w, others.Stop()))
 		})
 	}
 }
@@ -160,8 +160,8 @@ func waitForNewRows(t *testing.T, l *lab.Lab, node, table string) {
 // the primary.
 func checkApplicationWrites(t *testing.T, l *lab.Lab, w workload.Report) {
 	t.Helper()
-	if len(w.Once) == 0 || len(w.Often) == 0 || len(w.Acks) < 2 {
-		t.Errorf("test is inconclusive: the application wrote %d and %d rows, with acknowledgements %v", len(w.Once), len(w.Often), w.Acks)
+	if len(w.Transactional) == 0 || len(w.Idempotent) == 0 || len(w.Acks) < 2 {
+		t.Errorf("test is inconclusive: the application wrote %d and %d rows, with acknowledgements %v", len(w.Transactional), len(w.Idempotent), w.Acks)
 	}
 	for _, e := range w.Errors {
 		t.Errorf("the application received an error: %s", e)
@@ -181,17 +181,17 @@ func checkApplicationWrites(t *testing.T, l *lab.Lab, w workload.Report) {
 		}
 	}
 
-	for _, id := range w.Once {
+	for _, id := range w.Transactional {
 		if n := times["once"][id]; n != 1 {
 			t.Errorf("acknowledged row %d is stored %d times, want once", id, n)
 		}
 	}
-	for _, id := range w.Unsure {
+	for _, id := range w.Uncertain {
 		if n := times["once"][id]; n > 1 {
 			t.Errorf("row %d, whose write had an unknown outcome, is stored %d times, want at most once", id, n)
 		}
 	}
-	for _, id := range w.Often {
+	for _, id := range w.Idempotent {
 		if times["often"][id] != 1 {
 			t.Errorf("row %d is missing", id)
 		}

@@ -28,7 +28,7 @@ func testConnectorAppliesNothingTwice(t *testing.T, flavor string) {
 		fmt.Sprintf(`CREATE PROCEDURE app.write_parts(operation BIGINT) SQL SECURITY INVOKER BEGIN
 			DECLARE i INT DEFAULT 0;
 			WHILE i < %d DO INSERT INTO parts VALUES (operation, i); %s SET i = i + 1; END WHILE;
-		END`, workload.Parts, workload.Filler),
+		END`, workload.RowsPerOperation, workload.FillerSQL),
 		"GRANT EXECUTE ON PROCEDURE app.write_parts TO app@'%'"); err != nil {
 		t.Fatal(err)
 	}
@@ -81,13 +81,13 @@ func checkOperations(t *testing.T, operations []workload.Operation, rows [][2]in
 			violation = "was applied twice"
 		case op.RolledBack && n > 0:
 			violation = "was rolled back, but its rows are stored"
-		case op.Error == "" && !op.RolledBack && n != workload.Parts:
+		case op.Error == "" && !op.RolledBack && n != workload.RowsPerOperation:
 			violation = "was acknowledged, but rows are missing"
 		case op.Error != "" && !op.MayHaveActed && n > 0:
 			violation = "was reported as not applied, but its rows are stored"
-		case op.Atomic && n != 0 && n != workload.Parts:
+		case op.Atomic && n != 0 && n != workload.RowsPerOperation:
 			violation = "is a transaction that was partially applied"
-		case n != 0 && n != workload.Parts:
+		case n != 0 && n != workload.RowsPerOperation:
 			partial++
 		}
 		if violation != "" {

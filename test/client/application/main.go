@@ -74,10 +74,10 @@ func run(p workload.Config, in io.Reader) (w workload.Report, _ error) {
 					mu.Lock()
 					switch {
 					case err == nil:
-						w.Once = append(w.Once, id)
+						w.Transactional = append(w.Transactional, id)
 						recordAck(&w, server)
 					case client.MayHaveActed(err):
-						w.Unsure = append(w.Unsure, id)
+						w.Uncertain = append(w.Uncertain, id)
 					default:
 						w.Errors = append(w.Errors, err.Error())
 					}
@@ -86,7 +86,7 @@ func run(p workload.Config, in io.Reader) (w workload.Report, _ error) {
 					_, err := db.ExecContext(client.Idempotent(context.Background()), "INSERT IGNORE INTO often VALUES (?)", id)
 					mu.Lock()
 					if err == nil {
-						w.Often = append(w.Often, id)
+						w.Idempotent = append(w.Idempotent, id)
 					} else {
 						w.Errors = append(w.Errors, err.Error())
 					}

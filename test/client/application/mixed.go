@@ -25,7 +25,7 @@ var writeMethods = []writeMethod{
 	{"procedure", false, false, func(ctx context.Context, db *sql.DB, id int64) error { return callProcedure(ctx, db, id) }},
 	{"procedure on a sql.Conn", false, false, withDedicatedConn(func(ctx context.Context, c *sql.Conn, id int64) error { return callProcedure(ctx, c, id) })},
 	{"script", false, false, func(ctx context.Context, db *sql.DB, id int64) error {
-		return exec(ctx, db, strings.Join(insertStatements(id), "; "+workload.Filler))
+		return exec(ctx, db, strings.Join(insertStatements(id), "; "+workload.FillerSQL))
 	}},
 	{"autocommit statements", false, false, func(ctx context.Context, db *sql.DB, id int64) error {
 		return client.Retry(ctx, func(ctx context.Context) error { return exec(ctx, db, insertStatements(id)...) })
@@ -94,7 +94,7 @@ type txBeginner interface {
 }
 
 func insertStatements(id int64) (statements []string) {
-	for part := range workload.Parts {
+	for part := range workload.RowsPerOperation {
 		statements = append(statements, fmt.Sprintf("-- name: AddPart :exec\nINSERT INTO parts VALUES (%d, %d)", id, part))
 	}
 	return statements
