@@ -35,8 +35,8 @@ func TestScenarios_OnRealServers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !s.Runs(scenario.InLab) {
-				t.Skipf("this scenario runs only in the %s: %s", s.Only, s.Because)
+			if !s.RunsIn(scenario.InLab) {
+				t.Skipf("this scenario runs only in the %s: %s", s.OnlyIn, s.OnlyInReason)
 			}
 			if err := useSharedLab(t, config.MariaDB).RunScenario(testContext(t), s, t.Logf); err != nil {
 				t.Fatal(err)

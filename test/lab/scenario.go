@@ -40,8 +40,8 @@ const MinEpochDuration = 500 * time.Millisecond
 func (l *Lab) RunScenario(ctx context.Context, s scenario.Script, logf func(string, ...any)) error {
 	c := s.Cluster
 	switch {
-	case !s.Runs(scenario.InLab):
-		return fmt.Errorf("this scenario runs only in the %s: %s", s.Only, s.Because)
+	case !s.RunsIn(scenario.InLab):
+		return fmt.Errorf("this scenario runs only in the %s: %s", s.OnlyIn, s.OnlyInReason)
 	case c.Servers != l.Options.Servers || c.Witness != l.Witness:
 		return fmt.Errorf("this scenario needs %s, but the lab has %d servers (witness: %t)", c, l.Options.Servers, l.Witness)
 	}
@@ -59,22 +59,22 @@ func (l *Lab) RunScenario(ctx context.Context, s scenario.Script, logf func(stri
 }
 
 // Begin implements scenario.World.
-func (w *labWorld) Begin(ctx context.Context) (scenario.Cast, error) {
+func (w *labWorld) Begin(ctx context.Context) (scenario.InitialRoles, error) {
 	if err := w.l.WaitSteady(ctx); err != nil {
-		return scenario.Cast{}, err
+		return scenario.InitialRoles{}, err
 	}
 	st, err := w.l.Agents.latestStatus(ctx)
 	if err != nil {
-		return scenario.Cast{}, err
+		return scenario.InitialRoles{}, err
 	}
 	if w.load, err = w.l.Load.Start(ctx, load.Options{}); err != nil {
-		return scenario.Cast{}, err
+		return scenario.InitialRoles{}, err
 	}
 	if _, err := w.load.WaitForAck(ctx, warmUpTime, func(load.Ack) bool { return true }); err != nil {
-		return scenario.Cast{}, err
+		return scenario.InitialRoles{}, err
 	}
 	w.begun, w.loadOffset, w.epoch = time.Now(), w.load.Now(), st.Epoch
-	cast := scenario.Cast{Primary: string(st.Primary),
+	cast := scenario.InitialRoles{Primary: string(st.Primary),
 		Replicas: slices.DeleteFunc(w.l.DataNodes(), func(n string) bool { return n == string(st.Primary) })}
 	if w.l.Witness {
 		cast.Witness = witnessName
@@ -108,7 +108,7 @@ func (w *labWorld) Do(ctx context.Context, a scenario.Action, node string) error
 }
 
 // Advance implements scenario.World.
-func (w *labWorld) Pass(ctx context.Context, d time.Duration, done func() bool) error {
+func (w *labWorld) Advance(ctx context.Context, d time.Duration, done func() bool) error {
 	end, tick := time.NewTimer(d), time.NewTicker(conditionPollInterval)
 	defer end.Stop()
 	defer tick.Stop()
@@ -125,28 +125,28 @@ func (w *labWorld) Pass(ctx context.Context, d time.Duration, done func() bool) 
 }
 
 // Elapsed implements scenario.World.
-func (w *labWorld) Since() time.Duration { return time.Since(w.begun) }
+func (w *labWorld) Elapsed() time.Duration { return time.Since(w.begun) }
 
 // TimeoutFactor implements scenario.World.
-func (w *labWorld) Patience() time.Duration { return labTimeoutFactor }
+func (w *labWorld) TimeoutFactor() time.Duration { return labTimeoutFactor }
 
 // Observe implements scenario.World.
-func (w *labWorld) Look(ctx context.Context) (scenario.Observation, error) {
+func (w *labWorld) Observe(ctx context.Context) (scenario.Observation, error) {
 	st, err := w.l.Agents.latestStatus(ctx)
 	if err != nil {
 		return scenario.Observation{}, err
 	}
 	s := scenario.Observation{Primary: string(st.Primary), Phase: st.Phase, Writable: w.l.Servers.WritableNodes(ctx), Refused: w.refused,
-		Why: []cluster.Reason{st.Reason}}
+		CurrentReasons: []cluster.Reason{st.Reason}}
 	for _, a := range w.load.Journal().Acks {
 		if a.Acked >= w.loadOffset {
 			s.Acked++
 		}
 	}
 
-	s.Following = func(node string) error { return w.l.Replication.checkReplica(ctx, node, s.Primary) }
+	s.CheckReplica = func(node string) error { return w.l.Replication.checkReplica(ctx, node, s.Primary) }
 	s.Trace = func() ([]cluster.Reason, error) { return w.changeReasons(ctx, s.Primary) }
-	if s.Address, err = w.l.VIPs.HoldersOf(ctx, w.l.WriterVIPs()[0]); err != nil {
+	if s.VIPHolders, err = w.l.VIPs.HoldersOf(ctx, w.l.WriterVIPs()[0]); err != nil {
 		return scenario.Observation{}, err
 	}
 	return s, nil
@@ -191,6 +191,6 @@ func (w *labWorld) Finish(ctx context.Context) (scenario.Verdict, error) {
 	if err != nil {
 		return scenario.Verdict{}, err
 	}
-	return scenario.Verdict{Acked: v.Acknowledged, Lost: v.Lost, Twice: v.DoubleWriters,
+	return scenario.Verdict{Acked: v.Acknowledged, Lost: v.Lost, Overlapping: v.DoubleWriters,
 		Outage: time.Duration(v.OutageMS * float64(time.Millisecond))}, nil
 }

@@ -10,215 +10,217 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// A World is where a script runs: a cluster that is well, with clients that write
-// all the time.
+// A World is an environment in which a script runs, such as the simulator or a lab. It provides a
+// healthy cluster with clients that write continuously.
 type World interface {
-	// Begin waits until the cluster is well, and says who is who in it.
-	Begin(ctx context.Context) (Cast, error)
-	// Do has something happen to a node; empty: to nobody in particular.
+	// Begin waits until the cluster is healthy and returns the initial roles of the nodes.
+	Begin(ctx context.Context) (InitialRoles, error)
+	// Do performs an action on a node. node is empty if the action has no specific target.
 	Do(ctx context.Context, a Action, node string) error
-	// Pass lets time go on until done reports true, at most until d has passed. It
-	// asks done at once, and again whenever something may have changed.
-	Pass(ctx context.Context, d time.Duration, done func() bool) error
-	// Since is how long ago Begin returned.
-	Since() time.Duration
-	// Patience is how many times longer than the script says things may take.
-	Patience() time.Duration
-	// Look returns what there is to see now.
-	Look(ctx context.Context) (Observation, error)
-	// Finish mends everything, waits until the cluster is well, and judges what
-	// the clients saw.
+	// Advance lets time pass until done returns true, or for at most d. It calls done immediately,
+	// and again whenever the state may have changed.
+	Advance(ctx context.Context, d time.Duration, done func() bool) error
+	// Elapsed returns the time since Begin returned.
+	Elapsed() time.Duration
+	// TimeoutFactor returns the factor by which the script's timeouts are multiplied.
+	TimeoutFactor() time.Duration
+	// Observe returns the current state of the cluster.
+	Observe(ctx context.Context) (Observation, error)
+	// Finish heals all faults, waits until the cluster is healthy, and evaluates what the clients
+	// observed.
 	Finish(ctx context.Context) (Verdict, error)
 }
 
-// Cast is who is who at the start.
-type Cast struct {
+// InitialRoles holds the role of each node at the start of a script.
+type InitialRoles struct {
 	Primary  string
-	Replicas []string // in order
+	Replicas []string // replicas in node order
 	Witness  string
 }
 
-// Observation is what there is to see of a cluster at a moment.
+// Observation is the state of a cluster at one point in time.
 type Observation struct {
-	Primary   string // that the record names; empty: nobody
-	Phase     cluster.Phase
-	Writable  []string                         // servers that take writes of clients
-	Following func(node string) error          // why a node does not replicate from the primary; nil: it does
-	Address   []string                         // hosts that announce the virtual address
-	Trace     func() ([]cluster.Reason, error) // why the record changed since the start, in order
-	Why       []cluster.Reason                 // why the nodes leave things as they are now
-	Refused   bool                             // a request was turned down since the start
-	Acked     int                              // writes acknowledged since the start
+	Primary        string // primary according to the record; empty if there is none
+	Phase          cluster.Phase
+	Writable       []string                         // servers that accept client writes
+	CheckReplica   func(node string) error          // returns an error unless the node replicates from the primary
+	VIPHolders     []string                         // hosts that announce the VIP
+	Trace          func() ([]cluster.Reason, error) // returns the reasons for all record changes since the start
+	CurrentReasons []cluster.Reason                 // reasons that the nodes give for the current state
+	Refused        bool                             // whether a request was refused since the start
+	Acked          int                              // writes acknowledged since the start
 }
 
-// Verdict is what the clients saw in the end.
+// Verdict summarizes what the clients observed during the whole script.
 type Verdict struct {
-	Acked  int
-	Lost   int // acknowledged, and missing at the primary
-	Twice  int // acknowledged by two servers in overlapping time
-	Outage time.Duration
+	Acked       int
+	Lost        int // acknowledged writes that are missing on the primary
+	Overlapping int // writes acknowledged while two servers accepted writes
+	Outage      time.Duration
 }
 
-// A Failure says which line of a script did not come true.
+// A Failure reports a line of a script whose expectation was not met.
 type Failure struct {
-	Line  Line
-	After time.Duration // since the start
-	Saw   string
+	Line     Line
+	After    time.Duration // time since the start of the script
+	Observed string
 }
 
 func (f *Failure) Error() string {
-	return fmt.Sprintf("line %d, %q: after %s %s", f.Line.Number, f.Line.Text, f.After.Round(time.Millisecond), f.Saw)
+	return fmt.Sprintf("line %d, %q: failed after %s: %s", f.Line.Number, f.Line.Text, f.After.Round(time.Millisecond), f.Observed)
 }
 
-// Run runs a script in a world and tells say what it does. A *Failure is returned
-// if something was otherwise than expected.
-func Run(ctx context.Context, s Script, w World, say func(format string, args ...any)) error {
-	cast, err := w.Begin(ctx)
+// Run runs a script in a World and reports its progress through logf. It returns a *Failure if an
+// expectation was not met.
+func Run(ctx context.Context, s Script, w World, logf func(format string, args ...any)) error {
+	roles, err := w.Begin(ctx)
 	if err != nil {
-		return fmt.Errorf("before anything happened: %w", err)
+		return fmt.Errorf("prepare the cluster: %w", err)
 	}
-	say("%s is primary, and clients write", cast.Primary)
-	r := run{world: w, cast: cast, say: say}
+	logf("%s is the primary, and clients are writing", roles.Primary)
+	r := runner{world: w, roles: roles, logf: logf}
 	for _, line := range s.Lines {
 		if line.Mode == Finally {
 			continue
 		}
-		if err := r.line(ctx, line); err != nil {
+		if err := r.runLine(ctx, line); err != nil {
 			return err
 		}
 	}
 
 	v, err := w.Finish(ctx)
 	if err != nil {
-		return fmt.Errorf("after everything was mended: %w", err)
+		return fmt.Errorf("heal the faults and evaluate the results: %w", err)
 	}
-	say("in the end: %d writes acknowledged, %d lost, %d acknowledged twice, longest outage %s", v.Acked, v.Lost, v.Twice,
+	logf("result: %d writes acknowledged, %d lost, %d acknowledged by two servers at the same time, longest outage %s", v.Acked, v.Lost, v.Overlapping,
 		v.Outage.Round(time.Millisecond))
-	return r.finally(ctx, s, v)
+	return r.checkFinalState(ctx, s, v)
 }
 
-type run struct {
+type runner struct {
 	world World
-	cast  Cast
-	say   func(string, ...any)
+	roles InitialRoles
+	logf  func(string, ...any)
 }
 
-// node is the name of a node in this world, at this moment.
-func (r run) node(ctx context.Context, w Who) (string, error) {
+// resolveNode returns the name of the node that w currently refers to.
+func (r runner) resolveNode(ctx context.Context, w NodeRef) (string, error) {
 	if w != Primary {
-		return r.fixed(w)
+		return r.resolveFixedNode(w)
 	}
-	sight, err := r.world.Look(ctx)
-	if err == nil && sight.Primary == "" {
-		err = errors.New("nobody is primary now")
+	observation, err := r.world.Observe(ctx)
+	if err == nil && observation.Primary == "" {
+		err = errors.New("the cluster currently has no primary")
 	}
-	return sight.Primary, err
+	return observation.Primary, err
 }
 
-// fixed is the name of a node that is who it is from the start; nobody has none.
-func (r run) fixed(w Who) (string, error) {
-	i := map[Who]int{Replica: 0, OtherReplica: 1}[w]
+// resolveFixedNode returns the name of the node for a reference that does not change during the
+// script. It returns "" for NoNode.
+func (r runner) resolveFixedNode(w NodeRef) (string, error) {
+	i := map[NodeRef]int{Replica: 0, OtherReplica: 1}[w]
 	switch {
-	case w == Nobody:
+	case w == NoNode:
 		return "", nil
 	case w == OldPrimary:
-		return r.cast.Primary, nil
-	case w == TheWitness && r.cast.Witness != "":
-		return r.cast.Witness, nil
-	case w == TheWitness || i >= len(r.cast.Replicas):
+		return r.roles.Primary, nil
+	case w == Witness && r.roles.Witness != "":
+		return r.roles.Witness, nil
+	case w == Witness || i >= len(r.roles.Replicas):
 		return "", fmt.Errorf("this cluster has no %s", w)
 	}
-	return r.cast.Replicas[i], nil
+	return r.roles.Replicas[i], nil
 }
 
-func (r run) line(ctx context.Context, line Line) error {
+func (r runner) runLine(ctx context.Context, line Line) error {
 	if line.Mode != "" {
-		return r.expect(ctx, line)
+		return r.runExpectation(ctx, line)
 	}
 	if line.At >= 0 {
-		if err := r.world.Pass(ctx, line.At-r.world.Since(), never); err != nil {
+		if err := r.world.Advance(ctx, line.At-r.world.Elapsed(), neverDone); err != nil {
 			return err
 		}
 	}
 
 	if line.Action == Wait {
-		return r.world.Pass(ctx, line.For, never)
+		return r.world.Advance(ctx, line.For, neverDone)
 	}
-	node, err := r.node(ctx, line.Node)
+	node, err := r.resolveNode(ctx, line.Node)
 	if err != nil {
-		return &Failure{line, r.world.Since(), err.Error()}
+		return &Failure{line, r.world.Elapsed(), err.Error()}
 	}
-	r.say("%8s  %s %s", r.world.Since().Round(time.Millisecond), line.Action, node)
+	r.logf("%8s  %s %s", r.world.Elapsed().Round(time.Millisecond), line.Action, node)
 	if err := r.world.Do(ctx, line.Action, node); err != nil {
 		return fmt.Errorf("line %d, %q: %w", line.Number, line.Text, err)
 	}
 	return nil
 }
 
-func never() bool { return false }
+func neverDone() bool { return false }
 
-// expect waits for what the line expects, or sees that it stays so.
-func (r run) expect(ctx context.Context, line Line) error {
-	first, err := r.world.Look(ctx)
+// runExpectation waits until the line's check holds. For a keep line, it verifies that the check
+// holds for the whole duration.
+func (r runner) runExpectation(ctx context.Context, line Line) error {
+	first, err := r.world.Observe(ctx)
 	if err != nil {
 		return fmt.Errorf("line %d, %q: %w", line.Number, line.Text, err)
 	}
-	begun, last := first.Acked, errors.New("there was no time to look")
-	look := func() error {
-		sight, err := r.world.Look(ctx)
+	ackedBefore, last := first.Acked, errors.New("the check was never evaluated")
+	evaluate := func() error {
+		observation, err := r.world.Observe(ctx)
 		if err != nil {
 			return err
 		}
-		return r.wrong(line.Check, sight, begun)
+		return r.evaluateCheck(line.Check, observation, ackedBefore)
 	}
 
 	limit := line.For
-	done := func() bool { last = look(); return last == nil }
+	done := func() bool { last = evaluate(); return last == nil }
 	if line.Mode == Keep {
-		done = func() bool { last = look(); return last != nil }
+		done = func() bool { last = evaluate(); return last != nil }
 	} else {
-		limit *= r.world.Patience()
+		limit *= r.world.TimeoutFactor()
 	}
 
-	if err := r.world.Pass(ctx, limit, done); err != nil {
+	if err := r.world.Advance(ctx, limit, done); err != nil {
 		return fmt.Errorf("line %d, %q: %w", line.Number, line.Text, err)
 	}
 	if last != nil {
-		return &Failure{line, r.world.Since(), last.Error()}
+		return &Failure{line, r.world.Elapsed(), last.Error()}
 	}
-	r.say("%8s  so it is: %s", r.world.Since().Round(time.Millisecond), line.Text)
+	r.logf("%8s  passed: %s", r.world.Elapsed().Round(time.Millisecond), line.Text)
 	return nil
 }
 
-// finally checks the last lines, and what holds whatever a script says.
-func (r run) finally(ctx context.Context, s Script, v Verdict) error {
+// checkFinalState evaluates the finally lines, and the invariants that apply to every script.
+func (r runner) checkFinalState(ctx context.Context, s Script, v Verdict) error {
 	fail := func(line Line, format string, args ...any) error {
-		return &Failure{line, r.world.Since(), fmt.Sprintf(format, args...)}
+		return &Failure{line, r.world.Elapsed(), fmt.Sprintf(format, args...)}
 	}
-	always := Line{Number: 0, Text: "(holds in every scenario)"}
+	always := Line{Number: 0, Text: "(invariant of every scenario)"}
 	switch {
 	case v.Acked == 0:
-		return fail(always, "no client was ever answered: the scenario shows nothing")
-	case v.Twice > 0:
-		return fail(always, "%d writes were acknowledged by two servers in overlapping time", v.Twice)
+		return fail(always, "no write was ever acknowledged, so the scenario tested nothing")
+	case v.Overlapping > 0:
+		return fail(always, "%d writes were acknowledged by two servers in overlapping time", v.Overlapping)
 	case v.Lost > 0 && !s.Cluster.Async:
-		return fail(always, "%d acknowledged writes are lost", v.Lost)
+		return fail(always, "%d acknowledged writes were lost", v.Lost)
 	}
 
-	sight, err := r.world.Look(ctx)
+	observation, err := r.world.Observe(ctx)
 	if err != nil {
 		return err
 	}
 	for _, line := range s.Lines {
 		switch c := line.Check; {
 		case line.Mode != Finally:
-		case c.Kind == Lost && v.Lost > c.Count:
-			return fail(line, "%d acknowledged writes are lost", v.Lost)
-		case c.Kind == Outage && v.Outage >= c.Below*r.world.Patience():
+		case c.Condition == Lost && v.Lost > c.MaxLost:
+			return fail(line, "%d acknowledged writes were lost", v.Lost)
+		case c.Condition == Outage && v.Outage >= c.MaxOutage*r.world.TimeoutFactor():
 			return fail(line, "the longest outage was %s", v.Outage)
-		case c.Kind.final():
+		case c.Condition.isFinal():
 		default:
-			if err := r.wrong(c, sight, 0); err != nil {
+			if err := r.evaluateCheck(c, observation, 0); err != nil {
 				return fail(line, "%v", err)
 			}
 		}
@@ -227,10 +229,10 @@ func (r run) finally(ctx context.Context, s Script, v Verdict) error {
 	return nil
 }
 
-// wrong says why a check does not hold; nil: it does.
-func (r run) wrong(c Check, s Observation, begun int) error {
-	who, err := r.fixed(c.Who)
-	if c.Who == Primary {
+// evaluateCheck returns an error that explains why the check does not hold, or nil if it holds.
+func (r runner) evaluateCheck(c Check, s Observation, ackedBefore int) error {
+	who, err := r.resolveFixedNode(c.Node)
+	if c.Node == Primary {
 		who, err = s.Primary, nil
 	}
 	if err != nil {
@@ -243,52 +245,52 @@ func (r run) wrong(c Check, s Observation, begun int) error {
 		return fmt.Errorf(format, args...)
 	}
 
-	switch c.Kind {
+	switch c.Condition {
 	case PrimaryIs:
-		return unless(s.Primary != "" && (s.Primary == who) != c.Not,
-			"the primary is %q, in phase %s (%v)", s.Primary, s.Phase, s.Why)
-	case Follows:
-		return s.Following(who)
-	case AllFollow:
+		return unless(s.Primary != "" && (s.Primary == who) != c.Negated,
+			"the primary is %q, in phase %s (%v)", s.Primary, s.Phase, s.CurrentReasons)
+	case Replicates:
+		return s.CheckReplica(who)
+	case AllReplicate:
 		var all []error
-		for _, n := range append(slices.Clone(r.cast.Replicas), r.cast.Primary) {
+		for _, n := range append(slices.Clone(r.roles.Replicas), r.roles.Primary) {
 			if n != s.Primary {
-				all = append(all, s.Following(n))
+				all = append(all, s.CheckReplica(n))
 			}
 		}
 		return errors.Join(all...)
 
 	case ReadOnly:
-		return unless(!slices.Contains(s.Writable, who), "%s takes writes", who)
+		return unless(!slices.Contains(s.Writable, who), "%s accepts writes", who)
 	case ClientsWrite:
-		return unless(s.Acked > begun, "no client was answered; the primary is %q, in phase %s (%v)", s.Primary, s.Phase,
-			s.Why)
-	case AddressAt:
-		return unless(slices.Equal(s.Address, []string{who}), "%v have the address", s.Address)
-	case AddressOnce:
-		return unless(len(s.Address) <= 1, "%v have the address", s.Address)
+		return unless(s.Acked > ackedBefore, "no write was acknowledged; the primary is %q, in phase %s (%v)", s.Primary, s.Phase,
+			s.CurrentReasons)
+	case VIPOnNode:
+		return unless(slices.Equal(s.VIPHolders, []string{who}), "the VIP is on %v", s.VIPHolders)
+	case SingleVIPHolder:
+		return unless(len(s.VIPHolders) <= 1, "the VIP is on %v", s.VIPHolders)
 	case OneWriter:
-		return unless(len(s.Writable) <= 1, "%v take writes", s.Writable)
+		return unless(len(s.Writable) <= 1, "several servers accept writes: %v", s.Writable)
 	case PhaseIs:
-		return unless(s.Phase == c.Phase, "the phase is %s, the primary %q (%v)", s.Phase, s.Primary, s.Why)
+		return unless(s.Phase == c.Phase, "the phase is %s, and the primary is %q (%v)", s.Phase, s.Primary, s.CurrentReasons)
 	case Refused:
-		return unless(s.Refused, "nothing was refused")
+		return unless(s.Refused, "no request was refused")
 	}
 
-	return r.told(c, s)
+	return r.checkReasons(c, s)
 }
 
-// told compares reasons.
-func (r run) told(c Check, s Observation) error {
+// checkReasons compares the expected reason codes with the observed ones.
+func (r runner) checkReasons(c Check, s Observation) error {
 	trace, err := s.Trace()
 	if err != nil {
 		return err
 	}
-	if c.Kind == ReasonIs {
-		if slices.Contains(trace, c.Reasons[0]) || slices.Contains(s.Why, c.Reasons[0]) {
+	if c.Condition == ReasonIs {
+		if slices.Contains(trace, c.Reasons[0]) || slices.Contains(s.CurrentReasons, c.Reasons[0]) {
 			return nil
 		}
-		return fmt.Errorf("the reasons are %v, and now %v", trace, s.Why)
+		return fmt.Errorf("the record changed with the reasons %v, and the current reasons are %v", trace, s.CurrentReasons)
 	}
 
 	want := c.Reasons
@@ -299,7 +301,7 @@ func (r run) told(c Check, s Observation) error {
 	}
 
 	if len(want) > 0 {
-		return fmt.Errorf("the record changed for %v; %s is missing", trace, want[0])
+		return fmt.Errorf("the record changed with the reasons %v; %s is missing", trace, want[0])
 	}
 	return nil
 }

@@ -1,9 +1,9 @@
-// Package scenario answers what a short script says is to happen to a cluster,
-// and whether what followed is what the script expects.
+// Package scenario parses and runs short scripts that inject faults into a cluster and check the
+// expected results.
 //
-// It knows neither the simulator nor the lab: both are Worlds to it, one in
-// virtual time, one in real time. The one rule: a script says the same in
-// both, and one that cannot run in one of them says why.
+// The package depends on neither the simulator nor the lab. Both implement World, the simulator in
+// virtual time and the lab in real time. A script has the same meaning in both, and a script that
+// can run in only one of them must state why.
 //
 // docs/dev/scenarios.md describes the language.
 package scenario
@@ -17,149 +17,150 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Script is one scenario.
+// Script is a parsed scenario.
 type Script struct {
-	Complaint string  // what must not be possible, in a DBA's words
-	Cluster   Cluster // what it happens to
-	// Only is the one world that it runs in, for Because; empty: it runs in all.
-	Only    Where
-	Because string
-	Lines   []Line
+	Complaint string  // the problem that must not occur, as a DBA would describe it
+	Cluster   Cluster // the cluster that the script runs on
+	// OnlyIn restricts the script to one environment, and OnlyInReason explains why. If OnlyIn is
+	// empty, the script runs in all environments.
+	OnlyIn       Environment
+	OnlyInReason string
+	Lines        []Line
 }
 
-// Where a script may run.
-type Where string
+// Environment identifies where a script runs: in the simulator or in a lab.
+type Environment string
 
-// The worlds.
+// The environments in which a script can run.
 const (
-	InSimulator Where = "simulator"
-	InLab       Where = "lab"
+	InSimulator Environment = "simulator"
+	InLab       Environment = "lab"
 )
 
-// Runs reports whether the script runs in that world.
-func (s Script) Runs(w Where) bool { return s.Only == "" || s.Only == w }
+// RunsIn reports whether the script can run in the environment.
+func (s Script) RunsIn(w Environment) bool { return s.OnlyIn == "" || s.OnlyIn == w }
 
-// Cluster is the cluster that a script is about.
+// Cluster describes the cluster that a script runs on.
 type Cluster struct {
-	Servers int  // 2, 3 or 5
-	Witness bool // goes with 2
-	Async   bool
-	Wait    bool // commits wait although nobody is left to acknowledge
+	Servers       int  // number of data nodes: 2, 3 or 5
+	Witness       bool // set only with 2 data nodes
+	Async         bool
+	WaitWhenAlone bool // commits wait even if no replica is left to acknowledge them
 }
 
-// Line is one line of a script that has something happen or expects something.
+// Line is one line of a script. It contains either an action or an expectation.
 type Line struct {
 	Number int
 	Text   string
 
-	At     time.Duration // of a line that has something happen: when, since the start; -1: at once
-	Action Action        // what; zero: nothing
-	Node   Who           // to whom
+	At     time.Duration // time of the action since the start; -1 means immediately
+	Action Action        // empty if the line is an expectation
+	Node   NodeRef       // target of the action
 
-	Check Check         // what is expected; zero: nothing
-	Mode  Mode          // how
-	For   time.Duration // within which, or for how long
+	Check Check         // zero if the line is an action
+	Mode  Mode          // when the check must hold
+	For   time.Duration // timeout of expect, or duration of keep or wait
 }
 
-// Mode is how something is expected.
+// Mode specifies when the check of an expectation must hold.
 type Mode string
 
-// The modes.
+// The modes of an expectation.
 const (
-	Expect  Mode = "expect"  // it becomes so, within a time
-	Keep    Mode = "keep"    // it is so all the time
-	Finally Mode = "finally" // it is so after everything was healed
+	Expect  Mode = "expect"  // the check must become true before the timeout
+	Keep    Mode = "keep"    // the check must stay true for the whole duration
+	Finally Mode = "finally" // the check must be true after all faults are healed
 )
 
-// Who names a node by what it is in the script: the primary of the moment, the one
-// at the start, the other data nodes in order, the witness.
-type Who string
+// NodeRef refers to a node by its role in the script: the current primary, the initial primary, one
+// of the other data nodes, or the witness.
+type NodeRef string
 
-// The names.
+// The node references that a script can use.
 const (
-	Nobody       Who = ""
-	Primary      Who = "primary"
-	OldPrimary   Who = "old-primary"
-	Replica      Who = "replica"
-	OtherReplica Who = "other-replica"
-	TheWitness   Who = "witness"
+	NoNode       NodeRef = ""
+	Primary      NodeRef = "primary"
+	OldPrimary   NodeRef = "old-primary"
+	Replica      NodeRef = "replica"
+	OtherReplica NodeRef = "other-replica"
+	Witness      NodeRef = "witness"
 )
 
-var everybody = []Who{Primary, OldPrimary, Replica, OtherReplica, TheWitness}
+var allNodeRefs = []NodeRef{Primary, OldPrimary, Replica, OtherReplica, Witness}
 
-// Action is something that happens: a fault, a request, or the end of all faults.
+// Action is a step of a script, such as injecting a fault, making a request, or healing all faults.
 type Action string
 
-// The actions. Their names are those of the lab's faults.
+// The actions of a script. The faults have the same names as in the lab.
 const (
-	Crash          Action = "crash"           // the server is killed; its host lives
-	Power          Action = "power"           // the host is gone
+	Crash          Action = "crash"           // the server is killed; its host keeps running
+	Power          Action = "power"           // the host loses power
 	Freeze         Action = "freeze"          // the server hangs
-	AgentKill      Action = "agent-kill"      // the agent is killed; the server lives
-	Partition      Action = "partition"       // the host is cut off from all, clients too
-	PartitionIn    Action = "partition-in"    // nothing reaches the host
-	PartitionOut   Action = "partition-out"   // nothing that it sends arrives
-	PartitionNodes Action = "partition-nodes" // no other node reaches it; clients do
-	PartitionPair  Action = "partition-pair"  // it and one other data node lose each other
-	DiskFull       Action = "disk-full"       // its server's disk is full
+	AgentKill      Action = "agent-kill"      // the agent is killed; the server keeps running
+	Partition      Action = "partition"       // the host is partitioned from all nodes and clients
+	PartitionIn    Action = "partition-in"    // all packets to the host are dropped
+	PartitionOut   Action = "partition-out"   // all packets from the host are dropped
+	PartitionNodes Action = "partition-nodes" // the host is partitioned from the other nodes, but not from clients
+	PartitionPair  Action = "partition-pair"  // the host is partitioned from one other data node
+	DiskFull       Action = "disk-full"       // the server's disk is full
 	BackupLock     Action = "backup-lock"     // a backup holds a global read lock
-	Busy           Action = "busy"            // its processors are busy with something else
-	Blip           Action = "blip"            // its network is gone for a fifth of the lease
-	StoreLeader    Action = "store-leader"    // the store's leader is gone
-	StoreLoss      Action = "store-loss"      // the store has no majority
-	Lag            Action = "lag"             // its server applies slowly what it receives
-	Switchover     Action = "switchover"      // to a node, if one is named
-	Failover       Action = "failover"        // a person takes the role away
-	Heal           Action = "heal"            // everything that is broken is mended
-	Wait           Action = "wait"            // nothing, for a while
+	Busy           Action = "busy"            // other processes saturate the host's CPUs
+	Blip           Action = "blip"            // the host's network is down for a fifth of the lease duration
+	StoreLeader    Action = "store-leader"    // the store leader fails
+	StoreLoss      Action = "store-loss"      // the store loses its quorum
+	Lag            Action = "lag"             // the replica applies transactions slowly
+	Switchover     Action = "switchover"      // an operator requests a switchover, optionally to a given node
+	Failover       Action = "failover"        // an operator forces a failover
+	Heal           Action = "heal"            // all faults are healed
+	Wait           Action = "wait"            // time passes without any action
 )
 
 var actions = []Action{Crash, Power, Freeze, AgentKill, Partition, PartitionIn, PartitionOut, PartitionNodes,
 	PartitionPair, DiskFull, BackupLock,
 	Busy, Blip, StoreLeader, StoreLoss, Lag, Switchover, Failover, Heal, Wait}
 
-// Asks reports an action that a person asks for, and the cluster may refuse.
-func (a Action) Asks() bool { return a == Switchover || a == Failover }
+// IsRequest reports whether the action is an operator request, which the cluster may refuse.
+func (a Action) IsRequest() bool { return a == Switchover || a == Failover }
 
-// needsNode reports whether the action hits a node that must be named.
+// needsNode reports whether the action requires a target node.
 func (a Action) needsNode() bool {
 	return !slices.Contains([]Action{StoreLeader, StoreLoss, Switchover, Failover, Heal, Wait}, a)
 }
 
-// Check is one thing that can be so or not.
+// Check is a condition on the cluster, with its parameters, that a script expects to hold.
 type Check struct {
-	Kind    Kind
-	Who     Who
-	Not     bool // PrimaryIs
-	Phase   cluster.Phase
-	Reasons []cluster.Reason // Trace: in this order; Reason: the one
-	Count   int              // Lost
-	Below   time.Duration    // Outage
+	Condition Condition
+	Node      NodeRef
+	Negated   bool // inverts a PrimaryIs check
+	Phase     cluster.Phase
+	Reasons   []cluster.Reason // expected reasons: an ordered list for Trace, or one for ReasonIs
+	MaxLost   int              // limit of a Lost check
+	MaxOutage time.Duration    // limit of an Outage check
 }
 
-// Kind is what a check looks at.
-type Kind string
+// Condition identifies what a Check tests.
+type Condition string
 
-// The kinds.
+// The conditions that a script can check.
 const (
-	PrimaryIs    Kind = "primary is"     // the record names that node
-	Follows      Kind = "follows"        // it replicates from the primary
-	AllFollow    Kind = "all follow"     // all others do
-	ReadOnly     Kind = "read-only"      // clients cannot write there
-	ClientsWrite Kind = "clients write"  // a write was acknowledged since the line began
-	AddressAt    Kind = "address at"     // it alone has the virtual address
-	PhaseIs      Kind = "phase is"       // the record's phase
-	Trace        Kind = "trace"          // the record changed for these reasons, in this order
-	ReasonIs     Kind = "reason is"      // somebody says so: a change, or why there is none
-	Refused      Kind = "refused"        // a request was turned down
-	Lost         Kind = "lost"           // acknowledged writes that the primary lacks
-	Outage       Kind = "outage"         // the longest time without an acknowledged write
-	AddressOnce  Kind = "address on one" // no two hosts announce the virtual address
-	OneWriter    Kind = "one writer"     // no two servers take writes of clients
+	PrimaryIs       Condition = "primary is"     // the record names the node as the primary
+	Replicates      Condition = "follows"        // the node replicates from the primary
+	AllReplicate    Condition = "all follow"     // all other data nodes replicate from the primary
+	ReadOnly        Condition = "read-only"      // clients cannot write to the node
+	ClientsWrite    Condition = "clients write"  // a write was acknowledged since the line began
+	VIPOnNode       Condition = "address at"     // only this node has the VIP
+	PhaseIs         Condition = "phase is"       // the record is in the given phase
+	Trace           Condition = "trace"          // the record changed for these reasons, in this order
+	ReasonIs        Condition = "reason is"      // the reason was reported for a record change or for the current state
+	Refused         Condition = "refused"        // a request was refused
+	Lost            Condition = "lost"           // acknowledged writes that the primary lacks
+	Outage          Condition = "outage"         // the longest time without an acknowledged write
+	SingleVIPHolder Condition = "address on one" // at most one host announces the VIP
+	OneWriter       Condition = "one writer"     // at most one server accepts client writes
 )
 
-// final reports a check that can only be made when everything is over.
-func (k Kind) final() bool { return k == Lost || k == Outage }
+// isFinal reports whether the check can be evaluated only at the end of the script.
+func (k Condition) isFinal() bool { return k == Lost || k == Outage }
 
 func (c Cluster) String() string {
 	text := fmt.Sprintf("%d nodes", c.Servers)
@@ -169,14 +170,14 @@ func (c Cluster) String() string {
 	if c.Async {
 		text += ", async"
 	}
-	if c.Wait {
+	if c.WaitWhenAlone {
 		text += ", alone wait"
 	}
 	return text
 }
 
-// list is what may be written, for errors.
-func list[T ~string](all []T) string {
+// joinNames joins the valid values with commas, for error messages.
+func joinNames[T ~string](all []T) string {
 	var b strings.Builder
 	for i, a := range all {
 		if i > 0 {

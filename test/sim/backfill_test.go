@@ -30,7 +30,7 @@ func asyncCrash(t *testing.T, seed uint64, budget time.Duration, strike func(*wo
 		w.net.slow[p.i][h.i]++
 	}
 	never := func() bool { return false }
-	if err := s.Pass(t.Context(), 300*time.Millisecond, never); err != nil {
+	if err := s.Advance(t.Context(), 300*time.Millisecond, never); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Do(t.Context(), scenario.Crash, cast.Primary); err != nil {
@@ -38,16 +38,16 @@ func asyncCrash(t *testing.T, seed uint64, budget time.Duration, strike func(*wo
 	}
 	if strike != nil {
 		promoting := func() bool { r := w.store.record.value; return r.Phase == cluster.PhasePromoting && r.Epoch > 1 }
-		if err := s.Pass(t.Context(), 10*time.Second, promoting); err != nil {
+		if err := s.Advance(t.Context(), 10*time.Second, promoting); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Pass(t.Context(), w.between(0, 60*time.Millisecond), never); err != nil {
+		if err := s.Advance(t.Context(), w.between(0, 60*time.Millisecond), never); err != nil {
 			t.Fatal(err)
 		}
 		strike(w, w.node(w.store.record.value.Primary))
 	}
 
-	if err := s.Pass(t.Context(), 5*time.Second, never); err != nil {
+	if err := s.Advance(t.Context(), 5*time.Second, never); err != nil {
 		t.Fatal(err)
 	}
 	filled := w.result.Filled

@@ -46,7 +46,7 @@ func NewStage(c scenario.Cluster, seed uint64, trace bool) *Stage {
 	if c.Async {
 		s.Durability, s.BackFill = cluster.Async, 5*time.Second
 	}
-	if c.Wait {
+	if c.WaitWhenAlone {
 		s.OnEmptyAckSet = cluster.EmptyAckSetWait
 	}
 	for i := range c.Servers {
@@ -64,7 +64,7 @@ func NewStage(c scenario.Cluster, seed uint64, trace bool) *Stage {
 }
 
 // Begin is scenario.World's.
-func (s *Stage) Begin(ctx context.Context) (scenario.Cast, error) {
+func (s *Stage) Begin(ctx context.Context) (scenario.InitialRoles, error) {
 	wrong := ""
 	well := func() bool {
 		wrong = s.w.unwell()
@@ -78,17 +78,17 @@ func (s *Stage) Begin(ctx context.Context) (scenario.Cast, error) {
 		return wrong == ""
 	}
 
-	if err := s.Pass(ctx, stageBegins, well); err != nil {
-		return scenario.Cast{}, err
+	if err := s.Advance(ctx, stageBegins, well); err != nil {
+		return scenario.InitialRoles{}, err
 	}
 	if wrong != "" {
-		return scenario.Cast{}, errors.New(wrong)
+		return scenario.InitialRoles{}, errors.New(wrong)
 	}
-	if err := s.Pass(ctx, stageSettles, func() bool { return false }); err != nil {
-		return scenario.Cast{}, err
+	if err := s.Advance(ctx, stageSettles, func() bool { return false }); err != nil {
+		return scenario.InitialRoles{}, err
 	}
 	s.begun, s.acked, s.told, s.w.gap = s.w.now, s.w.result.Written, len(s.w.why), 0
-	cast := scenario.Cast{Primary: string(s.w.store.record.value.Primary)}
+	cast := scenario.InitialRoles{Primary: string(s.w.store.record.value.Primary)}
 	for _, h := range s.w.nodes {
 		switch {
 		case !h.data:
@@ -102,13 +102,13 @@ func (s *Stage) Begin(ctx context.Context) (scenario.Cast, error) {
 }
 
 // Since is scenario.World's.
-func (s *Stage) Since() time.Duration { return time.Duration(s.w.now - s.begun) }
+func (s *Stage) Elapsed() time.Duration { return time.Duration(s.w.now - s.begun) }
 
 // Patience is scenario.World's: virtual time is never short.
-func (s *Stage) Patience() time.Duration { return 1 }
+func (s *Stage) TimeoutFactor() time.Duration { return 1 }
 
 // Pass is scenario.World's.
-func (s *Stage) Pass(ctx context.Context, d time.Duration, done func() bool) error {
+func (s *Stage) Advance(ctx context.Context, d time.Duration, done func() bool) error {
 	w := s.w
 	end := w.now + int64(max(d, 0))
 	for next := w.now; ; next += int64(lookEvery) {
@@ -130,11 +130,11 @@ func (s *Stage) Pass(ctx context.Context, d time.Duration, done func() bool) err
 func (s *Stage) Trace() string { return strings.Join(s.w.result.Trace, "\n") }
 
 // Look is scenario.World's.
-func (s *Stage) Look(context.Context) (scenario.Observation, error) {
+func (s *Stage) Observe(context.Context) (scenario.Observation, error) {
 	w := s.w
 	r := w.store.record.value
 	sight := scenario.Observation{
-		Primary: string(r.Primary), Phase: r.Phase, Acked: w.result.Written - s.acked, Following: s.following,
+		Primary: string(r.Primary), Phase: r.Phase, Acked: w.result.Written - s.acked, CheckReplica: s.following,
 		Trace: func() ([]cluster.Reason, error) { return slices.Clone(w.why[s.told:]), nil },
 	}
 	for _, h := range w.nodes {
@@ -142,10 +142,10 @@ func (s *Stage) Look(context.Context) (scenario.Observation, error) {
 			sight.Writable = append(sight.Writable, string(h.name))
 		}
 		if _, announced := h.has(); announced {
-			sight.Address = append(sight.Address, string(h.name))
+			sight.VIPHolders = append(sight.VIPHolders, string(h.name))
 		}
-		if h.agent != nil && h.agent.n.Outcome.Why != cluster.NoReason && !slices.Contains(sight.Why, h.agent.n.Outcome.Why) {
-			sight.Why = append(sight.Why, h.agent.n.Outcome.Why)
+		if h.agent != nil && h.agent.n.Outcome.Why != cluster.NoReason && !slices.Contains(sight.CurrentReasons, h.agent.n.Outcome.Why) {
+			sight.CurrentReasons = append(sight.CurrentReasons, h.agent.n.Outcome.Why)
 		}
 	}
 
@@ -171,7 +171,7 @@ func (s *Stage) Do(_ context.Context, a scenario.Action, node string) error {
 	w := s.w
 	h := w.node(cluster.NodeName(node))
 	w.trace("***", "%s %s", a, node)
-	if h != nil && !a.Asks() {
+	if h != nil && !a.IsRequest() {
 		h.sicken()
 	}
 	switch a {
@@ -327,7 +327,7 @@ func (s *Stage) Finish(ctx context.Context) (scenario.Verdict, error) {
 		return wrong == ""
 	}
 
-	if err := s.Pass(ctx, 2*time.Minute, well); err != nil {
+	if err := s.Advance(ctx, 2*time.Minute, well); err != nil {
 		return scenario.Verdict{}, err
 	}
 	if wrong != "" {
