@@ -47,8 +47,8 @@ func TestScenarios_PassInSimulator(t *testing.T) {
 				t.Skipf("only in the %s: %s", s.OnlyIn, s.OnlyInReason)
 			}
 			for seed := range uint64(seedsPerScript) {
-				if err := scenario.Run(t.Context(), s, sim.NewStage(s.Cluster, seed, false), func(string, ...any) {}); err != nil {
-					again := sim.NewStage(s.Cluster, seed, true)
+				if err := scenario.Run(t.Context(), s, sim.NewScriptedCluster(s.Cluster, seed, false), func(string, ...any) {}); err != nil {
+					again := sim.NewScriptedCluster(s.Cluster, seed, true)
 					err := scenario.Run(t.Context(), s, again, t.Logf)
 					trace := strings.Split(again.Trace(), "\n")
 					t.Fatalf("seed %d: %v\n%s", seed, err, strings.Join(trace[max(0, len(trace)-60):], "\n"))
@@ -88,7 +88,7 @@ func TestRun_FailsOnUnmetExpectation(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			err = scenario.Run(t.Context(), s, sim.NewStage(s.Cluster, 1, false), t.Logf)
+			err = scenario.Run(t.Context(), s, sim.NewScriptedCluster(s.Cluster, 1, false), t.Logf)
 			if err == nil || !strings.Contains(err.Error(), tt.says) {
 				t.Errorf("got %v, want an error that contains %q", err, tt.says)
 			}

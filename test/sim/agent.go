@@ -15,44 +15,45 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// agent joins the production code of one node to the simulated world, as
-// package agent joins it to a real one.
+// agent connects the production code of one node to the simulated world, in the same way that
+// package agent connects it to a real host.
 type agent struct {
-	w    *world
-	h    *host
-	dead bool
-	late time.Duration // what it wants of the store takes so much longer to get there
+	w          *world
+	h          *host
+	dead       bool
+	storeDelay time.Duration // extra delay of this agent's requests to the store
 
-	n       node.Node
-	keeper  node.LeaseHolder
-	hearing node.StoreLiveness
-	started cluster.Instant
-	begun   bool // it has read the store
-	told    node.Heartbeat
-	last    node.TickResult
-	vote    lease.Voter
-	lanes   node.Lanes
-	judge   node.ServerMonitor
+	n             node.Node
+	leaseHolder   node.LeaseHolder
+	storeLiveness node.StoreLiveness
+	startedAt     cluster.Instant
+	hasReadStore  bool // true after the first snapshot from the store
+	heartbeat     node.Heartbeat
+	lastTick      node.TickResult
+	vote          lease.Voter
+	lanes         node.Lanes
+	serverMonitor node.ServerMonitor
 
-	execute  *executor.Host
-	running  map[reconcile.Lane]*span // the steps under way, each until its context ends
-	routines []*routine
-	peers    map[cluster.NodeName]cluster.Fact // that it has acted on
-	facts    outbox[cluster.Fact]
-	views    outbox[cluster.View]
-	swapping bool
-	wake     int // the newest timer; older ones are void
-	renewals int // likewise, of those for renewals
+	stepExecutor *executor.Host
+	runningSteps map[reconcile.Lane]*simContext // context of the running step of each lane
+	routines     []*coroutine
+	peers        map[cluster.NodeName]cluster.Fact // peer facts used by the last tick
+	facts        outbox[cluster.Fact]
+	views        outbox[cluster.View]
+	swapping     bool
+	wakeTimerID  int // ID of the newest wake-up timer; older timers are ignored
+	renewTimerID int // ID of the newest renewal timer; older timers are ignored
 
-	reading bool
-	waiting []func(cluster.ServerFact, error) // for the next reading
-	failing cluster.Instant                   // writes have been failing since
-	watched []*watcher
+	isObserving         bool
+	pendingObservations []func(cluster.ServerFact, error) // callbacks that wait for the next server observation
+	writesFailingSince  cluster.Instant                   // when writes began to fail; 0 if they succeed
+	peerWatchers        []*peerWatcher
 
-	auditing gtid.Set // is being written down, or is
+	auditedErrant gtid.Set // errant transactions whose audit has started or finished
 }
 
-// outbox is a value to be written: one write at a time, the newest next.
+// outbox holds the newest value that is waiting to be written to the store. Only one write is in
+// flight at a time.
 type outbox[T any] struct {
 	next *T
 	busy bool
@@ -64,88 +65,89 @@ func (h *host) startAgent() {
 		return
 	}
 	w := h.w
-	s, called := h.set()
+	s, configVersion := h.agentSettings()
 	if _, member := s.Node(h.name); !member {
 		return
 	}
-	h.agents++
-	a := &agent{w: w, h: h, running: map[reconcile.Lane]*span{}, judge: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(s)}}
-	name := fmt.Sprintf("%s#%d", h.name, h.agents)
-	a.n = node.Node{Self: h.name, Agent: name, Mode: cluster.ModeActive, Settings: s, ConfigHash: called, Cache: node.NewClusterCache(),
+	h.agentStarts++
+	a := &agent{w: w, h: h, runningSteps: map[reconcile.Lane]*simContext{}, serverMonitor: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(s)}}
+	name := fmt.Sprintf("%s#%d", h.name, h.agentStarts)
+	a.n = node.Node{Self: h.name, Agent: name, Mode: cluster.ModeActive, Settings: s, ConfigHash: configVersion, Cache: node.NewClusterCache(),
 		Conditions: node.Conditions{}}
-	a.n.Cache.NewestEpoch, a.n.Divergence.Errant = h.memory, h.errant
-	if h.undoing != nil {
-		a.n.Host.UnfinishedRewind = rewindBegun
+	a.n.Cache.NewestEpoch, a.n.Divergence.Errant = h.persistedEpoch, h.errant
+	if h.pendingRewind != nil {
+		a.n.Host.UnfinishedRewind = rewindInProgress
 	}
-	a.n.Host.Startable = h.data && w.draw.start
-	a.keeper = node.LeaseHolder{Settings: s, Self: h.name, Agent: name}
-	a.execute = a.executor()
-	a.execute.Progress = &fenceProgress{a: a}
-	a.started, a.hearing = h.clock(), node.StoreLiveness{PollInterval: s.PollInterval(), CallTimeout: s.StoreTimeout}
-	h.agent, h.frozen = a, 0
-	w.trace(string(h.name), "the agent starts, remembering epoch %d", h.memory)
-	if h.data {
+	a.n.Host.Startable = h.isData && w.params.agentStartsServer
+	a.leaseHolder = node.LeaseHolder{Settings: s, Self: h.name, Agent: name}
+	a.stepExecutor = a.newExecutor()
+	a.stepExecutor.Progress = &fenceProgress{a: a}
+	a.startedAt, a.storeLiveness = h.clock(), node.StoreLiveness{PollInterval: s.PollInterval(), CallTimeout: s.StoreTimeout}
+	h.agent, h.frozenUntil = a, 0
+	w.trace(string(h.name), "agent started, last persisted epoch %d", h.persistedEpoch)
+	if h.isData {
 		a.n.Host.AddressCount = 1
-		if h.memory > 0 && h.mode() != reconcile.GateOpenLeased {
-			h.gate.mode = reconcile.GateClosed // it was managed before
+		if h.persistedEpoch > 0 && h.gateMode() != reconcile.GateOpenLeased {
+			h.gate.mode = reconcile.GateClosed // Baton has managed this host before
 		}
-		a.every(time.Second, a.lookAround)
-		a.every(s.RenewInterval, a.observeNow)
-		a.every(w.draw.limits.Normal, a.proveWriting)
-		a.renewIn(s.RenewInterval)
-		a.every(s.RenewInterval/2, a.ask)
-		a.lookAround()
+		a.runEvery(time.Second, a.observeKernel)
+		a.runEvery(s.RenewInterval, a.observeNow)
+		a.runEvery(w.params.limits.Normal, a.probeWrites)
+		a.scheduleRenewal(s.RenewInterval)
+		a.runEvery(s.RenewInterval/2, a.requestLease)
+		a.observeKernel()
 		a.observeNow()
 	}
 
 	for _, o := range w.nodes {
-		if o != h && o.data {
-			a.watch(o)
+		if o != h && o.isData {
+			a.watchPeer(o)
 		}
 	}
 
-	a.every(s.PollInterval()/2, a.listen)
-	a.every(s.HeartbeatInterval, a.beat)
-	a.beat()
-	a.look()
+	a.runEvery(s.PollInterval()/2, a.pollStoreIfIdle)
+	a.runEvery(s.HeartbeatInterval, a.sendHeartbeats)
+	a.sendHeartbeats()
+	a.tick()
 }
 
-// deliver lets the agent take something in: at once, or when it moves again.
+// deliver runs f on the agent: immediately, or when a frozen agent resumes. It drops f if the agent
+// is dead.
 func (a *agent) deliver(f func()) {
 	switch {
 	case a.dead:
-	case a.h.frozen > a.w.now:
-		a.w.at(a.h.frozen, func() { a.deliver(f) })
+	case a.h.frozenUntil > a.w.now:
+		a.w.scheduleAt(a.h.frozenUntil, func() { a.deliver(f) })
 	default:
 		f()
 	}
 }
 
-// after runs f when a timer of this host has run off.
-func (a *agent) after(d time.Duration, f func()) {
-	a.w.after(a.h.wait(d), func() { a.deliver(f) })
+// runAfter runs f on the agent after d has passed on the host's clock.
+func (a *agent) runAfter(d time.Duration, f func()) {
+	a.w.scheduleAfter(a.h.timerDuration(d), func() { a.deliver(f) })
 }
 
-// every runs f again and again.
-func (a *agent) every(d time.Duration, f func()) {
-	a.after(d, func() {
-		a.every(d, f)
+// runEvery runs f on the agent at intervals of d.
+func (a *agent) runEvery(d time.Duration, f func()) {
+	a.runAfter(d, func() {
+		a.runEvery(d, f)
 		f()
 	})
 }
 
-// look is one turn of the agent's loop: observe, decide, swap, have steps
-// carried out.
-func (a *agent) look() {
+// tick runs one iteration of the agent's main loop: it observes, decides, updates the record with
+// compare-and-swap, and starts the planned steps.
+func (a *agent) tick() {
 	if a.dead {
 		return
 	}
 	w, now := a.w, a.h.clock()
-	look := a.n.Tick(a.senses(now))
-	a.last = look
+	look := a.n.Tick(a.buildTickInput(now))
+	a.lastTick = look
 	w.result.Steps++
 	a.h.errant = a.n.Divergence.Errant
-	a.audit()
+	a.auditErrant()
 	if look.Fact != nil {
 		a.facts.next = look.Fact
 		a.writeFact()
@@ -154,25 +156,25 @@ func (a *agent) look() {
 		a.views.next = look.View
 		a.writeView()
 	}
-	a.trySwap(look)
-	a.told, a.hearing.PollInterval = look.Heartbeat, node.StorePollInterval(a.n.Cache.Record, a.n.Settings)
+	a.trySwapRecord(look)
+	a.heartbeat, a.storeLiveness.PollInterval = look.Heartbeat, node.StorePollInterval(a.n.Cache.Record, a.n.Settings)
 	if look.ExpiryQuery != nil {
-		a.inquire(*look.ExpiryQuery)
+		a.confirmLeaseExpiry(*look.ExpiryQuery)
 	}
 	if look.PollStore {
-		a.askStore()
+		a.readLeaseKey()
 	}
-	a.keeper.Initial = a.n.Cache.Initial
-	a.keeper.ObserveKey(a.n.Cache.Lease)
-	if a.keeper.SetDesired(look.Plan.Lease, a.n.Cache.RecordRev, a.n.Cache.Record.Voters) && a.h.data {
-		a.renewIn(0)
+	a.leaseHolder.Initial = a.n.Cache.Initial
+	a.leaseHolder.ObserveKey(a.n.Cache.Lease)
+	if a.leaseHolder.SetDesired(look.Plan.Lease, a.n.Cache.RecordRev, a.n.Cache.Record.Voters) && a.h.isData {
+		a.scheduleRenewal(0)
 	}
 	turn := a.lanes.Schedule(look.Plan.Steps, now)
 	for _, lane := range turn.Cancel {
-		a.running[lane].err = executor.ErrStepCancelled
+		a.runningSteps[lane].err = executor.ErrStepCancelled
 	}
 	for _, s := range turn.Start {
-		a.begin(s)
+		a.startStep(s)
 	}
 	a.n.MarkRecordApplied(a.lanes.AllRunningWanted(look.Plan.Steps))
 	a.peers = look.Input.Peers
@@ -180,59 +182,59 @@ func (a *agent) look() {
 	if turn.WakeAt != 0 {
 		at = min(at, turn.WakeAt)
 	}
-	a.wake++
-	wake := a.wake
-	a.after(max(at.Sub(now), time.Millisecond), func() {
-		if wake == a.wake {
-			a.look()
+	a.wakeTimerID++
+	wake := a.wakeTimerID
+	a.runAfter(max(at.Sub(now), time.Millisecond), func() {
+		if wake == a.wakeTimerID {
+			a.tick()
 		}
 	})
 
 	if a.n.ShuttingDown && a.n.Cache.Record.Primary != a.n.Self && !a.lanes.HasRunningSteps() {
-		a.left()
+		a.finishShutdown()
 	}
 }
 
-func (a *agent) senses(now cluster.Instant) node.TickInput {
-	silent, back := a.hearing.State(now)
-	return node.TickInput{Now: now, WallTime: a.w.wall().Add(a.h.wallOff), Lease: a.keeper.Current, RenewalsExtendGate: a.keeper.GateOpen,
-		Vote: a.vote, StoreUnavailable: silent, StoreRespondedAt: a.hearing.LastResponseAt(), StoreRecoveredAt: back, Running: a.lanes.RunningSteps()}
+func (a *agent) buildTickInput(now cluster.Instant) node.TickInput {
+	silent, back := a.storeLiveness.State(now)
+	return node.TickInput{Now: now, WallTime: a.w.wallTime().Add(a.h.wallClockOffset), Lease: a.leaseHolder.Current, RenewalsExtendGate: a.leaseHolder.GateOpen,
+		Vote: a.vote, StoreUnavailable: silent, StoreRespondedAt: a.storeLiveness.LastResponseAt(), StoreRecoveredAt: back, Running: a.lanes.RunningSteps()}
 }
 
-// left ends an agent that was told to stop.
-func (a *agent) left() {
-	if a.w.chaos.over > 0 {
-		a.w.after(100*time.Millisecond, a.h.startAgent)
+// finishShutdown terminates an agent that was asked to stop.
+func (a *agent) finishShutdown() {
+	if a.w.chaos.endedAt > 0 {
+		a.w.scheduleAfter(100*time.Millisecond, a.h.startAgent)
 	}
 	a.h.killAgent()
 	if srv := a.h.srv; srv != nil {
-		a.h.addr = address{}
-		if m := a.h.mode(); m == reconcile.GateClosed || m == reconcile.GateHeld {
+		a.h.vip = vipState{}
+		if m := a.h.gateMode(); m == reconcile.GateClosed || m == reconcile.GateHeld {
 			a.h.resetClients()
 		}
-		if !srv.up || srv.answers() && srv.readOnly {
-			a.h.gate = gate{mode: reconcile.GateMissing} // harmless
+		if !srv.up || srv.isResponsive() && srv.readOnly {
+			a.h.gate = gate{mode: reconcile.GateMissing} // safe: the server is stopped or read-only
 		}
 	}
 }
 
-func (a *agent) trySwap(look node.TickResult) {
+func (a *agent) trySwapRecord(look node.TickResult) {
 	out := look.Outcome
 	if out.Next == nil && len(out.Refused) == 0 || a.swapping {
 		return
 	}
 	a.swapping = true
 	for _, q := range out.Refused {
-		a.w.store.call(a, putsOther, a.w.settings.GracePeriod()/2, func() (cluster.Revision, error) {
+		a.w.store.call(a, opPutRequest, a.w.settings.GracePeriod()/2, func() (cluster.Revision, error) {
 			if _, there := a.w.store.requests[q.ID]; !there {
-				return 0, errGuard
+				return 0, errRevisionConflict
 			}
 			return a.w.store.putRequest(q)
 		}, func(cluster.Revision, error) {})
 	}
 
 	if out.Next == nil {
-		a.after(time.Millisecond, func() { a.swapping = false })
+		a.runAfter(time.Millisecond, func() { a.swapping = false })
 		return
 	}
 	next := *out.Next
@@ -240,33 +242,33 @@ func (a *agent) trySwap(look node.TickResult) {
 	var key *cluster.Lease
 	sent := a.h.clock()
 	if out.ChangesVoters {
-		value, may := a.keeper.PrepareChange(next.Voters, look.World.RecordRev, sent)
+		value, may := a.leaseHolder.PrepareChange(next.Voters, look.World.RecordRev, sent)
 		if !may {
-			a.after(time.Millisecond, func() { a.swapping = false; a.ask() })
+			a.runAfter(time.Millisecond, func() { a.swapping = false; a.requestLease() })
 			return
 		}
 		key = &value
 	}
-	a.w.store.call(a, swaps, a.w.settings.GracePeriod()/2,
-		a.w.store.swap(a.h, look.World.RecordRev, out.LeaseRev, next, key, sent, out.Why, out.Done), func(rev cluster.Revision, err error) {
+	a.w.store.call(a, opSwapRecord, a.w.settings.GracePeriod()/2,
+		a.w.store.swapRecord(a.h, look.World.RecordRev, out.LeaseRev, next, key, sent, out.Why, out.Done), func(rev cluster.Revision, err error) {
 			a.swapping = false
 			switch {
 			case err == nil:
-				a.w.trace(string(a.h.name), "swapped: %s, %s", out.Why, out.Detail)
+				a.w.trace(string(a.h.name), "record updated: %s, %s", out.Why, out.Detail)
 				if key != nil {
-					kept := a.keeper.CommitChange(rev, sent, a.h.clock())
+					kept := a.leaseHolder.CommitChange(rev, sent, a.h.clock())
 					if kept.ExtendGate {
-						a.h.extend(a.keeper.GateDeadline())
+						a.h.extendLease(a.leaseHolder.GateDeadline())
 					}
 					if kept.RenewNow {
-						a.renewIn(0)
+						a.scheduleRenewal(0)
 					}
 				}
-				a.sawRecord(next, rev)
-			case key != nil && errors.Is(err, errGuard):
-				a.keeper.RecordChangeRefused()
+				a.handleRecord(next, rev)
+			case key != nil && errors.Is(err, errRevisionConflict):
+				a.leaseHolder.RecordChangeRefused()
 			}
-			a.look()
+			a.tick()
 		})
 }
 
@@ -276,18 +278,18 @@ func (a *agent) writeFact() {
 	}
 	f := *a.facts.next
 	a.facts.next, a.facts.busy = nil, true
-	a.w.store.call(a, putsFact, 2*a.w.settings.StoreTimeout, a.w.store.putFact(f), func(rev cluster.Revision, err error) {
+	a.w.store.call(a, opPutFact, 2*a.w.settings.StoreTimeout, a.w.store.putFact(f), func(rev cluster.Revision, err error) {
 		a.facts.busy = false
 		if err == nil {
 			a.n.Cache.UpdateFact(f.Node, f, rev, a.h.clock())
 			a.writeFact()
-			a.look()
+			a.tick()
 			return
 		}
 		if a.facts.next == nil {
 			a.facts.next = &f
 		}
-		a.after(a.w.settings.StoreTimeout/4, a.writeFact)
+		a.runAfter(a.w.settings.StoreTimeout/4, a.writeFact)
 	})
 }
 
@@ -297,7 +299,7 @@ func (a *agent) writeView() {
 	}
 	v := *a.views.next
 	a.views.next, a.views.busy = nil, true
-	a.w.store.call(a, putsView, 2*a.w.settings.StoreTimeout, a.w.store.putView(v), func(_ cluster.Revision, err error) {
+	a.w.store.call(a, opPutView, 2*a.w.settings.StoreTimeout, a.w.store.putView(v), func(_ cluster.Revision, err error) {
 		a.views.busy = false
 		if err == nil {
 			a.writeView()
@@ -306,97 +308,99 @@ func (a *agent) writeView() {
 		if a.views.next == nil {
 			a.views.next = &v
 		}
-		a.after(a.w.settings.StoreTimeout/4, a.writeView)
+		a.runAfter(a.w.settings.StoreTimeout/4, a.writeView)
 	})
 }
 
-// renewIn has the next renewal be looked at after d, and no other one before.
-func (a *agent) renewIn(d time.Duration) {
-	a.renewals++
-	turn := a.renewals
-	a.after(d, func() {
-		if turn != a.renewals {
+// scheduleRenewal schedules the next lease renewal check after d and cancels the previously
+// scheduled one.
+func (a *agent) scheduleRenewal(d time.Duration) {
+	a.renewTimerID++
+	turn := a.renewTimerID
+	a.runAfter(d, func() {
+		if turn != a.renewTimerID {
 			return
 		}
-		if wait := a.keeper.TimeToNextWrite(a.h.clock()); d > 0 && wait > 0 {
-			a.renewIn(wait)
+		if wait := a.leaseHolder.TimeToNextWrite(a.h.clock()); d > 0 && wait > 0 {
+			a.scheduleRenewal(wait)
 			return
 		}
-		a.renew()
-		a.renewIn(a.keeper.RetryInterval())
+		a.renewLease()
+		a.scheduleRenewal(a.leaseHolder.RetryInterval())
 	})
 }
 
-// renew sends a renewal of the lease, if one is to be sent. It waits for none
-// before it.
-func (a *agent) renew() {
-	r := a.keeper.NextRenewal(a.h.clock())
+// renewLease sends a lease renewal to the store if one is needed. It does not wait for earlier
+// renewals to complete.
+func (a *agent) renewLease() {
+	r := a.leaseHolder.NextRenewal(a.h.clock())
 	if r.Epoch == 0 {
 		return
 	}
 	sent := a.h.clock()
-	a.w.store.call(a, renews, a.w.settings.StoreTimeout, a.w.store.renew(a.h, r, sent),
+	a.w.store.call(a, opRenewLease, a.w.settings.StoreTimeout, a.w.store.renewLease(a.h, r, sent),
 		func(rev cluster.Revision, err error) {
 			if err != nil {
-				a.look()
+				a.tick()
 				return
 			}
 			now := a.h.clock()
-			a.hearing.RecordResponse(now)
-			kept := a.keeper.RecordRenewal(r.Epoch, sent, now, rev)
+			a.storeLiveness.RecordResponse(now)
+			kept := a.leaseHolder.RecordRenewal(r.Epoch, sent, now, rev)
 			if kept.ExtendGate {
-				a.h.extend(a.keeper.GateDeadline())
+				a.h.extendLease(a.leaseHolder.GateDeadline())
 			}
 			if kept.Changed {
-				a.look()
-				a.ask()
+				a.tick()
+				a.requestLease()
 			}
 		})
 }
 
-// listen reads the lease key when the store has been quiet.
-func (a *agent) listen() {
-	if a.hearing.SinceLastResponse(a.h.clock()) >= a.hearing.PollInterval {
-		a.askStore()
+// pollStoreIfIdle reads the lease key if the agent has received nothing from the store for one poll
+// interval.
+func (a *agent) pollStoreIfIdle() {
+	if a.storeLiveness.SinceLastResponse(a.h.clock()) >= a.storeLiveness.PollInterval {
+		a.readLeaseKey()
 	}
 }
 
-// askStore reads the lease key.
-func (a *agent) askStore() {
-	var seen entry[cluster.Lease]
-	a.w.store.call(a, reads, a.w.settings.StoreTimeout, func() (cluster.Revision, error) { seen = a.w.store.lease; return 0, nil },
+// readLeaseKey reads the lease key from the store.
+func (a *agent) readLeaseKey() {
+	var seen storeEntry[cluster.Lease]
+	a.w.store.call(a, opRead, a.w.settings.StoreTimeout, func() (cluster.Revision, error) { seen = a.w.store.lease; return 0, nil },
 		func(_ cluster.Revision, err error) {
 			if err != nil {
-				a.hearing.RecordFailure()
-				a.look()
+				a.storeLiveness.RecordFailure()
+				a.tick()
 				return
 			}
 			now := a.h.clock()
-			a.hearing.RecordResponse(now)
+			a.storeLiveness.RecordResponse(now)
 			if seen.rev != 0 {
 				a.n.Cache.UpdateLease(seen.value, seen.rev, now)
 			}
-			a.look()
+			a.tick()
 		})
 }
 
-// sawNews takes in what the watch delivered.
-func (a *agent) sawNews(n news) {
+// handleWatchEvent applies an event from the store watch to the node's state.
+func (a *agent) handleWatchEvent(n watchEvent) {
 	now, b := a.h.clock(), &a.n.Cache
-	a.hearing.RecordResponse(now)
+	a.storeLiveness.RecordResponse(now)
 	if n.snapshot {
 		b.StoreRollback = ""
 	}
-	if n.snapshot && !a.begun {
-		a.begun = true
+	if n.snapshot && !a.hasReadStore {
+		a.hasReadStore = true
 		key := node.NewClusterCache()
 		key.UpdateLease(n.lease.value, n.lease.rev, now)
-		a.vote = lease.NewVoter(a.started, n.record.value, key.Lease, a.n.Settings)
+		a.vote = lease.NewVoter(a.startedAt, n.record.value, key.Lease, a.n.Settings)
 	}
 	if n.record != nil && n.record.rev != 0 {
-		a.sawRecord(n.record.value, n.record.rev)
+		a.handleRecord(n.record.value, n.record.rev)
 	}
-	for _, id := range n.done {
+	for _, id := range n.completedRequests {
 		delete(b.Requests, id)
 	}
 	if n.lease != nil && n.lease.rev != 0 {
@@ -425,156 +429,161 @@ func (a *agent) sawNews(n news) {
 		}
 	}
 
-	a.look()
+	a.tick()
 }
 
-func (a *agent) sawRecord(r cluster.Record, rev cluster.Revision) {
-	if len(r.Voters) > 0 && a.h.old {
+func (a *agent) handleRecord(r cluster.Record, rev cluster.Revision) {
+	if len(r.Voters) > 0 && a.h.hasOldAgent {
 		a.n.Cache.SetDecodeError(node.RecordKey, cluster.ErrNewerSchema, rev, a.h.clock())
 		return
 	}
 	if r.Epoch >= a.n.Cache.NewestEpoch {
-		a.vote = a.vote.ObserveStore(r, a.n.Cache.Lease) // before anything rests on it
+		a.vote = a.vote.ObserveStore(r, a.n.Cache.Lease) // update the voter before the node acts on the record
 	}
 	if a.n.ReceiveRecord(r, rev, a.h.clock()) == node.RecordNewer {
-		a.h.memory = max(a.h.memory, r.Epoch)
-		if a.h.data {
+		a.h.persistedEpoch = max(a.h.persistedEpoch, r.Epoch)
+		if a.h.isData {
 			a.observeNow()
 		}
 	}
 }
 
-// lookAround reads the gate and the addresses from the kernel.
-func (a *agent) lookAround() {
+// observeKernel reads the state of the gate and the VIPs from the simulated kernel.
+func (a *agent) observeKernel() {
 	a.readGate()
-	a.readAddresses()
-	a.look()
+	a.readVIPs()
+	a.tick()
 }
 
 func (a *agent) readGate() {
 	g := &a.h.gate
-	a.n.UpdateGate(a.h.mode(), append([]cluster.NodeName(nil), g.cut...), append([]cluster.NodeName(nil), g.blocked...))
+	a.n.UpdateGate(a.h.gateMode(), append([]cluster.NodeName(nil), g.cut...), append([]cluster.NodeName(nil), g.blocked...))
 }
 
-func (a *agent) readAddresses() { a.n.UpdateAddresses(a.h.boundHere(), a.h.addr.muted) }
+func (a *agent) readVIPs() { a.n.UpdateAddresses(a.h.boundVIPs(), a.h.vip.muted) }
 
-func (a *agent) observeNow() { a.observe(func(cluster.ServerFact, error) {}) }
+func (a *agent) observeNow() { a.observeServer(func(cluster.ServerFact, error) {}) }
 
-// observe reads the server, one reading at a time.
-func (a *agent) observe(done func(cluster.ServerFact, error)) {
-	if a.reading {
-		a.waiting = append(a.waiting, done)
+// observeServer reads the state of the local server and passes it to done. Only one read runs at a
+// time.
+func (a *agent) observeServer(done func(cluster.ServerFact, error)) {
+	if a.isObserving {
+		a.pendingObservations = append(a.pendingObservations, done)
 		return
 	}
-	a.reading = true
+	a.isObserving = true
 	srv, s, began := a.h.srv, a.w.settings, a.h.clock()
 	finish := func(f cluster.ServerFact, err error) {
-		a.reading = false
+		a.isObserving = false
 		a.n.UpdateServer(f, began)
 		done(f, err)
-		next := a.waiting
-		a.waiting = nil
+		next := a.pendingObservations
+		a.pendingObservations = nil
 		for _, d := range next {
-			a.observe(d)
+			a.observeServer(d)
 		}
-		a.look()
+		a.tick()
 	}
 
-	if !srv.listens() {
-		a.after(time.Millisecond, func() { finish(a.judge.RecordNoResponse(srv.alive(), a.h.clock(), s.HangTimeout), errServerDown) })
+	if !srv.isListening() {
+		a.runAfter(time.Millisecond, func() {
+			finish(a.serverMonitor.RecordNoResponse(srv.isAlive(), a.h.clock(), s.HangTimeout), errServerDown)
+		})
 		return
 	}
-	patience := a.judge.NextReadTimeout(a.h.clock(), s.HangTimeout)
-	a.w.after(a.w.between(200*time.Microsecond, 2*time.Millisecond), func() {
-		if !srv.answers() {
-			a.after(patience, func() { finish(a.judge.RecordNoResponse(srv.alive(), a.h.clock(), s.HangTimeout), errServerDown) })
+	patience := a.serverMonitor.NextReadTimeout(a.h.clock(), s.HangTimeout)
+	a.w.scheduleAfter(a.w.randomDuration(200*time.Microsecond, 2*time.Millisecond), func() {
+		if !srv.isResponsive() {
+			a.runAfter(patience, func() {
+				finish(a.serverMonitor.RecordNoResponse(srv.isAlive(), a.h.clock(), s.HangTimeout), errServerDown)
+			})
 			return
 		}
 		f, tick := srv.fact()
-		a.after(a.w.between(100*time.Microsecond, time.Millisecond),
-			func() { finish(a.judge.RecordReading(f, tick, a.h.clock()), nil) })
+		a.runAfter(a.w.randomDuration(100*time.Microsecond, time.Millisecond),
+			func() { finish(a.serverMonitor.RecordReading(f, tick, a.h.clock()), nil) })
 	})
 }
 
-// serverGone takes in that the server's process has ended, or is about to.
-func (a *agent) serverGone(state cluster.ServerState, shutDown bool) {
+// handleServerExit reports to the node that the server process has exited or is about to exit.
+func (a *agent) handleServerExit(state cluster.ServerState, shutDown bool) {
 	a.deliver(func() {
-		if !a.h.srv.alive() {
+		if !a.h.srv.isAlive() {
 			a.n.MarkServerGone(state, shutDown)
 			a.observeNow()
-			a.look()
+			a.tick()
 		}
 	})
 }
 
-// proveWriting has the primary prove that a write comes back.
-func (a *agent) proveWriting() {
+// probeWrites simulates the primary's write health check, which fails while the disk is full.
+func (a *agent) probeWrites() {
 	r := a.n.Cache.Record
 	serves := r.Primary == a.n.Self && (r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting) && a.h.srv.up
 	now := a.h.clock()
 	switch {
-	case !serves, !a.h.srv.full:
-		a.failing, a.n.WriteError, a.n.WriteErrorReason = 0, "", cluster.NoReason
-	case a.failing == 0:
-		a.failing = now
-	case now.Sub(a.failing) >= a.w.settings.HangTimeout:
+	case !serves, !a.h.srv.diskFull:
+		a.writesFailingSince, a.n.WriteError, a.n.WriteErrorReason = 0, "", cluster.NoReason
+	case a.writesFailingSince == 0:
+		a.writesFailingSince = now
+	case now.Sub(a.writesFailingSince) >= a.w.settings.HangTimeout:
 		a.n.WriteError, a.n.WriteErrorReason = "disk full", cluster.PrimaryDiskFull
-		a.look()
+		a.tick()
 	}
 }
 
-// watcher looks at another node's server.
-type watcher struct {
-	of           *host
+// peerWatcher runs health checks against the server of another node.
+type peerWatcher struct {
+	target       *host
 	port, server detect.HealthTracker
 }
 
-func (a *agent) watch(of *host) {
-	t := &watcher{of: of, port: detect.NewHealthTracker(detect.PortProbe, a.w.draw.limits),
-		server: detect.NewHealthTracker(detect.ServerProbe, a.w.draw.limits)}
-	a.watched = append(a.watched, t)
-	a.probe(t, &t.port, a.w.draw.timeout, func(v *cluster.NodeView, l cluster.HealthResult) { v.Port = l }, of.srv.listens)
-	a.probe(t, &t.server, a.w.settings.HangTimeout, func(v *cluster.NodeView, l cluster.HealthResult) { v.Server = l },
-		of.srv.answers)
+func (a *agent) watchPeer(of *host) {
+	t := &peerWatcher{target: of, port: detect.NewHealthTracker(detect.PortProbe, a.w.params.limits),
+		server: detect.NewHealthTracker(detect.ServerProbe, a.w.params.limits)}
+	a.peerWatchers = append(a.peerWatchers, t)
+	a.startProbe(t, &t.port, a.w.params.portProbeTimeout, func(v *cluster.NodeView, l cluster.HealthResult) { v.Port = l }, of.srv.isListening)
+	a.startProbe(t, &t.server, a.w.settings.HangTimeout, func(v *cluster.NodeView, l cluster.HealthResult) { v.Server = l },
+		of.srv.isResponsive)
 }
 
-// probe asks one layer, again and again.
-func (a *agent) probe(t *watcher, track *detect.HealthTracker, timeout time.Duration,
+// startProbe repeatedly runs one health check (port or server) against another node.
+func (a *agent) startProbe(t *peerWatcher, track *detect.HealthTracker, timeout time.Duration,
 	put func(*cluster.NodeView, cluster.HealthResult), answers func() bool) {
-	var said cluster.HealthResult
-	var ask func()
-	ask = func() {
+	var lastView cluster.HealthResult
+	var sendProbe func()
+	sendProbe = func() {
 		sent := a.h.clock()
 		*track = track.ProbeStarted(sent, timeout)
 		end := func(o detect.ProbeOutcome, why string) func() {
 			return func() {
 				now := a.h.clock()
 				*track = track.Observe(now, detect.ProbeResult{Sent: sent, ProbeOutcome: o, Latency: now.Sub(sent), Error: why})
-				if v := track.Evaluate(now); v.State != said.State || v.Evidence != said.Evidence {
-					said = v
-					a.n.UpdateView(t.of.name, func(nv *cluster.NodeView) { put(nv, v) })
-					a.look()
+				if v := track.Evaluate(now); v.State != lastView.State || v.Evidence != lastView.Evidence {
+					lastView = v
+					a.n.UpdateView(t.target.name, func(nv *cluster.NodeView) { put(nv, v) })
+					a.tick()
 				}
-				a.after(track.NextInterval(), ask)
+				a.runAfter(track.NextInterval(), sendProbe)
 			}
 		}
 
 		w := a.w
-		there := w.net.delay(a.h.i, t.of.i)
-		w.after(there, func() {
-			back := w.net.delay(t.of.i, a.h.i)
+		there := w.net.delay(a.h.i, t.target.i)
+		w.scheduleAfter(there, func() {
+			back := w.net.delay(t.target.i, a.h.i)
 			switch {
-			case !t.of.up || !w.net.both(a.h.i, t.of.i) || there+back > timeout:
-				a.after(timeout-min(there, timeout), end(detect.NoResponse, "no answer"))
-			case w.refused(a.h, t.of) || !t.of.srv.listens():
-				a.after(back, end(detect.Refused, "connection refused"))
+			case !t.target.up || !w.net.isConnected(a.h.i, t.target.i) || there+back > timeout:
+				a.runAfter(timeout-min(there, timeout), end(detect.NoResponse, "no answer"))
+			case w.isBlockedByGate(a.h, t.target) || !t.target.srv.isListening():
+				a.runAfter(back, end(detect.Refused, "connection refused"))
 			case answers():
-				a.after(back, end(detect.Responded, ""))
+				a.runAfter(back, end(detect.Responded, ""))
 			default:
-				a.after(timeout-min(there, timeout), end(detect.NoResponse, "no answer"))
+				a.runAfter(timeout-min(there, timeout), end(detect.NoResponse, "no answer"))
 			}
 		})
 	}
 
-	a.after(a.w.between(0, a.w.draw.limits.Normal), ask)
+	a.runAfter(a.w.randomDuration(0, a.w.params.limits.Normal), sendProbe)
 }

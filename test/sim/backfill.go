@@ -8,50 +8,50 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// backFill brings over what the log of a dead primary holds, transaction by
-// transaction, for as long as that is there to be read and time is left. As in
-// production it never fails, and each part of it may be the last.
+// backFill copies transactions from the binlog of a failed primary, one at a time, while that log
+// is readable and time remains. As in production, an incomplete backfill is not an error, and it
+// can be interrupted at any point.
 func (a *agent) backFill(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
-	w, own, asleep := a.w, a.h.srv, hostTime{a}.Sleep
-	from, until := w.node(s.Node), w.now+int64(w.settings.BackFill)
-	on := control{a: a, life: own.life}
-	life := from.srv.life
+	w, own, sleep := a.w, a.h.srv, hostTime{a}.Sleep
+	from, until := w.hostByName(s.Node), w.now+int64(w.settings.BackFill)
+	on := adminSession{a: a, incarnation: own.incarnation}
+	incarnation := from.srv.incarnation
 
-	asleep(ctx, w.between(time.Millisecond, 20*time.Millisecond))
+	sleep(ctx, w.randomDuration(time.Millisecond, 20*time.Millisecond))
 	for more := s.SkipReason == ""; more && ctx.Err() == nil; {
-		if from.srv.dies() {
-			asleep(ctx, 5*time.Millisecond)
+		if from.srv.isExiting() {
+			sleep(ctx, 5*time.Millisecond)
 			continue
 		}
-		dead := !from.srv.up && from.srv.life == life // its log is at rest
-		answers := dead && from.up && from.agent != nil && from.frozen <= w.now && w.net.both(a.h.i, from.i)
-		if !answers || w.now >= until {
+		dead := !from.srv.up && from.srv.incarnation == incarnation // its binlog no longer changes
+		reachable := dead && from.up && from.agent != nil && from.frozenUntil <= w.now && w.net.isConnected(a.h.i, from.i)
+		if !reachable || w.now >= until {
 			break
 		}
 
-		if err := on.do(ctx, func(srv *server) error { more = srv.fillFrom(from.srv); return nil }); err != nil {
+		if err := on.exec(ctx, func(srv *server) error { more = srv.applyNextFromLog(from.srv); return nil }); err != nil {
 			return node.StepResult{}, err
 		}
 		if more {
-			a.execute.ReportProgress("back-fill " + own.position())
-			asleep(ctx, w.between(100*time.Microsecond, w.draw.apply))
+			a.stepExecutor.ReportProgress("back-fill " + own.position())
+			sleep(ctx, w.randomDuration(100*time.Microsecond, w.params.maxApplyTime))
 		}
 	}
 	if ctx.Err() != nil {
 		return node.StepResult{}, ctx.Err()
 	}
-	_, err := a.observed(ctx)
+	_, err := a.awaitObservation(ctx)
 	return node.StepResult{Done: err == nil}, err
 }
 
-// fillFrom applies the next transaction of a dead server's log, if that continues
-// what this server has. It reports whether there may be more.
-func (s *server) fillFrom(dead *server) bool {
+// applyNextFromLog applies the next transaction from a failed server's binlog, if that log
+// continues this server's log. It reports whether more transactions may remain.
+func (s *server) applyNextFromLog(dead *server) bool {
 	i := 0
 	if n := len(s.log); n > 0 {
-		i = find(dead.log, s.log[n-1]) + 1
+		i = indexOfTxn(dead.log, s.log[n-1]) + 1
 		if i == 0 {
-			return false // diverged
+			return false // the logs have diverged
 		}
 	}
 
@@ -59,15 +59,16 @@ func (s *server) fillFrom(dead *server) bool {
 	case len(s.replica.relay) > 0:
 		return false
 	case i < len(dead.log):
-		s.append(dead.log[i])
-		s.w.result.Filled++
+		s.appendTxn(dead.log[i])
+		s.w.result.Backfilled++
 		return true
 	}
 
-	// Now it is said that nothing of that server is lost.
+	// The backfill now reports that no transaction of the failed server was lost. Check that this
+	// is true.
 	for _, t := range dead.log {
-		if t.write != nil && t.write.acked && !has(s.log, t) {
-			s.w.violate("%s is said to have everything of %s, and lacks write %d (0-%d-%d), which was acknowledged", s.h.name,
+		if t.write != nil && t.write.acked && !containsTxn(s.log, t) {
+			s.w.reportViolation("%s reports a complete backfill from %s but lacks acknowledged write %d (0-%d-%d)", s.h.name,
 				dead.h.name, t.write.n, t.server, t.seq)
 			break
 		}

@@ -8,11 +8,12 @@ import (
 	"github.com/baton-db/baton/test/scenario"
 )
 
-// asyncCrash has a primary die whose replicas are behind, and strikes once
-// the one chosen has begun to fetch what they lack.
-func asyncCrash(t *testing.T, seed uint64, budget time.Duration, strike func(*world, *host)) (scenario.Verdict, int) {
+// runAsyncPrimaryCrash crashes an asynchronous primary whose replicas lag. If inject is not nil, it
+// calls inject after the candidate has begun the backfill. It returns the verdict and the number of
+// backfilled transactions.
+func runAsyncPrimaryCrash(t *testing.T, seed uint64, budget time.Duration, inject func(*world, *host)) (scenario.Verdict, int) {
 	t.Helper()
-	s := NewStage(scenario.Cluster{Servers: 3, Async: true}, seed, false)
+	s := NewScriptedCluster(scenario.Cluster{Servers: 3, Async: true}, seed, false)
 	w := s.w
 	w.settings.BackFill = budget
 	for _, h := range w.nodes {
@@ -25,7 +26,7 @@ func asyncCrash(t *testing.T, seed uint64, budget time.Duration, strike func(*wo
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := w.node(cluster.NodeName(cast.Primary))
+	p := w.hostByName(cluster.NodeName(cast.Primary))
 	for _, h := range w.nodes {
 		w.net.slow[p.i][h.i]++
 	}
@@ -36,21 +37,21 @@ func asyncCrash(t *testing.T, seed uint64, budget time.Duration, strike func(*wo
 	if err := s.Do(t.Context(), scenario.Crash, cast.Primary); err != nil {
 		t.Fatal(err)
 	}
-	if strike != nil {
+	if inject != nil {
 		promoting := func() bool { r := w.store.record.value; return r.Phase == cluster.PhasePromoting && r.Epoch > 1 }
 		if err := s.Advance(t.Context(), 10*time.Second, promoting); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Advance(t.Context(), w.between(0, 60*time.Millisecond), never); err != nil {
+		if err := s.Advance(t.Context(), w.randomDuration(0, 60*time.Millisecond), never); err != nil {
 			t.Fatal(err)
 		}
-		strike(w, w.node(w.store.record.value.Primary))
+		inject(w, w.hostByName(w.store.record.value.Primary))
 	}
 
 	if err := s.Advance(t.Context(), 5*time.Second, never); err != nil {
 		t.Fatal(err)
 	}
-	filled := w.result.Filled
+	filled := w.result.Backfilled
 	for _, h := range w.nodes {
 		w.net.slow[p.i][h.i]--
 	}
@@ -61,49 +62,49 @@ func asyncCrash(t *testing.T, seed uint64, budget time.Duration, strike func(*wo
 	return v, filled
 }
 
-func TestWhatOnlyADeadServersLogHoldsIsBroughtOver(t *testing.T) {
+func TestBackFill_RecoversWritesFromFailedPrimary(t *testing.T) {
 	all, lost := 0, 0
 	for seed := range uint64(6) {
-		v, filled := asyncCrash(t, seed, 5*time.Second, nil)
+		v, filled := runAsyncPrimaryCrash(t, seed, 5*time.Second, nil)
 		if v.Lost > 0 {
-			t.Errorf("seed %d: %d writes are lost although all could be had", seed, v.Lost)
+			t.Errorf("seed %d: %d writes were lost although the backfill could have recovered all of them", seed, v.Lost)
 		}
 		all += filled
-		v, filled = asyncCrash(t, seed, 0, nil)
+		v, filled = runAsyncPrimaryCrash(t, seed, 0, nil)
 		if filled > 0 {
-			t.Errorf("seed %d: %d transactions are brought over although nobody wants that", seed, filled)
+			t.Errorf("seed %d: %d transactions were backfilled although backfill is disabled", seed, filled)
 		}
 		lost += v.Lost
 	}
 
 	if all == 0 || lost == 0 {
-		t.Errorf("%d transactions were brought over, and without that %d writes lost: the test shows nothing", all, lost)
+		t.Errorf("the test is ineffective: %d transactions were backfilled, and %d writes were lost without backfill; want both above 0", all, lost)
 	}
-	t.Logf("%d transactions brought over; without that %d writes are lost", all, lost)
+	t.Logf("%d transactions backfilled; %d writes lost without backfill", all, lost)
 }
 
-// TestABackFillThatIsInterruptedEnds: whoever dies in the middle of it, somebody
-// serves in the end, and what is lost is told of (world.unwell).
-func TestABackFillThatIsInterruptedEnds(t *testing.T) {
+// TestBackFill_ClusterRecoversAfterInterruption checks that after any failure during a backfill, a
+// primary eventually serves and all lost writes are reported (see world.healthProblem).
+func TestBackFill_ClusterRecoversAfterInterruption(t *testing.T) {
 	all := 0
-	for name, strike := range map[string]func(*world, *host){
-		"its agent dies":      func(w *world, h *host) { h.killAgent(); w.after(time.Second, h.startAgent) },
-		"its server dies":     func(w *world, h *host) { h.srv.crash(""); w.after(3*time.Second, h.srv.start) },
-		"its host dies":       func(w *world, h *host) { h.crash(); w.after(8*time.Second, h.start) },
-		"the dead one starts": func(w *world, h *host) { w.node(w.store.record.value.PreviousWriter()).srv.start() },
+	for name, inject := range map[string]func(*world, *host){
+		"candidate's agent is killed":  func(w *world, h *host) { h.killAgent(); w.scheduleAfter(time.Second, h.startAgent) },
+		"candidate's server crashes":   func(w *world, h *host) { h.srv.crash(""); w.scheduleAfter(3*time.Second, h.srv.start) },
+		"candidate's host loses power": func(w *world, h *host) { h.crash(); w.scheduleAfter(8*time.Second, h.start) },
+		"old primary restarts":         func(w *world, h *host) { w.hostByName(w.store.record.value.PreviousWriter()).srv.start() },
 	} {
 		for seed := range uint64(5) {
-			strikes := func(w *world, h *host) {
-				if h != nil && (name != "the dead one starts" || w.store.record.value.PreviousWriter() != "") {
-					strike(w, h)
+			injectIfPossible := func(w *world, h *host) {
+				if h != nil && (name != "old primary restarts" || w.store.record.value.PreviousWriter() != "") {
+					inject(w, h)
 				}
 			}
-			_, filled := asyncCrash(t, 100+seed, 5*time.Second, strikes)
+			_, filled := runAsyncPrimaryCrash(t, 100+seed, 5*time.Second, injectIfPossible)
 			all += filled
 		}
 	}
 
 	if all == 0 {
-		t.Error("nothing was brought over: the test shows nothing")
+		t.Error("the test is ineffective: no transaction was backfilled")
 	}
 }

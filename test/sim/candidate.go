@@ -10,24 +10,24 @@ import (
 
 // candidateReader reads another host's server over the simulated network.
 type candidateReader struct {
-	a  *agent
-	of *host
+	a      *agent
+	target *host
 }
 
 func (a *agent) openCandidate(n cluster.NodeName) executor.Replica {
-	return candidateReader{a, a.w.node(n)}
+	return candidateReader{a, a.w.hostByName(n)}
 }
 
 func (c candidateReader) Executed(ctx context.Context) (gtid.Set, error) {
 	w, from := c.a.w, c.a.h
-	hostTime{c.a}.Sleep(ctx, w.net.delay(from.i, c.of.i)+w.net.delay(c.of.i, from.i))
+	hostTime{c.a}.Sleep(ctx, w.net.delay(from.i, c.target.i)+w.net.delay(c.target.i, from.i))
 	if ctx.Err() != nil {
 		return gtid.Set{}, ctx.Err()
 	}
-	if !c.of.up || !w.net.both(from.i, c.of.i) || w.refused(from, c.of) || !c.of.srv.answers() {
+	if !c.target.up || !w.net.isConnected(from.i, c.target.i) || w.isBlockedByGate(from, c.target) || !c.target.srv.isResponsive() {
 		return gtid.Set{}, errServerDown
 	}
-	return c.of.srv.set(), nil
+	return c.target.srv.executedGTIDs(), nil
 }
 
 func (candidateReader) Close() {}

@@ -6,34 +6,35 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// write is one write of a client.
-type write struct {
-	n     int
-	acked bool // its client was told that it is committed
-	by    cluster.NodeName
-	at    int64
-	size  size
+// clientWrite is a single write by a simulated client.
+type clientWrite struct {
+	n       int
+	acked   bool // the client was notified of the commit
+	ackedBy cluster.NodeName
+	ackedAt int64
+	size    txnCost
 }
 
-// client writes again and again, mostly to whoever has the address.
+// client is a simulated client that writes continuously, usually to the host that has the VIP.
 type client struct {
-	w  *world
-	at int // its host in the network
+	w         *world
+	hostIndex int // index of the client's host in the network
 }
 
 func newClient(w *world, i int) *client {
-	c := &client{w: w, at: w.net.clientsAt()}
-	w.after(w.between(0, 100*time.Millisecond), c.writeNext)
+	c := &client{w: w, hostIndex: w.net.clientHostIndex()}
+	w.scheduleAfter(w.randomDuration(0, 100*time.Millisecond), c.writeNext)
 	return c
 }
 
-// target is the server that the client would reach now.
-func (c *client) target() *host {
-	if !c.w.scripted && c.w.chance(0.1) { // some know the servers' own addresses, and wait there in vain
+// pickTarget returns the host that the client's next write goes to, or nil if no host with the VIP
+// is reachable.
+func (c *client) pickTarget() *host {
+	if !c.w.scripted && c.w.withProbability(0.1) { // some clients connect directly to a server, bypassing the VIP
 		return c.w.nodes[c.w.rng.IntN(len(c.w.nodes))]
 	}
 	for _, h := range c.w.nodes {
-		if _, announced := h.has(); announced && c.w.net.both(c.at, h.i) {
+		if _, announced := h.vipStatus(); announced && c.w.net.isConnected(c.hostIndex, h.i) {
 			return h
 		}
 	}
@@ -42,30 +43,30 @@ func (c *client) target() *host {
 
 func (c *client) writeNext() {
 	w := c.w
-	pause := w.between(20*time.Millisecond, 300*time.Millisecond)
+	pause := w.randomDuration(20*time.Millisecond, 300*time.Millisecond)
 	again := false
 	next := func() {
 		if !again {
 			again = true
-			w.after(pause, c.writeNext)
+			w.scheduleAfter(pause, c.writeNext)
 		}
 	}
 
-	h := c.target()
-	if w.stage.quiet || h == nil || !h.data || !w.net.open(c.at, h.i) {
+	h := c.pickTarget()
+	if w.overrides.clientsPaused || h == nil || !h.isData || !w.net.canSend(c.hostIndex, h.i) {
 		next()
 		return
 	}
-	w.after(time.Second, next) // it gives a silent server up
-	w.after(w.net.delay(c.at, h.i), func() {
-		if !h.passes() || !h.srv.writable() || h.srv.locking || h.srv.backup || h.srv.large.committing {
+	w.scheduleAfter(time.Second, next) // time out if the server does not respond
+	w.scheduleAfter(w.net.delay(c.hostIndex, h.i), func() {
+		if !h.gateAllowsRequests() || !h.srv.isWritable() || h.srv.readOnlyPending || h.srv.backupLock || h.srv.large.committing {
 			return
 		}
-		v := &write{n: len(w.writes)}
+		v := &clientWrite{n: len(w.writes)}
 		w.writes = append(w.writes, v)
-		h.srv.commit(v, 0, func(ok bool) {
-			if !ok || !h.answers() || !h.srv.answers() {
-				return // the answer does not leave the host
+		h.srv.commitTxn(v, 0, func(ok bool) {
+			if !ok || !h.gateAllowsResponses() || !h.srv.isResponsive() {
+				return // the response does not leave the host
 			}
 			w.acknowledge(v, h)
 			next()
@@ -73,10 +74,10 @@ func (c *client) writeNext() {
 	})
 }
 
-// acknowledge notes that an answer left for the client.
-func (w *world) acknowledge(v *write, h *host) {
-	v.acked, v.by, v.at = true, h.name, w.now
-	w.result.Written++
-	w.gap = max(w.gap, w.now-w.chaos.served)
-	w.chaos.served = w.now
+// acknowledge records that the commit response for a write was sent to the client.
+func (w *world) acknowledge(v *clientWrite, h *host) {
+	v.acked, v.ackedBy, v.ackedAt = true, h.name, w.now
+	w.result.AckedWrites++
+	w.longestOutage = max(w.longestOutage, w.now-w.chaos.lastAckAt)
+	w.chaos.lastAckAt = w.now
 }

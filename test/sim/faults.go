@@ -7,105 +7,105 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Fault is a kind of trouble, by name.
+// Fault is the name of a type of fault that the simulator can inject.
 type Fault string
 
-// The faults.
+// The basic fault types.
 const (
-	ServerCrash  Fault = "server-crash"
-	ServerHang   Fault = "server-hang"
-	DiskFull     Fault = "disk-full"
-	ServerStop   Fault = "server-shutdown"
-	HostCrash    Fault = "host-crash"
-	AgentKill    Fault = "agent-kill"
-	AgentFreeze  Fault = "agent-freeze"
-	AgentStop    Fault = "agent-stop"
-	CutLink      Fault = "cut-link"
-	CutOneWay    Fault = "cut-one-way"
-	Isolate      Fault = "isolate"
-	IsolateNodes Fault = "isolate-from-nodes"
-	Split        Fault = "split"
-	SlowLink     Fault = "slow-link"
-	StoreLoss    Fault = "store-loses-answers"
-	StoreSlow    Fault = "store-slow"
-	StoreLeader  Fault = "store-leader"
-	StoreAway    Fault = "store-without-quorum"
-	StoreDown    Fault = "store-down"        // the nodes reach each other
-	StoreCutOff  Fault = "store-unreachable" // from some nodes, which reach each other
-	Switchover   Fault = "switchover"
-	Failover     Fault = "failover"
+	ServerCrash      Fault = "server-crash"
+	ServerHang       Fault = "server-hang"
+	DiskFull         Fault = "disk-full"
+	ServerStop       Fault = "server-shutdown"
+	HostCrash        Fault = "host-crash"
+	AgentKill        Fault = "agent-kill"
+	AgentFreeze      Fault = "agent-freeze"
+	AgentStop        Fault = "agent-stop"
+	CutLink          Fault = "cut-link"
+	CutOneWay        Fault = "cut-one-way"
+	IsolateHost      Fault = "isolate"
+	IsolateFromNodes Fault = "isolate-from-nodes"
+	RandomPartition  Fault = "split"
+	SlowLink         Fault = "slow-link"
+	StoreMessageLoss Fault = "store-loses-answers"
+	StoreSlow        Fault = "store-slow"
+	StoreLeaderLoss  Fault = "store-leader"
+	StoreNoQuorum    Fault = "store-without-quorum"
+	StoreDown        Fault = "store-down"        // the nodes can still reach each other
+	StoreUnreachable Fault = "store-unreachable" // affects some nodes, which can still reach each other
+	Switchover       Fault = "switchover"
+	Failover         Fault = "failover"
 )
 
-// faults are those that are drawn one after the other. ServerStop comes beside them.
-var faults = [...]Fault{ServerCrash, ServerHang, DiskFull, HostCrash, AgentKill, AgentFreeze,
-	AgentStop, CutLink, CutOneWay, Isolate,
-	IsolateNodes, Split, SlowLink, StoreLoss, StoreSlow, StoreLeader, StoreAway, StoreDown, StoreCutOff, Switchover,
-	Switchover, Switchover, Failover, PeerShut, OlderAgent, OtherNodes}
+// randomFaults lists the faults that the injector chooses from. ServerStop is scheduled separately.
+var randomFaults = [...]Fault{ServerCrash, ServerHang, DiskFull, HostCrash, AgentKill, AgentFreeze,
+	AgentStop, CutLink, CutOneWay, IsolateHost,
+	IsolateFromNodes, RandomPartition, SlowLink, StoreMessageLoss, StoreSlow, StoreLeaderLoss, StoreNoQuorum, StoreDown, StoreUnreachable, Switchover,
+	Switchover, Switchover, Failover, PeerPortBlocked, OlderAgent, NodeListChange}
 
-// chaos draws faults, and what undoes them.
-type chaos struct {
-	w         *world
-	storeLoss float64
-	storeSlow time.Duration
-	storeDown int64 // until when a fault keeps it down
-	storeSick int64
-	undo      []func() // of the faults that are going on
-	over      int64    // when they ended; 0: not yet
-	served    int64    // when a client was last answered
-	asked     int
-	calm      bool // nothing is struck, so that one fault is seen alone
+// faultInjector injects random faults and schedules their repair.
+type faultInjector struct {
+	w                *world
+	storeLossRate    float64
+	storeDelay       time.Duration
+	storeDownUntil   int64 // the store is down until this time
+	lastStoreFaultAt int64
+	undo             []func() // repair functions of the active faults
+	endedAt          int64    // when fault injection ended; 0 if it is still running
+	lastAckAt        int64    // when a write was last acknowledged to a client
+	requestCount     int
+	paused           bool // injection is paused so that one fault can be tested in isolation
 }
 
-func (c *chaos) begin(w *world) {
+func (c *faultInjector) start(w *world) {
 	c.w = w
-	w.after(w.between(3*time.Second, 6*time.Second), c.next)
-	if w.draw.stops != nil {
-		c.stopNext()
+	w.scheduleAfter(w.randomDuration(3*time.Second, 6*time.Second), c.injectNext)
+	if w.params.shutdownRNG != nil {
+		c.scheduleNextShutdown()
 	}
-	if w.draw.site != nil {
-		c.loseSite()
+	if w.params.siteLossRNG != nil {
+		c.scheduleSiteLoss()
 	}
 }
 
-func (c *chaos) next() {
+func (c *faultInjector) injectNext() {
 	w := c.w
-	if c.calm {
-		w.after(100*time.Millisecond, c.next)
+	if c.paused {
+		w.scheduleAfter(100*time.Millisecond, c.injectNext)
 		return
 	}
-	if time.Duration(w.now) > w.draw.faults {
-		c.end()
+	if time.Duration(w.now) > w.params.faultPeriod {
+		c.endFaults()
 		return
 	}
-	c.strike(faults[w.rng.IntN(len(faults))])
-	if w.chance(0.2) { // two at once
-		c.strike(faults[w.rng.IntN(len(faults))])
+	c.inject(randomFaults[w.rng.IntN(len(randomFaults))])
+	if w.withProbability(0.2) { // inject two faults at once
+		c.inject(randomFaults[w.rng.IntN(len(randomFaults))])
 	}
-	pause := w.between(w.draw.apart/4, 2*w.draw.apart)
-	if w.chance(0.3) {
-		pause = w.between(0, w.settings.Lease/2) // while the last is being dealt with
+	pause := w.randomDuration(w.params.faultInterval/4, 2*w.params.faultInterval)
+	if w.withProbability(0.3) {
+		pause = w.randomDuration(0, w.settings.Lease/2) // the cluster is still handling the previous fault
 	}
-	w.after(pause, c.next)
+	w.scheduleAfter(pause, c.injectNext)
 }
 
-// strikeNow has one fault begin, unless they are over.
-func (c *chaos) strikeNow() {
-	if c.over == 0 && !c.calm {
-		c.strike(faults[c.w.rng.IntN(len(faults))])
+// injectRandom injects one random fault, unless injection has ended or is paused.
+func (c *faultInjector) injectRandom() {
+	if c.endedAt == 0 && !c.paused {
+		c.inject(randomFaults[c.w.rng.IntN(len(randomFaults))])
 	}
 }
 
-// end undoes everything and waits for the cluster to be well.
-func (c *chaos) end() {
+// endFaults repairs all faults and waits for the cluster to recover.
+func (c *faultInjector) endFaults() {
 	w := c.w
-	c.mend()
-	c.over = w.now
-	w.trace("", "the faults are over")
-	w.after(500*time.Millisecond, w.settle)
+	c.healAll()
+	c.endedAt = w.now
+	w.trace("", "fault injection ended")
+	w.scheduleAfter(500*time.Millisecond, w.waitForRecovery)
 }
 
-// mend undoes everything.
-func (c *chaos) mend() {
+// healAll repairs all active faults and starts all stopped hosts, agents and servers.
+func (c *faultInjector) healAll() {
 	w := c.w
 	for _, u := range c.undo {
 		if u != nil {
@@ -116,13 +116,14 @@ func (c *chaos) mend() {
 		h.start()
 		h.startAgent()
 		if h.srv != nil {
-			w.after(w.between(0, time.Second), h.srv.start)
+			w.scheduleAfter(w.randomDuration(0, time.Second), h.srv.start)
 		}
 	}
 }
 
-// lasts has undo called after a while, or when the faults end.
-func (c *chaos) lasts(low, high time.Duration, undo func()) {
+// scheduleUndo calls undo once, after a random delay between low and high or when fault injection
+// ends.
+func (c *faultInjector) scheduleUndo(low, high time.Duration, undo func()) {
 	i := len(c.undo)
 	once := func() {
 		if c.undo[i] != nil {
@@ -131,35 +132,36 @@ func (c *chaos) lasts(low, high time.Duration, undo func()) {
 		}
 	}
 	c.undo = append(c.undo, once)
-	c.w.after(c.w.between(low, high), once)
+	c.w.scheduleAfter(c.w.randomDuration(low, high), once)
 }
 
-// sicken notes that a fault troubles a host until it is undone.
-func (h *host) sicken() { h.sick = h.w.now }
+// markFaulted records the current time as the last time that a fault affected the host.
+func (h *host) markFaulted() { h.lastFaultAt = h.w.now }
 
-// victim draws a host: mostly the primary's.
-func (c *chaos) victim(data bool) *host {
+// pickTarget chooses a random host for a fault, and prefers the primary. If data is true, it
+// returns only data nodes.
+func (c *faultInjector) pickTarget(data bool) *host {
 	w := c.w
-	if p := w.node(w.store.record.value.Primary); p != nil && w.chance(0.5) {
+	if p := w.hostByName(w.store.record.value.Primary); p != nil && w.withProbability(0.5) {
 		return p
 	}
-	if p := w.node(w.store.record.value.Candidate); p != nil && w.chance(0.5) {
+	if p := w.hostByName(w.store.record.value.Candidate); p != nil && w.withProbability(0.5) {
 		return p
 	}
 	for {
-		if h := w.nodes[w.rng.IntN(len(w.nodes))]; h.data || !data {
+		if h := w.nodes[w.rng.IntN(len(w.nodes))]; h.isData || !data {
 			return h
 		}
 	}
 }
 
-func (c *chaos) strike(f Fault) {
-	c.count(f)
-	c.strikeAt(f, c.victim(f == ServerCrash || f == ServerHang || f == DiskFull || f == ServerStop))
+func (c *faultInjector) inject(f Fault) {
+	c.recordCoverage(f)
+	c.injectAt(f, c.pickTarget(f == ServerCrash || f == ServerHang || f == DiskFull || f == ServerStop))
 }
 
-// count notes in which phase a fault strikes.
-func (c *chaos) count(f Fault) {
+// recordCoverage counts a fault under the cluster phase in which it is injected.
+func (c *faultInjector) recordCoverage(f Fault) {
 	w := c.w
 	phase := w.store.record.value.Phase
 	if phase == "" {
@@ -171,147 +173,147 @@ func (c *chaos) count(f Fault) {
 	w.result.Coverage[f][phase]++
 }
 
-// strikeAt has a fault begin at a host.
-func (c *chaos) strikeAt(f Fault, h *host) {
+// injectAt injects a fault on the given host.
+func (c *faultInjector) injectAt(f Fault, h *host) {
 	w, l, phase := c.w, c.w.settings.Lease, c.w.store.record.value.Phase
 	w.trace("***", "%s at %s (phase %s)", f, h.name, phase)
 	switch f {
 	case ServerCrash, ServerHang, DiskFull, ServerStop:
-		h.sicken()
-		c.strikeServer(f, h)
+		h.markFaulted()
+		c.injectServerFault(f, h)
 	case HostCrash:
-		h.sicken()
+		h.markFaulted()
 		h.crash()
-		c.lasts(l, 20*time.Second, h.start)
+		c.scheduleUndo(l, 20*time.Second, h.start)
 	case AgentKill:
-		h.sicken()
+		h.markFaulted()
 		h.killAgent()
-		c.lasts(10*time.Millisecond, 3*l, h.startAgent)
+		c.scheduleUndo(10*time.Millisecond, 3*l, h.startAgent)
 	case AgentFreeze:
-		h.frozen = max(h.frozen, w.now+int64(w.between(10*time.Millisecond, 4*l)))
-		h.sick = h.frozen
+		h.frozenUntil = max(h.frozenUntil, w.now+int64(w.randomDuration(10*time.Millisecond, 4*l)))
+		h.lastFaultAt = h.frozenUntil
 	case AgentStop:
-		h.sicken()
+		h.markFaulted()
 		if a := h.agent; a != nil {
-			a.deliver(func() { a.n.ShuttingDown = true; a.look() })
-			a.after(2*l+time.Second, a.left)
-			c.lasts(3*l, 6*l, h.startAgent)
+			a.deliver(func() { a.n.ShuttingDown = true; a.tick() })
+			a.runAfter(2*l+time.Second, a.finishShutdown)
+			c.scheduleUndo(3*l, 6*l, h.startAgent)
 		}
 
-	case StoreLoss:
-		c.storeLoss, c.storeSick = w.rng.Float64(), w.now
-		c.lasts(0, 3*l, func() { c.storeLoss, c.storeSick = 0, w.now })
+	case StoreMessageLoss:
+		c.storeLossRate, c.lastStoreFaultAt = w.rng.Float64(), w.now
+		c.scheduleUndo(0, 3*l, func() { c.storeLossRate, c.lastStoreFaultAt = 0, w.now })
 	case StoreSlow:
-		c.storeSlow, c.storeSick = w.between(0, l/4), w.now
-		c.lasts(0, 5*l, func() { c.storeSlow, c.storeSick = 0, w.now })
-	case StoreLeader:
+		c.storeDelay, c.lastStoreFaultAt = w.randomDuration(0, l/4), w.now
+		c.scheduleUndo(0, 5*l, func() { c.storeDelay, c.lastStoreFaultAt = 0, w.now })
+	case StoreLeaderLoss:
 		w.store.leader = -1
-	case StoreAway:
-		c.storeSick = w.now
+	case StoreNoQuorum:
+		c.lastStoreFaultAt = w.now
 		for i := range w.nodes {
 			for j := range i {
-				c.cut(i, j, 0, 3*l)
-				c.cut(j, i, 0, 3*l)
+				c.cutLink(i, j, 0, 3*l)
+				c.cutLink(j, i, 0, 3*l)
 			}
 		}
 
 	case StoreDown:
-		c.storeDown = w.now + int64(w.between(l/4, 8*l+w.draw.apart))
-		c.storeSick = w.now
-		c.undo = append(c.undo, func() { c.storeDown = w.now })
-	case StoreCutOff:
+		c.storeDownUntil = w.now + int64(w.randomDuration(l/4, 8*l+w.params.faultInterval))
+		c.lastStoreFaultAt = w.now
+		c.undo = append(c.undo, func() { c.storeDownUntil = w.now })
+	case StoreUnreachable:
 		for i := range w.nodes {
-			if i == h.i || w.chance(0.5) {
-				w.store.unreached[i]++
-				w.nodes[i].sicken()
-				c.lasts(l/4, 8*l, func() { w.store.unreached[i]--; w.nodes[i].sicken() })
+			if i == h.i || w.withProbability(0.5) {
+				w.store.accessBlocks[i]++
+				w.nodes[i].markFaulted()
+				c.scheduleUndo(l/4, 8*l, func() { w.store.accessBlocks[i]--; w.nodes[i].markFaulted() })
 			}
 		}
 
 	case Switchover, Failover:
-		c.ask(f)
-	case PeerShut, OlderAgent, OtherNodes:
-		c.strikeVersions(f, h)
+		c.submitRequest(f)
+	case PeerPortBlocked, OlderAgent, NodeListChange:
+		c.injectMismatchFault(f, h)
 	default:
-		c.strikeNetwork(f, h)
+		c.injectNetworkFault(f, h)
 	}
 }
 
-func (c *chaos) strikeServer(f Fault, h *host) {
+func (c *faultInjector) injectServerFault(f Fault, h *host) {
 	w := c.w
 	switch f {
 	case ServerCrash:
 		h.srv.crash("")
 	case ServerStop:
-		h.srv.shutDown(w.between(0, 3*w.settings.HangTimeout), w.between(0, time.Second))
+		h.srv.shutDown(w.randomDuration(0, 3*w.settings.HangTimeout), w.randomDuration(0, time.Second))
 	case ServerHang:
-		if !h.srv.listens() {
+		if !h.srv.isListening() {
 			return
 		}
 		h.srv.hung = true
-		life := h.srv.life
-		c.lasts(10*time.Millisecond, 3*w.settings.HangTimeout, func() {
-			h.sicken()
-			if h.srv.life == life {
-				h.srv.goOn()
+		life := h.srv.incarnation
+		c.scheduleUndo(10*time.Millisecond, 3*w.settings.HangTimeout, func() {
+			h.markFaulted()
+			if h.srv.incarnation == life {
+				h.srv.unfreeze()
 			}
 		})
 
 	case DiskFull:
-		h.srv.full = true
-		c.lasts(100*time.Millisecond, 4*w.settings.HangTimeout, func() { h.srv.full = false; h.sicken() })
+		h.srv.diskFull = true
+		c.scheduleUndo(100*time.Millisecond, 4*w.settings.HangTimeout, func() { h.srv.diskFull = false; h.markFaulted() })
 	}
 }
 
-// cut stops packets from one host to another for a while.
-func (c *chaos) cut(from, to int, low, high time.Duration) {
+// cutLink drops packets from one host to another for a random time between low and high.
+func (c *faultInjector) cutLink(from, to int, low, high time.Duration) {
 	w := c.w
 	w.net.cut[from][to]++
-	c.touched(from, to)
-	c.lasts(low, high, func() {
+	c.markLinkFaulted(from, to)
+	c.scheduleUndo(low, high, func() {
 		w.net.cut[from][to]--
-		c.touched(from, to)
+		c.markLinkFaulted(from, to)
 	})
 }
 
-// touched notes that a way between two hosts changed.
-func (c *chaos) touched(from, to int) {
+// markLinkFaulted marks both ends of a network link as affected by a fault.
+func (c *faultInjector) markLinkFaulted(from, to int) {
 	for _, i := range []int{from, to} {
 		if i < len(c.w.nodes) {
-			c.w.nodes[i].sicken()
+			c.w.nodes[i].markFaulted()
 		}
 	}
 }
 
-func (c *chaos) strikeNetwork(f Fault, h *host) {
+func (c *faultInjector) injectNetworkFault(f Fault, h *host) {
 	w, l := c.w, c.w.settings.Lease
 	other := w.rng.IntN(len(w.nodes))
 	if other == h.i {
-		other = w.net.clientsAt()
+		other = w.net.clientHostIndex()
 	}
-	long := w.between(10*time.Millisecond, 6*l)
+	long := w.randomDuration(10*time.Millisecond, 6*l)
 	both := func(a, b int) {
-		c.cut(a, b, long, long)
-		c.cut(b, a, long, long)
+		c.cutLink(a, b, long, long)
+		c.cutLink(b, a, long, long)
 	}
 	switch f {
 	case CutLink:
 		both(h.i, other)
 	case CutOneWay:
-		if w.chance(0.5) {
-			c.cut(h.i, other, long, long)
+		if w.withProbability(0.5) {
+			c.cutLink(h.i, other, long, long)
 		} else {
-			c.cut(other, h.i, long, long)
+			c.cutLink(other, h.i, long, long)
 		}
 
-	case Isolate, IsolateNodes:
+	case IsolateHost, IsolateFromNodes:
 		for j := range w.net.cut {
-			if j != h.i && (f == Isolate || j != w.net.clientsAt()) {
+			if j != h.i && (f == IsolateHost || j != w.net.clientHostIndex()) {
 				both(h.i, j)
 			}
 		}
 
-	case Split:
+	case RandomPartition:
 		for i := range w.nodes {
 			for j := range i {
 				if w.rng.IntN(2) == 0 {
@@ -323,37 +325,37 @@ func (c *chaos) strikeNetwork(f Fault, h *host) {
 	case SlowLink:
 		w.net.slow[h.i][other]++
 		w.net.slow[other][h.i]++
-		c.touched(h.i, other)
-		c.lasts(long, long, func() {
+		c.markLinkFaulted(h.i, other)
+		c.scheduleUndo(long, long, func() {
 			w.net.slow[h.i][other]--
 			w.net.slow[other][h.i]--
-			c.touched(h.i, other)
+			c.markLinkFaulted(h.i, other)
 		})
 	}
 }
 
-// ask writes a person's request into the store.
-func (c *chaos) ask(f Fault) {
+// submitRequest writes an operator's switchover or failover request to the store.
+func (c *faultInjector) submitRequest(f Fault) {
 	w := c.w
-	c.asked++
-	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("r%d", c.asked),
+	c.requestCount++
+	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("r%d", c.requestCount),
 		Kind: cluster.RequestSwitchover, By: "somebody"}
 	if f == Failover {
 		q.Kind = cluster.RequestFailover
 	}
-	if w.chance(0.5) {
+	if w.withProbability(0.5) {
 		data := w.settings.DataNodes()
 		q.To = data[w.rng.IntN(len(data))]
 	}
-	if w.store.serves() {
+	if w.store.isAvailable() {
 		_, _ = w.store.putRequest(q)
 	}
 }
 
-// goOn lets a server that was stopped by a signal run again.
-func (s *server) goOn() {
+// unfreeze resumes a server that was stopped by a signal.
+func (s *server) unfreeze() {
 	s.hung = false
-	s.trace("the server goes on")
-	s.feed()
+	s.trace("server resumed")
+	s.sendToReplicas()
 	s.applyNext()
 }

@@ -9,122 +9,125 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// host is one machine: its kernel, its clock, its server and its agent.
+// host is a simulated machine with a kernel, a clock, a database server and an agent.
 type host struct {
-	w    *world
-	i    int
-	name cluster.NodeName
-	data bool
+	w      *world
+	i      int
+	name   cluster.NodeName
+	isData bool
 
-	up   bool
-	rate float64 // speed of its clock
-	boot int64   // when it booted
-	gate gate
-	addr address
+	up        bool
+	clockRate float64 // speed of the host's clock relative to simulated time
+	bootAt    int64   // when the host booted
+	gate      gate
+	vip       vipState
 
-	resets int // how often the clients' connections were ended
+	clientResets int // number of times that client connections were reset
 
-	noiseIn, noiseOut noise // of what its agent is told directly, and tells
+	inboundNoise, outboundNoise linkNoise // loss and delay of the agent's incoming and outgoing peer messages
 
-	srv     *server
-	agent   *agent
-	agents  int                                  // incarnations
-	timing  *cluster.Settings                    // that its next agent starts with; nil: the world's
-	memory  cluster.Epoch                        // on its disk
-	grants  map[cluster.NodeName]cluster.Instant // until when each voter has granted it the lease
-	shut    int                                  // how many faults keep the agents from speaking with this one directly
-	old     bool                                 // its agent is of a version that knows nothing of that
-	called  string                               // what the settings of its agent are called
-	spared  bool                                 // the spare witness is no node in them
-	errant  gtid.Set                             // on its disk, too
-	undoing *undoing                             // likewise; nil: no rewind was begun
-	renewed int64                                // when a person last provisioned it anew
-	frozen  int64                                // its agent stands still until then
-	sick    int64                                // when a fault last troubled it (invariants)
-	still   int64                                // since when it stands still as a whole, its clock with it; 0: it does not
-	astray  int64                                // until then its lease may look valid because it stood still
-	wallOff time.Duration                        // how far its wall clock is off
+	srv              *server
+	agent            *agent
+	agentStarts      int                                  // number of agent starts
+	settingsOverride *cluster.Settings                    // settings for the next agent; nil means the world's settings
+	persistedEpoch   cluster.Epoch                        // newest epoch stored on disk
+	grants           map[cluster.NodeName]cluster.Instant // expiry time of each voter's lease grant to this host
+	peerPortBlocks   int                                  // number of active faults that block the agent's peer port
+	hasOldAgent      bool                                 // the agent is an old version without peer connections
+	configVersion    string                               // version label of the agent's settings
+	excludesSpare    bool                                 // the agent's settings do not include the spare witness
+	errant           gtid.Set                             // errant transactions stored on disk
+	pendingRewind    *pendingRewind                       // rewind state stored on disk; nil if no rewind is in progress
+	reclonedAt       int64                                // when an operator last recloned the server
+	frozenUntil      int64                                // the agent is frozen until this time
+	lastFaultAt      int64                                // when a fault last affected the host; used by the invariants
+	clockStoppedAt   int64                                // when the machine and its clock were paused; 0 if running
+	staleLeaseUntil  int64                                // until this time, an expired lease may look valid because of a pause
+	wallClockOffset  time.Duration                        // offset of the host's wall clock from the true time
 }
 
 // gate is the kernel's firewall table.
 type gate struct {
-	mode    reconcile.GateMode
-	answers bool // held, what the server says leaves all the same
-	until   cluster.Instant
-	cut     []cluster.NodeName
-	blocked []cluster.NodeName
+	mode            reconcile.GateMode
+	allowsResponses bool // whether the server's responses pass while clients are held
+	until           cluster.Instant
+	cut             []cluster.NodeName
+	blocked         []cluster.NodeName
 }
 
-// address is the cluster's virtual address on a host.
-type address struct {
+// vipState is the state of the cluster's VIP on one host.
+type vipState struct {
 	bound, muted bool
 	until        cluster.Instant
 }
 
 func newHost(w *world, i int, n cluster.Node) *host {
-	h := &host{w: w, i: i, name: n.Name, data: n.Role == cluster.DataRole, up: true, gate: gate{mode: reconcile.GateMissing}}
-	h.rate = 1 + (w.rng.Float64()-0.5)*0.98*w.settings.Drift
-	h.boot = -int64(w.between(time.Minute, time.Hour))
-	if h.data {
+	h := &host{w: w, i: i, name: n.Name, isData: n.Role == cluster.DataRole, up: true, gate: gate{mode: reconcile.GateMissing}}
+	h.clockRate = 1 + (w.rng.Float64()-0.5)*0.98*w.settings.Drift
+	h.bootAt = -int64(w.randomDuration(time.Minute, time.Hour))
+	if h.isData {
 		h.srv = newServer(w, h)
 	}
 	return h
 }
 
-// clock is what the host's monotonic clock shows.
+// clock returns the current value of the host's monotonic clock.
 func (h *host) clock() cluster.Instant {
 	now := h.w.now
-	if h.still != 0 {
-		now = h.still
+	if h.clockStoppedAt != 0 {
+		now = h.clockStoppedAt
 	}
-	return cluster.Instant(float64(now-h.boot)*h.rate) + 1
+	return cluster.Instant(float64(now-h.bootAt)*h.clockRate) + 1
 }
 
-// pause has a virtual machine stand still as a whole for a while: its agent, its
-// server, its kernel's timers, and, if clockToo, its clock. Nobody reaches it.
-func (h *host) pause(d time.Duration, clockToo bool) {
+// pause suspends the whole virtual machine for d: its agent, its server and, if stopClock is true,
+// its clock and kernel timers. The host is unreachable during the pause.
+func (h *host) pause(d time.Duration, stopClock bool) {
 	w := h.w
-	w.trace(string(h.name), "the machine stands still for %s, its clock too: %t", d, clockToo)
-	h.sicken()
-	h.frozen = max(h.frozen, w.now+int64(d))
-	begun, boot := w.now, h.boot
-	if clockToo {
-		h.still = w.now
+	w.trace(string(h.name), "machine paused for %s, clock stopped: %t", d, stopClock)
+	h.markFaulted()
+	h.frozenUntil = max(h.frozenUntil, w.now+int64(d))
+	begun, boot := w.now, h.bootAt
+	if stopClock {
+		h.clockStoppedAt = w.now
 	}
-	runs := h.srv != nil && h.srv.answers()
-	if runs {
+	wasRunning := h.srv != nil && h.srv.isResponsive()
+	if wasRunning {
 		h.srv.hung = true
 	}
-	reach := func(by int) {
+	addCuts := func(by int) {
 		for i := range w.net.cut {
 			if i != h.i {
 				w.net.cut[h.i][i] += by
 				w.net.cut[i][h.i] += by
-				w.chaos.touched(h.i, i)
+				w.chaos.markLinkFaulted(h.i, i)
 			}
 		}
 	}
 
-	reach(1)
-	w.after(d, func() {
-		reach(-1)
-		if clockToo && h.boot == boot {
-			h.boot += w.now - begun
-			h.astray = w.now + int64(w.settings.Lease) + int64(w.settings.Lease)/50
+	addCuts(1)
+	w.scheduleAfter(d, func() {
+		addCuts(-1)
+		if stopClock && h.bootAt == boot {
+			h.bootAt += w.now - begun
+			h.staleLeaseUntil = w.now + int64(w.settings.Lease) + int64(w.settings.Lease)/50
 		}
-		h.still = 0
-		w.trace(string(h.name), "the machine goes on")
-		if runs {
-			h.srv.goOn()
+		h.clockStoppedAt = 0
+		w.trace(string(h.name), "machine resumed")
+		if wasRunning {
+			h.srv.unfreeze()
 		}
 	})
 }
 
-// wait is how long a timer of the host takes.
-func (h *host) wait(d time.Duration) time.Duration { return time.Duration(float64(d)/h.rate) + 1 }
+// timerDuration converts a duration on the host's clock to simulated time.
+func (h *host) timerDuration(d time.Duration) time.Duration {
+	return time.Duration(float64(d)/h.clockRate) + 1
+}
 
-// mode is for whom the gate is open now: the kernel's timers run by themselves.
-func (h *host) mode() reconcile.GateMode {
+// gateMode returns the current mode of the gate. The kernel closes the gate when its timer expires,
+// without the agent.
+func (h *host) gateMode() reconcile.GateMode {
 	timed := h.gate.mode == reconcile.GateOpenLeased || h.gate.mode == reconcile.GateHeld
 	if timed && h.clock() >= h.gate.until {
 		return reconcile.GateClosed
@@ -132,107 +135,108 @@ func (h *host) mode() reconcile.GateMode {
 	return h.gate.mode
 }
 
-// passes reports whether clients' requests get through the gate.
-func (h *host) passes() bool {
-	m := h.mode()
+// gateAllowsRequests reports whether client requests pass the gate.
+func (h *host) gateAllowsRequests() bool {
+	m := h.gateMode()
 	return h.up && m != reconcile.GateClosed && m != reconcile.GateHeld
 }
 
-// answers reports whether what the server says gets through the gate.
-func (h *host) answers() bool {
-	return h.passes() || h.up && h.mode() == reconcile.GateHeld && h.gate.answers
+// gateAllowsResponses reports whether the server's responses pass the gate.
+func (h *host) gateAllowsResponses() bool {
+	return h.gateAllowsRequests() || h.up && h.gateMode() == reconcile.GateHeld && h.gate.allowsResponses
 }
 
-// hold keeps clients waiting, and resume lets them go on; both also once the lease is over,
-// whose next renewal finds the gate so.
-func (h *host) hold(answers bool) {
+// holdClients makes clients wait at the gate, and resumeClients releases them. Both also work after
+// the lease has expired, so that the next renewal keeps the chosen mode.
+func (h *host) holdClients(answers bool) {
 	if m := h.gate.mode; m == reconcile.GateOpenLeased || m == reconcile.GateHeld {
-		h.gate.mode, h.gate.answers = reconcile.GateHeld, answers
+		h.gate.mode, h.gate.allowsResponses = reconcile.GateHeld, answers
 	}
 }
 
-func (h *host) resume() {
+func (h *host) resumeClients() {
 	if h.gate.mode == reconcile.GateHeld {
 		h.gate.mode = reconcile.GateOpenLeased
 	}
 }
 
-// resetClients ends the connections of all clients.
-func (h *host) resetClients() { h.resets++ }
+// resetClients resets all client connections.
+func (h *host) resetClients() { h.clientResets++ }
 
-// has reports whether the address is bound here, and whether it is announced.
-func (h *host) has() (bound, announced bool) {
-	bound = h.up && h.addr.bound && h.clock() < h.addr.until
-	return bound, bound && !h.addr.muted
+// vipStatus reports whether the VIP is bound on this host and whether it is announced.
+func (h *host) vipStatus() (bound, announced bool) {
+	bound = h.up && h.vip.bound && h.clock() < h.vip.until
+	return bound, bound && !h.vip.muted
 }
 
-func (h *host) boundHere() []string {
-	if bound, _ := h.has(); bound {
+func (h *host) boundVIPs() []string {
+	if bound, _ := h.vipStatus(); bound {
 		return []string{"vip"}
 	}
 	return nil
 }
 
-// extend hands a lease to the kernel.
-func (h *host) extend(until cluster.Instant) {
+// extendLease passes a new lease expiry time to the kernel's gate and VIP.
+func (h *host) extendLease(until cluster.Instant) {
 	if h.gate.until = until; h.gate.mode != reconcile.GateHeld {
 		h.gate.mode = reconcile.GateOpenLeased
 	}
 	h.w.checkGrant(h, until)
-	if bound, _ := h.has(); bound {
-		h.addr.until = h.wholeSeconds(until)
+	if bound, _ := h.vipStatus(); bound {
+		h.vip.until = h.vipExpiry(until)
 	}
 }
 
-// wholeSeconds is when the kernel drops an address that is valid until then.
-func (h *host) wholeSeconds(until cluster.Instant) cluster.Instant {
+// vipExpiry returns when the kernel removes a VIP that is valid until the given time. The kernel
+// rounds the lifetime up to whole seconds.
+func (h *host) vipExpiry(until cluster.Instant) cluster.Instant {
 	left := max(until.Sub(h.clock()), 0)
 	return h.clock().Add((left + time.Second - 1).Truncate(time.Second))
 }
 
-// linked reports whether replica r's connection to source's server passes both
-// gates and the network.
-func (w *world) linked(r, source *host) bool {
-	return r.up && source.up && w.net.both(r.i, source.i) && !w.refused(r, source)
+// canReplicate reports whether both gates and the network allow replica r to connect to the server
+// of source.
+func (w *world) canReplicate(r, source *host) bool {
+	return r.up && source.up && w.net.isConnected(r.i, source.i) && !w.isBlockedByGate(r, source)
 }
 
-// refused reports that one of the gates resets a connection of r to source.
-func (w *world) refused(r, source *host) bool {
+// isBlockedByGate reports whether either host's gate resets connections from r to source.
+func (w *world) isBlockedByGate(r, source *host) bool {
 	return slices.Contains(source.gate.cut, r.name) || slices.Contains(r.gate.blocked, source.name)
 }
 
-// crash takes the power away.
+// crash simulates a power failure of the host.
 func (h *host) crash() {
-	h.w.trace(string(h.name), "the host loses its power")
+	h.w.trace(string(h.name), "host lost power")
 	h.killAgent()
 	if h.srv != nil {
-		h.srv.crash("with its host")
+		h.srv.crash("together with its host")
 	}
 	h.up = false
 	h.gate = gate{mode: reconcile.GateMissing}
-	h.addr = address{}
+	h.vip = vipState{}
 }
 
-// start boots the host; its agent and its server come with it.
+// start boots the host and starts its agent and server.
 func (h *host) start() {
 	if h.up {
 		return
 	}
-	h.w.trace(string(h.name), "the host boots")
-	h.up, h.boot, h.grants = true, h.w.now, nil // its clock begins anew
-	delete(h.w.store.sent, h.name)
+	h.w.trace(string(h.name), "host booted")
+	h.up, h.bootAt, h.grants = true, h.w.now, nil // the monotonic clock restarts from zero
+	delete(h.w.store.lastRenewalSent, h.name)
 	h.startAgent()
 	if h.srv != nil {
-		h.w.after(h.w.between(200*time.Millisecond, 2*time.Second), h.srv.start)
+		h.w.scheduleAfter(h.w.randomDuration(200*time.Millisecond, 2*time.Second), h.srv.start)
 	}
 }
 
 func (h *host) killAgent() {
 	if h.agent != nil {
 		h.agent.dead = true
-		h.agent.endRoutines()
+		h.agent.stopCoroutines()
 		h.agent = nil
-		h.w.trace(string(h.name), "the agent is killed")
+		h.w.trace(string(h.name), "agent killed")
 	}
 	h.w.store.watches[h.i].broken = true
 }

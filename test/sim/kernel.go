@@ -11,21 +11,21 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// The parts of a simulated host that its kernel keeps, as package execute wants them.
+// This file implements the executor's interfaces to the kernel of a simulated host.
 
-// firewall is a host's gate.
+// firewall implements the executor's gate interface for a simulated host.
 type firewall struct{ a *agent }
 
-// change changes the table; it comes into being as it is wanted. What a host was told
-// before it lost its power is gone with it.
-func (f firewall) change(how func(*gate)) error {
+// update modifies the firewall table and creates the table if it is missing. An update that is
+// pending when the host loses power is discarded.
+func (f firewall) update(modify func(*gate)) error {
 	h := f.a.h
-	boot := h.boot
-	f.a.w.during(0, time.Millisecond, func() {
-		if !h.up || h.boot != boot {
+	boot := h.bootAt
+	f.a.w.runWithLatency(0, time.Millisecond, func() {
+		if !h.up || h.bootAt != boot {
 			return
 		}
-		how(&h.gate)
+		modify(&h.gate)
 		if h.gate.mode == reconcile.GateMissing {
 			h.gate.mode = reconcile.GateClosed
 		}
@@ -35,146 +35,146 @@ func (f firewall) change(how func(*gate)) error {
 
 func (f firewall) State(context.Context) (node.GateState, error) {
 	g := &f.a.h.gate
-	return node.GateState{Mode: f.a.h.mode(), Cut: slices.Clone(g.cut), Blocked: slices.Clone(g.blocked)}, nil
+	return node.GateState{Mode: f.a.h.gateMode(), Cut: slices.Clone(g.cut), Blocked: slices.Clone(g.blocked)}, nil
 }
 
 func (f firewall) Close(context.Context) error {
-	return f.change(func(g *gate) { g.mode = reconcile.GateClosed })
+	return f.update(func(g *gate) { g.mode = reconcile.GateClosed })
 }
 
 func (f firewall) OpenReadOnly(context.Context) error {
-	return f.change(func(g *gate) { g.mode = reconcile.GateOpenRead })
+	return f.update(func(g *gate) { g.mode = reconcile.GateOpenRead })
 }
 
 func (f firewall) Hold(_ context.Context, answers bool) error {
-	return f.change(func(*gate) { f.a.h.hold(answers) })
+	return f.update(func(*gate) { f.a.h.holdClients(answers) })
 }
 
 func (f firewall) Resume(context.Context) error {
-	return f.change(func(*gate) { f.a.h.resume() })
+	return f.update(func(*gate) { f.a.h.resumeClients() })
 }
 
 func (f firewall) Cut(_ context.Context, nodes ...cluster.NodeName) error {
-	return f.change(func(g *gate) { g.cut = with(g.cut, nodes) })
+	return f.update(func(g *gate) { g.cut = addNodes(g.cut, nodes) })
 }
 
 func (f firewall) Uncut(_ context.Context, nodes ...cluster.NodeName) error {
-	return f.change(func(g *gate) { g.cut = without(g.cut, nodes) })
+	return f.update(func(g *gate) { g.cut = removeNodes(g.cut, nodes) })
 }
 
 func (f firewall) Block(ctx context.Context, nodes ...cluster.NodeName) error {
-	if d := f.a.w.stage.slowBlock; d > 0 {
+	if d := f.a.w.overrides.firewallDelay; d > 0 {
 		hostTime(f).Sleep(ctx, d)
 	}
-	return f.change(func(g *gate) { g.blocked = with(g.blocked, nodes) })
+	return f.update(func(g *gate) { g.blocked = addNodes(g.blocked, nodes) })
 }
 
 func (f firewall) Unblock(_ context.Context, nodes ...cluster.NodeName) error {
-	return f.change(func(g *gate) {
-		if g.blocked = without(g.blocked, nodes); len(nodes) == 0 {
+	return f.update(func(g *gate) {
+		if g.blocked = removeNodes(g.blocked, nodes); len(nodes) == 0 {
 			g.blocked = nil
 		}
 	})
 }
 
-func with(list, more []cluster.NodeName) []cluster.NodeName {
+func addNodes(list, more []cluster.NodeName) []cluster.NodeName {
 	all := slices.Concat(list, more)
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-func without(list, drop []cluster.NodeName) []cluster.NodeName {
+func removeNodes(list, drop []cluster.NodeName) []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(list), func(n cluster.NodeName) bool { return slices.Contains(drop, n) })
 }
 
-// leaseHand is what an agent holds of the lease.
-type leaseHand struct{ a *agent }
+// leaseAdapter gives the executor access to the agent's lease.
+type leaseAdapter struct{ a *agent }
 
-func (l leaseHand) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
-	held := l.a.keeper.Current
+func (l leaseAdapter) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
+	held := l.a.leaseHolder.Current
 	return held.Until, held.IsValid(epoch, l.a.h.clock())
 }
 
-func (l leaseHand) OpenGate(_ context.Context, epoch cluster.Epoch) error {
+func (l leaseAdapter) OpenGate(_ context.Context, epoch cluster.Epoch) error {
 	if _, valid := l.Until(epoch); !valid {
 		return executor.ErrLeaseExpired
 	}
-	l.a.h.extend(l.a.keeper.GateDeadline())
-	l.a.keeper.GateOpen = true
-	l.a.w.during(0, time.Millisecond, func() {})
+	l.a.h.extendLease(l.a.leaseHolder.GateDeadline())
+	l.a.leaseHolder.GateOpen = true
+	l.a.w.runWithLatency(0, time.Millisecond, func() {})
 	return nil
 }
 
-func (l leaseHand) OnGateClosed() { l.a.keeper.GateOpen = false }
+func (l leaseAdapter) OnGateClosed() { l.a.leaseHolder.GateOpen = false }
 
-func (l leaseHand) Latch(epoch cluster.Epoch) { l.a.keeper.Revoke(epoch) }
+func (l leaseAdapter) Latch(epoch cluster.Epoch) { l.a.leaseHolder.Revoke(epoch) }
 
-// sockets are the connections of a host's clients.
-type sockets struct{ a *agent }
+// clientSockets gives the executor access to the client connections of a simulated host.
+type clientSockets struct{ a *agent }
 
-func (s sockets) DestroyClients(context.Context) (int, error) {
-	s.a.w.during(0, time.Millisecond, s.a.h.resetClients)
+func (s clientSockets) DestroyClients(context.Context) (int, error) {
+	s.a.w.runWithLatency(0, time.Millisecond, s.a.h.resetClients)
 	return 0, nil
 }
 
-func (sockets) Unread(context.Context) (int, error) { return 0, nil }
+func (clientSockets) Unread(context.Context) (int, error) { return 0, nil }
 
-// newcomers are clients that connect during a planned switch: none, for who is connected
-// already may do more.
-type newcomers struct{}
+// noPendingConns is a no-op implementation for clients that connect during a switchover. They are
+// not simulated, because an already connected client can do everything that they can.
+type noPendingConns struct{}
 
-func (newcomers) Pause(context.Context) error                                    { return nil }
-func (newcomers) CountAwaitingLogin(context.Context, time.Duration) (int, error) { return 0, nil }
-func (newcomers) Resume(context.Context) (int, error)                            { return 0, nil }
+func (noPendingConns) Pause(context.Context) error                                    { return nil }
+func (noPendingConns) CountAwaitingLogin(context.Context, time.Duration) (int, error) { return 0, nil }
+func (noPendingConns) Resume(context.Context) (int, error)                            { return 0, nil }
 
-// virtual is the cluster's address on a host.
-type virtual struct{ a *agent }
+// vipAdapter gives the executor access to the VIP of a simulated host.
+type vipAdapter struct{ a *agent }
 
-func (v virtual) Probe(ctx context.Context) error {
-	hostTime(v).Sleep(ctx, v.a.w.between(5*time.Millisecond, 30*time.Millisecond))
+func (v vipAdapter) Probe(ctx context.Context) error {
+	hostTime(v).Sleep(ctx, v.a.w.randomDuration(5*time.Millisecond, 30*time.Millisecond))
 	return nil
 }
 
-func (v virtual) Bind(_ context.Context, until cluster.Instant, _ map[string]cluster.NodeName) error {
+func (v vipAdapter) Bind(_ context.Context, until cluster.Instant, _ map[string]cluster.NodeName) error {
 	h := v.a.h
-	boot := h.boot
-	v.a.w.during(0, 2*time.Millisecond, func() {
-		if h.up && h.boot == boot {
-			h.addr = address{bound: true, until: h.wholeSeconds(until)}
-			v.a.w.trace(string(h.name), "has the address")
+	boot := h.bootAt
+	v.a.w.runWithLatency(0, 2*time.Millisecond, func() {
+		if h.up && h.bootAt == boot {
+			h.vip = vipState{bound: true, until: h.vipExpiry(until)}
+			v.a.w.trace(string(h.name), "VIP bound")
 		}
 	})
 	return nil
 }
 
-func (v virtual) Mute(context.Context) error {
-	v.a.w.during(0, time.Millisecond, func() { v.a.h.addr.muted = true })
+func (v vipAdapter) Mute(context.Context) error {
+	v.a.w.runWithLatency(0, time.Millisecond, func() { v.a.h.vip.muted = true })
 	return nil
 }
 
-func (v virtual) Unmute(context.Context) error {
-	v.a.h.addr.muted = false
+func (v vipAdapter) Unmute(context.Context) error {
+	v.a.h.vip.muted = false
 	return nil
 }
 
-func (v virtual) Drop(context.Context) error {
-	v.a.w.during(0, time.Millisecond, func() { v.a.h.addr = address{} })
+func (v vipAdapter) Drop(context.Context) error {
+	v.a.w.runWithLatency(0, time.Millisecond, func() { v.a.h.vip = vipState{} })
 	return nil
 }
 
-func (v virtual) Observe(context.Context) (bound []string, muted bool, err error) {
-	return v.a.h.boundHere(), v.a.h.addr.muted, nil
+func (v vipAdapter) Observe(context.Context) (bound []string, muted bool, err error) {
+	return v.a.h.boundVIPs(), v.a.h.vip.muted, nil
 }
 
-// process is that of a host's server.
-type process struct{ a *agent }
+// serverProcess gives the executor access to the process of a simulated server.
+type serverProcess struct{ a *agent }
 
-func (p process) Alive() bool   { return p.a.h.srv.alive() }
-func (p process) Stopped() bool { return p.a.h.srv.hung }
-func (process) MayKill() bool   { return true }
+func (p serverProcess) Alive() bool   { return p.a.h.srv.isAlive() }
+func (p serverProcess) Stopped() bool { return p.a.h.srv.hung }
+func (serverProcess) MayKill() bool   { return true }
 
-func (p process) Kill() error {
+func (p serverProcess) Kill() error {
 	p.a.w.checkKill(p.a.h.srv)
-	p.a.w.during(0, time.Millisecond, func() { p.a.h.srv.crash("by its agent's hand") })
+	p.a.w.runWithLatency(0, time.Millisecond, func() { p.a.h.srv.crash("(killed by its agent)") })
 	return nil
 }

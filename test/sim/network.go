@@ -2,11 +2,11 @@ package sim
 
 import "time"
 
-// network is what lies between hosts. The last index is the clients'.
+// network simulates the links between hosts. The last index is the clients' host.
 type network struct {
 	w    *world
-	cut  [][]int // how many faults cut the way from one to another
-	slow [][]int // how many slow it down and lose packets
+	cut  [][]int // number of active faults that cut the link from one host to another
+	slow [][]int // number of active faults that add delay and packet loss to that link
 }
 
 func newNetwork(w *world, n int) *network {
@@ -20,27 +20,27 @@ func newNetwork(w *world, n int) *network {
 	return &network{w: w, cut: grid(), slow: grid()}
 }
 
-// clientsAt is the index of the clients' host.
-func (n *network) clientsAt() int { return len(n.cut) - 1 }
+// clientHostIndex returns the index of the clients' host.
+func (n *network) clientHostIndex() int { return len(n.cut) - 1 }
 
-// open reports whether a packet gets from one host to another.
-func (n *network) open(from, to int) bool { return from == to || n.cut[from][to] == 0 }
+// canSend reports whether a packet can travel from one host to another.
+func (n *network) canSend(from, to int) bool { return from == to || n.cut[from][to] == 0 }
 
-// both reports whether two hosts can speak with each other.
-func (n *network) both(a, b int) bool { return n.open(a, b) && n.open(b, a) }
+// isConnected reports whether packets can travel between two hosts in both directions.
+func (n *network) isConnected(a, b int) bool { return n.canSend(a, b) && n.canSend(b, a) }
 
-// delay is how long a packet is under way. A lost one is sent again.
+// delay returns a random transit time for a packet, including the retransmission of a lost packet.
 func (n *network) delay(from, to int) time.Duration {
 	if from == to {
-		return n.w.between(50*time.Microsecond, 300*time.Microsecond)
+		return n.w.randomDuration(50*time.Microsecond, 300*time.Microsecond)
 	}
-	d := n.w.between(200*time.Microsecond, n.w.draw.link)
+	d := n.w.randomDuration(200*time.Microsecond, n.w.params.maxLinkDelay)
 	if n.slow[from][to] > 0 {
-		d += n.w.between(0, n.w.settings.Lease/4)
-		if n.w.chance(0.05) {
-			d += n.w.between(200*time.Millisecond, time.Second)
+		d += n.w.randomDuration(0, n.w.settings.Lease/4)
+		if n.w.withProbability(0.05) {
+			d += n.w.randomDuration(200*time.Millisecond, time.Second)
 		}
-	} else if n.w.chance(0.002) {
+	} else if n.w.withProbability(0.002) {
 		d += 200 * time.Millisecond
 	}
 	return d

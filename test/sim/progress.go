@@ -7,36 +7,36 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// fenceProgress is executor.Progress: it samples the server while a fence waits, and package detect
-// judges the samples.
+// fenceProgress implements executor.Progress. It samples the server while fencing waits for it, and
+// package detect evaluates the samples.
 type fenceProgress struct {
 	a        *agent
-	watch    int             // the number of the newest watch; the timers of older ones are void
-	since    cluster.Instant // 0: the server is not watched
+	watchID  int             // ID of the newest watch; timers of older watches are ignored
+	since    cluster.Instant // when the watch began; 0 if the server is not being watched
 	progress detect.ProgressTracker
 }
 
 func (p *fenceProgress) Watch() (stop func()) {
-	p.watch++
-	a, watch := p.a, p.watch
+	p.watchID++
+	a, watch := p.a, p.watchID
 	p.since, p.progress = a.h.clock(), detect.ProgressTracker{}
 	var sample func()
 	sample = func() {
-		if watch != p.watch {
+		if watch != p.watchID {
 			return
 		}
-		a.after(a.n.Settings.HangTimeout/4, sample)
+		a.runAfter(a.n.Settings.HangTimeout/4, sample)
 		srv, now := a.h.srv, a.h.clock()
-		s := detect.ActivitySample{At: now, LogWritten: srv.answers() && !srv.full && srv.large.committing}
-		if left := time.Duration(srv.large.undoneAt - a.w.now); srv.answers() && left > 0 {
+		s := detect.ActivitySample{At: now, LogWritten: srv.isResponsive() && !srv.diskFull && srv.large.committing}
+		if left := time.Duration(srv.large.rollbackEndsAt - a.w.now); srv.isResponsive() && left > 0 {
 			s.InnoDBSample = detect.InnoDBSample{At: now, Rows: map[string]uint64{"applier": rowsIn(left)}}
 		}
 		p.progress = p.progress.Observe(s, a.n.Settings.HangTimeout)
 	}
 	sample()
 	return func() {
-		if watch == p.watch {
-			p.watch, p.since = p.watch+1, 0
+		if watch == p.watchID {
+			p.watchID, p.since = p.watchID+1, 0
 		}
 	}
 }

@@ -8,33 +8,33 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// replica is the receiving side of a server.
-type replica struct {
-	source    *host // nil: nobody's replica
-	semi      bool  // the setting, which counts from the next connection on
-	started   bool
-	connected bool
-	applier   bool
-	problem   string
-	relay     []txn // received, not applied
-	pos       *txn  // received or skipped last, in this life of the receiver
-	ticks     int   // grows with everything that comes in
-	heard     int64
+// replicaState is the state of a server's replication receiver and applier.
+type replicaState struct {
+	source         *host // replication source; nil if the server is not a replica
+	semiSync       bool  // semi-sync setting; takes effect on the next connection
+	started        bool
+	connected      bool
+	applierRunning bool
+	lastError      string
+	relay          []txn // transactions received but not yet applied
+	pos            *txn  // last transaction received or skipped since the receiver was configured
+	receiveCount   int   // incremented whenever anything arrives from the source
+	lastReceivedAt int64
 
-	// Of the present connection.
-	number int
-	acks   bool
-	life   int // of the source's server
-	next   int // index in the source's log
-	sent   int // index up to which it is under way
-	busy   bool
+	// State of the current connection.
+	connID            int
+	sendsAcks         bool
+	sourceIncarnation int // incarnation of the source server
+	nextIndex         int // index of the next transaction in the source's log
+	sentIndex         int // index up to which transactions have been sent
+	batchInFlight     bool
 
 	applying bool // one transaction is being applied
 }
 
-// received is what the server holds: applied or in the relay log.
-func (s *server) received() gtid.Set {
-	held := s.set()
+// receivedGTIDs returns the transactions that the server has applied or has in its relay log.
+func (s *server) receivedGTIDs() gtid.Set {
+	held := s.executedGTIDs()
 	if n := len(s.replica.relay); n > 0 {
 		t := s.replica.relay[n-1]
 		held, _ = held.WithReceived(fmt.Sprintf("0-%d-%d", t.server, t.seq))
@@ -42,43 +42,44 @@ func (s *server) received() gtid.Set {
 	return held
 }
 
-// hasBeyond reports that this server has a transaction that a position does not cover. Two
-// positions alone do not tell: as it applies what it has received, the newer one names
-// servers whose numbers the older one covered for whichever server they were of.
-func (s *server) hasBeyond(position gtid.Set) bool {
+// hasTransactionBeyond reports whether this server has a transaction that the position does not
+// cover. Comparing two positions is not enough: as the server applies its relay log, its position
+// gains server IDs whose sequence numbers the older position covered under any server ID.
+func (s *server) hasTransactionBeyond(position gtid.Set) bool {
 	return slices.ContainsFunc(slices.Concat(s.log, s.replica.relay), func(t txn) bool {
 		one, err := gtid.ParseTransaction(fmt.Sprintf("0-%d-%d", t.server, t.seq))
 		return err != nil || !position.Contains(one)
 	})
 }
 
-// heartbeat connects a receiver that is not, and notices what comes in.
-func (s *server) heartbeat() {
-	s.w.after(s.w.settings.RenewInterval, s.heartbeat)
+// pollSource periodically reconnects a disconnected receiver, and detects heartbeats from the
+// source and broken connections.
+func (s *server) pollSource() {
+	s.w.scheduleAfter(s.w.settings.RenewInterval, s.pollSource)
 	r := &s.replica
-	if !s.answers() || !r.started || r.source == nil {
+	if !s.isResponsive() || !r.started || r.source == nil {
 		return
 	}
 	source := r.source
 	switch {
 	case !r.connected:
 		s.connect()
-	case s.w.refused(s.h, source), !source.srv.listens() && s.w.net.both(s.h.i, source.i),
-		source.srv.up && source.srv.life != r.life:
+	case s.w.isBlockedByGate(s.h, source), !source.srv.isListening() && s.w.net.isConnected(s.h.i, source.i),
+		source.srv.up && source.srv.incarnation != r.sourceIncarnation:
 		r.connected = false
-	case s.w.linked(s.h, source) && !source.srv.hung:
-		r.ticks++
-		r.heard = s.w.now
-		s.pump()
-	case time.Duration(s.w.now-r.heard) > 4*s.w.settings.RenewInterval+time.Second:
+	case s.w.canReplicate(s.h, source) && !source.srv.hung:
+		r.receiveCount++
+		r.lastReceivedAt = s.w.now
+		s.fetchNextBatch()
+	case time.Duration(s.w.now-r.lastReceivedAt) > 4*s.w.settings.RenewInterval+time.Second:
 		r.connected = false
 	}
 }
 
-// connect asks the source for what comes after the own position.
+// connect connects to the source and requests the transactions after the replica's position.
 func (s *server) connect() {
 	r := &s.replica
-	if !s.w.linked(s.h, r.source) || !r.source.srv.answers() {
+	if !s.w.canReplicate(s.h, r.source) || !r.source.srv.isResponsive() {
 		return
 	}
 	at, from := r.pos, 0
@@ -86,150 +87,154 @@ func (s *server) connect() {
 		at = &s.log[len(s.log)-1]
 	}
 	if at != nil {
-		i := find(r.source.srv.log, *at)
+		i := indexOfTxn(r.source.srv.log, *at)
 		if i < 0 {
-			r.problem = fmt.Sprintf("%s has not got 0-%d-%d", r.source.name, at.server, at.seq)
+			r.lastError = fmt.Sprintf("%s has not got 0-%d-%d", r.source.name, at.server, at.seq)
 			return
 		}
 		from = i + 1
 	}
 
 	s.abandonTransfer()
-	r.problem, r.connected, r.acks, r.heard = "", true, r.semi, s.w.now
-	r.number++
-	r.life, r.next, r.sent, r.busy = r.source.srv.life, from, from, false
-	r.ticks++
-	s.pump()
+	r.lastError, r.connected, r.sendsAcks, r.lastReceivedAt = "", true, r.semiSync, s.w.now
+	r.connID++
+	r.sourceIncarnation, r.nextIndex, r.sentIndex, r.batchInFlight = r.source.srv.incarnation, from, from, false
+	r.receiveCount++
+	s.fetchNextBatch()
 }
 
-// feed sends what is new in the log to all who replicate from here.
-func (s *server) feed() {
+// sendToReplicas sends new binlog transactions to all connected replicas of this server.
+func (s *server) sendToReplicas() {
 	for _, h := range s.w.nodes {
 		if h.srv != nil && h.srv.replica.connected && h.srv.replica.source == s.h {
-			h.srv.pump()
+			h.srv.fetchNextBatch()
 		}
 	}
 }
 
-// pump has what the source has and this replica has not sent on its way.
-func (s *server) pump() {
+// fetchNextBatch starts the transfer of the next transactions that the source has and this replica
+// lacks.
+func (s *server) fetchNextBatch() {
 	r := &s.replica
 	source := r.source
-	if !r.connected || r.busy || source.srv.life != r.life || !source.srv.answers() ||
-		len(source.srv.log) <= r.next || !s.w.linked(s.h, source) {
+	if !r.connected || r.batchInFlight || source.srv.incarnation != r.sourceIncarnation || !source.srv.isResponsive() ||
+		len(source.srv.log) <= r.nextIndex || !s.w.canReplicate(s.h, source) {
 		return
 	}
-	r.busy = true
-	number := r.number
+	r.batchInFlight = true
+	number := r.connID
 	until, transfer := s.nextBatch()
-	s.w.after(s.w.net.delay(source.i, s.h.i)+transfer, func() { s.receive(number, until) })
+	s.w.scheduleAfter(s.w.net.delay(source.i, s.h.i)+transfer, func() { s.receiveBatch(number, until) })
 }
 
-// receive takes in what was sent over the connection of that number.
-func (s *server) receive(number, until int) {
+// receiveBatch adds a batch of transactions to the relay log. It ignores a batch from an earlier
+// connection.
+func (s *server) receiveBatch(number, until int) {
 	r := &s.replica
-	if r.number != number || !r.connected {
+	if r.connID != number || !r.connected {
 		return
 	}
-	r.busy = false
+	r.batchInFlight = false
 	source := r.source.srv
-	if !s.answers() || !source.up || source.life != r.life || !s.w.linked(s.h, r.source) {
+	if !s.isResponsive() || !source.up || source.incarnation != r.sourceIncarnation || !s.w.canReplicate(s.h, r.source) {
 		return
 	}
-	r.ticks++
-	r.heard, s.large.receivingSince = s.w.now, 0
-	for ; r.next < until; r.next++ {
-		t := source.log[r.next]
+	r.receiveCount++
+	r.lastReceivedAt, s.large.receivingSince = s.w.now, 0
+	for ; r.nextIndex < until; r.nextIndex++ {
+		t := source.log[r.nextIndex]
 		r.pos = &t
-		if t.server == s.id && !r.acks {
-			continue // a replica skips what bears its own id, unless it acknowledges
+		if t.server == s.id && !r.sendsAcks {
+			continue // a replica skips its own server ID, unless it sends semi-sync acks
 		}
 		r.relay = append(r.relay, t)
 	}
 
-	if r.acks {
-		s.acknowledge(until - 1)
+	if r.sendsAcks {
+		s.sendAck(until - 1)
 	}
 	s.applyNext()
-	s.pump()
+	s.fetchNextBatch()
 }
 
-// acknowledge tells the source that everything up to index is received.
-func (s *server) acknowledge(index int) {
-	number, source := s.replica.number, s.replica.source
-	life := source.srv.life
-	s.w.after(s.w.net.delay(s.h.i, source.i), func() {
-		if s.replica.number == number && s.w.linked(s.h, source) && source.srv.answers() && source.srv.life == life {
-			source.srv.acknowledged(index)
+// sendAck acknowledges to the source that all transactions up to index have been received.
+func (s *server) sendAck(index int) {
+	number, source := s.replica.connID, s.replica.source
+	life := source.srv.incarnation
+	s.w.scheduleAfter(s.w.net.delay(s.h.i, source.i), func() {
+		if s.replica.connID == number && s.w.canReplicate(s.h, source) && source.srv.isResponsive() && source.srv.incarnation == life {
+			source.srv.handleAck(index)
 		}
 	})
 }
 
-// applyNext applies the next received transaction, and those after it.
+// applyNext applies the transactions in the relay log, one at a time.
 func (s *server) applyNext() {
 	r := &s.replica
-	if r.applying || len(r.relay) == 0 || !r.applier || s.jammed || s.semiSource || !s.answers() {
+	if r.applying || len(r.relay) == 0 || !r.applierRunning || s.applierBroken || s.semiSyncSource || !s.isResponsive() {
 		return
 	}
 	r.applying = true
-	life := s.life
-	took := s.w.between(100*time.Microsecond, s.w.draw.apply) + s.beginApplying()
+	life := s.incarnation
+	took := s.w.randomDuration(100*time.Microsecond, s.w.params.maxApplyTime) + s.beginApplying()
 	if s.lagging {
-		took += lag
+		took += slowApplyDelay
 	}
-	s.w.after(took, func() {
-		if s.life != life || !s.up {
+	s.w.scheduleAfter(took, func() {
+		if s.incarnation != life || !s.up {
 			return
 		}
 		r.applying, s.large.applyingSince = false, 0
-		if s.hung || s.stopping || s.jammed || s.semiSource || len(r.relay) == 0 {
+		if s.hung || s.stopping || s.applierBroken || s.semiSyncSource || len(r.relay) == 0 {
 			return
 		}
 		t := r.relay[0]
 		r.relay = r.relay[1:]
-		if !has(s.log, t) {
-			s.append(t)
+		if !containsTxn(s.log, t) {
+			s.appendTxn(t)
 		}
 		s.applyNext()
 	})
 }
 
-// stopReceiver ends receiving; what was received stays and goes on being applied.
+// stopReceiver stops receiving from the source. The applier continues to apply the relay log.
 func (s *server) stopReceiver() {
 	s.replica.started, s.replica.connected = false, false
-	s.replica.number++
-	s.replica.applier = true
+	s.replica.connID++
+	s.replica.applierRunning = true
 	s.applyNext()
 }
 
-// follow changes the source. Whatever is received and not applied would be lost.
-func (s *server) follow(source *host, acks bool) error {
+// changeSource points the replica to another source. This would discard the relay log, so it
+// normally fails if the relay log is not empty.
+func (s *server) changeSource(source *host, acks bool) error {
 	s.stopReceiver()
-	if len(s.replica.relay) > 0 && !s.w.stage.bare {
+	if len(s.replica.relay) > 0 && !s.w.overrides.allowRelayLogDiscard {
 		return errUnapplied
 	}
-	number, ticks := s.replica.number, s.replica.ticks
-	s.replica = replica{source: source, semi: acks, started: true, applier: true, number: number + 1, ticks: ticks}
+	number, ticks := s.replica.connID, s.replica.receiveCount
+	s.replica = replicaState{source: source, semiSync: acks, started: true, applierRunning: true, connID: number + 1, receiveCount: ticks}
 	s.connect()
 	return nil
 }
 
-// detach makes the server nobody's replica.
+// detach removes the server's replication source.
 func (s *server) detach() error {
 	if s.replica.source == nil {
 		return nil
 	}
 	s.stopReceiver()
-	if len(s.replica.relay) > 0 && !s.w.stage.bare {
+	if len(s.replica.relay) > 0 && !s.w.overrides.allowRelayLogDiscard {
 		return errUnapplied
 	}
-	s.replica = replica{applier: true, number: s.replica.number + 1, ticks: s.replica.ticks, semi: s.replica.semi}
+	s.replica = replicaState{applierRunning: true, connID: s.replica.connID + 1, receiveCount: s.replica.receiveCount, semiSync: s.replica.semiSync}
 	return nil
 }
 
-// setReplicaSemi switches acknowledging: the receiver looks when it connects.
-func (s *server) setReplicaSemi(on bool) {
-	s.replica.semi = on
+// setReplicaSemiSync enables or disables semi-sync acknowledgements. It restarts the receiver,
+// which reads the setting only when it connects.
+func (s *server) setReplicaSemiSync(on bool) {
+	s.replica.semiSync = on
 	if s.replica.started {
 		s.stopReceiver()
 		s.replica.started = true
@@ -237,9 +242,9 @@ func (s *server) setReplicaSemi(on bool) {
 	}
 }
 
-// acknowledgeAgain tells the source once more that everything is received.
-func (s *server) acknowledgeAgain() {
-	if r := &s.replica; r.connected && r.acks {
-		s.acknowledge(r.next - 1)
+// resendAck acknowledges all received transactions to the source again.
+func (s *server) resendAck() {
+	if r := &s.replica; r.connected && r.sendsAcks {
+		s.sendAck(r.nextIndex - 1)
 	}
 }

@@ -13,32 +13,32 @@ import (
 )
 
 var (
-	errServerDown = fmt.Errorf("%w: the server does not answer", db.ErrSessionBroken)
-	errUnapplied  = errors.New("something received is not applied")
-	errJammed     = &db.ApplierError{Code: 1062, Text: "Duplicate entry"}
+	errServerDown     = fmt.Errorf("%w: the server does not respond", db.ErrSessionBroken)
+	errUnapplied      = errors.New("the relay log contains unapplied transactions")
+	errDuplicateEntry = &db.ApplierError{Code: 1062, Text: "Duplicate entry"}
 )
 
 // txn is one transaction, with the GTID 0-server-seq.
 type txn struct {
 	server uint32
 	seq    uint64
-	write  *write        // a client's; nil: none
-	marker cluster.Epoch // a term's marker; 0: none
+	write  *clientWrite  // the client write; nil for other transactions
+	marker cluster.Epoch // the epoch if this is an epoch marker, otherwise 0
 
 	committedAt int64
 }
 
-func (t txn) is(o txn) bool { return t.server == o.server && t.seq == o.seq }
+func (t txn) hasSameGTID(o txn) bool { return t.server == o.server && t.seq == o.seq }
 
-// commit is a transaction whose client waits for the answer.
-type commit struct {
-	index  int // in the log
-	answer func(ok bool)
+// pendingCommit is a commit that is waiting for a semi-sync acknowledgement.
+type pendingCommit struct {
+	index   int // index in the binlog
+	respond func(ok bool)
 }
 
-// server is one database server in the manner of MariaDB: GTID positions,
-// semi-synchronous replication that waits AFTER_SYNC for one acknowledgement,
-// a relay log, and a binary log that survives crashes, but perhaps its end.
+// server simulates a MariaDB server. It has GTID positions, semi-synchronous replication that waits
+// AFTER_SYNC for one acknowledgement, a relay log, and a binlog. A crash may remove the end of the
+// binlog.
 type server struct {
 	w  *world
 	h  *host
@@ -46,95 +46,96 @@ type server struct {
 
 	up   bool
 	hung bool // stopped by a signal
-	// stopping says that it is being shut down, noticed that its agent knows, gone when
-	// the process that has ended is there no more.
-	stopping, noticed bool
-	gone              int64
-	full              bool // its disk is full: writes do not come back
-	// backup says that a backup holds the global read lock, lagging that it takes
-	// lag longer for every transaction that it applies.
-	backup, lagging bool
-	jammed          bool // what it is to apply next, it cannot
-	life            int
-	// recovered is how long the log was when this life began: what a server has
-	// come up with once, no later crash takes from it.
-	recovered int
+	// stopping is true during a shutdown, and stopDetected is true once the agent has detected the
+	// shutdown. exitedAt is when the exiting process disappears.
+	stopping, stopDetected bool
+	exitedAt               int64
+	diskFull               bool // the disk is full, so writes block
+	// backupLock is true while a backup holds the global read lock. lagging is true while each
+	// applied transaction takes an extra slowApplyDelay.
+	backupLock, lagging bool
+	applierBroken       bool // the applier fails on the next transaction
+	incarnation         int
+	// logLenAtStart is the length of the binlog when this incarnation started. A later crash never
+	// removes these transactions.
+	logLenAtStart int
 
-	readOnly   bool
-	log        []txn
-	semiSource bool
-	waiting    []commit
-	locking    bool // somebody waits for the lock that read_only needs
-	marker     cluster.Epoch
+	readOnly        bool
+	log             []txn
+	semiSyncSource  bool
+	pendingCommits  []pendingCommit
+	readOnlyPending bool // a statement is waiting for the lock that read_only needs
+	marker          cluster.Epoch
 
-	replica replica
-	large   largeWork
+	replica replicaState
+	large   largeTxnState
 
-	executed gtid.Set // of log[:counted]
-	counted  int
-	last     [8]uint64 // newest number of each server in log[:counted]
+	executed   gtid.Set // GTID set of log[:countedLen]
+	countedLen int
+	lastSeq    [8]uint64 // highest sequence number per server ID in log[:countedLen]
 }
 
 func newServer(w *world, h *host) *server {
-	s := &server{w: w, h: h, id: uint32(h.i + 1), up: true, life: 1, readOnly: true}
-	s.replica.applier = true
-	w.after(w.between(0, w.settings.RenewInterval), s.heartbeat)
+	s := &server{w: w, h: h, id: uint32(h.i + 1), up: true, incarnation: 1, readOnly: true}
+	s.replica.applierRunning = true
+	w.scheduleAfter(w.randomDuration(0, w.settings.RenewInterval), s.pollSource)
 	return s
 }
 
-// answers reports whether statements come back.
-func (s *server) answers() bool { return s.h.up && s.up && !s.hung && !s.stopping }
+// isResponsive reports whether the server responds to statements.
+func (s *server) isResponsive() bool { return s.h.up && s.up && !s.hung && !s.stopping }
 
-// writable reports whether a client's commit would be carried out.
-func (s *server) writable() bool { return s.answers() && !s.readOnly && !s.full }
+// isWritable reports whether the server would execute a client's commit.
+func (s *server) isWritable() bool { return s.isResponsive() && !s.readOnly && !s.diskFull }
 
 func (s *server) start() {
 	if s.up || !s.h.up {
 		return
 	}
-	if s.dies() {
-		s.w.at(s.gone, s.start)
+	if s.isExiting() {
+		s.w.scheduleAt(s.exitedAt, s.start)
 		return
 	}
-	s.up, s.hung, s.readOnly, s.semiSource, s.locking = true, false, true, false, false
-	s.life++
-	s.h.sicken() // it was away until now
-	s.recovered = len(s.log)
-	s.replica = replica{source: s.replica.source, semi: false}
-	s.trace("the server starts, life %d, holding %s", s.life, s.position())
+	s.up, s.hung, s.readOnly, s.semiSyncSource, s.readOnlyPending = true, false, true, false, false
+	s.incarnation++
+	s.h.markFaulted() // the server was down until now
+	s.logLenAtStart = len(s.log)
+	s.replica = replicaState{source: s.replica.source, semiSync: false}
+	s.trace("server started, incarnation %d, position %s", s.incarnation, s.position())
 	if a := s.h.agent; a != nil {
-		a.after(time.Millisecond, a.observeNow)
+		a.runAfter(time.Millisecond, a.observeNow)
 	}
 }
 
-// crash kills the process. What its relay log had is fetched again, and a source
-// may come back without the end of its log; but what a client may have seen
-// acknowledged is kept somewhere: a single failure loses no more.
+// crash kills the server process. The relay log is discarded and fetched again, and a source may
+// lose the end of its binlog. Every write that may have been acknowledged to a client survives on
+// some server, as it does after any single failure.
 func (s *server) crash(how string) {
 	if !s.up {
 		return
 	}
-	s.keepTheOnlyCopies()
-	s.up, s.hung, s.stopping, s.waiting = false, false, false, nil
-	s.large = largeWork{}
+	s.applyUnreplicatedRelayLog()
+	s.up, s.hung, s.stopping, s.pendingCommits = false, false, false, nil
+	s.large = largeTxnState{}
 	s.replica.started, s.replica.connected = false, false
 	dropped := 0
-	if s.w.draw.trunc {
-		dropped = s.truncate()
+	if s.w.params.truncateOnCrash {
+		dropped = s.truncateLog()
 	}
-	s.trace("the server dies %s; %d of its newest transactions are gone, holding %s", how, dropped, s.position())
+	s.trace("server crashed %s; its newest %d transactions are lost, position %s", how, dropped, s.position())
 	if a := s.h.agent; a != nil {
-		a.after(s.w.between(time.Millisecond, 5*time.Millisecond), func() { a.serverGone(cluster.ServerStopped, false) })
+		a.runAfter(s.w.randomDuration(time.Millisecond, 5*time.Millisecond), func() { a.handleServerExit(cluster.ServerStopped, false) })
 	}
-	s.managed()
+	s.scheduleServiceRestart()
 }
 
-// keepTheOnlyCopies applies what no other member of the ack set holds.
-func (s *server) keepTheOnlyCopies() {
+// applyUnreplicatedRelayLog applies the relay log up to the last transaction that no other ack set
+// member has, and discards the rest.
+func (s *server) applyUnreplicatedRelayLog() {
 	for i := len(s.replica.relay) - 1; i >= 0; i-- {
-		if !s.w.heldByMember(s.replica.relay[i], s, s.replica.source) {
+		if !s.w.isOnAckSetMember(s.replica.relay[i], s, s.replica.source) {
 			for _, t := range s.replica.relay[:i+1] {
-				s.append(t)
+				s.appendTxn(t)
 			}
 			break
 		}
@@ -142,74 +143,76 @@ func (s *server) keepTheOnlyCopies() {
 	s.replica.relay = nil
 }
 
-// truncate drops the end of the log as far as it wrote that itself in this life
-// and another member of the ack set has it, or nobody was told that it is there.
-func (s *server) truncate() int {
+// truncateLog drops a few transactions from the end of the binlog and returns their number. It
+// drops only transactions that this incarnation wrote, and only if another ack set member has them
+// or they were not acknowledged to a client.
+func (s *server) truncateLog() int {
 	n := len(s.log)
-	for most := s.w.rng.IntN(6); most > 0 && n > s.recovered; most-- {
+	for most := s.w.rng.IntN(6); most > 0 && n > s.logLenAtStart; most-- {
 		t := s.log[n-1]
-		told := t.write == nil || t.write.acked
-		if t.server != s.id || told && !s.w.heldByMember(t, s, nil) {
+		mustSurvive := t.write == nil || t.write.acked
+		if t.server != s.id || mustSurvive && !s.w.isOnAckSetMember(t, s, nil) {
 			break
 		}
 		n--
 	}
 	dropped := len(s.log) - n
 	s.log = slices.Clone(s.log[:n])
-	s.recount()
+	s.resetLogCache()
 	return dropped
 }
 
-// recount forgets what was known of a log that has changed.
-func (s *server) recount() {
-	s.executed, s.counted, s.last, s.marker = gtid.Set{}, 0, [8]uint64{}, 0
-	s.recovered = min(s.recovered, len(s.log))
+// resetLogCache resets the values derived from the binlog after the binlog was modified.
+func (s *server) resetLogCache() {
+	s.executed, s.countedLen, s.lastSeq, s.marker = gtid.Set{}, 0, [8]uint64{}, 0
+	s.logLenAtStart = min(s.logLenAtStart, len(s.log))
 	for _, t := range s.log {
 		s.marker = max(s.marker, t.marker)
 	}
 }
 
-// heldByMember reports whether a member of the ack set other than those two has
-// a transaction.
-func (w *world) heldByMember(t txn, but *server, nor *host) bool {
+// isOnAckSetMember reports whether an ack set member other than the two excluded ones has the
+// transaction.
+func (w *world) isOnAckSetMember(t txn, but *server, nor *host) bool {
 	members := w.store.record.value.CurrentAckQuorum().Members
 	if len(members) == 0 {
-		return false // what nobody acknowledged is committed for good before it is answered
+		return false // without an ack set, a commit is durable before the client gets its response
 	}
 	for _, h := range w.nodes {
 		if h.srv == nil || h.srv == but || h == nor || !slices.Contains(members, h.name) {
 			continue
 		}
-		if has(h.srv.log, t) || has(h.srv.replica.relay, t) {
+		if containsTxn(h.srv.log, t) || containsTxn(h.srv.replica.relay, t) {
 			return true
 		}
 	}
 	return false
 }
 
-// has looks from the end, where what is looked for mostly is.
-func has(log []txn, t txn) bool { return find(log, t) >= 0 }
+// containsTxn reports whether log contains t. It searches from the end, because t is usually
+// recent.
+func containsTxn(log []txn, t txn) bool { return indexOfTxn(log, t) >= 0 }
 
-func find(log []txn, t txn) int {
+func indexOfTxn(log []txn, t txn) int {
 	for i := len(log) - 1; i >= 0; i-- {
-		if log[i].is(t) {
+		if log[i].hasSameGTID(t) {
 			return i
 		}
 	}
 	return -1
 }
 
-// set is what the server has executed.
-func (s *server) set() gtid.Set {
-	if s.counted == len(s.log) {
+// executedGTIDs returns the GTID set that the server has executed.
+func (s *server) executedGTIDs() gtid.Set {
+	if s.countedLen == len(s.log) {
 		return s.executed
 	}
-	for _, t := range s.log[s.counted:] {
-		s.last[t.server] = max(s.last[t.server], t.seq)
+	for _, t := range s.log[s.countedLen:] {
+		s.lastSeq[t.server] = max(s.lastSeq[t.server], t.seq)
 	}
-	s.counted = len(s.log)
+	s.countedLen = len(s.log)
 	var b []byte
-	for server, seq := range s.last {
+	for server, seq := range s.lastSeq {
 		if seq == 0 {
 			continue
 		}
@@ -225,152 +228,154 @@ func (s *server) set() gtid.Set {
 	return s.executed
 }
 
-func (s *server) position() string { return s.set().String() }
+func (s *server) position() string { return s.executedGTIDs().String() }
 
-// append adds a transaction to the log.
-func (s *server) append(t txn) int {
+// appendTxn adds a transaction to the binlog and returns its index.
+func (s *server) appendTxn(t txn) int {
 	s.log = append(s.log, t)
 	s.marker = max(s.marker, t.marker)
-	s.feed()
+	s.sendToReplicas()
 	return len(s.log) - 1
 }
 
-// commit carries out a transaction of this server's own. answer is told once
-// that it is committed, if it ever is.
-func (s *server) commit(write *write, marker cluster.Epoch, answer func(ok bool)) {
+// commitTxn executes a local transaction. It calls answer at most once, with the result of the
+// commit.
+func (s *server) commitTxn(write *clientWrite, marker cluster.Epoch, answer func(ok bool)) {
 	var newest uint64
-	s.set()
-	for _, seq := range s.last {
+	s.executedGTIDs()
+	for _, seq := range s.lastSeq {
 		newest = max(newest, seq)
 	}
-	i := s.append(txn{server: s.id, seq: newest + 1, write: write, marker: marker, committedAt: s.w.now})
-	if s.semiSource {
-		s.waiting = append(s.waiting, commit{i, answer})
+	i := s.appendTxn(txn{server: s.id, seq: newest + 1, write: write, marker: marker, committedAt: s.w.now})
+	if s.semiSyncSource {
+		s.pendingCommits = append(s.pendingCommits, pendingCommit{i, answer})
 		return
 	}
-	life := s.life
-	s.w.after(s.w.between(200*time.Microsecond, 2*time.Millisecond),
-		func() { answer(s.up && s.life == life && !s.hung && !s.stopping) })
+	life := s.incarnation
+	s.w.scheduleAfter(s.w.randomDuration(200*time.Microsecond, 2*time.Millisecond),
+		func() { answer(s.up && s.incarnation == life && !s.hung && !s.stopping) })
 }
 
-// skipNumbers has the numbers go on far beyond all that this server may have given,
-// with the marker of a term.
-func (s *server) skipNumbers(marker cluster.Epoch) {
-	s.set()
-	if s.w.stage.unmarked {
+// skipSequenceNumbers writes an epoch marker with a GTID sequence number far above any that this
+// server may have used.
+func (s *server) skipSequenceNumbers(marker cluster.Epoch) {
+	s.executedGTIDs()
+	if s.w.overrides.skipWithoutMarker {
 		marker = 0
 	}
-	s.append(txn{server: s.id, seq: slices.Max(s.last[:]) + skipped, marker: marker, committedAt: s.w.now})
+	s.appendTxn(txn{server: s.id, seq: slices.Max(s.lastSeq[:]) + skippedSeqCount, marker: marker, committedAt: s.w.now})
 }
 
-// skipped is how many numbers are left out.
-const skipped = 1_000_000_000
+// skippedSeqCount is the number of GTID sequence numbers that skipSequenceNumbers skips.
+const skippedSeqCount = 1_000_000_000
 
-// acknowledged releases the commits up to index.
-func (s *server) acknowledged(index int) {
-	for len(s.waiting) > 0 && s.waiting[0].index <= index {
-		c := s.waiting[0]
-		s.waiting = s.waiting[1:]
-		c.answer(true)
+// handleAck completes the pending commits up to index.
+func (s *server) handleAck(index int) {
+	for len(s.pendingCommits) > 0 && s.pendingCommits[0].index <= index {
+		c := s.pendingCommits[0]
+		s.pendingCommits = s.pendingCommits[1:]
+		c.respond(true)
 	}
 }
 
-// setReadOnly turns read_only on or off. It hangs behind commits that wait.
+// setReadOnly turns read_only on or off. Turning it on blocks until all pending commits have
+// completed, for at most wait.
 func (s *server) setReadOnly(on bool, wait time.Duration, done func(error)) {
 	if !on {
 		s.readOnly = false
 		s.trace("writable")
-		s.w.checkHolds(s)
+		s.w.checkNoAckedWriteLost(s)
 		done(nil)
 		return
 	}
 
-	deadline, life := s.w.now+int64(wait), s.life
+	deadline, life := s.w.now+int64(wait), s.incarnation
 	var try func()
 	try = func() {
 		switch {
-		case s.life != life || !s.answers():
+		case s.incarnation != life || !s.isResponsive():
 			done(errServerDown)
-		case len(s.waiting) == 0 && !s.large.committing:
-			s.locking, s.readOnly = false, true
+		case len(s.pendingCommits) == 0 && !s.large.committing:
+			s.readOnlyPending, s.readOnly = false, true
 			done(nil)
 		case s.w.now >= deadline:
-			s.locking = false
+			s.readOnlyPending = false
 			done(errLockWait)
 		default:
-			s.locking = true
-			s.w.after(5*time.Millisecond, try)
+			s.readOnlyPending = true
+			s.w.scheduleAfter(5*time.Millisecond, try)
 		}
 	}
 
 	try()
 }
 
-// behindCommits ends a statement once no commit waits any more.
-func (s *server) behindCommits(done func(error)) {
-	life := s.life
+// waitForCommits calls done once no commit is pending.
+func (s *server) waitForCommits(done func(error)) {
+	life := s.incarnation
 	var try func()
 	try = func() {
 		switch {
-		case s.life != life || !s.answers():
+		case s.incarnation != life || !s.isResponsive():
 			done(errServerDown)
-		case len(s.waiting) == 0 && !s.large.committing:
+		case len(s.pendingCommits) == 0 && !s.large.committing:
 			done(nil)
 		default:
-			s.w.after(5*time.Millisecond, try)
+			s.w.scheduleAfter(5*time.Millisecond, try)
 		}
 	}
 	try()
 }
 
-// setSemiSource switches waiting for acknowledgements. Off, those who wait are
-// answered.
-func (s *server) setSemiSource(on bool) {
-	s.semiSource = on
+// setSourceSemiSync enables or disables semi-sync on the source. Disabling it completes all pending
+// commits successfully.
+func (s *server) setSourceSemiSync(on bool) {
+	s.semiSyncSource = on
 	if !on {
-		s.acknowledged(len(s.log))
+		s.handleAck(len(s.log))
 		s.applyNext()
 	}
 }
 
-// releaseWaiters kills the connections of those who wait.
-func (s *server) releaseWaiters() {
-	waiting := s.waiting
-	s.waiting = nil
+// killAckWaiters kills the connections whose commits are waiting for an acknowledgement.
+func (s *server) killAckWaiters() {
+	waiting := s.pendingCommits
+	s.pendingCommits = nil
 	for _, c := range waiting {
-		c.answer(false)
+		c.respond(false)
 	}
 }
 
-// begun identifies this life of the server.
-func (s *server) begun() string { return fmt.Sprintf("%s-%d", s.h.name, s.life) }
+// incarnationID returns an ID that changes whenever the server restarts.
+func (s *server) incarnationID() string { return fmt.Sprintf("%s-%d", s.h.name, s.incarnation) }
 
-// fact is what a look at the server shows, and the tick of what it receives.
+// fact returns the observable state of the server, and a token that changes whenever the receiver
+// gets data.
 func (s *server) fact() (cluster.ServerFact, string) {
 	r := &s.replica
 	f := cluster.ServerFact{
-		Incarnation: s.begun(), Flavor: "mariadb", Version: "10.11.6-MariaDB", ID: s.id,
-		ReadOnly: s.readOnly, BinLog: true, LogUpdates: true, Executed: s.set(), Marker: s.marker,
-		SemiSyncSource: cluster.SemiSyncFact{Enabled: s.semiSource, Active: s.semiSource,
-			Waiting: len(s.waiting), Clients: s.semiClients()},
+		Incarnation: s.incarnationID(), Flavor: "mariadb", Version: "10.11.6-MariaDB", ID: s.id,
+		ReadOnly: s.readOnly, BinLog: true, LogUpdates: true, Executed: s.executedGTIDs(), Marker: s.marker,
+		SemiSyncSource: cluster.SemiSyncFact{Enabled: s.semiSyncSource, Active: s.semiSyncSource,
+			Waiting: len(s.pendingCommits), Clients: s.countSemiSyncReplicas()},
 	}
 
-	f.Replica.SemiSync = r.semi || r.connected && r.acks
+	f.Replica.SemiSync = r.semiSync || r.connected && r.sendsAcks
 	if r.source != nil {
 		f.Replica.Source = r.source.name
-		f.Replica.Started, f.Replica.Receiver, f.Replica.Applier = r.started, r.connected, r.applier && r.problem == ""
-		f.Replica.Received, f.Replica.Error = s.received(), r.problem
+		f.Replica.Started, f.Replica.Receiver, f.Replica.Applier = r.started, r.connected, r.applierRunning && r.lastError == ""
+		f.Replica.Received, f.Replica.Error = s.receivedGTIDs(), r.lastError
 		f.Replica.Backlog = s.backlog()
-		if s.jammed {
-			f.Replica.Applier, f.Replica.Broken, f.Replica.Error = false, true, errJammed.Error()
+		if s.applierBroken {
+			f.Replica.Applier, f.Replica.Broken, f.Replica.Error = false, true, errDuplicateEntry.Error()
 		}
 	}
-	return f, strconv.Itoa(r.ticks)
+	return f, strconv.Itoa(r.receiveCount)
 }
 
-func (s *server) semiClients() (n int) {
+func (s *server) countSemiSyncReplicas() (n int) {
 	for _, h := range s.w.nodes {
-		if h.srv != nil && h.srv.replica.connected && h.srv.replica.source == s.h && h.srv.replica.acks {
+		if h.srv != nil && h.srv.replica.connected && h.srv.replica.source == s.h && h.srv.replica.sendsAcks {
 			n++
 		}
 	}

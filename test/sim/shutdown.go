@@ -7,84 +7,84 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// listens reports whether the server's process takes connections.
-func (s *server) listens() bool { return s.up && !s.stopping }
+// isListening reports whether the server process accepts connections.
+func (s *server) isListening() bool { return s.up && !s.stopping }
 
-// alive is what its agent takes for a living server: one that is being shut down is none
-// any more, once that is noticed.
-func (s *server) alive() bool { return s.up && !(s.stopping && s.noticed) }
+// isAlive reports whether the agent considers the server alive. A server that is shutting down
+// counts as dead once the agent has detected the shutdown.
+func (s *server) isAlive() bool { return s.up && !(s.stopping && s.stopDetected) }
 
-// shutDown ends the server in order, as somebody who stops its service does: whoever
-// is connected is disconnected at once, commits that wait are answered to nobody, and
-// nothing new is let in; but the process is there for as long as it takes to write
-// its pages, and for a while longer while its memory is freed.
-func (s *server) shutDown(takes, dies time.Duration) {
-	if !s.answers() {
+// shutDown stops the server cleanly, as stopping its service does. All clients are disconnected
+// immediately, pending commits get no response, and new connections are refused. The process
+// remains for flushTime while it writes its pages, and then for exitTime while its memory is freed.
+func (s *server) shutDown(flushTime, exitTime time.Duration) {
+	if !s.isResponsive() {
 		return
 	}
-	s.trace("the server is shut down, which takes %s", takes+dies)
-	s.stopping, s.noticed = true, false
-	s.releaseWaiters()
+	s.trace("server shutdown started, will take %s", flushTime+exitTime)
+	s.stopping, s.stopDetected = true, false
+	s.killAckWaiters()
 	s.replica.started, s.replica.connected = false, false
-	life := s.life
-	if a := s.h.agent; a != nil && s.w.chance(0.75) { // not where somebody else holds its sockets
-		a.after(s.w.between(time.Millisecond, 10*time.Millisecond), func() {
-			if s.stopping && s.life == life {
-				s.noticed = true
-				a.serverGone(cluster.ServerExiting, true)
+	life := s.incarnation
+	if a := s.h.agent; a != nil && s.w.withProbability(0.75) { // not detected if another process holds the server's sockets
+		a.runAfter(s.w.randomDuration(time.Millisecond, 10*time.Millisecond), func() {
+			if s.stopping && s.incarnation == life {
+				s.stopDetected = true
+				a.handleServerExit(cluster.ServerExiting, true)
 			}
 		})
 	}
 
-	s.w.after(takes, func() {
-		if s.stopping && s.life == life {
-			s.exit(dies)
+	s.w.scheduleAfter(flushTime, func() {
+		if s.stopping && s.incarnation == life {
+			s.exit(exitTime)
 		}
 	})
 }
 
-// exit is the end of a shutdown: nothing of the log is lost.
-func (s *server) exit(dies time.Duration) {
-	s.keepTheOnlyCopies()
-	s.up, s.stopping, s.waiting = false, false, nil
-	s.gone = s.w.now + int64(dies)
-	s.h.sicken()
-	s.trace("the server ends, holding %s", s.position())
+// exit completes a clean shutdown. No binlog transaction is lost.
+func (s *server) exit(exitTime time.Duration) {
+	s.applyUnreplicatedRelayLog()
+	s.up, s.stopping, s.pendingCommits = false, false, nil
+	s.exitedAt = s.w.now + int64(exitTime)
+	s.h.markFaulted()
+	s.trace("server exited, position %s", s.position())
 	if a := s.h.agent; a != nil {
-		a.serverGone(cluster.ServerExiting, false)
-		a.after(dies, func() { a.serverGone(cluster.ServerStopped, false) })
+		a.handleServerExit(cluster.ServerExiting, false)
+		a.runAfter(exitTime, func() { a.handleServerExit(cluster.ServerStopped, false) })
 	}
-	s.managed()
+	s.scheduleServiceRestart()
 }
 
-// managed has the host's service manager start the server again, where agents do not.
-func (s *server) managed() {
-	if !s.w.draw.start && !s.w.scripted {
-		s.w.after(s.w.between(time.Second, 10*time.Second), s.start)
+// scheduleServiceRestart makes the host's service manager restart the server, in random runs in
+// which the agents do not start it.
+func (s *server) scheduleServiceRestart() {
+	if !s.w.params.agentStartsServer && !s.w.scripted {
+		s.w.scheduleAfter(s.w.randomDuration(time.Second, 10*time.Second), s.start)
 	}
 }
 
-// dies reports that the process is there and executes nothing any more.
-func (s *server) dies() bool { return !s.up && s.w.now < s.gone }
+// isExiting reports whether the server process still exists but no longer executes anything.
+func (s *server) isExiting() bool { return !s.up && s.w.now < s.exitedAt }
 
-// shutdowns draws from numbers of their own whether servers are shut down slowly in a
-// run, so that the others are what they were before there was such a thing.
-func (w *world) shutdowns(seed uint64) {
+// maybeAddShutdowns enables slow server shutdowns in one run in four. It uses its own random
+// generator, so that the other runs are unaffected.
+func (w *world) maybeAddShutdowns(seed uint64) {
 	if own := rand.New(rand.NewPCG(seed, 0x51057)); own.IntN(4) == 0 {
-		w.draw.stops = own
+		w.params.shutdownRNG = own
 	}
 }
 
-// stopNext has a server shut down now and then.
-func (c *chaos) stopNext() {
+// scheduleNextShutdown shuts down a random server at random intervals.
+func (c *faultInjector) scheduleNextShutdown() {
 	w := c.w
-	apart := int64(3 * w.draw.apart)
-	w.after(time.Duration(apart/4+w.draw.stops.Int64N(2*apart)), func() {
-		if c.over == 0 {
-			if !c.calm {
-				c.strike(ServerStop)
+	apart := int64(3 * w.params.faultInterval)
+	w.scheduleAfter(time.Duration(apart/4+w.params.shutdownRNG.Int64N(2*apart)), func() {
+		if c.endedAt == 0 {
+			if !c.paused {
+				c.inject(ServerStop)
 			}
-			c.stopNext()
+			c.scheduleNextShutdown()
 		}
 	})
 }

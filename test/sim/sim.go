@@ -1,12 +1,11 @@
-// Package sim answers whether whole clusters keep Baton's promises under any mix
-// of faults: it runs the production code of internal/core (decide, reconcile,
-// node, lease, detect, candidate, gtid) and of internal/agent/executor for every node of a
-// cluster, one thing at a time under virtual time, against a simulated store, servers,
-// kernels, network and clients.
+// Package sim implements a deterministic simulator that checks Baton's safety invariants under
+// random faults. For every node of a cluster, it runs the production code of internal/core (decide,
+// reconcile, node, lease, detect, candidate, gtid) and internal/agent/executor. Events run one at a
+// time in virtual time, against a simulated store, servers, kernels, network and clients.
 //
-// It never reads a real clock and holds no copy of a decision, nor of the order in which
-// a host does things: only the world is simulated. The one rule: a run is determined by
-// its seed alone, so that a failing one can be run again.
+// The simulator never reads a real clock. It simulates only the environment, and does not duplicate
+// any decision logic or step order of the production code. The seed alone determines a run, so
+// every failure can be reproduced.
 package sim
 
 import (
@@ -18,64 +17,65 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Options say what to run.
+// Options configures one simulation run.
 type Options struct {
 	Seed uint64
-	// Trace keeps a readable line for everything that matters.
+	// Trace enables a human-readable log of all significant events.
 	Trace bool
 }
 
-// Result is what one run came to.
+// Result is the outcome of one simulation run.
 type Result struct {
-	Seed     uint64
-	About    string // the cluster and its settings, in one line
-	Steps    int    // delivered events that ran Decide and Reconcile
-	Events   int
-	Switches int // terms that began after the first
-	Voted    int // times that voters prolonged a lease
-	Promised int // of those, while there was no store
-	Written  int // writes that clients saw acknowledged
-	Lost     int // of those, writes that asynchronous replication lost
-	Filled   int // transactions brought over from the logs of dead primaries
-	Virtual  time.Duration
-	// Recloned counts what a person provisioned anew, once the faults were over.
+	Seed                 uint64
+	Description          string // one-line description of the cluster and its settings
+	Steps                int    // delivered events that ran Decide and Reconcile
+	Events               int
+	Switches             int // completed failovers and switchovers
+	VoterRenewals        int // lease renewals granted by voters
+	RenewalsWithoutStore int // voter renewals while the store was unavailable
+	AckedWrites          int // writes acknowledged to clients
+	LostWrites           int // acknowledged writes lost by asynchronous replication
+	Backfilled           int // transactions copied from the binlogs of failed primaries
+	VirtualTime          time.Duration
+	// Recloned counts the servers that the operator recloned after the faults ended.
 	Recloned int
-	Rewound  int // servers that took back what only they had
-	// Forced says that a person had to decide an election: its promises could
-	// not come. Writes may be lost then.
+	Rewound  int // servers that removed their errant transactions by rewinding
+	// Forced reports that the operator had to force an election that could not collect enough
+	// promises. Writes may be lost in that case.
 	Forced    bool
 	Readiness ReadinessProbes
-	// Coverage counts faults by kind and by the record's phase when they began.
+	// Coverage counts the injected faults by type and by the cluster phase at the time of
+	// injection.
 	Coverage map[Fault]map[cluster.Phase]int
-	// Violation says which promise was broken; empty if none was.
+	// Violation describes the violated invariant. It is empty if the run passed.
 	Violation string
 	Trace     []string
 }
 
-// world is everything that is simulated in one run.
+// world holds the entire simulated state of one run.
 type world struct {
-	rng   *rand.Rand
-	now   int64 // ns since the run began; no node sees it
-	queue queue
-	order uint64
+	rng      *rand.Rand
+	now      int64 // nanoseconds since the start of the run; not visible to the nodes
+	events   eventQueue
+	eventSeq uint64
 
-	settings cluster.Settings
-	draw     draw
-	nodes    []*host
-	store    *store
-	net      *network
-	clients  []*client
-	writes   []*write
-	reported map[*write]bool // acknowledged, lost by asynchronous replication, told of and then gone with the log they were in
-	chaos    chaos
-	habits   *habits          // nil: a run without any
-	scripted bool             // nothing happens but what a script says
-	why      []cluster.Reason // of the record's changes, in order
-	gap      int64            // longest time between two answers to clients
-	running  *routine         // nil: none
-	stage    directions       // what a story wants to the moment
-	changes  int              // of the agents' settings
-	slow     bool             // a server had much to apply when the faults were over
+	settings         cluster.Settings
+	params           runParams
+	nodes            []*host
+	store            *store
+	net              *network
+	clients          []*client
+	writes           []*clientWrite
+	reportedLost     map[*clientWrite]bool // lost writes that were reported before their binlog was discarded
+	chaos            faultInjector
+	routineOps       *routineOps      // nil if the run has no routine operations
+	scripted         bool             // no random faults; only a script injects faults
+	recordReasons    []cluster.Reason // reasons for all record changes, in order
+	longestOutage    int64            // longest time between two acknowledged client writes
+	currentCoroutine *coroutine       // nil if no coroutine is running
+	overrides        simOverrides     // behaviour overrides set by a story
+	settingsChanges  int              // number of changes to the agents' settings
+	hadBacklog       bool             // a replica had a large backlog after the faults ended
 
 	// loadUntil is when the newest large commit, transfer or rollback ends; 0: there was none.
 	loadUntil int64
@@ -85,23 +85,24 @@ type world struct {
 	ended   bool
 }
 
-// Run runs one cluster from its foundation through a time of faults to the end
-// of a quiet time, and then checks the readiness verdict.
+// Run simulates one cluster: it starts the cluster, injects random faults, waits for recovery, and
+// then checks the readiness verdict.
 func Run(o Options) Result {
 	w := newWorld(o)
-	w.shutdowns(o.Seed)
-	w.found()
-	w.ordinary(o.Seed)
-	w.bosses(o.Seed)
-	w.retimings(o.Seed)
-	w.mishaps(o.Seed)
+	w.maybeAddShutdowns(o.Seed)
+	w.startRandomCluster()
+	w.maybeAddRoutineOps(o.Seed)
+	w.maybeAddSuperUser(o.Seed)
+	w.maybeAddTimingChange(o.Seed)
+	w.maybeAddLeaseFaults(o.Seed)
 	w.addLoad(o.Seed)
-	w.finish()
+	w.runAndCheckReadiness()
 	return w.result
 }
 
-// finish runs the world until it has settled, and then checks the readiness verdict.
-func (w *world) finish() {
+// runAndCheckReadiness runs the simulation until the cluster has recovered, and then checks the
+// readiness verdict.
+func (w *world) runAndCheckReadiness() {
 	if w.advance(); w.result.Violation == "" {
 		w.probeReadiness()
 	}
@@ -109,67 +110,68 @@ func (w *world) finish() {
 }
 
 func newWorld(o Options) *world {
-	w := &world{reported: map[*write]bool{}, rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), tracing: o.Trace}
+	w := &world{reportedLost: map[*clientWrite]bool{}, rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), tracing: o.Trace}
 	w.result = Result{Seed: o.Seed, Coverage: map[Fault]map[cluster.Phase]int{}}
 	return w
 }
 
-// run has everything happen in order until the run ends.
+// run processes events until the run ends, and then stops all coroutines.
 func (w *world) run() {
 	w.advance()
-	w.result.Virtual = time.Duration(w.now)
+	w.result.VirtualTime = time.Duration(w.now)
 	w.close()
 }
 
-// advance processes events until the run ends, and leaves the world able to continue.
+// advance processes events until the run ends. Unlike run, it does not stop the coroutines, so the
+// simulation can continue.
 func (w *world) advance() {
-	for !w.ended && len(w.queue) > 0 {
-		w.step()
+	for !w.ended && len(w.events) > 0 {
+		w.runNextEvent()
 	}
 }
 
-// close ends what is still under way.
+// close stops the coroutines of all agents.
 func (w *world) close() {
 	for _, h := range w.nodes {
 		if h.agent != nil {
-			h.agent.endRoutines()
+			h.agent.stopCoroutines()
 		}
 	}
 }
 
-// runUntil has everything happen in order that happens until t.
+// runUntil processes all events scheduled up to time t.
 func (w *world) runUntil(t int64) {
-	for !w.ended && len(w.queue) > 0 && w.queue[0].at <= t {
-		w.step()
+	for !w.ended && len(w.events) > 0 && w.events[0].at <= t {
+		w.runNextEvent()
 	}
 	w.now = max(w.now, t)
 }
 
-// step has the next event happen.
-func (w *world) step() {
-	e := heap.Pop(&w.queue).(event)
+// runNextEvent processes the next event and checks the invariants.
+func (w *world) runNextEvent() {
+	e := heap.Pop(&w.events).(event)
 	w.now = max(w.now, e.at)
 	w.result.Events++
 	e.do()
-	w.check()
+	w.checkInvariants()
 }
 
-// event is something that happens at a moment.
+// event is a function scheduled to run at a point in virtual time.
 type event struct {
 	at    int64
 	order uint64
 	do    func()
 }
 
-type queue []event
+type eventQueue []event
 
-func (q queue) Len() int { return len(q) }
-func (q queue) Less(i, j int) bool {
+func (q eventQueue) Len() int { return len(q) }
+func (q eventQueue) Less(i, j int) bool {
 	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].order < q[j].order
 }
-func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *queue) Push(v any)   { *q = append(*q, v.(event)) }
-func (q *queue) Pop() any {
+func (q eventQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
+func (q *eventQueue) Push(v any)   { *q = append(*q, v.(event)) }
+func (q *eventQueue) Pop() any {
 	old := *q
 	e := old[len(old)-1]
 	old[len(old)-1] = event{}
@@ -177,26 +179,26 @@ func (q *queue) Pop() any {
 	return e
 }
 
-func (w *world) at(t int64, do func()) {
-	w.order++
-	heap.Push(&w.queue, event{at: t, order: w.order, do: do})
+func (w *world) scheduleAt(t int64, do func()) {
+	w.eventSeq++
+	heap.Push(&w.events, event{at: t, order: w.eventSeq, do: do})
 }
 
-func (w *world) after(d time.Duration, do func()) { w.at(w.now+int64(d), do) }
+func (w *world) scheduleAfter(d time.Duration, do func()) { w.scheduleAt(w.now+int64(d), do) }
 
-// between draws a duration.
-func (w *world) between(low, high time.Duration) time.Duration {
+// randomDuration returns a random duration between low and high.
+func (w *world) randomDuration(low, high time.Duration) time.Duration {
 	if high <= low {
 		return low
 	}
 	return low + time.Duration(w.rng.Int64N(int64(high-low)))
 }
 
-// chance draws whether something of that probability happens.
-func (w *world) chance(p float64) bool { return w.rng.Float64() < p }
+// withProbability returns true with probability p.
+func (w *world) withProbability(p float64) bool { return w.rng.Float64() < p }
 
-// wall is the true wall clock; a host's own may be off (host.wallOff).
-func (w *world) wall() time.Time { return time.Unix(1_700_000_000, 0).Add(time.Duration(w.now)) }
+// wallTime returns the true wall-clock time. A host's clock may differ by host.wallClockOffset.
+func (w *world) wallTime() time.Time { return time.Unix(1_700_000_000, 0).Add(time.Duration(w.now)) }
 
 func (w *world) trace(who, format string, args ...any) {
 	if w.tracing {
@@ -205,8 +207,8 @@ func (w *world) trace(who, format string, args ...any) {
 	}
 }
 
-// violate ends the run: a promise was broken.
-func (w *world) violate(format string, args ...any) {
+// reportViolation records a violated invariant and ends the run.
+func (w *world) reportViolation(format string, args ...any) {
 	if w.ended {
 		return
 	}
@@ -215,7 +217,7 @@ func (w *world) violate(format string, args ...any) {
 	w.ended = true
 }
 
-func (w *world) node(n cluster.NodeName) *host {
+func (w *world) hostByName(n cluster.NodeName) *host {
 	for _, h := range w.nodes {
 		if h.name == n {
 			return h

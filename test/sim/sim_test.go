@@ -9,8 +9,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestClustersKeepTheirPromises runs a share of the seeds; make sim runs more.
-func TestClustersKeepTheirPromises(t *testing.T) {
+// TestRun_InvariantsHoldUnderRandomFaults runs a small number of seeds. make sim runs more.
+func TestRun_InvariantsHoldUnderRandomFaults(t *testing.T) {
 	var sum Summary
 	begun := time.Now()
 	seeds := uint64(60)
@@ -21,104 +21,106 @@ func TestClustersKeepTheirPromises(t *testing.T) {
 		r := Run(Options{Seed: seed})
 		sum.Add(r)
 		if r.Violation != "" {
-			t.Errorf("%s", Story(r, 60))
+			t.Errorf("%s", FormatFailure(r, 60))
 		}
 	}
 
 	t.Log(sum.String(time.Since(begun)))
-	if sum.Promised == 0 || sum.Voted < 300*sum.Runs {
-		t.Errorf("leases were prolonged %d times by voters, and %d times without a store: too seldom to prove anything", sum.Voted, sum.Promised)
+	if sum.RenewalsWithoutStore == 0 || sum.VoterRenewals < 300*sum.Runs {
+		t.Errorf("too few lease renewals for a meaningful test: %d by voters, %d without the store", sum.VoterRenewals, sum.RenewalsWithoutStore)
 	}
-	if perRun := sum.Switches / sum.Runs; perRun < 2 || sum.Written < 100*sum.Runs {
-		t.Errorf("%d switches and %d acknowledged writes in %d runs: too little happens to prove anything",
-			sum.Switches, sum.Written, sum.Runs)
+	if perRun := sum.Switches / sum.Runs; perRun < 2 || sum.AckedWrites < 100*sum.Runs {
+		t.Errorf("too little activity for a meaningful test: %d primary changes and %d acknowledged writes in %d runs",
+			sum.Switches, sum.AckedWrites, sum.Runs)
 	}
 	if testing.Short() {
 		return
 	}
 
 	if p := sum.Readiness; p.Ready < 8 || p.Degraded < 3 || p.Ready == p.Degraded || p.NotReady < 12 {
-		t.Errorf("the readiness verdict was checked too seldom: %+v", p)
+		t.Errorf("too few readiness checks: %+v", p)
 	}
 
-	// Every fault strikes in every phase that lasts long enough; of the short ones it
-	// is enough that several do.
+	// Every fault type must occur in each of the long phases. In the short phases, several fault
+	// types are enough.
 	for f, phases := range sum.Coverage {
-		if slices.Contains(slices.Concat(allHabits, allMishaps, allLoads), f) || f == OtherTiming {
-			continue // they have their own moments
+		if slices.Contains(slices.Concat(allRoutineOps, allLeaseFaults, allLoads), f) || f == TimingChange {
+			continue // these faults have their own schedules
 		}
 		for _, p := range []cluster.Phase{cluster.PhaseSteady, cluster.PhaseElecting, cluster.PhasePromoting} {
-			if phases[p] == 0 && f != SiteCrash { // which comes alone
-				t.Errorf("%s never struck in phase %s", f, p)
+			if phases[p] == 0 && f != SiteCrash { // SiteCrash is injected only into a healthy cluster
+				t.Errorf("%s was never injected in phase %s", f, p)
 			}
 		}
 	}
 
 	for _, p := range []cluster.Phase{cluster.PhaseHandoff, cluster.PhaseFencing} {
-		struck := 0
+		faultTypes := 0
 		for _, phases := range sum.Coverage {
-			struck += min(phases[p], 1)
+			faultTypes += min(phases[p], 1)
 		}
-		if struck < 5 {
-			t.Errorf("only %d kinds of faults struck in phase %s", struck, p)
+		if faultTypes < 5 {
+			t.Errorf("only %d fault types were injected in phase %s", faultTypes, p)
 		}
 	}
 
-	for _, f := range slices.Concat(faults[:], []Fault{ServerStop, SiteCrash, OtherTiming}, allMishaps, allHabits, allLoads) {
+	for _, f := range slices.Concat(randomFaults[:], []Fault{ServerStop, SiteCrash, TimingChange}, allLeaseFaults, allRoutineOps, allLoads) {
 		if len(sum.Coverage[f]) == 0 {
-			t.Errorf("%s never struck", f)
+			t.Errorf("%s was never injected", f)
 		}
 	}
 }
 
-// TestASeedDeterminesARun is what makes a failing seed of use.
-func TestASeedDeterminesARun(t *testing.T) {
+// TestRun_IsDeterministic checks that a seed always produces the same run, so that failures can be
+// reproduced.
+func TestRun_IsDeterministic(t *testing.T) {
 	for _, seed := range []uint64{3, 14} {
 		if a, b := Run(Options{Seed: seed, Trace: true}), Run(Options{Seed: seed, Trace: true}); !reflect.DeepEqual(a, b) {
 			for i := range min(len(a.Trace), len(b.Trace)) {
 				if a.Trace[i] != b.Trace[i] {
-					t.Fatalf("seed %d went two ways: %q and %q", seed, a.Trace[i], b.Trace[i])
+					t.Fatalf("two runs of seed %d differ: %q and %q", seed, a.Trace[i], b.Trace[i])
 				}
 			}
-			t.Fatalf("seed %d went two ways", seed)
+			t.Fatalf("two runs of seed %d differ", seed)
 		}
 	}
 }
 
-// TestTheChecksSeeWhatIsWrong breaks each promise by hand in a world that is well.
-func TestTheChecksSeeWhatIsWrong(t *testing.T) {
-	for name, spoil := range map[string]func(w *world, primary, other *host){
-		"two servers take writes": func(_ *world, _, other *host) {
+// TestInvariantChecks_DetectViolations violates each invariant directly in a healthy cluster and
+// expects the checks to report it.
+func TestInvariantChecks_DetectViolations(t *testing.T) {
+	for name, violateInvariant := range map[string]func(w *world, primary, other *host){
+		"two servers accept writes": func(_ *world, _, other *host) {
 			other.srv.readOnly, other.gate.mode = false, "missing"
 		},
-		"a server takes writes without what was acknowledged": func(w *world, p, _ *host) {
-			v := &write{n: len(w.writes), acked: true}
+		"a writable server lacks an acknowledged write": func(w *world, p, _ *host) {
+			v := &clientWrite{n: len(w.writes), acked: true}
 			w.writes = append(w.writes, v)
-			w.checkHolds(p.srv)
+			w.checkNoAckedWriteLost(p.srv)
 		},
-		"a write that asynchronous replication lost is gone, and nobody told of it": func(w *world, p, _ *host) {
-			w.writes = append(w.writes, &write{n: len(w.writes), acked: true})
-			w.checkTold(p.srv)
+		"a write lost by asynchronous replication is not reported": func(w *world, p, _ *host) {
+			w.writes = append(w.writes, &clientWrite{n: len(w.writes), acked: true})
+			w.checkLossReported(p.srv)
 		},
-		"a gate is open for longer than the lease": func(w *world, p, _ *host) {
-			p.extend(p.clock().Add(2 * w.settings.ForStoreLease().Lease)) // whoever keeps it
+		"a gate stays open for longer than the lease": func(w *world, p, _ *host) {
+			p.extendLease(p.clock().Add(2 * w.settings.ForStoreLease().Lease)) // too long for both store and voter leases
 		},
-		"a primary is replaced that is well": func(w *world, p, _ *host) {
+		"a healthy primary is replaced": func(w *world, p, _ *host) {
 			next := w.store.record.value
 			next.Epoch, next.Phase, next.Primary = next.Epoch+1, cluster.PhaseElecting, ""
-			p.sick, w.chaos.storeSick = -int64(time.Hour), -int64(time.Hour)
-			w.recordChanged(w.store.record.value, next)
+			p.lastFaultAt, w.chaos.lastStoreFaultAt = -int64(time.Hour), -int64(time.Hour)
+			w.checkRecordChange(w.store.record.value, next)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := well(t)
-			if w.check(); w.result.Violation != "" {
+			w := newHealthyWorld(t)
+			if w.checkInvariants(); w.result.Violation != "" {
 				t.Fatal(w.result.Violation)
 			}
-			p := w.node(w.store.record.value.Primary)
-			spoil(w, p, w.nodes[(p.i+1)%2])
-			if w.check(); w.result.Violation == "" {
-				t.Error("nobody noticed")
+			p := w.hostByName(w.store.record.value.Primary)
+			violateInvariant(w, p, w.nodes[(p.i+1)%2])
+			if w.checkInvariants(); w.result.Violation == "" {
+				t.Error("the violation was not detected")
 			} else {
 				t.Log(w.result.Violation)
 			}
@@ -126,11 +128,11 @@ func TestTheChecksSeeWhatIsWrong(t *testing.T) {
 	}
 }
 
-// well is a lossless cluster at the end of a run that broke no promise.
-func well(t *testing.T) *world {
+// newHealthyWorld returns a lossless cluster at the end of a run without violations.
+func newHealthyWorld(t *testing.T) *world {
 	for seed := range uint64(100) {
 		w := newWorld(Options{Seed: seed})
-		w.found()
+		w.startRandomCluster()
 		if w.settings.Durability != cluster.Lossless {
 			continue
 		}
@@ -139,6 +141,6 @@ func well(t *testing.T) *world {
 			return w
 		}
 	}
-	t.Fatal("no seed ends well")
+	t.Fatal("no seed produced a lossless run without violations")
 	return nil
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// SiteCrash takes the power from all hosts of the primary's site in one moment.
+// SiteCrash powers off all hosts in the primary's site at the same time.
 const SiteCrash Fault = "site-crash"
 
-// sites draws, from numbers of their own, where the nodes are, whether commits are to be
-// at another site, and whether a whole one is lost.
-func (w *world) sites(seed uint64, shape string) {
+// assignSites randomly decides the site of each node, whether commits need an acknowledgement from
+// another site, and whether a whole site fails. It uses its own random generator.
+func (w *world) assignSites(seed uint64, shape string) {
 	s := &w.settings
 	own := rand.New(rand.NewPCG(seed, 0x517e5))
 	s.AcrossSites = own.IntN(4) != 0
@@ -26,7 +26,7 @@ func (w *world) sites(seed uint64, shape string) {
 		if own.IntN(2) == 0 {
 			s.Nodes[4].Role = cluster.WitnessRole
 		}
-		w.draw.site = own
+		w.params.siteLossRNG = own
 	case shape == "3" && own.IntN(4) == 0:
 		at = "a a b"
 	default:
@@ -38,8 +38,8 @@ func (w *world) sites(seed uint64, shape string) {
 	}
 }
 
-// whereabouts says so in words.
-func (w *world) whereabouts() string {
+// describeSites returns the sites of the nodes as text, or "" if no sites are configured.
+func (w *world) describeSites() string {
 	var at []string
 	for _, n := range w.settings.Nodes {
 		if n.Site != "" {
@@ -52,8 +52,8 @@ func (w *world) whereabouts() string {
 	return fmt.Sprintf(" in %s (across sites: %t)", strings.Join(at, " "), w.settings.RequiresRemoteAck())
 }
 
-// siteOf are the hosts of a node's site.
-func (w *world) siteOf(n cluster.NodeName) (hosts []*host) {
+// hostsInSiteOf returns all hosts in the same site as node n.
+func (w *world) hostsInSiteOf(n cluster.NodeName) (hosts []*host) {
 	self, _ := w.settings.Node(n)
 	for _, h := range w.nodes {
 		if o, _ := w.settings.Node(h.name); o.Site == self.Site {
@@ -63,108 +63,113 @@ func (w *world) siteOf(n cluster.NodeName) (hosts []*host) {
 	return hosts
 }
 
-// settles is within which time commits are at another site again once all is well.
-const settles = 5 * time.Minute
+// remoteAckTimeout is how long a healthy cluster may take before another site acknowledges commits
+// again.
+const remoteAckTimeout = 5 * time.Minute
 
-// loseSite has the primary's site be lost while all else is well, once in a run. Where
-// commits are to be at another site, the others take over without a person.
-func (c *chaos) loseSite() {
+// scheduleSiteLoss schedules one failure of the primary's whole site, at a time when everything
+// else is healthy. If commits are acknowledged by another site, the remaining nodes must fail over
+// without an operator.
+func (c *faultInjector) scheduleSiteLoss() {
 	w := c.w
-	w.after(time.Duration(w.draw.site.Int64N(int64(w.draw.faults))), func() {
-		if c.over != 0 {
+	w.scheduleAfter(time.Duration(w.params.siteLossRNG.Int64N(int64(w.params.faultPeriod))), func() {
+		if c.endedAt != 0 {
 			return
 		}
-		c.calm = true
-		c.mend()
-		c.awaits(time.Minute, func() bool { return w.unwell() == "" && w.ableElsewhere() }, func(so bool) {
-			if !so { // nodes wait for a person
-				c.calm = false
+		c.paused = true
+		c.healAll()
+		c.pollUntil(time.Minute, func() bool { return w.healthProblem() == "" && w.hasRemoteCandidate() }, func(ok bool) {
+			if !ok { // the nodes are waiting for an operator
+				c.paused = false
 				return
 			}
-			// Another site is relied on again after a pause that has grown with every fault.
-			// Clients are quiet meanwhile, or slow replicas would fall far behind.
-			w.stage.quiet = true
-			c.awaits(settles, w.settled, func(bool) {
-				w.stage.quiet = false
-				w.after(2*time.Second+time.Duration(w.draw.site.Int64N(int64(3*time.Second))), c.siteGone)
+			// The primary uses another site's acknowledgements again only after a backoff that
+			// grows with every fault. Pause the clients meanwhile, so that slow replicas do not
+			// fall far behind.
+			w.overrides.clientsPaused = true
+			c.pollUntil(remoteAckTimeout, w.isReplicationSettled, func(bool) {
+				w.overrides.clientsPaused = false
+				w.scheduleAfter(2*time.Second+time.Duration(w.params.siteLossRNG.Int64N(int64(3*time.Second))), c.crashPrimarySite)
 			})
 		})
 	})
 }
 
-func (c *chaos) siteGone() {
+func (c *faultInjector) crashPrimarySite() {
 	w := c.w
 	p := w.store.record.value.Primary
-	lost, promised := w.siteOf(p), w.settings.RequiresRemoteAck() && !w.draw.spare && w.unwell() == "" && w.ableElsewhere()
-	// One that has just come back acknowledges until it has what it lost, and is missing then.
+	lost, mustFailOver := w.hostsInSiteOf(p), w.settings.RequiresRemoteAck() && !w.params.hasSpareWitness && w.healthProblem() == "" && w.hasRemoteCandidate()
+	// A recently recovered node stays in the ack set until it has fetched its lost transactions. If
+	// it fails with the site, the election lacks its promise.
 	for _, h := range lost {
-		promised = promised && (h == w.node(p) || w.now-h.sick > w.recovery())
+		mustFailOver = mustFailOver && (h == w.hostByName(p) || w.now-h.lastFaultAt > w.recoveryTime())
 	}
-	c.count(SiteCrash)
-	w.trace("***", "%s: that of %s; the others are to take over: %t", SiteCrash, p, promised)
+	c.recordCoverage(SiteCrash)
+	w.trace("***", "%s: site of %s; automatic failover expected: %t", SiteCrash, p, mustFailOver)
 	for _, h := range lost {
-		h.sicken()
+		h.markFaulted()
 		h.crash()
 	}
 	back := func() {
 		for _, h := range lost {
 			h.start()
 		}
-		c.calm = false
+		c.paused = false
 	}
 
 	elsewhere := func() bool {
-		n := w.node(w.store.record.value.Primary)
+		n := w.hostByName(w.store.record.value.Primary)
 		return n != nil && !slices.Contains(lost, n)
 	}
-	c.awaits(5*time.Second+5*w.settings.Lease, elsewhere, func(so bool) {
-		if !so && promised {
-			w.violate("the site of %s is lost, and nobody takes over: %s", p, w.waits())
+	c.pollUntil(5*time.Second+5*w.settings.Lease, elsewhere, func(ok bool) {
+		if !ok && mustFailOver {
+			w.reportViolation("the site of %s failed, but no node in another site was elected: %s", p, w.describeAgents())
 			return
 		}
-		c.awaits(30*time.Second, func() bool { return elsewhere() && takes(w.node(w.store.record.value.Primary)) },
-			func(so bool) {
-				if !so && promised {
-					w.violate("the site of %s is lost, and nobody takes writes: %s", p, w.waits())
+		c.pollUntil(30*time.Second, func() bool { return elsewhere() && acceptsWrites(w.hostByName(w.store.record.value.Primary)) },
+			func(ok bool) {
+				if !ok && mustFailOver {
+					w.reportViolation("the site of %s failed, but no node in another site accepts writes: %s", p, w.describeAgents())
 					return
 				}
-				w.after(time.Duration(w.draw.site.Int64N(int64(10*time.Second))), back)
+				w.scheduleAfter(time.Duration(w.params.siteLossRNG.Int64N(int64(10*time.Second))), back)
 			})
 	})
 }
 
-// awaits looks again and again whether it is so, and tells then, or once time is up.
-func (c *chaos) awaits(within time.Duration, so func() bool, then func(bool)) {
+// pollUntil polls cond until it is true or the timeout expires, and then calls then with the last
+// result.
+func (c *faultInjector) pollUntil(within time.Duration, cond func() bool, then func(bool)) {
 	end := c.w.now + int64(within)
-	var look func()
-	look = func() {
-		if is := so(); is || c.w.now >= end {
+	var poll func()
+	poll = func() {
+		if is := cond(); is || c.w.now >= end {
 			then(is)
 			return
 		}
-		c.w.after(50*time.Millisecond, look)
+		c.w.scheduleAfter(50*time.Millisecond, poll)
 	}
-	look()
+	poll()
 }
 
-// settled reports that replicas have applied everything and, where commits are to be at
-// another site, only those of others acknowledge.
-func (w *world) settled() bool {
+// isReplicationSettled reports whether all replicas have applied their relay logs and, if commits
+// need a remote acknowledgement, only replicas in other sites are in the ack set.
+func (w *world) isReplicationSettled() bool {
 	r := w.store.record.value
-	near := w.siteOf(r.Primary)
-	if slices.ContainsFunc(w.nodes, func(h *host) bool { return h.data && len(h.srv.replica.relay) > 0 }) {
+	near := w.hostsInSiteOf(r.Primary)
+	if slices.ContainsFunc(w.nodes, func(h *host) bool { return h.isData && len(h.srv.replica.relay) > 0 }) {
 		return false
 	}
 	return !w.settings.RequiresRemoteAck() || r.Phase == cluster.PhaseSteady && len(r.CurrentAckQuorum().Members) > 0 &&
 		!slices.ContainsFunc(r.CurrentAckQuorum().Members, func(m cluster.NodeName) bool {
-			return slices.Contains(near, w.node(m)) || !w.node(m).srv.replica.acks
+			return slices.Contains(near, w.hostByName(m)) || !w.hostByName(m).srv.replica.sendsAcks
 		})
 }
 
-// ableElsewhere reports that another site has a server that waits for no person.
-func (w *world) ableElsewhere() bool {
-	near := w.siteOf(w.store.record.value.Primary)
+// hasRemoteCandidate reports whether another site has a data node that is not held for an operator.
+func (w *world) hasRemoteCandidate() bool {
+	near := w.hostsInSiteOf(w.store.record.value.Primary)
 	return slices.ContainsFunc(w.nodes, func(h *host) bool {
-		return h.data && !slices.Contains(near, h) && w.store.facts[h.name].value.HoldReason == ""
+		return h.isData && !slices.Contains(near, h) && w.store.facts[h.name].value.HoldReason == ""
 	})
 }

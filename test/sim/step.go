@@ -13,61 +13,62 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// executor joins package execute to a simulated host.
-func (a *agent) executor() *executor.Host {
+// newExecutor returns an executor that operates on the agent's simulated host.
+func (a *agent) newExecutor() *executor.Host {
 	return &executor.Host{
 		Self: a.h.name, Settings: func() cluster.Settings { return a.n.Settings }, Log: slog.New(slog.DiscardHandler),
 		Time: hostTime{a}, BeginSpan: func(timeline.Step) func(error) { return func(error) {} },
-		Gate: firewall{a}, Lease: leaseHand{a}, Sockets: sockets{a}, PendingConns: newcomers{}, Addresses: virtual{a},
-		Process: process{a}, Database: database{a}, OpenReplica: a.openCandidate,
-		Observe:       a.observed,
+		Gate: firewall{a}, Lease: leaseAdapter{a}, Sockets: clientSockets{a}, PendingConns: noPendingConns{}, Addresses: vipAdapter{a},
+		Process: serverProcess{a}, Database: simDatabase{a}, OpenReplica: a.openCandidate,
+		Observe:       a.awaitObservation,
 		Hung:          func() bool { return a.n.Server.State == cluster.ServerHung },
-		WriteTimedOut: func() bool { return a.failing != 0 },
+		WriteTimedOut: func() bool { return a.writesFailingSince != 0 },
 		ClusterState:  func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return a.n.Cache.Record, a.peers },
 		Source:        func(n cluster.NodeName) db.Source { return db.Source{Node: n} },
 		OnFenced: func(e cluster.Epoch) {
-			a.w.checkSaid(a.h, node.StepResult{FencedEpoch: e})
+			a.w.checkStepResult(a.h, node.StepResult{FencedEpoch: e})
 			a.n.MarkFenced(e)
 			a.observeNow()
-			a.after(0, a.look)
+			a.runAfter(0, a.tick)
 		},
 		ReportProgress: func(how string) {
 			a.n.Progress = how
-			a.after(0, a.look)
+			a.runAfter(0, a.tick)
 		},
-		SessionUseMu: &lock{w: a.w}, SessionOpenMu: &lock{w: a.w},
+		SessionUseMu: &coroutineMutex{w: a.w}, SessionOpenMu: &coroutineMutex{w: a.w},
 	}
 }
 
-// observed reads the server, for a step.
-func (a *agent) observed(context.Context) (seen cluster.ServerFact, err error) {
+// awaitObservation reads the state of the server, and blocks the calling step until the result is
+// available.
+func (a *agent) awaitObservation(context.Context) (seen cluster.ServerFact, err error) {
 	a.w.await(func(goOn func()) {
-		a.observe(func(f cluster.ServerFact, came error) {
-			seen, err = f, came
-			a.w.after(0, goOn)
+		a.observeServer(func(f cluster.ServerFact, observeErr error) {
+			seen, err = f, observeErr
+			a.w.scheduleAfter(0, goOn)
 		})
 	})
 	return seen, err
 }
 
-// begin carries a step out. The agent may die or stand still whenever that waits.
-func (a *agent) begin(s reconcile.Step) {
-	ctx := &span{h: a.h}
-	a.running[s.Lane] = ctx
-	a.w.trace(string(a.h.name), "begins %s (epoch %d)", s, s.Epoch)
-	a.after(a.w.between(50*time.Microsecond, 500*time.Microsecond), func() {
-		a.routine(func() {
-			seen, err := a.perform(ctx, s)
-			a.after(20*time.Microsecond, func() { a.finished(s, seen, err) })
+// startStep runs a step in a coroutine. The agent may die or freeze whenever the step blocks.
+func (a *agent) startStep(s reconcile.Step) {
+	ctx := &simContext{h: a.h}
+	a.runningSteps[s.Lane] = ctx
+	a.w.trace(string(a.h.name), "starting step %s (epoch %d)", s, s.Epoch)
+	a.runAfter(a.w.randomDuration(50*time.Microsecond, 500*time.Microsecond), func() {
+		a.startCoroutine(func() {
+			seen, err := a.performStep(ctx, s)
+			a.runAfter(20*time.Microsecond, func() { a.finishStep(s, seen, err) })
 		})
 	})
 }
 
-func (a *agent) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+func (a *agent) performStep(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.StepKind {
 	case reconcile.StepStartServer:
-		a.w.after(a.w.between(200*time.Millisecond, 2*time.Second), a.h.srv.start)
-		hostTime{a}.Sleep(ctx, a.w.between(200*time.Millisecond, 3*time.Second))
+		a.w.scheduleAfter(a.w.randomDuration(200*time.Millisecond, 2*time.Second), a.h.srv.start)
+		hostTime{a}.Sleep(ctx, a.w.randomDuration(200*time.Millisecond, 3*time.Second))
 		return node.StepResult{}, ctx.Err()
 	case reconcile.StepBackfill:
 		return a.backFill(ctx, s)
@@ -76,28 +77,28 @@ func (a *agent) perform(ctx context.Context, s reconcile.Step) (node.StepResult,
 	case reconcile.StepRewind:
 		return a.rewind(ctx, s)
 	}
-	return a.execute.Perform(ctx, s)
+	return a.stepExecutor.Perform(ctx, s)
 }
 
-// finished tells the loop what came of a step.
-func (a *agent) finished(s reconcile.Step, seen node.StepResult, err error) {
+// finishStep passes the result of a step to the main loop.
+func (a *agent) finishStep(s reconcile.Step, seen node.StepResult, err error) {
 	w := a.w
 	if err != nil {
-		w.trace(string(a.h.name), "fails at %s: %v", s, err)
+		w.trace(string(a.h.name), "step %s failed: %v", s, err)
 	}
-	delete(a.running, s.Lane)
+	delete(a.runningSteps, s.Lane)
 	a.lanes.MarkFinished(s, err != nil, a.h.clock())
 	if err != nil {
 		a.n.RecordStepFailure(s)
 	}
-	w.checkSaid(a.h, seen)
+	w.checkStepResult(a.h, seen)
 	a.n.ApplyResult(s, seen)
 
 	if seen.FencedEpoch != 0 {
 		a.observeNow()
-		if w.chaos.over == 0 && w.chance(0.1) {
-			w.after(w.between(time.Millisecond, 20*time.Millisecond), func() { w.chaos.strikeAt(AgentKill, a.h) })
+		if w.chaos.endedAt == 0 && w.withProbability(0.1) {
+			w.scheduleAfter(w.randomDuration(time.Millisecond, 20*time.Millisecond), func() { w.chaos.injectAt(AgentKill, a.h) })
 		}
 	}
-	a.look()
+	a.tick()
 }

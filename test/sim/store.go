@@ -11,184 +11,184 @@ import (
 )
 
 var (
-	errNoAnswer = errors.New("no answer from the store")
-	errGuard    = errors.New("the guard refused the write")
+	errStoreTimeout     = errors.New("store request timed out")
+	errRevisionConflict = errors.New("store write rejected: revision mismatch")
 )
 
-// operation is what a node wants of the store.
-type operation string
+// storeOp is the type of a node's request to the store.
+type storeOp string
 
 const (
-	putsFact  operation = "fact"
-	putsView  operation = "view"
-	renews    operation = "renewal"
-	swaps     operation = "swap"
-	reads     operation = "read"
-	putsOther operation = "request"
+	opPutFact    storeOp = "fact"
+	opPutView    storeOp = "view"
+	opRenewLease storeOp = "renewal"
+	opSwapRecord storeOp = "swap"
+	opRead       storeOp = "read"
+	opPutRequest storeOp = "request"
 )
 
-// entry is one key of the store.
-type entry[T any] struct {
+// storeEntry is the value and revision of one key in the store.
+type storeEntry[T any] struct {
 	value T
 	rev   cluster.Revision
 }
 
-// store is the linearizable store with a member on every host. Its leader
-// serves as long as it hears a majority; who cannot reach it has no store.
+// store simulates a linearizable store with one member on every host. It is available while its
+// leader can reach a quorum. A host that cannot reach the leader cannot use the store.
 type store struct {
 	w      *world
 	rev    cluster.Revision
-	leader int // -1: there is none
-	// unreached counts the faults that keep a host from the store, though not from
-	// the other hosts.
-	unreached []int
-	away      int64
+	leader int // index of the leader's host; -1 if there is no leader
+	// accessBlocks counts, for each host, the active faults that block its access to the store but
+	// not to other hosts.
+	accessBlocks     []int
+	unavailableSince int64
 
-	record   entry[cluster.Record]
-	lease    entry[cluster.Lease]
-	facts    map[cluster.NodeName]entry[cluster.Fact]
-	views    map[cluster.NodeName]entry[cluster.View]
-	requests map[string]entry[cluster.Request]
+	record   storeEntry[cluster.Record]
+	lease    storeEntry[cluster.Lease]
+	facts    map[cluster.NodeName]storeEntry[cluster.Fact]
+	views    map[cluster.NodeName]storeEntry[cluster.View]
+	requests map[string]storeEntry[cluster.Request]
 
-	watches []watch
-	inTouch []int64 // when each host was last seen to reach the leader
-	// sent is when the newest renewal that was accepted was sent, on its
-	// holder's clock.
-	sent map[cluster.NodeName]cluster.Instant
+	watches     []storeWatch
+	lastContact []int64 // when each host last reached the leader
+	// lastRenewalSent holds the send time of each node's newest accepted lease renewal, on that
+	// node's clock.
+	lastRenewalSent map[cluster.NodeName]cluster.Instant
 }
 
-// watch is one node's stream of news: in order, or broken.
-type watch struct {
-	broken bool
-	last   int64 // when the newest of it arrives
+// storeWatch is one node's stream of store events. It delivers events in order until it breaks.
+type storeWatch struct {
+	broken         bool
+	lastDeliveryAt int64 // arrival time of the newest event
 }
 
-// news is one change, as a watch delivers it. Snapshot says that it is all there
-// is.
-type news struct {
-	record   *entry[cluster.Record]
-	lease    *entry[cluster.Lease]
-	fact     *entry[cluster.Fact]
-	view     *entry[cluster.View]
-	request  *entry[cluster.Request]
-	done     []string
-	snapshot bool
-	facts    map[cluster.NodeName]entry[cluster.Fact]
-	views    map[cluster.NodeName]entry[cluster.View]
-	requests map[string]entry[cluster.Request]
+// watchEvent is a change delivered by a watch. If snapshot is true, it contains the entire content
+// of the store.
+type watchEvent struct {
+	record            *storeEntry[cluster.Record]
+	lease             *storeEntry[cluster.Lease]
+	fact              *storeEntry[cluster.Fact]
+	view              *storeEntry[cluster.View]
+	request           *storeEntry[cluster.Request]
+	completedRequests []string
+	snapshot          bool
+	facts             map[cluster.NodeName]storeEntry[cluster.Fact]
+	views             map[cluster.NodeName]storeEntry[cluster.View]
+	requests          map[string]storeEntry[cluster.Request]
 }
 
 func newStore(w *world) *store {
-	s := &store{w: w, rev: 1, leader: 0, facts: map[cluster.NodeName]entry[cluster.Fact]{},
-		views:    map[cluster.NodeName]entry[cluster.View]{},
-		requests: map[string]entry[cluster.Request]{}, watches: make([]watch, len(w.nodes)),
-		inTouch: make([]int64, len(w.nodes)), unreached: make([]int, len(w.nodes)),
-		sent: map[cluster.NodeName]cluster.Instant{}}
+	s := &store{w: w, rev: 1, leader: 0, facts: map[cluster.NodeName]storeEntry[cluster.Fact]{},
+		views:    map[cluster.NodeName]storeEntry[cluster.View]{},
+		requests: map[string]storeEntry[cluster.Request]{}, watches: make([]storeWatch, len(w.nodes)),
+		lastContact: make([]int64, len(w.nodes)), accessBlocks: make([]int, len(w.nodes)),
+		lastRenewalSent: map[cluster.NodeName]cluster.Instant{}}
 	for i := range s.watches {
 		s.watches[i].broken = true
 	}
-	s.tend()
+	s.maintain()
 	return s
 }
 
-// tend looks after leadership and broken watches, again and again.
-func (s *store) tend() {
-	if !s.serves() {
-		s.w.chaos.storeSick = s.w.now
-		s.w.checkPromised()
+// maintain periodically elects a leader if needed and restores broken watches.
+func (s *store) maintain() {
+	if !s.isAvailable() {
+		s.w.chaos.lastStoreFaultAt = s.w.now
+		s.w.checkServesWithoutStore()
 	}
-	if s.leader >= 0 && !s.serves() {
-		if s.away == 0 {
-			s.away = s.w.now
+	if s.leader >= 0 && !s.isAvailable() {
+		if s.unavailableSince == 0 {
+			s.unavailableSince = s.w.now
 		}
-		if time.Duration(s.w.now-s.away) > s.w.settings.Lease/4 {
+		if time.Duration(s.w.now-s.unavailableSince) > s.w.settings.Lease/4 {
 			s.leader = -1
 		}
 	} else {
-		s.away = 0
+		s.unavailableSince = 0
 	}
 
 	if s.leader < 0 {
 		for _, i := range s.w.rng.Perm(len(s.w.nodes)) {
-			if s.majority(i) {
-				s.leader, s.away = i, 0
-				s.w.trace("etcd", "%s leads", s.w.nodes[i].name)
+			if s.hasQuorum(i) {
+				s.leader, s.unavailableSince = i, 0
+				s.w.trace("etcd", "%s is the leader", s.w.nodes[i].name)
 				break
 			}
 		}
 	}
 
 	for i := range s.watches {
-		if s.reachable(i) {
-			s.inTouch[i] = s.w.now
+		if s.isReachableFrom(i) {
+			s.lastContact[i] = s.w.now
 		}
-		if s.watches[i].broken && s.reachable(i) && s.w.nodes[i].agent != nil {
+		if s.watches[i].broken && s.isReachableFrom(i) && s.w.nodes[i].agent != nil {
 			s.watches[i].broken = false
-			s.send(i, s.all())
+			s.send(i, s.snapshot())
 		}
 	}
 
-	s.w.after(s.w.between(20*time.Millisecond, 60*time.Millisecond), s.tend)
+	s.w.scheduleAfter(s.w.randomDuration(20*time.Millisecond, 60*time.Millisecond), s.maintain)
 }
 
-// majority reports whether host i is up and speaks with more than half of all.
-func (s *store) majority(i int) bool {
+// hasQuorum reports whether host i is up and connected to a majority of the hosts.
+func (s *store) hasQuorum(i int) bool {
 	if !s.w.nodes[i].up {
 		return false
 	}
 	n := 0
 	for j, h := range s.w.nodes {
-		if h.up && s.w.net.both(i, j) {
+		if h.up && s.w.net.isConnected(i, j) {
 			n++
 		}
 	}
 	return n >= len(s.w.nodes)/2+1
 }
 
-func (s *store) serves() bool {
-	return s.leader >= 0 && s.w.chaos.storeDown <= s.w.now && s.majority(s.leader)
+func (s *store) isAvailable() bool {
+	return s.leader >= 0 && s.w.chaos.storeDownUntil <= s.w.now && s.hasQuorum(s.leader)
 }
 
-// reachable reports whether host i's member is in touch with a leader.
-func (s *store) reachable(i int) bool {
-	return s.serves() && s.w.nodes[i].up && s.unreached[i] == 0 && s.w.net.both(i, s.leader)
+// isReachableFrom reports whether the store is available and host i can reach its leader.
+func (s *store) isReachableFrom(i int) bool {
+	return s.isAvailable() && s.w.nodes[i].up && s.accessBlocks[i] == 0 && s.w.net.isConnected(i, s.leader)
 }
 
-// all is everything that there is, copied.
-func (s *store) all() news {
+// snapshot returns a copy of the entire content of the store.
+func (s *store) snapshot() watchEvent {
 	record, lease := s.record, s.lease
-	return news{snapshot: true, record: &record, lease: &lease, facts: maps.Clone(s.facts), views: maps.Clone(s.views),
+	return watchEvent{snapshot: true, record: &record, lease: &lease, facts: maps.Clone(s.facts), views: maps.Clone(s.views),
 		requests: maps.Clone(s.requests)}
 }
 
-// tell sends one change to everybody who listens.
-func (s *store) tell(n news) {
+// broadcast sends one change to all active watches.
+func (s *store) broadcast(n watchEvent) {
 	for i := range s.watches {
 		switch {
 		case s.watches[i].broken || s.w.nodes[i].agent == nil:
 			s.watches[i].broken = true
-		case !s.reachable(i):
+		case !s.isReachableFrom(i):
 			s.watches[i].broken = true
 		default:
 			s.send(i, n)
-			if s.w.chance(0.002) {
-				s.send(i, n) // a watch that was taken up again tells some things twice
+			if s.w.withProbability(0.002) {
+				s.send(i, n) // a resumed watch may deliver an event twice
 			}
 		}
 	}
 }
 
-func (s *store) send(i int, n news) {
-	at := max(s.w.now+int64(s.w.net.delay(s.leader, i)+s.w.stage.newsLate(s.w.nodes[i], n)), s.watches[i].last+1)
-	s.watches[i].last = at
+func (s *store) send(i int, n watchEvent) {
+	at := max(s.w.now+int64(s.w.net.delay(s.leader, i)+s.w.overrides.delayForWatchEvent(s.w.nodes[i], n)), s.watches[i].lastDeliveryAt+1)
+	s.watches[i].lastDeliveryAt = at
 	a := s.w.nodes[i].agent
-	s.w.at(at, func() { a.deliver(func() { a.sawNews(n) }) })
+	s.w.scheduleAt(at, func() { a.deliver(func() { a.handleWatchEvent(n) }) })
 }
 
-// call carries one operation of host i to the leader and its answer back. The
-// operation may be carried out although no answer comes. done is told once:
-// with what apply returned, or with errNoAnswer at the deadline.
-func (s *store) call(a *agent, what operation, within time.Duration, apply func() (cluster.Revision, error),
+// call sends one operation from an agent to the leader and delivers the response. The operation may
+// be applied even if no response arrives. done is called once, with the result of apply or with
+// errStoreTimeout at the deadline.
+func (s *store) call(a *agent, what storeOp, within time.Duration, apply func() (cluster.Revision, error),
 	done func(cluster.Revision, error)) {
 	w, i := s.w, a.h.i
 	answered := false
@@ -201,12 +201,12 @@ func (s *store) call(a *agent, what operation, within time.Duration, apply func(
 		})
 	}
 
-	w.after(a.h.wait(within), func() { answer(0, errNoAnswer) })
-	if !s.reachable(i) || w.chance(w.chaos.storeLoss) {
-		inTouch := s.reachable(i) || w.now-s.inTouch[i] < int64(w.settings.StoreTimeout)
-		if s.serves() && inTouch && w.chance(0.3) {
-			w.after(w.between(0, 2*w.settings.Lease), func() { // it was on its way all the same
-				if s.serves() {
+	w.scheduleAfter(a.h.timerDuration(within), func() { answer(0, errStoreTimeout) })
+	if !s.isReachableFrom(i) || w.withProbability(w.chaos.storeLossRate) {
+		inTouch := s.isReachableFrom(i) || w.now-s.lastContact[i] < int64(w.settings.StoreTimeout)
+		if s.isAvailable() && inTouch && w.withProbability(0.3) {
+			w.scheduleAfter(w.randomDuration(0, 2*w.settings.Lease), func() { // the request was already in flight
+				if s.isAvailable() {
 					_, _ = apply()
 				}
 			})
@@ -214,40 +214,39 @@ func (s *store) call(a *agent, what operation, within time.Duration, apply func(
 		return
 	}
 
-	late, lost := w.stage.callLate(a.h, what)
+	late, lost := w.overrides.delayForRequest(a.h, what)
 	if lost {
 		return
 	}
-	there := late + a.late + w.net.delay(i, s.leader) + w.between(0, w.chaos.storeSlow+time.Millisecond)
-	if w.chance(0.01) {
-		there += w.between(0, 2*w.settings.Lease) // it comes when nobody reckons with it any more
+	requestDelay := late + a.storeDelay + w.net.delay(i, s.leader) + w.randomDuration(0, w.chaos.storeDelay+time.Millisecond)
+	if w.withProbability(0.01) {
+		requestDelay += w.randomDuration(0, 2*w.settings.Lease) // the request may arrive long after its timeout
 	}
-	w.after(there, func() {
-		if !s.serves() {
+	w.scheduleAfter(requestDelay, func() {
+		if !s.isAvailable() {
 			return
 		}
-		w.after(s.commitDelay(), func() {
-			if !s.serves() {
+		w.scheduleAfter(s.commitDelay(), func() {
+			if !s.isAvailable() {
 				return
 			}
 			rev, err := apply()
-			if w.stage.twice {
-				w.after(w.between(0, w.settings.Lease), func() { _, _ = apply() })
+			if w.overrides.duplicateStoreOps {
+				w.scheduleAfter(w.randomDuration(0, w.settings.Lease), func() { _, _ = apply() })
 			}
-			if !s.reachable(i) || w.chance(w.chaos.storeLoss) {
-				return // carried out, and the answer is lost
+			if !s.isReachableFrom(i) || w.withProbability(w.chaos.storeLossRate) {
+				return // the operation was applied, but the response is lost
 			}
-			w.after(w.net.delay(s.leader, i)+w.stage.answerLate(a.h, what), func() { answer(rev, err) })
+			w.scheduleAfter(w.net.delay(s.leader, i)+w.overrides.delayForResponse(a.h, what), func() { answer(rev, err) })
 		})
 	})
 }
 
-// commitDelay is how long the leader waits for the fastest members that make a
-// majority with it.
+// commitDelay returns how long the leader waits for the fastest members that form a quorum with it.
 func (s *store) commitDelay() time.Duration {
 	var all []time.Duration
 	for i, h := range s.w.nodes {
-		if i != s.leader && h.up && s.w.net.both(i, s.leader) {
+		if i != s.leader && h.up && s.w.net.isConnected(i, s.leader) {
 			all = append(all, 2*s.w.net.delay(s.leader, i))
 		}
 	}
@@ -258,73 +257,73 @@ func (s *store) commitDelay() time.Duration {
 	return time.Millisecond
 }
 
-func (s *store) next() cluster.Revision { s.rev++; return s.rev }
+func (s *store) nextRevision() cluster.Revision { s.rev++; return s.rev }
 
-func (s *store) renew(h *host, r node.Renewal, sent cluster.Instant) func() (cluster.Revision, error) {
+func (s *store) renewLease(h *host, r node.Renewal, sent cluster.Instant) func() (cluster.Revision, error) {
 	return func() (cluster.Revision, error) {
 		if s.record.rev != r.Record || r.Key != nil && s.lease.rev != *r.Key {
-			return 0, errGuard
+			return 0, errRevisionConflict
 		}
-		s.lease = entry[cluster.Lease]{r.Lease, s.next()}
-		s.sent[h.name] = max(s.sent[h.name], sent)
+		s.lease = storeEntry[cluster.Lease]{r.Lease, s.nextRevision()}
+		s.lastRenewalSent[h.name] = max(s.lastRenewalSent[h.name], sent)
 		e := s.lease
-		n := news{lease: &e}
+		n := watchEvent{lease: &e}
 		if r.RewriteRecord != nil {
-			anew := entry[cluster.Record]{*r.RewriteRecord, e.rev}
+			anew := storeEntry[cluster.Record]{*r.RewriteRecord, e.rev}
 			s.record, n.record = anew, &anew
 		}
-		s.tell(n)
+		s.broadcast(n)
 		return e.rev, nil
 	}
 }
 
-func (s *store) swap(h *host, prev cluster.Revision, lease *cluster.Revision, next cluster.Record, key *cluster.Lease,
+func (s *store) swapRecord(h *host, prev cluster.Revision, lease *cluster.Revision, next cluster.Record, key *cluster.Lease,
 	sent cluster.Instant, why cluster.Reason, requests []string) func() (cluster.Revision, error) {
 	return func() (cluster.Revision, error) {
 		if s.record.rev != prev || lease != nil && s.lease.rev != *lease {
-			return 0, errGuard
+			return 0, errRevisionConflict
 		}
 		before := s.record.value
-		s.record = entry[cluster.Record]{next, s.next()}
+		s.record = storeEntry[cluster.Record]{next, s.nextRevision()}
 		for _, id := range requests {
 			delete(s.requests, id)
 		}
 		e := s.record
-		n := news{record: &e, done: slices.Clone(requests)}
+		n := watchEvent{record: &e, completedRequests: slices.Clone(requests)}
 		if key != nil {
-			s.lease = entry[cluster.Lease]{*key, s.rev}
-			s.sent[h.name] = max(s.sent[h.name], sent)
+			s.lease = storeEntry[cluster.Lease]{*key, s.rev}
+			s.lastRenewalSent[h.name] = max(s.lastRenewalSent[h.name], sent)
 			l := s.lease
 			n.lease = &l
 		}
-		s.tell(n)
-		s.w.why = append(s.w.why, why)
-		s.w.recordChanged(before, next)
+		s.broadcast(n)
+		s.w.recordReasons = append(s.w.recordReasons, why)
+		s.w.checkRecordChange(before, next)
 		return e.rev, nil
 	}
 }
 
 func (s *store) putFact(f cluster.Fact) func() (cluster.Revision, error) {
 	return func() (cluster.Revision, error) {
-		e := entry[cluster.Fact]{f, s.next()}
+		e := storeEntry[cluster.Fact]{f, s.nextRevision()}
 		s.facts[f.Node] = e
-		s.tell(news{fact: &e})
+		s.broadcast(watchEvent{fact: &e})
 		return e.rev, nil
 	}
 }
 
 func (s *store) putView(v cluster.View) func() (cluster.Revision, error) {
 	return func() (cluster.Revision, error) {
-		e := entry[cluster.View]{v, s.next()}
+		e := storeEntry[cluster.View]{v, s.nextRevision()}
 		s.views[v.Observer] = e
-		s.tell(news{view: &e})
+		s.broadcast(watchEvent{view: &e})
 		return e.rev, nil
 	}
 }
 
 func (s *store) putRequest(q cluster.Request) (cluster.Revision, error) {
-	e := entry[cluster.Request]{q, s.next()}
+	e := storeEntry[cluster.Request]{q, s.nextRevision()}
 	s.requests[q.ID] = e
-	s.tell(news{request: &e})
+	s.broadcast(watchEvent{request: &e})
 	return e.rev, nil
 }

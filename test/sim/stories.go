@@ -9,199 +9,200 @@ import (
 
 const ms = time.Millisecond
 
-var stories = []staged{
-	{"a renewal that the others have not seen", scenario.Cluster{Servers: 3}, unseenRenewal, true},
-	{"an answer that comes after the fence", scenario.Cluster{Servers: 3}, lateAnswer, true},
-	{"fenced, and serving again", scenario.Cluster{Servers: 3}, fencedAndServing, true},
-	{"a word that comes too late", scenario.Cluster{Servers: 3}, lateWord, true},
-	{"a candidate that nobody hears of", scenario.Cluster{Servers: 3, Async: true}, silentCandidate, false},
-	{"a candidate that nobody hears of, lease in the store", scenario.Cluster{Servers: 3, Async: true}, silentCandidate, true},
-	{"an old replica of a primary that comes back", scenario.Cluster{Servers: 3}, oldReplica, false},
-	{"a backlog that one replica acknowledged", scenario.Cluster{Servers: 3}, discardedBacklog, false},
-	{"one leaves before the other has caught up", scenario.Cluster{Servers: 3}, leavesTooEarly, false},
-	{"an old word of one that has lost something", scenario.Cluster{Servers: 3}, oldWord, false},
-	{"cut off by a former primary", scenario.Cluster{Servers: 3}, cutByAFormerPrimary, false},
-	{"positions with gaps", scenario.Cluster{Servers: 3}, gapsInPositions, false},
-	{"a tail beside what is newer and not applied", scenario.Cluster{Servers: 3}, tailAndNewer, false},
-	{"gates that are still shut", scenario.Cluster{Servers: 5, Async: true}, gatesStillShut, false},
-	{"gates that are still shut, lease in the store", scenario.Cluster{Servers: 5, Async: true}, gatesStillShut, true},
-	{"a promise of one that falls silent", scenario.Cluster{Servers: 3}, func(t *telling) { silentPromise(t, false) }, false},
-	{"a promise of one that falls silent later", scenario.Cluster{Servers: 3},
-		func(t *telling) { silentPromise(t, true) }, false},
-	{"received and not applied", scenario.Cluster{Servers: 3}, receivedOnly, false},
-	{"what the restarted primary dropped", scenario.Cluster{Servers: 2, Witness: true}, droppedAndKnown, false},
-	{"cut off on its way back", scenario.Cluster{Servers: 3, Witness: true}, cutOffOnItsWayBack, false},
-	{"numbers given twice", scenario.Cluster{Servers: 2, Witness: true}, numbersGivenTwice, false},
-	{"a primary that dies before its marker", scenario.Cluster{Servers: 2, Witness: true}, diesBeforeItsMarker, false},
-	{"a primary that restarts while it is promoted", scenario.Cluster{Servers: 3}, restartsWhilePromoted, false},
-	{"a machine that stands still with its clock", scenario.Cluster{Servers: 3},
-		func(t *telling) { machineStandsStill(t, true) }, false},
-	{"a machine that stands still with its clock, async", scenario.Cluster{Servers: 3, Async: true},
-		func(t *telling) { machineStandsStill(t, true) }, false},
-	{"a machine that stands still", scenario.Cluster{Servers: 3, Async: true},
-		func(t *telling) { machineStandsStill(t, false) }, false},
-	{"a machine that goes on while the others promise", scenario.Cluster{Servers: 3}, goesOnMeanwhile, false},
-	{"a clock that is an hour ahead", scenario.Cluster{Servers: 3}, func(t *telling) { clockIsOff(t, time.Hour) }, false},
-	{"a clock that is an hour behind", scenario.Cluster{Servers: 3}, func(t *telling) { clockIsOff(t, -time.Hour) }, false},
-	{"everything is carried out twice", scenario.Cluster{Servers: 3}, carriedOutTwice, false},
-	{"receivers that are slow to stop", scenario.Cluster{Servers: 3}, slowToStop, false},
-	{"a switch that is taken back while nobody acknowledges", scenario.Cluster{Servers: 3}, takenBackAlone, false},
-	{"an account that read_only does not bind", scenario.Cluster{Servers: 3}, mayWriteAnywhere, false},
-	{"a store that is away", scenario.Cluster{Servers: 3}, storeAway, false},
-	{"a store that is away, and a replica that is not heard", scenario.Cluster{Servers: 2, Witness: true}, storeAwayUnheard, false},
-	{"a store that keeps the lease again", scenario.Cluster{Servers: 3}, storeKeepsAgain, false},
-	{"a lease that is granted as its term ends", scenario.Cluster{Servers: 2, Witness: true}, witnessBound, false},
-	{"a voter that restarts", scenario.Cluster{Servers: 2, Witness: true}, witnessRestarts, false},
-	{"a voter that restarts without the store", scenario.Cluster{Servers: 2, Witness: true}, witnessRestartsBlind, false},
-	{"a lease that was over long ago", scenario.Cluster{Servers: 2, Witness: true}, overLongAgo, false},
-	{"a candidate that gives up without a majority", scenario.Cluster{Servers: 2, Witness: true}, candidateGivesUp, false},
-	{"a replica whose vote lets the old primary serve", scenario.Cluster{Servers: 2, Witness: true, Async: true}, replicaBound, false},
-	{"asks that arrive after the next term", scenario.Cluster{Servers: 2, Witness: true, Async: true}, askedAfterTheNext, false},
-	{"a change of keepers that the primary does not hear of", scenario.Cluster{Servers: 3}, unheardChange, false},
-	{"a dead agent's change of keepers", scenario.Cluster{Servers: 3}, lateChange, false},
-	{"a dead agent's write of the key", scenario.Cluster{Servers: 3}, lateKey, false},
-	{"a primary with a shorter list of nodes", scenario.Cluster{Servers: 5, Async: true}, shorterList, false},
-	{"a change that is sent twice", scenario.Cluster{Servers: 3}, changeSentTwice, false},
-	{"a voter that restarts and reads a shorter lease", scenario.Cluster{Servers: 2, Witness: true}, shorterKey, false},
-	{"a shorter renewal of a killed agent", scenario.Cluster{Servers: 3}, shorterRenewal, false},
-	{"a store that is back before the voters", scenario.Cluster{Servers: 3}, storeBackFirst, false},
-	{"a longer lease than the others have, in the store", scenario.Cluster{Servers: 3}, longerInStore, true},
-	{"keepers that are not asked", scenario.Cluster{Servers: 3}, unaskedKeepers, false},
-	{"half of the voters", scenario.Cluster{Servers: 3, Witness: true}, halfOfTheVoters, false},
-	{"lag on every node", scenario.Cluster{Servers: 3, Witness: true}, lagOnEveryNode, false},
-	{"lag on every node, without direct links", scenario.Cluster{Servers: 3, Witness: true}, lagOnEveryNode, true},
-	{"a large transaction is no failure", scenario.Cluster{Servers: 3}, largeTransactionIsNoFailure, false},
-	{"a host is lost while replicas apply a large transaction", scenario.Cluster{Servers: 3}, lostWhileApplying, false},
-	{"a host is lost while it sends a large transaction", scenario.Cluster{Servers: 3}, lostWhileSending, false},
-	{"a host is lost while all replicas lag", scenario.Cluster{Servers: 3}, lostWhileAllLag, false},
-	{"a switchover to a replica that cannot keep up", scenario.Cluster{Servers: 3}, switchToSlowCandidate, false},
-	{"a switchover to a replica that applies a large transaction", scenario.Cluster{Servers: 3}, switchBesideLargeTransaction, false},
-	{"a switchover during a large commit", scenario.Cluster{Servers: 3}, switchDuringLargeCommit, false},
+var stories = []storyDef{
+	{"lease renewal not yet seen by other nodes", scenario.Cluster{Servers: 3}, storyUnseenRenewal, true},
+	{"renewal response arrives after fencing", scenario.Cluster{Servers: 3}, storyLateRenewalResponse, true},
+	{"primary serves again after fencing itself", scenario.Cluster{Servers: 3}, storyServesAgainAfterFence, true},
+	{"fencing report arrives after agent restart", scenario.Cluster{Servers: 3}, storyLateFenceReport, true},
+	{"candidate's reports are lost", scenario.Cluster{Servers: 3, Async: true}, storyCandidateReportsLost, false},
+	{"candidate's reports are lost, lease in the store", scenario.Cluster{Servers: 3, Async: true}, storyCandidateReportsLost, true},
+	{"replica without agent acknowledges to a returning primary", scenario.Cluster{Servers: 3}, storyStaleReplicaAcks, false},
+	{"only a lagging replica has the acknowledged writes", scenario.Cluster{Servers: 3}, storyDiscardedBacklog, false},
+	{"replica leaves the ack set before the other catches up", scenario.Cluster{Servers: 3}, storyAckSetShrinksEarly, false},
+	{"stale fact from a replica that lost its relay log", scenario.Cluster{Servers: 3}, storyStaleFact, false},
+	{"replica blocked by a former primary", scenario.Cluster{Servers: 3}, storyBlockedByFormerPrimary, false},
+	{"GTID positions with gaps", scenario.Cluster{Servers: 3}, storyGTIDGaps, false},
+	{"old primary has unacknowledged writes, newer writes are unapplied", scenario.Cluster{Servers: 3}, storyUnackedTailOnOldPrimary, false},
+	{"gates still closed after failover", scenario.Cluster{Servers: 5, Async: true}, storyGatesStillClosed, false},
+	{"gates still closed after failover, lease in the store", scenario.Cluster{Servers: 5, Async: true}, storyGatesStillClosed, true},
+	{"agent freezes after its election promise", scenario.Cluster{Servers: 3}, func(t *storyRun) { storyAgentFreezesAfterPromise(t, false) }, false},
+	{"agent freezes after applying its promised transactions", scenario.Cluster{Servers: 3},
+		func(t *storyRun) { storyAgentFreezesAfterPromise(t, true) }, false},
+	{"newest writes exist only in a relay log", scenario.Cluster{Servers: 3}, storyUnappliedRelayLog, false},
+	{"replica has a write that the restarted primary lost", scenario.Cluster{Servers: 2, Witness: true}, storyReplicaHasLostWrite, false},
+	{"old primary is partitioned during rejoin", scenario.Cluster{Servers: 3, Witness: true}, storyPartitionDuringRejoin, false},
+	{"GTID sequence number reuse after a crash", scenario.Cluster{Servers: 2, Witness: true}, storySequenceNumberReuse, false},
+	{"primary crashes before writing its epoch marker", scenario.Cluster{Servers: 2, Witness: true}, storyCrashBeforeMarker, false},
+	{"candidate restarts during promotion", scenario.Cluster{Servers: 3}, storyRestartDuringPromotion, false},
+	{"machine and clock are paused", scenario.Cluster{Servers: 3},
+		func(t *storyRun) { storyMachinePaused(t, true) }, false},
+	{"machine and clock are paused, async", scenario.Cluster{Servers: 3, Async: true},
+		func(t *storyRun) { storyMachinePaused(t, true) }, false},
+	{"machine is paused while its clock runs", scenario.Cluster{Servers: 3, Async: true},
+		func(t *storyRun) { storyMachinePaused(t, false) }, false},
+	{"paused machine resumes during the election", scenario.Cluster{Servers: 3}, storyMachineResumesDuringElection, false},
+	{"wall clock is one hour ahead", scenario.Cluster{Servers: 3}, func(t *storyRun) { storyWallClockJump(t, time.Hour) }, false},
+	{"wall clock is one hour behind", scenario.Cluster{Servers: 3}, func(t *storyRun) { storyWallClockJump(t, -time.Hour) }, false},
+	{"store executes every operation twice", scenario.Cluster{Servers: 3}, storyDuplicateStoreOps, false},
+	{"replication receivers stop slowly", scenario.Cluster{Servers: 3}, storySlowReceiverStop, false},
+	{"switchover is rolled back while no replica acknowledges", scenario.Cluster{Servers: 3}, storyRollbackWithoutAcks, false},
+	{"client account ignores read_only", scenario.Cluster{Servers: 3}, storySuperUserWrites, false},
+	{"store outage", scenario.Cluster{Servers: 3}, storyStoreOutage, false},
+	{"store outage while the replica's agent is unreachable", scenario.Cluster{Servers: 2, Witness: true}, storyStoreOutageWithoutPeerLink, false},
+	{"lease moves back to the store", scenario.Cluster{Servers: 3}, storyLeaseMovesToStore, false},
+	{"lease is granted just before its epoch ends", scenario.Cluster{Servers: 2, Witness: true}, storyWitnessGrantsLate, false},
+	{"voter restarts after granting the lease", scenario.Cluster{Servers: 2, Witness: true}, storyWitnessRestarts, false},
+	{"voter restarts without store access", scenario.Cluster{Servers: 2, Witness: true}, storyWitnessRestartsWithoutStore, false},
+	{"record marks an earlier lease as released", scenario.Cluster{Servers: 2, Witness: true}, storyStaleLeaseRelease, false},
+	{"candidate releases its lease without reaching a quorum", scenario.Cluster{Servers: 2, Witness: true}, storyCandidateReleasesLease, false},
+	{"replica's vote keeps the old primary serving", scenario.Cluster{Servers: 2, Witness: true, Async: true}, storyReplicaGrantsLate, false},
+	{"lease requests arrive from an older epoch", scenario.Cluster{Servers: 2, Witness: true, Async: true}, storyLeaseRequestFromOldEpoch, false},
+	{"primary misses the confirmation of a lease mode change", scenario.Cluster{Servers: 3}, storyUnconfirmedLeaseModeChange, false},
+	{"late lease mode change from a killed agent", scenario.Cluster{Servers: 3}, storyLateLeaseModeChange, false},
+	{"late lease key write from a killed agent", scenario.Cluster{Servers: 3}, storyLateLeaseKeyWrite, false},
+	{"primary has a shorter node list", scenario.Cluster{Servers: 5, Async: true}, storyShorterNodeList, false},
+	{"lease mode change is retried", scenario.Cluster{Servers: 3}, storyRetriedLeaseModeChange, false},
+	{"voter restarts and reads a shorter lease", scenario.Cluster{Servers: 2, Witness: true}, storyWitnessReadsShorterLease, false},
+	{"late, shorter renewal from a killed agent", scenario.Cluster{Servers: 3}, storyLateShorterRenewal, false},
+	{"store recovers before the voters", scenario.Cluster{Servers: 3}, storyStoreRecoversBeforeVoters, false},
+	{"primary uses a longer lease than other nodes, lease in the store", scenario.Cluster{Servers: 3}, storyLongerLeaseInStore, true},
+	{"lease requests do not reach the new voters", scenario.Cluster{Servers: 3}, storyUnreachableNewVoters, false},
+	{"primary reaches only half of the voters", scenario.Cluster{Servers: 3, Witness: true}, storyHalfOfVotersReachable, false},
+	{"every node reports replication lag", scenario.Cluster{Servers: 3, Witness: true}, storyLagReporting, false},
+	{"every node reports replication lag, without peer links", scenario.Cluster{Servers: 3, Witness: true}, storyLagReporting, true},
+	{"large transaction causes no failover", scenario.Cluster{Servers: 3}, storyLargeTransactionNoFailover, false},
+	{"primary fails while replicas apply a large transaction", scenario.Cluster{Servers: 3}, storyHostLostDuringLargeApply, false},
+	{"primary fails while sending a large transaction", scenario.Cluster{Servers: 3}, storyHostLostDuringLargeTransfer, false},
+	{"primary fails while all replicas lag", scenario.Cluster{Servers: 3}, storyHostLostWhileReplicasLag, false},
+	{"switchover to a replica that cannot catch up", scenario.Cluster{Servers: 3}, storySwitchoverToSlowReplica, false},
+	{"switchover to a replica that is applying a large transaction", scenario.Cluster{Servers: 3}, storySwitchoverDuringLargeApply, false},
+	{"switchover during a large commit", scenario.Cluster{Servers: 3}, storySwitchoverDuringLargeCommit, false},
 }
 
-// gatesStillShut: after a failover the agents of replicas that lag restart. Their
-// own paths are still blocked: what they see is no evidence.
-func gatesStillShut(t *telling) {
+// storyGatesStillClosed restarts the agents of lagging replicas after a failover. Their connections
+// to the new primary are still blocked, so their failed health checks must not count as evidence
+// against it.
+func storyGatesStillClosed(t *storyRun) {
 	w := t.w
-	next, lagging := t.others[0], t.others[1:]
-	t.do("three replicas lag", func() {
+	next, lagging := t.replicas[0], t.replicas[1:]
+	t.runAction("make three replicas lag", func() {
 		for _, h := range lagging {
 			h.srv.lagging = true
-			t.later(func() { h.srv.lagging = false })
+			t.onHeal(func() { h.srv.lagging = false })
 		}
 	})
 
-	t.pass(3 * time.Second)
-	t.do("clients pause", func() { w.stage.quiet = true })
-	t.pass(500 * ms)
-	t.do("a person takes the role away", func() { _ = t.ask(scenario.Failover, next.name) })
-	t.until(5*time.Second, "another is promoted", func() bool { return t.record().Phase == cluster.PhasePromoting })
-	t.perhaps(0, func() bool { return t.record().Primary == next.name })
-	t.do("the old primary's server dies", func() { t.p.sicken(); t.p.srv.crash(""); t.later(t.p.srv.start) })
-	t.do("the agents of those that lag are restarted", func() {
+	t.advanceBy(3 * time.Second)
+	t.runAction("pause the clients", func() { w.overrides.clientsPaused = true })
+	t.advanceBy(500 * ms)
+	t.runAction("request a manual failover", func() { _ = t.submitRequest(scenario.Failover, next.name) })
+	t.requireWithin(5*time.Second, "a candidate is being promoted", func() bool { return t.record().Phase == cluster.PhasePromoting })
+	t.assumeWithin(0, func() bool { return t.record().Primary == next.name })
+	t.runAction("crash the old primary's server", func() { t.primary.markFaulted(); t.primary.srv.crash(""); t.onHeal(t.primary.srv.start) })
+	t.runAction("restart the agents of the lagging replicas", func() {
 		for _, h := range lagging {
 			h.killAgent()
-			w.after(20*ms, h.startAgent)
+			w.scheduleAfter(20*ms, h.startAgent)
 		}
 	})
 
-	t.until(5*time.Second, "the term begins", func() bool { return t.record().Phase == cluster.PhaseSteady })
+	t.requireWithin(5*time.Second, "the new epoch is steady", func() bool { return t.record().Phase == cluster.PhaseSteady })
 	epoch := t.record().Epoch
-	t.do("clients write", func() { w.stage.quiet = false })
-	t.pass(3 * time.Second)
-	t.never("a primary to which nothing happened is replaced", t.record().Epoch != epoch ||
+	t.runAction("resume the clients", func() { w.overrides.clientsPaused = false })
+	t.advanceBy(3 * time.Second)
+	t.failIf("a healthy primary was replaced", t.record().Epoch != epoch ||
 		t.record().Phase != cluster.PhaseSteady)
-	t.point()
+	t.markCompleted()
 }
 
-// mayWriteAnywhere: the role is handed over, to and fro, while somebody writes whom
-// read_only does not bind. Nothing that he was told is lost.
-func mayWriteAnywhere(t *telling) {
-	t.do("an account that may do everything writes", func() { t.w.boss(t.w.rng) })
-	for _, to := range []*host{t.others[0], t.others[1], t.p, t.others[0]} {
-		t.pass(time.Second)
-		t.move(to)
+// storySuperUserWrites performs several switchovers while a client that ignores read_only is
+// writing. No acknowledged write may be lost.
+func storySuperUserWrites(t *storyRun) {
+	t.runAction("start a client that ignores read_only", func() { t.w.startSuperUser(t.w.rng) })
+	for _, to := range []*host{t.replicas[0], t.replicas[1], t.primary, t.replicas[0]} {
+		t.advanceBy(time.Second)
+		t.switchOverTo(to)
 	}
-	t.until(15*time.Second, "all is well again", func() bool { return t.w.unwell() == "" })
+	t.requireWithin(15*time.Second, "the cluster is healthy again", func() bool { return t.w.healthProblem() == "" })
 	for _, h := range t.w.nodes {
-		t.never(string(h.name)+" has something that the primary has not", !h.agent.n.OwnFact().Errant.IsZero())
+		t.failIf(string(h.name)+" has errant transactions", !h.agent.n.OwnFact().Errant.IsZero())
 	}
-	t.point()
+	t.markCompleted()
 }
 
-// storeAway: everything but the store is well. Clients notice nothing.
-func storeAway(t *telling) {
+// storyStoreOutage stops the store while everything else is healthy. Clients must not be affected.
+func storyStoreOutage(t *storyRun) {
 	w := t.w
-	t.do("the store is away", func() {
-		w.chaos.storeDown = w.now +
+	t.runAction("stop the store", func() {
+		w.chaos.storeDownUntil = w.now +
 			int64(time.Minute)
-		t.later(func() { w.chaos.storeDown = w.now })
+		t.onHeal(func() { w.chaos.storeDownUntil = w.now })
 	})
 	for range 20 {
-		acked := w.result.Written
-		t.until(3*time.Second, "a client is answered", func() bool { return w.result.Written > acked })
-		t.pass(300 * ms)
+		acked := w.result.AckedWrites
+		t.requireWithin(3*time.Second, "a client write is acknowledged", func() bool { return w.result.AckedWrites > acked })
+		t.advanceBy(300 * ms)
 	}
-	t.do("it is back", func() { w.chaos.storeDown = w.now })
-	t.pass(5 * time.Second)
-	t.never("the primary was replaced", t.record().Primary != t.p.name)
-	t.point()
+	t.runAction("restore the store", func() { w.chaos.storeDownUntil = w.now })
+	t.advanceBy(5 * time.Second)
+	t.failIf("the primary was replaced", t.record().Primary != t.primary.name)
+	t.markCompleted()
 }
 
-// clockIsOff: one node's wall clock jumps. Nothing moves for that, failures of two
-// primaries in a row are dealt with all the same, and so is one after the clock was
-// set right.
-func clockIsOff(t *telling, by time.Duration) {
+// storyWallClockJump shifts one node's wall clock. The jump must not cause a failover. Three
+// consecutive primary failures must still be handled, although the clock is corrected after the
+// first.
+func storyWallClockJump(t *storyRun, by time.Duration) {
 	w := t.w
-	t.do("its wall clock jumps", func() { t.p.wallOff = by })
+	t.runAction("shift the primary's wall clock", func() { t.primary.wallClockOffset = by })
 	epoch := t.record().Epoch
-	t.pass(5 * time.Second)
-	t.never("the role moved", t.record().Epoch != epoch)
+	t.advanceBy(5 * time.Second)
+	t.failIf("the clock jump caused a failover", t.record().Epoch != epoch)
 	for range 3 {
 		epoch = t.record().Epoch
-		dead := w.node(t.record().Primary)
-		t.do("the primary's server dies", func() { dead.sicken(); dead.srv.crash("") })
-		t.until(5*time.Second, "another one serves", func() bool {
+		dead := w.hostByName(t.record().Primary)
+		t.runAction("crash the primary's server", func() { dead.markFaulted(); dead.srv.crash("") })
+		t.requireWithin(5*time.Second, "a new primary accepts writes", func() bool {
 			r := t.record()
-			return r.Epoch > epoch && r.Phase == cluster.PhaseSteady && takes(w.node(r.Primary))
+			return r.Epoch > epoch && r.Phase == cluster.PhaseSteady && acceptsWrites(w.hostByName(r.Primary))
 		})
-		t.do("its server is started", dead.srv.start)
-		t.until(15*time.Second, "all is well again",
-			func() bool { return w.unwell() == "" && len(t.record().CurrentAckQuorum().Members) == 2 })
-		t.do("the clock is set right", func() { t.p.wallOff = 0 })
+		t.runAction("start the crashed server", dead.srv.start)
+		t.requireWithin(15*time.Second, "the cluster is healthy again",
+			func() bool { return w.healthProblem() == "" && len(t.record().CurrentAckQuorum().Members) == 2 })
+		t.runAction("correct the wall clock", func() { t.primary.wallClockOffset = 0 })
 	}
 
-	t.point()
+	t.markCompleted()
 }
 
-// carriedOutTwice: answers of the store get lost, and what was asked is sent again,
-// and carried out again although it had been.
-func carriedOutTwice(t *telling) {
+// storyDuplicateStoreOps makes the store execute every operation twice, as happens when a response
+// is lost and the request is retried.
+func storyDuplicateStoreOps(t *storyRun) {
 	w := t.w
-	t.do("all is carried out twice", func() { w.stage.twice = true })
-	t.move(t.others[0])
-	t.pass(2 * time.Second)
+	t.runAction("make the store execute every operation twice", func() { w.overrides.duplicateStoreOps = true })
+	t.switchOverTo(t.replicas[0])
+	t.advanceBy(2 * time.Second)
 	epoch := t.record().Epoch
-	t.do("the primary dies", func() { t.power(t.others[0]) })
-	t.until(5*time.Second, "another one serves", func() bool {
+	t.runAction("power off the primary", func() { t.powerOff(t.replicas[0]) })
+	t.requireWithin(5*time.Second, "a new primary accepts writes", func() bool {
 		r := t.record()
-		return r.Epoch > epoch && r.Phase == cluster.PhaseSteady && takes(w.node(r.Primary))
+		return r.Epoch > epoch && r.Phase == cluster.PhaseSteady && acceptsWrites(w.hostByName(r.Primary))
 	})
-	t.pass(3 * time.Second)
-	t.never("the role moved once more", t.record().Epoch != epoch+1)
-	t.point()
+	t.advanceBy(3 * time.Second)
+	t.failIf("an unnecessary second failover occurred", t.record().Epoch != epoch+1)
+	t.markCompleted()
 }
 
-// slowToStop: receivers take two seconds to stop. The election waits for them, and
-// ends.
-func slowToStop(t *telling) {
+// storySlowReceiverStop makes replication receivers take two seconds to stop. The election must
+// wait for them and then complete.
+func storySlowReceiverStop(t *storyRun) {
 	w := t.w
-	t.do("receivers stop slowly", func() { w.stage.slowStop = 2 * time.Second })
+	t.runAction("make replication receivers stop slowly", func() { w.overrides.receiverStopDelay = 2 * time.Second })
 	epoch := t.record().Epoch
-	t.do("the primary dies", func() { t.power(t.p) })
-	t.until(6*time.Second, "another one serves", func() bool {
+	t.runAction("power off the primary", func() { t.powerOff(t.primary) })
+	t.requireWithin(6*time.Second, "a new primary accepts writes", func() bool {
 		r := t.record()
-		return r.Epoch > epoch && r.Phase == cluster.PhaseSteady && takes(w.node(r.Primary))
+		return r.Epoch > epoch && r.Phase == cluster.PhaseSteady && acceptsWrites(w.hostByName(r.Primary))
 	})
-	t.point()
+	t.markCompleted()
 }

@@ -8,257 +8,260 @@ import (
 	"github.com/baton-db/baton/test/scenario"
 )
 
-// oldReplica: a replica whose agent is dead goes on acknowledging to the one that
-// was primary when it was told to. That one comes back without counting on it.
-func oldReplica(t *telling) {
-	w, p := t.w, t.p
-	next, old := t.others[0], t.others[1]
-	t.do("the agent of a replica dies", func() { old.sicken(); old.killAgent(); t.later(old.startAgent) })
-	t.move(next)
-	t.until(10*time.Second, "that replica leaves", func() bool { return t.members() == string(p.name) })
-	t.pass(2 * time.Second)
-	t.move(p)
-	t.pass(time.Second)
-	t.perhaps(0, func() bool { return t.members() == string(next.name) })
-	t.do("the other replica gets nothing any more", func() { w.store.leader = old.i; t.apart(p.i, next.i) })
-	t.pass(600 * ms)
-	t.do("the primary dies", func() { t.power(p) })
-	t.pass(8 * time.Second)
-	t.point()
+// storyStaleReplicaAcks kills a replica's agent, so the replica keeps acknowledging to its original
+// source. When that source becomes the primary again, it must not rely on this replica's
+// acknowledgements.
+func storyStaleReplicaAcks(t *storyRun) {
+	w, p := t.w, t.primary
+	next, old := t.replicas[0], t.replicas[1]
+	t.runAction("kill a replica's agent", func() { old.markFaulted(); old.killAgent(); t.onHeal(old.startAgent) })
+	t.switchOverTo(next)
+	t.requireWithin(10*time.Second, "the replica without an agent leaves the ack set", func() bool { return t.ackSetNames() == string(p.name) })
+	t.advanceBy(2 * time.Second)
+	t.switchOverTo(p)
+	t.advanceBy(time.Second)
+	t.assumeWithin(0, func() bool { return t.ackSetNames() == string(next.name) })
+	t.runAction("partition the other replica from the primary", func() { w.store.leader = old.i; t.partition(p.i, next.i) })
+	t.advanceBy(600 * ms)
+	t.runAction("power off the primary", func() { t.powerOff(p) })
+	t.advanceBy(8 * time.Second)
+	t.markCompleted()
 }
 
-// gapsInPositions: a replica that was away for a term, and lags, is the only one
-// that has the last writes.
-func gapsInPositions(t *telling) {
-	w, first := t.w, t.p
-	second, away := t.others[0], t.others[1]
-	t.move(second)
-	t.pass(1500 * ms)
-	t.do("a replica is away", func() { t.power(away) })
-	t.pass(2 * time.Second)
-	t.move(first)
-	t.pass(1500 * ms)
-	t.move(second)
-	t.pass(1500 * ms)
-	t.do("it comes back, and lags", func() { away.srv.lagging = true; away.start(); away.srv.start() })
-	t.until(15*time.Second, "it acknowledges", func() bool {
+// storyGTIDGaps creates a lagging replica that missed an epoch and is the only replica with the
+// newest writes.
+func storyGTIDGaps(t *storyRun) {
+	w, first := t.w, t.primary
+	second, away := t.replicas[0], t.replicas[1]
+	t.switchOverTo(second)
+	t.advanceBy(1500 * ms)
+	t.runAction("power off a replica", func() { t.powerOff(away) })
+	t.advanceBy(2 * time.Second)
+	t.switchOverTo(first)
+	t.advanceBy(1500 * ms)
+	t.switchOverTo(second)
+	t.advanceBy(1500 * ms)
+	t.runAction("restart the replica and make it lag", func() { away.srv.lagging = true; away.start(); away.srv.start() })
+	t.requireWithin(15*time.Second, "the restarted replica acknowledges writes", func() bool {
 		rep := &away.srv.replica
-		return rep.acks && rep.connected && len(rep.relay) > 5 && t.members() == t.both(first, away)
+		return rep.sendsAcks && rep.connected && len(rep.relay) > 5 && t.ackSetNames() == t.formatAckSet(first, away)
 	})
-	t.do("the other gets nothing any more", func() { w.store.leader = away.i; t.apart(first.i, second.i) })
-	t.pass(700 * ms)
-	t.do("the primary dies", func() { t.power(second) })
-	t.pass(20 * time.Second)
-	t.point()
+	t.runAction("partition the other replica from the primary", func() { w.store.leader = away.i; t.partition(first.i, second.i) })
+	t.advanceBy(700 * ms)
+	t.runAction("power off the primary", func() { t.powerOff(second) })
+	t.advanceBy(20 * time.Second)
+	t.markCompleted()
 }
 
-// tailAndNewer: an old primary comes back with writes that nobody acknowledged. The only one that has
-// those of the term after it has not applied as much as its marker.
-func tailAndNewer(t *telling) {
-	w, next := t.w, t.p
-	old, sole := t.others[0], t.others[1]
-	t.do("a replica is cut off, and will lag", func() {
+// storyUnackedTailOnOldPrimary brings back an old primary that has unacknowledged writes. The only
+// replica with the writes of the following epoch has not yet applied that epoch's marker.
+func storyUnackedTailOnOldPrimary(t *storyRun) {
+	w, next := t.w, t.primary
+	old, sole := t.replicas[0], t.replicas[1]
+	t.runAction("partition a replica and make it lag", func() {
 		w.store.leader = next.i
 		sole.srv.lagging = true
-		t.later(func() { sole.srv.lagging = false })
+		t.onHeal(func() { sole.srv.lagging = false })
 	})
-	meetsNext, meetsOld := t.apart(sole.i, next.i), t.apart(sole.i, old.i)
-	t.pass(3 * time.Second)
-	t.move(old)
-	t.pass(time.Second)
+	reconnectNext, reconnectOld := t.partition(sole.i, next.i), t.partition(sole.i, old.i)
+	t.advanceBy(3 * time.Second)
+	t.switchOverTo(old)
+	t.advanceBy(time.Second)
 
-	t.do("the primary is cut off instead, and takes twenty writes", func() {
-		meetsNext()
-		t.apart(old.i, next.i)
+	t.runAction("partition the primary instead and commit twenty writes on it", func() {
+		reconnectNext()
+		t.partition(old.i, next.i)
 		for range 20 {
-			v := &write{n: len(w.writes)}
+			v := &clientWrite{n: len(w.writes)}
 			w.writes = append(w.writes, v)
-			old.srv.commit(v, 0, func(bool) {})
+			old.srv.commitTxn(v, 0, func(bool) {})
 		}
 	})
 	since := w.now
-	t.perhaps(5*time.Second, func() bool {
-		return t.record().Phase == cluster.PhaseSteady && t.members() == string(sole.name) &&
-			slices.ContainsFunc(w.writes, func(v *write) bool { return v.acked && v.by == next.name && v.at > since })
+	t.assumeWithin(5*time.Second, func() bool {
+		return t.record().Phase == cluster.PhaseSteady && t.ackSetNames() == string(sole.name) &&
+			slices.ContainsFunc(w.writes, func(v *clientWrite) bool { return v.acked && v.ackedBy == next.name && v.ackedAt > since })
 	})
-	t.do("the next one dies, and the old one is back", func() { t.power(next); meetsOld() })
-	t.pass(30 * time.Second)
-	t.point()
+	t.runAction("power off the new primary and reconnect the old one", func() { t.powerOff(next); reconnectOld() })
+	t.advanceBy(30 * time.Second)
+	t.markCompleted()
 }
 
-// both is an ack set of two.
-func (t *telling) both(a, b *host) string {
+// formatAckSet returns the ack set of two hosts in the format of ackSetNames.
+func (t *storyRun) formatAckSet(a, b *host) string {
 	if a.i > b.i {
 		a, b = b, a
 	}
 	return string(a.name) + " " + string(b.name)
 }
 
-// silentPromise: the only one that has the last writes promises before it has
-// applied them, and falls silent; then, or once it has applied them and said so. It is
-// waited for.
-func silentPromise(t *telling, applies bool) {
-	w, p := t.w, t.p
-	other, sole := t.others[0], t.others[1]
-	t.onlyOneGetsIt(p, other, sole)
+// storyAgentFreezesAfterPromise makes the only replica with the newest writes publish its promise
+// before applying them. Its agent then freezes: immediately, or, if applies is true, after it has
+// applied the writes and reported that. The election must wait for this replica.
+func storyAgentFreezesAfterPromise(t *storyRun, applies bool) {
+	w, p := t.w, t.primary
+	other, sole := t.replicas[0], t.replicas[1]
+	t.replicateToOneReplicaOnly(p, other, sole)
 	epoch := t.record().Epoch
-	t.do("the primary dies, and the server of the one that has nothing stands still", func() {
-		t.power(p)
-		other.sicken()
+	t.runAction("power off the primary and freeze the server of the replica that lacks the writes", func() {
+		t.powerOff(p)
+		other.markFaulted()
 		other.srv.hung = true
-		w.after(5*time.Second, other.srv.goOn)
+		w.scheduleAfter(5*time.Second, other.srv.unfreeze)
 	})
 
-	said := func() *cluster.Promise { return w.store.facts[sole.name].value.Promise }
-	t.perhaps(5*time.Second, func() bool {
-		q := said()
+	promise := func() *cluster.Promise { return w.store.facts[sole.name].value.Promise }
+	t.assumeWithin(5*time.Second, func() bool {
+		q := promise()
 		return q != nil && q.Epoch > epoch &&
 			!q.Executed.Contains(q.Received)
 	})
 
 	if applies {
-		t.do("the one that has it promises and applies it", func() { sole.srv.lagging = false })
-		t.perhaps(2*time.Second, func() bool {
+		t.runAction("let the replica with the newest writes apply them", func() { sole.srv.lagging = false })
+		t.assumeWithin(2*time.Second, func() bool {
 			return w.store.facts[sole.name].value.Server.Executed.Contains(
-				said().Received)
+				promise().Received)
 		})
-		t.pass(100 * ms) // until everybody has heard of it
+		t.advanceBy(100 * ms) // let all nodes receive the updated fact
 	}
 
-	t.do("the one that has it falls silent", func() { t.freeze(sole, 8*time.Second) })
-	t.pass(15 * time.Second)
-	t.point()
+	t.runAction("freeze the agent of the replica with the newest writes", func() { t.freezeAgent(sole, 8*time.Second) })
+	t.advanceBy(15 * time.Second)
+	t.markCompleted()
 }
 
-// onlyOneGetsIt has the last writes be received by one replica only, which has not
-// applied them.
-func (t *telling) onlyOneGetsIt(p, other, sole *host) {
-	t.do("one replica lags", func() { sole.srv.lagging = true; t.later(func() { sole.srv.lagging = false }) })
-	t.pass(700 * ms)
-	t.do("the other gets nothing any more", func() { t.w.store.leader = sole.i; t.apart(p.i, other.i) })
-	t.pass(500 * ms)
-	t.perhaps(0, func() bool { return len(sole.srv.replica.relay) > 0 })
+// replicateToOneReplicaOnly arranges that only one replica receives the newest writes, and that it
+// has not yet applied them.
+func (t *storyRun) replicateToOneReplicaOnly(p, other, sole *host) {
+	t.runAction("make one replica lag", func() { sole.srv.lagging = true; t.onHeal(func() { sole.srv.lagging = false }) })
+	t.advanceBy(700 * ms)
+	t.runAction("partition the other replica from the primary", func() { t.w.store.leader = sole.i; t.partition(p.i, other.i) })
+	t.advanceBy(500 * ms)
+	t.assumeWithin(0, func() bool { return len(sole.srv.replica.relay) > 0 })
 }
 
-// receivedOnly: the only one that has the last writes has received them, and
-// servers forget what they are told to forget.
-func receivedOnly(t *telling) {
-	t.do("servers obey", func() { t.w.stage.bare = true })
-	t.onlyOneGetsIt(t.p, t.others[0], t.others[1])
-	t.do("the primary dies", func() { t.power(t.p) })
-	t.pass(25 * time.Second)
-	t.point()
+// storyUnappliedRelayLog fails the primary while the newest writes exist only in one replica's
+// relay log. The servers discard their relay log when instructed to, without the driver's safety
+// check.
+func storyUnappliedRelayLog(t *storyRun) {
+	t.runAction("disable the driver's check for unapplied relay logs", func() { t.w.overrides.allowRelayLogDiscard = true })
+	t.replicateToOneReplicaOnly(t.primary, t.replicas[0], t.replicas[1])
+	t.runAction("power off the primary", func() { t.powerOff(t.primary) })
+	t.advanceBy(25 * time.Second)
+	t.markCompleted()
 }
 
-// leavesTooEarly: one of two replicas that acknowledge is missed and is to leave. The
-// other still seems to receive, and lacks the last writes: the set must not shrink to
-// it before it has them.
-func leavesTooEarly(t *telling) {
-	w, p := t.w, t.p
-	leaves, stays := t.others[0], t.others[1]
-	t.agentDies(leaves)
-	t.pass(w.settings.AckLeaveTimeout - 700*ms)
-	t.do("the other gets nothing any more", func() { w.store.leader = leaves.i; t.apart(p.i, stays.i) })
-	t.cutOff(leaves)
-	t.pass(200 * ms)
-	t.do("the primary dies", func() { t.power(p) })
-	t.pass(8 * time.Second)
-	t.point()
+// storyAckSetShrinksEarly makes one of two ack set members stop responding, so that it must be
+// removed. The other appears to receive but lacks the newest writes. The ack set must not shrink to
+// that replica until it has caught up.
+func storyAckSetShrinksEarly(t *storyRun) {
+	w, p := t.w, t.primary
+	leaves, stays := t.replicas[0], t.replicas[1]
+	t.killReplicaAgent(leaves)
+	t.advanceBy(w.settings.AckLeaveTimeout - 700*ms)
+	t.runAction("partition the other replica from the primary", func() { w.store.leader = leaves.i; t.partition(p.i, stays.i) })
+	t.waitUntilBlocked(leaves)
+	t.advanceBy(200 * ms)
+	t.runAction("power off the primary", func() { t.powerOff(p) })
+	t.advanceBy(8 * time.Second)
+	t.markCompleted()
 }
 
-// oldWord: a replica's server restarts and has lost what it had received and not
-// applied. What its agent said before that arrives after what it says of it: the ack
-// set must not shrink to that one because of it.
-func oldWord(t *telling) {
-	w, p := t.w, t.p
-	leaves, loses := t.others[0], t.others[1]
-	t.do("a replica lags", func() { loses.srv.lagging = true; t.later(func() { loses.srv.lagging = false }) })
-	t.pass(3 * time.Second)
-	t.do("clients pause", func() { w.stage.quiet = true })
-	t.agentDies(leaves)
+// storyStaleFact restarts a replica's server, which loses its relay log. A fact that its agent sent
+// before the restart arrives after a newer fact. The stale fact must not make the ack set shrink to
+// this replica.
+func storyStaleFact(t *storyRun) {
+	w, p := t.w, t.primary
+	leaves, loses := t.replicas[0], t.replicas[1]
+	t.runAction("make a replica lag", func() { loses.srv.lagging = true; t.onHeal(func() { loses.srv.lagging = false }) })
+	t.advanceBy(3 * time.Second)
+	t.runAction("pause the clients", func() { w.overrides.clientsPaused = true })
+	t.killReplicaAgent(leaves)
 	cut := w.now + int64(w.settings.AckLeaveTimeout)
-	underWay := false
-	t.do("a word of the one that lags is under way for long", func() {
+	inFlight := false
+	t.runAction("delay one fact of the lagging replica", func() {
 		w.store.leader = leaves.i
-		w.stage.late = func(h *host, o operation) time.Duration {
-			if h != loses || o != putsFact || underWay {
+		w.overrides.requestDelay = func(h *host, o storeOp) time.Duration {
+			if h != loses || o != opPutFact || inFlight {
 				return 0
 			}
-			underWay = true
+			inFlight = true
 			return time.Duration(cut-w.now) + 250*ms
 		}
 	})
 
-	t.perhaps(w.settings.HeartbeatInterval+100*ms, func() bool { return underWay })
-	t.pass(2 * w.settings.StoreTimeout)
-	received := loses.srv.received()
-	t.do("its server restarts, and receives nothing any more", func() {
-		t.apart(p.i, loses.i)
+	t.assumeWithin(w.settings.HeartbeatInterval+100*ms, func() bool { return inFlight })
+	t.advanceBy(2 * w.settings.StoreTimeout)
+	received := loses.srv.receivedGTIDs()
+	t.runAction("restart the lagging replica's server and partition it from the primary", func() {
+		t.partition(p.i, loses.i)
 		loses.srv.crash("")
 		loses.srv.start()
 	})
 
-	t.perhaps(0, func() bool { return !loses.srv.received().Contains(received) })
-	t.cutOff(leaves)
-	t.perhaps(500*ms, func() bool { return w.store.facts[loses.name].value.Server.Transactions().Contains(received) })
-	t.pass(30 * ms)
-	t.do("the primary dies", func() { t.power(p) })
-	t.pass(8 * time.Second)
-	t.point()
+	t.assumeWithin(0, func() bool { return !loses.srv.receivedGTIDs().Contains(received) })
+	t.waitUntilBlocked(leaves)
+	t.assumeWithin(500*ms, func() bool { return w.store.facts[loses.name].value.Server.Transactions().Contains(received) })
+	t.advanceBy(30 * ms)
+	t.runAction("power off the primary", func() { t.powerOff(p) })
+	t.advanceBy(8 * time.Second)
+	t.markCompleted()
 }
 
-// takenBackAlone: all replicas stand still when the role is to go to one of them. The
-// primary gets it back, and goes on alone.
-func takenBackAlone(t *telling) {
+// storyRollbackWithoutAcks freezes all replicas during a switchover. The switchover must be rolled
+// back, and the primary must continue without acknowledgements.
+func storyRollbackWithoutAcks(t *storyRun) {
 	epoch := t.record().Epoch
-	t.do("the role is to go to a replica", func() { _ = t.ask(scenario.Switchover, t.others[0].name) })
-	t.until(5*time.Second, "the handoff begins", func() bool { return t.record().Phase == cluster.PhaseHandoff })
-	t.do("the replicas stand still", func() {
-		for _, h := range t.others {
-			h.sicken()
+	t.runAction("request a switchover to a replica", func() { _ = t.submitRequest(scenario.Switchover, t.replicas[0].name) })
+	t.requireWithin(5*time.Second, "the handoff phase begins", func() bool { return t.record().Phase == cluster.PhaseHandoff })
+	t.runAction("freeze the servers of all replicas", func() {
+		for _, h := range t.replicas {
+			h.markFaulted()
 			h.srv.hung = true
-			t.later(h.srv.goOn)
+			t.onHeal(h.srv.unfreeze)
 		}
 	})
-	t.until(10*time.Second, "clients write again", func() bool {
-		return t.record().Phase == cluster.PhaseSteady && t.record().Epoch > epoch && takes(t.p)
+	t.requireWithin(10*time.Second, "the original primary accepts writes again", func() bool {
+		return t.record().Phase == cluster.PhaseSteady && t.record().Epoch > epoch && acceptsWrites(t.primary)
 	})
-	t.never("its term ended meanwhile", t.record().Epoch != epoch+2)
-	t.point()
+	t.failIf("the rollback did not end in the expected epoch", t.record().Epoch != epoch+2)
+	t.markCompleted()
 }
 
-// agentDies has the agent of a replica die, and waits until the primary misses its
-// word. Its server goes on acknowledging until it is cut off, a while later.
-func (t *telling) agentDies(h *host) {
-	t.do("the agent of a replica dies", func() { h.sicken(); h.killAgent(); t.later(h.startAgent) })
-	t.until(5*time.Second, "it is missed", func() bool { return t.p.agent.n.AckMissingSince[h.name] != 0 })
+// killReplicaAgent kills a replica's agent and waits until the primary detects that the agent does
+// not respond. The replica's server keeps acknowledging until the primary blocks it a little later.
+func (t *storyRun) killReplicaAgent(h *host) {
+	t.runAction("kill a replica's agent", func() { h.markFaulted(); h.killAgent(); t.onHeal(h.startAgent) })
+	t.requireWithin(5*time.Second, "the primary detects the unresponsive agent", func() bool { return t.primary.agent.n.AckMissingSince[h.name] != 0 })
 }
 
-// cutOff waits until the primary has cut a replica off; if the store was silent to it
-// meanwhile, it goes on waiting for a word.
-func (t *telling) cutOff(h *host) {
-	t.perhaps(2*time.Second, func() bool { return slices.Contains(t.p.gate.cut, h.name) })
+// waitUntilBlocked waits until the primary has blocked a replica at its gate. This may not happen:
+// if the store did not respond meanwhile, the primary keeps waiting for the replica's report.
+func (t *storyRun) waitUntilBlocked(h *host) {
+	t.assumeWithin(2*time.Second, func() bool { return slices.Contains(t.primary.gate.cut, h.name) })
 }
 
-// storeAwayUnheard: nothing tells that the only replica lives but its acknowledgements. The witness
-// grants the lease.
-func storeAwayUnheard(t *telling) {
-	replica := t.others[0]
-	t.do("the port of the replica's agent is shut", func() {
-		replica.shut++
-		t.later(func() { replica.shut-- })
+// storyStoreOutageWithoutPeerLink stops the store and blocks the peer port of the only replica, so
+// only its semi-sync acknowledgements show that it is alive. The witness grants the lease.
+func storyStoreOutageWithoutPeerLink(t *storyRun) {
+	replica := t.replicas[0]
+	t.runAction("block the peer port of the replica's agent", func() {
+		replica.peerPortBlocks++
+		t.onHeal(func() { replica.peerPortBlocks-- })
 	})
-	storeAway(t)
+	storyStoreOutage(t)
 }
 
-// cutByAFormerPrimary: the role moves on while the primary has a replica cut off. Its gate must not keep
-// that one out, whom it may need once the role is back.
-func cutByAFormerPrimary(t *telling) {
-	w, p := t.w, t.p
-	next, away := t.others[0], t.others[1]
-	t.do("a replica is gone", func() { w.store.leader = next.i; t.power(away) })
-	t.until(10*time.Second, "it is cut off", func() bool { return t.members() == string(next.name) })
-	t.move(next)
-	t.until(5*time.Second, "the former primary lets it in again", func() bool { return len(p.agent.n.Host.StepCutReplica) == 0 })
-	t.point()
+// storyBlockedByFormerPrimary performs a switchover while the primary is blocking a replica. The
+// former primary must remove the block, because it may need that replica if it becomes the primary
+// again.
+func storyBlockedByFormerPrimary(t *storyRun) {
+	w, p := t.w, t.primary
+	next, away := t.replicas[0], t.replicas[1]
+	t.runAction("power off a replica", func() { w.store.leader = next.i; t.powerOff(away) })
+	t.requireWithin(10*time.Second, "the powered-off replica leaves the ack set", func() bool { return t.ackSetNames() == string(next.name) })
+	t.switchOverTo(next)
+	t.requireWithin(5*time.Second, "the former primary unblocks the replica", func() bool { return len(p.agent.n.Host.StepCutReplica) == 0 })
+	t.markCompleted()
 }

@@ -7,29 +7,29 @@ import (
 	"github.com/baton-db/baton/test/scenario"
 )
 
-// unseenRenewal: the primary's renewals fail but for the last possible one, of
-// which the news are late. The others conclude that the lease is over; the swap
-// must fail, for it is not.
-func unseenRenewal(t *telling) {
-	w, p := t.w, t.p
+// storyUnseenRenewal drops all of the primary's renewals except the last possible one, and delays
+// the watch event for it. The other nodes conclude that the lease has expired. Their record update
+// must fail, because the lease is still valid.
+func storyUnseenRenewal(t *storyRun) {
+	w, p := t.w, t.primary
 	newest := w.store.lease.rev
-	t.until(time.Second, "a renewal", func() bool { return w.store.lease.rev != newest })
-	t.pass(20 * ms) // until the answer is there
-	t.do("its renewals get lost, and it stands still until just before its lease ends", func() {
-		w.stage.late = func(h *host, o operation) time.Duration {
-			if h == p && o == renews && h.frozen == 0 {
+	t.requireWithin(time.Second, "the lease is renewed", func() bool { return w.store.lease.rev != newest })
+	t.advanceBy(20 * ms) // wait for the response
+	t.runAction("drop the primary's renewals and freeze its agent until just before the lease expires", func() {
+		w.overrides.requestDelay = func(h *host, o storeOp) time.Duration {
+			if h == p && o == opRenewLease && h.frozenUntil == 0 {
 				return -1
 			}
 			return 0
 		}
-		// What is sent before the freeze gets lost; what is sent after it arrives.
-		left := p.agent.keeper.Current.Until.Sub(p.clock())
-		w.after(left/2, func() { p.frozen = w.now + int64(left/2-8*ms) })
+		// Renewals sent before the freeze are lost. Renewals sent after it arrive.
+		left := p.agent.leaseHolder.Current.Until.Sub(p.clock())
+		w.scheduleAfter(left/2, func() { p.frozenUntil = w.now + int64(left/2-8*ms) })
 	})
 
-	t.do("the others hear late of a renewal, and it hears nothing", func() {
-		w.store.leader = t.others[0].i
-		w.stage.news = func(h *host, n news) time.Duration {
+	t.runAction("delay lease events to the other nodes and all watch events to the primary", func() {
+		w.store.leader = t.replicas[0].i
+		w.overrides.watchDelay = func(h *host, n watchEvent) time.Duration {
 			switch {
 			case h == p:
 				return 3 * time.Second
@@ -41,76 +41,76 @@ func unseenRenewal(t *telling) {
 	})
 
 	newest = w.store.lease.rev
-	t.perhaps(time.Second, func() bool { return w.store.lease.rev != newest })
+	t.assumeWithin(time.Second, func() bool { return w.store.lease.rev != newest })
 	epoch := t.record().Epoch
-	if t.comes(140*ms, func() bool { return t.record().Epoch > epoch }) {
-		t.do("it is cut off", func() { t.isolate(p) })
-		t.pass(time.Second)
+	if t.advanceUntil(140*ms, func() bool { return t.record().Epoch > epoch }) {
+		t.runAction("isolate the primary", func() { t.isolateHost(p) })
+		t.advanceBy(time.Second)
 	}
-	t.point()
+	t.markCompleted()
 }
 
-// lateAnswer: the store accepts the primary's last renewal just before its lease
-// ends, and the answer comes when it has fenced itself and said so. The others go by
-// that word at once, and so must it.
-func lateAnswer(t *telling) {
-	w, p := t.w, t.p
+// storyLateRenewalResponse lets the store accept the primary's last renewal just before the lease
+// expires. The response arrives after the primary has fenced itself and reported that. The other
+// nodes act on the report immediately, so the primary must stay fenced.
+func storyLateRenewalResponse(t *storyRun) {
+	w, p := t.w, t.primary
 	epoch, newest := t.record().Epoch, w.store.lease.rev
-	t.until(time.Second, "a renewal", func() bool { return w.store.lease.rev != newest })
-	t.pass(20 * ms) // until the answer is there
-	t.do("its renewals get lost, and it stands still until shortly before its lease ends", func() {
-		w.store.leader = t.others[0].i
-		w.stage.late = func(h *host, o operation) time.Duration {
-			if h == p && o == renews && h.frozen == 0 {
+	t.requireWithin(time.Second, "the lease is renewed", func() bool { return w.store.lease.rev != newest })
+	t.advanceBy(20 * ms) // wait for the response
+	t.runAction("drop the primary's renewals and freeze its agent until shortly before the lease expires", func() {
+		w.store.leader = t.replicas[0].i
+		w.overrides.requestDelay = func(h *host, o storeOp) time.Duration {
+			if h == p && o == opRenewLease && h.frozenUntil == 0 {
 				return -1
 			}
 			return 0
 		}
-		left := p.agent.keeper.Current.Until.Sub(p.clock())
-		w.after(left/3, func() { p.frozen = w.now + int64(left*2/3-50*ms) })
+		left := p.agent.leaseHolder.Current.Until.Sub(p.clock())
+		w.scheduleAfter(left/3, func() { p.frozenUntil = w.now + int64(left*2/3-50*ms) })
 	})
 
-	t.do("the answer to the one after that comes late, and it hears nothing else", func() {
-		w.stage.answer = func(h *host, o operation) time.Duration {
-			if h == p && o == renews {
+	t.runAction("delay the response to the next renewal and all watch events to the primary", func() {
+		w.overrides.responseDelay = func(h *host, o storeOp) time.Duration {
+			if h == p && o == opRenewLease {
 				return w.settings.StoreTimeout - 15*ms
 			}
 			return 0
 		}
-		t.deaf(p)
+		t.delayWatchEvents(p)
 	})
 
 	newest = w.store.lease.rev
-	t.perhaps(time.Second, func() bool { return w.store.lease.rev != newest })
-	t.perhaps(100*ms, func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
-	t.perhaps(100*ms, func() bool { return t.record().Epoch > epoch })
-	t.pass(50 * ms) // the answer comes
-	t.do("it is cut off", func() { t.isolate(p) })
-	t.pass(2 * time.Second)
-	t.never("clients can write there", takes(p))
-	t.point()
+	t.assumeWithin(time.Second, func() bool { return w.store.lease.rev != newest })
+	t.assumeWithin(100*ms, func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
+	t.assumeWithin(100*ms, func() bool { return t.record().Epoch > epoch })
+	t.advanceBy(50 * ms) // the response arrives during this time
+	t.runAction("isolate the primary", func() { t.isolateHost(p) })
+	t.advanceBy(2 * time.Second)
+	t.failIf("the fenced primary accepts client writes", acceptsWrites(p))
+	t.markCompleted()
 }
 
-// fencedAndServing: an agent fences itself, says so and is killed. The next one
-// takes the lease up again, and its first word is late.
-func fencedAndServing(t *telling) {
-	w, p := t.w, t.p
+// storyServesAgainAfterFence kills an agent after it has fenced itself and reported that. The next
+// agent acquires the lease again, but its first fact is delayed.
+func storyServesAgainAfterFence(t *storyRun) {
+	w, p := t.w, t.primary
 	epoch := t.record().Epoch
-	t.do("the others stand still, and the agent is told to stop", func() {
-		for _, h := range t.others {
-			t.freeze(h, 400*ms)
+	t.runAction("freeze the other agents and ask the primary's agent to stop", func() {
+		for _, h := range t.replicas {
+			t.freezeAgent(h, 400*ms)
 		}
-		p.agent.deliver(func() { p.agent.n.ShuttingDown = true; p.agent.look() })
+		p.agent.deliver(func() { p.agent.n.ShuttingDown = true; p.agent.tick() })
 	})
 
-	t.until(300*ms, "it says that it is fenced", func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
-	t.do("it is killed, and started again", func() {
+	t.requireWithin(300*ms, "the primary reports that it is fenced", func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
+	t.runAction("kill and restart the primary's agent", func() {
 		p.killAgent()
-		w.stage.late = func(h *host, o operation) time.Duration {
+		w.overrides.requestDelay = func(h *host, o storeOp) time.Duration {
 			switch {
-			case h == p && o == putsFact:
+			case h == p && o == opPutFact:
 				return -1
-			case h == p && o == swaps:
+			case h == p && o == opSwapRecord:
 				return 60 * ms
 			}
 			return 0
@@ -118,135 +118,138 @@ func fencedAndServing(t *telling) {
 		p.startAgent()
 	})
 
-	t.perhaps(350*ms, func() bool { return takes(p) })
-	t.pass(400 * ms)
-	t.perhaps(0, func() bool { return takes(p) && t.record().Epoch == epoch })
-	t.do("a person takes the role away, of which it does not hear", func() {
-		w.store.leader = t.others[0].i
-		t.deaf(p)
-		_ = t.ask(scenario.Failover, t.others[0].name)
+	t.assumeWithin(350*ms, func() bool { return acceptsWrites(p) })
+	t.advanceBy(400 * ms)
+	t.assumeWithin(0, func() bool { return acceptsWrites(p) && t.record().Epoch == epoch })
+	t.runAction("request a manual failover and delay the primary's watch events", func() {
+		w.store.leader = t.replicas[0].i
+		t.delayWatchEvents(p)
+		_ = t.submitRequest(scenario.Failover, t.replicas[0].name)
 	})
 
-	t.until(time.Second, "its term ends", func() bool { return t.record().Epoch > epoch })
-	t.do("it is cut off", func() { t.isolate(p) })
-	t.pass(2 * time.Second)
-	t.point()
+	t.requireWithin(time.Second, "the primary's epoch ends", func() bool { return t.record().Epoch > epoch })
+	t.runAction("isolate the old primary", func() { t.isolateHost(p) })
+	t.advanceBy(2 * time.Second)
+	t.markCompleted()
 }
 
-// lateWord: an agent fences itself and is killed while its word is under way. When
-// that arrives, the next agent has taken the lease up again and serves.
-func lateWord(t *telling) {
-	w, p := t.w, t.p
+// storyLateFenceReport kills an agent that has fenced itself while its fencing report is still in
+// flight. When the report arrives, the next agent has acquired the lease again and is serving.
+func storyLateFenceReport(t *storyRun) {
+	w, p := t.w, t.primary
 	epoch, first := t.record().Epoch, p.agent
-	t.do("its word comes late from now on, and the agent is told to stop", func() {
-		w.store.leader = t.others[0].i
-		w.stage.late = func(h *host, o operation) time.Duration {
+	t.runAction("delay the primary's fencing report and ask its agent to stop", func() {
+		w.store.leader = t.replicas[0].i
+		w.overrides.requestDelay = func(h *host, o storeOp) time.Duration {
 			switch {
-			case h == p && o == putsFact && first != nil && first.n.FencedEpoch == epoch:
+			case h == p && o == opPutFact && first != nil && first.n.FencedEpoch == epoch:
 				return 400 * ms
-			case h == p && o == swaps:
+			case h == p && o == opSwapRecord:
 				return -1
 			}
 			return 0
 		}
-		first.deliver(func() { first.n.ShuttingDown = true; first.look() })
+		first.deliver(func() { first.n.ShuttingDown = true; first.tick() })
 	})
 
-	t.until(300*ms, "it has fenced itself", func() bool { return first.n.FencedEpoch == epoch })
-	t.pass(8 * ms)
-	t.do("it is killed, and started again", func() {
+	t.requireWithin(300*ms, "the primary has fenced itself", func() bool { return first.n.FencedEpoch == epoch })
+	t.advanceBy(8 * ms)
+	t.runAction("kill and restart the primary's agent", func() {
 		p.killAgent()
 		first = nil
 		p.startAgent()
 	})
 
-	t.perhaps(350*ms, func() bool { return takes(p) })
-	t.do("it does not hear of what becomes of that", func() { t.deaf(p) })
-	t.perhaps(600*ms, func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
-	if t.comes(200*ms, func() bool { return t.record().Epoch > epoch }) {
-		t.do("it is cut off", func() { t.isolate(p) })
-		t.pass(time.Second)
+	t.assumeWithin(350*ms, func() bool { return acceptsWrites(p) })
+	t.runAction("delay the primary's watch events", func() { t.delayWatchEvents(p) })
+	t.assumeWithin(600*ms, func() bool { return w.store.facts[p.name].value.FencedEpoch == epoch })
+	if t.advanceUntil(200*ms, func() bool { return t.record().Epoch > epoch }) {
+		t.runAction("isolate the primary", func() { t.isolateHost(p) })
+		t.advanceBy(time.Second)
 	}
-	t.point()
+	t.markCompleted()
 }
 
-// silentCandidate: a candidate takes the lease and serves, but its word does not
-// arrive: it is given up, and must be fenced.
-func silentCandidate(t *telling) {
+// storyCandidateReportsLost lets a candidate acquire the lease and serve, but drops its reports.
+// The other nodes abandon the candidate and must fence it.
+func storyCandidateReportsLost(t *storyRun) {
 	w := t.w
-	t.do("the primary's server dies", func() { t.p.sicken(); t.p.srv.crash(""); t.later(t.p.srv.start) })
-	t.until(5*time.Second, "somebody is promoted", func() bool { return t.record().Phase == cluster.PhasePromoting })
-	c, epoch := w.node(t.record().Primary), t.record().Epoch
-	t.do("its word does not arrive", func() {
-		w.stage.late = func(h *host, o operation) time.Duration {
-			if h == c && (o == putsFact || o == swaps) {
+	t.runAction("crash the primary's server", func() { t.primary.markFaulted(); t.primary.srv.crash(""); t.onHeal(t.primary.srv.start) })
+	t.requireWithin(5*time.Second, "a candidate is being promoted", func() bool { return t.record().Phase == cluster.PhasePromoting })
+	c, epoch := w.hostByName(t.record().Primary), t.record().Epoch
+	t.runAction("drop the candidate's facts and record updates", func() {
+		w.overrides.requestDelay = func(h *host, o storeOp) time.Duration {
+			if h == c && (o == opPutFact || o == opSwapRecord) {
 				return -1
 			}
 			return 0
 		}
-		w.store.leader = t.p.i
+		w.store.leader = t.primary.i
 	})
 
-	t.perhaps(5*time.Second, func() bool { return c != nil && takes(c) })
-	t.do("nor does it hear anything", func() { t.deaf(c) })
-	t.until(10*time.Second, "it is given up", func() bool { return t.record().Epoch > epoch })
-	t.do("it is cut off", func() { t.isolate(c) })
-	t.pass(2 * time.Second)
-	t.point()
+	t.assumeWithin(5*time.Second, func() bool { return c != nil && acceptsWrites(c) })
+	t.runAction("delay the candidate's watch events", func() { t.delayWatchEvents(c) })
+	t.requireWithin(10*time.Second, "the candidate is abandoned", func() bool { return t.record().Epoch > epoch })
+	t.runAction("isolate the candidate", func() { t.isolateHost(c) })
+	t.advanceBy(2 * time.Second)
+	t.markCompleted()
 }
 
-// machineStandsStill: the primary's machine is paused for longer than its lease and
-// goes on when another one serves. If its clock stood still, too, its lease looks
-// valid for as long as it was when that began.
-func machineStandsStill(t *telling, clockToo bool) {
-	w, p := t.w, t.p
+// storyMachinePaused pauses the primary's machine for longer than its lease, and resumes it when
+// another node is serving. If the clock was also stopped, the lease appears to have as much time
+// left as before the pause.
+func storyMachinePaused(t *storyRun, stopClock bool) {
+	w, p := t.w, t.primary
 	epoch := t.record().Epoch
-	t.do("its machine is paused", func() { p.pause(4*time.Second, clockToo) })
-	t.until(4*time.Second, "another one serves", func() bool {
+	t.runAction("pause the primary's machine", func() { p.pause(4*time.Second, stopClock) })
+	t.requireWithin(4*time.Second, "a new primary accepts writes", func() bool {
 		r := t.record()
-		return r.Epoch > epoch && r.Primary != "" && r.Primary != p.name && takes(w.node(r.Primary))
+		return r.Epoch > epoch && r.Primary != "" && r.Primary != p.name && acceptsWrites(w.hostByName(r.Primary))
 	})
-	t.until(4*time.Second, "it goes on", func() bool { return p.frozen <= w.now })
+	t.requireWithin(4*time.Second, "the paused machine resumes", func() bool { return p.frozenUntil <= w.now })
 	acked := len(w.writes)
-	t.pass(3 * time.Second)
+	t.advanceBy(3 * time.Second)
 	for _, v := range w.writes[min(acked, len(w.writes)):] {
-		t.never("a client was told by the one that had stood still that its write is committed, and the primary lacks it",
-			v.acked && v.by == p.name && w.settings.Durability == cluster.Lossless)
+		t.failIf("the resumed old primary acknowledged a write that the new primary lacks",
+			v.acked && v.ackedBy == p.name && w.settings.Durability == cluster.Lossless)
 	}
-	t.never("clients can write there", takes(p))
-	t.point()
+	t.failIf("the resumed old primary accepts client writes", acceptsWrites(p))
+	t.markCompleted()
 }
 
-// goesOnMeanwhile: the primary's machine stands still with its clock, and goes on when the
-// replicas have begun to promise. What they receive until their paths are shut is in their promises.
-func goesOnMeanwhile(t *telling) {
-	w, p := t.w, t.p
+// storyMachineResumesDuringElection pauses the primary's machine and clock, and resumes them after
+// the replicas have begun to prepare their promises. The promises must include everything that the
+// replicas receive before they block the old primary.
+func storyMachineResumesDuringElection(t *storyRun) {
+	w, p := t.w, t.primary
 	epoch := t.record().Epoch
-	t.do("firewalls are slow", func() { w.stage.slowBlock = 2 * time.Second })
-	t.do("its machine is paused", func() { p.pause(w.settings.GracePeriod()+time.Second, true) })
-	t.perhaps(w.settings.GracePeriod()+time.Second, func() bool { return t.record().Phase == cluster.PhaseElecting })
+	t.runAction("slow down firewall changes", func() { w.overrides.firewallDelay = 2 * time.Second })
+	t.runAction("pause the primary's machine", func() { p.pause(w.settings.GracePeriod()+time.Second, true) })
+	t.assumeWithin(w.settings.GracePeriod()+time.Second, func() bool { return t.record().Phase == cluster.PhaseElecting })
 
-	r := t.others[0]
-	before := r.srv.received()
-	said := func() *cluster.Promise { return w.store.facts[r.name].value.Promise }
-	t.perhaps(5*time.Second, func() bool { return said() != nil && said().Epoch > epoch })
-	t.perhaps(0, func() bool { return t.record().Phase == cluster.PhaseElecting && !before.Contains(r.srv.received()) })
-	t.point()
-}
-
-// storeKeepsAgain: one node is reached directly no more, so that the store takes the lease
-// up. Clients notice nothing.
-func storeKeepsAgain(t *telling) {
-	kept := func() bool { return len(t.record().Voters) > 0 }
-	t.until(time.Minute, "nodes keep the lease", kept)
-	apart := t.others[0]
-	t.do("an agent's port is shut", func() {
-		apart.shut++
-		t.later(func() { apart.shut-- })
+	r := t.replicas[0]
+	before := r.srv.receivedGTIDs()
+	promise := func() *cluster.Promise { return w.store.facts[r.name].value.Promise }
+	t.assumeWithin(5*time.Second, func() bool { return promise() != nil && promise().Epoch > epoch })
+	t.assumeWithin(0, func() bool {
+		return t.record().Phase == cluster.PhaseElecting && !before.Contains(r.srv.receivedGTIDs())
 	})
-	t.until(time.Minute, "the store keeps it", func() bool { return !kept() })
+	t.markCompleted()
+}
+
+// storyLeaseMovesToStore blocks one node's peer port, so that the lease moves from the voters to
+// the store. Clients must not be affected.
+func storyLeaseMovesToStore(t *storyRun) {
+	hasVoters := func() bool { return len(t.record().Voters) > 0 }
+	t.requireWithin(time.Minute, "the voters grant the lease", hasVoters)
+	apart := t.replicas[0]
+	t.runAction("block an agent's peer port", func() {
+		apart.peerPortBlocks++
+		t.onHeal(func() { apart.peerPortBlocks-- })
+	})
+	t.requireWithin(time.Minute, "the lease moves to the store", func() bool { return !hasVoters() })
 	epoch := t.record().Epoch
-	t.pass(5 * time.Second)
-	t.never("the primary was replaced", t.record().Epoch != epoch)
-	t.point()
+	t.advanceBy(5 * time.Second)
+	t.failIf("the primary was replaced", t.record().Epoch != epoch)
+	t.markCompleted()
 }

@@ -8,90 +8,99 @@ import (
 	"github.com/baton-db/baton/test/scenario"
 )
 
-// slowDown makes replicas apply more slowly than clients write, until the story ends.
-func (t *telling) slowDown(replicas ...*host) {
-	t.do("replicas apply slowly", func() {
+// slowDownReplicas makes replicas apply more slowly than clients write, until the story ends.
+func (t *storyRun) slowDownReplicas(replicas ...*host) {
+	t.runAction("make replicas apply slowly", func() {
 		for _, h := range replicas {
 			h.srv.lagging = true
-			t.later(func() { h.srv.lagging = false })
+			t.onHeal(func() { h.srv.lagging = false })
 		}
 	})
 }
 
-// lagOnEveryNode: every node reports the true lag through a slow applier, a large transaction,
-// an agent's restart, a wrong wall clock and an idle primary.
-func lagOnEveryNode(t *telling) {
+// storyLagReporting checks that every node reports the true replication lag during a slow applier,
+// a large transaction, an agent restart, a wrong wall clock and an idle primary.
+func storyLagReporting(t *storyRun) {
 	w, watching := t.w, true
 	defer func() { watching = false }()
 	w.watchLag(func() bool { return watching })
-	t.others[0].wallOff = time.Hour
-	t.slowDown(t.others[0])
-	t.pass(8 * time.Second)
-	t.do("a large transaction", func() { t.p.srv.commitLarge(size{commit: time.Second, transfer: time.Second, apply: 6 * time.Second}) })
-	t.pass(4 * time.Second)
-	t.do("the witness's agent restarts", func() { t.restart(w.node("w1")) })
-	t.pass(8 * time.Second)
-	t.do("clients pause", func() { w.stage.quiet = true })
-	t.pass(4 * time.Second)
-	t.never("the slow replica does not lag", w.trueLag(t.p.srv, t.others[0].srv).time < 5*time.Second)
-	t.point()
+	t.replicas[0].wallClockOffset = time.Hour
+	t.slowDownReplicas(t.replicas[0])
+	t.advanceBy(8 * time.Second)
+	t.runAction("commit a large transaction", func() {
+		t.primary.srv.commitLarge(txnCost{commit: time.Second, transfer: time.Second, apply: 6 * time.Second})
+	})
+	t.advanceBy(4 * time.Second)
+	t.runAction("restart the witness's agent", func() { t.restartAgent(w.hostByName("w1")) })
+	t.advanceBy(8 * time.Second)
+	t.runAction("pause the clients", func() { w.overrides.clientsPaused = true })
+	t.advanceBy(4 * time.Second)
+	t.failIf("the slow replica does not lag", w.trueLag(t.primary.srv, t.replicas[0].srv).time < 5*time.Second)
+	t.markCompleted()
 }
 
-// largeTransactionIsNoFailure: each stage takes several times the timeouts, and nothing moves.
-func largeTransactionIsNoFailure(t *telling) {
+// storyLargeTransactionNoFailover commits a transaction in which each stage takes several times the
+// relevant timeout. No failover may occur.
+func storyLargeTransactionNoFailover(t *storyRun) {
 	s, epoch := t.w.settings, t.record().Epoch
-	z := size{commit: 4 * s.HangTimeout, transfer: 3 * s.AckLeaveTimeout, apply: 2 * s.PromoteStallTimeout}
-	t.do("a large transaction", func() { t.p.srv.commitLarge(z) })
-	t.comes(z.commit+z.transfer+z.apply+time.Second, func() bool {
-		t.never("the epoch changes", t.record().Epoch != epoch)
-		t.never("the ack set is emptied", t.members() == "")
+	z := txnCost{commit: 4 * s.HangTimeout, transfer: 3 * s.AckLeaveTimeout, apply: 2 * s.PromoteStallTimeout}
+	t.runAction("commit a large transaction", func() { t.primary.srv.commitLarge(z) })
+	t.advanceUntil(z.commit+z.transfer+z.apply+time.Second, func() bool {
+		t.failIf("the large transaction caused a failover", t.record().Epoch != epoch)
+		t.failIf("the large transaction emptied the ack set", t.ackSetNames() == "")
 		return false
 	})
-	t.point()
+	t.markCompleted()
 }
 
-// losePrimaryOnce takes the primary's host away, and expects one election.
-func (t *telling) losePrimaryOnce(within time.Duration) {
+// expectSingleFailover powers off the primary's host and expects exactly one election.
+func (t *storyRun) expectSingleFailover(within time.Duration) {
 	epoch := t.record().Epoch
-	t.do("the primary's host is lost", func() { t.power(t.p) })
-	t.until(within, "another node serves", func() bool {
-		return t.record().Phase == cluster.PhaseSteady && t.record().Primary != t.p.name
+	t.runAction("power off the primary", func() { t.powerOff(t.primary) })
+	t.requireWithin(within, "another node is the primary", func() bool {
+		return t.record().Phase == cluster.PhaseSteady && t.record().Primary != t.primary.name
 	})
-	t.never(fmt.Sprintf("one lost host caused %d elections", t.record().Epoch-epoch), t.record().Epoch != epoch+1)
-	t.point()
+	t.failIf(fmt.Sprintf("one lost host caused %d elections", t.record().Epoch-epoch), t.record().Epoch != epoch+1)
+	t.markCompleted()
 }
 
-// lostWhileApplying: all replicas are within one transaction that takes several times timing.promote_stall.
-func lostWhileApplying(t *telling) {
+// storyHostLostDuringLargeApply powers off the primary while all replicas apply one transaction
+// that takes several times timing.promote_stall.
+func storyHostLostDuringLargeApply(t *storyRun) {
 	apply := 4 * t.w.settings.PromoteStallTimeout
-	t.do("a large transaction", func() { t.p.srv.commitLarge(size{commit: 100 * ms, apply: apply}) })
-	t.pass(time.Second)
-	t.losePrimaryOnce(apply + 10*time.Second)
+	t.runAction("commit a large transaction", func() { t.primary.srv.commitLarge(txnCost{commit: 100 * ms, apply: apply}) })
+	t.advanceBy(time.Second)
+	t.expectSingleFailover(apply + 10*time.Second)
 }
 
-// lostWhileSending: all replicas must roll back a half-received transaction.
-func lostWhileSending(t *telling) {
-	t.do("a large transaction", func() { t.p.srv.commitLarge(size{commit: 100 * ms, transfer: 5 * time.Second, apply: time.Second}) })
-	t.pass(time.Second)
-	t.losePrimaryOnce(20 * time.Second)
+// storyHostLostDuringLargeTransfer powers off the primary while it sends a large transaction, so
+// that all replicas must roll back the received part.
+func storyHostLostDuringLargeTransfer(t *storyRun) {
+	t.runAction("commit a large transaction", func() {
+		t.primary.srv.commitLarge(txnCost{commit: 100 * ms, transfer: 5 * time.Second, apply: time.Second})
+	})
+	t.advanceBy(time.Second)
+	t.expectSingleFailover(20 * time.Second)
 }
 
-// lostWhileAllLag: all replicas need longer than timing.promote_stall for their relay logs.
-func lostWhileAllLag(t *telling) {
-	t.slowDown(t.others...)
-	t.pass(2 * t.w.settings.PromoteStallTimeout)
-	t.losePrimaryOnce(time.Minute)
+// storyHostLostWhileReplicasLag powers off the primary while all replicas need longer than
+// timing.promote_stall to apply their relay logs.
+func storyHostLostWhileReplicasLag(t *storyRun) {
+	t.slowDownReplicas(t.replicas...)
+	t.advanceBy(2 * t.w.settings.PromoteStallTimeout)
+	t.expectSingleFailover(time.Minute)
 }
 
-// switchWithinLimit requests a switchover, and checks for how long no server takes writes at a
-// stretch. It reports whether the role has moved, and whether clients were blocked at all.
-func (t *telling) switchWithinLimit(to *host) (moved, blocked bool) {
+// switchWithinLimit requests a switchover and checks that clients are never blocked continuously
+// for longer than the limit. It reports whether the primary changed and whether clients were
+// blocked at all.
+func (t *storyRun) switchWithinLimit(to *host) (moved, blocked bool) {
 	w, limit := t.w, t.w.settings.BlockLimit()
-	t.do("a switchover to "+string(to.name), func() { _ = t.ask(scenario.Switchover, to.name) })
+	t.runAction("request a switchover to "+string(to.name), func() { _ = t.submitRequest(scenario.Switchover, to.name) })
 	writableAt := w.now
-	t.comes(w.settings.CatchUpLimit()+2*w.settings.HandoffTimeout, func() bool {
-		if takes(t.p) || takes(to) {
-			t.never(fmt.Sprintf("clients were blocked for %s", time.Duration(w.now-writableAt)),
+	t.advanceUntil(w.settings.CatchUpLimit()+2*w.settings.HandoffTimeout, func() bool {
+		if acceptsWrites(t.primary) || acceptsWrites(to) {
+			t.failIf(fmt.Sprintf("clients were blocked for %s", time.Duration(w.now-writableAt)),
 				blocked && w.now-writableAt > int64(limit))
 			writableAt = w.now
 		} else {
@@ -100,31 +109,34 @@ func (t *telling) switchWithinLimit(to *host) (moved, blocked bool) {
 		moved = t.record().Phase == cluster.PhaseSteady && t.record().Primary == to.name
 		return moved
 	})
-	t.never("clients are still blocked", !takes(t.p) && !takes(to))
-	t.point()
+	t.failIf("clients are still blocked", !acceptsWrites(t.primary) && !acceptsWrites(to))
+	t.markCompleted()
 	return moved, blocked
 }
 
-// switchToSlowCandidate: the candidate cannot keep up, so clients must not be blocked at all.
-func switchToSlowCandidate(t *telling) {
-	t.slowDown(t.others[0])
-	t.pass(3 * time.Second)
-	moved, blocked := t.switchWithinLimit(t.others[0])
-	t.never("clients were blocked for a switchover that failed", blocked && !moved)
+// storySwitchoverToSlowReplica requests a switchover to a candidate that cannot catch up. Clients
+// must not be blocked if the switchover fails.
+func storySwitchoverToSlowReplica(t *storyRun) {
+	t.slowDownReplicas(t.replicas[0])
+	t.advanceBy(3 * time.Second)
+	moved, blocked := t.switchWithinLimit(t.replicas[0])
+	t.failIf("clients were blocked for a switchover that failed", blocked && !moved)
 }
 
-// switchBesideLargeTransaction: the candidate needs longer than timing.handoff for one transaction.
-func switchBesideLargeTransaction(t *telling) {
-	t.do("a large transaction", func() { t.p.srv.commitLarge(size{commit: 100 * ms, apply: 2 * t.w.settings.HandoffTimeout}) })
-	t.pass(2 * time.Second)
-	moved, _ := t.switchWithinLimit(t.others[0])
-	t.never("the switchover fails although the candidate catches up", !moved)
+// storySwitchoverDuringLargeApply requests a switchover to a candidate that needs longer than
+// timing.handoff to apply one transaction.
+func storySwitchoverDuringLargeApply(t *storyRun) {
+	t.runAction("commit a large transaction", func() { t.primary.srv.commitLarge(txnCost{commit: 100 * ms, apply: 2 * t.w.settings.HandoffTimeout}) })
+	t.advanceBy(2 * time.Second)
+	moved, _ := t.switchWithinLimit(t.replicas[0])
+	t.failIf("the switchover failed although the candidate catches up", !moved)
 }
 
-// switchDuringLargeCommit: the transaction reaches the binary log only after the request.
-func switchDuringLargeCommit(t *telling) {
-	t.do("a large transaction", func() {
-		t.p.srv.commitLarge(size{commit: t.w.between(10*ms, time.Second), apply: 3 * time.Second})
+// storySwitchoverDuringLargeCommit requests a switchover before a large transaction has reached the
+// binlog.
+func storySwitchoverDuringLargeCommit(t *storyRun) {
+	t.runAction("commit a large transaction", func() {
+		t.primary.srv.commitLarge(txnCost{commit: t.w.randomDuration(10*ms, time.Second), apply: 3 * time.Second})
 	})
-	t.switchWithinLimit(t.others[0])
+	t.switchWithinLimit(t.replicas[0])
 }

@@ -8,148 +8,151 @@ import (
 	"github.com/baton-db/baton/test/scenario"
 )
 
-// dropped has a primary that nobody acknowledges crash and lose what its replica
-// has received, a write that nobody was told of.
-func (t *telling) dropped(p, r *host) *write {
+// crashAndLoseWrite crashes a primary whose ack set is empty, so that it loses a write that its
+// replica has received. The write was not acknowledged to a client. It returns that write.
+func (t *storyRun) crashAndLoseWrite(p, r *host) *clientWrite {
 	w := t.w
-	v := &write{}
-	t.do("the replica is cut off", func() { t.apart(p.i, r.i) })
-	t.until(10*time.Second, "nobody acknowledges", func() bool { return t.members() == "" })
-	t.do("and comes back", t.heal)
-	t.do("clients pause", func() { w.stage.quiet = true })
-	t.perhaps(10*time.Second, func() bool {
-		return t.members() == "" &&
-			r.srv.replica.connected && len(p.srv.waiting) == 0
+	v := &clientWrite{}
+	t.runAction("partition the replica from the primary", func() { t.partition(p.i, r.i) })
+	t.requireWithin(10*time.Second, "the ack set is empty", func() bool { return t.ackSetNames() == "" })
+	t.runAction("reconnect the replica", t.heal)
+	t.runAction("pause the clients", func() { w.overrides.clientsPaused = true })
+	t.assumeWithin(10*time.Second, func() bool {
+		return t.ackSetNames() == "" &&
+			r.srv.replica.connected && len(p.srv.pendingCommits) == 0
 	})
 	before := len(p.srv.log)
-	t.do("a client's write is under way", func() {
+	t.runAction("start a client write", func() {
 		v.n = len(w.writes)
 		w.writes = append(w.writes, v)
-		p.srv.commit(v, 0, func(bool) {})
+		p.srv.commitTxn(v, 0, func(bool) {})
 	})
 
-	t.perhaps(20*ms, func() bool { return len(p.srv.log) > before && r.srv.received().Contains(p.srv.set()) })
-	t.do("the primary's server dies and loses it", func() { p.sicken(); p.srv.crash("") })
-	t.perhaps(0, func() bool { return len(p.srv.log) <= before && t.members() == "" })
+	t.assumeWithin(20*ms, func() bool { return len(p.srv.log) > before && r.srv.receivedGTIDs().Contains(p.srv.executedGTIDs()) })
+	t.runAction("crash the primary's server so that it loses the write", func() { p.markFaulted(); p.srv.crash("") })
+	t.assumeWithin(0, func() bool { return len(p.srv.log) <= before && t.ackSetNames() == "" })
 	return v
 }
 
-// droppedAndKnown: it is known that the replica has what the primary has lost. It
-// is waited for, and nothing is lost.
-func droppedAndKnown(t *telling) {
-	w, p, r := t.w, t.p, t.others[0]
-	v := t.dropped(p, r)
-	held := r.srv.received()
-	t.perhaps(time.Second, func() bool {
+// storyReplicaHasLostWrite lets the cluster learn that the replica has a write that the primary
+// lost in a crash. The election must wait for the replica, and the write must survive.
+func storyReplicaHasLostWrite(t *storyRun) {
+	w, p, r := t.w, t.primary, t.replicas[0]
+	v := t.crashAndLoseWrite(p, r)
+	held := r.srv.receivedGTIDs()
+	t.assumeWithin(time.Second, func() bool {
 		f := w.store.facts[r.name].value
 		return t.record().Phase == cluster.PhaseElecting && f.Epoch == t.record().Epoch && f.Server.Transactions().Contains(held) &&
 			(f.Promise == nil || f.Promise.Epoch < f.Epoch)
 	})
 
-	t.do("the agent of the replica stands still", func() { t.freeze(r, 3*time.Second); p.srv.start() })
-	t.pass(6 * time.Second)
-	t.do("clients write", func() { w.stage.quiet = false })
-	t.until(10*time.Second, "all is well again", func() bool { return w.unwell() == "" })
+	t.runAction("freeze the replica's agent and start the primary's server", func() { t.freezeAgent(r, 3*time.Second); p.srv.start() })
+	t.advanceBy(6 * time.Second)
+	t.runAction("resume the clients", func() { w.overrides.clientsPaused = false })
+	t.requireWithin(10*time.Second, "the cluster is healthy again", func() bool { return w.healthProblem() == "" })
 	for _, h := range []*host{p, r} {
-		t.never("what the replica had received is gone at "+string(h.name),
+		t.failIf("the write that the replica had received is missing on "+string(h.name),
 			!slices.ContainsFunc(h.srv.log, func(x txn) bool { return x.write == v }))
 	}
-	t.point()
+	t.markCompleted()
 }
 
-// numbersGivenTwice: the replica is gone before it could say what it has. What the
-// primary writes from then on must not bear the same numbers.
-func numbersGivenTwice(t *telling) {
-	w, p, r := t.w, t.p, t.others[0]
-	v := t.dropped(p, r)
-	t.do("the replica is gone, and the server comes up again", func() { t.power(r); p.srv.start() })
-	t.until(10*time.Second, "it is primary again", func() bool { return takes(p) })
-	t.do("clients write", func() { w.stage.quiet = false })
-	t.pass(2 * time.Second)
-	t.do("the replica comes back", func() { r.start(); r.srv.start() })
-	if t.comes(5*time.Second, func() bool { return t.members() == string(r.name) }) {
-		t.never("the replica acknowledges, and has a write that the primary has not", r.srv.holds(v) && !p.srv.holds(v))
-		t.pass(time.Second)
-		t.do("the primary dies", func() { t.power(p) })
-		t.pass(5 * time.Second)
+// storySequenceNumberReuse powers off the replica before it can report a write that the primary
+// lost. The primary's new transactions must not reuse the GTID sequence number of that write.
+func storySequenceNumberReuse(t *storyRun) {
+	w, p, r := t.w, t.primary, t.replicas[0]
+	v := t.crashAndLoseWrite(p, r)
+	t.runAction("power off the replica and start the primary's server", func() { t.powerOff(r); p.srv.start() })
+	t.requireWithin(10*time.Second, "the restarted server is the primary again", func() bool { return acceptsWrites(p) })
+	t.runAction("resume the clients", func() { w.overrides.clientsPaused = false })
+	t.advanceBy(2 * time.Second)
+	t.runAction("power on the replica", func() { r.start(); r.srv.start() })
+	if t.advanceUntil(5*time.Second, func() bool { return t.ackSetNames() == string(r.name) }) {
+		t.failIf("the replica is in the ack set but has a write that the primary lacks", r.srv.hasWrite(v) && !p.srv.hasWrite(v))
+		t.advanceBy(time.Second)
+		t.runAction("power off the primary", func() { t.powerOff(p) })
+		t.advanceBy(5 * time.Second)
 	}
-	t.point()
+	t.markCompleted()
 }
 
-// diesBeforeItsMarker: a primary dies with writes that nobody acknowledged. The one
-// promoted after it leaves numbers out, which writes a transaction, and dies before
-// its marker. Each of them has what the other lacks; no person is needed to tell which
-// of it counts, for that transaction is the marker, too.
-func diesBeforeItsMarker(t *telling) {
-	p, r := t.p, t.others[0]
-	t.do("its replica gets nothing any more", func() { t.w.store.leader = len(t.w.nodes) - 1; t.apart(p.i, r.i) })
-	t.pass(2500 * ms)
-	before := p.srv.set()
-	t.do("the primary dies", func() { p.sicken(); p.crash() })
-	t.perhaps(0, func() bool { return !r.srv.received().Contains(p.srv.set()) && p.srv.set().Contains(r.srv.received()) })
-	t.until(10*time.Second, "the other leaves numbers out",
-		func() bool { return r.srv.set().Count() > before.Count()+skipped/2 })
-	t.do("and dies", func() { r.sicken(); r.crash() })
-	t.perhaps(0, func() bool { return r.srv.set().Count() > skipped/2 })
-	t.do("both come back", func() { t.heal(); p.start(); r.start() })
-	t.until(20*time.Second, "one serves", func() bool {
-		return t.record().Phase == cluster.PhaseSteady &&
-			takes(t.w.node(t.record().Primary))
+// storyCrashBeforeMarker crashes a primary that has unacknowledged writes. The next primary writes
+// a transaction to skip GTID sequence numbers, and crashes before it writes its epoch marker. Each
+// server now has a transaction that the other lacks. The election must complete without an
+// operator, because the skip transaction also acts as the marker.
+func storyCrashBeforeMarker(t *storyRun) {
+	p, r := t.primary, t.replicas[0]
+	t.runAction("partition the replica from the primary", func() { t.w.store.leader = len(t.w.nodes) - 1; t.partition(p.i, r.i) })
+	t.advanceBy(2500 * ms)
+	before := p.srv.executedGTIDs()
+	t.runAction("power off the primary", func() { p.markFaulted(); p.crash() })
+	t.assumeWithin(0, func() bool {
+		return !r.srv.receivedGTIDs().Contains(p.srv.executedGTIDs()) && p.srv.executedGTIDs().Contains(r.srv.receivedGTIDs())
 	})
-	t.point()
+	t.requireWithin(10*time.Second, "the new primary skips GTID sequence numbers",
+		func() bool { return r.srv.executedGTIDs().Count() > before.Count()+skippedSeqCount/2 })
+	t.runAction("power off the new primary", func() { r.markFaulted(); r.crash() })
+	t.assumeWithin(0, func() bool { return r.srv.executedGTIDs().Count() > skippedSeqCount/2 })
+	t.runAction("power on both hosts", func() { t.heal(); p.start(); r.start() })
+	t.requireWithin(20*time.Second, "a primary accepts writes", func() bool {
+		return t.record().Phase == cluster.PhaseSteady &&
+			acceptsWrites(t.w.hostByName(t.record().Primary))
+	})
+	t.markCompleted()
 }
 
-// restartsWhilePromoted: a new primary serves, and before the record says so its
-// server and its agent restart. What clients were told meanwhile may be gone there.
-func restartsWhilePromoted(t *telling) {
+// storyRestartDuringPromotion restarts a new primary's server and agent after it has begun to serve
+// but before the record shows that. The server may have lost writes that were acknowledged in that
+// time.
+func storyRestartDuringPromotion(t *storyRun) {
 	w := t.w
 	epoch := t.record().Epoch
-	t.do("a person takes the role away", func() { _ = t.ask(scenario.Failover, t.others[0].name) })
-	t.until(5*time.Second, "another one is promoted",
+	t.runAction("request a manual failover", func() { _ = t.submitRequest(scenario.Failover, t.replicas[0].name) })
+	t.requireWithin(5*time.Second, "a candidate is being promoted",
 		func() bool { return t.record().Phase == cluster.PhasePromoting && t.record().Epoch > epoch })
-	c := w.node(t.record().Primary)
-	t.do("nobody changes the record", func() {
-		w.stage.late = func(_ *host, o operation) time.Duration {
-			if o == swaps {
+	c := w.hostByName(t.record().Primary)
+	t.runAction("drop all record updates", func() {
+		w.overrides.requestDelay = func(_ *host, o storeOp) time.Duration {
+			if o == opSwapRecord {
 				return -1
 			}
 			return 0
 		}
 	})
 
-	t.perhaps(2*time.Second, func() bool { return takes(c) })
-	t.pass(600 * ms)
-	t.perhaps(0, func() bool { return len(t.record().CurrentAckQuorum().Members) > 0 && takes(c) })
-	t.do("it restarts, and its agent, too", func() {
-		c.sicken()
+	t.assumeWithin(2*time.Second, func() bool { return acceptsWrites(c) })
+	t.advanceBy(600 * ms)
+	t.assumeWithin(0, func() bool { return len(t.record().CurrentAckQuorum().Members) > 0 && acceptsWrites(c) })
+	t.runAction("restart the candidate's server and agent", func() {
+		c.markFaulted()
 		c.killAgent()
 		c.srv.crash("")
 		c.srv.start()
 		c.startAgent()
 	})
 
-	t.pass(300 * ms)
-	t.do("the record is changed again", func() { w.stage.late = nil })
-	t.pass(5 * time.Second)
-	t.point()
+	t.advanceBy(300 * ms)
+	t.runAction("allow record updates again", func() { w.overrides.requestDelay = nil })
+	t.advanceBy(5 * time.Second)
+	t.markCompleted()
 }
 
-// cutOffOnItsWayBack: an old primary acknowledges so as to get back what it dropped, and is cut off
-// before it has that. It is let in again.
-func cutOffOnItsWayBack(t *telling) {
-	w, p := t.w, t.p
+// storyPartitionDuringRejoin lets an old primary join the ack set to fetch the transactions that it
+// lost, and partitions it before it has them. It must be able to rejoin later.
+func storyPartitionDuringRejoin(t *storyRun) {
+	w, p := t.w, t.primary
 	before := len(p.srv.log)
-	t.do("the primary's server dies and loses its last writes", func() { p.sicken(); p.srv.crash("") })
-	t.perhaps(0, func() bool { return len(p.srv.log) < before })
-	t.perhaps(5*time.Second, func() bool { return t.succeeded() && t.record().Phase == cluster.PhaseSteady })
+	t.runAction("crash the primary's server so that it loses its newest writes", func() { p.markFaulted(); p.srv.crash("") })
+	t.assumeWithin(0, func() bool { return len(p.srv.log) < before })
+	t.assumeWithin(5*time.Second, func() bool { return t.isNewPrimaryServing() && t.record().Phase == cluster.PhaseSteady })
 
-	t.do("it comes up again", p.srv.start)
-	next := w.node(t.record().Primary)
-	t.perhaps(10*time.Second, func() bool {
+	t.runAction("start the old primary's server", p.srv.start)
+	next := w.hostByName(t.record().Primary)
+	t.assumeWithin(10*time.Second, func() bool {
 		return t.record().Joining == p.name || slices.Contains(t.record().CurrentAckQuorum().Members, p.name)
 	})
-	t.do("and does not reach the next one", func() { w.store.leader = t.witness().i; t.apart(p.i, next.i) })
-	t.perhaps(5*time.Second, func() bool { return !slices.Contains(t.record().CurrentAckQuorum().Members, p.name) })
-	t.pass(time.Second)
-	t.point()
+	t.runAction("partition the old primary from the new primary", func() { w.store.leader = t.witness().i; t.partition(p.i, next.i) })
+	t.assumeWithin(5*time.Second, func() bool { return !slices.Contains(t.record().CurrentAckQuorum().Members, p.name) })
+	t.advanceBy(time.Second)
+	t.markCompleted()
 }

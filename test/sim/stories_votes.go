@@ -7,168 +7,180 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// The stories of this file have a term end while its primary can still get a majority. The record
-// protects nobody then: all rests on what the voters have granted.
+// In the stories of this file, an epoch ends while its primary can still get a quorum. The record
+// then gives no protection, and safety depends only on the voters' grants.
 
-// longLease outlasts two elections, so that a second writer does not depend on how fast they are.
+// longLease lasts longer than two elections, so that a split-brain bug appears regardless of how
+// fast the elections are.
 const longLease = 4 * time.Second
 
-// lengthen has the next agents of a host ask for a long lease, as while new settings come into force.
-func (t *telling) lengthen(h *host) {
+// useLongLease makes the host's future agents request a long lease, as can happen during a settings
+// rollout.
+func (t *storyRun) useLongLease(h *host) {
 	s := t.w.settings
 	s.Grace, s.Lease = s.GracePeriod(), longLease
-	h.timing = &s
+	h.settingsOverride = &s
 }
 
-// succeeded reports that another one than the first primary takes writes.
-func (t *telling) succeeded() bool {
-	h := t.w.node(t.record().Primary)
-	return h != nil && h != t.p && takes(h)
+// isNewPrimaryServing reports whether a node other than the initial primary is the primary and
+// accepts writes.
+func (t *storyRun) isNewPrimaryServing() bool {
+	h := t.w.hostByName(t.record().Primary)
+	return h != nil && h != t.primary && acceptsWrites(h)
 }
 
-// witness is the cluster's.
-func (t *telling) witness() *host { return t.w.node("w1") }
+// witness returns the cluster's witness host.
+func (t *storyRun) witness() *host { return t.w.hostByName("w1") }
 
-// takenInVain: the primary's next agent takes the lease, and its asks get lost until the others
-// have set out to end its term. Their swap is under way, and it will not hear of it.
-func takenInVain(t *telling) {
-	w, p := t.w, t.p
+// acquireLeaseWithoutVotes restarts the primary's agent, which writes the lease key. Its lease
+// requests are dropped until the other nodes have decided to end its epoch. On return, their record
+// update is in flight, and the primary will not see it.
+func acquireLeaseWithoutVotes(t *storyRun) {
+	w, p := t.w, t.primary
 	decided := false
-	t.do("the primary's agent restarts, and its asks get lost", func() {
-		w.store.leader = t.others[0].i
-		w.stage.unasked = func(from, _ *host) bool { return from == p }
-		t.lengthen(p)
-		t.restart(p)
+	t.runAction("restart the primary's agent and drop its lease requests", func() {
+		w.store.leader = t.replicas[0].i
+		w.overrides.dropLeaseRequest = func(from, _ *host) bool { return from == p }
+		t.useLongLease(p)
+		t.restartAgent(p)
 	})
-	t.perhaps(500*ms, func() bool { return w.store.lease.value.Agent == p.agent.n.Agent })
-	t.pass(longLease - 200*ms)
-	t.do("it loses the store, and the others' swaps are late", func() {
-		t.blind(p)
-		w.stage.late = func(_ *host, o operation) time.Duration {
-			if o != swaps {
+	t.assumeWithin(500*ms, func() bool { return w.store.lease.value.Agent == p.agent.n.Agent })
+	t.advanceBy(longLease - 200*ms)
+	t.runAction("disconnect the primary from the store and delay the other nodes' record updates", func() {
+		t.disconnectFromStore(p)
+		w.overrides.requestDelay = func(_ *host, o storeOp) time.Duration {
+			if o != opSwapRecord {
 				return 0
 			}
 			decided = true
 			return 300 * ms
 		}
 	})
-	t.perhaps(time.Second, func() bool { return decided })
+	t.assumeWithin(time.Second, func() bool { return decided })
 }
 
-// grantedLate goes on from there: one voter grants the lease after all, just before the term ends.
-func grantedLate(t *telling, voter *host) {
-	w, p, epoch := t.w, t.p, t.record().Epoch
-	takenInVain(t)
-	t.do("its asks reach "+string(voter.name), func() {
-		w.stage.unasked = func(from, to *host) bool { return from == p && to != voter }
+// grantLeaseLate calls acquireLeaseWithoutVotes and then lets one voter grant the lease just before
+// the epoch ends.
+func grantLeaseLate(t *storyRun, voter *host) {
+	w, p, epoch := t.w, t.primary, t.record().Epoch
+	acquireLeaseWithoutVotes(t)
+	t.runAction("deliver the primary's lease requests to "+string(voter.name), func() {
+		w.overrides.dropLeaseRequest = func(from, to *host) bool { return from == p && to != voter }
 	})
-	t.perhaps(time.Second, func() bool { return t.record().Epoch > epoch })
-	t.perhaps(0, func() bool { return takes(p) })
-	w.stage.late = nil
+	t.assumeWithin(time.Second, func() bool { return t.record().Epoch > epoch })
+	t.assumeWithin(0, func() bool { return acceptsWrites(p) })
+	w.overrides.requestDelay = nil
 }
 
-// outlasted ends a story in which the next primary has to wait for the lease of the first.
-func outlasted(t *telling) {
-	t.perhaps(3*longLease, t.succeeded)
-	t.point()
+// finishAfterFailover ends a story by waiting for a new primary, which must first wait for the old
+// primary's lease to expire.
+func finishAfterFailover(t *storyRun) {
+	t.assumeWithin(3*longLease, t.isNewPrimaryServing)
+	t.markCompleted()
 }
 
-// witnessBound: the replica has granted nothing and is elected at once. Only the witness holds it back.
-func witnessBound(t *telling) {
-	grantedLate(t, t.witness())
-	outlasted(t)
+// storyWitnessGrantsLate lets only the witness grant the old primary's lease. The replica is
+// elected immediately, and only the witness prevents it from serving too early.
+func storyWitnessGrantsLate(t *storyRun) {
+	grantLeaseLate(t, t.witness())
+	finishAfterFailover(t)
 }
 
-// witnessRestarts: likewise, and the witness no longer knows what it has granted.
-func witnessRestarts(t *telling) {
-	grantedLate(t, t.witness())
-	t.do("the witness's agent restarts, with the primary's timing", func() {
-		t.lengthen(t.witness())
-		t.restart(t.witness())
+// storyWitnessRestarts extends storyWitnessGrantsLate: the witness restarts and forgets its grant.
+func storyWitnessRestarts(t *storyRun) {
+	grantLeaseLate(t, t.witness())
+	t.runAction("restart the witness's agent with the primary's long lease setting", func() {
+		t.useLongLease(t.witness())
+		t.restartAgent(t.witness())
 	})
-	outlasted(t)
+	finishAfterFailover(t)
 }
 
-// witnessRestartsBlind: nor can it read who may hold a lease.
-func witnessRestartsBlind(t *telling) {
-	grantedLate(t, t.witness())
-	t.do("the witness's agent restarts without the store, and is asked by the replica alone", func() {
-		t.w.stage.unasked = func(from, _ *host) bool { return from == t.p }
-		t.blind(t.witness())
-		t.restart(t.witness())
+// storyWitnessRestartsWithoutStore extends storyWitnessRestarts: the witness also cannot read the
+// current lease holder from the store.
+func storyWitnessRestartsWithoutStore(t *storyRun) {
+	grantLeaseLate(t, t.witness())
+	t.runAction("restart the witness's agent without store access and let only the replica's lease requests reach it", func() {
+		t.w.overrides.dropLeaseRequest = func(from, _ *host) bool { return from == t.primary }
+		t.disconnectFromStore(t.witness())
+		t.restartAgent(t.witness())
 	})
-	t.perhaps(longLease/2, func() bool { return t.w.store.lease.value.Holder != t.p.name })
-	t.pass(longLease)
-	t.point()
+	t.assumeWithin(longLease/2, func() bool { return t.w.store.lease.value.Holder != t.primary.name })
+	t.advanceBy(longLease)
+	t.markCompleted()
 }
 
-// overLongAgo: the record still says that an earlier lease of the same primary is over.
-func overLongAgo(t *telling) {
-	w, p, epoch := t.w, t.p, t.record().Epoch
-	t.do("the primary's agent stands still for longer than its lease, and is the first to say so", func() {
-		t.freeze(p, w.settings.Lease+50*ms)
-		w.stage.late = func(_ *host, o operation) time.Duration {
-			if o == swaps && w.store.facts[p.name].value.FencedEpoch < epoch {
+// storyStaleLeaseRelease runs storyWitnessGrantsLate while the record still marks an earlier lease
+// of the same primary as released.
+func storyStaleLeaseRelease(t *storyRun) {
+	w, p, epoch := t.w, t.primary, t.record().Epoch
+	t.runAction("freeze the primary's agent for longer than its lease, and let it report the expiry first", func() {
+		t.freezeAgent(p, w.settings.Lease+50*ms)
+		w.overrides.requestDelay = func(_ *host, o storeOp) time.Duration {
+			if o == opSwapRecord && w.store.facts[p.name].value.FencedEpoch < epoch {
 				return -1
 			}
 			return 0
 		}
 	})
-	t.perhaps(5*time.Second, func() bool {
+	t.assumeWithin(5*time.Second, func() bool {
 		r := t.record()
 		return r.Epoch > epoch && r.Phase == cluster.PhaseSteady && r.Primary == p.name && r.Released != nil
 	})
-	t.pass(2 * time.Second)
-	witnessBound(t)
+	t.advanceBy(2 * time.Second)
+	storyWitnessGrantsLate(t)
 }
 
-// candidateGivesUp: the elected one takes the key, never has a majority, and says that it is fenced.
-// That says nothing of the lease before its own.
-func candidateGivesUp(t *telling) {
-	c := t.others[0]
-	grantedLate(t, t.witness())
-	t.perhaps(longLease/2, func() bool { return t.w.store.lease.value.Holder == c.name })
-	t.do("the candidate's agent is told to stop", func() { t.stop(c) })
-	t.perhaps(time.Second, func() bool { over := t.record().Released; return over != nil && over.Node == c.name })
-	t.do("it is started again", func() { t.restart(c) })
-	outlasted(t)
+// storyCandidateReleasesLease lets the candidate write the lease key, fail to get a quorum, and
+// report that it is fenced. That report must not release the previous primary's lease.
+func storyCandidateReleasesLease(t *storyRun) {
+	c := t.replicas[0]
+	grantLeaseLate(t, t.witness())
+	t.assumeWithin(longLease/2, func() bool { return t.w.store.lease.value.Holder == c.name })
+	t.runAction("ask the candidate's agent to stop", func() { t.stopAgent(c) })
+	t.assumeWithin(time.Second, func() bool { over := t.record().Released; return over != nil && over.Node == c.name })
+	t.runAction("restart the candidate's agent", func() { t.restartAgent(c) })
+	finishAfterFailover(t)
 }
 
-// replicaBound: the replica's own vote lets the old primary answer writes, so it has to receive them.
-func replicaBound(t *telling) {
-	grantedLate(t, t.others[0])
+// storyReplicaGrantsLate lets the replica's own vote keep the old primary serving. The replica must
+// therefore continue to receive the old primary's writes.
+func storyReplicaGrantsLate(t *storyRun) {
+	grantLeaseLate(t, t.replicas[0])
 	ended := t.w.now
-	t.perhaps(3*longLease, t.succeeded)
-	for _, v := range t.w.missing(t.others[0].srv) {
-		// The very last ones may be under way when the lease ends: replication is asynchronous.
-		t.never(fmt.Sprintf("write %d was acknowledged while the replica was in reach, and is lost", v.n),
-			v.at < ended+int64(longLease-time.Second))
+	t.assumeWithin(3*longLease, t.isNewPrimaryServing)
+	for _, v := range t.w.missingAckedWrites(t.replicas[0].srv) {
+		// The last writes may still be in flight when the lease expires, because replication is
+		// asynchronous.
+		t.failIf(fmt.Sprintf("write %d was lost although the replica was reachable when it was acknowledged", v.n),
+			v.ackedAt < ended+int64(longLease-time.Second))
 	}
-	t.point()
+	t.markCompleted()
 }
 
-// askedAfterTheNext: the old primary's asks get through when another one has served and is gone.
-func askedAfterTheNext(t *telling) {
-	w, next := t.w, t.others[0]
-	takenInVain(t)
-	w.stage.late = nil
-	t.perhaps(longLease, t.succeeded)
-	t.perhaps(longLease, func() bool { return len(w.missing(t.p.srv)) > 0 })
-	t.do("the new primary's agent is killed, and the old one's asks arrive", func() {
-		next.sicken()
+// storyLeaseRequestFromOldEpoch delivers the old primary's lease requests after a newer primary has
+// served and failed.
+func storyLeaseRequestFromOldEpoch(t *storyRun) {
+	w, next := t.w, t.replicas[0]
+	acquireLeaseWithoutVotes(t)
+	w.overrides.requestDelay = nil
+	t.assumeWithin(longLease, t.isNewPrimaryServing)
+	t.assumeWithin(longLease, func() bool { return len(w.missingAckedWrites(t.primary.srv)) > 0 })
+	t.runAction("kill the new primary's agent and deliver the old primary's lease requests", func() {
+		next.markFaulted()
 		next.killAgent()
-		w.stage.unasked = nil
+		w.overrides.dropLeaseRequest = nil
 	})
-	t.never("the old primary takes writes again, without those of the one after it",
-		t.comes(2*time.Second, func() bool { return takes(t.p) }))
-	t.point()
+	t.failIf("the old primary accepts writes again although it lacks the new primary's writes",
+		t.advanceUntil(2*time.Second, func() bool { return acceptsWrites(t.primary) }))
+	t.markCompleted()
 }
 
-// shorterKey: when the witness's next agent reads the key, the candidate has written it, with a shorter
-// lease than the one that the witness has granted.
-func shorterKey(t *telling) {
-	grantedLate(t, t.witness())
-	t.perhaps(longLease/2, func() bool { return t.w.store.lease.value.Holder != t.p.name })
-	t.do("the witness's agent restarts", func() { t.restart(t.witness()) })
-	outlasted(t)
+// storyWitnessReadsShorterLease restarts the witness after the candidate has written the lease key.
+// The key then states a shorter lease than the one that the witness has granted.
+func storyWitnessReadsShorterLease(t *storyRun) {
+	grantLeaseLate(t, t.witness())
+	t.assumeWithin(longLease/2, func() bool { return t.w.store.lease.value.Holder != t.primary.name })
+	t.runAction("restart the witness's agent", func() { t.restartAgent(t.witness()) })
+	finishAfterFailover(t)
 }

@@ -12,190 +12,193 @@ import (
 	"github.com/baton-db/baton/test/scenario"
 )
 
-// staged is a story: one course of events, to the moment, for what faults that are
-// drawn bring about too seldom. It is told with other delays for every seed, and
-// breaks a promise if one piece of the protocol is missing (package mutants).
-type staged struct {
-	name    string
-	cluster scenario.Cluster
-	tell    func(*telling)
-	stored  bool // the store keeps the lease: the agents do not speak with each other directly
+// storyDef defines a story: a precisely timed sequence of events that random faults rarely produce.
+// Each seed runs it with different delays. It violates an invariant if a specific part of the
+// protocol is missing (see package mutants).
+type storyDef struct {
+	name         string
+	cluster      scenario.Cluster
+	script       func(*storyRun)
+	leaseInStore bool // the agents have no peer links, so the store grants the lease
 }
 
-// Telling is what came of a story.
-type Telling struct {
-	// Told says that it came to its point. With some delays it takes another turn.
-	Told  bool
-	Wrong string // what should not have been so; empty: all is well
-	Trace string
+// StoryResult is the outcome of one run of a story.
+type StoryResult struct {
+	// Completed reports whether the story reached the situation that it tests. With some delays, it
+	// does not.
+	Completed bool
+	Failure   string // description of the failure; empty if the story passed
+	Trace     string
 }
 
-// Tell tells the story of that name with the delays of a seed.
-func Tell(name string, seed uint64, trace bool) (Telling, error) {
-	i := slices.IndexFunc(stories, func(s staged) bool { return s.name == name })
+// RunStory runs the named story with the delays that the seed determines.
+func RunStory(name string, seed uint64, trace bool) (StoryResult, error) {
+	i := slices.IndexFunc(stories, func(s storyDef) bool { return s.name == name })
 	if i < 0 {
-		return Telling{}, fmt.Errorf("there is no story %q", name)
+		return StoryResult{}, fmt.Errorf("unknown story %q", name)
 	}
-	return stories[i].with(directions{}, seed, trace), nil
+	return stories[i].runWith(simOverrides{}, seed, trace), nil
 }
 
-// with tells it in a world that is otherwise, too.
-func (s staged) with(d directions, seed uint64, trace bool) Telling {
-	t := &telling{Stage: NewStage(s.cluster, seed, trace)}
+// runWith runs the story with the given initial overrides.
+func (s storyDef) runWith(d simOverrides, seed uint64, trace bool) StoryResult {
+	t := &storyRun{ScriptedCluster: NewScriptedCluster(s.cluster, seed, trace)}
 	defer t.w.close()
-	t.w.stage, t.w.draw.linked = d, !s.stored
+	t.w.overrides, t.w.params.hasPeerLinks = d, !s.leaseInStore
 	if cast, err := t.Begin(context.Background()); err != nil {
-		t.wrong = err.Error()
+		t.failure = err.Error()
 	} else {
-		t.p = t.w.node(cluster.NodeName(cast.Primary))
+		t.primary = t.w.hostByName(cluster.NodeName(cast.Primary))
 		for _, r := range cast.Replicas {
-			t.others = append(t.others, t.w.node(cluster.NodeName(r)))
+			t.replicas = append(t.replicas, t.w.hostByName(cluster.NodeName(r)))
 		}
-		s.tell(t)
-		t.end()
+		s.script(t)
+		t.healAndVerify()
 	}
-	return Telling{Told: t.told, Wrong: t.wrong, Trace: t.Trace()}
+	return StoryResult{Completed: t.completed, Failure: t.failure, Trace: t.Trace()}
 }
 
-// Stories are their names.
-func Stories() (names []string) {
+// StoryNames returns the names of all stories.
+func StoryNames() (names []string) {
 	for _, s := range stories {
 		names = append(names, s.name)
 	}
 	return names
 }
 
-// directions are what a story may ask of the world besides faults. All of it lies
-// within what the world does anyway, but for bare and unmarked.
-type directions struct {
-	quiet bool // clients do not write
-	// bare servers obey whatever they are told, as real ones do: it is Baton's
-	// drivers that refuse to forget what is not applied.
-	bare bool
-	// unmarked has servers leave numbers out without the marker of the term, as those
-	// do that refuse it.
-	unmarked bool
-	// twice has every operation on the store that is carried out be carried out once
-	// more later, as one is whose answer got lost and that is sent again.
-	twice bool
-	// slowStop is how long a receiver takes to stop.
-	slowStop time.Duration
-	// slowBlock is how long a firewall takes to shut the path to a source.
-	slowBlock time.Duration
-	// late is how late an operation of a host comes to the store; less than
-	// nothing: never.
-	late func(*host, operation) time.Duration
-	// answer is how late the answer to an operation comes back to a host.
-	answer func(*host, operation) time.Duration
-	// news is how late a watch tells a host something.
-	news func(*host, news) time.Duration
-	// unasked says that a host's asks for the lease get lost on their way to another one.
-	unasked func(from, to *host) bool
-	// toTheEnd lets a gate pass that is open for longer than was granted, so that the story
-	// shows the harm that comes of it.
-	toTheEnd bool
+// simOverrides lets a story control the simulation in ways other than faults. All of these
+// behaviours can also occur in random runs, except allowRelayLogDiscard and skipWithoutMarker.
+type simOverrides struct {
+	clientsPaused bool // clients do not write
+	// allowRelayLogDiscard makes servers discard an unapplied relay log when the source changes, as
+	// real servers do. In production, Baton's drivers refuse to do that.
+	allowRelayLogDiscard bool
+	// skipWithoutMarker makes servers skip GTID sequence numbers without writing the epoch marker,
+	// like real servers that reject the marker in that transaction.
+	skipWithoutMarker bool
+	// duplicateStoreOps makes the store execute every operation a second time later, as happens
+	// when a response is lost and the request is retried.
+	duplicateStoreOps bool
+	// receiverStopDelay is how long a replication receiver takes to stop.
+	receiverStopDelay time.Duration
+	// firewallDelay is how long the firewall takes to block the connection to a source.
+	firewallDelay time.Duration
+	// requestDelay returns the extra delay of a host's request to the store. A negative value drops
+	// the request.
+	requestDelay func(*host, storeOp) time.Duration
+	// responseDelay returns the extra delay of the store's response to a host.
+	responseDelay func(*host, storeOp) time.Duration
+	// watchDelay returns the extra delay of a watch event for a host.
+	watchDelay func(*host, watchEvent) time.Duration
+	// dropLeaseRequest reports whether lease requests from one host to another are lost.
+	dropLeaseRequest func(from, to *host) bool
+	// skipGrantCheck allows a gate to stay open for longer than the granted lease, so that the
+	// story can show the resulting damage.
+	skipGrantCheck bool
 }
 
-func (d *directions) askLost(from, to *host) bool {
-	return d.unasked != nil && from != to && d.unasked(from, to)
+func (d *simOverrides) isLeaseRequestLost(from, to *host) bool {
+	return d.dropLeaseRequest != nil && from != to && d.dropLeaseRequest(from, to)
 }
 
-func (d *directions) callLate(h *host, what operation) (late time.Duration, lost bool) {
-	if d.late == nil {
+func (d *simOverrides) delayForRequest(h *host, what storeOp) (late time.Duration, lost bool) {
+	if d.requestDelay == nil {
 		return 0, false
 	}
-	late = d.late(h, what)
+	late = d.requestDelay(h, what)
 	return max(late, 0), late < 0
 }
 
-func (d *directions) answerLate(h *host, what operation) time.Duration {
-	if d.answer == nil {
+func (d *simOverrides) delayForResponse(h *host, what storeOp) time.Duration {
+	if d.responseDelay == nil {
 		return 0
 	}
-	return d.answer(h, what)
+	return d.responseDelay(h, what)
 }
 
-func (d *directions) newsLate(h *host, n news) time.Duration {
-	if d.news == nil {
+func (d *simOverrides) delayForWatchEvent(h *host, n watchEvent) time.Duration {
+	if d.watchDelay == nil {
 		return 0
 	}
-	return d.news(h, n)
+	return d.watchDelay(h, n)
 }
 
-// telling is a story being told. Once something went wrong, or otherwise than it
-// was to go, the rest of it is not told.
-type telling struct {
-	*Stage
-	p      *host // primary at the start
-	others []*host
-	off    bool // it took another turn
-	told   bool
-	wrong  string
+// storyRun is the state of a running story. After a failure or an unmet assumption, the remaining
+// actions are skipped.
+type storyRun struct {
+	*ScriptedCluster
+	primary   *host // the primary at the start of the story
+	replicas  []*host
+	skipped   bool // an assumption was not met, so the rest is skipped
+	completed bool
+	failure   string
 }
 
-func (t *telling) over() bool {
-	if t.wrong == "" && t.w.result.Violation != "" {
-		t.wrong = "a promise is broken " + t.w.result.Violation
+func (t *storyRun) isStopped() bool {
+	if t.failure == "" && t.w.result.Violation != "" {
+		t.failure = "invariant violated " + t.w.result.Violation
 	}
-	return t.wrong != "" || t.off
+	return t.failure != "" || t.skipped
 }
 
-// comes lets time go on, event by event, until it is so.
-func (t *telling) comes(within time.Duration, so func() bool) bool {
+// advanceUntil processes events until cond is true or the timeout expires. It reports whether cond
+// became true.
+func (t *storyRun) advanceUntil(within time.Duration, cond func() bool) bool {
 	w := t.w
-	for end := w.now + int64(within); !t.over(); w.step() {
-		if so() {
+	for end := w.now + int64(within); !t.isStopped(); w.runNextEvent() {
+		if cond() {
 			return true
 		}
-		if len(w.queue) == 0 || w.queue[0].at > end {
+		if len(w.events) == 0 || w.events[0].at > end {
 			return false
 		}
 	}
 	return false
 }
 
-// until is comes for what must come about.
-func (t *telling) until(within time.Duration, what string, so func() bool) {
-	if !t.comes(within, so) && !t.over() {
-		t.wrong = fmt.Sprintf("at %s: not within %s: %s; %s", time.Duration(t.w.now), within, what, t.w.waits())
+// requireWithin waits until cond is true. The story fails if the timeout expires.
+func (t *storyRun) requireWithin(within time.Duration, what string, cond func() bool) {
+	if !t.advanceUntil(within, cond) && !t.isStopped() {
+		t.failure = fmt.Sprintf("at %s: timed out after %s waiting until %s; %s", time.Duration(t.w.now), within, what, t.w.describeAgents())
 	}
 }
 
-// perhaps is comes for what comes about with most delays.
-func (t *telling) perhaps(within time.Duration, so func() bool) {
-	if !t.comes(within, so) {
-		t.off = true
+// assumeWithin waits for a condition that holds with most seeds. If the timeout expires, the rest
+// of the story is skipped without a failure.
+func (t *storyRun) assumeWithin(within time.Duration, cond func() bool) {
+	if !t.advanceUntil(within, cond) {
+		t.skipped = true
 	}
 }
 
-func (t *telling) pass(d time.Duration) { t.comes(d, func() bool { return false }) }
+func (t *storyRun) advanceBy(d time.Duration) { t.advanceUntil(d, func() bool { return false }) }
 
-// do has something happen.
-func (t *telling) do(what string, f func()) {
-	if !t.over() {
+// runAction adds the description to the trace and runs f, unless the story has stopped.
+func (t *storyRun) runAction(what string, f func()) {
+	if !t.isStopped() {
 		t.w.trace("***", "%s", what)
 		f()
 	}
 }
 
-// never is for what must not be so now.
-func (t *telling) never(what string, so bool) {
-	if !t.over() && so {
-		t.wrong = fmt.Sprintf("at %s: %s", time.Duration(t.w.now), what)
+// failIf fails the story with the given message if failed is true.
+func (t *storyRun) failIf(what string, failed bool) {
+	if !t.isStopped() && failed {
+		t.failure = fmt.Sprintf("at %s: %s", time.Duration(t.w.now), what)
 	}
 }
 
-// point notes that the story has come to its point.
-func (t *telling) point() { t.told = t.told || !t.over() }
+// markCompleted records that the story reached the situation that it tests, unless it has stopped.
+func (t *storyRun) markCompleted() { t.completed = t.completed || !t.isStopped() }
 
-// end mends everything and waits until the cluster is well.
-func (t *telling) end() {
-	t.w.stage = directions{}
-	t.over()
-	if t.wrong != "" {
+// healAndVerify repairs all faults and checks that the cluster becomes healthy.
+func (t *storyRun) healAndVerify() {
+	t.w.overrides = simOverrides{}
+	t.isStopped()
+	if t.failure != "" {
 		return
 	}
-	t.off = false
+	t.skipped = false
 	t.heal()
 	for _, h := range t.w.nodes {
 		h.start()
@@ -205,54 +208,54 @@ func (t *telling) end() {
 		}
 	}
 
-	t.w.chaos.over = t.w.now
-	wrong := ""
-	if !t.comes(2*time.Minute, func() bool {
+	t.w.chaos.endedAt = t.w.now
+	problem := ""
+	if !t.advanceUntil(2*time.Minute, func() bool {
 		if t.w.now%int64(100*time.Millisecond) > int64(5*time.Millisecond) {
 			return false
 		}
-		t.w.helpOut()
-		wrong = t.w.unwell()
-		return wrong == ""
-	}) && !t.over() {
-		t.wrong = "in the end the cluster is not well: " + wrong
+		t.w.actAsOperator()
+		problem = t.w.healthProblem()
+		return problem == ""
+	}) && !t.isStopped() {
+		t.failure = "the cluster is unhealthy at the end of the story: " + problem
 	}
 
-	t.over()
+	t.isStopped()
 }
 
-func (t *telling) record() cluster.Record { return t.w.store.record.value }
+func (t *storyRun) record() cluster.Record { return t.w.store.record.value }
 
-// members is the ack set in words.
-func (t *telling) members() string {
-	return strings.Join(names(t.record().CurrentAckQuorum().Members), " ")
+// ackSetNames returns the names of the ack set members, separated by spaces.
+func (t *storyRun) ackSetNames() string {
+	return strings.Join(nodeNamesToStrings(t.record().CurrentAckQuorum().Members), " ")
 }
 
-func names(nodes []cluster.NodeName) (all []string) {
+func nodeNamesToStrings(nodes []cluster.NodeName) (all []string) {
 	for _, n := range nodes {
 		all = append(all, string(n))
 	}
 	return all
 }
 
-// takes reports whether clients can write there.
-func takes(h *host) bool { return h.srv.writable() && h.passes() }
+// acceptsWrites reports whether clients can write to the host.
+func acceptsWrites(h *host) bool { return h.srv.isWritable() && h.gateAllowsRequests() }
 
-// move has a person hand the role over, as often as it takes.
-func (t *telling) move(to *host) {
-	there := func() bool { return t.record().Phase == cluster.PhaseSteady && t.record().Primary == to.name }
+// switchOverTo requests a switchover to the given host, and tries up to four times.
+func (t *storyRun) switchOverTo(to *host) {
+	isPrimary := func() bool { return t.record().Phase == cluster.PhaseSteady && t.record().Primary == to.name }
 	for range 4 {
-		t.do("the role is to go to "+string(to.name), func() { _ = t.ask(scenario.Switchover, to.name) })
-		if t.comes(5*time.Second, there) {
+		t.runAction("request a switchover to "+string(to.name), func() { _ = t.submitRequest(scenario.Switchover, to.name) })
+		if t.advanceUntil(5*time.Second, isPrimary) {
 			return
 		}
 	}
-	t.until(0, "the role goes to "+string(to.name), there)
+	t.requireWithin(0, "the primary is "+string(to.name), isPrimary)
 }
 
-// deaf has the store's news come late to a host.
-func (t *telling) deaf(h *host) {
-	t.w.stage.news = func(o *host, _ news) time.Duration {
+// delayWatchEvents delays the store's watch events for a host by three seconds.
+func (t *storyRun) delayWatchEvents(h *host) {
+	t.w.overrides.watchDelay = func(o *host, _ watchEvent) time.Duration {
 		if o == h {
 			return 3 * time.Second
 		}
@@ -260,58 +263,59 @@ func (t *telling) deaf(h *host) {
 	}
 }
 
-// blind keeps a host from the store, though not from the other hosts.
-func (t *telling) blind(h *host) {
-	h.sicken()
-	t.w.store.unreached[h.i]++
-	t.later(func() { t.w.store.unreached[h.i]-- })
+// disconnectFromStore blocks a host's access to the store, but not to the other hosts.
+func (t *storyRun) disconnectFromStore(h *host) {
+	h.markFaulted()
+	t.w.store.accessBlocks[h.i]++
+	t.onHeal(func() { t.w.store.accessBlocks[h.i]-- })
 }
 
-// restart kills a host's agent and starts the next one.
-func (t *telling) restart(h *host) {
-	h.sicken()
+// restartAgent kills a host's agent and starts a new one.
+func (t *storyRun) restartAgent(h *host) {
+	h.markFaulted()
 	h.killAgent()
 	h.startAgent()
 }
 
-// stop tells a host's agent to give up what it has, and to end.
-func (t *telling) stop(h *host) {
-	h.sicken()
+// stopAgent asks a host's agent to shut down gracefully.
+func (t *storyRun) stopAgent(h *host) {
+	h.markFaulted()
 	a := h.agent
-	a.deliver(func() { a.n.ShuttingDown = true; a.look() })
+	a.deliver(func() { a.n.ShuttingDown = true; a.tick() })
 }
 
-// apart cuts the ways between two hosts, until the end or until they are mended.
-func (t *telling) apart(a, b int) (mend func()) {
+// partition cuts the link between two hosts in both directions, until the story ends or reconnect
+// is called.
+func (t *storyRun) partition(a, b int) (reconnect func()) {
 	change := func(by int) {
 		t.w.net.cut[a][b] += by
 		t.w.net.cut[b][a] += by
-		t.w.chaos.touched(a, b)
+		t.w.chaos.markLinkFaulted(a, b)
 	}
 	change(1)
-	mend = sync.OnceFunc(func() { change(-1) })
-	t.later(mend)
-	return mend
+	reconnect = sync.OnceFunc(func() { change(-1) })
+	t.onHeal(reconnect)
+	return reconnect
 }
 
-// isolate cuts a host off from all other nodes; clients reach it.
-func (t *telling) isolate(h *host) {
+// isolateHost partitions a host from all other nodes. Clients can still reach it.
+func (t *storyRun) isolateHost(h *host) {
 	for _, o := range t.w.nodes {
 		if o != h {
-			t.apart(h.i, o.i)
+			t.partition(h.i, o.i)
 		}
 	}
 }
 
-// power takes a host's away until the end, or until it is given back.
-func (t *telling) power(h *host) {
-	h.sicken()
+// powerOff powers off a host until the story ends or starts the host again.
+func (t *storyRun) powerOff(h *host) {
+	h.markFaulted()
 	h.crash()
-	t.later(h.start)
+	t.onHeal(h.start)
 }
 
-// freeze has an agent stand still for a while.
-func (t *telling) freeze(h *host, d time.Duration) {
-	h.frozen = t.w.now + int64(d)
-	h.sick = h.frozen
+// freezeAgent suspends a host's agent for d.
+func (t *storyRun) freezeAgent(h *host, d time.Duration) {
+	h.frozenUntil = t.w.now + int64(d)
+	h.lastFaultAt = h.frozenUntil
 }

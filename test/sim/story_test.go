@@ -8,52 +8,52 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestEveryStory tells each story with a few delays: no promise is broken, and it
-// comes to its point with some of them. That each of them finds what it is for is
-// shown by package mutants.
-func TestEveryStory(t *testing.T) {
-	for _, name := range Stories() {
+// TestStories_PassAndComplete runs each story with a few seeds. No run may fail, and at least one
+// must reach the situation that the story tests. Package mutants verifies that the stories detect
+// the bugs that they target.
+func TestStories_PassAndComplete(t *testing.T) {
+	for _, name := range StoryNames() {
 		t.Run(strings.ReplaceAll(name, " ", "-"), func(t *testing.T) {
-			told := 0
+			completed := 0
 			for seed := range uint64(storySeeds) {
-				s, err := Tell(name, seed, false)
+				s, err := RunStory(name, seed, false)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if s.Wrong != "" {
-					again, _ := Tell(name, seed, true)
+				if s.Failure != "" {
+					again, _ := RunStory(name, seed, true)
 					lines := strings.Split(again.Trace, "\n")
-					t.Fatalf("seed %d: %s\n%s", seed, s.Wrong, strings.Join(lines[max(0, len(lines)-80):], "\n"))
+					t.Fatalf("seed %d: %s\n%s", seed, s.Failure, strings.Join(lines[max(0, len(lines)-80):], "\n"))
 				}
-				if s.Told {
-					told++
+				if s.Completed {
+					completed++
 				}
 			}
 
-			t.Logf("%d of %d came to the point", told, storySeeds)
-			if told == 0 {
-				t.Errorf("with none of %d seeds it comes to its point", storySeeds)
+			t.Logf("%d of %d seeds reached the tested situation", completed, storySeeds)
+			if completed == 0 {
+				t.Errorf("none of %d seeds reached the tested situation", storySeeds)
 			}
 		})
 	}
 }
 
-// TestNumbersLeftOutWithoutTheMarker: where a server refuses to write the marker in the
-// transaction that leaves numbers out, the same course of events ends with an election
-// that waits for a person. So the story shows what the marker there is for.
-func TestNumbersLeftOutWithoutTheMarker(t *testing.T) {
-	i := slices.IndexFunc(stories, func(s staged) bool { return s.name == "a primary that dies before its marker" })
+// TestSkipSequenceNumbers_ElectionBlocksWithoutMarker runs storyCrashBeforeMarker with servers that
+// do not write the epoch marker when they skip GTID sequence numbers. The election must then wait
+// for an operator, which shows that the marker is needed.
+func TestSkipSequenceNumbers_ElectionBlocksWithoutMarker(t *testing.T) {
+	i := slices.IndexFunc(stories, func(s storyDef) bool { return s.name == "primary crashes before writing its epoch marker" })
 	waited := 0
 	for seed := range uint64(storySeeds) {
-		if told := stories[i].with(directions{unmarked: true}, seed, false); strings.Contains(told.Wrong,
+		if result := stories[i].runWith(simOverrides{skipWithoutMarker: true}, seed, false); strings.Contains(result.Failure,
 			string(cluster.NoEligibleCandidate)) {
 			waited++
 		}
 	}
 	if waited == 0 {
-		t.Errorf("with none of %d seeds an election waits", storySeeds)
+		t.Errorf("the election did not block with any of %d seeds", storySeeds)
 	}
 }
 
-// storySeeds are how often each story is told.
+// storySeeds is the number of seeds that each story runs with.
 const storySeeds = 5

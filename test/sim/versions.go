@@ -7,68 +7,69 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// What differs between the agents of one cluster for a while: a firewall, their version, their settings.
+// Faults that temporarily make the agents of a cluster differ in firewall rules, version or
+// settings.
 const (
-	PeerShut   Fault = "agents-apart" // the port on which the agents speak with each other is shut on some hosts
-	OlderAgent Fault = "older-agent"  // one is of a version that does not know that others than the store keep the lease
-	OtherNodes Fault = "other-nodes"  // one agent after the other gets another list of nodes
+	PeerPortBlocked Fault = "agents-apart" // the agents' peer port is blocked on some hosts
+	OlderAgent      Fault = "older-agent"  // one agent is an old version that supports only leases in the store
+	NodeListChange  Fault = "other-nodes"  // the agents receive a new node list one after another
 )
 
-// spare is a witness that is no node of the cluster all the time.
-const spare = cluster.NodeName("w9")
+// spareWitness is the name of a witness that joins and leaves the cluster during a run.
+const spareWitness = cluster.NodeName("w9")
 
-// set are the settings that a host's agent starts with, and what they are called.
-func (h *host) set() (cluster.Settings, string) {
-	s := h.settings()
-	if h.w.draw.spare && !h.spared {
-		s.Nodes = append(slices.Clone(s.Nodes), cluster.Node{Name: spare, Role: cluster.WitnessRole})
+// agentSettings returns the settings that a host's agent starts with, and their version label.
+func (h *host) agentSettings() (cluster.Settings, string) {
+	s := h.baseSettings()
+	if h.w.params.hasSpareWitness && !h.excludesSpare {
+		s.Nodes = append(slices.Clone(s.Nodes), cluster.Node{Name: spareWitness, Role: cluster.WitnessRole})
 	}
-	return s, h.called
+	return s, h.configVersion
 }
 
-// strikeVersions has one of these faults begin.
-func (c *chaos) strikeVersions(f Fault, h *host) {
+// injectMismatchFault injects PeerPortBlocked, OlderAgent or NodeListChange.
+func (c *faultInjector) injectMismatchFault(f Fault, h *host) {
 	w, l := c.w, c.w.settings.GracePeriod()
 	restart := func(h *host) {
-		h.sicken()
+		h.markFaulted()
 		h.killAgent()
-		c.lasts(time.Millisecond, l/4, h.startAgent)
+		c.scheduleUndo(time.Millisecond, l/4, h.startAgent)
 	}
 	switch f {
-	case PeerShut:
+	case PeerPortBlocked:
 		for _, o := range w.nodes {
-			if o == h || w.chance(0.3) {
-				o.shut++
-				o.sicken()
-				c.lasts(l/4, 10*l, func() { o.shut--; o.sicken() })
+			if o == h || w.withProbability(0.3) {
+				o.peerPortBlocks++
+				o.markFaulted()
+				c.scheduleUndo(l/4, 10*l, func() { o.peerPortBlocks--; o.markFaulted() })
 			}
 		}
 
 	case OlderAgent:
-		if h.old {
+		if h.hasOldAgent {
 			return
 		}
-		h.old = true
+		h.hasOldAgent = true
 		restart(h)
-		c.lasts(l, 20*l, func() { h.old = false; restart(h) })
-	case OtherNodes:
-		if !w.draw.spare {
+		c.scheduleUndo(l, 20*l, func() { h.hasOldAgent = false; restart(h) })
+	case NodeListChange:
+		if !w.params.hasSpareWitness {
 			return
 		}
-		without := !h.spared
-		w.changes++
-		change, called := w.changes, string(rune('a'+w.changes%26))
+		excludeSpare := !h.excludesSpare
+		w.settingsChanges++
+		change, configVersion := w.settingsChanges, string(rune('a'+w.settingsChanges%26))
 		at := time.Duration(0)
 		for _, i := range w.rng.Perm(len(w.nodes)) {
 			o := w.nodes[i]
 			once := func() {
-				if change == w.changes { // nobody has changed them once more
-					o.spared, o.called = without, called
+				if change == w.settingsChanges { // no newer settings change has started
+					o.excludesSpare, o.configVersion = excludeSpare, configVersion
 					restart(o)
 				}
 			}
-			at += w.between(time.Millisecond, 3*l)
-			c.lasts(at, at, once)
+			at += w.randomDuration(time.Millisecond, 3*l)
+			c.scheduleUndo(at, at, once)
 		}
 	}
 }

@@ -73,20 +73,20 @@ func used() time.Duration {
 func tell(name string, from, seeds uint64, trace bool) (broken bool) {
 	told := 0
 	for s := from; s < from+seeds; s++ {
-		t, err := sim.Tell(name, s, trace)
+		t, err := sim.RunStory(name, s, trace)
 		if err != nil {
-			fmt.Fprintf(os.Stderr, "%v; there are\n  %s\n", err, strings.Join(sim.Stories(), "\n  "))
+			fmt.Fprintf(os.Stderr, "%v; there are\n  %s\n", err, strings.Join(sim.StoryNames(), "\n  "))
 			os.Exit(2)
 		}
 		if trace {
 			fmt.Println(t.Trace)
 		}
-		if t.Told {
+		if t.Completed {
 			told++
 		}
-		if t.Wrong != "" {
+		if t.Failure != "" {
 			broken = true
-			fmt.Printf("BROKEN by seed %d: %s\n", s, t.Wrong)
+			fmt.Printf("BROKEN by seed %d: %s\n", s, t.Failure)
 		}
 	}
 
@@ -102,9 +102,9 @@ func run(from, seeds uint64, trace bool, lines int) (broken bool) {
 		if trace {
 			fmt.Println(strings.Join(r.Trace, "\n"))
 		} else if r.Violation != "" {
-			fmt.Println(sim.Story(r, lines))
+			fmt.Println(sim.FormatFailure(r, lines))
 		}
 	}
 	fmt.Print(sum.String(used()))
-	return len(sum.Broken) > 0
+	return len(sum.FailedSeeds) > 0
 }
