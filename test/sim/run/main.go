@@ -1,11 +1,10 @@
-// Command run answers whether the simulator finds a seed that breaks a promise.
-// It never touches anything outside of itself. The one rule: it ends with
-// status 1 if a promise was broken, with the trace and the command that shows it
-// again.
+// Command run runs the simulator for a range of seeds. It has no effect on the host system. If an
+// invariant is violated, it prints the trace and the command that reproduces the failure, and exits
+// with status 1.
 //
 //	go run ./test/sim/run -seeds 1000
 //	go run ./test/sim/run -seed 1104 -trace
-//	go run ./test/sim/run -story "a store that is away" -seeds 20
+//	go run ./test/sim/run -story "store outage" -seeds 20
 package main
 
 import (
@@ -22,15 +21,15 @@ import (
 )
 
 func main() {
-	seeds := flag.Uint64("seeds", 100, "how many seeds to run, one after the other")
-	from := flag.Uint64("from", 0, "the first seed")
-	seed := flag.Int64("seed", -1, "run this seed alone")
-	trace := flag.Bool("trace", false, "print the whole trace of the seed")
-	lines := flag.Int("lines", 60, "so many last lines of the trace of a broken promise are printed")
-	story := flag.String("story", "", "tell this story, with the delays of each seed, and nothing else; ? lists them")
+	seeds := flag.Uint64("seeds", 100, "number of consecutive seeds to run")
+	from := flag.Uint64("from", 0, "first seed to run")
+	seed := flag.Int64("seed", -1, "run only this seed")
+	trace := flag.Bool("trace", false, "print the full trace of each seed")
+	lines := flag.Int("lines", 60, "number of trace lines to print for a failed seed")
+	story := flag.String("story", "", "run only this scripted story, once per seed; use ? to list the stories")
 	profile := flag.String("cpuprofile", "", "write a CPU profile to this file")
 	flag.Parse()
-	debug.SetGCPercent(800) // little lives for long: collecting it as often as usual takes a third of the time
+	debug.SetGCPercent(800) // most objects are short-lived; the default GC rate costs a third of the run time
 	if *seed >= 0 {
 		*from, *seeds = uint64(*seed), 1
 	}
@@ -45,23 +44,23 @@ func main() {
 		}
 	}
 
-	var broken bool
+	var failed bool
 	if *story != "" {
-		broken = tell(*story, *from, *seeds, *trace)
+		failed = runStory(*story, *from, *seeds, *trace)
 	} else {
-		broken = run(*from, *seeds, *trace, *lines)
+		failed = runSeeds(*from, *seeds, *trace, *lines)
 	}
 
 	if *profile != "" {
 		pprof.StopCPUProfile()
 	}
-	if broken {
+	if failed {
 		os.Exit(1)
 	}
 }
 
-// used is the processor time that this process has taken.
-func used() time.Duration {
+// cpuTime returns the CPU time that this process has used.
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0
@@ -69,32 +68,32 @@ func used() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// tell tells a story with the delays of some seeds.
-func tell(name string, from, seeds uint64, trace bool) (broken bool) {
-	told := 0
+// runStory runs a story with a range of seeds and reports whether any run failed.
+func runStory(name string, from, seeds uint64, trace bool) (failed bool) {
+	completed := 0
 	for s := from; s < from+seeds; s++ {
 		t, err := sim.RunStory(name, s, trace)
 		if err != nil {
-			fmt.Fprintf(os.Stderr, "%v; there are\n  %s\n", err, strings.Join(sim.StoryNames(), "\n  "))
+			fmt.Fprintf(os.Stderr, "%v; available stories:\n  %s\n", err, strings.Join(sim.StoryNames(), "\n  "))
 			os.Exit(2)
 		}
 		if trace {
 			fmt.Println(t.Trace)
 		}
 		if t.Completed {
-			told++
+			completed++
 		}
 		if t.Failure != "" {
-			broken = true
+			failed = true
 			fmt.Printf("BROKEN by seed %d: %s\n", s, t.Failure)
 		}
 	}
 
-	fmt.Printf("%d of %d came to the point\n", told, seeds)
-	return broken
+	fmt.Printf("%d of %d seeds reached the tested situation\n", completed, seeds)
+	return failed
 }
 
-func run(from, seeds uint64, trace bool, lines int) (broken bool) {
+func runSeeds(from, seeds uint64, trace bool, lines int) (failed bool) {
 	var sum sim.Summary
 	for s := from; s < from+seeds; s++ {
 		r := sim.Run(sim.Options{Seed: s, Trace: trace})
@@ -105,6 +104,6 @@ func run(from, seeds uint64, trace bool, lines int) (broken bool) {
 			fmt.Println(sim.FormatFailure(r, lines))
 		}
 	}
-	fmt.Print(sum.String(used()))
+	fmt.Print(sum.String(cpuTime()))
 	return len(sum.FailedSeeds) > 0
 }
