@@ -14,12 +14,12 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// VirtualAddress is where the clients of the hosts' cluster connect.
+// VirtualAddress is the VIP of the test cluster.
 const VirtualAddress = "10.0.0.50"
 
-// Status is what a host's agent says.
+// Status returns the cluster status as reported by a host's agent.
 func (h *Hosts) Status(ctx context.Context, host string) (api.Status, error) {
-	socket, err := h.File(host, "/run/baton/shop.sock")
+	socket, err := h.FilePath(host, "/run/baton/shop.sock")
 	if err != nil {
 		return api.Status{}, err
 	}
@@ -29,13 +29,14 @@ func (h *Hosts) Status(ctx context.Context, host string) (api.Status, error) {
 	defer cancel()
 	st, err := c.Status(ctx)
 	if err != nil {
-		return api.Status{}, fmt.Errorf("ask the agent of %s: %w", host, err)
+		return api.Status{}, fmt.Errorf("get status from the agent of %s: %w", host, err)
 	}
 	return st, nil
 }
 
-// WaitSteady waits until the agents of those hosts, or of all, agree on a primary, whom all
-// others follow and who alone is writable, and returns its status.
+// WaitSteady waits until the agents of the given hosts (by default, all hosts) agree on a primary,
+// all other nodes replicate from it, and only the primary is writable. It returns the cluster
+// status.
 func (h *Hosts) WaitSteady(ctx context.Context, of ...string) (st api.Status, err error) {
 	if len(of) == 0 {
 		of = h.Names
@@ -45,12 +46,12 @@ func (h *Hosts) WaitSteady(ctx context.Context, of ...string) (st api.Status, er
 			return err
 		}
 		for _, n := range of {
-			readOnly, err := h.Ask(ctx, n, "SELECT @@read_only")
+			readOnly, err := h.QuerySQL(ctx, n, "SELECT @@read_only")
 			if err != nil {
 				return err
 			}
 			if writable := readOnly == "0"; writable != (n == string(st.Primary)) {
-				return fmt.Errorf("the primary is %s, and that %s is writable is %t", st.Primary, n, writable)
+				return fmt.Errorf("unexpected read_only setting: the primary is %s, but %s has writable=%t", st.Primary, n, writable)
 			}
 		}
 		return nil
@@ -58,31 +59,31 @@ func (h *Hosts) WaitSteady(ctx context.Context, of ...string) (st api.Status, er
 	return st, err
 }
 
-// Ask has a host's server answer a statement, as its administrator does.
-func (h *Hosts) Ask(ctx context.Context, host, statement string) (string, error) {
+// QuerySQL runs a statement on a host's server as the administrator, and returns the output.
+func (h *Hosts) QuerySQL(ctx context.Context, host, statement string) (string, error) {
 	out, err := h.output(ctx, host, "mariadb", "--batch", "--skip-column-names", "--execute", statement)
 	return strings.TrimSpace(out), err
 }
 
-// The account of the clients.
+// The database account that the test clients use.
 const (
 	appUser     = "app"
 	appPassword = "of-the-application"
 )
 
-// AddApplication gives the cluster what clients write to, and their account.
-func (h *Hosts) AddApplication(ctx context.Context, primary string) error {
+// CreateAppSchemaAndUser creates the tables and the account that the test clients use.
+func (h *Hosts) CreateAppSchemaAndUser(ctx context.Context, primary string) error {
 	statements := append(load.Schema(),
 		fmt.Sprintf("CREATE USER IF NOT EXISTS %s@'%%' IDENTIFIED BY '%s'", appUser, appPassword),
 		fmt.Sprintf("GRANT SELECT, INSERT, UPDATE, DELETE ON app.* TO %s@'%%'", appUser))
-	_, err := h.Ask(ctx, primary, strings.Join(statements, "; "))
+	_, err := h.QuerySQL(ctx, primary, strings.Join(statements, "; "))
 	return err
 }
 
-// StartClients starts clients that write at an address.
+// StartClients starts clients that write to the given address.
 func (h *Hosts) StartClients(ctx context.Context, address string) (*load.Client, error) {
 	return load.Start(ctx, load.Options{
-		Hosts: []string{Client}, Addresses: []string{net.JoinHostPort(address, strconv.Itoa(lab.Port))},
+		Hosts: []string{ClientHost}, Addresses: []string{net.JoinHostPort(address, strconv.Itoa(lab.Port))},
 		Users: []string{appUser}, Password: appPassword,
 		Dial: func(ctx context.Context, host, network, address string) (net.Conn, error) {
 			return h.net.DialContext(ctx, host, network, address)
@@ -90,10 +91,10 @@ func (h *Hosts) StartClients(ctx context.Context, address string) (*load.Client,
 	})
 }
 
-// Judge says what is wrong with what clients saw: writes that were acknowledged and are
-// not on the primary, or that two servers have acknowledged at the same time.
-func (h *Hosts) Judge(ctx context.Context, primary string, j load.Journal) error {
-	text, err := h.Ask(ctx, primary, fmt.Sprintf("SELECT id, server FROM app.writes WHERE run = %d", j.RunID))
+// VerifyWrites checks the clients' journal. It returns an error if acknowledged writes are missing
+// on the primary, or if two servers acknowledged writes at the same time.
+func (h *Hosts) VerifyWrites(ctx context.Context, primary string, j load.Journal) error {
+	text, err := h.QuerySQL(ctx, primary, fmt.Sprintf("SELECT id, server FROM app.writes WHERE run = %d", j.RunID))
 	if err != nil {
 		return err
 	}
@@ -107,17 +108,17 @@ func (h *Hosts) Judge(ctx context.Context, primary string, j load.Journal) error
 		have[id] = server
 	}
 
-	var wrong []error
+	var errs []error
 	if len(j.Acks) == 0 {
-		wrong = append(wrong, errors.New("nothing was acknowledged"))
+		errs = append(errs, errors.New("no write was acknowledged"))
 	}
 	if lost := load.LostWrites(j.Acks, have); len(lost) > 0 {
-		wrong = append(wrong, fmt.Errorf("%d of %d acknowledged writes are missing on %s, such as %+v", len(lost),
+		errs = append(errs, fmt.Errorf("%d of %d acknowledged writes are missing on %s, such as %+v", len(lost),
 			len(j.Acks), primary, lost[0]))
 	}
 	if double := load.OverlappingAcks(j.Acks, lab.MinEpochDuration); len(double) > 0 {
-		wrong = append(wrong, fmt.Errorf("%d writes were acknowledged by two servers at the same time, such as %+v",
+		errs = append(errs, fmt.Errorf("%d writes were acknowledged by two servers at the same time, such as %+v",
 			len(double), double[0]))
 	}
-	return errors.Join(wrong...)
+	return errors.Join(errs...)
 }

@@ -13,42 +13,42 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// The suites of Debian that hosts can be of.
+// The Debian releases that test hosts can run.
 const (
-	Bookworm = "bookworm" // 12, with MariaDB 10.11
-	Trixie   = "trixie"   // 13, with MariaDB 11.8
+	Bookworm = "bookworm" // Debian 12, with MariaDB 10.11
+	Trixie   = "trixie"   // Debian 13, with MariaDB 11.8
 )
 
-// Suites are all of them, the one that most tests use first.
+// Suites lists the supported Debian releases. Most tests use the first one.
 var Suites = []string{Bookworm, Trixie}
 
-// packages are what a database server at somebody's site has before Baton comes.
-var packages = []string{
+// basePackages are the packages that a typical database host has before Baton is installed.
+var basePackages = []string{
 	"systemd", "systemd-sysv", "dbus", "iproute2", "nftables", "procps", "ca-certificates", "iputils-ping",
 	"mariadb-server", "mariadb-backup", "openssh-server", "openssh-client", "sudo",
 }
 
-// recipe is how an image is made: one that was made otherwise is made anew. Nothing is
-// synced while it is, and nobody reads manuals in it. The packages' files stay, for a
-// host has no way to a mirror and servers are reinstalled there.
-func recipe(suite string) []string {
+// mmdebstrapArgs returns the arguments that build an image. A cached image built with other
+// arguments is rebuilt. The build skips fsync and documentation. The image keeps the package files,
+// because tests reinstall the server and hosts cannot reach a mirror.
+func mmdebstrapArgs(suite string) []string {
 	return []string{
-		"--variant=apt", "--include=" + strings.Join(packages, ","), "--skip=cleanup/apt",
+		"--variant=apt", "--include=" + strings.Join(basePackages, ","), "--skip=cleanup/apt",
 		`--aptopt=APT::Install-Recommends "false"`, `--aptopt=Acquire::Languages "none"`, "--aptopt=Acquire::Retries 3",
-		"--dpkgopt=force-unsafe-io", `--customize-hook=sed -i /unsafe-io/d "$1"/etc/dpkg/dpkg.cfg.d/99mmdebstrap`, // hosts do sync
+		"--dpkgopt=force-unsafe-io", `--customize-hook=sed -i /unsafe-io/d "$1"/etc/dpkg/dpkg.cfg.d/99mmdebstrap`, // running hosts must use fsync
 		"--dpkgopt=path-exclude=/usr/share/man/*", "--dpkgopt=path-exclude=/usr/share/locale/*",
 		"--dpkgopt=path-exclude=/usr/share/doc/*",
 		suite,
 	}
 }
 
-// Image returns the directory of a suite's root file system, below a directory in which
-// images are kept. The first call makes it, others wait for that.
-func Image(ctx context.Context, cache, suite string) (string, error) {
+// EnsureImage returns the directory with the root file system of a Debian release, below the cache
+// directory. The first call builds the image, and concurrent calls wait for it.
+func EnsureImage(ctx context.Context, cache, suite string) (string, error) {
 	if !slices.Contains(Suites, suite) {
-		return "", fmt.Errorf("no image of %q: there are %s", suite, strings.Join(Suites, " and "))
+		return "", fmt.Errorf("unsupported Debian release %q: supported releases are %s", suite, strings.Join(Suites, " and "))
 	}
-	fail := func(err error) (string, error) { return "", fmt.Errorf("make an image of Debian %s: %w", suite, err) }
+	fail := func(err error) (string, error) { return "", fmt.Errorf("build the Debian %s image: %w", suite, err) }
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return fail(err)
 	}
@@ -59,7 +59,7 @@ func Image(ctx context.Context, cache, suite string) (string, error) {
 	defer unlock()
 
 	image, made := filepath.Join(cache, suite), filepath.Join(cache, suite+".recipe")
-	args := recipe(suite)
+	args := mmdebstrapArgs(suite)
 	if have, err := os.ReadFile(made); err == nil && string(have) == strings.Join(args, "\n") {
 		return image, nil
 	}
@@ -69,7 +69,7 @@ func Image(ctx context.Context, cache, suite string) (string, error) {
 		}
 	}
 	args = append(args, image+".new")
-	if m := mirror(ctx); m != "" {
+	if m := findDebianMirror(ctx); m != "" {
 		args = append(args, m)
 	}
 	cmd := exec.CommandContext(ctx, "mmdebstrap", args...)
@@ -80,15 +80,16 @@ func Image(ctx context.Context, cache, suite string) (string, error) {
 	if err := os.Rename(image+".new", image); err != nil {
 		return fail(err)
 	}
-	if err := os.WriteFile(made, []byte(strings.Join(recipe(suite), "\n")), 0o644); err != nil {
+	if err := os.WriteFile(made, []byte(strings.Join(mmdebstrapArgs(suite), "\n")), 0o644); err != nil {
 		return fail(err)
 	}
 	return image, nil
 }
 
-// mirror is where this machine gets its own packages from, if it is a Debian: all suites
-// are on the same. Otherwise mmdebstrap knows one.
-func mirror(ctx context.Context) string {
+// findDebianMirror returns the mirror that this machine uses, which serves all Debian releases. It
+// returns "" if the machine does not run Debian or no mirror is found; mmdebstrap then uses its
+// default.
+func findDebianMirror(ctx context.Context) string {
 	release, err := os.ReadFile("/etc/os-release")
 	if err != nil || !bytes.Contains(release, []byte("\nID=debian\n")) {
 		return ""

@@ -52,7 +52,7 @@ func kept(t *testing.T, h *systemd.Hosts, c *load.Client) (load.Journal, string)
 	write(t, c)
 	j := c.Stop()
 	primary := steady(t, h)
-	if err := h.Judge(inTime(t), primary, j); err != nil {
+	if err := h.VerifyWrites(inTime(t), primary, j); err != nil {
 		t.Error(err)
 	}
 	t.Logf("%d writes, longest outage %v, primary %s", len(j.Acks),
@@ -71,7 +71,7 @@ func unfailing(t *testing.T, j load.Journal) {
 // serves: clients write at the virtual address of a cluster that has just been made.
 func serves(t *testing.T, h *systemd.Hosts) {
 	t.Helper()
-	if err := h.AddApplication(inTime(t), steady(t, h)); err != nil {
+	if err := h.CreateAppSchemaAndUser(inTime(t), steady(t, h)); err != nil {
 		t.Fatal(err)
 	}
 	kept(t, h, clients(t, h, systemd.VirtualAddress))
@@ -80,7 +80,7 @@ func serves(t *testing.T, h *systemd.Hosts) {
 // ask has a server answer, as its administrator does.
 func ask(t *testing.T, h *systemd.Hosts, host, statement string) string {
 	t.Helper()
-	out, err := h.Ask(inTime(t), host, statement)
+	out, err := h.QuerySQL(inTime(t), host, statement)
 	if err != nil {
 		t.Fatal(err)
 	}

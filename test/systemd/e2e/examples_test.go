@@ -38,7 +38,7 @@ func TestAnsible(t *testing.T) {
 	logs := ""
 	play := func(words ...string) string {
 		t.Helper()
-		cmd := exec.CommandContext(inTime(t), "ip", append([]string{"netns", "exec", "baton-" + h.Name + "-" + systemd.Client,
+		cmd := exec.CommandContext(inTime(t), "ip", append([]string{"netns", "exec", "baton-" + h.Name + "-" + systemd.ClientHost,
 			"ansible-playbook", "-v", "-i", "inventory.yaml", "site.yaml"}, words...)...)
 		cmd.Dir = dir
 		cmd.Env = append(os.Environ(), "ANSIBLE_HOST_KEY_CHECKING=False", "ANSIBLE_PRIVATE_KEY_FILE=key", "ANSIBLE_NOCOLOR=1",
@@ -94,7 +94,7 @@ func TestCloudInit(t *testing.T) {
 		if err := os.WriteFile(file, []byte(mine), 0o600); err != nil {
 			return err
 		}
-		if err := h.Put(inTime(t), n, file, "/var/lib/cloud/seed/nocloud/user-data"); err != nil {
+		if err := h.CopyFile(inTime(t), n, file, "/var/lib/cloud/seed/nocloud/user-data"); err != nil {
 			return err
 		}
 		_, err := h.Run(inTime(t), n, `mv baton_1_amd64.deb /srv/baton_amd64.deb
@@ -127,7 +127,7 @@ func exampleHosts(t *testing.T, packages ...string) *systemd.Hosts {
 
 	all(t, func(n string) error {
 		for _, d := range debs {
-			if err := h.Put(inTime(t), n, d, "/srv/packages/"+filepath.Base(d)); err != nil {
+			if err := h.CopyFile(inTime(t), n, d, "/srv/packages/"+filepath.Base(d)); err != nil {
 				return err
 			}
 		}

@@ -61,7 +61,7 @@ func TestPackageRemoval_OnThePrimary(t *testing.T) {
 
 	c := clients(t, h, systemd.VirtualAddress)
 	on(t, h, primary, "apt-get remove -y baton")
-	if readOnly, err := h.Ask(inTime(t), primary, "SELECT @@read_only"); readOnly != "1" || err != nil {
+	if readOnly, err := h.QuerySQL(inTime(t), primary, "SELECT @@read_only"); readOnly != "1" || err != nil {
 		t.Errorf("without Baton the former primary has read_only = %s (%v)", readOnly, err)
 	}
 	on(t, h, primary, `set -e

@@ -27,7 +27,7 @@ var rig struct {
 
 func TestMain(m *testing.M) {
 	var err error
-	if rig.dir, err = systemd.Guarded(); err != nil {
+	if rig.dir, err = systemd.StartCleanupProcess(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -66,7 +66,7 @@ func shared(t *testing.T) *systemd.Hosts {
 
 func boot(t *testing.T, suite string, names ...string) *systemd.Hosts {
 	t.Helper()
-	if err := systemd.Check(); err != nil {
+	if err := systemd.CheckPrerequisites(); err != nil {
 		t.Skipf("STOCK HOSTS WERE NOT TESTED, this machine lacks something:\n%s", err)
 	}
 	if dir := os.Getenv(hostsVar); dir != "" {
@@ -78,7 +78,7 @@ func boot(t *testing.T, suite string, names ...string) *systemd.Hosts {
 	}
 
 	ctx := inTime(t)
-	image, err := systemd.Image(ctx, images(t), suite)
+	image, err := systemd.EnsureImage(ctx, images(t), suite)
 	if err != nil {
 		t.Fatal(err)
 	}

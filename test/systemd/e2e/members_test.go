@@ -48,11 +48,11 @@ func TestNodesComeAndGo(t *testing.T) {
 		return string(st.Primary)
 	}
 	first := settled(nodes...)
-	if err := h.AddApplication(inTime(t), first); err != nil {
+	if err := h.CreateAppSchemaAndUser(inTime(t), first); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range []string{"db4", "db5"} {
-		if err := h.Put(inTime(t), n, thePackage(t), "/root/baton_1_amd64.deb"); err != nil {
+		if err := h.CopyFile(inTime(t), n, thePackage(t), "/root/baton_1_amd64.deb"); err != nil {
 			t.Fatal(err)
 		}
 		on(t, h, n, "apt-get install -y ./baton_*_amd64.deb mariadb-server mariadb-backup")
@@ -117,7 +117,7 @@ func TestNodesComeAndGo(t *testing.T) {
 			(SELECT COUNT(*) FROM information_schema.processlist WHERE host LIKE '`+h.Address(first)+`:%' AND user = 'baton_repl')")" = 0 ]`)
 	}
 	j := c.Stop()
-	if err := h.Judge(inTime(t), "db4", j); err != nil {
+	if err := h.VerifyWrites(inTime(t), "db4", j); err != nil {
 		t.Error(err)
 	}
 	if failed := load.CountConnects(j, 0, true).Failed; len(failed) > 0 {
@@ -136,7 +136,7 @@ func TestNodesComeAndGo(t *testing.T) {
 		t.Errorf("the role went from db4 to %s", got)
 	}
 	write(t, c)
-	if err := h.Judge(inTime(t), "db4", c.Stop()); err != nil {
+	if err := h.VerifyWrites(inTime(t), "db4", c.Stop()); err != nil {
 		t.Error(err)
 	}
 	for _, file := range []string{"ca.crt", "ca.key"} { // as from the safe place where it was put
@@ -154,7 +154,7 @@ func TestAWitnessComesAndGoes(t *testing.T) {
 	if _, err := h.WaitSteady(inTime(t), nodes...); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.Put(inTime(t), "w1", thePackage(t), "/root/baton_1_amd64.deb"); err != nil {
+	if err := h.CopyFile(inTime(t), "w1", thePackage(t), "/root/baton_1_amd64.deb"); err != nil {
 		t.Fatal(err)
 	}
 	on(t, h, "w1", "systemctl disable --now mariadb; apt-get install -y ./baton_*_amd64.deb")

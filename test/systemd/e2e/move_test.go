@@ -102,7 +102,7 @@ func TestTheMoveFromKeepalived(t *testing.T) {
 	write(t, c)
 	j := c.Stop()
 	t.Logf("the way back: clients could not write for %v", load.LongestGap(j, began, j.Length).Length().Round(time.Millisecond))
-	if err := h.Judge(inTime(t), "db2", j); err != nil {
+	if err := h.VerifyWrites(inTime(t), "db2", j); err != nil {
 		t.Error(err)
 	}
 	on(t, h, "db2", hasAddress)

@@ -43,7 +43,7 @@ func made(t *testing.T, file string) time.Time {
 // download puts the package where an administrator has fetched it to.
 func download(t *testing.T, h *systemd.Hosts, from string) {
 	t.Helper()
-	all(t, func(n string) error { return h.Put(inTime(t), n, from, "/root/baton_1_amd64.deb") })
+	all(t, func(n string) error { return h.CopyFile(inTime(t), n, from, "/root/baton_1_amd64.deb") })
 }
 
 // login lets root of the first node log in on the others, as administrators can.
@@ -152,7 +152,7 @@ func replicate(t *testing.T, h *systemd.Hosts) {
 	for _, n := range nodes[1:] {
 		ask(t, h, n, "SET GLOBAL read_only = 1; CHANGE MASTER TO MASTER_HOST='10.0.0.11', MASTER_USER='repl', MASTER_PASSWORD='of-the-replicas', MASTER_USE_GTID=slave_pos; START SLAVE")
 	}
-	if err := h.AddApplication(inTime(t), "db1"); err != nil {
+	if err := h.CreateAppSchemaAndUser(inTime(t), "db1"); err != nil {
 		t.Fatal(err)
 	}
 }

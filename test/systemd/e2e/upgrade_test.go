@@ -17,7 +17,7 @@ func TestTheUpgrade(t *testing.T) {
 	h := hosts(t, systemd.Bookworm, nodes...)
 	clusterByHand(t, h, filepath.Join(first, "baton"), filepath.Join(first, "packaging/systemd/baton.service"))
 	primary := steady(t, h)
-	if err := h.AddApplication(inTime(t), primary); err != nil {
+	if err := h.CreateAppSchemaAndUser(inTime(t), primary); err != nil {
 		t.Fatal(err)
 	}
 
@@ -59,7 +59,7 @@ func clusterByHand(t *testing.T, h *systemd.Hosts, program, unit string) {
 	t.Helper()
 	all(t, func(n string) error {
 		for file, path := range map[string]string{program: "/usr/bin/baton", unit: "/usr/lib/systemd/system/baton.service"} {
-			if err := h.Put(inTime(t), n, file, path); err != nil {
+			if err := h.CopyFile(inTime(t), n, file, path); err != nil {
 				return err
 			}
 		}

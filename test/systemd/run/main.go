@@ -43,14 +43,14 @@ func run(ctx context.Context, images, name string, args []string) error {
 	switch what, rest := args[0], args[1:]; {
 	case what == "image" && len(rest) > 0:
 		for _, suite := range rest {
-			if _, err := systemd.Image(ctx, images, suite); err != nil {
+			if _, err := systemd.EnsureImage(ctx, images, suite); err != nil {
 				return err
 			}
 		}
 		return nil
 
 	case what == "up" && len(rest) > 1:
-		image, err := systemd.Image(ctx, images, rest[0])
+		image, err := systemd.EnsureImage(ctx, images, rest[0])
 		if err != nil {
 			return err
 		}

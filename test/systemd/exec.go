@@ -13,18 +13,18 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// initPID is the number of a host's first process, as the machine knows it.
+// initPID returns the PID of a host's init process in this machine's PID namespace.
 func (h *Hosts) initPID(host string) (int, error) {
 	b, err := os.ReadFile(h.path(host, "init"))
 	if err != nil {
-		return 0, fmt.Errorf("%s does not run: %w", host, err)
+		return 0, fmt.Errorf("host %s is not running: %w", host, err)
 	}
 	return strconv.Atoi(strings.TrimSpace(string(b)))
 }
 
-// File is where this machine sees a file of a running host, sockets among them. Symbolic
-// links on the way would lead astray.
-func (h *Hosts) File(host, path string) (string, error) {
+// FilePath returns the path on this machine of a file or socket inside a running host. Symbolic
+// links in path do not resolve correctly.
+func (h *Hosts) FilePath(host, path string) (string, error) {
 	pid, err := h.initPID(host)
 	if err != nil {
 		return "", err
@@ -32,7 +32,7 @@ func (h *Hosts) File(host, path string) (string, error) {
 	return filepath.Join("/proc", strconv.Itoa(pid), "root", path), nil
 }
 
-// Command is a program to be run on a host, by root, as after a login.
+// Command returns a command that runs on a host as root, with the environment of a login shell.
 func (h *Hosts) Command(ctx context.Context, host string, args ...string) (*exec.Cmd, error) {
 	pid, err := h.initPID(host)
 	if err != nil {
@@ -43,17 +43,18 @@ func (h *Hosts) Command(ctx context.Context, host string, args ...string) (*exec
 	cmd := exec.CommandContext(ctx, "nsenter", append(inside, args...)...)
 	cmd.Env = []string{"HOME=/root", "USER=root", "LOGNAME=root", "SHELL=/bin/bash", "LANG=C.UTF-8", "TERM=dumb",
 		"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
-	cmd.WaitDelay = time.Second // what it has started may keep its output open
+	cmd.WaitDelay = time.Second // child processes may keep the output pipe open
 	return cmd, nil
 }
 
-// Run has a host's shell run a script, and returns what it printed. The first command
-// that fails ends it.
+// Run runs a shell script on a host and returns its output. The script stops at the first failing
+// command.
 func (h *Hosts) Run(ctx context.Context, host, script string) (string, error) {
 	return h.output(ctx, host, "bash", "-e", "-o", "pipefail", "-c", script)
 }
 
-// output is what a program on a host prints. If it fails, the end of that is part of the error.
+// output runs a program on a host and returns its output. On failure, the error includes the last
+// lines of the output.
 func (h *Hosts) output(ctx context.Context, host string, args ...string) (string, error) {
 	cmd, err := h.Command(ctx, host, args...)
 	if err != nil {
@@ -66,8 +67,8 @@ func (h *Hosts) output(ctx context.Context, host string, args ...string) (string
 	return string(out), err
 }
 
-// Put copies a file of this machine to a host.
-func (h *Hosts) Put(ctx context.Context, host, file, path string) error {
+// CopyFile copies a file from this machine to a host.
+func (h *Hosts) CopyFile(ctx context.Context, host, file, path string) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return fmt.Errorf("copy to %s: %w", host, err)
