@@ -184,13 +184,13 @@ stock:
 examples:
 	scripts/setup.sh test
 	$(MAKE) --no-print-directory packages ARCHES=amd64 PACKAGERS=deb
-	BATON_STOCK_EXAMPLES=yes $(GO) test -count 1 -vet=off -timeout 25m -v -run 'TestAnsible|TestCloudInit|TestTheMove' $(STOCK)
+	BATON_STOCK_EXAMPLES=yes $(GO) test -count 1 -vet=off -timeout 25m -v -run 'TestAnsibleExample_InstallsClusterIdempotently|TestCloudInitExample_CreatesCluster|TestTheMove' $(STOCK)
 
 # Outages there as clients see them, with Baton's defaults.
 bench-stock:
 	scripts/setup.sh test
 	$(MAKE) --no-print-directory packages ARCHES=amd64 PACKAGERS=deb
-	BATON_STOCK_OUTAGES=$(RUNS) $(GO) test -count 1 -vet=off -timeout 3h -v -run TestOutages $(STOCK)
+	BATON_STOCK_OUTAGES=$(RUNS) $(GO) test -count 1 -vet=off -timeout 3h -v -run TestOutages_MeasureDowntimePerFault $(STOCK)
 
 # What those hosts are made from: once, and then nothing.
 images:

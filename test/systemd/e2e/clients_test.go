@@ -10,32 +10,34 @@ import (
 	"github.com/baton-db/baton/test/systemd"
 )
 
-// steady waits until the cluster is, and returns its primary.
-func steady(t *testing.T, h *systemd.Hosts) (primary string) {
+// waitSteady waits until the cluster is steady and returns its primary.
+func waitSteady(t *testing.T, h *systemd.Hosts) (primary string) {
 	t.Helper()
-	st, err := h.WaitSteady(inTime(t))
+	st, err := h.WaitSteady(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return string(st.Primary)
 }
 
-// clients write from now on, and have written already when it returns.
-func clients(t *testing.T, h *systemd.Hosts, address string) *load.Client {
+// startClients starts clients that write continuously, and returns after their first writes have
+// succeeded.
+func startClients(t *testing.T, h *systemd.Hosts, address string) *load.Client {
 	t.Helper()
-	c, err := h.StartClients(inTime(t), address)
+	c, err := h.StartClients(testContext(t), address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Stop() })
-	write(t, c)
+	waitForWrites(t, c)
 	return c
 }
 
-// write waits until clients have written for a second from now on.
-func write(t *testing.T, c *load.Client) {
+// waitForWrites waits until a new write is acknowledged, and then for another at least one second
+// from now.
+func waitForWrites(t *testing.T, c *load.Client) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(inTime(t), time.Minute)
+	ctx, cancel := context.WithTimeout(testContext(t), time.Minute)
 	defer cancel()
 	now := c.Now()
 	for _, after := range []time.Duration{0, time.Second} {
@@ -45,14 +47,15 @@ func write(t *testing.T, c *load.Client) {
 	}
 }
 
-// kept ends the clients: they write again, one server is writable, and nothing that was
-// acknowledged is lost. It returns what they saw, and who has the role.
-func kept(t *testing.T, h *systemd.Hosts, c *load.Client) (load.Journal, string) {
+// stopClientsAndVerify waits for successful writes and stops the clients. It checks that exactly
+// one server is writable and that no acknowledged write is lost. It returns the clients' journal
+// and the primary.
+func stopClientsAndVerify(t *testing.T, h *systemd.Hosts, c *load.Client) (load.Journal, string) {
 	t.Helper()
-	write(t, c)
+	waitForWrites(t, c)
 	j := c.Stop()
-	primary := steady(t, h)
-	if err := h.VerifyWrites(inTime(t), primary, j); err != nil {
+	primary := waitSteady(t, h)
+	if err := h.VerifyWrites(testContext(t), primary, j); err != nil {
 		t.Error(err)
 	}
 	t.Logf("%d writes, longest outage %v, primary %s", len(j.Acks),
@@ -60,27 +63,28 @@ func kept(t *testing.T, h *systemd.Hosts, c *load.Client) (load.Journal, string)
 	return j, primary
 }
 
-// unfailing reports connects that failed, or took so long that a packet was sent again.
-func unfailing(t *testing.T, j load.Journal) {
+// assertNoFailedConnects fails the test if a connection attempt failed or was slow enough to need a
+// retransmission.
+func assertNoFailedConnects(t *testing.T, j load.Journal) {
 	t.Helper()
 	if c := load.CountConnects(j, 0, true); c.Total == 0 || len(c.Failed) > 0 || c.Slow > 0 {
-		t.Errorf("of %d connects failed: %v, and %d took a second or more", c.Total, c.Failed, c.Slow)
+		t.Errorf("of %d connection attempts, these failed: %v, and %d took a second or more", c.Total, c.Failed, c.Slow)
 	}
 }
 
-// serves: clients write at the virtual address of a cluster that has just been made.
-func serves(t *testing.T, h *systemd.Hosts) {
+// assertClusterServes checks that clients can write through the VIP of a newly created cluster.
+func assertClusterServes(t *testing.T, h *systemd.Hosts) {
 	t.Helper()
-	if err := h.CreateAppSchemaAndUser(inTime(t), steady(t, h)); err != nil {
+	if err := h.CreateAppSchemaAndUser(testContext(t), waitSteady(t, h)); err != nil {
 		t.Fatal(err)
 	}
-	kept(t, h, clients(t, h, systemd.VirtualAddress))
+	stopClientsAndVerify(t, h, startClients(t, h, systemd.VirtualAddress))
 }
 
-// ask has a server answer, as its administrator does.
-func ask(t *testing.T, h *systemd.Hosts, host, statement string) string {
+// querySQL runs a statement on a host's server as the administrator, and returns the output.
+func querySQL(t *testing.T, h *systemd.Hosts, host, statement string) string {
 	t.Helper()
-	out, err := h.QuerySQL(inTime(t), host, statement)
+	out, err := h.QuerySQL(testContext(t), host, statement)
 	if err != nil {
 		t.Fatal(err)
 	}

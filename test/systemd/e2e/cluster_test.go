@@ -6,11 +6,11 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// The three data nodes of every cluster here.
+// nodes are the three data nodes of every test cluster.
 var nodes = []string{"db1", "db2", "db3"}
 
-// all does something on all nodes at once.
-func all(t *testing.T, do func(node string) error) {
+// forEachNode calls do for all nodes in parallel, and fails the test on an error.
+func forEachNode(t *testing.T, do func(node string) error) {
 	t.Helper()
 	if err := lab.ForEachParallel(nodes, do); err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-// Package e2e answers whether Baton, installed from its package on Debian hosts as they
-// are, does what its manual says. It never looks inside of Baton. The one rule: what
-// people type is what the tests type.
+// Package e2e contains end-to-end tests that install the Baton package on standard Debian hosts and
+// check that it behaves as documented. The tests treat Baton as a black box and run the same
+// commands as an operator.
 package e2e

@@ -11,93 +11,95 @@ import (
 	"github.com/baton-db/baton/test/systemd"
 )
 
-// examplesVar has the examples tried that install clusters; `make examples` sets it.
-const examplesVar = "BATON_STOCK_EXAMPLES"
+// examplesEnv is the environment variable that enables the tests of the installation examples.
+// `make examples` sets it.
+const examplesEnv = "BATON_STOCK_EXAMPLES"
 
-const examples = "../../../docs/examples/"
+const examplesDir = "../../../docs/examples/"
 
-// TestAnsible: a check changes nothing, a run makes a cluster, a second one changes nothing,
-// and no password comes into a log.
-func TestAnsible(t *testing.T) {
-	h := exampleHosts(t, "python3", "python3-apt")
+// TestAnsibleExample_InstallsClusterIdempotently checks that check mode changes nothing, the first
+// run creates a cluster, a second run changes nothing, and no password appears in a log.
+func TestAnsibleExample_InstallsClusterIdempotently(t *testing.T) {
+	h := newExampleHosts(t, "python3", "python3-apt")
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(examples+"ansible")); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(examplesDir+"ansible")); err != nil {
 		t.Fatal(err)
 	}
-	command(t, "cp", thePackage(t), filepath.Join(dir, "baton_amd64.deb"))
-	command(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, "key"))
+	runLocal(t, "cp", packagePath(t), filepath.Join(dir, "baton_amd64.deb"))
+	runLocal(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(dir, "key"))
 	key, err := os.ReadFile(filepath.Join(dir, "key.pub"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	all(t, func(n string) error {
-		_, err := h.Run(inTime(t), n, "mkdir -p -m 700 .ssh; echo '"+strings.TrimSpace(string(key))+"' >>.ssh/authorized_keys")
+	forEachNode(t, func(n string) error {
+		_, err := h.Run(testContext(t), n, "mkdir -p -m 700 .ssh; echo '"+strings.TrimSpace(string(key))+"' >>.ssh/authorized_keys")
 		return err
 	})
 
 	logs := ""
-	play := func(words ...string) string {
+	play := func(args ...string) string {
 		t.Helper()
-		cmd := exec.CommandContext(inTime(t), "ip", append([]string{"netns", "exec", "baton-" + h.Name + "-" + systemd.ClientHost,
-			"ansible-playbook", "-v", "-i", "inventory.yaml", "site.yaml"}, words...)...)
+		cmd := exec.CommandContext(testContext(t), "ip", append([]string{"netns", "exec", "baton-" + h.Name + "-" + systemd.ClientHost,
+			"ansible-playbook", "-v", "-i", "inventory.yaml", "site.yaml"}, args...)...)
 		cmd.Dir = dir
 		cmd.Env = append(os.Environ(), "ANSIBLE_HOST_KEY_CHECKING=False", "ANSIBLE_PRIVATE_KEY_FILE=key", "ANSIBLE_NOCOLOR=1",
 			"ANSIBLE_LOCAL_TEMP="+dir, "ANSIBLE_SSH_ARGS=-o UserKnownHostsFile=/dev/null -o ControlMaster=no")
 		out, err := cmd.CombinedOutput()
 		if err != nil {
-			t.Fatalf("ansible-playbook %v: %v\n%s", words, err, out)
+			t.Fatalf("ansible-playbook %v: %v\n%s", args, err, out)
 		}
 		logs += string(out)
 		return string(out)
 	}
 
 	play("--check")
-	on(t, h, "db1", "! command -v baton && ! test -e /root/baton-shop")
+	runOn(t, h, "db1", "! command -v baton && ! test -e /root/baton-shop")
 	play()
-	serves(t, h)
+	assertClusterServes(t, h)
 	for _, again := range []string{play(), play("--check")} {
 		if strings.Count(again, "changed=0 ") != len(nodes) {
-			t.Errorf("what is done already is done again:\n%s", again)
+			t.Errorf("a repeated run of the playbook made changes:\n%s", again)
 		}
 	}
 
 	for _, n := range nodes {
-		logs += on(t, h, n, "journalctl --no-pager")
+		logs += runOn(t, h, n, "journalctl --no-pager")
 	}
 	for _, n := range nodes {
-		for _, secret := range strings.Fields(on(t, h, n, "cat /etc/baton/*.password; sed -n 2p /etc/baton/tls/"+n+".key")) {
+		for _, secret := range strings.Fields(runOn(t, h, n, "cat /etc/baton/*.password; sed -n 2p /etc/baton/tls/"+n+".key")) {
 			if strings.Contains(logs, secret) {
-				t.Errorf("a secret of %s is in a log", n)
+				t.Errorf("a secret of %s appears in a log", n)
 			}
 		}
 	}
 }
 
-// TestCloudInit: hosts that get the example as their user data become a cluster.
-func TestCloudInit(t *testing.T) {
-	h := exampleHosts(t, "cloud-init")
-	download(t, h, thePackage(t))
-	text, err := os.ReadFile(examples + "cloud-init/user-data.yaml")
+// TestCloudInitExample_CreatesCluster checks that hosts with the example as their user data form a
+// cluster.
+func TestCloudInitExample_CreatesCluster(t *testing.T) {
+	h := newExampleHosts(t, "cloud-init")
+	copyPackageToNodes(t, h, packagePath(t))
+	text, err := os.ReadFile(examplesDir + "cloud-init/user-data.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	on(t, h, "db1", "dpkg-deb -x baton_1_amd64.deb /srv/baton; /srv/baton/usr/bin/baton init --cluster shop "+
+	runOn(t, h, "db1", "dpkg-deb -x baton_1_amd64.deb /srv/baton; /srv/baton/usr/bin/baton init --cluster shop "+
 		"--data db1=10.0.0.11 --data db2=10.0.0.12 --data db3=10.0.0.13 --address 10.0.0.50@eth0")
 	files := map[string]string{}
 	for _, n := range nodes {
-		files[n] = on(t, h, "db1", "tar -C baton-shop/"+n+" -cz . | base64 -w0")
+		files[n] = runOn(t, h, "db1", "tar -C baton-shop/"+n+" -cz . | base64 -w0")
 	}
 
-	all(t, func(n string) error {
-		mine := strings.NewReplacer("NODE_FILES", files[n], "https://packages.example.com/", "file:/srv/").Replace(string(text))
+	forEachNode(t, func(n string) error {
+		userData := strings.NewReplacer("NODE_FILES", files[n], "https://packages.example.com/", "file:/srv/").Replace(string(text))
 		file := filepath.Join(t.TempDir(), n)
-		if err := os.WriteFile(file, []byte(mine), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(userData), 0o600); err != nil {
 			return err
 		}
-		if err := h.CopyFile(inTime(t), n, file, "/var/lib/cloud/seed/nocloud/user-data"); err != nil {
+		if err := h.CopyFile(testContext(t), n, file, "/var/lib/cloud/seed/nocloud/user-data"); err != nil {
 			return err
 		}
-		_, err := h.Run(inTime(t), n, `mv baton_1_amd64.deb /srv/baton_amd64.deb
+		_, err := h.Run(testContext(t), n, `mv baton_1_amd64.deb /srv/baton_amd64.deb
 			echo "instance-id: $(hostname)" >/var/lib/cloud/seed/nocloud/meta-data
 			printf 'datasource_list: [NoCloud]\nnetwork: {config: disabled}\n' >/etc/cloud/cloud.cfg.d/99-test.cfg
 			cloud-init schema --config-file /var/lib/cloud/seed/nocloud/user-data
@@ -105,44 +107,44 @@ func TestCloudInit(t *testing.T) {
 			cloud-init modules --mode=final`)
 		return err
 	})
-	serves(t, h)
+	assertClusterServes(t, h)
 }
 
-// exampleHosts are hosts with more packages of Debian's, as clouds and administrators have
-// them there.
-func exampleHosts(t *testing.T, packages ...string) *systemd.Hosts {
+// newExampleHosts creates hosts with additional Debian packages installed. It skips the test unless
+// examplesEnv is set.
+func newExampleHosts(t *testing.T, packages ...string) *systemd.Hosts {
 	t.Helper()
-	if os.Getenv(examplesVar) == "" {
-		t.Skip("one of the rarer cases: make examples tries it")
+	if os.Getenv(examplesEnv) == "" {
+		t.Skip("example tests are disabled by default; run make examples")
 	}
-	h := hosts(t, systemd.Bookworm, nodes...)
+	h := newHosts(t, systemd.Bookworm, nodes...)
 	dir := t.TempDir()
-	command(t, "mkdir", filepath.Join(dir, "partial"))
-	command(t, "apt-get", append([]string{"-y", "-o", "Dir::State::status=" + h.Image + "/var/lib/dpkg/status",
+	runLocal(t, "mkdir", filepath.Join(dir, "partial"))
+	runLocal(t, "apt-get", append([]string{"-y", "-o", "Dir::State::status=" + h.Image + "/var/lib/dpkg/status",
 		"-o", "Dir::Cache::archives=" + dir, "--no-install-recommends", "--download-only", "install"}, packages...)...)
 	debs, err := filepath.Glob(filepath.Join(dir, "*.deb"))
 	if err != nil || len(debs) == 0 {
-		t.Fatalf("no packages: %v", err)
+		t.Fatalf("no packages were downloaded: %v", err)
 	}
 
-	all(t, func(n string) error {
+	forEachNode(t, func(n string) error {
 		for _, d := range debs {
-			if err := h.CopyFile(inTime(t), n, d, "/srv/packages/"+filepath.Base(d)); err != nil {
+			if err := h.CopyFile(testContext(t), n, d, "/srv/packages/"+filepath.Base(d)); err != nil {
 				return err
 			}
 		}
-		_, err := h.Run(inTime(t), n,
+		_, err := h.Run(testContext(t), n,
 			"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends /srv/packages/*.deb")
 		return err
 	})
 	return h
 }
 
-// command runs a program of this machine.
-func command(t *testing.T, name string, args ...string) {
+// runLocal runs a program on this machine, and fails the test on an error.
+func runLocal(t *testing.T, name string, args ...string) {
 	t.Helper()
 	var out bytes.Buffer
-	cmd := exec.CommandContext(inTime(t), name, args...)
+	cmd := exec.CommandContext(testContext(t), name, args...)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("%s: %v\n%s", name, err, out.String())

@@ -12,64 +12,64 @@ import (
 	"github.com/baton-db/baton/test/systemd"
 )
 
-// The environment that the Makefile sets.
+// Environment variables that the Makefile sets.
 const (
-	cacheVar = "BATON_STOCK_IMAGES" // directory of the images; otherwise .cache/stock of the checkout
-	logsVar  = "BATON_E2E_LOGS"     // where logs go after a failure; otherwise a temporary directory
-	hostsVar = "BATON_STOCK_HOSTS"  // directory of hosts that were made by hand, which are used and stay
+	imageCacheEnv = "BATON_STOCK_IMAGES" // image cache directory; defaults to .cache/stock in the checkout
+	logsDirEnv    = "BATON_E2E_LOGS"     // directory for logs after a failure; defaults to a temporary directory
+	hostsDirEnv   = "BATON_STOCK_HOSTS"  // directory of manually created hosts, which tests use and do not remove
 )
 
-var rig struct {
-	dir    string // of all hosts
-	made   atomic.Int32
-	shared *systemd.Hosts // with a cluster, for all tests that leave it whole
+var testEnv struct {
+	dir           string // parent directory of all hosts
+	hostSetCount  atomic.Int32
+	sharedCluster *systemd.Hosts // cluster shared by all tests that leave it intact
 }
 
 func TestMain(m *testing.M) {
 	var err error
-	if rig.dir, err = systemd.StartCleanupProcess(); err != nil {
+	if testEnv.dir, err = systemd.StartCleanupProcess(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	os.Exit(m.Run())
 }
 
-// hosts makes hosts for one test.
-func hosts(t *testing.T, suite string, names ...string) *systemd.Hosts {
+// newHosts creates hosts that are removed when the test ends.
+func newHosts(t *testing.T, suite string, names ...string) *systemd.Hosts {
 	t.Helper()
-	h := boot(t, suite, names...)
-	t.Cleanup(func() { remove(t, h) })
+	h := bootHosts(t, suite, names...)
+	t.Cleanup(func() { removeHosts(t, h) })
 	return h
 }
 
-// shared returns hosts with a cluster, made as the manual says, for tests that leave it
-// whole. After one that fails, the next one gets others.
-func shared(t *testing.T) *systemd.Hosts {
+// sharedCluster returns hosts with a cluster installed according to the manual, for tests that
+// leave the cluster intact. After a test fails, the next test gets new hosts.
+func sharedCluster(t *testing.T) *systemd.Hosts {
 	t.Helper()
-	if rig.shared == nil {
-		rig.shared = boot(t, systemd.Bookworm, nodes...)
+	if testEnv.sharedCluster == nil {
+		testEnv.sharedCluster = bootHosts(t, systemd.Bookworm, nodes...)
 	}
-	h := rig.shared
+	h := testEnv.sharedCluster
 	t.Cleanup(func() {
-		if t.Failed() { // otherwise whoever guards the hosts takes them away in the end
-			rig.shared = nil
-			remove(t, h)
+		if t.Failed() { // otherwise the cleanup process removes the hosts at exit
+			testEnv.sharedCluster = nil
+			removeHosts(t, h)
 		}
 	})
 
-	if _, err := h.Status(inTime(t), nodes[0]); err != nil {
-		follow(t, h, nil)
-		serves(t, h)
+	if _, err := h.Status(testContext(t), nodes[0]); err != nil {
+		runInstallGuide(t, h, nil)
+		assertClusterServes(t, h)
 	}
 	return h
 }
 
-func boot(t *testing.T, suite string, names ...string) *systemd.Hosts {
+func bootHosts(t *testing.T, suite string, names ...string) *systemd.Hosts {
 	t.Helper()
 	if err := systemd.CheckPrerequisites(); err != nil {
-		t.Skipf("STOCK HOSTS WERE NOT TESTED, this machine lacks something:\n%s", err)
+		t.Skipf("SYSTEMD HOST TESTS WERE SKIPPED, this machine lacks prerequisites:\n%s", err)
 	}
-	if dir := os.Getenv(hostsVar); dir != "" {
+	if dir := os.Getenv(hostsDirEnv); dir != "" {
 		h, err := systemd.Open(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -77,26 +77,26 @@ func boot(t *testing.T, suite string, names ...string) *systemd.Hosts {
 		return h
 	}
 
-	ctx := inTime(t)
-	image, err := systemd.EnsureImage(ctx, images(t), suite)
+	ctx := testContext(t)
+	image, err := systemd.EnsureImage(ctx, imageCacheDir(t), suite)
 	if err != nil {
 		t.Fatal(err)
 	}
-	name := fmt.Sprintf("s%dn%d", os.Getpid(), rig.made.Add(1))
-	h, err := systemd.Up(ctx, systemd.Options{Name: name, Dir: filepath.Join(rig.dir, name), Image: image, Names: names})
+	name := fmt.Sprintf("s%dn%d", os.Getpid(), testEnv.hostSetCount.Add(1))
+	h, err := systemd.Up(ctx, systemd.Options{Name: name, Dir: filepath.Join(testEnv.dir, name), Image: image, Names: names})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return h
 }
 
-// remove takes hosts away. After a failure their logs stay.
-func remove(t *testing.T, h *systemd.Hosts) {
+// removeHosts removes the hosts. If the test failed, it saves their logs first.
+func removeHosts(t *testing.T, h *systemd.Hosts) {
 	t.Helper()
 	if t.Failed() {
 		saveLogs(t, h)
 	}
-	if os.Getenv(hostsVar) != "" {
+	if os.Getenv(hostsDirEnv) != "" {
 		return
 	}
 	if err := h.Down(context.Background()); err != nil {
@@ -104,9 +104,9 @@ func remove(t *testing.T, h *systemd.Hosts) {
 	}
 }
 
-func images(t *testing.T) string {
+func imageCacheDir(t *testing.T) string {
 	t.Helper()
-	if dir := os.Getenv(cacheVar); dir != "" {
+	if dir := os.Getenv(imageCacheEnv); dir != "" {
 		return dir
 	}
 	root, err := filepath.Abs("../../..")
@@ -116,27 +116,28 @@ func images(t *testing.T) string {
 	return filepath.Join(root, ".cache", "stock")
 }
 
-// cleanUp is kept free at the end: a test binary that runs out of time ends at once.
-const cleanUp = 30 * time.Second
+// cleanupReserve is the time reserved for cleanup before the test deadline, because a test binary
+// exits immediately when it times out.
+const cleanupReserve = 30 * time.Second
 
-// inTime is the test's context, ending early enough to clean up.
-func inTime(t *testing.T) context.Context {
+// testContext returns a context that expires cleanupReserve before the test deadline.
+func testContext(t *testing.T) context.Context {
 	t.Helper()
 	end, ok := t.Deadline()
 	if !ok {
 		return t.Context()
 	}
-	ctx, cancel := context.WithDeadline(t.Context(), end.Add(-cleanUp))
+	ctx, cancel := context.WithDeadline(t.Context(), end.Add(-cleanupReserve))
 	t.Cleanup(cancel)
 	return ctx
 }
 
 func saveLogs(t *testing.T, h *systemd.Hosts) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), cleanUp/2)
+	ctx, cancel := context.WithTimeout(context.Background(), cleanupReserve/2)
 	defer cancel()
 	dir, err := os.MkdirTemp("", "stock-logs")
-	if base := os.Getenv(logsVar); base != "" {
+	if base := os.Getenv(logsDirEnv); base != "" {
 		dir = filepath.Join(base, filepath.FromSlash(t.Name()))
 		err = os.MkdirAll(dir, 0o755)
 	}
@@ -146,10 +147,10 @@ func saveLogs(t *testing.T, h *systemd.Hosts) {
 	t.Logf("LOGS of all hosts: %s (%v)", dir, err)
 }
 
-// on runs a script on a host, and returns what it printed.
-func on(t *testing.T, h *systemd.Hosts, host, script string) string {
+// runOn runs a script on a host and returns its output. It fails the test on an error.
+func runOn(t *testing.T, h *systemd.Hosts, host, script string) string {
 	t.Helper()
-	out, err := h.Run(inTime(t), host, script)
+	out, err := h.Run(testContext(t), host, script)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,40 +12,40 @@ import (
 	"github.com/baton-db/baton/test/systemd"
 )
 
-// outagesVar is how often each fault is tried by TestOutages.
-const outagesVar = "BATON_STOCK_OUTAGES"
+// outageRunsEnv is the environment variable that sets how many times the outage test injects each
+// fault.
+const outageRunsEnv = "BATON_STOCK_OUTAGES"
 
-// TestOutages measures what clients live through when something happens to the primary,
-// with settings as people get them, and prints a table. It judges no time. `make
-// bench-stock` runs it.
-func TestOutages(t *testing.T) {
-	runs, err := strconv.Atoi(os.Getenv(outagesVar))
+// TestOutages_MeasureDowntimePerFault measures the client outage for each fault on the primary,
+// with default settings, and prints a table. It asserts no time limits. `make bench-stock` runs it.
+func TestOutages_MeasureDowntimePerFault(t *testing.T) {
+	runs, err := strconv.Atoi(os.Getenv(outageRunsEnv))
 	if err != nil {
-		t.Skipf("%s does not say how often", outagesVar)
+		t.Skipf("%s is not set to a number of runs", outageRunsEnv)
 	}
 	run := func(script string) func(*testing.T, *systemd.Hosts, string) {
-		return func(t *testing.T, h *systemd.Hosts, primary string) { on(t, h, primary, script) }
+		return func(t *testing.T, h *systemd.Hosts, primary string) { runOn(t, h, primary, script) }
 	}
 	link := func(up bool) func(*testing.T, *systemd.Hosts, string) {
 		return func(t *testing.T, h *systemd.Hosts, primary string) {
-			if err := h.SetLink(inTime(t), primary, up); err != nil {
+			if err := h.SetLink(testContext(t), primary, up); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	nothing := run("true")
 	faults := []struct {
-		name        string
-		happens     func(t *testing.T, h *systemd.Hosts, primary string)
-		isOverAgain func(t *testing.T, h *systemd.Hosts, primary string)
+		name   string
+		inject func(t *testing.T, h *systemd.Hosts, primary string)
+		repair func(t *testing.T, h *systemd.Hosts, primary string)
 	}{
 		{"server killed", run("kill -KILL $(pidof mariadbd)"), nothing},
 		{"host lost", func(t *testing.T, h *systemd.Hosts, primary string) {
-			if err := h.PowerOff(inTime(t), primary); err != nil {
+			if err := h.PowerOff(testContext(t), primary); err != nil {
 				t.Fatal(err)
 			}
 		}, func(t *testing.T, h *systemd.Hosts, primary string) {
-			if err := h.PowerOn(inTime(t), primary); err != nil {
+			if err := h.PowerOn(testContext(t), primary); err != nil {
 				t.Fatal(err)
 			}
 		}},
@@ -57,10 +57,11 @@ func TestOutages(t *testing.T) {
 		{"firewall reloaded", run("systemctl start nftables; systemctl reload nftables"), nothing},
 	}
 
-	// What happens again and again here is the only failure of an hour elsewhere.
-	h := shared(t)
-	all(t, func(n string) error {
-		_, err := h.Run(inTime(t), n, "printf 'automation:\\n  cool_down: 0s\\n  max_per_hour: 0\\n' >>/etc/baton/baton.yaml; sync; systemctl reload baton")
+	// Disable the failover rate limits, so that each repeated fault is handled like an isolated
+	// one.
+	h := sharedCluster(t)
+	forEachNode(t, func(n string) error {
+		_, err := h.Run(testContext(t), n, "printf 'automation:\\n  cool_down: 0s\\n  max_per_hour: 0\\n' >>/etc/baton/baton.yaml; sync; systemctl reload baton")
 		return err
 	})
 
@@ -69,16 +70,16 @@ func TestOutages(t *testing.T) {
 		var outages []time.Duration
 		failed := 0
 		for range runs {
-			h := shared(t)
-			primary := steady(t, h)
-			caughtUp(t, h, primary)
-			c := clients(t, h, systemd.VirtualAddress)
+			h := sharedCluster(t)
+			primary := waitSteady(t, h)
+			waitForReplicasToCatchUp(t, h, primary)
+			c := startClients(t, h, systemd.VirtualAddress)
 			began := c.Now()
-			f.happens(t, h, primary)
-			write(t, c)
+			f.inject(t, h, primary)
+			waitForWrites(t, c)
 			end := c.Now()
-			f.isOverAgain(t, h, primary)
-			j, _ := kept(t, h, c)
+			f.repair(t, h, primary)
+			j, _ := stopClientsAndVerify(t, h, c)
 			outages = append(outages, load.LongestGap(j, began, end).Length())
 			for _, n := range load.CountConnects(j, began, true).Failed {
 				failed += n
@@ -86,56 +87,57 @@ func TestOutages(t *testing.T) {
 		}
 
 		slices.Sort(outages)
-		middle := (outages[(runs-1)/2] + outages[runs/2]) / 2
-		table += fmt.Sprintf("| %s | %.2f s | %.2f s | %d |\n", f.name, middle.Seconds(), outages[runs-1].Seconds(), failed)
+		median := (outages[(runs-1)/2] + outages[runs/2]) / 2
+		table += fmt.Sprintf("| %s | %.2f s | %.2f s | %d |\n", f.name, median.Seconds(), outages[runs-1].Seconds(), failed)
 	}
-	var served, followed []time.Duration
+	var untilWritable, untilSteady []time.Duration
 	for range runs {
-		s, f := afterAllWereLost(t)
-		served, followed = append(served, s), append(followed, f)
+		s, f := measureFullPowerLoss(t)
+		untilWritable, untilSteady = append(untilWritable, s), append(untilSteady, f)
 	}
-	slices.Sort(served)
-	slices.Sort(followed)
-	fmt.Printf("%d runs each:\n\n%s\nafter a power loss of all hosts, from the last server's start, at most: clients write %.1f s, all follow %.1f s\n",
-		runs, table, served[runs-1].Seconds(), followed[runs-1].Seconds())
+	slices.Sort(untilWritable)
+	slices.Sort(untilSteady)
+	fmt.Printf("%d runs each:\n\n%s\nafter a power loss of all hosts, maximum time from the last server start: %.1f s until clients write, %.1f s until all replicas replicate\n",
+		runs, table, untilWritable[runs-1].Seconds(), untilSteady[runs-1].Seconds())
 }
 
-// caughtUp waits until all have what the primary has: who has just come back after the
-// fault before applies for a while what it missed, and the next one would wait for that.
-func caughtUp(t *testing.T, h *systemd.Hosts, primary string) {
+// waitForReplicasToCatchUp waits until all replicas have applied the primary's transactions.
+// Otherwise a node that is still catching up after the previous fault would delay the next
+// failover.
+func waitForReplicasToCatchUp(t *testing.T, h *systemd.Hosts, primary string) {
 	t.Helper()
-	position := ask(t, h, primary, "SELECT @@gtid_current_pos")
+	position := querySQL(t, h, primary, "SELECT @@gtid_current_pos")
 	for _, n := range nodes {
 		if n != primary {
-			waitFor(t, h, n, "mariadb -Ne \"SELECT MASTER_GTID_WAIT('"+position+"', 1)\" | grep -x 0")
+			waitForScript(t, h, n, "mariadb -Ne \"SELECT MASTER_GTID_WAIT('"+position+"', 1)\" | grep -x 0")
 		}
 	}
 }
 
-// afterAllWereLost returns how long after the start of the last server clients write, and
-// the cluster is in order, once all hosts have lost their power.
-func afterAllWereLost(t *testing.T) (served, followed time.Duration) {
+// measureFullPowerLoss power-cycles all hosts. It returns the time from the start of the last
+// server until clients can write, and until the cluster is steady.
+func measureFullPowerLoss(t *testing.T) (untilWritable, untilSteady time.Duration) {
 	t.Helper()
-	h := shared(t)
-	steady(t, h)
-	c := clients(t, h, systemd.VirtualAddress)
-	if err := h.PowerOff(inTime(t), nodes...); err != nil {
+	h := sharedCluster(t)
+	waitSteady(t, h)
+	c := startClients(t, h, systemd.VirtualAddress)
+	if err := h.PowerOff(testContext(t), nodes...); err != nil {
 		t.Fatal(err)
 	}
 	lost := c.Now()
-	if err := h.PowerOn(inTime(t), nodes...); err != nil {
+	if err := h.PowerOn(testContext(t), nodes...); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range nodes {
-		waitFor(t, h, n, "mariadb -e 'SELECT 1'")
+		waitForScript(t, h, n, "mariadb -e 'SELECT 1'")
 	}
 	started := c.Now()
-	first, err := c.WaitForAck(inTime(t), lost, func(load.Ack) bool { return true })
+	first, err := c.WaitForAck(testContext(t), lost, func(load.Ack) bool { return true })
 	if err != nil {
 		t.Fatal(err)
 	}
-	steady(t, h)
-	followed = c.Now() - started
-	kept(t, h, c)
-	return max(first.Acked-started, 0), followed
+	waitSteady(t, h)
+	untilSteady = c.Now() - started
+	stopClientsAndVerify(t, h, c)
+	return max(first.Acked-started, 0), untilSteady
 }

@@ -5,27 +5,27 @@ import (
 	"testing"
 )
 
-// TestGroupBaton_IsReadOnly: on the agent's socket, members of the group may read the cluster's
-// state and may change nothing. Other users may do neither.
+// TestGroupBaton_IsReadOnly checks that members of the group baton can read the cluster state
+// through the agent's socket but cannot change it. Other users can do neither.
 func TestGroupBaton_IsReadOnly(t *testing.T) {
-	h := shared(t)
-	primary := steady(t, h)
-	on(t, h, primary, "useradd --groups baton member && useradd stranger")
-	defer on(t, h, primary, "userdel member && userdel stranger")
+	h := sharedCluster(t)
+	primary := waitSteady(t, h)
+	runOn(t, h, primary, "useradd --groups baton member && useradd stranger")
+	defer runOn(t, h, primary, "userdel member && userdel stranger")
 
 	for _, command := range []string{"status", "explain", "history", "check primary"} {
-		on(t, h, primary, "runuser -u member -- baton "+command)
+		runOn(t, h, primary, "runuser -u member -- baton "+command)
 	}
-	for _, command := range []string{"switchover", "failover --yes", "pause", "maintenance " + replicaOf(primary) + " on",
-		"rejoin " + replicaOf(primary) + " --reclone --yes", "config set timing.drain=9s", "token add intruder", "restart"} {
-		out := on(t, h, primary, "! runuser -u member -- baton "+command+" 2>&1")
-		if !strings.Contains(out, "this needs the role") {
-			t.Errorf("baton %s fails for another reason: %s", command, out)
+	for _, command := range []string{"switchover", "failover --yes", "pause", "maintenance " + nextNode(primary) + " on",
+		"rejoin " + nextNode(primary) + " --reclone --yes", "config set timing.drain=9s", "token add intruder", "restart"} {
+		out := runOn(t, h, primary, "! runuser -u member -- baton "+command+" 2>&1")
+		if !strings.Contains(out, "this operation needs the role") {
+			t.Errorf("baton %s failed for an unexpected reason: %s", command, out)
 		}
 	}
-	on(t, h, primary, "! runuser -u member -- cat /etc/baton/agent.password")
-	on(t, h, primary, "! runuser -u stranger -- baton status")
-	if now := steady(t, h); now != primary {
-		t.Errorf("the role went from %s to %s", primary, now)
+	runOn(t, h, primary, "! runuser -u member -- cat /etc/baton/agent.password")
+	runOn(t, h, primary, "! runuser -u stranger -- baton status")
+	if now := waitSteady(t, h); now != primary {
+		t.Errorf("the primary changed from %s to %s", primary, now)
 	}
 }

@@ -7,47 +7,48 @@ import (
 	"testing"
 )
 
-// TestTheClusterFromABackup: what docs/recover.md has people type gives all servers the data
-// of a backup, although each of them has newer data before.
-func TestTheClusterFromABackup(t *testing.T) {
-	h := shared(t)
-	primary := steady(t, h)
-	restored := replicaOf(primary)
-	on(t, h, primary, `mariadb -e "CREATE DATABASE backed; CREATE TABLE backed.up (id INT PRIMARY KEY); INSERT INTO backed.up VALUES (1)"`)
-	waitFor(t, h, restored, `mariadb -Ne "SELECT id FROM backed.up" | grep 1`)
-	on(t, h, restored, "mariadb-backup --backup --target-dir=backup && mariadb-backup --prepare --target-dir=backup")
-	on(t, h, primary, `mariadb -e "INSERT INTO backed.up VALUES (2)"`)
+// TestRecoveryGuide_RestoresClusterFromBackup checks that the commands in docs/recover.md restore a
+// backup on all servers, even though each server has newer data.
+func TestRecoveryGuide_RestoresClusterFromBackup(t *testing.T) {
+	h := sharedCluster(t)
+	primary := waitSteady(t, h)
+	restored := nextNode(primary)
+	runOn(t, h, primary, `mariadb -e "CREATE DATABASE backed; CREATE TABLE backed.up (id INT PRIMARY KEY); INSERT INTO backed.up VALUES (1)"`)
+	waitForScript(t, h, restored, `mariadb -Ne "SELECT id FROM backed.up" | grep 1`)
+	runOn(t, h, restored, "mariadb-backup --backup --target-dir=backup && mariadb-backup --prepare --target-dir=backup")
+	runOn(t, h, primary, `mariadb -e "INSERT INTO backed.up VALUES (2)"`)
 
-	run := func(script string, but string) {
+	run := func(script string, except string) {
 		t.Helper()
-		all(t, func(n string) error {
-			if n == but {
+		forEachNode(t, func(n string) error {
+			if n == except {
 				return nil
 			}
-			_, err := h.Run(inTime(t), n, script)
+			_, err := h.Run(testContext(t), n, script)
 			return err
 		})
 	}
 	run("systemctl stop baton", "")
-	on(t, h, restored, `systemctl stop mariadb; mv /var/lib/mysql /var/lib/mysql.old
+	runOn(t, h, restored, `systemctl stop mariadb; mv /var/lib/mysql /var/lib/mysql.old
 		mariadb-backup --copy-back --target-dir=backup; chown -R mysql: /var/lib/mysql; systemctl start mariadb`)
-	run(typed(t, "Restore the whole cluster from a backup"), restored)
-	run(strings.ReplaceAll(typed(t, "Rebuild the store after quorum loss"), "CLUSTER", "shop"), "")
+	run(recoveryDocCommands(t, "Restore the whole cluster from a backup"), restored)
+	run(strings.ReplaceAll(recoveryDocCommands(t, "Rebuild the store after quorum loss"), "CLUSTER", "shop"), "")
 	run("baton setup", "")
 
-	if now := steady(t, h); now != restored {
-		t.Errorf("the primary is %s, and the backup was restored on %s", now, restored)
+	if now := waitSteady(t, h); now != restored {
+		t.Errorf("the primary is %s, want %s, where the backup was restored", now, restored)
 	}
 	for _, n := range nodes {
-		if got := ask(t, h, n, "SELECT GROUP_CONCAT(id) FROM backed.up"); got != "1" {
-			t.Errorf("%s has the rows %s, want those of the backup", n, got)
+		if got := querySQL(t, h, n, "SELECT GROUP_CONCAT(id) FROM backed.up"); got != "1" {
+			t.Errorf("%s has the rows %s, want only the rows from the backup", n, got)
 		}
 	}
 	run("rm -rf backup /var/lib/mysql.old", "")
 }
 
-// typed returns the commands of a chapter of docs/recover.md, all of which are for one host.
-func typed(t *testing.T, chapter string) string {
+// recoveryDocCommands returns the commands in one section of docs/recover.md. All of them run on
+// the same host.
+func recoveryDocCommands(t *testing.T, chapter string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/recover.md")
 	if err != nil {

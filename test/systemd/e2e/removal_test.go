@@ -6,41 +6,41 @@ import (
 	"github.com/baton-db/baton/test/systemd"
 )
 
-// TestTheRemovalLeavesNothing: whoever removes the package has a host as before, also if
-// the agent was dead already, and the others go on.
-func TestTheRemovalLeavesNothing(t *testing.T) {
+// TestPackageRemoval_LeavesNoKernelState checks that removing the package removes Baton's kernel
+// state from the host, even if the agent is already dead, and that the other nodes keep serving.
+func TestPackageRemoval_LeavesNoKernelState(t *testing.T) {
 	for _, c := range []struct{ name, before string }{
-		{"the agent runs", "true"},
+		{"the agent is running", "true"},
 		{"the agent is dead", `mkdir -p /run/systemd/system/baton.service.d
 			printf '[Service]\nRestart=no\n' >/run/systemd/system/baton.service.d/dead.conf; systemctl daemon-reload
 			kill -KILL $(systemctl show -P MainPID baton)`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := shared(t)
-			primary := steady(t, h)
-			node := replicaOf(primary)
-			if traces(t, h, node) == "" {
-				t.Fatal("there is nothing to be removed: the test shows nothing")
+			h := sharedCluster(t)
+			primary := waitSteady(t, h)
+			node := nextNode(primary)
+			if listKernelState(t, h, node) == "" {
+				t.Fatal("the test is ineffective: the host has no kernel state to remove")
 			}
-			w := clients(t, h, systemd.VirtualAddress)
-			on(t, h, node, c.before)
+			w := startClients(t, h, systemd.VirtualAddress)
+			runOn(t, h, node, c.before)
 			if c.before != "true" {
-				waitFor(t, h, node, "systemctl is-failed baton")
-				if traces(t, h, node) == "" {
-					t.Error("a dead agent has left nothing: the test shows nothing")
+				waitForScript(t, h, node, "systemctl is-failed baton")
+				if listKernelState(t, h, node) == "" {
+					t.Error("the test is ineffective: the killed agent left no kernel state")
 				}
 			}
 
-			on(t, h, node, "apt-get remove -y baton")
-			if left := traces(t, h, node); left != "" {
-				t.Errorf("%s still has: %s", node, left)
+			runOn(t, h, node, "apt-get remove -y baton")
+			if left := listKernelState(t, h, node); left != "" {
+				t.Errorf("%s still has kernel state: %s", node, left)
 			}
 
-			on(t, h, node, "rm -rf /run/systemd/system/baton.service.d; apt-get install -y ./baton_*_amd64.deb; systemctl enable --now baton")
-			j, now := kept(t, h, w)
-			unfailing(t, j)
+			runOn(t, h, node, "rm -rf /run/systemd/system/baton.service.d; apt-get install -y ./baton_*_amd64.deb; systemctl enable --now baton")
+			j, now := stopClientsAndVerify(t, h, w)
+			assertNoFailedConnects(t, j)
 			if now != primary {
-				t.Errorf("the role went from %s to %s", primary, now)
+				t.Errorf("the primary changed from %s to %s", primary, now)
 			}
 		})
 	}

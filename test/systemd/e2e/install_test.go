@@ -1,0 +1,162 @@
+package e2e_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/test/lab"
+	"github.com/baton-db/baton/test/lab/load"
+	"github.com/baton-db/baton/test/systemd"
+	"github.com/baton-db/baton/test/systemd/page"
+)
+
+// packageEnv is the environment variable that names the package to install. The default is the
+// newest package in dist/.
+const packageEnv = "BATON_PACKAGE"
+
+// packagePath returns the path of the package to install: the value of packageEnv, or the newest
+// amd64 package built by make packages.
+func packagePath(t *testing.T) string {
+	t.Helper()
+	if p := os.Getenv(packageEnv); p != "" {
+		return p
+	}
+	found, err := filepath.Glob("../../../dist/baton_*_amd64.deb")
+	if err != nil || len(found) == 0 {
+		t.Fatalf("no package in dist: build one with `make packages` (%v)", err)
+	}
+	return slices.MaxFunc(found, func(a, b string) int { return modTime(t, a).Compare(modTime(t, b)) })
+}
+
+func modTime(t *testing.T, file string) time.Time {
+	t.Helper()
+	st, err := os.Stat(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return st.ModTime()
+}
+
+// copyPackageToNodes copies the package to root's home directory on every node, as if an operator
+// had downloaded it.
+func copyPackageToNodes(t *testing.T, h *systemd.Hosts, from string) {
+	t.Helper()
+	forEachNode(t, func(n string) error { return h.CopyFile(testContext(t), n, from, "/root/baton_1_amd64.deb") })
+}
+
+// setUpRootSSH allows root on db1 to log in to all nodes with SSH.
+func setUpRootSSH(t *testing.T, h *systemd.Hosts) {
+	t.Helper()
+	key := runOn(t, h, "db1", "mkdir -p -m 700 .ssh; [ -e .ssh/id_ed25519 ] || ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub")
+	for _, n := range nodes {
+		runOn(t, h, n, "mkdir -p -m 700 .ssh; echo '"+strings.TrimSpace(key)+"' >>.ssh/authorized_keys")
+		runOn(t, h, "db1", "ssh-keyscan "+n+" "+h.Address(n)+" >>.ssh/known_hosts 2>/dev/null")
+	}
+}
+
+// runInstallGuide runs the commands of docs/install.md verbatim. extra maps a command prefix to
+// additional arguments, which are appended to matching commands on db1.
+func runInstallGuide(t *testing.T, h *systemd.Hosts, extra map[string]string) {
+	t.Helper()
+	text, err := os.ReadFile("../../../docs/install.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks, err := page.Blocks(string(text))
+	if err != nil {
+		t.Fatalf("docs/install.md: %v", err)
+	}
+	copyPackageToNodes(t, h, packagePath(t))
+	setUpRootSSH(t, h)
+
+	commandCount, began := 0, time.Now()
+	for _, b := range blocks {
+		commandCount += len(b.Commands) * len(b.Hosts)
+		err := lab.ForEachParallel(b.Hosts, func(n string) error {
+			for _, c := range b.Commands {
+				for begin, words := range extra {
+					if strings.HasPrefix(c, begin) && n == "db1" {
+						c += words
+					}
+				}
+				_, err := h.Run(testContext(t), n, c)
+				if err != nil {
+					return fmt.Errorf("docs/install.md, line %d: %w", b.Line, err)
+				}
+				t.Logf("%s# %s", n, c)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Logf("%d commands, %.0f s", commandCount, time.Since(began).Seconds())
+	if commandCount > 10 {
+		t.Errorf("the installation guide requires %d commands, want at most 10", commandCount)
+	}
+}
+
+// TestInstallGuide_CreatesWorkingCluster follows the installation guide on empty servers, on a
+// server with data, and on servers that already replicate.
+func TestInstallGuide_CreatesWorkingCluster(t *testing.T) {
+	t.Run("empty", func(t *testing.T) {
+		assertClusterServes(t, sharedCluster(t)) // sharedCluster follows the installation guide
+	})
+
+	t.Run("data", func(t *testing.T) {
+		h := newHosts(t, systemd.Trixie, nodes...)
+		runOn(t, h, "db1", `mariadb -e "CREATE DATABASE old; CREATE TABLE old.t (id INT PRIMARY KEY); INSERT INTO old.t VALUES (1), (2)"`)
+		runInstallGuide(t, h, map[string]string{"baton setup": " --restart-server"})
+		assertClusterServes(t, h)
+		for _, n := range nodes {
+			if got := runOn(t, h, n, `mariadb -Ne "SELECT COUNT(*) FROM old.t"`); got != "2\n" {
+				t.Errorf("%s has %q rows of the existing data, want 2", n, got)
+			}
+		}
+		c := startClients(t, h, systemd.VirtualAddress)
+		runOn(t, h, waitSteady(t, h), upgradeServerScript)
+		stopClientsAndVerify(t, h, c)
+	})
+
+	t.Run("replicating", func(t *testing.T) {
+		h := newHosts(t, systemd.Bookworm, nodes...)
+		setUpManualReplication(t, h)
+		c := startClients(t, h, h.Address("db1"))
+		server := runOn(t, h, "db1", "pidof mariadbd")
+		runInstallGuide(t, h, nil)
+		j, primary := stopClientsAndVerify(t, h, c)
+		assertNoFailedConnects(t, j)
+		failed := load.CountFailures(j, 0)
+		delete(failed, load.Timeout) // the test clients time out after only half a second
+		if primary != "db1" || len(failed) > 0 {
+			t.Errorf("the primary is %s and these writes failed: %v; want db1 and no failures", primary, failed)
+		}
+		if now := runOn(t, h, "db1", "pidof mariadbd"); now != server {
+			t.Error("the primary's server was restarted")
+		}
+		assertClusterServes(t, h)
+	})
+}
+
+// setUpManualReplication configures replication without Baton, as the server's manual describes.
+func setUpManualReplication(t *testing.T, h *systemd.Hosts) {
+	t.Helper()
+	forEachNode(t, func(n string) error {
+		_, err := h.Run(testContext(t), n, `printf '[mariadbd]\nserver_id = `+n[2:]+`\nlog_bin = mysql-bin\nlog_slave_updates = ON\nbind_address = *\n' >/etc/mysql/mariadb.conf.d/60-replication.cnf
+			systemctl restart mariadb`)
+		return err
+	})
+	querySQL(t, h, "db1", "CREATE USER repl@'10.0.0.%' IDENTIFIED BY 'of-the-replicas'; GRANT REPLICATION SLAVE ON *.* TO repl@'10.0.0.%'")
+	for _, n := range nodes[1:] {
+		querySQL(t, h, n, "SET GLOBAL read_only = 1; CHANGE MASTER TO MASTER_HOST='10.0.0.11', MASTER_USER='repl', MASTER_PASSWORD='of-the-replicas', MASTER_USE_GTID=slave_pos; START SLAVE")
+	}
+	if err := h.CreateAppSchemaAndUser(testContext(t), "db1"); err != nil {
+		t.Fatal(err)
+	}
+}
