@@ -67,7 +67,7 @@ func runInstallGuide(t *testing.T, h *systemd.Hosts, extra map[string]string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks, err := page.Blocks(string(text))
+	blocks, err := page.ParseBlocks(string(text))
 	if err != nil {
 		t.Fatalf("docs/install.md: %v", err)
 	}

@@ -1,5 +1,5 @@
-// Package page answers which commands a page of the manual has people type, and on which
-// hosts. It runs none of them. The one rule: a command leaves here as it stands there.
+// Package page extracts the shell commands from a page of the manual, together with the hosts that
+// they run on. It returns the commands verbatim and does not run them.
 package page
 
 import (
@@ -9,19 +9,19 @@ import (
 	"strings"
 )
 
-// A Block is what is typed on one host, or on several alike.
+// A Block is a list of commands that run on one or more hosts.
 type Block struct {
-	Line     int // of the page
+	Line     int // line number in the page
 	Hosts    []string
-	Commands []string // a continued line is one with what it continues
+	Commands []string // a command includes its continuation lines
 }
 
-// on is the first line of a block: "# on db1, db2 and db3".
-var on = regexp.MustCompile(`^# on ([a-z0-9]+(?:, [a-z0-9]+)*(?: and [a-z0-9]+)?)$`)
+// hostsLinePattern matches the first line of a block, such as "# on db1, db2 and db3".
+var hostsLinePattern = regexp.MustCompile(`^# on ([a-z0-9]+(?:, [a-z0-9]+)*(?: and [a-z0-9]+)?)$`)
 
-// Blocks returns all blocks that are marked as sh, in order. Each has to say where it is
-// typed.
-func Blocks(markdown string) ([]Block, error) {
+// ParseBlocks returns all sh code blocks in order. Each block must begin with a comment that names
+// its hosts.
+func ParseBlocks(markdown string) ([]Block, error) {
 	var blocks []Block
 	var errs []error
 	inside, continued := false, false
@@ -37,7 +37,7 @@ func Blocks(markdown string) ([]Block, error) {
 		switch {
 		case line == "```":
 			if len(b.Commands) == 0 {
-				errs = append(errs, fmt.Errorf("line %d: a block without a command", b.Line))
+				errs = append(errs, fmt.Errorf("line %d: code block has no command", b.Line))
 			}
 			inside, continued = false, false
 
@@ -45,12 +45,12 @@ func Blocks(markdown string) ([]Block, error) {
 			b.Commands[len(b.Commands)-1] += "\n" + line
 			continued = strings.HasSuffix(line, `\`)
 		case b.Hosts == nil:
-			said := on.FindStringSubmatch(line)
-			if said == nil {
-				errs = append(errs, fmt.Errorf("line %d: %q does not say on which hosts: write \"# on db1 and db2\"", i+1, line))
-				said = []string{"", "?"}
+			match := hostsLinePattern.FindStringSubmatch(line)
+			if match == nil {
+				errs = append(errs, fmt.Errorf("line %d: %q does not name the hosts: begin the block with a line such as \"# on db1 and db2\"", i+1, line))
+				match = []string{"", "?"}
 			}
-			b.Hosts = strings.Split(strings.ReplaceAll(said[1], " and ", ", "), ", ")
+			b.Hosts = strings.Split(strings.ReplaceAll(match[1], " and ", ", "), ", ")
 
 		case line == "" || strings.HasPrefix(line, "#"):
 		default:
@@ -60,7 +60,7 @@ func Blocks(markdown string) ([]Block, error) {
 	}
 
 	if inside {
-		errs = append(errs, fmt.Errorf("line %d: a block without an end", blocks[len(blocks)-1].Line))
+		errs = append(errs, fmt.Errorf("line %d: code block is not closed", blocks[len(blocks)-1].Line))
 	}
 	return blocks, errors.Join(errs...)
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/baton-db/baton/test/systemd/page"
 )
 
-func TestBlocks(t *testing.T) {
+func TestParseBlocks_ExtractsHostsAndCommands(t *testing.T) {
 	text, err := os.ReadFile("testdata/good.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := page.Blocks(string(text))
+	got, err := page.ParseBlocks(string(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,15 +30,15 @@ func TestBlocks(t *testing.T) {
 	}
 }
 
-func TestBlocksThatNobodyCouldFollow(t *testing.T) {
-	_, err := page.Blocks("```sh\nbaton status\n```\n\n```sh\n# on db1\n")
+func TestParseBlocks_RejectsInvalidBlocks(t *testing.T) {
+	_, err := page.ParseBlocks("```sh\nbaton status\n```\n\n```sh\n# on db1\n")
 	if err == nil {
-		t.Fatal("they were accepted")
+		t.Fatal("invalid blocks were accepted")
 	}
-	for _, want := range []string{`line 2: "baton status" does not say on which hosts`,
-		"line 1: a block without a command", "line 5: a block without an end"} {
+	for _, want := range []string{"line 2: \"baton status\" does not name the hosts",
+		"line 1: code block has no command", "line 5: code block is not closed"} {
 		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q does not say %q", err, want)
+			t.Errorf("error %q does not contain %q", err, want)
 		}
 	}
 }
