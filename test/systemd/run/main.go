@@ -1,6 +1,5 @@
-// Command run makes stock hosts by hand, and the images that they are made from.
-// It never touches the machine's own services. The one rule: what `up` has made is there
-// until `down`.
+// Command run builds Debian images and creates systemd test hosts for manual use. It never changes
+// this machine's own services. Hosts created by `up` remain until `down`.
 //
 //	go run ./test/systemd/run image bookworm trixie
 //	go run ./test/systemd/run up trixie db1 db2 db3
@@ -21,8 +20,8 @@ import (
 )
 
 func main() {
-	images := flag.String("images", filepath.Join(".cache", "stock"), "where images are kept")
-	name := flag.String("name", "stock", "of the hosts, if there are others on this machine")
+	images := flag.String("images", filepath.Join(".cache", "stock"), "directory of the image cache")
+	name := flag.String("name", "stock", "name of this set of hosts, to distinguish it from other sets on this machine")
 	flag.Parse()
 	if err := run(context.Background(), *images, *name, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -31,7 +30,7 @@ func main() {
 }
 
 func run(ctx context.Context, images, name string, args []string) error {
-	usage := errors.New("say what: image SUITE..., up SUITE HOST..., on HOST PROGRAM..., down")
+	usage := errors.New("expected one of these commands: image SUITE..., up SUITE HOST..., on HOST PROGRAM..., down")
 	if len(args) == 0 {
 		return usage
 	}
