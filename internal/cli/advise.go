@@ -21,13 +21,13 @@ func newAdviseClientCommand(e *Env) *cobra.Command {
 	var longest time.Duration
 	cmd := &cobra.Command{
 		Use: "client", Short: "Print the recommended driver and pool settings for a client",
-		Long: `Prints the settings with which a kind of client comes through a switch of this
-cluster, each with its reason, what not to set, and the same ready to be pasted.
-Without --for it lists the kinds.
+		Long: `Prints the settings that a kind of client needs to survive a failover or switchover of
+this cluster: each setting with its reason, the settings to avoid, and a snippet to paste.
+Without --for it lists the supported kinds.
 
-The values follow from the cluster: its lease, the wait_timeout of its servers, and
-what leads clients to the primary. If no agent answers here, the configuration alone
-is enough; what is then not known is said. Nothing is changed.`,
+The values depend on the cluster's lease, the wait_timeout of its servers, and its VIPs
+and endpoints. If no agent responds on this host, the configuration alone is used and
+the output says which facts are missing. Nothing is changed.`,
 		Example: "  baton advise client\n  baton advise client --for hikari\n  baton advise client --for go --longest 5m -o json",
 		Args:    NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

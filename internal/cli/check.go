@@ -14,8 +14,8 @@ import (
 
 func newCheckCommand(e *Env) *cobra.Command {
 	cmd := newGroupCommand("check", "Run a health check on this host, for keepalived and scripts",
-		newHealthCheckCommand(e, "primary", "Check whether writers may be routed to this host", `Yes only while this node holds the lease and its gate is open: the vrrp_script of
-keepalived that makes Baton decide who has the address. See also
+		newHealthCheckCommand(e, "primary", "Check whether writers may be routed to this host", `Succeeds only while this node holds the lease and its gate is open. Use it as the
+vrrp_script of keepalived, so that Baton decides which node has the VIP. See also
 `+"`baton config keepalived`"+`.`, "  baton check primary\n  baton check primary --socket /run/baton/shop.sock --timeout 500ms",
 			func() string { return "/primary" }),
 		newCheckReplicaCommand(e), newCheckThrottleCommand(e),
@@ -23,19 +23,19 @@ keepalived that makes Baton decide who has the address. See also
 			"Succeeds if the agent is running, the store is reachable, and the server is up.", "  baton check health",
 			func() string { return "/health" }))
 
-	cmd.Long = `Asks the daemon of this host, which answers from memory, and ends with code 0 if the
-answer is yes and with 1 if it is no. Any other code says that there is no answer: the
-daemon does not run, or not within --timeout. One line says why.
+	cmd.Long = `Queries this host's agent, which responds from memory. The exit code is 0 if the check
+passes and 1 if it fails. Any other code means that the agent is not running or did not
+respond within --timeout. One line of output gives the reason.
 
-These are the questions that every node answers over HTTP (docs/monitoring.md). With
---socket the configuration is not read, which is quicker.`
+Every node serves the same checks over HTTP (docs/monitor.md). With --socket the
+configuration is not read, which is faster.`
 	return cmd
 }
 
 func newCheckReplicaCommand(e *Env) *cobra.Command {
 	var lag time.Duration
-	cmd := newHealthCheckCommand(e, "replica", "Check whether readers may be routed to this host", `Yes if this server follows the primary and nothing is wrong with it, with --lag only
-if it is no further behind.`, "  baton check replica\n  baton check replica --lag 10s", func() string {
+	cmd := newHealthCheckCommand(e, "replica", "Check whether readers may be routed to this host", `Succeeds if this server replicates from the primary and is healthy. With --lag, its
+replication lag must also be within the limit.`, "  baton check replica\n  baton check replica --lag 10s", func() string {
 		return withLagLimit("/replica", lag)
 	})
 	cmd.Flags().DurationVar(&lag, "lag", 0, "maximum replication lag (default: no limit)")
@@ -44,8 +44,8 @@ if it is no further behind.`, "  baton check replica\n  baton check replica --la
 
 func newCheckThrottleCommand(e *Env) *cobra.Command {
 	var lag time.Duration
-	cmd := newHealthCheckCommand(e, "throttle", "Check whether a batch job may continue", `Yes if a primary is serving and no replica lags by more than the limit. Delayed replicas,
-nodes in maintenance and failed nodes are ignored (docs/load.md).`,
+	cmd := newHealthCheckCommand(e, "throttle", "Check whether a batch job may continue", `Succeeds if a primary is serving and no replica lags by more than the limit. Delayed
+replicas, nodes in maintenance and failed nodes are ignored (docs/load.md).`,
 		"  until baton check throttle --lag 5s; do sleep 1; done", func() string { return withLagLimit("/throttle", lag) })
 	cmd.Flags().DurationVar(&lag, "lag", 0, "maximum replication lag (default: 2s, or two heartbeat intervals if that is longer)")
 	return cmd

@@ -35,17 +35,17 @@ func newCleanCommand(e *Env) *cobra.Command {
 	var c CleanOptions
 	cmd := &cobra.Command{
 		Use: "clean", Short: "Remove the network state that a dead agent left on this host",
-		Long: `Removes what Baton put on this host's network and a daemon that is gone left there:
-firewall tables, virtual addresses and their interfaces, routes and nexthop objects. It
-knows them by Baton's marks, needs no configuration, and touches nothing of others. A
-daemon that is stopped removes all of that itself, but for routes to the primary.
+		Long: `Removes the network state that a dead agent left on this host: firewall tables, VIPs and
+their interfaces, routes and nexthop objects. It identifies them by Baton's marks, needs
+no configuration, and touches nothing else. An agent that stops normally removes all of
+this itself, except routes to the primary.
 
-While a server that may take writes listens behind the firewall table, the table stays:
-another server may be the primary by now, and clients would write to both. Make the server
-read-only, or stop it; or say --open if no other server has the role, as on a host that is
-to go on without Baton.
+The firewall table is kept while a possibly writable server listens behind it, because
+another server may be the primary now and clients would write to both. Make the server
+read-only or stop it. Use --open if no other server is the primary, for example on a host
+that continues without Baton.
 
-It never changes the database server, its data, or files.`,
+It never changes the database server, its data, or any file.`,
 		Example: "  baton clean --dry-run\n  systemctl stop baton && baton clean",
 		Args:    NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -99,12 +99,12 @@ func newRootCommand(e *Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "baton",
 		Short: "Automatic failover and client routing for MySQL and MariaDB",
-		Long: `Baton keeps one primary in a cluster of MySQL or MariaDB servers, replaces it
-within a second when it dies, and moves the addresses that clients connect to.
+		Long: `Baton keeps exactly one primary in a cluster of MySQL or MariaDB servers. It replaces
+a failed primary automatically and moves the addresses that clients connect to.
 
-Run ` + "`baton run`" + ` on every node. All other commands speak to the daemon on this
-host through its unix socket; any node will do. With --server they ask one over the
-network; commands that act on this host, such as setup and clean, refuse that flag.`,
+Run ` + "`baton run`" + ` on every node. The other commands talk to this host's agent through
+its unix socket, and work on any node. With --server they contact a remote agent;
+commands that act on this host, such as setup and clean, refuse that flag.`,
 		Example: `  baton status
   baton switchover --to db2
   baton history 7`,

@@ -24,10 +24,10 @@ func newConfigCheckCommand(e *Env) *cobra.Command {
 	var fileOnly bool
 	cmd := &cobra.Command{
 		Use: "check", Short: "Report all problems in the configuration and how to fix them",
-		Long: `Reads the configuration, looks at what it names on this host and at the database
-servers, and reports all findings at once, each with its line or the statement
-that shows it, and what would be right. Nothing is changed. Warnings do not keep
-a daemon from starting; with errors the command ends with code 2.`,
+		Long: `Validates the configuration against this host and the database servers. It reports
+all findings at once, each with its line or the statement that shows it, and a fix.
+Nothing is changed. Warnings do not prevent the agent from starting. If there are
+errors, the exit code is 2.`,
 		Example: "  baton config check\n  baton config check --file-only --config ./baton.yaml -o json",
 		Args:    NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -70,8 +70,8 @@ func newConfigShowCommand(e *Env) *cobra.Command {
 	var yaml bool
 	cmd := &cobra.Command{
 		Use: "show", Short: "Show every key with its value and source",
-		Long: `Shows the configuration in force, with every default filled in. Passwords are in
-files, of which only the names are shown.`,
+		Long: `Shows the effective configuration, including all defaults. Passwords are stored in
+files, and only the file names are shown.`,
 		Example: "  baton config show\n  baton config show --yaml\n  baton config show -o json",
 		Args:    NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -135,10 +135,10 @@ func newConfigKeepalivedCommand(e *Env) *cobra.Command {
 	k := config.KeepalivedOptions{}
 	cmd := &cobra.Command{
 		Use: "keepalived", Short: "Generate a keepalived.conf in which Baton decides which node has the VIP",
-		Long: `For a site that must keep VRRP: keepalived moves the address, and asks the daemon of
-its host (` + "`baton check primary`" + `) whether it may have it. The address must not be one
-of addresses:, which Baton binds itself. Write it on every data node with that node's
-own configuration.`,
+		Long: `For sites that must keep VRRP: keepalived moves the VIP and asks the local agent
+(` + "`baton check primary`" + `) whether this host may have it. The VIP must not be listed in
+addresses:, because Baton binds those itself. Run this on every data node with that
+node's own configuration.`,
 		Example: "  baton config keepalived --address 10.77.0.60/24 --interface eth0 --router-id 60 > /etc/keepalived/keepalived.conf",
 		Args:    NoArgs,
 		RunE: func(*cobra.Command, []string) error {

@@ -159,11 +159,11 @@ func newConfigSetCommand(e *Env) *cobra.Command {
 	var p settingsChange
 	cmd := &cobra.Command{
 		Use: "set KEY=VALUE…", Short: "Change the shared settings on all nodes at once",
-		Long: `Changes keys that belong to the cluster, on all nodes at once. Every node judges the
-change against its own file and host first; if one refuses or does not answer, nothing
-changes. What can change at run time does so at once; for the rest the agents are
-replaced in place, one after the other. KEY is written as in ` + "`baton config show`" + `; an
-empty VALUE gives it its default.`,
+		Long: `Changes shared settings on all nodes at once. Every node first validates the change
+against its own file and host. If one rejects it or does not respond, nothing changes.
+Settings that can change at run time apply immediately; for the others, the agents
+restart in place one at a time. Write KEY as in ` + "`baton config show`" + `. An empty VALUE
+restores the default.`,
 		Example: "  baton config set timing.lease=3s detection.failures=4 --because \"the new network\"\n  baton config set 'nodes[db2].prefer=5' --dry-run",
 		Args:    cobra.ArbitraryArgs,
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
@@ -192,8 +192,8 @@ func newConfigUndoCommand(e *Env) *cobra.Command {
 	var p settingsChange
 	cmd := &cobra.Command{
 		Use: "undo [VERSION]", Short: "Restore an earlier version of the shared settings",
-		Long: `Makes the settings of an earlier version the newest ones again, by default those of the
-version before the newest. Version 0 is what the nodes' own files say.`,
+		Long: `Restores an earlier version of the shared settings as the newest version. The default
+is the previous version. Version 0 means the settings in the nodes' own files.`,
 		Example: "  baton config undo\n  baton config undo 4 --because \"the old network is back\"",
 		Args:    argsBetween(0, 1, "%s takes a version, got %d arguments"),
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
@@ -244,14 +244,14 @@ func newConfigEditCommand(e *Env) *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use: "edit", Short: "Edit the shared settings for all nodes at once",
-		Long: `Opens the settings that belong to the cluster in your editor ($VISUAL or $EDITOR), and
-changes them on all nodes at once when you have saved them; see ` + "`baton config set --help`" + `.
-If something is wrong, the editor opens again with the reason on top. Leave without
-saving, or save an empty file, to change nothing.
+		Long: `Opens the shared settings in your editor ($VISUAL or $EDITOR) and applies them on all
+nodes when you save; see ` + "`baton config set --help`" + `. If they are invalid, the editor
+reopens with the error at the top. To change nothing, exit without saving or save an
+empty file.
 
-What belongs to one host (node, server, store, paths, commands) stays in its own file.
-The first change takes over what this node's file says of the cluster; from then on the
-files' lines about it do not count, and ` + "`baton config check`" + ` names them.`,
+Host-specific settings (node, server, store, paths, commands) stay in each node's file.
+The first change copies the cluster-wide settings from this node's file. After that,
+those lines in the files are ignored, and ` + "`baton config check`" + ` lists them.`,
 		Example: "  baton config edit\n  baton config edit --file new.yaml --because \"as reviewed\"\n  baton config edit --file - < new.yaml",
 		Args:    NoArgs,
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {

@@ -17,7 +17,7 @@ func TestEditorNotes_AdjustLineNumbers(t *testing.T) {
 	const want = `#: nothing is changed:
 #:   db2: line 5: timing.leese: there is no such key
 #: 
-#: Mend it and save, or leave without saving: your text is kept then.
+#: Fix the error and save, or exit without saving to keep your text in a file.
 `
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

@@ -13,14 +13,13 @@ import (
 func newConnsCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "conns", Short: "List the client connections to the primary that this node knows",
-		Long: `Lists the ledger of the clients' connections with the virtual addresses. The
-primary's agent looks at them about once a second and tells the other data nodes.
-If the primary's host dies, the one that takes over from it has every client in its
-ledger get a reset, so that idle connections end now and not at their next use.
+		Long: `Lists the client connections to the VIPs. The primary's agent reads them about once a
+second and sends them to the other data nodes. If the primary's host fails, the new
+primary resets every connection in its table, so that idle connections end immediately
+and not at their next use.
 
-KNOWN FOR is how long a connection has been in the ledger, which is no longer than
-the agent of its node has been running. A connection younger than the ledger's age
-may be missing.`,
+KNOWN FOR is how long a connection has been in the table, which is at most the uptime
+of the agent on its node. Connections newer than the table may be missing.`,
 		Example: "  baton conns\n  baton conns -o json | jq '.connections | length'",
 		Args:    NoArgs,
 		RunE:    showDocument(e, (*api.Client).ConnectionTable, printConnectionTable),

@@ -18,21 +18,20 @@ func newDoctorCommand(e *Env) *cobra.Command {
 	all := false
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Estimate the outage time for each kind of failure and suggest how to reduce it",
-		Long: `Adds up, for every way in which clients can come to be without a primary, how long
-each part of it takes: from the settings in force, from what the replicas have to apply
-at this moment, and from the switches in the history. Beside it stands how long that
-took the last time, and where this page would have been furthest off.
+		Long: `Estimates the duration of each phase of an outage, for every kind of failure. The
+estimate uses the current settings, the replicas' current backlog, and past switches.
+It is compared with the last such outage, including the phase that differed most.
 
-Then it says who waits longer, and for what: clients that go by an endpoint, hosts that
-do not heed the announcement of an address, connections that are idle while their host
-goes. For that the agents of all nodes read their hosts: ARP and neighbour settings,
-the kernel's keepalive and the timers of the connections, the server's time-outs. Last
-comes what would save most.
+It then lists the clients that wait longer: those that use an endpoint, hosts that
+ignore the VIP announcement, and connections that are idle when the primary's host is
+lost. For this, the agents of all nodes inspect their hosts: ARP and neighbour settings,
+TCP keepalive settings and timers, and the server's timeouts. It ends with suggestions,
+largest saving first.
 
-A part that nothing tells of is not guessed; one planned switch tells most of them. Of
-clients, a server sees whether they are there and whether they ask (keepalive), and
-nothing else. What switches, routers and other systems usually do is no measurement and
-shown only with --all, with its source. Nothing is changed.`,
+A phase without data is shown as unknown; one switchover measures most phases. A server
+can see only whether clients are connected and send keepalive probes. The typical
+behavior of switches, routers and other systems is not measured, and is shown only with
+--all, with its source. Nothing is changed.`,
 		Example: "  baton doctor\n  baton doctor --all\n  baton doctor -o json | jq '.advice[0]'",
 		Args:    NoArgs,
 		RunE:    showDocument(e, (*api.Client).OutageEstimate, func(b *strings.Builder, x api.OutageEstimate) { e.printOutageEstimate(b, x, all) }),

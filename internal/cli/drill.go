@@ -51,24 +51,24 @@ func newDrillCommand(e *Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "drill", Short: "Test on a staging cluster how an outage affects your application",
-		Long: `Breaks one thing, watches your application meanwhile, mends it, and reports what was out
-for how long, which clients came back when, and what to set differently.
+		Long: `Injects one fault, monitors your application, and then reverts the fault. The report
+shows what was unavailable for how long, when each client recovered, and what to change.
 
 --connect is the address, name or proxy that your application connects to. Several
-connections ask there whether the server takes writes, or run the statement of --write.
-The password is read from --password-file or from $MYSQL_PWD. --health is a page of your
-application that answers with an error while it is not well.
+connections check there whether the server is writable, or run the --write statement.
+The password is read from --password-file or from $MYSQL_PWD. --health is a URL of your
+application that returns an error while the application is unhealthy.
 
-  --fault switchover   the role is handed over as planned (default)
-          kill-server  the primary's server is killed, as by a crash
-          hang-server  it hangs for --for
-          hang-agent   the primary's agent hangs for --for, as if its host were gone
-          cut-network  the primary's host loses every packet for --for, yours too
-          none         nothing: you break something yourself within --for
+  --fault switchover   perform a switchover (default)
+          kill-server  kill the primary's server, as in a crash
+          hang-server  freeze the primary's server for --for
+          hang-agent   freeze the primary's agent for --for, as if its host were lost
+          cut-network  drop all packets of the primary's host for --for, including yours
+          none         inject nothing; cause a fault yourself within --for
 
-All but the first and the last happen on the primary's host: run the command there. Only
-a cluster with ` + "`drills: true`" + ` in its configuration is broken, and only while it is in
-order. Whatever happens to this command, a process of its own mends what was broken.`,
+All faults except switchover and none act on the primary's host, so run the command
+there. Faults are injected only if the configuration has ` + "`drills: true`" + ` and the
+cluster is healthy. A separate process reverts the fault even if this command dies.`,
 		Example: `  baton drill --cluster shop --connect db.example:3306 --user shop --password-file shop.password
   baton drill --cluster shop --connect db.example:3306 --user shop --fault kill-server --report drill.html
   baton drill --cluster shop --health https://shop.example/health --yes -o json`,

@@ -15,18 +15,18 @@ import (
 func newExplainCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "explain", Short: "Explain the current state, and forecast a failover's result, duration and risks",
-		Long: `Answers three questions, as the daemon of this host sees the cluster:
+		Long: `Explains the cluster's state as seen by this host's agent:
 
-  why there is no failover now, what that rests on, and what would hold one back;
-  what would happen if the primary's host were gone this moment: whether a failover
-  is ready, at risk or not possible, who would be promoted, why each other node
-  would not, how long it would take and what would be at risk;
-  what a planned switch would do.
+  why there is no failover now, the evidence, and what would block one;
+  what would happen if the primary's host were lost now: whether a failover is
+    ready, at risk or not possible, which node would be promoted, why each other
+    node would not, how long it would take, and what would be at risk;
+  what a switchover would do.
 
-The second is thought through with the same code that decides. How long is made
-of the lease, of the median of the switches in the history, and of what the new
-primary would have to apply first. While all is well nodes tell their positions
-once in timing.beat, so these may be that old. Nothing is changed.`,
+The forecast runs the same code that makes the real decision. The duration is the sum
+of the lease, the median of past switches, and the new primary's apply backlog. In a
+healthy cluster nodes report their positions once per timing.beat, so the positions
+may be that old. Nothing is changed.`,
 		Example: "  baton explain\n  baton explain -o json | jq .readiness",
 		Args:    NoArgs,
 		RunE:    showDocument(e, (*api.Client).Explain, e.printExplanation),

@@ -13,9 +13,9 @@ import (
 func newExportCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "export", Short: "List hosts and endpoints for an inventory (CMDB), as CSV or JSON",
-		Long: `Writes one line of CSV for every host, then one for every endpoint by which clients
-come to the cluster. With -o json it is an array of objects with the same fields, all
-of them text. What is not known now is empty. New fields come at the end.`,
+		Long: `Writes one CSV line for every host, then one for every endpoint that clients connect
+to. With -o json it writes an array of objects with the same fields, all of them
+strings. Unknown values are empty. New fields are added at the end.`,
 		Example:     "  baton export >shop.csv\n  baton export -o json",
 		Args:        NoArgs,
 		Annotations: map[string]string{extraFormatAnnotation: "csv"},

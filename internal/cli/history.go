@@ -20,9 +20,9 @@ func newHistoryCommand(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "history [EPOCH|last]",
 		Short: "List past failovers and switchovers, or show the timeline of one",
-		Long: `Without an argument, lists all recorded switches, newest first. With an epoch,
-shows that switch step by step from all nodes: where the time went, why each
-other node was passed over, and how the record changed.`,
+		Long: `Without an argument, lists all recorded failovers and switchovers, newest first.
+With an epoch, shows the timeline of that switch from all nodes: the duration of
+each step, why each other node was rejected, and how the record changed.`,
 		Example: `  baton history
   baton history 7
   baton history last --svg failover.svg

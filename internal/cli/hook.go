@@ -27,10 +27,10 @@ import (
 func newHookCommand(e *Env) *cobra.Command {
 	cmd := newGroupCommand("hook", "Run a script written for orchestrator, MHA, keepalived or replication-manager from a hook",
 		newOrchestratorHook(e), newMHAHook(e), newKeepalivedHook(e), newReplicationManagerHook(e))
-	cmd.Long = `Stands in the command of a hook, and calls a script of another failover manager with the
-arguments, placeholders and environment that it had there. ` + "`baton import`" + ` writes such hooks.
+	cmd.Long = `Use this command in a hook to call a script of another failover manager with the
+arguments, placeholders and environment that it expects. ` + "`baton import`" + ` generates such hooks.
 
-It reads what a hook of Baton gets on its standard input. To try a script:
+It reads the hook's event from standard input. To test a script:
 
   echo '{"phase":"steady","from":"db1","to":"db2"}' | baton hook mha report_script /usr/local/bin/report`
 	return cmd
@@ -73,7 +73,7 @@ func newMHAHook(e *Env) *cobra.Command {
 		Use: "mha PARAMETER SCRIPT", Short: "Run an MHA script",
 		Long: `PARAMETER is one of ` + strings.Join(legacyhook.MHAScripts(), ", ") + `.
 The script gets --command=…, --orig_master_host=…, --new_master_host=… and the others. With
---password-file it gets the account, too, which others on this host can see while it runs.`,
+--password-file it also gets the credentials, which other users on this host can see while it runs.`,
 		Example: "  baton hook mha master_ip_failover_script /usr/local/bin/master_ip_failover",
 		Args:    hookArgs(legacyhook.MHAScripts(), 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -114,8 +114,8 @@ func newKeepalivedHook(e *Env) *cobra.Command {
 	keywords := []string{"notify", "notify_master", "notify_backup"}
 	cmd := &cobra.Command{
 		Use: "keepalived KEYWORD SCRIPT", Short: "Run a keepalived notify script",
-		Long: `KEYWORD is notify, notify_master or notify_backup. The node that gets the role is MASTER, and
-the one that loses it BACKUP. notify gets INSTANCE or GROUP, the name, the state and the priority.`,
+		Long: `KEYWORD is notify, notify_master or notify_backup. The new primary is MASTER, and the old
+primary is BACKUP. notify gets INSTANCE or GROUP, the name, the state and the priority.`,
 		Example: "  baton hook keepalived notify --instance VI_1 /etc/keepalived/notify.sh",
 		Args:    hookArgs(keywords, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

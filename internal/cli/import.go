@@ -23,17 +23,18 @@ func newImportCommand(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import FILE...",
 		Short: "Convert a configuration of orchestrator, MHA, keepalived, replication-manager or mysync",
-		Long: `Reads the files of another failover manager and writes what they say as Baton's
-configuration, with mode: observe. Of every setting it tells what became of it, and
-why Baton has no equal. Give all files of one cluster: app1.cnf with
-masterha_default.cnf, config.toml with those of cluster.d, keepalived.conf of every
-host, and those of several tools where they work together.
+		Long: `Converts the files of another failover manager to a Baton configuration with
+mode: observe. It reports how each setting was converted, or why Baton has no
+equivalent. Pass all files of one cluster: app1.cnf with masterha_default.cnf,
+config.toml with the files in cluster.d, the keepalived.conf of every host, and the
+files of all tools that work together.
 
-What no file knows is listed all at once, and FILL-IN stands in its place: say it with
-the flags, which are those of ` + "`baton init`" + `, and count more than the files.
+Values that no file provides are listed and marked FILL-IN. Supply them with flags,
+which are the same as in ` + "`baton init`" + ` and override the files.
 
-Nothing is overwritten. With --out, passwords are written into files beside it, which
-only their owner may read; otherwise nowhere. docs/migration.md tells how to go on.`,
+Nothing is overwritten. With --out, passwords are written to files in the same
+directory that only their owner can read; without it they are not written.
+docs/move.md describes the next steps.`,
 		Example: `  baton import /etc/mha/app1.cnf /etc/masterha_default.cnf --out shop.yaml
   baton import orchestrator.conf.json keepalived.conf --cluster shop \
     --data db1=10.77.0.11 --data db2=10.77.0.12 --witness w1=10.77.0.20`,

@@ -31,18 +31,16 @@ func newInitCommand(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Generate the configuration, certificates and SQL for a new cluster",
-		Long: `Makes a directory with, for every node, what belongs into its /etc/baton: the
-configuration, passwords, and a certificate of the cluster's own authority; the
-option file that its database server needs; and beside them the SQL for the database
-accounts. Nothing else is touched: no server is asked, nothing is installed.
+		Long: `Creates a directory with the contents of /etc/baton for every node (the configuration,
+passwords, and a certificate from the cluster's own CA), the option file for each
+database server, and the SQL for the database accounts. It contacts no server and
+installs nothing. ` + "`baton setup`" + ` then installs these files on each host.
 
-` + "`baton setup`" + ` then does on each host what these files are for.
+With --from it uses an existing configuration, such as one from ` + "`baton import`" + `, and
+generates the missing parts.
 
-With --from the configuration is there already, as ` + "`baton import`" + ` makes it, and gets
-what it lacks.
-
-The key of the authority (ca/ca.key) is needed again only to add a node
-(docs/operate.md). Keep it somewhere safe, and not on the nodes.`,
+The CA key (ca/ca.key) is needed later to add a node (docs/operate.md) or to replace
+a certificate. Keep it in a safe place, not on the nodes.`,
 		Example: `  baton init --cluster shop --data db1=10.77.0.11 --data db2=10.77.0.12 \
     --witness w1=10.77.0.20 --address 10.77.0.50@eth0
   baton init --cluster shop --profile fast --data db1=10.0.0.1@paris \

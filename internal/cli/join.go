@@ -30,16 +30,16 @@ func newJoinCommand(e *Env) *cobra.Command {
 	var p waitFlags
 	cmd := &cobra.Command{
 		Use: "join INVITATION|FILE", Short: "Add this host to a running cluster",
-		Long: `Makes this host the node that it was invited as, with what ` + "`baton node add`" + ` has printed or
-written on another node. It gets the configuration, the certificate and the passwords from
-the cluster, sets the database server up as ` + "`baton setup`" + ` does, has the cluster let it in,
-starts the agent, and waits until the server has the cluster's data and follows.
+		Long: `Adds this host to a cluster, using the invitation or file from ` + "`baton node add`" + ` on
+another node. It fetches the configuration, certificate and passwords from the cluster,
+configures the database server as ` + "`baton setup`" + ` does, joins the cluster, starts the
+agent, and waits until the server has the cluster's data and replicates.
 
-Everything that stands in the way is reported before anything is changed. A server that has
-data of its own is not touched, unless it follows the cluster already or you say what the
-data is: a copy of the cluster's (--keep-data), or of no use (--replace-data).
+All blocking problems are reported before anything is changed. A server with its own data
+is left unchanged, unless it already replicates from the cluster or you declare its data
+to be a copy of the cluster's (--keep-data) or disposable (--replace-data).
 
-Interrupted, it is run again and goes on where it was.`,
+If the command is interrupted, run it again to continue.`,
 		Example: "  baton join k3f…@10.0.0.11,10.0.0.12\n  baton join db4.join --dry-run",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

@@ -15,17 +15,16 @@ func newLostCommand(e *Env) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use: "lost [NAME]", Short: "Show transactions that this host's server had but its primary did not",
-		Long: `When a server comes back with transactions that the primary lacks, its agent
-writes down what they did before anything else happens to them. Without an
-argument, lists what there is on this host. With a name, shows that report; with
--o json, every transaction with its rows.
+		Long: `When a server comes back with transactions that the primary lacks, its agent writes a
+report of them before they are changed in any way. Without an argument, this command
+lists the reports on this host. With a name, it shows that report; with -o json, every
+transaction with its rows.
 
-Beside the report is replay.sql, which carries the transactions out on the
-primary, each only where the rows still are as they were, and the binary logs
-themselves.
+The report's directory also contains the binary logs and replay.sql, which applies the
+transactions to the primary, each only if its rows are still in their original state.
 
-Whether somebody has changed the rows on the primary since is judged once, soon
-after the transactions are found; --check judges it anew, as it is now.`,
+The rows are compared with the primary once, soon after the transactions are found.
+--check repeats the comparison with the current rows.`,
 		Example: "  baton lost\n  baton lost 7\n  baton lost 7 --check\n  baton lost 7 -o json | jq '.transactions[].gtid'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {

@@ -22,7 +22,7 @@ import (
 
 func newNodeCommand(e *Env) *cobra.Command {
 	cmd := newGroupCommand("node", "Add, list and remove cluster nodes", newNodeAddCommand(e), newNodeRemoveCommand(e))
-	cmd.Long = `Lists the nodes of the cluster, and those that are invited and have not joined yet.`
+	cmd.Long = `Lists the cluster's nodes and the invited nodes that have not joined yet.`
 	cmd.Example = "  baton node\n  baton node add db4=10.0.0.14\n  baton node remove db4"
 	cmd.RunE = showDocument(e, (*api.Client).Nodes, func(b *strings.Builder, all []api.NodeInfo) {
 		w := NewTable(b)
@@ -50,18 +50,18 @@ func newNodeAddCommand(e *Env) *cobra.Command {
 	var n nodeAddFlags
 	cmd := &cobra.Command{
 		Use: "add NAME=ADDRESS", Short: "Invite a new node into the cluster",
-		Long: `Looks whether the node can be one of this cluster, makes its certificate, and prints one
-command that is to be run on the new host. Nothing changes before that is done: the other
-nodes learn of the new one when it joins, without an edit in their files.
+		Long: `Checks whether the node can join this cluster, issues its certificate, and prints one
+command to run on the new host. Nothing changes until that command runs. The other nodes
+learn about the new node when it joins; their files need no edit.
 
-The invitation is good for one host and for --lasts. It has a secret in it: whoever has it
-gets the cluster's passwords. Nobody between the hosts can read them.
+The invitation is valid for one host and for the duration of --lasts. It contains a secret
+that gives access to the cluster's passwords. The passwords are encrypted in transit.
 
-The certificate needs the key of the cluster's authority, ca/ca.key of ` + "`baton init`" + `. It is
-looked for in ./baton-CLUSTER/ca and in the same place in your home directory;
---authority names another one. It is read here alone: with --server, on your own computer.
+Issuing the certificate needs the cluster's CA key, ca/ca.key from ` + "`baton init`" + `. The command
+looks in ./baton-CLUSTER/ca and at the same path in your home directory; --authority names
+another directory. The key is read only locally, also with --server.
 
-With --file everything that the host needs is written into a file for ` + "`baton join FILE`" + `.`,
+With --file, everything that the host needs is written to a file for ` + "`baton join FILE`" + `.`,
 		Example: `  baton node add db4=10.0.0.14
   baton node add w2=10.0.2.9 --role witness --site b
   baton node add db4=10.0.0.14 --authority /media/key/baton-shop/ca`,
@@ -212,15 +212,15 @@ func newNodeRemoveCommand(e *Env) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: "remove NODE", Short: "Permanently remove a node from the cluster",
-		Long: `Takes a node out of everything that counts on it: those who acknowledge writes, the store,
-the endpoints, and the settings of the other nodes, without an edit in their files. From
-then on its certificate is refused. Its agent ends, if its host lives; the server stays as it
-is, read-only. A host that is dead is removed in the same way.
+		Long: `Removes a node from the ack set, the store, the endpoints and the other nodes' settings;
+their files need no edit. Its certificate is rejected from then on. Its agent exits if its
+host is running, and its server stays unchanged and read-only. A dead host is removed in
+the same way.
 
-The primary is refused: hand its role over first. A removal that would leave no majority, or
-nobody to take over, needs --force. Interrupted, it is run again and goes on where it was.
+The primary cannot be removed: switch over first. A removal that would leave no quorum or
+no failover candidate needs --force. If the command is interrupted, run it again to continue.
 
-An invitation that nobody has used is withdrawn.`,
+For an invited node that has not joined, the invitation is withdrawn.`,
 		Example: "  baton node remove db4 --dry-run\n  baton node remove db4",
 		Args:    argsBetween(1, 1, "%s takes the name of one node, got %d arguments; `baton node` lists them"),
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {

@@ -19,9 +19,9 @@ type NotifyResult struct {
 func newNotifyCommand(e *Env) *cobra.Command {
 	return newGroupCommand("notify", "Test notifications", &cobra.Command{
 		Use: "test [target]", Short: "Send a test notification to one target in notify.targets, or to all",
-		Long: `Sends one message to each target, from this host and at once, as the daemon would, and
-says what came of it. No daemon need run. Try it on every host: any of them may be the
-one that tells. A target that could not be told ends the command with code 1.`,
+		Long: `Sends one message to each target from this host, as the agent would, and shows the
+results. The agent does not need to be running. Test on every host, because any of them
+may send notifications. If a target cannot be notified, the exit code is 1.`,
 		Example: "  baton notify test\n  baton notify test dba-chat",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

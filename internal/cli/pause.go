@@ -14,8 +14,8 @@ func newPauseCommand(e *Env) *cobra.Command {
 	var why string
 	cmd := e.newRequestCommand(cluster.RequestPause, &why)
 	cmd.Short = "Pause automatic failover and all other automatic changes"
-	cmd.Long = `Asks the cluster to do nothing by itself until resume. The primary keeps its
-lease and serves on. What a person asks for is still done.`
+	cmd.Long = `Stops all automatic actions until ` + "`baton resume`" + `. The primary keeps its lease and
+keeps serving. Operator requests are still executed.`
 	cmd.Example = "  baton pause --why 'kernel upgrade on db1'\n  baton resume"
 	cmd.Flags().StringVar(&why, "why", "", "reason `text` to show in the status")
 	return cmd
@@ -57,12 +57,11 @@ func newMaintenanceCommand(e *Env) *cobra.Command {
 	var p waitFlags
 	cmd := &cobra.Command{
 		Use: "maintenance NODE on|off", Short: "Turn maintenance mode on or off for a node",
-		Long: `A node in maintenance is not promoted, however much it is needed. Its server is
-not started and its replication not set going by Baton, and what is out of order
-there is no alarm. Clients are kept from writing there as ever, its promise still
-counts in an election, and it leaves the ack set when it falls silent.
+		Long: `A node in maintenance is never promoted. Baton does not start its server or its
+replication, and its conditions raise no alerts. Client writes are still blocked there,
+its promise still counts in an election, and it leaves the ack set if it stops responding.
 
-The primary cannot be in maintenance: hand its role over first.`,
+The primary cannot be put into maintenance: switch over first.`,
 		Example: "  baton maintenance db3 on --why 'new disk'\n  baton maintenance db3 off",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 || args[1] != "on" && args[1] != "off" {

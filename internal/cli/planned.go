@@ -47,8 +47,8 @@ func newPlannedCommand(e *Env) *cobra.Command {
 			return e.printResult(struct{}{}, func(b *strings.Builder) { fmt.Fprintf(b, "%s is cancelled\n", Printable(args[0])) })
 		}),
 	})
-	cmd.Long = `Lists what was asked for with --at. The agent of the primary does it when the time has come;
-if there is no primary then, and for five minutes after, it is not done.`
+	cmd.Long = `Lists the operations that were scheduled with --at. The primary's agent runs each one when
+it is due. If there is no primary then or in the next five minutes, it is dropped.`
 	cmd.Example = "  baton switchover --to db2 --at 03:10\n  baton planned"
 	cmd.RunE = showDocument(e, (*api.Client).ScheduledRequests, func(b *strings.Builder, all []api.ScheduledRequest) {
 		w := NewTable(b)

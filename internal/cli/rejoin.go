@@ -28,20 +28,19 @@ func newRejoinCommand(e *Env) *cobra.Command {
 	var f rejoinFlags
 	cmd := &cobra.Command{
 		Use: "rejoin {NODE | --all}", Short: "Repair a node that cannot resume replication by itself",
-		Long: `Brings a node back whose server has transactions that the primary does not have,
-or whose data is lost, or that is new:
+		Long: `Repairs a node whose server has transactions that the primary does not have, has
+lost its data, or is new:
 
-  --rewind    undo what only this server has, then follow (MariaDB)
-  --reclone   copy another server's data in place of its own, then follow; the
-              data directory may be empty, or the server broken
-  --hold      leave it as it is, and call off what is under way
-  --as-is     after a changed GTID history that you have repaired yourself: follow
-              from the server's present position, without comparing the data
+  --rewind   undo the transactions that only this server has, then replicate (MariaDB)
+  --reclone  replace its data with a copy from another server, then replicate; the
+             data directory may be empty, or the server broken
+  --hold     leave the node unchanged, and cancel a running rejoin
+  --as-is    after a changed GTID history that you have repaired yourself: replicate
+             from the server's current position, without comparing the data
 
-Without any of them the configuration says how (rejoin.*). A reclone never touches
-the primary, takes its data from a replica if there is one, leaves the old data as
-it was until the copy is whole, and keeps it beside the new one unless --drop-old
-is given.
+Without these flags, the configuration selects the method (rejoin.*). A reclone never
+changes the primary and uses a replica as donor if there is one. It leaves the old data
+unchanged until the copy is complete, and keeps it afterwards unless --drop-old is given.
 
 With --all, every node that replication cannot bring up to date is recloned, one at
 a time: after RESET MASTER on the primary, or when binary logs were purged too early.

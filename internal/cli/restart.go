@@ -19,18 +19,18 @@ func newRestartCommand(e *Env) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: "restart", Short: "Restart this node's agent in place, for example after an upgrade",
-		Long: `Starts the program anew in the same process, from the file that it was started
-from, and with the configuration as it is now; returns when the new one takes part
-again. Nothing on the host is taken down and no role moves: a primary's lease is
-prolonged to 5 s beforehand. So a cluster is upgraded node by node, under load, without
-an outage. The package does it by itself when it is upgraded.
+		Long: `Re-executes the agent in the same process, from the same executable path and with the
+current configuration, and returns when the new agent has rejoined the cluster. The
+host's network state stays in place and there is no switchover, because a primary first
+extends its lease to 5 s. A cluster can therefore be upgraded node by node, under load,
+without an outage. The package runs this command when it is upgraded.
 
-Before anything happens the new program is asked whether it can read the
-configuration; if not, the old one runs on. It is refused in the midst of a switch, and
-on a primary whose agent announces addresses by BGP itself, for its sessions end with
-the process: hand its role over first.
+The new executable must first show that it can read the configuration; otherwise the old
+agent keeps running. A restart is refused during a switch. It is also refused on a primary
+whose agent announces addresses by BGP itself, because the sessions end with the process:
+switch over first.
 
-(Stopping or restarting the service hands a primary's role over, which takes about
+(Stopping or restarting the service on a primary causes a switchover, which takes about
 0.1 s.)`,
 		Example: "  apt-get install baton && baton restart     # on one node after the other",
 		Args:    NoArgs,

@@ -25,25 +25,23 @@ func sleepContext(ctx context.Context, d time.Duration) {
 func newRunCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "run", Short: "Run the agent on this host",
-		Long: `Runs the daemon of this host: it watches the cluster, takes part in every
-decision, and carries out what its host has to do. It runs as root. Without root it needs
-the capabilities NET_ADMIN, NET_RAW, SYS_NICE, IPC_LOCK, KILL, SYS_PTRACE, DAC_OVERRIDE
-and BPF; for copies of data CHOWN, SETUID and SETGID as well, and for a port below 1024
-NET_BIND_SERVICE.
+		Long: `Runs this host's agent, which monitors the cluster, takes part in every decision, and
+executes the steps for its host. It runs as root. Without root it needs the capabilities
+NET_ADMIN, NET_RAW, SYS_NICE, IPC_LOCK, KILL, SYS_PTRACE, DAC_OVERRIDE and BPF; for
+reclones also CHOWN, SETUID and SETGID; and for a port below 1024 NET_BIND_SERVICE.
 
-Before it touches anything it looks at the configuration, this host and its
-server, and refuses to start, with code 2 and everything that it found, where it
-could do harm. Under systemd that code is for a wrong file alone: what is wrong with the
-host or the server may be mended without it, so it ends with 1 and is started again.
-A server that is down does not keep it from starting. Use
-` + "`baton config check`" + ` for the whole look, warnings included.
+Before it changes anything, it checks the configuration, this host and its server. If it
+could do harm, it prints all findings and exits with code 2. Under systemd, code 2 is used
+only for an invalid file. A problem with the host or the server may be fixed externally,
+so the agent exits with code 1 and is restarted. A server that is down does not prevent
+the start. Use ` + "`baton config check`" + ` for the full check, including warnings.
 
-On SIGHUP it reads the configuration anew. What can change at run time is taken
-over at once; every other change is named in the log, and waits for a restart. A
-file with an error in it changes nothing.
+On SIGHUP it reloads the configuration. Settings that can change at run time apply
+immediately; other changes are logged and need a restart. A file with an error changes
+nothing.
 
-It ends on SIGTERM and SIGINT: a primary first gives its role up, and everything
-that Baton put on the host is removed.`,
+On SIGTERM and SIGINT a primary first hands over its role. The agent then removes
+everything that Baton put on the host, and exits.`,
 		Example: "  baton run\n  baton run --config ./baton.yaml",
 		Args:    NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -29,18 +29,18 @@ func newSetupCommand(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "setup [DIRECTORY]",
 		Short: "Set up this host as a node of a cluster",
-		Long: `Makes this host what ` + "`baton init`" + ` has foreseen for it. DIRECTORY is that of its node,
-or that of the whole cluster, of which this host's own node is taken. Without it the
-files are in /etc/baton already.
+		Long: `Sets up this host with the files from ` + "`baton init`" + `. DIRECTORY is either this node's
+directory or the whole cluster's, from which this host's node is selected. Without
+DIRECTORY, the files must already be in /etc/baton.
 
-It puts the files into /etc/baton, writes an option file for the database server, sets
-what can be set while the server runs, makes Baton's accounts, and starts the agent.
-A server that has no data yet is restarted where that is needed; one that has data
-only with --restart-server.
+It installs the files in /etc/baton, writes an option file for the database server,
+applies the dynamic server settings, creates Baton's accounts, and starts the agent.
+A server without data is restarted if necessary; a server with data only with
+--restart-server.
 
-Everything that stands in the way is reported before anything is changed, and what is
-done already is not done again. The server is asked as its administrator does it, with
-the program mariadb or mysql.`,
+All blocking problems are reported before anything is changed, and completed steps are
+not repeated. It connects to the server as its administrator, with the mariadb or mysql
+client program.`,
 		Example: "  baton setup baton-shop\n  baton setup db2 --dry-run",
 		Args:    argsBetween(0, 1, "%s takes one directory, got %d"),
 		RunE: func(cmd *cobra.Command, args []string) error {

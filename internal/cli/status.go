@@ -20,12 +20,12 @@ func newStatusCommand(e *Env) *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the primary, the state of every node, and what the cluster is waiting for",
-		Long: `Shows the cluster as the daemon of this host sees it. With --watch, a terminal
-is redrawn whenever something changes; elsewhere each change becomes a line.
+		Long: `Shows the cluster as seen by this host's agent. With --watch, a terminal is redrawn on
+every change; other outputs get one line per change.
 
-With --wait it is shown once all is in order: a primary serves, and every other server
-follows it. If that takes longer than two minutes (--wait=10m: ten), it is shown as it
-is, and the exit code is 5.`,
+With --wait, the status is shown once the cluster is stable: a primary serves and every
+other server replicates from it. After two minutes (or, with --wait=10m, ten), the current
+status is shown and the exit code is 5.`,
 		Example: "  baton status\n  baton status --watch\n  baton status --wait\n  baton status -o json",
 		Args:    NoArgs,
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {

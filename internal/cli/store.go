@@ -48,20 +48,19 @@ func newMemberReplaceCommand(e *Env) *cobra.Command {
 	var p waitFlags
 	cmd := &cobra.Command{
 		Use: "replace NODE", Short: "Replace a store member whose data is lost",
-		Long: `For a node whose store directory was lost, wiped or damaged, or whose host was
-made anew under the same name. Such a member must not start again as the one it
-was: it has forgotten what it voted for. Run this on another node. It
+		Long: `Use this command if a node's store directory was lost, wiped or damaged, or its host
+was rebuilt under the same name. Such a member must not restart with its old identity,
+because it has lost its votes. Run the command on another node. It
 
-  1. removes the old member for good, which must not be running, and invites a
-     new one in its place;
-  2. waits until baton is started on that node, with an empty store directory,
-     and has copied everything (where a service manager starts it again and
-     again, nothing is to be done);
-  3. gives the new member its vote.
+  1. permanently removes the old member, which must not be running, and invites
+     a new one in its place;
+  2. waits until baton is started on that node with an empty store directory and
+     has caught up (if a service manager keeps restarting it, no action is needed);
+  3. promotes the new member to a voter.
 
-It needs a majority of the members and changes nothing without one. Interrupted,
-or after its --timeout, it is run again and goes on where it stopped. Clients and
-the primary do not notice.`,
+It needs a quorum of the members and changes nothing without one. After an
+interruption or a --timeout, run it again to continue. Clients and the primary are
+not affected.`,
 		Example: `  baton store member replace db3
   baton store member replace db3 --yes --timeout 10m
   baton store member replace db3 --yes --wait=false -o json`,

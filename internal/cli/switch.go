@@ -18,11 +18,10 @@ import (
 func newSwitchoverCommand(e *Env) *cobra.Command {
 	return e.switchCommand(cluster.RequestSwitchover, &cobra.Command{
 		Short: "Move the primary role to another node without losing writes or refusing connections",
-		Long: `Asks the cluster to hand the write role over. The candidate catches up and open
-transactions end while clients write. Then clients are blocked for at most
-timing.max_block, and the addresses move. If the candidate cannot keep up, the
-switchover is refused without blocking clients; --slow-writers helps then. An
-attempt that meets a lock is undone after half of timing.max_block and repeated.`,
+		Long: `Requests a switchover. The candidate catches up and open transactions finish while
+clients keep writing. Clients are then blocked for at most timing.max_block, and the
+VIPs move. If the candidate cannot keep up, the switchover is refused without blocking
+clients; use --slow-writers in that case.`,
 		Example: `  baton switchover
   baton switchover --to db2
   baton switchover --to db2 --dry-run
@@ -36,11 +35,11 @@ func newFailoverCommand(e *Env) *cobra.Command {
 	var force, yes bool
 	cmd := e.switchCommand(cluster.RequestFailover, &cobra.Command{
 		Short: "Fence the primary and promote another node",
-		Long: `Asks the cluster to fence the primary and elect another one, whether or not it
-still works. Use switchover while the primary is well.
+		Long: `Fences the primary, even if it is healthy, and elects another one. For a healthy
+primary, use switchover instead.
 
-An election waits for the promises that show every acknowledged transaction.
---force decides it with those there are: acknowledged writes may be lost.`,
+An election waits for the promises that cover every acknowledged transaction.
+--force decides with the available promises, so acknowledged writes may be lost.`,
 		Example: `  baton failover
   baton failover --to db3 --yes
   baton failover --force --dry-run

@@ -15,13 +15,13 @@ import (
 
 func newTokenCommand(e *Env) *cobra.Command {
 	cmd := newGroupCommand("token", "Manage API tokens", e.newTokenAddCommand(), e.newTokenRevokeCommand())
-	cmd.Long = `Lists the tokens of the cluster. Whoever shows one may use the web page and the API on the
-addresses of http.listen, on every node, and so may this program with --server. Of a
-token the cluster keeps a hash alone.
+	cmd.Long = `Lists the cluster's API tokens. A token gives access to the web UI and the API on the
+http.listen addresses of every node, and to this program with --server. The cluster
+stores only a hash of each token.
 
-  viewer          sees the cluster, but no row of its databases
-  operator        and does what loses nothing: switchover, failover, pause, maintenance
-  administrator   and everything else: --force, --drop, members of the store, nodes, tokens`
+  viewer         can read the cluster's state, but no database rows
+  operator       can also run switchover, failover, pause and maintenance
+  administrator  can do everything, including --force, --drop-old, store members, nodes and tokens`
 	cmd.Example = `  baton token
   baton token add alice --role operator
   baton token add ci --role viewer --lasts 90d
@@ -48,7 +48,7 @@ func (e *Env) newTokenAddCommand() *cobra.Command {
 	var role, lasts string
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Create a token and show its secret once",
-		Long:    `Makes a token and writes it to standard output. Nobody can see it again.`,
+		Long:    `Creates a token and writes it to standard output. It cannot be shown again.`,
 		Example: "  baton token add alice --role operator\n  baton token add ci --role viewer --lasts 90d > ci.token",
 		Args:    argsBetween(1, 1, "%s takes the name of its owner, got %d arguments"),
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
@@ -94,7 +94,7 @@ func parseDurationWithDays(text string) (time.Duration, error) {
 func (e *Env) newTokenRevokeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke NAME", Short: "Revoke a token and end all sessions that use it",
-		Long:    `Ends a token at once on the node that is asked, and within five seconds on the others.`,
+		Long:    `Revokes a token immediately on the contacted node, and within five seconds on the others.`,
 		Example: "  baton token revoke ci",
 		Args:    argsBetween(1, 1, "%s takes the name of a token, got %d arguments"),
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, args []string) error {
@@ -109,9 +109,9 @@ func (e *Env) newTokenRevokeCommand() *cobra.Command {
 func newActionsCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "actions", Short: "Show the audit log: who requested what, from where, and the result",
-		Long: `Lists what people and programs did with this cluster, the newest first: on any node, by
-command line, web page or API, and what they were refused. The cluster keeps the last
-thousand.`,
+		Long: `Lists the actions of users and programs on this cluster, newest first, including refused
+ones. It covers all nodes, the command line, the web UI and the API. The cluster keeps
+the last thousand entries.`,
 		Example: "  baton actions\n  baton actions -o json | jq '.[0]'",
 		Args:    NoArgs,
 		RunE: showDocument(e, (*api.Client).Actions, func(b *strings.Builder, all []auth.Action) {

@@ -186,9 +186,9 @@ func (s *site) showCluster(w http.ResponseWriter, r *http.Request, v *pageContex
 
 // phaseTexts describes each phase of a switch.
 var phaseTexts = map[cluster.Phase]string{
-	cluster.PhaseSteady:    "%s takes the clients' writes",
-	cluster.PhaseHandoff:   "the role is handed over to %s",
-	cluster.PhaseFencing:   "the old primary is kept from its clients, or its lease runs out",
-	cluster.PhaseElecting:  "the replicas say what they have",
-	cluster.PhasePromoting: "%s takes over",
+	cluster.PhaseSteady:    "%s is accepting writes",
+	cluster.PhaseHandoff:   "switchover to %s",
+	cluster.PhaseFencing:   "fencing the old primary, or waiting for its lease to expire",
+	cluster.PhaseElecting:  "the replicas report their positions",
+	cluster.PhasePromoting: "%s is being promoted",
 }

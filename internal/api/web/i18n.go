@@ -65,15 +65,15 @@ func parseTemplates() map[string]*template.Template {
 
 // operationTitles are the button labels of the operations.
 var operationTitles = map[cluster.RequestKind]string{
-	cluster.RequestSwitchover: "Move the write role", cluster.RequestFailover: "Take the role by force",
-	cluster.RequestPause: "Pause", cluster.RequestResume: "End the pause", cluster.RequestMaintenance: "Maintenance",
-	cluster.RequestMaintenanceEnd: "End the maintenance", cluster.RequestRejoin: "Bring it back",
+	cluster.RequestSwitchover: "Switchover", cluster.RequestFailover: "Failover",
+	cluster.RequestPause: "Pause", cluster.RequestResume: "Resume", cluster.RequestMaintenance: "Maintenance",
+	cluster.RequestMaintenanceEnd: "End maintenance", cluster.RequestRejoin: "Rejoin",
 }
 
 // gateTexts describes each mode of a host's gate.
 var gateTexts = map[reconcile.GateMode]string{
-	reconcile.GateMissing: "there is none", reconcile.GateClosed: "closed", reconcile.GateOpenRead: "open for reading",
-	reconcile.GateOpenLeased: "open for writing", reconcile.GateHeld: "lets nobody pass, and refuses nobody",
+	reconcile.GateMissing: "not installed", reconcile.GateClosed: "closed", reconcile.GateOpenRead: "open for reading",
+	reconcile.GateOpenLeased: "open for writing", reconcile.GateHeld: "holding connections without refusing them",
 }
 
 func gateText(mode string) string { return cmp.Or(gateTexts[reconcile.GateMode(mode)], mode) }

@@ -178,16 +178,16 @@ func stepsBetween(a, b api.Status) []ProgressStep {
 			}
 		}
 		was := a.Nodes[i]
-		addIf(was.Part != api.RoleUnreachable && now.Part == api.RoleUnreachable, "its agent has fallen silent", "")
-		addIf(was.Part == api.RoleUnreachable && now.Part != api.RoleUnreachable, "its agent is back", "")
+		addIf(was.Part != api.RoleUnreachable && now.Part == api.RoleUnreachable, "its agent stopped responding", "")
+		addIf(was.Part == api.RoleUnreachable && now.Part != api.RoleUnreachable, "its agent responds again", "")
 		addIf(was.Server != now.Server, "its server is %s", string(now.Server))
 		addIf(was.Gate != now.Gate, "its gate for clients: %s", gateText(now.Gate))
-		addIf(!was.ReadOnly && now.ReadOnly, "its server takes no writes", "")
-		addIf(was.ReadOnly && !now.ReadOnly, "its server takes writes", "")
-		addIf(was.Follows != now.Follows && now.Follows != "", "follows %s", now.Follows)
+		addIf(!was.ReadOnly && now.ReadOnly, "its server is read-only", "")
+		addIf(was.ReadOnly && !now.ReadOnly, "its server is writable", "")
+		addIf(was.Follows != now.Follows && now.Follows != "", "replicates from %s", now.Follows)
 		removed, added := difference(was.Addresses, now.Addresses), difference(now.Addresses, was.Addresses)
-		addIf(len(removed) > 0, "gives up %s", strings.Join(removed, ", "))
-		addIf(len(added) > 0, "has %s", strings.Join(added, ", "))
+		addIf(len(removed) > 0, "releases %s", strings.Join(removed, ", "))
+		addIf(len(added) > 0, "binds %s", strings.Join(added, ", "))
 	}
 	for _, now := range b.Endpoints {
 		i := slices.IndexFunc(a.Endpoints, func(l cluster.EndpointStatus) bool { return l.Endpoint == now.Endpoint && l.On == now.On })

@@ -97,7 +97,7 @@ func TestClusterPage_ShowsStatus(t *testing.T) {
 		language string
 		want     []string
 	}{
-		"healthy cluster": {apitest.HealthyCluster(), "en", []string{"db1 takes the clients&#39; writes", "db2", "w1"}},
+		"healthy cluster": {apitest.HealthyCluster(), "en", []string{"db1 is accepting writes", "db2", "w1"}},
 		"in Chinese":      {apitest.HealthyCluster(), "zh-CN,zh;q=0.9", []string{"db1 正在接受客户端写入", `lang="zh"`}},
 		"an election":     {apitest.BrokenCluster(), "en", []string{"There is no primary"}},
 	} {
@@ -168,7 +168,7 @@ func TestSwitchoverForm_SubmitsDisplayedEpoch(t *testing.T) {
 	if len(submitted) != 1 || submitted[0].To != "db2" || submitted[0].By != "operator@db1" || submitted[0].Why != "<b>disk</b>" {
 		t.Errorf("submitted requests: %+v", submitted)
 	}
-	if _, text := get(t, at+strings.TrimPrefix(to, "."), tokens[auth.Operator]); !strings.Contains(text, "Move the write role: done") {
+	if _, text := get(t, at+strings.TrimPrefix(to, "."), tokens[auth.Operator]); !strings.Contains(text, "Switchover: done") {
 		t.Errorf("the page does not show the result:\n%s", text)
 	}
 
@@ -184,7 +184,7 @@ func TestSwitchoverForm_SubmitsDisplayedEpoch(t *testing.T) {
 func TestSettingsPage_ShowsVersions(t *testing.T) {
 	c, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	_, text := get(t, at+"/settings", tokens[auth.Viewer])
-	if !strings.Contains(text, "The nodes&#39; files say all.") || !strings.Contains(text, "lease: 2s") {
+	if !strings.Contains(text, "Only the nodes&#39; files are in use.") || !strings.Contains(text, "lease: 2s") {
 		t.Errorf("before the first version:\n%s", text)
 	}
 	if _, err := c.ChangeSettings(t.Context(), "olga", api.SettingsChangeRequest{Text: "timing: {lease: 3s}\n", Why: "<b>new"}); err != nil {
@@ -204,14 +204,14 @@ func TestClusterPage_AcknowledgesCondition(t *testing.T) {
 	f.Value.Conditions = []cluster.Condition{{Reason: cluster.NotRealtime, Detail: "<i>"}}
 	broken.Facts["db2"] = f
 	_, at, tokens := startWithTokens(t, broken)
-	if _, text := get(t, at+"/", tokens[auth.Operator]); !strings.Contains(text, "I look after it") || strings.Contains(text, "<i>") {
+	if _, text := get(t, at+"/", tokens[auth.Operator]); !strings.Contains(text, "Acknowledge") || strings.Contains(text, "<i>") {
 		t.Fatalf("the acknowledge button is missing, or the detail is not escaped:\n%s", text)
 	}
 	form := url.Values{"reason": {string(cluster.NotRealtime)}, "node": {"db2"}}
 	if status, text := post(t, at+"/take", tokens[auth.Operator], form); status != http.StatusSeeOther {
 		t.Fatalf("%d, %s", status, text)
 	}
-	if _, text := get(t, at+"/", ""); !strings.Contains(text, "operator looks after it") {
+	if _, text := get(t, at+"/", ""); !strings.Contains(text, "Acknowledged by operator") {
 		t.Errorf("the page does not show the acknowledgement:\n%s", text)
 	}
 	form.Set("reason", "nothing")
@@ -235,7 +235,7 @@ func TestSwitchoverForm_ScheduleAndCancel(t *testing.T) {
 	if status, text := post(t, at+"/cancel", tokens[auth.Operator], url.Values{"id": {id[1]}}); status != http.StatusSeeOther {
 		t.Errorf("cancel: %d, %s", status, text)
 	}
-	if _, text := get(t, at+"/actions", tokens[auth.Operator]); strings.Contains(text, "What is planned") {
+	if _, text := get(t, at+"/actions", tokens[auth.Operator]); strings.Contains(text, "Scheduled operations") {
 		t.Error("the operation is still scheduled")
 	}
 }
@@ -335,7 +335,7 @@ func TestStepsBetween_Handoff(t *testing.T) {
 		}
 	}
 	got := stepsBetween(before, after)
-	want := []ProgressStep{{Text: "the role is handed over to %s", Arg: "db2"}, {Node: "db1", Text: "its server takes no writes"}}
+	want := []ProgressStep{{Text: "switchover to %s", Arg: "db2"}, {Node: "db1", Text: "its server is read-only"}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

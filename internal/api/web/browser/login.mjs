@@ -80,8 +80,8 @@ assert.equal(await viewer.getByRole('link', { name: 'Pause …' }).count(), 0, '
 
 const stranger = await open();
 await logIn(stranger, 'mallory');
-await stranger.getByRole('alert').filter({ hasText: 'mallory@example.com is in no group that may look at this cluster' }).waitFor();
-await stranger.getByRole('link', { name: 'To the cluster' }).click();
+await stranger.getByRole('alert').filter({ hasText: 'mallory@example.com is not in any group with access to this cluster' }).waitFor();
+await stranger.getByRole('link', { name: 'Back to the cluster' }).click();
 await stranger.getByRole('link', { name: 'Log in' }).waitFor();
 
 const other = await open();

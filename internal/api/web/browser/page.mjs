@@ -62,7 +62,7 @@ async function everyView(page, name) {
 
 const page = await open({ viewport: { width: 1200, height: 900 }, locale: 'en-US' });
 await page.goto(base + '/');
-assert.equal(await page.locator('text=Move the write role').count(), 0, 'a stranger is offered a switch');
+assert.equal(await page.locator('a[href^="do?kind=switchover"]').count(), 0, 'a stranger is offered a switch');
 await heard(page, 'a stranger');
 await logIn(page);
 await becomes(page, await primary(page));
@@ -78,7 +78,7 @@ await page.locator('select[name=to]').waitFor();
 assert.equal(await page.locator('select[name=to]').inputValue(), next);
 await heard(page, 'before a switch');
 await page.getByLabel('Why').fill('try <b>the crown</b>');
-await page.getByRole('button', { name: 'Yes, do it' }).click();
+await page.getByRole('button', { name: 'Confirm' }).click();
 await becomes(page, next);
 console.log(`dragged: the role from ${was} to ${next}`);
 
@@ -92,8 +92,8 @@ await page.goto(base + '/');
 const make = page.locator(`[data-node="${was}"] a`, { hasText: 'Make primary' });
 await make.focus();
 await page.keyboard.press('Enter');
-await page.getByLabel('Who takes over').waitFor();
-for (let i = 0; i < 30 && !(await page.evaluate(() => document.activeElement.textContent === 'Yes, do it')); i++) {
+await page.getByLabel('New primary').waitFor();
+for (let i = 0; i < 30 && !(await page.evaluate(() => document.activeElement.textContent === 'Confirm')); i++) {
   await page.keyboard.press('Tab');
 }
 await page.keyboard.press('Enter');
@@ -104,7 +104,7 @@ assert.ok(await other.locator('.steps li').count() >= 4, 'the steps of the switc
 console.log(`by keyboard: the role back to ${was}, seen step by step on a phone`);
 
 // Pause, maintenance, and their ends.
-async function press(name, yes = 'Yes, do it') {
+async function press(name, yes = 'Confirm') {
   await page.goto(base + '/');
   await page.getByRole('link', { name }).first().click();
   await page.getByRole('button', { name: yes }).click();
@@ -112,11 +112,11 @@ async function press(name, yes = 'Yes, do it') {
 }
 await press('Pause …');
 await page.locator('.banner .warn', { hasText: 'tester' }).waitFor();
-await press('End the pause …');
+await press('Resume …');
 await press('Maintenance …');
-await press('End the maintenance …');
+await press('End maintenance …');
 await page.goto(base + '/do?kind=maintenance&node=' + was);
-await page.getByRole('button', { name: 'Yes, do it' }).click();
+await page.getByRole('button', { name: 'Confirm' }).click();
 await page.locator('[role=status]', { hasText: 'hand the role over first' }).first().waitFor({ timeout: 60000 });
 await page.goto(base + '/actions');
 const deeds = await page.locator('main').innerText();
@@ -130,9 +130,9 @@ await page.goto(base + '/do?kind=switchover');
 const stale = await open({});
 await logIn(stale);
 await stale.goto(base + '/do?kind=switchover');
-await stale.getByRole('button', { name: 'Yes, do it' }).click();
+await stale.getByRole('button', { name: 'Confirm' }).click();
 await stale.locator('[role=status]', { hasText: 'done' }).first().waitFor({ timeout: 60000 });
-await page.getByRole('button', { name: 'Yes, do it' }).click();
+await page.getByRole('button', { name: 'Confirm' }).click();
 await page.getByRole('alert').filter({ hasText: 'nothing was done' }).waitFor();
 console.log('refused: a switch from a page that was outdated');
 
