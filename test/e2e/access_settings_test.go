@@ -124,7 +124,7 @@ func testHookDelaysSwitchover(t *testing.T, l *lab.Lab) {
 func testHookVetoesSwitchover(t *testing.T, l *lab.Lab) {
 	old := currentPrimary(t, l)
 	noError(t, os.WriteFile(fixtureFile(l, "veto"), nil, 0o600))
-	assertCommandRejected(t, l, old, "the hook veto is against it", "switchover")
+	assertCommandRejected(t, l, old, "the hook veto vetoed it", "switchover")
 	noError(t, os.Remove(fixtureFile(l, "veto")))
 	if now := currentPrimary(t, l); now != old {
 		t.Errorf("%s became primary although the hook vetoed the switchover", now)

@@ -25,7 +25,7 @@ func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	primary := currentPrimary(t, l)
-	for _, c := range []struct{ set, name, want, told string }{
+	for _, c := range []struct{ set, name, want, logged string }{
 		{"SET GLOBAL rpl_semi_sync_master_timeout = 1", "rpl_semi_sync_master_timeout", "31536000000",
 			"rpl_semi_sync_master_timeout is 1"},
 		{"SET GLOBAL rpl_semi_sync_master_wait_no_slave = OFF", "rpl_semi_sync_master_wait_no_slave", "1",
@@ -55,8 +55,8 @@ func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
 			t.Fatal(err)
 		}
 		if newLog := string(after[len(before):]); !strings.Contains(newLog, "what=semi-sync-off") ||
-			!strings.Contains(newLog, c.told) {
-			t.Errorf("after %s the agent did not log %q", c.set, c.told)
+			!strings.Contains(newLog, c.logged) {
+			t.Errorf("after %s the agent did not log %q", c.set, c.logged)
 		}
 	}
 

@@ -242,7 +242,7 @@ func TestFailover_SkipsDelayedReplica(t *testing.T) {
 	}
 	mustRunBaton(t, l, primary, "maintenance", late, "off")
 	if detail, err := waitCondition(ctx, l, late, cluster.UnfitAsPrimary, true); err != nil ||
-		!strings.Contains(detail, "3600 s late") {
+		!strings.Contains(detail, "replication delay of 3600 s") {
 		t.Fatalf("got condition detail %q and error %v, want the replication delay", detail, err)
 	}
 	waitUntilOutOfAckSet(t, l, primary, late)

@@ -39,7 +39,7 @@ func TestProxySQL_RoutesToPrimary(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := proxysqltest.StartOn(t, listener,
-		"INSERT INTO mysql_servers (hostgroup_id, hostname, max_connections, comment) VALUES (10, '10.77.0.11', 500, 'as a person wrote it'), (20, '10.77.0.12', 200, '')")
+		"INSERT INTO mysql_servers (hostgroup_id, hostname, max_connections, comment) VALUES (10, '10.77.0.11', 500, 'added by an operator'), (20, '10.77.0.12', 200, '')")
 	waitProxySQLRoutesToPrimary(t, l, p)
 	runUnlessFailed := func(name string, f func(t *testing.T)) {
 		if !t.Failed() { // after a failure the lab's state is unknown

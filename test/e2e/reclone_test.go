@@ -101,6 +101,7 @@ func TestReclone_MountPointAndSymlink(t *testing.T) {
 					"--socket="+filepath.Join(l.Dir, mounted, "mysqld.sock")))
 			}
 
+			waitSteady(t, l) // only a node that replicates again can be a donor
 			// The old data inside the donor's directory is neither counted nor copied.
 			announced := planReclone(t, l, linked, mounted).DonorBytes
 			stdout = mustRunBaton(t, l, primary, "rejoin", linked, "--reclone", "--from", mounted, "--yes")

@@ -1,22 +1,22 @@
-# init.sh DIRECTORY HOST IMAGE: the first process of a host, which becomes its systemd.
+# init.sh DIRECTORY HOST IMAGE: runs as PID 1 of a host, mounts its root and executes systemd.
 set -e
 dir=$1 host=$2 image=$3 root=$1/root
 
-# This is still the machine's /proc, so it is the number by which the machine knows it.
+# /proc is still the machine's, so this reads the PID as seen from outside the host.
 read -r pid rest </proc/self/stat
 hostname "$host"
 
 mount -t overlay overlay -o "lowerdir=$image,upperdir=$dir/disk/upper,workdir=$dir/disk/work" "$root"
 
-# An overlay cannot rename a directory of its lower layer, and a server is cloned by
-# exchanging directories: its data are on the disk from the beginning.
+# An overlay cannot rename a directory of its lower layer, but a reclone renames the data
+# directory. So copy the data directory to the upper layer at the first boot.
 if [ ! -e "$dir/disk/upper/var/lib/mysql" ]; then
 	cp -a --sparse=always "$root/var/lib/mysql" "$root/var/lib/mysql.new"
 	rm -rf "$root/var/lib/mysql"
 	mv "$root/var/lib/mysql.new" "$root/var/lib/mysql"
 fi
 cp -a "$dir/etc/." "$root/etc/"
-sync -f "$dir/disk" # it was installed long ago
+sync -f "$dir/disk" # the installed files must survive a simulated power loss
 
 mount -t proc proc "$root/proc"
 mount -t sysfs sysfs "$root/sys"
@@ -31,10 +31,10 @@ mount -t tmpfs tmpfs "$root/dev/shm"
 ln -s pts/ptmx "$root/dev/ptmx"
 ln -s /proc/self/fd "$root/dev/fd"
 
-# The kernel's settings are the machine's, but for those of the network.
+# Only network sysctls are per host. The others belong to the machine, so they are read-only.
 mount --bind "$root/proc/sys" "$root/proc/sys"
 mount --bind "$root/proc/sys/net" "$root/proc/sys/net"
-cat /proc/sys/kernel/random/uuid >"$dir/boot" # each boot of a host is one
+cat /proc/sys/kernel/random/uuid >"$dir/boot" # every boot has a new boot ID
 mount --bind "$dir/boot" "$root/proc/sys/kernel/random/boot_id"
 mount -o remount,bind,ro "$root/proc/sys"
 

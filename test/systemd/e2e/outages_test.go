@@ -51,7 +51,7 @@ func TestOutages_MeasureDowntimePerFault(t *testing.T) {
 		}},
 		{"link lost", link(false), link(true)},
 		{"server hangs", run("kill -STOP $(pidof mariadbd)"), run("kill -CONT $(pidof mariadbd) || true")},
-		{"planned switch", run("baton switchover"), nothing},
+		{"switchover", run("baton switchover"), nothing},
 		{"server restarted", run("systemctl restart mariadb"), nothing},
 		{"agent restarted", run("systemctl restart baton"), nothing},
 		{"firewall reloaded", run("systemctl start nftables; systemctl reload nftables"), nothing},

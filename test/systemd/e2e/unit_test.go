@@ -44,7 +44,7 @@ var directiveChecks = map[string]func(t *testing.T, h *systemd.Hosts, node strin
 		// The agent responds as soon as the unit has started, possibly before it has read the
 		// store.
 		runOn(t, h, node, `systemctl restart baton
-			said=$(baton status 2>&1) || echo "$said" | grep -F 'the agent has only just started'`)
+			out=$(baton status 2>&1) || echo "$out" | grep -F 'the agent has only just started'`)
 	},
 	"ExecStart": func(t *testing.T, h *systemd.Hosts, node string) {
 		runOn(t, h, node, "readlink /proc/$(systemctl show -P MainPID baton)/exe | grep -x /usr/bin/baton")
