@@ -17,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // initFlags are the flags of `baton init`.
@@ -52,7 +53,7 @@ a certificate. Keep it in a safe place, not on the nodes.`,
 
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.Balanced), "fast, balanced or wan")
 	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeActive), "active, or observe to monitor without acting")
-	cmd.Flags().StringVar(&n.flavor, "flavor", config.MariaDB, "`flavor` of the servers")
+	cmd.Flags().StringVar(&n.flavor, "flavor", flavor.MariaDB, "`flavor` of the servers")
 	cmd.Flags().StringVar(&n.dir, "dir", "", "`directory` to create (default: ./baton-<cluster>)")
 	cmd.Flags().StringVar(&n.from, "from", "", "existing configuration `file`; it replaces all other flags except --dir")
 	n.register(cmd)
@@ -76,8 +77,8 @@ func (n *initFlags) register(cmd *cobra.Command) {
 }
 
 // defaultServerUnit returns the distribution's systemd unit name for a server flavor.
-func defaultServerUnit(flavor string) string {
-	if flavor != config.MySQL {
+func defaultServerUnit(flavorName string) string {
+	if flavorName != flavor.MySQL {
 		return "mariadb"
 	}
 	if _, err := os.Stat("/etc/redhat-release"); err == nil {

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // checkConnectivity verifies that replicas and clients can connect to the server.
@@ -85,22 +87,22 @@ func formatAddresses(all []netip.Addr) string {
 
 // extraPortRemedy returns the instructions for making the extra port listen on 127.0.0.1.
 func extraPortRemedy(seen ServerInfo) string {
-	if seen.Flavor == MySQL {
+	if seen.Flavor == flavor.MySQL {
 		return "set admin_address = 127.0.0.1 in the server's option file and restart it"
 	}
 	return "make the server also listen on 127.0.0.1 (bind_address), and allow the account to log in from there"
 }
 
-func replicaStatusClause(flavor string) string {
-	if flavor == MySQL {
+func replicaStatusClause(flavorName string) string {
+	if flavorName == flavor.MySQL {
 		return "REPLICA STATUS"
 	}
 	return "ALL SLAVES STATUS"
 }
 
 // removeDelaySQL returns the statements that turn off delayed replication.
-func removeDelaySQL(flavor string) string {
-	if flavor == MySQL {
+func removeDelaySQL(flavorName string) string {
+	if flavorName == flavor.MySQL {
 		return "STOP REPLICA SQL_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0; START REPLICA SQL_THREAD"
 	}
 	return "STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE"
@@ -111,7 +113,7 @@ func removeDelaySQL(flavor string) string {
 func hasOldSemiSyncPlugins(seen ServerInfo) bool {
 	_, source := seen.Settings["rpl_semi_sync_master_enabled"]
 	_, replica := seen.Settings["rpl_semi_sync_slave_enabled"]
-	return seen.Flavor == MySQL && (source || replica)
+	return seen.Flavor == flavor.MySQL && (source || replica)
 }
 
 const replacePluginsRemedy = "UNINSTALL PLUGIN rpl_semi_sync_master; UNINSTALL PLUGIN rpl_semi_sync_slave; " +

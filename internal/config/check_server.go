@@ -10,8 +10,8 @@ import (
 
 // variableName translates the name of a MariaDB server variable into its equivalent in the given
 // flavor.
-func variableName(flavor, name string) string {
-	if flavor == MySQL {
+func variableName(flavorName, name string) string {
+	if flavorName == flavor.MySQL {
 		switch name {
 		case "log_slave_updates":
 			return "log_replica_updates"
@@ -58,7 +58,7 @@ func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 	}
 
 	binlog := "binlog"
-	if seen.Flavor == MariaDB && !seen.LogUpdates { // MySQL enables it by default
+	if seen.Flavor == flavor.MariaDB && !seen.LogUpdates { // MySQL enables it by default
 		binlog += " and log_slave_updates = ON"
 	}
 	option(!seen.BinLog, Error, "its binary log is disabled, so no replica can replicate from it", "log_bin", binlog)
@@ -67,7 +67,7 @@ func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 	option(seen.ID == 0, Error, "its server_id is 0, so no replica can replicate from it",
 		"server_id", "a unique number")
 	for _, name := range []string{"transaction_read_only", "tx_read_only"} { // versions before 11.1 have only tx_read_only
-		if seen.Flavor == MariaDB && strings.EqualFold(seen.Settings[name], "ON") {
+		if seen.Flavor == flavor.MariaDB && strings.EqualFold(seen.Settings[name], "ON") {
 			c.report(c.errorUnlessStarting(), about, "its transactions are read-only by default, so replicated transactions would fail", selectVariableSQL(seen, name),
 				"SET GLOBAL "+name+" = OFF, and remove transaction_read_only from its option file")
 			break
@@ -161,7 +161,7 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 
 	option(seen.BinlogFormat != "ROW", "its binary log format is "+seen.BinlogFormat+
 		", which can give different results on different servers and cannot be rewound", "binlog_format", "ROW")
-	option(seen.Flavor == MariaDB && !seen.StrictGTID,
+	option(seen.Flavor == flavor.MariaDB && !seen.StrictGTID,
 		"it accepts out-of-order transactions, so its GTID position does not identify its data", "gtid_strict_mode", "ON")
 	skips := variableName(seen.Flavor, "slave_skip_errors")
 	if v := seen.Settings[skips]; v != "" && !strings.EqualFold(v, "OFF") {
@@ -170,7 +170,7 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 	}
 	if !seen.SemiSync && c.cfg.Durability.Mode == cluster.Lossless {
 		remedy := "use durability.mode: async, or a server that supports it"
-		if seen.Flavor == MySQL && want.Flavor == MySQL {
+		if seen.Flavor == flavor.MySQL && want.Flavor == flavor.MySQL {
 			remedy = "load both plugins in its option file: plugin_load_add = semisync_source.so and semisync_replica.so"
 			if hasOldSemiSyncPlugins(seen) {
 				remedy = "its old plugins conflict with the new ones: " + replacePluginsRemedy
@@ -180,7 +180,7 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 			"SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'", remedy)
 	}
 
-	if seen.Flavor == MySQL && want.Flavor == MySQL {
+	if seen.Flavor == flavor.MySQL && want.Flavor == flavor.MySQL {
 		c.checkMySQLSettings(about, want, seen)
 	}
 	for _, s := range seen.NonDurableSettings {

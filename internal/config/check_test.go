@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // fakeHost and fakeServers return the inspection results that a test case defines.
@@ -55,7 +56,7 @@ func validHostInfo() HostInfo {
 }
 
 func validServerInfo(id uint32, local bool) ServerInfo {
-	s := ServerInfo{Flavor: MariaDB, Version: "10.11.6-MariaDB-log", ID: id, BinLog: true, LogUpdates: true}
+	s := ServerInfo{Flavor: flavor.MariaDB, Version: "10.11.6-MariaDB-log", ID: id, BinLog: true, LogUpdates: true}
 	if local {
 		s.Local, s.Port, s.BinlogFormat, s.StrictGTID, s.SemiSync = true, 3306, "ROW", true, true
 		s.Startup = StartupOptions{Known: true, Detail: "my_print_defaults --mysqld", ReadOnly: true, SkipReplicaStart: true}
@@ -151,14 +152,14 @@ func TestCheck(t *testing.T) {
 		},
 			[]string{"warning: server of db1: cannot determine its startup options: my_print_defaults is not installed; make sure that its option file has read_only = ON and skip_slave_start = ON"}},
 		"wrong flavor": {func(w fixture) {
-			w.own.Flavor, w.own.Version, w.own.StrictGTID = MySQL, "9.7.4", false
+			w.own.Flavor, w.own.Version, w.own.StrictGTID = flavor.MySQL, "9.7.4", false
 		}, []string{"server.flavor: the server of db1 is mysql 9.7.4, not mariadb; set flavor: mysql if that is the server you want to run"}},
 		"misconfigured MySQL": {func(w fixture) {
-			w.cfg.Server.Flavor = MySQL
+			w.cfg.Server.Flavor = flavor.MySQL
 			for n := range w.all {
-				w.all[n] = ServerInfo{Flavor: MySQL, Version: "9.7.4", ID: uint32(n[2]), BinLog: true, LogUpdates: true}
+				w.all[n] = ServerInfo{Flavor: flavor.MySQL, Version: "9.7.4", ID: uint32(n[2]), BinLog: true, LogUpdates: true}
 			}
-			*w.own = ServerInfo{Flavor: MySQL, Version: "9.7.4", ID: 1, BinLog: true, LogUpdates: true,
+			*w.own = ServerInfo{Flavor: flavor.MySQL, Version: "9.7.4", ID: 1, BinLog: true, LogUpdates: true,
 				Local: true, Port: 3306, BinlogFormat: "ROW",
 				GTIDDisabled: true, PerfSchemaDisabled: true, RelayLogRecovery: true,
 				Startup: StartupOptions{Known: true, Detail: "mysqld --print-defaults", ReadOnly: true, SkipReplicaStart: true}}
@@ -170,12 +171,12 @@ func TestCheck(t *testing.T) {
 			"warning: server of db1: if it loses transactions that it originated (after a power loss or a restore), replication silently skips them forever (mysqld --print-defaults); set replicate_same_server_id = ON (with gtid_mode ON, this causes no loops) in its option file and restart it",
 		}},
 		"a MySQL with the old plugins": {func(w fixture) {
-			w.cfg.Server.Flavor = MySQL
-			*w.own = ServerInfo{Flavor: MySQL, Version: "8.0.36", ID: 1, BinLog: true, LogUpdates: true, Local: true, Port: 3306,
+			w.cfg.Server.Flavor = flavor.MySQL
+			*w.own = ServerInfo{Flavor: flavor.MySQL, Version: "8.0.36", ID: 1, BinLog: true, LogUpdates: true, Local: true, Port: 3306,
 				BinlogFormat: "ROW", Settings: map[string]string{"rpl_semi_sync_master_enabled": "ON"},
 				Startup: StartupOptions{Known: true, Detail: "mysqld --print-defaults", ReadOnly: true,
 					SkipReplicaStart: true, ReplicateSameServerID: true}}
-			w.all["db2"] = ServerInfo{Flavor: MySQL, Version: "8.0.36", ID: 2, BinLog: true, LogUpdates: true}
+			w.all["db2"] = ServerInfo{Flavor: flavor.MySQL, Version: "8.0.36", ID: 2, BinLog: true, LogUpdates: true}
 		}, []string{
 			"server of db1: it does not support semi-synchronous replication, which durability.mode lossless requires (SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'); its old plugins conflict with the new ones: " + replacePluginsRemedy,
 		}},

@@ -18,7 +18,6 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/detect"
-	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // Config is a configuration file with all defaults filled in. If Load returned it, its paths are
@@ -116,12 +115,6 @@ type TLS struct {
 	Cert string `key:"cert"`
 	Key  string `key:"key"`
 }
-
-// The supported server flavors.
-const (
-	MariaDB = flavor.MariaDB
-	MySQL   = flavor.MySQL
-)
 
 // Server configures how the local agent and the other nodes access a database server.
 type Server struct {

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 var update = flag.Bool("update", false, "regenerate docs/reference/configuration.md and the golden files")
@@ -197,7 +198,7 @@ server:
 `)
 
 	want := Server{
-		Flavor: MariaDB, Port: 3307, Socket: "own.sock", User: "baton",
+		Flavor: flavor.MariaDB, Port: 3307, Socket: "own.sock", User: "baton",
 		Replication: Replication{User: "baton_repl", PasswordFile: "/etc/baton/repl.password"},
 		Probe:       Account{User: "other", PasswordFile: "probe.password"},
 		Writer:      Account{User: "other", PasswordFile: "probe.password"},

@@ -1,6 +1,10 @@
 package config
 
-import "path/filepath"
+import (
+	"path/filepath"
+
+	"github.com/baton-db/baton/internal/core/flavor"
+)
 
 func identityKeys() []Key {
 	return []Key{
@@ -124,7 +128,7 @@ func otherKeys() []Key {
 			withDoc("What to do with a server that has transactions that the primary lacks, if one of them may have been confirmed to a client. hold: wait for an operator (`baton rejoin`); if no other node could take over, writes made directly on a replica are still saved to a report and undone. rewind: undo the transactions. reclone: replace the server's data."),
 		newChoiceKey("rejoin.unacknowledged", "rejoin method", "hold", "rewind",
 			"reclone").withDerivedDefault("rewind; hold on MySQL, which does not support rewind", func(c *Config) string {
-			if c.Server.Flavor == MySQL {
+			if c.Server.Flavor == flavor.MySQL {
 				return "hold"
 			}
 			return "rewind"

@@ -1,8 +1,10 @@
 package config
 
+import "github.com/baton-db/baton/internal/core/flavor"
+
 func serverKeys() []Key {
 	return []Key{
-		newChoiceKey("server.flavor", "flavor", MariaDB, MySQL).withDefault(MariaDB).
+		newChoiceKey("server.flavor", "flavor", flavor.MariaDB, flavor.MySQL).withDefault(flavor.MariaDB).
 			withDoc("The type of database server. `baton config check` rejects a server of another type."),
 		newKey("server.version", Text).withExample("10.11").withDoc("The required server version, or a prefix of it. If empty, any version is accepted."),
 		newKey("server.port", Integer).withDefault("3306").withRange("1", "65535").withUnitName("TCP port").
@@ -33,7 +35,7 @@ func serverKeys() []Key {
 			withDoc("The command that starts the server, as a list of arguments. It runs without a shell. If empty, Baton never starts the server."),
 		newKey("server.binlog_program", Text).withDerivedDefault(
 			"mariadb-binlog (mysqlbinlog on MySQL), found on the PATH", func(c *Config) string {
-				if c.Server.Flavor == MySQL {
+				if c.Server.Flavor == flavor.MySQL {
 					return "mysqlbinlog"
 				}
 				return "mariadb-binlog"

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // validate checks the values and their combinations. It reports combinations that cannot work, or
@@ -36,7 +37,7 @@ func (l *loader) validate() {
 	l.validateEncryption()
 	l.warnInlineCredentials()
 	l.validateDNS()
-	if r := l.cfg.Rejoin; l.cfg.Server.Flavor == MySQL {
+	if r := l.cfg.Rejoin; l.cfg.Server.Flavor == flavor.MySQL {
 		for key, m := range map[string]cluster.RejoinMethod{"rejoin.acknowledged": r.Acknowledged,
 			"rejoin.unacknowledged": r.Unacknowledged} {
 			if m == cluster.RejoinRewind {

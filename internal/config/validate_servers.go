@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // validateServers validates the common server block and the overrides of each node.
@@ -195,7 +196,7 @@ func (l *loader) validateDurability() {
 	}
 
 	switch {
-	case d.Acks > 1 && c.Server.Flavor == MariaDB:
+	case d.Acks > 1 && c.Server.Flavor == flavor.MariaDB:
 		l.reportError("durability.acks", fmt.Sprintf("MariaDB can wait for only one replica, not %d", d.Acks), "set acks: 1")
 	case d.Acks > replicas && replicas > 0:
 		l.reportError("durability.acks", fmt.Sprintf("with %d data nodes, only %d replicas can acknowledge", replicas+1, replicas),

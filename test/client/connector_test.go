@@ -17,6 +17,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/baton-db/baton/client"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
@@ -31,7 +32,7 @@ type serverPair struct {
 
 func newServerPair(t *testing.T) *serverPair {
 	t.Helper()
-	return newServerPairOf(t, dbtest.MariaDB)
+	return newServerPairOf(t, flavor.MariaDB)
 }
 
 func newServerPairOf(t *testing.T, flavor string) *serverPair {

@@ -11,6 +11,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/baton-db/baton/client"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
@@ -152,9 +153,9 @@ func readAll(rows *sql.Rows, err error) error {
 }
 
 func TestResend(t *testing.T) {
-	for _, flavor := range []string{dbtest.MariaDB, dbtest.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
-			p := newServerPairOf(t, flavor)
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
+			p := newServerPairOf(t, flavorName)
 			for _, s := range p.servers {
 				s.Exec(t, "SET GLOBAL read_only = 0", "CREATE USER admin@'%' IDENTIFIED BY 'secret'", "GRANT ALL ON *.* TO admin@'%'",
 					"GRANT ALL ON app.* TO app@'%'", "CREATE TABLE app.log (n INT) ENGINE=InnoDB", "CREATE TABLE app.plain (n INT) ENGINE=MyISAM")
@@ -172,10 +173,10 @@ func TestResend(t *testing.T) {
 			run := func(name, parameters string, test func(*fixture)) {
 				t.Run(name, func(t *testing.T) { test(newFixture(t, p, parameters)) })
 			}
-			testPartialRequests(run, flavor)
+			testPartialRequests(run, flavorName)
 			testSingleStatements(run)
 			testTransactions(run)
-			testRetry(run, flavor)
+			testRetry(run, flavorName)
 			testIdempotent(run)
 			testAdvisedDSN(run)
 		})
@@ -185,7 +186,7 @@ func TestResend(t *testing.T) {
 type subtestRunner func(name, parameters string, test func(*fixture))
 
 // testPartialRequests makes the server read-only after the first commit of a request.
-func testPartialRequests(run subtestRunner, flavor string) {
+func testPartialRequests(run subtestRunner, flavorName string) {
 	script := insert(1) + ";" + pauseStatement + ";" + insert(2)
 	exec := func(query string, args ...any) func(context.Context, *sql.DB) error {
 		return func(ctx context.Context, db *sql.DB) error {
@@ -213,7 +214,7 @@ func testPartialRequests(run subtestRunner, flavor string) {
 			return db.QueryRowContext(ctx, "CALL with_rows()").Scan(new(int))
 		},
 	}
-	if flavor == dbtest.MariaDB {
+	if flavorName == flavor.MariaDB {
 		requests["compound statement"] = exec("BEGIN NOT ATOMIC " + script + "; END")
 	}
 	for name, request := range requests {
@@ -329,7 +330,7 @@ func testTransactions(run subtestRunner) {
 	})
 }
 
-func testRetry(run subtestRunner, flavor string) {
+func testRetry(run subtestRunner, flavorName string) {
 	for fault, inject := range map[string]func(*fixture){"read-only": (*fixture).demote, "lost": (*fixture).fence} {
 		run("Retry with comments, "+fault, "", func(f *fixture) {
 			f.must(f.retryTransaction(func() { inject(f) }, "/* first */ "+insert(1), "-- name: Add :exec\n"+insert(2)))
@@ -366,7 +367,7 @@ func testRetry(run subtestRunner, flavor string) {
 		f.wantRows("log", "1|")
 	})
 
-	if flavor != dbtest.MariaDB {
+	if flavorName != flavor.MariaDB {
 		return // with GTIDs, MySQL refuses a statement that writes to both kinds of table
 	}
 	for name, last := range map[string]string{"statement": insert(2), "commit": ""} {

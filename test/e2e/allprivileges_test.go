@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -20,7 +20,7 @@ func TestSwitchover_PrivilegedAccountLosesNoWrites(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := useSharedLab(t, config.MariaDB)
+	l := useSharedLab(t, flavor.MariaDB)
 	if err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "GRANT ALL PRIVILEGES ON *.* TO boss@'%' IDENTIFIED BY 'boss-1'"); err != nil {
 		t.Fatal(err)
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -15,7 +15,7 @@ import (
 // the primary, which stops the replica's applier. The replica still receives transactions, but it
 // could never complete a promotion.
 func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
 // TestSwitchover_LockedCandidateDoesNotBlockWrites requests a switchover while a backup holds a
 // global read lock on the candidate. The switchover must fail without affecting clients.
 func TestSwitchover_LockedCandidateDoesNotBlockWrites(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/test/lab"
@@ -18,13 +18,13 @@ import (
 // same rows.
 func TestBackfill_RecoversUnreplicatedWrites(t *testing.T) {
 	t.Parallel()
-	flavors := []string{config.MariaDB}
+	flavors := []string{flavor.MariaDB}
 	if isExtendedRun() {
-		flavors = append(flavors, config.MySQL)
+		flavors = append(flavors, flavor.MySQL)
 	}
-	for _, flavor := range flavors {
-		t.Run(flavor, func(t *testing.T) {
-			l := startLab(t, lab.Options{Async: true, Flavor: flavor})
+	for _, flavorName := range flavors {
+		t.Run(flavorName, func(t *testing.T) {
+			l := startLab(t, lab.Options{Async: true, Flavor: flavorName})
 			v, f := crashWithUnreplicatedWrites(t, l, "")
 			if v.Lost != 0 || !f.Known || f.Missing != 0 || f.Recovered < minUnreplicatedWrites {
 				t.Errorf("%d acknowledged writes were lost (%v); the history reports: %s", v.Lost, v.LostSample, f)
@@ -53,13 +53,13 @@ func TestBackfill_RecoversUnreplicatedWrites(t *testing.T) {
 // reports.
 func TestBackfill_ReportsUnrecoveredWrites(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		for name, how := range map[string]struct{ budget, also string }{
 			"time budget exceeded": {budget: "1ms"},
 			"agent frozen":         {also: "agent-freeze"},
 		} {
-			t.Run(flavor+" "+name, func(t *testing.T) {
-				v, f := crashWithUnreplicatedWrites(t, startLab(t, lab.Options{Async: true, Flavor: flavor, BackFill: how.budget}), how.also)
+			t.Run(flavorName+" "+name, func(t *testing.T) {
+				v, f := crashWithUnreplicatedWrites(t, startLab(t, lab.Options{Async: true, Flavor: flavorName, BackFill: how.budget}), how.also)
 				if v.Lost == 0 || f.Known && uint64(v.Lost) > f.Missing {
 					t.Errorf("%d acknowledged writes were lost; the history reports: %s", v.Lost, f)
 				}

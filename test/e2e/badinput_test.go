@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -19,8 +19,8 @@ import (
 // rejoin requests. The tests of package decide cover all cases of both.
 func TestInvalidRequests_RejectedWithoutChanges(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) { testInvalidRequests(t, flavor) })
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) { testInvalidRequests(t, flavorName) })
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -19,21 +19,21 @@ import (
 // fault are part of every test run; the others are only part of extended runs.
 func TestBench_SysbenchWorkload(t *testing.T) {
 	t.Parallel()
-	flavors, measures := []string{config.MariaDB}, "throughput,script"
+	flavors, measures := []string{flavor.MariaDB}, "throughput,script"
 	want := []string{"throughput/semi-sync", "throughput/baton", "script/script", "script/baton"}
 	if isExtendedRun() {
-		flavors, measures = append(flavors, config.MySQL), "outage,lag,"+measures
+		flavors, measures = append(flavors, flavor.MySQL), "outage,lag,"+measures
 		want = append([]string{"outage/idle", "outage/sysbench", "lag/default", "lag/slow writers"}, want...)
 	}
-	for _, flavor := range flavors {
-		t.Run(flavor, func(t *testing.T) {
-			skipUnlessLabAvailable(t, flavor)
+	for _, flavorName := range flavors {
+		t.Run(flavorName, func(t *testing.T) {
+			skipUnlessLabAvailable(t, flavorName)
 			skipUnlessSysbenchInstalled(t)
 			dir, err := os.MkdirTemp("", "be2e")
 			noError(t, err)
 			defer os.RemoveAll(dir)
 			cmd := exec.CommandContext(testContext(t), testEnv.binary, "lab", "bench", "--workload", "sysbench", "-o", "json",
-				"--name", fmt.Sprintf("b%d", os.Getpid()), "--dir", filepath.Join(dir, "lab"), "--flavor", flavor,
+				"--name", fmt.Sprintf("b%d", os.Getpid()), "--dir", filepath.Join(dir, "lab"), "--flavor", flavorName,
 				"--measure", measures, "--runs", "1", "--seconds", "1", "--threads", "1", "--fault", "crash", "--lag", "1s", "--rate", "20")
 			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) } // on SIGINT the command removes its lab
 			cmd.Stderr = t.Output()
@@ -60,7 +60,7 @@ func TestBench_SysbenchWorkload(t *testing.T) {
 
 func TestLab_SevenServersFailOver(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	l := startLab(t, lab.Options{Flavor: config.MariaDB, Servers: 7})
+	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, Servers: 7})
 	noError(t, l.Agents.Switchover(testContext(t), "db7"))
 	mustInjectFault(t, l, "power", "db7")
 	waitForNewPrimary(t, l, "db7")

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -16,7 +16,7 @@ import (
 func TestLinkFlap_OnPrimaryCausesNoFailover(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	t.Run("short", func(t *testing.T) { testPrimaryLinkFlaps(t, startLab(t, lab.Options{Profile: "short"})) })
-	t.Run("fast", func(t *testing.T) { testPrimaryLinkFlaps(t, useSharedLab(t, config.MariaDB)) })
+	t.Run("fast", func(t *testing.T) { testPrimaryLinkFlaps(t, useSharedLab(t, flavor.MariaDB)) })
 	t.Run("balanced", func(t *testing.T) { testPrimaryLinkFlaps(t, startLab(t, lab.Options{})) })
 }
 
@@ -81,7 +81,7 @@ func TestLinkFlap_OnOtherLinksCausesNoFailover(t *testing.T) {
 	for _, what := range []string{"link", "partition", "partition-in", "partition-out", "partition-pair"} {
 		for _, length := range []time.Duration{2 * time.Second, 5 * time.Second, 10 * time.Second} {
 			t.Run(fmt.Sprintf("%s/%s", what, length), func(t *testing.T) {
-				l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+				l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 				if err := l.WaitSteady(ctx); err != nil {
 					t.Fatal(err)
 				}

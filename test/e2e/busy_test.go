@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/platform/clock"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/disk"
@@ -33,9 +33,9 @@ const longStatementTimeout = 15 * time.Minute
 // settings. In the scaled-down run, a slow disk or CPU simulates the large data size.
 func TestLoad_BusyServer(t *testing.T) {
 	t.Parallel()
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
-			o := lab.Options{Flavor: flavor, Defaults: true}
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
+			o := lab.Options{Flavor: flavorName, Defaults: true}
 			sizes := []int{100, 1000, 2000}
 			if isFullSizeRun() {
 				o.Settings = []string{"innodb_buffer_pool_size=1G"}
@@ -155,13 +155,13 @@ func testFenceWaitsForRollback(t *testing.T, l *lab.Lab) {
 // On MariaDB the commits wait for a group commit that never fills, as in a deadlock. On MySQL the
 // disk hangs.
 func testHungCommitsCauseFailover(t *testing.T, l *lab.Lab) {
-	if l.Flavor == config.MySQL && !l.Disks {
+	if l.Flavor == flavor.MySQL && !l.Disks {
 		t.Skip("this test must stall a disk, which only the scaled-down lab supports")
 	}
 	old := currentPrimary(t, l)
 	busyBefore := countLogOccurrences(t, l, logBusy, old)
 	runInBackground(t, l, old, "DO BENCHMARK(100000000000, SHA2('loop', 512))")
-	if l.Flavor == config.MySQL {
+	if l.Flavor == flavor.MySQL {
 		mustInjectFault(t, l, "disk-stall", old)
 		defer func() { _, err := l.Faults.Heal(testContext(t)); noError(t, err) }()
 	} else {

@@ -5,18 +5,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 	"github.com/baton-db/baton/test/lab"
 )
 
 func TestReplicationChannel_FromExternalSource(t *testing.T) {
 	t.Parallel()
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			testExternalSourceChannel(t, startLab(t, lab.Options{Flavor: flavor}))
+			testExternalSourceChannel(t, startLab(t, lab.Options{Flavor: flavorName}))
 		})
 	}
 }
@@ -109,7 +109,7 @@ func listReplicationChannels(t *testing.T, l *lab.Lab, node string) map[string]s
 	db := l.Servers.OpenWithTimeout(node, shortStatementTimeout)
 	defer db.Close()
 	query := "SHOW ALL SLAVES STATUS"
-	if l.Flavor == config.MySQL {
+	if l.Flavor == flavor.MySQL {
 		query = "SHOW REPLICA STATUS"
 	}
 	result, err := db.QueryContext(testContext(t), query)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 	"github.com/baton-db/baton/test/lab/workload"
@@ -18,7 +18,7 @@ import (
 // TestConnector_RecoversFromPrimaryFaults injects faults on the primary while an application uses
 // the Go connector. Code that allows retries must see no error, and no row may be written twice.
 func TestConnector_RecoversFromPrimaryFaults(t *testing.T) {
-	testConnectorRecovers(t, config.MariaDB)
+	testConnectorRecovers(t, flavor.MariaDB)
 }
 
 func testConnectorRecovers(t *testing.T, flavor string) {

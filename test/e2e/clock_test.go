@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -21,7 +21,7 @@ func TestClockJump_CausesNoFailover(t *testing.T) {
 	for _, name := range []string{"clock-ahead", "clock-behind"} {
 		for _, who := range []string{"primary", "replica"} {
 			t.Run(name+"/"+who, func(t *testing.T) {
-				l := useSharedLab(t, config.MariaDB)
+				l := useSharedLab(t, flavor.MariaDB)
 				before := currentPrimary(t, l)
 				target := before
 				if who == "replica" {
@@ -41,7 +41,7 @@ func TestClockJump_DuringSwitchover(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	for _, who := range []string{"primary", "replica"} {
 		t.Run(who, func(t *testing.T) {
-			l := useSharedLab(t, config.MariaDB)
+			l := useSharedLab(t, flavor.MariaDB)
 			before := currentPrimary(t, l)
 			target := before
 			if who == "replica" {

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab/workload"
 )
 
 // TestConnector_SwitchoversApplyNothingTwice runs procedures, multi-statement requests,
 // transactions and sql.Conn through switchovers, and compares every result with the stored rows.
 func TestConnector_SwitchoversApplyNothingTwice(t *testing.T) {
-	testConnectorAppliesNothingTwice(t, config.MariaDB)
+	testConnectorAppliesNothingTwice(t, flavor.MariaDB)
 }
 
 func testConnectorAppliesNothingTwice(t *testing.T, flavor string) {

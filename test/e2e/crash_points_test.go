@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 	"github.com/baton-db/baton/test/lab/process"
@@ -79,7 +79,7 @@ func TestAgentCrash_AtEachStepOfPrimaryChange(t *testing.T) {
 		}
 		t.Run(fmt.Sprintf("%s/%s %s", kind, d.nodeRole, d.point), func(t *testing.T) {
 			tried++
-			l, died := useSharedLab(t, config.MariaDB), false
+			l, died := useSharedLab(t, flavor.MariaDB), false
 			for range tries {
 				if died = checkAgentCrashCase(t, l, d); died {
 					reached++

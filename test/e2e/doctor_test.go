@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -16,7 +16,7 @@ import (
 // advice.
 func TestDoctor_InspectsEveryHost(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

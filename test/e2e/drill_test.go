@@ -17,7 +17,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	drills "github.com/baton-db/baton/internal/ops/drill"
 	"github.com/baton-db/baton/internal/platform/proc"
@@ -29,7 +29,7 @@ import (
 // the primary change, the outage and recovery of the application's health page and of the database
 // connection, and the reconnected clients. The drill must revert its fault.
 func TestDrill_ReportsApplicationOutage(t *testing.T) {
-	l := startLab(t, lab.Options{Flavor: config.MariaDB, Rewind: true}) // with rewind, a partitioned host rejoins automatically
+	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, Rewind: true}) // with rewind, a partitioned host rejoins automatically
 	page := serveAppHealthPage(t, l)
 	for _, fault := range []string{"switchover", "kill-server", "hang-server", "cut-network"} {
 		t.Run(fault, func(t *testing.T) {
@@ -93,7 +93,7 @@ func checkDrillReport(t *testing.T, r drills.Report, old string) {
 // TestDrill_RevertsFaultWhenKilled kills a drill that has frozen the primary's agent for ten
 // minutes. The agent must resume, although only the drill's own process would ever resume it.
 func TestDrill_RevertsFaultWhenKilled(t *testing.T) {
-	l := useSharedLab(t, config.MariaDB)
+	l := useSharedLab(t, flavor.MariaDB)
 	if err := l.WaitSteady(testContext(t)); err != nil {
 		t.Fatal(err)
 	}

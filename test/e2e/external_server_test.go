@@ -11,8 +11,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/process"
 )
@@ -37,7 +37,7 @@ func startExternalServer(t *testing.T, l *lab.Lab, options ...string) *externalS
 		"--socket=" + socket, "--pid-file=" + filepath.Join(dir, "pid"), "--server-id=900", "--skip-name-resolve",
 		"--log-bin=outside", "--binlog-format=ROW", "--sync-binlog=0", "--innodb-flush-log-at-trx-commit=2",
 		"--innodb-buffer-pool-size=32M", "--performance-schema=OFF"}
-	if l.Flavor == config.MySQL {
+	if l.Flavor == flavor.MySQL {
 		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--mysqlx=OFF", "--secure-file-priv=NULL",
 			"--loose-innodb-redo-log-capacity=32M", "--plugin-load-add=semisync_replica.so")
 	} else {
@@ -72,8 +72,8 @@ func (s *externalServer) exec(t *testing.T, statements ...string) {
 var createReplicationAccountSQL = []string{"CREATE USER outside@'%' IDENTIFIED BY 'Outside-1'", "GRANT REPLICATION SLAVE ON *.* TO outside@'%'"}
 
 // changeSourceStatements returns the statements that configure and start a replication channel.
-func changeSourceStatements(flavor, channel, host string) []string {
-	if flavor == config.MySQL {
+func changeSourceStatements(flavorName, channel, host string) []string {
+	if flavorName == flavor.MySQL {
 		return []string{fmt.Sprintf("CHANGE REPLICATION SOURCE TO SOURCE_HOST='%s', SOURCE_USER='outside', SOURCE_PASSWORD='Outside-1', "+
 			"SOURCE_AUTO_POSITION=1, SOURCE_CONNECT_RETRY=1, GET_SOURCE_PUBLIC_KEY=1 FOR CHANNEL '%s'", host, channel),
 			fmt.Sprintf("START REPLICA FOR CHANNEL '%s'", channel)}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
@@ -124,7 +124,7 @@ func testSwitchoverUnderLoad(t *testing.T, getLab func(*testing.T) *lab.Lab) {
 // so that losing that host causes no election in the store. This must also hold after a switchover
 // to the node that was the store's leader.
 func TestStoreLeader_MovesOffPrimaryHost(t *testing.T) {
-	l := useSharedLab(t, config.MariaDB)
+	l := useSharedLab(t, flavor.MariaDB)
 	leaderElsewhere := func() (leader string) {
 		primary := currentPrimary(t, l)
 		err := waitStatus(testContext(t), l, "a node other than "+primary+" is the store's leader", []string{primary}, func(st api.Status) error {
@@ -150,7 +150,7 @@ func TestStoreLeader_MovesOffPrimaryHost(t *testing.T) {
 
 // TestStoreFaults_CauseNoFailover injects faults into the store while the database is healthy. The
 // primary must not change.
-func TestStoreFaults_CauseNoFailover(t *testing.T) { testStoreFaults(t, config.MariaDB) }
+func TestStoreFaults_CauseNoFailover(t *testing.T) { testStoreFaults(t, flavor.MariaDB) }
 
 func testStoreFaults(t *testing.T, flavor string) {
 	for _, name := range []string{"store-garbage", "store-leader", "store-loss", "agents-apart"} {
@@ -184,7 +184,7 @@ func testStoreFaults(t *testing.T, flavor string) {
 
 // TestReplicaFaults_CauseNoFailover injects faults on a replica. The primary must not change, and
 // clients must keep writing.
-func TestReplicaFaults_CauseNoFailover(t *testing.T) { testReplicaFaults(t, config.MariaDB) }
+func TestReplicaFaults_CauseNoFailover(t *testing.T) { testReplicaFaults(t, flavor.MariaDB) }
 
 func testReplicaFaults(t *testing.T, flavor string) {
 	faults := []string{"crash", "power", "freeze", "partition", "agent-kill"}
@@ -220,7 +220,7 @@ func testReplicaFaults(t *testing.T, flavor string) {
 // TestConfigReload_ChangesPreferredCandidate edits the prefer setting and sends SIGHUP. The cluster
 // must then choose the preferred node as its candidate.
 func TestConfigReload_ChangesPreferredCandidate(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -253,7 +253,7 @@ func TestVIP_DuplicateOnReplicaIsRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -306,7 +306,7 @@ func currentPrimary(t *testing.T, l *lab.Lab) string {
 // without restarting any server.
 func TestAdoption_RestartsNoServer(t *testing.T) {
 	t.Parallel()
-	testAdoptRunningCluster(t, config.MariaDB)
+	testAdoptRunningCluster(t, flavor.MariaDB)
 }
 
 func testAdoptRunningCluster(t *testing.T, flavor string) {

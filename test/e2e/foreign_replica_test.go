@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -35,7 +35,7 @@ func requireClientsCanWrite(t *testing.T, clients *load.Client) {
 // cannot wait for more than one acknowledgement, so Baton cannot compensate for it.
 func TestForeignReplica_MariaDB(t *testing.T) {
 	t.Parallel()
-	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB, Rewind: true}), testContext(t)
+	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB, Rewind: true}), testContext(t)
 	foreign, clients := attachForeignReplica(t, l, "--rpl-semi-sync-slave-enabled=ON", "--rpl-semi-sync-slave-kill-conn-timeout=1")
 	old := currentPrimary(t, l)
 	requireCondition(t, l, old, cluster.SemiSyncForeignReplica, "server_id 900", foreign.host, "SET GLOBAL rpl_semi_sync_slave_enabled = OFF")
@@ -76,7 +76,7 @@ func TestForeignReplica_MariaDB(t *testing.T) {
 
 func TestForeignReplica_MySQL(t *testing.T) {
 	t.Parallel()
-	l, ctx := startLab(t, lab.Options{Flavor: config.MySQL}), testContext(t)
+	l, ctx := startLab(t, lab.Options{Flavor: flavor.MySQL}), testContext(t)
 	foreign, clients := attachForeignReplica(t, l, "--rpl-semi-sync-replica-enabled=ON", "--replicate-do-db=none")
 	const waitCount = "SELECT @@rpl_semi_sync_source_wait_for_replica_count"
 	old := currentPrimary(t, l)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/test/lab"
 )
@@ -18,19 +18,19 @@ import (
 // The agents avoid this delay by destroying the connection first.
 func TestFailover_FrozenSourceDoesNotDelayStopReplica(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	for _, flavor := range []string{config.MySQL, config.MariaDB} {
-		t.Run(flavor, func(t *testing.T) { testFrozenSource(t, flavor) })
+	for _, flavorName := range []string{flavor.MySQL, flavor.MariaDB} {
+		t.Run(flavorName, func(t *testing.T) { testFrozenSource(t, flavorName) })
 	}
 }
 
-func testFrozenSource(t *testing.T, flavor string) {
-	l, ctx := startLab(t, lab.Options{Flavor: flavor}), testContext(t)
+func testFrozenSource(t *testing.T, flavorName string) {
+	l, ctx := startLab(t, lab.Options{Flavor: flavorName}), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
 	old := currentPrimary(t, l)
 	reconnect := []string{"STOP SLAVE IO_THREAD", "START SLAVE IO_THREAD"}
-	if flavor == config.MySQL {
+	if flavorName == flavor.MySQL {
 		reconnect = []string{"STOP REPLICA IO_THREAD", "START REPLICA IO_THREAD"}
 	}
 	mustInjectFault(t, l, "freeze", old)

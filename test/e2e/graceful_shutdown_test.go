@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -15,7 +15,7 @@ import (
 // TestAgentStop_OnPrimaryTriggersSwitchover stops the primary's agent. No connection may be
 // refused, no write may be lost, and the change must count as a switchover, not as a failover.
 func TestAgentStop_OnPrimaryTriggersSwitchover(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestAgentStop_OnPrimaryTriggersSwitchover(t *testing.T) {
 // TestServerShutdown_TriggersImmediateFailover sends SHUTDOWN to the primary's server. The failover
 // must not wait for the process to exit, which can take minutes.
 func TestServerShutdown_TriggersImmediateFailover(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -26,8 +26,8 @@ func TestGTIDHistory(t *testing.T) {
 		name string
 		run  func(gtidHistoryLab)
 	}
-	for flavor, steps := range map[string][]step{
-		config.MariaDB: {
+	for flavorName, steps := range map[string][]step{
+		flavor.MariaDB: {
 			{"duplicate server_id", gtidHistoryLab.testDuplicateServerID},
 			{"errant replica stays held after an upgrade", gtidHistoryLab.testErrantHoldSurvivesUpgrade},
 			{"gtid_slave_pos changed manually", gtidHistoryLab.testGTIDSlavePosChanged},
@@ -36,17 +36,17 @@ func TestGTIDHistory(t *testing.T) {
 			{"binary logs purged", gtidHistoryLab.testBinlogsPurged},
 			{"undetected GTID reset, then primary lost", gtidHistoryLab.testGTIDResetThenPrimaryLost},
 		},
-		config.MySQL: {
+		flavor.MySQL: {
 			{"duplicate server_id", gtidHistoryLab.testDuplicateServerID},
 			{"GTID reset on the primary", gtidHistoryLab.testPrimaryGTIDReset},
 			{"manual repair", gtidHistoryLab.testManualRepair},
 			{"GTID reset on a replica", gtidHistoryLab.testReplicaGTIDReset},
 		},
 	} {
-		t.Run(flavor, func(t *testing.T) {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			skipUnlessRecloneAvailable(t, flavor)
-			l := startLab(t, lab.Options{Flavor: flavor, Defaults: true})
+			skipUnlessRecloneAvailable(t, flavorName)
+			l := startLab(t, lab.Options{Flavor: flavorName, Defaults: true})
 			for _, s := range steps {
 				if !t.Run(s.name, func(t *testing.T) { s.run(newGTIDHistoryLab(t, l)) }) {
 					return
@@ -132,7 +132,7 @@ func (h gtidHistoryLab) waitConditionCleared(node string, reason cluster.Reason)
 }
 
 func (h gtidHistoryLab) resetGTIDStatement() string {
-	if version := h.queryValue(h.primary, "SELECT @@version"); h.Flavor == config.MySQL && !strings.HasPrefix(version, "8.0.") {
+	if version := h.queryValue(h.primary, "SELECT @@version"); h.Flavor == flavor.MySQL && !strings.HasPrefix(version, "8.0.") {
 		return "RESET BINARY LOGS AND GTIDS"
 	}
 	return "RESET MASTER"
@@ -240,7 +240,7 @@ func (h gtidHistoryLab) testPrimaryGTIDReset() {
 	h.execSQL(h.primary, "INSERT INTO app.writes VALUES (902, 1, 1, 1)", h.resetGTIDStatement())
 	h.waitConditionDetail(h.primary, cluster.HistoryChanged, "baton rejoin --all")
 	h.must(c.WaitForAckOnEachHost(ctx, c.Now()))
-	if h.Flavor == config.MySQL {
+	if h.Flavor == flavor.MySQL {
 		h.execSQL(h.primary, "SET GLOBAL gtid_purged = '+dddddddd-0000-0000-0000-000000000001:1-500'")
 		h.waitConditionDetail(h.primary, cluster.HistoryChanged, "gtid_purged")
 		h.duplicateServerUUID()
@@ -308,7 +308,7 @@ func (h gtidHistoryLab) testManualRepair() {
 		h.waitConditionDetail(n, cluster.HistoryChanged, "baton rejoin --all")
 		assertCommandRejected(h.t, h.Lab, n, "correct its GTID state", "rejoin", n, "--as-is", "--yes")
 		h.execSQL(n, "STOP REPLICA", "RESET REPLICA ALL", h.resetGTIDStatement())
-		if h.Flavor == config.MariaDB {
+		if h.Flavor == flavor.MariaDB {
 			h.execSQL(n, "SET GLOBAL gtid_slave_pos = ''")
 		}
 		h.must(waitStatus(testContext(h.t), h.Lab, "the position is accepted", []string{n}, func(api.Status) error {

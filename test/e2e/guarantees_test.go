@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 	"github.com/baton-db/baton/test/lab"
 )
@@ -32,7 +32,7 @@ func TestGuarantees_ElectionAndFencing(t *testing.T) {
 // recovery.
 func TestGuarantees_DurabilityAndRecovery(t *testing.T) {
 	t.Parallel()
-	skipUnlessRecloneAvailable(t, config.MariaDB)
+	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	runSubtestsInOneLab(t, lab.Options{},
 		labSubtest{"old data is restored if the recloned server does not start", testFailedRecloneRestoresOldData},
 		labSubtest{"durability.alone=wait blocks commits and rejects a reclone", testWaitPolicyBlocksCommits},

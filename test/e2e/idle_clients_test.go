@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
@@ -30,7 +30,7 @@ func TestIdleClients_AreResetAfterHostFailure(t *testing.T) {
 }
 
 func testIdleClientsAreReset(t *testing.T, f lab.Fault) {
-	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB, ClientNet: f.NeedsClientNet}), testContext(t)
+	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB, ClientNet: f.NeedsClientNet}), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/platform/nlconn"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/process"
@@ -38,7 +38,7 @@ func TestOldKernel_AdoptedClusterStaysWritable(t *testing.T) {
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "baton")
 	emulateKernel(t, program, nlconn.MetaTime)
-	l := startLab(t, lab.Options{Flavor: config.MariaDB, Observe: true, AgentBinary: program})
+	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, Observe: true, AgentBinary: program})
 
 	t.Run("the agent refuses to start without nftables meta time", func(t *testing.T) {
 		before := mustSnapshotNodeState(t, l, "db1")
@@ -79,7 +79,7 @@ func TestNoNftables_PrimaryIsStillFenced(t *testing.T) {
 	t.Parallel()
 	program := filepath.Join(t.TempDir(), "baton")
 	emulateKernel(t, program, nlconn.FilterChain)
-	l := startLab(t, lab.Options{Flavor: config.MariaDB, AgentBinary: program})
+	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, AgentBinary: program})
 	if _, err := waitCondition(testContext(t), l, currentPrimary(t, l), cluster.GateMissing, true); err != nil {
 		t.Error(err)
 	}

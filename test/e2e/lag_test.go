@@ -11,15 +11,15 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
 func TestLoad_LagAndThrottle(t *testing.T) {
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			runSubtestsInOneLab(t, lab.Options{Flavor: flavor, Servers: 3, Witness: true, Defaults: isFullSizeRun()},
+			runSubtestsInOneLab(t, lab.Options{Flavor: flavorName, Servers: 3, Witness: true, Defaults: isFullSizeRun()},
 				labSubtest{"blocked applier", testLagWithBlockedApplier},
 				labSubtest{"partitioned receiver", testLagWithPartitionedReceiver})
 		})

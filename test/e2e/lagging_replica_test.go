@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/disk"
 	"github.com/baton-db/baton/test/lab/load"
@@ -25,10 +25,10 @@ import (
 // must still acknowledge the new primary's commits, and the ack set must never become empty.
 func TestLoad_LaggingReplica(t *testing.T) {
 	t.Parallel()
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			runSubtestsInOneLab(t, lab.Options{Flavor: flavor, Defaults: isFullSizeRun()},
+			runSubtestsInOneLab(t, lab.Options{Flavor: flavorName, Defaults: isFullSizeRun()},
 				labSubtest{"switchover", testSwitchoverWithLaggingReplica},
 				labSubtest{"crash", testFailoverWithLaggingReplica},
 				labSubtest{"newest writes only in the lagging replica's relay log", testNewestWritesOnlyOnLaggingReplica},
@@ -193,12 +193,12 @@ func TestLoad_ReconnectIntoLongBinaryLog(t *testing.T) {
 	if isFullSizeRun() {
 		megabytes, searchSeconds = 300, 20
 	}
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		if flavor == config.MySQL && !isFullSizeRun() {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		if flavorName == flavor.MySQL && !isFullSizeRun() {
 			continue // MySQL sends heartbeats while it searches
 		}
-		t.Run(flavor, func(t *testing.T) {
-			l := startLab(t, lab.Options{Flavor: flavor, Defaults: isFullSizeRun(), Disks: true, Settings: []string{"max_binlog_size=1G"}})
+		t.Run(flavorName, func(t *testing.T) {
+			l := startLab(t, lab.Options{Flavor: flavorName, Defaults: isFullSizeRun(), Disks: true, Settings: []string{"max_binlog_size=1G"}})
 			ctx, primary := testContext(t), currentPrimary(t, l)
 			execOn(t, l, primary, "CREATE TABLE app.docs (id INT PRIMARY KEY, state INT, body MEDIUMBLOB)",
 				"INSERT INTO app.docs VALUES (1, 0, REPEAT('x', 500000))")
@@ -223,7 +223,7 @@ func TestLoad_ReconnectIntoLongBinaryLog(t *testing.T) {
 			assertAckSetNeverEmpty(t, l)
 			for _, n := range replicaNames(l, primary) {
 				awaitValue(t, l, n, "SELECT state FROM app.docs", "-1")
-				if flavor == config.MariaDB {
+				if flavorName == flavor.MariaDB {
 					awaitValue(t, l, n, "SELECT @@slave_net_timeout", "4")
 				}
 			}

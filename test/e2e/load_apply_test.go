@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -19,14 +19,14 @@ import (
 // must describe the wait.
 func TestLoad_LostHostDuringLongApply(t *testing.T) {
 	t.Parallel()
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
-			o, checks := lab.Options{Flavor: flavor}, []labSubtest{{"ALTER TABLE", testHostLossDuringSlowAlter}}
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
+			o, checks := lab.Options{Flavor: flavorName}, []labSubtest{{"ALTER TABLE", testHostLossDuringSlowAlter}}
 			if isFullSizeRun() {
 				o.Defaults, o.Settings = true, []string{"innodb_buffer_pool_size=1G", "loose_innodb_log_file_size=512M", "loose_innodb_redo_log_capacity=512M"}
 				checks = []labSubtest{{"million-row UPDATE", testHostLossAfterLargeUpdate}, {"ALTER TABLE", testHostLossDuringTableRebuild}}
 			}
-			if isFullSizeRun() || flavor == config.MariaDB {
+			if isFullSizeRun() || flavorName == flavor.MariaDB {
 				checks = append(checks, labSubtest{"no primary key", testHostLossAfterDeleteWithoutKey})
 			}
 			if !isFullSizeRun() {
@@ -73,7 +73,7 @@ func testHostLossDuringSlowAlter(t *testing.T, l *lab.Lab) {
 func testHostLossAfterDeleteWithoutKey(t *testing.T, l *lab.Lab) {
 	rows := 4500
 	if isFullSizeRun() {
-		rows = map[string]int{config.MariaDB: 7000, config.MySQL: 40_000}[l.Flavor]
+		rows = map[string]int{flavor.MariaDB: 7000, flavor.MySQL: 40_000}[l.Flavor]
 	}
 	fillTable(t, l, "app.events", "n INT, note CHAR(200)", "id, REPEAT('x', 200)", rows)
 	next := cutPowerAfterStatement(t, l, "DELETE FROM app.events ORDER BY n DESC", "app.events", uint64(rows))

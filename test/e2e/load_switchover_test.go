@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/platform/clock"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
@@ -31,14 +31,14 @@ type switchoverFlavor struct {
 // caught up.
 func TestLoad_Switchover(t *testing.T) {
 	t.Parallel()
-	for flavor, f := range map[string]switchoverFlavor{
-		config.MariaDB: {"slave_parallel_threads=0", "BINLOG ADMIN", "binlog_commit_wait_usec", "binlog_commit_wait_count"},
-		config.MySQL: {"replica_parallel_workers=1", "SESSION_VARIABLES_ADMIN", "binlog_group_commit_sync_delay",
+	for flavorName, f := range map[string]switchoverFlavor{
+		flavor.MariaDB: {"slave_parallel_threads=0", "BINLOG ADMIN", "binlog_commit_wait_usec", "binlog_commit_wait_count"},
+		flavor.MySQL: {"replica_parallel_workers=1", "SESSION_VARIABLES_ADMIN", "binlog_group_commit_sync_delay",
 			"binlog_group_commit_sync_no_delay_count"},
 	} {
-		t.Run(flavor, func(t *testing.T) {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			runSubtestsInOneLab(t, lab.Options{Flavor: flavor, Defaults: isFullSizeRun(), Settings: []string{f.singleApplierOption, "slow_launch_time=0"}},
+			runSubtestsInOneLab(t, lab.Options{Flavor: flavorName, Defaults: isFullSizeRun(), Settings: []string{f.singleApplierOption, "slow_launch_time=0"}},
 				labSubtest{"prepare", f.createUserAndTables},
 				labSubtest{"candidate catches up", testSwitchoverWaitsForCatchUp},
 				labSubtest{"overload", f.testSwitchoverUnderOverload},

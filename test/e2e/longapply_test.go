@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -17,10 +17,10 @@ import (
 func TestFailover_WaitsForOneLongTransaction(t *testing.T) {
 	t.Parallel()
 	const slowRows = "INSERT INTO app.promised SELECT a.id + 1000 + SLEEP(IF(@@global.read_only, 0.1, 0)) FROM app.numbers a"
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			runSubtestsInOneLab(t, lab.Options{Flavor: flavor}, labSubtest{"rows", func(t *testing.T, l *lab.Lab) {
+			runSubtestsInOneLab(t, lab.Options{Flavor: flavorName}, labSubtest{"rows", func(t *testing.T, l *lab.Lab) {
 				ctx, primary := testContext(t), currentPrimary(t, l)
 				mustRunBaton(t, l, primary, "config", "set", "timing.promote_stall=3s")
 				numbers := make([]string, 120)

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -19,7 +19,7 @@ import (
 // from becoming read-only. Clients must not be affected, and the switchover's error must name the
 // user who ran the statement.
 func TestSwitchover_LongStatementDoesNotBlockWrites(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

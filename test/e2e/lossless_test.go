@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -20,7 +20,7 @@ import (
 // acknowledgement, for example with a short timeout or by disabling semi-sync. The agent must
 // detect, log and revert each change.
 func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
 // rejoin the ack set when they recover. The simulator and the tests of core/decide check that only
 // a server with this primary's data can be elected in the meantime.
 func TestSemiSync_WritesContinueWithEmptyAckSet(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func TestSemiSync_WritesContinueWithEmptyAckSet(t *testing.T) {
 // while all replicas are frozen. The demotion must not hang behind commits that wait for an
 // acknowledgement, and clients must be able to write afterwards.
 func TestSwitchover_EndsWhenNoReplicaAcknowledges(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/disk"
@@ -95,12 +96,12 @@ func startLab(t *testing.T, o lab.Options) *lab.Lab {
 	return l
 }
 
-func skipUnlessLabAvailable(t *testing.T, flavor string) {
+func skipUnlessLabAvailable(t *testing.T, flavorName string) {
 	t.Helper()
-	if flavor == config.MySQL {
-		dbtest.RequireServer(t, flavor) // skips or fails the test if MySQL is not installed
+	if flavorName == flavor.MySQL {
+		dbtest.RequireServer(t, flavorName) // skips or fails the test if MySQL is not installed
 	}
-	if err := lab.CheckRequirements(lab.Options{Binary: testEnv.binary, Flavor: flavor}); err != nil {
+	if err := lab.CheckRequirements(lab.Options{Binary: testEnv.binary, Flavor: flavorName}); err != nil {
 		t.Skipf("NOT TESTED: end-to-end tests need a lab, and this machine lacks a prerequisite:\n%s", err)
 	}
 }
@@ -116,7 +117,7 @@ func useSharedLab(t *testing.T, flavor string) *lab.Lab {
 // settings.
 func useSharedLabWithDefaults(t *testing.T) *lab.Lab {
 	t.Helper()
-	return useSharedLabWithOptions(t, lab.Options{Flavor: config.MariaDB, Defaults: true})
+	return useSharedLabWithOptions(t, lab.Options{Flavor: flavor.MariaDB, Defaults: true})
 }
 
 func useSharedLabWithOptions(t *testing.T, o lab.Options) *lab.Lab {

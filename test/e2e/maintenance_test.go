@@ -7,15 +7,15 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
 // TestFailover_SkipsNodeInMaintenance crashes the primary while the first candidate is in
 // maintenance mode. The other replica must take over without lost writes.
 func TestFailover_SkipsNodeInMaintenance(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

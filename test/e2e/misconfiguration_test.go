@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -23,7 +23,7 @@ import (
 // and writes markers, as a password policy would. Baton must report the problem without a failover,
 // and a switchover must still work.
 func TestExpiredProbePassword_CausesNoFailover(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestExpiredProbePassword_CausesNoFailover(t *testing.T) {
 // replicates, so no agent can query its own server. The replicas must keep acknowledging, and Baton
 // must not disconnect a replica only because its state is unknown.
 func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func alterUser(t *testing.T, l *lab.Lab, primary, name, change string) {
 // TestDroppedBatonSchema_IsRecreated drops the baton schema on the primary. Baton must recreate it,
 // and no failover may happen.
 func TestDroppedBatonSchema_IsRecreated(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +230,7 @@ func TestFailover_KillsBackupLockOnOnlyReplica(t *testing.T) {
 // Another replica must be promoted, and the delayed replica must replicate from it with the same
 // delay.
 func TestFailover_SkipsDelayedReplica(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -273,7 +273,7 @@ func TestFailover_SkipsDelayedReplica(t *testing.T) {
 // TestUnfitReplica_IsReportedBeforeFailover checks that Baton reports a replica as unfit for
 // promotion if it has a replication filter, or if clients could not reach it at the VIP.
 func TestUnfitReplica_IsReportedBeforeFailover(t *testing.T) {
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -15,8 +15,8 @@ import (
 // TestMySQLRouter_RoutesToPrimary runs a real MySQL Router in front of real MySQL servers.
 func TestMySQLRouter_RoutesToPrimary(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	skipUnlessLabAvailable(t, config.MySQL)
-	o := lab.Options{Binary: testEnv.binary, Flavor: config.MySQL, Endpoints: []string{"mysqlrouter"}}
+	skipUnlessLabAvailable(t, flavor.MySQL)
+	o := lab.Options{Binary: testEnv.binary, Flavor: flavor.MySQL, Endpoints: []string{"mysqlrouter"}}
 	if err := lab.CheckRequirements(o); err != nil {
 		t.Skipf("MYSQL ROUTER WAS NOT TESTED: %v", err)
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -47,7 +47,7 @@ func checkHealthyObserverStatus(st api.Status, unprivileged ...cluster.NodeName)
 // must report that.
 func TestObserveMode_ChangesNothing(t *testing.T) {
 	t.Parallel()
-	l := startLab(t, lab.Options{Flavor: config.MariaDB, Observe: true})
+	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, Observe: true})
 	ctx := testContext(t)
 	before := map[string]string{}
 	for _, n := range l.DataNodes() {
@@ -144,7 +144,7 @@ func mustSnapshotNodeState(t *testing.T, l *lab.Lab, node string) string {
 // cluster must not rely on that node and must fail over without it.
 func TestObserveMode_ActivationUnderLoad(t *testing.T) {
 	t.Parallel()
-	l := startLab(t, lab.Options{Flavor: config.MariaDB, Observe: true})
+	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, Observe: true})
 	ctx := testContext(t)
 	err := waitStatus(ctx, l, "all agents report their plans", l.Nodes(),
 		func(st api.Status) error { return checkHealthyObserverStatus(st) })

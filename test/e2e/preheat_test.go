@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -21,13 +21,13 @@ import (
 // must cause far fewer disk reads on the preheated server.
 func TestPreheat_ReducesDiskReadsAfterSwitchover(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) { testPreheatReducesDiskReads(t, flavor) })
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) { testPreheatReducesDiskReads(t, flavorName) })
 	}
 }
 
-func testPreheatReducesDiskReads(t *testing.T, flavor string) {
-	l, ctx := startLab(t, lab.Options{Flavor: flavor}), testContext(t)
+func testPreheatReducesDiskReads(t *testing.T, flavorName string) {
+	l, ctx := startLab(t, lab.Options{Flavor: flavorName}), testContext(t)
 	primary := currentPrimary(t, l)
 	rest := replicaNames(l, primary)
 	if err := fillBigTable(ctx, l, primary); err != nil {
@@ -36,7 +36,7 @@ func testPreheatReducesDiskReads(t *testing.T, flavor string) {
 	if err := grantPreheatPrivilege(ctx, l, primary); err != nil {
 		t.Fatal(err)
 	}
-	if flavor == config.MySQL {
+	if flavorName == flavor.MySQL {
 		// MySQL applies transactions in parallel, so each replica stores the same rows in different
 		// pages. Reclone both replicas so that their page layouts match.
 		for _, n := range rest {
@@ -102,7 +102,7 @@ func testPreheatReducesDiskReads(t *testing.T, flavor string) {
 // bigTableRowCount returns the number of rows in app.big. At about 250 bytes per row, the table is
 // twice as large as the buffer pool of a lab server.
 func bigTableRowCount(l *lab.Lab) int {
-	if l.Flavor == config.MySQL {
+	if l.Flavor == flavor.MySQL {
 		return 520_000
 	}
 	return 260_000

@@ -18,6 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -26,7 +27,7 @@ import (
 // must report the same readiness verdict in the CLI, the API, the metrics and the web UI.
 func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 	t.Parallel()
-	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB}), testContext(t)
+	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB}), testContext(t)
 	must := func(t *testing.T, err error) {
 		t.Helper()
 		if err != nil {
@@ -131,7 +132,7 @@ func TestReadiness_SameVerdictEverywhere(t *testing.T) {
 // possible while the witness is down, and that the failover then happens.
 func TestReadiness_ExternalStoreToleratesWitnessLoss(t *testing.T) {
 	t.Parallel()
-	l, ctx := startLab(t, lab.Options{Flavor: config.MariaDB, Servers: 2, Witness: true, Store: lab.StoreExternal}), testContext(t)
+	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB, Servers: 2, Witness: true, Store: lab.StoreExternal}), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/platform/clock"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/disk"
@@ -33,10 +33,10 @@ func TestLoad_Reclone(t *testing.T) {
 	} else {
 		t.Parallel()
 	}
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
-			skipUnlessRecloneAvailable(t, flavor)
-			l := startLab(t, lab.Options{Flavor: flavor, Defaults: true, Settings: []string{"innodb_buffer_pool_size=256M",
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
+			skipUnlessRecloneAvailable(t, flavorName)
+			l := startLab(t, lab.Options{Flavor: flavorName, Defaults: true, Settings: []string{"innodb_buffer_pool_size=256M",
 				"loose_innodb_log_file_size=128M", "loose_innodb_redo_log_capacity=128M"}})
 			waitSteady(t, l)
 			primary := currentPrimary(t, l)
@@ -50,7 +50,7 @@ func TestLoad_Reclone(t *testing.T) {
 				began := time.Now()
 				mustRunBaton(t, l, primary, "rejoin", node, "--reclone", "--from", donor, "--drop-old", "--yes")
 				t.Logf("%s, %d MB: reclone in %.1f s; announced %d MiB; peak memory of the agents: donor %d MiB, recipient %d MiB",
-					flavor, mb, time.Since(began).Seconds(), announced>>20, donorPeak()>>20, nodePeak()>>20)
+					flavorName, mb, time.Since(began).Seconds(), announced>>20, donorPeak()>>20, nodePeak()>>20)
 				requireDocuments(t, l, node, mb)
 				requireTablespaceSize(t, filepath.Join(l.Dir, node, "data"), announced)
 			}
@@ -66,10 +66,10 @@ func TestReclone_MountPointAndSymlink(t *testing.T) {
 	if err := disk.CheckRequirements(); err != nil {
 		t.Skipf("NOT TESTED: %v", err)
 	}
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
-			skipUnlessRecloneAvailable(t, flavor)
-			l := startLab(t, lab.Options{Flavor: flavor, Defaults: true, Disks: true})
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
+			skipUnlessRecloneAvailable(t, flavorName)
+			l := startLab(t, lab.Options{Flavor: flavorName, Defaults: true, Disks: true})
 			waitSteady(t, l)
 			primary := currentPrimary(t, l)
 			linked, mounted := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
@@ -96,7 +96,7 @@ func TestReclone_MountPointAndSymlink(t *testing.T) {
 			requireDocuments(t, l, mounted, mb)
 			requireOldData(t, stdout, plan.OldPrefix)
 			noError(t, l.Agents.Reconfigure(func(text string) string { return strings.TrimSuffix(text, limit) }))
-			if flavor == config.MariaDB { // MariaDB treats the directory with the old data as a schema
+			if flavorName == flavor.MariaDB { // MariaDB treats the directory with the old data as a schema
 				noError(t, process.Run(testContext(t), "mariadb-dump", "--no-defaults", "--all-databases", "--no-data",
 					"--socket="+filepath.Join(l.Dir, mounted, "mysqld.sock")))
 			}

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 	"github.com/baton-db/baton/test/lab"
 )
@@ -20,19 +20,19 @@ import (
 // TestReclone_Replica reclones a server with errant transactions and a server without any data.
 // Each must get a copy of a replica's data and replicate again. Invalid rejoin requests must be
 // rejected without any change.
-func TestReclone_Replica(t *testing.T) { testRecloneReplica(t, config.MariaDB) }
+func TestReclone_Replica(t *testing.T) { testRecloneReplica(t, flavor.MariaDB) }
 
 // skipUnlessRecloneAvailable skips a MariaDB test if mariadb-backup is not installed.
-func skipUnlessRecloneAvailable(t *testing.T, flavor string) {
+func skipUnlessRecloneAvailable(t *testing.T, flavorName string) {
 	t.Helper()
-	if _, err := exec.LookPath("mariadb-backup"); err != nil && flavor == config.MariaDB {
+	if _, err := exec.LookPath("mariadb-backup"); err != nil && flavorName == flavor.MariaDB {
 		t.Skip("NOT TESTED: mariadb-backup is not installed (package mariadb-backup; scripts/setup.sh test installs it)")
 	}
 }
 
-func testRecloneReplica(t *testing.T, flavor string) {
-	skipUnlessRecloneAvailable(t, flavor)
-	l, ctx := useSharedLab(t, flavor), testContext(t)
+func testRecloneReplica(t *testing.T, flavorName string) {
+	skipUnlessRecloneAvailable(t, flavorName)
+	l, ctx := useSharedLab(t, flavorName), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func testRecloneReplica(t *testing.T, flavor string) {
 	}
 	waitForLostReport(t, l, node, 0) // wait until the status shows the report too
 	why := "is logged as a statement and not as rows: CREATE TABLE app.stray"
-	if flavor == config.MySQL {
+	if flavorName == flavor.MySQL {
 		why = "MySQL cannot undo"
 	}
 	assertCommandRejected(t, l, primary, why, "rejoin", node, "--rewind", "--yes")
@@ -103,7 +103,7 @@ func TestReclone_EmptyMySQLNode(t *testing.T) {
 	if os.Getenv(mysqlVar) != "all" {
 		t.Skip("this test runs only in make test-all")
 	}
-	l, ctx := useSharedLab(t, config.MySQL), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MySQL), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func createErrantTransactions(t *testing.T, l *lab.Lab, node string) {
 func execOnReadOnlyServer(t *testing.T, l *lab.Lab, node string, statements ...string) error {
 	t.Helper()
 	ctx := testContext(t)
-	if l.Flavor != config.MySQL {
+	if l.Flavor != flavor.MySQL {
 		return l.Servers.Exec(ctx, node, statements...)
 	}
 
@@ -238,8 +238,8 @@ func TestReclone_DonorCrashKeepsOldData(t *testing.T) {
 	if os.Getenv(mysqlVar) != "all" {
 		t.Skip("this test runs only in make test-all")
 	}
-	skipUnlessRecloneAvailable(t, config.MariaDB)
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	skipUnlessRecloneAvailable(t, flavor.MariaDB)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -318,10 +318,10 @@ func TestReclone_DivergedOldPrimary(t *testing.T) {
 	if os.Getenv(mysqlVar) != "all" {
 		t.Skip("this test runs only in make test-all")
 	}
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
-			skipUnlessRecloneAvailable(t, flavor)
-			l := startLab(t, lab.Options{Async: true, Flavor: flavor})
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
+			skipUnlessRecloneAvailable(t, flavorName)
+			l := startLab(t, lab.Options{Async: true, Flavor: flavorName})
 			old, primary := createDivergedPrimary(t, l, func(old, _ string) error {
 				return execOnReadOnlyServer(t, l, old, "UPDATE app.kept SET v = 'lost' WHERE id = 2",
 					"INSERT INTO app.kept VALUES (4, 'lost')")
@@ -333,7 +333,7 @@ func TestReclone_DivergedOldPrimary(t *testing.T) {
 			waitUntilNodeHeld(t, l, old)
 			assertCommandRejected(t, l, primary, old+" cannot take over: diverged", "switchover", "--to", old)
 			assertCommandRejected(t, l, primary, "baton rejoin "+old, "switchover", "--to", old)
-			if flavor == config.MySQL {
+			if flavorName == flavor.MySQL {
 				assertCommandRejected(t, l, primary, "MySQL cannot undo transactions: reclone "+old+" instead",
 					"rejoin", old, "--rewind", "--yes")
 			}

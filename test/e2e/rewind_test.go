@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -23,7 +23,7 @@ import (
 // all rows.
 func TestRewind_RejectedAfterCascadingDelete(t *testing.T) {
 	t.Parallel()
-	skipUnlessRecloneAvailable(t, config.MariaDB)
+	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	l := startLab(t, lab.Options{Async: true, Rewind: true})
 	err := l.Servers.Exec(testContext(t), currentPrimary(t, l), "CREATE TABLE app.customers (id INT PRIMARY KEY, v VARCHAR(10)) ENGINE=InnoDB",
 		"CREATE TABLE app.orders (id INT PRIMARY KEY, v INT NOT NULL, FOREIGN KEY (v) REFERENCES app.customers (id) ON DELETE CASCADE) ENGINE=InnoDB",
@@ -53,7 +53,7 @@ func TestRewind_RejectedAfterCascadingDelete(t *testing.T) {
 // primary permanently.
 func TestErrantTransactions_OnReplicas(t *testing.T) {
 	t.Parallel()
-	skipUnlessRecloneAvailable(t, config.MariaDB)
+	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	l := startLab(t, lab.Options{})
 	primary := currentPrimary(t, l)
 	a, b := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
@@ -246,7 +246,7 @@ func TestRewind_ResumesAfterClusterPowerLoss(t *testing.T) {
 // been copied. The reclone must start again and complete.
 func TestReclone_RestartsAfterClusterPowerLoss(t *testing.T) {
 	t.Parallel()
-	skipUnlessRecloneAvailable(t, config.MariaDB)
+	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	l := startLab(t, lab.Options{})
 	primary := currentPrimary(t, l)
 	donor, node := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
@@ -318,8 +318,8 @@ func waitForAutomaticRewind(t *testing.T, l *lab.Lab, node string) {
 // TestRejoin_ReclonesWhenBinlogsArePurged stops a replica until the other servers have purged the
 // binary logs that it needs. A plain `baton rejoin` must then reclone it.
 func TestRejoin_ReclonesWhenBinlogsArePurged(t *testing.T) {
-	skipUnlessRecloneAvailable(t, config.MariaDB)
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	skipUnlessRecloneAvailable(t, flavor.MariaDB)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 	"github.com/baton-db/baton/test/lab/process"
@@ -23,10 +23,10 @@ func TestLoad_Saturation(t *testing.T) {
 	if isFullSizeRun() {
 		length, workload = 10*time.Minute, lab.SysbenchOptions{Rows: 100_000, Threads: 64}
 	}
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
 			skipUnlessSysbenchInstalled(t)
-			l, ctx := startLab(t, lab.Options{Flavor: flavor, Defaults: true}.ForLoadBench()), testContext(t)
+			l, ctx := startLab(t, lab.Options{Flavor: flavorName, Defaults: true}.ForLoadBench()), testContext(t)
 			noError(t, l.Sysbench.Prepare(ctx, workload))
 			primary := currentPrimary(t, l)
 			before, err := l.Agents.Status(ctx, primary)

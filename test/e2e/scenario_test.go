@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/scenario"
 )
 
@@ -38,7 +38,7 @@ func TestScenarios_OnRealServers(t *testing.T) {
 			if !s.RunsIn(scenario.InLab) {
 				t.Skipf("this scenario runs only in the %s: %s", s.OnlyIn, s.OnlyInReason)
 			}
-			if err := useSharedLab(t, config.MariaDB).RunScenario(testContext(t), s, t.Logf); err != nil {
+			if err := useSharedLab(t, flavor.MariaDB).RunScenario(testContext(t), s, t.Logf); err != nil {
 				t.Fatal(err)
 			}
 		})

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 )
 
@@ -53,7 +53,7 @@ SET GLOBAL sql_safe_updates = 1;
 // reports no problem with them.
 func TestUnusualServerSettings_AreTolerated(t *testing.T) {
 	t.Parallel()
-	skipUnlessRecloneAvailable(t, config.MariaDB)
+	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	statements, keys := filepath.Join(t.TempDir(), "init.sql"), filepath.Join(t.TempDir(), "keys")
 	for file, text := range map[string]string{statements: unusualSettingsSQL,
 		keys: "1;" + strings.Repeat("0123456789abcdef", 4) + "\n"} {

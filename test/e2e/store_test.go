@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/process"
 )
@@ -16,7 +17,7 @@ import (
 // to start until the store member is replaced. Afterwards the store must keep its quorum when the
 // third node fails.
 func TestStoreMember_ReplacedAfterDataLoss(t *testing.T) {
-	l := useSharedLab(t, config.MariaDB)
+	l := useSharedLab(t, flavor.MariaDB)
 	primary := currentPrimary(t, l)
 	rest := replicaNames(l, primary)
 	lost, third := rest[0], rest[1]

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -23,11 +23,11 @@ import (
 // so any connection without TLS fails the test.
 func TestTLS_HardenedCluster(t *testing.T) {
 	t.Parallel()
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			skipUnlessRecloneAvailable(t, flavor)
-			l := startLab(t, lab.Options{Flavor: flavor, Hardened: true})
+			skipUnlessRecloneAvailable(t, flavorName)
+			l := startLab(t, lab.Options{Flavor: flavorName, Hardened: true})
 			verified := channelTLSOptions{"Allowed": "Yes", "Verify_Server_Cert": "Yes", "CA_File": l.ServerCA()}
 			runSubtestsInOrder(t, func(t *testing.T) { waitAllChannelsHaveOptions(t, l, verified) }, []subtest{
 				{"config check", func(t *testing.T) { assertConfigCheckPasses(t, l) }},
@@ -47,10 +47,10 @@ func TestTLS_HardenedCluster(t *testing.T) {
 // certificate, and the channels and certificates use host names.
 func TestTLS_AdoptedChannelsKeepTheirOptions(t *testing.T) {
 	t.Parallel()
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			testAdoptedTLSOptionsAreKept(t, startLab(t, lab.Options{Flavor: flavor, AdoptTLS: true, HostNames: true, Async: true}))
+			testAdoptedTLSOptionsAreKept(t, startLab(t, lab.Options{Flavor: flavorName, AdoptTLS: true, HostNames: true, Async: true}))
 		})
 	}
 }
@@ -182,7 +182,7 @@ func testNoPlainTextFallback(t *testing.T, l *lab.Lab) {
 func testManualTLSChangeIsReverted(t *testing.T, l *lab.Lab, want channelTLSOptions) {
 	primary := currentPrimary(t, l)
 	weaken := []string{"STOP SLAVE", "CHANGE MASTER TO MASTER_SSL_VERIFY_SERVER_CERT = 0", "START SLAVE"}
-	if l.Flavor == config.MySQL {
+	if l.Flavor == flavor.MySQL {
 		weaken = []string{"STOP REPLICA IO_THREAD", "CHANGE REPLICATION SOURCE TO SOURCE_SSL_VERIFY_SERVER_CERT = 0", "START REPLICA"}
 	}
 	mustRunBaton(t, l, primary, "pause")

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 	"github.com/baton-db/baton/test/lab"
 )
@@ -23,9 +23,9 @@ func TestTools_SwitchoverAndFailover(t *testing.T) {
 	for _, program := range []string{"sysbench", "pt-heartbeat", "pt-online-schema-change", "pt-table-checksum"} {
 		endpointtest.FindProgram(t, program)
 	}
-	for _, flavor := range []string{config.MariaDB, config.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
-			l := startLab(t, lab.Options{Flavor: flavor, Defaults: true})
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
+			l := startLab(t, lab.Options{Flavor: flavorName, Defaults: true})
 			waitSteady(t, l)
 			workload := lab.SysbenchOptions{Tables: 1, Rows: 2000, Threads: 2, Rate: 20}
 			noError(t, l.Sysbench.Prepare(testContext(t), workload))
@@ -61,7 +61,7 @@ func TestTools_SwitchoverAndFailover(t *testing.T) {
 			t.Logf("sysbench: %d transactions, %d reconnects", result.Transactions, result.Reconnects)
 			heartbeat.stop()
 			testChecksumFindsChangedRow(t, l)
-			if flavor == config.MariaDB {
+			if flavorName == flavor.MariaDB {
 				testPrivilegedHeartbeatIsReported(t, l)
 			}
 		})
@@ -110,7 +110,7 @@ func startSchemaChange(t *testing.T, l *lab.Lab, options ...string) *runningTool
 // 3.2 finds replicas with statements that MySQL 8.4 has removed, and cannot read the default
 // EXPLAIN format of MySQL 9.
 func toolkitFlavorOptions(l *lab.Lab) []string {
-	if l.Flavor == config.MySQL {
+	if l.Flavor == flavor.MySQL {
 		return []string{"--recursion-method=none", "--set-vars=explain_format=TRADITIONAL"}
 	}
 	return []string{"--recursion-method=hosts"}
@@ -149,7 +149,7 @@ func checksumReplicas(t *testing.T, l *lab.Lab) (differing []string) {
 		}
 	}
 	wantCode := 0
-	if len(differing) > 0 && l.Flavor == config.MariaDB {
+	if len(differing) > 0 && l.Flavor == flavor.MariaDB {
 		wantCode = 16 // TABLE_DIFF
 	}
 	if code != wantCode {

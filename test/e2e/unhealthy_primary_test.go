@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -55,7 +55,7 @@ var expectedFailoverReasons = map[string][]cluster.Reason{
 // TestFailover_PrimaryResourceFailures checks that Baton replaces a primary whose disk is full,
 // read-only or stalled, or that runs out of memory.
 func TestFailover_PrimaryResourceFailures(t *testing.T) {
-	testPrimaryResourceFailures(t, config.MariaDB)
+	testPrimaryResourceFailures(t, flavor.MariaDB)
 }
 
 func testPrimaryResourceFailures(t *testing.T, flavor string) {
@@ -91,7 +91,7 @@ func testPrimaryResourceFailures(t *testing.T, flavor string) {
 // TestBusyPrimary_CausesNoFailover checks that Baton keeps a primary that only waits for locks or
 // resources. Any other server would have the same problem.
 func TestBusyPrimary_CausesNoFailover(t *testing.T) {
-	testBusyPrimaryCausesNoFailover(t, config.MariaDB)
+	testBusyPrimaryCausesNoFailover(t, flavor.MariaDB)
 }
 
 func testBusyPrimaryCausesNoFailover(t *testing.T, flavor string) {
@@ -123,7 +123,7 @@ func testBusyPrimaryCausesNoFailover(t *testing.T, flavor string) {
 // Baton must not fail over, and must report the lock for as long as it is held.
 func TestBackupLock_IsReportedWithoutFailover(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	l, ctx := useSharedLab(t, config.MariaDB), testContext(t)
+	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +153,7 @@ func TestBackupLock_IsReportedWithoutFailover(t *testing.T) {
 // failover, another node must take over.
 func TestHealthCheck_FailsOverOnlyIfConfigured(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	testHealthCheckActions(t, config.MariaDB)
+	testHealthCheckActions(t, flavor.MariaDB)
 }
 
 func testHealthCheckActions(t *testing.T, flavor string) {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
@@ -214,7 +214,7 @@ func TestFailover_ClientNetworkLoss(t *testing.T) {
 	}
 }
 
-func useSharedMySQLLab(t *testing.T) *lab.Lab { return useSharedLab(t, config.MySQL) }
+func useSharedMySQLLab(t *testing.T) *lab.Lab { return useSharedLab(t, flavor.MySQL) }
 
 // TestOnMySQL runs the most important tests on MySQL, or all of them if BATON_E2E_MYSQL is "all".
 // It must be the last test that uses the shared lab, because that lab has servers of only one
@@ -225,7 +225,7 @@ func TestOnMySQL(t *testing.T) {
 		stopSharedLab(t) // the shared lab may use a different mysqld
 	}
 	defer stopSharedLab(t) // the remaining parallel tests use their own labs
-	skipUnlessLabAvailable(t, config.MySQL)
+	skipUnlessLabAvailable(t, flavor.MySQL)
 	all := os.Getenv(mysqlVar) == "all"
 	faults := []string{"crash", "power", "freeze", "agent-kill", "partition"}
 	if all {
@@ -236,13 +236,13 @@ func TestOnMySQL(t *testing.T) {
 	if !all {
 		return
 	}
-	t.Run("the connector recovers from faults", func(t *testing.T) { testConnectorRecovers(t, config.MySQL) })
-	t.Run("the connector applies nothing twice", func(t *testing.T) { testConnectorAppliesNothingTwice(t, config.MySQL) })
-	t.Run("store faults", func(t *testing.T) { testStoreFaults(t, config.MySQL) })
-	t.Run("replica faults", func(t *testing.T) { testReplicaFaults(t, config.MySQL) })
-	t.Run("primary resource failures", func(t *testing.T) { testPrimaryResourceFailures(t, config.MySQL) })
-	t.Run("busy primary", func(t *testing.T) { testBusyPrimaryCausesNoFailover(t, config.MySQL) })
-	t.Run("health check actions", func(t *testing.T) { testHealthCheckActions(t, config.MySQL) })
-	t.Run("a running cluster is adopted", func(t *testing.T) { testAdoptRunningCluster(t, config.MySQL) })
-	t.Run("reclone of a replica", func(t *testing.T) { testRecloneReplica(t, config.MySQL) })
+	t.Run("the connector recovers from faults", func(t *testing.T) { testConnectorRecovers(t, flavor.MySQL) })
+	t.Run("the connector applies nothing twice", func(t *testing.T) { testConnectorAppliesNothingTwice(t, flavor.MySQL) })
+	t.Run("store faults", func(t *testing.T) { testStoreFaults(t, flavor.MySQL) })
+	t.Run("replica faults", func(t *testing.T) { testReplicaFaults(t, flavor.MySQL) })
+	t.Run("primary resource failures", func(t *testing.T) { testPrimaryResourceFailures(t, flavor.MySQL) })
+	t.Run("busy primary", func(t *testing.T) { testBusyPrimaryCausesNoFailover(t, flavor.MySQL) })
+	t.Run("health check actions", func(t *testing.T) { testHealthCheckActions(t, flavor.MySQL) })
+	t.Run("a running cluster is adopted", func(t *testing.T) { testAdoptRunningCluster(t, flavor.MySQL) })
+	t.Run("reclone of a replica", func(t *testing.T) { testRecloneReplica(t, flavor.MySQL) })
 }

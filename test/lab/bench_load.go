@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/platform/clock"
 	"github.com/baton-db/baton/test/lab/load"
 	"github.com/baton-db/baton/test/lab/process"
@@ -123,7 +124,7 @@ func (o Options) ForLoadBench() Options {
 		o.Profile = string(config.Balanced)
 	}
 	redoLog := "innodb_log_file_size=128M"
-	if o.Flavor == config.MySQL {
+	if o.Flavor == flavor.MySQL {
 		redoLog = "loose_innodb_redo_log_capacity=128M"
 	}
 	o.Settings = append([]string{"innodb_buffer_pool_size=256M", redoLog}, o.Settings...)

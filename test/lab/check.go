@@ -6,7 +6,7 @@ import (
 	"os"
 	"os/exec"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
 	"github.com/baton-db/baton/test/lab/disk"
 )
@@ -15,7 +15,7 @@ import (
 // requirement and how to fix it.
 func CheckRequirements(o Options) error {
 	if o.Flavor == "" {
-		o.Flavor = config.MariaDB
+		o.Flavor = flavor.MariaDB
 	}
 	var missing []error
 	if os.Geteuid() != 0 {
@@ -24,7 +24,7 @@ func CheckRequirements(o Options) error {
 	needs := []requirement{{file: "ip", debianPackage: "iproute2"}, {file: "nft", debianPackage: "nftables"}}
 	if server, _, err := serverbin.Find(o.Flavor); err != nil {
 		missing = append(missing, err)
-	} else if o.Flavor == config.MariaDB {
+	} else if o.Flavor == flavor.MariaDB {
 		needs = append(needs, requirement{file: serverbin.ToolPath(server, "mariadb-install-db"), debianPackage: "mariadb-server"})
 	}
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/drivers"
 	"github.com/baton-db/baton/test/lab/load"
@@ -66,7 +66,7 @@ func (d *DataDirs) createTemplate(ctx context.Context) error {
 	if err := writeFile(accounts, []byte(sql), 0o600); err != nil {
 		return err
 	}
-	if d.Flavor == config.MySQL {
+	if d.Flavor == flavor.MySQL {
 		err := process.Run(ctx, d.Program, "--no-defaults", "--initialize-insecure",
 			"--user=root", "--skip-log-bin",
 			"--datadir="+d.path("template"), "--tmpdir="+d.path("tmp"), "--secure-file-priv=NULL",

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // Settings of the MySQL Router on the witness host. The agent on that host writes the router's
@@ -24,7 +24,7 @@ func (m mysqlRouterEndpoint) endpoint() Endpoint {
 	r := Endpoint{
 		Name: mysqlRouterName, Help: "a MySQL Router on the witness host, which the agent restarts with new destinations",
 		optional: true, needsWitness: true,
-		requirements: []requirement{{file: "mysqlrouter", serverFlavor: config.MySQL,
+		requirements: []requirement{{file: "mysqlrouter", serverFlavor: flavor.MySQL,
 			debianPackage: "mysql-router, or run `scripts/setup.sh mysql` to unpack it"}},
 		configEntry: func() configSection {
 			return configSection{"nodes": []string{witnessName}, "timeout": "10s", "mysqlrouter": configSection{

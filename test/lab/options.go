@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
 	"github.com/baton-db/baton/internal/db/drivers"
 )
@@ -114,7 +115,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	or(&o.Profile, "fast")
 	or(&o.Manager, ManagerBaton)
-	or(&o.Flavor, config.MariaDB)
+	or(&o.Flavor, flavor.MariaDB)
 	or(&o.Store, StoreEmbedded)
 	var err error
 	if o, err = o.withEndpoints(); err != nil {
@@ -161,8 +162,8 @@ func (o Options) withDefaults() (Options, error) {
 		return o, errors.New("default settings cannot be combined with asynchronous replication or automatic rewind")
 	case o.ClientNet && (o.Routed || o.Manager == ManagerKeepalived):
 		return o, errors.New("a separate client network cannot be combined with a router or with keepalived")
-	case o.Manager == ManagerKeepalived && o.Flavor != config.MariaDB:
-		return o, fmt.Errorf("the keepalived baseline supports only the flavor %s, not %s", config.MariaDB, o.Flavor)
+	case o.Manager == ManagerKeepalived && o.Flavor != flavor.MariaDB:
+		return o, fmt.Errorf("the keepalived baseline supports only the flavor %s, not %s", flavor.MariaDB, o.Flavor)
 	}
 
 	if o.Dir, err = filepath.Abs(o.Dir); err != nil {

@@ -1,7 +1,7 @@
 package lab
 
 import (
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // flavorDialect holds the statements, options and program names that differ between MySQL and
@@ -28,7 +28,7 @@ type flavorDialect struct {
 
 // dialect returns the flavorDialect of the lab's servers.
 func (l *Layout) dialect() flavorDialect {
-	if l.Flavor == config.MySQL {
+	if l.Flavor == flavor.MySQL {
 		return flavorDialect{
 			displayName: "MySQL", section: "[mysqld]\n", sharedHostOptions: mysqlShared, settings: mysqlSettings,
 			stop: "STOP REPLICA", start: "START REPLICA", status: "SHOW REPLICA STATUS", timeout: "replica_net_timeout",

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // ServerCA returns the certificate file of the CA that signs the servers' certificates. The agents
@@ -81,7 +81,7 @@ func (l *Layout) channelTLSOptions(node string) string {
 	}
 	cert, key := l.ServerCertificate(node)
 	options := ", MASTER_SSL=1, MASTER_SSL_VERIFY_SERVER_CERT=1, MASTER_SSL_CA='%s', MASTER_SSL_CERT='%s', MASTER_SSL_KEY='%s'"
-	if l.Flavor == config.MySQL {
+	if l.Flavor == flavor.MySQL {
 		options = strings.ReplaceAll(options, "MASTER", "SOURCE")
 	}
 	return fmt.Sprintf(options, l.ServerCA(), cert, key)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
@@ -96,7 +97,7 @@ func TestBackFill_KeepsPartialProgressAndResumes(t *testing.T) {
 	}
 	all := gtid.MustParse(old.QueryValue(t, "SELECT @@global.gtid_binlog_state"))
 	old.Kill(t)
-	log := backfill.Log{Flavor: backfill.MariaDB, Files: old.BinaryLogs(t)}
+	log := backfill.Log{Flavor: flavor.MariaDB, Files: old.BinaryLogs(t)}
 	var byteLimit atomic.Int64 // bytes until the sender freezes
 	byteLimit.Store(-1)
 	db1 := pipeFromSender(func(ctx context.Context, _ cluster.NodeName, q Request, w io.Writer) error {
@@ -170,7 +171,7 @@ func (p fakeProcess) Gone() bool  { return !bool(p) }
 func TestSender_ServesOnlyCandidateWhileServerIsDown(t *testing.T) {
 	record := cluster.Record{Epoch: 6, Primary: "db2"}
 	lookups := 0
-	k := &Sender{Flavor: backfill.MariaDB, Process: fakeProcess(false), Log: slog.New(slog.DiscardHandler),
+	k := &Sender{Flavor: flavor.MariaDB, Process: fakeProcess(false), Log: slog.New(slog.DiscardHandler),
 		Record:  func() cluster.Record { return record },
 		LastLog: func() (string, error) { lookups++; return "", errors.New("log location unknown") }}
 	give := func(from cluster.NodeName, epoch cluster.Epoch) error {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
@@ -111,7 +112,7 @@ func TestNextAuditDir_NumbersRepeatedAudits(t *testing.T) {
 		if !strings.HasSuffix(got, "/"+want) {
 			t.Fatalf("%s, want %s", got, want)
 		}
-		if _, err := txreport.Run(t.Context(), txreport.Job{Flavor: txreport.MariaDB}, got); err != nil {
+		if _, err := txreport.Run(t.Context(), txreport.Job{Flavor: flavor.MariaDB}, got); err != nil {
 			t.Fatal(err)
 		}
 	}

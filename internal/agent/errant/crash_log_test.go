@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
@@ -21,7 +22,7 @@ func newTestArchive(t *testing.T, d *divergedServer, limit int64) (*crashLogArch
 	log := slog.New(slog.DiscardHandler)
 	var condition string
 	o := Options{Cluster: "shop", Node: "db3", LostDir: filepath.Join(dir, "lost"),
-		Flavor: txreport.MariaDB, Program: "mariadb-binlog",
+		Flavor: flavor.MariaDB, Program: "mariadb-binlog",
 		Database: d.driver, LogLimit: func() int64 { return limit }, Log: log, OnDropped: func(detail string) { condition = detail }}
 	a := &auditor{Options: o, wake: make(chan struct{}, 1),
 		rowsAt: func(_ context.Context, _ cluster.NodeName, q rowsRequest) (r rowsResponse, err error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
@@ -67,7 +68,7 @@ func (d *divergedServer) diverge(t *testing.T, statements ...string) {
 	d.errant = gtid.MustParse(d.gtidState()).Subtract(gtid.MustParse(d.state))
 	log := slog.New(slog.DiscardHandler)
 	dir := t.TempDir()
-	o := Options{Cluster: "shop", Node: "db3", LostDir: filepath.Join(dir, "lost"), StateDir: dir, Flavor: txreport.MariaDB,
+	o := Options{Cluster: "shop", Node: "db3", LostDir: filepath.Join(dir, "lost"), StateDir: dir, Flavor: flavor.MariaDB,
 		Program: d.ToolPath("mariadb-binlog"), Database: d.driver, AuditWaitTimeout: time.Minute, Log: log}
 	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
 	d.r = &rewinder{o, a}

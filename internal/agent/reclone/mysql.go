@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/datadir"
@@ -91,7 +91,7 @@ func (c *Cloner) canFetch(ctx context.Context, place datadir.Dir) bool {
 
 // openSeed connects to the temporary server that fetches a copy. Its only account is root.
 func openSeed(socket string) (db.Server, error) {
-	driver, err := drivers.ForFlavor(config.MySQL)
+	driver, err := drivers.ForFlavor(flavor.MySQL)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/datadir"
@@ -180,7 +181,7 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 		}
 	}()
 
-	if c.Server().Flavor == config.MySQL {
+	if c.Server().Flavor == flavor.MySQL {
 		err = c.cloneFrom(ctx, s, place, info)
 	} else {
 		at.BinlogState, err = c.copyFrom(ctx, s, place, info)
@@ -219,7 +220,7 @@ func (c *Cloner) checkRecipient(ctx context.Context, place datadir.Dir) (datadir
 // MySQL a server plugin. A MySQL donor must be running. A MySQL recipient that cannot fetch the
 // copy itself needs the program for a temporary server.
 func (c *Cloner) checkTools(ctx context.Context, place datadir.Dir, isDonor bool) error {
-	if c.Server().Flavor != config.MySQL {
+	if c.Server().Flavor != flavor.MySQL {
 		_, err := datadir.FindBackupTool(realtime.Start)
 		return err
 	}

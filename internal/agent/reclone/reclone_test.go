@@ -12,6 +12,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
@@ -34,7 +35,7 @@ func newRecloneFixture(t *testing.T) *recloneFixture {
 	r := &recloneFixture{place: datadir.Dir(filepath.Join(dir, "data"))}
 	writeFile(t, filepath.Join(string(r.place), "ibdata1"), "old")
 	r.Cloner = &Cloner{Self: "db3", StateDir: dir, Database: recloneServer{r: r}, Log: slog.New(slog.DiscardHandler),
-		Server:         func() config.Server { return config.Server{Flavor: config.MariaDB} },
+		Server:         func() config.Server { return config.Server{Flavor: flavor.MariaDB} },
 		Record:         func() cluster.Record { return cluster.Record{} },
 		ReportProgress: func(string) {}, SetUnfinished: func(why string) { r.held = why }}
 	r.Start = func(context.Context) error {

@@ -25,6 +25,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // Options describes the cluster to generate files for.
@@ -156,7 +157,7 @@ func validateOutputDir(opts Options) config.Findings {
 
 func newAccounts(opts Options) Accounts {
 	if opts.Flavor == "" {
-		opts.Flavor = config.MariaDB
+		opts.Flavor = flavor.MariaDB
 	}
 	complete := func(a Account, user string) Account {
 		return Account{cmp.Or(a.User, user), cmp.Or(a.Password, randomPassword())}

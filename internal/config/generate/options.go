@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // OptionFileName is the name of the server's option file in a node's directory. It is installed
@@ -40,7 +40,7 @@ const (
 )
 
 // ServerOptions returns the options that Baton needs on a server of the given flavor and address.
-func ServerOptions(flavor string, address netip.Addr) []Option {
+func ServerOptions(flavorName string, address netip.Addr) []Option {
 	all := []Option{
 		{Name: "server_id", Value: strconv.FormatUint(uint64(ServerID(address)), 10),
 			Reason: "must be unique; derived from the server's address"},
@@ -53,7 +53,7 @@ func ServerOptions(flavor string, address netip.Addr) []Option {
 			Reason: "commits wait while the primary scans one file for a replica's position"},
 	}
 
-	if flavor == config.MySQL {
+	if flavorName == flavor.MySQL {
 		return append(all, []Option{
 			{Name: "innodb_flush_log_at_trx_commit", Value: "1", Reason: "likewise"},
 			{Name: "log_replica_updates", Value: "ON", TakesEffect: AfterRestart, Reason: "any server can become the primary"},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // Configuration returns the text of a node's baton.yaml. It contains the chosen values, and every
@@ -70,7 +71,7 @@ func explicitValues(opts Options, node cluster.NodeName) map[string]string {
 		"profile": Quote(string(cmp.Or(opts.Profile, config.Balanced))),
 		"mode":    Quote(string(cmp.Or(opts.Mode, cluster.ModeActive))),
 
-		"server.flavor": Quote(cmp.Or(opts.Flavor, config.MariaDB)),
+		"server.flavor": Quote(cmp.Or(opts.Flavor, flavor.MariaDB)),
 		"server.user":   "baton", "server.password_file": "agent.password",
 		"server.replication.user": "baton_repl", "server.replication.password_file": "repl.password",
 		"server.probe.user": "baton_probe", "server.probe.password_file": "probe.password",

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 )
 
@@ -33,7 +34,7 @@ func testAuditor(t *testing.T, n *testNode) {
 	}
 	n.Exec(t, "CREATE TABLE app.long (v LONGTEXT)", "INSERT INTO app.long VALUES (REPEAT('x', 5000000))")
 	executed := n.executedGTIDs()
-	if n.options.Flavor == MariaDB { // safe crash recovery after rotation needs a synced redo log
+	if n.options.Flavor == flavor.MariaDB { // safe crash recovery after rotation needs a synced redo log
 		n.runStep(func(ctx context.Context, s db.Session) error { return s.RotateLargeBinlog(ctx) })
 		if kept, err := n.db.BinaryLogs(testContext(t)); err != nil || len(kept) != len(logs) {
 			t.Errorf("the binary log was rotated although the redo log is not synced: %v, %v", kept, err)
@@ -78,7 +79,7 @@ func testAuditor(t *testing.T, n *testNode) {
 	if err != nil {
 		t.Error(err)
 	}
-	if _, can := n.openSession().(db.Rewinder); can != (n.options.Flavor == MariaDB) {
+	if _, can := n.openSession().(db.Rewinder); can != (n.options.Flavor == flavor.MariaDB) {
 		t.Errorf("the session implements db.Rewinder: %t; want true only for MariaDB", can)
 	}
 }
@@ -87,7 +88,7 @@ func testAuditor(t *testing.T, n *testNode) {
 // recover all transactions in the new file, whether or not the binary log is synced.
 func testCrashAfterBinlogRotation(t *testing.T, n *testNode) {
 	n.options.Args = n.spec.writableStartArgs
-	if n.options.Flavor == MariaDB {
+	if n.options.Flavor == flavor.MariaDB {
 		n.options.Args = append(n.options.Args, "--innodb-flush-log-at-trx-commit=3")
 	}
 	n.Exec(t, "SET GLOBAL read_only = 0", "CREATE TABLE app.another (v LONGTEXT)")

@@ -9,14 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
-)
-
-// The supported server flavors.
-const (
-	MariaDB = "mariadb"
-	MySQL   = "mysql"
 )
 
 // flavorSpec contains the flavor-specific details that the suite cannot get from the driver.
@@ -43,8 +38,8 @@ type flavorSpec struct {
 	canHaveStaleRelayPosition bool
 }
 
-func specForFlavor(flavor string) flavorSpec {
-	if flavor == MySQL {
+func specForFlavor(flavorName string) flavorSpec {
+	if flavorName == flavor.MySQL {
 		return mysqlSpec()
 	}
 	return mariadbSpec()
@@ -166,16 +161,16 @@ const RequireVar = "BATON_REQUIRE"
 // RequireServer returns the server binary of a flavor and its version. If none is installed, it
 // skips the test with a prominent message, or fails the test if the environment requires that
 // flavor.
-func RequireServer(t testing.TB, flavor string) (mysqld, version string) {
+func RequireServer(t testing.TB, flavorName string) (mysqld, version string) {
 	t.Helper()
-	mysqld, version, err := serverbin.Find(flavor)
-	if err == nil && flavor == MariaDB {
+	mysqld, version, err := serverbin.Find(flavorName)
+	if err == nil && flavorName == flavor.MariaDB {
 		_, err = exec.LookPath(serverbin.ToolPath(mysqld, "mariadb-install-db"))
 	}
 	if err == nil {
 		return mysqld, version
 	}
-	if slices.Contains(strings.Fields(os.Getenv(RequireVar)), flavor) || serverbin.FromEnv(flavor) != "" {
+	if slices.Contains(strings.Fields(os.Getenv(RequireVar)), flavorName) || serverbin.FromEnv(flavorName) != "" {
 		t.Fatalf("NOTHING WAS TESTED, but the environment requires this server: %v", err)
 	}
 	t.Skipf("SKIPPED, NOTHING WAS TESTED: %v", err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 )
 
@@ -106,7 +107,7 @@ func testObserver(t *testing.T, d Driver) {
 		wantSetting("net_write_timeout", got.NetWrite)
 		wantSetting("connect_timeout", got.Connect)
 		wantSetting("back_log", got.BackLog)
-		if mariadb := id.Flavor == "mariadb"; (got.Keepalive != nil) != mariadb {
+		if mariadb := id.Flavor == flavor.MariaDB; (got.Keepalive != nil) != mariadb {
 			t.Errorf("want a keepalive setting only on MariaDB; got %v", got.Keepalive)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 )
@@ -221,7 +222,7 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		}
 	})
 	t.Run("replicates again after a crash with out-of-order workers", func(t *testing.T) {
-		if d.Flavor != MySQL {
+		if d.Flavor != flavor.MySQL {
 			t.Skip("only MySQL is affected")
 		}
 		db2.replicateFrom(db1, false)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 )
@@ -68,7 +69,7 @@ func testReplication(t *testing.T, d Driver) {
 			t.Fatalf("got %+v", o)
 		}
 		name := "rpl_semi_sync_source_timeout"
-		if db1.observe().Server.Flavor == "mariadb" {
+		if db1.observe().Server.Flavor == flavor.MariaDB {
 			name = "rpl_semi_sync_master_timeout"
 		}
 		db1.Exec(t, "SET GLOBAL "+name+" = 10000")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 )
 
@@ -33,7 +34,7 @@ func testSkipSequenceNumbers(t *testing.T, d Driver) {
 	}
 	skip := func(ctx context.Context, s db.Session) (markerRefusal string, err error) {
 		t.Helper()
-		if d.Flavor != MariaDB {
+		if d.Flavor != flavor.MariaDB {
 			return s.SkipSequenceNumbers(ctx, epoch, "db1")
 		}
 		before := lastSequenceNumber()
@@ -74,11 +75,11 @@ func testSkipSequenceNumbers(t *testing.T, d Driver) {
 			return o.Server.Replica.Receiver && o.Server.Executed.Contains(db1.executedGTIDs())
 		})
 		db2.waitForRow(300 + i)
-		if d.Flavor == MariaDB && db2.observe().Server.Marker != epoch {
+		if d.Flavor == flavor.MariaDB && db2.observe().Server.Marker != epoch {
 			t.Errorf("the replica lacks the marker of epoch %d; got %s", epoch, describeObservation(db2.observe()))
 		}
 	}
-	if d.Flavor != MariaDB {
+	if d.Flavor != flavor.MariaDB {
 		return // MySQL loses no transaction that a replica has received
 	}
 	if _, err := db1.openSession().SkipSequenceNumbers(testContext(t), epoch, "db1"); err == nil {

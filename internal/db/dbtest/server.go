@@ -16,6 +16,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
 )
 
@@ -53,7 +54,7 @@ type Server struct {
 func Start(t testing.TB, o Options) *Server {
 	t.Helper()
 	if o.Flavor == "" {
-		o.Flavor = MariaDB
+		o.Flavor = flavor.MariaDB
 	}
 	mysqld, version := RequireServer(t, o.Flavor)
 	from, err := dataDirTemplates.dirFor(o.Flavor, mysqld, version)
@@ -224,7 +225,7 @@ func (s *Server) ExecUnlogged(t testing.TB, statements ...string) {
 	}
 	defer c.Close()
 	statements = append(append([]string{"SET sql_log_bin=0"}, statements...), "SET sql_log_bin=1")
-	if s.options.Flavor == MySQL && s.QueryValue(t, "SELECT @@global.super_read_only") == "1" {
+	if s.options.Flavor == flavor.MySQL && s.QueryValue(t, "SELECT @@global.super_read_only") == "1" {
 		// super_read_only also applies to root.
 		statements = append(append([]string{"SET GLOBAL super_read_only=OFF"}, statements...),
 			"SET GLOBAL super_read_only=ON")

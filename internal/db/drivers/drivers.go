@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/mariadb"
 	"github.com/baton-db/baton/internal/db/mysql"
@@ -28,8 +29,8 @@ type Driver struct {
 
 func driversByFlavor() map[string]Driver {
 	return map[string]Driver{
-		"mariadb": {func(c db.Config) (db.Server, error) { return mariadb.Open(c) }, mariadb.LeastPrivilegeSQL, mariadb.Privileges()},
-		"mysql":   {func(c db.Config) (db.Server, error) { return mysql.Open(c) }, mysql.LeastPrivilegeSQL, mysql.Privileges()},
+		flavor.MariaDB: {func(c db.Config) (db.Server, error) { return mariadb.Open(c) }, mariadb.LeastPrivilegeSQL, mariadb.Privileges()},
+		flavor.MySQL:   {func(c db.Config) (db.Server, error) { return mysql.Open(c) }, mysql.LeastPrivilegeSQL, mysql.Privileges()},
 	}
 }
 

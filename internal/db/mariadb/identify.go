@@ -3,6 +3,7 @@ package mariadb
 import (
 	"context"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
@@ -16,7 +17,7 @@ func identify(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 	}
 	v := got[0]
 	id := db.Identity{
-		Flavor:                    "mariadb",
+		Flavor:                    flavor.MariaDB,
 		Version:                   v["@@version"],
 		ID:                        uint32(sqlbase.ParseNumber(v["@@global.server_id"])),
 		BinLog:                    sqlbase.IsOn(v["@@global.log_bin"]),

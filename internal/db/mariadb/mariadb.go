@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
@@ -29,7 +30,7 @@ func newDialect() sqlbase.Dialect {
 	return sqlbase.Dialect{
 		GroupCommitWait: "binlog_commit_wait_usec", GroupCommitCount: "binlog_commit_wait_count",
 
-		Flavor: "mariadb",
+		Flavor: flavor.MariaDB,
 		SessionVariables: map[string]string{"max_statement_time": "0", "idle_transaction_timeout": "0",
 			"idle_write_transaction_timeout": "0"}, // Baton enforces its own deadlines
 		ProbeVariables: map[string]string{"lock_wait_timeout": "0", "innodb_lock_wait_timeout": "0"},

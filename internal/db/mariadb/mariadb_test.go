@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/internal/db/mariadb"
 )
 
 var driver = dbtest.Driver{
-	Flavor: dbtest.MariaDB,
+	Flavor: flavor.MariaDB,
 	Open: func(s *dbtest.Server, agent, prober db.Account,
 		nodeOf func(string, int) (cluster.NodeName, bool)) (db.Server, error) {
 		return mariadb.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nodeOf})

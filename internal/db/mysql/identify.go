@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
@@ -23,7 +24,7 @@ func identify(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 	_, source := v["rpl_semi_sync_source_enabled"]
 	_, replica := v["rpl_semi_sync_replica_enabled"]
 	id := db.Identity{
-		Flavor:             "mysql",
+		Flavor:             flavor.MySQL,
 		Version:            v["version"],
 		ID:                 uint32(sqlbase.ParseNumber(v["server_id"])),
 		BinLog:             sqlbase.IsOn(v["log_bin"]),

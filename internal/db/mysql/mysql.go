@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
@@ -33,7 +34,7 @@ func newDialect() sqlbase.Dialect {
 	return sqlbase.Dialect{
 		GroupCommitWait: "binlog_group_commit_sync_delay", GroupCommitCount: "binlog_group_commit_sync_no_delay_count",
 
-		Flavor:           "mysql",
+		Flavor:           flavor.MySQL,
 		SessionVariables: map[string]string{"max_execution_time": "0"}, // Baton enforces its own deadlines
 		// One second is the shortest lock wait timeout that MySQL accepts.
 		ProbeVariables: map[string]string{"lock_wait_timeout": "1", "innodb_lock_wait_timeout": "1"},

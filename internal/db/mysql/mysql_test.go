@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/internal/db/mysql"
 )
 
 var driver = dbtest.Driver{
-	Flavor: dbtest.MySQL,
+	Flavor: flavor.MySQL,
 	Open: func(s *dbtest.Server, agent, prober db.Account,
 		nodeOf func(string, int) (cluster.NodeName, bool)) (db.Server, error) {
 		return mysql.Open(db.Config{Socket: s.Socket, Agent: agent, Writer: prober, NodeOf: nodeOf})
@@ -31,7 +32,7 @@ func noNodes(string, int) (cluster.NodeName, bool) { return "", false }
 
 func TestDriver_RejectsOtherFlavor(t *testing.T) {
 	t.Parallel()
-	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MariaDB})
+	s := dbtest.Start(t, dbtest.Options{Flavor: flavor.MariaDB})
 	driver, err := mysql.Open(db.Config{Socket: s.Socket, Agent: db.Account{User: "root"},
 		Writer: db.Account{User: "w"}, NodeOf: noNodes})
 	if err != nil {
@@ -53,7 +54,7 @@ func TestDriver_RejectsOtherFlavor(t *testing.T) {
 // reported as weak, and that SetSourceSemiSync corrects it.
 func TestObserve_ReportsTooLowAckCount(t *testing.T) {
 	t.Parallel()
-	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MySQL})
+	s := dbtest.Start(t, dbtest.Options{Flavor: flavor.MySQL})
 	agent := db.Account{User: "baton", Password: "a"}
 	s.ExecUnlogged(t, driver.Accounts(agent, db.Account{User: "baton_probe", Password: "p"},
 		db.Account{User: "r", Password: "r"})...)
@@ -88,7 +89,7 @@ func TestObserve_ReportsTooLowAckCount(t *testing.T) {
 // itself fails, because the test has no donor.
 func TestCloneFrom_SetsBandwidthLimit(t *testing.T) {
 	t.Parallel()
-	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MySQL, Args: []string{"--plugin-load-add=mysql_clone.so"}})
+	s := dbtest.Start(t, dbtest.Options{Flavor: flavor.MySQL, Args: []string{"--plugin-load-add=mysql_clone.so"}})
 	agent := db.Account{User: "baton", Password: "a"}
 	s.ExecUnlogged(t, driver.Accounts(agent, db.Account{User: "baton_probe", Password: "p"},
 		db.Account{User: "r", Password: "r"})...)
@@ -123,7 +124,7 @@ func TestAdminPort_UsedAtConnectionLimit(t *testing.T) {
 	}
 	port := l.Addr().(*net.TCPAddr).Port
 	l.Close()
-	s := dbtest.Start(t, dbtest.Options{Flavor: dbtest.MySQL,
+	s := dbtest.Start(t, dbtest.Options{Flavor: flavor.MySQL,
 		Args: []string{"--admin-address=127.0.0.1", "--admin-port=" + strconv.Itoa(port), "--max-connections=10"}})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
 	s.ExecUnlogged(t, driver.Accounts(agent, prober, db.Account{User: "r", Password: "r"})...)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // bufferPoolPollInterval is the interval for polling the progress of a buffer pool dump or load.
@@ -94,7 +96,7 @@ func (s *Server) Tablespaces(ctx context.Context) (map[uint32]string, error) {
 	}
 	defer l.Close()
 	table := "INNODB_SYS_TABLESPACES"
-	if s.dialect.Flavor == "mysql" {
+	if s.dialect.Flavor == flavor.MySQL {
 		table = "INNODB_TABLESPACES"
 	}
 	rows, err := l.Query(ctx, "SELECT SPACE AS number, NAME AS name FROM information_schema."+table)

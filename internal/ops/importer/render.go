@@ -11,6 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 const configHeader = `# Made by "baton import" from %s.
@@ -104,7 +105,7 @@ func (d *draft) setCommonKeys() {
 	if d.known.Flavor != "" {
 		d.keys["server.flavor"] = generate.Quote(d.known.Flavor)
 	}
-	set("server.flavor", config.MariaDB)
+	set("server.flavor", flavor.MariaDB)
 	if d.known.Socket != "" {
 		set("server.socket", generate.Quote(d.known.Socket))
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 func isReplicationManager(text string) bool {
@@ -237,7 +237,7 @@ func repmanRules(get func(string) string) []rule {
 				s.Outcome, s.Why = BuiltIn, "unacknowledged transactions are rewound if the server supports it: rejoin.unacknowledged"
 				return
 			}
-			if d.known.Flavor == config.MySQL {
+			if d.known.Flavor == flavor.MySQL {
 				s.Outcome, s.Why = NoEquivalent, "rewind is not supported on MySQL"
 				return
 			}

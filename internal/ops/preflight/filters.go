@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
@@ -20,7 +21,7 @@ func addFiltersAndDelay(ctx context.Context, server config.Server, a db.Account,
 	}
 	defer pool.Close()
 	status, connection, logged := "SHOW ALL SLAVES STATUS", "Connection_name", "SHOW MASTER STATUS"
-	if seen.Flavor == config.MySQL {
+	if seen.Flavor == flavor.MySQL {
 		status, connection, logged = "SHOW REPLICA STATUS", "Channel_Name", "SHOW BINARY LOG STATUS"
 	}
 	sources, err := queryRows(ctx, pool, status)
@@ -31,7 +32,7 @@ func addFiltersAndDelay(ctx context.Context, server config.Server, a db.Account,
 		seen.Filters = append(seen.Filters, extractFilters(row[connection], row)...)
 		seen.Delay = max(seen.Delay, int(sqlbase.ParseNumber(row["SQL_Delay"])))
 	}
-	if seen.Flavor == config.MySQL { // global filters also apply to future channels
+	if seen.Flavor == flavor.MySQL { // global filters also apply to future channels
 		rows, err := queryRows(ctx, pool, "SELECT filter_name AS name, filter_rule AS rule FROM performance_schema.replication_applier_global_filters")
 		if err != nil {
 			return err

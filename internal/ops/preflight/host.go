@@ -17,6 +17,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/datadir"
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/fence"
@@ -81,7 +82,7 @@ func recloneProblems(s config.Server) (problems []string) {
 	if len(s.Stop) == 0 {
 		return nil
 	}
-	if s.Flavor == config.MariaDB {
+	if s.Flavor == flavor.MariaDB {
 		if _, err := datadir.FindBackupTool(nil); err != nil {
 			problems = append(problems, err.Error())
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
@@ -271,10 +272,10 @@ func TestRecloneProblems(t *testing.T) {
 		server config.Server
 		want   []string
 	}{
-		"reclone is not configured": {config.Server{Flavor: config.MySQL, DataDir: file}, nil},
-		"all requirements are met":  {config.Server{Flavor: config.MySQL, Stop: stop, Start: start, DataDir: dir}, nil},
-		"server.start is missing":   {config.Server{Flavor: config.MySQL, Stop: stop}, []string{"server.start"}},
-		"datadir is not a directory": {config.Server{Flavor: config.MySQL, Stop: stop, Start: start, DataDir: file},
+		"reclone is not configured": {config.Server{Flavor: flavor.MySQL, DataDir: file}, nil},
+		"all requirements are met":  {config.Server{Flavor: flavor.MySQL, Stop: stop, Start: start, DataDir: dir}, nil},
+		"server.start is missing":   {config.Server{Flavor: flavor.MySQL, Stop: stop}, []string{"server.start"}},
+		"datadir is not a directory": {config.Server{Flavor: flavor.MySQL, Stop: stop, Start: start, DataDir: file},
 			[]string{"not a directory"}},
 	} {
 		got := recloneProblems(tt.server)
@@ -284,7 +285,7 @@ func TestRecloneProblems(t *testing.T) {
 	}
 
 	t.Setenv("PATH", dir)
-	if got := recloneProblems(config.Server{Flavor: config.MariaDB, Stop: stop, Start: start}); len(got) != 1 ||
+	if got := recloneProblems(config.Server{Flavor: flavor.MariaDB, Stop: stop, Start: start}); len(got) != 1 ||
 		!strings.Contains(got[0], "mariadb-backup") {
 		t.Errorf("without mariadb-backup: %q", got)
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
@@ -27,7 +28,7 @@ func (s ServerInspector) addKeylessTables(ctx context.Context, seen *config.Serv
 // keylessTables lists the tables that have neither a primary key nor a unique key on NOT NULL
 // columns. It reads row counts only for these tables, because that makes the server open each
 // table.
-func (s ServerInspector) keylessTables(ctx context.Context, flavor string) ([]config.TableSize, error) {
+func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) ([]config.TableSize, error) {
 	server := s.cfg.ServerOf(s.cfg.Node)
 	pool, err := openPool("unix", server.Socket, db.Account{User: server.User, Password: s.passwords.Agent.Reveal()}, nil)
 	if err != nil {
@@ -42,7 +43,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavor string) ([]co
 	} else if err != nil {
 		return nil, err
 	}
-	if flavor == config.MySQL { // row counts are cached for a day otherwise
+	if flavorName == flavor.MySQL { // row counts are cached for a day otherwise
 		if _, err := pool.ExecContext(ctx, "SET SESSION information_schema_stats_expiry = 0"); err != nil {
 			return nil, err
 		}
@@ -81,7 +82,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavor string) ([]co
 		}
 		rows := sqlbase.ParseNumber(row["n"])
 		// MySQL updates its estimate only a few seconds after a table was filled.
-		if flavor == config.MySQL && row["recent"] == "1" && rows < maxCountedRows && counted < maxCountedTables {
+		if flavorName == flavor.MySQL && row["recent"] == "1" && rows < maxCountedRows && counted < maxCountedTables {
 			counted++
 			rows = max(rows, countRows(ctx, pool, t))
 		}

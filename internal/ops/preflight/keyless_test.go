@@ -7,17 +7,18 @@ import (
 	"testing"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
 func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
 	t.Parallel()
-	for _, flavor := range []string{dbtest.MariaDB, dbtest.MySQL} {
-		t.Run(flavor, func(t *testing.T) {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			s := startConfiguredServer(t, dbtest.Options{Flavor: flavor})
+			s := startConfiguredServer(t, dbtest.Options{Flavor: flavorName})
 			cfg := mustLoad(t, writeTestConfig(t, s, [3]int{s.Port, closedPort, closedPort}, ""))
-			if flavor == dbtest.MySQL {
+			if flavorName == flavor.MySQL {
 				cfg = loadMySQLConfig(t, s)
 			}
 			values := make([]string, 1500)

@@ -74,7 +74,7 @@ func TestCheckStart_MisconfiguredMySQL(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := startConfiguredServer(t, dbtest.Options{Flavor: dbtest.MySQL, Args: tt.args})
+			s := startConfiguredServer(t, dbtest.Options{Flavor: flavor.MySQL, Args: tt.args})
 			if tt.revoke != "" {
 				s.ExecUnlogged(t, tt.revoke)
 			}
@@ -119,7 +119,7 @@ func TestCheckStart_UnsupportedServers(t *testing.T) {
 			"--wsrep-node-address=127.0.0.1", fmt.Sprintf(
 				"--wsrep-provider-options=gmcast.listen_addr=tcp://127.0.0.1:%d;gcache.size=1M", dbtest.FreePort(t))}},
 			"with Galera is not supported: Galera decides by itself which servers take writes (SELECT @@global.wsrep_on, @@global.wsrep_provider); "},
-		"Group Replication": {dbtest.Options{Flavor: dbtest.MySQL,
+		"Group Replication": {dbtest.Options{Flavor: flavor.MySQL,
 			Args: []string{"--plugin-load-add=group_replication.so", "--group-replication-group-name=" + group,
 				"--group-replication-start-on-boot=OFF"}},
 			"with Group Replication is not supported: the group elects its primary by itself (SELECT @@global.group_replication_group_name); "},
@@ -157,7 +157,7 @@ func TestCheckStart_UnsupportedServers(t *testing.T) {
 // error for the server.
 func TestCheckStart_WrongFlavor(t *testing.T) {
 	t.Parallel()
-	mysql := startConfiguredServer(t, dbtest.Options{Flavor: dbtest.MySQL})
+	mysql := startConfiguredServer(t, dbtest.Options{Flavor: flavor.MySQL})
 	found := checkAtStart(t, mustLoad(t, writeTestConfig(t, mysql, [3]int{mysql.Port, closedPort, closedPort}, "")))
 	version := mysql.QueryValue(t, "SELECT VERSION()")
 	wantOnlyError(t, found, mysql, "server.flavor: the server of db1 is mysql "+version+
@@ -177,9 +177,9 @@ func wantOnlyError(t *testing.T, found config.Findings, s *dbtest.Server, want s
 	}
 }
 
-func orMariaDB(flavor string) string {
-	if flavor == "" {
-		return config.MariaDB
+func orMariaDB(flavorName string) string {
+	if flavorName == "" {
+		return flavor.MariaDB
 	}
-	return flavor
+	return flavorName
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/pki"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/internal/db/drivers"
@@ -31,7 +32,7 @@ var (
 // generates.
 func startConfiguredServer(t *testing.T, o dbtest.Options) *dbtest.Server {
 	t.Helper()
-	if orMariaDB(o.Flavor) == config.MariaDB {
+	if orMariaDB(o.Flavor) == flavor.MariaDB {
 		o.Args = append([]string{"--init-rpl-role=SLAVE"}, o.Args...)
 	}
 	s := dbtest.Start(t, o)
@@ -50,9 +51,9 @@ func startConfiguredServer(t *testing.T, o dbtest.Options) *dbtest.Server {
 }
 
 // durableSettingsSQL returns the statements that make commits survive a power failure.
-func durableSettingsSQL(flavor string) []string {
+func durableSettingsSQL(flavorName string) []string {
 	flush := "1"
-	if orMariaDB(flavor) == config.MariaDB {
+	if orMariaDB(flavorName) == flavor.MariaDB {
 		flush = "3"
 	}
 	return []string{"SET GLOBAL sync_binlog = 1", "SET GLOBAL innodb_flush_log_at_trx_commit = " + flush}
@@ -258,7 +259,7 @@ func TestCheck_SettingsUnsuitableForPrimary(t *testing.T) {
 		"listens on another address": {change: elsewhere,
 			want: []string{"server of db1: it listens only on 127.0.0.1, so replicas and clients cannot reach it at 127.0.0.4 (SELECT @@global.bind_address); " +
 				"set bind_address = 0.0.0.0 in its option file and restart it"}},
-		"MySQL listens on another address": {flavor: dbtest.MySQL, change: elsewhere,
+		"MySQL listens on another address": {flavor: flavor.MySQL, change: elsewhere,
 			want: []string{"server of db1: it listens only on 127.0.0.1, so replicas and clients cannot reach it at 127.0.0.4 (SELECT @@global.bind_address); " +
 				"set bind_address = 0.0.0.0 in its option file and restart it"}},
 		"requires TLS": {prepare: []string{"SET GLOBAL require_secure_transport = ON"},
@@ -273,7 +274,7 @@ func TestCheck_SettingsUnsuitableForPrimary(t *testing.T) {
 			"server of db1: it filters out changes (binlog_ignore_db = scratch), which would be missing for clients after it becomes primary; remove the filter from its option file and restart it, or set never: true for db1 so that it is never promoted",
 			"server of db1: it filters out changes (replicate_ignore_db = logs), which would be missing for clients after it becomes primary; remove the filter from its option file and restart it, or set never: true for db1 so that it is never promoted",
 		}},
-		"MySQL filters tables": {flavor: dbtest.MySQL,
+		"MySQL filters tables": {flavor: flavor.MySQL,
 			args: []string{"--replicate-wild-ignore-table=logs.%", "--binlog-do-db=shop"}, want: []string{
 				"server of db1: it filters out changes (binlog_do_db = shop), which would be missing for clients after it becomes primary; remove the filter from its option file and restart it, or set never: true for db1 so that it is never promoted",
 				"server of db1: it filters out changes (replicate_wild_ignore_table = logs.%), which would be missing for clients after it becomes primary; remove the filter from its option file and restart it, or set never: true for db1 so that it is never promoted",
@@ -283,13 +284,13 @@ func TestCheck_SettingsUnsuitableForPrimary(t *testing.T) {
 			want: []string{"server of db1: it filters out changes (replicate_do_db = shop of connection east), which would be missing for clients after it becomes primary; remove the filter from its option file and restart it, or set never: true for db1 so that it is never promoted"}},
 		"delayed replication": {prepare: []string{"CHANGE MASTER TO MASTER_HOST = '127.0.0.9', MASTER_USER = 'x', MASTER_DELAY = 3600"},
 			want: []string{"warning: server of db1: it replicates with a delay of 3600 s, which a promotion would have to wait for (SHOW ALL SLAVES STATUS); STOP SLAVE; CHANGE MASTER TO MASTER_DELAY = 0; START SLAVE, or set never: true for db1 so that it is never promoted"}},
-		"MySQL with delayed replication": {flavor: dbtest.MySQL,
+		"MySQL with delayed replication": {flavor: flavor.MySQL,
 			prepare: []string{"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.9', SOURCE_USER = 'x', SOURCE_DELAY = 3600"},
 			want:    []string{"warning: server of db1: it replicates with a delay of 3600 s, which a promotion would have to wait for (SHOW REPLICA STATUS); STOP REPLICA SQL_THREAD; CHANGE REPLICATION SOURCE TO SOURCE_DELAY = 0; START REPLICA SQL_THREAD, or set never: true for db1 so that it is never promoted"}},
 		"recovers unacknowledged transactions": {args: []string{"--init-rpl-role=MASTER"},
 			want: []string{"warning: server of db1: after a crash as primary, it would recover unacknowledged transactions and could not replicate from the new primary automatically" + printDefaultsHint +
 				"set init_rpl_role = SLAVE in its option file; no restart is needed"}},
-		"MySQL admin port on another address": {flavor: dbtest.MySQL,
+		"MySQL admin port on another address": {flavor: flavor.MySQL,
 			args:   []string{"--admin-address=127.0.0.3", fmt.Sprintf("--admin-port=%d", extra)},
 			change: func(c *config.Config) { c.Nodes[0].Server.ExtraPort = extra },
 			want: []string{fmt.Sprintf("warning: nodes[0].server.extra_port: the agent cannot use this port when all other connections are in use: query the server at 127.0.0.1:%[1]d as baton: the server does not respond: dial tcp 127.0.0.1:%[1]d: connect: connection refused; ", extra) +
@@ -300,7 +301,7 @@ func TestCheck_SettingsUnsuitableForPrimary(t *testing.T) {
 			s := startConfiguredServer(t, dbtest.Options{Flavor: tt.flavor, Args: tt.args})
 			s.ExecUnlogged(t, tt.prepare...)
 			cfg := mustLoad(t, writeTestConfig(t, s, [3]int{s.Port, closedPort, closedPort}, ""))
-			if tt.flavor == dbtest.MySQL {
+			if tt.flavor == flavor.MySQL {
 				cfg = loadMySQLConfig(t, s)
 			}
 			if tt.change != nil {

@@ -12,12 +12,13 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
 func forEachFlavor(t *testing.T, test func(t *testing.T, h *testHost)) {
-	for flavor, args := range map[string][]string{config.MariaDB: nil, config.MySQL: {config.MySQL}} {
-		t.Run(flavor, func(t *testing.T) {
+	for flavorName, args := range map[string][]string{flavor.MariaDB: nil, flavor.MySQL: {flavor.MySQL}} {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
 			test(t, newTestHost(t, func(o *generate.Options) { o.Mode = cluster.ModeObserve }, args...))
 		})
@@ -91,7 +92,7 @@ func TestAccounts_OperatorAccountIsNeverAltered(t *testing.T) {
 		h.server.ExecUnlogged(t, "GRANT REPLICATION SLAVE ON *.* TO repl@'127.0.0.%'")
 		before = h.accountState("repl", "%")
 		h.writeSourceFile("repl.password", "operator")
-		if found := h.mustSucceed(); (h.cfg.Server.Flavor == config.MySQL) != strings.Contains(fmt.Sprint(found), "lacks BACKUP_ADMIN") {
+		if found := h.mustSucceed(); (h.cfg.Server.Flavor == flavor.MySQL) != strings.Contains(fmt.Sprint(found), "lacks BACKUP_ADMIN") {
 			t.Errorf("warnings: %v", found)
 		}
 		h.assertLogin("repl", "operator")

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 	"github.com/baton-db/baton/internal/platform/runcmd"
 )
@@ -22,9 +22,9 @@ type adminClient struct {
 	secrets      []string // values to redact from errors
 }
 
-func newAdminClient(flavor, socket string, o Options) (adminClient, error) {
+func newAdminClient(flavorName, socket string, o Options) (adminClient, error) {
 	programs := []string{"mariadb", "mysql"}
-	if flavor == config.MySQL {
+	if flavorName == flavor.MySQL {
 		programs = []string{"mysql"}
 	}
 	if o.Client != "" {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
@@ -19,8 +20,8 @@ import (
 // optionDirs lists the directories in which distributions keep the server's option files. Baton's
 // file is named so that it is read last.
 var optionDirs = map[string][]string{
-	config.MariaDB: {"/etc/mysql/mariadb.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
-	config.MySQL:   {"/etc/mysql/mysql.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
+	flavor.MariaDB: {"/etc/mysql/mariadb.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
+	flavor.MySQL:   {"/etc/mysql/mysql.conf.d", "/etc/my.cnf.d", "/etc/mysql/conf.d"},
 }
 
 // planOptionFile adds the step that writes Baton's option file to a directory that the server
@@ -88,8 +89,8 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 	return append(found, f)
 }
 
-func readOnlyVariable(flavor string) string {
-	if flavor == config.MySQL {
+func readOnlyVariable(flavorName string) string {
+	if flavorName == flavor.MySQL {
 		return "super_read_only"
 	}
 	return "read_only"

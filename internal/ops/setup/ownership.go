@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
@@ -33,11 +34,11 @@ func (a account) matchesGrantee(g sqlbase.Grantee) bool { return a.user == g.Use
 func (a account) isMarked() bool { return len(a.privileges[sqlbase.ManagedSchema+".*"]) > 0 }
 
 // readAccounts returns the server's accounts with the given user names.
-func (a adminClient) readAccounts(ctx context.Context, flavor string, users []string) (all []account, err error) {
+func (a adminClient) readAccounts(ctx context.Context, flavorName string, users []string) (all []account, err error) {
 	query := `SELECT 'account', HEX(user), host, IFNULL(JSON_VALUE(priv, '$.plugin'), ''),
 		IFNULL(HEX(JSON_VALUE(priv, '$.authentication_string')), ''), priv LIKE '%unix_socket%',
 		JSON_VALUE(priv, '$.account_locked') IN ('1', 'true'), JSON_VALUE(priv, '$.password_last_changed') = 0 FROM mysql.global_priv`
-	if flavor == config.MySQL {
+	if flavorName == flavor.MySQL {
 		query = `SELECT 'account', HEX(user), host, plugin, IFNULL(HEX(authentication_string), ''), plugin = 'auth_socket',
 			account_locked = 'Y', password_expired = 'Y' FROM mysql.user`
 	}

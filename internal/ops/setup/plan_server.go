@@ -202,9 +202,9 @@ func (p *plan) plansRestart() bool {
 
 // resetBinlogSQL returns the statements that reset the binary log and GTID state of an empty
 // server.
-func resetBinlogSQL(flavor, version string) []string {
+func resetBinlogSQL(flavorName, version string) []string {
 	switch {
-	case flavor == config.MariaDB:
+	case flavorName == flavor.MariaDB:
 		return []string{"RESET MASTER", "SET GLOBAL gtid_slave_pos = ''"}
 	case strings.HasPrefix(version, "8.0.") || strings.HasPrefix(version, "8.1."):
 		return []string{"RESET MASTER"}

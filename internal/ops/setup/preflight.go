@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
@@ -103,7 +104,7 @@ var globalGrantPattern = regexp.MustCompile(`^GRANT (.+) ON \*\.\* TO `)
 
 // checkAdministrator refuses an administrator account that cannot see all schemas and sessions,
 // grant the privileges of Baton's accounts, or change the server's settings.
-func (a adminClient) checkAdministrator(ctx context.Context, about, flavor string, privileges sqlbase.Privileges, changesSettings bool) config.Findings {
+func (a adminClient) checkAdministrator(ctx context.Context, about, flavorName string, privileges sqlbase.Privileges, changesSettings bool) config.Findings {
 	rows, err := a.run(ctx, "SHOW GRANTS") // includes the active roles
 	if err != nil {
 		return config.Findings{adminLoginFinding(about, a, err)}
@@ -121,14 +122,14 @@ func (a adminClient) checkAdministrator(ctx context.Context, about, flavor strin
 	needs := []string{"CREATE", "CREATE USER", "DELETE", "INSERT", "REPLICATION SLAVE", "SELECT", "UPDATE", sqlbase.ManagedMark.Privilege}
 	for _, n := range privileges.Agent {
 		// MySQL lets GRANT OPTION grant any dynamic privilege. Their names have no spaces.
-		if flavor != config.MySQL || !strings.Contains(n.Privilege, "_") {
+		if flavorName != flavor.MySQL || !strings.Contains(n.Privilege, "_") {
 			needs = append(needs, n.Privilege)
 		}
 	}
 	switch {
-	case flavor == config.MySQL && has["SUPER"]:
+	case flavorName == flavor.MySQL && has["SUPER"]:
 		needs = append(needs, "SYSTEM_USER")
-	case flavor == config.MySQL:
+	case flavorName == flavor.MySQL:
 		needs = append(needs, "SYSTEM_USER", "CONNECTION_ADMIN", "SYSTEM_VARIABLES_ADMIN")
 	case changesSettings:
 		needs = append(needs, "SUPER")
@@ -149,13 +150,13 @@ func (a adminClient) checkAdministrator(ctx context.Context, about, flavor strin
 func (a *accountPlan) checkPasswordPolicy(ctx context.Context, admin adminClient, s serverState) error {
 	for _, g := range a.passwords {
 		key, file := a.configKeysOf(g)
-		if limit := map[string]int{config.MySQL: 32, config.MariaDB: 80}[a.own.Flavor]; utf8.RuneCountInString(g.User) > limit {
+		if limit := map[string]int{flavor.MySQL: 32, flavor.MariaDB: 80}[a.own.Flavor]; utf8.RuneCountInString(g.User) > limit {
 			a.report(config.Error, g.User, fmt.Sprintf("its name is longer than %d characters", limit), "shorten "+key)
 		}
 		query, want := "", "1"
 		problem, remedy := "", "write another password into "+file+" on every node"
 		switch unmet := s.unmetPasswordRules(g.Password); {
-		case g.Password == "" && a.own.Flavor == config.MySQL:
+		case g.Password == "" && a.own.Flavor == flavor.MySQL:
 			query = "SELECT COUNT(*) FROM information_schema.plugins WHERE plugin_name = 'auth_socket' AND plugin_status = 'ACTIVE'"
 			problem, remedy = "it has no password, and the server lacks the plugin auth_socket", "install that plugin, or set "+file
 		case g.Password == "":
@@ -221,12 +222,12 @@ func (s serverState) unmetPasswordRules(password string) (unmet []string) {
 
 // predictAfterSetup returns the server as the agent will find it at startup if all planned steps
 // succeed. Any remaining problem is one that setup does not fix.
-func (s serverState) predictAfterSetup(flavor string) config.ServerInfo {
+func (s serverState) predictAfterSetup(flavorName string) config.ServerInfo {
 	number := func(name string) int {
 		n, _ := strconv.Atoi(s.variables[name]) // a missing variable counts as 0
 		return n
 	}
-	return config.ServerInfo{Flavor: flavor, Version: s.version, ID: 1, BinLog: true, LogUpdates: true, Settings: s.variables,
+	return config.ServerInfo{Flavor: flavorName, Version: s.version, ID: 1, BinLog: true, LogUpdates: true, Settings: s.variables,
 		Local: true, Port: number("port"), ExtraPort: number("extra_port") + number("admin_port"), SemiSync: true,
-		PerfSchemaDisabled: flavor == config.MySQL && !sqlbase.IsOn(s.variables["performance_schema"])}
+		PerfSchemaDisabled: flavorName == flavor.MySQL && !sqlbase.IsOn(s.variables["performance_schema"])}
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
@@ -68,7 +68,7 @@ func TestPreflight_ReportsEverythingAtOnce(t *testing.T) {
 	h.writeSourceFile("repl.password", "weak")
 	h.editServerOptions(func(text string) string { return strings.Replace(text, "!includedir", "#", 1) })
 	h.setSystemdUnits(map[string]string{defaultUnit: ""})
-	h.assertAlwaysRefuses("add the line `!includedir "+h.optionDirs[config.MariaDB][0], "simple_password_check_minimal_length = 8",
+	h.assertAlwaysRefuses("add the line `!includedir "+h.optionDirs[flavor.MariaDB][0], "simple_password_check_minimal_length = 8",
 		"mariadb.service: systemd cannot load", "it is not writable: not a directory", "peer.port: another program listens",
 		"not 9.9", "extra_port 0, not 3307")
 }
@@ -77,7 +77,7 @@ func TestPreflight_OptionFiles(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t, nil)
 	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
-	later := filepath.Join(h.optionDirs[config.MariaDB][0], "zzz.cnf")
+	later := filepath.Join(h.optionDirs[flavor.MariaDB][0], "zzz.cnf")
 	writeFile(t, later, "[mariadb]\nread-only = 0\n[mariadb.other]\nskip_slave_start = 0\n")
 	h.assertAlwaysRefuses("would start without read_only = ON, because")
 
@@ -93,7 +93,7 @@ func TestPreflight_OptionFiles(t *testing.T) {
 
 func TestPreflight_MySQL(t *testing.T) {
 	t.Parallel()
-	h := newTestHost(t, nil, config.MySQL)
+	h := newTestHost(t, nil, flavor.MySQL)
 	h.server.ExecUnlogged(t, "CREATE DATABASE shop", "INSTALL COMPONENT 'file://component_validate_password'",
 		"SET GLOBAL validate_password.length = 40", "SET PERSIST_ONLY super_read_only = OFF")
 	h.assertAlwaysRefuses("account baton: its password does not satisfy validate_password.length = 40", "account baton_repl: its",
@@ -111,7 +111,7 @@ func TestPreflight_MySQL(t *testing.T) {
 
 func TestPreflight_Versions(t *testing.T) {
 	t.Parallel()
-	h := newTestHost(t, nil, config.MySQL)
+	h := newTestHost(t, nil, flavor.MySQL)
 	client := h.Client
 	h.Client = filepath.Join(t.TempDir(), "mysql")
 	variables := func(rows string) {
@@ -169,7 +169,7 @@ func TestBinaryLog_IsResetOnlyWithoutData(t *testing.T) {
 
 func TestBinaryLog_IsResetOnlyWithoutDataOnMySQL(t *testing.T) {
 	t.Parallel()
-	h := newTestHost(t, nil, config.MySQL, "--server-id=7", "--plugin-load-add=mysql_clone.so")
+	h := newTestHost(t, nil, flavor.MySQL, "--server-id=7", "--plugin-load-add=mysql_clone.so")
 	executed := func() string { return h.server.QueryValue(t, "SELECT @@gtid_executed") }
 	h.server.Exec(t, "SET GLOBAL super_read_only = OFF", "CREATE TABLE mysql.notes (id INT)")
 	if h.mustSucceed(); executed() == "" {

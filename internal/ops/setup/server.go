@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/sqlbase"
 	"github.com/baton-db/baton/internal/platform/proc"
@@ -45,13 +45,13 @@ func (a adminClient) identify(ctx context.Context) (s serverState, err error) {
 }
 
 // inspect reads the remaining state that the setup steps depend on, from a supported server.
-func (a adminClient) inspect(ctx context.Context, s serverState, flavor string, own []string) (serverState, error) {
+func (a adminClient) inspect(ctx context.Context, s serverState, flavorName string, own []string) (serverState, error) {
 	const counts = `SELECT
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command NOT LIKE 'Binlog Dump%%' AND command NOT IN ('Daemon', 'Slave_IO', 'Slave_SQL', 'Slave_worker', 'Connect')
 			AND user NOT IN ('system user', 'event_scheduler') AND id <> CONNECTION_ID() AND user NOT IN (%s)),
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command LIKE 'Binlog Dump%%')`
 	status, host := "SHOW ALL SLAVES STATUS", 3
-	if flavor == config.MySQL {
+	if flavorName == flavor.MySQL {
 		status, host = "SHOW REPLICA STATUS", 1
 	}
 	rows, err := a.run(ctx, fmt.Sprintf(counts, sqlbase.QuoteList(own)), status)
@@ -63,7 +63,7 @@ func (a adminClient) inspect(ctx context.Context, s serverState, flavor string, 
 	if s.isReplica && len(rows[1]) > host {
 		s.source = rows[1][host]
 	}
-	if flavor == config.MySQL && sqlbase.IsOn(s.variables["performance_schema"]) {
+	if flavorName == flavor.MySQL && sqlbase.IsOn(s.variables["performance_schema"]) {
 		if rows, err = a.run(ctx, "SELECT CONCAT('--', variable_name, '=', variable_value) FROM performance_schema.persisted_variables"); err != nil {
 			return s, err
 		}
@@ -77,7 +77,7 @@ func (a adminClient) inspect(ctx context.Context, s serverState, flavor string, 
 	// Besides user schemas and accounts, the system schemas can also contain user data.
 	inSystemSchemas := `SELECT 1 FROM information_schema.tables WHERE table_schema IN ('mysql', 'sys') AND engine = 'InnoDB'
 		AND table_name NOT IN ('gtid_slave_pos', 'innodb_index_stats', 'innodb_table_stats', 'transaction_registry', 'sys_config')`
-	if flavor == config.MySQL {
+	if flavorName == flavor.MySQL {
 		inSystemSchemas = `SELECT 1 FROM information_schema.innodb_tables WHERE space_type = 'Single'
 			AND (name LIKE 'mysql/%' OR name LIKE 'sys/%') AND name <> 'sys/sys_config'`
 	}

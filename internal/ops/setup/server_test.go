@@ -5,14 +5,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // Any non-zero number of applier threads lets a replica keep up, so setup keeps the operator's
 // value.
 func TestOptionsToWrite_KeepsConfiguredApplierCount(t *testing.T) {
-	options := generate.ServerOptions(config.MariaDB, netip.MustParseAddr("10.0.0.11"))
+	options := generate.ServerOptions(flavor.MariaDB, netip.MustParseAddr("10.0.0.11"))
 	for now, want := range map[string]bool{"0": true, "16": false} {
 		lines := serverState{variables: map[string]string{"slave_parallel_threads": now}}.optionsToWrite(options, "")
 		if got := slices.ContainsFunc(lines, func(o generate.Option) bool {

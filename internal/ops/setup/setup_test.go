@@ -17,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/config/generate"
 	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest"
 	"github.com/baton-db/baton/internal/db/drivers"
@@ -32,17 +33,17 @@ type testHost struct {
 }
 
 // newTestHost generates the files of a cluster and returns the host of its first node. args are the
-// server's arguments, optionally preceded by config.MySQL.
+// server's arguments, optionally preceded by flavor.MySQL.
 func newTestHost(t *testing.T, change func(*generate.Options), args ...string) *testHost {
 	t.Helper()
 	dir := t.TempDir()
-	flavor := config.MariaDB
-	if slices.Contains(args, config.MySQL) {
-		flavor, args = config.MySQL, args[1:]
+	flavorName := flavor.MariaDB
+	if slices.Contains(args, flavor.MySQL) {
+		flavorName, args = flavor.MySQL, args[1:]
 	}
-	h := &testHost{t: t, server: dbtest.Start(t, dbtest.Options{ID: 1, Flavor: flavor,
+	h := &testHost{t: t, server: dbtest.Start(t, dbtest.Options{ID: 1, Flavor: flavorName,
 		Args: append(args, "--bind-address=*")})}
-	o := generate.Options{Flavor: flavor, Dir: filepath.Join(dir, "shop"), Cluster: "shop", Socket: h.server.Socket,
+	o := generate.Options{Flavor: flavorName, Dir: filepath.Join(dir, "shop"), Cluster: "shop", Socket: h.server.Socket,
 		IssueCertificates: issueCertificates, SQL: accountsSQL, Unit: "mariadb"}
 	for i, name := range []cluster.NodeName{"db1", "db2", "db3"} {
 		o.Nodes = append(o.Nodes, config.Node{Name: name, Address: netip.AddrFrom4([4]byte{127, 0, 0, byte(i + 1)})})
@@ -77,13 +78,13 @@ func newTestHost(t *testing.T, change func(*generate.Options), args ...string) *
 			return "", nil
 		},
 		runningAgents:  func() ([]int, error) { return nil, nil }, // ignore other agents on the test machine
-		optionDirs:     map[string][]string{config.MariaDB: {options}, config.MySQL: {options}},
+		optionDirs:     map[string][]string{flavor.MariaDB: {options}, flavor.MySQL: {options}},
 		packageUnitDir: filepath.Join(dir, "shipped"), adminUnitDir: filepath.Join(dir, "units"),
 		defaultConfig: filepath.Join(etc, "baton.yaml"),
 	}
 	h.editServerOptions(func(text string) string { return text + "!includedir " + options + "\n" })
 
-	if flavor == config.MySQL {
+	if flavorName == flavor.MySQL {
 		h.Client = h.server.ToolPath("mysql")
 	}
 	return h
@@ -196,7 +197,7 @@ func TestSetup_RunningServerNeedsNoRestart(t *testing.T) {
 	if !slices.Contains(h.systemctlCalls, "enable --now baton.service") {
 		t.Errorf("the agent was not started: %q", h.systemctlCalls)
 	}
-	text, err := os.ReadFile(filepath.Join(h.optionDirs[config.MariaDB][0], "zz-baton.cnf"))
+	text, err := os.ReadFile(filepath.Join(h.optionDirs[flavor.MariaDB][0], "zz-baton.cnf"))
 	if err != nil || !strings.Contains(string(text), "\nread_only = ON ") ||
 		!strings.Contains(string(text), "\nloose_init_rpl_role = SLAVE ") {
 		t.Errorf("unexpected option file %s (%v)", text, err)
@@ -268,7 +269,7 @@ func TestSetup_InstallsDropInForCustomUnit(t *testing.T) {
 }
 
 func TestSetup_MySQLReplicaStaysReadOnly(t *testing.T) {
-	h := newTestHost(t, nil, config.MySQL, "--plugin-load-add=validate_password.so", "--validate-password-policy=MEDIUM")
+	h := newTestHost(t, nil, flavor.MySQL, "--plugin-load-add=validate_password.so", "--validate-password-policy=MEDIUM")
 	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
 	if h.server.QueryValue(t, "SELECT @@super_read_only") != "1" {
 		t.Fatal("the server must be read-only before the test")
@@ -299,7 +300,7 @@ func TestSetup_ReportsAllObstaclesAtOnce(t *testing.T) {
 	})
 
 	t.Run("a server of another flavor", func(t *testing.T) {
-		h := newTestHost(t, func(o *generate.Options) { o.Flavor = config.MySQL })
+		h := newTestHost(t, func(o *generate.Options) { o.Flavor = flavor.MySQL })
 		h.assertRefuses("not mysql; regenerate the cluster's files with --flavor mariadb")
 	})
 	t.Run("a server that is down, and no unit", func(t *testing.T) {

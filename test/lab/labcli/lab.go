@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/baton-db/baton/internal/cli"
-	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/test/lab"
 	"github.com/baton-db/baton/test/lab/load"
 )
@@ -125,7 +125,7 @@ func addLayoutFlags(cmd *cobra.Command, o *lab.Options) {
 }
 
 func addFlavorFlag(cmd *cobra.Command, o *lab.Options) {
-	cmd.Flags().StringVar(&o.Flavor, "flavor", config.MariaDB, "`flavor` of the servers: mariadb or mysql")
+	cmd.Flags().StringVar(&o.Flavor, "flavor", flavor.MariaDB, "`flavor` of the servers: mariadb or mysql")
 }
 
 func addManagerFlag(cmd *cobra.Command, o *lab.Options) {

@@ -20,12 +20,6 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// The server flavors. Their binary log formats differ.
-const (
-	MariaDB = "mariadb"
-	MySQL   = "mysql"
-)
-
 // Errors that explain why no transactions can be transferred.
 var (
 	// ErrDiverged means that each server has a transaction that the other lacks.

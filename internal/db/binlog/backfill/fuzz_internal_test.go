@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db/binlog"
 )
@@ -79,9 +80,9 @@ func FuzzFind(f *testing.F) {
 		if err := os.WriteFile(path, log, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		l, have := Log{Flavor: MySQL, Files: []string{path}}, gtid.MustParse("00000000-0000-0000-0000-000000000000:1-6")
+		l, have := Log{Flavor: flavor.MySQL, Files: []string{path}}, gtid.MustParse("00000000-0000-0000-0000-000000000000:1-6")
 		if mariadb {
-			l.Flavor, have = MariaDB, gtid.MustParse("0-3-6")
+			l.Flavor, have = flavor.MariaDB, gtid.MustParse("0-3-6")
 		}
 		tail, err := l.Find(t.Context(), have, nil)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db/binlog"
 )
@@ -153,7 +154,7 @@ func (w *logScanner) handleEvent(f *eventReader, h binlog.Header) (ended bool, e
 		if g.isSingleStatement {
 			return true, nil
 		}
-		if h.Length > maxControlEventBytes && (w.log.Flavor == MariaDB || g.sawBegin) {
+		if h.Length > maxControlEventBytes && (w.log.Flavor == flavor.MariaDB || g.sawBegin) {
 			return false, nil
 		}
 		body, err := f.readBody(maxControlEventBytes)
@@ -164,7 +165,7 @@ func (w *logScanner) handleEvent(f *eventReader, h binlog.Header) (ended bool, e
 }
 
 // handleStatement processes one statement and reports whether it ends the transaction.
-func (g *eventGroup) handleStatement(text, flavor string) bool {
+func (g *eventGroup) handleStatement(text, flavorName string) bool {
 	switch text {
 	case "COMMIT", "ROLLBACK":
 		return true
@@ -172,7 +173,7 @@ func (g *eventGroup) handleStatement(text, flavor string) bool {
 		g.sawBegin = true
 		return false
 	}
-	if flavor == MariaDB || g.sawBegin {
+	if flavorName == flavor.MariaDB || g.sawBegin {
 		return false
 	}
 	// On MySQL, a statement outside BEGIN or XA START is a transaction by itself.
@@ -282,7 +283,7 @@ func (r *gtidRanges) flush() {
 		return
 	}
 	separator := ".."
-	if r.flavor == MySQL {
+	if r.flavor == flavor.MySQL {
 		separator = "-"
 	}
 	r.done = append(r.done, fmt.Sprintf("%s%d%s%d", r.source, r.lo, separator, r.hi))

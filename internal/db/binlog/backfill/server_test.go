@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest"
@@ -36,7 +37,7 @@ func startNode(t testing.TB, kind string, id uint32, args ...string) *testNode {
 	s := dbtest.Start(t, dbtest.Options{ID: id, Flavor: kind, Args: args})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}
 	accounts := db.Accounts{Agent: agent, Probe: prober, Replication: replicationAccount, ClientHosts: []string{"127.0.0.1"}}
-	if kind == MySQL {
+	if kind == flavor.MySQL {
 		s.ExecUnlogged(t, mysql.LeastPrivilegeSQL(accounts)...)
 	} else {
 		s.ExecUnlogged(t, mariadb.LeastPrivilegeSQL(accounts)...)
@@ -186,7 +187,7 @@ func (n *testNode) dataFingerprint(t testing.TB) string {
 // TestBackfill_RealServers transfers the transactions that a killed primary had and its replica
 // lacked.
 func TestBackfill_RealServers(t *testing.T) {
-	for _, kind := range []string{MariaDB, MySQL} {
+	for _, kind := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			dbtest.RequireServer(t, kind)
@@ -230,7 +231,7 @@ func checkFind(t *testing.T, log Log, had, has gtid.Set) {
 	first := log.Files[0]
 	last := log.Files[len(log.Files)-1]
 	stray := gtid.MustParse("0-9-99999")
-	if log.Flavor == MySQL {
+	if log.Flavor == flavor.MySQL {
 		stray = gtid.MustParse("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5")
 	}
 	all := has.Subtract(had)
@@ -301,7 +302,7 @@ func checkFind(t *testing.T, log Log, had, has gtid.Set) {
 // TestBackfill_SkipsTruncatedTransaction truncates the last transaction in the log. The replica
 // must receive the complete transactions and no part of the truncated one.
 func TestBackfill_SkipsTruncatedTransaction(t *testing.T) {
-	p := newServerPair(t, MariaDB)
+	p := newServerPair(t, flavor.MariaDB)
 	p.primary.Exec(t, "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY, v VARCHAR(200)) ENGINE=InnoDB")
 	p.catchUp(t)
 	p.stopReceiver(t)
@@ -331,7 +332,7 @@ func TestBackfill_SkipsTruncatedTransaction(t *testing.T) {
 
 // BenchmarkBackFill measures the transfer of single-row transactions.
 func BenchmarkBackFill(b *testing.B) {
-	for _, kind := range []string{MariaDB, MySQL} {
+	for _, kind := range []string{flavor.MariaDB, flavor.MySQL} {
 		for _, n := range []int{100, 10_000} {
 			b.Run(fmt.Sprintf("%s/%d", kind, n), func(b *testing.B) {
 				for b.Loop() {
@@ -364,10 +365,10 @@ func BenchmarkBigLog(b *testing.B) {
 	if os.Getenv("BATON_BIG") != "" {
 		rows = 51
 	}
-	for _, kind := range []string{MariaDB, MySQL} {
+	for _, kind := range []string{flavor.MariaDB, flavor.MySQL} {
 		b.Run(kind, func(b *testing.B) {
 			p := newServerPair(b, kind, "--max-allowed-packet=64M",
-				map[string]string{MariaDB: "--innodb-log-file-size=256M", MySQL: "--innodb-redo-log-capacity=512M"}[kind])
+				map[string]string{flavor.MariaDB: "--innodb-log-file-size=256M", flavor.MySQL: "--innodb-redo-log-capacity=512M"}[kind])
 			p.primary.Exec(b, "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY AUTO_INCREMENT, v LONGBLOB) ENGINE=InnoDB")
 			p.catchUp(b)
 			p.stopReceiver(b)

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db/binlog"
 )
@@ -154,7 +155,7 @@ func (s *Source) serveConn(ctx context.Context, nc net.Conn) error {
 		nonce[i] = nonce[i]%94 + '!' // avoid zero bytes, which would terminate the nonce
 	}
 	plugin := nativePassword
-	if s.flavor == MySQL {
+	if s.flavor == flavor.MySQL {
 		plugin = sha2Password
 	}
 	if err := c.handshake(s.in.Tail.Version, plugin, s.User, s.Password, nonce, s.TLS); err != nil {

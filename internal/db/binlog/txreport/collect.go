@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/platform/redact"
 )
@@ -95,7 +96,7 @@ func (c *collector) readFile(ctx context.Context, path string) error {
 // finishSummary adds the findings that are known only after all files have been read.
 func (c *collector) finishSummary() {
 	c.mergePendingGTIDs()
-	if c.job.Flavor == MySQL {
+	if c.job.Flavor == flavor.MySQL {
 		c.summary.Missing = c.job.Want.Subtract(c.foundGTIDs)
 	}
 	switch {
@@ -106,7 +107,7 @@ func (c *collector) finishSummary() {
 		c.summary.addFindings("none of the transactions is in this server's binary logs")
 		c.summary.setUndoBlocker("none of the transactions is in the binary logs")
 	}
-	if c.job.Flavor != MariaDB {
+	if c.job.Flavor != flavor.MariaDB {
 		c.summary.setUndoBlocker("MySQL cannot undo row events")
 	}
 }
@@ -174,7 +175,7 @@ func (c *collector) handleBegin(path string, b gtidItem) error {
 	if c.summary.Transactions == 0 {
 		c.summary.First = formatRFC3339(b.at)
 		c.summary.UndoInfo.File, c.summary.UndoInfo.Position = t.file, t.pos
-		if c.job.Flavor == MariaDB {
+		if c.job.Flavor == flavor.MariaDB {
 			c.summary.UndoInfo.State = c.stateBefore
 		}
 	}
@@ -184,7 +185,7 @@ func (c *collector) handleBegin(path string, b gtidItem) error {
 	if t.ackStatus == NotAcknowledged {
 		c.summary.Unacknowledged++
 	}
-	if c.job.Flavor == MySQL {
+	if c.job.Flavor == flavor.MySQL {
 		c.pendingGTIDs = append(c.pendingGTIDs, b.id)
 		if len(c.pendingGTIDs) == 10000 {
 			c.mergePendingGTIDs()

@@ -9,6 +9,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // maxUndoStatementBytes is the size limit for one BINLOG statement. The server also limits it to
@@ -21,7 +23,7 @@ const maxUndoStatementBytes = 256 << 20
 func (j Job) UndoStatements(ctx context.Context, u UndoInfo, do func(statement string) error) error {
 	first := slices.IndexFunc(j.Files, func(f string) bool { return filepath.Base(f) == u.File })
 	switch {
-	case j.Flavor != MariaDB:
+	case j.Flavor != flavor.MariaDB:
 		return errors.New("rewind is not supported on MySQL")
 	case u.Blocker != "":
 		return fmt.Errorf("undo transactions: %s", u.Blocker)

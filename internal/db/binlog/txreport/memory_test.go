@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
@@ -11,7 +12,7 @@ import (
 // as a 4 MiB one.
 func TestRun_MemoryDoesNotGrowWithLogSize(t *testing.T) {
 	peak := map[int]uint64{}
-	s := startServer(t, MariaDB, "--max-allowed-packet=64M", "--innodb-log-file-size=64M")
+	s := startServer(t, flavor.MariaDB, "--max-allowed-packet=64M", "--innodb-log-file-size=64M")
 	for _, mib := range []int{2, 24} { // each row is logged twice, for its insert and its delete
 		before := s.executedGTIDs(t)
 		s.writeLargeTransaction(t, mib)
@@ -35,7 +36,7 @@ func BenchmarkBigLog(b *testing.B) {
 	if os.Getenv("BATON_BIG") != "" {
 		mib = 512
 	}
-	s := startServer(b, MariaDB, "--max-allowed-packet=64M", "--innodb-log-file-size=64M")
+	s := startServer(b, flavor.MariaDB, "--max-allowed-packet=64M", "--innodb-log-file-size=64M")
 	before := s.executedGTIDs(b)
 	s.writeLargeTransaction(b, mib)
 	j := s.jobSince(b, before)

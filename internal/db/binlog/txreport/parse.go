@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
@@ -152,7 +153,7 @@ func (p *parser) parseEventHeader(line []byte) error {
 	word, _, _ := strings.Cut(what, " ")
 	word, _, _ = strings.Cut(word, "\t")
 	switch {
-	case word == "GTID" && p.flavor == MariaDB:
+	case word == "GTID" && p.flavor == flavor.MariaDB:
 		return p.parseMariaDBGTID(strings.TrimSpace(strings.TrimPrefix(what, "GTID")))
 	case word == "GTID":
 		p.gtidPos = p.pos // the GTID itself follows in a SET statement

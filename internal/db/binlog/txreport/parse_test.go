@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // parseToStrings parses decoder output and returns one string per item.
@@ -83,7 +85,7 @@ func TestParser_MariaDBOutput(t *testing.T) {
 		"begin 0-1-102 2023-11-21T19:05:05Z 631",
 		"loggedStatement {sql:CREATE TABLE t (\n# at 4\n### INSERT INTO `a`.`b`\n) database:shop settings:[SET TIMESTAMP=1700593505] truncated:false}",
 	}
-	if got := parseToStrings(MariaDB, mariadbText); !reflect.DeepEqual(got, want) {
+	if got := parseToStrings(flavor.MariaDB, mariadbText); !reflect.DeepEqual(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
@@ -123,7 +125,7 @@ SET @@SESSION.GTID_NEXT= 'AUTOMATIC' /* added by mysqlbinlog */ /*!*/;
 		"commitItem {rolledBack:false}",
 	}
 
-	if got := parseToStrings(MySQL, text); !reflect.DeepEqual(got, want) {
+	if got := parseToStrings(flavor.MySQL, text); !reflect.DeepEqual(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }
@@ -170,7 +172,7 @@ func TestValue_SQLLiteral(t *testing.T) {
 		"nothing": {`@1=NULL /* INT meta=0 nullable=1 is_null=1 */`, nil, `NULL`, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, ok := parseCell([]byte(tt.cell), MySQL, false)
+			c, ok := parseCell([]byte(tt.cell), flavor.MySQL, false)
 			if !ok {
 				t.Fatal("parseCell failed")
 			}
@@ -208,12 +210,12 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Add([]byte("### INSERT INTO `a`.`b`\n### SET\n###   @1=b'2' /* X */\n###   @70000='\n"), false)
 	f.Fuzz(func(t *testing.T, text []byte, mariadb bool) {
-		flavor := MySQL
+		flavorName := flavor.MySQL
 		if mariadb {
-			flavor = MariaDB
+			flavorName = flavor.MariaDB
 		}
 		var out bytes.Buffer
-		p := &parser{in: newLineReader(bytes.NewReader(text)), flavor: flavor, wanted: func() bool { return true }}
+		p := &parser{in: newLineReader(bytes.NewReader(text)), flavor: flavorName, wanted: func() bool { return true }}
 		tbl := &namedTable{database: "a", name: "b", Table: Table{
 			Columns: []Column{{Name: "c", Type: "uuid"}, {Name: "d", InPrimaryKey: true}}}}
 		p.visit = func(item any) error {

@@ -3,6 +3,8 @@ package txreport
 import (
 	"fmt"
 	"strings"
+
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // delimiter terminates a statement that may contain semicolons.
@@ -31,8 +33,8 @@ SET SESSION sql_mode = '', time_zone = '+00:00';
 `, sanitizeForComment(string(j.Node)), sanitizeForComment(string(j.Primary)), ReportFile, clientProgram(j.Flavor), ReplayFile)
 }
 
-func clientProgram(flavor string) string {
-	if flavor == MySQL {
+func clientProgram(flavorName string) string {
+	if flavorName == flavor.MySQL {
 		return "mysql"
 	}
 	return "mariadb"

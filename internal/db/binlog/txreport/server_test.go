@@ -16,6 +16,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
@@ -45,10 +46,10 @@ func (p serverPair) resetTables(t *testing.T) gtid.Set {
 
 // TestReport_RealServers runs its subtests in order on the same two servers of each flavor.
 func TestReport_RealServers(t *testing.T) {
-	for _, flavor := range []string{MariaDB, MySQL} {
-		t.Run(flavor, func(t *testing.T) {
+	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
+		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
-			p := serverPair{flavor, startServer(t, flavor), startServer(t, flavor)}
+			p := serverPair{flavorName, startServer(t, flavorName), startServer(t, flavorName)}
 			for _, test := range []struct {
 				name string
 				run  func(*testing.T, serverPair)
@@ -88,7 +89,7 @@ func startServer(t testing.TB, flavor string, args ...string) *testServer {
 
 func (s *testServer) makeWritable(t testing.TB) {
 	t.Helper()
-	if s.flavor == MySQL {
+	if s.flavor == flavor.MySQL {
 		s.Exec(t, "SET GLOBAL super_read_only = 0")
 	}
 	s.Exec(t, "SET GLOBAL read_only = 0")
@@ -96,7 +97,7 @@ func (s *testServer) makeWritable(t testing.TB) {
 
 // toolPath returns the path of the tool for this server's flavor.
 func (s *testServer) toolPath(mariadb, mysql string) string {
-	if s.flavor == MariaDB {
+	if s.flavor == flavor.MariaDB {
 		return s.ToolPath(mariadb)
 	}
 	return s.ToolPath(mysql)
@@ -123,7 +124,7 @@ func (s *testServer) mustRun(t testing.TB, script string) {
 func (s *testServer) executedGTIDs(t testing.TB) gtid.Set {
 	t.Helper()
 	query := "SELECT @@global.gtid_binlog_state"
-	if s.flavor == MySQL {
+	if s.flavor == flavor.MySQL {
 		query = "SELECT @@global.gtid_executed"
 	}
 	set, err := gtid.Parse(s.QueryValue(t, query))
@@ -202,9 +203,9 @@ func readReportFile(t testing.TB, dir, name string) string {
 
 // schemaSQL returns the script that creates the test tables, one of which has every common column
 // type.
-func schemaSQL(flavor string) string {
+func schemaSQL(flavorName string) string {
 	own := ""
-	if flavor == MariaDB {
+	if flavorName == flavor.MariaDB {
 		own = ", geo POINT, i6 INET6, uu UUID, js2 JSON"
 	}
 	return `CREATE DATABASE app DEFAULT CHARACTER SET utf8mb4; USE app; CREATE TABLE every (id INT UNSIGNED PRIMARY KEY, t1 TINYINT, t2 TINYINT UNSIGNED, s SMALLINT,
@@ -218,7 +219,7 @@ func schemaSQL(flavor string) string {
 }
 
 // errantChangesSQL returns a script that inserts, updates and deletes rows with every column type.
-func errantChangesSQL(flavor string) string {
+func errantChangesSQL(flavorName string) string {
 	const insert = `INSERT INTO every (id, t1, t2, s, m, b, bu, d, f, db, c, v, vb, bi, tx, bl, dt, ti, dtm, ts, ts0, y, bt, en, se, js, l1, u16) VALUES `
 	script := `USE app; SET NAMES utf8mb4; SET time_zone = '+02:00'; SET sql_mode = '';
 	BEGIN; ` + insert + `
@@ -230,15 +231,15 @@ func errantChangesSQL(flavor string) string {
 	BEGIN; UPDATE every SET v = 'changed', b = -1, bu = 1, f = 0.25, en = NULL, se = '2', bt = b'11' WHERE id = 1; UPDATE every SET id = 30, t1 = 5 WHERE id = 3; COMMIT;
 	UPDATE plain SET v = 'zwei' WHERE id = 2; DELETE FROM plain WHERE id = 3; DELETE FROM every WHERE id = 4294967295;
 	`
-	if flavor == MariaDB {
+	if flavorName == flavor.MariaDB {
 		script += "UPDATE every SET i6 = '2001:db8::1', uu = '123e4567-e89b-12d3-a456-426655440000', js2 = '{\"x\": 1}' WHERE id = 30;"
 	}
 	return script
 }
 
 // spatialChangeSQL returns a statement that changes a spatial value, or "" for MySQL.
-func spatialChangeSQL(flavor string) string {
-	if flavor == MariaDB {
+func spatialChangeSQL(flavorName string) string {
+	if flavorName == flavor.MariaDB {
 		return "UPDATE app.every SET geo = ST_GeomFromText('POINT(1.5 -2)') WHERE id = 30;"
 	}
 	return ""
@@ -274,7 +275,7 @@ func testReplay(t *testing.T, p serverPair) {
 		t.Errorf("%+v", sum)
 	}
 	want := 5
-	if p.flavor == MariaDB {
+	if p.flavor == flavor.MariaDB {
 		want += 2
 	}
 	if sum.Transactions != want || len(sum.Tables) != 2 {
@@ -384,7 +385,7 @@ func testRowStates(t *testing.T, p serverPair) {
 // testUndoBlockers checks that the summary reports the first reason why the transactions cannot be
 // undone.
 func testUndoBlockers(t *testing.T, p serverPair) {
-	if p.flavor == MySQL {
+	if p.flavor == flavor.MySQL {
 		before := p.resetTables(t)
 		p.diverged.mustRun(t, "UPDATE app.plain SET v = 'x' WHERE id = 1")
 		if sum, _ := runReport(t, p.diverged.jobSince(t, before)); sum.UndoInfo.Blocker != "MySQL cannot undo row events" {
@@ -421,7 +422,7 @@ func testUndoBlockers(t *testing.T, p serverPair) {
 // testUndo undoes transactions that span two log files and change some rows several times. The data
 // must then be byte for byte the same as before.
 func testUndo(t *testing.T, p serverPair) {
-	if p.flavor == MySQL {
+	if p.flavor == flavor.MySQL {
 		return // MySQL does not support rewind
 	}
 	runAndUndo(t, p, errantChangesSQL(p.flavor))
@@ -575,7 +576,7 @@ func testDamagedLog(t *testing.T, p serverPair) {
 // testUndecodableColumn checks that the report marks a row as incomplete and invents no values.
 // mysqlbinlog cannot decode geometry values, and omits the columns after them.
 func testUndecodableColumn(t *testing.T, p serverPair) {
-	if p.flavor == MariaDB {
+	if p.flavor == flavor.MariaDB {
 		return // mariadb-binlog can decode geometry values
 	}
 	p.resetTables(t)
@@ -613,7 +614,7 @@ func testOnlyRequestedTransactions(t *testing.T, p serverPair) {
 		!strings.Contains(report, "'wanted'  →  'wanted too'") {
 		t.Errorf("%+v\n%s", sum, report)
 	}
-	if p.flavor == MariaDB && !strings.Contains(sum.UndoInfo.Blocker, "came after") {
+	if p.flavor == flavor.MariaDB && !strings.Contains(sum.UndoInfo.Blocker, "came after") {
 		t.Errorf("unexpected undo blocker %q", sum.UndoInfo.Blocker)
 	}
 
@@ -642,7 +643,7 @@ func (s *testServer) writeLargeTransaction(t testing.TB, mib int) {
 // of the upgrade program. Crash recovery completes and logs one of them, and the report must
 // classify it as harmless.
 func TestRun_MariaDBDDLRecoveryIsHarmless(t *testing.T) {
-	s := startServer(t, MariaDB)
+	s := startServer(t, flavor.MariaDB)
 	before := s.executedGTIDs(t)
 	for s.executedGTIDs(t).Equal(before) { // repeat until a kill interrupts a statement
 		var upgrading sync.WaitGroup

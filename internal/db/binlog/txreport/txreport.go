@@ -23,12 +23,6 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// The server flavors. Their decoders have different output formats.
-const (
-	MariaDB = "mariadb"
-	MySQL   = "mysql"
-)
-
 // Job describes one set of transactions to report on.
 type Job struct {
 	Program string   // mariadb-binlog or mysqlbinlog

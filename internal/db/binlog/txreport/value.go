@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strconv"
 	"strings"
+
+	"github.com/baton-db/baton/internal/core/flavor"
 )
 
 // valueForm is the notation in which the decoder prints a value.
@@ -112,7 +114,7 @@ func isNumber(b []byte) bool {
 // unescape reverses the decoder's string escaping. mysqlbinlog also escapes backslashes, so no
 // information is lost. mariadb-binlog escapes only control characters (according to its source
 // code, and tested on 10.11).
-func unescape(b []byte, flavor string) (s string, controls bool) {
+func unescape(b []byte, flavorName string) (s string, controls bool) {
 	if bytes.IndexByte(b, '\\') < 0 {
 		return string(b), false
 	}
@@ -123,14 +125,14 @@ func unescape(b []byte, flavor string) (s string, controls bool) {
 			continue
 		}
 		if b[i+1] == 'x' && i+3 < len(b) {
-			if c, err := strconv.ParseUint(string(b[i+2:i+4]), 16, 8); err == nil && (c < 0x20 || flavor == MySQL) {
+			if c, err := strconv.ParseUint(string(b[i+2:i+4]), 16, 8); err == nil && (c < 0x20 || flavorName == flavor.MySQL) {
 				out, controls = append(out, byte(c)), true
 				i += 3
 				continue
 			}
 		}
 
-		if c, ok := simpleEscape(b[i+1]); ok && flavor == MySQL {
+		if c, ok := simpleEscape(b[i+1]); ok && flavorName == flavor.MySQL {
 			out = append(out, c)
 			i++
 			continue
@@ -138,7 +140,7 @@ func unescape(b []byte, flavor string) (s string, controls bool) {
 
 		out = append(out, b[i])
 	}
-	return string(out), controls && flavor == MariaDB
+	return string(out), controls && flavorName == flavor.MariaDB
 }
 
 func simpleEscape(c byte) (byte, bool) {
