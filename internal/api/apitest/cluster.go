@@ -19,7 +19,7 @@ import (
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
-	"github.com/baton-db/baton/internal/platform/auth/accesstest"
+	"github.com/baton-db/baton/internal/platform/auth/authtest"
 )
 
 // WallTime returns the initial time on the fake cluster's clock.
@@ -42,7 +42,7 @@ type Cluster struct {
 	Live   *api.LiveState
 	Socket string
 	Server *api.Server
-	Notes  accesstest.MemoryNotes
+	Notes  authtest.MemoryNotes
 
 	clockOffset atomic.Int64 // how far the clock is ahead of WallTime
 

@@ -1,6 +1,6 @@
-// Package accesstest provides an in-memory auth.SharedNotes for tests. It behaves like the
+// Package authtest provides an in-memory auth.SharedNotes for tests. It behaves like the
 // cluster's store.
-package accesstest
+package authtest
 
 import (
 	"context"
