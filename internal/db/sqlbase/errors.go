@@ -20,10 +20,12 @@ const (
 	ErDiskFull          = 1021
 	ErErrorOnWrite      = 1026
 	ErTooManyConns      = 1040
+	ErAccessDenied      = 1045
 	ErUnknownDatabase   = 1049
 	ErServerShutdown    = 1053
 	ErUnknownThread     = 1094
 	ErTableFull         = 1114
+	ErTableAccessDenied = 1142
 	ErUnknownVariable   = 1193
 	ErSourceInfoLost    = 1201 // ER_MASTER_INFO
 	ErNoSuchTable       = 1146

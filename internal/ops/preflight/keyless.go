@@ -20,7 +20,7 @@ func (s ServerInspector) addKeylessTables(ctx context.Context, seen *config.Serv
 	defer cancel()
 	var err error
 	// A rejected login has a finding of its own.
-	if seen.KeylessTables, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.ErrorCode(err) != erAccessDenied {
+	if seen.KeylessTables, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.ErrorCode(err) != sqlbase.ErAccessDenied {
 		seen.KeylessTablesError = err.Error()
 	}
 }
@@ -38,7 +38,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 	pool.SetMaxOpenConns(1) // for the session variable below
 
 	// Without the privilege, information_schema silently omits tables.
-	if _, err := queryRows(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); sqlbase.ErrorCode(err) == erTableAccessDenied {
+	if _, err := queryRows(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); sqlbase.ErrorCode(err) == sqlbase.ErTableAccessDenied {
 		return nil, fmt.Errorf("the account %s lacks SELECT ON *.*", server.User)
 	} else if err != nil {
 		return nil, err
@@ -107,11 +107,6 @@ func countRows(ctx context.Context, pool *sql.DB, t tableName) uint64 {
 	}
 	return sqlbase.ParseNumber(got[0]["n"])
 }
-
-const (
-	erAccessDenied      = 1045
-	erTableAccessDenied = 1142
-)
 
 type tableName struct{ schema, name string }
 
