@@ -162,7 +162,7 @@ func (h *hostComponents) readServer(ctx context.Context) (cluster.ServerFact, st
 		h.applier.annotate(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
 	}
-	if no, refused := errors.AsType[*flavor.Error](err); refused && !h.observeOnly {
+	if no, refused := errors.AsType[*flavor.UnsupportedError](err); refused && !h.observeOnly {
 		// The server is not supported. After a host boot, the agent starts before the server, so it
 		// finds that out only now. The agent exits, because it would otherwise treat the server as
 		// hung and kill it.

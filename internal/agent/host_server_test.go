@@ -25,7 +25,7 @@ func TestUnsupportedServer_StopsActiveAgent(t *testing.T) {
 		h := &hostComponents{database: unsupportedServer{}, observeOnly: observes, stopAgent: end,
 			executor: &stepRunner{history: errant.OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
 		_, _, _ = h.readServer(ctx)
-		_, refused := errors.AsType[*flavor.Error](context.Cause(ctx))
+		_, refused := errors.AsType[*flavor.UnsupportedError](context.Cause(ctx))
 		if refused != ends {
 			t.Errorf("observe mode %v: agent stopped = %v, want %v", observes, refused, ends)
 		}

@@ -84,7 +84,7 @@ type ServerInfo struct {
 	Version string
 	// Unsupported explains why Baton cannot manage the server. If it is set, all other fields are
 	// unknown.
-	Unsupported *flavor.Error
+	Unsupported *flavor.UnsupportedError
 	ID          uint32 // server_id
 
 	BinLog     bool

@@ -179,7 +179,7 @@ func (t *Tracker) exceededLimit() string {
 	limit := t.Settings.BlockLimit()
 	if applied, _ := t.rates(); applied > 0 {
 		if lag := secondsToDuration(float64(t.backlog()) / applied).Round(100 * time.Millisecond); lag > limit {
-			return fmt.Sprintf(", and the switch would block clients for about %s (timing.max_block is %s)", lag, limit)
+			return fmt.Sprintf(", and the switchover would block clients for about %s (timing.max_block is %s)", lag, limit)
 		}
 	}
 	return fmt.Sprintf(" (it must be less than %s behind, a fifth of timing.max_block)", RoundLimit(t.Settings))

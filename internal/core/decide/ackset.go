@@ -280,9 +280,9 @@ func (w World) isStreamStalled(m cluster.NodeName) bool {
 	return own.SemiSyncSource.Stuck && !own.ScanningBinlog && !w.fact(m).Server.Replica.Receiving
 }
 
-// isRepointing reports that m must finish or roll back one long transaction before it can replicate
-// from this primary, and is making progress in it. Commits that need not wait for a replica
-// (durability.alone) wait for that only if it is not expected to exceed timing.handoff.
+// isRepointing reports whether m must finish or roll back one long transaction before it can
+// replicate from this primary, and is making progress in it. If commits need not wait for a replica
+// (durability.alone), they wait for m only if it is expected to finish within timing.handoff.
 func (w World) isRepointing(m cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(m)
 	rep := f.Server.Replica

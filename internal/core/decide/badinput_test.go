@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -100,8 +101,8 @@ func TestRequests_RefusalGivesReasonAndRemedy(t *testing.T) {
 				t.Fatalf("want a refusal and no change, got %+v", out)
 			}
 			for _, part := range tt.want {
-				if said := out.Refused[0].Refused; !strings.Contains(said, part) {
-					t.Errorf("got refusal %q, want it to contain %q", said, part)
+				if refusal := out.Refused[0].Refused; !strings.Contains(refusal, part) {
+					t.Errorf("got refusal %q, want it to contain %q", refusal, part)
 				}
 			}
 		})
@@ -140,5 +141,15 @@ func TestRequests_SecondConcurrentSwitchoverIsRefused(t *testing.T) {
 		!strings.Contains(second.Refused[0].Refused,
 			"a failover or switchover is already in progress (handoff at epoch 6): wait for it to end") {
 		t.Errorf("second request: got %+v", second)
+	}
+}
+
+// The message must name the newest schema that this build reads, not the older one that it writes.
+func TestNext_NewerSchemaNamesSupportedVersion(t *testing.T) {
+	w := newWorld(func(w *World) { w.Record.SchemaVersion = cluster.MaxSchemaVersion + 1 })
+	want := fmt.Sprintf("the record has schema %d, but this build supports schema %d",
+		cluster.MaxSchemaVersion+1, cluster.MaxSchemaVersion)
+	if out := Next(w, testNow); out.Next != nil || out.Why != cluster.NewerSchema || out.Detail != want {
+		t.Errorf("got %s %q, want no change and %s %q", out.Why, out.Detail, cluster.NewerSchema, want)
 	}
 }

@@ -38,7 +38,8 @@ func chooseSwitchoverTarget(w World, q cluster.Request, now cluster.Instant) (ca
 // catch-up. caughtUp is true if the switchover may start.
 func evaluateCatchUp(w World, q cluster.Request, to cluster.NodeName) (out Outcome, caughtUp bool) {
 	primary, c := w.fact(w.Record.Primary), w.CatchUp
-	// Once the primary measures, an estimate no longer counts. Nor does it predict the rates with slowed writers.
+	// Once the primary measures the catch-up, the lag estimate is no longer used. The estimate also
+	// cannot predict the rates while writers are slowed down.
 	measured := c.Request == q.ID || primary.CatchUp != nil && primary.CatchUp.Request == q.ID ||
 		q.SlowWriters && primary.RunsCatchUp
 	if why := w.DescribeExcessiveLag(to); why != "" && !measured {

@@ -196,7 +196,7 @@ func isStuckByItself(s cluster.ServerFact, r cluster.Record) bool {
 
 func formatNames(names []cluster.NodeName) string {
 	if len(names) == 0 {
-		return "nobody"
+		return "no node"
 	}
 	parts := make([]string, len(names))
 	for i, n := range names {

@@ -13,7 +13,7 @@ func LocalEndpointTarget(w World) cluster.NodeName {
 	switch {
 	case w.StoreUnavailable, w.StoreRollback != "", w.DecodeError != "", w.RecordRev == 0, r.SchemaVersion > cluster.MaxSchemaVersion:
 		return ""
-	case r.Phase == cluster.PhasePromoting && w.fact(r.Primary).ServingEpoch != r.Epoch && !w.Announcement.Is(r):
+	case r.Phase == cluster.PhasePromoting && w.fact(r.Primary).ServingEpoch != r.Epoch && !w.Announcement.Matches(r):
 		return ""
 	}
 	return r.Primary
@@ -28,7 +28,7 @@ type PrimaryAnnouncement struct {
 	Epoch   cluster.Epoch
 }
 
-// Is reports whether the announcement is from the record's primary and epoch.
-func (w PrimaryAnnouncement) Is(r cluster.Record) bool {
+// Matches reports whether the announcement is from the record's primary and epoch.
+func (w PrimaryAnnouncement) Matches(r cluster.Record) bool {
 	return w.Primary != "" && w.Primary == r.Primary && w.Epoch == r.Epoch
 }

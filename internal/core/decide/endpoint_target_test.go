@@ -15,7 +15,7 @@ func TestLocalEndpointTarget(t *testing.T) {
 	serves := func(e cluster.Epoch) worldOption {
 		return editFact("db3", func(f *cluster.Fact) { f.ServingEpoch = e })
 	}
-	word := func(of cluster.NodeName, e cluster.Epoch) worldOption {
+	announcement := func(of cluster.NodeName, e cluster.Epoch) worldOption {
 		return func(w *World) { w.Announcement = PrimaryAnnouncement{of, e} }
 	}
 	for name, tt := range map[string]struct {
@@ -29,12 +29,12 @@ func TestLocalEndpointTarget(t *testing.T) {
 		"unchanged while the new primary does not serve":            {newWorld(promoting), ""},
 		"unchanged if the new primary served only in another epoch": {newWorld(promoting, serves(5)), ""},
 		"the new primary once it serves":                            {newWorld(promoting, serves(6)), "db3"},
-		"the new primary after its announcement":                    {newWorld(promoting, word("db3", 6)), "db3"},
-		"an announcement for another epoch is ignored":              {newWorld(promoting, word("db3", 5)), ""},
-		"an announcement from another node is ignored":              {newWorld(promoting, word("db2", 6)), ""},
-		"an announcement during an election is ignored":             {newWorld(electingAfterDb1, word("", 6)), ""},
+		"the new primary after its announcement":                    {newWorld(promoting, announcement("db3", 6)), "db3"},
+		"an announcement for another epoch is ignored":              {newWorld(promoting, announcement("db3", 5)), ""},
+		"an announcement from another node is ignored":              {newWorld(promoting, announcement("db2", 6)), ""},
+		"an announcement during an election is ignored":             {newWorld(electingAfterDb1, announcement("", 6)), ""},
 		"an announcement without the store is ignored": {
-			newWorld(promoting, word("db3", 6), func(w *World) { w.StoreUnavailable = true }), ""},
+			newWorld(promoting, announcement("db3", 6), func(w *World) { w.StoreUnavailable = true }), ""},
 		"unchanged without the store":         {newWorld(func(w *World) { w.StoreUnavailable = true }), ""},
 		"unchanged after a store rollback":    {newWorld(func(w *World) { w.StoreRollback = "it did" }), ""},
 		"unchanged with an unreadable record": {newWorld(func(w *World) { w.DecodeError = "odd" }), ""},
@@ -45,9 +45,9 @@ func TestLocalEndpointTarget(t *testing.T) {
 			if got := LocalEndpointTarget(tt.world); got != tt.want {
 				t.Errorf("got target %q, want %q", got, tt.want)
 			}
-			wordless := tt.world
-			wordless.Announcement = PrimaryAnnouncement{}
-			if got, want := Next(tt.world, testNow), Next(wordless, testNow); !reflect.DeepEqual(got, want) {
+			unannounced := tt.world
+			unannounced.Announcement = PrimaryAnnouncement{}
+			if got, want := Next(tt.world, testNow), Next(unannounced, testNow); !reflect.DeepEqual(got, want) {
 				t.Errorf("the announcement changed the decision: got %+v, want %+v", got, want)
 			}
 		})

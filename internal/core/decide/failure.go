@@ -311,14 +311,14 @@ func (w World) isPathBlocked(n, p cluster.NodeName) bool {
 }
 
 // observersReporting returns the other nodes whose recent view of p satisfies the predicate.
-func (w World) observersReporting(p cluster.NodeName, now cluster.Instant, says func(cluster.NodeView) bool) []cluster.NodeName {
+func (w World) observersReporting(p cluster.NodeName, now cluster.Instant, matches func(cluster.NodeView) bool) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range w.Settings.Nodes {
 		seen, ok := w.Views[n.Name]
 		if n.Name == p || !ok || w.isPathBlocked(n.Name, p) || now.Sub(max(seen.At, w.StoreRecoveredAt)) > w.maxFactAge() {
 			continue
 		}
-		if says(seen.Value.Nodes[p]) {
+		if matches(seen.Value.Nodes[p]) {
 			names = append(names, n.Name)
 		}
 	}

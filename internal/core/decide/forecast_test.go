@@ -74,7 +74,7 @@ func TestForecastFailover(t *testing.T) {
 				Passed: passed{"db1": cluster.RejectedNoPromise, "db3": cluster.RejectedByNameOrder}}},
 		"all replicas are in observe mode or held": {
 			newWorld(editFact("db2", func(f *cluster.Fact) { f.Mode = cluster.ModeObserve }),
-				editFact("db3", func(f *cluster.Fact) { f.HoldReason = "waits for a person" })),
+				editFact("db3", func(f *cluster.Fact) { f.HoldReason = "waits for an operator" })),
 			forecastSummary{Stuck: cluster.AwaitingPromises, Unheard: "0-1-100"}},
 		"the primary and only one replica are upgraded": {
 			newWorld(editFact("db1", func(f *cluster.Fact) { f.Server.Version = "11.8.2" }),

@@ -77,8 +77,8 @@ func TestMaintenance_NodeIsNotElected(t *testing.T) {
 		!out.Next.Required.Contains(mustParseGTID("0-1-120")) {
 		t.Errorf("got %s (%s), %+v", out.Why, out.Detail, out.Next)
 	}
-	nobody := newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"), inMaintenance("db2", "db3"))
-	if out := Next(nobody, testNow); out.Next != nil || out.Why != cluster.NoEligibleCandidate {
+	noCandidate := newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"), inMaintenance("db2", "db3"))
+	if out := Next(noCandidate, testNow); out.Next != nil || out.Why != cluster.NoEligibleCandidate {
 		t.Errorf("all replicas are in maintenance, but got %s, %+v", out.Why, out.Next)
 	}
 	if o, _ := ForecastFailover(newWorld(inMaintenance("db2", "db3")), testNow); o.BlockReason != cluster.NoEligibleCandidate {

@@ -166,7 +166,7 @@ func TestRejoin_HoldCancelsRejoin(t *testing.T) {
 }
 
 func TestRejoin_EndsOnReplicationOrFailure(t *testing.T) {
-	says := func(failed string) worldOption {
+	withResult := func(failed string) worldOption {
 		return editFact("db3", func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r0", Failed: failed} })
 	}
 	ended := func(w World) *cluster.FinishedRejoin {
@@ -183,18 +183,18 @@ func TestRejoin_EndsOnReplicationOrFailure(t *testing.T) {
 		func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "an older one"} }))); got != nil {
 		t.Errorf("the rejoin ended on the result of another rejoin: %+v", got)
 	}
-	if got := ended(newWorld(withRejoin("db3"), says(""),
+	if got := ended(newWorld(withRejoin("db3"), withResult(""),
 		editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Receiver = false }))); got != nil {
 		t.Errorf("the rejoin ended before the node replicates: %+v", got)
 	}
-	if got := ended(newWorld(withRejoin("db3"), says(""))); got == nil || got.Failed != "" || got.ID != "r0" {
+	if got := ended(newWorld(withRejoin("db3"), withResult(""))); got == nil || got.Failed != "" || got.ID != "r0" {
 		t.Errorf("want a successful end once the node replicates, got %+v", got)
 	}
-	if got := ended(newWorld(withRejoin("db3"), says(""), withPurgedSource("db3"))); got == nil ||
+	if got := ended(newWorld(withRejoin("db3"), withResult(""), withPurgedSource("db3"))); got == nil ||
 		!strings.Contains(got.Failed, "baton rejoin db3 --reclone") {
 		t.Errorf("want a failure because the logs are purged, got %+v", got)
 	}
-	if got := ended(newWorld(withDivergence("db3"), withRejoin("db3"), says("the copy broke off"))); got == nil ||
+	if got := ended(newWorld(withDivergence("db3"), withRejoin("db3"), withResult("the copy broke off"))); got == nil ||
 		got.Failed != "the copy broke off" {
 		t.Errorf("want the node's failure, got %+v", got)
 	}
@@ -203,13 +203,13 @@ func TestRejoin_EndsOnReplicationOrFailure(t *testing.T) {
 // A restarted agent forgets that the rejoin had finished. If the rejoin stayed in the record, it
 // could undo clients' writes after the node loses the primary role.
 func TestRejoin_EndsWhenNodeIsPromoted(t *testing.T) {
-	for name, said := range map[string]*cluster.RejoinResult{
+	for name, result := range map[string]*cluster.RejoinResult{
 		"the node has reported no result":  nil,
 		"the node has reported its result": {ID: "r0", Detail: "three rows"},
 	} {
 		out := Next(newWorld(electingAfterDb1, withRejoin("db2"), withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"),
-			editFact("db3", func(f *cluster.Fact) { f.HoldReason = "somebody wrote there" }),
-			editFact("db2", func(f *cluster.Fact) { f.RejoinResult = said })), testNow)
+			editFact("db3", func(f *cluster.Fact) { f.HoldReason = "a client wrote there" }),
+			editFact("db2", func(f *cluster.Fact) { f.RejoinResult = result })), testNow)
 		if out.Next == nil || out.Next.Primary != "db2" {
 			t.Fatalf("%s: %+v", name, out)
 		}
@@ -259,14 +259,14 @@ func TestRejoin_RewindAndAutomaticPolicy(t *testing.T) {
 	}
 
 	ask := withRequest(cluster.Request{Kind: cluster.RequestRejoin, Node: "db3", Method: cluster.RejoinRewind, Epoch: 5, At: "now"})
-	told := cluster.ErrantSummary{What: "3 transactions", ReportPath: "there", Undoable: true}
+	summary := cluster.ErrantSummary{What: "3 transactions", ReportPath: "there", Undoable: true}
 	untold := cluster.ErrantSummary{What: "3 transactions", ReportPath: "there", Undoable: true, Unacknowledged: true}
 	for name, tt := range map[string]struct {
 		world World
 		want  string // the rejoin that should start; empty if none
 		why   string // a substring of the expected refusal, if there is a request
 	}{
-		"audited transactions are rewound on request": {newWorld(withDivergence("db3"), withErrantReport("db3", told), ask),
+		"audited transactions are rewound on request": {newWorld(withDivergence("db3"), withErrantReport("db3", summary), ask),
 			"rewind of db3, requested by alice", ""},
 		"refused before the audit has finished": {newWorld(withDivergence("db3"), ask), "", "still auditing"},
 		"refused if not undoable, and the event is named": {
@@ -281,12 +281,12 @@ func TestRejoin_RewindAndAutomaticPolicy(t *testing.T) {
 		"unacknowledged transactions are rewound automatically": {
 			newWorld(withDivergence("db3"), withErrantReport("db3", untold), policy(cluster.RejoinHold, cluster.RejoinRewind)), "rewind of db3", ""},
 		"possibly acknowledged transactions are not rewound automatically": {
-			newWorld(withDivergence("db3"), withErrantReport("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind)), "", ""},
+			newWorld(withDivergence("db3"), withErrantReport("db3", summary), policy(cluster.RejoinHold, cluster.RejoinRewind)), "", ""},
 		"transactions that changed no data are rewound despite the policy": {
 			newWorld(withDivergence("db3"), withErrantReport("db3", cluster.ErrantSummary{ReportPath: "there", Undoable: true, NoDataChanged: true}),
 				policy(cluster.RejoinHold, cluster.RejoinHold)), "rewind of db3", ""},
 		"the policy for acknowledged transactions applies": {
-			newWorld(withDivergence("db3"), withErrantReport("db3", told), policy(cluster.RejoinReclone, cluster.RejoinRewind)),
+			newWorld(withDivergence("db3"), withErrantReport("db3", summary), policy(cluster.RejoinReclone, cluster.RejoinRewind)),
 			"reclone of db3 from db2", ""},
 		"a replica with purged logs is recloned automatically": {newWorld(withPurgedSource("db3"), policy(cluster.RejoinHold, cluster.RejoinReclone)),
 			"reclone of db3 from db2", ""},
@@ -298,16 +298,16 @@ func TestRejoin_RewindAndAutomaticPolicy(t *testing.T) {
 			newWorld(withDivergence("db3"), withErrantReport("db3", cluster.ErrantSummary{ReportPath: "there", UndoObstacle: "DDL", Unacknowledged: true}),
 				policy(cluster.RejoinHold, cluster.RejoinRewind)), "", ""},
 		"automatic rewind despite the policy if all candidates have diverged": {
-			newWorld(withDivergence("db2"), withDivergence("db3"), withErrantReport("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind)),
+			newWorld(withDivergence("db2"), withDivergence("db3"), withErrantReport("db3", summary), policy(cluster.RejoinHold, cluster.RejoinRewind)),
 			"rewind of db3", ""},
 		"no automatic rewind of the previous primary": {
-			newWorld(withDivergence("db2"), withDivergence("db3"), withErrantReport("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind),
+			newWorld(withDivergence("db2"), withDivergence("db3"), withErrantReport("db3", summary), policy(cluster.RejoinHold, cluster.RejoinRewind),
 				editRecord(func(r *cluster.Record) { r.Previous = "db3" })), "", ""},
 		"no automatic rewind after a forced election": {
-			newWorld(withDivergence("db2"), withDivergence("db3"), withErrantReport("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind),
+			newWorld(withDivergence("db2"), withDivergence("db3"), withErrantReport("db3", summary), policy(cluster.RejoinHold, cluster.RejoinRewind),
 				editRecord(func(r *cluster.Record) { r.ForcedEpoch = 4 })), "", ""},
 		"no automatic rewind of a held last candidate": {
-			newWorld(withDivergence("db2"), withDivergence("db3"), withErrantReport("db3", told), policy(cluster.RejoinHold, cluster.RejoinRewind),
+			newWorld(withDivergence("db2"), withDivergence("db3"), withErrantReport("db3", summary), policy(cluster.RejoinHold, cluster.RejoinRewind),
 				editRecord(func(r *cluster.Record) { r.HeldNodes = []cluster.NodeName{"db3"} })), "", ""},
 		"no automatic rewind of a held node": {
 			newWorld(withDivergence("db3"), withErrantReport("db3", untold), policy(cluster.RejoinHold, cluster.RejoinRewind),
@@ -352,7 +352,7 @@ func TestRejoin_RewindAndAutomaticPolicy(t *testing.T) {
 		w := newWorld(withDivergence("db3"), withErrantReport("db3", untold), policy(cluster.RejoinHold, cluster.RejoinRewind))
 		w.Record.Rejoin = &cluster.Rejoin{ID: "policy-1-db3", Node: "db3", Method: cluster.RejoinRewind}
 		editFact("db3", func(f *cluster.Fact) {
-			f.RejoinResult = &cluster.RejoinResult{ID: "policy-1-db3", Failed: "somebody wrote there"}
+			f.RejoinResult = &cluster.RejoinResult{ID: "policy-1-db3", Failed: "a client wrote there"}
 		})(&w)
 		out := Next(w, testNow)
 		if out.Next == nil || out.Next.Rejoin != nil || !slices.Contains(out.Next.HeldNodes, "db3") {

@@ -25,9 +25,9 @@ func TestPlanRemoval(t *testing.T) {
 	}{
 		"no objections": {world: newWorld(more(w1, w2)), node: "db3", voters: all(5),
 			means: "of 4 nodes, 1 may fail at the same time, the same as with 3 nodes: with one more node, which may be a witness, 2 may fail"},
-		"a witness":   {world: newWorld(more(w1)), node: "w1", means: "of 3 nodes, 1 may fail"},
-		"nobody":      {world: newWorld(more(w1)), node: "db9", refused: "\"db9\" is not a node of this cluster; the nodes are db1, db2, db3, w1"},
-		"the primary": {world: newWorld(more(w1)), node: "db1", refused: "baton switchover"},
+		"a witness":    {world: newWorld(more(w1)), node: "w1", means: "of 3 nodes, 1 may fail"},
+		"unknown node": {world: newWorld(more(w1)), node: "db9", refused: "\"db9\" is not a node of this cluster; the nodes are db1, db2, db3, w1"},
+		"the primary":  {world: newWorld(more(w1)), node: "db1", refused: "baton switchover"},
 		"a failover is in progress": {world: newWorld(more(w1), inPhase(cluster.PhaseElecting, 0), editRecord(func(r *cluster.Record) {
 			r.Primary = ""
 		})), node: "db2", refused: "a failover or switchover is in progress"},

@@ -64,12 +64,12 @@ func TestElection_RewindsWhenAllReplicasAreHeld(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := Next(tt.world, testNow)
-			got, said := "", out.Detail
+			got, detail := "", out.Detail
 			if out.Next != nil && out.Next.Rejoin != nil {
 				got = out.Next.Rejoin.String()
 			}
-			if got != tt.want || !strings.Contains(said, tt.why) {
-				t.Errorf("got rejoin %q and detail %q", got, said)
+			if got != tt.want || !strings.Contains(detail, tt.why) {
+				t.Errorf("got rejoin %q and detail %q", got, detail)
 			}
 		})
 	}

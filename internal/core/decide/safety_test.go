@@ -411,9 +411,9 @@ func TestFailoverLimits_ReportDeadlineAndOverride(t *testing.T) {
 	switches := func(at ...int64) worldOption { return editRecord(func(r *cluster.Record) { r.FailoverTimes = at }) }
 	wall := func(at int64) worldOption { return func(w *World) { w.WallTime = at } }
 	for name, tt := range map[string]struct {
-		world World
-		why   cluster.Reason
-		says  string
+		world  World
+		why    cluster.Reason
+		detail string
 	}{
 		"one-minute cool-down after a failover at 13:46:10": {
 			newWorld(append(busy, switches(999_970), wall(999_971))...),
@@ -433,10 +433,10 @@ func TestFailoverLimits_ReportDeadlineAndOverride(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := Next(tt.world, testNow)
-			if out.Why != tt.why || !strings.Contains(out.Detail, tt.says) {
-				t.Fatalf("got %s %q, want %s and %q", out.Why, out.Detail, tt.why, tt.says)
+			if out.Why != tt.why || !strings.Contains(out.Detail, tt.detail) {
+				t.Fatalf("got %s %q, want %s and %q", out.Why, out.Detail, tt.why, tt.detail)
 			}
-			if tt.says != "" && !strings.Contains(out.Detail, "baton failover") {
+			if tt.detail != "" && !strings.Contains(out.Detail, "baton failover") {
 				t.Errorf("the detail does not name the override command: %q", out.Detail)
 			}
 		})

@@ -12,7 +12,7 @@ func TestWriteTracker_FailureReason(t *testing.T) {
 	const limit = time.Second
 	at := func(ms int, how WriteOutcome, change ...func(*WriteAttempt)) WriteAttempt {
 		asked := cluster.Instant(time.Duration(ms) * time.Millisecond)
-		w := WriteAttempt{StartedAt: asked, EndedAt: asked.Add(100 * time.Millisecond), Outcome: how, Message: "words",
+		w := WriteAttempt{StartedAt: asked, EndedAt: asked.Add(100 * time.Millisecond), Outcome: how, Message: "detail",
 			Disk: Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 31}}
 		for _, c := range change {
 			c(&w)
@@ -27,13 +27,13 @@ func TestWriteTracker_FailureReason(t *testing.T) {
 	for name, tt := range map[string]struct {
 		writes []WriteAttempt
 		want   cluster.Reason
-		says   string
+		detail string
 	}{
 		"writes succeed": {[]WriteAttempt{at(1, WriteDone)}, cluster.NoReason, ""},
 		"failing for less than the limit": {
 			[]WriteAttempt{at(1, WriteDone), at(1000, WriteTimedOut), at(1500, WriteTimedOut)}, cluster.NoReason, ""},
 		"failing for the limit since the first probe started": {[]WriteAttempt{at(1, WriteDone), at(1000, WriteTimedOut), at(1900, WriteTimedOut)},
-			cluster.PrimaryCannotWrite, "words"},
+			cluster.PrimaryCannotWrite, "detail"},
 		"a success resets the failures": {
 			[]WriteAttempt{at(1, WriteTimedOut), at(900, WriteDone), at(1000, WriteTimedOut), at(1800, WriteTimedOut)}, cluster.NoReason, ""},
 		"waiting for an acknowledgement is not a failure": {
@@ -51,17 +51,17 @@ func TestWriteTracker_FailureReason(t *testing.T) {
 		"a refusal resets the failures": {
 			[]WriteAttempt{at(1, WriteTimedOut), at(900, WriteRefused), at(5000, WriteTimedOut)}, cluster.NoReason, ""},
 		"the server waits for disk space": {[]WriteAttempt{at(1, WriteTimedOut, full), at(1500, WriteTimedOut, full)},
-			cluster.PrimaryDiskFull, "words; no space is left on the file system of /d"},
+			cluster.PrimaryDiskFull, "detail; no space is left on the file system of /d"},
 		"the server reports a full disk": {[]WriteAttempt{at(1, WriteDiskFull, unseen), at(1500, WriteDiskFull, unseen)},
-			cluster.PrimaryDiskFull, "words"},
+			cluster.PrimaryDiskFull, "detail"},
 		"the server reports a read-only disk": {[]WriteAttempt{at(1, WriteDiskReadOnly), at(1500, WriteDiskReadOnly)},
-			cluster.PrimaryDiskReadOnly, "words"},
+			cluster.PrimaryDiskReadOnly, "detail"},
 		"a thread waits for the disk for less than the limit": {
 			[]WriteAttempt{at(1, WriteTimedOut, waits(7, 8)), at(900, WriteTimedOut, waits(8, 9))}, cluster.NoReason, ""},
 		"a thread waits for the disk for the whole limit": {
 			[]WriteAttempt{at(1, WriteTimedOut, waits(7, 8)), at(1500, WriteTimedOut, waits(8, 9))}, cluster.PrimaryDiskStuck, "1 threads"},
 		"different threads wait, as under load": {[]WriteAttempt{at(1, WriteTimedOut, waits(7)), at(1500, WriteTimedOut, waits(8))},
-			cluster.PrimaryCannotWrite, "words"},
+			cluster.PrimaryCannotWrite, "detail"},
 		"a new run of failures tracks new threads": {
 			[]WriteAttempt{at(1, WriteTimedOut, waits(7)), at(500, WriteDone), at(600, WriteTimedOut, waits(8)),
 				at(1700, WriteTimedOut, waits(8))}, cluster.PrimaryDiskStuck, "1 threads"},
@@ -71,8 +71,8 @@ func TestWriteTracker_FailureReason(t *testing.T) {
 			for _, a := range tt.writes {
 				w = w.Observe(a)
 			}
-			if why, words := w.FailureReason(limit); why != tt.want || !strings.Contains(words, tt.says) {
-				t.Errorf("got %s %q, want %s %q", why, words, tt.want, tt.says)
+			if why, detail := w.FailureReason(limit); why != tt.want || !strings.Contains(detail, tt.detail) {
+				t.Errorf("got %s %q, want %s %q", why, detail, tt.want, tt.detail)
 			}
 		})
 	}

@@ -26,15 +26,15 @@ const (
 const IdentifyQuery = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 'gtid_strict_mode',
 	'wsrep_on', 'wsrep_provider', 'group_replication_group_name', 'binlog_storage_engine')`
 
-// Error reports a server that Baton does not support.
-type Error struct {
+// UnsupportedError reports a server that Baton does not support.
+type UnsupportedError struct {
 	Server         string // for example "MySQL 5.7.44"
 	Why            string // for example "Baton needs 8.0.26 or later"
 	CheckStatement string // an SQL statement that shows the problem
 	Remedy         string
 }
 
-func (e *Error) Error() string { return e.Server + " is not supported: " + e.Why }
+func (e *UnsupportedError) Error() string { return e.Server + " is not supported: " + e.Why }
 
 // serverVersion is a three-part version number, such as 10.5.9.
 type serverVersion [3]int
@@ -73,13 +73,13 @@ func FlavorOf(variables map[string]string) string {
 	return MySQL
 }
 
-// CheckSupported returns an *Error for a server that Baton cannot manage, and otherwise nil.
+// CheckSupported returns an *UnsupportedError if Baton cannot manage the server, and otherwise nil.
 func CheckSupported(variables map[string]string) error {
 	version := variables["version"]
 	f := minimumVersionOf(FlavorOf(variables))
 	for _, l := range incompatibleProducts() {
 		if strings.Contains(strings.ToLower(version), l.versionMarker) {
-			return &Error{Server: l.name + " (" + version + ")", Why: "it uses its own replication mechanism",
+			return &UnsupportedError{Server: l.name + " (" + version + ")", Why: "it uses its own replication mechanism",
 				CheckStatement: "SELECT VERSION()", Remedy: "use MariaDB or MySQL"}
 		}
 	}
@@ -88,20 +88,20 @@ func CheckSupported(variables map[string]string) error {
 	server := f.name + " " + actual.String()
 	switch {
 	case isOlder(actual, f.least):
-		return &Error{Server: server, Why: "Baton needs " + f.least.String() + " or later",
+		return &UnsupportedError{Server: server, Why: "Baton needs " + f.least.String() + " or later",
 			CheckStatement: "SELECT VERSION()", Remedy: "upgrade it first"}
 	case strings.EqualFold(variables["wsrep_on"], "ON") && variables["wsrep_provider"] != "" &&
 		variables["wsrep_provider"] != "none":
-		return &Error{Server: server + " with Galera", Why: "Galera decides by itself which servers take writes",
+		return &UnsupportedError{Server: server + " with Galera", Why: "Galera decides by itself which servers take writes",
 			CheckStatement: "SELECT @@global.wsrep_on, @@global.wsrep_provider",
 			Remedy:         "use asynchronous or semi-synchronous replication: set wsrep_on = OFF in its option file and restart it"}
 
 	case strings.EqualFold(variables["binlog_storage_engine"], "innodb"):
-		return &Error{Server: server + " with its binary log in InnoDB",
+		return &UnsupportedError{Server: server + " with its binary log in InnoDB",
 			Why: "commits would not wait for replicas before others see them", CheckStatement: "SELECT @@global.binlog_storage_engine",
 			Remedy: "remove binlog_storage_engine from its option file and restart it"}
 	case variables["group_replication_group_name"] != "":
-		return &Error{Server: server + " with Group Replication", Why: "the group elects its primary by itself",
+		return &UnsupportedError{Server: server + " with Group Replication", Why: "the group elects its primary by itself",
 			CheckStatement: "SELECT @@global.group_replication_group_name",
 			Remedy:         "use asynchronous or semi-synchronous replication: STOP GROUP_REPLICATION, UNINSTALL PLUGIN group_replication, and remove its settings from the option file"}
 	}

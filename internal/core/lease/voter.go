@@ -116,7 +116,7 @@ func (v Voter) HandleRequest(q VoteRequest, now cluster.Instant, storeAvailable 
 
 func holderName(n cluster.NodeName) string {
 	if n == "" {
-		return "somebody"
+		return "another node"
 	}
 	return string(n)
 }

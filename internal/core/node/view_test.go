@@ -20,7 +20,7 @@ func TestView_MasksChecksBlockedByGate(t *testing.T) {
 		return n
 	}
 
-	says := func(n *Node, now cluster.Instant) (cluster.NodeView, bool) {
+	publishedView := func(n *Node, now cluster.Instant) (cluster.NodeView, bool) {
 		n.maskBlockedPeers(now)
 		v := n.viewToPublish(now)
 		if v == nil {
@@ -29,34 +29,34 @@ func TestView_MasksChecksBlockedByGate(t *testing.T) {
 		return v.Nodes["db1"], true
 	}
 
-	if v, told := says(fresh(), noon); !told || v.Server != down {
+	if v, published := publishedView(fresh(), noon); !published || v.Server != down {
 		t.Errorf("no gate is in the way, but got view %+v", v)
 	}
-	for name, shut := range map[string]func(*Node, bool){
-		"the node has blocked its own path": func(n *Node, shut bool) {
-			n.UpdateGate(reconcile.GateOpenRead, nil, map[bool][]cluster.NodeName{true: {"db1"}}[shut])
+	for name, setBlocked := range map[string]func(*Node, bool){
+		"the node has blocked its own path": func(n *Node, blocked bool) {
+			n.UpdateGate(reconcile.GateOpenRead, nil, map[bool][]cluster.NodeName{true: {"db1"}}[blocked])
 		},
-		"the node is cut off": func(n *Node, shut bool) {
-			f := cluster.Fact{Node: "db1", CutReplicas: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
+		"the node is cut off": func(n *Node, blocked bool) {
+			f := cluster.Fact{Node: "db1", CutReplicas: map[bool][]cluster.NodeName{true: {"db2"}}[blocked]}
 			n.Cache.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
 		},
-		"the node is about to be cut off": func(n *Node, shut bool) {
-			f := cluster.Fact{Node: "db1", PendingCuts: map[bool][]cluster.NodeName{true: {"db2"}}[shut]}
+		"the node is about to be cut off": func(n *Node, blocked bool) {
+			f := cluster.Fact{Node: "db1", PendingCuts: map[bool][]cluster.NodeName{true: {"db2"}}[blocked]}
 			n.Cache.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := fresh()
-			shut(n, true)
-			if v, told := says(n, noon); !told || v.Server.State != cluster.HealthUnknown || v.Host.State != cluster.HealthUp {
+			setBlocked(n, true)
+			if v, published := publishedView(n, noon); !published || v.Server.State != cluster.HealthUnknown || v.Host.State != cluster.HealthUp {
 				t.Errorf("got view %+v while blocked, want it masked", v)
 			}
-			shut(n, false)
-			if v, told := says(n, noon.Add(999*time.Millisecond)); told && v.Server.State != cluster.HealthUnknown {
+			setBlocked(n, false)
+			if v, published := publishedView(n, noon.Add(999*time.Millisecond)); published && v.Server.State != cluster.HealthUnknown {
 				t.Errorf("got view %+v just after unblocking, want it masked", v)
 			}
-			if v, told := says(n, noon.Add(1001*time.Millisecond)); !told || v.Server != down {
-				t.Errorf("got view %+v (%t) one lease after unblocking, want the server down", v, told)
+			if v, published := publishedView(n, noon.Add(1001*time.Millisecond)); !published || v.Server != down {
+				t.Errorf("got view %+v (%t) one lease after unblocking, want the server down", v, published)
 			}
 		})
 	}

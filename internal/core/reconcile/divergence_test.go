@@ -10,15 +10,15 @@ import (
 // agent's own server may be far ahead of that fact.
 func TestDivergence_IgnoresStalePrimaryFact(t *testing.T) {
 	in := replicaInput(editServer(func(s *cluster.ServerFact) { s.Executed = mustParseGTID("0-1-150") }))
-	news := func(reading uint64, at string) {
+	primaryReports := func(reading uint64, at string) {
 		p := in.Peers["db1"]
 		p.Server.ReadCount, p.Server.Executed = reading, mustParseGTID(at)
 		in.Peers["db1"] = p
 	}
 
-	news(10, "0-1-100")
+	primaryReports(10, "0-1-100")
 	d := DivergenceDetector{}.Update(in)
-	for _, told := range []struct {
+	for _, tt := range []struct {
 		reading uint64
 		at      string
 		errant  string
@@ -29,10 +29,10 @@ func TestDivergence_IgnoresStalePrimaryFact(t *testing.T) {
 		{90 + 2*readingsUntilCompare, "0-1-160", "0-1-150..150"}, // the first update after the next snapshot
 		{90 + 3*readingsUntilCompare, "0-1-160", ""},
 	} {
-		news(told.reading, told.at)
+		primaryReports(tt.reading, tt.at)
 		d = d.Update(in)
-		if got := d.Update(in).Errant.String(); got != told.errant {
-			t.Errorf("reading %d, %s: errant is %q, want %q", told.reading, told.at, got, told.errant)
+		if got := d.Update(in).Errant.String(); got != tt.errant {
+			t.Errorf("reading %d, %s: errant is %q, want %q", tt.reading, tt.at, got, tt.errant)
 		}
 	}
 }
