@@ -36,7 +36,7 @@ func (t TextRenderer) List(w io.Writer, switches []Switch) error {
 		return err
 	}
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(tw, "EPOCH\tAT\tKIND\tFROM\tTO\tOUTAGE\tREASON\tLONGEST")
+	fmt.Fprintln(tw, "EPOCH\tTIME\tKIND\tFROM\tTO\tOUTAGE\tREASON\tSLOWEST STEP")
 	for _, s := range slices.Backward(switches) {
 		longest := "-"
 		if m, ok := s.SlowestMilestone(); ok && m.After > 0 {
@@ -103,21 +103,16 @@ func (t TextRenderer) Waterfall(w io.Writer, s Switch) error {
 }
 
 func (t TextRenderer) writeSummary(b *strings.Builder, s Switch) {
-	if s.At != "" {
-		fmt.Fprintf(b, "  at       %s\n", FormatTimestamp(s.At))
-	}
-	t.writeWrapped(b, "  reason   ", FormatReason(s.Reason, s.Detail))
-	if text := s.Outage(); text != "" {
-		t.writeWrapped(b, "  outage   ", text)
-	}
+	fields := s.summaryFields()
 	if s.Kind == Switchover && s.Serving != nil {
-		fmt.Fprintf(b, "  took     %s from the request until %s was serving\n", FormatDuration(s.totalDuration().Duration()), s.To)
-	}
-	if f := s.BackFill; f != nil {
-		t.writeWrapped(b, "  data     ", Sanitize(f.String()))
+		fields = append(fields, summaryField{"duration",
+			fmt.Sprintf("%s from the request until %s was serving", FormatDuration(s.totalDuration().Duration()), s.To)})
 	}
 	if m, ok := s.SlowestMilestone(); ok && m.After > 0 {
-		fmt.Fprintf(b, "  longest  %s, %s\n", m.Name, FormatDuration(m.After.Duration()))
+		fields = append(fields, summaryField{"slowest", fmt.Sprintf("%s, %s", m.Name, FormatDuration(m.After.Duration()))})
+	}
+	for _, f := range fields {
+		t.writeWrapped(b, f.lead(), f.text)
 	}
 }
 
@@ -135,7 +130,7 @@ func (t TextRenderer) writeMilestones(b *strings.Builder, s Switch) {
 }
 
 func (t TextRenderer) writeRecordChanges(b *strings.Builder, s Switch) {
-	t.writeHeading(b, "record")
+	t.writeHeading(b, "record changes")
 	for _, c := range s.Changes {
 		head := fmt.Sprintf("%9s  epoch %d %s", FormatDuration((c.At - s.Began).Duration()), c.Epoch, c.Phase)
 		if c.TimeUnknown {
@@ -164,7 +159,7 @@ func (t TextRenderer) writeChoice(b *strings.Builder, s Switch) {
 	if s.Choice == nil {
 		return
 	}
-	t.writeHeading(b, "choice")
+	t.writeHeading(b, "candidates")
 	line := fmt.Sprintf("  %s was chosen", cmp.Or(string(s.Choice.Chosen), "-"))
 	if s.Choice.DecidedBy != "" {
 		line += fmt.Sprintf(" (decided by %s)", s.Choice.DecidedBy)
@@ -189,7 +184,7 @@ func (t TextRenderer) writeAccuracy(b *strings.Builder, s Switch) {
 		}
 	}
 
-	t.writeHeading(b, "accuracy")
+	t.writeHeading(b, "time accuracy")
 	t.writeWrapped(b, "  ", fmt.Sprintf("Node clocks are never compared directly. Steps are aligned on store changes that all nodes observed, here with an accuracy of %s.", FormatDuration(worst.Duration())))
 	for _, n := range notes {
 		t.writeWrapped(b, "  ", n)

@@ -38,6 +38,7 @@ const (
 	StepBlock        Step = "block"         // a replica blocks its connection to the old source
 	StepStopReceiver Step = "stop-receiver" // a replica stops its receiver (I/O) thread
 	StepPromise      Step = "promise"       // from the start of the election until the promise is published
+	StepLossCheck    Step = "loss-check"    // the election checks whether the winner may lack acknowledged writes
 	StepFetch        Step = "fetch"         // the candidate fetches missing transactions from another node
 	StepApply        Step = "apply"         // apply all received transactions
 	StepBackFill     Step = "back-fill"     // async mode: recover transactions from the failed primary's binlog

@@ -1,0 +1,65 @@
+package timeline
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// RecordLossCheck records why the winner of the current election may lack acknowledged writes.
+// Without risks, it records that the election found none.
+func (r *Recorder) RecordLossCheck(risks []cluster.ReadinessReason) {
+	if len(risks) == 0 {
+		r.Note(StepLossCheck, Cleared, "")
+	}
+	for _, risk := range risks {
+		r.Note(StepLossCheck, OK, FormatReason(risk.Reason, risk.Detail))
+	}
+}
+
+// DataLoss describes whether the switch lost acknowledged writes. It rules out a loss only on
+// recorded evidence, and returns "" for the first epoch of a cluster.
+func (s Switch) DataLoss() string {
+	risks, allChecked := s.lossRisks()
+	switch {
+	case s.Kind == Bootstrap:
+		return ""
+	case s.BackFill != nil:
+		return Sanitize(s.BackFill.String())
+	case len(risks) > 0:
+		return "possible: " + strings.Join(risks, "; ")
+	case !s.Ended:
+		return fmt.Sprintf("unknown: the end of the %s is not recorded", s.Kind)
+	case s.Kind == RolledBack:
+		return fmt.Sprintf("none: %s remained the primary", s.From)
+	case s.Kind == Switchover && slices.ContainsFunc(s.Changes, Change.isPlannedPromotion):
+		return fmt.Sprintf("none: %s applied all transactions of %s before it took over", s.To, s.From)
+	case allChecked:
+		// The election cannot see everything: the old primary may have stopped waiting for
+		// replicas just before it failed.
+		return fmt.Sprintf("none detected: %s has all writes that replicas acknowledged", s.To)
+	}
+	return "unknown: the history has no result of the data loss check"
+}
+
+func (c Change) isPlannedPromotion() bool { return c.Phase == cluster.PhasePromoting && c.Planned }
+
+// lossRisks returns the risks that the elections of the switch recorded. allChecked is true if
+// there was an election and the check of every election is recorded. An older agent records none.
+func (s Switch) lossRisks() (risks []string, allChecked bool) {
+	checked := map[cluster.Epoch]bool{}
+	for _, sp := range s.Spans {
+		if sp.Step != StepLossCheck {
+			continue
+		}
+		checked[sp.Epoch] = true
+		if risk := Sanitize(sp.Detail); sp.Outcome != Cleared && !slices.Contains(risks, risk) {
+			risks = append(risks, risk)
+		}
+	}
+	return risks, len(checked) > 0 && !slices.ContainsFunc(s.Changes, func(c Change) bool {
+		return c.Phase == cluster.PhasePromoting && !c.Planned && !checked[c.Epoch]
+	})
+}
