@@ -67,10 +67,25 @@ var importRules = map[string][]string{
 	"test/lab/labcli": {"core", "config", "cli", "test/lab", "test/scenario"},
 }
 
+// serverPackages serve the API. Only the folders in serverImporters may import them, so that a
+// program that only calls the API does not depend on the server.
+var (
+	serverPackages  = []string{"api/server", "api/public", "api/web"}
+	serverImporters = slices.Concat(serverPackages, []string{"api/apitest", "agent"})
+)
+
+// isBelow reports whether a package is in one of the folders.
+func isBelow(pkg string, folders []string) bool {
+	return slices.ContainsFunc(folders, func(f string) bool { return strings.HasPrefix(pkg+"/", f+"/") })
+}
+
 // checkImport returns an error if a file may not import a package. Both paths are relative to the
 // root of the repository.
 func checkImport(file, imported string) error {
 	from, to := path.Dir(strings.TrimPrefix(file, "internal/")), strings.TrimPrefix(imported, "internal/")
+	if isBelow(to, serverPackages) && !isBelow(from, serverImporters) {
+		return fmt.Errorf("only %s may import the server of the API", strings.Join(serverImporters, ", "))
+	}
 	for folder := from; folder != "."; folder = path.Dir(folder) {
 		permitted, found := importRules[folder]
 		if !found {
@@ -80,7 +95,7 @@ func checkImport(file, imported string) error {
 			continue
 		}
 		permitted = append([]string{folder}, permitted...)
-		if slices.ContainsFunc(permitted, func(p string) bool { return strings.HasPrefix(to+"/", p+"/") }) {
+		if isBelow(to, permitted) {
 			return nil
 		}
 		return fmt.Errorf("%s may import only %s", folder, strings.Join(permitted, ", "))
@@ -201,12 +216,16 @@ func TestCheckImport(t *testing.T) {
 		{"internal/agent/endpointmgr/dns.go", "internal/endpoint/cloud", true},
 		{"internal/agent/endpointmgr/dns.go", "internal/agent", false},
 		{"internal/agent/endpointmgr/dns.go", "internal/agent/executor", false},
-		{"internal/api/server.go", "internal/agent/endpointmgr", false},
+		{"internal/api/server/server.go", "internal/agent/endpointmgr", false},
 		{"internal/api/web/page.go", "internal/coord/store", true},
 		{"internal/api/web/page.go", "internal/agent", false},
 		{"internal/api/web/page.go", "internal/fence", false},
-		{"internal/api/server.go", "internal/monitor/timeline", true},
+		{"internal/api/server/server.go", "internal/monitor/timeline", true},
 		{"internal/cli/status.go", "internal/api", true},
+		{"internal/cli/status.go", "internal/api/server", false},
+		{"internal/api/client.go", "internal/api/server", false},
+		{"internal/api/web/web.go", "internal/api/server", true},
+		{"internal/agent/loop.go", "internal/api/server", true},
 		{"internal/cli/status.go", "test/lab", false},
 		{"internal/cli/status.go", "internal/agent", false},
 		{"internal/cli/lab.go", "test/lab", false},
@@ -218,7 +237,7 @@ func TestCheckImport(t *testing.T) {
 		{"test/sim/sim.go", "internal/cli", false},
 		{"test/lab/lab.go", "test/sim", true},
 		{"internal/newcomer/x.go", "internal/core/gtid", false},
-		{"internal/api/server.go", "client", false},
+		{"internal/api/server/server.go", "client", false},
 		{"cmd/baton/main.go", "client", false},
 		{"test/client/driver/main.go", "client", true},
 		{"client/connector.go", "internal/core/cluster", false},

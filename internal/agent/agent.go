@@ -22,7 +22,7 @@ import (
 	"github.com/baton-db/baton/internal/agent/endpointmgr"
 	"github.com/baton-db/baton/internal/agent/hooks"
 	"github.com/baton-db/baton/internal/agent/notify"
-	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/coord/pki"
@@ -69,8 +69,8 @@ type Agent struct {
 	incarnation   string // identifies this run of the agent
 	settings      cluster.Settings
 	events        chan event
-	live          *api.LiveState
-	apiServer     *api.Server
+	live          *server.LiveState
+	apiServer     *server.Server
 	recorder      *timeline.Recorder
 	storeLiveness *storeLiveness
 	loop          *loop
@@ -122,7 +122,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	a = &Agent{Options: o, incarnation: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), live: &api.LiveState{},
+	a = &Agent{Options: o, incarnation: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), live: &server.LiveState{},
 		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.Settings().PollInterval(), CallTimeout: c.Settings().StoreTimeout}}, watcherUpdates: make(chan []*nodeWatcher, 1)}
 	a.statusCache.live, a.statusCache.lateRenewals = a.live, &a.lateRenewals
 	a.Log = o.Log.With("node", string(c.Node), "cluster", c.Cluster)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/public"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/coord/store"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
@@ -20,7 +21,7 @@ import (
 )
 
 // listenAPI opens the unix socket of the administration API.
-func (a *Agent) listenAPI() (net.Listener, error) { return api.Listen(a.Config.Socket()) }
+func (a *Agent) listenAPI() (net.Listener, error) { return server.Listen(a.Config.Socket()) }
 
 // serveAPI serves the API on the socket until ctx is cancelled.
 func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
@@ -31,8 +32,8 @@ func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
 
 // newAPIServer returns this agent's API server, which handles requests from both the socket and the
 // network.
-func (a *Agent) newAPIServer() *api.Server {
-	return api.NewServer(api.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
+func (a *Agent) newAPIServer() *server.Server {
+	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
 		Live: a.live, Agent: a, Rejoins: a, SharedSettings: a, Notes: storeNotes{a}, Now: a.Wall, Log: a.Log})
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/public"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/api/web"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -30,7 +31,7 @@ import (
 // statusCache holds the agent's public status, which can be read without blocking the agent. It
 // implements public.Source.
 type statusCache struct {
-	live         *api.LiveState
+	live         *server.LiveState
 	lateRenewals *atomic.Int64
 	renewer      atomic.Pointer[leaseRenewer] // nil until the main loop is created
 	observation  atomic.Pointer[public.Observation]

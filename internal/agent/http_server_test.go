@@ -19,8 +19,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/baton-db/baton/internal/agent/endpointmgr"
-	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/public"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -74,7 +74,7 @@ func startHTTPAgent(t *testing.T, http config.HTTP) (conditions <-chan string) {
 	t.Helper()
 	c := &config.Config{HTTP: http}
 	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)},
-		events: make(chan event, 64), live: &api.LiveState{}}
+		events: make(chan event, 64), live: &server.LiveState{}}
 	a.statusCache.live, a.statusCache.lateRenewals = a.live, &a.lateRenewals
 	a.apiServer = a.newAPIServer()
 	a.statusCache.observation.Store(&public.Observation{At: clock.Now(), MaxAge: time.Hour, Node: "db2",
@@ -243,7 +243,7 @@ func TestServeDNS_ReportsAndRetriesListenError(t *testing.T) {
 		DNS: config.DNS{Zone: "shop.test", Listen: []string{taken.addr}, Primary: "primary", Replicas: "replicas",
 			TTL: time.Second, Stale: time.Minute}}
 	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)}, events: make(chan event, 64),
-		live: &api.LiveState{}, dnsZone: endpointmgr.OpenZone(c, slog.New(slog.DiscardHandler))}
+		live: &server.LiveState{}, dnsZone: endpointmgr.OpenZone(c, slog.New(slog.DiscardHandler))}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); a.serveDNS(ctx, 10*time.Millisecond) }()

@@ -15,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/agent/preheat"
 	"github.com/baton-db/baton/internal/agent/readervip"
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
@@ -70,7 +71,7 @@ type loop struct {
 	storeStatus      api.StoreStatus
 	lastSwitch       *api.SwitchSummary
 	lastSwitchReadAt cluster.Instant // when lastSwitch was read
-	live             *api.LiveState
+	live             *server.LiveState
 	statusCache      *statusCache      // may be nil
 	dnsZone          *endpointmgr.Zone // nil if this node serves no DNS zone
 	readers          *readervip.Holder // nil if this node binds no reader VIPs

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/node"
@@ -17,7 +17,7 @@ import (
 // previous record, db1 would act as the primary and return success for the waiting commits.
 func TestTick_StepSeesRecordThatScheduledIt(t *testing.T) {
 	l := newPrimaryLoop()
-	l.Mode, l.live, l.observeNow = cluster.ModeActive, &api.LiveState{}, func() {}
+	l.Mode, l.live, l.observeNow = cluster.ModeActive, &server.LiveState{}, func() {}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
 	l.facts, l.views = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
 	l.swapper, l.setHeartbeat, l.queryLeaseExpiry = &recordSwapper{busy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}

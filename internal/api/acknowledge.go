@@ -1,17 +1,6 @@
 package api
 
-import (
-	"cmp"
-	"context"
-	"encoding/json"
-	"fmt"
-	"net/http"
-	"slices"
-	"time"
-
-	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/platform/auth"
-)
+import "github.com/baton-db/baton/internal/core/cluster"
 
 // Acknowledgement records that an operator is handling a condition, so that other operators do not
 // need to. It ends when the condition ends.
@@ -21,71 +10,4 @@ type Acknowledgement struct {
 	Why    string           `json:"why,omitempty"`
 	By     string           `json:"by,omitempty"`
 	At     string           `json:"at,omitempty"` // RFC 3339
-}
-
-const (
-	acknowledgementNoteKind = "taken"
-	maxAcknowledgements     = 200
-)
-
-func (t Acknowledgement) noteKey() string { return string(t.Node) + "." + string(t.Reason) }
-
-// hasCondition reports whether a node currently reports the given condition.
-func hasCondition(snap Snapshot, r cluster.Reason, n cluster.NodeName) bool {
-	return slices.ContainsFunc(snap.Facts[n].Value.Conditions, func(c cluster.Condition) bool { return c.Reason == r })
-}
-
-func (s *Server) acknowledge(w http.ResponseWriter, r *http.Request) error {
-	var t Acknowledgement
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&t); err != nil {
-		return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err),
-			Hint: `send for example {"reason": "replica-broken", "node": "db2"}`}
-	}
-	snap, err := s.snapshot()
-	if err != nil {
-		return err
-	}
-	if !hasCondition(snap, t.Reason, t.Node) {
-		return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("the condition %s is not active on %q", t.Reason, t.Node),
-			Hint: "see GET /v1/status"}
-	}
-	t.By, t.At = auth.PrincipalFromContext(r.Context()).Name, s.Now().UTC().Format(time.RFC3339)
-	value, err := json.Marshal(t)
-	if err == nil {
-		err = s.Notes.PutNote(r.Context(), acknowledgementNoteKind, t.noteKey(), value, maxAcknowledgements)
-	}
-	if err != nil {
-		return storeUnavailableError(err)
-	}
-	return writeJSON(w, http.StatusOK, t)
-}
-
-// Acknowledgements lists the acknowledged conditions and deletes the acknowledgements of conditions
-// that have ended.
-func (s *Server) Acknowledgements(ctx context.Context) ([]Acknowledgement, error) {
-	all := []Acknowledgement{}
-	snap, ok := s.Live.Snapshot()
-	if s.Notes == nil || !ok {
-		return all, nil
-	}
-	notes, err := s.Notes.SharedNotes(ctx, acknowledgementNoteKind)
-	if err != nil {
-		return nil, storeUnavailableError(err)
-	}
-	for name, value := range notes {
-		var t Acknowledgement
-		switch {
-		case json.Unmarshal(value, &t) != nil || t.noteKey() != name:
-		case hasCondition(snap, t.Reason, t.Node):
-			all = append(all, t)
-		case len(snap.Facts[t.Node].Value.Agent) > 0: // the node has reported, and the condition has ended
-			if err := s.Notes.DeleteNote(ctx, acknowledgementNoteKind, name); err != nil {
-				s.Log.DebugContext(ctx, "failed to delete an obsolete acknowledgement", "name", name, "err", err)
-			}
-		}
-	}
-	slices.SortFunc(all, func(a, b Acknowledgement) int { return cmp.Compare(a.noteKey(), b.noteKey()) })
-	return all, nil
 }

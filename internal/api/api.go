@@ -1,44 +1,14 @@
-// Package api implements the HTTP API that reports the cluster's state and accepts operator
-// requests. Every node serves it on a unix socket.
+// Package api defines the documents of the agent's HTTP API, the pure functions that build them
+// from a Snapshot, and the Client that requests them.
 //
-// The package makes no decisions. It writes requests to the store, where the decision core finds
-// them, and serves all state from a Snapshot that the agent publishes. Only the store's own
-// membership is read and changed directly, because the decision core does not manage it.
-//
-// Invariant: no API reader can block or slow down the agent. The agent publishes a snapshot and
-// continues; only the readers wait.
-//
-//	GET /v1/status                  cluster status
-//	GET /v1/explain                 reasons for the current state, and a failover forecast
-//	GET /v1/budget                  estimated outage time, by phase
-//	GET /v1/inventory               hosts and endpoints, for inventory systems
-//	GET /v1/facts                   raw contents of the store
-//	GET /v1/history                 list of failovers and switchovers
-//	GET /v1/history/{epoch}         one of them, by any of its epochs
-//	POST /v1/requests               returns 202 with the request ID
-//	GET /v1/requests/{id}?wait=10s  request state; with wait, blocks until it is final
-//	POST /v1/rejoin/plan            dry run of a rejoin
-//	GET /v1/events                  server-sent events
-//	GET /primary, /replica, /throttle, /health, /metrics  see package public
-//	GET /v1/lost                    reports of transactions that only this host's server had
-//	GET /v1/lost/{name}/report      one report as text
-//	GET /v1/lost/{name}/transactions  the same report as JSON
-//	POST /v1/lost/{name}/check      compares its rows with the primary's current rows
-//	GET /v1/connections             client connections known to this node
-//	GET /v1/logins                  clients of each server, from its process list
-//	GET /v1/store/members           store members
-//	POST /v1/store/members/{node}/replace  returns 202 with the new, invited member
-//	POST /v1/store/members/{node}/admit?id=…&wait=10s  makes it a voter once it has caught up
-//	GET /v1/nodes                   nodes and invitations
-//	POST /v1/nodes/{node}           invites a new node
-//	DELETE /v1/nodes/{node}         performs the next steps of a node's removal
-//
-// A failed request returns an Error document with a matching status code.
+// The handlers are in package server, so a program that only calls the API does not import them.
+// openapi.json describes every route. A failed request returns an Error document with a matching
+// status code.
 package api
 
 import (
-	"context"
-	"io"
+	_ "embed" // for openapi.json
+	"strings"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/candidate"
@@ -47,61 +17,6 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
-
-// Agent is the part of the node's agent that the server calls. Its methods report operator mistakes
-// as an *Error.
-type Agent interface {
-	// Submit writes a request to the store. It returns when the request is visible to every node,
-	// not when it has been executed.
-	Submit(ctx context.Context, q cluster.Request) error
-	// Refuse stores the refusal in q. It fails if the request has left the store.
-	Refuse(ctx context.Context, q cluster.Request) error
-	// DeleteRequest deletes a refused request after the requester has read the reason.
-	DeleteRequest(ctx context.Context, id string) error
-
-	// TimelineParts returns all timeline parts in the store, in any order.
-	TimelineParts(ctx context.Context) ([]timeline.NodePart, error)
-
-	// StoreMembers lists the members of the store, by node.
-	StoreMembers(ctx context.Context) ([]StoreMember, error)
-	// InviteMember permanently removes a node's old store member and adds a new, non-voting one. A
-	// repeated call returns the same new member.
-	InviteMember(ctx context.Context, n cluster.NodeName) (StoreMember, error)
-	// AdmitMember promotes a new store member to a voter as soon as it has caught up. If ctx ends
-	// first, it returns the member's current state and no error.
-	AdmitMember(ctx context.Context, n cluster.NodeName, id string) (StoreMember, error)
-
-	// Nodes lists the cluster's nodes and the invited nodes.
-	Nodes(ctx context.Context) ([]NodeInfo, error)
-	// AddNode checks whether a node may join, and creates an invitation that is valid for the given
-	// duration.
-	AddNode(ctx context.Context, name cluster.NodeName, n AddNodeRequest, lasts time.Duration) (NodeInvitation, error)
-	// RemoveNode performs the removal steps that are possible now, so that the cluster stops
-	// depending on the node. The caller repeats the call until the node is removed.
-	RemoveNode(ctx context.Context, name cluster.NodeName, how RemoveNodeOptions) (RemovalStatus, error)
-
-	// PrepareRestart prepares the agent for an in-place restart. The returned function replaces the
-	// process and returns only on failure.
-	PrepareRestart(ctx context.Context) (replace func() error, err error)
-
-	// LostReports lists this host's reports of transactions that only its server had, newest first.
-	LostReports(ctx context.Context) ([]LostReport, error)
-	// OpenLostReport opens the text of a report, or all its transactions as JSON.
-	OpenLostReport(ctx context.Context, name string, transactions bool) (io.ReadCloser, error)
-	// CheckLostReport compares the rows of a report with the primary's current rows.
-	CheckLostReport(ctx context.Context, name string) (LostReport, error)
-
-	// ConnectionTable returns the client connections known to this node, sorted by client.
-	ConnectionTable(ctx context.Context) (ConnectionTable, error)
-
-	// InspectClientPath makes all agents inspect their hosts. It uses a timeout that is short
-	// enough for interactive use, and reports the agents that did not respond.
-	InspectClientPath(ctx context.Context) ClientPath
-
-	// Logins makes all agents list the clients of their servers, with the same timeout as
-	// InspectClientPath.
-	Logins(ctx context.Context) []convergence.NodeLogins
-}
 
 // Aged is a shared value with the time since this node last saw it change.
 type Aged[T any] struct {
@@ -348,3 +263,30 @@ func (e *Error) Error() string {
 	}
 	return e.Message + ": " + e.Hint
 }
+
+// OpenAPI is the description of the API in the OpenAPI format.
+//
+//go:embed openapi.json
+var OpenAPI string
+
+// MaxBody is the maximum number of bytes that are read from a request body.
+const MaxBody = 64 << 10
+
+// MaxWait is the maximum time that one call waits for a request to become final. The client then
+// repeats the call.
+const MaxWait = 30 * time.Second
+
+// JoinNames returns the node names as a comma-separated list.
+func JoinNames(nodes []cluster.NodeName) string {
+	names := make([]string, len(nodes))
+	for i, n := range nodes {
+		names[i] = string(n)
+	}
+	return strings.Join(names, ", ")
+}
+
+// ViewerGroup is the Unix group whose members have read-only access without being root.
+const ViewerGroup = "baton"
+
+// SudoUserHeader is the header in which a root client names the user who ran sudo.
+const SudoUserHeader = "Baton-For"

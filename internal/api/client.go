@@ -15,12 +15,8 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"strconv"
 	"strings"
-	"time"
 
-	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
@@ -31,7 +27,7 @@ var ErrUnreachable = errors.New("the baton agent does not respond")
 type permissionError struct{ socket string }
 
 func (f permissionError) Error() string {
-	return fmt.Sprintf("only root and, read-only, members of the group %s may access the baton agent on %s: use sudo", viewerGroup, f.socket)
+	return fmt.Sprintf("only root and, read-only, members of the group %s may access the baton agent on %s: use sudo", ViewerGroup, f.socket)
 }
 
 // Is makes a permissionError match ErrUnreachable.
@@ -78,6 +74,12 @@ func NewRemoteClient(address, token string, trusted *x509.CertPool) (*Client, er
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}, nil
 }
 
+// NewInProcessClient returns a client for the agent in this process. t passes the requests to the
+// agent's handlers.
+func NewInProcessClient(t http.RoundTripper) *Client {
+	return &Client{target: "this agent", baseURL: "http://baton", http: &http.Client{Transport: t}}
+}
+
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
@@ -93,7 +95,7 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 		return resp, err
 	}
 	defer resp.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxBody)) // on a read error, show the partial body
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, MaxBody)) // on a read error, show the partial body
 	apiErr := &Error{}
 	if json.Unmarshal(text, apiErr) != nil || apiErr.Message == "" {
 		apiErr = &Error{Message: fmt.Sprintf("the agent responded with %s: %s", resp.Status, strings.TrimSpace(string(text)))}
@@ -127,7 +129,7 @@ func (c *Client) send(ctx context.Context, method, path string, body any, head h
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
 	if c.sudoUser != "" {
-		req.Header.Set(sudoUserHeader, c.sudoUser)
+		req.Header.Set(SudoUserHeader, c.sudoUser)
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
@@ -190,7 +192,7 @@ func (c *Client) Check(ctx context.Context, path string) (CheckResult, error) {
 		return result, err
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, MaxBody))
 	if err == nil {
 		err = json.Unmarshal(text, &result)
 	}
@@ -204,62 +206,6 @@ func (c *Client) Check(ctx context.Context, path string) (CheckResult, error) {
 		return result, &Error{Status: resp.StatusCode, Message: result.Reason}
 	}
 	return result, nil
-}
-
-// Status returns the cluster's status as seen by the agent.
-func (c *Client) Status(ctx context.Context) (Status, error) {
-	return get[Status](ctx, c, "/v1/status")
-}
-
-// Facts returns the raw contents of the store.
-func (c *Client) Facts(ctx context.Context) (RawFacts, error) {
-	return get[RawFacts](ctx, c, "/v1/facts")
-}
-
-// History returns all recorded switches, oldest first.
-func (c *Client) History(ctx context.Context) ([]timeline.Switch, error) {
-	return get[[]timeline.Switch](ctx, c, "/v1/history")
-}
-
-// Switch returns the switch that an epoch belongs to.
-func (c *Client) Switch(ctx context.Context, epoch cluster.Epoch) (timeline.Switch, error) {
-	return get[timeline.Switch](ctx, c, "/v1/history/"+strconv.FormatUint(uint64(epoch), 10))
-}
-
-// Submit submits a request and returns as soon as the request is in the store.
-func (c *Client) Submit(ctx context.Context, a OperationRequest) (RequestState, error) {
-	return post[RequestState](ctx, c, "/v1/requests", a)
-}
-
-// PlanRejoin returns what a rejoin would do, without starting it.
-func (c *Client) PlanRejoin(ctx context.Context, a OperationRequest) (RejoinPlan, error) {
-	a.Kind = cluster.RequestRejoin
-	return post[RejoinPlan](ctx, c, "/v1/rejoin/plan", a)
-}
-
-// Request returns the state of a request. It waits up to wait for the state to become final.
-func (c *Client) Request(ctx context.Context, id string, wait time.Duration) (RequestState, error) {
-	return get[RequestState](ctx, c, "/v1/requests/"+url.PathEscape(id)+"?wait="+wait.String())
-}
-
-// Await waits until a request is final and returns its state. If ctx ends first, it returns the
-// last known state and the error.
-func (c *Client) Await(ctx context.Context, id string) (RequestState, error) {
-	last := RequestState{ID: id, Status: Pending}
-	for {
-		state, err := c.Request(ctx, id, maxWait)
-		if err != nil {
-			return last, err
-		}
-		if last = state; state.Status.IsFinal() {
-			return state, nil
-		}
-	}
-}
-
-// Acknowledge records that the caller is handling a condition.
-func (c *Client) Acknowledge(ctx context.Context, t Acknowledgement) (Acknowledgement, error) {
-	return post[Acknowledgement](ctx, c, "/v1/taken", t)
 }
 
 // EventStream is a stream of events from one agent.

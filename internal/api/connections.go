@@ -1,10 +1,7 @@
 package api
 
 import (
-	"context"
-
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
@@ -28,18 +25,4 @@ type Connection struct {
 	Client  string          `json:"client"`   // address and port
 	Address string          `json:"address"`  // the address that the client connected to
 	Age     timeline.Millis `json:"known_ms"` // time since the connection was first seen
-}
-
-// ConnectionTable returns the client connections known to the agent's node.
-func (c *Client) ConnectionTable(ctx context.Context) (ConnectionTable, error) {
-	return get[ConnectionTable](ctx, c, "/v1/connections")
-}
-
-func (s *Server) listLogins(ctx context.Context) ([]convergence.NodeLogins, error) {
-	return s.Agent.Logins(ctx), nil
-}
-
-// Logins returns the clients that are connected to the server of each data node.
-func (c *Client) Logins(ctx context.Context) ([]convergence.NodeLogins, error) {
-	return get[[]convergence.NodeLogins](ctx, c, "/v1/logins")
 }

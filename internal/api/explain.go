@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -274,14 +273,4 @@ func estimateDuration(lease timeline.Millis, history timeline.DurationStats, lef
 		t.Total = new(lease + history.Median + *t.Apply)
 	}
 	return t
-}
-
-func (s *Server) explain(ctx context.Context) (Explanation, error) {
-	snap, past, err := s.snapshotAndHistory(ctx)
-	return NewExplanation(snap, past), err
-}
-
-// Explain returns the reasons for the cluster's current state and a failover forecast.
-func (c *Client) Explain(ctx context.Context) (Explanation, error) {
-	return get[Explanation](ctx, c, "/v1/explain")
 }

@@ -130,36 +130,3 @@ func TestExplain_DurationEstimate(t *testing.T) {
 		t.Errorf("wrong switchover estimate: %+v", got)
 	}
 }
-
-// A condition on a node in maintenance produces no event. The event is produced if the condition
-// persists after the maintenance.
-func TestEvents_MaintenanceSuppressesConditions(t *testing.T) {
-	live := &api.LiveState{}
-	live.Publish(apitest.HealthyCluster())
-	s := apitest.HealthyCluster()
-	s.Rev++
-	s.Record = s.Record.WithMaintenance(cluster.Maintenance{Node: "db3", By: "ann"})
-	f := s.Facts["db3"]
-	f.Value.Conditions = []cluster.Condition{{Reason: cluster.ServerDown}}
-	s.Facts["db3"] = f
-	reported := func() (all []cluster.NodeName) {
-		events, _ := live.EventsSince(0)
-		for _, e := range events {
-			if e.Kind == api.ConditionBegan {
-				all = append(all, e.Node)
-			}
-		}
-		return all
-	}
-
-	live.Publish(s)
-	if got := reported(); len(got) > 0 {
-		t.Errorf("conditions were reported during maintenance for %v", got)
-	}
-	s.Rev++
-	s.Record = s.Record.WithoutMaintenance("db3")
-	live.Publish(s)
-	if got := reported(); len(got) != 1 || got[0] != "db3" {
-		t.Errorf("after the maintenance, conditions were reported for %v, want db3", got)
-	}
-}

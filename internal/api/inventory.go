@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"net/netip"
 	"slices"
 
@@ -83,17 +82,4 @@ func formatAddr(a netip.Addr) string {
 		return ""
 	}
 	return a.String()
-}
-
-func (s *Server) inventory(context.Context) ([]Item, error) {
-	snap, err := s.snapshot()
-	if err != nil {
-		return nil, err
-	}
-	return BuildInventory(snap), nil
-}
-
-// Inventory returns the hosts and endpoints of the cluster.
-func (c *Client) Inventory(ctx context.Context) ([]Item, error) {
-	return get[[]Item](ctx, c, "/v1/inventory")
 }

@@ -1,16 +1,9 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
-	"fmt"
-	"net/http"
-	"net/url"
-	"strconv"
-	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // AddNodeRequest is the body of POST /v1/nodes/{node}. It describes a node to add to the cluster.
@@ -83,85 +76,4 @@ const (
 type RemoveNodeOptions struct {
 	Force  bool // remove the node despite objections
 	DryRun bool
-}
-
-// maxAddNodeBody is the maximum size of an AddNodeRequest, including its certificate.
-const maxAddNodeBody = maxBody
-
-func (s *Server) addNode(w http.ResponseWriter, r *http.Request) error {
-	var req AddNodeRequest
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxAddNodeBody))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&req); err != nil {
-		return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err),
-			Hint: `send for example {"address": "10.0.0.14", "dry_run": true}`}
-	}
-	validFor := 24 * time.Hour
-	if req.ValidFor != "" {
-		var err error
-		if validFor, err = time.ParseDuration(req.ValidFor); err != nil || validFor <= 0 {
-			return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("invalid duration %q", req.ValidFor),
-				Hint: "use a value such as 24h, or omit it"}
-		}
-	}
-	n := cluster.NodeName(r.PathValue("node"))
-	add := func() (NodeInvitation, error) { return s.Agent.AddNode(r.Context(), n, req, validFor) }
-	return runAudited(s, w, r, "invite the node "+string(n)+" at "+req.Address, !req.DryRun, add)
-}
-
-// runAudited runs do and responds with its result. If audit is true, it also records the action in
-// the audit log.
-func runAudited[T any](s *Server, w http.ResponseWriter, r *http.Request, what string, audit bool, do func() (T, error)) error {
-	var a auth.Action
-	if audit {
-		a = s.beginAction(r, auth.Action{What: what})
-	}
-	done, err := do()
-	if audit {
-		s.endAction(r.Context(), a, err)
-	}
-	if err != nil {
-		return err
-	}
-	return writeJSON(w, http.StatusOK, done)
-}
-
-// removeNode handles one step of a node's removal. The client repeats the call until the node is
-// removed, so only the first call goes to the audit log.
-func (s *Server) removeNode(w http.ResponseWriter, r *http.Request) error {
-	q := r.URL.Query()
-	var flags [3]bool
-	for i, name := range []string{"force", "dry_run", "again"} {
-		var err error
-		if text := q.Get(name); text != "" {
-			flags[i], err = strconv.ParseBool(text)
-		}
-		if err != nil {
-			return &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%s=%s is neither true nor false", name, q.Get(name))}
-		}
-	}
-	n, how := cluster.NodeName(r.PathValue("node")), RemoveNodeOptions{Force: flags[0], DryRun: flags[1]}
-	what := "remove the node " + string(n)
-	if how.Force {
-		what += " with force"
-	}
-	return runAudited(s, w, r, what, !how.DryRun && !flags[2], func() (RemovalStatus, error) { return s.Agent.RemoveNode(r.Context(), n, how) })
-}
-
-// Nodes lists the cluster's nodes and the invited nodes.
-func (c *Client) Nodes(ctx context.Context) ([]NodeInfo, error) {
-	return get[[]NodeInfo](ctx, c, "/v1/nodes")
-}
-
-// AddNode invites a new node to the cluster.
-func (c *Client) AddNode(ctx context.Context, name cluster.NodeName, n AddNodeRequest) (NodeInvitation, error) {
-	return post[NodeInvitation](ctx, c, "/v1/nodes/"+url.PathEscape(string(name)), n)
-}
-
-// RemoveNode performs the next steps of a node's removal. again is true if the removal has already
-// started.
-func (c *Client) RemoveNode(ctx context.Context, name cluster.NodeName, how RemoveNodeOptions, again bool) (RemovalStatus, error) {
-	q := url.Values{"force": {strconv.FormatBool(how.Force)}, "dry_run": {strconv.FormatBool(how.DryRun)},
-		"again": {strconv.FormatBool(again)}}
-	return requestJSON[RemovalStatus](ctx, c, http.MethodDelete, "/v1/nodes/"+url.PathEscape(string(name))+"?"+q.Encode(), nil)
 }

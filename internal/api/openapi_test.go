@@ -20,6 +20,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
@@ -38,7 +39,7 @@ func TestOpenAPI_MatchesRoutes(t *testing.T) {
 	d := schemaGenerator{schemas: object{}, docs: parseDocComments(t, "../platform/auth", "../api", "../core/candidate", "../core/cluster",
 		"../core/decide", "../core/convergence", "../monitor/reasons", "../monitor/timeline")}
 	paths := object{}
-	for _, route := range (&api.Server{}).Routes() {
+	for _, route := range (&server.Server{}).Routes() {
 		methods, _ := paths[route.Path].(object)
 		if methods == nil {
 			methods = object{}
@@ -78,7 +79,7 @@ func TestOpenAPI_MatchesRoutes(t *testing.T) {
 
 var pathParamPattern = regexp.MustCompile(`\{(\w+)\}`)
 
-func (d schemaGenerator) operation(r api.Route) object {
+func (d schemaGenerator) operation(r server.Route) object {
 	summary := strings.ToUpper(r.Summary[:1]) + r.Summary[1:]
 	needs := "Needs the role " + string(r.MinRole) + "."
 	if r.MinRole == auth.Anonymous {
@@ -110,9 +111,9 @@ func (d schemaGenerator) operation(r api.Route) object {
 // throttleOperation describes the /throttle route, which package public serves without
 // authentication.
 func (d schemaGenerator) throttleOperation(method string) object {
-	o := d.operation(api.Route{Method: method, Path: "/throttle", MinRole: auth.Anonymous,
+	o := d.operation(server.Route{Method: method, Path: "/throttle", MinRole: auth.Anonymous,
 		Summary: "check whether a batch job may continue, based on the highest replication lag",
-		Query:   []api.Parameter{{Name: "lag", Description: "the lag limit, such as 5s; default: 2s, or two heartbeat intervals if that is longer"}}})
+		Query:   []server.Parameter{{Name: "lag", Description: "the lag limit, such as 5s; default: 2s, or two heartbeat intervals if that is longer"}}})
 	responses := object{}
 	for code, description := range map[string]string{"200": "continue", "400": "invalid parameter",
 		"429": "pause: the lag is above the limit or unknown, or no primary is serving"} {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -308,18 +307,4 @@ func newScenario(name string, whole durationFunc, past []timeline.Switch, parts 
 	}
 	w.Total = &total
 	return w
-}
-
-func (s *Server) estimateOutage(ctx context.Context) (OutageEstimate, error) {
-	snap, past, err := s.snapshotAndHistory(ctx)
-	var clientPath ClientPath
-	if err == nil {
-		clientPath = s.Agent.InspectClientPath(ctx)
-	}
-	return EstimateOutage(snap, past, clientPath), err
-}
-
-// OutageEstimate returns the expected outage time, broken down by cause and phase.
-func (c *Client) OutageEstimate(ctx context.Context) (OutageEstimate, error) {
-	return get[OutageEstimate](ctx, c, "/v1/budget")
 }

@@ -284,7 +284,8 @@ type RawFacts struct {
 	AgesMS map[string]map[cluster.NodeName]int64 `json:"ages_ms"`
 }
 
-func newRawFacts(s Snapshot) RawFacts {
+// NewRawFacts returns the contents of the store from a snapshot.
+func NewRawFacts(s Snapshot) RawFacts {
 	raw := RawFacts{
 		Record: s.Record, Rev: s.Rev, Lease: s.Lease.Value,
 		Facts: map[cluster.NodeName]cluster.Fact{}, Views: map[cluster.NodeName]cluster.View{},

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/auth"
 	"github.com/baton-db/baton/test/lab"
@@ -192,7 +193,7 @@ func testNoSecretOrRowValueLeaks(t *testing.T, l *lab.Lab) {
 	search("anonymous /live", readFirstLiveUpdate(t, anonymous, agent), append(private, freeTextMarker)...)
 	anonymous.expectResponse(t, agent+"/cluster", "", http.StatusOK, `"replication_error": "`+api.Withheld)
 	viewer.expectResponse(t, agent+"/cluster", "", http.StatusOK, freeTextMarker)
-	for _, route := range new(api.Server).Routes() {
+	for _, route := range new(server.Server).Routes() {
 		if route.Method == http.MethodGet && route.ResponseType != nil && !strings.Contains(route.Path, "{") {
 			_, text := viewer.fetch(t, agent+route.Path, "")
 			search("viewer's "+route.Path, text, private...)

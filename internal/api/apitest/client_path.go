@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// InspectClientPath implements api.Agent. It returns hosts with the Linux defaults: one ignores
+// InspectClientPath implements server.Agent. It returns hosts with the Linux defaults: one ignores
 // gratuitous ARP, one is behind a router, and one does not respond.
 func (c *Cluster) InspectClientPath(context.Context) api.ClientPath {
 	v := func(n int64) *int64 { return &n }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/public"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/auth/authtest"
@@ -39,9 +40,9 @@ const (
 
 // Cluster is a fake cluster behind a real API server.
 type Cluster struct {
-	Live   *api.LiveState
+	Live   *server.LiveState
 	Socket string
-	Server *api.Server
+	Server *server.Server
 	Notes  authtest.MemoryNotes
 
 	clockOffset atomic.Int64 // how far the clock is ahead of WallTime
@@ -64,15 +65,15 @@ func Start(t interface {
 	Fatal(...any)
 }, socket string, s ...api.Snapshot,
 ) *Cluster {
-	c := &Cluster{Live: &api.LiveState{}, Socket: socket, behaviour: Succeeds}
+	c := &Cluster{Live: &server.LiveState{}, Socket: socket, behaviour: Succeeds}
 	for _, snapshot := range s {
 		c.SetSnapshot(snapshot)
 	}
-	l, err := api.Listen(socket)
+	l, err := server.Listen(socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Server = api.NewServer(api.Options{Public: public.Handler("shop", publicSource{c}, func() cluster.Instant { return 0 },
+	c.Server = server.NewServer(server.Options{Public: public.Handler("shop", publicSource{c}, func() cluster.Instant { return 0 },
 		slog.New(slog.DiscardHandler)), Live: c.Live, Agent: c, SharedSettings: c, Notes: &c.Notes,
 		Now: func() time.Time { return WallTime().Add(time.Duration(c.clockOffset.Load())) }, Log: slog.New(slog.DiscardHandler)})
 	ctx, stop := context.WithCancel(context.Background())

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/server"
 )
 
 // Limits on the time, memory and connections that clients can use.
@@ -39,14 +39,14 @@ func Serve(ctx context.Context, l net.Listener, tlsConfig *tls.Config, plain boo
 	}
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
-	server := &http.Server{
+	httpServer := &http.Server{
 		Handler: h, Protocols: &protocols, DisableGeneralOptionsHandler: true,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout,
 		IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		BaseContext: func(net.Listener) context.Context { return ctx }, ConnContext: withConn,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
-	return api.ServeUntilDone(ctx, server, l, func() { _ = server.Close() }) // disconnecting read-only clients loses no data
+	return server.ServeUntilDone(ctx, httpServer, l, func() { _ = httpServer.Close() }) // disconnecting read-only clients loses no data
 }
 
 type connKey struct{}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
@@ -28,7 +29,7 @@ type ProgressStep struct {
 
 // switchProgress records the steps of a switch while at least one page is open.
 type switchProgress struct {
-	live *api.LiveState
+	live *server.LiveState
 	now  func() time.Time
 
 	mu         sync.Mutex
@@ -45,7 +46,7 @@ type switchProgress struct {
 	history historyCache
 }
 
-func newSwitchProgress(live *api.LiveState, now func() time.Time) *switchProgress {
+func newSwitchProgress(live *server.LiveState, now func() time.Time) *switchProgress {
 	return &switchProgress{live: live, now: now, changed: make(chan struct{})}
 }
 

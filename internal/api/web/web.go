@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
@@ -24,7 +25,7 @@ import (
 type Options struct {
 	// Public serves the health checks and metrics.
 	Public        http.Handler
-	API           *api.Server
+	API           *server.Server
 	Authenticator *auth.Authenticator
 	Now           func() time.Time
 	Log           *slog.Logger
@@ -171,7 +172,7 @@ func (s *site) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
 		v, err := s.pageContext(r)
 		if err == nil {
 			defer v.client.Close()
-			err = api.Authorize(v.Who, p.minRole)
+			err = server.Authorize(v.Who, p.minRole)
 		}
 		if err == nil {
 			var done func()

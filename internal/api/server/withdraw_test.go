@@ -1,4 +1,4 @@
-package api_test
+package server_test
 
 import (
 	"strings"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
@@ -22,7 +23,7 @@ func TestWithdraw(t *testing.T) {
 
 	t.Run("other nodes see the refusal", func(t *testing.T) {
 		c, client, id := submit(t)
-		var other api.LiveState
+		var other server.LiveState
 		other.Publish(c.Snapshot())
 		if state, err := client.Withdraw(t.Context(), id); err != nil || state.Status != api.Refused {
 			t.Fatalf("got %+v, %v; want a refusal", state, err)

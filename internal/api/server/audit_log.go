@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
@@ -30,13 +31,13 @@ func (s *Server) beginAction(r *http.Request, a auth.Action) auth.Action {
 
 // endAction records the result of an action in the audit log.
 func (s *Server) endAction(ctx context.Context, a auth.Action, err error) {
-	a.Result = string(Done)
-	var apiErr *Error
+	a.Result = string(api.Done)
+	var apiErr *api.Error
 	if err != nil {
-		a.Result, a.Detail = string(Failed), err.Error()
+		a.Result, a.Detail = string(api.Failed), err.Error()
 	}
 	if errors.As(err, &apiErr) && apiErr.Status < http.StatusInternalServerError {
-		a.Result = string(Refused)
+		a.Result = string(api.Refused)
 	}
 	s.recordAction(ctx, a)
 }
@@ -78,7 +79,7 @@ func (s *Server) recordRequestResults(ctx context.Context) {
 			a, known := s.pendingActions[e.Request.ID]
 			delete(s.pendingActions, e.Request.ID)
 			s.mu.Unlock()
-			if known && e.Request.Status == Refused && a.Who.Method != auth.MethodSocket {
+			if known && e.Request.Status == api.Refused && a.Who.Method != auth.MethodSocket {
 				s.deleteRefused(ctx, e.Request.ID) // a remote caller gets the result from this agent
 			}
 			if known {
@@ -136,14 +137,4 @@ func requiredRole(q cluster.Request) auth.Role {
 
 func (s *Server) handleMe(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, auth.PrincipalFromContext(r.Context()))
-}
-
-// Actions returns the audit log, newest entry first.
-func (c *Client) Actions(ctx context.Context) ([]auth.Action, error) {
-	return get[[]auth.Action](ctx, c, "/v1/actions")
-}
-
-// CurrentPrincipal returns the identity as which the agent authenticates this client.
-func (c *Client) CurrentPrincipal(ctx context.Context) (auth.Principal, error) {
-	return get[auth.Principal](ctx, c, "/v1/me")
 }

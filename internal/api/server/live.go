@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
@@ -21,8 +22,8 @@ const (
 type LiveState struct {
 	mu          sync.Mutex
 	hasSnapshot bool
-	current     Snapshot
-	events      []Event
+	current     api.Snapshot
+	events      []api.Event
 	seq         uint64
 	notify      chan struct{} // closed at the next event; nil while no reader waits
 	requests    map[string]*trackedRequest
@@ -31,26 +32,26 @@ type LiveState struct {
 
 // trackedRequest is a request's state plus the data needed to determine its result.
 type trackedRequest struct {
-	RequestState
+	api.RequestState
 	request cluster.Request
 	seen    bool             // this node has seen the request in the store
 	seenRev cluster.Revision // record revision when the request was last seen
 }
 
 // Publish makes s the newest snapshot. It never waits for a reader.
-func (l *LiveState) Publish(s Snapshot) {
+func (l *LiveState) Publish(s api.Snapshot) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	before, had := l.current, l.hasSnapshot
 	l.current, l.hasSnapshot = s, true
-	var events []Event
+	var events []api.Event
 	if had {
 		events = changesBetween(before, s)
 	}
 	l.appendEvents(s.Wall, append(events, l.updateRequests(s)...))
 }
 
-func (l *LiveState) appendEvents(at time.Time, events []Event) {
+func (l *LiveState) appendEvents(at time.Time, events []api.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -69,7 +70,7 @@ func (l *LiveState) appendEvents(at time.Time, events []Event) {
 }
 
 // Snapshot returns the newest snapshot, or false if none has been published.
-func (l *LiveState) Snapshot() (Snapshot, bool) {
+func (l *LiveState) Snapshot() (api.Snapshot, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.current, l.hasSnapshot
@@ -78,13 +79,13 @@ func (l *LiveState) Snapshot() (Snapshot, bool) {
 // EventsSince returns the events after the given sequence number, and a channel that is closed when
 // more events arrive. A number that this agent has not issued (because it restarted) returns all
 // events. Dropped events appear as a gap in Seq.
-func (l *LiveState) EventsSince(after uint64) ([]Event, <-chan struct{}) {
+func (l *LiveState) EventsSince(after uint64) ([]api.Event, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if after > l.seq {
 		after = 0
 	}
-	i, _ := slices.BinarySearchFunc(l.events, after+1, func(e Event, seq uint64) int { return cmp.Compare(e.Seq, seq) })
+	i, _ := slices.BinarySearchFunc(l.events, after+1, func(e api.Event, seq uint64) int { return cmp.Compare(e.Seq, seq) })
 	if l.notify == nil {
 		l.notify = make(chan struct{})
 	}
@@ -92,18 +93,18 @@ func (l *LiveState) EventsSince(after uint64) ([]Event, <-chan struct{}) {
 }
 
 // changesBetween returns the events for the changes from snapshot a to snapshot b.
-func changesBetween(a, b Snapshot) []Event {
-	var events []Event
+func changesBetween(a, b api.Snapshot) []api.Event {
+	var events []api.Event
 	if b.Rev != a.Rev {
-		events = append(events, Event{Kind: RecordChanged, Record: new(timeline.SummarizeRecord(b.Record)), Paused: b.Record.Paused != nil})
+		events = append(events, api.Event{Kind: api.RecordChanged, Record: new(timeline.SummarizeRecord(b.Record)), Paused: b.Record.Paused != nil})
 	}
 	if b.Verdict.Reason != a.Verdict.Reason {
-		events = append(events, Event{Kind: VerdictChanged, Verdict: new(b.Verdict)})
+		events = append(events, api.Event{Kind: api.VerdictChanged, Verdict: new(b.Verdict)})
 	}
 	for _, n := range slices.Sorted(maps.Keys(b.Facts)) {
 		was, is := reportableConditions(a, n), reportableConditions(b, n)
-		events = append(events, conditionEvents(ConditionBegan, n, is, was)...)
-		events = append(events, conditionEvents(ConditionEnded, n, was, is)...)
+		events = append(events, conditionEvents(api.ConditionBegan, n, is, was)...)
+		events = append(events, conditionEvents(api.ConditionEnded, n, was, is)...)
 	}
 	return events
 }
@@ -111,7 +112,7 @@ func changesBetween(a, b Snapshot) []Event {
 // reportableConditions returns the conditions of a node that should be reported. A node in
 // maintenance has none. A condition that persists after the maintenance is reported as beginning at
 // that time.
-func reportableConditions(s Snapshot, n cluster.NodeName) []cluster.Condition {
+func reportableConditions(s api.Snapshot, n cluster.NodeName) []cluster.Condition {
 	if s.Record.MaintenanceOf(n) != nil {
 		return nil
 	}
@@ -119,11 +120,11 @@ func reportableConditions(s Snapshot, n cluster.NodeName) []cluster.Condition {
 }
 
 // conditionEvents returns an event for each condition that is in some but not in others.
-func conditionEvents(kind EventKind, n cluster.NodeName, some, others []cluster.Condition) []Event {
-	var events []Event
+func conditionEvents(kind api.EventKind, n cluster.NodeName, some, others []cluster.Condition) []api.Event {
+	var events []api.Event
 	for _, c := range some {
 		if !slices.ContainsFunc(others, func(o cluster.Condition) bool { return o.Reason == c.Reason }) {
-			events = append(events, Event{Kind: kind, Node: n, Condition: &c})
+			events = append(events, api.Event{Kind: kind, Node: n, Condition: &c})
 		}
 	}
 	return events

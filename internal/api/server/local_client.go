@@ -1,17 +1,18 @@
-package api
+package server
 
 import (
 	"bytes"
 	"io"
 	"net/http"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 // As returns an in-process client that calls this server as the given principal. The same
 // permissions apply as over the network.
-func (s *Server) As(p auth.Principal) *Client {
-	return &Client{target: "this agent", baseURL: "http://baton", http: &http.Client{Transport: inProcessTransport{s.localHandler, p}}}
+func (s *Server) As(p auth.Principal) *api.Client {
+	return api.NewInProcessClient(inProcessTransport{s.localHandler, p})
 }
 
 // inProcessTransport is an http.RoundTripper that calls a handler directly.

@@ -1,4 +1,4 @@
-package api_test
+package server_test
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
 )
@@ -20,7 +21,7 @@ import (
 func rejoinStateAfter(t *testing.T, method cluster.RejoinMethod, records ...cluster.Record) api.RequestState {
 	t.Helper()
 	q := cluster.Request{ID: "r1", Kind: cluster.RequestRejoin, Node: "db3", Method: method}
-	var l api.LiveState
+	var l server.LiveState
 	l.Publish(api.Snapshot{Rev: 1, Requests: []cluster.Request{q},
 		Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady}})
 	for i, r := range records {
@@ -92,9 +93,9 @@ func TestPlanRejoin_ReportsPlanAndProblems(t *testing.T) {
 	}
 
 	requestPlan := func(body string, h fakeRejoinInspector, w *decide.World) (int, api.RejoinPlan, string) {
-		var l api.LiveState
+		var l server.LiveState
 		l.Publish(api.Snapshot{Settings: settings, Rev: 1, Record: world.Record, World: w})
-		s := api.NewServer(api.Options{Live: &l, Rejoins: h, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
+		s := server.NewServer(server.Options{Live: &l, Rejoins: h, Now: time.Now, Log: slog.New(slog.DiscardHandler)})
 		got := httptest.NewRecorder()
 		s.Handler().ServeHTTP(got, httptest.NewRequestWithContext(t.Context(), http.MethodPost,
 			"/v1/rejoin/plan", strings.NewReader(body)))

@@ -1,19 +1,20 @@
-package api
+package server
 
 import (
 	"fmt"
 	"slices"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
 // Request returns the state of a request, and whether this node knows the request.
-func (l *LiveState) Request(id string) (RequestState, bool) {
+func (l *LiveState) Request(id string) (api.RequestState, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t, ok := l.requests[id]
 	if !ok {
-		return RequestState{}, false
+		return api.RequestState{}, false
 	}
 	return t.RequestState, true
 }
@@ -36,7 +37,7 @@ func (l *LiveState) track(q cluster.Request) *trackedRequest {
 	if l.requests == nil {
 		l.requests = map[string]*trackedRequest{}
 	}
-	t := &trackedRequest{request: q, RequestState: RequestState{ID: q.ID, Kind: q.Kind, Status: Pending}}
+	t := &trackedRequest{request: q, RequestState: api.RequestState{ID: q.ID, Kind: q.Kind, Status: api.Pending}}
 	l.requests[q.ID] = t
 	l.order = append(l.order, q.ID)
 	if len(l.order) > maxTrackedRequests {
@@ -48,7 +49,7 @@ func (l *LiveState) track(q cluster.Request) *trackedRequest {
 
 // updateRequests updates the state of all requests from a snapshot and returns an event for each
 // change.
-func (l *LiveState) updateRequests(s Snapshot) []Event {
+func (l *LiveState) updateRequests(s api.Snapshot) []api.Event {
 	for _, q := range s.Requests {
 		t := l.track(q)
 		t.request, t.Kind, t.seen, t.seenRev = q, q.Kind, true, s.Rev
@@ -57,7 +58,7 @@ func (l *LiveState) updateRequests(s Snapshot) []Event {
 		// The request was executed before this agent started, so its kind is unknown.
 		l.track(cluster.Request{ID: id})
 	}
-	var events []Event
+	var events []api.Event
 	for _, id := range l.order {
 		t := l.requests[id]
 		if t.Status.IsFinal() {
@@ -65,18 +66,18 @@ func (l *LiveState) updateRequests(s Snapshot) []Event {
 		}
 		if next := t.nextState(s); next != t.RequestState {
 			t.RequestState = next
-			events = append(events, Event{Kind: RequestChanged, Request: &next})
+			events = append(events, api.Event{Kind: api.RequestChanged, Request: &next})
 		}
 	}
 	return events
 }
 
 // nextState returns the request's state after the snapshot s.
-func (t *trackedRequest) nextState(s Snapshot) RequestState {
+func (t *trackedRequest) nextState(s api.Snapshot) api.RequestState {
 	st, r := t.RequestState, s.Record
 	if i := slices.IndexFunc(s.Requests, func(q cluster.Request) bool { return q.ID == t.ID }); i >= 0 {
 		if why := s.Requests[i].Refused; why != "" {
-			st.Status, st.Reason, st.Detail = Refused, cluster.RequestRefused, why
+			st.Status, st.Reason, st.Detail = api.Refused, cluster.RequestRefused, why
 		} else if c := s.Facts[r.Primary].Value.CatchUp; c != nil && c.Request == t.ID {
 			st.Detail = c.Detail
 		}
@@ -88,7 +89,7 @@ func (t *trackedRequest) nextState(s Snapshot) RequestState {
 	}
 	if r.Request == t.ID {
 		st.Epoch, st.Phase, st.Primary = r.Epoch, r.Phase, r.Primary
-		st.Status, st.Detail = Accepted, ""
+		st.Status, st.Detail = api.Accepted, ""
 		if r.Phase == cluster.PhaseSteady {
 			return t.finalState(st, r)
 		}
@@ -102,10 +103,10 @@ func (t *trackedRequest) nextState(s Snapshot) RequestState {
 		t.Kind == cluster.RequestMaintenance && r.MaintenanceOf(t.request.Node) != nil && r.MaintenanceOf(t.request.Node).At == t.request.At,
 		t.Kind == cluster.RequestMaintenanceEnd && r.MaintenanceOf(t.request.Node) == nil && (changed || !t.seen),
 		t.Kind == cluster.RequestResume && r.Paused == nil && (changed || !t.seen):
-		st.Status, st.Epoch, st.Phase, st.Primary = Done, r.Epoch, r.Phase, r.Primary
-	case st.Status == Accepted && r.Phase == cluster.PhaseSteady,
-		st.Status == Pending && changed:
-		st.Status, st.Epoch, st.Phase, st.Primary = Failed, r.Epoch, r.Phase, r.Primary
+		st.Status, st.Epoch, st.Phase, st.Primary = api.Done, r.Epoch, r.Phase, r.Primary
+	case st.Status == api.Accepted && r.Phase == cluster.PhaseSteady,
+		st.Status == api.Pending && changed:
+		st.Status, st.Epoch, st.Phase, st.Primary = api.Failed, r.Epoch, r.Phase, r.Primary
 		st.Reason, st.Detail = r.Reason, "another decision changed the record instead: "+r.Detail
 	}
 
@@ -114,13 +115,13 @@ func (t *trackedRequest) nextState(s Snapshot) RequestState {
 
 // finalState returns whether a requested switch succeeded or failed, based on the steady record
 // that ended it.
-func (t *trackedRequest) finalState(st RequestState, r cluster.Record) RequestState {
-	st.Status = Done
+func (t *trackedRequest) finalState(st api.RequestState, r cluster.Record) api.RequestState {
+	st.Status = api.Done
 	switch {
 	case r.Reason == cluster.HandoffTimedOut || r.Reason == cluster.HandoffAborted:
-		st.Status, st.Reason, st.Detail = Failed, r.Reason, fmt.Sprintf("rolled back, %s is primary: %s", r.Primary, r.Detail)
+		st.Status, st.Reason, st.Detail = api.Failed, r.Reason, fmt.Sprintf("rolled back, %s is primary: %s", r.Primary, r.Detail)
 	case t.request.To != "" && t.request.To != r.Primary:
-		st.Status, st.Reason, st.Detail = Failed, r.Reason,
+		st.Status, st.Reason, st.Detail = api.Failed, r.Reason,
 			fmt.Sprintf("%s was requested, but %s became primary: %s", t.request.To, r.Primary, r.Detail)
 	}
 	return st

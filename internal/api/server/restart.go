@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"context"
@@ -29,10 +29,4 @@ func (s *Server) restart(w http.ResponseWriter, r *http.Request) error {
 		s.Log.ErrorContext(ctx, "failed to restart the agent in place, the old process keeps running", "err", err)
 	}
 	return nil
-}
-
-// Restart requests an in-place restart of the agent. It returns before the restart is complete.
-func (c *Client) Restart(ctx context.Context) error {
-	_, err := post[struct{}](ctx, c, "/v1/agent/restart", nil)
-	return err
 }

@@ -1,13 +1,14 @@
-package api
+package server
 
 import (
 	"context"
-	_ "embed" // of the description
 	"fmt"
+	"io"
 	"net/http"
 	"reflect"
 	"strings"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
@@ -90,36 +91,36 @@ func (s *Server) Routes() []Route {
 		rawRoute("/v1/openapi.json", auth.Anonymous, "get this API description", serveOpenAPI),
 		jsonRoute[auth.Principal]("/v1/me", auth.Anonymous, "get the caller's identity and role", s.handleMe),
 
-		actionRoute[OperationRequest, RequestState](http.MethodPost, "/v1/requests", operator,
+		actionRoute[api.OperationRequest, api.RequestState](http.MethodPost, "/v1/requests", operator,
 			"request a switchover, failover, pause, resume, maintenance, maintenance-end or rejoin", s.submit),
 		documentRoute("/v1/planned", viewer, "list the scheduled operations", s, (*Server).listScheduled),
 		actionRoute[none, none](http.MethodDelete, "/v1/planned/{name}", operator, "cancel a scheduled operation",
 			s.cancelScheduled).auditedAs("cancel"),
-		jsonRoute[RequestState]("/v1/requests/{id}", viewer, "get the state of a request", s.handleRequestState, waitParameter),
-		actionRoute[none, RequestState](http.MethodDelete, "/v1/requests/{id}", operator, "withdraw a switchover that has not started",
+		jsonRoute[api.RequestState]("/v1/requests/{id}", viewer, "get the state of a request", s.handleRequestState, waitParameter),
+		actionRoute[none, api.RequestState](http.MethodDelete, "/v1/requests/{id}", operator, "withdraw a switchover that has not started",
 			s.withdraw).auditedAs("withdraw"),
-		actionRoute[OperationRequest, RejoinPlan](http.MethodPost, "/v1/rejoin/plan", viewer,
+		actionRoute[api.OperationRequest, api.RejoinPlan](http.MethodPost, "/v1/rejoin/plan", viewer,
 			"get the plan of a rejoin without starting it", s.planRejoin),
 
 		documentRoute("/v1/taken", viewer, "list the acknowledged conditions", s, (*Server).Acknowledgements),
-		actionRoute[Acknowledgement, Acknowledgement](http.MethodPost, "/v1/taken", operator,
+		actionRoute[api.Acknowledgement, api.Acknowledgement](http.MethodPost, "/v1/taken", operator,
 			"acknowledge a condition", s.acknowledge).auditedAs("acknowledge a condition"),
 
 		documentRoute("/v1/lost", viewer, "list the reports of transactions that only this host's server had", s.Agent, Agent.LostReports),
 		rawRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostReport),
 		rawRoute("/v1/lost/{name}/transactions", operator, "get the lost transactions with all rows as JSON", s.handleLostTransactions),
-		actionRoute[none, LostReport](http.MethodPost, "/v1/lost/{name}/check", operator,
+		actionRoute[none, api.LostReport](http.MethodPost, "/v1/lost/{name}/check", operator,
 			"compare the rows of a report with the primary's current rows", s.handleLostCheck),
 
-		actionRoute[none, StoreMember](http.MethodPost, "/v1/store/members/{node}/replace", administrator,
+		actionRoute[none, api.StoreMember](http.MethodPost, "/v1/store/members/{node}/replace", administrator,
 			"permanently remove a node's store member and invite a new one", s.replaceMember).auditedAs("replace the store member of"),
-		actionRoute[none, StoreMember](http.MethodPost, "/v1/store/members/{node}/admit", administrator,
+		actionRoute[none, api.StoreMember](http.MethodPost, "/v1/store/members/{node}/admit", administrator,
 			"promote a new store member to a voter once it has caught up", s.admitMember,
 			Parameter{"id", "the member ID"}, waitParameter),
 		documentRoute("/v1/nodes", viewer, "list the cluster's nodes and the invited nodes", s.Agent, Agent.Nodes),
-		actionRoute[AddNodeRequest, NodeInvitation](http.MethodPost, "/v1/nodes/{node}", administrator,
+		actionRoute[api.AddNodeRequest, api.NodeInvitation](http.MethodPost, "/v1/nodes/{node}", administrator,
 			"invite a new node; only this response contains the invitation", s.addNode),
-		actionRoute[none, RemovalStatus](http.MethodDelete, "/v1/nodes/{node}", administrator,
+		actionRoute[none, api.RemovalStatus](http.MethodDelete, "/v1/nodes/{node}", administrator,
 			"perform the next steps of a node's removal; repeat until it is removed", s.removeNode,
 			Parameter{"force", "remove the node despite objections"},
 			Parameter{"dry_run", "only report the consequences"},
@@ -129,22 +130,19 @@ func (s *Server) Routes() []Route {
 
 		documentRoute("/v1/settings", viewer, "get the shared settings and the version that each node uses", s, (*Server).settings),
 		documentRoute("/v1/settings/versions", viewer, "list all versions of the shared settings, newest first", s, (*Server).settingsVersions),
-		actionRoute[SettingsChangeRequest, SettingsPlan](http.MethodPost, "/v1/settings", administrator,
+		actionRoute[api.SettingsChangeRequest, api.SettingsPlan](http.MethodPost, "/v1/settings", administrator,
 			"change the shared settings on all nodes, or perform a dry run", s.changeSettings),
 
 		documentRoute("/v1/tokens", administrator, "list the API tokens", s, (*Server).listTokens),
-		actionRoute[CreateTokenRequest, IssuedToken](http.MethodPost, "/v1/tokens", administrator,
+		actionRoute[api.CreateTokenRequest, api.IssuedToken](http.MethodPost, "/v1/tokens", administrator,
 			"create an API token; only this response contains the secret", s.addToken).auditedAs("create a token"),
 		actionRoute[none, none](http.MethodDelete, "/v1/tokens/{name}", administrator, "revoke a token", s.revokeToken).auditedAs("revoke the token"),
 	}
 }
 
-//go:embed openapi.json
-var openapi []byte
-
 func serveOpenAPI(w http.ResponseWriter, _ *http.Request) error {
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(openapi) // an error means that the client disconnected
+	_, _ = io.WriteString(w, api.OpenAPI) // an error means that the client disconnected
 	return nil
 }
 
@@ -207,14 +205,14 @@ func Authorize(p auth.Principal, needed auth.Role) error {
 	case p.Role.Allows(needed):
 		return nil
 	case p.Role == auth.Anonymous:
-		return &Error{Status: http.StatusUnauthorized, Message: "authentication is required",
+		return &api.Error{Status: http.StatusUnauthorized, Message: "authentication is required",
 			Hint: "send the header Authorization: Bearer TOKEN; create a token with `baton token add`"}
 	}
-	return &Error{Status: http.StatusForbidden, Message: fmt.Sprintf("%s has the role %s, but this operation needs the role %s", p.Name, p.Role, needed),
+	return &api.Error{Status: http.StatusForbidden, Message: fmt.Sprintf("%s has the role %s, but this operation needs the role %s", p.Name, p.Role, needed),
 		Hint: "ask a user who has that role"}
 }
 
 func notFound(r *http.Request) error {
-	return &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("there is no %s %s", r.Method, r.URL.Path),
+	return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("there is no %s %s", r.Method, r.URL.Path),
 		Hint: "see GET /v1/status, /v1/explain, /v1/budget, /v1/inventory, /v1/facts, /v1/history, /v1/events, /v1/lost, /v1/connections, /v1/store/members and POST /v1/requests"}
 }

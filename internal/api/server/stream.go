@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/baton-db/baton/internal/api"
 )
 
 // keepAliveInterval is how often an idle event stream sends a keepalive comment.
@@ -25,10 +27,10 @@ func (s *Server) handleRequestState(w http.ResponseWriter, r *http.Request) erro
 	defer cancel()
 	state, ok := s.awaitRequest(ctx, id)
 	if !ok {
-		return &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("request %q is unknown to this node", id),
+		return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("request %q is unknown to this node", id),
 			Hint: "it may have finished long ago: see `baton history`"}
 	}
-	if state.Status == Refused {
+	if state.Status == api.Refused {
 		s.deleteRefused(r.Context(), id)
 	}
 	return writeJSON(w, http.StatusOK, state)
@@ -49,7 +51,7 @@ func extendDeadline(w http.ResponseWriter, more time.Duration) {
 	_ = c.SetWriteDeadline(time.Now().Add(more + 10*time.Second))
 }
 
-// parseWait returns the duration in the wait parameter, limited to maxWait.
+// parseWait returns the duration in the wait parameter, limited to MaxWait.
 func parseWait(r *http.Request) (time.Duration, error) {
 	text := r.FormValue("wait")
 	if text == "" {
@@ -57,13 +59,13 @@ func parseWait(r *http.Request) (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d < 0 {
-		return 0, &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("wait=%q is not a duration", text),
+		return 0, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("wait=%q is not a duration", text),
 			Hint: "write for example wait=10s"}
 	}
-	return min(d, maxWait), nil
+	return min(d, api.MaxWait), nil
 }
 
-func (s *Server) awaitRequest(ctx context.Context, id string) (RequestState, bool) {
+func (s *Server) awaitRequest(ctx context.Context, id string) (api.RequestState, bool) {
 	_, more := s.Live.EventsSince(0)
 	for {
 		state, ok := s.Live.Request(id)
@@ -137,7 +139,7 @@ func (s *Server) streamStartSeq(r *http.Request) (uint64, error) {
 
 	after, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, &Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not an event ID", text),
+		return 0, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not an event ID", text),
 			Hint: "use the id of the last event you have seen, or 0"}
 	}
 	return after, nil

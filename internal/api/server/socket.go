@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"cmp"
@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
@@ -59,19 +60,16 @@ func Listen(path string) (net.Listener, error) {
 	return &socketListener{Listener: l, path: path, fileInfo: info}, nil
 }
 
-// viewerGroup is the Unix group whose members have read-only access without being root.
-const viewerGroup = "baton"
-
 // grantGroupAccess gives the viewer group access to the socket, if the group exists. It also gives
 // the group access to the socket's final directory if only root can enter that directory.
 func grantGroupAccess(socket, dir string) error {
-	g, err := user.LookupGroup(viewerGroup)
+	g, err := user.LookupGroup(api.ViewerGroup)
 	if err != nil || os.Geteuid() != 0 {
 		return nil // the group does not exist, or the agent is not root
 	}
 	id, err := strconv.Atoi(g.Gid)
 	if err != nil {
-		return fmt.Errorf("parse the ID of the group %s: %w", viewerGroup, err)
+		return fmt.Errorf("parse the ID of the group %s: %w", api.ViewerGroup, err)
 	}
 	if os.Chown(socket, -1, id) != nil {
 		return nil // older systemd units forbid chown; only root has access then
@@ -131,9 +129,6 @@ func (s *Server) callerLogger(r *http.Request) *slog.Logger {
 	return s.Log.With("who", p.Name, "uid", peer.UID, "pid", peer.PID)
 }
 
-// sudoUserHeader is the header in which a root client names the user who ran sudo.
-const sudoUserHeader = "Baton-For"
-
 // socketPrincipal returns the caller on this host's unix socket. Root and the agent's own user are
 // administrators. All other callers got access through the socket's group and are viewers.
 func socketPrincipal(r *http.Request) auth.Principal {
@@ -141,7 +136,7 @@ func socketPrincipal(r *http.Request) auth.Principal {
 	p := auth.Principal{Name: peer.User, Role: auth.Viewer, Method: auth.MethodSocket}
 	if peer.UID == 0 || peer.UID == os.Geteuid() {
 		p.Role = auth.Administrator
-		p.Name = cmp.Or(r.Header.Get(sudoUserHeader), p.Name)
+		p.Name = cmp.Or(r.Header.Get(api.SudoUserHeader), p.Name)
 	}
 	return p
 }

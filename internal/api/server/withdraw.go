@@ -1,14 +1,14 @@
-package api
+package server
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/auth"
 	"github.com/baton-db/baton/internal/platform/clock"
@@ -23,16 +23,16 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
 	switch state, known := s.Live.Request(id); {
 	case !known:
-		return &Error{Status: http.StatusNotFound, Message: fmt.Sprintf("request %q is unknown to this node", id),
+		return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("request %q is unknown to this node", id),
 			Hint: "use the id that POST /v1/requests returned"}
-	case state.Kind != cluster.RequestSwitchover || state.Status != Pending:
-		return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("request %s is %s: only a pending switchover can be withdrawn",
+	case state.Kind != cluster.RequestSwitchover || state.Status != api.Pending:
+		return &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("request %s is %s: only a pending switchover can be withdrawn",
 			id, state.Status), Hint: "see `baton status`"}
 	}
 	q := s.Live.submitted(id)
 	q.Refused = "withdrawn by " + auth.PrincipalFromContext(r.Context()).Name
 	if err := s.Agent.Refuse(r.Context(), q); err != nil {
-		if _, answered := errors.AsType[*Error](err); answered {
+		if _, answered := errors.AsType[*api.Error](err); answered {
 			return err
 		}
 		return storeUnavailableError(err)
@@ -51,7 +51,7 @@ func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
 	for ; ctx.Err() == nil; clock.Sleep(ctx, 10*time.Millisecond) {
 		snap, _ := s.Live.Snapshot()
 		if snap.Record.Request == id {
-			return &Error{Status: http.StatusConflict, Message: fmt.Sprintf("the handoff of request %s has begun", id),
+			return &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("the handoff of request %s has begun", id),
 				Hint: "see `baton status`"}
 		}
 		pending := slices.ContainsFunc(snap.Requests, func(q cluster.Request) bool { return q.ID == id && q.Refused == "" })
@@ -59,7 +59,7 @@ func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
 			return nil
 		}
 	}
-	return &Error{Status: http.StatusServiceUnavailable,
+	return &api.Error{Status: http.StatusServiceUnavailable,
 		Message: fmt.Sprintf("the primary has not confirmed the withdrawal of request %s", id), Hint: "see `baton status`"}
 }
 
@@ -72,19 +72,14 @@ func (l *LiveState) submitted(id string) cluster.Request {
 
 // markWithdrawn returns the state of a withdrawn request. It ends one whose refusal was read and
 // deleted on another node before this node saw it.
-func (l *LiveState) markWithdrawn(q cluster.Request) RequestState {
+func (l *LiveState) markWithdrawn(q cluster.Request) api.RequestState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t := l.track(q)
-	if t.Status == Pending {
-		t.Status, t.Reason, t.Detail = Refused, cluster.RequestRefused, q.Refused
+	if t.Status == api.Pending {
+		t.Status, t.Reason, t.Detail = api.Refused, cluster.RequestRefused, q.Refused
 		state := t.RequestState
-		l.appendEvents(l.current.Wall, []Event{{Kind: RequestChanged, Request: &state}})
+		l.appendEvents(l.current.Wall, []api.Event{{Kind: api.RequestChanged, Request: &state}})
 	}
 	return t.RequestState
-}
-
-// Withdraw cancels a switchover that has not started. On success the returned status is Refused.
-func (c *Client) Withdraw(ctx context.Context, id string) (RequestState, error) {
-	return requestJSON[RequestState](ctx, c, http.MethodDelete, "/v1/requests/"+url.PathEscape(id), nil)
 }

@@ -1,4 +1,4 @@
-package api_test
+package server_test
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
@@ -45,95 +46,6 @@ func TestStatus_RoundTripsThroughClient(t *testing.T) {
 				t.Errorf("the status changed in transit (-sent +got):\n%s", diff)
 			}
 		})
-	}
-}
-
-func TestStatus_RuntimeRoles(t *testing.T) {
-	parts := func(s api.Snapshot) map[cluster.NodeName]api.RuntimeRole {
-		got := map[cluster.NodeName]api.RuntimeRole{}
-		for _, r := range api.NewStatus(s).Nodes {
-			got[r.Name] = r.Part
-		}
-		return got
-	}
-
-	promoting := apitest.HealthyCluster()
-	promoting.Record.Epoch, promoting.Record.Phase, promoting.Record.Primary = 8, cluster.PhasePromoting, "db2"
-	handoff := apitest.HealthyCluster()
-	handoff.Record.Phase, handoff.Record.Candidate = cluster.PhaseHandoff, "db3"
-	for name, tt := range map[string]struct {
-		in   api.Snapshot
-		want map[cluster.NodeName]api.RuntimeRole
-	}{
-		"healthy cluster": {apitest.HealthyCluster(),
-			map[cluster.NodeName]api.RuntimeRole{"db1": api.RolePrimary, "db2": api.RoleReplica,
-				"db3": api.RoleReplica, "w1": api.RoleWitness}},
-		"elected primary, not serving yet": {promoting,
-			map[cluster.NodeName]api.RuntimeRole{"db1": api.RoleStandalone, "db2": api.RolePromoting,
-				"db3": api.RoleReplica, "w1": api.RoleWitness}},
-		"a switchover": {handoff,
-			map[cluster.NodeName]api.RuntimeRole{"db1": api.RolePrimary, "db2": api.RoleReplica,
-				"db3": api.RoleCandidate, "w1": api.RoleWitness}},
-		"an election": {apitest.BrokenCluster(),
-			map[cluster.NodeName]api.RuntimeRole{"db1": api.RoleUnreachable, "db2": api.RoleReplica, "db3": api.RoleHeld, "w1": api.RoleUnreachable}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			if diff := cmp.Diff(tt.want, parts(tt.in)); diff != "" {
-				t.Errorf("(-want +got):\n%s", diff)
-			}
-		})
-	}
-}
-
-func TestStatus_ShowsOnlyMeasuredLag(t *testing.T) {
-	s := apitest.HealthyCluster()
-	s.World.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true}}
-	for _, r := range api.NewStatus(s).Nodes {
-		if r.Name == "db3" && (r.Behind == nil || *r.Behind != 0 || r.LagText() != "0s") {
-			t.Errorf("db3 has no lag, but is shown %v transactions behind", r.Behind)
-		}
-		if r.Name == "db2" && (r.Behind != nil || r.Lag != nil) {
-			t.Error("the lag of db2 is unknown, and a figure is shown")
-		}
-	}
-}
-
-func TestStatus_CountsMissingTransactions(t *testing.T) {
-	for _, r := range api.NewStatus(apitest.HealthyCluster()).Nodes {
-		switch r.Name {
-		case "db1", "w1":
-			if r.Behind != nil {
-				t.Errorf("%s cannot lag, but is shown %d transactions behind", r.Name, *r.Behind)
-			}
-		case "db2":
-			if r.Behind == nil || *r.Behind != 0 {
-				t.Errorf("db2: behind = %v, want 0", r.Behind)
-			}
-		case "db3":
-			if r.Behind == nil || *r.Behind != 9 {
-				t.Errorf("db3: behind = %v, want 9", r.Behind)
-			}
-		}
-	}
-}
-
-func TestStatus_ListsPrimaryAndLocalEndpoints(t *testing.T) {
-	s := apitest.HealthyCluster()
-	lead := func(n cluster.NodeName, leads ...cluster.EndpointStatus) {
-		f := s.Facts[n]
-		f.Value.EndpointStatuses = leads
-		s.Facts[n] = f
-	}
-	app := cluster.EndpointStatus{Endpoint: "app", Wanted: "db1", To: "db1", Settled: true}
-	proxy := func(on cluster.NodeName) cluster.EndpointStatus {
-		return cluster.EndpointStatus{On: on, Endpoint: "proxy", Wanted: "db1"}
-	}
-	lead("db1", proxy("db1"), app)
-	lead("db2", cluster.EndpointStatus{Endpoint: "app", Wanted: "db2"}, proxy("db2")) // db2 is no longer the primary
-	s.Record.Primary = "db1"
-	want := []cluster.EndpointStatus{app, proxy("db1"), proxy("db2")}
-	if diff := cmp.Diff(want, api.NewStatus(s).Endpoints); diff != "" {
-		t.Error(diff)
 	}
 }
 
@@ -407,7 +319,7 @@ func TestEvents_StreamsOnlyNewEvents(t *testing.T) {
 }
 
 func TestEvents_ReplayFromSequenceNumber(t *testing.T) {
-	var l api.LiveState
+	var l server.LiveState
 	s := apitest.HealthyCluster()
 	l.Publish(s)
 	for range 700 {
@@ -438,7 +350,7 @@ func TestEvents_ReplayFromSequenceNumber(t *testing.T) {
 
 func TestListen_SocketIsPrivateAndExclusive(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
-	l, err := api.Listen(path)
+	l, err := server.Listen(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -446,7 +358,7 @@ func TestListen_SocketIsPrivateAndExclusive(t *testing.T) {
 	if err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v", st.Mode(), err)
 	}
-	if _, err := api.Listen(path); !errors.Is(err, api.ErrSocketInUse) {
+	if _, err := server.Listen(path); !errors.Is(err, server.ErrSocketInUse) {
 		t.Errorf("a second agent took over the socket of the first: %v", err)
 	}
 	left, _ := filepath.Glob(filepath.Join(filepath.Dir(path), ".new*"))
@@ -471,7 +383,7 @@ func TestListen_ReplacesStaleSocket(t *testing.T) {
 	if err := dead.Close(); err != nil {
 		t.Fatal(err)
 	}
-	l, err := api.Listen(path)
+	l, err := server.Listen(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -483,7 +395,7 @@ func TestListen_KeepsRegularFile(t *testing.T) {
 	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if l, err := api.Listen(path); err == nil {
+	if l, err := server.Listen(path); err == nil {
 		l.Close()
 		t.Fatal("a file was replaced by a socket")
 	}
@@ -502,5 +414,38 @@ func TestClient_UnreachableAgent(t *testing.T) {
 	cancel()
 	if _, err := client.Status(ctx); !errors.Is(err, context.Canceled) || errors.Is(err, api.ErrUnreachable) {
 		t.Errorf("canceled call returned %v, want context.Canceled only", err)
+	}
+}
+
+// A condition on a node in maintenance produces no event. The event is produced if the condition
+// persists after the maintenance.
+func TestEvents_MaintenanceSuppressesConditions(t *testing.T) {
+	live := &server.LiveState{}
+	live.Publish(apitest.HealthyCluster())
+	s := apitest.HealthyCluster()
+	s.Rev++
+	s.Record = s.Record.WithMaintenance(cluster.Maintenance{Node: "db3", By: "ann"})
+	f := s.Facts["db3"]
+	f.Value.Conditions = []cluster.Condition{{Reason: cluster.ServerDown}}
+	s.Facts["db3"] = f
+	reported := func() (all []cluster.NodeName) {
+		events, _ := live.EventsSince(0)
+		for _, e := range events {
+			if e.Kind == api.ConditionBegan {
+				all = append(all, e.Node)
+			}
+		}
+		return all
+	}
+
+	live.Publish(s)
+	if got := reported(); len(got) > 0 {
+		t.Errorf("conditions were reported during maintenance for %v", got)
+	}
+	s.Rev++
+	s.Record = s.Record.WithoutMaintenance("db3")
+	live.Publish(s)
+	if got := reported(); len(got) != 1 || got[0] != "db3" {
+		t.Errorf("after the maintenance, conditions were reported for %v, want db3", got)
 	}
 }

@@ -1,0 +1,228 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// Status returns the cluster's status as seen by the agent.
+func (c *Client) Status(ctx context.Context) (Status, error) {
+	return get[Status](ctx, c, "/v1/status")
+}
+
+// Facts returns the raw contents of the store.
+func (c *Client) Facts(ctx context.Context) (RawFacts, error) {
+	return get[RawFacts](ctx, c, "/v1/facts")
+}
+
+// History returns all recorded switches, oldest first.
+func (c *Client) History(ctx context.Context) ([]timeline.Switch, error) {
+	return get[[]timeline.Switch](ctx, c, "/v1/history")
+}
+
+// Switch returns the switch that an epoch belongs to.
+func (c *Client) Switch(ctx context.Context, epoch cluster.Epoch) (timeline.Switch, error) {
+	return get[timeline.Switch](ctx, c, "/v1/history/"+strconv.FormatUint(uint64(epoch), 10))
+}
+
+// Submit submits a request and returns as soon as the request is in the store.
+func (c *Client) Submit(ctx context.Context, a OperationRequest) (RequestState, error) {
+	return post[RequestState](ctx, c, "/v1/requests", a)
+}
+
+// PlanRejoin returns what a rejoin would do, without starting it.
+func (c *Client) PlanRejoin(ctx context.Context, a OperationRequest) (RejoinPlan, error) {
+	a.Kind = cluster.RequestRejoin
+	return post[RejoinPlan](ctx, c, "/v1/rejoin/plan", a)
+}
+
+// Request returns the state of a request. It waits up to wait for the state to become final.
+func (c *Client) Request(ctx context.Context, id string, wait time.Duration) (RequestState, error) {
+	return get[RequestState](ctx, c, "/v1/requests/"+url.PathEscape(id)+"?wait="+wait.String())
+}
+
+// Await waits until a request is final and returns its state. If ctx ends first, it returns the
+// last known state and the error.
+func (c *Client) Await(ctx context.Context, id string) (RequestState, error) {
+	last := RequestState{ID: id, Status: Pending}
+	for {
+		state, err := c.Request(ctx, id, MaxWait)
+		if err != nil {
+			return last, err
+		}
+		if last = state; state.Status.IsFinal() {
+			return state, nil
+		}
+	}
+}
+
+// Acknowledge records that the caller is handling a condition.
+func (c *Client) Acknowledge(ctx context.Context, t Acknowledgement) (Acknowledgement, error) {
+	return post[Acknowledgement](ctx, c, "/v1/taken", t)
+}
+
+// Actions returns the audit log, newest entry first.
+func (c *Client) Actions(ctx context.Context) ([]auth.Action, error) {
+	return get[[]auth.Action](ctx, c, "/v1/actions")
+}
+
+// ConnectionTable returns the client connections known to the agent's node.
+func (c *Client) ConnectionTable(ctx context.Context) (ConnectionTable, error) {
+	return get[ConnectionTable](ctx, c, "/v1/connections")
+}
+
+// Logins returns the clients that are connected to the server of each data node.
+func (c *Client) Logins(ctx context.Context) ([]convergence.NodeLogins, error) {
+	return get[[]convergence.NodeLogins](ctx, c, "/v1/logins")
+}
+
+// Explain returns the reasons for the cluster's current state and a failover forecast.
+func (c *Client) Explain(ctx context.Context) (Explanation, error) {
+	return get[Explanation](ctx, c, "/v1/explain")
+}
+
+// Inventory returns the hosts and endpoints of the cluster.
+func (c *Client) Inventory(ctx context.Context) ([]Item, error) {
+	return get[[]Item](ctx, c, "/v1/inventory")
+}
+
+// LostReport lists the reports of lost transactions on the agent's host, newest first.
+func (c *Client) LostReport(ctx context.Context) ([]LostReport, error) {
+	return get[[]LostReport](ctx, c, "/v1/lost")
+}
+
+// CheckLostReport compares the rows of a report with the primary's current rows.
+func (c *Client) CheckLostReport(ctx context.Context, name string) (LostReport, error) {
+	return post[LostReport](ctx, c, "/v1/lost/"+url.PathEscape(name)+"/check", nil)
+}
+
+// DownloadLostReport writes the text of a report, or all its transactions as JSON, to a writer.
+func (c *Client) DownloadLostReport(ctx context.Context, name string, transactions bool, to io.Writer) error {
+	path := "/v1/lost/" + url.PathEscape(name) + "/report"
+	if transactions {
+		path = "/v1/lost/" + url.PathEscape(name) + "/transactions"
+	}
+	resp, err := c.do(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if _, err := io.Copy(to, resp.Body); err != nil {
+		return fmt.Errorf("read the agent's response to %s: %w", path, err)
+	}
+	return nil
+}
+
+// StoreMembers lists the members of the store.
+func (c *Client) StoreMembers(ctx context.Context) ([]StoreMember, error) {
+	return get[[]StoreMember](ctx, c, "/v1/store/members")
+}
+
+// ReplaceMember permanently removes a node's store member and returns the new member that is
+// invited in its place.
+func (c *Client) ReplaceMember(ctx context.Context, n cluster.NodeName) (StoreMember, error) {
+	return post[StoreMember](ctx, c, "/v1/store/members/"+url.PathEscape(string(n))+"/replace", nil)
+}
+
+// AwaitMember waits until a new member is a voter. If ctx ends first, it returns the member's last
+// known state and the error.
+func (c *Client) AwaitMember(ctx context.Context, m StoreMember) (StoreMember, error) {
+	q := url.Values{"id": {m.ID}, "wait": {MaxWait.String()}}
+	path := "/v1/store/members/" + url.PathEscape(string(m.Node)) + "/admit?" + q.Encode()
+	for {
+		now, err := post[StoreMember](ctx, c, path, nil)
+		if err != nil {
+			return m, err
+		}
+		if m = now; m.State == MemberVoter {
+			return m, nil
+		}
+	}
+}
+
+// Nodes lists the cluster's nodes and the invited nodes.
+func (c *Client) Nodes(ctx context.Context) ([]NodeInfo, error) {
+	return get[[]NodeInfo](ctx, c, "/v1/nodes")
+}
+
+// AddNode invites a new node to the cluster.
+func (c *Client) AddNode(ctx context.Context, name cluster.NodeName, n AddNodeRequest) (NodeInvitation, error) {
+	return post[NodeInvitation](ctx, c, "/v1/nodes/"+url.PathEscape(string(name)), n)
+}
+
+// RemoveNode performs the next steps of a node's removal. again is true if the removal has already
+// started.
+func (c *Client) RemoveNode(ctx context.Context, name cluster.NodeName, how RemoveNodeOptions, again bool) (RemovalStatus, error) {
+	q := url.Values{"force": {strconv.FormatBool(how.Force)}, "dry_run": {strconv.FormatBool(how.DryRun)},
+		"again": {strconv.FormatBool(again)}}
+	return requestJSON[RemovalStatus](ctx, c, http.MethodDelete, "/v1/nodes/"+url.PathEscape(string(name))+"?"+q.Encode(), nil)
+}
+
+// OutageEstimate returns the expected outage time, broken down by cause and phase.
+func (c *Client) OutageEstimate(ctx context.Context) (OutageEstimate, error) {
+	return get[OutageEstimate](ctx, c, "/v1/budget")
+}
+
+// Restart requests an in-place restart of the agent. It returns before the restart is complete.
+func (c *Client) Restart(ctx context.Context) error {
+	_, err := post[struct{}](ctx, c, "/v1/agent/restart", nil)
+	return err
+}
+
+// ScheduledRequests lists the scheduled requests.
+func (c *Client) ScheduledRequests(ctx context.Context) ([]ScheduledRequest, error) {
+	return get[[]ScheduledRequest](ctx, c, "/v1/planned")
+}
+
+// CancelScheduled cancels a scheduled request.
+func (c *Client) CancelScheduled(ctx context.Context, id string) error {
+	_, err := requestJSON[struct{}](ctx, c, http.MethodDelete, "/v1/planned/"+url.PathEscape(id), nil)
+	return err
+}
+
+// Settings returns the cluster's shared settings.
+func (c *Client) Settings(ctx context.Context) (Settings, error) {
+	return get[Settings](ctx, c, "/v1/settings")
+}
+
+// SettingsVersions lists all stored versions of the shared settings, newest first.
+func (c *Client) SettingsVersions(ctx context.Context) ([]SettingsVersion, error) {
+	return get[[]SettingsVersion](ctx, c, "/v1/settings/versions")
+}
+
+// ChangeSettings requests a change of the shared settings. It returns after every node has accepted
+// the change.
+func (c *Client) ChangeSettings(ctx context.Context, q SettingsChangeRequest) (SettingsPlan, error) {
+	return post[SettingsPlan](ctx, c, "/v1/settings", q)
+}
+
+// Tokens lists the tokens of the cluster.
+func (c *Client) Tokens(ctx context.Context) ([]TokenInfo, error) {
+	return get[[]TokenInfo](ctx, c, "/v1/tokens")
+}
+
+// AddToken creates a token.
+func (c *Client) AddToken(ctx context.Context, t CreateTokenRequest) (IssuedToken, error) {
+	return post[IssuedToken](ctx, c, "/v1/tokens", t)
+}
+
+// RevokeToken revokes a token.
+func (c *Client) RevokeToken(ctx context.Context, name string) error {
+	_, err := requestJSON[struct{}](ctx, c, http.MethodDelete, "/v1/tokens/"+url.PathEscape(name), nil)
+	return err
+}
+
+// Withdraw cancels a switchover that has not started. On success the returned status is Refused.
+func (c *Client) Withdraw(ctx context.Context, id string) (RequestState, error) {
+	return requestJSON[RequestState](ctx, c, http.MethodDelete, "/v1/requests/"+url.PathEscape(id), nil)
+}

@@ -1,0 +1,82 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+const (
+	acknowledgementNoteKind = "taken"
+	maxAcknowledgements     = 200
+)
+
+func noteKey(t api.Acknowledgement) string { return string(t.Node) + "." + string(t.Reason) }
+
+// hasCondition reports whether a node currently reports the given condition.
+func hasCondition(snap api.Snapshot, r cluster.Reason, n cluster.NodeName) bool {
+	return slices.ContainsFunc(snap.Facts[n].Value.Conditions, func(c cluster.Condition) bool { return c.Reason == r })
+}
+
+func (s *Server) acknowledge(w http.ResponseWriter, r *http.Request) error {
+	var t api.Acknowledgement
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, api.MaxBody))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&t); err != nil {
+		return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err),
+			Hint: `send for example {"reason": "replica-broken", "node": "db2"}`}
+	}
+	snap, err := s.snapshot()
+	if err != nil {
+		return err
+	}
+	if !hasCondition(snap, t.Reason, t.Node) {
+		return &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("the condition %s is not active on %q", t.Reason, t.Node),
+			Hint: "see GET /v1/status"}
+	}
+	t.By, t.At = auth.PrincipalFromContext(r.Context()).Name, s.Now().UTC().Format(time.RFC3339)
+	value, err := json.Marshal(t)
+	if err == nil {
+		err = s.Notes.PutNote(r.Context(), acknowledgementNoteKind, noteKey(t), value, maxAcknowledgements)
+	}
+	if err != nil {
+		return storeUnavailableError(err)
+	}
+	return writeJSON(w, http.StatusOK, t)
+}
+
+// Acknowledgements lists the acknowledged conditions and deletes the acknowledgements of conditions
+// that have ended.
+func (s *Server) Acknowledgements(ctx context.Context) ([]api.Acknowledgement, error) {
+	all := []api.Acknowledgement{}
+	snap, ok := s.Live.Snapshot()
+	if s.Notes == nil || !ok {
+		return all, nil
+	}
+	notes, err := s.Notes.SharedNotes(ctx, acknowledgementNoteKind)
+	if err != nil {
+		return nil, storeUnavailableError(err)
+	}
+	for name, value := range notes {
+		var t api.Acknowledgement
+		switch {
+		case json.Unmarshal(value, &t) != nil || noteKey(t) != name:
+		case hasCondition(snap, t.Reason, t.Node):
+			all = append(all, t)
+		case len(snap.Facts[t.Node].Value.Agent) > 0: // the node has reported, and the condition has ended
+			if err := s.Notes.DeleteNote(ctx, acknowledgementNoteKind, name); err != nil {
+				s.Log.DebugContext(ctx, "failed to delete an obsolete acknowledgement", "name", name, "err", err)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b api.Acknowledgement) int { return cmp.Compare(noteKey(a), noteKey(b)) })
+	return all, nil
+}

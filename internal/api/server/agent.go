@@ -1,0 +1,67 @@
+package server
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// Agent is the part of the node's agent that the server calls. Its methods report operator mistakes
+// as an *Error.
+type Agent interface {
+	// Submit writes a request to the store. It returns when the request is visible to every node,
+	// not when it has been executed.
+	Submit(ctx context.Context, q cluster.Request) error
+	// Refuse stores the refusal in q. It fails if the request has left the store.
+	Refuse(ctx context.Context, q cluster.Request) error
+	// DeleteRequest deletes a refused request after the requester has read the reason.
+	DeleteRequest(ctx context.Context, id string) error
+
+	// TimelineParts returns all timeline parts in the store, in any order.
+	TimelineParts(ctx context.Context) ([]timeline.NodePart, error)
+
+	// StoreMembers lists the members of the store, by node.
+	StoreMembers(ctx context.Context) ([]api.StoreMember, error)
+	// InviteMember permanently removes a node's old store member and adds a new, non-voting one. A
+	// repeated call returns the same new member.
+	InviteMember(ctx context.Context, n cluster.NodeName) (api.StoreMember, error)
+	// AdmitMember promotes a new store member to a voter as soon as it has caught up. If ctx ends
+	// first, it returns the member's current state and no error.
+	AdmitMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error)
+
+	// Nodes lists the cluster's nodes and the invited nodes.
+	Nodes(ctx context.Context) ([]api.NodeInfo, error)
+	// AddNode checks whether a node may join, and creates an invitation that is valid for the given
+	// duration.
+	AddNode(ctx context.Context, name cluster.NodeName, n api.AddNodeRequest, lasts time.Duration) (api.NodeInvitation, error)
+	// RemoveNode performs the removal steps that are possible now, so that the cluster stops
+	// depending on the node. The caller repeats the call until the node is removed.
+	RemoveNode(ctx context.Context, name cluster.NodeName, how api.RemoveNodeOptions) (api.RemovalStatus, error)
+
+	// PrepareRestart prepares the agent for an in-place restart. The returned function replaces the
+	// process and returns only on failure.
+	PrepareRestart(ctx context.Context) (replace func() error, err error)
+
+	// LostReports lists this host's reports of transactions that only its server had, newest first.
+	LostReports(ctx context.Context) ([]api.LostReport, error)
+	// OpenLostReport opens the text of a report, or all its transactions as JSON.
+	OpenLostReport(ctx context.Context, name string, transactions bool) (io.ReadCloser, error)
+	// CheckLostReport compares the rows of a report with the primary's current rows.
+	CheckLostReport(ctx context.Context, name string) (api.LostReport, error)
+
+	// ConnectionTable returns the client connections known to this node, sorted by client.
+	ConnectionTable(ctx context.Context) (api.ConnectionTable, error)
+
+	// InspectClientPath makes all agents inspect their hosts. It uses a timeout that is short
+	// enough for interactive use, and reports the agents that did not respond.
+	InspectClientPath(ctx context.Context) api.ClientPath
+
+	// Logins makes all agents list the clients of their servers, with the same timeout as
+	// InspectClientPath.
+	Logins(ctx context.Context) []convergence.NodeLogins
+}

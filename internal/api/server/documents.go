@@ -1,0 +1,98 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+func (s *Server) status(context.Context) (api.Status, error) {
+	snap, err := s.snapshot()
+	return api.NewStatus(snap), err
+}
+
+func (s *Server) facts(context.Context) (api.RawFacts, error) {
+	snap, err := s.snapshot()
+	return api.NewRawFacts(snap), err
+}
+
+func (s *Server) readHistory(ctx context.Context) ([]timeline.Switch, error) {
+	parts, err := s.Agent.TimelineParts(ctx)
+	if err != nil {
+		return nil, &api.Error{Status: http.StatusServiceUnavailable,
+			Message: fmt.Sprintf("read the history from the store: %v", err)}
+	}
+	return timeline.GroupSwitches(parts), nil
+}
+
+// History returns all recorded switches, oldest first.
+func (s *Server) History(ctx context.Context) ([]timeline.Switch, error) { return s.readHistory(ctx) }
+
+func (s *Server) listSwitches(ctx context.Context) ([]timeline.Switch, error) {
+	all, err := s.readHistory(ctx)
+	return append([]timeline.Switch{}, all...), err // encode an empty list, not null
+}
+
+// snapshotAndHistory returns the current snapshot and the history. It omits the history if that
+// cannot be read.
+func (s *Server) snapshotAndHistory(ctx context.Context) (api.Snapshot, []timeline.Switch, error) {
+	snap, err := s.snapshot()
+	if err != nil {
+		return snap, nil, err
+	}
+	past, err := s.readHistory(ctx)
+	if err != nil {
+		s.Log.InfoContext(ctx, "failed to read the history, responding without it", "err", err)
+	}
+	return snap, past, nil
+}
+
+func (s *Server) handleSwitch(w http.ResponseWriter, r *http.Request) error {
+	epoch, err := strconv.ParseUint(r.PathValue("epoch"), 10, 64)
+	if err != nil {
+		return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not an epoch", r.PathValue("epoch")),
+			Hint: "an epoch is a number, as `baton history` lists them"}
+	}
+	all, err := s.readHistory(r.Context())
+	if err != nil {
+		return err
+	}
+	one, ok := timeline.Find(all, cluster.Epoch(epoch))
+	if !ok {
+		return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("no switch is recorded for epoch %d", epoch),
+			Hint: "`baton history` lists the recorded switches"}
+	}
+	return writeJSON(w, http.StatusOK, one)
+}
+
+func (s *Server) listLogins(ctx context.Context) ([]convergence.NodeLogins, error) {
+	return s.Agent.Logins(ctx), nil
+}
+
+func (s *Server) explain(ctx context.Context) (api.Explanation, error) {
+	snap, past, err := s.snapshotAndHistory(ctx)
+	return api.NewExplanation(snap, past), err
+}
+
+func (s *Server) inventory(context.Context) ([]api.Item, error) {
+	snap, err := s.snapshot()
+	if err != nil {
+		return nil, err
+	}
+	return api.BuildInventory(snap), nil
+}
+
+func (s *Server) estimateOutage(ctx context.Context) (api.OutageEstimate, error) {
+	snap, past, err := s.snapshotAndHistory(ctx)
+	var clientPath api.ClientPath
+	if err == nil {
+		clientPath = s.Agent.InspectClientPath(ctx)
+	}
+	return api.EstimateOutage(snap, past, clientPath), err
+}

@@ -1,0 +1,43 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// inviteTimeout limits a membership change. etcd refuses the change for 5 s after a member has
+// joined or left, and indefinitely without a quorum.
+const inviteTimeout = 15 * time.Second
+
+func (s *Server) replaceMember(w http.ResponseWriter, r *http.Request) error {
+	ctx, cancel := context.WithTimeout(r.Context(), inviteTimeout)
+	defer cancel()
+	m, err := s.Agent.InviteMember(ctx, cluster.NodeName(r.PathValue("node")))
+	if err != nil {
+		return err
+	}
+	s.callerLogger(r).InfoContext(ctx, "replacing a store member", "of", m.Node, "member", m.ID)
+	return writeJSON(w, http.StatusAccepted, m)
+}
+
+func (s *Server) admitMember(w http.ResponseWriter, r *http.Request) error {
+	wait, err := parseWait(r)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), max(wait, time.Second))
+	defer cancel()
+	m, err := s.Agent.AdmitMember(ctx, cluster.NodeName(r.PathValue("node")), r.FormValue("id"))
+	if err != nil {
+		return err
+	}
+	status := http.StatusOK
+	if m.State != api.MemberVoter {
+		status = http.StatusAccepted
+	}
+	return writeJSON(w, status, m)
+}

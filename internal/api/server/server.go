@@ -1,0 +1,126 @@
+// Package server implements the HTTP API that reports the cluster's state and accepts operator
+// requests. Every node serves it on a unix socket. Server.Routes lists the routes.
+//
+// The package makes no decisions. It writes requests to the store, where the decision core finds
+// them, and serves all state from a snapshot that the agent publishes. Only the store's own
+// membership is read and changed directly, because the decision core does not manage it.
+//
+// Invariant: no API reader can block or slow down the agent. The agent publishes a snapshot and
+// continues; only the readers wait.
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// Options configures a Server. All fields are required unless their comment says otherwise.
+type Options struct {
+	Live           *LiveState
+	Agent          Agent
+	Rejoins        RejoinInspector  // if nil, a rejoin plan has no host inspection
+	SharedSettings SettingsManager  // if nil, there are no shared settings
+	Public         http.Handler     // health checks and metrics; may be nil
+	Notes          auth.SharedNotes // storage for tokens and the audit log; may be nil
+	Now            func() time.Time // wall clock, for request timestamps
+	Log            *slog.Logger
+}
+
+// Server serves the API.
+type Server struct {
+	Options
+	Tokens       *auth.TokenStore
+	localHandler http.Handler // used by As
+
+	mu             sync.Mutex
+	pendingActions map[string]auth.Action // audit log entries of unfinished requests, by request ID
+}
+
+// NewServer returns a server that does not listen yet.
+func NewServer(o Options) *Server {
+	s := &Server{Options: o, Tokens: auth.NewTokenStore(o.Notes, o.Now)}
+	s.localHandler = s.newMux(func(r *http.Request) (auth.Principal, error) { return auth.PrincipalFromContext(r.Context()), nil })
+	return s
+}
+
+// Serve serves the API on l until ctx is canceled. It returns after all clients have disconnected
+// or have been disconnected.
+func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	// Long-running calls (event streams, waits for requests) end when ctx is canceled.
+	h := &http.Server{
+		Handler: s.Handler(), ConnContext: withPeer, ReadHeaderTimeout: 5 * time.Second,
+		BaseContext: func(net.Listener) context.Context { return ctx },
+		ErrorLog:    slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug),
+	}
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { s.recordRequestResults(ctx) })
+	background.Go(func() { s.runScheduler(ctx) })
+	return ServeUntilDone(ctx, h, l, func() {
+		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		if err := h.Shutdown(grace); err != nil {
+			_ = h.Close() // disconnect the remaining clients; no data is lost
+		}
+	})
+}
+
+// ServeUntilDone serves HTTP on l until ctx is canceled, then calls shutdown and waits for the
+// server to stop.
+func ServeUntilDone(ctx context.Context, h *http.Server, l net.Listener, shutdown func()) error {
+	ended := make(chan error, 1)
+	go func() { ended <- h.Serve(l) }()
+	select {
+	case err := <-ended:
+		return fmt.Errorf("serve HTTP on %s: %w", l.Addr(), err)
+	case <-ctx.Done():
+	}
+	shutdown()
+	<-ended
+	return nil
+}
+
+func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error) {
+	var apiErr *api.Error
+	var refusal *auth.AccessError
+	if errors.As(err, &refusal) {
+		apiErr = &api.Error{Status: refusal.Status, Message: refusal.Message, Hint: refusal.Hint}
+	} else if !errors.As(err, &apiErr) {
+		apiErr = &api.Error{Status: http.StatusInternalServerError, Message: err.Error()}
+	}
+	if apiErr.Status >= 500 {
+		s.Log.WarnContext(r.Context(), "API request failed", "method", r.Method, "path", r.URL.Path,
+			"status", apiErr.Status, "err", err)
+	}
+	_ = writeJSON(w, apiErr.Status, apiErr) // the client may have disconnected
+}
+
+func writeJSON(w http.ResponseWriter, status int, v any) error {
+	b, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encode %T: %w", v, err)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write(append(b, '\n')) // an error means that the client disconnected
+	return nil
+}
+
+func (s *Server) snapshot() (api.Snapshot, error) {
+	snap, ok := s.Live.Snapshot()
+	if !ok {
+		return api.Snapshot{}, &api.Error{Status: http.StatusServiceUnavailable,
+			Message: "the agent has only just started and has not read the store yet", Hint: "try again in a moment"}
+	}
+	return snap, nil
+}

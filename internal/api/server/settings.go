@@ -1,0 +1,140 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/platform/auth"
+	"github.com/baton-db/baton/internal/platform/redact"
+)
+
+// SettingsManager manages the settings that all nodes of the cluster share.
+type SettingsManager interface {
+	// CurrentSettings returns the newest version. Before the first version exists, it returns the
+	// cluster-wide settings from this node's file.
+	CurrentSettings(ctx context.Context) (api.SettingsVersion, error)
+	// SettingsVersions lists all stored versions, newest first.
+	SettingsVersions(ctx context.Context) ([]api.SettingsVersion, error)
+	// ChangeSettings makes every node validate the new settings. It stores them as the newest
+	// version unless a node rejects them or the request is a dry run.
+	ChangeSettings(ctx context.Context, by string, q api.SettingsChangeRequest) (api.SettingsPlan, error)
+}
+
+// maxSettingsBody is the maximum size in bytes of a request that contains settings.
+const maxSettingsBody = 256 << 10
+
+func (s *Server) settingsManager() (SettingsManager, error) {
+	if s.SharedSettings == nil {
+		return nil, &api.Error{Status: http.StatusNotFound, Message: "this agent does not manage shared settings"}
+	}
+	return s.SharedSettings, nil
+}
+
+func (s *Server) settings(ctx context.Context) (api.Settings, error) {
+	shares, err := s.settingsManager()
+	if err != nil {
+		return api.Settings{}, err
+	}
+	snap, err := s.snapshot()
+	if err != nil {
+		return api.Settings{}, err
+	}
+	now, err := shares.CurrentSettings(ctx)
+	if err != nil {
+		return api.Settings{}, err
+	}
+	all := api.Settings{SettingsVersion: redactSettings(now, auth.PrincipalFromContext(ctx).Role), Nodes: []api.SettingsNode{}}
+	for _, n := range snap.Settings.Nodes {
+		f, known := snap.Facts[n.Name]
+		all.Nodes = append(all.Nodes, api.SettingsNode{Node: n.Name, Version: f.Value.SettingsVersion,
+			Unreachable: !known || f.Age > 3*snap.Settings.HeartbeatInterval})
+	}
+	return all, nil
+}
+
+func (s *Server) settingsVersions(ctx context.Context) ([]api.SettingsVersion, error) {
+	shares, err := s.settingsManager()
+	if err != nil {
+		return nil, err
+	}
+	versions, err := shares.SettingsVersions(ctx)
+	versions = slices.Clone(versions)
+	for i, v := range versions {
+		versions[i] = redactSettings(v, auth.PrincipalFromContext(ctx).Role)
+	}
+	return versions, err
+}
+
+// redactSettings redacts credentials that were written into the settings. An administrator gets the
+// exact text, in order to edit it.
+func redactSettings(v api.SettingsVersion, role auth.Role) api.SettingsVersion {
+	if role.Allows(auth.Administrator) {
+		return v
+	}
+	v.Text, v.Changes = redact.Credentials(v.Text), slices.Clone(v.Changes)
+	for i, change := range v.Changes {
+		v.Changes[i] = redact.Credentials(change)
+	}
+	return v
+}
+
+func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
+	shares, err := s.settingsManager()
+	if err != nil {
+		return err
+	}
+	var q api.SettingsChangeRequest
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSettingsBody))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&q); err != nil {
+		return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err),
+			Hint: `send for example {"set": {"timing.lease": "3s"}, "why": "a new network"}`}
+	}
+	wanted := 0
+	for _, isSet := range []bool{q.Text != "", len(q.Set) > 0, q.RollbackTo != nil} {
+		if isSet {
+			wanted++
+		}
+	}
+	if wanted != 1 {
+		return &api.Error{Status: http.StatusBadRequest, Message: "the request must specify exactly one kind of change",
+			Hint: "send one of text, set and back"}
+	}
+	if q.DryRun {
+		plan, err := shares.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
+		if err != nil {
+			return err
+		}
+		return writeJSON(w, http.StatusOK, plan)
+	}
+
+	a := s.beginAction(r, auth.Action{What: describeSettingsChange(q), Why: q.Why})
+	plan, err := shares.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
+	if err == nil && len(plan.Nodes) > 0 {
+		a.Detail = fmt.Sprintf("version %d: %s", plan.Version, strings.Join(plan.Nodes[0].Changes, "; "))
+	}
+	s.endAction(r.Context(), a, err)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusAccepted, plan)
+}
+
+// describeSettingsChange returns a short description of the change for the audit log.
+func describeSettingsChange(q api.SettingsChangeRequest) string {
+	if q.RollbackTo != nil {
+		return fmt.Sprintf("roll the settings back to version %d", *q.RollbackTo)
+	}
+	var keys []string
+	for key := range q.Set {
+		keys = append(keys, key)
+	}
+	slices.Sort(keys)
+	return "change " + cmp.Or(strings.Join(keys, ", "), "the settings")
+}

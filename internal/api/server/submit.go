@@ -1,0 +1,125 @@
+package server
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// parseRequest decodes and validates an OperationRequest and converts it to a cluster.Request.
+func (s *Server) parseRequest(w http.ResponseWriter, r *http.Request) (snap api.Snapshot, q cluster.Request, op api.OperationRequest, err error) {
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, api.MaxBody))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&op); err != nil {
+		return snap, q, op, &api.Error{Status: http.StatusBadRequest,
+			Message: fmt.Sprintf("read the request's body: %v", err),
+			Hint:    `send for example {"kind": "switchover", "to": "db2"}`}
+	}
+
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return snap, q, op, &api.Error{Status: http.StatusBadRequest,
+			Message: "unexpected data after the request body", Hint: "send one request at a time"}
+	}
+	if snap, err = s.snapshot(); err != nil {
+		return snap, q, op, err
+	}
+	if err := validateRequest(op, snap.Settings); err != nil {
+		return snap, q, op, err
+	}
+	q = cluster.Request{
+		SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("%s-%s", op.Kind, strings.ToLower(rand.Text()[:10])),
+		Kind: op.Kind, To: op.To, Node: op.Node, Force: op.Force, Method: op.Method, Drop: op.Drop, Why: op.Why,
+		By: fmt.Sprintf("%s@%s", auth.PrincipalFromContext(r.Context()).Name, snap.Node), Epoch: cmp.Or(op.Epoch, snap.Record.Epoch),
+		At: s.Now().UTC().Format(time.RFC3339Nano), SlowWriters: op.SlowWriters,
+	}
+	return snap, q, op, nil
+}
+
+func (s *Server) submit(w http.ResponseWriter, r *http.Request) error {
+	_, q, op, err := s.parseRequest(w, r)
+	if err != nil {
+		return err
+	}
+	a := s.beginAction(r, auth.Action{ID: q.ID, What: describeRequest(q), Why: q.Why, Epoch: uint64(q.Epoch)})
+	if err := Authorize(a.Who, requiredRole(q)); err != nil {
+		s.endAction(r.Context(), a, err)
+		return err
+	}
+	if state, later, err := s.scheduleRequest(r.Context(), q, op); later {
+		a.What += " at " + op.At
+		s.endAction(r.Context(), a, err)
+		if err != nil {
+			return err
+		}
+		return writeJSON(w, http.StatusAccepted, state)
+	}
+	s.trackAction(q.ID, a)
+	if err := s.Agent.Submit(r.Context(), q); err != nil {
+		err = &api.Error{Status: http.StatusServiceUnavailable,
+			Message: fmt.Sprintf("write request %s into the store: %v", q.ID, err),
+			Hint:    "the request was not submitted; see `baton status` on another node"}
+		s.endAction(r.Context(), a, err)
+		return err
+	}
+	s.Live.TrackSubmitted(q)
+	state, _ := s.Live.Request(q.ID)
+	return writeJSON(w, http.StatusAccepted, state)
+}
+
+// validateRequest rejects an invalid request before it is written to the store.
+func validateRequest(a api.OperationRequest, settings cluster.Settings) error {
+	bad := func(message, hint string) error {
+		return &api.Error{Status: http.StatusBadRequest, Message: message, Hint: hint}
+	}
+	data := settings.DataNodes()
+	takesTo := a.Kind == cluster.RequestSwitchover || a.Kind == cluster.RequestFailover || a.Kind == cluster.RequestRejoin
+	switch {
+	case !slices.Contains([]cluster.RequestKind{
+		cluster.RequestSwitchover, cluster.RequestFailover, cluster.RequestPause,
+		cluster.RequestResume, cluster.RequestRejoin,
+		cluster.RequestMaintenance, cluster.RequestMaintenanceEnd}, a.Kind):
+		return bad(fmt.Sprintf("unknown request kind %q", a.Kind),
+			"use switchover, failover, pause, resume, maintenance, maintenance-end or rejoin")
+
+	case a.To != "" && !takesTo:
+		return bad(fmt.Sprintf("a %s does not accept \"to\"", a.Kind), "omit the field")
+	case a.Force && a.Kind != cluster.RequestFailover && a.Kind != cluster.RequestRejoin:
+		return bad(fmt.Sprintf("a %s cannot be forced", a.Kind), "only a failover or a rejoin can be forced")
+	case a.SlowWriters && a.Kind != cluster.RequestSwitchover:
+		return bad(fmt.Sprintf("a %s does not accept \"slow_writers\"", a.Kind), "the field applies only to a switchover; omit it")
+	case (a.Method != "" || a.Drop) && a.Kind != cluster.RequestRejoin:
+		return bad(fmt.Sprintf("a %s does not accept \"method\" or \"drop\"", a.Kind), "omit these fields")
+	case a.To != "" && !slices.Contains(data, a.To):
+		return bad(fmt.Sprintf("%q is not a data node of cluster %s", a.To, settings.Cluster),
+			fmt.Sprintf("use one of %s", api.JoinNames(data)))
+	case a.Kind == cluster.RequestRejoin && !slices.Contains(data, a.Node):
+		return bad(fmt.Sprintf("%q is not a data node of cluster %s", a.Node, settings.Cluster),
+			fmt.Sprintf("name one of %s", api.JoinNames(data)))
+	case a.Kind == cluster.RequestMaintenance || a.Kind == cluster.RequestMaintenanceEnd:
+		if _, ok := settings.Node(a.Node); !ok {
+			return bad(fmt.Sprintf("%q is not a node of cluster %s", a.Node, settings.Cluster),
+				fmt.Sprintf("name one of %s", api.JoinNames(allNodes(settings))))
+		}
+	}
+
+	return nil
+}
+
+func allNodes(settings cluster.Settings) []cluster.NodeName {
+	var all []cluster.NodeName
+	for _, n := range settings.Nodes {
+		all = append(all, n.Name)
+	}
+	return all
+}

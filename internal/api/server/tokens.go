@@ -1,0 +1,72 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+func (s *Server) newTokenInfo(t auth.Token) api.TokenInfo {
+	return api.TokenInfo{Name: t.Name, Role: t.Role, By: t.By, Created: t.Created, Expires: t.Expires, Expired: t.IsExpired(s.Now())}
+}
+
+func (s *Server) listTokens(ctx context.Context) ([]api.TokenInfo, error) {
+	all, err := s.Tokens.Tokens(ctx)
+	if err != nil {
+		return nil, storeUnavailableError(err)
+	}
+	list := []api.TokenInfo{}
+	for _, t := range all {
+		list = append(list, s.newTokenInfo(t))
+	}
+	return list, nil
+}
+
+func storeUnavailableError(err error) error {
+	return &api.Error{Status: http.StatusServiceUnavailable, Message: err.Error(), Hint: "see `baton status`"}
+}
+
+func (s *Server) addToken(w http.ResponseWriter, r *http.Request) error {
+	var req api.CreateTokenRequest
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, api.MaxBody))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&req); err != nil {
+		return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("read the request's body: %v", err),
+			Hint: `send for example {"name": "ci", "role": "operator", "lasts": "2160h"}`}
+	}
+	var validFor time.Duration
+	if req.ValidFor != "" {
+		var err error
+		if validFor, err = time.ParseDuration(req.ValidFor); err != nil || validFor <= 0 {
+			return &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("invalid duration %q", req.ValidFor),
+				Hint: "use a value such as 2160h, or omit it"}
+		}
+	}
+
+	secret, t, err := s.Tokens.Add(r.Context(), req.Name, req.Role, auth.PrincipalFromContext(r.Context()).Name, validFor)
+	switch {
+	case errors.Is(err, auth.ErrTokenExists):
+		return &api.Error{Status: http.StatusConflict, Message: err.Error(), Hint: "revoke it first, or choose another name"}
+	case t.Name == "" && err != nil:
+		return &api.Error{Status: http.StatusBadRequest, Message: err.Error()}
+	case err != nil:
+		return storeUnavailableError(err)
+	}
+	return writeJSON(w, http.StatusCreated, api.IssuedToken{Token: secret, TokenInfo: s.newTokenInfo(t)})
+}
+
+func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request) error {
+	switch err := s.Tokens.Revoke(r.Context(), r.PathValue("name")); {
+	case errors.Is(err, auth.ErrTokenNotFound):
+		return &api.Error{Status: http.StatusNotFound, Message: err.Error(), Hint: "`baton token` lists the existing tokens"}
+	case err != nil:
+		return storeUnavailableError(err)
+	}
+	return writeJSON(w, http.StatusOK, struct{}{})
+}

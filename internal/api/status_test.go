@@ -1,0 +1,134 @@
+package api_test
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/api/apitest"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+func TestStatus_RuntimeRoles(t *testing.T) {
+	parts := func(s api.Snapshot) map[cluster.NodeName]api.RuntimeRole {
+		got := map[cluster.NodeName]api.RuntimeRole{}
+		for _, r := range api.NewStatus(s).Nodes {
+			got[r.Name] = r.Part
+		}
+		return got
+	}
+
+	promoting := apitest.HealthyCluster()
+	promoting.Record.Epoch, promoting.Record.Phase, promoting.Record.Primary = 8, cluster.PhasePromoting, "db2"
+	handoff := apitest.HealthyCluster()
+	handoff.Record.Phase, handoff.Record.Candidate = cluster.PhaseHandoff, "db3"
+	for name, tt := range map[string]struct {
+		in   api.Snapshot
+		want map[cluster.NodeName]api.RuntimeRole
+	}{
+		"healthy cluster": {apitest.HealthyCluster(),
+			map[cluster.NodeName]api.RuntimeRole{"db1": api.RolePrimary, "db2": api.RoleReplica,
+				"db3": api.RoleReplica, "w1": api.RoleWitness}},
+		"elected primary, not serving yet": {promoting,
+			map[cluster.NodeName]api.RuntimeRole{"db1": api.RoleStandalone, "db2": api.RolePromoting,
+				"db3": api.RoleReplica, "w1": api.RoleWitness}},
+		"a switchover": {handoff,
+			map[cluster.NodeName]api.RuntimeRole{"db1": api.RolePrimary, "db2": api.RoleReplica,
+				"db3": api.RoleCandidate, "w1": api.RoleWitness}},
+		"an election": {apitest.BrokenCluster(),
+			map[cluster.NodeName]api.RuntimeRole{"db1": api.RoleUnreachable, "db2": api.RoleReplica, "db3": api.RoleHeld, "w1": api.RoleUnreachable}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if diff := cmp.Diff(tt.want, parts(tt.in)); diff != "" {
+				t.Errorf("(-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestStatus_ShowsOnlyMeasuredLag(t *testing.T) {
+	s := apitest.HealthyCluster()
+	s.World.Lags = map[cluster.NodeName]cluster.Lag{"db3": {Known: true}}
+	for _, r := range api.NewStatus(s).Nodes {
+		if r.Name == "db3" && (r.Behind == nil || *r.Behind != 0 || r.LagText() != "0s") {
+			t.Errorf("db3 has no lag, but is shown %v transactions behind", r.Behind)
+		}
+		if r.Name == "db2" && (r.Behind != nil || r.Lag != nil) {
+			t.Error("the lag of db2 is unknown, and a figure is shown")
+		}
+	}
+}
+
+func TestStatus_CountsMissingTransactions(t *testing.T) {
+	for _, r := range api.NewStatus(apitest.HealthyCluster()).Nodes {
+		switch r.Name {
+		case "db1", "w1":
+			if r.Behind != nil {
+				t.Errorf("%s cannot lag, but is shown %d transactions behind", r.Name, *r.Behind)
+			}
+		case "db2":
+			if r.Behind == nil || *r.Behind != 0 {
+				t.Errorf("db2: behind = %v, want 0", r.Behind)
+			}
+		case "db3":
+			if r.Behind == nil || *r.Behind != 9 {
+				t.Errorf("db3: behind = %v, want 9", r.Behind)
+			}
+		}
+	}
+}
+
+func TestStatus_ListsPrimaryAndLocalEndpoints(t *testing.T) {
+	s := apitest.HealthyCluster()
+	lead := func(n cluster.NodeName, leads ...cluster.EndpointStatus) {
+		f := s.Facts[n]
+		f.Value.EndpointStatuses = leads
+		s.Facts[n] = f
+	}
+	app := cluster.EndpointStatus{Endpoint: "app", Wanted: "db1", To: "db1", Settled: true}
+	proxy := func(on cluster.NodeName) cluster.EndpointStatus {
+		return cluster.EndpointStatus{On: on, Endpoint: "proxy", Wanted: "db1"}
+	}
+	lead("db1", proxy("db1"), app)
+	lead("db2", cluster.EndpointStatus{Endpoint: "app", Wanted: "db2"}, proxy("db2")) // db2 is no longer the primary
+	s.Record.Primary = "db1"
+	want := []cluster.EndpointStatus{app, proxy("db1"), proxy("db2")}
+	if diff := cmp.Diff(want, api.NewStatus(s).Endpoints); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestStatus_IsSettled(t *testing.T) {
+	shop := api.NewStatus(apitest.HealthyCluster())
+	with := func(change func(*api.Status)) api.Status {
+		s := shop
+		s.Nodes = append([]api.NodeStatus(nil), shop.Nodes...)
+		change(&s)
+		return s
+	}
+
+	for name, tt := range map[string]struct {
+		status api.Status
+		want   bool
+	}{
+		"healthy cluster":                       {shop, true},
+		"an election":                           {api.NewStatus(apitest.BrokenCluster()), false},
+		"a server without a replication source": {with(func(s *api.Status) { s.Nodes[1].Part = api.RoleStandalone }), false},
+		"a replica that is not receiving":       {with(func(s *api.Status) { s.Nodes[1].Receiving = false }), false},
+		"a rejoin in progress":                  {with(func(s *api.Status) { s.Rejoin = &api.RejoinStatus{} }), false},
+		"a member of the store is missing":      {with(func(s *api.Status) { s.Store.Members, s.Store.Healthy = 3, 2 }), false},
+		"the store is unreachable":              {with(func(s *api.Status) { s.Store.Unreachable = true }), false},
+		"observe mode": {with(func(s *api.Status) {
+			s.HasRecord, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.RoleStandalone
+		}), true},
+		"observe mode with an unreachable agent": {with(func(s *api.Status) {
+			s.HasRecord, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.RoleUnreachable
+		}), false},
+		"no record yet": {with(func(s *api.Status) { s.HasRecord, s.Phase = false, "" }), false},
+	} {
+		if got := tt.status.IsSettled(); got != tt.want {
+			t.Errorf("%s: settled %v, want %v", name, got, tt.want)
+		}
+	}
+}
