@@ -32,11 +32,11 @@ func (c *Cluster) InspectClientPath(context.Context) api.ClientPath {
 
 	db2 := convergence.Host{Node: "db2", Paths: []convergence.AddressPath{
 		{Address: address, Interface: "eth0", Entry: "stale", MAC: "02:00:00:00:00:01", Sysctls: settings(1)}}, TCP: tcp,
-		Missing: []string{"read the load: permission denied"}}
+		Missing: []string{"connection tracking: permission denied"}}
 	w1 := convergence.Host{Node: "w1", Paths: []convergence.AddressPath{
 		{Address: address, Interface: "eth0", Gateway: netip.MustParseAddr("10.78.0.1"), Sysctls: settings(0)}}, TCP: tcp}
 	return api.ClientPath{
-		Hosts: []convergence.Host{db1, db2, {Node: "db3", ReadError: "ask db3 for surroundings: no answer"}, w1},
+		Hosts: []convergence.Host{db1, db2, {Node: "db3", ReadError: "call db3 (surroundings): context deadline exceeded"}, w1},
 		Limits: detect.Limits{Normal: 250 * time.Millisecond, Suspect: 100 * time.Millisecond,
 			Critical: 50 * time.Millisecond, Failures: 3},
 		ConnectTimeout: 200 * time.Millisecond, Tickle: true,

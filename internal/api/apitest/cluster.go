@@ -117,8 +117,8 @@ func (c *Cluster) SetBehaviour(b Behaviour) { c.withLock(func() { c.behaviour = 
 
 // SetObservation sets the observation that the health checks use. The fake agent always holds the
 // lease.
-func (c *Cluster) SetObservation(look public.Observation) {
-	c.withLock(func() { c.observation = &look })
+func (c *Cluster) SetObservation(o public.Observation) {
+	c.withLock(func() { c.observation = &o })
 }
 
 // publicSource implements public.Source for a fake cluster. Its clock is fixed at 0.
@@ -161,7 +161,7 @@ func (c *Cluster) TimelineParts(context.Context) ([]timeline.NodePart, error) {
 	return c.parts, nil
 }
 
-// Refuse stores a refusal. A cluster that obeys has begun the handoff before it sees the refusal.
+// Refuse stores a refusal. With the behaviour Succeeds, the cluster has begun the handoff before it sees the refusal.
 func (c *Cluster) Refuse(_ context.Context, q cluster.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -187,8 +187,8 @@ func (c *Cluster) PrepareRestart(context.Context) (func() error, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.behaviour == Refuses {
-		return nil, &api.Error{Status: http.StatusConflict, Message: "a switch is going on: fencing, epoch 8",
-			Hint: "ask again when it is over"}
+		return nil, &api.Error{Status: http.StatusConflict, Message: "a failover or switchover is in progress: fencing, epoch 8",
+			Hint: "try again when it has finished"}
 	}
 	return func() error {
 		c.mu.Lock()
@@ -206,7 +206,7 @@ func (c *Cluster) Submit(_ context.Context, q cluster.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.behaviour == StoreUnavailable {
-		return fmt.Errorf("no majority of the store answers")
+		return fmt.Errorf("the store has no quorum")
 	}
 	c.submitted = append(c.submitted, q)
 	s := c.snapshot
@@ -216,7 +216,7 @@ func (c *Cluster) Submit(_ context.Context, q cluster.Request) error {
 	case Ignores:
 		return nil
 	case Refuses:
-		q.Refused = "a switch is going on already (electing at epoch 8): wait for it to end"
+		q.Refused = "a failover or switchover is already in progress (electing at epoch 8): wait for it to end"
 		s.Requests = []cluster.Request{q}
 		c.publish(s)
 		return nil
@@ -247,14 +247,14 @@ func (c *Cluster) simulateSwitchover(s api.Snapshot, q cluster.Request) api.Snap
 	to, from := cmp.Or(q.To, s.Preview.Switchover.Candidate), s.Record.Primary
 	s.Record.Epoch++
 	s.Record.Phase, s.Record.Candidate = cluster.PhaseHandoff, to
-	s.Record.Request, s.Record.Reason, s.Record.Detail = q.ID, cluster.SwitchoverRequested, "asked by "+q.By
+	s.Record.Request, s.Record.Reason, s.Record.Detail = q.ID, cluster.SwitchoverRequested, "requested by "+q.By
 	c.publish(s)
 	s.Rev++
 	s.Record.Epoch++
 	s.Record.Phase, s.Record.Primary, s.Record.Previous, s.Record.Candidate = cluster.PhasePromoting, to, from, ""
 	if c.behaviour == RollsBack {
 		s.Record.Primary, s.Record.Previous = from, ""
-		s.Record.Reason, s.Record.Detail = cluster.HandoffTimedOut, "2 transactions were still open after 5s"
+		s.Record.Reason, s.Record.Detail = cluster.HandoffTimedOut, "the switchover did not finish within 5s: 2 transactions are open"
 	}
 	c.publish(s)
 	s.Rev++

@@ -32,10 +32,10 @@ func (c *Cluster) InviteMember(_ context.Context, n cluster.NodeName) (api.Store
 	switch {
 	case c.behaviour == StoreUnavailable:
 		return api.StoreMember{}, &api.Error{Status: http.StatusServiceUnavailable,
-			Message: "no majority of the store answers"}
+			Message: "the store has no quorum"}
 	case n == "db1" || n == "db2":
 		return api.StoreMember{}, &api.Error{Status: http.StatusConflict,
-			Message: fmt.Sprintf("replace the store's member %s: it is running: stop it first", n)}
+			Message: fmt.Sprintf("replace the store's member %s: the node's store member is still running: stop it first", n)}
 	case n != lostMember:
 		return api.StoreMember{}, &api.Error{Status: http.StatusBadRequest, Message: "the configuration has no such node",
 			Hint: "use one of db1, db2, w1"}
@@ -47,9 +47,9 @@ func (c *Cluster) InviteMember(_ context.Context, n cluster.NodeName) (api.Store
 // simulates a node that never starts.
 func (c *Cluster) AdmitMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error) {
 	c.mu.Lock()
-	obeys := c.behaviour == Succeeds
+	succeeds := c.behaviour == Succeeds
 	c.mu.Unlock()
-	if obeys {
+	if succeeds {
 		return api.StoreMember{Node: n, ID: id, State: api.MemberVoter}, nil
 	}
 	<-ctx.Done()
@@ -65,7 +65,7 @@ func (c *Cluster) LostReports(context.Context) ([]api.LostReport, error) {
 		Tables: []api.TableChanges{{Table: "shop.orders", Inserted: 1, Updated: 1}},
 		Comparison: &api.RowComparison{At: "2026-03-01T12:00:01Z", Primary: "db1", Unchanged: 1, Changed: 1,
 			Text: "1 of 2 rows have been changed on db1 since"},
-		Acknowledged: "possibly", AckWhy: "durability.mode is async: commits are answered at once",
+		Acknowledged: "possibly", AckWhy: "durability.mode is async: commits return without waiting for a replica",
 	}}, nil
 }
 
@@ -73,7 +73,7 @@ func (c *Cluster) LostReports(context.Context) ([]api.LostReport, error) {
 func (c *Cluster) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
 	if name != "6" {
 		return api.LostReport{}, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
-			Hint: "`baton lost` lists those it has"}
+			Hint: "`baton lost` lists this node's audits"}
 	}
 	all, err := c.LostReports(ctx)
 	if err != nil {
@@ -90,7 +90,7 @@ func (c *Cluster) OpenLostReport(_ context.Context, name string, transactions bo
 	switch {
 	case name != "6":
 		return nil, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
-			Hint: "`baton lost` lists those it has"}
+			Hint: "`baton lost` lists this node's audits"}
 	case transactions:
 		return io.NopCloser(strings.NewReader("{\"transactions\":[]}\n")), nil
 	}
@@ -107,7 +107,7 @@ func (c *Cluster) ConnectionTable(context.Context) (api.ConnectionTable, error) 
 			{Client: "[fd77::21]:40001", Address: "[fd77::50]:3306", Age: timeline.Millis(3 * time.Second)},
 		}}
 	if snap.Record.Primary == "" {
-		l.Age, l.Untracked, l.StaleReason = timeline.Millis(2*time.Minute), 7, "nobody leads the clients now"
+		l.Age, l.Untracked, l.StaleReason = timeline.Millis(2*time.Minute), 7, "no primary is serving clients"
 	}
 	return l, nil
 }

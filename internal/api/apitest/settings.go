@@ -49,9 +49,9 @@ func (c *Cluster) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 	}
 	switch {
 	case c.behaviour == Refuses:
-		return api.SettingsPlan{}, &api.Error{Status: http.StatusPreconditionFailed, Message: "version 9 was made meanwhile by bob"}
+		return api.SettingsPlan{}, &api.Error{Status: http.StatusPreconditionFailed, Message: "nothing was changed: version 9 of the settings was created meanwhile by bob"}
 	case strings.Contains(text, "wrong"):
-		return api.SettingsPlan{}, &api.Error{Status: http.StatusConflict, Message: "nothing is changed:\n  db2: new settings:3: wrong"}
+		return api.SettingsPlan{}, &api.Error{Status: http.StatusConflict, Message: "nothing was changed:\n  db2: new settings:3: wrong"}
 	}
 
 	plan := api.SettingsPlan{Version: now.Version + 1}

@@ -50,8 +50,8 @@ func HealthyCluster() api.Snapshot {
 		Preview: &api.SwitchPreview{
 			Switchover: api.SwitchPlan{
 				Candidate: "db2", DecidedBy: cluster.RejectedFartherSite,
-				Rejected: []api.RejectedCandidate{{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: "b, not a", Eligible: true}},
-				Waits:    []api.WaitCondition{{For: cluster.AwaitingDrain, Node: "db1", Detail: "3 transactions are open, at most 5s"}},
+				Rejected: []api.RejectedCandidate{{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: `site "b" is less preferred than "a"`, Eligible: true}},
+				Waits:    []api.WaitCondition{{For: cluster.AwaitingDrain, Node: "db1", Detail: "open transactions, for at most 5s"}},
 			},
 		},
 		Addresses: api.ConfiguredAddresses{
@@ -80,7 +80,7 @@ func HealthyCluster() api.Snapshot {
 // StoreUnreachable returns HealthyCluster as seen by a node that cannot reach the store.
 func StoreUnreachable() api.Snapshot {
 	s := HealthyCluster()
-	s.Store = api.StoreStatus{Unreachable: true, Detail: "no majority of the store answers this node"}
+	s.Store = api.StoreStatus{Unreachable: true, Detail: "this node cannot reach a quorum of the store"}
 	return WithWorld(s)
 }
 
@@ -142,17 +142,17 @@ func BrokenCluster() api.Snapshot {
 	s.Rev++
 	r := &s.Record
 	r.Epoch, r.Phase, r.Primary, r.Previous, r.Since = 8, cluster.PhaseElecting, "", "db1", "2026-03-01T03:09:58Z"
-	r.Reason, r.Detail = cluster.LeaseExpired, "db1 has not renewed for 780ms"
+	r.Reason, r.Detail = cluster.LeaseExpired, "db1 has not renewed its lease for 780ms"
 	r.Paused = &cluster.Pause{By: "ann@db2", Why: "kernel upgrade\x1b[2J", At: "2026-03-01T03:00:00Z"}
 	s.Lease.Age = 2 * time.Second
 	s.Store = api.StoreStatus{Leader: "w1", Members: 4, Healthy: 3, Detail: "db1: connection refused"}
 	s.Waiting = []api.WaitCondition{{For: cluster.AwaitingPromises, Node: "db3", Detail: "its server is stopped"}}
 	s.Verdict = api.Verdict{Reason: cluster.AwaitingPromises,
-		Detail: "needed are the promises of 2 of db2, db3, or of db1 itself"}
+		Detail: "the election needs promises from 2 of db2, db3, or from db1 itself"}
 	s.Requests = []cluster.Request{{SchemaVersion: 1, ID: "switchover-x", Kind: cluster.RequestSwitchover, To: "db2",
-		By: "ann@db2", Refused: "a switch is going on already"}}
+		By: "ann@db2", Refused: "a failover or switchover is already in progress"}}
 	s.Preview = &api.SwitchPreview{
-		Switchover: api.SwitchPlan{Refused: "a switch is going on already (electing at epoch 8): wait for it to end"},
+		Switchover: api.SwitchPlan{Refused: "a failover or switchover is already in progress (electing at epoch 8): wait for it to end"},
 	}
 	s.Facts["db1"] = agedFact(s.Facts["db1"].Value, 9*time.Second)
 
@@ -164,7 +164,7 @@ func BrokenCluster() api.Snapshot {
 	s.Facts["db2"] = agedFact(db2, 200*time.Millisecond)
 
 	db3 := newFact("db3", cluster.ServerStopped, "")
-	db3.HoldReason, db3.Errant = "errant transactions wait for a person", mustParseGTIDs("0-3-17")
+	db3.HoldReason, db3.Errant = "it has transactions that the primary does not: 0-3-17", mustParseGTIDs("0-3-17")
 	s.Facts["db3"] = agedFact(db3, 100*time.Millisecond)
 	s.Views["w1"] = api.Aged[cluster.View]{Value: cluster.View{Schema: 1, Observer: "w1",
 		Nodes: map[cluster.NodeName]cluster.NodeView{
@@ -180,16 +180,16 @@ func ObserveModePrimaryDown() api.Snapshot {
 	s := HealthyCluster()
 	s.Mode, s.Rev, s.Record, s.Lease, s.Preview, s.LastSwitch = cluster.ModeObserve, 0, cluster.Record{},
 		api.Aged[cluster.Lease]{}, nil, nil
-	s.Verdict = api.Verdict{Reason: cluster.AwaitingNodes, Detail: "not heard of, or without an answering server: db1"}
+	s.Verdict = api.Verdict{Reason: cluster.AwaitingNodes, Detail: "these nodes have not reported, or their server does not respond: db1"}
 	s.ObservePlan = &api.ObserveModePlan{
 		Inferred: true, Primary: "db1", Replicas: []cluster.NodeName{"db2", "db3"},
 		Bootstrap: &api.BootstrapPlan{Reason: cluster.AwaitingNodes, Detail: s.Verdict.Detail},
 		Changes:   true, Reason: cluster.PrimaryResigned,
-		Detail: "the server of db1 is stopped, and its agent would give the role up at once",
+		Detail: "the server of db1 is stopped, and its agent would resign immediately",
 		Failover: &api.SwitchPlan{Candidate: "db2", DecidedBy: cluster.RejectedFartherSite, Rejected: []api.RejectedCandidate{
-			{Node: "db1", Reason: cluster.RejectedNoPromise, Detail: "it has not promised"},
-			{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: "b, not a"}}},
-		DataLossRisk: "commits on db1 wait for no acknowledgement",
+			{Node: "db1", Reason: cluster.RejectedNoPromise, Detail: "it has not stopped replication and promised yet"},
+			{Node: "db3", Reason: cluster.RejectedFartherSite, Detail: `site "b" is less preferred than "a"`}}},
+		DataLossRisk: "commits on db1 do not wait for an acknowledgement",
 	}
 
 	for n, f := range s.Facts {
@@ -198,7 +198,7 @@ func ObserveModePrimaryDown() api.Snapshot {
 		case "db1":
 			f.Value.Server.State = cluster.ServerStopped
 		case "db2":
-			f.Value.PlannedSteps = []string{"stop receiving, and promise the other nodes so", "read_only off"}
+			f.Value.PlannedSteps = []string{"stop receiving, and report the final position to the other nodes", "read_only off"}
 		case "db3":
 			f.Value.MissingPrerequisites = []string{"server of db3: baton@localhost lacks RELOAD; GRANT RELOAD\x1b[2J"}
 		}
