@@ -170,7 +170,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	c := a.Config
 	l := &loop{
 		Node: node.Node{Self: c.Node, Agent: a.incarnation, Mode: c.Mode, Build: a.Build, Settings: a.settings,
-			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.RulesHash(), CompatibleRules: c.CompatibleRuleHashes(c.Before), SettingsVersion: c.Shared.Version,
+			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.RulesHash(), CompatibleRules: c.CompatibleRuleHashes(c.Previous), SettingsVersion: c.Shared.Version,
 			Cache: node.NewClusterCache(), Conditions: node.Conditions{}, WantRealtime: c.Realtime},
 		log: a.Log, wall: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, live: a.live,
 		observeNow: func() {}, state: m, saveState: func(m persistentState) error { return m.save(c.StateDir()) },

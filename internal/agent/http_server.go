@@ -139,7 +139,7 @@ func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
 func (a *Agent) newAuthenticator() *auth.Authenticator {
 	h := a.Config.HTTP
 	return &auth.Authenticator{Tokens: a.apiServer.Tokens, Now: a.Wall, CookieName: "baton-" + a.Config.Cluster,
-		CertificateRoles: config.Roles(h.Certificates), NamedOnly: h.TLS.CA == "", TrustedProxies: h.TrustedProxies()}
+		CertificateRoles: config.ParseRoles(h.Certificates), NamedOnly: h.TLS.CA == "", TrustedProxies: h.TrustedProxies()}
 }
 
 // oidcProvider returns the identity provider for user logins, or nil if none is configured.
@@ -148,7 +148,7 @@ func oidcProvider(l config.Login) *web.OIDCProvider {
 		return nil
 	}
 	return &web.OIDCProvider{Issuer: l.Issuer, ClientID: l.ClientID, SecretFile: l.SecretFile, URL: l.URL, Claim: l.Claim,
-		Roles: config.Roles(l.Roles)}
+		Roles: config.ParseRoles(l.GroupRoles)}
 }
 
 // serveWithRetry serves on the addresses until ctx is cancelled. If an address fails, it raises a

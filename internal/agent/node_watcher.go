@@ -70,7 +70,7 @@ func (a *Agent) probeTarget(c *config.Config, n cluster.NodeName, port uint16, p
 	t := c.Detection.Timeout
 	return probe.Target{
 		Node: n, Address: node.Address, Port: port, User: server.Probe.User, Password: password,
-		BusinessQuery: server.Business.Read, TLS: a.serverTLS(n),
+		BusinessQuery: server.BusinessQueries.Read, TLS: a.serverTLS(n),
 		HostTimeout: t.Host, PortTimeout: t.Port, ServerTimeout: t.Server, BusinessTimeout: t.Business,
 	}
 }

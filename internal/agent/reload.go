@@ -80,7 +80,7 @@ func (a *Agent) reload() error {
 	default:
 	}
 	a.watcherUpdates <- watchers
-	compatible := next.CompatibleRuleHashes(next.Before)
+	compatible := next.CompatibleRuleHashes(next.Previous)
 	a.postEvent(func(l *loop) {
 		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.RulesHash()
 		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, compatible

@@ -175,7 +175,7 @@ func (s *resourceChecker) measureServer(ctx context.Context, observe func(detect
 
 // measurePrometheus runs one Prometheus query. If the query fails, the check keeps its previous
 // state.
-func (s *resourceChecker) measurePrometheus(ctx context.Context, observe func(detect.Threshold, float64), q config.Query) {
+func (s *resourceChecker) measurePrometheus(ctx context.Context, observe func(detect.Threshold, float64), q config.PrometheusQuery) {
 	values, err := hoststat.QueryPrometheus(ctx, q.URLWithLogin(s.passwords[q.Name]), strings.ReplaceAll(q.Query, "$node", string(s.self)))
 	switch {
 	case errors.Is(err, hoststat.ErrNoData):

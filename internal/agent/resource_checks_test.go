@@ -51,7 +51,7 @@ func TestResourceChecks_RaiseAndClearBreaches(t *testing.T) {
 	settings := config.Health{
 		Connections: config.ResourceCheck{Above: 95}, Locks: config.ResourceCheck{Above: 50}, Latency: config.ResourceCheck{Above: 1000},
 		Disk:       config.ResourceCheck{Above: 90},
-		Prometheus: []config.Query{{Name: "load", URL: prometheus.URL, Query: `load{node="$node"}`, Above: "5"}},
+		Prometheus: []config.PrometheusQuery{{Name: "load", URL: prometheus.URL, Query: `load{node="$node"}`, Above: "5"}},
 	}
 
 	find := func(serves bool, want ...string) {

@@ -142,7 +142,7 @@ func (a *Agent) applySettings(ctx context.Context, next config.Shared, since clu
 		return 0
 	}
 
-	compatible := now.CompatibleRuleHashes(now.Before, wanted)
+	compatible := now.CompatibleRuleHashes(now.Previous, wanted)
 	turn, err := queryLoop(ctx, a, func(l *loop) bool {
 		l.CompatibleRules = compatible
 		return l.isTurnToRestart(next, since, clock.Now())
@@ -231,8 +231,8 @@ func (a *Agent) saveAndActivateSettings(next config.Shared, activate func() erro
 	file := a.Config.StoredSettingsFile()
 	now := a.activeConfig().config
 	before := config.StoredSettings{Shared: now.Shared}
-	if now.Before != nil {
-		before.Previous = &now.Before.Shared
+	if now.Previous != nil {
+		before.Previous = &now.Previous.Shared
 	}
 	err := atomicfile.WriteJSON(file, config.StoredSettings{Shared: next, Previous: &now.Shared})
 	if err != nil {

@@ -71,7 +71,7 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 		if locked := own.LockedFor(clock.Now()); locked >= hang {
 			p.locked = "the write probe has been blocked by a lock for " + locked.Round(time.Second).String()
 		}
-		if statement := now.config.ServerOf(a.Config.Node).Business.Write; statement == "" {
+		if statement := now.config.ServerOf(a.Config.Node).BusinessQueries.Write; statement == "" {
 			business = detect.WriteTracker{}
 		} else {
 			business = h.probeBusinessWrite(ctx, business, statement, now.config.Detection.Timeout.Business)

@@ -155,7 +155,7 @@ func (c *checker) checkTrackedInterfaces(seen HostInfo) {
 	if c.cfg.Self().Role != cluster.DataRole {
 		return
 	}
-	for i, t := range c.cfg.Detection.Track {
+	for i, t := range c.cfg.Detection.TrackedInterfaces {
 		in, ok := findInterface(seen.Interfaces, t.Interface)
 		switch {
 		case !ok:

@@ -112,10 +112,10 @@ func TestCheck(t *testing.T) {
 		}, nil},
 		"the file is for another host": {func(w fixture) { w.host.Interfaces[1].Networks = mustParsePrefixes("10.77.0.12/24") },
 			[]string{"nodes[0].address: 10.77.0.11 is not an address of this host, which has 10.77.0.12, 192.168.7.11; if this host is db2, set node: db2"}},
-		"missing tracked interface": {func(w fixture) { w.cfg.Detection.Track = []Track{{Interface: "eth7"}} },
+		"missing tracked interface": {func(w fixture) { w.cfg.Detection.TrackedInterfaces = []TrackedInterface{{Interface: "eth7"}} },
 			[]string{"detection.track[0].interface: this host has no interface eth7; use an interface that `ip link` shows, or remove the entry"}},
 		"tracked gateway not directly connected": {func(w fixture) {
-			w.cfg.Detection.Track = []Track{{Interface: "eth1", Gateway: netip.MustParseAddr("10.0.0.1")}}
+			w.cfg.Detection.TrackedInterfaces = []TrackedInterface{{Interface: "eth1", Gateway: netip.MustParseAddr("10.0.0.1")}}
 		}, []string{"detection.track[0].gateway: 10.0.0.1 is not in any network of eth1 (192.168.7.0/24); specify a gateway that is directly connected to this interface"}},
 
 		"no gate": {func(w fixture) { w.host.GateError = "the kernel has no nf_tables" },

@@ -23,9 +23,9 @@ import (
 // Config is a configuration file with all defaults filled in. If Load returned it, its paths are
 // absolute. Treat it as read-only.
 type Config struct {
-	File   string  // the path that was passed to Load
-	Shared Shared  // the cluster settings merged into the file
-	Before *Config // the configuration with the previous cluster settings, or nil
+	File     string  // the path that was passed to Load
+	Shared   Shared  // the cluster settings merged into the file
+	Previous *Config // the configuration with the previous cluster settings, or nil
 
 	Node       cluster.NodeName `key:"node"`
 	Cluster    string           `key:"cluster"`
@@ -118,23 +118,23 @@ type TLS struct {
 
 // Server configures how the local agent and the other nodes access a database server.
 type Server struct {
-	Flavor       string      `key:"flavor"`
-	Version      string      `key:"version"`
-	Port         int         `key:"port"`
-	ExtraPort    int         `key:"extra_port"`
-	Socket       string      `key:"socket"`
-	User         string      `key:"user"`
-	PasswordFile string      `key:"password_file"`
-	Replication  Replication `key:"replication"`
-	Probe        Account     `key:"probe"`
-	Writer       Account     `key:"writer"`
-	Start        []string    `key:"start"`
-	Program      []string    `key:"program"`
-	Binlog       string      `key:"binlog_program"`
-	Stop         []string    `key:"stop"`
-	DataDir      string      `key:"datadir"`
-	KillHung     bool        `key:"kill_hung"`
-	Business     Business    `key:"business"`
+	Flavor          string          `key:"flavor"`
+	Version         string          `key:"version"`
+	Port            int             `key:"port"`
+	ExtraPort       int             `key:"extra_port"`
+	Socket          string          `key:"socket"`
+	User            string          `key:"user"`
+	PasswordFile    string          `key:"password_file"`
+	Replication     Replication     `key:"replication"`
+	Probe           Account         `key:"probe"`
+	Writer          Account         `key:"writer"`
+	Start           []string        `key:"start"`
+	Program         []string        `key:"program"`
+	Binlog          string          `key:"binlog_program"`
+	Stop            []string        `key:"stop"`
+	DataDir         string          `key:"datadir"`
+	KillHung        bool            `key:"kill_hung"`
+	BusinessQueries BusinessQueries `key:"business"`
 }
 
 // Account is a database account whose password is in a file.
@@ -151,8 +151,8 @@ type Replication struct {
 	CA           string `key:"ca"`
 }
 
-// Business holds user-defined SQL statements that serve as health checks of a server.
-type Business struct {
+// BusinessQueries holds user-defined SQL statements that serve as health checks of a server.
+type BusinessQueries struct {
 	Read  string `key:"read"`
 	Write string `key:"write"`
 }
@@ -202,13 +202,13 @@ type Timing struct {
 
 // Detection configures the intervals, thresholds and timeouts of the probes between nodes.
 type Detection struct {
-	Normal   time.Duration `key:"normal"`
-	Suspect  time.Duration `key:"suspect"`
-	Critical time.Duration `key:"critical"`
-	Failures int           `key:"failures"`
-	Recover  int           `key:"recover"`
-	Timeout  ProbeTimeouts `key:"timeout"`
-	Track    []Track       `key:"track"`
+	Normal            time.Duration      `key:"normal"`
+	Suspect           time.Duration      `key:"suspect"`
+	Critical          time.Duration      `key:"critical"`
+	Failures          int                `key:"failures"`
+	Recover           int                `key:"recover"`
+	Timeout           ProbeTimeouts      `key:"timeout"`
+	TrackedInterfaces []TrackedInterface `key:"track"`
 }
 
 // ProbeTimeouts holds the timeout of each type of probe.
@@ -219,8 +219,8 @@ type ProbeTimeouts struct {
 	Business time.Duration `key:"business"`
 }
 
-// Track is a client network that Baton monitors. A primary that loses it hands over its role.
-type Track struct {
+// TrackedInterface is a client network that Baton monitors. A primary that loses it hands over its role.
+type TrackedInterface struct {
 	Interface string     `key:"interface"`
 	Gateway   netip.Addr `key:"gateway"`
 }

@@ -10,7 +10,7 @@ import (
 
 // Routes configures the kernel routes on witness hosts to the VIPs on lo.
 type Routes struct {
-	Ways []RoutePath `key:"ways"`
+	Paths []RoutePath `key:"ways"`
 }
 
 // RoutePath is one network path to a data node.
@@ -41,7 +41,7 @@ func routeKeys() []Key {
 // through the node's own address.
 func (c *Config) RoutePathsTo(n Node, r Routes) []RoutePath {
 	var all []RoutePath
-	for _, w := range r.Ways {
+	for _, w := range r.Paths {
 		if w.Node == n.Name {
 			all = append(all, w)
 		}
@@ -65,7 +65,7 @@ func (l *loader) validateRoutes(block string, e Endpoint) {
 			"list the witnesses whose hosts get the routes, such as nodes: [w1]")
 	}
 	seen := map[string]int{}
-	for i, w := range e.Route.Ways {
+	for i, w := range e.Route.Paths {
 		path := entryPath(block+".ways", i, "")
 		if n, ok := c.NodeByName(w.Node); w.Node != "" && (!ok || n.Role != cluster.DataRole) {
 			l.reportError(entryPath(block+".ways", i, "node"), fmt.Sprintf("%q is not a data node", w.Node), "specify the data node that this path reaches")

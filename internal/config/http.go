@@ -28,7 +28,7 @@ type Login struct {
 	SecretFile string   `key:"secret_file"`
 	URL        string   `key:"url"`
 	Claim      string   `key:"claim"`
-	Roles      []string `key:"roles"`
+	GroupRoles []string `key:"roles"`
 }
 
 // TrustedProxies returns the networks of the trusted reverse proxies.
@@ -51,8 +51,8 @@ func parseNetwork(text string) (netip.Prefix, bool) {
 	return netip.PrefixFrom(a, a.BitLen()), err == nil
 }
 
-// Roles parses NAME=ROLE entries, where NAME is a name in a certificate or a group.
-func Roles(list []string) map[string]auth.Role {
+// ParseRoles parses NAME=ROLE entries, where NAME is a name in a certificate or a group.
+func ParseRoles(list []string) map[string]auth.Role {
 	all := map[string]auth.Role{}
 	for _, text := range list {
 		name, role, _ := strings.Cut(text, "=")
@@ -108,7 +108,7 @@ func (l *loader) validateHTTP() {
 	}
 	if login := h.Login; login.Issuer != "" {
 		for name, value := range map[string]string{"client_id": login.ClientID, "secret_file": login.SecretFile, "url": login.URL,
-			"roles": strings.Join(login.Roles, "")} {
+			"roles": strings.Join(login.GroupRoles, "")} {
 			if value == "" {
 				l.reportError("http.login."+name, "is missing", "OpenID Connect login requires client_id, secret_file, url and roles")
 			}

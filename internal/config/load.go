@@ -40,7 +40,7 @@ func Load(path string) (*Config, Findings) {
 	whole := load(path, dir, content, kept.Shared)
 	whole.findings = append(whole.findings, whole.cfg.warnOverriddenKeys(file.cfg)...).sorted()
 	if kept.Previous != nil {
-		whole.cfg.Before = load(path, dir, content, *kept.Previous).cfg
+		whole.cfg.Previous = load(path, dir, content, *kept.Previous).cfg
 	}
 	return whole.result()
 }

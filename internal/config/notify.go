@@ -18,7 +18,7 @@ type Notify struct {
 type NotifyTarget struct {
 	Name         string   `key:"name"`
 	Kind         string   `key:"kind"`
-	Least        string   `key:"least"`
+	MinSeverity  string   `key:"least"`
 	URL          string   `key:"url"`
 	URLFile      string   `key:"url_file"`
 	SecretFile   string   `key:"secret_file"`

@@ -72,7 +72,7 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 		return old, nil, markRefused(Diff(old, new), "the profile and the node name cannot be reloaded, so no change was applied: restart the agent")
 	}
 	next = old.clone()
-	next.Shared, next.Before = new.Shared, new.Before
+	next.Shared, next.Previous = new.Shared, new.Previous
 	wanted := make(map[string]configValue)
 	for _, x := range new.values() {
 		wanted[x.namedPath] = x
@@ -154,7 +154,7 @@ func (c *Config) clone() *Config {
 	d.Endpoints = slices.Clone(c.Endpoints)
 	d.Hooks = slices.Clone(c.Hooks)
 	d.Notify.Targets = slices.Clone(c.Notify.Targets)
-	d.Detection.Track = slices.Clone(c.Detection.Track)
+	d.Detection.TrackedInterfaces = slices.Clone(c.Detection.TrackedInterfaces)
 	d.Health.Prometheus = slices.Clone(c.Health.Prometheus)
 	return &d
 }

@@ -144,7 +144,7 @@ detection: {failures: 4}
 
 	// Only the timing has changed since version 6, so nodes with either version may decide
 	// together.
-	if cfg.Before == nil || !slices.Equal(cfg.CompatibleRuleHashes(cfg.Before), []string{cfg.Before.RulesHash()}) {
+	if cfg.Previous == nil || !slices.Equal(cfg.CompatibleRuleHashes(cfg.Previous), []string{cfg.Previous.RulesHash()}) {
 		t.Errorf("version 6 is not reported as compatible")
 	}
 	other, found := LoadWith(file, Shared{Version: 8, Text: cfg.Shared.Text + "durability: {mode: async}\n"})

@@ -18,16 +18,16 @@ const (
 
 // Health configures the resource checks of a server and its host.
 type Health struct {
-	Every       time.Duration `key:"every"`
-	Connections ResourceCheck `key:"connections"`
-	Locks       ResourceCheck `key:"locks"`
-	Latency     ResourceCheck `key:"latency"`
-	Errors      ResourceCheck `key:"errors"`
-	CPU         ResourceCheck `key:"cpu"`
-	Memory      ResourceCheck `key:"memory"`
-	Disk        ResourceCheck `key:"disk"`
-	DiskLatency ResourceCheck `key:"disk_latency"`
-	Prometheus  []Query       `key:"prometheus"`
+	Every       time.Duration     `key:"every"`
+	Connections ResourceCheck     `key:"connections"`
+	Locks       ResourceCheck     `key:"locks"`
+	Latency     ResourceCheck     `key:"latency"`
+	Errors      ResourceCheck     `key:"errors"`
+	CPU         ResourceCheck     `key:"cpu"`
+	Memory      ResourceCheck     `key:"memory"`
+	Disk        ResourceCheck     `key:"disk"`
+	DiskLatency ResourceCheck     `key:"disk_latency"`
+	Prometheus  []PrometheusQuery `key:"prometheus"`
 }
 
 // ResourceCheck configures the limit and the action of one built-in resource check.
@@ -37,8 +37,8 @@ type ResourceCheck struct {
 	Action string        `key:"action"`
 }
 
-// Query is a health check that evaluates a query on a Prometheus server.
-type Query struct {
+// PrometheusQuery is a health check that evaluates a query on a Prometheus server.
+type PrometheusQuery struct {
 	Name   string        `key:"name"`
 	URL    string        `key:"url"`
 	Query  string        `key:"query"`
@@ -52,7 +52,7 @@ type Query struct {
 }
 
 // URLWithLogin returns the URL with the user and password of the check, if it has a user.
-func (q Query) URLWithLogin(password Secret) string {
+func (q PrometheusQuery) URLWithLogin(password Secret) string {
 	u, err := url.Parse(q.URL)
 	if err != nil || q.User == "" {
 		return q.URL
@@ -153,7 +153,7 @@ func (h Health) failoverCheckNames() []string {
 }
 
 // Threshold returns the threshold that the query result is compared with.
-func (q Query) Threshold() detect.Threshold {
+func (q PrometheusQuery) Threshold() detect.Threshold {
 	t := detect.Threshold{Name: q.Name, For: q.For}
 	text := q.Above
 	if q.Below != "" {

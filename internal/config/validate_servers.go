@@ -105,7 +105,7 @@ func (l *loader) validateAddresses() {
 		}
 	}
 	l.validateReaders(seen, macs)
-	for i, t := range l.cfg.Detection.Track {
+	for i, t := range l.cfg.Detection.TrackedInterfaces {
 		l.validateInterfaceName(entryPath("detection.track", i, "interface"), t.Interface)
 		if t.Interface == loopbackInterface {
 			l.reportError(entryPath("detection.track", i, "interface"), "lo never loses its carrier",

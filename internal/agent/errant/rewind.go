@@ -47,10 +47,10 @@ type rewindIntent struct {
 	// is the only record of the changes.
 	Undone  bool   `json:"undone,omitempty"`
 	Summary string `json:"did,omitempty"` // for display
-	// DataFile is a file that identifies the server's data, and Is is its identity when the rewind
-	// started. The rewind does not apply to other data.
-	DataFile string `json:"data"`
-	Is       string `json:"is"`
+	// DataFile is a file that identifies the server's data, and DataFileID is its identity when the
+	// rewind started. The rewind does not apply to other data.
+	DataFile   string `json:"data"`
+	DataFileID string `json:"is"`
 }
 
 const intentFile = "rewind.json"
@@ -218,7 +218,7 @@ func (r *rewinder) planRewind(ctx context.Context) (rewindIntent, error) {
 		return rewindIntent{}, err
 	}
 	in.DataFile = filepath.Join(id.DataDir, systemTablespace)
-	if in.Is, err = fileIdentity(in.DataFile); err != nil {
+	if in.DataFileID, err = fileIdentity(in.DataFile); err != nil {
 		return rewindIntent{}, fmt.Errorf("find the server's data: %w", err)
 	}
 	return in, nil
@@ -348,7 +348,7 @@ func (r *rewinder) loadIntent() (in rewindIntent, begun bool, err error) {
 	if err != nil {
 		return rewindIntent{}, false, fmt.Errorf("read the state of the rewind in progress: %w", err)
 	}
-	if is, err := fileIdentity(in.DataFile); in.DataFile != "" && (err != nil || is != in.Is) {
+	if is, err := fileIdentity(in.DataFile); in.DataFile != "" && (err != nil || is != in.DataFileID) {
 		r.Log.Warn("discarding an unfinished rewind: the server's data has been replaced since it started",
 			"gtids", in.Errant.String(), "data", in.DataFile)
 		return rewindIntent{}, false, os.Remove(filepath.Join(r.StateDir, intentFile))

@@ -183,7 +183,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 			is, err := fileIdentity(data)
 			if err == nil {
 				err = d.r.saveIntent(rewindIntent{Errant: d.errant, State: state, Audit: filepath.Join(d.r.auditor.LostDir, "7"),
-					Undone: true, DataFile: data, Is: is})
+					Undone: true, DataFile: data, DataFileID: is})
 			}
 			if err != nil {
 				d.t.Fatal(err)
@@ -289,7 +289,7 @@ func TestRewind_DiscardedAfterDataIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &rewinder{Options: Options{StateDir: dir, Log: slog.New(slog.DiscardHandler)}}
-	if err := r.saveIntent(rewindIntent{Errant: gtid.MustParse("0-1-5"), DataFile: data, Is: is}); err != nil {
+	if err := r.saveIntent(rewindIntent{Errant: gtid.MustParse("0-1-5"), DataFile: data, DataFileID: is}); err != nil {
 		t.Fatal(err)
 	}
 	if why := r.UnfinishedRewind(); !strings.Contains(why, "0-1-5") {

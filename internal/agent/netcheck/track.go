@@ -75,7 +75,7 @@ type TrackerOptions struct {
 // goroutine, so that an unresponsive gateway does not delay the others.
 func Run(ctx context.Context, o TrackerOptions) {
 	c := o.Config()
-	if len(c.Detection.Track) == 0 {
+	if len(c.Detection.TrackedInterfaces) == 0 {
 		return
 	}
 	asker, err := vip.NewLinkProber(vip.Config{QueryTimeout: time.Hour}, o.Log) // each check has its own deadline
@@ -85,9 +85,9 @@ func Run(ctx context.Context, o TrackerOptions) {
 	}
 
 	var mu sync.Mutex
-	seen := make([]cluster.HealthResult, len(c.Detection.Track))
+	seen := make([]cluster.HealthResult, len(c.Detection.TrackedInterfaces))
 	var trackers sync.WaitGroup
-	for i, t := range c.Detection.Track {
+	for i, t := range c.Detection.TrackedInterfaces {
 		trackers.Go(func() {
 			o.track(ctx, asker, t, func(v cluster.HealthResult) {
 				mu.Lock()
@@ -133,7 +133,7 @@ type linkProber interface {
 
 // track checks one network until ctx is cancelled, more often after a failure, and reports every
 // change of its state.
-func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Track, report func(cluster.HealthResult)) {
+func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.TrackedInterface, report func(cluster.HealthResult)) {
 	var track linkState
 	var reported cluster.HealthResult
 	for next := range clock.Wakeups(ctx, nil) {
@@ -170,7 +170,7 @@ func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Tr
 }
 
 // checkLink returns the problem with a network, or "" if there is none.
-func checkLink(ctx context.Context, asker linkProber, t config.Track) string {
+func checkLink(ctx context.Context, asker linkProber, t config.TrackedInterface) string {
 	carrier, err := asker.Carrier(t.Interface)
 	switch {
 	case err != nil:

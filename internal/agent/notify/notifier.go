@@ -88,7 +88,7 @@ func buildReceivers(c *config.Config, secrets []config.NotifySecrets, now func()
 			return nil, fmt.Errorf("notify.targets[%d] (%s): %w", i, t.Name, err)
 		}
 
-		r := Receiver{Name: t.Name, MinSeverity: Severity(t.Least)}
+		r := Receiver{Name: t.Name, MinSeverity: Severity(t.MinSeverity)}
 		if slices.Contains(WebhookKinds(), t.Kind) {
 			address := t.URL
 			if t.URLFile != "" {

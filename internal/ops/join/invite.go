@@ -157,8 +157,8 @@ func (i Invitation) IsExpired(now time.Time) bool {
 	return err != nil || !now.Before(end)
 }
 
-// Is reports whether secret is the secret of this invitation.
-func (i Invitation) Is(secret string) bool {
+// HasSecret reports whether secret is the secret of this invitation.
+func (i Invitation) HasSecret(secret string) bool {
 	return subtle.ConstantTimeCompare([]byte(i.Hash), []byte(hashSecret(secret))) == 1
 }
 

@@ -62,7 +62,7 @@ func TestInvitation_UnsealRequiresSecret(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	other := join.NewSecret()
-	if _, err := made.Unseal(other); err == nil || made.Is(other) || !made.Is(secret) {
+	if _, err := made.Unseal(other); err == nil || made.HasSecret(other) || !made.HasSecret(secret) {
 		t.Errorf("another secret matches or decrypts the invitation: %v", err)
 	}
 	stolen := made

@@ -44,7 +44,7 @@ func (m *Member) chooseBootstrap(ctx context.Context) (bootstrapConfig, error) {
 	}
 	if len(m.opts.Peers) == 1 {
 		if marked != nil {
-			return bootstrapConfig{}, fmt.Errorf("%w: %s shows that this node was a member, but %s is empty. Restore the data, or remove that file to start with an empty store", ErrDataLost, m.opts.Marker, m.opts.DataDir)
+			return bootstrapConfig{}, fmt.Errorf("%w: %s shows that this node was a member, but %s is empty. Restore the data, or remove that file to start with an empty store", ErrDataLost, m.opts.MarkerFile, m.opts.DataDir)
 		}
 		return m.newClusterConfig(), nil
 	}

@@ -84,7 +84,7 @@ func (n *testCluster) options(name cluster.NodeName) embed.Options {
 	return embed.Options{
 		Cluster: "shop", Self: name, Peers: n.peers,
 		DataDir: at(string(name)), CA: at("ca.crt"), Cert: at(string(name) + ".crt"), Key: at(string(name) + ".key"),
-		Heartbeat: 50 * time.Millisecond, Election: 500 * time.Millisecond, Log: n.log,
+		HeartbeatInterval: 50 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, Log: n.log,
 	}
 }
 

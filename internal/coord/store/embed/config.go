@@ -27,13 +27,13 @@ const (
 )
 
 func (o Options) withDefaults() Options {
-	o.Heartbeat = cmp.Or(o.Heartbeat, 50*time.Millisecond)
-	o.Election = cmp.Or(o.Election, 500*time.Millisecond)
+	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, 50*time.Millisecond)
+	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, 500*time.Millisecond)
 	if o.Log == nil {
 		o.Log = slog.Default()
 	}
-	if o.Marker == "" {
-		o.Marker = filepath.Clean(o.DataDir) + ".member"
+	if o.MarkerFile == "" {
+		o.MarkerFile = filepath.Clean(o.DataDir) + ".member"
 	}
 	return o
 }
@@ -60,10 +60,10 @@ func (o Options) validate() error {
 		}
 	}
 
-	if o.Heartbeat < time.Millisecond || o.Election < 5*o.Heartbeat {
-		addErr("Options.Election must be at least 5 times Options.Heartbeat: %s and %s", o.Election, o.Heartbeat)
+	if o.HeartbeatInterval < time.Millisecond || o.ElectionTimeout < 5*o.HeartbeatInterval {
+		addErr("Options.Election must be at least 5 times Options.Heartbeat: %s and %s", o.ElectionTimeout, o.HeartbeatInterval)
 	}
-	if rel, err := filepath.Rel(o.DataDir, o.Marker); err == nil && !strings.HasPrefix(rel, "..") {
+	if rel, err := filepath.Rel(o.DataDir, o.MarkerFile); err == nil && !strings.HasPrefix(rel, "..") {
 		addErr("Options.Marker must be outside Options.DataDir, so that it survives the loss of that directory")
 	}
 	return errors.Join(errs...)
@@ -75,7 +75,7 @@ func (m *Member) etcdConfig(f bootstrapConfig) (*etcd.Config, error) {
 	o := m.opts
 	cfg := etcd.NewConfig()
 	cfg.Name, cfg.Dir = string(o.Self), o.DataDir
-	cfg.TickMs, cfg.ElectionMs = uint(o.Heartbeat.Milliseconds()), uint(o.Election.Milliseconds())
+	cfg.TickMs, cfg.ElectionMs = uint(o.HeartbeatInterval.Milliseconds()), uint(o.ElectionTimeout.Milliseconds())
 	cfg.ClusterState, cfg.InitialCluster, cfg.InitialClusterToken = f.state, f.initialCluster, "baton-"+o.Cluster
 
 	peer, err := url.Parse(o.peerURL(o.Self))

@@ -38,9 +38,9 @@ type Options struct {
 	Peers   map[cluster.NodeName]netip.AddrPort // peer address of every member, including this one
 
 	DataDir string // created with mode 0700
-	// Marker is a file outside DataDir that records that this node has been a member, so that a
-	// wiped data directory can be detected. If it is empty, a file next to DataDir is used.
-	Marker string
+	// MarkerFile is a file outside DataDir that records that this node has been a member, so that
+	// a wiped data directory can be detected. If it is empty, a file next to DataDir is used.
+	MarkerFile string
 
 	CA, Cert, Key string // PEM files: cluster CA, node certificate (common name Self), node key
 
@@ -48,8 +48,8 @@ type Options struct {
 	// tools (see Socket). If it is empty, the member listens only for its peers.
 	RunDir string
 
-	Heartbeat time.Duration // Raft heartbeat; 0 means 50 ms
-	Election  time.Duration // time without a heartbeat before an election; 0 means 500 ms
+	HeartbeatInterval time.Duration // Raft heartbeat; 0 means 50 ms
+	ElectionTimeout   time.Duration // time without a heartbeat before an election; 0 means 500 ms
 
 	Log *slog.Logger // nil means slog.Default
 }
@@ -120,7 +120,7 @@ func (m *Member) start(ctx context.Context) error {
 		return err
 	}
 	go m.waitForStop()
-	m.disk = newDiskMonitor(m.opts.DataDir, m.opts.Election, m.log)
+	m.disk = newDiskMonitor(m.opts.DataDir, m.opts.ElectionTimeout, m.log)
 	go m.disk.run(m.done)
 	err = writeMarker(m.opts, m.etcd.Server.MemberID())
 	if m.opts.RunDir != "" { // etcd uses the umask; until now the directory has protected the socket
@@ -234,7 +234,7 @@ func (m *Member) transferLeadership(ctx context.Context) {
 	if !m.IsLeader() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*m.opts.Election)
+	ctx, cancel := context.WithTimeout(ctx, 2*m.opts.ElectionTimeout)
 	defer cancel()
 	over := make(chan error, 1)
 	go func() { over <- m.etcd.Server.TryTransferLeadershipOnShutdown() }() // ends at the latest when the server stops

@@ -75,7 +75,7 @@ func measureIdle(b *testing.B, heartbeat, election time.Duration, env string) {
 	var all []*nodeProcess
 	for _, name := range nodeNames {
 		o := n.options(name)
-		o.Heartbeat, o.Election = heartbeat, election
+		o.HeartbeatInterval, o.ElectionTimeout = heartbeat, election
 		all = append(all, startNodeProcess(b, o, env))
 	}
 

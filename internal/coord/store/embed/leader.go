@@ -40,7 +40,7 @@ func (m *Member) MoveLeader(ctx context.Context, name cluster.NodeName) error {
 // case StepDown transfers it again.
 func (m *Member) StepDown(ctx context.Context) error {
 	for m.transferLeadership(ctx); m.IsLeader(); m.transferLeadership(ctx) {
-		if !clock.Sleep(ctx, m.opts.Election) {
+		if !clock.Sleep(ctx, m.opts.ElectionTimeout) {
 			return ctx.Err()
 		}
 	}

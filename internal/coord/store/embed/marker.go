@@ -22,7 +22,7 @@ type memberMarker struct {
 
 // readMarker reads the marker file. It returns nil if the file does not exist.
 func readMarker(o Options) (*memberMarker, error) {
-	b, err := os.ReadFile(o.Marker)
+	b, err := os.ReadFile(o.MarkerFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -31,10 +31,10 @@ func readMarker(o Options) (*memberMarker, error) {
 	}
 	var m memberMarker
 	if err := json.Unmarshal(b, &m); err != nil {
-		return nil, fmt.Errorf("parse the store's member marker %s: %w", o.Marker, err)
+		return nil, fmt.Errorf("parse the store's member marker %s: %w", o.MarkerFile, err)
 	}
 	if m.Cluster != o.Cluster || m.Name != string(o.Self) {
-		return nil, fmt.Errorf("%s belongs to node %s in cluster %s, but this is node %s in cluster %s: was a directory copied from another host?", o.Marker, m.Name, m.Cluster, o.Self, o.Cluster)
+		return nil, fmt.Errorf("%s belongs to node %s in cluster %s, but this is node %s in cluster %s: was a directory copied from another host?", o.MarkerFile, m.Name, m.Cluster, o.Self, o.Cluster)
 	}
 	return &m, nil
 }
@@ -42,19 +42,19 @@ func readMarker(o Options) (*memberMarker, error) {
 // writeMarker writes the marker file durably. Once the member votes, the file must survive a power
 // loss.
 func writeMarker(o Options, id types.ID) error {
-	wrap := func(err error) error { return fmt.Errorf("write the store's member marker %s: %w", o.Marker, err) }
+	wrap := func(err error) error { return fmt.Errorf("write the store's member marker %s: %w", o.MarkerFile, err) }
 	b, err := json.Marshal(memberMarker{Cluster: o.Cluster, Name: string(o.Self), Member: id.String()})
 	if err != nil {
 		return wrap(err)
 	}
-	if had, err := os.ReadFile(o.Marker); err == nil && string(had) == string(b) {
+	if had, err := os.ReadFile(o.MarkerFile); err == nil && string(had) == string(b) {
 		return nil
 	}
-	dir := filepath.Dir(o.Marker)
+	dir := filepath.Dir(o.MarkerFile)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return wrap(err)
 	}
-	if err := atomicfile.Write(o.Marker, b, 0o600); err != nil {
+	if err := atomicfile.Write(o.MarkerFile, b, 0o600); err != nil {
 		return wrap(err)
 	}
 	d, err := os.Open(dir)

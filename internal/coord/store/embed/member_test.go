@@ -417,8 +417,8 @@ func TestClose_LeaksNoGoroutines(t *testing.T) {
 }
 
 func TestStart_ReportsAllInvalidOptions(t *testing.T) {
-	_, err := embed.Start(t.Context(), embed.Options{Self: "db1", DataDir: "/x/data", Marker: "/x/data/marker",
-		Heartbeat: time.Second, Election: 2 * time.Second,
+	_, err := embed.Start(t.Context(), embed.Options{Self: "db1", DataDir: "/x/data", MarkerFile: "/x/data/marker",
+		HeartbeatInterval: time.Second, ElectionTimeout: 2 * time.Second,
 		Peers: map[cluster.NodeName]netip.AddrPort{"a,b": {}}})
 	for _, want := range []string{"Cluster is empty", "CA is empty", "Cert is empty", "Key is empty",
 		"does not contain \"db1\"", "\"a,b\" is not a valid member name", "a,b needs an IP address", "at least 5 times",

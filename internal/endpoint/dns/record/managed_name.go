@@ -22,13 +22,13 @@ type ManagedName struct {
 
 // Set implements endpoint.Endpoint.
 func (l *ManagedName) Set(ctx context.Context, target endpoint.Target) error {
-	return l.write(ctx, target, func(have Records, want Desired) bool { return have.Is(want) })
+	return l.write(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) })
 }
 
 // Maintain implements endpoint.Maintainer. It updates the record's TTL to the value that applies
 // now, and checks that the resolvers return the target.
 func (l *ManagedName) Maintain(ctx context.Context, target endpoint.Target) error {
-	err := l.write(ctx, target, func(have Records, want Desired) bool { return have.Is(want) && have.TTL == want.TTL })
+	err := l.write(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) && have.TTL == want.TTL })
 	if err != nil {
 		return err
 	}

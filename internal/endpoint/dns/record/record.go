@@ -61,8 +61,8 @@ func (h Records) EpochTXT() (EpochTXT, error) {
 	return EpochTXT{}, fmt.Errorf("has %d TXT records, but Baton writes only one", len(h.Texts))
 }
 
-// Is reports whether the records equal the desired ones, ignoring the TTL.
-func (h Records) Is(w Desired) bool {
+// Matches reports whether the records equal the desired ones, ignoring the TTL.
+func (h Records) Matches(w Desired) bool {
 	stored, err := h.EpochTXT()
 	return err == nil && stored == w.EpochTXT && h.Alias == "" && h.ForeignReason == "" &&
 		slices.Equal(h.Addresses, []netip.Addr{w.Address})

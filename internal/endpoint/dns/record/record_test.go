@@ -74,7 +74,7 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	held := record.Records{Addresses: []netip.Addr{db1}, TTL: 60, Texts: []string{want.EpochTXT.String()}}
-	if !held.Is(want) {
+	if !held.Matches(want) {
 		t.Error("the records do not match, although only the TTL differs")
 	}
 	for why, change := range map[string]func(*record.Records){
@@ -87,7 +87,7 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 	} {
 		h := held
 		h.Addresses = append([]netip.Addr{}, held.Addresses...)
-		if change(&h); h.Is(want) {
+		if change(&h); h.Matches(want) {
 			t.Errorf("records with %s match, want a mismatch", why)
 		}
 	}
