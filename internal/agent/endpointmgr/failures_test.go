@@ -26,7 +26,7 @@ func TestEndpointFailures_AreReportedAndRetried(t *testing.T) {
 		_, _ = io.WriteString(w, `<ErrorResponse><Error><Type>Sender</Type><Code>AccessDenied</Code><Message>User: arn:aws:iam::1:user/baton is not authorized to perform: route53:ListResourceRecordSets</Message></Error><RequestId>r1</RequestId></ErrorResponse>`)
 	})
 	var broken, throttled, tokenRequests atomic.Int64
-	broke := startHTTPServer(t, func(w http.ResponseWriter, r *http.Request) {
+	failing := startHTTPServer(t, func(w http.ResponseWriter, r *http.Request) {
 		if broken.Add(1) <= 2 {
 			http.Error(w, "stack trace", http.StatusInternalServerError)
 		}
@@ -44,7 +44,7 @@ func TestEndpointFailures_AreReportedAndRetried(t *testing.T) {
 		tokenRequests.Add(1)
 		http.Error(w, "no such token: "+r.Header.Get("Authorization"), http.StatusUnauthorized)
 	})
-	well := startHTTPServer(t, func(http.ResponseWriter, *http.Request) {})
+	healthy := startHTTPServer(t, func(http.ResponseWriter, *http.Request) {})
 
 	dns := func(name, of, key, algorithm, file string) string {
 		return fmt.Sprintf("  - {name: %s, timeout: 5s, dns: {name: db.%s, zone: %s, servers: [%q], key: %s, algorithm: %s, secret_file: %s}}\n", name, of, of, bind.Addr, key, algorithm, file)
@@ -62,24 +62,24 @@ func TestEndpointFailures_AreReportedAndRetried(t *testing.T) {
 		dns("dns-secret", "shop.test", "baton", "hmac-sha256", "wrong")+
 			dns("dns-algorithm", "shop.test", "baton", "hmac-sha512", "right")+
 			dns("dns-zone", "fixed.test", "baton", "hmac-sha256", "right")+
-			dns("dns-may-not", "shop.test", "stranger", "hmac-sha256", "wrong")+
+			dns("dns-forbidden", "shop.test", "stranger", "hmac-sha256", "wrong")+
 			fmt.Sprintf("  - {name: permission, timeout: 5s, route53: {name: db.shop.test, zone: Z0123456789ABCDEFGHIJ, keys_file: keys, url: %s}}\n", denied)+
-			web("broken", broke, "")+web("throttled", busy, "")+web("hangs", hung, "")+web("well", well, "")+
+			web("broken", failing, "")+web("throttled", busy, "")+web("hangs", hung, "")+web("healthy", healthy, "")+
 			web("token", echo, `, headers: ["Authorization: {{secret}}"], secret_file: token`)+
-			"  - {name: refused, template: {source: source, file: out.txt, check: [sh, -c, \"echo not like this >&2; exit 3\"], reload: [\"true\"]}}\n"+
-			"  - {name: nobody-there, haproxy: {sockets: [/nowhere/haproxy.sock], backend: db, server: primary}}\n")
+			"  - {name: refused, template: {source: source, file: out.txt, check: [sh, -c, \"echo invalid configuration >&2; exit 3\"], reload: [\"true\"]}}\n"+
+			"  - {name: missing-socket, haproxy: {sockets: [/nowhere/haproxy.sock], backend: db, server: primary}}\n")
 
 	wants := map[string]string{
-		"dns-secret":    "BADSIG: the server's key with that name has a different secret or algorithm",
-		"dns-algorithm": "BADKEY: the server has no key baton with algorithm hmac-sha512",
-		"dns-zone":      "REFUSED: the server does not allow key baton to update db.fixed.test",
-		"dns-may-not":   "REFUSED: the server does not allow key stranger to update db.shop.test",
-		"permission":    "lack the permission",
-		"throttled":     "429",
-		"hangs":         "no response within 500ms",
-		"token":         "401",
-		"refused":       "not like this",
-		"nobody-there":  "/nowhere/haproxy.sock",
+		"dns-secret":     "BADSIG: the server's key with that name has a different secret or algorithm",
+		"dns-algorithm":  "BADKEY: the server has no key baton with algorithm hmac-sha512",
+		"dns-zone":       "REFUSED: the server does not allow key baton to update db.fixed.test",
+		"dns-forbidden":  "REFUSED: the server does not allow key stranger to update db.shop.test",
+		"permission":     "lack the permission",
+		"throttled":      "429",
+		"hangs":          "no response within 500ms",
+		"token":          "401",
+		"refused":        "invalid configuration",
+		"missing-socket": "/nowhere/haproxy.sock",
 	}
 	named := func() string {
 		for name, want := range wants {
@@ -96,8 +96,8 @@ func TestEndpointFailures_AreReportedAndRetried(t *testing.T) {
 				return name + " was not retried"
 			}
 		}
-		for _, name := range []string{"well", "broken"} {
-			if got := d.status(name); !strings.Contains(got, "told db1") {
+		for _, name := range []string{"healthy", "broken"} {
+			if got := d.status(name); !strings.Contains(got, "was set to db1") {
 				return fmt.Sprintf("the status of %s is %q", name, got)
 			}
 		}
@@ -116,7 +116,7 @@ func TestEndpointFailures_AreReportedAndRetried(t *testing.T) {
 		!strings.Contains(events, "ok: 3 attempts") {
 		t.Errorf("the timeline of the endpoint that succeeds at the third attempt is:\n%s", events)
 	}
-	if events := d.endpointEvents("well"); strings.Contains(events, "failed") || !strings.Contains(events, "ok: ") {
+	if events := d.endpointEvents("healthy"); strings.Contains(events, "failed") || !strings.Contains(events, "ok: ") {
 		t.Errorf("the timeline of the healthy endpoint is:\n%s", events)
 	}
 	if n := throttled.Load(); n > 2 {
