@@ -52,10 +52,12 @@ var importRules = map[string][]string{
 	"ops/drill": {"core", "platform/proc", "platform/redact", "config", "api", "monitor/timeline"},
 
 	// The agent connects its components. They import neither the agent nor each other.
-	"agent":          slices.Concat(lowerLayers, []string{"api", "ops/join", "ops/preflight"}),
-	"agent/*":        lowerLayers,
-	"agent/executor": {"core", "platform/clock", "platform/redact", "db", "monitor/timeline"},
-	"cli":            slices.Concat(readModel, []string{"api", "ops/advise", "ops/importer", "ops/join"}),
+	"agent":            slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
+	"agent/*":          lowerLayers,
+	"agent/membership": slices.Concat(lowerLayers, []string{"api", "ops/join"}),
+	"agent/settings":   slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
+	"agent/executor":   {"core", "platform/clock", "platform/redact", "db", "monitor/timeline"},
+	"cli":              slices.Concat(readModel, []string{"api", "ops/advise", "ops/importer", "ops/join"}),
 
 	"cmd/baton":     slices.Concat(lowerLayers, []string{"agent", "api", "cli", "ops"}),
 	"cmd/baton-lab": {"test/lab/labcli"},
@@ -234,6 +236,9 @@ func TestCheckImport(t *testing.T) {
 		{"test/lab/labcli/lab.go", "internal/db", false},
 		{"test/sim/sim.go", "internal/agent/executor", true},
 		{"internal/agent/reclone/reclone.go", "internal/agent/errant", false},
+		{"internal/agent/membership/join.go", "internal/ops/join", true},
+		{"internal/agent/membership/join.go", "internal/agent/settings", false},
+		{"internal/agent/settings/apply.go", "internal/agent", false},
 		{"test/sim/sim.go", "internal/cli", false},
 		{"test/lab/lab.go", "test/sim", true},
 		{"internal/newcomer/x.go", "internal/core/gtid", false},

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/agent"
+	"github.com/baton-db/baton/internal/agent/membership"
 	"github.com/baton-db/baton/internal/agent/notify"
 	"github.com/baton-db/baton/internal/cli"
 	"github.com/baton-db/baton/internal/config"
@@ -60,7 +61,7 @@ func runAgent(ctx context.Context, c *config.Config) error {
 		Wall:               clock.Wall(os.Getenv("BATON_CLOCK_AHEAD")), // set by the end-to-end tests
 		Reload:             reload, Reloaded: func(c *config.Config) { level.Set(c.Log.SlogLevel()) },
 	})
-	if errors.Is(err, agent.ErrNodeRemoved) {
+	if errors.Is(err, membership.ErrNodeRemoved) {
 		return cli.UsageErrorf("%w", err) // with any other exit code, systemd would restart it forever
 	}
 	return err

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/baton-db/baton/internal/agent"
+	"github.com/baton-db/baton/internal/agent/membership"
 	"github.com/baton-db/baton/internal/cli"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
@@ -49,7 +49,7 @@ func issueNodeCertificate(dir string, n config.Node) (generate.KeyPair, error) {
 
 // newAccountUpdater returns a function that updates the database accounts when nodes change. It
 // connects as the server's administrator.
-func newAccountUpdater(c *config.Config) agent.AccountUpdater {
+func newAccountUpdater(c *config.Config) membership.AccountUpdater {
 	return func(ctx context.Context, removed []netip.Addr) error {
 		return setup.SyncAccounts(ctx, toSetupOptions(cli.SetupOptions{Config: c.File}, func(string) {}), removed)
 	}

@@ -21,11 +21,12 @@ import (
 
 	"github.com/baton-db/baton/internal/agent/endpointmgr"
 	"github.com/baton-db/baton/internal/agent/hooks"
+	"github.com/baton-db/baton/internal/agent/membership"
 	"github.com/baton-db/baton/internal/agent/notify"
+	"github.com/baton-db/baton/internal/agent/settings"
 	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/peer"
-	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/node"
@@ -47,7 +48,7 @@ type Options struct {
 	// are not possible.
 	Successor Successor
 	// UpdateAccounts updates database accounts when nodes change. If nil, the operator must do so.
-	UpdateAccounts AccountUpdater
+	UpdateAccounts membership.AccountUpdater
 	// FailpointFile is used by tests: the file names the point at which this agent kills itself. If
 	// empty, failpoints are disabled.
 	FailpointFile string
@@ -76,28 +77,26 @@ type Agent struct {
 	loop          *loop
 	goroutines    sync.WaitGroup
 
-	state          persistentState
-	voter          *leaseVoter
-	peerConns      *peerConns
-	heartbeat      atomic.Pointer[node.Heartbeat] // from the latest loop iteration
-	storeMu        sync.Mutex                     // guards store: the API starts before store is set
-	store          *storeClient
-	host           *hostComponents
-	listener       net.Listener
-	link           *peer.Link    // to the other agents; nil without certificates
-	identity       *pki.Identity // this node's TLS identity on link
-	pendingJoins   pendingJoins
-	notifier       *notify.Notifier // nil if no notifications are configured
-	watchers       []*nodeWatcher
-	watcherUpdates chan []*nodeWatcher
-	active         atomic.Pointer[activeConfig]
-	// reloadMu is held while the configuration is reloaded.
-	reloadMu      sync.Mutex
-	lateRenewals  atomic.Int64 // number of late lease renewals
-	statusCache   statusCache
-	lastResponses lastResponses
-	dnsZone       *endpointmgr.Zone // nil if this node serves no DNS zone
-	history       *historyWriter    // set once this node has joined the store
+	state           persistentState
+	voter           *leaseVoter
+	peerConns       *peerConns
+	heartbeat       atomic.Pointer[node.Heartbeat] // from the latest loop iteration
+	storeMu         sync.Mutex                     // guards store: the API starts before store is set
+	store           *storeClient
+	host            *hostComponents
+	listener        net.Listener
+	link            *peer.Link // to the other agents; nil without certificates
+	membership      *membership.Manager
+	settingsManager *settings.Manager
+	notifier        *notify.Notifier // nil if no notifications are configured
+	watchers        []*nodeWatcher
+	watcherUpdates  chan []*nodeWatcher
+	active          atomic.Pointer[activeConfig]
+	lateRenewals    atomic.Int64 // number of late lease renewals
+	statusCache     statusCache
+	lastResponses   lastResponses
+	dnsZone         *endpointmgr.Zone // nil if this node serves no DNS zone
+	history         *historyWriter    // set once this node has joined the store
 }
 
 // Run runs the agent until ctx is cancelled, and then releases everything that it holds. If the
@@ -126,9 +125,11 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.Settings().PollInterval(), CallTimeout: c.Settings().StoreTimeout}}, watcherUpdates: make(chan []*nodeWatcher, 1)}
 	a.statusCache.live, a.statusCache.lateRenewals = a.live, &a.lateRenewals
 	a.Log = o.Log.With("node", string(c.Node), "cluster", c.Cluster)
-	if err := checkNotRemoved(c); err != nil {
+	if err := membership.CheckNotRemoved(c); err != nil {
 		return nil, err
 	}
+	a.settingsManager = a.newSettingsManager()
+	a.membership = a.newMembershipManager()
 	a.apiServer = a.newAPIServer()
 	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now})
 	a.dnsZone = endpointmgr.OpenZone(c, a.Log)
@@ -269,7 +270,8 @@ func (a *Agent) run(ctx context.Context) error {
 		a.goroutines.Wait()
 		return errors.Join(err, a.host.close(context.WithoutCancel(ctx)))
 	}
-	a.applyMissedSettings(ctx)
+	applier := a.newSettingsApplier()
+	applier.ApplyMissed(ctx)
 	a.inheritErrant(ctx)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -291,8 +293,8 @@ func (a *Agent) run(ctx context.Context) error {
 	a.spawn(func() { a.history.run(work) })
 	a.spawn(func() { a.pollStoreStatus(work) })
 	a.spawn(func() { a.maintainStore(work) })
-	a.spawn(func() { a.syncAccounts(work) })
-	a.spawn(func() { a.watchOwnRemoval(work) })
+	a.spawn(func() { membership.SyncAccounts(work, a.Config, a.UpdateAccounts, a.Log) })
+	a.spawn(func() { a.membership.WatchOwnRemoval(work) })
 	a.host.stopAgent = fail
 	a.host.startWorkers(work, a)
 	if a.notifier != nil {
@@ -303,8 +305,8 @@ func (a *Agent) run(ctx context.Context) error {
 		a.spawn(func() { a.watchPrerequisites(work) })
 	}
 	a.spawn(func() { a.watchNodes(work) })
-	a.spawn(func() { a.handleReloadSignals(work) })
-	a.spawn(func() { a.runSettingsUpdates(work) })
+	a.spawn(func() { applier.ReloadOnSignal(work, a.Reload) })
+	a.spawn(func() { applier.Run(work) })
 	looped := make(chan struct{})
 	go func() { defer close(looped); a.loop.run(work, a.events) }()
 	a.Log.Info("agent started", "build", a.Build, "mode", a.Config.Mode, "incarnation", a.incarnation, "lease", a.settings.Lease)

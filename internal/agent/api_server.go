@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/baton-db/baton/internal/agent/membership"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/api/server"
@@ -34,7 +35,14 @@ func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
 // network.
 func (a *Agent) newAPIServer() *server.Server {
 	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
-		Live: a.live, Agent: a, Rejoins: a, SharedSettings: a, Notes: storeNotes{a}, Now: a.Wall, Log: a.Log})
+		Live: a.live, Agent: apiAgent{a, a.membership}, Rejoins: a, SharedSettings: a.settingsManager, Notes: storeNotes{a},
+		Now: a.Wall, Log: a.Log})
+}
+
+// apiAgent implements server.Agent. Requests about nodes and store members go to package membership.
+type apiAgent struct {
+	*Agent
+	*membership.Manager
 }
 
 // storeNotes implements auth.SharedNotes on the store. It fails until this node has joined the
@@ -79,7 +87,7 @@ func (n storeNotes) DeleteNote(ctx context.Context, kind, name string) error {
 // apiStoreTimeout is how long an API request waits for the store to respond.
 const apiStoreTimeout = 3 * time.Second
 
-// Submit writes a request into the store. It implements api.Agent.
+// Submit writes a request into the store. It implements server.Agent.
 func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
 	if a.Config.Mode == cluster.ModeObserve {
 		return errors.New("this node runs in mode observe and does not submit requests: use another node")
@@ -94,7 +102,7 @@ func (a *Agent) Submit(ctx context.Context, q cluster.Request) error {
 	return err
 }
 
-// Refuse implements api.Agent.
+// Refuse implements server.Agent.
 func (a *Agent) Refuse(ctx context.Context, q cluster.Request) error {
 	s, err := a.joinedStore()
 	if err != nil {
@@ -118,7 +126,7 @@ func (a *Agent) joinedStore() (*storeClient, error) {
 	return a.store, nil
 }
 
-// TimelineParts implements api.Agent.
+// TimelineParts implements server.Agent.
 func (a *Agent) TimelineParts(ctx context.Context) ([]timeline.NodePart, error) {
 	s, err := a.joinedStore()
 	if err != nil {

@@ -44,7 +44,7 @@ func serviceAddresses(c *config.Config) []netip.AddrPort {
 	return all
 }
 
-// ConnectionTable implements api.Agent.
+// ConnectionTable implements server.Agent.
 func (a *Agent) ConnectionTable(context.Context) (api.ConnectionTable, error) {
 	l := api.ConnectionTable{Connections: []api.Connection{}}
 	k := a.host.clients

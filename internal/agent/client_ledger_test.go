@@ -2,8 +2,6 @@ package agent
 
 import (
 	"testing"
-
-	"github.com/baton-db/baton/internal/api/server"
 )
 
 func TestLedger_ExplainsWhyItIsDisabled(t *testing.T) {
@@ -12,5 +10,4 @@ func TestLedger_ExplainsWhyItIsDisabled(t *testing.T) {
 	if err != nil || l.StaleReason == "" || l.Connections == nil || l.Node != "" {
 		t.Errorf("got %+v and %v, want a reason why there is no ledger", l, err)
 	}
-	var _ server.Agent = a
 }

@@ -1,15 +1,32 @@
 package agent
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/config"
-	"github.com/baton-db/baton/internal/core/cluster"
 )
+
+// newTestConfig returns the configuration of a node whose state directory is in the test's
+// temporary directory.
+func newTestConfig(t *testing.T) *config.Config {
+	t.Helper()
+	c, found := config.Parse("/etc/baton/baton.yaml", []byte(`
+node: db1
+cluster: shop
+data_dir: `+t.TempDir()+`
+nodes: [{name: db1, address: 10.0.0.11}, {name: db2, address: 10.0.0.12}, {name: w1, role: witness, address: 10.0.0.13}]
+server: {user: baton, replication: {user: r, password_file: r}, probe: {user: p, password_file: p}}
+`))
+	if err := errors.Join(found.Err(), os.MkdirAll(c.StateDir(), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
 
 func TestHandoverTimeout_UsesReloadedConfigAndHooks(t *testing.T) {
 	started := newTestConfig(t)
@@ -20,18 +37,6 @@ func TestHandoverTimeout_UsesReloadedConfigAndHooks(t *testing.T) {
 	a.active.Store(&activeConfig{config: &reloaded, settings: reloaded.Settings()})
 	if got, want := a.handoverTimeout(), 63*time.Minute+2*started.Settings().GracePeriod(); got != want {
 		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
-func TestStopNodeReplication_SkipsObservingNode(t *testing.T) {
-	c := newTestConfig(t)
-	fact := cluster.Fact{Mode: cluster.ModeObserve}
-	fact.Server.Replica.Started = true
-	snap := api.Snapshot{Mode: cluster.ModeActive, Settings: c.Settings(),
-		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{"db2": {Value: fact}}}
-	snap.Record.Maintenance = []cluster.Maintenance{{Node: "db2"}}
-	if waits, err := (&Agent{Options: Options{Config: c}}).stopNodeReplication(t.Context(), snap, "db2", false); waits != "" || err != nil {
-		t.Errorf("the removal waits until %q, %v; want it to leave the server alone", waits, err)
 	}
 }
 

@@ -217,7 +217,7 @@ func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
 		a.spawn(func() { h.watchLogSearch(ctx, a) })
 		a.spawn(func() { newBlockerKiller(h, a).run(ctx) })
 		a.spawn(func() {
-			netcheck.Run(ctx, netcheck.TrackerOptions{Config: func() *config.Config { return a.activeConfig().config }, Log: a.Log,
+			netcheck.Run(ctx, netcheck.TrackerOptions{Config: a.currentConfig, Log: a.Log,
 				Report: func(v cluster.HealthResult) { a.postEvent(func(l *loop) { l.Network = v }) }})
 		})
 	}
@@ -225,7 +225,7 @@ func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
 	a.spawn(func() { h.reportApplierProgress(ctx, a) })
 	a.spawn(func() { h.watchDisk(ctx, a) })
 	a.spawn(func() { h.watchFitness(ctx, a) })
-	a.spawn(func() { h.runResourceChecks(ctx, a) })
+	a.spawn(func() { h.runHealthChecks(ctx, a) })
 	a.spawn(func() { h.probes.Run(ctx) })
 	if h.writerVIPs != nil {
 		a.spawn(func() {
@@ -276,6 +276,16 @@ func (h *hostComponents) close(ctx context.Context) error {
 		errs = append(errs, h.lock.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// isPrimary reports whether this node is the primary. If there is no record because all nodes are
+// in observe mode, the primary is the node whose server accepts writes.
+func (h *hostComponents) isPrimary(self cluster.NodeName) bool {
+	r, peers := h.executor.ClusterState()
+	if own := peers[self].Server; h.observeOnly && r.Primary == "" {
+		return own.State == cluster.ServerUp && !own.ReadOnly
+	}
+	return r.Primary == self && (r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting)
 }
 
 // bootID identifies the current boot of this host.

@@ -20,7 +20,7 @@ const hostInfoPath = "surroundings"
 // fanOutTimeout is how long an API request waits for the slowest agent.
 const fanOutTimeout = 2 * time.Second
 
-// InspectClientPath implements api.Agent. All agents inspect their hosts concurrently.
+// InspectClientPath implements server.Agent. All agents inspect their hosts concurrently.
 func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	c := a.activeConfig().config
 	s := api.ClientPath{Limits: c.DetectionLimits(), ConnectTimeout: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&

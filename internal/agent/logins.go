@@ -13,7 +13,7 @@ import (
 // loginsPath is the peer path that lists the clients connected to a node's server.
 const loginsPath = "logins"
 
-// Logins implements api.Agent.
+// Logins implements server.Agent.
 func (a *Agent) Logins(ctx context.Context) []convergence.NodeLogins {
 	servers := slices.DeleteFunc(slices.Clone(a.activeConfig().config.Nodes),
 		func(n config.Node) bool { return n.Role != cluster.DataRole })

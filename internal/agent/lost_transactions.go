@@ -49,7 +49,7 @@ func (l *loop) onAuditResult(errant gtid.Set, lost cluster.ErrantSummary) {
 	}
 }
 
-// LostReports implements api.Agent.
+// LostReports implements server.Agent.
 func (a *Agent) LostReports(context.Context) ([]api.LostReport, error) {
 	found, err := errant.ListAudits(a.Config.LostTransactionsDir())
 	if err != nil {
@@ -84,7 +84,7 @@ func auditToAPI(a errant.Audit) api.LostReport {
 	return one
 }
 
-// CheckLostReport implements api.Agent.
+// CheckLostReport implements server.Agent.
 func (a *Agent) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
 	found, err := errant.ListAudits(a.Config.LostTransactionsDir())
 	if err != nil {
@@ -114,7 +114,7 @@ func errAuditNotFound(name string) error {
 		Hint: "`baton lost` lists this node's audits; every node keeps its own"}
 }
 
-// OpenLostReport implements api.Agent.
+// OpenLostReport implements server.Agent.
 func (a *Agent) OpenLostReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
 	file := txreport.ReportFile
 	if transactions {

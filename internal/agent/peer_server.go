@@ -25,14 +25,13 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.identity = id
 	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Server: id.ServerTLS(), Log: a.Log,
-		GuestTLS: id.GuestServerTLS(), IsGuestExpected: a.hasPendingJoins,
+		GuestTLS: id.GuestServerTLS(), IsGuestExpected: a.membership.HasPendingJoins,
 		Client: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 	if err != nil {
 		return nil, err
 	}
-	a.registerPeerHandlers(link)
+	a.registerPeerHandlers(link, id)
 	return link, nil
 }
 
@@ -46,15 +45,14 @@ func peerAddresses(c *config.Config) map[cluster.NodeName]netip.AddrPort {
 }
 
 // registerPeerHandlers registers all handlers that other agents may call.
-func (a *Agent) registerPeerHandlers(link *peer.Link) {
+func (a *Agent) registerPeerHandlers(link *peer.Link, id *pki.Identity) {
 	link.HandleMessages(a.voter.handleMessage)
 	a.host.registerVIPHandlers(a, link)
 	a.registerHostInfoHandler(link)
 	a.registerLoginsHandler(link)
 	a.registerAnnouncementHandler(link)
-	a.registerSettingsHandler(link)
-	a.registerJoinHandlers(link)
-	a.registerRemovalHandlers(link)
+	a.settingsManager.AttachLink(link)
+	a.membership.AttachLink(link, id)
 	if a.host.cloner != nil {
 		a.host.cloner.RegisterHandlers(link)
 		a.host.errantData.RegisterHandlers(link)

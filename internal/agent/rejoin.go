@@ -42,7 +42,7 @@ func (h *hostComponents) record() cluster.Record {
 	return r
 }
 
-// InspectRejoin implements api.RejoinInspector.
+// InspectRejoin implements server.RejoinInspector.
 func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinInspection, error) {
 	look, err := reclone.CheckHosts(ctx, a.host.cloner, a.link, p.Node, p.Donor)
 	return api.RejoinInspection(look), err

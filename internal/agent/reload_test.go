@@ -80,7 +80,7 @@ func TestReload(t *testing.T) {
 			}
 			write(file, strings.Replace(reloadFile, tt.old, tt.new, 1))
 
-			err := a.reload()
+			err := a.newSettingsApplier().Reload()
 			if tt.err != "" {
 				if err == nil || !strings.Contains(err.Error(), tt.err) {
 					t.Errorf("error %v, want one about %q", err, tt.err)

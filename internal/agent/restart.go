@@ -88,8 +88,8 @@ func queryLoop[T any](ctx context.Context, a *Agent, query func(*loop) T) (resul
 
 func (l *loop) checkRestartAllowed() error {
 	r := l.Cache.Record
-	refuse := func(what, mend string) error {
-		return &api.Error{Status: http.StatusConflict, Message: what, Hint: mend}
+	refuse := func(message, hint string) error {
+		return &api.Error{Status: http.StatusConflict, Message: message, Hint: hint}
 	}
 	switch silent, _ := l.storeLiveness.state(clock.Now()); {
 	case silent:
@@ -98,10 +98,16 @@ func (l *loop) checkRestartAllowed() error {
 		return refuse(fmt.Sprintf("a failover or switchover is in progress: %s, epoch %d", r.Phase, r.Epoch), "try again when it has finished")
 	case l.lanes.HasRunningSteps():
 		return refuse("this host is executing a step", "try again in a moment")
-	case r.Primary == l.Self && l.endpoints.HasSessions():
+	case l.restartEndsBGPSessions():
 		return refuse("this is the primary, and its BGP sessions end with this process: routers would have no route to it for several seconds", "move the primary role first: baton switchover")
 	}
 	return nil
+}
+
+// restartEndsBGPSessions reports whether restarting this agent now would end the BGP sessions that
+// route clients to the primary.
+func (l *loop) restartEndsBGPSessions() bool {
+	return l.Cache.Record.Primary == l.Self && l.endpoints.HasSessions()
 }
 
 // extendLeaseForRestart extends the lease, if this node holds it, until the next agent is certain

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -18,6 +17,9 @@ type activeConfig struct {
 
 func (a *Agent) activeConfig() *activeConfig { return a.active.Load() }
 
+// currentConfig returns the active configuration without its passwords.
+func (a *Agent) currentConfig() *config.Config { return a.activeConfig().config }
+
 // activateConfig makes c the active configuration. No component is notified, because each one reads
 // a value when it needs it.
 func (a *Agent) activateConfig(c *config.Config) error {
@@ -29,47 +31,20 @@ func (a *Agent) activateConfig(c *config.Config) error {
 	return nil
 }
 
-// handleReloadSignals reloads the configuration on every signal from Options.Reload.
-func (a *Agent) handleReloadSignals(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-a.Reload:
-		}
-		if err := a.reload(); err != nil {
-			a.Log.Error("failed to reload the configuration; the agent keeps the previous one", "err", err)
-		}
-	}
-}
-
-// reload applies the settings that can change at run time, and logs the changes that it cannot
-// apply. If the file contains an error, nothing is changed.
-func (a *Agent) reload() error {
-	a.reloadMu.Lock()
-	defer a.reloadMu.Unlock()
-	wanted, found := config.Load(a.Config.File)
-	if err := found.Err(); err != nil {
-		return err
-	}
-	if wanted == nil {
-		return errors.New("there is no configuration")
-	}
-	next, applied, refused := config.Reload(a.activeConfig().config, wanted)
+// replaceConfig activates a reloaded configuration. It returns the function that passes the
+// configuration to the components that hold their own copy of a value.
+func (a *Agent) replaceConfig(next *config.Config) (propagate func(), err error) {
 	watchers, err := newWatchers(a, next)
 	if err == nil {
 		err = a.activateConfig(next)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, c := range applied {
-		a.Log.Info("configuration changed", "line", c.Line, "change", c.String())
-	}
-	for _, c := range refused {
-		a.Log.Warn("configuration NOT changed", "line", c.Line, "change", c.String())
-	}
-	a.Log.Info("configuration reloaded", "file", a.Config.File, "changed", len(applied), "refused", len(refused))
+	return func() { a.propagateConfig(next, watchers) }, nil
+}
+
+func (a *Agent) propagateConfig(next *config.Config, watchers []*nodeWatcher) {
 	if a.Reloaded != nil {
 		a.Reloaded(next)
 	}
@@ -86,7 +61,6 @@ func (a *Agent) reload() error {
 		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, compatible
 		l.Host.Startable = len(next.ServerOf(next.Node).Start) > 0
 	})
-	return nil
 }
 
 // watchNodes runs the watchers of the other nodes, and replaces them after every reload.

@@ -1,14 +1,16 @@
-package agent
+package membership
 
 import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"net/netip"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 	"github.com/baton-db/baton/internal/platform/clock"
@@ -21,11 +23,11 @@ type AccountUpdater func(ctx context.Context, gone []netip.Addr) error
 // accountRetryInterval is the delay before a failed account update is retried.
 const accountRetryInterval = 10 * time.Second
 
-// syncAccounts updates the server's accounts when the list of nodes has changed, because each node
-// connects from its own address. The initial accounts are created by `baton setup`.
-func (a *Agent) syncAccounts(ctx context.Context) {
-	c := a.Config
-	if a.UpdateAccounts == nil || c.IsWitness() || c.Mode == cluster.ModeObserve {
+// SyncAccounts updates the server's accounts when the list of nodes has changed, because each node
+// connects from its own address. The initial accounts are created by `baton setup`. It does nothing
+// if update is nil.
+func SyncAccounts(ctx context.Context, c *config.Config, update AccountUpdater, log *slog.Logger) {
+	if update == nil || c.IsWitness() || c.Mode == cluster.ModeObserve {
 		return
 	}
 	var current []netip.Addr
@@ -42,21 +44,21 @@ func (a *Agent) syncAccounts(ctx context.Context) {
 		previous = current
 	}
 	if err != nil {
-		a.Log.Warn("failed to load or save the node addresses of the database accounts", "err", err)
+		log.Warn("failed to load or save the node addresses of the database accounts", "err", err)
 		return
 	}
 
 	removed := slices.DeleteFunc(slices.Clone(previous), func(at netip.Addr) bool { return slices.Contains(current, at) })
 	for !slices.Equal(previous, current) {
-		if err = a.UpdateAccounts(ctx, removed); err == nil {
+		if err = update(ctx, removed); err == nil {
 			err = atomicfile.WriteJSON(file, current)
 			previous = current
 		}
 		if err == nil {
-			a.Log.Info("updated the database accounts to match the nodes", "gone", removed)
+			log.Info("updated the database accounts to match the nodes", "gone", removed)
 			return
 		}
-		a.Log.Warn("failed to update the database accounts, will retry: run `baton setup` on this host, or check why the server's administrator cannot log in", "err", err)
+		log.Warn("failed to update the database accounts, will retry: run `baton setup` on this host, or check why the server's administrator cannot log in", "err", err)
 		if !clock.Sleep(ctx, accountRetryInterval) {
 			return
 		}

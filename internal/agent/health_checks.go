@@ -1,0 +1,44 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/baton-db/baton/internal/agent/healthcheck"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// runHealthChecks runs the resource health checks until ctx is cancelled.
+func (h *hostComponents) runHealthChecks(ctx context.Context, a *Agent) {
+	healthcheck.Run(ctx, healthcheck.Options{Node: a.Config.Node, Host: healthCheckHost{h, a.Config.Node}, Log: a.Log,
+		Config: func() (config.Health, map[string]config.Secret) {
+			active := a.activeConfig()
+			return active.config.Health, active.passwords.Prometheus
+		},
+		Report: func(breaches []cluster.CheckBreach, unknown string) {
+			a.postEvent(func(l *loop) {
+				l.CheckBreaches = breaches
+				l.Conditions.Set(cluster.CheckUnknown, unknown)
+			})
+		}})
+}
+
+// healthCheckHost implements healthcheck.Host.
+type healthCheckHost struct {
+	host *hostComponents
+	self cluster.NodeName
+}
+
+func (h healthCheckHost) IsPrimary() bool    { return h.host.isPrimary(h.self) }
+func (h healthCheckHost) Disk() *detect.Disk { return h.host.disk.Load() }
+
+func (h healthCheckHost) LastWriteDuration() time.Duration {
+	return time.Duration(h.host.lastWriteDuration.Load())
+}
+
+func (h healthCheckHost) ServerLoad(ctx context.Context) (db.Load, error) {
+	return h.host.database.Load(ctx)
+}

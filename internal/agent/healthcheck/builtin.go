@@ -1,0 +1,141 @@
+package healthcheck
+
+import (
+	"errors"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// builtinChecks lists the built-in checks in the order in which they are measured. Package config
+// defines the keys and defaults of each check under the same name.
+var builtinChecks = []struct {
+	name        string
+	primaryOnly bool
+	// measure returns the current value. An error other than errNoValue is shown to the operator.
+	measure func(round) (float64, error)
+}{
+	{name: "cpu", measure: round.cpuPercent},
+	{name: "memory", measure: round.memoryPercent},
+	{name: "disk", measure: round.diskPercent},
+	{name: "disk_latency", measure: round.diskLatency},
+	{name: "latency", primaryOnly: true, measure: round.writeLatency},
+	{name: "connections", primaryOnly: true, measure: round.connectionPercent},
+	{name: "locks", primaryOnly: true, measure: round.lockWaiters},
+	{name: "errors", primaryOnly: true, measure: round.connectionErrorRate},
+}
+
+// errNoValue means that a check has no value in this round, and that this needs no attention. For
+// example, a rate needs two readings, and the server and write checks already handle an
+// unresponsive server.
+var errNoValue = errors.New("no value")
+
+// round holds the inputs that the measurements of one round share.
+type round struct {
+	*checker
+	health     config.Health
+	disk       *detect.Disk            // nil if it is not known yet
+	serverLoad func() (db.Load, error) // queries the server at most once per round
+}
+
+// counters are the previous readings of the checks that measure a difference.
+type counters struct {
+	cpu     hoststat.CPUTimes
+	disk    hoststat.DiskStats
+	diskAt  cluster.Instant // when disk was read; 0 if there is no valid reading
+	diskDir string          // the directory whose disk was read
+	load    db.Load
+	loadAt  cluster.Instant // when load was read; 0 if not in this epoch
+}
+
+func (r round) cpuPercent() (float64, error) {
+	cpu, err := hoststat.ReadCPU()
+	if err != nil {
+		return 0, err
+	}
+	percent, ok := cpu.UsagePercent(r.previous.cpu)
+	r.previous.cpu = cpu
+	if !ok {
+		return 0, errNoValue
+	}
+	return percent, nil
+}
+
+func (round) memoryPercent() (float64, error) { return hoststat.MemoryPercent() }
+
+func (r round) isDiskKnown() bool { return r.disk != nil && r.disk.Size > 0 }
+
+func (r round) diskPercent() (float64, error) {
+	if !r.isDiskKnown() {
+		return 0, errNoValue
+	}
+	return 100 - float64(r.disk.Free)*100/float64(r.disk.Size), nil
+}
+
+// diskLatency returns the latency of the data directory's disk in milliseconds. If the kernel has
+// no statistics for it, as for a network file system, the check is reported as unknown only if its
+// action is failover.
+func (r round) diskLatency() (float64, error) {
+	if !r.isDiskKnown() {
+		return 0, errNoValue
+	}
+	stats, err := r.readDiskStats(r.disk.Dir)
+	if err != nil {
+		r.previous.diskAt = 0
+		if errors.Is(err, hoststat.ErrNoDisk) && r.health.DiskLatency.Action != config.ActionFailover {
+			return 0, errNoValue
+		}
+		return 0, err
+	}
+	before, now := r.previous, clock.Now()
+	r.previous.disk, r.previous.diskAt, r.previous.diskDir = stats, now, r.disk.Dir
+	if before.diskAt == 0 || before.diskDir != r.disk.Dir {
+		return 0, errNoValue
+	}
+	return float64(stats.AverageLatency(before.disk, now.Sub(before.diskAt))) / float64(time.Millisecond), nil
+}
+
+// writeLatency returns the duration of the last write probe in milliseconds.
+func (r round) writeLatency() (float64, error) {
+	took := r.host.LastWriteDuration()
+	if took <= 0 {
+		return 0, errNoValue
+	}
+	return float64(took.Milliseconds()), nil
+}
+
+func (r round) connectionPercent() (float64, error) {
+	load, err := r.serverLoad()
+	if err != nil || load.MaxConnections <= 0 {
+		return 0, errNoValue
+	}
+	return float64(load.Connections) * 100 / float64(load.MaxConnections), nil
+}
+
+func (r round) lockWaiters() (float64, error) {
+	load, err := r.serverLoad()
+	if err != nil {
+		return 0, errNoValue
+	}
+	return float64(load.LockWaiters), nil
+}
+
+// connectionErrorRate returns the failed connections per minute since the previous reading.
+func (r round) connectionErrorRate() (float64, error) {
+	load, err := r.serverLoad()
+	if err != nil {
+		return 0, errNoValue
+	}
+	before, now := r.previous, clock.Now()
+	r.previous.load, r.previous.loadAt = load, now
+	minutes := now.Sub(before.loadAt).Minutes()
+	if before.loadAt == 0 || minutes <= 0 || load.FailedConnections < before.load.FailedConnections {
+		return 0, errNoValue
+	}
+	return float64(load.FailedConnections-before.load.FailedConnections) / minutes, nil
+}

@@ -1,0 +1,150 @@
+// Package healthcheck runs the resource health checks that the health: block of the configuration
+// defines. It measures the host and the server, queries Prometheus, and reports the limits that have
+// been exceeded for long enough. Package decide determines whether a breach causes a failover.
+package healthcheck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// Host provides the measurements that the agent takes for other purposes as well.
+type Host interface {
+	IsPrimary() bool
+	// Disk returns the latest state of the data directory's disk, or nil if it is not known yet.
+	Disk() *detect.Disk
+	// LastWriteDuration returns how long the last write probe took, or 0 if none has succeeded in
+	// this epoch.
+	LastWriteDuration() time.Duration
+	ServerLoad(ctx context.Context) (db.Load, error)
+}
+
+// Options configures the health checks.
+type Options struct {
+	Node cluster.NodeName
+	Host Host
+	// Config returns the active configuration, and the passwords of the Prometheus checks by name.
+	Config func() (config.Health, map[string]config.Secret)
+	// Report receives the result of every round: the breaches, and a description of the checks that
+	// could not be measured.
+	Report func(breaches []cluster.CheckBreach, unknown string)
+	Log    *slog.Logger
+}
+
+// Run runs the checks periodically until ctx is cancelled.
+func Run(ctx context.Context, o Options) {
+	c := newChecker(o.Node, o.Host)
+	var logged []cluster.CheckBreach
+	for next := range clock.Wakeups(ctx, nil) {
+		health, passwords := o.Config()
+		next.Reset(health.Every)
+		c.passwords = passwords
+		breaches := c.measure(ctx, health, o.Host.IsPrimary())
+		if ctx.Err() != nil {
+			return
+		}
+		if !slices.Equal(breaches, logged) {
+			o.Log.Info("resource check results changed", "strains", breaches)
+			logged = breaches
+		}
+		o.Report(breaches, c.failedChecks())
+	}
+}
+
+// checker holds the state of the checks between two rounds.
+type checker struct {
+	self          cluster.NodeName
+	host          Host
+	passwords     map[string]config.Secret // of the Prometheus checks, by name
+	readDiskStats func(dir string) (hoststat.DiskStats, error)
+
+	gauges   map[string]detect.Gauge
+	unknown  map[string]string // checks that could not be measured, and why
+	previous counters
+}
+
+func newChecker(self cluster.NodeName, host Host) *checker {
+	return &checker{self: self, host: host, readDiskStats: hoststat.ReadDiskStats, gauges: map[string]detect.Gauge{}}
+}
+
+// measure takes every measurement once and returns the threshold breaches that have lasted long
+// enough.
+func (c *checker) measure(ctx context.Context, h config.Health, isPrimary bool) []cluster.CheckBreach {
+	c.unknown = map[string]string{}
+	ctx, cancel := context.WithTimeout(ctx, max(h.Every, time.Second))
+	defer cancel()
+	r := round{checker: c, health: h, disk: c.host.Disk(),
+		serverLoad: sync.OnceValues(func() (db.Load, error) { return c.host.ServerLoad(ctx) })}
+	if !isPrimary {
+		c.previous.loadAt = 0
+	}
+	for _, check := range builtinChecks {
+		if check.primaryOnly && !isPrimary {
+			delete(c.gauges, check.name)
+			continue
+		}
+		value, err := check.measure(r)
+		c.record(h.Threshold(check.name), roundToTenth(value), err)
+	}
+	for _, q := range h.Prometheus {
+		value, err := c.queryPrometheus(ctx, q)
+		c.record(q.Threshold(), value, err)
+	}
+
+	var breaches []cluster.CheckBreach
+	for _, name := range slices.Sorted(maps.Keys(c.gauges)) {
+		if b := c.gauges[name].Breach(detect.Threshold{Name: name}); b != nil {
+			breaches = append(breaches, *b)
+		}
+	}
+	return breaches
+}
+
+// record stores the result of one measurement. After an error, the check keeps its previous state.
+func (c *checker) record(t detect.Threshold, value float64, err error) {
+	switch {
+	case err == nil:
+		c.gauges[t.Name] = c.gauges[t.Name].Observe(value, clock.Now(), t)
+	case !errors.Is(err, errNoValue):
+		c.unknown[t.Name] = err.Error()
+	}
+}
+
+// failedChecks describes the checks that could not be measured in the last round.
+func (c *checker) failedChecks() string {
+	var parts []string
+	for _, name := range slices.Sorted(maps.Keys(c.unknown)) {
+		parts = append(parts, name+": "+c.unknown[name])
+	}
+	return strings.Join(parts, "; ")
+}
+
+// queryPrometheus runs one Prometheus query and returns its worst value.
+func (c *checker) queryPrometheus(ctx context.Context, q config.PrometheusQuery) (float64, error) {
+	values, err := hoststat.QueryPrometheus(ctx, q.URLWithLogin(c.passwords[q.Name]), strings.ReplaceAll(q.Query, "$node", string(c.self)))
+	switch {
+	case errors.Is(err, hoststat.ErrNoData):
+		return 0, err
+	case err != nil:
+		return 0, fmt.Errorf("the query failed: %w", err)
+	case q.Below != "":
+		return slices.Min(values), nil
+	}
+	return slices.Max(values), nil
+}
+
+func roundToTenth(v float64) float64 { return float64(int(v*10+0.5)) / 10 }

@@ -1,0 +1,171 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/ops/join"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// Nodes implements server.Agent.
+func (m *Manager) Nodes(ctx context.Context) ([]api.NodeInfo, error) {
+	open, err := m.invitations(ctx)
+	if err != nil {
+		return nil, api.NewStoreUnavailableError(err)
+	}
+	all := []api.NodeInfo{}
+	for _, n := range m.opts.ActiveConfig().Nodes {
+		row := api.NodeInfo{Name: n.Name, Role: n.Role, Address: n.Address.String(), Site: n.Site, State: api.NodeMember}
+		if i, joins := open[n.Name]; joins {
+			row.State, row.Expires = api.NodeJoining, i.Expires
+			delete(open, n.Name)
+		}
+		all = append(all, row)
+	}
+	for _, n := range slices.Sorted(maps.Keys(open)) {
+		i := open[n]
+		row := api.NodeInfo{Name: n, Role: i.Node.Role, Address: i.Address.String(), Site: i.Node.Site,
+			State: api.NodeInvited, Expires: i.Expires}
+		if i.Host != "" {
+			row.State = api.NodeJoining
+		}
+		all = append(all, row)
+	}
+	return all, nil
+}
+
+// AddNode implements server.Agent.
+func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request api.AddNodeRequest, ttl time.Duration) (
+	api.NodeInvitation, error) {
+	result := api.NodeInvitation{Node: name}
+	c := m.opts.ActiveConfig()
+	addr, err := netip.ParseAddr(strings.TrimSpace(request.Address))
+	n := config.Node{Name: name, Role: cmp.Or(request.Role, cluster.DataRole), Address: addr.Unmap(), Site: request.Site,
+		Prefer: request.Prefer, Never: request.Never}
+	switch existing, exists := c.NodeByName(name); {
+	case m.link == nil:
+		return result, newAPIError(http.StatusConflict, "add tls: to the configuration files of all nodes", "the agents have no certificates, which are required to add a node")
+	case exists:
+		return result, newAPIError(http.StatusConflict, fmt.Sprintf("choose another name; or, if that host is permanently lost, run `baton node remove %s` first", name),
+			"%s (%s) is already a node of this cluster", name, existing.Address)
+	case err != nil:
+		return result, newAPIError(http.StatusBadRequest, "specify an address, such as "+string(name)+"=10.0.0.14", "%q is not an IP address", request.Address)
+	case n.Role != cluster.DataRole && n.Role != cluster.WitnessRole:
+		return result, newAPIError(http.StatusBadRequest, "use data or witness", "%q is not a valid role", n.Role)
+	}
+
+	own := join.KeyPair{Cert: []byte(request.Cert), Key: []byte(request.Key)}
+	bundle, found := join.BuildBundle(c, n, own)
+	if bad := found.Errors(); len(bad) > 0 {
+		return result, newAPIError(http.StatusBadRequest, "", "%s cannot be a node of this cluster: %s", name, formatFindings(bad))
+	}
+	result.Notes = m.joinWarnings(ctx, c, n, bundle, found)
+	if request.DryRun {
+		return result, nil
+	}
+	if err := m.identity.VerifyNodeCert(own.Cert, own.Key, string(name), n.Address, m.opts.Wall()); err != nil {
+		return result, newAPIError(http.StatusBadRequest, "", "%v", err)
+	}
+
+	secret := join.NewSecret()
+	i, err := join.NewInvitation(secret, cluster.Node{Name: name, Role: n.Role, Site: n.Site, Preference: n.Prefer, NeverPromote: n.Never},
+		n.Address, own, auth.PrincipalFromContext(ctx).Name, m.opts.Wall(), ttl)
+	if err != nil {
+		return result, err
+	}
+	if err := m.putInvitation(ctx, i); err != nil {
+		return result, api.NewStoreUnavailableError(err)
+	}
+	token := join.InvitationToken{Secret: secret, CAFingerprint: m.identity.Fingerprint(), Agents: m.joinAddresses(c, n.Role)}
+	result.Invitation, result.Expires = token.String(), i.Expires
+	if request.File {
+		bundle.Token = result.Invitation
+		if result.File, err = m.withVersions(bundle).Encode(); err != nil {
+			return result, err
+		}
+	}
+	return result, nil
+}
+
+func formatFindings(found config.Findings) string {
+	var all []string
+	for _, f := range found {
+		all = append(all, f.String())
+	}
+	return strings.Join(all, "\n  ")
+}
+
+// joinAddresses returns the agents that can admit a node, this one first. For a data node, the
+// other agents must be data nodes, because they have the database passwords.
+func (m *Manager) joinAddresses(c *config.Config, role cluster.Role) []netip.AddrPort {
+	all := []netip.AddrPort{c.PeerLinkAddress(c.Self())}
+	for _, n := range c.Nodes {
+		if n.Name != c.Node && (role == cluster.WitnessRole || n.Role == cluster.DataRole) && len(all) < 5 {
+			all = append(all, c.PeerLinkAddress(n))
+		}
+	}
+	return all
+}
+
+// withVersions adds the versions of the agent and of the primary's server, which the new host
+// compares with its own.
+func (m *Manager) withVersions(b join.Bundle) join.Bundle {
+	snap, _ := m.opts.Snapshot()
+	b.Build, b.Primary = m.opts.Build, snap.Facts[snap.Record.Primary].Value.Server.Version
+	return b
+}
+
+// joinWarnings returns what the operator should know before a new node joins.
+func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.Node, b join.Bundle, found config.Findings) []string {
+	s := c.Settings()
+	s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role})
+	all := []string{decide.DescribeFaultTolerance(s)}
+	_, current := config.Load(c.File)
+	for _, f := range found {
+		known := slices.ContainsFunc(current, func(o config.Finding) bool { return o.Problem == f.Problem })
+		if !known && !strings.Contains(f.Problem, "voters survive") { // decide.DescribeFaultTolerance already covers this
+			all = append(all, f.Problem+": "+f.Remedy)
+		}
+	}
+	if why := checkNewHostPort(ctx, c.PeerLinkAddress(n)); why != "" {
+		all = append(all, why)
+	}
+	if down := m.unresponsiveNodes(); len(down) > 0 {
+		all = append(all, fmt.Sprintf("%s does not respond: it will learn about %s when it returns", api.JoinNames(down), n.Name))
+	}
+	for _, file := range b.MissingFiles {
+		all = append(all, fmt.Sprintf("copy %s to the same path on %s: the file is outside the configuration directory", file, n.Name))
+	}
+	return append(all, join.ManualSteps(c, n)...)
+}
+
+// checkNewHostPort returns a warning if the new host does not respond or the port is already in
+// use. It returns "" if the host refuses the connection.
+func checkNewHostPort(ctx context.Context, at netip.AddrPort) string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", at.String())
+	switch {
+	case err == nil:
+		_ = conn.Close()
+		return fmt.Sprintf("a process is already listening on %s: if it is an agent, stop it first", at)
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return ""
+	}
+	return fmt.Sprintf("%s does not respond: the host is down, or a firewall drops packets to port %d", at.Addr(), at.Port())
+}

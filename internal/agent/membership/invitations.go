@@ -1,0 +1,105 @@
+package membership
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/ops/join"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// invitationsKind is the kind of the store notes that hold invitations, keyed by node name.
+const invitationsKind = "invitations"
+
+// pendingJoins caches whether any invitation is open, in which case a host may connect without a
+// certificate. The store is queried at most once per second, however many hosts connect.
+type pendingJoins struct {
+	mu        sync.Mutex
+	checkedAt cluster.Instant
+	expected  bool
+}
+
+const pendingJoinsCacheTTL = time.Second
+
+// HasPendingJoins reports whether any invitation is open.
+func (m *Manager) HasPendingJoins(ctx context.Context) bool {
+	cache := &m.pendingJoins
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if now := clock.Now(); cache.checkedAt == 0 || now.Sub(cache.checkedAt) >= pendingJoinsCacheTTL {
+		all, err := m.invitations(ctx)
+		if err != nil {
+			return true // the agent may be starting; the caller gets that error later
+		}
+		cache.checkedAt, cache.expected = now, len(all) > 0
+	}
+	return cache.expected
+}
+
+// invitations returns the valid invitations, keyed by node.
+func (m *Manager) invitations(ctx context.Context) (map[cluster.NodeName]join.Invitation, error) {
+	all, err := m.opts.Notes.SharedNotes(ctx, invitationsKind)
+	if err != nil {
+		return nil, err
+	}
+	valid := map[cluster.NodeName]join.Invitation{}
+	for name, b := range all {
+		i, err := join.DecodeInvitation(b)
+		if err != nil {
+			m.opts.Log.Warn("failed to decode an invitation", "of", name, "err", err)
+			continue
+		}
+		if !i.IsExpired(m.opts.Wall()) && !m.hasJoined(i.Node.Name) {
+			valid[i.Node.Name] = i
+		}
+	}
+	return valid, nil
+}
+
+// hasJoined reports whether a node belongs to the cluster and its agent has published a fact. Its
+// invitation then counts as used.
+func (m *Manager) hasJoined(n cluster.NodeName) bool {
+	snap, _ := m.opts.Snapshot()
+	_, listed := snap.Settings.Node(n)
+	_, hasFact := snap.Facts[n]
+	return listed && hasFact
+}
+
+func (m *Manager) putInvitation(ctx context.Context, i join.Invitation) error {
+	b, err := json.Marshal(i)
+	if err != nil {
+		return err
+	}
+	m.pendingJoins.mu.Lock()
+	m.pendingJoins.checkedAt = 0 // invalidate the cache, so that the new host can connect at once
+	m.pendingJoins.mu.Unlock()
+	return m.opts.Notes.PutNote(ctx, invitationsKind, string(i.Node.Name), b, 0)
+}
+
+// claimInvitation finds the invitation that a host presents. After its first use, an invitation is
+// valid only for that host.
+func (m *Manager) claimInvitation(ctx context.Context, q join.Request) (join.Invitation, error) {
+	all, err := m.invitations(ctx)
+	if err != nil {
+		return join.Invitation{}, fmt.Errorf("%w: %w", peer.ErrRetryLater, err)
+	}
+	for _, i := range all {
+		switch {
+		case !i.HasSecret(q.Secret):
+			continue
+		case q.Host == "" || i.Host != "" && i.Host != q.Host:
+			return i, fmt.Errorf("another host has used the invitation of %s: if that was not you, the invitation has leaked; invite %s again with `baton node add`", i.Node.Name, i.Node.Name)
+		case i.Host == "":
+			i.Host = q.Host
+			return i, m.putInvitation(ctx, i)
+		}
+		return i, nil
+	}
+	return join.Invitation{}, errors.New("there is no such invitation: it has expired, was used or was revoked; create a new one with `baton node add`")
+}

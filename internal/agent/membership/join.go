@@ -1,0 +1,110 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/ops/join"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// registerJoinHandlers registers the peer handlers that a new host may call before it has a
+// certificate.
+func (m *Manager) registerJoinHandlers(link Link) {
+	handle := func(path string, respond func(context.Context, join.Invitation, string) (any, error)) {
+		link.HandleGuest(path, func(ctx context.Context, from string, body []byte) (any, error) {
+			var q join.Request
+			if err := json.Unmarshal(body, &q); err != nil {
+				return nil, fmt.Errorf("decode the request: %w", err)
+			}
+			i, err := m.claimInvitation(ctx, q)
+			if err != nil {
+				return nil, err
+			}
+			return respond(ctx, i, q.Secret)
+		})
+	}
+	handle("files", func(_ context.Context, i join.Invitation, secret string) (any, error) { return m.joinBundle(i, secret) })
+	handle("enter", func(ctx context.Context, i join.Invitation, _ string) (any, error) { return m.admitNode(ctx, i) })
+}
+
+func invitedNode(i join.Invitation) config.Node {
+	return config.Node{Name: i.Node.Name, Role: i.Node.Role, Address: i.Address, Site: i.Node.Site, Prefer: i.Node.Preference,
+		Never: i.Node.NeverPromote}
+}
+
+func (m *Manager) joinBundle(i join.Invitation, secret string) (join.Bundle, error) {
+	own, err := i.Unseal(secret)
+	if err != nil {
+		return join.Bundle{}, err
+	}
+	b, found := join.BuildBundle(m.opts.ActiveConfig(), invitedNode(i), own)
+	return m.withVersions(b), found.Err()
+}
+
+// admitNode performs the next step of adding a node to the cluster, and returns the progress. The
+// new host calls it repeatedly until its agent may start. If this agent is replaced meanwhile, the
+// host continues with another one.
+func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progress, error) {
+	n := i.Node.Name
+	e := join.Progress{Node: n, State: join.StateSpreading}
+	if e.Waits = m.pendingSettingsRollout(ctx); e.Waits != "" {
+		return e, nil
+	}
+	if _, in := m.opts.ActiveConfig().NodeByName(n); !in {
+		e.Waits = "notifying the other nodes"
+		action := auth.Action{At: auth.FormatTimestamp(m.opts.Wall()), ID: "join-" + string(n), Node: string(m.opts.Config.Node),
+			Who: auth.Principal{Name: cmp.Or(i.By, "somebody"), From: i.Address.String()}, What: "let " + string(n) + " in, by invitation"}
+		err := m.changeNodes(ctx, i.By, string(n)+" joins", nil, func(nodes []config.Node) []config.Node {
+			return append(nodes, invitedNode(i))
+		})
+		if apiErr, ok := errors.AsType[*api.Error](err); ok &&
+			(apiErr.Status >= http.StatusInternalServerError || apiErr.Status == http.StatusPreconditionFailed) {
+			e.Waits = apiErr.Message // the store is unavailable, or the settings changed concurrently
+			return e, nil
+		}
+		action.Result = string(api.Done)
+		if err != nil {
+			action.Result, action.Detail = string(api.Refused), err.Error()
+		}
+		if auditErr := auth.RecordAction(ctx, m.opts.Notes, action); auditErr != nil {
+			m.opts.Log.Warn("failed to record an action in the audit log", "what", action.What, "err", auditErr)
+		}
+		return e, err
+	}
+
+	if err := m.inviteMember(ctx, n); err != nil {
+		e.Waits = err.Error() // a membership change needs all members to be up for a while
+		return e, nil
+	}
+	e.State = join.StateExpected
+	return e, nil
+}
+
+// inviteMember adds a new member for the node to the embedded store, unless the node already has
+// one that responds.
+func (m *Manager) inviteMember(ctx context.Context, n cluster.NodeName) error {
+	s, err := m.opts.JoinedStore()
+	if err != nil || s.EmbeddedMember() == nil {
+		return err
+	}
+	all, err := m.StoreMembers(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(all, func(o api.StoreMember) bool {
+		return o.Node == n && o.State != api.MemberInvited && o.Error == ""
+	}) {
+		return nil
+	}
+	_, err = s.EmbeddedMember().Invite(ctx, n)
+	return err
+}

@@ -1,0 +1,58 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// changeNodes proposes cluster settings with a changed list of nodes. Unresponsive nodes receive
+// the change when they return. Nodes that are being removed are not asked to validate it.
+func (m *Manager) changeNodes(ctx context.Context, by, why string, removed []cluster.NodeName,
+	change func([]config.Node) []config.Node) error {
+	skipped := append(slices.Clone(removed), m.unresponsiveNodes()...)
+	slices.Sort(skipped)
+	nodes := change(slices.Clone(m.opts.ActiveConfig().Nodes))
+	return m.opts.Settings.ChangeNodes(ctx, by, why, nodes, slices.Compact(skipped))
+}
+
+// unresponsiveNodes returns the other nodes that have sent no recent heartbeat.
+func (m *Manager) unresponsiveNodes() (names []cluster.NodeName) {
+	snap, _ := m.opts.Snapshot()
+	for _, row := range api.NewStatus(snap).Nodes {
+		if row.Part == api.RoleUnreachable && row.Name != m.opts.Config.Node {
+			names = append(names, row.Name)
+		}
+	}
+	return names
+}
+
+// pendingSettingsRollout describes which nodes do not run with the latest cluster settings yet. It
+// returns "" if all running nodes do.
+func (m *Manager) pendingSettingsRollout(ctx context.Context) string {
+	snap, ok := m.opts.Snapshot()
+	if !ok {
+		return fmt.Sprintf("the agent of %s is still starting", m.opts.Config.Node)
+	}
+	latest, err := m.opts.Settings.LatestVersion(ctx)
+	if err != nil {
+		return err.Error()
+	}
+	var others []cluster.NodeName
+	if latest != m.opts.ActiveConfig().Shared.Version {
+		others = append(others, m.opts.Config.Node)
+	}
+	for _, row := range api.NewStatus(snap).Nodes {
+		if row.ConfigDiffers && row.Part != api.RoleUnreachable {
+			others = append(others, row.Name)
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("waiting for %s to apply the new settings", api.JoinNames(others))
+}

@@ -1,0 +1,121 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// ErrNodeRemoved means that this node was permanently removed from its cluster.
+var ErrNodeRemoved = errors.New("this node was removed from its cluster")
+
+// removal is saved on a removed node to prevent its agent from starting again.
+type removal struct {
+	Cluster string `json:"cluster"`
+	By      string `json:"by"`
+	At      string `json:"at"` // RFC 3339
+}
+
+// removalFile returns the path of the removal file in the state directory. `baton join` moves it
+// away together with the other files there.
+func removalFile(c *config.Config) string { return filepath.Join(c.StateDir(), "removed.json") }
+
+// err returns ErrNodeRemoved with the next steps that the operator can take on this host.
+func (d removal) err(c *config.Config) error {
+	server := "Its server is read-only and no longer replicates"
+	if c.Mode == cluster.ModeObserve {
+		server = "Its server was not changed"
+	}
+	return fmt.Errorf("%w %s at %s, by %s. %s. To clean up: apt-get purge baton. To add the node again: `baton node add %s=%s` on a node of the cluster, and `baton join` here", ErrNodeRemoved, d.Cluster, d.At, d.By, server, c.Node, c.Self().Address)
+}
+
+// CheckNotRemoved returns an error if this node no longer belongs to the cluster.
+func CheckNotRemoved(c *config.Config) error {
+	var d removal
+	err := atomicfile.ReadJSON(removalFile(c), &d)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return fmt.Errorf("check whether this node was removed: %w", err)
+	}
+	return d.err(c)
+}
+
+// Peer paths that make a node stop replicating before its removal, and that notify it of the
+// removal.
+const (
+	stopReplicationPath = "stand-down"
+	removeNodePath      = "dismiss"
+)
+
+// registerRemovalHandlers registers the peer handlers that another node calls to remove a node.
+func (m *Manager) registerRemovalHandlers(link Link) {
+	link.Handle(stopReplicationPath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
+		if m.opts.Config.Mode == cluster.ModeObserve {
+			return false, errors.New("the node is in observe mode and does not change its server")
+		}
+		m.opts.Log.Warn("this node is about to be removed: stopping replication", "by", by, "said", from)
+		return true, m.opts.Agent.StopReplication(ctx)
+	}))
+	link.Handle(removeNodePath, peer.JSONHandler(func(ctx context.Context, from cluster.NodeName, by string) (bool, error) {
+		primary, err := m.opts.Agent.Primary(ctx)
+		if err != nil {
+			return false, err
+		}
+		if primary == m.opts.Config.Node {
+			return false, errors.New("the node is the primary: run a switchover first")
+		}
+		d := removal{Cluster: m.opts.Config.Cluster, By: by, At: m.opts.Wall().UTC().Format(time.RFC3339)}
+		if err := atomicfile.WriteJSON(removalFile(m.opts.Config), d); err != nil {
+			return false, err
+		}
+		m.opts.Log.Warn("this node was removed from the cluster", "by", by, "said", from)
+		time.AfterFunc(removalExitDelay, func() { m.opts.Agent.Stop(d.err(m.opts.Config)) })
+		return true, nil
+	}))
+}
+
+// removalExitDelay gives the response time to be sent before a removed agent exits.
+const removalExitDelay = 100 * time.Millisecond
+
+// removalCheckInterval is how often a node that cannot reach the store checks whether the other
+// nodes still know it.
+const removalCheckInterval = time.Minute
+
+// WatchOwnRemoval logs why the store is unreachable if this node was removed while its host was
+// down: the other nodes reject its certificate. Its server stays closed to clients.
+func (m *Manager) WatchOwnRemoval(ctx context.Context) {
+	if m.link == nil {
+		return
+	}
+	clock.RunEvery(ctx, removalCheckInterval, func() {
+		unreachable, err := m.opts.Agent.IsStoreUnreachable(ctx)
+		if err != nil || !unreachable {
+			return
+		}
+		rejections := 0
+		for _, n := range m.opts.Config.Nodes {
+			if n.Name == m.opts.Config.Node {
+				continue
+			}
+			call, cancel := context.WithTimeout(ctx, 2*time.Second)
+			if errors.Is(m.opts.Agent.PingPeer(call, n.Name), peer.ErrNotMember) {
+				rejections++
+			}
+			cancel()
+		}
+		if rejections > len(m.opts.Config.Nodes)/2 {
+			m.opts.Log.Error("most other nodes reject this node: it was removed from the cluster while it was down. Its server stays closed to clients; to clean up: apt-get purge baton. To add it again: `baton node add` on another node, and `baton join` here", "of", rejections)
+		}
+	})
+}

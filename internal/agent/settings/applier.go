@@ -1,0 +1,64 @@
+package settings
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/node"
+)
+
+// Agent is the local agent, whose configuration an Applier changes.
+type Agent interface {
+	ActiveConfig() *config.Config
+	// ActivateConfig makes c the active configuration, or changes nothing and returns an error. The
+	// returned function passes c to the running components.
+	ActivateConfig(c *config.Config) (propagate func(), err error)
+	// RestartEndsBGPSessions reports whether a restart now would end the primary's BGP sessions.
+	RestartEndsBGPSessions(ctx context.Context) (bool, error)
+	// HandOverPrimaryRole performs a switchover if this node is the primary.
+	HandOverPrimaryRole(ctx context.Context, why string)
+	// PrepareRestart returns the function that replaces the agent in place.
+	PrepareRestart(ctx context.Context) (replace func() error, err error)
+}
+
+// Loop runs functions in the agent's main loop, which owns the node's state.
+type Loop interface {
+	// Post queues f.
+	Post(f func(*node.Node))
+	// Call queues f and waits until it has run. If ctx ends first, f may still run later.
+	Call(ctx context.Context, f func(*node.Node)) error
+}
+
+// queryLoop runs a function in the main loop and returns its result.
+func queryLoop[T any](ctx context.Context, l Loop, query func(*node.Node) T) (T, error) {
+	var result, zero T
+	if err := l.Call(ctx, func(n *node.Node) { result = query(n) }); err != nil {
+		return zero, err // the main loop may still write to result
+	}
+	return result, nil
+}
+
+// ApplierOptions configures an Applier.
+type ApplierOptions struct {
+	Config       *config.Config // the configuration at startup
+	Agent        Agent
+	Loop         Loop
+	Store        Store
+	StoreTimeout time.Duration // of one call to the store
+	// Exec replaces an agent that does not take part in the cluster yet. It is nil if the agent
+	// cannot be replaced in place.
+	Exec func() error
+	Log  *slog.Logger
+}
+
+// Applier activates new cluster settings, and changes of the configuration file, on this node.
+type Applier struct {
+	opts     ApplierOptions
+	reloadMu sync.Mutex // held while the configuration is reloaded
+}
+
+// NewApplier returns an Applier for a node that has joined the store.
+func NewApplier(o ApplierOptions) *Applier { return &Applier{opts: o} }

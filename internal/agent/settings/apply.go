@@ -1,0 +1,223 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/ops/preflight"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+const (
+	// restartTurnPollInterval is how often a node checks whether it is its turn to restart.
+	restartTurnPollInterval = 100 * time.Millisecond
+	// retryInterval is the delay before a failed attempt to apply settings is retried.
+	retryInterval = 5 * time.Second
+)
+
+// ApplyMissed applies the cluster settings that changed while this agent was down, before
+// it takes part in the cluster. It does not wait for the store, because a primary's lease is
+// running out; Run then applies the settings later.
+func (a *Applier) ApplyMissed(ctx context.Context) {
+	call, cancel := context.WithTimeout(ctx, 2*a.opts.Config.Settings().StoreTimeout)
+	all, _, err := readVersions(call, a.opts.Store)
+	cancel()
+	next, now := latest(all), a.opts.Agent.ActiveConfig()
+	if err != nil || next.Version <= now.Shared.Version {
+		return
+	}
+	wanted, changes, found := now.PreviewShared(next)
+	if wanted != nil {
+		found = append(found, preflight.CheckStart(ctx, wanted)...)
+	}
+	if len(found.Errors()) > 0 {
+		return // Run reports the errors
+	}
+	if !needsRestart(changes) {
+		err = a.reloadWith(next)
+	} else if a.opts.Exec != nil {
+		a.opts.Log.Info("the cluster settings have changed: restarting the agent to apply them", "version", next.Version)
+		err = a.saveAndActivate(next, a.opts.Exec)
+	}
+	if err != nil {
+		a.opts.Log.Error("failed to apply the cluster settings", "version", next.Version, "err", err)
+	}
+}
+
+func needsRestart(changes []config.Change) bool {
+	return slices.ContainsFunc(changes, func(c config.Change) bool { return c.Reason != "" })
+}
+
+// Run applies every new version of the settings until ctx is cancelled.
+func (a *Applier) Run(ctx context.Context) {
+	updates := make(chan config.Shared)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	watcher.Go(func() { a.watch(ctx, updates) })
+	var next config.Shared
+	var since cluster.Instant
+	retry := time.NewTimer(0)
+	defer retry.Stop()
+	<-retry.C
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case next = <-updates:
+			since = clock.Now()
+		case <-retry.C:
+		}
+		if wait := a.apply(ctx, next, since); wait > 0 {
+			retry.Reset(wait)
+		}
+	}
+}
+
+// watch sends the latest version of the settings to the channel whenever it changes.
+func (a *Applier) watch(ctx context.Context, updates chan<- config.Shared) {
+	for ctx.Err() == nil {
+		call, cancel := context.WithTimeout(ctx, a.opts.StoreTimeout)
+		all, at, err := readVersions(call, a.opts.Store)
+		cancel()
+		if err == nil {
+			select {
+			case updates <- latest(all):
+			case <-ctx.Done():
+				return
+			}
+			err = a.opts.Store.WaitForNoteChange(ctx, noteKind, at)
+		}
+		if err != nil && ctx.Err() == nil {
+			a.opts.Log.Debug("failed to watch the cluster settings", "err", err)
+			clock.Sleep(ctx, time.Second)
+		}
+	}
+}
+
+// apply performs the next possible step to activate a version on this node. It returns the
+// delay before it must be called again, or 0 if nothing is left to do.
+func (a *Applier) apply(ctx context.Context, next config.Shared, since cluster.Instant) time.Duration {
+	now := a.opts.Agent.ActiveConfig()
+	if next.Version == now.Shared.Version && next.Text == now.Shared.Text {
+		a.reportOutdated("")
+		return 0
+	}
+	if next.Version < now.Shared.Version {
+		// The store was restored or recreated, or this host comes from another cluster.
+		adoption, err := queryLoop(ctx, a.opts.Loop, func(n *node.Node) versionAdoption { return adoptionOf(n, now.Shared.Version, clock.Now()) })
+		switch {
+		case err != nil || adoption == adoptionUnknown:
+			return time.Second
+		case adoption == adoptedByMajority:
+			return a.restoreInStore(ctx, now.Shared)
+		}
+	}
+	failed := func(err error) time.Duration {
+		a.opts.Log.Warn("failed to apply the cluster settings, will retry", "version", next.Version, "err", err)
+		a.reportOutdated(fmt.Sprintf("version %d is not active on this node: %v", next.Version, err))
+		return retryInterval
+	}
+	wanted, changes, found := now.PreviewShared(next)
+	if wanted == nil {
+		return failed(found.Err())
+	}
+	if !needsRestart(changes) {
+		if err := a.reloadWith(next); err != nil {
+			return failed(err)
+		}
+		a.reportOutdated("")
+		return 0
+	}
+
+	compatible := now.CompatibleRuleHashes(now.Previous, wanted)
+	turn, err := queryLoop(ctx, a.opts.Loop, func(n *node.Node) bool {
+		n.CompatibleRules = compatible
+		return isTurnToRestart(n, next, since, clock.Now())
+	})
+	switch {
+	case err != nil:
+		return retryInterval
+	case !turn:
+		return restartTurnPollInterval
+	}
+	if err := preflight.CheckStart(ctx, wanted).Err(); err != nil {
+		return failed(err) // a new agent would not start
+	}
+	if endsSessions, err := a.opts.Agent.RestartEndsBGPSessions(ctx); next.HandOver && endsSessions && err == nil {
+		a.opts.Agent.HandOverPrimaryRole(ctx, "its agent is replaced for new settings of the cluster")
+	}
+	err = a.saveAndActivate(next, func() error {
+		replace, err := a.opts.Agent.PrepareRestart(ctx)
+		if err != nil {
+			return err
+		}
+		return replace()
+	})
+	if clock.Now().Sub(since) < rolloutNodeTimeout {
+		a.opts.Log.Info("this agent cannot restart for the new cluster settings yet", "version", next.Version, "err", err)
+		return time.Second // usually a step is still in progress
+	}
+	return failed(err)
+}
+
+// reportOutdated raises a condition that explains why this node does not run the latest
+// settings. An empty reason clears it.
+func (a *Applier) reportOutdated(why string) {
+	a.opts.Loop.Post(func(n *node.Node) { n.Conditions.Set(cluster.SettingsOutdated, why) })
+}
+
+// restoreInStore writes this node's version of the settings to a store that was restored or
+// recreated.
+func (a *Applier) restoreInStore(ctx context.Context, own config.Shared) time.Duration {
+	b, err := own.Encode()
+	if err == nil {
+		call, cancel := context.WithTimeout(ctx, a.opts.StoreTimeout)
+		err = a.opts.Store.AddNote(call, noteKind, versionName(own.Version), b, maxVersions)
+		cancel()
+	}
+	if err != nil && !errors.Is(err, store.ErrConflict) {
+		a.opts.Log.Warn("failed to restore the cluster settings in the store, will retry", "version", own.Version, "err", err)
+		return retryInterval
+	}
+	return 0
+}
+
+// saveAndActivate saves a version on this node's disk and then calls activate. If activate
+// fails, the previous version is saved again.
+func (a *Applier) saveAndActivate(next config.Shared, activate func() error) error {
+	file := a.opts.Config.StoredSettingsFile()
+	now := a.opts.Agent.ActiveConfig()
+	before := config.StoredSettings{Shared: now.Shared}
+	if now.Previous != nil {
+		before.Previous = &now.Previous.Shared
+	}
+	err := atomicfile.WriteJSON(file, config.StoredSettings{Shared: next, Previous: &now.Shared})
+	if err != nil {
+		return fmt.Errorf("save the settings in %s: %w", filepath.Dir(file), err)
+	}
+	if err = activate(); err != nil {
+		err = errors.Join(err, atomicfile.WriteJSON(file, before))
+	}
+	return err
+}
+
+// reloadWith applies a version without a restart.
+func (a *Applier) reloadWith(next config.Shared) error {
+	return a.saveAndActivate(next, func() error {
+		err := a.Reload()
+		if active := a.opts.Agent.ActiveConfig().Shared.Version; err == nil && active != next.Version {
+			err = errors.New("other changes in the configuration file prevent a reload: run baton restart")
+		}
+		return err
+	})
+}

@@ -1,0 +1,167 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
+)
+
+// ChangeSettings implements server.SettingsManager.
+func (m *Manager) ChangeSettings(ctx context.Context, by string, q api.SettingsChangeRequest) (api.SettingsPlan, error) {
+	// Root on a node can read the secret files anyway; an administrator on the network cannot.
+	mayRedirect := auth.PrincipalFromContext(ctx).Method == auth.MethodSocket
+	return m.propose(ctx, by, q, mayRedirect, func(text string, all []config.Shared) (string, error) {
+		switch {
+		case q.RollbackTo != nil && *q.RollbackTo == 0:
+			return "", nil
+		case q.RollbackTo != nil:
+			i := slices.IndexFunc(all, func(s config.Shared) bool { return s.Version == *q.RollbackTo })
+			if i < 0 {
+				return "", fmt.Errorf("there is no version %d of the settings: `baton config history` lists them", *q.RollbackTo)
+			}
+			return all[i].Text, nil
+		case q.Text != "":
+			return q.Text, nil
+		}
+		var errs []error
+		for _, key := range slices.Sorted(maps.Keys(q.Set)) {
+			next, err := config.SetShared(text, key, q.Set[key])
+			if err != nil {
+				errs = append(errs, err)
+				continue
+			}
+			text = next
+		}
+		return text, errors.Join(errs...)
+	})
+}
+
+// ChangeNodes stores a new version with the given list of nodes. The skipped nodes do not validate
+// it.
+func (m *Manager) ChangeNodes(ctx context.Context, by, why string, nodes []config.Node, skipped []cluster.NodeName) error {
+	const mayRedirect = true // a new node has a certificate from the cluster's CA
+	_, err := m.propose(ctx, by, api.SettingsChangeRequest{Why: why, Without: skipped}, mayRedirect,
+		func(text string, _ []config.Shared) (string, error) { return config.SetSharedNodes(text, nodes) })
+	return err
+}
+
+// propose applies edit to the current settings, has every node validate the result, and
+// stores it as a new version if no node rejects it. edit receives the current text and all
+// versions, newest first.
+func (m *Manager) propose(ctx context.Context, by string, q api.SettingsChangeRequest, mayRedirect bool,
+	edit func(text string, all []config.Shared) (string, error)) (api.SettingsPlan, error) {
+	none := api.SettingsPlan{}
+	all, err := m.storedVersions(ctx)
+	if err != nil {
+		return none, err
+	}
+	now := latest(all)
+	if q.Base != nil && *q.Base != now.Version {
+		return none, newConflictError(now)
+	}
+	text := now.Text
+	if text == "" {
+		if text, err = m.opts.ActiveConfig().SharedText(); err != nil {
+			return none, err
+		}
+	}
+	next := config.Shared{Author: by, Reason: q.Why, At: m.opts.Wall().UTC().Format(time.RFC3339), SkippedNodes: q.Without, HandOver: q.HandOver}
+	if next.Text, err = edit(text, all); err != nil {
+		return none, &api.Error{Status: http.StatusBadRequest, Message: err.Error()}
+	}
+
+	verdicts, err := m.validateOnAllNodes(ctx, next, q.Without)
+	if err != nil {
+		return none, err
+	}
+	if err := checkVerdicts(verdicts, now.Version); err != nil {
+		return none, err
+	}
+	if err := refuseRedirects(verdicts); err != nil && !mayRedirect {
+		return none, err
+	}
+	plan := planOf(m.startup.Nodes, verdicts)
+	plan.Version = now.Version
+	if next.Text == text || next.Text == now.Text {
+		return plan, nil // the settings are unchanged
+	}
+	plan.Version++
+	if q.DryRun {
+		return plan, nil
+	}
+	for n, v := range verdicts {
+		if v.SwitchoverReason != "" && !q.HandOver {
+			return none, &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("nothing was changed: %s: %s", n, v.SwitchoverReason),
+				Hint: "allow a switchover with --hand-over, or run one first: baton switchover"}
+		}
+	}
+	next.Version, next.Changes = plan.Version, verdicts[m.opts.Config.Node].Changes
+	return plan, m.addVersion(ctx, next)
+}
+
+// checkVerdicts returns an error that lists the nodes' objections to new settings, or nil if there
+// are none. All nodes must run the latest version, so that at most two versions are ever active.
+func checkVerdicts(verdicts map[cluster.NodeName]verdict, newest int) error {
+	var reasons, objections, lagging []string // reasons are in node order
+	by := map[string][]cluster.NodeName{}
+	for _, n := range slices.Sorted(maps.Keys(verdicts)) {
+		v := verdicts[n]
+		for _, why := range v.Refused {
+			if by[why] = append(by[why], n); len(by[why]) == 1 {
+				reasons = append(reasons, why)
+			}
+		}
+		if len(v.Refused) == 0 && v.Version != newest {
+			lagging = append(lagging, fmt.Sprintf("%s runs with version %d", n, v.Version))
+		}
+	}
+	for _, why := range reasons {
+		objections = append(objections, api.JoinNames(by[why])+": "+why)
+	}
+	switch {
+	case len(objections) > 0:
+		return &api.Error{Status: http.StatusConflict, Message: "nothing was changed:\n  " + strings.Join(objections, "\n  ")}
+	case len(lagging) > 0:
+		return &api.Error{Status: http.StatusConflict,
+			Message: fmt.Sprintf("nothing was changed: version %d is not active on all nodes yet: %s", newest, strings.Join(lagging, ", ")),
+			Hint:    "try again in a moment; `baton status` shows why a node has not applied it"}
+	}
+	return nil
+}
+
+// refuseRedirects returns an error if any node would send a secret to a new destination.
+func refuseRedirects(verdicts map[cluster.NodeName]verdict) error {
+	var keys []string
+	for _, v := range verdicts {
+		keys = append(keys, v.Redirects...)
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	slices.Sort(keys)
+	return &api.Error{Status: http.StatusForbidden,
+		Message: "nothing was changed: these keys decide where a secret is sent: " + strings.Join(slices.Compact(keys), ", "),
+		Hint:    "make this change as root on a node, without --server"}
+}
+
+// planOf returns the effect of new settings on each node. A node without a verdict is
+// marked as skipped.
+func planOf(nodes []cluster.Node, verdicts map[cluster.NodeName]verdict) api.SettingsPlan {
+	plan := api.SettingsPlan{Nodes: []api.SettingsEffect{}}
+	for _, n := range nodes {
+		v, validated := verdicts[n.Name]
+		plan.Nodes = append(plan.Nodes, api.SettingsEffect{Node: n.Name, Changes: append([]string{}, v.Changes...),
+			Restart: v.Restart, SwitchoverReason: v.SwitchoverReason, Skipped: !validated})
+	}
+	return plan
+}

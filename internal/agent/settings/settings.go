@@ -1,0 +1,55 @@
+// Package settings changes the configuration of a running cluster.
+//
+// A Manager has every node validate a change of the cluster settings, and then stores it as a new
+// version. On each node, an Applier activates the newest version: by a reload if possible, and
+// otherwise by restarting the agents one at a time. The Applier also reloads the node's
+// configuration file.
+package settings
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// Store holds the versions of the settings.
+type Store interface {
+	NotesWithRevision(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error)
+	WaitForNoteChange(ctx context.Context, kind string, after cluster.Revision) error
+	AddNote(ctx context.Context, kind, name string, value []byte, keep int) error
+}
+
+// Link is the authenticated connection to the other agents.
+type Link interface {
+	Handle(path string, h peer.Handler)
+	Call(ctx context.Context, to cluster.NodeName, path string, request, response any) error
+}
+
+// Options configures a Manager.
+type Options struct {
+	Config       *config.Config        // the configuration at startup
+	ActiveConfig func() *config.Config // the configuration after the latest reload
+	// JoinedStore returns an error until this node has joined the store.
+	JoinedStore  func() (Store, error)
+	StoreTimeout time.Duration // of one call to the store
+	// CanRestart is true if the agent can be replaced in place.
+	CanRestart bool
+	// RestartEndsBGPSessions reports whether a restart now would end the primary's BGP sessions.
+	RestartEndsBGPSessions func(context.Context) (bool, error)
+	Wall                   func() time.Time
+	Log                    *slog.Logger
+}
+
+// Manager reads, validates and stores versions of the settings. It implements server.SettingsManager.
+type Manager struct {
+	opts    Options
+	startup cluster.Settings // of the configuration at startup
+	link    Link             // nil without certificates
+}
+
+// New returns a Manager that has no link to the other agents yet.
+func New(o Options) *Manager { return &Manager{opts: o, startup: o.Config.Settings()} }

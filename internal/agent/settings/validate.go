@@ -1,0 +1,137 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/ops/preflight"
+)
+
+const (
+	// validatePath is the peer path on which a node validates new settings.
+	validatePath = "settings"
+	// validationTimeout is how long a node may take to validate new settings, which includes
+	// querying its server.
+	validationTimeout = 15 * time.Second
+)
+
+// verdict is the result of validating new settings on one node.
+type verdict struct {
+	Version          int      `json:"version"` // the version that the node runs now
+	Changes          []string `json:"changes,omitempty"`
+	Restart          []string `json:"restart,omitempty"` // changed keys that require an agent restart
+	SwitchoverReason string   `json:"moves,omitempty"`   // why the restart requires a switchover
+	Refused          []string `json:"refused,omitempty"`
+	// Redirects are the changed keys that decide where this node sends a secret.
+	Redirects []string `json:"redirects,omitempty"`
+}
+
+// AttachLink registers the peer handler that validates new settings, and lets the Manager call the
+// other agents. It must be called before the link or the API is served.
+func (m *Manager) AttachLink(link Link) {
+	m.link = link
+	link.Handle(validatePath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (verdict, error) {
+		return m.validate(ctx, s), nil
+	}))
+}
+
+// validate returns the effect that new settings would have on this node. It changes
+// nothing.
+func (m *Manager) validate(ctx context.Context, s config.Shared) verdict {
+	ctx, cancel := context.WithTimeout(ctx, validationTimeout)
+	defer cancel()
+	now := m.opts.ActiveConfig()
+	v := verdict{Version: now.Shared.Version}
+	next, changes, found := now.PreviewShared(s)
+	if next != nil {
+		// A restart also runs the host checks, and the agent must be able to start again.
+		found = append(found, preflight.CheckStart(ctx, next)...)
+		v.Redirects = now.RedirectedSecrets(next)
+	}
+	for _, f := range found.Errors() {
+		v.Refused = append(v.Refused, f.String())
+	}
+	for _, c := range changes {
+		if c.Reason != "" {
+			v.Restart = append(v.Restart, c.Key)
+		}
+		c.Reason = ""
+		v.Changes = append(v.Changes, c.String())
+	}
+	if len(v.Restart) > 0 {
+		if !m.opts.CanRestart {
+			v.Refused = append(v.Refused, "this agent does not know the path of its own executable, and cannot restart in place")
+		}
+		endsSessions, err := m.opts.RestartEndsBGPSessions(ctx)
+		if err != nil {
+			v.Refused = append(v.Refused, err.Error())
+		}
+		if endsSessions {
+			v.SwitchoverReason = "it is the primary, and its BGP sessions end when its agent is replaced"
+		}
+	}
+	return v
+}
+
+// validateOnAllNodes has all nodes, except those in without, validate the settings concurrently. A
+// node that does not respond counts as rejecting them.
+func (m *Manager) validateOnAllNodes(ctx context.Context, s config.Shared, without []cluster.NodeName) (
+	map[cluster.NodeName]verdict, error) {
+	for _, n := range without {
+		if _, known := m.startup.Node(n); !known || n == m.opts.Config.Node {
+			return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not another node of this cluster", n),
+				Hint: "name a node that is down"}
+		}
+	}
+	if m.link == nil {
+		return nil, &api.Error{Status: http.StatusConflict,
+			Message: "the agents cannot contact each other: this cluster has no certificates",
+			Hint:    "add tls: to the configuration files, or edit the file on every node"}
+	}
+
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	all := map[cluster.NodeName]verdict{}
+	for _, n := range m.startup.Nodes {
+		if slices.Contains(without, n.Name) {
+			continue
+		}
+		wg.Go(func() {
+			v := m.validateOnNode(ctx, n.Name, s)
+			mu.Lock()
+			defer mu.Unlock()
+			all[n.Name] = v
+		})
+	}
+	wg.Wait()
+	return all, nil
+}
+
+func (m *Manager) validateOnNode(ctx context.Context, n cluster.NodeName, s config.Shared) verdict {
+	if n == m.opts.Config.Node {
+		return m.validate(ctx, s)
+	}
+	ctx, cancel := context.WithTimeout(ctx, validationTimeout+time.Second)
+	defer cancel()
+	var v verdict
+	err := m.link.Call(ctx, n, validatePath, s, &v)
+	var refused peer.Refusal
+	switch {
+	case errors.Is(err, peer.ErrUnknownRequest):
+		v.Refused = []string{"its agent is of a version that does not support cluster settings: upgrade it"}
+	case errors.As(err, &refused):
+		v.Refused = []string{refused.Why}
+	case err != nil:
+		v.Refused = []string{fmt.Sprintf("it does not respond (%v); if it is down, continue without it: --without %s", err, n)}
+	}
+	return v
+}

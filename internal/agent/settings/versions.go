@@ -1,0 +1,135 @@
+package settings
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/store"
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+const (
+	// noteKind is the kind of the store notes that hold the versions of the cluster settings.
+	noteKind = "settings"
+	// maxVersions is the number of versions that the store keeps.
+	maxVersions = 50
+)
+
+// versionName returns the note name of a version, zero-padded so that notes sort by version.
+func versionName(version int) string { return fmt.Sprintf("%08d", version) }
+
+// readVersions returns all stored versions of the settings, newest first. It returns an error
+// if this build cannot decode the newest one, and skips older ones that it cannot decode.
+func readVersions(ctx context.Context, s Store) (all []config.Shared, at cluster.Revision, err error) {
+	notes, at, err := s.NotesWithRevision(ctx, noteKind)
+	if err != nil {
+		return nil, 0, err
+	}
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(notes))) {
+		one, err := config.DecodeShared(notes[name])
+		if err != nil && len(all) == 0 {
+			return nil, at, err
+		}
+		if err == nil {
+			all = append(all, one)
+		}
+	}
+	return all, at, nil
+}
+
+func latest(all []config.Shared) config.Shared {
+	if len(all) == 0 {
+		return config.Shared{}
+	}
+	return all[0]
+}
+
+// storedVersions reads the versions of the settings for an API request.
+func (m *Manager) storedVersions(ctx context.Context) ([]config.Shared, error) {
+	s, err := m.opts.JoinedStore()
+	if err != nil {
+		return nil, api.NewStoreUnavailableError(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.opts.StoreTimeout)
+	defer cancel()
+	all, _, err := readVersions(ctx, s)
+	if err != nil {
+		return nil, api.NewStoreUnavailableError(err)
+	}
+	return all, nil
+}
+
+func versionToAPI(s config.Shared) api.SettingsVersion {
+	return api.SettingsVersion{Version: s.Version, By: s.Author, Why: s.Reason, At: s.At, Changes: s.Changes, Text: s.Text}
+}
+
+// CurrentSettings implements server.SettingsManager.
+func (m *Manager) CurrentSettings(ctx context.Context) (api.SettingsVersion, error) {
+	all, err := m.storedVersions(ctx)
+	if err != nil {
+		return api.SettingsVersion{}, err
+	}
+	now := latest(all)
+	if now.Text == "" {
+		now.Text, err = m.opts.ActiveConfig().SharedText()
+	}
+	return versionToAPI(now), err
+}
+
+// SettingsVersions implements server.SettingsManager.
+func (m *Manager) SettingsVersions(ctx context.Context) ([]api.SettingsVersion, error) {
+	all, err := m.storedVersions(ctx)
+	versions := make([]api.SettingsVersion, 0, len(all))
+	for _, s := range all {
+		versions = append(versions, versionToAPI(s))
+	}
+	return versions, err
+}
+
+// LatestVersion returns the number of the newest stored version, or 0 if there is none.
+func (m *Manager) LatestVersion(ctx context.Context) (int, error) {
+	all, err := m.storedVersions(ctx)
+	return latest(all).Version, err
+}
+
+// addVersion stores a new version, which all nodes then apply.
+func (m *Manager) addVersion(ctx context.Context, next config.Shared) error {
+	b, err := next.Encode()
+	if err != nil {
+		return err
+	}
+	s, err := m.opts.JoinedStore()
+	if err != nil {
+		return api.NewStoreUnavailableError(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.opts.StoreTimeout)
+	defer cancel()
+	err = s.AddNote(ctx, noteKind, versionName(next.Version), b, maxVersions)
+	switch {
+	case errors.Is(err, store.ErrConflict):
+		all, _, _ := readVersions(ctx, s) // only to name the author in the error
+		return newConflictError(config.Shared{Version: next.Version, Author: latest(all).Author, Reason: latest(all).Reason})
+	case err != nil:
+		return api.NewStoreUnavailableError(err)
+	}
+	m.opts.Log.Info("stored new cluster settings", "version", next.Version, "by", next.Author, "why", next.Reason, "changes", next.Changes)
+	return nil
+}
+
+// newConflictError returns the error for a change that is based on an outdated version.
+func newConflictError(by config.Shared) error {
+	who := cmp.Or(by.Author, "somebody")
+	if by.Reason != "" {
+		who += " (" + by.Reason + ")"
+	}
+	return &api.Error{Status: http.StatusPreconditionFailed, Message: fmt.Sprintf(
+		"nothing was changed: version %d of the settings was created meanwhile by %s", by.Version, who),
+		Hint: "review it with `baton config history`, and apply your change to that version"}
+}
