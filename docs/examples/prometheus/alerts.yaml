@@ -1,5 +1,5 @@
-# Alerts of Baton, for rule_files: of Prometheus. One file does for any number of clusters.
-# Nothing here has to be changed; `for` is longer than any switch takes.
+# Baton's alert rules. Add this file to rule_files in Prometheus; it covers any number of clusters.
+# It needs no changes: each `for` duration is longer than a normal failover or switchover.
 groups:
   - name: baton
     rules:
@@ -8,15 +8,15 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: Nobody can write to {{ $labels.cluster }}
-          description: No node that Prometheus reaches is the primary. `baton explain` on any node says why.
+          summary: Cluster {{ $labels.cluster }} has no writable primary
+          description: None of the nodes that Prometheus can scrape is the primary. Run `baton explain` on any node to see the reason.
 
       - alert: BatonTwoPrimaries
         expr: sum by (cluster) (baton_primary) > 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} nodes of {{ $labels.cluster }} say that they are the primary"
+          summary: "{{ $value }} nodes of {{ $labels.cluster }} report that they are the primary"
           description: Two clusters may have the same name, or a node is scraped twice. If not, see the runbook.
           runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#two-writable
 
@@ -28,7 +28,7 @@ groups:
         labels: {severity: critical}
         annotations: &condition
           summary: "{{ $labels.node }} of {{ $labels.cluster }}: {{ $labels.reason }}"
-          description: "`baton status` says more."
+          description: "Run `baton status` for details."
           runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#{{ $labels.reason }}
 
       - alert: BatonWarning
@@ -44,8 +44,8 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.node }} of {{ $labels.cluster }} has lost the store"
-          description: If all nodes say so, a majority of the store's members is down. If not, this one is cut off.
+          summary: "{{ $labels.node }} of {{ $labels.cluster }} cannot reach the store"
+          description: If all nodes report this, the store has lost its quorum. Otherwise, this node is isolated from the store.
           runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#store-silent
 
       - alert: BatonAgentSilent
@@ -55,16 +55,16 @@ groups:
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: The agent of {{ $labels.node }} of {{ $labels.cluster }} is not to be heard of
-          description: Its host is down or cut off, or the agent does not run (`systemctl status baton`).
+          summary: The agent on {{ $labels.node }} of {{ $labels.cluster }} sends no heartbeats
+          description: The host is down or unreachable, or the agent is not running (`systemctl status baton`).
 
       - alert: BatonUnwatched
         expr: group by (cluster) (last_over_time(baton_build_info[1d])) unless on (cluster) baton_build_info
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Prometheus reaches no agent of {{ $labels.cluster }}
-          description: All are down, or the way to their http.listen is. This ends by itself a day after a cluster is gone.
+          summary: Prometheus cannot scrape any agent of {{ $labels.cluster }}
+          description: All agents are down, or their http.listen port is unreachable. If the cluster was removed, this alert resolves after one day.
 
       - alert: BatonReplicaBehind
         expr: (baton_replica_lag_seconds > 60) * on (job, instance) group_left (node) baton_build_info
@@ -72,17 +72,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }} of {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind the primary"
-          description: A failover to it would have to wait until it has applied what it received.
+          description: A failover to this replica would wait until the replica has applied its backlog.
 
       - alert: BatonPaused
         expr: max by (cluster) (baton_cluster_paused) == 1
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Nobody takes over if the primary of {{ $labels.cluster }} dies
-          description: Automatic failover has been paused for an hour. `baton resume` ends that.
+          summary: Automatic failover is paused in {{ $labels.cluster }}
+          description: The pause has lasted an hour. No replica is promoted if the primary fails. Run `baton resume` to end the pause.
 
-      # Only if every node says so: a node that is cut off says not-possible alone. A pause has its own alert.
+      # All nodes must agree, because an isolated node also reports not-possible. A pause has its own alert.
       - alert: BatonFailoverNotPossible
         expr: >-
           min by (cluster) (baton_failover_readiness{state="not-possible"}) == 1
@@ -92,7 +92,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No failover is possible in {{ $labels.cluster }}
-          description: No node would take over if the primary's host failed now. `baton status` says why.
+          description: No node would take over if the primary's host failed now. Run `baton status` to see the reason.
           runbook_url: https://github.com/baton-db/baton/blob/main/docs/readiness.md#reasons
 
       # Asynchronous replication is a choice in the configuration, so it raises no alert.
@@ -104,5 +104,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A failover in {{ $labels.cluster }} is at risk: {{ $labels.reason }}"
-          description: "`baton status` says more."
+          description: "Run `baton status` for details."
           runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#{{ $labels.reason }}

@@ -59,15 +59,15 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: shop, severity: critical}
             exp_annotations:
-              summary: Nobody can write to shop
-              description: No node that Prometheus reaches is the primary. `baton explain` on any node says why.
+              summary: Cluster shop has no writable primary
+              description: None of the nodes that Prometheus can scrape is the primary. Run `baton explain` on any node to see the reason.
       - eval_time: 1m
         alertname: BatonStoreSilent
         exp_alerts:
           - exp_labels: {cluster: shop, job: baton, instance: s1, node: db1, severity: critical}
             exp_annotations:
-              summary: db1 of shop has lost the store
-              description: If all nodes say so, a majority of the store's members is down. If not, this one is cut off.
+              summary: db1 of shop cannot reach the store
+              description: If all nodes report this, the store has lost its quorum. Otherwise, this node is isolated from the store.
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#store-silent
       - eval_time: 2m
         alertname: BatonReplicaBehind
@@ -75,22 +75,22 @@ tests:
           - exp_labels: {cluster: shop, job: baton, instance: s1, node: db1, severity: warning}
             exp_annotations:
               summary: db1 of shop is 1m 30s behind the primary
-              description: A failover to it would have to wait until it has applied what it received.
+              description: A failover to this replica would wait until the replica has applied its backlog.
       - eval_time: 2m
         alertname: BatonAgentSilent
         exp_alerts:
           - exp_labels: {cluster: shop, node: db3, severity: warning}
             exp_annotations:
-              summary: The agent of db3 of shop is not to be heard of
-              description: Its host is down or cut off, or the agent does not run (`systemctl status baton`).
+              summary: The agent on db3 of shop sends no heartbeats
+              description: The host is down or unreachable, or the agent is not running (`systemctl status baton`).
       - {eval_time: 59m, alertname: BatonPaused}
       - eval_time: 61m
         alertname: BatonPaused
         exp_alerts:
           - exp_labels: {cluster: shop, severity: warning}
             exp_annotations:
-              summary: Nobody takes over if the primary of shop dies
-              description: Automatic failover has been paused for an hour. `baton resume` ends that.
+              summary: Automatic failover is paused in shop
+              description: The pause has lasted an hour. No replica is promoted if the primary fails. Run `baton resume` to end the pause.
 
   - name: Shop has two primaries and conditions, one of them on a node that somebody works on.
     interval: 15s
@@ -111,7 +111,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: shop, severity: critical}
             exp_annotations:
-              summary: 2 nodes of shop say that they are the primary
+              summary: 2 nodes of shop report that they are the primary
               description: Two clusters may have the same name, or a node is scraped twice. If not, see the runbook.
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#two-writable
       - eval_time: 1m
@@ -120,7 +120,7 @@ tests:
           - exp_labels: {cluster: shop, node: db1, reason: ack-set-empty, severity: critical}
             exp_annotations:
               summary: "db1 of shop: ack-set-empty"
-              description: "`baton status` says more."
+              description: "Run `baton status` for details."
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#ack-set-empty
       - eval_time: 3m
         alertname: BatonWarning
@@ -128,7 +128,7 @@ tests:
           - exp_labels: {cluster: shop, node: db2, reason: server-down, severity: warning}
             exp_annotations:
               summary: "db2 of shop: server-down"
-              description: "`baton status` says more."
+              description: "Run `baton status` for details."
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#server-down
 
   - name: All agents of shop are gone.
@@ -143,8 +143,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: shop, severity: critical}
             exp_annotations:
-              summary: Prometheus reaches no agent of shop
-              description: All are down, or the way to their http.listen is. This ends by itself a day after a cluster is gone.
+              summary: Prometheus cannot scrape any agent of shop
+              description: All agents are down, or their http.listen port is unreachable. If the cluster was removed, this alert resolves after one day.
 
   - name: No failover is possible in shop. In bank one node is cut off, and depot is paused.
     interval: 15s
@@ -166,7 +166,7 @@ tests:
           - exp_labels: {cluster: shop, severity: critical}
             exp_annotations:
               summary: No failover is possible in shop
-              description: No node would take over if the primary's host failed now. `baton status` says why.
+              description: No node would take over if the primary's host failed now. Run `baton status` to see the reason.
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/readiness.md#reasons
 
   - name: A replica of shop lags, and bank is asynchronous.
@@ -183,5 +183,5 @@ tests:
           - exp_labels: {cluster: shop, reason: replica-lag, severity: warning}
             exp_annotations:
               summary: "A failover in shop is at risk: replica-lag"
-              description: "`baton status` says more."
+              description: "Run `baton status` for details."
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#replica-lag

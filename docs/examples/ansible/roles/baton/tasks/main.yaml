@@ -18,18 +18,18 @@
     deb: /var/cache/baton.deb
   when: not (ansible_check_mode and baton_copied is changed) # check mode does not copy the package
 
-- name: See who is a node already
+- name: Check whether this host is already a node
   ansible.builtin.stat:
     path: /etc/systemd/system/multi-user.target.wants/baton.service # `baton setup` creates this link last
   register: baton_node
 
-- name: Make this host a node
+- name: Set up this host as a node
   when: not baton_node.stat.exists
   vars:
     baton_first: "{{ groups[baton_group] | first }}"
     baton_files: /root/baton-{{ baton_cluster }}
   block:
-    - name: Make the files of the cluster
+    - name: Generate the cluster's files
       ansible.builtin.command:
         cmd: >-
           baton init --cluster {{ baton_cluster }} --dir {{ baton_files }}
@@ -41,7 +41,7 @@
         creates: "{{ baton_files }}"
       when: inventory_hostname == baton_first
 
-    - name: Read this host's part of them
+    - name: Read this host's files from the first host
       ansible.builtin.shell: set -o pipefail; tar -C {{ baton_files }} -c {{ inventory_hostname }} | base64
       args: {executable: /bin/bash}
       delegate_to: "{{ baton_first }}"
@@ -49,18 +49,18 @@
       changed_when: false
       no_log: true
 
-    - name: Write it
+    - name: Write the files to this host
       ansible.builtin.shell:
         cmd: mkdir -p -m 700 {{ baton_files }} && base64 -d | tar -C {{ baton_files }} -x
         stdin: "{{ baton_part.stdout | default('') }}"
         creates: "{{ baton_files }}/{{ inventory_hostname }}"
       no_log: true
 
-    - name: Set the host up
+    - name: Run baton setup
       ansible.builtin.command:
         cmd: baton setup {{ baton_files }}/{{ inventory_hostname }} {{ baton_setup_options }}
 
-- name: Wait until all is in order
+- name: Wait until the cluster is healthy
   ansible.builtin.command:
     cmd: baton status --wait
   run_once: true
