@@ -14,7 +14,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -22,16 +21,41 @@ import (
 
 const configPackage = module + "internal/config"
 
-// A key that is only validated, printed or converted has no effect. These packages and functions do
-// nothing else, so their reads do not count.
+// A key that is only validated, printed or converted has no effect. These packages, functions and types
+// do nothing else, so their reads do not count.
 var (
-	validatingPackages  = regexp.MustCompile(`/internal/(config/.*|ops/(preflight|importer.*|join))$`)
-	validatingFunctions = regexp.MustCompile(`\.(loader|check)\)|\.(Load|Parse|Become|Reload|RedirectedSecrets|Check(Files|Start)?$)`)
+	validatingPackages  = []string{"config/generate", "ops/importer", "ops/join", "ops/preflight"}
+	validatingFunctions = []string{"Check", "CheckFiles", "CheckStart", "Load", "LoadWith", "Parse", "PreviewShared",
+		"RedirectedSecrets", "Reload"}
+	validatingTypes = []string{"checker", "loader"} // all their methods
 )
 
+// isInValidatingPackage reports whether a package is one of validatingPackages or below one.
+func isInValidatingPackage(path string) bool {
+	return slices.ContainsFunc(validatingPackages, func(p string) bool { return strings.HasPrefix(path+"/", module+"internal/"+p+"/") })
+}
+
 func isValidationOnly(f *types.Func) bool {
-	// Functions that return keys build the table, with its defaults and checks.
-	return validatingFunctions.MatchString(f.FullName()) || strings.HasSuffix(f.Signature().Results().String(), "config.Key)")
+	return slices.Contains(validatingFunctions, f.Name()) ||
+		slices.ContainsFunc(validatingTypes, func(name string) bool { return strings.Contains(f.FullName(), "."+name+")") }) ||
+		// Functions that return keys build the table, with its defaults and checks.
+		strings.HasSuffix(f.Signature().Results().String(), "config.Key)")
+}
+
+// TestConfigKeys_ValidatingCodeExists fails if the lists above are outdated. After a rename, a
+// validation would count as an effect and could hide an unread key.
+func TestConfigKeys_ValidatingCodeExists(t *testing.T) {
+	index := newSymbolIndex(t)
+	for _, p := range validatingPackages {
+		if len(index.files["internal/"+p]) == 0 {
+			t.Errorf("the package internal/%s does not exist", p)
+		}
+	}
+	for _, name := range slices.Concat(validatingFunctions, validatingTypes) {
+		if !slices.Contains(index.declarations("internal/config"), name) {
+			t.Errorf("internal/config does not declare %s", name)
+		}
+	}
 }
 
 var exemptKeys = []string{
@@ -48,7 +72,7 @@ func TestConfigKeys_AllAreRead(t *testing.T) {
 	uses := newUseGraph(t)
 	for _, p := range listPackages(t) {
 		uses.exports[p.ImportPath] = p.Export
-		if p.ImportPath != configPackage && !slices.Contains(p.Deps, configPackage) || validatingPackages.MatchString(p.ImportPath) {
+		if p.ImportPath != configPackage && !slices.Contains(p.Deps, configPackage) || isInValidatingPackage(p.ImportPath) {
 			continue
 		}
 		sources := map[string]any{}
