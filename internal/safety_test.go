@@ -5,12 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// TestSafetyDoc_ReferencesExist checks that every symbol, test and mutant in the table of
-// invariants exists, so that no invariant loses its check unnoticed.
+// TestSafetyDoc_ReferencesExist checks that every test and mutant in the table of invariants
+// exists, so that no invariant loses its check unnoticed. TestDeveloperDocs_SymbolsExist checks the
+// symbols.
 func TestSafetyDoc_ReferencesExist(t *testing.T) {
 	page, err := os.ReadFile("../docs/dev/safety.md")
 	if err != nil {
@@ -23,19 +25,14 @@ func TestSafetyDoc_ReferencesExist(t *testing.T) {
 		t.Fatalf("the table is missing or has only %d rows", len(rows))
 	}
 	tests, mutants := allTestNames(t), readFile(t, "../test/sim/mutants/mutants.go")
+	isProductionCode := func(symbol string) bool { return strings.HasPrefix(symbol, "`internal/") }
 	for _, row := range rows {
 		number := strings.TrimSpace(strings.Split(row, "|")[1])
-		symbols := regexp.MustCompile("`(internal/[a-z/]+)\\.([A-Za-z]+)`").FindAllStringSubmatch(row, -1)
+		symbols := symbolReference.FindAllString(row, -1)
 		checks := regexp.MustCompile("`((?:Test|Fuzz)[A-Za-z0-9_]+)`").FindAllStringSubmatch(row, -1)
-		if len(symbols) == 0 || len(checks) == 0 {
+		if !slices.ContainsFunc(symbols, isProductionCode) || len(checks) == 0 {
 			t.Errorf("%s names no code or no test", number)
 		}
-		for _, s := range symbols {
-			if !packageDeclares(t, filepath.Join("..", s[1]), s[2]) {
-				t.Errorf("%s: %s does not declare %s", number, s[1], s[2])
-			}
-		}
-
 		for _, c := range checks {
 			if !tests[c[1]] {
 				t.Errorf("%s: there is no test %s", number, c[1])
