@@ -16,7 +16,7 @@ import (
 
 // symbolReference matches `pkg.Name` and `pkg.Type.Member`, where pkg is the path of a package or
 // its last element.
-var symbolReference = regexp.MustCompile("`([a-z0-9/]+)\\.(\\w+(?:\\.\\w+)?)`")
+var symbolReference = regexp.MustCompile("`([a-z0-9/]+)\\.([A-Za-z]\\w*(?:\\.\\w+)?)`")
 
 // TestDeveloperDocs_SymbolsExist checks the Go symbols that the developer pages name, so that a
 // rename does not leave a page misleading.
