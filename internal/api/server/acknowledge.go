@@ -58,7 +58,7 @@ func (s *Server) acknowledge(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) Acknowledgements(ctx context.Context) ([]api.Acknowledgement, error) {
 	all := []api.Acknowledgement{}
 	snap, ok := s.Live.Snapshot()
-	if s.Notes == nil || !ok {
+	if !ok {
 		return all, nil
 	}
 	notes, err := s.Notes.SharedNotes(ctx, acknowledgementNoteKind)

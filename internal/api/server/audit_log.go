@@ -43,9 +43,6 @@ func (s *Server) endAction(ctx context.Context, a auth.Action, err error) {
 }
 
 func (s *Server) recordAction(ctx context.Context, a auth.Action) {
-	if s.Notes == nil {
-		return
-	}
 	// The caller may disconnect before the entry is written.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditWriteTimeout)
 	defer cancel()
@@ -96,9 +93,6 @@ func (s *Server) recordRequestResults(ctx context.Context) {
 }
 
 func (s *Server) listActions(ctx context.Context) ([]auth.Action, error) {
-	if s.Notes == nil {
-		return []auth.Action{}, nil
-	}
 	return auth.ListActions(ctx, s.Notes)
 }
 

@@ -114,8 +114,8 @@ func TestPlanRejoin_ReportsPlanAndProblems(t *testing.T) {
 	if _, p, text := requestPlan(reclone, lacking, &world); p.Refused != "on db3: no mbstream" {
 		t.Errorf("a host problem did not refuse the plan: %s", text)
 	}
-	if code, _, text := requestPlan(reclone, fakeRejoinInspector{err: errors.New("db2 does not answer")},
-		&world); code != http.StatusServiceUnavailable || !strings.Contains(text, "db2 does not answer") {
+	if code, _, text := requestPlan(reclone, fakeRejoinInspector{err: errors.New("db2 does not respond")},
+		&world); code != http.StatusServiceUnavailable || !strings.Contains(text, "db2 does not respond") {
 		t.Errorf("failed host inspection: %d %s", code, text)
 	}
 	if _, p, text := requestPlan(`{"kind": "rejoin", "node": "db1", "method": "reclone"}`, healthy,

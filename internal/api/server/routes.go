@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -49,22 +50,22 @@ func documentRoute[P, T any](path string, minRole auth.Role, summary string, sou
 		}}
 }
 
-func jsonRoute[T any](path string, minRole auth.Role, summary string, answer handler, query ...Parameter) Route {
+func jsonRoute[T any](path string, minRole auth.Role, summary string, handle handler, query ...Parameter) Route {
 	return Route{Method: http.MethodGet, Path: path, MinRole: minRole, Summary: summary, ResponseType: reflect.TypeFor[T](),
-		handle: answer, Query: query}
+		handle: handle, Query: query}
 }
 
-func rawRoute(path string, minRole auth.Role, summary string, answer handler, query ...Parameter) Route {
-	return Route{Method: http.MethodGet, Path: path, MinRole: minRole, Summary: summary, handle: answer, Query: query}
+func rawRoute(path string, minRole auth.Role, summary string, handle handler, query ...Parameter) Route {
+	return Route{Method: http.MethodGet, Path: path, MinRole: minRole, Summary: summary, handle: handle, Query: query}
 }
 
-func actionRoute[In, Out any](method, path string, minRole auth.Role, summary string, answer handler, query ...Parameter) Route {
-	takes := reflect.TypeFor[In]()
-	if takes == reflect.TypeFor[struct{}]() {
-		takes = nil
+func actionRoute[In, Out any](method, path string, minRole auth.Role, summary string, handle handler, query ...Parameter) Route {
+	requestType := reflect.TypeFor[In]()
+	if requestType == reflect.TypeFor[struct{}]() {
+		requestType = nil
 	}
-	return Route{Method: method, Path: path, MinRole: minRole, Summary: summary, RequestType: takes,
-		ResponseType: reflect.TypeFor[Out](), handle: answer, Query: query}
+	return Route{Method: method, Path: path, MinRole: minRole, Summary: summary, RequestType: requestType,
+		ResponseType: reflect.TypeFor[Out](), handle: handle, Query: query}
 }
 
 // auditedAs returns the route with the given name for the audit log.
@@ -193,7 +194,8 @@ func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, route Route,
 		return route.handle(w, r)
 	}
 
-	a := s.beginAction(r, auth.Action{What: strings.TrimSpace(route.AuditName + " " + r.PathValue("node") + r.PathValue("name"))})
+	subject := cmp.Or(r.PathValue("node"), r.PathValue("name"), r.PathValue("id"))
+	a := s.beginAction(r, auth.Action{What: strings.TrimSpace(route.AuditName + " " + subject)})
 	err = route.handle(w, r)
 	s.endAction(r.Context(), a, err)
 	return err

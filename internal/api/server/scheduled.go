@@ -61,9 +61,6 @@ func (s *Server) scheduleRequest(ctx context.Context, q cluster.Request, op api.
 
 func (s *Server) listScheduled(ctx context.Context) ([]api.ScheduledRequest, error) {
 	all := []api.ScheduledRequest{}
-	if s.Notes == nil {
-		return all, nil
-	}
 	notes, err := s.Notes.SharedNotes(ctx, scheduledNoteKind)
 	if err != nil {
 		return nil, storeUnavailableError(err)

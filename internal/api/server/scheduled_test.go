@@ -65,14 +65,14 @@ func TestSchedule_DropsOverdueRequest(t *testing.T) {
 
 func TestSchedule_RejectsInvalidRequests(t *testing.T) {
 	_, client := startServer(t, apitest.HealthyCluster())
-	for want, ask := range map[string]api.OperationRequest{
+	for want, op := range map[string]api.OperationRequest{
 		"invalid time":                 {Kind: cluster.RequestSwitchover, At: "tomorrow"},
 		"is in the past":               {Kind: cluster.RequestSwitchover, At: timeAfter(-time.Second)},
 		"more than a year ahead":       {Kind: cluster.RequestSwitchover, At: timeAfter(400 * 24 * time.Hour)},
 		"failover cannot be scheduled": {Kind: cluster.RequestFailover, At: timeAfter(time.Hour)},
 	} {
-		if _, err := client.Submit(t.Context(), ask); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%+v: %v, want %q", ask, err, want)
+		if _, err := client.Submit(t.Context(), op); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: %v, want %q", op, err, want)
 		}
 	}
 }

@@ -31,7 +31,7 @@ type Options struct {
 	Rejoins        RejoinInspector  // if nil, a rejoin plan has no host inspection
 	SharedSettings SettingsManager  // if nil, there are no shared settings
 	Public         http.Handler     // health checks and metrics; may be nil
-	Notes          auth.SharedNotes // storage for tokens and the audit log; may be nil
+	Notes          auth.SharedNotes // storage for tokens and the audit log; if nil, nothing can be stored
 	Now            func() time.Time // wall clock, for request timestamps
 	Log            *slog.Logger
 }
@@ -48,6 +48,9 @@ type Server struct {
 
 // NewServer returns a server that does not listen yet.
 func NewServer(o Options) *Server {
+	if o.Notes == nil {
+		o.Notes = noNotes{}
+	}
 	s := &Server{Options: o, Tokens: auth.NewTokenStore(o.Notes, o.Now)}
 	s.localHandler = s.newMux(func(r *http.Request) (auth.Principal, error) { return auth.PrincipalFromContext(r.Context()), nil })
 	return s

@@ -52,7 +52,7 @@ func TestStatus_RoundTripsThroughClient(t *testing.T) {
 func TestRequest_FinalStates(t *testing.T) {
 	for name, tt := range map[string]struct {
 		behaviour apitest.Behaviour
-		ask       api.OperationRequest
+		op        api.OperationRequest
 		want      api.RequestState
 	}{
 		"a switchover is done": {apitest.Succeeds, api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db3"},
@@ -61,10 +61,10 @@ func TestRequest_FinalStates(t *testing.T) {
 		"a switchover is rolled back": {apitest.RollsBack, api.OperationRequest{Kind: cluster.RequestSwitchover},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Failed, Epoch: 9,
 				Phase: cluster.PhaseSteady, Primary: "db1",
-				Reason: cluster.HandoffTimedOut, Detail: "rolled back, db1 is primary: 2 transactions were still open after 5s"}},
+				Reason: cluster.HandoffTimedOut, Detail: "rolled back, db1 is primary: the switchover did not finish within 5s: 2 transactions are open"}},
 		"a switchover is refused": {apitest.Refuses, api.OperationRequest{Kind: cluster.RequestSwitchover},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Refused, Reason: cluster.RequestRefused,
-				Detail: "a switch is going on already (electing at epoch 8): wait for it to end"}},
+				Detail: "a failover or switchover is already in progress (electing at epoch 8): wait for it to end"}},
 		"a pause is done": {apitest.Succeeds, api.OperationRequest{Kind: cluster.RequestPause, Why: "upgrade"},
 			api.RequestState{Kind: cluster.RequestPause, Status: api.Done, Epoch: 7,
 				Phase: cluster.PhaseSteady, Primary: "db1"}},
@@ -75,7 +75,7 @@ func TestRequest_FinalStates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c, client := startServer(t, apitest.HealthyCluster())
 			c.SetBehaviour(tt.behaviour)
-			first, err := client.Submit(t.Context(), tt.ask)
+			first, err := client.Submit(t.Context(), tt.op)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -135,7 +135,7 @@ func TestRequest_SurvivesAgentRestart(t *testing.T) {
 func TestSubmit_RejectsInvalidInput(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
 	for name, tt := range map[string]struct {
-		ask  api.OperationRequest
+		op   api.OperationRequest
 		want string
 	}{
 		"no kind":                 {api.OperationRequest{}, "unknown request kind \"\""},
@@ -147,7 +147,7 @@ func TestSubmit_RejectsInvalidInput(t *testing.T) {
 		"a rejoin without a node": {api.OperationRequest{Kind: cluster.RequestRejoin}, "name one of"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := client.Submit(t.Context(), tt.ask)
+			_, err := client.Submit(t.Context(), tt.op)
 			var apiErr *api.Error
 			if !errors.As(err, &apiErr) || apiErr.Status != http.StatusBadRequest || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want 400 with %q", err, tt.want)
@@ -233,7 +233,7 @@ func TestSubmit_FailsWhenStoreIsUnavailable(t *testing.T) {
 	_, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestPause})
 	var apiErr *api.Error
 	if !errors.As(err, &apiErr) || apiErr.Status != http.StatusServiceUnavailable ||
-		!strings.Contains(err.Error(), "no majority") {
+		!strings.Contains(err.Error(), "no quorum") {
 		t.Errorf("got %v, want 503 with the cause", err)
 	}
 }

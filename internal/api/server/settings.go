@@ -37,7 +37,7 @@ func (s *Server) settingsManager() (SettingsManager, error) {
 }
 
 func (s *Server) settings(ctx context.Context) (api.Settings, error) {
-	shares, err := s.settingsManager()
+	manager, err := s.settingsManager()
 	if err != nil {
 		return api.Settings{}, err
 	}
@@ -45,7 +45,7 @@ func (s *Server) settings(ctx context.Context) (api.Settings, error) {
 	if err != nil {
 		return api.Settings{}, err
 	}
-	now, err := shares.CurrentSettings(ctx)
+	now, err := manager.CurrentSettings(ctx)
 	if err != nil {
 		return api.Settings{}, err
 	}
@@ -59,11 +59,11 @@ func (s *Server) settings(ctx context.Context) (api.Settings, error) {
 }
 
 func (s *Server) settingsVersions(ctx context.Context) ([]api.SettingsVersion, error) {
-	shares, err := s.settingsManager()
+	manager, err := s.settingsManager()
 	if err != nil {
 		return nil, err
 	}
-	versions, err := shares.SettingsVersions(ctx)
+	versions, err := manager.SettingsVersions(ctx)
 	versions = slices.Clone(versions)
 	for i, v := range versions {
 		versions[i] = redactSettings(v, auth.PrincipalFromContext(ctx).Role)
@@ -85,7 +85,7 @@ func redactSettings(v api.SettingsVersion, role auth.Role) api.SettingsVersion {
 }
 
 func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
-	shares, err := s.settingsManager()
+	manager, err := s.settingsManager()
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
 			Hint: "send one of text, set and back"}
 	}
 	if q.DryRun {
-		plan, err := shares.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
+		plan, err := manager.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
 		if err != nil {
 			return err
 		}
@@ -115,7 +115,7 @@ func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	a := s.beginAction(r, auth.Action{What: describeSettingsChange(q), Why: q.Why})
-	plan, err := shares.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
+	plan, err := manager.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
 	if err == nil && len(plan.Nodes) > 0 {
 		a.Detail = fmt.Sprintf("version %d: %s", plan.Version, strings.Join(plan.Nodes[0].Changes, "; "))
 	}

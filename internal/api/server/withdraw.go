@@ -32,7 +32,7 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 	q := s.Live.submitted(id)
 	q.Refused = "withdrawn by " + auth.PrincipalFromContext(r.Context()).Name
 	if err := s.Agent.Refuse(r.Context(), q); err != nil {
-		if _, answered := errors.AsType[*api.Error](err); answered {
+		if _, isAPIError := errors.AsType[*api.Error](err); isAPIError {
 			return err
 		}
 		return storeUnavailableError(err)

@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/auth"
 )
 
 func TestWithdraw(t *testing.T) {
@@ -31,6 +33,17 @@ func TestWithdraw(t *testing.T) {
 		other.Publish(c.Snapshot())
 		if state, _ := other.Request(id); state.Status != api.Refused || !strings.HasPrefix(state.Detail, "withdrawn by ") {
 			t.Errorf("another node reports %+v", state)
+		}
+	})
+
+	t.Run("the audit log names the request", func(t *testing.T) {
+		_, client, id := submit(t)
+		if _, err := client.Withdraw(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		all, err := client.Actions(t.Context())
+		if err != nil || !slices.ContainsFunc(all, func(a auth.Action) bool { return a.What == "withdraw "+id }) {
+			t.Errorf("audit log: %+v, %v; want the entry \"withdraw %s\"", all, err, id)
 		}
 	})
 
