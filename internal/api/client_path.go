@@ -105,7 +105,7 @@ func (n neighbourSummary) phases(past []timeline.Switch) []OutagePhase {
 	notUpdated := OutagePhase{Name: "neighbours that ignore the announcement", Source: "their settings cannot be read"}
 	if n.maxStale > 0 {
 		notUpdated.Duration = new(timeline.Millis(n.maxStale))
-		notUpdated.Source = fmt.Sprintf("at most, and at least %s: from the settings of %s, which apply to any Linux client configured the same way",
+		notUpdated.Source = fmt.Sprintf("upper bound; the lower bound is %s: from the settings of %s, which apply to any Linux client configured the same way",
 			n.minStale.Round(time.Second), strings.Join(n.hosts, ", "))
 	}
 	return []OutagePhase{updated, notUpdated}
@@ -148,7 +148,7 @@ func tickleDuration(s timeline.Switch) (timeline.Millis, bool) {
 // clientKeepalivePhases reports the keepalive probes that were observed from clients. A server
 // cannot see a client's keepalive settings in any other way.
 func clientKeepalivePhases(c *convergence.ClientConnections) []OutagePhase {
-	p := OutagePhase{Name: "clients missed by the tickle: wait for their own keepalive"}
+	p := OutagePhase{Name: "clients that were not notified: wait for their own keepalive"}
 	switch h := c.ClientProbes; {
 	case c.Connections == 0:
 		p.Source = "no client is connected now"

@@ -29,7 +29,7 @@ func TestEstimateOutage_ComparesLastOutage(t *testing.T) {
 	b := api.EstimateOutage(apitest.HealthyCluster(), past, api.ClientPath{})
 	w := findScenario(t, b, "the server dies, and its agent does not")
 	l := w.Last
-	if l == nil || l.Epoch != 9 || l.LargestDeviation != "gate and addresses" {
+	if l == nil || l.Epoch != 9 || l.LargestDeviation != "open the gate and bind the VIPs" {
 		t.Fatalf("last outage: %+v", l)
 	}
 	comparison := l.PhaseByName(l.LargestDeviation)
@@ -83,11 +83,11 @@ func TestEstimateOutage_ClientDelays(t *testing.T) {
 			Hosts: []convergence.Host{withClients(primary, convergence.ClientConnections{Connections: 3, WithKeepalive: 2, WithOtherTimer: 1, Longest: 7_000_000}),
 				neighbourHost("db2", nil)}},
 			map[string]string{
-				"neighbours that accept the announcement":                    "? the history has no switch observed by another node, as seen from other nodes; the neighbours are db2",
-				"neighbours that ignore the announcement":                    "53s at most, and at least 23s",
-				"idle connections to a lost host":                            "? clients are notified",
-				"clients missed by the tickle: wait for their own keepalive": "? not known: no connection was idle",
-				"server side: detect a dead client":                          "2h11m15s keepalive is active on 2 of 3 connections",
+				"neighbours that accept the announcement":                      "? the history has no switch observed by another node, as seen from other nodes; the neighbours are db2",
+				"neighbours that ignore the announcement":                      "53s upper bound; the lower bound is 23s",
+				"idle connections to a lost host":                              "? clients are notified",
+				"clients that were not notified: wait for their own keepalive": "? not known: no connection was idle",
+				"server side: detect a dead client":                            "2h11m15s keepalive is active on 2 of 3 connections",
 			}, ""},
 		"a neighbour ignores announcements": {api.ClientPath{Tickle: true,
 			Hosts: []convergence.Host{primary, neighbourHost("db2", convergence.Sysctls{"drop_gratuitous_arp": 1}), neighbourHost("db3", nil)}},
@@ -96,13 +96,13 @@ func TestEstimateOutage_ClientDelays(t *testing.T) {
 			Hosts: []convergence.Host{withClients(primary, convergence.ClientConnections{Connections: 3, WithoutTimer: 3,
 				ClientProbes: &convergence.KeepaliveStats{PeriodMillis: 600_000, Idle: 3}})}},
 			map[string]string{
-				"idle connections to a lost host":                            "? connections.tickle is off",
-				"clients missed by the tickle: wait for their own keepalive": "? no keepalive probe on any of 3 idle connections in 10m0s",
-				"server side: detect a dead client":                          "? never: none of 3 connections has a keepalive timer",
+				"idle connections to a lost host":                              "? connections.tickle is off",
+				"clients that were not notified: wait for their own keepalive": "? no keepalive probe on any of 3 idle connections in 10m0s",
+				"server side: detect a dead client":                            "? never: none of 3 connections has a keepalive timer",
 			}, "2h11m15s idle clients"},
 		"tickle off, clients with keepalive": {api.ClientPath{
 			Hosts: []convergence.Host{withClients(primary, convergence.ClientConnections{Connections: 4, ClientProbes: &minutes})}},
-			map[string]string{"clients missed by the tickle: wait for their own keepalive": "1m0s 4 of 4 idle connections sent keepalive probes in 10m0s"}, "1m0s idle clients"},
+			map[string]string{"clients that were not notified: wait for their own keepalive": "1m0s 4 of 4 idle connections sent keepalive probes in 10m0s"}, "1m0s idle clients"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := api.EstimateOutage(apitest.HealthyCluster(), nil, tt.clientPath)
@@ -160,7 +160,7 @@ func TestEstimateOutage_AdviceSortedBySaving(t *testing.T) {
 		got = append(got, a.Saves.Duration().String()+" "+a.AppliesTo)
 	}
 	want := []string{"15s clients that use dns", "2s the server hangs",
-		"1.85s the server is unreachable", "1.25s the host is gone",
+		"1.85s the server is unreachable", "1.25s host failure",
 		"600ms clients that use dns", "300ms the first commits", "150ms every commit", "0s "}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

@@ -56,13 +56,27 @@ type OutageScenario struct {
 }
 
 // Scenario names that other packages look up. ScenarioSwitchover is the only one that an operator
-// requests.
+// requests. Clients of other versions compare these names, so they must not change; DescribeScenario
+// has the text for display.
 const (
 	ScenarioSwitchover  = "a planned switch"
 	ScenarioHostLost    = "the host is gone, or cut off"
 	ScenarioServerCrash = "the server dies, and its agent does not"
 	ScenarioServerHang  = "the server hangs"
 )
+
+// DescribeScenario returns the cause of a scenario as a clause that can follow the word "if".
+func DescribeScenario(name string) string {
+	switch name {
+	case ScenarioSwitchover:
+		return "a switchover is requested"
+	case ScenarioHostLost:
+		return "the primary's host fails or is isolated"
+	case ScenarioServerCrash:
+		return "the server crashes, but its agent keeps running"
+	}
+	return name
+}
 
 // OutagePhase is one phase of an outage.
 type OutagePhase struct {
@@ -179,20 +193,20 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 	fenced := phaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.FencingDuration(hung...)), past, "such failures")
 
 	rest := phasesAfterFencing(t, past)
-	ways := []OutageScenario{
+	scenarios := []OutageScenario{
 		newScenario(ScenarioHostLost, timeline.FailoverDuration(gone...), past, append([]OutagePhase{lease}, rest...)),
 		newScenario(ScenarioServerCrash, timeline.FailoverDuration(died...), past, append([]OutagePhase{noticed}, rest...)),
 		newScenario(ScenarioServerHang, timeline.FailoverDuration(hung...), past, append([]OutagePhase{hangs, fenced}, rest...)),
 	}
 	if clientPath.Limits.Normal == 0 {
-		return ways
+		return scenarios
 	}
 	unreachable := []cluster.Reason{cluster.PrimaryUnreachable}
 	probed := probeDetectionPhase(set, clientPath)
 	gateClosed := phaseFromHistory("block clients",
 		subtractDuration(*probed.Duration, timeline.FencingDuration(unreachable...)), past, "such failures")
 	probed.measure = capDuration(*probed.Duration, timeline.FencingDuration(unreachable...))
-	return append(ways, newScenario("the server is unreachable, but its agent is running", timeline.FailoverDuration(unreachable...), past,
+	return append(scenarios, newScenario("the server is unreachable, but its agent is running", timeline.FailoverDuration(unreachable...), past,
 		append([]OutagePhase{probed, gateClosed}, rest...)))
 }
 
@@ -234,7 +248,7 @@ func phasesAfterFencing(t DurationEstimate, past []timeline.Switch) []OutagePhas
 		phaseFromHistory("election", timeline.MilestoneDuration(timeline.Failover, timeline.PromisesReceived, timeline.Chosen), past, "failovers"),
 		backlogPhase(t, timeline.Failover),
 		sharedPhase("promotion", past, timeline.Promoted, timeline.LeaseHeld),
-		sharedPhase("gate and addresses", past, timeline.GateOpen, timeline.AddressBound),
+		sharedPhase("open the gate and bind the VIPs", past, timeline.GateOpen, timeline.AddressBound),
 	}
 }
 
@@ -261,7 +275,7 @@ func switchoverScenario(t DurationEstimate, past []timeline.Switch) OutageScenar
 		reaching("choose the new primary", timeline.Applied, timeline.Chosen),
 		backlogPhase(t, ""),
 		reaching("promotion", timeline.Promoted, timeline.LeaseHeld),
-		reaching("gate and addresses", timeline.GateOpen, timeline.AddressBound),
+		reaching("open the gate and bind the VIPs", timeline.GateOpen, timeline.AddressBound),
 	})
 }
 

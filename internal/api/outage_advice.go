@@ -41,7 +41,7 @@ func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []tim
 	a.checkClients(b, clientPath)
 	for _, r := range NewStatus(s).Nodes {
 		if slices.ContainsFunc(r.Conditions, func(c cluster.Condition) bool { return c.Reason == cluster.NotRealtime }) {
-			a.add(0, "", "the agent on %s has no real-time priority, so on a busy host it renews the lease and reacts late (failures.md, %s)", r.Name, cluster.NotRealtime)
+			a.add(0, "", "the agent on %s has no real-time priority, so on a busy host it renews the lease and reacts late (see %s in docs/reference/reasons.md)", r.Name, cluster.NotRealtime)
 		}
 	}
 
@@ -57,7 +57,7 @@ func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []tim
 
 func (a *advisor) checkSettings(set cluster.Settings, clientPath ClientPath) {
 	if saves := set.Lease - fastProfileLease; saves > 0 {
-		a.add(saves, "the host is gone", "timing.lease is %s: profile fast sets it to %s and detects the loss of a host sooner, but requires a network without long pauses", set.Lease, fastProfileLease)
+		a.add(saves, "host failure", "timing.lease is %s: profile fast sets it to %s and detects the loss of a host sooner, but requires a network without long pauses", set.Lease, fastProfileLease)
 	}
 	if saves := set.HangTimeout - fastProfileHang; saves > 0 {
 		a.add(saves, ScenarioServerHang, "timing.hang is %s: a hung server is treated as busy for that long; profile fast uses %s", set.HangTimeout, fastProfileHang)
@@ -68,7 +68,7 @@ func (a *advisor) checkSettings(set cluster.Settings, clientPath ClientPath) {
 			"probes need up to %s to confirm a failure (detection.normal %s, suspect %s, critical %s, %d failures, timeout.port %s); with profile fast they need %s", takes, l.Normal, l.Suspect, l.Critical, l.Failures, clientPath.ConnectTimeout, fastProfileProbeTime)
 	}
 	if set.Durability == cluster.Async && set.BackFill > 0 {
-		a.add(set.BackFill, "the server dies", "durability is async: if only the server crashes, up to %s (durability.back_fill) is spent fetching transactions from its binlog; lossless mode does not need this", set.BackFill)
+		a.add(set.BackFill, "server crash", "durability is async: if only the server crashes, up to %s (durability.back_fill) is spent fetching transactions from its binlog; lossless mode does not need this", set.BackFill)
 	}
 }
 
@@ -76,7 +76,7 @@ func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clien
 	for _, w := range b.Scenarios[:min(1, len(b.Scenarios))] {
 		for _, p := range w.Phases {
 			if p.Duration != nil && p.Name == backlogPhaseName && p.Duration.Duration() > largeBacklogTime {
-				a.add(p.Duration.Duration(), "every switch", "the next primary has a large apply backlog (%s): use more applier threads on the replicas (slave_parallel_threads, replica_parallel_workers), or smaller transactions", p.Source)
+				a.add(p.Duration.Duration(), "every failover and switchover", "the next primary has a large apply backlog (%s): use more applier threads on the replicas (slave_parallel_threads, replica_parallel_workers), or smaller transactions", p.Source)
 			}
 		}
 	}
@@ -136,6 +136,6 @@ func (a *advisor) addLongestPhase(w OutageScenario) {
 		return
 	}
 	longest := slices.MaxFunc(w.Phases, func(x, y OutagePhase) int { return cmp.Compare(*x.Duration, *y.Duration) })
-	a.add(0, "", "if %s, the longest phase is: %s, %s of %s", w.Name, longest.Name, timeline.FormatDuration(longest.Duration.Duration()),
+	a.add(0, "", "if %s, the longest phase is: %s, %s of %s", DescribeScenario(w.Name), longest.Name, timeline.FormatDuration(longest.Duration.Duration()),
 		timeline.FormatDuration(w.Total.Duration()))
 }

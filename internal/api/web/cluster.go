@@ -87,10 +87,10 @@ func (s *site) cachedHistory() []timeline.Switch {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
 		all, err := s.API.History(ctx)
-		taken, _ := s.API.Acknowledgements(ctx) // on error the page shows no acknowledgements
+		acknowledged, _ := s.API.Acknowledgements(ctx) // on error the page shows no acknowledgements
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.reading, p.readAt, p.epoch, p.acknowledgements = false, s.Now(), newest, taken
+		p.reading, p.readAt, p.epoch, p.acknowledgements = false, s.Now(), newest, acknowledged
 		if err == nil {
 			p.switches = all
 		}

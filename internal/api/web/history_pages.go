@@ -75,11 +75,11 @@ func (s *site) serveSwitchSVG(w http.ResponseWriter, r *http.Request, v *pageCon
 
 // showOutageEstimate shows the estimated outage time and how to reduce it.
 func (s *site) showOutageEstimate(w http.ResponseWriter, r *http.Request, v *pageContext) error {
-	budget, err := v.client.OutageEstimate(r.Context())
+	estimate, err := v.client.OutageEstimate(r.Context())
 	if err != nil {
 		return err
 	}
-	v.View = budget
+	v.View = estimate
 	return s.render(w, http.StatusOK, "outage", v)
 }
 

@@ -6,8 +6,8 @@ import (
 	"html/template"
 	"net/http"
 	"strings"
-	"time"
 
+	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/monitor/reasons"
@@ -48,19 +48,25 @@ func translate(language, text string, values ...any) string {
 func parseTemplates() map[string]*template.Template {
 	all := map[string]*template.Template{}
 	for _, language := range languages {
-		all[language] = template.Must(template.New("").Funcs(template.FuncMap{
-			"t":      func(text string, values ...any) string { return translate(language, text, values...) },
-			"pair":   func(v *pageContext, node any) nodeTemplateData { return nodeTemplateData{v, node} },
-			"title":  func(k cluster.RequestKind) string { return operationTitles[k] },
-			"gate":   func(mode string) string { return translate(language, gateText(mode)) },
-			"count":  func(n uint64) uint64 { return n },
-			"moment": timeline.FormatTimestamp,
-			"long":   func(d time.Duration) string { return timeline.FormatDuration(d) },
-			"millis": func(m timeline.Millis) string { return timeline.FormatDuration(m.Duration()) },
-			"row":    func(r reasons.Entry) reasons.Entry { return localizeReason(r, language) },
-		}).ParseFS(pageFS, "pages/*.html"))
+		all[language] = template.Must(template.New("").Funcs(templateFuncs(language)).ParseFS(pageFS, "pages/*.html"))
 	}
 	return all
+}
+
+// templateFuncs returns the functions that the templates of one language can call.
+func templateFuncs(language string) template.FuncMap {
+	return template.FuncMap{
+		"t":         func(text string, values ...any) string { return translate(language, text, values...) },
+		"nodeData":  func(v *pageContext, node api.NodeStatus) nodeTemplateData { return nodeTemplateData{v, node} },
+		"title":     func(k cluster.RequestKind) string { return operationTitles[k] },
+		"gate":      func(mode string) string { return translate(language, gateText(mode)) },
+		"scenario":  api.DescribeScenario,
+		"deref":     func(n uint64) uint64 { return n }, // the template engine dereferences the argument
+		"timestamp": timeline.FormatTimestamp,
+		"duration":  timeline.FormatDuration,
+		"millis":    func(m timeline.Millis) string { return timeline.FormatDuration(m.Duration()) },
+		"localize":  func(e reasons.Entry) reasons.Entry { return e.Localize(language) },
+	}
 }
 
 // operationTitles are the button labels of the operations.
@@ -80,9 +86,6 @@ func gateText(mode string) string { return cmp.Or(gateTexts[reconcile.GateMode(m
 
 // nodeTemplateData passes the page context and one node to a template.
 type nodeTemplateData struct {
-	Visit *pageContext
-	Node  any
+	Context *pageContext
+	Node    api.NodeStatus
 }
-
-// localizeReason returns the explanation of a condition in the given language.
-func localizeReason(r reasons.Entry, language string) reasons.Entry { return r.Localize(language) }

@@ -54,7 +54,7 @@ func (s *site) showConfirmation(w http.ResponseWriter, r *http.Request, v *pageC
 		q.Rejoin, q.Refused = &plan, plan.Refused
 	}
 	v.View = q
-	return s.render(w, http.StatusOK, "do", v)
+	return s.render(w, http.StatusOK, "confirm", v)
 }
 
 // fillSwitchPlan adds the node that would take over, or the reason why none would.

@@ -30,7 +30,7 @@ func TestBanner_ShowsReadiness(t *testing.T) {
 						t.Errorf("the page lacks %q:\n%s", want, page)
 					}
 				}
-				if got := strings.Contains(page, "Nothing that was acknowledged would be lost."); got != tt.promises {
+				if got := strings.Contains(page, "No acknowledged write would be lost."); got != tt.promises {
 					t.Errorf("the page promises no loss: %t, want %t", got, tt.promises)
 				}
 			}

@@ -172,7 +172,7 @@ func (s *site) handleSSOCallback(w http.ResponseWriter, r *http.Request, v *page
 	}
 	// The browser does not send the new SameSite=Strict cookie during a cross-site navigation, so
 	// an intermediate page loads the next one.
-	return s.render(w, http.StatusOK, "welcome", v)
+	return s.render(w, http.StatusOK, "logged_in", v)
 }
 
 // exchangeCode exchanges the authorization code for the user's name and role.

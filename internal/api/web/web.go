@@ -218,9 +218,9 @@ func (s *site) render(w http.ResponseWriter, status int, name string, v *pageCon
 func (s *site) renderError(w http.ResponseWriter, r *http.Request, v *pageContext, err error) {
 	v.Error = toAPIError(err)
 	if v.Error.Status >= http.StatusInternalServerError {
-		s.Log.WarnContext(r.Context(), "page", "path", r.URL.Path, "err", err)
+		s.Log.WarnContext(r.Context(), "failed to serve a page", "path", r.URL.Path, "err", err)
 	}
-	name := "sorry"
+	name := "error"
 	if v.Error.Status == http.StatusUnauthorized && r.Method == http.MethodGet {
 		name = "login"
 	}

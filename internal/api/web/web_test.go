@@ -243,7 +243,7 @@ func TestSwitchoverForm_ScheduleAndCancel(t *testing.T) {
 func TestLoginAndLogout(t *testing.T) {
 	_, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	if status, text := post(t, at+"/login", "", url.Values{"token": {"baton_wrong"}}); status != http.StatusUnauthorized ||
-		!strings.Contains(text, "not known") {
+		!strings.Contains(text, "unknown token") {
 		t.Errorf("a wrong token: %d\n%s", status, text)
 	}
 	r, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, at+"/login",
@@ -282,7 +282,7 @@ func TestPages_RejectInvalidParameters(t *testing.T) {
 	_, at, tokens := startWithTokens(t, apitest.HealthyCluster())
 	for path, want := range map[string]int{
 		"/do?kind=explode": http.StatusBadRequest, "/switch?epoch=x": http.StatusBadRequest, "/switch?epoch=999": http.StatusNotFound,
-		"/lost-report?name=nobody": http.StatusNotFound,
+		"/lost-report?name=missing": http.StatusNotFound,
 	} {
 		if got, text := get(t, at+path, tokens[auth.Administrator]); got != want || !strings.Contains(text, `role="alert"`) {
 			t.Errorf("%s: %d, want %d:\n%s", path, got, want, text)

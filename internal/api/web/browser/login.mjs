@@ -1,6 +1,5 @@
-// Logs people in with their company's accounts, at a provider of OpenID Connect that others
-// wrote, in a real browser. It prints what it did, and ends with 1 at the first thing that is
-// wrong.
+// Tests single sign-on in a real browser, against a third-party OpenID Connect provider. It prints
+// each step, and exits with status 1 at the first failure.
 //
 //   node login.mjs https://127.0.0.1:7482/db/shop http://127.0.0.1:7000 SECRET https://127.0.0.1:7482/tomorrow
 import assert from 'node:assert/strict';
@@ -9,10 +8,10 @@ import { chromium } from 'playwright-core';
 
 const [, , base, issuer, secret, tomorrow] = process.argv;
 
-// Of each person it knows the groups. It tells them, as OpenID Connect has it, only to whoever
-// asks for more than the ID token, and takes no login without PKCE.
+// The provider returns a user's groups only from its UserInfo endpoint, not in the ID token, as
+// OpenID Connect specifies. It requires PKCE.
 const groups = { dora: ['staff', 'dba'], viktor: ['staff'], mallory: [] };
-console.warn = console.info = () => {}; // it says that this is nothing for a real company
+console.warn = console.info = () => {}; // suppress the provider's warnings about its development setup
 const provider = new Provider(issuer, {
   clients: [{ client_id: 'baton', client_secret: secret, redirect_uris: [base + '/sso-back'] }],
   claims: { openid: ['sub'], email: ['email', 'email_verified'], groups: ['groups'] },
@@ -22,8 +21,8 @@ const provider = new Provider(issuer, {
     claims: () => ({ sub: id, email: id + '@example.com', email_verified: true, groups: groups[id] }),
   }),
 });
-const wrong = [];
-provider.on('server_error', (_, e) => wrong.push(`the provider failed: ${e.stack}`));
+const errors = [];
+provider.on('server_error', (_, e) => errors.push(`the provider failed: ${e.stack}`));
 const server = provider.listen(new URL(issuer).port, '127.0.0.1');
 
 const browser = await chromium.launch({
@@ -38,59 +37,59 @@ async function open() {
   return page;
 }
 
-// toProvider goes there as people do, from the first page.
-async function toProvider(page) {
+// openProvider navigates from the home page to the provider's login page.
+async function openProvider(page) {
   await page.goto(base + '/');
   await page.getByRole('link', { name: 'Log in' }).click();
   await page.getByRole('link', { name: 'Log in with your account' }).click();
 }
 
 async function logIn(page, who) {
-  await toProvider(page);
+  await openProvider(page);
   await page.locator('input[name=login]').fill(who);
   await page.locator('input[name=password]').fill('any');
   await page.locator('button[type=submit]').click();
-  await page.locator('button[type=submit]', { hasText: 'Continue' }).click(); // yes, Baton may know
+  await page.locator('button[type=submit]', { hasText: 'Continue' }).click(); // the consent page
 }
 
-const known = (page, who, role) => page.locator('.who', { hasText: `${who}@example.com ${role}` }).waitFor();
+const waitForUser = (page, who, role) => page.locator('.who', { hasText: `${who}@example.com ${role}` }).waitFor();
 
 const page = await open();
 await logIn(page, 'dora');
-await known(page, 'dora', 'operator');
+await waitForUser(page, 'dora', 'operator');
 assert.equal(page.url(), base + '/');
-console.log('logged in: by a group, below the path of a proxy');
+console.log('logged in through a group, under a reverse proxy's path prefix');
 
 await page.getByRole('button', { name: 'Log out' }).click();
 await page.getByRole('link', { name: 'Log in' }).waitFor();
-await toProvider(page); // it still knows the browser, and asks nothing
-await known(page, 'dora', 'operator');
-console.log('logged out, and in once more without a password');
+await openProvider(page); // the provider's session is still valid, so it asks for no password
+await waitForUser(page, 'dora', 'operator');
+console.log('logged out, and logged in again without a password');
 
 await page.request.get(tomorrow);
 await page.getByRole('link', { name: 'Pause …' }).click();
 await page.getByRole('link', { name: 'Log in with your account' }).click();
-await known(page, 'dora', 'operator');
-console.log('the day after: asked to log in again');
+await waitForUser(page, 'dora', 'operator');
+console.log('a new login was required after the session expired');
 
 const viewer = await open();
 await logIn(viewer, 'viktor');
-await known(viewer, 'viktor', 'viewer');
+await waitForUser(viewer, 'viktor', 'viewer');
 assert.equal(await viewer.getByRole('link', { name: 'Pause …' }).count(), 0, 'a viewer is offered a pause');
 
-const stranger = await open();
-await logIn(stranger, 'mallory');
-await stranger.getByRole('alert').filter({ hasText: 'mallory@example.com is not in any group with access to this cluster' }).waitFor();
-await stranger.getByRole('link', { name: 'Back to the cluster' }).click();
-await stranger.getByRole('link', { name: 'Log in' }).waitFor();
+const outsider = await open();
+await logIn(outsider, 'mallory');
+await outsider.getByRole('alert').filter({ hasText: 'mallory@example.com is not in any group with access to this cluster' }).waitFor();
+await outsider.getByRole('link', { name: 'Back to the cluster' }).click();
+await outsider.getByRole('link', { name: 'Log in' }).waitFor();
 
 const other = await open();
-await toProvider(other);
+await openProvider(other);
 await other.getByRole('link', { name: 'Cancel' }).click();
 await other.getByRole('alert').filter({ hasText: 'End-User aborted interaction' }).waitFor();
-console.log('a viewer sees, a stranger does not, and one who changed their mind is told so');
+console.log('checked a viewer, a user without access, and a cancelled login');
 
 await browser.close();
 server.close();
 server.closeAllConnections();
-assert.deepEqual(wrong, []);
+assert.deepEqual(errors, []);

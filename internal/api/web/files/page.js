@@ -1,4 +1,5 @@
-// Swaps in what has changed, and lets the crown be dragged. Without it every page still works.
+// Updates the live sections of the cluster page, and starts a switchover when the user drags the
+// primary's crown icon onto another node. Every page also works without this script.
 "use strict";
 
 for (const button of document.querySelectorAll("[data-language]")) {
@@ -9,43 +10,43 @@ for (const button of document.querySelectorAll("[data-language]")) {
 }
 
 const live = document.querySelectorAll("[data-live]");
-const lostTouch = document.getElementById("lost-touch");
+const disconnectedNotice = document.getElementById("lost-touch");
 let stream;
 
-function swap(section, html) {
-  // Whoever is on a link or has opened a detail stays there.
-  const at = section.contains(document.activeElement) && document.activeElement.getAttribute("href");
+function replaceSection(section, html) {
+  // Keep the focused link and the expanded details.
+  const focusedHref = section.contains(document.activeElement) && document.activeElement.getAttribute("href");
   const open = [...section.querySelectorAll("details")].map((d) => d.open);
   section.innerHTML = html;
   section.querySelectorAll("details").forEach((d, i) => { d.open = open[i] || false; });
-  if (at) {
-    const again = [...section.querySelectorAll("a")].find((a) => a.getAttribute("href") === at);
-    if (again) again.focus();
+  if (focusedHref) {
+    const link = [...section.querySelectorAll("a")].find((a) => a.getAttribute("href") === focusedHref);
+    if (link) link.focus();
   }
 }
 
-function look() {
+function connect() {
   if (stream) stream.close();
   stream = undefined;
-  if (document.hidden) return; // a browser has few connections, and nobody looks
+  if (document.hidden) return; // a browser limits its connections, so a hidden tab releases its own
   stream = new EventSource("live" + location.search);
-  stream.onopen = () => { lostTouch.hidden = true; };
+  stream.onopen = () => { disconnectedNotice.hidden = true; };
   stream.onerror = () => {
-    lostTouch.hidden = false;
-    // The browser gives up by itself where it was refused.
-    if (stream && stream.readyState === EventSource.CLOSED) setTimeout(look, 3000);
+    disconnectedNotice.hidden = false;
+    // The browser does not reconnect automatically after an error response.
+    if (stream && stream.readyState === EventSource.CLOSED) setTimeout(connect, 3000);
   };
   for (const section of live) {
-    stream.addEventListener(section.id, (e) => { if (!dragged) swap(section, JSON.parse(e.data)); });
+    stream.addEventListener(section.id, (e) => { if (!dragged) replaceSection(section, JSON.parse(e.data)); });
   }
 }
 
 let dragged = false;
 if (live.length) {
-  look();
-  document.addEventListener("visibilitychange", look);
-  addEventListener("online", look);
-  addEventListener("offline", () => { lostTouch.hidden = false; }); // the stream would notice minutes later
+  connect();
+  document.addEventListener("visibilitychange", connect);
+  addEventListener("online", connect);
+  addEventListener("offline", () => { disconnectedNotice.hidden = false; }); // the stream would notice minutes later
   const target = (e) => e.target.closest && e.target.closest("[data-takes]");
   document.addEventListener("dragstart", (e) => {
     if (!e.target.classList || !e.target.classList.contains("crown")) return;
