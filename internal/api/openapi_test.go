@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -32,12 +33,14 @@ type object = map[string]any
 // schemaGenerator generates OpenAPI schemas from Go types, using their comments as descriptions.
 type schemaGenerator struct {
 	schemas object
-	docs    map[string]string // comments by package.Type.Field
+	types   map[string]reflect.Type // by schema name
+	docs    map[string]string       // comments by package.Type.Field
 }
 
 func TestOpenAPI_MatchesRoutes(t *testing.T) {
-	d := schemaGenerator{schemas: object{}, docs: parseDocComments(t, "../platform/auth", "../api", "../core/candidate", "../core/cluster",
-		"../core/decide", "../core/convergence", "../monitor/reasons", "../monitor/timeline")}
+	d := schemaGenerator{schemas: object{}, types: map[string]reflect.Type{},
+		docs: parseDocComments(t, "../platform/auth", "../api", "../core/candidate", "../core/cluster",
+			"../core/decide", "../core/convergence", "../monitor/reasons", "../monitor/timeline")}
 	paths := object{}
 	for _, route := range (&server.Server{}).Routes() {
 		methods, _ := paths[route.Path].(object)
@@ -164,11 +167,14 @@ func (d schemaGenerator) structSchema(t reflect.Type) object {
 	}
 	name := schemaName(t)
 	ref := object{"$ref": "#/components/schemas/" + name}
-	if _, known := d.schemas[name]; known {
+	if other, known := d.types[name]; known {
+		if other != t {
+			panic(fmt.Sprintf("%s and %s have the same schema name %s", other, t, name))
+		}
 		return ref
 	}
+	d.types[name] = t // stops the recursion for self-referencing types
 	fields := object{}
-	d.schemas[name] = nil // stops the recursion for self-referencing types
 	var required []string
 	for _, f := range reflect.VisibleFields(t) {
 		tag, rest, _ := strings.Cut(f.Tag.Get("json"), ",")

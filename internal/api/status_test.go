@@ -81,17 +81,17 @@ func TestStatus_CountsMissingTransactions(t *testing.T) {
 
 func TestStatus_ListsPrimaryAndLocalEndpoints(t *testing.T) {
 	s := apitest.HealthyCluster()
-	lead := func(n cluster.NodeName, leads ...cluster.EndpointStatus) {
+	setEndpoints := func(n cluster.NodeName, endpoints ...cluster.EndpointStatus) {
 		f := s.Facts[n]
-		f.Value.EndpointStatuses = leads
+		f.Value.EndpointStatuses = endpoints
 		s.Facts[n] = f
 	}
 	app := cluster.EndpointStatus{Endpoint: "app", Wanted: "db1", To: "db1", Settled: true}
 	proxy := func(on cluster.NodeName) cluster.EndpointStatus {
 		return cluster.EndpointStatus{On: on, Endpoint: "proxy", Wanted: "db1"}
 	}
-	lead("db1", proxy("db1"), app)
-	lead("db2", cluster.EndpointStatus{Endpoint: "app", Wanted: "db2"}, proxy("db2")) // db2 is no longer the primary
+	setEndpoints("db1", proxy("db1"), app)
+	setEndpoints("db2", cluster.EndpointStatus{Endpoint: "app", Wanted: "db2"}, proxy("db2")) // db2 is no longer the primary
 	s.Record.Primary = "db1"
 	want := []cluster.EndpointStatus{app, proxy("db1"), proxy("db2")}
 	if diff := cmp.Diff(want, api.NewStatus(s).Endpoints); diff != "" {

@@ -42,14 +42,14 @@ func CheckThrottle(s Snapshot, limit time.Duration) CheckResult {
 		}
 	}
 
-	answer := CheckResult{OK: !anyFailed, Reason: "no replica is included in the check"}
+	result := CheckResult{OK: !anyFailed, Reason: "no replica is included in the check"}
 	if len(counted) > 0 {
-		answer = checkWorstLag(s, counted, limit)
+		result = checkWorstLag(s, counted, limit)
 	}
 	if len(ignored) > 0 {
-		answer.Reason += "; ignored: " + strings.Join(ignored, ", ")
+		result.Reason += "; ignored: " + strings.Join(ignored, ", ")
 	}
-	return answer
+	return result
 }
 
 // checkWorstLag compares the highest lag of some replicas with limit.

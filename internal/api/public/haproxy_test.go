@@ -24,8 +24,8 @@ type fakeHost struct {
 }
 
 func (h *fakeHost) setNode(n *fakeNode) {
-	answer := n.handler()
-	h.handler.Store(&answer)
+	handler := n.handler()
+	h.handler.Store(&handler)
 }
 
 func newFakeHost(t *testing.T, name string, n *fakeNode) *fakeHost {

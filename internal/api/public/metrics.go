@@ -87,7 +87,7 @@ func metricCatalogue() []metricSpec {
 
 // deprecatedHelp returns the help text for the old name of a renamed metric. Old names are still
 // exported so that existing dashboards keep working.
-func deprecatedHelp(newName string) string { return "Old name of " + newName + "." }
+func deprecatedHelp(newName string) string { return "Deprecated; use " + newName + "." }
 
 // allPhases returns all phases that a cluster can be in.
 func allPhases() []cluster.Phase {

@@ -110,7 +110,7 @@ func TestMetrics_KeepReleasedSeries(t *testing.T) {
 		"baton_endpoint_repaired":            "baton_endpoint_repairs_total",
 		"baton_endpoint_calls_seconds_total": "baton_endpoint_call_seconds_sum",
 	} {
-		if help := "# HELP " + old + " Old name of " + now + ".\n"; !strings.Contains(page, help) {
+		if help := "# HELP " + old + " Deprecated; use " + now + ".\n"; !strings.Contains(page, help) {
 			t.Errorf("the help of %s does not give the new name:\n%s", old, page)
 		}
 	}
@@ -149,8 +149,8 @@ func TestAlertsAndDashboard_UseExistingMetrics(t *testing.T) {
 			t.Errorf("%s uses only %v", file, used)
 		}
 		for _, name := range used {
-			if !strings.Contains(served, "\n"+name+"{") || strings.Contains(served, name+" Old name") {
-				t.Errorf("%s uses %s, which is not exported or is an old name", file, name)
+			if !strings.Contains(served, "\n"+name+"{") || strings.Contains(served, name+" Deprecated") {
+				t.Errorf("%s uses %s, which is not exported or is deprecated", file, name)
 			}
 		}
 	}

@@ -88,7 +88,7 @@ func TestInspect_ReadsCurrentKernelState(t *testing.T) {
 		{Address: at("10.7.0.7"), Interface: "e0", IsLocal: true, Loopback: true},
 		{Address: at("192.0.2.1"), ReadError: "this host has no route to it"},
 	}
-	if diff := cmp.Diff(want, h.Paths, cmpopts.IgnoreFields(convergence.AddressPath{}, "Settings"),
+	if diff := cmp.Diff(want, h.Paths, cmpopts.IgnoreFields(convergence.AddressPath{}, "Sysctls"),
 		cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
 		t.Error(diff)
 	}

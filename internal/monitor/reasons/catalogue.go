@@ -46,7 +46,7 @@ type Chapter struct {
 func Chapters() []Chapter {
 	return []Chapter{
 		{"Why a primary was replaced", "The reason for a new epoch, shown in the history and in `baton status`.", failoverEntries()},
-		{"Steps of a switch, and other changes of the record", "Each appears as one line in the history.", recordChangeEntries()},
+		{"Failover and switchover steps, and other changes of the record", "Each appears as one line in the history.", recordChangeEntries()},
 		{"Why Baton takes no action", "There is a problem or an operation in progress, and Baton waits. `baton status` shows the reason.", waitEntries()},
 		{"Why a node was rejected or chosen", "The history records one of these reasons for every node; `baton switchover --dry-run` shows them in advance.", candidateEntries()},
 		{"Result of a back-fill", "After an asynchronous epoch, Baton fetches the transactions that only the failed server's binlog contains. `baton history EPOCH` shows the result.", backFillEntries()},
@@ -57,9 +57,9 @@ func Chapters() []Chapter {
 
 // Explain returns the entry for a reason. For an unknown reason, such as one from a newer version,
 // it returns a placeholder entry and false.
-func Explain(r cluster.Reason) (row Entry, ok bool) {
+func Explain(r cluster.Reason) (entry Entry, ok bool) {
 	for _, c := range Chapters() {
-		if i := slices.IndexFunc(c.Entries, func(row Entry) bool { return row.Reason == r }); i >= 0 {
+		if i := slices.IndexFunc(c.Entries, func(entry Entry) bool { return entry.Reason == r }); i >= 0 {
 			return c.Entries[i], true
 		}
 	}

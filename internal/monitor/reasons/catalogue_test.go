@@ -85,7 +85,7 @@ func TestCatalogue_HasOneEntryPerReason(t *testing.T) {
 func TestCatalogue_EntriesAreWellFormed(t *testing.T) {
 	for _, c := range Chapters() {
 		for _, r := range c.Entries {
-			for name, text := range map[string]string{"sign": r.Summary, "evidence": r.Evidence, "baton": r.BatonAction, "you": r.Remedy} {
+			for name, text := range map[string]string{"summary": r.Summary, "evidence": r.Evidence, "action": r.BatonAction, "remedy": r.Remedy} {
 				switch {
 				case text == "":
 					t.Errorf("%q has no %s", r.Reason, name)

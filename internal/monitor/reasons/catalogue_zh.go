@@ -4,7 +4,7 @@ package reasons
 var chaptersZH = map[string][2]string{
 	"Why a primary was replaced": {"主库为什么被替换",
 		"新 epoch 的原因，显示在历史和 `baton status` 中。"},
-	"Steps of a switch, and other changes of the record": {"切换的步骤和集群记录的其他变化",
+	"Failover and switchover steps, and other changes of the record": {"切换的步骤和集群记录的其他变化",
 		"在历史中各占一行。"},
 	"Why Baton takes no action": {"Baton 为什么没有动作",
 		"出现了问题或有操作正在进行，Baton 在等待。`baton status` 会显示原因。"},

@@ -21,7 +21,7 @@ type docPage struct {
 var docPages = []docPage{
 	{"en", "../../../docs/reference/reasons.md", documentHead,
 		"## Problems that need an operator\n\n| symptom | severity | reason |",
-		"**%s** (%s)\n\n- *Evidence:* %s\n- *Baton:* %s\n- *You:* %s\n", "(no reason)"},
+		"**%s** (%s)\n\n- *Evidence:* %s\n- *What Baton does:* %s\n- *Remedy:* %s\n", "(no reason)"},
 	{"zh", "../../../docs/reference/reasons.zh.md", documentHeadZH,
 		"## 需要你处理的问题\n\n| 现象 | 紧急程度 | 原因 |",
 		"**%s**（%s）\n\n- *依据*：%s\n- *Baton 的处理*：%s\n- *你要做的*：%s\n", "（没有原因）"},
@@ -50,8 +50,8 @@ func (p docPage) writeIndex(b *strings.Builder) {
 	fmt.Fprintf(b, "\n%s\n|---|---|---|\n", p.index)
 	for _, r := range sortBySeverity(all) {
 		if r.Severity == Critical || r.Severity == Warning {
-			sign := strings.ReplaceAll(r.Localize(p.language).Summary, "|", `\|`)
-			fmt.Fprintf(b, "| %s | %s | [`%s`](#%s) |\n", sign, r.Severity.Localize(p.language), r.Reason, r.Reason)
+			summary := strings.ReplaceAll(r.Localize(p.language).Summary, "|", `\|`)
+			fmt.Fprintf(b, "| %s | %s | [`%s`](#%s) |\n", summary, r.Severity.Localize(p.language), r.Reason, r.Reason)
 		}
 	}
 }
@@ -96,9 +96,9 @@ When something is wrong and you do not know where to begin:
 Never make a server writable by hand, and never open Baton's firewall table by hand: both defeat the
 split-brain protection. ` + "`baton pause`" + ` stops all automatic actions while you investigate.
 
-If you know only what clients see, begin with [What to do when …](../operate.md#what-to-do-when-).
+If you know only what clients see, begin with [Troubleshooting](../troubleshooting.md).
 
-| word | meaning |
+| term | meaning |
 |---|---|
 | epoch | the numbered period during which one server is primary |
 | record | the cluster's state in the store, including the primary and the ack set |

@@ -9,7 +9,7 @@ import (
 // translation has the texts of an entry in another language.
 type translation struct{ summary, evidence, batonAction, remedy string }
 
-var chineseEntries = []map[cluster.Reason]translation{replacedZH, changesZH, waitsZH, passedZH, backFilledZH, readinessZH, conditionsZH}
+var chineseEntries = []map[cluster.Reason]translation{failoversZH, recordChangesZH, waitsZH, candidatesZH, backFillsZH, readinessZH, conditionsZH}
 
 // Localize returns the entry in the given language. "zh" selects simplified Chinese; any other
 // value returns the English entry.
@@ -24,8 +24,8 @@ func (r Entry) Localize(language string) Entry {
 		batonAction: "原样保留这个值。",
 		remedy:      "用较新的版本查看它的含义；完成升级。",
 	}
-	for _, rows := range chineseEntries {
-		if known, ok := rows[r.Reason]; ok {
+	for _, entries := range chineseEntries {
+		if known, ok := entries[r.Reason]; ok {
 			w = known
 		}
 	}
@@ -42,11 +42,11 @@ func (c Chapter) Localize(language string) Chapter {
 	if heading, ok := chaptersZH[c.Title]; ok {
 		c.Title, c.Intro = heading[0], heading[1]
 	}
-	rows := make([]Entry, len(c.Entries))
+	entries := make([]Entry, len(c.Entries))
 	for i, r := range c.Entries {
-		rows[i] = r.Localize(language)
+		entries[i] = r.Localize(language)
 	}
-	c.Entries = rows
+	c.Entries = entries
 	return c
 }
 

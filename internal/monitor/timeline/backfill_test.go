@@ -15,8 +15,8 @@ func TestBackFill_String(t *testing.T) {
 		"2 transactions recovered from the binary log of db1: 0-1-7..8; possibly lost: 3 transactions of db1: 0-1-9..11; back-fill-incomplete: its time is over": {
 			From: "db1", Reason: cluster.BackFillIncomplete, Detail: "its time is over", Known: true, Recovered: 2,
 			GTIDs: "0-1-7..8", Missing: 3, MissingGTIDs: "0-1-9..11"},
-		"possibly lost: an unknown number of the newest transactions of db1, which no replica had received; back-fill-incomplete: it does not answer": {
-			From: "db1", Reason: cluster.BackFillIncomplete, Detail: "it does not answer"},
+		"possibly lost: an unknown number of the newest transactions of db1, which no replica had received; back-fill-incomplete: it does not respond": {
+			From: "db1", Reason: cluster.BackFillIncomplete, Detail: "it does not respond"},
 	} {
 		if got := f.String(); got != want {
 			t.Errorf("got  %q\nwant %q", got, want)

@@ -195,9 +195,9 @@ func (t TextRenderer) formatBar(r waterfallRow, sc timeScale, width int) string 
 		return strings.Repeat(" ", width-1) + off
 	}
 	from := sc.column(r.at, width)
-	lead := strings.Repeat(" ", from)
+	indent := strings.Repeat(" ", from)
 	if r.span.Outcome == Open || r.end > sc.length {
-		return lead + strings.Repeat(full, width-1-from) + off
+		return indent + strings.Repeat(full, width-1-from) + off
 	}
 	begin, end := sc.columnInEighths(r.at, width), sc.columnInEighths(r.end, width)
 	whole, rest := end/8-from, end%8
@@ -206,11 +206,11 @@ func (t TextRenderer) formatBar(r waterfallRow, sc timeScale, width int) string 
 	}
 	switch {
 	case whole == 0 && (rest == 0 || !t.Unicode):
-		return lead + point
+		return indent + point
 	case rest == 0 || !t.Unicode || from+whole >= width:
-		return lead + strings.Repeat(full, whole)
+		return indent + strings.Repeat(full, whole)
 	}
-	return lead + strings.Repeat(full, whole) + string([]rune("▏▎▍▌▋▊▉")[rest-1])
+	return indent + strings.Repeat(full, whole) + string([]rune("▏▎▍▌▋▊▉")[rest-1])
 }
 
 // columnInEighths returns the position of a time on the scale, in eighths of a character.

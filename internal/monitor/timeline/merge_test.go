@@ -227,12 +227,12 @@ func partitionScenario(clocks map[cluster.NodeName]time.Duration) *fakeCluster {
 	electing := newRecord(21, cluster.PhaseElecting,
 		func(r *cluster.Record) { r.Previous, r.Reason = "db1", cluster.LeaseExpired })
 	promoting := newRecord(21, cluster.PhasePromoting, func(r *cluster.Record) { r.Primary, r.Previous = "db2", "db1" })
-	term := newRecord(21, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary, r.Previous = "db2", "db1" })
+	record := newRecord(21, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary, r.Previous = "db2", "db1" })
 	w.swapRecord(0, "db2", fencing, cluster.LeaseExpired, "", map[cluster.NodeName]float64{"db1": 10_000, "db3": 2})
 	w.swapRecord(1, "db3", electing, cluster.LeaseExpired, "", map[cluster.NodeName]float64{"db1": 9_999.1, "db2": 2})
 	w.swapRecord(60, "db2", promoting, cluster.ElectionDecided, "", map[cluster.NodeName]float64{"db1": 9_940.2, "db3": 2})
 	w.recordStep("db2", StepOpenGate, 100, 101, OK, "")
-	w.swapRecord(120, "db2", term, cluster.EpochBegan, "", map[cluster.NodeName]float64{"db1": 9_880.3, "db3": 2})
+	w.swapRecord(120, "db2", record, cluster.EpochBegan, "", map[cluster.NodeName]float64{"db1": 9_880.3, "db3": 2})
 	w.recordStep("db1", StepFollow, 10_100, 10_300, OK, "db2")
 	return w
 }
@@ -264,22 +264,22 @@ func TestGroupSwitches_SwitchoverSpansTwoEpochs(t *testing.T) {
 	for _, r := range w.nodes {
 		r.ObserveRecord(newRecord(7, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary = "db1" }), w.rev)
 	}
-	asked := func(e cluster.Epoch, p cluster.Phase, primary, candidate cluster.NodeName) cluster.Record {
+	requested := func(e cluster.Epoch, p cluster.Phase, primary, candidate cluster.NodeName) cluster.Record {
 		return newRecord(e, p, func(r *cluster.Record) {
-			r.Primary, r.Candidate, r.Reason, r.Detail = primary, candidate, cluster.SwitchoverRequested, "asked by root"
+			r.Primary, r.Candidate, r.Reason, r.Detail = primary, candidate, cluster.SwitchoverRequested, "requested by root"
 		})
 	}
-	w.swapRecord(0, "db1", asked(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverRequested, "", others)
+	w.swapRecord(0, "db1", requested(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverRequested, "", others)
 	w.recordStep("db1", StepDrain, 1, 20, OK, "")
 	w.recordStep("db2", StepApply, 5, 25, OK, "")
-	w.swapRecord(26, "db1", asked(9, cluster.PhasePromoting, "db2", ""), cluster.DrainedAndApplied, "", others)
+	w.swapRecord(26, "db1", requested(9, cluster.PhasePromoting, "db2", ""), cluster.DrainedAndApplied, "", others)
 	w.recordStep("db2", StepOpenGate, 30, 31, OK, "")
-	w.swapRecord(60, "db1", asked(9, cluster.PhaseSteady, "db2", ""), cluster.EpochBegan, "", others)
+	w.swapRecord(60, "db1", requested(9, cluster.PhaseSteady, "db2", ""), cluster.EpochBegan, "", others)
 
 	back := newRecord(11, cluster.PhaseSteady, func(r *cluster.Record) {
 		r.Primary, r.Reason, r.Detail = "db2", cluster.HandoffTimedOut, "drain took 10s"
 	})
-	w.swapRecord(90_000, "db1", asked(10, cluster.PhaseHandoff, "db2", "db1"), cluster.SwitchoverRequested, "", others)
+	w.swapRecord(90_000, "db1", requested(10, cluster.PhaseHandoff, "db2", "db1"), cluster.SwitchoverRequested, "", others)
 	w.swapRecord(100_000, "db1", back, cluster.HandoffTimedOut, "", others)
 
 	got := GroupSwitches(w.parts())

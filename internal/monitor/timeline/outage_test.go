@@ -22,26 +22,26 @@ func newSteadyCluster() *fakeCluster {
 
 func (w *fakeCluster) runSwitchover() {
 	others := map[cluster.NodeName]float64{"db2": 1, "db3": 1}
-	asked := func(e cluster.Epoch, p cluster.Phase, primary, candidate cluster.NodeName) cluster.Record {
+	requested := func(e cluster.Epoch, p cluster.Phase, primary, candidate cluster.NodeName) cluster.Record {
 		return newRecord(e, p, func(r *cluster.Record) {
 			r.Primary, r.Candidate, r.Reason, r.Detail, r.Planned = primary, candidate, cluster.SwitchoverRequested,
-				"asked by root", candidate == ""
+				"requested by root", candidate == ""
 		})
 	}
 
-	w.swapRecord(0, "db1", asked(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverRequested, "", others)
+	w.swapRecord(0, "db1", requested(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverRequested, "", others)
 	w.recordStep("db1", StepReadOnly, 100, 300, Failed, "a lock does not come")
 	w.setTime(600)
 	held := w.nodes["db1"].Begin(StepHoldGate, "")
 	w.recordStep("db1", StepReadOnly, 620, 630, OK, "")
 	w.setTime(640)
 	held.End(OK, "")
-	w.swapRecord(650, "db1", asked(9, cluster.PhasePromoting, "db2", ""), cluster.DrainedAndApplied, "", others)
+	w.swapRecord(650, "db1", requested(9, cluster.PhasePromoting, "db2", ""), cluster.DrainedAndApplied, "", others)
 	w.recordStep("db2", StepOpenGate, 660, 670, OK, "")
 	w.recordStep("db2", StepWritable, 671, 700, OK, "")
 	w.recordStep("db2", StepAddress, 701, 750, OK, "")
 	w.recordStep("db2", StepMarker, 701, 780, OK, "")
-	w.swapRecord(790, "db2", asked(9, cluster.PhaseSteady, "db2", ""), cluster.EpochBegan, "",
+	w.swapRecord(790, "db2", requested(9, cluster.PhaseSteady, "db2", ""), cluster.EpochBegan, "",
 		map[cluster.NodeName]float64{"db1": 1, "db3": 1})
 }
 
@@ -103,7 +103,7 @@ func TestOutage_StartsWhenWritesStall(t *testing.T) {
 	w.nodes["db1"].Begin(StepStall, "no-answer")
 	electing := newRecord(8, cluster.PhaseElecting,
 		func(r *cluster.Record) { r.Previous, r.Reason = "db1", cluster.PrimaryCannotWrite })
-	term := func(p cluster.Phase) cluster.Record {
+	record := func(p cluster.Phase) cluster.Record {
 		return newRecord(8, p, func(r *cluster.Record) {
 			r.Previous, r.Primary, r.Reason = "db1",
 				"db2", cluster.PrimaryCannotWrite
@@ -113,9 +113,9 @@ func TestOutage_StartsWhenWritesStall(t *testing.T) {
 	others := map[cluster.NodeName]float64{"db1": 1, "db3": 1}
 	w.recordStep("db1", StepCloseGate, -20, -10, OK, "")
 	w.swapRecord(0, "db2", electing, cluster.PrimaryCannotWrite, "", others)
-	w.swapRecord(20, "db2", term(cluster.PhasePromoting), "", "", others)
+	w.swapRecord(20, "db2", record(cluster.PhasePromoting), "", "", others)
 	w.recordStep("db2", StepOpenGate, 30, 40, OK, "")
-	w.swapRecord(60, "db2", term(cluster.PhaseSteady), "", "", others)
+	w.swapRecord(60, "db2", record(cluster.PhaseSteady), "", "", others)
 	if s := mustMerge(t, w.parts()); !isNear(s.Took, 3240) || !isNear(s.Began, -3200) {
 		t.Errorf("want an outage of 3240 ms, got %s starting at %s", s.Took.Duration(), s.Began.Duration())
 	}
@@ -144,7 +144,7 @@ func TestOutage_NoneForEarlyRollback(t *testing.T) {
 func TestOutage_ExcludesUndoneAttempt(t *testing.T) {
 	w := newSteadyCluster()
 	others := map[cluster.NodeName]float64{"db2": 1, "db3": 1}
-	term := func(p cluster.Phase) cluster.Record {
+	record := func(p cluster.Phase) cluster.Record {
 		return newRecord(9, p, func(r *cluster.Record) { r.Primary, r.Previous, r.Planned = "db2", "db1", true })
 	}
 
@@ -153,9 +153,9 @@ func TestOutage_ExcludesUndoneAttempt(t *testing.T) {
 	w.recordStep("db1", StepHoldGate, 100, 350, Failed, "too slow")
 	w.recordStep("db1", StepReadOnly, 110, 120, OK, "")
 	w.recordStep("db1", StepHoldGate, 2000, 2030, OK, "")
-	w.swapRecord(2040, "db1", term(cluster.PhasePromoting), cluster.DrainedAndApplied, "", others)
+	w.swapRecord(2040, "db1", record(cluster.PhasePromoting), cluster.DrainedAndApplied, "", others)
 	w.recordStep("db2", StepOpenGate, 2090, 2100, OK, "")
-	w.swapRecord(2200, "db1", term(cluster.PhaseSteady), cluster.EpochBegan, "", others)
+	w.swapRecord(2200, "db1", record(cluster.PhaseSteady), cluster.EpochBegan, "", others)
 	if s := mustMerge(t, w.parts()); !isNear(s.Took, 100) {
 		t.Errorf("the outage is %s, want 100ms", s.Took.Duration())
 	}

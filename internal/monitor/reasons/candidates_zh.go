@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-var passedZH = map[cluster.Reason]translation{
+var candidatesZH = map[cluster.Reason]translation{
 	cluster.RejectedNeverPromote: {"它不允许被提升。",
 		"配置中有 `never: true`。",
 		"不选它，即使没有其他节点。",

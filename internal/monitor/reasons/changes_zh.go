@@ -2,7 +2,7 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-var replacedZH = map[cluster.Reason]translation{
+var failoversZH = map[cluster.Reason]translation{
 	cluster.PrimaryResigned: {"主库自己的 agent 交出了主库角色。",
 		"agent 发现数据库进程已退出、主机正在关机，或者它自己被停止；它先隔离本机并报告，然后才请求选举。",
 		"立即选出新主库，不等租约到期。旧主机的数据库恢复后，如果没有新主库缺少的事务，会自动重新跟上主库。",
@@ -53,7 +53,7 @@ var replacedZH = map[cluster.Reason]translation{
 		"使用 `--force` 之后：在历史中查看缺少哪些节点的承诺，并检查之后恢复的节点。只有它们才有的事务会显示为 `errant-transactions`，客户端可能已收到过它们的确认。"},
 }
 
-var changesZH = map[cluster.Reason]translation{
+var recordChangesZH = map[cluster.Reason]translation{
 	cluster.Bootstrapped: {"集群有了第一份集群记录。",
 		"所有节点都已报到。一个数据库可写，或者只有它有数据，其余的从它复制或者是空的；如果没有这样的数据库，则进行选举。",
 		"原样接管这个数据库，不重启任何东西。空的数据库会依次获得它的数据拷贝。",
@@ -152,7 +152,7 @@ var changesZH = map[cluster.Reason]translation{
 		"用 `baton status` 重新查看；如果仍然需要，就再次发起。"},
 }
 
-var backFilledZH = map[cluster.Reason]translation{
+var backFillsZH = map[cluster.Reason]translation{
 	cluster.BackFilled: {"故障主库 binlog 中的事务，新主库已全部拥有。",
 		"它的数据库已停止，但 agent 有响应：新主库在开始服务之前，复制了它 binlog 的末尾，直到最后一个完整的事务。",
 		"在 `baton history` 中显示补取了多少个事务。",
