@@ -246,7 +246,7 @@ func TestSwitchoverHooks_ReportVeto(t *testing.T) {
 		"all hooks succeed":         {[]config.Hook{hook("a", "true", true), hook("b", "true", false)}, ""},
 		"a hook without veto fails": {[]config.Hook{hook("a", "true", true), hook("b", "false", false)}, ""},
 		"a hook vetoes with a reason": {[]config.Hook{hook("a", "echo a batch runs; exit 1", true),
-			hook("b", "true", false)}, "the hook a is against it: run sh: exit status 1: output: a batch runs"},
+			hook("b", "true", false)}, "the hook a vetoed it: run sh: exit status 1: output: a batch runs"},
 		"a hook receives the old and new primary": {[]config.Hook{
 			hook("a", `test "$BATON_FROM$BATON_TO$BATON_EPOCH" = db1db26`, true)}, ""},
 	} {
