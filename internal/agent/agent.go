@@ -195,7 +195,6 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	}
 
 	l.statusCache = &a.statusCache
-	l.dnsZone = a.dnsZone
 	a.statusCache.renewer.Store(l.renewer)
 	l.swapper = &recordSwapper{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.swap,
 		refuse: a.store.refuseRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onSwapResult}
@@ -209,12 +208,11 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	},
 		results: make(chan stepResult, 16), timeline: a.recorder, log: a.Log, cancels: map[reconcile.Lane]context.CancelFunc{}}
 	a.host.attachToLoop(a, l)
-	l.announcer = newPrimaryAnnouncer(a)
 	l.hooks = hooks.New(hooks.Options{Config: c, Timeline: a.recorder, Log: a.Log,
 		OnVerdict:         func(request, why string) { a.postEvent(func(l *loop) { l.SetHookResult(request, why) }) },
 		OnFailuresChanged: func(which string) { a.postEvent(func(l *loop) { l.Conditions.Set(cluster.HookFailed, which) }) }})
 	l.Hooks.Configured = l.hooks.HasBlockingHooks()
-	l.notifier = a.notifier
+	a.attachComponents(l)
 	points := failpoints{file: a.FailpointFile, log: a.Log}
 	l.lanes.perform, l.swapper.swap = points.wrapStep(l.lanes.perform), points.wrapSwap(l.swapper.swap)
 	return l

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 	"github.com/baton-db/baton/internal/platform/clock"
@@ -66,6 +67,11 @@ func openCommitDelay(server db.GroupCommitter, stateDir string, log *slog.Logger
 		log.Error("cannot read the saved group commit settings: check them on the server", "err", err)
 	}
 	return c
+}
+
+// OnTick allows or forbids the delay, according to the node's state.
+func (c *commitDelay) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
+	c.allow(n.MaySlowWriters(tick.World.StoreUnavailable))
 }
 
 // allow sets whether a switchover may delay commits now. It does not block.

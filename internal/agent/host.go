@@ -61,7 +61,8 @@ type hostComponents struct {
 	clients      *clientconn.Ledger           // nil if client connections are not tracked
 	takeover     *clientconn.Takeover         // nil in that case, and in observe mode
 
-	linkProber *vip.LinkProber // nil without VIPs
+	linkProber  *vip.LinkProber       // nil without VIPs
+	vipVerifier *netcheck.VIPVerifier // nil if other nodes do not check this node's VIPs
 
 	readers    *readervip.Holder // nil on a witness, in observe mode, and without reader VIPs
 	readerVIPs *vip.Set
@@ -166,13 +167,12 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	l.Host.UnfinishedRewind = h.errantData.UnfinishedRewind()
 	l.lanes.perform = h.executor.perform
 	l.errantData = h.errantData
-	l.observeNow, l.preheater, l.commitDelay = h.observer.observeNow, h.preheater, h.commitDelay
+	l.observeNow, l.preheater = h.observer.observeNow, h.preheater
 	if l.clients = h.clients; h.clients != nil && !h.observeOnly {
 		h.takeover = clientconn.NewTakeover(h.clients, func(epoch cluster.Epoch) bool {
 			_, held := l.renewer.Until(epoch)
 			return held
 		}, func() bool { return a.activeConfig().config.Conns.Tickle }, a.recorder)
-		l.takeover = h.takeover
 	}
 
 	l.Host.UnfinishedReclone = h.cloner.Resume()

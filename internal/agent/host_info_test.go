@@ -20,8 +20,8 @@ import (
 	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/convergence"
-	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/endpoint/endpointtest"
@@ -38,10 +38,9 @@ func newCalledEndpoints(t *testing.T) *endpointmgr.Set {
 	t.Cleanup(func() { stop(); running.Wait() })
 	s.Run(ctx, running.Go)
 	now := clock.Now()
-	s.SetTargets(reconcile.Input{Self: "db1", Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
+	s.OnTick(ctx, nil, node.TickResult{Input: reconcile.Input{Self: "db1", Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
 		Now:   now,
-		Lease: lease.Lease{Epoch: 5, Until: now.Add(time.Hour)}, Host: reconcile.Host{Gate: reconcile.GateOpenLeased}},
-		decide.World{})
+		Lease: lease.Lease{Epoch: 5, Until: now.Add(time.Hour)}, Host: reconcile.Host{Gate: reconcile.GateOpenLeased}}})
 	endpointtest.WaitUntil(t, "the endpoint is called", func() bool { return len(s.CallStats()) > 0 })
 	return s
 }

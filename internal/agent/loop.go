@@ -10,10 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/agent/endpointmgr"
 	"github.com/baton-db/baton/internal/agent/errant"
 	"github.com/baton-db/baton/internal/agent/hooks"
-	"github.com/baton-db/baton/internal/agent/netcheck"
-	"github.com/baton-db/baton/internal/agent/notify"
 	"github.com/baton-db/baton/internal/agent/preheat"
-	"github.com/baton-db/baton/internal/agent/readervip"
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/api/server"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -45,36 +42,30 @@ type loop struct {
 	queryLeaseExpiry func(node.ExpiryQuery)
 	setHeartbeat     func(*node.Heartbeat)
 	pollStore        func()
+	components       [stageCount][]component
 
-	state       persistentState
-	saveState   func(persistentState) error
-	errantData  *errant.Manager // nil on a witness
-	preheater   *preheat.Preheater
-	commitDelay *commitDelay         // nil on a witness
-	clients     *clientconn.Ledger   // nil if client connections are not tracked
-	takeover    *clientconn.Takeover // nil if a failed primary's clients are not reset
+	state      persistentState
+	saveState  func(persistentState) error
+	errantData *errant.Manager // nil on a witness
+	preheater  *preheat.Preheater
+	clients    *clientconn.Ledger // nil if client connections are not tracked
 
 	readProbeErrors  map[cluster.NodeName]string // errors of server.business.read on other nodes
-	observers        *netcheck.VIPVerifier       // nil if other nodes do not check this node's VIPs
 	conditionSources map[cluster.Reason]map[string]string
 	transientSeq     int    // counts the transient conditions shown so far
 	onResigned       func() // called once a stopping node is no longer the primary
 
 	hooks            *hooks.Set
-	notifier         *notify.Notifier // nil if no notifications are configured
 	endpoints        *endpointmgr.Set
 	endpointSettings []api.EndpointSetting   // all configured endpoints, for display
 	addresses        api.ConfiguredAddresses // host addresses and VIPs, for display
-	announcer        *primaryAnnouncer       // nil without a link to the other agents
 	suspicionSpan    *timeline.RunningStep   // open while the primary is suspected to have failed
 	lastResponses    *lastResponses          // of the other nodes' servers
 	storeStatus      api.StoreStatus
 	lastSwitch       *api.SwitchSummary
 	lastSwitchReadAt cluster.Instant // when lastSwitch was read
 	live             *server.LiveState
-	statusCache      *statusCache      // may be nil
-	dnsZone          *endpointmgr.Zone // nil if this node serves no DNS zone
-	readers          *readervip.Holder // nil if this node binds no reader VIPs
+	statusCache      *statusCache // may be nil
 	clusterState     clusterState
 	observeMode      observeModeState
 	loggedReason     cluster.Reason
@@ -157,9 +148,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 		l.pollStore()
 	}
 	l.clusterState.set(l.Cache.Record, result.Input.Peers) // set before any step for this record starts
-	if l.commitDelay != nil {
-		l.commitDelay.allow(l.MaySlowWriters(result.World.StoreUnavailable))
-	}
+	l.runComponents(ctx, beforeSteps, result)
 	if l.Mode == cluster.ModeActive {
 		l.hooks.StartPreSwitchover(result.World, now)
 		l.swapper.try(ctx, result.Outcome, result.World)
@@ -169,31 +158,15 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 		}
 	}
 
-	if l.takeover != nil {
-		l.takeover.Update(result.Input)
-	}
-	if l.observers != nil {
-		l.observers.Update(result.Input)
-	}
-	if l.announcer != nil {
-		l.announcer.update(ctx, result.Input) // before updating the local endpoints, which takes time
-	}
-	l.endpoints.SetTargets(result.Input, result.World)
+	l.runComponents(ctx, afterSteps, result)
 	l.MarkRecordApplied(l.lanes.AllRunningWanted(result.Plan.Steps))
 	l.updateObserveModePlan(result.World, result.Input, now)
 	l.updateErrantState()
 	l.publishStatus(result.Input, result.World)
 	l.NoteStoreContact(result.Input, result.World, l.storeLiveness.sinceLastResponse(now))
-	if l.dnsZone != nil {
-		l.dnsZone.UpdateRecords(&l.Node, result.Input)
-	}
-	if l.readers != nil {
-		l.readers.Update(&l.Node, result.Input)
-	}
+	l.runComponents(ctx, afterStoreContact, result)
 	l.live.Publish(l.snapshot(result.World, result.Input.Own, now))
-	if l.notifier != nil {
-		l.notifier.Update(result.World, result.Input.Own, result.Outcome, now, l.wall(), l.lastOutage())
-	}
+	l.runComponents(ctx, afterSnapshot, result)
 	if l.ShuttingDown && l.Cache.Record.Primary != l.Self && !l.lanes.HasRunningSteps() {
 		l.onResigned()
 	}

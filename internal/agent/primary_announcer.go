@@ -8,6 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
@@ -54,14 +55,13 @@ func newPrimaryAnnouncer(a *Agent) *primaryAnnouncer {
 	return w
 }
 
-// update sends an announcement if one is due. The main loop calls it on every tick, and it never
-// blocks.
-func (w *primaryAnnouncer) update(ctx context.Context, in reconcile.Input) {
-	r := in.Record
+// OnTick sends an announcement if one is due. It never blocks.
+func (w *primaryAnnouncer) OnTick(ctx context.Context, _ *node.Node, tick node.TickResult) {
+	r := tick.Input.Record
 	if r.Primary != w.self || r.Phase != cluster.PhasePromoting {
 		return
 	}
-	now := primaryAnnouncement{Epoch: r.Epoch, Open: reconcile.IsEndpointTarget(in)}
+	now := primaryAnnouncement{Epoch: r.Epoch, Open: reconcile.IsEndpointTarget(tick.Input)}
 	if now == w.last || w.last.Epoch == now.Epoch && w.last.Open {
 		return
 	}

@@ -50,18 +50,18 @@ func TestPrimaryAnnouncer_NotifiesEachPeerOnce(t *testing.T) {
 		shut := in
 		shut.Host.Gate = reconcile.GateClosed
 
-		w.update(t.Context(), shut)
+		w.OnTick(t.Context(), nil, node.TickResult{Input: shut})
 		expect(primaryAnnouncement{Epoch: 6})
-		w.update(t.Context(), shut)
+		w.OnTick(t.Context(), nil, node.TickResult{Input: shut})
 		expectNone("the gate is not open yet")
-		w.update(t.Context(), in)
+		w.OnTick(t.Context(), nil, node.TickResult{Input: in})
 		expect(primaryAnnouncement{Epoch: 6, Open: true})
-		w.update(t.Context(), in)
-		w.update(t.Context(), shut)
+		w.OnTick(t.Context(), nil, node.TickResult{Input: in})
+		w.OnTick(t.Context(), nil, node.TickResult{Input: shut})
 		expectNone("an announcement is not repeated or retracted")
 		next := in
 		next.Record.Epoch, next.Lease.Epoch = 8, 8
-		w.update(t.Context(), next)
+		w.OnTick(t.Context(), nil, node.TickResult{Input: next})
 		expect(primaryAnnouncement{Epoch: 8, Open: true})
 
 		for name, other := range map[string]func(*reconcile.Input){
@@ -72,7 +72,7 @@ func TestPrimaryAnnouncer_NotifiesEachPeerOnce(t *testing.T) {
 		} {
 			in := next
 			other(&in)
-			w.update(t.Context(), in)
+			w.OnTick(t.Context(), nil, node.TickResult{Input: in})
 			expectNone(name)
 		}
 	})

@@ -77,12 +77,11 @@ func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
 	link.Handle(readersPath, peer.JSONHandler(answer))
 }
 
-// attachReaderVIPs connects the reader VIP holder to the main loop.
+// attachReaderVIPs passes the MAC addresses of the reader VIPs to the main loop.
 func (h *hostComponents) attachReaderVIPs(l *loop) {
 	if h.readers == nil {
 		return
 	}
-	l.readers = h.readers
 	l.addMACs(h.readerVIPs.MACs())
 }
 

@@ -127,7 +127,7 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 			o.Others = append(o.Others, n.Name)
 		}
 	}
-	l.observers = netcheck.New(o)
+	h.vipVerifier = netcheck.New(o)
 }
 
 // startVIPChecks starts the goroutines that check the VIPs.
@@ -152,8 +152,8 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 		}}
 
 	a.spawn(func() { s.Run(ctx) })
-	if o := a.loop.observers; o != nil {
-		a.spawn(func() { o.Run(ctx) })
+	if h.vipVerifier != nil {
+		a.spawn(func() { h.vipVerifier.Run(ctx) })
 	}
 }
 

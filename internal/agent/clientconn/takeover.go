@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/fence/conntable"
@@ -49,8 +50,9 @@ const (
 	resetNow
 )
 
-// Update starts a reset if one is due. The main loop calls it on every tick.
-func (t *Takeover) Update(in reconcile.Input) {
+// OnTick starts a reset if one is due.
+func (t *Takeover) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
+	in := tick.Input
 	epoch := in.Record.Epoch
 	if !reconcile.IsServingVIPs(in) {
 		t.since = 0

@@ -14,6 +14,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/fence/conntable"
 	"github.com/baton-db/baton/internal/monitor/timeline"
@@ -100,7 +101,7 @@ func TestTakeover_ResetsOncePerEpoch(t *testing.T) {
 	k := &Ledger{Options: Options{Self: "db2"}}
 	to := NewTakeover(k, nil, func() bool { return enabled }, nil)
 	startsReset := func(in reconcile.Input) bool {
-		to.Update(in)
+		to.OnTick(t.Context(), nil, node.TickResult{Input: in})
 		select {
 		case o := <-to.requests:
 			return o.epoch == in.Record.Epoch && o.Of == "db1" && len(o.Entries) == 1

@@ -1,6 +1,7 @@
 package endpointmgr
 
 import (
+	"context"
 	"log/slog"
 	"net/netip"
 	"time"
@@ -8,7 +9,6 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
-	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/endpoint/dns/server"
 )
 
@@ -48,8 +48,9 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 	return &Zone{Server: server.New(o), maxLag: d.MaxLag, fallbackToPrimary: d.NoReplica == config.FallbackPrimary}
 }
 
-// UpdateRecords passes the current primary and the healthy replicas to the DNS server.
-func (z *Zone) UpdateRecords(n *node.Node, in reconcile.Input) {
+// OnTick passes the current primary and the healthy replicas to the DNS server.
+func (z *Zone) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
+	in := tick.Input
 	if in.Rev == 0 {
 		return
 	}

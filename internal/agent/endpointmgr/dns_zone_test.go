@@ -1,6 +1,7 @@
 package endpointmgr
 
 import (
+	"context"
 	"log/slog"
 	"net/netip"
 	"testing"
@@ -39,7 +40,7 @@ func newZoneFixture() *zoneFixture {
 
 func (n *zoneFixture) updateZone() {
 	n.NoteStoreContact(n.in, n.w, n.in.Now.Sub(n.storeHeardAt))
-	n.zone.UpdateRecords(&n.Node, n.in)
+	n.zone.OnTick(context.Background(), &n.Node, node.TickResult{Input: n.in})
 }
 
 func (n *zoneFixture) change(who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {

@@ -19,6 +19,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/monitor/timeline"
@@ -112,16 +113,17 @@ func (s *Set) HasSessions() bool {
 	})
 }
 
-// SetTargets sets the desired target of every endpoint. Shared endpoints point to this node as soon
+// OnTick sets the desired target of every endpoint. Shared endpoints point to this node as soon
 // as clients can pass its gate; once its lease has expired, this node no longer changes them.
 // Host-local endpoints point to the record's primary. A stopping agent changes no endpoints.
-func (s *Set) SetTargets(in reconcile.Input, w decide.World) {
+func (s *Set) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
+	in := tick.Input
 	var sharedTarget, localTarget endpoint.Target
 	if reconcile.IsEndpointTarget(in) && !in.ShuttingDown {
 		sharedTarget = s.target(in.Self, in.Record)
 	}
 	if !in.ShuttingDown {
-		localTarget = s.target(decide.LocalEndpointTarget(w), in.Record)
+		localTarget = s.target(decide.LocalEndpointTarget(tick.World), in.Record)
 	}
 
 	for _, e := range s.all {

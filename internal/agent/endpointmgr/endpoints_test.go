@@ -15,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/core/decide"
 	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/endpoint"
 )
@@ -49,7 +50,7 @@ func (r *fixture) addEndpoints(central, own endpoint.Endpoint) {
 }
 
 // The node has one shared endpoint and one host-local endpoint.
-func TestSetTargets_SharedAndHostLocal(t *testing.T) {
+func TestOnTick_SetsSharedAndHostLocalTargets(t *testing.T) {
 	serves := cluster.Fact{Node: "db2", ServingEpoch: 5}
 	own := func(to cluster.NodeName) []cluster.EndpointStatus {
 		return []cluster.EndpointStatus{{On: "db1", Endpoint: "proxy", Kind: "own", Wanted: to, To: to, Settled: true}}
@@ -95,7 +96,7 @@ func TestSetTargets_SharedAndHostLocal(t *testing.T) {
 				tt.change(r, &in)
 
 				r.run(t)
-				r.SetTargets(in, r.DecisionInput(s))
+				r.OnTick(t.Context(), &r.Node, node.TickResult{Input: in, World: r.DecisionInput(s)})
 				synctest.Wait()
 				if app.at.Node != tt.central || proxy.at.Node != tt.own {
 					t.Errorf("app points to %q, proxy to %q; want %q and %q", app.at.Node, proxy.at.Node, tt.central, tt.own)
@@ -136,7 +137,7 @@ func TestCallStats_RecordsLatency(t *testing.T) {
 		r.addEndpoints(&fakeEndpoint{set: 40 * time.Millisecond, observe: 3 * time.Millisecond, fails: 1}, &fakeEndpoint{})
 		r.run(t)
 		in, s := r.servingInput()
-		r.SetTargets(in, r.DecisionInput(s))
+		r.OnTick(t.Context(), &r.Node, node.TickResult{Input: in, World: r.DecisionInput(s)})
 		time.Sleep(time.Second)
 		synctest.Wait()
 

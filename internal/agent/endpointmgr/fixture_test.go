@@ -144,7 +144,7 @@ func (r *fixture) servingInput() (reconcile.Input, node.TickInput) {
 func (r *fixture) becomePrimary() {
 	r.Cache.UpdateFact("db1", cluster.Fact{Node: "db1", ServingEpoch: 5}, 60, clock.Now())
 	in, s := r.servingInput()
-	r.SetTargets(in, r.DecisionInput(s))
+	r.OnTick(context.Background(), &r.Node, node.TickResult{Input: in, World: r.DecisionInput(s)})
 }
 
 // waitUntil waits until problem returns "", and fails the test after a timeout.

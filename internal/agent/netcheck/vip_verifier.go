@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/monitor/timeline"
@@ -68,8 +69,9 @@ type servingEpoch struct {
 	previous cluster.NodeName
 }
 
-// Update starts or stops the checks. The main loop calls it on every tick, and it never blocks.
-func (o *VIPVerifier) Update(in reconcile.Input) {
+// OnTick starts or stops the checks. It never blocks.
+func (o *VIPVerifier) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
+	in := tick.Input
 	var now servingEpoch
 	if reconcile.IsServingVIPs(in) && in.Record.Phase != cluster.PhaseHandoff { // in a handoff, the next primary will be checked instead
 		now = servingEpoch{in.Record.Epoch, in.Record.Previous}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/lease"
+	"github.com/baton-db/baton/internal/core/node"
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/monitor/timeline"
@@ -144,13 +145,13 @@ func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 
 		in := inputAfterTakeover(clock.Now())
 		in.Host.BoundCount = 0
-		n.Update(in) // the VIPs are not bound yet
+		n.OnTick(t.Context(), nil, node.TickResult{Input: in}) // the VIPs are not bound yet
 		if got := n.settledActions(); len(got.requests) > 0 {
 			t.Fatalf("checks were requested too early: %v", got.requests)
 		}
 		in.Host.BoundCount = 2
 		for range 3 {
-			n.Update(in)
+			n.OnTick(t.Context(), nil, node.TickResult{Input: in})
 			synctest.Wait()
 		}
 		got := n.settledActions()
@@ -199,7 +200,7 @@ func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 			t.Errorf("no host answers, but the conditions are %v", got.conditions)
 		}
 		in.Lease = lease.Lease{}
-		n.Update(in)
+		n.OnTick(t.Context(), nil, node.TickResult{Input: in})
 		before := n.settledActions().requests["w1"]
 		time.Sleep(time.Minute)
 		if got := n.settledActions(); got.requests["w1"] != before || len(got.conditions) > 0 {
@@ -220,7 +221,7 @@ func TestVIPVerifier_UsesPreviousPrimaryIfOnlyPeer(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); n.Run(ctx) }()
-		n.Update(inputAfterTakeover(clock.Now()))
+		n.OnTick(t.Context(), nil, node.TickResult{Input: inputAfterTakeover(clock.Now())})
 		if got := n.settledActions(); len(got.requests) > 0 || got.announced > 0 {
 			t.Errorf("a check was requested immediately: %+v", got)
 		}
@@ -278,7 +279,7 @@ func TestVIPVerifier_RoutedNodeUsesEchoes(t *testing.T) {
 				ctx, stop := context.WithCancel(t.Context())
 				done := make(chan struct{})
 				go func() { defer close(done); n.Run(ctx) }()
-				n.Update(inputAfterTakeover(clock.Now()))
+				n.OnTick(t.Context(), nil, node.TickResult{Input: inputAfterTakeover(clock.Now())})
 				time.Sleep(minCheckInterval + 2*echoWaitTimeout)
 				said := n.settledActions().conditions[cluster.AddressUnverified]
 				if told := n.events()["seen-from w1"]; len(told) == 0 || told[0] != tt.told || said != tt.said {

@@ -125,8 +125,9 @@ func (k clusterView) invalidatesRequest(before clusterView) bool {
 	return k.epoch != before.epoch || k.primary != before.primary || k.canServeReads != before.canServeReads
 }
 
-// Update records the node's current view of the cluster.
-func (r *Holder) Update(n *node.Node, in reconcile.Input) {
+// OnTick records the node's current view of the cluster.
+func (r *Holder) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
+	in := tick.Input
 	look := clusterView{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, isAssigner: reconcile.WhyNotWritable(in) == ""}
 	for _, name := range in.Settings.DataNodes() {
 		if behind, ok := n.CanServeReads(name, in, r.MaxLag); ok && name != look.primary {

@@ -388,7 +388,7 @@ func TestHolder_UpdateSelectsHealthyReplicas(t *testing.T) {
 			in := nodetest.SetUpReplica(n)
 			tt.change(h, n, &in)
 			n.NoteStoreContact(in, decide.World{}, 0)
-			h.Update(n, in)
+			h.OnTick(t.Context(), n, node.TickResult{Input: in})
 			if diff := cmp.Diff(tt.want, h.view.healthy); diff != "" || h.view.canServeReads != tt.able {
 				t.Errorf("can serve reads: %t; healthy replicas: %s", h.view.canServeReads, diff)
 			}

@@ -1,0 +1,73 @@
+package agent
+
+import (
+	"context"
+
+	"github.com/baton-db/baton/internal/agent/notify"
+	"github.com/baton-db/baton/internal/core/node"
+)
+
+// component is a part of the agent that acts on the result of every iteration of the main loop.
+// Which components exist depends on the configuration and on the node's role.
+type component interface {
+	// OnTick runs in the main loop and must not block. n is valid only during the call.
+	OnTick(ctx context.Context, n *node.Node, tick node.TickResult)
+}
+
+// stage is a point in an iteration of the main loop at which components run.
+type stage int
+
+const (
+	beforeSteps       stage = iota // before the record is swapped and the steps are started
+	afterSteps                     // as soon as the steps are started, because clients may be waiting
+	afterStoreContact              // once the node's StoreContactAt is up to date
+	afterSnapshot                  // once the API shows the result of the iteration
+	stageCount
+)
+
+// attachComponents adds this node's components to the main loop, in the order in which they run.
+// The host components must already be attached.
+func (a *Agent) attachComponents(l *loop) {
+	h := a.host
+	addComponent(l, beforeSteps, h.commitDelay)
+
+	addComponent(l, afterSteps, h.takeover)
+	addComponent(l, afterSteps, h.vipVerifier)
+	addComponent(l, afterSteps, newPrimaryAnnouncer(a)) // before updating the local endpoints, which takes time
+	addComponent(l, afterSteps, h.endpoints)
+
+	addComponent(l, afterStoreContact, a.dnsZone)
+	addComponent(l, afterStoreContact, h.readers)
+
+	if a.notifier != nil {
+		addComponent(l, afterSnapshot, &notifierComponent{a.notifier, l})
+	}
+}
+
+// addComponent appends c to a stage. A nil pointer means that the node does not have the component.
+func addComponent[C interface {
+	comparable
+	component
+}](l *loop, s stage, c C) {
+	var none C
+	if c != none {
+		l.components[s] = append(l.components[s], c)
+	}
+}
+
+func (l *loop) runComponents(ctx context.Context, s stage, tick node.TickResult) {
+	for _, c := range l.components[s] {
+		c.OnTick(ctx, &l.Node, tick)
+	}
+}
+
+// notifierComponent gives the notifier the duration of the last outage, which only the main loop
+// knows.
+type notifierComponent struct {
+	notifier *notify.Notifier
+	loop     *loop
+}
+
+func (c *notifierComponent) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
+	c.notifier.Update(tick.World, tick.Input.Own, tick.Outcome, tick.Input.Now, c.loop.wall(), c.loop.lastOutage())
+}

@@ -1,0 +1,74 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/baton-db/baton/internal/agent/clientconn"
+	"github.com/baton-db/baton/internal/agent/endpointmgr"
+	"github.com/baton-db/baton/internal/agent/netcheck"
+	"github.com/baton-db/baton/internal/agent/notify"
+	"github.com/baton-db/baton/internal/agent/readervip"
+	"github.com/baton-db/baton/internal/api/server"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+func TestAttachComponents_KeepsOrderAndSkipsMissing(t *testing.T) {
+	options := Options{Config: newTestConfig(t)}
+	for name, tt := range map[string]struct {
+		agent *Agent
+		want  []string
+	}{
+		"only endpoints": {&Agent{Options: options, host: &hostComponents{endpoints: &endpointmgr.Set{}}},
+			[]string{"1 *endpointmgr.Set"}},
+		"all components": {
+			&Agent{Options: options, link: &peer.Link{}, dnsZone: &endpointmgr.Zone{}, notifier: &notify.Notifier{},
+				host: &hostComponents{endpoints: &endpointmgr.Set{}, commitDelay: &commitDelay{}, takeover: &clientconn.Takeover{},
+					vipVerifier: &netcheck.VIPVerifier{}, readers: &readervip.Holder{}}},
+			[]string{"0 *agent.commitDelay", "1 *clientconn.Takeover", "1 *netcheck.VIPVerifier", "1 *agent.primaryAnnouncer",
+				"1 *endpointmgr.Set", "2 *endpointmgr.Zone", "2 *readervip.Holder", "3 *agent.notifierComponent"}},
+	} {
+		l := &loop{}
+		tt.agent.attachComponents(l)
+		var got []string
+		for stage, components := range l.components {
+			for _, c := range components {
+				got = append(got, fmt.Sprintf("%d %T", stage, c))
+			}
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+type fakeComponent struct{ onTick func() }
+
+func (c fakeComponent) OnTick(context.Context, *node.Node, node.TickResult) { c.onTick() }
+
+func TestTick_RunsEveryStageOnceInOrder(t *testing.T) {
+	l := newPrimaryLoop()
+	l.live = &server.LiveState{}
+	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
+	l.facts, l.views = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
+	l.setHeartbeat, l.queryLeaseExpiry = func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
+	var ran []stage
+	for s := range stageCount {
+		l.components[s] = []component{fakeComponent{func() {
+			ran = append(ran, s)
+			if _, published := l.live.Snapshot(); published != (s == afterSnapshot) {
+				t.Errorf("stage %d: snapshot published is %t", s, published)
+			}
+		}}}
+	}
+	l.tick(t.Context())
+	if want := []stage{beforeSteps, afterSteps, afterStoreContact, afterSnapshot}; !slices.Equal(ran, want) {
+		t.Errorf("got the stages %v, want %v", ran, want)
+	}
+}
