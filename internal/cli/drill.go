@@ -39,7 +39,7 @@ type DrillOptions struct {
 type DrillReport interface {
 	Text(timeline.TextRenderer) string
 	HTML() ([]byte, error)
-	ErrorCount() bool // the state from before the drill was not restored
+	Failed() bool // the state from before the drill was not restored
 }
 
 // DrillFunc runs a drill. Once a fault has been injected, it returns a report even with an error.
@@ -134,7 +134,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 	o.Progress = func(line string) { fmt.Fprintln(e.Err, Printable(line)) }
 	o.Confirm = func(what string) error {
 		fmt.Fprint(e.Err, what)
-		return e.confirm(yes, "Begin?")
+		return e.confirm(yes, "Start the drill?")
 	}
 
 	r, err := e.wiring.Drill(ctx, o)
@@ -147,7 +147,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 	} else {
 		err = errors.Join(err, e.printText(r.Text(e.timelineStyle())))
 	}
-	if err == nil && r.ErrorCount() {
+	if err == nil && r.Failed() {
 		err = exitErrorf(exitFailed, "the state from before the drill was not fully restored; see the report and `baton status`")
 	}
 	return err

@@ -74,8 +74,8 @@ type Client struct {
 	Missing bool             `json:"missing,omitempty"`
 }
 
-// ErrorCount reports whether anything has not recovered.
-func (r *Report) ErrorCount() bool {
+// Failed reports whether anything has not recovered.
+func (r *Report) Failed() bool {
 	return len(r.Problems) > 0 || slices.ContainsFunc(r.Watched, func(w ProbeResult) bool {
 		return slices.ContainsFunc(w.Outages, func(o Outage) bool { return o.Open })
 	})

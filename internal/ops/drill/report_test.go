@@ -73,7 +73,7 @@ func TestText_ListsMissingClients(t *testing.T) {
 			t.Errorf("the report does not contain %q: %s", want, text)
 		}
 	}
-	if !r.ErrorCount() {
+	if !r.Failed() {
 		t.Error("Failed must be true for a cluster that has not recovered")
 	}
 }

@@ -58,7 +58,7 @@ func (r *Report) headline() string {
 		text += fmt.Sprintf("; %s took over", r.To)
 	}
 	took := timeline.FormatDuration(r.Took.Duration())
-	if r.ErrorCount() {
+	if r.Failed() {
 		return text + fmt.Sprintf(". Recovery was incomplete after %s", took)
 	}
 	return text + fmt.Sprintf(". Fully recovered after %s", took)
