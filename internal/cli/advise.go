@@ -50,7 +50,7 @@ func (e *Env) listClientKinds() error {
 	kinds := advise.ClientKinds()
 	return e.printResult(kinds, func(b *strings.Builder) {
 		w := NewTable(b)
-		fmt.Fprintln(w, "KIND\tCLIENT\tALSO")
+		fmt.Fprintln(w, "KIND\tCLIENT\tALIASES")
 		for _, k := range kinds {
 			fmt.Fprintf(w, "%s\t%s\t%s\n", k.Name, k.Title, OrDash(strings.Join(k.Aliases, ", ")))
 		}

@@ -27,7 +27,7 @@ vrrp_script of keepalived, so that Baton decides which node has the VIP. See als
 passes and 1 if it fails. Any other code means that the agent is not running or did not
 respond within --timeout. One line of output gives the reason.
 
-Every node serves the same checks over HTTP (docs/monitor.md). With --socket the
+Every node serves the same checks over HTTP (docs/monitoring.md). With --socket the
 configuration is not read, which is faster.`
 	return cmd
 }
@@ -72,7 +72,7 @@ func newHealthCheckCommand(e *Env, use, short, long, example string, path func()
 			}
 			err = e.printResult(result, func(b *strings.Builder) { fmt.Fprintln(b, Printable(result.Reason)) })
 			if err == nil && !result.OK {
-				err = exitErrorf(exitFailed, "no: %s", Printable(result.Reason))
+				err = exitErrorf(exitFailed, "check failed: %s", Printable(result.Reason))
 			}
 			return err
 		}),

@@ -110,19 +110,31 @@ commands that act on this host, such as setup and clean, refuse that flag.`,
   baton history 7`,
 	}
 
-	root.AddCommand(
-		newStatusCommand(e), newExplainCommand(e), newDoctorCommand(e), newDrillCommand(e),
-		e.onlyForOwnServer(newSwitchoverCommand(e)), newFailoverCommand(e),
-		newPauseCommand(e), newResumeCommand(e), newRestartCommand(e), newMaintenanceCommand(e), newRejoinCommand(e),
-		newHistoryCommand(e), newLostCommand(e), newConnsCommand(e), newExportCommand(e), newStoreCommand(e), newInitCommand(e),
-		newImportCommand(e), newHookCommand(e),
-		newSetupCommand(e), newNodeCommand(e), newJoinCommand(e), newConfigCommand(e), newCheckCommand(e), newVersionCommand(e),
-		newExitCodesTopic(e), newNotifyCommand(e), newRunCommand(e), newCleanCommand(e), newLabCommand(),
-		newTokenCommand(e), newActionsCommand(e), newPlannedCommand(e), newAdviseCommand(e),
-	)
+	AddCommandGroup(root, "Inspect the cluster",
+		newStatusCommand(e), newExplainCommand(e), newDoctorCommand(e), newHistoryCommand(e), newActionsCommand(e),
+		newLostCommand(e), newConnsCommand(e), newCheckCommand(e), newExportCommand(e))
+	AddCommandGroup(root, "Operate the cluster",
+		e.onlyForOwnServer(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedCommand(e),
+		newPauseCommand(e), newResumeCommand(e), newMaintenanceCommand(e), newRejoinCommand(e))
+	AddCommandGroup(root, "Set up and configure the cluster",
+		newInitCommand(e), newImportCommand(e), newSetupCommand(e), newNodeCommand(e), newJoinCommand(e),
+		newConfigCommand(e), newStoreCommand(e), newTokenCommand(e), newAdviseCommand(e))
+	AddCommandGroup(root, "Run the agent on this host",
+		newRunCommand(e), newRestartCommand(e), newCleanCommand(e), newHookCommand(e))
+	AddCommandGroup(root, "Test failover and notifications", newDrillCommand(e), newNotifyCommand(e), newLabCommand())
+	root.AddCommand(newVersionCommand(e), newExitCodesTopic(e))
 
 	e.Prepare(root)
 	return root
+}
+
+// AddCommandGroup adds commands to root and lists them below one heading in its help.
+func AddCommandGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+	}
+	root.AddCommand(commands...)
 }
 
 // Prepare adds the global flags and the common error handling to a root command. All subcommands

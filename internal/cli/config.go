@@ -91,7 +91,7 @@ files, and only the file names are shown.`,
 			}
 			return e.printResult(c.Rows(), func(b *strings.Builder) {
 				w := NewTable(b)
-				fmt.Fprintln(w, "KEY\tVALUE\tFROM")
+				fmt.Fprintln(w, "KEY\tVALUE\tSOURCE")
 				for _, r := range c.Rows() {
 					fmt.Fprintf(w, "%s\t%s\t%s\n", r.Key, OrDash(r.Value), r.Source)
 				}

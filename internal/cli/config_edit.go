@@ -32,7 +32,7 @@ type settingsChange struct {
 
 func (p *settingsChange) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&p.Why, "because", "", "`reason` for the change, shown in `baton config history`")
+	flags.StringVar(&p.Why, "because", "", "`reason` for the change, shown by baton config history")
 	flags.BoolVar(&p.DryRun, "dry-run", false, "show what would change on each node, without changing anything")
 	flags.StringSliceVar(&p.without, "without", nil, "skip this offline `node`; it applies the settings when it returns")
 	flags.BoolVar(&p.HandOver, "hand-over", false, "allow a switchover if the primary's agent cannot be restarted in place")

@@ -13,8 +13,8 @@ import (
 )
 
 func TestEditorNotes_AdjustLineNumbers(t *testing.T) {
-	got := editorNotes(3, "nothing is changed:\n  db2: new settings:1: timing.leese: there is no such key")
-	const want = `#: nothing is changed:
+	got := editorNotes(3, "nothing was changed:\n  db2: new settings:1: timing.leese: there is no such key")
+	const want = `#: nothing was changed:
 #:   db2: line 5: timing.leese: there is no such key
 #: 
 #: Fix the error and save, or exit without saving to keep your text in a file.
@@ -47,7 +47,7 @@ func TestEditSettings_ReopensEditorAfterError(t *testing.T) {
 		t.Fatal(err)
 	}
 	again, err := os.ReadFile(filepath.Join(dir, "again"))
-	if err != nil || !strings.HasPrefix(string(again), "#: nothing is changed:\n#:   db2: line 7: wrong\n") ||
+	if err != nil || !strings.HasPrefix(string(again), "#: nothing was changed:\n#:   db2: line 7: wrong\n") ||
 		!strings.HasSuffix(string(again), "# of the shop\ntiming:\n  lease: wrong\n") {
 		t.Errorf("the editor opened again with %v\n%s", err, again)
 	}

@@ -12,13 +12,13 @@ import (
 
 func newConnsCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "conns", Short: "List the client connections to the primary that this node knows",
+		Use: "conns", Short: "List the client connections to the primary",
 		Long: `Lists the client connections to the VIPs. The primary's agent reads them about once a
 second and sends them to the other data nodes. If the primary's host fails, the new
 primary resets every connection in its table, so that idle connections end immediately
 and not at their next use.
 
-KNOWN FOR is how long a connection has been in the table, which is at most the uptime
+AGE is how long a connection has been in the table, which is at most the uptime
 of the agent on its node. Connections newer than the table may be missing.`,
 		Example: "  baton conns\n  baton conns -o json | jq '.connections | length'",
 		Args:    NoArgs,
@@ -29,7 +29,7 @@ of the agent on its node. Connections newer than the table may be missing.`,
 func printConnectionTable(b *strings.Builder, l api.ConnectionTable) {
 	if len(l.Connections) > 0 {
 		w := NewTable(b)
-		fmt.Fprintln(w, "CLIENT\tADDRESS\tNODE\tKNOWN FOR")
+		fmt.Fprintln(w, "CLIENT\tVIP\tNODE\tAGE")
 		for _, c := range l.Connections {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", Printable(c.Client), Printable(c.Address), l.Node, c.Age.Duration().Round(time.Second))
 		}

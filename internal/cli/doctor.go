@@ -17,7 +17,7 @@ import (
 func newDoctorCommand(e *Env) *cobra.Command {
 	all := false
 	cmd := &cobra.Command{
-		Use: "doctor", Short: "Estimate the outage time for each kind of failure and suggest how to reduce it",
+		Use: "doctor", Short: "Estimate the outage time of each failure and suggest how to reduce it",
 		Long: `Estimates the duration of each phase of an outage, for every kind of failure. The
 estimate uses the current settings, the replicas' current backlog, and past switches.
 It is compared with the last such outage, including the phase that differed most.

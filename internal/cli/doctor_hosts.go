@@ -34,7 +34,7 @@ func (e *Env) printClientPath(b *strings.Builder, x api.OutageEstimate, all bool
 		fmt.Fprintf(b, "  %s = %s on %s\n", g.Setting, g.Value, strings.Join(g.nodes, ", "))
 		printItem(b, "", g.Effect)
 		if g.Recommendation != "" {
-			printItem(b, "mend", g.Recommendation)
+			printItem(b, "remedy", g.Recommendation)
 		}
 	}
 

@@ -23,21 +23,21 @@ func testDrill(ctx context.Context, o DrillOptions) (DrillReport, error) {
 	return r, err
 }
 
-// startFakeApplication sets up test fixtures for a script. $WELL and $SICK are a passing and a
-// failing health check URL, $STRICT is a database server that denies every login, and $NOBODY is an
-// address without a listener.
+// startFakeApplication sets up test fixtures for a script. $HEALTHY and $UNHEALTHY are a passing
+// and a failing health check URL, $DENYING is a database server that denies every login, and $CLOSED
+// is an address without a listener.
 func startFakeApplication(ts *testscript.TestScript, _ bool, _ []string) {
-	for name, status := range map[string]int{"WELL": http.StatusOK, "SICK": http.StatusInternalServerError} {
+	for name, status := range map[string]int{"HEALTHY": http.StatusOK, "UNHEALTHY": http.StatusInternalServerError} {
 		page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
 		ts.Defer(page.Close)
 		ts.Setenv(name, page.URL)
 	}
 
-	strict, err := net.Listen("tcp", "127.0.0.1:0")
+	denying, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
-	ts.Defer(func() { _ = strict.Close() })
-	go denyAllLogins(strict)
-	ts.Setenv("STRICT", strict.Addr().String())
+	ts.Defer(func() { _ = denying.Close() })
+	go denyAllLogins(denying)
+	ts.Setenv("DENYING", denying.Addr().String())
 
 	// A bound socket that does not listen reserves the port.
 	unusedSocket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
@@ -46,7 +46,7 @@ func startFakeApplication(ts *testscript.TestScript, _ bool, _ []string) {
 	ts.Check(syscall.Bind(unusedSocket, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
 	at, err := syscall.Getsockname(unusedSocket)
 	ts.Check(err)
-	ts.Setenv("NOBODY", fmt.Sprintf("127.0.0.1:%d", at.(*syscall.SockaddrInet4).Port))
+	ts.Setenv("CLOSED", fmt.Sprintf("127.0.0.1:%d", at.(*syscall.SockaddrInet4).Port))
 }
 
 // denyAllLogins sends a MySQL handshake on each connection and then denies the login.

@@ -14,7 +14,7 @@ import (
 
 func newExplainCommand(e *Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "explain", Short: "Explain the current state, and forecast a failover's result, duration and risks",
+		Use: "explain", Short: "Explain the current state and forecast the result of a failover",
 		Long: `Explains the cluster's state as seen by this host's agent:
 
   why there is no failover now, the evidence, and what would block one;
@@ -67,12 +67,12 @@ func (e *Env) printVerdict(b *strings.Builder, x api.Explanation) {
 	}
 	e.printTitle(b, title)
 	if v := x.Verdict; v.Reason != "" {
-		printItem(b, "because", timeline.FormatReason(v.Reason, v.Detail))
+		printItem(b, "reason", timeline.FormatReason(v.Reason, v.Detail))
 	} else if x.Primary != "" {
-		printItem(b, "because", "nothing is wrong with "+string(x.Primary))
+		printItem(b, "reason", "nothing is wrong with "+string(x.Primary))
 	}
 
-	printItem(b, "seen", x.Evidence...)
+	printItem(b, "evidence", x.Evidence...)
 	for _, w := range x.Waiting {
 		if w.Detail != x.Verdict.Detail {
 			printItem(b, "waits for", waitText(w))
@@ -81,8 +81,8 @@ func (e *Env) printVerdict(b *strings.Builder, x api.Explanation) {
 
 	if x.Verdict.Reason != "" {
 		printItem(b, "meaning", x.Meaning.Summary)
-		printItem(b, "baton", x.Meaning.BatonAction)
-		printItem(b, "you", x.Meaning.Remedy)
+		printItem(b, "response", x.Meaning.BatonAction)
+		printItem(b, "remedy", x.Meaning.Remedy)
 	}
 }
 
@@ -92,23 +92,23 @@ func (e *Env) printFailoverForecast(b *strings.Builder, x api.Explanation) {
 	printItem(b, "failover", readinessLines(x.Readiness)...)
 	switch {
 	case g.Blocked != nil:
-		printItem(b, "promoted", "nobody")
+		printItem(b, "promoted", "no node")
 	case g.Held != nil:
-		printItem(b, "promoted", fmt.Sprintf("%s (%s), but only after this condition ends: %s", g.Promoted, g.DecidedBy, g.Held.Reason))
+		printItem(b, "promoted", fmt.Sprintf("%s (decided by %s), but only after this condition ends: %s", g.Promoted, g.DecidedBy, g.Held.Reason))
 	default:
-		printItem(b, "promoted", fmt.Sprintf("%s (%s)", g.Promoted, g.DecidedBy))
+		printItem(b, "promoted", fmt.Sprintf("%s (decided by %s)", g.Promoted, g.DecidedBy))
 	}
 
 	if g.Blocked != nil && x.Readiness == nil { // an agent of an earlier version
-		printItem(b, "because", timeline.FormatReason(g.Blocked.Reason, g.Blocked.Detail))
+		printItem(b, "reason", timeline.FormatReason(g.Blocked.Reason, g.Blocked.Detail))
 	}
 	printRejected(b, g.Rejected, "")
 	if g.Blocked == nil && g.Held == nil {
-		printItem(b, "takes", estimateText(g.Took, "failover"))
+		printItem(b, "duration", estimateText(g.Took, "failover"))
 	}
-	printItem(b, "at risk", g.Risks...)
+	printItem(b, "risks", g.Risks...)
 	if g.LostGTIDs != "" {
-		printItem(b, "lost", g.LostGTIDs)
+		printItem(b, "data loss", g.LostGTIDs)
 	}
 }
 
@@ -120,10 +120,10 @@ func (e *Env) printSwitchoverForecast(b *strings.Builder, x api.Explanation) {
 		return
 	}
 	if p.Candidate == "" {
-		printItem(b, "promoted", "nobody")
+		printItem(b, "promoted", "no node")
 		return
 	}
-	printItem(b, "promoted", fmt.Sprintf("%s (%s)", p.Candidate, p.DecidedBy))
+	printItem(b, "promoted", fmt.Sprintf("%s (decided by %s)", p.Candidate, p.DecidedBy))
 	printRejected(b, p.Rejected, " (possible with --to)")
 	var waits []string
 	for _, w := range p.Waits {
@@ -131,20 +131,20 @@ func (e *Env) printSwitchoverForecast(b *strings.Builder, x api.Explanation) {
 	}
 	printItem(b, "waits for", waits...)
 	if x.SwitchoverEstimate != nil {
-		printItem(b, "takes", estimateText(*x.SwitchoverEstimate, "switchover"))
+		printItem(b, "duration", estimateText(*x.SwitchoverEstimate, "switchover"))
 	}
 }
 
-func printRejected(b *strings.Builder, passed []api.RejectedCandidate, eligibleSuffix string) {
+func printRejected(b *strings.Builder, rejected []api.RejectedCandidate, eligibleSuffix string) {
 	var all []string
-	for _, a := range passed {
+	for _, a := range rejected {
 		text := fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail))
 		if a.Eligible {
 			text += eligibleSuffix
 		}
 		all = append(all, text)
 	}
-	printItem(b, "not", all...)
+	printItem(b, "rejected", all...)
 }
 
 // estimateText describes the parts of a switch's estimated duration.

@@ -17,14 +17,17 @@ import (
 
 func newHistoryCommand(e *Env) *cobra.Command {
 	var svg string
+	var verbose bool
 	cmd := &cobra.Command{
 		Use:   "history [EPOCH|last]",
-		Short: "List past failovers and switchovers, or show the timeline of one",
+		Short: "List past failovers and switchovers, or show the report of one",
 		Long: `Without an argument, lists all recorded failovers and switchovers, newest first.
-With an epoch, shows the timeline of that switch from all nodes: the duration of
-each step, why each other node was rejected, and how the record changed.`,
+With an epoch, shows what happened, why, the outage, and whether data was lost.
+--verbose adds the timeline of all nodes: the duration of each step, why each other
+node was not promoted, and how the record changed.`,
 		Example: `  baton history
   baton history 7
+  baton history 7 --verbose
   baton history last --svg failover.svg
   baton history 7 -o json`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -33,6 +36,8 @@ each step, why each other node was rejected, and how the record changed.`,
 				return UsageErrorf("history shows one switch at a time, got %d arguments", len(args))
 			case len(args) == 0 && svg != "":
 				return UsageErrorf("--svg draws one switch: specify which, as in `baton history last --svg %s`", svg)
+			case len(args) == 0 && verbose:
+				return UsageErrorf("--verbose shows one switch: specify which, as in `baton history last --verbose`")
 			}
 			return nil
 		},
@@ -48,11 +53,12 @@ each step, why each other node was rejected, and how the record changed.`,
 			if err != nil {
 				return err
 			}
-			return e.showSwitch(s, svg)
+			return e.showSwitch(s, svg, verbose)
 		}),
 	}
 
 	cmd.Flags().StringVar(&svg, "svg", "", "write the timeline as SVG to `file` (- for standard output)")
+	cmd.Flags().BoolVar(&verbose, "verbose", false, verboseUsage)
 	return cmd
 }
 
@@ -79,7 +85,7 @@ func pickSwitch(ctx context.Context, c *api.Client, arg string) (timeline.Switch
 	return c.Switch(ctx, cluster.Epoch(epoch))
 }
 
-func (e *Env) showSwitch(s timeline.Switch, svg string) error {
+func (e *Env) showSwitch(s timeline.Switch, svg string, verbose bool) error {
 	switch {
 	case svg == "-":
 		return timeline.WriteSVG(e.Out, s)
@@ -93,5 +99,5 @@ func (e *Env) showSwitch(s timeline.Switch, svg string) error {
 		}
 		return nil
 	}
-	return e.printResult(s, func(b *strings.Builder) { _ = e.timelineStyle().Waterfall(b, s) }) // writing to a strings.Builder cannot fail
+	return e.printResult(s, func(b *strings.Builder) { e.printSwitchReport(b, s, verbose) })
 }

@@ -22,10 +22,12 @@ func newImportCommand(e *Env) *cobra.Command {
 	var from, out string
 	cmd := &cobra.Command{
 		Use:   "import FILE...",
-		Short: "Convert a configuration of orchestrator, MHA, keepalived, replication-manager or mysync",
-		Long: `Converts the files of another failover manager to a Baton configuration with
-mode: observe. It reports how each setting was converted, or why Baton has no
-equivalent. Pass all files of one cluster: app1.cnf with masterha_default.cnf,
+		Short: "Convert the configuration of another failover manager",
+		Long: `Converts the files of orchestrator, MHA, keepalived, replication-manager or mysync to a
+Baton configuration with mode: observe. It reports how each setting was converted, or why
+Baton has no equivalent.
+
+Pass all files of one cluster: app1.cnf with masterha_default.cnf,
 config.toml with the files in cluster.d, the keepalived.conf of every host, and the
 files of all tools that work together.
 
@@ -34,7 +36,7 @@ which are the same as in ` + "`baton init`" + ` and override the files.
 
 Nothing is overwritten. With --out, passwords are written to files in the same
 directory that only their owner can read; without it they are not written.
-docs/move.md describes the next steps.`,
+docs/migration.md describes the next steps.`,
 		Example: `  baton import /etc/mha/app1.cnf /etc/masterha_default.cnf --out shop.yaml
   baton import orchestrator.conf.json keepalived.conf --cluster shop \
     --data db1=10.77.0.11 --data db2=10.77.0.12 --witness w1=10.77.0.20`,
@@ -61,7 +63,7 @@ docs/move.md describes the next steps.`,
 	cmd.Flags().StringVar(&from, "from", "", "the `tool` that the files belong to (default: detected from their contents): "+
 		strings.Join(importer.ToolNames(), ", "))
 	cmd.Flags().StringVar(&out, "out", "", "`file` to write (default: standard output)")
-	cmd.Flags().StringVar(&n.profile, "profile", string(config.Balanced), "fast, balanced or wan")
+	cmd.Flags().StringVar(&n.profile, "profile", string(config.Balanced), "timing profile: fast, balanced or wan")
 	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", "", "`flavor` of the servers: mariadb or mysql")
 	n.register(cmd)
@@ -124,8 +126,8 @@ func (e *Env) printImport(result importer.Result, out string) error {
 func importReport(settings []importer.Setting) string {
 	var b strings.Builder
 	for _, group := range []struct {
-		fate  importer.Outcome
-		title string
+		outcome importer.Outcome
+		title   string
 	}{
 		{importer.Unknown, "Not recognized by baton import"},
 		{importer.NoEquivalent, "No equivalent, or your decision is needed"},
@@ -134,7 +136,7 @@ func importReport(settings []importer.Setting) string {
 	} {
 		title := "\n" + group.title + ":\n"
 		for _, s := range settings {
-			if s.Outcome != group.fate {
+			if s.Outcome != group.outcome {
 				continue
 			}
 			b.WriteString(title)

@@ -16,7 +16,7 @@ import (
 const labProgram = "baton-lab"
 
 // LabSummary is the one-line description of `baton lab`.
-const LabSummary = "Build a test cluster on this machine, inject faults, and observe the clients"
+const LabSummary = "Run a test cluster on this machine and inject faults"
 
 func newLabCommand() *cobra.Command {
 	return &cobra.Command{

@@ -64,7 +64,7 @@ func printLostReports(b *strings.Builder, all []api.LostReport) {
 		return
 	}
 	w := NewTable(b)
-	fmt.Fprintln(w, "NAME\tFOUND\tLACKED BY\tWHAT\tACKNOWLEDGED\tCHANGED SINCE\tREWIND\tDIRECTORY")
+	fmt.Fprintln(w, "NAME\tFOUND AT\tMISSING ON\tSUMMARY\tACKNOWLEDGED\tCHANGED SINCE\tREWIND\tDIRECTORY")
 	for _, l := range all {
 		rewind := "possible"
 		if l.RewindBlocker != "" {

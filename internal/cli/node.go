@@ -72,7 +72,7 @@ With --file, everything that the host needs is written to a file for ` + "`baton
 	flags := cmd.Flags()
 	flags.StringVar(&n.role, "role", string(cluster.DataRole), "data, or witness for a node without a server")
 	flags.StringVar(&n.site, "site", "", "the node's `site`")
-	flags.IntVar(&n.prefer, "prefer", 0, "higher `number`s are preferred as primary")
+	flags.IntVar(&n.prefer, "prefer", 0, "`priority` for promotion; a node with a higher value is preferred")
 	flags.BoolVar(&n.never, "never", false, "never promote the node")
 	flags.StringVar(&n.authority, "authority", "", "`directory` with ca.crt and ca.key of the cluster")
 	flags.StringVar(&n.lasts, "lasts", "24h", "`duration` for which the invitation is valid, such as 2h or 7d")

@@ -17,7 +17,7 @@ type NotifyResult struct {
 }
 
 func newNotifyCommand(e *Env) *cobra.Command {
-	return newGroupCommand("notify", "Test notifications", &cobra.Command{
+	return newGroupCommand("notify", "Send a test notification", &cobra.Command{
 		Use: "test [target]", Short: "Send a test notification to one target in notify.targets, or to all",
 		Long: `Sends one message to each target from this host, as the agent would, and shows the
 results. The agent does not need to be running. Test on every host, because any of them
@@ -64,7 +64,7 @@ func (e *Env) printNotifyResults(results []NotifyResult) error {
 		w := NewTable(b)
 		fmt.Fprintln(w, "TARGET\tKIND\tRESULT")
 		for _, t := range results {
-			fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, t.Kind, cmp.Or(Printable(t.Error), "told"))
+			fmt.Fprintf(w, "%s\t%s\t%s\n", t.Name, t.Kind, cmp.Or(Printable(t.Error), "sent"))
 		}
 		w.Flush()
 	})

@@ -15,15 +15,15 @@ type labeledLine struct{ label, text string }
 // observePlanLines describes what active agents would and would not do, and why.
 func observePlanLines(w api.ObserveModePlan) []labeledLine {
 	var lines []labeledLine
-	add := func(about, format string, args ...any) {
-		lines = append(lines, labeledLine{about, Printable(fmt.Sprintf(format, args...))})
+	add := func(label, format string, args ...any) {
+		lines = append(lines, labeledLine{label, Printable(fmt.Sprintf(format, args...))})
 	}
 	if w.Inferred {
-		replicas := "nobody"
+		replicas := "no node"
 		if len(w.Replicas) > 0 {
 			replicas = api.JoinNames(w.Replicas)
 		}
-		add("seen", "%s as primary, replicated by %s", w.Primary, replicas)
+		add("detected", "%s as primary, replicated by %s", w.Primary, replicas)
 	}
 
 	if b := w.Bootstrap; b != nil {
@@ -50,11 +50,11 @@ func observePlanLines(w api.ObserveModePlan) []labeledLine {
 	}
 
 	if p := w.IfLost; p != nil {
-		add("if lost", "if %s were lost now, it would %s", w.Primary, promotionText("fail over", *p))
+		add("forecast", "if %s were lost now, it would %s", w.Primary, promotionText("fail over", *p))
 		lines = append(lines, rejectedLines(*p)...)
 	}
 	if w.DataLossRisk != "" && (w.Failover != nil || w.IfLost != nil) {
-		add("but", "%s", w.DataLossRisk)
+		add("data risk", "%s", w.DataLossRisk)
 	}
 	return lines
 }
@@ -64,14 +64,14 @@ func promotionText(verb string, p api.SwitchPlan) string {
 	if p.Refused != "" {
 		return fmt.Sprintf("begin to %s but promote no node yet (%s)", verb, p.Refused)
 	}
-	return fmt.Sprintf("%s to %s (%s)", verb, p.Candidate, p.DecidedBy)
+	return fmt.Sprintf("%s to %s (decided by %s)", verb, p.Candidate, p.DecidedBy)
 }
 
 // rejectedLines explains why each other node would not be promoted.
 func rejectedLines(p api.SwitchPlan) []labeledLine {
 	var lines []labeledLine
 	for _, a := range p.Rejected {
-		lines = append(lines, labeledLine{"not to", Printable(fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail)))})
+		lines = append(lines, labeledLine{"rejected", Printable(fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail)))})
 	}
 	return lines
 }

@@ -52,7 +52,7 @@ it is due. If there is no primary then or in the next five minutes, it is droppe
 	cmd.Example = "  baton switchover --to db2 --at 03:10\n  baton planned"
 	cmd.RunE = showDocument(e, (*api.Client).ScheduledRequests, func(b *strings.Builder, all []api.ScheduledRequest) {
 		w := NewTable(b)
-		fmt.Fprintln(w, "AT\tWHAT\tBY\tWHY\tID")
+		fmt.Fprintln(w, "TIME\tOPERATION\tREQUESTED BY\tREASON\tID")
 		for _, p := range all {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", timeline.FormatTimestamp(p.At),
 				strings.TrimSpace(fmt.Sprintf("%s %s%s", p.Kind, p.Node, p.To)), OrDash(p.By), OrDash(p.Why), p.ID)

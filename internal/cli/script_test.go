@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -36,10 +37,10 @@ func TestMain(m *testing.M) {
 // error.
 func testWiring() Wiring {
 	check := func(_ context.Context, c *config.Config) config.Findings {
-		found := config.Findings{{Key: "host", Problem: "looked at for " + string(c.Node),
-			Remedy: "nothing to mend", Severity: config.Warning}}
+		found := config.Findings{{Key: "host", Problem: "checked for " + string(c.Node),
+			Remedy: "no action is needed", Severity: config.Warning}}
 		if c.Log.Level == "error" {
-			found = append(found, config.Finding{Key: "host", Problem: "it burns", Remedy: "put it out", Severity: config.Error})
+			found = append(found, config.Finding{Key: "host", Problem: "the disk is full", Remedy: "free some space", Severity: config.Error})
 		}
 		return found
 	}
@@ -67,7 +68,7 @@ func testWiring() Wiring {
 			return all, nil
 		},
 		Run: func(_ context.Context, c *config.Config) error {
-			fmt.Println("the daemon of", c.Node, "ran")
+			fmt.Println("the agent of", c.Node, "ran")
 			return nil
 		},
 	}
@@ -88,7 +89,9 @@ func issueFakeCertificates(name string, nodes []config.Node) (generate.Certifica
 // TestScripts runs the scripts in testdata/script. Each has a healthy fake cluster named shop at
 // $SOCKET and can use these commands:
 //
-//	cluster healthy|broken|lagging|one-host-down|observed|watched|leads|follows|obeys|refuses|rolls-back|ignores|store-gone
+//	cluster STATE    set the cluster's state (see the cases below), or an apitest.Behaviour
+//	history EPOCH    make the history contain one failover, in that epoch
+//	one-screen       expect the last stdout to fit 24 lines of 100 columns
 //	code N command…  expect the command to exit with code N
 //	application      see startFakeApplication
 func TestScripts(t *testing.T) {
@@ -96,10 +99,11 @@ func TestScripts(t *testing.T) {
 		Dir:                 "testdata/script",
 		UpdateScripts:       os.Getenv("UPDATE_GOLDEN") != "",
 		RequireExplicitExec: true,
+		ContinueOnError:     true,
 		Setup: func(env *testscript.Env) error {
 			socket := filepath.Join(env.WorkDir, "s")
 			c := apitest.Start(scriptCleanup{env, t}, socket, apitest.HealthyCluster())
-			c.SetHistory(failoverHistory())
+			c.SetHistory(failoverHistory(7))
 			env.Setenv("SOCKET", socket)
 			env.Values["cluster"] = c
 			return nil
@@ -112,17 +116,17 @@ func TestScripts(t *testing.T) {
 					c.SetSnapshot(apitest.HealthyCluster())
 				case "broken":
 					c.SetSnapshot(apitest.BrokenCluster())
-				case "observed":
+				case "observe-primary-down":
 					c.SetSnapshot(apitest.ObserveModePrimaryDown())
-				case "watched":
+				case "observe-healthy":
 					c.SetSnapshot(apitest.ObserveModeHealthy())
-				case "cutoff":
+				case "store-unreachable":
 					c.SetSnapshot(apitest.StoreUnreachable())
 				case "one-host-down":
 					c.SetSnapshot(apitest.OneHostDown())
-				case "leads":
+				case "primary":
 					c.SetObservation(public.Observation{Node: "db1", NotReplica: "this node is primary"})
-				case "follows":
+				case "replica":
 					c.SetObservation(public.Observation{Node: "db1", NotPrimary: "db2 is primary", AppliedAt: -cluster.Instant(3 * time.Second)})
 				case "lagging":
 					c.SetSnapshot(apitest.LaggingCluster())
@@ -130,6 +134,12 @@ func TestScripts(t *testing.T) {
 					c.SetBehaviour(apitest.Behaviour(args[0]))
 				}
 			},
+			"history": func(ts *testscript.TestScript, _ bool, args []string) {
+				epoch, err := strconv.Atoi(args[0])
+				ts.Check(err)
+				ts.Value("cluster").(*apitest.Cluster).SetHistory(failoverHistory(cluster.Epoch(epoch)))
+			},
+			"one-screen":  expectOneScreen,
 			"code":        expectExitCode,
 			"application": startFakeApplication,
 		},
@@ -163,8 +173,16 @@ func expectExitCode(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// failoverHistory returns the timeline of a failover at epoch 7, as recorded by two nodes.
-func failoverHistory() []timeline.NodePart {
+// expectOneScreen checks that the last standard output fits 24 lines of 100 columns.
+func expectOneScreen(ts *testscript.TestScript, _ bool, _ []string) {
+	lines := strings.Split(strings.TrimSuffix(ts.ReadFile("stdout"), "\n"), "\n")
+	if len(lines) > 24 || slices.ContainsFunc(lines, func(line string) bool { return len(line) > 100 }) {
+		ts.Fatalf("the output does not fit one screen")
+	}
+}
+
+// failoverHistory returns the timeline of a failover in an epoch, as recorded by two nodes.
+func failoverHistory(epoch cluster.Epoch) []timeline.NodePart {
 	clocks := map[cluster.NodeName]cluster.Instant{"db1": 5_000_000_000, "db2": 77_000_000_000}
 	var now cluster.Instant // simulated time in milliseconds
 	nodes := map[cluster.NodeName]*timeline.Recorder{}
@@ -174,7 +192,7 @@ func failoverHistory() []timeline.NodePart {
 	}
 	rec := func(phase cluster.Phase, primary cluster.NodeName) cluster.Record {
 		return cluster.Record{
-			SchemaVersion: 1, Epoch: 7, Phase: phase, Primary: primary, Previous: "db2", By: "db1",
+			SchemaVersion: 1, Epoch: epoch, Phase: phase, Primary: primary, Previous: "db2", By: "db1",
 			Reason: cluster.PrimaryResigned, Detail: "mariadbd was killed by signal 9", Since: "2026-03-01T02:58:07Z",
 		}
 	}
@@ -194,10 +212,16 @@ func failoverHistory() []timeline.NodePart {
 		nodes["db1"].RecordSwap(rec(c.phase, c.primary), c.rev, c.why, "")
 		now += 2
 		nodes["db2"].ObserveRecord(rec(c.phase, c.primary), c.rev)
+		if c.phase == cluster.PhaseElecting {
+			now = 100
+			nodes["db2"].Note(timeline.StepFence, timeline.OK, "")
+		}
 		if c.phase == cluster.PhasePromoting {
+			nodes["db1"].RecordLossCheck(nil)
 			gate := nodes["db1"].Begin(timeline.StepOpenGate, "")
 			now += 40
 			gate.End(timeline.OK, "")
+			nodes["db1"].Note(timeline.StepMarker, timeline.OK, "")
 		}
 	}
 

@@ -19,13 +19,17 @@ func newStatusCommand(e *Env) *cobra.Command {
 	var watch bool
 	var wait time.Duration
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show the primary, the state of every node, and what the cluster is waiting for",
+		Use: "status", Short: "Show the primary and the state of every node",
 		Long: `Shows the cluster as seen by this host's agent. With --watch, a terminal is redrawn on
 every change; other outputs get one line per change.
 
 With --wait, the status is shown once the cluster is stable: a primary serves and every
 other server replicates from it. After two minutes (or, with --wait=10m, ten), the current
-status is shown and the exit code is 5.`,
+status is shown and the exit code is 5.
+
+In the table of nodes, SOURCE is the node that a server replicates from, and TX BEHIND is
+the number of transactions that it lacks. ACKS shows whether it acknowledges commits, GATE
+which clients its firewall admits, and LAST SEEN when its agent last reported.`,
 		Example: "  baton status\n  baton status --watch\n  baton status --wait\n  baton status -o json",
 		Args:    NoArgs,
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -92,7 +96,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 	}
 	line := func(name, text string) {
 		if text != "" {
-			fmt.Fprintf(b, "  %-10s %s\n", name, text)
+			fmt.Fprintf(b, "  %-12s %s\n", name, text)
 		}
 	}
 
@@ -113,7 +117,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 			cmp.Or(p.Why, "no reason given")))))
 	}
 	for _, m := range st.Maintenance {
-		line("maintained", e.colorize(yellow, Printable(
+		line("maintenance", e.colorize(yellow, Printable(
 			fmt.Sprintf("%s, by %s at %s: %s", m.Node, m.By, timeline.FormatTimestamp(m.At), cmp.Or(m.Why, "no reason given")))))
 	}
 	if j := st.Rejoin; j != nil {
@@ -151,10 +155,10 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		line("no action", timeline.FormatReason(st.Verdict.Reason, st.Verdict.Detail))
 	}
 	for _, q := range st.Requests {
-		line("asked", requestText(q))
+		line("request", requestText(q))
 	}
 	if l := st.LastSwitch; l != nil {
-		line("last", Printable(switchText(*l)))
+		line("last switch", Printable(switchText(*l)))
 	}
 }
 
@@ -174,7 +178,7 @@ func leaseText(st api.Status) string {
 	if st.Lease.Holder == "" {
 		return ""
 	}
-	text := fmt.Sprintf("%s, renewed %d ms ago, lasts %d ms", st.Lease.Holder, st.Lease.AgeMS, st.Lease.LengthMS)
+	text := fmt.Sprintf("%s, renewed %d ms ago, valid for %d ms", st.Lease.Holder, st.Lease.AgeMS, st.Lease.LengthMS)
 	if st.Lease.Overdue {
 		text += ", overdue"
 	}
@@ -231,7 +235,7 @@ func requestText(q cluster.Request) string {
 func printNodeTable(b *strings.Builder, st api.Status) {
 	fmt.Fprintln(b)
 	w := NewTable(b)
-	fmt.Fprintln(w, "NODE\tPART\tSITE\tSERVER\tFOLLOWS\tBEHIND\tLAG\tACKS\tGATE\tADDRESSES\tAGENT")
+	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVER\tSOURCE\tTX BEHIND\tLAG\tACKS\tGATE\tVIPS\tLAST SEEN")
 	for _, r := range st.Nodes {
 		columns := []string{serverText(r), replicationSourceText(r), lagColumns(r), ackText(st, r),
 			OrDash(r.Gate), OrDash(addressesText(r))}
@@ -250,11 +254,11 @@ func printEndpointTable(b *strings.Builder, st api.Status) {
 	}
 	fmt.Fprintln(b)
 	w := NewTable(b)
-	fmt.Fprintln(w, "ENDPOINT\tKIND\tPOINTS TO\tWANTED\tREPAIRED\tBECAUSE")
+	fmt.Fprintln(w, "ENDPOINT\tKIND\tPOINTS TO\tEXPECTED\tREPAIRS\tREASON")
 	for _, l := range st.Endpoints {
 		to := OrDash(string(l.To))
 		if !l.Settled && l.To == l.Wanted {
-			to += " ?"
+			to += ", not verified yet"
 		}
 		switch {
 		case l.Wanted == "":
@@ -311,7 +315,7 @@ func replicationSourceText(r api.NodeStatus) string {
 	return OrDash(r.Follows)
 }
 
-// lagColumns returns the columns BEHIND and LAG.
+// lagColumns returns the columns TX BEHIND and LAG.
 func lagColumns(r api.NodeStatus) string {
 	switch {
 	case r.Behind != nil: // an agent of an earlier version reports no time
@@ -360,11 +364,11 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 			add("", "its agent is in observe mode (mode: observe): the node is never promoted, and its acknowledgements do not count")
 		}
 		for _, lack := range r.MissingPrerequisites {
-			add("blocks mode: active: ", lack)
+			add("prevents active mode: ", lack)
 		}
 		add("held, not replicating: ", r.Held)
 		add("has transactions that the primary lacks: ", r.Errant)
-		add("that is ", r.Lost)
+		add("report of these transactions: ", r.Lost)
 		add("replication: ", r.ReplError)
 		if r.ConfigDiffers {
 			add("its settings differ from those of ", string(st.Node))
@@ -378,7 +382,7 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 	if len(lines) == 0 {
 		return
 	}
-	fmt.Fprintf(b, "\n%s\n", e.colorize(bold, "attention"))
+	fmt.Fprintf(b, "\n%s\n", e.colorize(bold, "needs attention"))
 	for _, l := range lines {
 		fmt.Fprintln(b, e.colorize(red, l))
 	}

@@ -29,7 +29,7 @@ func newMemberListCommand(e *Env) *cobra.Command {
 
 func printMembers(b *strings.Builder, all []api.StoreMember) {
 	w := NewTable(b)
-	fmt.Fprintln(w, "NODE\tMEMBER\tSTATE\tLEADS\tANSWERS")
+	fmt.Fprintln(w, "NODE\tMEMBER\tSTATE\tLEADER\tREACHABLE")
 	for _, m := range all {
 		isLeader, responds := "", "yes"
 		if m.Leader {

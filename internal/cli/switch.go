@@ -17,7 +17,7 @@ import (
 
 func newSwitchoverCommand(e *Env) *cobra.Command {
 	return e.switchCommand(cluster.RequestSwitchover, &cobra.Command{
-		Short: "Move the primary role to another node without losing writes or refusing connections",
+		Short: "Move the primary role to another node without losing writes",
 		Long: `Requests a switchover. The candidate catches up and open transactions finish while
 clients keep writing. Clients are then blocked for at most timing.max_block, and the
 VIPs move. If the candidate cannot keep up, the switchover is refused without blocking
@@ -38,8 +38,9 @@ func newFailoverCommand(e *Env) *cobra.Command {
 		Long: `Fences the primary, even if it is healthy, and elects another one. For a healthy
 primary, use switchover instead.
 
-An election waits for the promises that cover every acknowledged transaction.
---force decides with the available promises, so acknowledged writes may be lost.`,
+An election waits for a promise from enough nodes to cover every acknowledged
+transaction. With a promise, a node reports its position and stops receiving from the
+old primary. --force does not wait for missing promises, so acknowledged writes may be lost.`,
 		Example: `  baton failover
   baton failover --to db3 --yes
   baton failover --force --dry-run
@@ -55,7 +56,7 @@ An election waits for the promises that cover every acknowledged transaction.
 func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force *bool,
 	confirm func(api.Status) error) *cobra.Command {
 	var to, why, at string
-	var dryRun, slowWriters bool
+	var dryRun, slowWriters, verbose bool
 	var p waitFlags
 	cmd.Use, cmd.Args = string(kind), NoArgs
 	cmd.RunE = e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -73,8 +74,12 @@ func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force 
 		if err := confirm(st); err != nil {
 			return err
 		}
-		return e.submitRequest(ctx, c, api.OperationRequest{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
+		state, err := e.runRequest(ctx, c, api.OperationRequest{Kind: kind, To: cluster.NodeName(to), Force: *force, Why: why, Epoch: st.Epoch, At: due,
 			SlowWriters: slowWriters}, p)
+		if err != nil || state.Status != api.Done || e.JSON() {
+			return err
+		}
+		return e.reportFinishedSwitch(ctx, c, state.Epoch, verbose)
 	})
 	timeout := time.Minute
 	if kind == cluster.RequestSwitchover {
@@ -85,6 +90,7 @@ func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force 
 
 	cmd.Flags().StringVar(&to, "to", "", "the `node` to promote (default: the best candidate)")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would happen")
+	cmd.Flags().BoolVar(&verbose, "verbose", false, verboseUsage)
 	p.register(cmd, "wait until it is done; --wait=false returns the request's id", timeout)
 	cmd.Flags().StringVar(&why, "why", "", "reason `text` for the audit log and the history")
 	return cmd
@@ -103,9 +109,15 @@ func failoverPrompt(st api.Status, force bool) string {
 
 // submitRequest submits a request and, if p.wait is set, waits for its result.
 func (e *Env) submitRequest(ctx context.Context, c *api.Client, a api.OperationRequest, p waitFlags) error {
+	_, err := e.runRequest(ctx, c, a, p)
+	return err
+}
+
+// runRequest is like submitRequest, and also returns the last state of the request.
+func (e *Env) runRequest(ctx context.Context, c *api.Client, a api.OperationRequest, p waitFlags) (api.RequestState, error) {
 	state, err := c.Submit(ctx, a)
 	if err != nil {
-		return err
+		return state, err
 	}
 	if p.wait && state.Status != api.Waits {
 		waiting, cancel := context.WithTimeout(ctx, p.timeout)
@@ -114,16 +126,16 @@ func (e *Env) submitRequest(ctx context.Context, c *api.Client, a api.OperationR
 			if isInterrupted(ctx) && a.Kind == cluster.RequestSwitchover {
 				e.withdraw(ctx, c, state.ID)
 			}
-			return unknownOutcomeError(ctx, state, err, p.timeout)
+			return state, unknownOutcomeError(ctx, state, err, p.timeout)
 		}
 	}
 
 	if e.JSON() {
 		if err := e.PrintJSON(state); err != nil {
-			return err
+			return state, err
 		}
 	}
-	return e.printRequestResult(state, a.Kind)
+	return state, e.printRequestResult(state, a.Kind)
 }
 
 // unknownOutcomeError returns the error for a submitted request whose result is unknown.
@@ -168,8 +180,7 @@ func (e *Env) printRequestResult(s api.RequestState, kind cluster.RequestKind) e
 	case kind == cluster.RequestRejoin:
 		line = s.Detail
 	default:
-		line = fmt.Sprintf("%s is primary at epoch %d; `baton history %d` shows the timeline", s.Primary, s.Epoch,
-			s.Epoch)
+		line = fmt.Sprintf("%s is primary at epoch %d", s.Primary, s.Epoch)
 	}
 
 	return e.printText(line + "\n")
@@ -264,7 +275,7 @@ func printSwitchPlan(b *strings.Builder, p dryRunResult) {
 	if len(p.Plan.Rejected) > 0 {
 		fmt.Fprintln(b)
 		w := NewTable(b)
-		fmt.Fprintln(w, "REJECTED\tWHY\tWITH --to")
+		fmt.Fprintln(w, "NOT CHOSEN\tREASON\tPOSSIBLE WITH --to")
 		if p.Promoted != "" && p.Promoted != p.Plan.Candidate {
 			fmt.Fprintf(w, "%s\tnot requested\tyes\n", p.Plan.Candidate)
 		}

@@ -28,9 +28,9 @@ stores only a hash of each token.
   baton token revoke ci`
 	cmd.RunE = showDocument(e, (*api.Client).Tokens, func(b *strings.Builder, all []api.TokenInfo) {
 		w := NewTable(b)
-		fmt.Fprintln(w, "NAME\tROLE\tCREATED BY\tAT\tUNTIL")
+		fmt.Fprintln(w, "NAME\tROLE\tCREATED BY\tCREATED AT\tEXPIRES")
 		for _, t := range all {
-			until := "revoked"
+			until := "never"
 			if t.Expires != "" {
 				until = timeline.FormatTimestamp(t.Expires)
 			}
@@ -116,7 +116,7 @@ the last thousand entries.`,
 		Args:    NoArgs,
 		RunE: showDocument(e, (*api.Client).Actions, func(b *strings.Builder, all []auth.Action) {
 			w := NewTable(b)
-			fmt.Fprintln(w, "AT\tWHO\tFROM\tWHAT\tRESULT\tWHY")
+			fmt.Fprintln(w, "TIME\tUSER\tFROM\tACTION\tRESULT\tREASON")
 			for _, a := range all {
 				from := string(a.Who.Method) + " on " + a.Node
 				if a.Who.From != "" {

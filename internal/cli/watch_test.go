@@ -60,11 +60,11 @@ func TestWatch_PrintsOneLinePerChange(t *testing.T) {
 	}
 	want := []string{
 		"2026-03-01T03:10:00Z shop: steady, primary db1, epoch 7",
-		"2026-03-01T03:10:00Z epoch 8 electing, paused, by db3, lease-expired: db1 has not renewed for 780ms",
-		"2026-03-01T03:10:00Z no action: awaiting-promises: needed are the promises of 2 of db2, db3, or of db1 itself",
+		"2026-03-01T03:10:00Z epoch 8 electing, paused, by db3, lease-expired: db1 has not renewed its lease for 780ms",
+		"2026-03-01T03:10:00Z no action: awaiting-promises: the election needs promises from 2 of db2, db3, or from db1 itself",
 		"2026-03-01T03:10:00Z db2: replication-broken: error 1236",
 		"2026-03-01T03:10:00Z db2: not-realtime",
-		"2026-03-01T03:10:00Z request switchover-x refused: request-refused: a switch is going on already",
+		"2026-03-01T03:10:00Z request switchover-x refused: request-refused: a failover or switchover is already in progress",
 	}
 
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -106,11 +106,11 @@ func TestWatch_RedrawsTerminal(t *testing.T) {
 
 func TestFailover_AsksForConfirmation(t *testing.T) {
 	for name, tt := range map[string]struct {
-		answer string
-		args   []string
-		code   int
-		asked  int
-		says   string
+		answer   string
+		args     []string
+		code     int
+		requests int
+		stderr   string
 	}{
 		"yes":                       {"y\n", nil, 0, 1, "Fail over cluster shop from its primary db1? [y/N] "},
 		"no":                        {"n\n", nil, 1, 0, "not confirmed; no request was sent to the cluster"},
@@ -123,10 +123,10 @@ func TestFailover_AsksForConfirmation(t *testing.T) {
 			var out, stderr bytes.Buffer
 			e := &Env{interactive: true, in: strings.NewReader(tt.answer), Out: &out, Err: &stderr, width: func() int { return 0 }}
 			code := execute(t.Context(), newRootCommand(e), append([]string{"failover", "--socket", socket}, tt.args...), e)
-			if code != tt.code || len(c.SubmittedRequests()) != tt.asked || !strings.Contains(stderr.String(), tt.says) {
+			if code != tt.code || len(c.SubmittedRequests()) != tt.requests || !strings.Contains(stderr.String(), tt.stderr) {
 				t.Errorf("exit code %d, %d requests submitted, stderr %q", code, len(c.SubmittedRequests()), stderr.String())
 			}
-			if tt.asked == 1 && c.SubmittedRequests()[0].Kind != cluster.RequestFailover {
+			if tt.requests == 1 && c.SubmittedRequests()[0].Kind != cluster.RequestFailover {
 				t.Errorf("submitted a %s, want a failover", c.SubmittedRequests()[0].Kind)
 			}
 		})

@@ -194,7 +194,8 @@ func (a *Agents) Switchover(ctx context.Context, to string, flags ...string) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute) // longer than the catch-up timeout
 	defer cancel()
-	args := []string{"switchover", "--socket", a.ControlSocket(primary), "--why", "requested by the lab"}
+	// With JSON output, the command returns at once and does not wait for the summary.
+	args := []string{"switchover", "--socket", a.ControlSocket(primary), "--why", "requested by the lab", "-o", "json"}
 	if to != "" {
 		args = append(args, "--to", to)
 	}

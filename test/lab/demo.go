@@ -3,69 +3,102 @@ package lab
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os/exec"
 
+	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/test/lab/load"
 )
 
+// demoWidth is the maximum length of the demo's lines.
+const demoWidth = 100
+
 // Demo demonstrates a failover in a temporary lab. While clients write, it kills the primary, waits
 // for the failover, and then runs a switchover back to the original primary. It removes the lab at
-// the end.
-func Demo(ctx context.Context, o Options, out io.Writer) error {
-	if err := WithLab(ctx, o, out, func(l *Lab) error { return l.runDemo(ctx, out) }); err != nil {
+// the end. Unless verbose is set, the output fits one screen.
+func Demo(ctx context.Context, o Options, verbose bool, out io.Writer) error {
+	fmt.Fprintln(out, "Starting a temporary cluster in network namespaces. This takes about half a minute.")
+	progress, hint := io.Discard, " `baton lab demo --verbose` also shows the steps of every node."
+	if verbose {
+		progress, hint = out, ""
+	}
+	if err := WithLab(ctx, o, progress, func(l *Lab) error { return l.runDemo(ctx, verbose, out) }); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "\nThe lab was removed, including all its processes, namespaces and files.")
+	fmt.Fprintln(out, "\nThe cluster was removed."+hint)
 	return nil
 }
 
-func (l *Lab) runDemo(ctx context.Context, out io.Writer) error {
-	printf := func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) }
+func (l *Lab) runDemo(ctx context.Context, verbose bool, out io.Writer) error {
 	first, err := l.Agents.Primary(ctx)
 	if err != nil {
 		return err
 	}
-	printf("\n%s is the primary. Clients write through the VIPs %s and %s. Killing the server on %s now.", first,
-		l.WriterVIPs()[0], l.WriterVIPs()[1], first)
-	v, err := l.RunDrill(ctx, Fault{Name: "crash", MovesPrimary: true}, first, load.Options{})
+	show := func(f Fault, target string) (Verdict, error) {
+		v, err := l.RunDrill(ctx, f, target, load.Options{})
+		if err != nil {
+			return v, err
+		}
+		s, err := l.lastSwitch(ctx, v.Primary)
+		if err != nil {
+			return v, err
+		}
+		return v, printDemoResult(out, s, v, verbose)
+	}
+
+	fmt.Fprintf(out, "\n1. Failover: killing %s on the primary %s while clients write through the VIP %s.\n",
+		l.dialect().displayName, first, l.WriterVIPs()[0])
+	failover, err := show(Fault{Name: "crash", MovesPrimary: true}, first)
 	if err != nil {
 		return err
 	}
-	if err := l.printSwitch(ctx, out, v); err != nil {
-		return err
-	}
-	printf("\n%s has rejoined as a replica. Starting a switchover back to it while clients write.", first)
-	back := Fault{Name: "switchover", MovesPrimary: true,
-		inject: func(ctx context.Context, _ string) error { return l.Agents.Switchover(ctx, first) }}
-	v2, err := l.RunDrill(ctx, back, v.Primary, load.Options{})
+	fmt.Fprintf(out, "\n2. Switchover: %s is a replica now. Moving the primary role back to it while clients write.\n", first)
+	switchover, err := show(Fault{Name: "switchover", MovesPrimary: true,
+		inject: func(ctx context.Context, _ string) error { return l.Agents.Switchover(ctx, first) }}, failover.Primary)
 	if err != nil {
 		return err
 	}
-	if err := l.printSwitch(ctx, out, v2); err != nil {
-		return err
-	}
-	if lost := v.Lost + v2.Lost; lost > 0 || v.DoubleWriters+v2.DoubleWriters > 0 {
-		return fmt.Errorf("%d acknowledged writes were lost, and %d were acknowledged while two servers accepted writes", lost,
-			v.DoubleWriters+v2.DoubleWriters)
+	if lost, double := failover.Lost+switchover.Lost, failover.DoubleWriters+switchover.DoubleWriters; lost > 0 || double > 0 {
+		return fmt.Errorf("%d acknowledged writes were lost, and %d were acknowledged while two servers accepted writes", lost, double)
 	}
 	return nil
 }
 
-// printSwitch prints the timeline of the latest failover or switchover, and what the clients
-// observed.
-func (l *Lab) printSwitch(ctx context.Context, out io.Writer, v Verdict) error {
-	cmd := exec.CommandContext(ctx, l.Binary, "history", "last", "--socket", l.ControlSocket(v.Primary))
-	text, err := cmd.CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("baton history: %w: %s", err, bytes.TrimSpace(text))
+// lastSwitch returns the latest failover or switchover in the history, as seen from a node.
+func (l *Lab) lastSwitch(ctx context.Context, node string) (s timeline.Switch, err error) {
+	text, err := exec.CommandContext(ctx, l.Binary, "history", "last", "-o", "json", "--socket", l.ControlSocket(node)).CombinedOutput()
+	if err == nil {
+		err = json.Unmarshal(text, &s)
 	}
-	fmt.Fprintf(out, "\n%s\nClient results: outage of %.0f ms; %d writes acknowledged, %d lost, "+
-		"%d acknowledged by two servers at the same time.\n%d new connections: %d failed, %d closed during login, %d took 1 s or more. The primary is now %s.\n",
-		text, v.OutageMS, v.Acknowledged, v.Lost, v.DoubleWriters,
-		v.Connects.Total, sumCounts(v.Connects.Failed), v.Connects.AbortedLogins, v.Connects.Slow, v.Primary)
-	return nil
+	if err != nil {
+		return s, fmt.Errorf("baton history: %w: %s", err, bytes.TrimSpace(text))
+	}
+	return s, nil
+}
+
+// printDemoResult prints Baton's report of a switch, followed by what the clients observed.
+func printDemoResult(out io.Writer, s timeline.Switch, v Verdict, verbose bool) error {
+	text := timeline.TextRenderer{Width: demoWidth}
+	report := text.Summary
+	if verbose {
+		report = text.Waterfall
+	}
+	if err := report(out, s); err != nil {
+		return err
+	}
+	if verbose {
+		fmt.Fprintf(out, "\nclient results\n  connects   %d new connections: %d failed, %d closed during login, %d took 1 s or more\n",
+			v.Connects.Total, sumCounts(v.Connects.Failed), v.Connects.AbortedLogins, v.Connects.Slow)
+	}
+	splitBrain := "no split-brain"
+	if v.DoubleWriters > 0 {
+		splitBrain = fmt.Sprintf("%d in split-brain", v.DoubleWriters)
+	}
+	_, err := fmt.Fprintf(out, "  clients    measured an outage of %.0f ms; %d writes acknowledged, %d lost, %s\n",
+		v.OutageMS, v.Acknowledged, v.Lost, splitBrain)
+	return err
 }
 
 func sumCounts(byClass map[load.ErrorClass]int) int {

@@ -104,7 +104,7 @@ func RenderSVG(r Result) []byte {
 }
 
 // shortFaultTitles holds fault names that are short enough for a column header.
-var shortFaultTitles = map[string]string{"switchover": "planned", "crash": "killed", "freeze": "hangs", "power": "lost"}
+var shortFaultTitles = map[string]string{"switchover": "switch", "crash": "killed", "freeze": "hangs", "power": "lost"}
 
 func writeText(b *strings.Builder, class string, x, y int, text string) {
 	if class != "" {

@@ -29,7 +29,7 @@ func printVerdict(e *cli.Env, v lab.Verdict) error {
 		fmt.Fprintf(w, "\t%.1f ms\tfor the clients on %s\n", v.Hosts[host].MS, host)
 	}
 	fmt.Fprintf(w, "lost writes\t%d\tmissing on %s\n", v.Lost, cli.OrDash(v.Primary))
-	fmt.Fprintf(w, "double writers\t%d\t\n", v.DoubleWriters)
+	fmt.Fprintf(w, "split-brain writes\t%d\t\n", v.DoubleWriters)
 	fmt.Fprintf(w, "failed writes\t\t%s\n", formatCounts(v.Failures))
 	fmt.Fprintf(w, "new connections\t%d\tfailed: %s; %d closed during login; %d took 1 s or more\n",
 		v.Connects.Total, formatCounts(v.Connects.Failed), v.Connects.AbortedLogins, v.Connects.Slow)
@@ -61,17 +61,18 @@ func newBenchCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var workload workloadOptions
 	cmd := &cobra.Command{
 		Use: "bench", Short: "Measure the client outage that each fault causes",
-		Long: `Builds a lab of its own and runs each fault again and again under load: break,
-wait until clients write elsewhere, heal, wait until all replicas follow. With
--o json every fault is one object on one line.
+		Long: `Creates a temporary lab and repeats each fault under load: inject the fault, wait until
+clients write to the new primary, heal, and wait until all replicas have caught up.
+With -o json, each fault is one JSON object on one line.
 
-With --endpoints no client writes: what is measured is how long each endpoint takes, from the
-opening of the new primary's gate, until it leads there. Milliseconds; OWN is what the
-agent worked on the endpoint, SEEN is what somebody outside saw of it, who asks every
---look: those who ask share the machine with what they look at.
+With --endpoints, no clients write. The command measures the milliseconds from the
+opening of the new primary's gate until each endpoint points to it. SETTLED is when the
+agent has verified the endpoint, and AGENT is the time that it spent on the endpoint.
+OBSERVED is when an external poller saw the change. The poller runs every --look on the
+same machine.
 
-With --idle nothing is broken: what each agent takes of its host is measured,
-the member of the store in it included, in several spans of --seconds.` + workloadHelp,
+With --idle, no faults are injected. The command measures the resource usage of each
+agent, including its embedded store member, in several runs of --seconds.` + workloadHelp,
 		Example: "  baton lab bench --fault crash --runs 10\n  baton lab bench --fault crash,power,switchover --runs 10 -o json\n  baton lab bench --fault partition --runs 3 --with keepalived\n  baton lab bench --idle --profile balanced --seconds 20\n  baton lab bench --endpoints all --fault switchover,crash --runs 10\n  baton lab bench --workload sysbench --defaults --runs 3\n  baton lab bench --workload sysbench --measure lag --lag 0s,10s --runs 1",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -159,7 +160,7 @@ func benchFaults(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fa
 	}
 
 	w := cli.NewTable(e.Out)
-	fmt.Fprintln(w, "FAULT\tMANAGER\tRUNS\tOUTAGE MIN\tMEDIAN\tMAX\tLOST\tDOUBLE\tWRITES\tCONNECTS FAILED\tSLOW\tLOGINS ABORTED")
+	fmt.Fprintln(w, "FAULT\tMANAGER\tRUNS\tOUTAGE MIN\tMEDIAN\tMAX\tLOST\tSPLIT-BRAIN\tWRITES\tFAILED CONNECTS\tSLOW CONNECTS\tABORTED LOGINS")
 	for _, r := range results {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%.0f ms\t%.0f ms\t%.0f ms\t%d\t%d\t%d\t%d\t%d\t%d\n", r.Fault, r.Manager, r.Runs,
 			r.OutageMS.Min, r.OutageMS.Median, r.OutageMS.Max, r.Lost, r.DoubleWriters, r.Acknowledged, r.FailedConnects,
@@ -177,15 +178,20 @@ func benchFaults(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fa
 }
 
 func newDemoCommand(e *cli.Env, o *lab.Options) *cobra.Command {
+	var verbose bool
 	cmd := &cobra.Command{
 		Use: "demo", Short: "Demonstrate a failover and a switchover in a temporary lab",
-		Example: "  baton lab demo\n  baton lab demo --flavor mysql",
+		Long: `Creates a temporary lab and kills the primary's server while clients write. After the
+failover, it runs a switchover back to the first node. For both, it shows the reason, the
+outage and whether data was lost, as recorded by Baton and as observed by the clients.`,
+		Example: "  baton lab demo\n  baton lab demo --verbose\n  baton lab demo --flavor mysql",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return lab.Demo(cmd.Context(), *o, e.Out)
+			return lab.Demo(cmd.Context(), *o, verbose, e.Out)
 		},
 	}
 	addFlavorFlag(cmd, o)
+	cmd.Flags().BoolVar(&verbose, "verbose", false, "also show the steps of every node")
 	return cmd
 }
 

@@ -19,12 +19,12 @@ const sysbenchWorkload = "sysbench"
 
 const workloadHelp = `
 
-With --workload sysbench one lab serves several comparisons, in alternating runs.
-The profile is balanced unless --profile is given. The measures:
+With --workload sysbench, one lab runs several comparisons, in alternating runs.
+The profile is balanced unless --profile is given. Measurements:
 
   idle        CPU time of each idle agent
   outage      after each --fault (crash and power by default): idle, and under
-              sysbench with one replica current and another 10 s behind
+              sysbench with one replica caught up and another 10 s behind
   lag         how long a switchover under sysbench blocks clients when all replicas
               are --lag behind, with and without slowing the writers
   throughput  sysbench with Baton, and with plain semi-sync and the agents stopped
@@ -113,7 +113,7 @@ func printLoadResults(e *cli.Env, results []lab.LoadResult) error {
 	}
 
 	w := cli.NewTable(e.Out)
-	fmt.Fprintln(w, "MEASURE\tCASE\tVARIANT\tRUNS\tMIN\tMEDIAN\tMAX\tUNIT\tDIFFERENCE\tRATIO\tRESULT\tLOST\tDOUBLE\tWRITES")
+	fmt.Fprintln(w, "MEASURE\tCASE\tVARIANT\tRUNS\tMIN\tMEDIAN\tMAX\tUNIT\tDIFFERENCE\tRATIO\tRESULT\tLOST\tSPLIT-BRAIN\tWRITES")
 	rate := ""
 	for _, r := range results {
 		comparison, writes, outcome := "-\t-", "-\t-\t-", "-"

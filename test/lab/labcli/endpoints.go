@@ -34,9 +34,9 @@ func newEndpointsCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	}
 	return &cobra.Command{
 		Use: "endpoints", Aliases: []string{"roads"}, Short: "Show which node each endpoint of a lab points to",
-		Long: `Asks every endpoint that was built with ` + "`baton lab up --endpoints`" + ` where it leads, as a client of
-it does: with a DNS question, over a connection through the load balancer, by reading
-the key. The endpoints:
+		Long: `Shows the node that each endpoint from ` + "`baton lab up --endpoints`" + ` points to. It checks as
+a client would: with a DNS query, a connection through the load balancer, or a read of
+the key. Available endpoints:
 
 ` + list.String(),
 		Example: "  baton lab up --endpoints dns,haproxy,nginx\n  baton lab endpoints\n  baton lab endpoints -o json",
@@ -144,7 +144,7 @@ func printEndpointsResult(e *cli.Env, r lab.EndpointsResult) error {
 		return e.PrintJSONLine(r)
 	}
 	w := cli.NewTable(e.Out)
-	fmt.Fprintf(w, "ENDPOINT\tAFTER\tRUNS\tSETTLED MIN\tMEDIAN\tMAX\tOWN MEDIAN\tSEEN MIN\tMEDIAN\tMAX\n")
+	fmt.Fprintf(w, "ENDPOINT\tFAULT\tRUNS\tSETTLED MIN\tMEDIAN\tMAX\tAGENT MEDIAN\tOBSERVED MIN\tMEDIAN\tMAX\n")
 	for _, endpoint := range r.Endpoints {
 		settled := "-\t-\t-\t-"
 		if endpoint.AgentTime.Max > 0 || endpoint.Settled.Max > 0 {
@@ -157,5 +157,5 @@ func printEndpointsResult(e *cli.Env, r lab.EndpointsResult) error {
 
 	fmt.Fprintf(w, "all\t%s\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t\t\t\n", r.Fault, r.Runs, r.AllSettled.Min, r.AllSettled.Median,
 		r.AllSettled.Max, r.Slowest.Median)
-	return flushTable(e, w, "times are milliseconds after the gate opened; in the row \"all\", OWN is the time of the slowest endpoint\n"+formatMachine(r.Machine))
+	return flushTable(e, w, "times are milliseconds after the gate opened; in the row \"all\", AGENT is the time of the slowest endpoint\n"+formatMachine(r.Machine))
 }

@@ -39,7 +39,7 @@ func printAgentUsage(e *cli.Env, usages []lab.AgentUsage) error {
 	}
 
 	w := cli.NewTable(e.Out)
-	fmt.Fprintln(w, "NODE\tROLE\tPROFILE\tCPU MIN\tMEDIAN\tMAX\tRESIDENT\tPROPORTIONAL\tTHREADS\tSTORE WRITES\tWAKE-UPS\tDISK")
+	fmt.Fprintln(w, "NODE\tROLE\tPROFILE\tCPU MIN\tMEDIAN\tMAX\tRSS\tPSS\tTHREADS\tSTORE WRITES\tWAKE-UPS\tDISK")
 	for _, b := range usages {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%.1f %%\t%.1f %%\t%.1f %%\t%.0f MB\t%.0f MB\t%.0f\t%.1f/s\t%.0f/s\t%.0f kB/s\n", b.Node,
 			b.Role, b.Profile,

@@ -37,10 +37,10 @@ func newRootCommand(e *cli.Env) *cobra.Command {
 	root := &cobra.Command{
 		Use: "baton-lab", Short: cli.LabSummary,
 		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "baton lab"}, // the name that users type
-		Long: `Builds hosts from network namespaces, with a real MariaDB or MySQL server and
-a real baton on each, drives real clients, and breaks things by name. Nothing leads
-out of a lab, and ` + "`baton lab down`" + ` leaves nothing of it behind. It needs root, and
-says which programs it lacks.`,
+		Long: `Creates hosts from network namespaces, each with a real MariaDB or MySQL server and a
+Baton agent, runs real clients, and injects faults by name. A lab has no route to the
+outside, and ` + "`baton lab down`" + ` removes it completely. It requires root and reports any
+missing programs.`,
 		Example: `  baton lab up
   baton lab client &
   baton lab fault crash
@@ -50,12 +50,12 @@ says which programs it lacks.`,
 
 	root.PersistentFlags().StringVar(&o.Name, "name", "lab", "`name` of the lab (a-z and 0-9); several labs can run at the same time")
 	root.PersistentFlags().StringVar(&o.Dir, "dir", "", "`directory` of the lab (default: "+lab.BaseDir+"/NAME)")
-	root.AddCommand(
-		newUpCommand(e, &o), newStatusCommand(e, &o), newFaultCommand(e, &o), newHealCommand(e, &o),
-		newClientCommand(e, &o), newBenchCommand(e, &o), newDemoCommand(e, &o), newDownCommand(e, &o),
-		newServerCommand(&o), newEndpointsCommand(e, &o), newConfigServiceCommand(), newRestartCommand(&o),
-		newModeCommand(e, &o), newScenarioCommand(e, &o),
-	)
+	cli.AddCommandGroup(root, "Create, inspect and remove a lab",
+		newUpCommand(e, &o), newStatusCommand(e, &o), newEndpointsCommand(e, &o), newModeCommand(e, &o), newDownCommand(e, &o))
+	cli.AddCommandGroup(root, "Inject faults into a running lab",
+		newClientCommand(e, &o), newFaultCommand(e, &o), newHealCommand(e, &o), newScenarioCommand(e, &o))
+	cli.AddCommandGroup(root, "Run in a temporary lab", newDemoCommand(e, &o), newBenchCommand(e, &o))
+	root.AddCommand(newServerCommand(&o), newConfigServiceCommand(), newRestartCommand(&o)) // hidden
 
 	e.Prepare(root)
 	return root
@@ -217,11 +217,11 @@ func printLabStatus(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 		return e.PrintJSON(s)
 	}
 	w := cli.NewTable(e.Out)
-	fmt.Fprintln(w, "HOST\tADDRESS\tPOWER\tSERVER\tWRITABLE\tAGENT\tHOLDS")
+	fmt.Fprintln(w, "HOST\tADDRESS\tPOWER\tSERVER\tWRITABLE\tAGENT\tVIPS")
 	for _, h := range hosts {
-		holds := slices.Clone(h.Addresses)
+		vips := slices.Clone(h.Addresses)
 		for _, a := range h.Readers {
-			holds = append(holds, a+" (readers)")
+			vips = append(vips, a+" (readers)")
 		}
 		power, runs := "on", h.Server
 		if h.Store != "" {
@@ -231,7 +231,7 @@ func printLabStatus(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 			power = "off"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\t%s\n", h.Host, h.Address, power, cli.OrDash(runs), h.Writable,
-			cli.OrDash(h.Agent), cli.OrDash(strings.Join(holds, " ")))
+			cli.OrDash(h.Agent), cli.OrDash(strings.Join(vips, " ")))
 	}
 
 	footer := ""
@@ -359,10 +359,10 @@ func newClientCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var length time.Duration
 	cmd := &cobra.Command{
 		Use: "client", Short: "Write through the VIPs and report outages and lost writes",
-		Long: `Writes an increasing id from several clients until --for has passed or Ctrl-C,
-then reports the longest time without an acknowledged write, every acknowledged
-write that the primary lacks, and writes that two servers acknowledged in
-overlapping time.`,
+		Long: `Writes increasing IDs from several clients until --for has passed or you press Ctrl-C.
+Then reports the longest time without an acknowledged write, the acknowledged writes
+that are missing on the primary, and the writes that were acknowledged while two
+servers accepted writes (split-brain).`,
 		Example: "  baton lab client --for 30s\n  baton lab client --workers 2 -o json",
 		Args:    cli.NoArgs,
 		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {

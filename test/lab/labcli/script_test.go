@@ -18,5 +18,5 @@ func TestMain(m *testing.M) {
 
 // TestScripts runs the command lines as users type them, so they go through the baton command.
 func TestScripts(t *testing.T) {
-	testscript.Run(t, testscript.Params{Dir: "testdata/script", RequireExplicitExec: true})
+	testscript.Run(t, testscript.Params{Dir: "testdata/script", RequireExplicitExec: true, ContinueOnError: true})
 }

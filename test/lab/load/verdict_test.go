@@ -62,7 +62,7 @@ func TestLongestGap_SortsByArrival(t *testing.T) {
 func TestOverlappingAcks(t *testing.T) {
 	for name, tt := range map[string]struct {
 		pattern string
-		term    time.Duration
+		epoch   time.Duration
 		want    []uint64 // times of the overlapping writes in milliseconds
 	}{
 		"one server":               {"AAAA", math.MaxInt64, nil},
@@ -76,7 +76,7 @@ func TestOverlappingAcks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []uint64
-			for _, a := range OverlappingAcks(acksFromPattern(tt.pattern), tt.term) {
+			for _, a := range OverlappingAcks(acksFromPattern(tt.pattern), tt.epoch) {
 				got = append(got, a.ID)
 			}
 			if diff := cmp.Diff(tt.want, got); diff != "" {

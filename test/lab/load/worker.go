@@ -39,7 +39,7 @@ func (w *worker) run(ctx context.Context) {
 
 func (w *worker) disconnect() {
 	if w.conn != nil {
-		w.conn.Close() //nolint:errcheck // whatever it says, it is not used again
+		w.conn.Close() //nolint:errcheck // the connection is not used again
 		w.conn = nil
 	}
 }
@@ -85,7 +85,7 @@ func (c *Client) runPlainClient(ctx context.Context, p clientRoute) {
 	defer pace.Stop()
 	for {
 		if conn, class := c.connect(ctx, p, PlainClientTimeout, PlainClientTimeout); class == OK {
-			conn.Close() //nolint:errcheck // whatever it says, it is not used again
+			conn.Close() //nolint:errcheck // the connection is not used again
 		}
 		select {
 		case <-pace.C:
@@ -117,5 +117,5 @@ func (c *Client) watchIdleConn(ctx context.Context, p clientRoute) {
 		idle.Ended = c.rec.now()
 	}
 	c.rec.update(func(j *Journal) { j.IdleConns = append(j.IdleConns, idle) })
-	conn.Close() //nolint:errcheck // whatever it says, it is not used again
+	conn.Close() //nolint:errcheck // the connection is not used again
 }

@@ -69,7 +69,7 @@ func findLabProcesses(lab, namespace string) ([]Process, error) {
 }
 
 // sessionLeaders returns, by PID, the process that the lab started most recently under each name.
-// Each of them leads its own session.
+// Each of them is a session leader.
 func sessionLeaders(lab string) (map[int]processRecord, error) {
 	files, err := filepath.Glob(recordPath(lab, "*"))
 	if err != nil {

@@ -18,7 +18,7 @@ import javax.sql.DataSource;
 
 /**
  * Writes through connection pools and prints a line for each attempt. Every argument is a file
- * that describes one client; Client in ../client.go says what is in it.
+ * that describes one client; ClientConfig in ../client.go defines its format.
  */
 public final class Drivers {
     private static final Gson GSON = new Gson();
@@ -45,7 +45,7 @@ public final class Drivers {
     public static void main(String[] files) throws Exception {
         for (String file : files) {
             Client client = GSON.fromJson(Files.readString(Path.of(file)), Client.class);
-            client.settings("jvm").forEach(Security::setProperty); // the same for all in this JVM
+            client.settings("jvm").forEach(Security::setProperty); // shared by all clients in this JVM
             new Thread(() -> run(client)).start();
         }
     }
@@ -94,7 +94,7 @@ public final class Drivers {
         p.put("maxActive", size);
         p.putAll(client.settings("pool"));
         if (p.containsKey("connectionInitSqls")) {
-            p.put("initConnectionSqls", p.get("connectionInitSqls")); // Druid's factory has its own name for it
+            p.put("initConnectionSqls", p.get("connectionInitSqls")); // Druid uses another name for this setting
         }
         return kind[0].equals("druid")
             ? com.alibaba.druid.pool.DruidDataSourceFactory.createDataSource(p)

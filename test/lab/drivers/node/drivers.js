@@ -1,5 +1,5 @@
-// Writes through a pool of mysql2 and prints a line for each attempt. The argument is a file
-// that describes the client; Client in ../client.go says what is in it.
+// Writes through a mysql2 pool and prints a line for each attempt. The argument is a file
+// that describes the client; ClientConfig in ../client.go defines its format.
 
 'use strict';
 
@@ -8,7 +8,7 @@ const mysql = require('mysql2/promise');
 
 const client = JSON.parse(fs.readFileSync(process.argv[2], 'utf8'));
 
-// A setting as an option has it: a number or a truth value, if it looks like one.
+// Converts the text of a setting to a number or a boolean, if it has that form.
 function value(text) {
   try {
     return JSON.parse(text);
@@ -24,7 +24,7 @@ for (const where of ['driver', 'pool']) {
   }
 }
 
-// These are no options of the pool: one is of each statement, one is the first on a connection.
+// These are not pool options: one applies to each statement, the other runs first on each connection.
 const { timeout, connection: first } = settings;
 delete settings.timeout;
 delete settings.connection;
@@ -65,7 +65,7 @@ async function write(worker) {
 
     Object.assign(line, { end: now(), ok: error === null });
     if (error !== null) {
-      // The server's errors have positive numbers, those of the system negative ones.
+      // Server errors have positive numbers, and system errors have negative numbers.
       Object.assign(line, { stage, code: Math.max(error.errno ?? 0, 0), text: `${error.code}: ${error.message}` });
     }
     fs.writeSync(1, JSON.stringify(line) + '\n');

@@ -1,7 +1,7 @@
 #!/usr/bin/perl
 # Writes through DBD::mysql, on a connection that is kept until an error, and prints a line for
-# each attempt. The argument is a file that describes the client; Client in ../client.go says
-# what is in it.
+# each attempt. The argument is a file that describes the client; ClientConfig in ../client.go
+# defines its format.
 
 use strict;
 use warnings;

@@ -1,7 +1,7 @@
 <?php
-// Writes through mysqli or PDO as the requests to one PHP worker do, one after the other, and
-// prints a line for each. The argument is a file that describes the client; Client in
-// ../client.go says what is in it.
+// Writes through mysqli or PDO like consecutive requests to one PHP worker, and
+// prints a line for each attempt. The argument is a file that describes the client;
+// ClientConfig in ../client.go defines its format.
 
 declare(strict_types=1);
 
@@ -31,7 +31,7 @@ function connectMysqli(array $client, bool $persistent): callable
     );
     return function (string $statement) use ($db): void {
         $db->query($statement);
-        $db->close(); // a persistent one is kept for the next request
+        $db->close(); // a persistent connection is kept for the next request
     };
 }
 
@@ -65,11 +65,11 @@ for ($n = 1; ; $n++) {
 
     $line += ['end' => microtime(true) * 1e3, 'ok' => $error === null];
     if ($error !== null) {
-        // PDO has the server's number there, or as its code.
+        // PDO reports the server's error number in errorInfo or as the exception code.
         $code = $error->errorInfo[1] ?? $error->getCode();
         $line += ['stage' => $stage, 'code' => (int) $code, 'text' => get_class($error) . ': ' . $error->getMessage()];
     }
     echo json_encode($line, JSON_THROW_ON_ERROR | JSON_INVALID_UTF8_SUBSTITUTE), "\n";
-    $error = $e = null; // they hold the connection
+    $error = $e = null; // these variables keep the connection open
     usleep($client['pause_ms'] * 1000);
 }

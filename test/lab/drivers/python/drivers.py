@@ -1,6 +1,6 @@
 """Writes through one of Python's drivers and prints a line for each attempt.
 
-The argument is a file that describes the client; Client in ../client.go says what is in it.
+The argument is a file that describes the client; ClientConfig in ../client.go defines its format.
 """
 
 import json
@@ -122,7 +122,7 @@ def write(client, worker, session):
             stage = "execute"
             session.execute("INSERT INTO %s (client, worker, n) VALUES (%d, %d, %d)"
                             % (client["table"], client["number"], worker, n))
-        except Exception as e:  # whatever the program would see
+        except Exception as e:  # report every error that an application would see
             error = e
         try:
             session.give_back(error is not None)

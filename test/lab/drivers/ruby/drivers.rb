@@ -1,11 +1,11 @@
 # Writes through mysql2, on a connection that is kept until an error, and prints a line for each
-# attempt. The argument is a file that describes the client; Client in ../client.go says what is
-# in it.
+# attempt. The argument is a file that describes the client; ClientConfig in ../client.go
+# defines its format.
 
 require 'json'
 require 'mysql2'
 
-# A setting as an option has it: a number or a truth value, if it looks like one.
+# Converts the text of a setting to a number or a boolean, if it has that form.
 def value(text)
   JSON.parse(text)
 rescue JSON::ParserError
