@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// Logins implements api.Agent. It reports three connections of the user shop on the primary.
+// Logins implements server.Agent. It reports three connections of the user shop on the primary.
 func (c *Cluster) Logins(context.Context) []convergence.NodeLogins {
 	s := c.Snapshot()
 	var all []convergence.NodeLogins

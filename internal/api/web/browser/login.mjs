@@ -58,7 +58,7 @@ const page = await open();
 await logIn(page, 'dora');
 await waitForUser(page, 'dora', 'operator');
 assert.equal(page.url(), base + '/');
-console.log('logged in through a group, under a reverse proxy's path prefix');
+console.log('logged in through a group, under the path prefix of a reverse proxy');
 
 await page.getByRole('button', { name: 'Log out' }).click();
 await page.getByRole('link', { name: 'Log in' }).waitFor();
