@@ -1,4 +1,4 @@
-# The package of `baton lab`, beside that of baton: see nfpm.yaml.
+# The separate package for `baton lab`. See nfpm.yaml.
 
 name: baton-lab
 arch: ${ARCH}
@@ -13,10 +13,10 @@ homepage: https://github.com/baton-db/baton
 license: Apache-2.0
 umask: 0o022
 description: |
-  clusters of MySQL or MariaDB on one machine, to be broken
-  The commands of "baton lab": they build hosts from network namespaces, with a
-  real server and a real baton on each, drive clients, and break things by name.
-  Hosts that run a database need none of it.
+  local MySQL and MariaDB clusters for failover tests
+  Provides the "baton lab" commands. They create hosts from network namespaces,
+  each with a real server and a Baton agent, run clients, and inject faults.
+  Production database hosts do not need this package.
 
 contents:
   - src: ${BUILT}/baton-lab
@@ -30,14 +30,14 @@ contents:
     dst: /usr/share/doc/baton-lab/copyright
     file_info: {mode: 0644}
 
-# The servers' programs, without the packages that start a service.
+# Recommend the server programs, but not the packages that start a service.
 overrides:
   deb:
     depends:
       - baton (>= ${VERSION})
       - iproute2
       - nftables
-    # Once baton had these pages.
+    # Earlier baton packages contained these man pages.
     replaces:
       - baton (<< ${VERSION})
     recommends:

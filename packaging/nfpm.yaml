@@ -1,5 +1,5 @@
-# Baton's packages, deb and rpm: https://nfpm.goreleaser.com/docs/configuration/
-# `make packages` says VERSION, ARCH and BUILT (what was built for ARCH), and SOURCE_DATE_EPOCH.
+# The deb and rpm packages of baton. Format: https://nfpm.goreleaser.com/docs/configuration/
+# `make packages` sets VERSION, ARCH, BUILT (the directory with the programs) and SOURCE_DATE_EPOCH.
 
 name: baton
 arch: ${ARCH}
@@ -14,10 +14,10 @@ homepage: https://github.com/baton-db/baton
 license: Apache-2.0
 umask: 0o022
 description: |
-  failover of MySQL and MariaDB clusters
-  Baton moves the write role of a cluster from one server to another, and the
-  clients with it: by itself when the primary dies, and on your word without a
-  failed connect. One agent runs on every node.
+  automatic failover for MySQL and MariaDB
+  Baton promotes a replica when the primary fails, and redirects the clients to
+  it. It also performs switchovers without failed connection attempts. One agent
+  runs on every node.
 
 contents:
   - src: ${BUILT}/baton
@@ -30,7 +30,7 @@ contents:
   - src: packaging/systemd/sysusers.conf
     dst: /usr/lib/sysusers.d/baton.conf
     file_info: {mode: 0644}
-  # One name in all three: a unit that has several names gets it once.
+  # All three drop-ins have the same file name, so a unit with several aliases loads only one.
   - src: packaging/systemd/server.conf
     dst: /usr/lib/systemd/system/mariadb.service.d/baton.conf
     file_info: {mode: 0644}
@@ -74,12 +74,12 @@ contents:
     file_info: {mode: 0644}
 
 scripts:
-  postinstall: packaging/scripts/installed.sh
-  preremove: packaging/scripts/removing.sh
-  postremove: packaging/scripts/removed.sh
+  postinstall: packaging/scripts/postinstall.sh
+  preremove: packaging/scripts/preremove.sh
+  postremove: packaging/scripts/postremove.sh
 
-# A witness needs neither. mariadb-backup is for copies of a MariaDB server's data: where
-# there is a MySQL server its client would be in the way of that one's.
+# These are only recommended, because a witness needs neither. mariadb-backup is used to reclone a
+# MariaDB server. On a MySQL host, the client that it depends on would conflict with MySQL's.
 overrides:
   deb:
     recommends:

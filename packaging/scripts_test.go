@@ -16,37 +16,37 @@ func TestMaintainerScripts(t *testing.T) {
 		name, script, args string
 		inactive           bool
 		fails              string // pairs of a baton command and its exit code
-		did                string // expected commands, excluding queries
-		said               string
+		wantCommands       string // expected commands, excluding queries
+		wantOutput         string
 		refused            bool
 	}{
-		{name: "deb: installed", script: "installed.sh", args: "configure", inactive: true},
-		{name: "deb: installed while the agent is running", script: "installed.sh", args: "configure", did: restart},
-		{name: "deb: upgraded", script: "installed.sh", args: "configure 0.1.0", did: restart},
-		{name: "deb: upgraded, no agent runs", script: "installed.sh", args: "configure 0.1.0", inactive: true},
-		{name: "deb: a removal was refused", script: "installed.sh", args: "abort-remove"},
-		{name: "rpm: installed", script: "installed.sh", args: "1", inactive: true},
-		{name: "rpm: upgraded", script: "installed.sh", args: "2", did: restart},
-		{name: "the new program cannot read the configuration", script: "installed.sh", args: "configure 0.1.0",
-			fails: "restart 2", did: restart, said: "RUNS ON"},
-		{name: "the new agent does not come up", script: "installed.sh", args: "configure 0.1.0", fails: "restart 1",
-			did: restart, said: "journalctl -u baton"},
+		{name: "deb: installed", script: "postinstall.sh", args: "configure", inactive: true},
+		{name: "deb: installed while the agent is running", script: "postinstall.sh", args: "configure", wantCommands: restart},
+		{name: "deb: upgraded", script: "postinstall.sh", args: "configure 0.1.0", wantCommands: restart},
+		{name: "deb: upgraded, no agent runs", script: "postinstall.sh", args: "configure 0.1.0", inactive: true},
+		{name: "deb: a removal was refused", script: "postinstall.sh", args: "abort-remove"},
+		{name: "rpm: installed", script: "postinstall.sh", args: "1", inactive: true},
+		{name: "rpm: upgraded", script: "postinstall.sh", args: "2", wantCommands: restart},
+		{name: "the new program cannot read the configuration", script: "postinstall.sh", args: "configure 0.1.0",
+			fails: "restart 2", wantCommands: restart, wantOutput: "STILL RUNNING"},
+		{name: "the new agent does not start", script: "postinstall.sh", args: "configure 0.1.0", fails: "restart 1",
+			wantCommands: restart, wantOutput: "journalctl -u baton"},
 
-		{name: "deb: before an upgrade", script: "removing.sh", args: "upgrade 0.2.0"},
-		{name: "rpm: before an upgrade", script: "removing.sh", args: "1"},
-		{name: "deb: removed", script: "removing.sh", args: "remove", did: stop},
-		{name: "rpm: removed", script: "removing.sh", args: "0", did: stop},
-		{name: "removed, the agent was dead", script: "removing.sh", args: "remove", inactive: true,
-			did: "baton clean\nsystemctl disable baton.service\n"},
-		{name: "a primary that no replica can replace", script: "removing.sh", args: "remove", fails: "switchover 3",
-			said: "no other server can take the role", refused: true},
-		{name: "a replica while a switchover is impossible", script: "removing.sh", args: "remove",
-			fails: "switchover 3 check 1", did: stop},
-		{name: "baton clean cannot remove everything", script: "removing.sh", args: "remove", fails: "clean 1",
-			did: "systemctl stop baton.service\nbaton clean\n", said: "baton clean --open", refused: true},
+		{name: "deb: before an upgrade", script: "preremove.sh", args: "upgrade 0.2.0"},
+		{name: "rpm: before an upgrade", script: "preremove.sh", args: "1"},
+		{name: "deb: removed", script: "preremove.sh", args: "remove", wantCommands: stop},
+		{name: "rpm: removed", script: "preremove.sh", args: "0", wantCommands: stop},
+		{name: "removed after the agent crashed", script: "preremove.sh", args: "remove", inactive: true,
+			wantCommands: "baton clean\nsystemctl disable baton.service\n"},
+		{name: "a primary that no replica can replace", script: "preremove.sh", args: "remove", fails: "switchover 3",
+			wantOutput: "no replica can be promoted", refused: true},
+		{name: "a replica while a switchover is impossible", script: "preremove.sh", args: "remove",
+			fails: "switchover 3 check 1", wantCommands: stop},
+		{name: "baton clean cannot remove everything", script: "preremove.sh", args: "remove", fails: "clean 1",
+			wantCommands: "systemctl stop baton.service\nbaton clean\n", wantOutput: "baton clean --open", refused: true},
 
-		{name: "deb: after the removal", script: "removed.sh", args: "remove"},
-		{name: "rpm: after the removal", script: "removed.sh", args: "0"},
+		{name: "deb: after the removal", script: "postremove.sh", args: "remove"},
+		{name: "rpm: after the removal", script: "postremove.sh", args: "0"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -54,10 +54,10 @@ func TestMaintainerScripts(t *testing.T) {
 is-active) [ -z "$INACTIVE" ]; exit ;;
 daemon-reload) exit ;;
 esac
-echo "systemctl $*" >>"$0.did"`)
+echo "systemctl $*" >>"$0.log"`)
 			writeFakeCommand(t, dir, "baton", `case "$*" in
 "check primary" | "switchover --dry-run") ;;
-*) echo "baton $*" >>"${0%/*}/systemctl.did" ;;
+*) echo "baton $*" >>"${0%/*}/systemctl.log" ;;
 esac
 set -- "$1" $FAILS
 while [ $# -gt 2 ]; do
@@ -74,12 +74,12 @@ done`)
 			if (err != nil) != tt.refused {
 				t.Errorf("the script exited with %v: %s", err, out)
 			}
-			did, _ := os.ReadFile(filepath.Join(dir, "systemctl.did")) // a missing file means that no command ran
-			if string(did) != tt.did {
-				t.Errorf("commands:\n%swant:\n%s", did, tt.did)
+			commands, _ := os.ReadFile(filepath.Join(dir, "systemctl.log")) // a missing file means that no command ran
+			if string(commands) != tt.wantCommands {
+				t.Errorf("commands:\n%swant:\n%s", commands, tt.wantCommands)
 			}
-			if !strings.Contains(string(out), tt.said) {
-				t.Errorf("output is %q, want it to contain %q", out, tt.said)
+			if !strings.Contains(string(out), tt.wantOutput) {
+				t.Errorf("output is %q, want it to contain %q", out, tt.wantOutput)
 			}
 		})
 	}

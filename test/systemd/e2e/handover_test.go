@@ -54,7 +54,7 @@ func TestPackageRemoval_SwitchesOverPrimaryFirst(t *testing.T) {
 	}
 
 	maintenance("on")
-	if out := runOn(t, h, primary, "! apt-get remove -y baton 2>&1"); !strings.Contains(out, "no other server can take the role") {
+	if out := runOn(t, h, primary, "! apt-get remove -y baton 2>&1"); !strings.Contains(out, "no replica can be promoted") {
 		t.Errorf("the removal failed for an unexpected reason: %s", out)
 	}
 	runOn(t, h, primary, "systemctl is-active baton && baton check primary")
