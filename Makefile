@@ -1,106 +1,125 @@
-# make quick      does it build, and do the decisions still hold? no root, no servers
-# make build      bin/baton, and bin/baton-lab for `baton lab`
-# make packages   dist/*.deb and dist/*.rpm (VERSION=1.2.0 where there is no git to ask)
-# make install    for those who build themselves: DESTDIR= PREFIX=/usr
-# make demo       a crash and a switchover, shown on a lab (FLAVOR=mysql: of MySQL)
-# make test       everything that must pass before a change goes in
-# make test-all   the same again and again, and all faults many times
-# make test-load  the load tests at production size, with default settings (ONLY=Saturation: one of them)
-# make sim        whole clusters under random faults in virtual time: SEEDS=1000 FROM=0
-# make page       the web page in a real browser: brings Chromium and Playwright
-# make examples   the Ansible role, the user data for cloud-init, and the move from keepalived, on Debian hosts
-# make bench      outages as clients see them, next to keepalived
-# make bench-load  failover, switchover and throughput under sysbench: FLAVOR=mysql RUNS=3 ONLY=outage,lag
-# make bench-stock  the same on Debian hosts with systemd, with Baton's defaults
-# make bench-clients  how long drivers and pools are away: ONLY=hikari,pymysql FAULTS=crash WAYS=address RUNS=3
+# Durations are for two cores and a warm build cache. Most tests need root on Debian or Ubuntu.
+#
+# Build
+#   make build               30 s    bin/baton, and bin/baton-lab for `baton lab`
+#   make build-all           1 min   both programs for amd64 and arm64, in dist/
+#   make packages            1 min   dist/*.deb and dist/*.rpm (without Git, set VERSION=1.2.0)
+#   make manual              10 s    man pages and shell completions, in dist/manual
+#   make install             1 min   install from source (PREFIX=/usr DESTDIR=)
+#   make uninstall           1 s     remove the installed files, but keep configuration and data
+#   make clean               1 s     remove bin/ and dist/
+#   make demo                1 min   show a failover and a switchover in a lab (FLAVOR=mysql VERBOSE=1)
+#
+# Test
+#   make check PKG=./DIR     seconds lint and race tests of one package
+#   make quick               30 s    compile everything and test the decision logic; needs only Go
+#   make test                10 min  lint, unit tests, simulator, failovers and a switchover on MariaDB
+#   make test-system         45 min  other server versions, third-party programs, systemd, all other lab tests
+#
+# Parts of make test (run `scripts/setup.sh test` first)
+#   make lint                1 min   gofmt, go vet, staticcheck and shellcheck
+#   make test-core           3 min   the decision logic and the simulator
+#   make test-integration    6 min   all other packages, with the race detector, MariaDB and network namespaces
+#   make test-e2e-smoke      1 min   four failovers and a switchover in a lab with default settings
+#
+# Parts of make test-system (run `scripts/setup.sh test-system` first)
+#   make test-third-party    3 min   package tests that need MySQL, proxies, DNS servers or routing software
+#   make build-arm64         1 min   check that the programs compile for arm64
+#   make systemd-images      3 min   create the Debian images for test-systemd (only the first time)
+#   make test-e2e            27 min  all other lab tests
+#   make test-systemd        12 min  the package on Debian hosts with systemd
+#   make test-mariadb-new    3 min   database tests and failovers on MariaDB 11.8
+#   make test-mysql-8        2 min   database tests on MySQL 8.0 and 8.4
+#   make test-endpoints-new  30 s    endpoint tests on HAProxy 3, FRR 10 and PowerDNS 4.9
+#
+# Other tests
+#   make test-browser        5 min   the web UI in Chromium, with Playwright
+#   make test-examples       10 min  the Ansible role, the cloud-init example and the migration from keepalived
+#   make test-load           hours   the load tests at production size (ONLY=Saturation)
+#   make test-all            hours   every test and every fault REPEAT=10 times, on all server versions
+#   make sim                 20 min  simulate clusters under random faults (SEEDS=1000 FROM=0)
+#   make sim-mutants         15 min  check that the simulator detects every injected bug
+#
+# Benchmarks (FLAVOR=mysql, RUNS=3)
+#   make bench               20 min  the outage that clients see for each fault
+#   make bench-keepalived    15 min  the same with keepalived instead of Baton
+#   make bench-systemd       30 min  the same on Debian hosts with systemd and default settings
+#   make bench-load          hours   failover, switchover and throughput under sysbench (ONLY=outage,lag)
+#   make bench-clients       hours   recovery time of drivers and pools (ONLY=hikari FAULTS=crash WAYS=address)
 
-GO       ?= go
+GO ?= go
+export GO MAKE
+# The same flags for the programs, the linters and the tests, so that they share the build cache.
+export GOFLAGS     += -trimpath
+export CGO_ENABLED := 0
+# Debian installs servers and network tools in directories that only root has in PATH.
+export PATH := $(PATH):/usr/sbin:/sbin
+
 BIN      := bin/baton
-BUILD     = CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w $(shell scripts/version.sh ldflags)'
+BUILD     = $(GO) build -trimpath -ldflags '-s -w $(shell scripts/version.sh ldflags)'
 PROGRAMS := ./cmd/baton ./cmd/baton-lab
-# Of all three modules in go.work.
-PACKAGES := ./... ./client/... ./test/client/...
 
-# Pinned, and built from source like everything else.
-STATICCHECK := $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
-NFPM        := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+# These tools are pinned and built from source.
+export STATICCHECK := $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
+NFPM               := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-# Packages where goroutines meet.
-RACE := ./client ./test/client ./test/lab/load/... \
-	./internal/agent/... ./internal/api/... ./internal/cli/... ./internal/coord/peer/... ./internal/coord/store/... \
-	./internal/endpoint/dns/server/... ./internal/endpoint/routing/bfd/... ./internal/monitor/probe/... \
-	./internal/monitor/timeline/... ./internal/ops/drill ./internal/platform/proc/... ./internal/platform/realtime/...
+# test/runner/plan.go assigns each test to one part and lists the exceptions from the race
+# detector. RUN_TESTS fails if a name after -run matches no test.
+RUN_TESTS   := $(GO) run ./test/runner test
+RUN_TARGETS := $(GO) run ./test/runner targets
 
-# Packages whose tests only calculate: nothing disturbs them, and they wait for nothing.
-PURE      := ./internal/core/... ./test/sim/...
-PURE_RACE := ./internal/config/...
+E2E         := ./test/e2e
+SYSTEMD_E2E := ./test/systemd/e2e
+WITH_BINARY := BATON_BINARY=$(CURDIR)/$(BIN)
 
-# Of all others one test binary runs after the other: servers and timers of two would
-# disturb each other. The next one is compiled and linked meanwhile, and gives way. What
-# go prints as a package's time contains its wait for the one before, and so does the time
-# after which go kills it, a minute after -timeout: that is enough for two slow ones. They
-# are not vetted once more: make lint does that, and more thoroughly.
-ALONE := -p 2 -vet=off -timeout 8m -toolexec 'nice -n 10' -exec 'flock -o $(CURDIR)'
+# Additional versions that scripts/setup.sh unpacks. A variable is empty if the version is missing.
+MARIADB_NEW := $(wildcard $(CURDIR)/.cache/mariadb/bin/mariadbd)
+MYSQL_8_0   := $(wildcard $(CURDIR)/.cache/mysql-8.0/bin/mysqld)
+MYSQL_8_4   := $(wildcard $(CURDIR)/.cache/mysql-8.4/bin/mysqld)
+HAPROXY_NEW := $(wildcard $(CURDIR)/.cache/haproxy/bin/haproxy)
+FRR_NEW     := $(wildcard $(CURDIR)/.cache/frr/bin)
+PDNS_NEW    := $(wildcard $(CURDIR)/.cache/pdns/bin)
 
-E2E      := ./test/e2e/
-STOCK    := ./test/systemd/e2e/
-NOT_E2E   = $$($(GO) list $(PACKAGES) | grep -v /e2e$$)
-# GoBGP writes variables of its package whenever a speaker starts. An agent has one, the
-# tests of that package have several in one process.
-RACED     = $$($(GO) list $(PACKAGES) | grep -v -e /e2e$$ -e /internal/endpoint/routing/bgp$$)
+# The tests that are repeated on those versions.
+DB_PACKAGES      := ./internal/db/binlog/txreport ./internal/db/binlog/backfill ./internal/db/datadir ./internal/ops/preflight
+E2E_MARIADB_NEW  := $(addprefix TestFailover_PrimaryFaults/,crash power freeze agent-kill partition) \
+	TestSwitchoverUnderLoad TestReclone_Replica
+E2E_MYSQL_ONLY   := TestOnMySQL TestReclone_EmptyMySQLNode
+E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_RejectedWithoutChanges \
+	TestFailover_FrozenSourceDoesNotDelayStopReplica TestReclone_DivergedOldPrimary
 
-# What servers the demo and the benchmarks are about: mariadb or mysql.
-FLAVOR ?= mariadb
-
-# What speaks to MariaDB is tested on a second version, too, where setup.sh has unpacked one:
-# that of Debian 13.
-NEWER     := $(wildcard $(CURDIR)/.cache/mariadb/bin/mariadbd)
-ON_NEWER   = BATON_MARIADBD=$(NEWER) BATON_BINARY=$(CURDIR)/$(BIN) $(GO) test -count 1
-SERVERS   := ./internal/db/binlog/txreport ./internal/db/binlog/backfill ./internal/db/datadir ./internal/db/mariadb ./internal/ops/preflight
-MOST      := TestFailover_PrimaryFaults$$/^(crash|power|freeze|agent-kill|partition)$$|TestSwitchoverUnderLoad$$|TestReclone_Replica$$
-
-# Likewise the versions of MySQL that most people run. In `make test` the faults that matter
-# most happen on 8.4, and what else needs a lab of MySQL runs on Debian's.
-MYSQL_8_0 := $(wildcard $(CURDIR)/.cache/mysql-8.0/bin/mysqld)
-MYSQL_8_4 := $(wildcard $(CURDIR)/.cache/mysql-8.4/bin/mysqld)
-OLDER     := $(MYSQL_8_0) $(MYSQL_8_4)
-ON_BOTH   := TestBackfill_RecoversUnreplicatedWrites|TestInvalidRequests_RejectedWithoutChanges|TestFailover_FrozenSourceDoesNotDelayStopReplica|TestReclone_DivergedOldPrimary
-
-# Likewise HAProxy, and in .cache FRR and PowerDNS.
-PROXIES   := $(wildcard $(CURDIR)/.cache/haproxy/bin/haproxy)
-
-# How often `make test-all` tries what `make test` tries once.
-REPEAT ?= 10
-RUNS   ?= 10
-FAULTS ?= crash power link freeze agent-kill agent-freeze partition partition-nodes partition-split switchover store-leader
-
-# Of the simulator: how many seeds, beginning with which.
-SEEDS  ?= 1000
-FROM   ?= 0
-
-.PHONY: all help quick build packages manual install uninstall build-all arm64 setup demo lint unit race e2e newer newer-proxies newer-all older older-all stock examples images pure calculated tested test test-all test-load page sim sim-mutants bench bench-load bench-keepalived bench-stock bench-clients clean
+.PHONY: all help build build-all build-arm64 packages manual install uninstall clean demo \
+	check quick test test-system lint test-core test-integration test-e2e-smoke \
+	test-third-party systemd-images systemd-package test-e2e test-systemd test-mariadb-new test-mysql-8 test-endpoints-new \
+	test-browser test-examples test-load test-all repeat-packages repeat-e2e repeat-systemd all-on-mariadb-new all-on-mysql-8 \
+	sim sim-mutants bench bench-keepalived bench-systemd bench-load bench-clients
 
 all: build
 
 help:
-	@sed -n '/^$$/q; s/^# //p' Makefile
+	@sed -n '/^$$/q; s/^# \?//p' Makefile
 
-quick:
-	$(GO) build $(PACKAGES)
-	$(GO) test ./internal ./internal/core/... ./internal/agent/executor ./internal/monitor/reasons
+# --- Build ---------------------------------------------------------------------------------------
 
 build:
 	$(BUILD) -o $(dir $(BIN)) $(PROGRAMS)
 
-# For which processors packages are made, and for which package managers.
+build-all:
+	GOOS=linux GOARCH=amd64 $(BUILD) -o dist/amd64/ $(PROGRAMS)
+	GOOS=linux GOARCH=arm64 $(BUILD) -o dist/arm64/ $(PROGRAMS)
+
+build-arm64:
+	GOOS=linux GOARCH=arm64 $(BUILD) -o /dev/null $(PROGRAMS)
+
+# The architectures and formats of the packages.
 ARCHES    ?= amd64 arm64
 PACKAGERS ?= deb rpm
 
-# The same commit makes the same bytes.
+# The packages are reproducible: the same commit gives the same bytes.
 packages: manual
 	rm -f dist/*.deb dist/*.rpm
 	@version=$$(scripts/version.sh) && for arch in $(ARCHES); do \
-		echo "packages of version $$version for $$arch"; \
+		echo "building the packages of version $$version for $$arch"; \
 		GOOS=linux GOARCH=$$arch $(BUILD) -o dist/$$arch/ $(PROGRAMS) && \
 		for packager in $(PACKAGERS); do for package in nfpm nfpm-lab; do \
 			VERSION=$$version ARCH=$$arch BUILT=dist/$$arch SOURCE_DATE_EPOCH=$$(scripts/version.sh time) \
@@ -108,7 +127,7 @@ packages: manual
 		done; done || exit 1; \
 	done
 
-# Manual pages, completions and documentation as packages have them.
+# Generates the man pages, shell completions and documentation that the packages contain.
 manual:
 	rm -rf dist/manual
 	SOURCE_DATE_EPOCH=$$(scripts/version.sh time) $(GO) run ./packaging/manual dist/manual
@@ -117,196 +136,245 @@ manual:
 	gzip -9n dist/manual/doc/third-party-licenses
 	find dist/manual -exec touch -d @$$(scripts/version.sh time) {} +
 
-# For those who build themselves. DESTDIR= is for whoever packs it otherwise.
+# Installation from source. DESTDIR is a staging directory for other package formats.
 PREFIX  ?= /usr
 DESTDIR ?=
-place    = $(DESTDIR)$(PREFIX)
+root     = $(DESTDIR)$(PREFIX)
 
 install: build manual
-	install -D -m 755 -t $(place)/bin $(BIN) $(BIN)-lab
-	install -d $(DESTDIR)/etc/baton $(place)/lib/systemd/system $(place)/share/man/man1 $(place)/share/man/man5
-	sed 's|/usr/bin/baton|$(PREFIX)/bin/baton|' packaging/systemd/baton.service >$(place)/lib/systemd/system/baton.service
+	install -D -m 755 -t $(root)/bin $(BIN) $(BIN)-lab
+	install -d $(DESTDIR)/etc/baton $(root)/lib/systemd/system $(root)/share/man/man1 $(root)/share/man/man5
+	sed 's|/usr/bin/baton|$(PREFIX)/bin/baton|' packaging/systemd/baton.service >$(root)/lib/systemd/system/baton.service
 	for server in mariadb mysql mysqld; do \
-		install -d $(place)/lib/systemd/system/$$server.service.d && \
-		sed 's|/usr/bin/baton|$(PREFIX)/bin/baton|g' packaging/systemd/server.conf >$(place)/lib/systemd/system/$$server.service.d/baton.conf || exit 1; \
+		install -d $(root)/lib/systemd/system/$$server.service.d && \
+		sed 's|/usr/bin/baton|$(PREFIX)/bin/baton|g' packaging/systemd/server.conf >$(root)/lib/systemd/system/$$server.service.d/baton.conf || exit 1; \
 	done
-	install -m 644 dist/manual/man1/* dist/manual/lab/man1/* $(place)/share/man/man1
-	install -m 644 dist/manual/man5/* $(place)/share/man/man5
-	install -D -m 644 dist/manual/completion/bash $(place)/share/bash-completion/completions/baton
-	install -D -m 644 dist/manual/completion/zsh $(place)/share/zsh/site-functions/_baton
-	install -D -m 644 dist/manual/completion/fish $(place)/share/fish/vendor_completions.d/baton.fish
+	install -m 644 dist/manual/man1/* dist/manual/lab/man1/* $(root)/share/man/man1
+	install -m 644 dist/manual/man5/* $(root)/share/man/man5
+	install -D -m 644 dist/manual/completion/bash $(root)/share/bash-completion/completions/baton
+	install -D -m 644 dist/manual/completion/zsh $(root)/share/zsh/site-functions/_baton
+	install -D -m 644 dist/manual/completion/fish $(root)/share/fish/vendor_completions.d/baton.fish
 	@[ -n "$(DESTDIR)" ] || systemctl daemon-reload 2>/dev/null || true
 
-# What people and agents wrote stays: /etc/baton, /var/lib/baton.
+# Keeps the configuration and the data: /etc/baton and /var/lib/baton.
 uninstall:
-	rm -f $(place)/bin/baton $(place)/bin/baton-lab $(place)/lib/systemd/system/baton.service $(place)/lib/systemd/system/m*.service.d/baton.conf \
-		$(place)/share/man/man1/baton.1.gz $(place)/share/man/man1/baton-*.1.gz $(place)/share/man/man5/baton.yaml.5.gz \
-		$(place)/share/bash-completion/completions/baton $(place)/share/zsh/site-functions/_baton $(place)/share/fish/vendor_completions.d/baton.fish
+	rm -f $(root)/bin/baton $(root)/bin/baton-lab $(root)/lib/systemd/system/baton.service $(root)/lib/systemd/system/m*.service.d/baton.conf \
+		$(root)/share/man/man1/baton.1.gz $(root)/share/man/man1/baton-*.1.gz $(root)/share/man/man5/baton.yaml.5.gz \
+		$(root)/share/bash-completion/completions/baton $(root)/share/zsh/site-functions/_baton $(root)/share/fish/vendor_completions.d/baton.fish
 	@[ -n "$(DESTDIR)" ] || systemctl daemon-reload 2>/dev/null || true
 
-build-all:
-	GOOS=linux GOARCH=amd64 $(BUILD) -o dist/amd64/ $(PROGRAMS)
-	GOOS=linux GOARCH=arm64 $(BUILD) -o dist/arm64/ $(PROGRAMS)
+clean:
+	rm -rf bin dist
 
-# Only whether it can be built: a minute and a half the first time, then nothing.
-arm64:
-	GOOS=linux GOARCH=arm64 $(BUILD) -o /dev/null $(PROGRAMS)
+# The servers for the demo and the benchmarks: mariadb or mysql.
+FLAVOR ?= mariadb
 
 demo:
-	scripts/setup.sh demo $(FLAVOR)
-	$(MAKE) --no-print-directory build
-	$(BIN) lab demo --name demo --flavor $(FLAVOR)
+	@scripts/setup.sh demo $(FLAVOR)
+	@$(MAKE) --silent --no-print-directory build
+	@$(BIN) lab demo --name demo --flavor $(FLAVOR) $(if $(VERBOSE),--verbose)
+
+# --- Test ----------------------------------------------------------------------------------------
+
+check_packages = $(addprefix ./,$(PKG:./%=%))
+
+check:
+	$(if $(PKG),,$(error PKG is not set. Name the package to check, for example: make check PKG=./internal/fence))
+	@status=0; scripts/lint.sh $(check_packages) || status=1; $(RUN_TESTS) $(check_packages) || status=1; exit $$status
+
+quick:
+	$(GO) build work
+	$(GO) test ./internal ./internal/core/... ./internal/agent/executor ./internal/monitor/reasons
+
+# Each argument of RUN_TARGETS is a stage, and "|" separates targets that run concurrently. Work
+# that only computes runs at the lowest priority beside tests that mostly wait. The lab tests run
+# alone, because a busy machine could cause failovers.
+test:
+	@scripts/setup.sh test
+	@$(RUN_TARGETS) build 'test-integration | nice: lint test-core' test-e2e-smoke
+
+test-system:
+	@scripts/setup.sh test-system
+	@status=0; $(RUN_TARGETS) build 'test-third-party | nice: systemd-images build-arm64' test-e2e \
+		'test-systemd | test-endpoints-new test-mysql-8 test-mariadb-new' || status=1; \
+	scripts/report-missing-servers.sh; exit $$status
 
 lint:
-	@bad=$$(gofmt -l cmd internal test packaging client 2>/dev/null); if [ -n "$$bad" ]; then echo "not formatted, run gofmt -w: $$bad"; exit 1; fi
-	$(GO) vet $(PACKAGES)
-	GOWORK=off $(GO) vet -C client ./... # with the oldest driver that it supports
-	$(STATICCHECK) $(PACKAGES)
+	scripts/lint.sh
 
-# What the race detector runs is not run without it as well; make test-all does both.
-unit:
-	$(GO) test $(ALONE) $$($(GO) list $(PACKAGES) | grep -vxF "$$($(GO) list $(E2E) $(STOCK) $(RACE) $(PURE) $(PURE_RACE))")
+# These tests are deterministic, so Go may reuse cached results. All other parts disable that with
+# -count 1, because their results also depend on the machine.
+test-core:
+	$(RUN_TESTS) -part core -p 2 -- -timeout 20m
 
-# A process under the detector sleeps for a second when it ends, and tests start many.
-race:
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=20 $(GO) test $(ALONE) -race $(RACE)
+test-integration:
+	$(RUN_TESTS) -part integration -p 3 -- -count 1
 
-# Two labs at a time, for tests that say so.
-e2e: build
-	BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_MYSQLD=$(MYSQL_8_4) $(GO) test -count 1 -vet=off -parallel 2 -timeout 55m $(E2E)
+test-e2e-smoke: build
+	$(WITH_BINARY) $(RUN_TESTS) -part e2e-smoke -- -count 1
 
-# Baton from its package on Debian hosts as they are installed, with systemd.
-stock:
-	$(MAKE) --no-print-directory packages ARCHES=amd64 PACKAGERS=deb
-	$(GO) test -count 1 -vet=off -timeout 25m $(STOCK)
+test-third-party:
+	$(RUN_TESTS) -part third-party -p 2 -- -count 1
 
-# Clusters that the examples install there, and one that is taken over from keepalived.
-examples:
-	scripts/setup.sh test
-	$(MAKE) --no-print-directory packages ARCHES=amd64 PACKAGERS=deb
-	BATON_STOCK_EXAMPLES=yes $(GO) test -count 1 -vet=off -timeout 25m -v -run 'TestAnsibleExample_InstallsClusterIdempotently|TestCloudInitExample_CreatesCluster|TestTheMove' $(STOCK)
+# Up to two labs run at a time. The main faults run on MySQL 8.4, and the other MySQL tests run on
+# Debian's version.
+test-e2e: build
+	$(WITH_BINARY) BATON_E2E_MYSQLD=$(MYSQL_8_4) $(RUN_TESTS) -part e2e -- -count 1 -parallel 2 -timeout 55m
 
-# Outages there as clients see them, with Baton's defaults.
-bench-stock:
-	scripts/setup.sh test
-	$(MAKE) --no-print-directory packages ARCHES=amd64 PACKAGERS=deb
-	BATON_STOCK_OUTAGES=$(RUNS) $(GO) test -count 1 -vet=off -timeout 3h -v -run TestOutages_MeasureDowntimePerFault $(STOCK)
-
-# What those hosts are made from: once, and then nothing.
-images:
+systemd-images:
 	$(GO) run ./test/systemd/run image bookworm trixie
 
-newer: build newer-proxies
-ifneq ($(NEWER),)
-	$(ON_NEWER) $(ALONE) -skip 'MySQL|/mysql' $(SERVERS)
-	$(ON_NEWER) -vet=off -timeout 10m -run '$(MOST)' $(E2E)
+systemd-package:
+	$(MAKE) --no-print-directory packages ARCHES=amd64 PACKAGERS=deb
+
+test-systemd: systemd-package
+	$(RUN_TESTS) -part systemd -- -count 1 -timeout 25m
+
+test-mariadb-new: export BATON_MARIADBD := $(MARIADB_NEW)
+test-mariadb-new: build
+ifneq ($(MARIADB_NEW),)
+	status=0; \
+	$(RUN_TESTS) -part integration $(DB_PACKAGES) ./internal/db/mariadb -- -count 1 || status=1; \
+	$(WITH_BINARY) $(RUN_TESTS) -run '$(E2E_MARIADB_NEW)' $(E2E) -- -count 1 || status=1; \
+	exit $$status
 endif
 
-newer-proxies:
-ifneq ($(PROXIES),)
-	BATON_HAPROXY=$(PROXIES) $(GO) test -count 1 -vet=off ./internal/endpoint/proxy/haproxy
-endif
-ifneq ($(wildcard .cache/frr/bin),)
-	PATH=$(CURDIR)/.cache/frr/bin:$$PATH $(GO) test -count 1 -vet=off ./internal/endpoint/routing/frr
-endif
-ifneq ($(wildcard .cache/pdns/bin),)
-	PATH=$(CURDIR)/.cache/pdns/bin:$$PATH $(GO) test -count 1 -vet=off -run '(TestEndpoint_WithRealNameServers|PowerDNS)/powerdns' ./internal/endpoint/dns/rfc2136
-endif
+test-mysql-8:
+	status=0; for server in $(MYSQL_8_0) $(MYSQL_8_4); do \
+		echo "testing on $$server"; \
+		BATON_MYSQLD=$$server $(RUN_TESTS) ./internal/db/mysql -- -count 1 || status=1; \
+	done; exit $$status
 
-newer-all: build newer-proxies
-ifneq ($(NEWER),)
-	$(ON_NEWER) -p 1 -timeout 1h -skip 'MySQL|/mysql' $(SERVERS)
-	$(ON_NEWER) -v -parallel 1 -timeout 2h -skip 'MySQL|/mysql' $(E2E)
-endif
+test-endpoints-new:
+	status=0; \
+	$(if $(HAPROXY_NEW),BATON_HAPROXY=$(HAPROXY_NEW) $(RUN_TESTS) -part third-party ./internal/endpoint/proxy/haproxy -- -count 1 || status=1;) \
+	$(if $(FRR_NEW),PATH="$(FRR_NEW):$$PATH" $(RUN_TESTS) -part third-party ./internal/endpoint/routing/frr -- -count 1 || status=1;) \
+	$(if $(PDNS_NEW),PATH="$(PDNS_NEW):$$PATH" $(RUN_TESTS) -run 'TestEndpoint_WithRealNameServers/powerdns TestPowerDNS_.*' \
+		./internal/endpoint/dns/rfc2136 -- -count 1 || status=1;) \
+	exit $$status
 
-older: build
-	@for server in $(OLDER); do \
-		echo "on $$server" && \
-		BATON_MYSQLD=$$server $(GO) test -count 1 $(ALONE) ./internal/db/mysql || exit 1; \
-	done
+# --- Other tests ---------------------------------------------------------------------------------
 
-older-all: build
-	@for server in $(OLDER); do \
-		echo "on $$server" && export BATON_MYSQLD=$$server BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_MYSQL=all && \
-		$(GO) test -count 1 -p 1 -timeout 1h ./internal/db/mysql ./internal/ops/setup $(filter-out %/mariadb,$(SERVERS)) && \
-		$(GO) test -v -count 1 -parallel 1 -timeout 2h -run '^(TestOnMySQL|TestReclone_EmptyMySQLNode)$$|^($(ON_BOTH))$$/^mysql' $(E2E) || exit 1; \
-	done
-
-pure:
-	$(GO) test -p 1 -vet=off -timeout 14m $(PURE)
-	CGO_ENABLED=1 $(GO) test -p 1 -vet=off -race -timeout 14m $(PURE_RACE)
-
-# What only calculates goes on at the lowest priority beside the tests that mostly wait
-# for servers.
-calculated:
-	nice -n 19 $(MAKE) --no-print-directory -j1 images arm64 lint pure
-
-tested:
-	$(MAKE) --no-print-directory -j1 unit race e2e newer older stock
-
-test:
-	scripts/setup.sh test
-	$(MAKE) --no-print-directory build
-	$(MAKE) --no-print-directory -j2 --output-sync=line calculated tested
-	@echo 'make test passed. Left to make test-all: every package $(REPEAT) times with the race detector,'
-	@echo 'every fault $(REPEAT) times and all of them on MySQL.'
-	@scripts/servers-tested.sh
-
-page: build
-	scripts/setup.sh page
+test-browser: export BATON_BROWSER := $(CURDIR)/.cache/browser
+test-browser: build
+	scripts/setup.sh test-browser
 	mkdir -p .cache/browser && cp internal/api/web/browser/package*.json .cache/browser/ && cd .cache/browser && npm ci --silent
-	BATON_BROWSER=$(CURDIR)/.cache/browser $(GO) test -v -count 1 -vet=off -run InARealBrowser ./internal/api/web
-	BATON_BINARY=$(CURDIR)/$(BIN) $(GO) test -v -count 1 -vet=off -run TestWebUI_InRealBrowser $(E2E)
+	$(RUN_TESTS) -v -run TestSSO_RealBrowserAndProvider ./internal/api/web -- -count 1
+	$(WITH_BINARY) $(RUN_TESTS) -v -run TestWebUI_InRealBrowser $(E2E) -- -count 1
+
+test-examples:
+	scripts/setup.sh test-system
+	$(MAKE) --no-print-directory systemd-package
+	BATON_STOCK_EXAMPLES=yes $(RUN_TESTS) -v -run 'TestAnsibleExample_.* TestCloudInitExample_.* TestMigration_.*' $(SYSTEMD_E2E) \
+		-- -count 1 -timeout 25m
+
+# One lab runs at a time, because these tests use the whole machine and log their measurements.
+test-load:
+	scripts/setup.sh test-system
+	$(MAKE) --no-print-directory build
+	$(WITH_BINARY) BATON_E2E_FULL_SIZE=1 $(RUN_TESTS) -v -run 'TestLoad_$(ONLY).*' $(E2E) -- -count 1 -parallel 1 -timeout 4h
+
+# How many times make test-all runs each test and each fault.
+REPEAT ?= 10
 
 test-all:
-	scripts/setup.sh test
-	$(MAKE) --no-print-directory build-all build lint
-	$(GO) test -p 1 -count $(REPEAT) -timeout 2h $(NOT_E2E)
-	CGO_ENABLED=1 $(GO) test -p 1 -race -count $(REPEAT) -timeout 2h $(RACED)
-	BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_RUNS=$(REPEAT) BATON_E2E_DEATHS=all BATON_E2E_MYSQL=all $(GO) test -v -count 1 -parallel 1 -timeout 6h $(E2E)
-	$(MAKE) --no-print-directory packages ARCHES=amd64 PACKAGERS=deb
-	$(GO) test -v -count $(REPEAT) -timeout 4h $(STOCK)
-	$(MAKE) --no-print-directory newer-all older-all
-	@scripts/servers-tested.sh
+	@scripts/setup.sh test-system
+	@status=0; $(RUN_TARGETS) 'build-all lint repeat-packages repeat-e2e repeat-systemd' \
+		'test-endpoints-new all-on-mariadb-new all-on-mysql-8' || status=1; \
+	scripts/report-missing-servers.sh; exit $$status
 
-# One lab at a time: these tests use the whole machine, and log their figures.
-test-load:
-	scripts/setup.sh test
-	$(MAKE) --no-print-directory build
-	BATON_BINARY=$(CURDIR)/$(BIN) BATON_E2E_FULL_SIZE=1 $(GO) test -v -count 1 -vet=off -parallel 1 -timeout 4h -run '^TestLoad_$(ONLY)' $(E2E)
+# The race detector changes the timing, so the packages also run without it.
+repeat-packages:
+	packages=$$($(GO) list work | grep -v '/e2e$$'); status=0; \
+	$(GO) test -p 1 -count $(REPEAT) -timeout 2h $$packages || status=1; \
+	$(RUN_TESTS) $$packages -- -count $(REPEAT) -timeout 2h || status=1; \
+	exit $$status
+
+repeat-e2e: build
+	$(WITH_BINARY) BATON_E2E_RUNS=$(REPEAT) BATON_E2E_DEATHS=all BATON_E2E_MYSQL=all $(RUN_TESTS) -v $(E2E) \
+		-- -count 1 -parallel 1 -timeout 6h
+
+repeat-systemd: systemd-package
+	$(RUN_TESTS) -v $(SYSTEMD_E2E) -- -count $(REPEAT) -timeout 4h
+
+all-on-mariadb-new: export BATON_MARIADBD := $(MARIADB_NEW)
+all-on-mariadb-new: build
+ifneq ($(MARIADB_NEW),)
+	$(RUN_TESTS) -part integration $(DB_PACKAGES) ./internal/db/mariadb -- -count 1 -timeout 1h
+	$(WITH_BINARY) $(RUN_TESTS) -v $(E2E) -- -count 1 -parallel 1 -timeout 2h -skip 'MySQL|/mysql'
+endif
+
+all-on-mysql-8: build
+	status=0; for server in $(MYSQL_8_0) $(MYSQL_8_4); do \
+		echo "testing on $$server"; export BATON_MYSQLD=$$server $(WITH_BINARY) BATON_E2E_MYSQL=all; \
+		$(RUN_TESTS) $(DB_PACKAGES) ./internal/db/mysql ./internal/ops/setup -- -count 1 -timeout 1h || status=1; \
+		$(RUN_TESTS) -v -run '$(E2E_MYSQL_ONLY) $(addsuffix /mysql.*,$(E2E_BOTH_FLAVORS))' $(E2E) \
+			-- -count 1 -parallel 1 -timeout 2h || status=1; \
+	done; exit $$status
+
+# The number of seeds to simulate, and the first seed.
+SEEDS ?= 1000
+FROM  ?= 0
 
 sim:
 	$(GO) run ./test/sim/run -seeds $(SEEDS) -from $(FROM)
 
-# Mistakes planted in the production code, each of which must be found.
 sim-mutants:
-	BATON_MUTANTS=1 $(GO) test -count 1 -timeout 2h -v ./test/sim/mutants
+	BATON_MUTANTS=1 $(RUN_TESTS) -v ./test/sim/mutants -- -count 1 -timeout 2h
+
+# --- Benchmarks ----------------------------------------------------------------------------------
+
+RUNS   ?= 10
+FAULTS ?= crash power link freeze agent-kill agent-freeze partition partition-nodes partition-split switchover store-leader
+
+# user_value returns a variable's value if the user has set it, and nothing for a default of this file.
+user_value = $(if $(filter file undefined,$(origin $(1))),,$($(1)))
 
 bench:
 	scripts/setup.sh bench $(FLAVOR)
 	$(MAKE) --no-print-directory build
 	@for fault in $(FAULTS); do $(BIN) lab bench --name bench --flavor $(FLAVOR) --runs $(RUNS) --fault $$fault || exit 1; done
 
-bench-load:
-	scripts/setup.sh bench $(FLAVOR)
-	$(MAKE) --no-print-directory build
-	$(BIN) lab bench --name bench --flavor $(FLAVOR) --workload sysbench --defaults --runs $(or $(call given,RUNS),3) $(if $(ONLY),--measure $(ONLY))
-
 bench-keepalived:
 	scripts/setup.sh bench
 	$(MAKE) --no-print-directory build
 	@for fault in crash power link freeze partition switchover; do $(BIN) lab bench --name benchk --with keepalived --runs $(RUNS) --fault $$fault || exit 1; done
 
-# Of a variable what somebody gave, not this file's default.
-given = $(if $(filter file undefined,$(origin $(1))),,$($(1)))
+bench-systemd:
+	scripts/setup.sh test-system
+	$(MAKE) --no-print-directory systemd-package
+	BATON_STOCK_OUTAGES=$(RUNS) $(RUN_TESTS) -v -run TestOutages_MeasureDowntimePerFault $(SYSTEMD_E2E) -- -count 1 -timeout 3h
 
-# Programs in their own languages, which are installed below .cache; JSON= names a file for all figures.
+bench-load:
+	scripts/setup.sh bench $(FLAVOR)
+	$(MAKE) --no-print-directory build
+	$(BIN) lab bench --name bench --flavor $(FLAVOR) --workload sysbench --defaults --runs $(or $(call user_value,RUNS),3) $(if $(ONLY),--measure $(ONLY))
+
+# Installs the drivers of each language in .cache. JSON names a file for all measurements.
 bench-clients:
-	scripts/setup.sh clients $(FLAVOR)
+	scripts/setup.sh bench-clients $(FLAVOR)
 	$(MAKE) --no-print-directory build
 	scripts/install-drivers.sh
 	$(GO) run ./test/lab/drivers/run -binary $(BIN) -flavor $(FLAVOR) -only '$(ONLY)' -ways '$(WAYS)' \
-		-settings '$(SETTINGS)' -faults '$(call given,FAULTS)' -runs $(or $(call given,RUNS),3) -save '$(JSON)'
+		-settings '$(SETTINGS)' -faults '$(call user_value,FAULTS)' -runs $(or $(call user_value,RUNS),3) -save '$(JSON)'
 
-clean:
-	rm -rf bin dist
+# --- Former target names -------------------------------------------------------------------------
+
+.PHONY: arm64 bench-stock calculated e2e examples images newer newer-all newer-proxies older older-all page pure race stock tested unit
+arm64:         build-arm64
+bench-stock:   bench-systemd
+calculated:    systemd-images build-arm64 lint test-core
+e2e:           test-e2e-smoke test-e2e
+examples:      test-examples
+images:        systemd-images
+newer:         test-endpoints-new test-mariadb-new
+newer-all:     test-endpoints-new all-on-mariadb-new
+newer-proxies: test-endpoints-new
+older:         test-mysql-8
+older-all:     all-on-mysql-8
+page:          test-browser
+pure:          test-core
+race:          unit
+stock:         test-systemd
+tested:        unit e2e newer older stock
+unit:          test-integration test-third-party

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# install-drivers.sh [DIR]: the drivers that `make bench-clients` measures, each language's in a
-# directory of its own below DIR (.cache/drivers): from Debian's packages, Maven, pip and npm.
-# DIR/bin gets a program for each language that could be installed; the others are named.
+# install-drivers.sh [DIR]: installs the drivers that `make bench-clients` measures, from Debian
+# packages, Maven, pip and npm. Each language has its own directory in DIR (default: .cache/drivers)
+# and a launcher in DIR/bin. A language that cannot be installed causes a warning.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -21,41 +21,41 @@ declare -A packages=(
 	[perl]="perl:perl"
 )
 
-# Packages that bring no program, by a file of theirs.
-libraries() {
+# Prints the name of a library package if it is not installed.
+missing_library() {
 	ls /usr/share/doc/"$1" >/dev/null 2>&1 || echo "$1"
 }
 
-missing() {
+missing_packages() { # LANGUAGE
 	local pair
 	for pair in ${packages[$1]:-}; do
 		command -v "${pair%%:*}" >/dev/null || echo "${pair##*:}"
 	done
 	case $1 in
 	python)
-		libraries libmariadb-dev
+		missing_library libmariadb-dev
 		python3 -c 'import ensurepip, sysconfig, os; os.stat(sysconfig.get_paths()["include"] + "/Python.h")' 2>/dev/null ||
 			echo python3-venv python3-dev
 		;;
-	php) libraries php-mysql ;;
-	ruby) libraries ruby-mysql2 ;;
-	perl) libraries libdbd-mysql-perl ;;
+	php) missing_library php-mysql ;;
+	ruby) missing_library ruby-mysql2 ;;
+	perl) missing_library libdbd-mysql-perl ;;
 	esac
 }
 
 install_packages() { # LANGUAGE
 	local wanted
-	wanted=$(missing "$1")
+	wanted=$(missing_packages "$1")
 	[[ -z $wanted ]] && return
-	((EUID == 0)) || { echo "missing: ${wanted//$'\n'/ }; run this as root to install them" >&2; return 1; }
+	((EUID == 0)) || { echo "missing packages: ${wanted//$'\n'/ }; run this as root to install them" >&2; return 1; }
 	echo "drivers: installing ${wanted//$'\n'/ }"
-	# shellcheck disable=SC2086 # several words
+	# shellcheck disable=SC2086 # a list of packages
 	DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -o DPkg::Lock::Timeout=300 \
 		install -y --no-install-recommends $wanted </dev/null >"$dir/apt.log" 2>&1 || { cat "$dir/apt.log" >&2; return 1; }
 }
 
-# program LANGUAGE TEXT: what starts clients in it.
-program() {
+# write_launcher LANGUAGE COMMAND: writes the script that starts the clients of a language.
+write_launcher() {
 	printf '#!/bin/sh\n%s\n' "$2" >"$dir/bin/$1.new"
 	chmod 755 "$dir/bin/$1.new"
 	mv "$dir/bin/$1.new" "$dir/bin/$1"
@@ -64,40 +64,40 @@ program() {
 install_java() {
 	mvn -q -B -f "$sources/java/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/java/lib" >&2 &&
 		javac -proc:none -cp "$dir/java/lib/*" -d "$dir/java/classes" "$sources/java/Drivers.java" &&
-		program java "exec java -Xmx1g -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '$dir/java/classes:$dir/java/lib/*' Drivers \"\$@\""
+		write_launcher java "exec java -Xmx1g -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '$dir/java/classes:$dir/java/lib/*' Drivers \"\$@\""
 }
 
 install_python() {
 	python3 -m venv "$dir/python" &&
 		"$dir/python/bin/pip" -q --disable-pip-version-check install -r "$sources/python/requirements.txt" >&2 &&
-		program python "exec '$dir/python/bin/python' '$sources/python/drivers.py' \"\$@\""
+		write_launcher python "exec '$dir/python/bin/python' '$sources/python/drivers.py' \"\$@\""
 }
 
-install_php() { program php "exec php '$sources/php/drivers.php' \"\$@\""; }
-install_ruby() { program ruby "exec ruby '$sources/ruby/drivers.rb' \"\$@\""; }
-install_perl() { program perl "exec perl '$sources/perl/drivers.pl' \"\$@\""; }
+install_php() { write_launcher php "exec php '$sources/php/drivers.php' \"\$@\""; }
+install_ruby() { write_launcher ruby "exec ruby '$sources/ruby/drivers.rb' \"\$@\""; }
+install_perl() { write_launcher perl "exec perl '$sources/perl/drivers.pl' \"\$@\""; }
 
 install_node() {
 	mkdir -p "$dir/node" && cp "$sources/node/package.json" "$dir/node" &&
 		npm install --silent --no-audit --no-fund --prefix "$dir/node" >&2 &&
-		program node "NODE_PATH='$dir/node/node_modules' exec node '$sources/node/drivers.js' \"\$@\""
+		write_launcher node "NODE_PATH='$dir/node/node_modules' exec node '$sources/node/drivers.js' \"\$@\""
 }
 
 install_golang() {
 	CGO_ENABLED=0 go build -trimpath -o "$dir/golang" ./test/client/driver &&
-		program golang "exec '$dir/golang' \"\$@\""
+		write_launcher golang "exec '$dir/golang' \"\$@\""
 }
 
 for language in java python php node ruby perl golang; do
-	# What was installed from the same files, and for a checkout at the same place, is not
-	# installed again.
-	state=$(cat "$0" $(git ls-files -co --exclude-standard "$sources/$language" client) 2>/dev/null | sha256sum)$sources
+	# Skip a language if its sources and the path of the checkout are unchanged.
+	mapfile -t files < <(git ls-files -co --exclude-standard "$sources/$language" client)
+	state=$(cat "$0" "${files[@]}" 2>/dev/null | sha256sum)$sources
 	[[ -x $dir/bin/$language && $(cat "$dir/$language.state" 2>/dev/null) == "$state" ]] && continue
 	rm -f "$dir/bin/$language"
 	if install_packages "$language" && "install_$language"; then
 		echo "$state" >"$dir/$language.state"
 	else
-		echo "drivers: THOSE OF ${language^^} CANNOT BE INSTALLED (see above) and will not be measured" >&2
+		echo "drivers: WARNING: cannot install the drivers for $language (see above); they will not be measured" >&2
 	fi
 done
-echo "drivers: in $dir: $(ls "$dir/bin" | tr '\n' ' ')"
+echo "drivers: installed in $dir: $(find "$dir/bin" -type f -printf '%f ')"

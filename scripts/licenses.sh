@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Prints the licences of everything that is built into the programs: they ask for it.
+# Prints the licenses of all code that is linked into the programs. The licenses require this notice.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 go=${GO:-go}
 
-# print NAME DIRECTORY
-print() {
+# print_license NAME DIRECTORY
+print_license() {
 	local files
 	files=$(find "$2" -maxdepth 1 -iregex '.*/\(licen[cs]e\|copying\|notice\)[^/]*' | sort)
-	[[ -n $files ]] || { echo "licenses: $1 has none in $2" >&2; exit 1; }
+	[[ -n $files ]] || { echo "licenses: no license file for $1 in $2" >&2; exit 1; }
 	printf '%s\n%s\n\n' "$1" "${1//?/=}"
 	while read -r file; do cat "$file"; echo; done <<<"$files"
 	echo
@@ -16,6 +16,6 @@ print() {
 
 echo "Baton is built with the following software."
 echo
-print Go "$($go env GOROOT)"
+print_license Go "$($go env GOROOT)"
 $go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}	{{.Dir}}{{end}}{{end}}' ./cmd/baton ./cmd/baton-lab | LC_ALL=C sort -u |
-	while IFS=$'\t' read -r name dir; do print "$name" "$dir"; done
+	while IFS=$'\t' read -r name dir; do print_license "$name" "$dir"; done

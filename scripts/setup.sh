@@ -1,27 +1,39 @@
 #!/usr/bin/env bash
-# Makes a machine ready for `make demo`, `make test` or `make bench`: installs
-# exactly the packages that are missing and checks what cannot be installed.
-# It changes nothing else: a service that comes with a package installed here is
-# neither started nor enabled, one that was there before is left alone. MySQL, a second
-# MariaDB and a second HAProxy are not installed but unpacked below .cache of this checkout
-# (install-server.sh), and so are older versions of MySQL where there is micromamba.
+# Prepares a machine for a make target: installs the missing packages, and checks the
+# requirements that cannot be installed.
 #
-#   scripts/setup.sh build | test | page
-#   scripts/setup.sh demo | bench | clients [mariadb | mysql]
-#   scripts/setup.sh mysql     only MySQL
+# It changes nothing else. Services from newly installed packages are neither started nor enabled,
+# and existing services are not touched. MySQL and additional versions of MariaDB, HAProxy, FRR and
+# PowerDNS are unpacked into .cache instead of being installed (see install-server.sh). MySQL 8.0
+# and 8.4 are unpacked only if micromamba is available.
+#
+#   scripts/setup.sh build | test | test-system | test-browser
+#   scripts/setup.sh demo | bench | bench-clients [mariadb | mysql]
+#   scripts/setup.sh mysql     only unpack MySQL
+#
+# "test" also succeeds without root. It then lists what is missing, and those tests are skipped.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-purpose=${1:-demo}
+target=${1:-demo}
 flavor=${2:-mariadb}
-lacking=()
+problems=()
 
-lack() { lacking+=("$1"); }
+add_problem() { problems+=("$1"); }
 
-finish() {
-	((${#lacking[@]} == 0)) && return
-	printf 'setup: this machine cannot do "make %s":\n' "$purpose" >&2
-	printf '  - %s\n' "${lacking[@]}" >&2
+# needs_root MESSAGE: reports something that only root can do. make test continues without it.
+needs_root() {
+	if [[ $target == test ]]; then
+		echo "setup: $1. Some tests will be skipped; the summary lists them." >&2
+	else
+		add_problem "$1"
+	fi
+}
+
+exit_on_problems() {
+	((${#problems[@]} == 0)) && return
+	printf 'setup: this machine cannot run "make %s":\n' "$target" >&2
+	printf '  - %s\n' "${problems[@]}" >&2
 	exit 1
 }
 
@@ -32,39 +44,45 @@ check_go() {
 	want=$(awk '$1 == "go" { print $2; exit }' go.mod)
 	if ! command -v go >/dev/null; then
 		if [[ -x /usr/local/go/bin/go ]]; then
-			lack "Go is in /usr/local/go/bin, which is not on the PATH (sudo drops it): PATH=\$PATH:/usr/local/go/bin make $purpose"
+			add_problem "Go is in /usr/local/go/bin, which is not in PATH (sudo resets it); run: PATH=\$PATH:/usr/local/go/bin make $target"
 		else
-			lack "no Go: install Go $want or newer, see https://go.dev/doc/install"
+			add_problem "Go is not installed: install Go $want or newer, see https://go.dev/doc/install"
 		fi
 		return
 	fi
-	if ! have=$(go env GOVERSION 2>&1); then # an older Go has tried to fetch what go.mod asks for
-		lack "Go cannot become the $want that go.mod asks for (${have//$'\n'/ }): see https://go.dev/doc/install"
+	if ! have=$(go env GOVERSION 2>&1); then # an older Go tries to download the version in go.mod
+		add_problem "Go cannot switch to version $want, which go.mod requires (${have//$'\n'/ }): see https://go.dev/doc/install"
 		return
 	fi
 	have=${have#go}
 	if [[ $(printf '%s\n%s\n' "$want" "${have%%[- ]*}" | sort -V | head -n1) != "$want" ]]; then
-		lack "Go $have is too old: go.mod asks for $want, see https://go.dev/doc/install"
+		add_problem "Go $have is too old: go.mod requires $want, see https://go.dev/doc/install"
 	fi
 }
 
 # --- packages -----------------------------------------------------------------
 
-# program:package, for each purpose.
-programs() {
-	[[ $purpose == build ]] && return
-	echo ip:iproute2 ss:iproute2 nft:nftables sysctl:procps flock:util-linux ping:iputils-ping
+# Prints what the target needs, as PROGRAM:PACKAGE or /FILE:PACKAGE.
+requirements() {
+	[[ $target == build ]] && return
+	echo ip:iproute2 ss:iproute2 nft:nftables sysctl:procps flock:util-linux ping:iputils-ping perl:perl-base
 	if [[ $flavor == mariadb ]]; then
 		echo mariadbd:mariadb-server mariadb-install-db:mariadb-server mariadb-backup:mariadb-backup
 	fi
-	case $purpose in
-	test)
-		echo keepalived:keepalived etcd:etcd-server gcc:gcc perl:perl-base
-		echo java:default-jre-headless
-		# Whoever has a mail server keeps it: Debian allows one.
+	case $target in
+	test | test-system | test-browser)
+		echo gcc:gcc /usr/include/stdlib.h:libc6-dev # for the race detector
+		echo git:git mkfs.ext4:e2fsprogs shellcheck:shellcheck
+		;;&
+	test-system)
+		echo keepalived:keepalived etcd:etcd-server
+		# This package contains ZooKeeper without its service and its graphical tools.
+		echo java:default-jre-headless /usr/share/java/zookeeper.jar:libzookeeper-java
+		# Debian allows only one mail server, so do not replace an existing one.
 		[[ -e /usr/sbin/sendmail ]] || echo exim4:exim4-daemon-light
-		echo named:bind9 knotd:knot pdns_server:pdns-server sqlite3:sqlite3 unbound:unbound
-		echo haproxy:haproxy nginx:nginx
+		echo named:bind9 knotd:knot unbound:unbound sqlite3:sqlite3
+		echo pdns_server:pdns-server /usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql:pdns-backend-sqlite3
+		echo haproxy:haproxy nginx:nginx /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
 		echo prometheus:prometheus promtool:prometheus
 		echo rpm:rpm
 		echo sysbench:sysbench pt-table-checksum:percona-toolkit
@@ -72,16 +90,25 @@ programs() {
 		echo mmdebstrap:mmdebstrap nsenter:util-linux
 		echo ansible-playbook:ansible-core ssh:openssh-client
 		;;
+	test-browser) echo chromium:chromium node:nodejs npm:npm ;;
 	bench) echo keepalived:keepalived sysbench:sysbench ;;
-	clients) echo haproxy:haproxy unbound:unbound ;;
-	page) echo chromium:chromium node:nodejs npm:npm ;;
+	bench-clients) echo haproxy:haproxy unbound:unbound ;;
 	esac
 }
 
-# Programs for administrators are not on everybody's PATH.
+# is_present PROGRAM | /FILE
+is_present() {
+	if [[ $1 == /* ]]; then
+		[[ -e $1 ]]
+	else
+		command -v "$1" >/dev/null
+	fi
+}
+
+# Only root has the sbin directories in PATH.
 export PATH=$PATH:/usr/sbin:/sbin
 
-# Services that packages bring along.
+# services PACKAGE...: prints the services that the packages install.
 services() {
 	local package
 	for package in "$@"; do
@@ -105,123 +132,113 @@ services() {
 
 install_missing() {
 	local pair missing=()
-	for pair in $(programs); do
-		command -v "${pair%%:*}" >/dev/null || missing+=("${pair##*:}")
+	for pair in $(requirements); do
+		is_present "${pair%%:*}" || missing+=("${pair##*:}")
 	done
-	if [[ $purpose == test && ! -e /usr/include/stdlib.h ]]; then
-		missing+=(libc6-dev) # the race detector is linked with it
-	fi
-	if [[ $purpose == test && ! -e /usr/lib/nginx/modules/ngx_stream_module.so ]]; then
-		missing+=(libnginx-mod-stream)
-	fi
-	if [[ $purpose == test && ! -e /usr/share/java/zookeeper.jar ]]; then
-		missing+=(libzookeeper-java) # ZooKeeper without its service and its desktop
-	fi
-	if [[ $purpose == test && ! -e /usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql ]]; then
-		missing+=(pdns-backend-sqlite3)
-	fi
 	((${#missing[@]} == 0)) && return
 	mapfile -t missing < <(printf '%s\n' "${missing[@]}" | sort -u)
-	if ! command -v apt-get >/dev/null; then
-		lack "missing: ${missing[*]} (names as Debian has them; there is no apt-get here)"
+	if ((EUID != 0)); then
+		needs_root "root is required to install the missing packages: ${missing[*]}"
 		return
 	fi
-	if ((EUID != 0)); then
-		lack "missing: ${missing[*]}; run this as root to install them"
+	if ! command -v apt-get >/dev/null; then
+		add_problem "apt-get is not available; install the equivalents of these Debian packages: ${missing[*]}"
 		return
 	fi
 	echo "setup: installing ${missing[*]}"
-	keep_services_down
-	# A machine that has just been made may be busy with its first upgrades.
+	block_service_starts
+	# On a new machine, the first automatic upgrades may still hold the lock.
 	local apt=(apt-get -qq -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3)
 	export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 	if ! "${apt[@]}" update; then
-		lack "the lists of packages cannot be read anew (apt-get update, see above)"
+		add_problem "apt-get update failed (see above)"
 		return
 	fi
-	# Nothing of ours on its standard input: a package's script may read it.
+	# A package's script may read standard input, so do not pass ours.
 	if ! "${apt[@]}" install -y --no-install-recommends "${missing[@]}" </dev/null >"$apt_log" 2>&1; then
 		cat "$apt_log" >&2
-		lack "apt-get cannot install ${missing[*]} (see above)"
+		add_problem "apt-get cannot install ${missing[*]} (see above)"
 		return
 	fi
 	local service
 	for service in $(services "${missing[@]}"); do
-		disable "$service"
+		disable_service "$service"
 	done
-	start_services_again
-	for pair in $(programs); do
-		command -v "${pair%%:*}" >/dev/null || lack "the package ${pair##*:} is installed, but its program ${pair%%:*} is not there: reinstall it"
+	unblock_service_starts
+	for pair in $(requirements); do
+		is_present "${pair%%:*}" || add_problem "the package ${pair##*:} is installed, but ${pair%%:*} is missing: reinstall the package"
 	done
 }
 
-# What Debian's packages ask before they start a service.
+# Debian packages run this script to find out whether they may start a service.
 policy=/usr/sbin/policy-rc.d
-kept_down=
+starts_blocked=
 
-# Forbids it, unless the machine's owner has rules of his own.
-keep_services_down() {
+# Prevents packages from starting services, unless the machine already has a policy.
+block_service_starts() {
 	[[ -e $policy ]] && return
-	kept_down=yes
+	starts_blocked=yes
 	printf '#!/bin/sh\n# %s\nexit 101\n' "$policy_mark" >"$policy"
 	chmod 755 "$policy"
 }
 
-policy_mark="made by baton's scripts/setup.sh; it is gone when that ends"
+# Identifies a policy that this script wrote. Do not change the text: it also finds a policy that an
+# interrupted run of an earlier version left behind.
+policy_mark="made by baton's scripts/setup.sh"
 
-start_services_again() {
+unblock_service_starts() {
 	if grep -qs "$policy_mark" "$policy"; then
 		rm -f "$policy"
 	fi
 }
 
-# A lab brings servers of its own: one that the system starts would only be in
-# the way, now or after the next boot.
-disable() {
+# A lab starts its own servers. A server that the system starts, now or at the next boot, could
+# interfere with them.
+disable_service() {
 	update-rc.d "$1" disable >/dev/null 2>&1 || true
-	# Only where the owner's rules may have let it: some services say that they
-	# run whatever is so.
-	if [[ -z $kept_down ]] && service "$1" status >/dev/null 2>&1; then
-		echo "setup: stopping $1, which the installation has started"
+	# Check the status only if the machine's own policy may have allowed the start, because some
+	# services always report that they are running.
+	if [[ -z $starts_blocked ]] && service "$1" status >/dev/null 2>&1; then
+		echo "setup: stopping $1, which the installation started"
 		service "$1" stop
 	fi
-	echo "setup: $1 came with a package; it is not started here (update-rc.d $1 enable; service $1 start)"
+	echo "setup: the service $1 was installed but is disabled (to use it: update-rc.d $1 enable; service $1 start)"
 }
 
 # --- other servers --------------------------------------------------------------
 
-# Debian's MySQL, any version of it, where no other is named; MySQL Router comes with it. `make test` goes on
-# without it, and says so; it does not if BATON_REQUIRE names mysql.
+# Unpacks Debian's MySQL and MySQL Router, unless BATON_MYSQLD selects another server. If that
+# fails, make test-system continues with a warning, unless BATON_REQUIRE lists mysql.
 unpack_mysql() {
-	[[ $purpose == test || $purpose == clients || $flavor == mysql ]] || return 0
+	[[ $target == test-system || $target == bench-clients || $flavor == mysql ]] || return 0
 	[[ -n ${BATON_MYSQLD:-} ]] && return
 	scripts/install-mysql.sh "$PWD/.cache/mysql" && return
 	if [[ $flavor == mysql || " ${BATON_REQUIRE:-} " == *" mysql "* ]]; then
-		lack "no MySQL can be had (see above): BATON_MYSQLD names the mysqld of another one"
+		add_problem "cannot unpack MySQL (see above): set BATON_MYSQLD to the path of a mysqld"
 	else
-		echo "setup: NO MYSQL CAN BE HAD (see above): its tests will be skipped" >&2
+		echo "setup: WARNING: cannot unpack MySQL (see above); its tests will be skipped" >&2
 	fi
 }
 
-# The versions of MySQL that most people run. Debian has them no more, conda-forge does:
-# they are for those who have micromamba. BATON_REQUIRE names what must be there, as
-# mysql-8.4.
-unpack_older_mysql() {
-	[[ $purpose == test ]] || return 0
+# Unpacks the most widely used versions of MySQL. Debian no longer has them, so they come from
+# conda-forge, which requires micromamba. A missing version is an error only if BATON_REQUIRE lists
+# it, for example as mysql-8.4.
+unpack_mysql_8() {
+	[[ $target == test-system ]] || return 0
 	local version series
 	for version in 8.0.33 8.4.2; do
 		series=mysql-${version%.*}
 		unpack_from_conda "$(readlink -m ".cache/$series")" "$version" && continue
 		if [[ " ${BATON_REQUIRE:-} " == *" $series "* ]]; then
-			lack "no MySQL $version can be had: micromamba, if it is on the PATH, gets it from conda-forge"
+			add_problem "cannot unpack MySQL $version from conda-forge: check that micromamba is in PATH"
 		else
-			echo "setup: MYSQL $version CANNOT BE HAD (micromamba gets it from conda-forge): nothing will be tested on it" >&2
+			echo "setup: WARNING: cannot unpack MySQL $version from conda-forge (this requires micromamba); its tests will be skipped" >&2
 		fi
 	done
 }
 
-# unpack_from_conda PREFIX VERSION: MySQL with its clients. Several checkouts may share
-# a .cache.
+# unpack_from_conda PREFIX VERSION: unpacks the MySQL server and clients. It takes a lock, because
+# several checkouts may share one .cache.
 unpack_from_conda() {
 	mkdir -p "${1%/*}"
 	(
@@ -235,36 +252,37 @@ unpack_from_conda() {
 	) 9>"$1.lock"
 }
 
-# The MariaDB of Debian 13, for a second round of `make test`, unless that is the one
-# that this machine has, or one is named.
+# Unpacks the MariaDB of Debian 13 as a second version to test, unless that version is installed or
+# BATON_MARIADBD selects a server.
 unpack_mariadb() {
-	[[ $purpose == test && -z ${BATON_MARIADBD:-} ]] || return 0
+	[[ $target == test-system && -z ${BATON_MARIADBD:-} ]] || return 0
 	[[ $(mariadbd --no-defaults --version 2>/dev/null) != *" 11.8."* ]] || return 0
 	scripts/install-server.sh mariadb "$PWD/.cache/mariadb" ||
-		echo "setup: MARIADB 11.8 CANNOT BE HAD (see above): nothing will be tested on it" >&2
+		echo "setup: WARNING: cannot unpack MariaDB 11.8 (see above); its tests will be skipped" >&2
 }
 
-# The HAProxy, FRR and PowerDNS of Debian 13, likewise: HAProxy takes a server's new address
-# over later from 2.9 on, and FRR 10 begins no session that lacks an address.
-unpack_newer() { # SERVER NAME, and what the machine's own says if it is as new
-	[[ $purpose == test ]] || return 0
-	local has
-	has=$({ haproxy -v; /usr/lib/frr/bgpd -v; pdnsutil --version; } 2>/dev/null || true)
-	[[ $has != *"$3"* ]] || return 0
+# unpack_newer SERVER NAME VERSION-OUTPUT: unpacks the HAProxy, FRR or PowerDNS of Debian 13, unless
+# the installed one prints VERSION-OUTPUT. The versions differ: since 2.9, HAProxy applies a
+# server's new address later, and FRR 10 does not start a session that lacks an address.
+unpack_newer() {
+	[[ $target == test-system ]] || return 0
+	local installed
+	installed=$({ haproxy -v; /usr/lib/frr/bgpd -v; pdnsutil --version; } 2>/dev/null || true)
+	[[ $installed != *"$3"* ]] || return 0
 	scripts/install-server.sh "$1" "$PWD/.cache/$1" ||
-		echo "setup: $2 CANNOT BE HAD (see above): nothing will be tested on it" >&2
+		echo "setup: WARNING: cannot unpack $2 (see above); its tests will be skipped" >&2
 }
 
-# All at once: most of it is waiting for a mirror.
+# The downloads run concurrently, because they mostly wait for a mirror.
 unpack_servers() {
 	unpack_mariadb &
-	[[ -n ${BATON_HAPROXY:-} ]] || unpack_newer haproxy "HAPROXY 3" "HAProxy version 3." &
+	[[ -n ${BATON_HAPROXY:-} ]] || unpack_newer haproxy "HAProxy 3" "HAProxy version 3." &
 	unpack_newer frr "FRR 10" "bgpd version 10." &
-	unpack_newer pdns "POWERDNS 4.9" "pdnsutil 4.9." &
-	unpack_older_mysql >/dev/null 2>&1 &
+	unpack_newer pdns "PowerDNS 4.9" "pdnsutil 4.9." &
+	unpack_mysql_8 >/dev/null 2>&1 &
 	unpack_mysql
 	wait
-	unpack_older_mysql # says what has come of it
+	unpack_mysql_8 # again, to report the result of the background run
 }
 
 # --- kernel -------------------------------------------------------------------
@@ -275,24 +293,24 @@ probing=
 in_probe() { ip netns exec "$probe" "$@"; }
 
 check_kernel() {
-	[[ $purpose == build ]] && return
+	[[ $target == build ]] && return
 	if ((EUID != 0)); then
-		lack "hosts are made from network namespaces: run it as root"
+		needs_root "root is required to create network namespaces"
 		return
 	fi
-	((${#lacking[@]} == 0)) || return 0 # the programs below may be missing
+	((${#problems[@]} == 0)) || return 0 # the programs below may be missing
 	if ! ip netns add "$probe" 2>/dev/null; then
-		lack "the kernel, or this container, allows no network namespaces (CONFIG_NET_NS, CAP_SYS_ADMIN)"
+		add_problem "the kernel or the container does not allow network namespaces (CONFIG_NET_NS, CAP_SYS_ADMIN)"
 		return
 	fi
 	probing=yes
-	local said
-	if ! said=$(in_probe ip link set lo up 2>&1); then
-		lack "no program can be started in a network namespace (ip netns exec: ${said//$'\n'/ })"
+	local output
+	if ! output=$(in_probe ip link set lo up 2>&1); then
+		add_problem "cannot start a program in a network namespace (ip netns exec: ${output//$'\n'/ })"
 		return
 	fi
 	if ! ip -n "$probe" link add p0 type veth peer name p1 2>/dev/null || ! ip -n "$probe" link add b0 type bridge 2>/dev/null; then
-		lack "the kernel has no veth or no bridge (CONFIG_VETH, CONFIG_BRIDGE)"
+		add_problem "the kernel does not support veth or bridge devices (CONFIG_VETH, CONFIG_BRIDGE)"
 	fi
 	if ! in_probe nft -f - <<-'NFT' 2>/dev/null; then
 		table inet probe {
@@ -301,41 +319,41 @@ check_kernel() {
 		}
 		table bridge probe { chain forward { type filter hook forward priority 0; }; }
 	NFT
-		lack "the kernel has no nftables with set timeouts, reject and bridge tables (CONFIG_NF_TABLES, NFT_REJECT, NF_TABLES_BRIDGE)"
+		add_problem "the kernel does not support nftables with set timeouts, reject and bridge tables (CONFIG_NF_TABLES, NFT_REJECT, NF_TABLES_BRIDGE)"
 	fi
-	check_destroy
+	check_socket_destruction
 }
 
-# Whether sockets can be destroyed: one is made, and ss says what it destroyed.
-check_destroy() {
+# Checks that the kernel can destroy sockets: opens a connection and destroys it with ss.
+check_socket_destruction() {
 	local destroyed
-	# shellcheck disable=SC2016 # perl's variables
+	# shellcheck disable=SC2016 # these are Perl variables
 	destroyed=$(in_probe perl -MIO::Socket::INET -e '
 		$l = IO::Socket::INET->new(Listen => 1, LocalAddr => "127.0.0.1", LocalPort => 3306) or die;
 		$c = IO::Socket::INET->new(PeerAddr => "127.0.0.1", PeerPort => 3306) or die;
 		print `ss -HtnK dst 127.0.0.1 dport = 3306 2>/dev/null`;' 2>/dev/null || true)
-	[[ -n $destroyed ]] || lack "the kernel cannot destroy sockets (CONFIG_INET_DIAG_DESTROY): clients of a fenced server would hang"
+	[[ -n $destroyed ]] || add_problem "the kernel cannot destroy sockets (CONFIG_INET_DIAG_DESTROY): clients of a fenced server would hang"
 }
 
 apt_log=$(mktemp)
 
 clean_up() {
-	start_services_again
+	unblock_service_starts
 	rm -f "$apt_log"
 	[[ -z $probing ]] || ip netns del "$probe"
 }
 trap clean_up EXIT
 
-case $purpose in
-build | demo | test | bench | clients | page) ;;
+case $target in
+build | demo | test | test-system | test-browser | bench | bench-clients) ;;
 mysql)
 	flavor=mysql
 	unpack_mysql
-	finish
+	exit_on_problems
 	exit
 	;;
 *)
-	echo "setup: unknown purpose $purpose; use build, demo, test, bench, clients, page or mysql" >&2
+	echo "setup: unknown target $target; use build, demo, test, test-system, test-browser, bench, bench-clients or mysql" >&2
 	exit 2
 	;;
 esac
@@ -346,10 +364,10 @@ mariadb | mysql) ;;
 	exit 2
 	;;
 esac
-[[ $(uname -s) == Linux ]] || lack "Baton needs Linux, this is $(uname -s)"
+[[ $(uname -s) == Linux ]] || add_problem "Baton requires Linux, but this system is $(uname -s)"
 check_go
 install_missing
 unpack_servers
 check_kernel
-finish
-echo "setup: ready for make $purpose"
+exit_on_problems
+echo "setup: ready for make $target"

@@ -15,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/api/public"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
 // vrrpHost is a network namespace with a fake agent and a real keepalived.
@@ -57,10 +58,7 @@ func newVRRPHosts(t *testing.T) [2]*vrrpHost {
 	if os.Geteuid() != 0 {
 		t.Skip("NOT TESTED: needs root, for network namespaces")
 	}
-	keepalived, err := exec.LookPath("keepalived")
-	if err != nil {
-		t.Skip("NOT TESTED: no keepalived on this machine (scripts/setup.sh test installs it)")
-	}
+	keepalived := endpointtest.FindProgram(t, "keepalived")
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ type agentCrashCase struct {
 	point       string
 }
 
-// basicAgentCrashCases returns the cases that make test runs. Their failpoints lie between steps
+// basicAgentCrashCases returns the cases that make test-system runs. Their failpoints lie between steps
 // that cannot be undone.
 func basicAgentCrashCases() []agentCrashCase {
 	return []agentCrashCase{

@@ -15,14 +15,14 @@ import (
 
 // TestWebUI_InRealBrowser opens every page of a running cluster's web UI in Chromium. It operates
 // the UI with a mouse, a keyboard and a phone layout, and checks what a screen reader would
-// announce. `make page` installs the dependencies.
+// announce. `make test-browser` installs the dependencies.
 func TestWebUI_InRealBrowser(t *testing.T) {
 	programs, err := filepath.Abs("../../.cache/browser")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(programs, "node_modules/playwright-core")); err != nil {
-		t.Skip("needs Playwright: run make page")
+		t.Skip("needs Playwright: run make test-browser")
 	}
 	l := startLab(t, lab.Options{})
 	c := api.NewClient(l.ControlSocket("db1"))

@@ -149,7 +149,7 @@ func TestExternalStore_WithoutCertificates(t *testing.T) {
 func skipUnlessEtcdInstalled(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("etcd"); err != nil {
-		t.Skip("NOT TESTED: etcd is not installed (scripts/setup.sh test installs it)")
+		t.Skip("NOT TESTED: etcd is not installed (scripts/setup.sh test-system installs it)")
 	}
 }
 

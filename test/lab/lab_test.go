@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 	"github.com/baton-db/baton/test/lab/load"
 )
 
@@ -22,8 +23,11 @@ func newTestLab(t *testing.T, o Options) *Lab {
 	if os.Geteuid() != 0 {
 		t.Skip("NEEDS ROOT: builds a lab from network namespaces")
 	}
-	for _, program := range []string{"mariadbd", "nft", "ip", "keepalived"} {
-		if _, err := exec.LookPath(program); err != nil && (program != "keepalived" || o.Manager == ManagerKeepalived) {
+	if o.Manager == ManagerKeepalived {
+		endpointtest.FindProgram(t, "keepalived")
+	}
+	for _, program := range []string{"mariadbd", "nft", "ip"} {
+		if _, err := exec.LookPath(program); err != nil {
 			t.Skipf("NEEDS %s, which is not installed: scripts/setup.sh installs it", program)
 		}
 	}

@@ -22,6 +22,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
 // eximServer is a real exim on its own address in 127.0.0.0/8. It keeps accepted mails in its
@@ -46,9 +48,9 @@ const (
 
 func startExim(t *testing.T, login string) *eximServer {
 	t.Helper()
-	exim, err := exec.LookPath("exim4")
-	if err != nil || os.Getuid() != 0 {
-		t.Skip("NOT TESTED: requires exim4 (package exim4-daemon-light) and root")
+	exim := endpointtest.FindProgram(t, "exim4")
+	if os.Getuid() != 0 {
+		t.Skip("NOT TESTED: exim4 requires root")
 	}
 	dir, err := os.MkdirTemp("", "baton-exim-") // exim's own user needs access
 	if err != nil {

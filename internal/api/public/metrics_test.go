@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/endpoint/endpointtest"
 )
 
 // withAllMetrics gives a node a snapshot in which every metric has a value.
@@ -159,11 +160,7 @@ func TestAlertsAndDashboard_UseExistingMetrics(t *testing.T) {
 // runPromtool runs promtool and returns its output. The test fails if promtool fails.
 func runPromtool(t *testing.T, in io.Reader, args ...string) string {
 	t.Helper()
-	program, err := exec.LookPath("promtool")
-	if err != nil {
-		t.Skip("SKIPPED: promtool is not installed (Debian: apt-get install prometheus)")
-	}
-	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd := exec.CommandContext(t.Context(), endpointtest.FindProgram(t, "promtool"), args...)
 	cmd.Stdin = in
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// browserEnvVar names the directory in which `make page` installs the browser test's dependencies.
+// browserEnvVar names the directory in which `make test-browser` installs the browser test's dependencies.
 const browserEnvVar = "BATON_BROWSER"
 
 // TestSSO_RealBrowserAndProvider logs in with a real browser through a third-party identity
@@ -21,7 +21,7 @@ const browserEnvVar = "BATON_BROWSER"
 func TestSSO_RealBrowserAndProvider(t *testing.T) {
 	programs := os.Getenv(browserEnvVar)
 	if programs == "" {
-		t.Skip("run `make page` for this test")
+		t.Skip("run `make test-browser` for this test")
 	}
 	text, err := os.ReadFile("browser/login.mjs")
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
+	"github.com/baton-db/baton/internal/platform/testsuite"
 )
 
 // flavorSpec contains the flavor-specific details that the suite cannot get from the driver.
@@ -163,6 +164,9 @@ const RequireVar = "BATON_REQUIRE"
 // flavor.
 func RequireServer(t testing.TB, flavorName string) (mysqld, version string) {
 	t.Helper()
+	if flavorName == flavor.MySQL {
+		testsuite.RequireSystemSuite(t, "MySQL")
+	}
 	mysqld, version, err := serverbin.Find(flavorName)
 	if err == nil && flavorName == flavor.MariaDB {
 		_, err = exec.LookPath(serverbin.ToolPath(mysqld, "mariadb-install-db"))

@@ -12,7 +12,7 @@ import (
 )
 
 // examplesEnv is the environment variable that enables the tests of the installation examples.
-// `make examples` sets it.
+// `make test-examples` sets it.
 const examplesEnv = "BATON_STOCK_EXAMPLES"
 
 const examplesDir = "../../../docs/examples/"
@@ -115,7 +115,7 @@ func TestCloudInitExample_CreatesCluster(t *testing.T) {
 func newExampleHosts(t *testing.T, packages ...string) *systemd.Hosts {
 	t.Helper()
 	if os.Getenv(examplesEnv) == "" {
-		t.Skip("example tests are disabled by default; run make examples")
+		t.Skip("example tests are disabled by default; run make test-examples")
 	}
 	h := newHosts(t, systemd.Bookworm, nodes...)
 	dir := t.TempDir()

@@ -17,7 +17,7 @@ import (
 const outageRunsEnv = "BATON_STOCK_OUTAGES"
 
 // TestOutages_MeasureDowntimePerFault measures the client outage for each fault on the primary,
-// with default settings, and prints a table. It asserts no time limits. `make bench-stock` runs it.
+// with default settings, and prints a table. It asserts no time limits. `make bench-systemd` runs it.
 func TestOutages_MeasureDowntimePerFault(t *testing.T) {
 	runs, err := strconv.Atoi(os.Getenv(outageRunsEnv))
 	if err != nil {

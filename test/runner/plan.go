@@ -1,0 +1,157 @@
+package main
+
+import (
+	"slices"
+	"strings"
+)
+
+// This file decides how the tests of each package run. Packages are named by their directory, and
+// "/..." includes the subdirectories. A test name is a regular expression that must match the whole
+// name; a slash selects a subtest.
+
+// A part is a set of tests. The Makefile runs it as the target test-PART.
+type part string
+
+// The parts of make test.
+const (
+	partCore        part = "core"        // tests that only compute
+	partIntegration part = "integration" // all other tests that need at most root and MariaDB
+	partE2ESmoke    part = "e2e-smoke"
+)
+
+// The parts of make test-system.
+const (
+	partThirdParty part = "third-party"
+	partE2E        part = "e2e"
+	partSystemd    part = "systemd"
+)
+
+var (
+	basicParts  = []part{partCore, partIntegration, partE2ESmoke}
+	systemParts = []part{partThirdParty, partE2E, partSystemd}
+)
+
+const (
+	e2ePackage     = "test/e2e"
+	systemdPackage = "test/systemd/e2e"
+)
+
+var corePackages = []string{"internal/core/...", "test/sim/..."}
+
+// systemTests lists the tests that need MySQL or another third-party program. They run in make
+// test-system, and all other tests of the package run in make test.
+var systemTests = map[string][]string{
+	"internal/agent/endpointmgr": {"TestBGP_RefusedSessionIsReportedAndRetried", "TestEndpointFailures_AreReportedAndRetried",
+		"TestProxies_AreConfiguredAndReportProblems"},
+	"internal/agent/notify": {"TestMail_DeliversToRealServer", "TestMail_SupportsLOGINAuth", "TestMail_ReportsServerErrors"},
+	"internal/api/public":   {"TestHAProxy_RoutesByHealthChecks", "TestMetrics_PassPromtoolLint", "TestAlertRules_PassPromtool"},
+	"internal/cli":          {"TestKeepalived_MovesVIPWithPrimary"},
+
+	"internal/db/binlog/backfill": {"TestBackfill_RealServers/mysql"},
+	"internal/db/binlog/txreport": {"TestReport_RealServers/mysql"},
+
+	"internal/endpoint/dns/resolver": {"TestCheck_ReportsResolverThatCachesTooLong"},
+	"internal/endpoint/dns/server":   {"TestNotify_UpdatesRealSecondary"},
+	"internal/endpoint/routing/bfd":  {"TestSession_InteroperatesWithFRRAndBIRD"},
+
+	"internal/ops/preflight": {"TestCheck_NamesLargeTablesWithoutKey/mysql", "TestCheck_SettingsUnsuitableForPrimary/MySQL_.*",
+		"TestCheckStart_MisconfiguredMySQL", "TestCheckStart_UnsupportedServers/Group_Replication", "TestCheckStart_WrongFlavor"},
+	"internal/ops/setup": {"TestAccounts_OperatorAccountIsNeverAltered/mysql", "TestAccounts_Rotation/mysql", "TestPreflight_MySQL",
+		"TestPreflight_Versions", "TestBinaryLog_IsResetOnlyWithoutDataOnMySQL", "TestSetup_MySQLReplicaStaysReadOnly"},
+
+	"packaging":        {"TestPackages_ContentsAndVersions"},
+	"test/client":      {"TestResend/mysql"},
+	"test/lab":         {"TestKeepalivedBaseline_FailsOver"},
+	"test/lab/drivers": {"TestPrograms_HaveValidSyntax"},
+}
+
+// basicTests is the reverse of systemTests, for packages that mostly belong to make test-system.
+// The listed tests run in make test, and all other tests of the package run in make test-system.
+var basicTests = map[string][]string{
+	"internal/db/mysql": nil,
+
+	"internal/endpoint/dns/rfc2136":  {"TestOpen_RejectsInvalidSecretWithoutLeakingIt", "TestEndpoint_RejectsUntrustedResponses"},
+	"internal/endpoint/kv/zookeeper": {"TestObserve_ReportsProtocolErrors", "TestObserve_HonoursDeadlineWithHungServer"},
+
+	"internal/endpoint/proxy/haproxy":     {"TestHealthStatus_.*", "TestCanShutdownAllSessions", "TestServerState_IsReady"},
+	"internal/endpoint/proxy/mysqlrouter": nil,
+	"internal/endpoint/proxy/nginx":       nil,
+	"internal/endpoint/proxy/proxysql":    nil,
+
+	"internal/endpoint/routing/bgp": nil,
+	"internal/endpoint/routing/frr": {"TestReadNeighbors_.*", "TestReadAnnouncement_.*"},
+
+	// These tests use the default timing profile, so a stall of one second causes no failover.
+	e2ePackage: {"TestFailover_PrimaryFaults/crash", "TestFailover_PrimaryFaults/power", "TestFailover_PrimaryFaults/freeze",
+		"TestFailover_PrimaryFaults/partition", "TestSwitchoverUnderLoad"},
+	systemdPackage: nil,
+}
+
+// All packages run under the race detector, except those in the next two lists.
+var (
+	// packagesWithoutGoroutines cannot have data races, and the detector would make them several
+	// times slower.
+	packagesWithoutGoroutines = []string{"internal", "internal/core/...", "packaging", "test/sim/..."}
+
+	otherRaceExceptions = []string{
+		// GoBGP writes package variables whenever a speaker starts. An agent has one speaker, but
+		// these tests have several in one process.
+		"internal/endpoint/routing/bgp",
+		// These test the release binary in other processes. Slow clients would distort the outages
+		// that they measure.
+		e2ePackage, systemdPackage,
+	}
+)
+
+// serialPackages run one at a time, after the other packages of their part. Their tests depend on
+// short timers, which the servers of another test could delay, or they occupy the CPUs with
+// real-time priority.
+var serialPackages = []string{
+	"internal/coord/store/...", "internal/endpoint/routing/bfd", "internal/endpoint/routing/bgp", "internal/endpoint/vip",
+	"internal/platform/realtime",
+}
+
+// A selection is a subset of the tests of one package. The zero value selects all tests.
+type selection struct {
+	names  []string
+	invert bool // select all tests except the named ones
+}
+
+// assignTests returns the tests of a package that each part runs. A package is either in one part,
+// or in two parts that use the same names, one of them inverted. So each test is in exactly one
+// part.
+func assignTests(pkg string) map[part]selection {
+	basic, system := partIntegration, partThirdParty
+	switch {
+	case matchesAny(pkg, corePackages):
+		basic = partCore
+	case pkg == e2ePackage:
+		basic, system = partE2ESmoke, partE2E
+	case pkg == systemdPackage:
+		system = partSystemd
+	}
+
+	if names, ok := basicTests[pkg]; ok {
+		return split(names, basic, system)
+	}
+	return split(systemTests[pkg], system, basic)
+}
+
+// split assigns the named tests to one part, and the remaining tests to another.
+func split(names []string, named, remaining part) map[part]selection {
+	if len(names) == 0 {
+		return map[part]selection{remaining: {}}
+	}
+	return map[part]selection{named: {names: names}, remaining: {names: names, invert: true}}
+}
+
+func usesRaceDetector(pkg string) bool {
+	return !matchesAny(pkg, packagesWithoutGoroutines) && !matchesAny(pkg, otherRaceExceptions)
+}
+
+func matchesAny(pkg string, patterns []string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		parent, recursive := strings.CutSuffix(pattern, "/...")
+		return pkg == parent || recursive && strings.HasPrefix(pkg, parent+"/")
+	})
+}

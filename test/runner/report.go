@@ -1,0 +1,161 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// slowTest is the duration from which a passing test gets its own line, to show progress.
+const slowTest = 20 * time.Second
+
+// event is one line of go test -json.
+type event struct {
+	Action  string
+	Test    string
+	Output  string
+	Elapsed float64
+}
+
+// A report reads the output of go test -json for one package. It prints the output of each failed
+// test as soon as the test ends.
+type report struct {
+	pkg     string
+	verbose bool
+	out     io.Writer
+	start   time.Time
+
+	partialLine []byte
+	output      map[string][]string // unprinted lines by top-level test; "" is the package itself
+	lastLog     map[string]string   // latest log message by test
+	results     map[string]string   // "pass", "fail" or "skip" by test
+	skips       []skip
+}
+
+func newReport(pkg string, verbose bool, out io.Writer) *report {
+	return &report{pkg: pkg, verbose: verbose, out: out, start: time.Now(),
+		output: map[string][]string{}, lastLog: map[string]string{}, results: map[string]string{}}
+}
+
+func (r *report) Write(p []byte) (int, error) {
+	r.partialLine = append(r.partialLine, p...)
+	for {
+		line, rest, found := bytes.Cut(r.partialLine, []byte("\n"))
+		if !found {
+			return len(p), nil
+		}
+		var e event
+		if json.Unmarshal(line, &e) != nil { // an error of the go command itself
+			e = event{Action: "output", Output: string(line) + "\n"}
+		}
+		r.handle(e)
+		r.partialLine = rest
+	}
+}
+
+func (r *report) handle(e event) {
+	topLevel, _, _ := strings.Cut(e.Test, "/")
+	switch e.Action {
+	case "output", "build-output":
+		r.addOutput(topLevel, e)
+	case "pass", "fail", "skip":
+		if e.Test == "" {
+			return
+		}
+		r.results[e.Test] = e.Action
+		if e.Action == "skip" {
+			r.skips = append(r.skips, skip{Test: r.pkg + " " + e.Test, Reason: r.lastLog[e.Test]})
+		}
+		if e.Test == topLevel {
+			r.endTest(e)
+		}
+	}
+}
+
+var (
+	logPrefix    = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
+	progressLine = regexp.MustCompile(`^(=== (RUN|PAUSE|CONT|NAME) |\s*--- (PASS|SKIP): )`)
+)
+
+func (r *report) addOutput(topLevel string, e event) {
+	if prefix := logPrefix.FindString(e.Output); prefix != "" {
+		r.lastLog[e.Test] = strings.TrimSpace(e.Output[len(prefix):])
+	} else if log, ok := r.lastLog[e.Test]; ok && !progressLine.MatchString(e.Output) && strings.HasSuffix(log, ":") {
+		r.lastLog[e.Test] += " " + strings.TrimSpace(e.Output) // the cause is on the next line
+	}
+
+	if r.verbose {
+		fmt.Fprint(r.out, e.Output)
+	} else {
+		r.output[topLevel] = append(r.output[topLevel], e.Output)
+	}
+}
+
+func (r *report) endTest(e event) {
+	switch {
+	case e.Action == "fail":
+		r.printOutput(e.Test)
+	case e.Elapsed >= slowTest.Seconds() && !r.verbose:
+		fmt.Fprintf(r.out, "      %s: %s passed in %.0fs\n", r.pkg, e.Test, e.Elapsed)
+	}
+	delete(r.output, e.Test)
+}
+
+func (r *report) printOutput(test string) {
+	if lines := r.output[test]; len(lines) > 0 {
+		fmt.Fprint(r.out, strings.Join(lines, ""))
+	}
+}
+
+// finish prints the result of the package. After a failure it also prints the output outside of
+// tests and the output of tests that never ended, which contains panics and timeouts.
+func (r *report) finish(err error) {
+	elapsed := time.Since(r.start).Seconds()
+	if err == nil {
+		fmt.Fprintf(r.out, "ok    %s (%.1fs)\n", r.pkg, elapsed)
+		return
+	}
+	for _, test := range slices.Backward(slices.Sorted(maps.Keys(r.output))) {
+		r.printOutput(test)
+	}
+	fmt.Fprintf(r.out, "FAIL  %s (%.1fs): %v\n", r.pkg, elapsed, err)
+}
+
+// checkNamesMatched returns an error if one of the names matched no test. The name of a subtest is
+// accepted if its parent was skipped, because the subtests are then unknown.
+func (r *report) checkNamesMatched(names []string) error {
+	var unmatched []string
+	for _, name := range names {
+		if !r.hasResult(strings.Split(name, "/")) {
+			unmatched = append(unmatched, name)
+		}
+	}
+	if len(unmatched) > 0 {
+		return fmt.Errorf("no test matches %s", strings.Join(unmatched, ", "))
+	}
+	return nil
+}
+
+func (r *report) hasResult(patterns []string) bool {
+	for test, result := range r.results {
+		path := strings.Split(test, "/")
+		if len(path) > len(patterns) || len(path) < len(patterns) && result != "skip" {
+			continue
+		}
+		if slices.EqualFunc(patterns[:len(path)], path, matchesName) {
+			return true
+		}
+	}
+	return false
+}
+
+func matchesName(pattern, name string) bool {
+	matched, _ := regexp.MatchString("^"+pattern+"$", name) // an invalid pattern matches nothing
+	return matched
+}
