@@ -14,6 +14,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -257,34 +258,17 @@ func saveJSON(path string, what any) error {
 }
 
 // writeFile replaces the file atomically, so that readers see either the old or the new content.
-func (e *Endpoint) writeFile(content []byte) (err error) {
+func (e *Endpoint) writeFile(content []byte) error {
 	path := e.o.File
 	if to, err := filepath.EvalSymlinks(path); err == nil {
 		path = to // keep the symlink and replace its target
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".baton-*")
+	err := atomicfile.WriteFunc(path, e.o.Mode, &atomicfile.Owner{UID: e.o.UID, GID: e.o.GID}, func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("write %s: %w", path, err)
-			_ = os.Remove(f.Name())
-		}
-	}()
-
-	_, err = f.Write(content)
-	if err == nil {
-		err = f.Chmod(e.o.Mode)
-	}
-	if err == nil && (e.o.UID >= 0 || e.o.GID >= 0) {
-		err = f.Chown(e.o.UID, e.o.GID)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return nil
 }

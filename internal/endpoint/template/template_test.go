@@ -109,7 +109,7 @@ func TestSet_RendersWithModeAndReloadsOnce(t *testing.T) {
 	if err != nil || info.Mode().Perm() != 0o640 {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
-	if left, err := filepath.Glob(w.path(".baton-*")); err != nil || len(left) > 0 {
+	if left, err := filepath.Glob(w.path(".*")); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 }

@@ -5,6 +5,7 @@ package atomicfile
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,14 +14,35 @@ import (
 // Write atomically replaces the file at path with the content b and the given mode. When it
 // returns, the new content survives a power loss.
 func Write(path string, b []byte, mode fs.FileMode) error {
+	return WriteFunc(path, mode, nil, func(w io.Writer) error {
+		_, err := w.Write(b)
+		return err
+	})
+}
+
+// Owner is the user and group of a file. An ID of -1 keeps the default.
+type Owner struct{ UID, GID int }
+
+// WriteFunc is like Write, but calls write to produce the content, and sets the file's owner unless
+// owner is nil. If write fails, the file stays unchanged.
+func WriteFunc(path string, mode fs.FileMode, owner *Owner, write func(io.Writer) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
 		return err
 	}
 	defer os.Remove(f.Name()) // has no effect after the rename
 
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+	err = write(f)
+	if err == nil {
+		err = f.Chmod(mode)
+	}
+	if err == nil && owner != nil && (owner.UID >= 0 || owner.GID >= 0) {
+		err = f.Chown(owner.UID, owner.GID)
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
 	if err := os.Rename(f.Name(), path); err != nil {

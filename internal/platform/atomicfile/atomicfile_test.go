@@ -2,9 +2,11 @@ package atomicfile
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 )
 
@@ -42,5 +44,50 @@ func TestWrite_ReplacesFileAtomically(t *testing.T) {
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 2 {
 		t.Errorf("unexpected directory entries %v, error %v", left, err)
+	}
+}
+
+func TestWriteFunc_FailureKeepsOldContent(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "pages")
+	if err := Write(path, []byte("old"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	failure := errors.New("the source is unreadable")
+	err := WriteFunc(path, 0o600, nil, func(w io.Writer) error {
+		_, err := io.WriteString(w, "partial")
+		return errors.Join(err, failure)
+	})
+	if !errors.Is(err, failure) {
+		t.Errorf("got error %v, want %v", err, failure)
+	}
+	if b, err := os.ReadFile(path); err != nil || string(b) != "old" {
+		t.Errorf("got content %q, error %v; want the old content", b, err)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
+		t.Errorf("unexpected directory entries %v, error %v", left, err)
+	}
+}
+
+func TestWriteFunc_SetsOwner(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("changing the owner of a file requires root")
+	}
+	path := filepath.Join(t.TempDir(), "pages")
+	for given, want := range map[Owner]Owner{
+		{12, 34}: {12, 34},
+		{-1, 34}: {0, 34},
+		{12, -1}: {12, os.Getegid()},
+	} {
+		if err := WriteFunc(path, 0o640, &given, func(io.Writer) error { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		var info syscall.Stat_t
+		if err := syscall.Stat(path, &info); err != nil {
+			t.Fatal(err)
+		}
+		if got := (Owner{int(info.Uid), int(info.Gid)}); got != want {
+			t.Errorf("owner %v: got %v, want %v", given, got, want)
+		}
 	}
 }

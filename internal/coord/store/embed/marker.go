@@ -50,18 +50,10 @@ func writeMarker(o Options, id types.ID) error {
 	if had, err := os.ReadFile(o.MarkerFile); err == nil && string(had) == string(b) {
 		return nil
 	}
-	dir := filepath.Dir(o.MarkerFile)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Dir(o.MarkerFile), 0o700); err != nil {
 		return wrap(err)
 	}
 	if err := atomicfile.Write(o.MarkerFile, b, 0o600); err != nil {
-		return wrap(err)
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return wrap(err)
-	}
-	if err := errors.Join(d.Sync(), d.Close()); err != nil {
 		return wrap(err)
 	}
 	return nil

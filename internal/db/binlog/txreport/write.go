@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
 // reportWriter is a transactionSink that writes all files of one report in a single pass over the
@@ -155,17 +157,8 @@ func copyFile(from, to string) error {
 		return err
 	}
 	defer in.Close()
-	out, err := os.CreateTemp(filepath.Dir(to), ".copy-") // mode 0600
-	if err != nil {
+	return atomicfile.WriteFunc(to, 0o600, nil, func(out io.Writer) error {
+		_, err := io.Copy(out, in)
 		return err
-	}
-	defer os.Remove(out.Name()) // has no effect after the rename
-	_, err = io.Copy(out, in)
-	if err == nil {
-		err = out.Sync()
-	}
-	if err = errors.Join(err, out.Close()); err != nil {
-		return err
-	}
-	return os.Rename(out.Name(), to)
+	})
 }
