@@ -3,59 +3,54 @@ package datadir
 import (
 	"context"
 	"io"
+	"math"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// NewRateLimitedWriter returns a writer that limits the throughput to w. It calls rate before each
+// NewRateLimitedWriter returns a writer that limits the throughput to w. It calls limit before each
 // chunk to get the current limit in bytes per second, where 0 means no limit. A write returns early
 // when ctx ends.
-func NewRateLimitedWriter(ctx context.Context, w io.Writer, rate func() int64) io.Writer {
-	return &rateLimitedWriter{ctx: ctx, to: w, rate: rate}
+func NewRateLimitedWriter(ctx context.Context, w io.Writer, limit func() int64) io.Writer {
+	// The bucket starts full, so that the first chunk does not wait.
+	return &rateLimitedWriter{ctx: ctx, to: w, limit: limit, bucket: rate.NewLimiter(0, math.MaxInt)}
 }
 
 type rateLimitedWriter struct {
-	ctx  context.Context // stored because io.Writer has no context parameter
-	to   io.Writer
-	rate func() int64
-	next time.Time // earliest time at which the next chunk may be written
+	ctx    context.Context // stored because io.Writer has no context parameter
+	to     io.Writer
+	limit  func() int64
+	bucket *rate.Limiter
 }
 
-// Write writes b in chunks that take a quarter of a second each, so that the reader never waits
-// long for data.
-func (p *rateLimitedWriter) Write(b []byte) (n int, err error) {
-	for len(b) > 0 {
-		rate := p.rate()
-		chunk := b
-		if maxChunk := max(rate/4, 1); rate > 0 && int64(len(chunk)) > maxChunk {
-			chunk = chunk[:maxChunk]
-		}
-		if err := p.wait(rate > 0); err != nil {
+func (w *rateLimitedWriter) Write(b []byte) (n int, err error) {
+	for n < len(b) && err == nil {
+		size := w.waitForChunk(len(b) - n)
+		if err := w.ctx.Err(); err != nil {
 			return n, err
 		}
-		done, err := p.to.Write(chunk)
-		n += done
-		if err != nil {
-			return n, err
-		}
-		if rate > 0 {
-			p.next = p.next.Add(time.Duration(float64(done) / float64(rate) * float64(time.Second)))
-		}
-		b = b[done:]
+		size, err = w.to.Write(b[n : n+size])
+		n += size
 	}
-	return n, nil
+	return n, err
 }
 
-// wait blocks until the next chunk may be written. Idle time does not allow a later burst.
-func (p *rateLimitedWriter) wait(limited bool) error {
-	now := time.Now()
-	if !limited || p.next.Before(now) {
-		p.next = now
-		return p.ctx.Err()
+// waitForChunk waits until the next chunk may be written or the context ends, and returns the size
+// of the chunk. A chunk takes at most a quarter of a second, so the reader never waits long for
+// data, and idle time allows a burst of only one chunk.
+func (w *rateLimitedWriter) waitForChunk(remaining int) int {
+	limit := w.limit()
+	if limit <= 0 {
+		return remaining
 	}
-	if !clock.Sleep(p.ctx, p.next.Sub(now)) {
-		return p.ctx.Err()
-	}
-	return nil
+	maxChunk := int(min(max(limit/4, 1), math.MaxInt32))
+	w.bucket.SetLimit(rate.Limit(limit))
+	w.bucket.SetBurst(maxChunk)
+	size := min(remaining, maxChunk)
+	// WaitN is not used, because it fails before the context's deadline and with an error of its own.
+	clock.Sleep(w.ctx, w.bucket.ReserveN(time.Now(), size).Delay())
+	return size
 }

@@ -4,12 +4,10 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"sync"
 	"time"
 
 	"github.com/miekg/dns"
-
-	"github.com/baton-db/baton/internal/core/cluster"
+	"golang.org/x/time/rate"
 )
 
 // The sustained query rate and the burst size. The DNS server runs in the process that renews the
@@ -24,27 +22,12 @@ const rejectRateLimited rejectReason = "too many at a time"
 
 var errRateLimited = errors.New("DNS query rate limit exceeded")
 
-// rateLimiter is a token bucket that allows maxQueriesPerSecond queries per second.
-type rateLimiter struct {
-	mu        sync.Mutex
-	tokens    float64
-	updatedAt cluster.Instant // when tokens was last updated; 0 before the first query
-}
+func newQueryLimiter() *rate.Limiter { return rate.NewLimiter(maxQueriesPerSecond, maxQueryBurst) }
 
-func (p *rateLimiter) allow(now cluster.Instant) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.updatedAt == 0 {
-		p.tokens = maxQueryBurst
-	} else if now > p.updatedAt {
-		p.tokens = min(maxQueryBurst, p.tokens+now.Sub(p.updatedAt).Seconds()*maxQueriesPerSecond)
-	}
-	p.updatedAt = max(p.updatedAt, now)
-	if p.tokens < 1 {
-		return false
-	}
-	p.tokens--
-	return true
+// allowQuery reports whether one more query is within the rate limit.
+func (s *Server) allowQuery() bool {
+	// The limiter uses only differences between times, so the clock's origin does not matter.
+	return s.limiter.AllowN(time.Unix(0, int64(s.o.Now())), 1)
 }
 
 // rateLimitedReader drops queries that exceed the rate limit, before they are parsed.
@@ -55,7 +38,7 @@ type rateLimitedReader struct {
 
 func (p rateLimitedReader) ReadUDP(conn *net.UDPConn, timeout time.Duration) ([]byte, *dns.SessionUDP, error) {
 	m, from, err := p.Reader.ReadUDP(conn, timeout)
-	if err != nil || p.s.limiter.allow(p.s.o.Now()) {
+	if err != nil || p.s.allowQuery() {
 		return m, from, err
 	}
 	p.s.rejections.count(rejectRateLimited, ipOf(from.RemoteAddr()), nil)
@@ -64,7 +47,7 @@ func (p rateLimitedReader) ReadUDP(conn *net.UDPConn, timeout time.Duration) ([]
 
 func (p rateLimitedReader) ReadTCP(conn net.Conn, timeout time.Duration) ([]byte, error) {
 	m, err := p.Reader.ReadTCP(conn, timeout)
-	if err != nil || p.s.limiter.allow(p.s.o.Now()) {
+	if err != nil || p.s.allowQuery() {
 		return m, err
 	}
 	p.s.rejections.count(rejectRateLimited, ipOf(conn.RemoteAddr()), nil)

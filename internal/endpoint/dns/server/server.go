@@ -14,6 +14,7 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/net/netutil"
+	"golang.org/x/time/rate"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/clock"
@@ -37,7 +38,7 @@ type Server struct {
 	o          Options
 	current    atomic.Pointer[zoneContents] // nil until the first snapshot
 	rejections rejectionLog
-	limiter    rateLimiter
+	limiter    *rate.Limiter
 	changes    []chan struct{} // one for each secondary
 }
 
@@ -46,7 +47,7 @@ func New(o Options) *Server {
 	if o.Now == nil {
 		o.Now = clock.Now
 	}
-	s := &Server{o: o, rejections: rejectionLog{log: o.Log, now: o.Now}}
+	s := &Server{o: o, rejections: rejectionLog{log: o.Log, now: o.Now}, limiter: newQueryLimiter()}
 	for range o.Secondaries {
 		s.changes = append(s.changes, make(chan struct{}, 1))
 	}

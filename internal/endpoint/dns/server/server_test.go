@@ -286,11 +286,11 @@ func TestSendNotify_ReportsRejectionAndTimeout(t *testing.T) {
 }
 
 func TestRateLimiter_DropsExcessQueries(t *testing.T) {
-	var p rateLimiter
 	now := cluster.Instant(1000)
+	s := New(Options{Now: func() cluster.Instant { return now }})
 	burst := func() (n int) {
 		for range 3 * maxQueryBurst {
-			if p.allow(now) {
+			if s.allowQuery() {
 				n++
 			}
 		}
