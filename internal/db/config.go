@@ -41,7 +41,7 @@ func (c Config) Validate() error {
 	require(c.Socket != "", "the path of the server's Unix socket is not set")
 	require(c.Agent.User != "", "the agent's database user is not set")
 	require(c.Writer.User != "", "the write probe's database user is not set")
-	require(c.Writer.User != c.Agent.User, "the write probe needs a separate account that cannot bypass read_only")
+	require(c.Writer.User == "" || c.Writer.User != c.Agent.User, "the write probe needs a separate account that cannot bypass read_only")
 	require(c.NodeOf != nil, "NodeOf is not set, so cluster nodes cannot be distinguished from foreign sources")
 	return errors.Join(missing...)
 }
