@@ -71,12 +71,15 @@ func FuzzRequest(f *testing.F) {
 		}))
 
 		r := httptest.NewRequest(http.MethodPost, "https://db1"+pathRoot+url.PathEscape(path), bytes.NewReader(body))
-		r.TLS = &tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{
-			{{Subject: pkix.Name{CommonName: from}, DNSNames: []string{from}}}}}
+		chain := []*x509.Certificate{{Subject: pkix.Name{CommonName: from}, DNSNames: []string{from}}}
+		r.TLS = &tls.ConnectionState{PeerCertificates: chain, VerifiedChains: [][]*x509.Certificate{chain}}
 		w := httptest.NewRecorder()
 		l.mux.ServeHTTP(w, r)
 		var q fuzzRequest
 		readable := json.Unmarshal(body, &q) == nil
+		if valid := from == "db2" && (path == "ask" || path == "stream") && readable && len(body) <= maxBodyBytes; valid != (calls == 1) {
+			t.Errorf("request %q from %q to %q: %d handler calls, status %d", body, from, path, calls, w.Code)
+		}
 		switch w.Code {
 		case http.StatusOK:
 			if path == "ask" && (!readable || calls != 1) {
