@@ -18,7 +18,7 @@ import (
 // the receiver and returns true; the relay log is kept because the applier is running. Otherwise it
 // applies the backlog if that must not be discarded.
 func (s *session) resumeOrApply(ctx context.Context, source db.Source) (done bool, err error) {
-	if err := s.stopReceiverThread(ctx); err != nil {
+	if err := s.replica.StopReceiverIfRunning(ctx); err != nil {
 		return false, err
 	}
 	if !source.KnownGTIDs.IsZero() {
@@ -118,7 +118,7 @@ func isApplier(thread map[string]string) bool {
 // channel.
 func canInterrupt(ctx context.Context, l *sqlbase.Connection) (bool, error) {
 	r, err := queryReplicaStatus(ctx, l)
-	if err != nil || len(r.namedChannels) > 0 {
+	if err != nil || len(r.NamedChannels) > 0 {
 		return false, err
 	}
 	other, err := l.Query(ctx, `SELECT 1 FROM information_schema.tables WHERE engine <> 'InnoDB'

@@ -7,7 +7,6 @@ package mariadb
 
 import (
 	"context"
-	"fmt"
 	"sync"
 
 	"github.com/baton-db/baton/internal/core/flavor"
@@ -58,6 +57,7 @@ func Open(c db.Config) (*Server, error) {
 // session is the connection on which failover and switchover steps run.
 type session struct {
 	*sqlbase.Session
+	replica        sqlbase.ReplicaSteps[replicaStatus]
 	server         *Server
 	killTimeoutSet bool // rpl_semi_sync_slave_kill_conn_timeout is already set to 1 s
 }
@@ -68,7 +68,10 @@ var _ db.Session = (*session)(nil)
 func (s *Server) Session(ctx context.Context) (db.Session, error) {
 	shared, err := s.Server.Session(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("server at %s: %w", s.Socket, err)
+		return nil, err
 	}
-	return &session{Session: shared, server: s}, nil
+	n := &session{Session: shared, server: s}
+	n.replica = sqlbase.ReplicaSteps[replicaStatus]{Session: shared, ReadStatus: queryReplicaStatus,
+		ReadPosition: n.readPosition, StopReceiverThread: n.stopReceiverThread, WaitApplied: n.waitApplied}
+	return n, nil
 }

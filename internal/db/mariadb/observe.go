@@ -34,53 +34,33 @@ func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 	return s.RunObservation(ctx, s.observe)
 }
 
-func (s *Server) observe(ctx context.Context, l *sqlbase.Connection) (db.Observation, error) {
-	id, err := s.CachedIdentity(ctx, l)
-	if err != nil {
-		return db.Observation{}, err
-	}
+func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Identity) (sqlbase.Sample, error) {
 	results, err := sqlbase.QueryBatch(ctx, l, observeSQL, 3)
 	if err != nil {
-		return db.Observation{}, err
+		return sqlbase.Sample{}, err
 	}
 	v := results[0][0]
 	r := parseReplicaStatus(results[1])
-	semi := map[string]string{}
-	for _, row := range results[2] {
-		semi[row["Variable_name"]] = row["Value"]
-	}
+	semi := sqlbase.ParseVariables(results[2])
 	executed, err := s.parseExecuted(ctx, v["state"], v["pos"])
 	if err != nil {
-		return db.Observation{}, err
+		return sqlbase.Sample{}, err
 	}
 	received, complete, err := s.receivedGTIDs(ctx, l, r, executed, observeEventLimit)
 	if err != nil {
-		return db.Observation{}, err
+		return sqlbase.Sample{}, err
 	}
 	o := db.Observation{ReceiveToken: r.receiveToken}
 	if o.History, err = sqlbase.ParseHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
-		return db.Observation{}, err
+		return sqlbase.Sample{}, err
 	}
 	if !complete {
 		o.IncompleteReason = "still reading the relay log from before the server's last restart"
 	}
-	var channels []cluster.Channel
-	channels, r.ConflictingChannels = s.SplitChannels(r.namedChannels)
 	o.Server = cluster.ServerFact{
-		State:       cluster.ServerUp,
-		Incarnation: id.Incarnation,
-		Flavor:      id.Flavor,
-		Version:     id.Version,
-		ID:          uint32(sqlbase.ParseNumber(v["server_id"])),
-		ReadOnly:    sqlbase.IsReadOnly(v["read_only"]),
-		BinLog:      id.BinLog,
-		LogUpdates:  id.LogUpdates,
-		Executed:    executed,
-		Channels:    channels,
-		Replica: r.ToFact(s.NodeOf,
-			// After semi-sync is disabled, the replica still acknowledges until its receiver
-			// restarts.
-			sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])),
+		ID:       uint32(sqlbase.ParseNumber(v["server_id"])),
+		ReadOnly: sqlbase.IsReadOnly(v["read_only"]),
+		Executed: executed,
 		SemiSyncSource: cluster.SemiSyncFact{
 			Enabled: sqlbase.IsOn(v["source_semi"]),
 			Active:  sqlbase.IsOn(semi["Rpl_semi_sync_master_status"]),
@@ -92,15 +72,8 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection) (db.Observa
 			}, s.RequiredAcks),
 		},
 	}
-
-	if r.Configured {
-		o.Server.Replica.Received = received
-	}
-	if len(results) > 3 && len(results[3]) > 0 {
-		o.Server.Marker = cluster.Epoch(sqlbase.ParseNumber(results[3][0]["MAX(epoch)"]))
-	}
-	err = s.ReadConnectedReplicas(ctx, l, &o.Server)
-	return o, err
+	return sqlbase.Sample{Observation: o, Replica: r.Replica, Received: received, MarkerResult: results[3:],
+		ReplicaSemiSync: sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])}, nil
 }
 
 // parseExecuted converts gtid_binlog_state and gtid_slave_pos into the executed GTID set.

@@ -24,35 +24,17 @@ import (
 //
 // Turning rpl_semi_sync_slave_enabled off first does not help, so the caller should reject traffic
 // to the source before this call.
-func (s *session) StopReceiver(ctx context.Context) (held db.ReplicaPosition, err error) {
-	err = s.RunStep(ctx, "stop the replication receiver", func() error {
-		if err := s.stopReceiverThread(ctx); err != nil {
-			return err
-		}
-		h, r, err := s.readPosition(ctx)
-		held = h
-		if err := errors.Join(err, r.VerifyReceiverStopped()); err != nil || !r.hasLargePartialTransaction(held) {
-			return err
+func (s *session) StopReceiver(ctx context.Context) (db.ReplicaPosition, error) {
+	return s.replica.StopReceiver(ctx, func(held db.ReplicaPosition, r replicaStatus) error {
+		if !r.hasLargePartialTransaction(held) {
+			return nil
 		}
 		return s.beginRollback(ctx)
 	})
-	return held, err
 }
 
-func (s *session) stopReceiverAndVerify(ctx context.Context) error {
-	if err := s.stopReceiverThread(ctx); err != nil {
-		return err
-	}
-	r, err := queryReplicaStatus(ctx, s.Conn)
-	return errors.Join(err, r.VerifyReceiverStopped())
-}
-
-// stopReceiverThread stops the receiver if it is running. Every election waits for this call.
-func (s *session) stopReceiverThread(ctx context.Context) error {
-	r, err := queryReplicaStatus(ctx, s.Conn)
-	if err != nil || r.IsReceiverStopped() {
-		return err
-	}
+// stopReceiverThread stops a running receiver.
+func (s *session) stopReceiverThread(ctx context.Context, r replicaStatus) error {
 	if !r.IsApplierRunning() {
 		// Starting the applier while the receiver is running keeps the relay log. Later it would
 		// need the workaround in apply.go. If the applier fails, WaitApplied reports it.
@@ -70,19 +52,9 @@ func (s *session) stopReceiverThread(ctx context.Context) error {
 	return s.Exec(ctx, "STOP SLAVE IO_THREAD")
 }
 
-// requireAllApplied stops the receiver and refuses the step if a received transaction is not
-// applied.
-func (s *session) requireAllApplied(ctx context.Context, step string) (replicaStatus, error) {
-	return sqlbase.RequireAllApplied(ctx, step, s.readPosition, s.stopReceiverAndVerify)
-}
-
 // Detach implements db.ReplicaOps.
 func (s *session) Detach(ctx context.Context) error {
-	return s.RunStep(ctx, "remove the replication source", func() error {
-		r, err := s.requireAllApplied(ctx, "RESET SLAVE ALL")
-		if err != nil || !r.Configured {
-			return err
-		}
+	return s.replica.Detach(ctx, "RESET SLAVE ALL", func() error {
 		// The applier may be in the middle of a partially received transaction. Stopping the
 		// applier rolls it back.
 		return s.Exec(ctx, "STOP SLAVE", "RESET SLAVE ALL")
@@ -96,20 +68,13 @@ func (s *session) Detach(ctx context.Context) error {
 // MASTER_USE_GTID=current_pos would do the same at every start of replication, even after an
 // accidental write on the replica.
 func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
-	return s.RunStep(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
-		r, err := queryReplicaStatus(ctx, s.Conn)
-		if err != nil {
-			return err
-		}
-		if err := s.server.CheckNamedChannels(r.namedChannels); err != nil {
-			return err
-		}
+	return s.replica.ReplicateFrom(ctx, source, func(replicaStatus) error {
 		if source.Lagging {
 			if done, err := s.resumeOrApply(ctx, source); done || err != nil {
 				return err
 			}
 		}
-		applied, err := s.requireAllApplied(ctx, "CHANGE MASTER")
+		applied, err := s.replica.RequireAllApplied(ctx, "CHANGE MASTER")
 		if err != nil && !sqlbase.SourceCanResend(err, source) {
 			return err
 		}

@@ -10,28 +10,24 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
+// setReplicaSemiSyncVariable sets whether this server acknowledges received transactions. The
+// change takes effect when the receiver next connects.
+func (s *session) setReplicaSemiSyncVariable(ctx context.Context, on bool) error {
+	return s.Exec(ctx, fmt.Sprintf("SET GLOBAL rpl_semi_sync_slave_enabled = %t", on))
+}
+
 // SetReplicaSemiSync implements db.ReplicaOps.
 func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
-	return s.RunStep(ctx, fmt.Sprintf("set replica semi-sync to %t", on), func() error {
-		if err := s.Exec(ctx, fmt.Sprintf("SET GLOBAL rpl_semi_sync_slave_enabled = %t", on)); err != nil {
-			return err
-		}
+	return s.replica.SetSemiSync(ctx, on, s.setReplicaSemiSyncVariable, func() error {
+		// The applier must be running while the receiver is stopped, or starting the receiver
+		// discards the relay log. stopReceiverThread starts the applier, but the applier may have
+		// failed since.
 		r, err := queryReplicaStatus(ctx, s.Conn)
-		if err != nil || r.IsReceiverStopped() {
-			return err
-		}
-
-		// The receiver reads the setting when it connects. The applier must be running while the
-		// receiver is stopped, or starting the receiver discards the relay log. stopReceiver starts
-		// the applier, but the applier may have failed since.
-		if err := s.stopReceiverAndVerify(ctx); err != nil {
-			return err
-		}
-		if r, err = queryReplicaStatus(ctx, s.Conn); err != nil {
+		if err != nil {
 			return err
 		}
 		if !r.IsApplierRunning() {
-			if _, err := s.requireAllApplied(ctx, "START SLAVE IO_THREAD"); err != nil {
+			if _, err := s.replica.RequireAllApplied(ctx, "START SLAVE IO_THREAD"); err != nil {
 				return err
 			}
 		}
@@ -74,16 +70,9 @@ const ackSettleTime = time.Second
 // connectByFile reconnects to the source by file and offset, if this server is a connected
 // semi-sync replica.
 func (s *session) connectByFile(ctx context.Context) (connected bool, err error) {
-	err = s.RunStep(ctx, "resend the semi-sync acknowledgement", func() error {
-		on, err := s.Conn.QueryValue(ctx, "SELECT @@global.rpl_semi_sync_slave_enabled")
+	err = s.replica.ResendAck(ctx, "rpl_semi_sync_slave_enabled", func() error {
+		r, err := s.drainAndStopReplica(ctx)
 		if err != nil {
-			return err
-		}
-		r, err := queryReplicaStatus(ctx, s.Conn)
-		if err != nil || !sqlbase.IsOn(on) || r.Receiver != "Yes" {
-			return err
-		}
-		if r, err = s.drainAndStopReplica(ctx); err != nil {
 			return err
 		}
 
@@ -110,14 +99,8 @@ func (s *session) restartWithGTIDs(ctx context.Context, r replicaStatus) error {
 // drainAndStopReplica stops the receiver, waits until all received transactions are applied, and
 // stops the applier. It returns the status from just before the applier was stopped.
 func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error) {
-	if err := s.stopReceiverAndVerify(ctx); err != nil {
-		return replicaStatus{}, err
-	}
-	held, r, err := s.readPosition(ctx)
+	r, err := s.replica.Drain(ctx)
 	if err != nil {
-		return r, err
-	}
-	if err := s.waitApplied(ctx, held.Received, nil); err != nil {
 		return r, err
 	}
 

@@ -10,11 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// replicaStatusClause is the status of the server's default replication connection, the only one
+// replicaStatus is the status of the server's default replication connection, the only one
 // that Baton uses.
 type replicaStatus struct {
 	sqlbase.Replica
-	namedChannels []sqlbase.NamedChannel
 
 	received   string // Gtid_IO_Pos, which counts only complete transactions
 	usingGTID  bool
@@ -32,35 +31,22 @@ type replicaStatus struct {
 const showReplicaStatusSQL = "SHOW ALL SLAVES STATUS"
 
 func parseReplicaStatus(status []map[string]string) replicaStatus {
-	var r replicaStatus
-	for _, row := range status {
-		if row["Connection_name"] != "" {
-			r.namedChannels = append(r.namedChannels, sqlbase.NamedChannel{Name: row["Connection_name"], Host: row["Master_Host"], Port: int(sqlbase.ParseNumber(row["Master_Port"])),
-				Receiver: row["Slave_IO_Running"], Applier: row["Slave_SQL_Running"]})
-			continue
-		}
-
-		r.Configured = row["Master_Host"] != ""
-		r.Host, r.Port = row["Master_Host"], int(sqlbase.ParseNumber(row["Master_Port"]))
-		r.User, r.TLS = row["Master_User"], sqlbase.ChannelTLS(row, "Master")
-		r.SourceID = uint32(sqlbase.ParseNumber(row["Master_Server_Id"]))
-		r.Receiver, r.Applier = row["Slave_IO_Running"], row["Slave_SQL_Running"]
-		r.received = row["Gtid_IO_Pos"]
-		r.usingGTID = row["Using_Gtid"] != "No"
-		r.relayFile, r.relayPos = row["Relay_Log_File"], sqlbase.ParseNumber(row["Relay_Log_Pos"])
-		r.sourceFile, r.sourcePos = row["Master_Log_File"], sqlbase.ParseNumber(row["Read_Master_Log_Pos"])
-		r.appliedFile, r.appliedPos = row["Relay_Master_Log_File"], sqlbase.ParseNumber(row["Exec_Master_Log_Pos"])
-		r.Positions = sqlbase.ReadLogPositions(row, "Master")
-		r.heartbeatPeriod = row["Slave_heartbeat_period"]
-		r.IOErrno, r.IOError = int(sqlbase.ParseNumber(row["Last_IO_Errno"])), row["Last_IO_Error"]
-		r.Delay = int(sqlbase.ParseNumber(row["SQL_Delay"]))
-		r.SQLErrno, r.SQLError = int(sqlbase.ParseNumber(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
-
-		// Any data from the source changes one of these values. A heartbeat changes the first, and
-		// part of a transaction changes the next two.
-		r.receiveToken = strings.Join([]string{row["Slave_received_heartbeats"], row["Master_Log_File"],
-			row["Read_Master_Log_Pos"], r.received}, " ")
+	common, row := sqlbase.ParseReplica(status, sqlbase.ReplicaColumns{Channel: "Connection_name", Source: "Master", Replica: "Slave"})
+	r := replicaStatus{Replica: common}
+	if row == nil {
+		return r
 	}
+	r.received = row["Gtid_IO_Pos"]
+	r.usingGTID = row["Using_Gtid"] != "No"
+	r.relayFile, r.relayPos = row["Relay_Log_File"], sqlbase.ParseNumber(row["Relay_Log_Pos"])
+	r.sourceFile, r.sourcePos = row["Master_Log_File"], sqlbase.ParseNumber(row["Read_Master_Log_Pos"])
+	r.appliedFile, r.appliedPos = row["Relay_Master_Log_File"], sqlbase.ParseNumber(row["Exec_Master_Log_Pos"])
+	r.heartbeatPeriod = row["Slave_heartbeat_period"]
+
+	// Any data from the source changes one of these values. A heartbeat changes the first, and part
+	// of a transaction changes the next two.
+	r.receiveToken = strings.Join([]string{row["Slave_received_heartbeats"], row["Master_Log_File"],
+		row["Read_Master_Log_Pos"], r.received}, " ")
 	return r
 }
 

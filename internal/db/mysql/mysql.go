@@ -8,7 +8,6 @@ package mysql
 
 import (
 	"context"
-	"fmt"
 	"sync"
 
 	"github.com/baton-db/baton/internal/core/flavor"
@@ -66,7 +65,8 @@ func Open(c db.Config) (*Server, error) {
 // session is the connection on which failover and switchover steps run.
 type session struct {
 	*sqlbase.Session
-	server *Server
+	replica sqlbase.ReplicaSteps[replicaStatus]
+	server  *Server
 }
 
 var _ db.Session = (*session)(nil)
@@ -75,7 +75,10 @@ var _ db.Session = (*session)(nil)
 func (s *Server) Session(ctx context.Context) (db.Session, error) {
 	shared, err := s.Server.Session(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("server at %s: %w", s.Socket, err)
+		return nil, err
 	}
-	return &session{Session: shared, server: s}, nil
+	n := &session{Session: shared, server: s}
+	n.replica = sqlbase.ReplicaSteps[replicaStatus]{Session: shared, ReadStatus: queryReplicaStatus,
+		ReadPosition: n.readPosition, StopReceiverThread: n.stopReceiverThread, WaitApplied: n.waitApplied}
+	return n, nil
 }

@@ -37,52 +37,32 @@ func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 	return s.RunObservation(ctx, s.observe)
 }
 
-func (s *Server) observe(ctx context.Context, l *sqlbase.Connection) (db.Observation, error) {
-	id, err := s.CachedIdentity(ctx, l)
-	if err != nil {
-		return db.Observation{}, err
-	}
+func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Identity) (sqlbase.Sample, error) {
 	s.superReadOnlyMu.RLock()
 	began := time.Now()
 	results, err := sqlbase.QueryBatch(ctx, l, observeSQL, 4)
 	s.superReadOnlyMu.RUnlock()
 	if err != nil {
-		return db.Observation{}, err
+		return sqlbase.Sample{}, err
 	}
-	r, v, semi := parseReplicaStatus(results[0]), results[1][0], map[string]string{}
-	for _, row := range append(results[2], results[3]...) {
-		semi[row["Variable_name"]] = row["Value"]
-	}
+	r, v, semi := parseReplicaStatus(results[0]), results[1][0], sqlbase.ParseVariables(results[2], results[3])
 	s.mu.Lock()
 	readOnly := sqlbase.IsOn(v["read_only"]) && began.After(s.cache.readOnlyUnreliableUntil)
 	executed, err := s.cache.executedSet(v["executed"], v["owned"], r.Configured)
 	s.mu.Unlock()
 	if err != nil {
-		return db.Observation{}, err
+		return sqlbase.Sample{}, err
 	}
 	o := db.Observation{ReceiveToken: v["heartbeat"] + " " + r.receiverPosition}
 	if o.History, err = sqlbase.ParseHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
-		return db.Observation{}, err
+		return sqlbase.Sample{}, err
 	}
-	var channels []cluster.Channel
-	channels, r.ConflictingChannels = s.SplitChannels(r.namedChannels)
 	o.Server = cluster.ServerFact{
-		UUID:        v["uuid"],
-		Purged:      o.History.Base,
-		State:       cluster.ServerUp,
-		Incarnation: id.Incarnation,
-		Flavor:      id.Flavor,
-		Version:     id.Version,
-		ID:          uint32(sqlbase.ParseNumber(v["server_id"])),
-		ReadOnly:    readOnly,
-		BinLog:      id.BinLog,
-		LogUpdates:  id.LogUpdates,
-		Executed:    executed,
-		Channels:    channels,
-		Replica: r.ToFact(s.NodeOf,
-			// After semi-sync is disabled, the replica still acknowledges until its receiver
-			// restarts.
-			sqlbase.IsOn(semi["rpl_semi_sync_replica_enabled"]) || sqlbase.IsOn(semi["Rpl_semi_sync_replica_status"])),
+		UUID:     v["uuid"],
+		Purged:   o.History.Base,
+		ID:       uint32(sqlbase.ParseNumber(v["server_id"])),
+		ReadOnly: readOnly,
+		Executed: executed,
 		SemiSyncSource: cluster.SemiSyncFact{
 			Enabled:     sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]),
 			Active:      sqlbase.IsOn(semi["Rpl_semi_sync_source_status"]),
@@ -92,18 +72,14 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection) (db.Observa
 			WeakSetting: sqlbase.WeakSemiSyncSettings(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.RequiredAcks),
 		},
 	}
-
+	sample := sqlbase.Sample{Observation: o, Replica: r.Replica, MarkerResult: results[4:],
+		ReplicaSemiSync: sqlbase.IsOn(semi["rpl_semi_sync_replica_enabled"]) || sqlbase.IsOn(semi["Rpl_semi_sync_replica_status"])}
 	if r.Configured {
 		received, err := gtid.Parse(r.received)
 		if err != nil {
-			return db.Observation{}, fmt.Errorf("parse the received GTID set: %w", err)
+			return sqlbase.Sample{}, fmt.Errorf("parse the received GTID set: %w", err)
 		}
-		o.Server.Replica.Received = executed.Union(received)
+		sample.Received = executed.Union(received)
 	}
-
-	if len(results) > 4 && len(results[4]) > 0 {
-		o.Server.Marker = cluster.Epoch(sqlbase.ParseNumber(results[4][0]["MAX(epoch)"]))
-	}
-	err = s.ReadConnectedReplicas(ctx, l, &o.Server)
-	return o, err
+	return sample, nil
 }

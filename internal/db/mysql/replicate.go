@@ -18,39 +18,13 @@ import (
 // On 9.7 it takes 15 ms, even if the source is frozen or traffic to it is rejected. It takes 2 s if
 // the receiver is connecting to a frozen source and waiting for its handshake. Rejecting traffic at
 // that point does not help, but destroying the connection reduces the time to 15 ms.
-func (s *session) StopReceiver(ctx context.Context) (held db.ReplicaPosition, err error) {
-	err = s.RunStep(ctx, "stop the replication receiver", func() error {
-		if err := s.stopReceiverThread(ctx); err != nil {
-			return err
-		}
-		h, r, err := s.readPosition(ctx)
-		held = h
-		return errors.Join(err, r.VerifyReceiverStopped())
-	})
-	return held, err
+func (s *session) StopReceiver(ctx context.Context) (db.ReplicaPosition, error) {
+	return s.replica.StopReceiver(ctx, nil)
 }
 
-func (s *session) stopReceiverAndVerify(ctx context.Context) error {
-	if err := s.stopReceiverThread(ctx); err != nil {
-		return err
-	}
-	r, err := queryReplicaStatus(ctx, s.Conn)
-	return errors.Join(err, r.VerifyReceiverStopped())
-}
-
-// stopReceiverThread stops the receiver if it is running. Every election waits for this call.
-func (s *session) stopReceiverThread(ctx context.Context) error {
-	r, err := queryReplicaStatus(ctx, s.Conn)
-	if err != nil || r.IsReceiverStopped() {
-		return err
-	}
+// stopReceiverThread stops a running receiver.
+func (s *session) stopReceiverThread(ctx context.Context, _ replicaStatus) error {
 	return s.Exec(ctx, "STOP REPLICA IO_THREAD"+defaultChannelClause)
-}
-
-// requireAllApplied stops the receiver and refuses the step if a received transaction is not
-// applied.
-func (s *session) requireAllApplied(ctx context.Context, step string) (replicaStatus, error) {
-	return sqlbase.RequireAllApplied(ctx, step, s.readPosition, s.stopReceiverAndVerify)
 }
 
 // applierStopGrace is how long the applier gets to stop before its workers are killed.
@@ -168,11 +142,7 @@ func (s *session) waitApplied(ctx context.Context, want gtid.Set, progress func(
 
 // Detach implements db.ReplicaOps.
 func (s *session) Detach(ctx context.Context) error {
-	return s.RunStep(ctx, "remove the replication source", func() error {
-		r, err := s.requireAllApplied(ctx, "RESET REPLICA ALL")
-		if err != nil || !r.Configured {
-			return err
-		}
+	return s.replica.Detach(ctx, "RESET REPLICA ALL", func() error {
 		if err := s.stopApplier(ctx); err != nil {
 			return err
 		}
@@ -183,17 +153,10 @@ func (s *session) Detach(ctx context.Context) error {
 // ReplicateFrom implements db.ReplicaOps. The two servers determine the start position from their
 // GTID sets, regardless of which server wrote the transactions.
 func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
-	return s.RunStep(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
-		r, err := queryReplicaStatus(ctx, s.Conn)
-		if err != nil {
-			return err
-		}
-		if err := s.server.CheckNamedChannels(r.namedChannels); err != nil {
-			return err
-		}
+	return s.replica.ReplicateFrom(ctx, source, func(r replicaStatus) (err error) {
 		if source.Lagging {
-			err = s.stopReceiverAndVerify(ctx)
-		} else if _, err = s.requireAllApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.SourceCanResend(err, source) {
+			err = s.replica.StopReceiverAndVerify(ctx)
+		} else if _, err = s.replica.RequireAllApplied(ctx, "CHANGE REPLICATION SOURCE"); sqlbase.SourceCanResend(err, source) {
 			err = nil
 		}
 		if err != nil {
@@ -259,7 +222,7 @@ func (s *session) repointReceiver(ctx context.Context, source db.Source) (done b
 //
 // A server that was killed while several workers were applying permanently refuses to change its
 // source, even with GTIDs, so the function resets the channel. This discards no data, because all
-// received transactions are applied (see requireAllApplied). Transactions that the workers had not
+// received transactions are applied (see RequireAllApplied). Transactions that the workers had not
 // reached are missing from the GTID set, and the source sends them again. The same applies to a
 // server that lost its relay log in a power failure, which it may report only at START REPLICA.
 func (s *session) startReplication(ctx context.Context, source db.Source) error {

@@ -21,18 +21,7 @@ func (s *session) setReplicaSemiSyncVariable(ctx context.Context, on bool) error
 
 // SetReplicaSemiSync implements db.ReplicaOps.
 func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
-	return s.RunStep(ctx, fmt.Sprintf("set replica semi-sync to %t", on), func() error {
-		if err := s.setReplicaSemiSyncVariable(ctx, on); err != nil {
-			return err
-		}
-		r, err := queryReplicaStatus(ctx, s.Conn)
-		if err != nil || r.IsReceiverStopped() {
-			return err
-		}
-		// The receiver reads the setting when it connects.
-		if err := s.stopReceiverAndVerify(ctx); err != nil {
-			return err
-		}
+	return s.replica.SetSemiSync(ctx, on, s.setReplicaSemiSyncVariable, func() error {
 		return s.Exec(ctx, "START REPLICA IO_THREAD"+defaultChannelClause)
 	})
 }
@@ -49,19 +38,9 @@ func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
 // keeps writing would complete only one commit per call.
 func (s *session) ResendAck(ctx context.Context) error {
 	connected := false
-	err := s.RunStep(ctx, "resend the semi-sync acknowledgement", func() error {
-		on, err := s.Conn.QueryValue(ctx, "SELECT @@global.rpl_semi_sync_replica_enabled")
-		if sqlbase.ErrorCode(err) == sqlbase.ErUnknownVariable {
-			return nil
-		}
+	err := s.replica.ResendAck(ctx, "rpl_semi_sync_replica_enabled", func() error {
+		r, err := s.drainAndStopReplica(ctx)
 		if err != nil {
-			return err
-		}
-		r, err := queryReplicaStatus(ctx, s.Conn)
-		if err != nil || !sqlbase.IsOn(on) || r.Receiver != "Yes" {
-			return err
-		}
-		if r, err = s.drainAndStopReplica(ctx); err != nil {
 			return err
 		}
 		positionClause := "SOURCE_AUTO_POSITION = 1"
@@ -92,14 +71,8 @@ const ackSettleTime = 1200 * time.Millisecond
 // stops the applier. It returns the resulting status, in which the receiver's position can be
 // inside a transaction but the applier's cannot.
 func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error) {
-	if err := s.stopReceiverAndVerify(ctx); err != nil {
-		return replicaStatus{}, err
-	}
-	held, r, err := s.readPosition(ctx)
+	r, err := s.replica.Drain(ctx)
 	if err != nil {
-		return r, err
-	}
-	if err := s.waitApplied(ctx, held.Received, nil); err != nil {
 		return r, err
 	}
 	if err := s.stopApplier(ctx); err != nil {

@@ -11,11 +11,10 @@ import (
 	"github.com/baton-db/baton/internal/db/sqlbase"
 )
 
-// replicaStatusClause is the status of the server's default replication channel, the only one that
+// replicaStatus is the status of the server's default replication channel, the only one that
 // Baton uses.
 type replicaStatus struct {
 	sqlbase.Replica
-	namedChannels []sqlbase.NamedChannel
 
 	autoPosition     bool   // the channel uses GTID auto-positioning
 	received         string // Retrieved_Gtid_Set, which counts only complete transactions
@@ -31,27 +30,15 @@ const defaultChannelClause = " FOR CHANNEL ''"
 const showReplicaStatusSQL = "SHOW REPLICA STATUS"
 
 func parseReplicaStatus(status []map[string]string) replicaStatus {
-	var r replicaStatus
-	for _, row := range status {
-		if channel := row["Channel_Name"]; channel != "" {
-			r.namedChannels = append(r.namedChannels, sqlbase.NamedChannel{Name: channel, Host: row["Source_Host"], Port: int(sqlbase.ParseNumber(row["Source_Port"])),
-				Receiver: row["Replica_IO_Running"], Applier: row["Replica_SQL_Running"]})
-			continue
-		}
-		r.Configured = row["Source_Host"] != ""
-		r.Host, r.Port = row["Source_Host"], int(sqlbase.ParseNumber(row["Source_Port"]))
-		r.User, r.TLS = row["Source_User"], sqlbase.ChannelTLS(row, "Source")
-		r.SourceID = uint32(sqlbase.ParseNumber(row["Source_Server_Id"]))
-		r.Receiver, r.Applier = row["Replica_IO_Running"], row["Replica_SQL_Running"]
-		r.autoPosition = row["Auto_Position"] == "1"
-		r.received = row["Retrieved_Gtid_Set"]
-		r.appliedFile, r.appliedPos = row["Relay_Source_Log_File"], sqlbase.ParseNumber(row["Exec_Source_Log_Pos"])
-		r.Positions = sqlbase.ReadLogPositions(row, "Source")
-		r.IOErrno, r.IOError = int(sqlbase.ParseNumber(row["Last_IO_Errno"])), row["Last_IO_Error"]
-		r.Delay = int(sqlbase.ParseNumber(row["SQL_Delay"]))
-		r.SQLErrno, r.SQLError = int(sqlbase.ParseNumber(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
-		r.receiverPosition = strings.Join([]string{row["Source_Log_File"], row["Read_Source_Log_Pos"], r.received}, " ")
+	common, row := sqlbase.ParseReplica(status, sqlbase.ReplicaColumns{Channel: "Channel_Name", Source: "Source", Replica: "Replica"})
+	r := replicaStatus{Replica: common}
+	if row == nil {
+		return r
 	}
+	r.autoPosition = row["Auto_Position"] == "1"
+	r.received = row["Retrieved_Gtid_Set"]
+	r.appliedFile, r.appliedPos = row["Relay_Source_Log_File"], sqlbase.ParseNumber(row["Exec_Source_Log_Pos"])
+	r.receiverPosition = strings.Join([]string{row["Source_Log_File"], row["Read_Source_Log_Pos"], r.received}, " ")
 	return r
 }
 

@@ -14,9 +14,9 @@ type NamedChannel struct {
 	Receiver, Applier string // the thread states, with the same values as in Replica
 }
 
-// SplitChannels separates the channels whose source is outside the cluster from those whose source
+// splitChannels separates the channels whose source is outside the cluster from those whose source
 // is a cluster node. The latter conflict with Baton's own channel and are returned as text.
-func (s *Server) SplitChannels(named []NamedChannel) (outside []cluster.Channel, fromNodes []string) {
+func (s *Server) splitChannels(named []NamedChannel) (outside []cluster.Channel, fromNodes []string) {
 	for _, n := range named {
 		c := cluster.Channel{Name: n.Name, Source: fmt.Sprintf("%s:%d", n.Host, n.Port),
 			Running: n.Receiver != "No" || n.Applier != "No"}
@@ -29,10 +29,10 @@ func (s *Server) SplitChannels(named []NamedChannel) (outside []cluster.Channel,
 	return outside, fromNodes
 }
 
-// CheckNamedChannels returns an error if a named channel replicates from a cluster node. Baton does
+// checkNamedChannels returns an error if a named channel replicates from a cluster node. Baton does
 // not configure replication in that case.
-func (s *Server) CheckNamedChannels(named []NamedChannel) error {
-	if _, fromNodes := s.SplitChannels(named); len(fromNodes) > 0 {
+func (s *Server) checkNamedChannels(named []NamedChannel) error {
+	if _, fromNodes := s.splitChannels(named); len(fromNodes) > 0 {
 		return RefusalError(fromNodes[0] + " replicates from a cluster node, but Baton uses only the default channel: remove the named channel")
 	}
 	return nil

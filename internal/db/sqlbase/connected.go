@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ReadConnectedReplicas adds the registered replicas to f if at least one semi-sync replica is
+// readConnectedReplicas adds the registered replicas to f if at least one semi-sync replica is
 // connected. If the server refuses the statement, the replicas stay unknown.
-func (s *Server) ReadConnectedReplicas(ctx context.Context, l *Connection, f *cluster.ServerFact) error {
+func (s *Server) readConnectedReplicas(ctx context.Context, l *Connection, f *cluster.ServerFact) error {
 	if f.SemiSyncSource.Clients == 0 {
 		return nil
 	}

@@ -1,7 +1,6 @@
 package sqlbase
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,22 +14,54 @@ import (
 // Replica contains the replication status fields that all flavors report for the default channel,
 // the only one that Baton uses.
 type Replica struct {
-	Configured          bool
-	Host                string
-	Port                int
-	User                string
-	TLS                 cluster.ChannelTLS
-	SourceID            uint32 // server_id
-	Receiver            string // No, Connecting or Yes; on MariaDB also Preparing
-	Applier             string // No or Yes
-	IOErrno             int
-	IOError             string
-	SQLErrno            int
-	SQLError            string
-	Delay               int      // configured replication delay in seconds
-	ConflictingChannels []string // named channels whose source is a node; see SplitChannels
-	Positions           LogPositions
+	Configured    bool
+	Host          string
+	Port          int
+	User          string
+	TLS           cluster.ChannelTLS
+	SourceID      uint32 // server_id
+	Receiver      string // No, Connecting or Yes; on MariaDB also Preparing
+	Applier       string // No or Yes
+	IOErrno       int
+	IOError       string
+	SQLErrno      int
+	SQLError      string
+	Delay         int // configured replication delay in seconds
+	NamedChannels []NamedChannel
+	Positions     LogPositions
 }
+
+// ReplicaColumns contains the flavor-specific parts of the column names of the replication status.
+type ReplicaColumns struct {
+	Channel string // the column with the channel's name
+	Source  string // "Master" or "Source"
+	Replica string // "Slave" or "Replica"
+}
+
+// ParseReplica parses the replication status, which has one row per channel. It also returns the
+// row of the default channel, or nil if there is none.
+func ParseReplica(rows []map[string]string, c ReplicaColumns) (r Replica, defaultRow map[string]string) {
+	for _, row := range rows {
+		host, port := row[c.Source+"_Host"], int(ParseNumber(row[c.Source+"_Port"]))
+		receiver, applier := row[c.Replica+"_IO_Running"], row[c.Replica+"_SQL_Running"]
+		if name := row[c.Channel]; name != "" {
+			r.NamedChannels = append(r.NamedChannels, NamedChannel{Name: name, Host: host, Port: port, Receiver: receiver, Applier: applier})
+			continue
+		}
+		defaultRow = row
+		r.Configured = host != ""
+		r.Host, r.Port, r.Receiver, r.Applier = host, port, receiver, applier
+		r.User, r.TLS = row[c.Source+"_User"], ChannelTLS(row, c.Source)
+		r.SourceID = uint32(ParseNumber(row[c.Source+"_Server_Id"]))
+		r.Positions = ReadLogPositions(row, c.Source)
+		r.IOErrno, r.IOError = int(ParseNumber(row["Last_IO_Errno"])), row["Last_IO_Error"]
+		r.SQLErrno, r.SQLError = int(ParseNumber(row["Last_SQL_Errno"])), row["Last_SQL_Error"]
+		r.Delay = int(ParseNumber(row["SQL_Delay"]))
+	}
+	return r, defaultRow
+}
+
+func (r Replica) common() Replica { return r }
 
 // IsReceiverStopped reports whether the receiver thread is stopped or replication is not
 // configured.
@@ -39,9 +70,10 @@ func (r Replica) IsReceiverStopped() bool { return r.Receiver == "No" || !r.Conf
 // IsApplierRunning reports whether the applier thread is running.
 func (r Replica) IsApplierRunning() bool { return r.Applier == "Yes" }
 
-// ToFact converts the status to a cluster.ReplicaFact. The caller sets the Received field.
-func (r Replica) ToFact(nodeOf func(string, int) (cluster.NodeName, bool), semiSync bool) cluster.ReplicaFact {
-	f := cluster.ReplicaFact{SemiSync: semiSync, Foreign: strings.Join(r.ConflictingChannels, ", ")}
+// toFact converts the status to a cluster.ReplicaFact. conflicting lists the named channels whose
+// source is a node. The caller sets the Received field.
+func (r Replica) toFact(nodeOf func(string, int) (cluster.NodeName, bool), conflicting []string, semiSync bool) cluster.ReplicaFact {
+	f := cluster.ReplicaFact{SemiSync: semiSync, Foreign: strings.Join(conflicting, ", ")}
 	if !r.Configured {
 		return f
 	}
@@ -49,7 +81,7 @@ func (r Replica) ToFact(nodeOf func(string, int) (cluster.NodeName, bool), semiS
 		f.Source = node
 	} else {
 		f.ExternalSource = fmt.Sprintf("%s:%d", r.Host, r.Port)
-		f.Foreign = strings.Join(append([]string{f.ExternalSource}, r.ConflictingChannels...), ", ")
+		f.Foreign = strings.Join(append([]string{f.ExternalSource}, conflicting...), ", ")
 	}
 
 	f.Receiver, f.Started = r.Receiver == "Yes", !r.IsReceiverStopped()
@@ -71,28 +103,12 @@ func (r Replica) ToFact(nodeOf func(string, int) (cluster.NodeName, bool), semiS
 	return f
 }
 
-// VerifyReceiverStopped returns an error if the receiver is still running after a stop statement.
-func (r Replica) VerifyReceiverStopped() error {
+// verifyReceiverStopped returns an error if the receiver is still running after a stop statement.
+func (r Replica) verifyReceiverStopped() error {
 	if !r.IsReceiverStopped() {
 		return RefusalError("the replication receiver should be stopped, but its state is " + r.Receiver)
 	}
 	return nil
-}
-
-// RequireAllApplied stops the receiver and refuses the step if a received transaction is not
-// applied. A refusal leaves a running receiver unchanged, unless new transactions arrived while it
-// was being stopped. The returned status was read before the executed set, so if it shows a stopped
-// receiver, nothing has arrived since.
-func RequireAllApplied[R interface{ IsReceiverStopped() bool }](ctx context.Context, step string,
-	readPosition func(context.Context) (db.ReplicaPosition, R, error), stop func(context.Context) error) (R, error) {
-	r, err := checkNoBacklog(ctx, step, readPosition)
-	if err != nil || r.IsReceiverStopped() {
-		return r, err
-	}
-	if err := stop(ctx); err != nil {
-		return r, err
-	}
-	return checkNoBacklog(ctx, step, readPosition)
 }
 
 // SourceCanResend reports whether err refused a step only because of unapplied transactions that
@@ -100,15 +116,4 @@ func RequireAllApplied[R interface{ IsReceiverStopped() bool }](ctx context.Cont
 func SourceCanResend(err error, source db.Source) bool {
 	var unapplied *db.UnappliedError
 	return errors.As(err, &unapplied) && source.KnownGTIDs.Contains(unapplied.Missing)
-}
-
-func checkNoBacklog[R any](ctx context.Context, step string, readPosition func(context.Context) (db.ReplicaPosition, R, error)) (R, error) {
-	h, r, err := readPosition(ctx)
-	if err != nil {
-		return r, err
-	}
-	if !h.Executed.Contains(h.Received) {
-		return r, &db.UnappliedError{Step: step, Missing: h.Received.Subtract(h.Executed)}
-	}
-	return r, nil
 }

@@ -89,21 +89,6 @@ func (s *Server) Close() error {
 	return errors.Join(s.ObserveConn.close(), s.ReadProbeConn.close())
 }
 
-// RunObservation calls the driver's read function on the observation connection and returns its
-// result.
-func (s *Server) RunObservation(ctx context.Context, read func(context.Context, *Connection) (db.Observation, error)) (db.Observation,
-	error) {
-	var o db.Observation
-	err := s.ObserveConn.Use(ctx, func(l *Connection) (err error) {
-		o, err = read(ctx, l)
-		return err
-	})
-	if err != nil {
-		return db.Observation{}, fmt.Errorf("observe the server at %s: %w", s.Socket, err)
-	}
-	return o, nil
-}
-
 // WriteMarker implements db.Server.
 func (s *Server) WriteMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error {
 	err := s.writeMarker(ctx, s.DialWriter, func(l *Connection) error {

@@ -25,11 +25,11 @@ type Session struct {
 func (s *Server) Session(ctx context.Context) (*Session, error) {
 	l, err := s.newDialer(s.Agent, false, nil)(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("open a session: %w", err)
+		return nil, fmt.Errorf("server at %s: open a session: %w", s.Socket, err)
 	}
 	if err := acquireSessionLock(ctx, l); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("open a session: %w", err)
+		return nil, fmt.Errorf("server at %s: open a session: %w", s.Socket, err)
 	}
 	return &Session{server: s, Conn: l}, nil
 }

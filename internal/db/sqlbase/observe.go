@@ -1,0 +1,77 @@
+package sqlbase
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// Sample is the result of a driver's flavor-specific observation queries.
+type Sample struct {
+	// Observation is complete except for the server's identity, the replication status, the marker
+	// and the connected replicas. RunObservation adds these.
+	Observation db.Observation
+	Replica     Replica
+	Received    gtid.Set // used only if replication is configured
+	// ReplicaSemiSync is true if replica semi-sync is enabled or still active. After it is disabled,
+	// the replica still acknowledges until its receiver restarts.
+	ReplicaSemiSync bool
+	// MarkerResult contains the result of SelectMarkerSQL. It is empty if that query failed because
+	// Baton's schema is missing.
+	MarkerResult [][]map[string]string
+}
+
+// RunObservation calls the driver's read function on the observation connection and builds an
+// observation from its result.
+func (s *Server) RunObservation(ctx context.Context, read func(context.Context, *Connection, db.Identity) (Sample, error)) (db.Observation, error) {
+	var o db.Observation
+	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
+		id, err := s.CachedIdentity(ctx, l)
+		if err != nil {
+			return err
+		}
+		sample, err := read(ctx, l, id)
+		if err != nil {
+			return err
+		}
+		o = s.buildObservation(id, sample)
+		return s.readConnectedReplicas(ctx, l, &o.Server)
+	})
+	if err != nil {
+		return db.Observation{}, fmt.Errorf("observe the server at %s: %w", s.Socket, err)
+	}
+	return o, nil
+}
+
+func (s *Server) buildObservation(id db.Identity, sample Sample) db.Observation {
+	o := sample.Observation
+	f := &o.Server
+	f.State = cluster.ServerUp
+	f.Incarnation, f.Flavor, f.Version = id.Incarnation, id.Flavor, id.Version
+	f.BinLog, f.LogUpdates = id.BinLog, id.LogUpdates
+
+	var conflicting []string
+	f.Channels, conflicting = s.splitChannels(sample.Replica.NamedChannels)
+	f.Replica = sample.Replica.toFact(s.NodeOf, conflicting, sample.ReplicaSemiSync)
+	if sample.Replica.Configured {
+		f.Replica.Received = sample.Received
+	}
+	if result := sample.MarkerResult; len(result) > 0 && len(result[0]) > 0 {
+		f.Marker = cluster.Epoch(ParseNumber(result[0][0]["MAX(epoch)"]))
+	}
+	return o
+}
+
+// ParseVariables converts results of SHOW VARIABLES and SHOW STATUS to a map from name to value.
+func ParseVariables(results ...[]map[string]string) map[string]string {
+	values := map[string]string{}
+	for _, rows := range results {
+		for _, row := range rows {
+			values[row["Variable_name"]] = row["Value"]
+		}
+	}
+	return values
+}

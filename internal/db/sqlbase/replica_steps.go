@@ -1,0 +1,165 @@
+package sqlbase
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/db"
+)
+
+// ReplicaStatus is a driver's replication status: a struct that embeds Replica.
+type ReplicaStatus interface{ common() Replica }
+
+// ReplicaSteps runs the parts of the db.ReplicaOps steps that are the same for all flavors. The
+// driver provides the flavor-specific operations.
+type ReplicaSteps[R ReplicaStatus] struct {
+	Session *Session
+	// ReadStatus reads the replication status.
+	ReadStatus func(context.Context, *Connection) (R, error)
+	// ReadPosition reads the replication status first and the executed GTID set afterwards.
+	ReadPosition func(context.Context) (db.ReplicaPosition, R, error)
+	// StopReceiverThread stops a receiver that is running according to the given status.
+	StopReceiverThread func(context.Context, R) error
+	// WaitApplied waits until the transactions are applied.
+	WaitApplied func(ctx context.Context, want gtid.Set, progress func(gtid.Set)) error
+}
+
+// StopReceiver runs the step that stops the receiver and returns the replica's position. If after
+// is not nil, it is called at the end of the step.
+func (s ReplicaSteps[R]) StopReceiver(ctx context.Context, after func(db.ReplicaPosition, R) error) (held db.ReplicaPosition, err error) {
+	err = s.Session.RunStep(ctx, "stop the replication receiver", func() (err error) {
+		if err := s.StopReceiverIfRunning(ctx); err != nil {
+			return err
+		}
+		var r R
+		held, r, err = s.ReadPosition(ctx)
+		if err := errors.Join(err, r.common().verifyReceiverStopped()); err != nil || after == nil {
+			return err
+		}
+		return after(held, r)
+	})
+	return held, err
+}
+
+// Detach runs the step that removes the replication source. It calls reset if replication is
+// configured and all received transactions are applied. A refusal names the given statement.
+func (s ReplicaSteps[R]) Detach(ctx context.Context, statement string, reset func() error) error {
+	return s.Session.RunStep(ctx, "remove the replication source", func() error {
+		r, err := s.RequireAllApplied(ctx, statement)
+		if err != nil || !r.common().Configured {
+			return err
+		}
+		return reset()
+	})
+}
+
+// ReplicateFrom runs the step that changes the replication source. It calls change with the current
+// status, unless a named channel replicates from a cluster node.
+func (s ReplicaSteps[R]) ReplicateFrom(ctx context.Context, source db.Source, change func(R) error) error {
+	return s.Session.RunStep(ctx, fmt.Sprintf("replicate from %s", source.Node), func() error {
+		r, err := s.ReadStatus(ctx, s.Session.Conn)
+		if err != nil {
+			return err
+		}
+		if err := s.Session.server.checkNamedChannels(r.common().NamedChannels); err != nil {
+			return err
+		}
+		return change(r)
+	})
+}
+
+// SetSemiSync runs the step that enables or disables replica semi-sync. The receiver reads the
+// setting only when it connects, so a running receiver is stopped and then started again.
+func (s ReplicaSteps[R]) SetSemiSync(ctx context.Context, on bool, setVariable func(context.Context, bool) error, startReceiver func() error) error {
+	return s.Session.RunStep(ctx, fmt.Sprintf("set replica semi-sync to %t", on), func() error {
+		if err := setVariable(ctx, on); err != nil {
+			return err
+		}
+		r, err := s.ReadStatus(ctx, s.Session.Conn)
+		if err != nil || r.common().IsReceiverStopped() {
+			return err
+		}
+		if err := s.StopReceiverAndVerify(ctx); err != nil {
+			return err
+		}
+		return startReceiver()
+	})
+}
+
+// ResendAck runs the step that resends the semi-sync acknowledgement. It calls reconnect only if
+// the receiver is connected and the named variable shows that replica semi-sync is enabled.
+func (s ReplicaSteps[R]) ResendAck(ctx context.Context, variable string, reconnect func() error) error {
+	return s.Session.RunStep(ctx, "resend the semi-sync acknowledgement", func() error {
+		on, err := s.Session.Conn.QueryValue(ctx, "SELECT @@global."+variable)
+		if ErrorCode(err) == ErUnknownVariable {
+			return nil // without the plugin, semi-sync is off
+		}
+		if err != nil {
+			return err
+		}
+		r, err := s.ReadStatus(ctx, s.Session.Conn)
+		if err != nil || !IsOn(on) || r.common().Receiver != "Yes" {
+			return err
+		}
+		return reconnect()
+	})
+}
+
+// Drain stops the receiver and waits until all received transactions are applied. It returns the
+// status from just after the receiver stopped.
+func (s ReplicaSteps[R]) Drain(ctx context.Context) (r R, err error) {
+	if err := s.StopReceiverAndVerify(ctx); err != nil {
+		return r, err
+	}
+	held, r, err := s.ReadPosition(ctx)
+	if err != nil {
+		return r, err
+	}
+	return r, s.WaitApplied(ctx, held.Received, nil)
+}
+
+// StopReceiverAndVerify stops the receiver and checks that the server reports it as stopped.
+func (s ReplicaSteps[R]) StopReceiverAndVerify(ctx context.Context) error {
+	if err := s.StopReceiverIfRunning(ctx); err != nil {
+		return err
+	}
+	r, err := s.ReadStatus(ctx, s.Session.Conn)
+	return errors.Join(err, r.common().verifyReceiverStopped())
+}
+
+// StopReceiverIfRunning stops the receiver if it is running. Every election waits for this call.
+func (s ReplicaSteps[R]) StopReceiverIfRunning(ctx context.Context) error {
+	r, err := s.ReadStatus(ctx, s.Session.Conn)
+	if err != nil || r.common().IsReceiverStopped() {
+		return err
+	}
+	return s.StopReceiverThread(ctx, r)
+}
+
+// RequireAllApplied stops the receiver and refuses the step if a received transaction is not
+// applied. A refusal leaves a running receiver unchanged, unless new transactions arrived while it
+// was being stopped. The returned status was read before the executed set, so if it shows a stopped
+// receiver, nothing has arrived since.
+func (s ReplicaSteps[R]) RequireAllApplied(ctx context.Context, step string) (R, error) {
+	r, err := s.checkNoBacklog(ctx, step)
+	if err != nil || r.common().IsReceiverStopped() {
+		return r, err
+	}
+	if err := s.StopReceiverAndVerify(ctx); err != nil {
+		return r, err
+	}
+	return s.checkNoBacklog(ctx, step)
+}
+
+func (s ReplicaSteps[R]) checkNoBacklog(ctx context.Context, step string) (R, error) {
+	held, r, err := s.ReadPosition(ctx)
+	if err != nil {
+		return r, err
+	}
+	if !held.Executed.Contains(held.Received) {
+		return r, &db.UnappliedError{Step: step, Missing: held.Received.Subtract(held.Executed)}
+	}
+	return r, nil
+}
