@@ -167,11 +167,11 @@ type Client struct {
 }
 
 func (c Client) String() string {
-	doing := "idle"
+	activity := "idle"
 	if c.Query != "" {
-		doing = fmt.Sprintf("running %q", redact.Statement(c.Query))
+		activity = fmt.Sprintf("running %q", redact.Statement(c.Query))
 	}
-	return fmt.Sprintf("%s from %s (connection %d, %s for %s)", c.User, c.Host, c.Thread, doing, c.Age)
+	return fmt.Sprintf("%s from %s (connection %d, %s for %s)", c.User, c.Host, c.Thread, activity, c.Age)
 }
 
 // AckWaiter is a session whose commit is waiting for a semi-sync acknowledgement.

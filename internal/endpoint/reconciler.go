@@ -115,7 +115,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// maxFactAge is how long Observe may keep failing before the state is reported as stale.
+// staleAfter is how long Observe may keep failing before the state is reported as stale.
 const staleAfter = 2 * time.Minute
 
 // reconcileTarget keeps the endpoint pointed at want until ctx ends.
@@ -204,9 +204,9 @@ func (r *Reconciler) standBy(ctx context.Context, local HostLocal) {
 
 // retryAfterDelay returns the retry delay that the error requests, limited to one minute.
 func retryAfterDelay(err error) time.Duration {
-	var asks interface{ RetryAfter() time.Duration }
-	if errors.As(err, &asks) {
-		return min(asks.RetryAfter(), time.Minute)
+	var throttled interface{ RetryAfter() time.Duration }
+	if errors.As(err, &throttled) {
+		return min(throttled.RetryAfter(), time.Minute)
 	}
 	return 0
 }

@@ -29,7 +29,7 @@ type fakeEndpoint struct {
 func (b *fakeEndpoint) call(ctx context.Context, injectedErr *error, do func()) error {
 	b.mu.Lock()
 	b.inFlight++
-	deaf := b.hangs
+	shouldHang := b.hangs
 	b.mu.Unlock()
 	defer func() {
 		b.mu.Lock()
@@ -37,7 +37,7 @@ func (b *fakeEndpoint) call(ctx context.Context, injectedErr *error, do func()) 
 		b.mu.Unlock()
 	}()
 
-	if deaf {
+	if shouldHang {
 		<-ctx.Done()
 		return ctx.Err()
 	}
@@ -241,12 +241,12 @@ func TestReconciler_FailedObserveChangesNothing(t *testing.T) {
 func TestReconciler_JoinsErrorsOnOneLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cause := errors.New("connection refused")
-		b := &fakeEndpoint{setErr: errors.Join(fmt.Errorf("ask 10.0.0.1: %w", cause), errors.New("ask 10.0.0.2: no answer"))}
+		b := &fakeEndpoint{setErr: errors.Join(fmt.Errorf("query 10.0.0.1: %w", cause), errors.New("query 10.0.0.2: no response"))}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
 		synctest.Wait()
 		got := r.lastState()
-		if want := "board points to nowhere, expected db1: set target: ask 10.0.0.1: connection refused; ask 10.0.0.2: no answer"; got.String() != want || !errors.Is(got.Problem, cause) {
+		if want := "board points to nowhere, expected db1: set target: query 10.0.0.1: connection refused; query 10.0.0.2: no response"; got.String() != want || !errors.Is(got.Problem, cause) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
@@ -335,24 +335,24 @@ func (b retryAfterError) Error() string             { return "not now" }
 func (b retryAfterError) RetryAfter() time.Duration { return b.Duration }
 
 func TestReconciler_LimitsRetryAfterToOneMinute(t *testing.T) {
-	for asks, want := range map[time.Duration]int64{0: 4, 25 * time.Second: 2,
+	for retryAfter, want := range map[time.Duration]int64{0: 4, 25 * time.Second: 2,
 		time.Hour: 1} { // retries after 1, 3 and 7 s; after 25 s; after one minute
 		synctest.Test(t, func(t *testing.T) {
-			b := &failingEndpoint{err: retryAfterError{asks}}
+			b := &failingEndpoint{err: retryAfterError{retryAfter}}
 			r := startReconciler(t, b)
 			r.SetTarget(targetDB1())
 			time.Sleep(14 * time.Second)
-			if asks > 0 {
+			if retryAfter > 0 {
 				time.Sleep(16 * time.Second)
 			}
 			synctest.Wait()
 			if tries := b.tries.Load(); tries != want {
-				t.Errorf("asked to wait %s: %d tries, want %d", asks, tries, want)
+				t.Errorf("with Retry-After %s: %d attempts, want %d", retryAfter, tries, want)
 			}
 			time.Sleep(31 * time.Second)
 			synctest.Wait()
 			if b.tries.Load() <= want {
-				t.Errorf("asked to wait %s: not tried again", asks)
+				t.Errorf("with Retry-After %s: no retry", retryAfter)
 			}
 		})
 	}

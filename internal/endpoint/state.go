@@ -51,9 +51,9 @@ func (s State) String() string {
 	return withCause(fmt.Sprintf("%s points to %s, expected %s", s.Name, s.Got, s.Want), s.Problem)
 }
 
-func withCause(text string, why error) string {
-	if why == nil {
+func withCause(text string, reason error) string {
+	if reason == nil {
 		return text
 	}
-	return text + ": " + why.Error()
+	return text + ": " + reason.Error()
 }

@@ -151,7 +151,7 @@ func TestOpen_ClosesGateWhenPortsChange(t *testing.T) {
 func TestRemove_DeletesOnlyOwnTable(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
-	l.host.runCommand("nft", "add table inet somebody; add chain inet somebody input { type filter hook input priority 0; }; add rule inet somebody input tcp dport 22 counter accept")
+	l.host.runCommand("nft", "add table inet unrelated; add chain inet unrelated input { type filter hook input priority 0; }; add rule inet unrelated input tcp dport 22 counter accept")
 	before := l.host.runCommand("nft", "list", "ruleset")
 	g := openGate(l.host, testConfig())
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
@@ -267,7 +267,7 @@ func TestTampering_IgnoresRenewalsAndOtherTables(t *testing.T) {
 	cfg.noOwnerFlag = true
 	g := openGate(l.host, cfg)
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
-	l.host.runCommand("nft", "add table inet somebody; add chain inet somebody c; add table ip baton_bfe-test")
+	l.host.runCommand("nft", "add table inet unrelated; add chain inet unrelated c; add table ip baton_bfe-test")
 	must(t, g.Close(t.Context()))
 	l.host.runCommand("nft", "add chain inet baton_bfe-test last") // this is tampering; notifications arrive in order
 	report := <-g.Tampered()
@@ -280,7 +280,7 @@ func TestTampering_IgnoresRenewalsAndOtherTables(t *testing.T) {
 	default:
 	}
 
-	if rules := l.host.runCommand("nft", "list", "ruleset"); !strings.Contains(rules, "table inet somebody") ||
+	if rules := l.host.runCommand("nft", "list", "ruleset"); !strings.Contains(rules, "table inet unrelated") ||
 		strings.Contains(rules, "chain last") {
 		t.Fatalf("after the repair:\n%s", rules)
 	}

@@ -11,19 +11,20 @@ import (
 const infoLastSent = 44
 
 // Answered counts the client connections on which the server has sent data within the last period,
-// after a request that is younger than asked. It works in the network namespace of the calling thread.
-func Answered(ctx context.Context, scope Scope, asked, period time.Duration) (n int, err error) {
+// after a request that is younger than maxRequestAge. It works in the network namespace of the
+// calling thread.
+func Answered(ctx context.Context, scope Scope, maxRequestAge, period time.Duration) (n int, err error) {
 	err = forEachClient(ctx, scope, true, func(s diagSocket) {
 		if len(s.info) < infoReceived+8 || binary.NativeEndian.Uint64(s.info[infoReceived:]) == 0 {
 			return
 		}
 		sent := time.Duration(binary.NativeEndian.Uint32(s.info[infoLastSent:])) * time.Millisecond
-		if sent < period && s.sinceLastData() < asked {
+		if sent < period && s.sinceLastData() < maxRequestAge {
 			n++
 		}
 	})
 	if err != nil {
-		return 0, fmt.Errorf("look for answered requests on ports %v: %w", scope.Ports, err)
+		return 0, fmt.Errorf("count answered requests on ports %v: %w", scope.Ports, err)
 	}
 	return n, nil
 }

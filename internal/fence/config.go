@@ -61,16 +61,16 @@ func (s Scope) Validate() error {
 		errs = append(errs, fmt.Errorf("database ports %v: specify at least one, each from 1 to 65535", s.Ports))
 	}
 	owner := map[netip.Addr]string{}
-	claim := func(a netip.Addr, who string) {
+	claim := func(a netip.Addr, claimant string) {
 		if !a.IsValid() || a.IsUnspecified() || a.Is4In6() || a.Zone() != "" {
-			errs = append(errs, fmt.Errorf("address %v of %s: use a plain IPv4 or IPv6 address", a, who))
+			errs = append(errs, fmt.Errorf("address %v of %s: use a plain IPv4 or IPv6 address", a, claimant))
 			return
 		}
-		if other, taken := owner[a]; taken && other != who {
+		if other, taken := owner[a]; taken && other != claimant {
 			// If a peer had one of this node's addresses, every local client could pass the gate.
-			errs = append(errs, fmt.Errorf("address %v belongs both to %s and to %s", a, other, who))
+			errs = append(errs, fmt.Errorf("address %v belongs both to %s and to %s", a, other, claimant))
 		}
-		owner[a] = who
+		owner[a] = claimant
 	}
 
 	for _, a := range s.OwnAddrs {

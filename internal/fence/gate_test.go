@@ -57,7 +57,7 @@ func TestClose_ResetsEstablishedClientOnSend(t *testing.T) {
 	for _, to := range clientTargets {
 		c := l.client.dial(to, dbPort)
 		must(t, g.Close(t.Context()))
-		if _, err := io.WriteString(c, "anybody there?\n"); err != nil {
+		if _, err := io.WriteString(c, "ping\n"); err != nil {
 			t.Fatal(err)
 		}
 		wantReset(t, c)
@@ -117,16 +117,16 @@ func TestOpenUntil_KernelClosesGateAtExpiry(t *testing.T) {
 func wantClosedAfter(t *testing.T, l *lab, end cluster.Instant) {
 	t.Helper()
 	for {
-		begun := clock.Now()
+		start := clock.Now()
 		c, err := l.client.tryDial(vip4, dbPort)
 		if err == nil {
 			c.Close()
 		}
-		if begun < end {
+		if start < end {
 			continue
 		}
 		if err == nil {
-			t.Fatalf("a client connected %v after the end of the lease", begun.Sub(end))
+			t.Fatalf("a client connected %v after the end of the lease", start.Sub(end))
 		}
 		return
 	}
@@ -229,7 +229,7 @@ func TestCut_BlocksPeerThatPassesClosedGate(t *testing.T) {
 
 	must(t, g.Uncut(t.Context(), "db2"))
 	l.peer.dial(own4, dbPort)
-	if err := g.Cut(t.Context(), "nobody"); err == nil {
+	if err := g.Cut(t.Context(), "unknown"); err == nil {
 		t.Fatal("Cut accepted a node that does not exist")
 	}
 }

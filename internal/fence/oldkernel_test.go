@@ -12,13 +12,13 @@ import (
 
 func TestCheck_OldKernels(t *testing.T) {
 	s := newNamespace(t)
-	for lacks, want := range map[nlconn.Feature]error{
+	for missingFeature, want := range map[nlconn.Feature]error{
 		nlconn.SetConcat: nil, nlconn.MetaTime: ErrIncomplete, nlconn.FilterChain: ErrUnavailable,
 	} {
-		t.Setenv(nlconn.MissingFeaturesEnv, string(lacks))
+		t.Setenv(nlconn.MissingFeaturesEnv, string(missingFeature))
 		err := s.run(func() error { return Check(t.Context(), testConfig()) })
 		if !errors.Is(err, want) || errors.Is(err, ErrIncomplete) && errors.Is(err, ErrUnavailable) {
-			t.Errorf("without %s: %v, want %v", lacks, err, want)
+			t.Errorf("without %s: %v, want %v", missingFeature, err, want)
 		}
 	}
 }

@@ -215,8 +215,8 @@ const destroyBatchSize = 128
 // not an error.
 func destroySockets(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (destroyed int, err error) {
 	for some := range slices.Chunk(socks, destroyBatchSize) {
-		did, err := destroyInOneCall(ctx, c, some)
-		destroyed += did
+		done, err := destroyInOneCall(ctx, c, some)
+		destroyed += done
 		if err != nil {
 			return destroyed, err
 		}

@@ -154,11 +154,11 @@ func BenchmarkOpenUntil(b *testing.B) {
 			g := openGate(s, cfg)
 			var worst time.Duration
 			for b.Loop() {
-				begun := clock.Now()
-				if err := g.OpenUntil(b.Context(), begun.Add(time.Minute)); err != nil {
+				start := clock.Now()
+				if err := g.OpenUntil(b.Context(), start.Add(time.Minute)); err != nil {
 					b.Fatal(err)
 				}
-				worst = max(worst, clock.Now().Sub(begun))
+				worst = max(worst, clock.Now().Sub(start))
 			}
 			b.ReportMetric(float64(worst.Microseconds()), "µs/worst")
 		})
@@ -219,18 +219,18 @@ func BenchmarkDestroy1000Sockets(b *testing.B) {
 					conns[i] = l.client.dial(to, dbPort)
 				}
 				b.StartTimer()
-				begun := clock.Now()
+				start := clock.Now()
 				if n := destroyClients(l, testScope()); n != len(conns) {
 					b.Fatalf("destroyed %d of %d", n, len(conns))
 				}
-				destroying += clock.Now().Sub(begun)
+				destroying += clock.Now().Sub(start)
 				for _, c := range conns {
 					if _, err := c.Read(make([]byte, 1)); err == nil || err == io.EOF {
 						b.Fatal(fmt.Errorf("want a reset, not %v", err))
 					}
 				}
 
-				learning += clock.Now().Sub(begun)
+				learning += clock.Now().Sub(start)
 				b.StopTimer()
 				for _, c := range conns {
 					c.Close()

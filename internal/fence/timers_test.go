@@ -82,12 +82,12 @@ func TestListConnTimers_DetectsKeepaliveProbes(t *testing.T) {
 
 	// A keepalive probe from the client counts as one segment without data, and not as a received
 	// ACK.
-	asking, _ := dial(net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 100})
-	before := timersOf(t, l, asking)
+	withKeepalive, _ := dial(net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 100})
+	before := timersOf(t, l, withKeepalive)
 	began := time.Now()
 	for again := time.NewTicker(100 * time.Millisecond); ; <-again.C {
 		passed := uint32(time.Since(began).Milliseconds())
-		w := timersOf(t, l, asking)
+		w := timersOf(t, l, withKeepalive)
 		if w.SegmentsIn > before.SegmentsIn {
 			if w.DataIn != before.DataIn || w.DataOut != before.DataOut || w.Timer != NoTimer {
 				t.Errorf("a probe counts as %+v, before %+v", w, before)

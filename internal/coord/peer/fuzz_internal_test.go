@@ -35,36 +35,36 @@ type fuzzRequest struct {
 // FuzzRequest checks that every request gets a response or is rejected with a reason, and that a
 // malformed request never reaches a handler.
 func FuzzRequest(f *testing.F) {
-	whole, err := json.Marshal(fuzzRequest{Epoch: 7, Holder: "db1", Want: gtid.MustParse("0-1-5,0-2-9"),
+	complete, err := json.Marshal(fuzzRequest{Epoch: 7, Holder: "db1", Want: gtid.MustParse("0-1-5,0-2-9"),
 		Rows: []string{"a"}, Length: time.Second})
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add("ask", "db2", whole)
-	f.Add("stream", "db2", whole)
-	f.Add("ask", "stranger", whole)
-	for i := 0; i < len(whole); i += 7 {
-		f.Add("ask", "db2", whole[:i])
-		f.Add("stream", "db2", whole[i:])
+	f.Add("call", "db2", complete)
+	f.Add("stream", "db2", complete)
+	f.Add("call", "stranger", complete)
+	for i := 0; i < len(complete); i += 7 {
+		f.Add("call", "db2", complete[:i])
+		f.Add("stream", "db2", complete[i:])
 	}
-	f.Add("ask", "db2", []byte(`{"epoch":-1,"want":"0-1-99999999999999999999"}`))
-	f.Add("ask", "db2", bytes.Repeat([]byte(`[`), 20000))
-	f.Add("../ask", "db2", []byte("null"))
+	f.Add("call", "db2", []byte(`{"epoch":-1,"want":"0-1-99999999999999999999"}`))
+	f.Add("call", "db2", bytes.Repeat([]byte(`[`), 20000))
+	f.Add("../call", "db2", []byte("null"))
 	at := netip.MustParseAddrPort("127.0.0.1:1")
 	f.Fuzz(func(t *testing.T, path, from string, body []byte) {
 		l := &Link{opts: Options{Self: "db1", StreamIdleTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 			Nodes: map[cluster.NodeName]netip.AddrPort{"db1": at, "db2": at}}, mux: http.NewServeMux()}
 		calls := 0
-		l.Handle("ask", JSONHandler(func(_ context.Context, who cluster.NodeName, q fuzzRequest) (fuzzRequest, error) {
-			if calls++; who != "db2" {
-				t.Errorf("unauthorized caller %q reached the handler", who)
+		l.Handle("call", JSONHandler(func(_ context.Context, caller cluster.NodeName, q fuzzRequest) (fuzzRequest, error) {
+			if calls++; caller != "db2" {
+				t.Errorf("unauthorized caller %q reached the handler", caller)
 			}
 			return q, nil
 		}))
 
-		l.HandleStream("stream", JSONStreamHandler(func(_ context.Context, who cluster.NodeName, q fuzzRequest, w io.Writer) error {
-			if calls++; who != "db2" {
-				t.Errorf("unauthorized caller %q reached the handler", who)
+		l.HandleStream("stream", JSONStreamHandler(func(_ context.Context, caller cluster.NodeName, q fuzzRequest, w io.Writer) error {
+			if calls++; caller != "db2" {
+				t.Errorf("unauthorized caller %q reached the handler", caller)
 			}
 			_, err := io.WriteString(w, q.Want.String())
 			return err
@@ -77,12 +77,12 @@ func FuzzRequest(f *testing.F) {
 		l.mux.ServeHTTP(w, r)
 		var q fuzzRequest
 		readable := json.Unmarshal(body, &q) == nil
-		if valid := from == "db2" && (path == "ask" || path == "stream") && readable && len(body) <= maxBodyBytes; valid != (calls == 1) {
+		if valid := from == "db2" && (path == "call" || path == "stream") && readable && len(body) <= maxBodyBytes; valid != (calls == 1) {
 			t.Errorf("request %q from %q to %q: %d handler calls, status %d", body, from, path, calls, w.Code)
 		}
 		switch w.Code {
 		case http.StatusOK:
-			if path == "ask" && (!readable || calls != 1) {
+			if path == "call" && (!readable || calls != 1) {
 				t.Errorf("request %q from %q unexpectedly succeeded: %s", body, from, w.Body)
 			}
 		case http.StatusMovedPermanently, http.StatusTemporaryRedirect:
@@ -123,8 +123,8 @@ func FuzzStream(f *testing.F) {
 		defer r.Close()
 		got, err := io.ReadAll(r)
 		actualSum := sha256.Sum256(body)
-		whole := failed == "" && sentSum == hex.EncodeToString(actualSum[:])
-		if !bytes.Equal(got, body) || (err == nil) != whole {
+		complete := failed == "" && sentSum == hex.EncodeToString(actualSum[:])
+		if !bytes.Equal(got, body) || (err == nil) != complete {
 			t.Errorf("body %q with checksum %q and error trailer %q: got %q, %v", body, sentSum, failed, got, err)
 		}
 		var refused Refusal

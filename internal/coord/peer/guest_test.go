@@ -65,7 +65,7 @@ func TestGuest_NeedsInvitationAndCannotCallNodeHandlers(t *testing.T) {
 		t.Error("a guest could call a handler for nodes")
 	}
 	print[0]++
-	if _, err := visit(print, "files", "the secret"); err == nil || !strings.Contains(err.Error(), "not signed by the CA in the invitation") {
+	if _, err := visit(print, "files", "the secret"); err == nil || !strings.Contains(err.Error(), "not signed by this cluster's CA") {
 		t.Errorf("a server with another CA fingerprint was not rejected: %v", err)
 	}
 }

@@ -256,13 +256,13 @@ func (l *MessageClient) dial(connectTimeout time.Duration) (net.Conn, error) {
 }
 
 // closeConn closes a connection and records the reason. The caller must hold the lock.
-func (l *MessageClient) closeConn(s *messageConn, why error) {
+func (l *MessageClient) closeConn(s *messageConn, reason error) {
 	if s == nil {
 		return
 	}
 	s.shutdown()
 	if l.conn == s {
-		l.conn, l.lastErr = nil, why
+		l.conn, l.lastErr = nil, reason
 	}
 }
 

@@ -50,8 +50,8 @@ func TestMessageClient_ReconnectsAfterPeerRestart(t *testing.T) {
 
 	expectResponse("db1 hello!")
 	<-up
-	if why := line.Err(); why != nil {
-		t.Errorf("the peer responds, but Err returns %v", why)
+	if reason := line.Err(); reason != nil {
+		t.Errorf("the peer responds, but Err returns %v", reason)
 	}
 	stop()
 	_, stop = start(at, "?")
@@ -70,8 +70,8 @@ func TestMessageClient_ReportsUnsupportedProtocol(t *testing.T) {
 	line := db1.NewMessageClient(t.Context(), peer.MessageClientOptions{To: "db2", ResponseTimeout: time.Millisecond, RedialInterval: time.Millisecond})
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
 		line.Send(nil, func([]byte) { t.Error("unexpected response from an older agent") })
-		if why := line.Err(); why != nil && strings.Contains(why.Error(), "message connection to db2") {
-			t.Log(why)
+		if reason := line.Err(); reason != nil && strings.Contains(reason.Error(), "message connection to db2") {
+			t.Log(reason)
 			return
 		}
 	}

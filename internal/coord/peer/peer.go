@@ -311,16 +311,16 @@ func (l *Link) sendRequest(ctx context.Context, to cluster.NodeName, path string
 
 func errorFromResponse(to cluster.NodeName, path string, response *http.Response) error {
 	text, _ := io.ReadAll(io.LimitReader(response.Body, 4096))
-	why := strings.TrimSpace(string(text))
+	reason := strings.TrimSpace(string(text))
 	switch response.StatusCode {
 	case http.StatusUnprocessableEntity:
-		return Refusal{Node: to, Why: why}
+		return Refusal{Node: to, Why: reason}
 	case http.StatusForbidden:
-		return fmt.Errorf("call %s (%s): %w: %s", to, path, ErrNotMember, why)
+		return fmt.Errorf("call %s (%s): %w: %s", to, path, ErrNotMember, reason)
 	case http.StatusNotFound:
 		return fmt.Errorf("call %s (%s): %w", to, path, ErrUnknownRequest)
 	}
-	return fmt.Errorf("call %s (%s): %s: %s", to, path, response.Status, why)
+	return fmt.Errorf("call %s (%s): %s: %s", to, path, response.Status, reason)
 }
 
 // unwrapHTTPError removes the wrapper that net/http adds to an error, because the internal URL in

@@ -110,10 +110,10 @@ type testRequest struct{ Epoch int }
 type testResponse struct{ Caller cluster.NodeName }
 
 func TestCall_PassesCallerNameResponseAndErrors(t *testing.T) {
-	asked := 0
+	requestedEpoch := 0
 	db1 := newLinkPair(t, 0, func(l *peer.Link) {
 		l.Handle("promise", peer.JSONHandler(func(_ context.Context, from cluster.NodeName, q testRequest) (testResponse, error) {
-			if asked = q.Epoch; q.Epoch < 0 {
+			if requestedEpoch = q.Epoch; q.Epoch < 0 {
 				return testResponse{}, errors.New("a newer epoch is known")
 			}
 			return testResponse{from}, nil
@@ -121,8 +121,8 @@ func TestCall_PassesCallerNameResponseAndErrors(t *testing.T) {
 	})
 
 	var got testResponse
-	if err := db1.Call(t.Context(), "db2", "promise", testRequest{7}, &got); err != nil || got.Caller != "db1" || asked != 7 {
-		t.Errorf("got response %+v for epoch %d, error %v", got, asked, err)
+	if err := db1.Call(t.Context(), "db2", "promise", testRequest{7}, &got); err != nil || got.Caller != "db1" || requestedEpoch != 7 {
+		t.Errorf("got response %+v for epoch %d, error %v", got, requestedEpoch, err)
 	}
 	var refused peer.Refusal
 	if err := db1.Call(t.Context(), "db2", "promise", testRequest{-1}, &got); !errors.As(err, &refused) ||
@@ -144,10 +144,10 @@ func TestCall_PassesCallerNameResponseAndErrors(t *testing.T) {
 
 func TestServe_RejectsNonMembers(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
-	heard := 0
+	calls := 0
 	db2 := listen(t, ours.identity(t, "db2"), "db2",
 		map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 1)}, 0)
-	db2.Handle("ask", func(context.Context, cluster.NodeName, []byte) (any, error) { heard++; return testResponse{}, nil })
+	db2.Handle("call", func(context.Context, cluster.NodeName, []byte) (any, error) { calls++; return testResponse{}, nil })
 	where := map[cluster.NodeName]netip.AddrPort{"db2": serve(t, db2)}
 
 	for name, id := range map[string]*pki.Identity{
@@ -156,21 +156,21 @@ func TestServe_RejectsNonMembers(t *testing.T) {
 	} {
 		l := listen(t, id, "db1", where, 0)
 		var got testResponse
-		if err := l.Call(t.Context(), "db2", "ask", testRequest{}, &got); err == nil {
+		if err := l.Call(t.Context(), "db2", "call", testRequest{}, &got); err == nil {
 			t.Errorf("%s got a response", name)
 		}
 		_ = l.Close()
 	}
 	bare := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // a stranger without a certificate
 	if conn, err := bare.DialContext(t.Context(), "tcp", where["db2"].String()); err == nil {
-		_, _ = io.WriteString(conn, "POST /v1/ask HTTP/1.1\r\nHost: db2\r\nContent-Length: 2\r\n\r\n{}")
+		_, _ = io.WriteString(conn, "POST /v1/call HTTP/1.1\r\nHost: db2\r\nContent-Length: 2\r\n\r\n{}")
 		if b, _ := io.ReadAll(conn); len(b) > 0 {
 			t.Errorf("a client without a certificate got a response: %s", b)
 		}
 		_ = conn.Close()
 	}
-	if heard != 0 {
-		t.Errorf("the handler was called %d times", heard)
+	if calls != 0 {
+		t.Errorf("the handler was called %d times", calls)
 	}
 }
 
@@ -178,11 +178,11 @@ func TestCall_VerifiesServerIdentity(t *testing.T) {
 	a := newAuthority(t)
 	db3 := listen(t, a.identity(t, "db3"), "db3",
 		map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 1)}, 0)
-	db3.Handle("ask", func(context.Context, cluster.NodeName, []byte) (any, error) { return testResponse{}, nil })
+	db3.Handle("call", func(context.Context, cluster.NodeName, []byte) (any, error) { return testResponse{}, nil })
 	db1 := listen(t, a.identity(t, "db1"), "db1", map[cluster.NodeName]netip.AddrPort{"db2": serve(t, db3)}, 0)
 	defer db1.Close()
 	var got testResponse
-	if err := db1.Call(t.Context(), "db2", "ask", testRequest{}, &got); err == nil || !strings.Contains(err.Error(), "db2") {
+	if err := db1.Call(t.Context(), "db2", "call", testRequest{}, &got); err == nil || !strings.Contains(err.Error(), "db2") {
 		t.Errorf("db3 was accepted as db2: %v", err)
 	}
 }
@@ -200,7 +200,7 @@ func TestCall_TimesOutOnFrozenPeer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	var got testResponse
-	if err := db1.Call(ctx, "db2", "ask", testRequest{}, &got); !errors.Is(err, context.DeadlineExceeded) {
+	if err := db1.Call(ctx, "db2", "call", testRequest{}, &got); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("the call ended with %v", err)
 	}
 }
@@ -214,7 +214,7 @@ func TestCall_HungHandlerDoesNotBlockCallers(t *testing.T) {
 			held <- struct{}{}
 			return nil, ctx.Err()
 		})
-		l.Handle("ask", func(context.Context, cluster.NodeName, []byte) (any, error) { return testResponse{"db9"}, nil })
+		l.Handle("call", func(context.Context, cluster.NodeName, []byte) (any, error) { return testResponse{"db9"}, nil })
 	})
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -224,7 +224,7 @@ func TestCall_HungHandlerDoesNotBlockCallers(t *testing.T) {
 		t.Errorf("the call ended with %v", err)
 	}
 	<-held
-	if err := db1.Call(t.Context(), "db2", "ask", testRequest{}, &got); err != nil || got.Caller != "db9" {
+	if err := db1.Call(t.Context(), "db2", "call", testRequest{}, &got); err != nil || got.Caller != "db9" {
 		t.Errorf("the next call: %+v, %v", got, err)
 	}
 }

@@ -44,8 +44,8 @@ func TestSelfSigned_AuthenticatesByKeyFingerprint(t *testing.T) {
 	}
 
 	for name, tt := range map[string]struct {
-		asks, answers pki.SelfSigned
-		want          cluster.NodeName // authenticated caller; empty if the call must fail
+		clientCert, serverCert pki.SelfSigned
+		want                   cluster.NodeName // authenticated caller; empty if the call must fail
 	}{
 		"both nodes have the expected key": {keys["db1"], keys["db2"], "db1"},
 		"the caller has another key":       {key("db1"), keys["db2"], ""},
@@ -55,9 +55,9 @@ func TestSelfSigned_AuthenticatesByKeyFingerprint(t *testing.T) {
 		"the server is another node":       {keys["db1"], keys["db3"], ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			db2 := open(t, "db2", tt.answers, free)
+			db2 := open(t, "db2", tt.serverCert, free)
 			db2.Handle("who", func(_ context.Context, from cluster.NodeName, _ []byte) (any, error) { return from, nil })
-			db1 := open(t, "db1", tt.asks, serve(t, db2))
+			db1 := open(t, "db1", tt.clientCert, serve(t, db2))
 			defer db1.Close()
 
 			var got cluster.NodeName

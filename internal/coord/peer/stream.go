@@ -149,11 +149,11 @@ func (r *streamReader) Read(b []byte) (int, error) {
 // checkTrailers returns io.EOF if the trailers confirm that the stream is complete and unchanged,
 // and an error otherwise.
 func (r *streamReader) checkTrailers() error {
-	if why := r.response.Trailer.Get(errorTrailer); why != "" {
-		if text, err := url.QueryUnescape(why); err == nil {
-			why = text
+	if reason := r.response.Trailer.Get(errorTrailer); reason != "" {
+		if text, err := url.QueryUnescape(reason); err == nil {
+			reason = text
 		}
-		return Refusal{Node: r.from, Why: why}
+		return Refusal{Node: r.from, Why: reason}
 	}
 	switch sent, got := r.response.Trailer.Get(checksumTrailer), hex.EncodeToString(r.sum.Sum(nil)); {
 	case sent == "":

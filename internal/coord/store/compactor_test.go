@@ -74,7 +74,7 @@ func TestCompactor_CompactsOnlyDedicatedEtcd(t *testing.T) {
 			hasRevision(t, c, first), hasRevision(t, c, second))
 	}
 
-	if _, err := c.Put(timeoutContext(t, testTimeout), "/registry/pods/a", "somebody else's"); err != nil {
+	if _, err := c.Put(timeoutContext(t, testTimeout), "/registry/pods/a", "another application's value"); err != nil {
 		t.Fatal(err)
 	}
 	third := write()

@@ -167,26 +167,26 @@ func (e *Etcd) list(ctx context.Context, prefixes []string, opts ...clientv3.OpO
 // Commit implements Backend.
 func (e *Etcd) Commit(ctx context.Context, guards []Guard, ops []Op) (cluster.Revision, error) {
 	ifs := make([]clientv3.Cmp, len(guards))
-	elses := make([]clientv3.Op, len(guards))
+	elseOps := make([]clientv3.Op, len(guards))
 	for i, g := range guards {
 		ifs[i] = clientv3.Compare(clientv3.ModRevision(g.Key), "=", int64(g.Rev))
-		elses[i] = clientv3.OpGet(g.Key, clientv3.WithKeysOnly())
+		elseOps[i] = clientv3.OpGet(g.Key, clientv3.WithKeysOnly())
 	}
-	thens := make([]clientv3.Op, len(ops))
+	thenOps := make([]clientv3.Op, len(ops))
 	for i, op := range ops {
 		switch {
 		case op.Value != nil:
-			thens[i] = clientv3.OpPut(op.Key, string(op.Value))
+			thenOps[i] = clientv3.OpPut(op.Key, string(op.Value))
 		case op.Prefix:
-			thens[i] = clientv3.OpDelete(op.Key, clientv3.WithPrefix())
+			thenOps[i] = clientv3.OpDelete(op.Key, clientv3.WithPrefix())
 		default:
-			thens[i] = clientv3.OpDelete(op.Key)
+			thenOps[i] = clientv3.OpDelete(op.Key)
 		}
 	}
 
 	var rev cluster.Revision
 	err := e.callWithRetry(ctx, writeCall, func(ctx context.Context, c *clientv3.Client) error {
-		resp, err := c.Txn(ctx).If(ifs...).Then(thens...).Else(elses...).Commit()
+		resp, err := c.Txn(ctx).If(ifs...).Then(thenOps...).Else(elseOps...).Commit()
 		if err != nil {
 			return err
 		}

@@ -71,10 +71,10 @@ func TestCall_MovesToNextEndpoint(t *testing.T) {
 	for _, c := range clients {
 		e.endpoints = append(e.endpoints, endpointClient{client: c})
 	}
-	var asked []int
+	var called []int
 	call := func(_ context.Context, c *clientv3.Client) error {
 		i := slices.Index(clients, c)
-		asked = append(asked, i)
+		called = append(called, i)
 		if i < 2 {
 			return rpctypes.ErrNoLeader
 		}
@@ -87,8 +87,8 @@ func TestCall_MovesToNextEndpoint(t *testing.T) {
 		}
 	}
 
-	if want := []int{0, 1, 2, 2}; !slices.Equal(asked, want) {
-		t.Errorf("called endpoints %v, want %v", asked, want)
+	if want := []int{0, 1, 2, 2}; !slices.Equal(called, want) {
+		t.Errorf("called endpoints %v, want %v", called, want)
 	}
 }
 

@@ -60,8 +60,8 @@ func (w *watcher) run(ctx context.Context) {
 		w.relist(ctx, nil)
 	}
 	for ctx.Err() == nil {
-		why := w.forwardChanges(ctx)
-		w.relist(ctx, why)
+		reason := w.forwardChanges(ctx)
+		w.relist(ctx, reason)
 	}
 }
 
@@ -113,16 +113,16 @@ func (w *watcher) addEvents(events EventBatch) bool {
 
 // relist reads a snapshot and retries until it succeeds or ctx is done. The snapshot replaces the
 // pending batch, whose changes it includes.
-func (w *watcher) relist(ctx context.Context, why error) {
+func (w *watcher) relist(ctx context.Context, reason error) {
 	for pause := minListBackoff; ctx.Err() == nil; pause = min(2*pause, maxListBackoff) {
 		snap, err := w.snapshot(ctx)
 		if err == nil {
 			w.revision = snap.At
-			w.pending = Batch{Snapshot: &snap, Reason: why}
+			w.pending = Batch{Snapshot: &snap, Reason: reason}
 			return
 		}
 		if pause == minListBackoff {
-			w.pending = Batch{Err: errors.Join(why, err)}
+			w.pending = Batch{Err: errors.Join(reason, err)}
 		}
 		w.wait(ctx, pause)
 	}

@@ -36,7 +36,7 @@ func fakeServerProgram(t *testing.T, text string) []string {
 }
 
 func TestCloneHelper_ReportsStartupErrors(t *testing.T) {
-	for name, tt := range map[string]struct{ does, want string }{
+	for name, tt := range map[string]struct{ script, want string }{
 		"initialization fails": {`echo "[ERROR] unknown variable 'innodb_typo=1'" > $log; exit 1`,
 			"unknown variable 'innodb_typo=1'"},
 		"failure without a log": {"exit 3", "exit status 3"},
@@ -45,7 +45,7 @@ func TestCloneHelper_ReportsStartupErrors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p, l := newStagedDir(t)
-			s, err := p.StartCloneHelper(t.Context(), l, fakeServerProgram(t, tt.does), (*exec.Cmd).Start)
+			s, err := p.StartCloneHelper(t.Context(), l, fakeServerProgram(t, tt.script), (*exec.Cmd).Start)
 			if err == nil {
 				err = s.WaitReady(t.Context(), func(context.Context) error { return errors.New("connection refused") })
 				if ended := s.Stop(); ended != nil {
@@ -73,8 +73,8 @@ func TestRemoveStaging_KillsOrphanedCloneHelper(t *testing.T) {
 	if err := exec.Command("mkfifo", ready).Run(); err != nil {
 		t.Fatal(err)
 	}
-	does := fmt.Sprintf("case $2 in --initialize-insecure) exit 0;; esac; echo $$ > $pid; echo > %s; while :; do read x < %s; done", ready, ready)
-	s, err := p.StartCloneHelper(context.WithoutCancel(t.Context()), l, fakeServerProgram(t, does), (*exec.Cmd).Start)
+	script := fmt.Sprintf("case $2 in --initialize-insecure) exit 0;; esac; echo $$ > $pid; echo > %s; while :; do read x < %s; done", ready, ready)
+	s, err := p.StartCloneHelper(context.WithoutCancel(t.Context()), l, fakeServerProgram(t, script), (*exec.Cmd).Start)
 	if err != nil {
 		t.Fatal(err)
 	}

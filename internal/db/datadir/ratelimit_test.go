@@ -27,10 +27,10 @@ func TestRateLimitedWriter_LimitsThroughput(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var out bytes.Buffer
-				begun := time.Now()
+				start := time.Now()
 				w := NewRateLimitedWriter(t.Context(), &out, func() int64 { return tt.rate(out.Len()) })
 				n, err := io.Copy(w, io.LimitReader(zeroReader{}, 10<<20))
-				took := time.Since(begun)
+				took := time.Since(start)
 				if err != nil || n != 10<<20 || out.Len() != 10<<20 {
 					t.Errorf("%d bytes, %v", n, err)
 				}

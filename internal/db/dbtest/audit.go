@@ -66,12 +66,12 @@ func testAuditor(t *testing.T, n *testNode) {
 		t.Errorf("DescribeTable of a missing table returned %+v, %v; want no columns", got, err)
 	}
 
-	err = n.db.WithSnapshot(testContext(t), func(ask db.QueryFunc) error {
-		rows, err := ask("SELECT v, d FROM app.`a``b`")
+	err = n.db.WithSnapshot(testContext(t), func(query db.QueryFunc) error {
+		rows, err := query("SELECT v, d FROM app.`a``b`")
 		if err != nil || len(rows) != 1 || rows[0]["v"] != "x" || rows[0]["d"] != "2" {
 			t.Errorf("%v, %v", rows, err)
 		}
-		if _, err := ask("UPDATE app.`a``b` SET v = 'y'"); err == nil {
+		if _, err := query("UPDATE app.`a``b` SET v = 'y'"); err == nil {
 			t.Error("a write succeeded in the read-only snapshot")
 		}
 		return nil

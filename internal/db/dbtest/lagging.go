@@ -12,12 +12,12 @@ import (
 // acknowledge transactions from the new source.
 func testLaggingReplica(t *testing.T, d Driver) {
 	n := startNodes(t, d, 3)
-	old, next, laggard := n[0], n[1], n[2]
+	old, next, lagging := n[0], n[1], n[2]
 	old.promote()
 	next.replicateFrom(old, false)
-	laggard.replicateFrom(old, true)
+	lagging.replicateFrom(old, true)
 
-	sessions := laggard.openAsRoot()
+	sessions := lagging.openAsRoot()
 	defer sessions.Close()
 	lock, err := sessions.Conn(testContext(t))
 	if err == nil {
@@ -28,13 +28,13 @@ func testLaggingReplica(t *testing.T, d Driver) {
 	}
 	old.Exec(t, "INSERT INTO app.t VALUES (1)", "INSERT INTO app.t VALUES (2)")
 	backlog := old.executedGTIDs()
-	laggard.waitForObservation("the replica has received the backlog", func(o db.Observation) bool { return o.Server.Replica.Received.Contains(backlog) })
+	lagging.waitForObservation("the replica has received the backlog", func(o db.Observation) bool { return o.Server.Replica.Received.Contains(backlog) })
 	next.waitForRow(2)
 
 	// checkAcknowledges points the lagging replica to source and commits a row that only this
 	// replica can acknowledge.
 	checkAcknowledges := func(source *testNode, has gtid.Set, row string) {
-		laggard.runStep(func(ctx context.Context, s db.Session) error {
+		lagging.runStep(func(ctx context.Context, s db.Session) error {
 			to := source.asSource(true)
 			to.Lagging, to.KnownGTIDs = true, has
 			return s.ReplicateFrom(ctx, to)
@@ -42,7 +42,7 @@ func testLaggingReplica(t *testing.T, d Driver) {
 		source.runStep(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		source.Exec(t, "INSERT INTO app.t VALUES ("+row+")")
 		source.runStep(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, false, 0) })
-		if o := laggard.observe().Server; !o.Replica.Received.Contains(source.executedGTIDs()) || o.Executed.Contains(backlog) {
+		if o := lagging.observe().Server; !o.Replica.Received.Contains(source.executedGTIDs()) || o.Executed.Contains(backlog) {
 			t.Errorf("after the commit of row %s, the replica has received %s and applied %s", row, o.Replica.Received, o.Executed)
 		}
 	}
@@ -54,5 +54,5 @@ func testLaggingReplica(t *testing.T, d Driver) {
 	if _, err := lock.ExecContext(testContext(t), "UNLOCK TABLES"); err != nil {
 		t.Fatal(err)
 	}
-	laggard.WaitForValue(t, "1,2,3,4", "SELECT GROUP_CONCAT(v ORDER BY v) FROM app.t")
+	lagging.WaitForValue(t, "1,2,3,4", "SELECT GROUP_CONCAT(v ORDER BY v) FROM app.t")
 }

@@ -37,10 +37,10 @@ func testObserver(t *testing.T, d Driver) {
 		t.Errorf("a new server must be read-only and have no source; got %+v", s)
 	}
 
-	wantHasData := func(want bool, why string) {
+	wantHasData := func(want bool, reason string) {
 		t.Helper()
 		if empty, err := db1.db.IsEmpty(testContext(t), replicationAccount.User); err != nil || empty == want {
-			t.Errorf("%s; got empty %v, %v", why, empty, err)
+			t.Errorf("%s; got empty %v, %v", reason, empty, err)
 		}
 	}
 	wantHasData(true, "a user account counts as data")

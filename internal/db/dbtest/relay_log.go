@@ -62,7 +62,7 @@ func wantUnapplied(t *testing.T, what string, err error, missing gtid.Set) {
 // testRelayLogPreserved checks that no operation discards received transactions while the replica's
 // source is down.
 func testRelayLogPreserved(t *testing.T, d Driver) {
-	t.Run("lagging", func(t *testing.T) { testLaggingReplica(t, d) })
+	t.Run("lagging replica", func(t *testing.T) { testLaggingReplica(t, d) })
 
 	n := startNodes(t, d, 2)
 	db1, db2 := n[0], n[1]

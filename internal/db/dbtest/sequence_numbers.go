@@ -87,13 +87,13 @@ func testSkipSequenceNumbers(t *testing.T, d Driver) {
 	}
 
 	// The numbers are skipped even if the marker cannot be written.
-	for why, statement := range map[string]string{
+	for reason, statement := range map[string]string{
 		"the account lacks the INSERT privilege": "REVOKE INSERT ON baton.* FROM baton@localhost",
 		"the schema does not exist yet":          "RENAME TABLE baton.epochs TO baton.elsewhere"} {
 		db1.ExecUnlogged(t, statement)
 		for _, semiSync := range []bool{false, true} {
 			if markerRefusal := startNextEpoch(semiSync); markerRefusal == "" {
-				t.Errorf("%s, but no marker refusal was reported", why)
+				t.Errorf("%s, but no marker refusal was reported", reason)
 			}
 		}
 		db1.ExecUnlogged(t, "GRANT INSERT ON baton.* TO baton@localhost",

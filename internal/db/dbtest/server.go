@@ -281,7 +281,7 @@ func (s *Server) WaitForValue(t testing.TB, want, query string, args ...any) {
 
 // WaitUntil waits until the condition is true. After WaitTimeout, it fails the test with the
 // message that why returns.
-func WaitUntil(t testing.TB, condition func() bool, why func() string) {
+func WaitUntil(t testing.TB, condition func() bool, reason func() string) {
 	t.Helper()
 	deadline := time.NewTimer(WaitTimeout)
 	defer deadline.Stop()
@@ -291,7 +291,7 @@ func WaitUntil(t testing.TB, condition func() bool, why func() string) {
 		select {
 		case <-poll.C:
 		case <-deadline.C:
-			t.Fatalf("timed out after %v: %s", WaitTimeout, why())
+			t.Fatalf("timed out after %v: %s", WaitTimeout, reason())
 		}
 	}
 }

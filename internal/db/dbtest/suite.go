@@ -33,16 +33,16 @@ type Driver struct {
 // Run runs the conformance suite for package db against the driver.
 func (d Driver) Run(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, Driver){
-		"looking":             testObserver,
-		"probing":             testProbes,
-		"refused":             testRefusedAccounts,
-		"obstacles":           testListBlockers,
-		"applying":            testApplierProgress,
+		"observer":            testObserver,
+		"probes":              testProbes,
+		"refused accounts":    testRefusedAccounts,
+		"blockers":            testListBlockers,
+		"applier progress":    testApplierProgress,
 		"sessions":            testSessions,
-		"replicating":         testReplication,
+		"replication":         testReplication,
 		"relay log preserved": testRelayLogPreserved,
-		"serving":             testPrimaryOps,
-		"numbers":             testSkipSequenceNumbers,
+		"primary operations":  testPrimaryOps,
+		"sequence numbers":    testSkipSequenceNumbers,
 		"accounts and audit":  testAccountsAndAudit,
 	} {
 		t.Run(name, func(t *testing.T) {

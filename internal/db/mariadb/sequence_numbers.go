@@ -42,7 +42,7 @@ func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 			markerRefusal, err = s.skipWithoutWaitingForAck(ctx, to)
 			return err
 		}
-		if err := to.commit(ctx, s.Conn, func(why string) { markerRefusal = why }); err != nil {
+		if err := to.commit(ctx, s.Conn, func(reason string) { markerRefusal = reason }); err != nil {
 			return err
 		}
 		if reached, err := s.binlogHasReached(ctx, to.target); err != nil || reached {
@@ -62,7 +62,7 @@ type skipTransaction struct {
 
 // commit commits the transaction. If the server refuses the marker, it calls onMarkerRefused and
 // commits a transaction without the marker.
-func (to skipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onMarkerRefused func(why string)) error {
+func (to skipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onMarkerRefused func(reason string)) error {
 	// Do not wait for the row lock. It can only be held by a marker of the same epoch that is
 	// waiting for its acknowledgement.
 	marker := fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, gtid_seq_no = %d, innodb_lock_wait_timeout = 0 FOR ",
@@ -106,7 +106,7 @@ func (s *session) skipWithoutWaitingForAck(ctx context.Context, to skipTransacti
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	ended, onMarkerRefused := make(chan error, 1), make(chan string, 1)
-	go func() { ended <- to.commit(ctx, l, func(why string) { onMarkerRefused <- why }) }()
+	go func() { ended <- to.commit(ctx, l, func(reason string) { onMarkerRefused <- reason }) }()
 	defer func() {
 		cancel()
 		<-ended

@@ -192,8 +192,8 @@ func (s *Scanner) addEvent(h binlog.Header, body []byte) error {
 	}
 
 	s.result.Bytes += uint64(h.Length)
-	whole := int64(len(body)) == h.Length-binlog.HeaderLength
-	if whole {
+	complete := int64(len(body)) == h.Length-binlog.HeaderLength
+	if complete {
 		body = body[:max(len(body)-s.checksumSize, 0)]
 	}
 	switch layout, isRows := rowEvents[h.Kind]; {
@@ -203,7 +203,7 @@ func (s *Scanner) addEvent(h binlog.Header, body []byte) error {
 		s.addStatement(body)
 	case h.Kind == tableMapEvent:
 		s.addTable(body)
-	case isRows && !whole:
+	case isRows && !complete:
 		s.hasRows = true
 		s.rows++
 	case isRows:

@@ -190,8 +190,8 @@ func TestAddress_RejectsNodeWithoutInstanceID(t *testing.T) {
 			!strings.Contains(err.Error(), "no instance or interface is configured") {
 			t.Errorf("got %v", err)
 		}
-		if asked := s.TakeActions(); len(asked) != 0 {
-			t.Errorf("unexpected API calls: %v", asked)
+		if actions := s.TakeActions(); len(actions) != 0 {
+			t.Errorf("unexpected API calls: %v", actions)
 		}
 	})
 }
@@ -212,13 +212,13 @@ func TestAddress_ExplainsAPIErrors(t *testing.T) {
 			!strings.Contains(err.Error(), "lack the permission "+s.moveAction) {
 			t.Errorf("denied: %v", err)
 		}
-		for code, says := range map[string]string{s.throttledCode: "is throttling requests",
+		for code, wantText := range map[string]string{s.throttledCode: "is throttling requests",
 			"InternalError": "had an internal error", "InvalidThing.NotFound": "did not find the resource"} {
 			a := s.errorResponse(code)
 			s.Override(func(string) *cloudtest.Response { return &a })
-			_, look := s.endpoint().Observe(t.Context())
-			for what, err := range map[string]error{"look": look, "set": s.endpoint().Set(t.Context(), targetOf("db2", 7))} {
-				if err == nil || !strings.Contains(err.Error(), says) || errors.Is(err, endpoint.ErrForeign) {
+			_, observeErr := s.endpoint().Observe(t.Context())
+			for what, err := range map[string]error{"observe": observeErr, "set": s.endpoint().Set(t.Context(), targetOf("db2", 7))} {
+				if err == nil || !strings.Contains(err.Error(), wantText) || errors.Is(err, endpoint.ErrForeign) {
 					t.Errorf("%s, %s: %v", code, what, err)
 				}
 			}

@@ -190,7 +190,7 @@ func aliyunError(status int, code, message string) cloudtest.Response {
 func startFakeAliyun(t *testing.T, w *addressState) *cloudtest.Server {
 	return cloudtest.Start(t, cloudtest.Vendor{
 		VerifySignature: cloudtest.VerifyAliyun,
-		Reject: func(why error) cloudtest.Response {
+		Reject: func(reason error) cloudtest.Response {
 			return aliyunError(400, "SignatureDoesNotMatch", "Specified signature does not match our calculation.")
 		},
 		Action: func(r *http.Request, _ []byte) string { return r.Header.Get("X-Acs-Action") },

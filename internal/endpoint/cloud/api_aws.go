@@ -35,12 +35,12 @@ func (a AWS) ec2(ctx context.Context, action string, params url.Values, into any
 // version prefix. A body is sent as XML.
 func (a AWS) route53(ctx context.Context, action, method, path string, query url.Values, body, into any) error {
 	// Route 53 has one global API endpoint. China and GovCloud have separate ones.
-	home, at := "us-east-1", "route53."+a.domainSuffix()
+	signingRegion, at := "us-east-1", "route53."+a.domainSuffix()
 	switch {
 	case strings.HasPrefix(a.Region, "cn-"):
-		home = "cn-northwest-1"
+		signingRegion = "cn-northwest-1"
 	case strings.HasPrefix(a.Region, "us-gov-"):
-		home, at = "us-gov-west-1", "route53.us-gov.amazonaws.com"
+		signingRegion, at = "us-gov-west-1", "route53.us-gov.amazonaws.com"
 	}
 
 	r := request{Method: method, Path: "/2013-04-01/" + path, Query: encodeQuery(query)}
@@ -51,7 +51,7 @@ func (a AWS) route53(ctx context.Context, action, method, path string, query url
 		}
 		r.Body, r.Header = append([]byte(xml.Header), text...), map[string]string{"Content-Type": "application/xml"}
 	}
-	return a.callXML(ctx, "route53", action, "https://"+at, home, r, into)
+	return a.callXML(ctx, "route53", action, "https://"+at, signingRegion, r, into)
 }
 
 func (a AWS) callXML(ctx context.Context, service, action, defaultURL, region string, r request, into any) error {

@@ -101,11 +101,11 @@ func vendorCalls(at string) map[string]func(context.Context) error {
 }
 
 func TestRoute53_SigningRegionPerPartition(t *testing.T) {
-	for region, home := range map[string]string{"": "us-east-1", "eu-central-1": "us-east-1",
+	for region, signingRegion := range map[string]string{"": "us-east-1", "eu-central-1": "us-east-1",
 		"cn-north-1": "cn-northwest-1", "us-gov-east-1": "us-gov-west-1"} {
 		s := cloudtest.Start(t, cloudtest.Vendor{
-			VerifySignature: cloudtest.AWSVerifier("route53", home),
-			Reject:          func(why error) cloudtest.Response { return cloudtest.Response{Status: 403, Body: why.Error()} },
+			VerifySignature: cloudtest.AWSVerifier("route53", signingRegion),
+			Reject:          func(reason error) cloudtest.Response { return cloudtest.Response{Status: 403, Body: reason.Error()} },
 			Action:          func(r *http.Request, _ []byte) string { return r.Method },
 			Respond:         func(*http.Request, []byte) cloudtest.Response { return cloudtest.Response{Body: "<Answer/>"} },
 		})

@@ -57,17 +57,17 @@ func (z *DNSPod) Records(ctx context.Context, name string) ([]Record, error) {
 		}
 	}
 
-	ask := struct {
+	request := struct {
 		Domain, Subdomain string
 		Limit             int
 	}{z.Zone, relativeName(name, z.Zone), 100}
-	err := z.dnspod(ctx, "DescribeRecordList", ask, &answer)
+	err := z.dnspod(ctx, "DescribeRecordList", request, &answer)
 	if err != nil && !hasErrorCode(err, "ResourceNotFound.NoDataOfRecord") {
 		return nil, err
 	}
 	var all []Record
 	for _, r := range answer.RecordList {
-		if strings.EqualFold(r.Name, ask.Subdomain) {
+		if strings.EqualFold(r.Name, request.Subdomain) {
 			all = append(all, Record{ID: strconv.FormatUint(r.RecordID, 10), Name: name, Type: r.Type,
 				Value: unquoteTXT(r.Value), TTL: r.TTL,
 				Line: normalizeLine(r.Line, dnspodDefaultLine, "Default"), Disabled: strings.EqualFold(r.Status, "DISABLE")})

@@ -61,16 +61,16 @@ func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
 	return all, nil
 }
 
-// applyRoute53Batch is one entry of a change batch. It contains either a record set exactly as it
+// route53Change is one entry of a change batch. It contains either a record set exactly as it
 // was read, or a single record.
 type route53Change struct {
 	Action string
 	Set    struct {
-		Whole string  `xml:",innerxml"`
-		Name  string  `xml:",omitempty"`
-		Type  string  `xml:",omitempty"`
-		TTL   *uint32 `xml:",omitempty"`
-		Value *string `xml:"ResourceRecords>ResourceRecord>Value"`
+		InnerXML string  `xml:",innerxml"`
+		Name     string  `xml:",omitempty"`
+		Type     string  `xml:",omitempty"`
+		TTL      *uint32 `xml:",omitempty"`
+		Value    *string `xml:"ResourceRecords>ResourceRecord>Value"`
 	} `xml:"ResourceRecordSet"`
 }
 
@@ -94,7 +94,7 @@ func (z *Route53) Apply(ctx context.Context, p Plan) (bool, error) {
 		}
 		deleted[s] = true
 		c := route53Change{Action: "DELETE"}
-		c.Set.Whole = s.Inner
+		c.Set.InnerXML = s.Inner
 		batch.Changes = append(batch.Changes, c)
 	}
 

@@ -201,7 +201,7 @@ func TestDNSPod_RecreatesDeletedUnlistedRecord(t *testing.T) {
 }
 
 func TestName_RemovesConflictingRecords(t *testing.T) {
-	for why, entries := range map[string][]zoneEntry{
+	for reason, entries := range map[string][]zoneEntry{
 		"an alias": {{id: "9", name: testName, kind: "CNAME", value: "old.example.org", ttl: 60}},
 		"several addresses": {{id: "7", name: testName, kind: "A", value: "192.0.2.1", ttl: 60},
 			{id: "8", name: testName, kind: "A", value: "10.77.0.12", ttl: 60},
@@ -213,13 +213,13 @@ func TestName_RemovesConflictingRecords(t *testing.T) {
 			{id: "9", name: epochName, kind: "TXT", value: "cluster=shop epoch=7 node=db1", ttl: 60}},
 		"record for some clients only": {{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 60, line: "telecom"}},
 	} {
-		t.Run(why, func(t *testing.T) {
+		t.Run(reason, func(t *testing.T) {
 			forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
 				if _, isCloudflare := s.dnsVendor.open("", "", "").(*cloud.CloudflareZone); isCloudflare &&
-					why == "record for some clients only" {
+					reason == "record for some clients only" {
 					t.Skip("Cloudflare serves the same records to all clients")
 				}
-				if why == "an alias" {
+				if reason == "an alias" {
 					s.zone.entries = s.zone.entries[:1] // a CNAME cannot coexist with other records
 				}
 				s.zone.entries = append(s.zone.entries, entries...)
@@ -233,7 +233,7 @@ func TestName_RemovesConflictingRecords(t *testing.T) {
 					t.Errorf("Observe() = %s with epoch %d, %v", got, got.Epoch, err)
 				}
 				want := []string{epochName + " 30 TXT cluster=shop epoch=8 node=db2", testName + " 30 A 10.77.0.12"}
-				if why == "an alias" {
+				if reason == "an alias" {
 					want[1] += "\n" + strings.TrimPrefix(unrelatedRecords, testName+" 300 TXT v=spf1 -all\n")
 					if got := s.zone.String(); got != strings.Join(want, "\n") {
 						t.Errorf("the zone contains\n%s", got)
@@ -292,25 +292,25 @@ func TestName_OldEpochLosesRaceWithNewEpoch(t *testing.T) {
 }
 
 func TestName_ReportsAndFixesVendorSpecificRecords(t *testing.T) {
-	term := zoneEntry{id: "8", name: epochName, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30}
+	epochRecord := zoneEntry{id: "8", name: epochName, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30}
 	for name, tt := range map[string]struct {
-		vendor  dnsVendor
-		entries []zoneEntry
-		says    string
+		vendor   dnsVendor
+		entries  []zoneEntry
+		wantText string
 	}{
 		"a proxied record": {fakeCloudflare(), []zoneEntry{
-			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, proxied: true}, term}, "is proxied by Cloudflare"},
+			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, proxied: true}, epochRecord}, "is proxied by Cloudflare"},
 		"a Route 53 alias": {fakeRoute53(), []zoneEntry{{id: "7", name: testName, kind: "A"},
-			{id: "9", name: testName, kind: "AAAA"}, term}, "is a Route 53 alias for lb.example.com"},
+			{id: "9", name: testName, kind: "AAAA"}, epochRecord}, "is a Route 53 alias for lb.example.com"},
 		"a routing policy": {fakeRoute53(), []zoneEntry{
 			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, line: "blue"},
-			{id: "9", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, line: "green"}, term},
+			{id: "9", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, line: "green"}, epochRecord},
 			"has a Route 53 routing policy (green)"},
 		"a disabled AliDNS record": {fakeAliDNS(), []zoneEntry{
-			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, disabled: true}, term},
+			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, disabled: true}, epochRecord},
 			"has no address, although " + epochName},
 		"a disabled DNSPod record": {fakeDNSPod(), []zoneEntry{
-			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, disabled: true}, term},
+			{id: "7", name: testName, kind: "A", value: "10.77.0.12", ttl: 30, disabled: true}, epochRecord},
 			"has no address, although " + epochName},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -318,8 +318,8 @@ func TestName_ReportsAndFixesVendorSpecificRecords(t *testing.T) {
 			s.zone.entries = append(s.zone.entries, tt.entries...)
 			e := s.open()
 			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
-				!strings.Contains(err.Error(), tt.says) {
-				t.Errorf("got %v, want an error containing %q", err, tt.says)
+				!strings.Contains(err.Error(), tt.wantText) {
+				t.Errorf("got %v, want an error containing %q", err, tt.wantText)
 			}
 			mustSetAndMaintain(t, e, db2Target())
 			s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=8 node=db2", testName+" 30 A 10.77.0.12")
@@ -335,11 +335,11 @@ func TestName_ExplainsAPIErrors(t *testing.T) {
 		always := func(a cloudtest.Response) func(string) *cloudtest.Response {
 			return func(string) *cloudtest.Response { return &a }
 		}
-		for trouble, tt := range map[string]struct {
-			answer func(action string) *cloudtest.Response
-			secret string
-			says   string
-			after  bool
+		for failure, tt := range map[string]struct {
+			answer   func(action string) *cloudtest.Response
+			secret   string
+			wantText string
+			after    bool
 		}{
 			"throttled": {always(s.throttled), cloudtest.Secret, "is throttling requests", true},
 			"denied": {always(s.denied), cloudtest.Secret,
@@ -349,14 +349,14 @@ func TestName_ExplainsAPIErrors(t *testing.T) {
 		} {
 			s.Override(tt.answer)
 			e := s.openWithKeys(cloudtest.ID, tt.secret)
-			_, look := e.Observe(t.Context())
-			for what, err := range map[string]error{"look": look, "set": e.Set(t.Context(), db1Target())} {
+			_, observeErr := e.Observe(t.Context())
+			for what, err := range map[string]error{"observe": observeErr, "set": e.Set(t.Context(), db1Target())} {
 				var fault interface{ RetryAfter() time.Duration }
-				if !errors.As(err, &fault) || errors.Is(err, endpoint.ErrForeign) || !strings.Contains(err.Error(), tt.says) ||
+				if !errors.As(err, &fault) || errors.Is(err, endpoint.ErrForeign) || !strings.Contains(err.Error(), tt.wantText) ||
 					strings.Contains(err.Error(), tt.secret) {
-					t.Errorf("%s, %s: %v, want an error containing %q", trouble, what, err, tt.says)
+					t.Errorf("%s, %s: %v, want an error containing %q", failure, what, err, tt.wantText)
 				} else if (fault.RetryAfter() > 0) != tt.after {
-					t.Errorf("%s, %s: unexpected retry delay %s", trouble, what, fault.RetryAfter())
+					t.Errorf("%s, %s: unexpected retry delay %s", failure, what, fault.RetryAfter())
 				}
 			}
 		}

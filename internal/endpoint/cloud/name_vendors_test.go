@@ -61,9 +61,9 @@ func fakeRoute53() dnsVendor {
 		start: func(t *testing.T, s *fakeZone) *cloudtest.Server {
 			return cloudtest.Start(t, cloudtest.Vendor{
 				VerifySignature: cloudtest.AWSVerifier("route53", "us-east-1"),
-				Reject: func(why error) cloudtest.Response {
+				Reject: func(reason error) cloudtest.Response {
 					return fault(403, "SignatureDoesNotMatch",
-						"The request signature we calculated does not match the signature you provided: "+why.Error())
+						"The request signature we calculated does not match the signature you provided: "+reason.Error())
 				},
 				Action: func(r *http.Request, _ []byte) string {
 					if r.Method == http.MethodGet {
@@ -79,8 +79,8 @@ func fakeRoute53() dnsVendor {
 						return cloudtest.Response{Body: route53ListResponse(s, r.URL.Query().Get("name"))}
 					}
 					s.countWrite()
-					if why := applyRoute53Batch(s, body); why != "" {
-						return fault(400, "InvalidChangeBatch", "["+why+"]")
+					if reason := applyRoute53Batch(s, body); reason != "" {
+						return fault(400, "InvalidChangeBatch", "["+reason+"]")
 					}
 					return cloudtest.Response{Body: `<?xml version="1.0"?><ChangeResourceRecordSetsResponse xmlns="https://route53.amazonaws.com/doc/2013-04-01/"><ChangeInfo><Id>/change/C2682N5HXP0BZ4</Id><Status>PENDING</Status></ChangeInfo></ChangeResourceRecordSetsResponse>`}
 				},
@@ -135,7 +135,7 @@ func route53ListResponse(s *fakeZone, from string) string {
 
 // applyRoute53Batch applies a change batch atomically. It returns the reason for a rejection, or
 // "".
-func applyRoute53Batch(s *fakeZone, body []byte) (why string) {
+func applyRoute53Batch(s *fakeZone, body []byte) (reason string) {
 	var batch struct {
 		XMLName xml.Name `xml:"https://route53.amazonaws.com/doc/2013-04-01/ ChangeResourceRecordSetsRequest"`
 		Changes []struct {
@@ -215,7 +215,9 @@ func fakeCloudflare() dnsVendor {
 					}
 					return nil
 				},
-				Reject: func(why error) cloudtest.Response { return fault(403, 9109, "Invalid access token ("+why.Error()+")") },
+				Reject: func(reason error) cloudtest.Response {
+					return fault(403, 9109, "Invalid access token ("+reason.Error()+")")
+				},
 				Respond: func(r *http.Request, body []byte) cloudtest.Response {
 					path, ok := strings.CutPrefix(r.URL.Path, "/client/v4/zones/"+zoneID+"/dns_records")
 					switch {
@@ -227,8 +229,8 @@ func fakeCloudflare() dnsVendor {
 						return fault(405, 10000, "method not allowed")
 					}
 					s.countWrite()
-					if code, why := applyCloudflareBatch(s, body); code != 0 {
-						return fault(400, code, why)
+					if code, reason := applyCloudflareBatch(s, body); code != 0 {
+						return fault(400, code, reason)
 					}
 					return cloudtest.Response{Body: `{"success":true,"errors":[],"messages":[],"result":{}}`}
 				},
@@ -259,7 +261,7 @@ func cloudflareListResponse(s *fakeZone, name string) cloudtest.Response {
 	return cloudtest.Response{Body: string(text)}
 }
 
-func applyCloudflareBatch(s *fakeZone, body []byte) (code int, why string) {
+func applyCloudflareBatch(s *fakeZone, body []byte) (code int, reason string) {
 	var batch struct{ Deletes, Patches, Puts, Posts []cloudflareEntry }
 	if err := json.Unmarshal(body, &batch); err != nil {
 		return 9207, err.Error()
@@ -342,8 +344,8 @@ func fakeAliDNS() dnsVendor {
 			return cloudtest.Start(t, cloudtest.Vendor{
 				Action:          func(r *http.Request, _ []byte) string { return r.Header.Get("X-Acs-Action") },
 				VerifySignature: cloudtest.VerifyAliyun,
-				Reject: func(why error) cloudtest.Response {
-					return fault(400, "SignatureDoesNotMatch", "Specified signature does not match our calculation: "+why.Error())
+				Reject: func(reason error) cloudtest.Response {
+					return fault(400, "SignatureDoesNotMatch", "Specified signature does not match our calculation: "+reason.Error())
 				},
 				Respond: func(r *http.Request, _ []byte) cloudtest.Response {
 					q := r.URL.Query()
@@ -416,8 +418,8 @@ func fakeDNSPod() dnsVendor {
 			return cloudtest.Start(t, cloudtest.Vendor{
 				Action:          func(r *http.Request, _ []byte) string { return r.Header.Get("X-Tc-Action") },
 				VerifySignature: cloudtest.TencentVerifier("dnspod"),
-				Reject: func(why error) cloudtest.Response {
-					return fault("AuthFailure.SignatureFailure", "The provided credentials could not be validated: "+why.Error())
+				Reject: func(reason error) cloudtest.Response {
+					return fault("AuthFailure.SignatureFailure", "The provided credentials could not be validated: "+reason.Error())
 				},
 				Respond: func(r *http.Request, body []byte) cloudtest.Response {
 					var q struct {

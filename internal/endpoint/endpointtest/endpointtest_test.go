@@ -78,15 +78,15 @@ func (c *fakeCentralEndpoint) Set(ctx context.Context, target endpoint.Target) e
 }
 
 func newSubject(bug string) endpointtest.Subject {
-	world := &fakeRegistry{}
-	again := func() endpoint.Endpoint { return &fakeCentralEndpoint{registry: world, bug: bug} }
+	fake := &fakeRegistry{}
+	again := func() endpoint.Endpoint { return &fakeCentralEndpoint{registry: fake, bug: bug} }
 	return endpointtest.Subject{
 		Endpoint:         again(),
 		NewInstance:      again,
 		Here:             endpoint.Target{Node: "db1"},
 		There:            endpoint.Target{Node: "db2"},
-		ChangeExternally: func(context.Context) error { world.node = "db2"; return nil },
-		StopResponding:   func() { world.unresponsive = true },
+		ChangeExternally: func(context.Context) error { fake.node = "db2"; return nil },
+		StopResponding:   func() { fake.unresponsive = true },
 	}
 }
 

@@ -24,7 +24,7 @@ type Process struct {
 // logged.
 func StartProcess(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
-	output, err := os.Create(filepath.Join(t.TempDir(), "said"))
+	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
 	if err != nil {
 		t.Fatal(err)
 	}

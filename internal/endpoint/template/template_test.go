@@ -173,18 +173,18 @@ func TestSet_RollsBackWhenCheckOrReloadFails(t *testing.T) {
 		loaded        string
 	}{
 		"the check fails": {func(w *fixture) { w.o.Text = "bad\n" },
-			"check: run sh: exit status 1: it says: line 1: bad; the previous file was restored", db1Content},
+			"check: run sh: exit status 1: output: line 1: bad; the previous file was restored", db1Content},
 		"the check hangs": {func(w *fixture) {
 			w.o.Check,
 				w.o.Timeout = w.script("check", "exec sleep 1000"), 50*time.Millisecond
 		},
-			"check: run sh: it did not end in time and was killed (limit 50ms); the previous file was restored", db1Content},
+			"check: run sh: the command timed out and was killed (limit 50ms); the previous file was restored", db1Content},
 		"the check is missing": {func(w *fixture) { w.o.Check = []string{"baton-no-such-program"} },
 			"check: run baton-no-such-program: executable file not found in $PATH; the previous file was restored", db1Content},
 		"the reload fails": {func(w *fixture) {
 			w.o.Reload = w.script("reload", `cat "$BATON_FILE" >> `+w.path("loaded")+
 				`; ! grep -q 'epoch 8' "$BATON_FILE" || { echo cannot; exit 2; }`)
-		}, "reload: run sh: exit status 2: it says: cannot; the previous file was restored",
+		}, "reload: run sh: exit status 2: output: cannot; the previous file was restored",
 			db1Content + "primary 10.77.0.12:3306\nreplica 10.77.0.11:3306\nepoch 8\n" + db1Content},
 		"the rollback reload also fails": {func(w *fixture) { w.o.Reload = []string{"false"} },
 			"reload: run false: exit status 1; the rollback also failed: reload the previous file: run false: exit status 1", db1Content},
@@ -263,18 +263,18 @@ func TestSet_RollsBackWhenCanceled(t *testing.T) {
 	if err := w.open(t).Set(t.Context(), db1Target()); err != nil {
 		t.Fatal(err)
 	}
-	begun := w.path("begun")
-	if err := syscall.Mkfifo(begun, 0o600); err != nil {
+	start := w.path("begun")
+	if err := syscall.Mkfifo(start, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	w.o.Reload = w.script("reload", fmt.Sprintf(
-		`if grep -q 'epoch 8' "$BATON_FILE"; then echo > %s; exec sleep 1000; fi; cat "$BATON_FILE" >> %s`, begun,
+		`if grep -q 'epoch 8' "$BATON_FILE"; then echo > %s; exec sleep 1000; fi; cat "$BATON_FILE" >> %s`, start,
 		w.path("loaded")))
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	e := w.open(t)
 	go func() { done <- e.Set(ctx, db2Target()) }()
-	if _, err := os.ReadFile(begun); err != nil {
+	if _, err := os.ReadFile(start); err != nil {
 		t.Fatal(err)
 	}
 	cancel()
@@ -292,7 +292,7 @@ func TestEndpoint_ReportsWriteAndTemplateErrors(t *testing.T) {
 	if err := w.open(t).Set(t.Context(), db1Target()); err == nil || !strings.Contains(err.Error(), "write "+w.o.File) {
 		t.Errorf("got %v", err)
 	}
-	if _, err := template.Open("app", template.Options{Text: "{{.Nobody}}"}); err == nil {
+	if _, err := template.Open("app", template.Options{Text: "{{.Unknown}}"}); err == nil {
 		t.Error("Open accepted a template that cannot be rendered")
 	}
 }

@@ -71,7 +71,7 @@ var clusterPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
 // CheckHost also checks it against the host.
 func (c Config) Validate() error {
 	var errs []error
-	addError := func(key, what, mend string) { errs = append(errs, &ConfigError{key, what, mend}) }
+	addError := func(key, what, remedy string) { errs = append(errs, &ConfigError{key, what, remedy}) }
 	if !clusterPattern.MatchString(c.Cluster) {
 		addError("cluster", fmt.Sprintf("%q is not valid in a firewall table name", c.Cluster),
 			"use up to 100 letters, digits, '_', '-' and '.'")

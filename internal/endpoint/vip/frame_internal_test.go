@@ -36,7 +36,7 @@ func decodeHex(t testing.TB, text string) []byte {
 // The ARP frames are written out from RFC 826 and RFC 5227. The ICMPv6 frames and their checksums
 // are built with golang.org/x/net.
 func TestFrames_MatchRFCEncoding(t *testing.T) {
-	ask := netip.MustParseAddr("fe80::c")
+	sender := netip.MustParseAddr("fe80::c")
 	for name, tt := range map[string]struct{ got, want []byte }{
 		"announcement, request form": {announcementFrames(test4, testMAC)[0], decodeHex(t,
 			`ffffffffffff 02000a4d000c 0806  0001 0800 06 04 0001  02000a4d000c 0a4d0032  000000000000 0a4d0032`)},
@@ -50,8 +50,8 @@ func TestFrames_MatchRFCEncoding(t *testing.T) {
 		"duplicate address detection": {queryFrame(test6, testMAC, netip.Addr{}), icmpFrame(t,
 			"3333ff000050", netip.IPv6Unspecified(), netip.MustParseAddr("ff02::1:ff00:50"), ipv6.ICMPTypeNeighborSolicitation,
 			decodeHex(t, `00000000  fd770000000000000000000000000050`))},
-		"neighbour solicitation": {queryFrame(test6, testMAC, ask), icmpFrame(t,
-			"3333ff000050", ask, netip.MustParseAddr("ff02::1:ff00:50"), ipv6.ICMPTypeNeighborSolicitation,
+		"neighbour solicitation": {queryFrame(test6, testMAC, sender), icmpFrame(t,
+			"3333ff000050", sender, netip.MustParseAddr("ff02::1:ff00:50"), ipv6.ICMPTypeNeighborSolicitation,
 			decodeHex(t, `00000000  fd770000000000000000000000000050  01 01 02000a4d000c`))},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -117,7 +117,7 @@ func TestParseClaim(t *testing.T) {
 			queryFrame(test6, testMAC, netip.MustParseAddr("fd77::9")), "fd77::9 02:00:0a:4d:00:0c"},
 		"duplicate address detection claims nothing": {queryFrame(test6, testMAC, netip.Addr{}), ""},
 		"another EtherType":                          {append(bytes.Clone(na[:12]), 8, 0), ""},
-		"nothing":                                    {nil, ""},
+		"empty frame":                                {nil, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := ""

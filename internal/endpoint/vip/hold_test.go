@@ -85,13 +85,13 @@ func TestDrop_AbortsBindDuringProbe(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t, func(c *vip.Config) { c.ProbeTimeout = waitTimeout })
-	heard := l.db2.captureFrames(t)
+	captured := l.db2.captureFrames(t)
 	done := make(chan error, 1)
 	go func() {
 		_, err := s.Bind(context.Background(), vip.BindRequest{Until: fromNow(time.Minute), MembersByMAC: membersOf(l.db2)})
 		done <- err
 	}()
-	heard.await(t, "a probe", func(f frame) bool { return f.op == arpRequestOp && f.spa == netip.IPv4Unspecified() })
+	captured.await(t, "a probe", func(f frame) bool { return f.op == arpRequestOp && f.spa == netip.IPv4Unspecified() })
 	drop(t, s) // returns while the probe is still running
 	select {
 	case err := <-done:
@@ -311,7 +311,7 @@ func TestCheckHost_ReportsMismatches(t *testing.T) {
 		cfg  vip.Config
 		want string
 	}{
-		"right": {l.db1.config(), ""},
+		"valid configuration": {l.db1.config(), ""},
 		"missing interface": {one("10.78.0.50", "eth7"),
 			"addresses[0].interface: eth7 does not exist: use one of eth0"},
 		"loopback": {one("10.99.0.50", "lo"), ""},

@@ -199,15 +199,15 @@ func dial(ip netip.Addr, limit time.Duration) (name string, connected bool, err 
 }
 
 // responderAt returns the name of the host that responds at ip, or the error text.
-func (h *host) responderAt(ip netip.Addr) (who string) {
+func (h *host) responderAt(ip netip.Addr) (responder string) {
 	h.runInNamespace(func() {
 		name, _, err := dial(ip, 250*time.Millisecond)
-		who = name
+		responder = name
 		if err != nil {
-			who = err.Error()
+			responder = err.Error()
 		}
 	})
-	return who
+	return responder
 }
 
 // awaitResponder waits until connections from the host to ip reach want.

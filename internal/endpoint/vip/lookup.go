@@ -199,7 +199,7 @@ func (s *Set) Placements() (map[netip.Addr]Placement, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list interfaces: %w", err)
 	}
-	homes := map[netip.Addr]Placement{}
+	placements := map[netip.Addr]Placement{}
 	for _, a := range s.cfg.Addresses {
 		var h Placement
 		i := slices.IndexFunc(all, func(p kernelAddress) bool { return p.prefix.Addr() == a.IP && s.kernel.mark.owns(p) })
@@ -214,9 +214,9 @@ func (s *Set) Placements() (map[netip.Addr]Placement, error) {
 				h.OtherMACs = append(h.OtherMACs, l.mac.String())
 			}
 		}
-		homes[a.IP] = h
+		placements[a.IP] = h
 	}
-	return homes, nil
+	return placements, nil
 }
 
 // Announce restarts the announcement burst for some of the held addresses. Use it when a neighbour

@@ -108,11 +108,11 @@ func TestLookup_ReportsVirtualMAC(t *testing.T) {
 		want[ip] = lookupSummary{On: "eth0", MACs: []string{macOf(ip).String()}}
 	}
 	expectLookup(t, l.cl, want)
-	homes, err := s.Placements()
+	placements, err := s.Placements()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for ip, h := range homes {
+	for ip, h := range placements {
 		if h.MAC != macOf(ip).String() || !slices.Contains(h.OtherMACs, l.db1.mac) {
 			t.Errorf("%s is at %+v", ip, h)
 		}
@@ -147,13 +147,13 @@ func TestLookup_UsesEchoBehindRouter(t *testing.T) {
 			func() string { return at + " does not respond" })
 	}
 
-	look := func(token string) (came map[netip.Addr]bool, routed map[netip.Addr]vip.EchoResult) {
+	probe := func(token string) (came map[netip.Addr]bool, routed map[netip.Addr]vip.EchoResult) {
 		t.Helper()
-		ear, err := s.ListenForEchoes([]netip.Addr{vip4, vip6}, []string{token})
+		listener, err := s.ListenForEchoes([]netip.Addr{vip4, vip6}, []string{token})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer ear.Close()
+		defer listener.Close()
 		came, routed = map[netip.Addr]bool{}, map[netip.Addr]vip.EchoResult{}
 		for _, one := range l.cl2.newLinkProber(t).LookupAddresses(t.Context(),
 			vip.LookupRequest{IPs: []netip.Addr{vip4, vip6}, Token: token, Control: own}) {
@@ -169,7 +169,7 @@ func TestLookup_UsesEchoBehindRouter(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		if !ear.Received(ctx, token, own) {
+		if !listener.Received(ctx, token, own) {
 			t.Error("the echo request to the control address did not arrive")
 		}
 		gone, cancel := context.WithCancel(t.Context())
@@ -179,10 +179,10 @@ func TestLookup_UsesEchoBehindRouter(t *testing.T) {
 			if strings.HasPrefix(token, "elsewhere") {
 				wait = gone
 			}
-			came[ip] = ear.Received(wait, token, ip)
+			came[ip] = listener.Received(wait, token, ip)
 		}
 
-		if ear.Received(gone, "another", vip4) {
+		if listener.Received(gone, "another", vip4) {
 			t.Error("an echo request with an unknown token was recorded")
 		}
 		return came, routed
@@ -191,7 +191,7 @@ func TestLookup_UsesEchoBehindRouter(t *testing.T) {
 	v4, v6 := "10.78.1.1 on eth0", "fd79::1 on eth0"
 	check := func(token string, wantCame, wantAnswered bool) {
 		t.Helper()
-		came, routed := look(token)
+		came, routed := probe(token)
 		want := map[netip.Addr]vip.EchoResult{vip4: {Via: v4, Answered: wantAnswered}, vip6: {Via: v6, Answered: wantAnswered}}
 		if diff := cmp.Diff(want, routed, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" ||
 			came[vip4] != wantCame || came[vip6] != wantCame {

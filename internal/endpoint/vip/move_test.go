@@ -329,11 +329,11 @@ func TestAsk_ReturnsOwnerMAC(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	owner, other := l.db1.newSet(t), l.db2.newSet(t)
-	hasty := l.db2.newSet(t, func(c *vip.Config) { c.QueryTimeout = 50 * time.Millisecond })
+	shortTimeout := l.db2.newSet(t, func(c *vip.Config) { c.QueryTimeout = 50 * time.Millisecond })
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, ip := range []netip.Addr{vip4, vip6} {
-		_, err := hasty.Ask(t.Context(), "eth0", ip)
+		_, err := shortTimeout.Ask(t.Context(), "eth0", ip)
 		wantError(t, err, vip.ErrNoReply)
 		_, err = other.Ask(gone, "eth0", ip)
 		wantError(t, err, context.Canceled)
@@ -343,7 +343,7 @@ func TestAsk_ReturnsOwnerMAC(t *testing.T) {
 	for _, ip := range []netip.Addr{vip4, vip6} {
 		mac, err := other.Ask(t.Context(), "eth0", ip)
 		if err != nil || mac.String() != l.db1.mac {
-			t.Errorf("ask for %s: %v, %v", ip, mac, err)
+			t.Errorf("resolve %s: %v, %v", ip, mac, err)
 		}
 		if got := l.db2.neighbourMAC(t, ip); got != "" {
 			t.Errorf("Ask left a neighbour entry for %s: %s", ip, got)

@@ -60,13 +60,13 @@ func (k *kernelClient) restoreNeighbours(index int, saved []netlink.Neigh) (rest
 	if err != nil {
 		return 0, err
 	}
-	knows := map[string]bool{}
+	known := map[string]bool{}
 	for _, n := range present {
-		knows[n.IP.String()] = true
+		known[n.IP.String()] = true
 	}
 	var errs []error
 	for _, n := range saved {
-		if knows[n.IP.String()] {
+		if known[n.IP.String()] {
 			continue
 		}
 		entry := netlink.Neigh{LinkIndex: index, Family: n.Family, IP: n.IP,

@@ -200,10 +200,10 @@ func (r *runner) readClaims(ctx context.Context, name string, conn *packet.Conn)
 func (r *runner) handleClaim(ctx context.Context, c addressClaim) {
 	r.mu.Lock()
 	h := r.held[c.ip]
-	concerned := h != nil && !r.muted
+	affected := h != nil && !r.muted
 	r.mu.Unlock()
 	now := clock.Now()
-	if last, ok := r.lastReported[c.ip]; !concerned || ok && now.Sub(last) < r.cfg.DuplicateReportInterval {
+	if last, ok := r.lastReported[c.ip]; !affected || ok && now.Sub(last) < r.cfg.DuplicateReportInterval {
 		return
 	}
 

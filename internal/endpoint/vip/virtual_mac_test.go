@@ -156,8 +156,8 @@ func TestMove_StaticClientNeedsVirtualMAC(t *testing.T) {
 	bind(t, next)
 	for _, ip := range []netip.Addr{vip4, vip6} {
 		l.cl.awaitResponder(t, ip, l.db2) // updated by the announcement, even without arp_accept
-		if who := fixed.responderAt(ip); who == "db2" || who == "db1" {
-			t.Errorf("the host with a static entry reaches %q at %s", who, ip)
+		if responder := fixed.responderAt(ip); responder == "db2" || responder == "db1" {
+			t.Errorf("the host with a static entry reaches %q at %s", responder, ip)
 		}
 	}
 }

@@ -141,7 +141,7 @@ func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 	if o := observe(t, s); !o.Muted || len(o.BoundIPs()) != 2 {
 		t.Errorf("observed after mute: %+v", o)
 	}
-	heard := l.cl.captureFrames(t)
+	captured := l.cl.captureFrames(t)
 	found, err := other.Probe(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +164,7 @@ func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.db1.sh(t, "ip neigh flush dev eth0; ping -q -c 1 -W 5 10.78.0.100 >/dev/null")
-	heard.expectNoneUntil(t, l.db1, func(f frame) bool { return f.op == arpRequestOp && f.spa.String() == "10.78.0.11" },
+	captured.expectNoneUntil(t, l.db1, func(f frame) bool { return f.op == arpRequestOp && f.spa.String() == "10.78.0.11" },
 		func(f frame) bool {
 			return f.spa == vip4 || f.icmp == 136 && f.target == vip6 || f.icmp == 135 && f.src == vip6
 		})
@@ -174,7 +174,7 @@ func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 	}
 	for _, ip := range []netip.Addr{vip4, vip6} {
 		if mac, err := other.Ask(t.Context(), "eth0", ip); err != nil || mac.String() != l.db1.mac {
-			t.Errorf("ask for %s after unmute: %v, %v", ip, mac, err)
+			t.Errorf("resolve %s after unmute: %v, %v", ip, mac, err)
 		}
 	}
 	if observe(t, s).Muted {
@@ -219,11 +219,11 @@ func TestRun_ReportsDuplicateOwnerAndReannounces(t *testing.T) {
 			drop(t, secondOwner)
 			// Assume that the caller compared epochs and found that this host is the rightful
 			// owner.
-			heard := l.cl.captureFrames(t)
+			captured := l.cl.captureFrames(t)
 			if err := s.Reannounce(); err != nil {
 				t.Fatal(err)
 			}
-			heard.await(t, "our announcement of "+ip.String(),
+			captured.await(t, "our announcement of "+ip.String(),
 				func(f frame) bool { return f.spa == ip || f.icmp == 136 && f.target == ip })
 		})
 	}
@@ -257,7 +257,7 @@ func TestRun_RateLimitsDuplicateEvents(t *testing.T) {
 	secondOwner := l.db2.newSet(t, func(c *vip.Config) { c.Addresses = c.Addresses[:1] })
 	bind(t, secondOwner, l.db1)
 	awaitEvent(t, s, vip.DuplicateSeen)
-	heard := l.db1.captureFrames(t)
+	captured := l.db1.captureFrames(t)
 	for range 20 {
 		if err := secondOwner.Reannounce(); err != nil {
 			t.Fatal(err)
@@ -265,7 +265,7 @@ func TestRun_RateLimitsDuplicateEvents(t *testing.T) {
 	}
 
 	for range 40 { // wait until all of the announcements have arrived
-		heard.await(t, "an announcement from the second owner", func(f frame) bool { return f.spa == vip4 })
+		captured.await(t, "an announcement from the second owner", func(f frame) bool { return f.spa == vip4 })
 	}
 	drop(t, secondOwner)
 
@@ -294,7 +294,7 @@ func TestRun_ReannouncesWhenCarrierReturns(t *testing.T) {
 	if e := awaitEvent(t, s, vip.CarrierLost); e.Address.Interface != "eth0" {
 		t.Errorf("event: %+v", e)
 	}
-	heard := l.sw.captureFrames(t)
+	captured := l.sw.captureFrames(t)
 	l.sw.ip(t, "link set v-db1 up")
 	awaitEvent(t, s, vip.CarrierRestored)
 
@@ -302,7 +302,7 @@ func TestRun_ReannouncesWhenCarrierReturns(t *testing.T) {
 	// burst announcement is very unlikely to be due at this moment.
 	l.cl.sh(t, "ip neigh flush dev eth0; ping -q -c 1 -W 5 10.78.0.11 >/dev/null")
 	announced := false
-	heard.await(t, "the host's ARP reply", func(f frame) bool {
+	captured.await(t, "the host's ARP reply", func(f frame) bool {
 		announced = announced || f.spa == vip4 && f.tpa == vip4
 		return f.op == arpReplyOp && f.spa.String() == "10.78.0.11"
 	})
@@ -318,24 +318,24 @@ func TestRun_RestoresNeighboursWhenCarrierReturns(t *testing.T) {
 	l := newLab(t)
 	l.db1.sh(t, "ping -q -c 1 -W 5 10.78.0.12 >/dev/null; ping -q -c 1 -W 5 fd78::c >/dev/null")
 	peers := []string{"10.78.0.12", "fd78::c"}
-	knows := func(peer string) bool {
+	hasNeighbour := func(peer string) bool {
 		return strings.Contains(l.db1.ip(t, "neigh show "+peer+" dev eth0"), l.db2.mac)
 	}
 	s := l.db1.newSet(t)
 	for _, p := range peers {
-		if !knows(p) {
+		if !hasNeighbour(p) {
 			t.Fatalf("%s responded but has no neighbour entry", p)
 		}
 	}
 
-	heard := l.cl.captureFrames(t)
+	captured := l.cl.captureFrames(t)
 	runSet(t, s)
 	bind(t, s)
-	heard.await(t, "an announcement from Run", func(f frame) bool { return f.spa == vip4 })
+	captured.await(t, "an announcement from Run", func(f frame) bool { return f.spa == vip4 })
 	l.sw.ip(t, "link set v-db1 down")
 	awaitEvent(t, s, vip.CarrierLost)
 	for _, p := range peers {
-		if knows(p) {
+		if hasNeighbour(p) {
 			t.Fatalf("the kernel kept the neighbour entry for %s, so the test is invalid", p)
 		}
 	}
@@ -343,7 +343,7 @@ func TestRun_RestoresNeighboursWhenCarrierReturns(t *testing.T) {
 	l.sw.ip(t, "link set v-db1 up")
 	awaitEvent(t, s, vip.CarrierRestored)
 	for _, p := range peers {
-		if !knows(p) {
+		if !hasNeighbour(p) {
 			t.Errorf("the neighbour entry for %s was not restored", p)
 		}
 	}
@@ -388,10 +388,10 @@ func TestRun_StopsAnnouncingAfterDropOrExpiry(t *testing.T) {
 	// scheduled announcement.
 	silence := func(until cluster.Instant) {
 		ping()
-		heard := l.cl.captureFrames(t) // earlier frames have arrived before the ping returned
+		captured := l.cl.captureFrames(t) // earlier frames have arrived before the ping returned
 		await(t, func() bool { return clock.Now() > until }, func() string { return "the clock did not advance" })
 		ping()
-		heard.expectNoneUntil(t, l.db1, end, ours)
+		captured.expectNoneUntil(t, l.db1, end, ours)
 	}
 
 	bound := clock.Now()
@@ -399,12 +399,12 @@ func TestRun_StopsAnnouncingAfterDropOrExpiry(t *testing.T) {
 	drop(t, s)
 	silence(bound.Add(700 * time.Millisecond))
 
-	heard := l.cl.captureFrames(t)
+	captured := l.cl.captureFrames(t)
 	bound = clock.Now()
 	if _, err := s.Bind(t.Context(), vip.BindRequest{Until: bound.Add(300 * time.Millisecond)}); err != nil {
 		t.Fatal(err)
 	}
-	heard.await(t, "an announcement", ours)
+	captured.await(t, "an announcement", ours)
 	await(t, func() bool { return clock.Now() > bound.Add(300*time.Millisecond) },
 		func() string { return "the clock did not advance" })
 	silence(bound.Add(800 * time.Millisecond))

@@ -64,7 +64,7 @@ func (c *fakeConfigService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case c.override != nil:
 		c.override(w, r)
 	case !hasValidSignature(r, body):
-		http.Error(w, "this is not signed by somebody I know: "+r.Header.Get("Authorization"), http.StatusUnauthorized)
+		http.Error(w, "unknown signature: "+r.Header.Get("Authorization"), http.StatusUnauthorized)
 	case r.Method == http.MethodGet && c.value == "":
 		http.NotFound(w, r)
 	case r.Method == http.MethodGet:
@@ -179,7 +179,7 @@ func TestObserve_ParsesTargetFromResponse(t *testing.T) {
 }
 
 func TestObserve_MissingValueIsForeign(t *testing.T) {
-	for name, look := range map[string]webhook.ObserveOptions{
+	for name, observe := range map[string]webhook.ObserveOptions{
 		"pointer to a missing element": {JSON: "/data/1"},
 		"pointer into a string":        {JSON: "/data/0/x"},
 		"no match":                     {Match: `primary=(\S+)`},
@@ -187,8 +187,8 @@ func TestObserve_MissingValueIsForeign(t *testing.T) {
 		c := startConfigService(t)
 		c.value = "db1"
 		o := testOptions(c)
-		look.URL = o.Observe.URL
-		o.Observe = look
+		observe.URL = o.Observe.URL
+		o.Observe = observe
 		if _, err := open(t, o).Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -235,7 +235,7 @@ func TestSet_ReportsErrorsWithoutSecret(t *testing.T) {
 		wantErr string
 	}{
 		"a wrong secret": {func(o *webhook.Options) { o.Secret = "wr0ng" }, nil,
-			"returned 401 Unauthorized: this is not signed by somebody I know: Bearer (secret)"},
+			"returned 401 Unauthorized: unknown signature: Bearer (secret)"},
 		"throttled": {nil, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Retry-After", "3")
 			w.WriteHeader(http.StatusTooManyRequests)

@@ -127,12 +127,12 @@ func TestMirror_MatchesLatestScan(t *testing.T) {
 	r.catchUp(t, f, 200*ms)
 	wantState(t, r.mirror.State(), "36@1116000000 beyond 0 at 1200000000")
 
-	_, _, news, open := f.FramesAfter(r.lastScan, 200*ms)
+	_, _, newFrames, open := f.FramesAfter(r.lastScan, 200*ms)
 	if !open {
 		t.Error("the feed is closed, want it open")
 	}
 	f.Close()
-	<-news
+	<-newFrames
 	if _, _, _, open = f.FramesAfter(r.lastScan, 200*ms); open {
 		t.Error("the feed is open, want it closed")
 	}

@@ -53,7 +53,7 @@ func BenchmarkConnTableScan(b *testing.B) {
 					}
 				}
 
-				b.ReportMetric(float64(threadCPUTime(b)-begun)/float64(b.N)/float64(time.Millisecond), "cpu-ms/look")
+				b.ReportMetric(float64(threadCPUTime(b)-begun)/float64(b.N)/float64(time.Millisecond), "cpu-ms/scan")
 				return nil
 			}))
 

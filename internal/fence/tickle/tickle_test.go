@@ -102,11 +102,11 @@ func TestResponseTracker_DetectsClientResponses(t *testing.T) {
 			}
 		}
 
-		heard, err := newResponseTracker(known, from)
+		tracker, err := newResponseTracker(known, from)
 		if err != nil {
 			return err
 		}
-		defer heard.close()
+		defer tracker.close()
 		for _, i := range want {
 			if err := from.send(known[i], tickleSequence()[0]); err != nil {
 				return err
@@ -114,7 +114,7 @@ func TestResponseTracker_DetectsClientResponses(t *testing.T) {
 		}
 
 		for len(got) < len(want) && ctx.Err() == nil {
-			heard.poll(func(i int) { got = append(got, i) })
+			tracker.poll(func(i int) { got = append(got, i) })
 		}
 		return ctx.Err()
 	}))

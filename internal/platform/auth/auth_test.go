@@ -188,11 +188,11 @@ func TestAuthenticate(t *testing.T) {
 	d, _, secret := newAuthenticator(t)
 	bearer := "Bearer " + secret
 	for name, tt := range map[string]struct {
-		r       *http.Request
-		who     auth.Principal
-		refused int
+		r         *http.Request
+		principal auth.Principal
+		refused   int
 	}{
-		"nobody": {newRequest("192.0.2.7:999"), auth.Principal{From: "192.0.2.7"}, 0},
+		"no credentials": {newRequest("192.0.2.7:999"), auth.Principal{From: "192.0.2.7"}, 0},
 		"a token on this host": {newRequest("127.0.0.1:999", "Authorization", bearer),
 			auth.Principal{Name: "ci", Role: auth.Operator, Method: auth.MethodToken, From: "127.0.0.1"}, 0},
 		"a token in plain text": {newRequest("192.0.2.7:999", "Authorization", bearer), auth.Principal{}, http.StatusForbidden},
@@ -213,7 +213,7 @@ func TestAuthenticate(t *testing.T) {
 		if errors.As(err, &refusal) {
 			status = refusal.Status
 		}
-		if got != tt.who || status != tt.refused {
+		if got != tt.principal || status != tt.refused {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
@@ -254,8 +254,8 @@ func TestAuthenticate_SessionCookie(t *testing.T) {
 	}
 	r := newRequest("127.0.0.1:999", "Sec-Fetch-Site", "same-origin")
 	r.AddCookie(&http.Cookie{Name: "baton-shop", Value: session})
-	if who, err := d.Authenticate(r); err != nil || who.Role != auth.Operator || who.Method != auth.MethodLogin {
-		t.Errorf("%+v, %v", who, err)
+	if principal, err := d.Authenticate(r); err != nil || principal.Role != auth.Operator || principal.Method != auth.MethodLogin {
+		t.Errorf("%+v, %v", principal, err)
 	}
 	if _, err := d.Authenticate(newRequest("127.0.0.1:999", "Authorization", "Bearer "+session)); err == nil {
 		t.Error("a browser session was accepted as an API token")
@@ -263,7 +263,7 @@ func TestAuthenticate_SessionCookie(t *testing.T) {
 	if err := d.Tokens.EndSession(t.Context(), session); err != nil {
 		t.Fatal(err)
 	}
-	if who, err := d.Authenticate(r); err != nil || who.Role != auth.Anonymous {
-		t.Errorf("after the logout: %+v, %v", who, err)
+	if principal, err := d.Authenticate(r); err != nil || principal.Role != auth.Anonymous {
+		t.Errorf("after the logout: %+v, %v", principal, err)
 	}
 }

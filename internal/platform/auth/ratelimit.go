@@ -23,7 +23,7 @@ type failureCount struct {
 	until time.Time
 }
 
-// parseRetryAfter returns how long an address must wait before its next attempt, or 0 if it need
+// retryAfter returns how long an address must wait before its next attempt, or 0 if it need
 // not wait.
 func (t *failureLimiter) retryAfter(from string, now time.Time) time.Duration {
 	t.mu.Lock()

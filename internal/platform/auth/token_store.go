@@ -220,12 +220,12 @@ func (b *TokenStore) invalidateCache() {
 
 // CreateSession starts a browser session for a user who has authenticated with a token or through
 // an identity provider. It returns the secret for the session cookie.
-func (b *TokenStore) CreateSession(ctx context.Context, who string, role Role, of string) (string, error) {
-	secret, t, err := NewToken("session", role, cmp.Or(of, who), b.now(), sessionLifetime)
+func (b *TokenStore) CreateSession(ctx context.Context, user string, role Role, of string) (string, error) {
+	secret, t, err := NewToken("session", role, cmp.Or(of, user), b.now(), sessionLifetime)
 	if err != nil {
 		return "", err
 	}
-	t.Name, t.Session, t.Of = "session-"+t.Hash[:16], who, of
+	t.Name, t.Session, t.Of = "session-"+t.Hash[:16], user, of
 	return secret, b.put(ctx, t)
 }
 

@@ -30,8 +30,8 @@ func startServer(t *testing.T, h http.HandlerFunc) string {
 }
 
 func TestDo_ReportsErrorStatus(t *testing.T) {
-	asked := 0
-	other := startServer(t, func(http.ResponseWriter, *http.Request) { asked++ })
+	requests := 0
+	other := startServer(t, func(http.ResponseWriter, *http.Request) { requests++ })
 	for name, tt := range map[string]struct {
 		answer      http.HandlerFunc
 		wantInError []string
@@ -77,8 +77,8 @@ func TestDo_ReportsErrorStatus(t *testing.T) {
 		})
 	}
 
-	if asked != 0 {
-		t.Errorf("the other host received %d requests", asked)
+	if requests != 0 {
+		t.Errorf("the other host received %d requests", requests)
 	}
 }
 

@@ -338,12 +338,12 @@ func BenchmarkExitDetection(b *testing.B) {
 		id := identify(b, cmd)
 		events := startWatch(b, id)
 		nextState(b, events)
-		begun := time.Now()
+		start := time.Now()
 		must(b, kill(id))
 		if nextState(b, events) == Exiting {
-			seen += time.Since(begun)
+			seen += time.Since(start)
 			nextState(b, events)
-			gone += time.Since(begun)
+			gone += time.Since(start)
 			n++
 		}
 		_ = cmd.Wait()

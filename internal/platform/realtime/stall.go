@@ -24,7 +24,7 @@ func measureStallOnThread(d time.Duration) (longest time.Duration) {
 	}
 	_ = setRR(0, Priority, 0) // a missing permission is reported elsewhere
 	pause := unix.NsecToTimespec(int64(time.Millisecond))
-	for begun, last := time.Now(), time.Now(); last.Sub(begun) < d; {
+	for start, last := time.Now(), time.Now(); last.Sub(start) < d; {
 		_ = unix.Nanosleep(&pause, nil) // an interrupted sleep is not a stall
 		now := time.Now()
 		longest, last = max(longest, now.Sub(last)-time.Millisecond), now

@@ -114,7 +114,7 @@ func Exists(name string) bool {
 	return err == nil && unix.Access(path, unix.X_OK) == nil
 }
 
-// vipCheckPath searches defaultPathEnv for a program. It ignores the agent's own PATH.
+// lookPath searches defaultPathEnv for a program. It ignores the agent's own PATH.
 func lookPath(name string) (string, error) {
 	if strings.Contains(name, "/") {
 		return name, nil

@@ -25,10 +25,10 @@ func (m *Member) ID() uint64 { return uint64(m.etcd.Server.MemberID()) }
 
 // Leader returns the node name of the leader, or "" if there is none, and the number of members.
 func (m *Member) Leader() (leader cluster.NodeName, members int) {
-	lead := m.etcd.Server.Leader()
+	leaderID := m.etcd.Server.Leader()
 	all := m.etcd.Server.Cluster().Members()
 	for _, p := range all {
-		if p.ID == lead {
+		if p.ID == leaderID {
 			leader = cluster.NodeName(p.Name)
 		}
 	}

@@ -20,14 +20,14 @@ func (m *Member) MoveLeader(ctx context.Context, name cluster.NodeName) error {
 		if p.Name != string(name) {
 			continue
 		}
-		lead := s.Leader()
-		switch lead {
+		leaderID := s.Leader()
+		switch leaderID {
 		case p.ID:
 			return nil
 		case 0:
 			return fmt.Errorf("transfer store leadership to %s: %w: there is no leader", name, store.ErrNoQuorum)
 		}
-		if err := s.MoveLeader(ctx, uint64(lead), uint64(p.ID)); err != nil {
+		if err := s.MoveLeader(ctx, uint64(leaderID), uint64(p.ID)); err != nil {
 			return fmt.Errorf("transfer store leadership to %s: %w", name, err)
 		}
 		return nil

@@ -258,7 +258,7 @@ func TestPeerListener_RejectsNonMembers(t *testing.T) {
 	if err := pair.Write(filepath.Join(dir, "w1.crt"), filepath.Join(dir, "w1.key")); err != nil {
 		t.Fatal(err)
 	}
-	client, err := n.ca.Issue("somebody", nil, time.Now()) // signed by the cluster CA, but not a node
+	client, err := n.ca.Issue("outsider", nil, time.Now()) // signed by the cluster CA, but not a node
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -139,12 +139,12 @@ func (m *Member) isRemovedByPeers() bool {
 func (m *Member) queryAllPeers(ctx context.Context) map[cluster.NodeName]peerResponse {
 	all := map[cluster.NodeName]peerResponse{}
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for _, p := range m.opts.nodeNames() {
 		if p == m.opts.Self {
 			continue
 		}
-		asking.Go(func() {
+		queries.Go(func() {
 			a := m.peers.queryMembers(ctx, m.opts.peerURL(p))
 			mu.Lock()
 			defer mu.Unlock()
@@ -152,6 +152,6 @@ func (m *Member) queryAllPeers(ctx context.Context) map[cluster.NodeName]peerRes
 		})
 	}
 
-	asking.Wait()
+	queries.Wait()
 	return all
 }

@@ -129,17 +129,17 @@ func (p *nodeProcess) expectLine(t testing.TB, want string) string {
 	return p.output.Text()
 }
 
-// makeLeader transfers the leadership to name, through the member asked.
-func (n *testCluster) makeLeader(name cluster.NodeName, asked cluster.NodeName) {
+// makeLeader transfers the leadership to name, through the member named via.
+func (n *testCluster) makeLeader(name cluster.NodeName, via cluster.NodeName) {
 	n.t.Helper()
 	n.eventually(string(name)+" is the leader", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
-		lead, _ := n.members[asked].Leader()
-		if lead == name {
+		leader, _ := n.members[via].Leader()
+		if leader == name {
 			return nil
 		}
-		return errors.Join(n.members[asked].MoveLeader(ctx, name), errors.New("not yet"))
+		return errors.Join(n.members[via].MoveLeader(ctx, name), errors.New("not yet"))
 	})
 }
 
@@ -214,7 +214,7 @@ func TestSlowDisk_LosesLeadershipAndIsReported(t *testing.T) {
 	n.eventually("w1's disk is initially healthy", diskIsHealthy("w1"))
 	freeze(true)
 	n.waitForWritable("db1")
-	if lead, _ := n.members["db1"].Leader(); lead == "w1" {
+	if leader, _ := n.members["db1"].Leader(); leader == "w1" {
 		t.Error("w1 is the leader although its disk hangs")
 	}
 	n.eventually("w1 reports its slow disk", func(context.Context) error {
@@ -318,9 +318,9 @@ func TestFullDisk_StopsMemberButNotProcess(t *testing.T) {
 			t.Fatalf("write through the other members: %v", err)
 		}
 		select {
-		case why := <-ended:
-			if !strings.Contains(why, "no space left on device") {
-				t.Errorf("unexpected stop reason %q", why)
+		case reason := <-ended:
+			if !strings.Contains(reason, "no space left on device") {
+				t.Errorf("unexpected stop reason %q", reason)
 			}
 			n.put("db2", "after")
 			return

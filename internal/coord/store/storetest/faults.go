@@ -112,7 +112,7 @@ func testQuorumLoss(t *testing.T, r *Harness) {
 		call("read", false, func(ctx context.Context) error { _, err := s.ReadLease(ctx); return err })
 	}
 	call("list", false, func(ctx context.Context) error { _, err := s.Snapshot(ctx); return err })
-	call("delete", true, func(ctx context.Context) error { return s.DeleteRequest(ctx, "never-asked") })
+	call("delete", true, func(ctx context.Context) error { return s.DeleteRequest(ctx, "never-requested") })
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	st, err := r.Backends[0].Status(ctx)

@@ -23,7 +23,7 @@ func testNotes(t *testing.T, r *Harness) {
 	}
 	must(s.PutNote(ctx, "tokens", "a", nil, 0))
 	must(s.DeleteNote(ctx, "actions", "c"))
-	must(s.DeleteNote(ctx, "actions", "nobody's"))
+	must(s.DeleteNote(ctx, "actions", "missing"))
 	must(s.PutNote(ctx, "planned", "x", []byte("once"), 0))
 	must(s.ClaimNote(ctx, "planned", "x"))
 	if err := r.store(t, 1, store.Options{}).ClaimNote(ctx, "planned", "x"); !errors.Is(err, store.ErrConflict) {

@@ -159,7 +159,7 @@ func startWatch(t *testing.T, s *store.Store, after cluster.Revision) *watchRead
 	return r
 }
 
-// parseUntilChain reads batches until enough returns true.
+// readUntil reads batches until enough returns true.
 func (r *watchReader) readUntil(what string, enough func() bool) {
 	r.t.Helper()
 	timer := time.NewTimer(testTimeout)

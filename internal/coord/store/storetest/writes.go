@@ -100,7 +100,7 @@ func testSwapDeletesRequests(t *testing.T, r *Harness) {
 	if _, err := s[0].SwapRecord(ctx, 99, nil, newRecord(1), "one"); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("swap from a wrong revision: got %v, want ErrConflict", err)
 	}
-	must(t)(s[1].SwapRecord(ctx, 0, nil, newRecord(1), "one", "three", "never-asked"))
+	must(t)(s[1].SwapRecord(ctx, 0, nil, newRecord(1), "one", "three", "never-requested"))
 	got := mustSnapshot(t, s[2])
 	if _, two := got.Requests["two"]; len(got.Requests) != 1 || !two {
 		t.Errorf("requests left: %+v", got.Requests)

@@ -230,8 +230,8 @@ func (c *collector) handleRow(ctx context.Context, r rowChange) error {
 	if r.op != Insert && !tbl.isFullImage(r.before) {
 		c.summary.setUndoBlocker("%s changed %s.%s, and its row images are not full (binlog_row_image)", t.id, r.database, r.table)
 	}
-	if why := tbl.undoBlocker(r); why != "" {
-		c.summary.setUndoBlocker("%s changed %s.%s, and %s", t.id, r.database, r.table, why)
+	if reason := tbl.undoBlocker(r); reason != "" {
+		c.summary.setUndoBlocker("%s changed %s.%s, and %s", t.id, r.database, r.table, reason)
 	}
 	if c.spatialTable == "" && slices.ContainsFunc(slices.Concat(r.before, r.after),
 		func(c Cell) bool { return c.Value.hasType("GEOMETRY") }) {

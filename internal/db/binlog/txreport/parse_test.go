@@ -29,7 +29,7 @@ func parseToStrings(flavor, text string) (items []string) {
 	return items
 }
 
-const mariadbText = `# The server's program says this
+const mariadbText = `# A comment from the decoder
 /*!50530 SET @@SESSION.PSEUDO_SLAVE_MODE=1*/;
 DELIMITER /*!*/;
 # at 4
@@ -169,7 +169,7 @@ func TestValue_SQLLiteral(t *testing.T) {
 			`@1=b'0000000101' /* BIT(10) meta=258 nullable=1 is_null=0 */`, nil, `5`, true},
 		"two-byte SET with the low byte first": {
 			`@1=b'0000001100000001' /* SET(2 bytes) meta=63490 nullable=1 is_null=0 */`, nil, `259`, true},
-		"nothing": {`@1=NULL /* INT meta=0 nullable=1 is_null=1 */`, nil, `NULL`, true},
+		"NULL": {`@1=NULL /* INT meta=0 nullable=1 is_null=1 */`, nil, `NULL`, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, ok := parseCell([]byte(tt.cell), flavor.MySQL, false)

@@ -18,15 +18,15 @@ const assertOneRowSQL = "SET @baton_as_before = (SELECT CASE ROW_COUNT() WHEN 1 
 
 func (w *reportWriter) replayHead() {
 	j := w.job
-	w.replay.printf(`-- Transactions that %s has and the primary %s lacks, to be carried out there.
--- Read %s first. Nobody has decided that they should be.
+	w.replay.printf(`-- This script replays transactions that %s has and the primary %s lacks.
+-- Read %s first. It is your decision whether to run the script.
 --
---   %s < %s     on the primary, with an account that may write these tables
+--   %s < %s     on the primary, with an account that can write to these tables
 --
--- Each is one transaction, which takes effect as a whole only where the rows still
--- are as they were: the first that is not ends the script with the error "Subquery
--- returns more than 1 row", "Duplicate entry" or the like, and what stands before it
--- stays done. Take out, or change, what you do not want.
+-- Each transaction is applied atomically, and only if its rows are unchanged on the
+-- primary. The first conflict stops the script with an error such as "Subquery returns
+-- more than 1 row" or "Duplicate entry". Earlier transactions stay committed.
+-- Remove or edit the statements that you do not want to run.
 
 SET NAMES utf8mb4;
 SET SESSION sql_mode = '', time_zone = '+00:00';

@@ -402,8 +402,8 @@ func testUndoBlockers(t *testing.T, p serverPair) {
 			"is logged as a statement and not as rows: UPDATE app.plain SET v = …"},
 		"minimal row images": {"SET SESSION binlog_row_image = 'MINIMAL'; UPDATE app.plain SET v = 'x' WHERE id = 1",
 			"changed app.plain, and its row images are not full"},
-		"a user": {"CREATE OR REPLACE USER somebody",
-			"is logged as a statement and not as rows: CREATE OR REPLACE USER somebody"},
+		"a user": {"CREATE OR REPLACE USER alice",
+			"is logged as a statement and not as rows: CREATE OR REPLACE USER alice"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, before := p.diverged, p.resetTables(t)
@@ -497,7 +497,7 @@ func testTruncatedLog(t *testing.T, p serverPair) {
 	s.mustRun(t, "USE app; UPDATE plain SET v = 'x' WHERE id = 1; BEGIN; "+
 		strings.Repeat("UPDATE plain SET v = CONCAT(v, '.') WHERE id = 2;", 5)+" COMMIT")
 	j := s.jobSince(t, before)
-	whole, err := os.ReadFile(j.Files[len(j.Files)-1])
+	fullLog, err := os.ReadFile(j.Files[len(j.Files)-1])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -505,7 +505,7 @@ func testTruncatedLog(t *testing.T, p serverPair) {
 	begin := int(sum.UndoInfo.Position)
 	for i := range 16 {
 		cut := filepath.Join(t.TempDir(), filepath.Base(j.Files[len(j.Files)-1]))
-		if err := os.WriteFile(cut, whole[:begin+(len(whole)-begin)*i/16], 0o600); err != nil {
+		if err := os.WriteFile(cut, fullLog[:begin+(len(fullLog)-begin)*i/16], 0o600); err != nil {
 			t.Fatal(err)
 		}
 		j.Files = []string{cut}
@@ -529,7 +529,7 @@ func testDamagedLog(t *testing.T, p serverPair) {
 	s, before := p.diverged, p.resetTables(t)
 	s.mustRun(t, "FLUSH BINARY LOGS; USE app; UPDATE plain SET v = 'x' WHERE id = 1; BEGIN; UPDATE plain SET v = 'y' WHERE id = 2; DELETE FROM plain WHERE id = 1; COMMIT")
 	j := s.jobSince(t, before)
-	whole, err := os.ReadFile(j.Files[len(j.Files)-1])
+	fullLog, err := os.ReadFile(j.Files[len(j.Files)-1])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -537,7 +537,7 @@ func testDamagedLog(t *testing.T, p serverPair) {
 	const damages = 24
 	noticed := 0
 	for i := range damages {
-		log := bytes.Clone(whole)
+		log := bytes.Clone(fullLog)
 		at := len(log) * (2*i + 1) / (2 * damages)
 		for k := at; k < min(at+1+i%5, len(log)); k++ {
 			log[k] ^= 0xa5

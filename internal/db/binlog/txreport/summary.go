@@ -121,7 +121,7 @@ func newSummary(j Job) Summary {
 		At: formatRFC3339(j.At), Errant: j.Want, AckReason: j.AckReason, DroppedByRecovery: j.DroppedByRecovery}
 }
 
-// addHealthStatus adds findings to the summary and skips duplicates.
+// addFindings adds findings to the summary and skips duplicates.
 func (s *Summary) addFindings(all ...string) {
 	for _, n := range all {
 		switch {

@@ -25,8 +25,8 @@ func buildLog(kinds ...binlog.Kind) []byte {
 }
 
 func TestCopyLogTail_KeepsHeaderAndNewestTransactions(t *testing.T) {
-	const describes, list, begins, rows, xid = 15, 163, 162, 23, 16
-	log := buildLog(describes, list, begins, rows, xid, begins, rows, xid, begins, rows, xid)
+	const formatDescription, list, begins, rows, xid = 15, 163, 162, 23, 16
+	log := buildLog(formatDescription, list, begins, rows, xid, begins, rows, xid, begins, rows, xid)
 	for name, tt := range map[string]struct {
 		log        []byte
 		limit      int64
@@ -37,16 +37,16 @@ func TestCopyLogTail_KeepsHeaderAndNewestTransactions(t *testing.T) {
 	}{
 		"whole log fits": {log: log, limit: 5000, want: log},
 		"one transaction exceeds the limit": {log: log, limit: 700,
-			want: buildLog(describes, list, begins, rows, xid, begins, rows, xid), note: "copied only from offset 504"},
-		"only the last transaction fits": {log: log, limit: 300, want: buildLog(describes, list, begins, rows, xid),
+			want: buildLog(formatDescription, list, begins, rows, xid, begins, rows, xid), note: "copied only from offset 504"},
+		"only the last transaction fits": {log: log, limit: 300, want: buildLog(formatDescription, list, begins, rows, xid),
 			note: "copied only from offset 804"},
 		"last transaction does not fit": {log: log, limit: 299, wantNoFile: true, note: "were not copied"},
 		"log ends in the middle of an event": {log: log[:len(log)-50], limit: 250,
-			want: buildLog(describes, list, begins, rows, xid)[:454], note: "804"},
+			want: buildLog(formatDescription, list, begins, rows, xid)[:454], note: "804"},
 		"file is not a binary log": {log: bytes.Repeat([]byte("x"), 1000), limit: 500, unreadable: true},
-		"event is shorter than its header": {log: append(buildLog(describes), make([]byte, 500)...),
+		"event is shorter than its header": {log: append(buildLog(formatDescription), make([]byte, 500)...),
 			limit: 300, unreadable: true},
-		"encrypted log": {log: buildLog(describes, binlog.StartEncryption, begins, begins),
+		"encrypted log": {log: buildLog(formatDescription, binlog.StartEncryption, begins, begins),
 			limit: 300, unreadable: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -144,10 +144,10 @@ func unescape(b []byte, flavorName string) (s string, controls bool) {
 }
 
 func simpleEscape(c byte) (byte, bool) {
-	const letters, meant = `\'"nrtbf0`, "\\'\"\n\r\t\b\f\x00"
+	const letters, unescaped = `\'"nrtbf0`, "\\'\"\n\r\t\b\f\x00"
 	i := strings.IndexByte(letters, c)
 	if i < 0 {
 		return 0, false
 	}
-	return meant[i], true
+	return unescaped[i], true
 }

@@ -120,9 +120,9 @@ func (s *Server) Override(answer func(action string) *Response) {
 func (s *Server) TakeActions() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	asked := s.actions
+	taken := s.actions
 	s.actions = nil
-	return asked
+	return taken
 }
 
 // authorization is a parsed Authorization header.

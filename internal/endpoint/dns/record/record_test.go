@@ -28,33 +28,33 @@ func TestName_Target(t *testing.T) {
 	one := func(a netip.Addr, texts ...string) record.Records {
 		return record.Records{Addresses: []netip.Addr{a}, Texts: texts}
 	}
-	const term = "cluster=shop epoch=7 node=db1"
-	for why, tt := range map[string]struct {
+	const epochValue = "cluster=shop epoch=7 node=db1"
+	for reason, tt := range map[string]struct {
 		records record.Records
 		node    cluster.NodeName
 		epoch   cluster.Epoch
 		wantErr string // empty if no error is expected
 	}{
-		"records written by Baton":   {one(db1, term), "db1", 7, ""},
+		"records written by Baton":   {one(db1, epochValue), "db1", 7, ""},
 		"name does not exist":        {record.Records{}, "", 0, ""},
-		"address changed externally": {one(db2, term), "db2", 0, ""},
-		"address of no node": {one(foreignAddress, term), "", 0,
+		"address changed externally": {one(db2, epochValue), "db2", 0, ""},
+		"address of no node": {one(foreignAddress, epochValue), "", 0,
 			"db.example.org points to 192.0.2.1, which is not the address of any node"},
 		"missing epoch record": {one(db1), "db1", 0, "_baton.db.example.org has no TXT record written by Baton"},
 		"foreign TXT record": {one(db1, "v=spf1 -all"), "db1", 0,
 			"_baton.db.example.org contains \"v=spf1 -all\", which was not written by Baton"},
-		"two TXT records": {one(db1, term, term), "db1", 0, "has 2 TXT records"},
+		"two TXT records": {one(db1, epochValue, epochValue), "db1", 0, "has 2 TXT records"},
 		"name of another cluster": {one(db1, "cluster=crm epoch=9 node=db1"), "db1", 0,
 			"belongs to cluster crm, not shop"},
-		"two addresses": {record.Records{Addresses: []netip.Addr{db1, db2}, Texts: []string{term}},
+		"two addresses": {record.Records{Addresses: []netip.Addr{db1, db2}, Texts: []string{epochValue}},
 			"", 0, "has several addresses"},
-		"epoch record without an address": {record.Records{Texts: []string{term}}, "", 0,
+		"epoch record without an address": {record.Records{Texts: []string{epochValue}}, "", 0,
 			"has no address, although _baton.db.example.org shows that it was set"},
 		"CNAME record": {record.Records{Alias: "x.example.org."}, "", 0, "is an alias for x.example.org"},
 		"proxied record": {record.Records{Addresses: []netip.Addr{db1}, ForeignReason: "is proxied",
-			Texts: []string{term}}, "", 0, "db.example.org is proxied"},
+			Texts: []string{epochValue}}, "", 0, "db.example.org is proxied"},
 	} {
-		t.Run(why, func(t *testing.T) {
+		t.Run(reason, func(t *testing.T) {
 			got, err := testName().Target(tt.records)
 			if got.Node != tt.node || got.Epoch != tt.epoch {
 				t.Errorf("Target() = %s with epoch %d", got, got.Epoch)
@@ -77,7 +77,7 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 	if !held.Matches(want) {
 		t.Error("the records do not match, although only the TTL differs")
 	}
-	for why, change := range map[string]func(*record.Records){
+	for reason, change := range map[string]func(*record.Records){
 		"another address":       func(h *record.Records) { h.Addresses = []netip.Addr{db2} },
 		"an additional address": func(h *record.Records) { h.Addresses = append(h.Addresses, db2) },
 		"an alias":              func(h *record.Records) { h.Alias = "x." },
@@ -88,7 +88,7 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 		h := held
 		h.Addresses = append([]netip.Addr{}, held.Addresses...)
 		if change(&h); h.Matches(want) {
-			t.Errorf("records with %s match, want a mismatch", why)
+			t.Errorf("records with %s match, want a mismatch", reason)
 		}
 	}
 
@@ -102,14 +102,14 @@ func TestTTLPolicy_ShortTTLAfterNewEpoch(t *testing.T) {
 	start := cluster.Instant(time.Hour)
 	for _, step := range []struct {
 		after time.Duration
-		term  cluster.Epoch
+		epoch cluster.Epoch
 		want  uint32
 	}{
 		{0, 7, 5}, {9 * time.Minute, 7, 5}, {10 * time.Minute, 7, 60}, {11 * time.Minute, 8, 5}, {20 * time.Minute, 8, 5},
 		{22 * time.Minute, 8, 60}, {22 * time.Minute, 7, 60},
 	} {
-		if got := l.TTLFor(step.term, start.Add(step.after)); got != step.want {
-			t.Errorf("epoch %d, %s after the start: %d s, want %d", step.term, step.after, got, step.want)
+		if got := l.TTLFor(step.epoch, start.Add(step.after)); got != step.want {
+			t.Errorf("epoch %d, %s after the start: %d s, want %d", step.epoch, step.after, got, step.want)
 		}
 	}
 }

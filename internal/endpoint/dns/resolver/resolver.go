@@ -80,7 +80,7 @@ func (w *Checker) Check(ctx context.Context, target endpoint.Target, now cluster
 
 // cacheState reports whether cached records of the previous epoch must have expired, and whether
 // all resolvers are known to return the current target.
-func (w *Checker) cacheState(epoch cluster.Epoch, now cluster.Instant) (forgotten, allUpdated bool) {
+func (w *Checker) cacheState(epoch cluster.Epoch, now cluster.Instant) (cachesExpired, allUpdated bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if epoch != w.epoch {

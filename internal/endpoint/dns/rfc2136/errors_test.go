@@ -160,9 +160,9 @@ func TestEndpoint_RejectsUntrustedResponses(t *testing.T) {
 			}
 			addr := startFakeServer(t, with, tt.change)
 			e := open(t, testOptions("db", addr))
-			_, looked := e.Observe(t.Context())
+			_, observeErr := e.Observe(t.Context())
 			want := strings.ReplaceAll(tt.want, "ADDR", addr.String())
-			for what, err := range map[string]error{"look": looked, "set": e.Set(t.Context(), db1(1))} {
+			for what, err := range map[string]error{"observe": observeErr, "set": e.Set(t.Context(), db1(1))} {
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("%s: got %v, want an error containing %q", what, err, want)
 				}

@@ -237,8 +237,8 @@ func testEpochSurvivesRestart(t *testing.T, s *dnstest.Server, db string) {
 	mustSet(t, open(t, testOptions(db, s.Addr)), db2(9))
 	late := open(t, testOptions(db, s.Addr))
 	for what, call := range map[string]func() error{
-		"set":  func() error { return late.Set(t.Context(), db1(8)) },
-		"tend": func() error { return late.Maintain(t.Context(), db1(8)) },
+		"set":      func() error { return late.Set(t.Context(), db1(8)) },
+		"maintain": func() error { return late.Maintain(t.Context(), db1(8)) },
 	} {
 		var old *endpoint.StaleEpochError
 		if err := call(); !errors.As(err, &old) || old.Known != 9 || old.Requested != 8 {
@@ -321,9 +321,9 @@ func testConcurrentUpdates(t *testing.T, s *dnstest.Server, db string) {
 func testReplacesForeignRecords(t *testing.T, s *dnstest.Server, db string) {
 	ours := `5 TXT "cluster=shop epoch=3 node=db1"`
 	cases := map[string]struct {
-		name, term []string
-		wantErr    string
-		wantNode   cluster.NodeName
+		name, epochRecord []string
+		wantErr           string
+		wantNode          cluster.NodeName
 	}{
 		"address of no node": {[]string{"60 A 10.9.9.9"}, []string{ours},
 			"db.shop.test points to 10.9.9.9, which is not the address of any node", ""},
@@ -347,7 +347,7 @@ func testReplacesForeignRecords(t *testing.T, s *dnstest.Server, db string) {
 
 	e := open(t, testOptions(db, s.Addr))
 	for name, tt := range cases {
-		if err := errors.Join(replaceRecords(s, db, tt.name...), replaceRecords(s, "_baton."+db, tt.term...)); err != nil {
+		if err := errors.Join(replaceRecords(s, db, tt.name...), replaceRecords(s, "_baton."+db, tt.epochRecord...)); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		got, err := e.Observe(t.Context())

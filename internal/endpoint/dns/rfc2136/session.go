@@ -60,7 +60,7 @@ func (s *session) readEpochTXT(name string, have *nameState) (err error) {
 	return nil
 }
 
-// readVIPs reads the addresses or the CNAME of a name into have.
+// readAddresses reads the addresses or the CNAME of a name into have.
 func (s *session) readAddresses(name string, have *nameState) error {
 	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
 		found, err := s.lookup(name, kind)

@@ -42,10 +42,10 @@ func (z Zone) respond(q query, c *zoneContents) (*dns.Msg, rejectReason) {
 	m.SetReply(q.msg)
 	m.RecursionAvailable = false
 	m.Compress = true
-	fail := func(code int, why rejectReason, extended uint16, text string) (*dns.Msg, rejectReason) {
+	fail := func(code int, reason rejectReason, extended uint16, text string) (*dns.Msg, rejectReason) {
 		m.Rcode = code
 		addEDNS(m, q.msg, extended, text)
-		return m, why
+		return m, reason
 	}
 
 	if len(q.msg.Question) != 1 {

@@ -71,7 +71,7 @@ func TestRespond_Queries(t *testing.T) {
 	moved := func(s *Snapshot) { s.Primary, s.Replicas = "db2", nil }
 	noNodes := func(s *Snapshot) { s.Primary, s.Replicas = "", nil }
 	for name, tt := range map[string]struct {
-		asked string
+		qname string
 		kind  uint16
 		when  change
 		want  string
@@ -124,7 +124,7 @@ func TestRespond_Queries(t *testing.T) {
 			if tt.when != nil {
 				tt.when(&s)
 			}
-			m, _ := testZone().respond(query{msg: newQuery(tt.asked, tt.kind), at: 5000}, testZone().buildContents(&s))
+			m, _ := testZone().respond(query{msg: newQuery(tt.qname, tt.kind), at: 5000}, testZone().buildContents(&s))
 			if got := formatResponse(m); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
@@ -158,7 +158,7 @@ func TestRespond_RejectsInvalidQueries(t *testing.T) {
 		change   func(*dns.Msg)
 		from     *zoneContents
 		want     string
-		why      rejectReason
+		reason   rejectReason
 		wantText string
 	}{
 		"before the first snapshot": {func(m *dns.Msg) {}, nil, "SERVFAIL", rejectStateUnknown,
@@ -177,9 +177,9 @@ func TestRespond_RejectsInvalidQueries(t *testing.T) {
 			q := newQuery("primary.shop.test.", dns.TypeA)
 			q.SetEdns0(4096, false)
 			tt.change(q)
-			m, why := testZone().respond(query{msg: q, at: 1000}, tt.from)
-			if got := formatResponse(m); got != tt.want || why != tt.why {
-				t.Errorf("got %s (%s), want %s (%s)", got, why, tt.want, tt.why)
+			m, reason := testZone().respond(query{msg: q, at: 1000}, tt.from)
+			if got := formatResponse(m); got != tt.want || reason != tt.reason {
+				t.Errorf("got %s (%s), want %s (%s)", got, reason, tt.want, tt.reason)
 			}
 			edns := m.IsEdns0()
 			if edns == nil || len(edns.Option) != 1 || edns.Option[0].(*dns.EDNS0_EDE).ExtraText != tt.wantText && tt.wantText != "" {
@@ -201,8 +201,8 @@ func TestRespond_UsesEDNSOnlyIfRequested(t *testing.T) {
 		}
 		q := newQuery("primary.shop.test.", kind)
 		q.SetEdns0(4096, true)
-		spoken, _ := testZone().respond(query{msg: q, at: 1000}, testZone().buildContents(&s))
-		edns := spoken.IsEdns0()
+		response, _ := testZone().respond(query{msg: q, at: 1000}, testZone().buildContents(&s))
+		edns := response.IsEdns0()
 		if edns == nil || edns.UDPSize() != maxUDPSize || !edns.Do() || len(edns.Option) != 0 {
 			t.Errorf("%s: unexpected EDNS record in the response: %v", name, edns)
 		}
@@ -264,28 +264,28 @@ func TestRespond_RotatesReplicas(t *testing.T) {
 func TestRespond_ZoneTransfer(t *testing.T) {
 	s := testSnapshot()
 	c := testZone().buildContents(&s)
-	ask := func(kind uint16, tcp bool, has uint32) []dns.RR {
+	transfer := func(kind uint16, tcp bool, has uint32) []dns.RR {
 		q := newQuery("shop.test.", kind)
 		if has != 0 {
 			q.Ns = []dns.RR{&dns.SOA{Hdr: dns.RR_Header{Name: "shop.test.", Rrtype: dns.TypeSOA, Class: dns.ClassINET},
 				Serial: has}}
 		}
-		m, why := testZone().respond(query{msg: q, tcp: tcp, secondary: true, at: 1000}, c)
-		if m.Rcode != dns.RcodeSuccess || why != "" {
+		m, reason := testZone().respond(query{msg: q, tcp: tcp, secondary: true, at: 1000}, c)
+		if m.Rcode != dns.RcodeSuccess || reason != "" {
 			t.Errorf("%s: %s", dns.TypeToString[kind], formatResponse(m))
 		}
 		return m.Answer
 	}
 
-	whole := ask(dns.TypeAXFR, true, 0)
-	if n := len(whole); n < 10 || whole[0] != dns.RR(c.soa) || whole[n-1] != dns.RR(c.soa) {
-		t.Errorf("AXFR: %v", whole)
+	fullZone := transfer(dns.TypeAXFR, true, 0)
+	if n := len(fullZone); n < 10 || fullZone[0] != dns.RR(c.soa) || fullZone[n-1] != dns.RR(c.soa) {
+		t.Errorf("AXFR: %v", fullZone)
 	}
 
 	// The transfer contains every record that queries can return.
 	for name, records := range c.names {
 		for _, rr := range records {
-			if !slices.Contains(whole, rr) {
+			if !slices.Contains(fullZone, rr) {
 				t.Errorf("AXFR lacks %s at %s", rr, name)
 			}
 		}
@@ -295,11 +295,11 @@ func TestRespond_ZoneTransfer(t *testing.T) {
 		got  []dns.RR
 		want int
 	}{
-		"IXFR from an older serial":           {ask(dns.TypeIXFR, true, 50), len(whole)},
-		"IXFR from the current serial":        {ask(dns.TypeIXFR, true, 51), 1},
-		"IXFR from a newer serial":            {ask(dns.TypeIXFR, true, 52), 1},
-		"IXFR from before the serial wrapped": {ask(dns.TypeIXFR, true, 1<<32-5), len(whole)},
-		"IXFR by UDP":                         {ask(dns.TypeIXFR, false, 50), 1},
+		"IXFR from an older serial":           {transfer(dns.TypeIXFR, true, 50), len(fullZone)},
+		"IXFR from the current serial":        {transfer(dns.TypeIXFR, true, 51), 1},
+		"IXFR from a newer serial":            {transfer(dns.TypeIXFR, true, 52), 1},
+		"IXFR from before the serial wrapped": {transfer(dns.TypeIXFR, true, 1<<32-5), len(fullZone)},
+		"IXFR by UDP":                         {transfer(dns.TypeIXFR, false, 50), 1},
 	} {
 		if len(tt.got) != tt.want {
 			t.Errorf("%s: %d records, want %d", name, len(tt.got), tt.want)

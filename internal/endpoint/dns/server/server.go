@@ -138,9 +138,9 @@ func (s *Server) Serve(ctx context.Context, address string, listening func()) er
 func (s *Server) handler(tcp bool) dns.Handler {
 	return dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		from := ipOf(w.RemoteAddr())
-		m, why := s.o.Zone.respond(query{msg: q, tcp: tcp, secondary: s.isSecondary(from), at: s.o.Now()}, s.current.Load())
-		if why != "" {
-			s.rejections.count(why, from, q)
+		m, reason := s.o.Zone.respond(query{msg: q, tcp: tcp, secondary: s.isSecondary(from), at: s.o.Now()}, s.current.Load())
+		if reason != "" {
+			s.rejections.count(reason, from, q)
 		}
 		_ = w.WriteMsg(m) // a write error only means that the client is gone
 	})
@@ -162,20 +162,20 @@ type rejectionLog struct {
 
 const rejectionLogInterval = time.Minute
 
-func (t *rejectionLog) count(why rejectReason, from netip.Addr, q *dns.Msg) {
+func (t *rejectionLog) count(reason rejectReason, from netip.Addr, q *dns.Msg) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.counts == nil {
 		t.counts = map[rejectReason]int{}
 	}
-	t.counts[why]++
+	t.counts[reason]++
 	now := t.now()
 	if t.lastLogged != 0 && now.Sub(t.lastLogged) < rejectionLogInterval {
 		return
 	}
-	args := []any{"last_from", from.String(), "last_asked", describeQuery(q), "last_why", string(why)}
-	for why, n := range t.counts {
-		args = append(args, string(why), n)
+	args := []any{"last_from", from.String(), "last_asked", describeQuery(q), "last_why", string(reason)}
+	for reason, n := range t.counts {
+		args = append(args, string(reason), n)
 	}
 	t.log.Warn("DNS queries were rejected", args...)
 	t.lastLogged, t.counts = now, nil

@@ -102,9 +102,9 @@ func TestServe_RespondsOverUDPAndTCP(t *testing.T) {
 	if got := formatResponse(r.query(t, "udp", "primary.shop.test", dns.TypeA)); got != "SERVFAIL" {
 		t.Errorf("after a minute without store contact: %s", got)
 	}
-	heard := next
-	heard.LastStoreContact = cluster.Instant(r.now.Load())
-	r.SetSnapshot(heard.WithSerial(r.CurrentSnapshot(), 60))
+	refreshed := next
+	refreshed.LastStoreContact = cluster.Instant(r.now.Load())
+	r.SetSnapshot(refreshed.WithSerial(r.CurrentSnapshot(), 60))
 	if got, want := formatResponse(r.query(t, "udp", "primary.shop.test", dns.TypeA)),
 		"NOERROR aa; primary.shop.test. 1 IN A 10.77.0.12"; got != want {
 		t.Errorf("after the store is back: %s, want %s", got, want)
@@ -182,9 +182,9 @@ func TestServe_RateLimitsRejectionLog(t *testing.T) {
 		t.Errorf("%d lines in the first minute: %s", n, r.log)
 	}
 	now := r.now.Add(int64(time.Minute))
-	heard := testSnapshot()
-	heard.LastStoreContact = cluster.Instant(now)
-	r.SetSnapshot(heard)
+	refreshed := testSnapshot()
+	refreshed.LastStoreContact = cluster.Instant(now)
+	r.SetSnapshot(refreshed)
 	r.query(t, "udp", "www.example.org", dns.TypeA)
 	if n := count(); n != 2 || !strings.Contains(r.log.String(), `"for another zone"=50`) ||
 		!strings.Contains(r.log.String(), `"for the whole zone, by one that is no secondary"=1`) {
@@ -350,9 +350,9 @@ func TestServe_RateLimitsUDPAndTCP(t *testing.T) {
 	}
 
 	r.now.Add(int64(time.Minute))
-	heard := testSnapshot()
-	heard.LastStoreContact = cluster.Instant(r.now.Load())
-	r.SetSnapshot(heard)
+	refreshed := testSnapshot()
+	refreshed.LastStoreContact = cluster.Instant(r.now.Load())
+	r.SetSnapshot(refreshed)
 	if got, want := formatResponse(r.query(t, "udp", "primary.shop.test", dns.TypeA)),
 		"NOERROR aa; primary.shop.test. 1 IN A 10.77.0.11"; got != want {
 		t.Errorf("after the flood: %s, want %s", got, want)

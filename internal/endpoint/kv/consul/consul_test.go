@@ -221,8 +221,8 @@ func TestEndpoint_ReportsErrorsWithoutToken(t *testing.T) {
 					tt.change(o)
 				}
 			})
-			_, look := e.Observe(t.Context())
-			for what, err := range map[string]error{"look": look, "set": e.Set(t.Context(), db1Target())} {
+			_, observeErr := e.Observe(t.Context())
+			for what, err := range map[string]error{"observe": observeErr, "set": e.Set(t.Context(), db1Target())} {
 				if err == nil || !strings.Contains(err.Error(), tt.wantErr) || strings.Contains(err.Error(), "t0ken") ||
 					strings.Contains(err.Error(), testToken) {
 					t.Errorf("%s: got %v, want an error containing %q", what, err, tt.wantErr)

@@ -256,9 +256,9 @@ func TestSet_ReportsMissingPermission(t *testing.T) {
 	if err := open(path, as("baton", "right-secret")).Set(t.Context(), db1Target()); err != nil {
 		t.Fatal(err)
 	}
-	for name, who := range map[string]func(*zookeeper.Options){"nobody": as("", ""),
+	for name, credentials := range map[string]func(*zookeeper.Options){"no credentials": as("", ""),
 		"a wrong password": as("baton", "wrong-secret")} {
-		e := open(path, who)
+		e := open(path, credentials)
 		if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" {
 			t.Errorf("%s: reading must be allowed for anyone, got %s, %v", name, got, err)
 		}
@@ -296,7 +296,7 @@ func TestEndpoint_SkipsUnusableServers(t *testing.T) {
 
 // The peer is either not a ZooKeeper, or a ZooKeeper without a quorum, which closes the connection.
 func TestObserve_ReportsProtocolErrors(t *testing.T) {
-	for name, tt := range map[string]struct{ answer, says string }{
+	for name, tt := range map[string]struct{ answer, wantText string }{
 		"connection closed":                {"", "it has no quorum, or this is not its client port"},
 		"HTTP server":                      {"HTTP/1.1 400 Bad Request\r\n\r\n", "does not use the ZooKeeper protocol"},
 		"truncated response":               {"\x00\x00\x00\x04\x00\x00\x00\x00", "the response is truncated"},
@@ -320,8 +320,8 @@ func TestObserve_ReportsProtocolErrors(t *testing.T) {
 			}()
 
 			_, err = open("/x", func(o *zookeeper.Options) { o.Servers = []string{l.Addr().String()} }).Observe(t.Context())
-			if err == nil || !strings.Contains(err.Error(), tt.says) {
-				t.Errorf("got %v, want an error containing %q", err, tt.says)
+			if err == nil || !strings.Contains(err.Error(), tt.wantText) {
+				t.Errorf("got %v, want an error containing %q", err, tt.wantText)
 			}
 			_ = l.Close()
 			<-done

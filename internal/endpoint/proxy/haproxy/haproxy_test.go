@@ -88,8 +88,8 @@ func TestSet_ReportsConfigurationErrors(t *testing.T) {
 			"backend write has no server nope, only current"},
 		"a node has no server": {with(serverPerNodeOptions(h.Socket), func(o *haproxy.Options) { o.Servers = nil }),
 			"backend each has no server db2, only db1, db3, second"},
-		"missing socket": {singleServerOptions(h.Dir + "/nobody"),
-			h.Dir + "/nobody: connect to the runtime API: connect: no such file or directory"},
+		"missing socket": {singleServerOptions(h.Dir + "/missing"),
+			h.Dir + "/missing: connect to the runtime API: connect: no such file or directory"},
 		"socket with level operator": {singleServerOptions(low.Socket), "permission denied: the `stats socket` needs `level admin`"},
 		"socket with level user":     {singleServerOptions(lower.Socket), "permission denied: the `stats socket` needs `level admin`"},
 	} {
@@ -153,14 +153,14 @@ func TestObserve_DetectsManualChanges(t *testing.T) {
 	if err := s.Set(t.Context(), targetOf("db1", 1)); err != nil {
 		t.Fatal(err)
 	}
-	for _, meddles := range []string{"state maint", "state drain"} {
-		h.Command(t, "set server write/current "+meddles)
+	for _, manualChange := range []string{"state maint", "state drain"} {
+		h.Command(t, "set server write/current "+manualChange)
 		if got, err := s.Observe(t.Context()); err != nil || got.Node != "" {
-			t.Errorf("%s: Observe() = %s, %v", meddles, got, err)
+			t.Errorf("%s: Observe() = %s, %v", manualChange, got, err)
 		}
 		if err := errors.Join(s.Set(t.Context(), targetOf("db1", 1)),
 			endpointtest.Verify(t.Context(), "lb", s, targetOf("db1", 1))); err != nil {
-			t.Errorf("after %s: %v", meddles, err)
+			t.Errorf("after %s: %v", manualChange, err)
 		}
 	}
 
@@ -222,14 +222,14 @@ listen each
 `)
 
 	e := haproxy.Open("lb", haproxy.Options{Sockets: []string{h.Socket}, Backend: "each", Nodes: at})
-	tells := func(n cluster.NodeName) string {
+	statusOf := func(n cluster.NodeName) string {
 		if _, err := e.Observe(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		return e.StatusText()
 	}
 
-	if got := tells(""); got != "" {
+	if got := statusOf(""); got != "" {
 		t.Errorf("unexpected status without a target: %q", got)
 	}
 	for n, want := range map[cluster.NodeName]string{"db1": "HAProxy at " + h.Socket + " reports each/db1 UP (L4OK)",
@@ -241,7 +241,7 @@ listen each
 		again := time.NewTicker(10 * time.Millisecond)
 		defer again.Stop()
 		for limit := time.After(testTimeout); ; {
-			got := tells(n)
+			got := statusOf(n)
 			if got == want {
 				break
 			}
@@ -311,13 +311,13 @@ func TestSet_ClosesOldSessionsIfConfigured(t *testing.T) {
 				at := map[cluster.NodeName]netip.AddrPort{"db1": startEchoServer(t, "db1"), "db2": startEchoServer(t, "db2")}
 				h, e := startAndOpen(t, backend, at, shutdown, "")
 				mustRouteTo(t, e, "db1", at["db1"], 1)
-				old, who := connectClient(t, h.Dir+"/"+backend)
-				if who != "db1" {
-					t.Errorf("routed to %s", who)
+				old, responder := connectClient(t, h.Dir+"/"+backend)
+				if responder != "db1" {
+					t.Errorf("routed to %s", responder)
 				}
 				mustRouteTo(t, e, "db2", at["db2"], 2)
-				if _, who := connectClient(t, h.Dir+"/"+backend); who != "db2" {
-					t.Errorf("routed to %s after the change", who)
+				if _, responder := connectClient(t, h.Dir+"/"+backend); responder != "db2" {
+					t.Errorf("routed to %s after the change", responder)
 				}
 				_, _ = io.WriteString(old, "x")
 				_, err := io.ReadFull(old, make([]byte, 1))

@@ -164,8 +164,8 @@ func TestSet_CompletesInterruptedAddressChange(t *testing.T) {
 	if _, err := old.Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("the session to the old server was not closed: %v", err)
 	}
-	if _, who := connectClient(t, h.Dir+"/write"); who != "db2" {
-		t.Errorf("routed to %s", who)
+	if _, responder := connectClient(t, h.Dir+"/write"); responder != "db2" {
+		t.Errorf("routed to %s", responder)
 	}
 }
 
@@ -186,7 +186,7 @@ listen write
 	}
 	endpointtest.WaitUntil(t, "HAProxy marks the server as down", func() bool { _, err := e.Observe(t.Context()); return err != nil })
 	mustRouteTo(t, e, "db2", at["db2"], 2)
-	if _, who := connectClient(t, h.Dir+"/write"); who != "db2" {
-		t.Errorf("routed to %s", who)
+	if _, responder := connectClient(t, h.Dir+"/write"); responder != "db2" {
+		t.Errorf("routed to %s", responder)
 	}
 }

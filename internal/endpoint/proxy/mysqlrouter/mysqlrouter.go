@@ -176,13 +176,13 @@ func (e *Endpoint) restart(ctx context.Context, isRollback bool) error {
 	if isRollback {
 		return nil
 	}
-	why := errors.New("the old process is still running")
+	reason := errors.New("the old process is still running")
 	err = reload.PollUntil(ctx, func() (bool, error) {
-		why = e.checkRestarted(since)
-		return why == nil, nil
+		reason = e.checkRestarted(since)
+		return reason == nil, nil
 	})
 	if err != nil {
-		return fmt.Errorf("MySQL Router did not start with the new file, see its log (%w): %w", why, err)
+		return fmt.Errorf("MySQL Router did not start with the new file, see its log (%w): %w", reason, err)
 	}
 	return nil
 }

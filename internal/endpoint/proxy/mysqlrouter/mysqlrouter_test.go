@@ -205,9 +205,9 @@ func TestEndpoint_ReportsConfigurationErrors(t *testing.T) {
 	r.args = r.args[:1]
 	r.start()
 	pid := r.pid()
-	const says = "was started without "
+	const wantText = "was started without "
 	if err := r.open(unreachableNodes()).Set(t.Context(), targetOf(unreachableNodes(), "db2", 1)); err == nil ||
-		!strings.Contains(err.Error(), says) || !strings.Contains(err.Error(),
+		!strings.Contains(err.Error(), wantText) || !strings.Contains(err.Error(),
 		"start it with --extra-config="+r.path("shop.conf")) {
 		t.Errorf("with a router started without the file: %v", err)
 	}
@@ -231,9 +231,9 @@ func TestEndpoint_ReportsConfigurationErrors(t *testing.T) {
 		!strings.Contains(err.Error(), "cannot have an empty target") {
 		t.Errorf("with an empty target: %v", err)
 	}
-	idle := r.open(unreachableNodes(), func(o *mysqlrouter.Options) { o.Restart = []string{"touch", r.path("told")} })
+	idle := r.open(unreachableNodes(), func(o *mysqlrouter.Options) { o.Restart = []string{"touch", r.path("restart-requested")} })
 	err := r.setUntil("the restart command has run", idle, targetOf(unreachableNodes(), "db2", 2),
-		func() bool { _, err := os.Stat(r.path("told")); return err == nil })
+		func() bool { _, err := os.Stat(r.path("restart-requested")); return err == nil })
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "the previous file was restored") {
 		t.Errorf("with a restart command that does nothing: %v", err)
 	}
@@ -241,10 +241,10 @@ func TestEndpoint_ReportsConfigurationErrors(t *testing.T) {
 	mustRouteTo(t, r.open(unreachableNodes()), targetOf(unreachableNodes(), "db1", 3))
 
 	r.freeze()
-	asks := r.open(unreachableNodes(), func(o *mysqlrouter.Options) { o.User = "app" })
+	withUser := r.open(unreachableNodes(), func(o *mysqlrouter.Options) { o.User = "app" })
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
-	if _, err := asks.Observe(ctx); err == nil ||
+	if _, err := withUser.Observe(ctx); err == nil ||
 		!strings.Contains(err.Error(), "identify the server behind "+r.listen.String()+": no response within ") {
 		t.Errorf("with a hung router: %v", err)
 	}
@@ -254,13 +254,13 @@ func TestEndpoint_ReportsConfigurationErrors(t *testing.T) {
 // REST API is read-only.
 func TestRouter_SIGHUPDoesNotReloadDestinations(t *testing.T) {
 	r := newRouter(t)
-	says := func(name string) netip.AddrPort {
+	serveName := func(name string) netip.AddrPort {
 		return endpointtest.Serve(t, func(c net.Conn) {
 			_, _ = io.WriteString(c, "\x05\x00\x00\x00\xff\x51\x04"+name)
 		})
 	}
 
-	greets := func() string {
+	readGreeting := func() string {
 		c, err := net.Dial("tcp", r.listen.String())
 		if err != nil {
 			return err.Error()
@@ -274,9 +274,9 @@ func TestRouter_SIGHUPDoesNotReloadDestinations(t *testing.T) {
 	config := func(at netip.AddrPort) {
 		r.write("shop.conf", "[routing:shop]\nrouting_strategy = first-available\ndestinations = "+at.String()+"\n")
 	}
-	config(says("on"))
+	config(serveName("on"))
 	r.start()
-	config(says("tw"))
+	config(serveName("tw"))
 	if err := os.Remove(r.path("mysqlrouter.log")); err != nil {
 		t.Fatal(err)
 	}
@@ -286,11 +286,11 @@ func TestRouter_SIGHUPDoesNotReloadDestinations(t *testing.T) {
 		return err == nil
 	})
 
-	if got := greets(); !strings.Contains(got, "on") {
+	if got := readGreeting(); !strings.Contains(got, "on") {
 		t.Errorf("after SIGHUP the response is %q: a restart is no longer needed", got)
 	}
 	r.signal(syscall.SIGTERM)
-	r.waitUntil("the router has restarted", func() bool { return strings.Contains(greets(), "tw") })
+	r.waitUntil("the router has restarted", func() bool { return strings.Contains(readGreeting(), "tw") })
 }
 
 func BenchmarkRestart(b *testing.B) {

@@ -110,10 +110,10 @@ func TestProbe_BacksOffWhileServerIsUnreachable(t *testing.T) {
 	})
 	dir := t.TempDir()
 	passed := time.Duration(0)
-	begun := time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)
+	start := time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)
 	e, err := nginx.Open("proxy", nginx.Options{File: filepath.Join(dir, "file"), StateFile: filepath.Join(dir, "note"),
 		Upstream: "shop", Cluster: "shop", ProbeAddress: front.String(),
-		WallClock: func() time.Time { return begun.Add(passed) }})
+		WallClock: func() time.Time { return start.Add(passed) }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -325,9 +325,9 @@ func TestSet_ReportsErrorsWithHints(t *testing.T) {
 			if err == nil || errors.Is(err, endpoint.ErrForeign) || strings.Contains(err.Error(), o.Password) {
 				t.Fatalf("unexpected error: %v", err)
 			}
-			for _, says := range tt.wantErr {
-				if !strings.Contains(err.Error(), says) {
-					t.Errorf("got %v, want an error containing %q", err, says)
+			for _, wantText := range tt.wantErr {
+				if !strings.Contains(err.Error(), wantText) {
+					t.Errorf("got %v, want an error containing %q", err, wantText)
 				}
 			}
 		})
@@ -358,8 +358,8 @@ func TestMaintain_ReportsMonitorConflict(t *testing.T) {
 	s.Exec("INSERT INTO mysql_replication_hostgroups (writer_hostgroup, reader_hostgroup) VALUES (10, 20), (30, 40)",
 		"LOAD MYSQL SERVERS TO RUNTIME")
 	mustRouteTo(t, e, targetOf("db1", 1))
-	const says = "ProxySQL's monitor also moves servers between hostgroups 10 and 20 based on read_only (mysql_replication_hostgroups)"
-	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err == nil || !strings.Contains(err.Error(), says) {
+	const wantText = "ProxySQL's monitor also moves servers between hostgroups 10 and 20 based on read_only (mysql_replication_hostgroups)"
+	if err := e.Maintain(t.Context(), targetOf("db1", 1)); err == nil || !strings.Contains(err.Error(), wantText) {
 		t.Errorf("unexpected error: %v", err)
 	}
 	s.Exec("UPDATE runtime_global_variables SET variable_value='false'")

@@ -33,7 +33,7 @@ func TestFindProcess_ValidatesPIDFile(t *testing.T) {
 			"thing is not running: process " + self + " from " + file + " is ", true},
 		"exited process": {strconv.Itoa(gone.Process.Pid), mine,
 			"thing is not running: process " + strconv.Itoa(gone.Process.Pid) + " from " + file + " has exited", true},
-		"nothing":          {"\n", mine, "thing is not running: " + file + " is empty", true},
+		"empty file":       {"\n", mine, "thing is not running: " + file + " is empty", true},
 		"not a number":     {"x", mine, `find thing: ` + file + " contains \"x\", which is not a valid PID", false},
 		"PID -1":           {"-1", mine, "contains \"-1\", which is not a valid PID", false},
 		"PID of init":      {"1", mine, "contains \"1\", which is not a valid PID", false},

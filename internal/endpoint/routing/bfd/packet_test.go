@@ -12,9 +12,9 @@ func TestPacket_EncodeDecodeRoundTrip(t *testing.T) {
 		DesiredTx: 300 * time.Millisecond, RequiredRx: 50 * time.Millisecond}
 	b := want.Append(nil)
 	// The expected bytes follow the packet diagram in RFC 5880, section 4.1.
-	if drawn := []byte{0x23, 0xe2, 3, 24, 0x4f, 0x2f, 0xd5, 0xf2, 0xd6, 0x7e, 0xae, 0xdf, 0, 4, 0x93, 0xe0, 0, 0, 0xc3,
-		0x50, 0, 0, 0, 0}; !bytes.Equal(b, drawn) {
-		t.Errorf("written as % x, want % x", b, drawn)
+	if wantBytes := []byte{0x23, 0xe2, 3, 24, 0x4f, 0x2f, 0xd5, 0xf2, 0xd6, 0x7e, 0xae, 0xdf, 0, 4, 0x93, 0xe0, 0, 0, 0xc3,
+		0x50, 0, 0, 0, 0}; !bytes.Equal(b, wantBytes) {
+		t.Errorf("written as % x, want % x", b, wantBytes)
 	}
 	if got, err := Parse(b); err != nil || got != want {
 		t.Errorf("read %+v, %v, want %+v", got, err, want)
@@ -27,20 +27,20 @@ func TestPacket_EncodeDecodeRoundTrip(t *testing.T) {
 func TestParse_RejectsInvalidPackets(t *testing.T) {
 	good := Packet{State: Up, Multiplier: 3, MyDiscriminator: 1, YourDiscriminator: 2, DesiredTx: time.Second,
 		RequiredRx: time.Second}.Append(nil)
-	for why, spoil := range map[string]func(b []byte) []byte{
-		"too short":                       func(b []byte) []byte { return b[:23] },
-		"empty":                           func([]byte) []byte { return nil },
-		"wrong version":                   func(b []byte) []byte { b[0] = 2 << 5; return b },
-		"length field exceeds the packet": func(b []byte) []byte { b[3] = 25; return b },
-		"length field below the minimum":  func(b []byte) []byte { b[3] = 23; return b },
-		"zero multiplier":                 func(b []byte) []byte { b[2] = 0; return b },
-		"multipoint flag":                 func(b []byte) []byte { b[1] |= flagMultipoint; return b },
-		"authenticated":                   func(b []byte) []byte { b[1] |= flagAuthentication; return b },
-		"nobody's":                        func(b []byte) []byte { clear(b[4:8]); return b },
+	for reason, corrupt := range map[string]func(b []byte) []byte{
+		"too short":                               func(b []byte) []byte { return b[:23] },
+		"empty":                                   func([]byte) []byte { return nil },
+		"wrong version":                           func(b []byte) []byte { b[0] = 2 << 5; return b },
+		"length field exceeds the packet":         func(b []byte) []byte { b[3] = 25; return b },
+		"length field below the minimum":          func(b []byte) []byte { b[3] = 23; return b },
+		"zero multiplier":                         func(b []byte) []byte { b[2] = 0; return b },
+		"multipoint flag":                         func(b []byte) []byte { b[1] |= flagMultipoint; return b },
+		"authenticated":                           func(b []byte) []byte { b[1] |= flagAuthentication; return b },
+		"zero sender discriminator":               func(b []byte) []byte { clear(b[4:8]); return b },
 		"up without the receiver's discriminator": func(b []byte) []byte { clear(b[8:12]); return b },
 	} {
-		if p, err := Parse(spoil(bytes.Clone(good))); err == nil {
-			t.Errorf("%s: parsed as %+v, want an error", why, p)
+		if p, err := Parse(corrupt(bytes.Clone(good))); err == nil {
+			t.Errorf("%s: parsed as %+v, want an error", reason, p)
 		}
 	}
 

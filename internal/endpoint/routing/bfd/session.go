@@ -104,10 +104,10 @@ func (s *Session) applyRemoteState(remote State) {
 	}
 }
 
-func (s *Session) setState(to State, why Diagnostic, peerAdminDown bool) {
-	s.changes = append(s.changes, StateChange{From: s.state, To: to, Diagnostic: why, PeerAdminDown: peerAdminDown})
+func (s *Session) setState(to State, reason Diagnostic, peerAdminDown bool) {
+	s.changes = append(s.changes, StateChange{From: s.state, To: to, Diagnostic: reason, PeerAdminDown: peerAdminDown})
 	// Our intervals change in state Up, and the neighbour must confirm that with a Poll sequence.
-	s.state, s.diagnostic, s.polling, s.sendPending = to, why, to == Up, true
+	s.state, s.diagnostic, s.polling, s.sendPending = to, reason, to == Up, true
 }
 
 // DetectionDeadline returns when the detection time expires. It returns false if it has already

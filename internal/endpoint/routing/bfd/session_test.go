@@ -38,10 +38,10 @@ func (s *testSession) step(d time.Duration) ([]Packet, []StateChange) {
 	return s.Step(s.now, 0)
 }
 
-func (s *testSession) expectState(want State, why Diagnostic) {
+func (s *testSession) expectState(want State, reason Diagnostic) {
 	s.t.Helper()
-	if s.state != want || s.diagnostic != why {
-		s.t.Errorf("session is %s (%s), want %s (%s)", s.state, s.diagnostic, want, why)
+	if s.state != want || s.diagnostic != reason {
+		s.t.Errorf("session is %s (%s), want %s (%s)", s.state, s.diagnostic, want, reason)
 	}
 }
 

@@ -148,7 +148,7 @@ func (s *Speaker) advertisedTo() (map[netip.Addr][]netip.Addr, error) {
 	if err != nil {
 		return nil, err
 	}
-	told := map[netip.Addr][]netip.Addr{}
+	advertised := map[netip.Addr][]netip.Addr{}
 	for _, n := range s.o.Neighbors {
 		if !isEstablished(states[n.Address]) {
 			continue
@@ -160,7 +160,7 @@ func (s *Speaker) advertisedTo() (map[netip.Addr][]netip.Addr, error) {
 			err := b.ListPath(apiutil.ListPathRequest{TableType: api.TableType_TABLE_TYPE_ADJ_OUT, Name: n.Address.String(),
 				Family: f}, func(nlri gobgp.NLRI, _ []*apiutil.Path) {
 				if p, err := netip.ParsePrefix(nlri.String()); err == nil {
-					told[p.Addr()] = append(told[p.Addr()], n.Address)
+					advertised[p.Addr()] = append(advertised[p.Addr()], n.Address)
 				}
 			})
 			if err != nil {
@@ -169,7 +169,7 @@ func (s *Speaker) advertisedTo() (map[netip.Addr][]netip.Addr, error) {
 		}
 	}
 
-	return told, nil
+	return advertised, nil
 }
 
 // watchAddresses returns a channel that receives an event whenever an address is added to or

@@ -141,7 +141,7 @@ func TestSpeaker_Announcements(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w.setAddressesPresent(t, false)
-			if err := bgp.Open("another", w.another).Set(t.Context(), endpoint.Target{Node: "nobody"}); err != nil {
+			if err := bgp.Open("another", w.another).Set(t.Context(), endpoint.Target{Node: "unknown"}); err != nil {
 				t.Fatal(err)
 			}
 			await(t, func() error { return w.endpoint().StandBy(t.Context()) })
@@ -221,10 +221,10 @@ func testAnnouncesOnlyBoundAddress(t *testing.T, w testEnv) {
 func (w testEnv) awaitRouteAttributes(t *testing.T, want ...string) {
 	t.Helper()
 	await(t, func() error {
-		said := w.bird.RunCommand(t, "show route for 10.99.0.50/32 all")
+		output := w.bird.RunCommand(t, "show route for 10.99.0.50/32 all")
 		for _, text := range want {
-			if !strings.Contains(said, text) {
-				return fmt.Errorf("the router's route does not contain %q: %s", text, said)
+			if !strings.Contains(output, text) {
+				return fmt.Errorf("the router's route does not contain %q: %s", text, output)
 			}
 		}
 		return nil
@@ -259,9 +259,9 @@ func testNewerEpochWins(t *testing.T, w testEnv) {
 				t.Fatal(err)
 			}
 			await(t, func() error {
-				said := w.bird.RunCommand(t, "show route for 10.99.0.50/32 primary")
-				if !strings.Contains(said, "["+e.name+" ") || strings.Count(said, "via ") != 1 {
-					return fmt.Errorf("in epoch %d the router has the wrong route: %s", e.target.Epoch, said)
+				output := w.bird.RunCommand(t, "show route for 10.99.0.50/32 primary")
+				if !strings.Contains(output, "["+e.name+" ") || strings.Count(output, "via ") != 1 {
+					return fmt.Errorf("in epoch %d the router has the wrong route: %s", e.target.Epoch, output)
 				}
 				return nil
 			})

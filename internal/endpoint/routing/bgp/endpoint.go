@@ -65,7 +65,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 // checkAdvertised returns nil if every address has been advertised to at least one router.
 // Otherwise it returns the reason.
 func (e *Endpoint) checkAdvertised() error {
-	told, err := e.advertisedTo()
+	advertised, err := e.advertisedTo()
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (e *Endpoint) checkAdvertised() error {
 			return err
 		case !here:
 			return fmt.Errorf("%s is not on this host", a)
-		case len(told[a]) > 0:
+		case len(advertised[a]) > 0:
 			continue
 		}
 		if wrong := e.checkSessions(false); wrong != nil {

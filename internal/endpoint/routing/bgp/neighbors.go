@@ -224,7 +224,7 @@ const (
 
 // checkNeighbor returns the problem with a neighbour's session, or nil if it is healthy.
 func (s *Speaker) checkNeighbor(n Neighbor, p *api.Peer) error {
-	who := fmt.Sprintf("neighbour %s (AS %d, we are AS %d)", n.Address, n.AS, s.o.AS)
+	label := fmt.Sprintf("neighbour %s (AS %d, we are AS %d)", n.Address, n.AS, s.o.AS)
 	s.mu.Lock()
 	l := s.links[n.Address]
 	path, change := bfd.Down, bfd.StateChange{}
@@ -233,29 +233,29 @@ func (s *Speaker) checkNeighbor(n Neighbor, p *api.Peer) error {
 	}
 	s.mu.Unlock()
 	if !isEstablished(p) {
-		why := ""
+		cause := ""
 		if l != nil {
-			why = l.reason.get()
+			cause = l.reason.get()
 		}
-		if why == "" {
-			return fmt.Errorf("%s has no session yet", who)
+		if cause == "" {
+			return fmt.Errorf("%s has no session yet", label)
 		}
-		return fmt.Errorf("%s has no session: %s", who, why)
+		return fmt.Errorf("%s has no session: %s", label, cause)
 	}
 
 	if n.wantsBFD() && path != bfd.Up {
 		if path == bfd.Init {
-			return fmt.Errorf("%s: BFD is coming up: the router has not received packets from this host yet", who)
+			return fmt.Errorf("%s: BFD is coming up: the router has not received packets from this host yet", label)
 		}
 		if change == (bfd.StateChange{}) {
-			return fmt.Errorf("%s: BFD has never been up: check that the router has BFD enabled for this host", who)
+			return fmt.Errorf("%s: BFD has never been up: check that the router has BFD enabled for this host", label)
 		}
-		return fmt.Errorf("%s: BFD is down: %s", who, change.Diagnostic)
+		return fmt.Errorf("%s: BFD is down: %s", label, change.Diagnostic)
 	}
 
 	for _, f := range n.families(s.o) {
 		if !isFamilyNegotiated(p, f) {
-			return fmt.Errorf("%s does not accept %s: activate this address family for this host on the router", who, f)
+			return fmt.Errorf("%s does not accept %s: activate this address family for this host on the router", label, f)
 		}
 	}
 
@@ -265,7 +265,7 @@ func (s *Speaker) checkNeighbor(n Neighbor, p *api.Peer) error {
 	}
 	if received > routeWarnThreshold {
 		return fmt.Errorf("%s sends %d routes, which use memory and are not needed on this host: configure the router to send none",
-			who, received)
+			label, received)
 	}
 	return nil
 }

@@ -200,8 +200,8 @@ func TestSpeaker_SessionOptions(t *testing.T) {
 			}
 			for a, want := range v.want {
 				await(t, func() error {
-					said := birds[v.multihop].RunCommand(t, fmt.Sprintf("show route for %s/%d protocol v%d all", a, a.BitLen(), v.host))
-					return checkContainsAll("BIRD", said, want)
+					output := birds[v.multihop].RunCommand(t, fmt.Sprintf("show route for %s/%d protocol v%d all", a, a.BitLen(), v.host))
+					return checkContainsAll("BIRD", output, want)
 				})
 				await(t, func() error { return checkContainsAll("FRR", v.frrRouteInBIRDFormat(t, frrs[v.multihop], a), want) })
 			}
@@ -215,10 +215,10 @@ func TestSpeaker_SessionOptions(t *testing.T) {
 	t.Run("a router sends far too many routes", func(t *testing.T) { w.testRouteFlood(t, toGenerous, generousBIRD) })
 }
 
-func checkContainsAll(who, text string, want []string) error {
+func checkContainsAll(routerName, text string, want []string) error {
 	for _, w := range want {
 		if !strings.Contains(text, w) {
-			return fmt.Errorf("the route in %s does not contain %q: %s", who, w, text)
+			return fmt.Errorf("the route in %s does not contain %q: %s", routerName, w, text)
 		}
 	}
 	return nil
@@ -257,11 +257,11 @@ func (v sessionCase) frrRouteInBIRDFormat(t *testing.T, frr bgptest.FRR, a netip
 		if path == "Local" {
 			path = ""
 		}
-		said := fmt.Sprintf("BGP.med: %d\nBGP.local_pref: %d\nBGP.as_path: %s\n", p.Metric, p.Pref, path)
+		output := fmt.Sprintf("BGP.med: %d\nBGP.local_pref: %d\nBGP.as_path: %s\n", p.Metric, p.Pref, path)
 		for _, h := range p.Hops {
-			said += "BGP.next_hop: " + h.IP + "\n"
+			output += "BGP.next_hop: " + h.IP + "\n"
 		}
-		return said
+		return output
 	}
 
 	return text
@@ -286,11 +286,11 @@ func (v sessionCase) expectNoSession(t *testing.T, e *bgp.Endpoint, bird bgptest
 		return nil
 	})
 
-	if said := bird.RunCommand(t, fmt.Sprintf("show protocols v%d", v.host)); strings.Contains(said, "Established") {
-		t.Errorf("BIRD has a session: %s", said)
+	if output := bird.RunCommand(t, fmt.Sprintf("show protocols v%d", v.host)); strings.Contains(output, "Established") {
+		t.Errorf("BIRD has a session: %s", output)
 	}
-	if said := frr.RunCommands(t, "show bgp neighbors "+v.localAddr().String()+" json"); strings.Contains(
-		said, `"bgpState":"Established"`) {
-		t.Errorf("FRR has a session: %s", said)
+	if output := frr.RunCommands(t, "show bgp neighbors "+v.localAddr().String()+" json"); strings.Contains(
+		output, `"bgpState":"Established"`) {
+		t.Errorf("FRR has a session: %s", output)
 	}
 }

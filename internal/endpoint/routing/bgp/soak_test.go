@@ -48,28 +48,28 @@ func BenchmarkSoak(b *testing.B) {
 				bgptest.BurnCPU(b)
 			}
 			log.takeText()
-			glance := time.NewTicker(50 * time.Millisecond)
-			defer glance.Stop()
-			absent, ill := 0, 0
+			pollTicker := time.NewTicker(50 * time.Millisecond)
+			defer pollTicker.Stop()
+			absent, unhealthy := 0, 0
 			for b.Loop() {
 				for range 20 {
-					<-glance.C
+					<-pollTicker.C
 					if !w.Router.HasRoute(b, service4) {
 						absent++
 					}
 				}
 				if e.Maintain(b.Context(), targetAtEpoch(1)) != nil {
-					ill++
+					unhealthy++
 				}
 			}
 
-			said := log.takeText()
-			b.ReportMetric(float64(strings.Count(said, "BFD session with a router is down")), "lost-paths")
-			b.ReportMetric(float64(absent), "looks-without-route")
-			b.ReportMetric(float64(ill), "seconds-not-well")
+			output := log.takeText()
+			b.ReportMetric(float64(strings.Count(output, "BFD session with a router is down")), "lost-paths")
+			b.ReportMetric(float64(absent), "polls-without-route")
+			b.ReportMetric(float64(unhealthy), "seconds-not-well")
 			b.ReportMetric(0, "ns/op")
-			if said != "" {
-				b.Log(said)
+			if output != "" {
+				b.Log(output)
 			}
 			w.setAddressesPresent(b, false)
 		})

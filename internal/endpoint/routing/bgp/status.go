@@ -8,13 +8,13 @@ import (
 // StatusText implements endpoint.StatusReporter. It lists the routers to which each address has
 // been advertised.
 func (e *Endpoint) StatusText() string {
-	told, err := e.advertisedTo()
+	advertised, err := e.advertisedTo()
 	if err != nil {
 		return ""
 	}
 	var all []string
 	for _, a := range e.o.Addresses {
-		if routers := told[a]; len(routers) > 0 {
+		if routers := advertised[a]; len(routers) > 0 {
 			all = append(all, fmt.Sprintf("advertised to %s: %s", strings.Trim(fmt.Sprint(routers), "[]"), a))
 		}
 	}

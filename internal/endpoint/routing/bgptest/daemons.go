@@ -104,8 +104,8 @@ type BIRD struct {
 func (b BIRD) Configure(t testing.TB, config string) {
 	t.Helper()
 	endpointtest.WriteFile(t, b.file, config)
-	if said := b.RunCommand(t, "configure"); !strings.Contains(said, "Reconfigur") {
-		t.Fatalf("BIRD rejected the new configuration: %s", said)
+	if output := b.RunCommand(t, "configure"); !strings.Contains(output, "Reconfigur") {
+		t.Fatalf("BIRD rejected the new configuration: %s", output)
 	}
 }
 

@@ -55,10 +55,10 @@ func BenchmarkAnnounce(b *testing.B) {
 	for _, router := range []string{"BIRD", "FRR", "FRR without zebra's pause"} {
 		b.Run(router, func(b *testing.B) {
 			w := testEnv{Topology: bgptest.New(b)}
-			kind, _, hasty := strings.Cut(router, " without")
+			kind, _, noDelay := strings.Cut(router, " without")
 			at := startRouter(b, kind, w.Topology)
 			w.frr = w.DB.StartFRR(b, hostFRR, "")
-			if hasty {
+			if noDelay {
 				w.frr.RunCommands(b, "configure terminal", "zebra work-queue 0")
 				at.RunCommands(b, "configure terminal", "zebra work-queue 0")
 			}

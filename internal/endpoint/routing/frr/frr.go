@@ -108,12 +108,12 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err != nil || e.checkAdvertised(v) != nil {
 		return endpoint.Target{}, err // Set reports what is missing
 	}
-	var tells []string
+	var statusParts []string
 	for _, a := range e.o.Addresses {
-		told := slices.SortedFunc(slices.Values(v.advertisedNeighbors(a, nil)), netip.Addr.Compare)
-		tells = append(tells, fmt.Sprintf("FRR has advertised to %s: %s", strings.Trim(fmt.Sprint(told), "[]"), a))
+		advertised := slices.SortedFunc(slices.Values(v.advertisedNeighbors(a, nil)), netip.Addr.Compare)
+		statusParts = append(statusParts, fmt.Sprintf("FRR has advertised to %s: %s", strings.Trim(fmt.Sprint(advertised), "[]"), a))
 	}
-	e.statusText = strings.Join(tells, "; ")
+	e.statusText = strings.Join(statusParts, "; ")
 	return endpoint.Target{Node: e.o.Self}, nil
 }
 

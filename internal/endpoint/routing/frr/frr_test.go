@@ -32,7 +32,7 @@ route-map SERVICE permit 10
  set metric 77
  set community 65001:50
 exit
-route-map NOBODY deny 10
+route-map DENY-ALL deny 10
 exit
 router bgp 65001
  bgp router-id 10.79.1.2
@@ -158,7 +158,7 @@ func testConformance(t *testing.T, w testEnv) {
 }
 
 func testAnnouncesOnlyBoundAddress(t *testing.T, w testEnv) {
-	told := regexp.MustCompile("^FRR has advertised to \\S.*: 10\\.99\\.0\\.50; FRR has advertised to \\S.*: fd99::50$")
+	advertised := regexp.MustCompile("^FRR has advertised to \\S.*: 10\\.99\\.0\\.50; FRR has advertised to \\S.*: fd99::50$")
 	e := w.endpoint()
 	if w.Router.HasRoute(t, service4) || w.Router.HasRoute(t, service6) {
 		t.Fatal("a standby host announces the addresses")
@@ -176,7 +176,7 @@ func testAnnouncesOnlyBoundAddress(t *testing.T, w testEnv) {
 	if err := e.Maintain(t.Context(), targetDB1()); err != nil {
 		t.Errorf("Maintain with healthy sessions: %v", err)
 	}
-	if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || !told.MatchString(e.StatusText()) {
+	if got, err := e.Observe(t.Context()); err != nil || got.Node != "db1" || !advertised.MatchString(e.StatusText()) {
 		t.Errorf("the endpoint points to %s (%v) with status text %q", got, err, e.StatusText())
 	}
 
@@ -209,9 +209,9 @@ func testWithdrawsOnLeaseExpiry(t *testing.T, w testEnv) {
 			!errors.Is(err, vip.ErrExpired) {
 			t.Fatal(err)
 		}
-		told := false
+		advertised := false
 		endpointtest.Eventually(t, time.Millisecond, func() error {
-			told = told || w.Router.HasRoute(t, service4) && w.Router.HasRoute(t, service6)
+			advertised = advertised || w.Router.HasRoute(t, service4) && w.Router.HasRoute(t, service6)
 			here, err := w.DB.HasAddress(service4)
 			if here {
 				return fmt.Errorf("%s is still there", service4)
@@ -219,7 +219,7 @@ func testWithdrawsOnLeaseExpiry(t *testing.T, w testEnv) {
 			return err
 		})
 
-		if told {
+		if advertised {
 			break
 		}
 		if lease > bgptest.Timeout {
@@ -307,9 +307,9 @@ func testDetectsStrayAnnouncement(t *testing.T, w testEnv) {
 // testIgnoresLearnedRoute covers a primary in another AS, whose route this host learns from the
 // router.
 func testIgnoresLearnedRoute(t *testing.T, w testEnv) {
-	heard := netip.MustParseAddr("10.99.0.60")
-	w.DB.AwaitRoute(t, heard, true)
-	e := w.endpoint(func(o *frr.Options) { o.Addresses = []netip.Addr{heard} })
+	learned := netip.MustParseAddr("10.99.0.60")
+	w.DB.AwaitRoute(t, learned, true)
+	e := w.endpoint(func(o *frr.Options) { o.Addresses = []netip.Addr{learned} })
 	for range 2 {
 		if err := e.StandBy(t.Context()); err != nil {
 			t.Error(err)
@@ -330,7 +330,7 @@ func testAppliesRouteMap(t *testing.T, w testEnv) {
 		!strings.Contains(shown, "65001:50") {
 		t.Errorf("FRR announces %s", shown)
 	}
-	if err := setExpectingFailure(t, with("NOBODY")); err == nil || !strings.Contains(err.Error(), "route-map NOBODY denies it") {
+	if err := setExpectingFailure(t, with("DENY-ALL")); err == nil || !strings.Contains(err.Error(), "route-map DENY-ALL denies it") {
 		t.Errorf("a route-map that denies: %v", err)
 	}
 	if err := w.endpoint().Set(t.Context(), targetDB1()); err != nil {
@@ -343,9 +343,9 @@ func testAppliesRouteMap(t *testing.T, w testEnv) {
 // address exists.
 func TestFRR_ReportsMissingIPv6NextHop(t *testing.T) {
 	t.Parallel()
-	const who = "neighbour 10.79.1.1 (AS 65000, we are AS 65001)"
-	const lost = who + ": FRR has no next hop for IPv6 in this session"
-	const none = who + " has no session because the local FRR closes it: usually the session is configured for IPv6"
+	const label = "neighbour 10.79.1.1 (AS 65000, we are AS 65001)"
+	const lost = label + ": FRR has no next hop for IPv6 in this session"
+	const none = label + " has no session because the local FRR closes it: usually the session is configured for IPv6"
 	w := testEnv{Topology: bgptest.New(t)}
 	ipv6 := func(off int) {
 		t.Helper()
@@ -355,10 +355,10 @@ func TestFRR_ReportsMissingIPv6NextHop(t *testing.T) {
 	w.Router.StartFRR(t, routerFRR, "")
 	w.frr = w.DB.StartFRR(t, hostFRR, "")
 	e := w.endpoint()
-	begun := false
+	start := false
 	endpointtest.Eventually(t, 50*time.Millisecond, func() error {
 		err := e.StandBy(t.Context())
-		if begun = err != nil && strings.Contains(err.Error(), lost); !begun && (err == nil || !strings.Contains(err.Error(), none)) {
+		if start = err != nil && strings.Contains(err.Error(), lost); !start && (err == nil || !strings.Contains(err.Error(), none)) {
 			return fmt.Errorf("unexpected StandBy result without IPv6 on the link: %w", err)
 		}
 		return nil
@@ -368,7 +368,7 @@ func TestFRR_ReportsMissingIPv6NextHop(t *testing.T) {
 	w.DB.IP(t, "addr replace "+bgptest.HostAddress6+"/64 dev eth0 nodad")
 	w.setAddressesPresent(t, true)
 	w.Router.AwaitRoute(t, service4, true)
-	if begun {
+	if start {
 		if err := setExpectingFailure(t, e); err == nil || !strings.Contains(err.Error(), "fd99::50 has not been advertised to any router: "+lost) {
 			t.Errorf("the unusable next hop was not reported: %v", err)
 		}

@@ -292,25 +292,25 @@ func (e *Endpoint) checkNeighbors(peers map[netip.Addr]neighbor) error {
 
 // checkSession returns the problem with the neighbour's session, or nil if it is healthy.
 func (n neighbor) checkSession(at netip.Addr) error {
-	who := fmt.Sprintf("neighbour %s (AS %s, we are AS %s)", at, n.RemoteAS, n.LocalAS)
+	label := fmt.Sprintf("neighbour %s (AS %s, we are AS %s)", at, n.RemoteAS, n.LocalAS)
 	switch {
 	case n.ShutDown:
-		return fmt.Errorf("%s is shut down in FRR's configuration", who)
+		return fmt.Errorf("%s is shut down in FRR's configuration", label)
 	case n.State == "Established" && n.BFD != nil && n.BFD.Status == "Down":
-		return fmt.Errorf("%s: BFD is down: check that it is enabled at both ends and that bfdd is running", who)
+		return fmt.Errorf("%s: BFD is down: check that it is enabled at both ends and that bfdd is running", label)
 	case n.ipv6Unroutable:
-		return fmt.Errorf("%s: FRR has no next hop for IPv6 in this session, because the session started before this host had an IPv6 address on that link: when it has one, run `clear bgp %s`", who, at)
+		return fmt.Errorf("%s: FRR has no next hop for IPv6 in this session, because the session started before this host had an IPv6 address on that link: when it has one, run `clear bgp %s`", label, at)
 	case n.State == "Established":
 		return nil
 	}
 
 	// Report the last reset reason, because the session state keeps changing between polls.
-	why := n.ResetReason
+	reason := n.ResetReason
 	if n.NotificationReason != "" {
-		why += ", " + n.NotificationReason
+		reason += ", " + n.NotificationReason
 	}
-	if why == "BGP Notification send, Cease/Unspecific" { // sent by this side: FRR 10 refuses to start such a session
-		return fmt.Errorf("%s has no session because the local FRR closes it: usually the session is configured for IPv6 but this host has no IPv6 address on that link; see FRR's log", who)
+	if reason == "BGP Notification send, Cease/Unspecific" { // sent by this side: FRR 10 refuses to start such a session
+		return fmt.Errorf("%s has no session because the local FRR closes it: usually the session is configured for IPv6 but this host has no IPv6 address on that link; see FRR's log", label)
 	}
-	return fmt.Errorf("%s has no session; FRR's last reset reason is %q: check that the router has this host as a neighbour, with matching AS numbers and password", who, why)
+	return fmt.Errorf("%s has no session; FRR's last reset reason is %q: check that the router has this host as a neighbour, with matching AS numbers and password", label, reason)
 }

@@ -29,7 +29,7 @@ func TestReadAnnouncement_FindsAdvertisedTo(t *testing.T) {
 			[]netip.Addr{netip.MustParseAddr("10.0.0.1")}},
 		"listed under the local path": {`{"paths":[{"valid":true,"advertisedTo":{"10.0.0.9":{}}},{` + own +
 			`,"advertisedTo":{"10.0.0.1":{}}}]}`, []netip.Addr{netip.MustParseAddr("10.0.0.1")}},
-		"nobody":                                {`{"paths":[{` + own + `}]}`, nil},
+		"not advertised":                        {`{"paths":[{` + own + `}]}`, nil},
 		"listed only under another host's path": {`{"paths":[{"valid":true,"advertisedTo":{"10.0.0.9":{}}}]}`, nil},
 	} {
 		found, err := readAnnouncement(json.NewDecoder(strings.NewReader(tt.shown)))

@@ -82,13 +82,13 @@ func newNetwork(t *testing.T, service netip.Addr) *testNetwork {
 // runInNamespace runs f with the calling thread in the host's network namespace.
 func runInNamespace(h *bgptest.Host, f func() error) error {
 	runtime.LockOSThread()
-	home, err := netns.Get()
+	original, err := netns.Get()
 	if err != nil {
 		return err
 	}
-	defer home.Close()
+	defer original.Close()
 	err = errors.Join(netns.Set(h.NS), f())
-	if back := netns.Set(home); back != nil {
+	if back := netns.Set(original); back != nil {
 		return back // keep the thread locked, so that it exits with the goroutine
 	}
 	runtime.UnlockOSThread()
@@ -349,8 +349,8 @@ func TestTraffic_AvoidsUnresponsiveGateway(t *testing.T) {
 					return nil
 				}
 			}
-			deaf := func(verb string) { n.db["db1"].Output(t, "sh", "-c", verb) }
-			deaf("nft 'add table netdev deaf; add chain netdev deaf in { type filter hook ingress device u1 priority 0; policy drop; }'")
+			runOnDB1 := func(verb string) { n.db["db1"].Output(t, "sh", "-c", verb) }
+			runOnDB1("nft 'add table netdev deaf; add chain netdev deaf in { type filter hook ingress device u1 priority 0; policy drop; }'")
 			n.router.IP(t, "neigh del "+gateway+" dev d11", "neigh add "+gateway+" dev d11 use")
 			endpointtest.Eventually(t, time.Millisecond, state("FAILED"))
 
@@ -364,7 +364,7 @@ func TestTraffic_AvoidsUnresponsiveGateway(t *testing.T) {
 				t.Errorf("Maintain while the gateway does not respond: %v", err)
 			}
 
-			deaf("nft delete table netdev deaf")
+			runOnDB1("nft delete table netdev deaf")
 			endpointtest.Eventually(t, time.Millisecond, func() error {
 				return errors.Join(e.Maintain(t.Context(), newTarget("db1", 1)), state("REACHABLE")())
 			})

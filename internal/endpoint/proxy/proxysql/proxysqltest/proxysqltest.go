@@ -226,8 +226,8 @@ func (s *Server) TakeWriteStatements() (all []string) {
 }
 
 func (s *Server) run(statement string) (columns []string, rows [][]string, err error) {
-	if does, ok := layerCommands[statement]; ok {
-		statement = does
+	if layerCommand, ok := layerCommands[statement]; ok {
+		statement = layerCommand
 	}
 	return s.tables.run(statement)
 }
