@@ -1,4 +1,4 @@
-// Package mariadb implements the interfaces of package db for MariaDB 10.6 and newer.
+// Package mariadb implements the interfaces of package db for MariaDB 10.5.9 and newer.
 //
 // It makes no failover decisions. It never starts a replication thread in GTID mode while both
 // threads are stopped and received transactions are unapplied, because MariaDB would discard its
