@@ -32,6 +32,11 @@ type fuzzRequest struct {
 	Length time.Duration    `json:"length"`
 }
 
+// deadlineRecorder is a response recorder that accepts write deadlines, which a stream requires.
+type deadlineRecorder struct{ *httptest.ResponseRecorder }
+
+func (deadlineRecorder) SetWriteDeadline(time.Time) error { return nil }
+
 // FuzzRequest checks that every request gets a response or is rejected with a reason, and that a
 // malformed request never reaches a handler.
 func FuzzRequest(f *testing.F) {
@@ -73,7 +78,7 @@ func FuzzRequest(f *testing.F) {
 		r := httptest.NewRequest(http.MethodPost, "https://db1"+pathRoot+url.PathEscape(path), bytes.NewReader(body))
 		chain := []*x509.Certificate{{Subject: pkix.Name{CommonName: from}, DNSNames: []string{from}}}
 		r.TLS = &tls.ConnectionState{PeerCertificates: chain, VerifiedChains: [][]*x509.Certificate{chain}}
-		w := httptest.NewRecorder()
+		w := deadlineRecorder{httptest.NewRecorder()}
 		l.mux.ServeHTTP(w, r)
 		var q fuzzRequest
 		readable := json.Unmarshal(body, &q) == nil
