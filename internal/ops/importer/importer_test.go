@@ -76,9 +76,17 @@ func TestRead_NormalizesEncodings(t *testing.T) {
 }
 
 // This test covers every VIP syntax in the keepalived manual.
+func TestKeepalived_ManyIncludesAreNotALoop(t *testing.T) {
+	made := mustRead(t, "keepalived.conf", strings.Repeat("include part.conf\n", maxIncludeDepth+1)+"include last.conf\n",
+		"part.conf", "global_defs { }\n", "last.conf", "vrrp_instance A {\n interface eth0\n virtual_ipaddress {\n 10.77.0.50\n }\n}\n")
+	if !strings.Contains(string(made.Text), "10.77.0.50") {
+		t.Errorf("the VIP of the last included file is missing:\n%s", made.Text)
+	}
+}
+
 func TestKeepalived_AddressSyntax(t *testing.T) {
 	made := mustRead(t, "keepalived.conf", `
-! what belongs to all
+! shared settings
 include parts/*.conf
 include vrrp.inc
 `, "vrrp.inc", `

@@ -30,7 +30,7 @@ func (s keepalivedStatement) arguments() string { return strings.Join(s.words[1:
 type keepalivedParser struct {
 	variables    map[string]string     // defined by $NAME=VALUE lines
 	skipped      []keepalivedStatement // conditional lines that apply to only one host
-	includeCount int
+	includeDepth int                   // how many included files are being read
 }
 
 // keepalivedToken is a word, a brace or a line break.
@@ -138,6 +138,9 @@ func (r *keepalivedParser) parseBlock(f inputFile, tokens []keepalivedToken, inn
 	return nil, all, endStatement()
 }
 
+// maxIncludeDepth is the nesting depth above which the files are assumed to include each other.
+const maxIncludeDepth = 100
+
 // readIncludes reads the files that an include pattern matches. A relative pattern is resolved from
 // the directory of the including file.
 func (r *keepalivedParser) readIncludes(f inputFile, s keepalivedStatement) ([]keepalivedStatement, error) {
@@ -149,7 +152,9 @@ func (r *keepalivedParser) readIncludes(f inputFile, s keepalivedStatement) ([]k
 	if err == nil && len(paths) == 0 && !strings.ContainsAny(pattern, "*?[") {
 		err = errors.New("there is no such file")
 	}
-	if r.includeCount++; r.includeCount > 100 {
+	r.includeDepth++
+	defer func() { r.includeDepth-- }()
+	if r.includeDepth > maxIncludeDepth {
 		err = errors.New("the files include each other")
 	}
 	if err != nil {
