@@ -185,8 +185,12 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 	}
 	for _, s := range seen.NonDurableSettings {
 		name, _, _ := strings.Cut(s, "=")
+		durable := "1"
+		if name == "innodb_flush_log_at_trx_commit" && seen.Flavor == flavor.MariaDB {
+			durable = "3" // 1 is not enough: see the next check
+		}
 		option(true, "a power loss can lose transactions that it has acknowledged ("+s+
-			"); if the primary then fails, they are lost permanently", name, "1")
+			"); if the primary then fails, they are lost permanently", name, durable)
 	}
 
 	// Crash recovery removes from the binary log every transaction whose commit record is missing,

@@ -221,6 +221,10 @@ func TestCheck(t *testing.T) {
 			"warning: server of db1: it accepts out-of-order transactions, so its GTID position does not identify its data (SELECT @@global.gtid_strict_mode); SET GLOBAL gtid_strict_mode = ON, and add the setting to its option file",
 			"warning: server of db1: a power loss can lose transactions that it has acknowledged (sync_binlog=0); if the primary then fails, they are lost permanently (SELECT @@global.sync_binlog); SET GLOBAL sync_binlog = 1, and add the setting to its option file",
 		}},
+		"the remedy for an unsynced redo log also survives crash recovery": {
+			func(w fixture) { w.own.NonDurableSettings = []string{"innodb_flush_log_at_trx_commit=2"} }, []string{
+				"warning: server of db1: a power loss can lose transactions that it has acknowledged (innodb_flush_log_at_trx_commit=2); if the primary then fails, they are lost permanently (SELECT @@global.innodb_flush_log_at_trx_commit); SET GLOBAL innodb_flush_log_at_trx_commit = 3, and add the setting to its option file",
+			}},
 		"crash recovery drops unsynced commits": {
 			func(w fixture) { w.own.CommitNotSynced, w.own.Startup.InitRole = true, "SLAVE" }, []string{
 				"warning: server of db1: if all hosts lose power at once, it rolls back the latest writes that were confirmed to clients (SELECT @@global.innodb_flush_log_at_trx_commit); SET GLOBAL innodb_flush_log_at_trx_commit = 3, and add the setting to its option file",
