@@ -62,8 +62,8 @@ func TestScenarios_PassInSimulator(t *testing.T) {
 // error that describes the observed state.
 func TestRun_FailsOnUnmetExpectation(t *testing.T) {
 	for name, tt := range map[string]struct {
-		script string
-		says   string
+		script   string
+		wantText string
 	}{
 		"expects a new primary without a fault": {"expect primary is not old-primary within 2s", "the primary is"},
 		"expects a failed primary to remain primary": {
@@ -89,8 +89,8 @@ func TestRun_FailsOnUnmetExpectation(t *testing.T) {
 				t.Fatal(err)
 			}
 			err = scenario.Run(t.Context(), s, sim.NewScriptedCluster(s.Cluster, 1, false), t.Logf)
-			if err == nil || !strings.Contains(err.Error(), tt.says) {
-				t.Errorf("got %v, want an error that contains %q", err, tt.says)
+			if err == nil || !strings.Contains(err.Error(), tt.wantText) {
+				t.Errorf("got %v, want an error that contains %q", err, tt.wantText)
 			}
 		})
 	}
@@ -103,7 +103,7 @@ func TestScenarios_CoverKnownComplaints(t *testing.T) {
 		"lagging-replica", "old-primary-writable", "both-writable-after-partition",
 		"acknowledged-writes-lost", "no-failover-no-explanation",
 		"failover-hangs", "second-failure-ignored", "manager-dies-with-primary", "host-death-seen-late",
-		"agent-death-is-no-database-death",
+		"agent-crash-causes-no-failover",
 		"needless-failover-backup", "needless-failover-load", "needless-failover-blip",
 		"store-outage", "old-primary-cannot-rejoin",
 		"semi-sync-stall-blocks-demotion", "switchover-leaves-read-only", "transactions-left-behind", "replicas-lost",
@@ -121,9 +121,9 @@ func TestScenarios_CoverKnownComplaints(t *testing.T) {
 // TestParse_SyntaxErrors checks that each error reports the line number, the problem and a hint.
 func TestParse_SyntaxErrors(t *testing.T) {
 	for name, tt := range map[string]struct {
-		script string
-		line   int
-		says   []string
+		script   string
+		line     int
+		wantText []string
 	}{
 		"empty script":                      {"", 1, []string{"no description", "complaint:"}},
 		"no expectations":                   {"complaint: x\nat 1s heal", 2, []string{"no expectations", "finally"}},
@@ -164,7 +164,7 @@ func TestParse_SyntaxErrors(t *testing.T) {
 			if !ok || syntaxErr.Line != tt.line {
 				t.Errorf("%v: want it at line %d", err, tt.line)
 			}
-			for _, s := range tt.says {
+			for _, s := range tt.wantText {
 				if !strings.Contains(err.Error(), s) {
 					t.Errorf("error %q does not contain %q", err, s)
 				}
