@@ -14,7 +14,7 @@ func ReferenceMarkdown() string {
 		general := slices.DeleteFunc(slices.Clone(part.keys), func(k Key) bool { return endpointKindOfKey(k) != "" })
 		fmt.Fprintf(&b, "\n### %s\n\n%s", part.title, keyTableMarkdown(general, ""))
 		if len(general) < len(part.keys) {
-			b.WriteString("\nEach kind of endpoint has keys of its own. They are in the page that describes it: see [clients.md](../clients.md#all-ways).\n")
+			b.WriteString("\nEach kind of endpoint has its own keys, which are listed on its page: see [endpoint types](../clients.md#endpoint-types).\n")
 		}
 	}
 	b.WriteString(referenceFooter())
@@ -45,7 +45,7 @@ func endpointKindOfKey(k Key) string {
 // paths.
 func keyTableMarkdown(keys []Key, prefix string) string {
 	var b strings.Builder
-	b.WriteString("| key | what | type | default | bounds | same | HUP |\n|---|---|---|---|---|---|---|\n")
+	b.WriteString("| key | description | type | default | range | same | HUP |\n|---|---|---|---|---|---|---|\n")
 	for _, k := range keys {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", strings.TrimPrefix(k.Path, prefix), escapeTableCell(k.docWithExample()),
 			escapeTableCell(k.typeDescription()), escapeTableCell(k.defaultDescription()), k.rangeDescription(), yesOrEmpty(k.SameOnAllNodes), yesOrEmpty(k.Reloadable))
@@ -102,35 +102,35 @@ server:
 
 const referenceHeader = `# Configuration
 
-<!-- Written by a test from the table of keys in internal/config. Do not edit:
+<!-- Generated from the key table in internal/config. Do not edit:
      change the table, then run go test ./internal/config -run Documentation -update -->
 
-One YAML file, ` + "`/etc/baton/baton.yaml`" + `, the same on every node but for ` + "`node:`" + `.
-` + "`baton init`" + ` writes it, with certificates, passwords and the SQL for the accounts;
-files for common situations are in [examples](../examples). ` + "`baton config check`" + ` judges it together with the host and
-the servers, and changes nothing; ` + "`baton config show`" + ` prints every value in force and where it comes from.
+Baton reads one YAML file, ` + "`/etc/baton/baton.yaml`" + `. The files of all nodes are identical except for ` + "`node:`" + `.
+` + "`baton init`" + ` generates them, together with certificates, passwords and the SQL that creates the accounts.
+For common setups, see the [examples](../examples). ` + "`baton config check`" + ` validates the file, the host and the
+database servers, and changes nothing. ` + "`baton config show`" + ` prints every effective value and its source.
 
-What belongs to the cluster can be changed for all nodes at once, with ` + "`baton config set`" + ` and ` + "`baton config edit`" + `
-([operate.md](../operate.md#change-the-configuration)): all keys that are marked *same*, and the numbers and switches
-among the others, but no path, no command, and nothing below node, cluster, mode, data_dir, run_dir, store, tls, server, http,
-dns and log. From the first such change on, the file does not count for keys marked *same*.
+` + "`baton config set`" + ` and ` + "`baton config edit`" + ` change [cluster-wide settings](../operate.md#cluster-wide-settings)
+on all nodes at once. These settings are the keys marked *same*, and the numeric and on/off values among the other keys.
+They exclude paths, commands, and the keys under node, cluster, mode, data_dir, run_dir, store, tls, server, http,
+dns and log. After the first such change, Baton ignores the file's values for the keys marked *same*.
 
-An unknown key, a value without its unit, or a combination that cannot work keeps the
-agent from starting. Everything that is wrong is reported at once, with its line and what to do:
+The agent does not start if the file has an unknown key, a value without its unit, or an invalid combination
+of values. It reports all problems at once, each with its line number and a remedy:
 
-    baton.yaml:12: nodes[1].role: "withness" is no role; use data or witness
+    baton.yaml:12: nodes[1].role: "withness" is not a valid role; use data or witness
 
 How to read the tables:
 
-- *type*: a **duration** is a number with its unit: ` + "`750ms`, `2s`, `1m30s`" + `. A **path** that does not begin with
-  a slash counts from the directory of the file. A **list** is ` + "`[a, b]`" + `.
-- *same*: must be the same on every node. Nodes that differ say so (` + "`config-differs`" + `). If they
-  differ in cluster, nodes, sites, timing or durability, automatic failovers wait until they agree.
-- *HUP*: changes at run time with SIGHUP (` + "`systemctl reload baton`" + `). Everything else is refused by name, and
-  takes effect when the agent is restarted.
-- Secrets are never in this file, but in files that it names. Those must not be readable by everybody.
+- *type*: a **duration** is a number with a unit: ` + "`750ms`" + `, ` + "`2s`" + `, ` + "`1m30s`" + `. A relative **path** is resolved
+  from the directory of the configuration file. A **list** is written as ` + "`[a, b]`" + `.
+- *same*: the value must be the same on every node. Nodes with different values report ` + "`config-differs`" + `. If they
+  differ in cluster, nodes, sites, timing or durability, automatic failover is suspended until they agree.
+- *HUP*: the agent reloads the value on SIGHUP (` + "`systemctl reload baton`" + `). If any other key has changed, the agent
+  reports its name and keeps the old value until it is restarted.
+- Secrets are stored in separate files that the configuration refers to. These files must not be world-readable.
 
-The smallest file that is accepted:
+The minimal configuration:
 
 ` + "```yaml\n" + `node: db1
 cluster: shop
@@ -142,21 +142,27 @@ server:
   replication: {password_file: repl.password}
   probe: {password_file: probe.password}
 ` + "```\n" + `
-## Every key
+## Keys
 `
 
 func referenceFooter() string {
 	return `
-## What the profiles come to
+## Values by profile
 
 ` + profileTable() + `
-The rules that are kept: an election takes at least five heartbeats; a call to the store at most a quarter of the lease, the
-time between renewals at most a third; lease − renew − call − margin is more than nothing; handoff is longer than drain;
-promote_stall and ack_leave are no shorter than the lease; hang is at least twice detection.suspect.
+Baton enforces these constraints:
 
-Probes follow the adaptive interval: normal while all is well, suspect after the first failure, critical after the
-second, until the layer is up again.
+- ` + "`store.election`" + ` is at least five times ` + "`store.heartbeat`" + `.
+- ` + "`timing.call`" + ` is at most a quarter of ` + "`timing.lease`" + ` or ` + "`timing.pace`" + `, whichever is longer.
+- ` + "`timing.renew`" + ` is at most a third of ` + "`timing.lease`" + `.
+- lease − renew − call − margin is greater than zero.
+- ` + "`timing.handoff`" + ` is longer than ` + "`timing.drain`" + `.
+- ` + "`timing.promote_stall`" + ` and ` + "`timing.ack_leave`" + ` are at least as long as the lease.
+- ` + "`timing.hang`" + ` is at least twice ` + "`detection.suspect`" + `.
 
-How to change the lease, passwords and certificates of a running cluster: [operate.md](../operate.md#change-the-configuration).
+The probe interval is adaptive. It is *normal* while a health check succeeds, *suspect* after the first failure, and
+*critical* from the second failure until the check has recovered.
+
+To change the lease, passwords or certificates of a running cluster, see [Change the configuration](../operate.md#change-the-configuration).
 `
 }

@@ -9,24 +9,24 @@ func TestValidateHooks(t *testing.T) {
 		hook string
 		want []string
 	}{
-		"valid hook":     {"name: tell, command: [/x, -v], before: [promoting], after: [steady, handoff], on: new, limit: 5s", nil},
-		"hook with veto": {"name: tell, command: [/x], before: [handoff], on: old, veto: true", nil},
-		"missing command and phases": {"name: Tell", []string{
-			here + ".name: \"Tell\" is not a valid name for a hook; use at most 32 lower-case letters, digits and dashes",
-			here + ".command: is missing; specify the program to run, such as [/etc/baton/hooks/Tell]",
+		"valid hook":     {"name: notify, command: [/x, -v], before: [promoting], after: [steady, handoff], on: new, limit: 5s", nil},
+		"hook with veto": {"name: notify, command: [/x], before: [handoff], on: old, veto: true", nil},
+		"missing command and phases": {"name: Notify", []string{
+			here + ".name: \"Notify\" is not a valid name for a hook; use at most 32 lower-case letters, digits and dashes",
+			here + ".command: is missing; specify the program to run, such as [/etc/baton/hooks/Notify]",
 			here + ": never runs; add before: or after: with steady, handoff, fencing, electing or promoting",
 		}},
-		"invalid values": {"name: tell, command: ['sh -c x'], before: [promotting, now], on: here", []string{
+		"invalid values": {"name: notify, command: ['sh -c x'], before: [promotting, now], on: here", []string{
 			here + ".command: \"sh -c x\" is a single argument with spaces, and no shell is used to split it; use [sh, -c, x]",
 			here + ".before[0]: \"promotting\" is not a valid phase; did you mean promoting?",
 			here + ".before[1]: \"now\" is not a valid phase; use steady, handoff, fencing, electing or promoting",
 			here + ".on: \"here\" is not a valid hook location; use every, old or new",
 		}},
-		"wait during a failover": {"name: tell, command: [/x], before: [fencing], wait: true", []string{
+		"wait during a failover": {"name: notify, command: [/x], before: [fencing], wait: true", []string{
 			here + ".wait: a switchover can wait for a hook only before the handoff starts; set before: [handoff] and on: old, and remove after:",
 		}},
 		"veto in the middle of a switchover": {
-			"name: tell, command: [/x], before: [handoff, promoting], on: old, veto: true", []string{
+			"name: notify, command: [/x], before: [handoff, promoting], on: old, veto: true", []string{
 				here + ".veto: a switchover can wait for a hook only before the handoff starts; set before: [handoff] and on: old, and remove after:",
 			}},
 	} {

@@ -79,7 +79,7 @@ func httpKeys() []Key {
 		newKey("http.listen", StringList).withExample(`["10.77.0.11:7482"]`).unique("list each address only once").
 			withFormat(isAddressWithPort, "is not an IP address with a port",
 				"use a value such as 10.77.0.11:7482, \"[fd77::11]:7482\", or 0.0.0.0:7482 for all addresses of this host").
-			withDoc("Addresses with ports on which this node answers load balancers and Prometheus: /primary, /replica, /throttle, /health, /cluster, /history, /metrics. A browser finds the cluster's page there, and programs the API below /v1. Empty: none; everything is on the unix socket, too.",
+			withDoc("The addresses and ports on which this node serves load balancers and Prometheus: /primary, /replica, /throttle, /health, /cluster, /history, /metrics. It also serves the web UI, and the API under /v1. If empty, there is no TCP listener; everything is also available on the unix socket.",
 				"Any client that reaches the listener can read the cluster status, so use a private address or require client certificates. All other data, and all changes, require a token or a certificate, and these require TLS."),
 		newKey("http.tls.cert", File).withDoc("The server certificate of the listener. If set, only TLS is accepted. If empty, the port accepts both plain HTTP and TLS with the agent's own certificate (tls.cert). The file is reloaded when it changes."),
 		newKey("http.tls.key", File).withDoc("The private key of the server certificate."),

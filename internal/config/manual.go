@@ -85,11 +85,11 @@ baton.yaml - configuration of Baton's agent
 
 # DESCRIPTION
 
-**baton run** reads */etc/baton/baton.yaml*, or what **--config** names. **baton init**
-writes one for each node, and **baton config check** finds everything that is wrong with
-it. Names of files are relative to the file's own directory.
+**baton run** reads */etc/baton/baton.yaml*, or the file given with **--config**.
+**baton init** generates a file for each node, and **baton config check** validates it.
+Relative paths are resolved from the directory of the configuration file.
 
-A path such as *nodes[].address* is the key *address* of every entry of the list *nodes*.
+A key such as *nodes[].address* means the key *address* in each entry of the list *nodes*.
 `
 
 const manPageFooter = `

@@ -95,9 +95,9 @@ func TestPasswords_RejectsInvalidFiles(t *testing.T) {
 		make func(t *testing.T, file string)
 		want string
 	}{
-		"readable by everybody": {func(t *testing.T, f string) { writeTestFile(t, f, "x\n", 0o644) },
+		"readable by all users": {func(t *testing.T, f string) { writeTestFile(t, f, "x\n", 0o644) },
 			"all users on this host can access FILE (mode 0644); chmod 0600 FILE"},
-		"writable by everybody": {func(t *testing.T, f string) { writeTestFile(t, f, "x\n", 0o602) },
+		"writable by all users": {func(t *testing.T, f string) { writeTestFile(t, f, "x\n", 0o602) },
 			"all users on this host can access FILE (mode 0602); chmod 0600 FILE"},
 		"missing": {func(t *testing.T, f string) { mustRemove(t, f) },
 			"read FILE: no such file or directory; write the password into it, on one line, with mode 0600"},

@@ -53,7 +53,7 @@ func mustLoad(t *testing.T, file string) (*Config, Findings) {
 // The first cluster settings are taken from the files, so they must not change the configuration of
 // any node.
 func TestSharedText_AsSettingsChangesNothing(t *testing.T) {
-	files := map[string]string{"rich": configWithOptionalBlocks, "led": configWithEndpoints, "hooks": validConfig + "hooks: [{name: tell, command: [/bin/true], before: [handoff]}]\n"}
+	files := map[string]string{"rich": configWithOptionalBlocks, "endpoints": configWithEndpoints, "hooks": validConfig + "hooks: [{name: notify, command: [/bin/true], before: [handoff]}]\n"}
 	examples, _ := filepath.Glob("testdata/hash/*.yaml")
 	more, _ := filepath.Glob("../../docs/examples/*.yaml")
 	examples = append(examples, more...)

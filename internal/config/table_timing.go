@@ -50,7 +50,7 @@ func timingKeys() []Key {
 		newKey("timing.catch_up", Duration).withDerivedDefault("6 × handoff", func(c *Config) string {
 			return (6 * c.Timing.Handoff).String()
 		}).withRange("100ms", "24h").reloadable().
-			withDoc("How long a switchover waits for long statements and for a candidate that is catching up, before the handoff begins. A candidate that does not gain is refused sooner."),
+			withDoc("How long a switchover waits for long statements to finish and for the candidate to catch up before the handoff starts. If the candidate's lag does not decrease, the switchover is refused earlier."),
 		newKey("timing.promote_stall", Duration).withProfileDefaults("5s", "10s", "30s").withRange("100ms", "1h").sameOnAllNodes().reloadable().
 			withDoc("A candidate whose promotion makes no progress for this long is fenced, and another one is chosen. Applying transactions counts as progress, even within one long transaction or statement."),
 		newKey("timing.obstacle", Duration).withDerivedDefault("promote_stall / 5",

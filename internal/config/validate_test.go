@@ -189,7 +189,7 @@ func TestFindings(t *testing.T) {
 		"a handoff shorter than its drain": {"", "timing: {drain: 30s, handoff: 30s}",
 			[]string{"baton.yaml:11: timing.handoff: 30s is not longer than drain (30s); use more than 30s, such as 1m2s"}},
 		"max_block is not less than handoff": {"", "timing: {max_block: 30s, handoff: 30s}",
-			[]string{`baton.yaml:11: warning: timing.max_block: 30s is not less than timing.handoff, 30s, after which a switchover is rolled back; write less, or a longer handoff`}},
+			[]string{`baton.yaml:11: warning: timing.max_block: 30s is not less than timing.handoff, 30s, after which a switchover is rolled back; use a smaller value, or a longer timing.handoff`}},
 		"ack_leave shorter than the lease": {"", "timing: {ack_leave: 1s}",
 			[]string{"baton.yaml:11: timing.ack_leave: 1s is less than the lease, so replicas would leave the ack set after every short interruption; use at least 2s"}},
 		"promote_stall shorter than the lease": {"", "timing: {promote_stall: 1s}",

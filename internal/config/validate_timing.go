@@ -58,7 +58,7 @@ func (l *loader) validateTimeouts() {
 	}
 	if t.MaxBlock >= t.Handoff {
 		l.warn("timing.max_block", fmt.Sprintf("%s is not less than timing.handoff, %s, after which a switchover is rolled back",
-			FormatDuration(t.MaxBlock), FormatDuration(t.Handoff)), "write less, or a longer handoff")
+			FormatDuration(t.MaxBlock), FormatDuration(t.Handoff)), "use a smaller value, or a longer timing.handoff")
 	}
 	l.requireAtLeast("timing.promote_stall", t.PromoteStall, t.Lease,
 		"less than the lease, so a candidate would be abandoned before it could acquire the lease")

@@ -55,7 +55,7 @@ func ServerOptions(flavorName string, address netip.Addr) []Option {
 
 	if flavorName == flavor.MySQL {
 		return append(all, []Option{
-			{Name: "innodb_flush_log_at_trx_commit", Value: "1", Reason: "likewise"},
+			{Name: "innodb_flush_log_at_trx_commit", Value: "1", Reason: "a power failure loses no committed transaction"},
 			{Name: "log_replica_updates", Value: "ON", TakesEffect: AfterRestart, Reason: "any server can become the primary"},
 			{Name: "gtid_mode", Value: "ON", TakesEffect: AfterRestart,
 				Reason: "Baton compares servers by their GTIDs"},
@@ -66,7 +66,7 @@ func ServerOptions(flavorName string, address netip.Addr) []Option {
 			{Name: "plugin_load_add", Value: "semisync_source.so", Reason: "commits wait until a replica has received them",
 				Variable: "rpl_semi_sync_source_enabled",
 				Install:  "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'"},
-			{Name: "plugin_load_add", Value: "semisync_replica.so", Reason: "likewise",
+			{Name: "plugin_load_add", Value: "semisync_replica.so", Reason: "a replica acknowledges the transactions that it has received",
 				Variable: "rpl_semi_sync_replica_enabled",
 				Install:  "INSTALL PLUGIN rpl_semi_sync_replica SONAME 'semisync_replica.so'"},
 			{Name: "plugin_load_add", Value: "mysql_clone.so", Reason: "a server can be recloned from another one",

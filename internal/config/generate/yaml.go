@@ -44,10 +44,10 @@ func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings
 	return []byte(w.b.String()), found
 }
 
-const configHeader = `# Node %s of cluster %s. The file is the same on every node but for node:.
+const configHeader = `# Node %s of cluster %s. The files of all nodes are identical except for node:.
 #
-# A key that is commented out without a space (#key:) shows its default. The keys of lists,
-# such as endpoints: and hooks:, are in docs/reference/configuration.md. After a change, run
+# A key that is commented out without a space (#key:) shows its default. For the keys of lists,
+# such as endpoints: and hooks:, see docs/reference/configuration.md. After a change, run
 # baton config check.
 `
 
@@ -56,7 +56,7 @@ func minimalConfigText(opts Options, node cluster.NodeName) string {
 	w := newConfigWriter(explicitValues(opts, node))
 	w.b.WriteString(formatNodes(opts) + formatVIPs(opts))
 	for _, k := range config.Keys() {
-		if _, said := w.explicit[k.Path]; said {
+		if _, isExplicit := w.explicit[k.Path]; isExplicit {
 			w.writeRow(config.Row{Key: k.Path})
 		}
 	}
@@ -153,8 +153,8 @@ type configWriter struct {
 	writtenLists []string // the lists that are already written
 }
 
-func newConfigWriter(said map[string]string) *configWriter {
-	w := &configWriter{explicit: said, keys: map[string]config.Key{}}
+func newConfigWriter(explicit map[string]string) *configWriter {
+	w := &configWriter{explicit: explicit, keys: map[string]config.Key{}}
 	for _, k := range config.Keys() {
 		w.keys[k.Path] = k
 	}
@@ -179,9 +179,9 @@ func (w *configWriter) writeRow(r config.Row) {
 	indent := strings.Repeat("  ", len(parts)-1)
 	name := parts[len(parts)-1]
 	w.b.WriteString(wrapComment(indent, k.Doc))
-	text, said := w.explicit[r.Key]
+	text, isExplicit := w.explicit[r.Key]
 	switch {
-	case said:
+	case isExplicit:
 		fmt.Fprintf(&w.b, "%s%s: %s\n", indent, name, text)
 	case k.Kind == config.File && k.DefaultRule != "":
 		fmt.Fprintf(&w.b, "%s# %s: %s\n", indent, name, k.DefaultRule)

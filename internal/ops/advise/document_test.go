@@ -46,19 +46,19 @@ func renderDocument(t *testing.T) string {
 	b.WriteString(documentHeader)
 	writeTimeoutTable(t, &b)
 
-	b.WriteString("\n## Every kind of client\n\nWith profile balanced, a `wait_timeout` of 8 hours and statements of up to a minute.\n")
+	b.WriteString("\n## Settings by kind of client\n\nThe values assume the profile balanced, a `wait_timeout` of 8 hours and statements that take at most a minute.\n")
 	for _, k := range ClientKinds() {
 		writeKindSection(t, &b, k)
 	}
 
-	b.WriteString("\n## The client's kernel, and the servers\n\n| where | key | value | what |\n|---|---|---|---|\n")
+	b.WriteString("\n## Client kernel and server settings\n\n| where | key | value | purpose |\n|---|---|---|---|\n")
 	r := deriveTimeouts(typicalFacts())
 	for _, s := range append(r.systemKeepalive.sysctlSettings(), r.serverSetting()) {
 		writeSettingRow(&b, s)
 	}
 	b.WriteString("\nThe first four are for clients that cannot set socket options. In a container they apply only to that container.\n")
 
-	b.WriteString("\n## What not to set\n\n| for | not | because |\n|---|---|---|\n")
+	b.WriteString("\n## Settings to avoid\n\n| clients | avoid | reason |\n|---|---|---|\n")
 	for _, line := range antiPatternRows() {
 		b.WriteString(line)
 	}
@@ -87,7 +87,7 @@ func writeTimeoutTable(t *testing.T, b *strings.Builder) {
 			r.socketKeepalive.userTimeout})
 	}
 
-	b.WriteString("| what | fast | balanced | wan |\n|---|---|---|---|\n")
+	b.WriteString("| timeout | fast | balanced | wan |\n|---|---|---|---|\n")
 	for i, l := range columns[1] {
 		why := regexp.MustCompile(` \([^)]*\)`).ReplaceAllString(l.reason, "") // remove values that are specific to one profile
 		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", why, formatDuration(columns[0][i].value), formatDuration(l.value), formatDuration(columns[2][i].value))
@@ -106,7 +106,7 @@ func writeKindSection(t *testing.T, b *strings.Builder, k Kind) {
 	if len(k.Aliases) > 0 {
 		fmt.Fprintf(b, ", also known as %s", strings.Join(k.Aliases, ", "))
 	}
-	b.WriteString("\n\n| where | key | value | what |\n|---|---|---|---|\n")
+	b.WriteString("\n\n| where | key | value | purpose |\n|---|---|---|---|\n")
 	for _, s := range a.Settings {
 		if s.Where != System && s.Where != Server {
 			writeSettingRow(b, s)
@@ -126,42 +126,42 @@ func writeSettingRow(b *strings.Builder, s Setting) {
 // antiPatternRows returns a table row for each anti-pattern, with all client kinds that it applies
 // to.
 func antiPatternRows() (lines []string) {
-	whom := map[AntiPattern][]string{}
+	kindsOf := map[AntiPattern][]string{}
 	var order []AntiPattern
 	for _, k := range ClientKinds() {
 		for _, a := range k.avoid {
-			if whom[a] == nil {
+			if kindsOf[a] == nil {
 				order = append(order, a)
 			}
-			whom[a] = append(whom[a], k.Name)
+			kindsOf[a] = append(kindsOf[a], k.Name)
 		}
 	}
 	for _, a := range order {
-		lines = append(lines, fmt.Sprintf("| %s | %s | %s |\n", strings.Join(whom[a], ", "), a.What, a.Reason))
+		lines = append(lines, fmt.Sprintf("| %s | %s | %s |\n", strings.Join(kindsOf[a], ", "), a.What, a.Reason))
 	}
 	return lines
 }
 
-const documentHeader = `# Settings for clients
+const documentHeader = `# Client settings
 
-<!-- Written by a test from internal/ops/advise. Do not edit: change the rules or kinds there, then run
+<!-- Generated from internal/ops/advise. Do not edit: change the rules or client kinds there, then run
      go test ./internal/ops/advise -run Documentation -update -->
 
-With the right settings a driver or pool comes through a [switch](../clients.md#open-connections-during-a-switch) with a short wait instead
-of minutes of errors. On any node, this prints those for your cluster, each with its reason, and
-ready to be pasted:
+With the right settings, a driver or connection pool needs only a short wait to recover from a
+[failover or switchover](../clients.md#open-connections-during-failover-and-switchover), instead of returning errors for minutes.
+Run these commands on any node to print the settings for your cluster, with the reason for each and code that you can paste:
 
 ` + "```" + `
-baton advise client                            # which kinds of clients there are
+baton advise client                            # list the supported kinds of clients
 baton advise client --for hikari
 baton advise client --for go --longest 5m      # your longest statement takes 5 minutes
 baton advise client --for php --config ./baton.yaml
 ` + "```" + `
 
-The values follow from the cluster's lease, the servers' ` + "`wait_timeout`" + ` and what leads clients to the
-primary. Where no agent answers, the configuration is enough; what is then not known is said.
-` + "`-o json`" + ` is for programs: each setting has ` + "`where`" + ` it is written, ` + "`key`, `value`" + ` and ` + "`reason`" + `.
+Baton derives the values from the cluster's lease, the servers' ` + "`wait_timeout`" + ` and the endpoints that point to the
+primary. If no agent responds, the command uses only the configuration file and lists the values that it had to assume.
+With ` + "`-o json`" + `, each setting has the fields ` + "`where`" + `, ` + "`key`" + `, ` + "`value`" + ` and ` + "`reason`" + `.
 
-## How long things may take
+## Timeouts
 
 `

@@ -32,7 +32,7 @@ engine = create_engine(
 @event.listens_for(engine, "connect")
 def keep_alive(connection, record):
     fd = connection.fileno() if hasattr(connection, "fileno") else connection._sock.fileno()
-    with socket.socket(fileno=os.dup(fd)) as s:  # the options are the connection's, too
+    with socket.socket(fileno=os.dup(fd)) as s:  # a duplicate shares the connection's socket options
 {options}`, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port), "pool", formatSettings(a.SettingsIn(Pool), "    %s=%s,"),
 					"args", formatSettings(pythonConnectArgs(a), "        %q: %s,"), "options", socketOptions(a, "        s"))
 			}},
@@ -97,7 +97,7 @@ def connect():
                 raise
             time.sleep(random.uniform(pause / 2, pause))
             pause = min(2 * pause, {most})
-    with socket.socket(fileno=os.dup({fd})) as s:  # the options are the connection's, too
+    with socket.socket(fileno=os.dup({fd})) as s:  # a duplicate shares the connection's socket options
 {options}    return connection
 `, "module", module, "failure", failure, "fd", fd, "host", a.Connect.Host, "port", fmt.Sprint(a.Connect.Port),
 		"args", formatSettings(pythonConnectArgs(a), "                %s=%s,"), "options", socketOptions(a, "        s"),

@@ -72,7 +72,7 @@ async function retry(work) {
 				}, r.systemKeepalive.sysctlSettings()...)
 			},
 			avoid: []AntiPattern{reconnect("reconnect: true"), quick}, language: "yaml", snippet: func(a Advice) string {
-				return fillPlaceholders(`# config/database.yml; in plain Ruby the same names go to Mysql2::Client.new, but for the last two
+				return fillPlaceholders(`# config/database.yml; in plain Ruby, pass all except the last two to Mysql2::Client.new
 production:
   adapter: mysql2
   host: {host}
