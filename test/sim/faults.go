@@ -339,7 +339,7 @@ func (c *faultInjector) submitRequest(f Fault) {
 	w := c.w
 	c.requestCount++
 	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("r%d", c.requestCount),
-		Kind: cluster.RequestSwitchover, By: "somebody"}
+		Kind: cluster.RequestSwitchover, By: "operator"}
 	if f == Failover {
 		q.Kind = cluster.RequestFailover
 	}

@@ -47,7 +47,7 @@ func (w *world) actAsOperator() {
 		w.result.Forced = true
 		w.trace("", "operator forces the election")
 		_, _ = w.store.putRequest(cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: "force",
-			Kind: cluster.RequestFailover, Force: true, By: "somebody"})
+			Kind: cluster.RequestFailover, Force: true, By: "operator"})
 	}
 }
 

@@ -293,7 +293,7 @@ func (s *ScriptedCluster) loseStoreLeader() error {
 // submitRequest writes an operator's switchover or failover request to the store.
 func (s *ScriptedCluster) submitRequest(a scenario.Action, to cluster.NodeName) error {
 	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: fmt.Sprintf("r%d", len(s.w.recordReasons)),
-		Kind: cluster.RequestSwitchover, To: to, By: "somebody"}
+		Kind: cluster.RequestSwitchover, To: to, By: "operator"}
 	if a == scenario.Failover {
 		q.Kind = cluster.RequestFailover
 	}

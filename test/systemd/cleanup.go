@@ -19,7 +19,7 @@ const cleanupDirEnv = "BATON_STOCK_GUARD"
 // waits for the exit and cleans up. In that instance, the call does not return.
 func StartCleanupProcess() (dir string, err error) {
 	if of := os.Getenv(cleanupDirEnv); of != "" {
-		io.Copy(io.Discard, os.Stdin) //nolint:errcheck // it ends when the first process does
+		io.Copy(io.Discard, os.Stdin) //nolint:errcheck // the copy only waits for the parent process to exit
 		os.Exit(removeAllHosts(of))
 	}
 	fail := func(err error) (string, error) {
@@ -41,7 +41,7 @@ func StartCleanupProcess() (dir string, err error) {
 	if err := cmd.Start(); err != nil {
 		return fail(err)
 	}
-	go cmd.Wait() //nolint:errcheck // it keeps the pipe, which would be garbage otherwise
+	go cmd.Wait() //nolint:errcheck // Wait only keeps the pipe from being garbage collected
 	return dir, nil
 }
 

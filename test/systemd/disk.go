@@ -64,7 +64,7 @@ func (h *Hosts) removeCgroup(ctx context.Context, host string) error {
 	if err := unix.Mount("none", root, "cgroup2", 0, ""); err != nil {
 		return fmt.Errorf("remove the control group of %s: %w", host, err)
 	}
-	defer unix.Unmount(root, unix.MNT_DETACH) //nolint:errcheck // nothing is lost with it
+	defer unix.Unmount(root, unix.MNT_DETACH) //nolint:errcheck // a failed unmount loses no data
 	return lab.WaitUntil(ctx, "the control group of "+host+" is empty", func(context.Context) error {
 		var groups []string
 		err := filepath.WalkDir(filepath.Join(root, h.cgroupName(host)), func(path string, d fs.DirEntry, err error) error {

@@ -28,7 +28,7 @@ const ConditionDisplayTime = time.Minute
 type StrayRemover struct {
 	Node
 	Host interface {
-		StrayRemover(ips []netip.Addr) ([]vip.StrayAddress, error)
+		FindStrays(ips []netip.Addr) ([]vip.StrayAddress, error)
 		Remove(vip.StrayAddress) error
 	}
 	IPs []netip.Addr
@@ -105,7 +105,7 @@ func (s *StrayRemover) check(ctx context.Context, now cluster.Instant) {
 }
 
 func (s *StrayRemover) remove() (failures, removed []string, err error) {
-	all, err := s.Host.StrayRemover(s.IPs)
+	all, err := s.Host.FindStrays(s.IPs)
 	if err != nil {
 		return nil, nil, err
 	}

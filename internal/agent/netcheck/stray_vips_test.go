@@ -49,7 +49,7 @@ type fakeStrayHost struct {
 	removeErr error
 }
 
-func (h *fakeStrayHost) StrayRemover([]netip.Addr) ([]vip.StrayAddress, error) { return h.strays, nil }
+func (h *fakeStrayHost) FindStrays([]netip.Addr) ([]vip.StrayAddress, error) { return h.strays, nil }
 
 func (h *fakeStrayHost) Remove(s vip.StrayAddress) error {
 	if h.removeErr != nil {

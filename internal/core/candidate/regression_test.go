@@ -81,13 +81,13 @@ func TestChoose_RequiresUnappliedAcksDespiteLocalWrites(t *testing.T) {
 		of1 = "11111111-1111-1111-1111-111111111111"
 		of3 = "33333333-3333-3333-3333-333333333333"
 	)
-	for name, c := range map[string]struct{ db1, db2, withReceived, last string }{
+	for name, c := range map[string]struct{ db1, db2, received, last string }{
 		"MariaDB, direct write on the lagging replica": {"0-1-152,0-3-153", "0-1-142,0-2-143", "0-3-170", "0-3-170"},
 		"MariaDB, direct write on the other replica":   {"0-1-154,0-3-153", "0-3-152", "0-3-170", "0-3-170"},
 		"MySQL, direct write on the other replica":     {of1 + ":1," + of3 + ":1-153", of3 + ":1-142", of3 + ":143-170", of3 + ":170"},
 	} {
 		for _, source := range []cluster.NodeName{"db3", ""} {
-			db2 := newTestReplica("db2", c.db2, withMarker(previousEpoch-2), withReceived(c.withReceived))
+			db2 := newTestReplica("db2", c.db2, withMarker(previousEpoch-2), withReceived(c.received))
 			db2.Server.Replica.Source = source
 			e := electionAmong(newTestReplica("db1", c.db1), db2)
 			e.Quorums = []cluster.AckQuorum{{Epoch: previousEpoch, Primary: "db3", Members: []cluster.NodeName{"db1", "db2"}, K: 1}}

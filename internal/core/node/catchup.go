@@ -14,7 +14,7 @@ func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
 		n.CatchUp, n.Progress = awaited, ""
 	}
 	n.catchingUp = ok
-	in.StepCatchUp, in.CatchingUp = n.CatchUp, ok
+	in.CatchUp, in.CatchingUp = n.CatchUp, ok
 }
 
 // finishCatchUp records the result of a catch-up step, unless a different catch-up is pending by

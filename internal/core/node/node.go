@@ -378,7 +378,7 @@ func (n *Node) MarkServerGone(state cluster.ServerState, shutDown bool) {
 
 // UpdateGate stores the state of the gate as read from the kernel.
 func (n *Node) UpdateGate(mode reconcile.GateMode, cut, blocked []cluster.NodeName) {
-	n.Host.Gate, n.Host.StepCutReplica, n.Host.Blocked = mode, cut, blocked
+	n.Host.Gate, n.Host.CutReplicas, n.Host.Blocked = mode, cut, blocked
 	n.CutReplicas = slices.DeleteFunc(slices.Clone(n.CutReplicas), func(c cluster.NodeName) bool { return !slices.Contains(cut, c) })
 }
 

@@ -10,7 +10,7 @@ import (
 func TestWritableServerThatHangsStaysCutOff(t *testing.T) {
 	plan := Next(replicaInput(withoutSource, func(in *Input) {
 		in.Own.Server.State, in.Own.Server.ReadOnly = cluster.ServerHung, false
-		in.Host.Gate, in.Host.StepCutReplica = GateClosed, []cluster.NodeName{"db1", "db3", "w1"}
+		in.Host.Gate, in.Host.CutReplicas = GateClosed, []cluster.NodeName{"db1", "db3", "w1"}
 	}))
 	has := func(k StepKind) bool {
 		return slices.ContainsFunc(plan.Steps, func(s Step) bool { return s.StepKind == k })

@@ -2,7 +2,7 @@ package reconcile
 
 // planCatchUp makes the serving primary wait for the candidate of a requested switchover.
 func planCatchUp(in Input, plan *Plan) {
-	if c := in.StepCatchUp; in.CatchingUp {
+	if c := in.CatchUp; in.CatchingUp {
 		plan.add(LaneCatchUp, Step{StepKind: StepCatchUp, Epoch: in.Record.Epoch, Node: c.Candidate, RequestID: c.Request, On: c.SlowWriters})
 	}
 }
@@ -10,5 +10,5 @@ func planCatchUp(in Input, plan *Plan) {
 // drainStep returns the step that ends the primary's writes in a handoff.
 func drainStep(in Input) Step {
 	r := in.Record
-	return Step{StepKind: StepDrain, Epoch: r.Epoch, On: in.StepCatchUp.SlowWriters && in.StepCatchUp.Request == r.Request}
+	return Step{StepKind: StepDrain, Epoch: r.Epoch, On: in.CatchUp.SlowWriters && in.CatchUp.Request == r.Request}
 }

@@ -59,10 +59,10 @@ func (in Input) afterStep(s Step) Input {
 		host.Gate, host.BoundCount, host.Muted = GateClosed, 0, false
 		in.Own.FencedEpoch, srv.ReadOnly, in.Lease = max(in.Own.FencedEpoch, s.Epoch), true, in.Lease.Revoke(s.Epoch)
 	case StepCutReplica:
-		host.StepCutReplica = append(slices.Clone(host.StepCutReplica), s.Nodes...)
-		in.Own.CutReplicas = slices.Clone(host.StepCutReplica)
+		host.CutReplicas = append(slices.Clone(host.CutReplicas), s.Nodes...)
+		in.Own.CutReplicas = slices.Clone(host.CutReplicas)
 	case StepUncutReplica:
-		host.StepCutReplica = slices.DeleteFunc(slices.Clone(host.StepCutReplica),
+		host.CutReplicas = slices.DeleteFunc(slices.Clone(host.CutReplicas),
 			func(n cluster.NodeName) bool { return slices.Contains(s.Nodes, n) })
 	case StepBindAddresses:
 		host.BoundCount, host.Muted = host.AddressCount, false

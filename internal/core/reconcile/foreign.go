@@ -139,7 +139,7 @@ func countForeign(in Input) (count int, names string) {
 	nodes, acknowledging, unidentified := map[uint32]bool{}, 0, 0
 	for _, n := range in.Settings.DataNodesExcept(in.Self) {
 		peer := in.Peers[n].Server
-		nodes[peer.ID] = ShouldAcknowledge(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.StepCutReplica, n)
+		nodes[peer.ID] = ShouldAcknowledge(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.CutReplicas, n)
 		if nodes[peer.ID] && !srv.ConnectedKnown {
 			acknowledging++
 		}

@@ -272,7 +272,7 @@ func unexpectedAckers(in Input) []cluster.NodeName {
 		f := in.Peers[n]
 		reportedNoAcks := f.Epoch == in.Record.Epoch && !f.Server.Replica.SemiSync
 		// A node whose cut is being lifted is removed from CutReplicas first.
-		cut := slices.Contains(in.Host.StepCutReplica, n) && slices.Contains(in.Own.CutReplicas, n)
+		cut := slices.Contains(in.Host.CutReplicas, n) && slices.Contains(in.Own.CutReplicas, n)
 		if n != in.Self && !reportedNoAcks && !cut && !ShouldAcknowledge(in.Record, in.Settings, n) {
 			names = append(names, n)
 		}
@@ -295,14 +295,14 @@ func planAckSetCuts(in Input, plan *Plan) {
 	for _, n := range leave {
 		// Repeat a cut that another agent made or that was interrupted, because the position must
 		// be read after the cut.
-		if !slices.Contains(in.Host.StepCutReplica, n) || !slices.Contains(in.Own.CutReplicas, n) || in.Own.CutPosition.IsZero() {
+		if !slices.Contains(in.Host.CutReplicas, n) || !slices.Contains(in.Own.CutReplicas, n) || in.Own.CutPosition.IsZero() {
 			cut = append(cut, n)
 		}
 	}
 
 	members := r.CurrentAckQuorum().Members
 	cutsLastMembers := in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && !slices.ContainsFunc(members, func(m cluster.NodeName) bool {
-		return !slices.Contains(cut, m) && !slices.Contains(in.Host.StepCutReplica, m)
+		return !slices.Contains(cut, m) && !slices.Contains(in.Host.CutReplicas, m)
 	})
 	if cutsLastMembers {
 		// The last members stay in the set, and commits wait for them.
@@ -320,7 +320,7 @@ func planAckSetCuts(in Input, plan *Plan) {
 		return
 	}
 	var uncut []cluster.NodeName
-	for _, n := range in.Host.StepCutReplica {
+	for _, n := range in.Host.CutReplicas {
 		if slices.Contains(members, n) {
 			if cutsLastMembers && !cutMembersAreLeaving(in) {
 				uncut = append(uncut, n) // commits wait for whichever member returns first
@@ -352,7 +352,7 @@ func planAckSetCuts(in Input, plan *Plan) {
 // election would look for transactions that they acknowledged after the cut.
 func cutMembersAreLeaving(in Input) bool {
 	cut := slices.DeleteFunc(slices.Clone(in.Own.CutReplicas),
-		func(n cluster.NodeName) bool { return !slices.Contains(in.Host.StepCutReplica, n) })
+		func(n cluster.NodeName) bool { return !slices.Contains(in.Host.CutReplicas, n) })
 	if len(cut) == 0 || in.Own.CutPosition.IsZero() {
 		return false
 	}

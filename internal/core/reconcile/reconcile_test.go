@@ -96,7 +96,7 @@ func editOwnFact(edit func(*cluster.Fact)) inputOption { return func(in *Input) 
 // withCutReplicas makes this agent cut off the given nodes.
 func withCutReplicas(names ...cluster.NodeName) inputOption {
 	return func(in *Input) {
-		in.Host.StepCutReplica, in.Own.CutReplicas, in.Own.CutPosition = names, names, mustParseGTID("0-1-100")
+		in.Host.CutReplicas, in.Own.CutReplicas, in.Own.CutPosition = names, names, mustParseGTID("0-1-100")
 	}
 }
 

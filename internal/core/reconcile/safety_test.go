@@ -84,7 +84,7 @@ func TestPrimary_CutsAckerOutsideAckSet(t *testing.T) {
 func TestCut_RepeatedIfPositionIsUnknown(t *testing.T) {
 	cut := func(in *Input) {
 		in.AckTimedOut = []cluster.NodeName{"db3"}
-		in.Host.StepCutReplica = []cluster.NodeName{"db3"}
+		in.Host.CutReplicas = []cluster.NodeName{"db3"}
 	}
 	if got := plannedCuts(Next(primaryInput(cut))); len(got) != 1 || got[0] != "db3" {
 		t.Errorf("want db3 cut again, got %v", got)
@@ -150,7 +150,7 @@ func TestCut_LiftedIfRemovalIsAbandoned(t *testing.T) {
 	cut := func(silent ...cluster.NodeName) inputOption {
 		return func(in *Input) {
 			in.Settings.OnEmptyAckSet, in.AckTimedOut = cluster.EmptyAckSetWait, silent
-			in.Host.StepCutReplica, in.Own.CutReplicas, in.Own.CutPosition = []cluster.NodeName{"db3"}, []cluster.NodeName{"db3"}, mustParseGTID("0-1-100")
+			in.Host.CutReplicas, in.Own.CutReplicas, in.Own.CutPosition = []cluster.NodeName{"db3"}, []cluster.NodeName{"db3"}, mustParseGTID("0-1-100")
 		}
 	}
 

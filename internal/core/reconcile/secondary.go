@@ -66,8 +66,8 @@ func planSpeculativeProbe(in Input, plan *Plan) {
 // client learns of this server's commits any more. If they stayed, other nodes could neither check
 // this server nor replicate from it when it becomes primary again.
 func planUncutAll(in Input, plan *Plan) {
-	if len(in.Host.StepCutReplica) > 0 {
-		plan.add(LaneGate, Step{StepKind: StepUncutReplica, Nodes: in.Host.StepCutReplica})
+	if len(in.Host.CutReplicas) > 0 {
+		plan.add(LaneGate, Step{StepKind: StepUncutReplica, Nodes: in.Host.CutReplicas})
 	}
 }
 
@@ -98,7 +98,7 @@ func mayAcceptWrites(in Input) bool {
 	srv := in.Own.Server
 	// A fence that waits for a busy server has cut the other nodes off. If the server then hangs,
 	// the fence must go on, or they would be let in again.
-	hangsBehindCut := srv.State == cluster.ServerHung && len(in.Host.StepCutReplica) > 0
+	hangsBehindCut := srv.State == cluster.ServerHung && len(in.Host.CutReplicas) > 0
 	writable := (srv.State == cluster.ServerUp || hangsBehindCut) && !srv.ReadOnly
 	leased := in.Lease.IsValid(in.Lease.Epoch, in.Now)
 	return writable || leased || in.Host.Gate == GateOpenLeased || in.Host.Gate == GateHeld ||

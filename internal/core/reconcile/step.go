@@ -149,14 +149,14 @@ type Host struct {
 	Gate GateMode
 	// InheritedGate is true if the gate is open for a previous agent's lease, so no renewal extends
 	// it.
-	InheritedGate  bool
-	StepCutReplica []cluster.NodeName // the nodes whose replication from this host is cut off
-	Blocked        []cluster.NodeName // the nodes whose servers this host is blocked from reaching
-	AddressCount   int                // the number of VIPs of the cluster
-	BoundCount     int                // the number of VIPs bound on this host
-	Muted          bool
-	Startable      bool // the configuration has a command to start the server
-	NoFirewall     bool // this host has no firewall, so it cannot cut off any node
+	InheritedGate bool
+	CutReplicas   []cluster.NodeName // the nodes whose replication from this host is cut off
+	Blocked       []cluster.NodeName // the nodes whose servers this host is blocked from reaching
+	AddressCount  int                // the number of VIPs of the cluster
+	BoundCount    int                // the number of VIPs bound on this host
+	Muted         bool
+	Startable     bool // the configuration has a command to start the server
+	NoFirewall    bool // this host has no firewall, so it cannot cut off any node
 	// UnfinishedReclone is set, with a description, if a replacement of the server's data has not
 	// finished.
 	UnfinishedReclone string
@@ -200,10 +200,9 @@ type Input struct {
 	// HandoffPositionPending is true until the server has been read after that start.
 	HandoffPosition        gtid.Set
 	HandoffPositionPending bool
-	// StepCatchUp is this primary's latest catch-up. CatchingUp is true while a switchover waits
-	// for it.
-	StepCatchUp cluster.CatchUp
-	CatchingUp  bool
+	// CatchUp is this primary's latest catch-up. CatchingUp is true while a switchover waits for it.
+	CatchUp    cluster.CatchUp
+	CatchingUp bool
 	// StuckSince is the time since which the primary reports stuck commits that this replica has
 	// received, so an acknowledgement may be lost. It is 0 otherwise.
 	StuckSince cluster.Instant

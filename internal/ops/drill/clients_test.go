@@ -16,7 +16,7 @@ func TestTrackClients_DetectsReconnectToNewPrimary(t *testing.T) {
 			{Node: "db2", Clients: []convergence.Login{{User: "shop", Host: "web1", Connections: on2}}}}
 		return clientSample{began: broken.Add(after), ended: broken.Add(after), primary: primary, logins: servers}
 	}
-	failedSample := clientSample{began: broken, ended: broken, errText: "the daemon hangs"}
+	failedSample := clientSample{began: broken, ended: broken, errText: "the agent hangs"}
 	const s = time.Second
 
 	for name, tt := range map[string]struct {

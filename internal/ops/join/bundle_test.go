@@ -77,7 +77,7 @@ func TestBuildBundle_ExcludesOtherPrivateKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, dir, "ca/ca.key", string(ca.KeyPair().Key), 0o600) // a CA key that an operator left in the directory
-	writeFile(t, dir, "hooks/tell.sh", "#!/bin/sh\n", 0o755)
+	writeFile(t, dir, "hooks/notify.sh", "#!/bin/sh\n", 0o755)
 	writeFile(t, dir, "baton.yaml~", "old", 0o644)
 	pair, err := ca.Issue("db4", []netip.Addr{netip.MustParseAddr("10.0.0.14")}, time.Now())
 	if err != nil {
@@ -98,7 +98,7 @@ func TestBuildBundle_ExcludesOtherPrivateKeys(t *testing.T) {
 			t.Errorf("%s contains a private key that must not be shared", f.Path)
 		}
 	}
-	want := []string{"agent.password", "baton.yaml", "hooks/tell.sh", "probe.password", "repl.password",
+	want := []string{"agent.password", "baton.yaml", "hooks/notify.sh", "probe.password", "repl.password",
 		"tls/ca.crt", "tls/db4.crt", "tls/db4.key"}
 	if !slices.Equal(names, want) || len(b.MissingFiles) > 0 {
 		t.Errorf("got files %v, missing files %v", names, b.MissingFiles)
@@ -111,7 +111,7 @@ func TestBuildBundle_ExcludesOtherPrivateKeys(t *testing.T) {
 	if _, err := pki.Load(pki.Files(c.TLS), "db4", []netip.Addr{db4.Address}, time.Now()); err != nil {
 		t.Error(err)
 	}
-	if info, err := os.Stat(filepath.Join(there, "hooks/tell.sh")); err != nil || info.Mode().Perm() != 0o755 {
+	if info, err := os.Stat(filepath.Join(there, "hooks/notify.sh")); err != nil || info.Mode().Perm() != 0o755 {
 		t.Errorf("the hook cannot be run: %v, %v", info, err)
 	}
 }
@@ -148,7 +148,7 @@ func TestBuildBundle_ReportsErrorsAndMissingFiles(t *testing.T) {
 	}{
 		"the address is taken":       {"db1", configNode("db4", "10.0.0.12", cluster.DataRole), "10.0.0.12"},
 		"the address is a VIP":       {"db1", configNode("db4", "10.0.0.50", cluster.DataRole), "10.0.0.50"},
-		"invalid node name":          {"db1", configNode("DB 4", "10.0.0.14", cluster.DataRole), "no name for a node"},
+		"invalid node name":          {"db1", configNode("DB 4", "10.0.0.14", cluster.DataRole), "is not a valid name for a node"},
 		"a witness has no passwords": {"w1", configNode("db4", "10.0.0.14", cluster.DataRole), "ask a node with a server"},
 	} {
 		if _, errText := files(tt.from, tt.configNode); !strings.Contains(errText, tt.want) {

@@ -218,7 +218,7 @@ func TestFindRulesetFlushers(t *testing.T) {
 		files map[string]string
 		want  []string
 	}{
-		"nobody": {nil, nil},
+		"no other host": {nil, nil},
 		"as Debian ships it": {map[string]string{
 			"etc/nftables.conf": "#!/usr/sbin/nft -f\n\nflush ruleset\n\ntable inet filter {\n}\n"},
 			[]string{"etc/nftables.conf"}},

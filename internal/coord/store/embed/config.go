@@ -61,10 +61,10 @@ func (o Options) validate() error {
 	}
 
 	if o.HeartbeatInterval < time.Millisecond || o.ElectionTimeout < 5*o.HeartbeatInterval {
-		addErr("Options.Election must be at least 5 times Options.Heartbeat: %s and %s", o.ElectionTimeout, o.HeartbeatInterval)
+		addErr("Options.ElectionTimeout must be at least 5 times Options.HeartbeatInterval: %s and %s", o.ElectionTimeout, o.HeartbeatInterval)
 	}
 	if rel, err := filepath.Rel(o.DataDir, o.MarkerFile); err == nil && !strings.HasPrefix(rel, "..") {
-		addErr("Options.Marker must be outside Options.DataDir, so that it survives the loss of that directory")
+		addErr("Options.MarkerFile must be outside Options.DataDir, so that it survives the loss of that directory")
 	}
 	return errors.Join(errs...)
 }

@@ -75,9 +75,9 @@ func TestEndpoint_WithRealNameServers(t *testing.T) {
 // later in this test.
 func TestPowerDNS_NotifiesSecondaryImmediately(t *testing.T) {
 	z := testZone()
-	z.StartSecondary = dnstest.FreeAddr(t)
+	z.Secondary = dnstest.FreeAddr(t)
 	s := dnstest.StartPowerDNS(t, z)
-	secondary := dnstest.StartSecondary(t, z.StartSecondary, zone, s.Addr)
+	secondary := dnstest.StartSecondary(t, z.Secondary, zone, s.Addr)
 	if err := open(t, testOptions("db", s.Addr)).Set(t.Context(), db1(1)); err != nil {
 		t.Fatal(err)
 	}

@@ -123,8 +123,8 @@ func NewPlacementFile(stateFile string) PlacementFile {
 
 // placementRecord is the content of a PlacementFile.
 type placementRecord struct {
-	Boot     string `json:"boot"`
-	NowTicks uint64 `json:"ticks"` // clock ticks since that boot
+	Boot  string `json:"boot"`
+	Ticks uint64 `json:"ticks"` // clock ticks since that boot
 }
 
 // Write records that processes that start after since read the new file. Call it before reloading
@@ -159,7 +159,7 @@ func (p PlacementFile) Since() (uint64, error) {
 	case n.Boot != bootID():
 		return 0, nil
 	}
-	return n.NowTicks, nil
+	return n.Ticks, nil
 }
 
 func bootID() string {

@@ -19,8 +19,8 @@ type Zone struct {
 	UnprivilegedKey Key
 	// ReadOnlyZone is a second zone on the same server, which no key may update.
 	ReadOnlyZone string
-	// StartSecondary is the address of a secondary server for the zone. Only StartPowerDNS uses it.
-	StartSecondary netip.AddrPort
+	// Secondary is the address of a secondary server for the zone. Only StartPowerDNS uses it.
+	Secondary netip.AddrPort
 }
 
 // Key is a TSIG key.
@@ -168,9 +168,9 @@ allow-axfr-ips=127.0.0.0/8
 		zones = append(zones, z.ReadOnlyZone)
 	}
 	kind := "NATIVE"
-	if z.StartSecondary.IsValid() {
+	if z.Secondary.IsValid() {
 		kind = "MASTER"
-		fmt.Fprintf(&sql, "INSERT INTO domainmetadata (domain_id, kind, content) VALUES (1, 'NOTIFY-DNSUPDATE', '1'), (1, 'ALSO-NOTIFY', '%s');\n", z.StartSecondary)
+		fmt.Fprintf(&sql, "INSERT INTO domainmetadata (domain_id, kind, content) VALUES (1, 'NOTIFY-DNSUPDATE', '1'), (1, 'ALSO-NOTIFY', '%s');\n", z.Secondary)
 	}
 	for i, name := range zones {
 		fmt.Fprintf(&sql, "INSERT INTO domains (id, name, type) VALUES (%d, '%s', '%s');\n", i+1, name, kind)
