@@ -134,8 +134,8 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now})
 	a.dnsZone = endpointmgr.OpenZone(c, a.Log)
 	a.voter = &leaseVoter{settings: a.settings, started: clock.Now(), isStoreReachable: func(now cluster.Instant) bool {
-		silent, _ := a.storeLiveness.state(now)
-		return !silent
+		unreachable, _ := a.storeLiveness.state(now)
+		return !unreachable
 	}, onHeartbeat: func(from cluster.NodeName, b node.Heartbeat) {
 		now := clock.Now()
 		a.tryPostEvent(func(l *loop) { l.ReceiveHeartbeat(from, b, now) })
@@ -186,8 +186,8 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	l.renewer = &leaseRenewer{
 		holder: node.LeaseHolder{Settings: a.settings, Self: c.Node, Agent: a.incarnation, ExternalStore: l.ExternalStore}, renew: a.renewLease,
 		extend: a.host.extendKernelLease, log: a.Log,
-		requestVote: func(n cluster.NodeName, q lease.VoteRequest, answered func(lease.VoteResponse)) {
-			a.peerConns.requestVote(n, q, answered)
+		requestVote: func(n cluster.NodeName, q lease.VoteRequest, onResponse func(lease.VoteResponse)) {
+			a.peerConns.requestVote(n, q, onResponse)
 		},
 		storeDowntime: a.storeDowntime, changed: make(chan struct{}, 1), renewNow: make(chan struct{}, 1), requestVotesNow: make(chan struct{}, 1),
 		onRenewed:     func(now cluster.Instant) { a.storeLiveness.recordResponse(now) },

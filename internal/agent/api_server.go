@@ -163,15 +163,15 @@ const externalStorePollInterval = 15 * time.Second
 func (a *Agent) pollStoreStatus(ctx context.Context) {
 	var epoch cluster.Epoch
 	var updatesUntil, read, polledAt cluster.Instant
-	var looks api.StoreStatus
+	var status api.StoreStatus
 	var members cluster.StoreFact
 	clock.RunEvery(ctx, 2*time.Second, func() {
 		call, cancel := context.WithTimeout(ctx, time.Second)
-		if a.store.member != nil || looks.Members == 0 || clock.Now().Sub(polledAt) >= externalStorePollInterval {
-			looks, members = a.store.readStatus(call, a.Config.Nodes)
+		if a.store.member != nil || status.Members == 0 || clock.Now().Sub(polledAt) >= externalStorePollInterval {
+			status, members = a.store.readStatus(call, a.Config.Nodes)
 			polledAt = clock.Now()
 		}
-		looks, members := looks, members // copies for the main loop, which reads them later
+		status, members := status, members // copies for the main loop, which reads them later
 		if a.store.member != nil {
 			if _, err := a.store.member.PromoteLearners(call); err != nil {
 				a.Log.Debug("a new store member is not a voter yet", "err", err)
@@ -188,14 +188,14 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 			last, read = a.readLastSwitch(ctx), now
 		}
 		a.postEvent(func(l *loop) {
-			l.storeStatus, l.Node.Store = looks, members
-			l.Conditions.Set(cluster.StoreDegraded, storeDegradedDetail(looks))
+			l.storeStatus, l.Node.Store = status, members
+			l.Conditions.Set(cluster.StoreDegraded, storeDegradedDetail(status))
 			l.Conditions.Set(cluster.StoreSlow, a.store.slowDisk())
 			if last != nil {
 				l.lastSwitch, l.lastSwitchReadAt = last, now
 			}
 			r := l.Cache.Record
-			if byNodes := len(r.Voters) > 0; r.Phase == cluster.PhaseSteady && looks.Leader == l.Self && byNodes == (r.Primary == l.Self) {
+			if usesVoters := len(r.Voters) > 0; r.Phase == cluster.PhaseSteady && status.Leader == l.Self && usesVoters == (r.Primary == l.Self) {
 				go a.store.transferLeadership(ctx, preferredStoreLeaders(r, l.Self, l.Settings))
 			}
 		})

@@ -20,7 +20,7 @@ func TestCommitProgress(t *testing.T) {
 	send := func(f *os.File) error { _, err := f.Seek(100, io.SeekCurrent); return err }
 	for name, tt := range map[string]struct {
 		how             detect.WriteOutcome
-		silent          bool // the status query gets no response
+		noResponse      bool // the status query gets no response
 		server          func(log *os.File) error
 		blocked, failed bool
 	}{
@@ -42,9 +42,9 @@ func TestCommitProgress(t *testing.T) {
 			var writes detect.WriteTracker
 			var progress detect.ProgressTracker
 			var logs hoststat.BinaryLogs
-			var judge node.ServerMonitor
+			var monitor node.ServerMonitor
 			now := cluster.Instant(time.Hour)
-			judge.RecordReading(cluster.ServerFact{}, "", now)
+			monitor.RecordReading(cluster.ServerFact{}, "", now)
 			for range 6 {
 				if err := tt.server(log); err != nil {
 					t.Fatal(err)
@@ -55,8 +55,8 @@ func TestCommitProgress(t *testing.T) {
 				logs = hoststat.ReadBinaryLogs(os.Getpid(), "")
 				progress = progress.Observe(detect.ActivitySample{At: now, LogWritten: logs.WrittenSince(before),
 					LogSent: logs.ReadSince(before)}, limit)
-				judge.RecordProgress(progress.ServerEvidence())
-				commits.observe(probe, tt.silent && judge.RecordNoResponse(true, now, limit).State == cluster.ServerHung)
+				monitor.RecordProgress(progress.ServerEvidence())
+				commits.observe(probe, tt.noResponse && monitor.RecordNoResponse(true, now, limit).State == cluster.ServerHung)
 				writes = writes.Observe(probe).WithProgress(progress.CommitEvidence().At)
 			}
 			why, _ := writes.FailureReason(limit)

@@ -59,8 +59,8 @@ func TestWriteStall_IsRecordedInTimeline(t *testing.T) {
 	ms := func(n int) cluster.Instant {
 		return cluster.Instant(time.Hour).Add(time.Duration(n) * time.Millisecond)
 	}
-	write := func(asked, ended int, how detect.WriteOutcome) detect.WriteAttempt {
-		return detect.WriteAttempt{StartedAt: ms(asked), EndedAt: ms(ended), Outcome: how}
+	write := func(started, ended int, outcome detect.WriteOutcome) detect.WriteAttempt {
+		return detect.WriteAttempt{StartedAt: ms(started), EndedAt: ms(ended), Outcome: outcome}
 	}
 	for name, tt := range map[string]struct {
 		writes []detect.WriteAttempt

@@ -77,12 +77,12 @@ func (a *Agent) isUnprotected(ctx context.Context) bool {
 
 // foreignStreams lists the replication connections from hosts that are not nodes.
 func (h *hostComponents) foreignStreams(ctx context.Context, c *config.Config) ([]foreignStream, error) {
-	here, err := h.database.ListReplicas(ctx)
+	connected, err := h.database.ListReplicas(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var streams []foreignStream
-	for _, s := range here.Streams {
+	for _, s := range connected.Streams {
 		remote, err := resolveClient(ctx, s.Peer)
 		if err != nil {
 			return nil, err

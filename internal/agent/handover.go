@@ -83,11 +83,11 @@ type handoverState struct {
 
 func handoverStateOf(l *loop, requestID, why string) handoverState {
 	r := l.Cache.Record
-	silent, _ := l.storeLiveness.state(clock.Now())
+	unreachable, _ := l.storeLiveness.state(clock.Now())
 	switch {
 	case l.Cache.RecordRev == 0:
 		return handoverState{done: true}
-	case silent:
+	case unreachable:
 		return handoverState{done: true, refused: "this node cannot reach the store"}
 	case r.Primary != l.Self:
 		if r.Previous != l.Self || !r.Planned {

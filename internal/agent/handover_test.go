@@ -12,10 +12,10 @@ import (
 
 // For each stage of the handover, the test checks what a stopping agent does next.
 func TestHandoverState_NextAction(t *testing.T) {
-	const asked = "switchover-x"
+	const requestID = "switchover-x"
 	type situation struct {
 		record        cluster.Record
-		asked         string
+		requestID     string
 		refused       string // the refusal stored in the request
 		requestExists bool
 		bound         int
@@ -36,25 +36,25 @@ func TestHandoverState_NextAction(t *testing.T) {
 		"waits during a promotion": {
 			situation{record: cluster.Record{Phase: cluster.PhasePromoting, Primary: "db1"}}, false, false},
 		"the request is pending": {
-			situation{record: steady("db1", "", ""), asked: asked, requestExists: true}, false, false},
+			situation{record: steady("db1", "", ""), requestID: requestID, requestExists: true}, false, false},
 		"the submitted request is not visible yet": {
-			situation{record: steady("db1", "", "another"), asked: asked}, false, false},
+			situation{record: steady("db1", "", "another"), requestID: requestID}, false, false},
 		"the request was refused": {
-			situation{record: steady("db1", "", ""), asked: asked, requestExists: true, refused: "no"}, false, true},
+			situation{record: steady("db1", "", ""), requestID: requestID, requestExists: true, refused: "no"}, false, true},
 		"the switchover was rolled back": {
-			situation{record: steady("db1", "db1", asked), asked: asked}, false, true},
+			situation{record: steady("db1", "db1", requestID), requestID: requestID}, false, true},
 		"another node is primary, but clients are still held": {
-			situation{record: steady("db2", "db1", asked), asked: asked, gate: reconcile.GateHeld, replicating: true}, false, false},
+			situation{record: steady("db2", "db1", requestID), requestID: requestID, gate: reconcile.GateHeld, replicating: true}, false, false},
 		"the VIPs are still bound": {
-			situation{record: steady("db2", "db1", asked), asked: asked, bound: 1, replicating: true}, false, false},
+			situation{record: steady("db2", "db1", requestID), requestID: requestID, bound: 1, replicating: true}, false, false},
 		"the server does not replicate yet": {
-			situation{record: steady("db2", "db1", asked), asked: asked}, false, false},
+			situation{record: steady("db2", "db1", requestID), requestID: requestID}, false, false},
 		"an operator requested the switchover": {
 			situation{record: steady("db2", "db1", "another"), bound: 1}, false, false},
 		"a fenced node does not wait for the election": {
 			situation{record: cluster.Record{Phase: cluster.PhaseElecting, Previous: "db1"}}, false, true},
 		"the handover is complete": {
-			situation{record: steady("db2", "db1", asked), asked: asked, replicating: true}, false, true},
+			situation{record: steady("db2", "db1", requestID), requestID: requestID, replicating: true}, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newPrimaryLoop()
@@ -65,9 +65,9 @@ func TestHandoverState_NextAction(t *testing.T) {
 			l.Host.BoundCount, l.Host.Gate, l.Server.Replica.Started = tt.bound, tt.gate, tt.replicating
 			l.Cache.Requests = map[string]decide.Observed[cluster.Request]{}
 			if tt.requestExists {
-				l.Cache.Requests[asked] = decide.Observed[cluster.Request]{Value: cluster.Request{ID: asked, Refused: tt.refused}}
+				l.Cache.Requests[requestID] = decide.Observed[cluster.Request]{Value: cluster.Request{ID: requestID, Refused: tt.refused}}
 			}
-			if d := handoverStateOf(l, tt.asked, reasonAgentStopping); (d.request != nil) != tt.wantRequest || d.done != tt.wantDone {
+			if d := handoverStateOf(l, tt.requestID, reasonAgentStopping); (d.request != nil) != tt.wantRequest || d.done != tt.wantDone {
 				t.Errorf("got %+v, want request: %t, done: %t", d, tt.wantRequest, tt.wantDone)
 			}
 		})

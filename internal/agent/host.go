@@ -101,7 +101,7 @@ func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 
 	h.endpoints, err = endpointmgr.Open(endpointmgr.Options{Config: c, Passwords: a.activeConfig().passwords, Timeline: a.recorder,
 		Log: a.Log, Wall: a.Wall, ServerTLS: a.serverTLS,
-		Report: func(leads []cluster.EndpointStatus) { a.postEvent(func(l *loop) { l.EndpointStatuses = leads }) }})
+		Report: func(statuses []cluster.EndpointStatus) { a.postEvent(func(l *loop) { l.EndpointStatuses = statuses }) }})
 	if err != nil {
 		return nil, err
 	}

@@ -137,10 +137,10 @@ func vipGroupConfig(c *config.Config, group string, addresses []config.Address) 
 
 // removeStaleVIPs removes what a previous configuration of a VIP group left on the host.
 func removeStaleVIPs(cfg vip.Config, log *slog.Logger) {
-	if swept, err := vip.RemoveStaleDevices(cfg); err != nil {
+	if removed, err := vip.RemoveStaleDevices(cfg); err != nil {
 		log.Warn("failed to remove the VIPs of a previous configuration", "err", err)
-	} else if len(swept) > 0 {
-		log.Info("removed the VIPs of a previous configuration", "removed", swept)
+	} else if len(removed) > 0 {
+		log.Info("removed the VIPs of a previous configuration", "removed", removed)
 	}
 }
 

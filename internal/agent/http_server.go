@@ -92,10 +92,10 @@ func (a *Agent) serveDNS(ctx context.Context, again time.Duration) {
 	if a.dnsZone == nil {
 		return
 	}
-	var telling sync.WaitGroup
-	telling.Go(func() { a.dnsZone.RunNotifier(ctx) })
+	var notifier sync.WaitGroup
+	notifier.Go(func() { a.dnsZone.RunNotifier(ctx) })
 	a.serveWithRetry(ctx, a.Config.DNSListenAddresses(), again, cluster.DNSNotListening, a.dnsZone.Serve)
-	telling.Wait()
+	notifier.Wait()
 }
 
 // listenRetryInterval is the delay before listening on an address is retried.
@@ -108,15 +108,15 @@ type listenErrors struct {
 }
 
 // update sets or clears the error of one address, and returns all current errors for the status.
-func (p *listenErrors) update(address, wrong string) string {
+func (p *listenErrors) update(address, problem string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.byAddress == nil {
 		p.byAddress = map[string]string{}
 	}
 	delete(p.byAddress, address)
-	if wrong != "" {
-		p.byAddress[address] = wrong
+	if problem != "" {
+		p.byAddress[address] = problem
 	}
 	var all []string
 	for _, a := range slices.Sorted(maps.Keys(p.byAddress)) {
@@ -158,8 +158,8 @@ func (a *Agent) serveWithRetry(ctx context.Context, addresses []string, retryInt
 	var all sync.WaitGroup
 	defer all.Wait()
 	var failures listenErrors
-	report := func(wrong string) {
-		a.postEvent(func(l *loop) { l.Conditions.Set(reason, wrong) })
+	report := func(problem string) {
+		a.postEvent(func(l *loop) { l.Conditions.Set(reason, problem) })
 	}
 	for _, address := range addresses {
 		all.Go(func() {

@@ -262,8 +262,8 @@ func TestServeDNS_ReportsAndRetriesListenError(t *testing.T) {
 	m := new(dns.Msg)
 	m.SetQuestion("primary.shop.test.", dns.TypeA)
 	client := dns.Client{Timeout: time.Minute}
-	if answer, _, err := client.Exchange(m, taken.addr); err != nil || answer.Rcode != dns.RcodeServerFailure {
-		t.Errorf("response before the primary is known: %v (%v)", answer, err)
+	if response, _, err := client.Exchange(m, taken.addr); err != nil || response.Rcode != dns.RcodeServerFailure {
+		t.Errorf("response before the primary is known: %v (%v)", response, err)
 	}
 }
 

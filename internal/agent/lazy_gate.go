@@ -64,8 +64,8 @@ func (g *lazyGate) OpenUntil(ctx context.Context, until cluster.Instant) error {
 	return g.do(ctx, fence.Leased, until, func(gate Gate) error { return gate.OpenUntil(ctx, until) })
 }
 
-func (g *lazyGate) Hold(ctx context.Context, answers bool) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Hold(ctx, answers) })
+func (g *lazyGate) Hold(ctx context.Context, allowResponses bool) error {
+	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Hold(ctx, allowResponses) })
 }
 
 func (g *lazyGate) Resume(ctx context.Context) error {

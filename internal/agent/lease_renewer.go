@@ -26,7 +26,7 @@ import (
 type leaseRenewer struct {
 	renew         func(ctx context.Context, r node.Renewal) (cluster.Revision, error)
 	extend        func(ctx context.Context, until cluster.Instant) error // updates the kernel's copies of the lease
-	requestVote   func(n cluster.NodeName, q lease.VoteRequest, answered func(lease.VoteResponse))
+	requestVote   func(n cluster.NodeName, q lease.VoteRequest, onResponse func(lease.VoteResponse))
 	storeDowntime func(now cluster.Instant) time.Duration // how long the store has not responded
 	log           *slog.Logger
 

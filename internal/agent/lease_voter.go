@@ -55,13 +55,13 @@ func (v *leaseVoter) currentVote() lease.Voter {
 	return v.vote
 }
 
-func (v *leaseVoter) handleRequest(q lease.VoteRequest) (answer lease.VoteResponse) {
+func (v *leaseVoter) handleRequest(q lease.VoteRequest) (response lease.VoteResponse) {
 	now := clock.Now()
-	hears := v.isStoreReachable(now)
+	storeReachable := v.isStoreReachable(now)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.vote, answer = v.vote.HandleRequest(q, now, hears, v.settings)
-	return answer
+	v.vote, response = v.vote.HandleRequest(q, now, storeReachable, v.settings)
+	return response
 }
 
 // isLeaseExpired reports whether the lease with the given token has expired from this node's point
@@ -75,14 +75,14 @@ func (v *leaseVoter) isLeaseExpired(token cluster.Revision) bool {
 
 // peerMessage is a message that agents send to each other directly.
 type peerMessage struct {
-	Beat    *node.Heartbeat    `json:"beat,omitempty"`
-	Ask     *lease.VoteRequest `json:"ask,omitempty"`
-	Inquiry *node.ExpiryQuery  `json:"inquiry,omitempty"`
+	Heartbeat   *node.Heartbeat    `json:"beat,omitempty"`
+	VoteRequest *lease.VoteRequest `json:"ask,omitempty"`
+	ExpiryQuery *node.ExpiryQuery  `json:"inquiry,omitempty"`
 }
 
 type peerReply struct {
-	Answer *lease.VoteResponse `json:"answer,omitempty"`
-	Over   bool                `json:"over,omitempty"`
+	VoteResponse *lease.VoteResponse `json:"answer,omitempty"`
+	Expired      bool                `json:"over,omitempty"`
 }
 
 // handleMessage returns the reply to a message from another agent.
@@ -91,16 +91,16 @@ func (v *leaseVoter) handleMessage(from cluster.NodeName, text []byte) []byte {
 	var r peerReply
 	switch err := json.Unmarshal(text, &m); {
 	case err != nil:
-		r.Answer = &lease.VoteResponse{Why: "failed to decode the request: " + err.Error()}
-	case m.Ask != nil && m.Ask.Holder != from:
-		r.Answer = &lease.VoteResponse{Why: "a node may request the lease only for itself"}
-	case m.Ask != nil:
-		answer := v.handleRequest(*m.Ask)
-		r.Answer = &answer
-	case m.Inquiry != nil:
-		r.Over = v.isLeaseExpired(m.Inquiry.Token)
-	case m.Beat != nil:
-		v.onHeartbeat(from, *m.Beat)
+		r.VoteResponse = &lease.VoteResponse{Why: "failed to decode the request: " + err.Error()}
+	case m.VoteRequest != nil && m.VoteRequest.Holder != from:
+		r.VoteResponse = &lease.VoteResponse{Why: "a node may request the lease only for itself"}
+	case m.VoteRequest != nil:
+		response := v.handleRequest(*m.VoteRequest)
+		r.VoteResponse = &response
+	case m.ExpiryQuery != nil:
+		r.Expired = v.isLeaseExpired(m.ExpiryQuery.Token)
+	case m.Heartbeat != nil:
+		v.onHeartbeat(from, *m.Heartbeat)
 	}
 	b, _ := json.Marshal(r) // cannot fail for these types
 	return b
@@ -136,9 +136,9 @@ func (l *peerConns) requestVote(n cluster.NodeName, q lease.VoteRequest, onRespo
 		onResponse(l.self.handleRequest(q))
 		return
 	}
-	l.send(n, peerMessage{Ask: &q}, func(r peerReply) {
-		if r.Answer != nil {
-			onResponse(*r.Answer)
+	l.send(n, peerMessage{VoteRequest: &q}, func(r peerReply) {
+		if r.VoteResponse != nil {
+			onResponse(*r.VoteResponse)
 		}
 	})
 }
@@ -165,8 +165,8 @@ func (l *peerConns) send(n cluster.NodeName, m peerMessage, onReply func(peerRep
 // queryLeaseExpiry asks all other nodes whether a lease has also expired for them.
 func (a *Agent) queryLeaseExpiry(q node.ExpiryQuery) {
 	for n := range a.peerConns.conns {
-		a.peerConns.send(n, peerMessage{Inquiry: &q}, func(r peerReply) {
-			if r.Over {
+		a.peerConns.send(n, peerMessage{ExpiryQuery: &q}, func(r peerReply) {
+			if r.Expired {
 				now := clock.Now()
 				a.tryPostEvent(func(l *loop) { l.RecordLeaseExpiry(n, q.Token, now) })
 			}
@@ -187,12 +187,12 @@ func (a *Agent) sendHeartbeats(ctx context.Context) {
 		if missing > 0 && clock.Now().Sub(begun) < 30*a.settings.HeartbeatInterval {
 			next.Reset(a.settings.HeartbeatInterval / 10)
 		}
-		beat := a.heartbeat.Load()
-		if beat != nil {
-			beat = new(beat.SentAt(clock.Now()))
+		heartbeat := a.heartbeat.Load()
+		if heartbeat != nil {
+			heartbeat = new(heartbeat.SentAt(clock.Now()))
 		}
 		for n := range a.peerConns.conns {
-			a.peerConns.send(n, peerMessage{Beat: beat}, func(peerReply) {
+			a.peerConns.send(n, peerMessage{Heartbeat: heartbeat}, func(peerReply) {
 				now := clock.Now()
 				answered.Store(n, true)
 				a.tryPostEvent(func(l *loop) { l.RecordPeerResponse(n, now) })
@@ -230,7 +230,7 @@ func (k *leaseRenewer) onVote(ctx context.Context, voter cluster.NodeName, q lea
 
 // storeDowntime returns how long the store has not responded to this node, or 0 if it responds.
 func (a *Agent) storeDowntime(now cluster.Instant) time.Duration {
-	if silent, _ := a.storeLiveness.state(now); !silent {
+	if unreachable, _ := a.storeLiveness.state(now); !unreachable {
 		return 0
 	}
 	return a.storeLiveness.sinceLastResponse(now)

@@ -176,9 +176,9 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 // tickInput returns the inputs of a tick that do not arrive as events.
 func (l *loop) tickInput(now cluster.Instant) node.TickInput {
 	held := l.renewer.heldLease()
-	silent, back := l.storeLiveness.state(now)
+	unreachable, recoveredAt := l.storeLiveness.state(now)
 	return node.TickInput{Now: now, WallTime: l.wall(), Lease: held, RenewalsExtendGate: l.renewer.isExtendingGate(), Vote: l.voter.currentVote(),
-		StoreUnavailable: silent, StoreRespondedAt: now.Add(-l.storeLiveness.sinceLastResponse(now)), StoreRecoveredAt: back, Running: l.lanes.RunningSteps()}
+		StoreUnavailable: unreachable, StoreRespondedAt: now.Add(-l.storeLiveness.sinceLastResponse(now)), StoreRecoveredAt: recoveredAt, Running: l.lanes.RunningSteps()}
 }
 
 // logOutcomeReason logs why the record is left unchanged, whenever that reason changes.

@@ -64,7 +64,7 @@ func TestFact_OmitsRecordRevWhileOldStepRuns(t *testing.T) {
 	l.Cache.Record.Quorums[0].Members = []cluster.NodeName{"db2"}
 	l.lanes.MarkStarted(reconcile.Step{StepKind: reconcile.StepReplicate, Lane: reconcile.LaneServer, Epoch: 5, Node: "db1", On: true})
 	if f := l.OwnFact(); f.RecordRev == 51 {
-		t.Error("the fact claims that this node has acted on revision 51 while `follow db1 on` of an earlier one runs")
+		t.Error("the fact claims that this node has acted on revision 51 while a replicate step of an earlier one runs")
 	}
 }
 

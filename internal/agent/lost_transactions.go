@@ -30,9 +30,9 @@ func (l *loop) updateErrantState() {
 	}
 	m.OutsideSource = l.OutsideSource
 	if l.errantData != nil {
-		m.Term = l.errantData.Update(&l.Node, m.Term)
+		m.PrimaryEpoch = l.errantData.Update(&l.Node, m.PrimaryEpoch)
 	}
-	if m.Errant.Equal(l.state.Errant) && m.Term.Equal(l.state.Term) && m.OutsideSource == l.state.OutsideSource {
+	if m.Errant.Equal(l.state.Errant) && m.PrimaryEpoch.Equal(l.state.PrimaryEpoch) && m.OutsideSource == l.state.OutsideSource {
 		return
 	}
 

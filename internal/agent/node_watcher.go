@@ -23,7 +23,7 @@ type nodeWatcher struct {
 	timeout func(detect.ProbeKind) time.Duration // timeout of one probe
 	report  func(cluster.NodeName, detect.ProbeKind, cluster.HealthResult)
 	// onReadResult receives the error of the user-defined read statement, or "" on success.
-	onReadResult  func(of cluster.NodeName, wrong string)
+	onReadResult  func(of cluster.NodeName, problem string)
 	lastResponses *lastResponses
 	responding    atomic.Bool // the server responded to the last probe
 	// onRefused receives the reason why a responding server rejects the probe account, or "" if it
@@ -52,10 +52,10 @@ func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 			return nil, err
 		}
 		all = append(all, &nodeWatcher{node: n, prober: p, limits: c.DetectionLimits(), timeout: timeout, lastResponses: &a.lastResponses, log: a.Log,
-			report: func(n cluster.NodeName, layer detect.ProbeKind, v cluster.HealthResult) {
-				a.postEvent(func(l *loop) { l.onProbeVerdict(n, layer, v) })
+			report: func(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
+				a.postEvent(func(l *loop) { l.onProbeVerdict(n, kind, v) })
 			},
-			onReadResult: func(n cluster.NodeName, wrong string) { a.postEvent(func(l *loop) { l.onReadProbeResult(n, wrong) }) },
+			onReadResult: func(n cluster.NodeName, problem string) { a.postEvent(func(l *loop) { l.onReadProbeResult(n, problem) }) },
 			onBlocked:    func(is bool) { a.postEvent(func(l *loop) { l.SetProbeBlocked(n, is) }) },
 			onRefused: func(why string) {
 				a.postEvent(func(l *loop) { l.setAccountError("probing the server of "+string(n), why) })
@@ -86,62 +86,62 @@ func runWatchers(ctx context.Context, all []*nodeWatcher) {
 
 // run probes all layers until ctx ends.
 func (w *nodeWatcher) run(ctx context.Context) {
-	var layers sync.WaitGroup
-	for _, layer := range w.prober.Layers() {
-		layers.Go(func() { w.watch(ctx, layer) })
+	var probes sync.WaitGroup
+	for _, kind := range w.prober.Layers() {
+		probes.Go(func() { w.watch(ctx, kind) })
 	}
 	for clock.Sleep(ctx, time.Minute) {
 		if w.responding.Load() {
 			w.prober.ResetConnectErrors(ctx)
 		}
 	}
-	layers.Wait()
+	probes.Wait()
 	w.prober.Close()
 }
 
-func (w *nodeWatcher) watch(ctx context.Context, layer detect.ProbeKind) {
-	track := detect.NewHealthTracker(layer, w.limits)
+func (w *nodeWatcher) watch(ctx context.Context, kind detect.ProbeKind) {
+	track := detect.NewHealthTracker(kind, w.limits)
 	var reported cluster.HealthResult
 	var readError string
 	var refused string
 	var blocked bool
 	for next := range clock.Wakeups(ctx, nil) {
 		sent := clock.Now()
-		track = track.ProbeStarted(sent, w.timeout(layer))
-		answer := w.prober.Probe(ctx, layer)
+		track = track.ProbeStarted(sent, w.timeout(kind))
+		response := w.prober.Probe(ctx, kind)
 		now := clock.Now()
-		if layer == detect.BusinessProbe && answer.Detail != readError && ctx.Err() == nil {
-			readError = answer.Detail
+		if kind == detect.BusinessProbe && response.Detail != readError && ctx.Err() == nil {
+			readError = response.Detail
 			w.onReadResult(w.node, readError)
 		}
-		if evidence, ok := answer.Evidence(); ok {
+		if evidence, ok := response.Evidence(); ok {
 			track = track.Observe(now, evidence)
-			if layer == detect.ServerProbe && answer.Class == probe.Answered {
+			if kind == detect.ServerProbe && response.Class == probe.Answered {
 				w.lastResponses.set(w.node, now)
 			}
 		} else {
 			track = track.Tick(now)
 		}
 
-		if layer == detect.ServerProbe {
-			w.responding.Store(answer.Class == probe.Answered)
-			if is := answer.Class == probe.Blocked; is != blocked {
+		if kind == detect.ServerProbe {
+			w.responding.Store(response.Class == probe.Answered)
+			if is := response.Class == probe.Blocked; is != blocked {
 				blocked = is
 				w.onBlocked(is)
 			}
 		}
-		if why := probeRefusal(layer, answer); why != refused && answer.Responded() {
+		if why := probeRefusal(kind, response); why != refused && response.Responded() {
 			refused = why
 			w.onRefused(why)
 		}
 		if v := track.Evaluate(now); v.State != reported.State || v.Evidence != reported.Evidence {
-			w.log.Info("probe state of a node changed", "of", w.node, "layer", layer, "state", v.State, "evidence", v.Evidence)
+			w.log.Info("probe state of a node changed", "of", w.node, "layer", kind, "state", v.State, "evidence", v.Evidence)
 			reported = v
-			w.report(w.node, layer, v)
+			w.report(w.node, kind, v)
 		}
 
 		wait := track.NextInterval()
-		if wait == w.limits.Normal && answer.Responded() { // failures are counted at full intervals
+		if wait == w.limits.Normal && response.Responded() { // failures are counted at full intervals
 			wait = clock.UntilTick(wait)
 		}
 		next.Reset(wait)
@@ -160,17 +160,17 @@ func (w *nodeWatcher) watch(ctx context.Context, layer detect.ProbeKind) {
 
 // probeRefusal returns why the server rejected the probe account, or "". Errors of the user-defined
 // statement do not count.
-func probeRefusal(layer detect.ProbeKind, r probe.Result) string {
-	if layer == detect.ServerProbe && r.Class == probe.Denied {
+func probeRefusal(kind detect.ProbeKind, r probe.Result) string {
+	if kind == detect.ServerProbe && r.Class == probe.Denied {
 		return r.Detail
 	}
 	return ""
 }
 
 // onProbeVerdict records a watcher's verdict in this node's view, which is then published.
-func (l *loop) onProbeVerdict(n cluster.NodeName, layer detect.ProbeKind, v cluster.HealthResult) {
+func (l *loop) onProbeVerdict(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
 	l.UpdateView(n, func(view *cluster.NodeView) {
-		switch layer {
+		switch kind {
 		case detect.HostProbe:
 			view.Host = v
 		case detect.PortProbe:

@@ -130,11 +130,11 @@ func dryRunSteps(e decide.Explanation, in reconcile.Input, now cluster.Instant) 
 		steps = at(w.Record)
 	}
 
-	words := make([]string, len(steps))
+	descriptions := make([]string, len(steps))
 	for i, s := range steps {
-		words[i] = s.Description()
+		descriptions[i] = s.Description()
 	}
-	return slices.Compact(words)
+	return slices.Compact(descriptions)
 }
 
 // activeModeBlockers returns the problems that prevent mode: active on this host.

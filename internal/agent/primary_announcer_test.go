@@ -83,7 +83,7 @@ func TestAnnouncementHandler_KeepsLatestOpenEpoch(t *testing.T) {
 	db1 := &Agent{events: events}
 	link := newLinkedPeer(t, func(l *peer.Link) { db1.registerAnnouncementHandler(l) })
 	l := &loop{Node: node.Node{Self: "db1", Cache: node.NewClusterCache()}}
-	say := func(s primaryAnnouncement) {
+	announce := func(s primaryAnnouncement) {
 		t.Helper()
 		var none struct{}
 		if err := link.Call(t.Context(), "db1", announcementPath, s, &none); err != nil {
@@ -91,22 +91,22 @@ func TestAnnouncementHandler_KeepsLatestOpenEpoch(t *testing.T) {
 		}
 	}
 
-	say(primaryAnnouncement{Epoch: 6})
+	announce(primaryAnnouncement{Epoch: 6})
 	if len(events) != 0 {
 		t.Error("an announcement with a closed gate caused an event")
 	}
 	for _, tt := range []struct {
-		say  cluster.Epoch
-		want decide.PrimaryAnnouncement
+		epoch cluster.Epoch
+		want  decide.PrimaryAnnouncement
 	}{
 		{6, decide.PrimaryAnnouncement{Primary: "db2", Epoch: 6}},
 		{5, decide.PrimaryAnnouncement{Primary: "db2", Epoch: 6}}, // a delayed message of an older epoch
 		{8, decide.PrimaryAnnouncement{Primary: "db2", Epoch: 8}},
 	} {
-		say(primaryAnnouncement{Epoch: tt.say, Open: true})
+		announce(primaryAnnouncement{Epoch: tt.epoch, Open: true})
 		(<-events)(l)
 		if l.Cache.Announcement != tt.want {
-			t.Errorf("epoch %d: the announcement is %v, want %v", tt.say, l.Cache.Announcement, tt.want)
+			t.Errorf("epoch %d: the announcement is %v, want %v", tt.epoch, l.Cache.Announcement, tt.want)
 		}
 	}
 }

@@ -204,9 +204,9 @@ func (p *serverProcess) setState(k proc.Kind) {
 // replica acknowledges its commits once this host is fenced.
 func (p *serverProcess) Alive() bool {
 	p.mu.Lock()
-	looked := p.searched
+	searched := p.searched
 	p.mu.Unlock()
-	if !looked {
+	if !searched {
 		p.find(context.Background()) // has a timeout; a new agent does not know the process yet
 	}
 	p.mu.Lock()
@@ -260,9 +260,9 @@ func (p *serverProcess) MayKill() bool { return p.mayKill() }
 // been scheduled, and an agent that repeated the fence until then would keep it from getting a CPU.
 func (p *serverProcess) Kill() error {
 	p.mu.Lock()
-	id, known, unclear := p.id, p.alive, p.unidentified
+	id, known, unidentified := p.id, p.alive, p.unidentified
 	p.mu.Unlock()
-	if unclear && !known {
+	if unidentified && !known {
 		return fmt.Errorf("kill the server: the process that listens on %s is unknown", p.socket)
 	}
 

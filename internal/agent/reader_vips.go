@@ -43,12 +43,12 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 			_, facts := h.executor.ClusterState()
 			return cluster.NodesByMAC(facts)
 		},
-		RequestAssignment: func(ctx context.Context, of cluster.NodeName, q readers.AddressRequest) (answer readers.AddressResponse, err error) {
+		RequestAssignment: func(ctx context.Context, of cluster.NodeName, q readers.AddressRequest) (response readers.AddressResponse, err error) {
 			if a.link == nil {
-				return answer, errors.New("there is no direct link to the other agents (tls)")
+				return response, errors.New("there is no direct link to the other agents (tls)")
 			}
-			err = a.link.Call(ctx, of, readersPath, q, &answer)
-			return answer, err
+			err = a.link.Call(ctx, of, readersPath, q, &response)
+			return response, err
 		},
 		ReportStatus: func(s readervip.Status) {
 			a.postEvent(func(l *loop) {
@@ -71,10 +71,10 @@ func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
 	if h.readers == nil {
 		return
 	}
-	answer := func(_ context.Context, from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
+	response := func(_ context.Context, from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
 		return h.readers.HandleRequest(from, q)
 	}
-	link.Handle(readersPath, peer.JSONHandler(answer))
+	link.Handle(readersPath, peer.JSONHandler(response))
 }
 
 // attachReaderVIPs passes the MAC addresses of the reader VIPs to the main loop.

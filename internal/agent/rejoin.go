@@ -44,8 +44,8 @@ func (h *hostComponents) record() cluster.Record {
 
 // InspectRejoin implements server.RejoinInspector.
 func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinInspection, error) {
-	look, err := reclone.CheckHosts(ctx, a.host.cloner, a.link, p.Node, p.Donor)
-	return api.RejoinInspection(look), err
+	result, err := reclone.CheckHosts(ctx, a.host.cloner, a.link, p.Node, p.Donor)
+	return api.RejoinInspection(result), err
 }
 
 // rejoin executes this host's part of a rejoin, once. Both success and failure end the rejoin and

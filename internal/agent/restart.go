@@ -91,8 +91,8 @@ func (l *loop) checkRestartAllowed() error {
 	refuse := func(message, hint string) error {
 		return &api.Error{Status: http.StatusConflict, Message: message, Hint: hint}
 	}
-	switch silent, _ := l.storeLiveness.state(clock.Now()); {
-	case silent:
+	switch unreachable, _ := l.storeLiveness.state(clock.Now()); {
+	case unreachable:
 		return refuse("this node cannot reach the store", "restore the store first")
 	case l.Cache.RecordRev != 0 && r.Phase != cluster.PhaseSteady:
 		return refuse(fmt.Sprintf("a failover or switchover is in progress: %s, epoch %d", r.Phase, r.Epoch), "try again when it has finished")
@@ -136,15 +136,15 @@ func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 		record cluster.Record
 		rev    cluster.Revision
 	}
-	was, err := queryLoop(ctx, a, func(l *loop) version { return version{l.Cache.Record, l.Cache.RecordRev} })
+	current, err := queryLoop(ctx, a, func(l *loop) version { return version{l.Cache.Record, l.Cache.RecordRev} })
 	if err != nil {
 		return err
 	}
-	rev, err := a.store.SwapRecord(ctx, was.rev, nil, was.record)
+	rev, err := a.store.SwapRecord(ctx, current.rev, nil, current.record)
 	if err != nil {
 		return err
 	}
-	a.postEvent(func(l *loop) { l.onRecord(was.record, rev) })
+	a.postEvent(func(l *loop) { l.onRecord(current.record, rev) })
 	return k.extendInStore(ctx, rev, until)
 }
 

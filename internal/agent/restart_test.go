@@ -87,8 +87,8 @@ func TestRestart_ExtendsQuorumLease(t *testing.T) {
 		renew: func(context.Context, node.Renewal) (cluster.Revision, error) {
 			return cluster.Revision(rev.Add(1)), nil
 		},
-		requestVote: func(_ cluster.NodeName, _ lease.VoteRequest, answered func(lease.VoteResponse)) {
-			answered(lease.VoteResponse{Granted: true})
+		requestVote: func(_ cluster.NodeName, _ lease.VoteRequest, onResponse func(lease.VoteResponse)) {
+			onResponse(lease.VoteResponse{Granted: true})
 		},
 		storeDowntime: func(cluster.Instant) time.Duration { return 0 }, onRenewed: func(cluster.Instant) {}, onLateRenewal: func(string) {},
 		renewNow: make(chan struct{}, 1), requestVotesNow: make(chan struct{}, 1)}

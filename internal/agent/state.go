@@ -17,8 +17,8 @@ type persistentState struct {
 	// Epoch is the latest epoch that the agent has seen. The agent rejects a record of an older
 	// epoch, which a store restored from a backup might hold.
 	Epoch cluster.Epoch `json:"epoch"`
-	// Term describes the latest epoch in which this node was the primary.
-	Term errant.PrimaryEpoch `json:"reign,omitzero"`
+	// PrimaryEpoch describes the latest epoch in which this node was the primary.
+	PrimaryEpoch errant.PrimaryEpoch `json:"reign,omitzero"`
 	// Errant holds the errant transactions that were found on this server.
 	Errant gtid.Set `json:"errant,omitzero"`
 	// HasErrant means that Errant is valid even if empty. Earlier versions did not store Errant.

@@ -66,10 +66,10 @@ func TestObserver_WaitingCallerHonorsDeadline(t *testing.T) {
 	over := make(chan struct{})
 	go func() { defer close(over); _, _ = o.observe(first) }()
 	<-reads
-	hurried, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	shortCtx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	gaveUp := make(chan error, 1)
-	go func() { _, err := o.observe(hurried); gaveUp <- err }()
+	go func() { _, err := o.observe(shortCtx); gaveUp <- err }()
 	select {
 	case err := <-gaveUp:
 		if !errors.Is(err, context.DeadlineExceeded) {

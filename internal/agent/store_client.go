@@ -156,14 +156,14 @@ func (s *storeClient) readStatus(ctx context.Context, nodes []config.Node) (api.
 	if err != nil {
 		return api.StoreStatus{Detail: err.Error()}, cluster.StoreFact{}
 	}
-	looks := api.StoreStatus{Members: len(status.Members), Healthy: status.HealthyVoters()}
+	summary := api.StoreStatus{Members: len(status.Members), Healthy: status.HealthyVoters()}
 	if s.member != nil {
-		looks.Leader = cluster.NodeName(status.Leader)
+		summary.Leader = cluster.NodeName(status.Leader)
 	}
 	for _, a := range status.Alarms {
-		looks.Detail = strings.TrimSpace(looks.Detail + " " + a.Member + " raises " + a.Kind)
+		summary.Detail = strings.TrimSpace(summary.Detail + " " + a.Member + " raises " + a.Kind)
 	}
-	return looks, storeFactOf(status, nodes)
+	return summary, storeFactOf(status, nodes)
 }
 
 // slowDisk describes how slow the disk of this node's store member is, or returns "" if it is not

@@ -40,7 +40,7 @@ func (h *storeLiveness) recordFailure() {
 	h.tracker.RecordFailure()
 }
 
-func (h *storeLiveness) state(now cluster.Instant) (silent bool, back cluster.Instant) {
+func (h *storeLiveness) state(now cluster.Instant) (unreachable bool, recoveredAt cluster.Instant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.tracker.State(now)

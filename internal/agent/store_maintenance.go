@@ -24,8 +24,8 @@ func (a *Agent) maintainStore(ctx context.Context) {
 	if m := a.store.member; m != nil {
 		reason, every, check = cluster.StoreInconsistent, storeCompareInterval, m.CheckConsistency
 	} else {
-		upkeep := store.NewCompactor(a.store.etcd)
-		check = func(ctx context.Context) (string, error) { return upkeep.RunOnce(ctx, time.Now()) }
+		compactor := store.NewCompactor(a.store.etcd)
+		check = func(ctx context.Context) (string, error) { return compactor.RunOnce(ctx, time.Now()) }
 	}
 
 	clock.RunEvery(ctx, every, func() {

@@ -25,7 +25,7 @@ import (
 type storeReconnector struct {
 	node            cluster.NodeName
 	dial            func(ctx context.Context) error
-	reset           func(ctx context.Context, silent time.Duration) (int, error)
+	reset           func(ctx context.Context, idle time.Duration) (int, error)
 	unresponsiveFor func() time.Duration // how long a store response is overdue, plus one tick
 	threshold       time.Duration        // dialing starts once the store is unresponsive for this long
 	dialInterval    time.Duration        // time between two attempts
@@ -112,11 +112,11 @@ func (p *storeReconnector) dialOnce(ctx context.Context, results chan<- error) {
 // resetStalledConns resets connections that are stalled although the member is reachable. If the
 // network was down, it also resets connections that are only waiting for the peer to retransmit.
 func (p *storeReconnector) resetStalledConns(ctx context.Context, wasDown bool) {
-	silent := time.Duration(0)
+	idle := time.Duration(0)
 	if wasDown {
-		silent = p.threshold
+		idle = p.threshold
 	}
-	n, err := p.reset(ctx, silent)
+	n, err := p.reset(ctx, idle)
 	if err != nil {
 		p.log.Debug("failed to reset the store's connections", "with", p.node, "err", err)
 	}
@@ -141,8 +141,8 @@ func (a *Agent) storeReconnectors() []*storeReconnector {
 		at := a.Config.StorePeerAddress(n)
 		all = append(all, &storeReconnector{
 			node: n.Name, log: a.Log, dial: func(ctx context.Context) error { return canConnect(ctx, at) },
-			reset: func(ctx context.Context, silent time.Duration) (int, error) {
-				return fence.ResetStalledConns(ctx, at.Addr(), distinctPorts(self.Port(), at.Port()), silent)
+			reset: func(ctx context.Context, idle time.Duration) (int, error) {
+				return fence.ResetStalledConns(ctx, at.Addr(), distinctPorts(self.Port(), at.Port()), idle)
 			},
 			unresponsiveFor: func() time.Duration { return a.storeLiveness.overdue(clock.Now()) + s.PollInterval() },
 			threshold:       s.PollInterval() + s.StoreTimeout/4, dialInterval: max(s.StoreTimeout/4, 10*time.Millisecond), dialTimeout: s.StoreTimeout, slowDownAfter: 2 * s.GracePeriod(),

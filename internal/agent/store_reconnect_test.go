@@ -19,7 +19,7 @@ type outageScenario struct {
 
 // runReconnector runs a storeReconnector in a scenario for two seconds. It returns the time and
 // idle threshold of each reset, and the number of dial attempts.
-func runReconnector(t *testing.T, s outageScenario) (at, silent []time.Duration, tries int64) {
+func runReconnector(t *testing.T, s outageScenario) (at, idle []time.Duration, tries int64) {
 	var tried atomic.Int64
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
@@ -44,7 +44,7 @@ func runReconnector(t *testing.T, s outageScenario) (at, silent []time.Duration,
 				return ctx.Err()
 			},
 			reset: func(_ context.Context, d time.Duration) (int, error) {
-				at, silent = append(at, time.Since(begun)), append(silent, d)
+				at, idle = append(at, time.Since(begun)), append(idle, d)
 				return 1, nil
 			},
 		}
@@ -54,7 +54,7 @@ func runReconnector(t *testing.T, s outageScenario) (at, silent []time.Duration,
 		p.run(ctx)
 	})
 
-	return at, silent, tried.Load()
+	return at, idle, tried.Load()
 }
 
 func TestStoreReconnector_ResetsAfterNetworkRecovers(t *testing.T) {
@@ -64,9 +64,9 @@ func TestStoreReconnector_ResetsAfterNetworkRecovers(t *testing.T) {
 		"long outage":            {networkDown: 1500 * time.Millisecond, storeDown: 1590 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
-			at, silent, _ := runReconnector(t, s)
-			if len(at) != 1 || at[0] < s.networkDown || at[0] >= s.storeDown || silent[0] != 200*time.Millisecond {
-				t.Errorf("reset at %v with idle threshold %v; want one reset between %s and %s, with a threshold of 200ms", at, silent,
+			at, idle, _ := runReconnector(t, s)
+			if len(at) != 1 || at[0] < s.networkDown || at[0] >= s.storeDown || idle[0] != 200*time.Millisecond {
+				t.Errorf("reset at %v with idle threshold %v; want one reset between %s and %s, with a threshold of 200ms", at, idle,
 					s.networkDown, s.storeDown)
 			}
 		})
@@ -74,11 +74,11 @@ func TestStoreReconnector_ResetsAfterNetworkRecovers(t *testing.T) {
 }
 
 func TestStoreReconnector_KeepsIdleConnsIfNetworkWasUp(t *testing.T) {
-	at, silent, tries := runReconnector(t, outageScenario{storeDown: 2 * time.Second})
+	at, idle, tries := runReconnector(t, outageScenario{storeDown: 2 * time.Second})
 	if len(at) == 0 || at[0] != 200*time.Millisecond {
 		t.Fatalf("reset at %v, want the first after 200ms", at)
 	}
-	for _, d := range silent {
+	for _, d := range idle {
 		if d != 0 {
 			t.Errorf("connections that were only idle for %s were reset", d)
 		}

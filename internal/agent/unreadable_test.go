@@ -38,7 +38,7 @@ func TestUnreadableValue_IsReportedAndIgnored(t *testing.T) {
 		"requests/r": cluster.Request{SchemaVersion: 1, ID: "r", Kind: "resting", By: "ann"}, // an unknown kind, which is refused
 	}
 
-	bad := map[string]func(whole []byte) []byte{
+	bad := map[string]func(valid []byte) []byte{
 		"nothing":           func([]byte) []byte { return nil },
 		"a truncated value": func(b []byte) []byte { return b[:len(b)/2] },
 		"binary data":       func([]byte) []byte { return []byte("\x00\xff\xfe") },
@@ -52,7 +52,7 @@ func TestUnreadableValue_IsReportedAndIgnored(t *testing.T) {
 	}
 
 	for key, value := range good {
-		whole, err := json.Marshal(value)
+		valid, err := json.Marshal(value)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,19 +60,19 @@ func TestUnreadableValue_IsReportedAndIgnored(t *testing.T) {
 			t.Run(key+" holds "+what, func(t *testing.T) {
 				l, kept := newHealthyReplicaLoop(t, good)
 				l.onWatchBatch(store.Batch{Changes: []store.Change{
-					{Key: key, Kind: keyKind(key), Name: keyName(key), Rev: 99, Err: mustFailDecoding(t, key, damage(whole))}}}, clock.Now())
+					{Key: key, Kind: keyKind(key), Name: keyName(key), Rev: 99, Err: mustFailDecoding(t, key, damage(valid))}}}, clock.Now())
 				now := clock.Now()
-				look := l.Tick(node.TickInput{Now: now, WallTime: time.Now()})
-				if look.Outcome.Next != nil {
-					t.Errorf("the record would become %+v: %s", look.Outcome.Next, look.Outcome.Detail)
+				result := l.Tick(node.TickInput{Now: now, WallTime: time.Now()})
+				if result.Outcome.Next != nil {
+					t.Errorf("the record would become %+v: %s", result.Outcome.Next, result.Outcome.Detail)
 				}
-				if look.Plan.Has("fence") || look.Plan.Has("promote") {
-					t.Errorf("the node would act: %+v", look.Plan)
+				if result.Plan.Has("fence") || result.Plan.Has("promote") {
+					t.Errorf("the node would act: %+v", result.Plan)
 				}
 				if now := cachedState(l); !slices.Equal(now, kept) {
 					t.Errorf("the cached state is %v, was %v", now, kept)
 				}
-				shown := l.snapshot(look.World, look.Input.Own, now).Waiting
+				shown := l.snapshot(result.World, result.Input.Own, now).Waiting
 				if !slices.ContainsFunc(shown, func(w api.WaitCondition) bool {
 					return w.For == cluster.NewerSchema &&
 						strings.HasPrefix(w.Detail, key+": ")
@@ -84,12 +84,12 @@ func TestUnreadableValue_IsReportedAndIgnored(t *testing.T) {
 	}
 
 	// Try every single change that makes a valid record unreadable.
-	whole, err := json.Marshal(good["record"])
+	valid, err := json.Marshal(good["record"])
 	if err != nil {
 		t.Fatal(err)
 	}
-	for what, odd := range clustertest.Corruptions(whole) {
-		if _, err := cluster.DecodeRecord(odd); err != nil {
+	for what, corrupted := range clustertest.Corruptions(valid) {
+		if _, err := cluster.DecodeRecord(corrupted); err != nil {
 			l, kept := newHealthyReplicaLoop(t, good)
 			l.onWatchBatch(store.Batch{Changes: []store.Change{{Key: "record", Kind: store.KindRecord, Rev: 99, Err: err}}},
 				clock.Now())

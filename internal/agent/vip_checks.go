@@ -38,12 +38,12 @@ func (h *hostComponents) openLinkProber(a *Agent) {
 	if len(a.Config.Addresses) == 0 {
 		return
 	}
-	asker, err := vip.NewLinkProber(vip.Config{Cluster: a.Config.Cluster}, a.Log)
+	prober, err := vip.NewLinkProber(vip.Config{Cluster: a.Config.Cluster}, a.Log)
 	if err != nil {
 		a.Log.Warn("this host cannot check the VIPs of other nodes", "err", err)
 		return
 	}
-	h.linkProber = asker
+	h.linkProber = prober
 }
 
 // registerVIPHandlers registers the peer handlers for requests about the VIPs.
@@ -53,8 +53,8 @@ func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
 			err := errors.New("it cannot check the VIPs: it has no addresses configured, or may not open raw sockets")
 			return netcheck.CheckResponse{}, err
 		}
-		asker, _ := a.Config.NodeByName(from)
-		return netcheck.CheckVIPs(ctx, h.linkProber, q, a.writerIPs(), asker.Address, a.vipProbeTarget(from)), nil
+		prober, _ := a.Config.NodeByName(from)
+		return netcheck.CheckVIPs(ctx, h.linkProber, q, a.writerIPs(), prober.Address, a.vipProbeTarget(from)), nil
 	}
 
 	link.Handle(vipCheckPath, peer.JSONHandler(check))
@@ -108,9 +108,9 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 
 	o := netcheck.Options{Node: a.netcheckNode(l), IPs: a.writerIPs(), Own: a.Config.Self().Address,
 		Homes: h.writerVIPs.Placements, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
-		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (answer netcheck.CheckResponse, err error) {
-			err = a.link.Call(ctx, of, vipCheckPath, q, &answer)
-			return answer, err
+		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (response netcheck.CheckResponse, err error) {
+			err = a.link.Call(ctx, of, vipCheckPath, q, &response)
+			return response, err
 		},
 		ListenForEchoes: func(ips []netip.Addr, tokens []string) (netcheck.EchoListener, error) {
 			return h.writerVIPs.ListenForEchoes(ips, tokens)
@@ -213,8 +213,8 @@ func (l *loop) setConditionDetail(reason cluster.Reason, source, detail string) 
 		delete(details, source)
 	}
 	var all []string
-	for _, who := range slices.Sorted(maps.Keys(details)) {
-		all = append(all, details[who])
+	for _, reporter := range slices.Sorted(maps.Keys(details)) {
+		all = append(all, details[reporter])
 	}
 	l.Conditions.Set(reason, strings.Join(all, "; "))
 }

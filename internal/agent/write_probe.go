@@ -52,21 +52,21 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 		timeout := min(hang, own.NextTimeout(clock.Now(), h.hangTimeout(now.settings)))
 		starved := h.watchCPUStarvation(ctx, timeout)
 		h.progress.write.begin()
-		wrote, answer := h.probeWrite(ctx, timeout, h.database.WriteProbe, classifyOwnWrite)
+		attempt, response := h.probeWrite(ctx, timeout, h.database.WriteProbe, classifyOwnWrite)
 		if starved() {
 			hang = h.hangTimeout(now.settings)
 		}
-		if wrote.Outcome != detect.WriteTimedOut && wrote.Outcome != detect.WriteAwaitsAck {
+		if attempt.Outcome != detect.WriteTimedOut && attempt.Outcome != detect.WriteAwaitsAck {
 			h.progress.write.end()
 		}
-		h.progress.awaitsAck.Store(wrote.Outcome == detect.WriteAwaitsAck)
-		commits.observe(wrote, h.observer.hung())
-		own = own.Observe(wrote).WithProgress(h.progress.lastProgress().CommitEvidence().At)
-		stalls.observe(wrote, hang/2)
-		if wrote.Outcome == detect.WriteDone {
-			h.lastWriteDuration.Store(int64(max(wrote.EndedAt.Sub(wrote.StartedAt), 1)))
+		h.progress.awaitsAck.Store(attempt.Outcome == detect.WriteAwaitsAck)
+		commits.observe(attempt, h.observer.hung())
+		own = own.Observe(attempt).WithProgress(h.progress.lastProgress().CommitEvidence().At)
+		stalls.observe(attempt, hang/2)
+		if attempt.Outcome == detect.WriteDone {
+			h.lastWriteDuration.Store(int64(max(attempt.EndedAt.Sub(attempt.StartedAt), 1)))
 		}
-		p := writeProbeResult{refused: answer.RefusalReason, blocked: commits.blocked(clock.Now(), hang)}
+		p := writeProbeResult{refused: response.RefusalReason, blocked: commits.blocked(clock.Now(), hang)}
 		p.why, p.stuck = own.FailureReason(hang)
 		if locked := own.LockedFor(clock.Now()); locked >= hang {
 			p.locked = "the write probe has been blocked by a lock for " + locked.Round(time.Second).String()
@@ -78,13 +78,13 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 			if why, stuck := business.FailureReason(h.hangTimeout(now.settings)); business.HasSucceeded && p.stuck == "" && why != cluster.NoReason {
 				p.why, p.stuck = why, "server.business.write: "+stuck
 			}
-			if words, failing := business.LastFailure(); failing && !business.HasSucceeded {
-				p.businessError = words
+			if detail, failing := business.LastFailure(); failing && !business.HasSucceeded {
+				p.businessError = detail
 			}
 			p.businessError = cmp.Or(p.businessError, business.LastRefusal())
 		}
 
-		if answer.Verdict == db.VerdictNoSchema && r.Phase == cluster.PhaseSteady {
+		if response.Verdict == db.VerdictNoSchema && r.Phase == cluster.PhaseSteady {
 			p.refused = h.recreateSchema(ctx, a, r.Epoch)
 		}
 		h.writeTimedOut.Store(own.LastTimedOut())
@@ -166,11 +166,11 @@ func (h *hostComponents) probeWrite(ctx context.Context, timeout time.Duration, 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	w := detect.WriteAttempt{StartedAt: clock.Now()}
-	answer := probe(ctx)
-	w.EndedAt, w.Outcome = clock.Now(), classify(answer.Verdict)
-	w.Message = strings.TrimSpace(string(answer.Verdict) + " " + answer.Detail)
-	if answer.Verdict == db.VerdictTimeout && answer.Detail != "" {
-		w.Message = answer.Detail // the detail already includes the verdict
+	response := probe(ctx)
+	w.EndedAt, w.Outcome = clock.Now(), classify(response.Verdict)
+	w.Message = strings.TrimSpace(string(response.Verdict) + " " + response.Detail)
+	if response.Verdict == db.VerdictTimeout && response.Detail != "" {
+		w.Message = response.Detail // the detail already includes the verdict
 	}
 	if w.Outcome != detect.WriteDone && w.Outcome != detect.WriteExpectedError && w.Outcome != detect.WriteAwaitsAck {
 		if d := h.disk.Load(); d != nil {
@@ -178,7 +178,7 @@ func (h *hostComponents) probeWrite(ctx context.Context, timeout time.Duration, 
 		}
 		w.BlockedThreads = hoststat.BlockedThreads(h.process.pid())
 	}
-	return w, answer
+	return w, response
 }
 
 // classifyOwnWrite converts the verdict of Baton's own write probe to a detect.WriteOutcome.

@@ -25,21 +25,21 @@ import (
 )
 
 // pipeFromSender returns a function with which db2 reads what the given sender on db1 writes.
-func pipeFromSender(gives func(context.Context, cluster.NodeName, Request, io.Writer) error,
+func pipeFromSender(send func(context.Context, cluster.NodeName, Request, io.Writer) error,
 ) func(context.Context, cluster.NodeName, Request) (io.ReadCloser, error) {
 	return func(ctx context.Context, _ cluster.NodeName, q Request) (io.ReadCloser, error) {
 		r, w := io.Pipe()
-		go func() { w.CloseWithError(gives(ctx, "db2", q, w)) }()
+		go func() { w.CloseWithError(send(ctx, "db2", q, w)) }()
 		context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
 		return r, nil
 	}
 }
 
 // newCandidateReceiver returns the Receiver of db2, whose server is being promoted.
-func newCandidateReceiver(server db.Server, asks func(context.Context, cluster.NodeName, Request) (io.ReadCloser, error),
+func newCandidateReceiver(server db.Server, request func(context.Context, cluster.NodeName, Request) (io.ReadCloser, error),
 	budget, lease time.Duration) *Receiver {
 	host := &executor.Host{Database: server, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex)}
-	return &Receiver{OpenStream: asks, InSession: host.InSession, ReportProgress: func(string) {}, Log: slog.New(slog.DiscardHandler),
+	return &Receiver{OpenStream: request, InSession: host.InSession, ReportProgress: func(string) {}, Log: slog.New(slog.DiscardHandler),
 		Settings: func() cluster.Settings {
 			return cluster.Settings{BackFill: budget, Lease: lease, RenewInterval: 10 * time.Millisecond, Durability: cluster.Async}
 		},

@@ -96,8 +96,8 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 		var held gtid.Set
 		held, err = t.replay(ctx, limited, in, own.Flavor)
 		left := tail.Set.Subtract(own.Executed.Union(held))
-		brought := tail.Set.Subtract(left)
-		f.Recovered, f.GTIDs = brought.Count(), brought.String()
+		fetched := tail.Set.Subtract(left)
+		f.Recovered, f.GTIDs = fetched.Count(), fetched.String()
 		f.Missing, f.MissingGTIDs = left.Count(), left.String()
 		if left.IsZero() {
 			err = nil // all transactions arrived despite the error
@@ -183,16 +183,16 @@ func (t *Receiver) tlsConfig() (*tls.Config, error) {
 // awaitDelivered waits for the complete transactions that were sent before the stream broke,
 // because the receiver may not have read them yet. It does not wait beyond the back-fill's time
 // limit.
-func (t *Receiver) awaitDelivered(ctx, limited context.Context, given gtid.Set) {
+func (t *Receiver) awaitDelivered(ctx, limited context.Context, delivered gtid.Set) {
 	end, _ := limited.Deadline()
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
 	ctx, done := context.WithTimeout(ctx, backFillIdleTimeout)
 	defer done()
-	if ctx.Err() != nil || given.IsZero() {
+	if ctx.Err() != nil || delivered.IsZero() {
 		return
 	}
-	_ = t.InSession(ctx, func(session db.Session) error { return session.WaitApplied(ctx, given, nil) })
+	_ = t.InSession(ctx, func(session db.Session) error { return session.WaitApplied(ctx, delivered, nil) })
 }
 
 // requestTail requests the missing end of the log from another node's agent. The stream is closed

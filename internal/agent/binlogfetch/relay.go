@@ -31,7 +31,7 @@ func (k *Sender) sendRelayLog(ctx context.Context, from cluster.NodeName, q Requ
 	return backfill.Log{Flavor: k.Flavor, Files: files, IsRelayLog: true}.Send(ctx, q.Have, w)
 }
 
-// StepFetchRelayLog makes this host's server replicate the missing part of required from the relay
+// FetchRelayLog makes this host's server replicate the missing part of required from the relay
 // log of s.Node. After a failure the candidate replicates from that node's server instead, so only
 // the cancellation of the step is returned as an error.
 func (t *Receiver) FetchRelayLog(ctx context.Context, s reconcile.Step, required gtid.Set) error {

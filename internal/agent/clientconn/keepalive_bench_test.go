@@ -52,9 +52,9 @@ func BenchmarkKeepaliveMonitor(b *testing.B) {
 				for b.Loop() {
 					p.poll(b.Context())
 				}
-				look := (threadTime() - begun) / time.Duration(b.N)
-				b.ReportMetric(float64(look.Microseconds())/1000, "cpu-ms/look")
-				b.ReportMetric(100*look.Seconds()/keepalivePollInterval.Seconds(), "%-of-a-core")
+				perPoll := (threadTime() - begun) / time.Duration(b.N)
+				b.ReportMetric(float64(perPoll.Microseconds())/1000, "cpu-ms/poll")
+				b.ReportMetric(100*perPoll.Seconds()/keepalivePollInterval.Seconds(), "%-of-a-core")
 				return nil
 			}))
 

@@ -89,14 +89,14 @@ func NewLedger(o Options) *Ledger {
 // OnRecord handles a new record. Between two epochs no node serves clients, and the last primary's
 // connections are kept: a candidate that fails must not replace them with an empty list.
 func (k *Ledger) OnRecord(r cluster.Record) {
-	var leads cluster.NodeName
+	var primary cluster.NodeName
 	if r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff {
-		leads = r.Primary
+		primary = r.Primary
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if leads != k.primary {
-		k.primary = leads
+	if primary != k.primary {
+		k.primary = primary
 		close(k.primaryChanged)
 		k.primaryChanged = make(chan struct{})
 	}
@@ -106,19 +106,19 @@ func (k *Ledger) OnRecord(r cluster.Record) {
 func (k *Ledger) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		k.mu.Lock()
-		leads, turned := k.primary, k.primaryChanged
+		primary, changed := k.primary, k.primaryChanged
 		k.mu.Unlock()
-		term, end := context.WithCancel(ctx)
+		epochCtx, end := context.WithCancel(ctx)
 		var work sync.WaitGroup
 		switch {
-		case leads == k.Self:
-			work.Go(func() { k.runScans(term) })
-		case leads != "" && k.Stream != nil:
-			work.Go(func() { k.replicate(term, leads) })
+		case primary == k.Self:
+			work.Go(func() { k.runScans(epochCtx) })
+		case primary != "" && k.Stream != nil:
+			work.Go(func() { k.replicate(epochCtx, primary) })
 		}
 
 		select {
-		case <-turned:
+		case <-changed:
 		case <-ctx.Done():
 		}
 		end()
@@ -173,8 +173,8 @@ func (k *Ledger) runScans(ctx context.Context) {
 
 // nextScanDelay returns how long to wait after a scan that used the given CPU time.
 func (k *Ledger) nextScanDelay(took time.Duration) time.Duration {
-	fair := time.Duration(float64(took) / maxScanCPUShare)
-	return max(k.ScanInterval(), min(fair, streamIdleTimeout/3))
+	minInterval := time.Duration(float64(took) / maxScanCPUShare)
+	return max(k.ScanInterval(), min(minInterval, streamIdleTimeout/3))
 }
 
 // scanOnce scans the connections once and returns the CPU time that it used.
@@ -182,8 +182,8 @@ func (k *Ledger) scanOnce(ctx context.Context, feed *conntable.Feed, list connLi
 	runtime.LockOSThread() // the CPU time is measured per thread
 	defer runtime.UnlockOSThread()
 	before := threadTime()
-	err := feed.Update(clock.Now(), func(saw func(conntable.Connection)) error {
-		return list.Each(ctx, fence.Established, func(s fence.Socket) { saw(conntable.Connection(s)) })
+	err := feed.Update(clock.Now(), func(add func(conntable.Connection)) error {
+		return list.Each(ctx, fence.Established, func(s fence.Socket) { add(conntable.Connection(s)) })
 	})
 	if err != nil {
 		return 0, err
@@ -192,8 +192,8 @@ func (k *Ledger) scanOnce(ctx context.Context, feed *conntable.Feed, list connLi
 }
 
 // overflowDetail describes that connections exceed the ledger's limit, or returns "" if none do.
-func (k *Ledger) overflowDetail(beyond int) string {
-	if beyond == 0 {
+func (k *Ledger) overflowDetail(excess int) string {
+	if excess == 0 {
 		return ""
 	}
 	return fmt.Sprintf("there are more connections than connections.limit (%d): the newest are not in the ledger",

@@ -95,10 +95,10 @@ func (k *Ledger) applyFrame(fresh *conntable.Mirror, primary cluster.NodeName, f
 // setStale reports why the copy is not up to date. An empty reason clears the condition.
 func (k *Ledger) setStale(why string) {
 	k.mu.Lock()
-	was := k.staleReason
+	previous := k.staleReason
 	k.staleReason = why
 	k.mu.Unlock()
-	if why != was {
+	if why != previous {
 		k.SetCondition(cluster.LedgerStale, why)
 	}
 }
@@ -133,7 +133,7 @@ type Snapshot struct {
 // Snapshot returns the connections that are currently known.
 func (k *Ledger) Snapshot() Snapshot {
 	k.mu.Lock()
-	leads, feed := k.primary, k.feed
+	primary, feed := k.primary, k.feed
 	known := Snapshot{Of: k.copiedFrom, Why: k.staleReason}
 	if feed == nil && k.copy != nil {
 		known.State = k.copy.State()
@@ -145,14 +145,14 @@ func (k *Ledger) Snapshot() Snapshot {
 
 	switch {
 	case known.Why != "":
-	case leads == "":
+	case primary == "":
 		known.Why = "no primary is serving clients"
-	case leads != k.Self && k.Stream == nil:
+	case primary != k.Self && k.Stream == nil:
 		known.Why = "there is no direct link to the other agents (tls)"
 	case known.At == 0:
 		known.Why = "no connections have been listed yet"
-	case leads != known.Of:
-		known.Why = "the ledger of " + string(leads) + " has not arrived yet"
+	case primary != known.Of:
+		known.Why = "the ledger of " + string(primary) + " has not arrived yet"
 	}
 	slices.SortFunc(known.Entries, func(a, b conntable.Entry) int {
 		return cmp.Or(a.Remote.Compare(b.Remote), a.Local.Compare(b.Local))

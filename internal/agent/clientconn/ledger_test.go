@@ -121,11 +121,11 @@ func (l *ledgerPair) condition(what string) string {
 // formatLedger returns a node's ledger as a string.
 func formatLedger(k *Ledger) string {
 	l := k.Snapshot()
-	words := []string{string(l.Of) + ":"}
+	parts := []string{string(l.Of) + ":"}
 	for _, e := range l.Entries {
-		words = append(words, fmt.Sprint(e.Remote.Port()))
+		parts = append(parts, fmt.Sprint(e.Remote.Port()))
 	}
-	return strings.Join(append(words, l.Why), " ")
+	return strings.Join(append(parts, l.Why), " ")
 }
 
 func wantLedger(t *testing.T, k *Ledger, want string) {

@@ -57,8 +57,8 @@ func (n *PendingConns) Pause(ctx context.Context) error {
 }
 
 // CountAwaitingLogin counts the new connections on which the client has sent nothing yet.
-func (n *PendingConns) CountAwaitingLogin(ctx context.Context, younger time.Duration) (int, error) {
-	return fence.CountPreLoginConns(ctx, n.Scope, younger)
+func (n *PendingConns) CountAwaitingLogin(ctx context.Context, maxAge time.Duration) (int, error) {
+	return fence.CountPreLoginConns(ctx, n.Scope, maxAge)
 }
 
 // Resume forwards the paused connections to the host that has the VIPs now, which may be this one.

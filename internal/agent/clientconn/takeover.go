@@ -145,13 +145,13 @@ func (t *Takeover) resetClients(ctx context.Context, o resetRequest) {
 // tickleOnce sends one tickle packet per connection. It skips connections that exist on this host:
 // those clients have reconnected, some of them from the same port.
 func (t *Takeover) tickleOnce(ctx context.Context, o resetRequest) (summary string, err error) {
-	here, err := t.localConnections(ctx)
+	local, err := t.localConnections(ctx)
 	if err != nil {
 		return "none notified", err
 	}
 	var gone []tickle.Connection
 	for _, e := range o.Entries {
-		if !here[e.Connection] {
+		if !local[e.Connection] {
 			gone = append(gone, tickle.Connection(e.Connection))
 		}
 	}
@@ -174,7 +174,7 @@ func (t *Takeover) localConnections(ctx context.Context) (map[conntable.Connecti
 		return nil, err
 	}
 	defer list.Close()
-	here := map[conntable.Connection]bool{}
-	err = list.Each(ctx, fence.AnyConnected, func(s fence.Socket) { here[conntable.Connection(s)] = true })
-	return here, err
+	local := map[conntable.Connection]bool{}
+	err = list.Each(ctx, fence.AnyConnected, func(s fence.Socket) { local[conntable.Connection(s)] = true })
+	return local, err
 }

@@ -38,10 +38,10 @@ func TestBGP_RefusedSessionIsReportedAndRetried(t *testing.T) {
 	}
 	rig := bgptest.NewInCurrentNamespace(t, 3, 4, 5, 13, 14, 15)
 	rig.DB.SetAddressesPresent(t, []netip.Addr{netip.MustParseAddr("10.99.0.50")}, true)
-	mended := map[string]bgptest.BIRD{}
+	fixed := map[string]bgptest.BIRD{}
 	for name, first := range map[string]int{"bgp": 3, "frr": 13} {
 		rig.Router.StartBIRD(t, birdConfig(first, wrongASSession))
-		mended[name] = rig.Router.StartBIRD(t, birdConfig(first+1, wrongPasswordSession))
+		fixed[name] = rig.Router.StartBIRD(t, birdConfig(first+1, wrongPasswordSession))
 		rig.Router.StartBIRD(t, birdConfig(first+2, wrongHostSession))
 	}
 
@@ -78,7 +78,7 @@ exit
 			wantUntilFixed: "neighbour 10.79.1.14 (AS 65000, we are AS 65001) has no session; FRR's last reset reason is \"Waiting for peer OPEN\": check that the router has this host as a neighbour, with matching AS numbers and password", fixedHost: 14,
 		},
 	} {
-		r.fix = func(t *testing.T) { mended[name].Configure(t, birdConfig(r.fixedHost, validSession)) }
+		r.fix = func(t *testing.T) { fixed[name].Configure(t, birdConfig(r.fixedHost, validSession)) }
 		t.Run(name, func(t *testing.T) { t.Parallel(); r.checkReported(t) })
 	}
 }
@@ -108,8 +108,8 @@ func (r refusalCase) checkReported(t *testing.T) {
 	}
 	expect := func(what string, where func() string, also ...string) {
 		t.Helper()
-		if lacks := contains(where, also...)(); lacks != "" {
-			t.Errorf("%s: %s", what, lacks)
+		if missing := contains(where, also...)(); missing != "" {
+			t.Errorf("%s: %s", what, missing)
 		}
 	}
 	d.waitUntil(t, contains(status, "is not ready to point to this node, because enter standby: ", r.wantUntilFixed))

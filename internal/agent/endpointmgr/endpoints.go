@@ -152,13 +152,13 @@ func (s *Set) onStateChange(e *managedEndpoint, now endpoint.State) {
 	e.history.record(s.opts.Timeline, e.state, now)
 	e.state = now
 
-	var leads []cluster.EndpointStatus
+	var statuses []cluster.EndpointStatus
 	for _, e := range s.all {
 		if e.state.Want.Node != "" || e.state.Problem != nil {
-			leads = append(leads, e.status(s.opts.Config.Node))
+			statuses = append(statuses, e.status(s.opts.Config.Node))
 		}
 	}
-	s.opts.Report(leads)
+	s.opts.Report(statuses)
 }
 
 // CallStats returns the latency of each endpoint's calls since this agent started.

@@ -53,9 +53,9 @@ func (r *fixture) options(c *config.Config) Options {
 	return Options{Config: c, Timeline: r.timeline, Log: log, Wall: time.Now, Report: r.onReport}
 }
 
-func (r *fixture) onReport(leads []cluster.EndpointStatus) {
+func (r *fixture) onReport(statuses []cluster.EndpointStatus) {
 	r.mu.Lock()
-	r.statuses = leads
+	r.statuses = statuses
 	r.mu.Unlock()
 	select {
 	case r.changed <- struct{}{}:
@@ -197,9 +197,9 @@ func (r *fixture) stepEvents(step timeline.Step) string {
 }
 
 // startHTTPServer starts a test HTTP server with the given handler and returns its URL.
-func startHTTPServer(t *testing.T, answer http.HandlerFunc) string {
+func startHTTPServer(t *testing.T, handler http.HandlerFunc) string {
 	t.Helper()
-	s := httptest.NewServer(answer)
+	s := httptest.NewServer(handler)
 	t.Cleanup(func() { s.CloseClientConnections(); s.Close() })
 	return s.URL
 }

@@ -22,15 +22,15 @@ type managedEndpoint struct {
 // status returns the endpoint's status for other nodes and operators.
 func (e *managedEndpoint) status(self cluster.NodeName) cluster.EndpointStatus {
 	s := e.state
-	lead := cluster.EndpointStatus{Endpoint: s.Name, Kind: string(s.Kind), Wanted: s.Want.Node, To: s.Got.Node, Settled: s.Converged,
+	result := cluster.EndpointStatus{Endpoint: s.Name, Kind: string(s.Kind), Wanted: s.Want.Node, To: s.Got.Node, Settled: s.Converged,
 		Unverifiable: s.SetUnverified, TargetUnknown: s.Want.Node != "" && !s.Observed && !s.SetUnverified, ObservationStale: s.Stale, RepairCount: s.Repaired}
 	if s.Want.Node == "" || e.hostLocal {
-		lead.On = self
+		result.On = self
 	}
 	if s.Problem != nil {
-		lead.Because = s.Problem.Error()
+		result.Because = s.Problem.Error()
 	}
-	return lead
+	return result
 }
 
 // callLatencies records the latency of an endpoint's calls. The endpoint's goroutine writes it, and

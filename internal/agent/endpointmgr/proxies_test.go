@@ -22,11 +22,11 @@ func TestProxies_AreConfiguredAndReportProblems(t *testing.T) {
 			name, s.Addr(), proxysqltest.User, password)
 	}
 	d := startAsPrimary(t, map[string]string{"right": proxysqltest.Password + "\n", "wrong": "hunter2"},
-		block("well", "right")+block("wrong-password", "wrong")+
+		block("healthy", "right")+block("wrong-password", "wrong")+
 			fmt.Sprintf("  - {name: router, timeout: 20s, mysqlrouter: {file: %[1]s/shop.conf, routing: shop_primary, listen: '127.0.0.1:6446', pid_file: %[1]s/pid, restart: [touch, %[1]s/restarted]}}\n", dir))
 	d.waitUntil(t, func() string {
 		for name, want := range map[string]string{
-			"well":           "ProxySQL's monitor also moves servers between hostgroups 10 and 20",
+			"healthy":        "ProxySQL's monitor also moves servers between hostgroups 10 and 20",
 			"wrong-password": "admin-admin_credentials must list this user with this password",
 			"router":         "MySQL Router is not running: " + dir + "/pid",
 		} {
@@ -48,7 +48,7 @@ func TestProxies_AreConfiguredAndReportProblems(t *testing.T) {
 		t.Errorf("ProxySQL's on-disk configuration was changed despite save_to_disk: false: %q", got)
 	}
 	for _, l := range d.reported() {
-		if l.Endpoint == "well" && !l.Settled {
+		if l.Endpoint == "healthy" && !l.Settled {
 			t.Errorf("a warning prevents the endpoint from settling: %s", l)
 		}
 	}

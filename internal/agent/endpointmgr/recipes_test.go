@@ -14,17 +14,17 @@ import (
 
 // loadDocRecipe returns the YAML example from a section of the documentation, with its host
 // replaced.
-func loadDocRecipe(t *testing.T, chapter, host, at string) string {
+func loadDocRecipe(t *testing.T, docFile, host, at string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/endpoints/configuration-centres.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, after, ok := strings.Cut(string(page), "\n### "+chapter+"\n")
+	_, after, ok := strings.Cut(string(page), "\n### "+docFile+"\n")
 	_, after, yaml := strings.Cut(after, "```yaml\n")
 	text, _, end := strings.Cut(after, "```")
 	if !ok || !yaml || !end || !strings.Contains(text, host) {
-		t.Fatalf("there is no recipe for %s", chapter)
+		t.Fatalf("there is no recipe for %s", docFile)
 	}
 	return strings.ReplaceAll(text, host, at)
 }

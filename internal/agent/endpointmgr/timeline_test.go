@@ -43,9 +43,9 @@ func TestTimeline_LimitsLaterStatusChanges(t *testing.T) {
 	r, h := newFixture(), endpointTimeline{}
 	before, now := endpoint.State{}, endpoint.State{Name: "name", Want: endpoint.Target{Epoch: 5, Node: "db1"}}
 	h.record(r.timeline, before, now)
-	for _, tells := range []string{"", "", "a", "a", "", "a", "a; b", "a; b", "c", "d", "e"} {
+	for _, statusText := range []string{"", "", "a", "a", "", "a", "a; b", "a; b", "c", "d", "e"} {
 		before = now
-		now.Converged, now.StatusText = true, tells
+		now.Converged, now.StatusText = true, statusText
 		h.record(r.timeline, before, now)
 	}
 	want := []string{"ok: points to db1", "ok: a", "ok: a; b", "ok: c"}

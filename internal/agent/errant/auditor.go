@@ -45,7 +45,7 @@ type Audit struct {
 
 	errant      gtid.Set
 	err         error
-	foreignAcks bool           // see Term.ForeignAcks
+	foreignAcks bool           // see PrimaryEpoch.ForeignAcks
 	since       *RowComparison // comparison with the primary's rows; nil if not done yet
 }
 
@@ -59,9 +59,9 @@ func (a Audit) toLost() cluster.ErrantSummary {
 	if a.since != nil {
 		what += " (" + a.since.String() + ")"
 	}
-	inTheWay := a.Summary.UndoInfo.Blocker
+	blocker := a.Summary.UndoInfo.Blocker
 	return cluster.ErrantSummary{
-		What: what, ReportPath: filepath.Join(a.Dir, txreport.ReportFile), Undoable: inTheWay == "", UndoObstacle: inTheWay,
+		What: what, ReportPath: filepath.Join(a.Dir, txreport.ReportFile), Undoable: blocker == "", UndoObstacle: blocker,
 		Unacknowledged: a.Summary.AckStatus() == txreport.NotAcknowledged, NoDataChanged: a.Summary.IsHarmless(),
 		ForeignAcks: a.foreignAcks,
 	}

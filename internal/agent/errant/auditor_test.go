@@ -147,8 +147,8 @@ func TestRowComparison_UsesBatches(t *testing.T) {
 	if got := s.String(); got != "1 of 120 rows have been changed on db2 since" {
 		t.Error(got)
 	}
-	silent := func(context.Context, cluster.NodeName, rowsRequest) (a rowsResponse, err error) { return a, nil }
-	err = s.compareInBatches(t.Context(), rows, silent)
+	emptyResponse := func(context.Context, cluster.NodeName, rowsRequest) (a rowsResponse, err error) { return a, nil }
+	err = s.compareInBatches(t.Context(), rows, emptyResponse)
 	if err == nil {
 		t.Error("a response without row states was accepted")
 	}

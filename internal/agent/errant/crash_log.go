@@ -38,12 +38,12 @@ type crashLogArchive struct {
 
 // savedLog is the metadata of one copy of a binary log.
 type savedLog struct {
-	At          string           `json:"at"` // RFC 3339
-	Node        cluster.NodeName `json:"node"`
-	Incarnation string           `json:"life"` // of the server that crashed
-	Term        PrimaryEpoch     `json:"reign"`
-	Logs        []string         `json:"logs,omitempty"` // file names in the copy's directory
-	Notes       []string         `json:"notes,omitempty"`
+	At           string           `json:"at"` // RFC 3339
+	Node         cluster.NodeName `json:"node"`
+	Incarnation  string           `json:"life"` // of the server that crashed
+	PrimaryEpoch PrimaryEpoch     `json:"reign"`
+	Logs         []string         `json:"logs,omitempty"` // file names in the copy's directory
+	Notes        []string         `json:"notes,omitempty"`
 	// After is the server's position after its restart.
 	After gtid.Set `json:"after,omitzero"`
 }
@@ -186,10 +186,10 @@ func (d *crashLogArchive) LastLog() (string, error) {
 func (d *crashLogArchive) SaveCrashLog(ctx context.Context) {
 	s, _, _ := d.latestState()
 	t := s.primaryEpoch
-	died := t.Epoch != 0 && t.Incarnation != "" && (s.incarnation() == "" || s.incarnation() == t.Incarnation) &&
+	crashed := t.Epoch != 0 && t.Incarnation != "" && (s.incarnation() == "" || s.incarnation() == t.Incarnation) &&
 		(t.FinalPosition.IsZero() || s.server.Replica.Source == "")
 	limit := d.LogLimit()
-	if !died || d.isHandled(t.Incarnation) { // the log may be saved from an earlier start attempt
+	if !crashed || d.isHandled(t.Incarnation) { // the log may be saved from an earlier start attempt
 		return
 	}
 	if limit == 0 {
@@ -199,7 +199,7 @@ func (d *crashLogArchive) SaveCrashLog(ctx context.Context) {
 
 	dir := filepath.Join(d.dir, fmt.Sprintf("%d-%s", t.Epoch, sanitizeFileName(t.Incarnation)))
 	begun := time.Now()
-	k := savedLog{At: begun.UTC().Format(time.RFC3339), Node: s.self, Incarnation: t.Incarnation, Term: t}
+	k := savedLog{At: begun.UTC().Format(time.RFC3339), Node: s.self, Incarnation: t.Incarnation, PrimaryEpoch: t}
 	call, cancel := context.WithTimeout(ctx, logCopyTimeout)
 	defer cancel()
 	kept, notes, err := d.copyLogTail(call, s, dir, limit)
@@ -322,7 +322,7 @@ func (d *crashLogArchive) reportDropped(ctx context.Context, s nodeState, dir st
 	}
 
 	job.Want = logged.Complete
-	s.primaryEpoch = k.Term
+	s.primaryEpoch = k.PrimaryEpoch
 	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Complete) // all of them were written in that epoch
 	job.AckStatusOf, job.AckReason = s.ackClassifier()
 	to := nextAuditDir(a.LostDir, epoch)

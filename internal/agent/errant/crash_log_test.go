@@ -70,7 +70,7 @@ func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = waiting.ExecContext(context.Background(), "INSERT INTO app.t VALUES (2, 'acknowledged by nobody')")
+		_, _ = waiting.ExecContext(context.Background(), "INSERT INTO app.t VALUES (2, 'never acknowledged')")
 	}()
 	d.WaitForValue(t, "1", "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Waiting for semi-sync ACK%'")
 	d.Kill(t)
@@ -108,7 +108,7 @@ func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
 		t.Errorf("the audit is %+v", sum)
 	}
 	report, err := os.ReadFile(filepath.Join(all[0].Dir, txreport.ReportFile))
-	if err != nil || !strings.Contains(string(report), "'acknowledged by nobody'") ||
+	if err != nil || !strings.Contains(string(report), "'never acknowledged'") ||
 		!strings.Contains(string(report), "removed these transactions from its binary log") {
 		t.Errorf("unexpected report (error %v):\n%s", err, report)
 	}

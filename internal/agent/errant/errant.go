@@ -54,13 +54,13 @@ func Open(o Options) (*Manager, error) {
 // Update records the node's current state, and returns the updated state of its last epoch as
 // primary. It never blocks.
 func (d *Manager) Update(n *node.Node, previous PrimaryEpoch) PrimaryEpoch {
-	term := previous.next(n, d.crashLogArchive.isHandled)
-	s := nodeStateOf(n, term)
+	epoch := previous.next(n, d.crashLogArchive.isHandled)
+	s := nodeStateOf(n, epoch)
 	d.auditor.update(s)
 	if n.Mode == cluster.ModeActive {
 		d.crashLogArchive.update(s)
 	}
-	return term
+	return epoch
 }
 
 // Run performs audits and checks saved logs until ctx is cancelled. In observe mode no logs are

@@ -24,10 +24,10 @@ func TestPrimaryEpoch_ForeignAcksSurviveAgentRestart(t *testing.T) {
 	for verified, want := range map[bool]txreport.AckStatus{false: txreport.PossiblyAcknowledged, true: txreport.NotAcknowledged} {
 		n := primary()
 		n.Foreign.Verified = verified
-		term := stored.next(n, kept)
+		primaryEpoch := stored.next(n, kept)
 		n.ReceiveRecord(cluster.Record{Epoch: 6, Primary: "db2"}, 2, 2)
 		n.Server.ReadOnly = true
-		of, why := nodeStateOf(n, term.next(n, kept)).ackClassifier()
+		of, why := nodeStateOf(n, primaryEpoch.next(n, kept)).ackClassifier()
 		if got := of(gtid.MustParse("0-1-105")); got != want {
 			t.Errorf("the ack set caught up: %t; acknowledged: %v (%s), want %v", verified, got, why, want)
 		}

@@ -34,13 +34,15 @@ func (t PrimaryEpoch) Equal(o PrimaryEpoch) bool {
 // next returns t updated with the node's current state: whether it is the primary, whether its
 // commits wait, and the server's position once the epoch has ended. isLogHandled reports whether
 // the log of a server incarnation was saved or handled.
-func (t PrimaryEpoch) next(n *node.Node, isLogHandled func(life string) bool) PrimaryEpoch {
+func (t PrimaryEpoch) next(n *node.Node, isLogHandled func(incarnation string) bool) PrimaryEpoch {
 	r, srv := n.Cache.Record, n.Server
 	if n.Mode != cluster.ModeActive || n.Cache.RecordRev == 0 {
 		return t
 	}
 
-	logNotSaved := func(life string) bool { return life != "" && srv.Incarnation != life && !isLogHandled(life) }
+	logNotSaved := func(incarnation string) bool {
+		return incarnation != "" && srv.Incarnation != incarnation && !isLogHandled(incarnation)
+	}
 	_, semiSyncOff := n.Conditions[cluster.SemiSyncOff]
 	now := t
 	switch {

@@ -237,16 +237,16 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindI
 	if err != nil {
 		return "", err
 	}
-	rows, inTheWay, err := job.RowsToUndo(ctx)
+	rows, blocker, err := job.RowsToUndo(ctx)
 	switch { // the audit may be from an earlier version that had fewer checks
-	case inTheWay != "":
-		return "", refusef("%s. Give this server new data (reclone)", inTheWay)
+	case blocker != "":
+		return "", refusef("%s. Give this server new data (reclone)", blocker)
 	case err != nil:
 		return "", err
 	}
 
-	ask := func(query string) ([]map[string]string, error) { return undoing.QueryRows(ctx, query) }
-	counts, err := countRowStates(rows, ask)
+	queryRows := func(query string) ([]map[string]string, error) { return undoing.QueryRows(ctx, query) }
+	counts, err := countRowStates(rows, queryRows)
 	if err != nil {
 		return "", err
 	}
@@ -267,8 +267,8 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindI
 		return "", err
 	}
 	inverse := func(do func(string) error) error { return job.UndoStatements(ctx, found.Summary.UndoInfo, do) }
-	err = undoing.Undo(ctx, inverse, func(ask db.QueryFunc) error {
-		counts, err := countRowStates(rows, ask)
+	err = undoing.Undo(ctx, inverse, func(queryRows db.QueryFunc) error {
+		counts, err := countRowStates(rows, queryRows)
 		if err == nil && (counts.after > 0 || counts.other != nil) {
 			err = errors.New("the rewind would not restore all rows to their old values")
 		}
@@ -286,9 +286,9 @@ type rowCounts struct {
 	other         *txreport.ChangedRow // a row that has neither, if any
 }
 
-func countRowStates(rows []txreport.ChangedRow, ask func(string) ([]map[string]string, error)) (t rowCounts, err error) {
+func countRowStates(rows []txreport.ChangedRow, query func(string) ([]map[string]string, error)) (t rowCounts, err error) {
 	for i, row := range rows {
-		state, err := row.QueryState(ask)
+		state, err := row.QueryState(query)
 		if err != nil {
 			return rowCounts{}, err
 		}

@@ -213,11 +213,11 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 				}
 			}
 
-			did, err := d.r.Rewind(testContext(t), h.InSession)
+			result, err := d.r.Rewind(testContext(t), h.InSession)
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Log(did)
+			t.Log(result)
 			d.assertRewound()
 			d.Exec(t, "INSERT INTO app.t VALUES (5, 'after', 5)") // the log continues from the restored state
 			if got := gtid.MustParse(d.gtidState()).Subtract(gtid.MustParse(d.state)); got.Count() != 1 {

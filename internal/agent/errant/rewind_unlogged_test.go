@@ -107,12 +107,12 @@ func TestRewind_RestoresOrRefusesUnloggedChanges(t *testing.T) {
 			d.diverge(t, tt.lost...)
 			d.Exec(t, "SET GLOBAL read_only = 1")
 			left := d.contents(t)
-			did, err := d.rewind()
+			result, err := d.rewind()
 			if tt.refused != "" {
 				var refused RefusalError
 				if !errors.As(err, &refused) || !strings.Contains(err.Error(), tt.refused) ||
 					!strings.Contains(err.Error(), "reclone") {
-					t.Errorf("got %q and error %v; want %q", did, err, tt.refused)
+					t.Errorf("got %q and error %v; want %q", result, err, tt.refused)
 				}
 				if now := d.contents(t); now != left {
 					t.Errorf("it is now\n%s\nit was\n%s", now, left)
@@ -137,9 +137,9 @@ func (d *divergedServer) contents(t *testing.T) string {
 	t.Helper()
 	all := d.QueryValue(t, "SELECT GROUP_CONCAT(CONCAT('`', table_schema, '`.`', table_name, '`') ORDER BY 1 SEPARATOR '\n') FROM information_schema.tables WHERE table_schema IN ('app', 'o-ther')")
 	var sums []string
-	err := d.driver.WithSnapshot(testContext(t), func(ask db.QueryFunc) error {
+	err := d.driver.WithSnapshot(testContext(t), func(query db.QueryFunc) error {
 		for table := range strings.Lines(all) {
-			rows, err := ask("CHECKSUM TABLE " + strings.TrimSpace(table))
+			rows, err := query("CHECKSUM TABLE " + strings.TrimSpace(table))
 			if err != nil {
 				return err
 			}

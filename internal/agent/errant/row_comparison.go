@@ -88,39 +88,39 @@ func (a *auditor) RegisterHandlers(link *peer.Link) {
 }
 
 // requestRowStates requests the state of rows from a node.
-func (a *auditor) requestRowStates(ctx context.Context, n cluster.NodeName, q rowsRequest) (answer rowsResponse, err error) {
+func (a *auditor) requestRowStates(ctx context.Context, n cluster.NodeName, q rowsRequest) (response rowsResponse, err error) {
 	if n == a.Node {
 		return a.readRowStates(ctx, q) // this node has become the primary
 	}
 	link := a.Link()
 	if link == nil {
-		return answer, errors.New("there is no direct link to the other agents (tls)")
+		return response, errors.New("there is no direct link to the other agents (tls)")
 	}
 	ctx, cancel := context.WithTimeout(ctx, comparisonTimeout)
 	defer cancel()
-	return answer, link.Call(ctx, n, rowsPath, q, &answer)
+	return response, link.Call(ctx, n, rowsPath, q, &response)
 }
 
 // readRowStates reads the state of the requested rows in a read-only transaction.
-func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (answer rowsResponse, err error) {
+func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (response rowsResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, comparisonTimeout)
 	defer cancel()
-	err = a.Database.WithSnapshot(ctx, func(ask db.QueryFunc) error {
+	err = a.Database.WithSnapshot(ctx, func(query db.QueryFunc) error {
 		for _, r := range q.Rows {
-			state, err := r.QueryState(ask)
+			state, err := r.QueryState(query)
 			if err != nil {
 				// The table may be missing or different here. In that case the server still
 				// responds to other queries.
-				if _, pingErr := ask("SELECT 1"); pingErr != nil {
+				if _, pingErr := query("SELECT 1"); pingErr != nil {
 					return err
 				}
 				state = txreport.RowUnknown
 			}
-			answer.States = append(answer.States, state)
+			response.States = append(response.States, state)
 		}
 		return nil
 	})
-	return answer, err
+	return response, err
 }
 
 // Compare requests the current state of the audited rows from the primary, and saves the result
@@ -175,15 +175,15 @@ func (s *RowComparison) compareInBatches(ctx context.Context, rows []txreport.Ch
 		if len(q.Rows) == 0 {
 			continue
 		}
-		answer, err := at(ctx, s.Primary, q)
+		response, err := at(ctx, s.Primary, q)
 		if err != nil {
 			return fmt.Errorf("compare rows with those of %s: %w", s.Primary, err)
 		}
-		if len(answer.States) != len(q.Rows) {
+		if len(response.States) != len(q.Rows) {
 			return fmt.Errorf("compare rows with those of %s: requested %d, received %d",
-				s.Primary, len(q.Rows), len(answer.States))
+				s.Primary, len(q.Rows), len(response.States))
 		}
-		for i, state := range answer.States {
+		for i, state := range response.States {
 			switch r := q.Rows[i]; state {
 			case txreport.RowMatchesBefore, txreport.RowMatchesBoth:
 				s.Unchanged++

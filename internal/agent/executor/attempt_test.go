@@ -30,7 +30,7 @@ func TestStopWrites_ReturnsPositionOnlyOnceApplied(t *testing.T) {
 	for name, tt := range map[string]struct {
 		replica      fixedReplica
 		held         bool // a previous agent held the gate
-		leaseOver    bool
+		leaseExpired bool
 		want         error
 		afterObserve string
 	}{
@@ -39,7 +39,7 @@ func TestStopWrites_ReturnsPositionOnlyOnceApplied(t *testing.T) {
 		"no answer":                        {replica: fixedReplica{err: errors.New("no answer")}, want: errTooSlow, afterObserve: ", writable, resume, resume new connections, observe"},
 		"probe account refused":            {replica: fixedReplica{err: ErrPositionDenied}},
 		"position may be published":        {replica: fixedReplica{executed: "0-1-9"}, held: true},
-		"behind and the lease has expired": {replica: fixedReplica{executed: "0-1-9"}, leaseOver: true, want: ErrLeaseExpired},
+		"behind and the lease has expired": {replica: fixedReplica{executed: "0-1-9"}, leaseExpired: true, want: ErrLeaseExpired},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &fakeHost{}
@@ -48,7 +48,7 @@ func TestStopWrites_ReturnsPositionOnlyOnceApplied(t *testing.T) {
 			if tt.held {
 				gate.mode = reconcile.GateHeld
 			}
-			h.Gate, h.Lease = gate, &expiringLeaseSession{expired: tt.leaseOver}
+			h.Gate, h.Lease = gate, &expiringLeaseSession{expired: tt.leaseExpired}
 			h.Settings = func() cluster.Settings { return cluster.Settings{MaxBlock: 100 * time.Millisecond} }
 			h.OpenReplica = func(cluster.NodeName) Replica { return tt.replica }
 			undoable, err := h.isServing(t.Context())

@@ -29,13 +29,13 @@ func TestFence_WaitsForBusyServer(t *testing.T) {
 	locked := slices.Repeat([]error{db.ErrLockWait}, 10)
 	type outcome struct{ peersCut, killed bool }
 	for name, tt := range map[string]struct {
-		errs           []error
-		stallsAt       int
-		silent, noGate bool
-		want           outcome
+		errs                  []error
+		stallsAt              int
+		writeTimedOut, noGate bool
+		want                  outcome
 	}{
 		"a rollback ends":                   {errs: locked, want: outcome{peersCut: true}},
-		"a large commit holds up the probe": {errs: locked, silent: true, want: outcome{peersCut: true}},
+		"a large commit holds up the probe": {errs: locked, writeTimedOut: true, want: outcome{peersCut: true}},
 		"a rollback stalls":                 {errs: locked, stallsAt: 5, want: outcome{peersCut: true, killed: true}},
 		"there is no gate":                  {errs: locked, noGate: true, want: outcome{killed: true}},
 		"read_only is refused":              {errs: []error{errors.New("access denied")}, want: outcome{killed: true}},
@@ -45,7 +45,7 @@ func TestFence_WaitsForBusyServer(t *testing.T) {
 			s := &fakeHost{alive: true, running: true}
 			h, server := s.host(), &failingServer{stage: s, errs: tt.errs}
 			h.Database, h.Progress = server, fakeProgress{server, tt.stallsAt}
-			h.WriteTimedOut = func() bool { return tt.silent }
+			h.WriteTimedOut = func() bool { return tt.writeTimedOut }
 			h.Settings = func() cluster.Settings { return cluster.Settings{Nodes: []cluster.Node{{Name: "db1"}, {Name: "w1"}}} }
 			if tt.noGate {
 				h.Gate = gateThatCannotCut{h.Gate}

@@ -78,9 +78,9 @@ func (g *fakeGate) OpenReadOnly(context.Context) error {
 	return nil
 }
 
-func (g *fakeGate) Hold(_ context.Context, answers bool) error {
+func (g *fakeGate) Hold(_ context.Context, allowResponses bool) error {
 	what := "hold all"
-	if answers {
+	if allowResponses {
 		what = "hold requests"
 	}
 	if err := g.fakeHost.record(what); err != nil {

@@ -217,8 +217,8 @@ func TestVIPRemoval_ResetsClientsFirst(t *testing.T) {
 			if (err != nil) != (tt.refused == "drop") {
 				t.Errorf("unexpected result: %v", err)
 			}
-			if asked := strings.Join(s.calls, ", "); asked != tt.calls || done.ClientsReset != tt.reset {
-				t.Errorf("got calls %s and clients reset in epoch %d; want %s and %d", asked,
+			if calls := strings.Join(s.calls, ", "); calls != tt.calls || done.ClientsReset != tt.reset {
+				t.Errorf("got calls %s and clients reset in epoch %d; want %s and %d", calls,
 					done.ClientsReset, tt.calls, tt.reset)
 			}
 		})

@@ -14,7 +14,7 @@ import (
 func TestRetries_HeldLockIsRetriedOnce(t *testing.T) {
 	const sec = time.Second
 	for name, tt := range map[string]struct {
-		running [][]db.Statement // at each look before read_only
+		running [][]db.Statement // at each poll before read_only
 		want    []time.Duration
 	}{
 		"idle session holds a lock": {want: []time.Duration{5 * sec}},

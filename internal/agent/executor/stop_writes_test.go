@@ -24,11 +24,11 @@ type drainSession struct {
 
 func (s *drainSession) RunningStatements(context.Context) ([]db.Statement, error) {
 	if len(s.running) == 0 {
-		return nil, s.record("look")
+		return nil, s.record("poll")
 	}
 	now := s.running[0]
 	s.running = s.running[1:]
-	return now, s.record("look")
+	return now, s.record("poll")
 }
 
 func (s *drainSession) SetReadOnly(_ context.Context, on bool, _ time.Duration) error {
@@ -67,20 +67,20 @@ func TestStopWrites_OperationOrder(t *testing.T) {
 		calls   string
 	}{
 		"no running statements": {
-			calls: "pause new connections, log in, events, hold requests, look, read-only, hold all, look, observe"},
+			calls: "pause new connections, log in, events, hold requests, poll, read-only, hold all, poll, observe"},
 		"a running statement completes": {running: [][]db.Statement{{{Thread: 7, User: "app"}}},
-			calls: "pause new connections, log in, events, hold requests, look, look, read-only, hold all, look, observe"},
+			calls: "pause new connections, log in, events, hold requests, poll, poll, read-only, hold all, poll, observe"},
 		"a statement that survives read_only is interrupted": {running: [][]db.Statement{nil, {{Thread: 7, User: "app"}}},
-			calls: "pause new connections, log in, events, hold requests, look, read-only, hold all, look, interrupt, look, observe"},
+			calls: "pause new connections, log in, events, hold requests, poll, read-only, hold all, poll, interrupt, poll, observe"},
 		"local sessions and replicas are not interrupted": {
 			running: [][]db.Statement{nil, {{Thread: 7, User: "app", Local: true}, {Thread: 8}}},
-			calls:   "pause new connections, log in, events, hold requests, look, read-only, hold all, look, observe"},
+			calls:   "pause new connections, log in, events, hold requests, poll, read-only, hold all, poll, observe"},
 		"a lock blocks read_only: clients resume": {refused: "read-only",
-			calls: "pause new connections, log in, events, hold requests, look, read-only, resume, resume new connections"},
+			calls: "pause new connections, log in, events, hold requests, poll, read-only, resume, resume new connections"},
 		"the gate cannot hold clients: new connections resume": {refused: "hold requests",
 			calls: "pause new connections, log in, events, hold requests, resume new connections"},
 		"other nodes may know a final position": {refused: "read-only", held: true,
-			calls: "pause new connections, log in, events, hold requests, look, read-only"},
+			calls: "pause new connections, log in, events, hold requests, poll, read-only"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &fakeHost{fails: map[string]bool{tt.refused: true}}

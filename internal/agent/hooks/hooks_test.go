@@ -34,13 +34,13 @@ type hookFixture struct {
 // timelineEvents returns a hook's events in the timeline.
 func (h *hookFixture) timelineEvents(name string) string {
 	part, _ := h.opts.Timeline.Part(6)
-	var said []string
+	var lines []string
 	for _, e := range part.Events {
 		if e.Step == timeline.Step("hook "+name) {
-			said = append(said, string(e.Outcome)+": "+e.Detail)
+			lines = append(lines, string(e.Outcome)+": "+e.Detail)
 		}
 	}
-	return strings.Join(said, "\n")
+	return strings.Join(lines, "\n")
 }
 
 func newHookFixture(node cluster.NodeName, all ...config.Hook) *hookFixture {
@@ -148,7 +148,7 @@ func TestHooks_ReceiveEventAndRunIndependently(t *testing.T) {
 	h := newHookFixture("db1",
 		config.Hook{Name: "hangs", On: config.HookOnEveryNode, Before: []string{"electing"}, Limit: 30 * time.Millisecond,
 			Command: []string{"sh", "-c", "echo hunter2; exec sleep 1000"}},
-		config.Hook{Name: "tells", On: config.HookOnEveryNode, Before: []string{"electing"},
+		config.Hook{Name: "reporter", On: config.HookOnEveryNode, Before: []string{"electing"},
 			Command: []string{"sh", "-c", `cat > ` + out + `; echo "$BATON_PHASE $BATON_FROM hunter2"`}},
 		config.Hook{Name: "missing", On: config.HookOnEveryNode, Before: []string{"electing"}, Command: []string{"/no/such/hook"}})
 
@@ -174,7 +174,7 @@ func TestHooks_ReceiveEventAndRunIndependently(t *testing.T) {
 	if err := json.Unmarshal(text, &got); err != nil {
 		t.Fatal(err)
 	}
-	want := hookEvent{Cluster: "shop", Node: "db1", Hook: "tells", When: "before", Phase: cluster.PhaseElecting, Epoch: 6,
+	want := hookEvent{Cluster: "shop", Node: "db1", Hook: "reporter", When: "before", Phase: cluster.PhaseElecting, Epoch: 6,
 		From: "db1", Cause: cluster.LeaseExpired, Detail: "gone"}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(hookEvent{}),
 		cmp.FilterPath(func(p cmp.Path) bool { return p.String() == "done" }, cmp.Ignore())); diff != "" {
@@ -188,7 +188,7 @@ func TestHookResult_IsReportedWithoutSecrets(t *testing.T) {
 		limit   time.Duration
 		want    []string
 	}{
-		"well": {[]string{"sh", "-c", "echo done with hunter2"}, time.Minute,
+		"succeeds": {[]string{"sh", "-c", "echo done with hunter2"}, time.Minute,
 			[]string{"msg=\"a hook succeeded\"", `printed="done with (secret)"`, "hook=x", "phase=steady"}},
 		"it fails": {[]string{"sh", "-c", "echo hunter2 is wrong >&2; exit 4"}, time.Minute,
 			[]string{`msg="a hook failed"`, "exit status 4: output: (secret) is wrong"}},
@@ -208,7 +208,7 @@ func TestHookResult_IsReportedWithoutSecrets(t *testing.T) {
 			}
 
 			status, history := *h.failed.Load(), h.timelineEvents("x")
-			if name == "well" {
+			if name == "succeeds" {
 				if status != "" || history != "ok: before steady" {
 					t.Errorf("the status is %q, the timeline %q", status, history)
 				}

@@ -62,7 +62,7 @@ func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progre
 	if _, in := m.opts.ActiveConfig().NodeByName(n); !in {
 		e.Waits = "notifying the other nodes"
 		action := auth.Action{At: auth.FormatTimestamp(m.opts.Wall()), ID: "join-" + string(n), Node: string(m.opts.Config.Node),
-			Who: auth.Principal{Name: cmp.Or(i.By, "somebody"), From: i.Address.String()}, What: "let " + string(n) + " in, by invitation"}
+			Who: auth.Principal{Name: cmp.Or(i.By, "unknown"), From: i.Address.String()}, What: "admit " + string(n) + " by invitation"}
 		err := m.changeNodes(ctx, i.By, string(n)+" joins", nil, func(nodes []config.Node) []config.Node {
 			return append(nodes, invitedNode(i))
 		})

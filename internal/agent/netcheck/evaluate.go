@@ -123,11 +123,11 @@ func (m localView) evaluateLookup(l nodeReport, s vip.LookupResult, found *vipPr
 	}
 
 	if s.Cached != "" && s.Cached != home.MAC && !slices.Contains(home.OtherMACs, s.Cached) {
-		how := "packets for %s still go to %s"
+		format := "packets for %s still go to %s"
 		if s.CachedIsStatic {
-			how = "a permanent neighbour entry sends packets for %s to %s"
+			format = "a permanent neighbour entry sends packets for %s to %s"
 		}
-		found.add(s.IP, cluster.AddressUnverified, by, how, s.IP, m.describeMAC(s.Cached))
+		found.add(s.IP, cluster.AddressUnverified, by, format, s.IP, m.describeMAC(s.Cached))
 	}
 }
 
@@ -213,11 +213,11 @@ func (m localView) describe(l nodeReport, s vip.LookupResult) string {
 			if i > 0 {
 				text += " and with "
 			}
-			who := a.MAC
+			owner := a.MAC
 			if a.MAC != m.homes[s.IP].MAC {
-				who = m.describeMAC(a.MAC)
+				owner = m.describeMAC(a.MAC)
 			}
-			text += fmt.Sprintf("%s, %s", who, formatMillis(a.Latency))
+			text += fmt.Sprintf("%s, %s", owner, formatMillis(a.Latency))
 		}
 	}
 

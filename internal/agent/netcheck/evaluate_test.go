@@ -116,7 +116,7 @@ func TestTimelineResult_LoginThroughVIP(t *testing.T) {
 			"a login through 10.77.0.10 reaches db1, 2 ms"},
 		"a foreign server": {LoginResult{Server: 99}, timeline.Failed,
 			"a login through 10.77.0.10 reaches a server with ID 99, which is not in this cluster"},
-		"nobody": {LoginResult{Failure: "connection refused"}, timeline.Failed,
+		"no server": {LoginResult{Failure: "connection refused"}, timeline.Failed,
 			"a login through 10.77.0.10 fails: connection refused"},
 		"a server that denies access": {LoginResult{Failure: "Access denied", Denied: true}, timeline.OK,
 			"a server responds to a login through 10.77.0.10, but rejects it: Access denied"},

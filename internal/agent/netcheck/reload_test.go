@@ -28,8 +28,8 @@ func TestTrack_UsesReloadedTimeout(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var hours []time.Duration
-	gateway := gatewayFunc(func(look context.Context) {
-		deadline, _ := look.Deadline()
+	gateway := gatewayFunc(func(checkCtx context.Context) {
+		deadline, _ := checkCtx.Deadline()
 		c.Detection.Timeout.Host = 5 * time.Hour
 		if hours = append(hours, time.Until(deadline).Round(time.Hour)); len(hours) == 2 {
 			cancel()

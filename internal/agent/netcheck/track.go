@@ -78,7 +78,7 @@ func Run(ctx context.Context, o TrackerOptions) {
 	if len(c.Detection.TrackedInterfaces) == 0 {
 		return
 	}
-	asker, err := vip.NewLinkProber(vip.Config{QueryTimeout: time.Hour}, o.Log) // each check has its own deadline
+	prober, err := vip.NewLinkProber(vip.Config{QueryTimeout: time.Hour}, o.Log) // each check has its own deadline
 	if err != nil {
 		o.Log.Error("cannot track the client networks", "err", err)
 		return
@@ -89,7 +89,7 @@ func Run(ctx context.Context, o TrackerOptions) {
 	var trackers sync.WaitGroup
 	for i, t := range c.Detection.TrackedInterfaces {
 		trackers.Go(func() {
-			o.track(ctx, asker, t, func(v cluster.HealthResult) {
+			o.track(ctx, prober, t, func(v cluster.HealthResult) {
 				mu.Lock()
 				defer mu.Unlock()
 				seen[i] = v
@@ -99,7 +99,7 @@ func Run(ctx context.Context, o TrackerOptions) {
 	}
 	trackers.Wait()
 
-	if err := asker.Close(); err != nil {
+	if err := prober.Close(); err != nil {
 		o.Log.Debug("failed to close the network prober", "err", err)
 	}
 }
@@ -133,7 +133,7 @@ type linkProber interface {
 
 // track checks one network until ctx is cancelled, more often after a failure, and reports every
 // change of its state.
-func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.TrackedInterface, report func(cluster.HealthResult)) {
+func (o TrackerOptions) track(ctx context.Context, prober linkProber, t config.TrackedInterface, report func(cluster.HealthResult)) {
 	var track linkState
 	var reported cluster.HealthResult
 	for next := range clock.Wakeups(ctx, nil) {
@@ -141,7 +141,7 @@ func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Tr
 		d, settings := c.Detection, c.Settings()
 		began := clock.Now()
 		checkCtx, cancel := context.WithTimeout(ctx, d.Timeout.Host)
-		problem := checkLink(checkCtx, asker, t)
+		problem := checkLink(checkCtx, prober, t)
 		cancel()
 		if ctx.Err() != nil {
 			return
@@ -170,8 +170,8 @@ func (o TrackerOptions) track(ctx context.Context, asker linkProber, t config.Tr
 }
 
 // checkLink returns the problem with a network, or "" if there is none.
-func checkLink(ctx context.Context, asker linkProber, t config.TrackedInterface) string {
-	carrier, err := asker.Carrier(t.Interface)
+func checkLink(ctx context.Context, prober linkProber, t config.TrackedInterface) string {
+	carrier, err := prober.Carrier(t.Interface)
 	switch {
 	case err != nil:
 		return err.Error()
@@ -180,7 +180,7 @@ func checkLink(ctx context.Context, asker linkProber, t config.TrackedInterface)
 	case !t.Gateway.IsValid():
 		return ""
 	}
-	if _, err := asker.Ask(ctx, t.Interface, t.Gateway); err != nil {
+	if _, err := prober.Ask(ctx, t.Interface, t.Gateway); err != nil {
 		return fmt.Sprintf("the gateway %s behind %s does not respond", t.Gateway, t.Interface)
 	}
 	return ""

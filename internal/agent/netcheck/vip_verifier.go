@@ -227,17 +227,17 @@ const echoWaitTimeout = 300 * time.Millisecond
 // receivedEchoes returns the addresses that one node's echo requests reached, or nil if it sent
 // none.
 func (o *VIPVerifier) receivedEchoes(ctx context.Context, lookups []vip.LookupResult, listener EchoListener, token string) map[netip.Addr]bool {
-	var came map[netip.Addr]bool
+	var arrived map[netip.Addr]bool
 	wait, cancel := context.WithTimeout(ctx, echoWaitTimeout)
 	defer cancel()
 	for _, s := range lookups {
 		if s.Routed == nil || listener == nil {
 			continue
 		}
-		if came == nil {
-			came = map[netip.Addr]bool{o.Own: listener.Received(wait, token, o.Own)}
+		if arrived == nil {
+			arrived = map[netip.Addr]bool{o.Own: listener.Received(wait, token, o.Own)}
 		}
-		came[s.IP] = listener.Received(wait, token, s.IP)
+		arrived[s.IP] = listener.Received(wait, token, s.IP)
 	}
-	return came
+	return arrived
 }

@@ -38,12 +38,12 @@ type fakeNetwork struct {
 // Received blocks for a missing echo, like the real listener.
 func (n *fakeNetwork) Received(ctx context.Context, token string, ip netip.Addr) bool {
 	n.mu.Lock()
-	came := slices.Contains(n.reaches[n.tokens[token]], ip.String())
+	arrived := slices.Contains(n.reaches[n.tokens[token]], ip.String())
 	n.mu.Unlock()
-	if !came {
+	if !arrived {
 		<-ctx.Done()
 	}
-	return came
+	return arrived
 }
 
 func (n *fakeNetwork) Close() {}
@@ -117,10 +117,10 @@ func newFakeNetwork() *fakeNetwork {
 }
 
 // setLookup sets what a node sees from now on.
-func (n *fakeNetwork) setLookup(who cluster.NodeName, s vip.LookupResult) {
+func (n *fakeNetwork) setLookup(name cluster.NodeName, s vip.LookupResult) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lookups[who] = s
+	n.lookups[name] = s
 }
 
 func (n *fakeNetwork) events() map[timeline.Step][]string {
@@ -175,14 +175,14 @@ func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 
 		// Much later, a foreign host starts to answer permanently.
 		time.Sleep(time.Minute)
-		looks := n.settledActions().requests["w1"]
+		checks := n.settledActions().requests["w1"]
 		n.setLookup("w1", vip.LookupResult{Interface: "ens3", Answers: repliesFrom(macDB2, macForeign)})
 		time.Sleep(maxCheckInterval + 2*minCheckInterval)
-		says := map[cluster.Reason]string{cluster.AddressForeign: macForeign +
+		wantConditions := map[cluster.Reason]string{cluster.AddressForeign: macForeign +
 			" also answers for 10.77.0.10: it is not a node of this cluster (seen from w1)"}
 		got = n.settledActions()
-		if diff := cmp.Diff(says, got.conditions); diff != "" || got.announced < 3 || looks > 10 {
-			t.Errorf("foreign host: announced %d times, %d checks in the first minute, conditions\n%s", got.announced, looks, diff)
+		if diff := cmp.Diff(wantConditions, got.conditions); diff != "" || got.announced < 3 || checks > 10 {
+			t.Errorf("foreign host: announced %d times, %d checks in the first minute, conditions\n%s", got.announced, checks, diff)
 		}
 		n.setLookup("w1", vip.LookupResult{Interface: "ens3", Answers: repliesFrom(macDB2)})
 		time.Sleep(maxCheckInterval)
@@ -250,10 +250,10 @@ func TestVIPVerifier_RoutedNodeUsesEchoes(t *testing.T) {
 	}
 
 	for name, tt := range map[string]struct {
-		lookup  vip.EchoResult
-		reaches []string
-		told    string
-		said    string
+		lookup    vip.EchoResult
+		reaches   []string
+		event     string
+		condition string
 	}{
 		"the echo arrives": {routed(true), []string{own, address},
 			"ok: an echo to 10.77.0.10 via 10.78.1.1 on eth0 reaches db2, 1.5 ms", ""},
@@ -281,9 +281,9 @@ func TestVIPVerifier_RoutedNodeUsesEchoes(t *testing.T) {
 				go func() { defer close(done); n.Run(ctx) }()
 				n.OnTick(t.Context(), nil, node.TickResult{Input: inputAfterTakeover(clock.Now())})
 				time.Sleep(minCheckInterval + 2*echoWaitTimeout)
-				said := n.settledActions().conditions[cluster.AddressUnverified]
-				if told := n.events()["seen-from w1"]; len(told) == 0 || told[0] != tt.told || said != tt.said {
-					t.Errorf("on the timeline: %q, want %q\ncondition: %q, want %q", told, tt.told, said, tt.said)
+				condition := n.settledActions().conditions[cluster.AddressUnverified]
+				if events := n.events()["seen-from w1"]; len(events) == 0 || events[0] != tt.event || condition != tt.condition {
+					t.Errorf("on the timeline: %q, want %q\ncondition: %q, want %q", events, tt.event, condition, tt.condition)
 				}
 				stop()
 				<-done

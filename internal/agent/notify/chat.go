@@ -59,12 +59,12 @@ func (h Webhook) Send(ctx context.Context, all ...Notice) error {
 		header.Set(httpclient.HeaderTime, seconds)
 		header.Set(httpclient.HeaderSignature, httpclient.Signature(h.Secret, seconds, text))
 	}
-	answer, err := h.Client.Do(ctx, httpclient.Request{Method: http.MethodPost, URL: target, Header: header,
+	response, err := h.Client.Do(ctx, httpclient.Request{Method: http.MethodPost, URL: target, Header: header,
 		Body: text, Secrets: h.secrets()})
 	if err != nil {
 		return err
 	}
-	return h.checkResponse(answer)
+	return h.checkResponse(response)
 }
 
 // slackEscapes escapes the three characters that Slack requires ("Formatting text for app

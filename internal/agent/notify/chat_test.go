@@ -41,14 +41,14 @@ func TestSignatures_MatchVendorSamples(t *testing.T) {
 
 // startChatServer starts a fake chat service with the given handler, and returns a Webhook that
 // sends to it.
-func startChatServer(t *testing.T, kind string, answer func(r *http.Request, body string) (int, string)) Webhook {
+func startChatServer(t *testing.T, kind string, respond func(r *http.Request, body string) (int, string)) Webhook {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil {
 			t.Error(err)
 		}
-		status, text := answer(r, string(body))
+		status, text := respond(r, string(body))
 		w.WriteHeader(status)
 		fmt.Fprint(w, text)
 	}))

@@ -67,7 +67,7 @@ func TestDispatcher_FailingReceiverBlocksNoOther(t *testing.T) {
 		healthy, hung, refuses := &fakeSender{}, &fakeSender{hangs: true}, &fakeSender{err: errors.New("no")}
 		var log bytes.Buffer
 		b := startDispatcher(t, &log, Receiver{Name: "hung", Sender: hung}, Receiver{Name: "refuses", Sender: refuses},
-			Receiver{Name: "well", Sender: healthy})
+			Receiver{Name: "healthy", Sender: healthy})
 		for i := range 3 {
 			b.Enqueue(newNotice(fmt.Sprint(i), Note))
 		}

@@ -190,22 +190,22 @@ func (w *EventDetector) notifySwitchEnd(v View, emit func(Notice, bool)) {
 	emit(w.switchNotice(e.kind, e.primaryChange, e.record, e.took), false)
 }
 
-func (w *EventDetector) switchNotice(kind Kind, was primaryChange, r cluster.Record, took time.Duration) Notice {
-	meaning := w.Explain(r.Reason)
-	n := Notice{ID: fmt.Sprintf("%s/%d/%s", w.Cluster, was.epoch, kind), Kind: kind, Severity: Note, Reason: r.Reason,
-		Explanation: meaning.Explanation, Detail: r.Detail,
-		Epoch: r.Epoch, From: was.from, To: r.Primary, TookMS: took.Milliseconds()}
+func (w *EventDetector) switchNotice(kind Kind, change primaryChange, r cluster.Record, took time.Duration) Notice {
+	info := w.Explain(r.Reason)
+	n := Notice{ID: fmt.Sprintf("%s/%d/%s", w.Cluster, change.epoch, kind), Kind: kind, Severity: Note, Reason: r.Reason,
+		Explanation: info.Explanation, Detail: r.Detail,
+		Epoch: r.Epoch, From: change.from, To: r.Primary, TookMS: took.Milliseconds()}
 	switch {
-	case kind == SwitchBegun && !was.planned:
+	case kind == SwitchBegun && !change.planned:
 		n.Severity, n.To = Critical, ""
 	case kind == SwitchBegun:
 		n.To = r.Candidate
-	case kind == SwitchFailed, !was.planned:
+	case kind == SwitchFailed, !change.planned:
 		n.Severity = Warning // after a failover, the operator has a failure to investigate
 	}
 
-	if kind == SwitchDone && !was.planned {
-		n.Advice = meaning.Advice
+	if kind == SwitchDone && !change.planned {
+		n.Advice = info.Advice
 	}
 	return n
 }
@@ -264,8 +264,8 @@ func (w *EventDetector) currentIssues(v View) map[issue]cluster.Condition {
 }
 
 func (w *EventDetector) issueNotice(kind Kind, i issue, s *issueState) Notice {
-	meaning := w.Explain(i.reason)
+	info := w.Explain(i.reason)
 	return Notice{ID: fmt.Sprintf("%s/%s/%s/%s/%s", w.Cluster, i.node, i.reason, s.since, kind), Kind: kind,
-		Severity: meaning.Severity, Node: i.node,
-		Reason: i.reason, Explanation: meaning.Explanation, Detail: s.detail, Advice: meaning.Advice}
+		Severity: info.Severity, Node: i.node,
+		Reason: i.reason, Explanation: info.Explanation, Detail: s.detail, Advice: info.Advice}
 }

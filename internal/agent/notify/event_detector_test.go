@@ -95,11 +95,11 @@ func TestDetector_IgnoresTransientIssue(t *testing.T) {
 }
 
 func TestDetector_OnlyOneNodeNotifies(t *testing.T) {
-	for self, told := range map[cluster.NodeName]int{"db1": 1, "db2": 0, "db3": 0} {
+	for self, notified := range map[cluster.NodeName]int{"db1": 1, "db2": 0, "db3": 0} {
 		s := newScenario(self)
 		s.setConditions("db2", cluster.ReplicaBroken)
 		s.update()
-		if got := s.advance(5 * time.Second); len(got) != told {
+		if got := s.advance(5 * time.Second); len(got) != notified {
 			t.Errorf("%s sends %v", self, got)
 		}
 	}
@@ -133,13 +133,13 @@ func TestDetector_NotifiesSwitchEndWithoutHistory(t *testing.T) {
 	s := newScenario("db1")
 	for epoch := range cluster.Epoch(2) {
 		s.setRecord(6+epoch, cluster.PhasePromoting, "db2", "", "db1")
-		told := s.advance(time.Second)
+		notified := s.advance(time.Second)
 		s.setRecord(6+epoch, cluster.PhaseSteady, "db2", "", "db1")
-		told = append(told, s.advance(300*time.Millisecond)...)
+		notified = append(notified, s.advance(300*time.Millisecond)...)
 		if epoch == 0 {
-			wantTitles(t, told, "[SWITCH] shop: db1 is being replaced as primary (epoch 6)")
+			wantTitles(t, notified, "[SWITCH] shop: db1 is being replaced as primary (epoch 6)")
 		} else {
-			wantTitles(t, told, "[PRIMARY] shop: db2 is primary, it was db1 (epoch 6, 300 ms)",
+			wantTitles(t, notified, "[PRIMARY] shop: db2 is primary, it was db1 (epoch 6, 300 ms)",
 				"[SWITCH] shop: db2 is being replaced as primary (epoch 7)")
 		}
 	}

@@ -189,8 +189,8 @@ func isFQDN(name string) bool {
 // auth selects the authentication mechanism: PLAIN, or LOGIN if the server offers only that.
 func (m Mail) auth(c *smtp.Client, host string) smtp.Auth {
 	_, mechanisms := c.Extension("AUTH")
-	offers := strings.Fields(strings.ToUpper(mechanisms))
-	if !slices.Contains(offers, "PLAIN") && slices.Contains(offers, "LOGIN") {
+	offered := strings.Fields(strings.ToUpper(mechanisms))
+	if !slices.Contains(offered, "PLAIN") && slices.Contains(offered, "LOGIN") {
 		return &loginAuth{m.User, m.Password}
 	}
 	return smtp.PlainAuth("", m.User, m.Password, host)

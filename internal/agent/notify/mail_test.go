@@ -74,7 +74,7 @@ func startExim(t *testing.T, login string) *eximServer {
 	if err := os.Chown(dir, uid, -1); err != nil {
 		t.Fatal(err)
 	}
-	log, err := os.Create(filepath.Join(dir, "said"))
+	log, err := os.Create(filepath.Join(dir, "output"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,8 +171,8 @@ func (p *eximServer) awaitReady(t *testing.T, dead <-chan struct{}) {
 		case <-limit:
 		}
 
-		said, _ := os.ReadFile(filepath.Join(p.dir, "said"))
-		t.Fatalf("exim did not become ready: %v: %s", err, said)
+		output, _ := os.ReadFile(filepath.Join(p.dir, "output"))
+		t.Fatalf("exim did not become ready: %v: %s", err, output)
 	}
 }
 

@@ -91,7 +91,7 @@ func TestNotifier_ReportsActionableConditions(t *testing.T) {
 		}}}
 
 	own := cluster.Fact{Node: "db1", Conditions: []cluster.Condition{{Reason: cluster.ServerDown, Detail: "here"}}}
-	out := decide.Outcome{Why: cluster.NoEligibleCandidate, Detail: "nobody is left"}
+	out := decide.Outcome{Why: cluster.NoEligibleCandidate, Detail: "no candidate is left"}
 	notifier.Update(w, own, out, now, time.Now(), nil)
 	if got, want := strings.Join(results, " "), "nobody-to-promote server-down replication-broken"; got != want {
 		t.Errorf("notified: %s, want %s", got, want)

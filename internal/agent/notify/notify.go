@@ -77,10 +77,10 @@ func (n Notice) Title() string {
 	case Resolved:
 		return fmt.Sprintf("[OK] %s: %s is resolved", place, n.Reason)
 	case SwitchBegun:
-		return fmt.Sprintf("[SWITCH] %s: %s is being replaced as primary (epoch %d)", place, cmp.Or(n.From, "nobody"), n.Epoch)
+		return fmt.Sprintf("[SWITCH] %s: %s is being replaced as primary (epoch %d)", place, cmp.Or(n.From, "(none)"), n.Epoch)
 	case SwitchDone:
 		return fmt.Sprintf("[PRIMARY] %s: %s is primary, it was %s (epoch %d, %d ms)", place, n.To,
-			cmp.Or(n.From, "nobody"), n.Epoch, n.TookMS)
+			cmp.Or(n.From, "(none)"), n.Epoch, n.TookMS)
 	case SwitchFailed:
 		return fmt.Sprintf("[SWITCH FAILED] %s: %s is still primary (epoch %d)", place, n.To, n.Epoch)
 	}

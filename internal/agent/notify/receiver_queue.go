@@ -127,7 +127,7 @@ func (l *receiverQueue) sendBatch(ctx context.Context, batch []Notice) error {
 		log, tried := l.log.With("receiver", l.Name, "notice", q.Title()), slices.Contains(batch, q.Notice)
 		switch {
 		case tried && err == nil:
-			log.Info("told")
+			log.Info("notification sent")
 			return true
 		case err != nil && time.Since(q.at) > maxNoticeAge:
 			log.Error("failed to send a notification; giving up", "err", err)

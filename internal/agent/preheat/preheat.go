@@ -134,12 +134,12 @@ func (p *Preheater) preheatOnce(ctx context.Context, limit time.Duration) {
 }
 
 func (p *Preheater) loadPrimaryPages(ctx context.Context, from cluster.NodeName) (int, error) {
-	answer, err := p.RequestPages(ctx, from)
+	response, err := p.RequestPages(ctx, from)
 	if err != nil {
 		return 0, err
 	}
-	defer answer.Close()
-	used, err := decodePages(answer)
+	defer response.Close()
+	used, err := decodePages(response)
 	if err != nil {
 		return 0, fmt.Errorf("read which pages %s uses: %w", from, err)
 	}

@@ -128,38 +128,38 @@ func (k clusterView) invalidatesRequest(before clusterView) bool {
 // OnTick records the node's current view of the cluster.
 func (r *Holder) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	in := tick.Input
-	look := clusterView{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, isAssigner: reconcile.WhyNotWritable(in) == ""}
+	view := clusterView{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, isAssigner: reconcile.WhyNotWritable(in) == ""}
 	for _, name := range in.Settings.DataNodes() {
-		if behind, ok := n.CanServeReads(name, in, r.MaxLag); ok && name != look.primary {
-			look.healthy = append(look.healthy, readers.Candidate{Name: name, Lag: behind, CaughtUp: behind <= r.MaxLag/2})
-			look.canServeReads = look.canServeReads || name == in.Self
+		if behind, ok := n.CanServeReads(name, in, r.MaxLag); ok && name != view.primary {
+			view.healthy = append(view.healthy, readers.Candidate{Name: name, Lag: behind, CaughtUp: behind <= r.MaxLag/2})
+			view.canServeReads = view.canServeReads || name == in.Self
 		}
 	}
-	look.canServeReads = look.canServeReads || look.isAssigner && r.FallbackToPrimary
-	r.setView(look)
+	view.canServeReads = view.canServeReads || view.isAssigner && r.FallbackToPrimary
+	r.setView(view)
 }
 
-func (r *Holder) setView(look clusterView) {
+func (r *Holder) setView(view clusterView) {
 	r.mu.Lock()
 	before := r.view
-	r.view = look
-	if look.isAssigner && (!before.isAssigner || before.epoch != look.epoch) {
+	r.view = view
+	if view.isAssigner && (!before.isAssigner || before.epoch != view.epoch) {
 		var own []netip.Addr
 		for ip, until := range r.assignedUntil {
-			if until > look.at {
+			if until > view.at {
 				own = append(own, ip)
 			}
 		}
-		r.assignments.Reset(look.at, own...)
+		r.assignments.Reset(view.at, own...)
 		r.desired, r.unboundSince = nil, map[netip.Addr]cluster.Instant{}
 	}
-	hangUp := r.cancelRequest
+	cancelRequest := r.cancelRequest
 	r.mu.Unlock()
 
-	if hangUp != nil && look.invalidatesRequest(before) {
-		hangUp() // the request may be to a failed host, and VIPs may need releasing now
+	if cancelRequest != nil && view.invalidatesRequest(before) {
+		cancelRequest() // the request may be to a failed host, and VIPs may need releasing now
 	}
-	if before.canServeReads && !look.canServeReads || before.isAssigner != look.isAssigner {
+	if before.canServeReads && !view.canServeReads || before.isAssigner != view.isAssigner {
 		select {
 		case r.wake <- struct{}{}:
 		default:
@@ -181,9 +181,9 @@ func (r *Holder) Run(ctx context.Context) {
 // syncOnce requests and applies one assignment, and reports whether it released a VIP.
 func (r *Holder) syncOnce(ctx context.Context) (released bool) {
 	r.mu.Lock()
-	look := r.view
+	view := r.view
 	r.mu.Unlock()
-	if look.at == 0 {
+	if view.at == 0 {
 		return false // no view yet; keep any VIPs of a previous agent for now
 	}
 
@@ -193,59 +193,59 @@ func (r *Holder) syncOnce(ctx context.Context) (released bool) {
 		r.Log.WarnContext(ctx, "failed to read the reader VIPs", "err", err)
 		return false
 	}
-	if !look.canServeReads && len(has) > 0 {
+	if !view.canServeReads && len(has) > 0 {
 		r.Log.InfoContext(ctx, "this node can no longer serve readers: releasing its reader VIPs", "addresses", has)
 		has = r.release(ctx, has)
 	}
 
 	r.seq++
 	sentAt := r.now()
-	answer, err := r.sendRequest(ctx, look, readers.AddressRequest{Epoch: look.epoch, Agent: r.Agent, Seq: r.seq,
-		Bound: has, Failed: r.failed, Unable: !look.canServeReads})
+	response, err := r.sendRequest(ctx, view, readers.AddressRequest{Epoch: view.epoch, Agent: r.Agent, Seq: r.seq,
+		Bound: has, Failed: r.failed, Unable: !view.canServeReads})
 	foreign := ""
 	switch {
 	case err != nil:
-		r.Log.DebugContext(ctx, "failed to request reader VIPs", "of", look.primary, "err", err)
+		r.Log.DebugContext(ctx, "failed to request reader VIPs", "of", view.primary, "err", err)
 	default:
 		r.failed = nil
-		if !look.canServeReads {
+		if !view.canServeReads {
 			break
 		}
 		surplus := slices.DeleteFunc(slices.Clone(has), func(ip netip.Addr) bool {
-			return slices.Contains(answer.Addresses, ip)
+			return slices.Contains(response.Addresses, ip)
 		})
 		released = len(surplus) > len(r.release(ctx, surplus))
-		foreign = r.bind(ctx, answer.Addresses, sentAt.Add(r.Hold))
+		foreign = r.bind(ctx, response.Addresses, sentAt.Add(r.Hold))
 	}
-	r.publishStatus(ctx, look, foreign)
+	r.publishStatus(ctx, view, foreign)
 	return released
 }
 
 // sendRequest requests an assignment from the primary, which may be this node.
-func (r *Holder) sendRequest(ctx context.Context, look clusterView, q readers.AddressRequest) (readers.AddressResponse, error) {
-	if look.primary == r.Self {
+func (r *Holder) sendRequest(ctx context.Context, view clusterView, q readers.AddressRequest) (readers.AddressResponse, error) {
+	if view.primary == r.Self {
 		return r.HandleRequest(r.Self, q)
 	}
 	r.mu.Lock()
 	maps.DeleteFunc(r.assignedUntil, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	r.mu.Unlock()
-	if look.primary == "" {
+	if view.primary == "" {
 		return readers.AddressResponse{}, errors.New("there is no primary")
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.Hold/2)
 	defer cancel()
 	r.mu.Lock()
-	if r.view.invalidatesRequest(look) {
+	if r.view.invalidatesRequest(view) {
 		r.mu.Unlock()
 		return readers.AddressResponse{}, errors.New("the request is obsolete: the cluster's state has changed")
 	}
 	r.cancelRequest = cancel
 	r.mu.Unlock()
-	answer, err := r.RequestAssignment(ctx, look.primary, q)
+	response, err := r.RequestAssignment(ctx, view.primary, q)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cancelRequest = nil
-	return answer, err
+	return response, err
 }
 
 // HandleRequest returns the primary's assignment for a requesting node, which may be the primary
@@ -346,13 +346,13 @@ func (r *Holder) bind(ctx context.Context, ips []netip.Addr, until cluster.Insta
 }
 
 // publishStatus reports the Status if it has changed.
-func (r *Holder) publishStatus(ctx context.Context, look clusterView, foreign string) {
+func (r *Holder) publishStatus(ctx context.Context, view clusterView, foreign string) {
 	o, err := r.Set.Observe(ctx)
 	if err != nil {
 		return // syncOnce logs this error
 	}
 	now := r.now()
-	status := Status{o.BoundIPs(), cmp.Or(foreign, r.recentForeignClaims(now)), r.unboundDetail(look, now)}
+	status := Status{o.BoundIPs(), cmp.Or(foreign, r.recentForeignClaims(now)), r.unboundDetail(view, now)}
 	if !reflect.DeepEqual(status, r.lastStatus) {
 		r.lastStatus = status
 		r.ReportStatus(status)
@@ -368,8 +368,8 @@ func (r *Holder) recentForeignClaims(now cluster.Instant) string {
 }
 
 // unboundDetail describes the VIPs that have been on no host for longer than a move takes.
-func (r *Holder) unboundDetail(look clusterView, now cluster.Instant) string {
-	if !look.isAssigner {
+func (r *Holder) unboundDetail(view clusterView, now cluster.Instant) string {
+	if !view.isAssigner {
 		return ""
 	}
 	r.mu.Lock()

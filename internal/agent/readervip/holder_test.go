@@ -84,16 +84,16 @@ func newTestCluster() *testCluster {
 }
 
 // setEpoch gives every reachable node a view with the serving primary and the healthy replicas.
-func (c *testCluster) setEpoch(primary cluster.NodeName, epoch cluster.Epoch, well ...cluster.NodeName) {
-	look := clusterView{at: c.now, epoch: epoch, primary: primary}
-	for _, n := range well {
-		look.healthy = append(look.healthy, readers.Candidate{Name: n, CaughtUp: true})
+func (c *testCluster) setEpoch(primary cluster.NodeName, epoch cluster.Epoch, healthy ...cluster.NodeName) {
+	view := clusterView{at: c.now, epoch: epoch, primary: primary}
+	for _, n := range healthy {
+		view.healthy = append(view.healthy, readers.Candidate{Name: n, CaughtUp: true})
 	}
 	for n, h := range c.hosts {
 		if !c.down[n] {
-			own := look
+			own := view
 			own.isAssigner = n == primary
-			own.canServeReads = slices.Contains(well, n) || own.isAssigner && h.FallbackToPrimary
+			own.canServeReads = slices.Contains(healthy, n) || own.isAssigner && h.FallbackToPrimary
 			h.setView(own)
 		}
 	}
@@ -151,12 +151,12 @@ func TestHolder_CancelsRequestToFailedPrimary(t *testing.T) {
 	c.advance(t, 10)
 	db2 := c.hosts["db2"]
 	had := len(db2.kernel)
-	asked, gone := make(chan struct{}), make(chan struct{})
+	requested, gone := make(chan struct{}), make(chan struct{})
 	first := true
 	db2.RequestAssignment = func(ctx context.Context, _ cluster.NodeName, _ readers.AddressRequest) (readers.AddressResponse, error) {
 		if first {
 			first = false
-			close(asked)
+			close(requested)
 		}
 		<-ctx.Done() // a failed host never responds
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -169,7 +169,7 @@ func TestHolder_CancelsRequestToFailedPrimary(t *testing.T) {
 	db2.Hold, db2.interval = time.Hour, time.Hour
 	var all sync.WaitGroup
 	all.Go(func() { db2.Run(ctx) })
-	<-asked
+	<-requested
 	db2.onDrop = func() { close(gone) }
 	c.now = c.now.Add(100 * time.Millisecond)
 	own := clusterView{at: c.now, epoch: 6, primary: "db2"}

@@ -123,7 +123,7 @@ type CheckResult struct {
 func CheckHosts(ctx context.Context, own *Cloner, link *peer.Link, node, donor cluster.NodeName) (CheckResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, hostCheckTimeout)
 	defer cancel()
-	var look CheckResult
+	var result CheckResult
 	at := func(n cluster.NodeName, q checkRequest) (h hostCheck, err error) {
 		switch {
 		case own != nil && n == own.Self:
@@ -134,7 +134,7 @@ func CheckHosts(ctx context.Context, own *Cloner, link *peer.Link, node, donor c
 			err = link.Call(ctx, n, checkPath, q, &h)
 		}
 		for _, l := range h.Problems {
-			look.Problems = append(look.Problems, fmt.Sprintf("on %s: %s", n, l))
+			result.Problems = append(result.Problems, fmt.Sprintf("on %s: %s", n, l))
 		}
 		return h, err
 	}
@@ -148,10 +148,10 @@ func CheckHosts(ctx context.Context, own *Cloner, link *peer.Link, node, donor c
 		return CheckResult{}, err
 	}
 
-	look.DataDir, look.OldBytes, look.FreeBytes, look.DonorBytes = recipientCheck.Dir, recipientCheck.Bytes, recipientCheck.Free, donorCheck.Bytes
-	look.OldPrefix = recipientCheck.OldPrefix
-	if err := (donorData{Bytes: donorCheck.Bytes, Redo: donorCheck.Redo}).checkSpace(recipientCheck.Dir, recipientCheck.Free); err != nil && len(look.Problems) == 0 {
-		look.Problems = []string{fmt.Sprintf("on %s: %v", node, err)}
+	result.DataDir, result.OldBytes, result.FreeBytes, result.DonorBytes = recipientCheck.Dir, recipientCheck.Bytes, recipientCheck.Free, donorCheck.Bytes
+	result.OldPrefix = recipientCheck.OldPrefix
+	if err := (donorData{Bytes: donorCheck.Bytes, Redo: donorCheck.Redo}).checkSpace(recipientCheck.Dir, recipientCheck.Free); err != nil && len(result.Problems) == 0 {
+		result.Problems = []string{fmt.Sprintf("on %s: %v", node, err)}
 	}
-	return look, nil
+	return result, nil
 }

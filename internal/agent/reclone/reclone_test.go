@@ -79,15 +79,15 @@ func (r *recloneFixture) data(t *testing.T) string {
 // makeCopy creates a complete copy next to the data, as fetchCopy would.
 func (r *recloneFixture) makeCopy(t *testing.T) datadir.RecloneState {
 	t.Helper()
-	look, err := r.place.Inspect()
+	inspection, err := r.place.Inspect()
 	if err == nil {
-		err = r.place.BeginCopy(look, true)
+		err = r.place.BeginCopy(inspection, true)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(r.place.CopyPath(), "ibdata1"), "new")
-	if err := r.place.SealCopy(look, "r1"); err != nil {
+	if err := r.place.SealCopy(inspection, "r1"); err != nil {
 		t.Fatal(err)
 	}
 	return datadir.RecloneState{ID: "r1", Dir: r.place, Donor: "db2", OldDataPath: r.place.OldDataPath(time.Unix(0, 0)), BinlogState: "0-1-5"}

@@ -124,12 +124,12 @@ func (m *Manager) addVersion(ctx context.Context, next config.Shared) error {
 }
 
 // newConflictError returns the error for a change that is based on an outdated version.
-func newConflictError(by config.Shared) error {
-	who := cmp.Or(by.Author, "somebody")
-	if by.Reason != "" {
-		who += " (" + by.Reason + ")"
+func newConflictError(newer config.Shared) error {
+	author := cmp.Or(newer.Author, "another user")
+	if newer.Reason != "" {
+		author += " (" + newer.Reason + ")"
 	}
 	return &api.Error{Status: http.StatusPreconditionFailed, Message: fmt.Sprintf(
-		"nothing was changed: version %d of the settings was created meanwhile by %s", by.Version, who),
+		"nothing was changed: version %d of the settings was created meanwhile by %s", newer.Version, author),
 		Hint: "review it with `baton config history`, and apply your change to that version"}
 }
