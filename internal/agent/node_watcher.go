@@ -55,8 +55,10 @@ func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 			report: func(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
 				a.postEvent(func(l *loop) { l.onProbeVerdict(n, kind, v) })
 			},
-			onReadResult: func(n cluster.NodeName, problem string) { a.postEvent(func(l *loop) { l.onReadProbeResult(n, problem) }) },
-			onBlocked:    func(is bool) { a.postEvent(func(l *loop) { l.SetProbeBlocked(n, is) }) },
+			onReadResult: func(n cluster.NodeName, problem string) {
+				a.postEvent(func(l *loop) { l.onReadProbeResult(n, problem) })
+			},
+			onBlocked: func(is bool) { a.postEvent(func(l *loop) { l.SetProbeBlocked(n, is) }) },
 			onRefused: func(why string) {
 				a.postEvent(func(l *loop) { l.setAccountError("probing the server of "+string(n), why) })
 			}})

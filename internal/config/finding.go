@@ -29,7 +29,15 @@ type Finding struct {
 	// FailsCheck marks a warning that `config check` reports as an error. It is used for mistakes
 	// that earlier releases accepted, which must not stop an upgraded agent.
 	FailsCheck bool `json:"-"`
+	// Kind identifies a finding that a caller handles specially. It is empty for all others.
+	Kind FindingKind `json:"-"`
 }
+
+// FindingKind identifies a finding independently of its text.
+type FindingKind string
+
+// EvenVoterCount is the warning that the cluster has an even number of voters.
+const EvenVoterCount FindingKind = "even-voter-count"
 
 // String formats the finding on one line:
 //

@@ -82,8 +82,12 @@ func (l *loader) validateMembers() {
 		l.reportError("nodes", fmt.Sprintf("only %d of %d nodes have a database server, so no failover is possible", data, n),
 			"set role: data on at least two of them")
 	case n%2 == 0:
+		before := len(l.findings)
 		l.warn("nodes", fmt.Sprintf("%d voters survive no more losses than %d would", n, n-1),
 			"add a witness, or remove a node")
+		if len(l.findings) > before {
+			l.findings[before].Kind = EvenVoterCount
+		}
 	case n > 7:
 		l.warn("nodes", fmt.Sprintf("with %d voters, every lease renewal waits for %d of them", n, n/2+1),
 			"three or five are enough; split the cluster, or use an external store")

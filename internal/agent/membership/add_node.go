@@ -136,12 +136,7 @@ func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.N
 	s.Nodes = append(s.Nodes, cluster.Node{Name: n.Name, Role: n.Role})
 	all := []string{decide.DescribeFaultTolerance(s)}
 	_, current := config.Load(c.File)
-	for _, f := range found {
-		known := slices.ContainsFunc(current, func(o config.Finding) bool { return o.Problem == f.Problem })
-		if !known && !strings.Contains(f.Problem, "voters survive") { // decide.DescribeFaultTolerance already covers this
-			all = append(all, f.Problem+": "+f.Remedy)
-		}
-	}
+	all = append(all, newFindings(current, found)...)
 	if why := checkNewHostPort(ctx, c.PeerLinkAddress(n)); why != "" {
 		all = append(all, why)
 	}
@@ -152,6 +147,18 @@ func (m *Manager) joinWarnings(ctx context.Context, c *config.Config, n config.N
 		all = append(all, fmt.Sprintf("copy %s to the same path on %s: the file is outside the configuration directory", file, n.Name))
 	}
 	return append(all, join.ManualSteps(c, n)...)
+}
+
+// newFindings describes the findings that appear only with the new node. It omits the warning about
+// an even number of voters, which decide.DescribeFaultTolerance already covers.
+func newFindings(before, after config.Findings) (texts []string) {
+	for _, f := range after {
+		known := slices.ContainsFunc(before, func(o config.Finding) bool { return o.Problem == f.Problem })
+		if !known && f.Kind != config.EvenVoterCount {
+			texts = append(texts, f.Problem+": "+f.Remedy)
+		}
+	}
+	return texts
 }
 
 // checkNewHostPort returns a warning if the new host does not respond or the port is already in

@@ -46,7 +46,7 @@ type fakeHost struct {
 	status Status
 }
 
-// testCluster has three fakeHosts and the network between them. db1 is the primary.
+// testCluster has three fake hosts and the network between them. db1 is the primary.
 type testCluster struct {
 	hosts map[cluster.NodeName]*fakeHost
 	now   cluster.Instant

@@ -1,0 +1,95 @@
+package settings
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+// fakeAgent implements Agent and Loop for changes that need no restart.
+type fakeAgent struct {
+	Agent       // calling any other method panics
+	active      *config.Config
+	activateErr error
+	propagated  int
+	state       node.Node
+}
+
+func (a *fakeAgent) ActiveConfig() *config.Config { return a.active }
+
+func (a *fakeAgent) ActivateConfig(c *config.Config) (func(), error) {
+	if a.activateErr != nil {
+		return nil, a.activateErr
+	}
+	a.active = c
+	return func() { a.propagated++ }, nil
+}
+
+func (a *fakeAgent) Post(f func(*node.Node)) { f(&a.state) }
+
+func (a *fakeAgent) Call(_ context.Context, f func(*node.Node)) error {
+	f(&a.state)
+	return nil
+}
+
+// The first attempt fails, so the node must keep the old version, also on its disk. The retry
+// succeeds.
+func TestApply_ActivatesVersionOrRestoresPrevious(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "baton.yaml")
+	err := errors.Join(os.WriteFile(filepath.Join(dir, "secret"), []byte("secret\n"), 0o600), os.WriteFile(file, []byte(`
+node: db1
+cluster: shop
+data_dir: `+dir+`
+nodes: [{name: db1, address: 10.0.0.11}, {name: db2, address: 10.0.0.12}, {name: w1, role: witness, address: 10.0.0.13}]
+server: {password_file: secret, replication: {password_file: secret}, probe: {password_file: secret}}
+`), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	load := func() *config.Config {
+		t.Helper()
+		c, found := config.Load(file)
+		if err := found.Err(); err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	c := load()
+	text, err := c.SharedText()
+	if err == nil {
+		text, err = config.SetShared(text, "timing.hang", "42s")
+	}
+	if err = errors.Join(err, os.MkdirAll(c.StateDir(), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	next := config.Shared{Version: 1, Text: text}
+	agent := &fakeAgent{active: c, activateErr: errors.New("missing password"), state: node.Node{Conditions: node.Conditions{}}}
+	applier := NewApplier(ApplierOptions{Config: c, Agent: agent, Loop: agent, Log: slog.New(slog.DiscardHandler)})
+
+	wait := applier.apply(t.Context(), next, clock.Now())
+	if detail := agent.state.Conditions[cluster.SettingsOutdated].Detail; wait != retryInterval || !strings.Contains(detail, "missing password") {
+		t.Errorf("after a failure: retry in %s, condition %q", wait, detail)
+	}
+	if saved := load().Shared.Version; saved != 0 || agent.propagated != 0 {
+		t.Errorf("after a failure: version %d is saved, propagated %d times", saved, agent.propagated)
+	}
+
+	agent.activateErr = nil
+	if wait := applier.apply(t.Context(), next, clock.Now()); wait != 0 || len(agent.state.Conditions) != 0 {
+		t.Errorf("after the retry: retry in %s, conditions %v", wait, agent.state.Conditions)
+	}
+	if saved, hang := load().Shared.Version, agent.active.Settings().HangTimeout; saved != 1 || hang != 42*time.Second || agent.propagated != 1 {
+		t.Errorf("after the retry: version %d is saved, timing.hang is %s, propagated %d times", saved, hang, agent.propagated)
+	}
+}
