@@ -197,7 +197,7 @@ func (m *Manager) sendRemovalRequest(ctx context.Context, n cluster.NodeName, pa
 	var refusal peer.Refusal
 	switch {
 	case errors.As(err, &refusal):
-		return fmt.Sprintf("%s, but: %s", what, refusal.Why)
+		return fmt.Sprintf("%s, but: %s", what, refusal.Reason)
 	case err == nil:
 		clock.Sleep(ctx, 2*removalExitDelay)
 		return what

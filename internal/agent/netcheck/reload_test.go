@@ -17,7 +17,7 @@ type gatewayFunc func(context.Context)
 
 func (gatewayFunc) Carrier(string) (bool, error) { return true, nil }
 
-func (f gatewayFunc) Ask(ctx context.Context, _ string, _ netip.Addr) (net.HardwareAddr, error) {
+func (f gatewayFunc) ResolveMAC(ctx context.Context, _ string, _ netip.Addr) (net.HardwareAddr, error) {
 	f(ctx)
 	return nil, nil
 }

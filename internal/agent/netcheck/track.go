@@ -128,7 +128,7 @@ func worstState(all []cluster.HealthResult) cluster.HealthResult {
 // linkProber is what track needs of a vip.LinkProber.
 type linkProber interface {
 	Carrier(ifname string) (bool, error)
-	Ask(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error)
+	ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error)
 }
 
 // track checks one network until ctx is cancelled, more often after a failure, and reports every
@@ -180,7 +180,7 @@ func checkLink(ctx context.Context, prober linkProber, t config.TrackedInterface
 	case !t.Gateway.IsValid():
 		return ""
 	}
-	if _, err := prober.Ask(ctx, t.Interface, t.Gateway); err != nil {
+	if _, err := prober.ResolveMAC(ctx, t.Interface, t.Gateway); err != nil {
 		return fmt.Sprintf("the gateway %s behind %s does not respond", t.Gateway, t.Interface)
 	}
 	return ""

@@ -129,7 +129,7 @@ func (m *Manager) validateOnNode(ctx context.Context, n cluster.NodeName, s conf
 	case errors.Is(err, peer.ErrUnknownRequest):
 		v.Refused = []string{"its agent is of a version that does not support cluster settings: upgrade it"}
 	case errors.As(err, &refused):
-		v.Refused = []string{refused.Why}
+		v.Refused = []string{refused.Reason}
 	case err != nil:
 		v.Refused = []string{fmt.Sprintf("it does not respond (%v); if it is down, continue without it: --without %s", err, n)}
 	}

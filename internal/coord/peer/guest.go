@@ -108,7 +108,7 @@ func CallAsGuest(ctx context.Context, at netip.AddrPort, conf *tls.Config, path 
 	case err != nil:
 		return fmt.Errorf("call %s: %w", at, wrapCertRequiredError(err))
 	case response.StatusCode == http.StatusUnprocessableEntity:
-		return Refusal{Why: strings.TrimSpace(string(b))}
+		return Refusal{Reason: strings.TrimSpace(string(b))}
 	case response.StatusCode == http.StatusServiceUnavailable:
 		return fmt.Errorf("call %s: %w: %s", at, ErrRetryLater, strings.TrimSpace(string(b)))
 	case response.StatusCode != http.StatusOK:

@@ -92,15 +92,15 @@ var ErrNotMember = errors.New("this node is not a member of the remote node's cl
 
 // Refusal is an error returned by the handler on a remote node.
 type Refusal struct {
-	Node cluster.NodeName
-	Why  string
+	Node   cluster.NodeName
+	Reason string
 }
 
 func (r Refusal) Error() string {
 	if r.Node == "" { // a guest does not know the node's name
-		return r.Why
+		return r.Reason
 	}
-	return fmt.Sprintf("%s: %s", r.Node, r.Why)
+	return fmt.Sprintf("%s: %s", r.Node, r.Reason)
 }
 
 // Link is this node's server and client for the connections to all other agents.
@@ -314,7 +314,7 @@ func errorFromResponse(to cluster.NodeName, path string, response *http.Response
 	reason := strings.TrimSpace(string(text))
 	switch response.StatusCode {
 	case http.StatusUnprocessableEntity:
-		return Refusal{Node: to, Why: reason}
+		return Refusal{Node: to, Reason: reason}
 	case http.StatusForbidden:
 		return fmt.Errorf("call %s (%s): %w: %s", to, path, ErrNotMember, reason)
 	case http.StatusNotFound:

@@ -126,7 +126,7 @@ func TestCall_PassesCallerNameResponseAndErrors(t *testing.T) {
 	}
 	var refused peer.Refusal
 	if err := db1.Call(t.Context(), "db2", "promise", testRequest{-1}, &got); !errors.As(err, &refused) ||
-		refused != (peer.Refusal{Node: "db2", Why: "a newer epoch is known"}) {
+		refused != (peer.Refusal{Node: "db2", Reason: "a newer epoch is known"}) {
 		t.Errorf("refusal: %v", err)
 	}
 	if err := db1.Call(t.Context(), "db2", "unheard", testRequest{}, &got); err == nil ||
@@ -275,7 +275,7 @@ func TestStream_IsCompleteOrReturnsError(t *testing.T) {
 		t.Errorf("an empty stream: %d bytes, %v", len(b), err)
 	}
 	var refused peer.Refusal
-	if b, err := read("fails", nil); !errors.As(err, &refused) || refused.Why != broken.Error() || len(b) != 3<<16 {
+	if b, err := read("fails", nil); !errors.As(err, &refused) || refused.Reason != broken.Error() || len(b) != 3<<16 {
 		t.Errorf("stream with a sender error: got %d bytes, error %v", len(b), err)
 	}
 	if _, err := read("breaks", nil); !errors.Is(err, io.ErrUnexpectedEOF) {

@@ -153,7 +153,7 @@ func (r *streamReader) checkTrailers() error {
 		if text, err := url.QueryUnescape(reason); err == nil {
 			reason = text
 		}
-		return Refusal{Node: r.from, Why: reason}
+		return Refusal{Node: r.from, Reason: reason}
 	}
 	switch sent, got := r.response.Trailer.Get(checksumTrailer), hex.EncodeToString(r.sum.Sum(nil)); {
 	case sent == "":

@@ -38,7 +38,7 @@ type Config struct {
 	// ProbeTimeout is how long to wait for a reply to a duplicate address probe. The default is 50
 	// ms, three times the slowest reply measured under load.
 	ProbeTimeout time.Duration
-	// QueryTimeout is how long Ask waits for a reply. The default is 1 s.
+	// QueryTimeout is how long ResolveMAC waits for a reply. The default is 1 s.
 	QueryTimeout time.Duration
 	// Refresh is the announcement interval after the initial burst. The default is 5 s.
 	Refresh time.Duration

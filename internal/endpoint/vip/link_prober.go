@@ -31,8 +31,8 @@ func (a *LinkProber) Carrier(ifname string) (bool, error) {
 	return err == nil && l.up && l.carrier, err
 }
 
-// Ask resolves an address as Set.Ask does. It uses ARP or neighbour discovery, which work even for
+// ResolveMAC resolves an address as Set.ResolveMAC does. It uses ARP or neighbour discovery, which work even for
 // a host that drops ICMP echo requests.
-func (a *LinkProber) Ask(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error) {
-	return a.set.Ask(ctx, ifname, ip)
+func (a *LinkProber) ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error) {
+	return a.set.ResolveMAC(ctx, ifname, ip)
 }

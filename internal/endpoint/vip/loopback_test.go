@@ -33,7 +33,7 @@ func TestLoopbackVIP_BindsWithoutProbe(t *testing.T) {
 	if macs, err := s.MACs(); err != nil || len(macs) > 0 {
 		t.Errorf("link-layer addresses %v, %v", macs, err)
 	}
-	if _, err := s.Ask(t.Context(), "lo", netip.MustParseAddr("10.99.0.50")); !errors.Is(err, vip.ErrNoReply) {
+	if _, err := s.ResolveMAC(t.Context(), "lo", netip.MustParseAddr("10.99.0.50")); !errors.Is(err, vip.ErrNoReply) {
 		t.Errorf("a neighbour on loopback: %v", err)
 	}
 	l.db1.serve(t)

@@ -333,20 +333,20 @@ func TestAsk_ReturnsOwnerMAC(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, ip := range []netip.Addr{vip4, vip6} {
-		_, err := shortTimeout.Ask(t.Context(), "eth0", ip)
+		_, err := shortTimeout.ResolveMAC(t.Context(), "eth0", ip)
 		wantError(t, err, vip.ErrNoReply)
-		_, err = other.Ask(gone, "eth0", ip)
+		_, err = other.ResolveMAC(gone, "eth0", ip)
 		wantError(t, err, context.Canceled)
 	}
 
 	bind(t, owner)
 	for _, ip := range []netip.Addr{vip4, vip6} {
-		mac, err := other.Ask(t.Context(), "eth0", ip)
+		mac, err := other.ResolveMAC(t.Context(), "eth0", ip)
 		if err != nil || mac.String() != l.db1.mac {
 			t.Errorf("resolve %s: %v, %v", ip, mac, err)
 		}
 		if got := l.db2.neighbourMAC(t, ip); got != "" {
-			t.Errorf("Ask left a neighbour entry for %s: %s", ip, got)
+			t.Errorf("ResolveMAC left a neighbour entry for %s: %s", ip, got)
 		}
 	}
 }

@@ -75,11 +75,11 @@ func (s *Set) probe(ctx context.Context, a Address) (ProbeResult, error) {
 	return ProbeResult{Owner: owner, At: now, Duration: now.Sub(began)}, nil
 }
 
-// Ask resolves ip on the interface and returns the MAC address in the first reply, as a neighbour
+// ResolveMAC resolves ip on the interface and returns the MAC address in the first reply, as a neighbour
 // would learn it. Other nodes use it to verify where clients are routed. It changes no neighbour
 // entry for ip, and a host does not reply to itself. It returns ErrNoReply if no host replies
 // within Config.QueryTimeout, or the context's error if ctx ends first.
-func (s *Set) Ask(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error) {
+func (s *Set) ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error) {
 	l, err := s.kernel.usableLink(ifname)
 	if err != nil {
 		return nil, fmt.Errorf("resolve %s: %w", ip, err)

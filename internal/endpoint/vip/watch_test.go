@@ -152,7 +152,7 @@ func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 		}
 	}
 	for _, own := range []string{"10.78.0.11", "fd78::b"} {
-		if mac, err := other.Ask(t.Context(), "eth0", netip.MustParseAddr(own)); err != nil || mac.String() != l.db1.mac {
+		if mac, err := other.ResolveMAC(t.Context(), "eth0", netip.MustParseAddr(own)); err != nil || mac.String() != l.db1.mac {
 			t.Errorf("resolve the host's own address %s: %v, %v", own, mac, err)
 		}
 	}
@@ -173,7 +173,7 @@ func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, ip := range []netip.Addr{vip4, vip6} {
-		if mac, err := other.Ask(t.Context(), "eth0", ip); err != nil || mac.String() != l.db1.mac {
+		if mac, err := other.ResolveMAC(t.Context(), "eth0", ip); err != nil || mac.String() != l.db1.mac {
 			t.Errorf("resolve %s after unmute: %v, %v", ip, mac, err)
 		}
 	}

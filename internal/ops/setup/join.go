@@ -144,7 +144,7 @@ func (j *joiner) callCluster(ctx context.Context, path string, response any) err
 		case errors.Is(err, peer.ErrNoOpenInvitation):
 			return fmt.Errorf("%w: %w", ErrInvitationRejected, err)
 		case errors.As(err, &no):
-			return fmt.Errorf("%w: %s", ErrInvitationRejected, no.Why)
+			return fmt.Errorf("%w: %s", ErrInvitationRejected, no.Reason)
 		}
 		silent = append(silent, err)
 	}
