@@ -17,6 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/platform/atomicfile"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
@@ -166,20 +167,16 @@ func writeDumpFile(file string, used pageSet, names map[uint32]string) (n int, e
 	if err != nil {
 		return 0, fmt.Errorf("write the buffer pool dump: %w", err)
 	}
-	fresh := file + ".baton"
-	f, err := os.OpenFile(fresh, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o640)
+	var owner *atomicfile.Owner
+	if stat, ok := dir.Sys().(*syscall.Stat_t); ok {
+		owner = &atomicfile.Owner{UID: int(stat.Uid), GID: int(stat.Gid)}
+	}
+	err = atomicfile.WriteFunc(file, 0o640, owner, func(w io.Writer) (err error) {
+		n, err = used.writePoolDump(w, names)
+		return err
+	})
 	if err != nil {
 		return 0, fmt.Errorf("write the buffer pool dump: %w", err)
-	}
-	n, err = used.writePoolDump(f, names)
-	if owner, ok := dir.Sys().(*syscall.Stat_t); ok && err == nil {
-		err = f.Chown(int(owner.Uid), int(owner.Gid))
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(fresh, file)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("write the buffer pool dump: %w", errors.Join(err, os.Remove(fresh)))
 	}
 	return n, nil
 }
