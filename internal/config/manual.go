@@ -64,6 +64,7 @@ func (k Key) rangeDescription() string {
 }
 
 func (k Key) defaultDescription() string {
+	short := k.Default(ShortProfile)
 	switch {
 	case k.Required != "":
 		return "required"
@@ -71,12 +72,10 @@ func (k Key) defaultDescription() string {
 		return k.DefaultRule
 	case k.Balanced == "":
 		return ""
-	case k.Fast == k.Balanced && k.Balanced == k.WAN:
+	case short == k.Fast && k.Fast == k.Balanced && k.Balanced == k.WAN:
 		return "`" + k.Balanced + "`"
-	case k.Short != "":
-		return fmt.Sprintf("short `%s`, fast `%s`, balanced `%s`, wan `%s`", k.Short, k.Fast, k.Balanced, k.WAN)
 	}
-	return fmt.Sprintf("fast `%s`, balanced `%s`, wan `%s`", k.Fast, k.Balanced, k.WAN)
+	return fmt.Sprintf("short `%s`, fast `%s`, balanced `%s`, wan `%s`", short, k.Fast, k.Balanced, k.WAN)
 }
 
 const manPageHeader = `# NAME
