@@ -3,7 +3,7 @@
 //
 // It never queries a server and never waits: a node that has not promised yet is rejected. The
 // choice is deterministic: given the same facts, in any order, every node chooses the same replica.
-// See docs/dev/design.md, "An election".
+// See docs/dev/design.md, "Election and promotion".
 package candidate
 
 import (

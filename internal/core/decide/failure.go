@@ -27,8 +27,8 @@ type primaryFailure struct {
 }
 
 // approveFailover returns the failure for which the primary must be replaced now. If there is a
-// problem but no failover is allowed, the Outcome explains why. See docs/dev/design.md, "When a
-// primary has failed".
+// problem but no failover is allowed, the Outcome explains why. See docs/dev/design.md,
+// "Failure detection".
 func approveFailover(w World, now cluster.Instant) (primaryFailure, Outcome) {
 	f := detectPrimaryFailure(w, now)
 	if f.why == cluster.NoReason {
