@@ -87,7 +87,7 @@ func adviceText(a api.Advice) string {
 
 // printScenario prints the phases of one scenario and compares them with its last occurrence.
 func (e *Env) printScenario(b *strings.Builder, w api.OutageScenario) {
-	e.printTitle(b, fmt.Sprintf("If %s: %s", scenarioCondition(w.Name), scenarioTotalText(w)))
+	e.printTitle(b, fmt.Sprintf("If %s: %s", api.DescribeScenario(w.Name), scenarioTotalText(w)))
 	t := NewTable(b)
 	if w.Last != nil {
 		fmt.Fprintln(t, "  \texpected\tlast time")
@@ -185,14 +185,6 @@ func endpointCallsText(c convergence.EndpointLatency) string {
 	parts := slices.DeleteFunc([]string{one("an update takes", c.Set), one("a check", c.Observe)},
 		func(s string) bool { return s == "" })
 	return "since the agent started, " + strings.Join(parts, ", ")
-}
-
-// scenarioCondition returns a scenario's name as a clause that can follow "If".
-func scenarioCondition(name string) string {
-	if name == api.ScenarioSwitchover {
-		return "a switchover is requested"
-	}
-	return name
 }
 
 func scenarioTotalText(w api.OutageScenario) string {

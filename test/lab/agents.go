@@ -35,7 +35,7 @@ type Agents struct {
 	endpoints *Endpoints
 }
 
-// setUpHost writes the files that the agents need, starts the external store if the lab has one,
+// setUp writes the files that the agents need, starts the external store if the lab has one,
 // and starts the agents.
 func (a *Agents) setUp(ctx context.Context) error {
 	return RunSteps(

@@ -62,7 +62,7 @@ func (l *Lab) build(ctx context.Context, progress io.Writer) error {
 		return err
 	}
 	if l.Manager == ManagerKeepalived {
-		printf("starting keepalived on %v", l.DataNodes())
+		printf("starting keepalived on %s", strings.Join(l.DataNodes(), ", "))
 		return l.setUpKeepalived(ctx)
 	}
 	if l.Adopt || l.Observe || l.Manager == ManagerNone {
