@@ -43,7 +43,7 @@ type HostInfo struct {
 	// RealtimeError explains why the agent is not permitted to use real-time priority or lock its
 	// memory. It is empty if both are permitted.
 	RealtimeError string
-	// MeasureLongestStall is the longest scheduling delay measured during the inspection. It is 0
+	// LongestStall is the longest scheduling delay measured during the inspection. It is 0
 	// if the lease is so long that stalls do not matter.
 	LongestStall time.Duration
 	// ClockSource is the kernel's clock source, read from /sys/devices/system/clocksource. It is

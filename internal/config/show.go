@@ -189,5 +189,5 @@ func stringNode(s string) *yaml.Node {
 	return n
 }
 
-// RoleWitness reports whether this node is a witness, which has no database server.
+// IsWitness reports whether this node is a witness, which has no database server.
 func (c *Config) IsWitness() bool { return c.Self().Role == cluster.WitnessRole }

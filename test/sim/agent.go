@@ -143,42 +143,42 @@ func (a *agent) tick() {
 		return
 	}
 	w, now := a.w, a.h.clock()
-	look := a.n.Tick(a.buildTickInput(now))
-	a.lastTick = look
+	tickResult := a.n.Tick(a.buildTickInput(now))
+	a.lastTick = tickResult
 	w.result.Steps++
 	a.h.errant = a.n.Divergence.Errant
 	a.auditErrant()
-	if look.Fact != nil {
-		a.facts.next = look.Fact
+	if tickResult.Fact != nil {
+		a.facts.next = tickResult.Fact
 		a.writeFact()
 	}
-	if look.View != nil {
-		a.views.next = look.View
+	if tickResult.View != nil {
+		a.views.next = tickResult.View
 		a.writeView()
 	}
-	a.trySwapRecord(look)
-	a.heartbeat, a.storeLiveness.PollInterval = look.Heartbeat, node.StorePollInterval(a.n.Cache.Record, a.n.Settings)
-	if look.ExpiryQuery != nil {
-		a.confirmLeaseExpiry(*look.ExpiryQuery)
+	a.trySwapRecord(tickResult)
+	a.heartbeat, a.storeLiveness.PollInterval = tickResult.Heartbeat, node.StorePollInterval(a.n.Cache.Record, a.n.Settings)
+	if tickResult.ExpiryQuery != nil {
+		a.confirmLeaseExpiry(*tickResult.ExpiryQuery)
 	}
-	if look.PollStore {
+	if tickResult.PollStore {
 		a.readLeaseKey()
 	}
 	a.leaseHolder.Initial = a.n.Cache.Initial
 	a.leaseHolder.ObserveKey(a.n.Cache.Lease)
-	if a.leaseHolder.SetDesired(look.Plan.Lease, a.n.Cache.RecordRev, a.n.Cache.Record.Voters) && a.h.isData {
+	if a.leaseHolder.SetDesired(tickResult.Plan.Lease, a.n.Cache.RecordRev, a.n.Cache.Record.Voters) && a.h.isData {
 		a.scheduleRenewal(0)
 	}
-	turn := a.lanes.Schedule(look.Plan.Steps, now)
+	turn := a.lanes.Schedule(tickResult.Plan.Steps, now)
 	for _, lane := range turn.Cancel {
 		a.runningSteps[lane].err = executor.ErrStepCancelled
 	}
 	for _, s := range turn.Start {
 		a.startStep(s)
 	}
-	a.n.MarkRecordApplied(a.lanes.AllRunningWanted(look.Plan.Steps))
-	a.peers = look.Input.Peers
-	at := look.WakeAt
+	a.n.MarkRecordApplied(a.lanes.AllRunningWanted(tickResult.Plan.Steps))
+	a.peers = tickResult.Input.Peers
+	at := tickResult.WakeAt
 	if turn.WakeAt != 0 {
 		at = min(at, turn.WakeAt)
 	}
@@ -218,8 +218,8 @@ func (a *agent) finishShutdown() {
 	}
 }
 
-func (a *agent) trySwapRecord(look node.TickResult) {
-	out := look.Outcome
+func (a *agent) trySwapRecord(tickResult node.TickResult) {
+	out := tickResult.Outcome
 	if out.Next == nil && len(out.Refused) == 0 || a.swapping {
 		return
 	}
@@ -242,7 +242,7 @@ func (a *agent) trySwapRecord(look node.TickResult) {
 	var key *cluster.Lease
 	sent := a.h.clock()
 	if out.ChangesVoters {
-		value, may := a.leaseHolder.PrepareChange(next.Voters, look.World.RecordRev, sent)
+		value, may := a.leaseHolder.PrepareChange(next.Voters, tickResult.World.RecordRev, sent)
 		if !may {
 			a.runAfter(time.Millisecond, func() { a.swapping = false; a.requestLease() })
 			return
@@ -250,7 +250,7 @@ func (a *agent) trySwapRecord(look node.TickResult) {
 		key = &value
 	}
 	a.w.store.call(a, opSwapRecord, a.w.settings.GracePeriod()/2,
-		a.w.store.swapRecord(a.h, look.World.RecordRev, out.LeaseRev, next, key, sent, out.Why, out.Done), func(rev cluster.Revision, err error) {
+		a.w.store.swapRecord(a.h, tickResult.World.RecordRev, out.LeaseRev, next, key, sent, out.Why, out.Done), func(rev cluster.Revision, err error) {
 			a.swapping = false
 			switch {
 			case err == nil:

@@ -21,7 +21,7 @@ type coroutine struct {
 }
 
 // errAgentDied is the panic value that unwinds a coroutine whose agent has died.
-var errAgentDied = errors.New("the agent is dead")
+var errAgentDied = errors.New("the agent process has ended")
 
 // startCoroutine runs do as a coroutine until it first blocks. If the agent dies, the coroutine
 // stops where it is blocked.

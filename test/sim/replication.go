@@ -89,7 +89,7 @@ func (s *server) connect() {
 	if at != nil {
 		i := indexOfTxn(r.source.srv.log, *at)
 		if i < 0 {
-			r.lastError = fmt.Sprintf("%s has not got 0-%d-%d", r.source.name, at.server, at.seq)
+			r.lastError = fmt.Sprintf("%s does not have 0-%d-%d", r.source.name, at.server, at.seq)
 			return
 		}
 		from = i + 1

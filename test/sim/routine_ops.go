@@ -237,7 +237,7 @@ func (a *agent) rewind(ctx context.Context, s reconcile.Step) (node.StepResult, 
 			nil
 	}
 	if h.pendingRewind == nil && a.n.Divergence.Errant.IsZero() {
-		return finish("there was nothing left to take back")
+		return finish("no transactions were left to rewind")
 	}
 	if h.pendingRewind == nil {
 		h.pendingRewind = &pendingRewind{requestID: s.RequestID, gtids: a.n.Divergence.Errant}
@@ -274,7 +274,7 @@ func (a *agent) rewind(ctx context.Context, s reconcile.Step) (node.StepResult, 
 	return finish("some rows")
 }
 
-const rewindInProgress = "a rewind was begun and is not over"
+const rewindInProgress = "a rewind has started and is not finished"
 
 // removeTransactions removes transactions from the server's data and binlog.
 func (s *server) removeTransactions(what gtid.Set) {

@@ -161,7 +161,7 @@ func newConfigWriter(explicit map[string]string) *configWriter {
 	return w
 }
 
-// writeDumpFile writes a whole block list when its first row is reached, and ignores later calls
+// writeList writes a whole block list when its first row is reached, and ignores later calls
 // for that list.
 func (w *configWriter) writeList(name, text string) {
 	if slices.Contains(w.writtenLists, name) {

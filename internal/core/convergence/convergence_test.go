@@ -143,7 +143,7 @@ func TestKeepaliveDetector(t *testing.T) {
 	type counts map[string][3]int // per client: segments received, data segments, age of the last ack in seconds
 	at := func(seconds int) cluster.Instant { return cluster.Instant(0).Add(time.Duration(seconds) * time.Second) }
 	for name, tt := range map[string]struct {
-		looks []counts // samples, ten seconds apart
+		polls []counts // samples, ten seconds apart
 		want  *convergence.KeepaliveStats
 	}{
 		"one sample gives no result": {[]counts{{"a": {5, 1, 3}}}, nil},
@@ -161,9 +161,9 @@ func TestKeepaliveDetector(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var p convergence.KeepaliveDetector
-			for i, look := range tt.looks {
+			for i, poll := range tt.polls {
 				var all []convergence.ConnCounters
-				for client, c := range look {
+				for client, c := range poll {
 					all = append(all, convergence.ConnCounters{Client: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(client[0])),
 						SegmentsIn: uint32(c[0]), DataIn: uint32(c[1]), AckAge: time.Duration(c[2]) * time.Second})
 				}

@@ -100,7 +100,7 @@ func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 	return all
 }
 
-// reportableConditions returns the conditions of node n that have one of the given reasons.
+// conditionsOf returns the conditions of node n that have one of the given reasons.
 func (w World) conditionsOf(n cluster.NodeName, reasons ...cluster.Reason) (found []cluster.ReadinessReason) {
 	for _, c := range w.fact(n).Conditions {
 		if slices.Contains(reasons, c.Reason) {

@@ -128,7 +128,7 @@ func TestRemoteAckState_ProbationGrowsWithOutages(t *testing.T) {
 		editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Receiver = false }))
 	now := testNow
 	var a RemoteAckState
-	look := func(w World) World {
+	observe := func(w World) World {
 		now = now.Add(100 * time.Millisecond)
 		w.StoreRecoveredAt = now // keep all facts fresh
 		w.AckMissingSince = TrackMissingAcks(nil, w, now)
@@ -140,13 +140,13 @@ func TestRemoteAckState_ProbationGrowsWithOutages(t *testing.T) {
 	var trials []time.Duration
 	for range 12 {
 		for range 15 {
-			look(cut)
+			observe(cut)
 		}
 		if !a.Unavailable {
 			t.Fatal("the remote site was down for longer than a lease, but is not marked unavailable")
 		}
 		from := now
-		for w := look(both); len(a.RemovableLocalMembers(w, now)) == 0; w = look(both) {
+		for w := observe(both); len(a.RemovableLocalMembers(w, now)) == 0; w = observe(both) {
 			if now.Sub(from) > time.Hour {
 				t.Fatal("the probation of the remote site never ends")
 			}
@@ -158,14 +158,14 @@ func TestRemoteAckState_ProbationGrowsWithOutages(t *testing.T) {
 		t.Errorf("unexpected probation periods: %v", trials)
 	}
 	for range 36000 {
-		look(both)
+		observe(both)
 	}
-	look(cut)
+	observe(cut)
 	for range 15 {
-		look(cut)
+		observe(cut)
 	}
 	from := now
-	for w := look(both); len(a.RemovableLocalMembers(w, now)) == 0; w = look(both) {
+	for w := observe(both); len(a.RemovableLocalMembers(w, now)) == 0; w = observe(both) {
 	}
 	if got := now.Sub(from).Round(time.Second); got != trials[0] {
 		t.Errorf("got probation %s after an hour without outages, want the initial value", got)

@@ -164,7 +164,7 @@ func ParseTransaction(text string) (Set, error) {
 	return b.build(), nil
 }
 
-// parseMariaDBGTID is a single MariaDB GTID.
+// mariadbGTID is a single MariaDB GTID.
 type mariadbGTID struct {
 	from source
 	seq  uint64

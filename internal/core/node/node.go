@@ -173,7 +173,7 @@ type TickResult struct {
 // this host, and the values to publish.
 func (n *Node) Tick(s TickInput) TickResult {
 	now := s.Now
-	var look TickResult
+	var result TickResult
 	in := n.ReconcileInput(s)
 	n.Divergence = n.Divergence.Update(in)
 	n.Foreign = n.Foreign.Update(in)
@@ -181,13 +181,13 @@ func (n *Node) Tick(s TickInput) TickResult {
 	in.Own = n.completeFact(in, s.WallTime)
 	in.Own.Links = n.reachablePeers(now)
 	n.links.allReachable = len(in.Own.Links) == len(n.Settings.Nodes)-1
-	look.Fact = n.factToPublish(in.Own, now)
+	result.Fact = n.factToPublish(in.Own, now)
 	n.maskBlockedPeers(now)
-	look.View = n.viewToPublish(now)
+	result.View = n.viewToPublish(now)
 	n.measureLags(now)
-	look.Heartbeat = n.buildHeartbeat(in.Own)
-	look.Heartbeat.StoreUnavailable = s.StoreUnavailable
-	n.applyOwnHeartbeat(look.Heartbeat, now)
+	result.Heartbeat = n.buildHeartbeat(in.Own)
+	result.Heartbeat.StoreUnavailable = s.StoreUnavailable
+	n.applyOwnHeartbeat(result.Heartbeat, now)
 	n.checkpoint = n.checkpoint.update(n, now)
 
 	w := n.DecisionInput(s)
@@ -209,24 +209,24 @@ func (n *Node) Tick(s TickInput) TickResult {
 	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
 	n.ForgetCuts(n.Plan)
-	look.World, look.Outcome, look.Input, look.Plan = w, n.Outcome, in, n.Plan
+	result.World, result.Outcome, result.Input, result.Plan = w, n.Outcome, in, n.Plan
 
-	look.WakeAt = earliest(now.Add(n.Settings.PollInterval()), n.Outcome.WakeAt)
-	look.WakeAt = earliest(look.WakeAt, n.Plan.WakeAt)
-	look.WakeAt = earliest(look.WakeAt, n.coalesceUntil(now))
+	result.WakeAt = earliest(now.Add(n.Settings.PollInterval()), n.Outcome.WakeAt)
+	result.WakeAt = earliest(result.WakeAt, n.Plan.WakeAt)
+	result.WakeAt = earliest(result.WakeAt, n.coalesceUntil(now))
 	inquiry, next := n.nextExpiryQuery(s.Vote, now)
-	look.ExpiryQuery, look.WakeAt = inquiry, earliest(look.WakeAt, next)
+	result.ExpiryQuery, result.WakeAt = inquiry, earliest(result.WakeAt, next)
 	if s.Lease.IsValid(n.Cache.Record.Epoch, now) {
-		look.WakeAt = earliest(look.WakeAt, s.Lease.Until)
+		result.WakeAt = earliest(result.WakeAt, s.Lease.Until)
 		if doubt := w.VoterTimeoutAt(); doubt != 0 {
-			look.PollStore = now >= doubt && s.StoreRespondedAt < doubt
-			look.WakeAt = earliest(look.WakeAt, max(doubt, now.Add(n.Settings.Lease/16)))
+			result.PollStore = now >= doubt && s.StoreRespondedAt < doubt
+			result.WakeAt = earliest(result.WakeAt, max(doubt, now.Add(n.Settings.Lease/16)))
 		}
 		if at := w.StoreFallbackAt(); at > now {
-			look.WakeAt = earliest(look.WakeAt, at)
+			result.WakeAt = earliest(result.WakeAt, at)
 		}
 	}
-	return look
+	return result
 }
 
 func earliest(a, b cluster.Instant) cluster.Instant {

@@ -23,7 +23,7 @@ func TestUpdateConditions_ObserveMode(t *testing.T) {
 		Quorums: []cluster.AckQuorum{{Epoch: 3, Primary: "db1", K: 1}}}
 	n.Server = cluster.ServerFact{State: cluster.ServerUp, BinLog: true, LogUpdates: true,
 		Replica: cluster.ReplicaFact{SemiSync: true}}
-	look := func(at int64) []cluster.Condition {
+	conditionsAt := func(at int64) []cluster.Condition {
 		n.UpdateConditions(n.OwnFact())
 		return n.Conditions.sorted(time.Unix(at, 0))
 	}
@@ -34,15 +34,15 @@ func TestUpdateConditions_ObserveMode(t *testing.T) {
 		return names
 	}
 
-	first := look(1000)
+	first := conditionsAt(1000)
 	if got := reasons(first); !slices.Equal(got, []cluster.Reason{cluster.SemiSyncForeignReplica, cluster.MultipleWritable}) {
 		t.Errorf("got %v", got)
 	}
-	if again := look(2000); !slices.Equal(again, first) {
+	if again := conditionsAt(2000); !slices.Equal(again, first) {
 		t.Errorf("the conditions changed without cause from %v to %v", first, again)
 	}
 	n.Server.ReadOnly, n.Server.Replica.SemiSync = true, false
-	if left := look(3000); len(left) > 0 {
+	if left := conditionsAt(3000); len(left) > 0 {
 		t.Errorf("got %v", left)
 	}
 }

@@ -44,14 +44,14 @@ func (p *busyPrimary) tick(boot string, held int) TickResult {
 	p.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, ReadCount: p.Server.ReadCount + 1, Executed: seqPosition(p.committed),
 		SemiSyncSource: cluster.SemiSyncFact{Enabled: true, Active: true}}, p.now)
 
-	look := p.Tick(TickInput{Now: p.now, RenewalsExtendGate: true, Lease: lease.Lease{Epoch: 2, Until: p.now.Add(time.Second)}})
-	if look.Fact != nil && !p.storeDown {
-		p.Cache.UpdateFact(p.Self, *look.Fact, p.rev, p.now)
+	result := p.Tick(TickInput{Now: p.now, RenewalsExtendGate: true, Lease: lease.Lease{Epoch: 2, Until: p.now.Add(time.Second)}})
+	if result.Fact != nil && !p.storeDown {
+		p.Cache.UpdateFact(p.Self, *result.Fact, p.rev, p.now)
 	}
-	if look.View != nil {
-		p.Cache.UpdateView(p.Self, *look.View, p.rev, p.now)
+	if result.View != nil {
+		p.Cache.UpdateView(p.Self, *result.View, p.rev, p.now)
 	}
-	return look
+	return result
 }
 
 func TestOwnEntry_IsAtMostOneHeartbeatOld(t *testing.T) {
@@ -100,23 +100,23 @@ func TestCheckpoint_RebootedMemberMustRefetchWhatItAcknowledged(t *testing.T) {
 func TestCheckpoint_ReplicaJoinsUnderLoad(t *testing.T) {
 	for joining, want := range map[cluster.NodeName]cluster.Reason{"": cluster.AckJoining, "db2": cluster.AckJoined} {
 		p := newBusyPrimary(cluster.AckQuorum{}, joining)
-		var look TickResult
+		var result TickResult
 		for range 6 {
-			look = p.tick("boot1", max(p.committed, 1))
+			result = p.tick("boot1", max(p.committed, 1))
 		}
-		if look.Outcome.Why != want {
-			t.Errorf("joining %q: the outcome is %q, want %q", joining, look.Outcome.Why, want)
+		if result.Outcome.Why != want {
+			t.Errorf("joining %q: the outcome is %q, want %q", joining, result.Outcome.Why, want)
 		}
 	}
 }
 
 func TestAckSet_ReplicaWithLaggingReceiverDoesNotJoin(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{}, "")
-	var look TickResult
+	var result TickResult
 	for range 20 {
-		look = p.tick("boot1", max(p.committed/2, 2500))
+		result = p.tick("boot1", max(p.committed/2, 2500))
 	}
-	if look.Outcome.Next != nil {
-		t.Errorf("db2 lacks half of all transactions, and the record changes: %s", look.Outcome.Detail)
+	if result.Outcome.Next != nil {
+		t.Errorf("db2 lacks half of all transactions, and the record changes: %s", result.Outcome.Detail)
 	}
 }

@@ -51,10 +51,10 @@ func TestDecodeError_CausesNoFailover(t *testing.T) {
 	damaged := errors.New("unexpected end of JSON input")
 	soon, late := testNow.Add(900*time.Millisecond), testNow.Add(10*time.Second)
 	for name, tt := range map[string]struct {
-		key  string
-		why  error
-		look cluster.Instant
-		want cluster.Reason // the expected reason for taking no action
+		key    string
+		why    error
+		tickAt cluster.Instant
+		want   cluster.Reason // the expected reason for taking no action
 	}{
 		"a newer record with an expired lease":                  {RecordKey, newer, late, cluster.NewerSchema},
 		"a corrupt record with an expired lease":                {RecordKey, damaged, late, cluster.NewerSchema},
@@ -67,9 +67,9 @@ func TestDecodeError_CausesNoFailover(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newReplicaNode()
 			n.Cache.SetDecodeError(tt.key, tt.why, 91, testNow.Add(800*time.Millisecond))
-			look := n.tickAt(tt.look)
-			if look.Outcome.Next != nil || look.Outcome.Why != tt.want {
-				t.Errorf("got %s (%s), %+v", look.Outcome.Why, look.Outcome.Detail, look.Outcome.Next)
+			result := n.tickAt(tt.tickAt)
+			if result.Outcome.Next != nil || result.Outcome.Why != tt.want {
+				t.Errorf("got %s (%s), %+v", result.Outcome.Why, result.Outcome.Detail, result.Outcome.Next)
 			}
 		})
 	}

@@ -20,7 +20,7 @@ type Candidate struct {
 	Name cluster.NodeName
 	// Lag is the node's replication lag.
 	Lag time.Duration
-	// CatchUpRefusal is true if the lag is low enough for the node to get additional VIPs. Between
+	// CaughtUp is true if the lag is low enough for the node to get additional VIPs. Between
 	// this limit and the maximum lag, a node keeps the VIPs that it has. Otherwise a node near the
 	// maximum lag would constantly lose and regain them.
 	CaughtUp bool

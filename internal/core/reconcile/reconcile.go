@@ -93,7 +93,7 @@ func CommitsNeedAck(r cluster.Record, s cluster.Settings) bool {
 	return len(r.CurrentAckQuorum().Members) > 0 || r.Joining != "" || s.OnEmptyAckSet == cluster.EmptyAckSetWait
 }
 
-// fetchNodeFact returns the fact of node n, which may be this node.
+// factOf returns the fact of node n, which may be this node.
 func (in Input) factOf(n cluster.NodeName) cluster.Fact {
 	if n == in.Self {
 		return in.Own

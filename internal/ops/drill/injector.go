@@ -27,8 +27,8 @@ const (
 	actionCutNetwork faultAction = "cut-network"
 )
 
-// order is the input of the injector process.
-type order struct {
+// faultSpec is the input of the injector process.
+type faultSpec struct {
 	Action   faultAction   `json:"deed"`
 	Process  proc.ID       `json:"process"` // target process
 	Duration time.Duration `json:"lasts"`
@@ -45,9 +45,9 @@ type order struct {
 const serverStartGrace = time.Minute
 
 // newFaultSpec identifies the target process and returns the input for the injector.
-func (d *drill) newFaultSpec(ctx context.Context) (order, error) {
+func (d *drill) newFaultSpec(ctx context.Context) (faultSpec, error) {
 	own := d.Config.ServerOf(d.Config.Node)
-	o := order{Action: d.fault.action, Duration: d.FaultDuration, Cluster: d.Cluster}
+	o := faultSpec{Action: d.fault.action, Duration: d.FaultDuration, Cluster: d.Cluster}
 	socket := own.Socket
 	switch o.Action {
 	case actionKillServer, actionHangServer:
@@ -68,7 +68,7 @@ func (d *drill) newFaultSpec(ctx context.Context) (order, error) {
 }
 
 // apply injects the fault.
-func (o order) apply() error {
+func (o faultSpec) apply() error {
 	switch o.Action {
 	case actionKillServer:
 		return proc.Signal(o.Process, syscall.SIGKILL)
@@ -82,7 +82,7 @@ func (o order) apply() error {
 
 // revert reverts the fault. It is idempotent, so a caller need not know how far an earlier attempt
 // got.
-func (o order) revert(ctx context.Context) error {
+func (o faultSpec) revert(ctx context.Context) error {
 	switch o.Action {
 	case actionKillServer:
 		return o.startServer(ctx)
@@ -102,7 +102,7 @@ func (o order) revert(ctx context.Context) error {
 }
 
 // startServer waits until the server listens, and starts it if nothing else does.
-func (o order) startServer(ctx context.Context) error {
+func (o faultSpec) startServer(ctx context.Context) error {
 	var failed error
 	for next := time.Now().Add(o.StartGrace); ctx.Err() == nil; {
 		findCtx, cancel := context.WithTimeout(ctx, time.Second)
@@ -139,7 +139,7 @@ type injectorStatus struct {
 	Error    string `json:"error,omitempty"`
 }
 
-// RunInjector is the main function of the injector process. It reads a order and injects the fault.
+// RunInjector is the main function of the injector process. It reads a faultSpec and injects the fault.
 // It reverts the fault when the duration has passed, when its input is closed (as happens when the
 // drill command exits), or on SIGTERM.
 func RunInjector(in io.Reader, out io.Writer) int {
@@ -149,7 +149,7 @@ func RunInjector(in io.Reader, out io.Writer) int {
 	report := func(t injectorStatus) { _ = json.NewEncoder(out).Encode(t) } // the parent process may have exited
 	fail := func(err error) int { report(injectorStatus{Error: err.Error()}); return 1 }
 
-	var o order
+	var o faultSpec
 	lines := bufio.NewReader(in)
 	line, err := lines.ReadBytes('\n')
 	if err == nil {
@@ -182,7 +182,7 @@ func RunInjector(in io.Reader, out io.Writer) int {
 
 // runInInjector starts an injector process and returns when it has reverted the fault. If ctx is
 // done, the injector reverts the fault immediately, and runInInjector waits for that.
-func (o order) runInInjector(ctx context.Context) error {
+func (o faultSpec) runInInjector(ctx context.Context) error {
 	text, err := json.Marshal(o)
 	if err != nil {
 		return err

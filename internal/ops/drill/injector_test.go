@@ -36,8 +36,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// startFakeServer starts a fake server and returns a order that targets it.
-func startFakeServer(t *testing.T, d faultAction) order {
+// startFakeServer starts a fake server and returns a faultSpec that targets it.
+func startFakeServer(t *testing.T, d faultAction) faultSpec {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
 	self, err := os.Executable()
@@ -50,7 +50,7 @@ func startFakeServer(t *testing.T, d faultAction) order {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = start.Process.Kill(); _ = start.Wait() })
-	o := order{Action: d, Duration: time.Hour, Socket: socket,
+	o := faultSpec{Action: d, Duration: time.Hour, Socket: socket,
 		Start: []string{"sh", "-c", serveVar + "=" + socket + " setsid " + self + " >/dev/null 2>&1 &"}}
 	waitUntil(t, "the server listens", func() bool { o.Process, err = proc.FindBySocket(t.Context(), socket); return err == nil })
 	return o

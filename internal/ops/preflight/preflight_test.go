@@ -208,7 +208,7 @@ func TestCheck_MisconfiguredMariaDB(t *testing.T) {
 			want: []string{
 				"warning: server of db1: its binary log format is MIXED, which can give different results on different servers and cannot be rewound (SELECT @@global.binlog_format); SET GLOBAL binlog_format = ROW, and add the setting to its option file",
 				"warning: server of db1: a power loss can lose transactions that it has acknowledged (sync_binlog=0); if the primary then fails, they are lost permanently (SELECT @@global.sync_binlog); SET GLOBAL sync_binlog = 1, and add the setting to its option file",
-				"warning: server of db1: a power loss can lose transactions that it has acknowledged (innodb_flush_log_at_trx_commit=2); if the primary then fails, they are lost permanently (SELECT @@global.innodb_flush_log_at_trx_commit); SET GLOBAL innodb_flush_log_at_trx_commit = 1, and add the setting to its option file",
+				"warning: server of db1: a power loss can lose transactions that it has acknowledged (innodb_flush_log_at_trx_commit=2); if the primary then fails, they are lost permanently (SELECT @@global.innodb_flush_log_at_trx_commit); SET GLOBAL innodb_flush_log_at_trx_commit = 3, and add the setting to its option file",
 			}, starts: true},
 	} {
 		t.Run(name, func(t *testing.T) {
