@@ -179,12 +179,12 @@ type RequestStatus string
 
 // The states of a request. Done, Failed and Refused are final.
 const (
-	Pending  RequestStatus = "pending"  // in the store, not processed yet
-	Accepted RequestStatus = "accepted" // the request has changed the record
-	Done     RequestStatus = "done"
-	Failed   RequestStatus = "failed"  // accepted, but did not succeed
-	Refused  RequestStatus = "refused" // rejected; nothing has changed
-	Waits    RequestStatus = "planned" // scheduled for later, see GET /v1/planned
+	Pending   RequestStatus = "pending"  // in the store, not processed yet
+	Accepted  RequestStatus = "accepted" // the request has changed the record
+	Done      RequestStatus = "done"
+	Failed    RequestStatus = "failed"  // accepted, but did not succeed
+	Refused   RequestStatus = "refused" // rejected; nothing has changed
+	Scheduled RequestStatus = "planned" // scheduled for later, see GET /v1/planned
 )
 
 // IsFinal reports whether the status can no longer change.

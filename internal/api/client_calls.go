@@ -96,8 +96,8 @@ func (c *Client) Inventory(ctx context.Context) ([]Item, error) {
 	return get[[]Item](ctx, c, "/v1/inventory")
 }
 
-// LostReport lists the reports of lost transactions on the agent's host, newest first.
-func (c *Client) LostReport(ctx context.Context) ([]LostReport, error) {
+// LostReports lists the reports of lost transactions on the agent's host, newest first.
+func (c *Client) LostReports(ctx context.Context) ([]LostReport, error) {
 	return get[[]LostReport](ctx, c, "/v1/lost")
 }
 

@@ -45,14 +45,14 @@ func BuildInventory(s Snapshot) []Item {
 	st, all := NewStatus(s), []Item{}
 	for _, r := range st.Nodes {
 		all = append(all, Item{Cluster: st.Cluster, Item: itemHost, Name: string(r.Name), Kind: string(r.Role),
-			Role: string(r.Part), Address: formatAddr(s.Addresses.Hosts[r.Name]), Site: r.Site,
+			Role: string(r.RuntimeRole), Address: formatAddr(s.Addresses.Hosts[r.Name]), Site: r.Site,
 			Server: r.Flavor, ServerVersion: r.ServerVersion, BatonVersion: r.Build})
 	}
 
 	holders := map[string]string{}
 	for _, r := range st.Nodes {
 		for _, a := range slices.Concat(r.Addresses, r.Readers) {
-			if r.Part != RoleUnreachable {
+			if r.RuntimeRole != RoleUnreachable {
 				holders[a] = string(r.Name)
 			}
 		}

@@ -46,5 +46,5 @@ func (r NodeStatus) LagText() string {
 
 // CanLag reports whether the node is a data node other than the primary, so that a missing lag means unknown.
 func (r NodeStatus) CanLag() bool {
-	return r.Role == cluster.DataRole && r.Part != RolePrimary && r.Part != RolePromoting
+	return r.Role == cluster.DataRole && r.RuntimeRole != RolePrimary && r.RuntimeRole != RolePromoting
 }

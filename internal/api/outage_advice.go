@@ -85,7 +85,7 @@ func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clien
 		return
 	}
 	if t := timeline.ComputeStats(past, firstAckDelay); t.Median.Duration() > slowAck {
-		a.add(t.Median.Duration(), "the first commits", "a new primary served for %s before a replica acknowledged its first transaction (worst %s): check in `baton history` how long the replicas took to reconnect", timeline.FormatDuration(t.Median.Duration()), timeline.FormatDuration(t.Worst.Duration()))
+		a.add(t.Median.Duration(), "the first commits", "a new primary served for %s before a replica acknowledged its first transaction (worst %s): check in `baton history EPOCH --verbose` how long the replicas took to reconnect", timeline.FormatDuration(t.Median.Duration()), timeline.FormatDuration(t.Worst.Duration()))
 	}
 	if h, ok := clientPath.host(b.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {
 		if wait := time.Duration(*h.ServerLimits.AckWait) * time.Microsecond; wait > slowAck {
@@ -102,7 +102,7 @@ func (a *advisor) checkEndpoints(b OutageEstimate) {
 		}
 		if r.UpdateTime.Worst.Duration() > slowEndpoint {
 			a.add(r.UpdateTime.Worst.Duration(), "clients that use "+r.Name,
-				"updating %s took up to %s: check in `baton history` what it waited for", r.Name,
+				"updating %s took up to %s: check in `baton history EPOCH --verbose` what it waited for", r.Name,
 				r.UpdateTime.Worst.Duration().Round(time.Millisecond))
 		} else if c := r.Calls; c != nil {
 			if median := time.Duration(c.Set.Median) * time.Microsecond; median > slowEndpoint {

@@ -103,17 +103,17 @@ const (
 
 // NodeStatus is the status of one node.
 type NodeStatus struct {
-	Name   cluster.NodeName    `json:"name"`
-	Role   cluster.Role        `json:"role"`
-	Site   string              `json:"site,omitempty"`
-	Part   RuntimeRole         `json:"part"`
-	Server cluster.ServerState `json:"server,omitempty"`
+	Name        cluster.NodeName    `json:"name"`
+	Role        cluster.Role        `json:"role"`
+	Site        string              `json:"site,omitempty"`
+	RuntimeRole RuntimeRole         `json:"part"`
+	Server      cluster.ServerState `json:"server,omitempty"`
 	// ServerVersion and Flavor are the values that the server reports.
 	ServerVersion string `json:"server_version,omitempty"`
 	Flavor        string `json:"flavor,omitempty"`
 	ReadOnly      bool   `json:"read_only"`
 
-	Follows   string `json:"follows,omitempty"` // replication source: a node, or host:port outside the cluster
+	Source    string `json:"follows,omitempty"` // replication source: a node, or host:port outside the cluster
 	Receiving bool   `json:"receiving,omitempty"`
 	ReplError string `json:"replication_error,omitempty"`
 	// Behind is the number of the primary's transactions that the node has not applied. It is
@@ -174,7 +174,7 @@ func NewStatus(s Snapshot) Status {
 	}
 	for _, n := range s.Settings.Nodes {
 		row := newNodeStatus(s, n)
-		if row.Part != RoleUnreachable {
+		if row.RuntimeRole != RoleUnreachable {
 			st.Online++
 		}
 		st.Nodes = append(st.Nodes, row)
@@ -219,7 +219,7 @@ func leaseStatus(s Snapshot) LeaseStatus {
 }
 
 func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
-	row := NodeStatus{Name: n.Name, Role: n.Role, Site: n.Site, Part: RoleUnreachable}
+	row := NodeStatus{Name: n.Name, Role: n.Role, Site: n.Site, RuntimeRole: RoleUnreachable}
 	seen, ok := s.Facts[n.Name]
 	if !ok {
 		return row
@@ -229,7 +229,7 @@ func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
 	row.ConfigDiffers = f.ConfigHash != s.Facts[s.Node].Value.ConfigHash
 	row.Server, row.ServerVersion, row.Flavor, row.ReadOnly = f.Server.State, f.Server.Version,
 		f.Server.Flavor, f.Server.ReadOnly
-	row.Follows = cmp.Or(string(f.Server.Replica.Source), f.Server.Replica.Foreign)
+	row.Source = cmp.Or(string(f.Server.Replica.Source), f.Server.Replica.Foreign)
 	row.Receiving, row.ReplError = f.Server.Replica.Receiving, f.Server.Replica.Error
 	row.Acks = slices.Contains(s.Record.CurrentAckQuorum().Members, n.Name)
 	row.Gate, row.Serving, row.Fenced, row.Addresses = f.Gate, f.ServingEpoch, f.FencedEpoch, f.Addresses
@@ -237,7 +237,7 @@ func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
 	row.Held, row.Errant, row.Lost, row.Conditions = f.HoldReason, f.Errant.String(), f.ErrantReport.String(), f.Conditions
 	row.PlannedSteps, row.MissingPrerequisites, row.Preheated = f.PlannedSteps, f.MissingPrerequisites, f.PreheatResult
 	row.setLag(s.lagOf(n.Name))
-	row.Part = runtimeRoleOf(s, n, seen)
+	row.RuntimeRole = runtimeRoleOf(s, n, seen)
 	for _, o := range slices.Sorted(maps.Keys(s.Views)) {
 		if s.Views[o].Value.Nodes[n.Name].Server.State == cluster.HealthDown {
 			row.Unreachable = append(row.Unreachable, o)
@@ -324,12 +324,12 @@ func (s Status) IsSettled() bool {
 		return false
 	}
 	return !slices.ContainsFunc(s.Nodes, func(r NodeStatus) bool {
-		switch r.Part {
+		switch r.RuntimeRole {
 		case RolePrimary, RoleWitness:
 			return false
 		case RoleReplica:
 			return !r.Receiving && !observed
 		}
-		return !observed || r.Part == RoleUnreachable
+		return !observed || r.RuntimeRole == RoleUnreachable
 	})
 }

@@ -14,7 +14,7 @@ func TestStatus_RuntimeRoles(t *testing.T) {
 	parts := func(s api.Snapshot) map[cluster.NodeName]api.RuntimeRole {
 		got := map[cluster.NodeName]api.RuntimeRole{}
 		for _, r := range api.NewStatus(s).Nodes {
-			got[r.Name] = r.Part
+			got[r.Name] = r.RuntimeRole
 		}
 		return got
 	}
@@ -114,16 +114,16 @@ func TestStatus_IsSettled(t *testing.T) {
 	}{
 		"healthy cluster":                       {shop, true},
 		"an election":                           {api.NewStatus(apitest.BrokenCluster()), false},
-		"a server without a replication source": {with(func(s *api.Status) { s.Nodes[1].Part = api.RoleStandalone }), false},
+		"a server without a replication source": {with(func(s *api.Status) { s.Nodes[1].RuntimeRole = api.RoleStandalone }), false},
 		"a replica that is not receiving":       {with(func(s *api.Status) { s.Nodes[1].Receiving = false }), false},
 		"a rejoin in progress":                  {with(func(s *api.Status) { s.Rejoin = &api.RejoinStatus{} }), false},
 		"a member of the store is missing":      {with(func(s *api.Status) { s.Store.Members, s.Store.Healthy = 3, 2 }), false},
 		"the store is unreachable":              {with(func(s *api.Status) { s.Store.Unreachable = true }), false},
 		"observe mode": {with(func(s *api.Status) {
-			s.HasRecord, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.RoleStandalone
+			s.HasRecord, s.Phase, s.Mode, s.Nodes[0].RuntimeRole = false, "", cluster.ModeObserve, api.RoleStandalone
 		}), true},
 		"observe mode with an unreachable agent": {with(func(s *api.Status) {
-			s.HasRecord, s.Phase, s.Mode, s.Nodes[0].Part = false, "", cluster.ModeObserve, api.RoleUnreachable
+			s.HasRecord, s.Phase, s.Mode, s.Nodes[0].RuntimeRole = false, "", cluster.ModeObserve, api.RoleUnreachable
 		}), false},
 		"no record yet": {with(func(s *api.Status) { s.HasRecord, s.Phase = false, "" }), false},
 	} {

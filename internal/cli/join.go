@@ -151,7 +151,7 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 		*replace = false
 		e.progress.set(rejoinStep(st))
 		return reclonePrefix + OrDash(st.Rejoin.Progress), nil
-	case *replace && row.Part != api.RoleUnreachable && row.Server == cluster.ServerUp:
+	case *replace && row.RuntimeRole != api.RoleUnreachable && row.Server == cluster.ServerUp:
 		op := api.OperationRequest{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}
 		if plan, err := c.PlanRejoin(ctx, op); err != nil || plan.Refused != "" {
 			return "the server's data cannot be replaced yet: " + OrDash(plan.Refused), nil
@@ -166,7 +166,7 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 		return "", exitErrorf(exitFailed, "%s has joined the cluster but is not replicating: %s (docs/recover.md)", n, Printable(row.Held))
 	case row.ReplError != "":
 		return "replication does not work yet: " + row.ReplError, nil
-	case row.Part != api.RoleReplica || !row.Receiving || row.Behind == nil:
+	case row.RuntimeRole != api.RoleReplica || !row.Receiving || row.Behind == nil:
 		return "the server is starting to replicate from " + OrDash(string(st.Primary)), nil
 	case *row.Behind > maxCaughtUpLag:
 		return "the server is catching up", nil

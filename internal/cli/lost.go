@@ -46,7 +46,7 @@ The rows are compared with the primary once, soon after the transactions are fou
 			if len(args) == 1 {
 				return c.DownloadLostReport(ctx, args[0], e.JSON(), e.Out)
 			}
-			all, err := c.LostReport(ctx)
+			all, err := c.LostReports(ctx)
 			if err != nil {
 				return err
 			}

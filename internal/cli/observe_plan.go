@@ -80,7 +80,7 @@ func rejectedLines(p api.SwitchPlan) []labeledLine {
 func (e *Env) printPlannedSteps(b *strings.Builder, st api.Status) {
 	var lines []string
 	for _, r := range st.Nodes {
-		if r.Part == api.RoleUnreachable {
+		if r.RuntimeRole == api.RoleUnreachable {
 			continue
 		}
 		for i, step := range r.PlannedSteps {

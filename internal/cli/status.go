@@ -239,10 +239,10 @@ func printNodeTable(b *strings.Builder, st api.Status) {
 	for _, r := range st.Nodes {
 		columns := []string{serverText(r), replicationSourceText(r), lagColumns(r), ackText(st, r),
 			OrDash(r.Gate), OrDash(addressesText(r))}
-		if r.Part == api.RoleUnreachable { // its last report may be outdated
+		if r.RuntimeRole == api.RoleUnreachable { // its last report may be outdated
 			columns = []string{"?", "?", "?", "?", ackText(st, r), "?", "?"}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, r.Part, OrDash(r.Site), strings.Join(columns, "\t"), agentText(r))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, r.RuntimeRole, OrDash(r.Site), strings.Join(columns, "\t"), agentText(r))
 	}
 	w.Flush() // writing to a strings.Builder cannot fail
 }
@@ -305,14 +305,14 @@ func serverText(r api.NodeStatus) string {
 
 func replicationSourceText(r api.NodeStatus) string {
 	switch {
-	case r.Follows == "":
+	case r.Source == "":
 		return "-"
 	case r.ReplError != "":
-		return OrDash(r.Follows) + ", broken"
+		return OrDash(r.Source) + ", broken"
 	case !r.Receiving:
-		return OrDash(r.Follows) + ", not receiving"
+		return OrDash(r.Source) + ", not receiving"
 	}
-	return OrDash(r.Follows)
+	return OrDash(r.Source)
 }
 
 // lagColumns returns the columns TX BEHIND and LAG.
@@ -356,11 +356,13 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 			}
 		}
 
-		if r.Part == api.RoleUnreachable {
+		if r.RuntimeRole == api.RoleUnreachable {
 			add("", "its agent does not respond")
 		}
 		if r.Mode == cluster.ModeObserve && slices.ContainsFunc(st.Nodes,
-			func(o api.NodeStatus) bool { return o.Mode == cluster.ModeActive && o.Part != api.RoleUnreachable }) {
+			func(o api.NodeStatus) bool {
+				return o.Mode == cluster.ModeActive && o.RuntimeRole != api.RoleUnreachable
+			}) {
 			add("", "its agent is in observe mode (mode: observe): the node is never promoted, and its acknowledgements do not count")
 		}
 		for _, lack := range r.MissingPrerequisites {

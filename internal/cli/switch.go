@@ -119,7 +119,7 @@ func (e *Env) runRequest(ctx context.Context, c *api.Client, a api.OperationRequ
 	if err != nil {
 		return state, err
 	}
-	if p.wait && state.Status != api.Waits {
+	if p.wait && state.Status != api.Scheduled {
 		waiting, cancel := context.WithTimeout(ctx, p.timeout)
 		defer cancel()
 		if state, err = c.Await(waiting, state.ID); err != nil {
@@ -165,7 +165,7 @@ func (e *Env) printRequestResult(s api.RequestState, kind cluster.RequestKind) e
 	}
 	var line string
 	switch {
-	case s.Status == api.Waits:
+	case s.Status == api.Scheduled:
 		line = fmt.Sprintf("%s is scheduled %s; cancel it with `baton planned cancel %s`", kind, s.Detail, s.ID)
 	case s.Status != api.Done:
 		line = fmt.Sprintf("%s is %s", s.ID, s.Status)

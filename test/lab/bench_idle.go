@@ -76,7 +76,7 @@ func (l *Lab) BenchIdle(ctx context.Context, runs int, span time.Duration, loade
 	}
 	var all []AgentUsage
 	for _, r := range st.Nodes {
-		all = append(all, AgentUsage{Node: string(r.Name), Role: string(r.Part), Profile: l.Profile, Load: loaded,
+		all = append(all, AgentUsage{Node: string(r.Name), Role: string(r.RuntimeRole), Profile: l.Profile, Load: loaded,
 			Machine: machine})
 	}
 	for run := range runs {

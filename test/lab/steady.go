@@ -83,8 +83,8 @@ func checkStatusSteady(st api.Status, nodes []string) error {
 	}
 
 	for _, r := range st.Nodes {
-		if !slices.Contains([]api.RuntimeRole{api.RolePrimary, api.RoleReplica, api.RoleWitness}, r.Part) {
-			return fmt.Errorf("%s is %s %s", r.Name, r.Part, r.Held)
+		if !slices.Contains([]api.RuntimeRole{api.RolePrimary, api.RoleReplica, api.RoleWitness}, r.RuntimeRole) {
+			return fmt.Errorf("%s is %s %s", r.Name, r.RuntimeRole, r.Held)
 		}
 	}
 	return nil

@@ -24,7 +24,7 @@ func (m *Manager) changeNodes(ctx context.Context, by, why string, removed []clu
 func (m *Manager) unresponsiveNodes() (names []cluster.NodeName) {
 	snap, _ := m.opts.Snapshot()
 	for _, row := range api.NewStatus(snap).Nodes {
-		if row.Part == api.RoleUnreachable && row.Name != m.opts.Config.Node {
+		if row.RuntimeRole == api.RoleUnreachable && row.Name != m.opts.Config.Node {
 			names = append(names, row.Name)
 		}
 	}
@@ -47,7 +47,7 @@ func (m *Manager) pendingSettingsRollout(ctx context.Context) string {
 		others = append(others, m.opts.Config.Node)
 	}
 	for _, row := range api.NewStatus(snap).Nodes {
-		if row.ConfigDiffers && row.Part != api.RoleUnreachable {
+		if row.ConfigDiffers && row.RuntimeRole != api.RoleUnreachable {
 			others = append(others, row.Name)
 		}
 	}

@@ -56,7 +56,7 @@ func (s *Server) scheduleRequest(ctx context.Context, q cluster.Request, op api.
 	if err != nil {
 		return api.RequestState{}, true, storeUnavailableError(err)
 	}
-	return api.RequestState{ID: q.ID, Kind: q.Kind, Status: api.Waits, Detail: "at " + op.At}, true, nil
+	return api.RequestState{ID: q.ID, Kind: q.Kind, Status: api.Scheduled, Detail: "at " + op.At}, true, nil
 }
 
 func (s *Server) listScheduled(ctx context.Context) ([]api.ScheduledRequest, error) {

@@ -17,7 +17,7 @@ func TestSchedule_SubmitsRequestWhenDue(t *testing.T) {
 	plan := func(after time.Duration) api.RequestState {
 		t.Helper()
 		state, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db2", Why: "patch", At: timeAfter(after)})
-		if err != nil || state.Status != api.Waits {
+		if err != nil || state.Status != api.Scheduled {
 			t.Fatalf("schedule a switchover: %+v, %v", state, err)
 		}
 		return state

@@ -127,7 +127,7 @@ func (s *site) buildClusterView(role auth.Role) clusterView {
 		}
 	}
 
-	switch serves := len(v.Primary) == 1 && v.Primary[0].Part == api.RolePrimary; {
+	switch serves := len(v.Primary) == 1 && v.Primary[0].RuntimeRole == api.RolePrimary; {
 	case v.Phase == cluster.PhaseSteady && serves && !v.Store.Unreachable:
 		v.Tone = "well"
 	case v.Phase == cluster.PhaseSteady && v.HasRecord:

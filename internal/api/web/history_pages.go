@@ -85,7 +85,7 @@ func (s *site) showOutageEstimate(w http.ResponseWriter, r *http.Request, v *pag
 
 // showLostReports lists the reports of transactions that only this host's server had.
 func (s *site) showLostReports(w http.ResponseWriter, r *http.Request, v *pageContext) error {
-	all, err := v.client.LostReport(r.Context())
+	all, err := v.client.LostReports(r.Context())
 	if err != nil {
 		return err
 	}

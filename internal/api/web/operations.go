@@ -127,7 +127,7 @@ func (s *site) submitOperation(w http.ResponseWriter, r *http.Request, v *pageCo
 	if err != nil {
 		return err
 	}
-	if state.Status == api.Waits {
+	if state.Status == api.Scheduled {
 		redirectRelative(w, "actions")
 		return nil
 	}

@@ -179,13 +179,13 @@ func stepsBetween(a, b api.Status) []ProgressStep {
 			}
 		}
 		was := a.Nodes[i]
-		addIf(was.Part != api.RoleUnreachable && now.Part == api.RoleUnreachable, "its agent stopped responding", "")
-		addIf(was.Part == api.RoleUnreachable && now.Part != api.RoleUnreachable, "its agent responds again", "")
+		addIf(was.RuntimeRole != api.RoleUnreachable && now.RuntimeRole == api.RoleUnreachable, "its agent stopped responding", "")
+		addIf(was.RuntimeRole == api.RoleUnreachable && now.RuntimeRole != api.RoleUnreachable, "its agent responds again", "")
 		addIf(was.Server != now.Server, "its server is %s", string(now.Server))
 		addIf(was.Gate != now.Gate, "its gate for clients: %s", gateText(now.Gate))
 		addIf(!was.ReadOnly && now.ReadOnly, "its server is read-only", "")
 		addIf(was.ReadOnly && !now.ReadOnly, "its server is writable", "")
-		addIf(was.Follows != now.Follows && now.Follows != "", "replicates from %s", now.Follows)
+		addIf(was.Source != now.Source && now.Source != "", "replicates from %s", now.Source)
 		removed, added := difference(was.Addresses, now.Addresses), difference(now.Addresses, was.Addresses)
 		addIf(len(removed) > 0, "releases %s", strings.Join(removed, ", "))
 		addIf(len(added) > 0, "binds %s", strings.Join(added, ", "))

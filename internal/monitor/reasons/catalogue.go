@@ -46,9 +46,9 @@ type Chapter struct {
 func Chapters() []Chapter {
 	return []Chapter{
 		{"Why a primary was replaced", "The reason for a new epoch, shown in the history and in `baton status`.", failoverEntries()},
-		{"Failover and switchover steps, and other changes of the record", "Each appears as one line in the history.", recordChangeEntries()},
+		{"Failover and switchover steps, and other changes of the record", "Each appears as one line in `baton history EPOCH --verbose`.", recordChangeEntries()},
 		{"Why Baton takes no action", "There is a problem or an operation in progress, and Baton waits. `baton status` shows the reason.", waitEntries()},
-		{"Why a node was rejected or chosen", "The history records one of these reasons for every node; `baton switchover --dry-run` shows them in advance.", candidateEntries()},
+		{"Why a node was rejected or chosen", "`baton history EPOCH --verbose` shows one of these reasons for every node; `baton switchover --dry-run` shows them in advance.", candidateEntries()},
 		{"Result of a back-fill", "After an asynchronous epoch, Baton fetches the transactions that only the failed server's binlog contains. `baton history EPOCH` shows the result.", backFillEntries()},
 		{"Why a failover is at risk or not possible", "Reasons for the failover readiness shown in `baton status`. Reasons from the other chapters can appear there too.", readinessEntries()},
 		{"Conditions", "Problems on a host. `baton status` shows each one until it is resolved.", conditionEntries()},

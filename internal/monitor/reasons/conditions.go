@@ -215,7 +215,7 @@ func conditionEntries() []Entry {
 		{cluster.HookFailed, Warning, "A hook on this node has failed.",
 			"A command in hooks: failed at its last run, could not be started, or timed out and was killed. The detail gives its name, the time and its output, with passwords removed.",
 			"Continues. Only a switchover waits for hooks, and only for those before the handoff that have wait or veto. The hook runs again at its next event, and the condition ends when it succeeds.",
-			"Correct the command or raise its time limit; `baton history` shows each run. Perform the hook's task for that switch manually."},
+			"Correct the command or raise its time limit; `baton history EPOCH --verbose` shows each run. Perform the hook's task for that switch manually."},
 		{cluster.EventsUnknown, Notice, "It is unknown whether some scheduled events should be enabled.",
 			"The events in the detail are disabled on the new primary, and the previous primary had not recorded their state.",
 			"Leaves them disabled. Events that were recorded as enabled have been enabled.",

@@ -90,7 +90,7 @@ When something is wrong and you do not know where to begin:
 
 1. ` + "`baton status`" + ` on any node: the primary, the phase, and the active conditions.
 2. ` + "`baton explain`" + `: why Baton takes no action, what a failover would do now, and what would be at risk.
-3. ` + "`baton history`" + `, then ` + "`baton history EPOCH`" + `: what happened when, on which node.
+3. ` + "`baton history`" + `, then ` + "`baton history EPOCH --verbose`" + `: what happened when, on which node.
 4. ` + "`journalctl -u baton`" + ` on the affected node.
 
 Never make a server writable by hand, and never open Baton's firewall table by hand: both defeat the

@@ -16,7 +16,7 @@ Baton 做出的每个决定，以及没有采取动作的每种情况，都有�
 
 1. 在任意节点上执行 ` + "`baton status`" + `：谁是主库，处于哪个阶段，有哪些异常。
 2. ` + "`baton explain`" + `：为什么没有动作，现在做故障切换会怎样，有什么风险。
-3. ` + "`baton history`，然后 `baton history EPOCH`" + `：什么时候、在哪个节点上发生了什么。
+3. ` + "`baton history`，然后 `baton history EPOCH --verbose`" + `：什么时候、在哪个节点上发生了什么。
 4. 在相关节点上执行 ` + "`journalctl -u baton`" + `。
 
 绝对不要手工把数据库改为可写，也不要手工打开 Baton 的防火墙规则表：这两种做法都会破坏防止双主的保护。

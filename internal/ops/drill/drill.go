@@ -193,9 +193,9 @@ func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
 func describeUnsettled(st api.Status) string {
 	text := st.Headline()
 	for _, n := range st.Nodes {
-		follows := n.Part == api.RoleReplica && n.Receiving
-		if !follows && n.Part != api.RolePrimary && n.Part != api.RoleWitness {
-			text += fmt.Sprintf(", %s is %s", n.Name, n.Part)
+		follows := n.RuntimeRole == api.RoleReplica && n.Receiving
+		if !follows && n.RuntimeRole != api.RolePrimary && n.RuntimeRole != api.RoleWitness {
+			text += fmt.Sprintf(", %s is %s", n.Name, n.RuntimeRole)
 		}
 	}
 	return text

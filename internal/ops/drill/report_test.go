@@ -57,7 +57,7 @@ func TestPieces_PositionsOutagesOnBar(t *testing.T) {
 
 func TestDescribeUnsettled_NamesHeldNode(t *testing.T) {
 	got := describeUnsettled(api.Status{HasRecord: true, Phase: cluster.PhaseSteady, Primary: "db1", Nodes: []api.NodeStatus{
-		{Name: "db1", Part: api.RolePrimary}, {Name: "db2", Part: api.RoleHeld}, {Name: "db3", Part: api.RoleReplica, Receiving: true}}})
+		{Name: "db1", RuntimeRole: api.RolePrimary}, {Name: "db2", RuntimeRole: api.RoleHeld}, {Name: "db3", RuntimeRole: api.RoleReplica, Receiving: true}}})
 	if got != "steady, primary db1, db2 is held" {
 		t.Errorf("got %s", got)
 	}
