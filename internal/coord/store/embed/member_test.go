@@ -386,6 +386,12 @@ func TestStart_CorruptWALReturnsError(t *testing.T) {
 	} else if !strings.Contains(err.Error(), o.DataDir) {
 		t.Errorf("the error does not name the data directory: %v", err)
 	}
+
+	// After the failed start, an etcd goroutine may still create a WAL file, which would make the
+	// cleanup of the temporary directory fail. It cannot do so once the path is gone.
+	if err := os.Rename(o.DataDir, o.DataDir+".corrupt"); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestClose_LeaksNoGoroutines(t *testing.T) {
