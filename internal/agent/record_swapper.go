@@ -17,7 +17,9 @@ type swapRequest struct {
 	next     cluster.Record
 	newLease *cluster.Lease // value to write to the lease key; nil if none
 	done     []string       // the requests that this swap completes
-	outcome  decide.Outcome
+	// requestRev is the required revision of the request that starts a handoff; 0 for other swaps.
+	requestRev cluster.Revision
+	outcome    decide.Outcome
 }
 
 // recordSwapper writes decided records to the store, one compare-and-swap at a time. Losing a swap
@@ -65,7 +67,8 @@ func (p *recordSwapper) try(ctx context.Context, out decide.Outcome, w decide.Wo
 		if out.Next == nil {
 			return
 		}
-		s := swapRequest{prev: w.RecordRev, leaseRev: out.LeaseRev, next: *out.Next, done: out.Done, outcome: out}
+		s := swapRequest{prev: w.RecordRev, leaseRev: out.LeaseRev, next: *out.Next, done: out.Done, outcome: out,
+			requestRev: handoffRequestRevision(out, w)}
 		s.next.By, s.next.Since = p.self, p.wall().UTC().Format(time.RFC3339Nano)
 		if out.ChangesVoters {
 			key, may := p.prepareVoterChange(s.next.Voters, s.prev)
@@ -81,4 +84,18 @@ func (p *recordSwapper) try(ctx context.Context, out decide.Outcome, w decide.Wo
 		}
 		p.onResult(s, rev, err)
 	}()
+}
+
+// handoffRequestRevision returns the revision of the request for which out starts a handoff, or 0.
+// The swap requires that revision, because the request may have been withdrawn since it was read.
+func handoffRequestRevision(out decide.Outcome, w decide.World) cluster.Revision {
+	if out.Next.Phase != cluster.PhaseHandoff || w.Record.Phase == cluster.PhaseHandoff {
+		return 0
+	}
+	for _, q := range w.Requests {
+		if q.Value.ID == out.Next.Request {
+			return q.Rev
+		}
+	}
+	return 0
 }

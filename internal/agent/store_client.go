@@ -179,6 +179,9 @@ func (s *storeClient) swap(ctx context.Context, w swapRequest) (cluster.Revision
 	if w.newLease != nil {
 		return s.SwapRecordAndLease(ctx, w.prev, *w.leaseRev, w.next, *w.newLease)
 	}
+	if w.requestRev != 0 {
+		return s.SwapRecordForRequest(ctx, w.prev, w.leaseRev, w.next, w.next.Request, w.requestRev)
+	}
 	return s.SwapRecord(ctx, w.prev, w.leaseRev, w.next, w.done...)
 }
 

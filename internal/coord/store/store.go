@@ -74,6 +74,13 @@ func (s *Store) SwapRecord(ctx context.Context, prev cluster.Revision, lease *cl
 	return s.swap(ctx, prev, lease, next, nil, done)
 }
 
+// SwapRecordForRequest is like SwapRecord for one request, but also requires that the request is
+// still at revision request. The swap therefore fails if the request has been withdrawn.
+func (s *Store) SwapRecordForRequest(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
+	id string, request cluster.Revision) (cluster.Revision, error) {
+	return s.swap(ctx, prev, lease, next, nil, []string{id}, Guard{s.key(requestsDir, id), request})
+}
+
 // SwapRecordAndLease replaces the record and writes the lease key in one transaction. It is used
 // when the lease voters or the agent that holds the lease change. The lease key must still be at
 // revision lease. Afterwards both keys have the returned revision.
@@ -87,12 +94,12 @@ func (s *Store) SwapRecordAndLease(ctx context.Context, prev, lease cluster.Revi
 }
 
 func (s *Store) swap(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
-	more []Op, done []string) (cluster.Revision, error) {
+	more []Op, done []string, guards ...Guard) (cluster.Revision, error) {
 	b, err := cluster.Encode(next)
 	if err != nil {
 		return 0, err
 	}
-	guards := []Guard{{s.key(recordKey), prev}}
+	guards = append([]Guard{{s.key(recordKey), prev}}, guards...)
 	if lease != nil {
 		guards = append(guards, Guard{s.key(leaseKey), *lease})
 	}

@@ -39,6 +39,7 @@ func Run(t *testing.T, r *Harness) {
 		{"a renewal fails after the record has changed", testRenewalGuardedByRecord},
 		{"a swap fails after an unobserved renewal", testSwapGuardedByLease},
 		{"a swap deletes the requests it executes", testSwapDeletesRequests},
+		{"a swap for a withdrawn request fails", testSwapFailsForWithdrawnRequest},
 		{"a request is created once and updated only while it exists", testRequests},
 		{"a snapshot contains everything except the history", testSnapshot},
 		{"corrupt and newer values do not hide other values", testUnreadableValues},

@@ -107,6 +107,30 @@ func testSwapDeletesRequests(t *testing.T, r *Harness) {
 	}
 }
 
+func testSwapFailsForWithdrawnRequest(t *testing.T, r *Harness) {
+	s := r.stores(t)
+	ctx := timeoutContext(t)
+	revs := map[string]cluster.Revision{}
+	for _, id := range []string{"refused", "deleted", "pending"} {
+		revs[id] = must(t)(s[0].PutRequest(ctx, newRequest(id)))
+	}
+	refused := newRequest("refused")
+	refused.Refused = "withdrawn by ops"
+	must(t)(s[1].UpdateRequest(ctx, refused))
+	if err := s[1].DeleteRequest(ctx, "deleted"); err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []string{"refused", "deleted"} {
+		if _, err := s[0].SwapRecordForRequest(ctx, 0, nil, newRecord(1), id, revs[id]); !errors.Is(err, store.ErrConflict) {
+			t.Errorf("swap for the %s request: got %v, want ErrConflict", id, err)
+		}
+	}
+	must(t)(s[0].SwapRecordForRequest(ctx, 0, nil, newRecord(1), "pending", revs["pending"]))
+	if got := mustSnapshot(t, s[2]).Requests; len(got) != 1 || got["refused"].Value.Refused == "" {
+		t.Errorf("requests left: %+v, want only the refused one", got)
+	}
+}
+
 func testRequests(t *testing.T, r *Harness) {
 	s := r.stores(t)
 	ctx := timeoutContext(t)
