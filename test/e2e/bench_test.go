@@ -50,6 +50,9 @@ func TestBench_SysbenchWorkload(t *testing.T) {
 					r.Acknowledged == 0 && r.Measure != lab.MeasureThroughput {
 					t.Errorf("unexpected result: %s", line)
 				}
+				if r.Measure == lab.MeasureThroughput && isBaseline != (r.Samples[0].AgentCPU == 0) {
+					t.Errorf("the agents must use CPU time only in the run with Baton: %s", line)
+				}
 			}
 			if !slices.Equal(got, want) {
 				t.Errorf("got the results %q, want %q", got, want)

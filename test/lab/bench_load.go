@@ -70,11 +70,13 @@ type Comparison struct {
 
 // A Sample is the result of one benchmark run.
 type Sample struct {
-	Value    float64         `json:"value"`
-	Outcome  string          `json:"outcome,omitempty"` // switchover result: done, refused or rolled back
-	Detail   string          `json:"detail,omitempty"`  // why the switchover did not complete
-	TookMS   float64         `json:"took_ms,omitempty"` // duration of the switchover command
-	Rate     int             `json:"rate,omitempty"`    // sysbench's limit in transactions per second
+	Value   float64 `json:"value"`
+	Outcome string  `json:"outcome,omitempty"` // switchover result: done, refused or rolled back
+	Detail  string  `json:"detail,omitempty"`  // why the switchover did not complete
+	TookMS  float64 `json:"took_ms,omitempty"` // duration of the switchover command
+	Rate    int     `json:"rate,omitempty"`    // sysbench's limit in transactions per second
+	// AgentCPU is the CPU usage of all agents during a throughput run, in percent of one core.
+	AgentCPU float64         `json:"agent_cpu_percent,omitempty"`
 	Sysbench *SysbenchResult `json:"sysbench,omitempty"`
 	Verdict  *Verdict        `json:"verdict,omitempty"`
 }
@@ -171,6 +173,9 @@ func (b *loadBench) recordSample(measure, name, variant, unit string, s Sample) 
 	b.results.add(LoadResult{Measure: measure, Case: name, Variant: variant, Unit: unit,
 		Flavor: b.lab.Flavor, Profile: b.lab.Profile, Machine: LocalMachine()}, s)
 	line := fmt.Sprintf("%s, %s, %s: %.1f %s", measure, name, variant, s.Value, unit)
+	if s.AgentCPU > 0 {
+		line += fmt.Sprintf(", all agents together use %.1f %% of a core", s.AgentCPU)
+	}
 	if s.Outcome != "" {
 		line += fmt.Sprintf(", %s after %.1f s", s.Outcome, s.TookMS/1000)
 	}

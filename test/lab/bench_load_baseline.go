@@ -52,10 +52,12 @@ func (b *loadBench) measureThroughput(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		began, cpuBefore := time.Now(), l.agentCPUTime()
 		r, err := l.Sysbench.Measure(ctx, o, b.options.Span)
 		if err != nil {
 			return err
 		}
+		agentCPU := 100 * (l.agentCPUTime() - cpuBefore).Seconds() / time.Since(began).Seconds()
 		after, err := l.Servers.unacknowledgedCommits(ctx, primary)
 		if err != nil {
 			return err
@@ -63,12 +65,23 @@ func (b *loadBench) measureThroughput(ctx context.Context) error {
 		if after != before {
 			return fmt.Errorf("%s: %d commits on %s were not semi-synchronous", variant, after-before, primary)
 		}
-		b.recordSample(MeasureThroughput, o.script(), variant, "tps", Sample{Value: r.TPS(), Sysbench: &r})
+		b.recordSample(MeasureThroughput, o.script(), variant, "tps", Sample{Value: r.TPS(), AgentCPU: agentCPU, Sysbench: &r})
 		return l.Replication.waitUntilSynced(ctx)
 	}
 	return b.runAlternating(ctx, b.options.Runs,
 		func(string) error { return measure("semi-sync") },
 		func() error { return measure(ManagerBaton) })
+}
+
+// agentCPUTime returns the total CPU time that the running agents have used.
+func (l *Lab) agentCPUTime() (total time.Duration) {
+	for _, n := range l.Nodes() {
+		if p, err := l.Agents.runningProcess(agentProcessName(n)); err == nil {
+			usage, _ := p.ReadUsage() // zero if the agent has just exited
+			total += usage.CPU
+		}
+	}
+	return total
 }
 
 // unacknowledgedCommits returns how many commits of a server no replica has acknowledged.
