@@ -77,3 +77,44 @@ func TestRelayLogAction_DiscardsOnlyWithEvidence(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanReplication_LaggingApplierStopsDuringPromotion(t *testing.T) {
+	serve := func(in *Input) {
+		f := in.Peers["db2"]
+		f.ServingEpoch = 2
+		in.Peers["db2"] = f
+	}
+	stopped := func(in *Input) {
+		in.Host.Done, in.Own.Server.Replica.Applier = map[StepKind]cluster.Epoch{StepStopApplier: 2}, false
+	}
+	for name, c := range map[string]struct {
+		change func(*Input)
+		want   StepKind
+	}{
+		"the primary does not serve yet": {func(*Input) {}, StepStopApplier},
+		"the applier has stopped":        {stopped, ""},
+		"the primary serves":             {func(in *Input) { stopped(in); serve(in) }, StepReplicate},
+		"the primary serves before the step has ended": {func(in *Input) {
+			serve(in)
+			in.Running = []Step{{StepKind: StepStopApplier, Epoch: 2}}
+		}, StepStopApplier},
+		"the backlog must be kept":        {func(in *Input) { in.Record.Quorums[0].K = 2 }, StepApply},
+		"the primary's server has failed": {func(in *Input) { stopped(in); in.Peers["db2"] = cluster.Fact{} }, StepApply},
+		"the agent has restarted":         {func(in *Input) { stopped(in); in.Host.Done = nil }, StepApply},
+		"a switchover":                    {func(in *Input) { in.Record.Planned = true }, StepApply},
+		"MySQL":                           {func(in *Input) { in.Own.Server.Flavor = "mysql" }, StepReplicate},
+	} {
+		in := laggingInput()
+		in.Peers["db2"] = cluster.Fact{RunsCatchUp: true, Server: in.Peers["db2"].Server}
+		c.change(&in)
+		var plan Plan
+		planReplication(in, &plan)
+		var got StepKind
+		for _, s := range plan.Steps {
+			got += s.StepKind
+		}
+		if got != c.want {
+			t.Errorf("%s: got step %q, want %q (%s)", name, got, c.want, plan.WaitReason)
+		}
+	}
+}
