@@ -149,15 +149,6 @@ type ReplicaOps interface {
 	ResendAck(ctx context.Context) error
 }
 
-// ApplierStopper is implemented by the Session of a server that must stop its applier to change
-// its source.
-type ApplierStopper interface {
-	// BeginApplierStop makes the applier stop after its current transactions, and does not wait
-	// for that. The relay log is kept, and WaitApplied starts the applier again. It does nothing
-	// while the receiver is running.
-	BeginApplierStop(ctx context.Context) error
-}
-
 // PrimaryOps contains the operations that control a server that is, was or is becoming the primary.
 type PrimaryOps interface {
 	// SetReadOnly turns read-only mode on or off and verifies the result. Turning it on waits for

@@ -16,7 +16,7 @@ func (s *server) changeSourceWithOptions(source *host, as db.Source) error {
 	if r := &s.replica; as.Lagging && len(r.relay) > 0 {
 		s.stopReceiver()
 		switch {
-		case as.KnownGTIDs.IsZero() && r.source == source && r.lastError == "" && r.applierRunning:
+		case as.KnownGTIDs.IsZero() && r.source == source && r.lastError == "":
 			r.semiSync, r.started = as.SemiSync, true
 			s.connect()
 			return nil
@@ -26,17 +26,6 @@ func (s *server) changeSourceWithOptions(source *host, as db.Source) error {
 		}
 	}
 	return s.changeSource(source, as.SemiSync)
-}
-
-// BeginApplierStop implements db.ApplierStopper. A transaction that is being applied still commits.
-func (s adminSession) BeginApplierStop(ctx context.Context) error {
-	return s.exec(ctx, func(srv *server) error {
-		if !srv.replica.started {
-			srv.trace("stopped the applier")
-			srv.replica.applierRunning = false
-		}
-		return nil
-	})
 }
 
 // fetchRelayLog applies the end of a lagging replica's relay log, if it continues this server's

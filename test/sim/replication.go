@@ -201,6 +201,7 @@ func (s *server) applyNext() {
 func (s *server) stopReceiver() {
 	s.replica.started, s.replica.connected = false, false
 	s.replica.connID++
+	s.replica.applierRunning = true
 	s.applyNext()
 }
 

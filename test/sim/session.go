@@ -111,7 +111,6 @@ func (s adminSession) WaitApplied(ctx context.Context, want gtid.Set, progress f
 		var applied gtid.Set
 		reached := false
 		err := s.exec(ctx, func(srv *server) error {
-			srv.replica.applierRunning = true
 			srv.applyNext()
 			applied = srv.executedGTIDs()
 			reached = applied.Contains(want)

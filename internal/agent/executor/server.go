@@ -23,8 +23,7 @@ func (h *Host) performOnServer(ctx context.Context, s reconcile.Step) (r node.St
 		r, err = h.performInSession(ctx, session, s)
 		return err
 	})
-	if err != nil || s.StepKind == reconcile.StepPromise || s.StepKind == reconcile.StepRotateBinlog ||
-		s.StepKind == reconcile.StepStopApplier { // the server was already read, or its fact has not changed yet
+	if err != nil || s.StepKind == reconcile.StepPromise || s.StepKind == reconcile.StepRotateBinlog { // the server was already read, or its fact is unchanged
 		return r, err
 	}
 	if node.HasKnownEffect(s.StepKind) {
@@ -45,8 +44,6 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 	case reconcile.StepStopReplication:
 		_, err := session.StopReceiver(ctx)
 		return none, err
-	case reconcile.StepStopApplier:
-		return beginApplierStop(ctx, session)
 	case reconcile.StepReplicate:
 		return h.replicateFrom(ctx, session, s)
 	case reconcile.StepReconnect:
@@ -159,14 +156,6 @@ func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcil
 		return node.StepResult{}, err // the error already names the source
 	}
 	return h.readGateState(ctx)
-}
-
-// beginApplierStop does nothing on a server that can change its source while its applier runs.
-func beginApplierStop(ctx context.Context, session db.Session) (r node.StepResult, err error) {
-	if stopper, ok := session.(db.ApplierStopper); ok {
-		err = stopper.BeginApplierStop(ctx)
-	}
-	return node.StepResult{Done: err == nil}, err
 }
 
 // apply waits until the received transactions are applied. If the operator forced the election of a

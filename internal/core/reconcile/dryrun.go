@@ -136,7 +136,6 @@ func (s Step) Description() string {
 		StepEnableEvents:     "enable the scheduled events that the old primary ran",
 		StepUnblockPaths:     "let this host reach the other servers again",
 		StepStopReplication:  "stop receiving",
-		StepStopApplier:      "stop applying, because the new primary will send the backlog again",
 		StepResendAck:        "resend the acknowledgement for the received transactions",
 		StepSetServerID:      "change server_id, because another node has the same one",
 		StepAlignPosition:    "set gtid_slave_pos to the end of the binary log",

@@ -1,8 +1,6 @@
 package reconcile
 
 import (
-	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -73,38 +71,11 @@ func isPastHalfway(t cluster.LongTransaction) bool {
 	return t.State == cluster.ApplierRows && 2*t.Rows >= t.TotalRows
 }
 
-// planApplierStop stops the applier of a replica that will discard its backlog as soon as the
-// primary serves, and reports whether the replica waits for that. Stopping takes as long as the
-// commits of all parallel workers, so it overlaps with the promotion. The relay log is kept.
-func planApplierStop(in Input, plan *Plan) bool {
-	r := in.Record
-	stopped := in.Host.Done[StepStopApplier] == r.Epoch
-	if r.Phase != cluster.PhasePromoting || r.Planned || !stopped && !in.Own.Server.Replica.Applier {
-		return false
-	}
-	primary := in.Peers[r.Primary]
-	primary.ServingEpoch = r.Epoch
-	serving := in
-	serving.Peers = map[cluster.NodeName]cluster.Fact{}
-	maps.Copy(serving.Peers, in.Peers)
-	serving.Peers[r.Primary] = primary
-	if relayLogAction(serving) != DiscardRelayLog {
-		return false
-	}
-	plan.WaitReason = fmt.Sprintf("it fetches its backlog again once %s accepts writes", r.Primary)
-	if !stopped {
-		plan.add(LaneServer, Step{StepKind: StepStopApplier, Epoch: r.Epoch})
-	}
-	return true
-}
-
-// runningRefetch returns the running step that discards the backlog for the current record, or
-// prepares that, if there is one. Its intermediate states, such as a stopped applier, must not
-// cancel it.
+// runningRefetch returns the running StepReplicate that discards the backlog for the current
+// record, if there is one. Its intermediate states, such as a stopped applier, must not cancel it.
 func runningRefetch(in Input, acknowledge bool) (Step, bool) {
 	i := slices.IndexFunc(in.Running, func(s Step) bool {
-		discards := s.StepKind == StepReplicate && s.RelayLog == DiscardRelayLog && s.On == acknowledge
-		return s.Epoch == in.Record.Epoch && (discards || s.StepKind == StepStopApplier)
+		return s.StepKind == StepReplicate && s.RelayLog == DiscardRelayLog && s.Epoch == in.Record.Epoch && s.On == acknowledge
 	})
 	if i < 0 {
 		return Step{}, false

@@ -293,9 +293,6 @@ func planReplication(in Input, plan *Plan) {
 			plan.add(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Primary, On: acknowledge, RelayLog: action})
 			return
 		}
-		if planApplierStop(in, plan) {
-			return
-		}
 		// Changing the source discards the relay log. A server that applies more slowly than its
 		// source sends would never finish, so it stops receiving first.
 		if srv.Replica.Started && r.Phase == cluster.PhaseSteady && !mustKeepReceiving(in) {

@@ -57,7 +57,6 @@ const (
 	StepEnableEvents    StepKind = "events" // enable the scheduled events that the promotion left disabled
 	StepUnblockPaths    StepKind = "unblock"
 	StepStopReplication StepKind = "stop-replication" // stop receiving
-	StepStopApplier     StepKind = "stop-applier"     // begin to stop the applier, and keep the relay log
 	StepResendAck       StepKind = "ack-again"        // resend the acknowledgement for all received transactions
 	StepReconnect       StepKind = "reconnect"        // give the channel from Node the current TLS options and credentials
 	StepRewind          StepKind = "rewind"           // undo the errant transactions

@@ -63,9 +63,6 @@ func wantUnapplied(t *testing.T, what string, err error, missing gtid.Set) {
 // source is down.
 func testRelayLogPreserved(t *testing.T, d Driver) {
 	t.Run("lagging replica", func(t *testing.T) { testLaggingReplica(t, d) })
-	if d.Flavor == flavor.MariaDB {
-		t.Run("stopping applier", func(t *testing.T) { testStoppingApplier(t, d) })
-	}
 
 	n := startNodes(t, d, 2)
 	db1, db2 := n[0], n[1]

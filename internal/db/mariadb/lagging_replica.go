@@ -24,18 +24,13 @@ func (s *session) resumeOrApply(ctx context.Context, source db.Source) (done boo
 	if !source.KnownGTIDs.IsZero() {
 		return false, nil
 	}
-	// START SLAVE would wait until the applier has stopped, and then discard the relay log.
-	stopping, err := s.isApplierStopping(ctx)
-	if err != nil {
-		return false, err
-	}
 	held, r, err := s.readPosition(ctx)
 	if err != nil {
 		return false, err
 	}
 	const firstClientError = 2000 // lower codes are server errors, which a retry would get again
 	refused := r.IOErrno != 0 && r.IOErrno < firstClientError
-	if r.Host != source.ServerName() || r.Port != source.Port || !r.usingGTID || !r.IsApplierRunning() || stopping || refused {
+	if r.Host != source.ServerName() || r.Port != source.Port || !r.usingGTID || !r.IsApplierRunning() || refused {
 		return false, s.waitApplied(ctx, held.Received, nil)
 	}
 	if err := s.setReceiverOptions(ctx, source); err != nil {

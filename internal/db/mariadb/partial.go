@@ -1,6 +1,14 @@
 package mariadb
 
-import "github.com/baton-db/baton/internal/db"
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
 
 // largePartialBytes is the size above which it is worth starting the rollback of a partially
 // received transaction early.
@@ -14,4 +22,33 @@ func (r replicaStatus) hasLargePartialTransaction(held db.ReplicaPosition) bool 
 		received -= min(received, r.appliedPos)
 	}
 	return r.usingGTID && r.IsApplierRunning() && held.Executed.Contains(held.Received) && received > largePartialBytes
+}
+
+// beginRollback stops the applier without waiting for its rollback, so the rollback runs during the
+// election. It returns when the server is executing the statement, so that the statement cannot run
+// after a later START SLAVE. A failure only costs time, because the next step stops the applier in
+// any case.
+func (s *session) beginRollback(ctx context.Context) error {
+	l, err := s.server.DialAgent(ctx)
+	if err != nil {
+		return nil
+	}
+	defer l.Close()
+	const stop = "STOP SLAVE SQL_THREAD"
+	stopping, end := context.WithCancel(ctx)
+	var statement sync.WaitGroup
+	statement.Go(func() {
+		defer end()
+		_ = l.Exec(stopping, stop)
+	})
+	defer statement.Wait()
+	defer end()
+
+	for clock.Sleep(stopping, 2*time.Millisecond) {
+		threads, err := s.Conn.Query(ctx, "SHOW PROCESSLIST")
+		if err != nil || slices.ContainsFunc(threads, func(t map[string]string) bool { return t["Info"] == stop && t["State"] == "Killing slave" }) {
+			return err
+		}
+	}
+	return nil
 }

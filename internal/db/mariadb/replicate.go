@@ -29,7 +29,7 @@ func (s *session) StopReceiver(ctx context.Context) (db.ReplicaPosition, error) 
 		if !r.hasLargePartialTransaction(held) {
 			return nil
 		}
-		return s.stopApplierInBackground(ctx) // the rollback then runs during the election
+		return s.beginRollback(ctx)
 	})
 }
 
