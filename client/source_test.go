@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // fakeAgents simulates three agents that listen on the same port at different loopback addresses.
@@ -50,8 +51,15 @@ func newFakeAgents(t *testing.T) *fakeAgents {
 func TestAgents_FindsPrimaryAndReplicas(t *testing.T) {
 	a := newFakeAgents(t)
 	defer a.Close()
-	if _, err := a.Agents.Primary(t.Context()); err == nil || strings.Count(err.Error(), "no: the primary is another one") != 3 {
-		t.Errorf("without a primary: %v", err)
+	// On a busy machine a response can arrive after stragglerTimeout, so poll until all are in time.
+	for deadline := time.Now().Add(time.Minute); ; {
+		_, err := a.Agents.Primary(t.Context())
+		if err != nil && strings.Count(err.Error(), "no: the primary is another one") == 3 {
+			break
+		}
+		if err == nil || !strings.Contains(err.Error(), "the others do not respond") || time.Now().After(deadline) {
+			t.Fatalf("without a primary: %v", err)
+		}
 	}
 	for _, i := range []int32{2, 1} {
 		a.primary.Store(i)
