@@ -59,7 +59,7 @@ func BuildBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found 
 		name, err := filepath.Rel(dir, f.path)
 		if err != nil || !filepath.IsLocal(name) {
 			found = append(found, config.Finding{Key: f.key, Problem: f.path + " is outside of " + dir,
-				Remedy:   "a new node's certificate is stored next to its configuration: set tls." + f.key + " to a path in that directory",
+				Remedy:   "a new node's certificate is stored next to its configuration: set " + f.key + " to a path in that directory",
 				Severity: config.Error})
 			continue
 		}

@@ -142,16 +142,16 @@ func TestBuildBundle_ReportsErrorsAndMissingFiles(t *testing.T) {
 		return b, strings.Join(errText, "\n")
 	}
 	for name, tt := range map[string]struct {
-		from       string
-		configNode config.Node
-		want       string
+		from string
+		node config.Node
+		want string
 	}{
 		"the address is taken":       {"db1", configNode("db4", "10.0.0.12", cluster.DataRole), "10.0.0.12"},
 		"the address is a VIP":       {"db1", configNode("db4", "10.0.0.50", cluster.DataRole), "10.0.0.50"},
 		"invalid node name":          {"db1", configNode("DB 4", "10.0.0.14", cluster.DataRole), "is not a valid name for a node"},
 		"a witness has no passwords": {"w1", configNode("db4", "10.0.0.14", cluster.DataRole), "ask a node with a server"},
 	} {
-		if _, errText := files(tt.from, tt.configNode); !strings.Contains(errText, tt.want) {
+		if _, errText := files(tt.from, tt.node); !strings.Contains(errText, tt.want) {
 			t.Errorf("%s: %q, want %q", name, errText, tt.want)
 		}
 	}
@@ -169,5 +169,10 @@ func TestBuildBundle_ReportsErrorsAndMissingFiles(t *testing.T) {
 	writeFile(t, db1, "baton.yaml", strings.Replace(string(text), "password_file: agent.password", "password_file: "+elsewhere, 1), 0o644)
 	if b, errText := files("db1", configNode("db4", "10.0.0.14", cluster.DataRole)); errText != "" || !slices.Equal(b.MissingFiles, []string{elsewhere}) {
 		t.Errorf("errors %s; got missing files %v, want %s", errText, b.MissingFiles, elsewhere)
+	}
+
+	writeFile(t, db1, "baton.yaml", string(text)+"tls: {key: /etc/ssl/node.key}\n", 0o644)
+	if _, errText := files("db1", configNode("db4", "10.0.0.14", cluster.DataRole)); !strings.Contains(errText, "set tls.key to a path in that directory") {
+		t.Errorf("a key outside the configuration directory: got errors %q", errText)
 	}
 }
