@@ -195,8 +195,8 @@ test:
 
 test-system:
 	@scripts/setup.sh test-system
-	@status=0; $(RUN_TARGETS) build 'test-third-party | nice: systemd-images build-arm64' test-e2e \
-		'test-systemd | test-endpoints-new test-mysql-8 test-mariadb-new' || status=1; \
+	@status=0; $(RUN_TARGETS) build 'test-third-party | nice: systemd-images' test-e2e \
+		'test-systemd | test-endpoints-new test-mysql-8 test-mariadb-new | nice: build-arm64' || status=1; \
 	scripts/report-missing-servers.sh; exit $$status
 
 lint:
