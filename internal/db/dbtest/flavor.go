@@ -165,7 +165,7 @@ const RequireVar = "BATON_REQUIRE"
 func RequireServer(t testing.TB, flavorName string) (mysqld, version string) {
 	t.Helper()
 	if flavorName == flavor.MySQL {
-		testsuite.RequireSystemSuite(t, "MySQL")
+		testsuite.CheckProgramAllowed(t, "MySQL")
 	}
 	mysqld, version, err := serverbin.Find(flavorName)
 	if err == nil && flavorName == flavor.MariaDB {

@@ -15,7 +15,7 @@ import (
 // fails if BATON_REQUIRE lists the program. The test must be part of make test-system.
 func FindProgram(t testing.TB, name string, dirs ...string) string {
 	t.Helper()
-	testsuite.RequireSystemSuite(t, name)
+	testsuite.CheckProgramAllowed(t, name)
 	for _, dir := range slices.Concat(filepath.SplitList(os.Getenv("PATH")), []string{"/usr/sbin", "/sbin"}, dirs) {
 		path := filepath.Join(dir, name)
 		if s, err := os.Stat(path); err == nil && s.Mode().IsRegular() && s.Mode()&0o111 != 0 {

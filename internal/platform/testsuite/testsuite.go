@@ -4,19 +4,23 @@ package testsuite
 
 import (
 	"os"
+	"slices"
 	"testing"
 )
 
 // BasicVar is the environment variable that is set while the tests of `make test` run.
 const BasicVar = "BATON_BASIC_SUITE"
 
-// RequireSystemSuite fails the test if it runs as part of `make test`, even if the program is
-// installed. A test must call it before it searches for a program that only `make test-system`
-// installs. Otherwise `make test` would skip the test on a fresh machine, and `make test-system`
+// basicPrograms are the programs that tests search for and `make test` installs.
+var basicPrograms = []string{"ip", "nft", "ping", "ss", "sysctl"}
+
+// CheckProgramAllowed fails the test if it runs in `make test` and needs a program that only
+// `make test-system` installs, even if the program is present. Call it before searching for the
+// program. Otherwise `make test` would skip the test on a fresh machine, and `make test-system`
 // would not run it either.
-func RequireSystemSuite(t testing.TB, program string) {
+func CheckProgramAllowed(t testing.TB, program string) {
 	t.Helper()
-	if os.Getenv(BasicVar) != "" {
+	if os.Getenv(BasicVar) != "" && !slices.Contains(basicPrograms, program) {
 		t.Fatalf("this test needs %s, which make test does not install: assign it to make test-system in test/runner/plan.go",
 			program)
 	}
