@@ -38,7 +38,7 @@ func (c *Config) KeepalivedConfig(k KeepalivedOptions) (string, error) {
 
 	for _, a := range k.Addresses {
 		if slices.ContainsFunc(c.Addresses, func(own Address) bool { return own.Address == a.Addr() }) {
-			return "", fmt.Errorf("%s is listed in addresses:, so both Baton and keepalived would move it; remove it from addresses:", a.Addr())
+			return "", fmt.Errorf("%s is listed in addresses:, so both Baton and keepalived would move it; remove it from that list", a.Addr())
 		}
 	}
 

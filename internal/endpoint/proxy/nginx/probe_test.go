@@ -73,7 +73,7 @@ func TestProbe_ReadsGreetingThroughNginx(t *testing.T) {
 		}
 	}
 
-	if !regexp.MustCompile("^received a server greeting through /\\S+/front \\(5\\.5\\.5-10\\.11\\.14-MariaDB\\) in [0-9.e+]+ ms$").MatchString(e.StatusText()) {
+	if !regexp.MustCompile(`^received a server greeting through /\S+/front \(5\.5\.5-10\.11\.14-MariaDB\) in [0-9.e+]+ ms$`).MatchString(e.StatusText()) {
 		t.Errorf("unexpected status %q", e.StatusText())
 	}
 	for n, want := range map[cluster.NodeName]string{

@@ -158,7 +158,7 @@ func testConformance(t *testing.T, w testEnv) {
 }
 
 func testAnnouncesOnlyBoundAddress(t *testing.T, w testEnv) {
-	advertised := regexp.MustCompile("^FRR has advertised to \\S.*: 10\\.99\\.0\\.50; FRR has advertised to \\S.*: fd99::50$")
+	advertised := regexp.MustCompile(`^FRR has advertised to \S.*: 10\.99\.0\.50; FRR has advertised to \S.*: fd99::50$`)
 	e := w.endpoint()
 	if w.Router.HasRoute(t, service4) || w.Router.HasRoute(t, service6) {
 		t.Fatal("a standby host announces the addresses")
