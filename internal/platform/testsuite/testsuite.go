@@ -12,7 +12,7 @@ import (
 const BasicVar = "BATON_BASIC_SUITE"
 
 // basicPrograms are the programs that tests search for and `make test` installs.
-var basicPrograms = []string{"ip", "nft", "ping", "ss", "sysctl"}
+var basicPrograms = []string{"ip", "nft"}
 
 // CheckProgramAllowed fails the test if it runs in `make test` and needs a program that only
 // `make test-system` installs, even if the program is present. Call it before searching for the
