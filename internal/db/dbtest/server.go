@@ -56,6 +56,9 @@ func Start(t testing.TB, o Options) *Server {
 	if o.Flavor == "" {
 		o.Flavor = flavor.MariaDB
 	}
+	if o.Flavor == flavor.MariaDB && os.Geteuid() != 0 {
+		t.Skip("NOT TESTED: needs root, because MariaDB's root account uses unix_socket authentication")
+	}
 	mysqld, version := RequireServer(t, o.Flavor)
 	from, err := dataDirTemplates.dirFor(o.Flavor, mysqld, version)
 	if err != nil {
