@@ -36,7 +36,7 @@ const (
 	systemdPackage = "test/systemd/e2e"
 )
 
-var corePackages = []string{"internal/core/...", "test/sim/..."}
+var corePackages = []string{"internal/core/...", "test/scenario", "test/sim/..."}
 
 // systemTests lists the tests that need MySQL or another third-party program. They run in make
 // test-system, and all other tests of the package run in make test.
@@ -91,7 +91,7 @@ var basicTests = map[string][]string{
 var (
 	// packagesWithoutGoroutines cannot have data races, and the detector would make them several
 	// times slower.
-	packagesWithoutGoroutines = []string{"internal", "internal/core/...", "packaging", "test/sim/..."}
+	packagesWithoutGoroutines = []string{"internal", "internal/core/...", "packaging", "test/scenario", "test/sim/..."}
 
 	otherRaceExceptions = []string{
 		// GoBGP writes package variables whenever a speaker starts. An agent has one speaker, but
