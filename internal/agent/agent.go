@@ -243,7 +243,7 @@ func (a *Agent) onSwapResult(s swapRequest, rev cluster.Revision, err error) {
 	if c := s.outcome.Choice; c != nil {
 		a.recorder.RecordChoice(s.next.Epoch, *c)
 	}
-	if s.outcome.Why == cluster.ElectionDecided {
+	if s.outcome.Why == cluster.ElectionDecided || len(s.outcome.LossRisks) > 0 {
 		a.recorder.RecordLossCheck(s.outcome.LossRisks)
 	}
 	a.postEvent(func(l *loop) { l.onRecord(s.next, rev) })

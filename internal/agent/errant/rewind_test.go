@@ -74,7 +74,7 @@ func (d *divergedServer) diverge(t *testing.T, statements ...string) {
 	d.r = &rewinder{o, a}
 	now := nodeState{errant: d.errant, record: cluster.Record{Epoch: 7, Primary: "db1"}}
 	a.update(now)
-	if found := a.audit(testContext(t), now); found.err != nil {
+	if found := a.audit(t.Context(), now); found.err != nil {
 		t.Fatal(found.err)
 	}
 }

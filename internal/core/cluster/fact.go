@@ -91,6 +91,9 @@ type Fact struct {
 	CutPosition gtid.Set   `json:"cut_at,omitzero"`
 	// ForeignAcks describes, on a primary, the acknowledgements of replicas outside the cluster.
 	ForeignAcks ForeignAcks `json:"foreign_acks,omitzero"`
+	// UnprotectedEpoch is the epoch in which this node last served as primary, if commits did not
+	// wait for the ack set at that time. It outlasts the server, for the report of the failover.
+	UnprotectedEpoch Epoch `json:"unprotected_epoch,omitempty"`
 	// Errant is the set of transactions that this server has and the primary lacks.
 	Errant gtid.Set `json:"errant,omitzero"`
 	// ErrantReport summarizes the errant transactions once they have been audited.

@@ -88,15 +88,12 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 
 	next := promoteWinner(w, choice, now)
 	detail := fmt.Sprintf("%s chosen (%s)", choice.Winner, choice.DecidedBy)
-	risks := w.lossRisks(choice.Winner)
 	if w.Record.Force {
 		next.ForcedEpoch = next.Epoch
-		risks = append(risks, cluster.ReadinessReason{Reason: cluster.FailoverRequested,
-			Detail: "the operator forced the election, so it did not wait for missing promises"})
 		detail = fmt.Sprintf("%s, forced by the operator with promises from %s only", detail, formatNames(promised))
 	}
 	o := replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.ElectionDecided, detail)
-	o.Choice, o.LossRisks = &choice, risks
+	o.Choice, o.LossRisks = &choice, w.electionLossRisks(choice.Winner, valid)
 	return o
 }
 

@@ -87,8 +87,10 @@ func completeHandoff(w World, final cluster.Position, now cluster.Instant) Outco
 	}
 	next.Quorums = appendAckQuorum(w, next.Epoch, r.Candidate, members)
 	next = w.endRejoinOfNewPrimary(next)
-	return replaceRecord(w.withReleasedLease(next, r.Primary), r.Reason, r.Detail).withReason(cluster.DrainedAndApplied,
+	o := replaceRecord(w.withReleasedLease(next, r.Primary), r.Reason, r.Detail).withReason(cluster.DrainedAndApplied,
 		fmt.Sprintf("%s has applied all transactions of %s", r.Candidate, r.Primary)).withLeaseGuard(w)
+	o.LossRisks = w.switchoverLossRisks(r.Candidate)
+	return o
 }
 
 // rollBackHandoff aborts a switchover and returns the role to the old primary.

@@ -9,6 +9,13 @@ import (
 )
 
 func TestElection_ReportsLossRisks(t *testing.T) {
+	allRebooted := func(w *World) {
+		w.Record.Quorums[0].PrimaryIncarnation = "b1-db1"
+		w.Record.Quorums[0].BootIDs = map[cluster.NodeName]string{"db2": "b1", "db3": "b1"}
+		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
+			editFact(n, func(f *cluster.Fact) { f.Server.Incarnation, f.Server.Flavor = "b2-"+string(n), "mariadb" })(w)
+		}
+	}
 	for name, tt := range map[string]struct {
 		world World
 		want  []cluster.Reason
@@ -16,6 +23,12 @@ func TestElection_ReportsLossRisks(t *testing.T) {
 		"lossless": {newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100")), nil},
 		"forced": {newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), editRecord(func(r *cluster.Record) { r.Force = true })),
 			[]cluster.Reason{cluster.FailoverRequested}},
+		"commits did not wait before the crash": {newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"),
+			editFact("db1", func(f *cluster.Fact) { f.UnprotectedEpoch = 5 })), []cluster.Reason{cluster.SemiSyncOff}},
+		"commits did not wait in an earlier epoch": {newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100"),
+			editFact("db1", func(f *cluster.Fact) { f.UnprotectedEpoch = 2 })), nil},
+		"all hosts rebooted": {newWorld(electingAfterDb1, allRebooted, withPromise("db1", "0-1-100"), withPromise("db2", "0-1-100"),
+			withPromise("db3", "0-1-100")), []cluster.Reason{cluster.AwaitingPromises}},
 		"asynchronous": {newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), asyncMode, inPhase(cluster.PhaseElecting, 2*time.Second)),
 			[]cluster.Reason{cluster.Asynchronous}},
 	} {
@@ -26,6 +39,16 @@ func TestElection_ReportsLossRisks(t *testing.T) {
 		}
 		if out.Why != cluster.ElectionDecided || !slices.Equal(got, tt.want) {
 			t.Errorf("%s: the outcome is %s with the risks %v, want %v", name, out.Why, got, tt.want)
+		}
+	}
+}
+
+func TestSwitchover_ReportsOnlyFiltersOfCandidateAsLossRisk(t *testing.T) {
+	w := newWorld(asyncMode, editFact("db2", func(f *cluster.Fact) { f.Server.Filters = []string{"replicate_ignore_db=app"} }))
+	for candidate, want := range map[cluster.NodeName]int{"db2": 1, "db3": 0} {
+		w.Record.Candidate = candidate
+		if got := completeHandoff(w, cluster.Position{}, testNow).LossRisks; len(got) != want {
+			t.Errorf("switchover to %s: got the risks %v, want %d", candidate, got, want)
 		}
 	}
 }

@@ -132,7 +132,7 @@ type Outcome struct {
 	WakeAt cluster.Instant
 	// Choice is the result of the election, if one took place.
 	Choice *candidate.Choice
-	// LossRisks are the reasons why the winner of a decided election may lack acknowledged writes.
+	// LossRisks are the reasons why the new primary may lack acknowledged writes.
 	// They are only reported; no decision uses them.
 	LossRisks []cluster.ReadinessReason
 

@@ -123,3 +123,19 @@ func TestOwnFact_OmitsStaleErrantReport(t *testing.T) {
 		t.Errorf("the errant set has grown, but the old summary is published: %+v", got)
 	}
 }
+
+func TestUnprotectedEpoch_OutlastsTheServer(t *testing.T) {
+	n := &Node{Conditions: Conditions{}}
+	serving := cluster.Fact{ServingEpoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}
+	crashed := cluster.Fact{ServingEpoch: 5, Server: cluster.ServerFact{State: cluster.ServerStopped}}
+	for i, step := range []struct {
+		fact        cluster.Fact
+		semiSyncOff string
+		want        cluster.Epoch
+	}{{serving, "", 0}, {crashed, "off", 0}, {serving, "off", 5}, {crashed, "", 5}, {cluster.Fact{}, "", 5}, {serving, "", 0}} {
+		n.Conditions.Set(cluster.SemiSyncOff, step.semiSyncOff)
+		if got := n.updateUnprotectedEpoch(step.fact); got != step.want {
+			t.Errorf("step %d: got epoch %d, want %d", i, got, step.want)
+		}
+	}
+}

@@ -71,7 +71,23 @@ func (n *Node) completeFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	n.UpdateConditions(f)
 	n.updateHistoryConditions(f, in.Now)
 	f.Conditions = n.Conditions.sorted(wall)
+	f.UnprotectedEpoch = n.updateUnprotectedEpoch(f)
 	return f
+}
+
+// updateUnprotectedEpoch returns the value of cluster.Fact.UnprotectedEpoch. The conditions that it
+// is based on are cleared when the primary stops serving, so it changes only while this node serves.
+func (n *Node) updateUnprotectedEpoch(f cluster.Fact) cluster.Epoch {
+	if f.ServingEpoch == 0 || f.Server.State != cluster.ServerUp {
+		return n.unprotectedEpoch
+	}
+	_, semiSyncOff := n.Conditions[cluster.SemiSyncOff]
+	_, foreignReplica := n.Conditions[cluster.SemiSyncForeignReplica]
+	n.unprotectedEpoch = 0
+	if semiSyncOff || foreignReplica || f.ForeignAcks.Uncompensated {
+		n.unprotectedEpoch = f.ServingEpoch
+	}
+	return n.unprotectedEpoch
 }
 
 // factToPublish returns the fact to write to the store, or nil. It returns the fact if a relevant

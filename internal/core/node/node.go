@@ -92,6 +92,8 @@ type Node struct {
 
 	Foreign      reconcile.ForeignTracker
 	ForeignHosts string // addresses of the replicas outside the cluster, for operators
+	// unprotectedEpoch is published as cluster.Fact.UnprotectedEpoch.
+	unprotectedEpoch cluster.Epoch
 	// OutsideSource is the source of the default replication channel while that channel belongs to
 	// the operator (see classifyDefaultChannel). The agent keeps it across restarts.
 	OutsideSource string

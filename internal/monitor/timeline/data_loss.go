@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// RecordLossCheck records why the winner of the current election may lack acknowledged writes.
+// RecordLossCheck records why the new primary may lack acknowledged writes.
 // Without risks, it records that the election found none.
 func (r *Recorder) RecordLossCheck(risks []cluster.ReadinessReason) {
 	if len(risks) == 0 {
@@ -27,6 +27,11 @@ func (s Switch) DataLoss() string {
 	case s.Kind == Bootstrap:
 		return ""
 	case s.BackFill != nil:
+		// The back-fill's result replaces only the risk of asynchronous replication.
+		risks = slices.DeleteFunc(risks, func(risk string) bool { return strings.HasPrefix(risk, string(cluster.Asynchronous)) })
+		if len(risks) > 0 {
+			return "possible: " + strings.Join(risks, "; ") + "; " + Sanitize(s.BackFill.String())
+		}
 		return Sanitize(s.BackFill.String())
 	case len(risks) > 0:
 		return "possible: " + strings.Join(risks, "; ")

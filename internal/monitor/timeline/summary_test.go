@@ -76,6 +76,10 @@ func TestDataLoss_RulesOutLossOnlyOnEvidence(t *testing.T) {
 		"incomplete backfill": {
 			edit(checkedCrash(t, async), func(s *Switch) { s.BackFill = &BackFill{From: "db1", Known: true, Missing: 2} }),
 			"possibly lost: 2 transactions of db1"},
+		"complete backfill after a forced election": {
+			edit(checkedCrash(t, async, cluster.ReadinessReason{Reason: cluster.FailoverRequested, Detail: "forced"}),
+				func(s *Switch) { s.BackFill = &BackFill{From: "db1", Known: true} }),
+			"possible: failover-requested: forced; "},
 		"switchover": {switchover, "none: db2 applied all transactions of db1"},
 		"switchover without a recorded promotion": {edit(switchover, func(s *Switch) { s.Changes = nil }), "unknown: "},
 		"rolled-back switchover":                  {edit(switchover, func(s *Switch) { s.Kind = RolledBack }), "none: db1 remained"},
