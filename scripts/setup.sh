@@ -367,7 +367,8 @@ esac
 [[ $(uname -s) == Linux ]] || add_problem "Baton requires Linux, but this system is $(uname -s)"
 check_go
 install_missing
-unpack_servers
 check_kernel
+exit_on_problems # before the long downloads
+unpack_servers
 exit_on_problems
 echo "setup: ready for make $target"
