@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -47,10 +48,27 @@ func keyTableMarkdown(keys []Key, prefix string) string {
 	var b strings.Builder
 	b.WriteString("| key | description | type | default | range | same | HUP |\n|---|---|---|---|---|---|---|\n")
 	for _, k := range keys {
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", strings.TrimPrefix(k.Path, prefix), escapeTableCell(k.docWithExample()),
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", strings.TrimPrefix(k.Path, prefix), escapeTableCell(markCode(k.docWithExample())),
 			escapeTableCell(k.typeDescription()), escapeTableCell(k.defaultDescription()), k.rangeDescription(), yesOrEmpty(k.SameOnAllNodes), yesOrEmpty(k.Reloadable))
 	}
 	return b.String()
+}
+
+// codeOrWord matches a code span or a word, without the punctuation that follows the word.
+var codeOrWord = regexp.MustCompile("`[^`]*`|[^\\s`(]*[\\w/]")
+
+// keyName matches a lower-case name that contains a dot or an underscore.
+var keyName = regexp.MustCompile(`^[a-z][a-z0-9-]*([._][a-z][a-z0-9]*)+$`)
+
+// markCode puts configuration keys and server variables in backticks, so that they do not read as
+// prose.
+func markCode(text string) string {
+	return codeOrWord.ReplaceAllStringFunc(text, func(word string) string {
+		if !keyName.MatchString(word) {
+			return word
+		}
+		return "`" + word + "`"
+	})
 }
 
 func escapeTableCell(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
@@ -112,8 +130,8 @@ database servers, and changes nothing. ` + "`baton config show`" + ` prints ever
 
 ` + "`baton config set`" + ` and ` + "`baton config edit`" + ` change [cluster-wide settings](../operate.md#cluster-wide-settings)
 on all nodes at once. These settings are the keys marked *same*, and the numeric and on/off values among the other keys.
-They exclude paths, commands, and the keys under node, cluster, mode, data_dir, run_dir, store, tls, server, http,
-dns and log. After the first such change, Baton ignores the file's values for the keys marked *same*.
+They exclude paths, commands, and the keys under ` + "`node`, `cluster`, `mode`, `data_dir`, `run_dir`, `store`, `tls`, `server`, `http`" + `,
+` + "`dns`" + ` and ` + "`log`" + `. After the first such change, Baton ignores the file's values for the keys marked *same*.
 
 The agent does not start if the file has an unknown key, a value without its unit, or an invalid combination
 of values. It reports all problems at once, each with its line number and a remedy:
@@ -125,7 +143,7 @@ How to read the tables:
 - *type*: a **duration** is a number with a unit: ` + "`750ms`" + `, ` + "`2s`" + `, ` + "`1m30s`" + `. A relative **path** is resolved
   from the directory of the configuration file. A **list** is written as ` + "`[a, b]`" + `.
 - *same*: the value must be the same on every node. Nodes with different values report ` + "`config-differs`" + `. If they
-  differ in cluster, nodes, sites, timing or durability, automatic failover is suspended until they agree.
+  differ in ` + "`cluster`, `nodes`, `sites`, `timing`" + ` or ` + "`durability`" + `, automatic failover is suspended until they agree.
 - *HUP*: the agent reloads the value on SIGHUP (` + "`systemctl reload baton`" + `). If any other key has changed, the agent
   reports its name and keeps the old value until it is restarted.
 - Secrets are stored in separate files that the configuration refers to. These files must not be world-readable.
@@ -155,7 +173,7 @@ Baton enforces these constraints:
 - ` + "`store.election`" + ` is at least five times ` + "`store.heartbeat`" + `.
 - ` + "`timing.call`" + ` is at most a quarter of ` + "`timing.lease`" + ` or ` + "`timing.pace`" + `, whichever is longer.
 - ` + "`timing.renew`" + ` is at most a third of ` + "`timing.lease`" + `.
-- lease − renew − call − margin is greater than zero.
+- ` + "`timing.lease` − `timing.renew` − `timing.call` − `timing.margin`" + ` is greater than zero.
 - ` + "`timing.handoff`" + ` is longer than ` + "`timing.drain`" + `.
 - ` + "`timing.promote_stall`" + ` and ` + "`timing.ack_leave`" + ` are at least as long as the lease.
 - ` + "`timing.hang`" + ` is at least twice ` + "`detection.suspect`" + `.

@@ -9,7 +9,7 @@ import (
 func identityKeys() []Key {
 	return []Key{
 		newKey("node", Text).required("specify which entry of nodes: this file is for").withExample("db1").
-			withDoc("The name of the node that this file is for. It is the only key that differs between the files of a cluster."),
+			withDoc("The name of the node that this file is for. This is the only key that differs between the files of a cluster."),
 		newKey("cluster", Text).required("give the cluster a name, such as cluster: shop").sameOnAllNodes().withExample("shop").
 			withFormat(namePattern.MatchString, "is not a valid cluster name", nameRemedy).
 			withDoc("The name of the cluster: at most 32 lower-case letters, digits and dashes. Baton includes it in the name of everything that it creates on a host."),
@@ -17,9 +17,9 @@ func identityKeys() []Key {
 			withDoc("The set of defaults: short for a quiet LAN and hosts with spare CPU time, fast for a quiet LAN, balanced for any LAN, wan for nodes in several sites.",
 				"The profile sets the lease, the timing of the embedded store, the probe intervals and the hang limit. You can override each of them."),
 		newChoiceKey("mode", "mode", "active", "observe").withDefault("active").
-			withDoc("In observe mode, the agent monitors the cluster and explains what it would do, but changes nothing. Use it before taking over a running cluster. The mode may differ between nodes: an observing node among active ones is never promoted, and its acknowledgements do not count."),
+			withDoc("In observe mode, the agent monitors the cluster and explains what it would do, but changes nothing. Use observe mode before taking over a running cluster. The mode may differ between nodes: an observing node among active ones is never promoted, and its acknowledgements do not count."),
 		newKey("data_dir", File).withDefault("/var/lib/baton").
-			withDoc("The directory for this node's state and the data of its embedded store member. Put it on a disk that the database does not use."),
+			withDoc("The directory for this node's state and the data of its embedded store member. Put this directory on a disk that the database does not use."),
 		newKey("run_dir", File).withDefault("/run/baton").
 			withDoc("The directory for the administration socket (`<cluster>.sock`) and the lock file."),
 	}
@@ -51,15 +51,15 @@ func nodeKeys() []Key {
 func storeKeys() []Key {
 	return []Key{
 		newKey("store.peer_port", Integer).withDefault("7480").withRange("1", "65535").withUnitName("TCP port").
-			withDoc("Embedded store: the port for traffic between its members, protected by mutual TLS. It must be open between the nodes."),
+			withDoc("Embedded store: the port for traffic between its members, protected by mutual TLS. This port must be open between the nodes."),
 		newKey("store.heartbeat", Duration).withProfileDefaults("20ms", "100ms", "100ms").withRange("5ms", "5s").
-			withDoc("Embedded store: the heartbeat interval of its leader. It must be at least the round-trip time between two nodes."),
+			withDoc("Embedded store: the heartbeat interval of its leader. The interval must be at least the round-trip time between two nodes."),
 		newKey("store.election", Duration).withProfileDefaults("200ms", "500ms", "1s").withRange("50ms", "50s").
-			withDoc("Embedded store: the election timeout, after which the members replace a leader that does not respond. It must be at least five heartbeats."),
+			withDoc("Embedded store: the election timeout, after which the members replace a leader that does not respond. The election timeout must be at least five heartbeat intervals."),
 		newKey("store.endpoints", StringList).withExample("[https://10.0.0.1:2379, https://10.0.0.2:2379, https://10.0.0.3:2379]").
 			unique("list each endpoint only once").
 			withDoc("External store: the client URLs of an existing etcd cluster. If empty, every node runs a member of the embedded store.",
-				"By default, etcd keeps every revision of every key and fills up within a week. If only Baton uses it, Baton compacts it. If other applications use it too, start its members with `--auto-compaction-mode=periodic --auto-compaction-retention=1h`."),
+				"By default, etcd keeps every revision of every key and fills up within a week. If only Baton uses the etcd cluster, Baton compacts the old revisions. If other applications use the etcd cluster too, start its members with `--auto-compaction-mode=periodic --auto-compaction-retention=1h`."),
 		newKey("store.tls.ca", File).withDoc("External store: the CA that signed its certificates."),
 		newKey("store.tls.cert", File).withDoc("External store: this node's client certificate."),
 		newKey("store.tls.key", File).withDoc("External store: the private key of the client certificate."),
@@ -67,7 +67,7 @@ func storeKeys() []Key {
 			withDoc("External store: the user name, if etcd requires authentication. The user's role needs `readwrite` for the prefix /baton/. If empty, Baton does not authenticate."),
 		newKey("store.password_file", File).withDoc("External store: the file that contains the user's password."),
 		newKey("peer.port", Integer).withDefault("7481").withRange("1", "65535").withUnitName("TCP port").sameOnAllNodes().
-			withDoc("The port for direct connections between agents, protected by mutual TLS. It carries lease renewals, heartbeats and the data of reclones. It must be open between all nodes; while it is blocked, the lease is renewed through the store.",
+			withDoc("The port for direct connections between agents, protected by mutual TLS. The port carries lease renewals, heartbeats and the data of reclones. This port must be open between all nodes; while it is blocked, the lease is renewed through the store.",
 				"With an external store and without tls:, it carries only lease renewals and heartbeats, and the agents authenticate each other with keys that they publish in the store."),
 		newKey("tls.ca", File).withDerivedDefault("tls/ca.crt next to this file",
 			func(c *Config) string { return filepath.Join(c.dir, "tls", "ca.crt") }).
@@ -79,7 +79,7 @@ func storeKeys() []Key {
 		newKey("tls.key", File).withDerivedDefault("tls/NODE.key next to this file", func(c *Config) string {
 			return filepath.Join(c.dir, "tls", string(c.Node)+".key")
 		}).
-			withDoc("The private key of this node's certificate. It must be readable only by its owner."),
+			withDoc("The private key of this node's certificate. The key file must be readable only by its owner."),
 	}
 }
 
@@ -88,7 +88,7 @@ func vipKeys() []Key {
 		newKey("addresses", BlockList).sameOnAllNodes().
 			withDoc("The virtual IP addresses (VIPs), which are always bound on the primary's host. You can list any number of IPv4 and IPv6 addresses."),
 		newKey("addresses[].address", IP).required("specify the VIP").sameOnAllNodes().withExample("10.77.0.50").
-			withDoc("The VIP, without a prefix length: it is bound as /32 or /128. It must be in a network of the interface or, on lo, outside all networks of this host. It must not be configured anywhere else."),
+			withDoc("The VIP, without a prefix length: it is bound as /32 or /128. The VIP must be in a network of the interface or, on lo, outside all networks of this host. The VIP must not be configured anywhere else."),
 		newKey("addresses[].interface", Text).required(
 			"specify the interface that binds the VIP, such as interface: eth0").sameOnAllNodes().withExample("eth0").
 			withDoc("The interface that binds the VIP on the primary. With lo, the VIP does not depend on a single interface: routers forward its packets to this host because an endpoint announces it (bgp, frr) or sets their routes (route)."),
@@ -107,13 +107,13 @@ func durabilityKeys() []Key {
 			withDoc("In lossless mode: what the primary does when no replica is left to acknowledge. continue: confirm commits, raise an alert, and allow only a node with this primary's data to be elected.",
 				"wait: block commits until a replica is available again."),
 		newKey("durability.across_sites", Boolean).withDefault("true").sameOnAllNodes().addedLater().reloadable().
-			withDoc("In lossless mode with data nodes in several sites: confirm a commit only after a replica in another site has received it, so that the loss of a whole site loses no acknowledged write. This adds one round trip between sites to each commit.",
-				"If no replica in another site acknowledges, commits wait for about timing.lease. Then replicas in the primary's site acknowledge instead, and the status reports acks-of-one-site. If false, any replica may acknowledge. That is faster, but after the loss of the primary's site no node may take over, because the latest writes may be lost."),
+			withDoc("In lossless mode with data nodes in several sites: confirm a commit only after a replica in another site has received it, so that the loss of a whole site loses no acknowledged write. Waiting for another site adds one round trip between sites to each commit.",
+				"If no replica in another site acknowledges, commits wait for about timing.lease. Then replicas in the primary's site acknowledge instead, and the status reports acks-of-one-site. If false, any replica may acknowledge. Commits are then faster, but after the loss of the primary's site no node may take over, because the latest writes may be lost."),
 		newKey("durability.disconnect_foreign_replicas", Boolean).withDefault("false").sameOnAllNodes().addedLater().reloadable().
 			withDoc("In lossless mode: disconnect a semi-synchronous replica that is not a cluster node whenever its acknowledgement alone could confirm a commit (semi-sync-stranger). The replica stops receiving; other connections from its host are not affected.",
 				"The replica reconnects after its replica_net_timeout and is disconnected again within about a second. Nothing is disconnected while an asynchronous replica outside the cluster is also connected, because the server does not report which replica acknowledges."),
 		newKey("durability.back_fill", Duration).withDefault("5s").withRange("0s", "10m").sameOnAllNodes().reloadable().
-			withDoc("In async mode: how long a new primary may fetch unreplicated transactions from the failed primary's binary log before it accepts writes. It fetches them from the old primary's agent, and only if that agent reports that its server is down. 0 disables this.",
+			withDoc("In async mode: how long a new primary may fetch unreplicated transactions from the failed primary's binary log before it accepts writes. The new primary fetches the transactions from the old primary's agent, and only if that agent reports that its server is down. 0 disables this.",
 				"This delays a failover by at most this time, plus the time to apply the fetched transactions. Transactions that were not fetched are recorded in the history as possibly lost. Encrypted logs and logs with tagged GTIDs (MySQL 8.3 and later) cannot be fetched."),
 	}
 }
@@ -137,7 +137,7 @@ func otherKeys() []Key {
 		newKey("rejoin.rate", Rate).withDefault("0").withRange("0", "1TiB/s").reloadable().withExample("50MiB/s").
 			withDoc("The rate limit of a reclone, which protects the donor server and its network. Each node has its own value: the donor's applies on MariaDB, and the recipient's on MySQL. 0 means no limit."),
 		newKey("rejoin.keep_log", Size).withDefault("256MiB").withRange("0", "1TiB").reloadable().
-			withDoc("After the primary's server has crashed, its agent copies the end of the binary log before restarting it, because crash recovery may remove transactions from the log. This is the maximum size of the copy, which is stored under data_dir and delays the start. The copy is deleted when it is known that nothing is missing. 0 disables the copy."),
+			withDoc("After the primary's server has crashed, its agent copies the end of the binary log before restarting it, because crash recovery may remove transactions from the log. This key sets the maximum size of the copy, which is stored under data_dir and delays the start. The copy is deleted when it is known that nothing is missing. 0 disables the copy."),
 		newKey("realtime", Boolean).withDefault("true").
 			withDoc("Run with real-time priority (SCHED_RR) and locked memory where permitted, so that load on the host does not delay lease renewals."),
 		newKey("drills", Boolean).withDefault("false").reloadable().

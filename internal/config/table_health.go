@@ -98,18 +98,18 @@ func healthKeys() []Key {
 		path := "health." + r.name
 		keys = append(keys,
 			newKey(path+".above", Integer).withDefault(r.defaultLimit).withRange("0", "1000000").withUnitName(r.unit).reloadable().
-				withDoc(r.doc+" The check fails above this value and recovers at nine tenths of it. 0 means no limit."),
+				withDoc(r.doc+" The check fails above this value and recovers at nine tenths of the value. 0 means no limit."),
 			newKey(path+".for", Duration).withDefault(r.defaultDuration).withRange("0s", "24h").reloadable().
-				withDoc("How long the limit must be exceeded continuously."),
+				withDoc("How long the limit must be exceeded continuously before the check fails."),
 			newChoiceKey(path+".action", "action", ActionAlert, ActionFailover).withDefault(ActionAlert).sameOnAllNodes().reloadable().
-				withDoc("alert: notify the operators. failover: replace the primary if a node within this limit can take over; automation.cool_down and max_per_hour apply."))
+				withDoc("alert: notify the operators. failover: replace the primary if a node within this limit can take over; automation.cool_down and automation.max_per_hour apply."))
 	}
 
 	return append(keys,
 		newKey("health.prometheus", BlockList).
 			withDoc("Health checks that query a Prometheus server. In a query, $node is replaced with the node's name."),
 		newKey("health.prometheus[].name", Text).required("give the check a name").withExample("replication-lag").
-			withDoc("The name of the check. It must differ from the names of the built-in checks."),
+			withDoc("The name of the check. The name must differ from the names of the built-in checks."),
 		newKey("health.prometheus[].url", Text).required("specify the URL of Prometheus").withExample("http://10.0.0.9:9090").
 			withFormat(isHTTPURL, "is not a valid HTTP URL", "").
 			withDoc("The base URL of Prometheus. Baton appends /api/v1/query."),
@@ -121,7 +121,7 @@ func healthKeys() []Key {
 			withDoc("The upper limit."),
 		newKey("health.prometheus[].below", Text).withExample("0.5").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
 			withDoc("The lower limit. Set either above or below."),
-		newKey("health.prometheus[].for", Duration).withDefault("1m").withRange("0s", "24h").withDoc("How long the limit must be exceeded continuously."),
+		newKey("health.prometheus[].for", Duration).withDefault("1m").withRange("0s", "24h").withDoc("How long the limit must be exceeded continuously before the check fails."),
 		newChoiceKey("health.prometheus[].action", "action", ActionAlert, ActionFailover).withDefault(ActionAlert).sameOnAllNodes().
 			withDoc("alert or failover, as for the built-in checks."),
 	)

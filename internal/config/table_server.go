@@ -25,14 +25,14 @@ func serverKeys() []Key {
 		newKey("server.probe.user", Text).withDefault("baton_probe").
 			withDoc("The account with which other nodes check that the server responds."),
 		newKey("server.probe.password_file", File).withExample("probe.password").reloadable().
-			withDoc("The file that contains the password of the probe account. It is the only password that a witness needs."),
+			withDoc("The file that contains the password of the probe account. This is the only password that a witness needs."),
 		newKey("server.writer.user", Text).withDerivedDefault("server.probe.user", func(c *Config) string { return c.Server.Probe.User }).
-			withDoc("The local account that writes the write probe and the marker of each epoch. It must be subject to read_only, so it must not have READ_ONLY ADMIN (on MySQL: CONNECTION_ADMIN or SUPER)."),
+			withDoc("The local account that writes the write probe and the marker of each epoch. The account must be subject to read_only, so it must not have READ_ONLY ADMIN (on MySQL: CONNECTION_ADMIN or SUPER)."),
 		newKey("server.writer.password_file", File).withDerivedDefault("server.probe.password_file",
 			func(c *Config) string { return c.Server.Probe.PasswordFile }).
 			withDoc("The file that contains the password of the writer account."),
 		newKey("server.start", StringList).withExample("[systemctl, start, mariadb]").reloadable().asCommand().
-			withDoc("The command that starts the server, as a list of arguments. It runs without a shell. If empty, Baton never starts the server."),
+			withDoc("The command that starts the server, as a list of arguments. The command runs without a shell. If empty, Baton never starts the server."),
 		newKey("server.binlog_program", Text).withDerivedDefault(
 			"mariadb-binlog (mysqlbinlog on MySQL), found on the PATH", func(c *Config) string {
 				if c.Server.Flavor == flavor.MySQL {
@@ -44,14 +44,14 @@ func serverKeys() []Key {
 		newKey("server.program", StringList).withExample("[/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]").reloadable().
 			withDoc("MySQL only: the server binary, with the arguments that make it read its option files. `baton rejoin --reclone` starts it as a temporary instance if no server is running (on a new host, or with damaged data) or if the data directory is a mount point. That instance is initialised in its own directory, fetches the copy and is then removed. If empty, mysqld on the PATH with the default option files."),
 		newKey("server.stop", StringList).withExample("[systemctl, stop, mariadb]").reloadable().
-			withDoc("The command that stops the server and returns after it has exited, as a list of arguments. It runs without a shell. Only `baton rejoin --reclone` uses it, to replace the server's data. If empty, this node cannot be recloned."),
+			withDoc("The command that stops the server and returns after it has exited, as a list of arguments. The command runs without a shell. Only `baton rejoin --reclone` uses it, to replace the server's data. If empty, this node cannot be recloned."),
 		newKey("server.datadir", File).withExample("/var/lib/mysql").
-			withDoc("The server's data directory, used by `baton rejoin --reclone`. If empty, Baton queries the running server. It is required on a node whose server is not running yet. The directory must exist and belong to the server's system user, and it may be empty."),
+			withDoc("The server's data directory, used by `baton rejoin --reclone`. If empty, Baton queries the running server. This key is required on a node whose server is not running yet. The directory must exist and belong to the server's system user, and it may be empty."),
 		newKey("server.kill_hung", Boolean).withDefault("true").reloadable().
 			withDoc("Allow fencing to kill a server that does not respond, or a former primary that cannot be made read-only through SQL, unless it is making progress. If false, only the firewall keeps clients away from such a server."),
 		newKey("server.business.read", Text).withExample("SELECT 1 FROM shop.orders LIMIT 1").reloadable().
-			withDoc("Your own SQL statement that must succeed on every data node within detection.timeout.business. It runs as the probe account, which needs the privileges for it. If it fails, operators are notified (business-read-wrong). If empty, no such check runs."),
+			withDoc("Your own SQL statement that must succeed on every data node within detection.timeout.business. The statement runs as the probe account, which needs the privileges for it. If the statement fails, operators are notified (business-read-wrong). If empty, no such check runs."),
 		newKey("server.business.write", Text).withExample("REPLACE INTO shop.health VALUES (1, NOW())").reloadable().
-			withDoc("Your own SQL statement that must succeed on the primary within detection.timeout.business. It runs as the writer account, does not wait for locks, and is logged and replicated. After it has succeeded once in an epoch, failing for timing.hang causes a failover. If empty, only Baton's own write probe runs."),
+			withDoc("Your own SQL statement that must succeed on the primary within detection.timeout.business. The statement runs as the writer account, does not wait for locks, and is logged and replicated. After the statement has succeeded once in an epoch, failing for timing.hang causes a failover. If empty, only Baton's own write probe runs."),
 	}
 }

@@ -19,34 +19,34 @@ func timingKeys() []Key {
 				"If the agents cannot all reach each other on peer.port, the lease is renewed through the store and lasts at least timing.pace.",
 				"Change it with `baton config set`: if the files of the nodes have different values, automatic failovers are suspended."),
 		newKey("timing.renew", Duration).withDerivedDefault("lease / 4", fractionOfLease(1, 4)).withRange("10ms", "5m").sameOnAllNodes().
-			withDoc("The maximum interval between lease renewals. In normal operation, the lease is renewed two or three times as often. It must be at most a third of the lease."),
+			withDoc("The maximum interval between lease renewals. In normal operation, the lease is renewed two or three times as often. The interval must be at most a third of the lease."),
 		newKey("timing.pace", Duration).withDerivedDefault("lease, but at least 750ms in the short profile", func(c *Config) string {
 			if c.Profile == ShortProfile {
 				return max(c.Timing.Lease, 750*time.Millisecond).String()
 			}
 			return c.Timing.Lease.String()
 		}).withRange("100ms", "5m").sameOnAllNodes().addedLater().
-			withDoc("How long nodes wait for events that normally happen immediately: a response from the store, the promise of a better candidate, or an old primary disconnecting its clients. Each node polls its own server four times in this interval."),
+			withDoc("How long nodes wait for events that normally happen immediately: a response from the store, the election promise of a better candidate, or an old primary disconnecting its clients. Each node polls its own server four times in this interval."),
 		newKey("timing.call", Duration).withDerivedDefault("pace / 8", fractionOfPace(1, 8)).withRange("5ms", "5m").sameOnAllNodes().
-			withDoc("The timeout of one call to the store. It must be at most a quarter of the lease, or of pace if that is longer. A call that hangs does not delay the next renewal."),
+			withDoc("The timeout of one call to the store. This timeout must be at most a quarter of the lease, or of timing.pace if that is longer. A call that hangs does not delay the next renewal."),
 		newKey("timing.drift", Ratio).withDefault("0.01").withRange("0", "0.2").sameOnAllNodes().
 			withDoc("The maximum difference between the clock rates of two hosts: 0.01 is 36 seconds per hour. Other nodes wait for lease × (1 + drift) + margin."),
 		newKey("timing.margin", Duration).withProfileDefaults("20ms", "50ms", "200ms").withShortDefault("10ms").withRange("0s", "1m").sameOnAllNodes().
-			withDoc("The safety margin of the lease. The gate closes this long before the lease expires, and other nodes wait this much longer."),
+			withDoc("The safety margin of the lease. The firewall gate closes this long before the lease expires, and other nodes wait this much longer."),
 		newKey("timing.beat", Duration).withProfileDefaults("1s", "1s", "5s").withRange("100ms", "1m").sameOnAllNodes().
-			withDoc("The heartbeat interval: each node refreshes its own state and its view of the others at least this often. Changes are published immediately."),
+			withDoc("The heartbeat interval: each node refreshes its own state and its observations of the other nodes at least this often. Changes are published immediately."),
 		newKey("timing.hang", Duration).withProfileDefaults("1s", "3s", "10s").withShortDefault("350ms").withRange("200ms", "10m").sameOnAllNodes().reloadable().
 			withDoc("A server that neither responds nor makes progress for this long is considered hung. Writing or syncing a large commit counts as progress. Waiting for an acknowledgement does not count as a hang.",
-				"If the host has more than three runnable threads per CPU, the server may only be waiting for CPU time. In that case, a runnable server gets at least 2 × pace."),
+				"If the host has more than three runnable threads per CPU, the server may only be waiting for CPU time. On such a host, Baton waits at least 2 × timing.pace for a runnable server."),
 		newKey("timing.drain", Duration).withProfileDefaults("5s", "10s", "30s").withRange("0s", "1h").sameOnAllNodes().reloadable().
 			withDoc("How long a switchover waits for open transactions to finish. Transactions that are still open then are rolled back, and their clients must reconnect."),
 		newKey("timing.handoff", Duration).withDerivedDefault("2 × drain, but at least 2 × pace", func(c *Config) string {
 			return max(2*c.Timing.Drain, 2*c.Timing.Pace).String()
 		}).withRange("100ms", "2h").sameOnAllNodes().reloadable().
-			withDoc("The timeout of the handoff in a switchover. When it expires, the switchover is cancelled and the old primary continues without data loss."),
+			withDoc("The timeout of the handoff in a switchover. When this timeout expires, the switchover is cancelled and the old primary continues without data loss."),
 		newKey("timing.max_block", Duration).withProfileDefaults("500ms", "500ms", "3s").withRange("100ms", "1m").reloadable().
 			withDoc("How long a switchover may block clients. Clients keep writing until the candidate's lag is small enough to be applied in this time; otherwise the switchover is refused.",
-				"It must be several times the round-trip time between the nodes. The old primary's value applies."),
+				"The value must be several times the round-trip time between the nodes. The old primary's value applies."),
 		newKey("timing.catch_up", Duration).withDerivedDefault("6 × handoff", func(c *Config) string {
 			return (6 * c.Timing.Handoff).String()
 		}).withRange("100ms", "24h").reloadable().
@@ -60,14 +60,14 @@ func timingKeys() []Key {
 		newKey("timing.ack_leave", Duration).withDerivedDefault("2 × pace", fractionOfPace(2, 1)).withRange("100ms", "1h").sameOnAllNodes().reloadable().
 			withDoc("A replica in the ack set that does not respond for this long is removed from the set. Commits may block for this long, but not for a server that is known to be down."),
 		newKey("timing.promise_wait", Duration).withDerivedDefault("pace / 2", fractionOfPace(1, 2)).withRange("0s", "10m").sameOnAllNodes().reloadable().
-			withDoc("In async mode: how long an election waits for further promises after the first one. In lossless mode, the ack set determines which promises are required."),
+			withDoc("In async mode: how long an election waits for further promises after the first one. In lossless mode, the ack set determines which election promises are required."),
 	}
 }
 
 func detectionKeys() []Key {
 	return []Key{
 		newKey("detection.normal", Duration).withProfileDefaults("250ms", "1s", "2s").withShortDefault("80ms").withRange("20ms", "1m").reloadable().
-			withDoc("The interval between probes of a healthy server. To detect a frozen server within timing.hang, it must be at most a quarter of that."),
+			withDoc("The interval between probes of a healthy server. To detect a frozen server within timing.hang, this interval must be at most a quarter of timing.hang."),
 		newKey("detection.suspect", Duration).withProfileDefaults("100ms", "250ms", "1s").withShortDefault("40ms").withRange("10ms", "1m").reloadable().
 			withDoc("The interval between probes after one failure."),
 		newKey("detection.critical", Duration).withProfileDefaults("50ms", "100ms", "500ms").withShortDefault("20ms").withRange("10ms", "1m").reloadable().

@@ -45,13 +45,13 @@ type Chapter struct {
 // Chapters returns the whole catalogue.
 func Chapters() []Chapter {
 	return []Chapter{
-		{"Why a primary was replaced", "The reason for a new epoch, shown in the history and in `baton status`.", failoverEntries()},
-		{"Failover and switchover steps, and other changes of the record", "Each appears as one line in `baton history EPOCH --verbose`.", recordChangeEntries()},
+		{"Why a primary was replaced", "These are the reasons for a new epoch, shown in the history and in `baton status`.", failoverEntries()},
+		{"Failover and switchover steps, and other changes of the record", "Each of these reasons appears as one line in `baton history EPOCH --verbose`.", recordChangeEntries()},
 		{"Why Baton takes no action", "There is a problem or an operation in progress, and Baton waits. `baton status` shows the reason.", waitEntries()},
 		{"Why a node was rejected or chosen", "`baton history EPOCH --verbose` shows one of these reasons for every node; `baton switchover --dry-run` shows them in advance.", candidateEntries()},
 		{"Result of a back-fill", "After an asynchronous epoch, Baton fetches the transactions that only the failed server's binlog contains. `baton history EPOCH` shows the result.", backFillEntries()},
-		{"Why a failover is at risk or not possible", "Reasons for the failover readiness shown in `baton status`. Reasons from the other chapters can appear there too.", readinessEntries()},
-		{"Conditions", "Problems on a host. `baton status` shows each one until it is resolved.", conditionEntries()},
+		{"Why a failover is at risk or not possible", "These are the reasons for the failover readiness shown in `baton status`. Reasons from the other chapters can appear there too.", readinessEntries()},
+		{"Conditions", "A condition is a problem on a host. `baton status` shows each one until it is resolved.", conditionEntries()},
 	}
 }
 
@@ -67,7 +67,7 @@ func Explain(r cluster.Reason) (entry Entry, ok bool) {
 		Reason: r, Severity: Notice,
 		Summary:     fmt.Sprintf("The reason %q is unknown to this version of Baton.", string(r)),
 		Evidence:    "A newer version on another node wrote it.",
-		BatonAction: "Keeps the value unchanged.",
+		BatonAction: "Baton keeps the value unchanged.",
 		Remedy:      "Look it up with the newer version, and finish the upgrade.",
 	}, false
 }

@@ -2,6 +2,7 @@ package reasons
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -37,10 +38,30 @@ func (p docPage) Render() string {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n", c.Title, c.Intro)
 		for _, r := range sortBySeverity(c.Entries) {
 			fmt.Fprintf(&b, "\n### %s\n\n", p.heading(r.Reason))
-			fmt.Fprintf(&b, p.entryFormat, r.Summary, r.Severity.Localize(p.language), r.Evidence, r.BatonAction, r.Remedy)
+			fmt.Fprintf(&b, p.entryFormat, markCode(r.Summary), r.Severity.Localize(p.language),
+				markCode(r.Evidence), markCode(r.BatonAction), markCode(r.Remedy))
 		}
 	}
 	return b.String()
+}
+
+// codeOrName matches a code span, a setting with its value, a flag, a word that may be a reason
+// code, or a name that contains a dot or an underscore.
+var codeOrName = regexp.MustCompile("`[^`]*`" +
+	`|\b(?:never|mode|action|realtime|durability\.\w+|readers\.no_replica): (?:true|false|observe|active|failover|alert|continue|wait|lossless|nobody|primary)\b` +
+	`|--[a-z][\w=-]*|\b[a-z][\w/]*(?:[.-][a-zA-Z*][\w*]*)*%?`)
+
+// markCode puts configuration keys, server variables, flags and reason codes in backticks, so that
+// they do not read as prose.
+func markCode(text string) string {
+	return codeOrName.ReplaceAllStringFunc(text, func(word string) string {
+		_, isReason := Explain(cluster.Reason(word))
+		isName := strings.ContainsAny(word, "._:") || strings.HasPrefix(word, "--") || isReason && strings.Contains(word, "-")
+		if word[0] == '`' || !isName {
+			return word
+		}
+		return "`" + word + "`"
+	})
 }
 
 // writeIndex lists the warnings and critical reasons by symptom, most severe first. It omits the
@@ -50,7 +71,7 @@ func (p docPage) writeIndex(b *strings.Builder) {
 	fmt.Fprintf(b, "\n%s\n|---|---|---|\n", p.index)
 	for _, r := range sortBySeverity(all) {
 		if r.Severity == Critical || r.Severity == Warning {
-			summary := strings.ReplaceAll(r.Localize(p.language).Summary, "|", `\|`)
+			summary := strings.ReplaceAll(markCode(r.Localize(p.language).Summary), "|", `\|`)
 			fmt.Fprintf(b, "| %s | %s | [`%s`](#%s) |\n", summary, r.Severity.Localize(p.language), r.Reason, r.Reason)
 		}
 	}
@@ -101,12 +122,12 @@ If you know only what clients see, begin with [Troubleshooting](../troubleshooti
 | term | meaning |
 |---|---|
 | epoch | the numbered period during which one server is primary |
-| record | the cluster's state in the store, including the primary and the ack set |
+| cluster record | the cluster's state in the store, including the primary and the ack set |
 | lease | the primary's permission to serve, which it has to renew |
-| gate | Baton's firewall table on a host: it lets clients in, or only the other nodes |
+| firewall gate | Baton's firewall table on a host: it lets clients in, or only the other nodes |
 | fence | prevent the old primary from accepting writes |
-| promise | a node's vote in an election: it stops receiving from the old primary and reports its position |
+| election promise | a node's vote in an election: it stops receiving from the old primary and reports its position |
 | ack set | the replicas whose acknowledgement commits wait for |
-| marker | the first transaction of a new primary |
+| epoch marker | the first transaction of a new primary |
 | held | neither replicating nor eligible for promotion until an operator or a rejoin policy acts |
 `
