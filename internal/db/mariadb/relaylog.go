@@ -34,6 +34,7 @@ type relayScan struct {
 	current           relayTransaction // the incomplete transaction; its id is empty if there is none
 	isSingleStatement bool             // the current transaction is one statement without a COMMIT
 	transactions      []relayTransaction
+	appliedMeanwhile  string // gtid_slave_pos, if the applier deleted files during the scan
 	done              bool
 }
 
@@ -77,7 +78,7 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Connection, r rep
 	if err != nil {
 		return gtid.Set{}, false, err
 	}
-	var ids []string
+	ids := []string{scan.appliedMeanwhile}
 	for _, f := range scan.transactions {
 		ids = append(ids, f.id)
 	}
@@ -116,6 +117,9 @@ func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Connection, r repl
 	}
 	for read := 0; !scan.done && (limit == 0 || read < limit); {
 		n, err := scan.readBatch(ctx, l)
+		if err == nil && scan.done {
+			err = scan.skipDeletedFiles(ctx, l)
+		}
 		if err != nil {
 			return relayScan{}, err
 		}
@@ -156,6 +160,30 @@ func (c *relayScan) readBatch(ctx context.Context, l *sqlbase.Connection) (n int
 		c.nextFile(rowCount == 0 && c.next.pos == firstEventOffset)
 	}
 	return len(events), nil
+}
+
+// skipDeletedFiles checks a scan that has ended at a missing file. A running applier deletes each
+// file that it has finished, so the scan may have missed applied transactions, and may have ended
+// before the last file. In that case it continues at the applier's current position.
+func (c *relayScan) skipDeletedFiles(ctx context.Context, l *sqlbase.Connection) error {
+	r, err := queryReplicaStatus(ctx, l)
+	if err != nil || r.relayFile == c.applierPos.file {
+		return err
+	}
+	// Read this after the status, so that it covers everything before the applier's position.
+	if c.appliedMeanwhile, err = l.QueryValue(ctx, "SELECT @@global.gtid_slave_pos"); err != nil {
+		return err
+	}
+	if relayLogNumber(r.relayFile) > relayLogNumber(c.next.file) {
+		c.next, c.nextAlreadyRead = logPosition{r.relayFile, r.relayPos}, false
+		c.current, c.done = relayTransaction{}, false
+	}
+	return nil
+}
+
+// relayLogNumber returns the sequence number in the name of a relay log file.
+func relayLogNumber(file string) uint64 {
+	return sqlbase.ParseNumber(file[strings.LastIndexByte(file, '.')+1:])
 }
 
 // nextFile moves the scan to the next file. If the current file is missing, the scan is complete.
