@@ -4,4 +4,4 @@ package client
 
 import "syscall"
 
-func control(_, _ string, _ syscall.RawConn) error { return nil }
+func setSocketOptions(_, _ string, _ syscall.RawConn) error { return nil }
