@@ -43,14 +43,14 @@ func (f *candidatePool) transactionsToApply(r *contender) uint64 {
 // measurements into account. A transaction that is slow on another replica is assumed to be slow on
 // r too, unless r's own apply rate shows otherwise.
 func (f *candidatePool) applyTime(r *contender) time.Duration {
-	longest := f.ownApplyTime(r)
+	longest := f.reportedApplyTime(r)
 	for _, other := range f.contenders {
 		current := other.activeTransaction()
 		if other == r || current.State == "" || !other.isUp() || !other.Server.Executed.Contains(r.Server.Executed) {
 			continue
 		}
 		// A rate in bytes or rows predicts the duration of row changes, but not of DDL.
-		t := f.ownApplyTime(other)
+		t := f.reportedApplyTime(other)
 		hasRate := r.activeTransaction().RowRate > 0 || r.Server.Replica.Backlog.ByteRate > 0 && f.transactionsToApply(r) > f.transactionsToApply(other)
 		if !hasRate || current.TotalRows == 0 || t == unknownApplyTime {
 			longest = max(longest, t)
@@ -59,8 +59,9 @@ func (f *candidatePool) applyTime(r *contender) time.Duration {
 	return longest
 }
 
-// ownApplyTime estimates r's apply time from its own fact only, in whole seconds.
-func (f *candidatePool) ownApplyTime(r *contender) time.Duration {
+// reportedApplyTime estimates how long r needs to apply its backlog, in whole seconds. It uses only
+// the state that r itself published.
+func (f *candidatePool) reportedApplyTime(r *contender) time.Duration {
 	s := r.Server
 	var blocked time.Duration
 	if state := s.Replica.Backlog.Current.State; state != "" && r.activeTransaction().State == "" && f.transactionsToApply(r) > 0 {

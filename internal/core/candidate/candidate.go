@@ -1,9 +1,9 @@
 // Package candidate chooses the replica that becomes primary, and explains why each other node was
 // rejected.
 //
-// It never queries a server and never waits: a node that has not promised yet is rejected. The
-// choice is deterministic: given the same facts, in any order, every node chooses the same replica.
-// See docs/dev/design.md, "Election and promotion".
+// It never queries a server and never waits: a node that has not given its election promise yet is
+// rejected. The choice is deterministic: given the same node facts, in any order, every node
+// chooses the same replica. See docs/dev/design.md, "Election and promotion".
 package candidate
 
 import (
@@ -15,7 +15,8 @@ import (
 type Replica struct {
 	Node   cluster.Node
 	Server cluster.ServerFact
-	// Promise is the node's promise for the election's epoch, or nil if the node has not promised.
+	// Promise is the node's election promise (its vote and GTID position) for this election's
+	// epoch, or nil if the node has not given one.
 	Promise *cluster.Promise
 	Errant  gtid.Set
 	// ObserveOnly is true if the node's agent runs with mode: observe, and so would not promote it.
@@ -23,18 +24,18 @@ type Replica struct {
 	// Maintenance describes who put the node in maintenance and why. It is empty if the node is not
 	// in maintenance.
 	Maintenance    string
-	HoldReason     string // why it waits for the operator; empty if it is not held
-	UnfitReason    string // why its settings are unsuitable for a primary; may be empty
-	CheckBreach    string // a breached health check that triggers failover; may be empty
-	NetworkProblem string // the problem with its client network; may be empty
-	Failed         bool   // it failed as primary or candidate in the current failover
-	// AgentUnresponsive is true if the node's agent has not reported recently. Its fact may be
-	// stale, so the server counts as down.
+	HoldReason     string // why the node is on hold for the operator; empty if it is not
+	UnfitReason    string // why the server's settings are unsuitable for a primary; may be empty
+	CheckBreach    string // a failing resource check that triggers failover; may be empty
+	NetworkProblem string // the problem with the node's client network; may be empty
+	Failed         bool   // the node failed as primary or candidate in the current failover
+	// AgentUnresponsive is true if the node's agent has not reported recently. Its published state
+	// may be stale, so the server counts as down.
 	AgentUnresponsive bool
 }
 
-// NewReplica builds a Replica from a node's configuration and fact, for the election of the given
-// epoch. It ignores a promise for another epoch.
+// NewReplica builds a Replica from a node's configuration and published state, for the election of
+// the given epoch. It ignores an election promise for another epoch.
 func NewReplica(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Replica {
 	r := Replica{Node: node, Server: fact.Server, Errant: fact.Errant, HoldReason: fact.HoldReason,
 		ObserveOnly: fact.Mode == cluster.ModeObserve, UnfitReason: fact.Server.WhyUnfitAsPrimary()}
@@ -52,17 +53,17 @@ type Election struct {
 	// Replicas are the data nodes that could be chosen or whose data must be considered. A failover
 	// includes the old primary; a switchover does not.
 	Replicas []Replica
-	// Quorums are the ack quorums of the record. If servers that are up satisfy them, no
-	// acknowledged transaction can exist only on the other servers, so those cannot block the
-	// election. Without quorums, the data of every promise is required.
+	// Quorums are the ack quorums of the cluster record. If the running servers satisfy them, those
+	// servers have every acknowledged transaction, so the other servers cannot block the election.
+	// Without quorums, the transactions of every node that gave an election promise are required.
 	Quorums       []cluster.AckQuorum
 	OldPrimary    cluster.NodeName // the primary that is being replaced
 	OldSite       string           // the old primary's site
 	OldVersion    string           // the old primary's server version; empty if unknown
-	Sites         []string         // in order of preference
+	Sites         []string         // the configured sites, in order of preference
 	RequestedNode cluster.NodeName
-	// Planned is true for a switchover: the primary is alive, no node has promised, and the winner
-	// will receive all transactions from the primary.
+	// Planned is true for a switchover: the primary is alive, no node has given an election
+	// promise, and the winner will receive all transactions from the primary.
 	Planned bool
 	// Force is true if the operator accepts the loss of transactions that cannot be retrieved.
 	Force bool
@@ -85,7 +86,7 @@ type Choice struct {
 	// OnlyCandidate or RequestedByOperator. Without a winner, it is the reason why no node was
 	// chosen.
 	DecidedBy cluster.Reason
-	// Rejected lists all other nodes, sorted by name.
+	// Rejected lists all nodes except the winner, sorted by name.
 	Rejected []Rejection
 }
 
@@ -93,7 +94,7 @@ type Choice struct {
 type Rejection struct {
 	Node   cluster.NodeName
 	Reason cluster.Reason
-	Detail string // the evidence, for operators
+	Detail string // the evidence for the rejection, shown to operators
 }
 
 // Choose elects a primary. If no node is eligible, it returns false, and the Choice gives the
@@ -128,8 +129,9 @@ func Choose(e Election) (Choice, bool) {
 	return c, found
 }
 
-// chooseWithLocalWrites elects a primary, treating writes made directly on replicas as errant,
-// except those on the node counted. It also returns the other nodes that have such writes.
+// chooseWithLocalWrites elects a primary. Transactions written directly on a replica count as
+// errant, unless that replica is the one named by counted. It also returns the other replicas that
+// have such transactions.
 func chooseWithLocalWrites(e Election, counted cluster.NodeName) (c Choice, strays []cluster.NodeName, found bool) {
 	f := newCandidatePool(e, counted)
 	c, found = f.chooseWinner()
@@ -150,13 +152,13 @@ func (f *candidatePool) chooseWinner() (Choice, bool) {
 	if e.RequestedNode != "" {
 		f.rejectUnrequested(e.RequestedNode)
 	}
-	if len(f.eligible()) == 0 {
+	if len(f.eligibleNodes()) == 0 {
 		return f.noWinner(cluster.NoEligibleCandidate)
 	}
 	f.rejectIncomplete()
-	if len(f.eligible()) == 0 {
+	if len(f.eligibleNodes()) == 0 {
 		return f.noWinner(cluster.NoCompleteReplica)
 	}
-	f.rejectLastResorts()
+	f.rejectLastResortNodes()
 	return f.pickWinner(), true
 }

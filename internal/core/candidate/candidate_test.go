@@ -78,7 +78,7 @@ func TestChoose_RejectsIneligibleNodes(t *testing.T) {
 	}
 }
 
-func TestChoose_Ranking(t *testing.T) {
+func TestChoose_RanksEligibleNodes(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -235,7 +235,7 @@ func TestChoose_FailedNodeIsLastResort(t *testing.T) {
 	}
 }
 
-func TestChoose_ServerVersions(t *testing.T) {
+func TestChoose_AvoidsIncompatibleServerVersions(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -281,7 +281,7 @@ func TestChoose_ServerVersions(t *testing.T) {
 	}
 }
 
-func TestChoose_RequestedNode(t *testing.T) {
+func TestChoose_HonorsNodeRequestedByOperator(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -320,7 +320,7 @@ func TestChoose_RequestedNode(t *testing.T) {
 	}
 }
 
-func TestChoose_Switchover(t *testing.T) {
+func TestChoose_SelectsSwitchoverCandidate(t *testing.T) {
 	for name, tt := range map[string]struct {
 		election Election
 		want     choiceSummary
@@ -342,7 +342,7 @@ func TestChoose_Switchover(t *testing.T) {
 	}
 }
 
-func TestChoose_RejectionDetails(t *testing.T) {
+func TestChoose_ExplainsEachRejection(t *testing.T) {
 	c, _ := Choose(electionAmong(
 		newTestReplica("db2", "0-1-100"), newTestReplica("db3", "0-1-90"), newTestReplica("db4", "0-1-100", atSite("far")),
 		newTestReplica("db5", "0-1-100,0-5-3", withErrant("0-5-3"))))
@@ -356,7 +356,7 @@ func TestChoose_RejectionDetails(t *testing.T) {
 	}
 }
 
-func TestNewReplica_IgnoresPromiseOfOtherEpoch(t *testing.T) {
+func TestNewReplica_IgnoresElectionPromiseOfOtherEpoch(t *testing.T) {
 	fact := cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp}, Errant: gtid.MustParse("0-2-1"), HoldReason: "why",
 		Promise: &cluster.Promise{Epoch: electionEpoch - 1}}
 	n := cluster.Node{Name: "db2"}

@@ -12,33 +12,35 @@ import (
 
 // candidatePool holds all replicas of one election, including the rejected ones.
 type candidatePool struct {
-	election    Election
-	oldSeries   releaseSeries // the old primary's release series; zero if unknown
-	contenders  []*contender  // sorted by name
-	required    gtid.Set
-	applyTarget gtid.Set // the transactions that the winner must apply before it serves
+	election      Election
+	oldSeries     releaseSeries // the old primary's release series; zero if unknown
+	contenders    []*contender  // all replicas of the election, sorted by name
+	requiredGTIDs gtid.Set
+	applyTarget   gtid.Set // the transactions that the winner must apply before it serves
 }
 
 // contender is a replica together with the results of its evaluation in an election.
 type contender struct {
 	Replica
-	series      releaseSeries
-	available   gtid.Set // the transactions that the node can be relied on to have
-	source      cluster.NodeName
-	missing     gtid.Set // the required transactions that it lacks
-	localWrites gtid.Set // direct writes that its agent has not reported as errant yet
+	series         releaseSeries
+	availableGTIDs gtid.Set // the transactions that the node can be relied on to have
+	source         cluster.NodeName
+	missingGTIDs   gtid.Set // the required transactions that the node lacks
+	localWrites    gtid.Set // writes made directly on the replica and not yet reported as errant
 
-	rejectReason cluster.Reason // empty while the node is eligible
-	detail       string
+	rejectReason cluster.Reason // why the node was rejected; empty while it is eligible
+	rejectDetail string
 }
 
-func (r *contender) reject(why cluster.Reason, detail string) { r.rejectReason, r.detail = why, detail }
+func (r *contender) reject(why cluster.Reason, detail string) {
+	r.rejectReason, r.rejectDetail = why, detail
+}
 
 func newCandidatePool(e Election, counted cluster.NodeName) *candidatePool {
 	f := &candidatePool{election: e, oldSeries: parseReleaseSeries(e.OldVersion)}
 	for _, r := range e.Replicas {
 		f.contenders = append(f.contenders,
-			&contender{Replica: r, series: parseReleaseSeries(r.Server.Version), available: r.availableTransactions(e.Planned, e.Force)})
+			&contender{Replica: r, series: parseReleaseSeries(r.Server.Version), availableGTIDs: r.availableTransactions(e.Planned, e.Force)})
 	}
 	slices.SortFunc(f.contenders, func(a, b *contender) int { return cmp.Compare(a.Node.Name, b.Node.Name) })
 	if !e.Planned {
@@ -50,21 +52,21 @@ func newCandidatePool(e Election, counted cluster.NodeName) *candidatePool {
 	f.rejectDiverged()
 	if e.Planned {
 		for _, r := range f.contenders {
-			f.applyTarget = f.applyTarget.Union(r.available)
+			f.applyTarget = f.applyTarget.Union(r.availableGTIDs)
 		}
 	} else {
 		f.rejectOldEpochs()
-		f.required = f.requiredTransactions()
-		f.applyTarget = f.required
+		f.requiredGTIDs = f.requiredTransactions()
+		f.applyTarget = f.requiredGTIDs
 	}
 
 	for _, r := range f.contenders {
-		r.missing = f.required.Subtract(r.available)
+		r.missingGTIDs = f.requiredGTIDs.Subtract(r.availableGTIDs)
 	}
 	return f
 }
 
-func (f *candidatePool) eligible() []*contender {
+func (f *candidatePool) eligibleNodes() []*contender {
 	return slices.DeleteFunc(slices.Clone(f.contenders), func(r *contender) bool { return r.rejectReason != "" })
 }
 
@@ -108,8 +110,8 @@ func (r *contender) disqualify(planned, force bool) {
 // election may choose such a node, because the other nodes would permanently lack those
 // transactions.
 func (f *candidatePool) rejectDiverged() {
-	hasUndiverged := slices.ContainsFunc(f.eligible(), func(r *contender) bool { return r.Errant.IsZero() })
-	for _, r := range f.eligible() {
+	hasUndiverged := slices.ContainsFunc(f.eligibleNodes(), func(r *contender) bool { return r.Errant.IsZero() })
+	for _, r := range f.eligibleNodes() {
 		if hasUndiverged && !r.Errant.IsZero() {
 			r.reject(cluster.RejectedDiverged, "it has errant transactions: "+r.Errant.String())
 		}
@@ -119,7 +121,7 @@ func (f *candidatePool) rejectDiverged() {
 // rejectUnrequested rejects every node except the one that the operator requested. That node stays
 // eligible even if it failed before, because the operator chose it deliberately.
 func (f *candidatePool) rejectUnrequested(wanted cluster.NodeName) {
-	for _, r := range f.eligible() {
+	for _, r := range f.eligibleNodes() {
 		if r.Node.Name != wanted {
 			r.reject(cluster.RejectedNotRequested, fmt.Sprintf("%s was requested", wanted))
 		} else if why := f.describeTooNew(r); why != "" && !f.election.Force {
@@ -132,41 +134,42 @@ func (f *candidatePool) rejectUnrequested(wanted cluster.NodeName) {
 // them. If that applies to all nodes and the election is forced, it keeps the most advanced nodes,
 // and the winner's data becomes the requirement.
 func (f *candidatePool) rejectIncomplete() {
-	able := func(r *contender) bool { return r.missing.IsZero() || r.source != "" }
-	for _, r := range f.eligible() {
+	able := func(r *contender) bool { return r.missingGTIDs.IsZero() || r.source != "" }
+	for _, r := range f.eligibleNodes() {
 		r.source = f.findSource(r)
 	}
-	if f.election.Force && !slices.ContainsFunc(f.eligible(), able) {
-		f.rejectSubsets()
+	if f.election.Force && !slices.ContainsFunc(f.eligibleNodes(), able) {
+		f.rejectLessAdvanced()
 		return
 	}
-	for _, r := range f.eligible() {
+	for _, r := range f.eligibleNodes() {
 		if !able(r) {
-			r.reject(cluster.RejectedIncomplete, fmt.Sprintf("it lacks %s, and cannot fetch them from any other node", r.missing))
+			r.reject(cluster.RejectedIncomplete, fmt.Sprintf("it lacks %s, and cannot fetch them from any other node", r.missingGTIDs))
 		}
 	}
 }
 
-// rejectSubsets rejects each node whose transactions are a strict subset of another eligible
+// rejectLessAdvanced rejects each node whose transactions are a strict subset of another eligible
 // node's.
-func (f *candidatePool) rejectSubsets() {
-	all := f.eligible()
+func (f *candidatePool) rejectLessAdvanced() {
+	all := f.eligibleNodes()
 	for _, r := range all {
 		better := slices.IndexFunc(all, func(o *contender) bool {
-			return o.rejectReason == "" && o.available.Contains(r.nonErrant()) && !r.available.Contains(o.nonErrant())
+			return o.rejectReason == "" && o.availableGTIDs.Contains(r.nonErrantGTIDs()) && !r.availableGTIDs.Contains(o.nonErrantGTIDs())
 		})
 		if better >= 0 {
 			r.reject(cluster.RejectedIncomplete, fmt.Sprintf("%s has all of its transactions, and also %s", all[better].Node.Name,
-				all[better].available.Subtract(r.available)))
+				all[better].availableGTIDs.Subtract(r.availableGTIDs)))
 		}
 	}
 }
 
-// nonErrant returns the node's available transactions without the errant ones.
-func (r *contender) nonErrant() gtid.Set { return r.available.Subtract(r.Errant) }
+// nonErrantGTIDs returns the node's available transactions without the errant ones.
+func (r *contender) nonErrantGTIDs() gtid.Set { return r.availableGTIDs.Subtract(r.Errant) }
 
-// rejectLastResorts rejects the nodes that should serve only if no better node is eligible.
-func (f *candidatePool) rejectLastResorts() {
+// rejectLastResortNodes rejects the nodes that should become primary only if no better node is
+// eligible.
+func (f *candidatePool) rejectLastResortNodes() {
 	if f.election.RequestedNode != "" {
 		return
 	}
@@ -177,13 +180,13 @@ func (f *candidatePool) rejectLastResorts() {
 		func(r *contender) (cluster.Reason, string) { return cluster.RejectedNetworkLost, r.NetworkProblem },
 		func(r *contender) (cluster.Reason, string) { return cluster.RejectedDegraded, r.CheckBreach },
 		func(r *contender) (cluster.Reason, string) { return cluster.RejectedFailedBefore, r.describeFailure() },
-		// A node may have failed while it fetched from another replica. So among failed nodes,
-		// prefer those that need not fetch.
+		// A candidate may have failed while it fetched transactions from another replica. So among
+		// failed candidates, prefer those that need not fetch any.
 		func(r *contender) (cluster.Reason, string) {
 			return cluster.RejectedIncomplete, r.describeFailedAndIncomplete()
 		},
 	} {
-		left := f.eligible()
+		left := f.eligibleNodes()
 		willing := func(r *contender) bool { _, detail := why(r); return detail == "" }
 		if !slices.ContainsFunc(left, willing) {
 			continue
@@ -204,17 +207,17 @@ func (r *contender) describeFailure() string {
 }
 
 func (r *contender) describeFailedAndIncomplete() string {
-	if !r.Failed || r.missing.IsZero() {
+	if !r.Failed || r.missingGTIDs.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("it already failed in this failover, and would have to fetch %s", r.missing)
+	return fmt.Sprintf("it already failed in this failover, and would have to fetch %s", r.missingGTIDs)
 }
 
 // noWinner returns the Choice of an election in which no node is eligible.
 func (f *candidatePool) noWinner(why cluster.Reason) (Choice, bool) {
-	c := Choice{Required: f.required, DecidedBy: why}
+	c := Choice{Required: f.requiredGTIDs, DecidedBy: why}
 	for _, r := range f.contenders {
-		c.Rejected = append(c.Rejected, Rejection{r.Node.Name, r.rejectReason, r.detail})
+		c.Rejected = append(c.Rejected, Rejection{r.Node.Name, r.rejectReason, r.rejectDetail})
 		if r.Node.Name == f.election.RequestedNode && why == cluster.NoEligibleCandidate {
 			c.DecidedBy = r.rejectReason // report why the requested node was rejected
 		}
@@ -224,13 +227,13 @@ func (f *candidatePool) noWinner(why cluster.Reason) (Choice, bool) {
 
 // pickWinner ranks the eligible nodes and returns the Choice for the best one.
 func (f *candidatePool) pickWinner() Choice {
-	running := f.eligible()
+	running := f.eligibleNodes()
 	slices.SortFunc(running, func(a, b *contender) int { order, _, _ := f.rank(a, b); return order })
 	first := running[0]
-	c := Choice{Winner: first.Node.Name, Required: f.required, DecidedBy: cluster.OnlyCandidate}
-	if !first.missing.IsZero() {
+	c := Choice{Winner: first.Node.Name, Required: f.requiredGTIDs, DecidedBy: cluster.OnlyCandidate}
+	if !first.missingGTIDs.IsZero() {
 		if c.Source = first.source; c.Source == "" {
-			c.Required = first.available // forced election: the missing transactions are lost
+			c.Required = first.availableGTIDs // forced election: the missing transactions are lost
 		}
 	}
 
@@ -246,9 +249,9 @@ func (f *candidatePool) pickWinner() Choice {
 			continue
 		}
 		if r.rejectReason == "" {
-			_, r.rejectReason, r.detail = f.rank(first, r)
+			_, r.rejectReason, r.rejectDetail = f.rank(first, r)
 		}
-		c.Rejected = append(c.Rejected, Rejection{r.Node.Name, r.rejectReason, r.detail})
+		c.Rejected = append(c.Rejected, Rejection{r.Node.Name, r.rejectReason, r.rejectDetail})
 	}
 	return c
 }

@@ -10,7 +10,8 @@ import (
 
 func (r Replica) isUp() bool { return r.Server.State == cluster.ServerUp && !r.AgentUnresponsive }
 
-// restartedSincePromise reports whether the server has restarted since the node gave its promise.
+// restartedSincePromise reports whether the server has restarted since the node gave its election
+// promise.
 func (r Replica) restartedSincePromise() bool {
 	return r.Promise != nil && r.Promise.Incarnation != r.Server.Incarnation
 }
@@ -26,8 +27,8 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 	case r.Promise == nil:
 		return gtid.Set{}
 	case !r.isUp():
-		// The applier kept running after the promise. The transactions that it applied are durable,
-		// and may be the reason why the promise is still valid.
+		// The applier kept running after the node gave its election promise. The transactions that
+		// it applied are durable, and may be the reason why the promise is still valid.
 		return r.appliedTransactions()
 	case r.restartedSincePromise():
 		return r.Server.Executed
@@ -35,8 +36,8 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 		return r.appliedTransactions()
 	}
 
-	// After the promise, the applier continues with the transactions already received. The executed
-	// set names transactions explicitly that a MariaDB position only covers.
+	// After the election promise, the applier continues with the transactions already received. Add
+	// the executed set, because it lists transactions that a MariaDB GTID position only implies.
 	return r.Promise.Transactions().Union(r.Server.Executed)
 }
 
@@ -45,7 +46,8 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 // repairs its replication.
 func (r Replica) isPermanentlyBroken() bool { return r.Failed && r.Server.Replica.Broken }
 
-// markerEpoch returns the newest epoch whose marker transaction the node has applied.
+// markerEpoch returns the newest epoch whose epoch marker (the first transaction of a new primary)
+// the node has applied.
 func (r Replica) markerEpoch() cluster.Epoch {
 	if r.Promise == nil {
 		return 0
@@ -57,7 +59,8 @@ func (r Replica) markerEpoch() cluster.Epoch {
 }
 
 // isReliable reports whether all of the node's transactions may be required of the next primary.
-// That is the case if its promise is valid, its server is up, and it is neither diverged nor held.
+// That is the case if its election promise is valid, its server is up, it has no errant
+// transactions and it is not on hold.
 func (r *contender) isReliable() bool {
 	return r.Promise != nil && r.isUp() && !r.restartedSincePromise() && r.Errant.IsZero() && r.HoldReason == ""
 }
@@ -66,8 +69,8 @@ func (r *contender) isReliable() bool {
 // agent has not reported them as errant. If they were required, the other nodes could not get them,
 // and the election would have no winner.
 //
-// A node that has applied the marker of the newest settled epoch has every earlier transaction.
-// Since then, only the primaries named in the quorums have written. So if that node lacks
+// A node that has applied the newest acknowledged epoch marker has every earlier transaction. Since
+// then, only the primaries named in the ack quorums have written. So if that node lacks
 // transactions that originated on another node, they are not part of the common history, unless
 // that other node was one of those primaries.
 func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
@@ -77,14 +80,14 @@ func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 	}
 	for _, r := range f.contenders {
 		served := slices.ContainsFunc(quorums, func(q cluster.AckQuorum) bool {
-			return q.Primary == r.Node.Name || q.RestartedPrimary == r.Node.Name // or a primary whose server has restarted
+			return q.Primary == r.Node.Name || q.RestartedPrimary == r.Node.Name // a primary still counts after its server has restarted
 		})
 		if served || !r.isReliable() || r.Server.ID == 0 {
 			continue
 		}
 		for _, o := range f.contenders {
 			if o != r && o.isReliable() && o.markerEpoch() >= quorums[0].Epoch {
-				r.localWrites = r.available.Subtract(o.available).OfServer(r.Server.ID)
+				r.localWrites = r.availableGTIDs.Subtract(o.availableGTIDs).OfServer(r.Server.ID)
 				break
 			}
 		}
@@ -101,9 +104,9 @@ func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 // Transactions that only those nodes have were never acknowledged in the newest epoch: they are the
 // last writes of a primary that was replaced.
 //
-// The marker is read from applied data, so a node may have received a newer marker without applying
-// it. That is the case if it has everything that a node with the newest marker has applied. A node
-// that diverged before that marker cannot have all of it.
+// The epoch marker is read from applied data, so a node may have received a newer marker without
+// applying it. That is the case if it has everything that a node with the newest marker has
+// applied. A node that diverged before that marker cannot have all of it.
 func (f *candidatePool) rejectOldEpochs() {
 	var newest cluster.Epoch
 	for _, r := range f.contenders {
@@ -114,9 +117,9 @@ func (f *candidatePool) rejectOldEpochs() {
 
 	marked := slices.DeleteFunc(slices.Clone(f.contenders), func(r *contender) bool { return !r.isReliable() || r.markerEpoch() < newest })
 	reaches := (*contender).hasReceivedAllOf
-	if members, epoch := f.ackingNodes(); epoch > newest && len(members) > 0 {
+	if members, epoch := f.latestAckSetNodes(); epoch > newest && len(members) > 0 {
 		newest, marked = epoch, members
-		reaches = func(r, m *contender) bool { return r.available.Contains(m.available.WithoutCovered()) }
+		reaches = func(r, m *contender) bool { return r.availableGTIDs.Contains(m.availableGTIDs.WithoutCovered()) }
 	}
 	for _, r := range f.contenders {
 		if r.Promise == nil || r.markerEpoch() >= newest || slices.Contains(marked, r) {
@@ -127,37 +130,37 @@ func (f *candidatePool) rejectOldEpochs() {
 		}
 		var known gtid.Set
 		for _, m := range marked {
-			known = known.Union(m.available.WithoutCovered()) // numbers that are only covered may be the old primary's writes
+			known = known.Union(m.availableGTIDs.WithoutCovered()) // GTIDs that a MariaDB position only implies may be the old primary's writes
 		}
-		if !known.Contains(f.unappliedAcks(r)) {
-			continue // direct writes on this node or on a marked node hide its epoch
+		if !known.Contains(f.ackedButUnapplied(r)) {
+			continue // writes made directly on a replica make this node's epoch uncertain
 		}
-		r.available = r.available.Subtract(r.available.Subtract(known))
+		r.availableGTIDs = r.availableGTIDs.Subtract(r.availableGTIDs.Subtract(known))
 		if r.rejectReason == "" {
 			r.reject(cluster.RejectedOldEpoch, fmt.Sprintf("its data is from epoch %d, but the newest epoch is %d", r.markerEpoch(), newest))
 		}
 	}
 }
 
-// unappliedAcks returns the transactions that a node may have acknowledged although its applied
+// ackedButUnapplied returns the transactions that a node may have acknowledged although its applied
 // data is older. These are the transactions that it received, but did not apply, from a primary
 // whose ack set included it. A relay log comes from a single source, because changing the source
 // discards it. An unknown source may have been that primary.
-func (f *candidatePool) unappliedAcks(r *contender) gtid.Set {
+func (f *candidatePool) ackedButUnapplied(r *contender) gtid.Set {
 	source := r.Server.Replica.Source
 	if !slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
 		return slices.Contains(q.Members, r.Node.Name) && (source == "" || source == q.Primary || source == q.RestartedPrimary)
 	}) {
 		return gtid.Set{}
 	}
-	return r.available.Subtract(r.appliedTransactions())
+	return r.availableGTIDs.Subtract(r.appliedTransactions())
 }
 
-// ackingNodes returns the newest epoch whose marker is known to be acknowledged, and the reliable
-// nodes that were primary or in the ack set in that epoch or a later one. At least some of them
-// have received the marker. So even if no node has applied it yet, the last writes of an earlier
-// primary are not mistaken for the newest data.
-func (f *candidatePool) ackingNodes() (members []*contender, epoch cluster.Epoch) {
+// latestAckSetNodes returns the newest epoch whose epoch marker is known to be acknowledged, and
+// the reliable nodes that were primary or in the ack set in that epoch or a later one. At least
+// some of them have received the marker. So even if no node has applied it yet, the last writes of
+// an earlier primary are not mistaken for the newest data.
+func (f *candidatePool) latestAckSetNodes() (members []*contender, epoch cluster.Epoch) {
 	if len(f.election.Quorums) == 0 || f.election.Quorums[0].K == 0 {
 		return nil, 0
 	}
@@ -171,55 +174,56 @@ func (f *candidatePool) ackingNodes() (members []*contender, epoch cluster.Epoch
 	return members, f.election.Quorums[0].Epoch
 }
 
-// hasReceivedAllOf reports whether r has received everything that m has applied. If so, it extends
-// r.available to include it.
+// hasReceivedAllOf reports whether r has received every transaction that m has applied. If so, it
+// adds those transactions to r.availableGTIDs.
 //
-// MariaDB positions are ambiguous. Suppose that a server wrote up to 189, and again from 200 on. To
-// a node that has applied the later transactions, that server seems to have written 190 to 199 as
-// well. To a node that has applied another server's 190 to 199 and only received the rest, it does
-// not. But if r received more than it applied, its source accepted its applied position, so that
-// position is part of the common history. If m has all of it, r lacks nothing below it.
+// MariaDB GTID positions are ambiguous. Suppose that server A wrote up to sequence number 189 and
+// again from 200 on, and that server B wrote 190 to 199. On a node that has applied everything, A
+// seems to have written 190 to 199 too. On a node that has applied up to 199 and only received the
+// rest, it does not. But if r received more than it applied, its source accepted its applied
+// position, so that position is part of the common history. If m has all of it, r lacks nothing
+// below it.
 func (r *contender) hasReceivedAllOf(m *contender) bool {
-	if r.available.Contains(m.appliedTransactions()) {
+	if r.availableGTIDs.Contains(m.appliedTransactions()) {
 		return true
 	}
 	own := r.appliedTransactions()
-	if own.Contains(r.available) || !m.appliedTransactions().Contains(own) {
+	if own.Contains(r.availableGTIDs) || !m.appliedTransactions().Contains(own) {
 		return false
 	}
-	filled := r.available.Covering(own)
+	filled := r.availableGTIDs.Covering(own)
 	if !filled.Contains(m.appliedTransactions()) {
 		return false
 	}
-	r.available = filled
+	r.availableGTIDs = filled
 	return true
 }
 
-// appliedTransactions returns the transactions that the node has applied. For a reliable node, they
-// include the data from which its marker was read.
+// appliedTransactions returns the transactions that the node has applied. For a reliable node (see
+// isReliable), they include the epoch marker that the node reported.
 func (r Replica) appliedTransactions() gtid.Set { return r.Promise.Executed.Union(r.Server.Executed) }
 
 // requiredTransactions returns the GTID set that the next primary must have: every transaction that
 // a client may have seen acknowledged, and everything else that the reliable nodes have.
 //
-// The promises that satisfy a quorum cover everything acknowledged in its epoch. If the reliable
-// nodes satisfy all quorums, a server that died after its promise does not block the election.
-// Otherwise, the transactions that the other nodes certainly had are required too.
+// The election promises that satisfy an ack quorum cover everything acknowledged in its epoch. If
+// the reliable nodes satisfy all quorums, a server that died after its promise does not block the
+// election. Otherwise, the transactions that the other nodes certainly had are required too.
 func (f *candidatePool) requiredTransactions() gtid.Set {
 	var names []cluster.NodeName
 	var reliable, all gtid.Set
 	for _, r := range f.contenders {
 		if r.isReliable() {
 			names = append(names, r.Node.Name)
-			reliable = reliable.Union(r.available)
+			reliable = reliable.Union(r.availableGTIDs)
 		}
-		all = all.Union(r.available.Subtract(r.Errant))
+		all = all.Union(r.availableGTIDs.Subtract(r.Errant))
 	}
 
 	if f.primaryMayHaveTruncated() {
 		for _, r := range f.contenders {
 			if !r.localWrites.IsZero() {
-				reliable = reliable.Union(r.available.Subtract(r.Errant))
+				reliable = reliable.Union(r.availableGTIDs.Subtract(r.Errant))
 			}
 		}
 	}
@@ -247,15 +251,15 @@ func (f *candidatePool) primaryMayHaveTruncated() bool {
 // all required transactions, and r must be able to replicate from it. The result is empty if r
 // lacks nothing or no node qualifies.
 func (f *candidatePool) findSource(r *contender) cluster.NodeName {
-	if r.missing.IsZero() || r.available.IsPast(r.missing) {
+	if r.missingGTIDs.IsZero() || r.availableGTIDs.IsPast(r.missingGTIDs) {
 		return ""
 	}
 	late := func(s *contender) bool {
-		return s.Server.Replica.IsDelayedOrBroken() && !s.Server.Executed.Contains(f.required)
+		return s.Server.Replica.IsDelayedOrBroken() && !s.Server.Executed.Contains(f.requiredGTIDs)
 	}
 	var best *contender
 	for _, s := range f.contenders {
-		if s == r || late(s) || !s.isReliable() || !s.missing.IsZero() || !s.Server.BinLog || !s.Server.LogUpdates ||
+		if s == r || late(s) || !s.isReliable() || !s.missingGTIDs.IsZero() || !s.Server.BinLog || !s.Server.LogUpdates ||
 			s.series.newerThan(r.series) {
 			continue
 		}

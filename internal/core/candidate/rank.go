@@ -21,7 +21,7 @@ func (f *candidatePool) rank(a, b *contender) (order int, by cluster.Reason, det
 		by      cluster.Reason
 		compare func(*candidatePool, *contender, *contender) (int, string)
 	}{
-		{cluster.RejectedOldPrimaryHealthy, (*candidatePool).compareByIncumbency},
+		{cluster.RejectedOldPrimaryHealthy, (*candidatePool).compareByOldPrimary},
 		{cluster.RejectedFartherSite, (*candidatePool).compareBySite},
 		{cluster.RejectedLessPreferred, (*candidatePool).compareByPreference},
 		{cluster.RejectedIncomplete, (*candidatePool).compareByCompleteness},
@@ -35,10 +35,10 @@ func (f *candidatePool) rank(a, b *contender) (order int, by cluster.Reason, det
 	return 0, cluster.RejectedByNameOrder, ""
 }
 
-// compareByIncumbency prefers the old primary. If it is eligible, its epoch ended without a fault
+// compareByOldPrimary prefers the old primary. If it is eligible, its epoch ended without a fault
 // of its own, and moving the primary role would disturb clients for no benefit. An old primary that
 // failed is never compared here with a healthy node.
-func (f *candidatePool) compareByIncumbency(a, b *contender) (int, string) {
+func (f *candidatePool) compareByOldPrimary(a, b *contender) (int, string) {
 	rank := func(r *contender) int {
 		if r.Node.Name == f.election.OldPrimary && !r.Failed {
 			return 0
@@ -80,7 +80,7 @@ func (f *candidatePool) compareByPreference(a, b *contender) (int, string) {
 // node can fetch from its relay log.
 func (f *candidatePool) compareByCompleteness(a, b *contender) (int, string) {
 	incomplete := func(r *contender) int {
-		if r.missing.IsZero() {
+		if r.missingGTIDs.IsZero() {
 			return 0
 		}
 		return 1
@@ -93,7 +93,7 @@ func (f *candidatePool) compareByCompleteness(a, b *contender) (int, string) {
 	if order == 0 || complete.hasMeasuredBacklog() && f.applyTime(complete) > f.applyTime(other) {
 		return 0, ""
 	}
-	return order, fmt.Sprintf("it would have to fetch %s", other.missing)
+	return order, fmt.Sprintf("it would have to fetch %s", other.missingGTIDs)
 }
 
 // compareByName breaks ties by node name, so that every node makes the same choice.

@@ -46,7 +46,7 @@ func TestChoose_RejectsReplicaOfOldPrimary(t *testing.T) {
 // db1 was primary and died with the unacknowledged transactions 0-1-432..438. Server 2 continued
 // from 431. db3 has received the newest epoch's transactions in that range, so its position covers
 // db1's sequence numbers without containing its transactions.
-func TestChoose_CoveredOldWritesAreNotRequired(t *testing.T) {
+func TestChoose_OldWritesImpliedByGTIDPositionAreNotRequired(t *testing.T) {
 	db1 := newTestReplica("db1", "0-1-438,0-2-431", withMarker(previousEpoch-1), restartedWith("0-1-438,0-2-431"),
 		func(r *Replica) { r.Promise.Incarnation = "second" })
 	db2 := newTestReplica("db2", "0-1-49,0-2-453")
@@ -106,7 +106,7 @@ func TestChoose_RequiresUnappliedAcksDespiteLocalWrites(t *testing.T) {
 // 0-3-113 was written directly on db3, a former primary, before it applied the marker of db4. db4
 // is already past that sequence number, so it would wait for the transaction until its promotion
 // times out.
-func TestChoose_RejectsNodePastMissingGTID(t *testing.T) {
+func TestChoose_RejectsNodeThatSkippedRequiredGTID(t *testing.T) {
 	e := electionAmong(newTestReplica("db3", "0-3-113,0-4-118"), newTestReplica("db4", "0-3-112,0-4-118", withPreference(9)))
 	if c, _ := Choose(e); c.Winner != "db3" {
 		t.Errorf("%q is chosen, to fetch from %q (%s)", c.Winner, c.Source, c.Summary())
