@@ -27,7 +27,7 @@ type blockBudget struct {
 
 func blockBudgetOf(s cluster.Settings) blockBudget {
 	limit := s.BlockLimit()
-	return blockBudget{round: catchup.RoundLimit(s), logins: min(limit*3/10, maxLoginDuration), attempt: limit / 2}
+	return blockBudget{round: catchup.MaxFinalRoundTime(s), logins: min(limit*3/10, maxLoginDuration), attempt: limit / 2}
 }
 
 // attemptDeadline is the deadline of one attempt to stop the writes.

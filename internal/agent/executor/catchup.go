@@ -51,7 +51,7 @@ type candidateTracker struct {
 
 func (h *Host) newCandidateTracker(n cluster.NodeName, slowWriters bool) *candidateTracker {
 	f := &candidateTracker{h: h, replica: h.OpenReplica(n),
-		tracker: catchup.Tracker{Candidate: n, Settings: h.Settings(), SlowWriters: slowWriters, Began: h.Time.Now()}}
+		tracker: catchup.Tracker{Candidate: n, Settings: h.Settings(), SlowWriters: slowWriters, StartedAt: h.Time.Now()}}
 	if slowWriters {
 		f.tracker.CommitDelay = h.CommitDelay.Current()
 	}
@@ -94,12 +94,12 @@ func (f *candidateTracker) awaitStatementsWithinLimit(ctx context.Context) (wait
 		if running == "" {
 			return waited, "", nil
 		}
-		if h.Time.Now().Sub(f.tracker.Began) >= limit {
+		if h.Time.Now().Sub(f.tracker.StartedAt) >= limit {
 			return waited, fmt.Sprintf("the wait for long statements on %s did not end within %s (timing.catch_up): %s. "+
 				"Retry when the statement has ended, end it with KILL QUERY, or raise timing.catch_up", h.Self, limit, running), nil
 		}
 		h.ReportProgress(running)
-		f.tracker.Restart()
+		f.tracker.DiscardSamples()
 		if h.Time.Sleep(ctx, db.TransactionPollInterval); ctx.Err() != nil {
 			return waited, "", ctx.Err()
 		}
@@ -129,7 +129,7 @@ func (f *candidateTracker) awaitShortRound(ctx context.Context, mayRefuse bool) 
 			inRound = false
 		}
 
-		if now := h.Time.Now(); (elapsed > short || !inRound) && f.tracker.IsDue(now) {
+		if now := h.Time.Now(); (elapsed > short || !inRound) && f.tracker.IsSampleDue(now) {
 			primary, _ = f.readPrimary(ctx, primary)
 			f.sample(ctx, primary)
 			if why := f.tracker.RefusalReason(); why != "" && mayRefuse && ctx.Err() == nil {
@@ -185,7 +185,7 @@ func (f *candidateTracker) readCandidate(ctx context.Context, timeout time.Durat
 func (f *candidateTracker) sample(ctx context.Context, primary gtid.Set) {
 	_, facts := f.h.ClusterState()
 	f.tracker.Add(catchup.Sample{At: f.h.Time.Now(), Primary: primary, Candidate: f.executed,
-		Working: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsProgressing()})
+		InLongTransaction: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsProgressing()})
 	f.delayCommits(ctx, f.tracker.CommitDelay)
 	f.h.ReportProgress(f.tracker.DescribeProgress() + f.errorSuffix())
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// SampleInterval is the time between two samples.
+// SampleInterval is the time between two samples of the primary's and the candidate's GTID
+// positions.
 const SampleInterval = 500 * time.Millisecond
 
 // initialCommitDelay is the first commit delay. The delay doubles with every sample in which the
@@ -21,8 +22,8 @@ const initialCommitDelay = 4 * time.Millisecond
 type Sample struct {
 	At                 cluster.Instant
 	Primary, Candidate gtid.Set
-	// Working is true if the candidate is making progress within a long transaction.
-	Working bool
+	// InLongTransaction is true if the candidate is making progress within a long transaction.
+	InLongTransaction bool
 }
 
 // samplePoint is a sample converted to transaction counts. written and applied are totals since the
@@ -38,17 +39,18 @@ type Tracker struct {
 	Candidate   cluster.NodeName
 	Settings    cluster.Settings
 	SlowWriters bool
-	// Began is when the catch-up began. timing.catch_up counts from then.
-	Began cluster.Instant
+	// StartedAt is when the candidate began to catch up. The timeout timing.catch_up counts from
+	// then.
+	StartedAt cluster.Instant
 	// CommitDelay is the delay to add to each commit on the primary. Add increases it if
 	// SlowWriters is set.
 	CommitDelay time.Duration
 
-	last      Sample
-	points    []samplePoint   // the samples of the last rate window, oldest first
-	appliedAt cluster.Instant // when the candidate last committed
-	workedAt  cluster.Instant // when it last committed or advanced within a transaction
-	changedAt cluster.Instant // rates from before this instant do not predict the future
+	lastSample     Sample
+	points         []samplePoint   // the samples of the last rate window, oldest first
+	appliedAt      cluster.Instant // when the candidate last committed a transaction
+	progressedAt   cluster.Instant // when the candidate last committed or advanced within a transaction
+	ratesValidFrom cluster.Instant // apply and write rates from before this instant are outdated
 }
 
 // rateWindow returns the period over which the write and apply rates are compared.
@@ -60,44 +62,46 @@ func (t *Tracker) maxCommitDelay() time.Duration {
 	return min(t.Settings.BlockLimit()/2, t.Settings.HangTimeout/4, time.Second)
 }
 
-// IsDue reports whether it is time for the next sample.
-func (t *Tracker) IsDue(now cluster.Instant) bool {
-	return len(t.points) == 0 || now.Sub(t.last.At) >= SampleInterval
+// IsSampleDue reports whether it is time to sample the GTID positions again.
+func (t *Tracker) IsSampleDue(now cluster.Instant) bool {
+	return len(t.points) == 0 || now.Sub(t.lastSample.At) >= SampleInterval
 }
 
-// Restart discards the samples after a time in which none were taken. The delay and the time limit stay.
-func (t *Tracker) Restart() { t.points = nil }
+// DiscardSamples discards the samples after an interruption in sampling. The commit delay and the
+// catch-up deadline stay unchanged.
+func (t *Tracker) DiscardSamples() { t.points = nil }
 
-// RoundLimit returns the longest catch-up round after which clients may be blocked.
-func RoundLimit(s cluster.Settings) time.Duration { return s.BlockLimit() / 5 }
+// MaxFinalRoundTime returns how long the candidate may take to reach the primary's last sampled
+// position. A switchover blocks clients only after a catch-up round that is this short.
+func MaxFinalRoundTime(s cluster.Settings) time.Duration { return s.BlockLimit() / 5 }
 
-// Add records a sample.
+// Add records a sample of the GTID positions, and increases the commit delay if necessary.
 func (t *Tracker) Add(s Sample) {
 	p := samplePoint{at: s.At, backlog: s.Primary.CountAhead(s.Candidate)}
 	if len(t.points) == 0 {
-		t.last, t.points = s, []samplePoint{p}
-		t.appliedAt, t.workedAt, t.changedAt = s.At, s.At, s.At
+		t.lastSample, t.points = s, []samplePoint{p}
+		t.appliedAt, t.progressedAt, t.ratesValidFrom = s.At, s.At, s.At
 		return
 	}
 	before := t.points[len(t.points)-1]
-	written, applied := s.Primary.CountAhead(t.last.Primary), s.Candidate.CountAhead(t.last.Candidate)
+	written, applied := s.Primary.CountAhead(t.lastSample.Primary), s.Candidate.CountAhead(t.lastSample.Candidate)
 	p.written, p.applied = before.written+written, before.applied+applied
-	t.last, t.points = s, append(t.points, p)
+	t.lastSample, t.points = s, append(t.points, p)
 	for s.At.Sub(t.points[1].at) >= t.rateWindow() {
 		t.points = t.points[1:]
 	}
 
 	if s.At.Sub(t.appliedAt) >= max(t.rateWindow()/4, 3*SampleInterval) {
-		t.changedAt = s.At // the rate during a lock or long transaction predicts nothing
+		t.ratesValidFrom = s.At // the rate during a lock or long transaction predicts nothing
 	}
 	if applied > 0 || p.backlog == 0 {
-		t.appliedAt, t.workedAt = s.At, s.At
-	} else if s.Working {
-		t.workedAt = s.At
+		t.appliedAt, t.progressedAt = s.At, s.At
+	} else if s.InLongTransaction {
+		t.progressedAt = s.At
 	}
 	// Slower writers do not help a candidate that makes no progress.
-	if t.SlowWriters && (applied > 0 || s.Working) && 2*written > applied && t.CommitDelay < t.maxCommitDelay() {
-		t.CommitDelay, t.changedAt = min(max(2*t.CommitDelay, initialCommitDelay), t.maxCommitDelay()), s.At
+	if t.SlowWriters && (applied > 0 || s.InLongTransaction) && 2*written > applied && t.CommitDelay < t.maxCommitDelay() {
+		t.CommitDelay, t.ratesValidFrom = min(max(2*t.CommitDelay, initialCommitDelay), t.maxCommitDelay()), s.At
 	}
 }
 
@@ -133,7 +137,7 @@ func (t *Tracker) DescribeProgress() string {
 	applied, written := t.rates()
 	switch {
 	case len(t.points) == 1:
-	case t.last.Working:
+	case t.lastSample.InLongTransaction:
 		text += "; it is applying a long transaction"
 	default:
 		text += fmt.Sprintf("; it applies %.0f/s, clients write %.0f/s", applied, written)
@@ -151,8 +155,8 @@ func (t *Tracker) DescribeProgress() string {
 // waiting can still succeed.
 func (t *Tracker) RefusalReason() string {
 	const wait = "wait until it has caught up (baton status), or name another node"
-	now, limit := t.last.At, t.Settings.CatchUpLimit()
-	if stalled := now.Sub(t.workedAt); stalled >= t.Settings.HandoffTimeout {
+	now, limit := t.lastSample.At, t.Settings.CatchUpLimit()
+	if stalled := now.Sub(t.progressedAt); stalled >= t.Settings.HandoffTimeout {
 		return fmt.Sprintf("%s has %d transactions still to apply and has made no progress for %s. It has to apply them first: "+
 			"check that node for a lock, a backup or stopped replication (SHOW PROCESSLIST), %s",
 			t.Candidate, t.backlog(), stalled.Round(time.Second), wait)
@@ -162,25 +166,25 @@ func (t *Tracker) RefusalReason() string {
 	if t.SlowWriters {
 		remedy = "Reduce the write load, raise timing.max_block, " + wait
 	}
-	remaining := limit - now.Sub(t.Began)
+	remaining := limit - now.Sub(t.StartedAt)
 	left, gaining := t.timeLeft()
-	measured := now.Sub(t.changedAt) >= t.rateWindow()
+	measured := now.Sub(t.ratesValidFrom) >= t.rateWindow()
 	switch {
 	case remaining <= 0, measured && gaining && left > remaining:
 		return fmt.Sprintf("%s does not catch up within %s (timing.catch_up): %s. %s", t.Candidate, limit, t.DescribeProgress(), remedy)
 	case measured && !gaining:
-		return fmt.Sprintf("%s cannot keep up%s: %s. %s", t.Candidate, t.exceededLimit(), t.DescribeProgress(), remedy)
+		return fmt.Sprintf("%s cannot keep up%s: %s. %s", t.Candidate, t.describeExceededLimit(), t.DescribeProgress(), remedy)
 	}
 	return ""
 }
 
-// exceededLimit names the limit that the candidate's lag exceeds.
-func (t *Tracker) exceededLimit() string {
+// describeExceededLimit names the limit that the candidate's lag exceeds.
+func (t *Tracker) describeExceededLimit() string {
 	limit := t.Settings.BlockLimit()
 	if applied, _ := t.rates(); applied > 0 {
 		if lag := secondsToDuration(float64(t.backlog()) / applied).Round(100 * time.Millisecond); lag > limit {
 			return fmt.Sprintf(", and the switchover would block clients for about %s (timing.max_block is %s)", lag, limit)
 		}
 	}
-	return fmt.Sprintf(" (it must be less than %s behind, a fifth of timing.max_block)", RoundLimit(t.Settings))
+	return fmt.Sprintf(" (it must be less than %s behind, a fifth of timing.max_block)", MaxFinalRoundTime(t.Settings))
 }

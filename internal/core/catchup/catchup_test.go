@@ -26,7 +26,7 @@ func (w workload) run(slowWriters bool) (took time.Duration, refusal string, del
 	position := func(n float64) gtid.Set { return gtid.MustParse(fmt.Sprintf("0-1-%.0f", n)) }
 	for written, applied := 1+w.backlog, 1.0; applied < written; took += SampleInterval {
 		t.Add(Sample{At: cluster.Instant(took), Primary: position(written), Candidate: position(applied),
-			Working: w.working && took <= w.pause})
+			InLongTransaction: w.working && took <= w.pause})
 		if refusal = t.RefusalReason(); refusal != "" {
 			break
 		}
@@ -42,7 +42,7 @@ func (w workload) run(slowWriters bool) (took time.Duration, refusal string, del
 	return took, refusal, t.CommitDelay
 }
 
-func TestTracker_CatchUpOrRefusal(t *testing.T) {
+func TestTracker_RefusesSwitchoverIfCandidateCannotCatchUp(t *testing.T) {
 	overload := workload{backlog: 5000, write: 800, apply: 500, threads: 32}
 	for name, tt := range map[string]struct {
 		workload
