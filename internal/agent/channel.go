@@ -183,7 +183,7 @@ func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.Nod
 	at := otherServerAddrs(c)[n]
 	s := db.Source{Node: n, Host: at.Addr().String(), Port: int(at.Port()), Heartbeat: m.agent.settings.PollInterval(),
 		Account: db.Account{User: c.ServerOf(c.Node).Replication.User, Password: m.agent.activeConfig().passwords.Replication.Reveal()},
-		TLS: channel.ChooseTLS(m.minimumTLS(facts).BaselineTLS, m.policy(), channel.WeakestSupport(supports), func(t cluster.ChannelTLS) bool {
+		TLS: channel.ChooseTLS(m.minimumTLS(facts).BaselineTLS, m.policy(), channel.WeakestTLSSupport(supports), func(t cluster.ChannelTLS) bool {
 			f, has := m.failed[t]
 			return has && clock.Now().Sub(f.at) < tlsRetryInterval
 		})}
@@ -201,7 +201,7 @@ func (m *channelManager) minimumTLS(facts map[cluster.NodeName]cluster.Fact) clu
 	if found.BaselineTLS.Enabled || m.observed.Replica.Source != "" {
 		return found
 	}
-	found = channel.StrictestPeer(m.peerConnections(facts))
+	found = channel.StrictestPeerTLS(m.peerConnections(facts))
 	found.BaselineTLS = withLocalFiles(found.BaselineTLS, m.ownCert.files)
 	return found
 }

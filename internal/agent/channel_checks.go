@@ -40,7 +40,7 @@ func (m *channelManager) watchCertificate(ctx context.Context) {
 		facts := m.facts()
 		m.mu.Lock()
 		start, ca := m.observed.Incarnation, m.policy().CA
-		for _, f := range []cluster.ConnectionFact{m.minimumTLS(facts), channel.StrictestPeer(m.peerConnections(facts))} {
+		for _, f := range []cluster.ConnectionFact{m.minimumTLS(facts), channel.StrictestPeerTLS(m.peerConnections(facts))} {
 			if f.BaselineTLS.Verify {
 				ca = cmp.Or(ca, withLocalFiles(f.BaselineTLS, m.ownCert.files).CA)
 			}

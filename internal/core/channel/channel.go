@@ -14,7 +14,7 @@ import (
 // TLSPolicy is the replication TLS that the configuration requires.
 type TLSPolicy struct {
 	TLS bool
-	CA  string // empty: any certificate is accepted
+	CA  string // path of the CA file; if empty, any certificate is accepted
 }
 
 // IsMetBy reports whether a channel with the given options satisfies the policy.
@@ -25,7 +25,7 @@ func (p TLSPolicy) IsMetBy(t cluster.ChannelTLS) bool {
 // TLSState is the TLS state of a node's own replication channel. It is stored on disk.
 type TLSState struct {
 	Baseline  cluster.ChannelTLS `json:"found,omitzero"`
-	Encrypted bool               `json:"encrypted,omitempty"` // see cluster.ConnectionFact.Encrypted
+	Encrypted bool               `json:"encrypted,omitempty"` // the channel has connected to a source that offered TLS
 	// Trial holds options that Baton has set but with which the channel has not connected yet. They
 	// are not part of the baseline, so Baton can revert them, even after a restart of the agent.
 	Trial cluster.ChannelTLS `json:"trial,omitzero"`
@@ -46,9 +46,10 @@ func (m TLSState) Observe(r cluster.ReplicaFact, source cluster.TLSSupport, p TL
 	return m
 }
 
-// StrictestPeer returns the connection settings of the peer with the strictest TLS options. A node
-// that never had a channel, such as the primary of an adopted cluster, inherits them.
-func StrictestPeer(peers []cluster.ConnectionFact) (model cluster.ConnectionFact) {
+// StrictestPeerTLS returns the connection settings of the peer with the strictest TLS options. A
+// node that never had a replication channel, such as the primary of an adopted cluster, inherits
+// them.
+func StrictestPeerTLS(peers []cluster.ConnectionFact) (model cluster.ConnectionFact) {
 	rank := func(f cluster.ConnectionFact) (n int) {
 		for _, has := range []bool{f.BaselineTLS.Enabled, f.Encrypted, f.BaselineTLS.Verify, f.BaselineTLS.CA != "", f.BaselineTLS.Cert != ""} {
 			if n <<= 1; has {
@@ -65,9 +66,10 @@ func StrictestPeer(peers []cluster.ConnectionFact) (model cluster.ConnectionFact
 	return model
 }
 
-// WeakestSupport returns the lowest known level of TLS support. A channel is upgraded only to a
-// level that every possible primary supports, because an upgrade is never reverted.
-func WeakestSupport(all []cluster.TLSSupport) cluster.TLSSupport {
+// WeakestTLSSupport returns the lowest known level of TLS support. A replication channel is
+// upgraded only to a level that every possible primary supports, because an upgrade is never
+// reverted.
+func WeakestTLSSupport(all []cluster.TLSSupport) cluster.TLSSupport {
 	for _, s := range []cluster.TLSSupport{cluster.TLSNone, cluster.TLSUnverified} {
 		if slices.Contains(all, s) {
 			return s

@@ -15,7 +15,7 @@ var (
 	strictPolicy     = TLSPolicy{TLS: true, CA: "/ca.pem"}
 )
 
-func TestChooseTLS(t *testing.T) {
+func TestChooseTLS_PicksStrictestUsableOptions(t *testing.T) {
 	newCA := adoptedChannel
 	newCA.CA = strictPolicy.CA
 	for name, tt := range map[string]struct {
@@ -45,7 +45,7 @@ func TestChooseTLS(t *testing.T) {
 	}
 }
 
-func TestTLSState_Observe(t *testing.T) {
+func TestTLSState_TracksChannelOptions(t *testing.T) {
 	known := TLSState{Baseline: adoptedChannel, Encrypted: true}
 	connected := func(o cluster.ChannelTLS) cluster.ReplicaFact {
 		return cluster.ReplicaFact{Source: "db1", Receiver: true, TLS: o}
@@ -73,8 +73,8 @@ func TestTLSState_Observe(t *testing.T) {
 	}
 }
 
-func TestStrictestPeer(t *testing.T) {
-	got := StrictestPeer([]cluster.ConnectionFact{{}, {BaselineTLS: encryptedChannel}, {BaselineTLS: adoptedChannel}, {BaselineTLS: verifiedChannel}})
+func TestStrictestPeerTLS_PicksStrongestOptions(t *testing.T) {
+	got := StrictestPeerTLS([]cluster.ConnectionFact{{}, {BaselineTLS: encryptedChannel}, {BaselineTLS: adoptedChannel}, {BaselineTLS: verifiedChannel}})
 	if got.BaselineTLS != adoptedChannel {
 		t.Errorf("got %+v", got.BaselineTLS)
 	}
