@@ -234,10 +234,10 @@ const lateRenewalDisplayTime = time.Minute
 // lateRenewalDisplayTime without another one.
 func (a *Agent) reportLateRenewal(detail string) {
 	seq := a.lateRenewals.Add(1)
-	a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RenewalLate, detail) })
+	a.postEvent(func(l *loop) { l.Conditions.Set(cluster.LeaseRenewalLate, detail) })
 	time.AfterFunc(lateRenewalDisplayTime, func() {
 		if a.lateRenewals.Load() == seq {
-			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RenewalLate, "") })
+			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.LeaseRenewalLate, "") })
 		}
 	})
 }

@@ -180,12 +180,12 @@ func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members ma
 			// nodes respond alike, so no node can be named.
 			v.log.Warn("a former primary still responds for a VIP", "address", a.Address.String(), "node",
 				a.Node, "mac", a.Owner.String())
-		case cluster.AddressForeign:
+		case cluster.AddressOnUnmanagedHost:
 			foreign = a.Address.String() + " is used by " + a.Owner.String() + ", which is not a node of this cluster"
 		}
 	}
 
-	v.setCondition(cluster.AddressForeign, foreign)
+	v.setCondition(cluster.AddressOnUnmanagedHost, foreign)
 	return err
 }
 

@@ -124,7 +124,7 @@ func (h *hostComponents) watchGate(ctx context.Context, a *Agent) {
 		case <-poll.C:
 			poll.Reset(clock.UntilTick(time.Second))
 		case t := <-tampered:
-			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.GateFlushed, fmt.Sprintf("%+v", t)) })
+			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.FirewallGateFlushed, fmt.Sprintf("%+v", t)) })
 		}
 	}
 }

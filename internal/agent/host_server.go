@@ -114,7 +114,9 @@ func (h *hostComponents) openServer(a *Agent) error {
 		OnAudit: func(errant gtid.Set, lost cluster.ErrantSummary) {
 			a.postEvent(func(l *loop) { l.onAuditResult(errant, lost) })
 		},
-		OnDropped: func(detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RecoveryDropped, detail) }) }})
+		OnDropped: func(detail string) {
+			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RecoveryTruncatedBinlog, detail) })
+		}})
 	if err != nil {
 		return err
 	}

@@ -137,7 +137,7 @@ func TestFallbackGate_DisablesCutsAndRaisesCondition(t *testing.T) {
 	}
 	l.onGateState(node.GateState{Mode: reconcile.GateOpenLeased}) // the mode that fallbackGate remembers
 	l.UpdateConditions(l.OwnFact())
-	if c, is := l.Conditions[cluster.GateMissing]; !is || l.OwnFact().Gate != string(reconcile.GateMissing) {
+	if c, is := l.Conditions[cluster.FirewallGateUnavailable]; !is || l.OwnFact().Gate != string(reconcile.GateMissing) {
 		t.Errorf("the missing gate is not reported: condition %+v, gate %q", c, l.OwnFact().Gate)
 	}
 }
@@ -174,7 +174,7 @@ func TestCut_PendingUncutKeepsAckSetMember(t *testing.T) {
 	own.ServingEpoch = 5
 	l.Cache.UpdateFact("db1", own, 60, now)
 	l.Cache.UpdateFact("db2", cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse("0-1-50")}}, 61, now)
-	if out := decide.Next(l.DecisionInput(l.tickInput(now)), now); out.Why != cluster.AckLeft || out.Next == nil {
+	if out := decide.Next(l.DecisionInput(l.tickInput(now)), now); out.Why != cluster.AckSetLeft || out.Next == nil {
 		t.Fatalf("want db3 to leave the ack set while it is cut off; got %s %q", out.Why, out.Detail)
 	}
 	l.ForgetCuts(reconcile.Plan{Steps: []reconcile.Step{{StepKind: reconcile.StepUncutReplica, Nodes: []cluster.NodeName{"db3"}}}})

@@ -53,7 +53,7 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 		ReportStatus: func(s readervip.Status) {
 			a.postEvent(func(l *loop) {
 				l.Readers = s.Bound
-				l.setConditionDetail(cluster.AddressForeign, "readers", s.Foreign)
+				l.setConditionDetail(cluster.AddressOnUnmanagedHost, "readers", s.Foreign)
 				l.Conditions.Set(cluster.ReaderAddressUnbound, s.Unbound)
 			})
 		}}

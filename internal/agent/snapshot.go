@@ -91,7 +91,7 @@ func configuredAddresses(c *config.Config) api.ConfiguredAddresses {
 func isWaitReason(why cluster.Reason) bool {
 	switch why {
 	case cluster.AwaitingFence, cluster.AwaitingPromises, cluster.AwaitingCatchUp,
-		cluster.AwaitingDrain, cluster.AwaitingMarker,
+		cluster.AwaitingDrain, cluster.AwaitingEpochMarker,
 		cluster.AwaitingEndpoints, cluster.AwaitingDetach, cluster.AwaitingNodes, cluster.NoEligibleCandidate:
 		return true
 	}
@@ -131,7 +131,7 @@ func (l *loop) preview(w decide.World, now cluster.Instant) *api.SwitchPreview {
 			Detail: fmt.Sprintf("open transactions, for at most %s", l.Settings.DrainTimeout)},
 		{For: cluster.AwaitingCatchUp, Node: plan.Candidate, Detail: fmt.Sprintf(
 			"its backlog, for at most %s while clients write; they are then blocked for at most %s",
-			l.Settings.CatchUpLimit(), l.Settings.BlockLimit())},
+			l.Settings.CatchUpLimit(), l.Settings.ClientBlockLimit())},
 	}
 	return &api.SwitchPreview{Switchover: plan}
 }

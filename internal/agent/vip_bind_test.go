@@ -169,7 +169,7 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 				!strings.Contains(status, tt.wantText) {
 				t.Errorf("status is %q, want it to contain %q", status, tt.wantText)
 			}
-			if got := l.Conditions[cluster.AddressForeign].Detail; (got != "") != (tt.reason != "") ||
+			if got := l.Conditions[cluster.AddressOnUnmanagedHost].Detail; (got != "") != (tt.reason != "") ||
 				!strings.Contains(got, tt.reason) {
 				t.Errorf("foreign host condition is %q, want it to contain %q", got, tt.reason)
 			}
@@ -208,7 +208,7 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 				}
 			}
 			l.UpdateConditions(cluster.Fact{Node: "db1", ServingEpoch: 5})
-			if left := l.Conditions[cluster.EndpointWrong].Detail + l.Conditions[cluster.AddressForeign].Detail; left != "" {
+			if left := l.Conditions[cluster.EndpointWrong].Detail + l.Conditions[cluster.AddressOnUnmanagedHost].Detail; left != "" {
 				t.Errorf("status after the VIP is bound: %q", left)
 			}
 		})

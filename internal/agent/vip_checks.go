@@ -119,7 +119,7 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 			a.postEvent(func(l *loop) {
 				l.setConditionDetail(cluster.AddressUnverified, "others", all[cluster.AddressUnverified])
 				l.setConditionDetail(cluster.AddressDuplicate, "others", all[cluster.AddressDuplicate])
-				l.setConditionDetail(cluster.AddressForeign, "others", all[cluster.AddressForeign])
+				l.setConditionDetail(cluster.AddressOnUnmanagedHost, "others", all[cluster.AddressOnUnmanagedHost])
 			})
 		}}
 	for _, n := range a.Config.Nodes {

@@ -8,16 +8,16 @@ import (
 
 func TestSetConditionDetail_MergesSources(t *testing.T) {
 	l := newPrimaryLoop()
-	l.setConditionDetail(cluster.AddressForeign, "bind", "a")
-	l.setConditionDetail(cluster.AddressForeign, "others", "b")
-	if got := l.Conditions[cluster.AddressForeign].Detail; got != "a; b" {
+	l.setConditionDetail(cluster.AddressOnUnmanagedHost, "bind", "a")
+	l.setConditionDetail(cluster.AddressOnUnmanagedHost, "others", "b")
+	if got := l.Conditions[cluster.AddressOnUnmanagedHost].Detail; got != "a; b" {
 		t.Errorf("the detail is %q", got)
 	}
-	l.setConditionDetail(cluster.AddressForeign, "bind", "")
-	if got := l.Conditions[cluster.AddressForeign].Detail; got != "b" {
+	l.setConditionDetail(cluster.AddressOnUnmanagedHost, "bind", "")
+	if got := l.Conditions[cluster.AddressOnUnmanagedHost].Detail; got != "b" {
 		t.Errorf("the detail is %q", got)
 	}
-	l.setConditionDetail(cluster.AddressForeign, "others", "")
+	l.setConditionDetail(cluster.AddressOnUnmanagedHost, "others", "")
 	if len(l.Conditions) > 0 {
 		t.Errorf("conditions remain: %v", l.Conditions)
 	}

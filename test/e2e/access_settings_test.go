@@ -231,7 +231,7 @@ func testNodeMarkedNeverIsNotPromoted(t *testing.T, l *lab.Lab) {
 	primary := currentPrimary(t, l)
 	never, other := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	mustRunBaton(t, l, primary, "config", "set", "nodes["+never+"].prefer=100", "nodes["+never+"].never=true", "nodes["+primary+"].never=true")
-	_, err := waitCondition(testContext(t), l, primary, cluster.PrimaryMarkedNever, true)
+	_, err := waitCondition(testContext(t), l, primary, cluster.PrimaryIsNeverPromote, true)
 	noError(t, err)
 	noError(t, waitForSwitchoverCandidate(testContext(t), l, never, other))
 	assertCommandRejected(t, l, primary, "never", "switchover", "--to", never)

@@ -71,7 +71,7 @@ func testExternalSourceChannel(t *testing.T, l *lab.Lab) {
 		noError(t, l.Servers.Exec(ctx, n, changeSourceStatements(l.Flavor, named.Name, source.host)[0]))
 	}
 	second := failover(first)
-	requireCondition(t, l, second, cluster.ChannelLeftBehind, `"legacy"`, source.host, "is on "+first)
+	requireCondition(t, l, second, cluster.ChannelNotOnPrimary, `"legacy"`, source.host, "is on "+first)
 	requireCondition(t, l, first, cluster.ChannelOnReplica, named.StopStatement(l.Flavor))
 	noError(t, l.Servers.Exec(ctx, first, named.StopStatement(l.Flavor)))
 	noError(t, l.WaitSteady(ctx))
@@ -82,7 +82,7 @@ func testExternalSourceChannel(t *testing.T, l *lab.Lab) {
 	}
 	noError(t, l.Servers.Exec(ctx, second, changeSourceStatements(l.Flavor, named.Name, source.host)[1]))
 	feed(l.DataNodes()...)
-	requireNoCondition(t, l, second, cluster.ChannelLeftBehind)
+	requireNoCondition(t, l, second, cluster.ChannelNotOnPrimary)
 
 	for _, n := range l.DataNodes() {
 		noError(t, l.Servers.Exec(ctx, n, named.StopStatement(l.Flavor), named.ResetStatement(l.Flavor)))
@@ -92,14 +92,14 @@ func testExternalSourceChannel(t *testing.T, l *lab.Lab) {
 	noError(t, waitForAgentPolls(ctx, l, 2))
 	assertCommandRejected(t, l, second, "the default replication channel from "+source.host, "switchover", "--dry-run")
 	third := failover(second)
-	requireCondition(t, l, third, cluster.ChannelLeftBehind, "default replication channel", source.host)
+	requireCondition(t, l, third, cluster.ChannelNotOnPrimary, "default replication channel", source.host)
 	requireCondition(t, l, second, cluster.ChannelOnReplica, unnamed.ResetStatement(l.Flavor))
 	if got := listReplicationChannels(t, l, second)[""]; got != source.host+" Yes" {
 		t.Errorf("the default channel of the old primary is %q, want it unchanged", got)
 	}
-	noError(t, l.Servers.Exec(ctx, second, strings.Split(unnamed.UnblockStatements(l.Flavor), "; ")...))
+	noError(t, l.Servers.Exec(ctx, second, strings.Split(unnamed.ReplicaRoleFixStatements(l.Flavor), "; ")...))
 	noError(t, l.WaitSteady(ctx))
-	requireNoCondition(t, l, third, cluster.ChannelLeftBehind)
+	requireNoCondition(t, l, third, cluster.ChannelNotOnPrimary)
 }
 
 // listReplicationChannels returns the source host and the receiver state of each replication

@@ -38,21 +38,21 @@ func TestForeignReplica_MariaDB(t *testing.T) {
 	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB, Rewind: true}), testContext(t)
 	foreign, clients := attachForeignReplica(t, l, "--rpl-semi-sync-slave-enabled=ON", "--rpl-semi-sync-slave-kill-conn-timeout=1")
 	old := currentPrimary(t, l)
-	requireCondition(t, l, old, cluster.SemiSyncForeignReplica, "server_id 900", foreign.host, "SET GLOBAL rpl_semi_sync_slave_enabled = OFF")
+	requireCondition(t, l, old, cluster.SemiSyncUnexpectedReplica, "server_id 900", foreign.host, "SET GLOBAL rpl_semi_sync_slave_enabled = OFF")
 
 	// With disconnect_foreign_replicas, Baton disconnects the replica and it does not reconnect.
 	// Clients on the replica's host are not affected.
 	mustRunBaton(t, l, old, "config", "set", "durability.disconnect_foreign_replicas=true")
 	const dumpThreads = "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'outside'"
 	waitForQueryResult(t, l, old, dumpThreads, "0")
-	requireNoCondition(t, l, old, cluster.SemiSyncForeignReplica)
+	requireNoCondition(t, l, old, cluster.SemiSyncUnexpectedReplica)
 	requireClientsCanWrite(t, clients)
 	mustRunBaton(t, l, old, "config", "set", "durability.disconnect_foreign_replicas=false")
 	if n, err := l.Servers.QueryValue(ctx, old, dumpThreads); err != nil || n != "0" {
 		t.Errorf("the disconnected replica has %s connections, want 0 (error: %v)", n, err)
 	}
 	foreign.exec(t, "STOP SLAVE", "START SLAVE")
-	requireCondition(t, l, old, cluster.SemiSyncForeignReplica, "server_id 900")
+	requireCondition(t, l, old, cluster.SemiSyncUnexpectedReplica, "server_id 900")
 
 	// Until its lease expires, the primary completes commits that only the foreign replica has
 	// acknowledged.
@@ -99,7 +99,7 @@ func TestForeignReplica_MySQL(t *testing.T) {
 	foreign.exec(t, "START REPLICA")
 	waitForQueryResult(t, l, primary, waitCount, "2")
 	noError(t, foreign.Signal(unix.SIGSTOP))
-	requireCondition(t, l, primary, cluster.SemiSyncForeignReplica, "SET GLOBAL rpl_semi_sync_replica_enabled = OFF")
+	requireCondition(t, l, primary, cluster.SemiSyncUnexpectedReplica, "SET GLOBAL rpl_semi_sync_replica_enabled = OFF")
 	requireClientsCanWrite(t, clients)
 
 	v, err := l.Load.Evaluate(ctx, clients.Stop(), lab.WholeRun(), lab.MinEpochDuration)

@@ -80,7 +80,7 @@ func TestNoNftables_PrimaryIsStillFenced(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "baton")
 	emulateKernel(t, program, nlconn.FilterChain)
 	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, AgentBinary: program})
-	if _, err := waitCondition(testContext(t), l, currentPrimary(t, l), cluster.GateMissing, true); err != nil {
+	if _, err := waitCondition(testContext(t), l, currentPrimary(t, l), cluster.FirewallGateUnavailable, true); err != nil {
 		t.Error(err)
 	}
 	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "switchover", ""))

@@ -237,7 +237,7 @@ func testObserverAmongActiveNodes(t *testing.T, l *lab.Lab) {
 	err := waitStatus(ctx, l, "db2 is neither in the ack set nor a candidate", []string{"db1", "db3"}, func(st api.Status) error {
 		for _, r := range st.Nodes {
 			if r.Name == "db2" && !slices.ContainsFunc(r.Conditions,
-				func(c cluster.Condition) bool { return c.Reason == cluster.SemiSyncForeignReplica }) {
+				func(c cluster.Condition) bool { return c.Reason == cluster.SemiSyncUnexpectedReplica }) {
 				return fmt.Errorf("db2 in mode %s does not report that it acknowledges outside the ack set: %v", r.Mode, r.Conditions)
 			}
 		}

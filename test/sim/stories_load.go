@@ -95,7 +95,7 @@ func storyHostLostWhileReplicasLag(t *storyRun) {
 // for longer than the limit. It reports whether the primary changed and whether clients were
 // blocked at all.
 func (t *storyRun) switchWithinLimit(to *host) (moved, blocked bool) {
-	w, limit := t.w, t.w.settings.BlockLimit()
+	w, limit := t.w, t.w.settings.ClientBlockLimit()
 	t.runAction("request a switchover to "+string(to.name), func() { _ = t.submitRequest(scenario.Switchover, to.name) })
 	writableAt := w.now
 	t.advanceUntil(w.settings.CatchUpLimit()+2*w.settings.HandoffTimeout, func() bool {

@@ -135,7 +135,7 @@ func (k *Ledger) runScans(ctx context.Context) {
 		k.setFeed(nil)
 		feed.Close()
 		if full != "" {
-			k.SetCondition(cluster.LedgerFull, "")
+			k.SetCondition(cluster.ConnectionLedgerFull, "")
 		}
 	}()
 
@@ -166,7 +166,7 @@ func (k *Ledger) runScans(ctx context.Context) {
 		wait = k.nextScanDelay(took)
 		if now := k.overflowDetail(feed.Overflow()); now != full {
 			full = now
-			k.SetCondition(cluster.LedgerFull, full)
+			k.SetCondition(cluster.ConnectionLedgerFull, full)
 		}
 	}
 }

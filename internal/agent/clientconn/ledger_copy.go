@@ -99,7 +99,7 @@ func (k *Ledger) setStale(why string) {
 	k.staleReason = why
 	k.mu.Unlock()
 	if why != previous {
-		k.SetCondition(cluster.LedgerStale, why)
+		k.SetCondition(cluster.ConnectionLedgerStale, why)
 	}
 }
 

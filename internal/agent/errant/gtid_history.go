@@ -83,7 +83,7 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	}
 	// A recorded change is kept until every node is repaired: an agent of an earlier version
 	// drops it from the record, and it must then be recorded again.
-	if !managed || !r.IsUnrecorded(w.state.Change) && (r.Reset == nil || len(r.Reset.Outdated) == 0) {
+	if !managed || !r.LacksHistoryChange(w.state.Change) && (r.Reset == nil || len(r.Reset.Outdated) == 0) {
 		w.state.Change = cluster.HistoryChange{}
 	}
 	if !reflect.DeepEqual(withoutPositions(before), withoutPositions(w.state)) {

@@ -26,7 +26,7 @@ type blockBudget struct {
 }
 
 func blockBudgetOf(s cluster.Settings) blockBudget {
-	limit := s.BlockLimit()
+	limit := s.ClientBlockLimit()
 	return blockBudget{round: catchup.MaxFinalRoundTime(s), logins: min(limit*3/10, maxLoginDuration), attempt: limit / 2}
 }
 

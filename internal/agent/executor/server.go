@@ -102,7 +102,7 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 	incarnation := peers[h.Self].Server.Incarnation // from the last reading; if that is outdated, the step is retried
 	// A default channel from outside the cluster belongs to the operator, and has acknowledged none
 	// of this cluster's transactions.
-	outside, keep := peers[h.Self].Server.OutsideDefaultChannel()
+	outside, keep := peers[h.Self].Server.ExternalDefaultChannel()
 	err = h.withSpan(timeline.StepStopReceiver, func() error {
 		if keep {
 			return nil

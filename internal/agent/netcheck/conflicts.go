@@ -26,7 +26,7 @@ type vipClaim struct {
 // reason returns the condition that the claim raises.
 func (c vipClaim) reason() cluster.Reason {
 	if c.node == "" && !c.virtualMAC {
-		return cluster.AddressForeign
+		return cluster.AddressOnUnmanagedHost
 	}
 	return cluster.AddressDuplicate
 }

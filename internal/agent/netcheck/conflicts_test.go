@@ -47,7 +47,7 @@ func TestVIPClaim_NamesNodeOrForeignHost(t *testing.T) {
 		text   string
 	}{
 		"02:00:00:00:01:03": {"db3", cluster.AddressDuplicate, "10.0.0.9 is also claimed by db3 (02:00:00:00:01:03)"},
-		"02:00:00:00:00:99": {"", cluster.AddressForeign,
+		"02:00:00:00:00:99": {"", cluster.AddressOnUnmanagedHost,
 			"10.0.0.9 is also claimed by 02:00:00:00:00:99, which is not a node of this cluster"},
 	} {
 		hw, err := net.ParseMAC(mac)

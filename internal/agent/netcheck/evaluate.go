@@ -108,7 +108,7 @@ func (m localView) evaluateLookup(l nodeReport, s vip.LookupResult, found *vipPr
 			here = true
 		case slices.Contains(home.OtherMACs, a.MAC): // another interface of the same host
 		case node == "":
-			found.add(s.IP, cluster.AddressForeign, by, "%s also answers for %s: it is not a node of this cluster", a.MAC, s.IP)
+			found.add(s.IP, cluster.AddressOnUnmanagedHost, by, "%s also answers for %s: it is not a node of this cluster", a.MAC, s.IP)
 		default:
 			found.add(s.IP, cluster.AddressDuplicate, by, "%s (%s) also answers for %s", node, a.MAC, s.IP)
 		}

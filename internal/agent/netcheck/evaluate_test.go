@@ -58,7 +58,7 @@ func TestEvaluate_NeighbourLookups(t *testing.T) {
 			"10.77.0.10 answers with 02:00:00:00:00:12, 1.5 ms and with 02:00:00:00:00:11 (db1), 3 ms"},
 		"a foreign host also answers": {vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macForeign, macDB2)},
 			map[cluster.Reason]string{
-				cluster.AddressForeign: "00:50:56:00:00:99 also answers for 10.77.0.10: it is not a node of this cluster (seen from db3)"},
+				cluster.AddressOnUnmanagedHost: "00:50:56:00:00:99 also answers for 10.77.0.10: it is not a node of this cluster (seen from db3)"},
 			"10.77.0.10 answers with 00:50:56:00:00:99, 1.5 ms and with 02:00:00:00:00:12, 3 ms"},
 		"only the previous primary answers": {vip.LookupResult{Interface: "eth0", Answers: repliesFrom(macDB1)}, map[cluster.Reason]string{
 			cluster.AddressDuplicate:  "db1 (02:00:00:00:00:11) also answers for 10.77.0.10 (seen from db3)",

@@ -178,7 +178,7 @@ func TestVIPVerifier_ChecksAfterTakeover(t *testing.T) {
 		checks := n.settledActions().requests["w1"]
 		n.setLookup("w1", vip.LookupResult{Interface: "ens3", Answers: repliesFrom(macDB2, macForeign)})
 		time.Sleep(maxCheckInterval + 2*minCheckInterval)
-		wantConditions := map[cluster.Reason]string{cluster.AddressForeign: macForeign +
+		wantConditions := map[cluster.Reason]string{cluster.AddressOnUnmanagedHost: macForeign +
 			" also answers for 10.77.0.10: it is not a node of this cluster (seen from w1)"}
 		got = n.settledActions()
 		if diff := cmp.Diff(wantConditions, got.conditions); diff != "" || got.announced < 3 || checks > 10 {

@@ -23,7 +23,7 @@ func withAllMetrics(n *fakeNode) *fakeNode {
 		Set: convergence.Distribution{Count: 4, Failed: 1, Median: 21_000, Worst: 640_000, Sum: 700_000}}}
 	db1 := shop.Facts["db1"]
 	db1.Value.EndpointStatuses = []cluster.EndpointStatus{{Endpoint: "dns", Kind: "dns", Wanted: "db1", To: "db1", Settled: true, RepairCount: 2}}
-	db1.Value.Conditions = []cluster.Condition{{Reason: cluster.RenewalLate}}
+	db1.Value.Conditions = []cluster.Condition{{Reason: cluster.LeaseRenewalLate}}
 	shop.Facts["db1"] = db1
 	db2 := shop.Facts["db2"]
 	db2.Value.Server.Filters = []string{"replicate_ignore_db = logs"}

@@ -69,7 +69,7 @@ func TestChoose_RejectsIneligibleNodes(t *testing.T) {
 		"a node whose server restarted since it promised": {
 			newTestReplica("db2", "0-1-100", restartedWith("0-1-100")), cluster.RejectedRestarted},
 		"a node whose agent does not respond": {newTestReplica("db2", "0-1-100", agentUnresponsive), cluster.RejectedServerDown},
-		"a held node":                         {newTestReplica("db2", "0-1-100", heldForOperator), cluster.RejectedHeld},
+		"a held node":                         {newTestReplica("db2", "0-1-100", heldForOperator), cluster.RejectedOnHold},
 		"a node with several faults, of which never is reported first,": {newTestReplica("db2", "0-1-90", serverStopped, heldForOperator, neverPromote), cluster.RejectedNeverPromote},
 	} {
 		t.Run(name+" is rejected", func(t *testing.T) {

@@ -86,7 +86,7 @@ func (r *contender) disqualify(planned, force bool) {
 	case !r.Errant.IsZero() && !force:
 		r.reject(cluster.RejectedDiverged, "it has errant transactions: "+r.Errant.String())
 	case r.HoldReason != "" && r.Errant.IsZero():
-		r.reject(cluster.RejectedHeld, r.HoldReason)
+		r.reject(cluster.RejectedOnHold, r.HoldReason)
 	case r.AgentUnresponsive:
 		r.reject(cluster.RejectedServerDown, "its agent has not reported recently")
 	case !r.isUp():

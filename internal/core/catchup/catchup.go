@@ -59,7 +59,7 @@ func (t *Tracker) rateWindow() time.Duration { return max(t.Settings.HandoffTime
 // maxCommitDelay returns the upper limit of the commit delay. It is well below timing.max_block and
 // the timeout of the write probe.
 func (t *Tracker) maxCommitDelay() time.Duration {
-	return min(t.Settings.BlockLimit()/2, t.Settings.HangTimeout/4, time.Second)
+	return min(t.Settings.ClientBlockLimit()/2, t.Settings.HangTimeout/4, time.Second)
 }
 
 // IsSampleDue reports whether it is time to sample the GTID positions again.
@@ -73,7 +73,7 @@ func (t *Tracker) DiscardSamples() { t.points = nil }
 
 // MaxFinalRoundTime returns how long the candidate may take to reach the primary's last sampled
 // position. A switchover blocks clients only after a catch-up round that is this short.
-func MaxFinalRoundTime(s cluster.Settings) time.Duration { return s.BlockLimit() / 5 }
+func MaxFinalRoundTime(s cluster.Settings) time.Duration { return s.ClientBlockLimit() / 5 }
 
 // Add records a sample of the GTID positions, and increases the commit delay if necessary.
 func (t *Tracker) Add(s Sample) {
@@ -180,7 +180,7 @@ func (t *Tracker) RefusalReason() string {
 
 // describeExceededLimit names the limit that the candidate's lag exceeds.
 func (t *Tracker) describeExceededLimit() string {
-	limit := t.Settings.BlockLimit()
+	limit := t.Settings.ClientBlockLimit()
 	if applied, _ := t.rates(); applied > 0 {
 		if lag := secondsToDuration(float64(t.backlog()) / applied).Round(100 * time.Millisecond); lag > limit {
 			return fmt.Sprintf(", and the switchover would block clients for about %s (timing.max_block is %s)", lag, limit)

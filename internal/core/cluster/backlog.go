@@ -21,7 +21,7 @@ const maxApplySeconds = 1e9
 // rate. It changes constantly, so it is sent in heartbeats and never causes a write to the store.
 // It is zero for an idle replica and for agents of earlier versions.
 type Backlog struct {
-	Bytes uint64 `json:"bytes,omitempty"` // in the relay log, including all of Current
+	Bytes uint64 `json:"bytes,omitempty"` // unapplied bytes in the relay log, including the current transaction
 	// ByteRate and TransactionRate are the recent apply rates per second; 0 if not measured.
 	ByteRate        float64 `json:"byte_rate,omitempty"`
 	TransactionRate float64 `json:"transaction_rate,omitempty"`
@@ -36,21 +36,21 @@ type ApplierState string
 
 // The states of an applier within one transaction.
 const (
-	ApplierRows      ApplierState = "rows"      // changes rows
-	ApplierStatement ApplierState = "statement" // works without changing rows: DDL, a table scan, a commit
+	ApplierRows      ApplierState = "rows"      // the applier is changing rows
+	ApplierStatement ApplierState = "statement" // the applier works without changing rows: DDL, a table scan, a commit
 	ApplierRollback  ApplierState = "rollback"
-	ApplierBlocked   ApplierState = "blocked" // no progress: waits for a lock, hangs or is stopped
+	ApplierBlocked   ApplierState = "blocked" // the applier waits for a lock, hangs or is stopped
 )
 
 // LongTransaction describes the transaction that an applier is executing. Unknown values are zero.
 type LongTransaction struct {
 	State     ApplierState `json:"state"`
-	Seconds   float64      `json:"seconds"` // since the applier's last commit
+	Seconds   float64      `json:"seconds"` // time since the applier's last commit
 	Tables    []string     `json:"tables,omitempty"`
-	Bytes     uint64       `json:"bytes,omitempty"`      // its size in the relay log
-	Rows      uint64       `json:"rows,omitempty"`       // changed so far
-	TotalRows uint64       `json:"total_rows,omitempty"` // estimated from the relay log
-	RowRate   float64      `json:"row_rate,omitempty"`   // per second
+	Bytes     uint64       `json:"bytes,omitempty"`      // size of the transaction in the relay log
+	Rows      uint64       `json:"rows,omitempty"`       // number of rows changed so far
+	TotalRows uint64       `json:"total_rows,omitempty"` // number of rows in the transaction, estimated from the relay log
+	RowRate   float64      `json:"row_rate,omitempty"`   // rows changed per second
 	// SourceSeconds is how long a statement that is logged as text, such as DDL, took on the source.
 	SourceSeconds float64 `json:"source_seconds,omitempty"`
 }

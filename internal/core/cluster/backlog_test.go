@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestApplyTime(t *testing.T) {
+func TestApplyTime_EstimatesFromBacklogAndRate(t *testing.T) {
 	const unknown = -1
 	const mb = 1 << 20
 	update := LongTransaction{State: ApplierRows, Bytes: 100 * mb, Rows: 900_000, TotalRows: 1_000_000, RowRate: 10_000}

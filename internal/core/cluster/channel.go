@@ -8,8 +8,8 @@ import (
 // Channel is a replication channel (MariaDB: connection) from a server outside the cluster.
 // It belongs to the operator: Baton never stops, resets or rewrites it.
 type Channel struct {
-	Name    string `json:"name,omitempty"` // empty: the default channel
-	Source  string `json:"source"`         // host:port
+	Name    string `json:"name,omitempty"` // channel name; empty for the default channel
+	Source  string `json:"source"`         // host:port of the source server
 	Running bool   `json:"running,omitempty"`
 }
 
@@ -20,9 +20,10 @@ func (c Channel) String() string {
 	return fmt.Sprintf("replication channel %q from %s", c.Name, c.Source)
 }
 
-// BlocksReplica reports whether the channel is incompatible with the role of a replica. A running
-// channel writes despite read_only, and a replica needs the default channel for the primary.
-func (c Channel) BlocksReplica() bool { return c.Running || c.Name == "" }
+// PreventsReplicaRole reports whether the channel is incompatible with the role of a replica. A
+// running channel writes despite read_only, and a replica needs the default channel for the
+// primary.
+func (c Channel) PreventsReplicaRole() bool { return c.Running || c.Name == "" }
 
 // StopStatement returns the statement that stops the channel on a server of that flavor.
 func (c Channel) StopStatement(flavor string) string {
@@ -40,8 +41,9 @@ func (c Channel) ResetStatement(flavor string) string {
 	return "RESET SLAVE " + c.quotedName() + " ALL"
 }
 
-// UnblockStatements returns the statements after which BlocksReplica is false.
-func (c Channel) UnblockStatements(flavor string) string {
+// ReplicaRoleFixStatements returns the SQL statements that stop or remove the channel, so that the
+// server can become a replica.
+func (c Channel) ReplicaRoleFixStatements(flavor string) string {
 	if c.Name == "" {
 		return c.StopStatement(flavor) + "; " + c.ResetStatement(flavor)
 	}
@@ -52,8 +54,9 @@ func (c Channel) quotedName() string {
 	return "'" + strings.NewReplacer(`'`, `''`, `\`, `\\`).Replace(c.Name) + "'"
 }
 
-// OutsideDefaultChannel returns the default channel if it replicates from outside the cluster.
-func (s ServerFact) OutsideDefaultChannel() (Channel, bool) {
+// ExternalDefaultChannel returns the default replication channel if it replicates from outside the
+// cluster.
+func (s ServerFact) ExternalDefaultChannel() (Channel, bool) {
 	for _, c := range s.Channels {
 		if c.Name == "" {
 			return c, true

@@ -1,5 +1,5 @@
-// Package cluster defines the types that all nodes share: nodes, the record that names the primary,
-// the lease, and the facts and views on which decisions are based.
+// Package cluster defines the types that all nodes share: nodes, the cluster record that names the
+// primary, the lease, and the node states and probe results on which decisions are based.
 //
 // It never reads a clock, a file or the network. Decoding a value from the store and encoding it
 // again must lose nothing, including fields written by a newer version of Baton (see codec.go).
@@ -37,8 +37,8 @@ type Role string
 
 // The roles of a node.
 const (
-	DataRole    Role = "data"    // has a database server
-	WitnessRole Role = "witness" // observes and votes, has no server
+	DataRole    Role = "data"    // the node runs a database server
+	WitnessRole Role = "witness" // the node monitors and votes, but runs no database server
 )
 
 // Node is one member of a cluster as the configuration describes it.
@@ -46,7 +46,7 @@ type Node struct {
 	Name         NodeName `json:"name"`
 	Role         Role     `json:"role"`
 	Site         string   `json:"site,omitempty"`   // data center; empty means the default site
-	Preference   int      `json:"prefer,omitempty"` // higher is preferred as primary
+	Preference   int      `json:"prefer,omitempty"` // a node with a higher value is preferred as primary
 	NeverPromote bool     `json:"never,omitempty"`  // never promote this node
 }
 
@@ -79,30 +79,30 @@ const (
 )
 
 // Settings holds the membership and the parameters of the protocol. They come from the
-// configuration and must be the same on every node. Every fact carries their hash, so that
+// configuration and must be the same on every node. Every node publishes their hash, so that
 // differences are detected.
 type Settings struct {
 	Cluster string `json:"cluster"`
-	Nodes   []Node `json:"nodes"` // sorted by name
+	Nodes   []Node `json:"nodes"` // all nodes of the cluster, sorted by name
 
-	Lease         time.Duration `json:"lease"`  // L: validity of a renewal, counted from before it is sent
-	RenewInterval time.Duration `json:"renew"`  // interval between renewals; L/4
-	StoreTimeout  time.Duration `json:"call"`   // timeout of one call to the store; L/8
+	Lease         time.Duration `json:"lease"`  // how long a lease renewal is valid, counted from before it is sent
+	RenewInterval time.Duration `json:"renew"`  // interval between lease renewals; a quarter of Lease
+	StoreTimeout  time.Duration `json:"call"`   // timeout of one call to the store; an eighth of Lease
 	Drift         float64       `json:"drift"`  // maximum difference in rate between two clocks, as a ratio
-	Margin        time.Duration `json:"margin"` // safety margin on top of drift
-	// Grace is how long to wait for an event that normally happens at once. 0 means the length of
-	// the lease.
+	Margin        time.Duration `json:"margin"` // safety margin added to the allowance for clock drift
+	// Grace is how long to wait for an event that normally happens at once, such as a response from
+	// a healthy node. 0 means the length of the lease.
 	Grace time.Duration `json:"pace,omitempty"`
 
-	HeartbeatInterval   time.Duration `json:"beat"`          // facts and views are published at least this often
+	HeartbeatInterval   time.Duration `json:"beat"`          // each agent publishes its state and probe results at least this often
 	HangTimeout         time.Duration `json:"hang"`          // a server that does not respond for this long is hung
 	DrainTimeout        time.Duration `json:"drain"`         // time for open transactions to finish before a switchover
-	HandoffTimeout      time.Duration `json:"handoff"`       // a switchover that is not promoting by then is rolled back
+	HandoffTimeout      time.Duration `json:"handoff"`       // a switchover that has not started the promotion by then is rolled back
 	PromoteStallTimeout time.Duration `json:"promote_stall"` // a candidate without progress for this long is fenced
 	AckLeaveTimeout     time.Duration `json:"ack_leave"`     // a replica that does not acknowledge for this long leaves the ack set
-	PromiseWait         time.Duration `json:"promise_wait"`  // async mode: how long an election waits for further promises
+	PromiseWait         time.Duration `json:"promise_wait"`  // in async mode, how long an election waits for more nodes to vote
 
-	// MaxBlock and CatchUp are the time limits of a switchover. Read them with BlockLimit and
+	// MaxBlock and CatchUp are the time limits of a switchover. Read them with ClientBlockLimit and
 	// CatchUpLimit.
 	MaxBlock time.Duration `json:"max_block,omitempty"`
 	CatchUp  time.Duration `json:"catch_up,omitempty"`
@@ -123,7 +123,7 @@ type Settings struct {
 	CoolDown   time.Duration `json:"cool_down"`    // minimum time between automatic failovers
 	MaxPerHour int           `json:"max_per_hour"` // limit on automatic failovers per hour; 0 means no limit
 
-	Rejoin RejoinPolicy `json:"rejoin,omitzero"` // how a diverged node rejoins
+	Rejoin RejoinPolicy `json:"rejoin,omitzero"` // how a node with errant transactions rejoins the cluster
 }
 
 // GracePeriod returns how long to wait for an event that normally happens at once.

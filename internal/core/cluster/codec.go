@@ -23,11 +23,11 @@ func checkSchema(schema int) error {
 	return nil
 }
 
-// DecodeRecord decodes and validates a record from the store.
+// DecodeRecord decodes and validates the cluster record from the store.
 func DecodeRecord(b []byte) (Record, error) {
 	r, err := decode[Record](b)
 	if err != nil {
-		return Record{}, fmt.Errorf("decode record: %w", err)
+		return Record{}, fmt.Errorf("decode cluster record: %w", err)
 	}
 	if err := checkSchema(r.SchemaVersion); err != nil {
 		return r, err
@@ -44,11 +44,11 @@ func DecodeLease(b []byte) (Lease, error) {
 	return l, checkSchema(l.SchemaVersion)
 }
 
-// DecodeFact decodes and validates a fact from the store.
+// DecodeFact decodes and validates a node's published state from the store.
 func DecodeFact(b []byte) (Fact, error) {
 	f, err := decode[Fact](b)
 	if err != nil {
-		return Fact{}, fmt.Errorf("decode fact: %w", err)
+		return Fact{}, fmt.Errorf("decode node fact: %w", err)
 	}
 	if err := checkSchema(f.Schema); err != nil {
 		return f, err
@@ -56,11 +56,11 @@ func DecodeFact(b []byte) (Fact, error) {
 	return f, f.validate()
 }
 
-// DecodeView decodes a view from the store.
+// DecodeView decodes a node's published probe results from the store.
 func DecodeView(b []byte) (View, error) {
 	v, err := decode[View](b)
 	if err != nil {
-		return View{}, fmt.Errorf("decode view: %w", err)
+		return View{}, fmt.Errorf("decode probe results: %w", err)
 	}
 	return v, checkSchema(v.Schema)
 }
@@ -80,7 +80,7 @@ func decode[T any](b []byte) (T, error) {
 	return v, err
 }
 
-// Encode returns the stored form of a record, lease, fact, view or request.
+// Encode returns the JSON under which a Record, Lease, Fact, View or Request is stored.
 func Encode[T Record | Lease | Fact | View | Request](v T) ([]byte, error) {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -97,33 +97,35 @@ type (
 	plainView   View
 )
 
-// MarshalJSON encodes the record, including unknown fields written by a newer version.
-func (r Record) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainRecord(r), r.unknown) }
+// MarshalJSON encodes the cluster record, including unknown fields written by a newer version.
+func (r Record) MarshalJSON() ([]byte, error) {
+	return MarshalWithUnknown(plainRecord(r), r.unknownFields)
+}
 
-// UnmarshalJSON decodes the record and preserves unknown fields.
+// UnmarshalJSON decodes the cluster record and preserves unknown fields.
 func (r *Record) UnmarshalJSON(b []byte) error {
 	unknown, err := UnmarshalWithUnknown(b, (*plainRecord)(r))
-	r.unknown = unknown
+	r.unknownFields = unknown
 	return err
 }
 
-// MarshalJSON encodes the fact, including unknown fields written by a newer version.
-func (f Fact) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainFact(f), f.unknown) }
+// MarshalJSON encodes the node fact, including unknown fields written by a newer version.
+func (f Fact) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainFact(f), f.unknownFields) }
 
-// UnmarshalJSON decodes the fact and preserves unknown fields.
+// UnmarshalJSON decodes the node fact and preserves unknown fields.
 func (f *Fact) UnmarshalJSON(b []byte) error {
 	unknown, err := UnmarshalWithUnknown(b, (*plainFact)(f))
-	f.unknown = unknown
+	f.unknownFields = unknown
 	return err
 }
 
-// MarshalJSON encodes the view, including unknown fields written by a newer version.
-func (v View) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainView(v), v.unknown) }
+// MarshalJSON encodes the probe results, including unknown fields written by a newer version.
+func (v View) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainView(v), v.unknownFields) }
 
-// UnmarshalJSON decodes the view and preserves unknown fields.
+// UnmarshalJSON decodes the probe results and preserves unknown fields.
 func (v *View) UnmarshalJSON(b []byte) error {
 	unknown, err := UnmarshalWithUnknown(b, (*plainView)(v))
-	v.unknown = unknown
+	v.unknownFields = unknown
 	return err
 }
 

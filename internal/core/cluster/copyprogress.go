@@ -5,7 +5,7 @@ import "fmt"
 // CopyProgress is the amount of the donor's data that a reclone has copied. It is sent as text in
 // Fact.RejoinProgress, in a format that agents of all versions write and display.
 type CopyProgress struct {
-	Copied, Total int64 // bytes; Total is an estimate
+	Copied, Total int64 // sizes in bytes; Total is an estimate
 	Donor         NodeName
 }
 

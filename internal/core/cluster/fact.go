@@ -13,10 +13,10 @@ import (
 type Fact struct {
 	Schema int      `json:"schema"`
 	Node   NodeName `json:"node"`
-	Agent  string   `json:"agent"` // identifies the agent's incarnation; changes at every start
-	Seq    uint64   `json:"seq"`   // increases with every fact of one incarnation
-	// WallTime is the host's wall clock when the fact was written, in Unix seconds. Nodes use it to
-	// detect a wrong clock.
+	Agent  string   `json:"agent"` // identifies the agent process; changes at every start of the agent
+	Seq    uint64   `json:"seq"`   // sequence number; increases each time this agent process publishes
+	// WallTime is the host's wall clock when the agent published this state, in Unix seconds. Nodes
+	// use it to detect a wrong clock.
 	WallTime   int64  `json:"wall,omitempty"`
 	Mode       Mode   `json:"mode"`
 	ConfigHash string `json:"config"` // hash of the agent's settings
@@ -28,16 +28,16 @@ type Fact struct {
 	SettingsVersion int    `json:"settings,omitempty"`
 	Build           string `json:"build,omitempty"`
 
-	// Epoch and RecordRev identify the newest record that the agent had seen and acted on when it
-	// wrote the fact.
+	// Epoch and RecordRev identify the newest cluster record that the agent had seen and acted on
+	// when it published this state.
 	Epoch     Epoch    `json:"epoch"`
 	RecordRev Revision `json:"record_rev"`
 
 	// NewestSeenEpoch is the highest epoch that any agent on this host has ever seen. The agent
-	// refuses a record with a lower epoch.
+	// refuses a cluster record with a lower epoch.
 	NewestSeenEpoch Epoch `json:"seen,omitempty"`
 
-	Server ServerFact `json:"server,omitzero"` // zero for a witness
+	Server ServerFact `json:"server,omitzero"` // state of the database server; zero on a witness node
 
 	// Promise states that this node no longer takes part in any epoch before Promise.Epoch. Its
 	// receiver is stopped and its connection to the old source is blocked.
@@ -51,18 +51,21 @@ type Fact struct {
 	// FinalPosition is the last GTID position of a primary that has stopped writes for a
 	// switchover.
 	FinalPosition *Position `json:"drained,omitempty"`
-	// RunsCatchUp is false for agents of earlier versions. While it is true of the primary, no
-	// other node begins a switchover. A replica discards an acknowledged backlog only if it is true of all nodes.
+	// RunsCatchUp is true if the agent lets a candidate catch up before a switchover; agents of
+	// earlier versions do not. If the primary's agent sets it, only that agent starts a switchover.
+	// A replica discards an acknowledged backlog only if all agents set it.
 	RunsCatchUp bool `json:"runs_catch_up,omitempty"`
-	// CatchUp is set while a requested switchover waits for its candidate.
+	// CatchUp is set while a requested switchover waits for its candidate to catch up with the
+	// primary.
 	CatchUp *CatchUpProgress `json:"catch_up,omitempty"`
 	// ARPMutedEpoch is the epoch of the switchover for which this host has stopped responding to
 	// ARP requests for the VIPs.
 	ARPMutedEpoch Epoch `json:"muted,omitempty"`
 	// ServingEpoch is the epoch in which this host serves clients: it is promoted, holds the lease,
-	// has its gate open, and is writable.
+	// has its firewall gate open, and is writable.
 	ServingEpoch Epoch `json:"serving,omitempty"`
-	// MarkerAckedEpoch is the epoch whose marker transaction was acknowledged on this host.
+	// MarkerAckedEpoch is the epoch whose epoch marker (the new primary's first transaction) was
+	// acknowledged on this host.
 	MarkerAckedEpoch Epoch `json:"marked,omitempty"`
 	// EndpointsEpoch is the epoch for which all endpoints were verified to point to this host.
 	EndpointsEpoch Epoch `json:"endpoints,omitempty"`
@@ -78,15 +81,15 @@ type Fact struct {
 	// Progress changes whenever a promotion makes progress. Other nodes only check whether it has
 	// changed.
 	Progress string `json:"progress,omitempty"`
-	// Gate describes which clients this host's gate admits (see package reconcile).
+	// Gate describes which clients this host's firewall gate admits (see package reconcile).
 	Gate string `json:"gate,omitempty"`
-	// CutReplicas are the nodes whose replication this primary's gate blocks. CutPosition is the
-	// primary's position, read after the latest cut. Those nodes have acknowledged nothing beyond
-	// it.
+	// CutReplicas are the nodes whose replication this primary's firewall gate blocks. CutPosition
+	// is the primary's GTID position, read after the latest block took effect. Those nodes have
+	// acknowledged nothing beyond that position.
 	CutReplicas []NodeName `json:"ack_cut,omitempty"`
-	// PendingCuts are the nodes that the gate is about to block, or has blocked before the position
-	// was read. The primary publishes them first, so that their failed health checks are not taken
-	// as evidence against its server.
+	// PendingCuts are the nodes whose replication the firewall gate is about to block, or has
+	// blocked before CutPosition was read. The primary publishes them first, so that their failed
+	// health checks are not taken as evidence against its server.
 	PendingCuts []NodeName `json:"cutting,omitempty"`
 	CutPosition gtid.Set   `json:"cut_at,omitzero"`
 	// ForeignAcks describes, on a primary, the acknowledgements of replicas outside the cluster.
@@ -98,8 +101,8 @@ type Fact struct {
 	Errant gtid.Set `json:"errant,omitzero"`
 	// ErrantReport summarizes the errant transactions once they have been audited.
 	ErrantReport ErrantSummary `json:"lost,omitzero"`
-	// HoldReason explains why this node does not replicate from the primary. It is empty if the
-	// node is not held.
+	// HoldReason explains why this node is on hold and does not replicate from the primary. It is
+	// empty if the node is not on hold.
 	HoldReason string `json:"held,omitempty"`
 	// RejoinResult is the result of the latest rejoin on this host. RejoinProgress describes a
 	// rejoin in progress, for operators.
@@ -112,7 +115,7 @@ type Fact struct {
 	Links []NodeName `json:"links,omitempty"`
 	// BlockedBy are the nodes whose servers refuse this host with error 1129, sorted.
 	BlockedBy []NodeName `json:"blocked_by,omitempty"`
-	// Store is the store's membership as this node sees it. Only the readiness verdict uses it.
+	// Store is the etcd membership as this node sees it. Only the failover readiness check uses it.
 	Store StoreFact `json:"store,omitzero"`
 	// LinkKey is the fingerprint of the key that authenticates this agent to its peers in a cluster
 	// without certificates.
@@ -137,13 +140,13 @@ type Fact struct {
 	// Realtime is true if the agent runs with real-time priority.
 	Realtime bool `json:"realtime,omitempty"`
 
-	unknown map[string]json.RawMessage
+	unknownFields map[string]json.RawMessage
 }
 
 // ErrantSummary describes the effect of a server's errant transactions.
 type ErrantSummary struct {
-	What       string `json:"what"`          // description for operators
-	ReportPath string `json:"see,omitempty"` // path of the full report on that node
+	What       string `json:"what"`          // description of the errant transactions, for operators
+	ReportPath string `json:"see,omitempty"` // path of the full report on the node that has the transactions
 	// Unacknowledged is true if it is certain that no client received a commit confirmation for any
 	// of the transactions.
 	Unacknowledged bool `json:"unacknowledged,omitempty"`
@@ -177,8 +180,8 @@ type EndpointStatus struct {
 	On       NodeName `json:"on,omitempty"`
 	Endpoint string   `json:"endpoint"`
 	Kind     string   `json:"kind"`
-	Wanted   NodeName `json:"wanted"`       // desired target; empty for a standby node that is not ready
-	To       NodeName `json:"to,omitempty"` // last observed target; empty if none or not observed yet
+	Wanted   NodeName `json:"wanted"`       // the node that the endpoint should point to; empty if a standby node is not ready
+	To       NodeName `json:"to,omitempty"` // the node that the endpoint last pointed to; empty if none or unknown
 	Settled  bool     `json:"settled"`      // the endpoint was observed to point to the desired target
 	// Unverifiable is true if the endpoint has accepted the desired target, but its actual target
 	// cannot be queried.
@@ -253,13 +256,14 @@ type Condition struct {
 // together with its GTID position.
 type Promise struct {
 	Epoch       Epoch    `json:"epoch"`
-	Incarnation string   `json:"start"` // the server's incarnation at the time of the promise
+	Incarnation string   `json:"start"` // identifies the server process at the time of the election promise
 	Received    gtid.Set `json:"received,omitzero"`
 	Executed    gtid.Set `json:"executed,omitzero"`
 	Marker      Epoch    `json:"marker,omitempty"`
 }
 
-// Transactions returns all transactions that the server had applied or received when it promised.
+// Transactions returns all transactions that the server had applied or received when the node gave
+// this election promise.
 func (p Promise) Transactions() gtid.Set { return p.Executed.Union(p.Received) }
 
 // Position is a GTID set at the end of an epoch.
@@ -268,7 +272,7 @@ type Position struct {
 	At    gtid.Set `json:"at,omitzero"`
 }
 
-// NodesByMAC maps each MAC address in the facts to the node that reported it.
+// NodesByMAC maps each MAC address to the node that published it.
 func NodesByMAC(facts map[NodeName]Fact) map[string]NodeName {
 	owners := map[string]NodeName{}
 	for n, f := range facts {
@@ -279,7 +283,8 @@ func NodesByMAC(facts map[NodeName]Fact) map[string]NodeName {
 	return owners
 }
 
-// CutsOff reports whether this node's gate blocks node n from its server, or is about to.
-func (f Fact) CutsOff(n NodeName) bool {
+// BlocksReplicationTo reports whether this node's firewall gate blocks node n from its database
+// server, or is about to.
+func (f Fact) BlocksReplicationTo(n NodeName) bool {
 	return slices.Contains(f.CutReplicas, n) || slices.Contains(f.PendingCuts, n)
 }

@@ -23,28 +23,30 @@ type HistoryReset struct {
 	ID   string   `json:"id"` // ID of the HistoryChange
 	Node NodeName `json:"node"`
 	What string   `json:"what"`
-	// Outdated are the nodes whose positions belong to the other history, sorted.
+	// Outdated are the nodes whose GTID positions belong to a different history than the primary's,
+	// sorted.
 	Outdated []NodeName `json:"outdated,omitempty"`
 }
 
-// IsOutdated reports whether the positions of n belong to a different GTID history than the
-// primary's.
-func (r Record) IsOutdated(n NodeName) bool {
+// HasOutdatedHistory reports whether the GTID positions of node n belong to a different GTID
+// history than the primary's.
+func (r Record) HasOutdatedHistory(n NodeName) bool {
 	return r.Reset != nil && slices.Contains(r.Reset.Outdated, n)
 }
 
-// IsUnrecorded reports whether c is a history change that the record has not adopted yet.
-func (r Record) IsUnrecorded(c HistoryChange) bool {
+// LacksHistoryChange reports whether c is a change of a GTID history that the cluster record does
+// not contain yet.
+func (r Record) LacksHistoryChange(c HistoryChange) bool {
 	return c.ID != "" && (r.Reset == nil || r.Reset.ID != c.ID)
 }
 
-// NeededButPurged returns the transactions that s still has to replicate but that the source has
-// purged from its binary log.
-func (s ServerFact) NeededButPurged(source ServerFact) gtid.Set {
-	has := s.Executed.Union(s.Replica.Received) // a delayed replica keeps such transactions in its relay log
+// PurgedGTIDsNeededFrom returns the transactions that s still has to replicate but that the source
+// has purged from its binary log.
+func (s ServerFact) PurgedGTIDsNeededFrom(source ServerFact) gtid.Set {
+	has := s.Executed.Union(s.Replica.Received) // a delayed replica keeps received transactions in its relay log
 	needs := source.Purged.Subtract(has)
 	if s.Executed.IsZero() || has.IsPast(needs) {
-		return gtid.Set{} // its position is unknown, or it would not request them
+		return gtid.Set{} // the replica's position is unknown, or it would not request these GTIDs
 	}
 	return needs
 }
@@ -53,20 +55,20 @@ func (s ServerFact) NeededButPurged(source ServerFact) gtid.Set {
 // they can. Such a node does not replicate, is not elected and is never rewound.
 func (r Record) HistoryHoldReason(n NodeName, s ServerFact) string {
 	switch {
-	case r.IsOutdated(n):
+	case r.HasOutdatedHistory(n):
 		return fmt.Sprintf("its GTID history is not the primary's (%s: %s)", r.Reset.Node, r.Reset.What)
-	case n != r.Primary && r.IsUnrecorded(s.History):
+	case n != r.Primary && r.LacksHistoryChange(s.History):
 		return "its GTID history does not describe its data: " + s.History.What
-	case r.LacksPosition(n, s):
+	case r.LacksGTIDPosition(n, s):
 		return "it has data of this cluster and an empty GTID state, so it would apply transactions twice"
 	}
 	return ""
 }
 
-// LacksPosition reports whether n is a replica that was restored from a backup without its GTID
+// LacksGTIDPosition reports whether n is a replica that was restored from a backup without its GTID
 // position. It is false during bootstrap, when all servers may be in that state and still have
 // equal data.
-func (r Record) LacksPosition(n NodeName, s ServerFact) bool {
+func (r Record) LacksGTIDPosition(n NodeName, s ServerFact) bool {
 	founded := len(r.Quorums) > 0 && r.Quorums[0].Primary != ""
 	return founded && n != r.Primary && n != r.CurrentAckQuorum().Primary && r.RejoinOf(n) == nil &&
 		s.State == ServerUp && s.Marker != 0 && s.Executed.IsZero() && !s.Replica.Started

@@ -6,7 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestNeededButPurged_DelayedReplica(t *testing.T) {
+func TestPurgedGTIDsNeededFrom_CountsRelayLogOfDelayedReplica(t *testing.T) {
 	parse := func(text string) gtid.Set {
 		s, err := gtid.Parse(text)
 		if err != nil {
@@ -17,7 +17,7 @@ func TestNeededButPurged_DelayedReplica(t *testing.T) {
 	source := ServerFact{Purged: parse("0-1-300")}
 	for received, wantsPurged := range map[string]bool{"0-1-400": false, "0-1-200": true} {
 		replica := ServerFact{Executed: parse("0-1-100"), Replica: ReplicaFact{Delay: 3600, Received: parse(received)}}
-		if needs := replica.NeededButPurged(source); needs.IsZero() == wantsPurged {
+		if needs := replica.PurgedGTIDsNeededFrom(source); needs.IsZero() == wantsPurged {
 			t.Errorf("with %s in the relay log: got purged set %q", received, needs)
 		}
 	}

@@ -6,6 +6,6 @@ import "hash/fnv"
 // the same one. It depends only on the names, and is far above the values in common use.
 func (s Settings) SpareServerID(n NodeName) uint32 {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(s.Cluster + "/" + string(n))) // never fails
+	_, _ = h.Write([]byte(s.Cluster + "/" + string(n))) // writing to a hash never fails
 	return 1<<30 | h.Sum32()>>2
 }

@@ -9,8 +9,8 @@ import (
 // Lag is a replica's replication lag when its position was last read. The zero value is unknown.
 type Lag struct {
 	Known bool
-	// PrimaryPosition is the newest position that the primary is known to have had at that time.
-	// Transactions counts how many of those the replica had not applied.
+	// PrimaryPosition is the primary's newest known GTID position when the lag was measured.
+	// Transactions counts the transactions in it that the replica had not applied.
 	PrimaryPosition gtid.Set
 	Transactions    uint64
 	// Time is the age of the oldest unapplied transaction, or 0 if all are applied.

@@ -34,21 +34,22 @@ type ReadinessReason struct {
 // Reasons that are specific to failover readiness. Readiness also uses the reasons of decisions and
 // conditions.
 const (
-	NoStoreQuorum        Reason = "no-store-quorum"       // the store would lose its quorum
-	NoLeaseQuorum        Reason = "no-lease-quorum"       // too few voters would remain to grant the lease
-	NoPrimary            Reason = "no-primary"            // there is no primary to fail over from
-	SwitchInProgress     Reason = "switch-in-progress"    // the primary's epoch is not steady
-	Asynchronous         Reason = "asynchronous"          // commits do not wait for any replica
-	ReplicationFilter    Reason = "replication-filter"    // a server that the failover depends on omits changes
-	BinlogPurged         Reason = "binlog-purged"         // a replica would need transactions that were purged
-	ReplicaLag           Reason = "replica-lag"           // the failover would wait for a replica to catch up
-	SurvivorsPartitioned Reason = "survivors-partitioned" // the remaining nodes do not all reach each other
-	TooFewAckReplicas    Reason = "too-few-ack-replicas"  // commits on the new primary would block
+	NoStoreQuorum           Reason = "no-store-quorum"       // the store would lose its quorum
+	NoLeaseQuorum           Reason = "no-lease-quorum"       // too few voters would remain to grant the lease
+	NoPrimary               Reason = "no-primary"            // there is no primary to fail over from
+	PrimaryChangeInProgress Reason = "switch-in-progress"    // a failover or switchover is in progress
+	Asynchronous            Reason = "asynchronous"          // commits do not wait for any replica
+	ReplicationFilter       Reason = "replication-filter"    // a server that the failover depends on omits changes
+	BinlogPurged            Reason = "binlog-purged"         // a replica would need transactions that were purged
+	ReplicaLag              Reason = "replica-lag"           // the failover would wait for a replica to catch up
+	SurvivorsPartitioned    Reason = "survivors-partitioned" // the remaining nodes do not all reach each other
+	TooFewAckReplicas       Reason = "too-few-ack-replicas"  // commits on the new primary would block
 )
 
 // StoreFact is the store's membership as one node sees it.
 type StoreFact struct {
-	// Members are the voting members. One that runs on a node's host has that node's name.
+	// Members are the voting etcd members. A member that runs on a node's host has that node's
+	// name.
 	Members []NodeName `json:"members,omitempty"`
 	// Unreachable are the members that do not respond to this node.
 	Unreachable []NodeName `json:"unreachable,omitempty"`

@@ -19,9 +19,9 @@ const (
 	MaxSchemaVersion = schemaWithVoters
 )
 
-// schemaWithVoters is the schema version of a record whose lease is kept by voters. An older agent
-// that does not know about voters would wrongly conclude from the lease key that the lease has
-// expired.
+// schemaWithVoters is the schema version of a cluster record in which a majority of the nodes (the
+// voters) grants the lease. An older agent that does not know about voters would wrongly conclude
+// from the lease key in the store that the lease has expired.
 const schemaWithVoters = 2
 
 // Phase is the cluster's current stage within an epoch.
@@ -33,8 +33,8 @@ const (
 	PhaseSteady    Phase = "steady"    // the primary holds the lease
 	PhaseHandoff   Phase = "handoff"   // switchover: the primary drains and stops writes
 	PhaseFencing   Phase = "fencing"   // failover: wait until the old primary certainly cannot serve
-	PhaseElecting  Phase = "electing"  // replicas stop receiving and promise
-	PhasePromoting Phase = "promoting" // the chosen node catches up, takes the lease and opens its gate
+	PhaseElecting  Phase = "electing"  // replicas stop receiving and report their GTID positions
+	PhasePromoting Phase = "promoting" // the winner catches up, takes the lease and opens its firewall gate
 )
 
 // Record is the single shared value that names the primary. It changes only by compare-and-swap in
@@ -47,8 +47,8 @@ type Record struct {
 	// Primary is the only node that may hold the lease of this epoch. It is
 	// empty in fencing and electing.
 	Primary NodeName `json:"primary,omitempty"`
-	// Candidate is the future primary during a handoff. During fencing and electing, it is the node
-	// that the operator requested.
+	// Candidate is the future primary during a switchover. During a failover, it is the node that
+	// the operator requested.
 	Candidate NodeName `json:"candidate,omitempty"`
 	// Previous is the former primary, or the primary that is being fenced.
 	Previous NodeName `json:"previous,omitempty"`
@@ -57,11 +57,12 @@ type Record struct {
 	Planned bool `json:"planned,omitempty"`
 
 	Reason  Reason   `json:"reason"`            // the reason for the latest change
-	Detail  string   `json:"detail,omitempty"`  // the evidence, for operators
-	By      NodeName `json:"by,omitempty"`      // the node whose compare-and-swap succeeded
+	Detail  string   `json:"detail,omitempty"`  // the evidence for the latest change, shown to operators
+	By      NodeName `json:"by,omitempty"`      // the node that wrote this version of the cluster record
 	Request string   `json:"request,omitempty"` // ID of the request that caused the change
 
-	// Force is true if the operator has asked to decide the election with the available promises.
+	// Force is true if the operator has asked to decide the election although some nodes have not
+	// voted.
 	Force bool `json:"force,omitempty"`
 	// ForcedEpoch is the newest epoch whose election was forced, or may have been. Acknowledged
 	// writes of earlier epochs may be lost.
@@ -73,7 +74,8 @@ type Record struct {
 	// PrimaryOnly holds the errant transactions with which the primary was elected. MariaDB
 	// replicas do not receive them by replication, so a replica that lacks them needs a reclone.
 	PrimaryOnly gtid.Set `json:"apart,omitzero"`
-	// Source is a node that has all of Required. It is set if the primary lacked part of it.
+	// Source is the node from which the new primary fetches required transactions. It is set only
+	// if the new primary lacks some.
 	Source NodeName `json:"source,omitempty"`
 	// Failed are the nodes that failed as primary or candidate during the current failover. The
 	// election avoids them.
@@ -85,9 +87,9 @@ type Record struct {
 	// Released identifies leases that are known to have ended before their expiry.
 	Released *ReleasedLease `json:"over,omitempty"`
 
-	// Quorums define whose promises an election needs; all of them must be satisfied. The last one
-	// belongs to the current epoch. Earlier ones are kept until the current epoch's marker
-	// transaction is acknowledged.
+	// Quorums define which nodes must give an election promise; all quorums must be satisfied. The
+	// last one belongs to the current epoch. Earlier ones are kept until the current epoch marker
+	// is acknowledged.
 	Quorums []AckQuorum `json:"quorums,omitempty"`
 	// Joining is a replica that starts to acknowledge while the ack set is empty. It enters the set
 	// once it has all earlier transactions.
@@ -110,14 +112,14 @@ type Record struct {
 	// that epoch the primary's binary logs contain all data, so an empty server needs no copy.
 	EmptyBootstrapEpoch Epoch `json:"from_empty,omitempty"`
 
-	// Since is the wall-clock time (RFC 3339) at which By wrote the record. It is only displayed;
-	// no decision uses it.
+	// Since is the wall-clock time (RFC 3339) at which the cluster record was written. It is only
+	// displayed; no decision uses it.
 	Since string `json:"since,omitempty"`
 	// FailoverTimes are the Unix times of the latest automatic failovers, newest last. They are
 	// used for the hourly limit.
 	FailoverTimes []int64 `json:"switches,omitempty"`
 
-	unknown map[string]json.RawMessage
+	unknownFields map[string]json.RawMessage
 }
 
 // ReleasedLease states that all leases of Node up to Token have ended. The agent that held the
@@ -128,8 +130,8 @@ type ReleasedLease struct {
 	Token Revision `json:"token"`
 }
 
-// WithVoters returns a copy of the record in which the given voters keep the lease. Without voters,
-// the store keeps it.
+// WithVoters returns a copy of the cluster record in which a majority of the given nodes grants the
+// lease. Without voters, the lease is renewed in the store.
 func (r Record) WithVoters(voters []NodeName) Record {
 	r.Voters, r.SchemaVersion = voters, SchemaVersion
 	if len(voters) > 0 {
@@ -166,8 +168,8 @@ func (r Record) MaintenanceOf(n NodeName) *Maintenance {
 	return &r.Maintenance[i]
 }
 
-// WithMaintenance returns a copy of the record with m added. It replaces an earlier entry for the
-// same node.
+// WithMaintenance returns a copy of the cluster record with the maintenance entry m added. It
+// replaces an earlier entry for the same node.
 func (r Record) WithMaintenance(m Maintenance) Record {
 	r = r.WithoutMaintenance(m.Node)
 	r.Maintenance = append(r.Maintenance, m)
@@ -175,7 +177,7 @@ func (r Record) WithMaintenance(m Maintenance) Record {
 	return r
 }
 
-// WithoutMaintenance returns a copy of the record in which node n is not in maintenance.
+// WithoutMaintenance returns a copy of the cluster record in which node n is not in maintenance.
 func (r Record) WithoutMaintenance(n NodeName) Record {
 	r.Maintenance = slices.DeleteFunc(slices.Clone(r.Maintenance), func(m Maintenance) bool { return m.Node == n })
 	if len(r.Maintenance) == 0 {
@@ -184,16 +186,16 @@ func (r Record) WithoutMaintenance(n NodeName) Record {
 	return r
 }
 
-// AckQuorum defines which promises an election needs in order to see every transaction that was
-// acknowledged to a client in one epoch.
+// AckQuorum defines which nodes must vote in an election, so that the election sees every
+// transaction that was acknowledged to a client in one epoch.
 type AckQuorum struct {
 	Epoch   Epoch      `json:"epoch"`
 	Primary NodeName   `json:"primary"`
 	Members []NodeName `json:"members"` // the ack set, sorted; if empty, only the primary's data may be elected
-	K       int        `json:"k"`       // acknowledgements per commit; 0 means asynchronous, where any promise is enough
+	K       int        `json:"k"`       // acknowledgements per commit; 0 means asynchronous, where one vote is enough
 	// PrimaryIncarnation identifies the primary's server process in that epoch. The primary's own
-	// promise is sufficient only if the server has not restarted, because a killed server may lose
-	// its newest acknowledged transactions.
+	// election promise is sufficient only if the server has not restarted, because a killed server
+	// may lose its newest acknowledged transactions.
 	PrimaryIncarnation string `json:"start,omitempty"`
 	// BootIDs are the boot IDs of the members' hosts while they acknowledge. Servers do not sync
 	// the relay log, so a host that has lost power since may lack transactions that it
@@ -201,7 +203,7 @@ type AckQuorum struct {
 	BootIDs map[NodeName]string `json:"boots,omitempty"`
 
 	// These two fields are set only during an election. RebootedMembers may have lost acknowledged
-	// transactions. RestartedPrimary is the node that must then promise as well.
+	// transactions. RestartedPrimary is the node whose election promise is then required as well.
 	RebootedMembers  []NodeName `json:"-"`
 	RestartedPrimary NodeName   `json:"-"`
 }
@@ -212,15 +214,15 @@ func (q AckQuorum) PrimaryRestarted(start string) bool {
 	return q.PrimaryIncarnation != "" && start != q.PrimaryIncarnation
 }
 
-// BootIDOf returns the boot ID of the host, which is the first part of a server's incarnation.
+// BootIDOf extracts the host's boot ID from the identifier of a server process (its incarnation).
 func BootIDOf(start string) string {
 	boot, _, _ := strings.Cut(start, "-")
 	return boot
 }
 
-// IsSatisfiedBy reports whether the promises of the given nodes cover every acknowledged
-// transaction. That needs the primary's own promise, or those of n-k+1 of the n members. If too
-// many of those members have rebooted, the primary must promise as well, even if its server has
+// IsSatisfiedBy reports whether the election promises of the given nodes cover every acknowledged
+// transaction. That needs the primary's own promise, or those of n-k+1 of the n ack set members. If
+// too many of those members have rebooted, the primary must promise as well, even if its server has
 // restarted.
 func (q AckQuorum) IsSatisfiedBy(promised []NodeName) bool {
 	if slices.Contains(promised, q.Primary) {
@@ -247,10 +249,10 @@ func (q AckQuorum) IsSatisfiedBy(promised []NodeName) bool {
 	return certain >= enough || have >= enough && slices.Contains(promised, q.RestartedPrimary)
 }
 
-// PromisesNeeded returns the number of members that must promise.
+// PromisesNeeded returns how many ack set members must give an election promise.
 func (q AckQuorum) PromisesNeeded() int { return max(1, len(q.Members)-q.K+1) }
 
-// MissingPromises returns the members that are not in promised.
+// MissingPromises returns the ack set members that have not given an election promise.
 func (q AckQuorum) MissingPromises(promised []NodeName) []NodeName {
 	var missing []NodeName
 	for _, m := range q.Members {
@@ -261,9 +263,10 @@ func (q AckQuorum) MissingPromises(promised []NodeName) []NodeName {
 	return missing
 }
 
-// WithoutMembers returns the members that remain when gone leave the ack set, and whether they may
-// leave. They may if enough remaining members have every transaction up to at, the position read
-// after the leaving members were cut off. The caller decides whether an empty set is acceptable.
+// WithoutMembers returns the members that remain when the nodes in gone leave the ack set, and
+// whether those nodes may leave. They may if enough remaining members have every transaction in at,
+// the primary's position after it blocked replication to the leaving nodes. The caller decides
+// whether an empty set is acceptable.
 func (q AckQuorum) WithoutMembers(gone []NodeName, at gtid.Set, held func(NodeName) gtid.Set) (rest []NodeName, may bool) {
 	rest = slices.DeleteFunc(slices.Clone(q.Members), func(m NodeName) bool { return slices.Contains(gone, m) })
 	hold := 0
@@ -275,8 +278,8 @@ func (q AckQuorum) WithoutMembers(gone []NodeName, at gtid.Set, held func(NodeNa
 	return rest, hold >= min(q.K, len(rest))
 }
 
-// CurrentAckQuorum returns the ack quorum of the current epoch, or the zero value if the record has
-// no quorums.
+// CurrentAckQuorum returns the ack quorum of the current epoch, or the zero value if the cluster
+// record has no quorums.
 func (r Record) CurrentAckQuorum() AckQuorum {
 	if len(r.Quorums) == 0 {
 		return AckQuorum{}
@@ -286,7 +289,7 @@ func (r Record) CurrentAckQuorum() AckQuorum {
 
 // PreviousWriter returns the primary of the last earlier epoch that accepted writes. In
 // asynchronous mode, the newest transactions may exist only there. The result is empty once the
-// current epoch's marker is acknowledged, or if there was no such primary.
+// current epoch marker is acknowledged, or if there was no such primary.
 func (r Record) PreviousWriter() NodeName {
 	if n := len(r.Quorums); n > 1 && r.Quorums[n-1].Epoch == r.Epoch {
 		return r.Quorums[n-2].Primary
@@ -315,7 +318,7 @@ func (r Record) RecloneReason(s ServerFact) string {
 	return ""
 }
 
-// HasPrimary reports whether some node may hold the lease.
+// HasPrimary reports whether the cluster record names a primary.
 func (r Record) HasPrimary() bool { return r.Primary != "" }
 
 // Lease is the stored value with which the primary's agent renews its permission to serve. Other
@@ -324,7 +327,7 @@ type Lease struct {
 	SchemaVersion int      `json:"schema"`
 	Epoch         Epoch    `json:"epoch"`
 	Holder        NodeName `json:"holder"`
-	Agent         string   `json:"agent"` // the incarnation of the renewing agent
+	Agent         string   `json:"agent"` // identifies the agent process that renews the lease
 	Seq           uint64   `json:"seq"`
 	// Length is how long the holder relies on this renewal. Other nodes wait at least this long,
 	// regardless of their own settings.
@@ -360,7 +363,7 @@ type Request struct {
 	Kind          RequestKind `json:"kind"`
 	To            NodeName    `json:"to,omitempty"`    // switchover, failover: the new primary; rejoin: the donor
 	Node          NodeName    `json:"node,omitempty"`  // rejoin, maintenance: the affected node
-	Force         bool        `json:"force,omitempty"` // failover: despite missing promises; rejoin: even if it empties the ack set
+	Force         bool        `json:"force,omitempty"` // fail over despite missing votes, or rejoin even if the ack set becomes empty
 	// Method selects how the node rejoins; if empty, the configured policy applies. Drop deletes
 	// the old data after a reclone.
 	Method RejoinMethod `json:"method,omitempty"`

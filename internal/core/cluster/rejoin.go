@@ -13,23 +13,23 @@ const (
 	RejoinRewind  RejoinMethod = "rewind"  // undo the errant transactions, then replicate
 	RejoinReclone RejoinMethod = "reclone" // replace the data with a copy from another server, then replicate
 	RejoinHold    RejoinMethod = "hold"    // leave the node unchanged until the operator decides
-	RejoinAsIs    RejoinMethod = "as-is"   // the operator has repaired its GTID history: replicate from its current position
+	RejoinAsIs    RejoinMethod = "as-is"   // replicate from the current position, after the operator has repaired the GTID history
 )
 
 // RejoinPolicy selects how a node with errant transactions rejoins automatically.
 type RejoinPolicy struct {
-	Acknowledged   RejoinMethod `json:"acknowledged,omitempty"`   // if a client may have seen one of them committed
-	Unacknowledged RejoinMethod `json:"unacknowledged,omitempty"` // if no client saw any of them committed
+	Acknowledged   RejoinMethod `json:"acknowledged,omitempty"`   // used if a client may have seen an errant transaction committed
+	Unacknowledged RejoinMethod `json:"unacknowledged,omitempty"` // used if no client saw any errant transaction committed
 }
 
 // Rejoin describes a rejoin in progress. Only one runs at a time, because the cluster has one copy
 // of the data less while it runs.
 type Rejoin struct {
-	ID     string       `json:"id"` // ID of the request
+	ID     string       `json:"id"` // ID of the request that started the rejoin
 	Node   NodeName     `json:"node"`
 	Method RejoinMethod `json:"method"`
-	Donor  NodeName     `json:"donor,omitempty"` // reclone: the node to copy from
-	Drop   bool         `json:"drop,omitempty"`  // reclone: delete the old data once the copy is in place
+	Donor  NodeName     `json:"donor,omitempty"` // the node from which a reclone copies the data
+	Drop   bool         `json:"drop,omitempty"`  // delete the old data once a reclone has finished
 	By     string       `json:"by,omitempty"`    // the requesting user
 	At     string       `json:"at,omitempty"`    // time of the request, for display
 }
@@ -58,14 +58,15 @@ func (r Record) RejoinOf(n NodeName) *Rejoin {
 	return r.Rejoin
 }
 
-// ReliesOn reports whether an election could need the data of n. That is the case if n is the
-// primary, the candidate, or in the ack set, now or in an epoch that is not settled yet.
-func (r Record) ReliesOn(n NodeName) bool {
+// NeedsDataOf reports whether an election could need the data of node n. That is the case if n is
+// the primary, the candidate, or in the ack set, now or in an earlier epoch whose ack quorum still
+// applies.
+func (r Record) NeedsDataOf(n NodeName) bool {
 	return r.Primary == n || r.Candidate == n || r.Joining == n ||
 		slices.ContainsFunc(r.Quorums, func(q AckQuorum) bool { return q.Primary == n || slices.Contains(q.Members, n) })
 }
 
-// IsDoneOnHost reports whether the node's fact shows that the local part of the rejoin has
+// IsDoneOnHost reports whether the node has published that the local part of the rejoin has
 // finished.
 func (j Rejoin) IsDoneOnHost(f Fact) bool { return f.RejoinResult != nil && f.RejoinResult.ID == j.ID }
 

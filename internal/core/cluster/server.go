@@ -11,12 +11,12 @@ type ServerState string
 
 // The states of a server.
 const (
-	ServerUnknown  ServerState = ""         // not observed yet
-	ServerStopped  ServerState = "stopped"  // there is no process
+	ServerUnknown  ServerState = ""         // the server has not been observed yet
+	ServerStopped  ServerState = "stopped"  // no server process is running
 	ServerExiting  ServerState = "exiting"  // the process is shutting down, freeing memory or dumping core
 	ServerStarting ServerState = "starting" // the process does not accept connections yet
 	ServerUp       ServerState = "up"       // the server responds
-	ServerHung     ServerState = "hung"     // no response and no progress for timing.hang
+	ServerHung     ServerState = "hung"     // the server has not responded or made progress for timing.hang
 )
 
 // ServerFact is the state of a database server as observed by its own agent.
@@ -25,10 +25,10 @@ type ServerFact struct {
 	// ShutDown is true if an exiting or stopped server was shut down in an orderly way and did not
 	// crash. Agents of earlier versions do not set it.
 	ShutDown    bool   `json:"shut_down,omitempty"`
-	Incarnation string `json:"start,omitempty"` // changes with every restart of the server
+	Incarnation string `json:"start,omitempty"` // identifies the server process; changes with every restart
 	Flavor      string `json:"flavor,omitempty"`
 	Version     string `json:"version,omitempty"`
-	ID          uint32 `json:"id,omitempty"` // server_id
+	ID          uint32 `json:"id,omitempty"` // the server's server_id
 	// LoginError is set if the server responds but refuses the agent's account. The agent cannot
 	// query it then, so the other fields keep their last values.
 	LoginError string `json:"refuses,omitempty"`
@@ -66,8 +66,8 @@ type ServerFact struct {
 
 	// ReadCount is the number of times that the agent has read the server's position.
 	ReadCount uint64   `json:"reading,omitempty"`
-	Executed  gtid.Set `json:"executed,omitzero"` // applied and in the binary log
-	Marker    Epoch    `json:"marker,omitempty"`  // newest epoch marker in the data
+	Executed  gtid.Set `json:"executed,omitzero"` // transactions that are applied and in the binary log
+	Marker    Epoch    `json:"marker,omitempty"`  // the newest epoch whose marker transaction the server has applied
 
 	UUID string `json:"uuid,omitempty"` // server_uuid; empty on MariaDB
 	// Purged is the set of transactions purged from the binary log. It is zero if nothing was
@@ -87,14 +87,15 @@ type ServerFact struct {
 	Channels []Channel `json:"channels,omitempty"`
 	// Connected are the replicas of this server. They are read only while some replica acknowledges.
 	Connected []ConnectedReplica `json:"connected,omitempty"`
-	// ConnectedKnown means that Connected was read: it needs a privilege that the agent may lack.
+	// ConnectedKnown is true if the list of connected replicas could be read. That needs a
+	// privilege that the agent may lack.
 	ConnectedKnown bool `json:"connected_known,omitempty"`
 }
 
 // ReplicaFact is the replica status of a server. The zero value means that the server has no
 // source.
 type ReplicaFact struct {
-	Source   NodeName `json:"source,omitempty"`    // empty if there is no source, or it is not a known node address
+	Source   NodeName `json:"source,omitempty"`    // the node that this server replicates from; empty if none or unknown
 	SourceID uint32   `json:"source_id,omitempty"` // the source's server_id, as reported at connection time
 	Foreign  string   `json:"foreign,omitempty"`
 	// ExternalSource is the host:port of the default channel's source if that is not a known node
@@ -106,7 +107,7 @@ type ReplicaFact struct {
 	Receiving      bool     `json:"receiving,omitempty"` // data arrived within the last few replication heartbeats
 	SemiSync       bool     `json:"semi_sync,omitempty"` // the replica sends semi-sync acknowledgements
 	Delay          int      `json:"delay,omitempty"`     // configured replication delay in seconds
-	Received       gtid.Set `json:"received,omitzero"`   // applied or in the relay log
+	Received       gtid.Set `json:"received,omitzero"`   // transactions that are applied or in the relay log
 	Error          string   `json:"error,omitempty"`
 	// Broken is true if the applier has stopped with Error. The relay log stays unapplied until the
 	// operator repairs it.

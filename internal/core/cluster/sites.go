@@ -23,11 +23,11 @@ func (s Settings) siteOf(n NodeName) string {
 	return node.Site
 }
 
-// SelectAckSet returns the nodes in able that should acknowledge the primary's commits. A server
-// counts acknowledgements from any replica. So the set has at most k-1 replicas from the primary's
-// site, which ensures that every confirmed commit has reached another site. If no replica at
-// another site is able, all of able are returned, because a commit on two servers of one site is
-// safer than on one.
+// SelectAckSet chooses the replicas that should acknowledge the primary's commits, among those that
+// are able to. A server counts acknowledgements from any replica. So if a commit needs k
+// acknowledgements, the set has at most k-1 replicas from the primary's site, which ensures that
+// every confirmed commit has reached another site. If no replica at another site is able, all able
+// replicas are returned, because a commit on two servers of one site is safer than on one.
 func (s Settings) SelectAckSet(primary NodeName, able []NodeName) []NodeName {
 	near := func(n NodeName) bool { return s.IsAtPrimarySite(primary, n) }
 	if !slices.ContainsFunc(able, func(n NodeName) bool { return !near(n) }) {

@@ -8,24 +8,25 @@ import (
 // DefaultMaxBlock is the default of Settings.MaxBlock.
 const DefaultMaxBlock = 500 * time.Millisecond
 
-// BlockLimit returns how long a switchover may block clients.
-func (s Settings) BlockLimit() time.Duration { return cmp.Or(s.MaxBlock, DefaultMaxBlock) }
+// ClientBlockLimit returns how long a switchover may block clients.
+func (s Settings) ClientBlockLimit() time.Duration { return cmp.Or(s.MaxBlock, DefaultMaxBlock) }
 
 // CatchUpLimit returns how long a switchover waits for its candidate to catch up.
 func (s Settings) CatchUpLimit() time.Duration { return cmp.Or(s.CatchUp, 6*s.HandoffTimeout) }
 
 // CatchUp is the state of a requested switchover that waits for its candidate to catch up. Until it
-// is done, the record stays steady and clients keep writing. Only the primary's agent has this
-// state.
+// is done, the cluster stays in the steady phase and clients keep writing. Only the primary's agent
+// has this state.
 type CatchUp struct {
 	Request     string
 	Candidate   NodeName
 	SlowWriters bool
 	Done        bool
-	Refusal     string // when done: why the switchover is refused; empty if it may start
+	Refusal     string // why the switchover is refused; empty if it may start or is still waiting
 }
 
-// CatchUpProgress is the progress report that the primary publishes for a slow CatchUp.
+// CatchUpProgress is the progress report that the primary publishes while a switchover waits for a
+// slow candidate.
 type CatchUpProgress struct {
 	Request string `json:"request"`
 	Detail  string `json:"detail"`

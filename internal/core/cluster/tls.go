@@ -12,7 +12,7 @@ type ChannelTLS struct {
 	Cipher  string `json:"cipher,omitempty"`
 	CRL     string `json:"crl,omitempty"`
 	CRLPath string `json:"crl_path,omitempty"`
-	Version string `json:"version,omitempty"` // MySQL only
+	Version string `json:"version,omitempty"` // allowed TLS versions; only MySQL has this option
 }
 
 // TLSSupport is the level of TLS that a server offers to clients, as checked by its own agent.
@@ -20,10 +20,10 @@ type TLSSupport string
 
 // The levels of TLS support.
 const (
-	TLSUnknown    TLSSupport = "" // not checked yet, or the agent is of an earlier version
+	TLSUnknown    TLSSupport = "" // TLS support was not checked yet, or the agent is of an earlier version
 	TLSNone       TLSSupport = "none"
 	TLSUnverified TLSSupport = "unverified" // the certificate fails verification
-	TLSUsable     TLSSupport = "usable"     // the certificate passes, or no CA is set
+	TLSUsable     TLSSupport = "usable"     // the certificate passes verification, or no CA is configured
 )
 
 // IsOffered reports whether the server is known to accept TLS connections.
@@ -43,12 +43,13 @@ type ConnectionFact struct {
 	// not contain the node's address.
 	CertHostname string `json:"name,omitempty"`
 
-	// Drifted reports that the channel's TLS options or credentials differ from the wanted
-	// ones, and that the source has accepted a login with those.
+	// Drifted is true if the channel's TLS options or credentials differ from the desired ones, and
+	// the source has accepted a test login with the desired ones.
 	Drifted bool `json:"drifted,omitempty"`
 	// NeedsTLS reports that this server must not replicate from a source that offers no TLS.
 	NeedsTLS bool `json:"needs_tls,omitempty"`
-	// Problem is the detail of the condition ReplicationTLS.
+	// Problem describes what is wrong with replication TLS. It is reported as the condition
+	// ReplicationTLS.
 	Problem string `json:"problem,omitempty"`
 	// UnfitReason explains why encrypted channels could not connect if this server were the
 	// primary.

@@ -9,8 +9,8 @@ import (
 // corrupt, and incrementing it could overflow.
 const maxEpoch = Epoch(1) << 62
 
-// validate rejects a record that no decision could have produced. A node that acted on such a
-// record could fence a healthy primary.
+// validate rejects a cluster record that no decision could have produced. A node that acted on such
+// a record could fence a healthy primary.
 func (r Record) validate() error {
 	named := r.Primary != ""
 	switch r.Phase {
@@ -37,7 +37,7 @@ func (r Record) validate() error {
 	return nil
 }
 
-// validate rejects a fact that contains an out-of-range epoch.
+// validate rejects a node fact that contains an out-of-range epoch.
 func (f Fact) validate() error {
 	newest := max(f.Epoch, f.NewestSeenEpoch, f.FencedEpoch, f.ClientsReset, f.ARPMutedEpoch, f.ServingEpoch, f.MarkerAckedEpoch, f.EndpointsEpoch, f.Server.Marker)
 	if f.Promise != nil {

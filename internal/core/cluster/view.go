@@ -10,7 +10,7 @@ type View struct {
 	Seq      uint64                `json:"seq"`
 	Nodes    map[NodeName]NodeView `json:"of"`
 
-	unknown map[string]json.RawMessage
+	unknownFields map[string]json.RawMessage
 }
 
 // HealthState is the state of one health check of one node, as evaluated by an observer.
@@ -26,15 +26,15 @@ const (
 
 // NodeView holds the results of one observer's health checks of one data node.
 type NodeView struct {
-	Host     HealthResult `json:"host,omitzero"`     // ICMP
-	Port     HealthResult `json:"port,omitzero"`     // TCP
-	Server   HealthResult `json:"server,omitzero"`   // handshake and SELECT 1, with a deadline
-	Business HealthResult `json:"business,omitzero"` // the user-defined SQL check
+	Host     HealthResult `json:"host,omitzero"`     // result of the ICMP ping
+	Port     HealthResult `json:"port,omitzero"`     // result of the TCP connection to the database port
+	Server   HealthResult `json:"server,omitzero"`   // result of the MySQL handshake and SELECT 1, with a deadline
+	Business HealthResult `json:"business,omitzero"` // result of the user-defined SQL check
 }
 
 // HealthResult is the state of one health check, with its evidence.
 type HealthResult struct {
 	State    HealthState `json:"state,omitempty"`
-	Evidence string      `json:"evidence,omitempty"` // the last error
+	Evidence string      `json:"evidence,omitempty"` // the last error of the health check
 	Micros   int64       `json:"us,omitempty"`       // latency of the last response, in microseconds
 }

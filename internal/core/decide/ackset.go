@@ -60,7 +60,7 @@ func recordMemberReboot(w World, q cluster.AckQuorum, now cluster.Instant) Outco
 		next := w.Record
 		next.Quorums = slices.Clone(w.Record.Quorums)
 		next.Quorums[len(next.Quorums)-1].BootIDs = w.withCurrentBootIDs(q.BootIDs, m)
-		return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckJoined,
+		return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetJoined,
 			fmt.Sprintf("%s has recovered all transactions that it may have lost in the reboot", m))
 	}
 	return Outcome{}
@@ -80,7 +80,7 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 		return Outcome{}
 	}
 	if !may {
-		return noChange(cluster.AckLeft, fmt.Sprintf("%s cannot leave the ack set until %s has the transactions that it acknowledged",
+		return noChange(cluster.AckSetLeft, fmt.Sprintf("%s cannot leave the ack set until %s has the transactions that it acknowledged",
 			formatNames(cut), formatNames(rest)))
 	}
 	next := w.Record
@@ -100,7 +100,7 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 	if len(rest) == 0 {
 		detail = fmt.Sprintf("%s stopped acknowledging and the ack set is empty: only %s's data may be elected", formatNames(cut), w.Self)
 	}
-	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckLeft, detail)
+	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetLeft, detail)
 }
 
 // growAckSet adds a replica that has caught up to the ack set.
@@ -124,7 +124,7 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		case slices.Contains(own.CutReplicas, j):
 			next := w.Record
 			next.Joining = ""
-			return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckLeft,
+			return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetLeft,
 				fmt.Sprintf("%s was cut off before it joined the ack set", j))
 		case !w.isHealthyReplica(j, now):
 		case own.Server.SemiSyncSource.Enabled && f.Server.Replica.SemiSync && w.hasCheckpoint(j):
@@ -170,7 +170,7 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 func startJoining(w World, n cluster.NodeName) Outcome {
 	next := w.Record
 	next.Joining = n
-	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckJoining, fmt.Sprintf("%s is joining the ack set", n))
+	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetJoining, fmt.Sprintf("%s is joining the ack set", n))
 }
 
 func addAckMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
@@ -184,7 +184,7 @@ func addAckMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
 	slices.Sort(q.Members)
 	q.BootIDs = w.withCurrentBootIDs(q.BootIDs, n)
 	next.Quorums[len(next.Quorums)-1] = q
-	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckJoined,
+	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetJoined,
 		fmt.Sprintf("%s joined the ack set", n))
 }
 

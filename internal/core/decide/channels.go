@@ -14,9 +14,9 @@ func (w World) describeBlockingChannels(n cluster.NodeName) string {
 	srv := w.fact(n).Server
 	var channels, statements []string
 	for _, c := range srv.Channels {
-		if c.BlocksReplica() {
+		if c.PreventsReplicaRole() {
 			channels = append(channels, c.String())
-			statements = append(statements, c.UnblockStatements(srv.Flavor))
+			statements = append(statements, c.ReplicaRoleFixStatements(srv.Flavor))
 		}
 	}
 	if len(channels) == 0 {

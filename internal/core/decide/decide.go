@@ -138,7 +138,7 @@ func decidePromoting(w World, now cluster.Instant) Outcome {
 		return out
 	}
 	if f.MarkerAckedEpoch != r.Epoch {
-		return noChange(cluster.AwaitingMarker, fmt.Sprintf("%s serves; no replica has acknowledged its epoch marker yet", c))
+		return noChange(cluster.AwaitingEpochMarker, fmt.Sprintf("%s serves; no replica has acknowledged its epoch marker yet", c))
 	}
 	grace := w.PhaseStartedAt.Add(w.Settings.PromoteStallTimeout)
 	if f.EndpointsEpoch != r.Epoch && now < grace {

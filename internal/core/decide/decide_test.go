@@ -100,7 +100,7 @@ func TestNext_RecordTransitions(t *testing.T) {
 				w.Settings.CoolDown, w.Record.FailoverTimes = time.Minute, []int64{w.WallTime - 10}
 			}), want{why: cluster.CoolingDown}},
 		"no failover while replicas still receive": {
-			newWorld(withView("db2", cluster.HealthDown, "db1"), withView("db3", cluster.HealthDown, "db1")), want{why: cluster.ObserversCutOff}},
+			newWorld(withView("db2", cluster.HealthDown, "db1"), withView("db3", cluster.HealthDown, "db1")), want{why: cluster.ObserversPartitioned}},
 		"a majority cannot reach the primary and no replica receives": {
 			newWorld(withView("db2", cluster.HealthDown, "db1"), withView("db3", cluster.HealthDown, "db1"), receivesNothing("db2", "db3")),
 			want{cluster.PhaseFencing, 6, "", cluster.PrimaryUnreachable}},
@@ -265,7 +265,7 @@ func TestNext_RecordTransitions(t *testing.T) {
 			newWorld(promotingDb2, inPhase(cluster.PhasePromoting, 4*time.Second)), want{why: cluster.AwaitingCatchUp}},
 		"the candidate serves but its marker is not acknowledged": {
 			newWorld(promotingDb2, serves("db2", 6), editFact("db2", func(f *cluster.Fact) { f.MarkerAckedEpoch = 0 })),
-			want{why: cluster.AwaitingMarker}},
+			want{why: cluster.AwaitingEpochMarker}},
 		"the candidate serves and is still configured as a replica": {
 			newWorld(promotingDb2, serves("db2", 6)), want{why: cluster.AwaitingDetach}},
 		"the candidate serves and everything is verified": {
@@ -505,27 +505,27 @@ func TestAckSet(t *testing.T) {
 	}{
 		"no member leaves before it is cut off": {newWorld(seenFrom("db1")), cluster.NoReason, nil, ""},
 		"a member leaves when the other has the cut position": {newWorld(seenFrom("db1"), cut("0-1-100", "db3")),
-			cluster.AckLeft, []cluster.NodeName{"db2"}, ""},
+			cluster.AckSetLeft, []cluster.NodeName{"db2"}, ""},
 		"no member leaves before the other has the cut position": {
 			newWorld(seenFrom("db1"), cut("0-1-101", "db3")), cluster.NoReason, nil, ""},
 		"the last member leaves and the set is empty": {
-			newWorld(seenFrom("db1"), only("db2"), cut("0-1-101", "db2", "db3")), cluster.AckLeft, []cluster.NodeName{}, ""},
+			newWorld(seenFrom("db1"), only("db2"), cut("0-1-101", "db2", "db3")), cluster.AckSetLeft, []cluster.NodeName{}, ""},
 		"the last member stays with alone: wait": {
 			newWorld(seenFrom("db1"), only("db2"), cut("0-1-101", "db2", "db3"),
 				func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }), cluster.NoReason, nil, ""},
 		"only the primary changes the ack set": {
 			newWorld(seenFrom("db2"), cut("0-1-100", "db3")), cluster.NoReason, nil, ""},
 		"a replica that caught up enters before it acknowledges": {newWorld(seenFrom("db1"), only("db2"), acknowledgesNot("db3")),
-			cluster.AckJoined, []cluster.NodeName{"db2", "db3"}, ""},
+			cluster.AckSetJoined, []cluster.NodeName{"db2", "db3"}, ""},
 		"a replica far behind does not enter": {
 			newWorld(seenFrom("db1"), only("db2"), editFact("db1", func(f *cluster.Fact) { f.Server.Executed = mustParseGTID("0-1-5000") })),
 			cluster.NoReason, nil, ""},
 		"a replica that is cut off does not enter": {
 			newWorld(seenFrom("db1"), only("db2"), cut("0-1-100", "db3")), cluster.NoReason, nil, ""},
 		"a replica first becomes the joining node of an empty set": {newWorld(seenFrom("db1"), empty),
-			cluster.AckJoining, nil, "db2"},
+			cluster.AckSetJoining, nil, "db2"},
 		"the joining replica enters once it has the checkpoint": {
-			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" })), cluster.AckJoined,
+			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" })), cluster.AckSetJoined,
 			[]cluster.NodeName{"db2"}, ""},
 		"the joining replica does not enter before it acknowledges": {
 			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" }), acknowledgesNot("db2")),
@@ -538,13 +538,13 @@ func TestAckSet(t *testing.T) {
 				func(f *cluster.Fact) { f.Server.Executed = mustParseGTID("0-1-100,0-7-95") }),
 				editFact("db3", func(f *cluster.Fact) {
 					f.Server.ID, f.Server.Executed, f.Server.Replica = 7, mustParseGTID("0-1-50,0-7-90"), cluster.ReplicaFact{}
-				})), cluster.AckJoined, []cluster.NodeName{"db2", "db3"}, ""},
+				})), cluster.AckSetJoined, []cluster.NodeName{"db2", "db3"}, ""},
 		"an unresponsive joining replica is dropped": {
 			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" }), withStaleFact("db2"),
-				cut("0-1-100", "db2")), cluster.AckLeft, []cluster.NodeName{}, ""},
+				cut("0-1-100", "db2")), cluster.AckSetLeft, []cluster.NodeName{}, ""},
 		"a joining replica that is cut off is dropped despite its fact": {
 			newWorld(seenFrom("db1"), empty, editRecord(func(r *cluster.Record) { r.Joining = "db2" }), cut("0-1-100", "db2")),
-			cluster.AckLeft, []cluster.NodeName{}, ""},
+			cluster.AckSetLeft, []cluster.NodeName{}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := Next(tt.world, testNow)

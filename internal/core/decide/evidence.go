@@ -50,7 +50,7 @@ func (w World) whyLogsMissing(n cluster.NodeName, now cluster.Instant) string {
 	if why := r.RecloneReason(f.Server); why != "" {
 		return why
 	}
-	if needs := f.Server.NeededButPurged(w.fact(r.Primary).Server); !needs.IsZero() && !w.isHealthyReplica(n, now) {
+	if needs := f.Server.PurgedGTIDsNeededFrom(w.fact(r.Primary).Server); !needs.IsZero() && !w.isHealthyReplica(n, now) {
 		return fmt.Sprintf("%s has purged %s, which this server needs", r.Primary, needs)
 	}
 	return ""

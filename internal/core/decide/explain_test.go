@@ -75,7 +75,7 @@ func TestExplain_PredictsDecisions(t *testing.T) {
 			want{cluster.AwaitingNodes, cluster.PrimaryHung, "db2", ""}},
 		"nodes cannot reach the primary, but its replicas receive": {
 			newObservedWorld(withView("db2", cluster.HealthDown, "db1"), withView("db3", cluster.HealthDown, "db1")),
-			want{cluster.Bootstrapped, cluster.ObserversCutOff, "", "db2"}},
+			want{cluster.Bootstrapped, cluster.ObserversPartitioned, "", "db2"}},
 		"two writable servers block the bootstrap": {
 			newObservedWorld(editFact("db2", func(f *cluster.Fact) { f.Server.ReadOnly = false })),
 			want{cluster.MultipleWritable, cluster.NoReason, "", "db2"}},

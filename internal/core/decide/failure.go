@@ -154,7 +154,7 @@ func explainNoFailover(w World, now cluster.Instant) Outcome {
 		receiving := w.replicasReceivingFrom(p, now)
 		switch {
 		case len(receiving) > 0:
-			o = noChange(cluster.ObserversCutOff, fmt.Sprintf("%s cannot reach the server of %s, but %s still receives from it",
+			o = noChange(cluster.ObserversPartitioned, fmt.Sprintf("%s cannot reach the server of %s, but %s still receives from it",
 				formatNames(down), p, formatNames(receiving)))
 		case len(down) < w.Settings.Majority():
 			o = noChange(cluster.NoMajority, fmt.Sprintf("only %s of %d nodes cannot reach the server of %s",
@@ -306,7 +306,7 @@ func isServerUnreachable(v cluster.NodeView) bool {
 // health checks of p are not evidence.
 func (w World) isPathBlocked(n, p cluster.NodeName) bool {
 	f := w.fact(n)
-	return w.fact(p).CutsOff(n) ||
+	return w.fact(p).BlocksReplicationTo(n) ||
 		f.Promise != nil && f.Promise.Epoch == w.Record.Epoch && f.Server.Replica.Source != p
 }
 

@@ -26,7 +26,7 @@ func recordReset(w World) Outcome {
 	f := w.fact(p)
 	change := f.Server.History
 	onlyCopy := !r.HasPrimary() && q.K > 0 && len(q.Members) == 0 && r.RejoinOf(p) == nil
-	if !r.IsUnrecorded(change) || !change.Writable && f.ServingEpoch != r.Epoch && !onlyCopy {
+	if !r.LacksHistoryChange(change) || !change.Writable && f.ServingEpoch != r.Epoch && !onlyCopy {
 		return Outcome{}
 	}
 
@@ -94,11 +94,11 @@ const (
 
 func (w World) historyOf(n cluster.NodeName) historyClass {
 	switch r := w.Record; {
-	case n != r.Primary && r.IsUnrecorded(w.fact(n).Server.History):
+	case n != r.Primary && r.LacksHistoryChange(w.fact(n).Server.History):
 		return brokenHistory
-	case r.LacksPosition(n, w.fact(n).Server):
+	case r.LacksGTIDPosition(n, w.fact(n).Server):
 		return brokenHistory
-	case r.IsOutdated(n):
+	case r.HasOutdatedHistory(n):
 		return oldHistory
 	}
 	return currentHistory
@@ -147,12 +147,12 @@ func (w World) electedHistory(now cluster.Instant) historyClass {
 // outdated node. The nodes with the newer history become outdated.
 func (w World) adoptOldHistory(next cluster.Record) cluster.Record {
 	r := w.Record
-	if !r.IsOutdated(next.Primary) {
+	if !r.HasOutdatedHistory(next.Primary) {
 		return next
 	}
 	return withReset(w, next, cluster.HistoryReset{ID: fmt.Sprintf("forced-%d", next.Epoch), Node: next.Primary,
 		What: fmt.Sprintf("it was promoted by force with data from before the change on %s", r.Reset.Node)},
-		func(n cluster.NodeName) bool { return !r.IsOutdated(n) })
+		func(n cluster.NodeName) bool { return !r.HasOutdatedHistory(n) })
 }
 
 // planAsIs checks the operator's statement that a node's data and position are correct.

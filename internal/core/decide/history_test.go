@@ -39,7 +39,7 @@ func TestReset_IsRecordedInEveryPhase(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := Next(newWorld(withBinlogReset("db1", true), c), testNow).Next
-			if r == nil || !r.IsOutdated("db2") || !r.IsOutdated("db3") || r.IsOutdated("db1") {
+			if r == nil || !r.HasOutdatedHistory("db2") || !r.HasOutdatedHistory("db3") || r.HasOutdatedHistory("db1") {
 				t.Fatalf("the record becomes %+v", r)
 			}
 			if r.Primary == "db2" || r.Candidate != "" || len(r.CurrentAckQuorum().Members) > 0 || r.CurrentAckQuorum().Primary != "db1" ||
@@ -115,7 +115,7 @@ func TestReset_Election(t *testing.T) {
 			if r == nil || r.Primary != tt.winner || r.Required.String() != tt.required || !slices.Equal(r.Reset.Outdated, tt.outdated) {
 				t.Fatalf("%s: %+v", out.Detail, r)
 			}
-			if slices.ContainsFunc(r.CurrentAckQuorum().Members, r.IsOutdated) {
+			if slices.ContainsFunc(r.CurrentAckQuorum().Members, r.HasOutdatedHistory) {
 				t.Errorf("the ack set is %v", r.CurrentAckQuorum().Members)
 			}
 		})
@@ -158,7 +158,7 @@ func TestReset_NodeIsReleasedOnlyByASuccessfulRepair(t *testing.T) {
 	for failed, outdated := range map[string]bool{"": false, "the copy broke off": true} {
 		r := Next(newWorld(afterReset, withRejoin("db3"),
 			editFact("db3", func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r0", Failed: failed} })), testNow).Next
-		if r == nil || r.IsOutdated("db3") != outdated || !r.IsOutdated("db2") {
+		if r == nil || r.HasOutdatedHistory("db3") != outdated || !r.HasOutdatedHistory("db2") {
 			t.Errorf("failed %q: the record becomes %+v", failed, r)
 		}
 	}

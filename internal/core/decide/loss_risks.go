@@ -29,7 +29,7 @@ func (w World) electionLossRisks(winner cluster.NodeName, promised []cluster.Nod
 }
 
 func isSemiSyncRisk(r cluster.ReadinessReason) bool {
-	return r.Reason == cluster.SemiSyncOff || r.Reason == cluster.SemiSyncForeignReplica
+	return r.Reason == cluster.SemiSyncOff || r.Reason == cluster.SemiSyncUnexpectedReplica
 }
 
 // reliesOnRebootedMembers reports whether an ack quorum is satisfied only by rebooted members

@@ -75,9 +75,9 @@ func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 		all = append(all, cluster.ReadinessReason{Reason: cluster.AckSetEmpty, Node: q.Primary,
 			Detail: "no replica acknowledges commits, so the newest transactions may exist only on the primary"})
 	}
-	all = append(all, w.conditionsOf(q.Primary, cluster.SemiSyncOff, cluster.SemiSyncForeignReplica, cluster.HistoryChanged)...)
-	if w.fact(q.Primary).ForeignAcks.Uncompensated && w.conditionsOf(q.Primary, cluster.SemiSyncForeignReplica) == nil {
-		all = append(all, cluster.ReadinessReason{Reason: cluster.SemiSyncForeignReplica, Node: q.Primary,
+	all = append(all, w.conditionsOf(q.Primary, cluster.SemiSyncOff, cluster.SemiSyncUnexpectedReplica, cluster.HistoryChanged)...)
+	if w.fact(q.Primary).ForeignAcks.Uncompensated && w.conditionsOf(q.Primary, cluster.SemiSyncUnexpectedReplica) == nil {
+		all = append(all, cluster.ReadinessReason{Reason: cluster.SemiSyncUnexpectedReplica, Node: q.Primary,
 			Detail: "some commits may have been acknowledged only by a replica outside the cluster"})
 	}
 
@@ -118,7 +118,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	}
 	winner := o.Choice.Winner
 	if r := w.Record; r.Phase != cluster.PhaseSteady {
-		add(cluster.SwitchInProgress, "", "epoch %d is in phase %s", r.Epoch, r.Phase)
+		add(cluster.PrimaryChangeInProgress, "", "epoch %d is in phase %s", r.Epoch, r.Phase)
 	}
 	if differ := w.asSeenBy(winner).nodesWithIncompatibleRules(now); len(differ) > 0 {
 		add(cluster.ConfigDiffers, "", "%s has different settings than %s", formatNames(differ), winner)
@@ -126,7 +126,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 
 	for _, c := range w.fact(o.Primary).Server.Channels {
 		if c.Running {
-			add(cluster.ChannelLeftBehind, o.Primary, "%s would not move to the new primary", c)
+			add(cluster.ChannelNotOnPrimary, o.Primary, "%s would not move to the new primary", c)
 		}
 	}
 	for _, n := range o.Promised {

@@ -175,7 +175,7 @@ func TestAssessReadiness(t *testing.T) {
 			"at-risk db2 lossy, asynchronous"},
 		"empty ack set":             {[]worldOption{withAckSet()}, "not-possible lossy, awaiting-promises, ack-set-empty(db1)"},
 		"semi-sync off":             {[]worldOption{withCondition("db1", cluster.SemiSyncOff)}, "at-risk db2 lossy, semi-sync-off(db1)"},
-		"foreign semi-sync replica": {[]worldOption{withCondition("db1", cluster.SemiSyncForeignReplica)}, "at-risk db2 lossy, semi-sync-stranger(db1)"},
+		"foreign semi-sync replica": {[]worldOption{withCondition("db1", cluster.SemiSyncUnexpectedReplica)}, "at-risk db2 lossy, semi-sync-stranger(db1)"},
 		"foreign replica gone, its commits not yet replicated": {
 			[]worldOption{editFact("db1", func(f *cluster.Fact) { f.ForeignAcks.Uncompensated = true })}, "at-risk db2 lossy, semi-sync-stranger(db1)"},
 		"foreign replica compensated": {[]worldOption{editFact("db1", func(f *cluster.Fact) { f.ForeignAcks.Count = 1 })}, "ready db2"},

@@ -49,7 +49,7 @@ func describeRejectedTarget(wanted cluster.NodeName, c candidate.Choice) string 
 func rejectionRemedy(why cluster.Reason, n cluster.NodeName) string {
 	const other = "name another node, or omit --to"
 	switch why {
-	case cluster.RejectedHeld:
+	case cluster.RejectedOnHold:
 		return fmt.Sprintf("Find the cause with `baton status`, rejoin it (`baton rejoin %s` lists the methods), or %s", n, other)
 	case cluster.RejectedDiverged:
 		return fmt.Sprintf("Rejoin it first (`baton lost` on that node shows its errant transactions, `baton rejoin %s` lists the methods), or %s", n, other)

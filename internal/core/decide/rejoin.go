@@ -206,7 +206,7 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 	}
 
 	acks := w.Record.CurrentAckQuorum().Members
-	if w.Record.IsOutdated(q.Node) && p.Donor == w.Record.Primary && len(acks) == 0 &&
+	if w.Record.HasOutdatedHistory(q.Node) && p.Donor == w.Record.Primary && len(acks) == 0 &&
 		w.Settings.Durability == cluster.Lossless && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
 		p.Refused = fmt.Sprintf("commits on %s wait for a replica (durability.alone: wait), and such a server cannot be copied: "+
 			"set durability.alone to continue until the repair is complete", p.Donor)
@@ -352,7 +352,7 @@ func holdNode(next cluster.Record, q cluster.Request) Outcome {
 	}
 	next.HeldNodes = append(next.HeldNodes, q.Node)
 	slices.Sort(next.HeldNodes)
-	return replaceRecord(next, next.Reason, next.Detail).withReason(cluster.RejoinHeld, detail)
+	return replaceRecord(next, next.Reason, next.Detail).withReason(cluster.RejoinOnHold, detail)
 }
 
 // isRejoining reports whether the data of n may still be replaced or rewound. Once that is done, n

@@ -154,7 +154,7 @@ func TestRejoin_RequestValidation(t *testing.T) {
 func TestRejoin_HoldCancelsRejoin(t *testing.T) {
 	q := cluster.Request{Kind: cluster.RequestRejoin, Node: "db3", Method: cluster.RejoinHold}
 	out := Next(newWorld(withDivergence("db3"), withRejoin("db3"), withRequest(q)), testNow)
-	if out.Next == nil || out.Next.Rejoin != nil || out.Why != cluster.RejoinHeld ||
+	if out.Next == nil || out.Next.Rejoin != nil || out.Why != cluster.RejoinOnHold ||
 		!slices.Equal(out.Next.HeldNodes, []cluster.NodeName{"db3"}) ||
 		out.Next.Rejoined == nil || out.Next.Rejoined.ID != "r0" || !strings.Contains(out.Next.Rejoined.Failed, "alice") {
 		t.Errorf("%s, %+v", out.Why, out.Next)

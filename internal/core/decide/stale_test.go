@@ -28,7 +28,7 @@ func TestAckSet_StaleFactAdmitsNoReplica(t *testing.T) {
 	} {
 		t.Run(evidence, func(t *testing.T) {
 			out := Next(newWorld(seenFrom("db1"), withoutDb3, tt.change), testNow)
-			if got := out.Why == cluster.AckJoined; got != tt.want {
+			if got := out.Why == cluster.AckSetJoined; got != tt.want {
 				t.Errorf("in a steady epoch: %s, %s", out.Why, out.Detail)
 			}
 			for _, w := range []World{

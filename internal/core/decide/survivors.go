@@ -173,7 +173,7 @@ func (s survivingCluster) failoverObstacle(now cluster.Instant) Outcome {
 	w.Lease.SeenAt, w.Lease.StoreRecoveredAt, w.Lease.Votes = now.Add(-expiredAge), 0, lease.ExpiryVotes{}
 	f := detectPrimaryFailure(w, now)
 	if f.why == cluster.NoReason {
-		return noChange(cluster.SwitchInProgress, fmt.Sprintf("%s has not taken the lease yet", p))
+		return noChange(cluster.PrimaryChangeInProgress, fmt.Sprintf("%s has not taken the lease yet", p))
 	}
 	f.detail = fmt.Sprintf("%s is gone", p)
 

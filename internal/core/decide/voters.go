@@ -30,15 +30,15 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 	if len(r.Voters) > 0 {
 		switch lost := w.UnlinkedPeers(w.Self); {
 		case w.VotersMissingSince != 0 && now >= w.StoreFallbackAt():
-			return change(nil, cluster.LeaseToStore, "the primary cannot reach a majority of the nodes directly, but can reach the store")
+			return change(nil, cluster.LeaseMovedToStore, "the primary cannot reach a majority of the nodes directly, but can reach the store")
 		case w.ExternalStore && len(lost) > 0:
-			return change(nil, cluster.LeaseToStore, fmt.Sprintf("%s does not respond to the primary; with the lease in the store, the remaining nodes can take over even if more are lost", formatNames(lost)))
+			return change(nil, cluster.LeaseMovedToStore, fmt.Sprintf("%s does not respond to the primary; with the lease in the store, the remaining nodes can take over even if more are lost", formatNames(lost)))
 		case w.isStableSince(w.IsolatedSince, now):
-			return change(nil, cluster.LeaseToStore, fmt.Sprintf("%s could not take over, because it cannot reach a majority of the nodes directly", formatNames(w.IsolatedNodes(now))))
+			return change(nil, cluster.LeaseMovedToStore, fmt.Sprintf("%s could not take over, because it cannot reach a majority of the nodes directly", formatNames(w.IsolatedNodes(now))))
 		}
 	}
 	if all := w.Settings.NodeNames(); w.isStableSince(w.LinkedSince, now) && !slices.Equal(r.Voters, all) {
-		return change(all, cluster.LeaseToNodes, "the nodes reach each other directly")
+		return change(all, cluster.LeaseMovedToVoters, "the nodes reach each other directly")
 	}
 	return Outcome{}, false
 }

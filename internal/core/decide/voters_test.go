@@ -49,18 +49,18 @@ func TestChooseLeaseVoters(t *testing.T) {
 		want cluster.Reason
 	}{
 		"stays in the store just after all nodes are linked":  {newWorld(withLinks(all), lasting(time.Second)), cluster.NoReason},
-		"moves to the voters when the links are stable":       {newWorld(withLinks(all), lasting(time.Minute)), cluster.LeaseToNodes},
+		"moves to the voters when the links are stable":       {newWorld(withLinks(all), lasting(time.Minute)), cluster.LeaseMovedToVoters},
 		"stays in the store if a link is missing":             {newWorld(withLinks(without("db3")), lasting(time.Minute)), cluster.NoReason},
-		"moves to the voters although one node is down":       {newWorld(withLinks(without("db3")), withStaleFact("db3"), lasting(time.Minute)), cluster.LeaseToNodes},
+		"moves to the voters although one node is down":       {newWorld(withLinks(without("db3")), withStaleFact("db3"), lasting(time.Minute)), cluster.LeaseMovedToVoters},
 		"stays in an external store if one node is down":      {newWorld(withLinks(without("db3")), withStaleFact("db3"), func(w *World) { w.ExternalStore = true }, lasting(time.Minute)), cluster.NoReason},
 		"a replica does not change the voters":                {newWorld(withLinks(all), lasting(time.Minute), seenFrom("db2")), cluster.NoReason},
 		"stays with the voters while they respond":            {newWorld(byNodes, withLinks(all), lasting(time.Minute)), cluster.NoReason},
-		"moves to the store if only the store responds":       {newWorld(byNodes, withLinks(all), half, unvoted(8)), cluster.LeaseToStore},
+		"moves to the store if only the store responds":       {newWorld(byNodes, withLinks(all), half, unvoted(8)), cluster.LeaseMovedToStore},
 		"stays with the voters just after the store recovers": {newWorld(byNodes, withLinks(all), half, unvoted(9)), cluster.NoReason},
 		"stays with the voters if the store is down too":      {newWorld(byNodes, withLinks(all), half, func(w *World) { w.StoreRespondedAt = testNow.Add(-time.Hour) }), cluster.NoReason},
-		"moves to the store if a live node is isolated":       {newWorld(byNodes, withLinks(without("db3")), lasting(time.Minute)), cluster.LeaseToStore},
+		"moves to the store if a live node is isolated":       {newWorld(byNodes, withLinks(without("db3")), lasting(time.Minute)), cluster.LeaseMovedToStore},
 		"stays with the voters if one node is down":           {newWorld(byNodes, withLinks(without("db3")), withStaleFact("db3"), lasting(time.Minute)), cluster.NoReason},
-		"moves to an external store if one node is down":      {newWorld(byNodes, withLinks(without("db3")), withStaleFact("db3"), func(w *World) { w.ExternalStore = true }), cluster.LeaseToStore},
+		"moves to an external store if one node is down":      {newWorld(byNodes, withLinks(without("db3")), withStaleFact("db3"), func(w *World) { w.ExternalStore = true }), cluster.LeaseMovedToStore},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := Next(tt.w, testNow)
@@ -70,7 +70,7 @@ func TestChooseLeaseVoters(t *testing.T) {
 			if !o.ChangesVoters {
 				return
 			}
-			if byNodes := len(o.Next.Voters) > 0; byNodes != (tt.want == cluster.LeaseToNodes) || byNodes != (o.Next.SchemaVersion > cluster.SchemaVersion) {
+			if byNodes := len(o.Next.Voters) > 0; byNodes != (tt.want == cluster.LeaseMovedToVoters) || byNodes != (o.Next.SchemaVersion > cluster.SchemaVersion) {
 				t.Errorf("the record has voters %v and schema %d", o.Next.Voters, o.Next.SchemaVersion)
 			}
 			if o.LeaseRev == nil || *o.LeaseRev != tt.w.Lease.Rev || o.Next.Epoch != tt.w.Record.Epoch {

@@ -40,14 +40,14 @@ func (n *Node) updateChannelConditions(srv cluster.ServerFact, serving bool) {
 	var misplaced, leftBehind []string
 	primary := n.Cache.Record.Primary
 	for _, c := range srv.Channels {
-		if primary == "" || primary == n.Self || srv.State != cluster.ServerUp || !c.BlocksReplica() {
+		if primary == "" || primary == n.Self || srv.State != cluster.ServerUp || !c.PreventsReplicaRole() {
 			continue
 		}
 		effect := fmt.Sprintf("runs although %s is the primary, and what it applies becomes errant transactions", primary)
 		if c.Name == "" {
 			effect = fmt.Sprintf("keeps this server from replicating from %s; note its settings first", primary)
 		}
-		misplaced = append(misplaced, fmt.Sprintf("%s %s. Run on %s: %s", c, effect, n.Self, c.UnblockStatements(srv.Flavor)))
+		misplaced = append(misplaced, fmt.Sprintf("%s %s. Run on %s: %s", c, effect, n.Self, c.ReplicaRoleFixStatements(srv.Flavor)))
 	}
 
 	// The primary reports these channels, because the host that has them may be down.
@@ -64,5 +64,5 @@ func (n *Node) updateChannelConditions(srv cluster.ServerFact, serving bool) {
 		}
 	}
 	n.Conditions.Set(cluster.ChannelOnReplica, strings.Join(misplaced, ". "))
-	n.Conditions.Set(cluster.ChannelLeftBehind, strings.Join(leftBehind, ". "))
+	n.Conditions.Set(cluster.ChannelNotOnPrimary, strings.Join(leftBehind, ". "))
 }

@@ -34,7 +34,7 @@ func TestClassifyDefaultChannel(t *testing.T) {
 			}
 			n.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: tt.readOnly,
 				Replica: cluster.ReplicaFact{Foreign: source, ExternalSource: source, SourceID: tt.sourceID}}, 1)
-			if _, got := n.Server.OutsideDefaultChannel(); got != tt.want || (n.Server.Replica.Foreign == "") != tt.want {
+			if _, got := n.Server.ExternalDefaultChannel(); got != tt.want || (n.Server.Replica.Foreign == "") != tt.want {
 				t.Errorf("channels %v, replica %+v; want the operator's: %t", n.Server.Channels, n.Server.Replica, tt.want)
 			}
 		})

@@ -36,7 +36,7 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 	setIf(cluster.MisconfiguredNode, up && wrong != "", "%s", wrong)
 	unfit := srv.WhyUnfitAsPrimary()
 	setIf(cluster.UnfitAsPrimary, up && unfit != "" && !self.NeverPromote && !srv.Replica.Broken, "%s", unfit)
-	setIf(cluster.PrimaryMarkedNever, self.NeverPromote && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
+	setIf(cluster.PrimaryIsNeverPromote, self.NeverPromote && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
 	older := candidate.DescribeOlderVersion(srv.Version, n.Cache.Facts[r.Primary].Value.Server.Version)
 	setIf(cluster.OlderServer, up && r.Primary != n.Self && older != "", "%s", older)
 	recloned := r.RejoinOf(n.Self) != nil && r.Rejoin.Method == cluster.RejoinReclone && n.RejoinProgress != ""
@@ -62,7 +62,7 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 		setIf(cluster.MultipleWritable, up && !srv.ReadOnly && r.Primary != "" && r.Primary != n.Self,
 			"this server accepts writes although %s is the primary, and this node only observes, so it does not block clients",
 			r.Primary)
-		setIf(cluster.SemiSyncForeignReplica, n.Cache.RecordRev != 0 && up && srv.Replica.SemiSync &&
+		setIf(cluster.SemiSyncUnexpectedReplica, n.Cache.RecordRev != 0 && up && srv.Replica.SemiSync &&
 			!reconcile.ShouldAcknowledge(r, n.Settings, n.Self),
 			"this server acknowledges although it is not in the ack set, so the primary blocks its replication; this node only observes and does not disable semi-sync (SET GLOBAL rpl_semi_sync_slave_enabled = OFF, on MySQL rpl_semi_sync_replica_enabled, then restart the receiver)")
 		return // the remaining conditions concern a gate and a lease, which it does not have
@@ -70,7 +70,7 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 
 	n.updateForeignAckConditions(srv, serving)
 	n.updateChannelConditions(srv, serving)
-	setIf(cluster.GateMissing, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
+	setIf(cluster.FirewallGateUnavailable, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
 		"no firewall gate: only read_only and connection resets block clients, and only while this agent runs")
 	setIf(cluster.NotRealtime, n.WantRealtime && !n.Realtime,
 		"the lease is renewed without real-time priority: under load it may expire on a healthy host")

@@ -82,7 +82,7 @@ func (n *Node) updateUnprotectedEpoch(f cluster.Fact) cluster.Epoch {
 		return n.unprotectedEpoch
 	}
 	_, semiSyncOff := n.Conditions[cluster.SemiSyncOff]
-	_, foreignReplica := n.Conditions[cluster.SemiSyncForeignReplica]
+	_, foreignReplica := n.Conditions[cluster.SemiSyncUnexpectedReplica]
 	n.unprotectedEpoch = 0
 	if semiSyncOff || foreignReplica || f.ForeignAcks.Uncompensated {
 		n.unprotectedEpoch = f.ServingEpoch

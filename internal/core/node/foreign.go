@@ -25,7 +25,7 @@ func (n *Node) updateForeignAckConditions(srv cluster.ServerFact, serving bool) 
 	case srv.SemiSyncSource.Clients-n.Foreign.SuspectedCount() > n.expectedAckCount():
 		critical = fmt.Sprintf("%d replicas acknowledge, but the record lists %d", srv.SemiSyncSource.Clients, n.expectedAckCount())
 	}
-	n.Conditions.Set(cluster.SemiSyncForeignReplica, critical)
+	n.Conditions.Set(cluster.SemiSyncUnexpectedReplica, critical)
 	n.Conditions.Set(cluster.SemiSyncCompensated, compensated)
 }
 

@@ -28,7 +28,7 @@ func (n *Node) historyProblem(srv cluster.ServerFact) string {
 	case r.Reset != nil && len(r.Reset.Outdated) > 0:
 		return fmt.Sprintf("%s: %s; no replication or failover to %v. To repair: baton rejoin --all",
 			r.Reset.Node, r.Reset.What, r.Reset.Outdated)
-	case r.IsUnrecorded(srv.History):
+	case r.LacksHistoryChange(srv.History):
 		return srv.History.What
 	case !srv.StrayPosition.IsZero():
 		return fmt.Sprintf("gtid_slave_pos names %s, which is in no binary log, as after a restored dump; a switchover cannot finish. "+
@@ -53,7 +53,7 @@ func (n *Node) describePurgedLogs(srv cluster.ServerFact, now cluster.Instant) s
 		if connected || seen.Value.HoldReason != "" || r.RejoinOf(name) != nil {
 			continue
 		}
-		if needs := s.NeededButPurged(srv); !needs.IsZero() {
+		if needs := s.PurgedGTIDsNeededFrom(srv); !needs.IsZero() {
 			found = append(found, fmt.Sprintf("%s still needs %s", name, needs))
 		}
 	}

@@ -35,7 +35,7 @@ func TestUpdateConditions_ObserveMode(t *testing.T) {
 	}
 
 	first := conditionsAt(1000)
-	if got := reasons(first); !slices.Equal(got, []cluster.Reason{cluster.SemiSyncForeignReplica, cluster.MultipleWritable}) {
+	if got := reasons(first); !slices.Equal(got, []cluster.Reason{cluster.SemiSyncUnexpectedReplica, cluster.MultipleWritable}) {
 		t.Errorf("got %v", got)
 	}
 	if again := conditionsAt(2000); !slices.Equal(again, first) {

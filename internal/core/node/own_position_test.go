@@ -98,7 +98,7 @@ func TestCheckpoint_RebootedMemberMustRefetchWhatItAcknowledged(t *testing.T) {
 
 // Under load a replica's reported position is always older than the primary's.
 func TestCheckpoint_ReplicaJoinsUnderLoad(t *testing.T) {
-	for joining, want := range map[cluster.NodeName]cluster.Reason{"": cluster.AckJoining, "db2": cluster.AckJoined} {
+	for joining, want := range map[cluster.NodeName]cluster.Reason{"": cluster.AckSetJoining, "db2": cluster.AckSetJoined} {
 		p := newBusyPrimary(cluster.AckQuorum{}, joining)
 		var result TickResult
 		for range 6 {

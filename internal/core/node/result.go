@@ -109,7 +109,7 @@ func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 		n.BindError = *r.BindError
 	}
 	if r.UnknownEvents != nil {
-		n.Conditions.Set(cluster.EventsUnknown, *r.UnknownEvents)
+		n.Conditions.Set(cluster.ScheduledEventsUnknown, *r.UnknownEvents)
 	}
 	if r.StoppedBy != "" {
 		n.Host.StoppedBy = r.StoppedBy

@@ -24,7 +24,7 @@ func (n *Node) UpdateView(of cluster.NodeName, change func(*cluster.NodeView)) {
 // take, because results may still be stale.
 func (n *Node) maskBlockedPeers(now cluster.Instant) {
 	for of := range n.View {
-		if slices.Contains(n.Host.Blocked, of) || n.Cache.Facts[of].Value.CutsOff(n.Self) {
+		if slices.Contains(n.Host.Blocked, of) || n.Cache.Facts[of].Value.BlocksReplicationTo(n.Self) {
 			if n.maskedUntil == nil {
 				n.maskedUntil = map[cluster.NodeName]cluster.Instant{}
 			}

@@ -215,7 +215,7 @@ func planReplication(in Input, plan *Plan) {
 		return
 	}
 
-	if c, taken := srv.OutsideDefaultChannel(); taken {
+	if c, taken := srv.ExternalDefaultChannel(); taken {
 		plan.WaitReason = fmt.Sprintf("replicating from %s would overwrite %s", r.Primary, c)
 		return
 	}

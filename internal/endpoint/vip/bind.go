@@ -57,7 +57,7 @@ type AddressReport struct {
 	Address
 	BindOutcome BindOutcome
 	// Reason is AddressDuplicate if a member whose epoch has ended replied to the probe, and
-	// AddressForeign if an unknown host replied.
+	// AddressOnUnmanagedHost if an unknown host replied.
 	Reason cluster.Reason
 	Owner  net.HardwareAddr // MAC address that replied to the probe
 	Node   cluster.NodeName // the member that Owner belongs to
@@ -189,7 +189,7 @@ func (b *bindOperation) checkCurrentOwner(ctx context.Context) error {
 	// An owner that uses the address's virtual MAC must be a cluster node, and it does not matter
 	// which one.
 	if r.Node == "" && !(r.hasVirtualMAC() && f.Owner.String() == r.MAC.String()) {
-		r.BindOutcome, r.Reason = ForeignOwner, cluster.AddressForeign
+		r.BindOutcome, r.Reason = ForeignOwner, cluster.AddressOnUnmanagedHost
 		return fmt.Errorf("%w: %s", ErrForeignOwner, f.Owner)
 	}
 	r.Reason = cluster.AddressDuplicate

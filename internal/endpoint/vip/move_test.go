@@ -275,7 +275,7 @@ func TestBind_HandlesExistingOwner(t *testing.T) {
 		reports, err := s.Bind(t.Context(), vip.BindRequest{Until: fromNow(waitTimeout), MembersByMAC: membersOf(l.cl)})
 		wantError(t, err, vip.ErrForeignOwner)
 		for _, r := range reports {
-			if r.BindOutcome != vip.ForeignOwner || r.Reason != cluster.AddressForeign || r.Owner.String() != l.db1.mac {
+			if r.BindOutcome != vip.ForeignOwner || r.Reason != cluster.AddressOnUnmanagedHost || r.Owner.String() != l.db1.mac {
 				t.Errorf("report: %+v", r)
 			}
 		}

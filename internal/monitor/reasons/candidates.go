@@ -76,7 +76,7 @@ func candidateEntries() []Entry {
 			"Transactions that the server had received but not applied may be lost.",
 			"Baton rejects the node until it sends a new election promise with its current position.",
 			"Find out why the server restarted."},
-		{cluster.RejectedHeld, Warning, "The node is held until an operator acts.",
+		{cluster.RejectedOnHold, Warning, "The node is held until an operator acts.",
 			"The detail gives the cause, usually errant transactions.",
 			"Baton rejects the node.",
 			"See the node's conditions in `baton status`."},

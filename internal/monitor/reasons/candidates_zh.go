@@ -75,7 +75,7 @@ var candidatesZH = map[cluster.Reason]translation{
 		"它已收到、但尚未回放的事务可能已经丢失。",
 		"不选它，直到它根据现有的数据重新做出承诺。",
 		"查明数据库为什么重启。"},
-	cluster.RejectedHeld: {"它在等人处理。",
+	cluster.RejectedOnHold: {"它在等人处理。",
 		"详情中注明在等什么；多半是 errant 事务。",
 		"不选它。",
 		"用 `baton status` 查看这个节点的异常。"},

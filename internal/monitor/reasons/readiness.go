@@ -16,7 +16,7 @@ func readinessEntries() []Entry {
 			"The cluster has not been bootstrapped, or a failover is in progress.",
 			"Baton continues the bootstrap or the failover.",
 			"If the cluster stays without a primary, `baton explain` shows what the cluster waits for."},
-		{cluster.SwitchInProgress, Normal, "A failover or switchover is in progress.",
+		{cluster.PrimaryChangeInProgress, Normal, "A failover or switchover is in progress.",
 			"The cluster is not in the normal phase `steady`, or the primary has not taken the lease yet.",
 			"Baton completes the failover or switchover, and gives no guarantee for a second failure until then.",
 			"Nothing."},

@@ -15,7 +15,7 @@ var readinessZH = map[cluster.Reason]translation{
 		"集群尚未初始化，或者故障切换正在进行。",
 		"继续初始化或故障切换。",
 		"如果这种状态持续，`baton explain` 会显示集群在等待什么。"},
-	cluster.SwitchInProgress: {"故障切换或计划内切换正在进行。",
+	cluster.PrimaryChangeInProgress: {"故障切换或计划内切换正在进行。",
 		"集群记录的阶段不是 `steady`，或者主库尚未取得租约。",
 		"完成这次切换；在此之前，不对第二次故障作任何保证。",
 		"无需处理。"},

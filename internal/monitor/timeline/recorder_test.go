@@ -81,7 +81,7 @@ func TestRecorder_AssignsEventsToSwitch(t *testing.T) {
 		"a suspicion survives a change of the ack set": {func(w *fakeCluster) {
 			w.nodes["db1"].ObserveRecord(steady(3), 9)
 			w.recordStep("db1", StepDetect, -900, -500, OK, "")
-			w.swapRecord(-200, "db1", steady(3), cluster.AckLeft, "", nil)
+			w.swapRecord(-200, "db1", steady(3), cluster.AckSetLeft, "", nil)
 			w.swapRecord(0, "db1", fencing, "", "", nil)
 		}, []Step{StepDetect}},
 		"includes the final steps after the record is steady": {func(w *fakeCluster) {
