@@ -91,7 +91,7 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	}
 	o.Server.History, o.Server.StrayPosition = w.state.Change, w.state.StrayPosition
 	if o.Server.UUID == "" {
-		o.Server.Purged = w.state.Purged()
+		o.Server.Purged = w.state.PurgedGTIDs()
 	}
 	return o, nil
 }

@@ -23,12 +23,12 @@ type LogFile struct {
 
 // Sample is one observation of a server's GTID state.
 type Sample struct {
-	Incarnation string `json:"start"`          // differs after every restart of the server
+	Incarnation string `json:"start"`          // identifies the server process; changes with every restart
 	DataDirID   string `json:"data,omitempty"` // identifies the data directory; empty if unknown
 	UUID        string `json:"uuid,omitempty"` // server_uuid; empty on MariaDB
 	Writable    bool   `json:"writable,omitempty"`
 	HasChannel  bool   `json:"has_channel,omitempty"` // any replication channel is configured
-	Applying    bool   `json:"applying,omitempty"`    // the applier runs
+	Applying    bool   `json:"applying,omitempty"`    // the replication applier is running
 
 	Logged gtid.Set `json:"logged,omitzero"` // gtid_executed, or gtid_binlog_state
 	Base   gtid.Set `json:"base,omitzero"`   // gtid_purged or gtid_slave_pos, which restoring a dump sets
@@ -40,8 +40,8 @@ func (s Sample) isMySQL() bool { return s.UUID != "" }
 // State tracks the GTID history of one server. It is stored across restarts of the agent.
 type State struct {
 	Last Sample `json:"last,omitzero"`
-	// Change is the detected history change. It stays set until the record has adopted it, the data
-	// is replaced, or the operator sets a position.
+	// Change is the detected change of the GTID history. It stays set until the cluster record
+	// contains it, the data is replaced, or the operator sets a GTID position.
 	Change cluster.HistoryChange `json:"change,omitzero"`
 	// StrayPosition is the part of a writable MariaDB server's gtid_slave_pos that its binary log
 	// does not contain, after a reset or after the variable was set. No replica can receive it.
@@ -51,15 +51,16 @@ type State struct {
 	Discarded gtid.Set `json:"discarded,omitzero"`
 }
 
-// Purged returns the transactions that are known to be missing from a MariaDB server's binary log.
-func (s State) Purged() gtid.Set { return s.Last.Oldest.Before.Union(s.Discarded) }
+// PurgedGTIDs returns the transactions that are known to be missing from a MariaDB server's binary
+// log.
+func (s State) PurgedGTIDs() gtid.Set { return s.Last.Oldest.Before.Union(s.Discarded) }
 
 // Next returns the state after a new sample. If the sample shows a history change, the change gets
 // the given id.
 func (s State) Next(now Sample, id string) State {
 	last := s.Last
 	if last.DataDirID != "" && now.DataDirID != "" && last.DataDirID != now.DataDirID {
-		s, last = State{}, Sample{} // restored or recloned: the previous state does not apply
+		s, last = State{}, Sample{} // the data was restored or recloned, so the previous state does not apply
 	}
 
 	writable := last.Writable || now.Writable
@@ -128,7 +129,7 @@ func isReset(last, now Sample) bool {
 
 	expected := last.Logged
 	if known && !replaced && !now.Logged.IsZero() {
-		expected = expected.InDomainsOf(now.Logged) // FLUSH BINARY LOGS DELETE_DOMAIN_ID
+		expected = expected.InDomainsOf(now.Logged) // ignore domains removed by FLUSH BINARY LOGS DELETE_DOMAIN_ID
 	}
 	if !replaced && now.Logged.Contains(expected) {
 		return false

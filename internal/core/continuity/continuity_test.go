@@ -38,7 +38,7 @@ func makeFilesUnreadable(s *Sample) { s.Oldest, s.DataDirID = LogFile{}, "" }
 func stopApplier(s *Sample)         { s.Applying = false }
 func addChannel(s *Sample)          { s.HasChannel = true }
 
-func TestState_DetectsHistoryChanges(t *testing.T) {
+func TestState_DetectsGTIDHistoryChanges(t *testing.T) {
 	primary := Sample{Incarnation: "first", DataDirID: "data", Writable: true, Logged: mustParse("0-1-100"),
 		Oldest: LogFile{Number: 1, Created: 10}}
 	replica := primary
