@@ -18,14 +18,14 @@ type Host struct {
 	// ReadError explains why nothing could be read from the host. It is empty on success.
 	ReadError string `json:"why,omitempty"`
 
-	Paths []AddressPath `json:"paths,omitempty"` // one for each VIP
+	Paths []AddressPath `json:"paths,omitempty"` // the host's network path to each VIP
 	// TCP holds the kernel's TCP settings, such as tcp_keepalive_time.
 	TCP Sysctls `json:"tcp,omitempty"`
 	// Conntrack holds the nf_conntrack_* settings. It is nil if connection tracking is not loaded.
 	Conntrack         Sysctls            `json:"conntrack,omitempty"`
-	ServerLimits      *ServerLimits      `json:"server,omitempty"`  // nil for a witness, or if the server did not respond
-	ClientConnections *ClientConnections `json:"clients,omitempty"` // nil for a witness, or if they could not be listed
-	EndpointLatency   []EndpointLatency  `json:"calls,omitempty"`   // one for each endpoint of the host
+	ServerLimits      *ServerLimits      `json:"server,omitempty"`  // nil on a witness node, or if the server did not respond
+	ClientConnections *ClientConnections `json:"clients,omitempty"` // nil on a witness node, or if the connections could not be listed
+	EndpointLatency   []EndpointLatency  `json:"calls,omitempty"`   // call durations of each endpoint that the host manages
 	// Missing lists what could not be read, with the reasons.
 	Missing []string `json:"missing,omitempty"`
 }
@@ -119,7 +119,7 @@ type EndpointLatency struct {
 type Distribution struct {
 	Count  int64 `json:"count"`
 	Failed int64 `json:"failed,omitempty"` // failed calls, which are included in the other figures
-	Median int64 `json:"median_us"`        // in microseconds, accurate to 10 %
+	Median int64 `json:"median_us"`        // median duration in microseconds, accurate to 10 %
 	Worst  int64 `json:"worst_us"`
 	Sum    int64 `json:"sum_us"`
 }

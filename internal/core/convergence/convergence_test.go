@@ -18,7 +18,7 @@ func linuxDefaults() convergence.Sysctls {
 		"retrans_time_ms": 1000, "gc_stale_time": 60, "drop_gratuitous_arp": 0}
 }
 
-func TestStaleEntryDuration(t *testing.T) {
+func TestStaleEntryDuration_FollowsNeighbourSysctls(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change      func(convergence.Sysctls)
 		least, most time.Duration
@@ -42,7 +42,7 @@ func TestStaleEntryDuration(t *testing.T) {
 }
 
 // The kernel's documentation gives 924.6 s for 15 retries (ip-sysctl.rst).
-func TestTCPTimeouts(t *testing.T) {
+func TestTCPTimeouts_AreComputedFromSysctls(t *testing.T) {
 	for n, want := range map[int64]time.Duration{0: 200 * time.Millisecond, 3: 3 * time.Second,
 		8: 102200 * time.Millisecond, 15: 924600 * time.Millisecond} {
 		if got, ok := convergence.RetransmissionTimeout(convergence.Sysctls{"tcp_retries2": n}); !ok || got != want {
@@ -63,7 +63,7 @@ func TestTCPTimeouts(t *testing.T) {
 }
 
 // A good setting has an explanation but no recommendation.
-func TestExplainSettings_Recommendations(t *testing.T) {
+func TestExplainSettings_RecommendsBetterValues(t *testing.T) {
 	v := func(n int64) *int64 { return &n }
 	well := func() convergence.Host {
 		s := linuxDefaults()
@@ -139,7 +139,7 @@ func TestDocumentedTimeouts_AreComplete(t *testing.T) {
 	}
 }
 
-func TestKeepaliveDetector(t *testing.T) {
+func TestKeepaliveDetector_DetectsClientProbes(t *testing.T) {
 	type counts map[string][3]int // per client: segments received, data segments, age of the last ack in seconds
 	at := func(seconds int) cluster.Instant { return cluster.Instant(0).Add(time.Duration(seconds) * time.Second) }
 	for name, tt := range map[string]struct {
@@ -176,7 +176,7 @@ func TestKeepaliveDetector(t *testing.T) {
 	}
 }
 
-func TestLatencyHistogram(t *testing.T) {
+func TestLatencyHistogram_SummarizesDurations(t *testing.T) {
 	var times convergence.LatencyHistogram
 	if got := times.Distribution(); got != (convergence.Distribution{}) {
 		t.Errorf("got %+v for an empty histogram", got)

@@ -18,7 +18,7 @@ type LatencyHistogram struct {
 const (
 	histogramMin     = 10 * time.Microsecond
 	histogramGrowth  = 1.1
-	histogramBuckets = 180 // up to 4 minutes
+	histogramBuckets = 180 // the buckets cover durations of up to 4 minutes
 )
 
 // Observe records the duration of one call.

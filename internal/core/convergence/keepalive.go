@@ -25,15 +25,15 @@ type ConnCounters struct {
 // The zero value is ready to use. It tracks at most maxTrackedConns connections and ignores the
 // rest.
 type KeepaliveDetector struct {
-	began, at cluster.Instant
-	last      map[netip.AddrPort]trackedConn
-	stats     KeepaliveStats
+	firstSampleAt, lastSampleAt cluster.Instant
+	conns                       map[netip.AddrPort]trackedConn
+	stats                       KeepaliveStats
 }
 
 type trackedConn struct {
 	ConnCounters
-	idle, probed bool            // already counted in the statistics
-	probedAt     cluster.Instant // time of the last probe; 0 if none was seen
+	countedAsIdle, countedAsProbed bool            // whether the statistics already include this connection
+	probedAt                       cluster.Instant // time of the last probe; 0 if none was seen
 }
 
 // maxTrackedConns is the maximum number of connections that a KeepaliveDetector tracks.
@@ -44,8 +44,8 @@ const ackAgeTolerance = 100 * time.Millisecond
 
 // Observe records the counters of all connections at now.
 func (p *KeepaliveDetector) Observe(now cluster.Instant, all []ConnCounters) {
-	if p.at == 0 {
-		p.began = now
+	if p.lastSampleAt == 0 {
+		p.firstSampleAt = now
 	}
 	next := make(map[netip.AddrPort]trackedConn, min(len(all), maxTrackedConns))
 	for _, c := range all {
@@ -53,31 +53,31 @@ func (p *KeepaliveDetector) Observe(now cluster.Instant, all []ConnCounters) {
 			break
 		}
 		h := trackedConn{ConnCounters: c}
-		if before, known := p.last[c.Client]; known && p.at != 0 {
-			h = p.compare(before, c, now)
+		if before, known := p.conns[c.Client]; known && p.lastSampleAt != 0 {
+			h = p.classifyTraffic(before, c, now)
 		}
 		next[c.Client] = h
 	}
-	p.last, p.at = next, now
+	p.conns, p.lastSampleAt = next, now
 }
 
-// compare classifies the traffic on one connection since the previous sample.
-func (p *KeepaliveDetector) compare(before trackedConn, c ConnCounters, now cluster.Instant) trackedConn {
+// classifyTraffic classifies the traffic on one connection since the previous sample.
+func (p *KeepaliveDetector) classifyTraffic(before trackedConn, c ConnCounters, now cluster.Instant) trackedConn {
 	h := before
 	h.ConnCounters = c
 	if c.DataIn != before.DataIn || c.DataOut != before.DataOut || c.SegmentsIn < before.SegmentsIn {
 		h.probedAt = 0 // the connection was used, or a new one reuses the port
 		return h
 	}
-	if !h.idle {
-		h.idle = true
+	if !h.countedAsIdle {
+		h.countedAsIdle = true
 		p.stats.Idle++
 	}
-	if c.SegmentsIn == before.SegmentsIn || c.AckAge <= now.Sub(p.at)+ackAgeTolerance {
+	if c.SegmentsIn == before.SegmentsIn || c.AckAge <= now.Sub(p.lastSampleAt)+ackAgeTolerance {
 		return h
 	}
-	if !h.probed {
-		h.probed = true
+	if !h.countedAsProbed {
+		h.countedAsProbed = true
 		p.stats.Probed++
 	}
 	if h.probedAt != 0 {
@@ -89,11 +89,11 @@ func (p *KeepaliveDetector) compare(before trackedConn, c ConnCounters, now clus
 
 // Stats returns the collected statistics, or nil before the second sample.
 func (p *KeepaliveDetector) Stats() *KeepaliveStats {
-	if p.at <= p.began {
+	if p.lastSampleAt <= p.firstSampleAt {
 		return nil
 	}
 	h := p.stats
-	h.PeriodMillis = p.at.Sub(p.began).Milliseconds()
+	h.PeriodMillis = p.lastSampleAt.Sub(p.firstSampleAt).Milliseconds()
 	return &h
 }
 

@@ -14,6 +14,6 @@ type NodeLogins struct {
 // Login counts the connections of one account from one host.
 type Login struct {
 	User        string `json:"user"`
-	Host        string `json:"host"` // without the port
+	Host        string `json:"host"` // the client's host name or address, without the port
 	Connections int    `json:"connections"`
 }

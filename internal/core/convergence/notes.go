@@ -12,7 +12,7 @@ import (
 // Note explains how one setting of a host affects clients when the primary changes.
 type Note struct {
 	Node    cluster.NodeName `json:"node"`
-	Setting string           `json:"setting"` // the full name
+	Setting string           `json:"setting"` // the full name of the setting
 	Value   string           `json:"value"`
 	Effect  string           `json:"means"`
 	// Recommendation suggests a better value. It is empty if no change is needed.
@@ -29,7 +29,7 @@ func ExplainSettings(h Host) []Note {
 			family = "ipv6"
 		}
 		if p.Interface == "" || seen[family+p.Interface] {
-			continue // two addresses on one interface
+			continue // another VIP has already covered this interface
 		}
 		seen[family+p.Interface] = true
 		for _, name := range slices.Sorted(maps.Keys(p.Sysctls)) {
