@@ -67,7 +67,7 @@ func (p *recordSwapper) try(ctx context.Context, out decide.Outcome, w decide.Wo
 		if out.Next == nil {
 			return
 		}
-		s := swapRequest{prev: w.RecordRev, leaseRev: out.LeaseRev, next: *out.Next, done: out.Done, outcome: out,
+		s := swapRequest{prev: w.RecordRev, leaseRev: out.LeaseRev, next: *out.Next, done: out.DoneRequests, outcome: out,
 			requestRev: handoffRequestRevision(out, w)}
 		s.next.By, s.next.Since = p.self, p.wall().UTC().Format(time.RFC3339Nano)
 		if out.ChangesVoters {

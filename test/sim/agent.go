@@ -250,7 +250,7 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 		key = &value
 	}
 	a.w.store.call(a, opSwapRecord, a.w.settings.GracePeriod()/2,
-		a.w.store.swapRecord(a.h, tickResult.World.RecordRev, out.LeaseRev, next, key, sent, out.Why, out.Done), func(rev cluster.Revision, err error) {
+		a.w.store.swapRecord(a.h, tickResult.World.RecordRev, out.LeaseRev, next, key, sent, out.Why, out.DoneRequests), func(rev cluster.Revision, err error) {
 			a.swapping = false
 			switch {
 			case err == nil:

@@ -38,7 +38,7 @@ func (m *Manager) RemoveNode(ctx context.Context, n cluster.NodeName, opts api.R
 		return state, api.NewStoreUnavailableError(errors.New("the agent has only just started and has not read the store yet"))
 	}
 	plan := decide.PlanRemoval(*snap.World, n, m.storeVoters(ctx, s, n), snap.WorldAt)
-	state.Consequences, state.Objections = plan.Means, plan.Objections
+	state.Consequences, state.Objections = plan.Effects, plan.Objections
 	switch {
 	case plan.Refused != "":
 		return state, newAPIError(http.StatusConflict, "", "%s", plan.Refused)

@@ -16,8 +16,8 @@ import (
 const maxJoinLag = 1000
 
 // updateAckSet maintains the ack set, the replicas whose acknowledgements count. Only the primary's
-// node changes the set, because only its gate can cut off a replica. Safety depends on the order of
-// the steps; see docs/dev/design.md, "The ack set".
+// node changes the set, because only its firewall gate can block replication to a replica. Safety
+// depends on the order of the steps; see docs/dev/design.md, "The ack set".
 func updateAckSet(w World, now cluster.Instant) Outcome {
 	r := w.Record
 	q := r.CurrentAckQuorum()
@@ -33,8 +33,8 @@ func updateAckSet(w World, now cluster.Instant) Outcome {
 	return growAckSet(w, q, now)
 }
 
-// withCurrentBootIDs returns a copy of before, updated with the current boot IDs of the members'
-// hosts where they are known.
+// withCurrentBootIDs returns a copy of the given boot IDs, updated with the current boot ID of each
+// ack set member's host where it is known.
 func (w World) withCurrentBootIDs(before map[cluster.NodeName]string, members ...cluster.NodeName) map[cluster.NodeName]string {
 	known := maps.Clone(before)
 	for _, m := range members {
@@ -48,8 +48,8 @@ func (w World) withCurrentBootIDs(before map[cluster.NodeName]string, members ..
 	return known
 }
 
-// recordMemberReboot records the new boot ID of a member's host, once the member again has every
-// transaction that was acknowledged before the reboot.
+// recordMemberReboot records the new boot ID of an ack set member's host, once the member again has
+// every transaction that was acknowledged before the reboot.
 func recordMemberReboot(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 	for _, m := range q.Members {
 		s := w.fact(m).Server
@@ -66,14 +66,14 @@ func recordMemberReboot(w World, q cluster.AckQuorum, now cluster.Instant) Outco
 	return Outcome{}
 }
 
-// shrinkAckSet removes the members whose replication the gate has cut off, once the remaining
-// members have every transaction that was acknowledged before the cut.
+// shrinkAckSet removes the ack set members whose replication the firewall gate blocks, once the
+// remaining members have every transaction that was acknowledged before the block.
 func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 	own := w.fact(w.Self)
 	cut := slices.DeleteFunc(slices.Clone(q.Members),
 		func(m cluster.NodeName) bool { return !slices.Contains(own.CutReplicas, m) })
 	if len(cut) == 0 || own.CutPosition.IsZero() {
-		return Outcome{} // the cut position is unknown: package reconcile repeats the cut
+		return Outcome{} // the position at the time of the block is unknown; package reconcile blocks again
 	}
 	rest, may := q.WithoutMembers(cut, own.CutPosition, func(m cluster.NodeName) gtid.Set { return w.fact(m).Server.Transactions() })
 	if len(rest) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
@@ -105,13 +105,13 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 
 // growAckSet adds a replica that has caught up to the ack set.
 //
-// If the set has members, the replica enters the record first and starts to acknowledge afterwards,
-// because every acknowledgement that the server counts must be known to the record. If the set is
-// empty, no election relies on acknowledgements. The replica then starts to acknowledge first
-// (Record.Joining), and enters the set once it has everything that was committed before commits
-// began to wait for it. If the set has fewer than k members, the replica's promise alone would
-// satisfy an election, so it must have everything too. A joining replica that is dropped may still
-// acknowledge, so it is cut off first.
+// If the set has members, the replica is added to the cluster record first and starts to
+// acknowledge afterwards, because the record must name every replica whose acknowledgements the
+// server counts. If the set is empty, no election relies on acknowledgements. The replica then
+// starts to acknowledge first (Record.Joining), and enters the set once it has everything that was
+// committed before commits began to wait for it. If the set has fewer than k members, the replica's
+// election promise alone would satisfy an election, so it must have everything too. A joining
+// replica that is dropped may still acknowledge, so its replication is blocked first.
 //
 // Replicas at the primary's site are considered last, and are usually not added (see
 // siteAllowsAck). A replica that must acknowledge in order to replicate is added regardless, until
@@ -125,7 +125,7 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 			next := w.Record
 			next.Joining = ""
 			return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetLeft,
-				fmt.Sprintf("%s was cut off before it joined the ack set", j))
+				fmt.Sprintf("replication to %s was blocked before it joined the ack set", j))
 		case !w.isHealthyReplica(j, now):
 		case own.Server.SemiSyncSource.Enabled && f.Server.Replica.SemiSync && w.hasCheckpoint(j):
 			return addAckMember(w, q, j)
@@ -140,16 +140,16 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if !w.isAgentConfirmedAlive(n, now) {
 			continue
 		}
-		if len(q.Members) > 0 && w.needsOwnTransactions(n, now) {
+		if len(q.Members) > 0 && w.mustRecoverOwnTransactions(n, now) {
 			return addAckMember(w, q, n)
 		}
-		if len(q.Members) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && w.needsOwnTransactions(n, now) {
-			return startJoining(w, n) // commits wait for an ack, and it cannot replicate without acknowledging
+		if len(q.Members) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && w.mustRecoverOwnTransactions(n, now) {
+			return startAckSetJoin(w, n) // commits are blocked, and this replica cannot replicate without acknowledging
 		}
 		if !w.isHealthyReplica(n, now) || len(q.Members) > 0 && !w.siteAllowsAck(n) {
 			continue
 		}
-		if w.countUnreceived(n) > maxJoinLag {
+		if w.countUnreceivedTransactions(n) > maxJoinLag {
 			continue
 		}
 		if 0 < len(q.Members) && len(q.Members) < q.K && !w.hasCheckpoint(n) {
@@ -161,13 +161,13 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if w.JoinBackoff.isBackingOff(n, now) && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait {
 			continue
 		}
-		return startJoining(w, n)
+		return startAckSetJoin(w, n)
 	}
 
 	return Outcome{}
 }
 
-func startJoining(w World, n cluster.NodeName) Outcome {
+func startAckSetJoin(w World, n cluster.NodeName) Outcome {
 	next := w.Record
 	next.Joining = n
 	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetJoining, fmt.Sprintf("%s is joining the ack set", n))
@@ -189,9 +189,9 @@ func addAckMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
 }
 
 // isHealthyReplica reports whether n replicates from the current primary and an election could rely
-// on it. A node in observe mode does not qualify, because it would neither promise nor promote. A
-// delayed replica does not qualify, because an election would have to wait for its acknowledged
-// transactions.
+// on it. A node in observe mode does not qualify, because it would neither vote nor promote its
+// server. A delayed replica does not qualify, because an election would have to wait for its
+// acknowledged transactions.
 func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(n)
 	rep := f.Server.Replica
@@ -200,10 +200,10 @@ func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
 		f.HoldReason == "" && f.Errant.IsZero()
 }
 
-// needsOwnTransactions reports whether n is ready to replicate but has lost transactions that
-// originated on it. It can receive them only while it acknowledges (see
+// mustRecoverOwnTransactions reports whether n is ready to replicate but has lost transactions that
+// originated on it. It can receive them only as a semi-sync replica (see
 // cluster.ServerFact.MissingOwnTransactions).
-func (w World) needsOwnTransactions(n cluster.NodeName, now cluster.Instant) bool {
+func (w World) mustRecoverOwnTransactions(n cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(n)
 	lost := f.Server.MissingOwnTransactions(w.fact(w.Record.Primary).Server.Executed)
 	rep := f.Server.Replica
@@ -216,14 +216,16 @@ func (w World) needsOwnTransactions(n cluster.NodeName, now cluster.Instant) boo
 const joinStallTimeout = 500 * time.Millisecond
 
 // TrackMissingAcks returns, for each ack set member that does not acknowledge, the time when it
-// stopped. before is the result of the previous call, which the agent keeps. Package reconcile cuts
-// off members that exceed the timeout. A joining replica counts as not acknowledging whenever
-// commits stall, regardless of what it reports, because dropping it loses nothing. A member whose
-// server is known to be down times out immediately if commits would wait for it.
+// stopped. before is the result of the previous call, which the agent keeps. Package reconcile
+// blocks replication to members that exceed the timeout. A joining replica counts as not
+// acknowledging whenever commits stall, regardless of what it reports, because dropping it loses
+// nothing. A member whose server is known to be down times out immediately if commits would wait
+// for it.
 //
 // A server that refuses its agent's login is assumed to keep its last configuration. If it is the
-// primary's server, no member is cut off, because the cut position could not be read. If it is a
-// member's server, that member times out only while other members acknowledge.
+// primary's server, no member is blocked, because the primary's GTID position could not be read
+// afterwards. If it is a member's server, that member times out only while other members
+// acknowledge.
 func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	now cluster.Instant) map[cluster.NodeName]cluster.Instant {
 	missing := make(map[cluster.NodeName]cluster.Instant)
@@ -239,10 +241,10 @@ func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	}
 	for _, m := range watched {
 		if !(m == w.Record.Joining && w.isJoinBlockingCommits()) && w.isHealthyReplica(m, now) && w.fact(m).Server.Replica.SemiSync &&
-			w.isFactFresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.isStreamStalled(m) {
+			w.isFactFresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.isReplicationStalled(m) {
 			continue
 		}
-		if m != w.Record.Joining && w.isRepointing(m, now) {
+		if m != w.Record.Joining && w.isPreparingToChangeSource(m, now) {
 			continue
 		}
 		missing[m] = now
@@ -272,22 +274,23 @@ func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 	return missing
 }
 
-// isStreamStalled reports whether commits wait although m is connected, and m receives nothing, not
-// even a replication heartbeat. The primary then responds, but neither sends events nor searches
-// its binary log.
-func (w World) isStreamStalled(m cluster.NodeName) bool {
+// isReplicationStalled reports whether commits wait although replica m is connected, and m receives
+// nothing, not even a replication heartbeat. The primary then responds, but neither sends events
+// nor searches its binary log.
+func (w World) isReplicationStalled(m cluster.NodeName) bool {
 	own := w.fact(w.Self).Server
 	return own.SemiSyncSource.Stuck && !own.ScanningBinlog && !w.fact(m).Server.Replica.Receiving
 }
 
-// isRepointing reports whether m must finish or roll back one long transaction before it can
-// replicate from this primary, and is making progress in it. If commits need not wait for a replica
-// (durability.alone), they wait for m only if it is expected to finish within timing.handoff.
-func (w World) isRepointing(m cluster.NodeName, now cluster.Instant) bool {
+// isPreparingToChangeSource reports whether replica m must finish or roll back one long transaction
+// before it can replicate from this primary, and is making progress in it. If commits need not wait
+// for a replica (durability.alone), they wait for m only if it is expected to finish within
+// timing.handoff.
+func (w World) isPreparingToChangeSource(m cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(m)
 	rep := f.Server.Replica
 	if w.Record.Paused != nil || w.Record.MaintenanceOf(m) != nil {
-		return false // its agent leaves replication as it is
+		return false // during a pause or maintenance, the agent does not change replication
 	}
 	if left, known := rep.Backlog.Current.SecondsLeft(); known && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetContinue &&
 		left > w.Settings.HandoffTimeout.Seconds() {
@@ -298,7 +301,7 @@ func (w World) isRepointing(m cluster.NodeName, now cluster.Instant) bool {
 		(rep.Source != w.Record.Primary || !rep.Started) && rep.Backlog.Current.IsProgressing()
 }
 
-// TimedOutAckMembers returns the members that have not acknowledged for at least
+// TimedOutAckMembers returns the ack set members that have not acknowledged for at least
 // Settings.AckLeaveTimeout, sorted.
 func TimedOutAckMembers(silent map[cluster.NodeName]cluster.Instant, s cluster.Settings,
 	now cluster.Instant) []cluster.NodeName {

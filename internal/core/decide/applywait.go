@@ -23,7 +23,7 @@ type ApplyWait struct {
 func (w World) ApplyWait() (ApplyWait, bool) {
 	r := w.Record
 	node, s := r.Primary, w.fact(r.Primary).Server
-	if source := w.fact(r.Source).Server; w.isFetching() && !source.Executed.Contains(r.Required) {
+	if source := w.fact(r.Source).Server; w.isCandidateFetching() && !source.Executed.Contains(r.Required) {
 		node, s = r.Source, source
 	}
 	target := r.Required.Union(s.Transactions())
@@ -32,8 +32,9 @@ func (w World) ApplyWait() (ApplyWait, bool) {
 	return c, r.Phase == cluster.PhasePromoting && c.Transactions > 0
 }
 
-// isFetching reports whether the candidate has yet to receive transactions from another replica.
-func (w World) isFetching() bool {
+// isCandidateFetching reports whether the candidate has yet to receive transactions from another
+// replica.
+func (w World) isCandidateFetching() bool {
 	return w.Record.Source != "" && !w.fact(w.Record.Primary).Server.Transactions().Contains(w.Record.Required)
 }
 
@@ -43,11 +44,11 @@ func (w World) describePromotion() string {
 	c, waits := w.ApplyWait()
 	switch {
 	case !waits:
-		step, _, _ := strings.Cut(w.fact(r.Primary).Progress, "|") // the rest is a GTID position
+		step, _, _ := strings.Cut(w.fact(r.Primary).Progress, "|") // a GTID position follows the separator
 		return fmt.Sprintf("%s: %s", r.Primary, step)
 	case c.Node != r.Primary:
 		return fmt.Sprintf("%s fetches from %s, which first has %s", r.Primary, c.Node, c)
-	case w.isFetching():
+	case w.isCandidateFetching():
 		return fmt.Sprintf("%s fetches from %s and has %s", r.Primary, r.Source, c)
 	}
 	return fmt.Sprintf("%s has %s", r.Primary, c)

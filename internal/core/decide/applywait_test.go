@@ -22,7 +22,7 @@ func fetchesFromDb3(w *World) {
 	withPromise("db2", "0-1-100")(w)
 }
 
-func TestPromoting_DescribesTheWait(t *testing.T) {
+func TestPromotion_ReportsWhatItWaitsFor(t *testing.T) {
 	in := func(n cluster.NodeName, current cluster.LongTransaction) worldOption {
 		current.Tables = []string{"app.orders"}
 		return editFact(n, func(f *cluster.Fact) { f.Server.Replica.Backlog.Current = current })
@@ -66,7 +66,7 @@ func TestPromoting_SourceProgressDoesNotExcuseHungCandidate(t *testing.T) {
 	}
 }
 
-func TestAckSet_WaitsForRepointingMemberWithinLimits(t *testing.T) {
+func TestAckSet_KeepsMemberThatChangesSourceInTime(t *testing.T) {
 	applies := func(seconds float64) worldOption {
 		return editFact("db2", func(f *cluster.Fact) {
 			f.Server.Replica.Started = false
@@ -83,7 +83,7 @@ func TestAckSet_WaitsForRepointingMemberWithinLimits(t *testing.T) {
 		"a long one with alone wait": {[]worldOption{alone(cluster.EmptyAckSetWait), applies(600)}, true},
 		"the cluster is paused":      {[]worldOption{applies(1), editRecord(func(r *cluster.Record) { r.Paused = &cluster.Pause{} })}, false},
 	} {
-		if got := newWorld(tt.changes...).isRepointing("db2", testNow); got != tt.want {
+		if got := newWorld(tt.changes...).isPreparingToChangeSource("db2", testNow); got != tt.want {
 			t.Errorf("%s: isRepointing = %t, want %t", name, got, tt.want)
 		}
 	}

@@ -97,7 +97,7 @@ func TestRequests_RefusalGivesReasonAndRemedy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := Next(tt.world, testNow)
-			if out.Next != nil || len(out.Refused) != 1 || len(out.Done) != 0 {
+			if out.Next != nil || len(out.Refused) != 1 || len(out.DoneRequests) != 0 {
 				t.Fatalf("want a refusal and no change, got %+v", out)
 			}
 			for _, part := range tt.want {
@@ -131,8 +131,8 @@ func TestRequests_SecondConcurrentSwitchoverIsRefused(t *testing.T) {
 
 	w := newWorld(two)
 	first := Next(w, testNow)
-	if first.Next == nil || first.Next.Candidate != "db2" || len(first.Done) != 1 ||
-		first.Done[0] != "rdb2" || len(first.Refused) != 0 {
+	if first.Next == nil || first.Next.Candidate != "db2" || len(first.DoneRequests) != 1 ||
+		first.DoneRequests[0] != "rdb2" || len(first.Refused) != 0 {
 		t.Fatalf("first request: got %+v", first)
 	}
 	w.Record, w.RecordRev, w.PhaseStartedAt, w.Requests = *first.Next, 51, testNow, w.Requests[1:]

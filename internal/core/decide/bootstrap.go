@@ -7,11 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// bootstrap decides the first record of a cluster. It waits until every node's agent has reported,
+// bootstrap decides the first cluster record. It waits until every node's agent has reported,
 // because a missing node could be the one that clients write to. A single writable server is
 // adopted as primary. If no server is writable, an election chooses the server that the others
-// replicate from, or else the one that has all transactions. A node marked never is adopted only if
-// it is already writable.
+// replicate from, or else the one that has all transactions. A node configured with never: true is
+// adopted only if it is already writable.
 func bootstrap(w World, now cluster.Instant) Outcome {
 	var missing, observing, writable, sources []cluster.NodeName
 	for _, n := range w.Settings.Nodes {
@@ -28,7 +28,7 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 			if !f.Server.ReadOnly {
 				writable = append(writable, n.Name)
 			}
-			if s := w.sourceOf(n.Name); s != "" && !slices.Contains(sources, s) {
+			if s := w.replicationSourceOf(n.Name); s != "" && !slices.Contains(sources, s) {
 				sources = append(sources, s)
 			}
 		}
@@ -58,9 +58,9 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 	}
 	first := cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: firstEpoch(w),
 		Phase: cluster.PhaseElecting, ForcedEpoch: initialForcedEpoch(w),
-		// There is no earlier ack set, so every data node must promise.
+		// There is no earlier ack set, so every data node must vote in the election.
 		Quorums: []cluster.AckQuorum{{Members: w.Settings.DataNodes(), K: 1}}}
-	if len(sources) == 1 && w.sourceOf(sources[0]) == "" {
+	if len(sources) == 1 && w.replicationSourceOf(sources[0]) == "" {
 		if n, _ := w.Settings.Node(sources[0]); !n.NeverPromote {
 			first.Candidate = n.Name
 		}
@@ -71,11 +71,11 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 	return replaceRecord(first, cluster.Bootstrapped, "no server is writable, so an election compares their positions")
 }
 
-// sourceOf returns the node that n replicates from. If n's server knows its source by a host name
-// or by an address on another network, the source is identified by its server_id. An external
-// server may have the same server_id, because 1 is the default. So the node must also have every
-// transaction that n has.
-func (w World) sourceOf(n cluster.NodeName) cluster.NodeName {
+// replicationSourceOf returns the node that n replicates from. If n's server knows its source by a
+// host name or by an address on another network, the source is identified by its server_id. An
+// external server may have the same server_id, because 1 is the default. So the node must also have
+// every transaction that n has.
+func (w World) replicationSourceOf(n cluster.NodeName) cluster.NodeName {
 	own := w.fact(n).Server
 	if own.Replica.Source != "" || own.Replica.SourceID == 0 {
 		return own.Replica.Source
@@ -93,8 +93,8 @@ func (w World) sourceOf(n cluster.NodeName) cluster.NodeName {
 }
 
 // firstEpoch returns 1, unless the nodes remember epochs from a previous store. It then returns an
-// epoch above all of them. Otherwise agents would refuse the record as stale, and servers would
-// treat its marker as an older one.
+// epoch above all of them. Otherwise agents would refuse the cluster record as stale, and servers
+// would treat the new epoch marker as an older one.
 func firstEpoch(w World) cluster.Epoch {
 	newest := cluster.Epoch(0)
 	for _, n := range w.Settings.Nodes {
@@ -114,14 +114,14 @@ func initialForcedEpoch(w World) cluster.Epoch {
 }
 
 // adoptPrimary starts the first epoch with the server that has the data: the one that clients
-// already write to, or the only one that is not empty. Empty servers get a copy afterwards. Until
-// the marker is acknowledged, only this primary's data may be elected.
+// already write to, or the only one that is not empty. Empty servers get a copy afterwards. Until a
+// replica acknowledges the epoch marker, only this primary's data may be elected.
 func adoptPrimary(w World, p cluster.NodeName) Outcome {
 	var members, empty []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
 		switch f := w.fact(n).Server; {
 		case n == p:
-		case w.sourceOf(n) == p:
+		case w.replicationSourceOf(n) == p:
 			members = append(members, n)
 		case f.Empty:
 			empty = append(empty, n)

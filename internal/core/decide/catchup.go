@@ -5,15 +5,15 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// PendingCatchUp returns the catch-up that this node, as primary, must run before a requested
-// switchover can start.
+// PendingCatchUp returns the requested switchover whose candidate must first catch up with the
+// primary. It returns false unless this node is the primary.
 func PendingCatchUp(w World, now cluster.Instant) (cluster.CatchUp, bool) {
 	if w.Self != w.Record.Primary || w.Record.Phase != cluster.PhaseSteady || w.StoreUnavailable {
 		return cluster.CatchUp{}, false
 	}
 	for _, seen := range w.Requests {
 		if q := seen.Value; q.Refused == "" && q.Kind == cluster.RequestSwitchover {
-			if awaited := handleRequest(w, q, now).catchUp; awaited != nil {
+			if awaited := handleRequest(w, q, now).awaitedCatchUp; awaited != nil {
 				return *awaited, true
 			}
 		}
@@ -49,7 +49,7 @@ func evaluateCatchUp(w World, q cluster.Request, to cluster.NodeName) (out Outco
 	case !primary.RunsCatchUp:
 		return out, true
 	case c.Request != q.ID || c.Candidate != to || !c.Done:
-		return Outcome{catchUp: &cluster.CatchUp{Request: q.ID, Candidate: to, SlowWriters: q.SlowWriters}}, false
+		return Outcome{awaitedCatchUp: &cluster.CatchUp{Request: q.ID, Candidate: to, SlowWriters: q.SlowWriters}}, false
 	case c.Refusal != "":
 		return refuseRequest(q, c.Refusal), false
 	}

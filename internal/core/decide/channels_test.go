@@ -13,7 +13,7 @@ func hasChannel(n cluster.NodeName, name string, running bool) worldOption {
 	})
 }
 
-func TestSwitchover_OutsideChannel(t *testing.T) {
+func TestSwitchover_RefusedIfPrimaryRunsExternalChannel(t *testing.T) {
 	for name, tt := range map[string]struct {
 		channel worldOption
 		want    string // expected in the refusal
@@ -32,7 +32,7 @@ func TestSwitchover_OutsideChannel(t *testing.T) {
 	}
 }
 
-func TestAutomaticRewind_Withheld(t *testing.T) {
+func TestAutomaticRewind_SkippedWhenUnsafe(t *testing.T) {
 	diverged := func(lost cluster.ErrantSummary) worldOption {
 		return func(w *World) {
 			w.Settings.Rejoin.Unacknowledged = cluster.RejoinRewind

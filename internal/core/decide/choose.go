@@ -48,8 +48,9 @@ func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now clu
 			}
 		}
 
-		if r.Server.Replica.IsDelayedOrBroken() && r.Promise != nil && w.hasPromiseFromPromptApplier(now) && !w.isInAnyAckSet(n.Name) {
-			// Do not wait for its unapplied transactions: other nodes have the acknowledged ones.
+		if r.Server.Replica.IsDelayedOrBroken() && r.Promise != nil && w.hasPromiseFromHealthyReplica(now) && !w.isInAnyAckSet(n.Name) {
+			// Do not wait for the unapplied transactions of a delayed or broken replica: other
+			// nodes have the acknowledged ones.
 			p := *r.Promise
 			p.Received, r.Promise = p.Executed, &p
 		}
@@ -67,15 +68,15 @@ func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now clu
 	return e
 }
 
-// hasPromiseFromPromptApplier reports whether a node that is neither delayed nor broken has given a
-// valid promise.
-func (w World) hasPromiseFromPromptApplier(now cluster.Instant) bool {
-	return slices.ContainsFunc(w.validPromises(w.promisedNodes(), now),
+// hasPromiseFromHealthyReplica reports whether a node whose replication is neither delayed nor
+// broken has given a valid election promise.
+func (w World) hasPromiseFromHealthyReplica(now cluster.Instant) bool {
+	return slices.ContainsFunc(w.nodesWithValidPromise(w.nodesWithPromise(), now),
 		func(n cluster.NodeName) bool { return !w.fact(n).Server.Replica.IsDelayedOrBroken() })
 }
 
-// isInAnyAckSet reports whether n is in any ack set of the record, and so may be the only node with
-// an acknowledged write.
+// isInAnyAckSet reports whether n is in any ack set of the cluster record, and so may be the only
+// node with an acknowledged write.
 func (w World) isInAnyAckSet(n cluster.NodeName) bool {
 	return slices.ContainsFunc(w.Record.Quorums, func(q cluster.AckQuorum) bool { return slices.Contains(q.Members, n) })
 }
@@ -92,9 +93,9 @@ func describeRejections(c candidate.Choice) string {
 	return "no node can take over: " + strings.Join(parts, "; ")
 }
 
-// maxCandidateFactAge returns how old a node's fact may be for the node to be eligible. During an
-// election, facts are published at every renewal interval, so the limit is shorter than in a steady
-// epoch.
+// maxCandidateFactAge returns how old a node's published state may be for the node to be a
+// candidate. During an election, nodes publish at every lease renewal interval, so the limit is
+// shorter than in a steady epoch.
 func (w World) maxCandidateFactAge(planned bool) time.Duration {
 	if planned {
 		return w.maxFactAge()

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Next decides the next state of the record, from the point of view of w.Self at now.
+// Next decides the next state of the cluster record, from the point of view of node w.Self at now.
 func Next(w World, now cluster.Instant) Outcome {
 	switch {
 	case w.StoreUnavailable:
@@ -25,10 +25,10 @@ func Next(w World, now cluster.Instant) Outcome {
 			w.Record.SchemaVersion, cluster.MaxSchemaVersion))
 	}
 
-	if out := trackHistory(w); out.Next != nil {
+	if out := trackGTIDHistory(w); out.Next != nil {
 		return out
 	}
-	w = w.restrictToHistory(now)
+	w = w.restrictToOneGTIDHistory(now)
 	switch w.Record.Phase {
 	case cluster.PhaseSteady:
 		return decideSteady(w, now)
@@ -109,7 +109,8 @@ func (w World) isWritableWithoutLease() bool {
 	return w.Lease.Rev == 0 && (s.State == cluster.ServerUp || s.State == cluster.ServerHung) && !s.ReadOnly
 }
 
-// withReason sets the reason of the outcome without changing the reason stored in the record.
+// withReason sets the reason of the outcome without changing the reason stored in the cluster
+// record.
 func (o Outcome) withReason(why cluster.Reason, detail string) Outcome {
 	o.Why, o.Detail = why, detail
 	return o
@@ -176,7 +177,7 @@ func checkCandidateProgress(w World, now cluster.Instant) (cluster.Reason, strin
 		return cluster.CandidateStalled, fmt.Sprintf("%s cannot apply its relay log: %s", c, f.Server.Replica.Error), 0
 	}
 	progressAt := max(seen.ProgressAt, w.PhaseStartedAt, w.StoreRecoveredAt)
-	if source := w.Record.Source; source != "" && !isStuckByItself(seen.Value.Server, w.Record) {
+	if source := w.Record.Source; source != "" && !isStalledByOwnServer(seen.Value.Server, w.Record) {
 		// The source must apply a transaction before it can send it. The source's progress still
 		// counts after the candidate has received the transaction, because the candidate has only
 		// just started to apply it.
@@ -189,8 +190,9 @@ func checkCandidateProgress(w World, now cluster.Instant) (cluster.Reason, strin
 	return cluster.NoReason, "", min(lostAt, stallAt)
 }
 
-// isStuckByItself reports whether a candidate's own server holds the promotion up, whatever its source does.
-func isStuckByItself(s cluster.ServerFact, r cluster.Record) bool {
+// isStalledByOwnServer reports whether a candidate's own server blocks the promotion, regardless of
+// the replica that it fetches from.
+func isStalledByOwnServer(s cluster.ServerFact, r cluster.Record) bool {
 	return s.State != cluster.ServerUp || s.Transactions().Contains(r.Required) && s.Replica.Backlog.Current.State == cluster.ApplierBlocked
 }
 

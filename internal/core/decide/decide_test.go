@@ -9,7 +9,7 @@ import (
 )
 
 // The test checks the next record for each described state of the cluster.
-func TestNext_RecordTransitions(t *testing.T) {
+func TestNext_MovesClusterThroughFailoverPhases(t *testing.T) {
 	hung := editFact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
 	promotingDb2 := func(w *World) {
 		electingAfterDb1(w)
@@ -364,15 +364,15 @@ func TestRequests_AcceptedOrRefused(t *testing.T) {
 				}
 				return
 			}
-			if out.Next == nil || out.Next.Phase != tt.phase || !slices.Equal(out.Done, []string{"r1"}) {
+			if out.Next == nil || out.Next.Phase != tt.phase || !slices.Equal(out.DoneRequests, []string{"r1"}) {
 				t.Fatalf("want phase %s and the request done, got %+v", tt.phase, out)
 			}
 		})
 	}
 }
 
-// TestBootstrap checks how a cluster gets its first record.
-func TestBootstrap(t *testing.T) {
+// TestBootstrap_ChoosesFirstPrimary checks how a cluster gets its first record.
+func TestBootstrap_ChoosesFirstPrimary(t *testing.T) {
 	fresh := func(w *World) {
 		w.RecordRev, w.Record, w.Lease.Rev = 0, cluster.Record{}, 0
 		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
@@ -486,7 +486,7 @@ func TestBootstrap_EpochExceedsRememberedEpochs(t *testing.T) {
 	}
 }
 
-func TestAckSet(t *testing.T) {
+func TestAckSet_AddsAndRemovesReplicas(t *testing.T) {
 	cut := func(at string, names ...cluster.NodeName) worldOption {
 		return editFact("db1", func(f *cluster.Fact) { f.CutReplicas, f.CutPosition = names, mustParseGTID(at) })
 	}

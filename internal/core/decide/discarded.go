@@ -7,10 +7,10 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// lostDiscardedBacklog reports whether m became primary after the epoch of q, and then crashed and
-// lost some of the transactions with which it was elected. A member that replicates from m may have
-// discarded its own copy (see reconcile.canDiscard), so the members' promises no longer cover every
-// acknowledged write.
+// lostDiscardedBacklog reports whether node m became primary after the epoch of q, and then crashed
+// and lost some of the transactions with which it was elected. An ack set member that replicates
+// from m may have discarded its own copy (see reconcile.canDiscardRelayLog), so the members'
+// election promises no longer cover every acknowledged write.
 func (w World) lostDiscardedBacklog(q cluster.AckQuorum, m cluster.NodeName) bool {
 	own := w.fact(m).Promise
 	restarted := own != nil && slices.ContainsFunc(w.Record.Quorums, func(later cluster.AckQuorum) bool {
@@ -21,7 +21,7 @@ func (w World) lostDiscardedBacklog(q cluster.AckQuorum, m cluster.NodeName) boo
 		return false
 	}
 	var held gtid.Set
-	for _, n := range w.promisedNodes() {
+	for _, n := range w.nodesWithPromise() {
 		held = held.Union(w.fact(n).Promise.Transactions())
 	}
 	return !held.Contains(w.Record.Required)

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// decideElecting waits for enough promises and then chooses the new primary.
+// decideElecting waits for enough election promises and then chooses the new primary.
 func decideElecting(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
@@ -17,11 +17,11 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 	if out, applies := forceWithoutVoters(w, now); applies {
 		return out
 	}
-	promised := w.promisedNodes()
+	promised := w.nodesWithPromise()
 	if out := rewindForForcedElection(w, promised, now); out.Why != cluster.NoReason {
 		return out
 	}
-	valid := w.validPromises(promised, now)
+	valid := w.nodesWithValidPromise(promised, now)
 	for i, q := range w.effectiveQuorums() {
 		if !q.IsSatisfiedBy(valid) && !w.Record.Force {
 			if out := rewindNoOpTransactions(w, append(slices.Clone(q.Members), q.Primary), promised, now); out.Next != nil {
@@ -32,7 +32,7 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 	}
 
 	if len(promised) == 0 {
-		return noChange(cluster.AwaitingPromises, "no node has promised yet")
+		return noChange(cluster.AwaitingPromises, "no node has voted in the election yet")
 	}
 	if n, lost := w.findTruncatedTransactions(promised, now); n != "" && !w.Record.Force {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
@@ -48,7 +48,7 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 
 	if (w.Record.CurrentAckQuorum().K == 0 || w.reliesOnRestartedPrimary(promised)) && !w.Record.Force {
 		if until, more := w.awaitsMorePromises(promised, now); more {
-			return noChange(cluster.AwaitingPromises, "waiting for more promises").withWakeAt(until)
+			return noChange(cluster.AwaitingPromises, "waiting for more nodes to vote in the election").withWakeAt(until)
 		}
 	}
 
@@ -98,9 +98,9 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 }
 
 // awaitsHealthyOldPrimary reports whether the old primary is healthy, did not cause the end of its
-// epoch (for example, the store was down), and has not promised yet. Without waiting for it, the
-// election would replace a healthy primary. Its report that it is fenced proves that it was alive
-// after its lease ended.
+// epoch (for example, the store was down), and has not given its election promise yet. Without
+// waiting for it, the election would replace a healthy primary. Its report that it is fenced proves
+// that it was alive after its lease ended.
 func (w World) awaitsHealthyOldPrimary(promised []cluster.NodeName, now cluster.Instant) bool {
 	p := w.Record.Previous
 	f := w.fact(p)
@@ -118,9 +118,9 @@ func (w World) isLastResort(n cluster.NodeName) bool {
 		w.fact(n).Server.WhyUnfitAsPrimary() != ""
 }
 
-// pendingBetterCandidate returns a live node that is not a last resort and has not promised yet. If
-// one promise covers every acknowledged write, the old primary's promise arrives first, and it must
-// not win merely for that reason.
+// pendingBetterCandidate returns a live node that is not a last resort and has not given its
+// election promise yet. If one promise covers every acknowledged write, the old primary's promise
+// arrives first, and the old primary must not win merely for that reason.
 func (w World) pendingBetterCandidate(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
 		if w.canTakeOver(n, w.Record.Previous, now) && !slices.Contains(promised, n.Name) && !w.isLastResort(n.Name) {
@@ -130,9 +130,9 @@ func (w World) pendingBetterCandidate(promised []cluster.NodeName, now cluster.I
 	return ""
 }
 
-// pendingLocalCandidate returns a live node at the old primary's site that has not promised yet.
-// The replicas at other sites acknowledged, so their promises are sufficient. But the primary role
-// must not leave the site merely because they promised first.
+// pendingLocalCandidate returns a live node at the old primary's site that has not given its
+// election promise yet. The replicas at other sites acknowledged, so their promises are sufficient.
+// But the primary role must not leave the site merely because they responded first.
 func (w World) pendingLocalCandidate(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
 		if w.Settings.IsAtPrimarySite(w.Record.Previous, n.Name) && w.canTakeOver(n, w.Record.Previous, now) &&
@@ -144,8 +144,8 @@ func (w World) pendingLocalCandidate(promised []cluster.NodeName, now cluster.In
 	return ""
 }
 
-// reliesOnRestartedPrimary reports whether the election relies on the promise of a primary that had
-// an empty ack set and whose server has restarted. That server may have lost transactions that
+// reliesOnRestartedPrimary reports whether the election relies on the vote of a primary that had an
+// empty ack set and whose server has restarted. That server may have lost transactions that
 // replicas received, and would reuse their GTID sequence numbers.
 func (w World) reliesOnRestartedPrimary(promised []cluster.NodeName) bool {
 	q := w.Record.CurrentAckQuorum()
@@ -154,8 +154,8 @@ func (w World) reliesOnRestartedPrimary(promised []cluster.NodeName) bool {
 }
 
 // findTruncatedTransactions returns the transactions that a restarted primary with an empty ack set
-// has lost, and a node that received them. It returns nothing if a live node that has promised has
-// them.
+// has lost, and a node that received them. It returns nothing if a live node that has already voted
+// in the election has them.
 func (w World) findTruncatedTransactions(promised []cluster.NodeName, now cluster.Instant) (cluster.NodeName, gtid.Set) {
 	if !w.reliesOnRestartedPrimary(promised) {
 		return "", gtid.Set{}
@@ -180,8 +180,8 @@ func (w World) findTruncatedTransactions(promised []cluster.NodeName, now cluste
 	return "", gtid.Set{}
 }
 
-// awaitsMorePromises reports whether a live replica has not promised yet, and until when to wait
-// for it. It applies to elections that any single promise could decide.
+// awaitsMorePromises reports whether a live replica has not given its election promise yet, and
+// until when to wait for it. It applies to elections that any single promise could decide.
 func (w World) awaitsMorePromises(promised []cluster.NodeName, now cluster.Instant) (cluster.Instant, bool) {
 	until := w.PhaseStartedAt.Add(w.Settings.PromiseWait)
 	if now >= until {
@@ -195,10 +195,11 @@ func (w World) awaitsMorePromises(promised []cluster.NodeName, now cluster.Insta
 	return 0, false
 }
 
-// effectiveQuorums returns the record's quorums, adjusted for restarts. The promise of a primary
-// whose server has restarted is not sufficient by itself: MariaDB's crash recovery as a replica
-// discards transactions that the engine had not durably committed, even if they were confirmed to
-// clients. The exception is an empty ack set, where the primary has the only copy.
+// effectiveQuorums returns the ack quorums of the cluster record, adjusted for restarts. The
+// election promise of a primary whose server has restarted is not sufficient by itself: MariaDB's
+// crash recovery as a replica discards transactions that the engine had not durably committed, even
+// if they were confirmed to clients. The exception is an empty ack set, where the primary has the
+// only copy.
 func (w World) effectiveQuorums() []cluster.AckQuorum {
 	all := slices.Clone(w.Record.Quorums)
 	for i, q := range all {
@@ -206,25 +207,25 @@ func (w World) effectiveQuorums() []cluster.AckQuorum {
 		if len(q.Members) > 0 && p != nil && q.PrimaryRestarted(p.Incarnation) {
 			all[i].Primary, all[i].RestartedPrimary = "", q.Primary
 		}
-		all[i].RebootedMembers = w.rebootedAckers(q)
+		all[i].RebootedMembers = w.rebootedAckMembers(q)
 	}
 	return all
 }
 
-// rebootedAckers returns the ack set members that have promised and have rebooted since they
-// acknowledged in that epoch. It also includes members that lost a backlog which other members have
-// discarded.
-func (w World) rebootedAckers(q cluster.AckQuorum) []cluster.NodeName {
+// rebootedAckMembers returns the ack set members that have voted in the election and have rebooted
+// since they acknowledged in the epoch of q. It also includes members that lost transactions which
+// other members have discarded from their relay logs.
+func (w World) rebootedAckMembers(q cluster.AckQuorum) []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(q.Members), func(m cluster.NodeName) bool {
 		p := w.fact(m).Promise
 		return p == nil || (q.BootIDs[m] == "" || cluster.BootIDOf(p.Incarnation) == q.BootIDs[m]) && !w.lostDiscardedBacklog(q, m)
 	})
 }
 
-// validPromises returns the nodes in promised whose promised transactions are still available.
-// Transactions that a node received but did not apply are lost if its server died, and unreachable
-// while the node does not respond. No other node may have them.
-func (w World) validPromises(promised []cluster.NodeName, now cluster.Instant) []cluster.NodeName {
+// nodesWithValidPromise returns the nodes that still have the transactions reported in their
+// election promise. Transactions that a node received but did not apply are lost if its server
+// died, and unreachable while the node does not respond. No other node may have them.
+func (w World) nodesWithValidPromise(promised []cluster.NodeName, now cluster.Instant) []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(promised), func(n cluster.NodeName) bool {
 		f := w.fact(n)
 		p := f.Promise
@@ -233,7 +234,7 @@ func (w World) validPromises(promised []cluster.NodeName, now cluster.Instant) [
 	})
 }
 
-// describeMissingPromises explains which promises an election still needs.
+// describeMissingPromises explains which nodes must still vote before the election can be decided.
 func describeMissingPromises(w World, q cluster.AckQuorum, promised []cluster.NodeName, now cluster.Instant) string {
 	if len(q.Members) == 0 {
 		return fmt.Sprintf("no replica acknowledged %s's last writes, so only its own data may be elected; it has not promised yet", q.Primary)
@@ -262,7 +263,7 @@ func describeMissingPromises(w World, q cluster.AckQuorum, promised []cluster.No
 		fmt.Fprintf(&b, "%s (%s)", m, state)
 	}
 
-	if lost := w.rebootedAckers(q); len(lost) > 0 {
+	if lost := w.rebootedAckMembers(q); len(lost) > 0 {
 		fmt.Fprintf(&b, "; %s restarted and may have lost their relay logs, so %s must promise too", formatNames(lost), q.Primary)
 	}
 	return b.String()

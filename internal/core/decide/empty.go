@@ -14,7 +14,7 @@ func (w World) nodesWithData() []cluster.NodeName {
 }
 
 // clusterHasData reports whether promoting an empty server would lose data. For a dead node, its
-// last fact is used.
+// last published state is used.
 func (w World) clusterHasData() bool { return len(w.nodesWithData()) > 0 }
 
 // cloneEmptyServer starts an automatic reclone of an empty server, which has no data to lose. It

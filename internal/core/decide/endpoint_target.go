@@ -4,7 +4,8 @@ import "github.com/baton-db/baton/internal/core/cluster"
 
 // LocalEndpointTarget returns the primary to which a node points its host-local endpoints, such as
 // a proxy's configuration file. It returns "" if they should stay unchanged. The target is the
-// record's primary, from the moment when it accepts clients until there is another primary.
+// primary in the cluster record, from the moment when it accepts clients until there is another
+// primary.
 //
 // A node that may not have the newest record changes nothing. Its clients keep their old target,
 // which refuses them if it is no longer primary.
@@ -19,16 +20,16 @@ func LocalEndpointTarget(w World) cluster.NodeName {
 	return r.Primary
 }
 
-// PrimaryAnnouncement is a new primary's direct message to the other nodes that its gate accepts
-// clients. It bypasses the store, so it arrives before the fact, and it stays valid for the whole
-// epoch. It only routes clients and affects no decision: a node that may not serve refuses clients
-// anyway.
+// PrimaryAnnouncement is a new primary's direct message to the other nodes that its firewall gate
+// accepts clients. It bypasses the store, so it arrives before the primary's published state, and
+// it stays valid for the whole epoch. It only routes clients and affects no decision: a node that
+// may not serve refuses clients anyway.
 type PrimaryAnnouncement struct {
 	Primary cluster.NodeName
 	Epoch   cluster.Epoch
 }
 
-// Matches reports whether the announcement is from the record's primary and epoch.
+// Matches reports whether the announcement names the same primary and epoch as the cluster record.
 func (w PrimaryAnnouncement) Matches(r cluster.Record) bool {
 	return w.Primary != "" && w.Primary == r.Primary && w.Epoch == r.Epoch
 }

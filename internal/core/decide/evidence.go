@@ -8,10 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// missingOnPrimary returns the errant transactions of n that the primary once had, because it wrote
-// them or was elected with them. They show that the primary's GTID history has changed. The primary
-// may still have their rows, so they are not evidence that the data of n is unwanted.
-func (w World) missingOnPrimary(n cluster.NodeName) gtid.Set {
+// transactionsLostByPrimary returns the errant transactions of n that the primary once had, because
+// it wrote them or was elected with them. They show that the primary's GTID history has changed.
+// The primary may still have their rows, so they are not evidence that the data of n is unwanted.
+func (w World) transactionsLostByPrimary(n cluster.NodeName) gtid.Set {
 	primary, errant := cmp.Or(w.Record.Primary, w.Record.Previous), w.fact(n).Errant
 	if primary == n {
 		return gtid.Set{}
@@ -24,8 +24,9 @@ func (w World) missingOnPrimary(n cluster.NodeName) gtid.Set {
 	return missing
 }
 
-// originatedErrant reports whether every errant transaction of n was written on n itself.
-func (w World) originatedErrant(n cluster.NodeName) bool {
+// wroteAllErrantTransactions reports whether every errant transaction of node n was written on n
+// itself.
+func (w World) wroteAllErrantTransactions(n cluster.NodeName) bool {
 	f := w.fact(n)
 	return f.Errant.OfServer(f.Server.ID).Equal(f.Errant) && w.DescribeDuplicateServerID(n) == ""
 }
@@ -40,9 +41,9 @@ func (w World) unauditedWrites(n cluster.NodeName) gtid.Set {
 	return f.Server.Executed.OfServer(f.Server.ID).Subtract(w.fact(w.Record.Primary).Server.Executed).Subtract(f.Errant)
 }
 
-// whyLogsMissing returns why the primary's binary log cannot bring n up to date, or "" if it may be
-// able to. Nodes with errant transactions are handled by the rejoin policy instead.
-func (w World) whyLogsMissing(n cluster.NodeName, now cluster.Instant) string {
+// whyBinlogInsufficient returns why the primary's binary log cannot bring n up to date, or "" if it
+// may be able to. Nodes with errant transactions are handled by the rejoin policy instead.
+func (w World) whyBinlogInsufficient(n cluster.NodeName, now cluster.Instant) string {
 	r, f := w.Record, w.fact(n)
 	if n == r.Primary || !f.Errant.IsZero() {
 		return ""
@@ -62,7 +63,7 @@ func (w World) whyRecloneRequired(n cluster.NodeName) string {
 	if hold := w.Record.HistoryHoldReason(n, w.fact(n).Server); hold != "" {
 		return hold
 	}
-	if missing := w.missingOnPrimary(n); !missing.IsZero() {
+	if missing := w.transactionsLostByPrimary(n); !missing.IsZero() {
 		return fmt.Sprintf("the primary once had %s and no longer lists it: its GTID history has changed", missing)
 	}
 	return ""

@@ -24,7 +24,7 @@ func rejoinPolicyIs(m cluster.RejoinMethod) worldOption {
 	return func(w *World) { w.Settings.Rejoin = cluster.RejoinPolicy{Acknowledged: m, Unacknowledged: m} }
 }
 
-func TestAutomaticRejoin_NeedsEvidence(t *testing.T) {
+func TestAutomaticRejoin_SkippedIfDataMayBeNeeded(t *testing.T) {
 	otherDiverged := errantOn("db2", "0-2-101..101", cluster.ErrantSummary{})
 	otherHeld := editRecord(func(r *cluster.Record) { r.HeldNodes = []cluster.NodeName{"db2"} })
 	elected := editRecord(func(r *cluster.Record) { r.Required = mustParseGTID("0-3-40") })
@@ -71,7 +71,7 @@ func TestPlanRejoin_PrimaryLostItsOwnTransactions(t *testing.T) {
 	}
 }
 
-func TestPlanRejoin_AuditIsBehindTheServer(t *testing.T) {
+func TestPlanRejoin_RefusesRewindAfterUnauditedWrites(t *testing.T) {
 	w := newWorld(errantOn("db3", "0-3-101", cluster.ErrantSummary{}), editFact("db3", func(f *cluster.Fact) {
 		f.Server.Executed = mustParseGTID("0-1-100,0-3-105")
 		f.ErrantReport.Undoable, f.ErrantReport.UndoObstacle = false, "0-3-102 came after the first of them"

@@ -13,19 +13,20 @@ import (
 // Explanation describes what Baton would do if the agents in observe mode were active. It is only
 // for display and must never be written to the store.
 type Explanation struct {
-	// Bootstrap is the first record that active agents would write, or the reason why they would
-	// not. It is nil if a record exists.
+	// Bootstrap is the first cluster record that active agents would write, or the reason why they
+	// would not. It is nil if a record exists.
 	Bootstrap *Outcome
-	// RecordInferred is true if there is no record, and one was inferred from the servers'
+	// RecordInferred is true if there is no cluster record, and one was inferred from the servers'
 	// read_only settings and replication topology.
 	RecordInferred bool
-	// World is the input from which Current was decided. If it has no record, none could be
+	// World is the input of the decision in Current. If it has no cluster record, none could be
 	// inferred from the servers.
 	World World
 	// Current is the decision that would be made now.
 	Current Outcome
-	// Election is the result of the election that Current would start, after the old primary is
-	// fenced and every live node has promised. It is nil if Current starts no election.
+	// Election is the result of the election that the current decision would start, after the old
+	// primary is fenced and every live node has voted. It is nil if the decision starts no
+	// election.
 	Election *Outcome
 	// IfPrimaryLost is the result of the election if the primary were lost now. It is nil if there
 	// is no primary.
@@ -38,7 +39,7 @@ func Explain(w World, now cluster.Instant) Explanation {
 	w.Requests = nil
 	var e Explanation
 	if w.RecordRev == 0 || !w.hasActiveDataNode(now) {
-		w = w.withAllActive(now)
+		w = w.withAllAgentsActive(now)
 	}
 	if w.RecordRev == 0 && !w.StoreUnavailable {
 		first := bootstrap(w, now)
@@ -74,9 +75,9 @@ func (w World) hasActiveDataNode(now cluster.Instant) bool {
 	})
 }
 
-// withAllActive returns a copy of w in which every agent is in active mode, and every live agent
-// has just published its fact.
-func (w World) withAllActive(now cluster.Instant) World {
+// withAllAgentsActive returns a copy of w in which every agent is in active mode, and every live
+// agent has just published its state.
+func (w World) withAllAgentsActive(now cluster.Instant) World {
 	return w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
 		s.Value.Mode = cluster.ModeActive
 		if w.isFactFresh(n, now, w.maxFactAge()) {
@@ -95,9 +96,9 @@ func (w World) withFacts(edit func(cluster.NodeName, *Observed[cluster.Fact])) W
 	return w
 }
 
-// withInferredRecord returns a copy of w with a steady record inferred from the servers' state. The
-// server that the others replicate from is the primary, and its replicas form the ack set. It
-// returns false if no primary can be inferred.
+// withInferredRecord returns a copy of w with a steady cluster record inferred from the servers'
+// state. The server that the others replicate from is the primary, and its replicas form the ack
+// set. It returns false if no primary can be inferred.
 func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
 	p, ok := w.inferPrimary()
 	if srv := w.fact(p).Server; !ok || srv.State == cluster.ServerUp && srv.ReadOnly {
@@ -105,7 +106,7 @@ func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
 	}
 	q := cluster.AckQuorum{Epoch: 1, Primary: p}
 	for _, n := range w.Settings.DataNodes() {
-		if n != p && w.Settings.Durability == cluster.Lossless && w.sourceOf(n) == p && w.isAlive(n, now) {
+		if n != p && w.Settings.Durability == cluster.Lossless && w.replicationSourceOf(n) == p && w.isAlive(n, now) {
 			q.Members, q.K = append(q.Members, n), w.Settings.Acks
 		}
 	}
@@ -121,7 +122,7 @@ func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
 		case cluster.ServerUp, cluster.ServerHung:
 			s.Value.ServingEpoch, s.Value.MarkerAckedEpoch, s.Value.EndpointsEpoch = 1, 1, 1
 		case cluster.ServerStopped, cluster.ServerExiting:
-			s.Value.FencedEpoch = 1 // its agent would resign immediately (package reconcile)
+			s.Value.FencedEpoch = 1 // an active agent would resign immediately (see package reconcile)
 		}
 	})
 
@@ -142,7 +143,7 @@ func (w World) inferPrimary() (cluster.NodeName, bool) {
 	}
 	var roots []cluster.NodeName
 	for _, n := range data {
-		s := w.sourceOf(n)
+		s := w.replicationSourceOf(n)
 		root := w.fact(s).Server.Replica
 		if _, known := w.Facts[s]; known && root.Source == "" && root.Foreign == "" && !slices.Contains(roots, s) {
 			roots = append(roots, s)
@@ -155,8 +156,8 @@ func (w World) inferPrimary() (cluster.NodeName, bool) {
 	return roots[0], true
 }
 
-// maxElectionWait returns a duration longer than any wait for further promises or for a requested
-// candidate.
+// maxElectionWait returns a duration longer than any time that an election waits for more votes or
+// for a requested candidate.
 func (w World) maxElectionWait() time.Duration {
 	return w.Settings.PromiseWait + w.Settings.PromoteStallTimeout
 }
@@ -175,12 +176,12 @@ func (w World) simulatePrimaryLoss(now cluster.Instant) *Outcome {
 	return o.survivors.simulateFailover(now, false)
 }
 
-// simulateElection returns the result of an election in which every live, active node promises.
+// simulateElection returns the result of an election in which every live, active node votes.
 func (w World) simulateElection(next cluster.Record, now cluster.Instant) *Outcome {
 	w.Record, w.PhaseStartedAt = next, now.Add(-w.maxElectionWait())
 	w.Record.Phase = cluster.PhaseElecting
 	w.RecordRev++
-	w = w.restrictToHistory(now)
+	w = w.restrictToOneGTIDHistory(now)
 	w = w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
 		if !w.isAlive(n, now) || w.isObserveOnly(n) || s.Value.HoldReason != "" {
 			return

@@ -125,7 +125,7 @@ func promotedNode(o *Outcome) cluster.NodeName {
 }
 
 // An active node with the same input must not use the record that Explain inferred.
-func TestExplain_DoesNotModifyWorld(t *testing.T) {
+func TestExplain_DoesNotModifyItsInput(t *testing.T) {
 	w := newObservedWorld(withServerStopped("db1"))
 	Explain(w, testNow)
 	if out := Next(w, testNow); out.Next != nil {

@@ -15,8 +15,8 @@ type primaryFailure struct {
 	// cannotServe is true if the primary certainly cannot serve any more, so no fencing phase is
 	// needed.
 	cannotServe bool
-	// fenced is true if the primary's agent has reported that it is fenced, which releases the
-	// voters' grants.
+	// fenced is true if the primary's agent has reported that it is fenced, so the voters can end
+	// its lease early.
 	fenced bool
 	// notAtFault is true if the primary did not cause the failure, so it may be elected again
 	// immediately.
@@ -111,9 +111,10 @@ func (w World) describeLeaseExpiry(n cluster.NodeName, now cluster.Instant) stri
 	return fmt.Sprintf("%s has not renewed its lease for %s", n, now.Sub(w.Lease.SeenAt).Round(time.Millisecond))
 }
 
-// isFactNewerThanLease reports whether n's fact was written after n's latest lease renewal, by the
-// same agent. A fact can be delayed: the fact of a killed agent may arrive after the next agent has
-// taken the lease. Only the agent that renewed last knows the current state of the lease.
+// isFactNewerThanLease reports whether node n published its state after its latest lease renewal,
+// from the same agent process. A write can be delayed: the state of a killed agent may arrive after
+// the next agent has taken the lease. Only the agent that renewed last knows the current state of
+// the lease.
 func (w World) isFactNewerThanLease(n cluster.NodeName) bool {
 	l := w.Lease
 	return w.Facts[n].Rev > l.Rev && (l.Holder != n || l.Agent == "" || l.Agent == w.fact(n).Agent)
@@ -252,7 +253,7 @@ func timesInLastHour(times []int64, wall int64) []int64 {
 	return slices.DeleteFunc(dropFutureTimes(times, wall), func(t int64) bool { return wall-t >= 3600 })
 }
 
-// endEpoch returns the outcome that ends the epoch and removes the primary from the record.
+// endEpoch returns the outcome that ends the epoch and removes the primary from the cluster record.
 func endEpoch(w World, f primaryFailure) Outcome {
 	r := w.Record
 	next := r
@@ -265,7 +266,7 @@ func endEpoch(w World, f primaryFailure) Outcome {
 	next.Planned, next.Request, next.Force, next.Joining = false, "", false, ""
 	if n := len(r.Quorums); r.Phase == cluster.PhasePromoting && n > 1 &&
 		r.Quorums[n-1].Epoch == r.Epoch && w.Lease.Epoch != r.Epoch {
-		// The candidate never took the lease, which the guard on this swap ensures. So it never
+		// The candidate never took the lease; the compare-and-swap fails if it did. So it never
 		// served, and nothing was acknowledged in its epoch.
 		next.Quorums = slices.Clone(r.Quorums[:n-1])
 	}
@@ -282,11 +283,12 @@ func endEpoch(w World, f primaryFailure) Outcome {
 	return replaceRecord(next, f.why, f.detail).withLeaseGuard(w)
 }
 
-// isFailoverUnfinished reports whether the record's primary is the winner of an election that has
-// not taken the lease yet. Replacing it continues the same failover, which the limits count once.
+// isFailoverUnfinished reports whether the primary in the cluster record has won an election but
+// has not taken the lease yet. Replacing it continues the same failover, which the failover limits
+// count once.
 func (w World) isFailoverUnfinished() bool {
 	r := w.Record
-	elected := !r.Planned && (r.Previous != r.Primary || len(r.Failed) > 0) // otherwise a switchover, or its rollback
+	elected := !r.Planned && (r.Previous != r.Primary || len(r.Failed) > 0) // false for a switchover and for its rollback
 	return r.Phase == cluster.PhasePromoting && elected && w.Lease.Epoch != r.Epoch
 }
 
@@ -301,16 +303,17 @@ func isServerUnreachable(v cluster.NodeView) bool {
 	return v.Server.State == cluster.HealthDown || v.Port.State == cluster.HealthDown
 }
 
-// isPathBlocked reports whether a gate may block traffic between n and p. Either n has promised in
-// this epoch and blocks the path until it replicates from p, or p has cut off n. In both cases, n's
-// health checks of p are not evidence.
+// isPathBlocked reports whether a firewall gate may block traffic between node n and primary p.
+// Either n has given an election promise in this epoch and blocks the path until it replicates from
+// p, or p blocks replication to n. In both cases, n's health checks of p are not evidence.
 func (w World) isPathBlocked(n, p cluster.NodeName) bool {
 	f := w.fact(n)
 	return w.fact(p).BlocksReplicationTo(n) ||
 		f.Promise != nil && f.Promise.Epoch == w.Record.Epoch && f.Server.Replica.Source != p
 }
 
-// observersReporting returns the other nodes whose recent view of p satisfies the predicate.
+// observersReporting returns the other nodes whose recent health checks of node p satisfy the
+// predicate.
 func (w World) observersReporting(p cluster.NodeName, now cluster.Instant, matches func(cluster.NodeView) bool) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range w.Settings.Nodes {

@@ -10,14 +10,15 @@ import (
 )
 
 // forceWithoutVoters continues a forced failover on a node that reaches an external store but no
-// majority of the voters. Votes can then neither end the old lease nor grant a new one.
+// majority of the lease voters. Votes can then neither end the old lease nor grant a new one.
 //
 // The old primary stops within Lease.IsolationLimit unless the store or every voter confirms its
 // lease. Neither has done so since this node, a voter, saw the epoch end. After that time, the
-// store keeps the lease. applies is false in any other situation. See docs/dev/safety.md, rule 5.
+// lease is kept in the store. applies is false in any other situation. See docs/dev/safety.md, rule
+// 5.
 func forceWithoutVoters(w World, now cluster.Instant) (o Outcome, applies bool) {
 	r := w.Record
-	unreachable := slices.DeleteFunc(w.UnlinkedPeers(w.Self), func(n cluster.NodeName) bool { return !slices.Contains(r.Voters, n) })
+	unreachable := slices.DeleteFunc(w.UnreachablePeers(w.Self), func(n cluster.NodeName) bool { return !slices.Contains(r.Voters, n) })
 	if !r.Force || !w.ExternalStore || w.Lease.Rev == 0 || !slices.Contains(r.Voters, w.Self) || len(unreachable) < lease.ExpiryQuorum(r.Voters) {
 		return Outcome{}, false
 	}

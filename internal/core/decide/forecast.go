@@ -29,12 +29,12 @@ type FailoverForecast struct {
 	// force would not help.
 	ForcedWinner cluster.NodeName
 
-	// Promised are the nodes that would promise.
+	// Promised are the nodes that would vote in the election.
 	Promised []cluster.NodeName
 	// Unreplicated holds the transactions that the primary has executed and the winner, or the
-	// forced winner, would lack, according to the newest facts.
+	// forced winner, would lack, according to the newest published states.
 	Unreplicated gtid.Set
-	// ProvenLossless is true if the promises would cover every acknowledged write.
+	// ProvenLossless is true if the voting nodes would have every acknowledged write.
 	ProvenLossless bool
 	// ToApply is how many transactions the winner would have to apply.
 	ToApply uint64
@@ -42,8 +42,8 @@ type FailoverForecast struct {
 	// if the election is blocked already.
 	CriticalNodes []cluster.NodeName
 
-	survivors survivingCluster
-	next      cluster.Record // the record with which the winner would start
+	survivors  survivingCluster
+	nextRecord cluster.Record // the cluster record with which the winner would start
 }
 
 // ForecastFailover simulates the loss of the primary's host. It returns false if there is no
@@ -98,7 +98,7 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 		o.ForcedWinner = winner
 		return o, true
 	}
-	o.Choice, o.next = *out.Choice, *out.Next
+	o.Choice, o.nextRecord = *out.Choice, *out.Next
 	o.ProvenLossless = len(w.lossRisks(winner)) == 0
 	for _, n := range s.deciding {
 		if rest := w.withoutHosts(now, p, n); len(rest.missingQuorums) > 0 || rest.simulateFailover(now, false).Next == nil {

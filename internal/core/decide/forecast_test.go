@@ -33,7 +33,7 @@ func summarizeForecast(o FailoverForecast) forecastSummary {
 	return t
 }
 
-func TestForecastFailover(t *testing.T) {
+func TestForecastFailover_PredictsWinnerAndDataLoss(t *testing.T) {
 	type passed = map[cluster.NodeName]cluster.Reason
 	both := []cluster.NodeName{"db2", "db3"}
 	async := editRecord(func(r *cluster.Record) { r.Quorums = []cluster.AckQuorum{{Epoch: 5, Primary: "db1"}} })
@@ -88,7 +88,7 @@ func TestForecastFailover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			before := newWorld()
-			tt.world.ExternalStore = true // elections only: TestAssessReadiness covers the store's quorum
+			tt.world.ExternalStore = true // elections only: TestAssessReadiness_ReportsFailoverRisksAndObstacles covers the store's quorum
 			o, ok := ForecastFailover(tt.world, testNow)
 			if !ok {
 				t.Fatal("got no forecast although there is a primary")

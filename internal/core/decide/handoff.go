@@ -26,7 +26,7 @@ func decideHandoff(w World, now cluster.Instant) Outcome {
 		return rollBackHandoff(w, cluster.HandoffAborted, fmt.Sprintf(
 			"the agent of %s has changed to observe mode (mode: observe)", r.Candidate))
 	}
-	drained := p.FinalPosition != nil && p.FinalPosition.Epoch == r.Epoch // clients are blocked
+	drained := p.FinalPosition != nil && p.FinalPosition.Epoch == r.Epoch // the old primary has stopped writes, so clients are blocked
 	if drained && c.Server.State == cluster.ServerUp &&
 		c.Server.Executed.Contains(p.FinalPosition.At) {
 		return completeHandoff(w, *p.FinalPosition, now)
@@ -54,10 +54,10 @@ func (w World) lastProgressAt(a, b cluster.NodeName) cluster.Instant {
 	return max(w.Facts[a].ProgressAt, w.Facts[b].ProgressAt, w.PhaseStartedAt, w.StoreRecoveredAt)
 }
 
-// describeHandoff describes the progress of a handoff for the operator.
+// describeHandoff describes the progress of a switchover for the operator.
 func describeHandoff(p, c cluster.Fact, r cluster.Record) string {
 	if p.FinalPosition == nil || p.FinalPosition.Epoch != r.Epoch {
-		progress, _, _ := strings.Cut(p.Progress, "|") // without the position
+		progress, _, _ := strings.Cut(p.Progress, "|") // drop the GTID position after the separator
 		return fmt.Sprintf("%s is still draining: %s", r.Primary, progress)
 	}
 	return fmt.Sprintf("%s drained; %s still has to apply %s", r.Primary, r.Candidate,
@@ -105,15 +105,15 @@ func rollBackHandoff(w World, why cluster.Reason, detail string) Outcome {
 	next.Source = ""
 	next.Quorums = appendAckQuorum(w, next.Epoch, r.Primary, r.CurrentAckQuorum().Members)
 	if q := r.CurrentAckQuorum(); q.Primary == r.Primary {
-		// Keep the incarnation from before the handoff. If the server has restarted meanwhile, it
-		// may have lost transactions, and its agent must detect that.
+		// Keep the identity of the server process from before the switchover. If the server has
+		// restarted meanwhile, it may have lost transactions, and its agent must detect that.
 		next.Quorums[len(next.Quorums)-1].PrimaryIncarnation = q.PrimaryIncarnation
 	}
 	return replaceRecord(next, why, detail).withLeaseGuard(w)
 }
 
-// appendAckQuorum returns the record's quorums with one added for a new epoch. Until the new marker
-// is acknowledged, an election must satisfy both the old and the new quorums.
+// appendAckQuorum returns the ack quorums of the cluster record, plus one for a new epoch. Until
+// the new epoch marker is acknowledged, an election must satisfy both the old and the new quorums.
 func appendAckQuorum(w World, epoch cluster.Epoch, primary cluster.NodeName, members []cluster.NodeName) []cluster.AckQuorum {
 	q := cluster.AckQuorum{Epoch: epoch, Primary: primary, PrimaryIncarnation: w.fact(primary).Server.Incarnation}
 	if w.Settings.Durability == cluster.Lossless {
@@ -125,7 +125,7 @@ func appendAckQuorum(w World, epoch cluster.Epoch, primary cluster.NodeName, mem
 	return append(slices.Clone(w.Record.Quorums), q)
 }
 
-// promoteWinner returns the record that starts the promotion of the election's winner.
+// promoteWinner returns the cluster record that starts the promotion of the election's winner.
 func promoteWinner(w World, choice candidate.Choice, now cluster.Instant) cluster.Record {
 	next := w.Record
 	next.Phase = cluster.PhasePromoting
@@ -142,11 +142,11 @@ func promoteWinner(w World, choice candidate.Choice, now cluster.Instant) cluste
 	return w.adoptOldHistory(w.endRejoinOfNewPrimary(next))
 }
 
-// initialAckSet returns the ack set of a new epoch: the nodes that have promised, and the live
-// members of the previous set. If the old primary's own promise decided the election, the members'
-// promises may not have arrived yet. Without them the new set would be empty, and only this primary
-// could be elected until they had joined again. A member that does not acknowledge times out and
-// leaves the set.
+// initialAckSet returns the ack set of a new epoch: the nodes that have given an election promise,
+// and the live members of the previous set. If the old primary's own promise decided the election,
+// the members' promises may not have arrived yet. Without them the new set would be empty, and only
+// this primary could be elected until they had joined again. A member that does not acknowledge
+// times out and leaves the set.
 //
 // If commits need an acknowledgement from another site, the set depends on the winner's site
 // instead of the previous set.
@@ -154,7 +154,7 @@ func (w World) initialAckSet(winner cluster.NodeName, now cluster.Instant) []clu
 	if w.Settings.RequiresRemoteAck() {
 		return w.Settings.SelectAckSet(winner, w.ackCandidates(winner, now))
 	}
-	promised, before := w.promisedNodes(), w.Record.CurrentAckQuorum().Members
+	promised, before := w.nodesWithPromise(), w.Record.CurrentAckQuorum().Members
 	var members []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)

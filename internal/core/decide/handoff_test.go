@@ -9,7 +9,7 @@ import (
 
 // A server that restarted during the handoff may have lost acknowledged writes. Package reconcile
 // detects that by comparing the incarnation in the record.
-func TestHandoff_RollbackKeepsPrimaryIncarnation(t *testing.T) {
+func TestSwitchover_RollbackStillDetectsPrimaryRestart(t *testing.T) {
 	w := newWorld(inPhase(cluster.PhaseHandoff, 11*time.Second),
 		editFact("db1", func(f *cluster.Fact) { f.Server.Incarnation = "restarted" }))
 	w.Record.Epoch, w.Record.Candidate, w.Lease.Epoch = 6, "db2", 6
@@ -22,7 +22,7 @@ func TestHandoff_RollbackKeepsPrimaryIncarnation(t *testing.T) {
 
 // A backup's lock or a long statement can stop the candidate's applier. Clients must not stay
 // blocked, because the primary is healthy.
-func TestHandoff_StalledCandidateIsRolledBack(t *testing.T) {
+func TestSwitchover_RolledBackIfCandidateStalls(t *testing.T) {
 	handing := func(stands time.Duration, changes ...worldOption) World {
 		w := newWorld(append([]worldOption{inPhase(cluster.PhaseHandoff, 3*time.Second)}, changes...)...)
 		w.Record.Epoch, w.Record.Candidate, w.Lease.Epoch = 6, "db2", 6

@@ -9,18 +9,19 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// trackHistory keeps Record.Reset up to date (docs/dev/safety.md, "A changed GTID history").
-func trackHistory(w World) Outcome {
-	if out := recordReset(w); out.Next != nil {
+// trackGTIDHistory updates the cluster record when the primary's GTID history changes or an
+// outdated node is repaired. See docs/dev/safety.md, "A changed GTID history".
+func trackGTIDHistory(w World) Outcome {
+	if out := recordHistoryReset(w); out.Next != nil {
 		return out
 	}
-	return releaseRepaired(w)
+	return clearRepairedNodes(w)
 }
 
-// recordReset adopts the primary's changed GTID history as the cluster's history. It marks all
-// other nodes as outdated and empties the ack set. An acknowledgement or promise from the old
-// history proves nothing about the new one, so only the primary's data may be elected.
-func recordReset(w World) Outcome {
+// recordHistoryReset adopts the primary's changed GTID history as the cluster's history. It marks
+// all other nodes as outdated and empties the ack set. An acknowledgement or election promise from
+// the old history proves nothing about the new one, so only the primary's data may be elected.
+func recordHistoryReset(w World) Outcome {
 	r, q := w.Record, w.Record.CurrentAckQuorum()
 	p := cmp.Or(r.Primary, q.Primary)
 	f := w.fact(p)
@@ -30,7 +31,7 @@ func recordReset(w World) Outcome {
 		return Outcome{}
 	}
 
-	next := withReset(w, r, cluster.HistoryReset{ID: change.ID, Node: p, What: change.What},
+	next := withHistoryReset(w, r, cluster.HistoryReset{ID: change.ID, Node: p, What: change.What},
 		func(n cluster.NodeName) bool { return n != p })
 	next.Required, next.Source, next.PrimaryOnly, next.EmptyBootstrapEpoch, next.Joining = gtid.Set{}, "", gtid.Set{}, 0, ""
 	next.Quorums = []cluster.AckQuorum{{Epoch: q.Epoch, Primary: p, K: q.K, PrimaryIncarnation: q.PrimaryIncarnation}}
@@ -42,9 +43,9 @@ func recordReset(w World) Outcome {
 	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.HistoryChanged, detail)
 }
 
-// withReset returns r with a new GTID history. It ends a rejoin in progress, which belongs to the
-// old history.
-func withReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated func(cluster.NodeName) bool) cluster.Record {
+// withHistoryReset returns r with a new GTID history. It ends a rejoin in progress, which belongs
+// to the old history.
+func withHistoryReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated func(cluster.NodeName) bool) cluster.Record {
 	reset.Outdated = slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return !outdated(n) })
 	slices.Sort(reset.Outdated)
 	r.Reset = &reset
@@ -55,9 +56,9 @@ func withReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated f
 	return r
 }
 
-// releaseRepaired removes repaired and deleted nodes from the list of outdated nodes, and ends the
-// reset when the list is empty.
-func releaseRepaired(w World) Outcome {
+// clearRepairedNodes removes repaired and deleted nodes from the list of nodes with an outdated
+// GTID history. When the list is empty, it clears Record.Reset.
+func clearRepairedNodes(w World) Outcome {
 	r := w.Record
 	if r.Reset == nil || r.Phase != cluster.PhaseSteady {
 		return Outcome{}
@@ -73,7 +74,8 @@ func releaseRepaired(w World) Outcome {
 	detail := fmt.Sprintf("nodes that still have the old GTID history: %s", formatNames(reset.Outdated))
 	switch {
 	case len(reset.Outdated) < len(r.Reset.Outdated):
-		// An election since the reset may have required the primary's stray position.
+		// An election since the reset may have required a GTID position of the primary that no
+		// replica can receive.
 		next.Reset, next.Required = &reset, gtid.Set{}
 	case len(reset.Outdated) == 0 && r.Rejoin == nil && w.fact(reset.Node).Server.History.ID != reset.ID:
 		next.Reset, detail = nil, "all nodes have the primary's GTID history"
@@ -88,11 +90,11 @@ type historyClass int
 
 const (
 	currentHistory historyClass = iota
-	oldHistory                  // from before the primary's reset
-	brokenHistory               // reset on the node itself, or restored without a position
+	oldHistory                  // the GTID history from before the primary's reset
+	brokenHistory               // the node itself was reset, or restored without a GTID position
 )
 
-func (w World) historyOf(n cluster.NodeName) historyClass {
+func (w World) gtidHistoryOf(n cluster.NodeName) historyClass {
 	switch r := w.Record; {
 	case n != r.Primary && r.LacksHistoryChange(w.fact(n).Server.History):
 		return brokenHistory
@@ -104,10 +106,11 @@ func (w World) historyOf(n cluster.NodeName) historyClass {
 	return currentHistory
 }
 
-// restrictToHistory returns a copy of w in which only the nodes of one GTID history take part. The
-// other nodes are held and their promises are ignored, regardless of their last facts.
-func (w World) restrictToHistory(now cluster.Instant) World {
-	if !slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return w.historyOf(n) != currentHistory }) {
+// restrictToOneGTIDHistory returns a copy of w in which only the nodes of one GTID history take
+// part. The other nodes are on hold and their election promises are ignored, regardless of what
+// they last published.
+func (w World) restrictToOneGTIDHistory(now cluster.Instant) World {
+	if !slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return w.gtidHistoryOf(n) != currentHistory }) {
 		return w
 	}
 	elected := w.electedHistory(now)
@@ -115,7 +118,7 @@ func (w World) restrictToHistory(now cluster.Instant) World {
 		f := &s.Value
 		hold := w.Record.HistoryHoldReason(n, f.Server)
 		switch {
-		case w.historyOf(n) != elected:
+		case w.gtidHistoryOf(n) != elected:
 			f.HoldReason, f.Promise = cmp.Or(hold, "the operator chose a node with another GTID history"), nil
 		case f.HoldReason == hold:
 			f.HoldReason = ""
@@ -132,12 +135,12 @@ func (w World) electedHistory(now cluster.Instant) historyClass {
 		return currentHistory
 	}
 	if r.Candidate != "" {
-		return w.historyOf(r.Candidate)
+		return w.gtidHistoryOf(r.Candidate)
 	}
 	best := brokenHistory
 	for _, n := range w.Settings.DataNodes() {
 		if w.isAlive(n, now) && !w.isObserveOnly(n) && !w.fact(n).Server.Empty {
-			best = min(best, w.historyOf(n))
+			best = min(best, w.gtidHistoryOf(n))
 		}
 	}
 	return best
@@ -150,13 +153,14 @@ func (w World) adoptOldHistory(next cluster.Record) cluster.Record {
 	if !r.HasOutdatedHistory(next.Primary) {
 		return next
 	}
-	return withReset(w, next, cluster.HistoryReset{ID: fmt.Sprintf("forced-%d", next.Epoch), Node: next.Primary,
+	return withHistoryReset(w, next, cluster.HistoryReset{ID: fmt.Sprintf("forced-%d", next.Epoch), Node: next.Primary,
 		What: fmt.Sprintf("it was promoted by force with data from before the change on %s", r.Reset.Node)},
 		func(n cluster.NodeName) bool { return !r.HasOutdatedHistory(n) })
 }
 
-// planAsIs checks the operator's statement that a node's data and position are correct.
-func (w World) planAsIs(p *RejoinPlan) {
+// planRejoinAsIs checks a request for `baton rejoin --as-is`, with which the operator states that a
+// node's data and GTID position are correct.
+func (w World) planRejoinAsIs(p *RejoinPlan) {
 	s := w.fact(p.Node).Server
 	beyond := s.Transactions().Subtract(w.fact(w.Record.Primary).Server.Executed)
 	switch {

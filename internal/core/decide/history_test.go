@@ -22,7 +22,7 @@ func afterReset(w *World) {
 	editFact("db1", func(f *cluster.Fact) { f.Server.History = cluster.HistoryChange{} })(w)
 }
 
-func TestReset_IsRecordedInEveryPhase(t *testing.T) {
+func TestGTIDReset_IsRecordedInEveryPhase(t *testing.T) {
 	for name, c := range map[string]worldOption{
 		"steady":    editRecord(func(r *cluster.Record) { r.Required, r.EmptyBootstrapEpoch = mustParseGTID("0-1-90"), 5 }),
 		"paused":    editRecord(func(r *cluster.Record) { r.Paused = &cluster.Pause{} }),
@@ -50,7 +50,7 @@ func TestReset_IsRecordedInEveryPhase(t *testing.T) {
 	}
 }
 
-func TestReset_OfAReplicaHoldsOnlyThatReplica(t *testing.T) {
+func TestGTIDReset_OnReplicaPutsOnlyThatReplicaOnHold(t *testing.T) {
 	w := newWorld(withBinlogReset("db3", false), rejoinPolicyIs(cluster.RejoinReclone), withPurgedSource("db3"))
 	if out := Next(w, testNow); out.Next != nil {
 		t.Errorf("the record changes: %s", out.Detail)
@@ -58,12 +58,12 @@ func TestReset_OfAReplicaHoldsOnlyThatReplica(t *testing.T) {
 	if p := PlanRejoin(w, cluster.Request{Node: "db3"}, testNow); p.Method != cluster.RejoinReclone || p.Donor != "db2" || p.Cause == "" {
 		t.Errorf("the plan is %+v", p)
 	}
-	if _, ok := PreviewSwitchover(w.restrictToHistory(testNow), "db3", testNow); ok {
+	if _, ok := PreviewSwitchover(w.restrictToOneGTIDHistory(testNow), "db3", testNow); ok {
 		t.Error("db3 could be promoted")
 	}
 }
 
-func TestRestoredWithoutPosition_IsHeldAndKeepsItsData(t *testing.T) {
+func TestReplicaRestoredWithoutGTIDs_IsPutOnHold(t *testing.T) {
 	restored := editFact("db3", func(f *cluster.Fact) { f.Server.Executed, f.Server.Replica = mustParseGTID(""), cluster.ReplicaFact{} })
 	w := newWorld(restored, acknowledgedBy("db2"), rejoinPolicyIs(cluster.RejoinReclone))
 	if out := Next(w, testNow); out.Next != nil {
@@ -78,7 +78,7 @@ func TestRestoredWithoutPosition_IsHeldAndKeepsItsData(t *testing.T) {
 	}
 }
 
-func TestReset_Election(t *testing.T) {
+func TestGTIDReset_ElectionUsesOnlyOneHistory(t *testing.T) {
 	replicas := func(w *World) { withPromise("db2", "0-1-100")(w); withPromise("db3", "0-1-100")(w) }
 	restarted := func(w *World) {
 		editFact("db1", func(f *cluster.Fact) { f.Server.Incarnation, f.Server.ID, f.ServingEpoch = "again", 1, 0 })(w)
@@ -122,14 +122,14 @@ func TestReset_Election(t *testing.T) {
 	}
 }
 
-func TestReset_OutdatedReplicaDoesNotJoinTheAckSet(t *testing.T) {
+func TestGTIDReset_OutdatedReplicaDoesNotJoinAckSet(t *testing.T) {
 	// This simulates a replica with an older agent, which resumes replication by itself.
 	if out := Next(newWorld(afterReset, seenFrom("db1")), testNow); out.Next != nil {
 		t.Errorf("the record changes: %s", out.Detail)
 	}
 }
 
-func TestReset_PlanRejoin(t *testing.T) {
+func TestGTIDReset_RestrictsRejoinMethods(t *testing.T) {
 	wait := func(w *World) { w.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait }
 	positionSet := editFact("db3", func(f *cluster.Fact) {
 		f.Server.Executed, f.Server.Replica = mustParseGTID("0-1-3"), cluster.ReplicaFact{}
@@ -154,7 +154,7 @@ func TestReset_PlanRejoin(t *testing.T) {
 	}
 }
 
-func TestReset_NodeIsReleasedOnlyByASuccessfulRepair(t *testing.T) {
+func TestGTIDReset_NodeStaysOutdatedUntilRepaired(t *testing.T) {
 	for failed, outdated := range map[string]bool{"": false, "the copy broke off": true} {
 		r := Next(newWorld(afterReset, withRejoin("db3"),
 			editFact("db3", func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r0", Failed: failed} })), testNow).Next

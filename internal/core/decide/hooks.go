@@ -13,7 +13,7 @@ type HookState struct {
 }
 
 // SwitchoverAwaitingHooks returns the switchover request that waits only for its hooks, and the
-// record with which it would start.
+// cluster record with which it would start.
 func SwitchoverAwaitingHooks(w World, now cluster.Instant) (q cluster.Request, next cluster.Record, ok bool) {
 	if !w.Hooks.Configured || w.Self != w.Record.Primary || w.RecordRev == 0 || w.Record.Phase != cluster.PhaseSteady {
 		return q, next, false

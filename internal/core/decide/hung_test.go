@@ -7,7 +7,7 @@ import (
 )
 
 // The other nodes' health checks succeed, because reads do not need the binary log.
-func TestFailover_HungBinaryLog(t *testing.T) {
+func TestFailover_ReplacesPrimaryWithHungBinlog(t *testing.T) {
 	hung := editFact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
 	blocked := editFact("db1", func(f *cluster.Fact) { f.Server.CommitsBlocked = "commits wait" })
 	for name, tt := range map[string]struct {

@@ -10,7 +10,7 @@ import (
 
 // The test checks the ack set of a new epoch in which the old primary, which was not at fault, is
 // elected again on its own promise.
-func TestInitialAckSet_OldPrimaryReelected(t *testing.T) {
+func TestInitialAckSet_KeepsMembersIfPrimaryIsReelected(t *testing.T) {
 	blameless := editRecord(func(r *cluster.Record) { r.Failed = nil })
 	for name, tt := range map[string]struct {
 		world World

@@ -14,7 +14,7 @@ import (
 // type, and the zero value is ready to use.
 type JoinBackoff struct {
 	epoch    cluster.Epoch
-	joining  cluster.NodeName // Record.Joining at the last update
+	joining  cluster.NodeName // the replica that was joining the ack set at the last update
 	failures map[cluster.NodeName]int
 	retryAt  map[cluster.NodeName]cluster.Instant
 }
@@ -22,7 +22,7 @@ type JoinBackoff struct {
 // maxJoinBackoff is the maximum delay between two attempts of a replica to join the ack set.
 const maxJoinBackoff = time.Minute
 
-// Update returns the state after observing the record at now.
+// Update returns the backoff state after observing the cluster record at now.
 func (j JoinBackoff) Update(w World, now cluster.Instant) JoinBackoff {
 	r := w.Record
 	if j.epoch != r.Epoch || w.Self != r.Primary {
@@ -46,7 +46,7 @@ func (j JoinBackoff) Update(w World, now cluster.Instant) JoinBackoff {
 	return j
 }
 
-// isBackingOff reports whether n must wait before its next attempt to join.
+// isBackingOff reports whether replica n must wait before its next attempt to join the ack set.
 func (j JoinBackoff) isBackingOff(n cluster.NodeName, now cluster.Instant) bool {
 	return now < j.retryAt[n]
 }

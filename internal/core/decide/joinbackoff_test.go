@@ -9,7 +9,7 @@ import (
 )
 
 // A replica may report that it is healthy although its acknowledgements do not arrive.
-func TestTrackMissingAcks_DropsStalledJoiner(t *testing.T) {
+func TestTrackMissingAcks_DropsStalledJoiningReplica(t *testing.T) {
 	stuck := editFact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck = true })
 	joining := editRecord(func(r *cluster.Record) { r.Quorums[0].Members, r.Joining = nil, "db2" })
 	for name, tt := range map[string]struct {
@@ -88,7 +88,7 @@ func TestTrackMissingAcks_DownServerTimesOutAtOnce(t *testing.T) {
 }
 
 // A joining replica that blocks commits is dropped quickly, regardless of the timeout for members.
-func TestTrackMissingAcks_JoinerHasShorterTimeout(t *testing.T) {
+func TestTrackMissingAcks_JoiningReplicaHasShorterTimeout(t *testing.T) {
 	w := newWorld(seenFrom("db1"), editRecord(func(r *cluster.Record) { r.Quorums[0].Members, r.Joining = nil, "db2" }),
 		editFact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck = true }),
 		func(w *World) { w.Settings.AckLeaveTimeout = time.Minute })
@@ -100,7 +100,7 @@ func TestTrackMissingAcks_JoinerHasShorterTimeout(t *testing.T) {
 }
 
 // Commits wait on the primary, but it sends nothing to a replica that is connected.
-func TestTrackMissingAcks_DetectsStalledStream(t *testing.T) {
+func TestTrackMissingAcks_DetectsStalledReplication(t *testing.T) {
 	stuck := editFact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck = true })
 	deaf := editFact("db2", func(f *cluster.Fact) { f.Server.Replica.Receiving = false })
 	if silent := TrackMissingAcks(nil, newWorld(seenFrom("db1"), stuck, deaf), testNow); silent["db2"] == 0 || silent["db3"] != 0 {

@@ -16,7 +16,7 @@ func inMaintenance(nodes ...cluster.NodeName) worldOption {
 	})
 }
 
-func TestMaintenance_Requests(t *testing.T) {
+func TestMaintenance_RequestsAreAppliedOrRefused(t *testing.T) {
 	on := func(n cluster.NodeName) worldOption {
 		return withRequest(cluster.Request{Kind: cluster.RequestMaintenance, Node: n, Why: "new disk", At: "now", Epoch: 3})
 	}
@@ -61,7 +61,7 @@ func TestMaintenance_Requests(t *testing.T) {
 			if tt.refused {
 				return
 			}
-			if diff := cmp.Diff(tt.want, names(out.Next)); diff != "" || len(out.Done) != 1 ||
+			if diff := cmp.Diff(tt.want, names(out.Next)); diff != "" || len(out.DoneRequests) != 1 ||
 				out.Next.Epoch != tt.world.Record.Epoch {
 				t.Errorf("(-want +got):\n%s%+v", diff, out)
 			}

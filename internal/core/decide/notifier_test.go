@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestNotifyingNode(t *testing.T) {
+func TestNotifyingNode_IsLeaseHolderOrFirstLiveNode(t *testing.T) {
 	for name, tt := range map[string]struct {
 		world World
 		want  cluster.NodeName

@@ -8,7 +8,7 @@ import (
 
 // db2 and db3 acknowledged db1's writes from relay logs that were not synced, so a power loss may
 // have lost them.
-func TestElection_RebootedMemberPromiseIsInsufficient(t *testing.T) {
+func TestElection_VoteOfRebootedReplicaIsNotEnough(t *testing.T) {
 	boots := func(names ...cluster.NodeName) worldOption {
 		return editRecord(func(r *cluster.Record) {
 			r.Quorums[0].PrimaryIncarnation = "b1-db1"

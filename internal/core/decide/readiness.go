@@ -62,8 +62,8 @@ func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
 	return r
 }
 
-// lossRisks lists why acknowledged writes could be missing although an election has all the
-// promises that it needs. winner may be empty.
+// lossRisks lists why acknowledged writes could be missing although an election has all the votes
+// that it needs. winner may be empty.
 func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 	var all []cluster.ReadinessReason
 	q := w.Record.CurrentAckQuorum()
@@ -120,7 +120,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	if r := w.Record; r.Phase != cluster.PhaseSteady {
 		add(cluster.PrimaryChangeInProgress, "", "epoch %d is in phase %s", r.Epoch, r.Phase)
 	}
-	if differ := w.asSeenBy(winner).nodesWithIncompatibleRules(now); len(differ) > 0 {
+	if differ := w.asSeenByNode(winner).nodesWithIncompatibleRules(now); len(differ) > 0 {
 		add(cluster.ConfigDiffers, "", "%s has different settings than %s", formatNames(differ), winner)
 	}
 
@@ -131,8 +131,8 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	}
 	for _, n := range o.Promised {
 		all = append(all, w.conditionsOf(n, cluster.ClonedServer)...)
-		// The node's agent takes seconds to confirm errant transactions, and may hold the node
-		// during the election.
+		// The node's agent takes seconds to confirm errant transactions, and may put the node on
+		// hold during the election.
 		srv := w.fact(n).Server
 		own := srv.Executed.OfServer(srv.ID).Union(srv.Executed.OfUUID(srv.UUID))
 		if errant := own.Subtract(w.fact(o.Primary).Server.Executed); !errant.IsZero() {
@@ -143,7 +143,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	cutOff := o.survivors.observersReporting(winner, now, isServerUnreachable)
 	for _, n := range o.survivors.deciding {
 		missing := slices.DeleteFunc(slices.Clone(o.survivors.deciding), func(m cluster.NodeName) bool {
-			return !(len(w.Record.Voters) > 0 && slices.Contains(w.UnlinkedPeers(n), m) ||
+			return !(len(w.Record.Voters) > 0 && slices.Contains(w.UnreachablePeers(n), m) ||
 				!w.ExternalStore && w.cannotReachMember(n, m) ||
 				m == winner && slices.Contains(cutOff, n) && w.isAlive(n, now))
 		})
@@ -152,7 +152,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 		}
 	}
 
-	q := o.next.CurrentAckQuorum()
+	q := o.nextRecord.CurrentAckQuorum()
 	if len(q.Members) < q.K && (len(q.Members) > 0 || w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait) {
 		add(cluster.TooFewAckReplicas, "", "commits on %s would block: %d replicas would remain, and %d must acknowledge",
 			winner, len(q.Members), q.K)

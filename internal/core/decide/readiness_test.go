@@ -86,7 +86,7 @@ func summarizeReadiness(r cluster.Readiness) string {
 	return text
 }
 
-func TestAssessReadiness(t *testing.T) {
+func TestAssessReadiness_ReportsFailoverRisksAndObstacles(t *testing.T) {
 	paused := editRecord(func(r *cluster.Record) { r.Paused = &cluster.Pause{By: "ann"} })
 	observing := func(f *cluster.Fact) { f.Mode = cluster.ModeObserve }
 	otherConfig := func(f *cluster.Fact) { f.ConfigHash = "c2" }
@@ -130,7 +130,7 @@ func TestAssessReadiness(t *testing.T) {
 		"external store with a member on the primary's host and one down": {[]worldOption{withExternalStore("db1", "e2", "e3"),
 			cannotReachMembers("db2", "e3"), cannotReachMembers("db3", "e3")}, "not-possible, no-store-quorum"},
 		"a member of the ack set has lost the external store": {[]worldOption{withExternalStore(),
-			func(w *World) { w.WithoutStore = nodeNames{"db3"} }}, "not-possible lossy, awaiting-promises"},
+			func(w *World) { w.NodesWithoutStore = nodeNames{"db3"} }}, "not-possible lossy, awaiting-promises"},
 		"external store, voters without a majority": {[]worldOption{withExternalStore(), leaseKeptByNodes, db3Down},
 			"not-possible, no-lease-quorum"},
 		"replicas reach only the primary's agent": {[]worldOption{leaseKeptByNodes, linkedTo("db2", "db1"), linkedTo("db3", "db1")},
@@ -218,7 +218,7 @@ func TestAssessReadiness(t *testing.T) {
 				if w.Facts[n].AgeUnknown {
 					continue // it is down
 				}
-				if diff := cmp.Diff(got, AssessReadiness(w.asSeenBy(n), testNow)); diff != "" {
+				if diff := cmp.Diff(got, AssessReadiness(w.asSeenByNode(n), testNow)); diff != "" {
 					t.Errorf("%s has another verdict (-db2 +%s):\n%s", n, n, diff)
 				}
 			}
@@ -226,14 +226,14 @@ func TestAssessReadiness(t *testing.T) {
 	}
 }
 
-func TestExplain_ObserverForecastCountsQuorum(t *testing.T) {
+func TestExplain_ChecksStoreQuorumInObserveMode(t *testing.T) {
 	got := Explain(newWorld(withStaleFact("db3"), withAckSet("db2")), testNow).IfPrimaryLost
 	if got == nil || got.Next != nil || got.Why != cluster.NoStoreQuorum {
 		t.Errorf("with one of three hosts down the forecast is %+v", got)
 	}
 }
 
-func TestPreviewFailover(t *testing.T) {
+func TestPreviewFailover_PredictsRequestedFailover(t *testing.T) {
 	paused := editRecord(func(r *cluster.Record) { r.Paused = &cluster.Pause{By: "ann"} })
 	blocked := []worldOption{withExternalStore(), electingAfterDb1, inPhase(cluster.PhaseElecting, time.Minute), withStaleFact("db1"), withStaleFact("db3")}
 	type result struct {

@@ -15,7 +15,8 @@ func (w World) DescribeExcessiveLag(n cluster.NodeName) string {
 	srv := w.fact(n).Server
 	left, b := srv.Replica.Received.CountAhead(srv.Executed), srv.Replica.Backlog
 	takes, known := srv.ApplyTime(srv.Replica.Received)
-	// A rate that was measured just after a lock is far too low, and the catch-up measures anyway.
+	// An apply rate that was measured just after a lock wait is far too low. Assume at least the
+	// default rate; the catch-up measures the real rate later.
 	assumed := time.Duration(min(left/cluster.AssumedTransactionRate, 1e9)) * time.Second
 	takes = min(takes, assumed)
 	limit, key := w.Settings.CatchUpLimit(), "timing.catch_up"

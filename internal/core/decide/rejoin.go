@@ -27,8 +27,8 @@ type RejoinPlan struct {
 
 // PlanRejoin evaluates a rejoin request without starting it.
 func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
-	w = w.restrictToHistory(now)
-	p := RejoinPlan{Node: q.Node, Method: q.Method, Cause: cmp.Or(w.whyRecloneRequired(q.Node), w.whyLogsMissing(q.Node, now))}
+	w = w.restrictToOneGTIDHistory(now)
+	p := RejoinPlan{Node: q.Node, Method: q.Method, Cause: cmp.Or(w.whyRecloneRequired(q.Node), w.whyBinlogInsufficient(q.Node, now))}
 	if p.Refused = w.whyRejoinRefused(q, now); p.Refused != "" {
 		return p
 	}
@@ -52,7 +52,7 @@ func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("it has %s", f.ErrantReport))
 		}
 	case cluster.RejoinAsIs:
-		w.planAsIs(&p)
+		w.planRejoinAsIs(&p)
 	case cluster.RejoinReclone:
 		w.planReclone(q, now, &p)
 	default:
@@ -73,7 +73,7 @@ func (w World) whyRejoinRefused(q cluster.Request, now cluster.Instant) string {
 	case q.Node == r.Primary:
 		return fmt.Sprintf("%s is the primary and cannot rejoin: move the primary role first (baton switchover)", q.Node)
 	case q.Method == cluster.RejoinHold:
-		return "" // a node can always be held
+		return "" // a node can always be put on hold
 	case r.Phase == cluster.PhaseElecting && !toElect:
 		return fmt.Sprintf("a primary is being elected (epoch %d): wait for it to end. If no node can take over, baton rejoin NODE --rewind makes a held server eligible, and baton failover --force decides the election", r.Epoch)
 	case r.Phase != cluster.PhaseSteady && !toElect:
@@ -152,7 +152,7 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 		}
 		q := cluster.Request{ID: fmt.Sprintf("policy-%d-%s", w.RecordRev, n), Kind: cluster.RequestRejoin, Node: n}
 		p, why := PlanRejoin(w, q, now), "according to the rejoin policy"
-		if p.Method == cluster.RejoinHold && w.isLastCandidateToRewind(n) {
+		if p.Method == cluster.RejoinHold && w.shouldRewindAsLastCandidate(n) {
 			q.Method = cluster.RejoinRewind
 			p, why = PlanRejoin(w, q, now), "because no other node could take over"
 		}
@@ -168,16 +168,16 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 	return Outcome{}
 }
 
-// isLastCandidateToRewind reports whether every possible candidate has diverged, and the errant
+// shouldRewindAsLastCandidate reports whether every possible candidate has diverged, and the errant
 // transactions of n are direct writes on a replica. Those are saved in a report, and rewinding them
 // lets the cluster survive the loss of its primary. Transactions that clients may have written
 // while n was primary are left for the operator to review.
-func (w World) isLastCandidateToRewind(n cluster.NodeName) bool {
+func (w World) shouldRewindAsLastCandidate(n cluster.NodeName) bool {
 	r := w.Record
 	node, _ := w.Settings.Node(n)
 	lossless := w.Settings.Durability == cluster.Lossless && r.ForcedEpoch == 0 && // no acknowledged client write was left on an old primary
 		!w.fact(n).ErrantReport.ForeignAcks
-	return lossless && !node.NeverPromote && n != r.Previous && w.originatedErrant(n) && !slices.ContainsFunc(w.Settings.Nodes, func(o cluster.Node) bool {
+	return lossless && !node.NeverPromote && n != r.Previous && w.wroteAllErrantTransactions(n) && !slices.ContainsFunc(w.Settings.Nodes, func(o cluster.Node) bool {
 		return o.Role == cluster.DataRole && !o.NeverPromote && o.Name != n && o.Name != r.Primary &&
 			w.fact(o.Name).Errant.IsZero() && w.fact(o.Name).HoldReason == ""
 	})
@@ -213,7 +213,7 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 		return
 	}
 	if w.Settings.Durability == cluster.Lossless && slices.Contains(acks, q.Node) &&
-		len(acks) == 1 && !w.hasLocalSubstitute(q.Node, now) {
+		len(acks) == 1 && !w.hasLocalAckSubstitute(q.Node, now) {
 		if w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
 			p.Refused = fmt.Sprintf("%s is the only acknowledging replica, and commits wait for it (durability.alone: wait): restore another replica first", q.Node)
 			return
@@ -252,7 +252,7 @@ func (w World) chooseDonor(q cluster.Request, now cluster.Instant) (donor cluste
 		case w.isObserveOnly(n):
 			return "its agent only observes"
 		case f.HoldReason != "" || !f.Errant.IsZero():
-			return "it is held or has diverged"
+			return "it is on hold or has errant transactions"
 		}
 		return ""
 	}
@@ -332,7 +332,7 @@ func handleRejoinRequest(w World, q cluster.Request, now cluster.Instant) Outcom
 	next := w.Record
 	next.HeldNodes = slices.DeleteFunc(slices.Clone(next.HeldNodes), func(n cluster.NodeName) bool { return n == q.Node })
 	if p.Method == cluster.RejoinHold {
-		return markRequestDone(q, holdNode(next, q))
+		return markRequestDone(q, putNodeOnHold(next, q))
 	}
 	next.Rejoin = &cluster.Rejoin{ID: q.ID, Node: q.Node, Method: p.Method, Donor: p.Donor,
 		Drop: q.Drop, By: q.By, At: q.At}
@@ -340,8 +340,9 @@ func handleRejoinRequest(w World, q cluster.Request, now cluster.Instant) Outcom
 	return markRequestDone(q, replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.RejoinBegan, next.Rejoin.String()))
 }
 
-// holdNode marks a node as held, and cancels its rejoin if one is in progress.
-func holdNode(next cluster.Record, q cluster.Request) Outcome {
+// putNodeOnHold puts a node on hold until the operator acts, and cancels its rejoin if one is in
+// progress.
+func putNodeOnHold(next cluster.Record, q cluster.Request) Outcome {
 	detail := fmt.Sprintf("%s is held, requested by %s", q.Node, q.By)
 	if j := next.RejoinOf(q.Node); j != nil {
 		next.Rejoined = &cluster.FinishedRejoin{ID: j.ID, Node: j.Node, Method: j.Method, Failed: "canceled by " + q.By}

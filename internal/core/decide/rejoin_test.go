@@ -43,7 +43,7 @@ func withPurgedSource(n cluster.NodeName) worldOption {
 	}
 }
 
-func TestRejoin_RequestValidation(t *testing.T) {
+func TestRejoin_ValidatesRequests(t *testing.T) {
 	ask := func(n cluster.NodeName, m cluster.RejoinMethod, edits ...func(*cluster.Request)) worldOption {
 		q := cluster.Request{Kind: cluster.RequestRejoin, Node: n, Method: m, Epoch: 5, At: "now"}
 		for _, e := range edits {
@@ -141,7 +141,7 @@ func TestRejoin_RequestValidation(t *testing.T) {
 				return
 			}
 			if out.Next == nil || out.Next.Rejoin == nil || out.Next.Rejoin.String() != tt.want ||
-				!slices.Equal(out.Done, []string{"r1"}) || out.Next.Epoch != 5 {
+				!slices.Equal(out.DoneRequests, []string{"r1"}) || out.Next.Epoch != 5 {
 				t.Fatalf("refused %+v, next %+v", out.Refused, out.Next)
 			}
 			if slices.Contains(out.Next.HeldNodes, tt.world.Requests[0].Value.Node) {
@@ -151,7 +151,7 @@ func TestRejoin_RequestValidation(t *testing.T) {
 	}
 }
 
-func TestRejoin_HoldCancelsRejoin(t *testing.T) {
+func TestRejoin_CanceledIfNodeIsPutOnHold(t *testing.T) {
 	q := cluster.Request{Kind: cluster.RequestRejoin, Node: "db3", Method: cluster.RejoinHold}
 	out := Next(newWorld(withDivergence("db3"), withRejoin("db3"), withRequest(q)), testNow)
 	if out.Next == nil || out.Next.Rejoin != nil || out.Why != cluster.RejoinOnHold ||
@@ -251,7 +251,7 @@ func withErrantReport(n cluster.NodeName, l cluster.ErrantSummary) worldOption {
 	return editFact(n, func(f *cluster.Fact) { f.ErrantReport = l })
 }
 
-func TestRejoin_RewindAndAutomaticPolicy(t *testing.T) {
+func TestRejoin_RewindsOnRequestOrByPolicy(t *testing.T) {
 	policy := func(acknowledged, unacknowledged cluster.RejoinMethod) worldOption {
 		return func(w *World) {
 			w.Settings.Rejoin = cluster.RejoinPolicy{Acknowledged: acknowledged, Unacknowledged: unacknowledged}

@@ -8,9 +8,8 @@ import (
 )
 
 // RemoteAckState tracks, on the primary, whether replicas at other sites acknowledge commits (see
-// cluster.SettingsVersion.SelectAckSet). It determines when replicas at the primary's site must
-// acknowledge instead, and when they can stop. It is a value type, and the zero value is ready to
-// use.
+// Settings.SelectAckSet). It determines when replicas at the primary's site must acknowledge
+// instead, and when they can stop. It is a value type, and the zero value is ready to use.
 type RemoteAckState struct {
 	epoch cluster.Epoch
 	// missingSince is the time since which no remote replica acknowledges, or 0 if one does.
@@ -38,7 +37,7 @@ func (a RemoteAckState) Update(w World, now cluster.Instant) RemoteAckState {
 	case a.epoch != r.Epoch || w.fact(w.Self).ServingEpoch != r.Epoch:
 		return RemoteAckState{epoch: r.Epoch, lastUnavailableAt: now}
 	case w.StoreUnavailable:
-		return a // without the store, stale facts are not evidence
+		return a // while the store is down, outdated node states prove nothing
 	}
 	if w.hasRemoteAcks() {
 		a.missingSince = 0
@@ -68,14 +67,14 @@ func (a RemoteAckState) Update(w World, now cluster.Instant) RemoteAckState {
 // cluster.ServerFact.MissingOwnTransactions).
 func (a RemoteAckState) RemovableLocalMembers(w World, now cluster.Instant) []cluster.NodeName {
 	if a.epoch == 0 || a.epoch != w.Record.Epoch || a.Unavailable || a.missingSince != 0 || w.StoreUnavailable ||
-		now < a.lastUnavailableAt.Add(a.probation(w.Settings)) {
+		now < a.lastUnavailableAt.Add(a.probationPeriod(w.Settings)) {
 		return nil
 	}
 	own := w.fact(w.Self).Server.Executed
 	acknowledge := slices.DeleteFunc(slices.Clone(w.Record.CurrentAckQuorum().Members),
-		func(m cluster.NodeName) bool { return !w.isAcking(m) })
+		func(m cluster.NodeName) bool { return !w.isAcknowledging(m) })
 	if !slices.ContainsFunc(acknowledge, func(m cluster.NodeName) bool {
-		return !w.Settings.IsAtPrimarySite(w.Self, m) && w.countUnreceived(m) == 0
+		return !w.Settings.IsAtPrimarySite(w.Self, m) && w.countUnreceivedTransactions(m) == 0
 	}) {
 		return nil
 	}
@@ -86,15 +85,15 @@ func (a RemoteAckState) RemovableLocalMembers(w World, now cluster.Instant) []cl
 	})
 }
 
-// probation returns how long the remote members must be healthy before the primary relies on them
-// alone. It is longer than the time needed to detect an unresponsive node.
-func (a RemoteAckState) probation(s cluster.Settings) time.Duration {
+// probationPeriod returns how long the ack set members at other sites must be healthy before the
+// primary relies on them alone. It is longer than the time needed to detect an unresponsive node.
+func (a RemoteAckState) probationPeriod(s cluster.Settings) time.Duration {
 	return min((s.AckLeaveTimeout+s.HeartbeatInterval)<<min(max(a.outageCount-1, 0), 10), max(maxRemoteProbation, s.AckLeaveTimeout+s.HeartbeatInterval))
 }
 
-// isAcking reports whether ack set member m acknowledges, as far as the primary knows, and is
-// expected to continue.
-func (w World) isAcking(m cluster.NodeName) bool {
+// isAcknowledging reports whether ack set member m acknowledges, as far as the primary knows, and
+// is expected to continue.
+func (w World) isAcknowledging(m cluster.NodeName) bool {
 	_, silent := w.AckMissingSince[m]
 	return !silent && !w.isAckMemberUnavailable(m)
 }
@@ -109,7 +108,7 @@ func (w World) isAckMemberUnavailable(m cluster.NodeName) bool {
 
 // hasRemoteAcks reports whether commits complete with acknowledgements from another site.
 func (w World) hasRemoteAcks() bool {
-	return !w.fact(w.Self).Server.SemiSyncSource.Stuck && slices.ContainsFunc(w.remoteAckMembers(), w.isAcking)
+	return !w.fact(w.Self).Server.SemiSyncSource.Stuck && slices.ContainsFunc(w.remoteAckMembers(), w.isAcknowledging)
 }
 
 // allRemoteMembersUnavailable reports whether no ack set member at another site is worth waiting
@@ -147,9 +146,9 @@ func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cl
 	})
 }
 
-// hasLocalSubstitute reports whether a replica at the primary's site could acknowledge in place of
-// gone.
-func (w World) hasLocalSubstitute(gone cluster.NodeName, now cluster.Instant) bool {
+// hasLocalAckSubstitute reports whether a replica at the primary's site could acknowledge commits
+// in place of the given node.
+func (w World) hasLocalAckSubstitute(gone cluster.NodeName, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
 		return n != gone && w.Settings.IsAtPrimarySite(w.Record.Primary, n) && w.isHealthyReplica(n, now)
 	})

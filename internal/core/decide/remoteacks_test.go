@@ -38,7 +38,7 @@ func (w World) observedFor(d time.Duration) World {
 	return w
 }
 
-func TestAckSet_AcrossSites(t *testing.T) {
+func TestAckSet_PrefersReplicasAtOtherSites(t *testing.T) {
 	down := editFact("db3", func(f *cluster.Fact) { f.Server.State, f.Server.Replica.Receiver = cluster.ServerStopped, false })
 	for name, tt := range map[string]struct {
 		world World
@@ -173,7 +173,7 @@ func TestRemoteAckState_ProbationGrowsWithOutages(t *testing.T) {
 }
 
 // The test checks the ack set with which a new epoch starts.
-func TestInitialAckSet_AcrossSites(t *testing.T) {
+func TestInitialAckSet_DependsOnSiteOfNewPrimary(t *testing.T) {
 	four := func(w *World) {
 		w.Settings.Nodes = append(w.Settings.Nodes, cluster.Node{Name: "db4", Role: cluster.DataRole, Site: "b"})
 		f := w.Facts["db3"]

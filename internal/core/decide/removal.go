@@ -13,14 +13,14 @@ type StoreMembers struct {
 	Total        int
 	Responding   int  // number of members that respond
 	IncludesNode bool // the node to be removed is a member
-	NodeResponds bool // the member on that node responds
+	NodeResponds bool // the store member on the node to be removed responds
 }
 
 // RemovalPlan describes the effect of removing a node from the cluster.
 type RemovalPlan struct {
 	Refused    string   // why the removal is impossible, even with force
 	Objections []string // risks that the operator must override
-	Means      []string
+	Effects    []string
 }
 
 // PlanRemoval evaluates the removal of node n without performing it.
@@ -44,7 +44,7 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 			formatNames(left.DataNodes()))}
 	}
 
-	out := RemovalPlan{Means: []string{DescribeFaultTolerance(left)}}
+	out := RemovalPlan{Effects: []string{DescribeFaultTolerance(left)}}
 	against := func(format string, args ...any) {
 		out.Objections = append(out.Objections, fmt.Sprintf(format, args...))
 	}
@@ -94,7 +94,7 @@ func DescribeFaultTolerance(s cluster.Settings) string {
 	return text
 }
 
-// WhyStillNeeded returns why the record still depends on node n, or "" if it does not.
+// WhyStillNeeded returns why the cluster record still depends on node n, or "" if it does not.
 func WhyStillNeeded(r cluster.Record, n cluster.NodeName) string {
 	for _, q := range r.Quorums {
 		if slices.Contains(q.Members, n) {

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestPlanRemoval(t *testing.T) {
+func TestPlanRemoval_RefusesUnsafeNodeRemoval(t *testing.T) {
 	more := func(nodes ...cluster.Node) worldOption {
 		return func(w *World) { w.Settings.Nodes = append(w.Settings.Nodes, nodes...) }
 	}
@@ -56,7 +56,7 @@ func TestPlanRemoval(t *testing.T) {
 			if !strings.Contains(got.Refused, tt.refused) || (got.Refused == "") != (tt.refused == "") {
 				t.Errorf("refused: %q, want %q", got.Refused, tt.refused)
 			}
-			if tt.refused == "" && (len(got.Objections) != len(tt.against) || !strings.Contains(strings.Join(got.Means, ""), tt.means)) {
+			if tt.refused == "" && (len(got.Objections) != len(tt.against) || !strings.Contains(strings.Join(got.Effects, ""), tt.means)) {
 				t.Errorf("%+v, want %q and %q", got, tt.against, tt.means)
 			}
 			for i, want := range tt.against {
@@ -68,7 +68,7 @@ func TestPlanRemoval(t *testing.T) {
 	}
 }
 
-func TestWhyStillNeeded(t *testing.T) {
+func TestWhyStillNeeded_ExplainsWhyNodeCannotBeRemoved(t *testing.T) {
 	r := newWorld().Record
 	for name, tt := range map[string]struct {
 		edit func(*cluster.Record)

@@ -8,13 +8,13 @@ import (
 )
 
 // handleNextRequest handles the oldest pending request, if there is one. Requests are handled one
-// at a time, each against the record that the previous one produced.
+// at a time, each against the cluster record that the previous one produced.
 func handleNextRequest(w World, now cluster.Instant) (Outcome, bool) {
 	for _, seen := range w.Requests {
 		if seen.Value.Refused != "" {
 			continue
 		}
-		if out, waits := w.Hooks.applyResult(seen.Value, handleRequest(w, seen.Value, now)); !waits && out.catchUp == nil {
+		if out, waits := w.Hooks.applyResult(seen.Value, handleRequest(w, seen.Value, now)); !waits && out.awaitedCatchUp == nil {
 			return out, true
 		}
 	}
@@ -93,7 +93,7 @@ func describeRequester(q cluster.Request) string {
 }
 
 func markRequestDone(q cluster.Request, o Outcome) Outcome {
-	o.Done = append(o.Done, q.ID)
+	o.DoneRequests = append(o.DoneRequests, q.ID)
 	return o
 }
 
@@ -142,7 +142,7 @@ func handleSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) Ou
 }
 
 // handleFailoverRequest starts a failover at the operator's request. If a failover is already in
-// progress, a forced request lets its election be decided with the available promises.
+// progress, a forced request lets its election be decided with the votes that have arrived.
 func handleFailoverRequest(w World, q cluster.Request) Outcome {
 	r := w.Record
 	switch {

@@ -8,7 +8,7 @@ import (
 )
 
 // The record's detail appears in the log, the history, notifications and hooks.
-func TestRequests_RecordNamesRequesterAndReason(t *testing.T) {
+func TestRequests_ClusterRecordNamesRequesterAndReason(t *testing.T) {
 	for _, tt := range []struct {
 		q    cluster.Request
 		want string

@@ -21,7 +21,7 @@ func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.I
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for the %s", j))
 	}
 	best := cluster.NodeName("")
-	var held gtid.Set // the non-errant transactions of best
+	var held gtid.Set // the best node's transactions, without the errant ones
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
 		if !w.isAlive(n, now) || w.isObserveOnly(n) || slices.Contains(promised, n) {
@@ -31,7 +31,7 @@ func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.I
 			return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for the promise of %s", n))
 		}
 		q := cluster.Request{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinRewind}
-		failed := r.Rejoin != nil && r.Rejoin.Node == n // its rejoin has already finished without success
+		failed := r.Rejoin != nil && r.Rejoin.Node == n // the node's rejoin has already failed
 		node, _ := w.Settings.Node(n)
 		if failed || f.Errant.IsZero() || node.NeverPromote || PlanRejoin(w, q, now).Refused != "" {
 			continue
@@ -48,8 +48,8 @@ func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.I
 	return startElectionRewind(w, best, "because no other node can take over")
 }
 
-// rewindNoOpTransactions starts the rewind of a node whose promise the election needs, if its
-// errant transactions changed no data. Such a rewind needs no approval from the operator.
+// rewindNoOpTransactions starts the rewind of a node whose vote the election needs, if its errant
+// transactions changed no data. Such a rewind needs no approval from the operator.
 func rewindNoOpTransactions(w World, lacking, promised []cluster.NodeName, now cluster.Instant) Outcome {
 	r := w.Record
 	if r.Rejoin != nil && !r.Rejoin.IsDoneOnHost(w.fact(r.Rejoin.Node)) {
@@ -57,7 +57,7 @@ func rewindNoOpTransactions(w World, lacking, promised []cluster.NodeName, now c
 	}
 	for _, n := range w.Settings.DataNodes() {
 		f := w.fact(n)
-		failed := r.Rejoin != nil && r.Rejoin.Node == n // its rejoin has already finished without success
+		failed := r.Rejoin != nil && r.Rejoin.Node == n // the node's rejoin has already failed
 		if f.Errant.IsZero() || !f.ErrantReport.NoDataChanged || failed || !slices.Contains(lacking, n) || slices.Contains(promised, n) ||
 			slices.Contains(r.HeldNodes, n) || !w.isAlive(n, now) {
 			continue

@@ -8,7 +8,7 @@ import (
 )
 
 // The primary is lost, and both replicas have errant transactions, so neither may promise.
-func TestElection_RewindsWhenAllReplicasAreHeld(t *testing.T) {
+func TestElection_RewindsWhenAllReplicasAreOnHold(t *testing.T) {
 	undoable := cluster.ErrantSummary{What: "1 transaction", ReportPath: "there", Undoable: true}
 	harmless := undoable
 	harmless.NoDataChanged = true
@@ -113,7 +113,7 @@ func TestElection_DivergedWinnerRequiresReclones(t *testing.T) {
 
 // A node with errant transactions was elected but failed before it served. The next primary lacks
 // those transactions, so no replica needs them.
-func TestElection_ClearsPrimaryOnlyOfFailedWinner(t *testing.T) {
+func TestElection_ForgetsErrantGTIDsOfFailedWinner(t *testing.T) {
 	w := newWorld(withStaleFact("db3"), electingAfterDb1, editRecord(func(r *cluster.Record) {
 		r.PrimaryOnly = mustParseGTID("0-3-101..101")
 	}))

@@ -48,7 +48,7 @@ func withFactAge(n cluster.NodeName, d time.Duration) worldOption {
 
 // An agent that restarted, or whose cut was interrupted, finds the cut in the kernel without the
 // matching position. Only db3 may have acknowledged 0-1-101.
-func TestAckSet_LeavingRequiresCutPosition(t *testing.T) {
+func TestAckSet_RemovalNeedsPositionAfterReplicationBlock(t *testing.T) {
 	w := newWorld(seenFrom("db1"), editFact("db1", func(f *cluster.Fact) {
 		f.CutReplicas,
 			f.Server.Executed = []cluster.NodeName{"db3"}, mustParseGTID("0-1-101")
@@ -59,7 +59,7 @@ func TestAckSet_LeavingRequiresCutPosition(t *testing.T) {
 }
 
 // The server of a joining replica may keep acknowledging after its agent has died.
-func TestAckSet_JoinerIsDroppedOnlyAfterCut(t *testing.T) {
+func TestAckSet_JoiningReplicaIsDroppedOnlyAfterBlock(t *testing.T) {
 	joining := editRecord(func(r *cluster.Record) { r.Quorums[0].Members, r.Joining = nil, "db2" })
 	if out := Next(newWorld(seenFrom("db1"), joining, withStaleFact("db2")), testNow); out.Next != nil {
 		t.Fatalf("the joining replica was dropped while its server may acknowledge: %+v", out.Next)
@@ -71,7 +71,7 @@ func TestAckSet_JoinerIsDroppedOnlyAfterCut(t *testing.T) {
 }
 
 // The test checks which replicas may enter the ack set, and how.
-func TestAckSet_JoinRules(t *testing.T) {
+func TestAckSet_ReplicaJoinsOnlyWhenSafe(t *testing.T) {
 	members := func(k int, names ...cluster.NodeName) worldOption {
 		return editRecord(func(r *cluster.Record) { r.Quorums[0].Members, r.Quorums[0].K = names, k })
 	}
@@ -210,7 +210,7 @@ func TestLeaseExpiry_UsesHolderLeaseLength(t *testing.T) {
 
 // The gate also resets the health checks of the replicas that it cuts off. Both replicas are broken
 // and were cut off; the primary is healthy.
-func TestFailover_IgnoresObserversThatAreCutOff(t *testing.T) {
+func TestFailover_IgnoresObserversBlockedByPrimary(t *testing.T) {
 	both := []cluster.NodeName{"db2", "db3"}
 	for name, cut := range map[string]worldOption{
 		"both are cut off":                      editFact("db1", func(f *cluster.Fact) { f.CutReplicas = both }),
@@ -229,7 +229,7 @@ func TestFailover_IgnoresObserversThatAreCutOff(t *testing.T) {
 // clients saw them committed. That happened in 2 of 5 runs with kill -9 at full load, with
 // sync_binlog and innodb_flush_log_at_trx_commit at 1. The replicas that acknowledged them still
 // have them.
-func TestElection_PromiseOfRestartedPrimary(t *testing.T) {
+func TestElection_VoteOfRestartedPrimaryIsNotEnough(t *testing.T) {
 	began := func(start string, members ...cluster.NodeName) worldOption {
 		return editRecord(func(r *cluster.Record) {
 			r.Failed, r.Quorums[0].PrimaryIncarnation, r.Quorums[0].Members = nil, start, members
@@ -320,7 +320,7 @@ func TestElection_WaitsForTruncatedTransactions(t *testing.T) {
 
 // The incarnation is recorded when the primary is chosen, and again when the epoch becomes steady,
 // because the candidate may restart in between.
-func TestAckQuorum_RecordsPrimaryIncarnation(t *testing.T) {
+func TestAckQuorum_IdentifiesPrimaryServerProcess(t *testing.T) {
 	out := Next(newWorld(electingAfterDb1, withPromise("db2", "0-1-100"), withPromise("db3", "0-1-100")), testNow)
 	if out.Next == nil || out.Next.CurrentAckQuorum().PrimaryIncarnation != "s-db2" {
 		t.Fatalf("got %+v", out.Next)
@@ -340,7 +340,7 @@ func TestAckQuorum_RecordsPrimaryIncarnation(t *testing.T) {
 
 // An agent in observe mode does not gate its server, promise or promote. The mode may differ
 // between nodes.
-func TestObserveMode_NodeTakesNoPart(t *testing.T) {
+func TestObserveMode_NodeIsExcludedFromFailover(t *testing.T) {
 	observes := func(n cluster.NodeName) worldOption {
 		return editFact(n, func(f *cluster.Fact) { f.Mode = cluster.ModeObserve })
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestAckSet_StaleFactAdmitsNoReplica(t *testing.T) {
+func TestAckSet_RejectsReplicaWithStaleState(t *testing.T) {
 	twoSites := func(w *World) {
 		w.Settings.AcrossSites = true
 		w.Settings.Nodes[0].Site, w.Settings.Nodes[1].Site, w.Settings.Nodes[2].Site = "a", "a", "b"

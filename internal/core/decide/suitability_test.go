@@ -16,7 +16,7 @@ func withUnfitSettings(n cluster.NodeName) worldOption {
 	return editFact(n, func(f *cluster.Fact) { f.Server.UnfitReason = "it leaves changes out" })
 }
 
-func TestLoginError_NeitherFailsOverNorIsElected(t *testing.T) {
+func TestLoginError_CausesNoFailoverAndPreventsElection(t *testing.T) {
 	refuses := func(n cluster.NodeName) worldOption {
 		return editFact(n, func(f *cluster.Fact) { f.Server.LoginError = "the password has expired" })
 	}

@@ -12,7 +12,8 @@ import (
 
 // survivingCluster is the state of the cluster after the simulated loss of some hosts.
 type survivingCluster struct {
-	// World is the input for the real decision code. Only the deciding nodes have fresh facts in it.
+	// World is the input for the real decision code. Only the nodes that still reach the store have
+	// a recent state in it.
 	World
 	// online are the nodes whose agents would still run. deciding are the online nodes that would
 	// still reach a quorum of the store.
@@ -21,7 +22,8 @@ type survivingCluster struct {
 	missingQuorums []cluster.ReadinessReason
 }
 
-// expiredAge is longer than any lease and any limit on the age of a fact.
+// expiredAge is longer than any lease and than any time for which a node's published state stays
+// valid.
 const expiredAge = 100 * time.Hour
 
 // withoutHosts simulates the loss of the given hosts, including their agents, servers, store
@@ -47,7 +49,7 @@ func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survi
 	for _, n := range s.online {
 		reached := w.countReachableMembers(n, members, s.online, gone)
 		mostMembers = max(mostMembers, reached)
-		if (len(members) == 0 || reached > len(members)/2) && !slices.Contains(w.WithoutStore, n) {
+		if (len(members) == 0 || reached > len(members)/2) && !slices.Contains(w.NodesWithoutStore, n) {
 			s.deciding = append(s.deciding, n)
 			mostVotes = max(mostVotes, w.countReachableVoters(n, s.online))
 		}
@@ -81,9 +83,9 @@ func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survi
 	return s
 }
 
-// storeMembers returns the store's voting members. Every node takes them from the same fact. If no
-// fact lists them, all nodes count as members of an embedded store, and the members of an external
-// store are unknown.
+// storeMembers returns the store's voting members. Every node takes them from the same node's
+// published state. If no node lists them, all nodes count as members of an embedded store, and the
+// members of an external store are unknown.
 func (w World) storeMembers(now cluster.Instant) []cluster.NodeName {
 	for _, n := range w.Settings.NodeNames() {
 		if members := w.fact(n).Store.Members; len(members) > 0 && w.isFactFresh(n, now, w.maxFactAge()) {
@@ -115,7 +117,7 @@ func (w World) cannotReachMember(n, member cluster.NodeName) bool {
 
 // countReachableVoters counts the lease voters that would respond to n.
 func (w World) countReachableVoters(n cluster.NodeName, online []cluster.NodeName) (count int) {
-	unlinked := w.UnlinkedPeers(n)
+	unlinked := w.UnreachablePeers(n)
 	for _, m := range w.Record.Voters {
 		if slices.Contains(online, m) && !slices.Contains(unlinked, m) {
 			count++
@@ -124,9 +126,9 @@ func (w World) countReachableVoters(n cluster.NodeName, online []cluster.NodeNam
 	return count
 }
 
-// withEqualizedPositions gives the same position to all replicas that keep up with a live primary.
-// Their facts were read at different times. So under load the most recently read replica would win,
-// and each node would predict a different winner.
+// withEqualizedPositions gives the same GTID position to all replicas that keep up with a live
+// primary. Their positions were read at different times. So under load the most recently read
+// replica would win, and each node would predict a different winner.
 func (w World) withEqualizedPositions(now cluster.Instant) World {
 	p, recent := w.Record.Primary, w.PrimaryPositions.Recently
 	if recent.IsZero() || !w.isAlive(p, now) {
@@ -152,8 +154,8 @@ func (w World) withEqualizedPositions(now cluster.Instant) World {
 	})
 }
 
-// asSeenBy returns a copy of w with the identity and configuration hashes of node n.
-func (w World) asSeenBy(n cluster.NodeName) World {
+// asSeenByNode returns a copy of w with the identity and configuration hashes of node n.
+func (w World) asSeenByNode(n cluster.NodeName) World {
 	f := w.fact(n)
 	switch {
 	case f.RulesHash == w.RulesHash:
@@ -182,7 +184,7 @@ func (s survivingCluster) failoverObstacle(now cluster.Instant) Outcome {
 		if w.isObserveOnly(n) {
 			continue
 		}
-		if held = checkFailoverLimits(w.asSeenBy(n), f, now); held.Why == cluster.NoReason {
+		if held = checkFailoverLimits(w.asSeenByNode(n), f, now); held.Why == cluster.NoReason {
 			return held
 		}
 	}
@@ -202,8 +204,8 @@ func (s survivingCluster) simulateFailover(now cluster.Instant, force bool) *Out
 	return s.electWithRecord(next, now)
 }
 
-// electWithRecord returns the result of the election for record r. A replica with a broken applier
-// would be tried and would fail, so it counts as failed from the start.
+// electWithRecord returns the result of the election for the cluster record r. A replica with a
+// broken applier would be tried and would fail, so it counts as failed from the start.
 func (s survivingCluster) electWithRecord(r cluster.Record, now cluster.Instant) *Outcome {
 	for _, n := range s.deciding {
 		if s.fact(n).Server.Replica.Broken {

@@ -8,14 +8,14 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// isStableSince reports whether a condition has lasted long enough to justify moving the lease
-// between the voters and the store. Each move is a write that all nodes must see.
+// isStableSince reports whether a network state has lasted long enough to justify changing the
+// lease voters. Each change is a write that all nodes must see.
 func (w World) isStableSince(since, now cluster.Instant) bool {
 	return since != 0 && now.Sub(since) >= 3*w.Settings.HeartbeatInterval
 }
 
-// chooseLeaseVoters decides whether to change who keeps the lease: the voters or the store. Only
-// the serving primary makes this change (see Outcome.ChangesVoters).
+// chooseLeaseVoters decides whether a majority of the nodes (the voters) or the store should grant
+// the lease. Only the serving primary makes this change (see Outcome.ChangesVoters).
 func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 	r := w.Record
 	if r.Primary != w.Self || w.LeaseHeldUntil <= now {
@@ -28,7 +28,7 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 	}
 
 	if len(r.Voters) > 0 {
-		switch lost := w.UnlinkedPeers(w.Self); {
+		switch lost := w.UnreachablePeers(w.Self); {
 		case w.VotersMissingSince != 0 && now >= w.StoreFallbackAt():
 			return change(nil, cluster.LeaseMovedToStore, "the primary cannot reach a majority of the nodes directly, but can reach the store")
 		case w.ExternalStore && len(lost) > 0:
@@ -37,16 +37,16 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 			return change(nil, cluster.LeaseMovedToStore, fmt.Sprintf("%s could not take over, because it cannot reach a majority of the nodes directly", formatNames(w.IsolatedNodes(now))))
 		}
 	}
-	if all := w.Settings.NodeNames(); w.isStableSince(w.LinkedSince, now) && !slices.Equal(r.Voters, all) {
+	if all := w.Settings.NodeNames(); w.isStableSince(w.ConnectedSince, now) && !slices.Equal(r.Voters, all) {
 		return change(all, cluster.LeaseMovedToVoters, "the nodes reach each other directly")
 	}
 	return Outcome{}, false
 }
 
-// withInitialVoters makes all nodes voters in a cluster's first record, if they can already reach
-// each other.
+// withInitialVoters makes all nodes lease voters in the first cluster record, if they can already
+// reach each other.
 func (w World) withInitialVoters(o Outcome) Outcome {
-	if o.Next != nil && w.LinkedSince != 0 {
+	if o.Next != nil && w.ConnectedSince != 0 {
 		next := o.Next.WithVoters(w.Settings.NodeNames())
 		o.Next = &next
 	}
@@ -63,10 +63,11 @@ func (w World) VoterTimeoutAt() cluster.Instant {
 	return w.LeaseHeldUntil.Add(-w.Settings.Lease * 5 / 8)
 }
 
-// StoreFallbackAt returns when the lease moves to the store because the store responds and the
-// voters do not. It returns 0 in any other situation. After a short network outage, the store may
-// recover just before the voters and be slow to complete a swap. The voters alone cannot renew the
-// lease during that swap, so they get a short time to recover first.
+// StoreFallbackAt returns when the primary falls back to a lease in the store, because the store
+// responds and the voters do not. It returns 0 in any other situation. After a short network
+// outage, the store may recover just before the voters and be slow to complete a compare-and-swap.
+// The voters alone cannot renew the lease during that write, so they get a short time to recover
+// first.
 func (w World) StoreFallbackAt() cluster.Instant {
 	if w.VotersMissingSince == 0 {
 		return 0
@@ -74,17 +75,18 @@ func (w World) StoreFallbackAt() cluster.Instant {
 	return w.VotersMissingSince.Add(w.Settings.Lease / 8)
 }
 
-// UnlinkedPeers returns the nodes that n cannot reach directly, according to its fact.
-func (w World) UnlinkedPeers(n cluster.NodeName) []cluster.NodeName {
+// UnreachablePeers returns the nodes that n cannot reach directly, according to its published
+// state.
+func (w World) UnreachablePeers(n cluster.NodeName) []cluster.NodeName {
 	return slices.DeleteFunc(w.Settings.NodeNames(), func(m cluster.NodeName) bool {
 		return m == n || slices.Contains(w.fact(n).Links, m)
 	})
 }
 
-// IsFullyLinked reports whether all live nodes reach each other directly, according to their facts,
-// and are enough to keep a lease. With an external store, all nodes must be alive; see
-// chooseLeaseVoters.
-func (w World) IsFullyLinked(now cluster.Instant) bool {
+// IsFullyConnected reports whether all live nodes reach each other directly, according to their
+// published states, and are enough to grant a lease. With an external store, all nodes must be
+// alive; see chooseLeaseVoters.
+func (w World) IsFullyConnected(now cluster.Instant) bool {
 	var living []cluster.NodeName
 	for _, n := range w.Settings.Nodes {
 		if w.isFactFresh(n.Name, now, w.maxFactAge()) {
@@ -115,7 +117,7 @@ func (w World) IsolatedNodes(now cluster.Instant) (names []cluster.NodeName) {
 	return names
 }
 
-// withReleasedLease returns next with the leases of n marked as released.
+// withReleasedLease returns the cluster record next with the leases of node n marked as released.
 func (w World) withReleasedLease(next cluster.Record, n cluster.NodeName) cluster.Record {
 	if len(next.Voters) > 0 {
 		next.Released = &cluster.ReleasedLease{Node: n, Token: w.Lease.Rev}

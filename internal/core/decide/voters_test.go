@@ -19,7 +19,7 @@ func withLinks(links map[cluster.NodeName][]cluster.NodeName) worldOption {
 	}
 }
 
-func TestChooseLeaseVoters(t *testing.T) {
+func TestChooseLeaseVoters_SwitchesBetweenNodesAndStore(t *testing.T) {
 	type names = []cluster.NodeName
 	all := map[cluster.NodeName]names{"db1": {"db2", "db3"}, "db2": {"db1", "db3"}, "db3": {"db1", "db2"}}
 	without := func(cut cluster.NodeName) map[cluster.NodeName]names {
@@ -32,8 +32,8 @@ func TestChooseLeaseVoters(t *testing.T) {
 	byNodes := editRecord(func(r *cluster.Record) { *r = r.WithVoters(names{"db1", "db2", "db3"}) })
 	lasting := func(since time.Duration) worldOption {
 		return func(w *World) {
-			if w.IsFullyLinked(testNow) {
-				w.LinkedSince = testNow.Add(-since)
+			if w.IsFullyConnected(testNow) {
+				w.ConnectedSince = testNow.Add(-since)
 			}
 			if len(w.IsolatedNodes(testNow)) > 0 {
 				w.IsolatedSince = testNow.Add(-since)

@@ -1,9 +1,9 @@
 // Package decide computes the next state of the cluster record.
 //
-// Every node runs Next on the same shared facts and tries to write the result with
+// Every node runs Next on the same published node states and tries to write the result with
 // compare-and-swap; exactly one node succeeds. Next reads no clock and has no side effects. A
 // record that ends an epoch must always be returned with a guard on the lease key's revision
-// (Outcome.LeaseRev), so that a renewal that this node has not seen makes the swap fail. See
+// (Outcome.LeaseRev), so that a renewal that this node has not seen makes the write fail. See
 // docs/dev/design.md, "Lease and gate".
 package decide
 
@@ -22,12 +22,12 @@ import (
 type Observed[T any] struct {
 	Value T
 	Rev   cluster.Revision
-	At    cluster.Instant // when this node last saw it change
-	// ProgressAt is the time when this node last saw a fact's Progress change. It is set only for
-	// facts.
+	At    cluster.Instant // when this node last saw the value change
+	// ProgressAt is the time when this node last saw Fact.Progress change. It is set only if the
+	// value is a node fact.
 	ProgressAt cluster.Instant
-	// AgeUnknown marks the first fact of a node that this agent read. It may have been in the store
-	// for any length of time.
+	// AgeUnknown is true for the first state of a node that this agent read. That value may have
+	// been in the store for any length of time.
 	AgeUnknown bool
 }
 
@@ -36,41 +36,42 @@ type World struct {
 	Self       cluster.NodeName
 	ConfigHash string // hash of this node's settings
 	RulesHash  string // hash of the settings on which elections and the lease depend
-	// CompatibleRules are the rules hashes of the settings versions directly before and after this
-	// node's version, if they differ only in timing. See docs/dev/safety.md, rule 5.
+	// CompatibleRules are the values of RulesHash for the settings versions directly before and
+	// after this node's version, if they differ only in timing. See docs/dev/safety.md, rule 5.
 	CompatibleRules []string
 	Settings        cluster.Settings
-	Sites           []string // in order of preference
+	Sites           []string // the configured sites, in order of preference
 
 	Record    cluster.Record
-	RecordRev cluster.Revision // 0 if there is no record
-	// StoreRollback is set, with a description, if the store has a record with an older epoch than
-	// this node has seen. Record does not hold that older record.
+	RecordRev cluster.Revision // store revision of the cluster record; 0 if there is none
+	// StoreRollback is set, with a description, if the store has a cluster record with an older
+	// epoch than this node has seen. The field Record does not hold that older record.
 	StoreRollback string
-	// DecodeError explains why this build cannot read the stored record or lease, or is empty. If
-	// it is set, Record and Lease hold the last readable values.
+	// DecodeError explains why this build cannot read the stored cluster record or lease, or is
+	// empty. If it is set, Record and Lease hold the last readable values.
 	DecodeError    string
 	PhaseStartedAt cluster.Instant // when this node first saw the current epoch and phase
 	Lease          lease.Observation
 
 	Facts    map[cluster.NodeName]Observed[cluster.Fact]
 	Views    map[cluster.NodeName]Observed[cluster.View]
-	Requests []Observed[cluster.Request] // oldest first
-	// Announcement is the latest message that a new primary sent to this node directly, ahead of
-	// its fact.
+	Requests []Observed[cluster.Request] // the operators' pending requests, oldest first
+	// Announcement is the latest message that a new primary sent to this node directly, before its
+	// state arrived through the store.
 	Announcement PrimaryAnnouncement
 
 	Hooks HookState
-	// CatchUp is the latest catch-up for a switchover. It is set only on the primary.
+	// CatchUp is the state of the latest switchover that waited for its candidate to catch up. It
+	// is set only on the primary.
 	CatchUp cluster.CatchUp
 
-	// LeaseHeldUntil is the expiry of this node's lease for the record's epoch, or 0 if it holds no
+	// LeaseHeldUntil is the expiry of this node's lease for the current epoch, or 0 if it holds no
 	// lease.
 	LeaseHeldUntil cluster.Instant
-	// LinkedSince is the time since which all nodes reach each other directly. IsolatedSince is the
-	// time since which a possible candidate reaches too few nodes. Each is 0 if its condition is
-	// false.
-	LinkedSince, IsolatedSince cluster.Instant
+	// ConnectedSince is the time since which all nodes reach each other directly. IsolatedSince is
+	// the time since which a possible candidate reaches too few nodes. Each is 0 if its condition
+	// is false.
+	ConnectedSince, IsolatedSince cluster.Instant
 	// VotersMissingSince is the time since which this primary reaches the store but no majority of
 	// the voters, or 0.
 	VotersMissingSince cluster.Instant
@@ -102,10 +103,10 @@ type World struct {
 	// and the hourly failover limit use it.
 	WallTime int64
 
-	// Only forecasts use the following fields.
+	// Only failover forecasts use the following fields.
 
-	// WithoutStore are the nodes that report directly that they cannot reach the store.
-	WithoutStore []cluster.NodeName
+	// NodesWithoutStore are the nodes that report directly that they cannot reach the store.
+	NodesWithoutStore []cluster.NodeName
 	// PrimaryPositions holds earlier positions of the primary, or zero if unknown. A replica that
 	// has reached Recently counts as current.
 	PrimaryPositions struct{ Recently gtid.Set }
@@ -113,19 +114,22 @@ type World struct {
 
 // Outcome is the result of one decision.
 type Outcome struct {
-	// Next is the record to write with compare-and-swap, or nil if the record stays unchanged.
+	// Next is the cluster record to write with compare-and-swap, or nil if the record stays
+	// unchanged.
 	Next *cluster.Record
 	// LeaseRev, if not nil, is the revision the lease key must still have.
 	LeaseRev *cluster.Revision
-	// ChangesVoters is true if the swap changes who keeps the lease of a serving primary. The lease
-	// holder must agree (see node.LeaseHolder.PrepareChange), and the swap also writes the lease
-	// key.
+	// ChangesVoters is true if the write changes the lease voters of a serving primary. The lease
+	// holder must agree (see node.LeaseHolder.PrepareVoterChange), and the same transaction also
+	// writes the lease key.
 	ChangesVoters bool
-	// Done lists the IDs of the requests that this swap fulfills. The swap deletes them.
-	Done []string
+	// DoneRequests lists the IDs of the requests that this outcome fulfills. They are deleted when
+	// the cluster record is written.
+	DoneRequests []string
 	// Refused lists the requests to write back with their refusal reason.
 	Refused []cluster.Request
-	// Why is the reason for Next or, if Next is nil, the reason for taking no action.
+	// Why is the reason for the new cluster record or, if the record stays unchanged, the reason
+	// for taking no action.
 	Why    cluster.Reason
 	Detail string
 	// WakeAt is the time to decide again even if no input changes, or 0 if that is not needed.
@@ -136,7 +140,7 @@ type Outcome struct {
 	// They are only reported; no decision uses them.
 	LossRisks []cluster.ReadinessReason
 
-	catchUp *cluster.CatchUp // the catch-up that a switchover request waits for
+	awaitedCatchUp *cluster.CatchUp // set if a switchover request waits for its candidate to catch up
 }
 
 func noChange(why cluster.Reason, detail string) Outcome { return Outcome{Why: why, Detail: detail} }
@@ -148,25 +152,27 @@ func (o Outcome) withWakeAt(at cluster.Instant) Outcome {
 	return o
 }
 
-// replaceRecord returns an outcome that replaces the record with next.
+// replaceRecord returns an outcome that replaces the cluster record with next.
 func replaceRecord(next cluster.Record, why cluster.Reason, detail string) Outcome {
 	next.Reason, next.Detail = why, detail
 	return Outcome{Next: &next, Why: why, Detail: detail}
 }
 
-// withLeaseGuard makes the swap fail if the lease was renewed in the meantime.
+// withLeaseGuard makes the write of the cluster record fail if the lease was renewed in the
+// meantime.
 func (o Outcome) withLeaseGuard(w World) Outcome {
 	rev := w.Lease.Rev
 	o.LeaseRev = &rev
 	return o
 }
 
-// maxFactAge returns how long a fact stays valid without an update.
+// maxFactAge returns how long a node's published state stays valid without an update.
 func (w World) maxFactAge() time.Duration {
 	return max(3*w.Settings.HeartbeatInterval, w.Settings.AckLeaveTimeout)
 }
 
-// isFactFresh reports whether n's fact was updated, or the store recovered, within the given time.
+// isFactFresh reports whether node n published its state, or the store recovered, within the given
+// time.
 func (w World) isFactFresh(n cluster.NodeName, now cluster.Instant, within time.Duration) bool {
 	seen, ok := w.Facts[n]
 	return ok && now.Sub(max(seen.At, w.StoreRecoveredAt)) <= within
@@ -214,8 +220,8 @@ func (w World) nodesWithIncompatibleRules(now cluster.Instant) []cluster.NodeNam
 	})
 }
 
-// promisedNodes returns the nodes that have promised for the current epoch.
-func (w World) promisedNodes() []cluster.NodeName {
+// nodesWithPromise returns the nodes that have given an election promise for the current epoch.
+func (w World) nodesWithPromise() []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range w.Settings.DataNodes() {
 		if p := w.fact(n).Promise; p != nil && p.Epoch == w.Record.Epoch {

@@ -19,7 +19,7 @@ type checkpointTracker struct {
 func (c checkpointTracker) update(n *Node, now cluster.Instant) checkpointTracker {
 	r, semi := n.Cache.Record, n.Server.SemiSyncSource
 	if r.Primary != n.Self {
-		return checkpointTracker{Checkpoint: decide.Checkpoint{Pending: true}}
+		return checkpointTracker{Checkpoint: decide.Checkpoint{AwaitsRead: true}}
 	}
 	state := fmt.Sprint(r.Epoch, r.CurrentAckQuorum().Members, r.Joining, semi.IsEnforced(), semi.Active, semi.WaitCount)
 	for _, name := range n.Settings.DataNodes() {
@@ -28,8 +28,8 @@ func (c checkpointTracker) update(n *Node, now cluster.Instant) checkpointTracke
 
 	switch {
 	case state != c.state:
-		return checkpointTracker{Checkpoint: decide.Checkpoint{Pending: true}, state: state, since: now}
-	case c.Pending && n.readAt > c.since:
+		return checkpointTracker{Checkpoint: decide.Checkpoint{AwaitsRead: true}, state: state, since: now}
+	case c.AwaitsRead && n.readAt > c.since:
 		c.Checkpoint = decide.Checkpoint{Position: n.Server.Executed}
 	}
 	return c

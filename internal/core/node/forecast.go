@@ -23,7 +23,7 @@ func (n *Node) ForecastWorld(w decide.World, own cluster.Fact, now cluster.Insta
 
 	for from, beat := range n.links.heartbeats {
 		if beat.StoreUnavailable && from != n.Self && beat.Agent == w.Facts[from].Value.Agent && slices.Contains(own.Links, from) {
-			w.WithoutStore = append(w.WithoutStore, from)
+			w.NodesWithoutStore = append(w.NodesWithoutStore, from)
 		}
 	}
 	return w

@@ -65,9 +65,9 @@ func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 		}
 		return at
 	}
-	l.linkedSince, l.isolatedSince = since(w.IsFullyLinked(now), l.linkedSince), since(len(w.IsolatedNodes(now)) > 0, l.isolatedSince)
+	l.linkedSince, l.isolatedSince = since(w.IsFullyConnected(now), l.linkedSince), since(len(w.IsolatedNodes(now)) > 0, l.isolatedSince)
 	l.votersMissingSince = since(w.VoterTimeoutAt() != 0 && w.StoreRespondedAt >= w.VoterTimeoutAt(), l.votersMissingSince)
-	w.LinkedSince, w.IsolatedSince, w.VotersMissingSince = l.linkedSince, l.isolatedSince, l.votersMissingSince
+	w.ConnectedSince, w.IsolatedSince, w.VotersMissingSince = l.linkedSince, l.isolatedSince, l.votersMissingSince
 }
 
 // updateLinkConditions sets a serving primary's conditions about who keeps its lease.
@@ -78,7 +78,7 @@ func (n *Node) updateLinkConditions(w decide.World, now cluster.Instant) {
 	}
 	if w.LeaseHeldUntil > now && len(w.Record.Voters) == 0 && n.HasLink && now.Sub(n.Cache.PhaseStartedAt) > 10*n.Settings.HeartbeatInterval {
 		for _, m := range w.Settings.NodeNames() {
-			if missing := w.UnlinkedPeers(m); len(missing) > 0 {
+			if missing := w.UnreachablePeers(m); len(missing) > 0 {
 				unlinked = fmt.Sprintf("%s gets no response from %v", m, missing)
 				break
 			}
