@@ -120,7 +120,7 @@ func (h *hostComponents) sampleWhileLate(ctx context.Context, a *Agent) {
 			LogWritten: logs.WrittenSince(before), LogSent: m.awaitsAck.Load() && logs.ReadSince(before)}
 		if queued.hasLasted(period * 3 / 2) {
 			answered, _ := fence.Answered(ctx, fenceScope(a.Config), s.At.Sub(began)+hang, period)
-			s.ServesOthers = answered > 0
+			s.ServesOtherClients = answered > 0
 		}
 		progress = progress.Observe(s, hang)
 		m.latest.Store(new(progress))
@@ -167,10 +167,10 @@ func (r *activityReader) run(ctx context.Context, server db.Server, period time.
 }
 
 // latest returns the last reading. The threads' tasks are left out once it is older than maxAge.
-func (r *activityReader) latest(maxAge time.Duration) (detect.InnoDBSample, map[int]detect.Task) {
+func (r *activityReader) latest(maxAge time.Duration) (detect.InnoDBSample, map[int]detect.ThreadTask) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a, tasks := r.activity, map[int]detect.Task{}
+	a, tasks := r.activity, map[int]detect.ThreadTask{}
 	if clock.Now().Sub(r.at) < maxAge {
 		for _, id := range a.CommittingThreads {
 			tasks[id] = detect.RunCommit

@@ -297,11 +297,11 @@ health:
 		t.Error(diff)
 	}
 	if got := cfg.Health.Threshold("locks"); got.Name != "locks" || got.Limit != 10 ||
-		got.Below || got.For != 2*time.Second {
+		got.IsLowerBound || got.For != 2*time.Second {
 		t.Errorf("locks: %+v", got)
 	}
 	if got := cfg.Health.Prometheus[0].Threshold(); got.Name != "lag" || got.Limit != 0.5 ||
-		!got.Below || got.For != time.Minute {
+		!got.IsLowerBound || got.For != time.Minute {
 		t.Errorf("lag: %+v", got)
 	}
 }

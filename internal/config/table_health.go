@@ -157,7 +157,7 @@ func (q PrometheusQuery) Threshold() detect.Threshold {
 	t := detect.Threshold{Name: q.Name, For: q.For}
 	text := q.Above
 	if q.Below != "" {
-		text, t.Below = q.Below, true
+		text, t.IsLowerBound = q.Below, true
 	}
 	t.Limit, _ = strconv.ParseFloat(text, 64) // validated when the file was loaded
 	return t

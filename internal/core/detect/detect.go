@@ -68,15 +68,15 @@ type HealthTracker struct {
 	state           cluster.HealthState
 	evidence        string
 	latency         time.Duration
-	failures        int // since the last response
-	countedFailures int // the failures that count towards the state down
+	failures        int // number of failed probes since the last response
+	countedFailures int // number of failures that count towards the state "down"
 	recoveries      int // consecutive responses while recovering from down
 	hung            bool
 
-	started    bool            // lastSeen is set
-	lastSeen   cluster.Instant // the latest time that the caller passed
-	nextCallBy cluster.Instant // when the observer is expected to call again
-	resumedAt  cluster.Instant // when the observer last resumed after a pause
+	clockStarted bool            // the tracker has been given a time at least once
+	lastCallAt   cluster.Instant // the latest time that the caller passed
+	nextCallBy   cluster.Instant // when the observer is expected to call again
+	resumedAt    cluster.Instant // when the observer last resumed after a pause
 
 	// The send times of the latest probes, used to order their results.
 	successSentAt, failureSentAt cluster.Instant
@@ -84,8 +84,8 @@ type HealthTracker struct {
 	// The following times are shifted forward by any pause of the observer.
 	everResponded                           bool
 	respondedAt, awaitingSince, failedSince cluster.Instant
-	awaiting                                bool // no probe has had a response since awaitingSince
-	inFlight                                int  // number of probes without a result
+	awaitingResponse                        bool // no probe has had a response since awaitingSince
+	probesInFlight                          int  // number of probes without a result
 	inFlightSince                           cluster.Instant
 }
 
@@ -102,18 +102,18 @@ func (t HealthTracker) Tick(now cluster.Instant) HealthTracker { return t.advanc
 // again: the probe's timeout if it blocks, or 0 if it calls Tick meanwhile.
 func (t HealthTracker) ProbeStarted(now cluster.Instant, away time.Duration) HealthTracker {
 	t = t.advance(now)
-	if t.inFlight == 0 {
-		t.inFlightSince = t.lastSeen
+	if t.probesInFlight == 0 {
+		t.inFlightSince = t.lastCallAt
 	}
-	t.inFlight++
-	t.nextCallBy = t.lastSeen.Add(away)
-	return t.markAwaiting(t.lastSeen)
+	t.probesInFlight++
+	t.nextCallBy = t.lastCallAt.Add(away)
+	return t.markAwaitingResponse(t.lastCallAt)
 }
 
 // Observe records the result of a probe that ended at now.
 func (t HealthTracker) Observe(now cluster.Instant, r ProbeResult) HealthTracker {
 	t = t.advanceClock(now)
-	t.inFlight, t.inFlightSince = max(0, t.inFlight-1), t.lastSeen
+	t.probesInFlight, t.inFlightSince = max(0, t.probesInFlight-1), t.lastCallAt
 	switch {
 	case r.ProbeOutcome == Responded:
 		return t.recordSuccess(r)
@@ -122,7 +122,7 @@ func (t HealthTracker) Observe(now cluster.Instant, r ProbeResult) HealthTracker
 	case r.ProbeOutcome == NoResponse && r.Sent < t.resumedAt:
 		// The probe timed out while this observer was paused, so the response may have arrived in
 		// time.
-		t.awaiting = t.inFlight > 0
+		t.awaitingResponse = t.probesInFlight > 0
 		return t
 	}
 	return t.recordFailure(r)
@@ -132,14 +132,14 @@ func (t HealthTracker) recordSuccess(r ProbeResult) HealthTracker {
 	if t.failures > 0 && r.Sent < t.failureSentAt {
 		// This probe was sent before the last failure. It shows that the server was alive then, but
 		// not that it is alive now.
-		t.respondedAt, t.everResponded = max(t.respondedAt, min(r.Sent, t.lastSeen)), true
+		t.respondedAt, t.everResponded = max(t.respondedAt, min(r.Sent, t.lastCallAt)), true
 		return t
 	}
 
-	t.successSentAt, t.respondedAt, t.everResponded = max(t.successSentAt, r.Sent), t.lastSeen, true
+	t.successSentAt, t.respondedAt, t.everResponded = max(t.successSentAt, r.Sent), t.lastCallAt, true
 	t.latency = r.Latency
 	t.failures, t.countedFailures, t.hung = 0, 0, false
-	t.awaiting, t.awaitingSince = t.inFlight > 0, t.lastSeen
+	t.awaitingResponse, t.awaitingSince = t.probesInFlight > 0, t.lastCallAt
 	if t.state == cluster.HealthDown || t.recoveries > 0 {
 		t.recoveries++
 		if t.recoveries < t.limits.RecoverAfter {
@@ -155,7 +155,7 @@ func (t HealthTracker) recordSuccess(r ProbeResult) HealthTracker {
 
 func (t HealthTracker) recordFailure(r ProbeResult) HealthTracker {
 	if t.failures == 0 {
-		t.failedSince = min(max(r.Sent, t.resumedAt), t.lastSeen)
+		t.failedSince = min(max(r.Sent, t.resumedAt), t.lastCallAt)
 		t.failureSentAt = r.Sent
 	}
 	t.failures++
@@ -165,7 +165,7 @@ func (t HealthTracker) recordFailure(r ProbeResult) HealthTracker {
 		t.countedFailures++
 	}
 	if r.ProbeOutcome == NoResponse {
-		t = t.markAwaiting(t.failedSince)
+		t = t.markAwaitingResponse(t.failedSince)
 	}
 	switch {
 	case t.recoveries > 0, t.countedFailures >= t.limits.Failures:
@@ -175,17 +175,17 @@ func (t HealthTracker) recordFailure(r ProbeResult) HealthTracker {
 	}
 
 	t.recoveries = 0
-	if r.ProbeOutcome == NoResponse && (t.failures > 1 || t.lastSeen.Sub(t.awaitingSince) >= t.limits.HangTimeout) {
+	if r.ProbeOutcome == NoResponse && (t.failures > 1 || t.lastCallAt.Sub(t.awaitingSince) >= t.limits.HangTimeout) {
 		return t.markIfHung() // one lost probe proves no hang, unless it lasted the whole hang timeout
 	}
 	return t
 }
 
-// markAwaiting records that a response is awaited since the given time, unless one was already
-// awaited.
-func (t HealthTracker) markAwaiting(since cluster.Instant) HealthTracker {
-	if !t.awaiting {
-		t.awaiting, t.awaitingSince = true, since
+// markAwaitingResponse records that a response is awaited since the given time, unless one was
+// already awaited.
+func (t HealthTracker) markAwaitingResponse(since cluster.Instant) HealthTracker {
+	if !t.awaitingResponse {
+		t.awaitingResponse, t.awaitingSince = true, since
 	}
 	return t
 }
@@ -203,16 +203,16 @@ func (t HealthTracker) advance(now cluster.Instant) HealthTracker {
 // advanceClock moves the tracker to now. If the observer was paused for longer than allowed, that
 // time is excluded from all timeouts.
 func (t HealthTracker) advanceClock(now cluster.Instant) HealthTracker {
-	if !t.started {
-		t.started, t.lastSeen = true, now
+	if !t.clockStarted {
+		t.clockStarted, t.lastCallAt = true, now
 		return t
 	}
-	if now <= t.lastSeen {
+	if now <= t.lastCallAt {
 		return t
 	}
-	away, due := now.Sub(t.lastSeen), max(t.nextCallBy, t.lastSeen)
-	if t.inFlight == 0 {
-		due = t.lastSeen.Add(t.NextInterval())
+	away, due := now.Sub(t.lastCallAt), max(t.nextCallBy, t.lastCallAt)
+	if t.probesInFlight == 0 {
+		due = t.lastCallAt.Add(t.NextInterval())
 	}
 	if now.Sub(due) > t.limits.MaxObserverDelay {
 		t.resumedAt = now
@@ -222,7 +222,7 @@ func (t HealthTracker) advanceClock(now cluster.Instant) HealthTracker {
 		t.failedSince = t.failedSince.Add(away)
 	}
 
-	t.lastSeen = now
+	t.lastCallAt = now
 	return t
 }
 
@@ -241,19 +241,19 @@ func (t HealthTracker) markIfHung() HealthTracker {
 // unresponsiveFor returns how long there has been no response, counted from the last one. Of the
 // idle time before the first failed probe, at most a quarter of the hang timeout counts.
 func (t HealthTracker) unresponsiveFor() time.Duration {
-	if !t.awaiting {
+	if !t.awaitingResponse {
 		return 0
 	}
 	since := t.awaitingSince
 	if t.everResponded {
 		since = max(t.respondedAt, since.Add(-t.limits.HangTimeout/4))
 	}
-	return t.lastSeen.Sub(since)
+	return t.lastCallAt.Sub(since)
 }
 
 // isSlow reports whether a probe has been in flight for at least Limits.SlowAfter.
 func (t HealthTracker) isSlow() bool {
-	return t.inFlight > 0 && t.lastSeen.Sub(t.inFlightSince) >= t.limits.SlowAfter
+	return t.probesInFlight > 0 && t.lastCallAt.Sub(t.inFlightSince) >= t.limits.SlowAfter
 }
 
 // Evaluate returns the state of the health check at now. The evidence text stays the same as long

@@ -79,7 +79,7 @@ func runScenario(t *testing.T, track HealthTracker, story []scenarioStep) Health
 	return track
 }
 
-func TestHealthTracker_Scenarios(t *testing.T) {
+func TestHealthTracker_DerivesStateFromProbeResults(t *testing.T) {
 	for name, tt := range map[string]struct {
 		layer ProbeKind
 		story []scenarioStep
@@ -218,7 +218,7 @@ func TestHealthTracker_DetectsHang(t *testing.T) {
 	}
 }
 
-func TestHealthTracker_Evidence(t *testing.T) {
+func TestHealthTracker_ReportsCauseOfFailure(t *testing.T) {
 	for name, tt := range map[string]struct {
 		story []scenarioStep
 		want  cluster.HealthResult

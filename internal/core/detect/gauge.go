@@ -11,16 +11,16 @@ import (
 // Threshold defines the limit of a resource check, and how long it must be exceeded to count as a
 // breach.
 type Threshold struct {
-	Name        string  // the name of the check
-	Description string  // unit and meaning, for operators: "% of the connections are in use"
-	Limit       float64 // 0 disables the check
-	Below       bool    // values below the limit are a breach
-	For         time.Duration
+	Name         string  // the name of the check
+	Description  string  // unit and meaning, for operators: "% of the connections are in use"
+	Limit        float64 // 0 disables the check
+	IsLowerBound bool    // values below the limit are a breach
+	For          time.Duration
 }
 
 // isBreachedBy reports whether v is beyond the limit.
 func (t Threshold) isBreachedBy(v float64) bool {
-	if t.Below {
+	if t.IsLowerBound {
 		return v < t.Limit
 	}
 	return v > t.Limit
@@ -30,7 +30,7 @@ func (t Threshold) isBreachedBy(v float64) bool {
 // may end. Values in between do not change the state.
 func (t Threshold) isClearedBy(v float64) bool {
 	margin := t.Limit / 10
-	if t.Below {
+	if t.IsLowerBound {
 		return v >= t.Limit+margin
 	}
 	return v <= t.Limit-margin
@@ -41,12 +41,12 @@ func (t Threshold) isClearedBy(v float64) bool {
 type Gauge struct {
 	breachedSince  cluster.Instant // since when the limit is exceeded; 0 if it is not
 	recoveredSince cluster.Instant // since when the value is good again during a breach; 0 if it is not
-	active         bool
+	breached       bool
 	detail         string
 }
 
 // Observe records a value measured at now. A breach starts when the value has exceeded the limit
-// continuously for t.For. It ends when the value has been good for a quarter of that time.
+// continuously for t.Duration. It ends when the value has been good for a quarter of that time.
 func (g Gauge) Observe(v float64, now cluster.Instant, t Threshold) Gauge {
 	switch {
 	case t.Limit == 0:
@@ -57,17 +57,17 @@ func (g Gauge) Observe(v float64, now cluster.Instant, t Threshold) Gauge {
 		g.breachedSince = now
 	}
 
-	if g.breachedSince != 0 && now.Sub(g.breachedSince) >= t.For && !g.active {
+	if g.breachedSince != 0 && now.Sub(g.breachedSince) >= t.For && !g.breached {
 		side := "above"
-		if t.Below {
+		if t.IsLowerBound {
 			side = "below"
 		}
-		g.active = true
+		g.breached = true
 		g.detail = fmt.Sprintf("%s: %s%s, %s %s for %s", t.Name, formatNumber(v), t.Description, side, formatNumber(t.Limit), t.For)
 	}
 
 	switch {
-	case !g.active, !t.isClearedBy(v):
+	case !g.breached, !t.isClearedBy(v):
 		g.recoveredSince = 0
 	case g.recoveredSince == 0:
 		g.recoveredSince = now
@@ -82,7 +82,7 @@ func (g Gauge) Observe(v float64, now cluster.Instant, t Threshold) Gauge {
 // Breach returns the current breach, or nil if there is no breach. Its text stays the same while
 // the breach lasts.
 func (g Gauge) Breach(t Threshold) *cluster.CheckBreach {
-	if !g.active {
+	if !g.breached {
 		return nil
 	}
 	return &cluster.CheckBreach{Check: t.Name, Detail: g.detail}

@@ -13,7 +13,7 @@ func TestGauge_BreachHysteresis(t *testing.T) {
 		value float64
 	}
 	above := Threshold{Name: "connections", Description: " % are in use", Limit: 90, For: 20 * time.Second}
-	below := Threshold{Name: "room", Description: " GB are free", Limit: 10, Below: true, For: 20 * time.Second}
+	below := Threshold{Name: "room", Description: " GB are free", Limit: 10, IsLowerBound: true, For: 20 * time.Second}
 	for name, tt := range map[string]struct {
 		threshold Threshold
 		samples   []sample

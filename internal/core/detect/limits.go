@@ -32,23 +32,23 @@ type Limits struct {
 
 // The defaults that are not derived from other limits.
 const (
-	defaultNormal   = time.Second
-	defaultSuspect  = 250 * time.Millisecond
-	defaultCritical = 100 * time.Millisecond
-	defaultHang     = 3 * time.Second
-	defaultFailures = 3
-	defaultRecover  = 2
+	defaultNormalInterval   = time.Second
+	defaultSuspectInterval  = 250 * time.Millisecond
+	defaultCriticalInterval = 100 * time.Millisecond
+	defaultHangTimeout      = 3 * time.Second
+	defaultFailures         = 3
+	defaultRecoverAfter     = 2
 )
 
 func (l Limits) withDefaults() Limits {
-	setDefault(&l.Normal, defaultNormal)
-	setDefault(&l.Suspect, min(l.Normal, defaultSuspect))
-	setDefault(&l.Critical, min(l.Suspect, defaultCritical))
-	setDefault(&l.HangTimeout, defaultHang)
+	setDefault(&l.Normal, defaultNormalInterval)
+	setDefault(&l.Suspect, min(l.Normal, defaultSuspectInterval))
+	setDefault(&l.Critical, min(l.Suspect, defaultCriticalInterval))
+	setDefault(&l.HangTimeout, defaultHangTimeout)
 	setDefault(&l.SlowAfter, min(l.Suspect, l.HangTimeout))
 	setDefault(&l.MaxObserverDelay, l.HangTimeout/4)
 	setDefault(&l.Failures, defaultFailures)
-	setDefault(&l.RecoverAfter, defaultRecover)
+	setDefault(&l.RecoverAfter, defaultRecoverAfter)
 	return l
 }
 

@@ -7,27 +7,27 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Task is work of a server thread that can delay commits or a fence.
-type Task uint8
+// ThreadTask is work of a server thread that can delay commits or fencing.
+type ThreadTask uint8
 
 // The tasks. Threads without a task, such as query threads and background flushing, are never
 // evidence of progress, because they also run in a server whose commits are deadlocked.
 const (
-	NoTask     Task = iota
-	SyncLog         // the thread waits in fsync of a binary log
-	WriteLog        // it waits in another write to a binary log or the redo log
-	RemoveFile      // it waits while the kernel removes or truncates a file
-	RunCommit       // its session commits, or removes a table or logs
-	EndSession      // its session was killed and has not ended yet
+	NoTask     ThreadTask = iota
+	SyncLog               // the thread waits in fsync of a binary log
+	WriteLog              // the thread waits in a write to a binary log or the redo log
+	RemoveFile            // the thread waits while the kernel removes or truncates a file
+	RunCommit             // the thread's session commits, or removes a table or logs
+	EndSession            // the thread's session was killed and has not ended yet
 )
 
 // ThreadSample is one sample of a server thread.
 type ThreadSample struct {
-	Task     Task
-	Blocked  bool // in an uninterruptible wait, as for a disk
-	Runnable bool
-	CPU      time.Duration
-	Sleeps   uint64 // voluntary context switches
+	Task            ThreadTask
+	Blocked         bool // the thread is in an uninterruptible wait, as for a disk
+	Runnable        bool
+	CPU             time.Duration
+	ContextSwitches uint64 // number of voluntary context switches of the thread
 	// DiskWritten counts the bytes written or discarded by the disk that the thread waits for. It
 	// is 0 if unknown.
 	DiskWritten uint64
@@ -35,11 +35,11 @@ type ThreadSample struct {
 
 // InnoDBSample is one sample of InnoDB's counters.
 type InnoDBSample struct {
-	At        cluster.Instant   // 0 if there is no sample
+	At        cluster.Instant   // when the sample was taken; 0 if there is no sample
 	Rows      map[string]uint64 // rows changed by each of the largest open transactions
 	RedoFull  bool              // writers may have to wait for a checkpoint
-	Flushed   uint64            // grows when pages are written
-	FreeWaits uint64            // waits for a free page in the buffer pool
+	Flushed   uint64            // a counter that grows when InnoDB writes pages
+	FreeWaits uint64            // number of waits for a free page in the buffer pool
 }
 
 // ActivitySample describes the activity of a server at one time.
@@ -48,10 +48,11 @@ type ActivitySample struct {
 	// LogWritten and LogSent are true if the binary log was written or sent since the previous
 	// sample. LogSent is set only while commits wait for an acknowledgement.
 	LogWritten, LogSent bool
-	// ServesOthers is true if the server responds to clients while the agent's SELECT 1 is queued.
-	ServesOthers bool
-	Threads      map[int]ThreadSample
-	InnoDBSample InnoDBSample
+	// ServesOtherClients is true if the server responds to clients while the agent's SELECT 1 is
+	// queued.
+	ServesOtherClients bool
+	Threads            map[int]ThreadSample
+	InnoDBSample       InnoDBSample
 }
 
 // ProgressEvidence is the latest evidence of one kind of progress. The zero value means no
@@ -80,8 +81,8 @@ const (
 	// multiple of timing.hang. Activity such as CPU time does not prove that the work will end: it
 	// could be an endless loop.
 	maxActivityHangFactor = 20
-	// cleanupLimit is the corresponding limit during a fence. It is longer, because no client waits
-	// for it.
+	// cleanupLimit is how long the cleanup of a killed session counts as progress during fencing.
+	// It is longer than the limit for commits, because no client waits for it.
 	cleanupLimit = 30 * time.Minute
 	// minimumCPU is the CPU time between two samples that counts as work. A thread that waits for a
 	// lock uses less.
@@ -95,46 +96,46 @@ const (
 // agent waits for the server. It is a value type: Observe returns the updated tracker. The zero
 // value is ready to use.
 type ProgressTracker struct {
-	began cluster.Instant
-	last  ActivitySample
+	startedAt  cluster.Instant
+	lastSample ActivitySample
 
-	logged, synced, sent, undone ProgressEvidence // work that is certain to end
-	active, cleaning             ProgressEvidence // activity that could be endless
+	binlogWrite, binlogSync, binlogSend, rollback ProgressEvidence // evidence of work that is certain to end
+	otherActivity, sessionCleanup                 ProgressEvidence // evidence of activity that could be endless
 }
 
 // Observe returns the tracker after one more sample.
 func (p ProgressTracker) Observe(s ActivitySample, hang time.Duration) ProgressTracker {
-	last := p.last
-	p.last = s
-	if p.began == 0 {
-		p.began = s.At
+	last := p.lastSample
+	p.lastSample = s
+	if p.startedAt == 0 {
+		p.startedAt = s.At
 		return p
 	}
 	if s.LogWritten {
-		p.logged = ProgressEvidence{s.At, "writing the binary log"}
+		p.binlogWrite = ProgressEvidence{s.At, "writing the binary log"}
 	}
 	if s.LogSent {
-		p.sent = ProgressEvidence{s.At, "sending the binary log to a replica"}
+		p.binlogSend = ProgressEvidence{s.At, "sending the binary log to a replica"}
 	}
 
 	var activity, cleanup string
-	if s.ServesOthers {
+	if s.ServesOtherClients {
 		activity = "answering other clients"
 	}
 	if last.InnoDBSample.At != 0 && s.InnoDBSample.At > last.InnoDBSample.At {
-		if s.InnoDBSample.hasUndoneSince(last.InnoDBSample) {
-			p.undone = ProgressEvidence{s.At, "rolling back a transaction"}
+		if s.InnoDBSample.hasRolledBackSince(last.InnoDBSample) {
+			p.rollback = ProgressEvidence{s.At, "rolling back a transaction"}
 		}
-		if s.InnoDBSample.hasMadeRoomSince(last.InnoDBSample) {
+		if s.InnoDBSample.hasFreedSpaceSince(last.InnoDBSample) {
 			activity = "flushing pages to make room for writes"
 		}
 	}
 	for id, was := range last.Threads {
 		switch is, exists := s.Threads[id]; {
 		case !exists:
-		case was.Task == SyncLog && is.Sleeps > was.Sleeps:
+		case was.Task == SyncLog && is.ContextSwitches > was.ContextSwitches:
 			// Only a completed request wakes a thread in fsync.
-			p.synced = ProgressEvidence{s.At, "syncing the binary log"}
+			p.binlogSync = ProgressEvidence{s.At, "syncing the binary log"}
 		case was.Task == EndSession:
 			cleanup = cmp.Or(is.activitySince(was, s.At.Sub(last.At)), cleanup)
 		default:
@@ -142,17 +143,17 @@ func (p ProgressTracker) Observe(s ActivitySample, hang time.Duration) ProgressT
 		}
 	}
 
-	unproven := s.At.Sub(max(p.began, p.logged.At, p.synced.At, p.undone.At))
+	unproven := s.At.Sub(max(p.startedAt, p.binlogWrite.At, p.binlogSync.At, p.rollback.At))
 	if activity != "" && unproven <= maxActivityHangFactor*hang {
-		p.active = ProgressEvidence{s.At, activity}
+		p.otherActivity = ProgressEvidence{s.At, activity}
 	}
 	if cleanup != "" && unproven <= cleanupLimit {
-		p.cleaning = ProgressEvidence{s.At, cleanup}
+		p.sessionCleanup = ProgressEvidence{s.At, cleanup}
 	}
 	return p
 }
 
-func (e InnoDBSample) hasUndoneSince(before InnoDBSample) bool {
+func (e InnoDBSample) hasRolledBackSince(before InnoDBSample) bool {
 	for id, rows := range e.Rows {
 		if rows < before.Rows[id] {
 			return true
@@ -161,7 +162,7 @@ func (e InnoDBSample) hasUndoneSince(before InnoDBSample) bool {
 	return false
 }
 
-func (e InnoDBSample) hasMadeRoomSince(before InnoDBSample) bool {
+func (e InnoDBSample) hasFreedSpaceSince(before InnoDBSample) bool {
 	return e.Flushed > before.Flushed && (e.RedoFull || e.FreeWaits > before.FreeWaits)
 }
 
@@ -172,7 +173,7 @@ func (t ThreadSample) activitySince(was ThreadSample, elapsed time.Duration) str
 		return ""
 	}
 	blocked := t.Blocked && was.Blocked
-	if blocked && t.Sleeps == was.Sleeps {
+	if blocked && t.ContextSwitches == was.ContextSwitches {
 		if was.DiskWritten != 0 && float64(t.DiskWritten) >= float64(was.DiskWritten)+minimumDiskRate*elapsed.Seconds() {
 			return "waiting for a busy disk"
 		}
@@ -192,22 +193,22 @@ func (t ThreadSample) activitySince(was ThreadSample, elapsed time.Duration) str
 
 // CommitEvidence returns the latest progress that explains a write which does not complete.
 func (p ProgressTracker) CommitEvidence() ProgressEvidence {
-	return newestEvidence(p.logged, p.synced, p.active)
+	return newestEvidence(p.binlogWrite, p.binlogSync, p.otherActivity)
 }
 
 // ServerEvidence returns the latest progress that explains a status query without a response. That
 // query can be queued behind a commit that waits for its acknowledgement.
 func (p ProgressTracker) ServerEvidence() ProgressEvidence {
-	return newestEvidence(p.CommitEvidence(), p.sent)
+	return newestEvidence(p.CommitEvidence(), p.binlogSend)
 }
 
 // FenceEvidence returns the latest progress that explains why a server has not become read-only.
 func (p ProgressTracker) FenceEvidence() ProgressEvidence {
-	return newestEvidence(p.CommitEvidence(), p.undone, p.cleaning)
+	return newestEvidence(p.CommitEvidence(), p.rollback, p.sessionCleanup)
 }
 
 // PromotionEvidence returns the latest progress of a candidate other than applying transactions.
 // Such work uses no CPU, or does not change the GTID position.
 func (p ProgressTracker) PromotionEvidence() ProgressEvidence {
-	return newestEvidence(p.synced, p.undone, p.active)
+	return newestEvidence(p.binlogSync, p.rollback, p.otherActivity)
 }

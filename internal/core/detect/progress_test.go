@@ -7,13 +7,13 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestProgressTracker_BusyOrHung(t *testing.T) {
+func TestProgressTracker_DistinguishesBusyFromHungServer(t *testing.T) {
 	const hang, period, forever = 3 * time.Second, 500 * time.Millisecond, 35 * time.Minute
 	const bounded = maxActivityHangFactor * hang
 	thread := func(f func(n uint64) ThreadSample) func(uint64) ActivitySample {
 		return func(n uint64) ActivitySample { return ActivitySample{Threads: map[int]ThreadSample{7: f(n)}} }
 	}
-	looping := func(task Task) func(uint64) ActivitySample {
+	looping := func(task ThreadTask) func(uint64) ActivitySample {
 		return thread(func(n uint64) ThreadSample {
 			return ThreadSample{Task: task, Runnable: true, CPU: time.Duration(n) * period}
 		})
@@ -27,7 +27,7 @@ func TestProgressTracker_BusyOrHung(t *testing.T) {
 	}{
 		"the binary log grows": {func(uint64) ActivitySample { return ActivitySample{LogWritten: true} }, forever, forever},
 		"the binary log is synced": {
-			thread(func(n uint64) ThreadSample { return ThreadSample{Task: SyncLog, Blocked: true, Sleeps: n} }), forever, forever},
+			thread(func(n uint64) ThreadSample { return ThreadSample{Task: SyncLog, Blocked: true, ContextSwitches: n} }), forever, forever},
 		"the binary log sync waits for a hung disk": {
 			thread(func(n uint64) ThreadSample {
 				return ThreadSample{Task: SyncLog, Blocked: true, DiskWritten: 1 + n*4096}
@@ -35,16 +35,16 @@ func TestProgressTracker_BusyOrHung(t *testing.T) {
 		"the binary log sync waits for a busy disk": {
 			thread(func(n uint64) ThreadSample { return ThreadSample{Task: SyncLog, Blocked: true, DiskWritten: 1 + n<<22} }), bounded, bounded},
 		"a large file is removed": {
-			thread(func(n uint64) ThreadSample { return ThreadSample{Task: RemoveFile, Blocked: true, Sleeps: n} }), bounded, bounded},
+			thread(func(n uint64) ThreadSample { return ThreadSample{Task: RemoveFile, Blocked: true, ContextSwitches: n} }), bounded, bounded},
 		"the redo log is written in the background": {thread(func(n uint64) ThreadSample {
-			return ThreadSample{Task: WriteLog, Blocked: true, Sleeps: n, CPU: time.Duration(n) * period, DiskWritten: 1 + n<<22}
+			return ThreadSample{Task: WriteLog, Blocked: true, ContextSwitches: n, CPU: time.Duration(n) * period, DiskWritten: 1 + n<<22}
 		}), 0, 0},
-		"a commit is deadlocked":   {thread(func(n uint64) ThreadSample { return ThreadSample{Task: RunCommit, Sleeps: n} }), 0, 0},
+		"a commit is deadlocked":   {thread(func(n uint64) ThreadSample { return ThreadSample{Task: RunCommit, ContextSwitches: n} }), 0, 0},
 		"a query loops":            {looping(NoTask), 0, 0},
 		"a commit or a DROP loops": {looping(RunCommit), bounded, bounded},
 		"a killed session loops":   {looping(EndSession), 0, cleanupLimit},
 		"a replica reads the log":  {func(uint64) ActivitySample { return ActivitySample{LogSent: true} }, 0, 0},
-		"other clients are served": {func(uint64) ActivitySample { return ActivitySample{ServesOthers: true} }, bounded, bounded},
+		"other clients are served": {func(uint64) ActivitySample { return ActivitySample{ServesOtherClients: true} }, bounded, bounded},
 		"background flushing":      {engine(func(n uint64) InnoDBSample { return InnoDBSample{Flushed: n} }), 0, 0},
 		"a checkpoint is awaited":  {engine(func(n uint64) InnoDBSample { return InnoDBSample{Flushed: n, RedoFull: true} }), bounded, bounded},
 		"a checkpoint hangs":       {engine(func(uint64) InnoDBSample { return InnoDBSample{RedoFull: true} }), 0, 0},

@@ -11,7 +11,7 @@ import (
 // Disk is the state of the file system that a server writes to.
 type Disk struct {
 	Dir        string
-	Free, Size uint64 // bytes
+	Free, Size uint64 // free and total space in bytes
 	ReadOnly   bool
 }
 
@@ -79,7 +79,7 @@ type WriteAttempt struct {
 	StartedAt, EndedAt cluster.Instant
 	Outcome            WriteOutcome
 	Message            string // the server's error, or where the write is stuck; for operators
-	Disk               Disk   // zero if not checked
+	Disk               Disk   // state of the data disk; zero if it was not checked
 	BlockedThreads     []int  // the server's threads that wait for a disk
 }
 
@@ -89,13 +89,13 @@ type WriteTracker struct {
 	// HasSucceeded is true if a write probe has succeeded in this epoch.
 	HasSucceeded bool
 
-	failingSince cluster.Instant // start of the current run of failures; 0 if the last probe did not fail
-	last         WriteAttempt
-	waiting      []int // threads that waited for a disk at every failure of the run
-	// lockedSince is the time since which every probe has met a lock, or 0.
+	failingSince   cluster.Instant // start of the current run of failures; 0 if the last probe did not fail
+	lastAttempt    WriteAttempt
+	blockedThreads []int // threads that waited for a disk during every recent failed probe
+	// lockedSince is the time since which every write probe has been blocked by a lock, or 0.
 	lockedSince cluster.Instant
-	// refusal is the server's message if it refused the last probe.
-	refusal string
+	// refusalMessage is the server's message if it refused the last write probe.
+	refusalMessage string
 }
 
 // Observe returns the tracker after one more probe. A failure counts from the start of its probe. A
@@ -108,21 +108,21 @@ func (w WriteTracker) Observe(a WriteAttempt) WriteTracker {
 		w.lockedSince = a.StartedAt
 	}
 
-	w.refusal = ""
+	w.refusalMessage = ""
 	switch {
 	case a.Outcome == WriteRefused:
-		return WriteTracker{HasSucceeded: w.HasSucceeded, refusal: a.Message}
+		return WriteTracker{HasSucceeded: w.HasSucceeded, refusalMessage: a.Message}
 	case a.Outcome == WriteNoConnection:
 		return w
 	case a.Outcome == WriteDone, a.Outcome == WriteExpectedError, a.Outcome == WriteAwaitsAck, a.Outcome == WriteLocked && a.Disk.WriteProblem() == "":
 		return WriteTracker{HasSucceeded: w.HasSucceeded || a.Outcome == WriteDone, lockedSince: w.lockedSince}
 	case w.failingSince == 0:
-		w.failingSince, w.waiting = a.StartedAt, a.BlockedThreads
+		w.failingSince, w.blockedThreads = a.StartedAt, a.BlockedThreads
 	default:
-		w.waiting = slices.DeleteFunc(slices.Clone(w.waiting), func(t int) bool { return !slices.Contains(a.BlockedThreads, t) })
+		w.blockedThreads = slices.DeleteFunc(slices.Clone(w.blockedThreads), func(t int) bool { return !slices.Contains(a.BlockedThreads, t) })
 	}
 
-	w.last = a
+	w.lastAttempt = a
 	return w
 }
 
@@ -137,16 +137,16 @@ func (w WriteTracker) WithProgress(at cluster.Instant) WriteTracker {
 
 // LastFailure returns the message of the last failed probe, and whether writes are still failing.
 func (w WriteTracker) LastFailure() (message string, failing bool) {
-	return w.last.Message, w.failingSince != 0
+	return w.lastAttempt.Message, w.failingSince != 0
 }
 
 // LastRefusal returns the server's message if it refused the last probe, and otherwise "".
-func (w WriteTracker) LastRefusal() string { return w.refusal }
+func (w WriteTracker) LastRefusal() string { return w.refusalMessage }
 
 // LastTimedOut reports whether the last probe failed without any response. Any statement that has
 // to wait for commits would then hang too.
 func (w WriteTracker) LastTimedOut() bool {
-	return w.failingSince != 0 && w.last.Outcome == WriteTimedOut
+	return w.failingSince != 0 && w.lastAttempt.Outcome == WriteTimedOut
 }
 
 // NextTimeout returns the timeout for a probe that starts at now: the time until writes will have
@@ -162,33 +162,33 @@ func (w WriteTracker) NextTimeout(now cluster.Instant, limit time.Duration) time
 // FailureReason returns the reason and detail if writes have failed for at least limit. Otherwise
 // the reason is cluster.NoReason.
 func (w WriteTracker) FailureReason(limit time.Duration) (cluster.Reason, string) {
-	if w.failingSince == 0 || w.last.EndedAt.Sub(w.failingSince) < limit {
+	if w.failingSince == 0 || w.lastAttempt.EndedAt.Sub(w.failingSince) < limit {
 		return cluster.NoReason, ""
 	}
-	wrong := w.last.Disk.WriteProblem()
+	wrong := w.lastAttempt.Disk.WriteProblem()
 	switch {
-	case w.last.Disk.ReadOnly || w.last.Outcome == WriteDiskReadOnly:
+	case w.lastAttempt.Disk.ReadOnly || w.lastAttempt.Outcome == WriteDiskReadOnly:
 		return cluster.PrimaryDiskReadOnly, w.messageWith(wrong)
-	case wrong != "" || w.last.Outcome == WriteDiskFull:
+	case wrong != "" || w.lastAttempt.Outcome == WriteDiskFull:
 		return cluster.PrimaryDiskFull, w.messageWith(wrong)
-	case w.last.Outcome == WriteTimedOut && len(w.waiting) > 0:
+	case w.lastAttempt.Outcome == WriteTimedOut && len(w.blockedThreads) > 0:
 		return cluster.PrimaryDiskStuck, w.messageWith(fmt.Sprintf(
-			"%d threads of the server have been waiting for a disk during every failed write", len(w.waiting)))
+			"%d threads of the server have been waiting for a disk during every failed write", len(w.blockedThreads)))
 	}
-	return cluster.PrimaryCannotWrite, w.last.Message
+	return cluster.PrimaryCannotWrite, w.lastAttempt.Message
 }
 
 func (w WriteTracker) messageWith(evidence string) string {
 	switch {
 	case evidence == "":
-		return w.last.Message
-	case w.last.Message == "":
+		return w.lastAttempt.Message
+	case w.lastAttempt.Message == "":
 		return evidence
 	}
-	return w.last.Message + "; " + evidence
+	return w.lastAttempt.Message + "; " + evidence
 }
 
-// LockedFor returns how long every probe has met a lock, as of now.
+// LockedFor returns how long every write probe has been blocked by a lock, as of now.
 func (w WriteTracker) LockedFor(now cluster.Instant) time.Duration {
 	if w.lockedSince == 0 {
 		return 0

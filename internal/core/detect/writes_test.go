@@ -109,7 +109,7 @@ func TestWriteTracker_ReportsRefusalUntilSuccess(t *testing.T) {
 	}
 }
 
-func TestWriteTracker_LockedFor(t *testing.T) {
+func TestWriteTracker_MeasuresHowLongWritesAreLocked(t *testing.T) {
 	at := func(s int, how WriteOutcome) WriteAttempt {
 		return WriteAttempt{StartedAt: cluster.Instant(time.Duration(s) * time.Second),
 			EndedAt: cluster.Instant(time.Duration(s) * time.Second), Outcome: how}

@@ -18,12 +18,12 @@ import (
 // ReadTasks samples the given threads of a server, and also the threads that are blocked in a
 // system call on a log file or in the removal of a file. The task of such a blocked call replaces
 // the given task, unless that is the end of a killed session.
-func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detect.ThreadSample {
+func ReadTasks(pid int, dataDir string, given map[int]detect.ThreadTask) map[int]detect.ThreadSample {
 	process, err := procfs.NewProc(pid)
 	if err != nil {
 		return nil
 	}
-	tasks, files := map[int]detect.Task{}, map[int]string{}
+	tasks, files := map[int]detect.ThreadTask{}, map[int]string{}
 	maps.Copy(tasks, given)
 	for _, id := range BlockedThreads(pid) {
 		if task, file := readBlockedSyscall(pid, id); task != detect.NoTask && tasks[id] != detect.EndSession {
@@ -43,7 +43,7 @@ func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detec
 			continue
 		}
 		t := detect.ThreadSample{Task: task, Blocked: stat.State == "D", Runnable: stat.State == "R",
-			CPU: time.Duration(stat.CPUTime() * float64(time.Second)), Sleeps: status.VoluntaryCtxtSwitches}
+			CPU: time.Duration(stat.CPUTime() * float64(time.Second)), ContextSwitches: status.VoluntaryCtxtSwitches}
 		if t.Blocked {
 			disk, _ := ReadDiskStats(cmp.Or(files[id], dataDir)) // zero if there is no local disk
 			t.DiskWritten = disk.Written
@@ -55,7 +55,7 @@ func ReadTasks(pid int, dataDir string, given map[int]detect.Task) map[int]detec
 
 // readBlockedSyscall returns the task of a blocked thread and the file that it waits for, based on
 // proc_pid_syscall(5). Reading that file needs CAP_SYS_PTRACE. Without it, the result is NoTask.
-func readBlockedSyscall(pid, thread int) (task detect.Task, file string) {
+func readBlockedSyscall(pid, thread int) (task detect.ThreadTask, file string) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/syscall", pid, thread))
 	var call int
 	var fd uint64
