@@ -147,7 +147,7 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 	c.checkKeylessTables(about, seen)
 	c.checkStartupOptions(about, seen)
 	if seen.Startup.Known && seen.Startup.InitRole != "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless &&
-		flavor.NeedsInitRole(seen.Flavor, seen.Version) {
+		flavor.NeedsInitRplRole(seen.Flavor, seen.Version) {
 		c.report(Warning, about, "after a crash as primary, it would recover unacknowledged transactions and could not replicate from the new primary automatically", seen.Startup.Detail,
 			"set init_rpl_role = SLAVE in its option file; no restart is needed")
 	}

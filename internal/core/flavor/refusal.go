@@ -8,11 +8,11 @@ const CodeHostBlocked = 1129
 const remedyRecreateAccounts = "run accounts.sql of `baton init` on the primary again"
 
 const (
-	remedyBlocked        = "it was blocked after too many wrong passwords: ALTER USER … ACCOUNT UNLOCK, on MariaDB FLUSH PRIVILEGES"
-	remedyExpired        = "set the account's password again, without expiry: ALTER USER … IDENTIFIED BY '…' PASSWORD EXPIRE NEVER"
-	remedyResourceLimits = "ALTER USER … WITH MAX_USER_CONNECTIONS 0 MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0, and check the variable max_user_connections"
-	remedyLocked         = "ALTER USER … ACCOUNT UNLOCK"
-	remedyAuthPlugin     = "let the account log in with a password again (ALTER USER … IDENTIFIED BY '…'), or load its authentication plugin"
+	remedyAccountBlocked  = "it was blocked after too many wrong passwords: ALTER USER … ACCOUNT UNLOCK, on MariaDB FLUSH PRIVILEGES"
+	remedyPasswordExpired = "set the account's password again, without expiry: ALTER USER … IDENTIFIED BY '…' PASSWORD EXPIRE NEVER"
+	remedyResourceLimits  = "ALTER USER … WITH MAX_USER_CONNECTIONS 0 MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0, and check the variable max_user_connections"
+	remedyAccountLocked   = "ALTER USER … ACCOUNT UNLOCK"
+	remedyAuthPlugin      = "let the account log in with a password again (ALTER USER … IDENTIFIED BY '…'), or load its authentication plugin"
 )
 
 // RemedyForRefusal returns the operator's remedy for an error with which a server permanently
@@ -35,11 +35,11 @@ func RemedyForRefusal(code uint16) (remedy string, refused bool) {
 	case 1251, 1524, 1698:
 		return remedyAuthPlugin, true
 	case 1820, 1862:
-		return remedyExpired, true
+		return remedyPasswordExpired, true
 	case 3118, 4151:
-		return remedyLocked, true
+		return remedyAccountLocked, true
 	case 3955, 4150:
-		return remedyBlocked, true
+		return remedyAccountBlocked, true
 	case 3159: // unencrypted connections are prohibited
 		return "the server accepts only encrypted connections: set server.replication.tls: true on every node", true
 	}

@@ -28,8 +28,8 @@ const IdentifyQuery = `SHOW GLOBAL VARIABLES WHERE Variable_name IN ('version', 
 
 // UnsupportedError reports a server that Baton does not support.
 type UnsupportedError struct {
-	Server         string // for example "MySQL 5.7.44"
-	Why            string // for example "Baton needs 8.0.26 or later"
+	Server         string // the product and version, for example "MySQL 5.7.44"
+	Why            string // the reason, for example "Baton needs 8.0.26 or later"
 	CheckStatement string // an SQL statement that shows the problem
 	Remedy         string
 }
@@ -43,9 +43,9 @@ func (r serverVersion) String() string { return fmt.Sprintf("%d.%d.%d", r[0], r[
 
 // minimumVersion is the oldest release of a flavor that has the features Baton needs.
 type minimumVersion struct {
-	name  string
-	least serverVersion
-	why   string
+	name    string
+	version serverVersion
+	why     string
 }
 
 func minimumVersionOf(flavor string) minimumVersion {
@@ -62,7 +62,8 @@ func incompatibleProducts() []incompatibleProduct {
 		{"-cluster", "MySQL NDB Cluster"}}
 }
 
-// incompatibleProduct is identified by a marker in its version string.
+// incompatibleProduct is a MySQL-compatible product that Baton does not support. A substring of its
+// version identifies it.
 type incompatibleProduct struct{ versionMarker, name string }
 
 // FlavorOf returns a server's flavor from the result of IdentifyQuery.
@@ -87,8 +88,8 @@ func CheckSupported(variables map[string]string) error {
 	actual := parseVersion(version)
 	server := f.name + " " + actual.String()
 	switch {
-	case isOlder(actual, f.least):
-		return &UnsupportedError{Server: server, Why: "Baton needs " + f.least.String() + " or later",
+	case isOlder(actual, f.version):
+		return &UnsupportedError{Server: server, Why: "Baton needs " + f.version.String() + " or later",
 			CheckStatement: "SELECT VERSION()", Remedy: "upgrade it first"}
 	case strings.EqualFold(variables["wsrep_on"], "ON") && variables["wsrep_provider"] != "" &&
 		variables["wsrep_provider"] != "none":
@@ -126,10 +127,10 @@ func parseVersion(version string) (r serverVersion) {
 	return r
 }
 
-// NeedsInitRole reports whether a MariaDB server needs init_rpl_role = SLAVE to discard, during
+// NeedsInitRplRole reports whether a MariaDB server needs init_rpl_role = SLAVE to discard, during
 // crash recovery, the transactions that no replica received. See "Semisynchronous Replication" in
 // the MariaDB manual.
-func NeedsInitRole(flavor, version string) bool {
+func NeedsInitRplRole(flavor, version string) bool {
 	if flavor != MariaDB {
 		return false
 	}

@@ -63,17 +63,17 @@ func TestCheckSupported_RejectsClusterPlugins(t *testing.T) {
 	}
 }
 
-func TestNeedsInitRole(t *testing.T) {
+func TestNeedsInitRplRole_DependsOnMariaDBVersion(t *testing.T) {
 	for version, want := range map[string]bool{
 		"10.5.29-MariaDB": false, "10.6.18-MariaDB": false, "10.6.19-MariaDB": true,
 		"10.11.8-MariaDB": false, "10.11.9-MariaDB": true,
 		"11.4.2-MariaDB": false, "11.4.3-MariaDB": true, "11.8.1-MariaDB": true, "12.0.2-MariaDB": true,
 	} {
-		if got := NeedsInitRole(MariaDB, version); got != want {
+		if got := NeedsInitRplRole(MariaDB, version); got != want {
 			t.Errorf("%s: %v", version, got)
 		}
 	}
-	if NeedsInitRole(MySQL, "26.1.0") {
+	if NeedsInitRplRole(MySQL, "26.1.0") {
 		t.Error("MySQL has no such option")
 	}
 }

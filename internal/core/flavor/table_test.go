@@ -12,10 +12,10 @@ func supportTable() string {
 	b.WriteString("| server | support |\n|---|---|\n")
 	for _, row := range [][2]string{
 		{"MariaDB 10.11 and 11.8, MySQL 8.0, 8.4 and 9.7", "**tested**"},
-		{"other versions from MariaDB " + mariadb.least.String() + " and MySQL " + mysql.least.String() +
+		{"other versions from MariaDB " + mariadb.version.String() + " and MySQL " + mysql.version.String() +
 			", Percona Server", "should work; not tested"},
-		{"MariaDB before " + mariadb.least.String(), "refused: it lacks " + mariadb.why},
-		{"MySQL before " + mysql.least.String(), "refused: it lacks " + mysql.why},
+		{"MariaDB before " + mariadb.version.String(), "refused: it lacks " + mariadb.why},
+		{"MySQL before " + mysql.version.String(), "refused: it lacks " + mysql.why},
 		{"Galera, Percona XtraDB Cluster, Group Replication, InnoDB Cluster",
 			"refused: these products manage their own failover"},
 		{"MariaDB with `binlog_storage_engine = innodb`",
