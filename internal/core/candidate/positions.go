@@ -251,7 +251,7 @@ func (f *candidatePool) primaryMayHaveTruncated() bool {
 // all required transactions, and r must be able to replicate from it. The result is empty if r
 // lacks nothing or no node qualifies.
 func (f *candidatePool) findSource(r *contender) cluster.NodeName {
-	if r.missingGTIDs.IsZero() || r.availableGTIDs.IsPast(r.missingGTIDs) {
+	if r.missingGTIDs.IsZero() || r.availableGTIDs.IsPastAnyOf(r.missingGTIDs) {
 		return ""
 	}
 	late := func(s *contender) bool {

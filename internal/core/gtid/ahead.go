@@ -14,10 +14,10 @@ const SequenceGap = 1_000_000_000
 // of o count in full.
 func (s Set) CountAhead(o Set) uint64 {
 	var n uint64
-	beyond := map[uint32]ranges{}
+	beyond := map[uint32]seqRanges{}
 	for _, e := range s.Subtract(o).entries {
 		if e.from.flavorKind != kindMariaDB {
-			n += Set{[]entry{e}}.Count()
+			n += Set{[]sourceEntry{e}}.Count()
 			continue
 		}
 		reached := o.highestSequence(e.from.domain)
@@ -25,13 +25,13 @@ func (s Set) CountAhead(o Set) uint64 {
 			if r.last > reached {
 				r.first = max(r.first, reached+1)
 			}
-			beyond[e.from.domain] = beyond[e.from.domain].union(ranges{r})
+			beyond[e.from.domain] = beyond[e.from.domain].union(seqRanges{r})
 		}
 	}
 
 	for _, all := range beyond {
 		for _, r := range all {
-			n += (r.size()-1)%(SequenceGap-1) + 1 // the number after a gap is a real transaction
+			n += (r.size()-1)%(SequenceGap-1) + 1 // count only the real transaction after a skipped range of numbers
 		}
 	}
 	return n

@@ -2,7 +2,7 @@ package gtid
 
 import "testing"
 
-func TestSet_WithoutCoveredAndCovering(t *testing.T) {
+func TestSet_AddsAndRemovesWildcardRanges(t *testing.T) {
 	held, err := MustParse("0-1-49,0-2-373").WithReceived("0-2-450")
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestSet_WithoutCoveredAndCovering(t *testing.T) {
 
 // A replica has applied up to 0-1-201 and received up to 0-2-205. The origin of 202 to 204 is known
 // only once it has applied them.
-func TestCoversBeyond(t *testing.T) {
+func TestCoversBeyond_DetectsTransactionsOfUnknownOrigin(t *testing.T) {
 	executed := MustParse("0-1-201")
 	received, err := executed.WithReceived("0-2-205")
 	if err != nil {

@@ -43,28 +43,27 @@ import "slices"
 type Set struct {
 	// The entries are sorted by source, with no duplicate source and no empty ranges. They are
 	// never modified after creation, because derived sets share these slices.
-	entries []entry
+	entries []sourceEntry
 }
 
-// entry holds a set's transactions from one source.
-type entry struct {
+// sourceEntry holds the transactions of a GTID set that come from one source.
+type sourceEntry struct {
 	from   source
-	ranges ranges
+	ranges seqRanges
 }
 
-// IsZero reports whether the set is empty: it names no transaction and covers no domain. The JSON
-// option omitzero uses it.
+// IsZero reports whether the GTID set is empty. The JSON option omitzero uses it.
 func (s Set) IsZero() bool { return len(s.entries) == 0 }
 
 // Equal reports whether both sets have the same representation.
 func (s Set) Equal(o Set) bool {
-	return slices.EqualFunc(s.entries, o.entries, func(a, b entry) bool {
+	return slices.EqualFunc(s.entries, o.entries, func(a, b sourceEntry) bool {
 		return a.from == b.from && slices.Equal(a.ranges, b.ranges)
 	})
 }
 
-// Contains reports whether s has every transaction that o names. A range that o only covers, such
-// as 0-*-100, names no transactions.
+// Contains reports whether s has every transaction that o lists explicitly. A range that o knows
+// only as a MariaDB position, such as 0-*-100, is ignored.
 func (s Set) Contains(o Set) bool {
 	for _, e := range o.entries {
 		if e.from.isCovering() {
@@ -77,7 +76,8 @@ func (s Set) Contains(o Set) bool {
 	return true
 }
 
-// Union returns the transactions that either set names or covers.
+// Union returns the transactions of both sets, including the ranges that a MariaDB position only
+// implies.
 func (s Set) Union(o Set) Set {
 	switch {
 	case s.IsZero():
@@ -87,7 +87,7 @@ func (s Set) Union(o Set) Set {
 	}
 
 	a, b := s.entries, o.entries
-	merged := make([]entry, 0, max(len(a), len(b)))
+	merged := make([]sourceEntry, 0, max(len(a), len(b)))
 	for len(a) > 0 && len(b) > 0 {
 		switch c := a[0].from.compare(b[0].from); {
 		case c < 0:
@@ -95,23 +95,23 @@ func (s Set) Union(o Set) Set {
 		case c > 0:
 			merged, b = append(merged, b[0]), b[1:]
 		default:
-			merged = append(merged, entry{a[0].from, a[0].ranges.union(b[0].ranges)})
+			merged = append(merged, sourceEntry{a[0].from, a[0].ranges.union(b[0].ranges)})
 			a, b = a[1:], b[1:]
 		}
 	}
 	return Set{append(append(merged, a...), b...)}
 }
 
-// Subtract returns the transactions that s names and o lacks. The result covers nothing, so it is
-// empty if and only if o contains s.
+// Subtract returns the transactions that s lists explicitly and o lacks. The result has no wildcard
+// ranges such as 0-*-100, so it is empty if and only if o contains s.
 func (s Set) Subtract(o Set) Set {
-	var left []entry
+	var left []sourceEntry
 	for _, e := range s.entries {
 		if e.from.isCovering() {
 			continue
 		}
 		if have := o.missingRanges(e); len(have) > 0 {
-			left = append(left, entry{e.from, have})
+			left = append(left, sourceEntry{e.from, have})
 		}
 	}
 	return Set{left}
@@ -138,8 +138,9 @@ func (s Set) Count() uint64 {
 	return n
 }
 
-// missingRanges returns the ranges of e that s neither names nor covers.
-func (s Set) missingRanges(e entry) ranges {
+// missingRanges returns the sequence numbers in e that s has neither explicitly nor in a wildcard
+// range.
+func (s Set) missingRanges(e sourceEntry) seqRanges {
 	left := e.ranges.subtract(s.rangesOf(e.from))
 	if e.from.flavorKind == kindMariaDB && len(left) > 0 {
 		left = left.subtract(s.rangesOf(coveringSource(e.from.domain)))
@@ -148,8 +149,8 @@ func (s Set) missingRanges(e entry) ranges {
 }
 
 // rangesOf returns the ranges that s has for one source.
-func (s Set) rangesOf(from source) ranges {
-	i, found := slices.BinarySearchFunc(s.entries, from, func(e entry, f source) int { return e.from.compare(f) })
+func (s Set) rangesOf(from source) seqRanges {
+	i, found := slices.BinarySearchFunc(s.entries, from, func(e sourceEntry, f source) int { return e.from.compare(f) })
 	if !found {
 		return nil
 	}

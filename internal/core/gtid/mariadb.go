@@ -29,13 +29,13 @@ func ParseExecuted(binlogState, slavePos, oldestLogged string) (Set, error) {
 	}
 	b := setBuilder{text: slavePos}
 	for domain, g := range reached {
-		b.add(g.from, span{1, g.seq})
+		b.add(g.from, seqRange{1, g.seq})
 		covered := g.seq
 		if first, logged := oldest[domain]; logged {
 			covered = min(covered, first.seq-1)
 		}
 		if covered > 0 {
-			b.add(coveringSource(domain), span{1, covered})
+			b.add(coveringSource(domain), seqRange{1, covered})
 		}
 	}
 	return state.Union(b.build()), nil
@@ -53,9 +53,10 @@ func (s Set) WithReceived(position string) (Set, error) {
 	return s.Union(received), nil
 }
 
-// WithoutCovered returns only the transactions that s names explicitly, without its covered ranges.
+// WithoutCovered returns only the transactions that s lists explicitly, without wildcard ranges
+// such as 0-*-100.
 func (s Set) WithoutCovered() Set {
-	var named []entry
+	var named []sourceEntry
 	for _, e := range s.entries {
 		if !e.from.isCovering() {
 			named = append(named, e)
@@ -68,13 +69,14 @@ func (s Set) WithoutCovered() Set {
 // domain. A binary log state gives no more information than that: it may list 0-2-34 although none
 // of 0-2-1..33 exists, because other servers used those numbers.
 func (s Set) HasSameLastGTIDs(o Set) bool {
-	return slices.EqualFunc(s.entries, o.entries, func(a, b entry) bool {
+	return slices.EqualFunc(s.entries, o.entries, func(a, b sourceEntry) bool {
 		return a.from == b.from && a.ranges[len(a.ranges)-1].last == b.ranges[len(b.ranges)-1].last
 	})
 }
 
-// CoversBeyond reports whether s covers sequence numbers above the highest one in by. Such
-// transactions exist, but their originating server is not known yet.
+// CoversBeyond reports whether a wildcard range of s, such as 0-*-100, extends above the highest
+// sequence number in the given set. Such transactions exist, but their originating server is not
+// known yet.
 func (s Set) CoversBeyond(by Set) bool {
 	for _, e := range s.entries {
 		if e.from.isCovering() && e.ranges[len(e.ranges)-1].last > by.highestSequence(e.from.domain) {
@@ -84,29 +86,30 @@ func (s Set) CoversBeyond(by Set) bool {
 	return false
 }
 
-// IsPast reports whether s is already past the last transaction that lacks names for some MariaDB
-// server. A source sends only transactions after the replica's position, so the replica can never
-// fetch that transaction.
-func (s Set) IsPast(lacks Set) bool {
-	return slices.ContainsFunc(lacks.entries, func(e entry) bool {
+// IsPastAnyOf reports whether, for some MariaDB server, position s is already past the last of the
+// given missing transactions. A source sends only transactions after the replica's position, so the
+// replica can never fetch that transaction.
+func (s Set) IsPastAnyOf(lacks Set) bool {
+	return slices.ContainsFunc(lacks.entries, func(e sourceEntry) bool {
 		return e.from.flavorKind == kindMariaDB && !e.from.isCovering() && e.ranges[len(e.ranges)-1].last <= s.highestSequence(e.from.domain)
 	})
 }
 
-// Covering returns s extended to cover each MariaDB domain up to the highest sequence number in
-// past. The caller must know that all of past is common history.
+// Covering returns s with a wildcard range for each MariaDB domain, up to the highest sequence
+// number in past. The caller must know that all of past is common history.
 func (s Set) Covering(past Set) Set {
 	b := setBuilder{}
 	for _, e := range past.entries {
 		if e.from.flavorKind == kindMariaDB {
-			b.add(coveringSource(e.from.domain), span{1, past.highestSequence(e.from.domain)})
+			b.add(coveringSource(e.from.domain), seqRange{1, past.highestSequence(e.from.domain)})
 		}
 	}
 	return s.Union(b.build())
 }
 
-// parseReceived returns the set that position names, and covers the range after s. Like a binary
-// log state, a GTID in the position names all earlier transactions of its server.
+// parseReceived parses the position of a replica's receiver, and adds a wildcard range for the
+// sequence numbers after s. As in a binary log state, a GTID in the position includes all earlier
+// transactions of its server.
 func (s Set) parseReceived(position string) (Set, error) {
 	if !isMariaDB(position) {
 		return Parse(position)
@@ -117,9 +120,9 @@ func (s Set) parseReceived(position string) (Set, error) {
 	}
 	b := setBuilder{text: position}
 	for domain, g := range reached {
-		b.add(g.from, span{1, g.seq})
+		b.add(g.from, seqRange{1, g.seq})
 		if after := s.highestSequence(domain); after < g.seq {
-			b.add(coveringSource(domain), span{after + 1, g.seq})
+			b.add(coveringSource(domain), seqRange{after + 1, g.seq})
 		}
 	}
 	return b.build(), nil
@@ -160,7 +163,7 @@ func ParseTransaction(text string) (Set, error) {
 	if g.seq == 0 {
 		return Set{}, b.syntaxError(at, id, "a sequence number of at least 1")
 	}
-	b.add(g.from, span{g.seq, g.seq})
+	b.add(g.from, seqRange{g.seq, g.seq})
 	return b.build(), nil
 }
 
@@ -224,7 +227,7 @@ func (b *setBuilder) parseMariaDBElement(at int, s string) error {
 	}
 
 	if g.seq > 0 { // 0-1-0 means that there is no transaction yet
-		b.add(g.from, span{first, g.seq})
+		b.add(g.from, seqRange{first, g.seq})
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func (s Set) OfUUID(uuid string) Set {
 
 // InDomainsOf returns s without the MariaDB domains that do not occur in o.
 func (s Set) InDomainsOf(o Set) Set {
-	return Set{slices.DeleteFunc(slices.Clone(s.entries), func(e entry) bool {
+	return Set{slices.DeleteFunc(slices.Clone(s.entries), func(e sourceEntry) bool {
 		return e.from.flavorKind == kindMariaDB && o.highestSequence(e.from.domain) == 0
 	})}
 }

@@ -14,7 +14,7 @@ const maxMySQLSequence = math.MaxInt64 - 1
 
 // SyntaxError describes an invalid part of a GTID text and its location.
 type SyntaxError struct {
-	Text   string // the whole text
+	Text   string // the whole text that was parsed
 	Offset int    // offset of the invalid part, in bytes from 0
 	Part   string // the invalid part
 	Want   string // a description of the expected input
@@ -79,14 +79,14 @@ func trimWithOffset(at int, s string) (int, string) {
 	return at + len(s) - len(left), strings.TrimRight(left, " \t\r\n")
 }
 
-// setBuilder builds a Set from spans in any order.
+// setBuilder builds a Set from ranges of sequence numbers in any order.
 type setBuilder struct {
 	text    string
-	entries []entry
+	entries []sourceEntry
 	index   map[source]int
 }
 
-func (b *setBuilder) add(from source, r span) {
+func (b *setBuilder) add(from source, r seqRange) {
 	if n := len(b.entries); n > 0 && b.entries[n-1].from == from {
 		b.entries[n-1].ranges = append(b.entries[n-1].ranges, r)
 		return
@@ -98,16 +98,16 @@ func (b *setBuilder) add(from source, r span) {
 		}
 		i = len(b.entries)
 		b.index[from] = i
-		b.entries = append(b.entries, entry{from: from})
+		b.entries = append(b.entries, sourceEntry{from: from})
 	}
 	b.entries[i].ranges = append(b.entries[i].ranges, r)
 }
 
 func (b *setBuilder) build() Set {
 	for i := range b.entries {
-		b.entries[i].ranges = normalizeSpans(b.entries[i].ranges)
+		b.entries[i].ranges = normalizeRanges(b.entries[i].ranges)
 	}
-	slices.SortFunc(b.entries, func(x, y entry) int { return x.from.compare(y.from) })
+	slices.SortFunc(b.entries, func(x, y sourceEntry) int { return x.from.compare(y.from) })
 	return Set{b.entries}
 }
 
@@ -163,26 +163,26 @@ func (b *setBuilder) parseMySQLElement(at int, s string) error {
 }
 
 // parseInterval parses a number or an interval, such as 7 or 1-5.
-func (b *setBuilder) parseInterval(at int, s string) (span, error) {
+func (b *setBuilder) parseInterval(at int, s string) (seqRange, error) {
 	const want = "a transaction number or an interval such as 1-5, from 1 to 9223372036854775806"
 	lo, hi, isRange := strings.Cut(s, "-")
 	_, lo = trimWithOffset(0, lo)
 	first, ok := parseNumber(lo, maxMySQLSequence)
 	if !ok || first == 0 {
-		return span{}, b.syntaxError(at, s, want)
+		return seqRange{}, b.syntaxError(at, s, want)
 	}
 	if !isRange {
-		return span{first, first}, nil
+		return seqRange{first, first}, nil
 	}
 	_, hi = trimWithOffset(0, hi)
 	last, ok := parseNumber(hi, maxMySQLSequence)
 	if !ok {
-		return span{}, b.syntaxError(at, s, want)
+		return seqRange{}, b.syntaxError(at, s, want)
 	}
 	if last < first {
-		return span{}, b.syntaxError(at, s, "an interval that does not end before it begins")
+		return seqRange{}, b.syntaxError(at, s, "an interval that does not end before it begins")
 	}
-	return span{first, last}, nil
+	return seqRange{first, last}, nil
 }
 
 func parseUUID(s string) (id [16]byte, ok bool) {

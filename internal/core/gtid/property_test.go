@@ -295,7 +295,7 @@ func TestParse_SortsManySources(t *testing.T) {
 		parts = append(parts, fmt.Sprintf("%d-%d-%d", server%7, (server*37)%300, server+1))
 	}
 	s := MustParse(strings.Join(parts, ","))
-	if !slices.IsSortedFunc(s.entries, func(a, b entry) int { return a.from.compare(b.from) }) || len(s.entries) != 300 {
+	if !slices.IsSortedFunc(s.entries, func(a, b sourceEntry) int { return a.from.compare(b.from) }) || len(s.entries) != 300 {
 		t.Errorf("%d entries, or out of order: %s", len(s.entries), s)
 	}
 }

@@ -18,20 +18,21 @@ const (
 type source struct {
 	flavorKind flavorKind
 
-	uuid [16]byte // MySQL
-	tag  string   // MySQL since 8.3; lower case
+	uuid [16]byte // the server_uuid of a MySQL source
+	tag  string   // the GTID tag in lower case; since MySQL 8.3
 
-	domain    uint32 // MariaDB
-	anyServer bool   // MariaDB: covers every server of the domain
-	server    uint32 // MariaDB
+	domain    uint32 // the replication domain of a MariaDB source
+	anyServer bool   // a MariaDB wildcard that matches every server of the domain
+	server    uint32 // the server_id of a MariaDB source
 }
 
-// coveringSource returns the source that stands for every server of a domain.
+// coveringSource returns the wildcard source that stands for every server of a MariaDB domain.
 func coveringSource(domain uint32) source {
 	return source{flavorKind: kindMariaDB, domain: domain, anyServer: true}
 }
 
-// isCovering reports whether the source covers a domain instead of naming a server's transactions.
+// isCovering reports whether the source is a wildcard for every server of a MariaDB domain, as in
+// 0-*-100.
 func (f source) isCovering() bool { return f.anyServer }
 
 func (f source) compare(o source) int {
@@ -91,7 +92,7 @@ func appendUUID(b []byte, u [16]byte) []byte {
 	return b
 }
 
-func appendMySQL(b []byte, e entry) []byte {
+func appendMySQL(b []byte, e sourceEntry) []byte {
 	if e.from.tag != "" {
 		b = append(append(b, e.from.tag...), ':')
 	}
@@ -107,7 +108,7 @@ func appendMySQL(b []byte, e entry) []byte {
 	return b
 }
 
-func appendMariaDB(b []byte, e entry) []byte {
+func appendMariaDB(b []byte, e sourceEntry) []byte {
 	for _, r := range e.ranges {
 		b = appendComma(b)
 		b = append(strconv.AppendUint(b, uint64(e.from.domain), 10), '-')
