@@ -40,7 +40,7 @@ func newCalledEndpoints(t *testing.T) *endpointmgr.Set {
 	now := clock.Now()
 	s.OnTick(ctx, nil, node.TickResult{Input: reconcile.Input{Self: "db1", Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
 		Now:   now,
-		Lease: lease.Lease{Epoch: 5, Until: now.Add(time.Hour)}, Host: reconcile.Host{Gate: reconcile.GateOpenLeased}}})
+		Lease: lease.Lease{Epoch: 5, ExpiresAt: now.Add(time.Hour)}, Host: reconcile.Host{Gate: reconcile.GateOpenLeased}}})
 	endpointtest.WaitUntil(t, "the endpoint is called", func() bool { return len(s.CallStats()) > 0 })
 	return s
 }

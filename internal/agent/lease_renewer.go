@@ -45,7 +45,7 @@ type leaseRenewer struct {
 // publishAndUnlock publishes the state of the lease and the gate for readers that must not wait for
 // the lock, and then releases the lock. Use it after any change to either.
 func (k *leaseRenewer) publishAndUnlock() {
-	k.published.Store(&public.LeaseState{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.Until, GateOpen: k.holder.GateOpen,
+	k.published.Store(&public.LeaseState{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.ExpiresAt, GateOpen: k.holder.GateOpen,
 		LowestRemaining: k.holder.MinRemaining(clock.Now())})
 	k.mu.Unlock()
 }
@@ -112,7 +112,7 @@ func (k *leaseRenewer) heldLease() lease.Lease {
 // Until returns when the lease of an epoch expires, and whether it is held now.
 func (k *leaseRenewer) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
 	held := k.heldLease()
-	return held.Until, held.IsValid(epoch, clock.Now())
+	return held.ExpiresAt, held.IsValid(epoch, clock.Now())
 }
 
 // run renews the lease in the store until ctx is cancelled. A renewal that hangs does not delay the

@@ -73,7 +73,7 @@ func TestFact_OmitsRecordRevWhileOldStepRuns(t *testing.T) {
 func TestNewAgent_ExtendsOpenGate(t *testing.T) {
 	l := newPrimaryLoop()
 	now := clock.Now()
-	l.renewer.holder.Current = lease.Lease{Epoch: 5, Until: now.Add(time.Minute)}
+	l.renewer.holder.Current = lease.Lease{Epoch: 5, ExpiresAt: now.Add(time.Minute)}
 	l.Server = cluster.ServerFact{State: cluster.ServerUp, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}
 	l.onGateState(node.GateState{Mode: reconcile.GateOpenLeased})
 	if plan := reconcile.Next(l.ReconcileInput(l.tickInput(now))); !plan.Has(reconcile.StepGateLease) {

@@ -172,7 +172,7 @@ func (k *leaseRenewer) awaitLeaseUntil(ctx context.Context, epoch cluster.Epoch,
 		switch {
 		case !held.IsValid(epoch, clock.Now()):
 			return executor.ErrLeaseExpired
-		case held.Until >= until:
+		case held.ExpiresAt >= until:
 			return nil
 		case !clock.Sleep(ctx, k.holder.RetryInterval()/4):
 			return ctx.Err()

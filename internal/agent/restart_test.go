@@ -106,7 +106,7 @@ func TestRestart_ExtendsQuorumLease(t *testing.T) {
 	if err := a.extendLeaseForRestart(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if lasts := k.heldLease().Until.Sub(began); lasts < restartLeaseDuration {
+	if lasts := k.heldLease().ExpiresAt.Sub(began); lasts < restartLeaseDuration {
 		t.Errorf("the lease lasts %s, want %s", lasts, restartLeaseDuration)
 	}
 }

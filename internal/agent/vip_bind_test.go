@@ -125,7 +125,7 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 
 			h := newStubStepRunner()
 			h.Log, h.Lease = l.log, l.renewer
-			l.renewer.holder.Current = lease.Lease{Epoch: 5, Until: clock.Now().Add(time.Hour)}
+			l.renewer.holder.Current = lease.Lease{Epoch: 5, ExpiresAt: clock.Now().Add(time.Hour)}
 			h.ClusterState = func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return l.Cache.Record, nil }
 			h.Addresses = &vipAdapter{Set: set, log: l.log,
 				setCondition: func(why cluster.Reason, detail string) { l.setConditionDetail(why, "bind", detail) }}

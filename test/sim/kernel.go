@@ -92,7 +92,7 @@ type leaseAdapter struct{ a *agent }
 
 func (l leaseAdapter) Until(epoch cluster.Epoch) (cluster.Instant, bool) {
 	held := l.a.leaseHolder.Current
-	return held.Until, held.IsValid(epoch, l.a.h.clock())
+	return held.ExpiresAt, held.IsValid(epoch, l.a.h.clock())
 }
 
 func (l leaseAdapter) OpenGate(_ context.Context, epoch cluster.Epoch) error {

@@ -23,7 +23,7 @@ func storyUnseenRenewal(t *storyRun) {
 			return 0
 		}
 		// Renewals sent before the freeze are lost. Renewals sent after it arrive.
-		left := p.agent.leaseHolder.Current.Until.Sub(p.clock())
+		left := p.agent.leaseHolder.Current.ExpiresAt.Sub(p.clock())
 		w.scheduleAfter(left/2, func() { p.frozenUntil = w.now + int64(left/2-8*ms) })
 	})
 
@@ -66,7 +66,7 @@ func storyLateRenewalResponse(t *storyRun) {
 			}
 			return 0
 		}
-		left := p.agent.leaseHolder.Current.Until.Sub(p.clock())
+		left := p.agent.leaseHolder.Current.ExpiresAt.Sub(p.clock())
 		w.scheduleAfter(left/3, func() { p.frozenUntil = w.now + int64(left*2/3-50*ms) })
 	})
 

@@ -134,7 +134,7 @@ func (r *fixture) run(t *testing.T) {
 // servingInput returns this node's input while it holds the lease and its gate is open.
 func (r *fixture) servingInput() (reconcile.Input, node.TickInput) {
 	now := clock.Now()
-	s := node.TickInput{Now: now, WallTime: time.Now(), Lease: lease.Lease{Epoch: 5, Until: now.Add(time.Hour)}, StoreRecoveredAt: now}
+	s := node.TickInput{Now: now, WallTime: time.Now(), Lease: lease.Lease{Epoch: 5, ExpiresAt: now.Add(time.Hour)}, StoreRecoveredAt: now}
 	in := r.ReconcileInput(s)
 	in.Host.Gate = reconcile.GateOpenLeased
 	return in, s

@@ -16,19 +16,19 @@ func TestOwnsVIPs_RequiresLeaseOfLatestEpoch(t *testing.T) {
 		held   lease.Lease
 		want   bool
 	}{
-		"primary with a valid lease":    {record, lease.Lease{Epoch: 7, Until: now + 1}, true},
-		"primary with an expired lease": {record, lease.Lease{Epoch: 7, Until: now}, false},
+		"primary with a valid lease":    {record, lease.Lease{Epoch: 7, ExpiresAt: now + 1}, true},
+		"primary with an expired lease": {record, lease.Lease{Epoch: 7, ExpiresAt: now}, false},
 		"fenced primary": {record,
-			lease.Lease{Epoch: 7, Until: now + 1, RevokedEpoch: 7}, false},
-		"primary with the previous epoch's lease": {record, lease.Lease{Epoch: 6, Until: now + 1}, false},
+			lease.Lease{Epoch: 7, ExpiresAt: now + 1, RevokedEpoch: 7}, false},
+		"primary with the previous epoch's lease": {record, lease.Lease{Epoch: 6, ExpiresAt: now + 1}, false},
 		"old primary with a valid lease": {cluster.Record{Epoch: 8, Primary: "db2"},
-			lease.Lease{Epoch: 7, Until: now + 1}, false},
+			lease.Lease{Epoch: 7, ExpiresAt: now + 1}, false},
 		"host that was never the primary": {cluster.Record{Epoch: 7, Primary: "db2"}, lease.Lease{}, false},
 		"no owner during an election": {cluster.Record{Epoch: 8, Previous: "db1"},
-			lease.Lease{Epoch: 7, Until: now + 1}, false},
+			lease.Lease{Epoch: 7, ExpiresAt: now + 1}, false},
 		"primary during a handoff": {
 			cluster.Record{Epoch: 8, Phase: cluster.PhaseHandoff, Primary: "db1", Candidate: "db2"},
-			lease.Lease{Epoch: 8, Until: now + 1}, true},
+			lease.Lease{Epoch: 8, ExpiresAt: now + 1}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := ownsVIPs("db1", tt.record, tt.held, now); got != tt.want {

@@ -297,7 +297,7 @@ func inputAfterTakeover(now cluster.Instant) reconcile.Input {
 	return reconcile.Input{
 		Self: "db2", Now: now,
 		Record: cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1"},
-		Lease:  lease.Lease{Epoch: 6, Until: now.Add(time.Second)},
+		Lease:  lease.Lease{Epoch: 6, ExpiresAt: now.Add(time.Second)},
 		Host:   reconcile.Host{Gate: reconcile.GateOpenLeased, AddressCount: 2, BoundCount: 2},
 	}
 }

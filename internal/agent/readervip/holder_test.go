@@ -60,7 +60,7 @@ func newTestCluster() *testCluster {
 		h.Holder = New(Options{Self: n, Agent: "x", Addresses: []netip.Addr{vip4, vip6},
 			Ports: []uint16{3306}, MaxLag: 10 * time.Second,
 			FallbackToPrimary: true, Hold: 3 * time.Second, Set: h, Log: slog.New(slog.DiscardHandler),
-			HeldLease:    func() lease.Lease { return lease.Lease{Epoch: h.view.epoch, Until: c.now.Add(time.Second)} },
+			HeldLease:    func() lease.Lease { return lease.Lease{Epoch: h.view.epoch, ExpiresAt: c.now.Add(time.Second)} },
 			Members:      func() vip.MembersByMAC { return vip.MembersByMAC{"02:00:00:00:00:02": "db2"} },
 			ReportStatus: func(s Status) { h.status = s },
 			RequestAssignment: func(_ context.Context, of cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
@@ -343,7 +343,7 @@ func TestHandleRequest_RequiresServingPrimary(t *testing.T) {
 		"":                                 func(*readers.AddressRequest) {},
 		"the request is for another epoch": func(q *readers.AddressRequest) { q.Epoch = 4 },
 		"the lease has expired": func(*readers.AddressRequest) {
-			h.HeldLease = func() lease.Lease { return lease.Lease{Epoch: 5, Until: c.now} }
+			h.HeldLease = func() lease.Lease { return lease.Lease{Epoch: 5, ExpiresAt: c.now} }
 		},
 		"the main loop has stalled":         func(*readers.AddressRequest) { c.now = c.now.Add(4 * time.Second) },
 		"the node is no longer the primary": func(*readers.AddressRequest) { h.view.isAssigner = false },
@@ -380,7 +380,7 @@ func TestHolder_UpdateSelectsHealthyReplicas(t *testing.T) {
 		"this node is the serving primary": {func(_ *Holder, _ *node.Node, in *reconcile.Input) {
 			in.Record.Primary, in.Host.Gate = "db3", reconcile.GateOpenLeased
 			in.Own.Server.ReadOnly, in.Own.Server.Replica, in.Lease = false, cluster.ReplicaFact{},
-				lease.Lease{Epoch: 5, Until: 200 * second}
+				lease.Lease{Epoch: 5, ExpiresAt: 200 * second}
 		}, nil, true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,10 +12,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Lease is the holder's view of the lease. The zero value means that no lease is held.
+// Lease is the primary's lease as its holder knows it. The zero value means that no lease is held.
 type Lease struct {
-	Epoch cluster.Epoch   // the epoch for which the lease is held
-	Until cluster.Instant // the holder must have stopped serving by then
+	Epoch     cluster.Epoch   // the epoch for which the lease is held
+	ExpiresAt cluster.Instant // the holder must have stopped serving by this time
 	// RevokedEpoch is the highest epoch in which this agent has fenced itself or resigned. No
 	// response from the store lets it serve in that epoch again.
 	RevokedEpoch cluster.Epoch
@@ -23,7 +23,7 @@ type Lease struct {
 
 // IsValid reports whether the holder may serve in epoch at now.
 func (h Lease) IsValid(epoch cluster.Epoch, now cluster.Instant) bool {
-	return h.Epoch == epoch && epoch > h.RevokedEpoch && now < h.Until
+	return h.Epoch == epoch && epoch > h.RevokedEpoch && now < h.ExpiresAt
 }
 
 // Remaining returns the time left of the lease for epoch at now, or zero if it is not valid.
@@ -31,7 +31,7 @@ func (h Lease) Remaining(epoch cluster.Epoch, now cluster.Instant) time.Duration
 	if !h.IsValid(epoch, now) {
 		return 0
 	}
-	return h.Until.Sub(now)
+	return h.ExpiresAt.Sub(now)
 }
 
 // Renewed returns the lease after a grant that lasts to until and is processed at now. The grant is
@@ -40,12 +40,12 @@ func (h Lease) Remaining(epoch cluster.Epoch, now cluster.Instant) time.Duration
 // serving and needs a new epoch.
 func (h Lease) Renewed(epoch cluster.Epoch, until, now cluster.Instant) Lease {
 	switch {
-	case epoch <= h.RevokedEpoch, epoch < h.Epoch, until <= h.Until, now >= until:
+	case epoch <= h.RevokedEpoch, epoch < h.Epoch, until <= h.ExpiresAt, now >= until:
 		return h
-	case h.Epoch == epoch && now >= h.Until:
+	case h.Epoch == epoch && now >= h.ExpiresAt:
 		return h.Revoke(epoch)
 	}
-	h.Epoch, h.Until = epoch, until
+	h.Epoch, h.ExpiresAt = epoch, until
 	return h
 }
 
@@ -53,44 +53,45 @@ func (h Lease) Renewed(epoch cluster.Epoch, until, now cluster.Instant) Lease {
 func (h Lease) Revoke(epoch cluster.Epoch) Lease {
 	h.RevokedEpoch = max(h.RevokedEpoch, epoch)
 	if h.Epoch <= h.RevokedEpoch {
-		h.Until = 0
+		h.ExpiresAt = 0
 	}
 	return h
 }
 
 // IsLost reports whether the holder had the lease for epoch, and it has expired or was revoked.
 func (h Lease) IsLost(epoch cluster.Epoch, now cluster.Instant) bool {
-	return h.Epoch == epoch && (epoch <= h.RevokedEpoch || now >= h.Until)
+	return h.Epoch == epoch && (epoch <= h.RevokedEpoch || now >= h.ExpiresAt)
 }
 
 // maxLeaseLength caps the length read from a lease key. A corrupt length must not overflow and make
 // the lease look long expired. The holder's next renewal repairs the key.
 const maxLeaseLength = 24 * time.Hour
 
-// Observation is a node's view of the lease key.
+// Observation is what a node has observed of the lease key in the store.
 type Observation struct {
 	Rev    cluster.Revision // revision of the newest version seen; 0 if there is no key
 	Holder cluster.NodeName
 	Epoch  cluster.Epoch
 	Agent  string
-	// Length is the lease length L that the holder wrote, or zero if it wrote none.
+	// Length is the lease duration that the holder wrote, or zero if it wrote none.
 	Length time.Duration
 	// PreviousLength is the length of earlier leases, as long as one of them may still be valid.
 	PreviousLength time.Duration
-	// IsolationLimit is copied from cluster.Lease.IsolationLimit.
+	// IsolationLimit is how long the holder may serve without a confirmation from the store or from
+	// every voter. 0 means no limit.
 	IsolationLimit time.Duration
 	// SeenAt is when this node saw the newest version, or when it first read the key.
 	SeenAt cluster.Instant
 	// StoreRecoveredAt is when the store last responded to this node after an outage, or zero if
 	// there was no outage.
 	StoreRecoveredAt cluster.Instant
-	// Votes is the voters' view of a lease that they keep. It is the zero value if the store keeps
-	// the lease.
+	// Votes counts the voters for which the lease has expired. It is the zero value if the lease is
+	// renewed in the store.
 	Votes ExpiryVotes
 }
 
-// ForRecord returns the observation adjusted for record r. Once the holder's epoch is steady, a
-// majority has granted its lease, so all earlier leases have ended.
+// ForRecord returns the observation adjusted for the cluster record r. Once the holder's epoch is
+// steady, a majority has granted its lease, so all earlier leases have ended.
 func (w Observation) ForRecord(r cluster.Record) Observation {
 	if r.Phase == cluster.PhaseSteady && r.Epoch == w.Epoch {
 		w.PreviousLength = 0
@@ -105,13 +106,13 @@ func (w Observation) LongestLength() time.Duration { return max(w.Length, w.Prev
 // not change before then.
 //
 // Safety depends only on SeenAt: the holder sent its last renewal before this node saw it.
-// StoreRecoveredAt only prevents an unnecessary failover. A live holder renews within L/4 plus one
-// call after the store recovers, so it gets that much time.
+// StoreRecoveredAt only prevents an unnecessary failover. After the store recovers, a live holder
+// renews within a quarter of the lease plus one call, so it gets that much time.
 //
-// The holder may use different settings than this node, and its fact may be too old to show that.
-// So the longer of the two lease lengths applies.
+// The holder may use different settings than this node, and its published state may be too old to
+// show that. So the longer of the two lease lengths applies.
 //
-// If voters keep the lease, the result is the time to check the votes again.
+// If voters grant the lease, the result is the time to check the votes again.
 func (w Observation) ExpiresAt(s cluster.Settings) cluster.Instant {
 	if w.Votes.Needed > 0 {
 		return w.Votes.NextCheck
@@ -124,8 +125,8 @@ func (w Observation) ExpiresAt(s cluster.Settings) cluster.Instant {
 	return expires
 }
 
-// Expired reports whether the lease has certainly expired at now. A swap that relies on this must
-// also compare Rev, so that a renewal in flight makes it fail.
+// Expired reports whether the lease has certainly expired at now. A compare-and-swap that relies on
+// this must also compare Rev, so that a renewal in flight makes it fail.
 func (w Observation) Expired(now cluster.Instant, s cluster.Settings) bool {
 	if w.Votes.Needed > 0 {
 		return w.Votes.Expired >= w.Votes.Needed

@@ -13,9 +13,9 @@ import (
 type VoteRequest struct {
 	Epoch       cluster.Epoch          `json:"epoch"`
 	Holder      cluster.NodeName       `json:"holder"`
-	Token       cluster.Revision       `json:"token"` // the revision of the lease key with which it took the lease
+	Token       cluster.Revision       `json:"token"` // the revision of the lease key with which the holder took the lease
 	Length      time.Duration          `json:"length"`
-	Released    *cluster.ReleasedLease `json:"over,omitempty"`  // copied from the record
+	Released    *cluster.ReleasedLease `json:"over,omitempty"`  // leases that ended early, copied from the cluster record
 	StoreOutage time.Duration          `json:"blind,omitempty"` // how long the store has not responded to the holder
 }
 
@@ -49,9 +49,9 @@ type Voter struct {
 	initialized bool
 }
 
-// NewVoter returns the voter for an agent that started at started and has read the record and the
-// lease key from a quorum of the store. The grants of the previous agent are unknown, but they end
-// no later than the longest lease that the key names.
+// NewVoter returns the lease voter of an agent that started at the given time, and has read the
+// cluster record and the lease key from a quorum of the store. The grants of the previous agent are
+// unknown, but they end no later than the longest lease that the key names.
 //
 // In an established epoch, the primary has held a majority more recently than any earlier holder,
 // so only its lease can still be valid.
@@ -67,17 +67,17 @@ func NewVoter(started cluster.Instant, r cluster.Record, key Observation, s clus
 	return v.ObserveStore(r, key)
 }
 
-// ObserveStore updates the voter from the stored record and lease key.
+// ObserveStore updates the voter from the stored cluster record and lease key.
 func (v Voter) ObserveStore(r cluster.Record, key Observation) Voter {
 	v.Epoch = max(v.Epoch, r.Epoch)
 	if len(r.Voters) > 0 {
 		v.Token = max(v.Token, key.Rev)
 	}
-	return v.release(r.Released)
+	return v.cancelReleasedGrant(r.Released)
 }
 
-// release cancels the grant if its lease has been released.
-func (v Voter) release(over *cluster.ReleasedLease) Voter {
+// cancelReleasedGrant cancels the voter's grant if that lease has been released.
+func (v Voter) cancelReleasedGrant(over *cluster.ReleasedLease) Voter {
 	if over != nil && over.Node == v.GrantedTo && v.GrantedToken <= over.Token {
 		v.GrantedUntil = 0
 	}
@@ -99,7 +99,7 @@ func (v Voter) HandleRequest(q VoteRequest, now cluster.Instant, storeAvailable 
 		return v, VoteResponse{Why: fmt.Sprintf("it has seen a newer lease, of epoch %d", v.Epoch)}
 	}
 	v.Epoch, v.Token = q.Epoch, q.Token
-	v = v.release(q.Released)
+	v = v.cancelReleasedGrant(q.Released)
 
 	switch {
 	case now < v.GrantedUntil && v.GrantedTo != q.Holder:
@@ -145,7 +145,7 @@ func (v Voter) ExpiryOf(key Observation, s cluster.Settings) cluster.Instant {
 	return ends
 }
 
-// LastContact returns when this voter last had evidence of the holder of the lease in key.
+// LastContact returns when this voter last had evidence that the lease holder is alive.
 func (v Voter) LastContact(key Observation) cluster.Instant {
 	if v.GrantedTo == key.Holder {
 		return max(v.GrantedAt, key.SeenAt)
@@ -156,8 +156,8 @@ func (v Voter) LastContact(key Observation) cluster.Instant {
 // ExpiryVotes counts the voters for which a lease has expired.
 type ExpiryVotes struct {
 	Needed    int             // the lease is over once it has expired for this many voters
-	Expired   int             // the number of voters for which it has expired
-	NextCheck cluster.Instant // when it may expire for one more voter
+	Expired   int             // the number of voters for which the lease has expired
+	NextCheck cluster.Instant // when the lease may expire for one more voter
 }
 
 // Majority returns the smallest number of voters that is more than half of them.

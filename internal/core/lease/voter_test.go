@@ -23,7 +23,7 @@ func newVoteRequest(holder cluster.NodeName, epoch cluster.Epoch, token cluster.
 	return VoteRequest{Epoch: epoch, Holder: holder, Token: token, Length: time.Second}
 }
 
-func TestVoter_GrantsOneHostAtATime(t *testing.T) {
+func TestVoter_GrantsLeaseToOneHostAtATime(t *testing.T) {
 	v, a := newSteadyVoter().HandleRequest(newVoteRequest("a", 7, 70), 5000*ms, true, testSettings)
 	if !a.Granted {
 		t.Fatalf("the primary is refused: %s", a.Why)
@@ -124,7 +124,7 @@ func TestVoter_RefusesPrimaryIsolatedFromStore(t *testing.T) {
 	}
 }
 
-func TestMajorityGrantedUntil(t *testing.T) {
+func TestMajorityGrantedUntil_ReturnsLeaseEndOfMajority(t *testing.T) {
 	granted := map[cluster.NodeName]cluster.Instant{"a": 5000 * ms, "b": 4000 * ms}
 	for _, tt := range []struct {
 		voters []cluster.NodeName

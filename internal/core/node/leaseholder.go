@@ -221,14 +221,14 @@ func (k *LeaseHolder) extendToGrants(now cluster.Instant) RenewResult {
 	}
 	before := k.Current
 	k.Current = k.Current.Renewed(k.epoch, until, now)
-	if k.Current.Until <= before.Until || k.Current.Epoch != k.epoch {
+	if k.Current.ExpiresAt <= before.ExpiresAt || k.Current.Epoch != k.epoch {
 		return RenewResult{Changed: k.Current.RevokedEpoch != before.RevokedEpoch || len(k.voters) == 0}
 	}
 	result := RenewResult{ExtendGate: k.GateOpen, Changed: before.Epoch != k.epoch || !before.IsValid(k.epoch, now)}
 	if before.Epoch == k.epoch {
-		k.minRemaining = k.minRemaining.observe(before.Until.Sub(now), now)
+		k.minRemaining = k.minRemaining.observe(before.ExpiresAt.Sub(now), now)
 		// A lease that was extended for a restart needs no renewal for a while.
-		if late := now.Sub(k.lastExtendedAt); k.lastExtendedAt != 0 && late > k.lastLength/2 && before.Until.Sub(now) < k.lastLength/2 {
+		if late := now.Sub(k.lastExtendedAt); k.lastExtendedAt != 0 && late > k.lastLength/2 && before.ExpiresAt.Sub(now) < k.lastLength/2 {
 			k.LateRenewals++
 			result.LateInterval, result.LeaseLength = late, k.lastLength
 		}
@@ -290,9 +290,11 @@ func (k *LeaseHolder) ExtendTo(epoch cluster.Epoch, until, now cluster.Instant) 
 	if !k.Current.IsValid(epoch, now) || k.coverUntil < until {
 		return false
 	}
-	k.Current.Until = max(k.Current.Until, until)
+	k.Current.ExpiresAt = max(k.Current.ExpiresAt, until)
 	return true
 }
 
 // GateDeadline returns the time at which the kernel must close the gate.
-func (k *LeaseHolder) GateDeadline() cluster.Instant { return k.Current.Until.Add(-k.Settings.Margin) }
+func (k *LeaseHolder) GateDeadline() cluster.Instant {
+	return k.Current.ExpiresAt.Add(-k.Settings.Margin)
+}

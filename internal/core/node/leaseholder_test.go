@@ -64,11 +64,11 @@ func TestLeaseHolder_ExtendsOnlyCoveredTime(t *testing.T) {
 		t.Error("the lease was extended although the other nodes wait only one second")
 	}
 	k.CoverUntil(until)
-	if !k.ExtendTo(1, until, start) || k.Current.Until != until {
-		t.Errorf("it lasts until %d, want %d", k.Current.Until, until)
+	if !k.ExtendTo(1, until, start) || k.Current.ExpiresAt != until {
+		t.Errorf("it lasts until %d, want %d", k.Current.ExpiresAt, until)
 	}
 	k.RecordRenewal(1, start.Add(time.Second), start.Add(time.Second), 9)
-	if k.Current.Until != until {
+	if k.Current.ExpiresAt != until {
 		t.Error("the next renewal shortened the lease")
 	}
 	if k.ExtendTo(1, until.Add(time.Second), until) {

@@ -219,7 +219,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	inquiry, next := n.nextExpiryQuery(s.Vote, now)
 	result.ExpiryQuery, result.WakeAt = inquiry, earliest(result.WakeAt, next)
 	if s.Lease.IsValid(n.Cache.Record.Epoch, now) {
-		result.WakeAt = earliest(result.WakeAt, s.Lease.Until)
+		result.WakeAt = earliest(result.WakeAt, s.Lease.ExpiresAt)
 		if doubt := w.VoterTimeoutAt(); doubt != 0 {
 			result.PollStore = now >= doubt && s.StoreRespondedAt < doubt
 			result.WakeAt = earliest(result.WakeAt, max(doubt, now.Add(n.Settings.Lease/16)))
@@ -286,7 +286,7 @@ func (n *Node) DecisionInput(s TickInput) decide.World {
 
 	w.Lease.StoreRecoveredAt, w.Lease.Votes = s.StoreRecoveredAt, n.countExpiryVotes(s.Vote, s.Now)
 	if s.Lease.IsValid(n.Cache.Record.Epoch, s.Now) {
-		w.LeaseHeldUntil = s.Lease.Until
+		w.LeaseHeldUntil = s.Lease.ExpiresAt
 	}
 	if why := cmp.Or(n.Cache.DecodeErrors[RecordKey], n.Cache.leaseSchemaError()); why != nil {
 		w.DecodeError = why.Error()

@@ -44,7 +44,7 @@ func (p *busyPrimary) tick(boot string, held int) TickResult {
 	p.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, ReadCount: p.Server.ReadCount + 1, Executed: seqPosition(p.committed),
 		SemiSyncSource: cluster.SemiSyncFact{Enabled: true, Active: true}}, p.now)
 
-	result := p.Tick(TickInput{Now: p.now, RenewalsExtendGate: true, Lease: lease.Lease{Epoch: 2, Until: p.now.Add(time.Second)}})
+	result := p.Tick(TickInput{Now: p.now, RenewalsExtendGate: true, Lease: lease.Lease{Epoch: 2, ExpiresAt: p.now.Add(time.Second)}})
 	if result.Fact != nil && !p.storeDown {
 		p.Cache.UpdateFact(p.Self, *result.Fact, p.rev, p.now)
 	}

@@ -128,5 +128,5 @@ func TestCorruptRecord_DoesNotFencePrimary(t *testing.T) {
 }
 
 func (n *Node) validLease() lease.Lease {
-	return lease.Lease{Epoch: 5, Until: testNow.Add(time.Second)}
+	return lease.Lease{Epoch: 5, ExpiresAt: testNow.Add(time.Second)}
 }

@@ -39,7 +39,7 @@ func (k *LeaseHolder) NextVoteRequest(now cluster.Instant, storeOutage time.Dura
 	}
 	length := k.requestedLength(k.Settings.Lease, now)
 	if k.pendingChange != nil {
-		length = max(length, k.Current.Until.Sub(now)) // the kernel may have been given a longer lease from the store
+		length = max(length, k.Current.ExpiresAt.Sub(now)) // the kernel may have been given a longer lease from the store
 	}
 	return lease.VoteRequest{Epoch: k.epoch, Holder: k.Self, Token: k.token, Length: length, StoreOutage: storeOutage}, recipients
 }
@@ -99,12 +99,12 @@ func (k *LeaseHolder) PrepareChange(to []cluster.NodeName, record cluster.Revisi
 		}
 		k.pendingChange = &voterChange{to: to, record: record, begun: now}
 	}
-	if len(to) > 0 && k.grantedUntil(to) < k.Current.Until {
+	if len(to) > 0 && k.grantedUntil(to) < k.Current.ExpiresAt {
 		return cluster.Lease{}, false
 	}
 	k.pendingChange.sent++
 	value = k.leaseValue(to, now)
-	value.Length = max(value.Length, k.Current.Until.Sub(now)) // match the length requested from the voters
+	value.Length = max(value.Length, k.Current.ExpiresAt.Sub(now)) // match the length requested from the voters
 	return value, true
 }
 

@@ -43,17 +43,17 @@ func TestLeaseHolder_NeedsMajorityOfGrants(t *testing.T) {
 	if k.Current.IsValid(7, 1011*ms) {
 		t.Fatal("the lease is valid with one of three votes")
 	}
-	if kept := k.grantFrom(t, "db3", 1020*ms, 1030*ms); !kept.ExtendGate || k.Current.Until != 2010*ms {
-		t.Errorf("two votes, the first requested at 1010 ms: the lease lasts until %d", k.Current.Until)
+	if kept := k.grantFrom(t, "db3", 1020*ms, 1030*ms); !kept.ExtendGate || k.Current.ExpiresAt != 2010*ms {
+		t.Errorf("two votes, the first requested at 1010 ms: the lease lasts until %d", k.Current.ExpiresAt)
 	}
 	k.grantFrom(t, "db3", 1500*ms, 1501*ms)
-	if k.Current.Until != 2010*ms {
-		t.Errorf("db1's last vote was requested at 1010 ms, but the lease lasts until %d", k.Current.Until)
+	if k.Current.ExpiresAt != 2010*ms {
+		t.Errorf("db1's last vote was requested at 1010 ms, but the lease lasts until %d", k.Current.ExpiresAt)
 	}
 	q, _ := k.NextVoteRequest(1600*ms, 0)
 	k.RecordVote("db2", q, 1600*ms, 1601*ms, lease.VoteResponse{Why: "no"})
-	if k.Current.Until != 2010*ms {
-		t.Errorf("a refusal extended the lease to %d", k.Current.Until)
+	if k.Current.ExpiresAt != 2010*ms {
+		t.Errorf("a refusal extended the lease to %d", k.Current.ExpiresAt)
 	}
 	late := k.RecordVote("db2", q, 1600*ms, 2010*ms, lease.VoteResponse{Granted: true})
 	if late.ExtendGate || k.Current.IsValid(7, 2010*ms) {
@@ -65,8 +65,8 @@ func TestLeaseHolder_NeedsMajorityOfGrants(t *testing.T) {
 // grant at least that time.
 func TestPrepareChange_NewVotersMustCoverOpenGate(t *testing.T) {
 	k := newTestHolder(nil)
-	if k.Current.Until != 2000*ms {
-		t.Fatalf("the store has granted it until %d", k.Current.Until)
+	if k.Current.ExpiresAt != 2000*ms {
+		t.Fatalf("the store has granted it until %d", k.Current.ExpiresAt)
 	}
 	if _, ok := k.PrepareChange(testVoters, 70, 1100*ms); ok {
 		t.Fatal("the change is allowed before any vote")
@@ -85,15 +85,15 @@ func TestPrepareChange_NewVotersMustCoverOpenGate(t *testing.T) {
 	// While the outcome of the swap is unknown, neither the store nor the voters alone can extend
 	// the lease.
 	k.RecordRenewal(7, 1200*ms, 1205*ms, 72)
-	if k.Current.Until != 2100*ms {
-		t.Errorf("the store alone extended the lease to %d", k.Current.Until)
+	if k.Current.ExpiresAt != 2100*ms {
+		t.Errorf("the store alone extended the lease to %d", k.Current.ExpiresAt)
 	}
 	k.CommitChange(80, 1103*ms, 1210*ms)
 	if kept := k.grantFrom(t, "db2", 1300*ms, 1301*ms); kept.ExtendGate {
 		t.Error("db2's vote alone extended the lease")
 	}
-	if k.grantFrom(t, "db3", 1300*ms, 1301*ms); k.Current.Until != 2300*ms {
-		t.Errorf("two voters granted the lease, but it lasts until %d", k.Current.Until)
+	if k.grantFrom(t, "db3", 1300*ms, 1301*ms); k.Current.ExpiresAt != 2300*ms {
+		t.Errorf("two voters granted the lease, but it lasts until %d", k.Current.ExpiresAt)
 	}
 	if r := k.NextRenewal(1400 * ms); r.Epoch != 0 {
 		t.Error("the lease is still renewed in the store")
@@ -104,12 +104,12 @@ func TestPrepareChange_AbandonedWithoutVotes(t *testing.T) {
 	k := newTestHolder(nil)
 	k.PrepareChange(testVoters, 70, 1100*ms)
 	k.RecordRenewal(7, 1200*ms, 1205*ms, 72)
-	if k.Current.Until != 2000*ms {
-		t.Fatalf("it lasts until %d", k.Current.Until)
+	if k.Current.ExpiresAt != 2000*ms {
+		t.Fatalf("it lasts until %d", k.Current.ExpiresAt)
 	}
 	k.RecordRenewal(7, 1400*ms, 1405*ms, 73)
-	if k.Current.Until != 2400*ms {
-		t.Errorf("a stalled change still limits the lease, which lasts until %d", k.Current.Until)
+	if k.Current.ExpiresAt != 2400*ms {
+		t.Errorf("a stalled change still limits the lease, which lasts until %d", k.Current.ExpiresAt)
 	}
 	if _, ok := k.PrepareChange(testVoters, 70, 1500*ms); ok || k.pendingChange != nil {
 		t.Error("the change was retried immediately")
@@ -127,11 +127,11 @@ func TestPrepareChange_MovesLeaseToStore(t *testing.T) {
 	}
 	k.grantFrom(t, "db1", 1650*ms, 1650*ms)
 	k.grantFrom(t, "db2", 1650*ms, 1652*ms)
-	if k.Current.Until != 2010*ms {
-		t.Errorf("votes extended the lease to %d although other nodes may already rely on the store", k.Current.Until)
+	if k.Current.ExpiresAt != 2010*ms {
+		t.Errorf("votes extended the lease to %d although other nodes may already rely on the store", k.Current.ExpiresAt)
 	}
-	if kept := k.CommitChange(80, 1600*ms, 1700*ms); !kept.ExtendGate || !kept.RenewNow || k.Current.Until != 2600*ms {
-		t.Errorf("it lasts until %d, and is renewed at once: %t", k.Current.Until, kept.RenewNow)
+	if kept := k.CommitChange(80, 1600*ms, 1700*ms); !kept.ExtendGate || !kept.RenewNow || k.Current.ExpiresAt != 2600*ms {
+		t.Errorf("it lasts until %d, and is renewed at once: %t", k.Current.ExpiresAt, kept.RenewNow)
 	}
 	k.SetDesired(7, 70, testVoters) // the main loop has not seen the swap yet
 	if r := k.NextRenewal(1750 * ms); r.Epoch != 7 || r.Record != 80 || r.Key != nil {

@@ -12,7 +12,7 @@ import (
 func newPromotedInput() Input {
 	now := cluster.Instant(0).Add(100 * time.Millisecond)
 	return Input{Self: "db2", Now: now, Record: cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2"},
-		Lease: lease.Lease{Epoch: 6, Until: now.Add(time.Second)}, Host: Host{Gate: GateOpenLeased, AddressCount: 2, BoundCount: 2}}
+		Lease: lease.Lease{Epoch: 6, ExpiresAt: now.Add(time.Second)}, Host: Host{Gate: GateOpenLeased, AddressCount: 2, BoundCount: 2}}
 }
 
 func TestIsServingVIPs(t *testing.T) {
@@ -21,7 +21,7 @@ func TestIsServingVIPs(t *testing.T) {
 	}
 	for name, change := range map[string]func(*Input){
 		"another node is primary":           func(in *Input) { in.Record.Primary = "db1" },
-		"the lease has expired":             func(in *Input) { in.Lease.Until = in.Now },
+		"the lease has expired":             func(in *Input) { in.Lease.ExpiresAt = in.Now },
 		"the lease is for an earlier epoch": func(in *Input) { in.Record.Epoch++ },
 		"it has fenced itself":              func(in *Input) { in.Lease.RevokedEpoch = 6 },
 		"the gate is closed":                func(in *Input) { in.Host.Gate = GateClosed },
@@ -42,7 +42,7 @@ func TestIsServingVIPs(t *testing.T) {
 func TestRoutingChecks_GiveReasons(t *testing.T) {
 	// db1 is the serving primary, and db2 replicates from it.
 	db1 := func(in *Input) {
-		in.Self, in.Lease, in.Host.Gate = "db1", lease.Lease{Epoch: 5, Until: in.Now.Add(time.Second)}, GateOpenLeased
+		in.Self, in.Lease, in.Host.Gate = "db1", lease.Lease{Epoch: 5, ExpiresAt: in.Now.Add(time.Second)}, GateOpenLeased
 		in.Own.Server = cluster.ServerFact{State: cluster.ServerUp}
 	}
 	type change = func(*Input)
@@ -56,7 +56,7 @@ func TestRoutingChecks_GiveReasons(t *testing.T) {
 			"the gate is not open for clients that write", "this node is primary"},
 		"a read-only primary": {[]change{db1, func(in *Input) { in.Own.Server.ReadOnly = true }},
 			"this server does not accept writes now", "this node is primary"},
-		"a primary with an expired lease": {[]change{db1, func(in *Input) { in.Lease.Until = in.Now }},
+		"a primary with an expired lease": {[]change{db1, func(in *Input) { in.Lease.ExpiresAt = in.Now }},
 			"this server does not accept writes now", "this node is primary"},
 		"a replica during an election": {[]change{func(in *Input) {
 			in.Record.Primary, in.Record.Phase, in.Own.Server.Replica = "", cluster.PhaseElecting, cluster.ReplicaFact{}

@@ -26,7 +26,7 @@ func DryRun(in Input) (steps []Step, after Input) {
 		plan := Next(in)
 		moved := false
 		if plan.Lease != 0 && !in.Lease.IsValid(plan.Lease, in.Now) {
-			in.Lease, moved = lease.Lease{Epoch: plan.Lease, Until: in.Now.Add(in.Settings.Lease), RevokedEpoch: in.Lease.RevokedEpoch},
+			in.Lease, moved = lease.Lease{Epoch: plan.Lease, ExpiresAt: in.Now.Add(in.Settings.Lease), RevokedEpoch: in.Lease.RevokedEpoch},
 				true
 		}
 		for _, s := range plan.Steps {

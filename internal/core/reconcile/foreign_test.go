@@ -16,7 +16,7 @@ type foreignFixture struct{ in Input }
 func newForeignFixture(waitCount int) *foreignFixture {
 	r := &foreignFixture{primaryInput()}
 	r.in.Settings.AckLeaveTimeout = 2 * time.Second
-	r.in.Lease.Until = testNow.Add(time.Hour)
+	r.in.Lease.ExpiresAt = testNow.Add(time.Hour)
 	r.in.Own.Server.SemiSyncSource.WaitCount = waitCount
 	r.membersHold("0-1-100")
 	r.connect(2, 2, 3)

@@ -25,7 +25,7 @@ func duringHandoff(in Input, changes ...inputOption) Input {
 	}
 	delete(in.Peers, in.Self)
 	if in.Self == "db1" {
-		in.Lease = lease.Lease{Epoch: 6, Until: testNow.Add(500 * time.Millisecond)}
+		in.Lease = lease.Lease{Epoch: 6, ExpiresAt: testNow.Add(500 * time.Millisecond)}
 	}
 	return applyOptions(in, changes)
 }

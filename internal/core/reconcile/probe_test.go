@@ -15,7 +15,7 @@ func TestProbeAddresses_RunsOnlyOnce(t *testing.T) {
 	serving := func(asked cluster.Epoch, more ...inputOption) Input {
 		return primaryInput(append([]inputOption{inPhase(cluster.PhasePromoting, 6, "db1", "db3"),
 			func(in *Input) {
-				in.Lease = lease.Lease{Epoch: 6, Until: testNow.Add(time.Second)}
+				in.Lease = lease.Lease{Epoch: 6, ExpiresAt: testNow.Add(time.Second)}
 				in.Record.Quorums = append(in.Record.Quorums,
 					cluster.AckQuorum{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1})
 				in.Own.MarkerAckedEpoch = 6

@@ -41,7 +41,7 @@ func baseInput(self cluster.NodeName) Input {
 
 func primaryInput(changes ...inputOption) Input {
 	in := baseInput("db1")
-	in.Lease = lease.Lease{Epoch: 5, Until: testNow.Add(500 * time.Millisecond)}
+	in.Lease = lease.Lease{Epoch: 5, ExpiresAt: testNow.Add(500 * time.Millisecond)}
 	in.Host.Gate, in.Host.BoundCount = GateOpenLeased, 2
 	in.Host.Done[StepEnableEvents] = 5
 	in.Own.Server.ReadOnly = false
@@ -136,7 +136,7 @@ func afterFence(in *Input) {
 // The test checks the planned steps for each described state of a host.
 func TestNext_PlansSteps(t *testing.T) {
 	taken := func(epoch cluster.Epoch) inputOption {
-		return func(in *Input) { in.Lease = lease.Lease{Epoch: epoch, Until: testNow.Add(time.Second)} }
+		return func(in *Input) { in.Lease = lease.Lease{Epoch: epoch, ExpiresAt: testNow.Add(time.Second)} }
 	}
 	serves := func(n cluster.NodeName, epoch cluster.Epoch) inputOption {
 		return func(in *Input) {
@@ -174,7 +174,7 @@ func TestNext_PlansSteps(t *testing.T) {
 
 		// The primary.
 		"a primary with an expired lease is fenced": {
-			primaryInput(func(in *Input) { in.Lease.Until = testNow }), "fence", 0},
+			primaryInput(func(in *Input) { in.Lease.ExpiresAt = testNow }), "fence", 0},
 		"a primary whose server died is fenced": {
 			primaryInput(editServer(func(s *cluster.ServerFact) { s.State = cluster.ServerExiting })), "fence", 0},
 		"a fenced primary waits for the other nodes": {primaryInput(afterFence), "", 0},
@@ -414,8 +414,8 @@ func TestNext_NeverOpensWithoutLease(t *testing.T) {
 		for _, ph := range []cluster.Phase{cluster.PhaseSteady, cluster.PhaseHandoff, cluster.PhaseFencing,
 			cluster.PhaseElecting, cluster.PhasePromoting} {
 			for _, gate := range []GateMode{GateMissing, GateClosed, GateOpenRead, GateOpenLeased} {
-				for _, held := range []lease.Lease{{}, {Epoch: 4, Until: testNow + 1}, {Epoch: 5, Until: testNow},
-					{Epoch: 5, Until: testNow + 1}, {Epoch: 5, Until: testNow + 1, RevokedEpoch: 5}} {
+				for _, held := range []lease.Lease{{}, {Epoch: 4, ExpiresAt: testNow + 1}, {Epoch: 5, ExpiresAt: testNow},
+					{Epoch: 5, ExpiresAt: testNow + 1}, {Epoch: 5, ExpiresAt: testNow + 1, RevokedEpoch: 5}} {
 					for _, state := range []cluster.ServerState{cluster.ServerUp, cluster.ServerHung,
 						cluster.ServerStopped, cluster.ServerStarting} {
 						for _, readOnly := range []bool{true, false} {

@@ -24,7 +24,7 @@ func plannedCuts(p Plan) []cluster.NodeName {
 func TestPromote_BlocksReplicasOutsideAckSet(t *testing.T) {
 	again := func(changes ...inputOption) Input {
 		return primaryInput(append([]inputOption{inPhase(cluster.PhasePromoting, 6, "db1", "db1"), func(in *Input) {
-			in.Lease = lease.Lease{Epoch: 6, Until: testNow.Add(500_000_000)}
+			in.Lease = lease.Lease{Epoch: 6, ExpiresAt: testNow.Add(500_000_000)}
 			in.Record.Quorums = append(in.Record.Quorums,
 				cluster.AckQuorum{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1})
 			in.Own.Server.ReadOnly = true

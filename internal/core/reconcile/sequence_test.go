@@ -12,7 +12,7 @@ import (
 func TestPromote_NeverReusesSequenceNumbers(t *testing.T) {
 	again := func(changes ...inputOption) Plan {
 		return Next(primaryInput(append([]inputOption{inPhase(cluster.PhasePromoting, 6, "db1", "db1"), func(in *Input) {
-			in.Lease = lease.Lease{Epoch: 6, Until: testNow.Add(500_000_000)}
+			in.Lease = lease.Lease{Epoch: 6, ExpiresAt: testNow.Add(500_000_000)}
 			in.Record.Quorums = []cluster.AckQuorum{
 				{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1, PrimaryIncarnation: in.Own.Server.Incarnation},
 				{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1, PrimaryIncarnation: in.Own.Server.Incarnation},
