@@ -179,7 +179,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 
 	l.Cache.NewestEpoch, l.Divergence.Errant = m.Epoch, m.Errant
 	l.OutsideSource = m.OutsideSource
-	l.ExternalStore, l.HasLink = c.Store.External(), a.link != nil
+	l.ExternalStore, l.HasPeerCertificates = c.Store.External(), a.link != nil
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.queryLeaseExpiry, a.store.pollNow, a.heartbeat.Store
 	l.voter = a.voter
 	l.Host.AddressCount = len(c.Addresses)

@@ -44,7 +44,7 @@ func TestCommitProgress(t *testing.T) {
 			var logs hoststat.BinaryLogs
 			var monitor node.ServerMonitor
 			now := cluster.Instant(time.Hour)
-			monitor.RecordReading(cluster.ServerFact{}, "", now)
+			monitor.RecordStatus(cluster.ServerFact{}, "", now)
 			for range 6 {
 				if err := tt.server(log); err != nil {
 					t.Fatal(err)

@@ -30,7 +30,7 @@ func (g *fallbackGate) State(context.Context) (node.GateState, error) {
 		leased && clock.Now() >= g.until {
 		mode = reconcile.GateClosed
 	}
-	return node.GateState{Mode: mode, Cut: slices.Clone(g.cut)}, nil
+	return node.GateState{Mode: mode, BlockedReplicas: slices.Clone(g.cut)}, nil
 }
 
 func (g *fallbackGate) set(mode reconcile.GateMode, until cluster.Instant) error {

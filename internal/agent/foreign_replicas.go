@@ -46,7 +46,7 @@ func (h *hostComponents) watchForeignReplicas(ctx context.Context, a *Agent) {
 		}
 		if hosts := hostsOf(streams); err == nil && hosts != shown {
 			shown = hosts
-			a.postEvent(func(l *loop) { l.ForeignHosts = hosts })
+			a.postEvent(func(l *loop) { l.UnmanagedReplicaHosts = hosts })
 		}
 		// The server does not show which connections acknowledge, so they are disconnected only if
 		// all of them do.
@@ -71,7 +71,7 @@ func (h *hostComponents) watchForeignReplicas(ctx context.Context, a *Agent) {
 // isUnprotected reports whether a foreign replica's acknowledgement alone can currently complete a
 // commit.
 func (a *Agent) isUnprotected(ctx context.Context) bool {
-	unprotected, err := queryLoop(ctx, a, func(l *loop) bool { return l.Foreign.Unprotected })
+	unprotected, err := queryLoop(ctx, a, func(l *loop) bool { return l.UnmanagedReplicas.Unprotected })
 	return err == nil && unprotected
 }
 

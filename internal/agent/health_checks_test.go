@@ -10,7 +10,7 @@ import (
 func TestHealthCheck_BreachSetsDegradedCondition(t *testing.T) {
 	l := newPrimaryLoop()
 	l.CheckBreaches = []cluster.CheckBreach{{Check: "cpu", Detail: "cpu: 99 %"}, {Check: "disk", Detail: "disk: 95 %"}}
-	f := l.OwnFact()
+	f := l.LocalFact()
 	if f.BreachOf("cpu") == nil || f.BreachOf("disk") == nil || f.BreachOf("locks") != nil {
 		t.Errorf("the fact has %v", f.CheckBreaches)
 	}
@@ -19,7 +19,7 @@ func TestHealthCheck_BreachSetsDegradedCondition(t *testing.T) {
 		t.Errorf("the condition is %q", got)
 	}
 	l.CheckBreaches = nil
-	if l.UpdateConditions(l.OwnFact()); l.Conditions[cluster.Degraded].Detail != "" {
+	if l.UpdateConditions(l.LocalFact()); l.Conditions[cluster.Degraded].Detail != "" {
 		t.Error("the condition remains after the breach ended")
 	}
 }

@@ -29,7 +29,7 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 	if err != nil {
 		return node.GateState{}, err
 	}
-	state := node.GateState{Mode: reconcile.GateMode(s.Mode), Cut: s.Cut}
+	state := node.GateState{Mode: reconcile.GateMode(s.Mode), BlockedReplicas: s.Cut}
 	if s.Mode == fence.RequestsHeld || s.Mode == fence.Held {
 		state.Mode = reconcile.GateHeld
 	}

@@ -22,7 +22,7 @@ type stepResult struct {
 
 // laneRunner executes the steps that node.Lanes schedules. Only the main loop calls its methods.
 type laneRunner struct {
-	node.Lanes
+	node.StepScheduler
 	perform  func(ctx context.Context, s reconcile.Step) (node.StepResult, error)
 	results  chan stepResult
 	timeline *timeline.Recorder

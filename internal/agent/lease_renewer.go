@@ -55,8 +55,8 @@ func (k *leaseRenewer) publishAndUnlock() {
 func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, b *node.ClusterCache) {
 	k.releasedLease.Store(b.Record.Released)
 	k.mu.Lock()
-	k.holder.Initial = b.Initial
-	k.holder.ObserveKey(b.Lease)
+	k.holder.InitialRecord = b.InitialRecord
+	k.holder.ObserveLeaseKey(b.Lease)
 	changed := k.holder.SetDesired(epoch, b.RecordRev, b.Record.Voters)
 	k.mu.Unlock()
 	if changed {
@@ -210,7 +210,7 @@ func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch
 func (k *leaseRenewer) prepareVoterChange(to []cluster.NodeName, record cluster.Revision) (value cluster.Lease, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	value, ok = k.holder.PrepareChange(to, record, clock.Now())
+	value, ok = k.holder.PrepareVoterChange(to, record, clock.Now())
 	if !ok {
 		signal(k.requestVotesNow)
 	}
@@ -223,9 +223,9 @@ func (k *leaseRenewer) finishVoterChange(ctx context.Context, epoch cluster.Epoc
 	defer k.publishAndUnlock()
 	switch {
 	case err == nil:
-		k.applyRenewResult(ctx, epoch, k.holder.CommitChange(rev, sent, clock.Now()))
+		k.applyRenewResult(ctx, epoch, k.holder.CommitVoterChange(rev, sent, clock.Now()))
 	case errors.Is(err, store.ErrConflict), errors.Is(err, store.ErrNoSpace):
-		k.holder.RecordChangeRefused()
+		k.holder.RecordVoterChangeRefused()
 	}
 }
 

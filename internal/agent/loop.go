@@ -163,7 +163,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	l.updateObserveModePlan(result.World, result.Input, now)
 	l.updateErrantState()
 	l.publishStatus(result.Input, result.World)
-	l.NoteStoreContact(result.Input, result.World, l.storeLiveness.sinceLastResponse(now))
+	l.RecordStoreContact(result.Input, result.World, l.storeLiveness.sinceLastResponse(now))
 	l.runComponents(ctx, afterStoreContact, result)
 	l.live.Publish(l.snapshot(result.World, result.Input.Own, now))
 	l.runComponents(ctx, afterSnapshot, result)
@@ -313,4 +313,4 @@ func (s *clusterState) get() (cluster.Record, map[cluster.NodeName]cluster.Fact)
 }
 
 // onGateState handles the state of the gate as read from the kernel.
-func (l *loop) onGateState(s node.GateState) { l.UpdateGate(s.Mode, s.Cut, s.Blocked) }
+func (l *loop) onGateState(s node.GateState) { l.UpdateGate(s.Mode, s.BlockedReplicas, s.Blocked) }

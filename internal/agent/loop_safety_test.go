@@ -48,9 +48,9 @@ func newPrimaryLoop() *loop {
 // exist on no other replica.
 func TestCut_RequiresPositionReadAfterCut(t *testing.T) {
 	l := newPrimaryLoop()
-	l.CutPosition = gtid.MustParse("0-1-50")
-	l.onGateState(node.GateState{Mode: reconcile.GateOpenLeased, Cut: []cluster.NodeName{"db3"}})
-	if f := l.OwnFact(); slices.Contains(f.CutReplicas, "db3") && !f.CutPosition.IsZero() {
+	l.PositionAfterBlock = gtid.MustParse("0-1-50")
+	l.onGateState(node.GateState{Mode: reconcile.GateOpenLeased, BlockedReplicas: []cluster.NodeName{"db3"}})
+	if f := l.LocalFact(); slices.Contains(f.CutReplicas, "db3") && !f.CutPosition.IsZero() {
 		t.Errorf("the fact says that db3 is cut at %s, which is the position of an earlier cut", f.CutPosition)
 	}
 }
@@ -63,7 +63,7 @@ func TestFact_OmitsRecordRevWhileOldStepRuns(t *testing.T) {
 	l.Self = "db3"
 	l.Cache.Record.Quorums[0].Members = []cluster.NodeName{"db2"}
 	l.lanes.MarkStarted(reconcile.Step{StepKind: reconcile.StepReplicate, Lane: reconcile.LaneServer, Epoch: 5, Node: "db1", On: true})
-	if f := l.OwnFact(); f.RecordRev == 51 {
+	if f := l.LocalFact(); f.RecordRev == 51 {
 		t.Error("the fact claims that this node has acted on revision 51 while a replicate step of an earlier one runs")
 	}
 }
@@ -136,9 +136,9 @@ func TestFallbackGate_DisablesCutsAndRaisesCondition(t *testing.T) {
 		t.Error("the loop does not know that this host cannot cut off replicas")
 	}
 	l.onGateState(node.GateState{Mode: reconcile.GateOpenLeased}) // the mode that fallbackGate remembers
-	l.UpdateConditions(l.OwnFact())
-	if c, is := l.Conditions[cluster.FirewallGateUnavailable]; !is || l.OwnFact().Gate != string(reconcile.GateMissing) {
-		t.Errorf("the missing gate is not reported: condition %+v, gate %q", c, l.OwnFact().Gate)
+	l.UpdateConditions(l.LocalFact())
+	if c, is := l.Conditions[cluster.FirewallGateUnavailable]; !is || l.LocalFact().Gate != string(reconcile.GateMissing) {
+		t.Errorf("the missing gate is not reported: condition %+v, gate %q", c, l.LocalFact().Gate)
 	}
 }
 
@@ -169,15 +169,15 @@ func TestCut_PendingUncutKeepsAckSetMember(t *testing.T) {
 	now := clock.Now()
 	l.storeLiveness.tracker.PollInterval = time.Second
 	l.storeLiveness.recordResponse(now)
-	l.CutPosition, l.CutReplicas = gtid.MustParse("0-1-50"), []cluster.NodeName{"db3"}
-	own := l.OwnFact()
+	l.PositionAfterBlock, l.BlockedReplicas = gtid.MustParse("0-1-50"), []cluster.NodeName{"db3"}
+	own := l.LocalFact()
 	own.ServingEpoch = 5
 	l.Cache.UpdateFact("db1", own, 60, now)
 	l.Cache.UpdateFact("db2", cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse("0-1-50")}}, 61, now)
 	if out := decide.Next(l.DecisionInput(l.tickInput(now)), now); out.Why != cluster.AckSetLeft || out.Next == nil {
 		t.Fatalf("want db3 to leave the ack set while it is cut off; got %s %q", out.Why, out.Detail)
 	}
-	l.ForgetCuts(reconcile.Plan{Steps: []reconcile.Step{{StepKind: reconcile.StepUncutReplica, Nodes: []cluster.NodeName{"db3"}}}})
+	l.WithdrawReplicationBlocks(reconcile.Plan{Steps: []reconcile.Step{{StepKind: reconcile.StepUncutReplica, Nodes: []cluster.NodeName{"db3"}}}})
 	if out := decide.Next(l.DecisionInput(l.tickInput(now)), now); out.Next != nil {
 		t.Errorf("db3 leaves the ack set while the gate lets it replicate: %s", out.Detail)
 	}

@@ -87,5 +87,5 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 		e.Log.Error("the rejoin failed", "step", s.String(), "request", s.RequestID, "err", err)
 	}
 	undone := s.StepKind != reconcile.StepReclone && err == nil
-	return node.StepResult{Rejoin: &node.RejoinState{Finished: outcome, UnfinishedRewind: rewinding, Undone: undone}}, nil
+	return node.StepResult{Rejoin: &node.RejoinState{Finished: outcome, UnfinishedRewind: rewinding, Rewound: undone}}, nil
 }

@@ -160,7 +160,7 @@ func (k *leaseRenewer) isRenewing(now cluster.Instant) bool {
 func (k *leaseRenewer) requestLeaseUntil(until cluster.Instant) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.holder.CoverUntil(until)
+	k.holder.RequireLeaseUntil(until)
 	signal(k.renewNow)
 	return k.holder.UsesVoters()
 }

@@ -68,10 +68,10 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	refused, isRefused := errors.AsType[*db.AccountRefusedError](err)
 	switch {
 	case err == nil:
-		fact = o.monitor.RecordReading(fact, tick, clock.Now())
+		fact = o.monitor.RecordStatus(fact, tick, clock.Now())
 		o.readPID = o.pid()
 	case isRefused && o.process.Alive():
-		fact = o.monitor.RecordRefusal(refused.Error(), o.readPID == o.pid(), clock.Now())
+		fact = o.monitor.RecordLoginRefusal(refused.Error(), o.readPID == o.pid(), clock.Now())
 	default:
 		fact = o.monitor.RecordNoResponse(o.process.Alive(), clock.Now(), o.hangTimeout())
 		if ending, ordered := o.process.ExitState(); fact.State == cluster.ServerStopped {

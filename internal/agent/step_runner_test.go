@@ -120,7 +120,7 @@ func TestFence_IsNotBlockedByPendingCut(t *testing.T) {
 	<-waits
 	fence := []reconcile.Step{{StepKind: reconcile.StepFence, Lane: reconcile.LaneGate, Epoch: 5, Urgent: true}}
 	l.setDesiredSteps(t.Context(), fence, clock.Now())
-	if f := next(); f.step.StepKind != reconcile.StepCutReplica || f.err == nil || f.result.CutPosition != nil {
+	if f := next(); f.step.StepKind != reconcile.StepCutReplica || f.err == nil || f.result.PositionAfterBlock != nil {
 		t.Errorf("%s ended with %v: want the cut to fail without a position", f.step.StepKind, f.err)
 	}
 	l.setDesiredSteps(t.Context(), fence, clock.Now())

@@ -31,7 +31,7 @@ type agent struct {
 	heartbeat     node.Heartbeat
 	lastTick      node.TickResult
 	vote          lease.Voter
-	lanes         node.Lanes
+	lanes         node.StepScheduler
 	serverMonitor node.ServerMonitor
 
 	stepExecutor *executor.Host
@@ -164,8 +164,8 @@ func (a *agent) tick() {
 	if tickResult.PollStore {
 		a.readLeaseKey()
 	}
-	a.leaseHolder.Initial = a.n.Cache.Initial
-	a.leaseHolder.ObserveKey(a.n.Cache.Lease)
+	a.leaseHolder.InitialRecord = a.n.Cache.InitialRecord
+	a.leaseHolder.ObserveLeaseKey(a.n.Cache.Lease)
 	if a.leaseHolder.SetDesired(tickResult.Plan.Lease, a.n.Cache.RecordRev, a.n.Cache.Record.Voters) && a.h.isData {
 		a.scheduleRenewal(0)
 	}
@@ -242,7 +242,7 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 	var key *cluster.Lease
 	sent := a.h.clock()
 	if out.ChangesVoters {
-		value, may := a.leaseHolder.PrepareChange(next.Voters, tickResult.World.RecordRev, sent)
+		value, may := a.leaseHolder.PrepareVoterChange(next.Voters, tickResult.World.RecordRev, sent)
 		if !may {
 			a.runAfter(time.Millisecond, func() { a.swapping = false; a.requestLease() })
 			return
@@ -256,7 +256,7 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 			case err == nil:
 				a.w.trace(string(a.h.name), "record updated: %s, %s", out.Why, out.Detail)
 				if key != nil {
-					kept := a.leaseHolder.CommitChange(rev, sent, a.h.clock())
+					kept := a.leaseHolder.CommitVoterChange(rev, sent, a.h.clock())
 					if kept.ExtendGate {
 						a.h.extendLease(a.leaseHolder.GateDeadline())
 					}
@@ -266,7 +266,7 @@ func (a *agent) trySwapRecord(tickResult node.TickResult) {
 				}
 				a.handleRecord(next, rev)
 			case key != nil && errors.Is(err, errRevisionConflict):
-				a.leaseHolder.RecordChangeRefused()
+				a.leaseHolder.RecordVoterChangeRefused()
 			}
 			a.tick()
 		})
@@ -501,7 +501,7 @@ func (a *agent) observeServer(done func(cluster.ServerFact, error)) {
 		}
 		f, tick := srv.fact()
 		a.runAfter(a.w.randomDuration(100*time.Microsecond, time.Millisecond),
-			func() { finish(a.serverMonitor.RecordReading(f, tick, a.h.clock()), nil) })
+			func() { finish(a.serverMonitor.RecordStatus(f, tick, a.h.clock()), nil) })
 	})
 }
 

@@ -94,13 +94,13 @@ func (w *world) checkStepResult(h *host, seen node.StepResult) {
 		}
 	}
 
-	if seen.CutPosition != nil {
-		for _, n := range seen.Gate.Cut {
+	if seen.PositionAfterBlock != nil {
+		for _, n := range seen.Gate.BlockedReplicas {
 			r := w.hostByName(n).srv
 			got := r.receivedGTIDs().OfServer(srv.id)
 			got = got.Subtract(got.Subtract(srv.executedGTIDs())) // the rest belongs to an earlier epoch and was rewound on this server
-			if r.replica.source == h && r.replica.sourceIncarnation == srv.incarnation && !seen.CutPosition.Contains(got) {
-				w.reportViolation("%s reports that it blocked replica %s at %s, but the replica has received %s", h.name, n, seen.CutPosition, r.receivedGTIDs())
+			if r.replica.source == h && r.replica.sourceIncarnation == srv.incarnation && !seen.PositionAfterBlock.Contains(got) {
+				w.reportViolation("%s reports that it blocked replica %s at %s, but the replica has received %s", h.name, n, seen.PositionAfterBlock, r.receivedGTIDs())
 			}
 		}
 	}

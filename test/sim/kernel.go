@@ -35,7 +35,7 @@ func (f firewall) update(modify func(*gate)) error {
 
 func (f firewall) State(context.Context) (node.GateState, error) {
 	g := &f.a.h.gate
-	return node.GateState{Mode: f.a.h.gateMode(), Cut: slices.Clone(g.cut), Blocked: slices.Clone(g.blocked)}, nil
+	return node.GateState{Mode: f.a.h.gateMode(), BlockedReplicas: slices.Clone(g.cut), Blocked: slices.Clone(g.blocked)}, nil
 }
 
 func (f firewall) Close(context.Context) error {

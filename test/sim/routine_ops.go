@@ -233,7 +233,7 @@ func (a *agent) rewind(ctx context.Context, s reconcile.Step) (node.StepResult, 
 		if err != nil {
 			return node.StepResult{}, err
 		}
-		return node.StepResult{Rejoin: &node.RejoinState{Finished: &cluster.RejoinResult{ID: s.RequestID, Detail: detail}, Undone: true}},
+		return node.StepResult{Rejoin: &node.RejoinState{Finished: &cluster.RejoinResult{ID: s.RequestID, Detail: detail}, Rewound: true}},
 			nil
 	}
 	if h.pendingRewind == nil && a.n.Divergence.Errant.IsZero() {

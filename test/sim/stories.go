@@ -125,7 +125,7 @@ func storySuperUserWrites(t *storyRun) {
 	}
 	t.requireWithin(15*time.Second, "the cluster is healthy again", func() bool { return t.w.healthProblem() == "" })
 	for _, h := range t.w.nodes {
-		t.failIf(string(h.name)+" has errant transactions", !h.agent.n.OwnFact().Errant.IsZero())
+		t.failIf(string(h.name)+" has errant transactions", !h.agent.n.LocalFact().Errant.IsZero())
 	}
 	t.markCompleted()
 }

@@ -39,7 +39,7 @@ func newZoneFixture() *zoneFixture {
 }
 
 func (n *zoneFixture) updateZone() {
-	n.NoteStoreContact(n.in, n.w, n.in.Now.Sub(n.storeHeardAt))
+	n.RecordStoreContact(n.in, n.w, n.in.Now.Sub(n.storeHeardAt))
 	n.zone.OnTick(context.Background(), &n.Node, node.TickResult{Input: n.in})
 }
 

@@ -18,12 +18,12 @@ func TestPrimaryEpoch_ForeignAcksSurviveAgentRestart(t *testing.T) {
 	}
 	kept := func(string) bool { return true }
 	exposed := primary()
-	exposed.Foreign.Acks.Uncompensated = true
+	exposed.UnmanagedReplicas.Acks.Uncompensated = true
 	stored := PrimaryEpoch{}.next(exposed, kept)
 
 	for verified, want := range map[bool]txreport.AckStatus{false: txreport.PossiblyAcknowledged, true: txreport.NotAcknowledged} {
 		n := primary()
-		n.Foreign.Verified = verified
+		n.UnmanagedReplicas.Verified = verified
 		primaryEpoch := stored.next(n, kept)
 		n.ReceiveRecord(cluster.Record{Epoch: 6, Primary: "db2"}, 2, 2)
 		n.Server.ReadOnly = true

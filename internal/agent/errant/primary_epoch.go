@@ -56,7 +56,7 @@ func (t PrimaryEpoch) next(n *node.Node, isLogHandled func(incarnation string) b
 			now.Incarnation = srv.Incarnation
 		}
 		now.CommitsWaited = now.CommitsWaited && !semiSyncOff
-		now.ForeignAcks = n.Foreign.Acks.Uncompensated || now.ForeignAcks && !n.Foreign.Verified
+		now.ForeignAcks = n.UnmanagedReplicas.Acks.Uncompensated || now.ForeignAcks && !n.UnmanagedReplicas.Verified
 
 	case now.Epoch != 0 && now.FinalPosition.IsZero() && srv.State == cluster.ServerUp && srv.ReadOnly:
 		now.FinalPosition = srv.Executed

@@ -89,7 +89,7 @@ func (h *Host) verifyVIPs(ctx context.Context) (node.StepResult, error) {
 	if err != nil {
 		return node.StepResult{}, fmt.Errorf("read the bound VIPs: %w", err)
 	}
-	return node.StepResult{Addresses: &node.AddressState{Bound: bound, Muted: muted}}, nil
+	return node.StepResult{Addresses: &node.AddressState{Bound: bound, ARPSilenced: muted}}, nil
 }
 
 // ObserveVIPs reads from the kernel which VIPs are bound on this host.
@@ -98,5 +98,5 @@ func (h *Host) ObserveVIPs(ctx context.Context) node.AddressState {
 	if err != nil && !errors.Is(err, context.Canceled) {
 		h.Log.Warn("failed to read the bound VIPs", "err", err)
 	}
-	return node.AddressState{Bound: bound, Muted: muted}
+	return node.AddressState{Bound: bound, ARPSilenced: muted}
 }

@@ -54,7 +54,7 @@ func TestFence_WaitsForBusyServer(t *testing.T) {
 			if err != nil || done.FencedEpoch != 5 {
 				t.Fatalf("fenced %d: %v", done.FencedEpoch, err)
 			}
-			got := outcome{slices.Equal(done.Gate.Cut, []cluster.NodeName{"w1"}), slices.Contains(s.calls, "kill the server")}
+			got := outcome{slices.Equal(done.Gate.BlockedReplicas, []cluster.NodeName{"w1"}), slices.Contains(s.calls, "kill the server")}
 			if got != tt.want {
 				t.Errorf("got %+v, want %+v", got, tt.want)
 			}

@@ -206,5 +206,5 @@ func (h *Host) cutReplicas(ctx context.Context, nodes []cluster.NodeName) (node.
 	if err != nil {
 		return node.StepResult{}, fmt.Errorf("read the position after the cut: %w", err)
 	}
-	return node.StepResult{Gate: &state, CutPosition: &server.Executed}, nil
+	return node.StepResult{Gate: &state, PositionAfterBlock: &server.Executed}, nil
 }

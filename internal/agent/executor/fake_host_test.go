@@ -60,7 +60,7 @@ type fakeGate struct {
 }
 
 func (g *fakeGate) State(context.Context) (node.GateState, error) {
-	return node.GateState{Mode: g.mode, Cut: g.cutNodes}, nil
+	return node.GateState{Mode: g.mode, BlockedReplicas: g.cutNodes}, nil
 }
 
 func (g *fakeGate) Cut(_ context.Context, nodes ...cluster.NodeName) error {

@@ -46,7 +46,7 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
 	}
 	addresses := h.ObserveVIPs(ctx)
-	if withdrawErr == nil && len(addresses.Bound) > 0 && !addresses.Muted {
+	if withdrawErr == nil && len(addresses.Bound) > 0 && !addresses.ARPSilenced {
 		withdrawErr = fmt.Errorf("%v are still announced although they were muted", addresses.Bound)
 	}
 

@@ -387,7 +387,7 @@ func TestHolder_UpdateSelectsHealthyReplicas(t *testing.T) {
 			h, n := New(Options{Self: "db3", MaxLag: 10 * time.Second, FallbackToPrimary: true}), &node.Node{}
 			in := nodetest.SetUpReplica(n)
 			tt.change(h, n, &in)
-			n.NoteStoreContact(in, decide.World{}, 0)
+			n.RecordStoreContact(in, decide.World{}, 0)
 			h.OnTick(t.Context(), n, node.TickResult{Input: in})
 			if diff := cmp.Diff(tt.want, h.view.healthy); diff != "" || h.view.canServeReads != tt.able {
 				t.Errorf("can serve reads: %t; healthy replicas: %s", h.view.canServeReads, diff)

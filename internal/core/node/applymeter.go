@@ -12,18 +12,18 @@ const (
 	minRateInterval = 200 * time.Millisecond
 	// rateSmoothing is the time over which apply rates are averaged.
 	rateSmoothing = 2 * time.Second
-	// blockedAfter is how long an applier with a backlog may commit nothing before it counts as
-	// blocked, unless the reading shows progress within a transaction.
-	blockedAfter = 1500 * time.Millisecond
+	// applierBlockedAfter is how long an applier with a backlog may commit nothing before it counts
+	// as blocked, unless the server status shows progress within a transaction.
+	applierBlockedAfter = 1500 * time.Millisecond
 )
 
-// applyMeter measures a replica's apply rates from successive readings of its server.
+// applyMeter measures a replica's apply rates from successive status queries of its server.
 type applyMeter struct {
-	incarnation string // identifies the server process
-	since       cluster.Instant
-	executed    gtid.Set // the executed set at the start of the interval
-	appliedTo   cluster.LogPosition
-	received    gtid.Set // the received set at the last measured reading
+	incarnation   string // identifies the server process
+	intervalStart cluster.Instant
+	executed      gtid.Set // the executed GTID set at the start of the interval
+	appliedTo     cluster.LogPosition
+	received      gtid.Set // the received GTID set at the last measurement
 
 	// saturated is true if the applier was busy throughout the last interval, so that the rates are
 	// its capacity. Otherwise they are the rates at which transactions arrived.
@@ -34,7 +34,7 @@ type applyMeter struct {
 	stalledSince    cluster.Instant // since when the applier has a backlog at stalledPosition; 0 if idle
 }
 
-// measure fills in the apply rates and the applier state in the backlog of a reading.
+// measure adds the apply rates and the applier state to the backlog in a server's status.
 func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 	b := &s.Replica.Backlog
 	b.RelayPosition = cluster.LogPosition{} // an idle replica's backlog is zero
@@ -52,16 +52,16 @@ func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 		m.stalledSince, b.Bytes = 0, 0
 	case !hadWork || !s.Executed.Equal(m.stalledPosition):
 		m.stalledPosition, m.stalledSince = s.Executed, now
-	case b.Current.State == "" && now.Sub(m.stalledSince) >= blockedAfter:
+	case b.Current.State == "" && now.Sub(m.stalledSince) >= applierBlockedAfter:
 		b.Current = cluster.LongTransaction{State: cluster.ApplierBlocked, Seconds: now.Sub(m.stalledSince).Seconds()}
 	}
 
 	switch applied := s.Executed.CountAhead(m.executed); {
-	case m.since == 0:
+	case m.intervalStart == 0:
 		m.beginInterval(s, now)
-	case now.Sub(m.since) < minRateInterval:
+	case now.Sub(m.intervalStart) < minRateInterval:
 	case applied > 0:
-		m.updateRates(s, applied, now.Sub(m.since))
+		m.updateRates(s, applied, now.Sub(m.intervalStart))
 		m.beginInterval(s, now)
 	case !hadWork:
 		m.saturated, m.byteRate, m.transactionRate = false, 0, 0
@@ -75,7 +75,7 @@ func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 }
 
 func (m *applyMeter) beginInterval(s *cluster.ServerFact, now cluster.Instant) {
-	m.since, m.executed, m.appliedTo, m.received = now, s.Executed, s.Replica.AppliedTo, s.Replica.Received
+	m.intervalStart, m.executed, m.appliedTo, m.received = now, s.Executed, s.Replica.AppliedTo, s.Replica.Received
 }
 
 // updateRates accounts for an interval in which transactions were applied.

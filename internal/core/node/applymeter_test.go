@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestApplyMeter_Rates(t *testing.T) {
+func TestApplyMeter_MeasuresApplyRates(t *testing.T) {
 	var j ServerMonitor
 	at := testNow
 	for _, step := range []struct {
@@ -34,7 +34,7 @@ func TestApplyMeter_Rates(t *testing.T) {
 		at = at.Add(step.after)
 		position := func(n uint64) gtid.Set { return gtid.MustParse(fmt.Sprint("0-1-", n)) }
 		const size = 20_000
-		got := j.RecordReading(cluster.ServerFact{Executed: position(step.executed), Replica: cluster.ReplicaFact{
+		got := j.RecordStatus(cluster.ServerFact{Executed: position(step.executed), Replica: cluster.ReplicaFact{
 			Received: position(step.received), AppliedTo: cluster.LogPosition{File: "bin.000001", Offset: size * step.executed},
 			Backlog: cluster.Backlog{Bytes: 300 + size*(step.received-step.executed)}}}, "", at).Replica.Backlog
 		if got.TransactionRate != step.rate || got.ByteRate != size*step.rate || got.Current.State != step.state {

@@ -15,8 +15,9 @@ func (n *Node) SetProbeBlocked(server cluster.NodeName, blocked bool) {
 	}
 }
 
-// blockedBy returns the nodes whose servers block this host's probes or its replication, sorted.
-func (n *Node) blockedBy() []cluster.NodeName {
+// serversBlockingThisHost returns the nodes whose servers block this host's probes or its
+// replication, sorted.
+func (n *Node) serversBlockingThisHost() []cluster.NodeName {
 	all := append([]cluster.NodeName(nil), n.probesBlocked...)
 	if r := n.Server.Replica; r.HostBlocked && r.Started && r.Source != "" {
 		all = append(all, r.Source)

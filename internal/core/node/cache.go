@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// The keys of the record and the lease in ClusterCache.DecodeErrors.
+// The keys of the cluster record and the lease in ClusterCache.DecodeErrors.
 const (
 	RecordKey = "record"
 	LeaseKey  = "lease"
@@ -23,7 +23,7 @@ type ClusterCache struct {
 	RecordRev      cluster.Revision
 	PhaseStartedAt cluster.Instant
 	NewestEpoch    cluster.Epoch // the highest epoch ever seen; persisted across restarts
-	Initial        InitialRecord
+	InitialRecord  InitialRecord
 
 	Lease    lease.Observation
 	Facts    map[cluster.NodeName]decide.Observed[cluster.Fact]
@@ -33,20 +33,20 @@ type ClusterCache struct {
 	Announcement decide.PrimaryAnnouncement
 
 	// WallOffsets holds each node's wall clock, in Unix seconds, minus this node's monotonic clock.
-	// It uses only facts that were written while this agent was running.
+	// It uses only node facts that were written while this agent was running.
 	WallOffsets map[cluster.NodeName]int64
 
-	// StoreRollback is set, with a description, if the stored record has an older epoch than
-	// NewestEpoch.
+	// StoreRollback is set, with a description, if the stored cluster record has an older epoch
+	// than NewestEpoch.
 	StoreRollback string
 
 	// DecodeErrors maps each key that this build cannot decode to its error. No decision is made
-	// while the record is unreadable or the lease has a newer schema.
+	// while the cluster record is unreadable or the lease has a newer schema.
 	DecodeErrors map[string]error
 }
 
-// InitialRecord is the first version of the record that an agent saw. Earlier agents on the same
-// host cannot have seen a later one.
+// InitialRecord is the first version of the cluster record that an agent saw. Earlier agents on the
+// same host cannot have seen a later one.
 type InitialRecord struct {
 	Record *cluster.Record
 	Rev    cluster.Revision
@@ -71,8 +71,8 @@ func (b *ClusterCache) SetAnnouncement(w decide.PrimaryAnnouncement) {
 	}
 }
 
-// UpdateRecord stores a version of the record and reports whether it is new. It ignores a record
-// with an older epoch than any seen before.
+// UpdateRecord stores a version of the cluster record and reports whether it is new. It ignores a
+// record with an older epoch than any seen before.
 func (b *ClusterCache) UpdateRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) bool {
 	if rev <= b.RecordRev || r.Epoch < b.NewestEpoch {
 		return false
@@ -80,8 +80,8 @@ func (b *ClusterCache) UpdateRecord(r cluster.Record, rev cluster.Revision, now 
 	if r.Epoch != b.Record.Epoch || r.Phase != b.Record.Phase {
 		b.PhaseStartedAt = now
 	}
-	if b.Initial.Record == nil {
-		b.Initial = InitialRecord{&r, rev}
+	if b.InitialRecord.Record == nil {
+		b.InitialRecord = InitialRecord{&r, rev}
 	}
 	b.Record, b.RecordRev, b.NewestEpoch = r, rev, r.Epoch
 	b.Lease = b.Lease.ForRecord(r)
@@ -102,8 +102,8 @@ func (b *ClusterCache) UpdateLease(l cluster.Lease, rev cluster.Revision, now cl
 }
 
 // SetDecodeError records that a key's value cannot be decoded, and keeps the previous value. A
-// corrupt lease still counts as a renewal: its expiry is counted from now, and a swap that relies
-// on the expiry is guarded by this revision.
+// corrupt lease still counts as a renewal: its expiry is counted from now, and a compare-and-swap
+// that relies on the expiry must check this revision.
 func (b *ClusterCache) SetDecodeError(key string, why error, rev cluster.Revision, now cluster.Instant) {
 	b.DecodeErrors[key] = why
 	if key == LeaseKey && !errors.Is(why, cluster.ErrNewerSchema) && rev > b.Lease.Rev {
@@ -119,16 +119,16 @@ func (b *ClusterCache) leaseSchemaError() error {
 	return nil
 }
 
-// UpdateFact stores a version of n's fact.
+// UpdateFact stores a version of the state that node n published.
 func (b *ClusterCache) UpdateFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
 	before, known := b.Facts[n]
 	if rev <= before.Rev || known && f.Agent == before.Value.Agent && f.Seq < before.Value.Seq {
-		return // an older fact arrived out of order
+		return // an older version arrived out of order
 	}
 	b.replaceFact(n, f, rev, now)
 }
 
-// replaceFact replaces the cached fact of n and updates its timestamps.
+// replaceFact replaces the cached state of node n and updates its timestamps.
 func (b *ClusterCache) replaceFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
 	before, known := b.Facts[n]
 	seen := decide.Observed[cluster.Fact]{Value: f, Rev: rev, At: now, ProgressAt: before.ProgressAt, AgeUnknown: !known}
@@ -141,7 +141,7 @@ func (b *ClusterCache) replaceFact(n cluster.NodeName, f cluster.Fact, rev clust
 	}
 }
 
-// UpdateView stores a version of n's view.
+// UpdateView stores a version of the probe results that node n published.
 func (b *ClusterCache) UpdateView(n cluster.NodeName, v cluster.View, rev cluster.Revision, now cluster.Instant) {
 	if rev > b.Views[n].Rev {
 		b.Views[n] = decide.Observed[cluster.View]{Value: v, Rev: rev, At: now}
@@ -167,7 +167,7 @@ func (b *ClusterCache) SortedRequests() []decide.Observed[cluster.Request] {
 	return all
 }
 
-// LatestFacts returns the newest fact of every node.
+// LatestFacts returns the newest published state of every node.
 func (b *ClusterCache) LatestFacts() map[cluster.NodeName]cluster.Fact {
 	facts := make(map[cluster.NodeName]cluster.Fact, len(b.Facts))
 	for n, seen := range b.Facts {

@@ -7,7 +7,7 @@ import (
 )
 
 // A delayed older fact can arrive with a later store revision.
-func TestClusterCache_IgnoresOutOfOrderFact(t *testing.T) {
+func TestClusterCache_IgnoresOutOfOrderNodeFact(t *testing.T) {
 	b := NewClusterCache()
 	b.UpdateFact("db1", cluster.Fact{Agent: "a", Seq: 7, FencedEpoch: 3}, 10, 100)
 	b.UpdateFact("db1", cluster.Fact{Agent: "a", Seq: 6}, 11, 200)

@@ -6,8 +6,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// trackCatchUp starts the catch-up that a requested switchover waits for, and adds it to the input
-// for package reconcile.
+// trackCatchUp checks whether a requested switchover waits for its candidate to catch up, and
+// passes that to package reconcile.
 func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
 	awaited, ok := decide.PendingCatchUp(w, in.Now)
 	if ok && awaited != n.CatchUp {
@@ -17,16 +17,16 @@ func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
 	in.CatchUp, in.CatchingUp = n.CatchUp, ok
 }
 
-// finishCatchUp records the result of a catch-up step, unless a different catch-up is pending by
-// now.
+// finishCatchUp records whether the candidate of a switchover has caught up, unless a different
+// switchover is pending by now.
 func (n *Node) finishCatchUp(s reconcile.Step, refusal string) {
 	if c := &n.CatchUp; c.Request == s.RequestID && c.Candidate == s.Node {
 		c.Done, c.Refusal = true, refusal
 	}
 }
 
-// catchUpProgress returns the progress report of the running catch-up. It returns nil for a
-// catch-up that finishes immediately, which saves a write to the store.
+// catchUpProgress returns the progress of a switchover candidate that is catching up. It returns
+// nil if the candidate catches up immediately, which saves a write to the store.
 func (n *Node) catchUpProgress() *cluster.CatchUpProgress {
 	if !n.catchingUp || n.Progress == "" {
 		return nil

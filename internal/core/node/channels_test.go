@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-func TestClassifyDefaultChannel(t *testing.T) {
+func TestDefaultChannel_ExternalSourceOnPrimaryIsUnmanaged(t *testing.T) {
 	const source = "legacy:3306"
 	for name, tt := range map[string]struct {
 		primary    cluster.NodeName // empty: there is no record yet

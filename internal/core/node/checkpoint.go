@@ -11,11 +11,12 @@ import (
 type checkpointTracker struct {
 	decide.Checkpoint
 	state string          // everything that determines which servers hold an acknowledged commit
-	since cluster.Instant // when state last changed
+	since cluster.Instant // when the ack set, semi-sync settings or a server process last changed
 }
 
-// update discards the checkpoint when the ack set, the semi-sync settings or a server's incarnation
-// has changed. It takes a new checkpoint from the first reading that started after the change.
+// update discards the checkpoint position when the ack set or the semi-sync settings have changed,
+// or a server has restarted. It takes a new checkpoint from the first status query that started
+// after the change.
 func (c checkpointTracker) update(n *Node, now cluster.Instant) checkpointTracker {
 	r, semi := n.Cache.Record, n.Server.SemiSyncSource
 	if r.Primary != n.Self {

@@ -8,15 +8,15 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// NoteStoreContact records when the store last sent trustworthy data. sinceContact is the time
+// RecordStoreContact records when the store last sent trustworthy data. sinceContact is the time
 // since the store's last response.
-func (n *Node) NoteStoreContact(in reconcile.Input, w decide.World, sinceContact time.Duration) {
+func (n *Node) RecordStoreContact(in reconcile.Input, w decide.World, sinceContact time.Duration) {
 	if in.Rev != 0 && w.DecodeError == "" && w.StoreRollback == "" { // unreadable or rolled-back data does not count
 		n.StoreContactAt = in.Now.Add(-sinceContact)
 	}
 }
 
-// latestFactOf returns the latest fact of a node, and when this node received it.
+// latestFactOf returns the latest published state of a node, and when this node received it.
 func (n *Node) latestFactOf(of cluster.NodeName, in reconcile.Input) (f cluster.Fact, at cluster.Instant, ok bool) {
 	if of == in.Self {
 		return in.Own, in.Now, true

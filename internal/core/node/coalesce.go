@@ -21,17 +21,17 @@ func (n *Node) coalesceUntil(now cluster.Instant) cluster.Instant {
 	r, end := n.Cache.Record, n.Cache.PhaseStartedAt.Add(min(coalesceWindow, n.Settings.PollInterval()))
 	waiting := r.Phase == cluster.PhaseElecting ||
 		r.Phase == cluster.PhasePromoting && n.Cache.Facts[r.Primary].Value.MarkerAckedEpoch != r.Epoch
-	// With an empty ack set, a replica's fact before its promise may be the only information ever
-	// received from it.
+	// With an empty ack set, the state that a replica publishes before its election promise may be
+	// the only information ever received from it.
 	if !waiting || now >= end || r.Phase == cluster.PhaseElecting && len(r.CurrentAckQuorum().Members) == 0 {
 		return 0
 	}
 	return end
 }
 
-// criticalFields returns the part of a fact that a normal failover or switchover waits for. The old
-// primary releases its clients once the new one serves and has the VIPs. The VIPs follow a moment
-// later, so both are published in one write.
+// criticalFields returns the fields of a node fact that a normal failover or switchover waits for.
+// The old primary releases its clients once the new one serves and has the VIPs. The VIPs follow a
+// moment later, so both are published in one write.
 func (n *Node) criticalFields(f cluster.Fact) cluster.Fact {
 	if len(f.Addresses) < n.Host.AddressCount {
 		f.ServingEpoch = 0

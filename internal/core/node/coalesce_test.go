@@ -14,7 +14,7 @@ func newPublishedNode(phase cluster.Phase) (*Node, cluster.Fact) {
 	n.links.allReachable = true
 	n.Cache.UpdateRecord(cluster.Record{Epoch: 2, Phase: phase, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Members: []cluster.NodeName{"db2"}}}}, 1, cluster.Instant(time.Hour))
-	f := *n.factToPublish(n.OwnFact(), n.Cache.PhaseStartedAt)
+	f := *n.factToPublish(n.LocalFact(), n.Cache.PhaseStartedAt)
 	n.Cache.UpdateFact(n.Self, f, 2, n.Cache.PhaseStartedAt)
 	return n, f
 }
@@ -58,7 +58,7 @@ func TestPublish_ServingAndVIPsInOneWrite(t *testing.T) {
 }
 
 // A heartbeat confirms only the exact fact that its agent has written.
-func TestPublish_RewritesLostFactAtNextHeartbeat(t *testing.T) {
+func TestPublish_RewritesLostNodeFactAtNextHeartbeat(t *testing.T) {
 	for name, lose := range map[string]func(*ClusterCache){
 		"an earlier agent's fact arrived late": func(b *ClusterCache) { b.UpdateFact("db2", cluster.Fact{Agent: "z"}, 3, b.PhaseStartedAt) },
 		"the fact was deleted":                 func(b *ClusterCache) { delete(b.Facts, "db2") },

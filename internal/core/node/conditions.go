@@ -65,10 +65,10 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 		setIf(cluster.SemiSyncUnexpectedReplica, n.Cache.RecordRev != 0 && up && srv.Replica.SemiSync &&
 			!reconcile.ShouldAcknowledge(r, n.Settings, n.Self),
 			"this server acknowledges although it is not in the ack set, so the primary blocks its replication; this node only observes and does not disable semi-sync (SET GLOBAL rpl_semi_sync_slave_enabled = OFF, on MySQL rpl_semi_sync_replica_enabled, then restart the receiver)")
-		return // the remaining conditions concern a gate and a lease, which it does not have
+		return // the remaining conditions concern the firewall gate and the lease, which observe mode lacks
 	}
 
-	n.updateForeignAckConditions(srv, serving)
+	n.updateUnmanagedAckConditions(srv, serving)
 	n.updateChannelConditions(srv, serving)
 	setIf(cluster.FirewallGateUnavailable, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
 		"no firewall gate: only read_only and connection resets block clients, and only while this agent runs")

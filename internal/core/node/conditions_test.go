@@ -10,7 +10,7 @@ import (
 )
 
 // The test checks the conditions for each described state of a primary.
-func TestUpdateConditions(t *testing.T) {
+func TestUpdateConditions_ReportsHostProblems(t *testing.T) {
 	well := func() (*Node, cluster.Fact) {
 		n := &Node{Self: "db1", Mode: cluster.ModeActive, Cache: NewClusterCache(), Conditions: Conditions{},
 			Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole},
@@ -97,7 +97,7 @@ func TestUpdateConditions(t *testing.T) {
 			n, f := well()
 			tt.change(n, &f)
 			n.UpdateConditions(f)
-			got := n.Conditions.sorted(time.Time{})
+			got := n.Conditions.sortedByReason(time.Time{})
 			for i := range got {
 				got[i].Since = ""
 			}
@@ -112,14 +112,14 @@ func TestUpdateConditions(t *testing.T) {
 
 // The audit summary determines what happens to errant transactions, so a summary of an earlier set
 // must not be published.
-func TestOwnFact_OmitsStaleErrantReport(t *testing.T) {
+func TestLocalFact_OmitsStaleErrantReport(t *testing.T) {
 	n := &Node{ErrantReport: cluster.ErrantSummary{What: "1 statement", NoDataChanged: true}, AuditedErrant: gtid.MustParse("0-2-101..101")}
 	n.Divergence.Errant = n.AuditedErrant
-	if !n.OwnFact().ErrantReport.NoDataChanged {
+	if !n.LocalFact().ErrantReport.NoDataChanged {
 		t.Error("the summary of the current errant set is missing")
 	}
 	n.Divergence.Errant = gtid.MustParse("0-2-101..102")
-	if got := n.OwnFact().ErrantReport; got != (cluster.ErrantSummary{}) {
+	if got := n.LocalFact().ErrantReport; got != (cluster.ErrantSummary{}) {
 		t.Errorf("the errant set has grown, but the old summary is published: %+v", got)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// stepEffect is a change that a step made to the server, with the time when it completed. A reading
-// that started earlier may not show it.
+// stepEffect is a change that a step made to the server, with the time when it completed. A status
+// query that started earlier may not show it.
 type stepEffect struct {
 	at   cluster.Instant
 	step reconcile.Step
@@ -20,16 +20,18 @@ func HasKnownEffect(k reconcile.StepKind) bool {
 	return k == reconcile.StepPromote || k == reconcile.StepSetWritable
 }
 
-// recordEffect records a completed change and applies it to the cached server state.
-func (n *Node) recordEffect(e stepEffect) {
-	n.effects = append(n.effects, e)
+// recordStepEffect records a change that a step has made to the server, and applies it to the
+// cached server state.
+func (n *Node) recordStepEffect(e stepEffect) {
+	n.stepEffects = append(n.stepEffects, e)
 	e.applyTo(&n.Server)
 }
 
-// applyLaterEffects applies to a reading the changes that were made after the reading started.
+// applyLaterEffects updates a server's status with the changes that steps made after the status
+// query started.
 func (n *Node) applyLaterEffects(s *cluster.ServerFact, began cluster.Instant) {
-	n.effects = slices.DeleteFunc(n.effects, func(e stepEffect) bool { return e.at <= began })
-	for _, e := range n.effects {
+	n.stepEffects = slices.DeleteFunc(n.stepEffects, func(e stepEffect) bool { return e.at <= began })
+	for _, e := range n.stepEffects {
 		e.applyTo(s)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // A step's change applies immediately, and overrides a reading that started before it. A later
 // reading overrides the change.
-func TestStepEffect_SurvivesOlderReading(t *testing.T) {
+func TestStepEffect_IsNotUndoneByOlderServerStatus(t *testing.T) {
 	n := Node{Conditions: Conditions{}}
 	read := cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true}
 	n.UpdateServer(read, 10)

@@ -67,10 +67,10 @@ func (n *Node) nextExpiryQuery(v lease.Voter, now cluster.Instant) (q *ExpiryQue
 	return &ExpiryQuery{Token: n.Cache.Lease.Rev}, now.Add(every)
 }
 
-// ownGrantUntil returns the time before which this node must not stop receiving for an election.
-// Until then, the old primary may still serve on this node's vote. It returns 0 if the store keeps
-// the lease, because the election starts only after that lease has ended.
-func (n *Node) ownGrantUntil(s TickInput) cluster.Instant {
+// voteGrantedUntil returns the time before which this node must not stop replication for an
+// election. Until then, the old primary may still serve on this node's lease vote. It returns 0 if
+// the lease is kept in the store, because the election starts only after that lease has ended.
+func (n *Node) voteGrantedUntil(s TickInput) cluster.Instant {
 	if len(n.Cache.Record.Voters) == 0 {
 		return 0
 	}

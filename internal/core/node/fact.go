@@ -12,18 +12,19 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// OwnFact returns this node's fact without the fields that depend on the reconcile input.
-func (n *Node) OwnFact() cluster.Fact {
+// LocalFact returns the state that this node publishes, without the fields that depend on the
+// reconcile input.
+func (n *Node) LocalFact() cluster.Fact {
 	return cluster.Fact{
 		Schema: cluster.SchemaVersion, Node: n.Self, Agent: n.Agent, Mode: n.Mode, ConfigHash: n.ConfigHash, RulesHash: n.RulesHash,
 		SettingsVersion: n.SettingsVersion, Build: n.Build,
 		Epoch: n.Cache.Record.Epoch, RecordRev: n.AppliedRecordRev, NewestSeenEpoch: n.Cache.NewestEpoch, Server: n.Server,
 		Promise: n.Promise, FencedEpoch: n.FencedEpoch, ClientsReset: n.ClientsReset, FinalPosition: n.FinalPosition, ARPMutedEpoch: n.ARPMutedEpoch,
 		MarkerAckedEpoch: n.MarkerAckedEpoch, EndpointsEpoch: n.EndpointsEpoch,
-		Gate: n.displayedGateMode(), CutReplicas: n.CutReplicas, CutPosition: n.CutPosition, PendingCuts: n.Plan.PendingCuts, Addresses: n.Addresses, Readers: n.Readers,
+		Gate: n.displayedGateMode(), CutReplicas: n.BlockedReplicas, CutPosition: n.PositionAfterBlock, PendingCuts: n.Plan.PendingCuts, Addresses: n.Addresses, Readers: n.Readers,
 		MACs: n.MACs, LinkKey: n.LinkKey, Realtime: n.Realtime,
 		CheckBreaches: n.CheckBreaches, EndpointStatuses: n.EndpointStatuses, PlannedSteps: n.PlannedSteps, MissingPrerequisites: n.MissingPrerequisites, Errant: n.Divergence.Errant,
-		ForeignAcks: n.Foreign.Acks, HoldReason: n.currentHoldReason(), ErrantReport: n.currentErrantSummary(),
+		ForeignAcks: n.UnmanagedReplicas.Acks, HoldReason: n.currentHoldReason(), ErrantReport: n.currentErrantSummary(),
 		RejoinResult: n.RejoinResult, RejoinProgress: n.RejoinProgress, PreheatResult: n.PreheatResult,
 	}
 }
@@ -42,8 +43,8 @@ func (n *Node) currentErrantSummary() cluster.ErrantSummary {
 	return n.ErrantReport
 }
 
-// displayedGateMode returns the gate mode that operators see. On a host without a firewall, the
-// gate only records the requested mode, so it is shown as missing.
+// displayedGateMode returns the firewall gate mode that operators see. On a host without a
+// firewall, the gate only records the requested mode, so it is shown as missing.
 func (n *Node) displayedGateMode() string {
 	if n.Host.NoFirewall {
 		return string(reconcile.GateMissing)
@@ -51,17 +52,17 @@ func (n *Node) displayedGateMode() string {
 	return string(n.Host.Gate)
 }
 
-// completeFact returns this node's full fact, including the fields that depend on the reconcile
-// input.
+// completeFact returns the full state that this node publishes, including the fields that depend on
+// the reconcile input.
 func (n *Node) completeFact(in reconcile.Input, wall time.Time) cluster.Fact {
-	f := n.OwnFact()
+	f := n.LocalFact()
 	f.ServingEpoch = reconcile.ServingEpoch(in)
 	f.Server.WriteError, f.Server.WriteErrorReason = n.WriteError, n.WriteErrorReason
 	f.Server.UnfitReason, f.Server.Filters = n.UnfitReason, n.Filters
 	f.Server.CommitsBlocked = n.CommitsBlocked
 	f.Store = n.Store
 	f.RunsCatchUp, f.CatchUp = true, n.catchUpProgress()
-	f.Network, f.BlockedBy = n.Network, n.blockedBy()
+	f.Network, f.BlockedBy = n.Network, n.serversBlockingThisHost()
 	f.Progress = n.Progress + "|" + f.Server.Executed.String()
 	if r := n.Cache.Record; r.Primary == n.Self && (f.ServingEpoch == 0 && r.Phase == cluster.PhaseSteady ||
 		r.Phase == cluster.PhaseHandoff && n.Plan.WaitReason != "") {
@@ -70,7 +71,7 @@ func (n *Node) completeFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f.WallTime = wall.Unix()
 	n.UpdateConditions(f)
 	n.updateHistoryConditions(f, in.Now)
-	f.Conditions = n.Conditions.sorted(wall)
+	f.Conditions = n.Conditions.sortedByReason(wall)
 	f.UnprotectedEpoch = n.updateUnprotectedEpoch(f)
 	return f
 }
@@ -90,16 +91,16 @@ func (n *Node) updateUnprotectedEpoch(f cluster.Fact) cluster.Epoch {
 	return n.unprotectedEpoch
 }
 
-// factToPublish returns the fact to write to the store, or nil. It returns the fact if a relevant
-// field has changed or the rewrite interval has passed. In a steady epoch, a new position alone
-// does not cause a write.
+// factToPublish returns the node fact to write to the store, or nil. It returns the fact if a
+// relevant field has changed or the rewrite interval has passed. In a steady epoch, a new GTID
+// position alone does not cause a write.
 func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
-	if n.coalesceUntil(now) != 0 && reflect.DeepEqual(n.criticalFields(n.published), n.criticalFields(f)) {
+	if n.coalesceUntil(now) != 0 && reflect.DeepEqual(n.criticalFields(n.publishedFact), n.criticalFields(f)) {
 		return nil
 	}
 
 	interval := n.rewriteInterval()
-	// Without a record, no node waits for an agent in observe mode.
+	// Without a cluster record, no node waits for an agent in observe mode.
 	quiescent := n.Cache.Record.Phase == cluster.PhaseSteady || n.Cache.RecordRev == 0 && n.Mode == cluster.ModeObserve
 	if !quiescent || n.Cache.Record.Joining != "" || f.Server.SemiSyncSource.Stuck {
 		// Each of these updates makes a replica resend a lost acknowledgement.
@@ -107,23 +108,23 @@ func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact 
 	}
 	// Once the new primary is chosen, no node waits for positions.
 	positions := !quiescent && n.Cache.Record.Phase != cluster.PhasePromoting
-	was, is := withoutVolatileFields(n.published, positions), withoutVolatileFields(f, positions)
+	was, is := withoutVolatileFields(n.publishedFact, positions), withoutVolatileFields(f, positions)
 	if now.Sub(n.publishedAt) < n.Settings.PollInterval() {
-		// No node waits for the record revision, so it is sent with the next change. During a
-		// failover or switchover, every write costs all hosts time while clients wait.
+		// No node waits for the revision of the cluster record, so it is sent with the next change.
+		// During a failover or switchover, every write costs all hosts time while clients wait.
 		was.RecordRev = is.RecordRev
 	}
 	if now.Sub(n.publishedAt) < interval && reflect.DeepEqual(was, is) {
 		return nil
 	}
-	f.Seq = n.published.Seq + 1
-	n.published, n.publishedAt = f, now
+	f.Seq = n.publishedFact.Seq + 1
+	n.publishedFact, n.publishedAt = f, now
 	return &f
 }
 
-// rewriteInterval returns how often an unchanged fact or view is rewritten. The interval is long if
-// heartbeats confirm that nothing has changed. They can confirm only a fact that this agent has
-// written to the store.
+// rewriteInterval returns how often this node publishes its state and probe results if they are
+// unchanged. The interval is long if heartbeats confirm that nothing has changed. They can confirm
+// only a state that this agent has written to the store.
 func (n *Node) rewriteInterval() time.Duration {
 	if n.links.allReachable && n.Cache.Facts[n.Self].Value.Agent == n.Agent && len(n.Cache.DecodeErrors) == 0 {
 		return heartbeatsPerRewrite * n.Settings.HeartbeatInterval
@@ -158,9 +159,9 @@ func (c Conditions) Set(reason cluster.Reason, detail string) {
 	c[reason] = cluster.Condition{Reason: reason, Detail: detail}
 }
 
-// sorted returns all conditions, sorted by reason. It sets Since to wall for conditions that are
-// new.
-func (c Conditions) sorted(wall time.Time) []cluster.Condition {
+// sortedByReason returns all conditions, sorted by reason. It sets Since to the given wall-clock
+// time for conditions that are new.
+func (c Conditions) sortedByReason(wall time.Time) []cluster.Condition {
 	var all []cluster.Condition
 	for _, r := range slices.Sorted(maps.Keys(c)) {
 		if v := c[r]; v.Since == "" {

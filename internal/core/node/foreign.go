@@ -8,40 +8,41 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// updateForeignAckConditions sets the conditions for replicas that acknowledge although they are
-// not in the ack set.
-func (n *Node) updateForeignAckConditions(srv cluster.ServerFact, serving bool) {
-	foreign := n.Foreign.Acks
+// updateUnmanagedAckConditions sets the conditions for replicas that acknowledge commits although
+// they are not in the ack set.
+func (n *Node) updateUnmanagedAckConditions(srv cluster.ServerFact, serving bool) {
+	foreign := n.UnmanagedReplicas.Acks
 	var critical, compensated string
 	switch {
 	case !serving:
-	case n.Foreign.Unprotected:
-		critical = n.describeForeign(srv, "a failover can lose acknowledged writes")
-	case n.Foreign.Compensated:
-		compensated = n.describeForeign(srv, fmt.Sprintf("commits wait for %d acknowledgements instead of %d",
+	case n.UnmanagedReplicas.Unprotected:
+		critical = n.describeUnmanagedReplicas(srv, "a failover can lose acknowledged writes")
+	case n.UnmanagedReplicas.Compensated:
+		compensated = n.describeUnmanagedReplicas(srv, fmt.Sprintf("commits wait for %d acknowledgements instead of %d",
 			srv.SemiSyncSource.WaitCount, n.Settings.Acks))
 	case foreign.Count > 0 && len(n.Cache.Record.CurrentAckQuorum().Members) == 0:
-		critical = n.describeForeign(srv, "a failover can lose acknowledged writes once a node acknowledges again")
-	case srv.SemiSyncSource.Clients-n.Foreign.SuspectedCount() > n.expectedAckCount():
-		critical = fmt.Sprintf("%d replicas acknowledge, but the record lists %d", srv.SemiSyncSource.Clients, n.expectedAckCount())
+		critical = n.describeUnmanagedReplicas(srv, "a failover can lose acknowledged writes once a node acknowledges again")
+	case srv.SemiSyncSource.Clients-n.UnmanagedReplicas.SuspectedCount() > n.expectedAckCount():
+		critical = fmt.Sprintf("%d replicas acknowledge, but the cluster record lists %d", srv.SemiSyncSource.Clients, n.expectedAckCount())
 	}
 	n.Conditions.Set(cluster.SemiSyncUnexpectedReplica, critical)
 	n.Conditions.Set(cluster.SemiSyncCompensated, compensated)
 }
 
-// describeForeign names the foreign replicas, their effect and the remedy.
-func (n *Node) describeForeign(srv cluster.ServerFact, effect string) string {
+// describeUnmanagedReplicas names the semi-sync replicas outside the cluster, their effect and the
+// remedy.
+func (n *Node) describeUnmanagedReplicas(srv cluster.ServerFact, effect string) string {
 	statements := "SET GLOBAL rpl_semi_sync_slave_enabled = OFF; STOP SLAVE IO_THREAD; START SLAVE IO_THREAD"
 	if srv.Flavor == "mysql" {
 		statements = "SET GLOBAL rpl_semi_sync_replica_enabled = OFF; STOP REPLICA IO_THREAD; START REPLICA IO_THREAD"
 	}
 	who := "a replica outside the cluster acknowledges"
-	if count := n.Foreign.Acks.Count; count > 1 {
+	if count := n.UnmanagedReplicas.Acks.Count; count > 1 {
 		who = fmt.Sprintf("%d replicas outside the cluster acknowledge", count)
 	}
-	connected := cmp.Or(n.Foreign.Acks.Replicas, "see SHOW PROCESSLIST")
-	if !strings.Contains(connected, n.ForeignHosts) {
-		connected += ", from " + n.ForeignHosts
+	connected := cmp.Or(n.UnmanagedReplicas.Acks.Replicas, "see SHOW PROCESSLIST")
+	if !strings.Contains(connected, n.UnmanagedReplicaHosts) {
+		connected += ", from " + n.UnmanagedReplicaHosts
 	}
 	return fmt.Sprintf("%s commits (connected: %s), so %s. Run on that replica: %s; also remove the setting from its option file",
 		who, connected, effect, statements)

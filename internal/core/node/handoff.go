@@ -5,10 +5,11 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// handoffStart captures the primary's position from the first reading after a handoff started.
+// handoffStart captures the primary's GTID position from the first status query after a switchover
+// started.
 type handoffStart struct {
-	epoch            cluster.Epoch // 0 if no handoff is in progress
-	readCountAtStart uint64        // the server's ReadCount when the handoff started
+	epoch            cluster.Epoch // the epoch of the switchover; 0 if none is in progress
+	readCountAtStart uint64        // the number of status queries when the switchover started
 	captured         bool
 	position         gtid.Set
 }

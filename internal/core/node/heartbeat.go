@@ -8,18 +8,18 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// heartbeatsPerRewrite is the number of heartbeats after which an unchanged fact is rewritten to
-// the store, if all nodes are linked directly. Each write costs an fsync on every host of the
-// store.
+// heartbeatsPerRewrite is the number of heartbeats after which a node writes its unchanged state to
+// the store again, if all nodes reach each other directly. Each write costs an fsync on every host
+// of the store.
 const heartbeatsPerRewrite = 60
 
 // Heartbeat is the periodic message that an agent sends directly to its peers. It shows that the
-// agent is alive, and carries the parts of its fact that change constantly.
+// agent is alive, and carries the parts of the node's state that change constantly.
 type Heartbeat struct {
 	Agent    string `json:"agent"`
-	Count    uint64 `json:"count"` // increases with every heartbeat
-	FactSeq  uint64 `json:"fact"`  // sequence number of the last fact written; its other fields still apply
-	ViewSeq  uint64 `json:"view"`  // sequence number of the last view written
+	Count    uint64 `json:"count"` // a counter that increases with every heartbeat
+	FactSeq  uint64 `json:"fact"`  // sequence number of the last stored node fact, whose other fields still apply
+	ViewSeq  uint64 `json:"view"`  // sequence number of the last stored probe results
 	WallTime int64  `json:"wall,omitempty"`
 
 	Executed  gtid.Set `json:"executed,omitzero"`
@@ -33,14 +33,14 @@ type Heartbeat struct {
 	// ReadingAge is the age of the positions when the heartbeat was sent. It is 0 for agents of
 	// earlier versions.
 	ReadingAge time.Duration   `json:"reading_age,omitempty"`
-	readAt     cluster.Instant // by the sender's clock
-	arrivedAt  cluster.Instant // by the receiver's clock
+	readAt     cluster.Instant // when the positions were read, by the sender's clock
+	arrivedAt  cluster.Instant // when the heartbeat arrived, by the receiver's clock
 	// Lags are the non-zero replication lags that the sender has measured, for agents that started
 	// too recently to measure them.
 	Lags map[cluster.NodeName]time.Duration `json:"lags,omitempty"`
 
-	// StoreUnavailable is true while the store does not respond to this node, which its fact cannot
-	// report.
+	// StoreUnavailable is true while the store does not respond to this node. The node cannot
+	// report that through the store.
 	StoreUnavailable bool `json:"store_silent,omitempty"`
 }
 
@@ -52,18 +52,18 @@ func (b Heartbeat) SentAt(now cluster.Instant) Heartbeat {
 	return b
 }
 
-// buildHeartbeat returns this node's next heartbeat, based on its current fact f.
+// buildHeartbeat returns this node's next heartbeat, based on its current state f.
 func (n *Node) buildHeartbeat(f cluster.Fact) Heartbeat {
 	n.links.heartbeatCount++
 	s := f.Server
-	return Heartbeat{Agent: n.Agent, Count: n.links.heartbeatCount, FactSeq: n.published.Seq, ViewSeq: n.viewSeq, WallTime: f.WallTime,
+	return Heartbeat{Agent: n.Agent, Count: n.links.heartbeatCount, FactSeq: n.publishedFact.Seq, ViewSeq: n.viewSeq, WallTime: f.WallTime,
 		readAt: n.readAt, Lags: n.sharedLags,
 		Executed: s.Executed, Received: s.Replica.Received, ReadCount: s.ReadCount, Waiting: s.SemiSyncSource.Waiting, Progress: f.Progress,
 		Backlog: s.Replica.Backlog}
 }
 
-// ReceiveHeartbeat processes a heartbeat from a node. It updates the cached fact and view only if
-// the heartbeat names exactly those versions.
+// ReceiveHeartbeat processes a heartbeat from a node. It updates that node's cached state and probe
+// results only if the heartbeat names exactly the cached versions.
 func (n *Node) ReceiveHeartbeat(from cluster.NodeName, beat Heartbeat, now cluster.Instant) {
 	b := &n.Cache
 	if before := n.links.heartbeats[from]; before.Agent == beat.Agent && beat.Count <= before.Count {

@@ -29,14 +29,15 @@ func (k *LeaseHolder) isolationDeadlines() (confirm, end cluster.Instant) {
 	}
 	byAll := noDeadline
 	for _, v := range k.voters {
-		byAll = min(byAll, k.votes.until[v])
+		byAll = min(byAll, k.votes.grantedUntil[v])
 	}
 	confirmed := max(k.lastWriteAt, byAll)
 	return confirmed.Add(limit / 2), confirmed.Add(limit)
 }
 
-// needsNoWrite reports whether the voters keep a lease that has been taken and is confirmed.
-func (k *LeaseHolder) needsNoWrite(now cluster.Instant) bool {
+// canSkipLeaseWrite reports whether the lease key needs no write now, because voters grant the
+// lease and it was confirmed recently.
+func (k *LeaseHolder) canSkipLeaseWrite(now cluster.Instant) bool {
 	confirm, _ := k.isolationDeadlines()
 	return k.UsesVoters() && k.token != 0 && now < confirm
 }

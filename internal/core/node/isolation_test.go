@@ -58,13 +58,13 @@ func TestLeaseHolder_IsolationLimit(t *testing.T) {
 
 func TestLeaseHolder_NoLateRenewalAfterRestart(t *testing.T) {
 	var k LeaseHolder
-	k.CoverUntil(cluster.Instant(time.Hour + 5*time.Second)) // as the previous agent left the lease
+	k.RequireLeaseUntil(cluster.Instant(time.Hour + 5*time.Second)) // as the previous agent left the lease
 	if held, late := holdLease(&k, []cluster.NodeName{"db1", "db2", "db3"}, true); held != time.Minute || late != 0 {
 		t.Errorf("the lease lasted %s with %d late renewals", held, late)
 	}
 }
 
-func TestClusterCache_FirstFactHasUnknownAge(t *testing.T) {
+func TestClusterCache_FirstNodeFactHasUnknownAge(t *testing.T) {
 	b := NewClusterCache()
 	b.UpdateFact("db3", cluster.Fact{Seq: 1}, 10, 1)
 	b.UpdateFact("db3", cluster.Fact{Seq: 1}, 10, 2) // read again after a broken watch

@@ -15,7 +15,7 @@ const lagResolution = 32
 // PositionHistory records the primary's positions by this node's monotonic clock. It is used to
 // measure replication lag. The zero value is empty.
 type PositionHistory struct {
-	samples []positionSample // oldest first
+	samples []positionSample // the primary's positions, oldest first
 }
 
 type positionSample struct {
@@ -32,7 +32,7 @@ func (l *PositionHistory) addBetween(at, latest cluster.Instant, executed gtid.S
 		return
 	}
 	if n := len(l.samples); n > 0 && l.samples[n-1].executed.Equal(executed) {
-		l.samples[n-1].at = at // nothing was written meanwhile
+		l.samples[n-1].at = at // the primary has committed nothing since the last sample
 		return
 	}
 	l.samples = append(l.samples, positionSample{latest, at, executed})

@@ -15,32 +15,32 @@ const (
 	maxRetryDelay = 2 * time.Second
 )
 
-// Lanes schedules steps, one at a time in each lane. The caller repeatedly passes the desired
-// steps. A running step that is still desired continues, and any other is canceled. The zero value
-// runs nothing.
-type Lanes struct {
+// StepScheduler runs steps, one at a time in each step queue (lane). The caller repeatedly passes
+// the desired steps. A running step that is still desired continues, and any other is canceled. The
+// zero value runs nothing.
+type StepScheduler struct {
 	running map[reconcile.Lane]reconcile.Step
 	retries map[string]retryState
 }
 
 // retryState holds the backoff of a failed step.
 type retryState struct {
-	after cluster.Instant
-	wait  time.Duration
+	retryAt cluster.Instant
+	wait    time.Duration
 }
 
-// LaneChanges lists the steps to cancel and to start.
-type LaneChanges struct {
-	Cancel []reconcile.Lane // lanes whose running step is no longer wanted
+// ScheduleChanges lists the steps to cancel and to start.
+type ScheduleChanges struct {
+	Cancel []reconcile.Lane // step queues whose running step is no longer wanted
 	Start  []reconcile.Step
 	// WakeAt is the time when a step's retry backoff ends, or 0 if no step is waiting.
 	WakeAt cluster.Instant
 }
 
-// Schedule starts the first desired step of every free lane, and cancels running steps that are no
-// longer desired.
-func (l *Lanes) Schedule(steps []reconcile.Step, now cluster.Instant) LaneChanges {
-	var turn LaneChanges
+// Schedule starts the first desired step of every idle step queue, and cancels running steps that
+// are no longer desired.
+func (l *StepScheduler) Schedule(steps []reconcile.Step, now cluster.Instant) ScheduleChanges {
+	var turn ScheduleChanges
 	var first []reconcile.Step
 	wanted := map[string]bool{}
 	urgent := false
@@ -63,9 +63,9 @@ func (l *Lanes) Schedule(steps []reconcile.Step, now cluster.Instant) LaneChange
 		if _, runs := l.running[s.Lane]; runs {
 			continue
 		}
-		if r, failed := l.retries[s.Key()]; failed && now < r.after {
-			if turn.WakeAt == 0 || r.after < turn.WakeAt {
-				turn.WakeAt = r.after
+		if r, failed := l.retries[s.Key()]; failed && now < r.retryAt {
+			if turn.WakeAt == 0 || r.retryAt < turn.WakeAt {
+				turn.WakeAt = r.retryAt
 			}
 			continue
 		}
@@ -77,15 +77,15 @@ func (l *Lanes) Schedule(steps []reconcile.Step, now cluster.Instant) LaneChange
 }
 
 // MarkStarted records that a step is running.
-func (l *Lanes) MarkStarted(s reconcile.Step) {
+func (l *StepScheduler) MarkStarted(s reconcile.Step) {
 	if l.running == nil {
 		l.running = map[reconcile.Lane]reconcile.Step{}
 	}
 	l.running[s.Lane] = s
 }
 
-// MarkFinished frees the lane of a step, and updates its retry backoff.
-func (l *Lanes) MarkFinished(s reconcile.Step, failed bool, now cluster.Instant) {
+// MarkFinished frees the queue in which a step ran, and updates the step's retry backoff.
+func (l *StepScheduler) MarkFinished(s reconcile.Step, failed bool, now cluster.Instant) {
 	delete(l.running, s.Lane)
 	key := s.Key()
 	if !failed {
@@ -96,12 +96,12 @@ func (l *Lanes) MarkFinished(s reconcile.Step, failed bool, now cluster.Instant)
 		l.retries = map[string]retryState{}
 	}
 	wait := min(max(minRetryDelay, 2*l.retries[key].wait), maxRetryDelay)
-	l.retries[key] = retryState{after: now.Add(wait), wait: wait}
+	l.retries[key] = retryState{retryAt: now.Add(wait), wait: wait}
 }
 
-// AllRunningWanted reports whether every running step is among steps. If so, no step of an earlier
-// record is still in flight.
-func (l *Lanes) AllRunningWanted(steps []reconcile.Step) bool {
+// AllRunningWanted reports whether every running step is among steps. If so, no step that was
+// planned for an earlier cluster record is still running.
+func (l *StepScheduler) AllRunningWanted(steps []reconcile.Step) bool {
 	for _, r := range l.running {
 		if !slices.ContainsFunc(steps, func(s reconcile.Step) bool { return s.Key() == r.Key() }) {
 			return false
@@ -110,8 +110,10 @@ func (l *Lanes) AllRunningWanted(steps []reconcile.Step) bool {
 	return true
 }
 
-// RunningSteps returns the running steps, at most one per lane, in no particular order.
-func (l *Lanes) RunningSteps() []reconcile.Step { return slices.Collect(maps.Values(l.running)) }
+// RunningSteps returns the running steps, at most one per step queue, in no particular order.
+func (l *StepScheduler) RunningSteps() []reconcile.Step {
+	return slices.Collect(maps.Values(l.running))
+}
 
 // HasRunningSteps reports whether any step is running.
-func (l *Lanes) HasRunningSteps() bool { return len(l.running) > 0 }
+func (l *StepScheduler) HasRunningSteps() bool { return len(l.running) > 0 }

@@ -8,47 +8,47 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// LeaseHolder is the holder's state machine for the lease. It tracks the desired epoch, the current
-// lease, and whether renewals extend the gate. It sends nothing itself.
+// LeaseHolder is the primary's state machine for its lease. It tracks the desired epoch, the
+// current lease, and whether renewals keep the firewall gate open. It sends nothing itself.
 //
-// The record determines who keeps the lease. If the store keeps it, the holder renews it there (see
-// NextRenewal). If voters keep it, the holder takes it once in the store and then sends them
-// repeated requests (see NextVoteRequest).
+// The cluster record determines who grants the lease. If the store does, the holder renews the
+// lease there (see NextRenewal). If voters do, the holder takes the lease once in the store and
+// then sends them repeated requests (see NextVoteRequest).
 type LeaseHolder struct {
 	Settings      cluster.Settings
 	Self          cluster.NodeName
-	Agent         string // the agent's incarnation
-	Initial       InitialRecord
+	Agent         string // identifies this agent process
+	InitialRecord InitialRecord
 	ExternalStore bool // the store does not run on the nodes
 
 	Current      lease.Lease
-	GateOpen     bool // the gate is open for this lease, so renewals extend it
+	GateOpen     bool // the firewall gate is open for this lease, so renewals extend its timeout
 	LateRenewals int  // number of renewals that came more than half a lease after the previous one
 
-	coverUntil        cluster.Instant  // every request must last at least until then
+	requiredUntil     cluster.Instant  // every lease request must last at least until this time
 	epoch             cluster.Epoch    // the desired epoch; 0 if no lease is wanted
-	recordRev         cluster.Revision // the record revision that guards writes of the lease key
+	recordRev         cluster.Revision // writes of the lease key require this revision of the cluster record
 	keyRev            cluster.Revision // the newest revision of the lease key seen, from any writer
-	longestKnownLease time.Duration    // the longest lease that the key names
-	token             cluster.Revision // the newest revision that this agent wrote in this epoch; 0 if none
+	longestKnownLease time.Duration    // the longest lease duration in the lease key
+	token             cluster.Revision // the newest lease key revision that this agent wrote in this epoch; 0 if none
 	seq               uint64
 	lastAttemptAt     cluster.Instant // when NextRenewal was last called
 	firstWriteAt      cluster.Instant // when this agent sent its first write
 	lastWriteAt       cluster.Instant // send time of the newest write that the store accepted
 	storeGrantUntil   cluster.Instant // end of the store's grant for this epoch
 	lastExtendedAt    cluster.Instant // when the lease was last extended
-	lastLength        time.Duration   // the normal lease length at that time
-	minRemaining      remainingWindow
+	lastLength        time.Duration   // the normal lease length at the last extension
+	minRemaining      remainingLeaseWindow
 
-	voters             []cluster.NodeName // the nodes that keep the lease; empty if the store keeps it
+	voters             []cluster.NodeName // the nodes that grant the lease; empty if the store grants it
 	votes              voteTally
-	pendingChange      *voterChange
+	pendingVoterChange *voterChange
 	changeBackoffUntil cluster.Instant // no voter change is attempted before then, because the last one failed
 }
 
-// SetDesired sets the epoch whose lease to hold, the record revision that guards it, and the
-// voters. Without voters, the store keeps the lease. It reports whether the epoch or revision is
-// new.
+// SetDesired sets the epoch whose lease to hold, the revision of the cluster record that lease
+// writes require, and the voters. Without voters, the lease is renewed in the store. It reports
+// whether the epoch or revision is new.
 func (k *LeaseHolder) SetDesired(epoch cluster.Epoch, record cluster.Revision, voters []cluster.NodeName) bool {
 	changed := epoch != 0 && (k.epoch != epoch || k.recordRev != record)
 	if k.epoch != epoch {
@@ -56,10 +56,10 @@ func (k *LeaseHolder) SetDesired(epoch cluster.Epoch, record cluster.Revision, v
 	}
 	k.epoch = epoch
 	if record < k.recordRev {
-		return changed // the main loop has not seen this agent's own swap yet
+		return changed // the main loop has not yet seen the cluster record that this agent wrote
 	}
-	if k.pendingChange != nil && record > k.pendingChange.record {
-		k.pendingChange = nil // this record shows the outcome of the change
+	if k.pendingVoterChange != nil && record > k.pendingVoterChange.recordRev {
+		k.pendingVoterChange = nil // this cluster record shows whether the voter change was applied
 	}
 	k.recordRev, k.voters = record, voters
 	return changed
@@ -79,45 +79,47 @@ func (k *LeaseHolder) Revoke(epoch cluster.Epoch) {
 	}
 }
 
-// CoverUntil makes all further requests last at least to until. If voters keep the lease, the lease
-// key is rewritten, because a restarted voter reads there how long its earlier grants may last.
-func (k *LeaseHolder) CoverUntil(until cluster.Instant) {
-	if until > k.coverUntil {
-		k.coverUntil, k.token = until, 0
+// RequireLeaseUntil makes all further lease requests last at least until the given time. If voters
+// grant the lease, the lease key is rewritten, because a restarted voter reads there how long its
+// earlier grants may last.
+func (k *LeaseHolder) RequireLeaseUntil(until cluster.Instant) {
+	if until > k.requiredUntil {
+		k.requiredUntil, k.token = until, 0
 	}
 }
 
-// ObserveKey processes an observation of the lease key. The previous agent may have left the gate
-// open for longer than this agent's lease, because it had other settings or extended the lease for
-// a restart. The other nodes must wait until that time too. Otherwise they would conclude from this
-// agent's shorter leases that the gate is closed.
-func (k *LeaseHolder) ObserveKey(w lease.Observation) {
+// ObserveLeaseKey processes an observation of the lease key. The previous agent may have left the
+// firewall gate open for longer than this agent's lease, because it had other settings or extended
+// the lease for a restart. The other nodes must wait until that time too. Otherwise they would
+// conclude from this agent's shorter leases that the gate is closed.
+func (k *LeaseHolder) ObserveLeaseKey(w lease.Observation) {
 	k.keyRev, k.longestKnownLease = max(k.keyRev, w.Rev), w.LongestLength()
 	switch {
 	case w.Holder != k.Self:
 	case w.Agent != k.Agent:
-		k.CoverUntil(w.SeenAt.Add(w.Length))
+		k.RequireLeaseUntil(w.SeenAt.Add(w.Length))
 	case w.Epoch == k.epoch && k.token != 0:
 		k.token = max(k.token, w.Rev) // the response to this write was lost
 	}
 }
 
-// requestedLength returns the lease length to request at now. It is never shorter than the time
-// that the kernel was already given.
+// requestedLength returns the lease length to request at now. It is never shorter than the time for
+// which the firewall gate is already open.
 func (k *LeaseHolder) requestedLength(l time.Duration, now cluster.Instant) time.Duration {
-	return max(l, k.coverUntil.Sub(now))
+	return max(l, k.requiredUntil.Sub(now))
 }
 
 // Renewal is a write of the lease key to send to the store. Epoch is 0 if no write is needed.
 type Renewal struct {
 	Epoch  cluster.Epoch
-	Record cluster.Revision // the record revision that guards the write
+	Record cluster.Revision // the write succeeds only if the cluster record still has this revision
 	// Key is the revision that the lease key must still have, or nil for no such guard. A killed
 	// agent may have a write in flight, which must not override its successor's.
 	Key   *cluster.Revision
 	Lease cluster.Lease
-	// RewriteRecord is the record if it must be rewritten unchanged in the same transaction. The
-	// store then refuses renewals of earlier agents, which may name a shorter lease.
+	// RewriteRecord is the cluster record if it must be rewritten unchanged in the same
+	// transaction. The store then refuses renewals of earlier agents, which may name a shorter
+	// lease.
 	RewriteRecord *cluster.Record
 }
 
@@ -125,7 +127,7 @@ type Renewal struct {
 func (k *LeaseHolder) NextRenewal(now cluster.Instant) Renewal {
 	k.lastAttemptAt = now
 	byVotes := len(k.voters) > 0
-	if !k.IsRenewing(now) || k.needsNoWrite(now) {
+	if !k.IsRenewing(now) || k.canSkipLeaseWrite(now) {
 		return Renewal{}
 	}
 	k.firstWriteAt = cmp.Or(k.firstWriteAt, now)
@@ -135,9 +137,9 @@ func (k *LeaseHolder) NextRenewal(now cluster.Instant) Renewal {
 	switch {
 	case byVotes:
 		r.Key = &key
-		r.Lease.PreviousLength = k.longestKnownLease // a restarted voter has only this value
-	case k.recordRev == k.Initial.Rev:
-		r.Key, r.RewriteRecord = &key, k.Initial.Record
+		r.Lease.PreviousLength = k.longestKnownLease // a restarted voter learns the length of earlier leases only from this value
+	case k.recordRev == k.InitialRecord.Rev:
+		r.Key, r.RewriteRecord = &key, k.InitialRecord.Record
 	}
 	return r
 }
@@ -165,7 +167,7 @@ func (k *LeaseHolder) normalLength(voters []cluster.NodeName) time.Duration {
 // applies to a newly started agent, which races the previous agent's lease. After two leases,
 // retries slow down. A lease that voters keep needs no more writes once it is taken.
 func (k *LeaseHolder) TimeToNextWrite(now cluster.Instant) time.Duration {
-	if k.needsNoWrite(now) {
+	if k.canSkipLeaseWrite(now) {
 		confirm, _ := k.isolationDeadlines()
 		return min(k.Settings.HeartbeatInterval, confirm.Sub(now))
 	}
@@ -191,8 +193,8 @@ type RenewResult struct {
 	// Changed is true if the node should re-evaluate its state, because the lease was taken or the
 	// response did not extend it.
 	Changed bool
-	// RenewNow is true if the next renewal must be sent immediately. The lease has just moved to
-	// the store, which has seen few renewals so far.
+	// RenewNow is true if the next renewal must be sent immediately. The store has just replaced
+	// the lease voters, and has seen few renewals so far.
 	RenewNow bool
 }
 
@@ -213,11 +215,11 @@ func (k *LeaseHolder) RecordRenewal(epoch cluster.Epoch, sent, now cluster.Insta
 
 // extendToGrants extends the lease to the time until which it has been granted.
 func (k *LeaseHolder) extendToGrants(now cluster.Instant) RenewResult {
-	k.abandonStalledChange(now)
+	k.abandonStalledVoterChange(now)
 	_, isolated := k.isolationDeadlines()
 	until := min(k.grantedUntil(k.voters), isolated)
-	if k.pendingChange != nil {
-		until = min(until, k.grantedUntil(k.pendingChange.to))
+	if k.pendingVoterChange != nil {
+		until = min(until, k.grantedUntil(k.pendingVoterChange.newVoters))
 	}
 	before := k.Current
 	k.Current = k.Current.Renewed(k.epoch, until, now)
@@ -246,28 +248,28 @@ func (k *LeaseHolder) MinRemaining(now cluster.Instant) time.Duration {
 	return k.minRemaining.minimum()
 }
 
-// remainingWindow tracks the shortest remaining lease time in the current minute and in the
+// remainingLeaseWindow tracks the shortest remaining lease time in the current minute and in the
 // previous one.
-type remainingWindow struct {
+type remainingLeaseWindow struct {
 	startedAt cluster.Instant
 	current   time.Duration
-	previous  time.Duration // 0 if unknown
+	previous  time.Duration // the minimum of the previous minute; 0 if unknown
 }
 
 const remainingWindowLength = time.Minute
 
-func (l remainingWindow) observe(left time.Duration, now cluster.Instant) remainingWindow {
+func (l remainingLeaseWindow) observe(left time.Duration, now cluster.Instant) remainingLeaseWindow {
 	switch since := now.Sub(l.startedAt); {
 	case l.startedAt == 0 || since > 2*remainingWindowLength:
-		return remainingWindow{startedAt: now, current: left}
+		return remainingLeaseWindow{startedAt: now, current: left}
 	case since > remainingWindowLength:
-		return remainingWindow{startedAt: now, current: left, previous: l.current}
+		return remainingLeaseWindow{startedAt: now, current: left, previous: l.current}
 	}
 	l.current = min(l.current, left)
 	return l
 }
 
-func (l remainingWindow) minimum() time.Duration {
+func (l remainingLeaseWindow) minimum() time.Duration {
 	if l.previous == 0 {
 		return l.current
 	}
@@ -280,21 +282,21 @@ func (k *LeaseHolder) grantedUntil(voters []cluster.NodeName) cluster.Instant {
 	if len(voters) == 0 {
 		return k.storeGrantUntil
 	}
-	return lease.MajorityGrantedUntil(voters, k.votes.until)
+	return lease.MajorityGrantedUntil(voters, k.votes.grantedUntil)
 }
 
 // ExtendTo extends the lease to until. The store must have accepted a renewal for epoch that covers
 // this time, and must no longer accept a shorter one. It reports whether the lease was still held
-// at now. If voters keep the lease, CoverUntil is enough.
+// at now. If voters grant the lease, RequireLeaseUntil is enough.
 func (k *LeaseHolder) ExtendTo(epoch cluster.Epoch, until, now cluster.Instant) bool {
-	if !k.Current.IsValid(epoch, now) || k.coverUntil < until {
+	if !k.Current.IsValid(epoch, now) || k.requiredUntil < until {
 		return false
 	}
 	k.Current.ExpiresAt = max(k.Current.ExpiresAt, until)
 	return true
 }
 
-// GateDeadline returns the time at which the kernel must close the gate.
+// GateDeadline returns the time at which the kernel must close the firewall gate.
 func (k *LeaseHolder) GateDeadline() cluster.Instant {
 	return k.Current.ExpiresAt.Add(-k.Settings.Margin)
 }

@@ -45,7 +45,7 @@ func TestLeaseHolder_CoversPreviousAgentLease(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := LeaseHolder{Settings: cluster.Settings{Lease: time.Second}, Self: "db1", Agent: "new"}
-			k.ObserveKey(lease.Observation{Holder: "db1", Agent: tt.agent, Length: 5 * time.Second, SeenAt: start})
+			k.ObserveLeaseKey(lease.Observation{Holder: "db1", Agent: tt.agent, Length: 5 * time.Second, SeenAt: start})
 			k.SetDesired(1, 7, nil)
 			if got := k.NextRenewal(start.Add(tt.after)).Lease.Length; got != tt.want {
 				t.Errorf("got lease length %s, want %s", got, tt.want)
@@ -54,7 +54,7 @@ func TestLeaseHolder_CoversPreviousAgentLease(t *testing.T) {
 	}
 }
 
-func TestLeaseHolder_ExtendsOnlyCoveredTime(t *testing.T) {
+func TestLeaseHolder_ExtendsLeaseOnlyAsFarAsRequested(t *testing.T) {
 	k := LeaseHolder{Settings: cluster.Settings{Lease: time.Second}, Self: "db1", GateOpen: true}
 	start := cluster.Instant(time.Hour)
 	until := start.Add(5 * time.Second)
@@ -63,7 +63,7 @@ func TestLeaseHolder_ExtendsOnlyCoveredTime(t *testing.T) {
 	if k.ExtendTo(1, until, start) {
 		t.Error("the lease was extended although the other nodes wait only one second")
 	}
-	k.CoverUntil(until)
+	k.RequireLeaseUntil(until)
 	if !k.ExtendTo(1, until, start) || k.Current.ExpiresAt != until {
 		t.Errorf("it lasts until %d, want %d", k.Current.ExpiresAt, until)
 	}

@@ -13,13 +13,13 @@ import (
 type peerLinks struct {
 	lastResponse   map[cluster.NodeName]cluster.Instant // when each peer last responded
 	allReachable   bool                                 // all peers have responded recently
-	heartbeatCount uint64                               // heartbeats built by this node
+	heartbeatCount uint64                               // number of heartbeats that this node has built
 	heartbeats     map[cluster.NodeName]Heartbeat       // the newest heartbeat of each node
 
 	ownHeartbeatAt cluster.Instant // when this node last processed its own heartbeat
 
-	linkedSince, isolatedSince, votersMissingSince cluster.Instant    // see decide.World
-	lastVoters                                     []cluster.NodeName // the voters at the last update
+	connectedSince, isolatedSince, votersMissingSince cluster.Instant    // since when each network state has lasted; see decide.World
+	lastVoters                                        []cluster.NodeName // the voters at the last update
 
 	expiryReports   map[cluster.NodeName]expiryReport // voters that reported an expired lease
 	expiryQueriedAt cluster.Instant                   // when the last ExpiryQuery was sent
@@ -50,11 +50,11 @@ func (n *Node) reachablePeers(now cluster.Instant) (all []cluster.NodeName) {
 	return all
 }
 
-// update tracks since when all nodes are linked, a node is isolated, or only the store responds,
-// and copies these times to w.
+// update tracks since when all nodes reach each other, a node is isolated, or only the store
+// responds, and copies these times to w.
 func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 	if !slices.Equal(l.lastVoters, w.Record.Voters) {
-		l.lastVoters, l.linkedSince, l.isolatedSince = w.Record.Voters, 0, 0 // the voters have just changed, so restart the timers
+		l.lastVoters, l.connectedSince, l.isolatedSince = w.Record.Voters, 0, 0 // the voters have just changed, so restart the timers
 	}
 	since := func(so bool, at cluster.Instant) cluster.Instant {
 		switch {
@@ -65,18 +65,19 @@ func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 		}
 		return at
 	}
-	l.linkedSince, l.isolatedSince = since(w.IsFullyConnected(now), l.linkedSince), since(len(w.IsolatedNodes(now)) > 0, l.isolatedSince)
+	l.connectedSince, l.isolatedSince = since(w.IsFullyConnected(now), l.connectedSince), since(len(w.IsolatedNodes(now)) > 0, l.isolatedSince)
 	l.votersMissingSince = since(w.VoterTimeoutAt() != 0 && w.StoreRespondedAt >= w.VoterTimeoutAt(), l.votersMissingSince)
-	w.ConnectedSince, w.IsolatedSince, w.VotersMissingSince = l.linkedSince, l.isolatedSince, l.votersMissingSince
+	w.ConnectedSince, w.IsolatedSince, w.VotersMissingSince = l.connectedSince, l.isolatedSince, l.votersMissingSince
 }
 
-// updateLinkConditions sets a serving primary's conditions about who keeps its lease.
+// updateLinkConditions reports a serving primary that cannot reach the store, or whose lease is in
+// the store because some agents cannot reach each other.
 func (n *Node) updateLinkConditions(w decide.World, now cluster.Instant) {
 	withoutStore, unlinked := "", ""
 	if w.LeaseHeldUntil > now && len(w.Record.Voters) > 0 && w.StoreUnavailable {
 		withoutStore = fmt.Sprintf("the store has not responded for %s", now.Sub(w.StoreRespondedAt).Round(time.Second))
 	}
-	if w.LeaseHeldUntil > now && len(w.Record.Voters) == 0 && n.HasLink && now.Sub(n.Cache.PhaseStartedAt) > 10*n.Settings.HeartbeatInterval {
+	if w.LeaseHeldUntil > now && len(w.Record.Voters) == 0 && n.HasPeerCertificates && now.Sub(n.Cache.PhaseStartedAt) > 10*n.Settings.HeartbeatInterval {
 		for _, m := range w.Settings.NodeNames() {
 			if missing := w.UnreachablePeers(m); len(missing) > 0 {
 				unlinked = fmt.Sprintf("%s gets no response from %v", m, missing)

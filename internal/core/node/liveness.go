@@ -15,8 +15,8 @@ type StoreLiveness struct {
 	PollInterval, CallTimeout time.Duration
 
 	lastResponse cluster.Instant // when the store last responded
-	recoveredAt  cluster.Instant // when it last recovered from an outage
-	failed       bool            // a read has failed since the last response
+	recoveredAt  cluster.Instant // when the store last recovered from an outage
+	readFailed   bool            // a read has failed since the last response
 }
 
 // StorePollInterval returns how often to poll the store while it sends no updates. If the store
@@ -38,18 +38,18 @@ func (h *StoreLiveness) RecordResponse(now cluster.Instant) {
 	if now < h.lastResponse {
 		return
 	}
-	if h.failed || h.lastResponse != 0 && now.Sub(h.lastResponse) > h.outageThreshold() {
+	if h.readFailed || h.lastResponse != 0 && now.Sub(h.lastResponse) > h.outageThreshold() {
 		h.recoveredAt = now
 	}
-	h.lastResponse, h.failed = now, false
+	h.lastResponse, h.readFailed = now, false
 }
 
 // RecordFailure records that a read of the store failed.
-func (h *StoreLiveness) RecordFailure() { h.failed = true }
+func (h *StoreLiveness) RecordFailure() { h.readFailed = true }
 
 // State reports whether the store is unavailable at now, and when it last recovered.
 func (h *StoreLiveness) State(now cluster.Instant) (unavailable bool, recoveredAt cluster.Instant) {
-	return h.failed || h.lastResponse == 0 || now.Sub(h.lastResponse) > h.outageThreshold(), h.recoveredAt
+	return h.readFailed || h.lastResponse == 0 || now.Sub(h.lastResponse) > h.outageThreshold(), h.recoveredAt
 }
 
 // LastResponseAt returns the time of the store's last response, or 0 if it has never responded.
@@ -63,7 +63,7 @@ func (h *StoreLiveness) SinceLastResponse(now cluster.Instant) time.Duration {
 // Overdue returns how long a response from the store is overdue. A negative value is the time until
 // one is due.
 func (h *StoreLiveness) Overdue(now cluster.Instant) time.Duration {
-	if h.failed {
+	if h.readFailed {
 		return h.SinceLastResponse(now)
 	}
 	return h.SinceLastResponse(now) - 3*h.PollInterval/2 // the poll timer is checked twice per interval

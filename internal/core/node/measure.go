@@ -7,41 +7,42 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// serverReading is the latest state of a server that this node has received.
-type serverReading struct {
+// serverStatus is the latest state of a server that this node has received.
+type serverStatus struct {
 	cluster.ServerFact
-	// The server had that position at some time from at to latest, by this node's clock.
+	// The server had this GTID position at some time between at and latest, by this node's clock.
 	at, latest cluster.Instant
-	dated      bool // false for a fact of unknown age
+	ageKnown   bool // false if it is unknown how old the status is
 }
 
-// lastReading returns the newest reading of a node's server. It prefers a heartbeat to the stored
-// fact, because only a heartbeat gives the age of its position, and it arrives even while the store
-// is slow.
-func (n *Node) lastReading(of cluster.NodeName, now cluster.Instant) serverReading {
+// lastServerStatus returns the newest status of a node's server. It prefers a heartbeat to the
+// stored node fact, because only a heartbeat gives the age of its position, and it arrives even
+// while the store is slow.
+func (n *Node) lastServerStatus(of cluster.NodeName, now cluster.Instant) serverStatus {
 	seen, known := n.Cache.Facts[of]
-	r := serverReading{seen.Value.Server, seen.At.Add(-n.Settings.PollInterval()), seen.At, known && !seen.AgeUnknown}
+	r := serverStatus{seen.Value.Server, seen.At.Add(-n.Settings.PollInterval()), seen.At, known && !seen.AgeUnknown}
 	if of == n.Self {
-		r = serverReading{n.Server, now, now, true}
+		r = serverStatus{n.Server, now, now, true}
 	}
 	switch beat := n.links.heartbeats[of]; {
-	case r.State != cluster.ServerUp || r.isFrozen():
+	case r.State != cluster.ServerUp || r.isUnreadable():
 	case of == n.Self:
 		r.at, r.latest = n.readAt, n.readAt
 	case beat.ReadingAge > 0 && beat.Agent == seen.Value.Agent && beat.ReadCount >= r.ReadCount:
-		r.Executed, r.at, r.dated = beat.Executed, beat.arrivedAt.Add(-beat.ReadingAge), true
+		r.Executed, r.at, r.ageKnown = beat.Executed, beat.arrivedAt.Add(-beat.ReadingAge), true
 		r.latest = r.at
 	}
 	return r
 }
 
-// isFrozen reports whether the server counts as up although its agent cannot read it.
-func (r serverReading) isFrozen() bool { return r.LoginError != "" || r.BusyReason != "" }
+// isUnreadable reports whether the server counts as up although its agent cannot query it.
+func (r serverStatus) isUnreadable() bool { return r.LoginError != "" || r.BusyReason != "" }
 
-// isTrusted reports whether the reading is at most maxAge old and shows the server's real position.
-func (r serverReading) isTrusted(now cluster.Instant, maxAge time.Duration) bool {
+// isTrusted reports whether the server status is at most maxAge old and shows the server's real
+// position.
+func (r serverStatus) isTrusted(now cluster.Instant, maxAge time.Duration) bool {
 	stopped := r.State == cluster.ServerStopped || r.State == cluster.ServerExiting
-	return r.dated && now.Sub(r.at) <= maxAge && !r.isFrozen() &&
+	return r.ageKnown && now.Sub(r.at) <= maxAge && !r.isUnreadable() &&
 		(r.State == cluster.ServerUp || stopped && !r.Executed.IsZero())
 }
 
@@ -50,8 +51,8 @@ func (r serverReading) isTrusted(now cluster.Instant, maxAge time.Duration) bool
 func (n *Node) measureLags(now cluster.Instant) {
 	n.lags, n.sharedLags = map[cluster.NodeName]cluster.Lag{}, map[cluster.NodeName]time.Duration{}
 	r := n.Cache.Record
-	primary := n.lastReading(r.Primary, now)
-	if primary.dated {
+	primary := n.lastServerStatus(r.Primary, now)
+	if primary.ageKnown {
 		n.PrimaryHistory.addBetween(primary.at, primary.latest, primary.Executed)
 	}
 	maxAge := 2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval()) // allows for one lost heartbeat
@@ -60,7 +61,7 @@ func (n *Node) measureLags(now cluster.Instant) {
 	}
 
 	for _, name := range n.Settings.DataNodesExcept(r.Primary) {
-		replica := n.lastReading(name, now)
+		replica := n.lastServerStatus(name, now)
 		if !replica.isTrusted(now, maxAge) || r.HistoryHoldReason(name, replica.ServerFact) != "" {
 			continue
 		}
@@ -69,7 +70,7 @@ func (n *Node) measureLags(now cluster.Instant) {
 		case !lag.Known:
 			continue
 		case lag.LowerBound:
-			lag = n.completeFromPeers(name, lag, now.Add(-maxAge))
+			lag = n.refineLagFromPeers(name, lag, now.Add(-maxAge))
 		case lag.Time > 0:
 			n.sharedLags[name] = lag.Time
 		}
@@ -77,9 +78,9 @@ func (n *Node) measureLags(now cluster.Instant) {
 	}
 }
 
-// completeFromPeers replaces a lower bound of the lag with the newest measurement that another
+// refineLagFromPeers replaces a lower bound of the lag with the newest measurement that another
 // agent has sent since the given time.
-func (n *Node) completeFromPeers(of cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
+func (n *Node) refineLagFromPeers(of cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
 	lowerBound := lag.Time
 	for _, peer := range n.Settings.NodeNames() {
 		beat := n.links.heartbeats[peer]
@@ -94,7 +95,7 @@ func (n *Node) completeFromPeers(of cluster.NodeName, lag cluster.Lag, since clu
 // heartbeats arrive, that is the measured lag. Otherwise it is the time from when the replica was
 // last caught up until asOf, because the primary may have committed at any time since.
 func (n *Node) ReadLag(of cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
-	primary := n.lastReading(n.Cache.Record.Primary, asOf)
+	primary := n.lastServerStatus(n.Cache.Record.Primary, asOf)
 	if lag := n.lags[of]; lag.IsExact() && primary.isTrusted(asOf, n.Settings.HeartbeatInterval+2*n.Settings.PollInterval()) {
 		return lag.Time, true
 	}

@@ -72,7 +72,7 @@ func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
 }
 
 // A fact that was delayed for seconds by a slow store arrives after newer heartbeats.
-func TestMeasureLags_DelayedFactCausesNoLag(t *testing.T) {
+func TestMeasureLags_DelayedNodeFactCausesNoLag(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{}, "")
 	for range 10 {
 		p.tick("boot1", 1)

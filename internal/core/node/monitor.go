@@ -8,20 +8,20 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// ServerMonitor derives the state of the local server from successful and failed readings. A server
-// that neither responds nor makes progress for the hang timeout is hung. A server without a process
-// is stopped.
+// ServerMonitor derives the state of the local server from successful and failed status queries. A
+// server that neither responds nor makes progress for the hang timeout is hung. A server without a
+// process is stopped.
 type ServerMonitor struct {
 	// ReceiveTimeout is how long a replica may receive nothing and still count as receiving.
 	ReceiveTimeout time.Duration
 
-	last         cluster.ServerFact
+	lastStatus   cluster.ServerFact
 	respondedAt  cluster.Instant // time of the last response; 0 if there was none
 	progress     detect.ProgressEvidence
 	readCount    uint64
 	receiveState receiveTracker
-	stall        stallDetector
-	apply        applyMeter
+	commitStall  stallDetector
+	applyRates   applyMeter
 }
 
 // ReceiveTimeoutFor returns how long a replica may receive nothing and still count as receiving. It
@@ -30,25 +30,25 @@ func ReceiveTimeoutFor(s cluster.Settings) time.Duration {
 	return 3*s.PollInterval() + s.PollInterval()/2
 }
 
-// stuckAfter is how long commits must wait, without any transaction completing, before they count
-// as stuck.
-const stuckAfter = 200 * time.Millisecond
+// commitsStuckAfter is how long commits must wait, without any transaction completing, before they
+// count as stuck.
+const commitsStuckAfter = 200 * time.Millisecond
 
 // stallDetector detects stuck commits: sessions wait for an acknowledgement, and the position does
 // not advance.
 type stallDetector struct {
-	at    gtid.Set
-	since cluster.Instant // 0 if no session waits
+	position gtid.Set
+	since    cluster.Instant // since when commits have waited at this position; 0 if none waits
 }
 
 func (w *stallDetector) isStuck(f cluster.ServerFact, now cluster.Instant) bool {
 	switch {
 	case f.SemiSyncSource.Waiting == 0:
 		w.since = 0
-	case w.since == 0 || !w.at.Equal(f.Executed):
-		w.at, w.since = f.Executed, now
+	case w.since == 0 || !w.position.Equal(f.Executed):
+		w.position, w.since = f.Executed, now
 	}
-	return w.since != 0 && now.Sub(w.since) >= stuckAfter
+	return w.since != 0 && now.Sub(w.since) >= commitsStuckAfter
 }
 
 // receiveTracker tracks when a replica last received data, using a value that changes with every
@@ -58,53 +58,53 @@ type receiveTracker struct {
 	at   cluster.Instant
 }
 
-// RecordReading processes a reading that completed at now, and returns the server's fact. tick must
-// change whenever the server receives replication data.
-func (j *ServerMonitor) RecordReading(f cluster.ServerFact, tick string, now cluster.Instant) cluster.ServerFact {
+// RecordStatus processes a status query that completed at now, and returns the server's state. tick
+// must change whenever the server receives replication data.
+func (j *ServerMonitor) RecordStatus(f cluster.ServerFact, tick string, now cluster.Instant) cluster.ServerFact {
 	j.readCount++
 	f.State, f.ReadCount = cluster.ServerUp, j.readCount
 	if tick != j.receiveState.tick {
 		j.receiveState.tick, j.receiveState.at = tick, now
 	}
 	f.Replica.Receiving = f.Replica.Receiver && now.Sub(j.receiveState.at) < j.ReceiveTimeout
-	f.SemiSyncSource.Stuck = j.stall.isStuck(f, now)
-	j.apply.measure(&f, now)
-	j.last, j.respondedAt = f, now
+	f.SemiSyncSource.Stuck = j.commitStall.isStuck(f, now)
+	j.applyRates.measure(&f, now)
+	j.lastStatus, j.respondedAt = f, now
 	return f
 }
 
-// RecordRefusal records that the server responded at now but refused the agent's login. The server
-// works, but its state could not be read. same is true if it is the process that was read last;
-// nothing is known about a different process.
-func (j *ServerMonitor) RecordRefusal(why string, same bool, now cluster.Instant) cluster.ServerFact {
-	known := j.last.State == cluster.ServerUp || j.last.State == cluster.ServerHung
-	j.last.State = cluster.ServerStarting
+// RecordLoginRefusal records that the server responded at now but refused the agent's login. The
+// server works, but its state could not be read. same is true if it is the process that was read
+// last; nothing is known about a different process.
+func (j *ServerMonitor) RecordLoginRefusal(why string, same bool, now cluster.Instant) cluster.ServerFact {
+	known := j.lastStatus.State == cluster.ServerUp || j.lastStatus.State == cluster.ServerHung
+	j.lastStatus.State = cluster.ServerStarting
 	if known && same {
-		j.last.State = cluster.ServerUp
+		j.lastStatus.State = cluster.ServerUp
 	}
-	j.last.LoginError, j.last.BusyReason, j.respondedAt = why, "", now
-	return j.last
+	j.lastStatus.LoginError, j.lastStatus.BusyReason, j.respondedAt = why, "", now
+	return j.lastStatus
 }
 
-// RecordNoResponse records a reading that had no response by now. alive is true if the server has a
-// process.
+// RecordNoResponse records a status query that had no response by now. alive is true if the server
+// has a process.
 func (j *ServerMonitor) RecordNoResponse(alive bool, now cluster.Instant, hang time.Duration) cluster.ServerFact {
-	if j.last.State == cluster.ServerUp && j.respondedAt == 0 {
+	if j.lastStatus.State == cluster.ServerUp && j.respondedAt == 0 {
 		j.respondedAt = now
 	}
-	j.last.State, j.last.LoginError = j.stateWithoutResponse(alive, now, hang), ""
-	j.last.BusyReason = ""
-	if j.last.State == cluster.ServerUp && now.Sub(j.respondedAt) >= hang {
-		j.last.BusyReason = j.progress.What
+	j.lastStatus.State, j.lastStatus.LoginError = j.stateWithoutResponse(alive, now, hang), ""
+	j.lastStatus.BusyReason = ""
+	if j.lastStatus.State == cluster.ServerUp && now.Sub(j.respondedAt) >= hang {
+		j.lastStatus.BusyReason = j.progress.What
 	}
-	return j.last
+	return j.lastStatus
 }
 
 // RecordProgress records the latest evidence that an unresponsive server makes progress.
 func (j *ServerMonitor) RecordProgress(e detect.ProgressEvidence) { j.progress = e }
 
-// NextReadTimeout returns the timeout for the next reading. That is half of the hang timeout, or
-// the time until an unresponsive server would count as hung if that is shorter.
+// NextReadTimeout returns the timeout for the next status query. That is half of the hang timeout,
+// or the time until an unresponsive server would count as hung if that is shorter.
 func (j *ServerMonitor) NextReadTimeout(now cluster.Instant, hang time.Duration) time.Duration {
 	half := hang / 2
 	if j.respondedAt == 0 {
@@ -121,13 +121,13 @@ func (j *ServerMonitor) stateWithoutResponse(alive bool, now cluster.Instant, ha
 	switch {
 	case !alive:
 		return cluster.ServerStopped
-	case j.last.State == cluster.ServerStopped, j.last.State == cluster.ServerUnknown,
-		j.last.State == cluster.ServerStarting, j.last.State == cluster.ServerExiting:
+	case j.lastStatus.State == cluster.ServerStopped, j.lastStatus.State == cluster.ServerUnknown,
+		j.lastStatus.State == cluster.ServerStarting, j.lastStatus.State == cluster.ServerExiting:
 		return cluster.ServerStarting
 	case j.progress.IsYoungerThan(now, hang):
 		return cluster.ServerUp
 	case now.Sub(j.respondedAt) >= hang:
 		return cluster.ServerHung
 	}
-	return j.last.State
+	return j.lastStatus.State
 }

@@ -6,7 +6,7 @@
 // observations.
 //
 // Everything that the node publishes must be true at the time of publishing. A statement that other
-// nodes rely on, such as a promise, a cut or an applied record, must be withdrawn before the
+// nodes rely on, such as an election promise or a replication block, must be withdrawn before the
 // underlying action is undone.
 package node
 
@@ -27,14 +27,15 @@ import (
 // Node is the state of one node: its identity, its observations and its completed actions.
 type Node struct {
 	Self       cluster.NodeName
-	Agent      string // the agent's incarnation
+	Agent      string // identifies this agent process
 	Mode       cluster.Mode
 	Build      string
 	Settings   cluster.Settings
 	Sites      []string
 	ConfigHash string // hash of the settings
 	RulesHash  string // hash of the settings on which elections and the lease depend
-	// CompatibleRules are other rules hashes with which this node may still make decisions.
+	// CompatibleRules are other values of RulesHash. This node may still make decisions together
+	// with nodes that have them.
 	CompatibleRules []string
 	// SettingsVersion is the version of the cluster-wide settings in use. 0 means that only the
 	// configuration file applies.
@@ -43,13 +44,13 @@ type Node struct {
 	Cache ClusterCache
 
 	// The observed state of this host.
-	Server    cluster.ServerFact
-	readAt    cluster.Instant // start time of the newest successful reading
-	effects   []stepEffect    // changes by steps, which a reading in flight may not show
-	Host      reconcile.Host
-	Addresses []string
-	MACs      []string
-	Realtime  bool
+	Server      cluster.ServerFact
+	readAt      cluster.Instant // start time of the newest successful status query
+	stepEffects []stepEffect    // changes by steps that a running status query may not show
+	Host        reconcile.Host
+	Addresses   []string
+	MACs        []string
+	Realtime    bool
 
 	WantRealtime bool
 	ShuttingDown bool // the agent is stopping and gives up its role and lease
@@ -58,27 +59,27 @@ type Node struct {
 	Promise     *cluster.Promise
 	FencedEpoch cluster.Epoch
 	// ClientsReset is the newest epoch for which all client connections on this host were reset.
-	ClientsReset     cluster.Epoch
-	FinalPosition    *cluster.Position
-	ARPMutedEpoch    cluster.Epoch
-	MarkerAckedEpoch cluster.Epoch
-	EndpointsEpoch   cluster.Epoch
-	CutPosition      gtid.Set
-	CutReplicas      []cluster.NodeName // the nodes that were cut off before CutPosition was read
-	SettledReadCount uint64             // the first reading that certainly shows the outcome of a failed step
-	AppliedRecordRev cluster.Revision   // the newest record for which no step of an earlier record is in flight
+	ClientsReset       cluster.Epoch
+	FinalPosition      *cluster.Position
+	ARPMutedEpoch      cluster.Epoch
+	MarkerAckedEpoch   cluster.Epoch
+	EndpointsEpoch     cluster.Epoch
+	PositionAfterBlock gtid.Set
+	BlockedReplicas    []cluster.NodeName // the replicas that were blocked before PositionAfterBlock was read
+	SettledReadCount   uint64             // the first status query that certainly shows the outcome of a failed step
+	AppliedRecordRev   cluster.Revision   // the newest cluster record for which no step of an earlier one is running
 	// RejoinResult is the result of the latest rejoin on this host. RejoinProgress describes a
 	// rejoin in progress.
 	RejoinResult   *cluster.RejoinResult
 	RejoinProgress string
-	// PreheatResult describes the last preheating of this replica, for operators.
+	// PreheatResult describes the last warm-up of this replica's buffer pool, for operators.
 	PreheatResult string
 	// WriteError is set if writes have been failing for the hang timeout.
 	WriteError       string
 	WriteErrorReason cluster.Reason
-	CommitsBlocked   string   // see cluster.ServerFact
+	CommitsBlocked   string   // set if commits in a hung server make no progress
 	UnfitReason      string   // why the server's settings are unsuitable for a primary
-	Filters          []string // its replication and binary log filters
+	Filters          []string // the server's replication and binary log filters
 	Progress         string
 	CheckBreaches    []cluster.CheckBreach    // the breached resource checks on this host
 	EndpointStatuses []cluster.EndpointStatus // the targets of the endpoints that this node manages
@@ -90,56 +91,56 @@ type Node struct {
 	// They list the steps that this host would take, and the obstacles to them.
 	PlannedSteps, MissingPrerequisites []string
 
-	Foreign      reconcile.ForeignTracker
-	ForeignHosts string // addresses of the replicas outside the cluster, for operators
+	UnmanagedReplicas     reconcile.ForeignTracker
+	UnmanagedReplicaHosts string // addresses of the replicas outside the cluster, for operators
 	// unprotectedEpoch is published as cluster.Fact.UnprotectedEpoch.
 	unprotectedEpoch cluster.Epoch
 	// OutsideSource is the source of the default replication channel while that channel belongs to
 	// the operator (see classifyDefaultChannel). The agent keeps it across restarts.
 	OutsideSource string
 
-	Divergence      reconcile.DivergenceDetector
-	ErrantReport    cluster.ErrantSummary // the audit summary of errant transactions
-	AuditedErrant   gtid.Set              // the transactions that ErrantReport describes
-	AckMissingSince map[cluster.NodeName]cluster.Instant
-	JoinBackoff     decide.JoinBackoff
-	RemoteAcks      decide.RemoteAckState
-	Conditions      Conditions
-	View            map[cluster.NodeName]cluster.NodeView
-	ViewChanged     bool
-	maskedUntil     map[cluster.NodeName]cluster.Instant
+	Divergence         reconcile.DivergenceDetector
+	ErrantReport       cluster.ErrantSummary // the audit summary of errant transactions
+	AuditedErrant      gtid.Set              // the transactions that ErrantReport describes
+	AckMissingSince    map[cluster.NodeName]cluster.Instant
+	JoinBackoff        decide.JoinBackoff
+	RemoteAcks         decide.RemoteAckState
+	Conditions         Conditions
+	View               map[cluster.NodeName]cluster.NodeView
+	ViewChanged        bool
+	probesIgnoredUntil map[cluster.NodeName]cluster.Instant
 
-	Store         cluster.StoreFact // the store's members, as last probed
-	ExternalStore bool              // the store is not embedded
-	HasLink       bool              // certificates exist for direct connections between the agents
-	LinkKey       string            // identifies this node on those connections if there are no certificates
+	Store               cluster.StoreFact // the store's members, as last probed
+	ExternalStore       bool              // the store is not embedded
+	HasPeerCertificates bool              // certificates exist for direct connections between the agents
+	LinkKey             string            // identifies this node to its peers if there are no certificates
 
 	links          peerLinks
 	PrimaryHistory PositionHistory                    // earlier positions of the primary
-	lags           map[cluster.NodeName]cluster.Lag   // as of the last tick
-	sharedLags     map[cluster.NodeName]time.Duration // see Heartbeat.Lags
+	lags           map[cluster.NodeName]cluster.Lag   // the replication lag of each replica at the last tick
+	sharedLags     map[cluster.NodeName]time.Duration // the measured lags that this node sends in its heartbeats
 	StoreContactAt cluster.Instant                    // when the store last sent trustworthy data
 
-	probesBlocked   []cluster.NodeName // the nodes whose servers refuse this host's probes with error 1129
-	nextToReconnect cluster.Instant    // since when this replica is next to repair its channel; 0 if it is not
+	probesBlocked      []cluster.NodeName // the nodes whose servers refuse this host's probes with error 1129
+	reconnectTurnSince cluster.Instant    // since when this replica is next in line to reconnect; 0 if it is not
 
 	checkpoint checkpointTracker
 
-	handoffStart handoffStart
-	stuckSince   cluster.Instant // since when the primary reports stuck commits; 0 if it does not
+	handoffStart      handoffStart
+	commitsStuckSince cluster.Instant // since when the primary reports stuck commits; 0 if it does not
 
-	CatchUp    cluster.CatchUp // the latest catch-up on this node
-	catchingUp bool            // a switchover waits for it
+	CatchUp    cluster.CatchUp // the latest switchover that waited for its candidate to catch up
+	catchingUp bool            // a switchover currently waits for its candidate to catch up
 
 	Hooks   decide.HookState
 	Outcome decide.Outcome
 	Plan    reconcile.Plan
 
-	published     cluster.Fact // the last published fact, and its time
-	publishedAt   cluster.Instant
-	viewSeq       uint64
-	viewAt        cluster.Instant
-	publishedView map[cluster.NodeName]cluster.NodeView // the last published view
+	publishedFact   cluster.Fact // the state that this node last published
+	publishedAt     cluster.Instant
+	viewSeq         uint64
+	viewPublishedAt cluster.Instant
+	publishedView   map[cluster.NodeName]cluster.NodeView // the probe results that this node last published
 }
 
 // TickInput holds the inputs of Tick that are not part of the node's state.
@@ -147,7 +148,7 @@ type TickInput struct {
 	Now                cluster.Instant
 	WallTime           time.Time
 	Lease              lease.Lease // the lease that this node holds
-	RenewalsExtendGate bool        // renewals extend the gate
+	RenewalsExtendGate bool        // lease renewals extend the timeout of the firewall gate
 	Vote               lease.Voter
 	StoreUnavailable   bool
 	StoreRespondedAt   cluster.Instant // when the store last responded
@@ -161,35 +162,35 @@ type TickResult struct {
 	Outcome     decide.Outcome
 	Input       reconcile.Input
 	Plan        reconcile.Plan
-	Fact        *cluster.Fact // the fact to publish; nil if no write is needed
+	Fact        *cluster.Fact // the node state to publish; nil if no write is needed
 	View        *cluster.View
-	Heartbeat   Heartbeat    // to send to the peers at the next heartbeat
-	ExpiryQuery *ExpiryQuery // to send to the other voters; nil if not needed
+	Heartbeat   Heartbeat    // the next heartbeat to send to the peers
+	ExpiryQuery *ExpiryQuery // the lease expiry query for the other voters; nil if not needed
 	// PollStore is true if the caller should check now whether the store responds.
 	PollStore bool
 	// WakeAt is the time of the next tick if no input changes.
 	WakeAt cluster.Instant
 }
 
-// Tick evaluates the node's state once. It returns the decision about the record, the steps for
-// this host, and the values to publish.
+// Tick evaluates the node's state once. It returns the decision about the cluster record, the steps
+// for this host, and the values to publish.
 func (n *Node) Tick(s TickInput) TickResult {
 	now := s.Now
 	var result TickResult
 	in := n.ReconcileInput(s)
 	n.Divergence = n.Divergence.Update(in)
-	n.Foreign = n.Foreign.Update(in)
-	in.Foreign = n.Foreign
+	n.UnmanagedReplicas = n.UnmanagedReplicas.Update(in)
+	in.Foreign = n.UnmanagedReplicas
 	in.Own = n.completeFact(in, s.WallTime)
 	in.Own.Links = n.reachablePeers(now)
 	n.links.allReachable = len(in.Own.Links) == len(n.Settings.Nodes)-1
 	result.Fact = n.factToPublish(in.Own, now)
-	n.maskBlockedPeers(now)
+	n.ignoreProbesOfBlockedPeers(now)
 	result.View = n.viewToPublish(now)
 	n.measureLags(now)
 	result.Heartbeat = n.buildHeartbeat(in.Own)
 	result.Heartbeat.StoreUnavailable = s.StoreUnavailable
-	n.applyOwnHeartbeat(result.Heartbeat, now)
+	n.applyLocalHeartbeat(result.Heartbeat, now)
 	n.checkpoint = n.checkpoint.update(n, now)
 
 	w := n.DecisionInput(s)
@@ -198,7 +199,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	n.JoinBackoff = n.JoinBackoff.Update(w, now)
 	w.JoinBackoff = n.JoinBackoff
 	if n.AckMissingSince = decide.TrackMissingAcks(n.AckMissingSince, w, now); s.StoreUnavailable {
-		n.AckMissingSince = nil // without the store, facts are stale and no member could be removed
+		n.AckMissingSince = nil // without the store, node states are stale and the ack set cannot change
 	}
 	w.AckMissingSince = n.AckMissingSince
 	n.RemoteAcks = n.RemoteAcks.Update(w, now)
@@ -210,7 +211,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	in.ReconnectTurn = n.hasReconnectTurn(in.Own, now)
 	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
-	n.ForgetCuts(n.Plan)
+	n.WithdrawReplicationBlocks(n.Plan)
 	result.World, result.Outcome, result.Input, result.Plan = w, n.Outcome, in, n.Plan
 
 	result.WakeAt = earliest(now.Add(n.Settings.PollInterval()), n.Outcome.WakeAt)
@@ -239,15 +240,15 @@ func earliest(a, b cluster.Instant) cluster.Instant {
 }
 
 // MarkRecordApplied is called after a tick's steps were scheduled. settled is true if all running
-// steps are still wanted. The current record then counts as applied on this host.
+// steps are still wanted. The current cluster record then counts as applied on this host.
 func (n *Node) MarkRecordApplied(settled bool) {
 	if settled && n.Server.ReadCount >= n.SettledReadCount {
 		n.AppliedRecordRev = n.Cache.RecordRev
 	}
 }
 
-// RecordStepFailure records that a step failed. The step may still have taken effect. The reading
-// in flight may predate that, but the next reading does not.
+// RecordStepFailure records that a step failed. The step may still have taken effect. A status
+// query that is already running may not show that, but the next one does.
 func (n *Node) RecordStepFailure(s reconcile.Step) {
 	if s.Lane == reconcile.LaneServer {
 		n.SettledReadCount = n.Server.ReadCount + 2
@@ -261,20 +262,20 @@ func (n *Node) ReconcileInput(s TickInput) reconcile.Input {
 	host.InheritedGate = host.Gate == reconcile.GateOpenLeased && !s.RenewalsExtendGate
 	n.handoffStart = n.handoffStart.update(n)
 	if p := n.Cache.Facts[n.Cache.Record.Primary].Value.Server; !p.SemiSyncSource.Stuck || !n.Server.Transactions().Contains(p.Executed) {
-		n.stuckSince = 0
-	} else if n.stuckSince == 0 {
-		n.stuckSince = s.Now
+		n.commitsStuckSince = 0
+	} else if n.commitsStuckSince == 0 {
+		n.commitsStuckSince = s.Now
 	}
 	return reconcile.Input{
 		HandoffPosition: n.handoffStart.position, HandoffPositionPending: n.handoffStart.epoch != 0 && !n.handoffStart.captured,
 		Self: n.Self, Settings: n.Settings, Record: n.Cache.Record, Rev: n.Cache.RecordRev, PhaseStartedAt: n.Cache.PhaseStartedAt,
-		Own: n.OwnFact(), Host: host, Lease: s.Lease, VoteGrantedUntil: n.ownGrantUntil(s), Peers: n.Cache.LatestFacts(),
-		Running: s.Running, StuckSince: n.stuckSince, ShuttingDown: n.ShuttingDown, PublishedCuts: n.Cache.Facts[n.Self].Value.PendingCuts,
+		Own: n.LocalFact(), Host: host, Lease: s.Lease, VoteGrantedUntil: n.voteGrantedUntil(s), Peers: n.Cache.LatestFacts(),
+		Running: s.Running, StuckSince: n.commitsStuckSince, ShuttingDown: n.ShuttingDown, PublishedCuts: n.Cache.Facts[n.Self].Value.PendingCuts,
 		StoreUnavailable: s.StoreUnavailable, Now: s.Now,
 	}
 }
 
-// DecisionInput returns the input from which package decide computes the next record.
+// DecisionInput returns the input from which package decide computes the next cluster record.
 func (n *Node) DecisionInput(s TickInput) decide.World {
 	w := decide.World{
 		Self: n.Self, ConfigHash: n.ConfigHash, RulesHash: n.RulesHash, CompatibleRules: n.CompatibleRules, Settings: n.Settings, Sites: n.Sites,
@@ -290,57 +291,59 @@ func (n *Node) DecisionInput(s TickInput) decide.World {
 	}
 	if why := cmp.Or(n.Cache.DecodeErrors[RecordKey], n.Cache.leaseSchemaError()); why != nil {
 		w.DecodeError = why.Error()
-		w.RecordRev = max(w.RecordRev, 1) // a record exists, so the cluster must not be bootstrapped
+		w.RecordRev = max(w.RecordRev, 1) // a cluster record exists, so the cluster must not be bootstrapped
 	}
 	return w
 }
 
-// applyOwnHeartbeat keeps this node's own cache entries as fresh as its peers' entries, by the same
-// mechanism. A heartbeat updates only positions, and only in the stored fact that it names. So
-// promises and cuts still count only once they are in the store.
-func (n *Node) applyOwnHeartbeat(beat Heartbeat, now cluster.Instant) {
+// applyLocalHeartbeat keeps this node's own cache entries as fresh as its peers' entries, by the
+// same mechanism. A heartbeat updates only GTID positions, and only in the stored node fact that it
+// names. So election promises and replication blocks still count only once they are in the store.
+func (n *Node) applyLocalHeartbeat(beat Heartbeat, now cluster.Instant) {
 	if now.Sub(n.links.ownHeartbeatAt) >= n.Settings.HeartbeatInterval {
 		n.links.ownHeartbeatAt = now
 		n.ReceiveHeartbeat(n.Self, beat, now)
 	}
 }
 
-// knownFacts returns the newest facts. It removes from this node's own fact any cut that is no
-// longer in force, because a node may acknowledge again before that change is published.
+// knownFacts returns the newest state of every node. It removes from this node's own state any
+// replication block that is no longer in force, because a replica may acknowledge again before that
+// change is published.
 func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Observed[cluster.Fact] {
 	own, published := n.Cache.Facts[n.Self]
 	if !published {
 		return n.Cache.Facts
 	}
 	facts := maps.Clone(n.Cache.Facts)
-	own.At = now // this node is alive, however old its stored fact is
+	own.At = now // this node is alive, however old its stored state is
 	own.Value.CutReplicas = slices.DeleteFunc(slices.Clone(own.Value.CutReplicas),
-		func(c cluster.NodeName) bool { return !slices.Contains(n.CutReplicas, c) })
+		func(c cluster.NodeName) bool { return !slices.Contains(n.BlockedReplicas, c) })
 	facts[n.Self] = own
 	return facts
 }
 
-// ForgetCuts withdraws the cuts that the plan is about to lift, before the steps run.
-func (n *Node) ForgetCuts(plan reconcile.Plan) {
+// WithdrawReplicationBlocks stops reporting the replication blocks that the plan is about to
+// remove. It must be called before the steps run.
+func (n *Node) WithdrawReplicationBlocks(plan reconcile.Plan) {
 	for _, s := range plan.Steps {
 		if s.StepKind == reconcile.StepUncutReplica {
-			n.CutReplicas = slices.DeleteFunc(slices.Clone(n.CutReplicas),
+			n.BlockedReplicas = slices.DeleteFunc(slices.Clone(n.BlockedReplicas),
 				func(c cluster.NodeName) bool { return slices.Contains(s.Nodes, c) })
 		}
 	}
 }
 
-// RecordUpdate classifies a version of the record that a node has received.
+// RecordUpdate classifies a version of the cluster record that a node has received.
 type RecordUpdate uint8
 
-// The kinds of record update.
+// The kinds of update of the cluster record.
 const (
-	RecordUnchanged RecordUpdate = iota // already seen
-	RecordNewer                         // it is now the current record
-	RecordStale                         // its epoch is older than one seen before, so it is ignored
+	RecordUnchanged RecordUpdate = iota // the node has already seen this version
+	RecordNewer                         // this version is now the current cluster record
+	RecordStale                         // this version has an older epoch than one seen before, so it is ignored
 )
 
-// ReceiveRecord processes a version of the record from the store.
+// ReceiveRecord processes a version of the cluster record from the store.
 func (n *Node) ReceiveRecord(r cluster.Record, rev cluster.Revision, now cluster.Instant) RecordUpdate {
 	before := n.Cache.Record.Epoch
 	if r.Epoch < n.Cache.NewestEpoch {
@@ -356,12 +359,13 @@ func (n *Node) ReceiveRecord(r cluster.Record, rev cluster.Revision, now cluster
 	return RecordNewer
 }
 
-// UpdateServer stores a reading of the server that started at began.
+// UpdateServer stores the result of a status query of the server. began is the time when the query
+// started.
 func (n *Node) UpdateServer(s cluster.ServerFact, began cluster.Instant) {
 	n.applyLaterEffects(&s, began)
 	n.classifyDefaultChannel(&s)
 	if n.Promise != nil && n.Promise.Incarnation != s.Incarnation && s.State == cluster.ServerUp {
-		n.Promise = nil // the relay log may be lost, so the node must promise again
+		n.Promise = nil // the relay log may be lost, so the node must give a new election promise
 	}
 	if s.ReadCount != n.Server.ReadCount {
 		n.readAt = began
@@ -369,19 +373,19 @@ func (n *Node) UpdateServer(s cluster.ServerFact, began cluster.Instant) {
 	n.Server = s
 }
 
-// MarkServerGone records that the server's process is exiting or gone, before a reading can show
-// it. shutDown is true for an orderly shutdown.
+// MarkServerGone records that the server's process is exiting or gone, before a status query can
+// show it. shutDown is true for an orderly shutdown.
 func (n *Node) MarkServerGone(state cluster.ServerState, shutDown bool) {
 	n.Server.State = state
 	n.Server.ShutDown = n.Server.ShutDown || shutDown
 	n.WriteError, n.WriteErrorReason = "", cluster.NoReason
-	n.effects = nil
+	n.stepEffects = nil
 }
 
-// UpdateGate stores the state of the gate as read from the kernel.
+// UpdateGate stores the state of the firewall gate as read from the kernel.
 func (n *Node) UpdateGate(mode reconcile.GateMode, cut, blocked []cluster.NodeName) {
 	n.Host.Gate, n.Host.CutReplicas, n.Host.Blocked = mode, cut, blocked
-	n.CutReplicas = slices.DeleteFunc(slices.Clone(n.CutReplicas), func(c cluster.NodeName) bool { return !slices.Contains(cut, c) })
+	n.BlockedReplicas = slices.DeleteFunc(slices.Clone(n.BlockedReplicas), func(c cluster.NodeName) bool { return !slices.Contains(cut, c) })
 }
 
 // UpdateAddresses stores which VIPs are bound on this host.
@@ -395,8 +399,11 @@ func (n *Node) MarkFenced(epoch cluster.Epoch) {
 	n.Promise, n.FinalPosition = nil, nil
 }
 
-// MarkCut records which nodes are cut off, and the position that was read afterwards.
-func (n *Node) MarkCut(cut []cluster.NodeName, at gtid.Set) { n.CutPosition, n.CutReplicas = at, cut }
+// MarkReplicasBlocked records the nodes whose replication is blocked, and the GTID position that
+// was read afterwards.
+func (n *Node) MarkReplicasBlocked(cut []cluster.NodeName, at gtid.Set) {
+	n.PositionAfterBlock, n.BlockedReplicas = at, cut
+}
 
 // MarkStepDone records that a one-time step has succeeded for an epoch.
 func (n *Node) MarkStepDone(kind reconcile.StepKind, epoch cluster.Epoch) {

@@ -24,8 +24,8 @@ func TestUpdateConditions_ObserveMode(t *testing.T) {
 	n.Server = cluster.ServerFact{State: cluster.ServerUp, BinLog: true, LogUpdates: true,
 		Replica: cluster.ReplicaFact{SemiSync: true}}
 	conditionsAt := func(at int64) []cluster.Condition {
-		n.UpdateConditions(n.OwnFact())
-		return n.Conditions.sorted(time.Unix(at, 0))
+		n.UpdateConditions(n.LocalFact())
+		return n.Conditions.sortedByReason(time.Unix(at, 0))
 	}
 	reasons := func(all []cluster.Condition) (names []cluster.Reason) {
 		for _, c := range all {

@@ -54,7 +54,7 @@ func (p *busyPrimary) tick(boot string, held int) TickResult {
 	return result
 }
 
-func TestOwnEntry_IsAtMostOneHeartbeatOld(t *testing.T) {
+func TestCachedLocalState_IsAtMostOneHeartbeatOld(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}}, "")
 	p.tick("boot1", 1)
 	for range 40 {
@@ -68,7 +68,7 @@ func TestOwnEntry_IsAtMostOneHeartbeatOld(t *testing.T) {
 	}
 }
 
-func TestOwnEntry_PromiseCountsOnlyOnceStored(t *testing.T) {
+func TestElectionPromise_CountsOnlyOnceStored(t *testing.T) {
 	p := newBusyPrimary(cluster.AckQuorum{Members: []cluster.NodeName{"db2"}}, "")
 	p.tick("boot1", 1)
 	p.storeDown, p.Promise = true, &cluster.Promise{Epoch: 3}

@@ -7,12 +7,12 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// reconnectNotice is how long a replica must be next in line before it interrupts its channel. In
-// that time, it and the other replicas see each other's facts.
-const reconnectNotice = time.Second
+// reconnectTurnDelay is how long a replica must be next in line before it interrupts its
+// replication channel. In that time, it and the other replicas see each other's published state.
+const reconnectTurnDelay = time.Second
 
-// hasReconnectTurn reports whether this replica may interrupt its channel for a repair.
-// Replicas take turns so that the primary keeps receiving acknowledgements.
+// hasReconnectTurn reports whether this replica may interrupt its replication channel to update the
+// connection settings. Replicas take turns so that the primary keeps receiving acknowledgements.
 func (n *Node) hasReconnectTurn(own cluster.Fact, now cluster.Instant) bool {
 	next := reconcile.WantsReconnect(n.Cache.Record, own)
 	stale := max(3*n.Settings.HeartbeatInterval, n.Settings.AckLeaveTimeout)
@@ -20,9 +20,9 @@ func (n *Node) hasReconnectTurn(own cluster.Fact, now cluster.Instant) bool {
 		next = next && (now.Sub(seen.At) > stale || !reconcile.ReconnectsFirst(n.Cache.Record, n.Self, seen.Value))
 	}
 	if !next {
-		n.nextToReconnect = 0
-	} else if n.nextToReconnect == 0 {
-		n.nextToReconnect = now
+		n.reconnectTurnSince = 0
+	} else if n.reconnectTurnSince == 0 {
+		n.reconnectTurnSince = now
 	}
-	return next && now.Sub(n.nextToReconnect) >= reconnectNotice
+	return next && now.Sub(n.reconnectTurnSince) >= reconnectTurnDelay
 }

@@ -32,7 +32,7 @@ func TestReconnectTurn_OneReplicaAtATime(t *testing.T) {
 		if n.hasReconnectTurn(own, now) {
 			t.Errorf("%s: the replica did not wait for the others to see its fact", name)
 		}
-		if got := n.hasReconnectTurn(own, now.Add(reconnectNotice)); got != tt.want {
+		if got := n.hasReconnectTurn(own, now.Add(reconnectTurnDelay)); got != tt.want {
 			t.Errorf("%s: got %t, want %t", name, got, tt.want)
 		}
 	}

@@ -14,11 +14,12 @@ type StepResult struct {
 
 	Promise       *cluster.Promise
 	FinalPosition *cluster.Position
-	// CatchUpRefusal is set after a catch-up. It is the reason for refusing the switchover, or ""
-	// if it may start.
+	// CatchUpRefusal is set once a switchover has stopped waiting for its candidate. It is the
+	// reason for refusing the switchover, or "" if it may start.
 	CatchUpRefusal *string
-	// CutPosition is the position that was read after the nodes in Gate.Cut were cut off.
-	CutPosition *gtid.Set
+	// PositionAfterBlock is the GTID position that was read after replication to
+	// Gate.BlockedReplicas was blocked.
+	PositionAfterBlock *gtid.Set
 
 	// ChangedAt is the time when the step's change took effect on the server, if the server was not
 	// read afterwards.
@@ -41,39 +42,40 @@ type StepResult struct {
 	Rejoin    *RejoinState
 }
 
-// GateState is the state of the gate in the kernel.
+// GateState is the state of the firewall gate in the kernel.
 type GateState struct {
-	Mode    reconcile.GateMode
-	Cut     []cluster.NodeName
-	Blocked []cluster.NodeName
+	Mode            reconcile.GateMode
+	BlockedReplicas []cluster.NodeName
+	Blocked         []cluster.NodeName
 }
 
-// AddressState lists the VIPs bound on this host, and whether ARP responses for them are muted.
+// AddressState lists the VIPs bound on this host, and whether the host has stopped responding to
+// ARP for them.
 type AddressState struct {
-	Bound []string
-	Muted bool
+	Bound       []string
+	ARPSilenced bool
 }
 
 // RejoinState is the progress of a rejoin. The rejoin has ended if Finished is set.
 type RejoinState struct {
 	Finished         *cluster.RejoinResult
 	UnfinishedRewind string // describes a rewind that has started but not finished
-	Undone           bool   // all errant transactions were undone
+	Rewound          bool   // all errant transactions were undone
 }
 
 // ApplyResult updates the node's state with the result of a step.
 func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 	if g := r.Gate; g != nil {
-		n.UpdateGate(g.Mode, g.Cut, g.Blocked)
+		n.UpdateGate(g.Mode, g.BlockedReplicas, g.Blocked)
 	}
 	if a := r.Addresses; a != nil {
-		n.UpdateAddresses(a.Bound, a.Muted)
-		if s.StepKind == reconcile.StepVerifyEndpoints && len(a.Bound) >= n.Host.AddressCount && !a.Muted {
+		n.UpdateAddresses(a.Bound, a.ARPSilenced)
+		if s.StepKind == reconcile.StepVerifyEndpoints && len(a.Bound) >= n.Host.AddressCount && !a.ARPSilenced {
 			n.EndpointsEpoch = s.Epoch
 		}
 	}
-	if r.CutPosition != nil && r.Gate != nil {
-		n.MarkCut(r.Gate.Cut, *r.CutPosition)
+	if r.PositionAfterBlock != nil && r.Gate != nil {
+		n.MarkReplicasBlocked(r.Gate.BlockedReplicas, *r.PositionAfterBlock)
 	}
 	if r.Promise != nil {
 		n.Promise = r.Promise
@@ -84,12 +86,12 @@ func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 	if r.FinalPosition != nil {
 		n.FinalPosition = r.FinalPosition
 		if n.Host.Gate == reconcile.GateOpenLeased {
-			n.Host.Gate = reconcile.GateHeld // the drain left the gate held, and it is not read again
+			n.Host.Gate = reconcile.GateHeld // the drain left clients blocked at the firewall gate, which is not read again
 		}
 	}
 
 	if r.ChangedAt != 0 {
-		n.recordEffect(stepEffect{r.ChangedAt, s})
+		n.recordStepEffect(stepEffect{r.ChangedAt, s})
 	}
 	if r.Done {
 		n.MarkStepDone(s.StepKind, s.Epoch)
@@ -119,7 +121,7 @@ func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 		if j.Finished != nil {
 			n.RejoinResult = j.Finished
 		}
-		if j.Undone {
+		if j.Rewound {
 			n.Divergence = n.Divergence.AfterRewind() // there may be no primary to compare with
 		}
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// UpdateView applies the result of a health check of another node to this node's view.
+// UpdateView applies the result of a health check of another node to the probe results that this
+// node publishes.
 func (n *Node) UpdateView(of cluster.NodeName, change func(*cluster.NodeView)) {
 	if n.View == nil {
 		n.View = map[cluster.NodeName]cluster.NodeView{}
@@ -18,35 +19,35 @@ func (n *Node) UpdateView(of cluster.NodeName, change func(*cluster.NodeView)) {
 	n.ViewChanged = true
 }
 
-// maskBlockedPeers tracks the nodes that this node cannot check because one of Baton's gates is in
-// the way: it has blocked its own path, or was cut off. Its health checks of those servers show
-// only the gate. They stay masked for one grace period afterwards, which is longer than two checks
-// take, because results may still be stale.
-func (n *Node) maskBlockedPeers(now cluster.Instant) {
+// ignoreProbesOfBlockedPeers tracks the nodes that this node cannot check because Baton's firewall
+// rules on either host block the path. Health checks of those servers show only the firewall. Their
+// results are ignored for one more grace period, which is longer than two checks take, because they
+// may still be stale.
+func (n *Node) ignoreProbesOfBlockedPeers(now cluster.Instant) {
 	for of := range n.View {
 		if slices.Contains(n.Host.Blocked, of) || n.Cache.Facts[of].Value.BlocksReplicationTo(n.Self) {
-			if n.maskedUntil == nil {
-				n.maskedUntil = map[cluster.NodeName]cluster.Instant{}
+			if n.probesIgnoredUntil == nil {
+				n.probesIgnoredUntil = map[cluster.NodeName]cluster.Instant{}
 			}
-			if _, masked := n.maskedUntil[of]; !masked {
+			if _, masked := n.probesIgnoredUntil[of]; !masked {
 				n.ViewChanged = true
 			}
-			n.maskedUntil[of] = now.Add(n.Settings.GracePeriod())
+			n.probesIgnoredUntil[of] = now.Add(n.Settings.GracePeriod())
 		}
 	}
 
-	for of, until := range n.maskedUntil {
+	for of, until := range n.probesIgnoredUntil {
 		if now >= until {
-			delete(n.maskedUntil, of)
+			delete(n.probesIgnoredUntil, of)
 			n.ViewChanged = true
 		}
 	}
 }
 
-// viewToPublish returns this node's view if it has changed or the rewrite interval has passed, and
-// otherwise nil.
+// viewToPublish returns this node's probe results if they have changed or the rewrite interval has
+// passed, and otherwise nil.
 func (n *Node) viewToPublish(now cluster.Instant) *cluster.View {
-	due := now.Sub(n.viewAt) >= n.rewriteInterval()
+	due := now.Sub(n.viewPublishedAt) >= n.rewriteInterval()
 	if !n.ViewChanged && !due || n.coalesceUntil(now) != 0 {
 		return nil
 	}
@@ -54,14 +55,14 @@ func (n *Node) viewToPublish(now cluster.Instant) *cluster.View {
 	v := cluster.View{Schema: cluster.SchemaVersion, Observer: n.Self, Agent: n.Agent, Seq: n.viewSeq + 1,
 		Nodes: map[cluster.NodeName]cluster.NodeView{}}
 	for of, seen := range n.View {
-		if _, masked := n.maskedUntil[of]; masked {
+		if _, masked := n.probesIgnoredUntil[of]; masked {
 			seen = cluster.NodeView{Host: seen.Host}
 		}
 		v.Nodes[of] = seen
 	}
 	if !due && maps.Equal(v.Nodes, n.publishedView) {
-		return nil // the change concerns a masked node
+		return nil // only ignored probe results have changed
 	}
-	n.viewSeq, n.viewAt, n.publishedView = v.Seq, now, v.Nodes
+	n.viewSeq, n.viewPublishedAt, n.publishedView = v.Seq, now, v.Nodes
 	return &v
 }

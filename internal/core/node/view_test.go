@@ -11,7 +11,7 @@ import (
 
 // If a gate blocks a node from a server, the node's health checks show only the gate. They must be
 // masked, also for a short time after the gate opens, whatever results the agent has cached.
-func TestView_MasksChecksBlockedByGate(t *testing.T) {
+func TestProbeResults_OmitChecksBlockedByFirewall(t *testing.T) {
 	const noon = cluster.Instant(time.Hour)
 	down := cluster.HealthResult{State: cluster.HealthDown, Evidence: "connection refused"}
 	fresh := func() *Node {
@@ -21,7 +21,7 @@ func TestView_MasksChecksBlockedByGate(t *testing.T) {
 	}
 
 	publishedView := func(n *Node, now cluster.Instant) (cluster.NodeView, bool) {
-		n.maskBlockedPeers(now)
+		n.ignoreProbesOfBlockedPeers(now)
 		v := n.viewToPublish(now)
 		if v == nil {
 			return cluster.NodeView{}, false

@@ -11,35 +11,35 @@ import (
 
 // voteTally holds the voters' responses in this epoch.
 type voteTally struct {
-	until   map[cluster.NodeName]cluster.Instant // the end of each voter's grant
-	refused map[cluster.NodeName]string
+	grantedUntil   map[cluster.NodeName]cluster.Instant // the end of each voter's grant
+	refusalReasons map[cluster.NodeName]string
 }
 
-// voterChange is a pending change of who keeps the lease. Until its outcome is known, the lease is
-// extended only as far as both the old and the new keepers have granted it.
+// voterChange is a pending change of the lease voters. Until its outcome is known, the lease is
+// extended only as far as both the old and the new voters (or the store) have granted it.
 type voterChange struct {
-	to     []cluster.NodeName
-	record cluster.Revision // the revision of the record to replace
-	begun  cluster.Instant
-	sent   int // number of swaps that may have been applied
+	newVoters  []cluster.NodeName
+	recordRev  cluster.Revision // the revision of the cluster record to replace
+	startedAt  cluster.Instant
+	writesSent int // number of writes of this change that the store may have applied
 }
 
-// UsesVoters reports whether voters keep the lease.
+// UsesVoters reports whether a majority of the nodes grants the lease, instead of the store.
 func (k *LeaseHolder) UsesVoters() bool { return len(k.voters) > 0 }
 
 // NextVoteRequest returns the request to send at now and its recipients. It returns no recipients
 // if no request is needed. storeOutage is how long the store has not responded to this node.
 func (k *LeaseHolder) NextVoteRequest(now cluster.Instant, storeOutage time.Duration) (lease.VoteRequest, []cluster.NodeName) {
 	recipients := k.voters
-	if k.pendingChange != nil {
-		recipients = unionOfNodes(recipients, k.pendingChange.to)
+	if k.pendingVoterChange != nil {
+		recipients = unionOfNodes(recipients, k.pendingVoterChange.newVoters)
 	}
 	if !k.IsRenewing(now) || k.token == 0 || len(recipients) == 0 {
 		return lease.VoteRequest{}, nil
 	}
 	length := k.requestedLength(k.Settings.Lease, now)
-	if k.pendingChange != nil {
-		length = max(length, k.Current.ExpiresAt.Sub(now)) // the kernel may have been given a longer lease from the store
+	if k.pendingVoterChange != nil {
+		length = max(length, k.Current.ExpiresAt.Sub(now)) // the firewall gate may be open for a longer lease from the store
 	}
 	return lease.VoteRequest{Epoch: k.epoch, Holder: k.Self, Token: k.token, Length: length, StoreOutage: storeOutage}, recipients
 }
@@ -59,61 +59,64 @@ func (k *LeaseHolder) VoteRequestInterval(now cluster.Instant) time.Duration {
 	return k.Settings.RenewInterval / 3
 }
 
-// RecordVote processes a voter's response to a request that was sent at sent. For a failed request,
-// a holds the error as a refusal.
+// RecordVote processes a voter's response to a lease request. sent is the time when the request was
+// sent. For a failed request, the response holds the error as a refusal.
 func (k *LeaseHolder) RecordVote(voter cluster.NodeName, q lease.VoteRequest, sent, now cluster.Instant, a lease.VoteResponse) RenewResult {
 	if q.Epoch != k.epoch {
 		return RenewResult{}
 	}
-	if k.votes.until == nil {
+	if k.votes.grantedUntil == nil {
 		k.votes = voteTally{map[cluster.NodeName]cluster.Instant{}, map[cluster.NodeName]string{}}
 	}
 	if !a.Granted {
-		k.votes.refused[voter] = a.Why
+		k.votes.refusalReasons[voter] = a.Why
 		return RenewResult{}
 	}
-	delete(k.votes.refused, voter)
-	k.votes.until[voter] = max(k.votes.until[voter], sent.Add(q.Length))
-	if len(k.voters) == 0 && k.pendingChange == nil {
+	delete(k.votes.refusalReasons, voter)
+	k.votes.grantedUntil[voter] = max(k.votes.grantedUntil[voter], sent.Add(q.Length))
+	if len(k.voters) == 0 && k.pendingVoterChange == nil {
 		return RenewResult{}
 	}
 	result := k.extendToGrants(now)
-	result.Changed = result.Changed || k.pendingChange != nil
+	result.Changed = result.Changed || k.pendingVoterChange != nil
 	return result
 }
 
 // Refusals returns the reason for each voter that refuses the lease or does not respond.
-func (k *LeaseHolder) Refusals() map[cluster.NodeName]string { return maps.Clone(k.votes.refused) }
+func (k *LeaseHolder) Refusals() map[cluster.NodeName]string {
+	return maps.Clone(k.votes.refusalReasons)
+}
 
-// PrepareChange prepares a swap of the given record revision that moves the lease to other voters,
-// or to the store. If ok is true, the swap may be sent now. It must write value to the lease key,
-// guarded by that key's revision. ok is false until the new voters have granted as much time as the
-// kernel was already given.
-func (k *LeaseHolder) PrepareChange(to []cluster.NodeName, record cluster.Revision, now cluster.Instant) (value cluster.Lease, ok bool) {
+// PrepareVoterChange prepares a write of the cluster record that changes the lease voters, or
+// replaces them with the store. If ok is true, the write may be sent now. It must also write value
+// to the lease key, guarded by that key's revision. ok is false until the new voters have granted
+// the lease for as long as the firewall gate is already open.
+func (k *LeaseHolder) PrepareVoterChange(to []cluster.NodeName, record cluster.Revision, now cluster.Instant) (value cluster.Lease, ok bool) {
 	if k.epoch == 0 || k.recordRev != record || !k.Current.IsValid(k.epoch, now) || now < k.changeBackoffUntil {
 		return cluster.Lease{}, false
 	}
-	if k.pendingChange == nil || k.pendingChange.record != record || !slices.Equal(k.pendingChange.to, to) {
-		if k.pendingChange != nil && k.pendingChange.sent > 0 {
-			return cluster.Lease{}, false // the previous swap may still be applied
+	if k.pendingVoterChange == nil || k.pendingVoterChange.recordRev != record || !slices.Equal(k.pendingVoterChange.newVoters, to) {
+		if k.pendingVoterChange != nil && k.pendingVoterChange.writesSent > 0 {
+			return cluster.Lease{}, false // the store may still apply the previous voter change
 		}
-		k.pendingChange = &voterChange{to: to, record: record, begun: now}
+		k.pendingVoterChange = &voterChange{newVoters: to, recordRev: record, startedAt: now}
 	}
 	if len(to) > 0 && k.grantedUntil(to) < k.Current.ExpiresAt {
 		return cluster.Lease{}, false
 	}
-	k.pendingChange.sent++
+	k.pendingVoterChange.writesSent++
 	value = k.leaseValue(to, now)
 	value.Length = max(value.Length, k.Current.ExpiresAt.Sub(now)) // match the length requested from the voters
 	return value, true
 }
 
-// CommitChange records that the store has applied the change that was sent at sent.
-func (k *LeaseHolder) CommitChange(rev cluster.Revision, sent, now cluster.Instant) RenewResult {
-	if k.pendingChange == nil || rev <= k.recordRev {
+// CommitVoterChange records that the store has applied the change of the lease voters. sent is the
+// time when the change was sent.
+func (k *LeaseHolder) CommitVoterChange(rev cluster.Revision, sent, now cluster.Instant) RenewResult {
+	if k.pendingVoterChange == nil || rev <= k.recordRev {
 		return RenewResult{Changed: true}
 	}
-	k.voters, k.pendingChange = k.pendingChange.to, nil
+	k.voters, k.pendingVoterChange = k.pendingVoterChange.newVoters, nil
 	k.recordRev, k.keyRev, k.token, k.lastWriteAt = rev, rev, rev, max(k.lastWriteAt, sent)
 	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.normalLength(nil)))
 	result := k.extendToGrants(now)
@@ -121,20 +124,20 @@ func (k *LeaseHolder) CommitChange(rev cluster.Revision, sent, now cluster.Insta
 	return result
 }
 
-// RecordChangeRefused records that the store has refused one swap. The cause may be that it applied
-// an earlier swap whose response was lost.
-func (k *LeaseHolder) RecordChangeRefused() {
-	if c := k.pendingChange; c != nil {
-		if c.sent--; c.sent <= 0 {
-			k.pendingChange = nil
+// RecordVoterChangeRefused records that the store has refused one write of a voter change. The
+// cause may be that it applied an earlier write whose response was lost.
+func (k *LeaseHolder) RecordVoterChangeRefused() {
+	if c := k.pendingVoterChange; c != nil {
+		if c.writesSent--; c.writesSent <= 0 {
+			k.pendingVoterChange = nil
 		}
 	}
 }
 
-// abandonStalledChange drops a change whose new voters do not respond, before it endangers the
+// abandonStalledVoterChange drops a change whose new voters do not respond, before it endangers the
 // lease. A change that was already sent cannot be dropped, because it may have been applied.
-func (k *LeaseHolder) abandonStalledChange(now cluster.Instant) {
-	if c := k.pendingChange; c != nil && c.sent == 0 && now.Sub(c.begun) > k.Settings.Lease/4 {
-		k.pendingChange, k.changeBackoffUntil = nil, now.Add(10*k.Settings.GracePeriod())
+func (k *LeaseHolder) abandonStalledVoterChange(now cluster.Instant) {
+	if c := k.pendingVoterChange; c != nil && c.writesSent == 0 && now.Sub(c.startedAt) > k.Settings.Lease/4 {
+		k.pendingVoterChange, k.changeBackoffUntil = nil, now.Add(10*k.Settings.GracePeriod())
 	}
 }

@@ -48,7 +48,7 @@ func TestWallClock_UsesMedian(t *testing.T) {
 }
 
 // A fact that is read at startup may have been written at any time.
-func TestWallClock_IgnoresFactsReadAtStartup(t *testing.T) {
+func TestWallClock_IgnoresNodeFactsReadAtStartup(t *testing.T) {
 	b := NewClusterCache()
 	b.UpdateFact("db2", cluster.Fact{Node: "db2", WallTime: 1}, 1, 0)
 	if len(b.WallOffsets) != 0 {
