@@ -37,7 +37,7 @@ func SetUpReplica(n *node.Node) reconcile.Input {
 		Own: replica("db3")}
 }
 
-// EditFact modifies the cached fact of a node.
+// EditFact modifies the cached state of a node.
 func EditFact(n *node.Node, who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {
 	seen := n.Cache.Facts[who]
 	edit(&seen)
