@@ -271,7 +271,7 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 	if r.FallbackToPrimary {
 		fallback = r.Self
 	}
-	barred := func(n cluster.NodeName, ip netip.Addr) bool { return r.assignments.IsBarred(n, ip, now) }
+	barred := func(n cluster.NodeName, ip netip.Addr) bool { return r.assignments.HasRecentBindFailure(n, ip, now) }
 	r.desired = readers.Assign(r.Addresses, healthy, fallback, r.assignments.Holders(now), barred)
 	return r.assignments.Grant(from, r.desired, now), nil
 }

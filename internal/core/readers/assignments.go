@@ -39,15 +39,15 @@ type Assignments struct {
 	Nodes []cluster.NodeName
 	Self  cluster.NodeName
 
-	since    cluster.Instant
-	own      []netip.Addr
-	seen     map[netip.Addr]bool // addresses that had a known holder in this epoch, so no other node has them
-	grants   map[netip.Addr]grant
-	requests map[cluster.NodeName]lastRequest
-	failed   map[bindFailure]cluster.Instant
+	resetAt        cluster.Instant
+	localAddresses []netip.Addr
+	hadHolder      map[netip.Addr]bool // addresses that had a known holder in this epoch, so no other node has them
+	grants         map[netip.Addr]addressGrant
+	requests       map[cluster.NodeName]lastRequest
+	bindRetryAt    map[bindFailure]cluster.Instant
 }
 
-type grant struct {
+type addressGrant struct {
 	node  cluster.NodeName
 	until cluster.Instant
 }
@@ -68,12 +68,12 @@ type bindFailure struct {
 const bindFailureBackoff = 30 * time.Second
 
 // Reset clears the table when an epoch starts, or resumes after a pause in which another node may
-// have granted addresses. own are this node's unexpired addresses that it has not reported as
-// released to any primary, so no other node can have been granted them. Like every node, it reports
-// in its requests whether it still has them.
+// have granted addresses. The argument own lists this node's unexpired reader VIPs that it has not
+// reported as released to any primary, so no other node can have been granted them. Like every
+// node, it reports in its requests whether it still has them.
 func (b *Assignments) Reset(now cluster.Instant, own ...netip.Addr) {
-	b.since, b.own, b.seen = now, own, map[netip.Addr]bool{}
-	b.grants, b.requests, b.failed = map[netip.Addr]grant{}, map[cluster.NodeName]lastRequest{}, map[bindFailure]cluster.Instant{}
+	b.resetAt, b.localAddresses, b.hadHolder = now, own, map[netip.Addr]bool{}
+	b.grants, b.requests, b.bindRetryAt = map[netip.Addr]addressGrant{}, map[cluster.NodeName]lastRequest{}, map[bindFailure]cluster.Instant{}
 }
 
 // RecordRequest processes a node's request and reports whether it is new. It ignores a request that
@@ -91,18 +91,18 @@ func (b *Assignments) RecordRequest(node cluster.NodeName, q AddressRequest, now
 
 	for _, ip := range q.Bound {
 		if g, is := b.grants[ip]; !is || g.until <= now {
-			b.grants[ip], b.seen[ip] = grant{node, now.Add(b.GrantDuration)}, true
+			b.grants[ip], b.hadHolder[ip] = addressGrant{node, now.Add(b.GrantDuration)}, true
 		}
 	}
 
 	for _, ip := range q.Failed {
-		b.failed[bindFailure{node, ip}] = now.Add(bindFailureBackoff)
+		b.bindRetryAt[bindFailure{node, ip}] = now.Add(bindFailureBackoff)
 	}
 	return true
 }
 
-// Grant returns the addresses that a requesting node may have now, among those that want assigns to
-// it.
+// Grant returns the reader VIPs that a requesting node may bind now, among those that the desired
+// assignment gives to it.
 func (b *Assignments) Grant(node cluster.NodeName, want map[netip.Addr]cluster.NodeName, now cluster.Instant) AddressResponse {
 	var a AddressResponse
 	for _, ip := range slices.SortedFunc(maps.Keys(want), netip.Addr.Compare) {
@@ -114,7 +114,7 @@ func (b *Assignments) Grant(node cluster.NodeName, want map[netip.Addr]cluster.N
 		if is && g.node != node || !is && !b.isKnownFree(ip, now) {
 			continue
 		}
-		b.grants[ip], b.seen[ip] = grant{node, now.Add(b.GrantDuration)}, true
+		b.grants[ip], b.hadHolder[ip] = addressGrant{node, now.Add(b.GrantDuration)}, true
 		a.Addresses = append(a.Addresses, ip)
 	}
 	return a
@@ -126,9 +126,9 @@ func (b *Assignments) Grant(node cluster.NodeName, want map[netip.Addr]cluster.N
 func (b *Assignments) isKnownFree(ip netip.Addr, now cluster.Instant) bool {
 	hasReported := func(n cluster.NodeName) bool { return b.requests[n].at != 0 }
 	switch {
-	case now >= b.since.Add(b.GrantDuration) || b.seen[ip]:
+	case now >= b.resetAt.Add(b.GrantDuration) || b.hadHolder[ip]:
 		return true
-	case slices.Contains(b.own, ip):
+	case slices.Contains(b.localAddresses, ip):
 		return hasReported(b.Self)
 	}
 	return !slices.ContainsFunc(b.Nodes, func(n cluster.NodeName) bool { return !hasReported(n) })
@@ -152,7 +152,7 @@ func (b *Assignments) IsAvailable(node cluster.NodeName, now cluster.Instant) bo
 	return is && !a.unable && now < a.at.Add(b.GrantDuration)
 }
 
-// IsBarred reports whether a node has recently failed to bind the address.
-func (b *Assignments) IsBarred(node cluster.NodeName, ip netip.Addr, now cluster.Instant) bool {
-	return now < b.failed[bindFailure{node, ip}]
+// HasRecentBindFailure reports whether a node has recently failed to bind the address.
+func (b *Assignments) HasRecentBindFailure(node cluster.NodeName, ip netip.Addr, now cluster.Instant) bool {
+	return now < b.bindRetryAt[bindFailure{node, ip}]
 }

@@ -21,7 +21,7 @@ var (
 
 func neverBarred(cluster.NodeName, netip.Addr) bool { return false }
 
-func TestAssign(t *testing.T) {
+func TestAssign_SpreadsReaderVIPsOverHealthyNodes(t *testing.T) {
 	type had = map[netip.Addr]cluster.NodeName
 	at := func(name cluster.NodeName, behind time.Duration) Candidate {
 		return Candidate{name, behind, behind < 5*time.Second}
@@ -86,7 +86,7 @@ func (b *Assignments) request(node cluster.NodeName, want map[netip.Addr]cluster
 	return b.Grant(node, want, at).Addresses
 }
 
-func TestAssignments_GrantOneNodeAtATime(t *testing.T) {
+func TestAssignments_GrantVIPToOneNodeAtATime(t *testing.T) {
 	b := newTestAssignments()
 	to := func(n cluster.NodeName) map[netip.Addr]cluster.NodeName {
 		return map[netip.Addr]cluster.NodeName{vip1: n}
@@ -114,7 +114,7 @@ func TestAssignments_GrantOneNodeAtATime(t *testing.T) {
 	}
 }
 
-func TestAssignments_WaitForUnknownHolderExpires(t *testing.T) {
+func TestAssignments_WaitForUnknownVIPHolderTimesOut(t *testing.T) {
 	b := newTestAssignments()
 	want := map[netip.Addr]cluster.NodeName{vip1: "db2"}
 	b.request("db1", nil, 100*second)
@@ -132,7 +132,7 @@ func TestAssignments_WaitForUnknownHolderExpires(t *testing.T) {
 	}
 }
 
-func TestAssignments_OwnAddressNeedsOnlyOwnReport(t *testing.T) {
+func TestAssignments_PrimaryKeepsItsVIPWithoutPeerReports(t *testing.T) {
 	b := newTestAssignments()
 	b.Reset(100*second, vip1)
 	want := map[netip.Addr]cluster.NodeName{vip1: "db2", vip2: "db2"}
@@ -166,8 +166,8 @@ func TestAssignments_IgnoreOutOfOrderRequest(t *testing.T) {
 func TestAssignments_BackOffAfterBindFailure(t *testing.T) {
 	b := newTestAssignments()
 	b.RecordRequest("db2", AddressRequest{Seq: 1, Failed: []netip.Addr{vip1}}, 100*second)
-	if !b.IsBarred("db2", vip1, 129*second) || b.IsBarred("db2", vip1, 131*second) ||
-		b.IsBarred("db2", vip2, 101*second) || b.IsBarred("db3", vip1, 101*second) {
+	if !b.HasRecentBindFailure("db2", vip1, 129*second) || b.HasRecentBindFailure("db2", vip1, 131*second) ||
+		b.HasRecentBindFailure("db2", vip2, 101*second) || b.HasRecentBindFailure("db3", vip1, 101*second) {
 		t.Error("the wrong node or address is barred, or for too long")
 	}
 }
@@ -231,7 +231,7 @@ func TestAssignments_NeverDuplicateAnAddress(t *testing.T) {
 				}
 			}
 
-			barred := func(n cluster.NodeName, ip netip.Addr) bool { return b.IsBarred(n, ip, now) }
+			barred := func(n cluster.NodeName, ip netip.Addr) bool { return b.HasRecentBindFailure(n, ip, now) }
 			answer := b.Grant(n, Assign(addresses, well, "db1", b.Holders(now), barred), now)
 			now = now.Add(time.Duration(rnd.IntN(200)) * time.Millisecond)
 			if rnd.IntN(10) == 0 {
