@@ -69,5 +69,5 @@ type notifierComponent struct {
 }
 
 func (c *notifierComponent) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
-	c.notifier.Update(tick.World, tick.Input.Own, tick.Outcome, tick.Input.Now, c.loop.wall(), c.loop.lastOutage())
+	c.notifier.Update(tick.World, tick.Input.LocalFact, tick.Outcome, tick.Input.Now, c.loop.wall(), c.loop.lastOutage())
 }

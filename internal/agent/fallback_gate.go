@@ -26,7 +26,7 @@ func (g *fallbackGate) State(context.Context) (node.GateState, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	mode := g.mode
-	if leased := mode == reconcile.GateOpenLeased || mode == reconcile.GateHeld; mode == "" ||
+	if leased := mode == reconcile.GateOpenLeased || mode == reconcile.GateClientsPaused; mode == "" ||
 		leased && clock.Now() >= g.until {
 		mode = reconcile.GateClosed
 	}
@@ -47,7 +47,7 @@ func (g *fallbackGate) OpenReadOnly(context.Context) error { return g.set(reconc
 func (g *fallbackGate) OpenUntil(_ context.Context, until cluster.Instant) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.until = until; g.mode != reconcile.GateHeld {
+	if g.until = until; g.mode != reconcile.GateClientsPaused {
 		g.mode = reconcile.GateOpenLeased
 	}
 	return nil
@@ -55,11 +55,11 @@ func (g *fallbackGate) OpenUntil(_ context.Context, until cluster.Instant) error
 
 // Hold does not block clients here; they get read_only errors instead.
 func (g *fallbackGate) Hold(context.Context, bool) error {
-	return g.transition(reconcile.GateOpenLeased, reconcile.GateHeld)
+	return g.transition(reconcile.GateOpenLeased, reconcile.GateClientsPaused)
 }
 
 func (g *fallbackGate) Resume(context.Context) error {
-	return g.transition(reconcile.GateHeld, reconcile.GateOpenLeased)
+	return g.transition(reconcile.GateClientsPaused, reconcile.GateOpenLeased)
 }
 
 // transition changes the mode to to, but only if the current mode is from.

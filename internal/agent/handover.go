@@ -95,7 +95,7 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 		}
 		// The handover is complete once the clients are reset and this server replicates from the
 		// new primary.
-		clientsMoved := r.Phase == cluster.PhaseSteady && l.Host.BoundCount == 0 && l.Host.Gate != reconcile.GateHeld
+		clientsMoved := r.Phase == cluster.PhaseSteady && l.Host.BoundCount == 0 && l.Host.Gate != reconcile.GateClientsPaused
 		return handoverState{done: clientsMoved && (requestID == "" || l.Server.Replica.Started), storeLeaders: preferredStoreLeaders(r, l.Self, l.Settings)}
 
 	case r.Phase != cluster.PhaseSteady:

@@ -44,7 +44,7 @@ func TestHandoverState_NextAction(t *testing.T) {
 		"the switchover was rolled back": {
 			situation{record: steady("db1", "db1", requestID), requestID: requestID}, false, true},
 		"another node is primary, but clients are still held": {
-			situation{record: steady("db2", "db1", requestID), requestID: requestID, gate: reconcile.GateHeld, replicating: true}, false, false},
+			situation{record: steady("db2", "db1", requestID), requestID: requestID, gate: reconcile.GateClientsPaused, replicating: true}, false, false},
 		"the VIPs are still bound": {
 			situation{record: steady("db2", "db1", requestID), requestID: requestID, bound: 1, replicating: true}, false, false},
 		"the server does not replicate yet": {

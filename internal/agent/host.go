@@ -176,7 +176,7 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	}
 
 	l.Host.UnfinishedReclone = h.cloner.Resume()
-	l.Host.Startable = len(a.Config.ServerOf(a.Config.Node).Start) > 0
+	l.Host.CanStartServer = len(a.Config.ServerOf(a.Config.Node).Start) > 0
 	if h.writerVIPs != nil {
 		l.addMACs(h.writerVIPs.MACs())
 	}

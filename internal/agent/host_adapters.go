@@ -31,7 +31,7 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 	}
 	state := node.GateState{Mode: reconcile.GateMode(s.Mode), BlockedReplicas: s.Cut}
 	if s.Mode == fence.RequestsHeld || s.Mode == fence.Held {
-		state.Mode = reconcile.GateHeld
+		state.Mode = reconcile.GateClientsPaused
 	}
 	for n, at := range g.sources {
 		if slices.Contains(s.Blocked, at) {

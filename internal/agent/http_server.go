@@ -68,8 +68,8 @@ func unhealthyReason(in reconcile.Input, w decide.World) string {
 		return "this node cannot reach the store"
 	case w.DecodeError != "":
 		return "a value in the store cannot be read: " + w.DecodeError
-	case self.Role == cluster.DataRole && in.Own.Server.State != cluster.ServerUp:
-		return "the server is " + cmp.Or(string(in.Own.Server.State), "in an unknown state")
+	case self.Role == cluster.DataRole && in.LocalFact.Server.State != cluster.ServerUp:
+		return "the server is " + cmp.Or(string(in.LocalFact.Server.State), "in an unknown state")
 	}
 	return ""
 }
@@ -81,7 +81,7 @@ func (l *loop) publishStatus(in reconcile.Input, w decide.World) {
 	}
 	observation := &public.Observation{At: in.Now, MaxAge: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
 		NotPrimary: reconcile.WhyNotWritable(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unhealthy: unhealthyReason(in, w)}
-	if lag, known := l.ReadLag(l.Self, in.Own.Server.Executed, in.Now); known {
+	if lag, known := l.ReadLag(l.Self, in.LocalFact.Server.Executed, in.Now); known {
 		observation.AppliedAt, observation.Interval = in.Now.Add(-lag), l.Settings.PollInterval()
 	}
 	l.statusCache.observation.Store(observation)

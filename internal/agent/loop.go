@@ -165,7 +165,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	l.publishStatus(result.Input, result.World)
 	l.RecordStoreContact(result.Input, result.World, l.storeLiveness.sinceLastResponse(now))
 	l.runComponents(ctx, afterStoreContact, result)
-	l.live.Publish(l.snapshot(result.World, result.Input.Own, now))
+	l.live.Publish(l.snapshot(result.World, result.Input.LocalFact, now))
 	l.runComponents(ctx, afterSnapshot, result)
 	if l.ShuttingDown && l.Cache.Record.Primary != l.Self && !l.lanes.HasRunningSteps() {
 		l.onResigned()

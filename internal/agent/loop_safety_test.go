@@ -76,7 +76,7 @@ func TestNewAgent_ExtendsOpenGate(t *testing.T) {
 	l.renewer.holder.Current = lease.Lease{Epoch: 5, ExpiresAt: now.Add(time.Minute)}
 	l.Server = cluster.ServerFact{State: cluster.ServerUp, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}
 	l.onGateState(node.GateState{Mode: reconcile.GateOpenLeased})
-	if plan := reconcile.Next(l.ReconcileInput(l.tickInput(now))); !plan.Has(reconcile.StepGateLease) {
+	if plan := reconcile.Next(l.ReconcileInput(l.tickInput(now))); !plan.HasStep(reconcile.StepGateLease) {
 		t.Errorf("no step extends the gate: %v", plan.Steps)
 	}
 }
@@ -177,7 +177,7 @@ func TestCut_PendingUncutKeepsAckSetMember(t *testing.T) {
 	if out := decide.Next(l.DecisionInput(l.tickInput(now)), now); out.Why != cluster.AckSetLeft || out.Next == nil {
 		t.Fatalf("want db3 to leave the ack set while it is cut off; got %s %q", out.Why, out.Detail)
 	}
-	l.WithdrawReplicationBlocks(reconcile.Plan{Steps: []reconcile.Step{{StepKind: reconcile.StepUncutReplica, Nodes: []cluster.NodeName{"db3"}}}})
+	l.WithdrawReplicationBlocks(reconcile.Plan{Steps: []reconcile.Step{{StepKind: reconcile.StepUnblockReplication, Nodes: []cluster.NodeName{"db3"}}}})
 	if out := decide.Next(l.DecisionInput(l.tickInput(now)), now); out.Next != nil {
 		t.Errorf("db3 leaves the ack set while the gate lets it replicate: %s", out.Detail)
 	}

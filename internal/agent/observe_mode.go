@@ -101,13 +101,13 @@ func electionPlanOf(o *decide.Outcome) *api.SwitchPlan {
 // without a failover, when Baton takes the host over.
 func dryRunSteps(e decide.Explanation, in reconcile.Input, now cluster.Instant) []string {
 	w := e.World
-	in.Own.Mode, in.Peers, in.PhaseStartedAt = cluster.ModeActive, map[cluster.NodeName]cluster.Fact{}, now.Add(-time.Hour)
+	in.LocalFact.Mode, in.Peers, in.PhaseStartedAt = cluster.ModeActive, map[cluster.NodeName]cluster.Fact{}, now.Add(-time.Hour)
 	in.Rev = max(w.RecordRev, 1)
 	for n, seen := range w.Facts {
 		in.Peers[n] = seen.Value
 	}
 	at := func(r cluster.Record) (steps []reconcile.Step) {
-		in.Record, in.Own.Epoch = r, r.Epoch
+		in.Record, in.LocalFact.Epoch = r, r.Epoch
 		steps, in = reconcile.DryRun(in)
 		return steps
 	}

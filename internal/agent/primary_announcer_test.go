@@ -46,7 +46,7 @@ func TestPrimaryAnnouncer_NotifiesEachPeerOnce(t *testing.T) {
 		in := reconcile.Input{Self: "db2", Now: now, Lease: lease.Lease{Epoch: 6, ExpiresAt: now.Add(time.Second)},
 			Record: cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1"},
 			Host:   reconcile.Host{Gate: reconcile.GateOpenLeased}}
-		in.Own.Server.ReadOnly = true // the server is not writable yet
+		in.LocalFact.Server.ReadOnly = true // the server is not writable yet
 		shut := in
 		shut.Host.Gate = reconcile.GateClosed
 

@@ -115,12 +115,12 @@ func TestFence_IsNotBlockedByPendingCut(t *testing.T) {
 		panic("not reached")
 	}
 
-	l.setDesiredSteps(t.Context(), []reconcile.Step{{StepKind: reconcile.StepCutReplica, Lane: reconcile.LaneGate,
+	l.setDesiredSteps(t.Context(), []reconcile.Step{{StepKind: reconcile.StepBlockReplication, Lane: reconcile.LaneGate,
 		Nodes: []cluster.NodeName{"db3"}}}, clock.Now())
 	<-waits
 	fence := []reconcile.Step{{StepKind: reconcile.StepFence, Lane: reconcile.LaneGate, Epoch: 5, Urgent: true}}
 	l.setDesiredSteps(t.Context(), fence, clock.Now())
-	if f := next(); f.step.StepKind != reconcile.StepCutReplica || f.err == nil || f.result.PositionAfterBlock != nil {
+	if f := next(); f.step.StepKind != reconcile.StepBlockReplication || f.err == nil || f.result.PositionAfterBlock != nil {
 		t.Errorf("%s ended with %v: want the cut to fail without a position", f.step.StepKind, f.err)
 	}
 	l.setDesiredSteps(t.Context(), fence, clock.Now())

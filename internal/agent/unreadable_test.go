@@ -66,13 +66,13 @@ func TestUnreadableValue_IsReportedAndIgnored(t *testing.T) {
 				if result.Outcome.Next != nil {
 					t.Errorf("the record would become %+v: %s", result.Outcome.Next, result.Outcome.Detail)
 				}
-				if result.Plan.Has("fence") || result.Plan.Has("promote") {
+				if result.Plan.HasStep("fence") || result.Plan.HasStep("promote") {
 					t.Errorf("the node would act: %+v", result.Plan)
 				}
 				if now := cachedState(l); !slices.Equal(now, kept) {
 					t.Errorf("the cached state is %v, was %v", now, kept)
 				}
-				shown := l.snapshot(result.World, result.Input.Own, now).Waiting
+				shown := l.snapshot(result.World, result.Input.LocalFact, now).Waiting
 				if !slices.ContainsFunc(shown, func(w api.WaitCondition) bool {
 					return w.For == cluster.NewerSchema &&
 						strings.HasPrefix(w.Detail, key+": ")

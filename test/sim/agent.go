@@ -78,7 +78,7 @@ func (h *host) startAgent() {
 	if h.pendingRewind != nil {
 		a.n.Host.UnfinishedRewind = rewindInProgress
 	}
-	a.n.Host.Startable = h.isData && w.params.agentStartsServer
+	a.n.Host.CanStartServer = h.isData && w.params.agentStartsServer
 	a.leaseHolder = node.LeaseHolder{Settings: s, Self: h.name, Agent: name}
 	a.stepExecutor = a.newExecutor()
 	a.stepExecutor.Progress = &fenceProgress{a: a}
@@ -209,7 +209,7 @@ func (a *agent) finishShutdown() {
 	a.h.killAgent()
 	if srv := a.h.srv; srv != nil {
 		a.h.vip = vipState{}
-		if m := a.h.gateMode(); m == reconcile.GateClosed || m == reconcile.GateHeld {
+		if m := a.h.gateMode(); m == reconcile.GateClosed || m == reconcile.GateClientsPaused {
 			a.h.resetClients()
 		}
 		if !srv.up || srv.isResponsive() && srv.readOnly {

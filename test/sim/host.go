@@ -128,7 +128,7 @@ func (h *host) timerDuration(d time.Duration) time.Duration {
 // gateMode returns the current mode of the gate. The kernel closes the gate when its timer expires,
 // without the agent.
 func (h *host) gateMode() reconcile.GateMode {
-	timed := h.gate.mode == reconcile.GateOpenLeased || h.gate.mode == reconcile.GateHeld
+	timed := h.gate.mode == reconcile.GateOpenLeased || h.gate.mode == reconcile.GateClientsPaused
 	if timed && h.clock() >= h.gate.until {
 		return reconcile.GateClosed
 	}
@@ -138,24 +138,24 @@ func (h *host) gateMode() reconcile.GateMode {
 // gateAllowsRequests reports whether client requests pass the gate.
 func (h *host) gateAllowsRequests() bool {
 	m := h.gateMode()
-	return h.up && m != reconcile.GateClosed && m != reconcile.GateHeld
+	return h.up && m != reconcile.GateClosed && m != reconcile.GateClientsPaused
 }
 
 // gateAllowsResponses reports whether the server's responses pass the gate.
 func (h *host) gateAllowsResponses() bool {
-	return h.gateAllowsRequests() || h.up && h.gateMode() == reconcile.GateHeld && h.gate.allowsResponses
+	return h.gateAllowsRequests() || h.up && h.gateMode() == reconcile.GateClientsPaused && h.gate.allowsResponses
 }
 
 // holdClients makes clients wait at the gate, and resumeClients releases them. Both also work after
 // the lease has expired, so that the next renewal keeps the chosen mode.
 func (h *host) holdClients(answers bool) {
-	if m := h.gate.mode; m == reconcile.GateOpenLeased || m == reconcile.GateHeld {
-		h.gate.mode, h.gate.allowsResponses = reconcile.GateHeld, answers
+	if m := h.gate.mode; m == reconcile.GateOpenLeased || m == reconcile.GateClientsPaused {
+		h.gate.mode, h.gate.allowsResponses = reconcile.GateClientsPaused, answers
 	}
 }
 
 func (h *host) resumeClients() {
-	if h.gate.mode == reconcile.GateHeld {
+	if h.gate.mode == reconcile.GateClientsPaused {
 		h.gate.mode = reconcile.GateOpenLeased
 	}
 }
@@ -178,7 +178,7 @@ func (h *host) boundVIPs() []string {
 
 // extendLease passes a new lease expiry time to the kernel's gate and VIP.
 func (h *host) extendLease(until cluster.Instant) {
-	if h.gate.until = until; h.gate.mode != reconcile.GateHeld {
+	if h.gate.until = until; h.gate.mode != reconcile.GateClientsPaused {
 		h.gate.mode = reconcile.GateOpenLeased
 	}
 	h.w.checkGrant(h, until)

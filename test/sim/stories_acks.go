@@ -262,6 +262,6 @@ func storyBlockedByFormerPrimary(t *storyRun) {
 	t.runAction("power off a replica", func() { w.store.leader = next.i; t.powerOff(away) })
 	t.requireWithin(10*time.Second, "the powered-off replica leaves the ack set", func() bool { return t.ackSetNames() == string(next.name) })
 	t.switchOverTo(next)
-	t.requireWithin(5*time.Second, "the former primary unblocks the replica", func() bool { return len(p.agent.n.Host.CutReplicas) == 0 })
+	t.requireWithin(5*time.Second, "the former primary unblocks the replica", func() bool { return len(p.agent.n.Host.BlockedReplicas) == 0 })
 	t.markCompleted()
 }

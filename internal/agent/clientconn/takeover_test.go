@@ -124,11 +124,11 @@ func TestTakeover_ResetsOncePerEpoch(t *testing.T) {
 		in.Lease.Epoch++
 	}
 	next()
-	in.Host.Muted = true
+	in.Host.ARPSilenced = true
 	if startsReset(in) {
 		t.Error("a reset started before this node serves the VIPs")
 	}
-	in.Host.Muted = false
+	in.Host.ARPSilenced = false
 	if !startsReset(in) {
 		t.Error("no reset started")
 	}

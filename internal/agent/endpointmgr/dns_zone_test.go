@@ -64,7 +64,7 @@ func TestZone_PrimaryAndReplicaTargets(t *testing.T) {
 	}{
 		"all nodes are healthy": {func(*zoneFixture) {}, "db1", both},
 		"the primary has just died": {func(n *zoneFixture) {
-			n.in.Own.Server.Replica.Receiving = false
+			n.in.LocalFact.Server.Replica.Receiving = false
 			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Replica.Receiving = false })
 		}, "db1", both},
 		"the primary drains":               {phase(cluster.PhaseHandoff, "db1", ""), "db1", both},
@@ -79,7 +79,7 @@ func TestZone_PrimaryAndReplicaTargets(t *testing.T) {
 			"db1", []cluster.NodeName{"db2"}},
 		"this node is the candidate and serves": {func(n *zoneFixture) {
 			phase(cluster.PhasePromoting, "db3", "db1")(n)
-			n.in.Own.ServingEpoch = 6
+			n.in.LocalFact.ServingEpoch = 6
 		}, "db3", []cluster.NodeName{"db2"}},
 		"a replica stops reporting": {func(n *zoneFixture) {
 			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.At = 95 * second })
@@ -94,16 +94,16 @@ func TestZone_PrimaryAndReplicaTargets(t *testing.T) {
 		"a replica is too far behind": {func(n *zoneFixture) {
 			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
 		}, "db1", onlyDB3},
-		"a replica's lag is unknown": {func(n *zoneFixture) { n.in.Own.Server.Executed = gtid.MustParse("0-1-99") },
+		"a replica's lag is unknown": {func(n *zoneFixture) { n.in.LocalFact.Server.Executed = gtid.MustParse("0-1-99") },
 			"db1", []cluster.NodeName{"db2"}},
 		"a replica is in maintenance": {func(n *zoneFixture) {
 			n.in.Record = n.in.Record.WithMaintenance(cluster.Maintenance{Node: "db2"})
 		}, "db1", onlyDB3},
-		"no replica is healthy": {func(n *zoneFixture) { delete(n.Cache.Facts, "db2"); n.in.Own.HoldReason = "diverged" },
+		"no replica is healthy": {func(n *zoneFixture) { delete(n.Cache.Facts, "db2"); n.in.LocalFact.HoldReason = "diverged" },
 			"db1", []cluster.NodeName{"db1"}},
 		"no replica is healthy, without fallback": {func(n *zoneFixture) {
 			delete(n.Cache.Facts, "db2")
-			n.in.Own.HoldReason,
+			n.in.LocalFact.HoldReason,
 				n.zone.fallbackToPrimary = "diverged", false
 		}, "db1", nil},
 		"the store has been unreachable for a long time": {func(n *zoneFixture) { n.in.Now = 150 * second }, "db1", both},
@@ -139,7 +139,7 @@ func TestZone_IgnoresMissingOrUnreadableRecord(t *testing.T) {
 	}
 	n.w.DecodeError = ""
 	n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Rev, s.At, s.Value.HoldReason = 70, 130*second, "diverged" })
-	n.in.Own.Server.Executed = gtid.MustParse("0-1-201")
+	n.in.LocalFact.Server.Executed = gtid.MustParse("0-1-201")
 	n.PrimaryHistory.Add(130*second, gtid.MustParse("0-1-201"))
 	n.updateZone()
 	want := server.Snapshot{Serial: 70, LastStoreContact: 130 * second, Epoch: 5, Primary: "db1",

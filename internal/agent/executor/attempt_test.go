@@ -46,7 +46,7 @@ func TestStopWrites_ReturnsPositionOnlyOnceApplied(t *testing.T) {
 			h := s.host()
 			gate := &fakeGate{fakeHost: s, mode: reconcile.GateOpenLeased}
 			if tt.held {
-				gate.mode = reconcile.GateHeld
+				gate.mode = reconcile.GateClientsPaused
 			}
 			h.Gate, h.Lease = gate, &expiringLeaseSession{expired: tt.leaseExpired}
 			h.Settings = func() cluster.Settings { return cluster.Settings{MaxBlock: 100 * time.Millisecond} }

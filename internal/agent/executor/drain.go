@@ -101,7 +101,7 @@ func (h *Host) isServing(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("read the server before the drain: %w", err)
 	}
-	return !server.ReadOnly && gate.Gate.Mode != reconcile.GateHeld, nil
+	return !server.ReadOnly && gate.Gate.Mode != reconcile.GateClientsPaused, nil
 }
 
 // awaitSwitchoverWindow returns when the candidate is close behind and no long statement is

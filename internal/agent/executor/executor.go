@@ -110,9 +110,9 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 		}
 		return h.withGateState(ctx, err)
 
-	case reconcile.StepCutReplica:
+	case reconcile.StepBlockReplication:
 		return h.cutReplicas(ctx, s.Nodes)
-	case reconcile.StepUncutReplica:
+	case reconcile.StepUnblockReplication:
 		return h.withGateState(ctx, h.Gate.Uncut(ctx, s.Nodes...))
 	case reconcile.StepUnblockPaths:
 		return h.withGateState(ctx, h.Gate.Unblock(ctx))
@@ -123,14 +123,14 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 		return h.probeVIPs(ctx)
 	case reconcile.StepBindAddresses:
 		return h.bindVIPs(ctx, s.Epoch)
-	case reconcile.StepMuteARP:
+	case reconcile.StepSilenceARP:
 		return h.muteVIPs(ctx, s.Epoch)
 	case reconcile.StepReleaseAddresses:
 		return h.releaseVIPs(ctx)
 	case reconcile.StepVerifyEndpoints:
 		return h.verifyVIPs(ctx)
 
-	case reconcile.StepWriteMarker:
+	case reconcile.StepWriteEpochMarker:
 		return h.writeMarker(ctx, s.Epoch)
 	case reconcile.StepCatchUp:
 		return h.catchUp(ctx, s)
@@ -163,7 +163,7 @@ func (h *Host) ResetBlockedClients(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the gate's state: %w", err)
 	}
-	if state.Mode == reconcile.GateHeld || state.Mode == reconcile.GateClosed {
+	if state.Mode == reconcile.GateClientsPaused || state.Mode == reconcile.GateClosed {
 		if _, err := h.Sockets.DestroyClients(ctx); err != nil {
 			h.Log.Warn("failed to reset old client connections", "err", err)
 		}

@@ -17,7 +17,7 @@ import (
 func TestPerform_FailedStepReportsGateState(t *testing.T) {
 	s := &fakeHost{fails: map[string]bool{"observe": true}}
 	cut := []cluster.NodeName{"db2"}
-	got, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepCutReplica, Nodes: cut})
+	got, err := s.host().Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepBlockReplication, Nodes: cut})
 	if err == nil || got.Gate == nil || !slices.Equal(got.Gate.BlockedReplicas, cut) || got.PositionAfterBlock != nil {
 		t.Errorf("%+v, %v", got, err)
 	}

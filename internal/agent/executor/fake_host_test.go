@@ -86,7 +86,7 @@ func (g *fakeGate) Hold(_ context.Context, allowResponses bool) error {
 	if err := g.fakeHost.record(what); err != nil {
 		return err
 	}
-	g.mode = reconcile.GateHeld
+	g.mode = reconcile.GateClientsPaused
 	return nil
 }
 

@@ -168,7 +168,7 @@ func TestWriteMarker_DoesNotBlockOtherSteps(t *testing.T) {
 	h.Database = f
 	marked := make(chan error, 1)
 	go func() {
-		_, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepWriteMarker, Epoch: 5})
+		_, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepWriteEpochMarker, Epoch: 5})
 		marked <- err
 	}()
 	<-f.waits

@@ -23,7 +23,7 @@ func (h *Host) performOnServer(ctx context.Context, s reconcile.Step) (r node.St
 		r, err = h.performInSession(ctx, session, s)
 		return err
 	})
-	if err != nil || s.StepKind == reconcile.StepPromise || s.StepKind == reconcile.StepRotateBinlog { // the server was already read, or its fact is unchanged
+	if err != nil || s.StepKind == reconcile.StepElectionPromise || s.StepKind == reconcile.StepRotateBinlog { // the server was already read, or its fact is unchanged
 		return r, err
 	}
 	if node.HasKnownEffect(s.StepKind) {
@@ -39,7 +39,7 @@ func (h *Host) performOnServer(ctx context.Context, s reconcile.Step) (r node.St
 func (h *Host) performInSession(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	var none node.StepResult
 	switch s.StepKind {
-	case reconcile.StepPromise:
+	case reconcile.StepElectionPromise:
 		return h.promise(ctx, session, s.Epoch)
 	case reconcile.StepStopReplication:
 		_, err := session.StopReceiver(ctx)
@@ -73,7 +73,7 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 		return none, alignPosition(ctx, session)
 
 	case reconcile.StepSemiSyncSource:
-		return none, h.setSourceSemiSync(ctx, session, s.On, s.Extra)
+		return none, h.setSourceSemiSync(ctx, session, s.On, s.ExtraAcks)
 	case reconcile.StepSemiSyncReplica:
 		return none, session.SetReplicaSemiSync(ctx, s.On)
 	case reconcile.StepResendAck:

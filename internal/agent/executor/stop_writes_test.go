@@ -88,7 +88,7 @@ func TestStopWrites_OperationOrder(t *testing.T) {
 			gate := &fakeGate{fakeHost: s, mode: reconcile.GateOpenLeased}
 			h.Gate, h.Settings = gate, settingsWithLongMaxBlock
 			if tt.held {
-				gate.mode = reconcile.GateHeld
+				gate.mode = reconcile.GateClientsPaused
 			}
 			h.Observe = func(context.Context) (cluster.ServerFact, error) {
 				return cluster.ServerFact{ReadOnly: true}, s.record("observe")
@@ -97,7 +97,7 @@ func TestStopWrites_OperationOrder(t *testing.T) {
 			if got := strings.Join(s.calls, ", "); got != tt.calls || (err != nil) != (tt.refused != "") {
 				t.Errorf("got calls %q, %v; want %q", got, err, tt.calls)
 			}
-			want := reconcile.GateHeld
+			want := reconcile.GateClientsPaused
 			if tt.refused != "" && !tt.held {
 				want = reconcile.GateOpenLeased
 			}
@@ -111,7 +111,7 @@ func TestStopWrites_OperationOrder(t *testing.T) {
 // Requests that the gate has blocked would otherwise reach the server when the gate opens for
 // readers.
 func TestAdmitReaders_ResetsBlockedClientsFirst(t *testing.T) {
-	for mode, reset := range map[reconcile.GateMode]bool{reconcile.GateHeld: true, reconcile.GateClosed: true,
+	for mode, reset := range map[reconcile.GateMode]bool{reconcile.GateClientsPaused: true, reconcile.GateClosed: true,
 		reconcile.GateOpenRead: false} {
 		s := &fakeHost{}
 		h := s.host()

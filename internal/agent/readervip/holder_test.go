@@ -371,7 +371,7 @@ func TestHolder_UpdateSelectsHealthyReplicas(t *testing.T) {
 		able   bool
 	}{
 		"both replicas": {func(*Holder, *node.Node, *reconcile.Input) {}, both, true},
-		"one is held":   {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.Own.HoldReason = "diverged" }, both[:1], false},
+		"one is held":   {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.LocalFact.HoldReason = "diverged" }, both[:1], false},
 		"one is far behind": {func(h *Holder, n *node.Node, _ *reconcile.Input) {
 			h.MaxLag = 25 * time.Second
 			nodetest.EditFact(n, "db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
@@ -379,7 +379,7 @@ func TestHolder_UpdateSelectsHealthyReplicas(t *testing.T) {
 		"this node is the primary but does not serve": {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.Record.Primary = "db3" }, nil, false},
 		"this node is the serving primary": {func(_ *Holder, _ *node.Node, in *reconcile.Input) {
 			in.Record.Primary, in.Host.Gate = "db3", reconcile.GateOpenLeased
-			in.Own.Server.ReadOnly, in.Own.Server.Replica, in.Lease = false, cluster.ReplicaFact{},
+			in.LocalFact.Server.ReadOnly, in.LocalFact.Server.Replica, in.Lease = false, cluster.ReplicaFact{},
 				lease.Lease{Epoch: 5, ExpiresAt: 200 * second}
 		}, nil, true},
 	} {

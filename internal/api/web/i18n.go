@@ -79,7 +79,7 @@ var operationTitles = map[cluster.RequestKind]string{
 // gateTexts describes each mode of a host's gate.
 var gateTexts = map[reconcile.GateMode]string{
 	reconcile.GateMissing: "not installed", reconcile.GateClosed: "closed", reconcile.GateOpenRead: "open for reading",
-	reconcile.GateOpenLeased: "open for writing", reconcile.GateHeld: "holding connections without refusing them",
+	reconcile.GateOpenLeased: "open for writing", reconcile.GateClientsPaused: "holding connections without refusing them",
 }
 
 func gateText(mode string) string { return cmp.Or(gateTexts[reconcile.GateMode(mode)], mode) }

@@ -19,7 +19,7 @@ func (n *Node) RecordStoreContact(in reconcile.Input, w decide.World, sinceConta
 // latestFactOf returns the latest published state of a node, and when this node received it.
 func (n *Node) latestFactOf(of cluster.NodeName, in reconcile.Input) (f cluster.Fact, at cluster.Instant, ok bool) {
 	if of == in.Self {
-		return in.Own, in.Now, true
+		return in.LocalFact, in.Now, true
 	}
 	seen, ok := n.Cache.Facts[of]
 	return seen.Value, seen.At, ok

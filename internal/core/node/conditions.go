@@ -101,7 +101,7 @@ func withCause(why string) string {
 // endpoints; other nodes report only their host-local ones.
 func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
 	var wrong, unseen []string
-	if serving && (n.Host.BoundCount < n.Host.AddressCount || n.Host.Muted) {
+	if serving && (n.Host.BoundCount < n.Host.AddressCount || n.Host.ARPSilenced) {
 		wrong = append(wrong, fmt.Sprintf("%d of %d VIPs are bound and active on the primary%s", n.activeVIPCount(),
 			n.Host.AddressCount, withCause(n.BindError)))
 	}
@@ -120,7 +120,7 @@ func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
 
 // activeVIPCount returns the number of VIPs that this host has bound and responds for.
 func (n *Node) activeVIPCount() int {
-	if n.Host.Muted {
+	if n.Host.ARPSilenced {
 		return 0
 	}
 	return n.Host.BoundCount

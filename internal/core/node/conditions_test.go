@@ -50,7 +50,7 @@ func TestUpdateConditions_ReportsHostProblems(t *testing.T) {
 		}, "", ""},
 		"an address is not bound": {func(n *Node, _ *cluster.Fact) { n.Host.BoundCount = 1 }, cluster.EndpointWrong,
 			"1 of 2 VIPs are bound and active on the primary"},
-		"the addresses are muted": {func(n *Node, _ *cluster.Fact) { n.Host.Muted = true },
+		"the addresses are muted": {func(n *Node, _ *cluster.Fact) { n.Host.ARPSilenced = true },
 			cluster.EndpointWrong, "0 of 2 VIPs are bound and active on the primary"},
 		"unbound VIPs during a promotion": {
 			func(n *Node, _ *cluster.Fact) { n.Host.BoundCount, n.Cache.Record.Phase = 1, cluster.PhasePromoting }, "", ""},

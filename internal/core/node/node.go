@@ -91,7 +91,7 @@ type Node struct {
 	// They list the steps that this host would take, and the obstacles to them.
 	PlannedSteps, MissingPrerequisites []string
 
-	UnmanagedReplicas     reconcile.ForeignTracker
+	UnmanagedReplicas     reconcile.UnmanagedReplicaTracker
 	UnmanagedReplicaHosts string // addresses of the replicas outside the cluster, for operators
 	// unprotectedEpoch is published as cluster.Fact.UnprotectedEpoch.
 	unprotectedEpoch cluster.Epoch
@@ -180,15 +180,15 @@ func (n *Node) Tick(s TickInput) TickResult {
 	in := n.ReconcileInput(s)
 	n.Divergence = n.Divergence.Update(in)
 	n.UnmanagedReplicas = n.UnmanagedReplicas.Update(in)
-	in.Foreign = n.UnmanagedReplicas
-	in.Own = n.completeFact(in, s.WallTime)
-	in.Own.Links = n.reachablePeers(now)
-	n.links.allReachable = len(in.Own.Links) == len(n.Settings.Nodes)-1
-	result.Fact = n.factToPublish(in.Own, now)
+	in.UnmanagedReplicas = n.UnmanagedReplicas
+	in.LocalFact = n.completeFact(in, s.WallTime)
+	in.LocalFact.Links = n.reachablePeers(now)
+	n.links.allReachable = len(in.LocalFact.Links) == len(n.Settings.Nodes)-1
+	result.Fact = n.factToPublish(in.LocalFact, now)
 	n.ignoreProbesOfBlockedPeers(now)
 	result.View = n.viewToPublish(now)
 	n.measureLags(now)
-	result.Heartbeat = n.buildHeartbeat(in.Own)
+	result.Heartbeat = n.buildHeartbeat(in.LocalFact)
 	result.Heartbeat.StoreUnavailable = s.StoreUnavailable
 	n.applyLocalHeartbeat(result.Heartbeat, now)
 	n.checkpoint = n.checkpoint.update(n, now)
@@ -208,7 +208,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 
 	in.AckTimedOut = decide.TimedOutAckMembers(n.AckMissingSince, n.Settings, now)
 	in.AckRemovable = n.RemoteAcks.RemovableLocalMembers(w, now)
-	in.ReconnectTurn = n.hasReconnectTurn(in.Own, now)
+	in.ReconnectTurn = n.hasReconnectTurn(in.LocalFact, now)
 	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
 	n.WithdrawReplicationBlocks(n.Plan)
@@ -258,7 +258,7 @@ func (n *Node) RecordStepFailure(s reconcile.Step) {
 // ReconcileInput returns the input from which package reconcile plans this host's steps.
 func (n *Node) ReconcileInput(s TickInput) reconcile.Input {
 	host := n.Host
-	host.Done = maps.Clone(n.Host.Done)
+	host.CompletedSteps = maps.Clone(n.Host.CompletedSteps)
 	host.InheritedGate = host.Gate == reconcile.GateOpenLeased && !s.RenewalsExtendGate
 	n.handoffStart = n.handoffStart.update(n)
 	if p := n.Cache.Facts[n.Cache.Record.Primary].Value.Server; !p.SemiSyncSource.Stuck || !n.Server.Transactions().Contains(p.Executed) {
@@ -269,8 +269,8 @@ func (n *Node) ReconcileInput(s TickInput) reconcile.Input {
 	return reconcile.Input{
 		HandoffPosition: n.handoffStart.position, HandoffPositionPending: n.handoffStart.epoch != 0 && !n.handoffStart.captured,
 		Self: n.Self, Settings: n.Settings, Record: n.Cache.Record, Rev: n.Cache.RecordRev, PhaseStartedAt: n.Cache.PhaseStartedAt,
-		Own: n.LocalFact(), Host: host, Lease: s.Lease, VoteGrantedUntil: n.voteGrantedUntil(s), Peers: n.Cache.LatestFacts(),
-		Running: s.Running, StuckSince: n.commitsStuckSince, ShuttingDown: n.ShuttingDown, PublishedCuts: n.Cache.Facts[n.Self].Value.PendingCuts,
+		LocalFact: n.LocalFact(), Host: host, Lease: s.Lease, VoteGrantedUntil: n.voteGrantedUntil(s), Peers: n.Cache.LatestFacts(),
+		RunningSteps: s.Running, CommitsStuckSince: n.commitsStuckSince, ShuttingDown: n.ShuttingDown, PublishedBlocks: n.Cache.Facts[n.Self].Value.PendingCuts,
 		StoreUnavailable: s.StoreUnavailable, Now: s.Now,
 	}
 }
@@ -326,7 +326,7 @@ func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Obser
 // remove. It must be called before the steps run.
 func (n *Node) WithdrawReplicationBlocks(plan reconcile.Plan) {
 	for _, s := range plan.Steps {
-		if s.StepKind == reconcile.StepUncutReplica {
+		if s.StepKind == reconcile.StepUnblockReplication {
 			n.BlockedReplicas = slices.DeleteFunc(slices.Clone(n.BlockedReplicas),
 				func(c cluster.NodeName) bool { return slices.Contains(s.Nodes, c) })
 		}
@@ -384,13 +384,13 @@ func (n *Node) MarkServerGone(state cluster.ServerState, shutDown bool) {
 
 // UpdateGate stores the state of the firewall gate as read from the kernel.
 func (n *Node) UpdateGate(mode reconcile.GateMode, cut, blocked []cluster.NodeName) {
-	n.Host.Gate, n.Host.CutReplicas, n.Host.Blocked = mode, cut, blocked
+	n.Host.Gate, n.Host.BlockedReplicas, n.Host.Blocked = mode, cut, blocked
 	n.BlockedReplicas = slices.DeleteFunc(slices.Clone(n.BlockedReplicas), func(c cluster.NodeName) bool { return !slices.Contains(cut, c) })
 }
 
 // UpdateAddresses stores which VIPs are bound on this host.
 func (n *Node) UpdateAddresses(bound []string, muted bool) {
-	n.Addresses, n.Host.BoundCount, n.Host.Muted = bound, len(bound), muted
+	n.Addresses, n.Host.BoundCount, n.Host.ARPSilenced = bound, len(bound), muted
 }
 
 // MarkFenced records that fencing is complete for epoch.
@@ -407,8 +407,8 @@ func (n *Node) MarkReplicasBlocked(cut []cluster.NodeName, at gtid.Set) {
 
 // MarkStepDone records that a one-time step has succeeded for an epoch.
 func (n *Node) MarkStepDone(kind reconcile.StepKind, epoch cluster.Epoch) {
-	if n.Host.Done == nil {
-		n.Host.Done = map[reconcile.StepKind]cluster.Epoch{}
+	if n.Host.CompletedSteps == nil {
+		n.Host.CompletedSteps = map[reconcile.StepKind]cluster.Epoch{}
 	}
-	n.Host.Done[kind] = epoch
+	n.Host.CompletedSteps[kind] = epoch
 }

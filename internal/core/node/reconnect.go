@@ -17,7 +17,7 @@ func (n *Node) hasReconnectTurn(own cluster.Fact, now cluster.Instant) bool {
 	next := reconcile.WantsReconnect(n.Cache.Record, own)
 	stale := max(3*n.Settings.HeartbeatInterval, n.Settings.AckLeaveTimeout)
 	for _, seen := range n.Cache.Facts {
-		next = next && (now.Sub(seen.At) > stale || !reconcile.ReconnectsFirst(n.Cache.Record, n.Self, seen.Value))
+		next = next && (now.Sub(seen.At) > stale || !reconcile.PeerReconnectsFirst(n.Cache.Record, n.Self, seen.Value))
 	}
 	if !next {
 		n.reconnectTurnSince = 0

@@ -86,7 +86,7 @@ func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 	if r.FinalPosition != nil {
 		n.FinalPosition = r.FinalPosition
 		if n.Host.Gate == reconcile.GateOpenLeased {
-			n.Host.Gate = reconcile.GateHeld // the drain left clients blocked at the firewall gate, which is not read again
+			n.Host.Gate = reconcile.GateClientsPaused // the drain left clients blocked at the firewall gate, which is not read again
 		}
 	}
 

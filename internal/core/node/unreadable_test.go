@@ -117,7 +117,7 @@ func TestCorruptRecord_DoesNotFencePrimary(t *testing.T) {
 
 		plan := n.Tick(TickInput{Now: testNow.Add(100 * time.Millisecond), WallTime: time.Unix(0, 0), Lease: lease, RenewalsExtendGate: true}).Plan
 		stays := err != nil || r.Primary == "db1" && r.Epoch == 5 || r.Epoch < 5
-		if stays && plan.Has("fence") {
+		if stays && plan.HasStep("fence") {
 			t.Errorf("%s: the primary would fence itself: %+v", what, plan)
 		}
 	}

@@ -12,12 +12,12 @@ import (
 func needsBackfill(in Input) bool {
 	r, s := in.Record, in.Settings
 	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned && r.PreviousWriter() != "" && r.PreviousWriter() != in.Self &&
-		in.Host.Done[StepBackfill] != r.Epoch
+		in.Host.CompletedSteps[StepBackfill] != r.Epoch
 }
 
 func planBackfill(in Input, plan *Plan) {
 	if n := in.Record.PreviousWriter(); needsBackfill(in) {
-		plan.add(LaneServer, Step{StepKind: StepBackfill, Epoch: in.Record.Epoch, Node: n, SkipReason: BackfillObstacle(n, in.Peers[n])})
+		plan.addStep(LaneServer, Step{StepKind: StepBackfill, Epoch: in.Record.Epoch, Node: n, SkipReason: BackfillObstacle(n, in.Peers[n])})
 	}
 }
 
@@ -31,7 +31,8 @@ func isBackfillSource(in Input) bool {
 }
 
 // BackfillObstacle returns why the binary log of a node's server cannot be fetched, according to
-// its fact, or "" if it can be tried. Only the log of a dead server is guaranteed not to change.
+// the node's published state, or "" if it can be tried. Only the log of a dead server is guaranteed
+// not to change.
 func BackfillObstacle(n cluster.NodeName, f cluster.Fact) string {
 	switch {
 	case f.Node == "":

@@ -19,7 +19,7 @@ func newAsyncCandidate(changes ...inputOption) Input {
 		Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1"}, {Epoch: 6, Primary: "db2"}}}
 	in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 6, FencedEpoch: 5,
 		Server: cluster.ServerFact{State: cluster.ServerStopped}}
-	in.Own.Server.Replica = cluster.ReplicaFact{Source: "db1", Applier: true, Received: mustParseGTID("0-1-100")}
+	in.LocalFact.Server.Replica = cluster.ReplicaFact{Source: "db1", Applier: true, Received: mustParseGTID("0-1-100")}
 	in.Host.BoundCount = in.Host.AddressCount
 	return applyOptions(in, changes)
 }
@@ -39,9 +39,9 @@ func TestBackfill_FetchesFromFailedPrimary(t *testing.T) {
 		want []StepKind
 	}{
 		"the previous primary's server is dead": {newAsyncCandidate(), []StepKind{StepBackfill}},
-		"only once per epoch":                   {newAsyncCandidate(editHost(func(h *Host) { h.Done[StepBackfill] = 6 })), []StepKind{StepPromote}},
+		"only once per epoch":                   {newAsyncCandidate(editHost(func(h *Host) { h.CompletedSteps[StepBackfill] = 6 })), []StepKind{StepPromote}},
 		"a backfill of another epoch does not count": {
-			newAsyncCandidate(editHost(func(h *Host) { h.Done[StepBackfill] = 5 })), []StepKind{StepBackfill}},
+			newAsyncCandidate(editHost(func(h *Host) { h.CompletedSteps[StepBackfill] = 5 })), []StepKind{StepBackfill}},
 		"backfill is disabled": {newAsyncCandidate(func(in *Input) { in.Settings.BackFill = 0 }), []StepKind{StepPromote}},
 		"lossless mode needs no backfill": {
 			newAsyncCandidate(func(in *Input) {
@@ -87,7 +87,7 @@ func TestBackfill_RunningStepIsNotCanceled(t *testing.T) {
 	}
 }
 
-func TestBackfillObstacle(t *testing.T) {
+func TestBackfillObstacle_ExplainsWhyBinlogCannotBeFetched(t *testing.T) {
 	for name, tt := range map[string]struct {
 		fact cluster.Fact
 		may  bool
@@ -113,9 +113,9 @@ func TestBackfillObstacle(t *testing.T) {
 func TestBackfill_SourceServerIsNotStarted(t *testing.T) {
 	dead := func(since time.Duration, changes ...inputOption) Input {
 		in := newAsyncCandidate(changes...)
-		in.Self, in.Own.Node, in.Own.FencedEpoch = "db1", "db1", 6
-		in.Own.Server = cluster.ServerFact{State: cluster.ServerStopped}
-		in.Host.Gate, in.Host.BoundCount, in.Host.Startable = GateClosed, 0, true
+		in.Self, in.LocalFact.Node, in.LocalFact.FencedEpoch = "db1", "db1", 6
+		in.LocalFact.Server = cluster.ServerFact{State: cluster.ServerStopped}
+		in.Host.Gate, in.Host.BoundCount, in.Host.CanStartServer = GateClosed, 0, true
 		in.PhaseStartedAt = testNow.Add(-since)
 		return in
 	}
@@ -133,7 +133,7 @@ func TestBackfill_SourceServerIsNotStarted(t *testing.T) {
 		"started if another node is the backfill source": {
 			dead(3*time.Second, func(in *Input) { in.Record.Quorums[0].Primary = "db3" }), true},
 	} {
-		if got := Next(tt.in).Has(StepStartServer); got != tt.starts {
+		if got := Next(tt.in).HasStep(StepStartServer); got != tt.starts {
 			t.Errorf("%s: started: %t, %+v", name, got, Next(tt.in))
 		}
 	}

@@ -3,11 +3,11 @@ package reconcile
 // planCatchUp makes the serving primary wait for the candidate of a requested switchover.
 func planCatchUp(in Input, plan *Plan) {
 	if c := in.CatchUp; in.CatchingUp {
-		plan.add(LaneCatchUp, Step{StepKind: StepCatchUp, Epoch: in.Record.Epoch, Node: c.Candidate, RequestID: c.Request, On: c.SlowWriters})
+		plan.addStep(LaneCatchUp, Step{StepKind: StepCatchUp, Epoch: in.Record.Epoch, Node: c.Candidate, RequestID: c.Request, On: c.SlowWriters})
 	}
 }
 
-// drainStep returns the step that ends the primary's writes in a handoff.
+// drainStep returns the step that ends the primary's writes in a switchover.
 func drainStep(in Input) Step {
 	r := in.Record
 	return Step{StepKind: StepDrain, Epoch: r.Epoch, On: in.CatchUp.SlowWriters && in.CatchUp.Request == r.Request}

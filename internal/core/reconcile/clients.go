@@ -7,21 +7,21 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// AcceptsClients reports whether this node is the record's primary and its gate admits clients.
+// AcceptsClients reports whether this node is the primary and its firewall gate admits clients.
 func AcceptsClients(in Input) bool {
 	return in.Record.Primary == in.Self && in.Lease.IsValid(in.Record.Epoch, in.Now) && in.Host.Gate == GateOpenLeased
 }
 
 // IsEndpointTarget reports whether endpoints should point to this node: its epoch has started, and
-// its gate admits clients.
+// its firewall gate admits clients.
 func IsEndpointTarget(in Input) bool {
 	return (in.Record.Phase == cluster.PhaseSteady || in.Record.Phase == cluster.PhasePromoting) && AcceptsClients(in)
 }
 
-// IsServingVIPs reports whether this host holds the lease, its gate admits clients, and all VIPs
-// are bound and announced here.
+// IsServingVIPs reports whether this host holds the lease, its firewall gate admits clients, and
+// all VIPs are bound and announced here.
 func IsServingVIPs(in Input) bool {
-	return AcceptsClients(in) && in.Host.AddressCount > 0 && in.Host.BoundCount >= in.Host.AddressCount && !in.Host.Muted
+	return AcceptsClients(in) && in.Host.AddressCount > 0 && in.Host.BoundCount >= in.Host.AddressCount && !in.Host.ARPSilenced
 }
 
 // WhyNotWritable returns why writes must not be routed to this node, or "" if they may.
@@ -42,10 +42,10 @@ func WhyNotWritable(in Input) string {
 
 // WhyNotHealthyReplica returns why reads must not be routed to this node, or "" if they may.
 func WhyNotHealthyReplica(in Input) string {
-	if why := WhyNotReadable(in.Self, in.Own, in.Host.Gate, in); why != "" {
+	if why := WhyNotReadable(in.Self, in.LocalFact, in.Host.Gate, in); why != "" {
 		return why
 	}
-	if r := in.Own.Server.Replica; in.Record.Phase == cluster.PhaseSteady && (!r.Receiving || !r.Applier) {
+	if r := in.LocalFact.Server.Replica; in.Record.Phase == cluster.PhaseSteady && (!r.Receiving || !r.Applier) {
 		return fmt.Sprintf("the server does not receive or apply transactions from %s", in.Record.Primary)
 	}
 	return ""

@@ -27,7 +27,7 @@ func TestIsServingVIPs(t *testing.T) {
 		"the gate is closed":                func(in *Input) { in.Host.Gate = GateClosed },
 		"the gate is open for readers":      func(in *Input) { in.Host.Gate = GateOpenRead },
 		"an address is not bound":           func(in *Input) { in.Host.BoundCount = 1 },
-		"the addresses are muted":           func(in *Input) { in.Host.Muted = true },
+		"the addresses are muted":           func(in *Input) { in.Host.ARPSilenced = true },
 		"there is no address":               func(in *Input) { in.Host.AddressCount, in.Host.BoundCount = 0, 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestRoutingChecks_GiveReasons(t *testing.T) {
 	// db1 is the serving primary, and db2 replicates from it.
 	db1 := func(in *Input) {
 		in.Self, in.Lease, in.Host.Gate = "db1", lease.Lease{Epoch: 5, ExpiresAt: in.Now.Add(time.Second)}, GateOpenLeased
-		in.Own.Server = cluster.ServerFact{State: cluster.ServerUp}
+		in.LocalFact.Server = cluster.ServerFact{State: cluster.ServerUp}
 	}
 	type change = func(*Input)
 	for name, tt := range map[string]struct {
@@ -54,12 +54,12 @@ func TestRoutingChecks_GiveReasons(t *testing.T) {
 		"a replica":   {nil, "the primary is db1, this is db2", ""},
 		"a primary with a closed gate": {[]change{db1, func(in *Input) { in.Host.Gate = GateClosed }},
 			"the gate is not open for clients that write", "this node is primary"},
-		"a read-only primary": {[]change{db1, func(in *Input) { in.Own.Server.ReadOnly = true }},
+		"a read-only primary": {[]change{db1, func(in *Input) { in.LocalFact.Server.ReadOnly = true }},
 			"this server does not accept writes now", "this node is primary"},
 		"a primary with an expired lease": {[]change{db1, func(in *Input) { in.Lease.ExpiresAt = in.Now }},
 			"this server does not accept writes now", "this node is primary"},
 		"a replica during an election": {[]change{func(in *Input) {
-			in.Record.Primary, in.Record.Phase, in.Own.Server.Replica = "", cluster.PhaseElecting, cluster.ReplicaFact{}
+			in.Record.Primary, in.Record.Phase, in.LocalFact.Server.Replica = "", cluster.PhaseElecting, cluster.ReplicaFact{}
 		}}, "the cluster has no primary now", ""},
 		"a witness": {[]change{func(in *Input) { in.Self = "w1" }},
 			"the primary is db1, this is w1", "a witness has no server"},
@@ -69,25 +69,25 @@ func TestRoutingChecks_GiveReasons(t *testing.T) {
 			in.Record = in.Record.WithMaintenance(cluster.Maintenance{Node: "db2"})
 		}},
 			"the primary is db1, this is db2", "this node is in maintenance"},
-		"a server that is down": {[]change{func(in *Input) { in.Own.Server.State = cluster.ServerStopped }},
+		"a server that is down": {[]change{func(in *Input) { in.LocalFact.Server.State = cluster.ServerStopped }},
 			"the primary is db1, this is db2", "the server is stopped"},
-		"a server in an unknown state": {[]change{func(in *Input) { in.Own.Server.State = "" }},
+		"a server in an unknown state": {[]change{func(in *Input) { in.LocalFact.Server.State = "" }},
 			"the primary is db1, this is db2", "the server is not known"},
-		"a node that is held": {[]change{func(in *Input) { in.Own.HoldReason = "diverged" }},
+		"a node that is held": {[]change{func(in *Input) { in.LocalFact.HoldReason = "diverged" }},
 			"the primary is db1, this is db2", "the node is held: diverged"},
-		"a writable replica": {[]change{func(in *Input) { in.Own.Server.ReadOnly = false }},
+		"a writable replica": {[]change{func(in *Input) { in.LocalFact.Server.ReadOnly = false }},
 			"the primary is db1, this is db2", "the server accepts writes but is not primary"},
 		"a replica with a closed gate": {[]change{func(in *Input) { in.Host.Gate = GateClosed }},
 			"the primary is db1, this is db2", "the gate is closed"},
-		"a replica in observe mode": {[]change{func(in *Input) { in.Host.Gate, in.Own.Mode = "", cluster.ModeObserve }},
+		"a replica in observe mode": {[]change{func(in *Input) { in.Host.Gate, in.LocalFact.Mode = "", cluster.ModeObserve }},
 			"the primary is db1, this is db2", ""},
-		"a broken replica": {[]change{func(in *Input) { in.Own.Server.Replica.Error = "1062" }},
+		"a broken replica": {[]change{func(in *Input) { in.LocalFact.Server.Replica.Error = "1062" }},
 			"the primary is db1, this is db2", "replication has stopped: 1062"},
-		"a replica with another source": {[]change{func(in *Input) { in.Own.Server.Replica.Source = "db3" }},
+		"a replica with another source": {[]change{func(in *Input) { in.LocalFact.Server.Replica.Source = "db3" }},
 			"the primary is db1, this is db2", "the server does not replicate from db1"},
-		"a replica that receives nothing": {[]change{func(in *Input) { in.Own.Server.Replica.Receiving = false }},
+		"a replica that receives nothing": {[]change{func(in *Input) { in.LocalFact.Server.Replica.Receiving = false }},
 			"the primary is db1, this is db2", "the server does not receive or apply transactions from db1"},
-		"a replica with a stopped applier": {[]change{func(in *Input) { in.Own.Server.Replica.Applier = false }},
+		"a replica with a stopped applier": {[]change{func(in *Input) { in.LocalFact.Server.Replica.Applier = false }},
 			"the primary is db1, this is db2", "the server does not receive or apply transactions from db1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -95,8 +95,8 @@ func TestRoutingChecks_GiveReasons(t *testing.T) {
 				Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
 				Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole},
 					{Name: "db2", Role: cluster.DataRole}, {Name: "w1", Role: cluster.WitnessRole}}}}
-			in.Own.Mode, in.Host.Gate = cluster.ModeActive, GateOpenRead
-			in.Own.Server = cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true,
+			in.LocalFact.Mode, in.Host.Gate = cluster.ModeActive, GateOpenRead
+			in.LocalFact.Server = cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true,
 				Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, Receiving: true}}
 			for _, c := range tt.change {
 				c(&in)

@@ -7,26 +7,28 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// readingsUntilCompare is the number of readings that the primary must make, after its first update
-// following the snapshot, before the two positions are compared.
-const readingsUntilCompare = 8
+// pollsUntilCompare is how many times the primary's agent must poll its server before its position
+// is compared with this server's snapshot. The count starts at the primary's first update after the
+// snapshot.
+const pollsUntilCompare = 8
 
 // DivergenceDetector finds errant transactions: those that this server has and the primary lacks.
 //
 // The two positions are never read at the same moment, and a current replica is usually ahead of
 // the primary's last published position. So a snapshot of this server's position is compared with a
-// reading that the primary certainly made later. The primary's fact at the time of the snapshot
-// cannot date that: a newly started agent reads it from the store, where it may be many seconds
-// old. The next update is delayed by at most two leases. Readings are a quarter of a lease apart,
-// so one that is readingsUntilCompare later than that update is also later than the snapshot.
+// position that the primary certainly read later. The primary's published state at the time of the
+// snapshot cannot prove that: a newly started agent reads it from the store, where it may be many
+// seconds old. The next update is delayed by at most two leases. The primary polls its server four
+// times per lease, so a position read pollsUntilCompare polls after that update is also later than
+// the snapshot.
 type DivergenceDetector struct {
-	snapshot    gtid.Set
-	epoch       cluster.Epoch
-	agent       string // the primary's agent when the snapshot was taken
-	reading     uint64 // the primary's ReadCount at the snapshot, or in its first update after that
-	hasSnapshot bool
-	sawUpdate   bool   // an update from the primary has arrived since the snapshot
-	incarnation string // of the local server; after a restart it may have other data
+	snapshot         gtid.Set
+	epoch            cluster.Epoch
+	primaryAgent     string // the primary's agent when the snapshot was taken
+	primaryReadCount uint64 // the primary's ReadCount at the snapshot, or in its first update after that
+	hasSnapshot      bool
+	sawUpdate        bool   // an update from the primary has arrived since the snapshot
+	incarnation      string // identifies the local server process; after a restart it may have other data
 
 	// Errant is the detected set. It persists, also across restarts, until a later comparison
 	// changes it. An election that mistook it for common history could require it of every node.
@@ -36,7 +38,7 @@ type DivergenceDetector struct {
 // Update returns the detector after one more comparison.
 func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 	p, r := in.Peers[in.Record.Primary], in.Record
-	srv := in.Own.Server
+	srv := in.LocalFact.Server
 	if r.Primary == in.Self {
 		return DivergenceDetector{}
 	}
@@ -50,13 +52,13 @@ func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 	}
 
 	switch {
-	case !d.hasSnapshot || d.epoch != r.Epoch || d.agent != p.Agent:
+	case !d.hasSnapshot || d.epoch != r.Epoch || d.primaryAgent != p.Agent:
 		return d.takeSnapshot(in)
 	case !d.sawUpdate:
-		d.sawUpdate = p.Server.ReadCount != d.reading
-		d.reading = p.Server.ReadCount
+		d.sawUpdate = p.Server.ReadCount != d.primaryReadCount
+		d.primaryReadCount = p.Server.ReadCount
 		return d
-	case p.Server.ReadCount < d.reading+readingsUntilCompare:
+	case p.Server.ReadCount < d.primaryReadCount+pollsUntilCompare:
 		return d
 	}
 	d.Errant = d.snapshot.Subtract(p.Server.Executed)
@@ -70,8 +72,8 @@ func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 // takeSnapshot records this server's position for the next comparison.
 func (d DivergenceDetector) takeSnapshot(in Input) DivergenceDetector {
 	p := in.Peers[in.Record.Primary]
-	return DivergenceDetector{incarnation: d.incarnation, snapshot: in.Own.Server.Transactions(), epoch: in.Record.Epoch, agent: p.Agent,
-		reading: p.Server.ReadCount, hasSnapshot: true, Errant: d.Errant}
+	return DivergenceDetector{incarnation: d.incarnation, snapshot: in.LocalFact.Server.Transactions(), epoch: in.Record.Epoch, primaryAgent: p.Agent,
+		primaryReadCount: p.Server.ReadCount, hasSnapshot: true, Errant: d.Errant}
 }
 
 // AfterRewind returns the detector's state after all errant transactions were undone. Earlier

@@ -8,7 +8,7 @@ import (
 
 // A newly started agent reads the primary's fact from the store, where it is rarely rewritten. The
 // agent's own server may be far ahead of that fact.
-func TestDivergence_IgnoresStalePrimaryFact(t *testing.T) {
+func TestDivergence_IgnoresStalePrimaryState(t *testing.T) {
 	in := replicaInput(editServer(func(s *cluster.ServerFact) { s.Executed = mustParseGTID("0-1-150") }))
 	primaryReports := func(reading uint64, at string) {
 		p := in.Peers["db1"]
@@ -24,10 +24,10 @@ func TestDivergence_IgnoresStalePrimaryFact(t *testing.T) {
 		errant  string
 	}{
 		{90, "0-1-149", ""}, // read before the snapshot was taken
-		{90 + readingsUntilCompare - 1, "0-1-149", ""},
-		{90 + readingsUntilCompare, "0-1-149", "0-1-150..150"},
-		{90 + 2*readingsUntilCompare, "0-1-160", "0-1-150..150"}, // the first update after the next snapshot
-		{90 + 3*readingsUntilCompare, "0-1-160", ""},
+		{90 + pollsUntilCompare - 1, "0-1-149", ""},
+		{90 + pollsUntilCompare, "0-1-149", "0-1-150..150"},
+		{90 + 2*pollsUntilCompare, "0-1-160", "0-1-150..150"}, // the first update after the next snapshot
+		{90 + 3*pollsUntilCompare, "0-1-160", ""},
 	} {
 		primaryReports(tt.reading, tt.at)
 		d = d.Update(in)

@@ -9,18 +9,18 @@ import (
 )
 
 // maxDryRunSteps limits a dry run. It exceeds the number of steps that any host takes for one
-// record.
+// version of the cluster record.
 const maxDryRunSteps = 32
 
 // DryRun returns the steps that this host would take, in order, until it is done or must wait for
 // other nodes. It assumes that each step succeeds immediately. The result is only for display.
 // after is the resulting state of the host.
 func DryRun(in Input) (steps []Step, after Input) {
-	in.Host.Done = maps.Clone(in.Host.Done)
-	if in.Host.Done == nil {
-		in.Host.Done = map[StepKind]cluster.Epoch{}
+	in.Host.CompletedSteps = maps.Clone(in.Host.CompletedSteps)
+	if in.Host.CompletedSteps == nil {
+		in.Host.CompletedSteps = map[StepKind]cluster.Epoch{}
 	}
-	in.Own.RecordRev = in.Rev // assume that no step of an earlier record is in flight
+	in.LocalFact.RecordRev = in.Rev // assume that no step for an earlier cluster record is running
 	taken := map[string]bool{}
 	for range maxDryRunSteps {
 		plan := Next(in)
@@ -31,7 +31,7 @@ func DryRun(in Input) (steps []Step, after Input) {
 		}
 		for _, s := range plan.Steps {
 			if taken[s.Key()] {
-				continue // repeating it makes no progress: other nodes must act
+				continue // repeating the step makes no progress: other nodes must act
 			}
 			taken[s.Key()] = true
 			steps, in, moved = append(steps, s), in.afterStep(s), true
@@ -47,7 +47,7 @@ func DryRun(in Input) (steps []Step, after Input) {
 
 // afterStep returns the state of the host after step s has succeeded.
 func (in Input) afterStep(s Step) Input {
-	srv, host := &in.Own.Server, &in.Host
+	srv, host := &in.LocalFact.Server, &in.Host
 	switch s.StepKind {
 	case StepGateClose:
 		host.Gate = GateClosed
@@ -56,24 +56,24 @@ func (in Input) afterStep(s Step) Input {
 	case StepGateLease:
 		host.Gate, host.InheritedGate = GateOpenLeased, false
 	case StepFence:
-		host.Gate, host.BoundCount, host.Muted = GateClosed, 0, false
-		in.Own.FencedEpoch, srv.ReadOnly, in.Lease = max(in.Own.FencedEpoch, s.Epoch), true, in.Lease.Revoke(s.Epoch)
-	case StepCutReplica:
-		host.CutReplicas = append(slices.Clone(host.CutReplicas), s.Nodes...)
-		in.Own.CutReplicas = slices.Clone(host.CutReplicas)
-	case StepUncutReplica:
-		host.CutReplicas = slices.DeleteFunc(slices.Clone(host.CutReplicas),
+		host.Gate, host.BoundCount, host.ARPSilenced = GateClosed, 0, false
+		in.LocalFact.FencedEpoch, srv.ReadOnly, in.Lease = max(in.LocalFact.FencedEpoch, s.Epoch), true, in.Lease.Revoke(s.Epoch)
+	case StepBlockReplication:
+		host.BlockedReplicas = append(slices.Clone(host.BlockedReplicas), s.Nodes...)
+		in.LocalFact.CutReplicas = slices.Clone(host.BlockedReplicas)
+	case StepUnblockReplication:
+		host.BlockedReplicas = slices.DeleteFunc(slices.Clone(host.BlockedReplicas),
 			func(n cluster.NodeName) bool { return slices.Contains(s.Nodes, n) })
 	case StepBindAddresses:
-		host.BoundCount, host.Muted = host.AddressCount, false
-	case StepMuteARP:
-		host.Muted = true
+		host.BoundCount, host.ARPSilenced = host.AddressCount, false
+	case StepSilenceARP:
+		host.ARPSilenced = true
 	case StepReleaseAddresses:
-		host.BoundCount, host.Muted = 0, false
+		host.BoundCount, host.ARPSilenced = 0, false
 	case StepVerifyEndpoints:
-		in.Own.EndpointsEpoch = s.Epoch
-	case StepPromise:
-		in.Own.Promise = &cluster.Promise{Epoch: s.Epoch, Incarnation: srv.Incarnation, Received: srv.Replica.Received,
+		in.LocalFact.EndpointsEpoch = s.Epoch
+	case StepElectionPromise:
+		in.LocalFact.Promise = &cluster.Promise{Epoch: s.Epoch, Incarnation: srv.Incarnation, Received: srv.Replica.Received,
 			Executed: srv.Executed, Marker: srv.Marker}
 		srv.Replica.Started, srv.Replica.Receiver, srv.Replica.Receiving = false, false, false
 	case StepStopReplication:
@@ -96,52 +96,52 @@ func (in Input) afterStep(s Step) Input {
 		srv.Replica.SemiSync = s.On
 	case StepSetWritable, StepSetReadOnly:
 		srv.ReadOnly = s.StepKind == StepSetReadOnly
-	case StepWriteMarker:
-		in.Own.MarkerAckedEpoch = s.Epoch
+	case StepWriteEpochMarker:
+		in.LocalFact.MarkerAckedEpoch = s.Epoch
 	case StepUnblockPaths:
 		host.Blocked = nil
 	}
 
-	host.Done[s.StepKind] = s.Epoch
+	host.CompletedSteps[s.StepKind] = s.Epoch
 	return in
 }
 
 // Description describes the step for an operator who does not know Baton.
 func (s Step) Description() string {
 	descriptions := map[StepKind]string{
-		StepGateClose:        "close the firewall gate: clients are refused",
-		StepGateReadOnly:     "install the firewall gate, open while the server is read-only",
-		StepGateLease:        "install the firewall gate, open while this node holds the lease",
-		StepFence:            "fence: close the gate, reset client connections, set read_only, remove the VIPs",
-		StepCutReplica:       "cut replication to " + joinNames(s.Nodes) + " at the gate",
-		StepUncutReplica:     "let " + joinNames(s.Nodes) + " replicate again",
-		StepProbeAddresses:   "check whether another host has the VIPs",
-		StepBindAddresses:    "bind and announce the VIPs",
-		StepMuteARP:          "stop responding to ARP for the VIPs",
-		StepReleaseAddresses: "reset the remaining client connections and remove the VIPs",
-		StepVerifyEndpoints:  "verify from other nodes that clients are routed here",
-		StepStartServer:      "start the server",
-		StepPromise:          "stop receiving, and report the final position to the other nodes",
-		StepReplicate:        "replicate from " + string(s.Node),
-		StepApply:            "apply everything that was received",
-		StepFetchRelayLog:    "fetch the newest transactions from the relay log of " + string(s.Node),
-		StepBackfill:         "fetch the remaining transactions from the binary log of " + string(s.Node) + "'s failed server",
-		StepPromote:          "stop receiving, and prepare to be the source",
-		StepRotateBinlog:     "rotate the binary log if the current file is large",
-		StepDetach:           "remove the server's replication source",
-		StepSetWritable:      "read_only off",
-		StepSetReadOnly:      "read_only on",
-		StepDrain:            "wait for open transactions, then read_only",
-		StepWriteMarker:      "write a marker row into Baton's own table and see it acknowledged",
-		StepEnableEvents:     "enable the scheduled events that the old primary ran",
-		StepUnblockPaths:     "let this host reach the other servers again",
-		StepStopReplication:  "stop receiving",
-		StepResendAck:        "resend the acknowledgement for the received transactions",
-		StepSetServerID:      "change server_id, because another node has the same one",
-		StepAlignPosition:    "set gtid_slave_pos to the end of the binary log",
-		StepAcceptHistory:    "accept the server's GTID state as correct",
-		StepSemiSyncSource:   "let commits complete without an acknowledgement",
-		StepSemiSyncReplica:  "stop acknowledging (semi-synchronous replica off)",
+		StepGateClose:          "close the firewall gate: clients are refused",
+		StepGateReadOnly:       "install the firewall gate, open while the server is read-only",
+		StepGateLease:          "install the firewall gate, open while this node holds the lease",
+		StepFence:              "fence: close the gate, reset client connections, set read_only, remove the VIPs",
+		StepBlockReplication:   "cut replication to " + joinNames(s.Nodes) + " at the gate",
+		StepUnblockReplication: "let " + joinNames(s.Nodes) + " replicate again",
+		StepProbeAddresses:     "check whether another host has the VIPs",
+		StepBindAddresses:      "bind and announce the VIPs",
+		StepSilenceARP:         "stop responding to ARP for the VIPs",
+		StepReleaseAddresses:   "reset the remaining client connections and remove the VIPs",
+		StepVerifyEndpoints:    "verify from other nodes that clients are routed here",
+		StepStartServer:        "start the server",
+		StepElectionPromise:    "stop receiving, and report the final position to the other nodes",
+		StepReplicate:          "replicate from " + string(s.Node),
+		StepApply:              "apply everything that was received",
+		StepFetchRelayLog:      "fetch the newest transactions from the relay log of " + string(s.Node),
+		StepBackfill:           "fetch the remaining transactions from the binary log of " + string(s.Node) + "'s failed server",
+		StepPromote:            "stop receiving, and prepare to be the source",
+		StepRotateBinlog:       "rotate the binary log if the current file is large",
+		StepDetach:             "remove the server's replication source",
+		StepSetWritable:        "read_only off",
+		StepSetReadOnly:        "read_only on",
+		StepDrain:              "wait for open transactions, then read_only",
+		StepWriteEpochMarker:   "write a marker row into Baton's own table and see it acknowledged",
+		StepEnableEvents:       "enable the scheduled events that the old primary ran",
+		StepUnblockPaths:       "let this host reach the other servers again",
+		StepStopReplication:    "stop receiving",
+		StepResendAck:          "resend the acknowledgement for the received transactions",
+		StepSetServerID:        "change server_id, because another node has the same one",
+		StepAlignPosition:      "set gtid_slave_pos to the end of the binary log",
+		StepAcceptHistory:      "accept the server's GTID state as correct",
+		StepSemiSyncSource:     "let commits complete without an acknowledgement",
+		StepSemiSyncReplica:    "stop acknowledging (semi-synchronous replica off)",
 	}
 
 	switch {

@@ -9,12 +9,12 @@ import (
 )
 
 // The test checks the full sequence of steps for each described state of a host.
-func TestDryRun(t *testing.T) {
+func TestDryRun_ListsStepsInOrder(t *testing.T) {
 	unmanaged := func(in *Input) {
-		in.Lease, in.Host.Gate, in.Host.BoundCount, in.Host.Done = lease.Lease{}, GateMissing, 0, nil
+		in.Lease, in.Host.Gate, in.Host.BoundCount, in.Host.CompletedSteps = lease.Lease{}, GateMissing, 0, nil
 		in.Record.Epoch, in.Record.Phase = 1, cluster.PhasePromoting
 		in.Record.Quorums = []cluster.AckQuorum{{Epoch: 1, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}
-		in.Own.Epoch, in.Own.MarkerAckedEpoch, in.Own.EndpointsEpoch, in.Own.Server.SemiSyncSource, in.Own.Server.Replica.SemiSync = 1, 0,
+		in.LocalFact.Epoch, in.LocalFact.MarkerAckedEpoch, in.LocalFact.EndpointsEpoch, in.LocalFact.Server.SemiSyncSource, in.LocalFact.Server.Replica.SemiSync = 1, 0,
 			0, cluster.SemiSyncFact{}, false
 		in.Peers = map[cluster.NodeName]cluster.Fact{}
 		for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
@@ -30,7 +30,7 @@ func TestDryRun(t *testing.T) {
 		electing(in)
 		in.Record.Phase, in.Record.Primary, in.Record.Required = cluster.PhasePromoting, "db2", mustParseGTID("0-1-105")
 		in.Record.Quorums = []cluster.AckQuorum{{Epoch: 6, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1}}
-		in.Own.Server.Replica.Received = mustParseGTID("0-1-105")
+		in.LocalFact.Server.Replica.Received = mustParseGTID("0-1-105")
 		in.Peers["db3"] = cluster.Fact{Node: "db3", Epoch: 6, Server: cluster.ServerFact{State: cluster.ServerUp}}
 	}
 
@@ -54,7 +54,7 @@ func TestDryRun(t *testing.T) {
 			primaryInput(editServer(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped })), "fence"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			before := len(tt.in.Host.Done)
+			before := len(tt.in.Host.CompletedSteps)
 			steps, after := DryRun(tt.in)
 			var texts []string
 			for _, s := range steps {
@@ -70,7 +70,7 @@ func TestDryRun(t *testing.T) {
 			if again, _ := DryRun(after); len(again) != 0 && tt.in.Record.Phase != cluster.PhaseElecting {
 				t.Errorf("steps remain after the dry run: %v", again)
 			}
-			if len(tt.in.Host.Done) != before {
+			if len(tt.in.Host.CompletedSteps) != before {
 				t.Error("the dry run modified its input")
 			}
 		})

@@ -55,7 +55,7 @@ func FuzzNext_CorruptRecordOrFact(f *testing.F) {
 			plan := Next(in)
 			for _, s := range plan.Steps {
 				switch s.StepKind {
-				case StepGateLease, StepSetWritable, StepBindAddresses, StepWriteMarker:
+				case StepGateLease, StepSetWritable, StepBindAddresses, StepWriteEpochMarker:
 					t.Fatalf("%s\nopened %s without the lease: %s", b, in.Self, s.Key())
 				}
 			}

@@ -12,12 +12,13 @@ import (
 // much as possible is done while it accepts writes. Clients are blocked only from the moment when
 // it becomes read-only.
 
-// planPrimaryHandoff plans the old primary's steps. Once the candidate has caught up and the other
-// replicas replicate from the candidate, it drains, stops all writes and publishes the final
-// position. Clients are then blocked at the gate, and the VIPs stay, until the candidate serves.
+// planPrimaryHandoff plans the old primary's steps in a switchover. Once the candidate has caught
+// up and the other replicas replicate from the candidate, the old primary drains, stops all writes
+// and publishes its final position. Clients are then blocked at the firewall gate, and the VIPs
+// stay, until the candidate serves.
 func planPrimaryHandoff(in Input, plan *Plan) {
 	r := in.Record
-	if d := in.Own.FinalPosition; d != nil && d.Epoch == r.Epoch {
+	if d := in.LocalFact.FinalPosition; d != nil && d.Epoch == r.Epoch {
 		plan.WaitReason = fmt.Sprintf("%s has to apply %s", r.Candidate, d.At)
 		return
 	}
@@ -25,15 +26,15 @@ func planPrimaryHandoff(in Input, plan *Plan) {
 	// A lock, a long statement or an error may stop the candidate's applier. Clients must not be
 	// blocked in that case.
 	if left := in.HandoffPosition.Subtract(in.factOf(r.Candidate).Server.Executed); in.HandoffPositionPending || !left.IsZero() {
-		if !in.Own.Server.ReadOnly {
+		if !in.LocalFact.Server.ReadOnly {
 			plan.WaitReason = fmt.Sprintf("%s has to apply %s first", r.Candidate, left)
-			return // the next reading or fact wakes this node
+			return // the next status query or update from the candidate wakes this node
 		}
 	}
 
 	// Wait only briefly for the replicas. Any that has not been repointed by then is repointed once
 	// the candidate serves. A drain that has started continues.
-	if until := in.PhaseStartedAt.Add(min(in.Settings.GracePeriod(), in.Settings.HandoffTimeout/4)); in.Now < until && !in.Own.Server.ReadOnly {
+	if until := in.PhaseStartedAt.Add(min(in.Settings.GracePeriod(), in.Settings.HandoffTimeout/4)); in.Now < until && !in.LocalFact.Server.ReadOnly {
 		if names := replicasNotRepointed(in); len(names) > 0 {
 			plan.WaitReason = fmt.Sprintf("waiting for %s to replicate from %s", strings.Join(names, ", "), r.Candidate)
 			plan.wakeBy(until)
@@ -41,7 +42,7 @@ func planPrimaryHandoff(in Input, plan *Plan) {
 		}
 	}
 
-	plan.add(LaneServer, drainStep(in))
+	plan.addStep(LaneServer, drainStep(in))
 }
 
 // replicasNotRepointed returns the replicas that should replicate from the candidate before it
@@ -50,7 +51,7 @@ func replicasNotRepointed(in Input) []string {
 	var names []string
 	for _, n := range in.Settings.DataNodes() {
 		f, known := in.Peers[n]
-		if n == in.Self || !known || !repointsEarly(in, n, f) {
+		if n == in.Self || !known || !shouldRepointEarly(in, n, f) {
 			continue
 		}
 		if rep := f.Server.Replica; rep.Source != in.Record.Candidate || !rep.Receiver {
@@ -60,21 +61,22 @@ func replicasNotRepointed(in Input) []string {
 	return names
 }
 
-// repointsEarly reports whether node n, with fact f, should replicate from the candidate during the
-// handoff. The candidate's binary log has the old primary's transactions that n still lacks, and n
-// can then acknowledge the new primary's first commit.
+// shouldRepointEarly reports whether node n, with published state f, should replicate from the
+// candidate before a switchover completes. The candidate's binary log has the old primary's
+// transactions that n still lacks, and n can then acknowledge the new primary's first commit.
 //
-// Repointing must not remove an acknowledgement that commits wait for now. With k = 1, one replica
-// is enough (see remainingAcker), provided that it acknowledges. An election in this epoch needs
-// the same promises as before, so it still finds every acknowledged write.
-func repointsEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
+// Repointing must not remove an acknowledgement that commits wait for now. If a commit needs one
+// acknowledgement, one replica is enough (see remainingAckReplica), provided that it acknowledges.
+// An election in this epoch needs the same votes as before, so it still finds every acknowledged
+// write.
+func shouldRepointEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
 	r := in.Record
 	q := r.CurrentAckQuorum()
 	if n == r.Candidate || r.Candidate == "" || f.Server.State != cluster.ServerUp || f.HoldReason != "" ||
 		f.Mode == cluster.ModeObserve || f.Server.Replica.Delay > 0 {
 		return false
 	}
-	acker := remainingAcker(in)
+	acker := remainingAckReplica(in)
 	if s := in.factOf(acker).Server.Replica; q.K > 1 || in.factOf(r.Primary).Server.SemiSyncSource.WaitCount > 1 ||
 		slices.Contains(q.Members, n) && !(acker != "" && acker != n && s.SemiSync && s.Receiver) {
 		return false
@@ -87,11 +89,11 @@ func repointsEarly(in Input, n cluster.NodeName, f cluster.Fact) bool {
 	return f.Server.Replica.Source == r.Primary || f.Server.Replica.Source == r.Candidate
 }
 
-// remainingAcker returns the replica that keeps acknowledging the old primary's commits while the
-// others are repointed. That is the candidate if it is in the ack set. If commits need another site
-// and the candidate is at the primary's site, it is the first member at another site. The result
-// depends only on the record, so that two replicas never rely on each other.
-func remainingAcker(in Input) cluster.NodeName {
+// remainingAckReplica returns the replica that keeps acknowledging the old primary's commits while
+// the others are repointed. That is the candidate if it is in the ack set. If commits need another
+// site and the candidate is at the primary's site, it is the first member at another site. The
+// result depends only on the cluster record, so that two replicas never rely on each other.
+func remainingAckReplica(in Input) cluster.NodeName {
 	r := in.Record
 	members := r.CurrentAckQuorum().Members
 	remote := slices.IndexFunc(members, func(m cluster.NodeName) bool { return !in.Settings.IsAtPrimarySite(r.Primary, m) })
@@ -119,7 +121,7 @@ func acksAfterSwitchover(in Input) bool {
 	return slices.Contains(in.Settings.SelectAckSet(in.Record.Candidate, able), in.Self)
 }
 
-// planReplicaHandoff plans the steps of the other nodes during a handoff. The candidate applies the
+// planReplicaHandoff plans the steps of the replicas during a switchover. The candidate applies the
 // old primary's final position, and the other replicas are repointed to the candidate.
 func planReplicaHandoff(in Input, plan *Plan) {
 	r := in.Record
@@ -127,17 +129,17 @@ func planReplicaHandoff(in Input, plan *Plan) {
 		planEarlyRepoint(in, plan)
 		return
 	}
-	planEarlyProbe(in, plan)
-	if in.Host.Done[StepRotateBinlog] != r.Epoch {
-		plan.add(LaneServer, Step{StepKind: StepRotateBinlog, Epoch: r.Epoch})
+	planEarlyVIPProbe(in, plan)
+	if in.Host.CompletedSteps[StepRotateBinlog] != r.Epoch {
+		plan.addStep(LaneServer, Step{StepKind: StepRotateBinlog, Epoch: r.Epoch})
 	}
-	p, srv := in.Peers[r.Primary], in.Own.Server
+	p, srv := in.Peers[r.Primary], in.LocalFact.Server
 	if p.FinalPosition == nil || p.FinalPosition.Epoch != r.Epoch {
 		planAckResend(in, plan) // waiting commits prevent the old primary from becoming read-only
 		return
 	}
 	if !srv.Executed.Contains(p.FinalPosition.At) {
-		plan.add(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: p.FinalPosition.At})
+		plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: p.FinalPosition.At})
 		return
 	}
 }
@@ -146,21 +148,21 @@ func planReplicaHandoff(in Input, plan *Plan) {
 // applies its relay log, which a change of source would discard. It then waits until the candidate
 // has the same transactions, because a source refuses a replica that is ahead of it.
 func planEarlyRepoint(in Input, plan *Plan) {
-	r, srv := in.Record, in.Own.Server
-	if !repointsEarly(in, in.Self, in.Own) || len(in.Host.Blocked) > 0 {
+	r, srv := in.Record, in.LocalFact.Server
+	if !shouldRepointEarly(in, in.Self, in.LocalFact) || len(in.Host.Blocked) > 0 {
 		return
 	}
 	rep := srv.Replica
 	switch {
 	case rep.Source == r.Candidate && rep.Started:
 	case rep.Started:
-		plan.add(LaneServer, Step{StepKind: StepStopReplication})
+		plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 	case !srv.Executed.Contains(rep.Received):
-		plan.add(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: rep.Received})
+		plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: rep.Received})
 	case !in.Peers[r.Candidate].Server.Executed.Contains(srv.Executed):
 		plan.WaitReason = fmt.Sprintf("%s has not applied %s yet", r.Candidate,
 			srv.Executed.Subtract(in.Peers[r.Candidate].Server.Executed))
 	default:
-		plan.add(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Candidate, On: acksAfterSwitchover(in)})
+		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Candidate, On: acksAfterSwitchover(in)})
 	}
 }

@@ -15,7 +15,7 @@ import (
 func duringHandoff(in Input, changes ...inputOption) Input {
 	inPhase(cluster.PhaseHandoff, 6, "db1", "")(&in)
 	in.Settings.HandoffTimeout = 10 * time.Second
-	in.Record.Candidate, in.Host.Done[StepRotateBinlog] = "db2", 6
+	in.Record.Candidate, in.Host.CompletedSteps[StepRotateBinlog] = "db2", 6
 	in.Record.Quorums = []cluster.AckQuorum{{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}
 	in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 6, ServingEpoch: 6,
 		Server: cluster.ServerFact{State: cluster.ServerUp, Executed: mustParseGTID("0-1-100")}}
@@ -40,7 +40,7 @@ func replicatingFrom(n cluster.NodeName) cluster.ReplicaFact {
 func lostOwnTransactions(n cluster.NodeName) inputOption {
 	return func(in *Input) {
 		if in.Self == "db1" {
-			in.Own.Server.Executed = mustParseGTID("0-1-100,0-3-90")
+			in.LocalFact.Server.Executed = mustParseGTID("0-1-100,0-3-90")
 		}
 		for _, name := range []cluster.NodeName{"db1", n} {
 			f, known := in.Peers[name]
@@ -77,10 +77,10 @@ func editPeer(n cluster.NodeName, edit func(*cluster.Fact)) inputOption {
 }
 
 // The test checks the steps of each node in a switchover before the primary role moves.
-func TestHandoff_StepsOfEachNode(t *testing.T) {
+func TestSwitchover_PlansStepsOfEachNode(t *testing.T) {
 	third := func(changes ...inputOption) Input {
 		in := replicaInput()
-		in.Self, in.Own.Node = "db3", "db3"
+		in.Self, in.LocalFact.Node = "db3", "db3"
 		return duringHandoff(in, changes...)
 	}
 
@@ -145,11 +145,11 @@ func TestHandoff_StepsOfEachNode(t *testing.T) {
 
 		"the replica stays while it recovers its own transactions": {third(func(in *Input) {
 			lostOwnTransactions("db3")(in)
-			in.Own.Server.ID = 3
+			in.LocalFact.Server.ID = 3
 		}), "", ""},
 		"the replica is repointed once it has its own transactions": {third(func(in *Input) {
 			lostOwnTransactions("db3")(in)
-			in.Own.Server.ID, in.Own.Server.Executed = 3, mustParseGTID("0-1-100,0-3-90")
+			in.LocalFact.Server.ID, in.LocalFact.Server.Executed = 3, mustParseGTID("0-1-100,0-3-90")
 		}), "stop-replication", ""},
 
 		// Commits need an acknowledgement from another site.
@@ -163,7 +163,7 @@ func TestHandoff_StepsOfEachNode(t *testing.T) {
 
 		// The candidate.
 		"the candidate rotates its binary log early": {
-			duringHandoff(replicaInput(), editHost(func(h *Host) { h.Done[StepRotateBinlog] = 5 })), "probe-addresses begin-log", ""},
+			duringHandoff(replicaInput(), editHost(func(h *Host) { h.CompletedSteps[StepRotateBinlog] = 5 })), "probe-addresses begin-log", ""},
 		"the candidate keeps replicating until the position is final": {duringHandoff(replicaInput()), "probe-addresses", ""},
 		"the candidate resends a lost acknowledgement": {
 			duringHandoff(replicaInput(), editPeer("db1", func(f *cluster.Fact) {
@@ -216,7 +216,7 @@ func TestPromote_SwitchoverTakesLeaseEarly(t *testing.T) {
 	promoting := func(planned bool, changes ...inputOption) Input {
 		return replicaInput(append([]inputOption{inPhase(cluster.PhasePromoting, 7, "db2", "db1"), func(in *Input) {
 			in.Record.Planned, in.Record.Required = planned, mustParseGTID("0-1-100")
-			in.Host.Done[StepProbeAddresses] = 7
+			in.Host.CompletedSteps[StepProbeAddresses] = 7
 			withCutReplicas("db1", "db3")(in)
 		}}, changes...)...)
 	}
@@ -234,7 +234,7 @@ func TestPromote_ContinuesAfterBlockingSource(t *testing.T) {
 	promoting := func(changes ...inputOption) Step {
 		plan := Next(replicaInput(append([]inputOption{inPhase(cluster.PhasePromoting, 7, "db2", "db1"), func(in *Input) {
 			in.Record.Required = mustParseGTID("0-1-100")
-			in.Host.Done[StepProbeAddresses] = 7
+			in.Host.CompletedSteps[StepProbeAddresses] = 7
 		}}, changes...)...))
 		i := slices.IndexFunc(plan.Steps, func(s Step) bool { return s.StepKind == StepPromote })
 		if i < 0 {

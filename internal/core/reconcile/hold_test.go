@@ -12,7 +12,7 @@ import (
 // gate admitted it.
 func TestSwitchover_BlocksClientsUntilNewPrimaryServes(t *testing.T) {
 	serves := editPeer("db1", func(f *cluster.Fact) { f.ServingEpoch, f.Addresses = 7, []string{"a", "b"} })
-	bound := editHost(func(h *Host) { h.BoundCount, h.Muted = 2, true })
+	bound := editHost(func(h *Host) { h.BoundCount, h.ARPSilenced = 2, true })
 	late := func(in *Input) { in.PhaseStartedAt = in.Now.Add(-in.Settings.Lease) }
 	for name, tt := range map[string]struct {
 		changes []inputOption
@@ -31,8 +31,8 @@ func TestSwitchover_BlocksClientsUntilNewPrimaryServes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := replicaInput(inPhase(cluster.PhasePromoting, 7, "db1", "db2"),
-				editHost(func(h *Host) { h.Gate = GateHeld }), func(in *Input) {
-					in.Record.Planned, in.Own.RecordRev, in.PhaseStartedAt = true, in.Rev, in.Now
+				editHost(func(h *Host) { h.Gate = GateClientsPaused }), func(in *Input) {
+					in.Record.Planned, in.LocalFact.RecordRev, in.PhaseStartedAt = true, in.Rev, in.Now
 				})
 			var steps []string
 			plan := Next(applyOptions(in, tt.changes))
@@ -53,9 +53,9 @@ func TestSwitchover_BlocksClientsUntilNewPrimaryServes(t *testing.T) {
 }
 
 // As always, the gate opens before the server becomes writable.
-func TestSwitchover_RollbackReopensGate(t *testing.T) {
-	in := primaryInput(editHost(func(h *Host) { h.Gate = GateHeld }), editServer(func(s *cluster.ServerFact) { s.ReadOnly = true }))
-	if plan := Next(in); !plan.Has(StepGateLease) || plan.Has(StepSetWritable) {
+func TestSwitchover_RollbackReopensFirewallGate(t *testing.T) {
+	in := primaryInput(editHost(func(h *Host) { h.Gate = GateClientsPaused }), editServer(func(s *cluster.ServerFact) { s.ReadOnly = true }))
+	if plan := Next(in); !plan.HasStep(StepGateLease) || plan.HasStep(StepSetWritable) {
 		t.Errorf("steps %v, want the gate to open, and nothing else yet", plan.Steps)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // A replica skips events with its own server_id, and a source disconnects a replica when another
 // one has the same ID.
 func mustChangeServerID(in Input) bool {
-	r, srv := in.Record, in.Own.Server
+	r, srv := in.Record, in.LocalFact.Server
 	if r.Phase == cluster.PhaseHandoff || r.MaintenanceOf(in.Self) != nil || !srv.ReadOnly ||
 		srv.ID == 0 || srv.ID == in.Settings.SpareServerID(in.Self) {
 		return false
@@ -21,10 +21,10 @@ func mustChangeServerID(in Input) bool {
 	})
 }
 
-// mustAlignPosition reports whether the primary must drop the replica position that it kept from
-// before a reset. That applies once the operator has started the repair, because no repaired
-// replica could reach that position.
+// mustAlignPosition reports whether the primary must drop the gtid_slave_pos that it kept from
+// before a reset of its GTID history. That applies once the operator has started the repair,
+// because no repaired replica could reach that position.
 func mustAlignPosition(in Input) bool {
 	r := in.Record
-	return r.Reset != nil && r.Rejoin != nil && r.Rejoin.By != "" && !in.Own.Server.StrayPosition.IsZero()
+	return r.Reset != nil && r.Rejoin != nil && r.Rejoin.By != "" && !in.LocalFact.Server.StrayPosition.IsZero()
 }

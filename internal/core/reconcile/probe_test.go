@@ -18,8 +18,8 @@ func TestProbeAddresses_RunsOnlyOnce(t *testing.T) {
 				in.Lease = lease.Lease{Epoch: 6, ExpiresAt: testNow.Add(time.Second)}
 				in.Record.Quorums = append(in.Record.Quorums,
 					cluster.AckQuorum{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1})
-				in.Own.MarkerAckedEpoch = 6
-				in.Host.Done = map[StepKind]cluster.Epoch{StepProbeAddresses: asked, StepEnableEvents: 6}
+				in.LocalFact.MarkerAckedEpoch = 6
+				in.Host.CompletedSteps = map[StepKind]cluster.Epoch{StepProbeAddresses: asked, StepEnableEvents: 6}
 			},
 			editHost(func(h *Host) { h.BoundCount = 0 })}, more...)...)
 	}
@@ -28,7 +28,7 @@ func TestProbeAddresses_RunsOnlyOnce(t *testing.T) {
 	// left is the remaining time of this replica's lease grant to the primary.
 	granted := func(left time.Duration, asked cluster.Epoch) Input {
 		return replicaInput(func(in *Input) { in.VoteGrantedUntil = testNow.Add(left) }, editHost(func(h *Host) {
-			h.BoundCount, h.Done = 0, map[StepKind]cluster.Epoch{StepProbeAddresses: asked}
+			h.BoundCount, h.CompletedSteps = 0, map[StepKind]cluster.Epoch{StepProbeAddresses: asked}
 		}))
 	}
 	for name, tt := range map[string]struct {

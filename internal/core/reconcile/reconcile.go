@@ -16,7 +16,7 @@ func Next(in Input) Plan {
 	case in.Rev == 0:
 		planWithoutRecord(in, &plan)
 	case in.Record.SchemaVersion > cluster.MaxSchemaVersion:
-		plan.WaitReason = "the record was written by a newer version: this host keeps its current state"
+		plan.WaitReason = "the cluster record was written by a newer version: this host keeps its current state"
 	case in.Record.Primary == in.Self:
 		planPrimary(in, &plan)
 	default:
@@ -25,46 +25,47 @@ func Next(in Input) Plan {
 	return plan
 }
 
-// planWithoutRecord plans for a cluster that has no record yet. An existing gate stays closed for a
-// server that is not read-only. Without a gate, an unmanaged server is left unchanged until it is
-// adopted.
+// planWithoutRecord plans for a cluster that has no cluster record yet. An existing firewall gate
+// stays closed for a server that is not read-only. Without a gate, an unmanaged server is left
+// unchanged until it is adopted.
 func planWithoutRecord(in Input, plan *Plan) {
-	plan.WaitReason = "there is no record yet"
+	plan.WaitReason = "there is no cluster record yet"
 	switch in.Host.Gate {
 	case "", GateMissing:
 		return
-	case GateOpenLeased, GateHeld:
-		// This is the remainder of the previous agent's lease. The kernel ends it, unless a record
-		// lets this agent renew it first.
+	case GateOpenLeased, GateClientsPaused:
+		// The firewall gate is open for the remainder of the previous agent's lease. The kernel
+		// closes it, unless a cluster record lets this agent renew the lease first.
 		return
 	}
 	planReplicaGate(in, plan)
 }
 
-// planReplicaGate opens or closes the gate of a server that must not accept writes.
+// planReplicaGate opens or closes the firewall gate of a server that must not accept writes.
 func planReplicaGate(in Input, plan *Plan) {
-	srv := in.Own.Server
-	// While the VIPs are bound here, even if muted, writing clients may still arrive, and read_only
-	// does not apply to all accounts.
-	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.Own.HoldReason == "" && in.Host.BoundCount == 0
+	srv := in.LocalFact.Server
+	// While the VIPs are bound here, even without ARP responses, writing clients may still arrive,
+	// and read_only does not apply to all accounts.
+	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.LocalFact.HoldReason == "" && in.Host.BoundCount == 0
 
-	// A step of an earlier record may still make the server writable, or may have done so since the
-	// last reading. For example, a paused agent resumes with an expired lease and a stale reading.
-	// The kernel has closed the gate, and it stays closed until no such step is in flight.
-	settled := in.Own.RecordRev == in.Rev
+	// A step for an earlier cluster record may still make the server writable, or may have done so
+	// since the last status query. For example, a paused agent resumes with an expired lease and a
+	// stale server status. The kernel has closed the firewall gate, and it stays closed until no
+	// such step is running.
+	settled := in.LocalFact.RecordRev == in.Rev
 	switch {
 	case readable && !settled:
-		plan.WaitReason = "waiting for the steps of an earlier record to finish"
+		plan.WaitReason = "waiting for the steps of an earlier cluster record to finish"
 	case readable && in.Host.Gate != GateOpenRead:
-		plan.add(LaneGate, Step{StepKind: StepGateReadOnly})
+		plan.addStep(LaneGate, Step{StepKind: StepGateReadOnly})
 	case !readable && in.Host.Gate != GateClosed:
-		plan.add(LaneGate, Step{StepKind: StepGateClose})
+		plan.addStep(LaneGate, Step{StepKind: StepGateClose})
 	}
 }
 
 // ServingEpoch returns the epoch in which this host serves clients, or 0 if it does not serve.
 func ServingEpoch(in Input) cluster.Epoch {
-	r, srv := in.Record, in.Own.Server
+	r, srv := in.Record, in.LocalFact.Server
 	if r.Primary != in.Self || !in.Lease.IsValid(r.Epoch, in.Now) || in.Host.Gate != GateOpenLeased {
 		return 0
 	}
@@ -81,11 +82,11 @@ func hasSource(s cluster.ServerFact) bool { return s.Replica.Source != "" || s.R
 // its receiver has stopped or the path is blocked, it may accept writes although it is still
 // configured as a replica.
 func canStillReceive(in Input) bool {
-	rep := in.Own.Server.Replica
+	rep := in.LocalFact.Server.Replica
 	return rep.Foreign != "" || rep.Source != "" && rep.Started && !slices.Contains(in.Host.Blocked, rep.Source)
 }
 
-// CommitsNeedAck reports whether commits on the record's primary must wait for an acknowledgement.
+// CommitsNeedAck reports whether commits on the primary must wait for an acknowledgement.
 func CommitsNeedAck(r cluster.Record, s cluster.Settings) bool {
 	if s.Durability != cluster.Lossless {
 		return false
@@ -93,10 +94,10 @@ func CommitsNeedAck(r cluster.Record, s cluster.Settings) bool {
 	return len(r.CurrentAckQuorum().Members) > 0 || r.Joining != "" || s.OnEmptyAckSet == cluster.EmptyAckSetWait
 }
 
-// factOf returns the fact of node n, which may be this node.
+// factOf returns the published state of node n, which may be this node.
 func (in Input) factOf(n cluster.NodeName) cluster.Fact {
 	if n == in.Self {
-		return in.Own
+		return in.LocalFact
 	}
 	return in.Peers[n]
 }

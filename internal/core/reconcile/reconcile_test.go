@@ -28,13 +28,13 @@ func baseInput(self cluster.NodeName) Input {
 		Record: cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 			Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}},
 		Rev: 50, PhaseStartedAt: testNow.Add(-time.Hour), Now: testNow,
-		Host: Host{AddressCount: 2, Done: map[StepKind]cluster.Epoch{}},
+		Host: Host{AddressCount: 2, CompletedSteps: map[StepKind]cluster.Epoch{}},
 		Peers: map[cluster.NodeName]cluster.Fact{"db1": {Node: "db1", Epoch: 5, ServingEpoch: 5, Addresses: []string{"a", "b"},
 			Server: cluster.ServerFact{Executed: mustParseGTID("0-1-100")}}},
-		PublishedCuts: []cluster.NodeName{"db1", "db2", "db3"},
+		PublishedBlocks: []cluster.NodeName{"db1", "db2", "db3"},
 	}
 
-	in.Own = cluster.Fact{Node: self, RecordRev: 50,
+	in.LocalFact = cluster.Fact{Node: self, RecordRev: 50,
 		Server: cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s1", ReadOnly: true, Executed: mustParseGTID("0-1-100")}}
 	return in
 }
@@ -43,27 +43,27 @@ func primaryInput(changes ...inputOption) Input {
 	in := baseInput("db1")
 	in.Lease = lease.Lease{Epoch: 5, ExpiresAt: testNow.Add(500 * time.Millisecond)}
 	in.Host.Gate, in.Host.BoundCount = GateOpenLeased, 2
-	in.Host.Done[StepEnableEvents] = 5
-	in.Own.Server.ReadOnly = false
-	in.Own.Server.SemiSyncSource.Enabled = true
-	in.Own.MarkerAckedEpoch, in.Own.EndpointsEpoch = 5, 5
+	in.Host.CompletedSteps[StepEnableEvents] = 5
+	in.LocalFact.Server.ReadOnly = false
+	in.LocalFact.Server.SemiSyncSource.Enabled = true
+	in.LocalFact.MarkerAckedEpoch, in.LocalFact.EndpointsEpoch = 5, 5
 	return applyOptions(in, changes)
 }
 
 func replicaInput(changes ...inputOption) Input {
 	in := baseInput("db2")
 	in.Host.Gate = GateOpenRead
-	in.Own.Server.Replica = cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, Applier: true,
+	in.LocalFact.Server.Replica = cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, Applier: true,
 		SemiSync: true, Received: mustParseGTID("0-1-100")}
 	return applyOptions(in, changes)
 }
 
 // receiverStopped stops the replica's receiver.
 func receiverStopped(in *Input) {
-	in.Own.Server.Replica.Started, in.Own.Server.Replica.Receiver = false, false
+	in.LocalFact.Server.Replica.Started, in.LocalFact.Server.Replica.Receiver = false, false
 }
 
-func withRunningStep(s Step) inputOption { return func(in *Input) { in.Running = []Step{s} } }
+func withRunningStep(s Step) inputOption { return func(in *Input) { in.RunningSteps = []Step{s} } }
 
 func applyOptions(in Input, changes []inputOption) Input {
 	for _, c := range changes {
@@ -88,29 +88,31 @@ func inPhase(p cluster.Phase, epoch cluster.Epoch, primary, previous cluster.Nod
 }
 
 func editServer(edit func(*cluster.ServerFact)) inputOption {
-	return func(in *Input) { edit(&in.Own.Server) }
+	return func(in *Input) { edit(&in.LocalFact.Server) }
 }
-func editHost(edit func(*Host)) inputOption            { return func(in *Input) { edit(&in.Host) } }
-func editOwnFact(edit func(*cluster.Fact)) inputOption { return func(in *Input) { edit(&in.Own) } }
+func editHost(edit func(*Host)) inputOption { return func(in *Input) { edit(&in.Host) } }
+func editOwnFact(edit func(*cluster.Fact)) inputOption {
+	return func(in *Input) { edit(&in.LocalFact) }
+}
 
 // withCutReplicas makes this agent cut off the given nodes.
 func withCutReplicas(names ...cluster.NodeName) inputOption {
 	return func(in *Input) {
-		in.Host.CutReplicas, in.Own.CutReplicas, in.Own.CutPosition = names, names, mustParseGTID("0-1-100")
+		in.Host.BlockedReplicas, in.LocalFact.CutReplicas, in.LocalFact.CutPosition = names, names, mustParseGTID("0-1-100")
 	}
 }
 
-func withoutSource(in *Input) { in.Own.Server.Replica = cluster.ReplicaFact{} }
+func withoutSource(in *Input) { in.LocalFact.Server.Replica = cluster.ReplicaFact{} }
 
 // afterPromoteStep makes the node a candidate whose path to its source is blocked, but which is not
 // detached yet.
 func afterPromoteStep(in *Input) {
-	in.Own.Server.SemiSyncSource.Enabled = true
-	in.Host.Blocked, in.Host.Done[StepPromote] = []cluster.NodeName{"db1"}, in.Record.Epoch
+	in.LocalFact.Server.SemiSyncSource.Enabled = true
+	in.Host.Blocked, in.Host.CompletedSteps[StepPromote] = []cluster.NodeName{"db1"}, in.Record.Epoch
 }
 
 // acceptingWrites makes the server writable and opens the gate.
-func acceptingWrites(in *Input) { in.Own.Server.ReadOnly, in.Host.Gate = false, GateOpenLeased }
+func acceptingWrites(in *Input) { in.LocalFact.Server.ReadOnly, in.Host.Gate = false, GateOpenLeased }
 
 // inMaintenance puts db2 in maintenance.
 func inMaintenance(in *Input) {
@@ -119,7 +121,7 @@ func inMaintenance(in *Input) {
 
 // missingOwnTransactions makes the node a former primary that lost the end of its binary log.
 func missingOwnTransactions(in *Input) {
-	in.Own.Server.ID, in.Own.Server.Executed = 7, mustParseGTID("0-1-50,0-7-90")
+	in.LocalFact.Server.ID, in.LocalFact.Server.Executed = 7, mustParseGTID("0-1-50,0-7-90")
 	p := in.Peers["db1"]
 	p.Server.Executed = mustParseGTID("0-1-100,0-7-95")
 	in.Peers["db1"] = p
@@ -127,10 +129,10 @@ func missingOwnTransactions(in *Input) {
 
 // afterFence puts the host in its state after a fence: the gate is closed and the lease is revoked.
 func afterFence(in *Input) {
-	in.Host.Gate, in.Host.Muted = GateClosed, true
-	in.Own.Server.ReadOnly, in.Own.Server.SemiSyncSource.Enabled = true, false
+	in.Host.Gate, in.Host.ARPSilenced = GateClosed, true
+	in.LocalFact.Server.ReadOnly, in.LocalFact.Server.SemiSyncSource.Enabled = true, false
 	in.Lease = in.Lease.Revoke(5)
-	in.Own.FencedEpoch = 5
+	in.LocalFact.FencedEpoch = 5
 }
 
 // The test checks the planned steps for each described state of a host.
@@ -150,7 +152,7 @@ func TestNext_PlansSteps(t *testing.T) {
 			in.Record.Required = mustParseGTID("0-1-100")
 			in.Record.Quorums = append(in.Record.Quorums,
 				cluster.AckQuorum{Epoch: 6, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1})
-			in.Host.Done[StepProbeAddresses] = 6
+			in.Host.CompletedSteps[StepProbeAddresses] = 6
 			withCutReplicas("db1")(in) // db1 has not reported in this epoch
 		}}, changes...)...)
 	}
@@ -166,7 +168,7 @@ func TestNext_PlansSteps(t *testing.T) {
 		"without a record an unmanaged server is left unchanged": {
 			applyOptions(baseInput("db1"), []inputOption{func(in *Input) { in.Rev = 0 }, editHost(func(h *Host) { h.Gate = GateMissing })}), "", 0},
 		"without a record a closed gate opens for reading only": {
-			applyOptions(baseInput("db1"), []inputOption{func(in *Input) { in.Rev, in.Own.RecordRev = 0, 0 },
+			applyOptions(baseInput("db1"), []inputOption{func(in *Input) { in.Rev, in.LocalFact.RecordRev = 0, 0 },
 				editHost(func(h *Host) { h.Gate = GateClosed })}), "gate-read-only", 0},
 		"without a record a writable server stays behind a gate": {
 			applyOptions(baseInput("db1"), []inputOption{func(in *Input) { in.Rev = 0 }, editHost(func(h *Host) { h.Gate = GateClosed }),
@@ -198,7 +200,7 @@ func TestNext_PlansSteps(t *testing.T) {
 		"a member that does not acknowledge is cut off": {
 			primaryInput(func(in *Input) { in.AckTimedOut = []cluster.NodeName{"db3"} }), "cut-replica db3", 5},
 		"a cut is published before it is made": {primaryInput(func(in *Input) {
-			in.AckTimedOut, in.PublishedCuts = []cluster.NodeName{"db3"}, []cluster.NodeName{"db2"}
+			in.AckTimedOut, in.PublishedBlocks = []cluster.NodeName{"db3"}, []cluster.NodeName{"db2"}
 		}), "", 5},
 		"the last members are not cut off with alone: wait": {primaryInput(func(in *Input) {
 			in.AckTimedOut, in.Settings.OnEmptyAckSet = []cluster.NodeName{"db2", "db3"}, cluster.EmptyAckSetWait
@@ -218,11 +220,11 @@ func TestNext_PlansSteps(t *testing.T) {
 			editServer(func(s *cluster.ServerFact) { s.ReadOnly = true })), "", 6},
 		"the primary becomes writable again after a rollback": {
 			primaryInput(inPhase(cluster.PhasePromoting, 7, "db1", "db1"), taken(7),
-				editHost(func(h *Host) { h.Done[StepProbeAddresses] = 7 }),
+				editHost(func(h *Host) { h.CompletedSteps[StepProbeAddresses] = 7 }),
 				editServer(func(s *cluster.ServerFact) { s.ReadOnly = true })), "writable", 7},
 		"the primary keeps serving after a rollback with an empty ack set": {
 			primaryInput(inPhase(cluster.PhasePromoting, 7, "db1", "db1"), taken(7),
-				editHost(func(h *Host) { h.Done[StepProbeAddresses] = 7 }),
+				editHost(func(h *Host) { h.CompletedSteps[StepProbeAddresses] = 7 }),
 				func(in *Input) { in.Record.Quorums[0].Members = nil }), "semi-source off verify", 7},
 
 		"a primary whose agent is stopping is fenced": {
@@ -292,7 +294,7 @@ func TestNext_PlansSteps(t *testing.T) {
 				func(in *Input) { in.PhaseStartedAt = testNow.Add(-2 * time.Second) }), "release promise", 0},
 		"after a switchover the old primary mutes ARP and blocks clients": {
 			primaryInput(inPhase(cluster.PhasePromoting, 7, "db2", "db1"), taken(6), func(in *Input) {
-				in.Record.Planned, in.Record.Required, in.Host.Gate, in.PhaseStartedAt = true, mustParseGTID("0-1-100"), GateHeld, testNow
+				in.Record.Planned, in.Record.Required, in.Host.Gate, in.PhaseStartedAt = true, mustParseGTID("0-1-100"), GateClientsPaused, testNow
 			}, editServer(func(s *cluster.ServerFact) { s.ReadOnly, s.SemiSyncSource.Enabled = true, false })), "mute follow db2", 0},
 		"after a switchover the VIPs are removed even if muting fails": {
 			primaryInput(inPhase(cluster.PhaseSteady, 7, "db2", "db1"), func(in *Input) {
@@ -373,15 +375,15 @@ func TestNext_PlansSteps(t *testing.T) {
 			replicaInput(inMaintenance, editServer(func(s *cluster.ServerFact) { s.ReadOnly = false })), "fence", 0},
 		"in maintenance, a stopped server is not started": {
 			replicaInput(inMaintenance, editServer(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped }),
-				editHost(func(h *Host) { h.Startable, h.Gate = true, GateClosed })), "", 0},
+				editHost(func(h *Host) { h.CanStartServer, h.Gate = true, GateClosed })), "", 0},
 		"the gate closes when the server is down": {
 			replicaInput(editServer(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped })), "gate-close", 0},
 		"a stopped server is started": {
 			replicaInput(editServer(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped }),
-				editHost(func(h *Host) { h.Startable, h.Gate = true, GateClosed })), "start-server", 0},
+				editHost(func(h *Host) { h.CanStartServer, h.Gate = true, GateClosed })), "start-server", 0},
 		"a stopped server with a full disk is not started": {
 			replicaInput(editServer(func(s *cluster.ServerFact) { s.State = cluster.ServerStopped }),
-				editHost(func(h *Host) { h.Startable, h.Gate, h.DiskUnfit = true, GateClosed, "no room is left" })), "", 0},
+				editHost(func(h *Host) { h.CanStartServer, h.Gate, h.DiskUnfit = true, GateClosed, "no room is left" })), "", 0},
 		"the candidate of a handoff applies the final position": {
 			replicaInput(inPhase(cluster.PhaseHandoff, 6, "db1", ""), func(in *Input) {
 				in.Record.Candidate = "db2"
@@ -421,7 +423,7 @@ func TestNext_NeverOpensWithoutLease(t *testing.T) {
 						for _, readOnly := range []bool{true, false} {
 							in := primaryInput()
 							in.Self, in.Record.Phase, in.Host.Gate, in.Lease = self, ph, gate, held
-							in.Own.Server.State, in.Own.Server.ReadOnly = state, readOnly
+							in.LocalFact.Server.State, in.LocalFact.Server.ReadOnly = state, readOnly
 							if ph == cluster.PhaseFencing || ph == cluster.PhaseElecting {
 								in.Record.Primary, in.Record.Previous = "", "db1"
 							}
@@ -429,7 +431,7 @@ func TestNext_NeverOpensWithoutLease(t *testing.T) {
 							plan := Next(in)
 							for _, s := range plan.Steps {
 								switch s.StepKind {
-								case StepGateLease, StepBindAddresses, StepWriteMarker:
+								case StepGateLease, StepBindAddresses, StepWriteEpochMarker:
 									opening++
 									if !valid {
 										t.Errorf("%s without the lease: %+v", s, in)
@@ -461,7 +463,7 @@ func TestStepKey_DistinguishesSteps(t *testing.T) {
 	steps := []Step{{StepKind: StepReplicate, Node: "db1"}, {StepKind: StepReplicate, Node: "db2"}, {StepKind: StepReplicate, Node: "db1", On: true},
 		{StepKind: StepApply, Position: mustParseGTID("0-1-1")},
 		{StepKind: StepApply, Position: mustParseGTID("0-1-2")}, {StepKind: StepPromote, Epoch: 1}, {StepKind: StepPromote, Epoch: 2},
-		{StepKind: StepCutReplica, Nodes: []cluster.NodeName{"a"}}, {StepKind: StepCutReplica, Nodes: []cluster.NodeName{"b"}}}
+		{StepKind: StepBlockReplication, Nodes: []cluster.NodeName{"a"}}, {StepKind: StepBlockReplication, Nodes: []cluster.NodeName{"b"}}}
 	var keys []string
 	for _, s := range steps {
 		keys = append(keys, s.Key())
@@ -474,11 +476,11 @@ func TestStepKey_DistinguishesSteps(t *testing.T) {
 
 // The old primary may serve as long as the votes last, so a voter must keep receiving its writes
 // until then.
-func TestPromise_WaitsForOwnVoteToExpire(t *testing.T) {
+func TestElectionPromise_WaitsUntilLeaseVoteExpires(t *testing.T) {
 	for left, promises := range map[time.Duration]bool{time.Millisecond: false, 0: true} {
 		in := replicaInput(inPhase(cluster.PhaseElecting, 6, "", "db1"))
 		in.VoteGrantedUntil = in.Now.Add(left)
-		if got := Next(in).Has(StepPromise); got != promises {
+		if got := Next(in).HasStep(StepElectionPromise); got != promises {
 			t.Errorf("with %s left of its vote, promises: %t", left, got)
 		}
 	}

@@ -10,7 +10,8 @@ import (
 // replica's channel. The replica receives nothing until it has applied them.
 const maxReconnectLag = 1000
 
-// WantsReconnect reports whether a node's channel has drifted and can be repaired now.
+// WantsReconnect reports whether a node's replication channel has outdated TLS options or
+// credentials, and can be reconnected now.
 func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
 	s := f.Server
 	if !s.Connection.Drifted || f.Mode == cluster.ModeObserve || f.HoldReason != "" || r.Phase != cluster.PhaseSteady ||
@@ -20,10 +21,10 @@ func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
 	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.CountAhead(s.Executed) <= maxReconnectLag
 }
 
-// ReconnectsFirst reports whether self must wait for peer before it interrupts its own
-// channel: the peer is about to connect, or its repair comes first. A delayed replica
+// PeerReconnectsFirst reports whether this node must wait for peer before it interrupts its own
+// replication channel: the peer is about to connect, or it is the peer's turn. A delayed replica
 // never acknowledges, so no replica waits for it.
-func ReconnectsFirst(r cluster.Record, self cluster.NodeName, peer cluster.Fact) bool {
+func PeerReconnectsFirst(r cluster.Record, self cluster.NodeName, peer cluster.Fact) bool {
 	rep := peer.Server.Replica
 	if peer.Node == self || peer.Server.State != cluster.ServerUp || rep.Source != r.Primary || rep.Delay > 0 {
 		return false
@@ -34,14 +35,15 @@ func ReconnectsFirst(r cluster.Record, self cluster.NodeName, peer cluster.Fact)
 	return !rep.Receiver && rep.Error == "" && peer.HoldReason == "" && peer.Mode != cluster.ModeObserve && r.MaintenanceOf(peer.Node) == nil
 }
 
-// reconnectDue reports whether this replica should repair its channel now. A disconnected channel
-// has nothing to interrupt, so it does not wait for its turn. A delayed replica would lose its
-// relay log, so it waits while the primary has purged some of those transactions.
-func reconnectDue(in Input) bool {
-	if srv := in.Own.Server; srv.Replica.Delay > 0 && !in.Peers[in.Record.Primary].Server.Purged.Subtract(srv.Executed).IsZero() {
+// isReconnectDue reports whether this replica should reconnect with updated connection settings
+// now. A disconnected channel has nothing to interrupt, so it does not wait for its turn. A delayed
+// replica would lose its relay log, so it waits while the primary has purged some of those
+// transactions.
+func isReconnectDue(in Input) bool {
+	if srv := in.LocalFact.Server; srv.Replica.Delay > 0 && !in.Peers[in.Record.Primary].Server.Purged.Subtract(srv.Executed).IsZero() {
 		return false
 	}
-	return WantsReconnect(in.Record, in.Own) && (in.ReconnectTurn || !in.Own.Server.Replica.Receiver)
+	return WantsReconnect(in.Record, in.LocalFact) && (in.ReconnectTurn || !in.LocalFact.Server.Replica.Receiver)
 }
 
 // preventTLSDowngrade reports whether an encrypted channel must not be pointed at source, and adds
@@ -49,7 +51,7 @@ func reconnectDue(in Input) bool {
 // unless the channel verifies the certificate. An adopted channel that works with another host name
 // is left unchanged if it would fail with the node's address.
 func preventTLSDowngrade(in Input, source cluster.NodeName, plan *Plan) bool {
-	srv, sourceConn := in.Own.Server, in.Peers[source].Server.Connection
+	srv, sourceConn := in.LocalFact.Server, in.Peers[source].Server.Connection
 	if r := srv.Replica; r.Receiver && r.Source == "" && r.TLS.Verify && (sourceConn.UnfitReason != "" || sourceConn.Support == cluster.TLSUnknown) {
 		plan.WaitReason = fmt.Sprintf("it stays connected to %s until the certificate of %s is valid for that node", r.Host, source)
 		return true
@@ -59,7 +61,7 @@ func preventTLSDowngrade(in Input, source cluster.NodeName, plan *Plan) bool {
 	}
 	plan.WaitReason = fmt.Sprintf("%s offers no TLS, and replication was encrypted", source)
 	if srv.Replica.Started && srv.Replica.Source == source {
-		plan.add(LaneServer, Step{StepKind: StepStopReplication})
+		plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 	}
 	return true
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestReconnect(t *testing.T) {
+func TestReconnect_UpdatesOutdatedChannelSettings(t *testing.T) {
 	drifted := editServer(func(s *cluster.ServerFact) { s.Connection.Drifted = true })
 	hasTurn := func(in *Input) { in.ReconnectTurn = true }
 	denied := editServer(func(s *cluster.ServerFact) { s.Replica.Receiver, s.Replica.Denied = false, true })

@@ -11,12 +11,12 @@ import (
 // db2 crashed as primary and lost the end of its binary log. It replicates with semi-sync to
 // recover those transactions. Before it finished, it was cut off and removed from the ack set. The
 // primary lifts the cut only for a node that reports that it does not acknowledge.
-func TestOwnTransactions_CutCausesNoDeadlock(t *testing.T) {
+func TestLostTransactions_ReplicationBlockCausesNoDeadlock(t *testing.T) {
 	left := func(in *Input) {
 		in.Record.Quorums[0].Members = []cluster.NodeName{"db3"}
 		in.Peers["db1"] = cluster.Fact{Node: "db1", Epoch: 5, ServingEpoch: 5,
 			Server: cluster.ServerFact{Executed: mustParseGTID("0-1-100,0-2-90")}}
-		in.Own.Server.ID = 2
+		in.LocalFact.Server.ID = 2
 	}
 
 	for name, tt := range map[string]struct {
@@ -55,7 +55,7 @@ func TestOwnTransactions_CutCausesNoDeadlock(t *testing.T) {
 // db2 was about to become writable when its agent was paused. The lease has expired, another node
 // is primary, and the reading that shows read_only is stale. A gate that opened for readers,
 // without a time limit, would admit writers.
-func TestReplicaGate_WaitsForStepsOfEarlierRecord(t *testing.T) {
+func TestReplicaFirewall_StaysClosedWhileOlderStepsRun(t *testing.T) {
 	stoodStill := editOwnFact(func(f *cluster.Fact) { f.RecordRev = 49 })
 	shut := editHost(func(h *Host) { h.Gate = GateClosed })
 	for name, tt := range map[string]struct {
@@ -86,15 +86,15 @@ func TestReplicaGate_WaitsForStepsOfEarlierRecord(t *testing.T) {
 
 // fencedAt marks the host as fenced in the given epoch.
 func fencedAt(epoch cluster.Epoch) inputOption {
-	return func(in *Input) { in.Lease, in.Own.FencedEpoch = in.Lease.Revoke(epoch), epoch }
+	return func(in *Input) { in.Lease, in.LocalFact.FencedEpoch = in.Lease.Revoke(epoch), epoch }
 }
 
 // db2 has lost its own transactions, which it can receive only while it acknowledges. The primary
 // runs alone with `alone: continue`, and has cut db2 off.
-func TestOwnTransactions_UncutWhileAckSetIsEmpty(t *testing.T) {
+func TestLostTransactions_ReplicaIsUnblockedIfAckSetIsEmpty(t *testing.T) {
 	alone := func(in *Input) {
 		withCutReplicas("db2")(in)
-		in.Record.Quorums[0].Members, in.Own.Server.SemiSyncSource.Enabled = nil, false
+		in.Record.Quorums[0].Members, in.LocalFact.Server.SemiSyncSource.Enabled = nil, false
 		in.Peers["db2"] = cluster.Fact{Node: "db2", Epoch: 5, RecordRev: 50,
 			Server: cluster.ServerFact{State: cluster.ServerUp, Replica: cluster.ReplicaFact{Source: "db1", SemiSync: true}}}
 	}
@@ -114,7 +114,7 @@ func TestOwnTransactions_UncutWhileAckSetIsEmpty(t *testing.T) {
 			primaryInput(alone, func(in *Input) { in.Record.Joining = "db3" }), ""},
 		"db2 is cut off again before commits wait for db3": {
 			primaryInput(alone, func(in *Input) {
-				in.Record.Joining, in.Own.CutReplicas = "db3", nil
+				in.Record.Joining, in.LocalFact.CutReplicas = "db3", nil
 				in.Peers["db3"] = cluster.Fact{Node: "db3", Epoch: 5}
 			}), "cut-replica db2"},
 	} {
@@ -132,10 +132,10 @@ func TestOwnTransactions_UncutWhileAckSetIsEmpty(t *testing.T) {
 
 // db2 is a former primary that lost 0-2-98 and 0-2-99. The new primary has received but not applied
 // them. A position does not show which server wrote them.
-func TestOwnTransactions_WaitUntilOriginIsKnown(t *testing.T) {
+func TestLostTransactions_ReplicaWaitsUntilTheirOriginIsKnown(t *testing.T) {
 	behind := func(in *Input) {
-		in.Own.Server.ID, in.Own.Server.Executed = 2, mustParseGTID("0-1-100,0-2-97")
-		in.Own.Server.Replica = cluster.ReplicaFact{}
+		in.LocalFact.Server.ID, in.LocalFact.Server.Executed = 2, mustParseGTID("0-1-100,0-2-97")
+		in.LocalFact.Server.Replica = cluster.ReplicaFact{}
 		in.Record.Quorums[0].Members = []cluster.NodeName{"db3"}
 		p := in.Peers["db1"]
 		p.Server.Executed = mustParseGTID("0-1-97,0-2-97")
@@ -186,7 +186,7 @@ func TestRollback_FencesRestartedPrimary(t *testing.T) {
 			in.Lease, in.Record.Reason = lease.Lease{}, reason
 			in.Record.Quorums = append(in.Record.Quorums,
 				cluster.AckQuorum{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1, PrimaryIncarnation: start})
-			in.Own.Server.ReadOnly, in.Host.Gate = true, GateClosed
+			in.LocalFact.Server.ReadOnly, in.Host.Gate = true, GateClosed
 		})
 	}
 
@@ -201,7 +201,7 @@ func TestRollback_FencesRestartedPrimary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			plan := Next(tt.in)
-			if plan.Has(StepFence) != tt.fenced || (plan.Lease == 0) != tt.fenced {
+			if plan.HasStep(StepFence) != tt.fenced || (plan.Lease == 0) != tt.fenced {
 				t.Errorf("steps %v, lease of epoch %d", plan.Steps, plan.Lease)
 			}
 		})

@@ -6,8 +6,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// planRejoin plans the rejoin that the record names for this node. It returns false if there is no
-// such rejoin or it cannot run now. The host then acts like any other replica.
+// planRejoin plans the rejoin that the cluster record names for this node. It returns false if
+// there is no such rejoin or it cannot run now. The host then acts like any other replica.
 //
 // The server's data is changed only once no election relies on it. A member of the ack set stops
 // receiving, and waits until the primary removes it like any member that does not acknowledge.
@@ -16,10 +16,10 @@ import (
 // be the only one that can acknowledge, so it is never removed.
 func planRejoin(in Input, plan *Plan) bool {
 	j := in.Record.RejoinOf(in.Self)
-	if j == nil || j.IsDoneOnHost(in.Own) {
+	if j == nil || j.IsDoneOnHost(in.LocalFact) {
 		return false
 	}
-	srv := in.Own.Server
+	srv := in.LocalFact.Server
 	up := srv.State == cluster.ServerUp
 	reliedOn := in.Record.NeedsDataOf(in.Self)
 	rewindStarted := in.Host.UnfinishedRewind != "" // no node can use this server's data until the rewind finishes
@@ -27,10 +27,10 @@ func planRejoin(in Input, plan *Plan) bool {
 	// If commits wait for this node, the rewind runs even if nothing is left to undo. Otherwise, if
 	// an agent died before it reported the result, the node would wait forever.
 	rewindsNow := j.Method == cluster.RejoinRewind &&
-		(commitsWaitForIt || in.Own.HoldReason != "" && (in.Record.Phase == cluster.PhaseElecting || rewindStarted))
+		(commitsWaitForIt || in.LocalFact.HoldReason != "" && (in.Record.Phase == cluster.PhaseElecting || rewindStarted))
 	if in.Record.Phase != cluster.PhaseSteady && !rewindsNow &&
-		(reliedOn || up && in.Own.HoldReason == "" && in.Settings.Durability != cluster.Lossless) {
-		return false // an election may need its promise, or its data may be the newest
+		(reliedOn || up && in.LocalFact.HoldReason == "" && in.Settings.Durability != cluster.Lossless) {
+		return false // an election may need this node's vote, or its data may be the newest
 	}
 	if mustKeepReceiving(in) && !rewindsNow {
 		return false
@@ -38,16 +38,16 @@ func planRejoin(in Input, plan *Plan) bool {
 	switch {
 	case up && srv.Replica.Started:
 		plan.WaitReason = fmt.Sprintf("%s: it stops receiving first", j)
-		plan.add(LaneServer, Step{StepKind: StepStopReplication})
+		plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 	case reliedOn && !rewindsNow:
 		plan.WaitReason = fmt.Sprintf("%s: it has to leave the ack set first", j)
 	case up && srv.Replica.SemiSync:
-		plan.add(LaneServer, Step{StepKind: StepSemiSyncReplica, On: false})
+		plan.addStep(LaneServer, Step{StepKind: StepSemiSyncReplica, On: false})
 	case j.Method == cluster.RejoinAsIs:
-		plan.add(LaneServer, Step{StepKind: StepAcceptHistory, RequestID: j.ID})
+		plan.addStep(LaneServer, Step{StepKind: StepAcceptHistory, RequestID: j.ID})
 	case j.Method == cluster.RejoinReclone:
 		plan.WaitReason = j.String()
-		plan.add(LaneServer, Step{StepKind: StepReclone, Node: j.Donor, RequestID: j.ID})
+		plan.addStep(LaneServer, Step{StepKind: StepReclone, Node: j.Donor, RequestID: j.ID})
 	case j.Method == cluster.RejoinRewind:
 		if !up && srv.State != cluster.ServerHung { // the server appears hung while it removes its binary logs
 			plan.WaitReason = fmt.Sprintf("%s: its server is %s", j, srv.State)
@@ -55,10 +55,10 @@ func planRejoin(in Input, plan *Plan) bool {
 			break
 		}
 		plan.WaitReason = j.String()
-		plan.add(LaneServer, Step{StepKind: StepRewind, Node: in.Record.Primary, RequestID: j.ID})
+		plan.addStep(LaneServer, Step{StepKind: StepRewind, Node: in.Record.Primary, RequestID: j.ID})
 
 	default:
-		return false // a method from a newer version
+		return false // a newer version of Baton has set an unknown rejoin method
 	}
 
 	return true

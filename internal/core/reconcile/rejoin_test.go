@@ -34,7 +34,7 @@ func TestRejoin_WaitsUntilNoElectionNeedsData(t *testing.T) {
 		"a detached replica is recloned": {
 			replicaInput(reclone, left, withoutSource), "reclone db3"},
 		"a stopped server is recloned without being started": {
-			replicaInput(reclone, left, stopped, shut, editHost(func(h *Host) { h.Startable = true })), "reclone db3"},
+			replicaInput(reclone, left, stopped, shut, editHost(func(h *Host) { h.CanStartServer = true })), "reclone db3"},
 		"another node's rejoin is ignored": {
 			replicaInput(reclone, func(in *Input) { in.Record.Rejoin.Node = "db3" }), ""},
 		"the node replicates once its part is done": {
@@ -58,7 +58,7 @@ func TestRejoin_WaitsUntilNoElectionNeedsData(t *testing.T) {
 			}),
 			""},
 		"a rewind needs a server that runs": {
-			replicaInput(reclone, left, stopped, shut, editHost(func(h *Host) { h.Startable = true }),
+			replicaInput(reclone, left, stopped, shut, editHost(func(h *Host) { h.CanStartServer = true }),
 				func(in *Input) { in.Record.Rejoin.Method = cluster.RejoinRewind }), "start-server"},
 		"errant transactions are rewound": {
 			replicaInput(reclone, left, withoutSource, held, shut, func(in *Input) { in.Record.Rejoin.Method = cluster.RejoinRewind }),
@@ -92,7 +92,7 @@ func TestRejoin_WaitsUntilNoElectionNeedsData(t *testing.T) {
 
 // A diverged node promises only if the election is forced and its errant transactions cannot be
 // undone.
-func TestPromise_DivergedNodeOnlyAsLastResort(t *testing.T) {
+func TestElectionPromise_DivergedNodeVotesOnlyAsLastResort(t *testing.T) {
 	diverged := editOwnFact(func(f *cluster.Fact) {
 		f.Errant, f.HoldReason, f.ErrantReport = mustParseGTID("0-2-101"), "it has what the primary lacks",
 			cluster.ErrantSummary{ReportPath: "there", UndoObstacle: "DDL"}
@@ -109,7 +109,7 @@ func TestPromise_DivergedNodeOnlyAsLastResort(t *testing.T) {
 			editOwnFact(func(f *cluster.Fact) { f.ErrantReport = cluster.ErrantSummary{ReportPath: "there", Undoable: true} })), false},
 		"the rewind failed": {replicaInput(withoutSource, electing, diverged, force, func(in *Input) {
 			in.Record.Rejoin = &cluster.Rejoin{ID: "r1", Node: "db2", Method: cluster.RejoinRewind}
-			in.Own.ErrantReport, in.Own.RejoinResult = cluster.ErrantSummary{ReportPath: "there", Undoable: true},
+			in.LocalFact.ErrantReport, in.LocalFact.RejoinResult = cluster.ErrantSummary{ReportPath: "there", Undoable: true},
 				&cluster.RejoinResult{ID: "r1", Failed: "a row is another"}
 		}), true},
 		"a rewind is unfinished": {replicaInput(withoutSource, electing, diverged, force,
@@ -158,11 +158,11 @@ func TestDivergence_PersistsAcrossRestarts(t *testing.T) {
 	if got := known.Update(in).Errant; !got.Equal(known.Errant) {
 		t.Errorf("got errant set %s", got)
 	}
-	in.Own.Server.Incarnation, in.Own.Server.Executed = "s2", mustParseGTID("0-1-100,0-2-103")
+	in.LocalFact.Server.Incarnation, in.LocalFact.Server.Executed = "s2", mustParseGTID("0-1-100,0-2-103")
 	if got := known.Update(in).Errant; !got.Equal(mustParseGTID("0-2-101..103")) {
 		t.Errorf("got errant set %s after crash recovery dropped part of it", got)
 	}
-	in.Own.Server.Executed = mustParseGTID("0-1-100,0-2-90")
+	in.LocalFact.Server.Executed = mustParseGTID("0-1-100,0-2-90")
 	if got := known.Update(in).Errant; !got.IsZero() {
 		t.Errorf("got errant set %s after the data was replaced", got)
 	}
@@ -170,7 +170,7 @@ func TestDivergence_PersistsAcrossRestarts(t *testing.T) {
 
 // A change of the record must not restart a running reclone. Only another request or another donor
 // makes it a different step.
-func TestReclone_ContinuesAcrossRecordChanges(t *testing.T) {
+func TestReclone_ContinuesWhenClusterRecordChanges(t *testing.T) {
 	a := Step{StepKind: StepReclone, Lane: LaneServer, Node: "db3", RequestID: "r1"}
 	b := a
 	b.RequestID = "r2"
@@ -181,11 +181,11 @@ func TestReclone_ContinuesAcrossRecordChanges(t *testing.T) {
 
 // A held member keeps receiving while it cannot be removed from the ack set. It stops as soon as
 // the store responds.
-func TestHeldMember_KeepsReceivingWithoutStore(t *testing.T) {
+func TestAckSetMemberOnHold_KeepsReceivingWhileStoreIsDown(t *testing.T) {
 	in := replicaInput(editOwnFact(func(f *cluster.Fact) { f.HoldReason = "it has transactions that the primary does not" }))
 	for _, silent := range []bool{true, false} {
 		in.StoreUnavailable = silent
-		if stops := Next(in).Has(StepStopReplication); stops == silent {
+		if stops := Next(in).HasStep(StepStopReplication); stops == silent {
 			t.Errorf("store unavailable: %t, stops receiving: %t", silent, stops)
 		}
 	}

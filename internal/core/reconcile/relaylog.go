@@ -24,7 +24,7 @@ const (
 // relayLogAction decides how a lagging replica can replicate from the primary, and so acknowledge,
 // before it has applied its backlog. The zero value means that it must apply the backlog first.
 func relayLogAction(in Input) RelayLogAction {
-	r, srv := in.Record, in.Own.Server
+	r, srv := in.Record, in.LocalFact.Server
 	rep, primary := srv.Replica, in.Peers[r.Primary].Server
 	primaryHasBacklog := primary.State == cluster.ServerUp && primary.Executed.Contains(rep.Received.Subtract(srv.Executed))
 	switch {
@@ -32,7 +32,7 @@ func relayLogAction(in Input) RelayLogAction {
 		return ""
 	case r.Source == in.Self && !primaryHasBacklog:
 		return "" // the primary still fetches from this replica
-	case rep.Source != r.Primary && primaryHasBacklog && appliesSlowly(in, srv, rep.Received) && canDiscard(in):
+	case rep.Source != r.Primary && primaryHasBacklog && appliesSlowly(in, srv, rep.Received) && canDiscardRelayLog(in):
 		return DiscardRelayLog
 	case rep.Applier && (srv.Flavor == "mysql" || rep.Source == r.Primary):
 		return KeepRelayLog
@@ -40,24 +40,26 @@ func relayLogAction(in Input) RelayLogAction {
 	return ""
 }
 
-// canDiscard reports whether this replica may drop a backlog that the primary has applied: the primary
-// can send it again, and no election relies on this copy of it (docs/dev/safety.md, rule 21).
-func canDiscard(in Input) bool {
-	r, srv := in.Record, in.Own.Server
+// canDiscardRelayLog reports whether this replica may drop unapplied transactions that the primary
+// has applied. It may if the primary can send them again, and no election relies on this replica's
+// copy (docs/dev/safety.md, rule 21).
+func canDiscardRelayLog(in Input) bool {
+	r, srv := in.Record, in.LocalFact.Server
 	if !in.Peers[r.Primary].Server.Purged.Subtract(srv.Executed).IsZero() || isPastHalfway(srv.Replica.Backlog.Current) {
 		return false
 	}
-	// With k = 1, an election needs the promise of every member of an earlier ack set. If the
-	// primary is one of them, its copy replaces this replica's copy.
+	// If a commit needs one acknowledgement, an election needs the vote of every member of an
+	// earlier ack set. If the primary is one of them, its copy replaces this replica's copy.
 	return !slices.ContainsFunc(r.Quorums, func(q cluster.AckQuorum) bool {
 		replaced := q.K <= 1 && slices.Contains(q.Members, r.Primary) && isLossDetectable(in)
 		return q.Epoch < r.Epoch && slices.Contains(q.Members, in.Self) && !replaced
 	})
 }
 
-// isLossDetectable reports whether the next election would notice that the primary has lost its copy
-// in a crash (decide.lostDiscardedBacklog). The record keeps an epoch's ack set only if its primary
-// took the lease, and agents of earlier versions do not make that check.
+// isLossDetectable reports whether the next election would notice that the primary has lost its
+// copy of the discarded transactions in a crash (decide.lostDiscardedBacklog). The cluster record
+// keeps an epoch's ack set only if its primary took the lease, and agents of earlier versions do
+// not make that check.
 func isLossDetectable(in Input) bool {
 	hasOldAgent := slices.ContainsFunc(in.Settings.Nodes, func(n cluster.Node) bool {
 		return n.Name != in.Self && !in.Peers[n.Name].RunsCatchUp
@@ -71,16 +73,16 @@ func isPastHalfway(t cluster.LongTransaction) bool {
 	return t.State == cluster.ApplierRows && 2*t.Rows >= t.TotalRows
 }
 
-// runningRefetch returns the running StepReplicate that discards the backlog for the current
-// record, if there is one. Its intermediate states, such as a stopped applier, must not cancel it.
+// runningRefetch returns the running StepReplicate that discards the relay log in the current
+// epoch, if there is one. Its intermediate states, such as a stopped applier, must not cancel it.
 func runningRefetch(in Input, acknowledge bool) (Step, bool) {
-	i := slices.IndexFunc(in.Running, func(s Step) bool {
+	i := slices.IndexFunc(in.RunningSteps, func(s Step) bool {
 		return s.StepKind == StepReplicate && s.RelayLog == DiscardRelayLog && s.Epoch == in.Record.Epoch && s.On == acknowledge
 	})
 	if i < 0 {
 		return Step{}, false
 	}
-	return in.Running[i], true
+	return in.RunningSteps[i], true
 }
 
 // shortBacklog is the apply time below which applying a backlog is faster than bypassing it.
@@ -96,12 +98,12 @@ func appliesSlowly(in Input, s cluster.ServerFact, target gtid.Set) bool {
 // relayFetchStep returns the step with which a candidate fetches missing transactions from the
 // relay log of a lagging source. The step is tried once per epoch and is not canceled.
 func relayFetchStep(in Input) (Step, bool) {
-	r, srv := in.Record, in.Own.Server
+	r, srv := in.Record, in.LocalFact.Server
 	step := Step{StepKind: StepFetchRelayLog, Epoch: r.Epoch, Node: r.Source}
-	if slices.ContainsFunc(in.Running, func(s Step) bool { return s.Key() == step.Key() }) {
+	if slices.ContainsFunc(in.RunningSteps, func(s Step) bool { return s.Key() == step.Key() }) {
 		return step, true
 	}
-	if r.Source == "" || in.Host.Done[StepFetchRelayLog] == r.Epoch || srv.Transactions().Contains(r.Required) ||
+	if r.Source == "" || in.Host.CompletedSteps[StepFetchRelayLog] == r.Epoch || srv.Transactions().Contains(r.Required) ||
 		!srv.Executed.Contains(srv.Replica.Received) || !srv.MissingOwnTransactions(r.Required).IsZero() {
 		return Step{}, false
 	}

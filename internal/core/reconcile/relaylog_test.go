@@ -17,7 +17,7 @@ func laggingInput() Input {
 			{Epoch: 1, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1},
 			{Epoch: 2, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1},
 		}},
-		Own: cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Flavor: "mariadb", ID: 3, Executed: applied,
+		LocalFact: cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Flavor: "mariadb", ID: 3, Executed: applied,
 			Replica: cluster.ReplicaFact{Source: "db1", Applier: true, Received: all}}},
 		Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}},
 		Peers: map[cluster.NodeName]cluster.Fact{
@@ -27,7 +27,7 @@ func laggingInput() Input {
 	}
 }
 
-func TestRelayLogAction_DiscardsOnlyWithEvidence(t *testing.T) {
+func TestRelayLog_IsDiscardedOnlyIfPrimaryHasItsContents(t *testing.T) {
 	primary := func(change func(*cluster.ServerFact)) func(*Input) {
 		return func(in *Input) {
 			f := in.Peers["db2"]
@@ -37,7 +37,7 @@ func TestRelayLogAction_DiscardsOnlyWithEvidence(t *testing.T) {
 	}
 	current := func(rows uint64) func(*Input) {
 		return func(in *Input) {
-			in.Own.Server.Replica.Backlog.Current = cluster.LongTransaction{State: cluster.ApplierRows, Rows: rows, TotalRows: 100}
+			in.LocalFact.Server.Replica.Backlog.Current = cluster.LongTransaction{State: cluster.ApplierRows, Rows: rows, TotalRows: 100}
 		}
 	}
 	for name, c := range map[string]struct {
@@ -58,16 +58,16 @@ func TestRelayLogAction_DiscardsOnlyWithEvidence(t *testing.T) {
 		"the primary is not in the earlier ack set": {func(in *Input) { in.Record.Quorums[0].Members = []cluster.NodeName{"db3"} }, ""},
 		"an election can omit a member":             {func(in *Input) { in.Record.Quorums[0].K = 2 }, ""},
 		"the earlier ack set no longer applies":     {func(in *Input) { in.Record.Quorums = in.Record.Quorums[1:] }, DiscardRelayLog},
-		"the backlog is from the primary":           {func(in *Input) { in.Own.Server.Replica.Source = "db2" }, KeepRelayLog},
+		"the backlog is from the primary":           {func(in *Input) { in.LocalFact.Server.Replica.Source = "db2" }, KeepRelayLog},
 		"a long transaction has begun":              {current(10), DiscardRelayLog},
 		"a long transaction nearly ends":            {current(90), ""},
-		"the backlog is short":                      {func(in *Input) { in.Own.Server.Executed = gtid.MustParse("0-1-499") }, ""},
-		"the applier is broken":                     {func(in *Input) { in.Own.Server.Replica.Broken = true }, ""},
+		"the backlog is short":                      {func(in *Input) { in.LocalFact.Server.Executed = gtid.MustParse("0-1-499") }, ""},
+		"the applier is broken":                     {func(in *Input) { in.LocalFact.Server.Replica.Broken = true }, ""},
 		"MySQL needs no evidence to keep it": {func(in *Input) {
-			in.Own.Server.Flavor, in.Peers = "mysql", nil
+			in.LocalFact.Server.Flavor, in.Peers = "mysql", nil
 		}, KeepRelayLog},
 		"the primary still fetches from it": {func(in *Input) {
-			in.Own.Server.Flavor, in.Peers, in.Record.Source = "mysql", nil, "db3"
+			in.LocalFact.Server.Flavor, in.Peers, in.Record.Source = "mysql", nil, "db3"
 		}, ""},
 	} {
 		in := laggingInput()

@@ -13,26 +13,26 @@ import (
 // forever.
 func planAckResend(in Input, plan *Plan) {
 	if s, running := runningReconnect(in, true); running {
-		plan.add(LaneServer, s) // a newer report of the same stall would only restart the step
+		plan.addStep(LaneServer, s) // a newer report of the same stall would only restart the step
 		return
 	}
 	p := in.Peers[in.Record.Primary]
-	readCount := cluster.Epoch(p.Server.ReadCount) // resend at most once per reading of the primary
-	if !p.Server.SemiSyncSource.Stuck || p.ServingEpoch != in.Record.Epoch || !in.Own.Server.Transactions().Contains(p.Server.Executed) ||
-		in.Host.Done[StepResendAck] == readCount {
+	readCount := cluster.Epoch(p.Server.ReadCount) // resend at most once per status query on the primary
+	if !p.Server.SemiSyncSource.Stuck || p.ServingEpoch != in.Record.Epoch || !in.LocalFact.Server.Transactions().Contains(p.Server.Executed) ||
+		in.Host.CompletedSteps[StepResendAck] == readCount {
 		return
 	}
 	turns := resendTurnsBefore(in)
-	if !in.Own.Server.Executed.Contains(p.Server.Executed) {
+	if !in.LocalFact.Server.Executed.Contains(p.Server.Executed) {
 		// The replica would stop receiving until it has applied its backlog. Also, after a large
 		// transaction, the primary's report is usually older than the acknowledgement.
 		turns += len(in.Record.CurrentAckQuorum().Members)
 	}
-	if at := in.StuckSince.Add(time.Duration(turns) * ackResendTurn); in.Now < at {
+	if at := in.CommitsStuckSince.Add(time.Duration(turns) * ackResendTurn); in.Now < at {
 		plan.wakeBy(at)
 		return
 	}
-	plan.add(LaneServer, Step{StepKind: StepResendAck, Epoch: readCount})
+	plan.addStep(LaneServer, Step{StepKind: StepResendAck, Epoch: readCount})
 }
 
 // ackResendTurn is the time that one replica gets to resend its acknowledgement before the next one
@@ -59,12 +59,12 @@ func resendTurnsBefore(in Input) int {
 // would then be attributed to the operator.
 func runningReconnect(in Input, acknowledge bool) (Step, bool) {
 	maintained := in.Record.MaintenanceOf(in.Self) != nil
-	i := slices.IndexFunc(in.Running, func(s Step) bool {
+	i := slices.IndexFunc(in.RunningSteps, func(s Step) bool {
 		return s.StepKind == StepSemiSyncReplica && (s.On == acknowledge || maintained) || s.StepKind == StepResendAck && (acknowledge || maintained) ||
 			s.StepKind == StepReconnect && s.Epoch == in.Record.Epoch && (acknowledge || !s.On || maintained)
 	})
 	if i < 0 {
 		return Step{}, false
 	}
-	return in.Running[i], true
+	return in.RunningSteps[i], true
 }

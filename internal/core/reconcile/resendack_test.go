@@ -16,14 +16,14 @@ func TestResendAck_ReplicasTakeTurns(t *testing.T) {
 			editPeer("db1", func(f *cluster.Fact) { f.Server.SemiSyncSource.Stuck, f.Server.ReadCount = true, 77 }),
 			func(in *Input) {
 				for _, n := range []cluster.NodeName{"db2", "db3"} {
-					f := in.Own
+					f := in.LocalFact
 					f.Node, f.Server.Replica = n, follows
 					in.Peers[n] = f
 				}
 			},
 		}, changes...)...)
-		in.Self, in.StuckSince = self, in.Now.Add(-waited)
-		return Next(in).Has(StepResendAck)
+		in.Self, in.CommitsStuckSince = self, in.Now.Add(-waited)
+		return Next(in).HasStep(StepResendAck)
 	}
 
 	if !at("db2", 0) || at("db3", 0) {

@@ -11,7 +11,7 @@ import (
 // plannedCuts returns the nodes that a plan cuts off.
 func plannedCuts(p Plan) []cluster.NodeName {
 	for _, s := range p.Steps {
-		if s.StepKind == StepCutReplica {
+		if s.StepKind == StepBlockReplication {
 			return s.Nodes
 		}
 	}
@@ -27,23 +27,23 @@ func TestPromote_BlocksReplicasOutsideAckSet(t *testing.T) {
 			in.Lease = lease.Lease{Epoch: 6, ExpiresAt: testNow.Add(500_000_000)}
 			in.Record.Quorums = append(in.Record.Quorums,
 				cluster.AckQuorum{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1})
-			in.Own.Server.ReadOnly = true
-			in.Host.Done[StepProbeAddresses] = 6
+			in.LocalFact.Server.ReadOnly = true
+			in.Host.CompletedSteps[StepProbeAddresses] = 6
 			in.Peers["db3"] = cluster.Fact{Node: "db3", Epoch: 5,
 				Server: cluster.ServerFact{State: cluster.ServerUp, Replica: cluster.ReplicaFact{Source: "db1", SemiSync: true}}}
 		}}, changes...)...)
 	}
 
 	plan := Next(again())
-	if got := plannedCuts(plan); len(got) != 1 || got[0] != "db3" || plan.Has(StepSetWritable) {
+	if got := plannedCuts(plan); len(got) != 1 || got[0] != "db3" || plan.HasStep(StepSetWritable) {
 		t.Errorf("want db3 cut before anything is writable, got %v", plan.Steps)
 	}
 	plan = Next(again(withCutReplicas("db3")))
-	if !plan.Has(StepSetWritable) {
+	if !plan.HasStep(StepSetWritable) {
 		t.Errorf("db3 is cut, so writes may begin; got %v", plan.Steps)
 	}
 	plan = Next(again(withCutReplicas("db3"), editOwnFact(func(f *cluster.Fact) { f.CutReplicas = nil })))
-	if got := plannedCuts(plan); len(got) != 1 || plan.Has(StepSetWritable) {
+	if got := plannedCuts(plan); len(got) != 1 || plan.HasStep(StepSetWritable) {
 		t.Errorf("db3's cut is being lifted, so it must be cut again before writes are enabled; got %v", plan.Steps)
 	}
 	plan = Next(again(func(in *Input) {
@@ -52,23 +52,23 @@ func TestPromote_BlocksReplicasOutsideAckSet(t *testing.T) {
 		in.Peers["db3"] = f
 	}))
 
-	if !plan.Has(StepSetWritable) {
+	if !plan.HasStep(StepSetWritable) {
 		t.Errorf("db3 reports in this epoch that it does not acknowledge, so writes may start; got %v", plan.Steps)
 	}
 	plan = Next(again(editHost(func(h *Host) { h.NoFirewall = true })))
-	if !plan.Has(StepSetWritable) || plan.Has(StepCutReplica) {
+	if !plan.HasStep(StepSetWritable) || plan.HasStep(StepBlockReplication) {
 		t.Errorf("a host without a firewall must not wait for a cut; got %v", plan.Steps)
 	}
 	plan = Next(again(func(in *Input) {
-		in.Record.Quorums[1].Members, in.Own.Server.SemiSyncSource.Enabled = nil, false
+		in.Record.Quorums[1].Members, in.LocalFact.Server.SemiSyncSource.Enabled = nil, false
 	}))
-	if !plan.Has(StepSetWritable) {
+	if !plan.HasStep(StepSetWritable) {
 		t.Errorf("commits wait for no acknowledgement, so no cut is needed; got %v", plan.Steps)
 	}
 }
 
 // A replica that acknowledges although the record does not list it is cut off, whatever the cause.
-func TestPrimary_CutsAckerOutsideAckSet(t *testing.T) {
+func TestPrimary_BlocksSemiSyncReplicaOutsideAckSet(t *testing.T) {
 	plan := Next(primaryInput(func(in *Input) {
 		in.Record.Quorums[0].Members = []cluster.NodeName{"db2"}
 		in.Peers["db3"] = cluster.Fact{Node: "db3", Epoch: 5,
@@ -81,10 +81,10 @@ func TestPrimary_CutsAckerOutsideAckSet(t *testing.T) {
 
 // A restarted agent finds the cut in the kernel, but not the position that was acknowledged before
 // it.
-func TestCut_RepeatedIfPositionIsUnknown(t *testing.T) {
+func TestReplicationBlock_RepeatedIfPositionIsUnknown(t *testing.T) {
 	cut := func(in *Input) {
 		in.AckTimedOut = []cluster.NodeName{"db3"}
-		in.Host.CutReplicas = []cluster.NodeName{"db3"}
+		in.Host.BlockedReplicas = []cluster.NodeName{"db3"}
 	}
 	if got := plannedCuts(Next(primaryInput(cut))); len(got) != 1 || got[0] != "db3" {
 		t.Errorf("want db3 cut again, got %v", got)
@@ -99,7 +99,7 @@ func TestCut_RepeatedIfPositionIsUnknown(t *testing.T) {
 
 // A joining replica is not a member, so commits need not wait for it. It is dropped only once it is
 // cut off.
-func TestCut_JoinerIsCutDespiteWaitPolicy(t *testing.T) {
+func TestReplicationBlock_AppliesToJoiningReplicaDespiteWaitPolicy(t *testing.T) {
 	plan := Next(primaryInput(func(in *Input) {
 		in.Settings.OnEmptyAckSet = cluster.EmptyAckSetWait
 		in.Record.Quorums[0].Members, in.Record.Joining = nil, "db2"
@@ -113,9 +113,9 @@ func TestCut_JoinerIsCutDespiteWaitPolicy(t *testing.T) {
 
 // A marker written while commits do not wait proves nothing, but would cause the earlier quorums to
 // be dropped.
-func TestMarker_RequiresSemiSync(t *testing.T) {
+func TestEpochMarker_RequiresSemiSync(t *testing.T) {
 	plan := Next(primaryInput(editOwnFact(func(f *cluster.Fact) { f.MarkerAckedEpoch, f.Server.SemiSyncSource.Enabled = 0, false })))
-	if plan.Has(StepWriteMarker) || !plan.Has(StepSemiSyncSource) {
+	if plan.HasStep(StepWriteEpochMarker) || !plan.HasStep(StepSemiSyncSource) {
 		t.Errorf("want commits to wait first, got %v", plan.Steps)
 	}
 }
@@ -126,13 +126,13 @@ func TestPrimary_FencedAfterServerRestart(t *testing.T) {
 	back := func(start string) Input {
 		return primaryInput(func(in *Input) {
 			in.Lease, in.Record.Quorums[0].PrimaryIncarnation = lease.Lease{}, start
-			in.Own.Server.ReadOnly, in.Host.Gate = true, GateClosed
+			in.LocalFact.Server.ReadOnly, in.Host.Gate = true, GateClosed
 		})
 	}
-	if plan := Next(back("s0")); plan.Lease != 0 || !plan.Has(StepFence) {
+	if plan := Next(back("s0")); plan.Lease != 0 || !plan.HasStep(StepFence) {
 		t.Errorf("want it fenced, got %v and the lease of epoch %d", plan.Steps, plan.Lease)
 	}
-	if plan := Next(back("s1")); plan.Lease != 5 || plan.Has(StepFence) {
+	if plan := Next(back("s1")); plan.Lease != 5 || plan.HasStep(StepFence) {
 		t.Errorf("the epoch must continue without a restart, got %v", plan.Steps)
 	}
 }
@@ -140,7 +140,7 @@ func TestPrimary_FencedAfterServerRestart(t *testing.T) {
 // With `alone: wait`, db3 stopped acknowledging and was cut off. db2 then died before it had
 // received the transactions that db3 acknowledged. Commits wait for either of them. db3 is back,
 // and only the gate blocks it.
-func TestCut_LiftedIfRemovalIsAbandoned(t *testing.T) {
+func TestReplicationBlock_RemovedIfAckSetChangeIsCancelled(t *testing.T) {
 	has := func(at string) inputOption {
 		return func(in *Input) {
 			in.Peers["db2"] = cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerStopped, Executed: mustParseGTID(at)}}
@@ -150,7 +150,7 @@ func TestCut_LiftedIfRemovalIsAbandoned(t *testing.T) {
 	cut := func(silent ...cluster.NodeName) inputOption {
 		return func(in *Input) {
 			in.Settings.OnEmptyAckSet, in.AckTimedOut = cluster.EmptyAckSetWait, silent
-			in.Host.CutReplicas, in.Own.CutReplicas, in.Own.CutPosition = []cluster.NodeName{"db3"}, []cluster.NodeName{"db3"}, mustParseGTID("0-1-100")
+			in.Host.BlockedReplicas, in.LocalFact.CutReplicas, in.LocalFact.CutPosition = []cluster.NodeName{"db3"}, []cluster.NodeName{"db3"}, mustParseGTID("0-1-100")
 		}
 	}
 

@@ -8,14 +8,14 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// planSecondary plans the steps of a host that is not the record's primary. It first ensures that
-// no client can write here, then takes part in an election, and then replicates from the primary.
+// planSecondary plans the steps of a host that is not the primary. It first ensures that no client
+// can write here, then takes part in an election, and then replicates from the primary.
 func planSecondary(in Input, plan *Plan) {
 	if isDemotedBySwitchover(in) {
 		planVIPRelease(in, plan)
 		if !keepClientsBlocked(in, plan) {
 			planReplicaGate(in, plan)
-			planUncutAll(in, plan)
+			planUnblockAllReplicas(in, plan)
 		}
 		if !planRejoin(in, plan) {
 			planReplication(in, plan)
@@ -23,51 +23,51 @@ func planSecondary(in Input, plan *Plan) {
 		return
 	}
 
-	if mayAcceptWrites(in) || in.Own.FencedEpoch < requiredFenceEpoch(in) {
-		plan.WaitReason = "it is being fenced"
-		plan.add(LaneGate, Step{StepKind: StepFence, Epoch: lastEndedEpoch(in), Urgent: true})
+	if mayAcceptWrites(in) || in.LocalFact.FencedEpoch < requiredFenceEpoch(in) {
+		plan.WaitReason = "this node is being fenced"
+		plan.addStep(LaneGate, Step{StepKind: StepFence, Epoch: lastEndedEpoch(in), Urgent: true})
 		return
 	}
 
 	planVIPRelease(in, plan)
 	planReplicaGate(in, plan)
-	planUncutAll(in, plan)
+	planUnblockAllReplicas(in, plan)
 	if in.ShuttingDown || planRejoin(in, plan) {
 		return
 	}
 	switch in.Record.Phase {
 	case cluster.PhaseElecting:
-		planPromise(in, plan)
+		planElectionPromise(in, plan)
 	case cluster.PhaseSteady, cluster.PhasePromoting:
-		planSpeculativeProbe(in, plan)
+		planSpeculativeVIPProbe(in, plan)
 		planReplication(in, plan)
 	case cluster.PhaseHandoff:
 		planReplicaHandoff(in, plan)
 	}
 }
 
-// planSpeculativeProbe probes for an owner of the VIPs once the primary has not renewed for half of
-// its lease. If the lease expires, the result is ready for the next primary. The probe has no side
-// effects.
-func planSpeculativeProbe(in Input, plan *Plan) {
+// planSpeculativeVIPProbe probes for an owner of the VIPs once the primary has not renewed for half
+// of its lease. If the lease expires, the result is ready for the next primary. The probe has no
+// side effects.
+func planSpeculativeVIPProbe(in Input, plan *Plan) {
 	next := in.Record.Epoch + 1
 	if in.Record.Phase != cluster.PhaseSteady || in.VoteGrantedUntil == 0 || in.Host.BoundCount == in.Host.AddressCount ||
-		in.Host.Done[StepProbeAddresses] == next {
+		in.Host.CompletedSteps[StepProbeAddresses] == next {
 		return
 	}
 	if half := in.VoteGrantedUntil.Add(-in.Settings.Lease / 2); in.Now < half {
 		plan.wakeBy(half)
 		return
 	}
-	plan.add(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: next})
+	plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: next})
 }
 
-// planUncutAll lifts the cuts that this host made as primary. They are no longer needed, because no
-// client learns of this server's commits any more. If they stayed, other nodes could neither check
-// this server nor replicate from it when it becomes primary again.
-func planUncutAll(in Input, plan *Plan) {
-	if len(in.Host.CutReplicas) > 0 {
-		plan.add(LaneGate, Step{StepKind: StepUncutReplica, Nodes: in.Host.CutReplicas})
+// planUnblockAllReplicas removes the replication blocks that this host set as primary. They are no
+// longer needed, because no client learns of this server's commits any more. If they stayed, other
+// nodes could neither check this server nor replicate from it when it becomes primary again.
+func planUnblockAllReplicas(in Input, plan *Plan) {
+	if len(in.Host.BlockedReplicas) > 0 {
+		plan.addStep(LaneGate, Step{StepKind: StepUnblockReplication, Nodes: in.Host.BlockedReplicas})
 	}
 }
 
@@ -95,20 +95,20 @@ func requiredFenceEpoch(in Input) cluster.Epoch {
 // mayAcceptWrites reports whether clients could write on this host, or the host still considers its
 // lease valid.
 func mayAcceptWrites(in Input) bool {
-	srv := in.Own.Server
-	// A fence that waits for a busy server has cut the other nodes off. If the server then hangs,
-	// the fence must go on, or they would be let in again.
-	hangsBehindCut := srv.State == cluster.ServerHung && len(in.Host.CutReplicas) > 0
+	srv := in.LocalFact.Server
+	// While fencing waits for a busy server, it blocks replication to the other nodes. If the
+	// server then hangs, fencing must continue, or those blocks would be removed.
+	hangsBehindCut := srv.State == cluster.ServerHung && len(in.Host.BlockedReplicas) > 0
 	writable := (srv.State == cluster.ServerUp || hangsBehindCut) && !srv.ReadOnly
 	leased := in.Lease.IsValid(in.Lease.Epoch, in.Now)
-	return writable || leased || in.Host.Gate == GateOpenLeased || in.Host.Gate == GateHeld ||
-		in.Host.BoundCount > 0 && !in.Host.Muted
+	return writable || leased || in.Host.Gate == GateOpenLeased || in.Host.Gate == GateClientsPaused ||
+		in.Host.BoundCount > 0 && !in.Host.ARPSilenced
 }
 
 // isDemotedBySwitchover reports whether this host is the old primary of a switchover. It has
 // drained and is read-only, so it may keep its client connections until the new primary serves.
 func isDemotedBySwitchover(in Input) bool {
-	r, srv := in.Record, in.Own.Server
+	r, srv := in.Record, in.LocalFact.Server
 	return r.Planned && r.Previous == in.Self && srv.State == cluster.ServerUp && srv.ReadOnly &&
 		(r.Phase == cluster.PhasePromoting || r.Phase == cluster.PhaseSteady)
 }
@@ -119,28 +119,28 @@ func isDemotedBySwitchover(in Input) bool {
 func keepClientsBlocked(in Input, plan *Plan) bool {
 	giveUp := in.PhaseStartedAt.Add(in.Settings.GracePeriod())
 	served := in.Peers[in.Record.Primary].ServingEpoch == in.Record.Epoch && in.Host.BoundCount == 0
-	if in.Host.Gate != GateHeld || served || in.Now >= giveUp {
+	if in.Host.Gate != GateClientsPaused || served || in.Now >= giveUp {
 		return false
 	}
 	plan.wakeBy(giveUp)
 	return true
 }
 
-// planVIPRelease moves the VIPs away make-before-break. The host mutes ARP, waits until the new
-// primary has announced the VIPs, and then resets the clients and removes the VIPs. A muted VIP
-// with a closed gate is better than no VIP: a connecting client is refused immediately, instead of
-// losing a second to SYN retransmission.
+// planVIPRelease moves the VIPs away make-before-break. The host stops responding to ARP, waits
+// until the new primary has announced the VIPs, and then resets the clients and removes the VIPs. A
+// VIP without ARP responses and with a closed firewall gate is better than no VIP: a connecting
+// client is refused immediately, instead of losing a second to SYN retransmission.
 func planVIPRelease(in Input, plan *Plan) {
 	if in.Host.BoundCount == 0 {
-		if in.Host.Muted {
-			plan.add(LaneAddress, Step{StepKind: StepReleaseAddresses})
+		if in.Host.ARPSilenced {
+			plan.addStep(LaneAddress, Step{StepKind: StepReleaseAddresses})
 		}
 		return
 	}
 
 	giveUp := in.PhaseStartedAt.Add(in.Settings.GracePeriod())
-	if !in.Host.Muted && in.Now < giveUp {
-		plan.add(LaneAddress, Step{StepKind: StepMuteARP, Epoch: in.Record.Epoch})
+	if !in.Host.ARPSilenced && in.Now < giveUp {
+		plan.addStep(LaneAddress, Step{StepKind: StepSilenceARP, Epoch: in.Record.Epoch})
 		plan.wakeBy(giveUp)
 		return
 	}
@@ -148,54 +148,55 @@ func planVIPRelease(in Input, plan *Plan) {
 	p := in.Peers[in.Record.Primary]
 	taken := in.Record.Primary != "" && p.ServingEpoch == in.Record.Epoch && len(p.Addresses) >= in.Host.AddressCount
 	if taken || in.Now >= giveUp {
-		plan.add(LaneAddress, Step{StepKind: StepReleaseAddresses})
+		plan.addStep(LaneAddress, Step{StepKind: StepReleaseAddresses})
 		return
 	}
 	plan.wakeBy(giveUp)
 }
 
-// planPromise makes the node promise, once per epoch and incarnation of the server.
-func planPromise(in Input, plan *Plan) {
-	planEarlyProbe(in, plan)
-	srv := in.Own.Server
-	switch p := in.Own.Promise; {
+// planElectionPromise makes the node stop receiving and report its GTID position for an election.
+// It does so once per epoch, and again after a restart of the server.
+func planElectionPromise(in Input, plan *Plan) {
+	planEarlyVIPProbe(in, plan)
+	srv := in.LocalFact.Server
+	switch p := in.LocalFact.Promise; {
 	case srv.State != cluster.ServerUp:
-		plan.WaitReason = fmt.Sprintf("the server is %s: it cannot promise", srv.State)
+		plan.WaitReason = fmt.Sprintf("the server is %s, so this node cannot vote in the election", srv.State)
 		planServerStart(in, plan)
 	case in.Now < in.VoteGrantedUntil:
 		plan.WaitReason = "the previous primary may still hold the lease by this node's own vote"
 		plan.wakeBy(in.VoteGrantedUntil)
-	case in.Own.HoldReason != "" && !mayPromiseDiverged(in):
-		plan.WaitReason = in.Own.HoldReason
+	case in.LocalFact.HoldReason != "" && !mayElectDivergedServer(in):
+		plan.WaitReason = in.LocalFact.HoldReason
 	case p == nil || p.Epoch != in.Record.Epoch || p.Incarnation != srv.Incarnation:
-		plan.add(LaneServer, Step{StepKind: StepPromise, Epoch: in.Record.Epoch})
+		plan.addStep(LaneServer, Step{StepKind: StepElectionPromise, Epoch: in.Record.Epoch})
 	}
 }
 
-// mayPromiseDiverged reports whether this diverged server may be elected as it is. That requires a
-// forced election, and errant transactions that cannot be undone. Nodes that have not diverged, or
-// that can be rewound, are preferred (see decide.rewindForForcedElection).
-func mayPromiseDiverged(in Input) bool {
-	own, j := in.Own, in.Record.RejoinOf(in.Self)
+// mayElectDivergedServer reports whether this diverged server may be elected as it is. That
+// requires a forced election, and errant transactions that cannot be undone. Nodes that have not
+// diverged, or that can be rewound, are preferred (see decide.rewindForForcedElection).
+func mayElectDivergedServer(in Input) bool {
+	own, j := in.LocalFact, in.Record.RejoinOf(in.Self)
 	if hold := in.Record.HistoryHoldReason(in.Self, own.Server); hold != "" {
-		return in.Record.Force && own.HoldReason == hold // decide.restrictToHistory chooses whose promises count
+		return in.Record.Force && own.HoldReason == hold // package decide chooses which GTID history takes part in the election
 	}
 	failed := j != nil && j.Method == cluster.RejoinRewind && j.IsDoneOnHost(own) && own.RejoinResult.Failed != ""
 	return in.Record.Force && !own.Errant.IsZero() && in.Host.UnfinishedReclone == "" && in.Host.UnfinishedRewind == "" &&
 		(own.Server.Flavor == "mysql" || own.ErrantReport.UndoObstacle != "" || failed)
 }
 
-// planEarlyProbe probes for an owner of the VIPs before the new primary is chosen, because the
+// planEarlyVIPProbe probes for an owner of the VIPs before the new primary is chosen, because the
 // probe takes longer than the promotion.
-func planEarlyProbe(in Input, plan *Plan) {
-	if in.Host.BoundCount < in.Host.AddressCount && in.Host.Done[StepProbeAddresses] != in.Record.Epoch {
-		plan.add(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: in.Record.Epoch})
+func planEarlyVIPProbe(in Input, plan *Plan) {
+	if in.Host.BoundCount < in.Host.AddressCount && in.Host.CompletedSteps[StepProbeAddresses] != in.Record.Epoch {
+		plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: in.Record.Epoch})
 	}
 }
 
 // planReplication makes this server a replica of the primary.
 func planReplication(in Input, plan *Plan) {
-	r, srv := in.Record, in.Own.Server
+	r, srv := in.Record, in.LocalFact.Server
 	steadyPause := r.Paused != nil && r.Phase == cluster.PhaseSteady
 	switch {
 	case steadyPause:
@@ -205,12 +206,12 @@ func planReplication(in Input, plan *Plan) {
 		planServerStart(in, plan)
 		return
 	case srv.SemiSyncSource.Enabled:
-		plan.add(LaneServer, Step{StepKind: StepSemiSyncSource, On: false})
+		plan.addStep(LaneServer, Step{StepKind: StepSemiSyncSource, On: false})
 		return
-	case in.Own.HoldReason != "":
-		plan.WaitReason = in.Own.HoldReason
+	case in.LocalFact.HoldReason != "":
+		plan.WaitReason = in.LocalFact.HoldReason
 		if srv.Replica.Receiver && !mustKeepReceiving(in) {
-			plan.add(LaneServer, Step{StepKind: StepStopReplication})
+			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 		}
 		return
 	}
@@ -220,7 +221,7 @@ func planReplication(in Input, plan *Plan) {
 		return
 	}
 	if mustChangeServerID(in) {
-		plan.add(LaneServer, Step{StepKind: StepSetServerID})
+		plan.addStep(LaneServer, Step{StepKind: StepSetServerID})
 		return
 	}
 	if r.NeedsInitialCopy(in.Self, srv) {
@@ -235,31 +236,31 @@ func planReplication(in Input, plan *Plan) {
 	lost := srv.MissingOwnTransactions(r.Required.Union(p.Transactions()))
 	blocked := slices.Contains(in.Host.Blocked, r.Primary)
 	if s, running := runningRefetch(in, acknowledge); running {
-		plan.add(LaneServer, s)
+		plan.addStep(LaneServer, s)
 		return
 	}
 	if s, running := runningReconnect(in, acknowledge); running && srv.Replica.Source == r.Primary && !blocked {
-		plan.add(LaneServer, s)
+		plan.addStep(LaneServer, s)
 		return
 	}
 	if srv.Replica.Source == r.Primary && srv.Replica.Started && !blocked {
 		if len(in.Host.Blocked) > 0 {
-			// The block was needed until the new source was set. It would also prevent this node's
-			// health checks of the other nodes.
-			plan.add(LaneGate, Step{StepKind: StepUnblockPaths})
+			// The firewall had to block the old source until the new source was set. The block
+			// would also prevent this node's health checks of the other nodes.
+			plan.addStep(LaneGate, Step{StepKind: StepUnblockPaths})
 		}
 
 		if srv.Replica.SemiSync && !lost.IsZero() && !srv.Replica.Receiver && !acknowledge && isAckForbidden(in) {
-			// The node was cut off before it had recovered its own transactions. The primary lifts
-			// the cut once the node reports that it does not acknowledge, and then adds it to the
-			// ack set.
-			plan.add(LaneServer, Step{StepKind: StepStopReplication})
-		} else if srv.Replica.SemiSync == acknowledge && (acknowledge || lost.IsZero()) && reconnectDue(in) {
-			plan.add(LaneServer, Step{StepKind: StepReconnect, Epoch: r.Epoch, Node: r.Primary, On: acknowledge})
+			// The primary blocked replication before this node had recovered its own lost
+			// transactions. It removes the block once the node reports that it does not
+			// acknowledge, and then adds the node to the ack set.
+			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
+		} else if srv.Replica.SemiSync == acknowledge && (acknowledge || lost.IsZero()) && isReconnectDue(in) {
+			plan.addStep(LaneServer, Step{StepKind: StepReconnect, Epoch: r.Epoch, Node: r.Primary, On: acknowledge})
 		} else if srv.Replica.SemiSync && !lost.IsZero() {
 			plan.WaitReason = fmt.Sprintf("it is recovering its own lost transactions %s", lost)
 		} else if srv.Replica.SemiSync != acknowledge {
-			plan.add(LaneServer, Step{StepKind: StepSemiSyncReplica, On: acknowledge})
+			plan.addStep(LaneServer, Step{StepKind: StepSemiSyncReplica, On: acknowledge})
 		} else if acknowledge {
 			planAckResend(in, plan)
 		}
@@ -280,35 +281,36 @@ func planReplication(in Input, plan *Plan) {
 		if srv.Replica.Started && r.Phase == cluster.PhaseSteady && !mustKeepReceiving(in) {
 			// The node may receive these transactions through another replica, and so always be
 			// ahead of the primary's known position.
-			plan.add(LaneServer, Step{StepKind: StepStopReplication})
+			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 		}
 	case !acknowledge && r.Required.Union(p.Transactions()).CoversBeyond(p.Executed):
-		// Some of those may be this server's own lost transactions, which it would skip.
+		// The primary's unapplied transactions may include this server's own lost ones, which this
+		// server would skip.
 		plan.WaitReason = fmt.Sprintf("%s has not applied its whole backlog yet, so it is unknown whether that includes transactions which this server wrote and lost", r.Primary)
 	case srv.Replica.Delay > 0 && !p.Executed.Contains(srv.Replica.Received):
 		plan.WaitReason = fmt.Sprintf("it is a delayed replica, and %s does not have %s yet, which it has received", r.Primary,
 			srv.Replica.Received.Subtract(p.Executed))
 	case !srv.Executed.Contains(srv.Replica.Received) && srv.Replica.Delay == 0:
 		if action := relayLogAction(in); action != "" {
-			plan.add(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Primary, On: acknowledge, RelayLog: action})
+			plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Primary, On: acknowledge, RelayLog: action})
 			return
 		}
 		// Changing the source discards the relay log. A server that applies more slowly than its
 		// source sends would never finish, so it stops receiving first.
 		if srv.Replica.Started && r.Phase == cluster.PhaseSteady && !mustKeepReceiving(in) {
-			plan.add(LaneServer, Step{StepKind: StepStopReplication})
+			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 			return
 		}
-		plan.add(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Replica.Received})
+		plan.addStep(LaneServer, Step{StepKind: StepApply, Epoch: r.Epoch, Position: srv.Replica.Received})
 
 	case !lost.IsZero() && !acknowledge && isAckForbidden(in):
 		if srv.Replica.SemiSync && !srv.Replica.Started {
-			plan.add(LaneServer, Step{StepKind: StepSemiSyncReplica, On: false})
+			plan.addStep(LaneServer, Step{StepKind: StepSemiSyncReplica, On: false})
 		}
 		plan.WaitReason = fmt.Sprintf("it has lost its own transactions %s, and recovers them once it is in the ack set", lost)
 
 	default:
-		plan.add(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Primary, On: acknowledge || !lost.IsZero()})
+		plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Primary, On: acknowledge || !lost.IsZero()})
 	}
 }
 
@@ -316,7 +318,7 @@ func planReplication(in Input, plan *Plan) {
 // maintenance. That excludes replication that this agent stopped for an election, which leaves the
 // path blocked, and a change to another primary.
 func isStoppedForMaintenance(in Input) bool {
-	srv, p := in.Own.Server, in.Own.Promise
+	srv, p := in.LocalFact.Server, in.LocalFact.Promise
 	stoppedByUs := len(in.Host.Blocked) > 0 || in.Host.NoFirewall && p != nil && p.Epoch == in.Record.Epoch
 	return in.Record.MaintenanceOf(in.Self) != nil && in.Record.Phase == cluster.PhaseSteady && !stoppedByUs &&
 		(srv.Replica.Source == in.Record.Primary || srv.Replica.Source == "")
@@ -331,7 +333,7 @@ func isAckForbidden(in Input) bool {
 // aheadOfPrimary returns the transactions that this server has and the primary is not known to
 // have.
 func aheadOfPrimary(in Input) gtid.Set {
-	held := in.Own.Server.Transactions()
+	held := in.LocalFact.Server.Transactions()
 	if in.Record.Required.Contains(held) {
 		return gtid.Set{}
 	}
@@ -341,8 +343,8 @@ func aheadOfPrimary(in Input) gtid.Set {
 // planServerStart starts a stopped server if the configuration has a start command. It does not do
 // so during a pause or maintenance, or while an election may still be decided without this server.
 func planServerStart(in Input, plan *Plan) {
-	stopped := in.Own.Server.State == cluster.ServerStopped
-	if !stopped || !in.Host.Startable || in.Record.Paused != nil || in.Record.MaintenanceOf(in.Self) != nil {
+	stopped := in.LocalFact.Server.State == cluster.ServerStopped
+	if !stopped || !in.Host.CanStartServer || in.Record.Paused != nil || in.Record.MaintenanceOf(in.Self) != nil {
 		return
 	}
 	if in.Host.StoppedBy != "" {
@@ -366,5 +368,5 @@ func planServerStart(in Input, plan *Plan) {
 		}
 	}
 
-	plan.add(LaneServer, Step{StepKind: StepStartServer})
+	plan.addStep(LaneServer, Step{StepKind: StepStartServer})
 }

@@ -14,11 +14,11 @@ func TestPromote_NeverReusesSequenceNumbers(t *testing.T) {
 		return Next(primaryInput(append([]inputOption{inPhase(cluster.PhasePromoting, 6, "db1", "db1"), func(in *Input) {
 			in.Lease = lease.Lease{Epoch: 6, ExpiresAt: testNow.Add(500_000_000)}
 			in.Record.Quorums = []cluster.AckQuorum{
-				{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1, PrimaryIncarnation: in.Own.Server.Incarnation},
-				{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1, PrimaryIncarnation: in.Own.Server.Incarnation},
+				{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1, PrimaryIncarnation: in.LocalFact.Server.Incarnation},
+				{Epoch: 6, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1, PrimaryIncarnation: in.LocalFact.Server.Incarnation},
 			}
-			in.Own.Server.ReadOnly = true
-			in.Host.Done[StepProbeAddresses] = 6
+			in.LocalFact.Server.ReadOnly = true
+			in.Host.CompletedSteps[StepProbeAddresses] = 6
 		}}, changes...)...))
 	}
 
@@ -36,9 +36,11 @@ func TestPromote_NeverReusesSequenceNumbers(t *testing.T) {
 		"the election was forced":        {func(in *Input) { in.Record.ForcedEpoch = 6 }, true},
 		"an earlier election was forced": {func(in *Input) { in.Record.ForcedEpoch = 5 }, false},
 		"the ack set is empty": {
-			func(in *Input) { in.Record.Quorums[1].Members, in.Own.Server.SemiSyncSource.Enabled = nil, false }, true},
+			func(in *Input) { in.Record.Quorums[1].Members, in.LocalFact.Server.SemiSyncSource.Enabled = nil, false }, true},
 		"asynchronous mode": {
-			func(in *Input) { in.Settings.Durability, in.Own.Server.SemiSyncSource.Enabled = cluster.Async, false }, true},
+			func(in *Input) {
+				in.Settings.Durability, in.LocalFact.Server.SemiSyncSource.Enabled = cluster.Async, false
+			}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			plan := again(tt.change)
@@ -60,7 +62,7 @@ func TestPromote_NeverReusesSequenceNumbers(t *testing.T) {
 				in.Record.Quorums[len(in.Record.Quorums)-1].Members = members
 				in.Record.Quorums[len(in.Record.Quorums)-1].PrimaryIncarnation = "before"
 			}))
-			if !plan.Has(StepFence) || plan.Has(StepSetWritable) || plan.Lease != 0 {
+			if !plan.HasStep(StepFence) || plan.HasStep(StepSetWritable) || plan.Lease != 0 {
 				t.Errorf("the epoch continues: %v, lease %d", plan.Steps, plan.Lease)
 			}
 		})

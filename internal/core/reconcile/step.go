@@ -1,4 +1,4 @@
-// Package reconcile plans the steps that this host must take to match the record.
+// Package reconcile plans the steps that this host must take to match the cluster record.
 //
 // Next compares the record with the host's state and returns the steps that are due, as data. The
 // caller executes them and calls Next again. Planning is level-triggered: an agent that starts
@@ -18,67 +18,67 @@ import (
 // StepKind identifies the action of a step.
 type StepKind string
 
-// The steps on the gate and the related firewall rules.
+// The steps on the firewall gate and the related firewall rules.
 const (
-	StepGateClose    StepKind = "gate-close"
-	StepGateReadOnly StepKind = "gate-read-only" // admit readers: the server is verified to be read-only
-	StepGateLease    StepKind = "gate"           // admit clients until the lease expires
-	StepFence        StepKind = "fence"          // run all actions that stop writes on this host, in order
-	StepCutReplica   StepKind = "cut-replica"    // block replication from this host to Nodes
-	StepUncutReplica StepKind = "uncut-replica"
+	StepGateClose          StepKind = "gate-close"
+	StepGateReadOnly       StepKind = "gate-read-only" // admit readers: the server is verified to be read-only
+	StepGateLease          StepKind = "gate"           // admit clients until the lease expires
+	StepFence              StepKind = "fence"          // run all actions that stop writes on this host, in order
+	StepBlockReplication   StepKind = "cut-replica"    // block replication from this host to Step.Nodes
+	StepUnblockReplication StepKind = "uncut-replica"
 )
 
 // The steps on the cluster's VIPs.
 const (
 	StepProbeAddresses   StepKind = "probe-addresses" // check whether another host responds for the VIPs
 	StepBindAddresses    StepKind = "address"         // bind and announce the VIPs
-	StepMuteARP          StepKind = "mute"            // stop responding to ARP for the VIPs
+	StepSilenceARP       StepKind = "mute"            // stop responding to ARP for the VIPs
 	StepReleaseAddresses StepKind = "release"         // reset the remaining clients and remove the VIPs
 	StepVerifyEndpoints  StepKind = "verify"          // verify from outside that the endpoints point here
 )
 
 // The steps on the database server.
 const (
-	StepStartServer     StepKind = "start-server"
-	StepPromise         StepKind = "promise"      // block the path to the source, stop receiving, read the position
-	StepReplicate       StepKind = "follow"       // replicate from Node
-	StepApply           StepKind = "apply"        // wait until Position is applied
-	StepBackfill        StepKind = "back-fill"    // fetch transactions from the binary log of Node's failed server
-	StepFetchRelayLog   StepKind = "relay-log"    // fetch the transactions that Node has received but not applied
-	StepRotateBinlog    StepKind = "begin-log"    // rotate the binary log, so that replicas find their position sooner
-	StepPromote         StepKind = "promote"      // prepare to be a source; first block the path to Node, if set
-	StepDetach          StepKind = "detach"       // remove the replication source
-	StepSemiSyncSource  StepKind = "semi-source"  // set whether commits wait for an acknowledgement
-	StepSemiSyncReplica StepKind = "semi-replica" // set whether this replica acknowledges
-	StepSetWritable     StepKind = "writable"
-	StepSetReadOnly     StepKind = "read-only"
-	StepDrain           StepKind = "drain" // wait for open transactions, set read_only, read the final position
-	StepWriteMarker     StepKind = "marker"
-	StepEnableEvents    StepKind = "events" // enable the scheduled events that the promotion left disabled
-	StepUnblockPaths    StepKind = "unblock"
-	StepStopReplication StepKind = "stop-replication" // stop receiving
-	StepResendAck       StepKind = "ack-again"        // resend the acknowledgement for all received transactions
-	StepReconnect       StepKind = "reconnect"        // give the channel from Node the current TLS options and credentials
-	StepRewind          StepKind = "rewind"           // undo the errant transactions
-	StepReclone         StepKind = "reclone"          // replace the data with a copy from Node
-	StepAcceptHistory   StepKind = "accept-history"   // accept the server's current GTID state as correct
-	StepAlignPosition   StepKind = "align-position"   // set a primary's replica position to the end of its binary log
-	StepSetServerID     StepKind = "server-id"        // change to the spare server_id
+	StepStartServer      StepKind = "start-server"
+	StepElectionPromise  StepKind = "promise"      // block the path to the source, stop receiving, read the position
+	StepReplicate        StepKind = "follow"       // replicate from Step.Node
+	StepApply            StepKind = "apply"        // wait until Step.Position is applied
+	StepBackfill         StepKind = "back-fill"    // fetch transactions from the binary log of Node's failed server
+	StepFetchRelayLog    StepKind = "relay-log"    // fetch the transactions that Node has received but not applied
+	StepRotateBinlog     StepKind = "begin-log"    // rotate the binary log, so that replicas find their position sooner
+	StepPromote          StepKind = "promote"      // prepare to be a source; first block the path to Node, if set
+	StepDetach           StepKind = "detach"       // remove the replication source
+	StepSemiSyncSource   StepKind = "semi-source"  // set whether commits wait for an acknowledgement
+	StepSemiSyncReplica  StepKind = "semi-replica" // set whether this replica acknowledges
+	StepSetWritable      StepKind = "writable"
+	StepSetReadOnly      StepKind = "read-only"
+	StepDrain            StepKind = "drain" // wait for open transactions, set read_only, read the final position
+	StepWriteEpochMarker StepKind = "marker"
+	StepEnableEvents     StepKind = "events" // enable the scheduled events that the promotion left disabled
+	StepUnblockPaths     StepKind = "unblock"
+	StepStopReplication  StepKind = "stop-replication" // stop receiving
+	StepResendAck        StepKind = "ack-again"        // resend the acknowledgement for all received transactions
+	StepReconnect        StepKind = "reconnect"        // reconnect to the source with the current TLS options and credentials
+	StepRewind           StepKind = "rewind"           // undo the errant transactions
+	StepReclone          StepKind = "reclone"          // replace the data with a copy from Node
+	StepAcceptHistory    StepKind = "accept-history"   // accept the server's current GTID state as correct
+	StepAlignPosition    StepKind = "align-position"   // set a primary's replica position to the end of its binary log
+	StepSetServerID      StepKind = "server-id"        // change to a generated server_id, because another node has the same one
 )
 
-// StepCatchUp waits, while the primary serves, until Node is close enough for the switchover with
-// the step's RequestID.
+// StepCatchUp waits, while the primary serves, until the candidate of a switchover has almost
+// caught up.
 const StepCatchUp StepKind = "catch-up"
 
-// Lane is a queue in which one step runs at a time. Different lanes run in parallel.
+// Lane is a step queue, in which one step runs at a time. Different queues run in parallel.
 type Lane string
 
-// The lanes.
+// The step queues.
 const (
 	LaneGate    Lane = "gate"
 	LaneAddress Lane = "address"
 	LaneServer  Lane = "server"
-	LaneMarker  Lane = "marker" // its step waits for an acknowledgement
+	LaneMarker  Lane = "marker" // the epoch marker has its own queue, because it waits for an acknowledgement
 	LaneVerify  Lane = "verify"
 	LaneCatchUp Lane = "catch-up"
 )
@@ -88,15 +88,15 @@ type Step struct {
 	StepKind   StepKind
 	Lane       Lane
 	Epoch      cluster.Epoch
-	Node       cluster.NodeName   // StepReplicate: the source
-	Nodes      []cluster.NodeName // StepCutReplica, StepUncutReplica: the affected nodes
+	Node       cluster.NodeName   // the other node that the step concerns, such as the replication source
+	Nodes      []cluster.NodeName // the nodes whose replication is blocked or unblocked
 	Position   gtid.Set           // StepApply: the transactions to apply
 	On         bool               // semi-sync steps: enable; StepReplicate: acknowledge; StepSetWritable: skip sequence numbers first; StepApply: ignore sequence order; StepCatchUp, StepDrain: slow the writers
-	Extra      int                // StepSemiSyncSource: acknowledgements to wait for beyond durability.acks
+	ExtraAcks  int                // StepSemiSyncSource: acknowledgements to wait for beyond durability.acks
 	RelayLog   RelayLogAction     // StepReplicate: what to do with unapplied transactions
-	Urgent     bool               // cancel any running step in the server lane
+	Urgent     bool               // the step cancels any running step in the server's step queue
 	RequestID  string             // StepRewind, StepReclone, StepCatchUp: the ID of the request
-	SkipReason string             // StepBackfill: why it is impossible; empty if it should be tried
+	SkipReason string             // why a backfill is impossible; empty if it should be tried
 }
 
 // Key identifies a step. A running step continues as long as a planned step has the same key.
@@ -104,7 +104,7 @@ func (s Step) Key() string {
 	if s.StepKind == StepPromote {
 		s.Node = "" // the step must not restart once it has blocked the path to that node
 	}
-	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s/%d/%s", s.StepKind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.RequestID, s.Extra, s.RelayLog)
+	return fmt.Sprintf("%s/%d/%s/%v/%s/%t/%s/%d/%s", s.StepKind, s.Epoch, s.Node, s.Nodes, s.Position, s.On, s.RequestID, s.ExtraAcks, s.RelayLog)
 }
 
 func (s Step) String() string {
@@ -132,31 +132,31 @@ func (s Step) String() string {
 	return text
 }
 
-// GateMode selects which clients the gate admits.
+// GateMode selects which clients the firewall gate admits.
 type GateMode string
 
-// The modes of the gate.
+// The modes of the firewall gate.
 const (
-	GateMissing    GateMode = "missing" // there is no gate, so nothing is blocked
-	GateClosed     GateMode = "closed"
-	GateOpenRead   GateMode = "read-only" // open without a time limit: the server is read-only
-	GateOpenLeased GateMode = "leased"    // open until the lease expires
-	GateHeld       GateMode = "held"      // clients are blocked without being refused, during a switchover
+	GateMissing       GateMode = "missing" // there is no firewall gate, so nothing is blocked
+	GateClosed        GateMode = "closed"
+	GateOpenRead      GateMode = "read-only" // open without a time limit, because the server is read-only
+	GateOpenLeased    GateMode = "leased"    // the firewall gate is open until the lease expires
+	GateClientsPaused GateMode = "held"      // clients are blocked without being refused, during a switchover
 )
 
 // Host is the state of the agent's own host, apart from its server.
 type Host struct {
 	Gate GateMode
-	// InheritedGate is true if the gate is open for a previous agent's lease, so no renewal extends
-	// it.
-	InheritedGate bool
-	CutReplicas   []cluster.NodeName // the nodes whose replication from this host is cut off
-	Blocked       []cluster.NodeName // the nodes whose servers this host is blocked from reaching
-	AddressCount  int                // the number of VIPs of the cluster
-	BoundCount    int                // the number of VIPs bound on this host
-	Muted         bool
-	Startable     bool // the configuration has a command to start the server
-	NoFirewall    bool // this host has no firewall, so it cannot cut off any node
+	// InheritedGate is true if the firewall gate is open for a previous agent's lease, so no
+	// renewal extends its timeout.
+	InheritedGate   bool
+	BlockedReplicas []cluster.NodeName // the nodes whose replication from this host is blocked
+	Blocked         []cluster.NodeName // the nodes whose servers this host is blocked from reaching
+	AddressCount    int                // the number of VIPs of the cluster
+	BoundCount      int                // the number of VIPs bound on this host
+	ARPSilenced     bool
+	CanStartServer  bool // the configuration has a command to start the server
+	NoFirewall      bool // this host has no firewall, so it cannot block replication to any node
 	// UnfinishedReclone is set, with a description, if a replacement of the server's data has not
 	// finished.
 	UnfinishedReclone string
@@ -168,8 +168,8 @@ type Host struct {
 	// StoppedBy is set, with the evidence, if an operator stopped the server deliberately. Only the
 	// operator may start it again.
 	StoppedBy string
-	// Done maps each one-time step to the epoch for which it last succeeded.
-	Done map[StepKind]cluster.Epoch
+	// CompletedSteps maps each one-time step to the epoch for which it last succeeded.
+	CompletedSteps map[StepKind]cluster.Epoch
 }
 
 // Input holds all inputs for planning the steps of one host.
@@ -179,7 +179,7 @@ type Input struct {
 	Record         cluster.Record
 	Rev            cluster.Revision
 	PhaseStartedAt cluster.Instant // when this node first saw the current epoch and phase
-	Own            cluster.Fact    // this node's fact as it would be published now
+	LocalFact      cluster.Fact    // this node's state as it would be published now
 	Host           Host
 	Lease          lease.Lease
 	// VoteGrantedUntil is the end of this node's lease grant to another node. That node may serve
@@ -189,32 +189,35 @@ type Input struct {
 	// AckTimedOut are the members of the ack set that have not acknowledged for longer than the
 	// timeout.
 	AckTimedOut []cluster.NodeName
-	// Foreign is the primary's state of semi-synchronous replicas outside the cluster.
-	Foreign ForeignTracker
-	// PublishedCuts are the nodes that this node's stored fact lists as about to be cut off.
-	PublishedCuts []cluster.NodeName
+	// UnmanagedReplicas is the primary's state of semi-synchronous replicas outside the cluster.
+	UnmanagedReplicas UnmanagedReplicaTracker
+	// PublishedBlocks are the nodes whose replication this node has announced in the store that it
+	// will block.
+	PublishedBlocks []cluster.NodeName
 	// AckRemovable are the members that are no longer needed, because enough members at other sites
 	// acknowledge.
 	AckRemovable []cluster.NodeName
-	// HandoffPosition is this primary's position at the start of the handoff.
+	// HandoffPosition is this primary's GTID position at the start of a switchover.
 	// HandoffPositionPending is true until the server has been read after that start.
 	HandoffPosition        gtid.Set
 	HandoffPositionPending bool
-	// CatchUp is this primary's latest catch-up. CatchingUp is true while a switchover waits for it.
+	// CatchUp is the latest switchover that waited for its candidate to catch up. CatchingUp is
+	// true while it still waits.
 	CatchUp    cluster.CatchUp
 	CatchingUp bool
-	// StuckSince is the time since which the primary reports stuck commits that this replica has
-	// received, so an acknowledgement may be lost. It is 0 otherwise.
-	StuckSince cluster.Instant
-	// ReconnectTurn is true if this replica may interrupt its channel to repair it.
+	// CommitsStuckSince is the time since which the primary reports stuck commits that this replica
+	// has received, so an acknowledgement may be lost. It is 0 otherwise.
+	CommitsStuckSince cluster.Instant
+	// ReconnectTurn is true if this replica may interrupt its replication channel to update the
+	// connection settings.
 	ReconnectTurn bool
-	// Running are the steps in progress.
-	Running []Step
+	// RunningSteps are the steps in progress.
+	RunningSteps []Step
 	// ShuttingDown is true while the agent is stopping. It then gives up the primary role and takes
 	// part in no election.
 	ShuttingDown bool
 	// StoreUnavailable is true if the store does not respond to this node, so it sees no changes of
-	// the record.
+	// the cluster record.
 	StoreUnavailable bool
 	Now              cluster.Instant
 }
@@ -224,7 +227,8 @@ type Plan struct {
 	// Lease is the epoch whose lease to take and renew, or 0 for no lease.
 	Lease cluster.Epoch
 	Steps []Step
-	// PendingCuts are the nodes that the gate will cut off. They are published before the cut.
+	// PendingCuts are the nodes whose replication the firewall gate will block. They are published
+	// first.
 	PendingCuts []cluster.NodeName
 	// WaitReason describes what the host is waiting for, if anything.
 	WaitReason string
@@ -232,7 +236,7 @@ type Plan struct {
 	WakeAt cluster.Instant
 }
 
-func (p *Plan) add(lane Lane, s Step) {
+func (p *Plan) addStep(lane Lane, s Step) {
 	s.Lane = lane
 	p.Steps = append(p.Steps, s)
 }
@@ -243,8 +247,8 @@ func (p *Plan) wakeBy(at cluster.Instant) {
 	}
 }
 
-// Has reports whether the plan contains a step of the given kind.
-func (p Plan) Has(kind StepKind) bool {
+// HasStep reports whether the plan contains a step of the given kind.
+func (p Plan) HasStep(kind StepKind) bool {
 	for _, s := range p.Steps {
 		if s.StepKind == kind {
 			return true

@@ -34,7 +34,7 @@ func SetUpReplica(n *node.Node) reconcile.Input {
 		n.Cache.Facts[f.Node] = decide.Observed[cluster.Fact]{Value: f, Rev: cluster.Revision(41 - i), At: 99 * Second}
 	}
 	return reconcile.Input{Self: "db3", Now: 100 * Second, Settings: n.Settings, Record: n.Cache.Record, Rev: 51,
-		Own: replica("db3")}
+		LocalFact: replica("db3")}
 }
 
 // EditFact modifies the cached state of a node.

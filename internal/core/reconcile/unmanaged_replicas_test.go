@@ -17,14 +17,14 @@ func newForeignFixture(waitCount int) *foreignFixture {
 	r := &foreignFixture{primaryInput()}
 	r.in.Settings.AckLeaveTimeout = 2 * time.Second
 	r.in.Lease.ExpiresAt = testNow.Add(time.Hour)
-	r.in.Own.Server.SemiSyncSource.WaitCount = waitCount
+	r.in.LocalFact.Server.SemiSyncSource.WaitCount = waitCount
 	r.membersHold("0-1-100")
 	r.connect(2, 2, 3)
 	return r
 }
 
 func (r *foreignFixture) connect(semiSync int, ids ...uint32) {
-	srv := &r.in.Own.Server
+	srv := &r.in.LocalFact.Server
 	srv.SemiSyncSource.Clients, srv.Connected, srv.ConnectedKnown = semiSync, nil, true
 	for _, id := range ids {
 		srv.Connected = append(srv.Connected, cluster.ConnectedReplica{ID: id})
@@ -42,17 +42,17 @@ func (r *foreignFixture) membersHold(at string) {
 func (r *foreignFixture) run(d time.Duration) int {
 	for end := r.in.Now.Add(d); r.in.Now < end; {
 		r.in.Now = r.in.Now.Add(500 * time.Millisecond)
-		r.in.Own.Server.ReadCount++
-		r.in.Foreign = r.in.Foreign.Update(r.in)
+		r.in.LocalFact.Server.ReadCount++
+		r.in.UnmanagedReplicas = r.in.UnmanagedReplicas.Update(r.in)
 		steps := Next(r.in).Steps
 		if i := slices.IndexFunc(steps, func(s Step) bool { return s.StepKind == StepSemiSyncSource }); i >= 0 {
-			r.in.Own.Server.SemiSyncSource.WaitCount = r.in.Settings.Acks + steps[i].Extra
+			r.in.LocalFact.Server.SemiSyncSource.WaitCount = r.in.Settings.Acks + steps[i].ExtraAcks
 		}
 	}
-	return r.in.Own.Server.SemiSyncSource.WaitCount
+	return r.in.LocalFact.Server.SemiSyncSource.WaitCount
 }
 
-func TestForeignTracker_Count(t *testing.T) {
+func TestUnmanagedReplicas_AreCounted(t *testing.T) {
 	for name, tt := range map[string]struct {
 		semiSync int
 		ids      []uint32
@@ -68,50 +68,50 @@ func TestForeignTracker_Count(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newForeignFixture(1)
 			r.connect(tt.semiSync, tt.ids...)
-			if got := r.run(3 * time.Second); got != 1+tt.want || r.in.Foreign.Acks.Count != tt.want || r.in.Foreign.Acks.Uncompensated {
-				t.Errorf("commits wait for %d with %+v, want %d foreign replicas, compensated", got, r.in.Foreign.Acks, tt.want)
+			if got := r.run(3 * time.Second); got != 1+tt.want || r.in.UnmanagedReplicas.Acks.Count != tt.want || r.in.UnmanagedReplicas.Acks.Uncompensated {
+				t.Errorf("commits wait for %d with %+v, want %d foreign replicas, compensated", got, r.in.UnmanagedReplicas.Acks, tt.want)
 			}
 		})
 	}
 }
 
-func TestForeignTracker_IgnoresReconnectingNode(t *testing.T) {
+func TestUnmanagedReplicas_ReconnectingNodeIsNotCounted(t *testing.T) {
 	r := newForeignFixture(0)
 	r.connect(3, 2, 3)
 	r.run(500 * time.Millisecond)
-	if got := r.in.Foreign.Acks; got != (cluster.ForeignAcks{}) {
+	if got := r.in.UnmanagedReplicas.Acks; got != (cluster.ForeignAcks{}) {
 		t.Errorf("one reading led to %+v", got)
 	}
 }
 
-func TestForeignTracker_UncompensatedUntilAckSetCatchesUp(t *testing.T) {
+func TestUnmanagedReplicas_LossRiskLastsUntilAckSetCatchesUp(t *testing.T) {
 	r := newForeignFixture(0)
 	r.connect(3, 2, 3, 900)
-	r.in.Own.Server.Executed = mustParseGTID("0-1-110")
+	r.in.LocalFact.Server.Executed = mustParseGTID("0-1-110")
 	r.run(2 * time.Second)
-	if f := r.in.Foreign; !f.Unprotected || !f.Acks.Uncompensated || f.Acks.Replicas != "server_id 900" {
+	if f := r.in.UnmanagedReplicas; !f.Unprotected || !f.Acks.Uncompensated || f.Acks.Replicas != "server_id 900" {
 		t.Fatalf("with the replica connected: %+v", f)
 	}
 	r.connect(2, 2, 3)
 	r.run(time.Minute)
-	if f := r.in.Foreign; !f.Acks.Uncompensated || f.Verified {
+	if f := r.in.UnmanagedReplicas; !f.Acks.Uncompensated || f.Verified {
 		t.Fatalf("only the replica that left has the last commits: %+v", f)
 	}
 	r.membersHold("0-1-110")
 	r.run(time.Second)
-	if f := r.in.Foreign; f.Acks.Uncompensated || !f.Verified {
+	if f := r.in.UnmanagedReplicas; f.Acks.Uncompensated || !f.Verified {
 		t.Errorf("the ack set has everything: %+v", f)
 	}
 }
 
 // Lowering the count releases commits that only the foreign replica has acknowledged.
-func TestForeignTracker_LowersCountAfterAckSetCatchesUp(t *testing.T) {
+func TestUnmanagedReplicas_WaitCountDropsAfterAckSetCatchesUp(t *testing.T) {
 	for name, leaves := range map[string]bool{"the replica leaves": true, "the replica stalls": false} {
 		t.Run(name, func(t *testing.T) {
 			r := newForeignFixture(1)
 			r.connect(3, 2, 3, 900)
 			r.run(3 * time.Second)
-			r.in.Own.Server.Executed, r.in.Own.Server.SemiSyncSource.Stuck = mustParseGTID("0-1-110"), true
+			r.in.LocalFact.Server.Executed, r.in.LocalFact.Server.SemiSyncSource.Stuck = mustParseGTID("0-1-110"), true
 			if leaves {
 				r.connect(2, 2, 3)
 			}
@@ -119,32 +119,32 @@ func TestForeignTracker_LowersCountAfterAckSetCatchesUp(t *testing.T) {
 				t.Fatalf("commits wait for %d although the ack set lacks them", got)
 			}
 			r.membersHold("0-1-110")
-			if got := r.run(time.Second); got != 1 || r.in.Foreign.Acks.Uncompensated == leaves {
-				t.Fatalf("commits wait for %d with %+v", got, r.in.Foreign.Acks)
+			if got := r.run(time.Second); got != 1 || r.in.UnmanagedReplicas.Acks.Uncompensated == leaves {
+				t.Fatalf("commits wait for %d with %+v", got, r.in.UnmanagedReplicas.Acks)
 			}
-			r.in.Own.Server.SemiSyncSource.Stuck = false
-			if got := r.run(compensationRetry + time.Second); (got == 2) == leaves {
+			r.in.LocalFact.Server.SemiSyncSource.Stuck = false
+			if got := r.run(extraAcksSuspension + time.Second); (got == 2) == leaves {
 				t.Errorf("a minute later commits wait for %d", got)
 			}
 		})
 	}
 }
 
-func TestForeignTracker_KeepsHigherCountUntilCommitsWait(t *testing.T) {
+func TestUnmanagedReplicas_HigherWaitCountStaysUntilCommitsBlock(t *testing.T) {
 	r := newForeignFixture(2)
 	if got := r.run(time.Minute); got != 2 {
 		t.Fatalf("the count was changed to %d without need", got)
 	}
-	r.in.Own.Server.SemiSyncSource.Stuck = true
+	r.in.LocalFact.Server.SemiSyncSource.Stuck = true
 	if got := r.run(time.Second); got != 1 {
 		t.Errorf("commits that the ack set holds wait for %d", got)
 	}
 }
 
-func TestForeignTracker_UnknownServerIDIsNotForeign(t *testing.T) {
+func TestUnmanagedReplicas_NodeWithUnknownServerIDIsNotCounted(t *testing.T) {
 	r := newForeignFixture(1)
 	r.in.Peers["db3"] = cluster.Fact{Epoch: 5}
-	if got := r.run(3 * time.Second); got != 1 || r.in.Foreign.Acks.Count != 0 {
-		t.Errorf("commits wait for %d with %+v, want no foreign replica", got, r.in.Foreign.Acks)
+	if got := r.run(3 * time.Second); got != 1 || r.in.UnmanagedReplicas.Acks.Count != 0 {
+		t.Errorf("commits wait for %d with %+v, want no foreign replica", got, r.in.UnmanagedReplicas.Acks)
 	}
 }

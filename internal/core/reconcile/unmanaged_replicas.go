@@ -1,0 +1,178 @@
+package reconcile
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/gtid"
+)
+
+// extraAcksSuspension is how long a primary stops waiting for an unmanaged replica that has stalled
+// commits.
+const extraAcksSuspension = time.Minute
+
+// UnmanagedReplicaTracker tracks, on the primary, the semi-synchronous replicas that are not nodes
+// of the cluster.
+//
+// The server counts acknowledgements from any replica. On MySQL, the required number can be
+// configured. It is raised by the number of unmanaged replicas, so that durability.acks
+// acknowledgements still come from the ack set. Lowering it releases waiting commits, so that
+// happens only once the ack set has them. See docs/dev/safety.md, "Foreign replicas".
+type UnmanagedReplicaTracker struct {
+	// Acks is the summary of the unmanaged replicas that this node publishes.
+	Acks cluster.ForeignAcks
+	// Compensated is true if commits wait for Acks.Count additional acknowledgements. Unprotected
+	// is true if they do not, and no adjustment is pending.
+	Compensated, Unprotected bool
+	// Verified is true if the ack set is known to have every commit that was confirmed to a client.
+	// A newly started agent does not know this, nor whether Acks.Uncompensated should be set.
+	Verified bool
+
+	extraAcks           int  // acknowledgements to wait for beyond durability.acks
+	mustChangeWaitCount bool // the server's required number of acknowledgements must be changed now
+
+	incarnation    string // identifies the server process
+	readCount      uint64
+	suspectedCount int  // number of unmanaged replicas according to the last status query alone
+	everDetected   bool // an unmanaged replica has been detected at least once
+	// checkpoint is a position that was read after Acks.Count or waitCount last changed.
+	checkpoint    gtid.Set
+	hasCheckpoint bool
+	waitCount     int
+
+	stuckSince, suspendedUntil cluster.Instant
+}
+
+// Update returns the tracker's state after one more tick.
+func (t UnmanagedReplicaTracker) Update(in Input) UnmanagedReplicaTracker {
+	srv := in.LocalFact.Server
+	switch {
+	case in.Record.Primary != in.Self || in.Settings.Durability != cluster.Lossless:
+		return UnmanagedReplicaTracker{}
+	case srv.State != cluster.ServerUp:
+		t.mustChangeWaitCount = false
+		return t
+	case t.incarnation != srv.Incarnation:
+		t = UnmanagedReplicaTracker{incarnation: srv.Incarnation}
+	}
+	if t.readCount != srv.ReadCount {
+		t.recordServerStatus(in)
+	}
+
+	// With an empty ack set, only the primary's data can be elected, so acknowledgements of
+	// unmanaged replicas do not matter.
+	foreign := t.Acks.Count
+	if len(in.Record.CurrentAckQuorum().Members) == 0 {
+		foreign = 0
+	}
+	caughtUp := t.hasCheckpoint && ackSetHasPosition(in, t.checkpoint)
+	t.updateRequiredAcks(in, foreign, caughtUp)
+
+	t.Compensated = foreign > 0 && srv.SemiSyncSource.WaitCount >= in.Settings.Acks+foreign
+	exposed := foreign > 0 && !t.Compensated
+	t.Unprotected = exposed && (t.extraAcks < foreign || t.hasCheckpoint)
+	switch {
+	case exposed:
+		t.Acks.Uncompensated, t.Verified = true, false
+	case caughtUp && ServingEpoch(in) != 0:
+		t.Acks.Uncompensated, t.Verified = false, true
+	}
+	return t
+}
+
+// recordServerStatus processes a new status of the server. An unmanaged replica counts once two
+// consecutive status queries show it, because the server briefly counts a reconnecting node twice.
+func (t *UnmanagedReplicaTracker) recordServerStatus(in Input) {
+	srv := in.LocalFact.Server
+	excess, names := countUnmanagedReplicas(in)
+	count := min(excess, t.suspectedCount)
+	switch {
+	case count != t.Acks.Count || excess != count || srv.SemiSyncSource.WaitCount != t.waitCount:
+		t.hasCheckpoint = false
+	case !t.hasCheckpoint:
+		t.checkpoint, t.hasCheckpoint = srv.Executed, true
+	}
+	t.readCount, t.suspectedCount, t.waitCount = srv.ReadCount, excess, srv.SemiSyncSource.WaitCount
+	t.Acks.Count, t.Acks.Replicas, t.everDetected = count, "", t.everDetected || count > 0
+	if count > 0 {
+		t.Acks.Replicas = names
+	}
+}
+
+// updateRequiredAcks decides how many acknowledgements commits wait for.
+func (t *UnmanagedReplicaTracker) updateRequiredAcks(in Input, foreign int, caughtUp bool) {
+	srv := in.LocalFact.Server
+	t.extraAcks, t.mustChangeWaitCount = 0, false
+	if srv.SemiSyncSource.WaitCount == 0 {
+		return
+	}
+	if !srv.SemiSyncSource.Stuck {
+		t.stuckSince = 0
+	} else if t.stuckSince == 0 {
+		t.stuckSince = in.Now
+	}
+	// If commits still wait although the ack set has them, they wait for an unmanaged replica.
+	stalled := t.stuckSince != 0 && in.Now.Sub(t.stuckSince) >= in.Settings.AckLeaveTimeout && ackSetHasPosition(in, srv.Executed)
+	if stalled && t.Compensated {
+		t.suspendedUntil = in.Now.Add(extraAcksSuspension)
+	}
+	suspended := foreign > 0 && in.Now < t.suspendedUntil
+	if !suspended {
+		t.extraAcks = foreign
+	}
+
+	// If another program has raised the required number of acknowledgements, keep that number until
+	// it blocks commits.
+	present := srv.SemiSyncSource.WaitCount - in.Settings.Acks
+	mayLower := suspended && stalled || caughtUp && foreign == t.extraAcks && (t.everDetected || srv.SemiSyncSource.Stuck)
+	if present > t.extraAcks && !mayLower && srv.SemiSyncSource.Enabled {
+		t.extraAcks = present
+	}
+	t.mustChangeWaitCount = present != t.extraAcks && (t.everDetected || srv.SemiSyncSource.Stuck)
+}
+
+// countUnmanagedReplicas returns the number of semi-synchronous replicas that are not nodes. It
+// also returns the names of all connected replicas that are not nodes, because the server does not
+// report which of them acknowledge.
+func countUnmanagedReplicas(in Input) (count int, names string) {
+	srv := in.LocalFact.Server
+	nodes, acknowledging, unidentified := map[uint32]bool{}, 0, 0
+	for _, n := range in.Settings.DataNodesExcept(in.Self) {
+		peer := in.Peers[n].Server
+		nodes[peer.ID] = ShouldAcknowledge(in.Record, in.Settings, n) || peer.Replica.SemiSync || slices.Contains(in.Host.BlockedReplicas, n)
+		if nodes[peer.ID] && !srv.ConnectedKnown {
+			acknowledging++
+		}
+		if peer.ID == 0 && ShouldAcknowledge(in.Record, in.Settings, n) {
+			unidentified++ // the node's agent cannot query its server, which may still replicate
+		}
+	}
+	var foreign []string
+	for _, c := range srv.Connected {
+		switch mayAcknowledge, isNode := nodes[c.ID]; {
+		case !isNode:
+			foreign = append(foreign, c.String())
+		case mayAcknowledge:
+			acknowledging++
+		}
+	}
+	acknowledging += min(unidentified, len(foreign))
+	if srv.ConnectedKnown && len(foreign) == 0 {
+		return max(0, srv.SemiSyncSource.Clients-len(srv.Connected)), "" // a semi-sync client need not register as a replica
+	}
+	return max(0, srv.SemiSyncSource.Clients-acknowledging), strings.Join(foreign, ", ")
+}
+
+// ackSetHasPosition reports whether so many members of the ack set have the given GTID position
+// that any election will find it.
+func ackSetHasPosition(in Input, position gtid.Set) bool {
+	_, holds := in.Record.CurrentAckQuorum().WithoutMembers(nil, position,
+		func(n cluster.NodeName) gtid.Set { return in.Peers[n].Server.Transactions() })
+	return holds
+}
+
+// SuspectedCount returns the number of unmanaged replicas in the last status query, whether
+// confirmed or not.
+func (t UnmanagedReplicaTracker) SuspectedCount() int { return t.suspectedCount }
