@@ -74,9 +74,11 @@ func (g *fallbackGate) transition(from, to reconcile.GateMode) error {
 
 // Cut always fails: without a gate, a replica cannot be removed from the ack set while its server
 // is running.
-func (g *fallbackGate) Cut(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
+func (g *fallbackGate) BlockReplicas(context.Context, ...cluster.NodeName) error {
+	return executor.ErrNoGate
+}
 
-func (g *fallbackGate) Uncut(context.Context, ...cluster.NodeName) error { return nil }
+func (g *fallbackGate) UnblockReplicas(context.Context, ...cluster.NodeName) error { return nil }
 
 func (g *fallbackGate) Block(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
 

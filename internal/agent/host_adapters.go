@@ -72,15 +72,15 @@ type noGate struct{}
 func (noGate) State(context.Context) (node.GateState, error) {
 	return node.GateState{Mode: reconcile.GateMissing}, nil
 }
-func (noGate) Close(context.Context) error                        { return executor.ErrNoGate }
-func (noGate) OpenReadOnly(context.Context) error                 { return executor.ErrNoGate }
-func (noGate) OpenUntil(context.Context, cluster.Instant) error   { return executor.ErrNoGate }
-func (noGate) Hold(context.Context, bool) error                   { return executor.ErrNoGate }
-func (noGate) Resume(context.Context) error                       { return executor.ErrNoGate }
-func (noGate) Cut(context.Context, ...cluster.NodeName) error     { return executor.ErrNoGate }
-func (noGate) Uncut(context.Context, ...cluster.NodeName) error   { return executor.ErrNoGate }
-func (noGate) Block(context.Context, ...cluster.NodeName) error   { return executor.ErrNoGate }
-func (noGate) Unblock(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
+func (noGate) Close(context.Context) error                                { return executor.ErrNoGate }
+func (noGate) OpenReadOnly(context.Context) error                         { return executor.ErrNoGate }
+func (noGate) OpenUntil(context.Context, cluster.Instant) error           { return executor.ErrNoGate }
+func (noGate) Hold(context.Context, bool) error                           { return executor.ErrNoGate }
+func (noGate) Resume(context.Context) error                               { return executor.ErrNoGate }
+func (noGate) BlockReplicas(context.Context, ...cluster.NodeName) error   { return executor.ErrNoGate }
+func (noGate) UnblockReplicas(context.Context, ...cluster.NodeName) error { return executor.ErrNoGate }
+func (noGate) Block(context.Context, ...cluster.NodeName) error           { return executor.ErrNoGate }
+func (noGate) Unblock(context.Context, ...cluster.NodeName) error         { return executor.ErrNoGate }
 
 // clientSockets destroys client connections, but not the connections between nodes.
 type clientSockets struct{ scope fence.Scope }
@@ -89,7 +89,7 @@ func (s clientSockets) DestroyClients(ctx context.Context) (int, error) {
 	return fence.DestroyClientSockets(ctx, s.scope)
 }
 
-func (s clientSockets) Unread(ctx context.Context) (int, error) {
+func (s clientSockets) CountUnreadConns(ctx context.Context) (int, error) {
 	return fence.CountUnreadConns(ctx, s.scope)
 }
 
@@ -225,7 +225,7 @@ func (noVIPs) Bind(context.Context, cluster.Instant, map[string]cluster.NodeName
 	return nil
 }
 func (noVIPs) Extend(context.Context, cluster.Instant) error   { return nil }
-func (noVIPs) Mute(context.Context) error                      { return nil }
-func (noVIPs) Unmute(context.Context) error                    { return nil }
+func (noVIPs) SuppressARP(context.Context) error               { return nil }
+func (noVIPs) ResumeARP(context.Context) error                 { return nil }
 func (noVIPs) Drop(context.Context) error                      { return nil }
 func (noVIPs) Observe(context.Context) ([]string, bool, error) { return nil, false, nil }

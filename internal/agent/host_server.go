@@ -85,9 +85,9 @@ func (h *hostComponents) openServer(a *Agent) error {
 	}
 	h.executor.Host = &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.activeConfig().settings }, Log: a.Log,
-		Time: executor.RealTime{}, BeginSpan: a.recorder.TimeStep, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
+		Time: executor.RealTime{}, BeginTimelineEvent: a.recorder.TimeStep, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Database: server, Process: h.process, OpenReplica: a.openCandidate, CommitDelay: h.commitDelay,
-		Observe: h.observer.observe, Hung: h.observer.hung, WriteTimedOut: h.writeTimedOut.Load,
+		Observe: h.observer.observe, IsServerHung: h.observer.hung, WriteTimedOut: h.writeTimedOut.Load,
 		Progress:        fenceProgress{&h.progress, h.observer.hangTimeout},
 		ReplicationUser: own.Replication.User,
 		Source:          h.channel.source,

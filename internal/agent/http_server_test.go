@@ -62,7 +62,7 @@ func TestStatusCache_ShowsLeaseWithoutLocking(t *testing.T) {
 	if w.LeaseState().GateOpen {
 		t.Error("the gate is shown as open after it was closed")
 	}
-	k.Latch(5)
+	k.RevokeLease(5)
 	if s := w.LeaseState(); s.Until != 0 || s.GateOpen {
 		t.Errorf("after the fence: %+v", s)
 	}

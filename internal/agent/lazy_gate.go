@@ -72,12 +72,12 @@ func (g *lazyGate) Resume(ctx context.Context) error {
 	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Resume(ctx) })
 }
 
-func (g *lazyGate) Cut(ctx context.Context, nodes ...cluster.NodeName) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Cut(ctx, nodes...) })
+func (g *lazyGate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
+	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.BlockReplicas(ctx, nodes...) })
 }
 
-func (g *lazyGate) Uncut(ctx context.Context, nodes ...cluster.NodeName) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Uncut(ctx, nodes...) })
+func (g *lazyGate) UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
+	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.UnblockReplicas(ctx, nodes...) })
 }
 
 func (g *lazyGate) Block(ctx context.Context, nodes ...cluster.NodeName) error {

@@ -66,7 +66,7 @@ func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, b *node.ClusterCache
 
 // Latch permanently gives up this epoch and all earlier ones. It waits for a gate extension in
 // progress.
-func (k *leaseRenewer) Latch(epoch cluster.Epoch) {
+func (k *leaseRenewer) RevokeLease(epoch cluster.Epoch) {
 	k.mu.Lock()
 	defer k.publishAndUnlock()
 	k.holder.Revoke(epoch)

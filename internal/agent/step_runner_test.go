@@ -30,20 +30,20 @@ func (stubProcess) Stopped() bool                     { return false }
 
 type stubSockets struct{}
 
-func (stubSockets) DestroyClients(context.Context) (int, error) { return 0, nil }
-func (stubSockets) Unread(context.Context) (int, error)         { return 0, nil }
+func (stubSockets) DestroyClients(context.Context) (int, error)   { return 0, nil }
+func (stubSockets) CountUnreadConns(context.Context) (int, error) { return 0, nil }
 
 // newStubStepRunner returns the stepRunner of a host whose server is not running.
 func newStubStepRunner() *stepRunner {
 	no := func() bool { return false }
 	recorder := timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "boot", Now: clock.Now})
 	return &stepRunner{timeline: recorder, Host: &executor.Host{
-		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealTime{}, BeginSpan: recorder.TimeStep,
+		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: executor.RealTime{}, BeginTimelineEvent: recorder.TimeStep,
 		SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Gate: &fallbackGate{}, Lease: &leaseRenewer{holder: node.LeaseHolder{Self: "db1"}}, Sockets: stubSockets{},
 		PendingConns: &clientconn.PendingConns{Gate: func() *fence.Gate { return nil }},
 		Addresses:    noVIPs{}, Process: stubProcess{},
-		Settings: func() cluster.Settings { return cluster.Settings{} }, Hung: no, WriteTimedOut: no,
+		Settings: func() cluster.Settings { return cluster.Settings{} }, IsServerHung: no, WriteTimedOut: no,
 		OnFenced: func(cluster.Epoch) {}, ReportProgress: func(string) {},
 		Observe: func(context.Context) (cluster.ServerFact, error) { return cluster.ServerFact{}, nil },
 	}}
@@ -85,7 +85,7 @@ func TestObserver_WaitingCallerHonorsDeadline(t *testing.T) {
 
 type cuttingGate struct{ *fallbackGate }
 
-func (g cuttingGate) Cut(context.Context, ...cluster.NodeName) error { return nil }
+func (g cuttingGate) BlockReplicas(context.Context, ...cluster.NodeName) error { return nil }
 
 // A cut occupies the gate's lane while it waits for a hung server to report its position. The fence
 // needs the same lane and must cancel the cut.

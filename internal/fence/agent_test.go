@@ -88,7 +88,7 @@ func TestOpen_AdoptionKeepsStateAndUpdatesPeers(t *testing.T) {
 	startEchoServer(l.host)
 	source := netip.AddrPortFrom(peer4, dbPort)
 	g := openGate(l.host, testConfig())
-	must(t, g.Cut(t.Context(), "db2"))
+	must(t, g.BlockReplicas(t.Context(), "db2"))
 	must(t, g.Block(t.Context(), source))
 	must(t, g.OpenReadOnly(t.Context()))
 	before, err := g.State(t.Context())
@@ -106,7 +106,7 @@ func TestOpen_AdoptionKeepsStateAndUpdatesPeers(t *testing.T) {
 	must(t, g.Close(t.Context()))
 	l.client.dial(own4, dbPort) // the new peer passes the closed gate
 	l.peer.wantRefused(own4, dbPort)
-	must(t, g.Uncut(t.Context(), "db2"))
+	must(t, g.UnblockReplicas(t.Context(), "db2"))
 	l.peer.dial(own4, dbPort)
 }
 
@@ -228,7 +228,7 @@ func TestTampering_IsRepairedAndReported(t *testing.T) {
 				cfg := testConfig()
 				cfg.noOwnerFlag = true // otherwise the kernel rejects changes by other processes
 				g := openGate(l.host, cfg)
-				must(t, g.Cut(t.Context(), "db2"))
+				must(t, g.BlockReplicas(t.Context(), "db2"))
 				must(t, g.Block(t.Context(), netip.AddrPortFrom(peer6, dbPort)))
 				switch want {
 				case ReadOnly:

@@ -214,7 +214,7 @@ func TestCut_BlocksPeerThatPassesClosedGate(t *testing.T) {
 	l.peer.wantRefused(vip4, dbPort)                                     // a connection to the VIP is a client, even from a node's host
 	l.peer.wantRefused(vip6, dbPort)
 
-	must(t, g.Cut(t.Context(), "db2"))
+	must(t, g.BlockReplicas(t.Context(), "db2"))
 	wantReset(t, idle4) // even though the connection is idle
 	wantReset(t, idle6)
 	l.peer.wantRefused(own4, dbPort)
@@ -227,9 +227,9 @@ func TestCut_BlocksPeerThatPassesClosedGate(t *testing.T) {
 	must(t, g.OpenReadOnly(t.Context())) // opening the gate for clients does not undo the cut
 	l.peer.wantRefused(own4, dbPort)
 
-	must(t, g.Uncut(t.Context(), "db2"))
+	must(t, g.UnblockReplicas(t.Context(), "db2"))
 	l.peer.dial(own4, dbPort)
-	if err := g.Cut(t.Context(), "unknown"); err == nil {
+	if err := g.BlockReplicas(t.Context(), "unknown"); err == nil {
 		t.Fatal("Cut accepted a node that does not exist")
 	}
 }

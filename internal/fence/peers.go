@@ -12,10 +12,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Cut stops the given nodes from replicating from this server, until Uncut is called. Their packets
+// BlockReplicas stops the given nodes from replicating from this server, until Uncut is called. Their packets
 // to the database port are reset, only resets are sent to them, and their existing connections are
 // destroyed.
-func (g *Gate) Cut(ctx context.Context, nodes ...cluster.NodeName) error {
+func (g *Gate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
 	if err := g.updateCutNodes(ctx, nodes, true); err != nil {
 		return fmt.Errorf("cut %v: gate %s: %w", nodes, g.table, err)
 	}
@@ -43,8 +43,8 @@ func (g *Gate) destroyConns(ctx context.Context, filter []byte, match func(diagS
 	return err
 }
 
-// Uncut allows the given nodes to replicate from this server again.
-func (g *Gate) Uncut(ctx context.Context, nodes ...cluster.NodeName) error {
+// UnblockReplicas allows the given nodes to replicate from this server again.
+func (g *Gate) UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
 	if err := g.updateCutNodes(ctx, nodes, false); err != nil {
 		return fmt.Errorf("uncut %v: gate %s: %w", nodes, g.table, err)
 	}

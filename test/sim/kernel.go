@@ -54,11 +54,11 @@ func (f firewall) Resume(context.Context) error {
 	return f.update(func(*gate) { f.a.h.resumeClients() })
 }
 
-func (f firewall) Cut(_ context.Context, nodes ...cluster.NodeName) error {
+func (f firewall) BlockReplicas(_ context.Context, nodes ...cluster.NodeName) error {
 	return f.update(func(g *gate) { g.cut = addNodes(g.cut, nodes) })
 }
 
-func (f firewall) Uncut(_ context.Context, nodes ...cluster.NodeName) error {
+func (f firewall) UnblockReplicas(_ context.Context, nodes ...cluster.NodeName) error {
 	return f.update(func(g *gate) { g.cut = removeNodes(g.cut, nodes) })
 }
 
@@ -107,7 +107,7 @@ func (l leaseAdapter) OpenGate(_ context.Context, epoch cluster.Epoch) error {
 
 func (l leaseAdapter) OnGateClosed() { l.a.leaseHolder.GateOpen = false }
 
-func (l leaseAdapter) Latch(epoch cluster.Epoch) { l.a.leaseHolder.Revoke(epoch) }
+func (l leaseAdapter) RevokeLease(epoch cluster.Epoch) { l.a.leaseHolder.Revoke(epoch) }
 
 // clientSockets gives the executor access to the client connections of a simulated host.
 type clientSockets struct{ a *agent }
@@ -117,7 +117,7 @@ func (s clientSockets) DestroyClients(context.Context) (int, error) {
 	return 0, nil
 }
 
-func (clientSockets) Unread(context.Context) (int, error) { return 0, nil }
+func (clientSockets) CountUnreadConns(context.Context) (int, error) { return 0, nil }
 
 // noPendingConns is a no-op implementation for clients that connect during a switchover. They are
 // not simulated, because an already connected client can do everything that they can.
@@ -147,12 +147,12 @@ func (v vipAdapter) Bind(_ context.Context, until cluster.Instant, _ map[string]
 	return nil
 }
 
-func (v vipAdapter) Mute(context.Context) error {
+func (v vipAdapter) SuppressARP(context.Context) error {
 	v.a.w.runWithLatency(0, time.Millisecond, func() { v.a.h.vip.muted = true })
 	return nil
 }
 
-func (v vipAdapter) Unmute(context.Context) error {
+func (v vipAdapter) ResumeARP(context.Context) error {
 	v.a.h.vip.muted = false
 	return nil
 }

@@ -17,11 +17,11 @@ import (
 func (a *agent) newExecutor() *executor.Host {
 	return &executor.Host{
 		Self: a.h.name, Settings: func() cluster.Settings { return a.n.Settings }, Log: slog.New(slog.DiscardHandler),
-		Time: hostTime{a}, BeginSpan: func(timeline.Step) func(error) { return func(error) {} },
+		Time: hostTime{a}, BeginTimelineEvent: func(timeline.Step) func(error) { return func(error) {} },
 		Gate: firewall{a}, Lease: leaseAdapter{a}, Sockets: clientSockets{a}, PendingConns: noPendingConns{}, Addresses: vipAdapter{a},
 		Process: serverProcess{a}, Database: simDatabase{a}, OpenReplica: a.openCandidate,
 		Observe:       a.awaitObservation,
-		Hung:          func() bool { return a.n.Server.State == cluster.ServerHung },
+		IsServerHung:  func() bool { return a.n.Server.State == cluster.ServerHung },
 		WriteTimedOut: func() bool { return a.writesFailingSince != 0 },
 		ClusterState:  func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return a.n.Cache.Record, a.peers },
 		Source:        func(n cluster.NodeName) db.Source { return db.Source{Node: n} },

@@ -45,10 +45,10 @@ func (h *Host) bindVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResu
 	return r, nil
 }
 
-// muteVIPs stops the host from answering address resolution for the VIPs. Existing connections
-// continue.
-func (h *Host) muteVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
-	if err := h.Addresses.Mute(ctx); err != nil {
+// silenceVIPs stops the host from answering ARP and neighbour discovery requests for the VIPs.
+// Existing connections continue.
+func (h *Host) silenceVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
+	if err := h.Addresses.SuppressARP(ctx); err != nil {
 		return node.StepResult{}, fmt.Errorf("mute the VIPs: %w", err)
 	}
 	addresses := h.ObserveVIPs(ctx)
@@ -59,7 +59,7 @@ func (h *Host) muteVIPs(ctx context.Context, epoch cluster.Epoch) (node.StepResu
 func (h *Host) releaseVIPs(ctx context.Context) (node.StepResult, error) {
 	record, _ := h.ClusterState()
 
-	// The resets must be sent before the VIPs are removed.
+	// The TCP resets must be sent to the clients before the VIPs are removed.
 	n, resetErr := h.Sockets.DestroyClients(ctx)
 	if resetErr != nil {
 		h.Log.Warn("failed to reset the remaining client connections", "err", resetErr)
@@ -69,8 +69,8 @@ func (h *Host) releaseVIPs(ctx context.Context) (node.StepResult, error) {
 	if err := h.Addresses.Drop(ctx); err != nil {
 		return node.StepResult{}, fmt.Errorf("remove the VIPs: %w", err)
 	}
-	h.resumeNewConns(ctx) // they continue on the new primary
-	if err := h.Addresses.Unmute(ctx); err != nil {
+	h.resumeNewConns(ctx) // the paused connections continue on the new primary
+	if err := h.Addresses.ResumeARP(ctx); err != nil {
 		return node.StepResult{}, fmt.Errorf("unmute the VIPs: %w", err)
 	}
 

@@ -26,7 +26,7 @@ func (r fixedReplica) Executed(context.Context) (gtid.Set, error) {
 
 func (fixedReplica) Close() {}
 
-func TestStopWrites_ReturnsPositionOnlyOnceApplied(t *testing.T) {
+func TestStopWrites_WaitsUntilCandidateAppliesFinalPosition(t *testing.T) {
 	for name, tt := range map[string]struct {
 		replica      fixedReplica
 		held         bool // a previous agent held the gate
@@ -35,8 +35,8 @@ func TestStopWrites_ReturnsPositionOnlyOnceApplied(t *testing.T) {
 		afterObserve string
 	}{
 		"applied":                          {replica: fixedReplica{executed: "0-1-10"}},
-		"behind":                           {replica: fixedReplica{executed: "0-1-9"}, want: errTooSlow, afterObserve: ", writable, resume, resume new connections, observe"},
-		"no answer":                        {replica: fixedReplica{err: errors.New("no answer")}, want: errTooSlow, afterObserve: ", writable, resume, resume new connections, observe"},
+		"behind":                           {replica: fixedReplica{executed: "0-1-9"}, want: errSwitchoverTooSlow, afterObserve: ", writable, resume, resume new connections, observe"},
+		"no answer":                        {replica: fixedReplica{err: errors.New("no answer")}, want: errSwitchoverTooSlow, afterObserve: ", writable, resume, resume new connections, observe"},
 		"probe account refused":            {replica: fixedReplica{err: ErrPositionDenied}},
 		"position may be published":        {replica: fixedReplica{executed: "0-1-9"}, held: true},
 		"behind and the lease has expired": {replica: fixedReplica{executed: "0-1-9"}, leaseExpired: true, want: ErrLeaseExpired},
@@ -60,7 +60,7 @@ func TestStopWrites_ReturnsPositionOnlyOnceApplied(t *testing.T) {
 				return cluster.ServerFact{ReadOnly: true, Executed: gtid.MustParse("0-1-10")}, s.record("observe")
 			}
 
-			_, err = h.stopWrites(t.Context(), &drainSession{fakeHost: s}, stopWritesAttempt{candidate: h.newCandidateTracker("db2", false), undoable: undoable})
+			_, err = h.stopWrites(t.Context(), &drainSession{fakeHost: s}, stopWritesAttempt{candidate: h.newCandidateTracker("db2", false), canUndo: undoable})
 			if _, got, _ := strings.Cut(strings.Join(s.calls, ", "), "observe"); got != tt.afterObserve || !errors.Is(err, tt.want) {
 				t.Errorf("after the final reading: %q, %v; want %q, %v", got, err, tt.afterObserve, tt.want)
 			}

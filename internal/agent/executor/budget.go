@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// errTooSlow means that an attempt to stop the writes was undone because it took too long.
-var errTooSlow = errors.New("the switch did not fit into timing.max_block")
+// errSwitchoverTooSlow means that an attempt to stop the writes was undone because it took too long.
+var errSwitchoverTooSlow = errors.New("the switchover did not fit into timing.max_block")
 
 // errLockHeld means that read_only waited although no client had a statement under way, so that
 // the cause is a lock which can stay for any time.
@@ -17,17 +17,18 @@ var errLockHeld = errors.New("a session holds a lock, for example from LOCK TABL
 
 // blockBudget divides the time for which a switchover may block clients.
 type blockBudget struct {
-	round  time.Duration // the longest catch-up round after which clients are blocked
-	logins time.Duration // for logins in progress, while new connections wait
-	// attempt is for everything on the old primary, until the candidate has applied the final
-	// position. The rest is for the promotion or, if the attempt is undone, for the clients' TCP
-	// retransmission, which Linux sends after about 200 and 400 ms.
-	attempt time.Duration
+	maxCatchUpRound time.Duration // the longest catch-up round after which clients are blocked
+	loginWait       time.Duration // time allowed for logins in progress, while new connections wait
+	// attemptTimeout is the time allowed for all work on the old primary, until the candidate has
+	// applied the final position. The rest of timing.max_block is for the promotion or, if the
+	// attempt is undone, for the clients' TCP retransmission, which Linux sends after about 200 and
+	// 400 ms.
+	attemptTimeout time.Duration
 }
 
 func blockBudgetOf(s cluster.Settings) blockBudget {
 	limit := s.ClientBlockLimit()
-	return blockBudget{round: catchup.MaxFinalRoundTime(s), logins: min(limit*3/10, maxLoginDuration), attempt: limit / 2}
+	return blockBudget{maxCatchUpRound: catchup.MaxFinalRoundTime(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
 }
 
 // attemptDeadline is the deadline of one attempt to stop the writes.

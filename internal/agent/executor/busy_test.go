@@ -23,7 +23,7 @@ func (p fakeProgress) IsStalled() bool { return !p.IsBusy() }
 
 type gateThatCannotCut struct{ Gate }
 
-func (gateThatCannotCut) Cut(context.Context, ...cluster.NodeName) error { return ErrNoGate }
+func (gateThatCannotCut) BlockReplicas(context.Context, ...cluster.NodeName) error { return ErrNoGate }
 
 func TestFence_WaitsForBusyServer(t *testing.T) {
 	locked := slices.Repeat([]error{db.ErrLockWait}, 10)

@@ -18,10 +18,11 @@ import (
 // position.
 var ErrPositionDenied = errors.New("the server does not let this node read its position")
 
-// Replica reads another node's server directly, because that node's fact is too old to measure
-// fractions of a second.
+// Replica reads the GTID position directly from another node's server, because that node's
+// published state is too old to measure fractions of a second.
 type Replica interface {
-	// Executed returns recently applied transactions. It may omit old ones, which the node's fact has.
+	// Executed returns the GTIDs of recently applied transactions. It may omit old ones, which the
+	// node's published state contains.
 	Executed(ctx context.Context) (gtid.Set, error)
 	Close()
 }
@@ -34,23 +35,25 @@ type CommitDelay interface {
 	Set(ctx context.Context, d time.Duration) error
 }
 
-// slowPollInterval is the time between two readings of a candidate that is far behind.
+// slowPollInterval is the time between two position queries to a switchover candidate that is far
+// behind.
 const slowPollInterval = 20 * time.Millisecond
 
 // candidateTracker tracks, on the primary, how far the candidate of a switchover has caught up.
 type candidateTracker struct {
-	h       *Host
+	host    *Host
 	replica Replica
 	tracker catchup.Tracker
 
-	executed   gtid.Set // at the last reading
-	unreadable bool     // the candidate denies the reading, so the switchover has no time bound
-	// readErr and delayErr are the last failures, for the operator.
+	executed         gtid.Set // the candidate's GTID set when it was last queried
+	isPositionDenied bool     // the candidate refuses position queries, so the switchover has no time limit
+	// readErr and delayErr are the last errors from reading a position and from setting the commit
+	// delay. They are shown to the operator.
 	readErr, delayErr error
 }
 
 func (h *Host) newCandidateTracker(n cluster.NodeName, slowWriters bool) *candidateTracker {
-	f := &candidateTracker{h: h, replica: h.OpenReplica(n),
+	f := &candidateTracker{host: h, replica: h.OpenReplica(n),
 		tracker: catchup.Tracker{Candidate: n, Settings: h.Settings(), SlowWriters: slowWriters, StartedAt: h.Time.Now()}}
 	if slowWriters {
 		f.tracker.CommitDelay = h.CommitDelay.Current()
@@ -58,13 +61,13 @@ func (h *Host) newCandidateTracker(n cluster.NodeName, slowWriters bool) *candid
 	return f
 }
 
-// catchUp performs the step that precedes a handoff. It waits for the candidate and for long
-// statements, each of which the candidate then has to apply.
+// catchUp performs the step that precedes a switchover. It waits for the candidate to catch up, and
+// for long statements on the primary, each of which the candidate then has to apply.
 func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	f := h.newCandidateTracker(s.Node, s.On)
 	defer f.replica.Close()
 	for {
-		refusal, err := f.awaitShortRound(ctx, true)
+		refusal, err := f.awaitShortCatchUpRound(ctx, true)
 		waited := false
 		if err == nil && refusal == "" {
 			waited, refusal, err = f.awaitStatementsWithinLimit(ctx)
@@ -81,11 +84,11 @@ func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.StepResult, 
 // awaitStatementsWithinLimit waits until no long statement runs, or refuses after timing.catch_up.
 // It holds no session meanwhile, because the primary's other steps go on.
 func (f *candidateTracker) awaitStatementsWithinLimit(ctx context.Context) (waited bool, refusal string, err error) {
-	h, limit := f.h, f.tracker.Settings.CatchUpLimit()
+	h, limit := f.host, f.tracker.Settings.CatchUpLimit()
 	for ; ; waited = true {
 		var running string
 		err := h.InSession(ctx, func(session db.Session) (err error) {
-			running, err = longStatement(ctx, session)
+			running, err = describeLongStatement(ctx, session)
 			return err
 		})
 		if err != nil {
@@ -106,17 +109,17 @@ func (f *candidateTracker) awaitStatementsWithinLimit(ctx context.Context) (wait
 	}
 }
 
-// awaitShortRound repeats rounds while clients write: read the primary's position, and wait until
+// awaitShortCatchUpRound repeats rounds while clients write: read the primary's position, and wait until
 // the candidate has applied it. It returns after a round that took a small part of the time for
 // which clients may be blocked, because the final round will take about as long. With mayRefuse
 // it also returns, with the reason, once the candidate is known not to catch up.
-func (f *candidateTracker) awaitShortRound(ctx context.Context, mayRefuse bool) (refusal string, err error) {
-	h, settings := f.h, f.tracker.Settings
-	short := blockBudgetOf(settings).round
-	f.readCandidate(ctx, settings.GracePeriod()) // connects, which must not count as part of a round
+func (f *candidateTracker) awaitShortCatchUpRound(ctx context.Context, mayRefuse bool) (refusal string, err error) {
+	h, settings := f.host, f.tracker.Settings
+	short := blockBudgetOf(settings).maxCatchUpRound
+	f.readCandidate(ctx, settings.GracePeriod()) // the first query opens the connection, so it is not timed as a catch-up round
 	var primary, target gtid.Set
 	var began cluster.Instant
-	for inRound := false; !f.unreadable; {
+	for inRound := false; !f.isPositionDenied; {
 		if !inRound {
 			primary, inRound = f.readPrimary(ctx, primary)
 			target, began = primary, h.Time.Now()
@@ -149,9 +152,9 @@ func (f *candidateTracker) awaitShortRound(ctx context.Context, mayRefuse bool) 
 
 // readPrimary returns this server's position, or last if it cannot be read.
 func (f *candidateTracker) readPrimary(ctx context.Context, last gtid.Set) (position gtid.Set, ok bool) {
-	server, err := f.h.Observe(ctx)
+	server, err := f.host.Observe(ctx)
 	if err != nil {
-		f.readErr = fmt.Errorf("read the position of %s: %w", f.h.Self, err)
+		f.readErr = fmt.Errorf("read the position of %s: %w", f.host.Self, err)
 		return last, false
 	}
 	return server.Executed, true
@@ -167,32 +170,33 @@ func (f *candidateTracker) hasApplied(ctx context.Context, target gtid.Set, time
 
 func (f *candidateTracker) readCandidate(ctx context.Context, timeout time.Duration) {
 	name := f.tracker.Candidate
-	call, cancel := f.h.Time.WithTimeout(ctx, timeout)
+	call, cancel := f.host.Time.WithTimeout(ctx, timeout)
 	defer cancel()
 	executed, err := f.replica.Executed(call)
 	if f.readErr = nil; err != nil {
 		f.readErr = fmt.Errorf("read the position of %s: %w", name, err)
 	}
-	if f.unreadable = errors.Is(err, ErrPositionDenied); f.unreadable {
-		f.h.Log.WarnContext(ctx, "cannot measure the candidate's lag: timing.max_block does not apply to this switchover",
+	if f.isPositionDenied = errors.Is(err, ErrPositionDenied); f.isPositionDenied {
+		f.host.Log.WarnContext(ctx, "cannot measure the candidate's lag: timing.max_block does not apply to this switchover",
 			"err", f.readErr)
 	}
-	_, facts := f.h.ClusterState()
+	_, facts := f.host.ClusterState()
 	f.executed = f.executed.Union(executed).Union(facts[name].Server.Executed)
 }
 
-// sample updates the tracker, the commit delay and the progress.
+// sample records the positions of the primary and the candidate, adjusts the commit delay and
+// reports the progress.
 func (f *candidateTracker) sample(ctx context.Context, primary gtid.Set) {
-	_, facts := f.h.ClusterState()
-	f.tracker.Add(catchup.Sample{At: f.h.Time.Now(), Primary: primary, Candidate: f.executed,
+	_, facts := f.host.ClusterState()
+	f.tracker.Add(catchup.Sample{At: f.host.Time.Now(), Primary: primary, Candidate: f.executed,
 		InLongTransaction: facts[f.tracker.Candidate].Server.Replica.Backlog.Current.IsProgressing()})
 	f.delayCommits(ctx, f.tracker.CommitDelay)
-	f.h.ReportProgress(f.tracker.DescribeProgress() + f.errorSuffix())
+	f.host.ReportProgress(f.tracker.DescribeProgress() + f.errorSuffix())
 }
 
 func (f *candidateTracker) delayCommits(ctx context.Context, d time.Duration) {
-	if f.tracker.SlowWriters && f.h.CommitDelay.Current() != d {
-		f.delayErr = f.h.CommitDelay.Set(ctx, d)
+	if f.tracker.SlowWriters && f.host.CommitDelay.Current() != d {
+		f.delayErr = f.host.CommitDelay.Set(ctx, d)
 	}
 }
 
@@ -205,11 +209,11 @@ func (f *candidateTracker) errorSuffix() (text string) {
 	return text
 }
 
-// shortenDelay returns just before a delayed group commits, and sets a short delay for the next
-// group. Otherwise read_only would wait for a whole delay while all clients are blocked. Removing
-// the delay instead would allow a burst of writes.
-func (f *candidateTracker) shortenDelay(ctx context.Context) {
-	clock, delay, short := f.h.Time, f.tracker.CommitDelay, blockBudgetOf(f.tracker.Settings).round/2
+// shortenCommitDelay returns just before a delayed group of transactions commits, and sets a short
+// commit delay for the next group. Otherwise read_only would wait for a whole delay while all
+// clients are blocked. Removing the delay instead would allow a burst of writes.
+func (f *candidateTracker) shortenCommitDelay(ctx context.Context) {
+	clock, delay, short := f.host.Time, f.tracker.CommitDelay, blockBudgetOf(f.tracker.Settings).maxCatchUpRound/2
 	if delay <= short {
 		return
 	}
@@ -219,8 +223,8 @@ func (f *candidateTracker) shortenDelay(ctx context.Context) {
 		clock.Sleep(ctx, slowPollInterval/2)
 	}
 
-	end = clock.Now().Add(delay - short) // a group has just committed
-	clock.Sleep(ctx, (delay-short)/2)    // the next one has begun its delay by then
+	end = clock.Now().Add(delay - short) // a group commit has just finished
+	clock.Sleep(ctx, (delay-short)/2)    // after this sleep, the next group commit has begun its delay
 	f.delayCommits(ctx, short)
 	clock.Sleep(ctx, max(end.Sub(clock.Now()), 0))
 }
@@ -228,12 +232,12 @@ func (f *candidateTracker) shortenDelay(ctx context.Context) {
 // awaitFinalPosition waits, while clients are blocked, until the candidate has applied the final
 // position.
 func (f *candidateTracker) awaitFinalPosition(ctx context.Context, final gtid.Set, d attemptDeadline) error {
-	for !f.hasApplied(ctx, final, d.remaining()) && !f.unreadable {
+	for !f.hasApplied(ctx, final, d.remaining()) && !f.isPositionDenied {
 		if d.isExpired() {
-			return fmt.Errorf("%w: %s had %d transactions still to apply%s", errTooSlow, f.tracker.Candidate,
+			return fmt.Errorf("%w: %s had %d transactions still to apply%s", errSwitchoverTooSlow, f.tracker.Candidate,
 				final.CountAhead(f.executed), f.errorSuffix())
 		}
-		if f.h.Time.Sleep(ctx, fastPollInterval/2); ctx.Err() != nil {
+		if f.host.Time.Sleep(ctx, fastPollInterval/2); ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

@@ -31,8 +31,8 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 		return none, err
 	}
 
-	a := stopWritesAttempt{epoch: s.Epoch, candidate: candidate, undoable: undoable, first: true}
-	var schedule retries
+	a := stopWritesAttempt{epoch: s.Epoch, candidate: candidate, canUndo: undoable, isFirst: true}
+	var schedule drainRetrySchedule
 	for {
 		if err := h.awaitSwitchoverWindow(ctx, session, a); err != nil {
 			return none, err
@@ -41,21 +41,22 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 		if err == nil {
 			return node.StepResult{FinalPosition: &cluster.Position{Epoch: s.Epoch, At: final}}, nil
 		}
-		if !errors.Is(err, db.ErrLockWait) && !errors.Is(err, errTooSlow) {
+		if !errors.Is(err, db.ErrLockWait) && !errors.Is(err, errSwitchoverTooSlow) {
 			return none, err
 		}
 
-		// The attempt blocked clients without success. They now write for a much longer time before
-		// the next attempt. Attempts continue until the handoff is rolled back.
+		// The attempt to stop writes blocked the clients without success. They now write for a much
+		// longer time before the next attempt. Attempts continue until the switchover is rolled
+		// back.
 		pause, again := schedule.next(err, h.Settings())
-		if a.first = false; errors.Is(err, db.ErrLockWait) {
+		if a.isFirst = false; errors.Is(err, db.ErrLockWait) {
 			err = fmt.Errorf("read_only is blocked by a lock: %w", err)
 		}
 		if !again {
 			h.Log.WarnContext(ctx, "clients write again, and the switchover makes no further attempt", "err", err)
 			h.ReportProgress(err.Error() + "; no further attempt is made")
 			candidate.delayCommits(ctx, 0)
-			for ctx.Err() == nil { // a step that returns is started again
+			for ctx.Err() == nil { // wait for cancellation, because a step that returns is started again
 				h.Time.Sleep(ctx, initialAttemptBackoff)
 			}
 			return none, ctx.Err()
@@ -73,25 +74,25 @@ func (h *Host) drain(ctx context.Context, session db.Session, s reconcile.Step) 
 // each further failure.
 const initialAttemptBackoff = time.Second
 
-// retries schedules the attempts of one drain.
-type retries struct {
-	pause   time.Duration
-	metLock bool
+// drainRetrySchedule schedules the attempts to stop the primary's writes during one switchover.
+type drainRetrySchedule struct {
+	pause       time.Duration
+	sawHeldLock bool
 }
 
 // next returns the pause after an attempt that failed with err. Only an attempt shows whether a
 // held lock is gone, and each one blocks clients, so such a lock gets a single retry.
-func (r *retries) next(err error, s cluster.Settings) (pause time.Duration, again bool) {
+func (r *drainRetrySchedule) next(err error, s cluster.Settings) (pause time.Duration, again bool) {
 	r.pause = max(2*r.pause, initialAttemptBackoff)
 	if !errors.Is(err, errLockHeld) {
 		return r.pause, true
 	}
-	again, r.metLock = !r.metLock, true
+	again, r.sawHeldLock = !r.sawHeldLock, true
 	return max(r.pause, min(s.DrainTimeout, s.HandoffTimeout/4)), again
 }
 
-// isServing reports whether clients can write here. If so, no final position of this epoch has
-// been published, not even by an earlier agent.
+// isServing reports whether clients can write to this server. If so, no final GTID position of this
+// epoch has been published, not even by an earlier agent.
 func (h *Host) isServing(ctx context.Context) (bool, error) {
 	gate, err := h.readGateState(ctx)
 	if err != nil {
@@ -99,7 +100,7 @@ func (h *Host) isServing(ctx context.Context) (bool, error) {
 	}
 	server, err := h.Observe(ctx)
 	if err != nil {
-		return false, fmt.Errorf("read the server before the drain: %w", err)
+		return false, fmt.Errorf("read the server's state before stopping writes: %w", err)
 	}
 	return !server.ReadOnly && gate.Gate.Mode != reconcile.GateClientsPaused, nil
 }
@@ -109,8 +110,8 @@ func (h *Host) isServing(ctx context.Context) (bool, error) {
 // statement is followed by another catch-up.
 func (h *Host) awaitSwitchoverWindow(ctx context.Context, session db.Session, a stopWritesAttempt) error {
 	for {
-		if a.undoable { // otherwise clients are blocked already
-			if _, err := a.candidate.awaitShortRound(ctx, false); err != nil {
+		if a.canUndo { // otherwise clients are blocked already
+			if _, err := a.candidate.awaitShortCatchUpRound(ctx, false); err != nil {
 				return err
 			}
 		}
@@ -119,17 +120,17 @@ func (h *Host) awaitSwitchoverWindow(ctx context.Context, session db.Session, a 
 			return err
 		}
 		if !waited {
-			a.candidate.shortenDelay(ctx)
+			a.candidate.shortenCommitDelay(ctx)
 			return nil
 		}
 	}
 }
 
 // awaitLongStatements returns once no statement is running that would delay read_only for long, or
-// when the handoff is cancelled. Clients keep writing in the meantime.
+// when the switchover is cancelled. Clients keep writing in the meantime.
 func (h *Host) awaitLongStatements(ctx context.Context, session db.Session) (waited bool, err error) {
 	for ; ; waited = true {
-		running, err := longStatement(ctx, session)
+		running, err := describeLongStatement(ctx, session)
 		if err != nil || running == "" {
 			return waited, err
 		}
@@ -140,8 +141,8 @@ func (h *Host) awaitLongStatements(ctx context.Context, session db.Session) (wai
 	}
 }
 
-// longStatement describes the oldest statement that takes long; it is empty if there is none.
-func longStatement(ctx context.Context, session db.Session) (string, error) {
+// describeLongStatement describes the oldest statement that takes long; it is empty if there is none.
+func describeLongStatement(ctx context.Context, session db.Session) (string, error) {
 	running, err := session.RunningStatements(ctx)
 	if err != nil {
 		return "", fmt.Errorf("list long-running statements: %w", err)
@@ -211,9 +212,9 @@ const longTransactionThreshold = 200 * time.Millisecond
 // an open transaction, so a drain cannot wait until there is none. It waits only for long
 // transactions, because a client can immediately retry a short one that read_only aborts.
 type openTransactionTracker struct {
-	firstSeen   map[string]cluster.Instant // by transaction ID
+	firstSeen   map[string]cluster.Instant // when each transaction was first seen, by transaction ID
 	initialized bool
-	openAtStart map[string]bool // open when the drain began, so their age is unknown
+	openAtStart map[string]bool // transactions that were open when the drain began; their age is unknown
 }
 
 // longRunning returns the write transactions in open that were already open at the first call, or

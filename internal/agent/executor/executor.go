@@ -29,15 +29,15 @@ var (
 	ErrStepCancelled = errors.New("the step is no longer needed")
 )
 
-// Host executes steps on one host. Steps of different lanes may run concurrently.
+// Host executes steps on one host. Steps from different step queues may run concurrently.
 type Host struct {
 	Self     cluster.NodeName
 	Settings func() cluster.Settings // returns the active settings
 	Log      *slog.Logger
 	Time     Time
-	// BeginSpan starts a timeline span for one operation of a step, and returns the function that
-	// ends it.
-	BeginSpan func(timeline.Step) (end func(error))
+	// BeginTimelineEvent starts a timeline event for one operation of a step, and returns the
+	// function that ends it.
+	BeginTimelineEvent func(timeline.Step) (end func(error))
 
 	Gate         Gate
 	Lease        Lease
@@ -55,13 +55,13 @@ type Host struct {
 	// Observe reads the server and reports the result to the node. Steps call it last, so that the
 	// next decision is based on the current state.
 	Observe func(ctx context.Context) (cluster.ServerFact, error)
-	// Hung reports whether the server was last found to be hung. WriteTimedOut reports whether the
+	// IsServerHung reports whether the server was last found to be hung. WriteTimedOut reports whether the
 	// last write probe got no response.
-	Hung, WriteTimedOut func() bool
+	IsServerHung, WriteTimedOut func() bool
 	// Progress distinguishes a busy server from a hung one. If nil, no server counts as busy.
 	Progress Progress
-	// ClusterState returns the latest record that the node has acted on, and the facts of all
-	// nodes.
+	// ClusterState returns the latest cluster record that the node has acted on, and the published
+	// state of all nodes.
 	ClusterState func() (cluster.Record, map[cluster.NodeName]cluster.Fact)
 	// Source returns the settings for replicating from another node's server. ReplicationUser is
 	// the account that replicas use on this server.
@@ -73,15 +73,15 @@ type Host struct {
 	OnFenced       func(cluster.Epoch)
 	ReportProgress func(string)
 
-	// SessionUseMu is held while the session is used, except by a fence. SessionOpenMu is held
-	// while a session is opened or closed. They are interfaces because package sim provides its own
-	// locks.
+	// SessionUseMu is held while the database session is used, except by a fence. SessionOpenMu is
+	// held while a session is opened or closed. They are interfaces because package sim provides
+	// its own locks.
 	SessionUseMu, SessionOpenMu sync.Locker
-	session                     db.Session // used by the server lane; nil if none is open
+	session                     db.Session // database session shared by the server steps; nil if none is open
 }
 
-// Perform executes one step. A step that fails or is cancelled may already have changed the gate,
-// so the gate is read back, and the next plan can undo unwanted changes.
+// Perform executes one step. A step that fails or is cancelled may already have changed the
+// firewall gate, so the gate's state is read back, and the next plan can undo unwanted changes.
 func (h *Host) Perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	r, err := h.perform(ctx, s)
 	if err != nil && r.Gate == nil {
@@ -105,15 +105,15 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 	case reconcile.StepGateLease:
 		err := h.Lease.OpenGate(ctx, s.Epoch)
 		if err == nil {
-			err = h.Gate.Resume(ctx) // release clients held by a rolled-back switchover
+			err = h.Gate.Resume(ctx) // resume the clients that a rolled-back switchover had paused
 			h.resumeNewConns(ctx)
 		}
 		return h.withGateState(ctx, err)
 
 	case reconcile.StepBlockReplication:
-		return h.cutReplicas(ctx, s.Nodes)
+		return h.blockReplicationTo(ctx, s.Nodes)
 	case reconcile.StepUnblockReplication:
-		return h.withGateState(ctx, h.Gate.Uncut(ctx, s.Nodes...))
+		return h.withGateState(ctx, h.Gate.UnblockReplicas(ctx, s.Nodes...))
 	case reconcile.StepUnblockPaths:
 		return h.withGateState(ctx, h.Gate.Unblock(ctx))
 	case reconcile.StepFence:
@@ -124,14 +124,14 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 	case reconcile.StepBindAddresses:
 		return h.bindVIPs(ctx, s.Epoch)
 	case reconcile.StepSilenceARP:
-		return h.muteVIPs(ctx, s.Epoch)
+		return h.silenceVIPs(ctx, s.Epoch)
 	case reconcile.StepReleaseAddresses:
 		return h.releaseVIPs(ctx)
 	case reconcile.StepVerifyEndpoints:
 		return h.verifyVIPs(ctx)
 
 	case reconcile.StepWriteEpochMarker:
-		return h.writeMarker(ctx, s.Epoch)
+		return h.writeEpochMarker(ctx, s.Epoch)
 	case reconcile.StepCatchUp:
 		return h.catchUp(ctx, s)
 	}
@@ -139,15 +139,15 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 	return h.performOnServer(ctx, s)
 }
 
-// withSpan runs one operation of a step and records it in the timeline.
-func (h *Host) withSpan(step timeline.Step, do func() error) error {
-	end := h.BeginSpan(step)
+// withTimelineEvent runs one operation of a step and records it in the timeline.
+func (h *Host) withTimelineEvent(step timeline.Step, do func() error) error {
+	end := h.BeginTimelineEvent(step)
 	err := do()
 	end(err)
 	return err
 }
 
-// admitReaders opens the gate without a time limit.
+// admitReaders opens the firewall gate of a read-only server without a time limit.
 func (h *Host) admitReaders(ctx context.Context) error {
 	if err := h.ResetBlockedClients(ctx); err != nil {
 		return err
@@ -155,13 +155,13 @@ func (h *Host) admitReaders(ctx context.Context) error {
 	return h.Gate.OpenReadOnly(ctx)
 }
 
-// ResetBlockedClients resets the connections that a closed or held gate is blocking. Call it before
-// the gate opens: otherwise their pending requests would reach the server, and read_only does not
-// apply to all accounts.
+// ResetBlockedClients resets the client connections that the firewall gate is blocking or pausing.
+// Call it before the gate opens: otherwise their pending requests would reach the server, and
+// read_only does not apply to all accounts.
 func (h *Host) ResetBlockedClients(ctx context.Context) error {
 	state, err := h.Gate.State(ctx)
 	if err != nil {
-		return fmt.Errorf("read the gate's state: %w", err)
+		return fmt.Errorf("read the firewall gate's state: %w", err)
 	}
 	if state.Mode == reconcile.GateClientsPaused || state.Mode == reconcile.GateClosed {
 		if _, err := h.Sockets.DestroyClients(ctx); err != nil {
@@ -171,40 +171,40 @@ func (h *Host) ResetBlockedClients(ctx context.Context) error {
 	return nil
 }
 
-// withGateState reads the gate back after a step that changed it, and returns that state with the
-// step's error.
+// withGateState reads the state of the firewall gate after a step that changed it, and returns that
+// state with the step's error.
 func (h *Host) withGateState(ctx context.Context, err error) (node.StepResult, error) {
 	state, readErr := h.Gate.State(ctx)
 	if readErr != nil {
-		return node.StepResult{}, errors.Join(err, fmt.Errorf("read the gate back: %w", readErr))
+		return node.StepResult{}, errors.Join(err, fmt.Errorf("read the firewall gate's state: %w", readErr))
 	}
 	return node.StepResult{Gate: &state}, err
 }
 
-// readGateState reads the gate back after a step that used it. A host without a gate is not an
-// error.
+// readGateState reads the state of the firewall gate after a step that used it. A host without a
+// gate is not an error.
 func (h *Host) readGateState(ctx context.Context) (node.StepResult, error) {
 	state, err := h.Gate.State(ctx)
 	if err != nil && !errors.Is(err, ErrNoGate) {
-		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the firewall gate's state: %w", err)
 	}
 	return node.StepResult{Gate: &state}, nil
 }
 
-// cutReplicas stops the nodes from replicating from this server and then reads its position. Those
+// blockReplicationTo stops the nodes from replicating from this server and then reads its position. Those
 // nodes cannot have acknowledged anything after that position.
-func (h *Host) cutReplicas(ctx context.Context, nodes []cluster.NodeName) (node.StepResult, error) {
-	if err := h.Gate.Cut(ctx, nodes...); err != nil {
-		return node.StepResult{}, fmt.Errorf("cut the replication of %v: %w", nodes, err)
+func (h *Host) blockReplicationTo(ctx context.Context, nodes []cluster.NodeName) (node.StepResult, error) {
+	if err := h.Gate.BlockReplicas(ctx, nodes...); err != nil {
+		return node.StepResult{}, fmt.Errorf("block replication to %v: %w", nodes, err)
 	}
 	state, err := h.Gate.State(ctx)
 	if err != nil {
-		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the firewall gate's state: %w", err)
 	}
 
 	server, err := h.Observe(ctx)
 	if err != nil {
-		return node.StepResult{}, fmt.Errorf("read the position after the cut: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the GTID position after blocking replication: %w", err)
 	}
 	return node.StepResult{Gate: &state, PositionAfterBlock: &server.Executed}, nil
 }

@@ -40,10 +40,10 @@ func (s *fakeHost) host() *Host {
 	no := func() bool { return false }
 	return &Host{
 		Self: "db1", Log: slog.New(slog.DiscardHandler), Time: RealTime{}, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
-		BeginSpan: func(timeline.Step) func(error) { return func(error) {} },
-		Gate:      &fakeGate{fakeHost: s, mode: reconcile.GateClosed}, Lease: fakeLease{},
+		BeginTimelineEvent: func(timeline.Step) func(error) { return func(error) {} },
+		Gate:               &fakeGate{fakeHost: s, mode: reconcile.GateClosed}, Lease: fakeLease{},
 		Sockets: fakeSockets{s}, PendingConns: fakePendingConns{s},
-		Addresses: fakeVIPs{s}, Process: fakeProcess{s}, Hung: no, WriteTimedOut: no,
+		Addresses: fakeVIPs{s}, Process: fakeProcess{s}, IsServerHung: no, WriteTimedOut: no,
 		OnFenced: func(cluster.Epoch) { _ = s.record("report fenced") },
 		Observe:  func(context.Context) (cluster.ServerFact, error) { return cluster.ServerFact{}, s.record("observe") },
 		ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
@@ -63,7 +63,7 @@ func (g *fakeGate) State(context.Context) (node.GateState, error) {
 	return node.GateState{Mode: g.mode, BlockedReplicas: g.cutNodes}, nil
 }
 
-func (g *fakeGate) Cut(_ context.Context, nodes ...cluster.NodeName) error {
+func (g *fakeGate) BlockReplicas(_ context.Context, nodes ...cluster.NodeName) error {
 	g.cutNodes = nodes
 	return nil
 }
@@ -103,7 +103,7 @@ func (fakeLease) Until(cluster.Epoch) (cluster.Instant, bool) {
 }
 func (fakeLease) OpenGate(context.Context, cluster.Epoch) error { return nil }
 func (fakeLease) OnGateClosed()                                 {}
-func (fakeLease) Latch(cluster.Epoch)                           {}
+func (fakeLease) RevokeLease(cluster.Epoch)                     {}
 
 type fakeSockets struct{ *fakeHost }
 
@@ -111,7 +111,7 @@ func (s fakeSockets) DestroyClients(context.Context) (int, error) {
 	return 0, s.record("reset the clients")
 }
 
-func (s fakeSockets) Unread(context.Context) (int, error) { return 0, nil }
+func (s fakeSockets) CountUnreadConns(context.Context) (int, error) { return 0, nil }
 
 type fakePendingConns struct{ *fakeHost }
 
@@ -133,13 +133,13 @@ func (a fakeVIPs) Bind(context.Context, cluster.Instant, map[string]cluster.Node
 	return a.record("bind")
 }
 
-func (a fakeVIPs) Mute(context.Context) error {
+func (a fakeVIPs) SuppressARP(context.Context) error {
 	err := a.record("mute")
 	a.muted = err == nil
 	return err
 }
 
-func (a fakeVIPs) Unmute(context.Context) error {
+func (a fakeVIPs) ResumeARP(context.Context) error {
 	a.muted = false
 	return nil
 }

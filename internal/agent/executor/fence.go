@@ -11,23 +11,24 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// withdrawTimeout limits one attempt to withdraw the VIPs.
-const withdrawTimeout = time.Second
+// vipWithdrawTimeout limits one attempt to withdraw the VIPs.
+const vipWithdrawTimeout = time.Second
 
-// fence ensures that no client can write to this server any more. Closing the gate alone achieves
-// that. The remaining operations help clients to reconnect quickly and keep the server fenced.
+// fence ensures that no client can write to this server any more. Closing the firewall gate alone
+// achieves that. The remaining operations help clients to reconnect quickly and keep the server
+// fenced.
 func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
-	h.Lease.Latch(epoch) // waits for a gate extension in progress and prevents further ones
-	closeErr := h.withSpan(timeline.StepCloseGate, func() error { return h.Gate.Close(ctx) })
+	h.Lease.RevokeLease(epoch) // after this call, no lease renewal can reopen the firewall gate
+	closeErr := h.withTimelineEvent(timeline.StepCloseGate, func() error { return h.Gate.Close(ctx) })
 	if closeErr != nil && !errors.Is(closeErr, ErrNoGate) {
-		return node.StepResult{}, fmt.Errorf("close the gate: %w", closeErr)
+		return node.StepResult{}, fmt.Errorf("close the firewall gate: %w", closeErr)
 	}
 	if closeErr == nil && !h.Process.Alive() {
 		h.OnFenced(epoch) // the other nodes need not wait for the client cleanup
 	}
 
-	// Resets reach the clients only while the VIP is still bound.
-	resetErr := h.withSpan(timeline.StepSockets, func() error {
+	// TCP resets reach the clients only while the VIP is still bound.
+	resetErr := h.withTimelineEvent(timeline.StepSockets, func() error {
 		n, err := h.Sockets.DestroyClients(ctx)
 		h.Log.Info("client sockets destroyed", "count", n, "epoch", epoch)
 		return err
@@ -35,7 +36,7 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 
 	var withdrawErr error
 	wait := h.Time.Go(func() { withdrawErr = h.withdrawVIPs(ctx) })
-	readOnlyErr := h.withSpan(timeline.StepReadOnly, func() error { return h.setReadOnlyOrKill(ctx) })
+	readOnlyErr := h.withTimelineEvent(timeline.StepReadOnly, func() error { return h.setReadOnlyOrKill(ctx) })
 	wait()
 	if readOnlyErr != nil {
 		return node.StepResult{}, errors.Join(readOnlyErr, withdrawErr)
@@ -43,11 +44,11 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 
 	state, err := h.Gate.State(ctx)
 	if err != nil {
-		return node.StepResult{}, fmt.Errorf("read the gate back: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the firewall gate's state: %w", err)
 	}
 	addresses := h.ObserveVIPs(ctx)
 	if withdrawErr == nil && len(addresses.Bound) > 0 && !addresses.ARPSilenced {
-		withdrawErr = fmt.Errorf("%v are still announced although they were muted", addresses.Bound)
+		withdrawErr = fmt.Errorf("the VIPs %v are still announced although they were silenced", addresses.Bound)
 	}
 
 	// Clients can no longer write here, so the node reports that it is fenced. A VIP that is still
@@ -59,13 +60,13 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 	return r, withdrawErr
 }
 
-// withdrawVIPs stops announcing the VIPs. It prefers to mute them, because a muted VIP still
-// rejects new connections. If muting fails, it removes them.
+// withdrawVIPs stops announcing the VIPs. It prefers to keep them bound but silent, because a bound
+// VIP still rejects new connections. If silencing fails, it removes the VIPs.
 func (h *Host) withdrawVIPs(ctx context.Context) error {
-	ctx, cancel := h.Time.WithTimeout(ctx, withdrawTimeout)
+	ctx, cancel := h.Time.WithTimeout(ctx, vipWithdrawTimeout)
 	defer cancel()
 
-	err := h.Addresses.Mute(ctx)
+	err := h.Addresses.SuppressARP(ctx)
 	if err == nil {
 		return nil
 	}

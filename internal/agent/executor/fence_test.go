@@ -43,7 +43,7 @@ func (g cancellingServer) Session(ctx context.Context) (db.Session, error) {
 
 // The main loop cancels a fence once it has seen that no client can write, so the server is not
 // killed. A stopping agent has no such evidence, so the server is killed.
-func TestFence_CancelledByLoopDoesNotKill(t *testing.T) {
+func TestFence_CancelledStepDoesNotKillServer(t *testing.T) {
 	for name, tt := range map[string]struct {
 		why    error
 		killed bool
@@ -64,8 +64,8 @@ func TestFence_CancelledByLoopDoesNotKill(t *testing.T) {
 	}
 }
 
-// TestFence checks the operations and the result of a fence when individual operations fail.
-func TestFence(t *testing.T) {
+// TestFence_HandlesFailureOfEachOperation checks the operations and the result of a fence when individual operations fail.
+func TestFence_HandlesFailureOfEachOperation(t *testing.T) {
 	for name, tt := range map[string]struct {
 		refused []string
 		calls   string
@@ -118,7 +118,7 @@ func TestFence_DeadServerIsReportedFencedEarly(t *testing.T) {
 }
 
 // Without an error, the step would be repeated without backoff.
-func TestFence_IneffectiveMuteIsAnError(t *testing.T) {
+func TestFence_FailsIfVIPIsStillAnnounced(t *testing.T) {
 	s := &fakeHost{bound: []string{"10.0.0.9"}}
 	h := s.host()
 	h.Addresses = unmutableVIPs{fakeVIPs{s}}
@@ -129,7 +129,7 @@ func TestFence_IneffectiveMuteIsAnError(t *testing.T) {
 
 type unmutableVIPs struct{ fakeVIPs }
 
-func (unmutableVIPs) Mute(context.Context) error { return nil }
+func (unmutableVIPs) SuppressARP(context.Context) error { return nil }
 
 // firstEpochServer is a fake server without Baton's schema, whose first commit is not acknowledged.
 type firstEpochServer struct {
@@ -162,7 +162,7 @@ type acceptingSession struct{ db.Session }
 func (acceptingSession) SetReadOnly(context.Context, bool, time.Duration) error { return nil }
 
 // Creating the schema waits for an acknowledgement, which may never arrive.
-func TestWriteMarker_DoesNotBlockOtherSteps(t *testing.T) {
+func TestWriteEpochMarker_DoesNotBlockOtherSteps(t *testing.T) {
 	f := &firstEpochServer{waits: make(chan struct{}), acked: make(chan struct{})}
 	h := (&fakeHost{}).host()
 	h.Database = f

@@ -22,7 +22,7 @@ func (h *Host) setServerID(ctx context.Context, session db.Session) error {
 	return setter.SetServerID(ctx, id)
 }
 
-func alignPosition(ctx context.Context, session db.Session) error {
+func alignReplicaPosition(ctx context.Context, session db.Session) error {
 	aligner, ok := session.(db.PositionAligner)
 	if !ok {
 		return errors.New("align the replica position: the driver does not support it")

@@ -22,40 +22,40 @@ type Gate interface {
 	State(ctx context.Context) (node.GateState, error)
 	Close(ctx context.Context) error
 	OpenReadOnly(ctx context.Context) error
-	// Hold makes clients wait during a switchover without refusing them. If answers is true, the
-	// server's responses still pass. Resume lets clients continue. Both have no effect unless the
-	// gate is open for a lease.
+	// Hold pauses client traffic during a switchover without refusing the clients. If answers is
+	// true, the server's responses still pass. Resume lets clients continue. Both have no effect
+	// unless the firewall gate is open for a lease.
 	Hold(ctx context.Context, answers bool) error
 	Resume(ctx context.Context) error
-	Cut(ctx context.Context, nodes ...cluster.NodeName) error
-	Uncut(ctx context.Context, nodes ...cluster.NodeName) error
+	BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error
+	UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) error
 	// Block blocks this host's traffic to other nodes' servers. Unblock allows it again for the
 	// given nodes, or for all if none is given.
 	Block(ctx context.Context, nodes ...cluster.NodeName) error
 	Unblock(ctx context.Context, nodes ...cluster.NodeName) error
 }
 
-// Lease provides this node's lease and opens the gate for its duration.
+// Lease provides this node's lease and opens the firewall gate for its duration.
 type Lease interface {
 	// Until returns when the lease of an epoch expires. valid is false if it has expired or is not
 	// held.
 	Until(epoch cluster.Epoch) (until cluster.Instant, valid bool)
-	// OpenGate opens the gate for the remaining time of the lease. From then on, every renewal
-	// extends the gate.
+	// OpenGate opens the firewall gate for the remaining time of the lease. From then on, every
+	// renewal extends the gate's timeout.
 	OpenGate(ctx context.Context, epoch cluster.Epoch) error
-	// OnGateClosed records that the gate is no longer open for the lease, so renewals stop
-	// extending it.
+	// OnGateClosed records that the firewall gate has been closed, so that lease renewals stop
+	// extending its timeout.
 	OnGateClosed()
-	// Latch permanently gives up this epoch and all earlier ones. When it returns, no gate
-	// extension is in progress, and none will follow.
-	Latch(epoch cluster.Epoch)
+	// RevokeLease permanently gives up the lease for this epoch and all earlier ones. When it
+	// returns, no renewal is extending the firewall gate's timeout, and none will do so later.
+	RevokeLease(epoch cluster.Epoch)
 }
 
 // Sockets destroys client connections to the database port.
 type Sockets interface {
 	DestroyClients(ctx context.Context) (int, error)
-	// Unread counts the client connections with data that the server has not read.
-	Unread(ctx context.Context) (int, error)
+	// CountUnreadConns counts the client connections with data that the server has not read.
+	CountUnreadConns(ctx context.Context) (int, error)
 }
 
 // PendingConns controls the clients that connect to the VIPs during a switchover.
@@ -76,8 +76,8 @@ type Addresses interface {
 	// Bind binds and announces the VIPs. members holds the MAC addresses of the cluster's nodes: if
 	// one of them still has a VIP, that does not prevent the bind.
 	Bind(ctx context.Context, until cluster.Instant, members map[string]cluster.NodeName) error
-	Mute(ctx context.Context) error
-	Unmute(ctx context.Context) error
+	SuppressARP(ctx context.Context) error
+	ResumeARP(ctx context.Context) error
 	Drop(ctx context.Context) error
 	Observe(ctx context.Context) (bound []string, muted bool, err error)
 }
@@ -85,7 +85,7 @@ type Addresses interface {
 // Process is the database server's process on this host.
 type Process interface {
 	Alive() bool
-	Stopped() bool // frozen by a signal
+	Stopped() bool // reports whether a signal has suspended the process
 	MayKill() bool
 	Kill() error
 }

@@ -21,22 +21,22 @@ const (
 )
 
 // setReadOnlyOrKill makes the server read-only. If SQL cannot do that, it kills the server, but
-// only for a reason that killReason accepts. Otherwise it fails, and the fence is retried behind
-// the closed gate.
+// only for a reason that killReason accepts. Otherwise it fails, and the fence is retried while the
+// firewall gate stays closed.
 func (h *Host) setReadOnlyOrKill(ctx context.Context) error {
 	if !h.Process.Alive() {
 		return nil
 	}
 
 	// SQL would block behind the commits that hang. It is tried only if the server may not be killed.
-	stuck := h.Hung() || h.WriteTimedOut() && h.Process.MayKill()
+	stuck := h.IsServerHung() || h.WriteTimedOut() && h.Process.MayKill()
 	failure := errors.New("no statement was sent")
 	if !h.Process.Stopped() && (!stuck || h.Progress != nil && h.Progress.IsBusy()) {
 		if failure = h.awaitReadOnly(ctx); failure == nil {
 			return h.observeAfterFence(ctx)
 		}
 		// The main loop cancels a fence once it has seen that no client can write here.
-		if errors.Is(context.Cause(ctx), ErrStepCancelled) && !h.Hung() {
+		if errors.Is(context.Cause(ctx), ErrStepCancelled) && !h.IsServerHung() {
 			return fmt.Errorf("make the server read-only: %w", ErrStepCancelled)
 		}
 		if errors.Is(failure, errStillBusy) {
@@ -52,7 +52,7 @@ func (h *Host) setReadOnlyOrKill(ctx context.Context) error {
 		return fmt.Errorf("failed to make the server read-only (%w), and the configuration forbids killing it (server.kill_hung)", failure)
 	}
 	h.Log.Warn("the server cannot be fenced with SQL", "reason", reason, "err", failure)
-	return h.withSpan(timeline.StepKillServer, h.Process.Kill)
+	return h.withTimelineEvent(timeline.StepKillServer, h.Process.Kill)
 }
 
 // killReason returns the evidence that justifies killing a server which SQL did not make
@@ -61,13 +61,13 @@ func (h *Host) killReason() string {
 	switch {
 	case h.Process.Stopped():
 		return "its process is stopped"
-	case h.Hung():
+	case h.IsServerHung():
 		return "it has not responded to any query for timing.hang"
 	case h.WriteTimedOut():
 		return "its commits do not complete"
 	}
 
-	// Clients on other nodes, such as a proxy, pass the gate and may still be routed to a
+	// Clients on other nodes, such as a proxy, pass the firewall gate and may still be routed to a
 	// former primary. Nothing routes writes to a replica of the current primary.
 	record, facts := h.ClusterState()
 	server := facts[h.Self].Server
@@ -85,8 +85,8 @@ var errStillBusy = errors.New("the server is still busy")
 
 // awaitReadOnly makes the server read-only with SQL. If a failure would get the server killed, it
 // keeps trying while read_only is blocked by work that makes progress, such as a rollback or a
-// large commit. In the meantime the gate also blocks the other nodes' hosts, and the pending
-// read_only blocks local writers. Without a gate it does not wait.
+// large commit. In the meantime the firewall gate also blocks the other nodes' hosts, and the
+// pending read_only blocks local writers. Without a firewall gate it does not wait.
 func (h *Host) awaitReadOnly(ctx context.Context) error {
 	if h.Progress == nil {
 		return h.forceReadOnly(ctx)
@@ -100,7 +100,7 @@ func (h *Host) awaitReadOnly(ctx context.Context) error {
 	if !mayWait() || errors.Is(context.Cause(ctx), ErrStepCancelled) || ctx.Err() != nil && !h.Progress.IsBusy() {
 		return err
 	}
-	if cutErr := h.Gate.Cut(context.WithoutCancel(ctx), h.otherNodes()...); cutErr != nil {
+	if cutErr := h.Gate.BlockReplicas(context.WithoutCancel(ctx), h.otherNodes()...); cutErr != nil {
 		return errors.Join(err, fmt.Errorf("block the other nodes: %w", cutErr))
 	}
 	h.Log.Warn("the server is not read-only yet; the fence waits while it makes progress", "err", err)
@@ -140,10 +140,10 @@ func (h *Host) forceReadOnly(ctx context.Context) error {
 
 var errNoResponse = errors.New("the server did not respond in time")
 
-// setReadOnly makes one attempt in a new session. Opening that session ends the previous one, whose
-// last statement might otherwise make the server writable. Commits that wait for an acknowledgement
-// are ended only now, when the gate is closed and their sockets are destroyed, so that no client
-// receives an OK for them.
+// setReadOnly makes one attempt to enable read_only in a new session. Opening that session ends the
+// previous one, whose last statement might otherwise make the server writable. Commits that wait
+// for an acknowledgement are ended only now, when the firewall gate is closed and their sockets are
+// destroyed, so that no client receives an OK for them.
 func (h *Host) setReadOnly(ctx context.Context, endClients bool) (err error) {
 	ctx, cancel := h.Time.WithTimeout(ctx, fenceSQLTimeout+lockWaitTimeout)
 	defer cancel()

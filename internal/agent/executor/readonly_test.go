@@ -44,7 +44,7 @@ func (s *failingSession) SetReadOnly(context.Context, bool, time.Duration) (err 
 	return err
 }
 
-func TestFence_KillsOnlyWithEvidence(t *testing.T) {
+func TestFence_KillsOnlyFormerPrimaryThatStaysWritable(t *testing.T) {
 	unknown := errors.New("an unknown error")
 	var (
 		formerPrimary   = cluster.ServerFact{}

@@ -10,10 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// reconnect applies the current TLS options and credentials to the channel. That can discard the
-// relay log, so everything received is applied first. A delayed replica keeps its delay and fetches
-// again what the source is known to have.
-func (h *Host) reconnect(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
+// reconnectReplication applies the current TLS options and credentials to the replication channel.
+// That can discard the relay log, so everything received is applied first. A delayed replica keeps
+// its delay and fetches again what the source is known to have.
+func (h *Host) reconnectReplication(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	if err := h.awaitIdleApplier(ctx); err != nil {
 		return node.StepResult{}, err
 	}
@@ -36,7 +36,7 @@ const (
 	applierPollInterval   = 20 * time.Millisecond
 )
 
-var errApplierBusy = errors.New("the channel is not repaired yet: the applier is busy, and the replica would receive nothing until it has caught up")
+var errApplierBusy = errors.New("the replication channel is not repaired yet: the applier is busy, and the replica would receive nothing until it has caught up")
 
 // awaitIdleApplier fails unless a connected replica soon applies what it has received so far.
 // Without this check, one long statement or a backup lock would stop the replica's acknowledgements

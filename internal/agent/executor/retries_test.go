@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-func TestRetries_HeldLockIsRetriedOnce(t *testing.T) {
+func TestDrainRetry_RetriesOnceIfSessionHoldsLock(t *testing.T) {
 	const sec = time.Second
 	for name, tt := range map[string]struct {
 		running [][]db.Statement // at each poll before read_only
@@ -25,11 +25,11 @@ func TestRetries_HeldLockIsRetriedOnce(t *testing.T) {
 			s := &fakeHost{fails: map[string]bool{"read-only": true}}
 			h := s.host()
 			h.Gate, h.Settings = &fakeGate{fakeHost: s, mode: reconcile.GateOpenLeased}, settingsWithLongMaxBlock
-			_, err := h.stopWrites(t.Context(), &drainSession{fakeHost: s, running: tt.running}, stopWritesAttempt{undoable: true})
+			_, err := h.stopWrites(t.Context(), &drainSession{fakeHost: s, running: tt.running}, stopWritesAttempt{canUndo: true})
 			if !errors.Is(err, db.ErrLockWait) {
 				t.Fatalf("the attempt ends with %v, want a lock wait", err)
 			}
-			var schedule retries
+			var schedule drainRetrySchedule
 			var pauses []time.Duration
 			for range 3 {
 				if pause, again := schedule.next(err, cluster.Settings{DrainTimeout: 10 * sec, HandoffTimeout: 20 * sec}); again {

@@ -15,15 +15,15 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// performOnServer executes a step on the database server and then reads the server again. If
-// clients are waiting and the step's effect is known, it reports that effect instead, to save the
-// reading.
+// performOnServer executes a step on the database server and then queries the server's state again.
+// If clients are waiting and the step's effect is known, it reports that effect instead, to save
+// the query.
 func (h *Host) performOnServer(ctx context.Context, s reconcile.Step) (r node.StepResult, err error) {
 	err = h.InSession(ctx, func(session db.Session) (err error) {
 		r, err = h.performInSession(ctx, session, s)
 		return err
 	})
-	if err != nil || s.StepKind == reconcile.StepElectionPromise || s.StepKind == reconcile.StepRotateBinlog { // the server was already read, or its fact is unchanged
+	if err != nil || s.StepKind == reconcile.StepElectionPromise || s.StepKind == reconcile.StepRotateBinlog { // the server's state was already read, or is unchanged
 		return r, err
 	}
 	if node.HasKnownEffect(s.StepKind) {
@@ -31,7 +31,7 @@ func (h *Host) performOnServer(ctx context.Context, s reconcile.Step) (r node.St
 		return r, nil
 	}
 	if _, err := h.Observe(ctx); err != nil {
-		return node.StepResult{}, fmt.Errorf("read the server after the step: %w", err)
+		return node.StepResult{}, fmt.Errorf("read the server's state after the step: %w", err)
 	}
 	return r, nil
 }
@@ -40,16 +40,16 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 	var none node.StepResult
 	switch s.StepKind {
 	case reconcile.StepElectionPromise:
-		return h.promise(ctx, session, s.Epoch)
+		return h.makeElectionPromise(ctx, session, s.Epoch)
 	case reconcile.StepStopReplication:
 		_, err := session.StopReceiver(ctx)
 		return none, err
 	case reconcile.StepReplicate:
 		return h.replicateFrom(ctx, session, s)
 	case reconcile.StepReconnect:
-		return h.reconnect(ctx, session, s)
+		return h.reconnectReplication(ctx, session, s)
 	case reconcile.StepApply:
-		return none, h.apply(ctx, session, s)
+		return none, h.applyRelayLog(ctx, session, s)
 
 	case reconcile.StepRotateBinlog:
 		h.rotateBinlog(ctx, session)
@@ -57,7 +57,7 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 	case reconcile.StepPromote:
 		return h.promote(ctx, session, s)
 	case reconcile.StepDetach:
-		return none, h.detach(ctx, session)
+		return none, h.detachFromSource(ctx, session)
 	case reconcile.StepSetWritable:
 		return none, h.setWritable(ctx, session, s)
 	case reconcile.StepEnableEvents:
@@ -70,7 +70,7 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 	case reconcile.StepSetServerID:
 		return none, h.setServerID(ctx, session)
 	case reconcile.StepAlignPosition:
-		return none, alignPosition(ctx, session)
+		return none, alignReplicaPosition(ctx, session)
 
 	case reconcile.StepSemiSyncSource:
 		return none, h.setSourceSemiSync(ctx, session, s.On, s.ExtraAcks)
@@ -86,24 +86,25 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 	return none, fmt.Errorf("unknown step kind %q", s.StepKind)
 }
 
-// promise creates this node's promise for an election. It first blocks the traffic to all other
-// servers, because stopping a receiver that is connected to a frozen source takes seconds. It then
-// stops the receiver, and returns the promise with the position read after the stop.
-func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.StepResult, error) {
+// makeElectionPromise creates this node's vote in an election. It first blocks the traffic to all
+// other servers, because stopping a receiver that is connected to a frozen source takes seconds. It
+// then stops the replication receiver, and returns the vote with the GTID position read after the
+// stop.
+func (h *Host) makeElectionPromise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.StepResult, error) {
 	var none node.StepResult
 	others := h.Settings().DataNodesExcept(h.Self)
-	err := h.withSpan(timeline.StepBlock, func() error { return h.Gate.Block(ctx, others...) })
+	err := h.withTimelineEvent(timeline.StepBlock, func() error { return h.Gate.Block(ctx, others...) })
 	if err != nil && !errors.Is(err, ErrNoGate) {
 		return none, fmt.Errorf("block the path to the old source: %w", err)
 	}
 
 	p := cluster.Promise{Epoch: epoch}
 	_, peers := h.ClusterState()
-	incarnation := peers[h.Self].Server.Incarnation // from the last reading; if that is outdated, the step is retried
+	incarnation := peers[h.Self].Server.Incarnation // last observed server run; if it is outdated, the step is retried
 	// A default channel from outside the cluster belongs to the operator, and has acknowledged none
 	// of this cluster's transactions.
 	outside, keep := peers[h.Self].Server.ExternalDefaultChannel()
-	err = h.withSpan(timeline.StepStopReceiver, func() error {
+	err = h.withTimelineEvent(timeline.StepStopReceiver, func() error {
 		if keep {
 			return nil
 		}
@@ -112,7 +113,7 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 		return err
 	})
 	if err != nil {
-		return none, fmt.Errorf("stop receiving: %w", err)
+		return none, fmt.Errorf("stop the replication receiver: %w", err)
 	}
 
 	server, err := h.Observe(ctx)
@@ -125,7 +126,7 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 	case keep:
 		p.Received, p.Executed, p.Marker = server.Executed, server.Executed, server.Marker
 	case server.Replica.Started || server.Replica.Receiver:
-		return none, errors.New("the receiver is running again")
+		return none, errors.New("the replication receiver is running again")
 	}
 	if p.Incarnation = server.Incarnation; p.Incarnation != incarnation {
 		return none, errors.New("the server restarted meanwhile")
@@ -141,7 +142,7 @@ func (h *Host) promise(ctx context.Context, session db.Session, epoch cluster.Ep
 
 func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcile.Step) (node.StepResult, error) {
 	if err := h.Gate.Unblock(ctx, s.Node); err != nil && !errors.Is(err, ErrNoGate) {
-		return node.StepResult{}, fmt.Errorf("open the path to %s: %w", s.Node, err)
+		return node.StepResult{}, fmt.Errorf("unblock network traffic to %s: %w", s.Node, err)
 	}
 
 	source := h.Source(s.Node)
@@ -158,10 +159,10 @@ func (h *Host) replicateFrom(ctx context.Context, session db.Session, s reconcil
 	return h.readGateState(ctx)
 }
 
-// apply waits until the received transactions are applied. If the operator forced the election of a
+// applyRelayLog waits until the received transactions are applied. If the operator forced the election of a
 // server with errant transactions, those may have used the same GTID sequence numbers; the received
 // transactions are then applied out of order.
-func (h *Host) apply(ctx context.Context, session db.Session, s reconcile.Step) error {
+func (h *Host) applyRelayLog(ctx context.Context, session db.Session, s reconcile.Step) error {
 	progress := func(applied gtid.Set) { h.ReportProgress("applied " + applied.String()) }
 	err := session.WaitApplied(ctx, s.Position, progress)
 
@@ -203,13 +204,13 @@ func (h *Host) rotateBinlog(ctx context.Context, session db.Session) {
 	}
 }
 
-// detach removes the server's replication source.
-func (h *Host) detach(ctx context.Context, session db.Session) error {
+// detachFromSource removes the server's replication source.
+func (h *Host) detachFromSource(ctx context.Context, session db.Session) error {
 	if err := session.Detach(ctx); err != nil {
 		return fmt.Errorf("reset the replication source: %w", err)
 	}
 	if err := session.SetReplicaSemiSync(ctx, false); err != nil {
-		return fmt.Errorf("stop acknowledging: %w", err)
+		return fmt.Errorf("disable semi-sync acknowledgements: %w", err)
 	}
 	return nil
 }
@@ -244,10 +245,10 @@ func (h *Host) setWritable(ctx context.Context, session db.Session, s reconcile.
 	return nil
 }
 
-// setSourceSemiSync sets whether commits wait for acknowledgements. Disabling it returns success
-// for all waiting commits. On a former primary, those commits come from clients that bypassed the
-// gate, and no other server has them. A proxy on another node's host can bypass the gate, and
-// read_only does not apply to all accounts, so such sessions are killed first.
+// setSourceSemiSync sets whether commits wait for acknowledgements. Disabling semi-sync returns
+// success for all waiting commits. On a former primary, those commits come from clients that
+// bypassed the firewall gate, and no other server has them. A proxy on another node's host can
+// bypass the gate, and read_only does not apply to all accounts, so such sessions are killed first.
 func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on bool, extra int) error {
 	if record, _ := h.ClusterState(); !on && record.Primary != h.Self {
 		n, err := session.KillAckWaiters(ctx)
@@ -255,7 +256,7 @@ func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on boo
 			return fmt.Errorf("release the sessions that wait for an acknowledgement: %w", err)
 		}
 		if n > 0 {
-			h.Log.WarnContext(ctx, "killed sessions that bypassed the gate and wrote to the former primary", "count", n)
+			h.Log.WarnContext(ctx, "killed sessions that bypassed the firewall gate and wrote to the former primary", "count", n)
 		}
 		if _, err := session.KillRemoteSessions(ctx); err != nil {
 			return fmt.Errorf("end the sessions of other hosts: %w", err)
@@ -264,14 +265,15 @@ func (h *Host) setSourceSemiSync(ctx context.Context, session db.Session, on boo
 	return session.SetSourceSemiSync(ctx, on, h.Settings().Acks+extra)
 }
 
-// markerTimeout limits one attempt to write the marker. The step is retried afterwards.
-const markerTimeout = time.Minute
+// epochMarkerTimeout limits one attempt to write the epoch marker transaction. After a timeout, the
+// step is retried.
+const epochMarkerTimeout = time.Minute
 
-// writeMarker writes the first transaction of an epoch. It returns when that transaction is
-// acknowledged, which may take until a replica connects. It does not use the server lane's session,
-// so that other steps can run in the meantime.
-func (h *Host) writeMarker(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
-	ctx, cancel := h.Time.WithTimeout(ctx, markerTimeout)
+// writeEpochMarker writes the first transaction of an epoch. It returns when that transaction is
+// acknowledged, which may take until a replica connects. It does not use the shared database
+// session, so that other steps can run in the meantime.
+func (h *Host) writeEpochMarker(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
+	ctx, cancel := h.Time.WithTimeout(ctx, epochMarkerTimeout)
 	defer cancel()
 
 	err := h.Database.WriteMarker(ctx, epoch, h.Self)

@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// InSession calls do with exclusive use of the server lane's session. A broken session is not
-// reused.
+// InSession calls do with exclusive use of the database session that the server steps share. A
+// broken session is not reused.
 func (h *Host) InSession(ctx context.Context, do func(db.Session) error) error {
 	h.SessionUseMu.Lock()
 	defer h.SessionUseMu.Unlock()
@@ -25,8 +25,8 @@ func (h *Host) InSession(ctx context.Context, do func(db.Session) error) error {
 	return err
 }
 
-// openSession returns the server lane's session, and opens it if necessary. A new session first
-// kills the sessions that a previous agent left behind.
+// openSession returns the database session that the server steps share, and opens it if necessary.
+// A new session first kills the sessions that a previous agent left behind.
 func (h *Host) openSession(ctx context.Context) (db.Session, error) {
 	h.SessionOpenMu.Lock()
 	defer h.SessionOpenMu.Unlock()
@@ -45,7 +45,7 @@ func (h *Host) openSession(ctx context.Context) (db.Session, error) {
 	return session, nil
 }
 
-// CloseSession closes the session, so that the next step opens a new one.
+// CloseSession closes the shared database session, so that the next step opens a new one.
 func (h *Host) CloseSession() {
 	h.SessionOpenMu.Lock()
 	defer h.SessionOpenMu.Unlock()

@@ -18,10 +18,10 @@ import (
 type stopWritesAttempt struct {
 	epoch     cluster.Epoch
 	candidate *candidateTracker
-	// undoable means that no final position of this epoch has been published, so this server may
-	// accept writes again without a change of the record.
-	undoable bool
-	first    bool
+	// canUndo means that no final GTID position of this epoch has been published, so this server
+	// may accept writes again without a change of the cluster record.
+	canUndo bool
+	isFirst bool
 }
 
 // stopWrites stops all writes, regardless of account privileges, and returns the final position
@@ -30,40 +30,40 @@ type stopWritesAttempt struct {
 // arrives and none is in flight.
 //
 // It returns the position only once the candidate has applied it. If that takes too long, writes
-// resume on this server, and the error is errTooSlow or db.ErrLockWait.
+// resume on this server, and the error is errSwitchoverTooSlow or db.ErrLockWait.
 func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesAttempt) (final gtid.Set, err error) {
 	before, err := h.Gate.State(ctx)
 	if err != nil && !errors.Is(err, ErrNoGate) {
-		return final, fmt.Errorf("read the gate's state: %w", err)
+		return final, fmt.Errorf("read the firewall gate's state: %w", err)
 	}
 	budget := blockBudgetOf(h.Settings())
-	limit := attemptDeadline{time: h.Time, end: h.Time.Now().Add(budget.attempt), minTimeout: budget.round}
-	if pending, err := h.awaitLogins(ctx, session, budget.logins); err != nil {
+	limit := attemptDeadline{time: h.Time, end: h.Time.Now().Add(budget.attemptTimeout), minTimeout: budget.maxCatchUpRound}
+	if pending, err := h.awaitLogins(ctx, session, budget.loginWait); err != nil {
 		h.Log.Warn("failed to pause new connections; some may be reset", "err", err)
-	} else if pending && a.first && a.undoable { // later attempts do not wait for a login that hangs
+	} else if pending && a.isFirst && a.canUndo { // later attempts do not wait for a login that hangs
 		h.resumeNewConns(ctx)
-		return final, fmt.Errorf("%w: clients were still logging in", errTooSlow)
+		return final, fmt.Errorf("%w: clients were still logging in", errSwitchoverTooSlow)
 	}
 
-	// Scheduled events run inside the server, where the gate cannot block them. The next primary
-	// enables them again.
+	// Scheduled events run inside the server, where the firewall gate cannot block them. The next
+	// primary enables them again.
 	if _, err := session.DisableEvents(ctx); err != nil {
 		h.Log.Warn("failed to disable the scheduled events", "err", err)
 	}
 	held := h.Time.Now()
-	end := h.BeginSpan(timeline.StepHoldGate)
+	end := h.BeginTimelineEvent(timeline.StepHoldGate)
 	defer func() { end(err) }()
-	if err := h.holdGate(ctx, true); err != nil {
+	if err := h.pauseClientTraffic(ctx, true); err != nil {
 		h.resumeNewConns(ctx)
 		return final, err
 	}
-	idle := h.awaitInFlight(ctx, session)
-	err = h.withSpan(timeline.StepReadOnly, func() error { return session.SetReadOnly(ctx, true, limit.remaining()) })
+	idle := h.awaitInFlightRequests(ctx, session)
+	err = h.withTimelineEvent(timeline.StepReadOnly, func() error { return session.SetReadOnly(ctx, true, limit.remaining()) })
 	if err != nil {
-		if idle && a.undoable && errors.Is(err, db.ErrLockWait) {
+		if idle && a.canUndo && errors.Is(err, db.ErrLockWait) {
 			err = fmt.Errorf("%w: %w", errLockHeld, err)
 		}
-		// Clients resume, unless a previous agent had already held them: in that case the other
+		// Clients resume, unless a previous agent had already paused them: in that case the other
 		// nodes may know a final position.
 		if before.Mode == reconcile.GateOpenLeased {
 			err = errors.Join(err, h.Gate.Resume(ctx))
@@ -72,24 +72,25 @@ func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesA
 		return final, fmt.Errorf("enable read_only: %w", err)
 	}
 
-	if err := h.holdGate(ctx, false); err != nil {
+	if err := h.pauseClientTraffic(ctx, false); err != nil {
 		return final, err
 	}
 	if final, err = h.readFinalPosition(ctx, session, a, limit); err != nil {
-		if a.undoable && errors.Is(err, errTooSlow) {
+		if a.canUndo && errors.Is(err, errSwitchoverTooSlow) {
 			return final, h.resumeWrites(ctx, session, a.epoch, err)
 		}
 		return final, err
 	}
-	h.Log.InfoContext(ctx, "clients are held until the new primary serves; the position is final", "since",
+	h.Log.InfoContext(ctx, "client traffic is paused until the new primary serves; the GTID position is final", "since",
 		h.Time.Now().Sub(held), "position", final)
 	return final, nil
 }
 
-// readFinalPosition reads the position of a server that is read-only behind a held gate.
+// readFinalPosition reads the GTID position of a read-only server while the firewall gate pauses
+// its clients.
 func (h *Host) readFinalPosition(ctx context.Context, session db.Session, a stopWritesAttempt, limit attemptDeadline) (final gtid.Set, err error) {
 	timeout := limit.remaining()
-	if !a.undoable {
+	if !a.canUndo {
 		timeout = time.Second
 	}
 	if err := h.interruptStatements(ctx, session, timeout); err != nil {
@@ -102,7 +103,7 @@ func (h *Host) readFinalPosition(ctx context.Context, session db.Session, a stop
 	if !server.ReadOnly {
 		return final, errors.New("the server is still writable although enabling read_only succeeded")
 	}
-	if a.undoable {
+	if a.canUndo {
 		if err := a.candidate.awaitFinalPosition(ctx, server.Executed, limit); err != nil {
 			return final, err
 		}
@@ -110,23 +111,24 @@ func (h *Host) readFinalPosition(ctx context.Context, session db.Session, a stop
 	return server.Executed, nil
 }
 
-// resumeWrites undoes an attempt and returns its cause, or else why it could not be undone. The
-// server becomes writable before the gate lets requests in, so that no client sees read_only.
+// resumeWrites undoes an attempt to stop the writes. It returns the attempt's cause of failure, or
+// else why the attempt could not be undone. The server becomes writable before the firewall gate
+// lets requests in, so that no client sees read_only.
 func (h *Host) resumeWrites(ctx context.Context, session db.Session, epoch cluster.Epoch, cause error) error {
 	if err := h.setWritable(ctx, session, reconcile.Step{Epoch: epoch}); err != nil {
-		return fmt.Errorf("undo the attempt: %w", err)
+		return fmt.Errorf("resume writes after a failed switchover attempt: %w", err)
 	}
 	if err := h.Gate.Resume(ctx); err != nil && !errors.Is(err, ErrNoGate) {
-		return fmt.Errorf("undo the attempt: %w", err)
+		return fmt.Errorf("resume writes after a failed switchover attempt: %w", err)
 	}
 	h.resumeNewConns(ctx)
-	_, _ = h.Observe(ctx) // only updates the fact sooner
+	_, _ = h.Observe(ctx) // this only publishes the server's new state sooner
 	return cause
 }
 
-func (h *Host) holdGate(ctx context.Context, allowResponses bool) error {
+func (h *Host) pauseClientTraffic(ctx context.Context, allowResponses bool) error {
 	if err := h.Gate.Hold(ctx, allowResponses); err != nil && !errors.Is(err, ErrNoGate) {
-		return fmt.Errorf("hold the clients at the gate: %w", err)
+		return fmt.Errorf("pause client traffic at the firewall gate: %w", err)
 	}
 	return nil
 }
@@ -138,11 +140,12 @@ const (
 	fastPollInterval    = 2 * time.Millisecond
 )
 
-// awaitInFlight gives the clients' last statements a moment to be answered: who has no
-// answer does not know what has become of his write. It reports whether all were answered.
-func (h *Host) awaitInFlight(ctx context.Context, session db.Session) (answered bool) {
+// awaitInFlightRequests gives the clients' last statements a short time to complete, because a
+// client without a response does not know whether its write succeeded. It reports whether all of
+// them completed.
+func (h *Host) awaitInFlightRequests(ctx context.Context, session db.Session) (answered bool) {
 	for end := h.Time.Now().Add(inFlightGracePeriod); h.Time.Now() < end; {
-		running, unread, err := h.inFlight(ctx, session)
+		running, unread, err := h.listInFlightRequests(ctx, session)
 		running = slices.DeleteFunc(running, func(s db.Statement) bool {
 			return s.Age >= time.Second
 		}) // do not wait for long-running reports
@@ -158,7 +161,7 @@ func (h *Host) awaitInFlight(ctx context.Context, session db.Session) (answered 
 // for writes, so these are reads, or belong to accounts that may write despite read_only.
 func (h *Host) interruptStatements(ctx context.Context, session db.Session, timeout time.Duration) error {
 	for end := h.Time.Now().Add(timeout); ; {
-		running, unread, err := h.inFlight(ctx, session)
+		running, unread, err := h.listInFlightRequests(ctx, session)
 		if err != nil {
 			return err
 		}
@@ -166,7 +169,7 @@ func (h *Host) interruptStatements(ctx context.Context, session db.Session, time
 			return nil
 		}
 		if h.Time.Now() >= end {
-			return fmt.Errorf("%w: client statements are still running", errTooSlow)
+			return fmt.Errorf("%w: client statements are still running", errSwitchoverTooSlow)
 		}
 		for _, s := range running {
 			if err := session.KillQuery(ctx, s.Thread); err != nil {
@@ -177,10 +180,10 @@ func (h *Host) interruptStatements(ctx context.Context, session db.Session, time
 	}
 }
 
-// inFlight returns the running statements of network clients, and the number of connections with
+// listInFlightRequests returns the running statements of network clients, and the number of connections with
 // requests that the server has not read.
-func (h *Host) inFlight(ctx context.Context, session db.Session) ([]db.Statement, int, error) {
-	unread, err := h.Sockets.Unread(ctx) // check first: a request that is read meanwhile shows as running
+func (h *Host) listInFlightRequests(ctx context.Context, session db.Session) ([]db.Statement, int, error) {
+	unread, err := h.Sockets.CountUnreadConns(ctx) // check first: a request that is read meanwhile shows as running
 	if err != nil {
 		h.Log.Warn("failed to count the requests that the server has not read", "err", err)
 	}

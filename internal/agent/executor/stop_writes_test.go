@@ -59,7 +59,7 @@ func (s *drainSession) KillQuery(context.Context, uint64) error { return s.recor
 
 // The order of operations guarantees that no client receives a response for a write that the final
 // position lacks, even with an account that has all privileges.
-func TestStopWrites_OperationOrder(t *testing.T) {
+func TestStopWrites_RunsOperationsInSafeOrder(t *testing.T) {
 	for name, tt := range map[string]struct {
 		refused string
 		held    bool // a previous agent held the gate
@@ -122,7 +122,7 @@ func TestAdmitReaders_ResetsBlockedClientsFirst(t *testing.T) {
 	}
 }
 
-func TestIsLongStatement(t *testing.T) {
+func TestIsLongStatement_DetectsDDLAndSlowWrites(t *testing.T) {
 	for query, want := range map[string]bool{
 		"ALTER TABLE t ADD COLUMN c INT": true, " /* nightly */ optimize table t": true,
 		"SELECT SLEEP(100)": false, "INSERT INTO t VALUES (1)": false, "": false, "(SELECT 1)": false,

@@ -147,7 +147,7 @@ func benchmarkGateOpenToResponse(b *testing.B, ip netip.Addr, change func(*vip.C
 		next := 1 - now
 		l.cl.awaitResponder(b, ip, hosts[now]) // warms the client's neighbour cache
 		must(gates[now].Close(b.Context()))
-		must(sets[now].Mute(b.Context()))
+		must(sets[now].SuppressARP(b.Context()))
 		found, err := sets[next].Probe(b.Context())
 		must(err)
 
@@ -161,7 +161,7 @@ func benchmarkGateOpenToResponse(b *testing.B, ip netip.Addr, change func(*vip.C
 		gate, address, total = append(gate, open.Sub(began)), append(address, bound.Sub(open)),
 			append(total, answered.Sub(began))
 		must(sets[now].Drop(b.Context()))
-		must(sets[now].Unmute(b.Context()))
+		must(sets[now].ResumeARP(b.Context()))
 		now = next
 	}
 

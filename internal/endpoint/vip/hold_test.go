@@ -168,7 +168,7 @@ func TestExtend_AdoptsAddressesAfterRestart(t *testing.T) {
 		}
 	}
 
-	if err := again.Mute(t.Context()); err != nil {
+	if err := again.SuppressARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -214,7 +214,7 @@ func TestCleanup_RemovesOnlyMarkedItems(t *testing.T) {
 		c.Addresses = append(c.Addresses, vip.Address{IP: gone, Interface: "eth0"})
 	})
 	bind(t, crashed)
-	if err := crashed.Mute(t.Context()); err != nil {
+	if err := crashed.SuppressARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	neighbour := l.db1.newSet(t, func(c *vip.Config) {
@@ -223,7 +223,7 @@ func TestCleanup_RemovesOnlyMarkedItems(t *testing.T) {
 			{IP: netip.MustParseAddr("fd78::60"), Interface: "eth0"}}
 	})
 	bind(t, neighbour)
-	if err := neighbour.Mute(t.Context()); err != nil {
+	if err := neighbour.SuppressARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	// These addresses share our label, network or host prefix, but they do not carry our mark.

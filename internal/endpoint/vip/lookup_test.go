@@ -126,7 +126,7 @@ func TestLookup_IgnoresAnnouncements(t *testing.T) {
 	s := l.db1.newSet(t)
 	runSet(t, s)
 	bind(t, s)
-	if err := s.Mute(t.Context()); err != nil {
+	if err := s.SuppressARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	expectLookup(t, l.cl, forBothVIPs(lookupSummary{On: "eth0"}))

@@ -193,7 +193,7 @@ func TestSwitchover_NoFailedConnectsOrSYNRetries(t *testing.T) {
 		}
 	}
 	more(l.db1, 100)
-	if err := old.Mute(t.Context()); err != nil {
+	if err := old.SuppressARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := next.Bind(t.Context(), vip.BindRequest{Until: fromNow(waitTimeout * 4),
@@ -234,7 +234,7 @@ func TestBind_UnmutesAndReannouncesOnRollback(t *testing.T) {
 	l.db2.serve(t)
 	old, next := l.db1.newSet(t), l.db2.newSet(t)
 	bind(t, old)
-	if err := old.Mute(t.Context()); err != nil {
+	if err := old.SuppressARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	bind(t, next) // the candidate got this far before its epoch ended

@@ -19,9 +19,9 @@ import (
 // cluster's addresses.
 func MuteTable(clusterName string) string { return "baton_" + clusterName + "_mute" }
 
-// Mute atomically blocks ARP and neighbour discovery for the cluster's VIPs on this host, and stops
+// SuppressARP atomically blocks ARP and neighbour discovery for the cluster's VIPs on this host, and stops
 // the announcements of Run. It is idempotent.
-func (s *Set) Mute(_ context.Context) error {
+func (s *Set) SuppressARP(_ context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.muted = true
@@ -32,7 +32,7 @@ func (s *Set) Mute(_ context.Context) error {
 }
 
 // Unmute lets this host reply for the VIPs again. Call Reannounce or Bind to update the neighbours.
-func (s *Set) Unmute(_ context.Context) error {
+func (s *Set) ResumeARP(_ context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, err := s.unmuteLocked()

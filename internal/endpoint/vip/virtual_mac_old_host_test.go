@@ -151,7 +151,7 @@ func TestVirtualMAC_MutedHostSendsNoFrames(t *testing.T) {
 	if _, err := next.Probe(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := old.Mute(t.Context()); err != nil {
+	if err := old.SuppressARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	muted := sentFrames()
@@ -165,7 +165,7 @@ func TestVirtualMAC_MutedHostSendsNoFrames(t *testing.T) {
 		t.Errorf("the old host, muted, observes %+v", o)
 	}
 	drop(t, old)
-	if err := old.Unmute(t.Context()); err != nil {
+	if err := old.ResumeARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if n := sentFrames(); n != muted {

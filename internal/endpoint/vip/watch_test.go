@@ -132,10 +132,10 @@ func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 	for _, ip := range []netip.Addr{vip4, vip6} {
 		l.cl.awaitResponder(t, ip, l.db1)
 	}
-	if err := s.Mute(t.Context()); err != nil {
+	if err := s.SuppressARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Mute(t.Context()); err != nil {
+	if err := s.SuppressARP(t.Context()); err != nil {
 		t.Fatalf("muting twice: %v", err)
 	}
 	if o := observe(t, s); !o.Muted || len(o.BoundIPs()) != 2 {
@@ -169,7 +169,7 @@ func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 			return f.spa == vip4 || f.icmp == 136 && f.target == vip6 || f.icmp == 135 && f.src == vip6
 		})
 
-	if err := s.Unmute(t.Context()); err != nil {
+	if err := s.ResumeARP(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for _, ip := range []netip.Addr{vip4, vip6} {
@@ -188,7 +188,7 @@ func TestObserve_DetectsFlushedMuteRules(t *testing.T) {
 	s := l.db1.newSet(t)
 	for _, command := range []string{"nft flush ruleset", "nft flush table arp baton_shop_mute",
 		"nft delete table ip6 baton_shop_mute"} {
-		if err := s.Mute(t.Context()); err != nil {
+		if err := s.SuppressARP(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if !observe(t, s).Muted {

@@ -92,7 +92,7 @@ func leaveAgentResources(t *testing.T) {
 		if _, err := set.Bind(t.Context(), vip.BindRequest{Until: clock.Now().Add(time.Minute)}); err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(set.Mute(t.Context()), set.Close()); err != nil {
+		if err := errors.Join(set.SuppressARP(t.Context()), set.Close()); err != nil {
 			t.Fatal(err)
 		}
 
