@@ -15,7 +15,7 @@ type activeConfig struct {
 	settings  cluster.Settings
 }
 
-func (a *Agent) activeConfig() *activeConfig { return a.active.Load() }
+func (a *Agent) activeConfig() *activeConfig { return a.runningConfig.Load() }
 
 // currentConfig returns the active configuration without its passwords.
 func (a *Agent) currentConfig() *config.Config { return a.activeConfig().config }
@@ -27,7 +27,7 @@ func (a *Agent) activateConfig(c *config.Config) error {
 	if err := findings.Err(); err != nil {
 		return err
 	}
-	a.active.Store(&activeConfig{config: c, passwords: passwords, settings: c.Settings()})
+	a.runningConfig.Store(&activeConfig{config: c, passwords: passwords, settings: c.Settings()})
 	return nil
 }
 

@@ -1,8 +1,8 @@
 // Package agent runs one node and connects the pure decision core to the store, the database server
-// and the kernel. It observes the cluster, updates the record by compare-and-swap, and executes the
-// steps for its own host.
+// and the kernel. It observes the cluster, updates the cluster record by compare-and-swap, and
+// executes the steps for its own host.
 //
-// The agent makes no decisions itself: package decide computes the next record, and package
+// The agent makes no decisions itself: package decide computes the next cluster record, and package
 // reconcile computes the steps for this host. Two rules must always hold: the main loop never waits
 // for the store, the server or the kernel, and lease renewal never waits for the main loop.
 package agent
@@ -39,7 +39,7 @@ import (
 // Options configures an agent.
 type Options struct {
 	Config *config.Config
-	Build  string // version, for display
+	Build  string // Baton's version, used only for display
 	Log    *slog.Logger
 	// CheckPrerequisites returns the problems that would prevent an active agent from starting on
 	// this host. It is called periodically in observe mode. It may be nil.
@@ -55,8 +55,8 @@ type Options struct {
 	// Wall reads the wall clock. It is used for display and for the limits on automatic failovers,
 	// where the nodes agree on a common time. If nil, time.Now is used.
 	Wall func() time.Time
-	// Ready is called once the gate is in place and the API is served, before the agent joins the
-	// store.
+	// Ready is called once the firewall gate is installed and the API server is running, before the
+	// agent joins the store.
 	Ready func()
 	// A signal on Reload makes the agent reload its configuration file. Reloaded is then called
 	// with the new active configuration.
@@ -67,36 +67,36 @@ type Options struct {
 // Agent is one running node.
 type Agent struct {
 	Options
-	incarnation   string // identifies this run of the agent
+	incarnation   string // random ID that changes at every agent start
 	settings      cluster.Settings
 	events        chan event
-	live          *server.LiveState
+	liveState     *server.LiveState
 	apiServer     *server.Server
 	recorder      *timeline.Recorder
 	storeLiveness *storeLiveness
 	loop          *loop
 	goroutines    sync.WaitGroup
 
-	state           persistentState
-	voter           *leaseVoter
-	peerConns       *peerConns
-	heartbeat       atomic.Pointer[node.Heartbeat] // from the latest loop iteration
-	storeMu         sync.Mutex                     // guards store: the API starts before store is set
-	store           *storeClient
-	host            *hostComponents
-	listener        net.Listener
-	link            *peer.Link // to the other agents; nil without certificates
-	membership      *membership.Manager
-	settingsManager *settings.Manager
-	notifier        *notify.Notifier // nil if no notifications are configured
-	watchers        []*nodeWatcher
-	watcherUpdates  chan []*nodeWatcher
-	active          atomic.Pointer[activeConfig]
-	lateRenewals    atomic.Int64 // number of late lease renewals
-	statusCache     statusCache
-	lastResponses   lastResponses
-	dnsZone         *endpointmgr.Zone // nil if this node serves no DNS zone
-	history         *historyWriter    // set once this node has joined the store
+	state            persistentState
+	voter            *leaseVoter
+	peerConns        *peerConns
+	heartbeat        atomic.Pointer[node.Heartbeat] // latest heartbeat built by the main loop
+	storeMu          sync.Mutex                     // guards store: the API starts before store is set
+	store            *storeClient
+	host             *hostComponents
+	listener         net.Listener
+	peerLink         *peer.Link // connection to the other agents; nil without certificates
+	membership       *membership.Manager
+	settingsManager  *settings.Manager
+	notifier         *notify.Notifier // nil if no notifications are configured
+	watchers         []*nodeWatcher
+	watcherUpdates   chan []*nodeWatcher
+	runningConfig    atomic.Pointer[activeConfig]
+	lateRenewalCount atomic.Int64 // number of late lease renewals
+	statusCache      statusCache
+	lastResponses    lastResponses
+	dnsZone          *endpointmgr.Zone // nil if this node serves no DNS zone
+	history          *historyWriter    // set once this node has joined the store
 }
 
 // Run runs the agent until ctx is cancelled, and then releases everything that it holds. If the
@@ -121,9 +121,9 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
-	a = &Agent{Options: o, incarnation: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), live: &server.LiveState{},
+	a = &Agent{Options: o, incarnation: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), liveState: &server.LiveState{},
 		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.Settings().PollInterval(), CallTimeout: c.Settings().StoreTimeout}}, watcherUpdates: make(chan []*nodeWatcher, 1)}
-	a.statusCache.live, a.statusCache.lateRenewals = a.live, &a.lateRenewals
+	a.statusCache.liveState, a.statusCache.lateRenewals = a.liveState, &a.lateRenewalCount
 	a.Log = o.Log.With("node", string(c.Node), "cluster", c.Cluster)
 	if err := membership.CheckNotRemoved(c); err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	a.apiServer = a.newAPIServer()
 	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now})
 	a.dnsZone = endpointmgr.OpenZone(c, a.Log)
-	a.voter = &leaseVoter{settings: a.settings, started: clock.Now(), isStoreReachable: func(now cluster.Instant) bool {
+	a.voter = &leaseVoter{settings: a.settings, startedAt: clock.Now(), isStoreReachable: func(now cluster.Instant) bool {
 		unreachable, _ := a.storeLiveness.state(now)
 		return !unreachable
 	}, onHeartbeat: func(from cluster.NodeName, b node.Heartbeat) {
@@ -160,7 +160,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	if a.listener, err = a.listenAPI(); err != nil {
 		return nil, errors.Join(err, a.host.close(ctx))
 	}
-	if a.link, err = a.listenPeers(ctx); err != nil {
+	if a.peerLink, err = a.listenPeers(ctx); err != nil {
 		return nil, errors.Join(err, a.listener.Close(), a.host.close(ctx))
 	}
 	return a, nil
@@ -173,40 +173,40 @@ func (a *Agent) newLoop(m persistentState) *loop {
 		Node: node.Node{Self: c.Node, Agent: a.incarnation, Mode: c.Mode, Build: a.Build, Settings: a.settings,
 			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.RulesHash(), CompatibleRules: c.CompatibleRuleHashes(c.Previous), SettingsVersion: c.Shared.Version,
 			Cache: node.NewClusterCache(), Conditions: node.Conditions{}, WantRealtime: c.Realtime},
-		log: a.Log, wall: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, live: a.live,
+		log: a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,
 		observeNow: func() {}, state: m, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
 	}
 
 	l.Cache.NewestEpoch, l.Divergence.Errant = m.Epoch, m.Errant
 	l.OutsideSource = m.OutsideSource
-	l.ExternalStore, l.HasPeerCertificates = c.Store.External(), a.link != nil
+	l.ExternalStore, l.HasPeerCertificates = c.Store.External(), a.peerLink != nil
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.queryLeaseExpiry, a.store.pollNow, a.heartbeat.Store
 	l.voter = a.voter
 	l.Host.AddressCount = len(c.Addresses)
 	l.renewer = &leaseRenewer{
 		holder: node.LeaseHolder{Settings: a.settings, Self: c.Node, Agent: a.incarnation, ExternalStore: l.ExternalStore}, renew: a.renewLease,
-		extend: a.host.extendKernelLease, log: a.Log,
+		extendInKernel: a.host.extendKernelLease, log: a.Log,
 		requestVote: func(n cluster.NodeName, q lease.VoteRequest, onResponse func(lease.VoteResponse)) {
 			a.peerConns.requestVote(n, q, onResponse)
 		},
-		storeDowntime: a.storeDowntime, changed: make(chan struct{}, 1), renewNow: make(chan struct{}, 1), requestVotesNow: make(chan struct{}, 1),
+		storeDowntime: a.storeDowntime, leaseChanged: make(chan struct{}, 1), renewNow: make(chan struct{}, 1), requestVotesNow: make(chan struct{}, 1),
 		onRenewed:     func(now cluster.Instant) { a.storeLiveness.recordResponse(now) },
 		onLateRenewal: a.reportLateRenewal,
 	}
 
 	l.statusCache = &a.statusCache
 	a.statusCache.renewer.Store(l.renewer)
-	l.swapper = &recordSwapper{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.swap,
-		refuse: a.store.refuseRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onSwapResult}
-	l.facts = newPublisher(2*a.settings.StoreTimeout, a.store.PutFact, func(f cluster.Fact, rev cluster.Revision) {
+	l.swapper = &recordSwapper{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.swapClusterRecord,
+		refuseRequest: a.store.refuseRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onSwapResult}
+	l.factPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutFact, func(f cluster.Fact, rev cluster.Revision) {
 		a.recorder.RecordBeacon(rev, true)
 		a.postEvent(func(l *loop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
 	})
-	l.views = newPublisher(2*a.settings.StoreTimeout, a.store.PutView, func(v cluster.View, rev cluster.Revision) {})
-	l.lanes = &laneRunner{perform: func(context.Context, reconcile.Step) (node.StepResult, error) {
+	l.viewPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutView, func(v cluster.View, rev cluster.Revision) {})
+	l.stepQueues = &stepQueueRunner{performStep: func(context.Context, reconcile.Step) (node.StepResult, error) {
 		return node.StepResult{}, errors.New("a witness does not execute steps")
 	},
-		results: make(chan stepResult, 16), timeline: a.recorder, log: a.Log, cancels: map[reconcile.Lane]context.CancelFunc{}}
+		results: make(chan stepResult, 16), timeline: a.recorder, log: a.Log, cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}
 	a.host.attachToLoop(a, l)
 	l.hooks = hooks.New(hooks.Options{Config: c, Timeline: a.recorder, Log: a.Log,
 		OnVerdict:         func(request, why string) { a.postEvent(func(l *loop) { l.SetHookResult(request, why) }) },
@@ -214,7 +214,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	l.Hooks.Configured = l.hooks.HasBlockingHooks()
 	a.attachComponents(l)
 	points := failpoints{file: a.FailpointFile, log: a.Log}
-	l.lanes.perform, l.swapper.swap = points.wrapStep(l.lanes.perform), points.wrapSwap(l.swapper.swap)
+	l.stepQueues.performStep, l.swapper.swap = points.wrapStep(l.stepQueues.performStep), points.wrapSwap(l.swapper.swap)
 	return l
 }
 
@@ -230,23 +230,23 @@ func (a *Agent) tryPostEvent(e event) {
 	}
 }
 
-// onSwapResult handles the result of a compare-and-swap of the record.
+// onSwapResult handles the result of a compare-and-swap of the cluster record.
 func (a *Agent) onSwapResult(s swapRequest, rev cluster.Revision, err error) {
 	if err != nil {
-		a.Log.Debug("failed to swap the record", "to", s.next.Phase, "epoch", s.next.Epoch, "why", s.outcome.Why, "err", err)
+		a.Log.Debug("failed to update the cluster record", "to", s.nextRecord.Phase, "epoch", s.nextRecord.Epoch, "why", s.outcome.Why, "err", err)
 		a.postEvent(func(*loop) {})
 		return
 	}
-	a.Log.Info("record swapped", "epoch", s.next.Epoch, "phase", s.next.Phase, "primary", s.next.Primary, "why",
+	a.Log.Info("cluster record updated", "epoch", s.nextRecord.Epoch, "phase", s.nextRecord.Phase, "primary", s.nextRecord.Primary, "why",
 		s.outcome.Why, "detail", s.outcome.Detail)
-	a.recorder.RecordSwap(s.next, rev, s.outcome.Why, s.outcome.Detail)
+	a.recorder.RecordSwap(s.nextRecord, rev, s.outcome.Why, s.outcome.Detail)
 	if c := s.outcome.Choice; c != nil {
-		a.recorder.RecordChoice(s.next.Epoch, *c)
+		a.recorder.RecordChoice(s.nextRecord.Epoch, *c)
 	}
 	if s.outcome.Why == cluster.ElectionDecided || len(s.outcome.LossRisks) > 0 {
 		a.recorder.RecordLossCheck(s.outcome.LossRisks)
 	}
-	a.postEvent(func(l *loop) { l.onRecord(s.next, rev) })
+	a.postEvent(func(l *loop) { l.onClusterRecord(s.nextRecord, rev) })
 }
 
 // run runs all components until ctx is cancelled. It then shuts down in order: it hands over the
@@ -255,13 +255,13 @@ func (a *Agent) run(ctx context.Context) error {
 	ctx = runcmd.WithSecrets(ctx, func() []string { return a.activeConfig().passwords.ValuesToRedact() })
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	a.spawn(func() { a.serveAPI(work, a.listener) })
-	a.spawn(func() { a.watchCertificates(work) })
-	a.spawn(func() { a.servePeers(work, a.link) })
-	a.spawn(func() { a.serveHTTP(work, listenRetryInterval) })
-	a.spawn(func() { a.serveDNS(work, listenRetryInterval) })
+	a.startGoroutine(func() { a.serveAPI(work, a.listener) })
+	a.startGoroutine(func() { a.watchCertificates(work) })
+	a.startGoroutine(func() { a.servePeers(work, a.peerLink) })
+	a.startGoroutine(func() { a.serveHTTP(work, listenRetryInterval) })
+	a.startGoroutine(func() { a.serveDNS(work, listenRetryInterval) })
 	if a.Ready != nil {
-		a.Ready() // the gate is closed and the API is up, so the server may start
+		a.Ready() // the firewall gate is closed and the API is up, so the database server may start
 	}
 	if err := a.joinStore(ctx); err != nil {
 		stop()
@@ -270,48 +270,48 @@ func (a *Agent) run(ctx context.Context) error {
 	}
 	applier := a.newSettingsApplier()
 	applier.ApplyMissed(ctx)
-	a.inheritErrant(ctx)
+	a.restoreErrantGTIDs(ctx)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	a.spawn(func() { a.store.watchMember(work, fail) })
-	a.spawn(func() { a.store.forwardChanges(work, a.postEvent) })
-	a.spawn(func() { a.store.pollLease(work, a.postEvent) })
-	a.spawn(func() { a.loop.renewer.run(work) })
+	a.startGoroutine(func() { a.store.watchMember(work, fail) })
+	a.startGoroutine(func() { a.store.forwardChanges(work, a.postEvent) })
+	a.startGoroutine(func() { a.store.pollLease(work, a.postEvent) })
+	a.startGoroutine(func() { a.loop.renewer.run(work) })
 	for _, p := range a.storeReconnectors() {
-		a.spawn(func() { p.run(work) })
+		a.startGoroutine(func() { p.run(work) })
 	}
 	link := a.leaseLink(work)
 	a.peerConns = a.newPeerConns(work, link, func() { signal(a.loop.renewer.requestVotesNow) })
 	if link != nil {
-		a.spawn(func() { a.loop.renewer.renewByQuorum(work) })
-		a.spawn(func() { a.sendHeartbeats(work) })
+		a.startGoroutine(func() { a.loop.renewer.renewByQuorum(work) })
+		a.startGoroutine(func() { a.sendHeartbeats(work) })
 	}
-	a.spawn(func() { a.loop.facts.run(work) })
-	a.spawn(func() { a.loop.views.run(work) })
-	a.spawn(func() { a.history.run(work) })
-	a.spawn(func() { a.pollStoreStatus(work) })
-	a.spawn(func() { a.maintainStore(work) })
-	a.spawn(func() { membership.SyncAccounts(work, a.Config, a.UpdateAccounts, a.Log) })
-	a.spawn(func() { a.membership.WatchOwnRemoval(work) })
+	a.startGoroutine(func() { a.loop.factPublisher.run(work) })
+	a.startGoroutine(func() { a.loop.viewPublisher.run(work) })
+	a.startGoroutine(func() { a.history.run(work) })
+	a.startGoroutine(func() { a.pollStoreStatus(work) })
+	a.startGoroutine(func() { a.maintainStore(work) })
+	a.startGoroutine(func() { membership.SyncAccounts(work, a.Config, a.UpdateAccounts, a.Log) })
+	a.startGoroutine(func() { a.membership.WatchOwnRemoval(work) })
 	a.host.stopAgent = fail
 	a.host.startWorkers(work, a)
 	if a.notifier != nil {
-		a.spawn(func() { a.notifier.Run(work) })
+		a.startGoroutine(func() { a.notifier.Run(work) })
 	}
-	a.loop.hooks.Run(work, a.spawn)
-	if a.Config.Mode == cluster.ModeObserve && !a.host.witness {
-		a.spawn(func() { a.watchPrerequisites(work) })
+	a.loop.hooks.Run(work, a.startGoroutine)
+	if a.Config.Mode == cluster.ModeObserve && !a.host.isWitness {
+		a.startGoroutine(func() { a.watchPrerequisites(work) })
 	}
-	a.spawn(func() { a.watchNodes(work) })
-	a.spawn(func() { applier.ReloadOnSignal(work, a.Reload) })
-	a.spawn(func() { applier.Run(work) })
+	a.startGoroutine(func() { a.watchNodes(work) })
+	a.startGoroutine(func() { applier.ReloadOnSignal(work, a.Reload) })
+	a.startGoroutine(func() { applier.Run(work) })
 	looped := make(chan struct{})
 	go func() { defer close(looped); a.loop.run(work, a.events) }()
 	a.Log.Info("agent started", "build", a.Build, "mode", a.Config.Mode, "incarnation", a.incarnation, "lease", a.settings.Lease)
 
 	<-ctx.Done()
 	a.handOverPrimaryRole(work, reasonAgentStopping)
-	a.resign(work)
+	a.resignPrimaryRole(work)
 	stop()
 	<-looped
 	a.goroutines.Wait()
@@ -334,10 +334,10 @@ func (a *Agent) joinStore(ctx context.Context) error {
 	}
 	a.storeMu.Lock()
 	a.store = s
-	a.history = &historyWriter{recorder: a.recorder, read: s.Parts, write: s.putHistory, log: a.Log}
+	a.history = &historyWriter{recorder: a.recorder, read: s.ReadTimelines, write: s.putHistory, log: a.Log}
 	a.storeMu.Unlock()
 	a.loop = a.newLoop(a.state)
 	return nil
 }
 
-func (a *Agent) spawn(f func()) { a.goroutines.Go(f) }
+func (a *Agent) startGoroutine(f func()) { a.goroutines.Go(f) }

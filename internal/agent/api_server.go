@@ -35,7 +35,7 @@ func (a *Agent) serveAPI(ctx context.Context, l net.Listener) {
 // network.
 func (a *Agent) newAPIServer() *server.Server {
 	return server.NewServer(server.Options{Public: public.Handler(a.Config.Cluster, &a.statusCache, clock.Now, a.Log),
-		Live: a.live, Agent: apiAgent{a, a.membership}, Rejoins: a, SharedSettings: a.settingsManager, Notes: storeNotes{a},
+		Live: a.liveState, Agent: apiAgent{a, a.membership}, Rejoins: a, SharedSettings: a.settingsManager, Notes: storeNotes{a},
 		Now: a.Wall, Log: a.Log})
 }
 
@@ -45,8 +45,8 @@ type apiAgent struct {
 	*membership.Manager
 }
 
-// storeNotes implements auth.SharedNotes on the store. It fails until this node has joined the
-// store.
+// storeNotes implements auth.SharedNotes, the small key-value entries that all agents share through
+// the store. Its methods fail until this node has joined the store.
 type storeNotes struct{ *Agent }
 
 // withStore runs a store operation with the timeout for API requests.
@@ -60,7 +60,7 @@ func (n storeNotes) withStore(ctx context.Context, do func(context.Context, *sto
 	return do(ctx, s)
 }
 
-// SharedNotes returns all notes of one kind.
+// SharedNotes returns all shared authentication entries of one kind from the store, by name.
 func (n storeNotes) SharedNotes(ctx context.Context, kind string) (all map[string][]byte, err error) {
 	err = n.withStore(ctx, func(ctx context.Context, s *storeClient) error {
 		all, err = s.SharedNotes(ctx, kind)
@@ -69,17 +69,18 @@ func (n storeNotes) SharedNotes(ctx context.Context, kind string) (all map[strin
 	return all, err
 }
 
-// PutNote writes a note.
+// PutNote writes a shared authentication entry to the store.
 func (n storeNotes) PutNote(ctx context.Context, kind, name string, value []byte, keep int) error {
 	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.PutNote(ctx, kind, name, value, keep) })
 }
 
-// ClaimNote deletes a note. Only the first caller succeeds.
+// ClaimNote deletes a shared authentication entry from the store. If several callers claim the same
+// entry, only the first succeeds.
 func (n storeNotes) ClaimNote(ctx context.Context, kind, name string) error {
 	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.ClaimNote(ctx, kind, name) })
 }
 
-// DeleteNote deletes a note.
+// DeleteNote deletes a shared authentication entry from the store.
 func (n storeNotes) DeleteNote(ctx context.Context, kind, name string) error {
 	return n.withStore(ctx, func(ctx context.Context, s *storeClient) error { return s.DeleteNote(ctx, kind, name) })
 }
@@ -134,10 +135,10 @@ func (a *Agent) TimelineParts(ctx context.Context) ([]timeline.NodePart, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, apiStoreTimeout)
 	defer cancel()
-	return s.Parts(ctx)
+	return s.ReadTimelines(ctx)
 }
 
-// DeleteRequest removes a refused request that has been read.
+// DeleteRequest removes a refused request from the store after its sender has read the refusal.
 func (a *Agent) DeleteRequest(ctx context.Context, id string) error {
 	s, err := a.joinedStore()
 	if err != nil {
@@ -185,14 +186,14 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 		}
 		var last *api.SwitchSummary
 		if now <= updatesUntil || now.Sub(read) >= historyRefreshInterval {
-			last, read = a.readLastSwitch(ctx), now
+			last, read = a.readLastPrimaryChange(ctx), now
 		}
 		a.postEvent(func(l *loop) {
 			l.storeStatus, l.Node.Store = status, members
 			l.Conditions.Set(cluster.StoreDegraded, storeDegradedDetail(status))
-			l.Conditions.Set(cluster.StoreSlow, a.store.slowDisk())
+			l.Conditions.Set(cluster.StoreSlow, a.store.slowDiskReason())
 			if last != nil {
-				l.lastSwitch, l.lastSwitchReadAt = last, now
+				l.lastPrimaryChange, l.lastPrimaryChangeReadAt = last, now
 			}
 			r := l.Cache.Record
 			if usesVoters := len(r.Voters) > 0; r.Phase == cluster.PhaseSteady && status.Leader == l.Self && usesVoters == (r.Primary == l.Self) {
@@ -203,14 +204,14 @@ func (a *Agent) pollStoreStatus(ctx context.Context) {
 }
 
 // timelineCompleteAfter is the time after a failover or switchover by which all nodes have saved
-// their parts of the timeline. They save twice per second.
+// their timeline events. The nodes save them twice per second.
 const timelineCompleteAfter = time.Second
 
 // lastOutage returns how long writes were unavailable in the failover or switchover that started
 // the current epoch. It returns nil until the history is complete.
 func (l *loop) lastOutage() *time.Duration {
-	if s := l.lastSwitch; s != nil && s.Epoch == l.Cache.Record.Epoch && l.Cache.Record.Phase == cluster.PhaseSteady &&
-		l.lastSwitchReadAt.Sub(l.Cache.PhaseStartedAt) > timelineCompleteAfter {
+	if s := l.lastPrimaryChange; s != nil && s.Epoch == l.Cache.Record.Epoch && l.Cache.Record.Phase == cluster.PhaseSteady &&
+		l.lastPrimaryChangeReadAt.Sub(l.Cache.PhaseStartedAt) > timelineCompleteAfter {
 		took := s.Took.Duration()
 		return &took
 	}
@@ -227,26 +228,27 @@ func storeDegradedDetail(status api.StoreStatus) string {
 		status.Healthy, status.Members, status.Detail))
 }
 
-// lateRenewalDisplayTime is how long a late renewal is shown as a condition.
+// lateRenewalDisplayTime is how long the status shows a warning after a late lease renewal.
 const lateRenewalDisplayTime = time.Minute
 
-// reportLateRenewal raises a condition for a late renewal, and clears it after
-// lateRenewalDisplayTime without another one.
+// reportLateRenewal sets the LeaseRenewalLate condition after a late lease renewal. It clears the
+// condition if no renewal is late for lateRenewalDisplayTime.
 func (a *Agent) reportLateRenewal(detail string) {
-	seq := a.lateRenewals.Add(1)
+	seq := a.lateRenewalCount.Add(1)
 	a.postEvent(func(l *loop) { l.Conditions.Set(cluster.LeaseRenewalLate, detail) })
 	time.AfterFunc(lateRenewalDisplayTime, func() {
-		if a.lateRenewals.Load() == seq {
+		if a.lateRenewalCount.Load() == seq {
 			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.LeaseRenewalLate, "") })
 		}
 	})
 }
 
-// readLastSwitch returns the latest failover or switchover in the history, or nil if there is none.
-func (a *Agent) readLastSwitch(ctx context.Context) *api.SwitchSummary {
+// readLastPrimaryChange returns the latest failover or switchover in the history, or nil if there
+// is none.
+func (a *Agent) readLastPrimaryChange(ctx context.Context) *api.SwitchSummary {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	parts, err := a.store.Parts(ctx)
+	parts, err := a.store.ReadTimelines(ctx)
 	if err != nil {
 		return nil
 	}
@@ -259,6 +261,6 @@ func (a *Agent) readLastSwitch(ctx context.Context) *api.SwitchSummary {
 		all = append(all, api.SummarizeSwitch(s))
 	}
 	slices.SortStableFunc(all, func(x, y api.SwitchSummary) int { return cmp.Compare(y.Epoch, x.Epoch) })
-	a.statusCache.switches.Store(&all)
+	a.statusCache.primaryChanges.Store(&all)
 	return &all[0]
 }

@@ -16,14 +16,17 @@ import (
 )
 
 const (
-	// applierWatchAfter is how long an applier must stay in one transaction before it is sampled.
-	applierWatchAfter = 400 * time.Millisecond
-	// applierInterval is the sampling interval, unless timing.promote_stall requires a shorter one.
-	applierInterval = 500 * time.Millisecond
-	// applierSamples is the minimum number of samples within timing.promote_stall.
-	applierSamples = 5
-	// relayScanSlice is the time limit for scanning the relay log between two samples.
-	relayScanSlice = 100 * time.Millisecond
+	// applierSamplingDelay is how long the replication applier must stay in one transaction before
+	// the agent samples its progress.
+	applierSamplingDelay = 400 * time.Millisecond
+	// applierSampleInterval is the time between samples of the applier, unless timing.promote_stall
+	// requires a shorter one.
+	applierSampleInterval = 500 * time.Millisecond
+	// minApplierSamples is the minimum number of applier samples within timing.promote_stall.
+	minApplierSamples = 5
+	// relayScanTimeLimit is the time limit for scanning the relay log between two samples of the
+	// applier.
+	relayScanTimeLimit = 100 * time.Millisecond
 )
 
 // applierWatch connects the observer, which notices that the applier stays in one transaction, with
@@ -32,17 +35,17 @@ type applierWatch struct {
 	self cluster.NodeName
 	wake chan struct{}
 
-	mu      sync.Mutex
-	server  cluster.ServerFact // the latest reading
-	since   cluster.Instant    // when this transaction was first seen; 0 if the applier is idle
-	isLong  bool               // the transaction has run long enough to be sampled
-	current cluster.LongTransaction
+	mu                sync.Mutex
+	server            cluster.ServerFact // latest observed state of the database server
+	transactionSeenAt cluster.Instant    // when this transaction was first seen; 0 if the applier is idle
+	isLongRunning     bool               // the transaction has run long enough to be sampled
+	longTransaction   cluster.LongTransaction
 }
 
-// annotate records a server reading and adds the known state of the applier's current transaction
-// to it. If a promotion or a commit is waiting for this server, a transaction that is still being
-// received also counts.
-func (w *applierWatch) annotate(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
+// addApplierState saves the observed server state s and adds to it what is known about the
+// applier's current transaction. If a promotion or a commit is waiting for this server, a
+// transaction that is still being received also counts.
+func (w *applierWatch) addApplierState(s *cluster.ServerFact, r cluster.Record, now cluster.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	isAwaited := isApplierAwaited(w.self, r, *s)
@@ -50,33 +53,35 @@ func (w *applierWatch) annotate(s *cluster.ServerFact, r cluster.Record, now clu
 		s.Replica.Delay == 0 && !s.Executed.Contains(s.Replica.Received))
 	switch {
 	case !hasWork:
-		w.since, w.current = 0, cluster.LongTransaction{}
-	case w.since == 0 || s.Incarnation != w.server.Incarnation || !s.Executed.Equal(w.server.Executed):
-		w.since, w.current = now, cluster.LongTransaction{}
+		w.transactionSeenAt, w.longTransaction = 0, cluster.LongTransaction{}
+	case w.transactionSeenAt == 0 || s.Incarnation != w.server.Incarnation || !s.Executed.Equal(w.server.Executed):
+		w.transactionSeenAt, w.longTransaction = now, cluster.LongTransaction{}
 	}
-	if w.isLong = hasWork && (isAwaited || now.Sub(w.since) >= applierWatchAfter); w.isLong {
+	if w.isLongRunning = hasWork && (isAwaited || now.Sub(w.transactionSeenAt) >= applierSamplingDelay); w.isLongRunning {
 		signal(w.wake)
 	}
-	s.Replica.Backlog.Current = w.current
+	s.Replica.Backlog.Current = w.longTransaction
 	w.server = *s
 }
 
-// latest returns the latest reading and when the long transaction began; 0 if there is none.
-func (w *applierWatch) latest() (cluster.ServerFact, cluster.Instant) {
+// latestServerState returns the latest observed server state and the start time of the long
+// transaction. The time is 0 if there is no long transaction.
+func (w *applierWatch) latestServerState() (cluster.ServerFact, cluster.Instant) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.isLong {
+	if !w.isLongRunning {
 		return w.server, 0
 	}
-	return w.server, w.since
+	return w.server, w.transactionSeenAt
 }
 
-// update stores the description of the transaction that began at since, unless it has ended.
-func (w *applierWatch) update(since cluster.Instant, t cluster.LongTransaction) {
+// setLongTransaction stores the description of the transaction that began at since, unless that
+// transaction has ended.
+func (w *applierWatch) setLongTransaction(since cluster.Instant, t cluster.LongTransaction) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.since == since {
-		w.current = t
+	if w.transactionSeenAt == since {
+		w.longTransaction = t
 	}
 }
 
@@ -106,7 +111,7 @@ func (h *hostComponents) reportApplierProgress(ctx context.Context, a *Agent) {
 // sampleTransaction samples the applier until its position changes. During a promotion it also
 // reports progress: without that the candidate would count as stalled.
 func (h *hostComponents) sampleTransaction(ctx context.Context, a *Agent) {
-	_, since := h.applier.latest()
+	_, since := h.applier.latestServerState()
 	if since == 0 {
 		return // the wake-up was for the previous transaction
 	}
@@ -115,11 +120,11 @@ func (h *hostComponents) sampleTransaction(ctx context.Context, a *Agent) {
 	var sample applierSample
 	started := false
 	for next := range clock.Wakeups(ctx, nil) {
-		server, latest := h.applier.latest()
+		server, latest := h.applier.latestServerState()
 		if latest != since || !h.process.Alive() {
 			return
 		}
-		interval := min(a.activeConfig().settings.PromoteStallTimeout/applierSamples, applierInterval)
+		interval := min(a.activeConfig().settings.PromoteStallTimeout/minApplierSamples, applierSampleInterval)
 		if !started { // clients may be waiting for a short transaction: do not compete with it
 			started = true
 			next.Reset(interval / 5)
@@ -145,17 +150,17 @@ func (h *hostComponents) sampleTransaction(ctx context.Context, a *Agent) {
 		}
 		sample.usage, sample.at = hoststat.ReadThreadUsage(h.process.pid(), sample.Threads), clock.Now()
 
-		current, progressed := tracker.add(sample, reader.transaction)
-		h.applier.update(since, current)
-		if progressed && isApplierAwaited(a.Config.Node, h.record(), server) {
+		current, progressed := tracker.addSample(sample, reader.transaction)
+		h.applier.setLongTransaction(since, current)
+		if progressed && isApplierAwaited(a.Config.Node, h.clusterRecord(), server) {
 			h.executor.ReportProgress(fmt.Sprintf("applying one transaction for %.1fs, %d rows so far", current.Seconds, current.Rows))
 		}
 	}
 }
 
-// relayLog returns the path of the relay log file that the applier is reading.
-func (h *hostComponents) relayLog(ctx context.Context) (string, error) {
-	server, _ := h.applier.latest()
+// currentRelayLogPath returns the path of the relay log file that the applier is reading.
+func (h *hostComponents) currentRelayLogPath(ctx context.Context) (string, error) {
+	server, _ := h.applier.latestServerState()
 	work, err := h.database.ApplierWork(ctx)
 	return filepath.Join(work.RelayLogDir, filepath.Base(server.Replica.Backlog.RelayPosition.File)), err
 }
@@ -167,7 +172,8 @@ type transactionReader struct {
 	finished    bool
 }
 
-// read continues the scan. It begins once the transaction has been received completely.
+// read continues to scan the current transaction in the relay log. The scan begins once the
+// transaction has been received completely.
 func (r *transactionReader) read(ctx context.Context, dir string, s cluster.ServerFact) (err error) {
 	at := s.Replica.Backlog.RelayPosition
 	if r.finished || dir == "" || at.File == "" || s.Executed.Contains(s.Replica.Received) {
@@ -176,7 +182,7 @@ func (r *transactionReader) read(ctx context.Context, dir string, s cluster.Serv
 	if r.scanner == nil {
 		r.scanner = relaylog.NewScanner(filepath.Join(dir, filepath.Base(at.File)), at.Offset, s.Executed, s.Replica.Received)
 	}
-	ctx, cancel := context.WithTimeout(ctx, relayScanSlice)
+	ctx, cancel := context.WithTimeout(ctx, relayScanTimeLimit)
 	defer cancel()
 	if r.transaction, err = r.scanner.Scan(ctx); errors.Is(err, context.DeadlineExceeded) {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/hoststat"
 )
 
-func TestTransactionTracker_States(t *testing.T) {
+func TestTransactionTracker_DerivesApplierState(t *testing.T) {
 	type reading struct {
 		rows       uint64
 		cpu        time.Duration
@@ -40,10 +40,10 @@ func TestTransactionTracker_States(t *testing.T) {
 		"waits for a lock":           {before: reading{rows: 1000}, after: reading{rows: 1000, cpu: 10 * time.Millisecond}, want: cluster.ApplierBlocked},
 	} {
 		var tracker transactionTracker
-		if got, progressed := tracker.add(sample(0, tt.before), tt.logged); got.State != "" || progressed {
+		if got, progressed := tracker.addSample(sample(0, tt.before), tt.logged); got.State != "" || progressed {
 			t.Errorf("%s: the first sample reports %+v", name, got)
 		}
-		got, progressed := tracker.add(sample(2*time.Second, tt.after), tt.logged)
+		got, progressed := tracker.addSample(sample(2*time.Second, tt.after), tt.logged)
 		if got.State != tt.want || got.RowRate != tt.rate || got.Tables[0] != "app.events" || progressed != (tt.want != cluster.ApplierBlocked) {
 			t.Errorf("%s: got %+v, progress %t; want %s at %g rows/s", name, got, progressed, tt.want, tt.rate)
 		}
@@ -63,7 +63,7 @@ func TestApplierWatch_SamplesOnlyLongTransactions(t *testing.T) {
 		{"in one transaction", "0-1-2", "0-1-9", true},
 	} {
 		now = now.Add(time.Second)
-		w.annotate(&cluster.ServerFact{Executed: gtid.MustParse(step.executed),
+		w.addApplierState(&cluster.ServerFact{Executed: gtid.MustParse(step.executed),
 			Replica: cluster.ReplicaFact{Applier: true, Received: gtid.MustParse(step.received)}}, cluster.Record{}, now)
 		if got := len(w.wake) > 0; got != step.want {
 			t.Errorf("%s: sampled is %t", step.name, got)
@@ -71,7 +71,7 @@ func TestApplierWatch_SamplesOnlyLongTransactions(t *testing.T) {
 	}
 }
 
-func TestIsClusterWaitingForNode_IncludesFetchSource(t *testing.T) {
+func TestIsClusterWaitingForNode_TrueForCandidatesSource(t *testing.T) {
 	r := cluster.Record{Phase: cluster.PhasePromoting, Primary: "db2", Source: "db3", Required: gtid.MustParse("0-1-9")}
 	for executed, want := range map[string]bool{"0-1-8": true, "0-1-9": false} {
 		if got := isClusterWaitingForNode("db3", r, cluster.Fact{Server: cluster.ServerFact{Executed: gtid.MustParse(executed)}}); got != want {

@@ -17,16 +17,18 @@ const (
 	applierMinimumCPU = 25 * time.Millisecond
 	applierMinimumIO  = 256 << 10
 	applierWorkWindow = 2 * time.Second
-	// ddlMinimumWrites is how much the whole server must write within that window to count as progress of DDL.
+	// ddlMinimumWrites is how many bytes the whole server must write within applierWorkWindow for a
+	// DDL statement to count as making progress.
 	ddlMinimumWrites = 1 << 20
 
 	// rowRateSamples is the number of samples over which the row rate is measured.
 	rowRateSamples = 20
-	// applierTablesShown is the maximum number of table names that are reported.
-	applierTablesShown = 3
+	// maxReportedTables is the maximum number of table names that are reported for a long
+	// transaction.
+	maxReportedTables = 3
 )
 
-// applierSample is one reading of the applier.
+// applierSample is one measurement of the replication applier's progress and resource usage.
 type applierSample struct {
 	db.ApplierWork
 	usage hoststat.ThreadUsage
@@ -35,18 +37,18 @@ type applierSample struct {
 
 // transactionTracker derives the state of one long transaction from successive samples.
 type transactionTracker struct {
-	since    cluster.Instant // when the transaction was first seen
-	samples  []applierSample // recent samples, oldest first
-	workedAt cluster.Instant
-	state    cluster.ApplierState
+	since          cluster.Instant // when the transaction was first seen
+	samples        []applierSample // recent samples, oldest first
+	lastProgressAt cluster.Instant
+	state          cluster.ApplierState
 }
 
-// add records a sample and the transaction as read from the relay log. It reports whether the
+// addSample records a sample and the transaction as read from the relay log. It reports whether the
 // applier has made progress since the last reported progress. The returned description is zero
 // until the state is known.
-func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (current cluster.LongTransaction, progressed bool) {
+func (t *transactionTracker) addSample(s applierSample, logged relaylog.Transaction) (current cluster.LongTransaction, progressed bool) {
 	if len(t.samples) == 0 {
-		t.samples, t.workedAt = append(t.samples, s), s.at
+		t.samples, t.lastProgressAt = append(t.samples, s), s.at
 		return current, false
 	}
 
@@ -61,11 +63,11 @@ func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (
 		t.state = cluster.ApplierRows
 	case progressed:
 		t.state = cluster.ApplierStatement
-	case s.at.Sub(t.workedAt) >= applierWorkWindow:
+	case s.at.Sub(t.lastProgressAt) >= applierWorkWindow:
 		t.state = cluster.ApplierBlocked
 	}
 	if progressed {
-		t.workedAt = s.at
+		t.lastProgressAt = s.at
 	}
 	if s.Rows < last.Rows {
 		t.samples = nil
@@ -89,7 +91,7 @@ func (t *transactionTracker) add(s applierSample, logged relaylog.Transaction) (
 // table scan or a commit.
 func (t *transactionTracker) usedResources(s applierSample, logged relaylog.Transaction) bool {
 	base := t.samples[len(t.samples)-1]
-	if i := slices.IndexFunc(t.samples, func(o applierSample) bool { return o.at >= t.workedAt && s.at.Sub(o.at) <= applierWorkWindow }); i >= 0 {
+	if i := slices.IndexFunc(t.samples, func(o applierSample) bool { return o.at >= t.lastProgressAt && s.at.Sub(o.at) <= applierWorkWindow }); i >= 0 {
 		base = t.samples[i]
 	}
 	cpu, io, serverWrites := s.usage.Since(base.usage)
@@ -105,7 +107,7 @@ func tablesForDisplay(logged, inUse []string) []string {
 	if len(tables) == 0 {
 		tables = slices.Sorted(slices.Values(inUse))
 	}
-	tables = tables[:min(len(tables), applierTablesShown)]
+	tables = tables[:min(len(tables), maxReportedTables)]
 	for i, name := range tables {
 		if !strconv.CanBackquote(name) {
 			tables[i] = strconv.Quote(name)

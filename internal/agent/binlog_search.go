@@ -11,17 +11,18 @@ import (
 )
 
 const (
-	// logReadProgressWindow is how long one advance of a dump thread counts as progress.
+	// logReadProgressWindow is how long the primary counts as scanning its binary log after a
+	// binlog dump thread last advanced.
 	logReadProgressWindow = time.Second
 	// logSearchNetTimeout is a receiver's network timeout while its source searches the binary log.
 	logSearchNetTimeout = time.Minute
 )
 
-// watchLogSearch handles the period in which a primary reads its binary log up to a reconnected
+// watchBinlogSearch handles the period in which a primary reads its binary log up to a reconnected
 // replica's position and sends nothing. The primary reports its progress, so that the replica stays
 // in the ack set. The replica extends its network timeout, because a timeout would restart the
 // search.
-func (h *hostComponents) watchLogSearch(ctx context.Context, a *Agent) {
+func (h *hostComponents) watchBinlogSearch(ctx context.Context, a *Agent) {
 	self := a.Config.Node
 	var logs hoststat.BinaryLogs
 	var advanced cluster.Instant
@@ -36,7 +37,7 @@ func (h *hostComponents) watchLogSearch(ctx context.Context, a *Agent) {
 		if logs.BacklogReadSince(before) {
 			advanced = clock.Now()
 		}
-		h.readsLog.Store(advanced != 0 && clock.Now().Sub(advanced) < logReadProgressWindow)
+		h.isScanningBinlog.Store(advanced != 0 && clock.Now().Sub(advanced) < logReadProgressWindow)
 
 		own := facts[self].Server.Replica
 		extend := own.Source == r.Primary && own.Started && facts[r.Primary].Server.ScanningBinlog && (extended || !own.Receiving)
@@ -56,7 +57,7 @@ func (h *hostComponents) watchLogSearch(ctx context.Context, a *Agent) {
 	})
 }
 
-// hasWaitingReceiver reports that a replica is connected to source and receives nothing.
+// hasWaitingReceiver reports whether a replica is connected to source but receives no events.
 func hasWaitingReceiver(source cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) bool {
 	for _, f := range facts {
 		if rep := f.Server.Replica; f.Server.State == cluster.ServerUp && rep.Source == source && rep.Receiver && !rep.Receiving {

@@ -25,9 +25,9 @@ func (p *commitProgress) observe(w detect.WriteAttempt, hung bool) {
 	}
 }
 
-// blocked returns a description if commits in a hung server have made no progress for limit, or ""
+// describeBlockedCommits returns a description if commits in a hung server have made no progress for limit, or ""
 // otherwise. The agent cannot release such commits, because it cannot read the server's position.
-func (p *commitProgress) blocked(now cluster.Instant, limit time.Duration) string {
+func (p *commitProgress) describeBlockedCommits(now cluster.Instant, limit time.Duration) string {
 	if p.blockedSince == 0 || now.Sub(p.blockedSince) < limit {
 		return ""
 	}

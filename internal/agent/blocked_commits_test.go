@@ -13,7 +13,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/hoststat"
 )
 
-func TestCommitProgress(t *testing.T) {
+func TestCommitProgress_DetectsBlockedCommits(t *testing.T) {
 	const limit = 3 * time.Second
 	nothing := func(*os.File) error { return nil }
 	write := func(f *os.File) error { _, err := f.WriteString("event"); return err }
@@ -60,7 +60,7 @@ func TestCommitProgress(t *testing.T) {
 				writes = writes.Observe(probe).WithProgress(progress.CommitEvidence().At)
 			}
 			why, _ := writes.FailureReason(limit)
-			if blocked := commits.blocked(now, limit); (blocked != "") != tt.blocked || (why != cluster.NoReason) != tt.failed {
+			if blocked := commits.describeBlockedCommits(now, limit); (blocked != "") != tt.blocked || (why != cluster.NoReason) != tt.failed {
 				t.Errorf("blocked: %q, failed: %q; want %t and %t", blocked, why, tt.blocked, tt.failed)
 			}
 		})

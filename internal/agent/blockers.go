@@ -19,29 +19,30 @@ const blockerPollInterval = 200 * time.Millisecond
 // transaction. Such sessions are acceptable on a replica, but must not leave the cluster without a
 // primary.
 type blockerKiller struct {
-	needed       func() bool
-	limit        func() time.Duration // 0 disables killing
-	findBlockers func(ctx context.Context, all bool) (db.Blockers, error)
-	killSession  func(ctx context.Context, thread uint64) error
-	note         func(timeline.Step, timeline.Outcome, string)
-	log          *slog.Logger
-	blockedSince cluster.Instant // first of consecutive polls that found a blocker; 0 if the last found none
-	killedSome   bool            // sessions were killed, but the server is still blocked
+	isClusterWaiting  func() bool
+	killAfter         func() time.Duration // wait before sessions are killed; 0 disables killing
+	findBlockers      func(ctx context.Context, all bool) (db.Blockers, error)
+	killSession       func(ctx context.Context, thread uint64) error
+	recordEvent       func(timeline.Step, timeline.Outcome, string)
+	log               *slog.Logger
+	blockedSince      cluster.Instant // first of consecutive polls that found a blocker; 0 if the last found none
+	hasKilledSessions bool            // sessions were killed, but the server is still blocked
 }
 
 func newBlockerKiller(h *hostComponents, a *Agent) *blockerKiller {
 	return &blockerKiller{
-		needed: func() bool {
+		isClusterWaiting: func() bool {
 			r, peers := h.executor.ClusterState()
 			return isClusterWaitingForNode(a.Config.Node, r, peers[a.Config.Node])
 		},
-		limit:        func() time.Duration { return a.activeConfig().config.Timing.Obstacle },
-		findBlockers: h.database.ListBlockers, killSession: h.database.KillSession, note: a.recorder.Note, log: a.Log,
+		killAfter:    func() time.Duration { return a.activeConfig().config.Timing.Obstacle },
+		findBlockers: h.database.ListBlockers, killSession: h.database.KillSession, recordEvent: a.recorder.Note, log: a.Log,
 	}
 }
 
-// isClusterWaitingForNode reports whether the cluster has no writer and is waiting for this server:
-// to start its epoch, to apply what the candidate fetches from it, or to promise.
+// isClusterWaitingForNode reports whether the cluster has no writable primary and is waiting for
+// this server. The server must either start its epoch, apply the transactions that the candidate
+// fetches from it, or make its election promise.
 func isClusterWaitingForNode(self cluster.NodeName, r cluster.Record, own cluster.Fact) bool {
 	switch r.Phase {
 	case cluster.PhasePromoting:
@@ -54,10 +55,10 @@ func isClusterWaitingForNode(self cluster.NodeName, r cluster.Record, own cluste
 
 func (c *blockerKiller) run(ctx context.Context) {
 	clock.RunEvery(ctx, blockerPollInterval, func() {
-		if limit := c.limit(); limit > 0 && c.needed() {
+		if limit := c.killAfter(); limit > 0 && c.isClusterWaiting() {
 			c.poll(ctx, clock.Now(), limit)
 		} else {
-			c.blockedSince, c.killedSome = 0, false
+			c.blockedSince, c.hasKilledSessions = 0, false
 		}
 	})
 }
@@ -66,13 +67,13 @@ func (c *blockerKiller) run(ctx context.Context) {
 func (c *blockerKiller) poll(ctx context.Context, now cluster.Instant, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	found, err := c.findBlockers(ctx, c.killedSome)
+	found, err := c.findBlockers(ctx, c.hasKilledSessions)
 	switch {
 	case err != nil:
 		c.log.Debug("failed to look for blocking sessions", "err", err)
 		return
 	case found.WaitingFor == "":
-		c.blockedSince, c.killedSome = 0, false
+		c.blockedSince, c.hasKilledSessions = 0, false
 		return
 	case c.blockedSince == 0:
 		c.blockedSince = now
@@ -88,8 +89,8 @@ func (c *blockerKiller) poll(ctx context.Context, now cluster.Instant, limit tim
 		}
 		c.log.Warn("killed a session that blocked this server's promotion", "session", client.String(),
 			"waited", found.WaitingFor, "limit", limit)
-		c.note(timeline.StepObstacle, timeline.OK, "ended "+client.String()+": "+found.WaitingFor)
+		c.recordEvent(timeline.StepObstacle, timeline.OK, "ended "+client.String()+": "+found.WaitingFor)
 	}
 
-	c.killedSome = true
+	c.hasKilledSessions = true
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-func TestBlockerKiller_KillsAndReportsAfterTimeout(t *testing.T) {
+func TestBlockerKiller_KillsBlockingSessionsAfterTimeout(t *testing.T) {
 	backup, reader := db.Client{Thread: 7, User: "backup", Host: "localhost"},
 		db.Client{Thread: 8, User: "app", Host: "10.0.0.9:1"}
 	sessions := []db.Client{backup, reader}
@@ -33,7 +33,7 @@ func TestBlockerKiller_KillsAndReportsAfterTimeout(t *testing.T) {
 			killed = append(killed, thread)
 			return nil
 		},
-		note: func(_ timeline.Step, _ timeline.Outcome, detail string) { reported = append(reported, detail) },
+		recordEvent: func(_ timeline.Step, _ timeline.Outcome, detail string) { reported = append(reported, detail) },
 	}
 
 	at := func(ms int) cluster.Instant { return cluster.Instant(time.Second + time.Duration(ms)*time.Millisecond) }
@@ -61,7 +61,7 @@ func TestBlockerKiller_KillsAndReportsAfterTimeout(t *testing.T) {
 	}
 }
 
-func TestIsClusterWaitingForNode(t *testing.T) {
+func TestIsClusterWaitingForNode_DependsOnPhase(t *testing.T) {
 	for name, tt := range map[string]struct {
 		r    cluster.Record
 		own  cluster.Fact

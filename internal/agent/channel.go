@@ -49,19 +49,19 @@ const tlsRetryInterval = 10 * time.Minute
 // channelManager provides the connection settings of this server's replication channel, and
 // reports when the channel differs from them. Package channel decides on the TLS options.
 type channelManager struct {
-	agent  *Agent
-	server db.ConnectivityChecker
-	facts  func() map[cluster.NodeName]cluster.Fact
+	agent     *Agent
+	server    db.ConnectivityChecker
+	nodeFacts func() map[cluster.NodeName]cluster.Fact
 
-	saveMu sync.Mutex // guards saved and the file
-	saved  channelState
+	saveMu     sync.Mutex // guards savedState and the state file
+	savedState channelState
 
-	mu       sync.Mutex // guards the fields below
-	state    channelState
-	observed cluster.ServerFact
-	ownCert  certificateCheck
-	failed   map[cluster.ChannelTLS]tlsFailure
-	accepted db.Source // the settings with which the source last accepted a login
+	mu             sync.Mutex // guards the fields below
+	state          channelState
+	observedServer cluster.ServerFact
+	ownCert        certificateCheck
+	tlsFailures    map[cluster.ChannelTLS]tlsFailure
+	acceptedLogin  db.Source // the settings with which the source last accepted a login
 	// configuredAt is when the channel's settings were last changed.
 	configuredAt cluster.Instant
 }
@@ -72,16 +72,17 @@ type tlsFailure struct {
 }
 
 func newChannelManager(a *Agent) (*channelManager, error) {
-	m := &channelManager{agent: a, facts: a.facts, failed: map[cluster.ChannelTLS]tlsFailure{}}
+	m := &channelManager{agent: a, nodeFacts: a.nodeFacts, tlsFailures: map[cluster.ChannelTLS]tlsFailure{}}
 	if err := atomicfile.ReadJSON(m.stateFile(), &m.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the state of the replication channel: %w; delete %s so that the agent rebuilds it", err, m.stateFile())
 	}
-	m.saved = m.state
+	m.savedState = m.state
 	return m, nil
 }
 
-// facts returns the latest facts of all nodes, or nil before this node has joined the store.
-func (a *Agent) facts() map[cluster.NodeName]cluster.Fact {
+// nodeFacts returns the latest published state of all nodes, or nil before this node has joined the
+// store.
+func (a *Agent) nodeFacts() map[cluster.NodeName]cluster.Fact {
 	if a.host == nil {
 		return nil
 	}
@@ -97,25 +98,25 @@ func (m *channelManager) stateFile() string {
 	return filepath.Join(m.agent.Config.StateDir(), "channel.json")
 }
 
-// save writes the state if it has changed. Errors are only logged, because they must not delay a
-// failover.
-func (m *channelManager) save() {
+// saveState writes the replication channel's state to disk if it has changed. Errors are only
+// logged, because they must not delay a failover.
+func (m *channelManager) saveState() {
 	m.saveMu.Lock()
 	defer m.saveMu.Unlock()
 	m.mu.Lock()
 	state := m.state
 	m.mu.Unlock()
-	if state.equal(m.saved) {
+	if state.equal(m.savedState) {
 		return
 	}
 	if err := atomicfile.WriteJSON(m.stateFile(), state); err != nil {
 		m.agent.Log.Debug("failed to save the state of the replication channel", "err", err)
 		return
 	}
-	m.saved = state
+	m.savedState = state
 }
 
-func (m *channelManager) policy() channel.TLSPolicy {
+func (m *channelManager) tlsPolicy() channel.TLSPolicy {
 	r := m.agent.Config.ServerOf(m.agent.Config.Node).Replication
 	return channel.TLSPolicy{TLS: r.TLS, CA: r.CA}
 }
@@ -127,7 +128,7 @@ func (m *channelManager) wasEncrypted() bool {
 	return m.state.Encrypted
 }
 
-func (m *channelManager) learnNames(facts map[cluster.NodeName]cluster.Fact) {
+func (m *channelManager) recordCertHostnames(facts map[cluster.NodeName]cluster.Fact) {
 	for n, f := range facts {
 		if name := f.Server.Connection.CertHostname; name != "" && m.state.Names[name] != n {
 			names := map[string]cluster.NodeName{} // a copy: save may be reading the old map
@@ -146,21 +147,21 @@ func (m *channelManager) nodeByHostName(host string) (cluster.NodeName, bool) {
 	return n, known
 }
 
-// source returns the settings for replicating from a node's server, and records that they are about
+// prepareSource returns the settings for replicating from a node's server, and records that they are about
 // to be applied to the channel.
-func (m *channelManager) source(n cluster.NodeName) db.Source {
-	facts := m.facts()
+func (m *channelManager) prepareSource(n cluster.NodeName) db.Source {
+	facts := m.nodeFacts()
 	m.mu.Lock()
-	m.learnNames(facts)
+	m.recordCertHostnames(facts)
 	s := m.desiredSource(n, facts)
 	isTrial := s.TLS != m.minimumTLS(facts).BaselineTLS && s.TLS != m.state.Trial
 	if isTrial {
 		m.state.Trial = s.TLS
 	}
-	m.state.Password, m.accepted, m.configuredAt = passwordDigest(s.Account.Password), db.Source{}, clock.Now()
+	m.state.Password, m.acceptedLogin, m.configuredAt = passwordDigest(s.Account.Password), db.Source{}, clock.Now()
 	m.mu.Unlock()
 	if isTrial {
-		m.save()
+		m.saveState()
 	}
 	return s
 }
@@ -169,10 +170,10 @@ func (m *channelManager) source(n cluster.NodeName) db.Source {
 func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) db.Source {
 	c := m.agent.Config
 	supports := []cluster.TLSSupport{facts[n].Server.Connection.Support}
-	if !m.observed.Replica.Denied { // if access is denied, only the source's TLS support counts
+	if !m.observedServer.Replica.Denied { // if access is denied, only the source's TLS support counts
 		for _, node := range c.Nodes {
 			support := facts[node.Name].Server.Connection.Support
-			if support == cluster.TLSUnknown && m.observed.Replica.Receiver {
+			if support == cluster.TLSUnknown && m.observedServer.Replica.Receiver {
 				support = cluster.TLSNone // an upgrade is permanent, so check every server first
 			}
 			if node.Role == cluster.DataRole && !node.Never {
@@ -183,8 +184,8 @@ func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.Nod
 	at := otherServerAddrs(c)[n]
 	s := db.Source{Node: n, Host: at.Addr().String(), Port: int(at.Port()), Heartbeat: m.agent.settings.PollInterval(),
 		Account: db.Account{User: c.ServerOf(c.Node).Replication.User, Password: m.agent.activeConfig().passwords.Replication.Reveal()},
-		TLS: channel.ChooseTLS(m.minimumTLS(facts).BaselineTLS, m.policy(), channel.WeakestTLSSupport(supports), func(t cluster.ChannelTLS) bool {
-			f, has := m.failed[t]
+		TLS: channel.ChooseTLS(m.minimumTLS(facts).BaselineTLS, m.tlsPolicy(), channel.WeakestTLSSupport(supports), func(t cluster.ChannelTLS) bool {
+			f, has := m.tlsFailures[t]
 			return has && clock.Now().Sub(f.at) < tlsRetryInterval
 		})}
 	if s.TLS.Verify {
@@ -198,7 +199,7 @@ func (m *channelManager) desiredSource(n cluster.NodeName, facts map[cluster.Nod
 // encrypted one, they are the options of the other nodes.
 func (m *channelManager) minimumTLS(facts map[cluster.NodeName]cluster.Fact) cluster.ConnectionFact {
 	found := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted}
-	if found.BaselineTLS.Enabled || m.observed.Replica.Source != "" {
+	if found.BaselineTLS.Enabled || m.observedServer.Replica.Source != "" {
 		return found
 	}
 	found = channel.StrictestPeerTLS(m.peerConnections(facts))
@@ -235,25 +236,25 @@ func withLocalFiles(t, own cluster.ChannelTLS) cluster.ChannelTLS {
 
 // observe records an observation of the server and returns the state of its channel.
 func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
-	facts := m.facts()
+	facts := m.nodeFacts()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.observed = s
-	m.learnNames(facts)
+	m.observedServer = s
+	m.recordCertHostnames(facts)
 	r := s.Replica
 	if r.User != backfill.User {
-		m.state.TLSState = m.state.Observe(r, facts[r.Source].Server.Connection.Support, m.policy())
+		m.state.TLSState = m.state.Observe(r, facts[r.Source].Server.Connection.Support, m.tlsPolicy())
 	}
 	if r.TLSFailed && r.TLS.Enabled && r.TLS == m.state.Trial {
-		m.failed[r.TLS] = tlsFailure{clock.Now(), r.Error}
+		m.tlsFailures[r.TLS] = tlsFailure{clock.Now(), r.Error}
 	}
 
 	f := cluster.ConnectionFact{BaselineTLS: m.state.Baseline, Encrypted: m.state.Encrypted, NeedsTLS: m.minimumTLS(facts).Encrypted,
 		Support: m.ownCert.support, CertHostname: m.ownCert.name}
-	if want, drifted := m.drift(facts); drifted {
-		f.Drifted = sameLogin(want, m.accepted)
+	if want, drifted := m.detectDrift(facts); drifted {
+		f.Drifted = sameLogin(want, m.acceptedLogin)
 	}
-	f.Problem, f.UnfitReason = m.problems(facts)
+	f.Problem, f.UnfitReason = m.tlsProblems(facts)
 	return f
 }
 
@@ -261,9 +262,10 @@ func (m *channelManager) observe(s cluster.ServerFact) cluster.ConnectionFact {
 // source still rejects.
 const deniedRetryInterval = 5 * time.Second
 
-// drift returns the desired settings, and whether the running channel differs from them.
-func (m *channelManager) drift(facts map[cluster.NodeName]cluster.Fact) (want db.Source, drifted bool) {
-	r := m.observed.Replica
+// detectDrift returns the desired settings of the replication channel, and whether the running
+// channel differs from them.
+func (m *channelManager) detectDrift(facts map[cluster.NodeName]cluster.Fact) (want db.Source, drifted bool) {
+	r := m.observedServer.Replica
 	if r.Source == "" || !r.Started {
 		return want, false
 	}
@@ -277,11 +279,11 @@ func sameLogin(a, b db.Source) bool {
 	return a.Node == b.Node && a.Account == b.Account && a.TLS == b.TLS
 }
 
-// problems returns the detail of the condition ReplicationTLS, and why this server should
+// tlsProblems returns the detail of the condition ReplicationTLS, and why this server should
 // not become the primary.
-func (m *channelManager) problems(facts map[cluster.NodeName]cluster.Fact) (problem, unfit string) {
+func (m *channelManager) tlsProblems(facts map[cluster.NodeName]cluster.Fact) (problem, unfit string) {
 	var all []string
-	policy, r := m.policy(), m.observed.Replica
+	policy, r := m.tlsPolicy(), m.observedServer.Replica
 	if m.ownCert.err != nil {
 		wouldFail := func(f cluster.ConnectionFact) bool {
 			return f.Encrypted && (m.ownCert.support == cluster.TLSNone || f.BaselineTLS.Verify && f.BaselineTLS.CA == m.ownCert.ca)
@@ -306,7 +308,7 @@ func (m *channelManager) problems(facts map[cluster.NodeName]cluster.Fact) (prob
 			text = fmt.Sprintf("replication from %s is not verified with %s", r.Source, policy.CA)
 		}
 		strictest := channel.ChooseTLS(m.state.Baseline, policy, cluster.TLSUsable, func(cluster.ChannelTLS) bool { return false })
-		if f, has := m.failed[strictest]; has {
+		if f, has := m.tlsFailures[strictest]; has {
 			text += ": " + f.why
 		}
 		all = append(all, text)

@@ -37,9 +37,9 @@ func (m *channelManager) watchCertificate(ctx context.Context) {
 	var checked string
 	var due cluster.Instant
 	clock.RunEvery(ctx, channelPollInterval, func() {
-		facts := m.facts()
+		facts := m.nodeFacts()
 		m.mu.Lock()
-		start, ca := m.observed.Incarnation, m.policy().CA
+		start, ca := m.observedServer.Incarnation, m.tlsPolicy().CA
 		for _, f := range []cluster.ConnectionFact{m.minimumTLS(facts), channel.StrictestPeerTLS(m.peerConnections(facts))} {
 			if f.BaselineTLS.Verify {
 				ca = cmp.Or(ca, withLocalFiles(f.BaselineTLS, m.ownCert.files).CA)
@@ -101,19 +101,19 @@ func (m *channelManager) watchDrift(ctx context.Context) {
 		}
 	}
 	clock.RunEvery(ctx, channelPollInterval, func() {
-		if m.save(); m.agent.Config.Mode == cluster.ModeObserve {
+		if m.saveState(); m.agent.Config.Mode == cluster.ModeObserve {
 			return
 		}
-		facts, now := m.facts(), clock.Now()
+		facts, now := m.nodeFacts(), clock.Now()
 		m.mu.Lock()
 		if current := m.retryFingerprint(facts); current != fingerprint {
 			fingerprint, due, pause = current, 0, 0
-			clear(m.failed)
+			clear(m.tlsFailures)
 		}
-		want, drifted := m.drift(facts)
-		isAccepted, r := sameLogin(want, m.accepted), m.observed.Replica
+		want, drifted := m.detectDrift(facts)
+		isAccepted, r := sameLogin(want, m.acceptedLogin), m.observedServer.Replica
 		if !drifted {
-			m.accepted, tried = db.Source{}, db.Source{}
+			m.acceptedLogin, tried = db.Source{}, db.Source{}
 		}
 		m.mu.Unlock()
 		switch {
@@ -133,13 +133,13 @@ func (m *channelManager) watchDrift(ctx context.Context) {
 		due = now.Add(pause)
 		report(m.tryLogin(ctx, want))
 	})
-	m.save()
+	m.saveState()
 }
 
 // retryFingerprint returns a string that changes whenever a failed login or failed TLS options
 // should be tried again.
 func (m *channelManager) retryFingerprint(facts map[cluster.NodeName]cluster.Fact) string {
-	r := m.observed.Replica
+	r := m.observedServer.Replica
 	text := fmt.Sprintf("%p %s %t", m.agent.activeConfig(), facts[r.Source].Agent, r.Denied)
 	for _, f := range m.peerConnections(facts) {
 		text += " " + string(f.Support) + f.CertHostname
@@ -158,12 +158,12 @@ func (m *channelManager) tryLogin(ctx context.Context, want db.Source) (refusal 
 	refused, isRefused := errors.AsType[*db.AccountRefusedError](err)
 	switch {
 	case err == nil:
-		m.accepted = want
+		m.acceptedLogin = want
 	case dbtls.IsError(err):
-		if r := m.observed.Replica; r.Denied && r.TLS == want.TLS {
-			m.accepted = want // the server can complete a handshake that the agent cannot
+		if r := m.observedServer.Replica; r.Denied && r.TLS == want.TLS {
+			m.acceptedLogin = want // the server can complete a handshake that the agent cannot
 		} else {
-			m.failed[want.TLS] = tlsFailure{clock.Now(), err.Error()}
+			m.tlsFailures[want.TLS] = tlsFailure{clock.Now(), err.Error()}
 		}
 	case isRefused:
 		return fmt.Sprintf("%s: %v", want.Node, refused)

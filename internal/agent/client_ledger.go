@@ -26,7 +26,7 @@ func openClientLedger(a *Agent, c *config.Config) *clientconn.Ledger {
 		SetCondition: func(why cluster.Reason, detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(why, detail) }) }}
 	if c.HasPeerTLS() {
 		o.Stream = func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error) {
-			return a.link.Stream(ctx, from, clientconn.Path, nil)
+			return a.peerLink.Stream(ctx, from, clientconn.Path, nil)
 		}
 	}
 	return clientconn.NewLedger(o)
@@ -47,7 +47,7 @@ func serviceAddresses(c *config.Config) []netip.AddrPort {
 // ConnectionTable implements server.Agent.
 func (a *Agent) ConnectionTable(context.Context) (api.ConnectionTable, error) {
 	l := api.ConnectionTable{Connections: []api.Connection{}}
-	k := a.host.clients
+	k := a.host.clientLedger
 	if k == nil {
 		l.StaleReason = "this node tracks no connections: it is a witness, the cluster has no VIP (addresses), " +
 			"or connections.limit is 0"

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-func TestLedger_ExplainsWhyItIsDisabled(t *testing.T) {
+func TestConnectionTable_ExplainsWhyTrackingIsDisabled(t *testing.T) {
 	a := &Agent{host: &hostComponents{}}
 	l, err := a.ConnectionTable(t.Context())
 	if err != nil || l.StaleReason == "" || l.Connections == nil || l.Node != "" {

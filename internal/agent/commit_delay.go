@@ -21,7 +21,8 @@ import (
 
 const (
 	commitDelayFile = "commit-delay.json"
-	// commitDelayTimeout bounds one change of the delay, and is the time between attempts to restore it.
+	// commitDelayTimeout limits one change of the group commit delay. It is also the time between
+	// attempts to restore the original delay.
 	commitDelayTimeout = 2 * time.Second
 )
 
@@ -32,23 +33,24 @@ type commitDelay struct {
 	path   string
 	log    *slog.Logger
 
-	allowed atomic.Bool
-	wake    chan struct{}
+	isAllowed atomic.Bool
+	wake      chan struct{}
 
-	mu      sync.Mutex
-	saved   *savedGroupCommit // nil if nothing has to be restored
-	current time.Duration
+	mu            sync.Mutex
+	savedSettings *savedGroupCommit // nil if no original settings need to be restored
+	currentDelay  time.Duration
 }
 
 type savedGroupCommit struct {
 	Original db.GroupCommit `json:"original"`
-	// Waits are the values that Baton has set. Any other value comes from the operator or a
-	// restart, and is kept.
+	// Waits are the group commit delays that Baton has set. Any other delay comes from the operator
+	// or a server restart, and is kept.
 	Waits []time.Duration `json:"waits"`
 }
 
-// original returns the operator's settings, given the current ones.
-func (s *savedGroupCommit) original(now db.GroupCommit) db.GroupCommit {
+// operatorSettings returns the group commit settings that the operator chose, given the server's
+// current settings.
+func (s *savedGroupCommit) operatorSettings(now db.GroupCommit) db.GroupCommit {
 	if slices.Contains(s.Waits, now.Wait) {
 		now.Wait = s.Original.Wait
 	}
@@ -62,29 +64,30 @@ func openCommitDelay(server db.GroupCommitter, stateDir string, log *slog.Logger
 	c := &commitDelay{server: server, path: filepath.Join(stateDir, commitDelayFile), log: log, wake: make(chan struct{}, 1)}
 	var saved savedGroupCommit
 	if err := atomicfile.ReadJSON(c.path, &saved); err == nil {
-		c.saved = &saved
+		c.savedSettings = &saved
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		log.Error("cannot read the saved group commit settings: check them on the server", "err", err)
 	}
 	return c
 }
 
-// OnTick allows or forbids the delay, according to the node's state.
+// OnTick allows or forbids the commit delay, according to the node's state.
 func (c *commitDelay) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
-	c.allow(n.MaySlowWriters(tick.World.StoreUnavailable))
+	c.setAllowed(n.MaySlowWriters(tick.World.StoreUnavailable))
 }
 
-// allow sets whether a switchover may delay commits now. It does not block.
-func (c *commitDelay) allow(allowed bool) {
-	if c.allowed.Swap(allowed) && !allowed {
+// setAllowed sets whether a switchover may delay commits now. It does not block.
+func (c *commitDelay) setAllowed(allowed bool) {
+	if c.isAllowed.Swap(allowed) && !allowed {
 		signal(c.wake)
 	}
 }
 
-// run restores the operator's settings whenever no delay is allowed, and when ctx ends.
+// run restores the operator's group commit settings whenever no commit delay is allowed, and when
+// ctx is cancelled.
 func (c *commitDelay) run(ctx context.Context) {
 	for next := range clock.Wakeups(ctx, c.wake) {
-		if c.allowed.Load() {
+		if c.isAllowed.Load() {
 			continue
 		}
 		if err := c.Set(ctx, 0); err != nil {
@@ -92,7 +95,7 @@ func (c *commitDelay) run(ctx context.Context) {
 			next.Reset(commitDelayTimeout)
 		}
 	}
-	c.allowed.Store(false)
+	c.isAllowed.Store(false)
 	if err := c.Set(ctx, 0); err != nil {
 		c.log.Error("commits stay delayed until the agent or the server is started again", "err", err)
 	}
@@ -102,18 +105,18 @@ func (c *commitDelay) run(ctx context.Context) {
 func (c *commitDelay) Current() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.current
+	return c.currentDelay
 }
 
-// Set implements executor.CommitDelay. It outlives ctx, because a cancelled statement could take
-// effect after the one that restores the settings.
+// Set implements executor.CommitDelay. It ignores the cancellation of ctx, because a cancelled
+// statement could take effect after the statement that restores the settings.
 func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.allowed.Load() {
+	if !c.isAllowed.Load() {
 		d = 0
 	}
-	if d == 0 && c.saved == nil {
+	if d == 0 && c.savedSettings == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), commitDelayTimeout)
@@ -123,8 +126,8 @@ func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 		return fmt.Errorf("change the commit delay: %w", err)
 	}
 	saved := savedGroupCommit{Original: now}
-	if c.saved != nil {
-		saved = savedGroupCommit{Original: c.saved.original(now), Waits: c.saved.Waits}
+	if c.savedSettings != nil {
+		saved = savedGroupCommit{Original: c.savedSettings.operatorSettings(now), Waits: c.savedSettings.Waits}
 	}
 
 	want := saved.Original
@@ -134,18 +137,18 @@ func (c *commitDelay) Set(ctx context.Context, d time.Duration) error {
 		if err := atomicfile.WriteJSON(c.path, saved); err != nil {
 			return fmt.Errorf("save the group commit settings: %w", err)
 		}
-		c.saved = &saved
+		c.savedSettings = &saved
 	}
 	if err := c.server.SetGroupCommit(ctx, want); err != nil {
 		return fmt.Errorf("change the commit delay: %w", err)
 	}
-	c.current = d
+	c.currentDelay = d
 	c.log.Info("group commit settings changed", "wait", want.Wait, "count", want.Count, "restored", d == 0)
 	if d == 0 {
 		if err := os.Remove(c.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("delete the saved group commit settings: %w", err)
 		}
-		c.saved = nil
+		c.savedSettings = nil
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func (s *groupCommitServer) SetGroupCommit(_ context.Context, g db.GroupCommit) 
 	return nil
 }
 
-func TestCommitDelay_NextAgentRestoresOperatorsSettings(t *testing.T) {
+func TestCommitDelay_OriginalIsRestoredAfterAgentRestart(t *testing.T) {
 	own := db.GroupCommit{Wait: time.Millisecond, Count: 5}
 	for name, tt := range map[string]struct {
 		meanwhile func(*db.GroupCommit)
@@ -32,7 +32,7 @@ func TestCommitDelay_NextAgentRestoresOperatorsSettings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			server, dir, log := &groupCommitServer{own}, t.TempDir(), slog.New(slog.DiscardHandler)
 			killed := openCommitDelay(server, dir, log)
-			killed.allow(true)
+			killed.setAllowed(true)
 			for _, d := range []time.Duration{4 * time.Millisecond, 8 * time.Millisecond} {
 				if err := killed.Set(t.Context(), d); err != nil || server.now.Wait != d {
 					t.Fatalf("the server has %+v after a delay of %s was set: %v", server.now, d, err)
@@ -46,8 +46,8 @@ func TestCommitDelay_NextAgentRestoresOperatorsSettings(t *testing.T) {
 			if server.now != tt.want {
 				t.Errorf("the server has %+v, want %+v", server.now, tt.want)
 			}
-			if next := openCommitDelay(server, dir, log); next.saved != nil {
-				t.Errorf("%+v is still saved", next.saved)
+			if next := openCommitDelay(server, dir, log); next.savedSettings != nil {
+				t.Errorf("%+v is still saved", next.savedSettings)
 			}
 		})
 	}

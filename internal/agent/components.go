@@ -14,14 +14,14 @@ type component interface {
 	OnTick(ctx context.Context, n *node.Node, tick node.TickResult)
 }
 
-// stage is a point in an iteration of the main loop at which components run.
-type stage int
+// loopStage is a point in an iteration of the main loop at which components run.
+type loopStage int
 
 const (
-	beforeSteps       stage = iota // before the record is swapped and the steps are started
-	afterSteps                     // as soon as the steps are started, because clients may be waiting
-	afterStoreContact              // once the node's StoreContactAt is up to date
-	afterSnapshot                  // once the API shows the result of the iteration
+	beforeSteps       loopStage = iota // runs before the cluster record is updated and the steps start
+	afterSteps                         // runs right after the steps start, because clients may be waiting
+	afterStoreContact                  // runs after the node's StoreContactAt is updated
+	afterSnapshot                      // runs after the iteration's result is published to the API
 	stageCount
 )
 
@@ -31,13 +31,13 @@ func (a *Agent) attachComponents(l *loop) {
 	h := a.host
 	addComponent(l, beforeSteps, h.commitDelay)
 
-	addComponent(l, afterSteps, h.takeover)
+	addComponent(l, afterSteps, h.clientTakeover)
 	addComponent(l, afterSteps, h.vipVerifier)
 	addComponent(l, afterSteps, newPrimaryAnnouncer(a)) // before updating the local endpoints, which takes time
 	addComponent(l, afterSteps, h.endpoints)
 
 	addComponent(l, afterStoreContact, a.dnsZone)
-	addComponent(l, afterStoreContact, h.readers)
+	addComponent(l, afterStoreContact, h.readerVIPHolder)
 
 	if a.notifier != nil {
 		addComponent(l, afterSnapshot, &notifierComponent{a.notifier, l})
@@ -48,14 +48,14 @@ func (a *Agent) attachComponents(l *loop) {
 func addComponent[C interface {
 	comparable
 	component
-}](l *loop, s stage, c C) {
+}](l *loop, s loopStage, c C) {
 	var none C
 	if c != none {
 		l.components[s] = append(l.components[s], c)
 	}
 }
 
-func (l *loop) runComponents(ctx context.Context, s stage, tick node.TickResult) {
+func (l *loop) runComponents(ctx context.Context, s loopStage, tick node.TickResult) {
 	for _, c := range l.components[s] {
 		c.OnTick(ctx, &l.Node, tick)
 	}
@@ -69,5 +69,5 @@ type notifierComponent struct {
 }
 
 func (c *notifierComponent) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
-	c.notifier.Update(tick.World, tick.Input.LocalFact, tick.Outcome, tick.Input.Now, c.loop.wall(), c.loop.lastOutage())
+	c.notifier.Update(tick.World, tick.Input.LocalFact, tick.Outcome, tick.Input.Now, c.loop.wallClock(), c.loop.lastOutage())
 }

@@ -28,9 +28,9 @@ func TestAttachComponents_KeepsOrderAndSkipsMissing(t *testing.T) {
 		"only endpoints": {&Agent{Options: options, host: &hostComponents{endpoints: &endpointmgr.Set{}}},
 			[]string{"1 *endpointmgr.Set"}},
 		"all components": {
-			&Agent{Options: options, link: &peer.Link{}, dnsZone: &endpointmgr.Zone{}, notifier: &notify.Notifier{},
-				host: &hostComponents{endpoints: &endpointmgr.Set{}, commitDelay: &commitDelay{}, takeover: &clientconn.Takeover{},
-					vipVerifier: &netcheck.VIPVerifier{}, readers: &readervip.Holder{}}},
+			&Agent{Options: options, peerLink: &peer.Link{}, dnsZone: &endpointmgr.Zone{}, notifier: &notify.Notifier{},
+				host: &hostComponents{endpoints: &endpointmgr.Set{}, commitDelay: &commitDelay{}, clientTakeover: &clientconn.Takeover{},
+					vipVerifier: &netcheck.VIPVerifier{}, readerVIPHolder: &readervip.Holder{}}},
 			[]string{"0 *agent.commitDelay", "1 *clientconn.Takeover", "1 *netcheck.VIPVerifier", "1 *agent.primaryAnnouncer",
 				"1 *endpointmgr.Set", "2 *endpointmgr.Zone", "2 *readervip.Holder", "3 *agent.notifierComponent"}},
 	} {
@@ -52,23 +52,23 @@ type fakeComponent struct{ onTick func() }
 
 func (c fakeComponent) OnTick(context.Context, *node.Node, node.TickResult) { c.onTick() }
 
-func TestTick_RunsEveryStageOnceInOrder(t *testing.T) {
+func TestMainLoop_RunsEveryStageOnceInOrder(t *testing.T) {
 	l := newPrimaryLoop()
-	l.live = &server.LiveState{}
+	l.liveState = &server.LiveState{}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
-	l.facts, l.views = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
+	l.factPublisher, l.viewPublisher = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
 	l.setHeartbeat, l.queryLeaseExpiry = func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
-	var ran []stage
+	var ran []loopStage
 	for s := range stageCount {
 		l.components[s] = []component{fakeComponent{func() {
 			ran = append(ran, s)
-			if _, published := l.live.Snapshot(); published != (s == afterSnapshot) {
+			if _, published := l.liveState.Snapshot(); published != (s == afterSnapshot) {
 				t.Errorf("stage %d: snapshot published is %t", s, published)
 			}
 		}}}
 	}
 	l.tick(t.Context())
-	if want := []stage{beforeSteps, afterSteps, afterStoreContact, afterSnapshot}; !slices.Equal(ran, want) {
+	if want := []loopStage{beforeSteps, afterSteps, afterStoreContact, afterSnapshot}; !slices.Equal(ran, want) {
 		t.Errorf("got the stages %v, want %v", ran, want)
 	}
 }

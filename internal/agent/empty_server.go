@@ -14,12 +14,12 @@ type emptyServerCheck struct {
 	query      func(context.Context) (bool, error)
 	log        *slog.Logger
 
-	nonEmptyStart string // incarnation of the server that was found to have data
+	nonEmptyIncarnation string // ID of the server run in which user data was found
 }
 
 // isEmpty reports whether the server has no user data. It must not be called concurrently.
 func (e *emptyServerCheck) isEmpty(ctx context.Context, s cluster.ServerFact) bool {
-	if s.Marker != 0 || e.nonEmptyStart == s.Incarnation || !e.canReclone() {
+	if s.Marker != 0 || e.nonEmptyIncarnation == s.Incarnation || !e.canReclone() {
 		return false
 	}
 	empty, err := e.query(ctx)
@@ -28,7 +28,7 @@ func (e *emptyServerCheck) isEmpty(ctx context.Context, s cluster.ServerFact) bo
 		return false
 	}
 	if !empty {
-		e.nonEmptyStart = s.Incarnation
+		e.nonEmptyIncarnation = s.Incarnation
 	}
 	return empty
 }

@@ -14,16 +14,16 @@ import (
 )
 
 // failpoints kill this agent with SIGKILL at a named point: before or after a step ("before
-// promote", "after promote"), or before or after a swap of the record ("before swap promoting",
-// "after swap promoting"). The file names the point and is used once. Tests use failpoints to check
-// that an agent can crash at any step of a failover or switchover. Without a file, as in
-// production, they do nothing.
+// promote", "after promote"), or before or after a compare-and-swap of the cluster record ("before
+// swap promoting", "after swap promoting"). The file names the point and is used once. Tests use
+// failpoints to check that an agent can crash at any step of a failover or switchover. Without a
+// file, as in production, they do nothing.
 type failpoints struct {
 	file string
 	log  *slog.Logger
 }
 
-// trigger kills this process if the file names this point.
+// trigger kills this process if the failpoint file names the given point.
 func (i failpoints) trigger(point string) {
 	if i.file == "" {
 		return
@@ -56,17 +56,17 @@ func (i failpoints) wrapStep(perform func(context.Context, reconcile.Step) (node
 	}
 }
 
-// wrapSwap adds a failpoint before and after every swap.
+// wrapSwap adds a failpoint before and after every compare-and-swap of the cluster record.
 func (i failpoints) wrapSwap(swap func(context.Context, swapRequest) (cluster.Revision, error)) func(context.Context,
 	swapRequest) (cluster.Revision, error) {
 	if i.file == "" {
 		return swap
 	}
 	return func(ctx context.Context, s swapRequest) (cluster.Revision, error) {
-		i.trigger("before swap " + string(s.next.Phase))
+		i.trigger("before swap " + string(s.nextRecord.Phase))
 		rev, err := swap(ctx, s)
 		if err == nil {
-			i.trigger("after swap " + string(s.next.Phase))
+			i.trigger("after swap " + string(s.nextRecord.Phase))
 		}
 		return rev, err
 	}

@@ -31,8 +31,9 @@ func (a *lastResponses) get(n cluster.NodeName) cluster.Instant {
 	return a.at[n]
 }
 
-// recordMissedRenewals notes in the timeline that the primary's renewals are missing. The event
-// starts at the last renewal, because a lost host cannot report when its clients began to wait.
+// recordMissedRenewals records in the timeline that the primary has stopped renewing its lease. The
+// event starts at the last renewal, because a failed host cannot report when its clients began to
+// wait.
 func (l *loop) recordMissedRenewals() {
 	r, lease := l.Cache.Record, l.Cache.Lease
 	seen := l.voter.currentVote().LastContact(lease)
@@ -40,26 +41,27 @@ func (l *loop) recordMissedRenewals() {
 	if len(r.Voters) > 0 && !late {
 		l.clearSuspicion()
 	}
-	if r.Primary == "" || r.Primary == l.Self || l.suspicionSpan != nil || lease.Holder != r.Primary ||
+	if r.Primary == "" || r.Primary == l.Self || l.missedRenewalsEvent != nil || lease.Holder != r.Primary ||
 		r.Phase == cluster.PhasePromoting && lease.Epoch != r.Epoch {
-		return // no renewals are expected, or they are already noted as missing
+		return // no lease renewals are expected, or their absence is already recorded
 	}
 	if late {
-		l.suspicionSpan = l.timeline.BeginAt(timeline.StepDetect, seen, string(r.Primary)+" does not renew its lease")
+		l.missedRenewalsEvent = l.timeline.BeginAt(timeline.StepDetect, seen, string(r.Primary)+" does not renew its lease")
 	}
 }
 
-// clearSuspicion ends the timeline event for the primary's missing renewals.
+// clearSuspicion ends the timeline event that reports the primary's missing lease renewals.
 func (l *loop) clearSuspicion() {
-	l.suspicionSpan.End(timeline.Cleared, "the lease was renewed")
-	l.suspicionSpan = nil
+	l.missedRenewalsEvent.End(timeline.Cleared, "the lease was renewed")
+	l.missedRenewalsEvent = nil
 }
 
-// recordPrimaryFailure notes in the timeline that the primary is being replaced because the other
-// nodes cannot reach it. The server's last response is noted too: a server keeps serving without
-// its agent while the gate is open, and an agent may keep renewing without the clients' network.
+// recordPrimaryFailure records in the timeline that the primary is being replaced because the other
+// nodes cannot reach it. It also records the server's last response: a server keeps serving without
+// its agent while the firewall gate is open, and an agent may keep renewing its lease after the
+// clients' network has failed.
 func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason) {
-	missed, unreachable := l.suspicionSpan != nil, why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
+	missed, unreachable := l.missedRenewalsEvent != nil, why == cluster.PrimaryUnreachable || why == cluster.NetworkLost
 	if primary == l.Self || !missed && !unreachable {
 		return
 	}
@@ -67,8 +69,8 @@ func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason
 		l.timeline.BeginAt(timeline.StepDetect, at, "the server of "+string(primary)+" had answered until then").End(
 			timeline.OK, "")
 	}
-	l.suspicionSpan.End(timeline.OK, "")
-	l.suspicionSpan = nil
+	l.missedRenewalsEvent.End(timeline.OK, "")
+	l.missedRenewalsEvent = nil
 }
 
 // renewLease writes the lease and records the time. The timeline uses that time to align this

@@ -21,7 +21,7 @@ func newRecorderInSwitch(epoch cluster.Epoch) *timeline.Recorder {
 	return r
 }
 
-func TestFailureTimeline_StartsAtLastResponse(t *testing.T) {
+func TestFailoverTimeline_StartsAtPrimarysLastResponse(t *testing.T) {
 	renewed := clock.Now().Add(-3 * time.Second)
 	for name, tt := range map[string]struct {
 		answered cluster.Instant
@@ -103,10 +103,10 @@ func TestLastOutage_WaitsForCompleteTimeline(t *testing.T) {
 	l := newPrimaryLoop()
 	steady := clock.Now()
 	l.Cache.PhaseStartedAt = steady
-	l.lastSwitch = &api.SwitchSummary{Epoch: 5, Took: timeline.Millis(time.Second)}
+	l.lastPrimaryChange = &api.SwitchSummary{Epoch: 5, Took: timeline.Millis(time.Second)}
 	for after, known := range map[time.Duration]bool{-time.Minute: false, 500 * time.Millisecond: false,
 		1500 * time.Millisecond: true} {
-		if l.lastSwitchReadAt = steady.Add(after); (l.lastOutage() != nil) != known {
+		if l.lastPrimaryChangeReadAt = steady.Add(after); (l.lastOutage() != nil) != known {
 			t.Errorf("history read %s after the switch: outage known = %t", after, !known)
 		}
 	}

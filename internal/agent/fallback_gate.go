@@ -12,14 +12,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// fallbackGate replaces the gate on a host without nftables. It blocks no traffic and only
+// fallbackGate replaces the firewall gate on a host without nftables. It blocks no traffic and only
 // remembers the requested mode, so that steps run in the same order. Clients are blocked by
 // read_only and socket destruction instead, and only while this agent is running.
 type fallbackGate struct {
-	mu    sync.Mutex
-	mode  reconcile.GateMode
-	until cluster.Instant
-	cut   []cluster.NodeName
+	mu              sync.Mutex
+	mode            reconcile.GateMode
+	openUntil       cluster.Instant
+	blockedReplicas []cluster.NodeName
 }
 
 func (g *fallbackGate) State(context.Context) (node.GateState, error) {
@@ -27,33 +27,36 @@ func (g *fallbackGate) State(context.Context) (node.GateState, error) {
 	defer g.mu.Unlock()
 	mode := g.mode
 	if leased := mode == reconcile.GateOpenLeased || mode == reconcile.GateClientsPaused; mode == "" ||
-		leased && clock.Now() >= g.until {
+		leased && clock.Now() >= g.openUntil {
 		mode = reconcile.GateClosed
 	}
-	return node.GateState{Mode: mode, BlockedReplicas: slices.Clone(g.cut)}, nil
+	return node.GateState{Mode: mode, BlockedReplicas: slices.Clone(g.blockedReplicas)}, nil
 }
 
-func (g *fallbackGate) set(mode reconcile.GateMode, until cluster.Instant) error {
+func (g *fallbackGate) setMode(mode reconcile.GateMode, until cluster.Instant) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.mode, g.until = mode, until
+	g.mode, g.openUntil = mode, until
 	return nil
 }
 
-func (g *fallbackGate) Close(context.Context) error { return g.set(reconcile.GateClosed, 0) }
+func (g *fallbackGate) Close(context.Context) error { return g.setMode(reconcile.GateClosed, 0) }
 
-func (g *fallbackGate) OpenReadOnly(context.Context) error { return g.set(reconcile.GateOpenRead, 0) }
+func (g *fallbackGate) OpenReadOnly(context.Context) error {
+	return g.setMode(reconcile.GateOpenRead, 0)
+}
 
 func (g *fallbackGate) OpenUntil(_ context.Context, until cluster.Instant) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.until = until; g.mode != reconcile.GateClientsPaused {
+	if g.openUntil = until; g.mode != reconcile.GateClientsPaused {
 		g.mode = reconcile.GateOpenLeased
 	}
 	return nil
 }
 
-// Hold does not block clients here; they get read_only errors instead.
+// Hold only changes the gate's mode. Without a firewall, client traffic is not paused, and clients
+// get read_only errors instead.
 func (g *fallbackGate) Hold(context.Context, bool) error {
 	return g.transition(reconcile.GateOpenLeased, reconcile.GateClientsPaused)
 }
@@ -62,7 +65,7 @@ func (g *fallbackGate) Resume(context.Context) error {
 	return g.transition(reconcile.GateClientsPaused, reconcile.GateOpenLeased)
 }
 
-// transition changes the mode to to, but only if the current mode is from.
+// transition sets the gate's mode to the new value, but only if the current mode equals from.
 func (g *fallbackGate) transition(from, to reconcile.GateMode) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -72,8 +75,8 @@ func (g *fallbackGate) transition(from, to reconcile.GateMode) error {
 	return nil
 }
 
-// Cut always fails: without a gate, a replica cannot be removed from the ack set while its server
-// is running.
+// BlockReplicas always fails, because replication cannot be blocked without a firewall. A replica
+// therefore cannot be removed from the ack set while its server is running.
 func (g *fallbackGate) BlockReplicas(context.Context, ...cluster.NodeName) error {
 	return executor.ErrNoGate
 }

@@ -17,19 +17,20 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// foreignDropTime is how long the packets of a disconnected replica are dropped: longer than the
-// default replica_net_timeout, after which it gives up the connection.
-const foreignDropTime = 2 * time.Minute
+// unmanagedReplicaBlockTime is how long the firewall drops the packets of an unmanaged replica that
+// was disconnected. It is longer than the default replica_net_timeout, after which the replica
+// gives up the connection.
+const unmanagedReplicaBlockTime = 2 * time.Minute
 
-// foreignStream is a replication connection from a host that is not a node.
-type foreignStream struct {
+// unmanagedReplicaConn is a replication connection from a host that is not a node.
+type unmanagedReplicaConn struct {
 	thread uint64
 	remote netip.AddrPort
 }
 
-// watchForeignReplicas finds the addresses of replicas outside the cluster while one of them
+// watchUnmanagedReplicas finds the addresses of replicas outside the cluster while one of them
 // acknowledges, and disconnects it if durability.disconnect_foreign_replicas is set.
-func (h *hostComponents) watchForeignReplicas(ctx context.Context, a *Agent) {
+func (h *hostComponents) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
 	dropped := map[netip.AddrPort]time.Time{}
 	var shown string
 	for next := range clock.Wakeups(ctx, nil) {
@@ -39,10 +40,10 @@ func (h *hostComponents) watchForeignReplicas(ctx context.Context, a *Agent) {
 		acks := peers[a.Config.Node].ForeignAcks
 
 		call, cancel := context.WithTimeout(ctx, now.settings.HangTimeout)
-		var streams []foreignStream
+		var streams []unmanagedReplicaConn
 		var err error
 		if acks.Count > 0 {
-			streams, err = h.foreignStreams(call, now.config)
+			streams, err = h.listUnmanagedReplicaConns(call, now.config)
 		}
 		if hosts := hostsOf(streams); err == nil && hosts != shown {
 			shown = hosts
@@ -50,15 +51,15 @@ func (h *hostComponents) watchForeignReplicas(ctx context.Context, a *Agent) {
 		}
 		// The server does not show which connections acknowledge, so they are disconnected only if
 		// all of them do.
-		if now.config.Durability.DisconnectForeignReplicas && len(streams) > 0 && len(streams) == acks.Count && a.isUnprotected(call) {
+		if now.config.Durability.DisconnectForeignReplicas && len(streams) > 0 && len(streams) == acks.Count && a.canUnmanagedAckCommit(call) {
 			if err := h.disconnectReplicas(call, a, streams, dropped); err != nil {
-				a.Log.Error("failed to disconnect a foreign semi-synchronous replica", "err", err)
-				next.Reset(foreignDropTime / 4)
+				a.Log.Error("failed to disconnect an unmanaged semi-synchronous replica", "err", err)
+				next.Reset(unmanagedReplicaBlockTime / 4)
 			}
 		}
 		cancel()
 		if err != nil {
-			a.Log.Debug("failed to list the foreign replicas", "err", err)
+			a.Log.Debug("failed to list the unmanaged replicas", "err", err)
 		}
 	}
 	if len(dropped) > 0 {
@@ -68,34 +69,34 @@ func (h *hostComponents) watchForeignReplicas(ctx context.Context, a *Agent) {
 	}
 }
 
-// isUnprotected reports whether a foreign replica's acknowledgement alone can currently complete a
-// commit.
-func (a *Agent) isUnprotected(ctx context.Context) bool {
+// canUnmanagedAckCommit reports whether the acknowledgement of an unmanaged replica alone can
+// currently complete a commit.
+func (a *Agent) canUnmanagedAckCommit(ctx context.Context) bool {
 	unprotected, err := queryLoop(ctx, a, func(l *loop) bool { return l.UnmanagedReplicas.Unprotected })
 	return err == nil && unprotected
 }
 
-// foreignStreams lists the replication connections from hosts that are not nodes.
-func (h *hostComponents) foreignStreams(ctx context.Context, c *config.Config) ([]foreignStream, error) {
+// listUnmanagedReplicaConns lists the replication connections from hosts that are not nodes.
+func (h *hostComponents) listUnmanagedReplicaConns(ctx context.Context, c *config.Config) ([]unmanagedReplicaConn, error) {
 	connected, err := h.database.ListReplicas(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var streams []foreignStream
+	var streams []unmanagedReplicaConn
 	for _, s := range connected.Streams {
-		remote, err := resolveClient(ctx, s.Peer)
+		remote, err := resolveClientAddr(ctx, s.Peer)
 		if err != nil {
 			return nil, err
 		}
 		if !slices.ContainsFunc(c.Nodes, func(n config.Node) bool { return n.Address == remote.Addr() }) {
-			streams = append(streams, foreignStream{s.Thread, remote})
+			streams = append(streams, unmanagedReplicaConn{s.Thread, remote})
 		}
 	}
 	return streams, nil
 }
 
-// resolveClient turns the host column of the process list, host:port without brackets, into an address.
-func resolveClient(ctx context.Context, client string) (netip.AddrPort, error) {
+// resolveClientAddr turns the host column of the process list, host:port without brackets, into an address.
+func resolveClientAddr(ctx context.Context, client string) (netip.AddrPort, error) {
 	colon := strings.LastIndexByte(client, ':')
 	port, err := strconv.ParseUint(client[colon+1:], 10, 16)
 	if colon < 0 || err != nil {
@@ -108,7 +109,7 @@ func resolveClient(ctx context.Context, client string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(addrs[0].Unmap(), uint16(port)), nil
 }
 
-func hostsOf(streams []foreignStream) string {
+func hostsOf(streams []unmanagedReplicaConn) string {
 	var hosts []string
 	for _, s := range streams {
 		hosts = append(hosts, s.remote.Addr().String())
@@ -120,11 +121,11 @@ func hostsOf(streams []foreignStream) string {
 // disconnectReplicas ends replication connections without notifying the replicas, because a replica
 // that sees its connection close reconnects immediately. Other connections from the same hosts are
 // not affected.
-func (h *hostComponents) disconnectReplicas(ctx context.Context, a *Agent, streams []foreignStream, dropped map[netip.AddrPort]time.Time) error {
+func (h *hostComponents) disconnectReplicas(ctx context.Context, a *Agent, streams []unmanagedReplicaConn, dropped map[netip.AddrPort]time.Time) error {
 	now := time.Now()
 	maps.DeleteFunc(dropped, func(_ netip.AddrPort, until time.Time) bool { return until.Before(now) })
 	for _, s := range streams {
-		dropped[s.remote] = now.Add(foreignDropTime)
+		dropped[s.remote] = now.Add(unmanagedReplicaBlockTime)
 	}
 	c := a.Config
 	err := fence.DropConnections(ctx, c.Cluster, uint16(c.ServerOf(c.Node).Port), dropped)
@@ -132,7 +133,7 @@ func (h *hostComponents) disconnectReplicas(ctx context.Context, a *Agent, strea
 		return err
 	}
 	for _, s := range streams {
-		a.Log.Warn("disconnecting a foreign semi-synchronous replica", "replica", s.remote)
+		a.Log.Warn("disconnecting an unmanaged semi-synchronous replica", "replica", s.remote)
 		err = errors.Join(err, h.database.KillSession(ctx, s.thread))
 	}
 	return err

@@ -19,7 +19,7 @@ const reasonAgentStopping = "its agent is being stopped"
 // same request as an operator would, so that no client is refused and no failure is counted. It
 // returns when the switchover is complete or not possible.
 func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
-	if a.Config.Mode == cluster.ModeObserve || a.host.witness {
+	if a.Config.Mode == cluster.ModeObserve || a.host.isWitness {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.handoverTimeout())
@@ -32,13 +32,13 @@ func (a *Agent) handOverPrimaryRole(ctx context.Context, why string) {
 			a.withdrawRequest(ctx, requestID)
 			return
 		case s.done:
-			if s.refused != "" {
-				a.Log.Warn("no node can take over the primary role", "why", s.refused)
+			if s.refusalReason != "" {
+				a.Log.Warn("no node can take over the primary role", "why", s.refusalReason)
 			}
-			if s.refused != "" && requestID != "" {
+			if s.refusalReason != "" && requestID != "" {
 				_ = a.DeleteRequest(ctx, requestID) // on failure, the request only stays in the store
 			}
-			a.store.transferLeadership(ctx, s.storeLeaders) // transfer now, to avoid more leader changes when this member stops
+			a.store.transferLeadership(ctx, s.storeLeaders) // transfer store leadership now, to avoid more elections when this member stops
 			return
 
 		case s.request != nil:
@@ -75,10 +75,10 @@ func (a *Agent) handoverTimeout() time.Duration {
 
 // handoverState is the progress of a stopping node in handing over the primary role.
 type handoverState struct {
-	request      *cluster.Request // the request to submit now
-	done         bool             // nothing is left to wait for
-	refused      string
-	storeLeaders []cluster.NodeName // candidates for store leader, if this node is the leader
+	request       *cluster.Request // switchover request to submit now, if any
+	done          bool             // the handover has finished or is not possible
+	refusalReason string
+	storeLeaders  []cluster.NodeName // candidates for store leader, if this node is the leader
 }
 
 func handoverStateOf(l *loop, requestID, why string) handoverState {
@@ -88,7 +88,7 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 	case l.Cache.RecordRev == 0:
 		return handoverState{done: true}
 	case unreachable:
-		return handoverState{done: true, refused: "this node cannot reach the store"}
+		return handoverState{done: true, refusalReason: "this node cannot reach the store"}
 	case r.Primary != l.Self:
 		if r.Previous != l.Self || !r.Planned {
 			return handoverState{done: true}
@@ -103,20 +103,20 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 	case requestID == "":
 		return handoverState{request: &cluster.Request{
 			SchemaVersion: cluster.SchemaVersion, ID: "switchover-" + strings.ToLower(rand.Text()[:10]), Kind: cluster.RequestSwitchover,
-			By: string(l.Self), Why: why, Epoch: r.Epoch, At: l.wall().UTC().Format(time.RFC3339Nano),
+			By: string(l.Self), Why: why, Epoch: r.Epoch, At: l.wallClock().UTC().Format(time.RFC3339Nano),
 			SlowWriters: true, // the alternative is a failover, which blocks clients until the backlog is applied
 		}}
 	}
 
 	if q, exists := l.Cache.Requests[requestID]; exists {
-		return handoverState{done: q.Value.Refused != "", refused: q.Value.Refused}
+		return handoverState{done: q.Value.Refused != "", refusalReason: q.Value.Refused}
 	}
-	return handoverState{done: r.Request == requestID, refused: r.Detail} // the switchover was rolled back
+	return handoverState{done: r.Request == requestID, refusalReason: r.Detail} // the switchover was rolled back
 }
 
-// resign gives up the primary role if this node has it, and waits for at most two leases until the
-// record shows that.
-func (a *Agent) resign(ctx context.Context) {
+// resignPrimaryRole gives up the primary role if this node has it. It waits for at most two lease
+// periods until the cluster record shows the change.
+func (a *Agent) resignPrimaryRole(ctx context.Context) {
 	left := make(chan struct{})
 	var once sync.Once
 	a.postEvent(func(l *loop) {

@@ -11,7 +11,7 @@ import (
 )
 
 // For each stage of the handover, the test checks what a stopping agent does next.
-func TestHandoverState_NextAction(t *testing.T) {
+func TestPrimaryHandover_SelectsNextActionOfStoppingAgent(t *testing.T) {
 	const requestID = "switchover-x"
 	type situation struct {
 		record        cluster.Record
@@ -58,7 +58,7 @@ func TestHandoverState_NextAction(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newPrimaryLoop()
-			l.wall = time.Now
+			l.wallClock = time.Now
 			l.storeLiveness.tracker.PollInterval = time.Hour
 			l.storeLiveness.recordResponse(clock.Now())
 			l.Self, l.Cache.Record, l.Cache.RecordRev = "db1", tt.record, 9

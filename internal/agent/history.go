@@ -13,15 +13,15 @@ import (
 // historySaveInterval is how often new events of this node's timeline are saved.
 const historySaveInterval = 500 * time.Millisecond
 
-// historyWriter saves this node's part of the timeline in the store.
+// historyWriter saves this node's timeline events in the store.
 type historyWriter struct {
 	recorder *timeline.Recorder
 	read     func(context.Context) ([]timeline.NodePart, error)
 	write    func(context.Context, timeline.NodePart) error
 	log      *slog.Logger
 
-	mu      sync.Mutex
-	resumed bool // the previous run's parts were read, so saving will not overwrite them
+	mu                sync.Mutex
+	hasLoadedPrevious bool // the previous run's events were loaded, so saving will not overwrite them
 }
 
 // run saves new timeline events periodically until ctx is cancelled.
@@ -31,11 +31,11 @@ func (h *historyWriter) run(ctx context.Context) {
 	}
 }
 
-// save writes the unsaved parts of the timeline. Failed writes are retried by the next call.
+// save writes the unsaved timeline events to the store. Failed writes are retried by the next call.
 func (h *historyWriter) save(ctx context.Context) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.resumed && !h.resume(ctx) {
+	if !h.hasLoadedPrevious && !h.loadPreviousRun(ctx) {
 		return
 	}
 
@@ -51,9 +51,9 @@ func (h *historyWriter) save(ctx context.Context) {
 	}
 }
 
-// resume loads the timeline parts that a previous run of this agent saved, and reports whether it
-// succeeded.
-func (h *historyWriter) resume(ctx context.Context) bool {
+// loadPreviousRun loads the timeline events that a previous run of this agent saved, and reports
+// whether it succeeded.
+func (h *historyWriter) loadPreviousRun(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	parts, err := h.read(ctx)
@@ -64,6 +64,6 @@ func (h *historyWriter) resume(ctx context.Context) bool {
 	for _, p := range parts {
 		h.recorder.Resume(p)
 	}
-	h.resumed = true
+	h.hasLoadedPrevious = true
 	return true
 }

@@ -12,7 +12,7 @@ import (
 
 // The writer must read the stored timeline first, or it would overwrite the part saved by a
 // previous run.
-func TestHistoryWriter_ReadsPreviousRunBeforeWriting(t *testing.T) {
+func TestHistoryWriter_LoadsSavedTimelineBeforeWriting(t *testing.T) {
 	var now cluster.Instant
 	recorder := func() *timeline.Recorder {
 		return timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "boot", Now: func() cluster.Instant { now++; return now }})

@@ -33,63 +33,63 @@ import (
 
 // hostComponents are the components of an agent that access its host.
 type hostComponents struct {
-	witness     bool
+	isWitness   bool
 	observeOnly bool // observe mode: the host is never changed
-	lock        *os.File
+	lockFile    *os.File
 	applier     applierWatch
 
 	gate       Gate
 	fenceMu    sync.Mutex
-	fence      *fence.Gate // nil without nftables, and before the gate is needed
+	fence      *fence.Gate // nftables rules; nil without nftables or until first needed
 	vip        Addresses
-	writerVIPs *vip.Set // nil without VIPs
+	writerVIPs *vip.Set // nil if no writer VIPs are configured
 	database   db.Server
 	// stopAgent stops the agent with the given cause.
 	stopAgent context.CancelCauseFunc
-	// emptyCheck is nil on a witness.
-	emptyCheck   *emptyServerCheck
-	process      *serverProcess
-	observer     *serverObserver
-	channel      *channelManager
-	executor     *stepRunner
-	renewer      *leaseRenewer // owned by the main loop
-	cloner       *reclone.Cloner
-	clusterState atomic.Pointer[clusterState] // owned by the main loop; nil until the store is joined
-	errantData   *errant.Manager              // nil on a witness
-	endpoints    *endpointmgr.Set             // empty in observe mode
-	preheater    *preheat.Preheater           // nil on a witness
-	clients      *clientconn.Ledger           // nil if client connections are not tracked
-	takeover     *clientconn.Takeover         // nil in that case, and in observe mode
+	// emptyCheck detects a server without user data. It is nil on a witness node.
+	emptyCheck     *emptyServerCheck
+	process        *serverProcess
+	observer       *serverObserver
+	channel        *channelManager
+	executor       *stepRunner
+	renewer        *leaseRenewer // the main loop's lease renewer
+	cloner         *reclone.Cloner
+	clusterState   atomic.Pointer[clusterState] // owned by the main loop; nil until the store is joined
+	errantData     *errant.Manager              // manages errant transactions; nil on a witness
+	endpoints      *endpointmgr.Set             // proxies and DNS names to update; empty in observe mode
+	preheater      *preheat.Preheater           // warms up the buffer pool; nil on a witness
+	clientLedger   *clientconn.Ledger           // nil if client connections are not tracked
+	clientTakeover *clientconn.Takeover         // resets old clients; nil without clientLedger or in observe mode
 
-	linkProber  *vip.LinkProber       // nil without VIPs
+	linkProber  *vip.LinkProber       // nil if no VIPs are configured
 	vipVerifier *netcheck.VIPVerifier // nil if other nodes do not check this node's VIPs
 
-	readers    *readervip.Holder // nil on a witness, in observe mode, and without reader VIPs
-	readerVIPs *vip.Set
+	readerVIPHolder *readervip.Holder // nil on a witness, in observe mode, and without reader VIPs
+	readerVIPs      *vip.Set
 
-	commitDelay *commitDelay // nil on a witness
+	commitDelay *commitDelay // throttles writers before a switchover; nil on a witness
 
-	managedBefore bool // a previous agent on this host has seen a record
+	wasManagedBefore bool // a previous agent on this host has seen a cluster record
 
-	binlogSender *binlogfetch.Sender
-	probes       *clientconn.KeepaliveMonitor // nil on a witness
-	realtime     realtime.Permissions
+	binlogSender     *binlogfetch.Sender
+	keepaliveMonitor *clientconn.KeepaliveMonitor // checks the clients' TCP keepalive; nil on a witness
+	realtime         realtime.Permissions
 
 	progress          progressMonitor
 	cpuQueue          hoststat.RunQueue
 	disk              atomic.Pointer[detect.Disk] // latest state of the data directory's disk
 	lastWriteDuration atomic.Int64                // in nanoseconds; 0 if no write probe succeeded in this epoch
-	readsLog          atomic.Bool                 // see cluster.ServerFact.ScanningBinlog
+	isScanningBinlog  atomic.Bool                 // see cluster.ServerFact.ScanningBinlog
 	writeTimedOut     atomic.Bool                 // the primary's last write probe got no response
 }
 
-// openHost opens the host resources that the agent needs. Only the gate changes the host, and only
-// if Baton manages the host or has managed it before.
+// openHost opens the host resources that the agent needs. Only the firewall gate changes the host,
+// and only if Baton manages the host or has managed it before.
 func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 	c := a.Config
-	h = &hostComponents{witness: c.Self().Role == cluster.WitnessRole, observeOnly: c.Mode == cluster.ModeObserve,
+	h = &hostComponents{isWitness: c.Self().Role == cluster.WitnessRole, observeOnly: c.Mode == cluster.ModeObserve,
 		gate: noGate{}, vip: noVIPs{}}
-	if h.lock, err = lockHost(c); err != nil {
+	if h.lockFile, err = lockHost(c); err != nil {
 		return nil, err
 	}
 	if c.Realtime && !h.observeOnly {
@@ -106,7 +106,7 @@ func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 		return nil, err
 	}
 	h.openLinkProber(a)
-	if h.witness {
+	if h.isWitness {
 		return h, nil
 	}
 	if err := h.openServer(a); err != nil {
@@ -119,14 +119,14 @@ func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 		for _, addr := range c.Addresses {
 			wanted = append(wanted, addr.Address)
 		}
-		h.vip = observedVIPs{wanted: wanted}
+		h.vip = observedVIPs{configuredVIPs: wanted}
 		return h, nil
 	}
 
 	if err := h.openGate(ctx, a); err != nil {
 		return nil, err
 	}
-	h.executor.Gate = h.gate // for close, if the agent fails to join the store
+	h.executor.Gate = h.gate // close needs the firewall gate even if the agent fails to join the store
 	if err := h.openVIPs(a); err != nil {
 		return nil, err
 	}
@@ -157,7 +157,7 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	l.Realtime = a.Config.Realtime && h.realtime.Scheduling == nil
 	l.endpoints, l.endpointSettings, l.addresses = h.endpoints, endpointSettingsOf(a.Config), configuredAddresses(a.Config)
 	h.clusterState.Store(&l.clusterState)
-	if h.witness {
+	if h.isWitness {
 		h.attachVIPChecks(a, l)
 		return
 	}
@@ -165,11 +165,11 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	h.executor.ClusterState, h.renewer = l.clusterState.get, l.renewer
 	_, l.Host.NoFirewall = h.gate.(*fallbackGate)
 	l.Host.UnfinishedRewind = h.errantData.UnfinishedRewind()
-	l.lanes.perform = h.executor.perform
+	l.stepQueues.performStep = h.executor.perform
 	l.errantData = h.errantData
 	l.observeNow, l.preheater = h.observer.observeNow, h.preheater
-	if l.clients = h.clients; h.clients != nil && !h.observeOnly {
-		h.takeover = clientconn.NewTakeover(h.clients, func(epoch cluster.Epoch) bool {
+	if l.clientLedger = h.clientLedger; h.clientLedger != nil && !h.observeOnly {
+		h.clientTakeover = clientconn.NewTakeover(h.clientLedger, func(epoch cluster.Epoch) bool {
 			_, held := l.renewer.Until(epoch)
 			return held
 		}, func() bool { return a.activeConfig().config.Conns.Tickle }, a.recorder)
@@ -186,61 +186,61 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 
 // startWorkers starts the goroutines of the host components.
 func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
-	h.endpoints.Run(ctx, a.spawn)
+	h.endpoints.Run(ctx, a.startGoroutine)
 	h.startVIPChecks(ctx, a)
-	if h.witness {
+	if h.isWitness {
 		return
 	}
 	h.startReaderVIPs(ctx, a)
-	a.spawn(func() { h.process.run(ctx) })
-	a.spawn(func() { h.observer.run(ctx) })
-	a.spawn(func() { h.channel.watchCertificate(ctx) })
-	a.spawn(func() { h.channel.watchDrift(ctx) })
-	a.spawn(func() { h.pollKernelState(ctx, a) })
-	a.spawn(func() { h.errantData.Run(ctx, h.observeOnly) })
-	a.spawn(func() { h.executor.history.Run(ctx) })
-	a.spawn(func() { h.monitorProgress(ctx, a) })
+	a.startGoroutine(func() { h.process.run(ctx) })
+	a.startGoroutine(func() { h.observer.run(ctx) })
+	a.startGoroutine(func() { h.channel.watchCertificate(ctx) })
+	a.startGoroutine(func() { h.channel.watchDrift(ctx) })
+	a.startGoroutine(func() { h.pollKernelState(ctx, a) })
+	a.startGoroutine(func() { h.errantData.Run(ctx, h.observeOnly) })
+	a.startGoroutine(func() { h.executor.gtidHistory.Run(ctx) })
+	a.startGoroutine(func() { h.monitorProgress(ctx, a) })
 	if h.preheater != nil {
-		a.spawn(func() { h.preheater.Run(ctx) })
+		a.startGoroutine(func() { h.preheater.Run(ctx) })
 	}
-	if h.clients != nil {
-		a.spawn(func() { h.clients.Run(ctx) })
+	if h.clientLedger != nil {
+		a.startGoroutine(func() { h.clientLedger.Run(ctx) })
 	}
-	if h.takeover != nil {
-		a.spawn(func() { h.takeover.Run(ctx) })
+	if h.clientTakeover != nil {
+		a.startGoroutine(func() { h.clientTakeover.Run(ctx) })
 	}
-	a.spawn(func() { h.commitDelay.run(ctx) }) // in mode observe, it only restores what an earlier agent changed
-	if !h.observeOnly {                        // these workers change the server
-		a.spawn(func() { h.runWriteProbes(ctx, a) })
-		a.spawn(func() { h.unblockNodes(ctx, a) })
-		a.spawn(func() { h.watchForeignReplicas(ctx, a) })
-		a.spawn(func() { h.watchLogSearch(ctx, a) })
-		a.spawn(func() { newBlockerKiller(h, a).run(ctx) })
-		a.spawn(func() {
+	a.startGoroutine(func() { h.commitDelay.run(ctx) }) // in mode observe, it only restores what an earlier agent changed
+	if !h.observeOnly {                                 // these workers change the server
+		a.startGoroutine(func() { h.runWriteProbes(ctx, a) })
+		a.startGoroutine(func() { h.flushHostCacheForBlockedNodes(ctx, a) })
+		a.startGoroutine(func() { h.watchUnmanagedReplicas(ctx, a) })
+		a.startGoroutine(func() { h.watchBinlogSearch(ctx, a) })
+		a.startGoroutine(func() { newBlockerKiller(h, a).run(ctx) })
+		a.startGoroutine(func() {
 			netcheck.Run(ctx, netcheck.TrackerOptions{Config: a.currentConfig, Log: a.Log,
 				Report: func(v cluster.HealthResult) { a.postEvent(func(l *loop) { l.Network = v }) }})
 		})
 	}
 
-	a.spawn(func() { h.reportApplierProgress(ctx, a) })
-	a.spawn(func() { h.watchDisk(ctx, a) })
-	a.spawn(func() { h.watchFitness(ctx, a) })
-	a.spawn(func() { h.runHealthChecks(ctx, a) })
-	a.spawn(func() { h.probes.Run(ctx) })
+	a.startGoroutine(func() { h.reportApplierProgress(ctx, a) })
+	a.startGoroutine(func() { h.watchDisk(ctx, a) })
+	a.startGoroutine(func() { h.watchPrimaryFitness(ctx, a) })
+	a.startGoroutine(func() { h.runHealthChecks(ctx, a) })
+	a.startGoroutine(func() { h.keepaliveMonitor.Run(ctx) })
 	if h.writerVIPs != nil {
-		a.spawn(func() {
+		a.startGoroutine(func() {
 			if err := h.writerVIPs.Run(ctx); err != nil && ctx.Err() == nil {
 				a.Log.Error("failed to announce and watch the VIPs", "err", err)
 			}
 		})
-		a.spawn(func() { h.watchVIPConflicts(ctx, a) })
+		a.startGoroutine(func() { h.watchVIPConflicts(ctx, a) })
 	}
 
-	a.spawn(func() { h.watchGate(ctx, a) })
+	a.startGoroutine(func() { h.watchFirewallTampering(ctx, a) })
 }
 
-// close removes what Baton added to the host. After a clean stop, only a gate that is still needed
-// remains.
+// close removes what Baton added to the host. After a clean stop, only the firewall gate remains,
+// and only if it is still needed.
 func (h *hostComponents) close(ctx context.Context) error {
 	var errs []error
 	f := h.firewall()
@@ -263,8 +263,8 @@ func (h *hostComponents) close(ctx context.Context) error {
 		}
 		errs = append(errs, f.Remove(ctx))
 	} else if f != nil {
-		// Stopping the agent must not expose a writable server, so the gate stays in place and its
-		// timers keep running.
+		// Stopping the agent must not expose a writable server, so the firewall gate stays in place
+		// and its timers keep running.
 		f.Detach()
 	}
 
@@ -272,14 +272,14 @@ func (h *hostComponents) close(ctx context.Context) error {
 	if h.database != nil {
 		errs = append(errs, h.database.Close())
 	}
-	if h.lock != nil {
-		errs = append(errs, h.lock.Close())
+	if h.lockFile != nil {
+		errs = append(errs, h.lockFile.Close())
 	}
 	return errors.Join(errs...)
 }
 
-// isPrimary reports whether this node is the primary. If there is no record because all nodes are
-// in observe mode, the primary is the node whose server accepts writes.
+// isPrimary reports whether this node is the primary. If there is no cluster record because all
+// nodes are in observe mode, the primary is the node whose server accepts writes.
 func (h *hostComponents) isPrimary(self cluster.NodeName) bool {
 	r, peers := h.executor.ClusterState()
 	if own := peers[self].Server; h.observeOnly && r.Primary == "" {

@@ -21,7 +21,7 @@ import (
 // firewallGate adapts fence.Gate to the Gate interface, which uses node names instead of addresses.
 type firewallGate struct {
 	*fence.Gate
-	sources map[cluster.NodeName]netip.AddrPort // the other nodes' servers
+	peerServers map[cluster.NodeName]netip.AddrPort // addresses of the other nodes' database servers
 }
 
 func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
@@ -33,7 +33,7 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 	if s.Mode == fence.RequestsHeld || s.Mode == fence.Held {
 		state.Mode = reconcile.GateClientsPaused
 	}
-	for n, at := range g.sources {
+	for n, at := range g.peerServers {
 		if slices.Contains(s.Blocked, at) {
 			state.Blocked = append(state.Blocked, n)
 		}
@@ -48,7 +48,7 @@ func (g firewallGate) Block(ctx context.Context, nodes ...cluster.NodeName) erro
 
 func (g firewallGate) Unblock(ctx context.Context, nodes ...cluster.NodeName) error {
 	if len(nodes) == 0 {
-		for n := range g.sources {
+		for n := range g.peerServers {
 			nodes = append(nodes, n)
 		}
 	}
@@ -58,15 +58,15 @@ func (g firewallGate) Unblock(ctx context.Context, nodes ...cluster.NodeName) er
 func (g firewallGate) serverAddrs(nodes []cluster.NodeName) []netip.AddrPort {
 	var all []netip.AddrPort
 	for _, n := range nodes {
-		if at, ok := g.sources[n]; ok {
+		if at, ok := g.peerServers[n]; ok {
 			all = append(all, at)
 		}
 	}
 	return all
 }
 
-// noGate is the placeholder for a host without a gate. Every operation that would change it returns
-// ErrNoGate.
+// noGate is the placeholder for a host without a firewall gate. Every operation that would change
+// the gate returns ErrNoGate.
 type noGate struct{}
 
 func (noGate) State(context.Context) (node.GateState, error) {
@@ -135,7 +135,8 @@ func vipGroupConfig(c *config.Config, group string, addresses []config.Address) 
 	return cfg, nil
 }
 
-// removeStaleVIPs removes what a previous configuration of a VIP group left on the host.
+// removeStaleVIPs removes the network devices that a previous configuration of a VIP group left on
+// the host.
 func removeStaleVIPs(cfg vip.Config, log *slog.Logger) {
 	if removed, err := vip.RemoveStaleDevices(cfg); err != nil {
 		log.Warn("failed to remove the VIPs of a previous configuration", "err", err)
@@ -151,33 +152,34 @@ type vipAdapter struct {
 	setCondition func(cluster.Reason, string)
 	log          *slog.Logger
 
-	mu     sync.Mutex
-	probed vip.ProbeResults
+	mu           sync.Mutex
+	probeResults vip.ProbeResults
 }
 
 func (v *vipAdapter) Probe(ctx context.Context) error {
 	found, err := v.Set.Probe(ctx)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.probed = found
+	v.probeResults = found
 	return err
 }
 
 func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members map[string]cluster.NodeName) error {
 	v.mu.Lock()
-	probed := v.probed
-	v.probed = nil
+	probed := v.probeResults
+	v.probeResults = nil
 	v.mu.Unlock()
 	report, err := v.Set.Bind(ctx, vip.BindRequest{Until: until, MembersByMAC: members, Probed: probed})
 	var foreign string
 	for _, a := range report {
-		v.log.Debug("bind an address", "address", a.Address, "outcome", a.BindOutcome, "probe", a.Probe, "add", a.Add, "route",
+		v.log.Debug("result of binding a VIP", "address", a.Address, "outcome", a.BindOutcome, "probe", a.Probe, "add", a.Add, "route",
 			a.Route, "announce", a.Announce, "err", a.Err)
 		switch a.Reason {
 		case cluster.AddressDuplicate:
-			// This is expected while the old node's kernel still holds the VIP: it is muted there,
-			// or about to expire. Announcements continue. If the VIP has its own MAC address, all
-			// nodes respond alike, so no node can be named.
+			// A duplicate is expected while the old primary's kernel still holds the VIP: there the
+			// VIP is silenced or about to expire. Announcements continue. If the VIP has its own
+			// MAC address, all nodes respond with that address, so the responding node cannot be
+			// identified.
 			v.log.Warn("a former primary still responds for a VIP", "address", a.Address.String(), "node",
 				a.Node, "mac", a.Owner.String())
 		case cluster.AddressOnUnmanagedHost:
@@ -198,7 +200,7 @@ func (v *vipAdapter) Observe(ctx context.Context) ([]string, bool, error) {
 // on this host, and binds none itself.
 type observedVIPs struct {
 	noVIPs
-	wanted []netip.Addr
+	configuredVIPs []netip.Addr
 }
 
 func (l observedVIPs) Observe(context.Context) (bound []string, muted bool, err error) {
@@ -206,7 +208,7 @@ func (l observedVIPs) Observe(context.Context) (bound []string, muted bool, err 
 	if err != nil {
 		return nil, false, fmt.Errorf("list the addresses of this host: %w", err)
 	}
-	for _, a := range l.wanted {
+	for _, a := range l.configuredVIPs {
 		if slices.ContainsFunc(have, func(h net.Addr) bool {
 			n, err := netip.ParsePrefix(h.String())
 			return err == nil && n.Addr().Unmap() == a

@@ -9,14 +9,14 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// minFlushInterval is the shortest time between two flushes of the host cache. A flush also
+// minHostCacheFlushInterval is the shortest time between two flushes of the host cache. A flush also
 // unblocks hosts outside the cluster.
-const minFlushInterval = 5 * time.Second
+const minHostCacheFlushInterval = 5 * time.Second
 
-// unblockNodes flushes the server's host cache when another node reports that this server
-// blocks it, until ctx ends. Each fact causes at most one flush, so that the last fact of a
-// dead node does not switch max_connect_errors off.
-func (h *hostComponents) unblockNodes(ctx context.Context, a *Agent) {
+// flushHostCacheForBlockedNodes flushes the server's host cache when another node reports that this
+// server blocks its connections. It runs until ctx is cancelled. Each node report causes at most
+// one flush, so that the last report of a dead node does not disable max_connect_errors in effect.
+func (h *hostComponents) flushHostCacheForBlockedNodes(ctx context.Context, a *Agent) {
 	type version struct {
 		agent string
 		seq   uint64
@@ -46,6 +46,6 @@ func (h *hostComponents) unblockNodes(ctx context.Context, a *Agent) {
 		} else {
 			a.Log.Warn("the server blocked other nodes: host cache flushed", "nodes", blocked)
 		}
-		next.Reset(minFlushInterval)
+		next.Reset(minHostCacheFlushInterval)
 	}
 }

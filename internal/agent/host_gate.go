@@ -12,23 +12,24 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// openGate takes control of the gate. The gate is closed unless it still holds a valid lease.
+// openGate takes control of the firewall gate. The gate is closed unless it is still open for a
+// valid lease.
 func (h *hostComponents) openGate(ctx context.Context, a *Agent) error {
 	present, err := fence.GateExists(ctx, a.Config.Cluster)
 	if err == nil && !present {
-		// A gate that is installed later has no fallback, so check kernel support now.
+		// A firewall gate that is installed later has no fallback, so check kernel support now.
 		err = fence.Check(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: fenceScope(a.Config)})
 	}
 	if err == nil && !present && a.state.Epoch == 0 {
 		h.gate = &lazyGate{open: func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
-			return h.openFence(ctx, a, initial, until)
+			return h.openFirewallTable(ctx, a, initial, until)
 		}}
 		return nil
 	}
 
 	var gate Gate
 	if err == nil {
-		gate, err = h.openFence(ctx, a, fence.Closed, 0)
+		gate, err = h.openFirewallTable(ctx, a, fence.Closed, 0)
 	}
 	switch {
 	case errors.Is(err, fence.ErrUnavailable):
@@ -43,8 +44,8 @@ func (h *hostComponents) openGate(ctx context.Context, a *Agent) error {
 	return nil
 }
 
-// openFence adopts the cluster's existing firewall table, or installs it.
-func (h *hostComponents) openFence(ctx context.Context, a *Agent, initial fence.Mode, until cluster.Instant) (Gate, error) {
+// openFirewallTable adopts the cluster's existing firewall table, or installs it.
+func (h *hostComponents) openFirewallTable(ctx context.Context, a *Agent, initial fence.Mode, until cluster.Instant) (Gate, error) {
 	c := a.Config
 	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, Scope: fenceScope(c), Initial: initial, Until: until},
 		a.Log)
@@ -54,7 +55,7 @@ func (h *hostComponents) openFence(ctx context.Context, a *Agent, initial fence.
 	h.fenceMu.Lock()
 	h.fence = g
 	h.fenceMu.Unlock()
-	return firewallGate{Gate: g, sources: otherServerAddrs(c)}, nil
+	return firewallGate{Gate: g, peerServers: otherServerAddrs(c)}, nil
 }
 
 // firewall returns the firewall table that this agent controls, or nil if there is none.
@@ -84,8 +85,8 @@ func (h *hostComponents) openVIPs(a *Agent) error {
 	return nil
 }
 
-// extendKernelLease passes the lease's expiry time to the kernel, as the timeout of the gate and of
-// the VIPs.
+// extendKernelLease passes the lease's expiry time to the kernel, as the timeout of the firewall
+// gate and of the VIPs.
 func (h *hostComponents) extendKernelLease(ctx context.Context, until cluster.Instant) error {
 	if err := h.gate.OpenUntil(ctx, until); err != nil {
 		return err
@@ -96,8 +97,8 @@ func (h *hostComponents) extendKernelLease(ctx context.Context, until cluster.In
 	return nil
 }
 
-// pollKernelState reads the actual state of the gate and the VIPs from the kernel, at startup and
-// then once per second.
+// pollKernelState reads the actual state of the firewall gate and the VIPs from the kernel, at
+// startup and then once per second.
 func (h *hostComponents) pollKernelState(ctx context.Context, a *Agent) {
 	clock.RunEvery(ctx, time.Second, func() {
 		if gate, err := h.gate.State(ctx); err == nil {
@@ -109,8 +110,8 @@ func (h *hostComponents) pollKernelState(ctx context.Context, a *Agent) {
 	})
 }
 
-// watchGate raises a condition when another program changes Baton's firewall table.
-func (h *hostComponents) watchGate(ctx context.Context, a *Agent) {
+// watchFirewallTampering raises a condition when another program changes Baton's firewall table.
+func (h *hostComponents) watchFirewallTampering(ctx context.Context, a *Agent) {
 	poll := time.NewTimer(0)
 	defer poll.Stop()
 	var tampered <-chan fence.Tampering

@@ -14,7 +14,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/hostnet"
 )
 
-// hostInfoPath is the peer path that returns a node's host and network settings.
+// hostInfoPath is the agent-to-agent request path that returns a node's host and network settings.
 const hostInfoPath = "surroundings"
 
 // fanOutTimeout is how long an API request waits for the slowest agent.
@@ -46,8 +46,8 @@ func queryAllAgents[T any](ctx context.Context, a *Agent, nodes []config.Node, p
 				return
 			}
 			err := errors.New("there is no direct link to the other agents (tls)")
-			if a.link != nil {
-				err = a.link.Call(ctx, n.Name, path, struct{}{}, &results[i])
+			if a.peerLink != nil {
+				err = a.peerLink.Call(ctx, n.Name, path, struct{}{}, &results[i])
 			}
 			if err != nil {
 				results[i] = onError(n.Name, err)
@@ -96,7 +96,7 @@ func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 		h.ServerLimits = &limits
 	}
 
-	if connected, err := a.host.probes.Clients(ctx); err != nil {
+	if connected, err := a.host.keepaliveMonitor.Clients(ctx); err != nil {
 		h.Missing = append(h.Missing, err.Error())
 	} else {
 		h.ClientConnections = &connected

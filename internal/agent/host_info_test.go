@@ -74,14 +74,14 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 
 	agentOf := func(self cluster.NodeName, host *hostComponents) *Agent {
 		a := &Agent{Options: Options{Config: configOf(self, "witness"), Log: slog.New(slog.DiscardHandler)}, host: host}
-		a.active.Store(&activeConfig{config: a.Config})
+		a.runningConfig.Store(&activeConfig{config: a.Config})
 		return a
 	}
 
-	remote := agentOf("db1", &hostComponents{witness: true, endpoints: &endpointmgr.Set{}})
+	remote := agentOf("db1", &hostComponents{isWitness: true, endpoints: &endpointmgr.Set{}})
 	local := agentOf("db2", &hostComponents{database: frozenServer{},
-		probes: clientconn.NewKeepaliveMonitor(fence.Scope{Ports: []uint16{3306}}, nil), endpoints: newCalledEndpoints(t)})
-	local.link = newLinkedPeer(t, remote.registerHostInfoHandler)
+		keepaliveMonitor: clientconn.NewKeepaliveMonitor(fence.Scope{Ports: []uint16{3306}}, nil), endpoints: newCalledEndpoints(t)})
+	local.peerLink = newLinkedPeer(t, remote.registerHostInfoHandler)
 	got := local.InspectClientPath(t.Context())
 
 	// The request times out after two seconds, which may be too short on a loaded machine, so
@@ -108,7 +108,7 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 		t.Errorf("logins of the local and the unreachable server: %+v", logins)
 	}
 
-	local.link = nil
+	local.peerLink = nil
 	if alone := local.InspectClientPath(t.Context()); alone.Hosts[0].ReadError != "there is no direct link to the other agents (tls)" || alone.Hosts[1].ReadError != "" {
 		t.Errorf("without a link: %+v", alone.Hosts)
 	}

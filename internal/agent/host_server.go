@@ -62,35 +62,35 @@ func (h *hostComponents) openServer(a *Agent) error {
 		return err
 	}
 	h.database, h.channel.server = server, server
-	h.process = &serverProcess{socket: own.Socket, ports: fenceScope(c).Ports, configuredDir: own.DataDir,
-		start:        func() []string { return a.activeConfig().config.ServerOf(c.Node).Start },
-		stop:         func() []string { return a.activeConfig().config.ServerOf(c.Node).Stop },
+	h.process = &serverProcess{socket: own.Socket, ports: fenceScope(c).Ports, configuredDataDir: own.DataDir,
+		startCommand: func() []string { return a.activeConfig().config.ServerOf(c.Node).Start },
+		stopCommand:  func() []string { return a.activeConfig().config.ServerOf(c.Node).Stop },
 		mayKill:      func() bool { return a.activeConfig().config.ServerOf(c.Node).KillHung },
 		pollInterval: func() time.Duration { return processPollInterval(a.settings, h.isPrimary(c.Node)) }, log: a.Log,
 		onEvent: func(k proc.Kind) { a.postEvent(func(l *loop) { l.onProcessEvent(k) }) }, onFound: func() { h.observer.observeNow() }}
 
 	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
-	h.observer = &serverObserver{read: h.readServer, process: h.process, pid: h.process.pid, interval: a.settings.PollInterval(), progress: &h.progress,
+	h.observer = &serverObserver{read: h.readServerState, process: h.process, pid: h.process.pid, interval: a.settings.PollInterval(), progress: &h.progress,
 		hangTimeout: func() time.Duration { return h.hangTimeout(a.activeConfig().settings) }, log: a.Log,
 		report: func(s cluster.ServerFact, began cluster.Instant) {
-			a.postEvent(func(l *loop) { l.onServerFact(s, began) })
+			a.postEvent(func(l *loop) { l.onServerState(s, began) })
 		},
 		wake: make(chan struct{}, 1), readSlot: make(chan struct{}, 1),
 		monitor: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(a.settings)}}
 
 	h.commitDelay = openCommitDelay(server, c.StateDir(), a.Log)
 	h.executor = &stepRunner{
-		timeline: a.recorder, process: h.process, startCommand: h.process.start,
+		timeline: a.recorder, process: h.process, startCommand: h.process.startCommand,
 		onRejoinProgress: func(p string) { a.postEvent(func(l *loop) { l.RejoinProgress = p }) },
 	}
 	h.executor.Host = &executor.Host{
 		Self: c.Node, Settings: func() cluster.Settings { return a.activeConfig().settings }, Log: a.Log,
 		Time: executor.RealTime{}, BeginTimelineEvent: a.recorder.TimeStep, SessionUseMu: new(sync.Mutex), SessionOpenMu: new(sync.Mutex),
 		Database: server, Process: h.process, OpenReplica: a.openCandidate, CommitDelay: h.commitDelay,
-		Observe: h.observer.observe, IsServerHung: h.observer.hung, WriteTimedOut: h.writeTimedOut.Load,
+		Observe: h.observer.observe, IsServerHung: h.observer.isServerHung, WriteTimedOut: h.writeTimedOut.Load,
 		Progress:        fenceProgress{&h.progress, h.observer.hangTimeout},
 		ReplicationUser: own.Replication.User,
-		Source:          h.channel.source,
+		Source:          h.channel.prepareSource,
 		OnFenced: func(e cluster.Epoch) {
 			a.postEvent(func(l *loop) {
 				l.MarkFenced(e)
@@ -105,8 +105,8 @@ func (h *hostComponents) openServer(a *Agent) error {
 	h.emptyCheck = &emptyServerCheck{log: a.Log,
 		canReclone: func() bool { s := a.activeConfig().config.ServerOf(c.Node); return len(s.Start) > 0 && len(s.Stop) > 0 },
 		query:      func(ctx context.Context) (bool, error) { return server.IsEmpty(ctx, own.Replication.User) }}
-	h.clients = openClientLedger(a, c)
-	h.probes = clientconn.NewKeepaliveMonitor(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
+	h.clientLedger = openClientLedger(a, c)
+	h.keepaliveMonitor = clientconn.NewKeepaliveMonitor(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
 	h.errantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
 		Program: own.Binlog, LostDir: c.LostTransactionsDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
 		LogLimit:         func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },
@@ -121,10 +121,10 @@ func (h *hostComponents) openServer(a *Agent) error {
 		return err
 	}
 	h.executor.errantData = h.errantData
-	h.executor.history = errant.OpenHistoryWatch(c.StateDir(), h.errantData.UnfinishedRewind() != "", a.Log)
-	h.managedBefore = a.state.Epoch != 0
+	h.executor.gtidHistory = errant.OpenHistoryWatch(c.StateDir(), h.errantData.UnfinishedRewind() != "", a.Log)
+	h.wasManagedBefore = a.state.Epoch != 0
 	h.binlogSender = &binlogfetch.Sender{Flavor: own.Flavor, LastLog: h.errantData.LastLog,
-		Process: h.process, Record: h.record, Log: a.Log}
+		Process: h.process, Record: h.clusterRecord, Log: a.Log}
 	h.executor.binlogSender = h.binlogSender
 	h.executor.binlogReceiver = &binlogfetch.Receiver{Settings: h.executor.Settings, Observe: h.executor.Observe,
 		InSession: h.executor.InSession, ReportProgress: h.executor.ReportProgress, UsesTLS: h.channel.wasEncrypted, Log: a.Log,
@@ -150,18 +150,18 @@ func (h *hostComponents) openPreheater(a *Agent) {
 		}}
 }
 
-// readServer observes the server and adds the state that the server itself cannot report.
-func (h *hostComponents) readServer(ctx context.Context) (cluster.ServerFact, string, error) {
-	r := h.record()
-	o, err := h.executor.history.Observe(ctx, h.database.Observe, r, !h.observeOnly && (h.managedBefore || r.Epoch != 0))
+// readServerState observes the server and adds the state that the server itself cannot report.
+func (h *hostComponents) readServerState(ctx context.Context) (cluster.ServerFact, string, error) {
+	r := h.clusterRecord()
+	o, err := h.executor.gtidHistory.Observe(ctx, h.database.Observe, r, !h.observeOnly && (h.wasManagedBefore || r.Epoch != 0))
 	if o.IncompleteReason != "" && o.Server.Replica.Error == "" {
 		o.Server.Replica.Error = o.IncompleteReason
 	}
 	if err == nil {
 		o.Server.Connection = h.channel.observe(o.Server)
-		o.Server.ScanningBinlog = h.readsLog.Load()
+		o.Server.ScanningBinlog = h.isScanningBinlog.Load()
 		h.binlogSender.ObserveServer(o.Server)
-		h.applier.annotate(&o.Server, r, clock.Now())
+		h.applier.addApplierState(&o.Server, r, clock.Now())
 		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
 	}
 	if no, refused := errors.AsType[*flavor.UnsupportedError](err); refused && !h.observeOnly {
@@ -173,8 +173,8 @@ func (h *hostComponents) readServer(ctx context.Context) (cluster.ServerFact, st
 	return o.Server, o.ReceiveToken, err
 }
 
-// isSafeWithoutGate reports whether the server cannot accept writes even without the gate: it is
-// read-only right now, or it has no process.
+// isSafeWithoutGate reports whether the server cannot accept writes even without the firewall gate:
+// it is read-only right now, or it has no process.
 func (h *hostComponents) isSafeWithoutGate(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

@@ -23,8 +23,8 @@ func TestUnsupportedServer_StopsActiveAgent(t *testing.T) {
 	for observes, ends := range map[bool]bool{false: true, true: false} {
 		ctx, end := context.WithCancelCause(t.Context())
 		h := &hostComponents{database: unsupportedServer{}, observeOnly: observes, stopAgent: end,
-			executor: &stepRunner{history: errant.OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
-		_, _, _ = h.readServer(ctx)
+			executor: &stepRunner{gtidHistory: errant.OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))}}
+		_, _, _ = h.readServerState(ctx)
 		_, refused := errors.AsType[*flavor.UnsupportedError](context.Cause(ctx))
 		if refused != ends {
 			t.Errorf("observe mode %v: agent stopped = %v, want %v", observes, refused, ends)

@@ -31,16 +31,16 @@ import (
 // statusCache holds the agent's public status, which can be read without blocking the agent. It
 // implements public.Source.
 type statusCache struct {
-	live         *server.LiveState
-	lateRenewals *atomic.Int64
-	renewer      atomic.Pointer[leaseRenewer] // nil until the main loop is created
-	observation  atomic.Pointer[public.Observation]
-	switches     atomic.Pointer[[]api.SwitchSummary]
+	liveState      *server.LiveState
+	lateRenewals   *atomic.Int64
+	renewer        atomic.Pointer[leaseRenewer] // nil until the main loop is created
+	observation    atomic.Pointer[public.Observation]
+	primaryChanges atomic.Pointer[[]api.SwitchSummary]
 }
 
 func (w *statusCache) LeaseState() public.LeaseState {
 	if k := w.renewer.Load(); k != nil {
-		if s := k.published.Load(); s != nil {
+		if s := k.publishedState.Load(); s != nil {
 			return *s
 		}
 	}
@@ -49,12 +49,12 @@ func (w *statusCache) LeaseState() public.LeaseState {
 
 func (w *statusCache) LastObservation() *public.Observation { return w.observation.Load() }
 
-func (w *statusCache) Snapshot() (api.Snapshot, bool) { return w.live.Snapshot() }
+func (w *statusCache) Snapshot() (api.Snapshot, bool) { return w.liveState.Snapshot() }
 
 func (w *statusCache) LateRenewals() int64 { return w.lateRenewals.Load() }
 
 func (w *statusCache) Switches() []api.SwitchSummary {
-	if s := w.switches.Load(); s != nil {
+	if s := w.primaryChanges.Load(); s != nil {
 		return *s
 	}
 	return nil
@@ -74,7 +74,7 @@ func unhealthyReason(in reconcile.Input, w decide.World) string {
 	return ""
 }
 
-// publishStatus publishes the result of a tick for the HTTP health checks.
+// publishStatus publishes the result of one main loop iteration for the HTTP health checks.
 func (l *loop) publishStatus(in reconcile.Input, w decide.World) {
 	if l.statusCache == nil {
 		return

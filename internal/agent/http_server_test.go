@@ -33,9 +33,9 @@ import (
 func TestStatusCache_ShowsLeaseWithoutLocking(t *testing.T) {
 	l := newPrimaryLoop()
 	k := l.renewer
-	k.extend, k.onRenewed, k.log = func(context.Context, cluster.Instant) error { return nil },
+	k.extendInKernel, k.onRenewed, k.log = func(context.Context, cluster.Instant) error { return nil },
 		func(cluster.Instant) {}, slog.New(slog.DiscardHandler)
-	k.changed, k.renewNow = make(chan struct{}, 1), make(chan struct{}, 1)
+	k.leaseChanged, k.renewNow = make(chan struct{}, 1), make(chan struct{}, 1)
 	k.renew = func(context.Context, node.Renewal) (cluster.Revision, error) { return 60, nil }
 	w := &statusCache{}
 	if w.LeaseState() != (public.LeaseState{}) {
@@ -74,8 +74,8 @@ func startHTTPAgent(t *testing.T, http config.HTTP) (conditions <-chan string) {
 	t.Helper()
 	c := &config.Config{HTTP: http}
 	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)},
-		events: make(chan event, 64), live: &server.LiveState{}}
-	a.statusCache.live, a.statusCache.lateRenewals = a.live, &a.lateRenewals
+		events: make(chan event, 64), liveState: &server.LiveState{}}
+	a.statusCache.liveState, a.statusCache.lateRenewals = a.liveState, &a.lateRenewalCount
 	a.apiServer = a.newAPIServer()
 	a.statusCache.observation.Store(&public.Observation{At: clock.Now(), MaxAge: time.Hour, Node: "db2",
 		NotPrimary: "the primary is db1, this is db2"})
@@ -243,7 +243,7 @@ func TestServeDNS_ReportsAndRetriesListenError(t *testing.T) {
 		DNS: config.DNS{Zone: "shop.test", Listen: []string{taken.addr}, Primary: "primary", Replicas: "replicas",
 			TTL: time.Second, Stale: time.Minute}}
 	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler)}, events: make(chan event, 64),
-		live: &server.LiveState{}, dnsZone: endpointmgr.OpenZone(c, slog.New(slog.DiscardHandler))}
+		liveState: &server.LiveState{}, dnsZone: endpointmgr.OpenZone(c, slog.New(slog.DiscardHandler))}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); a.serveDNS(ctx, 10*time.Millisecond) }()

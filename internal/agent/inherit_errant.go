@@ -6,10 +6,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// inheritErrant copies the errant transactions from the previous agent's last fact, if that agent's
-// version did not persist them. Otherwise the node would not be held, and could be elected, until
-// it is compared with the primary again.
-func (a *Agent) inheritErrant(ctx context.Context) {
+// restoreErrantGTIDs copies the errant transactions from the last state that the previous agent
+// published, if that agent's version did not persist them. Otherwise the node would not be on hold,
+// and could be elected, until it is compared with the primary again.
+func (a *Agent) restoreErrantGTIDs(ctx context.Context) {
 	if a.state.Epoch == 0 || a.state.HasErrant || !a.state.Errant.IsZero() || a.Config.Mode != cluster.ModeActive {
 		return
 	}

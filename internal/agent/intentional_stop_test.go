@@ -3,7 +3,7 @@ package agent
 import "testing"
 
 // The inputs are the output of systemctl show for mariadb.service on Debian 12.
-func TestStoppedOnPurpose_ParsesUnitState(t *testing.T) {
+func TestIntentionalStop_DetectedFromSystemdUnitState(t *testing.T) {
 	for name, tt := range map[string]struct {
 		shown string
 		want  bool
@@ -24,13 +24,13 @@ func TestStoppedOnPurpose_ParsesUnitState(t *testing.T) {
 		}
 	}
 
-	if got, err := stoppedOnPurpose(t.Context(), []string{"/usr/local/bin/start-server", "start"}); got != "" || err != nil {
+	if got, err := detectIntentionalStop(t.Context(), []string{"/usr/local/bin/start-server", "start"}); got != "" || err != nil {
 		t.Errorf("got %q for a command other than systemctl, want no evidence", got)
 	}
 }
 
-func TestStoppedOnPurpose_FailureOfSystemctlIsAnError(t *testing.T) {
-	if _, err := stoppedOnPurpose(t.Context(), []string{t.TempDir() + "/systemctl", "start", "mariadb"}); err == nil {
+func TestIntentionalStop_ReturnsErrorIfSystemctlFails(t *testing.T) {
+	if _, err := detectIntentionalStop(t.Context(), []string{t.TempDir() + "/systemctl", "start", "mariadb"}); err == nil {
 		t.Error("the server would be started although systemd did not respond")
 	}
 }

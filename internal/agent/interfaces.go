@@ -13,7 +13,7 @@ import (
 // Gate is the firewall in front of the database port.
 type Gate interface {
 	executor.Gate
-	// OpenUntil opens the gate to clients until the given instant of this host's clock.
+	// OpenUntil opens the firewall gate to clients until the given instant of this host's clock.
 	OpenUntil(ctx context.Context, until cluster.Instant) error
 }
 

@@ -20,44 +20,45 @@ type stepResult struct {
 	err    error
 }
 
-// laneRunner executes the steps that node.Lanes schedules. Only the main loop calls its methods.
-type laneRunner struct {
+// stepQueueRunner executes the steps that node.StepScheduler schedules, one at a time in each step
+// queue. Only the main loop calls its methods.
+type stepQueueRunner struct {
 	node.StepScheduler
-	perform  func(ctx context.Context, s reconcile.Step) (node.StepResult, error)
-	results  chan stepResult
-	timeline *timeline.Recorder
-	log      *slog.Logger
+	performStep func(ctx context.Context, s reconcile.Step) (node.StepResult, error)
+	results     chan stepResult
+	timeline    *timeline.Recorder
+	log         *slog.Logger
 
-	cancels map[reconcile.Lane]context.CancelFunc
-	running sync.WaitGroup
+	cancelFuncs  map[reconcile.Lane]context.CancelFunc
+	runningSteps sync.WaitGroup
 }
 
 // setDesiredSteps starts the desired steps and cancels those that are no longer needed. It returns
 // when to call it again for a step that has to wait, or 0 if there is no such step.
-func (l *laneRunner) setDesiredSteps(ctx context.Context, steps []reconcile.Step, now cluster.Instant) (wake cluster.Instant) {
+func (l *stepQueueRunner) setDesiredSteps(ctx context.Context, steps []reconcile.Step, now cluster.Instant) (wake cluster.Instant) {
 	turn := l.Schedule(steps, now)
 	for _, lane := range turn.Cancel {
-		l.cancels[lane]()
+		l.cancelFuncs[lane]()
 	}
 	for _, s := range turn.Start {
-		l.start(ctx, s)
+		l.startStep(ctx, s)
 	}
 	return turn.WakeAt
 }
 
-func (l *laneRunner) start(ctx context.Context, s reconcile.Step) {
+func (l *stepQueueRunner) startStep(ctx context.Context, s reconcile.Step) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	l.cancels[s.Lane] = func() { cancel(executor.ErrStepCancelled) }
+	l.cancelFuncs[s.Lane] = func() { cancel(executor.ErrStepCancelled) }
 	var span *timeline.RunningStep
 	if s.RequestID == "" { // a rejoin is not part of a failover or switchover, and can take hours
 		span = l.timeline.Begin(timelineStep(s), s.String())
 	}
 	l.log.Debug("step started", "step", s.String(), "epoch", s.Epoch)
-	l.running.Add(1)
+	l.runningSteps.Add(1)
 	go func() {
-		defer l.running.Done()
+		defer l.runningSteps.Done()
 		begun := clock.Now()
-		seen, err := l.perform(ctx, s)
+		seen, err := l.performStep(ctx, s)
 		abandoned := ctx.Err() != nil
 		cancel(nil)
 		took := clock.Now().Sub(begun)
@@ -76,7 +77,7 @@ func (l *laneRunner) start(ctx context.Context, s reconcile.Step) {
 	}()
 }
 
-// finish frees the lane of a step that ended.
-func (l *laneRunner) finish(f stepResult, now cluster.Instant) {
+// finishStep marks a step as ended, so that its step queue can run the next one.
+func (l *stepQueueRunner) finishStep(f stepResult, now cluster.Instant) {
 	l.MarkFinished(f.step, f.err != nil, now)
 }

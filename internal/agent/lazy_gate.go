@@ -10,17 +10,17 @@ import (
 	"github.com/baton-db/baton/internal/fence"
 )
 
-// lazyGate is the gate of a host that Baton has never managed. The real gate is created only when a
-// step needs it, in the mode that the step requests. An agent that starts next to a running server
-// therefore blocks no clients while it waits for the other nodes' agents.
+// lazyGate is the firewall gate of a host that Baton has never managed. The real gate is created
+// only when a step needs it, in the mode that the step requests. An agent that starts next to a
+// running server therefore blocks no clients while it waits for the other nodes' agents.
 type lazyGate struct {
 	open func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error)
 
 	mu   sync.Mutex
-	gate Gate // nil until first needed
+	gate Gate // the real firewall gate; nil until first needed
 }
 
-func (g *lazyGate) get(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
+func (g *lazyGate) getOrCreate(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.gate != nil {
@@ -44,8 +44,8 @@ func (g *lazyGate) State(ctx context.Context) (node.GateState, error) {
 	return gate.State(ctx)
 }
 
-func (g *lazyGate) do(ctx context.Context, initial fence.Mode, until cluster.Instant, f func(Gate) error) error {
-	gate, err := g.get(ctx, initial, until)
+func (g *lazyGate) withGate(ctx context.Context, initial fence.Mode, until cluster.Instant, f func(Gate) error) error {
+	gate, err := g.getOrCreate(ctx, initial, until)
 	if err != nil {
 		return err
 	}
@@ -53,37 +53,37 @@ func (g *lazyGate) do(ctx context.Context, initial fence.Mode, until cluster.Ins
 }
 
 func (g *lazyGate) Close(ctx context.Context) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Close(ctx) })
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Close(ctx) })
 }
 
 func (g *lazyGate) OpenReadOnly(ctx context.Context) error {
-	return g.do(ctx, fence.ReadOnly, 0, func(gate Gate) error { return gate.OpenReadOnly(ctx) })
+	return g.withGate(ctx, fence.ReadOnly, 0, func(gate Gate) error { return gate.OpenReadOnly(ctx) })
 }
 
 func (g *lazyGate) OpenUntil(ctx context.Context, until cluster.Instant) error {
-	return g.do(ctx, fence.Leased, until, func(gate Gate) error { return gate.OpenUntil(ctx, until) })
+	return g.withGate(ctx, fence.Leased, until, func(gate Gate) error { return gate.OpenUntil(ctx, until) })
 }
 
 func (g *lazyGate) Hold(ctx context.Context, allowResponses bool) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Hold(ctx, allowResponses) })
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Hold(ctx, allowResponses) })
 }
 
 func (g *lazyGate) Resume(ctx context.Context) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Resume(ctx) })
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Resume(ctx) })
 }
 
 func (g *lazyGate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.BlockReplicas(ctx, nodes...) })
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.BlockReplicas(ctx, nodes...) })
 }
 
 func (g *lazyGate) UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.UnblockReplicas(ctx, nodes...) })
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.UnblockReplicas(ctx, nodes...) })
 }
 
 func (g *lazyGate) Block(ctx context.Context, nodes ...cluster.NodeName) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Block(ctx, nodes...) })
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Block(ctx, nodes...) })
 }
 
 func (g *lazyGate) Unblock(ctx context.Context, nodes ...cluster.NodeName) error {
-	return g.do(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Unblock(ctx, nodes...) })
+	return g.withGate(ctx, fence.Closed, 0, func(gate Gate) error { return gate.Unblock(ctx, nodes...) })
 }

@@ -18,34 +18,35 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// leaseRenewer acquires and renews the lease, and passes its remaining time to the kernel.
+// leaseRenewer acquires and renews the primary's lease, and passes its remaining time to the
+// kernel.
 //
 // It runs independently of the main loop, so that the loop cannot delay a renewal. Its lock is held
-// while the gate is extended. Latch waits for that lock, so a late renewal cannot reopen a gate
-// that has just been fenced.
+// while the firewall gate's timeout is extended. Revoking the lease waits for that lock, so a late
+// renewal cannot reopen the gate of a server that has just been fenced.
 type leaseRenewer struct {
-	renew         func(ctx context.Context, r node.Renewal) (cluster.Revision, error)
-	extend        func(ctx context.Context, until cluster.Instant) error // updates the kernel's copies of the lease
-	requestVote   func(n cluster.NodeName, q lease.VoteRequest, onResponse func(lease.VoteResponse))
-	storeDowntime func(now cluster.Instant) time.Duration // how long the store has not responded
-	log           *slog.Logger
+	renew          func(ctx context.Context, r node.Renewal) (cluster.Revision, error)
+	extendInKernel func(ctx context.Context, until cluster.Instant) error // extends the timeouts of the firewall gate and the VIPs
+	requestVote    func(n cluster.NodeName, q lease.VoteRequest, onResponse func(lease.VoteResponse))
+	storeDowntime  func(now cluster.Instant) time.Duration // how long the store has not responded
+	log            *slog.Logger
 
-	changed         chan struct{} // wakes the main loop: the lease was acquired, lost or refused
+	leaseChanged    chan struct{} // wakes the main loop: the lease was acquired, lost or refused
 	renewNow        chan struct{}
 	requestVotesNow chan struct{} // triggers an immediate request to the voters
 	releasedLease   atomic.Pointer[cluster.ReleasedLease]
 
-	mu            sync.Mutex
-	holder        node.LeaseHolder
-	onRenewed     func(now cluster.Instant) // the store accepted a renewal, so it is alive
-	onLateRenewal func(detail string)       // a renewal was late
-	published     atomic.Pointer[public.LeaseState]
+	mu             sync.Mutex
+	holder         node.LeaseHolder
+	onRenewed      func(now cluster.Instant) // called when the store accepts a lease renewal
+	onLateRenewal  func(detail string)       // called when a lease renewal was late
+	publishedState atomic.Pointer[public.LeaseState]
 }
 
-// publishAndUnlock publishes the state of the lease and the gate for readers that must not wait for
-// the lock, and then releases the lock. Use it after any change to either.
+// publishAndUnlock publishes the state of the lease and of the firewall gate for readers that must
+// not wait for the lock, and then releases the lock. Use it after any change to either state.
 func (k *leaseRenewer) publishAndUnlock() {
-	k.published.Store(&public.LeaseState{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.ExpiresAt, GateOpen: k.holder.GateOpen,
+	k.publishedState.Store(&public.LeaseState{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.ExpiresAt, GateOpen: k.holder.GateOpen,
 		LowestRemaining: k.holder.MinRemaining(clock.Now())})
 	k.mu.Unlock()
 }
@@ -64,38 +65,38 @@ func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, b *node.ClusterCache
 	}
 }
 
-// Latch permanently gives up this epoch and all earlier ones. It waits for a gate extension in
-// progress.
+// RevokeLease permanently gives up the lease for this epoch and all earlier ones. If the firewall
+// gate's timeout is being extended, it waits until that has finished.
 func (k *leaseRenewer) RevokeLease(epoch cluster.Epoch) {
 	k.mu.Lock()
 	defer k.publishAndUnlock()
 	k.holder.Revoke(epoch)
 }
 
-// OpenGate opens the gate for the remaining time of the epoch's lease. From then on, every renewal
-// extends the gate.
+// OpenGate opens the firewall gate for the remaining time of the epoch's lease. From then on, every
+// renewal extends the gate's timeout.
 func (k *leaseRenewer) OpenGate(ctx context.Context, epoch cluster.Epoch) error {
 	k.mu.Lock()
 	defer k.publishAndUnlock()
 	if !k.holder.Current.IsValid(epoch, clock.Now()) {
 		return executor.ErrLeaseExpired
 	}
-	if err := k.extend(ctx, k.holder.GateDeadline()); err != nil {
+	if err := k.extendInKernel(ctx, k.holder.GateDeadline()); err != nil {
 		return err
 	}
 	k.holder.GateOpen = true
 	return nil
 }
 
-// OnGateClosed records that the gate is no longer open for the lease, so renewals stop extending
-// it.
+// OnGateClosed records that the firewall gate has been closed, so that lease renewals stop
+// extending its timeout.
 func (k *leaseRenewer) OnGateClosed() {
 	k.mu.Lock()
 	defer k.publishAndUnlock()
 	k.holder.GateOpen = false
 }
 
-// isExtendingGate reports whether renewals extend the gate.
+// isExtendingGate reports whether lease renewals currently keep the firewall gate open.
 func (k *leaseRenewer) isExtendingGate() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -148,7 +149,7 @@ func (k *leaseRenewer) run(ctx context.Context) {
 	}
 }
 
-// timeUntilRenewal returns how long the next renewal can wait.
+// timeUntilRenewal returns the time until the next lease renewal is due.
 func (k *leaseRenewer) timeUntilRenewal() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -170,7 +171,7 @@ func (k *leaseRenewer) renewOnce(ctx context.Context, r node.Renewal) {
 	cancel()
 	if err != nil {
 		k.log.Debug("failed to renew the lease", "epoch", r.Epoch, "seq", r.Lease.Seq, "err", err)
-		signal(k.changed)
+		signal(k.leaseChanged)
 		return
 	}
 
@@ -192,13 +193,13 @@ func (k *leaseRenewer) applyRenewResult(ctx context.Context, epoch cluster.Epoch
 	}
 
 	if kept.ExtendGate {
-		if err := k.extend(ctx, k.holder.GateDeadline()); err != nil {
-			k.log.Error("failed to pass the lease to the kernel", "epoch", epoch, "err", err)
+		if err := k.extendInKernel(ctx, k.holder.GateDeadline()); err != nil {
+			k.log.Error("failed to extend the timeouts of the firewall gate and the VIPs after a lease renewal", "epoch", epoch, "err", err)
 		}
 	}
 
 	if kept.Changed {
-		signal(k.changed)
+		signal(k.leaseChanged)
 	}
 	if kept.RenewNow {
 		signal(k.renewNow)
@@ -217,7 +218,7 @@ func (k *leaseRenewer) prepareVoterChange(to []cluster.NodeName, record cluster.
 	return value, ok
 }
 
-// finishVoterChange records the result of the swap that changes the voters.
+// finishVoterChange records the result of the compare-and-swap that changes the lease voters.
 func (k *leaseRenewer) finishVoterChange(ctx context.Context, epoch cluster.Epoch, rev cluster.Revision, sent cluster.Instant, err error) {
 	k.mu.Lock()
 	defer k.publishAndUnlock()

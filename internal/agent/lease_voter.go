@@ -19,33 +19,34 @@ import (
 // every outage.
 type leaseVoter struct {
 	settings         cluster.Settings
-	started          cluster.Instant
+	startedAt        cluster.Instant
 	isStoreReachable func(now cluster.Instant) bool // whether the store responds to this node
 	onHeartbeat      func(from cluster.NodeName, b node.Heartbeat)
 
 	mu          sync.Mutex
 	initialized bool
 	vote        lease.Voter
-	key         lease.Observation
+	leaseKey    lease.Observation
 }
 
-// update records the store's current record and lease key. It must be called before any decision
-// uses them.
+// update saves the current cluster record and lease key from the store. It must be called before
+// any decision uses them.
 func (v *leaseVoter) update(r cluster.Record, key lease.Observation) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.key = key
+	v.leaseKey = key
 	if v.initialized {
 		v.vote = v.vote.ObserveStore(r, key)
 	}
 }
 
-// initialize is like update, for the first values that an agent reads from the store.
+// initialize sets up the voter from the first cluster record and lease key that the agent reads
+// from the store.
 func (v *leaseVoter) initialize(r cluster.Record, key lease.Observation) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if !v.initialized {
-		v.initialized, v.key, v.vote = true, key, lease.NewVoter(v.started, r, key, v.settings)
+		v.initialized, v.leaseKey, v.vote = true, key, lease.NewVoter(v.startedAt, r, key, v.settings)
 	}
 }
 
@@ -70,7 +71,7 @@ func (v *leaseVoter) isLeaseExpired(token cluster.Revision) bool {
 	now := clock.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.key.Rev == token && now >= v.vote.ExpiryOf(v.key, v.settings)
+	return v.leaseKey.Rev == token && now >= v.vote.ExpiryOf(v.leaseKey, v.settings)
 }
 
 // peerMessage is a message that agents send to each other directly.
@@ -108,17 +109,17 @@ func (v *leaseVoter) handleMessage(from cluster.NodeName, text []byte) []byte {
 
 // peerConns holds the connections to the other voters. It is empty if there is no peer link.
 type peerConns struct {
-	self  *leaseVoter
-	name  cluster.NodeName
-	conns map[cluster.NodeName]*peer.MessageClient
-	log   *slog.Logger
+	localVoter *leaseVoter
+	localNode  cluster.NodeName
+	conns      map[cluster.NodeName]*peer.MessageClient
+	log        *slog.Logger
 }
 
 // newPeerConns creates the connections to all other nodes. up is called whenever a connection is
 // established.
 func (a *Agent) newPeerConns(ctx context.Context, link *peer.Link, up func()) *peerConns {
 	s := a.settings
-	l := &peerConns{self: a.voter, name: a.Config.Node, conns: map[cluster.NodeName]*peer.MessageClient{}, log: a.Log}
+	l := &peerConns{localVoter: a.voter, localNode: a.Config.Node, conns: map[cluster.NodeName]*peer.MessageClient{}, log: a.Log}
 	if link == nil {
 		return l
 	}
@@ -132,8 +133,8 @@ func (a *Agent) newPeerConns(ctx context.Context, link *peer.Link, up func()) *p
 
 // requestVote requests the lease from one voter, which may be this node.
 func (l *peerConns) requestVote(n cluster.NodeName, q lease.VoteRequest, onResponse func(lease.VoteResponse)) {
-	if n == l.name {
-		onResponse(l.self.handleRequest(q))
+	if n == l.localNode {
+		onResponse(l.localVoter.handleRequest(q))
 		return
 	}
 	l.send(n, peerMessage{VoteRequest: &q}, func(r peerReply) {

@@ -19,8 +19,8 @@ const linkKeyFile = "link.pem"
 
 // leaseLink returns the peer link for lease requests and heartbeats, or nil if there is none.
 func (a *Agent) leaseLink(ctx context.Context) *peer.Link {
-	if a.link != nil {
-		return a.link
+	if a.peerLink != nil {
+		return a.peerLink
 	}
 
 	// A configuration without certificates does not require the peer port, so the agent also runs
@@ -30,13 +30,14 @@ func (a *Agent) leaseLink(ctx context.Context) *peer.Link {
 		a.Log.Warn("no direct link to the other agents: the store keeps the lease", "err", err)
 		return nil
 	}
-	a.spawn(func() { a.servePeers(ctx, link) })
+	a.startGoroutine(func() { a.servePeers(ctx, link) })
 	return link
 }
 
 // listenWithLinkKey opens the peer link of a cluster without certificates. Each agent publishes its
-// key's fingerprint in its fact. An attacker who can forge a fact can also write the record, but
-// cannot read the databases, so neither data nor passwords are sent over this link.
+// key's fingerprint in the store, as part of its node state. An attacker who can forge that state
+// can also write the cluster record, but cannot read the databases, so neither data nor passwords
+// are sent over this link.
 func (a *Agent) listenWithLinkKey(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
 	if s := c.ServerOf(c.Node); c.PeerLink.Port == s.Port || c.PeerLink.Port == s.ExtraPort {

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestLinkKey_IsReusedWhileValid(t *testing.T) {
+func TestPeerLinkKey_IsReusedWhileValid(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, linkKeyFile)
 	fingerprint := func(n cluster.NodeName) string {

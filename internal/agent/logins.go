@@ -10,7 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/core/convergence"
 )
 
-// loginsPath is the peer path that lists the clients connected to a node's server.
+// loginsPath is the agent-to-agent request path that lists the clients connected to a node's
+// server.
 const loginsPath = "logins"
 
 // Logins implements server.Agent.

@@ -22,55 +22,56 @@ import (
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// loop is the agent's main loop. It collects observations, calls the decision core, swaps the
-// record and starts steps. One goroutine owns it, and it never waits for the store, the server or
-// the kernel. All slow work runs in other goroutines, which send their results back as events.
+// loop is the agent's main loop. It collects observations, calls the decision core, updates the
+// cluster record and starts steps. One goroutine owns it, and it never waits for the store, the
+// server or the kernel. All slow work runs in other goroutines, which send their results back as
+// events.
 type loop struct {
 	node.Node // this node's observations and the decisions based on them
 	log       *slog.Logger
-	wall      func() time.Time
+	wallClock func() time.Time
 
 	storeLiveness    *storeLiveness
 	renewer          *leaseRenewer
 	voter            *leaseVoter
-	lanes            *laneRunner
+	stepQueues       *stepQueueRunner
 	timeline         *timeline.Recorder
 	swapper          *recordSwapper
-	facts            *publisher[cluster.Fact]
-	views            *publisher[cluster.View]
+	factPublisher    *publisher[cluster.Fact]
+	viewPublisher    *publisher[cluster.View]
 	observeNow       func() // triggers an immediate observation of the server
 	queryLeaseExpiry func(node.ExpiryQuery)
 	setHeartbeat     func(*node.Heartbeat)
 	pollStore        func()
 	components       [stageCount][]component
 
-	state      persistentState
-	saveState  func(persistentState) error
-	errantData *errant.Manager // nil on a witness
-	preheater  *preheat.Preheater
-	clients    *clientconn.Ledger // nil if client connections are not tracked
+	state        persistentState
+	saveState    func(persistentState) error
+	errantData   *errant.Manager // manages errant transactions; nil on a witness
+	preheater    *preheat.Preheater
+	clientLedger *clientconn.Ledger // nil if client connections are not tracked
 
-	readProbeErrors  map[cluster.NodeName]string // errors of server.business.read on other nodes
-	conditionSources map[cluster.Reason]map[string]string
-	transientSeq     int    // counts the transient conditions shown so far
-	onResigned       func() // called once a stopping node is no longer the primary
+	readProbeErrors         map[cluster.NodeName]string // errors of server.business.read on other nodes
+	conditionSources        map[cluster.Reason]map[string]string
+	transientConditionCount int    // counts the transient conditions shown so far
+	onResigned              func() // called once a stopping node is no longer the primary
 
-	hooks            *hooks.Set
-	endpoints        *endpointmgr.Set
-	endpointSettings []api.EndpointSetting   // all configured endpoints, for display
-	addresses        api.ConfiguredAddresses // host addresses and VIPs, for display
-	suspicionSpan    *timeline.RunningStep   // open while the primary is suspected to have failed
-	lastResponses    *lastResponses          // of the other nodes' servers
-	storeStatus      api.StoreStatus
-	lastSwitch       *api.SwitchSummary
-	lastSwitchReadAt cluster.Instant // when lastSwitch was read
-	live             *server.LiveState
-	statusCache      *statusCache // may be nil
-	clusterState     clusterState
-	observeMode      observeModeState
-	loggedReason     cluster.Reason
-	accountErrors    map[string]string       // keyed by the rejected operation
-	loggedConditions map[cluster.Reason]bool // conditions that have been logged as raised
+	hooks                   *hooks.Set
+	endpoints               *endpointmgr.Set
+	endpointSettings        []api.EndpointSetting   // all configured endpoints, for display
+	addresses               api.ConfiguredAddresses // host addresses and VIPs, for display
+	missedRenewalsEvent     *timeline.RunningStep   // timeline event that is open while the primary seems to have failed
+	lastResponses           *lastResponses          // when each other node's server last responded
+	storeStatus             api.StoreStatus
+	lastPrimaryChange       *api.SwitchSummary
+	lastPrimaryChangeReadAt cluster.Instant // when lastPrimaryChange was read from the store
+	liveState               *server.LiveState
+	statusCache             *statusCache // status for the HTTP health checks; may be nil
+	clusterState            clusterState
+	observeMode             observeModeState
+	loggedReason            cluster.Reason
+	accountErrors           map[string]string       // account errors, keyed by the rejected operation
+	loggedConditions        map[cluster.Reason]bool // conditions that have been logged as raised
 }
 
 // event is a state update that runs in the main loop's goroutine.
@@ -83,13 +84,13 @@ func (l *loop) run(ctx context.Context, events <-chan event) {
 	for {
 		select {
 		case <-ctx.Done():
-			l.lanes.running.Wait()
+			l.stepQueues.runningSteps.Wait()
 			return
 		case e := <-events:
 			e(l)
-		case f := <-l.lanes.results:
+		case f := <-l.stepQueues.results:
 			l.onStepResult(f)
-		case <-l.renewer.changed:
+		case <-l.renewer.leaseChanged:
 		case <-timer.C:
 		}
 		l.drainEvents(events)
@@ -98,13 +99,13 @@ func (l *loop) run(ctx context.Context, events <-chan event) {
 	}
 }
 
-// drainEvents processes the queued events, so that one tick handles all of them.
+// drainEvents processes the queued events, so that one loop iteration handles all of them.
 func (l *loop) drainEvents(events <-chan event) {
 	for range 100 {
 		select {
 		case e := <-events:
 			e(l)
-		case f := <-l.lanes.results:
+		case f := <-l.stepQueues.results:
 			l.onStepResult(f)
 		default:
 			return
@@ -113,7 +114,7 @@ func (l *loop) drainEvents(events <-chan event) {
 }
 
 func (l *loop) onStepResult(f stepResult) {
-	l.lanes.finish(f, clock.Now())
+	l.stepQueues.finishStep(f, clock.Now())
 	if f.err != nil {
 		l.RecordStepFailure(f.step)
 	}
@@ -131,10 +132,10 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	l.reportReadProbeErrors()
 	result := l.Tick(l.tickInput(now))
 	if result.Fact != nil {
-		l.facts.put(*result.Fact)
+		l.factPublisher.put(*result.Fact)
 	}
 	if result.View != nil {
-		l.views.put(*result.View)
+		l.viewPublisher.put(*result.View)
 	}
 	l.logOutcomeReason()
 	l.logConditionChanges()
@@ -147,41 +148,41 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	if result.PollStore {
 		l.pollStore()
 	}
-	l.clusterState.set(l.Cache.Record, result.Input.Peers) // set before any step for this record starts
+	l.clusterState.set(l.Cache.Record, result.Input.Peers) // steps must see the cluster record that caused them, so set it first
 	l.runComponents(ctx, beforeSteps, result)
 	if l.Mode == cluster.ModeActive {
 		l.hooks.StartPreSwitchover(result.World, now)
-		l.swapper.try(ctx, result.Outcome, result.World)
+		l.swapper.startSwap(ctx, result.Outcome, result.World)
 		l.renewer.setDesiredEpoch(result.Plan.Lease, &l.Cache)
-		if at := l.lanes.setDesiredSteps(ctx, result.Plan.Steps, now); at != 0 {
+		if at := l.stepQueues.setDesiredSteps(ctx, result.Plan.Steps, now); at != 0 {
 			wake = min(wake, at)
 		}
 	}
 
 	l.runComponents(ctx, afterSteps, result)
-	l.MarkRecordApplied(l.lanes.AllRunningWanted(result.Plan.Steps))
+	l.MarkRecordApplied(l.stepQueues.AllRunningWanted(result.Plan.Steps))
 	l.updateObserveModePlan(result.World, result.Input, now)
 	l.updateErrantState()
 	l.publishStatus(result.Input, result.World)
 	l.RecordStoreContact(result.Input, result.World, l.storeLiveness.sinceLastResponse(now))
 	l.runComponents(ctx, afterStoreContact, result)
-	l.live.Publish(l.snapshot(result.World, result.Input.LocalFact, now))
+	l.liveState.Publish(l.snapshot(result.World, result.Input.LocalFact, now))
 	l.runComponents(ctx, afterSnapshot, result)
-	if l.ShuttingDown && l.Cache.Record.Primary != l.Self && !l.lanes.HasRunningSteps() {
+	if l.ShuttingDown && l.Cache.Record.Primary != l.Self && !l.stepQueues.HasRunningSteps() {
 		l.onResigned()
 	}
 	return max(wake.Sub(clock.Now()), time.Millisecond)
 }
 
-// tickInput returns the inputs of a tick that do not arrive as events.
+// tickInput returns the inputs of a loop iteration that do not arrive as events.
 func (l *loop) tickInput(now cluster.Instant) node.TickInput {
 	held := l.renewer.heldLease()
 	unreachable, recoveredAt := l.storeLiveness.state(now)
-	return node.TickInput{Now: now, WallTime: l.wall(), Lease: held, RenewalsExtendGate: l.renewer.isExtendingGate(), Vote: l.voter.currentVote(),
-		StoreUnavailable: unreachable, StoreRespondedAt: now.Add(-l.storeLiveness.sinceLastResponse(now)), StoreRecoveredAt: recoveredAt, Running: l.lanes.RunningSteps()}
+	return node.TickInput{Now: now, WallTime: l.wallClock(), Lease: held, RenewalsExtendGate: l.renewer.isExtendingGate(), Vote: l.voter.currentVote(),
+		StoreUnavailable: unreachable, StoreRespondedAt: now.Add(-l.storeLiveness.sinceLastResponse(now)), StoreRecoveredAt: recoveredAt, Running: l.stepQueues.RunningSteps()}
 }
 
-// logOutcomeReason logs why the record is left unchanged, whenever that reason changes.
+// logOutcomeReason logs why the cluster record is left unchanged, whenever that reason changes.
 func (l *loop) logOutcomeReason() {
 	if l.Outcome.Next != nil || l.Outcome.Why == l.loggedReason {
 		return
@@ -225,8 +226,9 @@ func logLevel(why cluster.Reason) slog.Level {
 	return slog.LevelInfo
 }
 
-// onRecord handles a record from the store's watch or from this node's own swap.
-func (l *loop) onRecord(r cluster.Record, rev cluster.Revision) {
+// onClusterRecord handles a cluster record from the store's watch or from this node's own
+// compare-and-swap.
+func (l *loop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 	before, wentBack := l.Cache.Record, l.Cache.StoreRollback
 	if r.Epoch >= l.Cache.NewestEpoch {
 		l.voter.update(r, l.Cache.Lease)
@@ -236,7 +238,7 @@ func (l *loop) onRecord(r cluster.Record, rev cluster.Revision) {
 		return
 	case node.RecordStale:
 		if l.Cache.StoreRollback != wentBack {
-			l.log.Error("ignoring the store's record: it is older than one that this node has seen", "epoch", r.Epoch, "seen", l.Cache.NewestEpoch)
+			l.log.Error("ignoring the cluster record in the store: it is older than one that this node has seen", "epoch", r.Epoch, "seen", l.Cache.NewestEpoch)
 		}
 		return
 	}
@@ -258,14 +260,14 @@ func (l *loop) onRecord(r cluster.Record, rev cluster.Revision) {
 		l.preheater.OnRecord(r)
 	}
 	l.hooks.OnRecord(before, r)
-	if l.clients != nil {
-		l.clients.OnRecord(r)
+	if l.clientLedger != nil {
+		l.clientLedger.OnRecord(r)
 	}
 	l.observeNow()
 }
 
-// onServerFact handles a new observation of the local server.
-func (l *loop) onServerFact(s cluster.ServerFact, began cluster.Instant) {
+// onServerState handles a new observation of the local server.
+func (l *loop) onServerState(s cluster.ServerFact, began cluster.Instant) {
 	if s.Incarnation != l.Server.Incarnation && l.Server.Incarnation != "" && s.Incarnation != "" {
 		l.log.Warn("the server has restarted", "was", l.Server.Incarnation, "is", s.Incarnation)
 	}
@@ -293,7 +295,8 @@ func (l *loop) onProcessEvent(k proc.Kind) {
 	l.observeNow()
 }
 
-// clusterState holds the latest record and facts that the main loop acted on, for use by steps.
+// clusterState holds the latest cluster record and node states that the main loop acted on, for use
+// by steps.
 type clusterState struct {
 	mu     sync.Mutex
 	record cluster.Record
@@ -312,5 +315,5 @@ func (s *clusterState) get() (cluster.Record, map[cluster.NodeName]cluster.Fact)
 	return s.record, s.peers
 }
 
-// onGateState handles the state of the gate as read from the kernel.
+// onGateState handles the state of the firewall gate as read from the kernel.
 func (l *loop) onGateState(s node.GateState) { l.UpdateGate(s.Mode, s.BlockedReplicas, s.Blocked) }

@@ -33,8 +33,8 @@ func newPrimaryLoop() *loop {
 		Durability: cluster.Lossless, Acks: 1,
 	}
 	l := &loop{Node: node.Node{Self: "db1", Settings: s, Cache: node.NewClusterCache(), Conditions: node.Conditions{}},
-		log: slog.New(slog.DiscardHandler), wall: time.Now,
-		voter: &leaseVoter{}, renewer: &leaseRenewer{holder: node.LeaseHolder{Settings: s, Self: "db1"}}, storeLiveness: &storeLiveness{}, lanes: &laneRunner{},
+		log: slog.New(slog.DiscardHandler), wallClock: time.Now,
+		voter: &leaseVoter{}, renewer: &leaseRenewer{holder: node.LeaseHolder{Settings: s, Self: "db1"}}, storeLiveness: &storeLiveness{}, stepQueues: &stepQueueRunner{},
 		endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{}}
 	l.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 		Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}}
@@ -46,7 +46,7 @@ func newPrimaryLoop() *loop {
 // kernel poll reports the cut before the step has read the position, or after the step was
 // cancelled. The old position must not be reused: transactions that db3 acknowledged after 50 may
 // exist on no other replica.
-func TestCut_RequiresPositionReadAfterCut(t *testing.T) {
+func TestReplicationBlock_RequiresFreshGTIDPosition(t *testing.T) {
 	l := newPrimaryLoop()
 	l.PositionAfterBlock = gtid.MustParse("0-1-50")
 	l.onGateState(node.GateState{Mode: reconcile.GateOpenLeased, BlockedReplicas: []cluster.NodeName{"db3"}})
@@ -58,11 +58,11 @@ func TestCut_RequiresPositionReadAfterCut(t *testing.T) {
 // The primary lets a node replicate again once the node reports, for the current record, that it
 // does not acknowledge. Here a step for an earlier record is still about to enable
 // acknowledgements, so the fact must not name the current record yet.
-func TestFact_OmitsRecordRevWhileOldStepRuns(t *testing.T) {
+func TestNodeFact_OmitsRecordRevisionWhileOutdatedStepRuns(t *testing.T) {
 	l := newPrimaryLoop()
 	l.Self = "db3"
 	l.Cache.Record.Quorums[0].Members = []cluster.NodeName{"db2"}
-	l.lanes.MarkStarted(reconcile.Step{StepKind: reconcile.StepReplicate, Lane: reconcile.LaneServer, Epoch: 5, Node: "db1", On: true})
+	l.stepQueues.MarkStarted(reconcile.Step{StepKind: reconcile.StepReplicate, Lane: reconcile.LaneServer, Epoch: 5, Node: "db1", On: true})
 	if f := l.LocalFact(); f.RecordRev == 51 {
 		t.Error("the fact claims that this node has acted on revision 51 while a replicate step of an earlier one runs")
 	}
@@ -70,7 +70,7 @@ func TestFact_OmitsRecordRevWhileOldStepRuns(t *testing.T) {
 
 // The gate is open for the rest of the previous agent's lease. The new agent holds the lease and
 // must extend the gate, or the gate closes and blocks clients.
-func TestNewAgent_ExtendsOpenGate(t *testing.T) {
+func TestRestartedAgent_KeepsFirewallGateOpen(t *testing.T) {
 	l := newPrimaryLoop()
 	now := clock.Now()
 	l.renewer.holder.Current = lease.Lease{Epoch: 5, ExpiresAt: now.Add(time.Minute)}
@@ -82,7 +82,7 @@ func TestNewAgent_ExtendsOpenGate(t *testing.T) {
 }
 
 // Each renewal states the holder's lease length, and the other nodes wait at least that long.
-func TestRenewal_CarriesHolderLeaseLength(t *testing.T) {
+func TestLeaseRenewal_IncludesHoldersLeaseDuration(t *testing.T) {
 	l := newPrimaryLoop()
 	l.renewer.setDesiredEpoch(5, &node.ClusterCache{RecordRev: 51})
 	if sent := l.renewer.nextRenewal().Lease; sent.Length != time.Second {
@@ -104,7 +104,7 @@ func TestWriteProbe_ClearsFailureAfterDemotion(t *testing.T) {
 		a := &Agent{Options: Options{Config: &config.Config{Node: "db1"}, Log: l.log}, settings: l.Settings,
 			events: make(chan event, 100)}
 		a.Config.Detection.Normal = time.Second
-		a.active.Store(&activeConfig{config: a.Config, settings: l.Settings})
+		a.runningConfig.Store(&activeConfig{config: a.Config, settings: l.Settings})
 		h := &hostComponents{process: &serverProcess{}, executor: &stepRunner{
 			Host: &executor.Host{ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 				return l.Cache.Record, nil
@@ -122,7 +122,7 @@ func TestWriteProbe_ClearsFailureAfterDemotion(t *testing.T) {
 }
 
 // A host without a firewall cannot cut off replicas. If it waited for a cut, it would never serve.
-func TestFallbackGate_DisablesCutsAndRaisesCondition(t *testing.T) {
+func TestNoFirewall_DisablesReplicationBlockingAndWarns(t *testing.T) {
 	l := newPrimaryLoop()
 	c := &config.Config{Node: "db1", Nodes: []config.Node{{Name: "db1"}}}
 	errantData, err := errant.Open(errant.Options{StateDir: t.TempDir()})
@@ -144,12 +144,12 @@ func TestFallbackGate_DisablesCutsAndRaisesCondition(t *testing.T) {
 
 // After the store was wiped, its record has an older epoch than this node has seen. The node
 // ignores that record and bases no decision on it.
-func TestRecord_OlderEpochIsIgnored(t *testing.T) {
+func TestClusterRecord_OlderEpochIsIgnored(t *testing.T) {
 	l := newPrimaryLoop()
 	l.storeLiveness, l.observeNow = &storeLiveness{}, func() {}
 	l.Cache = node.NewClusterCache()
 	l.Cache.NewestEpoch = 7
-	l.onRecord(cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Phase: cluster.PhaseSteady, Primary: "db2"}, 3)
+	l.onClusterRecord(cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Phase: cluster.PhaseSteady, Primary: "db2"}, 3)
 	if l.Cache.RecordRev != 0 || l.Cache.StoreRollback == "" {
 		t.Fatalf("the record was accepted (revision %d), or the problem was not reported: %q", l.Cache.RecordRev, l.Cache.StoreRollback)
 	}
@@ -163,7 +163,7 @@ func TestRecord_OlderEpochIsIgnored(t *testing.T) {
 
 // The cut of db3 is being undone, but the fact that shows this is not in the store yet. db3 may
 // acknowledge in the meantime, so it must stay in the ack set.
-func TestCut_PendingUncutKeepsAckSetMember(t *testing.T) {
+func TestAckSet_KeepsReplicaWhileItIsBeingUnblocked(t *testing.T) {
 	l := newPrimaryLoop()
 	l.storeLiveness = &storeLiveness{}
 	now := clock.Now()

@@ -15,18 +15,18 @@ import (
 
 // db1 has just handed over the primary role and must disable semi-sync. If the step saw the
 // previous record, db1 would act as the primary and return success for the waiting commits.
-func TestTick_StepSeesRecordThatScheduledIt(t *testing.T) {
+func TestMainLoop_StepSeesLatestClusterRecord(t *testing.T) {
 	l := newPrimaryLoop()
-	l.Mode, l.live, l.observeNow = cluster.ModeActive, &server.LiveState{}, func() {}
+	l.Mode, l.liveState, l.observeNow = cluster.ModeActive, &server.LiveState{}, func() {}
 	l.timeline = timeline.NewRecorder(timeline.Options{Node: l.Self, Clock: "c", Now: clock.Now})
-	l.facts, l.views = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
-	l.swapper, l.setHeartbeat, l.queryLeaseExpiry = &recordSwapper{busy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
+	l.factPublisher, l.viewPublisher = &publisher[cluster.Fact]{}, &publisher[cluster.View]{}
+	l.swapper, l.setHeartbeat, l.queryLeaseExpiry = &recordSwapper{isBusy: true}, func(*node.Heartbeat) {}, func(node.ExpiryQuery) {}
 	l.clusterState.set(l.Cache.Record, nil)
 
 	seen := make(chan cluster.Record, 1)
-	l.lanes = &laneRunner{timeline: l.timeline, log: l.log, results: make(chan stepResult, 16),
-		cancels: map[reconcile.Lane]context.CancelFunc{},
-		perform: func(_ context.Context, s reconcile.Step) (node.StepResult, error) {
+	l.stepQueues = &stepQueueRunner{timeline: l.timeline, log: l.log, results: make(chan stepResult, 16),
+		cancelFuncs: map[reconcile.Lane]context.CancelFunc{},
+		performStep: func(_ context.Context, s reconcile.Step) (node.StepResult, error) {
 			if s.StepKind == reconcile.StepSemiSyncSource {
 				r, _ := l.clusterState.get()
 				seen <- r
@@ -36,13 +36,13 @@ func TestTick_StepSeesRecordThatScheduledIt(t *testing.T) {
 
 	// The loop has state to save, and the disk is slower than the steps.
 	l.state.Errant = gtid.MustParse("0-1-9")
-	l.saveState = func(persistentState) error { l.lanes.running.Wait(); return nil }
+	l.saveState = func(persistentState) error { l.stepQueues.runningSteps.Wait(); return nil }
 
 	l.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
 		Previous: "db1", Planned: true}
 	l.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}, clock.Now())
 	l.tick(t.Context())
-	l.lanes.running.Wait()
+	l.stepQueues.runningSteps.Wait()
 
 	select {
 	case r := <-seen:

@@ -19,10 +19,10 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog/txreport"
 )
 
-// updateErrantState starts the handling of this server's errant transactions. It also persists
-// them, together with what must be known about this node's epoch as primary after that epoch ends.
-// After a power loss there may be no primary to compare with, but there may be an election in which
-// this server must not take part.
+// updateErrantState starts the handling of this server's errant transactions. It saves them to
+// disk, together with information about this node's last epoch as primary. After a power loss there
+// may be no primary to compare with, but there may be an election in which this server must not
+// take part.
 func (l *loop) updateErrantState() {
 	m := l.state
 	if l.Mode == cluster.ModeActive {
@@ -62,7 +62,7 @@ func (a *Agent) LostReports(context.Context) ([]api.LostReport, error) {
 	return all, nil
 }
 
-// auditToAPI converts an audit to its API representation.
+// auditToAPI converts an audit of errant transactions to its API representation.
 func auditToAPI(a errant.Audit) api.LostReport {
 	s := a.Summary
 	one := api.LostReport{

@@ -14,7 +14,7 @@ import (
 // newMembershipManager connects package membership to this agent.
 func (a *Agent) newMembershipManager() *membership.Manager {
 	return membership.New(membership.Options{Config: a.Config, ActiveConfig: a.currentConfig, Build: a.Build,
-		Agent: membershipAgent{a}, Settings: a.settingsManager, Snapshot: a.live.Snapshot, Notes: storeNotes{a}, Wall: a.Wall, Log: a.Log,
+		Agent: membershipAgent{a}, Settings: a.settingsManager, Snapshot: a.liveState.Snapshot, Notes: storeNotes{a}, Wall: a.Wall, Log: a.Log,
 		JoinedStore: func() (membership.Store, error) {
 			s, err := a.joinedStore()
 			if err != nil {
@@ -52,7 +52,7 @@ func (a membershipAgent) IsStoreUnreachable(ctx context.Context) (bool, error) {
 
 func (a membershipAgent) PingPeer(ctx context.Context, n cluster.NodeName) error {
 	var empty struct{}
-	return a.link.Call(ctx, n, hostInfoPath, empty, &empty)
+	return a.peerLink.Call(ctx, n, hostInfoPath, empty, &empty)
 }
 
 func (a membershipAgent) StopReplication(ctx context.Context) error {

@@ -25,13 +25,14 @@ type nodeWatcher struct {
 	// onReadResult receives the error of the user-defined read statement, or "" on success.
 	onReadResult  func(of cluster.NodeName, problem string)
 	lastResponses *lastResponses
-	responding    atomic.Bool // the server responded to the last probe
-	// onRefused receives the reason why a responding server rejects the probe account, or "" if it
+	isResponding  atomic.Bool // the server responded to the last probe
+	// onAccountRefused receives the reason why a responding server rejects the probe account, or "" if it
 	// accepts it.
-	onRefused func(why string)
-	// onBlocked receives whether the server blocks this host.
-	onBlocked func(bool)
-	log       *slog.Logger
+	onAccountRefused func(why string)
+	// onHostBlocked is called with true if the probed server blocks connections from this host, and
+	// with false once it stops.
+	onHostBlocked func(bool)
+	log           *slog.Logger
 }
 
 // newWatchers returns a watcher for every other data node.
@@ -58,8 +59,8 @@ func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 			onReadResult: func(n cluster.NodeName, problem string) {
 				a.postEvent(func(l *loop) { l.onReadProbeResult(n, problem) })
 			},
-			onBlocked: func(is bool) { a.postEvent(func(l *loop) { l.SetProbeBlocked(n, is) }) },
-			onRefused: func(why string) {
+			onHostBlocked: func(is bool) { a.postEvent(func(l *loop) { l.SetProbeBlocked(n, is) }) },
+			onAccountRefused: func(why string) {
 				a.postEvent(func(l *loop) { l.setAccountError("probing the server of "+string(n), why) })
 			}})
 	}
@@ -86,14 +87,14 @@ func runWatchers(ctx context.Context, all []*nodeWatcher) {
 	running.Wait()
 }
 
-// run probes all layers until ctx ends.
+// run runs the host, port, server and user query probes until ctx is cancelled.
 func (w *nodeWatcher) run(ctx context.Context) {
 	var probes sync.WaitGroup
 	for _, kind := range w.prober.Layers() {
-		probes.Go(func() { w.watch(ctx, kind) })
+		probes.Go(func() { w.runProbeLoop(ctx, kind) })
 	}
 	for clock.Sleep(ctx, time.Minute) {
-		if w.responding.Load() {
+		if w.isResponding.Load() {
 			w.prober.ResetConnectErrors(ctx)
 		}
 	}
@@ -101,7 +102,7 @@ func (w *nodeWatcher) run(ctx context.Context) {
 	w.prober.Close()
 }
 
-func (w *nodeWatcher) watch(ctx context.Context, kind detect.ProbeKind) {
+func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 	track := detect.NewHealthTracker(kind, w.limits)
 	var reported cluster.HealthResult
 	var readError string
@@ -126,15 +127,15 @@ func (w *nodeWatcher) watch(ctx context.Context, kind detect.ProbeKind) {
 		}
 
 		if kind == detect.ServerProbe {
-			w.responding.Store(response.Class == probe.Answered)
+			w.isResponding.Store(response.Class == probe.Answered)
 			if is := response.Class == probe.Blocked; is != blocked {
 				blocked = is
-				w.onBlocked(is)
+				w.onHostBlocked(is)
 			}
 		}
 		if why := probeRefusal(kind, response); why != refused && response.Responded() {
 			refused = why
-			w.onRefused(why)
+			w.onAccountRefused(why)
 		}
 		if v := track.Evaluate(now); v.State != reported.State || v.Evidence != reported.Evidence {
 			w.log.Info("probe state of a node changed", "of", w.node, "layer", kind, "state", v.State, "evidence", v.Evidence)
@@ -153,10 +154,10 @@ func (w *nodeWatcher) watch(ctx context.Context, kind detect.ProbeKind) {
 		w.onReadResult(w.node, "") // the next watcher may run a different statement
 	}
 	if refused != "" {
-		w.onRefused("")
+		w.onAccountRefused("")
 	}
 	if blocked {
-		w.onBlocked(false)
+		w.onHostBlocked(false)
 	}
 }
 
@@ -169,7 +170,8 @@ func probeRefusal(kind detect.ProbeKind, r probe.Result) string {
 	return ""
 }
 
-// onProbeVerdict records a watcher's verdict in this node's view, which is then published.
+// onProbeVerdict saves the result of probing another node. The main loop then publishes it with
+// this node's other probe results.
 func (l *loop) onProbeVerdict(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
 	l.UpdateView(n, func(view *cluster.NodeView) {
 		switch kind {

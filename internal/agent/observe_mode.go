@@ -116,7 +116,7 @@ func dryRunSteps(e decide.Explanation, in reconcile.Input, now cluster.Instant) 
 	switch {
 	case e.Election != nil:
 		if w.Record.Primary != in.Self {
-			at(w.Record) // first apply the current record, as an active agent would have
+			at(w.Record) // first apply the current cluster record, as an active agent would
 		}
 		electing := *e.Current.Next
 		electing.Phase = cluster.PhaseElecting
@@ -150,9 +150,9 @@ func (l *loop) activeModeBlockers() []string {
 // problems that prevent active mode.
 const prerequisiteCheckInterval = 30 * time.Second
 
-// watchPrerequisites periodically checks what would prevent an active agent from starting here. It
-// also reports a gate left by a previous agent: that gate still filters clients, because an agent
-// in observe mode does not change it.
+// watchPrerequisites periodically checks what would prevent an active agent from starting on this
+// host. It also reports a firewall gate left by a previous agent: that gate still filters clients,
+// because an agent in observe mode does not change it.
 func (a *Agent) watchPrerequisites(ctx context.Context) {
 	clock.RunEvery(ctx, prerequisiteCheckInterval, func() {
 		var missing []string

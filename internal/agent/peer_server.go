@@ -56,25 +56,25 @@ func (a *Agent) registerPeerHandlers(link *peer.Link, id *pki.Identity) {
 	if a.host.cloner != nil {
 		a.host.cloner.RegisterHandlers(link)
 		a.host.errantData.RegisterHandlers(link)
-		a.host.binlogSender.RelayLog = a.host.relayLog
+		a.host.binlogSender.RelayLog = a.host.currentRelayLogPath
 		a.host.binlogSender.RegisterHandlers(link)
 	}
 
 	if a.host.preheater != nil {
 		a.host.preheater.RegisterHandlers(link)
 	}
-	if a.host.clients != nil {
-		a.host.clients.RegisterHandlers(link)
+	if a.host.clientLedger != nil {
+		a.host.clientLedger.RegisterHandlers(link)
 	}
 	a.host.registerReaderVIPHandler(link)
 }
 
 // openPeerStream sends a request to another agent and returns the response as a stream of any size.
 func (a *Agent) openPeerStream(ctx context.Context, n cluster.NodeName, path string, request any) (io.ReadCloser, error) {
-	if a.link == nil {
+	if a.peerLink == nil {
 		return nil, errors.New("there is no direct link to the other agents (tls)")
 	}
-	return a.link.Stream(ctx, n, path, request)
+	return a.peerLink.Stream(ctx, n, path, request)
 }
 
 // servePeers serves the other agents until ctx is cancelled.

@@ -12,40 +12,41 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// announcementPath is the peer path on which a new primary announces that its gate is open to
-// clients.
+// announcementPath is the agent-to-agent request path on which a new primary announces that its
+// firewall gate is open to clients.
 const announcementPath = "word"
 
-// primaryAnnouncement is the message that a new primary sends. It is also sent before the gate
-// opens, to establish the connection, so that the real announcement does not wait for a handshake.
+// primaryAnnouncement is the message that a new primary sends to the other agents. It is also sent
+// before the firewall gate opens, to establish the connection, so that the real announcement does
+// not wait for a handshake.
 type primaryAnnouncement struct {
 	Epoch cluster.Epoch `json:"epoch"`
 	Open  bool          `json:"open"`
 }
 
 // primaryAnnouncer notifies the other nodes directly as soon as this node starts to point endpoints
-// to itself. They would learn the same from its fact, but this way they update their local
-// endpoints, such as a proxy's file on a witness, sooner. Each node is notified once; a node that
-// misses the message learns it from the store.
+// to itself. They would learn the same from its published state, but this way they update their
+// local endpoints, such as a proxy's file on a witness, sooner. Each node is notified once; a node
+// that misses the message learns it from the store.
 type primaryAnnouncer struct {
 	self    cluster.NodeName
 	peers   []cluster.NodeName
 	send    func(ctx context.Context, n cluster.NodeName, s primaryAnnouncement) error
-	timeout time.Duration // of one call
+	timeout time.Duration // timeout for sending one announcement
 	log     *slog.Logger
 
-	last primaryAnnouncement // accessed only by the main loop
+	lastSent primaryAnnouncement // latest announcement sent; only the main loop accesses it
 }
 
 // newPrimaryAnnouncer returns nil if there is no peer link.
 func newPrimaryAnnouncer(a *Agent) *primaryAnnouncer {
-	if a.link == nil {
+	if a.peerLink == nil {
 		return nil
 	}
 	w := &primaryAnnouncer{self: a.Config.Node, timeout: a.settings.StoreTimeout, log: a.Log,
 		send: func(ctx context.Context, n cluster.NodeName, s primaryAnnouncement) error {
 			var none struct{}
-			return a.link.Call(ctx, n, announcementPath, s, &none)
+			return a.peerLink.Call(ctx, n, announcementPath, s, &none)
 		}}
 	for _, n := range a.Config.Nodes {
 		if n.Name != w.self {
@@ -55,23 +56,23 @@ func newPrimaryAnnouncer(a *Agent) *primaryAnnouncer {
 	return w
 }
 
-// OnTick sends an announcement if one is due. It never blocks.
+// OnTick announces this node as the new primary if an announcement is due. It never blocks.
 func (w *primaryAnnouncer) OnTick(ctx context.Context, _ *node.Node, tick node.TickResult) {
 	r := tick.Input.Record
 	if r.Primary != w.self || r.Phase != cluster.PhasePromoting {
 		return
 	}
 	now := primaryAnnouncement{Epoch: r.Epoch, Open: reconcile.IsEndpointTarget(tick.Input)}
-	if now == w.last || w.last.Epoch == now.Epoch && w.last.Open {
+	if now == w.lastSent || w.lastSent.Epoch == now.Epoch && w.lastSent.Open {
 		return
 	}
-	w.last = now
+	w.lastSent = now
 	for _, n := range w.peers {
 		go func() {
 			ctx, cancel := context.WithTimeout(ctx, w.timeout)
 			defer cancel()
 			if err := w.send(ctx, n, now); err != nil {
-				w.log.Debug("failed to announce the gate's state to another node", "to", n, "epoch",
+				w.log.Debug("failed to announce the new primary to another node", "to", n, "epoch",
 					now.Epoch, "open", now.Open, "err", err)
 			}
 		}()

@@ -78,7 +78,7 @@ func TestPrimaryAnnouncer_NotifiesEachPeerOnce(t *testing.T) {
 	})
 }
 
-func TestAnnouncementHandler_KeepsLatestOpenEpoch(t *testing.T) {
+func TestPrimaryAnnouncement_ReceiverKeepsLatestEpoch(t *testing.T) {
 	events := make(chan event, 10)
 	db1 := &Agent{events: events}
 	link := newLinkedPeer(t, func(l *peer.Link) { db1.registerAnnouncementHandler(l) })

@@ -15,9 +15,9 @@ import (
 // restart, which triggers an immediate check.
 const fitnessCheckInterval = 10 * time.Second
 
-// watchFitness periodically checks whether the server is fit to be the primary, until ctx is
+// watchPrimaryFitness periodically checks whether the server is fit to be the primary, until ctx is
 // cancelled. A failed check keeps the previous result.
-func (h *hostComponents) watchFitness(ctx context.Context, a *Agent) {
+func (h *hostComponents) watchPrimaryFitness(ctx context.Context, a *Agent) {
 	c := a.Config
 	var reported, start string
 	var checkedAt cluster.Instant

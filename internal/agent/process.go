@@ -43,28 +43,28 @@ func processPollInterval(s cluster.Settings, primary bool) time.Duration {
 // serverProcess finds the server's process through its socket, also after every restart, and
 // immediately detects when it exits.
 type serverProcess struct {
-	socket        string
-	configuredDir string          // server.data_dir; may be empty
-	ports         []uint16        // the server's client ports
-	start         func() []string // the start command; may be empty
-	stop          func() []string
-	mayKill       func() bool
-	pollInterval  func() time.Duration // interval between two polls of the process
-	log           *slog.Logger
-	onEvent       func(proc.Kind) // called when the process changes state
-	onFound       func()          // called when a new process listens
+	socket            string
+	configuredDataDir string          // server.data_dir; may be empty
+	ports             []uint16        // the server's client ports
+	startCommand      func() []string // returns the server's start command, which may be empty
+	stopCommand       func() []string
+	mayKill           func() bool
+	pollInterval      func() time.Duration // interval between two polls of the process
+	log               *slog.Logger
+	onEvent           func(proc.Kind) // called when the process changes state
+	onFound           func()          // called when a new server process listens on the socket
 
 	mu            sync.Mutex
-	searched      bool    // find has run at least once
-	id            proc.ID // zero if unknown
-	cwd           string  // of the last process found; this is the server's data directory
+	hasSearched   bool    // the process has been searched for at least once
+	id            proc.ID // identifies the server process; zero if unknown
+	cwd           string  // working directory of the last server process: its data directory
 	alive         bool
 	exiting       bool // the process is exiting but still exists
 	cleanShutdown bool // the exit began as a requested shutdown
-	stopped       bool
-	// unidentified means that a server exists but its process is unknown, because it accepts no
+	isSuspended   bool
+	// isUnidentified means that a server exists but its process is unknown, because it accepts no
 	// connections or runs in another PID namespace.
-	unidentified bool
+	isUnidentified bool
 }
 
 func (p *serverProcess) run(ctx context.Context) {
@@ -83,14 +83,14 @@ func (p *serverProcess) find(ctx context.Context) (proc.ID, bool) {
 	id, err := proc.FindBySocket(call, p.socket)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.searched = true
-	p.unidentified = err != nil && !slices.ContainsFunc(
+	p.hasSearched = true
+	p.isUnidentified = err != nil && !slices.ContainsFunc(
 		[]error{syscall.ENOENT, syscall.ECONNREFUSED, proc.ErrGone, context.Canceled},
 		func(none error) bool { return errors.Is(err, none) })
 	if err != nil {
 		return proc.ID{}, false
 	}
-	p.id, p.alive, p.exiting, p.cleanShutdown, p.stopped = id, true, false, false, false
+	p.id, p.alive, p.exiting, p.cleanShutdown, p.isSuspended = id, true, false, false, false
 	if dir, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", id.PID)); err == nil {
 		p.cwd = dir
 	}
@@ -189,13 +189,13 @@ func (p *serverProcess) setState(k proc.Kind) {
 	defer p.mu.Unlock()
 	switch k {
 	case shuttingDown:
-		p.alive, p.exiting, p.cleanShutdown, p.stopped = false, true, true, false
+		p.alive, p.exiting, p.cleanShutdown, p.isSuspended = false, true, true, false
 	case proc.Exiting, proc.Gone:
-		p.alive, p.exiting, p.stopped = false, k == proc.Exiting, false
+		p.alive, p.exiting, p.isSuspended = false, k == proc.Exiting, false
 	case proc.Stopped:
-		p.stopped = true
+		p.isSuspended = true
 	case proc.Running:
-		p.stopped = false
+		p.isSuspended = false
 	}
 }
 
@@ -204,17 +204,17 @@ func (p *serverProcess) setState(k proc.Kind) {
 // replica acknowledges its commits once this host is fenced.
 func (p *serverProcess) Alive() bool {
 	p.mu.Lock()
-	searched := p.searched
+	searched := p.hasSearched
 	p.mu.Unlock()
 	if !searched {
-		p.find(context.Background()) // has a timeout; a new agent does not know the process yet
+		p.find(context.Background()) // a new agent must first find the process; the search has a timeout
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.alive || p.unidentified
+	return p.alive || p.isUnidentified
 }
 
-// Gone reports that no process of the server is left that could still write.
+// Gone reports whether the server process has exited completely, so that it can no longer write.
 func (p *serverProcess) Gone() bool {
 	if p.Alive() {
 		return false
@@ -235,7 +235,7 @@ func (p *serverProcess) ExitState() (ending, ordered bool) {
 func (p *serverProcess) Stopped() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.alive && p.stopped
+	return p.alive && p.isSuspended
 }
 
 // dataDir returns the data directory of the last server found, or "" if none was found.
@@ -260,7 +260,7 @@ func (p *serverProcess) MayKill() bool { return p.mayKill() }
 // been scheduled, and an agent that repeated the fence until then would keep it from getting a CPU.
 func (p *serverProcess) Kill() error {
 	p.mu.Lock()
-	id, known, unidentified := p.id, p.alive, p.unidentified
+	id, known, unidentified := p.id, p.alive, p.isUnidentified
 	p.mu.Unlock()
 	if unidentified && !known {
 		return fmt.Errorf("kill the server: the process that listens on %s is unknown", p.socket)
@@ -274,7 +274,7 @@ func (p *serverProcess) Kill() error {
 	p.mu.Lock()
 	changed := p.alive && p.id == id // otherwise the watch has already reported the exit
 	if changed {
-		p.alive, p.exiting, p.stopped, p.unidentified = false, true, false, false
+		p.alive, p.exiting, p.isSuspended, p.isUnidentified = false, true, false, false
 	}
 	p.mu.Unlock()
 	if changed {
@@ -294,7 +294,7 @@ const (
 func (p *serverProcess) Stop(ctx context.Context) error {
 	ctx, cancel := clock.WithIdleTimeout(ctx, serverStopTimeout, p.offlineIO)
 	defer cancel()
-	if err := p.runCommand(ctx, "stop", p.stop()); err != nil {
+	if err := p.runCommand(ctx, "stop", p.stopCommand()); err != nil {
 		return err
 	}
 	for {
@@ -311,7 +311,7 @@ func (p *serverProcess) Stop(ctx context.Context) error {
 func (p *serverProcess) Start(ctx context.Context) error {
 	ctx, cancel := clock.WithIdleTimeout(ctx, serverStartTimeout, p.offlineIO)
 	defer cancel()
-	if err := p.runCommand(ctx, "start", p.start()); err != nil {
+	if err := p.runCommand(ctx, "start", p.startCommand()); err != nil {
 		return err
 	}
 	p.awaitRecovery(ctx)
@@ -327,7 +327,7 @@ func (p *serverProcess) runCommand(ctx context.Context, what string, command []s
 	cmd.WaitDelay = time.Second
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
-	err := realtime.Start(cmd) // at normal priority: the server must not inherit the agent's
+	err := realtime.Start(cmd) // start at normal priority: the server must not inherit real-time priority
 	if err == nil {
 		err = cmd.Wait()
 	}

@@ -31,4 +31,4 @@ func (p *serverProcess) awaitRecovery(ctx context.Context) {
 	}
 }
 
-func (p *serverProcess) expectedDataDir() string { return cmp.Or(p.dataDir(), p.configuredDir) }
+func (p *serverProcess) expectedDataDir() string { return cmp.Or(p.dataDir(), p.configuredDataDir) }

@@ -24,7 +24,7 @@ func startKillableProcess(t *testing.T) (*serverProcess, *exec.Cmd, *[]proc.Kind
 	}
 
 	var events []proc.Kind
-	return &serverProcess{searched: true, id: id, alive: true, log: slog.New(slog.DiscardHandler),
+	return &serverProcess{hasSearched: true, id: id, alive: true, log: slog.New(slog.DiscardHandler),
 		onEvent: func(k proc.Kind) { events = append(events, k) }}, cmd, &events
 }
 
@@ -47,7 +47,7 @@ func TestKill_ServerCountsAsExitingImmediately(t *testing.T) {
 	}
 }
 
-func TestKill_ExitedServerStaysGone(t *testing.T) {
+func TestKill_ExitedServerIsStillReportedAsDead(t *testing.T) {
 	p, _, events := startKillableProcess(t)
 	p.setState(proc.Gone)
 
@@ -61,7 +61,7 @@ func TestKill_ExitedServerStaysGone(t *testing.T) {
 func TestKill_FailsIfProcessIsUnknown(t *testing.T) {
 	p, _, _ := startKillableProcess(t)
 	p.setState(proc.Gone)
-	p.unidentified = true
+	p.isUnidentified = true
 
 	if err := p.Kill(); err == nil || !p.Alive() {
 		t.Errorf("error: %v; alive: %t", err, p.Alive())

@@ -27,7 +27,7 @@ const (
 // is not waiting.
 type pendingWait struct{ since atomic.Int64 }
 
-// begin starts the wait, unless it has started already.
+// begin records the start of a wait for the server, unless a wait is already in progress.
 func (w *pendingWait) begin() { w.since.CompareAndSwap(0, int64(clock.Now())) }
 
 func (w *pendingWait) end() { w.since.Store(0) }
@@ -40,7 +40,7 @@ func (w *pendingWait) hasLasted(d time.Duration) bool {
 // progressMonitor holds the evidence that a slow server is busy, not hung. The server is sampled
 // only while the agent waits for it, so a server that responds in time causes no overhead.
 type progressMonitor struct {
-	write, business, status, fence, promotion pendingWait
+	write, businessWrite, statusQuery, fence, promotion pendingWait
 
 	awaitsAck atomic.Bool // the last write probe waited for an acknowledgement
 	latest    atomic.Pointer[detect.ProgressTracker]
@@ -53,34 +53,34 @@ func (m *progressMonitor) lastProgress() detect.ProgressTracker {
 	return detect.ProgressTracker{}
 }
 
-func (m *progressMonitor) isLate(d time.Duration) bool {
-	return m.write.hasLasted(d) || m.business.hasLasted(d) || m.status.hasLasted(d) || m.promotion.hasLasted(d) ||
+func (m *progressMonitor) hasWaitedFor(d time.Duration) bool {
+	return m.write.hasLasted(d) || m.businessWrite.hasLasted(d) || m.statusQuery.hasLasted(d) || m.promotion.hasLasted(d) ||
 		m.fence.hasLasted(0)
 }
 
 // monitorProgress samples the server whenever its responses are late.
 func (h *hostComponents) monitorProgress(ctx context.Context, a *Agent) {
 	for next := range clock.Wakeups(ctx, nil) {
-		if h.needsSamples(a) {
-			h.sampleWhileLate(ctx, a)
+		if h.needsProgressSamples(a) {
+			h.sampleWhileServerIsSlow(ctx, a)
 		}
 		next.Reset(clock.UntilTick(a.activeConfig().settings.HangTimeout / progressSamples))
 	}
 }
 
-// needsSamples reports whether the server's responses are late. A promotion counts as a wait for
-// its candidate.
-func (h *hostComponents) needsSamples(a *Agent) bool {
+// needsProgressSamples reports whether the server's responses are late, so that its activity must
+// be sampled. While this server is being promoted, the promotion also counts as a wait for it.
+func (h *hostComponents) needsProgressSamples(a *Agent) bool {
 	r, facts := h.executor.ClusterState()
 	if r.Phase == cluster.PhasePromoting && r.Primary == a.Config.Node && facts[r.Primary].ServingEpoch != r.Epoch {
 		h.progress.promotion.begin()
 	} else {
 		h.progress.promotion.end()
 	}
-	return h.progress.isLate(a.activeConfig().settings.HangTimeout/progressSamples/2) && h.process.Alive()
+	return h.progress.hasWaitedFor(a.activeConfig().settings.HangTimeout/progressSamples/2) && h.process.Alive()
 }
 
-func (h *hostComponents) sampleWhileLate(ctx context.Context, a *Agent) {
+func (h *hostComponents) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
 	m, pid, dir := &h.progress, h.process.pid(), h.process.dataDir()
 	hang := a.activeConfig().settings.HangTimeout
 	period, began := hang/progressSamples, clock.Now()
@@ -107,11 +107,11 @@ func (h *hostComponents) sampleWhileLate(ctx context.Context, a *Agent) {
 	var logs hoststat.BinaryLogs
 	var threads map[int]detect.ThreadSample
 	logged := map[string]bool{}
-	for h.needsSamples(a) && h.process.pid() == pid {
-		engine, tasks := reader.latest(hang)
+	for h.needsProgressSamples(a) && h.process.pid() == pid {
+		engine, tasks := reader.latestActivity(hang)
 		for id, t := range threads {
 			if _, listed := tasks[id]; !listed && t.Task == detect.SyncLog {
-				tasks[id] = detect.NoTask // to see whether it has woken since
+				tasks[id] = detect.NoTask // keep sampling this thread, to see whether its log sync has finished
 			}
 		}
 		before := logs
@@ -166,8 +166,9 @@ func (r *activityReader) run(ctx context.Context, server db.Server, period time.
 	}
 }
 
-// latest returns the last reading. The threads' tasks are left out once it is older than maxAge.
-func (r *activityReader) latest(maxAge time.Duration) (detect.InnoDBSample, map[int]detect.ThreadTask) {
+// latestActivity returns the last sample of the server's activity. The threads' tasks are left out
+// once the sample is older than maxAge.
+func (r *activityReader) latestActivity(maxAge time.Duration) (detect.InnoDBSample, map[int]detect.ThreadTask) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a, tasks := r.activity, map[int]detect.ThreadTask{}
@@ -184,8 +185,8 @@ func (r *activityReader) latest(maxAge time.Duration) (detect.InnoDBSample, map[
 
 // fenceProgress implements executor.Progress.
 type fenceProgress struct {
-	monitor *progressMonitor
-	hang    func() time.Duration
+	monitor     *progressMonitor
+	hangTimeout func() time.Duration
 }
 
 func (p fenceProgress) Watch() (stop func()) {
@@ -194,7 +195,9 @@ func (p fenceProgress) Watch() (stop func()) {
 }
 
 func (p fenceProgress) IsBusy() bool {
-	return p.monitor.lastProgress().FenceEvidence().IsYoungerThan(clock.Now(), p.hang())
+	return p.monitor.lastProgress().FenceEvidence().IsYoungerThan(clock.Now(), p.hangTimeout())
 }
 
-func (p fenceProgress) IsStalled() bool { return p.monitor.fence.hasLasted(p.hang()) && !p.IsBusy() }
+func (p fenceProgress) IsStalled() bool {
+	return p.monitor.fence.hasLasted(p.hangTimeout()) && !p.IsBusy()
+}

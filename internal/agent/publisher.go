@@ -13,12 +13,12 @@ import (
 // retries until it succeeds.
 type publisher[T any] struct {
 	write     func(ctx context.Context, v T) (cluster.Revision, error)
-	onWritten func(v T, rev cluster.Revision) // called after each success
-	timeout   time.Duration                   // of one write
+	onWritten func(v T, rev cluster.Revision) // called after each successful write to the store
+	timeout   time.Duration                   // timeout for one write to the store
 
-	mu   sync.Mutex
-	next *T
-	wake chan struct{}
+	mu           sync.Mutex
+	pendingValue *T
+	wake         chan struct{}
 }
 
 func newPublisher[T any](call time.Duration, write func(context.Context, T) (cluster.Revision, error),
@@ -29,7 +29,7 @@ func newPublisher[T any](call time.Duration, write func(context.Context, T) (clu
 // put schedules v to be written as soon as any write in progress has finished.
 func (p *publisher[T]) put(v T) {
 	p.mu.Lock()
-	p.next = &v
+	p.pendingValue = &v
 	p.mu.Unlock()
 	signal(p.wake)
 }
@@ -37,8 +37,8 @@ func (p *publisher[T]) put(v T) {
 func (p *publisher[T]) run(ctx context.Context) {
 	for retry := range clock.Wakeups(ctx, p.wake) {
 		p.mu.Lock()
-		v := p.next
-		p.next = nil
+		v := p.pendingValue
+		p.pendingValue = nil
 		p.mu.Unlock()
 		if v == nil {
 			continue
@@ -51,8 +51,8 @@ func (p *publisher[T]) run(ctx context.Context) {
 			continue
 		}
 		p.mu.Lock()
-		if p.next == nil {
-			p.next = v
+		if p.pendingValue == nil {
+			p.pendingValue = v
 		}
 		p.mu.Unlock()
 		retry.Reset(p.timeout / 4)

@@ -16,9 +16,9 @@ func (l *loop) onReadProbeResult(n cluster.NodeName, failure string) {
 	l.readProbeErrors[n] = failure
 }
 
-// reportReadProbeErrors raises a condition for those errors. Every node runs the statement, but
-// only the first of the other data nodes reports each server. A server that does not respond at all
-// has its own condition.
+// reportReadProbeErrors raises a condition if the user-defined read statement fails on another
+// node's server. Every node runs the statement, but only the first of the other data nodes reports
+// each server. A server that does not respond at all has its own condition.
 func (l *loop) reportReadProbeErrors() {
 	var all []string
 	for _, n := range l.Settings.DataNodes() {

@@ -15,16 +15,17 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/vip"
 )
 
-// readersPath is the peer path on which nodes request reader VIPs from the primary's agent.
-const readersPath = "readers"
+// readerVIPPath is the agent-to-agent request path on which nodes request reader VIPs from the
+// primary's agent.
+const readerVIPPath = "readers"
 
-// readersGroup is the name of the group of reader VIPs on the host.
-const readersGroup = "readers"
+// readerVIPGroup is the name of the group of reader VIPs on the host.
+const readerVIPGroup = "readers"
 
 // openReaderVIPs sets up the management of reader VIPs on this host.
 func (h *hostComponents) openReaderVIPs(a *Agent) error {
 	c := a.Config
-	cfg, err := vipGroupConfig(c, readersGroup, c.Readers.Addresses)
+	cfg, err := vipGroupConfig(c, readerVIPGroup, c.Readers.Addresses)
 	if err != nil {
 		return err
 	}
@@ -44,10 +45,10 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 			return cluster.NodesByMAC(facts)
 		},
 		RequestAssignment: func(ctx context.Context, of cluster.NodeName, q readers.AddressRequest) (response readers.AddressResponse, err error) {
-			if a.link == nil {
+			if a.peerLink == nil {
 				return response, errors.New("there is no direct link to the other agents (tls)")
 			}
-			err = a.link.Call(ctx, of, readersPath, q, &response)
+			err = a.peerLink.Call(ctx, of, readerVIPPath, q, &response)
 			return response, err
 		},
 		ReportStatus: func(s readervip.Status) {
@@ -62,24 +63,24 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 		o.Addresses = append(o.Addresses, address.Address)
 	}
 	slices.SortFunc(o.Addresses, netip.Addr.Compare)
-	h.readers = readervip.New(o)
+	h.readerVIPHolder = readervip.New(o)
 	return nil
 }
 
 // registerReaderVIPHandler registers the peer handler that assigns reader VIPs.
 func (h *hostComponents) registerReaderVIPHandler(link *peer.Link) {
-	if h.readers == nil {
+	if h.readerVIPHolder == nil {
 		return
 	}
 	response := func(_ context.Context, from cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
-		return h.readers.HandleRequest(from, q)
+		return h.readerVIPHolder.HandleRequest(from, q)
 	}
-	link.Handle(readersPath, peer.JSONHandler(response))
+	link.Handle(readerVIPPath, peer.JSONHandler(response))
 }
 
 // attachReaderVIPs passes the MAC addresses of the reader VIPs to the main loop.
 func (h *hostComponents) attachReaderVIPs(l *loop) {
-	if h.readers == nil {
+	if h.readerVIPHolder == nil {
 		return
 	}
 	l.addMACs(h.readerVIPs.MACs())
@@ -87,12 +88,12 @@ func (h *hostComponents) attachReaderVIPs(l *loop) {
 
 // startReaderVIPs starts the goroutines that manage the reader VIPs.
 func (h *hostComponents) startReaderVIPs(ctx context.Context, a *Agent) {
-	if h.readers == nil {
+	if h.readerVIPHolder == nil {
 		return
 	}
-	a.spawn(func() { h.readers.Run(ctx) })
-	a.spawn(func() { h.readers.Watch(ctx, h.readerVIPs.Events()) })
-	a.spawn(func() {
+	a.startGoroutine(func() { h.readerVIPHolder.Run(ctx) })
+	a.startGoroutine(func() { h.readerVIPHolder.Watch(ctx, h.readerVIPs.Events()) })
+	a.startGoroutine(func() {
 		if err := h.readerVIPs.Run(ctx); err != nil && ctx.Err() == nil {
 			a.Log.Error("failed to announce and watch the reader VIPs", "err", err)
 		}

@@ -10,68 +10,71 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// swapRequest is one attempt to replace the record by compare-and-swap.
+// swapRequest is one attempt to replace the cluster record by compare-and-swap.
 type swapRequest struct {
-	prev     cluster.Revision
-	leaseRev *cluster.Revision // required revision of the lease key; nil if any
-	next     cluster.Record
-	newLease *cluster.Lease // value to write to the lease key; nil if none
-	done     []string       // the requests that this swap completes
-	// requestRev is the required revision of the request that starts a handoff; 0 for other swaps.
+	prevRev           cluster.Revision
+	leaseRev          *cluster.Revision // required revision of the lease key; nil if any
+	nextRecord        cluster.Record
+	newLease          *cluster.Lease // value to write to the lease key; nil if none
+	completedRequests []string       // IDs of the operator requests that this update completes
+	// requestRev is the store revision that the switchover request must still have when the
+	// switchover starts. It is 0 for all other updates of the cluster record.
 	requestRev cluster.Revision
 	outcome    decide.Outcome
 }
 
-// recordSwapper writes decided records to the store, one compare-and-swap at a time. Losing a swap
+// recordSwapper writes new cluster records to the store, one compare-and-swap at a time. A conflict
 // is normal: another node made the same decision first.
 type recordSwapper struct {
-	self    cluster.NodeName
-	timeout time.Duration // of one swap
-	wall    func() time.Time
-	swap    func(ctx context.Context, s swapRequest) (cluster.Revision, error)
-	refuse  func(ctx context.Context, q cluster.Request) error
+	self          cluster.NodeName
+	timeout       time.Duration // timeout for one compare-and-swap
+	wall          func() time.Time
+	swap          func(ctx context.Context, s swapRequest) (cluster.Revision, error)
+	refuseRequest func(ctx context.Context, q cluster.Request) error
 	// The lease's voters may change only if the leaseRenewer agrees, and the leaseRenewer must
 	// learn the result.
 	prepareVoterChange func(to []cluster.NodeName, record cluster.Revision) (cluster.Lease, bool)
 	finishVoterChange  func(ctx context.Context, epoch cluster.Epoch, rev cluster.Revision, sent cluster.Instant, err error)
-	// onResult is called after each attempt. err is nil if the swap succeeded.
+	// onResult is called after each compare-and-swap of the cluster record. err is nil if it
+	// succeeded.
 	onResult func(s swapRequest, rev cluster.Revision, err error)
 
-	mu   sync.Mutex
-	busy bool
+	mu     sync.Mutex
+	isBusy bool
 }
 
-// try starts the swap or request refusal that was decided, unless one is already in progress.
-func (p *recordSwapper) try(ctx context.Context, out decide.Outcome, w decide.World) {
+// startSwap starts to write the decided cluster record and request refusals to the store, unless a
+// write is already in progress.
+func (p *recordSwapper) startSwap(ctx context.Context, out decide.Outcome, w decide.World) {
 	if out.Next == nil && len(out.Refused) == 0 {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.busy {
+	if p.isBusy {
 		return
 	}
-	p.busy = true
+	p.isBusy = true
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, p.timeout)
 		defer cancel()
 		defer func() {
 			p.mu.Lock()
-			p.busy = false
+			p.isBusy = false
 			p.mu.Unlock()
 		}()
 
 		for _, q := range out.Refused {
-			_ = p.refuse(ctx, q) // retried at the next tick
+			_ = p.refuseRequest(ctx, q) // on failure, the next loop iteration retries
 		}
 		if out.Next == nil {
 			return
 		}
-		s := swapRequest{prev: w.RecordRev, leaseRev: out.LeaseRev, next: *out.Next, done: out.DoneRequests, outcome: out,
+		s := swapRequest{prevRev: w.RecordRev, leaseRev: out.LeaseRev, nextRecord: *out.Next, completedRequests: out.DoneRequests, outcome: out,
 			requestRev: handoffRequestRevision(out, w)}
-		s.next.By, s.next.Since = p.self, p.wall().UTC().Format(time.RFC3339Nano)
+		s.nextRecord.By, s.nextRecord.Since = p.self, p.wall().UTC().Format(time.RFC3339Nano)
 		if out.ChangesVoters {
-			key, may := p.prepareVoterChange(s.next.Voters, s.prev)
+			key, may := p.prepareVoterChange(s.nextRecord.Voters, s.prevRev)
 			if !may {
 				return
 			}
@@ -80,14 +83,15 @@ func (p *recordSwapper) try(ctx context.Context, out decide.Outcome, w decide.Wo
 		sent := clock.Now()
 		rev, err := p.swap(ctx, s)
 		if s.newLease != nil {
-			p.finishVoterChange(ctx, s.next.Epoch, rev, sent, err)
+			p.finishVoterChange(ctx, s.nextRecord.Epoch, rev, sent, err)
 		}
 		p.onResult(s, rev, err)
 	}()
 }
 
-// handoffRequestRevision returns the revision of the request for which out starts a handoff, or 0.
-// The swap requires that revision, because the request may have been withdrawn since it was read.
+// handoffRequestRevision returns the store revision of the switchover request that out starts, or
+// 0. The compare-and-swap requires that revision, because the request may have been withdrawn since
+// it was read.
 func handoffRequestRevision(out decide.Outcome, w decide.World) cluster.Revision {
 	if out.Next.Phase != cluster.PhaseHandoff || w.Record.Phase == cluster.PhaseHandoff {
 		return 0

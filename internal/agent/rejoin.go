@@ -25,15 +25,15 @@ func (h *hostComponents) openCloner(a *Agent, own config.Server) {
 		},
 		Server: func() config.Server { return a.activeConfig().config.ServerOf(a.Config.Node) },
 		Rate:   func() int64 { return int64(a.activeConfig().config.Rejoin.Rate) },
-		Link:   func() *peer.Link { return a.link }, Source: h.executor.Source, Record: h.record,
+		Link:   func() *peer.Link { return a.peerLink }, Source: h.executor.Source, Record: h.clusterRecord,
 		Start: h.process.Start, Stop: h.process.Stop, ReportProgress: h.executor.onRejoinProgress,
 		SetUnfinished: func(why string) { a.postEvent(func(l *loop) { l.Host.UnfinishedReclone = why }) },
 	}
 	h.executor.cloner = h.cloner
 }
 
-// record returns the latest record that the main loop has acted on.
-func (h *hostComponents) record() cluster.Record {
+// clusterRecord returns the latest cluster record that the main loop has acted on.
+func (h *hostComponents) clusterRecord() cluster.Record {
 	s := h.clusterState.Load()
 	if s == nil {
 		return cluster.Record{}
@@ -44,7 +44,7 @@ func (h *hostComponents) record() cluster.Record {
 
 // InspectRejoin implements server.RejoinInspector.
 func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinInspection, error) {
-	result, err := reclone.CheckHosts(ctx, a.host.cloner, a.link, p.Node, p.Donor)
+	result, err := reclone.CheckHosts(ctx, a.host.cloner, a.peerLink, p.Node, p.Donor)
 	return api.RejoinInspection(result), err
 }
 
@@ -55,7 +55,7 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 	var detail string
 	var err error
 	e.reportRejoinProgress("%s started", s.StepKind)
-	e.history.Pause()
+	e.gtidHistory.Pause()
 	switch s.StepKind {
 	case reconcile.StepAcceptHistory:
 		detail = "its data was not changed"
@@ -68,19 +68,19 @@ func (e *stepRunner) rejoin(ctx context.Context, s reconcile.Step) (node.StepRes
 
 	rewinding := e.errantData.UnfinishedRewind()
 	if rewinding == "" {
-		e.history.Resume(err == nil)
+		e.gtidHistory.Resume(err == nil)
 	}
 	unfinished := node.StepResult{Rejoin: &node.RejoinState{UnfinishedRewind: rewinding}}
 	if ctx.Err() != nil {
-		// The rejoin was cancelled, or the record requires another step first.
+		// The rejoin was cancelled, or the cluster record requires another step first.
 		return unfinished, errors.Join(ctx.Err(), err)
 	}
 	var final errant.RefusalError
 	if err != nil && s.StepKind == reconcile.StepRewind && rewinding != "" && !errors.As(err, &final) {
-		return unfinished, err // partly done and can be resumed, for example after a server outage
+		return unfinished, err // the rewind is partly done and can be resumed, for example after a server outage
 	}
 
-	_, _ = e.Observe(ctx) // refresh the fact; a stopped server is not an error here
+	_, _ = e.Observe(ctx) // refresh the server's state; a stopped server is not an error here
 	outcome := &cluster.RejoinResult{ID: s.RequestID, Detail: detail}
 	if err != nil {
 		outcome.Failed = err.Error()

@@ -29,8 +29,8 @@ server:
   probe: {password_file: secret}
 `
 
-// TestReload checks the effect of SIGHUP for several changes to the configuration file.
-func TestReload(t *testing.T) {
+// TestReload_HandlesConfigChangesOnSIGHUP checks the effect of SIGHUP for several changes to the configuration file.
+func TestReload_HandlesConfigChangesOnSIGHUP(t *testing.T) {
 	for name, tt := range map[string]struct {
 		old, new string // text to replace in the file
 		check    func(cluster.Settings) bool

@@ -28,9 +28,9 @@ type Successor interface {
 }
 
 // PrepareRestart prepares this agent to be replaced in place, for example after an upgrade, and
-// returns the function that replaces it. The gate, the VIPs and the role stay as they would after a
-// kill, and the next agent adopts them. PrepareRestart fails during a failover or switchover, or if
-// the next agent could not start.
+// returns the function that replaces it. The firewall gate, the VIPs and the server's role stay as
+// they would after a kill, and the next agent adopts them. PrepareRestart fails during a failover
+// or switchover, or if the next agent could not start.
 func (a *Agent) PrepareRestart(ctx context.Context) (func() error, error) {
 	if a.Successor == nil {
 		return nil, errors.New("this agent does not know the path of its own executable")
@@ -96,7 +96,7 @@ func (l *loop) checkRestartAllowed() error {
 		return refuse("this node cannot reach the store", "restore the store first")
 	case l.Cache.RecordRev != 0 && r.Phase != cluster.PhaseSteady:
 		return refuse(fmt.Sprintf("a failover or switchover is in progress: %s, epoch %d", r.Phase, r.Epoch), "try again when it has finished")
-	case l.lanes.HasRunningSteps():
+	case l.stepQueues.HasRunningSteps():
 		return refuse("this host is executing a step", "try again in a moment")
 	case l.restartEndsBGPSessions():
 		return refuse("this is the primary, and its BGP sessions end with this process: routers would have no route to it for several seconds", "move the primary role first: baton switchover")
@@ -115,8 +115,8 @@ func (l *loop) restartEndsBGPSessions() bool {
 //
 // The other nodes must wait equally long, even if a renewal with a shorter duration is still in
 // flight and reaches the store last. Therefore every renewal from now on carries the longer
-// duration, and the record is rewritten unchanged, so that the store rejects earlier renewals. Only
-// then is the lease extended in the kernel. See docs/dev/safety.md, rule 6.
+// duration, and the cluster record is rewritten unchanged, so that the store rejects earlier
+// renewals. Only then is the lease extended in the kernel. See docs/dev/safety.md, rule 6.
 func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 	k := a.loop.renewer
 	held := k.heldLease()
@@ -144,7 +144,7 @@ func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.postEvent(func(l *loop) { l.onRecord(current.record, rev) })
+	a.postEvent(func(l *loop) { l.onClusterRecord(current.record, rev) })
 	return k.extendInStore(ctx, rev, until)
 }
 
@@ -180,8 +180,8 @@ func (k *leaseRenewer) awaitLeaseUntil(ctx context.Context, epoch cluster.Epoch,
 	}
 }
 
-// extendInStore renews the lease under the given revision of the record, and extends it and the
-// kernel's copies until the given instant.
+// extendInStore renews the lease in the store under the given revision of the cluster record. It
+// extends the lease and the corresponding kernel timeouts until the given instant.
 func (k *leaseRenewer) extendInStore(ctx context.Context, record cluster.Revision, until cluster.Instant) error {
 	retry := time.NewTicker(k.holder.RetryInterval())
 	defer retry.Stop()
@@ -191,14 +191,14 @@ func (k *leaseRenewer) extendInStore(ctx context.Context, record cluster.Revisio
 			return executor.ErrLeaseExpired
 		}
 		call, cancel := context.WithTimeout(ctx, k.holder.Settings.StoreTimeout)
-		r.Record, r.RewriteRecord = record, nil // the record has just been rewritten
+		r.Record, r.RewriteRecord = record, nil // the cluster record has just been rewritten
 		_, err := k.renew(call, r)
 		cancel()
 		switch {
 		case err == nil:
 			return k.applyExtendedLease(ctx, r.Epoch, until)
 		case errors.Is(err, store.ErrConflict):
-			return err // the record has changed, possibly for a failover or switchover
+			return err // the cluster record has changed, possibly for a failover or switchover
 		}
 
 		select {
@@ -219,5 +219,5 @@ func (k *leaseRenewer) applyExtendedLease(ctx context.Context, epoch cluster.Epo
 	if !k.holder.GateOpen {
 		return nil
 	}
-	return k.extend(ctx, k.holder.GateDeadline())
+	return k.extendInKernel(ctx, k.holder.GateDeadline())
 }

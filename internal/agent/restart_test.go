@@ -42,7 +42,7 @@ endpoints: [{name: road, %s}]
 	return s
 }
 
-func TestCheckRestartAllowed(t *testing.T) {
+func TestCheckRestartAllowed_RefusesUnsafeRestart(t *testing.T) {
 	none := &endpointmgr.Set{}
 	proxy := openTestEndpoint(t, "haproxy: {sockets: [/nowhere/haproxy.sock], backend: db, server: primary}")
 	bgp := openTestEndpoint(t, "bgp: {as: 65001, neighbors: [{address: 10.77.0.1, as: 65000}]}")
@@ -67,7 +67,7 @@ func TestCheckRestartAllowed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &loop{Node: node.Node{Self: "db1", Settings: cluster.Settings{Lease: tt.lease, RenewInterval: time.Minute},
-				Cache: node.NewClusterCache()}, storeLiveness: &storeLiveness{}, lanes: &laneRunner{}, endpoints: tt.endpoints}
+				Cache: node.NewClusterCache()}, storeLiveness: &storeLiveness{}, stepQueues: &stepQueueRunner{}, endpoints: tt.endpoints}
 			l.storeLiveness.tracker.PollInterval = time.Minute
 			l.storeLiveness.recordResponse(clock.Now())
 			l.Cache.Record, l.Cache.RecordRev = tt.record, 1
@@ -80,7 +80,7 @@ func TestCheckRestartAllowed(t *testing.T) {
 }
 
 // The next agent may take longer to start than a short lease lasts.
-func TestRestart_ExtendsQuorumLease(t *testing.T) {
+func TestAgentRestart_ExtendsLeaseBeforehand(t *testing.T) {
 	s := cluster.Settings{Lease: restartLeaseDuration * 3 / 4, RenewInterval: 100 * time.Millisecond, StoreTimeout: time.Second, HeartbeatInterval: time.Second}
 	var rev atomic.Int64
 	k := &leaseRenewer{holder: node.LeaseHolder{Settings: s, Self: "db1"}, log: slog.New(slog.DiscardHandler),
@@ -94,8 +94,8 @@ func TestRestart_ExtendsQuorumLease(t *testing.T) {
 		renewNow: make(chan struct{}, 1), requestVotesNow: make(chan struct{}, 1)}
 	a := &Agent{settings: s, loop: &loop{renewer: k}}
 	t.Cleanup(a.goroutines.Wait)
-	a.spawn(func() { k.run(t.Context()) })
-	a.spawn(func() { k.renewByQuorum(t.Context()) })
+	a.startGoroutine(func() { k.run(t.Context()) })
+	a.startGoroutine(func() { k.renewByQuorum(t.Context()) })
 
 	k.setDesiredEpoch(1, &node.ClusterCache{Record: cluster.Record{Voters: []cluster.NodeName{"db1", "db2", "db3"}}, RecordRev: 1})
 	for !k.heldLease().IsValid(1, clock.Now()) {

@@ -19,24 +19,25 @@ type serverObserver struct {
 	// read observes the server once. tick changes whenever the server receives replication data.
 	read        func(ctx context.Context) (fact cluster.ServerFact, tick string, err error)
 	process     Process
-	interval    time.Duration // between readings
+	interval    time.Duration // time between two polls of the server
 	hangTimeout func() time.Duration
 	report      func(fact cluster.ServerFact, began cluster.Instant)
 	log         *slog.Logger
 	wake        chan struct{}
 
-	// readSlot is held during a reading, so that only one runs at a time. It is a channel, so that
-	// a waiting caller can give up when its context ends: a fence must not wait for a hung server.
+	// readSlot is a semaphore that allows only one query of the server's state at a time. It is a
+	// channel, so that a waiting caller can give up when its context ends: a fence must not wait
+	// for a hung server.
 	readSlot chan struct{}
 	monitor  node.ServerMonitor
 	// progress distinguishes a busy server from a hung one. If nil, only the lack of a response
 	// counts.
 	progress *progressMonitor
 
-	// pid returns the server's current process ID. readPID is the process ID at the last successful
-	// reading.
-	pid     func() int
-	readPID int
+	// pid returns the server's current process ID. lastReadPID is the process ID at the last
+	// successful query of the server's state.
+	pid         func() int
+	lastReadPID int
 
 	isHung atomic.Bool
 }
@@ -48,8 +49,8 @@ func (o *serverObserver) run(ctx context.Context) {
 	}
 }
 
-// observe reads the server once and reports its state. If the reading fails, observe returns that
-// error, and the fact holds the state derived from the failure.
+// observe queries the server once and reports its state. If the query fails, observe returns that
+// error, together with the state derived from the failure.
 func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error) {
 	select {
 	case o.readSlot <- struct{}{}:
@@ -69,9 +70,9 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	switch {
 	case err == nil:
 		fact = o.monitor.RecordStatus(fact, tick, clock.Now())
-		o.readPID = o.pid()
+		o.lastReadPID = o.pid()
 	case isRefused && o.process.Alive():
-		fact = o.monitor.RecordLoginRefusal(refused.Error(), o.readPID == o.pid(), clock.Now())
+		fact = o.monitor.RecordLoginRefusal(refused.Error(), o.lastReadPID == o.pid(), clock.Now())
 	default:
 		fact = o.monitor.RecordNoResponse(o.process.Alive(), clock.Now(), o.hangTimeout())
 		if ending, ordered := o.process.ExitState(); fact.State == cluster.ServerStopped {
@@ -80,7 +81,7 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 				fact.State = cluster.ServerExiting
 			}
 		}
-		o.log.Debug("failed to read the server", "state", fact.State, "err", err)
+		o.log.Debug("failed to read the database server's state", "state", fact.State, "err", err)
 	}
 
 	o.isHung.Store(fact.State == cluster.ServerHung)
@@ -88,16 +89,16 @@ func (o *serverObserver) observe(ctx context.Context) (cluster.ServerFact, error
 	return fact, err
 }
 
-// readWithProgress reads the server, and has its progress sampled for as long as it does not
-// respond.
+// readWithProgress queries the server's state. While the server does not respond, the progress
+// monitor samples its activity.
 func (o *serverObserver) readWithProgress(ctx context.Context) (cluster.ServerFact, string, error) {
 	if o.progress == nil {
 		return o.read(ctx)
 	}
-	o.progress.status.begin()
+	o.progress.statusQuery.begin()
 	fact, tick, err := o.read(ctx)
 	if err == nil || ctx.Err() == nil {
-		o.progress.status.end()
+		o.progress.statusQuery.end()
 	}
 	o.monitor.RecordProgress(o.progress.lastProgress().ServerEvidence())
 	return fact, tick, err
@@ -106,5 +107,5 @@ func (o *serverObserver) readWithProgress(ctx context.Context) (cluster.ServerFa
 // observeNow triggers an immediate observation of the server.
 func (o *serverObserver) observeNow() { signal(o.wake) }
 
-// hung reports whether the server was last found to be hung.
-func (o *serverObserver) hung() bool { return o.isHung.Load() }
+// isServerHung reports whether the server was last found to be hung.
+func (o *serverObserver) isServerHung() bool { return o.isHung.Load() }

@@ -15,7 +15,7 @@ func (a *Agent) serverTLS(n cluster.NodeName) *dbtls.Client {
 	r := c.ServerOf(c.Node).Replication
 	return &dbtls.Client{CA: r.CA, Addresses: []netip.Addr{node.Address}, Mode: func() dbtls.Mode {
 		_, err := os.Stat(r.CA)
-		return tlsMode(r.TLS, r.CA != "" && err != nil, c.Node, n, a.facts())
+		return tlsMode(r.TLS, r.CA != "" && err != nil, c.Node, n, a.nodeFacts())
 	}}
 }
 
@@ -30,8 +30,8 @@ func (a *Agent) serverAddresses() (all []netip.Addr) {
 }
 
 // tlsMode returns the TLS mode for connections to a server. TLS is required once the server's own
-// agent has confirmed that it works. A downgrade therefore depends on an authenticated fact, never
-// on what the connection offers.
+// agent has confirmed that it works. A downgrade therefore depends on that agent's authenticated
+// report, never on what the connection offers.
 func tlsMode(configured, lacksCA bool, self, server cluster.NodeName, facts map[cluster.NodeName]cluster.Fact) dbtls.Mode {
 	if !configured {
 		for _, f := range facts {

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-func TestTLSMode(t *testing.T) {
+func TestTLSMode_RequiredOnlyIfKnownToWork(t *testing.T) {
 	usable := cluster.ConnectionFact{Support: cluster.TLSUsable}
 	unverified := cluster.ConnectionFact{Support: cluster.TLSUnverified}
 	for name, tt := range map[string]struct {
@@ -34,7 +34,7 @@ func TestTLSMode(t *testing.T) {
 	}
 }
 
-func TestWithLocalFiles_ReplacesMissingFiles(t *testing.T) {
+func TestWithLocalFiles_ReplacesMissingTLSFiles(t *testing.T) {
 	dir := t.TempDir()
 	here, gone := filepath.Join(dir, "here"), filepath.Join(dir, "gone")
 	if err := os.WriteFile(here, nil, 0o600); err != nil {

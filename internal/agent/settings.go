@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/node"
 )
 
-// newSettingsManager connects the part of package settings that serves requests to this agent.
+// newSettingsManager creates the component that handles API requests for the shared settings.
 func (a *Agent) newSettingsManager() *settings.Manager {
 	return settings.New(settings.Options{Config: a.Config, ActiveConfig: a.currentConfig, StoreTimeout: apiStoreTimeout,
 		CanRestart: a.Successor != nil, RestartEndsBGPSessions: settingsAgent{a}.RestartEndsBGPSessions, Wall: a.Wall, Log: a.Log,

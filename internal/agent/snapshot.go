@@ -12,18 +12,18 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// snapshot returns this node's view of the cluster for the API. own is the node's current fact,
-// which an unreachable store may not have received.
+// snapshot returns the cluster state as this node knows it, for the API. The argument own is this
+// node's current state, which an unreachable store may not have received.
 func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) api.Snapshot {
 	forecast := l.ForecastWorld(w, own, now)
 	s := api.Snapshot{
-		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wall(), Settings: l.Settings,
+		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wallClock(), Settings: l.Settings,
 		Record: l.Cache.Record, Rev: l.Cache.RecordRev,
 		Lease: api.Aged[cluster.Lease]{Value: cluster.Lease{Epoch: l.Cache.Lease.Epoch, Holder: l.Cache.Lease.Holder,
 			Agent: l.Cache.Lease.Agent}, Age: now.Sub(l.voter.currentVote().LastContact(l.Cache.Lease))},
 		Facts: map[cluster.NodeName]api.Aged[cluster.Fact]{}, Views: map[cluster.NodeName]api.Aged[cluster.View]{},
 		Verdict: api.Verdict{Reason: l.Outcome.Why, Detail: l.Outcome.Detail},
-		Preview: l.preview(w, now), LastSwitch: l.lastSwitch, ObservePlan: l.observeMode.plan,
+		Preview: l.previewSwitchover(w, now), LastSwitch: l.lastPrimaryChange, ObservePlan: l.observeMode.plan,
 		World: &forecast, WorldAt: now,
 	}
 
@@ -109,8 +109,8 @@ func excludeLaggingCandidates(plan api.SwitchPlan, w decide.World) api.SwitchPla
 	return plan
 }
 
-// preview returns what a switchover requested now would do. Package api adds the failover plans.
-func (l *loop) preview(w decide.World, now cluster.Instant) *api.SwitchPreview {
+// previewSwitchover returns what a switchover requested now would do. Package api adds the failover plans.
+func (l *loop) previewSwitchover(w decide.World, now cluster.Instant) *api.SwitchPreview {
 	if l.Cache.RecordRev == 0 {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 
 // A switchover with --to would be refused for a node that is too far behind, so the dry run does
 // not show that node as possible.
-func TestPreview_ExcludesLaggingCandidates(t *testing.T) {
+func TestSwitchoverPreview_ExcludesLaggingCandidates(t *testing.T) {
 	server := func(received string) decide.Observed[cluster.Fact] {
 		var f cluster.Fact
 		f.Server.Executed, f.Server.Replica.Received = gtid.MustParse("0-1-100"), gtid.MustParse(received)

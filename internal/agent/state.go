@@ -14,8 +14,8 @@ import (
 
 // persistentState is the state that an agent keeps across restarts.
 type persistentState struct {
-	// Epoch is the latest epoch that the agent has seen. The agent rejects a record of an older
-	// epoch, which a store restored from a backup might hold.
+	// Epoch is the latest epoch that the agent has seen. The agent rejects a cluster record of an
+	// older epoch, which a store restored from a backup might hold.
 	Epoch cluster.Epoch `json:"epoch"`
 	// PrimaryEpoch describes the latest epoch in which this node was the primary.
 	PrimaryEpoch errant.PrimaryEpoch `json:"reign,omitzero"`

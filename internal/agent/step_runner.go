@@ -13,9 +13,9 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// stepRunner executes this host's steps in the goroutines of the lanes. It passes failover and
-// switchover steps to package executor, and itself handles the steps that affect a server's whole
-// data set or involve other agents.
+// stepRunner executes this host's steps in the goroutines of the step queues. It passes failover
+// and switchover steps to package executor, and itself handles the steps that affect a server's
+// whole data set or involve other agents.
 type stepRunner struct {
 	*executor.Host
 	timeline     *timeline.Recorder
@@ -25,7 +25,7 @@ type stepRunner struct {
 	onRejoinProgress func(string) // reports rejoin progress to the main loop
 	cloner           *reclone.Cloner
 	errantData       *errant.Manager
-	history          *errant.HistoryWatch
+	gtidHistory      *errant.HistoryWatch
 	binlogSender     *binlogfetch.Sender
 	binlogReceiver   *binlogfetch.Receiver
 }
@@ -34,7 +34,7 @@ type stepRunner struct {
 func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
 	switch s.StepKind {
 	case reconcile.StepStartServer:
-		if why, err := stoppedOnPurpose(ctx, e.startCommand()); why != "" || err != nil {
+		if why, err := detectIntentionalStop(ctx, e.startCommand()); why != "" || err != nil {
 			return node.StepResult{StoppedBy: why}, err
 		}
 		return node.StepResult{}, e.binlogSender.GuardStart(func() error {

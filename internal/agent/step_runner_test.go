@@ -51,7 +51,7 @@ func newStubStepRunner() *stepRunner {
 
 // A caller with a short deadline, such as a fence with 250 ms, must not wait for another reading
 // that hangs.
-func TestObserver_WaitingCallerHonorsDeadline(t *testing.T) {
+func TestServerObserver_WaitingCallerHonorsDeadline(t *testing.T) {
 	reads := make(chan struct{})
 	o := &serverObserver{pid: func() int { return 1 }, hangTimeout: func() time.Duration { return time.Hour },
 		log: slog.New(slog.DiscardHandler), readSlot: make(chan struct{}, 1), process: stubProcess{alive: true},
@@ -89,7 +89,7 @@ func (g cuttingGate) BlockReplicas(context.Context, ...cluster.NodeName) error {
 
 // A cut occupies the gate's lane while it waits for a hung server to report its position. The fence
 // needs the same lane and must cancel the cut.
-func TestFence_IsNotBlockedByPendingCut(t *testing.T) {
+func TestFence_DoesNotWaitForReplicationBlockStep(t *testing.T) {
 	h := newStubStepRunner()
 	h.Gate = cuttingGate{&fallbackGate{}}
 	o := &serverObserver{pid: func() int { return 1 },
@@ -100,14 +100,14 @@ func TestFence_IsNotBlockedByPendingCut(t *testing.T) {
 		close(waits)
 		return o.observe(ctx)
 	}
-	l := &laneRunner{perform: h.perform, results: make(chan stepResult, 2), timeline: h.timeline, log: h.Log,
-		cancels: map[reconcile.Lane]context.CancelFunc{}}
+	l := &stepQueueRunner{performStep: h.perform, results: make(chan stepResult, 2), timeline: h.timeline, log: h.Log,
+		cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	next := func() stepResult {
 		select {
 		case f := <-l.results:
-			l.finish(f, clock.Now())
+			l.finishStep(f, clock.Now())
 			return f
 		case <-ctx.Done():
 			t.Fatal("the gate's lane is blocked")
@@ -127,5 +127,5 @@ func TestFence_IsNotBlockedByPendingCut(t *testing.T) {
 	if f := next(); f.step.StepKind != reconcile.StepFence || f.err != nil {
 		t.Errorf("%s ended with %v", f.step.StepKind, f.err)
 	}
-	l.running.Wait()
+	l.runningSteps.Wait()
 }

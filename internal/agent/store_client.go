@@ -25,7 +25,7 @@ import (
 // storeClient is the agent's connection to the store.
 type storeClient struct {
 	*store.Store
-	member      *embed.Member // nil for an external store
+	member      *embed.Member // embedded etcd member; nil for an external store
 	etcd        *store.Etcd
 	liveness    *storeLiveness
 	log         *slog.Logger
@@ -35,7 +35,7 @@ type storeClient struct {
 	forcePoll  atomic.Bool
 
 	mu        sync.Mutex
-	lastError string // for display
+	lastError string // latest store error, kept for display
 }
 
 // openStore starts this node's member of the embedded store, or connects to an external store.
@@ -148,7 +148,7 @@ func (s *storeClient) recordError(err error) {
 	s.lastError = err.Error()
 }
 
-// readStatus returns the store's status, for display and for this node's fact.
+// readStatus returns the store's status, for display and for this node's published state.
 func (s *storeClient) readStatus(ctx context.Context, nodes []config.Node) (api.StoreStatus, cluster.StoreFact) {
 	status, err := s.etcd.Status(ctx)
 	s.mu.Lock()
@@ -166,23 +166,23 @@ func (s *storeClient) readStatus(ctx context.Context, nodes []config.Node) (api.
 	return summary, storeFactOf(status, nodes)
 }
 
-// slowDisk describes how slow the disk of this node's store member is, or returns "" if it is not
+// slowDiskReason describes how slow the disk of this node's store member is, or returns "" if it is not
 // slow.
-func (s *storeClient) slowDisk() string {
+func (s *storeClient) slowDiskReason() string {
 	if s.member == nil {
 		return ""
 	}
 	return s.member.SlowDiskReason()
 }
 
-func (s *storeClient) swap(ctx context.Context, w swapRequest) (cluster.Revision, error) {
+func (s *storeClient) swapClusterRecord(ctx context.Context, w swapRequest) (cluster.Revision, error) {
 	if w.newLease != nil {
-		return s.SwapRecordAndLease(ctx, w.prev, *w.leaseRev, w.next, *w.newLease)
+		return s.SwapRecordAndLease(ctx, w.prevRev, *w.leaseRev, w.nextRecord, *w.newLease)
 	}
 	if w.requestRev != 0 {
-		return s.SwapRecordForRequest(ctx, w.prev, w.leaseRev, w.next, w.next.Request, w.requestRev)
+		return s.SwapRecordForRequest(ctx, w.prevRev, w.leaseRev, w.nextRecord, w.nextRecord.Request, w.requestRev)
 	}
-	return s.SwapRecord(ctx, w.prev, w.leaseRev, w.next, w.done...)
+	return s.SwapRecord(ctx, w.prevRev, w.leaseRev, w.nextRecord, w.completedRequests...)
 }
 
 // writeLease renews the lease in the store or, if voters grant the renewals, acquires it.
@@ -209,8 +209,8 @@ func (s *storeClient) putHistory(ctx context.Context, p timeline.NodePart) error
 	return s.PutHistory(ctx, p.Epoch, p.Node, b)
 }
 
-// Parts reads the timeline parts of all nodes for all retained epochs.
-func (s *storeClient) Parts(ctx context.Context) ([]timeline.NodePart, error) {
+// ReadTimelines reads the timeline events that all nodes have saved for all retained epochs.
+func (s *storeClient) ReadTimelines(ctx context.Context) ([]timeline.NodePart, error) {
 	stored, err := s.History(ctx)
 	if err != nil {
 		return nil, err
@@ -219,7 +219,7 @@ func (s *storeClient) Parts(ctx context.Context) ([]timeline.NodePart, error) {
 	for _, h := range stored {
 		p, err := timeline.Decode(h.Value)
 		if err != nil {
-			s.log.Warn("failed to decode a part of the history", "epoch", h.Epoch, "of", h.Node, "err", err)
+			s.log.Warn("failed to decode a node's timeline in the history", "epoch", h.Epoch, "of", h.Node, "err", err)
 			continue
 		}
 		parts = append(parts, p)

@@ -30,7 +30,7 @@ func (l *loop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
 		l.onUnreadableValue(key, err, s.Lease.Rev, now)
 	}
 	if s.Record.Rev != 0 && s.Record.Err == nil {
-		l.onRecord(s.Record.Value, s.Record.Rev)
+		l.onClusterRecord(s.Record.Value, s.Record.Rev)
 	}
 	if s.Lease.Rev != 0 && s.Lease.Err == nil {
 		l.onLease(s.Lease.Value, s.Lease.Rev, now)
@@ -87,7 +87,7 @@ func (l *loop) onStoreChange(c store.Change, now cluster.Instant) {
 	name := cluster.NodeName(c.Name)
 	switch {
 	case c.Kind == store.KindRecord && c.Deleted:
-		l.log.Error("the record was deleted from the store; this node keeps using the last one that it saw",
+		l.log.Error("the cluster record was deleted from the store; this node keeps using the last one that it saw",
 			"epoch", l.Cache.Record.Epoch)
 	case c.Kind == store.KindFact && c.Deleted:
 		delete(l.Cache.Facts, name)
@@ -97,7 +97,7 @@ func (l *loop) onStoreChange(c store.Change, now cluster.Instant) {
 		delete(l.Cache.Requests, c.Name)
 	case c.Deleted:
 	case c.Kind == store.KindRecord:
-		l.onRecord(c.Record, c.Rev)
+		l.onClusterRecord(c.Record, c.Rev)
 	case c.Kind == store.KindLease:
 		l.onLease(c.Lease, c.Rev, now)
 	case c.Kind == store.KindFact:

@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// storeFactOf returns what the readiness verdict needs to know about the store's members.
+// storeFactOf summarizes the store's members for the failover readiness check.
 func storeFactOf(status store.Status, nodes []config.Node) cluster.StoreFact {
 	var f cluster.StoreFact
 	for _, m := range status.Members {

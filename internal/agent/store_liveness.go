@@ -46,7 +46,7 @@ func (h *storeLiveness) state(now cluster.Instant) (unreachable bool, recoveredA
 	return h.tracker.State(now)
 }
 
-func (h *storeLiveness) overdue(now cluster.Instant) time.Duration {
+func (h *storeLiveness) responseOverdueBy(now cluster.Instant) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.tracker.Overdue(now)

@@ -23,15 +23,15 @@ import (
 // Once that succeeds, it resets the old, stalled connections, and the store opens new ones. It only
 // touches the store's connections.
 type storeReconnector struct {
-	node            cluster.NodeName
-	dial            func(ctx context.Context) error
-	reset           func(ctx context.Context, idle time.Duration) (int, error)
-	unresponsiveFor func() time.Duration // how long a store response is overdue, plus one tick
-	threshold       time.Duration        // dialing starts once the store is unresponsive for this long
-	dialInterval    time.Duration        // time between two attempts
-	dialTimeout     time.Duration        // timeout of one attempt
-	slowDownAfter   time.Duration        // after an outage this long, attempts become less frequent
-	log             *slog.Logger
+	node                  cluster.NodeName
+	dial                  func(ctx context.Context) error
+	resetConns            func(ctx context.Context, idle time.Duration) (int, error)
+	unresponsiveFor       func() time.Duration // how long a store response is overdue, plus one tick
+	unresponsiveThreshold time.Duration        // dialing starts once the store is unresponsive for this long
+	dialInterval          time.Duration        // time between two connection attempts
+	dialTimeout           time.Duration        // timeout of one connection attempt
+	slowDownAfter         time.Duration        // after an outage this long, attempts become less frequent
+	log                   *slog.Logger
 }
 
 // maxReconnectBackoff is the longest delay between two checks when the member is reachable but the
@@ -40,7 +40,7 @@ const maxReconnectBackoff = time.Second
 
 // run monitors the connection to the member until ctx is cancelled.
 func (p *storeReconnector) run(ctx context.Context) {
-	timer := time.NewTimer(p.threshold)
+	timer := time.NewTimer(p.unresponsiveThreshold)
 	defer timer.Stop()
 	backoff := p.dialTimeout
 	for {
@@ -49,7 +49,7 @@ func (p *storeReconnector) run(ctx context.Context) {
 			return
 		case <-timer.C:
 		}
-		wait := p.threshold - p.unresponsiveFor()
+		wait := p.unresponsiveThreshold - p.unresponsiveFor()
 		if wait > 0 {
 			backoff = p.dialTimeout
 		} else {
@@ -76,7 +76,7 @@ func (p *storeReconnector) probeUntilReachable(ctx context.Context) {
 			return
 		case <-next.C:
 			quiet := p.unresponsiveFor()
-			if quiet < p.threshold {
+			if quiet < p.unresponsiveThreshold {
 				return
 			}
 			next.Reset(p.dialInterval)
@@ -92,7 +92,7 @@ func (p *storeReconnector) probeUntilReachable(ctx context.Context) {
 				failed = true
 				continue
 			}
-			// Earlier attempts that still have no result were lost.
+			// Earlier connection attempts that still have no result were lost in the network.
 			p.resetStalledConns(ctx, failed || pending > 1)
 			return
 		}
@@ -114,9 +114,9 @@ func (p *storeReconnector) dialOnce(ctx context.Context, results chan<- error) {
 func (p *storeReconnector) resetStalledConns(ctx context.Context, wasDown bool) {
 	idle := time.Duration(0)
 	if wasDown {
-		idle = p.threshold
+		idle = p.unresponsiveThreshold
 	}
-	n, err := p.reset(ctx, idle)
+	n, err := p.resetConns(ctx, idle)
 	if err != nil {
 		p.log.Debug("failed to reset the store's connections", "with", p.node, "err", err)
 	}
@@ -141,11 +141,11 @@ func (a *Agent) storeReconnectors() []*storeReconnector {
 		at := a.Config.StorePeerAddress(n)
 		all = append(all, &storeReconnector{
 			node: n.Name, log: a.Log, dial: func(ctx context.Context) error { return canConnect(ctx, at) },
-			reset: func(ctx context.Context, idle time.Duration) (int, error) {
+			resetConns: func(ctx context.Context, idle time.Duration) (int, error) {
 				return fence.ResetStalledConns(ctx, at.Addr(), distinctPorts(self.Port(), at.Port()), idle)
 			},
-			unresponsiveFor: func() time.Duration { return a.storeLiveness.overdue(clock.Now()) + s.PollInterval() },
-			threshold:       s.PollInterval() + s.StoreTimeout/4, dialInterval: max(s.StoreTimeout/4, 10*time.Millisecond), dialTimeout: s.StoreTimeout, slowDownAfter: 2 * s.GracePeriod(),
+			unresponsiveFor:       func() time.Duration { return a.storeLiveness.responseOverdueBy(clock.Now()) + s.PollInterval() },
+			unresponsiveThreshold: s.PollInterval() + s.StoreTimeout/4, dialInterval: max(s.StoreTimeout/4, 10*time.Millisecond), dialTimeout: s.StoreTimeout, slowDownAfter: 2 * s.GracePeriod(),
 		})
 	}
 	return all

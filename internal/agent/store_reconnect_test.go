@@ -25,7 +25,7 @@ func runReconnector(t *testing.T, s outageScenario) (at, idle []time.Duration, t
 		begun := time.Now()
 		p := &storeReconnector{
 			node: "db2", log: slog.New(slog.DiscardHandler),
-			threshold: 200 * time.Millisecond, dialInterval: 20 * time.Millisecond, dialTimeout: 100 * time.Millisecond, slowDownAfter: time.Second,
+			unresponsiveThreshold: 200 * time.Millisecond, dialInterval: 20 * time.Millisecond, dialTimeout: 100 * time.Millisecond, slowDownAfter: time.Second,
 			unresponsiveFor: func() time.Duration {
 				if now := time.Since(begun); now < s.storeDown {
 					return now
@@ -43,7 +43,7 @@ func runReconnector(t *testing.T, s outageScenario) (at, idle []time.Duration, t
 				<-ctx.Done()
 				return ctx.Err()
 			},
-			reset: func(_ context.Context, d time.Duration) (int, error) {
+			resetConns: func(_ context.Context, d time.Duration) (int, error) {
 				at, idle = append(at, time.Since(begun)), append(idle, d)
 				return 1, nil
 			},

@@ -24,7 +24,7 @@ import (
 // A value that is corrupt or from a future version never replaces a valid one. The agent keeps the
 // previous value and shows the key and the error to the operator. It neither swaps the record nor
 // fences because of it, whether the value came from the watch or from the snapshot at startup.
-func TestUnreadableValue_IsReportedAndIgnored(t *testing.T) {
+func TestUnreadableStoreValue_IsReportedAndIgnored(t *testing.T) {
 	good := map[string]any{
 		"record": cluster.Record{SchemaVersion: 1, Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1",
 			Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}},
@@ -104,7 +104,7 @@ func TestUnreadableValue_IsReportedAndIgnored(t *testing.T) {
 // newHealthyReplicaLoop returns the main loop of db2 in a healthy cluster, and its cached state.
 func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*loop, []string) {
 	t.Helper()
-	l := &loop{log: slog.New(slog.DiscardHandler), wall: time.Now, storeLiveness: &storeLiveness{}, voter: &leaseVoter{}, observeNow: func() {},
+	l := &loop{log: slog.New(slog.DiscardHandler), wallClock: time.Now, storeLiveness: &storeLiveness{}, voter: &leaseVoter{}, observeNow: func() {},
 		saveState: func(persistentState) error { return nil }, endpoints: &endpointmgr.Set{}, hooks: &hooks.Set{},
 		timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "c", Now: clock.Now}),
 		Node: node.Node{Self: "db2", Agent: "b", ConfigHash: "c", Mode: cluster.ModeActive, Cache: node.NewClusterCache(),
@@ -117,7 +117,7 @@ func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*loop, []string) 
 	l.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: true, BinLog: true, LogUpdates: true,
 		Replica: cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, SemiSync: true}}, clock.Now())
 	now := clock.Now()
-	l.onRecord(good["record"].(cluster.Record), 50)
+	l.onClusterRecord(good["record"].(cluster.Record), 50)
 	l.onLease(good["lease"].(cluster.Lease), 90, now)
 	for _, n := range []string{"db1", "db3"} {
 		l.Cache.UpdateFact(cluster.NodeName(n), good["facts/"+n].(cluster.Fact), 80, now)

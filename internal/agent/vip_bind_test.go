@@ -132,20 +132,20 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 			l.Cache.Record.Phase = cluster.PhasePromoting
 			l.timeline = h.timeline
 			h.timeline.ObserveRecord(l.Cache.Record, l.Cache.RecordRev)
-			l.lanes = &laneRunner{perform: h.perform, results: make(chan stepResult, 2), timeline: h.timeline, log: l.log,
-				cancels: map[reconcile.Lane]context.CancelFunc{}}
+			l.stepQueues = &stepQueueRunner{performStep: h.perform, results: make(chan stepResult, 2), timeline: h.timeline, log: l.log,
+				cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}
 			l.Host.AddressCount = 1
 			step := []reconcile.Step{{StepKind: reconcile.StepBindAddresses, Lane: reconcile.LaneAddress, Epoch: 5}}
 			attempt := func() {
 				t.Helper()
-				wake := l.lanes.setDesiredSteps(t.Context(), step, clock.Now())
+				wake := l.stepQueues.setDesiredSteps(t.Context(), step, clock.Now())
 				if wake != 0 { // the lane backs off after a failure
 					wait := time.NewTimer(wake.Sub(clock.Now()))
 					<-wait.C
-					l.lanes.setDesiredSteps(t.Context(), step, clock.Now())
+					l.stepQueues.setDesiredSteps(t.Context(), step, clock.Now())
 				}
 				select {
-				case f := <-l.lanes.results:
+				case f := <-l.stepQueues.results:
 					l.onStepResult(f)
 				case <-time.After(20 * time.Second):
 					t.Fatal("the attempt did not finish")

@@ -17,7 +17,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Peer paths for requests about the VIPs.
+// Agent-to-agent request paths for checks of the VIPs.
 const (
 	vipCheckPath = "look"  // the primary asks another node to check its VIPs
 	strayVIPPath = "stray" // another node reports that it removed a stray VIP
@@ -32,8 +32,8 @@ func (a *Agent) writerIPs() []netip.Addr {
 	return ips
 }
 
-// openLinkProber opens the prober with which this host checks VIPs on other hosts. Witnesses check
-// them too. A host without the required privileges keeps working without a prober.
+// openLinkProber opens the network prober with which this host checks VIPs on other hosts.
+// Witnesses check them too. A host without the required privileges keeps working without a prober.
 func (h *hostComponents) openLinkProber(a *Agent) {
 	if len(a.Config.Addresses) == 0 {
 		return
@@ -50,7 +50,7 @@ func (h *hostComponents) openLinkProber(a *Agent) {
 func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
 	check := func(ctx context.Context, from cluster.NodeName, q netcheck.CheckRequest) (netcheck.CheckResponse, error) {
 		if h.linkProber == nil {
-			err := errors.New("it cannot check the VIPs: it has no addresses configured, or may not open raw sockets")
+			err := errors.New("this node cannot check the VIPs: it has no addresses configured, or may not open raw sockets")
 			return netcheck.CheckResponse{}, err
 		}
 		prober, _ := a.Config.NodeByName(from)
@@ -102,14 +102,14 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 	if h.linkProber != nil && len(l.MACs) == 0 {
 		l.addMACs(h.linkProber.MACs(a.writerIPs()))
 	}
-	if h.writerVIPs == nil || a.link == nil || h.observeOnly {
+	if h.writerVIPs == nil || a.peerLink == nil || h.observeOnly {
 		return
 	}
 
 	o := netcheck.Options{Node: a.netcheckNode(l), IPs: a.writerIPs(), Own: a.Config.Self().Address,
 		Homes: h.writerVIPs.Placements, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
 		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (response netcheck.CheckResponse, err error) {
-			err = a.link.Call(ctx, of, vipCheckPath, q, &response)
+			err = a.peerLink.Call(ctx, of, vipCheckPath, q, &response)
 			return response, err
 		},
 		ListenForEchoes: func(ips []netip.Addr, tokens []string) (netcheck.EchoListener, error) {
@@ -138,12 +138,12 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 	s := &netcheck.StrayRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: a.writerIPs(),
 		HasFence: h.writerVIPs != nil, Log: a.Log,
 		NotifyPrimary: func(ctx context.Context, primary cluster.NodeName) {
-			if a.link == nil {
-				return // the primary announces them every few seconds anyway
+			if a.peerLink == nil {
+				return // the primary announces the VIPs every few seconds anyway
 			}
 			call, cancel := context.WithTimeout(ctx, netcheck.RequestTimeout)
 			defer cancel()
-			if err := a.link.Call(call, primary, strayVIPPath, struct{}{}, &struct{}{}); err != nil {
+			if err := a.peerLink.Call(call, primary, strayVIPPath, struct{}{}, &struct{}{}); err != nil {
 				a.Log.DebugContext(ctx, "failed to ask the primary to announce the VIPs again", "by", primary, "err", err)
 			}
 		},
@@ -151,9 +151,9 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.AddressOnWrongHost, detail) })
 		}}
 
-	a.spawn(func() { s.Run(ctx) })
+	a.startGoroutine(func() { s.Run(ctx) })
 	if h.vipVerifier != nil {
-		a.spawn(func() { h.vipVerifier.Run(ctx) })
+		a.startGoroutine(func() { h.vipVerifier.Run(ctx) })
 	}
 }
 
@@ -186,11 +186,11 @@ func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string
 // raiseTransientCondition shows a problem that is already fixed for a limited time.
 func (l *loop) raiseTransientCondition(a *Agent, reason cluster.Reason, detail string) {
 	l.Conditions.Set(reason, detail)
-	l.transientSeq++
-	seq := l.transientSeq
+	l.transientConditionCount++
+	seq := l.transientConditionCount
 	time.AfterFunc(netcheck.ConditionDisplayTime, func() {
 		a.postEvent(func(l *loop) {
-			if l.transientSeq == seq {
+			if l.transientConditionCount == seq {
 				l.Conditions.Set(reason, "")
 			}
 		})

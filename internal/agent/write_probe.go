@@ -43,7 +43,7 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 		}
 
 		if at := clock.Now(); at.Sub(recorded) > eventRecordInterval {
-			h.recordEvents(ctx, a)
+			h.recordScheduledEvents(ctx, a)
 			recorded = at
 		}
 		// Each probe is limited to the hang timeout, so that the host is inspected for a cause
@@ -52,7 +52,7 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 		timeout := min(hang, own.NextTimeout(clock.Now(), h.hangTimeout(now.settings)))
 		starved := h.watchCPUStarvation(ctx, timeout)
 		h.progress.write.begin()
-		attempt, response := h.probeWrite(ctx, timeout, h.database.WriteProbe, classifyOwnWrite)
+		attempt, response := h.probeWrite(ctx, timeout, h.database.WriteProbe, classifyBuiltinWrite)
 		if starved() {
 			hang = h.hangTimeout(now.settings)
 		}
@@ -60,23 +60,23 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 			h.progress.write.end()
 		}
 		h.progress.awaitsAck.Store(attempt.Outcome == detect.WriteAwaitsAck)
-		commits.observe(attempt, h.observer.hung())
+		commits.observe(attempt, h.observer.isServerHung())
 		own = own.Observe(attempt).WithProgress(h.progress.lastProgress().CommitEvidence().At)
 		stalls.observe(attempt, hang/2)
 		if attempt.Outcome == detect.WriteDone {
 			h.lastWriteDuration.Store(int64(max(attempt.EndedAt.Sub(attempt.StartedAt), 1)))
 		}
-		p := writeProbeResult{refused: response.RefusalReason, blocked: commits.blocked(clock.Now(), hang)}
-		p.why, p.stuck = own.FailureReason(hang)
+		p := writeProbeResult{refusalReason: response.RefusalReason, blockedDetail: commits.describeBlockedCommits(clock.Now(), hang)}
+		p.failureReason, p.failureDetail = own.FailureReason(hang)
 		if locked := own.LockedFor(clock.Now()); locked >= hang {
-			p.locked = "the write probe has been blocked by a lock for " + locked.Round(time.Second).String()
+			p.lockDetail = "the write probe has been blocked by a lock for " + locked.Round(time.Second).String()
 		}
 		if statement := now.config.ServerOf(a.Config.Node).BusinessQueries.Write; statement == "" {
 			business = detect.WriteTracker{}
 		} else {
 			business = h.probeBusinessWrite(ctx, business, statement, now.config.Detection.Timeout.Business)
-			if why, stuck := business.FailureReason(h.hangTimeout(now.settings)); business.HasSucceeded && p.stuck == "" && why != cluster.NoReason {
-				p.why, p.stuck = why, "server.business.write: "+stuck
+			if why, stuck := business.FailureReason(h.hangTimeout(now.settings)); business.HasSucceeded && p.failureDetail == "" && why != cluster.NoReason {
+				p.failureReason, p.failureDetail = why, "server.business.write: "+stuck
 			}
 			if detail, failing := business.LastFailure(); failing && !business.HasSucceeded {
 				p.businessError = detail
@@ -85,7 +85,7 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 		}
 
 		if response.Verdict == db.VerdictNoSchema && r.Phase == cluster.PhaseSteady {
-			p.refused = h.recreateSchema(ctx, a, r.Epoch)
+			p.refusalReason = h.recreateBatonSchema(ctx, a, r.Epoch)
 		}
 		h.writeTimedOut.Store(own.LastTimedOut())
 		if _, failing := own.LastFailure(); failing || stalls.isStalled() {
@@ -99,8 +99,8 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 // makes progress, Baton's own write probe decides whether all commits are queued or only this
 // statement is stuck.
 func (h *hostComponents) probeBusinessWrite(ctx context.Context, writes detect.WriteTracker, statement string, limit time.Duration) detect.WriteTracker {
-	h.progress.business.begin()
-	defer h.progress.business.end()
+	h.progress.businessWrite.begin()
+	defer h.progress.businessWrite.end()
 	probe := func(ctx context.Context) db.ProbeResult { return h.database.BusinessProbe(ctx, statement) }
 	result, _ := h.probeWrite(ctx, limit, probe, classifyBusinessWrite)
 	writes = writes.Observe(result)
@@ -110,10 +110,10 @@ func (h *hostComponents) probeBusinessWrite(ctx context.Context, writes detect.W
 	if h.progress.lastProgress().CommitEvidence().At < result.StartedAt {
 		return writes
 	}
-	if own, _ := h.probeWrite(ctx, limit/5, h.database.WriteProbe, classifyOwnWrite); own.Outcome != detect.WriteDone {
+	if own, _ := h.probeWrite(ctx, limit/5, h.database.WriteProbe, classifyBuiltinWrite); own.Outcome != detect.WriteDone {
 		return writes.WithProgress(h.progress.lastProgress().CommitEvidence().At)
 	}
-	result, _ = h.probeWrite(ctx, limit/5, probe, classifyBusinessWrite) // the queue may have cleared only just now
+	result, _ = h.probeWrite(ctx, limit/5, probe, classifyBusinessWrite) // retry, because the commit queue may have cleared just now
 	return writes.Observe(result)
 }
 
@@ -143,10 +143,10 @@ func (h *hostComponents) hangTimeout(s cluster.Settings) time.Duration {
 	return s.HangTimeout
 }
 
-// recreateSchema recreates Baton's schema after it was dropped, with the marker of this epoch.
-// Without the marker, this server's data would look older than any copy that still has one. It
-// returns the reason for a failure, or "".
-func (h *hostComponents) recreateSchema(ctx context.Context, a *Agent, epoch cluster.Epoch) string {
+// recreateBatonSchema recreates Baton's schema after it was dropped, and writes the epoch marker of
+// this epoch. Without the marker, this server's data would look older than any copy that still has
+// one. It returns the reason for a failure, or "".
+func (h *hostComponents) recreateBatonSchema(ctx context.Context, a *Agent, epoch cluster.Epoch) string {
 	ctx, cancel := context.WithTimeout(ctx, a.activeConfig().settings.HangTimeout)
 	defer cancel()
 	err := h.database.EnsureSchema(ctx)
@@ -181,8 +181,8 @@ func (h *hostComponents) probeWrite(ctx context.Context, timeout time.Duration, 
 	return w, response
 }
 
-// classifyOwnWrite converts the verdict of Baton's own write probe to a detect.WriteOutcome.
-func classifyOwnWrite(v db.Verdict) detect.WriteOutcome {
+// classifyBuiltinWrite converts the verdict of Baton's own write probe to a detect.WriteOutcome.
+func classifyBuiltinWrite(v db.Verdict) detect.WriteOutcome {
 	switch v {
 	case db.VerdictOK:
 		return detect.WriteDone
@@ -206,34 +206,34 @@ func classifyOwnWrite(v db.Verdict) detect.WriteOutcome {
 	return detect.WriteFailed
 }
 
-// classifyBusinessWrite is like classifyOwnWrite, for the user-defined statement. A missing table
+// classifyBusinessWrite is like classifyBuiltinWrite, for the user-defined statement. A missing table
 // counts as a refusal: nothing was written, and the table is missing on the replicas too.
 func classifyBusinessWrite(v db.Verdict) detect.WriteOutcome {
 	if v == db.VerdictNoSchema {
 		return detect.WriteRefused
 	}
-	return classifyOwnWrite(v)
+	return classifyBuiltinWrite(v)
 }
 
 // writeProbeResult summarizes the results of the write probes.
 type writeProbeResult struct {
-	why           cluster.Reason // cluster.NoReason if writes complete
-	stuck         string         // describes why writes do not complete
+	failureReason cluster.Reason // why writes fail; cluster.NoReason if they complete
+	failureDetail string         // describes why writes do not complete
 	businessError string         // error of a user statement that never succeeded in this epoch
-	blocked       string         // describes commits that are blocked in a hung server
-	locked        string         // describes how long a lock has blocked the probe
+	blockedDetail string         // describes commits that are blocked in a hung server
+	lockDetail    string         // describes how long a lock has blocked the probe
 
-	refused string // why the server rejects Baton's own write
+	refusalReason string // why the server rejects Baton's own write
 }
 
 // onWriteProbeResult records how writes fail on the primary. A user-defined statement that has
 // never succeeded in this epoch only raises a condition. It is no reason for a failover, because it
 // would also fail on the next primary.
 func (l *loop) onWriteProbeResult(p writeProbeResult) {
-	l.WriteError, l.WriteErrorReason, l.CommitsBlocked = p.stuck, p.why, p.blocked
+	l.WriteError, l.WriteErrorReason, l.CommitsBlocked = p.failureDetail, p.failureReason, p.blockedDetail
 	l.Conditions.Set(cluster.BusinessWriteFailing, p.businessError)
-	l.Conditions.Set(cluster.WritesLocked, p.locked)
-	l.setAccountError("writing", p.refused)
+	l.Conditions.Set(cluster.WritesLocked, p.lockDetail)
+	l.setAccountError("writing", p.refusalReason)
 }
 
 // watchDisk polls the disk of the server's data directory. It runs in its own goroutine, because
@@ -260,9 +260,9 @@ func (h *hostComponents) watchDisk(ctx context.Context, a *Agent) {
 	}
 }
 
-// recordEvents records which scheduled events are enabled, so that the next primary can enable
+// recordScheduledEvents records which scheduled events are enabled, so that the next primary can enable
 // them.
-func (h *hostComponents) recordEvents(ctx context.Context, a *Agent) {
+func (h *hostComponents) recordScheduledEvents(ctx context.Context, a *Agent) {
 	call, cancel := context.WithTimeout(ctx, a.activeConfig().settings.HangTimeout)
 	defer cancel()
 	if _, err := h.database.RecordEvents(call); err != nil {

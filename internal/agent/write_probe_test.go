@@ -9,7 +9,7 @@ import (
 
 // Only a write that completed, or that was rejected on purpose, shows that the server works. A
 // rejection because of the account or the statement is not evidence of a server failure.
-func TestClassifyWrite_MapsAllVerdicts(t *testing.T) {
+func TestClassifyWrite_MapsEveryProbeResultToOutcome(t *testing.T) {
 	for verdict, want := range map[db.Verdict][2]detect.WriteOutcome{
 		db.VerdictOK:                 {detect.WriteDone, detect.WriteDone},
 		db.VerdictAckWait:            {detect.WriteAwaitsAck, detect.WriteAwaitsAck},
@@ -26,7 +26,7 @@ func TestClassifyWrite_MapsAllVerdicts(t *testing.T) {
 		db.VerdictConnectionLost:     {detect.WriteFailed, detect.WriteFailed},
 		db.VerdictFailed:             {detect.WriteFailed, detect.WriteFailed},
 	} {
-		if got := [2]detect.WriteOutcome{classifyOwnWrite(verdict), classifyBusinessWrite(verdict)}; got != want {
+		if got := [2]detect.WriteOutcome{classifyBuiltinWrite(verdict), classifyBusinessWrite(verdict)}; got != want {
 			t.Errorf("%s: %v, want %v", verdict, got, want)
 		}
 	}

@@ -8,12 +8,13 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// writeStallTracker notes in the timeline when a primary that has accepted writes stops completing
-// them. The wait for an epoch's first write belongs to the failover or switchover instead.
+// writeStallTracker records in the timeline when a primary that has accepted writes stops
+// completing them. The wait for an epoch's first write belongs to the failover or switchover
+// instead.
 type writeStallTracker struct {
 	timeline    *timeline.Recorder
 	lastSuccess cluster.Instant // end of the last successful write in this epoch; 0 if none
-	span        *timeline.RunningStep
+	stallEvent  *timeline.RunningStep
 }
 
 // observe records the result of a write probe. A write that took longer than threshold counts as a
@@ -22,9 +23,9 @@ func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold time.Durati
 	switch w.Outcome {
 	case detect.WriteDone:
 		switch slow := w.EndedAt.Sub(w.StartedAt); {
-		case s.span != nil:
-			s.span.End(timeline.OK, "")
-			s.span = nil
+		case s.stallEvent != nil:
+			s.stallEvent.End(timeline.OK, "")
+			s.stallEvent = nil
 		case s.lastSuccess != 0 && slow > threshold:
 			s.timeline.BeginAt(timeline.StepStall, w.StartedAt, "").End(timeline.OK,
 				"a write took "+slow.Round(time.Millisecond).String())
@@ -35,23 +36,23 @@ func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold time.Durati
 
 		// An operator or a client caused this result, or it says nothing about writes.
 	default:
-		if s.span == nil && s.lastSuccess != 0 {
+		if s.stallEvent == nil && s.lastSuccess != 0 {
 			why := w.Message
 			if w.Outcome == detect.WriteAwaitsAck {
 				why = "commits wait for a replica's acknowledgement"
 			}
-			s.span = s.timeline.BeginAt(timeline.StepStall, s.lastSuccess, why)
+			s.stallEvent = s.timeline.BeginAt(timeline.StepStall, s.lastSuccess, why)
 		}
 	}
 }
 
 // isStalled reports whether writes are currently stalled.
-func (s *writeStallTracker) isStalled() bool { return s.span != nil }
+func (s *writeStallTracker) isStalled() bool { return s.stallEvent != nil }
 
 // reset records that this node is no longer the serving primary.
 func (s *writeStallTracker) reset() {
-	if s.span != nil {
-		s.span.End(timeline.Failed, "no write has completed since")
+	if s.stallEvent != nil {
+		s.stallEvent.End(timeline.Failed, "no write has completed since")
 	}
-	s.span, s.lastSuccess = nil, 0
+	s.stallEvent, s.lastSuccess = nil, 0
 }
