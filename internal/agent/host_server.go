@@ -124,7 +124,7 @@ func (h *hostComponents) openServer(a *Agent) error {
 	h.executor.gtidHistory = errant.OpenHistoryWatch(c.StateDir(), h.errantData.UnfinishedRewind() != "", a.Log)
 	h.wasManagedBefore = a.state.Epoch != 0
 	h.binlogSender = &binlogfetch.Sender{Flavor: own.Flavor, LastLog: h.errantData.LastLog,
-		Process: h.process, Record: h.clusterRecord, Log: a.Log}
+		Process: h.process, ClusterRecord: h.clusterRecord, Log: a.Log}
 	h.executor.binlogSender = h.binlogSender
 	h.executor.binlogReceiver = &binlogfetch.Receiver{Settings: h.executor.Settings, Observe: h.executor.Observe,
 		InSession: h.executor.InSession, ReportProgress: h.executor.ReportProgress, UsesTLS: h.channel.wasEncrypted, Log: a.Log,

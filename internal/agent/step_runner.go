@@ -37,7 +37,7 @@ func (e *stepRunner) perform(ctx context.Context, s reconcile.Step) (node.StepRe
 		if why, err := detectIntentionalStop(ctx, e.startCommand()); why != "" || err != nil {
 			return node.StepResult{StoppedBy: why}, err
 		}
-		return node.StepResult{}, e.binlogSender.GuardStart(func() error {
+		return node.StepResult{}, e.binlogSender.StartUnlessReadingLog(func() error {
 			e.errantData.SaveCrashLog(ctx) // crash recovery may drop transactions that no other node has
 			return e.process.Start(ctx)
 		})

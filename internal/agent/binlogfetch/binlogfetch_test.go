@@ -168,12 +168,12 @@ func (p fakeProcess) Alive() bool { return bool(p) }
 func (p fakeProcess) Gone() bool  { return !bool(p) }
 
 // The log is sent only to the chosen candidate, and never while the server could write to it.
-func TestSender_ServesOnlyCandidateWhileServerIsDown(t *testing.T) {
+func TestBinlogSender_ServesOnlyCandidateWhileServerIsDown(t *testing.T) {
 	record := cluster.Record{Epoch: 6, Primary: "db2"}
 	lookups := 0
 	k := &Sender{Flavor: flavor.MariaDB, Process: fakeProcess(false), Log: slog.New(slog.DiscardHandler),
-		Record:  func() cluster.Record { return record },
-		LastLog: func() (string, error) { lookups++; return "", errors.New("log location unknown") }}
+		ClusterRecord: func() cluster.Record { return record },
+		LastLog:       func() (string, error) { lookups++; return "", errors.New("log location unknown") }}
 	give := func(from cluster.NodeName, epoch cluster.Epoch) error {
 		return k.sendLog(testContext(t), from, Request{Epoch: epoch, Limit: time.Minute}, io.Discard)
 	}
@@ -194,11 +194,11 @@ func TestSender_ServesOnlyCandidateWhileServerIsDown(t *testing.T) {
 	}
 
 	before := lookups
-	if err := k.GuardStart(func() error { return give("db2", 6) }); err == nil || lookups != before {
+	if err := k.StartUnlessReadingLog(func() error { return give("db2", 6) }); err == nil || lookups != before {
 		t.Errorf("while the server is starting: %v", err)
 	}
 	k.LastLog = func() (string, error) {
-		return "", k.GuardStart(func() error { t.Error("the server is started while its log is read"); return nil })
+		return "", k.StartUnlessReadingLog(func() error { t.Error("the server is started while its log is read"); return nil })
 	}
 	if err := give("db2", 6); err == nil || !strings.Contains(err.Error(), "not started yet") {
 		t.Errorf("while the log is being read: %v", err)

@@ -22,7 +22,7 @@ import (
 // Timeouts of a back-fill in addition to durability.back_fill.
 const (
 	backFillIdleTimeout = time.Second     // longest pause of the sender, unless the lease is longer
-	stopReceiverTimeout = 5 * time.Second // for stopping the receiver afterwards
+	stopReceiverTimeout = 5 * time.Second // time limit for stopping replication after a back-fill
 )
 
 // Receiver makes this host's server replicate transactions from the log of another node's server.
@@ -59,7 +59,8 @@ func (t *Receiver) BackFill(ctx context.Context, s reconcile.Step) (timeline.Bac
 	return f, nil
 }
 
-// runBackFill performs the back-fill, and returns an error if it is incomplete.
+// runBackFill copies the missing transactions from the crashed primary's binary log, and returns an
+// error if the copy is incomplete.
 func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.BackFill, error) {
 	f := timeline.BackFill{From: s.Node, Reason: cluster.BackFilled}
 	if s.SkipReason != "" {
@@ -81,7 +82,7 @@ func (t *Receiver) runBackFill(ctx context.Context, s reconcile.Step) (timeline.
 	if err != nil {
 		return f, causeOr(limited, fmt.Errorf("read this server's position: %w", err))
 	}
-	stream, err := t.requestTail(limited, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Limit: budget})
+	stream, err := t.requestLogTail(limited, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Limit: budget})
 	if err != nil {
 		return f, causeOr(limited, err)
 	}
@@ -195,9 +196,9 @@ func (t *Receiver) awaitDelivered(ctx, limited context.Context, delivered gtid.S
 	_ = t.InSession(ctx, func(session db.Session) error { return session.WaitApplied(ctx, delivered, nil) })
 }
 
-// requestTail requests the missing end of the log from another node's agent. The stream is closed
+// requestLogTail requests the missing end of the log from another node's agent. The stream is closed
 // if no data arrives for a while.
-func (t *Receiver) requestTail(ctx context.Context, of cluster.NodeName, q Request) (io.ReadCloser, error) {
+func (t *Receiver) requestLogTail(ctx context.Context, of cluster.NodeName, q Request) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	idleTimeout := max(backFillIdleTimeout, t.Settings().GracePeriod())
 	timer := time.AfterFunc(idleTimeout, func() { cancel(fmt.Errorf("the agent of %s does not respond", of)) })

@@ -17,7 +17,7 @@ import (
 // sendRelayLog writes the transactions in this server's relay log that the candidate lacks. As a
 // replication source, the server could send them only after applying its whole backlog.
 func (k *Sender) sendRelayLog(ctx context.Context, from cluster.NodeName, q Request, w io.Writer) error {
-	if k.Record().Epoch > q.Epoch {
+	if k.ClusterRecord().Epoch > q.Epoch {
 		return fmt.Errorf("the promotion of %s at epoch %d has ended", from, q.Epoch)
 	}
 	current, err := k.RelayLog(ctx)
@@ -64,7 +64,7 @@ func (t *Receiver) replayRelayLog(ctx context.Context, s reconcile.Step, require
 	if err != nil {
 		return fetched, fmt.Errorf("read this server's position: %w", err)
 	}
-	stream, err := t.requestTail(ctx, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Relay: true})
+	stream, err := t.requestLogTail(ctx, s.Node, Request{Epoch: s.Epoch, Have: own.Executed, Relay: true})
 	if err != nil {
 		return fetched, err
 	}
@@ -76,11 +76,11 @@ func (t *Receiver) replayRelayLog(ctx context.Context, s reconcile.Step, require
 
 	switch tail := in.Tail.Set; {
 	case tail.IsZero():
-		return fetched, errors.New("it holds no transaction that this server lacks")
+		return fetched, errors.New("the relay log holds no transaction that this server lacks")
 	case !required.Contains(tail):
-		return fetched, fmt.Errorf("it holds %s, which the election did not require", tail.Subtract(required))
+		return fetched, fmt.Errorf("the relay log holds %s, which the election did not require", tail.Subtract(required))
 	case !tail.OfServer(own.ID).IsZero():
-		return fetched, errors.New("it holds transactions with this server's id, which the receiver would skip")
+		return fetched, errors.New("the relay log holds transactions with this server's id, which the receiver would skip")
 	}
 	_, err = t.replay(ctx, ctx, in, own.Flavor)
 	return in.Tail.Set, err

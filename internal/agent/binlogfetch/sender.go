@@ -25,24 +25,25 @@ type Sender struct {
 	Flavor  string
 	LastLog func() (string, error) // path of one binary log file; a crashed server cannot be queried
 	// RelayLog returns the path of one file of the running server's relay log.
-	RelayLog func(context.Context) (string, error)
-	Process  Process
-	Record   func() cluster.Record
-	Log      *slog.Logger
+	RelayLog      func(context.Context) (string, error)
+	Process       Process
+	ClusterRecord func() cluster.Record
+	Log           *slog.Logger
 
 	readMu sync.Mutex // held while the log is read, and while the server is started
 
-	mu       sync.Mutex
-	executed gtid.Set // the server's position at the last reading
+	mu            sync.Mutex
+	executedGTIDs gtid.Set // the server's GTID set when it was last observed
 }
 
 // Process is the database server's process.
 type Process interface {
 	Alive() bool
-	Gone() bool // no process has the server's files open
+	Gone() bool // reports whether the process has exited and closed its files
 }
 
-// Path is the peer path on which an agent requests transactions from another node's log.
+// Path is the agent-to-agent request path on which an agent requests transactions from another
+// node's log.
 const Path = "backfill"
 
 // Request asks for the transactions that the candidate lacks.
@@ -55,11 +56,11 @@ type Request struct {
 	Relay bool `json:"relay,omitempty"`
 }
 
-// ObserveServer records a reading of the server.
+// ObserveServer saves the executed GTID set from an observation of the server.
 func (k *Sender) ObserveServer(s cluster.ServerFact) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.executed = s.Executed
+	k.executedGTIDs = s.Executed
 }
 
 // binaryLog returns the binary log files as they are on disk.
@@ -74,11 +75,11 @@ func (k *Sender) binaryLog() (backfill.Log, error) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return backfill.Log{Flavor: k.Flavor, Files: files, LastKnownGTIDs: k.executed}, nil
+	return backfill.Log{Flavor: k.Flavor, Files: files, LastKnownGTIDs: k.executedGTIDs}, nil
 }
 
-// GuardStart calls start to start the server, unless its binary log is being read.
-func (k *Sender) GuardStart(start func() error) error {
+// StartUnlessReadingLog calls start to start the server, unless its binary log is being read.
+func (k *Sender) StartUnlessReadingLog(start func() error) error {
 	if !k.readMu.TryLock() {
 		return errors.New("the server is not started yet: its binary log is being read for the new primary")
 	}
@@ -99,7 +100,7 @@ func (k *Sender) sendLog(ctx context.Context, from cluster.NodeName, q Request, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, q.Limit)
 	defer cancel()
-	if r := k.Record(); r.Epoch > q.Epoch || r.Epoch == q.Epoch && r.Primary != from {
+	if r := k.ClusterRecord(); r.Epoch > q.Epoch || r.Epoch == q.Epoch && r.Primary != from {
 		return fmt.Errorf("the promotion at epoch %d no longer applies to %s", q.Epoch, from)
 	}
 	if !k.readMu.TryLock() {
