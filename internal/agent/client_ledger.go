@@ -59,7 +59,7 @@ func (a *Agent) ConnectionTable(context.Context) (api.ConnectionTable, error) {
 	if known.At == 0 {
 		return l, nil
 	}
-	l.Node, l.Age = known.Of, timeline.Millis(now.Sub(known.At))
+	l.Node, l.Age = known.SourceNode, timeline.Millis(now.Sub(known.At))
 	for _, e := range known.Entries {
 		l.Connections = append(l.Connections, api.Connection{Client: e.Remote.String(), Address: e.Local.String(),
 			Age: timeline.Millis(now.Sub(e.Since))})

@@ -14,18 +14,18 @@ import (
 // KeepaliveMonitor detects which clients send TCP keepalive probes to the primary's server. The
 // results are only shown to operators.
 type KeepaliveMonitor struct {
-	isPrimary func() bool
-	list      func(context.Context) ([]fence.ConnTimers, error)
-	now       func() cluster.Instant
+	isPrimary      func() bool
+	listConnTimers func(context.Context) ([]fence.ConnTimers, error)
+	now            func() cluster.Instant
 
-	mu     sync.Mutex
-	probes convergence.KeepaliveDetector
+	mu       sync.Mutex
+	detector convergence.KeepaliveDetector
 }
 
 // NewKeepaliveMonitor returns a monitor for this host's database ports. isPrimary reports whether
 // this node is the primary.
 func NewKeepaliveMonitor(scope fence.Scope, isPrimary func() bool) *KeepaliveMonitor {
-	return &KeepaliveMonitor{isPrimary: isPrimary, now: clock.Now, list: func(ctx context.Context) ([]fence.ConnTimers, error) {
+	return &KeepaliveMonitor{isPrimary: isPrimary, now: clock.Now, listConnTimers: func(ctx context.Context) ([]fence.ConnTimers, error) {
 		return fence.ListConnTimers(ctx, scope)
 	}}
 }
@@ -45,7 +45,7 @@ func (p *KeepaliveMonitor) poll(ctx context.Context) {
 	if serves {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		watches, err := p.list(ctx)
+		watches, err := p.listConnTimers(ctx)
 		if err != nil {
 			return // baton doctor reports this error on request
 		}
@@ -60,22 +60,22 @@ func (p *KeepaliveMonitor) poll(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !serves {
-		p.probes = convergence.KeepaliveDetector{}
+		p.detector = convergence.KeepaliveDetector{}
 		return
 	}
-	p.probes.Observe(now, counted)
+	p.detector.Observe(now, counted)
 }
 
 func (p *KeepaliveMonitor) keepaliveStats() *convergence.KeepaliveStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.probes.Stats()
+	return p.detector.Stats()
 }
 
 // Clients counts the connections by their active TCP timer, and adds the observed keepalive
 // statistics.
 func (p *KeepaliveMonitor) Clients(ctx context.Context) (convergence.ClientConnections, error) {
-	watches, err := p.list(ctx)
+	watches, err := p.listConnTimers(ctx)
 	if err != nil {
 		return convergence.ClientConnections{}, err
 	}

@@ -40,7 +40,7 @@ func BenchmarkKeepaliveMonitor(b *testing.B) {
 			connectMany(b, l, n)
 			p := &KeepaliveMonitor{now: clock.Now, isPrimary: func() bool { return true }}
 			seen := 0
-			p.list = func(ctx context.Context) ([]fence.ConnTimers, error) {
+			p.listConnTimers = func(ctx context.Context) ([]fence.ConnTimers, error) {
 				all, err := fence.ListConnTimers(ctx, fence.Scope{Ports: []uint16{probedPort}})
 				seen = len(all)
 				return all, err

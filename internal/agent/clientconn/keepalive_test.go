@@ -28,7 +28,7 @@ func TestKeepaliveMonitor_PollsOnlyWhilePrimary(t *testing.T) {
 				SinceAckIn: 500 + uint32(time.Since(began).Milliseconds())}}, nil
 		}
 
-		p := KeepaliveMonitor{isPrimary: serves.Load, list: list,
+		p := KeepaliveMonitor{isPrimary: serves.Load, listConnTimers: list,
 			now: func() cluster.Instant { return cluster.Instant(0).Add(time.Since(began) + time.Hour) }}
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan struct{})
@@ -55,7 +55,7 @@ func TestKeepaliveMonitor_PollsOnlyWhilePrimary(t *testing.T) {
 	})
 }
 
-func TestSummarizeTimers(t *testing.T) {
+func TestSummarizeTimers_CountsConnectionsByTCPTimer(t *testing.T) {
 	got := summarizeTimers([]fence.ConnTimers{{Timer: fence.KeepaliveTimer, Expires: 7000}, {Timer: fence.KeepaliveTimer, Expires: 9000},
 		{Timer: fence.RetransmissionTimer, Expires: 99999}, {Timer: fence.NoTimer}})
 	if diff := cmp.Diff(convergence.ClientConnections{Connections: 4, WithKeepalive: 2, WithOtherTimer: 1, WithoutTimer: 1, Longest: 9000}, got); diff != "" {

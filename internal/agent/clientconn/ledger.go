@@ -26,8 +26,8 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Path is the peer path on which a node requests the primary's ledger and then receives every
-// change.
+// Path is the agent-to-agent request path on which a node requests the primary's list of client
+// connections and then receives every change.
 const Path = "connections"
 
 const (
@@ -37,7 +37,8 @@ const (
 	// minRetryDelay is the delay after the first failure, and maxRetryDelay the delay after many.
 	minRetryDelay = time.Second
 	maxRetryDelay = 30 * time.Second
-	// streamIdleTimeout is how long the primary may send nothing. It scans more often than that.
+	// streamIdleTimeout is how long the primary may send no update of its connection list. The
+	// primary scans its connections more often than that.
 	streamIdleTimeout = 30 * time.Second
 )
 
@@ -53,7 +54,8 @@ type Options struct {
 	Services     []netip.AddrPort // the addresses that clients connect to
 	Limit        int
 	ScanInterval func() time.Duration // how often this host's connections are scanned
-	// Stream requests another node's ledger at Path. It is nil if there is no peer link.
+	// Stream requests another node's list of client connections. It is nil if there is no direct
+	// link between the agents.
 	Stream       func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error)
 	SetCondition func(cluster.Reason, string)
 	Log          *slog.Logger
@@ -64,20 +66,20 @@ type Options struct {
 // to reset the clients (see Takeover).
 type Ledger struct {
 	Options
-	open func() (connLister, error)
+	openLister func() (connLister, error)
 
 	mu             sync.Mutex
 	primary        cluster.NodeName  // the node that serves clients, as far as this node knows
-	primaryChanged chan struct{}     // closed when primary changes
+	primaryChanged chan struct{}     // channel that is closed when the primary changes
 	feed           *conntable.Feed   // this node's own connections, while it is the primary
-	copy           *conntable.Mirror // the connections of the last other primary
-	copiedFrom     cluster.NodeName  // the node that copy came from
-	staleReason    string            // why the copy is not up to date
+	primaryCopy    *conntable.Mirror // the connections of the last other primary
+	copiedFrom     cluster.NodeName  // the node from which primaryCopy was received
+	staleReason    string            // why the copy of the primary's connections is outdated
 }
 
-// NewLedger returns an empty ledger.
+// NewLedger returns a Ledger that tracks no client connections yet.
 func NewLedger(o Options) *Ledger {
-	return &Ledger{Options: o, primaryChanged: make(chan struct{}), open: func() (connLister, error) {
+	return &Ledger{Options: o, primaryChanged: make(chan struct{}), openLister: func() (connLister, error) {
 		list, err := fence.NewConnectionLister(o.Services)
 		if err != nil {
 			return nil, err // avoid an interface that holds a nil pointer
@@ -86,8 +88,8 @@ func NewLedger(o Options) *Ledger {
 	}}
 }
 
-// OnRecord handles a new record. Between two epochs no node serves clients, and the last primary's
-// connections are kept: a candidate that fails must not replace them with an empty list.
+// OnRecord handles a new cluster record. Between two epochs no node serves clients, and the last
+// primary's connections are kept: a candidate that fails must not replace them with an empty list.
 func (k *Ledger) OnRecord(r cluster.Record) {
 	var primary cluster.NodeName
 	if r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff {
@@ -102,7 +104,7 @@ func (k *Ledger) OnRecord(r cluster.Record) {
 	}
 }
 
-// Run maintains the ledger until ctx is cancelled.
+// Run keeps the list of client connections up to date until ctx is cancelled.
 func (k *Ledger) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		k.mu.Lock()
@@ -114,7 +116,7 @@ func (k *Ledger) Run(ctx context.Context) {
 		case primary == k.Self:
 			work.Go(func() { k.runScans(epochCtx) })
 		case primary != "" && k.Stream != nil:
-			work.Go(func() { k.replicate(epochCtx, primary) })
+			work.Go(func() { k.syncFromPrimary(epochCtx, primary) })
 		}
 
 		select {
@@ -150,7 +152,7 @@ func (k *Ledger) runScans(ctx context.Context) {
 	for wait := time.Duration(0); clock.Sleep(ctx, wait); {
 		var err error
 		if list == nil {
-			list, err = k.open()
+			list, err = k.openLister()
 		}
 		var took time.Duration
 		if err == nil {
@@ -215,16 +217,16 @@ func (k *Ledger) setFeed(f *conntable.Feed) {
 	k.feed = f
 }
 
-// RegisterHandlers registers the peer handler that streams the ledger while this node is the
-// primary.
+// RegisterHandlers registers the peer handler that streams the list of client connections while
+// this node is the primary.
 func (k *Ledger) RegisterHandlers(link *peer.Link) {
 	link.HandleStream(Path, func(ctx context.Context, _ cluster.NodeName, _ []byte, w io.Writer) error {
 		return k.streamChanges(ctx, w)
 	})
 }
 
-// streamChanges writes the whole ledger and then every change, until this node is no longer the
-// primary. It writes nothing if this node is not the primary.
+// streamChanges writes the whole list of client connections and then every change, until this node
+// is no longer the primary. It writes nothing if this node is not the primary.
 func (k *Ledger) streamChanges(ctx context.Context, w io.Writer) error {
 	k.mu.Lock()
 	feed := k.feed
@@ -239,13 +241,13 @@ func (k *Ledger) streamChanges(ctx context.Context, w io.Writer) error {
 		for _, f := range frames {
 			wire = f.Append(wire[:0])
 			if _, err := w.Write(wire); err != nil {
-				return fmt.Errorf("send the connection ledger: %w", err)
+				return fmt.Errorf("send the list of client connections: %w", err)
 			}
 		}
 
 		if f, can := w.(interface{ Flush() error }); can {
 			if err := f.Flush(); err != nil {
-				return fmt.Errorf("send the connection ledger: %w", err)
+				return fmt.Errorf("send the list of client connections: %w", err)
 			}
 		}
 

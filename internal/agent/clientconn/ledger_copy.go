@@ -15,8 +15,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// replicate maintains a copy of the primary's ledger until ctx is cancelled.
-func (k *Ledger) replicate(ctx context.Context, primary cluster.NodeName) {
+// syncFromPrimary maintains a copy of the primary's list of client connections until ctx is
+// cancelled.
+func (k *Ledger) syncFromPrimary(ctx context.Context, primary cluster.NodeName) {
 	lastReceived := time.Now()
 	defer k.setStale("")
 	backoff := clock.Backoff{Initial: minRetryDelay, Max: maxRetryDelay}
@@ -30,7 +31,7 @@ func (k *Ledger) replicate(ctx context.Context, primary cluster.NodeName) {
 			lastReceived = time.Now()
 		}
 		wait := backoff.NextDelay()
-		k.Log.Debug("failed to update the copy of the connection ledger",
+		k.Log.Debug("failed to update the copy of the primary's client connection list",
 			"of", primary, "err", err, "again_in", wait)
 		if age := time.Since(lastReceived); age >= streamIdleTimeout {
 			k.setStale(fmt.Sprintf("no update of the connections of %s for %s: %v", primary, age.Round(time.Second), err))
@@ -43,11 +44,11 @@ func (k *Ledger) replicate(ctx context.Context, primary cluster.NodeName) {
 
 var (
 	errNotPrimary = errors.New("the node is not serving as primary yet")
-	errStreamIdle = errors.New("the stream was idle for too long")
+	errStreamIdle = errors.New("the update stream of the primary's client connections was idle for too long")
 )
 
-// copyFrom copies the primary's ledger until the stream ends. received reports whether a complete
-// copy arrived.
+// copyFrom copies the primary's list of client connections until the stream ends. received reports
+// whether a complete copy arrived.
 func (k *Ledger) copyFrom(ctx context.Context, primary cluster.NodeName) (received bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -83,16 +84,18 @@ func (k *Ledger) copyFrom(ctx context.Context, primary cluster.NodeName) (receiv
 	}
 }
 
-// applyFrame applies one frame to the new copy. The copy is used only once it is complete.
+// applyFrame applies one update from the primary to the new copy of its connection list. The copy
+// is used only once it is complete.
 func (k *Ledger) applyFrame(fresh *conntable.Mirror, primary cluster.NodeName, f conntable.Frame) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if fresh.Apply(f, clock.Now()); !f.More {
-		k.copy, k.copiedFrom = fresh, primary
+		k.primaryCopy, k.copiedFrom = fresh, primary
 	}
 }
 
-// setStale reports why the copy is not up to date. An empty reason clears the condition.
+// setStale reports why the copy of the primary's connection list is outdated. An empty reason
+// clears the condition.
 func (k *Ledger) setStale(why string) {
 	k.mu.Lock()
 	previous := k.staleReason
@@ -103,44 +106,45 @@ func (k *Ledger) setStale(why string) {
 	}
 }
 
-// copySource returns the node whose ledger is copied here, or "" if there is no copy.
+// copySource returns the node whose connection list is copied here, or "" if there is no copy.
 func (k *Ledger) copySource() cluster.NodeName {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.copiedFrom
 }
 
-// takeCopy returns the copy and removes it from the ledger.
+// takeCopy returns the copy of the previous primary's connection list and removes it from the
+// Ledger.
 func (k *Ledger) takeCopy() Snapshot {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.copy == nil {
+	if k.primaryCopy == nil {
 		return Snapshot{}
 	}
-	i := Snapshot{Of: k.copiedFrom, State: k.copy.State()}
-	k.copy, k.copiedFrom = nil, ""
+	i := Snapshot{SourceNode: k.copiedFrom, State: k.primaryCopy.State()}
+	k.primaryCopy, k.copiedFrom = nil, ""
 	return i
 }
 
-// Snapshot is the current content of a ledger: this node's own while it is the primary, and
-// otherwise the copy from the last primary.
+// Snapshot lists the known client connections: those of this node while it is the primary, and
+// otherwise those copied from the last primary.
 type Snapshot struct {
 	conntable.State
-	Of  cluster.NodeName
-	Why string // why the snapshot is incomplete
+	SourceNode cluster.NodeName
+	Why        string // why the snapshot is incomplete
 }
 
 // Snapshot returns the connections that are currently known.
 func (k *Ledger) Snapshot() Snapshot {
 	k.mu.Lock()
 	primary, feed := k.primary, k.feed
-	known := Snapshot{Of: k.copiedFrom, Why: k.staleReason}
-	if feed == nil && k.copy != nil {
-		known.State = k.copy.State()
+	known := Snapshot{SourceNode: k.copiedFrom, Why: k.staleReason}
+	if feed == nil && k.primaryCopy != nil {
+		known.State = k.primaryCopy.State()
 	}
 	k.mu.Unlock()
 	if feed != nil {
-		known = Snapshot{Of: k.Self, State: feed.State()}
+		known = Snapshot{SourceNode: k.Self, State: feed.State()}
 	}
 
 	switch {
@@ -151,7 +155,7 @@ func (k *Ledger) Snapshot() Snapshot {
 		known.Why = "there is no direct link to the other agents (tls)"
 	case known.At == 0:
 		known.Why = "no connections have been listed yet"
-	case primary != known.Of:
+	case primary != known.SourceNode:
 		known.Why = "the ledger of " + string(primary) + " has not arrived yet"
 	}
 	slices.SortFunc(known.Entries, func(a, b conntable.Entry) int {

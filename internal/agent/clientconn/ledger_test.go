@@ -69,7 +69,7 @@ func newLedgerPair(t *testing.T, limit int) *ledgerPair {
 				defer l.mu.Unlock()
 				l.raised[string(name)+" "+string(why)] = detail
 			}})
-		k.open = func() (connLister, error) { return l.kernel, nil }
+		k.openLister = func() (connLister, error) { return l.kernel, nil }
 		ctx, end := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { k.Run(ctx) })
@@ -121,7 +121,7 @@ func (l *ledgerPair) condition(what string) string {
 // formatLedger returns a node's ledger as a string.
 func formatLedger(k *Ledger) string {
 	l := k.Snapshot()
-	parts := []string{string(l.Of) + ":"}
+	parts := []string{string(l.SourceNode) + ":"}
 	for _, e := range l.Entries {
 		parts = append(parts, fmt.Sprint(e.Remote.Port()))
 	}
@@ -136,7 +136,7 @@ func wantLedger(t *testing.T, k *Ledger, want string) {
 	}
 }
 
-func TestLedger_ReplicatesPrimaryConnections(t *testing.T) {
+func TestConnLedger_CopiesPrimarysClientConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedgerPair(t, 3)
 		wantLedger(t, l.db2, ": no primary is serving clients")
@@ -199,7 +199,7 @@ func TestLedger_ReplicatesPrimaryConnections(t *testing.T) {
 		if of := l.db2.copySource(); of != "db1" {
 			t.Errorf("a copy of %q, want one of db1", of)
 		}
-		if i := l.db2.takeCopy(); i.Of != "db1" || len(i.Entries) != 1 {
+		if i := l.db2.takeCopy(); i.SourceNode != "db1" || len(i.Entries) != 1 {
 			t.Errorf("inherited %+v, want one connection of db1", i)
 		}
 		if i := l.db2.takeCopy(); len(i.Entries) != 0 {
@@ -209,7 +209,7 @@ func TestLedger_ReplicatesPrimaryConnections(t *testing.T) {
 }
 
 // A frozen primary keeps its streams open and sends nothing.
-func TestLedger_ReopensIdleStream(t *testing.T) {
+func TestConnLedger_ReopensIdleUpdateStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedgerPair(t, 3)
 		var opened int
@@ -228,7 +228,7 @@ func TestLedger_ReopensIdleStream(t *testing.T) {
 	})
 }
 
-func TestLedger_ExpensiveScanIncreasesInterval(t *testing.T) {
+func TestConnLedger_ExpensiveScanIncreasesInterval(t *testing.T) {
 	k := &Ledger{Options: Options{ScanInterval: func() time.Duration { return time.Second }}}
 	for took, want := range map[time.Duration]time.Duration{
 		0: time.Second, 8 * time.Millisecond: time.Second, 16 * time.Millisecond: 2 * time.Second,
@@ -241,7 +241,7 @@ func TestLedger_ExpensiveScanIncreasesInterval(t *testing.T) {
 }
 
 // If the kernel's socket list cannot be opened, the ledger retries.
-func TestLedger_RetriesOpeningSocketList(t *testing.T) {
+func TestConnLedger_RetriesOpeningSocketList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		k := NewLedger(Options{Self: "db1", Limit: 3, Log: slog.New(slog.NewTextHandler(&log, nil))}) // without an address

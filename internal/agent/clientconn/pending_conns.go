@@ -25,11 +25,11 @@ const synRetransmitDelay = time.Second
 type PendingConns struct {
 	Scope fence.Scope
 	At    []netip.AddrPort
-	Gate  func() *fence.Gate // returns nil without nftables; nothing is paused then
+	Gate  func() *fence.Gate // returns the firewall gate; if it returns nil, nothing is paused
 
-	mu       sync.Mutex
-	captured *tickle.SYNForwarder // nil unless connections are paused
-	expiry   *time.Timer
+	mu           sync.Mutex
+	synForwarder *tickle.SYNForwarder // nil unless connections are paused
+	expiry       *time.Timer
 }
 
 // Pause makes all new connections wait.
@@ -40,12 +40,12 @@ func (n *PendingConns) Pause(ctx context.Context) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.captured == nil {
+	if n.synForwarder == nil {
 		calls, err := tickle.NewSYNForwarder(n.At)
 		if err != nil {
 			return err
 		}
-		n.captured, n.expiry = calls, time.AfterFunc(maxPauseDuration, func() { n.takeCaptured().Close() })
+		n.synForwarder, n.expiry = calls, time.AfterFunc(maxPauseDuration, func() { n.takeSYNForwarder().Close() })
 	}
 
 	var addresses []netip.Addr
@@ -64,7 +64,7 @@ func (n *PendingConns) CountAwaitingLogin(ctx context.Context, maxAge time.Durat
 // Resume forwards the paused connections to the host that has the VIPs now, which may be this one.
 // It returns their number.
 func (n *PendingConns) Resume(ctx context.Context) (int, error) {
-	calls := n.takeCaptured()
+	calls := n.takeSYNForwarder()
 	if calls == nil {
 		return 0, nil
 	}
@@ -79,12 +79,12 @@ func (n *PendingConns) Resume(ctx context.Context) (int, error) {
 	return sent, nil
 }
 
-// takeCaptured returns the captured connection attempts and removes them from n.
-func (n *PendingConns) takeCaptured() *tickle.SYNForwarder {
+// takeSYNForwarder returns the captured connection attempts and removes them from n.
+func (n *PendingConns) takeSYNForwarder() *tickle.SYNForwarder {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	calls := n.captured
-	if n.captured = nil; calls != nil {
+	calls := n.synForwarder
+	if n.synForwarder = nil; calls != nil {
 		n.expiry.Stop()
 	}
 	return calls

@@ -24,9 +24,9 @@ type Takeover struct {
 	ownsVIPs func(cluster.Epoch) bool
 	timeline *timeline.Recorder
 
-	epoch    cluster.Epoch   // the last epoch that was handled
-	since    cluster.Instant // when this host started to serve the VIPs
-	requests chan resetRequest
+	handledEpoch cluster.Epoch   // the last epoch that was handled
+	servingSince cluster.Instant // when this host started to serve the VIPs
+	requests     chan resetRequest
 }
 
 // resetRequest holds the previous host's connections, which the primary of an epoch must reset.
@@ -45,30 +45,30 @@ func NewTakeover(k *Ledger, ownsVIPs func(cluster.Epoch) bool, enabled func() bo
 type resetDecision int
 
 const (
-	resetNotNeeded resetDecision = iota // neither now nor later
-	resetLater                          // not decided yet
+	resetNotNeeded resetDecision = iota // no connection reset is needed, now or later
+	resetLater                          // it is too early to decide whether to reset the connections
 	resetNow
 )
 
-// OnTick starts a reset if one is due.
+// OnTick starts to reset the previous primary's client connections if that is due.
 func (t *Takeover) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 	in := tick.Input
 	epoch := in.Record.Epoch
 	if !reconcile.IsServingVIPs(in) {
-		t.since = 0
+		t.servingSince = 0
 		return
 	}
-	if t.since == 0 {
-		t.since = in.Now
+	if t.servingSince == 0 {
+		t.servingSince = in.Now
 	}
-	if t.epoch == epoch || len(t.requests) > 0 {
+	if t.handledEpoch == epoch || len(t.requests) > 0 {
 		return
 	}
-	decision := decideReset(in, t.ledger.copySource(), t.since)
+	decision := decideReset(in, t.ledger.copySource(), t.servingSince)
 	if decision == resetLater {
 		return
 	}
-	t.epoch = epoch
+	t.handledEpoch = epoch
 	if i := t.ledger.takeCopy(); decision == resetNow && t.enabled() && len(i.Entries) > 0 {
 		t.requests <- resetRequest{epoch: epoch, Snapshot: i} // never blocks: this is the only sender
 	}
@@ -104,7 +104,7 @@ func decideReset(in reconcile.Input, of cluster.NodeName, since cluster.Instant)
 // packets per second.
 func tickleRepeatDelays() []time.Duration { return []time.Duration{time.Second, 4 * time.Second} }
 
-// Run performs the resets that Update requests, until ctx is cancelled.
+// Run performs the connection resets that OnTick requests, until ctx is cancelled.
 func (t *Takeover) Run(ctx context.Context) {
 	for {
 		select {
@@ -119,10 +119,10 @@ func (t *Takeover) Run(ctx context.Context) {
 // resetClients resets all connections of the previous host.
 func (t *Takeover) resetClients(ctx context.Context, o resetRequest) {
 	span := t.timeline.Begin(timeline.StepTickle, "")
-	log := t.ledger.Log.With("of", o.Of, "epoch", o.epoch, "connections", len(o.Entries))
-	summary, err := t.tickleOnce(ctx, o)
+	log := t.ledger.Log.With("of", o.SourceNode, "epoch", o.epoch, "connections", len(o.Entries))
+	summary, err := t.sendTickleACKs(ctx, o)
 	detail := fmt.Sprintf("%d connections that %s had %s ago: %s",
-		len(o.Entries), o.Of, clock.Now().Sub(o.At).Round(10*time.Millisecond), summary)
+		len(o.Entries), o.SourceNode, clock.Now().Sub(o.At).Round(10*time.Millisecond), summary)
 	if err != nil {
 		span.End(timeline.Failed, fmt.Sprintf("%s: %v", detail, err))
 		log.Warn("failed to reset the previous primary's client connections", "did", summary, "err", err)
@@ -135,16 +135,17 @@ func (t *Takeover) resetClients(ctx context.Context, o resetRequest) {
 		if !clock.Sleep(ctx, pause) {
 			return
 		}
-		if summary, err = t.tickleOnce(ctx, o); err != nil {
+		if summary, err = t.sendTickleACKs(ctx, o); err != nil {
 			log.Warn("failed to repeat the connection resets", "did", summary, "err", err)
 			return
 		}
 	}
 }
 
-// tickleOnce sends one tickle packet per connection. It skips connections that exist on this host:
-// those clients have reconnected, some of them from the same port.
-func (t *Takeover) tickleOnce(ctx context.Context, o resetRequest) (summary string, err error) {
+// sendTickleACKs sends one TCP ACK packet per connection, so that the client detects the dead
+// connection. It skips connections that exist on this host: those clients have reconnected, some of
+// them from the same port.
+func (t *Takeover) sendTickleACKs(ctx context.Context, o resetRequest) (summary string, err error) {
 	local, err := t.localConnections(ctx)
 	if err != nil {
 		return "none notified", err
@@ -169,7 +170,7 @@ func (t *Takeover) tickleOnce(ctx context.Context, o resetRequest) (summary stri
 
 // localConnections returns this host's connections on the VIPs.
 func (t *Takeover) localConnections(ctx context.Context) (map[conntable.Connection]bool, error) {
-	list, err := t.ledger.open()
+	list, err := t.ledger.openLister()
 	if err != nil {
 		return nil, err
 	}

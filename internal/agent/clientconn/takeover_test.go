@@ -32,7 +32,7 @@ func inputAfterTakeover(now cluster.Instant) reconcile.Input {
 	}
 }
 
-func TestDecideReset(t *testing.T) {
+func TestDecideReset_ResetsClientsIfOldPrimaryDidNot(t *testing.T) {
 	type change = func(*reconcile.Input)
 	planned := func(in *reconcile.Input) { in.Record.Planned = true }
 	fact := func(f cluster.Fact) change {
@@ -93,10 +93,10 @@ func setLedgerCopy(k *Ledger, c conntable.Connection) {
 	copied.Apply(conntable.Frame{Full: true, Added: []conntable.AgedConnection{{Connection: c}}}, clock.Now())
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.copy, k.copiedFrom = copied, "db1"
+	k.primaryCopy, k.copiedFrom = copied, "db1"
 }
 
-func TestTakeover_ResetsOncePerEpoch(t *testing.T) {
+func TestTakeover_ResetsClientConnectionsOncePerEpoch(t *testing.T) {
 	enabled := true
 	k := &Ledger{Options: Options{Self: "db2"}}
 	to := NewTakeover(k, nil, func() bool { return enabled }, nil)
@@ -104,7 +104,7 @@ func TestTakeover_ResetsOncePerEpoch(t *testing.T) {
 		to.OnTick(t.Context(), nil, node.TickResult{Input: in})
 		select {
 		case o := <-to.requests:
-			return o.epoch == in.Record.Epoch && o.Of == "db1" && len(o.Entries) == 1
+			return o.epoch == in.Record.Epoch && o.SourceNode == "db1" && len(o.Entries) == 1
 		default:
 			return false
 		}
@@ -179,11 +179,11 @@ func TestTakeover_SkipsReconnectedClients(t *testing.T) {
 		cancel() // skip the repetitions
 		return may && epoch == 6
 	}, nil, recorder)
-	request := resetRequest{epoch: 6, Snapshot: Snapshot{Of: "db1",
+	request := resetRequest{epoch: 6, Snapshot: Snapshot{SourceNode: "db1",
 		State: conntable.State{At: clock.Now(), Entries: []conntable.Entry{{Connection: back}, {Connection: gone}}}}}
 
 	to.resetClients(ctx, request)
-	summary, err := to.tickleOnce(t.Context(), request)
+	summary, err := to.sendTickleACKs(t.Context(), request)
 	if want := "1 notified, 1 already reconnected"; err != nil || summary != want {
 		t.Errorf("%q and %v, want %q", summary, err, want)
 	}
@@ -194,7 +194,7 @@ func TestTakeover_SkipsReconnectedClients(t *testing.T) {
 		t.Errorf("reconnected client: %v", err)
 	}
 	may = false
-	if summary, err := to.tickleOnce(t.Context(), request); err == nil {
+	if summary, err := to.sendTickleACKs(t.Context(), request); err == nil {
 		t.Errorf("got %q without owning the VIPs, want an error", summary)
 	}
 	part, _ := recorder.Part(6)
