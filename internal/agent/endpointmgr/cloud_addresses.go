@@ -14,14 +14,14 @@ import (
 func openElasticIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AWSElasticIP
 	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
-	return o.cloudAddress(&cloud.ElasticIP{AWS: aws, Allocation: e.ID, Private: config.CloudPrivateIPsByID(e.To)}, e.To, err)
+	return o.openCloudAddress(&cloud.ElasticIP{AWS: aws, Allocation: e.ID, Private: config.CloudPrivateIPsByID(e.To)}, e.To, err)
 }
 
 func openSecondaryIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AWSSecondaryIP
 	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
 	nodes := slices.Sorted(maps.Values(config.CloudIDsByNode(e.To)))
-	return o.cloudAddress(&cloud.SecondaryIP{AWS: aws, Address: e.Address, Nodes: nodes}, e.To, err)
+	return o.openCloudAddress(&cloud.SecondaryIP{AWS: aws, Address: e.Address, Nodes: nodes}, e.To, err)
 }
 
 func openAWSRoute(o openParams) (endpoint.Endpoint, error) {
@@ -31,31 +31,31 @@ func openAWSRoute(o openParams) (endpoint.Endpoint, error) {
 		return nil, fmt.Errorf("destination %q: %w", e.Destination, err)
 	}
 	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
-	return o.cloudAddress(&cloud.Route{AWS: aws, Destination: to, Tables: e.Tables}, e.To, err)
+	return o.openCloudAddress(&cloud.Route{AWS: aws, Destination: to, Tables: e.Tables}, e.To, err)
 }
 
 func openAliyunEIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AliyunEIP
-	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.NewECSRole)
+	a, err := o.cloudAPIClient(e.KeysFile, e.URL, cloud.NewECSRole)
 	aliyun := cloud.Aliyun{APIClient: a, Region: e.Region}
 	address := &cloud.AliyunEIP{Aliyun: aliyun, Allocation: e.ID, Private: config.CloudPrivateIPsByID(e.To)}
-	return o.cloudAddress(address, e.To, err)
+	return o.openCloudAddress(address, e.To, err)
 }
 
 func openAliyunHAVIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AliyunHAVIP
-	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.NewECSRole)
-	return o.cloudAddress(&cloud.AliyunHAVIP{Aliyun: cloud.Aliyun{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
+	a, err := o.cloudAPIClient(e.KeysFile, e.URL, cloud.NewECSRole)
+	return o.openCloudAddress(&cloud.AliyunHAVIP{Aliyun: cloud.Aliyun{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
 }
 
 func openTencentHAVIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.TencentHAVIP
-	a, err := o.cloudAccess(e.KeysFile, e.URL, cloud.NewCVMRole)
-	return o.cloudAddress(&cloud.TencentHAVIP{Tencent: cloud.Tencent{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
+	a, err := o.cloudAPIClient(e.KeysFile, e.URL, cloud.NewCVMRole)
+	return o.openCloudAddress(&cloud.TencentHAVIP{Tencent: cloud.Tencent{APIClient: a, Region: e.Region}, ID: e.ID}, e.To, err)
 }
 
-// cloudAddress returns the endpoint for a cloud address, or err if its keys could not be read.
-func (o openParams) cloudAddress(a cloud.Address, to []string, err error) (endpoint.Endpoint, error) {
+// openCloudAddress returns the endpoint for a cloud address, or err if its keys could not be read.
+func (o openParams) openCloudAddress(a cloud.Address, to []string, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -63,13 +63,13 @@ func (o openParams) cloudAddress(a cloud.Address, to []string, err error) (endpo
 }
 
 func (o openParams) awsClient(keysFile, url, region string) (cloud.AWS, error) {
-	a, err := o.cloudAccess(keysFile, url, cloud.NewEC2Role)
+	a, err := o.cloudAPIClient(keysFile, url, cloud.NewEC2Role)
 	return cloud.AWS{APIClient: a, Region: region}, err
 }
 
-// cloudAccess returns the URL and credentials for a cloud API. It uses the keys from the file or,
+// cloudAPIClient returns the URL and credentials for a cloud API. It uses the keys from the file or,
 // without a file, those of the instance's role.
-func (o openParams) cloudAccess(keysFile, url string, instance func() *cloud.InstanceRole) (cloud.APIClient, error) {
+func (o openParams) cloudAPIClient(keysFile, url string, instance func() *cloud.InstanceRole) (cloud.APIClient, error) {
 	a := cloud.APIClient{URL: url, WallClock: o.wall}
 	if keysFile == "" {
 		role := instance()

@@ -18,9 +18,9 @@ func openDNSName(o openParams) (endpoint.Endpoint, error) {
 }
 
 func openRoute53(o openParams) (endpoint.Endpoint, error) {
-	a, err := o.cloudAccess(o.Route53.KeysFile, o.Route53.URL, cloud.NewEC2Role)
+	a, err := o.cloudAPIClient(o.Route53.KeysFile, o.Route53.URL, cloud.NewEC2Role)
 	aws := cloud.AWS{APIClient: a, Region: route53Region(a.URL)}
-	return o.cloudName(o.Route53, &cloud.Route53{AWS: aws, Zone: o.Route53.Zone}, err)
+	return o.openCloudDNSName(o.Route53, &cloud.Route53{AWS: aws, Zone: o.Route53.Zone}, err)
 }
 
 // route53Region returns the signing region for a Route 53 URL, or "" for the default region.
@@ -37,24 +37,24 @@ func route53Region(url string) string {
 func openCloudflare(o openParams) (endpoint.Endpoint, error) {
 	a := cloud.APIClient{URL: o.Cloudflare.URL, Keys: cloud.Keys{Token: o.secret.Reveal()}, WallClock: o.wall}
 	zone := &cloud.CloudflareZone{Cloudflare: cloud.Cloudflare{APIClient: a}, Zone: o.Cloudflare.Zone}
-	return o.cloudName(o.Cloudflare, zone, nil)
+	return o.openCloudDNSName(o.Cloudflare, zone, nil)
 }
 
 func openAliDNS(o openParams) (endpoint.Endpoint, error) {
-	a, err := o.cloudAccess(o.AliDNS.KeysFile, o.AliDNS.URL, cloud.NewECSRole)
-	return o.cloudName(o.AliDNS, &cloud.AliDNS{Aliyun: cloud.Aliyun{APIClient: a}, Zone: normalizeZone(o.AliDNS.Zone)}, err)
+	a, err := o.cloudAPIClient(o.AliDNS.KeysFile, o.AliDNS.URL, cloud.NewECSRole)
+	return o.openCloudDNSName(o.AliDNS, &cloud.AliDNS{Aliyun: cloud.Aliyun{APIClient: a}, Zone: normalizeZone(o.AliDNS.Zone)}, err)
 }
 
 func openDNSPod(o openParams) (endpoint.Endpoint, error) {
-	a, err := o.cloudAccess(o.DNSPod.KeysFile, o.DNSPod.URL, cloud.NewCVMRole)
-	return o.cloudName(o.DNSPod, &cloud.DNSPod{Tencent: cloud.Tencent{APIClient: a}, Zone: normalizeZone(o.DNSPod.Zone)}, err)
+	a, err := o.cloudAPIClient(o.DNSPod.KeysFile, o.DNSPod.URL, cloud.NewCVMRole)
+	return o.openCloudDNSName(o.DNSPod, &cloud.DNSPod{Tencent: cloud.Tencent{APIClient: a}, Zone: normalizeZone(o.DNSPod.Zone)}, err)
 }
 
 func normalizeZone(zone string) string { return strings.ToLower(strings.TrimSuffix(zone, ".")) }
 
-// cloudName returns the endpoint for a name in a cloud DNS zone, or err if its keys could not be
+// openCloudDNSName returns the endpoint for a name in a cloud DNS zone, or err if its keys could not be
 // read.
-func (o openParams) cloudName(n config.CloudName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
+func (o openParams) openCloudDNSName(n config.CloudName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}

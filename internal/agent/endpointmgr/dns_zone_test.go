@@ -47,7 +47,7 @@ func (n *zoneFixture) change(who cluster.NodeName, edit func(*decide.Observed[cl
 	nodetest.EditFact(&n.Node, who, edit)
 }
 
-func TestZone_PrimaryAndReplicaTargets(t *testing.T) {
+func TestDNSZone_ResolvesToPrimaryAndReplicas(t *testing.T) {
 	type change = func(*zoneFixture)
 	phase := func(p cluster.Phase, primary, previous cluster.NodeName) change {
 		return func(n *zoneFixture) {
@@ -123,7 +123,7 @@ func TestZone_PrimaryAndReplicaTargets(t *testing.T) {
 	}
 }
 
-func TestZone_IgnoresMissingOrUnreadableRecord(t *testing.T) {
+func TestDNSZone_IgnoresMissingOrUnreadableClusterRecord(t *testing.T) {
 	n := newZoneFixture()
 	n.in.Rev = 0
 	if n.updateZone(); n.zone.CurrentSnapshot() != nil {

@@ -48,9 +48,9 @@ type Options struct {
 // is the primary, and host-local endpoints to whichever node is the primary. Each endpoint is
 // updated independently, and no failover or switchover waits for it. The zero Set is empty.
 type Set struct {
-	opts    Options
-	all     []*managedEndpoint // sorted by name
-	servers map[cluster.NodeName]netip.AddrPort
+	opts      Options
+	endpoints []*managedEndpoint // the managed endpoints, sorted by name
+	servers   map[cluster.NodeName]netip.AddrPort
 
 	mu sync.Mutex // guards the endpoints' reported states
 }
@@ -64,8 +64,8 @@ func Open(o Options) (*Set, error) {
 			continue
 		}
 		kind := o.Config.EndpointKindOf(i)
-		opened, err := openers()[kind](openParams{config: o.Config, Endpoint: e, secret: o.Passwords.Endpoints[i],
-			neighbors: o.Passwords.Neighbors[i], log: o.Log, wall: o.Wall, serverTLS: o.ServerTLS})
+		opened, err := endpointConstructors()[kind](openParams{config: o.Config, Endpoint: e, secret: o.Passwords.Endpoints[i],
+			neighborPasswords: o.Passwords.Neighbors[i], log: o.Log, wall: o.Wall, serverTLS: o.ServerTLS})
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("endpoints[%d] (%s): %w", i, e.Name, err), s.Close())
 		}
@@ -79,14 +79,14 @@ func (s *Set) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened 
 	one.Reconciler = &endpoint.Reconciler{Name: e.Name, Kind: kind, Endpoint: opened, Log: s.opts.Log,
 		Timing: endpoint.Timing{Call: e.Timeout, Check: e.Check, Retry: initialRetryDelay}, OnCallDone: one.callLatencies.record,
 		Report: func(now endpoint.State) { s.onStateChange(one, now) }}
-	s.all = append(s.all, one)
-	slices.SortFunc(s.all, func(a, b *managedEndpoint) int { return cmp.Compare(a.Name, b.Name) })
+	s.endpoints = append(s.endpoints, one)
+	slices.SortFunc(s.endpoints, func(a, b *managedEndpoint) int { return cmp.Compare(a.Name, b.Name) })
 	return one
 }
 
 // Run starts the goroutines of all endpoints. They stop when ctx is cancelled.
 func (s *Set) Run(ctx context.Context, spawn func(func())) {
-	for _, e := range s.all {
+	for _, e := range s.endpoints {
 		if runner, ok := e.Endpoint.(endpoint.Runner); ok {
 			spawn(func() { runner.Run(ctx) })
 		}
@@ -97,7 +97,7 @@ func (s *Set) Run(ctx context.Context, spawn func(func())) {
 // Close releases the endpoints' resources. Call it after all their goroutines have stopped.
 func (s *Set) Close() error {
 	var errs []error
-	for _, e := range s.all {
+	for _, e := range s.endpoints {
 		if closer, ok := e.Endpoint.(io.Closer); ok {
 			errs = append(errs, closer.Close())
 		}
@@ -107,26 +107,27 @@ func (s *Set) Close() error {
 
 // HasSessions reports whether any endpoint keeps sessions, such as BGP, that end with this process.
 func (s *Set) HasSessions() bool {
-	return slices.ContainsFunc(s.all, func(e *managedEndpoint) bool {
+	return slices.ContainsFunc(s.endpoints, func(e *managedEndpoint) bool {
 		_, runs := e.Endpoint.(endpoint.Runner)
 		return runs
 	})
 }
 
-// OnTick sets the desired target of every endpoint. Shared endpoints point to this node as soon
-// as clients can pass its gate; once its lease has expired, this node no longer changes them.
-// Host-local endpoints point to the record's primary. A stopping agent changes no endpoints.
+// OnTick sets the desired target of every endpoint. Shared endpoints point to this node as soon as
+// its firewall gate admits clients; once its lease has expired, this node no longer changes them.
+// Host-local endpoints point to the primary named in the cluster record. A stopping agent changes
+// no endpoints.
 func (s *Set) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 	in := tick.Input
 	var sharedTarget, localTarget endpoint.Target
 	if reconcile.IsEndpointTarget(in) && !in.ShuttingDown {
-		sharedTarget = s.target(in.Self, in.Record)
+		sharedTarget = s.targetForNode(in.Self, in.Record)
 	}
 	if !in.ShuttingDown {
-		localTarget = s.target(decide.LocalEndpointTarget(tick.World), in.Record)
+		localTarget = s.targetForNode(decide.LocalEndpointTarget(tick.World), in.Record)
 	}
 
-	for _, e := range s.all {
+	for _, e := range s.endpoints {
 		if e.hostLocal {
 			e.SetTarget(localTarget)
 		} else {
@@ -135,8 +136,8 @@ func (s *Set) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 	}
 }
 
-// target returns the endpoint target for a node.
-func (s *Set) target(n cluster.NodeName, r cluster.Record) endpoint.Target {
+// targetForNode returns the endpoint target for a node.
+func (s *Set) targetForNode(n cluster.NodeName, r cluster.Record) endpoint.Target {
 	at, ok := s.servers[n]
 	if !ok {
 		return endpoint.Target{}
@@ -149,11 +150,11 @@ func (s *Set) target(n cluster.NodeName, r cluster.Record) endpoint.Target {
 func (s *Set) onStateChange(e *managedEndpoint, now endpoint.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e.history.record(s.opts.Timeline, e.state, now)
+	e.history.recordStateChange(s.opts.Timeline, e.state, now)
 	e.state = now
 
 	var statuses []cluster.EndpointStatus
-	for _, e := range s.all {
+	for _, e := range s.endpoints {
 		if e.state.Want.Node != "" || e.state.Problem != nil {
 			statuses = append(statuses, e.status(s.opts.Config.Node))
 		}
@@ -164,7 +165,7 @@ func (s *Set) onStateChange(e *managedEndpoint, now endpoint.State) {
 // CallStats returns the latency of each endpoint's calls since this agent started.
 func (s *Set) CallStats() []convergence.EndpointLatency {
 	var all []convergence.EndpointLatency
-	for _, e := range s.all {
+	for _, e := range s.endpoints {
 		if c, called := e.callLatencies.stats(); called {
 			c.Endpoint, c.Kind = e.Name, string(e.Kind)
 			all = append(all, c)

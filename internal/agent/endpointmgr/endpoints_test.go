@@ -113,7 +113,7 @@ func TestOnTick_SetsSharedAndHostLocalTargets(t *testing.T) {
 	}
 }
 
-func TestStatus_ShowsStandbyProblem(t *testing.T) {
+func TestEndpointStatus_ShowsProblemOnNonPrimaryNode(t *testing.T) {
 	r := newFixture()
 	r.addEndpoints(&fakeEndpoint{}, &fakeEndpoint{})
 	bgp := r.add(config.Endpoint{Name: "bgp"}, "frr", false, &fakeEndpoint{})

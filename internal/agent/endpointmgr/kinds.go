@@ -16,9 +16,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
-// openers returns the constructor for each supported kind of endpoint, keyed by the name of its
+// endpointConstructors returns the constructor for each supported kind of endpoint, keyed by the name of its
 // configuration block.
-func openers() map[string]func(openParams) (endpoint.Endpoint, error) {
+func endpointConstructors() map[string]func(openParams) (endpoint.Endpoint, error) {
 	return map[string]func(openParams) (endpoint.Endpoint, error){
 		// Key-value stores, configuration services and webhooks.
 		"consul":    openConsul,
@@ -59,12 +59,12 @@ func openers() map[string]func(openParams) (endpoint.Endpoint, error) {
 type openParams struct {
 	config.Endpoint
 	config *config.Config
-	secret config.Secret // the content of the block's password file
-	// neighbors holds the passwords of the block's BGP neighbours.
-	neighbors []config.Secret
-	log       *slog.Logger
-	wall      func() time.Time
-	serverTLS func(cluster.NodeName) *dbtls.Client
+	secret config.Secret // content of the endpoint's password file
+	// neighborPasswords holds the passwords of the endpoint's BGP neighbours.
+	neighborPasswords []config.Secret
+	log               *slog.Logger
+	wall              func() time.Time
+	serverTLS         func(cluster.NodeName) *dbtls.Client
 }
 
 // stateFile returns the file in which the endpoint keeps its state across restarts.

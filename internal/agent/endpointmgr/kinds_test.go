@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-func TestOpeners_CoverAllConfigKinds(t *testing.T) {
-	configured, opened := slices.Sorted(slices.Values(config.EndpointKinds())), slices.Sorted(maps.Keys(openers()))
+func TestEndpointConstructors_CoverAllEndpointKinds(t *testing.T) {
+	configured, opened := slices.Sorted(slices.Values(config.EndpointKinds())), slices.Sorted(maps.Keys(endpointConstructors()))
 	if !slices.Equal(configured, opened) {
 		t.Errorf("the configuration has the kinds %v, but the openers are %v", configured, opened)
 	}
@@ -29,7 +29,7 @@ func TestCloudKeys_FromFileOrInstanceRole(t *testing.T) {
 	for _, kind := range []string{"route53", "alidns", "dnspod", "aws_eip", "aws_secondary_ip", "aws_route", "aliyun_eip",
 		"aliyun_havip", "tencent_havip"} {
 		o := openParams{Endpoint: e, config: &config.Config{}}
-		if _, err := openers()[kind](o); err != nil {
+		if _, err := endpointConstructors()[kind](o); err != nil {
 			t.Errorf("%s with the instance's role: %v", kind, err)
 		}
 		for _, file := range []*string{&o.Route53.KeysFile, &o.AliDNS.KeysFile, &o.DNSPod.KeysFile, &o.AWSElasticIP.KeysFile,
@@ -39,11 +39,11 @@ func TestCloudKeys_FromFileOrInstanceRole(t *testing.T) {
 		}
 
 		o.secret = config.NewSecret("AK:s3cr3t")
-		if _, err := openers()[kind](o); err != nil {
+		if _, err := endpointConstructors()[kind](o); err != nil {
 			t.Errorf("%s with a keys file: %v", kind, err)
 		}
 		o.secret = config.NewSecret("s3cr3t")
-		if _, err := openers()[kind](o); err == nil || strings.Contains(err.Error(), "s3cr3t") {
+		if _, err := endpointConstructors()[kind](o); err == nil || strings.Contains(err.Error(), "s3cr3t") {
 			t.Errorf("%s with a keys file without an ID: %v", kind, err)
 		}
 	}

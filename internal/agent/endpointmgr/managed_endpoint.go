@@ -47,8 +47,8 @@ func (c *callLatencies) record(call endpoint.Call, took time.Duration, err error
 	if call == endpoint.CallSet {
 		times = &c.set
 	}
-	// An endpoint that cannot be observed, or that points to a foreign target, does not count as a
-	// failed call.
+	// An endpoint that cannot be observed, or that points to a target outside the cluster, does not
+	// count as a failed call.
 	times.Observe(took, err != nil && !errors.Is(err, endpoint.ErrUnobservable) && !errors.Is(err, endpoint.ErrForeign))
 }
 

@@ -30,7 +30,7 @@ func loadDocRecipe(t *testing.T, docFile, host, at string) string {
 }
 
 // The documented recipes run against fake servers that behave like the vendors' products.
-func TestDocRecipes_PointToPrimary(t *testing.T) {
+func TestDocumentedEndpointExamples_PointToPrimary(t *testing.T) {
 	nacos := startHTTPServer(t, (&fakeNacos{}).ServeHTTP)
 	apollo := startHTTPServer(t, (&fakeApollo{users: []string{"apollo", "baton"}}).ServeHTTP)
 	d := startAsPrimary(t, map[string]string{"nacos.password": "n&cos", "apollo.token": "t0ken"},

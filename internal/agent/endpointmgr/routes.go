@@ -22,8 +22,8 @@ func openBGP(o openParams) (endpoint.Endpoint, error) {
 	for i, n := range b.Neighbors {
 		to := bgp.Neighbor{Address: n.Address, AS: uint32(n.AS), Port: n.Port, Local: n.LocalAddress, Hops: n.Hops,
 			TTLSecurity: n.TTLSecurity, Hold: n.HoldTime}
-		if i < len(o.neighbors) {
-			to.Password = o.neighbors[i].Reveal()
+		if i < len(o.neighborPasswords) {
+			to.Password = o.neighborPasswords[i].Reveal()
 		}
 		if n.BFD > 0 {
 			to.BFD = bfd.Settings{Interval: n.BFD, Multiplier: uint8(n.BFDMultiplier)}

@@ -9,44 +9,45 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// maxTimelineNotes limits how many distinct problems, and how many status changes, of one endpoint
+// maxTimelineEntries limits how many distinct problems, and how many status changes, of one endpoint
 // are added to the timeline per epoch. The log contains all of them.
-const maxTimelineNotes = 3
+const maxTimelineEntries = 3
 
 // endpointTimeline tracks what the timeline shows for an endpoint since its target last changed.
 type endpointTimeline struct {
-	span        *timeline.RunningStep // open until the endpoint points to its target
-	problems    map[timeline.Step][]string
-	lastStatus  string // the endpoint's own status, as last recorded
-	statusNotes int    // status changes recorded after the initial one
+	updateEvent       *timeline.RunningStep // timeline event that is open until the endpoint points to its target
+	problems          map[timeline.Step][]string
+	lastStatus        string // the endpoint's own status, as last recorded
+	statusChangeCount int    // status changes recorded after the initial one
 }
 
-// record adds an endpoint's state change to the timeline.
-func (h *endpointTimeline) record(t *timeline.Recorder, before, now endpoint.State) {
+// recordStateChange adds an endpoint's state change to the timeline.
+func (h *endpointTimeline) recordStateChange(t *timeline.Recorder, before, now endpoint.State) {
 	switch {
 	case now.Want.Epoch != before.Want.Epoch || now.Want.Node != before.Want.Node:
 		h.beginTarget(t, before, now)
-	case (now.Converged || now.SetUnverified) && h.span != nil:
-		h.span.End(timeline.OK, successDetail(before, now))
-		h.span, h.lastStatus = nil, now.StatusText
+	case (now.Converged || now.SetUnverified) && h.updateEvent != nil:
+		h.updateEvent.End(timeline.OK, successDetail(before, now))
+		h.updateEvent, h.lastStatus = nil, now.StatusText
 	}
 	h.recordProblem(t, now)
 	h.recordStatusChange(t, before, now)
 }
 
-// beginTarget starts the timeline for a new target, or for no target.
+// beginTarget ends the timeline event for the endpoint's previous target, and starts one for the
+// new target if there is one.
 func (h *endpointTimeline) beginTarget(t *timeline.Recorder, before, now endpoint.State) {
-	if h.span != nil {
+	if h.updateEvent != nil {
 		why := "cancelled: the target changed"
 		if before.Problem != nil {
 			why = before.Problem.Error()
 		}
-		h.span.End(timeline.Failed, why)
+		h.updateEvent.End(timeline.Failed, why)
 	}
 
 	*h = endpointTimeline{problems: map[timeline.Step][]string{}}
 	if now.Want.Node != "" {
-		h.span = t.Begin(timeline.EndpointStep(now.Name), string(now.Kind))
+		h.updateEvent = t.Begin(timeline.EndpointStep(now.Name), string(now.Kind))
 	}
 }
 
@@ -80,7 +81,7 @@ func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.Stat
 		step = timeline.SeenByStep(now.Name)
 	}
 	problem, recorded := now.Problem.Error(), h.problems[step]
-	if len(recorded) >= maxTimelineNotes || slices.Contains(recorded, problem) {
+	if len(recorded) >= maxTimelineEntries || slices.Contains(recorded, problem) {
 		return
 	}
 	t.Note(step, timeline.Failed, problem)
@@ -91,9 +92,9 @@ func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.Stat
 // differs from the last recorded status.
 func (h *endpointTimeline) recordStatusChange(t *timeline.Recorder, before, now endpoint.State) {
 	if !now.Converged || !before.Converged || now.Want.Epoch != before.Want.Epoch ||
-		now.StatusText == "" || now.StatusText == h.lastStatus || h.statusNotes >= maxTimelineNotes {
+		now.StatusText == "" || now.StatusText == h.lastStatus || h.statusChangeCount >= maxTimelineEntries {
 		return
 	}
 	t.Note(timeline.SeenByStep(now.Name), timeline.OK, now.StatusText)
-	h.lastStatus, h.statusNotes = now.StatusText, h.statusNotes+1
+	h.lastStatus, h.statusChangeCount = now.StatusText, h.statusChangeCount+1
 }

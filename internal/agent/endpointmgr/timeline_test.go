@@ -11,7 +11,7 @@ import (
 )
 
 // The timeline shows the number of attempts and the endpoint's own status.
-func TestTimeline_ShowsAttemptsAndStatus(t *testing.T) {
+func TestEndpointTimeline_ShowsAttemptsAndStatus(t *testing.T) {
 	for name, tt := range map[string]struct {
 		state endpoint.State
 		want  string
@@ -27,9 +27,9 @@ func TestTimeline_ShowsAttemptsAndStatus(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, h := newFixture(), endpointTimeline{}
 			wanted := endpoint.State{Name: "lb", Want: endpoint.Target{Epoch: 5, Node: "db1"}, Attempts: tt.state.Attempts}
-			h.record(r.timeline, endpoint.State{}, wanted)
+			h.recordStateChange(r.timeline, endpoint.State{}, wanted)
 			tt.state.Name, tt.state.Want = wanted.Name, wanted.Want
-			h.record(r.timeline, wanted, tt.state)
+			h.recordStateChange(r.timeline, wanted, tt.state)
 			if got := r.endpointEvents("lb"); got != "ok: "+tt.want {
 				t.Errorf("on the timeline: %q, want %q", got, tt.want)
 			}
@@ -39,14 +39,14 @@ func TestTimeline_ShowsAttemptsAndStatus(t *testing.T) {
 
 // Later status changes, such as an expired resolver cache or a completed health check, are recorded
 // once each, up to a limit.
-func TestTimeline_LimitsLaterStatusChanges(t *testing.T) {
+func TestEndpointTimeline_LimitsRecordedStatusChanges(t *testing.T) {
 	r, h := newFixture(), endpointTimeline{}
 	before, now := endpoint.State{}, endpoint.State{Name: "name", Want: endpoint.Target{Epoch: 5, Node: "db1"}}
-	h.record(r.timeline, before, now)
+	h.recordStateChange(r.timeline, before, now)
 	for _, statusText := range []string{"", "", "a", "a", "", "a", "a; b", "a; b", "c", "d", "e"} {
 		before = now
 		now.Converged, now.StatusText = true, statusText
-		h.record(r.timeline, before, now)
+		h.recordStateChange(r.timeline, before, now)
 	}
 	want := []string{"ok: points to db1", "ok: a", "ok: a; b", "ok: c"}
 	got := strings.Split(r.endpointEvents("name")+"\n"+r.stepEvents(timeline.SeenByStep("name")), "\n")
