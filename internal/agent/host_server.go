@@ -108,8 +108,8 @@ func (h *hostComponents) openServer(a *Agent) error {
 	h.clientLedger = openClientLedger(a, c)
 	h.keepaliveMonitor = clientconn.NewKeepaliveMonitor(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
 	h.errantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
-		Program: own.Binlog, LostDir: c.LostTransactionsDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
-		LogLimit:         func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },
+		BinlogProgram: own.Binlog, AuditDir: c.LostTransactionsDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
+		MaxSavedLogBytes: func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },
 		AuditWaitTimeout: 30*time.Second + 20*a.settings.PollInterval(),
 		OnAudit: func(errant gtid.Set, lost cluster.ErrantSummary) {
 			a.postEvent(func(l *loop) { l.onAuditResult(errant, lost) })

@@ -30,12 +30,12 @@ import (
 // to the main loop.
 type auditor struct {
 	Options
-	// rowsAt requests the state of rows from another node's agent.
-	rowsAt func(context.Context, cluster.NodeName, rowsRequest) (rowsResponse, error)
+	// fetchRowStates requests the state of rows from another node's agent.
+	fetchRowStates func(context.Context, cluster.NodeName, rowsRequest) (rowsResponse, error)
 
-	wake   chan struct{}
-	mu     sync.Mutex
-	target nodeState
+	wake            chan struct{}
+	mu              sync.Mutex
+	latestNodeState nodeState
 }
 
 // Audit is the report on one set of errant transactions.
@@ -43,35 +43,35 @@ type Audit struct {
 	Dir     string // the directory of the report
 	Summary txreport.Summary
 
-	errant      gtid.Set
-	err         error
-	foreignAcks bool           // see PrimaryEpoch.ForeignAcks
-	since       *RowComparison // comparison with the primary's rows; nil if not done yet
+	errant           gtid.Set
+	err              error
+	hasUnmanagedAcks bool           // see PrimaryEpoch.ForeignAcks
+	comparison       *RowComparison // comparison with the primary's rows; nil if not done yet
 }
 
-// toLost returns the summary of the audit that is published in this node's fact.
-func (a Audit) toLost() cluster.ErrantSummary {
+// toErrantSummary returns the summary of the audit that this node publishes with its state.
+func (a Audit) toErrantSummary() cluster.ErrantSummary {
 	if a.err != nil {
 		why := a.err.Error()
 		return cluster.ErrantSummary{What: "not known yet: " + why, UndoObstacle: "the transactions could not be analyzed: " + why}
 	}
 	what := a.Summary.Headline()
-	if a.since != nil {
-		what += " (" + a.since.String() + ")"
+	if a.comparison != nil {
+		what += " (" + a.comparison.String() + ")"
 	}
 	blocker := a.Summary.UndoInfo.Blocker
 	return cluster.ErrantSummary{
 		What: what, ReportPath: filepath.Join(a.Dir, txreport.ReportFile), Undoable: blocker == "", UndoObstacle: blocker,
 		Unacknowledged: a.Summary.AckStatus() == txreport.NotAcknowledged, NoDataChanged: a.Summary.IsHarmless(),
-		ForeignAcks: a.foreignAcks,
+		ForeignAcks: a.hasUnmanagedAcks,
 	}
 }
 
 // update triggers an audit if the errant transactions have changed. It never blocks.
 func (a *auditor) update(s nodeState) {
 	a.mu.Lock()
-	same := a.target.errant.Equal(s.errant)
-	a.target = s
+	same := a.latestNodeState.errant.Equal(s.errant)
+	a.latestNodeState = s
 	a.mu.Unlock()
 	if !same {
 		signal(a.wake)
@@ -84,26 +84,26 @@ const auditRetryInterval = 30 * time.Second
 func (a *auditor) run(ctx context.Context) {
 	for retry := range clock.Wakeups(ctx, a.wake) {
 		a.mu.Lock()
-		now := a.target
+		now := a.latestNodeState
 		a.mu.Unlock()
 		if now.errant.IsZero() {
 			continue
 		}
 
 		found := a.audit(ctx, now)
-		found.foreignAcks = now.primaryEpoch.ForeignAcks
+		found.hasUnmanagedAcks = now.primaryEpoch.ForeignAcks
 		if ctx.Err() != nil {
 			return
 		}
-		a.OnAudit(found.errant, found.toLost())
+		a.OnAudit(found.errant, found.toErrantSummary())
 		if found.err == nil {
 			s, err := found.LastComparison()
 			if errors.Is(err, fs.ErrNotExist) {
 				s, err = a.Compare(ctx, now.record.Primary, found)
 			}
 			if found.err = err; err == nil {
-				found.since = &s
-				a.OnAudit(found.errant, found.toLost())
+				found.comparison = &s
+				a.OnAudit(found.errant, found.toErrantSummary())
 			}
 		}
 		if found.err != nil && ctx.Err() == nil {
@@ -125,7 +125,7 @@ func (a *auditor) audit(ctx context.Context, now nodeState) Audit {
 		return *earlier
 	}
 
-	found.Dir = nextAuditDir(a.LostDir, now.record.Epoch)
+	found.Dir = nextAuditDir(a.AuditDir, now.record.Epoch)
 	begun := time.Now()
 	job, err := a.newJob(ctx, now)
 	if err == nil {
@@ -139,9 +139,9 @@ func (a *auditor) audit(ctx context.Context, now nodeState) Audit {
 	return found
 }
 
-// findAudit returns the existing audit of these transactions, or nil if there is none.
+// findAudit returns the existing audit of the given errant transactions, or nil if there is none.
 func (a *auditor) findAudit(errant gtid.Set) (*Audit, error) {
-	all, err := ListAudits(a.LostDir)
+	all, err := ListAudits(a.AuditDir)
 	for _, e := range all {
 		if e.Summary.Errant.Equal(errant) && e.Summary.Node == a.Node && !e.Summary.DroppedByRecovery {
 			return &e, nil
@@ -157,7 +157,7 @@ func ListAudits(dir string) ([]Audit, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list the audits: %w", err)
+		return nil, fmt.Errorf("list the audits of errant transactions: %w", err)
 	}
 	var all []Audit
 	for _, e := range entries {
@@ -191,7 +191,7 @@ func (a *auditor) newJob(ctx context.Context, now nodeState) (txreport.Job, erro
 	}
 	acks, why := now.ackClassifier()
 	return txreport.Job{
-		Program: a.Program, Flavor: a.Flavor, Files: files, Want: now.errant,
+		Program: a.BinlogProgram, Flavor: a.Flavor, Files: files, Want: now.errant,
 		Cluster: a.Cluster, Node: a.Node, Primary: now.record.Primary, Epoch: now.record.Epoch, At: time.Now(),
 		AckStatusOf: acks, AckReason: why, DescribeTable: a.describeTable, StartCommand: startLowPriority, MaxUndoRows: maxRewindRows, Notes: now.primaryEpoch.auditNotes(),
 	}, nil

@@ -14,7 +14,7 @@ import (
 )
 
 // A transaction counts as unacknowledged only if all the evidence supports that.
-func TestAckClassifier(t *testing.T) {
+func TestAckClassifier_FindsUnacknowledgedTransactions(t *testing.T) {
 	sure := nodeState{lossless: true, server: cluster.ServerFact{ID: 1},
 		primaryEpoch: PrimaryEpoch{Epoch: 5, CommitsWaited: true, FinalPosition: gtid.MustParse("0-1-110")}}
 	with := func(change func(*nodeState)) nodeState {
@@ -62,7 +62,7 @@ func TestAckClassifier(t *testing.T) {
 }
 
 // The epoch is recorded together with the server's position at its end.
-func TestPrimaryEpoch_TracksWaitsAndFinalPosition(t *testing.T) {
+func TestPrimaryEpoch_TracksSemiSyncAndFinalPosition(t *testing.T) {
 	var kept PrimaryEpoch
 	n := &node.Node{Self: "db1", Mode: cluster.ModeActive, Cache: node.NewClusterCache(), Conditions: node.Conditions{},
 		Settings: cluster.Settings{Durability: cluster.Lossless}}
@@ -70,7 +70,7 @@ func TestPrimaryEpoch_TracksWaitsAndFinalPosition(t *testing.T) {
 	see := func(primary cluster.NodeName, epoch cluster.Epoch, server cluster.ServerFact) {
 		n.Cache.Record = cluster.Record{Primary: primary, Epoch: epoch}
 		n.Server = server
-		kept = kept.next(n, func(string) bool { return true })
+		kept = kept.updatedFrom(n, func(string) bool { return true })
 	}
 
 	at := func(seq string, readOnly bool) cluster.ServerFact {

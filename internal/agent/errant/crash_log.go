@@ -25,22 +25,23 @@ import (
 type crashLogArchive struct {
 	Options
 	auditor *auditor
-	dir     string // holds the copies
+	dir     string // directory that holds the binary log copies
 
-	wake    chan struct{}
-	mu      sync.Mutex
-	handled map[string]bool // server incarnations whose log was copied, or could not be
-	current nodeState
-	// startPosition is the server's position when its current incarnation was first observed.
+	wake                chan struct{}
+	mu                  sync.Mutex
+	handledIncarnations map[string]bool // server runs whose binary log was copied, or could not be
+	currentState        nodeState
+	// startPosition is the server's GTID position when it was first observed after its latest
+	// start.
 	startPosition    gtid.Set
-	startIncarnation string // the incarnation that startPosition belongs to
+	startIncarnation string // ID of the server run that startPosition belongs to
 }
 
 // savedLog is the metadata of one copy of a binary log.
 type savedLog struct {
-	At           string           `json:"at"` // RFC 3339
+	At           string           `json:"at"` // time of the copy, in RFC 3339 format
 	Node         cluster.NodeName `json:"node"`
-	Incarnation  string           `json:"life"` // of the server that crashed
+	Incarnation  string           `json:"life"` // ID of the server run that crashed
 	PrimaryEpoch PrimaryEpoch     `json:"reign"`
 	Logs         []string         `json:"logs,omitempty"` // file names in the copy's directory
 	Notes        []string         `json:"notes,omitempty"`
@@ -51,16 +52,16 @@ type savedLog struct {
 const (
 	savedLogFile     = "kept.json"
 	logLocationFile  = "where.json"
-	logCopyTimeout   = 30 * time.Second // the server's start waits for the copy
-	maxSavedLogs     = 3                // maximum number of unchecked copies
+	logCopyTimeout   = 30 * time.Second // time limit for copying the binary log, which delays the server's start
+	maxSavedLogs     = 3                // maximum number of binary log copies that are not checked yet
 	logCheckInterval = 30 * time.Second
 )
 
 // update records the node's current state. It never blocks.
 func (d *crashLogArchive) update(s nodeState) {
 	d.mu.Lock()
-	changed := s.isServerUp() != d.current.isServerUp() || s.incarnation() != d.current.incarnation() || s.settled != d.current.settled
-	d.current = s
+	changed := s.isServerUp() != d.currentState.isServerUp() || s.incarnation() != d.currentState.incarnation() || s.isClusterSteady != d.currentState.isClusterSteady
+	d.currentState = s
 	if s.isServerUp() && s.incarnation() != "" && s.incarnation() != d.startIncarnation {
 		d.startPosition, d.startIncarnation = s.server.Transactions(), s.incarnation()
 	}
@@ -70,24 +71,25 @@ func (d *crashLogArchive) update(s nodeState) {
 	}
 }
 
-// isHandled reports whether the log of a server incarnation has already been handled.
+// isHandled reports whether the binary log of the given server run has already been saved or
+// skipped.
 func (d *crashLogArchive) isHandled(incarnation string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.handled[incarnation]
+	return d.handledIncarnations[incarnation]
 }
 
 func (d *crashLogArchive) markHandled(incarnation string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.handled[incarnation] = true
+	d.handledIncarnations[incarnation] = true
 }
 
-// load reads which logs a previous agent has saved.
-func (d *crashLogArchive) load() error {
+// loadSavedLogs reads which logs a previous agent has saved.
+func (d *crashLogArchive) loadSavedLogs() error {
 	all, err := d.listSavedLogs()
 	for _, k := range all {
-		d.handled[k.Incarnation] = true
+		d.handledIncarnations[k.Incarnation] = true
 	}
 	return err
 }
@@ -95,7 +97,7 @@ func (d *crashLogArchive) load() error {
 func (d *crashLogArchive) latestState() (s nodeState, after gtid.Set, incarnation string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.current, d.startPosition, d.startIncarnation
+	return d.currentState, d.startPosition, d.startIncarnation
 }
 
 func (d *crashLogArchive) run(ctx context.Context) {
@@ -130,12 +132,12 @@ func (d *crashLogArchive) checkSavedLogs(ctx context.Context) error {
 		}
 		if k.After.IsZero() {
 			k.After = after
-			if err := d.save(dir, k); err != nil {
+			if err := d.saveMetadata(dir, k); err != nil {
 				return err
 			}
 		}
-		if s.settled {
-			err = errors.Join(err, d.reportDropped(ctx, s, dir, k))
+		if s.isClusterSteady {
+			err = errors.Join(err, d.reportDroppedTransactions(ctx, s, dir, k))
 		}
 	}
 
@@ -182,13 +184,13 @@ func (d *crashLogArchive) LastLog() (string, error) {
 
 // SaveCrashLog copies the part of a crashed primary's binary log that the other nodes lack. It must
 // be called before the server is started. If disk space or time runs out, the server is started
-// anyway, and a note records that the evidence may be lost.
+// anyway, and the copy's metadata warns that the evidence may be lost.
 func (d *crashLogArchive) SaveCrashLog(ctx context.Context) {
 	s, _, _ := d.latestState()
 	t := s.primaryEpoch
 	crashed := t.Epoch != 0 && t.Incarnation != "" && (s.incarnation() == "" || s.incarnation() == t.Incarnation) &&
 		(t.FinalPosition.IsZero() || s.server.Replica.Source == "")
-	limit := d.LogLimit()
+	limit := d.MaxSavedLogBytes()
 	if !crashed || d.isHandled(t.Incarnation) { // the log may be saved from an earlier start attempt
 		return
 	}
@@ -212,7 +214,7 @@ func (d *crashLogArchive) SaveCrashLog(ctx context.Context) {
 	if k.Notes = notes; err != nil {
 		k.Notes = append(k.Notes, "the binary log of the crashed server could not be saved: "+err.Error())
 	}
-	if err := d.save(dir, k); err != nil {
+	if err := d.saveMetadata(dir, k); err != nil {
 		d.Log.Error("failed to save the metadata of the crashed server's log", "err", err)
 	}
 	d.markHandled(t.Incarnation)
@@ -232,9 +234,9 @@ func (d *crashLogArchive) copyLogTail(ctx context.Context, s nodeState, dir stri
 	if err != nil {
 		return nil, nil, err
 	}
-	job := txreport.Job{Program: d.auditor.Program, Flavor: d.auditor.Flavor, Files: logs}
+	job := txreport.Job{Program: d.auditor.BinlogProgram, Flavor: d.auditor.Flavor, Files: logs}
 	from := len(logs) - 1
-	for _, held := range s.others {
+	for _, held := range s.peerPositions {
 		files, known, err := job.FilesAfter(ctx, held)
 		if err != nil {
 			return nil, nil, err
@@ -250,8 +252,8 @@ func (d *crashLogArchive) copyLogTail(ctx context.Context, s nodeState, dir stri
 	return txreport.CopyLogTail(ctx, logs[from:], dir, limit)
 }
 
-// pruneSavedLogs deletes the oldest copies to stay within maxSavedLogs. Copies that were checked
-// are already deleted.
+// pruneSavedLogs deletes the oldest binary log copies to stay within maxSavedLogs. Copies that were
+// checked are already deleted.
 func (d *crashLogArchive) pruneSavedLogs() error {
 	all, err := d.listSavedLogs()
 	for len(all) >= maxSavedLogs {
@@ -272,7 +274,7 @@ func (d *crashLogArchive) pruneSavedLogs() error {
 func (d *crashLogArchive) listSavedLogs() (map[string]savedLog, error) {
 	entries, err := os.ReadDir(d.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("list the saved logs: %w", err)
+		return nil, fmt.Errorf("list the saved binary logs: %w", err)
 	}
 	all := map[string]savedLog{}
 	for _, e := range entries {
@@ -288,7 +290,7 @@ func (d *crashLogArchive) listSavedLogs() (map[string]savedLog, error) {
 	return all, nil
 }
 
-func (d *crashLogArchive) save(dir string, k savedLog) error {
+func (d *crashLogArchive) saveMetadata(dir string, k savedLog) error {
 	b, err := json.MarshalIndent(k, "", "  ")
 	if err == nil {
 		err = errors.Join(os.MkdirAll(dir, 0o700), atomicfile.Write(filepath.Join(dir, savedLogFile), append(b, '\n'), 0o600))
@@ -296,11 +298,11 @@ func (d *crashLogArchive) save(dir string, k savedLog) error {
 	return err
 }
 
-// reportDropped reports the transactions that crash recovery dropped: those in the saved log that
+// reportDroppedTransactions reports the transactions that crash recovery dropped: those in the saved log that
 // neither the restarted server nor the primary has.
-func (d *crashLogArchive) reportDropped(ctx context.Context, s nodeState, dir string, k savedLog) error {
+func (d *crashLogArchive) reportDroppedTransactions(ctx context.Context, s nodeState, dir string, k savedLog) error {
 	a, primary, epoch := d.auditor, s.record.Primary, s.record.Epoch
-	job := txreport.Job{Program: a.Program, Flavor: a.Flavor, StartCommand: startLowPriority, DroppedByRecovery: true, Notes: k.Notes,
+	job := txreport.Job{Program: a.BinlogProgram, Flavor: a.Flavor, StartCommand: startLowPriority, DroppedByRecovery: true, Notes: k.Notes,
 		Cluster: a.Cluster, Node: k.Node, Primary: primary, Epoch: epoch, At: time.Now(), DescribeTable: a.describeTable}
 	for _, name := range k.Logs {
 		job.Files = append(job.Files, filepath.Join(dir, filepath.Base(name)))
@@ -308,7 +310,7 @@ func (d *crashLogArchive) reportDropped(ctx context.Context, s nodeState, dir st
 
 	held := k.After
 	if primary != s.self {
-		for _, other := range s.others {
+		for _, other := range s.peerPositions {
 			held = held.Union(other)
 		}
 	}
@@ -323,9 +325,9 @@ func (d *crashLogArchive) reportDropped(ctx context.Context, s nodeState, dir st
 
 	job.Want = logged.Complete
 	s.primaryEpoch = k.PrimaryEpoch
-	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Complete) // all of them were written in that epoch
+	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Complete) // all logged transactions were written in the crashed primary's epoch
 	job.AckStatusOf, job.AckReason = s.ackClassifier()
-	to := nextAuditDir(a.LostDir, epoch)
+	to := nextAuditDir(a.AuditDir, epoch)
 	sum, err := txreport.Run(ctx, job, to)
 	if err != nil {
 		return err
@@ -342,7 +344,7 @@ func (d *crashLogArchive) reportDropped(ctx context.Context, s nodeState, dir st
 // updateDroppedCondition reports the transactions that crash recovery dropped on this node, for as
 // long as their audit exists.
 func (d *crashLogArchive) updateDroppedCondition() {
-	all, err := ListAudits(d.auditor.LostDir)
+	all, err := ListAudits(d.auditor.AuditDir)
 	if err != nil {
 		d.Log.Warn("failed to list the audits of dropped transactions", "err", err)
 		return
@@ -352,7 +354,7 @@ func (d *crashLogArchive) updateDroppedCondition() {
 		if a.Summary.DroppedByRecovery && a.Summary.Node == d.auditor.Node {
 			detail = fmt.Sprintf("%s: %s; see %s", a.Summary.Errant, a.Summary.Headline(),
 				filepath.Join(a.Dir, txreport.ReportFile))
-			break // only the newest is reported
+			break // only the newest audit is reported
 		}
 	}
 	d.OnDropped(detail)

@@ -21,18 +21,18 @@ func newTestArchive(t *testing.T, d *divergedServer, limit int64) (*crashLogArch
 	dir := t.TempDir()
 	log := slog.New(slog.DiscardHandler)
 	var condition string
-	o := Options{Cluster: "shop", Node: "db3", LostDir: filepath.Join(dir, "lost"),
-		Flavor: flavor.MariaDB, Program: "mariadb-binlog",
-		Database: d.driver, LogLimit: func() int64 { return limit }, Log: log, OnDropped: func(detail string) { condition = detail }}
+	o := Options{Cluster: "shop", Node: "db3", AuditDir: filepath.Join(dir, "lost"),
+		Flavor: flavor.MariaDB, BinlogProgram: "mariadb-binlog",
+		Database: d.driver, MaxSavedLogBytes: func() int64 { return limit }, Log: log, OnDropped: func(detail string) { condition = detail }}
 	a := &auditor{Options: o, wake: make(chan struct{}, 1),
-		rowsAt: func(_ context.Context, _ cluster.NodeName, q rowsRequest) (r rowsResponse, err error) {
+		fetchRowStates: func(_ context.Context, _ cluster.NodeName, q rowsRequest) (r rowsResponse, err error) {
 			for range q.Rows {
 				r.States = append(r.States, txreport.RowMatchesBefore)
 			}
 			return r, nil
 		}}
 	return &crashLogArchive{Options: o, auditor: a, dir: filepath.Join(dir, "dead-log"), wake: make(chan struct{}, 1),
-		handled: map[string]bool{}}, &condition
+		handledIncarnations: map[string]bool{}}, &condition
 }
 
 // observeState returns the node state that the main loop would report for the server.
@@ -43,7 +43,7 @@ func (d *divergedServer) observeState(t *testing.T, settled bool, others ...gtid
 		t.Fatal(err)
 	}
 	return nodeState{self: "db3", record: cluster.Record{Epoch: 7, Primary: "db1"}, server: o.Server,
-		primaryEpoch: PrimaryEpoch{Epoch: 5, Incarnation: o.Server.Incarnation}, settled: settled, others: others}
+		primaryEpoch: PrimaryEpoch{Epoch: 5, Incarnation: o.Server.Incarnation}, isClusterSteady: settled, peerPositions: others}
 }
 
 // A primary's server is killed with a transaction in its log that crash recovery then removes
@@ -93,12 +93,12 @@ func TestCrashLog_ReportsDroppedTransactions(t *testing.T) {
 	if err := logs.checkSavedLogs(testContext(t)); err != nil || *condition != "" {
 		t.Errorf("reported %q before the cluster settled: %v", *condition, err)
 	}
-	back.settled = true
+	back.isClusterSteady = true
 	logs.update(back)
 	if err := logs.checkSavedLogs(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	all, err := ListAudits(logs.auditor.LostDir)
+	all, err := ListAudits(logs.auditor.AuditDir)
 	if err != nil || len(all) != 1 {
 		t.Fatalf("%d audits, %v", len(all), err)
 	}
@@ -153,14 +153,14 @@ func TestCrashLog_DeletedIfNothingWasDropped(t *testing.T) {
 			x.primaryEpoch.FinalPosition, x.server.Replica.Source = primary, "db1"
 			return &x
 		},
-		"keep_log is 0": func() *nodeState { logs.LogLimit = func() int64 { return 0 }; x := dead; return &x },
+		"keep_log is 0": func() *nodeState { logs.MaxSavedLogBytes = func() int64 { return 0 }; x := dead; return &x },
 	} {
 		logs.update(*of())
 		logs.SaveCrashLog(testContext(t))
 		if kept, err := logs.listSavedLogs(); err != nil || len(kept) != 0 {
 			t.Errorf("%s, but the log was saved: %v, %v", name, kept, err)
 		}
-		logs.LogLimit, logs.handled = func() int64 { return 1 << 20 }, map[string]bool{}
+		logs.MaxSavedLogBytes, logs.handledIncarnations = func() int64 { return 1 << 20 }, map[string]bool{}
 	}
 	logs.update(dead)
 	logs.SaveCrashLog(testContext(t))
@@ -195,16 +195,16 @@ func TestCrashLog_CopyFailureIsRecorded(t *testing.T) {
 		}
 	}
 
-	again := &crashLogArchive{dir: logs.dir, handled: map[string]bool{}}
-	if err := again.load(); err != nil || !again.isHandled("first") {
+	again := &crashLogArchive{dir: logs.dir, handledIncarnations: map[string]bool{}}
+	if err := again.loadSavedLogs(); err != nil || !again.isHandled("first") {
 		t.Errorf("a new agent does not know about the saved log: %v", err)
 	}
 	if n := (PrimaryEpoch{LogNotSaved: true}).auditNotes(); len(n) != 1 || len((PrimaryEpoch{}).auditNotes()) != 0 {
 		t.Errorf("notes for a server that was restarted externally: %v", n)
 	}
 	for range maxSavedLogs + 2 {
-		logs.current.primaryEpoch.Incarnation += "x"
-		logs.current.server.Incarnation = logs.current.primaryEpoch.Incarnation
+		logs.currentState.primaryEpoch.Incarnation += "x"
+		logs.currentState.server.Incarnation = logs.currentState.primaryEpoch.Incarnation
 		logs.SaveCrashLog(testContext(t))
 	}
 

@@ -21,13 +21,13 @@ import (
 type Options struct {
 	Cluster          string
 	Node             cluster.NodeName
-	Flavor           string // the server's flavor
-	Program          string // the program that decodes binary logs
-	LostDir          string // holds all audits of this cluster on this host
+	Flavor           string // server type: MySQL or MariaDB
+	BinlogProgram    string // the program that decodes binary logs
+	AuditDir         string // directory of this cluster's errant transaction audits on this host
 	StateDir         string // the agent's state directory
 	Database         db.Server
-	Link             func() *peer.Link // to the other agents; nil without certificates
-	LogLimit         func() int64      // maximum bytes saved of a crashed server's log; 0 disables saving
+	Link             func() *peer.Link // returns the connection to the other agents; nil without certificates
+	MaxSavedLogBytes func() int64      // maximum bytes saved of a crashed server's log; 0 disables saving
 	AuditWaitTimeout time.Duration     // how long a rewind waits for the audit
 	Log              *slog.Logger
 
@@ -45,16 +45,16 @@ type Manager struct {
 // Open creates a Manager and loads the state that a previous agent saved.
 func Open(o Options) (*Manager, error) {
 	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
-	a.rowsAt = a.requestRowStates
+	a.fetchRowStates = a.requestRowStates
 	d := &crashLogArchive{Options: o, auditor: a, dir: filepath.Join(o.StateDir, "dead-log"),
-		wake: make(chan struct{}, 1), handled: map[string]bool{}}
-	return &Manager{a, d, &rewinder{o, a}}, d.load()
+		wake: make(chan struct{}, 1), handledIncarnations: map[string]bool{}}
+	return &Manager{a, d, &rewinder{o, a}}, d.loadSavedLogs()
 }
 
 // Update records the node's current state, and returns the updated state of its last epoch as
 // primary. It never blocks.
 func (d *Manager) Update(n *node.Node, previous PrimaryEpoch) PrimaryEpoch {
-	epoch := previous.next(n, d.crashLogArchive.isHandled)
+	epoch := previous.updatedFrom(n, d.crashLogArchive.isHandled)
 	s := nodeStateOf(n, epoch)
 	d.auditor.update(s)
 	if n.Mode == cluster.ModeActive {

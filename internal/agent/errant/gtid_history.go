@@ -40,19 +40,19 @@ const (
 // HistoryWatch feeds every observation of the server to package continuity, and stores the
 // result across restarts of the agent.
 type HistoryWatch struct {
-	path    string
-	log     *slog.Logger
-	changed chan struct{}
-	reading atomic.Bool // the files are being read
+	path           string
+	log            *slog.Logger
+	changed        chan struct{}
+	isReadingFiles atomic.Bool // a read of the binary log files is in progress
 
 	mu         sync.Mutex
 	state      continuity.State
-	paused     bool   // Baton itself is changing the history
+	paused     bool   // Baton itself is changing the server's GTID history
 	generation uint64 // incremented to discard observations in progress
 }
 
-// OpenHistoryWatch loads the stored state. rewinding means that an interrupted rewind has not
-// finished yet.
+// OpenHistoryWatch loads the stored state of the server's GTID history. rewinding means that an
+// interrupted rewind has not finished yet.
 func OpenHistoryWatch(stateDir string, rewinding bool, log *slog.Logger) *HistoryWatch {
 	w := &HistoryWatch{path: filepath.Join(stateDir, historyFile), log: log, changed: make(chan struct{}, 1), paused: rewinding}
 	if err := atomicfile.ReadJSON(w.path, &w.state); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -62,8 +62,9 @@ func OpenHistoryWatch(stateDir string, rewinding bool, log *slog.Logger) *Histor
 	return w
 }
 
-// Observe calls read and completes its server fact. While Baton does not manage the server,
-// changes are not reported: there is no cluster history that they could break.
+// Observe calls read and adds any change of the GTID history to the observed server state. While
+// Baton does not manage the server, changes are not reported: there is no cluster history that they
+// could break.
 func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (db.Observation, error),
 	r cluster.Record, managed bool) (db.Observation, error) {
 	w.mu.Lock()
@@ -81,8 +82,8 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	if complete && !w.paused && round == w.generation {
 		w.state = w.state.Next(sample, rand.Text())
 	}
-	// A recorded change is kept until every node is repaired: an agent of an earlier version
-	// drops it from the record, and it must then be recorded again.
+	// A change of the GTID history is kept until every node is repaired: an agent of an earlier
+	// version drops it from the cluster record, and it must then be written there again.
 	if !managed || !r.LacksHistoryChange(w.state.Change) && (r.Reset == nil || len(r.Reset.Outdated) == 0) {
 		w.state.Change = cluster.HistoryChange{}
 	}
@@ -106,14 +107,16 @@ func withoutPositions(s continuity.State) continuity.State {
 	return s
 }
 
-// Pause ignores observations until Resume: a rejoin is about to change the history.
+// Pause ignores observations of the server until Resume is called, because a rejoin is about to
+// change the GTID history.
 func (w *HistoryWatch) Pause() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.paused = true
 }
 
-// Resume ends a pause. If repaired, the server's present GTID state is accepted as correct.
+// Resume starts to process observations of the server again after Pause. If repaired is true, the
+// server's current GTID state is accepted as correct.
 func (w *HistoryWatch) Resume(repaired bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -125,7 +128,7 @@ func (w *HistoryWatch) Resume(repaired bool) {
 	}
 }
 
-// Run stores the state whenever it has changed, until ctx ends.
+// Run saves the state of the GTID history to disk whenever it changes, until ctx is cancelled.
 func (w *HistoryWatch) Run(ctx context.Context) {
 	for again := range clock.Wakeups(ctx, w.changed) {
 		if !w.save() {
@@ -149,17 +152,17 @@ func (w *HistoryWatch) save() bool {
 // sample combines an observation with the server's files. It reports false if the disk did not
 // respond in time. Files that cannot be read are left unknown.
 func (w *HistoryWatch) sample(o db.Observation, last continuity.Sample) (continuity.Sample, bool) {
-	if !w.reading.CompareAndSwap(false, true) {
+	if !w.isReadingFiles.CompareAndSwap(false, true) {
 		return continuity.Sample{}, false
 	}
 	done := make(chan continuity.Sample, 1)
-	go func() { // not awaited: a read from a stalled disk cannot be interrupted
+	go func() { // the caller may not wait: a read from a stalled disk cannot be interrupted
 		srv, h := o.Server, o.History
 		s := continuity.Sample{Incarnation: srv.Incarnation, UUID: srv.UUID, Writable: !srv.ReadOnly, HasChannel: h.HasChannel,
 			Applying: srv.Replica.Applier, Logged: h.Logged, Base: h.Base}
 		s.DataDirID, _ = fileIdentity(filepath.Join(h.DataDir, systemTablespace))
 		s.Oldest, _ = oldestLog(h, last.Oldest)
-		w.reading.Store(false)
+		w.isReadingFiles.Store(false)
 		done <- s
 	}()
 	select {
@@ -214,5 +217,5 @@ func oldestLog(h db.GTIDHistory, known continuity.LogFile) (continuity.LogFile, 
 	if oldest.Before, err = backfill.LoggedBefore(path); errors.Is(err, io.ErrUnexpectedEOF) {
 		return continuity.LogFile{}, err // the server is still creating the file
 	}
-	return oldest, nil // Before stays unknown for an encrypted log
+	return oldest, nil // for an encrypted log, the GTIDs before the file stay unknown
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // An agent of an earlier version drops Record.Reset when it rewrites the record.
-func TestHistoryWatch_KeepsAChangeUntilAllNodesAreRepaired(t *testing.T) {
+func TestGTIDHistory_ChangeIsKeptUntilAllNodesAreRepaired(t *testing.T) {
 	w := OpenHistoryWatch(t.TempDir(), false, slog.New(slog.DiscardHandler))
 	w.state.Change = cluster.HistoryChange{ID: "reset", Writable: true}
 	read := func(context.Context) (db.Observation, error) { return db.Observation{}, nil }

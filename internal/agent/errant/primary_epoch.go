@@ -31,10 +31,10 @@ func (t PrimaryEpoch) Equal(o PrimaryEpoch) bool {
 		t.Incarnation == o.Incarnation && t.LogNotSaved == o.LogNotSaved && t.FinalPosition.Equal(o.FinalPosition)
 }
 
-// next returns t updated with the node's current state: whether it is the primary, whether its
+// updatedFrom returns t updated with the node's current state: whether it is the primary, whether its
 // commits wait, and the server's position once the epoch has ended. isLogHandled reports whether
 // the log of a server incarnation was saved or handled.
-func (t PrimaryEpoch) next(n *node.Node, isLogHandled func(incarnation string) bool) PrimaryEpoch {
+func (t PrimaryEpoch) updatedFrom(n *node.Node, isLogHandled func(incarnation string) bool) PrimaryEpoch {
 	r, srv := n.Cache.Record, n.Server
 	if n.Mode != cluster.ModeActive || n.Cache.RecordRev == 0 {
 		return t
@@ -80,7 +80,7 @@ func (t PrimaryEpoch) auditNotes() []string {
 		"could be copied: if it had crashed, the transactions that its recovery dropped are unknown"}
 }
 
-// nodeState is the node's state at the agent's last tick.
+// nodeState is the node's state at the last iteration of the agent's main loop.
 type nodeState struct {
 	self         cluster.NodeName
 	record       cluster.Record
@@ -89,25 +89,25 @@ type nodeState struct {
 	primaryEpoch PrimaryEpoch
 	lossless     bool
 
-	settled bool // the record is steady, and its primary serves
-	// others holds the positions that this server's log is compared with: the primary's, or those
+	isClusterSteady bool // no failover or switchover is running, and the primary serves clients
+	// peerPositions holds the positions that this server's log is compared with: the primary's, or those
 	// of all replicas if no other node is the primary.
-	others []gtid.Set
+	peerPositions []gtid.Set
 }
 
 func nodeStateOf(n *node.Node, t PrimaryEpoch) nodeState {
 	r := n.Cache.Record
 	s := nodeState{self: n.Self, record: r, server: n.Server, errant: n.Divergence.Errant, primaryEpoch: t,
-		lossless: n.Settings.Durability == cluster.Lossless,
-		settled:  r.Phase == cluster.PhaseSteady && n.Cache.Facts[r.Primary].Value.ServingEpoch == r.Epoch}
+		lossless:        n.Settings.Durability == cluster.Lossless,
+		isClusterSteady: r.Phase == cluster.PhaseSteady && n.Cache.Facts[r.Primary].Value.ServingEpoch == r.Epoch}
 	for _, other := range n.Settings.DataNodes() {
 		held := n.Cache.Facts[other].Value.Server.Transactions()
 		switch {
 		case other == n.Self:
 		case r.Primary == other:
-			s.others = []gtid.Set{held.Union(r.Required)}
+			s.peerPositions = []gtid.Set{held.Union(r.Required)}
 		case r.Primary == "" || r.Primary == n.Self:
-			s.others = append(s.others, held)
+			s.peerPositions = append(s.peerPositions, held)
 		}
 	}
 	return s
@@ -115,5 +115,5 @@ func nodeStateOf(n *node.Node, t PrimaryEpoch) nodeState {
 
 func (s nodeState) isServerUp() bool { return s.server.State == cluster.ServerUp }
 
-// incarnation returns the server's last observed incarnation.
+// incarnation returns the ID of the server's last observed run, which changes at every restart.
 func (s nodeState) incarnation() string { return s.server.Incarnation }

@@ -31,29 +31,29 @@ import (
 //
 // The rows are changed in one transaction, which commits only after every row was read back with
 // its old value, so there is no partial state. Any other state was caused outside Baton: the rewind
-// then changes nothing and reports it. A file marks the rewind from before its first change until
-// after its last. While that file exists the node is held, regardless of its GTIDs.
+// then changes nothing and reports it. A state file exists from before the rewind's first change
+// until after its last. While that file exists, the node is on hold, regardless of its GTIDs.
 type rewinder struct {
 	Options
 	auditor *auditor
 }
 
-// rewindIntent is the persisted state of a rewind in progress.
-type rewindIntent struct {
+// rewindState is the persisted state of a rewind in progress.
+type rewindState struct {
 	Errant gtid.Set `json:"errant"`
 	State  gtid.Set `json:"state"` // the binary log's GTID state before the errant transactions
-	Audit  string   `json:"audit"` // the directory of their audit
+	Audit  string   `json:"audit"` // directory of the errant transactions' audit
 	// Undone means that the restored rows are on disk. The log is reset only after that, because it
 	// is the only record of the changes.
 	Undone  bool   `json:"undone,omitempty"`
-	Summary string `json:"did,omitempty"` // for display
+	Summary string `json:"did,omitempty"` // description of the rewind's result, for display
 	// DataFile is a file that identifies the server's data, and DataFileID is its identity when the
 	// rewind started. The rewind does not apply to other data.
 	DataFile   string `json:"data"`
 	DataFileID string `json:"is"`
 }
 
-const intentFile = "rewind.json"
+const rewindStateFile = "rewind.json"
 
 // maxRewindRows limits the rows of a rewind, because they are held in memory. A server with more
 // errant rows should be recloned.
@@ -69,7 +69,7 @@ func refusef(format string, args ...any) error { return RefusalError(fmt.Sprintf
 // UnfinishedRewind describes a rewind that is in progress or was interrupted by an agent crash. It
 // returns "" if there is none.
 func (r *rewinder) UnfinishedRewind() string {
-	in, begun, err := r.loadIntent()
+	in, begun, err := r.loadRewindState()
 	switch {
 	case err != nil:
 		return err.Error()
@@ -79,8 +79,8 @@ func (r *rewinder) UnfinishedRewind() string {
 	return ""
 }
 
-// maxRewindAttempts is how many sessions a rewind tries, because the cached session may belong to
-// an earlier incarnation of the server.
+// maxRewindAttempts is how many database sessions a rewind tries, because the cached session may
+// date from before a server restart.
 const maxRewindAttempts = 3
 
 // InSession calls do with exclusive use of a server session.
@@ -107,7 +107,7 @@ func (r *rewinder) run(ctx context.Context, session db.Session) (summary string,
 	if !ok {
 		return "", refusef("rewind is not supported on MySQL")
 	}
-	in, begun, err := r.loadIntent()
+	in, begun, err := r.loadRewindState()
 	if err == nil && !begun {
 		in, err = r.planRewind(ctx)
 	}
@@ -143,7 +143,7 @@ func (r *rewinder) run(ctx context.Context, session db.Session) (summary string,
 	if err := r.resetBinaryLog(ctx, session, undoing, in); err != nil {
 		return "", err
 	}
-	if err := os.Remove(filepath.Join(r.StateDir, intentFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(filepath.Join(r.StateDir, rewindStateFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("delete the rewind's state file: %w", err)
 	}
 	r.Log.Warn("rewound the errant transactions", "gtids", in.Errant.String(), "what", summary, "written_down", in.Audit)
@@ -184,7 +184,7 @@ func (r *rewinder) awaitAudit(ctx context.Context) (errant gtid.Set, found *Audi
 	defer cancel()
 	for {
 		r.auditor.mu.Lock()
-		errant = r.auditor.target.errant
+		errant = r.auditor.latestNodeState.errant
 		r.auditor.mu.Unlock()
 		if !errant.IsZero() {
 			if found, err = r.auditor.findAudit(errant); err != nil || found != nil {
@@ -199,33 +199,33 @@ func (r *rewinder) awaitAudit(ctx context.Context) (errant gtid.Set, found *Audi
 
 // planRewind determines what a rewind must do. The transactions must have an audit, and that audit
 // must allow a rewind.
-func (r *rewinder) planRewind(ctx context.Context) (rewindIntent, error) {
+func (r *rewinder) planRewind(ctx context.Context) (rewindState, error) {
 	errant, found, err := r.awaitAudit(ctx)
 	switch {
 	case err != nil:
-		return rewindIntent{}, err
+		return rewindState{}, err
 	case errant.IsZero():
-		return rewindIntent{}, errNothingToRewind
+		return rewindState{}, errNothingToRewind
 	case found == nil:
-		return rewindIntent{}, fmt.Errorf("the transactions %s have not been audited yet", errant)
+		return rewindState{}, fmt.Errorf("the transactions %s have not been audited yet", errant)
 	case found.Summary.UndoInfo.Blocker != "":
-		return rewindIntent{}, refusef("%s. Give this server new data (reclone)", found.Summary.UndoInfo.Blocker)
+		return rewindState{}, refusef("%s. Give this server new data (reclone)", found.Summary.UndoInfo.Blocker)
 	}
 
-	in := rewindIntent{Errant: errant, State: found.Summary.UndoInfo.State, Audit: found.Dir}
+	in := rewindState{Errant: errant, State: found.Summary.UndoInfo.State, Audit: found.Dir}
 	id, err := r.Database.Identify(ctx)
 	if err != nil {
-		return rewindIntent{}, err
+		return rewindState{}, err
 	}
 	in.DataFile = filepath.Join(id.DataDir, systemTablespace)
 	if in.DataFileID, err = fileIdentity(in.DataFile); err != nil {
-		return rewindIntent{}, fmt.Errorf("find the server's data: %w", err)
+		return rewindState{}, fmt.Errorf("find the server's data: %w", err)
 	}
 	return in, nil
 }
 
 // undoRows restores the rows' old values, unless that has already been done.
-func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindIntent) (summary string, err error) {
+func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindState) (summary string, err error) {
 	found, err := r.auditor.findAudit(in.Errant)
 	if err == nil && found == nil {
 		err = refusef("the audit of %s is missing from %s", in.Errant, in.Audit)
@@ -252,24 +252,24 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindI
 	}
 	summary = fmt.Sprintf("%s rewound, %d rows restored", found.Summary.Headline(), len(rows))
 	switch {
-	case counts.other != nil:
+	case counts.modifiedRow != nil:
 		return "", refusef("a row of %s, changed by %s, has neither its old nor its new values: "+
 			"it was changed outside the binary log. Give this server new data (reclone)",
-			counts.other.Table, strings.Join(counts.other.GTIDs, ", ")) // the row's key appears only in the report
-	case counts.after == 0:
+			counts.modifiedRow.Table, strings.Join(counts.modifiedRow.GTIDs, ", ")) // the row's key appears only in the report
+	case counts.withNewValues == 0:
 		return summary, nil
-	case counts.before > 0:
+	case counts.withOldValues > 0:
 		return "", refusef("%d rows have their new values and %d have their old values: "+
-			"they were changed outside the binary log. Give this server new data (reclone)", counts.after, counts.before)
+			"they were changed outside the binary log. Give this server new data (reclone)", counts.withNewValues, counts.withOldValues)
 	}
 
-	if err := r.saveIntent(in); err != nil {
+	if err := r.saveRewindState(in); err != nil {
 		return "", err
 	}
 	inverse := func(do func(string) error) error { return job.UndoStatements(ctx, found.Summary.UndoInfo, do) }
 	err = undoing.Undo(ctx, inverse, func(queryRows db.QueryFunc) error {
 		counts, err := countRowStates(rows, queryRows)
-		if err == nil && (counts.after > 0 || counts.other != nil) {
+		if err == nil && (counts.withNewValues > 0 || counts.modifiedRow != nil) {
 			err = errors.New("the rewind would not restore all rows to their old values")
 		}
 		return err
@@ -280,10 +280,10 @@ func (r *rewinder) undoRows(ctx context.Context, undoing db.Rewinder, in rewindI
 	return summary, err
 }
 
-// rowCounts counts the rows that have their old values (before) and their new values (after).
+// rowCounts counts the rows that have their old values and those that have their new values.
 type rowCounts struct {
-	before, after int
-	other         *txreport.ChangedRow // a row that has neither, if any
+	withOldValues, withNewValues int
+	modifiedRow                  *txreport.ChangedRow // a row that has neither its old nor its new values, if any
 }
 
 func countRowStates(rows []txreport.ChangedRow, query func(string) ([]map[string]string, error)) (t rowCounts, err error) {
@@ -294,11 +294,11 @@ func countRowStates(rows []txreport.ChangedRow, query func(string) ([]map[string
 		}
 		switch state {
 		case txreport.RowMatchesBefore:
-			t.before++
+			t.withOldValues++
 		case txreport.RowMatchesAfter:
-			t.after++
+			t.withNewValues++
 		case txreport.RowModified:
-			t.other = &rows[i]
+			t.modifiedRow = &rows[i]
 		}
 	}
 	return t, nil
@@ -306,7 +306,7 @@ func countRowStates(rows []txreport.ChangedRow, query func(string) ([]map[string
 
 // resetBinaryLog saves the binary logs, and makes the server start new ones with the GTID state
 // from before the errant transactions.
-func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoing db.Rewinder, in rewindIntent) error {
+func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoing db.Rewinder, in rewindState) error {
 	files, err := r.Database.BinaryLogs(ctx)
 	if err != nil {
 		return err
@@ -315,7 +315,7 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 		return err
 	}
 	in.Undone = true
-	if err := r.saveIntent(in); err != nil {
+	if err := r.saveRewindState(in); err != nil {
 		return err
 	}
 	if err := txreport.PreserveLogs(files, filepath.Join(in.Audit, txreport.EvidenceDir)); err != nil {
@@ -338,20 +338,20 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 	return nil
 }
 
-// loadIntent reads the state of a rewind in progress. It discards that state if the server's data
+// loadRewindState reads the state of a rewind in progress. It discards that state if the server's data
 // has been replaced since.
-func (r *rewinder) loadIntent() (in rewindIntent, begun bool, err error) {
-	err = atomicfile.ReadJSON(filepath.Join(r.StateDir, intentFile), &in)
+func (r *rewinder) loadRewindState() (in rewindState, begun bool, err error) {
+	err = atomicfile.ReadJSON(filepath.Join(r.StateDir, rewindStateFile), &in)
 	if errors.Is(err, fs.ErrNotExist) {
-		return rewindIntent{}, false, nil
+		return rewindState{}, false, nil
 	}
 	if err != nil {
-		return rewindIntent{}, false, fmt.Errorf("read the state of the rewind in progress: %w", err)
+		return rewindState{}, false, fmt.Errorf("read the state of the rewind in progress: %w", err)
 	}
 	if is, err := fileIdentity(in.DataFile); in.DataFile != "" && (err != nil || is != in.DataFileID) {
 		r.Log.Warn("discarding an unfinished rewind: the server's data has been replaced since it started",
 			"gtids", in.Errant.String(), "data", in.DataFile)
-		return rewindIntent{}, false, os.Remove(filepath.Join(r.StateDir, intentFile))
+		return rewindState{}, false, os.Remove(filepath.Join(r.StateDir, rewindStateFile))
 	}
 	return in, true, nil
 }
@@ -369,9 +369,9 @@ func fileIdentity(path string) (string, error) {
 	return fmt.Sprintf("%d made %d.%09d", st.Ino, st.Btime.Sec, st.Btime.Nsec), nil
 }
 
-// saveIntent persists the state of the rewind, so that it can resume after a crash.
-func (r *rewinder) saveIntent(in rewindIntent) error {
-	if err := atomicfile.WriteJSON(filepath.Join(r.StateDir, intentFile), in); err != nil {
+// saveRewindState persists the state of the rewind, so that it can resume after a crash.
+func (r *rewinder) saveRewindState(in rewindState) error {
+	if err := atomicfile.WriteJSON(filepath.Join(r.StateDir, rewindStateFile), in); err != nil {
 		return fmt.Errorf("save the state of the rewind of %s: %w", in.Errant, err)
 	}
 	return nil

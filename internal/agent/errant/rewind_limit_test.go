@@ -13,7 +13,7 @@ func TestAudit_ReportsTheRowLimitOfARewind(t *testing.T) {
 	if err != nil || found == nil {
 		t.Fatalf("audit: %v, %v", found, err)
 	}
-	forecast := found.toLost()
+	forecast := found.toErrantSummary()
 	if forecast.Undoable || !strings.Contains(forecast.UndoObstacle, "more than 100000") {
 		t.Fatalf("the audit reports %+v, want the row limit", forecast)
 	}

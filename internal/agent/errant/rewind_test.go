@@ -68,8 +68,8 @@ func (d *divergedServer) diverge(t *testing.T, statements ...string) {
 	d.errant = gtid.MustParse(d.gtidState()).Subtract(gtid.MustParse(d.state))
 	log := slog.New(slog.DiscardHandler)
 	dir := t.TempDir()
-	o := Options{Cluster: "shop", Node: "db3", LostDir: filepath.Join(dir, "lost"), StateDir: dir, Flavor: flavor.MariaDB,
-		Program: d.ToolPath("mariadb-binlog"), Database: d.driver, AuditWaitTimeout: time.Minute, Log: log}
+	o := Options{Cluster: "shop", Node: "db3", AuditDir: filepath.Join(dir, "lost"), StateDir: dir, Flavor: flavor.MariaDB,
+		BinlogProgram: d.ToolPath("mariadb-binlog"), Database: d.driver, AuditWaitTimeout: time.Minute, Log: log}
 	a := &auditor{Options: o, wake: make(chan struct{}, 1)}
 	d.r = &rewinder{o, a}
 	now := nodeState{errant: d.errant, record: cluster.Record{Epoch: 7, Primary: "db1"}}
@@ -121,7 +121,7 @@ func (d *divergedServer) assertRewound() {
 	if got := d.QueryValue(d.t, "SELECT @@global.gtid_slave_pos = @@global.gtid_binlog_pos"); got != "1" {
 		d.t.Errorf("the server would replicate from position %s", d.QueryValue(d.t, "SELECT @@global.gtid_slave_pos"))
 	}
-	kept, err := filepath.Glob(filepath.Join(d.r.auditor.LostDir, "7", txreport.EvidenceDir, "bin.0*"))
+	kept, err := filepath.Glob(filepath.Join(d.r.auditor.AuditDir, "7", txreport.EvidenceDir, "bin.0*"))
 	if err != nil || len(kept) == 0 {
 		d.t.Errorf("no log was saved, %v", err)
 	}
@@ -139,14 +139,14 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 			d.Exec(d.t, "SET GLOBAL gtid_slave_pos = @@global.gtid_binlog_pos")
 		},
 		"by an agent that has just started": func() {
-			known := d.r.auditor.target
+			known := d.r.auditor.latestNodeState
 			d.r.auditor.update(nodeState{})
 			go d.r.auditor.update(known)
 		},
 		"before the rows were changed": func() {
 			in, err := d.r.planRewind(testContext(d.t))
 			if err == nil {
-				err = d.r.saveIntent(in)
+				err = d.r.saveRewindState(in)
 			}
 			if err != nil {
 				d.t.Fatal(err)
@@ -167,7 +167,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Rewinder), in)
 			}
 			if in.Undone = true; err == nil {
-				err = errors.Join(d.r.saveIntent(in), txreport.PreserveLogs(nil, filepath.Join(in.Audit, txreport.EvidenceDir)))
+				err = errors.Join(d.r.saveRewindState(in), txreport.PreserveLogs(nil, filepath.Join(in.Audit, txreport.EvidenceDir)))
 			}
 			if err != nil {
 				d.t.Fatal(err)
@@ -182,7 +182,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 			data := filepath.Join(d.Dir, "data", systemTablespace)
 			is, err := fileIdentity(data)
 			if err == nil {
-				err = d.r.saveIntent(rewindIntent{Errant: d.errant, State: state, Audit: filepath.Join(d.r.auditor.LostDir, "7"),
+				err = d.r.saveRewindState(rewindState{Errant: d.errant, State: state, Audit: filepath.Join(d.r.auditor.AuditDir, "7"),
 					Undone: true, DataFile: data, DataFileID: is})
 			}
 			if err != nil {
@@ -271,7 +271,7 @@ func TestRewind_RefusalChangesNothing(t *testing.T) {
 			if d.tableContents() != rows || d.gtidState() != state {
 				t.Errorf("it is now %s with %s, it was %s with %s", d.tableContents(), d.gtidState(), rows, state)
 			}
-			if _, err := os.Stat(filepath.Join(d.r.StateDir, intentFile)); err == nil {
+			if _, err := os.Stat(filepath.Join(d.r.StateDir, rewindStateFile)); err == nil {
 				t.Error("a rewind is recorded as in progress")
 			}
 		})
@@ -289,7 +289,7 @@ func TestRewind_DiscardedAfterDataIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &rewinder{Options: Options{StateDir: dir, Log: slog.New(slog.DiscardHandler)}}
-	if err := r.saveIntent(rewindIntent{Errant: gtid.MustParse("0-1-5"), DataFile: data, DataFileID: is}); err != nil {
+	if err := r.saveRewindState(rewindState{Errant: gtid.MustParse("0-1-5"), DataFile: data, DataFileID: is}); err != nil {
 		t.Fatal(err)
 	}
 	if why := r.UnfinishedRewind(); !strings.Contains(why, "0-1-5") {
@@ -304,7 +304,7 @@ func TestRewind_DiscardedAfterDataIsReplaced(t *testing.T) {
 	if why := r.UnfinishedRewind(); why != "" {
 		t.Errorf("unfinished rewind on replaced data: %q", why)
 	}
-	if err := os.WriteFile(filepath.Join(dir, intentFile), []byte("{"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, rewindStateFile), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if r.UnfinishedRewind() == "" {

@@ -21,7 +21,7 @@ import (
 // primary. A row that still has its old values can take the errant change. A row that was changed
 // on the primary cannot, without losing that change.
 type RowComparison struct {
-	At      string           `json:"at"` // RFC 3339
+	At      string           `json:"at"` // time of the comparison, in RFC 3339 format
 	Primary cluster.NodeName `json:"primary"`
 
 	Unchanged int `json:"unchanged"` // rows that have the old values
@@ -46,7 +46,7 @@ type Conflict struct {
 // File name and limits of the comparison with the primary's rows.
 const (
 	comparisonFile     = "since.json"
-	maxComparedRows    = 10_000 // the rows are held in memory
+	maxComparedRows    = 10_000 // limit for one comparison, because the rows are held in memory
 	maxListedConflicts = 1000
 	rowsPerRequest     = 50
 	maxRowRequestBytes = 128 << 10 // size limit of one row, and target size of a request
@@ -76,7 +76,7 @@ type rowsResponse struct {
 	States []txreport.RowState `json:"states"`
 }
 
-// rowsPath is the peer path on which the primary reports the state of rows.
+// rowsPath is the agent-to-agent request path on which the primary reports the state of rows.
 const rowsPath = "rows"
 
 // RegisterHandlers registers the peer handler for row comparisons. Every caller is a member of the
@@ -133,7 +133,7 @@ func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found A
 		return s, err
 	}
 
-	job := txreport.Job{Program: a.Program, Flavor: a.Flavor, Files: logs, Want: found.Summary.Errant,
+	job := txreport.Job{Program: a.BinlogProgram, Flavor: a.Flavor, Files: logs, Want: found.Summary.Errant,
 		Node: found.Summary.Node, Primary: primary, DescribeTable: a.describeTable, StartCommand: startLowPriority}
 	rows, _, err := job.ChangedRows(ctx, maxComparedRows)
 	switch {
@@ -143,7 +143,7 @@ func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found A
 		s.Why = err.Error() // a retry would fail in the same way
 	default:
 		rows = slices.DeleteFunc(rows, func(r txreport.ChangedRow) bool { return r.Database == db.Schema }) // skip Baton's own schema
-		if err := s.compareInBatches(ctx, rows, a.rowsAt); err != nil {
+		if err := s.compareInBatches(ctx, rows, a.fetchRowStates); err != nil {
 			return s, err
 		}
 	}
