@@ -18,42 +18,42 @@ var builtinChecks = []struct {
 	name        string
 	primaryOnly bool
 	// measure returns the current value. An error other than errNoValue is shown to the operator.
-	measure func(round) (float64, error)
+	measure func(checkRound) (float64, error)
 }{
-	{name: "cpu", measure: round.cpuPercent},
-	{name: "memory", measure: round.memoryPercent},
-	{name: "disk", measure: round.diskPercent},
-	{name: "disk_latency", measure: round.diskLatency},
-	{name: "latency", primaryOnly: true, measure: round.writeLatency},
-	{name: "connections", primaryOnly: true, measure: round.connectionPercent},
-	{name: "locks", primaryOnly: true, measure: round.lockWaiters},
-	{name: "errors", primaryOnly: true, measure: round.connectionErrorRate},
+	{name: "cpu", measure: checkRound.cpuPercent},
+	{name: "memory", measure: checkRound.memoryPercent},
+	{name: "disk", measure: checkRound.diskPercent},
+	{name: "disk_latency", measure: checkRound.diskLatency},
+	{name: "latency", primaryOnly: true, measure: checkRound.writeLatency},
+	{name: "connections", primaryOnly: true, measure: checkRound.connectionPercent},
+	{name: "locks", primaryOnly: true, measure: checkRound.lockWaiters},
+	{name: "errors", primaryOnly: true, measure: checkRound.connectionErrorRate},
 }
 
-// errNoValue means that a check has no value in this round, and that this needs no attention. For
-// example, a rate needs two readings, and the server and write checks already handle an
-// unresponsive server.
-var errNoValue = errors.New("no value")
+// errNoValue means that a health check has no value in this round, and that this needs no
+// attention. For example, a rate needs two measurements, and the server and write checks already
+// handle an unresponsive server.
+var errNoValue = errors.New("the health check has no value yet")
 
-// round holds the inputs that the measurements of one round share.
-type round struct {
+// checkRound holds the inputs that all health checks share in one round of measurements.
+type checkRound struct {
 	*checker
 	health     config.Health
-	disk       *detect.Disk            // nil if it is not known yet
+	disk       *detect.Disk            // state of the data directory's disk; nil if not known yet
 	serverLoad func() (db.Load, error) // queries the server at most once per round
 }
 
-// counters are the previous readings of the checks that measure a difference.
-type counters struct {
+// previousCounters holds the previous counter values for the checks that measure a difference.
+type previousCounters struct {
 	cpu     hoststat.CPUTimes
 	disk    hoststat.DiskStats
-	diskAt  cluster.Instant // when disk was read; 0 if there is no valid reading
+	diskAt  cluster.Instant // when the disk statistics were read; 0 if they are not valid
 	diskDir string          // the directory whose disk was read
 	load    db.Load
-	loadAt  cluster.Instant // when load was read; 0 if not in this epoch
+	loadAt  cluster.Instant // when the server load was read; 0 if not yet in this epoch
 }
 
-func (r round) cpuPercent() (float64, error) {
+func (r checkRound) cpuPercent() (float64, error) {
 	cpu, err := hoststat.ReadCPU()
 	if err != nil {
 		return 0, err
@@ -66,11 +66,11 @@ func (r round) cpuPercent() (float64, error) {
 	return percent, nil
 }
 
-func (round) memoryPercent() (float64, error) { return hoststat.MemoryPercent() }
+func (checkRound) memoryPercent() (float64, error) { return hoststat.MemoryPercent() }
 
-func (r round) isDiskKnown() bool { return r.disk != nil && r.disk.Size > 0 }
+func (r checkRound) isDiskKnown() bool { return r.disk != nil && r.disk.Size > 0 }
 
-func (r round) diskPercent() (float64, error) {
+func (r checkRound) diskPercent() (float64, error) {
 	if !r.isDiskKnown() {
 		return 0, errNoValue
 	}
@@ -80,7 +80,7 @@ func (r round) diskPercent() (float64, error) {
 // diskLatency returns the latency of the data directory's disk in milliseconds. If the kernel has
 // no statistics for it, as for a network file system, the check is reported as unknown only if its
 // action is failover.
-func (r round) diskLatency() (float64, error) {
+func (r checkRound) diskLatency() (float64, error) {
 	if !r.isDiskKnown() {
 		return 0, errNoValue
 	}
@@ -101,7 +101,7 @@ func (r round) diskLatency() (float64, error) {
 }
 
 // writeLatency returns the duration of the last write probe in milliseconds.
-func (r round) writeLatency() (float64, error) {
+func (r checkRound) writeLatency() (float64, error) {
 	took := r.host.LastWriteDuration()
 	if took <= 0 {
 		return 0, errNoValue
@@ -109,7 +109,7 @@ func (r round) writeLatency() (float64, error) {
 	return float64(took.Milliseconds()), nil
 }
 
-func (r round) connectionPercent() (float64, error) {
+func (r checkRound) connectionPercent() (float64, error) {
 	load, err := r.serverLoad()
 	if err != nil || load.MaxConnections <= 0 {
 		return 0, errNoValue
@@ -117,7 +117,7 @@ func (r round) connectionPercent() (float64, error) {
 	return float64(load.Connections) * 100 / float64(load.MaxConnections), nil
 }
 
-func (r round) lockWaiters() (float64, error) {
+func (r checkRound) lockWaiters() (float64, error) {
 	load, err := r.serverLoad()
 	if err != nil {
 		return 0, errNoValue
@@ -125,8 +125,8 @@ func (r round) lockWaiters() (float64, error) {
 	return float64(load.LockWaiters), nil
 }
 
-// connectionErrorRate returns the failed connections per minute since the previous reading.
-func (r round) connectionErrorRate() (float64, error) {
+// connectionErrorRate returns the failed connections per minute since the previous measurement.
+func (r checkRound) connectionErrorRate() (float64, error) {
 	load, err := r.serverLoad()
 	if err != nil {
 		return 0, errNoValue

@@ -69,12 +69,12 @@ func Run(ctx context.Context, o Options) {
 type checker struct {
 	self          cluster.NodeName
 	host          Host
-	passwords     map[string]config.Secret // of the Prometheus checks, by name
+	passwords     map[string]config.Secret // passwords of the Prometheus checks, by check name
 	readDiskStats func(dir string) (hoststat.DiskStats, error)
 
-	gauges   map[string]detect.Gauge
-	unknown  map[string]string // checks that could not be measured, and why
-	previous counters
+	gauges        map[string]detect.Gauge
+	measureErrors map[string]string // checks that could not be measured, and why
+	previous      previousCounters
 }
 
 func newChecker(self cluster.NodeName, host Host) *checker {
@@ -84,10 +84,10 @@ func newChecker(self cluster.NodeName, host Host) *checker {
 // measure takes every measurement once and returns the threshold breaches that have lasted long
 // enough.
 func (c *checker) measure(ctx context.Context, h config.Health, isPrimary bool) []cluster.CheckBreach {
-	c.unknown = map[string]string{}
+	c.measureErrors = map[string]string{}
 	ctx, cancel := context.WithTimeout(ctx, max(h.Every, time.Second))
 	defer cancel()
-	r := round{checker: c, health: h, disk: c.host.Disk(),
+	r := checkRound{checker: c, health: h, disk: c.host.Disk(),
 		serverLoad: sync.OnceValues(func() (db.Load, error) { return c.host.ServerLoad(ctx) })}
 	if !isPrimary {
 		c.previous.loadAt = 0
@@ -98,11 +98,11 @@ func (c *checker) measure(ctx context.Context, h config.Health, isPrimary bool) 
 			continue
 		}
 		value, err := check.measure(r)
-		c.record(h.Threshold(check.name), roundToTenth(value), err)
+		c.recordMeasurement(h.Threshold(check.name), roundToTenth(value), err)
 	}
 	for _, q := range h.Prometheus {
 		value, err := c.queryPrometheus(ctx, q)
-		c.record(q.Threshold(), value, err)
+		c.recordMeasurement(q.Threshold(), value, err)
 	}
 
 	var breaches []cluster.CheckBreach
@@ -114,21 +114,21 @@ func (c *checker) measure(ctx context.Context, h config.Health, isPrimary bool) 
 	return breaches
 }
 
-// record stores the result of one measurement. After an error, the check keeps its previous state.
-func (c *checker) record(t detect.Threshold, value float64, err error) {
+// recordMeasurement stores the result of one measurement. After an error, the check keeps its previous state.
+func (c *checker) recordMeasurement(t detect.Threshold, value float64, err error) {
 	switch {
 	case err == nil:
 		c.gauges[t.Name] = c.gauges[t.Name].Observe(value, clock.Now(), t)
 	case !errors.Is(err, errNoValue):
-		c.unknown[t.Name] = err.Error()
+		c.measureErrors[t.Name] = err.Error()
 	}
 }
 
 // failedChecks describes the checks that could not be measured in the last round.
 func (c *checker) failedChecks() string {
 	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(c.unknown)) {
-		parts = append(parts, name+": "+c.unknown[name])
+	for _, name := range slices.Sorted(maps.Keys(c.measureErrors)) {
+		parts = append(parts, name+": "+c.measureErrors[name])
 	}
 	return strings.Join(parts, "; ")
 }

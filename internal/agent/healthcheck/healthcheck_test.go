@@ -54,7 +54,7 @@ func TestBuiltinChecks_MatchConfiguration(t *testing.T) {
 	}
 }
 
-func TestMeasure_QueriesOnlyPrimaryAndOnlyOnce(t *testing.T) {
+func TestHealthChecks_QueryOnlyPrimaryOncePerRound(t *testing.T) {
 	for isPrimary, want := range map[bool]int{true: 1, false: 0} {
 		host := &fakeHost{}
 		newChecker("db1", host).measure(t.Context(), config.Health{}, isPrimary)
@@ -129,7 +129,7 @@ func TestResourceChecks_RaiseAndClearBreaches(t *testing.T) {
 }
 
 // Disk latency is computed from the change of the kernel's counters since the previous measurement.
-func TestResourceChecks_DiskLatency(t *testing.T) {
+func TestResourceChecks_MeasureDiskLatency(t *testing.T) {
 	var now hoststat.DiskStats
 	var readErr error
 	s := newChecker("db1", &fakeHost{disk: &detect.Disk{Dir: "/d", Free: 50, Size: 100}})
@@ -162,7 +162,7 @@ func TestResourceChecks_DiskLatency(t *testing.T) {
 
 // The error rate is computed from the increase of failed connections since the previous
 // measurement.
-func TestResourceChecks_ConnectionErrorRate(t *testing.T) {
+func TestResourceChecks_MeasureConnectionErrorRate(t *testing.T) {
 	host := &fakeHost{load: db.Load{FailedConnections: 1e6}}
 	s := newChecker("db1", host)
 	expect := func(what string, want bool) {
