@@ -2,8 +2,8 @@
 // switchover, and reports their results.
 //
 // Each hook has its own queue, so its runs wait only for each other. The cluster does not wait for
-// hooks, with one exception: a switchover starts only after the blocking hooks for the handoff have
-// finished on the primary's host (see decide.HookState).
+// hooks, with one exception: a switchover starts only after its blocking hooks have finished on the
+// primary's host (see decide.HookState).
 package hooks
 
 import (
@@ -37,12 +37,12 @@ type Options struct {
 // Set holds this node's hooks. The zero Set is empty. OnRecord and StartPreSwitchover must be
 // called from one goroutine.
 type Set struct {
-	opts    Options
-	all     []hook
-	started map[string]bool // requests whose hooks have been started
+	opts            Options
+	configuredHooks []hook
+	startedRequests map[string]bool // requests whose hooks have been started
 
-	mu     sync.Mutex
-	failed map[string]string // errors of the failed hooks, by hook name
+	mu         sync.Mutex
+	lastErrors map[string]string // errors of the failed hooks, by hook name
 }
 
 type hook struct {
@@ -55,10 +55,10 @@ const maxQueuedRuns = 16
 
 // New returns this node's hooks. In observe mode there are none.
 func New(o Options) *Set {
-	s := &Set{opts: o, started: map[string]bool{}, failed: map[string]string{}}
+	s := &Set{opts: o, startedRequests: map[string]bool{}, lastErrors: map[string]string{}}
 	if o.Config.Mode == cluster.ModeActive {
 		for _, h := range o.Config.Hooks {
-			s.all = append(s.all, hook{h, make(chan hookEvent, maxQueuedRuns)})
+			s.configuredHooks = append(s.configuredHooks, hook{h, make(chan hookEvent, maxQueuedRuns)})
 		}
 	}
 	return s
@@ -66,13 +66,13 @@ func New(o Options) *Set {
 
 // HasBlockingHooks reports whether switchovers wait for any hook.
 func (s *Set) HasBlockingHooks() bool {
-	return slices.ContainsFunc(s.all, func(h hook) bool { return h.BlocksSwitchover() })
+	return slices.ContainsFunc(s.configuredHooks, func(h hook) bool { return h.BlocksSwitchover() })
 }
 
 // Run starts one goroutine per hook to execute its queued runs. The goroutines stop when ctx is
 // cancelled.
 func (s *Set) Run(ctx context.Context, spawn func(func())) {
-	for _, h := range s.all {
+	for _, h := range s.configuredHooks {
 		spawn(func() {
 			for {
 				select {
@@ -86,13 +86,13 @@ func (s *Set) Run(ctx context.Context, spawn func(func())) {
 	}
 }
 
-// OnRecord queues the hooks that a change of the record triggers.
+// OnRecord queues the hooks that a change of the cluster record triggers.
 func (s *Set) OnRecord(before, now cluster.Record) {
 	if before.Epoch == 0 || before.Phase == now.Phase && before.Epoch == now.Epoch {
 		return
 	}
 	planned := now.Planned || before.Phase == cluster.PhaseHandoff || now.Phase == cluster.PhaseHandoff
-	for _, h := range s.all {
+	for _, h := range s.configuredHooks {
 		if slices.Contains(h.After, string(before.Phase)) {
 			s.enqueue(h, s.newEvent(h, "after", before.Phase, now, planned))
 		}
@@ -119,18 +119,19 @@ func (s *Set) enqueue(h hook, m hookEvent) {
 
 // StartPreSwitchover starts the hooks that a switchover waits for, once per request.
 func (s *Set) StartPreSwitchover(w decide.World, now cluster.Instant) {
-	maps.DeleteFunc(s.started, func(id string, _ bool) bool {
+	maps.DeleteFunc(s.startedRequests, func(id string, _ bool) bool {
 		return !slices.ContainsFunc(w.Requests, func(q decide.Observed[cluster.Request]) bool { return q.Value.ID == id })
 	})
-	if q, next, ok := decide.SwitchoverAwaitingHooks(w, now); ok && !s.started[q.ID] {
-		s.started[q.ID] = true
+	if q, next, ok := decide.SwitchoverAwaitingHooks(w, now); ok && !s.startedRequests[q.ID] {
+		s.startedRequests[q.ID] = true
 		s.startBlockingHooks(q.ID, next)
 	}
 }
 
-// startBlockingHooks starts the hooks that must finish before the handoff to the next record.
+// startBlockingHooks starts the hooks that must finish before a switchover begins. next is the
+// cluster record that would start the switchover.
 func (s *Set) startBlockingHooks(request string, next cluster.Record) {
-	all := slices.DeleteFunc(slices.Clone(s.all), func(h hook) bool { return !h.BlocksSwitchover() })
+	all := slices.DeleteFunc(slices.Clone(s.configuredHooks), func(h hook) bool { return !h.BlocksSwitchover() })
 	var mu sync.Mutex
 	left, refused := len(all), []string(nil)
 
@@ -155,13 +156,13 @@ func (s *Set) startBlockingHooks(request string, next cluster.Record) {
 func (s *Set) recordResult(name string, m hookEvent, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if delete(s.failed, name); err != nil {
-		s.failed[name] = fmt.Sprintf("%s, %s %s of epoch %d: %v", name, m.When, m.Phase, m.Epoch, err)
+	if delete(s.lastErrors, name); err != nil {
+		s.lastErrors[name] = fmt.Sprintf("%s, %s %s of epoch %d: %v", name, m.When, m.Phase, m.Epoch, err)
 	}
 
 	var all []string
-	for _, n := range slices.Sorted(maps.Keys(s.failed)) {
-		all = append(all, s.failed[n])
+	for _, n := range slices.Sorted(maps.Keys(s.lastErrors)) {
+		all = append(all, s.lastErrors[n])
 	}
 	s.opts.OnFailuresChanged(strings.Join(all, "; "))
 }

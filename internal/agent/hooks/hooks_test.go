@@ -62,7 +62,7 @@ func newHookFixture(node cluster.NodeName, all ...config.Hook) *hookFixture {
 // drainQueues empties the queues and returns their events as strings.
 func (h *hookFixture) drainQueues() []string {
 	var all []string
-	for _, one := range h.all {
+	for _, one := range h.configuredHooks {
 		for len(one.queue) > 0 {
 			m := <-one.queue
 			kind := "failover"
@@ -153,8 +153,8 @@ func TestHooks_ReceiveEventAndRunIndependently(t *testing.T) {
 		config.Hook{Name: "missing", On: config.HookOnEveryNode, Before: []string{"electing"}, Command: []string{"/no/such/hook"}})
 
 	ended := make(chan error, 3)
-	for i := range h.all {
-		one := h.all[i]
+	for i := range h.configuredHooks {
+		one := h.configuredHooks[i]
 		m := h.newEvent(one, "before", cluster.PhaseElecting,
 			cluster.Record{Epoch: 6, Phase: cluster.PhaseElecting, Previous: "db1",
 				Reason: cluster.LeaseExpired, Detail: "gone"}, false)
@@ -200,7 +200,7 @@ func TestHookResult_IsReportedWithoutSecrets(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHookFixture("db1", config.Hook{Name: "x", Command: tt.command, Limit: tt.limit})
-			h.runHook(runcmd.WithSecrets(t.Context(), func() []string { return []string{"hunter2"} }), h.all[0], hookEvent{When: "before", Phase: cluster.PhaseSteady, Epoch: 6})
+			h.runHook(runcmd.WithSecrets(t.Context(), func() []string { return []string{"hunter2"} }), h.configuredHooks[0], hookEvent{When: "before", Phase: cluster.PhaseSteady, Epoch: 6})
 			for _, want := range tt.want {
 				if !strings.Contains(h.log.String(), want) {
 					t.Errorf("the log does not contain %s:\n%s", want, h.log.String())
@@ -268,7 +268,7 @@ func TestHookQueue_IsBounded(t *testing.T) {
 		h.OnRecord(cluster.Record{Epoch: epoch + 1, Phase: cluster.PhaseSteady},
 			cluster.Record{Epoch: epoch + 2, Phase: cluster.PhaseElecting})
 	}
-	if n := len(h.all[0].queue); n != maxQueuedRuns || !strings.Contains(h.log.String(), "skipping a hook") {
+	if n := len(h.configuredHooks[0].queue); n != maxQueuedRuns || !strings.Contains(h.log.String(), "skipping a hook") {
 		t.Errorf("%d runs are queued; the log:\n%s", n, h.log.String())
 	}
 }
