@@ -95,7 +95,7 @@ func (m *Manager) AddNode(ctx context.Context, name cluster.NodeName, request ap
 	result.Invitation, result.Expires = token.String(), i.Expires
 	if request.File {
 		bundle.Token = result.Invitation
-		if result.File, err = m.withVersions(bundle).Encode(); err != nil {
+		if result.File, err = m.withSoftwareVersions(bundle).Encode(); err != nil {
 			return result, err
 		}
 	}
@@ -122,9 +122,9 @@ func (m *Manager) joinAddresses(c *config.Config, role cluster.Role) []netip.Add
 	return all
 }
 
-// withVersions adds the versions of the agent and of the primary's server, which the new host
-// compares with its own.
-func (m *Manager) withVersions(b join.Bundle) join.Bundle {
+// withSoftwareVersions adds the versions of the agent and of the primary's server to the join
+// bundle. The new host compares them with its own versions.
+func (m *Manager) withSoftwareVersions(b join.Bundle) join.Bundle {
 	snap, _ := m.opts.Snapshot()
 	b.Build, b.Primary = m.opts.Build, snap.Facts[snap.Record.Primary].Value.Server.Version
 	return b

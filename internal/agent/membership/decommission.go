@@ -147,7 +147,7 @@ func (m *Manager) stopNodeReplication(ctx context.Context, snap api.Snapshot, n 
 	if !isAgentAlive(snap, n) || node.Role == cluster.WitnessRole || observes || !replica.Started {
 		return "", nil
 	}
-	if snap.Record.MaintenanceOf(n) == nil { // without maintenance, its agent would restart replication
+	if snap.Record.MaintenanceOf(n) == nil { // outside maintenance mode, the node's agent would restart replication
 		return "putting the node in maintenance mode", m.submitMaintenance(ctx, cluster.RequestMaintenance, n, "it is being removed")
 	}
 	return m.sendRemovalRequest(ctx, n, stopReplicationPath, "stopping replication on the node", force), nil
@@ -171,7 +171,7 @@ func (m *Manager) submitMaintenance(ctx context.Context, kind cluster.RequestKin
 	return nil
 }
 
-// requestSettleDelay is the time that a request usually takes to be executed.
+// requestSettleDelay is the time that the cluster usually takes to execute a maintenance request.
 const requestSettleDelay = 300 * time.Millisecond
 
 // stopRemovedAgent notifies a node of its removal, until its agent has exited. A lost host needs no

@@ -14,15 +14,16 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// invitationsKind is the kind of the store notes that hold invitations, keyed by node name.
+// invitationsKind is the kind of the store entries that hold invitations for new nodes, keyed by
+// node name.
 const invitationsKind = "invitations"
 
 // pendingJoins caches whether any invitation is open, in which case a host may connect without a
 // certificate. The store is queried at most once per second, however many hosts connect.
 type pendingJoins struct {
-	mu        sync.Mutex
-	checkedAt cluster.Instant
-	expected  bool
+	mu                sync.Mutex
+	checkedAt         cluster.Instant
+	hasOpenInvitation bool
 }
 
 const pendingJoinsCacheTTL = time.Second
@@ -37,9 +38,9 @@ func (m *Manager) HasPendingJoins(ctx context.Context) bool {
 		if err != nil {
 			return true // the agent may be starting; the caller gets that error later
 		}
-		cache.checkedAt, cache.expected = now, len(all) > 0
+		cache.checkedAt, cache.hasOpenInvitation = now, len(all) > 0
 	}
-	return cache.expected
+	return cache.hasOpenInvitation
 }
 
 // invitations returns the valid invitations, keyed by node.
@@ -62,8 +63,8 @@ func (m *Manager) invitations(ctx context.Context) (map[cluster.NodeName]join.In
 	return valid, nil
 }
 
-// hasJoined reports whether a node belongs to the cluster and its agent has published a fact. Its
-// invitation then counts as used.
+// hasJoined reports whether a node belongs to the cluster and its agent has published its state.
+// Its invitation then counts as used.
 func (m *Manager) hasJoined(n cluster.NodeName) bool {
 	snap, _ := m.opts.Snapshot()
 	_, listed := snap.Settings.Node(n)

@@ -47,7 +47,7 @@ func (m *Manager) joinBundle(i join.Invitation, secret string) (join.Bundle, err
 		return join.Bundle{}, err
 	}
 	b, found := join.BuildBundle(m.opts.ActiveConfig(), invitedNode(i), own)
-	return m.withVersions(b), found.Err()
+	return m.withSoftwareVersions(b), found.Err()
 }
 
 // admitNode performs the next step of adding a node to the cluster, and returns the progress. The

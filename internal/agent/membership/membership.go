@@ -36,9 +36,11 @@ type Member interface {
 
 // Settings gives access to the cluster settings, which contain the list of nodes.
 type Settings interface {
-	// LatestVersion returns the number of the newest stored version, or 0 if there is none.
+	// LatestVersion returns the number of the newest stored version of the cluster settings, or 0
+	// if there is none.
 	LatestVersion(ctx context.Context) (int, error)
-	// ChangeNodes stores a new version with the given nodes. The skipped nodes do not validate it.
+	// ChangeNodes stores a new version of the cluster settings with the given nodes. The skipped
+	// nodes do not validate that version.
 	ChangeNodes(ctx context.Context, by, why string, nodes []config.Node, skipped []cluster.NodeName) error
 }
 
@@ -46,7 +48,7 @@ type Settings interface {
 type Agent interface {
 	// Submit writes a request to the store.
 	Submit(ctx context.Context, q cluster.Request) error
-	// Primary returns the primary of the record that the agent currently acts on.
+	// Primary returns the primary according to the cluster record that the agent currently acts on.
 	Primary(ctx context.Context) (cluster.NodeName, error)
 	IsStoreUnreachable(ctx context.Context) (bool, error)
 	// PingPeer sends another agent a request that changes nothing.
@@ -83,8 +85,8 @@ type Options struct {
 // Manager implements the methods of server.Agent that list, add and remove nodes and store members.
 type Manager struct {
 	opts         Options
-	link         Link          // nil without certificates
-	identity     *pki.Identity // this node's TLS identity on link
+	link         Link          // connection to the other agents; nil without certificates
+	identity     *pki.Identity // this node's TLS identity towards the other agents
 	pendingJoins pendingJoins
 }
 

@@ -18,19 +18,19 @@ import (
 // ErrNodeRemoved means that this node was permanently removed from its cluster.
 var ErrNodeRemoved = errors.New("this node was removed from its cluster")
 
-// removal is saved on a removed node to prevent its agent from starting again.
-type removal struct {
+// removalInfo is saved on a removed node to prevent its agent from starting again.
+type removalInfo struct {
 	Cluster string `json:"cluster"`
 	By      string `json:"by"`
-	At      string `json:"at"` // RFC 3339
+	At      string `json:"at"` // time of the removal, in RFC 3339 format
 }
 
 // removalFile returns the path of the removal file in the state directory. `baton join` moves it
 // away together with the other files there.
 func removalFile(c *config.Config) string { return filepath.Join(c.StateDir(), "removed.json") }
 
-// err returns ErrNodeRemoved with the next steps that the operator can take on this host.
-func (d removal) err(c *config.Config) error {
+// toError returns ErrNodeRemoved with the next steps that the operator can take on this host.
+func (d removalInfo) toError(c *config.Config) error {
 	server := "Its server is read-only and no longer replicates"
 	if c.Mode == cluster.ModeObserve {
 		server = "Its server was not changed"
@@ -40,7 +40,7 @@ func (d removal) err(c *config.Config) error {
 
 // CheckNotRemoved returns an error if this node no longer belongs to the cluster.
 func CheckNotRemoved(c *config.Config) error {
-	var d removal
+	var d removalInfo
 	err := atomicfile.ReadJSON(removalFile(c), &d)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -48,11 +48,11 @@ func CheckNotRemoved(c *config.Config) error {
 	case err != nil:
 		return fmt.Errorf("check whether this node was removed: %w", err)
 	}
-	return d.err(c)
+	return d.toError(c)
 }
 
-// Peer paths that make a node stop replicating before its removal, and that notify it of the
-// removal.
+// Agent-to-agent request paths that make a node stop replicating before its removal, and that
+// notify it of the removal.
 const (
 	stopReplicationPath = "stand-down"
 	removeNodePath      = "dismiss"
@@ -75,12 +75,12 @@ func (m *Manager) registerRemovalHandlers(link Link) {
 		if primary == m.opts.Config.Node {
 			return false, errors.New("the node is the primary: run a switchover first")
 		}
-		d := removal{Cluster: m.opts.Config.Cluster, By: by, At: m.opts.Wall().UTC().Format(time.RFC3339)}
+		d := removalInfo{Cluster: m.opts.Config.Cluster, By: by, At: m.opts.Wall().UTC().Format(time.RFC3339)}
 		if err := atomicfile.WriteJSON(removalFile(m.opts.Config), d); err != nil {
 			return false, err
 		}
 		m.opts.Log.Warn("this node was removed from the cluster", "by", by, "said", from)
-		time.AfterFunc(removalExitDelay, func() { m.opts.Agent.Stop(d.err(m.opts.Config)) })
+		time.AfterFunc(removalExitDelay, func() { m.opts.Agent.Stop(d.toError(m.opts.Config)) })
 		return true, nil
 	}))
 }

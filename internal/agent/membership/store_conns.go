@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/fence"
 )
 
-// resetStoreConnsPath is the peer path that makes a node reset its store connections to a lost
-// host.
+// resetStoreConnsPath is the agent-to-agent request path that makes a node reset its store
+// connections to a lost host.
 const resetStoreConnsPath = "let-go"
 
 func (m *Manager) registerResetHandler(link Link) {

@@ -72,7 +72,7 @@ func memberStateOf(member store.Member) api.MemberState {
 
 // InviteMember implements server.Agent.
 func (m *Manager) InviteMember(ctx context.Context, n cluster.NodeName) (api.StoreMember, error) {
-	own, err := m.ownMember()
+	own, err := m.localStoreMember()
 	if err != nil {
 		return api.StoreMember{}, err
 	}
@@ -95,7 +95,7 @@ func (m *Manager) isMemberResponding(ctx context.Context, n cluster.NodeName) bo
 
 // AdmitMember implements server.Agent.
 func (m *Manager) AdmitMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error) {
-	own, err := m.ownMember()
+	own, err := m.localStoreMember()
 	if err != nil {
 		return api.StoreMember{}, err
 	}
@@ -127,8 +127,8 @@ func (m *Manager) describeNewMember(ctx context.Context, n cluster.NodeName, id 
 	return member
 }
 
-// ownMember returns this node's member of the embedded store.
-func (m *Manager) ownMember() (Member, error) {
+// localStoreMember returns this node's member of the embedded store.
+func (m *Manager) localStoreMember() (Member, error) {
 	s, err := m.opts.JoinedStore()
 	switch {
 	case err != nil:
