@@ -106,8 +106,8 @@ func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 		return
 	}
 
-	o := netcheck.Options{Node: a.netcheckNode(l), IPs: a.writerIPs(), Own: a.Config.Self().Address,
-		Homes: h.writerVIPs.Placements, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
+	o := netcheck.Options{Node: a.netcheckNode(l), IPs: a.writerIPs(), HostAddr: a.Config.Self().Address,
+		VIPPlacements: h.writerVIPs.Placements, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
 		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (response netcheck.CheckResponse, err error) {
 			err = a.peerLink.Call(ctx, of, vipCheckPath, q, &response)
 			return response, err
@@ -135,7 +135,7 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 	if h.linkProber == nil || h.observeOnly {
 		return
 	}
-	s := &netcheck.StrayRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: a.writerIPs(),
+	s := &netcheck.StrayVIPRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: a.writerIPs(),
 		HasFence: h.writerVIPs != nil, Log: a.Log,
 		NotifyPrimary: func(ctx context.Context, primary cluster.NodeName) {
 			if a.peerLink == nil {

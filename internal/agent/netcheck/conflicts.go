@@ -15,9 +15,9 @@ import (
 
 // vipClaim is another host's claim to a VIP that this host has.
 type vipClaim struct {
-	address string // the VIP
+	address string // the VIP that the other host claims
 	mac     net.HardwareAddr
-	node    cluster.NodeName // the claimant; empty if it is not a node or is unknown
+	node    cluster.NodeName // the node that claims the VIP; empty if unknown or not a node
 	// virtualMAC means that the claim uses the MAC address that moves with the VIP. All nodes share
 	// that address, so the claimant is unknown.
 	virtualMAC bool
@@ -101,7 +101,8 @@ func (c *ConflictHandler) Run(ctx context.Context) {
 	}
 }
 
-// handleClaim responds to a claim, and reports whether this host is the legitimate owner.
+// handleClaim responds to another host that claims a VIP, and reports whether this host is the
+// legitimate owner.
 func (c *ConflictHandler) handleClaim(ctx context.Context, e vip.Event) (other vipClaim, isOwner bool) {
 	record, facts := c.ClusterState()
 	mac := e.MAC.String()

@@ -38,7 +38,7 @@ func TestOwnsVIPs_RequiresLeaseOfLatestEpoch(t *testing.T) {
 	}
 }
 
-func TestVIPClaim_NamesNodeOrForeignHost(t *testing.T) {
+func TestVIPClaim_NamesNodeOrUnmanagedHost(t *testing.T) {
 	peers := map[cluster.NodeName]cluster.Fact{"db2": {MACs: []string{"02:00:00:00:00:02"}},
 		"db3": {MACs: []string{"02:00:00:00:00:03", "02:00:00:00:01:03"}}}
 	for mac, want := range map[string]struct {

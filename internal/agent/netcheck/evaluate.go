@@ -17,18 +17,19 @@ import (
 type nodeReport struct {
 	CheckResponse
 	node        cluster.NodeName
-	echoArrived map[netip.Addr]bool // the addresses, including this node's own, that its echoes reached
+	echoArrived map[netip.Addr]bool // addresses on this host that the other node's echo requests reached
 	err         error               // set if the node did not respond
 }
 
-// localView is what the primary itself knows about its VIPs and the other nodes.
-type localView struct {
-	self  cluster.NodeName
-	own   netip.Addr
-	homes map[netip.Addr]vip.Placement
-	// owners maps MAC addresses to nodes, and servers maps server IDs to nodes.
-	owners  map[string]cluster.NodeName
-	servers map[uint32]cluster.NodeName
+// vipEvaluator evaluates the other nodes' reports about the VIPs. It holds what the primary itself
+// knows about its VIPs and the other nodes.
+type vipEvaluator struct {
+	self          cluster.NodeName
+	hostAddr      netip.Addr
+	vipPlacements map[netip.Addr]vip.Placement
+	// nodesByMAC maps MAC addresses to nodes, and nodesByID maps server IDs to nodes.
+	nodesByMAC map[string]cluster.NodeName
+	nodesByID  map[uint32]cluster.NodeName
 }
 
 // vipProblems holds the problems that other nodes observe with the VIPs.
@@ -37,7 +38,7 @@ type vipProblems struct {
 	affectedIPs []netip.Addr // VIPs that some nodes do not find here, or also find elsewhere
 }
 
-// finding is one problem, with the nodes that observe it.
+// finding is one problem with a VIP, together with the nodes that observe it.
 type finding struct {
 	text   string
 	seenBy []string
@@ -72,7 +73,7 @@ func (m *vipProblems) add(ip netip.Addr, why cluster.Reason, by cluster.NodeName
 
 // evaluate returns the problems in the other nodes' reports. A node that did not respond, or is in
 // another network, contributes none.
-func (m localView) evaluate(reports []nodeReport) (found vipProblems) {
+func (m vipEvaluator) evaluate(reports []nodeReport) (found vipProblems) {
 	for _, l := range reports {
 		for _, s := range l.Lookups {
 			m.evaluateLookup(l, s, &found)
@@ -81,18 +82,18 @@ func (m localView) evaluate(reports []nodeReport) (found vipProblems) {
 	return found
 }
 
-func (m localView) evaluateLookup(l nodeReport, s vip.LookupResult, found *vipProblems) {
+func (m vipEvaluator) evaluateLookup(l nodeReport, s vip.LookupResult, found *vipProblems) {
 	by := l.node
 	if len(s.LocalCopies) > 0 {
 		found.add(s.IP, cluster.AddressDuplicate, "", "%s also has %s", by, strings.Join(s.LocalCopies, " and "))
 	}
-	home, here := m.homes[s.IP]
+	home, here := m.vipPlacements[s.IP]
 	if r := s.Routed; r != nil && home.Present && !l.echoArrived[s.IP] {
 		switch {
 		case r.Answered:
 			found.add(s.IP, cluster.AddressUnverified, by, "packets to %s via %s are answered by a host other than %s",
 				s.IP, r.Via, m.self)
-		case l.echoArrived[m.own] && m.own.Is6() == s.IP.Is6(): // otherwise all echoes may be filtered
+		case l.echoArrived[m.hostAddr] && m.hostAddr.Is6() == s.IP.Is6(): // otherwise all echoes may be filtered
 			found.add(s.IP, cluster.AddressUnverified, by, "packets to %s via %s do not reach %s",
 				s.IP, r.Via, m.self)
 		}
@@ -103,7 +104,7 @@ func (m localView) evaluateLookup(l nodeReport, s vip.LookupResult, found *vipPr
 	}
 	here = false
 	for _, a := range s.Answers {
-		switch node := m.owners[a.MAC]; {
+		switch node := m.nodesByMAC[a.MAC]; {
 		case a.MAC == home.MAC:
 			here = true
 		case slices.Contains(home.OtherMACs, a.MAC): // another interface of the same host
@@ -132,8 +133,8 @@ func (m localView) evaluateLookup(l nodeReport, s vip.LookupResult, found *vipPr
 }
 
 // describeMAC returns a MAC address with the name of its node, if known.
-func (m localView) describeMAC(mac string) string {
-	if n := m.owners[mac]; n != "" {
+func (m vipEvaluator) describeMAC(mac string) string {
+	if n := m.nodesByMAC[mac]; n != "" {
 		return fmt.Sprintf("%s (%s)", mac, n)
 	}
 	return mac
@@ -170,7 +171,7 @@ func (m vipProblems) String() string {
 }
 
 // timelineResult returns the outcome and text of one node's report for the timeline.
-func (m localView) timelineResult(l nodeReport) (timeline.Outcome, string) {
+func (m vipEvaluator) timelineResult(l nodeReport) (timeline.Outcome, string) {
 	if l.err != nil {
 		return timeline.Failed, l.err.Error()
 	}
@@ -178,7 +179,7 @@ func (m localView) timelineResult(l nodeReport) (timeline.Outcome, string) {
 	var all []string
 	for _, s := range l.Lookups {
 		m.evaluateLookup(l, s, &found)
-		all = append(all, m.describe(l, s))
+		all = append(all, m.describeLookup(l, s))
 	}
 	elsewhere := false
 	for _, in := range l.Logins {
@@ -193,8 +194,8 @@ func (m localView) timelineResult(l nodeReport) (timeline.Outcome, string) {
 	return timeline.OK, strings.Join(all, "; ")
 }
 
-// describe returns one lookup as text.
-func (m localView) describe(l nodeReport, s vip.LookupResult) string {
+// describeLookup returns the result of one VIP lookup as text.
+func (m vipEvaluator) describeLookup(l nodeReport, s vip.LookupResult) string {
 	var text string
 	switch {
 	case s.Error != "":
@@ -202,7 +203,7 @@ func (m localView) describe(l nodeReport, s vip.LookupResult) string {
 	case len(s.LocalCopies) > 0:
 		text = fmt.Sprintf("it has %s itself", strings.Join(s.LocalCopies, " and "))
 	case s.Routed != nil:
-		return m.describeRouted(l, s.IP, *s.Routed)
+		return m.describeEcho(l, s.IP, *s.Routed)
 	case s.Interface == "":
 		return fmt.Sprintf("%s is not in any of its networks", s.IP)
 	case len(s.Answers) == 0:
@@ -214,22 +215,22 @@ func (m localView) describe(l nodeReport, s vip.LookupResult) string {
 				text += " and with "
 			}
 			owner := a.MAC
-			if a.MAC != m.homes[s.IP].MAC {
+			if a.MAC != m.vipPlacements[s.IP].MAC {
 				owner = m.describeMAC(a.MAC)
 			}
 			text += fmt.Sprintf("%s, %s", owner, formatMillis(a.Latency))
 		}
 	}
 
-	home := m.homes[s.IP]
+	home := m.vipPlacements[s.IP]
 	if home.MAC != "" && s.Cached != "" && s.Cached != home.MAC && !slices.Contains(home.OtherMACs, s.Cached) {
 		text += fmt.Sprintf(" (its kernel had %s)", m.describeMAC(s.Cached))
 	}
 	return text
 }
 
-// describeRouted returns the result of an echo request as text.
-func (m localView) describeRouted(l nodeReport, ip netip.Addr, r vip.EchoResult) string {
+// describeEcho returns the result of an echo request as text.
+func (m vipEvaluator) describeEcho(l nodeReport, ip netip.Addr, r vip.EchoResult) string {
 	switch {
 	case l.echoArrived[ip] && r.Answered:
 		return fmt.Sprintf("an echo to %s via %s reaches %s, %s", ip, r.Via, m.self, formatMillis(r.Latency))
@@ -237,10 +238,10 @@ func (m localView) describeRouted(l nodeReport, ip netip.Addr, r vip.EchoResult)
 		return fmt.Sprintf("an echo to %s via %s reaches %s, but no reply comes back", ip, r.Via, m.self)
 	case r.Answered:
 		return fmt.Sprintf("an echo to %s via %s is answered by a host other than %s", ip, r.Via, m.self)
-	case l.echoArrived[m.own]:
-		return fmt.Sprintf("an echo to %s via %s does not reach %s, but one to %s does", ip, r.Via, m.self, m.own)
+	case l.echoArrived[m.hostAddr]:
+		return fmt.Sprintf("an echo to %s via %s does not reach %s, but one to %s does", ip, r.Via, m.self, m.hostAddr)
 	}
-	return fmt.Sprintf("no echo reaches %s, neither at %s via %s nor at %s", m.self, ip, r.Via, m.own)
+	return fmt.Sprintf("no echo reaches %s, neither at %s via %s nor at %s", m.self, ip, r.Via, m.hostAddr)
 }
 
 // formatMillis formats a response time in milliseconds with three significant digits, because most

@@ -19,12 +19,12 @@ const (
 )
 
 // newPrimaryView returns the local view of db2, which has the VIP, and that VIP.
-func newPrimaryView() (localView, netip.Addr) {
+func newPrimaryView() (vipEvaluator, netip.Addr) {
 	ip := netip.MustParseAddr("10.77.0.10")
 	facts := map[cluster.NodeName]cluster.Fact{"db1": {MACs: []string{macDB1}}, "db2": {MACs: []string{macDB2}},
 		"db3": {MACs: []string{macDB3}}}
-	return localView{self: "db2", homes: map[netip.Addr]vip.Placement{ip: {MAC: macDB2, OtherMACs: []string{macOther}}},
-		owners: cluster.NodesByMAC(facts)}, ip
+	return vipEvaluator{self: "db2", vipPlacements: map[netip.Addr]vip.Placement{ip: {MAC: macDB2, OtherMACs: []string{macOther}}},
+		nodesByMAC: cluster.NodesByMAC(facts)}, ip
 }
 
 func repliesFrom(macs ...string) []vip.NeighbourReply {
@@ -35,7 +35,7 @@ func repliesFrom(macs ...string) []vip.NeighbourReply {
 	return all
 }
 
-func TestEvaluate_NeighbourLookups(t *testing.T) {
+func TestVIPCheck_FindsProblemsInNeighbourLookups(t *testing.T) {
 	for name, tt := range map[string]struct {
 		lookup       vip.LookupResult
 		wantProblems map[cluster.Reason]string
@@ -104,7 +104,7 @@ func TestEvaluate_NeighbourLookups(t *testing.T) {
 	}
 }
 
-func TestTimelineResult_LoginThroughVIP(t *testing.T) {
+func TestVIPCheck_TimelineShowsLoginThroughVIP(t *testing.T) {
 	for name, tt := range map[string]struct {
 		LoginResult
 		outcome  timeline.Outcome
@@ -123,7 +123,7 @@ func TestTimelineResult_LoginThroughVIP(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, ip := newPrimaryView()
-			m.servers = nodesByServerID(map[cluster.NodeName]cluster.Fact{
+			m.nodesByID = nodesByServerID(map[cluster.NodeName]cluster.Fact{
 				"db1": {Server: cluster.ServerFact{ID: 11}}, "db2": {Server: cluster.ServerFact{ID: 12}}, "w1": {}})
 			tt.IP = ip
 			if outcome, text := m.timelineResult(nodeReport{node: "db3", CheckResponse: CheckResponse{Logins: []LoginResult{tt.LoginResult}}}); outcome != tt.outcome ||
@@ -134,7 +134,7 @@ func TestTimelineResult_LoginThroughVIP(t *testing.T) {
 	}
 }
 
-func TestEvaluate_MergesIdenticalFindings(t *testing.T) {
+func TestVIPCheck_MergesIdenticalFindings(t *testing.T) {
 	m, ip := newPrimaryView()
 	lookup := CheckResponse{Lookups: []vip.LookupResult{{IP: ip, Interface: "eth0", Answers: repliesFrom(macDB2, macForeign)}}}
 	all := m.evaluate([]nodeReport{{node: "db1", CheckResponse: lookup}, {node: "db3", CheckResponse: lookup}, {node: "w1", err: errors.New("it is gone")}})
@@ -144,9 +144,9 @@ func TestEvaluate_MergesIdenticalFindings(t *testing.T) {
 }
 
 // Such a VIP is on the loopback interface, or the primary has just lost it and detects that itself.
-func TestEvaluate_IgnoresVIPWithoutLocalMAC(t *testing.T) {
+func TestVIPCheck_IgnoresVIPWithoutLocalMAC(t *testing.T) {
 	m, ip := newPrimaryView()
-	m.homes[ip] = vip.Placement{OtherMACs: []string{macDB2}}
+	m.vipPlacements[ip] = vip.Placement{OtherMACs: []string{macDB2}}
 	if got := m.evaluate([]nodeReport{{node: "db3", CheckResponse: CheckResponse{Lookups: []vip.LookupResult{{IP: ip, Interface: "eth0"}}}}}); len(
 		got.byReason) > 0 {
 		t.Errorf("%v", got)

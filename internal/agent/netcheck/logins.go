@@ -14,14 +14,15 @@ import (
 // LoginResult is the result of logging in through a VIP, as a client would.
 type LoginResult struct {
 	IP      netip.Addr    `json:"ip"`
-	Server  uint32        `json:"server_id,omitempty"` // 0 if unknown
+	Server  uint32        `json:"server_id,omitempty"` // server_id of the server that responded; 0 if unknown
 	After   time.Duration `json:"after_ns,omitempty"`
 	Failure string        `json:"wrong,omitempty"` // why the server could not be identified
 	// Denied means that a server responded but rejected the account.
 	Denied bool `json:"refuses,omitempty"`
 }
 
-// loginTimeout is shorter than the time for which the primary waits for the whole response.
+// loginTimeout limits a test login through a VIP. It is shorter than the time for which the primary
+// waits for the whole check.
 const loginTimeout = time.Second
 
 // tryLogins logs in through each of the addresses concurrently.
@@ -45,8 +46,8 @@ func tryLogins(ctx context.Context, ips []netip.Addr, server probe.Target) []Log
 
 // describeLogin returns a login result as text, and whether the login reached the primary as far as
 // is known.
-func (m localView) describeLogin(l LoginResult) (text string, ok bool) {
-	switch n := m.servers[l.Server]; {
+func (m vipEvaluator) describeLogin(l LoginResult) (text string, ok bool) {
+	switch n := m.nodesByID[l.Server]; {
 	case l.Denied:
 		return fmt.Sprintf("a server responds to a login through %s, but rejects it: %s", l.IP, l.Failure), true
 	case l.Failure != "":

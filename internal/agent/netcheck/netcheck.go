@@ -1,7 +1,7 @@
 // Package netcheck checks this host's client networks and VIPs.
 //
 // VIPVerifier asks the other nodes where they see the VIPs. ConflictHandler responds to other hosts
-// that claim a VIP. StrayRemover removes a VIP that an operator added to the wrong host. No
+// that claim a VIP. StrayVIPRemover removes a VIP that an operator added to the wrong host. No
 // failover or switchover waits for these checks, and no decision depends on them: they repeat
 // announcements and notify the operator.
 //
@@ -23,8 +23,8 @@ import (
 // Node provides this node's name and its knowledge of the cluster.
 type Node struct {
 	Self cluster.NodeName
-	// ClusterState returns the latest record that the node has acted on, and the facts of all
-	// nodes.
+	// ClusterState returns the latest cluster record that the node has acted on, and the published
+	// state of all nodes.
 	ClusterState func() (cluster.Record, map[cluster.NodeName]cluster.Fact)
 	HeldLease    func() lease.Lease
 }

@@ -22,7 +22,7 @@ func (f gatewayFunc) ResolveMAC(ctx context.Context, _ string, _ netip.Addr) (ne
 	return nil, nil
 }
 
-func TestTrack_UsesReloadedTimeout(t *testing.T) {
+func TestNetworkTracker_UsesReloadedTimeout(t *testing.T) {
 	c := &config.Config{}
 	c.Detection.Normal, c.Detection.Critical, c.Detection.Timeout.Host = time.Millisecond, time.Millisecond, time.Hour
 	ctx, cancel := context.WithCancel(t.Context())
@@ -36,7 +36,7 @@ func TestTrack_UsesReloadedTimeout(t *testing.T) {
 		}
 	})
 	o := TrackerOptions{Config: func() *config.Config { return c }, Log: slog.New(slog.DiscardHandler)}
-	o.track(ctx, gateway, config.TrackedInterface{Interface: "eth1", Gateway: netip.MustParseAddr("192.0.2.1")}, func(cluster.HealthResult) {})
+	o.trackNetwork(ctx, gateway, config.TrackedInterface{Interface: "eth1", Gateway: netip.MustParseAddr("192.0.2.1")}, func(cluster.HealthResult) {})
 	if hours[0] != time.Hour || hours[1] != 5*time.Hour {
 		t.Errorf("deadlines before and after the reload: %v", hours)
 	}

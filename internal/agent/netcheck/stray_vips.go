@@ -22,10 +22,10 @@ const strayCheckInterval = time.Second
 // after a VIP was taken from the primary.
 const ConditionDisplayTime = time.Minute
 
-// StrayRemover removes the VIPs from a host that is not the primary. A manually added VIP is not
+// StrayVIPRemover removes the VIPs from a host that is not the primary. A manually added VIP is not
 // tied to a lease and would stay forever. VIPs that Baton bound are removed by the fence, or expire
 // with the lease.
-type StrayRemover struct {
+type StrayVIPRemover struct {
 	Node
 	Host interface {
 		FindStrays(ips []netip.Addr) ([]vip.StrayAddress, error)
@@ -34,7 +34,7 @@ type StrayRemover struct {
 	IPs []netip.Addr
 	// HasFence means that the fence removes the VIPs that Baton bound on this host.
 	HasFence      bool
-	NotifyPrimary func(context.Context, cluster.NodeName) // called after a removal
+	NotifyPrimary func(context.Context, cluster.NodeName) // called after a stray VIP was removed
 	SetCondition  func(string)
 	Log           *slog.Logger
 
@@ -51,25 +51,25 @@ func mustReleaseVIPs(self cluster.NodeName, r cluster.Record, leased bool) bool 
 
 // otherPrimary returns the current primary and its epoch. The last result is false if this host may
 // have the VIPs.
-func (s *StrayRemover) otherPrimary() (primary cluster.NodeName, epoch cluster.Epoch, is bool) {
+func (s *StrayVIPRemover) otherPrimary() (primary cluster.NodeName, epoch cluster.Epoch, is bool) {
 	record, _ := s.ClusterState()
 	held := s.HeldLease()
 	return record.Primary, record.Epoch, mustReleaseVIPs(s.Self, record, held.IsValid(held.Epoch, clock.Now()))
 }
 
 // Run checks for stray VIPs until ctx is cancelled.
-func (s *StrayRemover) Run(ctx context.Context) {
-	for s.check(ctx, clock.Now()); clock.Sleep(ctx, clock.UntilTick(strayCheckInterval)); s.check(ctx, clock.Now()) {
+func (s *StrayVIPRemover) Run(ctx context.Context) {
+	for s.checkOnce(ctx, clock.Now()); clock.Sleep(ctx, clock.UntilTick(strayCheckInterval)); s.checkOnce(ctx, clock.Now()) {
 	}
 }
 
-// check removes stray VIPs once and updates the condition.
-func (s *StrayRemover) check(ctx context.Context, now cluster.Instant) {
+// checkOnce removes stray VIPs once and updates the condition.
+func (s *StrayVIPRemover) checkOnce(ctx context.Context, now cluster.Instant) {
 	var failures, removed []string
 	primary, epoch, is := s.otherPrimary()
 	if is {
 		var err error
-		if failures, removed, err = s.remove(); err != nil {
+		if failures, removed, err = s.removeStrayVIPs(); err != nil {
 			s.Log.WarnContext(ctx, "failed to check for stray VIPs", "err", err)
 			return
 		}
@@ -104,7 +104,7 @@ func (s *StrayRemover) check(ctx context.Context, now cluster.Instant) {
 	s.SetCondition(strings.Join(append(text, slices.Sorted(maps.Keys(s.removedAt))...), "; "))
 }
 
-func (s *StrayRemover) remove() (failures, removed []string, err error) {
+func (s *StrayVIPRemover) removeStrayVIPs() (failures, removed []string, err error) {
 	all, err := s.Host.FindStrays(s.IPs)
 	if err != nil {
 		return nil, nil, err

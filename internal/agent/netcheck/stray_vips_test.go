@@ -15,7 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/endpoint/vip"
 )
 
-func TestMustReleaseVIPs(t *testing.T) {
+func TestMustReleaseVIPs_OnlyIfAnotherNodeIsPrimary(t *testing.T) {
 	for name, tt := range map[string]struct {
 		record cluster.Record
 		leased bool
@@ -64,7 +64,7 @@ func (h *fakeStrayHost) Remove(s vip.StrayAddress) error {
 	return nil
 }
 
-func TestStrayRemover_RemovesManuallyAddedVIPs(t *testing.T) {
+func TestStrayVIPRemover_RemovesManuallyAddedVIPs(t *testing.T) {
 	stray := func(p string, marked bool) vip.StrayAddress {
 		return vip.StrayAddress{InterfaceAddress: vip.InterfaceAddress{Prefix: netip.MustParsePrefix(p), Interface: "eth0"}, Marked: marked}
 	}
@@ -72,13 +72,13 @@ func TestStrayRemover_RemovesManuallyAddedVIPs(t *testing.T) {
 	var condition string
 	var notified []cluster.NodeName
 	record := cluster.Record{Epoch: 7, Phase: cluster.PhaseElecting}
-	s := &StrayRemover{Host: host, HasFence: true, Log: slog.New(slog.DiscardHandler), SetCondition: func(d string) { condition = d },
+	s := &StrayVIPRemover{Host: host, HasFence: true, Log: slog.New(slog.DiscardHandler), SetCondition: func(d string) { condition = d },
 		Node: Node{Self: "db3", HeldLease: func() lease.Lease { return lease.Lease{} },
 			ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) { return record, nil }},
 		NotifyPrimary: func(_ context.Context, n cluster.NodeName) { notified = append(notified, n) }}
 	check := func(at time.Duration, wantCondition string, wantLeft int) {
 		t.Helper()
-		s.check(t.Context(), cluster.Instant(at))
+		s.checkOnce(t.Context(), cluster.Instant(at))
 		if condition != wantCondition || len(host.strays) != wantLeft {
 			t.Errorf("at %s: condition %q, want %q; %d addresses, want %d", at, condition, wantCondition, len(host.strays), wantLeft)
 		}

@@ -22,19 +22,19 @@ import (
 // limit: if the gateway itself was down, one node sees it return before another, and must not count
 // as healthier in the meantime.
 type linkState struct {
-	since      cluster.Instant // start of the current run of equal results
-	bad        int             // consecutive failed checks
-	good       int
-	lost       bool
-	recovering bool // the link was lost and is not trusted yet
+	streakStart  cluster.Instant // start of the current series of successes or failures
+	failureCount int             // consecutive failed checks
+	successCount int
+	isLost       bool
+	recovering   bool // the link was lost and is not trusted yet
 }
 
 // state returns the current state of the link.
 func (t *linkState) state() cluster.HealthState {
 	switch {
-	case t.lost:
+	case t.isLost:
 		return cluster.HealthDown
-	case t.bad > 0 || t.recovering:
+	case t.failureCount > 0 || t.recovering:
 		return cluster.HealthSuspect
 	}
 	return cluster.HealthUp
@@ -43,23 +43,23 @@ func (t *linkState) state() cluster.HealthState {
 // observe records the result of one check that started at began.
 func (t *linkState) observe(healthy bool, began, now cluster.Instant, limit time.Duration, failures, recover int) {
 	if healthy {
-		if t.good == 0 {
-			t.since = began
+		if t.successCount == 0 {
+			t.streakStart = began
 		}
-		t.bad, t.good = 0, t.good+1
-		if t.good >= recover {
-			t.lost = false
-			t.recovering = t.recovering && now.Sub(t.since) < limit
+		t.failureCount, t.successCount = 0, t.successCount+1
+		if t.successCount >= recover {
+			t.isLost = false
+			t.recovering = t.recovering && now.Sub(t.streakStart) < limit
 		}
 		return
 	}
 
-	if t.bad == 0 {
-		t.since = began
+	if t.failureCount == 0 {
+		t.streakStart = began
 	}
-	t.bad, t.good = t.bad+1, 0
-	if t.bad >= failures && now.Sub(t.since) >= limit {
-		t.lost, t.recovering = true, true
+	t.failureCount, t.successCount = t.failureCount+1, 0
+	if t.failureCount >= failures && now.Sub(t.streakStart) >= limit {
+		t.isLost, t.recovering = true, true
 	}
 }
 
@@ -89,7 +89,7 @@ func Run(ctx context.Context, o TrackerOptions) {
 	var trackers sync.WaitGroup
 	for i, t := range c.Detection.TrackedInterfaces {
 		trackers.Go(func() {
-			o.track(ctx, prober, t, func(v cluster.HealthResult) {
+			o.trackNetwork(ctx, prober, t, func(v cluster.HealthResult) {
 				mu.Lock()
 				defer mu.Unlock()
 				seen[i] = v
@@ -125,15 +125,15 @@ func worstState(all []cluster.HealthResult) cluster.HealthResult {
 	return cluster.HealthResult{}
 }
 
-// linkProber is what track needs of a vip.LinkProber.
+// linkProber is the subset of vip.LinkProber that is needed to check a client network.
 type linkProber interface {
 	Carrier(ifname string) (bool, error)
 	ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error)
 }
 
-// track checks one network until ctx is cancelled, more often after a failure, and reports every
+// trackNetwork checks one network until ctx is cancelled, more often after a failure, and reports every
 // change of its state.
-func (o TrackerOptions) track(ctx context.Context, prober linkProber, t config.TrackedInterface, report func(cluster.HealthResult)) {
+func (o TrackerOptions) trackNetwork(ctx context.Context, prober linkProber, t config.TrackedInterface, report func(cluster.HealthResult)) {
 	var track linkState
 	var reported cluster.HealthResult
 	for next := range clock.Wakeups(ctx, nil) {
@@ -147,8 +147,8 @@ func (o TrackerOptions) track(ctx context.Context, prober linkProber, t config.T
 			return
 		}
 
-		// The limit is long enough for every node to have checked. If a gateway fails for all
-		// nodes, no node may conclude that it alone is cut off.
+		// The time limit is long enough for every node to have checked its network. If a gateway
+		// fails for all nodes, no node may conclude that it alone is isolated.
 		limit := max(settings.GracePeriod(), d.Normal+d.Timeout.Host+settings.PollInterval())
 		track.observe(problem == "", began, clock.Now(), limit, d.Failures, d.Recover)
 		v := cluster.HealthResult{State: track.state(), Evidence: problem}

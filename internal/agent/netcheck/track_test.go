@@ -9,7 +9,7 @@ import (
 
 // A link is lost after 750 ms and 3 failed checks, and recovers after 2 successful checks. Each
 // check takes 10 ms.
-func TestLinkState_LossAndRecovery(t *testing.T) {
+func TestLinkState_DetectsNetworkLossAndRecovery(t *testing.T) {
 	type check struct {
 		at      int // ms
 		healthy bool
@@ -56,8 +56,8 @@ func TestLinkState_LossAndRecovery(t *testing.T) {
 				began := cluster.Instant(0).Add(time.Duration(l.at+1) * time.Millisecond)
 				track.observe(l.healthy, began, began.Add(10*time.Millisecond), 750*time.Millisecond, 3, 2)
 			}
-			if track.lost != tt.lost {
-				t.Errorf("lost: %t, want %t", track.lost, tt.lost)
+			if track.isLost != tt.lost {
+				t.Errorf("lost: %t, want %t", track.isLost, tt.lost)
 			}
 			if track.recovering != tt.recovering {
 				t.Errorf("recovering: %t, want %t", track.recovering, tt.recovering)
@@ -69,7 +69,7 @@ func TestLinkState_LossAndRecovery(t *testing.T) {
 	}
 }
 
-func TestWorstState(t *testing.T) {
+func TestWorstState_CombinesAllTrackedNetworks(t *testing.T) {
 	up, suspect := cluster.HealthResult{State: cluster.HealthUp},
 		cluster.HealthResult{State: cluster.HealthSuspect, Evidence: "eth2 is slow"}
 	down := cluster.HealthResult{State: cluster.HealthDown, Evidence: "eth1 has no carrier"}

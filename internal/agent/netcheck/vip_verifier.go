@@ -30,11 +30,11 @@ const RequestTimeout = 3 * time.Second
 // Options configures a VIPVerifier.
 type Options struct {
 	Node
-	Others       []cluster.NodeName
-	IPs          []netip.Addr
-	Own          netip.Addr // this node's fixed address
-	RequestCheck func(ctx context.Context, of cluster.NodeName, q CheckRequest) (CheckResponse, error)
-	Homes        func() (map[netip.Addr]vip.Placement, error)
+	Others        []cluster.NodeName
+	IPs           []netip.Addr
+	HostAddr      netip.Addr // this node's fixed address
+	RequestCheck  func(ctx context.Context, of cluster.NodeName, q CheckRequest) (CheckResponse, error)
+	VIPPlacements func() (map[netip.Addr]vip.Placement, error)
 	// ListenForEchoes starts listening for echo requests that reach the given addresses with the
 	// given tokens.
 	ListenForEchoes func(ips []netip.Addr, tokens []string) (EchoListener, error)
@@ -54,8 +54,8 @@ type EchoListener interface {
 // VIPVerifier has the other nodes check this node's VIPs for as long as this node serves clients.
 type VIPVerifier struct {
 	Options
-	last   servingEpoch // accessed only by the main loop
-	epochs chan servingEpoch
+	lastEpoch servingEpoch // latest epoch passed to Run; only the main loop accesses it
+	epochs    chan servingEpoch
 }
 
 // New returns an idle VIPVerifier.
@@ -63,24 +63,24 @@ func New(o Options) *VIPVerifier { return &VIPVerifier{Options: o, epochs: make(
 
 // servingEpoch is an epoch in which this node serves clients.
 type servingEpoch struct {
-	epoch cluster.Epoch // 0 if this node does not serve
+	epoch cluster.Epoch // 0 if this node does not serve clients
 	// previous is the previous primary. It is down or about to release the VIPs, so the first check
 	// skips it.
 	previous cluster.NodeName
 }
 
-// OnTick starts or stops the checks. It never blocks.
+// OnTick starts or stops the checks of the VIPs. It never blocks.
 func (o *VIPVerifier) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 	in := tick.Input
 	var now servingEpoch
-	if reconcile.IsServingVIPs(in) && in.Record.Phase != cluster.PhaseHandoff { // in a handoff, the next primary will be checked instead
+	if reconcile.IsServingVIPs(in) && in.Record.Phase != cluster.PhaseHandoff { // during a switchover, the next primary's VIPs are checked instead
 		now = servingEpoch{in.Record.Epoch, in.Record.Previous}
 	}
-	if now == o.last {
+	if now == o.lastEpoch {
 		return
 	}
 
-	o.last = now
+	o.lastEpoch = now
 	select {
 	case <-o.epochs: // discard an update that has not been received yet
 	default:
@@ -88,7 +88,7 @@ func (o *VIPVerifier) OnTick(_ context.Context, _ *node.Node, tick node.TickResu
 	o.epochs <- now // never blocks: this is the only sender
 }
 
-// Run performs the checks that Update requests, until ctx is cancelled.
+// Run performs the checks of the VIPs that OnTick requests, until ctx is cancelled.
 func (o *VIPVerifier) Run(ctx context.Context) {
 	var watching sync.WaitGroup
 	stop := context.CancelFunc(func() {})
@@ -104,16 +104,16 @@ func (o *VIPVerifier) Run(ctx context.Context) {
 			if now.epoch != 0 {
 				var watch context.Context
 				watch, stop = context.WithCancel(ctx)
-				watching.Go(func() { o.watch(watch, now) })
+				watching.Go(func() { o.verifyPeriodically(watch, now) })
 			}
 		}
 	}
 }
 
-// watch has the other nodes check the VIPs repeatedly until ctx is cancelled. The first check, and
+// verifyPeriodically has the other nodes check the VIPs repeatedly until ctx is cancelled. The first check, and
 // the results after repeated announcements, are added to the timeline. The previous primary's
 // results are added only if it is the only other node.
-func (o *VIPVerifier) watch(ctx context.Context, t servingEpoch) {
+func (o *VIPVerifier) verifyPeriodically(ctx context.Context, t servingEpoch) {
 	defer o.SetConditions(nil)
 	var before vipProblems
 	backoff := clock.Backoff{Initial: minCheckInterval, Max: maxCheckInterval}
@@ -166,11 +166,11 @@ func (o *VIPVerifier) reannounce(ctx context.Context, before, now vipProblems) {
 
 // collectReports requests a check from all given nodes concurrently.
 func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeName,
-	onTimeline func(cluster.NodeName) bool) (localView, []nodeReport) {
+	onTimeline func(cluster.NodeName) bool) (vipEvaluator, []nodeReport) {
 	_, facts := o.ClusterState()
-	own := localView{self: o.Self, own: o.Own, owners: cluster.NodesByMAC(facts), servers: nodesByServerID(facts)}
+	own := vipEvaluator{self: o.Self, hostAddr: o.HostAddr, nodesByMAC: cluster.NodesByMAC(facts), nodesByID: nodesByServerID(facts)}
 	var err error
-	if own.homes, err = o.Homes(); err != nil {
+	if own.vipPlacements, err = o.VIPPlacements(); err != nil {
 		o.Log.WarnContext(ctx, "failed to find the interfaces of the VIPs", "err", err)
 		return own, nil
 	}
@@ -179,7 +179,7 @@ func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeNa
 	for i := range tokens {
 		tokens[i] = rand.Text()
 	}
-	listener, err := o.ListenForEchoes(append(slices.Clone(o.IPs), o.Own), tokens)
+	listener, err := o.ListenForEchoes(append(slices.Clone(o.IPs), o.HostAddr), tokens)
 	if err != nil {
 		o.Log.DebugContext(ctx, "cannot listen for echoes; skipping the echo check", "err", err)
 		tokens, listener = make([]string, len(nodes)), nil
@@ -199,7 +199,7 @@ func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeNa
 			defer cancel()
 			l := &reports[i]
 			l.node = n
-			q := vip.LookupRequest{IPs: o.IPs, Token: tokens[i], Control: o.Own}
+			q := vip.LookupRequest{IPs: o.IPs, Token: tokens[i], Control: o.HostAddr}
 			l.CheckResponse, l.err = o.RequestCheck(call, n, CheckRequest{q, onTimeline(n)})
 			l.echoArrived = o.receivedEchoes(ctx, l.Lookups, listener, tokens[i])
 			span.End(own.timelineResult(*l))
@@ -235,7 +235,7 @@ func (o *VIPVerifier) receivedEchoes(ctx context.Context, lookups []vip.LookupRe
 			continue
 		}
 		if arrived == nil {
-			arrived = map[netip.Addr]bool{o.Own: listener.Received(wait, token, o.Own)}
+			arrived = map[netip.Addr]bool{o.HostAddr: listener.Received(wait, token, o.HostAddr)}
 		}
 		arrived[s.IP] = listener.Received(wait, token, s.IP)
 	}

@@ -75,10 +75,10 @@ func newFakeNetwork() *fakeNetwork {
 			return cluster.Record{}, facts
 		}},
 		Timeline: timeline.NewRecorder(timeline.Options{Node: "db2", Now: clock.Now}),
-		Homes: func() (map[netip.Addr]vip.Placement, error) {
+		VIPPlacements: func() (map[netip.Addr]vip.Placement, error) {
 			return map[netip.Addr]vip.Placement{ip: {MAC: macDB2}}, nil
 		},
-		IPs: []netip.Addr{ip}, Own: netip.MustParseAddr("10.77.0.12"),
+		IPs: []netip.Addr{ip}, HostAddr: netip.MustParseAddr("10.77.0.12"),
 		ListenForEchoes: func(ips []netip.Addr, tokens []string) (EchoListener, error) {
 			if diff := cmp.Diff([]string{"10.77.0.10", "10.77.0.12"}, []string{ips[0].String(), ips[1].String()}); diff != "" {
 				return nil, errors.New(diff)
@@ -239,7 +239,7 @@ func TestVIPVerifier_UsesPreviousPrimaryIfOnlyPeer(t *testing.T) {
 
 // Echo requests are used for a VIP on the loopback interface or in another network. If all echoes
 // are filtered, no problem is reported.
-func TestVIPVerifier_RoutedNodeUsesEchoes(t *testing.T) {
+func TestVIPVerifier_NodeBehindRouterUsesICMPEcho(t *testing.T) {
 	const own, address = "10.77.0.12", "10.77.0.10"
 	routed := func(answered bool) vip.EchoResult {
 		r := vip.EchoResult{Via: "10.78.1.1 on eth0", Answered: answered}
@@ -272,7 +272,7 @@ func TestVIPVerifier_RoutedNodeUsesEchoes(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newFakeNetwork()
 				n.Others, n.reaches = []cluster.NodeName{"w1"}, map[cluster.NodeName][]string{"w1": tt.reaches}
-				n.Homes = func() (map[netip.Addr]vip.Placement, error) {
+				n.VIPPlacements = func() (map[netip.Addr]vip.Placement, error) {
 					return map[netip.Addr]vip.Placement{netip.MustParseAddr(address): {Present: true}}, nil
 				}
 				n.setLookup("w1", vip.LookupResult{Routed: &tt.lookup})
