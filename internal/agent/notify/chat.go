@@ -19,7 +19,7 @@ import (
 // Webhook sends notifications by HTTP request, to a chat bot or a generic webhook.
 type Webhook struct {
 	Kind   string // webhook, slack, dingtalk, feishu, wecom
-	URL    string // for a chat, it includes a secret token
+	URL    string // destination URL; for a chat bot, it includes a secret token
 	Secret string // signing secret; empty disables signing
 	Client httpclient.Client
 	Now    func() time.Time

@@ -22,7 +22,7 @@ const (
 func fixedTime() time.Time { return time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC) } // 1795168800
 
 func sampleNotice() Notice {
-	return Notice{ID: "shop/db2/server-down/x/raised", Kind: Raised, Severity: Critical, Cluster: "shop",
+	return Notice{ID: "shop/db2/server-down/x/raised", Kind: ProblemRaised, Severity: Critical, Cluster: "shop",
 		Node: "db2", Reason: "server-down",
 		Explanation: "The server <db2> does not answer & more.", By: "db1", At: "2026-11-20T10:00:00Z"}
 }
@@ -56,7 +56,7 @@ func startChatServer(t *testing.T, kind string, respond func(r *http.Request, bo
 	return Webhook{Kind: kind, URL: s.URL + "/robot/" + token + "?access_token=" + token, Now: fixedTime}
 }
 
-func TestWebhook_RequestFormatPerKind(t *testing.T) {
+func TestWebhook_UsesRequestFormatOfEachService(t *testing.T) {
 	text, err := json.Marshal(sampleNotice().Text())
 	if err != nil {
 		t.Fatal(err)

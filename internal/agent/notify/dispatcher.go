@@ -27,8 +27,8 @@ type Dispatcher struct {
 
 // Limits of a Dispatcher.
 const (
-	maxQueueLength = 100              // notices per receiver
-	sendTimeout    = 10 * time.Second // of one attempt
+	maxQueueLength = 100              // maximum number of queued notifications per receiver
+	sendTimeout    = 10 * time.Second // timeout of one delivery attempt
 	minRetryDelay  = time.Second      // delay after the first failure; doubles with each further one
 	maxRetryDelay  = time.Minute
 	maxNoticeAge   = 30 * time.Minute // an older notice is dropped when delivery fails

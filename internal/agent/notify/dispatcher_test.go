@@ -50,7 +50,7 @@ func (m *fakeSender) change(do func()) {
 	do()
 }
 
-func newNotice(id string, s Severity) Notice { return Notice{ID: id, Severity: s, Kind: Raised} }
+func newNotice(id string, s Severity) Notice { return Notice{ID: id, Severity: s, Kind: ProblemRaised} }
 
 // startDispatcher starts a Dispatcher. Call it inside a synctest bubble.
 func startDispatcher(t *testing.T, log *bytes.Buffer, receivers ...Receiver) *Dispatcher {
@@ -69,7 +69,7 @@ func TestDispatcher_FailingReceiverBlocksNoOther(t *testing.T) {
 		b := startDispatcher(t, &log, Receiver{Name: "hung", Sender: hung}, Receiver{Name: "refuses", Sender: refuses},
 			Receiver{Name: "healthy", Sender: healthy})
 		for i := range 3 {
-			b.Enqueue(newNotice(fmt.Sprint(i), Note))
+			b.Enqueue(newNotice(fmt.Sprint(i), SeverityNotice))
 		}
 		synctest.Wait() // no time passes
 		if fmt.Sprint(healthy.got) != "[0 1 2]" {
@@ -101,7 +101,7 @@ func TestDispatcher_QueueIsBoundedAndExpires(t *testing.T) {
 		var log bytes.Buffer
 		b := startDispatcher(t, &log, Receiver{Name: "gone", Sender: gone})
 		for i := range 500 {
-			b.Enqueue(newNotice(fmt.Sprint(i), Note))
+			b.Enqueue(newNotice(fmt.Sprint(i), SeverityNotice))
 		}
 		synctest.Wait()
 		b.queues[0].mu.Lock()
@@ -112,7 +112,7 @@ func TestDispatcher_QueueIsBoundedAndExpires(t *testing.T) {
 		}
 		time.Sleep(maxNoticeAge + 2*time.Minute)
 		gone.change(func() { gone.err = nil })
-		b.Enqueue(newNotice("news", Note))
+		b.Enqueue(newNotice("news", SeverityNotice))
 		time.Sleep(maxRetryDelay)
 		synctest.Wait()
 		if fmt.Sprint(gone.got) != "[news]" {
@@ -131,7 +131,7 @@ func TestDispatcher_FiltersByMinSeverity(t *testing.T) {
 		sender := &fakeSender{}
 		var log bytes.Buffer
 		b := startDispatcher(t, &log, Receiver{Name: "grave", Sender: sender, MinSeverity: Warning})
-		b.Enqueue(newNotice("a", Note))
+		b.Enqueue(newNotice("a", SeverityNotice))
 		b.Enqueue(newNotice("b", Warning))
 		b.Enqueue(newNotice("c", Critical))
 		synctest.Wait()

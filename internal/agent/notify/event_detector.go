@@ -18,18 +18,18 @@ type View struct {
 	// node has sent a recent heartbeat. If StoreUnreachable is set, this node reports its own
 	// problems, even if it is not the notifying node.
 	NotifyingNode    cluster.NodeName
-	Alive            func(cluster.NodeName) bool
+	IsAlive          func(cluster.NodeName) bool
 	StoreUnreachable bool
 
 	Record cluster.Record
 	// Outage is how long writes were unavailable in the failover or switchover that led to the
-	// record. It is nil until the history has that figure.
+	// current cluster record. It is nil until the history has that figure.
 	Outage     *time.Duration
 	Conditions map[cluster.NodeName][]cluster.Condition
-	// Held is the reason why the cluster takes no action despite a problem. It is empty if there is
+	// InactionReason is the reason why the cluster takes no action despite a problem. It is empty if there is
 	// none.
-	Held       cluster.Reason
-	HeldDetail string
+	InactionReason cluster.Reason
+	InactionDetail string
 }
 
 // ReasonInfo explains a reason code to the operator.
@@ -38,23 +38,23 @@ type ReasonInfo struct {
 	Explanation, Advice string
 }
 
-// EventDetector derives notices from successive views. Every node runs one, but only one node sends
-// notifications. If that node fails, its successor sends the notices that may have been missed. An
-// EventDetector has no clock of its own and is not safe for concurrent use.
+// EventDetector derives notifications from successive cluster states. Every node runs one, but only
+// one node sends notifications. If that node fails, its successor sends the notifications that may
+// have been missed. An EventDetector has no clock of its own and is not safe for concurrent use.
 type EventDetector struct {
 	Cluster string
 	Self    cluster.NodeName
-	// Hold is how long a problem must last, or stay resolved, before it is notified. This
+	// MinDuration is how long a problem must last, or stay resolved, before it is notified. This
 	// suppresses problems that appear only during a failover or switchover.
-	Hold    time.Duration
-	Explain func(cluster.Reason) ReasonInfo
+	MinDuration time.Duration
+	Explain     func(cluster.Reason) ReasonInfo
 
-	initialized    bool // the first View has been seen
-	issues         map[issue]*issueState
-	record         cluster.Record
-	activeSwitch   *primaryChange
-	finishedSwitch *finishedChange
-	standby        []standbyNotice
+	initialized     bool // Update has been called at least once
+	issues          map[issue]*issueState
+	record          cluster.Record
+	ongoingChange   *primaryChange
+	completedChange *finishedChange
+	standbyNotices  []standbyNotice
 }
 
 // issue identifies one problem. An empty node means a problem of the whole cluster.
@@ -67,7 +67,7 @@ type issueState struct {
 	detail          string
 	since           string
 	firstSeen       cluster.Instant // when the problem was first seen
-	clearedAt       cluster.Instant // when it disappeared; 0 while it is present
+	clearedAt       cluster.Instant // when the problem disappeared; 0 while it is present
 	notified        bool
 	notifiedLocally bool // sent by this node while the store was unreachable
 }
@@ -86,11 +86,12 @@ type finishedChange struct {
 	primaryChange
 	kind   Kind
 	record cluster.Record
-	took   time.Duration // as observed by this node
+	took   time.Duration // duration of the failover or switchover, as this node observed it
 	since  cluster.Instant
 }
 
-// outageWaitTimeout is how long to wait for the history to provide the outage.
+// outageWaitTimeout is how long to wait for the history to provide the duration of the write
+// outage.
 const outageWaitTimeout = 10 * time.Second
 
 // standbyNotice is a notice that another node was responsible for sending.
@@ -119,10 +120,10 @@ func (w *EventDetector) Update(v View) []Notice {
 			toSend = append(toSend, n)
 			return
 		}
-		w.standby = append(w.standby, standbyNotice{n, v.NotifyingNode, v.Now})
+		w.standbyNotices = append(w.standbyNotices, standbyNotice{n, v.NotifyingNode, v.Now})
 	}
 
-	w.notifySwitchEnd(v, emit)
+	w.notifyPrimaryChangeEnd(v, emit)
 	w.detectPrimaryChange(v, emit)
 	w.detectIssues(v, emit)
 	w.initialized = true
@@ -132,8 +133,8 @@ func (w *EventDetector) Update(v View) []Notice {
 // orphanedNotifications returns the notices whose responsible node has failed since.
 func (w *EventDetector) orphanedNotifications(v View) []Notice {
 	var toSend []Notice
-	w.standby = slices.DeleteFunc(w.standby, func(k standbyNotice) bool {
-		if v.NotifyingNode == w.Self && !v.StoreUnreachable && (k.by == "" || k.by != w.Self && !v.Alive(k.by)) {
+	w.standbyNotices = slices.DeleteFunc(w.standbyNotices, func(k standbyNotice) bool {
+		if v.NotifyingNode == w.Self && !v.StoreUnreachable && (k.by == "" || k.by != w.Self && !v.IsAlive(k.by)) {
 			toSend = append(toSend, k.Notice)
 			return true
 		}
@@ -142,7 +143,8 @@ func (w *EventDetector) orphanedNotifications(v View) []Notice {
 	return toSend
 }
 
-// detectPrimaryChange emits notices for changes of the record.
+// detectPrimaryChange emits notifications when the cluster record shows that a failover or
+// switchover has started or ended.
 func (w *EventDetector) detectPrimaryChange(v View, emit func(Notice, bool)) {
 	before, now := w.record, v.Record
 	if now.Epoch == 0 || before.Epoch == now.Epoch && before.Phase == now.Phase {
@@ -150,32 +152,32 @@ func (w *EventDetector) detectPrimaryChange(v View, emit func(Notice, bool)) {
 	}
 	w.record = now
 	if now.Phase != cluster.PhaseSteady {
-		if w.activeSwitch == nil {
-			w.activeSwitch = &primaryChange{from: cmp.Or(before.Primary, now.Previous, now.Primary), epoch: now.Epoch,
+		if w.ongoingChange == nil {
+			w.ongoingChange = &primaryChange{from: cmp.Or(before.Primary, now.Previous, now.Primary), epoch: now.Epoch,
 				planned: now.Phase == cluster.PhaseHandoff, at: v.Now}
 			if w.initialized && before.Epoch != 0 {
-				emit(w.switchNotice(SwitchBegun, *w.activeSwitch, now, 0), false)
+				emit(w.primaryChangeNotice(PrimaryChangeStarted, *w.ongoingChange, now, 0), false)
 			}
 		}
 		return
 	}
 
-	r := w.activeSwitch
-	w.activeSwitch = nil
+	r := w.ongoingChange
+	w.ongoingChange = nil
 	if !w.initialized || r == nil || r.from == "" {
-		return // the state at this agent's start, or the cluster's first epoch
+		return // do not notify the state found at agent startup, or the cluster's first epoch
 	}
-	kind := SwitchDone
+	kind := PrimaryChanged
 	if r.planned && now.Primary == r.from {
-		kind = SwitchFailed
+		kind = SwitchoverFailed
 	}
-	w.finishedSwitch = &finishedChange{*r, kind, now, v.Now.Sub(r.at), v.Now}
+	w.completedChange = &finishedChange{*r, kind, now, v.Now.Sub(r.at), v.Now}
 }
 
-// notifySwitchEnd emits the notice for a finished failover or switchover. It does so once the
+// notifyPrimaryChangeEnd emits the notice for a finished failover or switchover. It does so once the
 // outage is known, the wait for it has timed out, or the next epoch begins.
-func (w *EventDetector) notifySwitchEnd(v View, emit func(Notice, bool)) {
-	e := w.finishedSwitch
+func (w *EventDetector) notifyPrimaryChangeEnd(v View, emit func(Notice, bool)) {
+	e := w.completedChange
 	if e == nil {
 		return
 	}
@@ -186,25 +188,25 @@ func (w *EventDetector) notifySwitchEnd(v View, emit func(Notice, bool)) {
 	case same && v.Now.Sub(e.since) < outageWaitTimeout:
 		return
 	}
-	w.finishedSwitch = nil
-	emit(w.switchNotice(e.kind, e.primaryChange, e.record, e.took), false)
+	w.completedChange = nil
+	emit(w.primaryChangeNotice(e.kind, e.primaryChange, e.record, e.took), false)
 }
 
-func (w *EventDetector) switchNotice(kind Kind, change primaryChange, r cluster.Record, took time.Duration) Notice {
+func (w *EventDetector) primaryChangeNotice(kind Kind, change primaryChange, r cluster.Record, took time.Duration) Notice {
 	info := w.Explain(r.Reason)
-	n := Notice{ID: fmt.Sprintf("%s/%d/%s", w.Cluster, change.epoch, kind), Kind: kind, Severity: Note, Reason: r.Reason,
+	n := Notice{ID: fmt.Sprintf("%s/%d/%s", w.Cluster, change.epoch, kind), Kind: kind, Severity: SeverityNotice, Reason: r.Reason,
 		Explanation: info.Explanation, Detail: r.Detail,
 		Epoch: r.Epoch, From: change.from, To: r.Primary, TookMS: took.Milliseconds()}
 	switch {
-	case kind == SwitchBegun && !change.planned:
+	case kind == PrimaryChangeStarted && !change.planned:
 		n.Severity, n.To = Critical, ""
-	case kind == SwitchBegun:
+	case kind == PrimaryChangeStarted:
 		n.To = r.Candidate
-	case kind == SwitchFailed, !change.planned:
+	case kind == SwitchoverFailed, !change.planned:
 		n.Severity = Warning // after a failover, the operator has a failure to investigate
 	}
 
-	if kind == SwitchDone && !change.planned {
+	if kind == PrimaryChanged && !change.planned {
 		n.Advice = info.Advice
 	}
 	return n
@@ -232,14 +234,14 @@ func (w *EventDetector) detectIssues(v View, emit func(Notice, bool)) {
 			s.clearedAt = v.Now
 		}
 		switch {
-		case s.clearedAt != 0 && !s.notified: // it ended before it was notified
+		case s.clearedAt != 0 && !s.notified: // the problem ended before a notification was sent
 			delete(w.issues, i)
-		case s.clearedAt == 0 && !s.notified && v.Now.Sub(s.firstSeen) >= w.Hold:
+		case s.clearedAt == 0 && !s.notified && v.Now.Sub(s.firstSeen) >= w.MinDuration:
 			s.notified, s.notifiedLocally = true, v.StoreUnreachable && i.node == w.Self
-			emit(w.issueNotice(Raised, i, s), s.notifiedLocally)
-		case s.clearedAt != 0 && v.Now.Sub(s.clearedAt) >= w.Hold:
+			emit(w.issueNotice(ProblemRaised, i, s), s.notifiedLocally)
+		case s.clearedAt != 0 && v.Now.Sub(s.clearedAt) >= w.MinDuration:
 			delete(w.issues, i)
-			emit(w.issueNotice(Resolved, i, s), s.notifiedLocally)
+			emit(w.issueNotice(ProblemResolved, i, s), s.notifiedLocally)
 		}
 	}
 }
@@ -253,12 +255,12 @@ func (w *EventDetector) currentIssues(v View) map[issue]cluster.Condition {
 			all[issue{node, c.Reason}] = c
 		}
 	}
-	if v.Held != "" {
-		held := issue{"", v.Held}
+	if v.InactionReason != "" {
+		held := issue{"", v.InactionReason}
 		if v.StoreUnreachable {
 			held.node = w.Self
 		}
-		all[held] = cluster.Condition{Reason: v.Held, Detail: v.HeldDetail}
+		all[held] = cluster.Condition{Reason: v.InactionReason, Detail: v.InactionDetail}
 	}
 	return all
 }

@@ -19,12 +19,12 @@ type scenario struct {
 
 func newScenario(self cluster.NodeName) *scenario {
 	s := &scenario{dead: map[cluster.NodeName]bool{}}
-	s.watch = EventDetector{Cluster: "shop", Self: self, Hold: 5 * time.Second, Explain: func(r cluster.Reason) ReasonInfo {
+	s.watch = EventDetector{Cluster: "shop", Self: self, MinDuration: 5 * time.Second, Explain: func(r cluster.Reason) ReasonInfo {
 		return ReasonInfo{Severity: Warning, Explanation: "sign of " + string(r), Advice: "fix it"}
 	}}
 	s.View = View{Now: 1_000_000_000, Wall: time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC), NotifyingNode: "db1",
 		Conditions: map[cluster.NodeName][]cluster.Condition{},
-		Alive:      func(n cluster.NodeName) bool { return !s.dead[n] },
+		IsAlive:    func(n cluster.NodeName) bool { return !s.dead[n] },
 		Record:     cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}}
 	s.update()
 	return s
@@ -129,7 +129,7 @@ func TestDetector_NotifiesSwitchoverStartAndEnd(t *testing.T) {
 
 // If the history provides no outage, the notice uses the duration that this node observed. The end
 // of one failover is notified before the start of the next.
-func TestDetector_NotifiesSwitchEndWithoutHistory(t *testing.T) {
+func TestDetector_NotifiesPrimaryChangeWithoutHistory(t *testing.T) {
 	s := newScenario("db1")
 	for epoch := range cluster.Epoch(2) {
 		s.setRecord(6+epoch, cluster.PhasePromoting, "db2", "", "db1")
@@ -149,7 +149,7 @@ func TestDetector_NotifiesSwitchEndWithoutHistory(t *testing.T) {
 
 // The notifying node is the primary that fails. db2 sends the missed notices once it is sure that
 // db1 is down, and sends nothing twice.
-func TestDetector_SendsNoticesOfFailedNotifier(t *testing.T) {
+func TestDetector_TakesOverFromFailedNotifyingNode(t *testing.T) {
 	s := newScenario("db2")
 	s.setRecord(6, cluster.PhaseElecting, "", "", "db1")
 	wantTitles(t, s.advance(time.Second)) // db1 still counts as alive
@@ -175,11 +175,11 @@ func TestDetector_SendsNoticesOfFailedNotifier(t *testing.T) {
 
 func TestDetector_IsolatedNodeNotifiesOwnIssues(t *testing.T) {
 	s := newScenario("db3")
-	s.StoreUnreachable, s.Held, s.HeldDetail = true, cluster.StoreUnavailable, "no majority answers"
+	s.StoreUnreachable, s.InactionReason, s.InactionDetail = true, cluster.StoreUnavailable, "no majority answers"
 	s.setConditions("db2", cluster.ReplicaBroken)
 	s.update()
 	wantTitles(t, s.advance(5*time.Second), "[WARNING] shop/db3: store-silent")
-	s.StoreUnreachable, s.Held = false, ""
+	s.StoreUnreachable, s.InactionReason = false, ""
 	s.setConditions("db2")
 	wantTitles(t, s.advance(time.Second))
 	wantTitles(t, s.advance(5*time.Second), "[OK] shop/db3: store-silent is resolved")
@@ -188,7 +188,7 @@ func TestDetector_IsolatedNodeNotifiesOwnIssues(t *testing.T) {
 func TestDetector_SkipsOldIssuesAtStartup(t *testing.T) {
 	s := &scenario{dead: map[cluster.NodeName]bool{}}
 	fresh := newScenario("db1")
-	s.View, s.watch = fresh.View, EventDetector{Cluster: "shop", Self: "db1", Hold: 5 * time.Second, Explain: fresh.watch.Explain}
+	s.View, s.watch = fresh.View, EventDetector{Cluster: "shop", Self: "db1", MinDuration: 5 * time.Second, Explain: fresh.watch.Explain}
 	s.setConditions("db2", cluster.ReplicaBroken)
 	s.setConditions("db3", cluster.ServerDown)
 	s.Conditions["db2"][0].Since = s.Wall.Add(-time.Hour).Format(time.RFC3339)
@@ -199,7 +199,7 @@ func TestDetector_SkipsOldIssuesAtStartup(t *testing.T) {
 	wantTitles(t, s.advance(5*time.Second), "[OK] shop/db2: replication-broken is resolved")
 }
 
-func TestNotice_Text(t *testing.T) {
+func TestNotice_FormatsNotificationText(t *testing.T) {
 	s := newScenario("db1")
 	s.setConditions("db2", cluster.ReplicaBroken)
 	s.update()

@@ -8,8 +8,8 @@ import (
 
 // chatLimit holds the limits of a chat service's bot API.
 type chatLimit struct {
-	maxBytes      int // per message
-	perMinute     int // messages per minute
+	maxBytes      int // maximum size of one message
+	perMinute     int // maximum number of messages per minute
 	rateLimitCode int // the error code for exceeding perMinute
 }
 

@@ -21,21 +21,21 @@ import (
 
 // Connection security modes for a mail server.
 const (
-	StartTLS = "starttls" // a plain connection that is upgraded to TLS (RFC 3207)
-	Implicit = "implicit" // TLS from the first byte (RFC 8314)
-	Plain    = "none"     // for a server on this host
+	StartTLS    = "starttls" // a plain connection that is upgraded to TLS (RFC 3207)
+	ImplicitTLS = "implicit" // TLS from the first byte (RFC 8314)
+	NoTLS       = "none"     // no encryption, for a mail server on this host
 )
 
 // Mail sends notifications by email.
 type Mail struct {
 	Unbatched
-	Server   string // host:port
+	Server   string // address of the mail server, as host:port
 	From     string
 	To       []string
-	User     string // empty disables authentication
+	User     string // SMTP user name; empty disables authentication
 	Password string
 	Security string
-	TLS      *tls.Config // nil uses the host's trusted CAs
+	TLS      *tls.Config // TLS settings; if nil, the host's trusted CAs are used
 	Now      func() time.Time
 }
 
@@ -73,7 +73,7 @@ func (m Mail) deliver(ctx context.Context, host string, n Notice) error {
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	conn := raw
-	if m.Security == Implicit {
+	if m.Security == ImplicitTLS {
 		conn = tls.Client(raw, m.tlsConfig(host))
 	}
 	c, err := smtp.NewClient(conn, host)
@@ -202,7 +202,7 @@ type loginAuth struct{ user, password string }
 
 func (l *loginAuth) Start(server *smtp.ServerInfo) (string, []byte, error) {
 	if !server.TLS && !slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, server.Name) {
-		return "", nil, errors.New("unencrypted connection")
+		return "", nil, errors.New("refusing to send the SMTP password over an unencrypted connection")
 	}
 	return "LOGIN", nil, nil
 }

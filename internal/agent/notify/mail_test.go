@@ -201,7 +201,7 @@ func TestMail_DeliversToRealServer(t *testing.T) {
 	n := sampleNotice()
 	n.Detail = "Größe: 16 MiB\r\nBcc: somebody@example.com\n.\nstill the body"
 	for i, m := range []Mail{p.newMail(), p.newMail(func(m *Mail) {
-		m.Security, m.Server = Implicit, net.JoinHostPort(p.host, implicitPort)
+		m.Security, m.Server = ImplicitTLS, net.JoinHostPort(p.host, implicitPort)
 	})} {
 		if err := m.Send(t.Context(), n); err != nil {
 			log, _ := os.ReadFile(filepath.Join(p.dir, "mainlog"))
@@ -250,9 +250,9 @@ func TestMail_ReportsServerErrors(t *testing.T) {
 		"an unknown recipient": {func(m *Mail) { m.To = []string{"nobody@example.com"} },
 			`to nobody@example.com: 550 "no such user here"`},
 		"an untrusted certificate": {func(m *Mail) { m.TLS = nil }, "certificate"},
-		"implicit TLS on a plain port": {func(m *Mail) { m.Security, m.Server = Implicit, net.JoinHostPort(p.host, mailPort) },
+		"implicit TLS on a plain port": {func(m *Mail) { m.Security, m.Server = ImplicitTLS, net.JoinHostPort(p.host, mailPort) },
 			"tls: first record does not look like a TLS handshake"},
-		"a password without TLS": {func(m *Mail) { m.Security = Plain }, "log in as baton: unencrypted connection"},
+		"a password without TLS": {func(m *Mail) { m.Security = NoTLS }, "log in as baton: unencrypted connection"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := p.newMail(tt.change).Send(t.Context(), sampleNotice())

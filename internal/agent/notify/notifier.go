@@ -32,7 +32,7 @@ func New(c *config.Config, secrets []config.NotifySecrets, wall func() time.Time
 		return nil, err
 	}
 	return &Notifier{dispatcher: NewDispatcher(log, receivers...),
-		detector: EventDetector{Cluster: c.Cluster, Self: c.Node, Hold: c.Notify.Hold, Explain: explainReason}}, nil
+		detector: EventDetector{Cluster: c.Cluster, Self: c.Node, MinDuration: c.Notify.Hold, Explain: explainReason}}, nil
 }
 
 // Run delivers the queued notifications until ctx is cancelled.
@@ -43,13 +43,13 @@ func explainReason(r cluster.Reason) ReasonInfo {
 	return ReasonInfo{Severity: Severity(row.Severity), Explanation: row.Summary, Advice: row.Remedy}
 }
 
-// Update queues notifications for what has changed. own is this node's latest fact, even if it is
-// not published yet. outage is the write outage of the last failover or switchover, or nil until
-// the history has it.
+// Update queues notifications for what has changed. The argument own is this node's latest state,
+// even if it is not published yet. outage is the write outage of the last failover or switchover,
+// or nil until the history has it.
 func (t *Notifier) Update(w decide.World, own cluster.Fact, out decide.Outcome, now cluster.Instant, wall time.Time,
 	outage *time.Duration) {
 	v := View{Now: now, Wall: wall, Outage: outage, NotifyingNode: decide.NotifyingNode(w, now), StoreUnreachable: w.StoreUnavailable,
-		Record: w.Record, Alive: func(n cluster.NodeName) bool { return decide.HasRecentFact(w, n, now) },
+		Record: w.Record, IsAlive: func(n cluster.NodeName) bool { return decide.HasRecentFact(w, n, now) },
 		Conditions: map[cluster.NodeName][]cluster.Condition{w.Self: actionableConditions(own)}}
 	for node, f := range w.Facts {
 		if node != w.Self {
@@ -64,7 +64,7 @@ func (t *Notifier) Update(w decide.World, own cluster.Fact, out decide.Outcome, 
 
 	row, _ := reasons.Explain(out.Why)
 	if out.Next == nil && (row.Severity == reasons.Warning || row.Severity == reasons.Critical) {
-		v.Held, v.HeldDetail = out.Why, out.Detail
+		v.InactionReason, v.InactionDetail = out.Why, out.Detail
 	}
 	for _, one := range t.detector.Update(v) {
 		t.dispatcher.Enqueue(one)
@@ -129,7 +129,7 @@ func SendTest(ctx context.Context, c *config.Config, only string) ([]TestResult,
 			continue
 		}
 		n := Notice{ID: fmt.Sprintf("%s/test/%d", c.Cluster, time.Now().UnixNano()), Kind: Test,
-			Severity: Note, Cluster: c.Cluster, By: c.Node, At: time.Now().UTC().Format(time.RFC3339),
+			Severity: SeverityNotice, Cluster: c.Cluster, By: c.Node, At: time.Now().UTC().Format(time.RFC3339),
 			Detail: "this is a test of the notification settings"}
 		all = append(all, TestResult{r.Name, c.Notify.Targets[i].Kind, SendOnce(ctx, r.Sender, n)})
 	}

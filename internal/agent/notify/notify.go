@@ -21,12 +21,12 @@ type Kind string
 
 // Kinds of notices.
 const (
-	Raised       Kind = "raised"        // a problem has appeared
-	Resolved     Kind = "resolved"      // the problem has ended
-	SwitchBegun  Kind = "switch-begun"  // the primary is being replaced
-	SwitchDone   Kind = "switch-done"   // a new primary serves
-	SwitchFailed Kind = "switch-failed" // a switchover was rolled back
-	Test         Kind = "test"          // a test notification
+	ProblemRaised        Kind = "raised"        // a problem has appeared
+	ProblemResolved      Kind = "resolved"      // the problem has ended
+	PrimaryChangeStarted Kind = "switch-begun"  // the primary is being replaced
+	PrimaryChanged       Kind = "switch-done"   // a new primary serves clients
+	SwitchoverFailed     Kind = "switch-failed" // a switchover was rolled back
+	Test                 Kind = "test"          // a test notification
 )
 
 // Severity indicates how urgently an operator should react.
@@ -34,9 +34,9 @@ type Severity string
 
 // Severities, from lowest to highest.
 const (
-	Note     Severity = "notice"
-	Warning  Severity = "warning"
-	Critical Severity = "critical"
+	SeverityNotice Severity = "notice"
+	Warning        Severity = "warning"
+	Critical       Severity = "critical"
 )
 
 // atLeast reports whether s is at least as severe as least. An empty severity counts as Note.
@@ -72,16 +72,16 @@ func (n Notice) Title() string {
 		place += "/" + string(n.Node)
 	}
 	switch n.Kind {
-	case Raised:
+	case ProblemRaised:
 		return fmt.Sprintf("[%s] %s: %s", strings.ToUpper(string(n.Severity)), place, n.Reason)
-	case Resolved:
+	case ProblemResolved:
 		return fmt.Sprintf("[OK] %s: %s is resolved", place, n.Reason)
-	case SwitchBegun:
+	case PrimaryChangeStarted:
 		return fmt.Sprintf("[SWITCH] %s: %s is being replaced as primary (epoch %d)", place, cmp.Or(n.From, "(none)"), n.Epoch)
-	case SwitchDone:
+	case PrimaryChanged:
 		return fmt.Sprintf("[PRIMARY] %s: %s is primary, it was %s (epoch %d, %d ms)", place, n.To,
 			cmp.Or(n.From, "(none)"), n.Epoch, n.TookMS)
-	case SwitchFailed:
+	case SwitchoverFailed:
 		return fmt.Sprintf("[SWITCH FAILED] %s: %s is still primary (epoch %d)", place, n.To, n.Epoch)
 	}
 	return fmt.Sprintf("[TEST] %s: test notification from Baton", place)
@@ -98,10 +98,10 @@ func (n Notice) Text() string {
 
 	add("", n.Explanation)
 	add("Observed: ", n.Detail)
-	if n.Kind != Raised && n.Kind != Resolved {
+	if n.Kind != ProblemRaised && n.Kind != ProblemResolved {
 		add("Reason: ", string(n.Reason))
 	}
-	if n.Kind != Resolved {
+	if n.Kind != ProblemResolved {
 		add("To do: ", n.Advice)
 	}
 	add("Sent by ", fmt.Sprintf("%s at %s", n.By, n.At))

@@ -15,16 +15,16 @@ type receiverQueue struct {
 	Receiver
 	log *slog.Logger
 
-	mu    sync.Mutex
-	queue []queuedNotice
-	wake  chan struct{}
-	sent  []time.Time // send times within the last minute
+	mu              sync.Mutex
+	queue           []queuedNotice
+	wake            chan struct{}
+	recentSendTimes []time.Time // send times within the last minute
 }
 
 type queuedNotice struct {
 	Notice
 	at         time.Time
-	rejections int // how often the receiver rejected it
+	rejections int // how often the receiver rejected this notification
 }
 
 func (l *receiverQueue) put(n Notice) (dropped string) {
@@ -116,7 +116,7 @@ func (l *receiverQueue) wait(ctx context.Context, pause time.Duration, wakeOnEnq
 // sendBatch makes one delivery attempt, and removes the delivered and the expired notices from the
 // queue.
 func (l *receiverQueue) sendBatch(ctx context.Context, batch []Notice) error {
-	l.sent = append(l.sent, time.Now())
+	l.recentSendTimes = append(l.recentSendTimes, time.Now())
 	err := SendOnce(ctx, l.Sender, batch...)
 	if ctx.Err() != nil && err != nil {
 		return err
@@ -155,9 +155,9 @@ func (l *receiverQueue) rateLimitDelay() time.Duration {
 	if half == 0 {
 		return 0
 	}
-	l.sent = slices.DeleteFunc(l.sent, func(at time.Time) bool { return time.Since(at) >= time.Minute })
-	if len(l.sent) < half {
+	l.recentSendTimes = slices.DeleteFunc(l.recentSendTimes, func(at time.Time) bool { return time.Since(at) >= time.Minute })
+	if len(l.recentSendTimes) < half {
 		return 0
 	}
-	return time.Until(l.sent[len(l.sent)-1].Add(time.Minute / time.Duration(half)))
+	return time.Until(l.recentSendTimes[len(l.recentSendTimes)-1].Add(time.Minute / time.Duration(half)))
 }

@@ -19,7 +19,7 @@ func TestQueue_RejectedNoticeBlocksNoOther(t *testing.T) {
 		var log bytes.Buffer
 		b := startDispatcher(t, &log, Receiver{Name: "chat", Sender: m})
 		for i := range 4 {
-			b.Enqueue(newNotice(fmt.Sprint(i), Note))
+			b.Enqueue(newNotice(fmt.Sprint(i), SeverityNotice))
 		}
 		time.Sleep(minRetryDelay)
 		synctest.Wait()
@@ -72,7 +72,7 @@ func TestQueue_RespectsRateLimit(t *testing.T) {
 		var want []string
 		for i := range 600 { // for five minutes, one every half second
 			want = append(want, fmt.Sprint(i))
-			b.Enqueue(newNotice(fmt.Sprint(i), Note))
+			b.Enqueue(newNotice(fmt.Sprint(i), SeverityNotice))
 			time.Sleep(500 * time.Millisecond)
 			synctest.Wait()
 			if i == 9 && len(d.got) != 10 {
