@@ -38,32 +38,33 @@ type Preheater struct {
 	Config func() config.Preheat
 	// RequestPages requests the list of pages from the primary's agent at Path.
 	RequestPages func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error)
-	ReportStatus func(string) // receives the result, for display
+	ReportStatus func(string) // receives the result of a warm-up, for display
 	Log          *slog.Logger
 
-	mu     sync.Mutex
-	record cluster.Record
-	stop   context.CancelCauseFunc // cancels the load in progress; nil if there is none
-	dumped pageSet                 // this server's last dump as primary
-	dumpAt cluster.Instant
-	dumpMu sync.Mutex
+	mu         sync.Mutex
+	record     cluster.Record
+	cancelLoad context.CancelCauseFunc // cancels the load in progress; nil if there is none
+	lastDump   pageSet                 // pages from this server's last buffer pool dump as primary
+	dumpAt     cluster.Instant
+	dumpMu     sync.Mutex
 }
 
-var errSwitchStarted = errors.New("a failover or switchover has started")
+var errPrimaryChangeStarted = errors.New("a failover or switchover has started")
 
 // dumpTimeout is how long a primary may take to dump its buffer pool.
 const dumpTimeout = 10 * time.Second
 
-// Path is the peer path on which a replica requests the primary's pages.
+// Path is the agent-to-agent request path on which a replica requests the list of the primary's
+// buffer pool pages.
 const Path = "pages"
 
-// OnRecord handles a new record, and cancels a load that should no longer run.
+// OnRecord handles a new cluster record, and cancels a buffer pool load that should no longer run.
 func (p *Preheater) OnRecord(r cluster.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.record = r
-	if p.stop != nil && !p.shouldPreheat(r) {
-		p.stop(errSwitchStarted)
+	if p.cancelLoad != nil && !p.shouldPreheat(r) {
+		p.cancelLoad(errPrimaryChangeStarted)
 	}
 }
 
@@ -95,7 +96,8 @@ func (p *Preheater) Run(ctx context.Context) {
 	}
 }
 
-// preheatOnce preheats if the record allows it, for at most limit.
+// preheatOnce warms up the buffer pool once if the cluster record allows it. It takes at most
+// limit.
 func (p *Preheater) preheatOnce(ctx context.Context, limit time.Duration) {
 	ctx, done := context.WithTimeout(ctx, limit)
 	defer done()
@@ -105,7 +107,7 @@ func (p *Preheater) preheatOnce(ctx context.Context, limit time.Duration) {
 	p.mu.Lock()
 	from, wanted := p.record.Primary, p.shouldPreheat(p.record)
 	if wanted {
-		p.stop = stop
+		p.cancelLoad = stop
 	}
 	p.mu.Unlock()
 	if !wanted {
@@ -113,7 +115,7 @@ func (p *Preheater) preheatOnce(ctx context.Context, limit time.Duration) {
 	}
 	defer func() {
 		p.mu.Lock()
-		p.stop = nil
+		p.cancelLoad = nil
 		p.mu.Unlock()
 	}()
 
@@ -122,7 +124,7 @@ func (p *Preheater) preheatOnce(ctx context.Context, limit time.Duration) {
 	took := clock.Now().Sub(begun).Round(time.Millisecond)
 
 	switch {
-	case errors.Is(context.Cause(ctx), errSwitchStarted):
+	case errors.Is(context.Cause(ctx), errPrimaryChangeStarted):
 		p.ReportStatus("stopped by a failover or switchover")
 		p.Log.Info("preheating stopped: a failover or switchover has started", "after", took)
 	case err != nil:
@@ -200,7 +202,7 @@ func (p *Preheater) hotPages(ctx context.Context) (pageSet, error) {
 
 	c := p.Config()
 	p.mu.Lock()
-	r, known, age := p.record, p.dumped, clock.Now().Sub(p.dumpAt)
+	r, known, age := p.record, p.lastDump, clock.Now().Sub(p.dumpAt)
 	p.mu.Unlock()
 
 	switch {
@@ -233,7 +235,7 @@ func (p *Preheater) hotPages(ctx context.Context) (pageSet, error) {
 	}
 
 	p.mu.Lock()
-	p.dumped, p.dumpAt = used, clock.Now()
+	p.lastDump, p.dumpAt = used, clock.Now()
 	p.mu.Unlock()
 	return used, nil
 }

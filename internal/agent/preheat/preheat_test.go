@@ -135,7 +135,7 @@ func TestPreheat_StopsWhenFailoverStarts(t *testing.T) {
 	}
 }
 
-func TestPreheat_RunsOnlyOnSteadyReplica(t *testing.T) {
+func TestPreheat_RunsOnlyOnReplicaInNormalOperation(t *testing.T) {
 	for name, r := range map[string]cluster.Record{
 		"there is no record":          {},
 		"it is the primary":           steadyRecord("db2"),
