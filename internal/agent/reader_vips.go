@@ -37,8 +37,8 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 		return err
 	}
 	o := readervip.Options{Self: c.Node, Agent: a.incarnation, Ports: fenceScope(c).Ports, MaxLag: c.Readers.MaxLag,
-		FallbackToPrimary: c.Readers.NoReplica == config.FallbackPrimary, Hold: c.ReaderVIPHoldTime(), Settings: a.settings,
-		Set: h.readerVIPs, Log: a.Log,
+		FallbackToPrimary: c.Readers.NoReplica == config.FallbackPrimary, AssignmentTTL: c.ReaderVIPHoldTime(), Settings: a.settings,
+		VIPs: h.readerVIPs, Log: a.Log,
 		HeldLease: func() lease.Lease { return h.renewer.heldLease() },
 		Members: func() vip.MembersByMAC {
 			_, facts := h.executor.ClusterState()
@@ -54,8 +54,8 @@ func (h *hostComponents) openReaderVIPs(a *Agent) error {
 		ReportStatus: func(s readervip.Status) {
 			a.postEvent(func(l *loop) {
 				l.Readers = s.Bound
-				l.setConditionDetail(cluster.AddressOnUnmanagedHost, "readers", s.Foreign)
-				l.Conditions.Set(cluster.ReaderAddressUnbound, s.Unbound)
+				l.setConditionDetail(cluster.AddressOnUnmanagedHost, "readers", s.ConflictDetail)
+				l.Conditions.Set(cluster.ReaderAddressUnbound, s.UnboundDetail)
 			})
 		}}
 

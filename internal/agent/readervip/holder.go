@@ -40,7 +40,7 @@ const kernelExpiryDelay = 2300 * time.Millisecond
 // Set binds, removes and observes the reader VIPs on this host.
 type Set interface {
 	Bind(context.Context, vip.BindRequest) (vip.BindReport, error)
-	DropSome(context.Context, ...netip.Addr) error
+	DropAddresses(context.Context, ...netip.Addr) error
 	Observe(context.Context) (vip.Observation, error)
 	Reannounce() error
 }
@@ -48,15 +48,15 @@ type Set interface {
 // Options configures a Holder.
 type Options struct {
 	Self              cluster.NodeName
-	Agent             string // this agent's incarnation
+	Agent             string // ID of this agent's current run
 	Addresses         []netip.Addr
 	Ports             []uint16 // database ports whose connections are reset when a VIP is removed
 	MaxLag            time.Duration
 	FallbackToPrimary bool          // use the primary if no replica is healthy
-	Hold              time.Duration // how long an assignment is valid
+	AssignmentTTL     time.Duration // how long an assignment of reader VIPs is valid
 	Settings          cluster.Settings
 
-	Set               Set
+	VIPs              Set
 	RequestAssignment func(context.Context, cluster.NodeName, readers.AddressRequest) (readers.AddressResponse, error)
 	HeldLease         func() lease.Lease
 	Members           func() vip.MembersByMAC
@@ -70,17 +70,17 @@ type Options struct {
 // healthy replicas, based on those requests (see package core/readers).
 type Holder struct {
 	Options
-	interval time.Duration
-	reset    func(context.Context, []netip.AddrPort) (int, error)
-	now      func() cluster.Instant
-	wake     chan struct{} // triggers an immediate release or request
+	interval   time.Duration
+	resetConns func(context.Context, []netip.AddrPort) (int, error)
+	now        func() cluster.Instant
+	wake       chan struct{} // triggers an immediate release or request
 
-	mu            sync.Mutex
-	view          clusterView
-	assignments   readers.Assignments
-	desired       map[netip.Addr]cluster.NodeName
-	unboundSince  map[netip.Addr]cluster.Instant // since when each VIP has been on no host
-	foreignClaims map[string]cluster.Instant     // claims by foreign hosts, and when each was last seen
+	mu              sync.Mutex
+	state           clusterState
+	assignments     readers.Assignments
+	desired         map[netip.Addr]cluster.NodeName
+	unboundSince    map[netip.Addr]cluster.Instant // since when each VIP has been on no host
+	unmanagedClaims map[string]cluster.Instant     // VIP claims by hosts outside the cluster, and when each was last seen
 	// assignedUntil holds the expiry time of each VIP assigned to this node. An entry is deleted
 	// once this node reports to a primary that it does not have the VIP.
 	assignedUntil map[netip.Addr]cluster.Instant
@@ -89,60 +89,61 @@ type Holder struct {
 
 	// The fields below are accessed only by the goroutine of Run.
 	seq        uint64
-	failed     []netip.Addr
+	failedVIPs []netip.Addr
 	lastStatus Status
 }
 
 // New returns a Holder without any VIPs.
 func New(o Options) *Holder {
-	lasts := lease.SafeWait(max(o.Hold, o.Settings.Lease), o.Settings) + kernelExpiryDelay
-	return &Holder{Options: o, interval: o.Hold / 8, reset: fence.ResetLocalAddrConns, now: clock.Now, wake: make(chan struct{}, 1),
-		assignments:   readers.Assignments{GrantDuration: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
-		foreignClaims: map[string]cluster.Instant{}, assignedUntil: map[netip.Addr]cluster.Instant{}}
+	lasts := lease.SafeWait(max(o.AssignmentTTL, o.Settings.Lease), o.Settings) + kernelExpiryDelay
+	return &Holder{Options: o, interval: o.AssignmentTTL / 8, resetConns: fence.ResetLocalAddrConns, now: clock.Now, wake: make(chan struct{}, 1),
+		assignments:     readers.Assignments{GrantDuration: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
+		unmanagedClaims: map[string]cluster.Instant{}, assignedUntil: map[netip.Addr]cluster.Instant{}}
 }
 
-// Status is shown to operators: the VIPs bound on this host, a foreign host that uses a VIP and, on
-// the primary, the VIPs that are on no host.
+// Status is shown to operators. It lists the reader VIPs bound on this host, any host outside the
+// cluster that uses one of them and, on the primary, the reader VIPs that are on no host.
 type Status struct {
-	Bound            []string
-	Foreign, Unbound string
+	Bound                         []string
+	ConflictDetail, UnboundDetail string
 }
 
-// clusterView is the cluster's state at one tick of the main loop.
-type clusterView struct {
+// clusterState is the cluster's state at one iteration of the main loop.
+type clusterState struct {
 	at      cluster.Instant
 	epoch   cluster.Epoch
 	primary cluster.NodeName
 	// isAssigner means that this node is the serving primary, and therefore assigns the VIPs.
 	isAssigner bool
 	// canServeReads means that readers may be routed to this node.
-	canServeReads bool
-	healthy       []readers.Candidate
+	canServeReads   bool
+	healthyReplicas []readers.Candidate
 }
 
-// invalidatesRequest reports whether a request that was based on the previous view is now obsolete.
-func (k clusterView) invalidatesRequest(before clusterView) bool {
+// invalidatesRequest reports whether a request for reader VIPs that was based on the previous
+// cluster state is now obsolete.
+func (k clusterState) invalidatesRequest(before clusterState) bool {
 	return k.epoch != before.epoch || k.primary != before.primary || k.canServeReads != before.canServeReads
 }
 
-// OnTick records the node's current view of the cluster.
+// OnTick saves the cluster state as this node currently knows it.
 func (r *Holder) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
 	in := tick.Input
-	view := clusterView{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, isAssigner: reconcile.WhyNotWritable(in) == ""}
+	view := clusterState{at: in.Now, epoch: in.Record.Epoch, primary: in.Record.Primary, isAssigner: reconcile.WhyNotWritable(in) == ""}
 	for _, name := range in.Settings.DataNodes() {
 		if behind, ok := n.CanServeReads(name, in, r.MaxLag); ok && name != view.primary {
-			view.healthy = append(view.healthy, readers.Candidate{Name: name, Lag: behind, CaughtUp: behind <= r.MaxLag/2})
+			view.healthyReplicas = append(view.healthyReplicas, readers.Candidate{Name: name, Lag: behind, CaughtUp: behind <= r.MaxLag/2})
 			view.canServeReads = view.canServeReads || name == in.Self
 		}
 	}
 	view.canServeReads = view.canServeReads || view.isAssigner && r.FallbackToPrimary
-	r.setView(view)
+	r.setClusterState(view)
 }
 
-func (r *Holder) setView(view clusterView) {
+func (r *Holder) setClusterState(view clusterState) {
 	r.mu.Lock()
-	before := r.view
-	r.view = view
+	before := r.state
+	r.state = view
 	if view.isAssigner && (!before.isAssigner || before.epoch != view.epoch) {
 		var own []netip.Addr
 		for ip, until := range r.assignedUntil {
@@ -181,10 +182,10 @@ func (r *Holder) Run(ctx context.Context) {
 // syncOnce requests and applies one assignment, and reports whether it released a VIP.
 func (r *Holder) syncOnce(ctx context.Context) (released bool) {
 	r.mu.Lock()
-	view := r.view
+	view := r.state
 	r.mu.Unlock()
 	if view.at == 0 {
-		return false // no view yet; keep any VIPs of a previous agent for now
+		return false // the cluster state is not known yet, so keep any VIPs of a previous agent
 	}
 
 	has, err := r.presentVIPs(ctx)
@@ -195,34 +196,34 @@ func (r *Holder) syncOnce(ctx context.Context) (released bool) {
 	}
 	if !view.canServeReads && len(has) > 0 {
 		r.Log.InfoContext(ctx, "this node can no longer serve readers: releasing its reader VIPs", "addresses", has)
-		has = r.release(ctx, has)
+		has = r.releaseVIPs(ctx, has)
 	}
 
 	r.seq++
 	sentAt := r.now()
 	response, err := r.sendRequest(ctx, view, readers.AddressRequest{Epoch: view.epoch, Agent: r.Agent, Seq: r.seq,
-		Bound: has, Failed: r.failed, Unable: !view.canServeReads})
+		Bound: has, Failed: r.failedVIPs, Unable: !view.canServeReads})
 	foreign := ""
 	switch {
 	case err != nil:
 		r.Log.DebugContext(ctx, "failed to request reader VIPs", "of", view.primary, "err", err)
 	default:
-		r.failed = nil
+		r.failedVIPs = nil
 		if !view.canServeReads {
 			break
 		}
 		surplus := slices.DeleteFunc(slices.Clone(has), func(ip netip.Addr) bool {
 			return slices.Contains(response.Addresses, ip)
 		})
-		released = len(surplus) > len(r.release(ctx, surplus))
-		foreign = r.bind(ctx, response.Addresses, sentAt.Add(r.Hold))
+		released = len(surplus) > len(r.releaseVIPs(ctx, surplus))
+		foreign = r.bindVIPs(ctx, response.Addresses, sentAt.Add(r.AssignmentTTL))
 	}
 	r.publishStatus(ctx, view, foreign)
 	return released
 }
 
 // sendRequest requests an assignment from the primary, which may be this node.
-func (r *Holder) sendRequest(ctx context.Context, view clusterView, q readers.AddressRequest) (readers.AddressResponse, error) {
+func (r *Holder) sendRequest(ctx context.Context, view clusterState, q readers.AddressRequest) (readers.AddressResponse, error) {
 	if view.primary == r.Self {
 		return r.HandleRequest(r.Self, q)
 	}
@@ -232,10 +233,10 @@ func (r *Holder) sendRequest(ctx context.Context, view clusterView, q readers.Ad
 	if view.primary == "" {
 		return readers.AddressResponse{}, errors.New("there is no primary")
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.Hold/2)
+	ctx, cancel := context.WithTimeout(ctx, r.AssignmentTTL/2)
 	defer cancel()
 	r.mu.Lock()
-	if r.view.invalidatesRequest(view) {
+	if r.state.invalidatesRequest(view) {
 		r.mu.Unlock()
 		return readers.AddressResponse{}, errors.New("the request is obsolete: the cluster's state has changed")
 	}
@@ -254,7 +255,7 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.now()
-	if !r.view.isAssigner || q.Epoch != r.view.epoch || now.Sub(r.view.at) > r.Hold || !r.HeldLease().IsValid(r.view.epoch, now) {
+	if !r.state.isAssigner || q.Epoch != r.state.epoch || now.Sub(r.state.at) > r.AssignmentTTL || !r.HeldLease().IsValid(r.state.epoch, now) {
 		return readers.AddressResponse{}, fmt.Errorf("%s does not serve as primary of epoch %d", r.Self, q.Epoch)
 	}
 	if !r.assignments.RecordRequest(from, q, now) {
@@ -266,7 +267,7 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 		maps.DeleteFunc(r.assignedUntil, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	}
 
-	healthy := slices.DeleteFunc(slices.Clone(r.view.healthy), func(n readers.Candidate) bool { return !r.assignments.IsAvailable(n.Name, now) })
+	healthy := slices.DeleteFunc(slices.Clone(r.state.healthyReplicas), func(n readers.Candidate) bool { return !r.assignments.IsAvailable(n.Name, now) })
 	var fallback cluster.NodeName
 	if r.FallbackToPrimary {
 		fallback = r.Self
@@ -278,7 +279,7 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 
 // presentVIPs returns the reader VIPs that the kernel reports on this host.
 func (r *Holder) presentVIPs(ctx context.Context) (ips []netip.Addr, err error) {
-	o, err := r.Set.Observe(ctx)
+	o, err := r.VIPs.Observe(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -290,9 +291,9 @@ func (r *Holder) presentVIPs(ctx context.Context) (ips []netip.Addr, err error) 
 	return ips, nil
 }
 
-// release resets the clients of the given VIPs and removes the VIPs. It returns those that it could
+// releaseVIPs resets the clients of the given VIPs and removes the VIPs. It returns those that it could
 // not remove.
-func (r *Holder) release(ctx context.Context, ips []netip.Addr) (left []netip.Addr) {
+func (r *Holder) releaseVIPs(ctx context.Context, ips []netip.Addr) (left []netip.Addr) {
 	if len(ips) == 0 {
 		return nil
 	}
@@ -304,21 +305,22 @@ func (r *Holder) release(ctx context.Context, ips []netip.Addr) (left []netip.Ad
 	}
 
 	// The resets must be sent before the VIP is removed.
-	if n, err := r.reset(ctx, at); err != nil {
-		r.Log.WarnContext(ctx, "failed to reset readers before removing their VIP", "err", err)
+	if n, err := r.resetConns(ctx, at); err != nil {
+		r.Log.WarnContext(ctx, "failed to reset client connections before removing a reader VIP", "err", err)
 	} else if n > 0 {
-		r.Log.InfoContext(ctx, "reset readers before removing their VIP", "count", n)
+		r.Log.InfoContext(ctx, "reset client connections before removing a reader VIP", "count", n)
 	}
 
-	if err := r.Set.DropSome(context.WithoutCancel(ctx), ips...); err != nil {
+	if err := r.VIPs.DropAddresses(context.WithoutCancel(ctx), ips...); err != nil {
 		r.Log.WarnContext(ctx, "failed to remove reader VIPs", "err", err)
 		return ips
 	}
 	return nil
 }
 
-// bind binds the assigned VIPs. It returns a description if a foreign host uses one of them.
-func (r *Holder) bind(ctx context.Context, ips []netip.Addr, until cluster.Instant) (foreign string) {
+// bindVIPs binds the assigned reader VIPs. It returns a description if a host outside the cluster
+// uses one of them.
+func (r *Holder) bindVIPs(ctx context.Context, ips []netip.Addr, until cluster.Instant) (foreign string) {
 	if len(ips) == 0 {
 		return ""
 	}
@@ -327,7 +329,7 @@ func (r *Holder) bind(ctx context.Context, ips []netip.Addr, until cluster.Insta
 		r.assignedUntil[ip] = until
 	}
 	r.mu.Unlock()
-	report, err := r.Set.Bind(ctx, vip.BindRequest{Until: until, IPs: ips, MembersByMAC: r.Members()})
+	report, err := r.VIPs.Bind(ctx, vip.BindRequest{Until: until, IPs: ips, MembersByMAC: r.Members()})
 	if err != nil && ctx.Err() == nil {
 		r.Log.WarnContext(ctx, "failed to bind reader VIPs", "err", err)
 	}
@@ -337,38 +339,39 @@ func (r *Holder) bind(ctx context.Context, ips []netip.Addr, until cluster.Insta
 			r.Log.InfoContext(ctx, "bound a reader VIP", "address", a.IP, "interface", a.Interface)
 		case vip.ForeignOwner:
 			foreign = a.Address.String() + " is used by " + a.Owner.String() + ", which is not a node of this cluster"
-			r.failed = append(r.failed, a.IP)
+			r.failedVIPs = append(r.failedVIPs, a.IP)
 		case vip.Failed:
-			r.failed = append(r.failed, a.IP)
+			r.failedVIPs = append(r.failedVIPs, a.IP)
 		}
 	}
 	return foreign
 }
 
 // publishStatus reports the Status if it has changed.
-func (r *Holder) publishStatus(ctx context.Context, view clusterView, foreign string) {
-	o, err := r.Set.Observe(ctx)
+func (r *Holder) publishStatus(ctx context.Context, view clusterState, foreign string) {
+	o, err := r.VIPs.Observe(ctx)
 	if err != nil {
 		return // syncOnce logs this error
 	}
 	now := r.now()
-	status := Status{o.BoundIPs(), cmp.Or(foreign, r.recentForeignClaims(now)), r.unboundDetail(view, now)}
+	status := Status{o.BoundIPs(), cmp.Or(foreign, r.recentUnmanagedClaims(now)), r.unboundDetail(view, now)}
 	if !reflect.DeepEqual(status, r.lastStatus) {
 		r.lastStatus = status
 		r.ReportStatus(status)
 	}
 }
 
-// recentForeignClaims describes the recent claims of foreign hosts to the VIPs.
-func (r *Holder) recentForeignClaims(now cluster.Instant) string {
+// recentUnmanagedClaims describes the recent claims to the reader VIPs by hosts outside the
+// cluster.
+func (r *Holder) recentUnmanagedClaims(now cluster.Instant) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.foreignClaims, func(_ string, at cluster.Instant) bool { return now.Sub(at) >= vip.ClaimTTL })
-	return strings.Join(slices.Sorted(maps.Keys(r.foreignClaims)), "; ")
+	maps.DeleteFunc(r.unmanagedClaims, func(_ string, at cluster.Instant) bool { return now.Sub(at) >= vip.ClaimTTL })
+	return strings.Join(slices.Sorted(maps.Keys(r.unmanagedClaims)), "; ")
 }
 
 // unboundDetail describes the VIPs that have been on no host for longer than a move takes.
-func (r *Holder) unboundDetail(view clusterView, now cluster.Instant) string {
+func (r *Holder) unboundDetail(view clusterState, now cluster.Instant) string {
 	if !view.isAssigner {
 		return ""
 	}
@@ -410,13 +413,13 @@ func (r *Holder) Watch(ctx context.Context, events <-chan vip.Event) {
 			node := r.Members()[e.MAC.String()]
 			r.Log.WarnContext(ctx, "another host claims a reader VIP",
 				"address", e.Address.String(), "mac", e.MAC.String(), "node", node)
-			if err := r.Set.Reannounce(); err != nil {
+			if err := r.VIPs.Reannounce(); err != nil {
 				r.Log.WarnContext(ctx, "failed to announce the reader VIPs again", "err", err)
 			}
 			if node == "" && e.MAC.String() != e.Address.MAC.String() {
 				r.mu.Lock()
 				what := e.Address.String() + " is also claimed by " + e.MAC.String() + ", which is not a node of this cluster"
-				r.foreignClaims[what] = r.now()
+				r.unmanagedClaims[what] = r.now()
 				r.mu.Unlock()
 			}
 		}

@@ -59,8 +59,8 @@ func newTestCluster() *testCluster {
 		h := &fakeHost{cell: c, kernel: map[netip.Addr]cluster.Instant{}}
 		h.Holder = New(Options{Self: n, Agent: "x", Addresses: []netip.Addr{vip4, vip6},
 			Ports: []uint16{3306}, MaxLag: 10 * time.Second,
-			FallbackToPrimary: true, Hold: 3 * time.Second, Set: h, Log: slog.New(slog.DiscardHandler),
-			HeldLease:    func() lease.Lease { return lease.Lease{Epoch: h.view.epoch, ExpiresAt: c.now.Add(time.Second)} },
+			FallbackToPrimary: true, AssignmentTTL: 3 * time.Second, VIPs: h, Log: slog.New(slog.DiscardHandler),
+			HeldLease:    func() lease.Lease { return lease.Lease{Epoch: h.state.epoch, ExpiresAt: c.now.Add(time.Second)} },
 			Members:      func() vip.MembersByMAC { return vip.MembersByMAC{"02:00:00:00:00:02": "db2"} },
 			ReportStatus: func(s Status) { h.status = s },
 			RequestAssignment: func(_ context.Context, of cluster.NodeName, q readers.AddressRequest) (readers.AddressResponse, error) {
@@ -72,7 +72,7 @@ func newTestCluster() *testCluster {
 
 		h.now = func() cluster.Instant { return c.now }
 		h.assignments = readers.Assignments{GrantDuration: 5 * time.Second, Nodes: []cluster.NodeName{"db1", "db2", "db3"}, Self: n}
-		h.reset = func(_ context.Context, at []netip.AddrPort) (int, error) {
+		h.resetConns = func(_ context.Context, at []netip.AddrPort) (int, error) {
 			h.actions = append(h.actions, fmt.Sprintf("reset %v", at))
 			return 1, nil
 		}
@@ -85,16 +85,16 @@ func newTestCluster() *testCluster {
 
 // setEpoch gives every reachable node a view with the serving primary and the healthy replicas.
 func (c *testCluster) setEpoch(primary cluster.NodeName, epoch cluster.Epoch, healthy ...cluster.NodeName) {
-	view := clusterView{at: c.now, epoch: epoch, primary: primary}
+	view := clusterState{at: c.now, epoch: epoch, primary: primary}
 	for _, n := range healthy {
-		view.healthy = append(view.healthy, readers.Candidate{Name: n, CaughtUp: true})
+		view.healthyReplicas = append(view.healthyReplicas, readers.Candidate{Name: n, CaughtUp: true})
 	}
 	for n, h := range c.hosts {
 		if !c.down[n] {
 			own := view
 			own.isAssigner = n == primary
 			own.canServeReads = slices.Contains(healthy, n) || own.isAssigner && h.FallbackToPrimary
-			h.setView(own)
+			h.setClusterState(own)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func (c *testCluster) advance(t *testing.T, seconds int) {
 		for _, n := range slices.Sorted(maps.Keys(c.hosts)) {
 			h := c.hosts[n]
 			h.mu.Lock()
-			h.view.at = c.now
+			h.state.at = c.now
 			h.mu.Unlock()
 			if !c.down[n] {
 				h.Holder.syncOnce(t.Context())
@@ -146,7 +146,7 @@ func (c *testCluster) expect(t *testing.T, what string, four, six cluster.NodeNa
 
 // A replica that is elected releases its reader VIPs immediately, even while its request to the
 // failed primary is in progress.
-func TestHolder_CancelsRequestToFailedPrimary(t *testing.T) {
+func TestReaderVIP_CancelsRequestToFailedPrimary(t *testing.T) {
 	c := newTestCluster()
 	c.advance(t, 10)
 	db2 := c.hosts["db2"]
@@ -166,14 +166,14 @@ func TestHolder_CancelsRequestToFailedPrimary(t *testing.T) {
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
-	db2.Hold, db2.interval = time.Hour, time.Hour
+	db2.AssignmentTTL, db2.interval = time.Hour, time.Hour
 	var all sync.WaitGroup
 	all.Go(func() { db2.Run(ctx) })
 	<-requested
 	db2.onDrop = func() { close(gone) }
 	c.now = c.now.Add(100 * time.Millisecond)
-	own := clusterView{at: c.now, epoch: 6, primary: "db2"}
-	db2.setView(own)
+	own := clusterState{at: c.now, epoch: 6, primary: "db2"}
+	db2.setClusterState(own)
 	<-gone
 	cancel()
 	all.Wait()
@@ -199,7 +199,7 @@ func (h *fakeHost) Bind(_ context.Context, claim vip.BindRequest) (report vip.Bi
 	return report, err
 }
 
-func (h *fakeHost) DropSome(_ context.Context, ips ...netip.Addr) error {
+func (h *fakeHost) DropAddresses(_ context.Context, ips ...netip.Addr) error {
 	for _, ip := range ips {
 		h.actions = append(h.actions, "drop "+ip.String())
 		delete(h.kernel, ip)
@@ -221,7 +221,7 @@ func (h *fakeHost) Observe(context.Context) (o vip.Observation, err error) {
 
 func (h *fakeHost) Reannounce() error { return nil }
 
-func TestHolder_AssignsVIPsToHealthyReplicas(t *testing.T) {
+func TestReaderVIP_IsAssignedToHealthyReplica(t *testing.T) {
 	c := newTestCluster()
 	c.advance(t, 1)
 	c.expect(t, "all replicas are healthy", "db2", "db3")
@@ -246,7 +246,7 @@ func TestHolder_AssignsVIPsToHealthyReplicas(t *testing.T) {
 	c.expect(t, "one replica is healthy", "db2", "db2")
 }
 
-func TestHolder_VIPsOfIsolatedReplicaExpire(t *testing.T) {
+func TestReaderVIP_ExpiresOnIsolatedReplica(t *testing.T) {
 	c := newTestCluster()
 	c.advance(t, 1)
 	c.down["db3"] = true // frozen: its agent does not run
@@ -259,7 +259,7 @@ func TestHolder_VIPsOfIsolatedReplicaExpire(t *testing.T) {
 	c.expect(t, "db3 has returned", "db3", "db2")
 }
 
-func TestHolder_NewPrimaryAdoptsAssignments(t *testing.T) {
+func TestReaderVIP_NewPrimaryAdoptsAssignments(t *testing.T) {
 	c := newTestCluster()
 	c.advance(t, 1)
 	c.down["db1"] = true
@@ -274,7 +274,7 @@ func TestHolder_NewPrimaryAdoptsAssignments(t *testing.T) {
 	c.expect(t, "no replica is left", "db2", "db2")
 }
 
-func TestHolder_NewEpochDoesNotReclaimReleasedVIPs(t *testing.T) {
+func TestReaderVIP_NewEpochDoesNotReclaimReleasedVIPs(t *testing.T) {
 	c := newTestCluster()
 	c.setEpoch("db1", 5)
 	c.advance(t, 7)
@@ -287,7 +287,7 @@ func TestHolder_NewEpochDoesNotReclaimReleasedVIPs(t *testing.T) {
 	c.expect(t, "the same primary in a new epoch", "db2", "db3")
 }
 
-func TestHolder_NewPrimaryWaitsForVIPExpiry(t *testing.T) {
+func TestReaderVIP_NewPrimaryWaitsForVIPExpiry(t *testing.T) {
 	c := newTestCluster()
 	c.advance(t, 1)
 	c.down["db1"], c.down["db2"] = true, true // db2's kernel still has a VIP
@@ -298,37 +298,37 @@ func TestHolder_NewPrimaryWaitsForVIPExpiry(t *testing.T) {
 	c.expect(t, "db2's assignment has expired", "db3", "db3")
 }
 
-func TestHolder_ReportsUnboundVIP(t *testing.T) {
+func TestReaderVIP_IsReportedIfOnNoHost(t *testing.T) {
 	c := newTestCluster()
 	for _, h := range c.hosts {
 		h.FallbackToPrimary = false
 	}
 	c.setEpoch("db1", 5)
 	c.advance(t, 4)
-	if why := c.hosts["db1"].status.Unbound; why != "" {
+	if why := c.hosts["db1"].status.UnboundDetail; why != "" {
 		t.Errorf("too early: %s", why)
 	}
 	c.advance(t, 3)
-	if why := c.hosts["db1"].status.Unbound; why != "10.77.0.60 is on no host: no replica is healthy and at most 10s behind; fd77::60 is on no host: no replica is healthy and at most 10s behind" {
+	if why := c.hosts["db1"].status.UnboundDetail; why != "10.77.0.60 is on no host: no replica is healthy and at most 10s behind; fd77::60 is on no host: no replica is healthy and at most 10s behind" {
 		t.Errorf("db1 reports %q", why)
 	}
-	if why := c.hosts["db2"].status.Unbound; why != "" {
+	if why := c.hosts["db2"].status.UnboundDetail; why != "" {
 		t.Errorf("db2, which is not the primary, reports %q", why)
 	}
 	c.setEpoch("db1", 5, "db3")
 	c.advance(t, 1)
 	c.expect(t, "one replica is healthy again", "db3", "db3")
-	if why := c.hosts["db1"].status.Unbound; why != "" {
+	if why := c.hosts["db1"].status.UnboundDetail; why != "" {
 		t.Errorf("db1 still reports %q", why)
 	}
 }
 
-func TestHolder_SkipsNodeThatCannotBind(t *testing.T) {
+func TestReaderVIP_SkipsNodeThatCannotBindIt(t *testing.T) {
 	c := newTestCluster()
 	c.hosts["db2"].broken = true // a foreign host has the VIPs in db2's network
 	c.advance(t, 2)
 	c.expect(t, "db2 finds a foreign host", "db3", "db3")
-	if why := c.hosts["db2"].status.Foreign; why != "" {
+	if why := c.hosts["db2"].status.ConflictDetail; why != "" {
 		t.Errorf("db2 has no assignment any more, but reports %q", why)
 	}
 	c.hosts["db2"].broken = false
@@ -336,7 +336,7 @@ func TestHolder_SkipsNodeThatCannotBind(t *testing.T) {
 	c.expect(t, "db2 is retried after a while", "db2", "db3")
 }
 
-func TestHandleRequest_RequiresServingPrimary(t *testing.T) {
+func TestReaderVIP_IsAssignedOnlyByServingPrimary(t *testing.T) {
 	c := newTestCluster()
 	h := c.hosts["db1"]
 	for name, change := range map[string]func(*readers.AddressRequest){
@@ -346,12 +346,12 @@ func TestHandleRequest_RequiresServingPrimary(t *testing.T) {
 			h.HeldLease = func() lease.Lease { return lease.Lease{Epoch: 5, ExpiresAt: c.now} }
 		},
 		"the main loop has stalled":         func(*readers.AddressRequest) { c.now = c.now.Add(4 * time.Second) },
-		"the node is no longer the primary": func(*readers.AddressRequest) { h.view.isAssigner = false },
+		"the node is no longer the primary": func(*readers.AddressRequest) { h.state.isAssigner = false },
 	} {
 		c := c
 		held := h.HeldLease
 		q := readers.AddressRequest{Epoch: 5, Agent: name, Seq: 1}
-		h.view.isAssigner, h.view.at = true, c.now
+		h.state.isAssigner, h.state.at = true, c.now
 		change(&q)
 		_, err := h.HandleRequest("db2", q)
 		if (err == nil) != (name == "") || err != nil && !strings.Contains(err.Error(), "does not serve as primary") {
@@ -362,7 +362,7 @@ func TestHandleRequest_RequiresServingPrimary(t *testing.T) {
 }
 
 // Update selects the healthy replicas by the same rules as the DNS zone.
-func TestHolder_UpdateSelectsHealthyReplicas(t *testing.T) {
+func TestReaderVIP_OnlyHealthyReplicasAreCandidates(t *testing.T) {
 	both := []readers.Candidate{{Name: "db2", Lag: 4 * time.Second, CaughtUp: true},
 		{Name: "db3", Lag: 5 * time.Second, CaughtUp: true}}
 	for name, tt := range map[string]struct {
@@ -389,8 +389,8 @@ func TestHolder_UpdateSelectsHealthyReplicas(t *testing.T) {
 			tt.change(h, n, &in)
 			n.RecordStoreContact(in, decide.World{}, 0)
 			h.OnTick(t.Context(), n, node.TickResult{Input: in})
-			if diff := cmp.Diff(tt.want, h.view.healthy); diff != "" || h.view.canServeReads != tt.able {
-				t.Errorf("can serve reads: %t; healthy replicas: %s", h.view.canServeReads, diff)
+			if diff := cmp.Diff(tt.want, h.state.healthyReplicas); diff != "" || h.state.canServeReads != tt.able {
+				t.Errorf("can serve reads: %t; healthy replicas: %s", h.state.canServeReads, diff)
 			}
 		})
 	}

@@ -97,8 +97,8 @@ func (s *Set) Drop(ctx context.Context) error {
 	return err
 }
 
-// DropSome is like Drop, but removes only the given addresses.
-func (s *Set) DropSome(ctx context.Context, ips ...netip.Addr) error {
+// DropAddresses is like Drop, but removes only the given addresses.
+func (s *Set) DropAddresses(ctx context.Context, ips ...netip.Addr) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dropCount++

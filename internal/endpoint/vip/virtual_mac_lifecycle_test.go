@@ -83,7 +83,7 @@ func TestSet_BindsAndDropsIndividualAddresses(t *testing.T) {
 	l.cl.awaitResponder(t, vip4, l.db1)
 	l.cl.awaitResponder(t, vip6, l.db2)
 	claim(one, vip4) // again, as at every renewal
-	if err := one.DropSome(t.Context(), vip4, vip6); err != nil {
+	if err := one.DropAddresses(t.Context(), vip4, vip6); err != nil {
 		t.Fatal(err)
 	}
 	claim(other, vip4)
