@@ -23,11 +23,11 @@ func (h *hostComponents) openCloner(a *Agent, own config.Server) {
 		Login: func() datadir.BackupLogin {
 			return datadir.BackupLogin{Socket: own.Socket, User: own.User, Password: a.activeConfig().passwords.Agent.Reveal()}
 		},
-		Server: func() config.Server { return a.activeConfig().config.ServerOf(a.Config.Node) },
-		Rate:   func() int64 { return int64(a.activeConfig().config.Rejoin.Rate) },
-		Link:   func() *peer.Link { return a.peerLink }, Source: h.executor.Source, Record: h.clusterRecord,
-		Start: h.process.Start, Stop: h.process.Stop, ReportProgress: h.executor.onRejoinProgress,
-		SetUnfinished: func(why string) { a.postEvent(func(l *loop) { l.Host.UnfinishedReclone = why }) },
+		Server:    func() config.Server { return a.activeConfig().config.ServerOf(a.Config.Node) },
+		RateLimit: func() int64 { return int64(a.activeConfig().config.Rejoin.Rate) },
+		Link:      func() *peer.Link { return a.peerLink }, Source: h.executor.Source, ClusterRecord: h.clusterRecord,
+		StartServer: h.process.Start, StopServer: h.process.Stop, ReportProgress: h.executor.onRejoinProgress,
+		SetUnfinishedReason: func(why string) { a.postEvent(func(l *loop) { l.Host.UnfinishedReclone = why }) },
 	}
 	h.executor.cloner = h.cloner
 }

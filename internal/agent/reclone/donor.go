@@ -34,15 +34,15 @@ func (c *Cloner) RegisterHandlers(link *peer.Link) {
 		if err != nil {
 			return err
 		}
-		return tool.Send(ctx, c.Login(), filepath.Join(c.StateDir, "backup"), datadir.NewRateLimitedWriter(ctx, w, c.Rate))
+		return tool.Send(ctx, c.Login(), filepath.Join(c.StateDir, "backup"), datadir.NewRateLimitedWriter(ctx, w, c.RateLimit))
 	}))
 }
 
-// authorizeCopy returns an error unless the record names this node as the donor for that node and
-// request.
+// authorizeCopy returns an error unless the cluster record names this node as the donor for the
+// given node and rejoin request.
 func (c *Cloner) authorizeCopy(to cluster.NodeName, q rejoinRef) error {
-	if j := c.Record().RejoinOf(to); j == nil || j.ID != q.ID || j.Donor != c.Self {
-		return fmt.Errorf("the record does not allow %s to copy the data of %s", to, c.Self)
+	if j := c.ClusterRecord().RejoinOf(to); j == nil || j.ID != q.ID || j.Donor != c.Self {
+		return fmt.Errorf("the cluster record does not allow %s to copy the data of %s", to, c.Self)
 	}
 	return nil
 }

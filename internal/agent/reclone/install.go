@@ -18,19 +18,19 @@ import (
 // GTID state must still be set.
 func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error {
 	c.ReportProgress("stopping the server")
-	if err := c.Stop(ctx); err != nil {
+	if err := c.StopServer(ctx); err != nil {
 		return errors.Join(err, at.Dir.RemoveStaging())
 	}
 	if err := c.journal().Save(at); err != nil {
-		return errors.Join(err, at.Dir.RemoveStaging(), c.Start(ctx))
+		return errors.Join(err, at.Dir.RemoveStaging(), c.StartServer(ctx))
 	}
-	c.SetUnfinished(c.unfinishedReason(at))
+	c.SetUnfinishedReason(c.unfinishedReason(at))
 	if err := at.Dir.InstallCopy(at.ID, at.DisplacedPath()); err != nil {
 		if at.HasUnfinishedData() {
-			return err // the journal keeps the node held until another attempt
+			return err // the reclone journal keeps the node on hold until another attempt
 		}
-		c.SetUnfinished("")
-		return errors.Join(err, at.Dir.RemoveStaging(), c.journal().Clear(), c.Start(ctx)) // nothing was exchanged
+		c.SetUnfinishedReason("")
+		return errors.Join(err, at.Dir.RemoveStaging(), c.journal().Clear(), c.StartServer(ctx)) // the old data is still in place
 	}
 
 	if at.UnfinishedCopyPath != "" {
@@ -42,7 +42,7 @@ func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error
 // startWithCopy starts the server with its new data and sets its GTID state.
 func (c *Cloner) startWithCopy(ctx context.Context, at datadir.RecloneState) error {
 	c.ReportProgress("starting the server with its new data")
-	if err := c.Start(ctx); err != nil {
+	if err := c.StartServer(ctx); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, serverReadyTimeout)
@@ -80,27 +80,27 @@ func (c *Cloner) restoreOldData(ctx context.Context, at datadir.RecloneState) er
 		return fmt.Errorf("restore the old data: %w", err)
 	}
 	c.ReportProgress("restoring the old data")
-	if err := c.Stop(ctx); err != nil {
+	if err := c.StopServer(ctx); err != nil {
 		return err
 	}
 	if err := at.Dir.RestoreOldData(at.OldDataPath); err != nil {
-		return err // the journal stays, so that the node is held and the move is completed later
+		return err // keep the journal, so that the node stays on hold and the restore is completed later
 	}
 	if err := c.journal().Clear(); err != nil {
 		return err
 	}
-	c.SetUnfinished("")
+	c.SetUnfinishedReason("")
 	if bytes, err := datadir.TotalBytes(string(at.Dir)); err != nil || bytes == 0 {
 		return err // there was no old data
 	}
-	return c.Start(ctx)
+	return c.StartServer(ctx)
 }
 
-// cleanUp deletes data that is no longer needed, and returns a description of the result.
-func (c *Cloner) cleanUp(at datadir.RecloneState) string {
+// cleanUpOldData deletes data that is no longer needed, and returns a description of the result.
+func (c *Cloner) cleanUpOldData(at datadir.RecloneState) string {
 	detail := "its data is a copy of " + at.Donor + "'s"
 	size, err := datadir.TotalBytes(at.OldDataPath)
-	j := c.Record().RejoinOf(c.Self)
+	j := c.ClusterRecord().RejoinOf(c.Self)
 	switch {
 	case err == nil && size == 0, j != nil && j.Drop:
 		c.removeDir(at.OldDataPath)

@@ -34,7 +34,7 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 		c.ReportProgress(cluster.CopyProgress{Copied: n, Total: donor.Bytes, Donor: s.Node}.String())
 	})
 	err = runWithStallTimeout(ctx, place.ProgressBytes, func(ctx context.Context) error {
-		return server.CloneFrom(ctx, c.Source(s.Node), place.CopyPath(), c.Rate())
+		return server.CloneFrom(ctx, c.Source(s.Node), place.CopyPath(), c.RateLimit())
 	})
 	stop()
 	if err = errors.Join(err, end()); err != nil {
@@ -51,7 +51,7 @@ func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Dir, info da
 	if !can {
 		return nil, nil, errors.New("this server does not support cloning")
 	}
-	if c.canFetch(ctx, place) {
+	if c.canCloneLocally(ctx, place) {
 		return own, func() error { return nil }, nil
 	}
 	c.ReportProgress("initializing a temporary server to fetch the copy")
@@ -59,7 +59,7 @@ func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Dir, info da
 	if err != nil {
 		return nil, nil, err
 	}
-	seedServer, err := openSeed(place.CloneHelperSocket())
+	seedServer, err := openTempServer(place.CloneHelperSocket())
 	if err != nil {
 		return nil, nil, errors.Join(err, seed.Stop())
 	}
@@ -76,10 +76,10 @@ func (c *Cloner) openCloneServer(ctx context.Context, place datadir.Dir, info da
 	return clones, end, nil
 }
 
-// canFetch reports whether this host's own server can fetch the copy. It must be running, and the
+// canCloneLocally reports whether this host's own server can fetch the copy. It must be running, and the
 // data directory must not be a mount point: the copy would then go inside it, and MySQL refuses to
 // clone into its own data directory.
-func (c *Cloner) canFetch(ctx context.Context, place datadir.Dir) bool {
+func (c *Cloner) canCloneLocally(ctx context.Context, place datadir.Dir) bool {
 	if place.IsMountPoint() {
 		return false
 	}
@@ -89,8 +89,8 @@ func (c *Cloner) canFetch(ctx context.Context, place datadir.Dir) bool {
 	return err == nil
 }
 
-// openSeed connects to the temporary server that fetches a copy. Its only account is root.
-func openSeed(socket string) (db.Server, error) {
+// openTempServer connects to the temporary server that fetches a copy. Its only account is root.
+func openTempServer(socket string) (db.Server, error) {
 	driver, err := drivers.ForFlavor(flavor.MySQL)
 	if err != nil {
 		return nil, err

@@ -26,28 +26,28 @@ import (
 // Cloner replaces the data of this host's server with a copy from a donor, and acts as the donor
 // for other nodes.
 type Cloner struct {
-	Self     cluster.NodeName
-	Server   func() config.Server       // returns the current server configuration
-	Login    func() datadir.BackupLogin // returns the login with the current password
-	StateDir string                     // the agent's state directory
-	Database db.Server
-	Link     func() *peer.Link // nil without certificates
-	Source   func(cluster.NodeName) db.Source
-	Record   func() cluster.Record // the latest record that the main loop has acted on
-	Rate     func() int64          // rate limit of a copy in bytes per second; 0 means none
-	Start    func(context.Context) error
-	Stop     func(context.Context) error
-	Log      *slog.Logger
+	Self          cluster.NodeName
+	Server        func() config.Server       // returns the current server configuration
+	Login         func() datadir.BackupLogin // returns the login with the current password
+	StateDir      string                     // the agent's state directory
+	Database      db.Server
+	Link          func() *peer.Link // returns the connection to the other agents; nil without certificates
+	Source        func(cluster.NodeName) db.Source
+	ClusterRecord func() cluster.Record // returns the latest cluster record that the main loop has acted on
+	RateLimit     func() int64          // rate limit of a copy in bytes per second; 0 means none
+	StartServer   func(context.Context) error
+	StopServer    func(context.Context) error
+	Log           *slog.Logger
 
-	ReportProgress func(string)
-	SetUnfinished  func(string) // reports why the server's data is incomplete; "" if it is complete
+	ReportProgress      func(string)
+	SetUnfinishedReason func(string) // reports why the server's data is incomplete; "" if it is complete
 }
 
 func (c *Cloner) journal() datadir.Journal {
 	return datadir.Journal(filepath.Join(c.StateDir, "reclone.json"))
 }
 
-// Peer paths for the requests of a reclone.
+// Agent-to-agent request paths for a reclone.
 const (
 	checkPath = "reclone/look"
 	statePath = "reclone/state"
@@ -57,7 +57,7 @@ const (
 const (
 	serverReadyTimeout = 5 * time.Minute // how long a server may take to respond after its start and crash recovery
 	hostCheckTimeout   = 10 * time.Second
-	progressInterval   = 2 * time.Second // between two progress reports of a copy
+	progressInterval   = 2 * time.Second // time between two progress reports of a copy
 )
 
 // dataDir returns the server's data directory, as reported by the running server or else from the
@@ -91,7 +91,7 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 		return "", errors.New(unmountedReason(at))
 	}
 	if at.ID != "" && at.Dir.IsHalfMoved() {
-		if err := c.Stop(ctx); err != nil {
+		if err := c.StopServer(ctx); err != nil {
 			return "", err
 		}
 		if err := at.Dir.FinishMove(at.DisplacedPath()); err != nil {
@@ -113,18 +113,18 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 		if undoErr := c.restoreOldData(ctx, at); undoErr != nil {
 			return "", errors.Join(err, undoErr)
 		}
-		return "", fmt.Errorf("the copy did not start, and the old data was restored: %w", err)
+		return "", fmt.Errorf("the server did not start with the copied data, and the old data was restored: %w", err)
 	}
 	if err := errors.Join(at.Dir.RemoveCopyMarker(), c.journal().Clear()); err != nil {
 		return "", err
 	}
-	c.SetUnfinished("")
-	return c.cleanUp(at), nil
+	c.SetUnfinishedReason("")
+	return c.cleanUpOldData(at), nil
 }
 
-// Resume checks at agent startup whether the previous agent left a reclone unfinished, and returns
-// the reason to hold the node if so. It completes an exchange inside a mount point, and removes a
-// copy that was never installed.
+// Resume checks at agent startup whether the previous agent left a reclone unfinished. If so, it
+// returns the reason to put the node on hold. It completes an exchange of the data inside a mount
+// point, and removes a copy that was never installed.
 func (c *Cloner) Resume() (unfinished string) {
 	at, err := c.journal().Load()
 	if err == nil && at.ID != "" {
@@ -196,8 +196,8 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 	if err := ctx.Err(); err != nil {
 		return at, err
 	}
-	if r := c.Record(); r.RejoinOf(c.Self) == nil || r.Rejoin.ID != s.RequestID || r.NeedsDataOf(c.Self) {
-		return at, errors.New("the record changed during the copy: this server's data must not be replaced")
+	if r := c.ClusterRecord(); r.RejoinOf(c.Self) == nil || r.Rejoin.ID != s.RequestID || r.NeedsDataOf(c.Self) {
+		return at, errors.New("the cluster record changed during the copy: this server's data must not be replaced")
 	}
 	return at, nil
 }
@@ -232,7 +232,7 @@ func (c *Cloner) checkTools(ctx context.Context, place datadir.Dir, isDonor bool
 	defer cancel()
 	if _, err := c.Database.Identify(ctx); err != nil && isDonor {
 		return fmt.Errorf("a MySQL donor must be running: %w", err)
-	} else if !isDonor && !c.canFetch(ctx, place) {
+	} else if !isDonor && !c.canCloneLocally(ctx, place) {
 		program := c.serverProgram()
 		if _, err := exec.LookPath(program[0]); err != nil {
 			return fmt.Errorf("the server is down or its data directory is a mount point, and the program %s that would be started to fetch the copy is not found: name it in server.program, such as [/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]: %w", program[0], err)

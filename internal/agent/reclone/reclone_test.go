@@ -36,9 +36,9 @@ func newRecloneFixture(t *testing.T) *recloneFixture {
 	writeFile(t, filepath.Join(string(r.place), "ibdata1"), "old")
 	r.Cloner = &Cloner{Self: "db3", StateDir: dir, Database: recloneServer{r: r}, Log: slog.New(slog.DiscardHandler),
 		Server:         func() config.Server { return config.Server{Flavor: flavor.MariaDB} },
-		Record:         func() cluster.Record { return cluster.Record{} },
-		ReportProgress: func(string) {}, SetUnfinished: func(why string) { r.held = why }}
-	r.Start = func(context.Context) error {
+		ClusterRecord:  func() cluster.Record { return cluster.Record{} },
+		ReportProgress: func(string) {}, SetUnfinishedReason: func(why string) { r.held = why }}
+	r.StartServer = func(context.Context) error {
 		r.actions = append(r.actions, "start "+r.data(t))
 		if r.broken && r.data(t) != "old" {
 			return errors.New("the server ended at once")
@@ -46,7 +46,7 @@ func newRecloneFixture(t *testing.T) *recloneFixture {
 		return nil
 	}
 
-	r.Stop = func(context.Context) error {
+	r.StopServer = func(context.Context) error {
 		if r.stuck {
 			return errors.New("the server runs still")
 		}
@@ -120,7 +120,7 @@ var recloneStep = reconcile.Step{StepKind: reconcile.StepReclone, Node: "db2", R
 
 // A new agent finds an installed copy whose GTID state is not set yet. It holds the node and
 // resumes from that point.
-func TestReclone_ResumesInterruptedExchange(t *testing.T) {
+func TestReclone_ResumesInterruptedDataDirSwap(t *testing.T) {
 	r := newRecloneFixture(t)
 	at := r.makeCopy(t)
 	if err := errors.Join(r.journal().Save(at), r.place.InstallCopy("r1", at.OldDataPath)); err != nil {
@@ -175,7 +175,7 @@ func TestReclone_KeepsDataIfStopFails(t *testing.T) {
 
 // If an agent crashed during the copy, the next one removes the partial copy and does not hold the
 // node.
-func TestResume_RemovesPartialCopy(t *testing.T) {
+func TestRecloneResume_RemovesPartialCopy(t *testing.T) {
 	r := newRecloneFixture(t)
 	at := r.makeCopy(t)
 	if err := r.journal().Save(at); err != nil {
@@ -192,10 +192,10 @@ func TestResume_RemovesPartialCopy(t *testing.T) {
 	}
 }
 
-func TestAuthorizeCopy_RequiresMatchingRecord(t *testing.T) {
+func TestAuthorizeCopy_RequiresMatchingClusterRecord(t *testing.T) {
 	var record cluster.Record
 	donor := func(name cluster.NodeName) *Cloner {
-		return &Cloner{Self: name, Record: func() cluster.Record { return record }}
+		return &Cloner{Self: name, ClusterRecord: func() cluster.Record { return record }}
 	}
 	if err := donor("db2").authorizeCopy("db3", rejoinRef{"r1"}); err == nil {
 		t.Error("a copy was authorized without a record")

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestResume_OpensJournalOfEarlierVersions(t *testing.T) {
+func TestRecloneResume_ReadsJournalOfEarlierVersions(t *testing.T) {
 	r := newRecloneFixture(t)
 	at := r.makeCopy(t)
 	writeFile(t, string(r.journal()), fmt.Sprintf(`{"id":"r1","dir":%q,"donor":"db2","old":"%s.before-reclone-19700101-000000.000","logged":"0-1-5"}`,
@@ -25,7 +25,7 @@ func TestResume_OpensJournalOfEarlierVersions(t *testing.T) {
 	}
 }
 
-func TestResume_CompletesMoveInsideMountPoint(t *testing.T) {
+func TestRecloneResume_CompletesDataMoveInsideMountPoint(t *testing.T) {
 	r := newRecloneFixture(t)
 	dir := string(r.place)
 	mount := func() {
@@ -59,7 +59,7 @@ func TestResume_CompletesMoveInsideMountPoint(t *testing.T) {
 	}
 }
 
-func TestResume_HoldsNodeUntilSecondCopyIsPlaced(t *testing.T) {
+func TestRecloneResume_NodeStaysOnHoldUntilNewCopyIsInstalled(t *testing.T) {
 	r := newRecloneFixture(t)
 	first := r.makeCopy(t)
 	if err := r.installCopy(t.Context(), first); err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-func TestRunWithStallTimeout(t *testing.T) {
+func TestRunWithStallTimeout_CancelsOnlyWithoutProgress(t *testing.T) {
 	for name, tt := range map[string]struct {
 		bytesPerPoll uint64
 		stalls       bool

@@ -20,7 +20,7 @@ import (
 type donorData struct {
 	Bytes  int64  `json:"bytes"`
 	Redo   int64  `json:"redo,omitempty"`   // size of the redo log, which is not in Bytes
-	Logged string `json:"logged,omitempty"` // MariaDB: gtid_binlog_state
+	Logged string `json:"logged,omitempty"` // the donor's gtid_binlog_state; MariaDB only
 }
 
 // measureData returns the sizes of a donor's data.
