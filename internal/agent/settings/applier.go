@@ -26,7 +26,7 @@ type Agent interface {
 
 // Loop runs functions in the agent's main loop, which owns the node's state.
 type Loop interface {
-	// Post queues f.
+	// Post queues f to run in the main loop, without waiting for it.
 	Post(f func(*node.Node))
 	// Call queues f and waits until it has run. If ctx ends first, f may still run later.
 	Call(ctx context.Context, f func(*node.Node)) error
@@ -47,7 +47,7 @@ type ApplierOptions struct {
 	Agent        Agent
 	Loop         Loop
 	Store        Store
-	StoreTimeout time.Duration // of one call to the store
+	StoreTimeout time.Duration // timeout of one call to the store
 	// Exec replaces an agent that does not take part in the cluster yet. It is nil if the agent
 	// cannot be replaced in place.
 	Exec func() error

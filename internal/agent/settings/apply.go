@@ -32,7 +32,7 @@ func (a *Applier) ApplyMissed(ctx context.Context) {
 	call, cancel := context.WithTimeout(ctx, 2*a.opts.Config.Settings().StoreTimeout)
 	all, _, err := readVersions(call, a.opts.Store)
 	cancel()
-	next, now := latest(all), a.opts.Agent.ActiveConfig()
+	next, now := newestVersion(all), a.opts.Agent.ActiveConfig()
 	if err != nil || next.Version <= now.Shared.Version {
 		return
 	}
@@ -63,7 +63,7 @@ func (a *Applier) Run(ctx context.Context) {
 	updates := make(chan config.Shared)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
-	watcher.Go(func() { a.watch(ctx, updates) })
+	watcher.Go(func() { a.watchVersions(ctx, updates) })
 	var next config.Shared
 	var since cluster.Instant
 	retry := time.NewTimer(0)
@@ -77,25 +77,25 @@ func (a *Applier) Run(ctx context.Context) {
 			since = clock.Now()
 		case <-retry.C:
 		}
-		if wait := a.apply(ctx, next, since); wait > 0 {
+		if wait := a.applyVersion(ctx, next, since); wait > 0 {
 			retry.Reset(wait)
 		}
 	}
 }
 
-// watch sends the latest version of the settings to the channel whenever it changes.
-func (a *Applier) watch(ctx context.Context, updates chan<- config.Shared) {
+// watchVersions sends the latest version of the settings to the channel whenever it changes.
+func (a *Applier) watchVersions(ctx context.Context, updates chan<- config.Shared) {
 	for ctx.Err() == nil {
 		call, cancel := context.WithTimeout(ctx, a.opts.StoreTimeout)
 		all, at, err := readVersions(call, a.opts.Store)
 		cancel()
 		if err == nil {
 			select {
-			case updates <- latest(all):
+			case updates <- newestVersion(all):
 			case <-ctx.Done():
 				return
 			}
-			err = a.opts.Store.WaitForNoteChange(ctx, noteKind, at)
+			err = a.opts.Store.WaitForNoteChange(ctx, storeEntryKind, at)
 		}
 		if err != nil && ctx.Err() == nil {
 			a.opts.Log.Debug("failed to watch the cluster settings", "err", err)
@@ -104,9 +104,9 @@ func (a *Applier) watch(ctx context.Context, updates chan<- config.Shared) {
 	}
 }
 
-// apply performs the next possible step to activate a version on this node. It returns the
+// applyVersion performs the next possible step to activate a version on this node. It returns the
 // delay before it must be called again, or 0 if nothing is left to do.
-func (a *Applier) apply(ctx context.Context, next config.Shared, since cluster.Instant) time.Duration {
+func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cluster.Instant) time.Duration {
 	now := a.opts.Agent.ActiveConfig()
 	if next.Version == now.Shared.Version && next.Text == now.Shared.Text {
 		a.reportOutdated("")
@@ -182,7 +182,7 @@ func (a *Applier) restoreInStore(ctx context.Context, own config.Shared) time.Du
 	b, err := own.Encode()
 	if err == nil {
 		call, cancel := context.WithTimeout(ctx, a.opts.StoreTimeout)
-		err = a.opts.Store.AddNote(call, noteKind, versionName(own.Version), b, maxVersions)
+		err = a.opts.Store.AddNote(call, storeEntryKind, versionName(own.Version), b, maxVersions)
 		cancel()
 	}
 	if err != nil && !errors.Is(err, store.ErrConflict) {

@@ -44,7 +44,7 @@ func (a *fakeAgent) Call(_ context.Context, f func(*node.Node)) error {
 
 // The first attempt fails, so the node must keep the old version, also on its disk. The retry
 // succeeds.
-func TestApply_ActivatesVersionOrRestoresPrevious(t *testing.T) {
+func TestApplySettings_ActivatesNewVersionOrRestoresOld(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "baton.yaml")
 	err := errors.Join(os.WriteFile(filepath.Join(dir, "secret"), []byte("secret\n"), 0o600), os.WriteFile(file, []byte(`
@@ -77,7 +77,7 @@ server: {password_file: secret, replication: {password_file: secret}, probe: {pa
 	agent := &fakeAgent{active: c, activateErr: errors.New("missing password"), state: node.Node{Conditions: node.Conditions{}}}
 	applier := NewApplier(ApplierOptions{Config: c, Agent: agent, Loop: agent, Log: slog.New(slog.DiscardHandler)})
 
-	wait := applier.apply(t.Context(), next, clock.Now())
+	wait := applier.applyVersion(t.Context(), next, clock.Now())
 	if detail := agent.state.Conditions[cluster.SettingsOutdated].Detail; wait != retryInterval || !strings.Contains(detail, "missing password") {
 		t.Errorf("after a failure: retry in %s, condition %q", wait, detail)
 	}
@@ -86,7 +86,7 @@ server: {password_file: secret, replication: {password_file: secret}, probe: {pa
 	}
 
 	agent.activateErr = nil
-	if wait := applier.apply(t.Context(), next, clock.Now()); wait != 0 || len(agent.state.Conditions) != 0 {
+	if wait := applier.applyVersion(t.Context(), next, clock.Now()); wait != 0 || len(agent.state.Conditions) != 0 {
 		t.Errorf("after the retry: retry in %s, conditions %v", wait, agent.state.Conditions)
 	}
 	if saved, hang := load().Shared.Version, agent.active.Settings().HangTimeout; saved != 1 || hang != 42*time.Second || agent.propagated != 1 {

@@ -46,8 +46,8 @@ func (m *Manager) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 	})
 }
 
-// ChangeNodes stores a new version with the given list of nodes. The skipped nodes do not validate
-// it.
+// ChangeNodes stores a new version of the cluster settings with the given list of nodes. The
+// skipped nodes do not validate that version.
 func (m *Manager) ChangeNodes(ctx context.Context, by, why string, nodes []config.Node, skipped []cluster.NodeName) error {
 	const mayRedirect = true // a new node has a certificate from the cluster's CA
 	_, err := m.propose(ctx, by, api.SettingsChangeRequest{Why: why, Without: skipped}, mayRedirect,
@@ -65,7 +65,7 @@ func (m *Manager) propose(ctx context.Context, by string, q api.SettingsChangeRe
 	if err != nil {
 		return none, err
 	}
-	now := latest(all)
+	now := newestVersion(all)
 	if q.Base != nil && *q.Base != now.Version {
 		return none, newConflictError(now)
 	}
@@ -87,10 +87,10 @@ func (m *Manager) propose(ctx context.Context, by string, q api.SettingsChangeRe
 	if err := checkVerdicts(verdicts, now.Version); err != nil {
 		return none, err
 	}
-	if err := refuseRedirects(verdicts); err != nil && !mayRedirect {
+	if err := refuseSecretRedirects(verdicts); err != nil && !mayRedirect {
 		return none, err
 	}
-	plan := planOf(m.startup.Nodes, verdicts)
+	plan := planFromVerdicts(m.startupSettings.Nodes, verdicts)
 	plan.Version = now.Version
 	if next.Text == text || next.Text == now.Text {
 		return plan, nil // the settings are unchanged
@@ -111,7 +111,7 @@ func (m *Manager) propose(ctx context.Context, by string, q api.SettingsChangeRe
 
 // checkVerdicts returns an error that lists the nodes' objections to new settings, or nil if there
 // are none. All nodes must run the latest version, so that at most two versions are ever active.
-func checkVerdicts(verdicts map[cluster.NodeName]verdict, newest int) error {
+func checkVerdicts(verdicts map[cluster.NodeName]validationResult, newest int) error {
 	var reasons, objections, lagging []string // reasons are in node order
 	by := map[string][]cluster.NodeName{}
 	for _, n := range slices.Sorted(maps.Keys(verdicts)) {
@@ -139,8 +139,8 @@ func checkVerdicts(verdicts map[cluster.NodeName]verdict, newest int) error {
 	return nil
 }
 
-// refuseRedirects returns an error if any node would send a secret to a new destination.
-func refuseRedirects(verdicts map[cluster.NodeName]verdict) error {
+// refuseSecretRedirects returns an error if any node would send a secret to a new destination.
+func refuseSecretRedirects(verdicts map[cluster.NodeName]validationResult) error {
 	var keys []string
 	for _, v := range verdicts {
 		keys = append(keys, v.Redirects...)
@@ -154,9 +154,9 @@ func refuseRedirects(verdicts map[cluster.NodeName]verdict) error {
 		Hint:    "make this change as root on a node, without --server"}
 }
 
-// planOf returns the effect of new settings on each node. A node without a verdict is
+// planFromVerdicts returns the effect of new settings on each node. A node without a verdict is
 // marked as skipped.
-func planOf(nodes []cluster.Node, verdicts map[cluster.NodeName]verdict) api.SettingsPlan {
+func planFromVerdicts(nodes []cluster.Node, verdicts map[cluster.NodeName]validationResult) api.SettingsPlan {
 	plan := api.SettingsPlan{Nodes: []api.SettingsEffect{}}
 	for _, n := range nodes {
 		v, validated := verdicts[n.Name]

@@ -49,7 +49,7 @@ func isTurnToRestart(local *node.Node, next config.Shared, since, now cluster.In
 type versionAdoption int
 
 const (
-	adoptionUnknown versionAdoption = iota // too few nodes have reported
+	adoptionUnknown versionAdoption = iota // too few nodes have reported their settings version
 	adoptedByMinority
 	adoptedByMajority
 )

@@ -35,7 +35,7 @@ type Options struct {
 	ActiveConfig func() *config.Config // the configuration after the latest reload
 	// JoinedStore returns an error until this node has joined the store.
 	JoinedStore  func() (Store, error)
-	StoreTimeout time.Duration // of one call to the store
+	StoreTimeout time.Duration // timeout of one call to the store
 	// CanRestart is true if the agent can be replaced in place.
 	CanRestart bool
 	// RestartEndsBGPSessions reports whether a restart now would end the primary's BGP sessions.
@@ -46,10 +46,10 @@ type Options struct {
 
 // Manager reads, validates and stores versions of the settings. It implements server.SettingsManager.
 type Manager struct {
-	opts    Options
-	startup cluster.Settings // of the configuration at startup
-	link    Link             // nil without certificates
+	opts            Options
+	startupSettings cluster.Settings // cluster settings that the agent started with
+	link            Link             // connection to the other agents; nil without certificates
 }
 
 // New returns a Manager that has no link to the other agents yet.
-func New(o Options) *Manager { return &Manager{opts: o, startup: o.Config.Settings()} }
+func New(o Options) *Manager { return &Manager{opts: o, startupSettings: o.Config.Settings()} }

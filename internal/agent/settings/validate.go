@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// validatePath is the peer path on which a node validates new settings.
+	// validatePath is the agent-to-agent request path on which a node validates new settings.
 	validatePath = "settings"
 	// validationTimeout is how long a node may take to validate new settings, which includes
 	// querying its server.
 	validationTimeout = 15 * time.Second
 )
 
-// verdict is the result of validating new settings on one node.
-type verdict struct {
+// validationResult is the result of validating new settings on one node.
+type validationResult struct {
 	Version          int      `json:"version"` // the version that the node runs now
 	Changes          []string `json:"changes,omitempty"`
 	Restart          []string `json:"restart,omitempty"` // changed keys that require an agent restart
@@ -39,18 +39,18 @@ type verdict struct {
 // other agents. It must be called before the link or the API is served.
 func (m *Manager) AttachLink(link Link) {
 	m.link = link
-	link.Handle(validatePath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (verdict, error) {
+	link.Handle(validatePath, peer.JSONHandler(func(ctx context.Context, _ cluster.NodeName, s config.Shared) (validationResult, error) {
 		return m.validate(ctx, s), nil
 	}))
 }
 
 // validate returns the effect that new settings would have on this node. It changes
 // nothing.
-func (m *Manager) validate(ctx context.Context, s config.Shared) verdict {
+func (m *Manager) validate(ctx context.Context, s config.Shared) validationResult {
 	ctx, cancel := context.WithTimeout(ctx, validationTimeout)
 	defer cancel()
 	now := m.opts.ActiveConfig()
-	v := verdict{Version: now.Shared.Version}
+	v := validationResult{Version: now.Shared.Version}
 	next, changes, found := now.PreviewShared(s)
 	if next != nil {
 		// A restart also runs the host checks, and the agent must be able to start again.
@@ -85,9 +85,9 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) verdict {
 // validateOnAllNodes has all nodes, except those in without, validate the settings concurrently. A
 // node that does not respond counts as rejecting them.
 func (m *Manager) validateOnAllNodes(ctx context.Context, s config.Shared, without []cluster.NodeName) (
-	map[cluster.NodeName]verdict, error) {
+	map[cluster.NodeName]validationResult, error) {
 	for _, n := range without {
-		if _, known := m.startup.Node(n); !known || n == m.opts.Config.Node {
+		if _, known := m.startupSettings.Node(n); !known || n == m.opts.Config.Node {
 			return nil, &api.Error{Status: http.StatusBadRequest, Message: fmt.Sprintf("%q is not another node of this cluster", n),
 				Hint: "name a node that is down"}
 		}
@@ -100,8 +100,8 @@ func (m *Manager) validateOnAllNodes(ctx context.Context, s config.Shared, witho
 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	all := map[cluster.NodeName]verdict{}
-	for _, n := range m.startup.Nodes {
+	all := map[cluster.NodeName]validationResult{}
+	for _, n := range m.startupSettings.Nodes {
 		if slices.Contains(without, n.Name) {
 			continue
 		}
@@ -116,13 +116,13 @@ func (m *Manager) validateOnAllNodes(ctx context.Context, s config.Shared, witho
 	return all, nil
 }
 
-func (m *Manager) validateOnNode(ctx context.Context, n cluster.NodeName, s config.Shared) verdict {
+func (m *Manager) validateOnNode(ctx context.Context, n cluster.NodeName, s config.Shared) validationResult {
 	if n == m.opts.Config.Node {
 		return m.validate(ctx, s)
 	}
 	ctx, cancel := context.WithTimeout(ctx, validationTimeout+time.Second)
 	defer cancel()
-	var v verdict
+	var v validationResult
 	err := m.link.Call(ctx, n, validatePath, s, &v)
 	var refused peer.Refusal
 	switch {

@@ -16,19 +16,21 @@ import (
 )
 
 const (
-	// noteKind is the kind of the store notes that hold the versions of the cluster settings.
-	noteKind = "settings"
+	// storeEntryKind is the kind of the store entries that hold the versions of the cluster
+	// settings.
+	storeEntryKind = "settings"
 	// maxVersions is the number of versions that the store keeps.
 	maxVersions = 50
 )
 
-// versionName returns the note name of a version, zero-padded so that notes sort by version.
+// versionName returns the name of a settings version's store entry, zero-padded so that the entries
+// sort by version.
 func versionName(version int) string { return fmt.Sprintf("%08d", version) }
 
 // readVersions returns all stored versions of the settings, newest first. It returns an error
 // if this build cannot decode the newest one, and skips older ones that it cannot decode.
 func readVersions(ctx context.Context, s Store) (all []config.Shared, at cluster.Revision, err error) {
-	notes, at, err := s.NotesWithRevision(ctx, noteKind)
+	notes, at, err := s.NotesWithRevision(ctx, storeEntryKind)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -44,7 +46,7 @@ func readVersions(ctx context.Context, s Store) (all []config.Shared, at cluster
 	return all, at, nil
 }
 
-func latest(all []config.Shared) config.Shared {
+func newestVersion(all []config.Shared) config.Shared {
 	if len(all) == 0 {
 		return config.Shared{}
 	}
@@ -76,7 +78,7 @@ func (m *Manager) CurrentSettings(ctx context.Context) (api.SettingsVersion, err
 	if err != nil {
 		return api.SettingsVersion{}, err
 	}
-	now := latest(all)
+	now := newestVersion(all)
 	if now.Text == "" {
 		now.Text, err = m.opts.ActiveConfig().SharedText()
 	}
@@ -96,7 +98,7 @@ func (m *Manager) SettingsVersions(ctx context.Context) ([]api.SettingsVersion, 
 // LatestVersion returns the number of the newest stored version, or 0 if there is none.
 func (m *Manager) LatestVersion(ctx context.Context) (int, error) {
 	all, err := m.storedVersions(ctx)
-	return latest(all).Version, err
+	return newestVersion(all).Version, err
 }
 
 // addVersion stores a new version, which all nodes then apply.
@@ -111,11 +113,11 @@ func (m *Manager) addVersion(ctx context.Context, next config.Shared) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.opts.StoreTimeout)
 	defer cancel()
-	err = s.AddNote(ctx, noteKind, versionName(next.Version), b, maxVersions)
+	err = s.AddNote(ctx, storeEntryKind, versionName(next.Version), b, maxVersions)
 	switch {
 	case errors.Is(err, store.ErrConflict):
 		all, _, _ := readVersions(ctx, s) // only to name the author in the error
-		return newConflictError(config.Shared{Version: next.Version, Author: latest(all).Author, Reason: latest(all).Reason})
+		return newConflictError(config.Shared{Version: next.Version, Author: newestVersion(all).Author, Reason: newestVersion(all).Reason})
 	case err != nil:
 		return api.NewStoreUnavailableError(err)
 	}
