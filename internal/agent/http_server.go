@@ -139,7 +139,7 @@ func (a *Agent) serveHTTP(ctx context.Context, again time.Duration) {
 func (a *Agent) newAuthenticator() *auth.Authenticator {
 	h := a.Config.HTTP
 	return &auth.Authenticator{Tokens: a.apiServer.Tokens, Now: a.Wall, CookieName: "baton-" + a.Config.Cluster,
-		CertificateRoles: config.ParseRoles(h.Certificates), NamedOnly: h.TLS.CA == "", TrustedProxies: h.TrustedProxies()}
+		CertificateRoles: config.ParseRoles(h.Certificates), ListedCertificatesOnly: h.TLS.CA == "", TrustedProxies: h.TrustedProxies()}
 }
 
 // oidcProvider returns the identity provider for user logins, or nil if none is configured.

@@ -17,7 +17,7 @@ const maxAuditEntries = 1000
 type Action struct {
 	Schema int `json:"schema"`
 	// At and ID together identify the action. If the action is a request, ID is the request ID.
-	At string `json:"at"` // fixed-width RFC 3339, so that note names sort by time
+	At string `json:"at"` // fixed-width RFC 3339 time, so that the store keys sort by time
 	ID string `json:"id"`
 
 	Who  Principal `json:"who"`

@@ -52,7 +52,7 @@ const (
 	MethodSocket      AuthMethod = "socket"
 	MethodToken       AuthMethod = "token"
 	MethodCertificate AuthMethod = "certificate"
-	MethodLogin       AuthMethod = "login" // browser session
+	MethodLogin       AuthMethod = "login" // the client is a browser with a session cookie
 )
 
 // Principal is the identity of the client that sent a request.

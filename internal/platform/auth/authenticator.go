@@ -29,9 +29,9 @@ type Authenticator struct {
 	// CertificateRoles maps a name in a client certificate to a role. A verified certificate that
 	// is not listed gets the Viewer role.
 	CertificateRoles map[string]Role
-	// NamedOnly treats a certificate that is not in CertificateRoles as anonymous. It is meant for
-	// the cluster's own CA, which has also signed the certificates of removed nodes.
-	NamedOnly bool
+	// ListedCertificatesOnly treats a certificate that is not in CertificateRoles as anonymous. It
+	// is meant for the cluster's own CA, which has also signed the certificates of removed nodes.
+	ListedCertificatesOnly bool
 	// TrustedProxies are the networks of the proxies whose X-Forwarded headers are trusted.
 	TrustedProxies []netip.Prefix
 
@@ -190,7 +190,7 @@ func (d *Authenticator) certificateIdentity(r *http.Request) (string, Role, bool
 			return name, role, true
 		}
 	}
-	return shown.Subject.CommonName, Viewer, !d.NamedOnly
+	return shown.Subject.CommonName, Viewer, !d.ListedCertificatesOnly
 }
 
 // IsLoopback reports whether a host name or address is this host's loopback interface, where

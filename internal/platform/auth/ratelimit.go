@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	maxFailedAttempts   = 10          // per address and window
+	maxFailedAttempts   = 10          // failed logins allowed per client address within failureWindow
 	failureWindow       = time.Minute // period in which failures are counted
-	maxTrackedAddresses = 10_000      // bounds the memory use
+	maxTrackedAddresses = 10_000      // this limit bounds the rate limiter's memory use
 )
 
 // failureLimiter counts failed authentication attempts per client address.
@@ -46,7 +46,7 @@ func (t *failureLimiter) recordFailure(from string, now time.Time) {
 		maps.DeleteFunc(t.byAddress, func(_ string, w *failureCount) bool { return now.After(w.until) })
 	}
 	if len(t.byAddress) >= maxTrackedAddresses {
-		clear(t.byAddress) // this many addresses indicate an attack, which the token length defeats
+		clear(t.byAddress) // this many addresses indicate an attack, but tokens are too long to guess
 	}
 	w := t.byAddress[from]
 	if w == nil || now.After(w.until) {

@@ -25,8 +25,8 @@ type Token struct {
 	Role    Role   `json:"role"`
 	Hash    string `json:"hash"` // SHA-256 of the secret
 	By      string `json:"by"`
-	Created string `json:"created"`           // RFC 3339
-	Expires string `json:"expires,omitempty"` // empty if the token never expires
+	Created string `json:"created"`           // creation time in RFC 3339 format
+	Expires string `json:"expires,omitempty"` // expiry time; empty if the token never expires
 	// Session is the name of the user, if this is a browser session. Of is the name of the token
 	// that the user logged in with; the session ends with that token.
 	Session string `json:"session,omitempty"`

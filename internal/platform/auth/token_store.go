@@ -12,21 +12,21 @@ import (
 	"time"
 )
 
-// SharedNotes gives access to notes, which are cluster-wide documents that no failover decision
-// depends on.
+// SharedNotes gives access to cluster-wide documents that no failover decision depends on, such as
+// API tokens and the audit log.
 type SharedNotes interface {
-	// SharedNotes returns all notes of a kind, keyed by name.
+	// SharedNotes returns all stored documents of a kind, keyed by name.
 	SharedNotes(ctx context.Context, kind string) (map[string][]byte, error)
-	// PutNote writes a note and deletes the notes whose names sort first, so that at most keep
-	// remain. If keep is 0, no note is deleted.
+	// PutNote writes a document and deletes the documents whose names sort first, so that at most
+	// keep remain. If keep is 0, no document is deleted.
 	PutNote(ctx context.Context, kind, name string, value []byte, keep int) error
-	// ClaimNote deletes a note. Of several concurrent callers, only the first succeeds.
+	// ClaimNote deletes a stored document. Of several concurrent callers, only the first succeeds.
 	ClaimNote(ctx context.Context, kind, name string) error
-	// DeleteNote deletes a note. It succeeds if the note does not exist.
+	// DeleteNote deletes a stored document. It succeeds if the document does not exist.
 	DeleteNote(ctx context.Context, kind, name string) error
 }
 
-// The kinds of notes.
+// The kinds of documents that this package stores.
 const (
 	tokensKind  = "tokens"
 	actionsKind = "actions"
@@ -58,18 +58,18 @@ var (
 
 // TokenStore manages and caches the cluster's API tokens and browser sessions.
 type TokenStore struct {
-	notes SharedNotes
-	now   func() time.Time
+	documents SharedNotes
+	now       func() time.Time
 
 	mu            sync.Mutex
-	tokens        map[string]Token // keyed by hash
-	refreshedAt   time.Time        // time of the last read attempt
-	refreshFailed bool             // the last read attempt failed
+	tokens        map[string]Token // cached tokens, keyed by the hash of their secret
+	refreshedAt   time.Time        // time of the last attempt to read the tokens from the store
+	refreshFailed bool             // the last attempt to read the tokens from the store failed
 }
 
 // NewTokenStore returns a TokenStore that reads the tokens from n on demand.
 func NewTokenStore(n SharedNotes, now func() time.Time) *TokenStore {
-	return &TokenStore{notes: n, now: now}
+	return &TokenStore{documents: n, now: now}
 }
 
 // Lookup returns the valid token that matches secret.
@@ -82,7 +82,7 @@ func (b *TokenStore) Lookup(ctx context.Context, secret string) (Token, error) {
 	// A caller that waits for an unresponsive store blocks all other callers, so such reads are
 	// kept rare.
 	if age >= tokenCacheTTL || age < 0 || !known && !b.refreshFailed && age >= minRefreshInterval {
-		b.refresh(ctx)
+		b.refreshCache(ctx)
 		t, known = b.tokens[hash]
 	}
 	if !known {
@@ -111,9 +111,9 @@ func (b *TokenStore) validate(t Token, now time.Time) (Token, error) {
 	return Token{}, ErrUnknownToken
 }
 
-// refresh reloads the tokens from the store. If the read fails, the cache is kept.
-func (b *TokenStore) refresh(ctx context.Context) {
-	all, err := b.list(ctx)
+// refreshCache reloads the tokens from the store. If the read fails, the cache is kept.
+func (b *TokenStore) refreshCache(ctx context.Context) {
+	all, err := b.listTokens(ctx)
 	b.refreshedAt, b.refreshFailed = b.now(), err != nil
 	if err != nil {
 		return
@@ -124,10 +124,10 @@ func (b *TokenStore) refresh(ctx context.Context) {
 	}
 }
 
-func (b *TokenStore) list(ctx context.Context) ([]Token, error) {
+func (b *TokenStore) listTokens(ctx context.Context) ([]Token, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeReadTimeout)
 	defer cancel()
-	notes, err := b.notes.SharedNotes(ctx, tokensKind)
+	notes, err := b.documents.SharedNotes(ctx, tokensKind)
 	if err != nil {
 		return nil, fmt.Errorf("read the tokens: %w", err)
 	}
@@ -143,7 +143,7 @@ func (b *TokenStore) list(ctx context.Context) ([]Token, error) {
 
 // Tokens lists all tokens, excluding browser sessions.
 func (b *TokenStore) Tokens(ctx context.Context) ([]Token, error) {
-	all, err := b.list(ctx)
+	all, err := b.listTokens(ctx)
 	return slices.DeleteFunc(all, func(t Token) bool { return t.Session != "" }), err
 }
 
@@ -153,12 +153,12 @@ func (b *TokenStore) Add(ctx context.Context, name string, role Role, by string,
 	if err != nil {
 		return "", t, err
 	}
-	return secret, t, b.put(ctx, t)
+	return secret, t, b.putToken(ctx, t)
 }
 
-// put writes a new token and deletes the expired ones.
-func (b *TokenStore) put(ctx context.Context, t Token) error {
-	all, err := b.list(ctx)
+// putToken writes a new token and deletes the expired ones.
+func (b *TokenStore) putToken(ctx context.Context, t Token) error {
+	all, err := b.listTokens(ctx)
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (b *TokenStore) put(ctx context.Context, t Token) error {
 	for _, old := range all {
 		switch {
 		case old.IsExpired(b.now()):
-			if err := b.notes.DeleteNote(ctx, tokensKind, old.Name); err != nil {
+			if err := b.documents.DeleteNote(ctx, tokensKind, old.Name); err != nil {
 				return fmt.Errorf("delete the expired token %s: %w", old.Name, err)
 			}
 		case old.Name == t.Name:
@@ -183,7 +183,7 @@ func (b *TokenStore) put(ctx context.Context, t Token) error {
 	if err != nil {
 		return fmt.Errorf("write the token %s: %w", t.Name, err)
 	}
-	if err := b.notes.PutNote(ctx, tokensKind, t.Name, value, 0); err != nil {
+	if err := b.documents.PutNote(ctx, tokensKind, t.Name, value, 0); err != nil {
 		return fmt.Errorf("write the token %s: %w", t.Name, err)
 	}
 	b.invalidateCache()
@@ -192,7 +192,7 @@ func (b *TokenStore) put(ctx context.Context, t Token) error {
 
 // Revoke deletes a token and the sessions that were created with it.
 func (b *TokenStore) Revoke(ctx context.Context, name string) error {
-	all, err := b.list(ctx)
+	all, err := b.listTokens(ctx)
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (b *TokenStore) Revoke(ctx context.Context, name string) error {
 		if t.Name != name && t.Of != name {
 			continue
 		}
-		if err := b.notes.DeleteNote(ctx, tokensKind, t.Name); err != nil {
+		if err := b.documents.DeleteNote(ctx, tokensKind, t.Name); err != nil {
 			return fmt.Errorf("revoke the token %s: %w", t.Name, err)
 		}
 	}
@@ -226,7 +226,7 @@ func (b *TokenStore) CreateSession(ctx context.Context, user string, role Role, 
 		return "", err
 	}
 	t.Name, t.Session, t.Of = "session-"+t.Hash[:16], user, of
-	return secret, b.put(ctx, t)
+	return secret, b.putToken(ctx, t)
 }
 
 // EndSession ends a browser session.
