@@ -43,7 +43,7 @@ type Cluster struct {
 	Live   *server.LiveState
 	Socket string
 	Server *server.Server
-	Notes  authtest.MemoryNotes
+	Notes  authtest.MemoryDocumentStore
 
 	clockOffset atomic.Int64 // how far the clock is ahead of WallTime
 

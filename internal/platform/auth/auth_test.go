@@ -19,8 +19,8 @@ type fakeClock struct{ at time.Time }
 func (c *fakeClock) now() time.Time          { return c.at }
 func (c *fakeClock) advance(d time.Duration) { c.at = c.at.Add(d) }
 func newClock() *fakeClock                   { return &fakeClock{time.Date(2026, 3, 1, 3, 10, 0, 0, time.UTC)} }
-func newTokenStore() (*auth.TokenStore, *authtest.MemoryNotes, *fakeClock) {
-	s, c := &authtest.MemoryNotes{}, newClock()
+func newTokenStore() (*auth.TokenStore, *authtest.MemoryDocumentStore, *fakeClock) {
+	s, c := &authtest.MemoryDocumentStore{}, newClock()
 	return auth.NewTokenStore(s, c.now), s, c
 }
 func mustAdd(t *testing.T, b *auth.TokenStore, name string, role auth.Role, lasts time.Duration) string {
@@ -152,7 +152,7 @@ func TestAddToken_RejectsInvalidInput(t *testing.T) {
 }
 
 func TestAuditLog_ListsNewestFirstAndPrunes(t *testing.T) {
-	s, c := &authtest.MemoryNotes{}, newClock()
+	s, c := &authtest.MemoryDocumentStore{}, newClock()
 	for range auth.MaxAuditEntries + 5 {
 		c.advance(time.Second)
 		if err := auth.RecordAction(t.Context(), s, auth.Action{At: auth.FormatTimestamp(c.at), ID: "switchover-x", What: "switchover"}); err != nil {

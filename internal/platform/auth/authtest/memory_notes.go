@@ -1,5 +1,5 @@
-// Package authtest provides an in-memory auth.SharedNotes for tests. It behaves like the
-// cluster's store.
+// Package authtest provides an in-memory store of tokens and audit log entries (auth.SharedNotes)
+// for tests. It behaves like the cluster's store.
 package authtest
 
 import (
@@ -10,11 +10,12 @@ import (
 	"sync"
 )
 
-// ErrUnavailable is the error that MemoryNotes returns while it is unavailable.
+// ErrUnavailable is the error that MemoryDocumentStore returns while it is unavailable.
 var ErrUnavailable = errors.New("the store has no quorum")
 
-// MemoryNotes is an in-memory auth.SharedNotes. The zero value is an empty store.
-type MemoryNotes struct {
+// MemoryDocumentStore is an in-memory implementation of auth.SharedNotes. The zero value is an
+// empty store.
+type MemoryDocumentStore struct {
 	mu          sync.Mutex
 	notes       map[string]map[string][]byte
 	unavailable bool
@@ -22,21 +23,21 @@ type MemoryNotes struct {
 }
 
 // SetUnavailable makes all later calls fail, or succeed again.
-func (s *MemoryNotes) SetUnavailable(silent bool) {
+func (s *MemoryDocumentStore) SetUnavailable(silent bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unavailable = silent
 }
 
-// ReadCount returns how often the notes were read.
-func (s *MemoryNotes) ReadCount() int {
+// ReadCount returns how often the stored documents were read.
+func (s *MemoryDocumentStore) ReadCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reads
 }
 
-// SharedNotes implements auth.SharedNotes.
-func (s *MemoryNotes) SharedNotes(_ context.Context, kind string) (map[string][]byte, error) {
+// SharedNotes returns all stored documents of a kind, keyed by name.
+func (s *MemoryDocumentStore) SharedNotes(_ context.Context, kind string) (map[string][]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reads++
@@ -46,8 +47,9 @@ func (s *MemoryNotes) SharedNotes(_ context.Context, kind string) (map[string][]
 	return maps.Clone(s.notes[kind]), nil
 }
 
-// PutNote implements auth.SharedNotes.
-func (s *MemoryNotes) PutNote(_ context.Context, kind, name string, value []byte, keep int) error {
+// PutNote stores a document. If keep is positive, it deletes the documents whose names sort first,
+// so that at most keep remain.
+func (s *MemoryDocumentStore) PutNote(_ context.Context, kind, name string, value []byte, keep int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unavailable {
@@ -66,8 +68,8 @@ func (s *MemoryNotes) PutNote(_ context.Context, kind, name string, value []byte
 	return nil
 }
 
-// ClaimNote implements auth.SharedNotes.
-func (s *MemoryNotes) ClaimNote(_ context.Context, kind, name string) error {
+// ClaimNote deletes a stored document, and fails if the document does not exist.
+func (s *MemoryDocumentStore) ClaimNote(_ context.Context, kind, name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, there := s.notes[kind][name]; s.unavailable || !there {
@@ -77,8 +79,8 @@ func (s *MemoryNotes) ClaimNote(_ context.Context, kind, name string) error {
 	return nil
 }
 
-// DeleteNote implements auth.SharedNotes.
-func (s *MemoryNotes) DeleteNote(_ context.Context, kind, name string) error {
+// DeleteNote deletes a stored document. It succeeds if the document does not exist.
+func (s *MemoryDocumentStore) DeleteNote(_ context.Context, kind, name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unavailable {
