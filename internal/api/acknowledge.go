@@ -9,5 +9,5 @@ type Acknowledgement struct {
 	Node   cluster.NodeName `json:"node"`
 	Why    string           `json:"why,omitempty"`
 	By     string           `json:"by,omitempty"`
-	At     string           `json:"at,omitempty"` // RFC 3339
+	At     string           `json:"at,omitempty"` // The time of the acknowledgement, in RFC 3339 format.
 }

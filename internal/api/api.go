@@ -18,7 +18,7 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// Aged is a shared value with the time since this node last saw it change.
+// Aged is a value from the store, together with the time since this node last saw the value change.
 type Aged[T any] struct {
 	Value T
 	Age   time.Duration
@@ -35,7 +35,7 @@ type Snapshot struct {
 	Settings cluster.Settings
 
 	Record cluster.Record
-	Rev    cluster.Revision // 0: the cluster has no record yet
+	Rev    cluster.Revision // The revision is 0 if no cluster record exists yet.
 	// Lease is the lease key as this node last saw it. An empty holder means that this node has
 	// never seen a lease.
 	Lease Aged[cluster.Lease]
@@ -45,13 +45,14 @@ type Snapshot struct {
 	Requests []cluster.Request
 	Store    StoreStatus
 
-	// Verdict is the reason why the decision core on this node takes no action.
+	// Verdict is the reason why this node's failover logic currently takes no action.
 	Verdict Verdict
-	// Waiting lists the conditions that must be met before the current phase can end.
+	// Waiting lists the conditions that must be met before the current phase of a failover or
+	// switchover can end.
 	Waiting []WaitCondition
 	// Preview describes what a switchover or failover would do if it were requested now.
 	Preview *SwitchPreview
-	// LastSwitch is the newest entry of the history.
+	// LastSwitch is the most recent failover or switchover in the history.
 	LastSwitch *SwitchSummary
 	// ObservePlan describes, in observe mode, what active agents would do.
 	ObservePlan *ObserveModePlan
@@ -63,8 +64,8 @@ type Snapshot struct {
 	// started.
 	EndpointCalls []convergence.EndpointLatency
 
-	// World is the input of the latest decision, taken at WorldAt on this node's clock. It is nil
-	// if no decision can be evaluated.
+	// World is the cluster state that the latest failover decision was based on, captured at
+	// WorldAt on this node's clock. It is nil if no decision can be evaluated.
 	World   *decide.World
 	WorldAt cluster.Instant
 }
@@ -72,13 +73,13 @@ type Snapshot struct {
 // StoreStatus is the state of the store as seen from this node.
 type StoreStatus struct {
 	Unreachable bool             `json:"silent"`           // this node cannot reach a quorum of the store
-	Detail      string           `json:"detail,omitempty"` // the last error
-	Leader      cluster.NodeName `json:"leader,omitempty"` // set only for the embedded store
+	Detail      string           `json:"detail,omitempty"` // The last error from the store.
+	Leader      cluster.NodeName `json:"leader,omitempty"` // The etcd leader. It is set only for the embedded store.
 	Members     int              `json:"members,omitempty"`
 	Healthy     int              `json:"healthy,omitempty"`
 }
 
-// Verdict is a reason with its evidence.
+// Verdict is the reason code of a decision, with a text that gives the evidence.
 type Verdict struct {
 	Reason cluster.Reason `json:"reason"`
 	Detail string         `json:"detail,omitempty"`
@@ -101,8 +102,8 @@ type SwitchPreview struct {
 
 // SwitchPlan is the result of a dry run of a switchover or failover.
 type SwitchPlan struct {
-	// Refused is the reason why the request would be refused. It is empty if the switch would
-	// start.
+	// Refused is the reason why the request would be refused. It is empty if the failover or
+	// switchover would start.
 	Refused string `json:"refused,omitempty"`
 	// Candidate is the node that would be promoted if the request names none. DecidedBy is the
 	// criterion that selected it.
@@ -112,9 +113,9 @@ type SwitchPlan struct {
 	Blocked *Verdict `json:"blocked,omitempty"`
 	// MayLoseWrites is true if the candidate of a failover could lack acknowledged writes.
 	MayLoseWrites bool `json:"may_lose_writes,omitempty"`
-	// Rejected lists all other data nodes.
+	// Rejected lists the data nodes that would not be promoted.
 	Rejected []RejectedCandidate `json:"passed,omitempty"`
-	// Waits lists the conditions that the switch would wait for, in order.
+	// Waits lists the conditions that the failover or switchover would wait for, in order.
 	Waits []WaitCondition `json:"waits,omitempty"`
 }
 
@@ -128,7 +129,7 @@ type RejectedCandidate struct {
 	Eligible bool `json:"possible,omitempty"`
 }
 
-// NewSwitchPlan converts a candidate choice to a SwitchPlan.
+// NewSwitchPlan converts the result of a candidate selection to a failover or switchover plan.
 func NewSwitchPlan(c candidate.Choice) SwitchPlan {
 	plan := SwitchPlan{Candidate: c.Winner, DecidedBy: c.DecidedBy}
 	for _, p := range c.Rejected {
@@ -157,7 +158,7 @@ type SwitchSummary struct {
 	From   cluster.NodeName `json:"from,omitempty"`
 	To     cluster.NodeName `json:"to,omitempty"`
 	Reason cluster.Reason   `json:"reason"`
-	At     string           `json:"at,omitempty"` // RFC 3339
+	At     string           `json:"at,omitempty"` // The start time, in RFC 3339 format.
 	Took   timeline.Millis  `json:"took_ms"`
 	// Ongoing is true until a new primary accepts writes. While it is true, WritesStoppedAt (RFC
 	// 3339) is set, and Took in the status is the outage so far.
@@ -179,12 +180,12 @@ type RequestStatus string
 
 // The states of a request. Done, Failed and Refused are final.
 const (
-	Pending   RequestStatus = "pending"  // in the store, not processed yet
-	Accepted  RequestStatus = "accepted" // the request has changed the record
+	Pending   RequestStatus = "pending"  // The request is in the store but has not been processed yet.
+	Accepted  RequestStatus = "accepted" // The request has changed the cluster record.
 	Done      RequestStatus = "done"
-	Failed    RequestStatus = "failed"  // accepted, but did not succeed
-	Refused   RequestStatus = "refused" // rejected; nothing has changed
-	Scheduled RequestStatus = "planned" // scheduled for later, see GET /v1/planned
+	Failed    RequestStatus = "failed"  // The request was accepted but did not succeed.
+	Refused   RequestStatus = "refused" // The request was rejected, and nothing has changed.
+	Scheduled RequestStatus = "planned" // The request is scheduled for later; see GET /v1/planned.
 )
 
 // IsFinal reports whether the status can no longer change.
@@ -195,12 +196,12 @@ type RequestState struct {
 	ID     string              `json:"id"`
 	Kind   cluster.RequestKind `json:"kind,omitempty"`
 	Status RequestStatus       `json:"status"`
-	// Epoch is the epoch of the newest record that resulted from the request.
+	// Epoch is the epoch of the newest cluster record that resulted from the request.
 	Epoch   cluster.Epoch    `json:"epoch,omitempty"`
 	Phase   cluster.Phase    `json:"phase,omitempty"`
 	Primary cluster.NodeName `json:"primary,omitempty"`
 	Reason  cluster.Reason   `json:"reason,omitempty"`
-	Detail  string           `json:"detail,omitempty"` // the reason if refused or failed; the wait condition if pending
+	Detail  string           `json:"detail,omitempty"` // Why the request was refused, has failed or is still pending.
 }
 
 // OperationRequest is the body of POST /v1/requests.
@@ -226,9 +227,9 @@ type OperationRequest struct {
 
 // Event reports one change of the cluster's state.
 type Event struct {
-	Seq  uint64    `json:"seq"` // increases by one with each event of an agent
+	Seq  uint64    `json:"seq"` // The sequence number increases by one with each event of an agent.
 	Kind EventKind `json:"kind"`
-	At   string    `json:"at"` // wall clock of this node, RFC 3339
+	At   string    `json:"at"` // The event time on this node's wall clock, in RFC 3339 format.
 
 	Record    *timeline.RecordSummary `json:"record,omitempty"`
 	Paused    bool                    `json:"paused,omitempty"`

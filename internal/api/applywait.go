@@ -16,13 +16,14 @@ type ApplyProgress struct {
 	Bytes        uint64           `json:"bytes,omitempty"` // size of the unapplied relay log
 	// TransactionsPerSecond is the recent apply rate.
 	TransactionsPerSecond float64 `json:"transactions_per_second,omitempty"`
-	// State and the following fields describe a transaction that takes longer than about a second.
+	// State and the following fields describe the transaction being applied, if it takes longer
+	// than about a second.
 	State         cluster.ApplierState `json:"state,omitempty"`
 	Tables        []string             `json:"tables,omitempty"`
 	Rows          uint64               `json:"rows,omitempty"`
 	TotalRows     uint64               `json:"total_rows,omitempty"`
 	RowsPerSecond float64              `json:"rows_per_second,omitempty"`
-	// Estimate is the estimated remaining time.
+	// Estimate is the estimated time until the relay log is applied.
 	Estimate *timeline.Millis `json:"estimate_ms,omitempty"`
 }
 

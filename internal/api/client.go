@@ -41,7 +41,7 @@ type Client struct {
 	sudoUser string // the user who ran sudo
 	http     *http.Client
 
-	insecure bool // a token was given for an unencrypted connection
+	insecure bool // True if a token was given for an unencrypted connection.
 }
 
 // NewClient returns a client for the agent that listens on a unix socket. It does not connect yet.
@@ -250,4 +250,4 @@ func (s *EventStream) Next() (Event, error) {
 }
 
 // Close ends the stream.
-func (s *EventStream) Close() { _ = s.body.Close() } // the body was only read, so the error is irrelevant
+func (s *EventStream) Close() { _ = s.body.Close() } // The body was only read, so the error from Close is irrelevant.

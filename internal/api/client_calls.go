@@ -20,17 +20,18 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status")
 }
 
-// Facts returns the raw contents of the store.
+// Facts returns the raw contents of the store: the cluster record, the lease and the state that
+// each node has published.
 func (c *Client) Facts(ctx context.Context) (RawFacts, error) {
 	return get[RawFacts](ctx, c, "/v1/facts")
 }
 
-// History returns all recorded switches, oldest first.
+// History returns all recorded failovers and switchovers, oldest first.
 func (c *Client) History(ctx context.Context) ([]timeline.Switch, error) {
 	return get[[]timeline.Switch](ctx, c, "/v1/history")
 }
 
-// Switch returns the switch that an epoch belongs to.
+// Switch returns the failover or switchover that an epoch belongs to.
 func (c *Client) Switch(ctx context.Context, epoch cluster.Epoch) (timeline.Switch, error) {
 	return get[timeline.Switch](ctx, c, "/v1/history/"+strconv.FormatUint(uint64(epoch), 10))
 }
@@ -101,12 +102,14 @@ func (c *Client) LostReports(ctx context.Context) ([]LostReport, error) {
 	return get[[]LostReport](ctx, c, "/v1/lost")
 }
 
-// CheckLostReport compares the rows of a report with the primary's current rows.
+// CheckLostReport compares the rows in a report of lost transactions with the primary's current
+// rows.
 func (c *Client) CheckLostReport(ctx context.Context, name string) (LostReport, error) {
 	return post[LostReport](ctx, c, "/v1/lost/"+url.PathEscape(name)+"/check", nil)
 }
 
-// DownloadLostReport writes the text of a report, or all its transactions as JSON, to a writer.
+// DownloadLostReport writes a report of lost transactions to a writer, either as text or with all
+// its transactions as JSON.
 func (c *Client) DownloadLostReport(ctx context.Context, name string, transactions bool, to io.Writer) error {
 	path := "/v1/lost/" + url.PathEscape(name) + "/report"
 	if transactions {

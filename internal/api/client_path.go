@@ -18,12 +18,13 @@ type ClientPath struct {
 	// probe.
 	Limits         detect.Limits
 	ConnectTimeout time.Duration
-	// Tickle is true if the clients of a lost host are notified that their connections are dead.
+	// Tickle is true if Baton sends TCP tickle ACKs, so that the clients of a lost host notice that
+	// their connections are dead.
 	Tickle bool
 }
 
-// host returns the inspection result for a node's host, if there is one.
-func (s ClientPath) host(n cluster.NodeName) (convergence.Host, bool) {
+// inspectedHost returns the inspection result for a node's host, if there is one.
+func (s ClientPath) inspectedHost(n cluster.NodeName) (convergence.Host, bool) {
 	for _, h := range s.Hosts {
 		if h.Node == n && h.ReadError == "" {
 			return h, true
@@ -54,7 +55,7 @@ func clientDelays(s Snapshot, clientPath ClientPath, b OutageEstimate, past []ti
 	}
 	neighbours := summarizeNeighbours(clientPath.Hosts)
 	if len(neighbours.hosts) > 0 {
-		all = append(all, neighbours.phases(past)...)
+		all = append(all, neighbours.outagePhases(past)...)
 	}
 	return append(all, idleClientPhases(clientPath, b, past)...)
 }
@@ -62,9 +63,9 @@ func clientDelays(s Snapshot, clientPath ClientPath, b OutageEstimate, past []ti
 // neighbourSummary describes the nodes' hosts that resolve the cluster's VIPs directly by ARP or
 // NDP, as clients in the same network do.
 type neighbourSummary struct {
-	hosts, ignoringAnnouncements []string
-	minStale, maxStale           time.Duration // how long such a host keeps a stale neighbour entry
-	unknown                      bool          // the stale time of at least one host is unknown
+	hosts, hostsIgnoringAnnouncements []string
+	minStaleTime, maxStaleTime        time.Duration // The range of lifetimes of a stale ARP or NDP entry on these hosts.
+	staleTimeUnknown                  bool          // True if the lifetime of a stale ARP or NDP entry is unknown for any host.
 }
 
 func summarizeNeighbours(hosts []convergence.Host) (n neighbourSummary) {
@@ -78,11 +79,11 @@ func summarizeNeighbours(hosts []convergence.Host) (n neighbourSummary) {
 			heeds, known := convergence.AcceptsAnnouncements(p.Sysctls, p.Address.Is6())
 			ignores = ignores || known && !heeds || p.Entry == "permanent"
 			least, most, known := convergence.StaleEntryDuration(p.Sysctls)
-			if n.unknown = n.unknown || !known; !known {
+			if n.staleTimeUnknown = n.staleTimeUnknown || !known; !known {
 				continue
 			}
-			if n.maxStale = max(n.maxStale, most); n.minStale == 0 || least < n.minStale {
-				n.minStale = least
+			if n.maxStaleTime = max(n.maxStaleTime, most); n.minStaleTime == 0 || least < n.minStaleTime {
+				n.minStaleTime = least
 			}
 		}
 
@@ -90,23 +91,23 @@ func summarizeNeighbours(hosts []convergence.Host) (n neighbourSummary) {
 			n.hosts = append(n.hosts, string(h.Node))
 		}
 		if ignores {
-			n.ignoringAnnouncements = append(n.ignoringAnnouncements, string(h.Node))
+			n.hostsIgnoringAnnouncements = append(n.hostsIgnoringAnnouncements, string(h.Node))
 		}
 	}
 	return n
 }
 
-func (n neighbourSummary) phases(past []timeline.Switch) []OutagePhase {
+func (n neighbourSummary) outagePhases(past []timeline.Switch) []OutagePhase {
 	updated := phaseFromHistory("neighbours that accept the announcement", timeline.VerificationDelay, past, "switch observed by another node")
 	updated.Source += fmt.Sprintf(", as seen from other nodes; the neighbours are %s", strings.Join(n.hosts, ", "))
-	if len(n.ignoringAnnouncements) > 0 {
-		updated.Source += fmt.Sprintf(", of which %s would ignore it: see the settings below", strings.Join(n.ignoringAnnouncements, ", "))
+	if len(n.hostsIgnoringAnnouncements) > 0 {
+		updated.Source += fmt.Sprintf(", of which %s would ignore it: see the settings below", strings.Join(n.hostsIgnoringAnnouncements, ", "))
 	}
 	notUpdated := OutagePhase{Name: "neighbours that ignore the announcement", Source: "their settings cannot be read"}
-	if n.maxStale > 0 {
-		notUpdated.Duration = new(timeline.Millis(n.maxStale))
+	if n.maxStaleTime > 0 {
+		notUpdated.Duration = new(timeline.Millis(n.maxStaleTime))
 		notUpdated.Source = fmt.Sprintf("upper bound; the lower bound is %s: from the settings of %s, which apply to any Linux client configured the same way",
-			n.minStale.Round(time.Second), strings.Join(n.hosts, ", "))
+			n.minStaleTime.Round(time.Second), strings.Join(n.hosts, ", "))
 	}
 	return []OutagePhase{updated, notUpdated}
 }
@@ -114,7 +115,7 @@ func (n neighbourSummary) phases(past []timeline.Switch) []OutagePhase {
 // idleClientPhases returns the delays of clients whose connection was idle when the primary's host
 // was lost.
 func idleClientPhases(clientPath ClientPath, b OutageEstimate, past []timeline.Switch) []OutagePhase {
-	h, known := clientPath.host(b.Primary)
+	h, known := clientPath.inspectedHost(b.Primary)
 	if !known || len(h.Paths) == 0 {
 		return nil
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// TestEstimateOutage_ComparesLastOutage checks that the last outage is compared with an estimate
+// TestEstimateOutage_ComparesLastOutageWithEstimate checks that the last outage is compared with an estimate
 // from the earlier history, which excludes that outage.
-func TestEstimateOutage_ComparesLastOutage(t *testing.T) {
+func TestEstimateOutage_ComparesLastOutageWithEstimate(t *testing.T) {
 	past := []timeline.Switch{
 		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 15, timeline.PromisesReceived, 20, timeline.Chosen,
 			10, timeline.Promoted, 8, timeline.GateOpen, 40),
@@ -68,7 +68,7 @@ func neighbourHost(n cluster.NodeName, settings convergence.Sysctls) convergence
 		{Address: netip.MustParseAddr("10.77.0.50"), Interface: "eth0", Sysctls: s}}}
 }
 
-func TestEstimateOutage_ClientDelays(t *testing.T) {
+func TestEstimateOutage_IncludesClientSideDelays(t *testing.T) {
 	primary := neighbourHost("db1", nil)
 	primary.Paths[0].IsLocal = true
 	primary.TCP = convergence.Sysctls{"tcp_keepalive_time": 7200, "tcp_keepalive_intvl": 75, "tcp_keepalive_probes": 9}
@@ -137,9 +137,9 @@ func withClients(h convergence.Host, c convergence.ClientConnections) convergenc
 	return h
 }
 
-// TestEstimateOutage_AdviceSortedBySaving checks the saving of each advice and that the largest
+// TestEstimateOutage_SortsAdviceByTimeSaved checks the saving of each advice and that the largest
 // saving comes first.
-func TestEstimateOutage_AdviceSortedBySaving(t *testing.T) {
+func TestEstimateOutage_SortsAdviceByTimeSaved(t *testing.T) {
 	s := apitest.HealthyCluster()
 	s.Settings.Lease, s.Settings.HangTimeout = 2*time.Second, 3*time.Second
 	s.Endpoints = []api.EndpointSetting{{Name: "dns", Kind: "dns", CacheTTL: 20 * time.Second}}

@@ -22,7 +22,7 @@ type ConnectionTable struct {
 
 // Connection is one client connection.
 type Connection struct {
-	Client  string          `json:"client"`   // address and port
+	Client  string          `json:"client"`   // The client's IP address and port.
 	Address string          `json:"address"`  // the address that the client connected to
 	Age     timeline.Millis `json:"known_ms"` // time since the connection was first seen
 }

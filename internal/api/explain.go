@@ -22,7 +22,7 @@ type Explanation struct {
 	Schema   int              `json:"schema"`
 	Cluster  string           `json:"cluster"`
 	Node     cluster.NodeName `json:"node"` // the node that produced this document
-	At       string           `json:"at"`   // wall clock, RFC 3339
+	At       string           `json:"at"`   // The creation time of the document, in RFC 3339 format.
 	Epoch    cluster.Epoch    `json:"epoch"`
 	Phase    cluster.Phase    `json:"phase"`
 	Primary  cluster.NodeName `json:"primary,omitempty"`
@@ -45,8 +45,8 @@ type Explanation struct {
 	// Forecast describes what would happen if the primary's host were lost now. It is nil while
 	// there is no primary.
 	Forecast *FailoverForecast `json:"if_primary_gone,omitempty"`
-	// Switchover describes what a switchover would do if it were requested now. It is nil until the
-	// cluster has a record.
+	// Switchover describes what a switchover would do if it were requested now. It is nil until a
+	// cluster record exists.
 	Switchover         *SwitchPlan       `json:"switchover,omitempty"`
 	SwitchoverEstimate *DurationEstimate `json:"switchover_takes,omitempty"`
 }
@@ -55,14 +55,16 @@ type Explanation struct {
 type FailoverForecast struct {
 	// Held is the reason why the failover would not start automatically.
 	Held *Verdict `json:"held,omitempty"`
-	// Promoted is the node that would become primary (after the hold ends, if Held is set). It is
-	// empty if a quorum would be missing or the election would wait; Blocked then gives the reason.
+	// Promoted is the node that would become primary, once automatic failover is allowed if Held is
+	// set. It is empty if a quorum would be missing or the election would wait; Blocked then gives
+	// the reason.
 	Promoted  cluster.NodeName `json:"promoted,omitempty"`
 	DecidedBy cluster.Reason   `json:"by,omitempty"`
 	Blocked   *Verdict         `json:"stuck,omitempty"`
-	// PromotedIfForced is the node that `baton failover --force` would promote in that case.
+	// PromotedIfForced is the node that `baton failover --force` would promote if the election were
+	// blocked.
 	PromotedIfForced cluster.NodeName `json:"forced,omitempty"`
-	// Rejected lists the other data nodes.
+	// Rejected lists the data nodes that would not be promoted.
 	Rejected []RejectedCandidate `json:"passed,omitempty"`
 
 	// MaxLostTransactions is the maximum number of acknowledged transactions that would be lost,
@@ -83,14 +85,15 @@ type DurationEstimate struct {
 	// Lease is how long the other nodes wait until an unresponsive primary is guaranteed to have
 	// stopped serving. It is zero for a switchover.
 	Lease timeline.Millis `json:"lease_ms,omitempty"`
-	// History is the duration of the remaining steps in past switches. It has zero runs if there
-	// were none.
+	// History is the duration of the remaining steps in past failovers or switchovers. It has zero
+	// runs if there were none.
 	History timeline.DurationStats `json:"history"`
 	// Backlog is the number of transactions that the new primary must apply first. Apply is the
 	// estimated time for that at its recent apply rate, or nil if the rate is unknown.
 	Backlog uint64           `json:"to_apply"`
 	Apply   *timeline.Millis `json:"apply_ms,omitempty"`
-	// Total is the sum of the parts. It is nil if any part is unknown.
+	// Total is the sum of the lease wait, the historical step duration and the apply time. It is
+	// nil if any of them is unknown.
 	Total *timeline.Millis `json:"total_ms,omitempty"`
 }
 
@@ -259,8 +262,8 @@ func formatAnyOf(nodes []cluster.NodeName) string {
 	return "any of " + JoinNames(nodes)
 }
 
-// estimateDuration estimates the duration of a switch in which the candidate must apply the GTID
-// set target, of which left transactions are not applied yet.
+// estimateDuration estimates the duration of a failover or switchover in which the candidate must
+// apply the GTID set target. left is the number of those transactions that are not applied yet.
 func estimateDuration(lease timeline.Millis, history timeline.DurationStats, left uint64, candidate cluster.ServerFact, target gtid.Set) DurationEstimate {
 	t := DurationEstimate{Lease: lease, History: history, Backlog: left}
 	switch estimate, known := candidate.ApplyTime(target); {

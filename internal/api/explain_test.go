@@ -33,7 +33,7 @@ func TestExplain_RoundTripsThroughClient(t *testing.T) {
 	}
 }
 
-func TestExplain_Risks(t *testing.T) {
+func TestExplain_DescribesFailoverRisks(t *testing.T) {
 	with := func(edit func(*api.Snapshot)) api.Snapshot {
 		s := apitest.HealthyCluster()
 		edit(&s)
@@ -100,7 +100,7 @@ func TestExplain_Risks(t *testing.T) {
 	}
 }
 
-func TestExplain_DurationEstimate(t *testing.T) {
+func TestExplain_EstimatesFailoverDuration(t *testing.T) {
 	at := timeline.Millis(60 * time.Millisecond)
 	past := []timeline.Switch{
 		{Kind: timeline.Failover, Ended: true, Serving: &at, Took: timeline.Millis(time.Second), Changes: []timeline.Change{

@@ -12,15 +12,15 @@ import (
 // end.
 type Item struct {
 	Cluster string `json:"cluster"`
-	Item    string `json:"item"` // host or endpoint
+	Item    string `json:"item"` // The item type: "host" or "endpoint".
 	Name    string `json:"name"`
-	Kind    string `json:"kind"`    // data or witness for a host; address or the endpoint's kind
-	Role    string `json:"role"`    // a host's RuntimeRole; writers or readers for an endpoint
+	Kind    string `json:"kind"`    // For a host: "data" or "witness". For an endpoint: "address" or its kind.
+	Role    string `json:"role"`    // For a host: its RuntimeRole. For an endpoint: "writers" or "readers".
 	Address string `json:"address"` // host address or VIP
 	Target  string `json:"leads_to"`
 	Site    string `json:"site"`
 
-	Server        string `json:"server"` // mariadb or mysql
+	Server        string `json:"server"` // The server flavor: "mariadb" or "mysql".
 	ServerVersion string `json:"server_version"`
 	BatonVersion  string `json:"baton_version"`
 }

@@ -44,7 +44,8 @@ func (r NodeStatus) LagText() string {
 	return FormatLag(r.Lag.Duration(), r.LagAtLeast)
 }
 
-// CanLag reports whether the node is a data node other than the primary, so that a missing lag means unknown.
+// CanLag reports whether the node is a data node other than the primary. For such a node, a missing
+// lag value means that the lag is unknown.
 func (r NodeStatus) CanLag() bool {
 	return r.Role == cluster.DataRole && r.RuntimeRole != RolePrimary && r.RuntimeRole != RolePromoting
 }

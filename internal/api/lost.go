@@ -4,9 +4,9 @@ import "github.com/baton-db/baton/internal/core/cluster"
 
 // LostReport describes transactions that a server had and its primary did not have.
 type LostReport struct {
-	Name      string           `json:"name"` // usually the epoch
+	Name      string           `json:"name"` // The report's name is usually the epoch number.
 	Directory string           `json:"directory"`
-	At        string           `json:"at"` // RFC 3339
+	At        string           `json:"at"` // The time of the report, in RFC 3339 format.
 	Node      cluster.NodeName `json:"node"`
 	Primary   cluster.NodeName `json:"primary"`
 	Epoch     cluster.Epoch    `json:"epoch"`
@@ -24,7 +24,8 @@ type LostReport struct {
 	// Comparison is the latest comparison of the rows with the primary. The first one runs soon
 	// after the transactions are found. It is nil if the primary could not be queried yet.
 	Comparison *RowComparison `json:"since,omitempty"`
-	// RewindBlocker is the reason why the transactions cannot be undone. It is empty if they can.
+	// RewindBlocker is the reason why the lost transactions cannot be undone. It is empty if they
+	// can be undone.
 	RewindBlocker string   `json:"in_the_way,omitempty"`
 	Findings      []string `json:"findings,omitempty"`
 }

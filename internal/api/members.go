@@ -4,7 +4,7 @@ import "github.com/baton-db/baton/internal/core/cluster"
 
 // StoreMember is a member of the store.
 type StoreMember struct {
-	Node   cluster.NodeName `json:"node"` // for an external store, the etcd member name
+	Node   cluster.NodeName `json:"node"` // For an external store, this is the etcd member name.
 	ID     string           `json:"id"`   // etcd member ID, in hexadecimal
 	State  MemberState      `json:"state"`
 	Leader bool             `json:"leader,omitempty"`
@@ -19,7 +19,7 @@ type MemberState string
 
 // The states of a member.
 const (
-	MemberInvited MemberState = "invited" // added but never started
-	MemberLearner MemberState = "learner" // catching up, cannot vote yet
+	MemberInvited MemberState = "invited" // The member was added but has never started.
+	MemberLearner MemberState = "learner" // The member is catching up and cannot vote yet.
 	MemberVoter   MemberState = "voter"
 )

@@ -9,7 +9,7 @@ import (
 // AddNodeRequest is the body of POST /v1/nodes/{node}. It describes a node to add to the cluster.
 type AddNodeRequest struct {
 	Address string       `json:"address"`
-	Role    cluster.Role `json:"role,omitempty"` // empty: data
+	Role    cluster.Role `json:"role,omitempty"` // An empty role means a data node.
 	Site    string       `json:"site,omitempty"`
 	Prefer  int          `json:"prefer,omitempty"`
 	Never   bool         `json:"never,omitempty"`
@@ -67,7 +67,7 @@ type NodeState string
 
 // The states of a node.
 const (
-	NodeInvited NodeState = "invited" // its host has not run `baton join` yet
+	NodeInvited NodeState = "invited" // The node's host has not run `baton join` yet.
 	NodeJoining NodeState = "joining" // `baton join` has started
 	NodeMember  NodeState = "member"
 )

@@ -5,16 +5,16 @@ import "github.com/baton-db/baton/internal/core/cluster"
 // ObserveModePlan describes what the agents would do if they were all active. A node in observe
 // mode reports the plan and executes nothing.
 type ObserveModePlan struct {
-	// Inferred is true if there is no record and the topology was inferred from the servers:
-	// Primary accepts writes and Replicas replicate from it.
+	// Inferred is true if there is no cluster record and the topology was inferred from the
+	// servers: Primary accepts writes and Replicas replicate from it.
 	Inferred bool               `json:"supposed,omitempty"`
 	Primary  cluster.NodeName   `json:"primary,omitempty"`
 	Replicas []cluster.NodeName `json:"followers,omitempty"`
-	// Bootstrap describes how active agents would create the first record. It is nil if a record
-	// exists.
+	// Bootstrap describes how active agents would create the first cluster record. It is nil if a
+	// cluster record exists.
 	Bootstrap *BootstrapPlan `json:"begin,omitempty"`
-	// Changes is true if the record would be changed now. Reason and Detail explain the change, or
-	// why there would be none despite a problem.
+	// Changes is true if active agents would change the cluster record now. Reason and Detail
+	// explain the change, or why there would be none despite a problem.
 	Changes bool           `json:"changes"`
 	Reason  cluster.Reason `json:"reason,omitempty"`
 	Detail  string         `json:"detail,omitempty"`
@@ -23,8 +23,8 @@ type ObserveModePlan struct {
 	Failover *SwitchPlan `json:"failover,omitempty"`
 	// IfLost is the expected result of an election if the primary were lost now.
 	IfLost *SwitchPlan `json:"if_lost,omitempty"`
-	// DataLossRisk explains why such a failover could currently lose acknowledged writes. It is
-	// empty if it could not.
+	// DataLossRisk explains why a failover could currently lose acknowledged writes. It is empty if
+	// there is no such risk.
 	DataLossRisk string `json:"lossy,omitempty"`
 }
 

@@ -21,21 +21,22 @@ type OutageEstimate struct {
 	Schema  int              `json:"schema"`
 	Cluster string           `json:"cluster"`
 	Node    cluster.NodeName `json:"node"` // the node that produced this document
-	At      string           `json:"at"`   // wall clock, RFC 3339
+	At      string           `json:"at"`   // The creation time of the document, in RFC 3339 format.
 	Epoch   cluster.Epoch    `json:"epoch"`
 	Primary cluster.NodeName `json:"primary,omitempty"`
 
 	Scenarios []OutageScenario `json:"ways"`
-	// Endpoints are the endpoints other than VIPs. They are updated in parallel with the switch,
-	// and their delay adds to the outage of the clients that use them.
+	// Endpoints are the endpoints other than VIPs. They are updated in parallel with a failover or
+	// switchover, and their delay adds to the outage of the clients that use them.
 	Endpoints []EndpointDelay `json:"roads,omitempty"`
 	// ClientDelays are additional delays that some clients see after the new primary has started to
 	// serve.
 	ClientDelays []OutagePhase `json:"afterwards,omitempty"`
-	// RecentSwitches are the latest completed switches, newest first.
+	// RecentSwitches are the latest completed failovers and switchovers, newest first.
 	RecentSwitches []SwitchSummary `json:"last,omitempty"`
 	// Hosts has the settings that were read from each node's host, and Notes their effect on a
-	// switch. TypicalBehavior describes devices and systems that cannot be inspected.
+	// failover or switchover. TypicalBehavior describes devices and systems that cannot be
+	// inspected.
 	Hosts           []convergence.Host              `json:"hosts,omitempty"`
 	Notes           []convergence.Note              `json:"notes,omitempty"`
 	TypicalBehavior []convergence.DocumentedTimeout `json:"usual,omitempty"`
@@ -49,9 +50,9 @@ type OutageScenario struct {
 	Phases []OutagePhase `json:"parts"`
 	// Total is the sum of the phases. It is nil if the duration of any phase is unknown.
 	Total *timeline.Millis `json:"total_ms,omitempty"`
-	// Measured is the actual duration of such outages in the recorded history.
+	// Measured is the actual duration of this scenario's outages in the recorded history.
 	Measured timeline.DurationStats `json:"real"`
-	// Last compares the latest such outage with the estimate that applied before it.
+	// Last compares the latest outage of this scenario with the estimate that applied before it.
 	Last *LastOutage `json:"last,omitempty"`
 }
 
@@ -87,15 +88,15 @@ type OutagePhase struct {
 	Worst    *timeline.Millis `json:"worst_ms,omitempty"`
 	Source   string           `json:"from"` // where the estimate comes from
 
-	// measure returns the duration of this phase in a recorded switch. It is nil if the history
-	// does not show the phase separately.
-	measure durationFunc
+	// measureDuration returns the duration of this phase in a recorded failover or switchover. It
+	// is nil if the history does not show the phase separately.
+	measureDuration durationFunc
 	// fromHistory is true if Duration comes from the history and not from a setting.
 	fromHistory bool
 }
 
-// durationFunc returns the duration of a phase in a recorded switch, and whether the switch had
-// that phase.
+// durationFunc returns the duration of an outage phase in a recorded failover or switchover, and
+// whether that phase occurred.
 type durationFunc = func(timeline.Switch) (timeline.Millis, bool)
 
 // EndpointDelay describes the delay that an endpoint other than a VIP adds for its clients.
@@ -111,7 +112,7 @@ type EndpointDelay struct {
 
 // Advice is one suggestion to shorten an outage.
 type Advice struct {
-	Saves     timeline.Millis `json:"saves_ms"`     // maximum saving; 0 if unknown
+	Saves     timeline.Millis `json:"saves_ms"`     // The maximum outage time saved, or 0 if it is unknown.
 	AppliesTo string          `json:"of,omitempty"` // the scenario or the clients that would benefit
 	Text      string          `json:"text"`
 }
@@ -124,7 +125,8 @@ type EndpointSetting struct {
 	CacheTTL time.Duration
 }
 
-// maxRecentSwitches is the number of recent switches that are shown with the estimate.
+// maxRecentSwitches is the number of recent failovers and switchovers that are shown with the
+// outage estimate.
 const maxRecentSwitches = 5
 
 // EstimateOutage builds the OutageEstimate from a snapshot and the cluster's history.
@@ -183,13 +185,13 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 		cluster.PrimaryDiskReadOnly, cluster.PrimaryDiskStuck}
 
 	lease := OutagePhase{Name: "wait for the lease to expire", Duration: &t.Lease,
-		Source:  fmt.Sprintf("at most: timing.lease %s, renewed every %s", set.Lease, set.RenewInterval),
-		measure: timeline.FencingDuration(gone...)}
+		Source:          fmt.Sprintf("at most: timing.lease %s, renewed every %s", set.Lease, set.RenewInterval),
+		measureDuration: timeline.FencingDuration(gone...)}
 	noticed := phaseFromHistory("detect the crash and block clients",
 		timeline.FencingDuration(died...), past, "such failures")
 	hangTimeout := timeline.Millis(set.HangTimeout)
 	hangs := OutagePhase{Name: "detect the hang", Duration: &hangTimeout, Source: "timing.hang",
-		measure: capDuration(hangTimeout, timeline.FencingDuration(hung...))}
+		measureDuration: capDuration(hangTimeout, timeline.FencingDuration(hung...))}
 	fenced := phaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.FencingDuration(hung...)), past, "such failures")
 
 	rest := phasesAfterFencing(t, past)
@@ -205,7 +207,7 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 	probed := probeDetectionPhase(set, clientPath)
 	gateClosed := phaseFromHistory("block clients",
 		subtractDuration(*probed.Duration, timeline.FencingDuration(unreachable...)), past, "such failures")
-	probed.measure = capDuration(*probed.Duration, timeline.FencingDuration(unreachable...))
+	probed.measureDuration = capDuration(*probed.Duration, timeline.FencingDuration(unreachable...))
 	return append(scenarios, newScenario("the server is unreachable, but its agent is running", timeline.FailoverDuration(unreachable...), past,
 		append([]OutagePhase{probed, gateClosed}, rest...)))
 }
@@ -247,20 +249,20 @@ func phasesAfterFencing(t DurationEstimate, past []timeline.Switch) []OutagePhas
 	return []OutagePhase{
 		phaseFromHistory("election", timeline.MilestoneDuration(timeline.Failover, timeline.PromisesReceived, timeline.Chosen), past, "failovers"),
 		backlogPhase(t, timeline.Failover),
-		sharedPhase("promotion", past, timeline.Promoted, timeline.LeaseHeld),
-		sharedPhase("open the gate and bind the VIPs", past, timeline.GateOpen, timeline.AddressBound),
+		commonOutagePhase("promotion", past, timeline.Promoted, timeline.LeaseHeld),
+		commonOutagePhase("open the gate and bind the VIPs", past, timeline.GateOpen, timeline.AddressBound),
 	}
 }
 
-// sharedPhase returns a phase that failovers and switchovers have in common. If the history has no
-// failover with this phase, the estimate comes from switchovers.
-func sharedPhase(name string, past []timeline.Switch, milestones ...string) OutagePhase {
+// commonOutagePhase returns a phase that failovers and switchovers have in common. If the history
+// has no failover with this phase, the estimate comes from switchovers.
+func commonOutagePhase(name string, past []timeline.Switch, milestones ...string) OutagePhase {
 	failed := timeline.MilestoneDuration(timeline.Failover, milestones...)
 	if p := phaseFromHistory(name, failed, past, "failovers"); p.Duration != nil {
 		return p
 	}
 	p := phaseFromHistory(name, timeline.MilestoneDuration(timeline.Switchover, milestones...), past, "switches")
-	p.measure = failed
+	p.measureDuration = failed
 	return p
 }
 
@@ -282,12 +284,13 @@ func switchoverScenario(t DurationEstimate, past []timeline.Switch) OutageScenar
 // backlogPhaseName names the phase whose duration depends on the replica's current apply backlog.
 const backlogPhaseName = "apply the relay log"
 
-// backlogPhase returns the phase in which the candidate applies its backlog. It is measured only in
-// switches of the given kind; an empty kind means that it is not measured.
+// backlogPhase returns the outage phase in which the candidate applies its relay log. kind selects
+// whether the phase is measured in failovers or in switchovers; if kind is empty, it is not
+// measured.
 func backlogPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
 	p := OutagePhase{Name: backlogPhaseName, Duration: t.Apply}
 	if kind != "" {
-		p.measure = timeline.MilestoneDuration(kind, timeline.Applied)
+		p.measureDuration = timeline.MilestoneDuration(kind, timeline.Applied)
 	}
 	switch {
 	case t.Backlog == 0:
@@ -304,10 +307,10 @@ func backlogPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
 func phaseFromHistory(name string, took durationFunc, past []timeline.Switch, of string) OutagePhase {
 	t := timeline.ComputeStats(past, took)
 	if t.Runs == 0 {
-		return OutagePhase{Name: name, Source: "the history has no " + of, measure: took, fromHistory: true}
+		return OutagePhase{Name: name, Source: "the history has no " + of, measureDuration: took, fromHistory: true}
 	}
 	return OutagePhase{Name: name, Duration: &t.Median, Worst: &t.Worst,
-		Source: fmt.Sprintf("median of %d in the history", t.Runs), measure: took, fromHistory: true}
+		Source: fmt.Sprintf("median of %d in the history", t.Runs), measureDuration: took, fromHistory: true}
 }
 
 func newScenario(name string, whole durationFunc, past []timeline.Switch, parts []OutagePhase) OutageScenario {

@@ -13,23 +13,23 @@ import (
 
 // Thresholds above which advice is given.
 const (
-	fastProfileLease     = 750 * time.Millisecond // the lease of profile fast
-	fastProfileHang      = time.Second
-	fastProfileProbeTime = time.Second // intervals of 250, 100 and 50 ms, plus three timeouts of 200 ms
-	largeBacklogTime     = 100 * time.Millisecond
-	slowEndpoint         = 500 * time.Millisecond
-	longCacheTTL         = 5 * time.Second
-	slowAck              = 100 * time.Millisecond
+	fastProfileLease      = 750 * time.Millisecond // The lease duration of the timing profile "fast".
+	fastProfileHang       = time.Second
+	fastProfileProbeTime  = time.Second // Three probe intervals (250, 100 and 50 ms) plus three timeouts of 200 ms.
+	largeBacklogTime      = 100 * time.Millisecond
+	slowEndpointThreshold = 500 * time.Millisecond
+	longCacheTTL          = 5 * time.Second
+	slowAckThreshold      = 100 * time.Millisecond
 	// defaultKeepaliveTimeout is how long an idle client with TCP keepalive and the Linux defaults
 	// waits before it detects a dead connection. A client without keepalive waits forever.
 	defaultKeepaliveTimeout = 2*time.Hour + 675*time.Second
 )
 
 // advisor collects suggestions to shorten an outage.
-type advisor struct{ all []Advice }
+type advisor struct{ suggestions []Advice }
 
-func (a *advisor) add(saves time.Duration, of, format string, args ...any) {
-	a.all = append(a.all, Advice{Saves: timeline.Millis(saves), AppliesTo: of, Text: fmt.Sprintf(format, args...)})
+func (a *advisor) addAdvice(saves time.Duration, of, format string, args ...any) {
+	a.suggestions = append(a.suggestions, Advice{Saves: timeline.Millis(saves), AppliesTo: of, Text: fmt.Sprintf(format, args...)})
 }
 
 // buildAdvice returns suggestions to shorten an outage, largest saving first.
@@ -41,34 +41,34 @@ func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []tim
 	a.checkClients(b, clientPath)
 	for _, r := range NewStatus(s).Nodes {
 		if slices.ContainsFunc(r.Conditions, func(c cluster.Condition) bool { return c.Reason == cluster.NotRealtime }) {
-			a.add(0, "", "the agent on %s has no real-time priority, so on a busy host it renews the lease and reacts late (see %s in docs/reference/reasons.md)", r.Name, cluster.NotRealtime)
+			a.addAdvice(0, "", "the agent on %s has no real-time priority, so on a busy host it renews the lease and reacts late (see %s in docs/reference/reasons.md)", r.Name, cluster.NotRealtime)
 		}
 	}
 
 	if i := slices.IndexFunc(b.Scenarios, func(w OutageScenario) bool { return w.Name == ScenarioSwitchover }); i >= 0 && b.Scenarios[i].Total == nil {
-		a.add(0, "", "the duration of a switch in this cluster is unknown: run one switchover (baton switchover) to measure most of it")
+		a.addAdvice(0, "", "the duration of a switch in this cluster is unknown: run one switchover (baton switchover) to measure most of it")
 	}
 	if len(b.Scenarios) > 0 {
 		a.addLongestPhase(b.Scenarios[0])
 	}
-	slices.SortStableFunc(a.all, func(x, y Advice) int { return cmp.Compare(y.Saves, x.Saves) })
-	return a.all
+	slices.SortStableFunc(a.suggestions, func(x, y Advice) int { return cmp.Compare(y.Saves, x.Saves) })
+	return a.suggestions
 }
 
 func (a *advisor) checkSettings(set cluster.Settings, clientPath ClientPath) {
 	if saves := set.Lease - fastProfileLease; saves > 0 {
-		a.add(saves, "host failure", "timing.lease is %s: profile fast sets it to %s and detects the loss of a host sooner, but requires a network without long pauses", set.Lease, fastProfileLease)
+		a.addAdvice(saves, "host failure", "timing.lease is %s: profile fast sets it to %s and detects the loss of a host sooner, but requires a network without long pauses", set.Lease, fastProfileLease)
 	}
 	if saves := set.HangTimeout - fastProfileHang; saves > 0 {
-		a.add(saves, ScenarioServerHang, "timing.hang is %s: a hung server is treated as busy for that long; profile fast uses %s", set.HangTimeout, fastProfileHang)
+		a.addAdvice(saves, ScenarioServerHang, "timing.hang is %s: a hung server is treated as busy for that long; profile fast uses %s", set.HangTimeout, fastProfileHang)
 	}
 	l := clientPath.Limits
 	if takes := maxProbeTime(l, clientPath.ConnectTimeout); l.Normal > 0 && takes > fastProfileProbeTime {
-		a.add(takes-fastProfileProbeTime, "the server is unreachable",
+		a.addAdvice(takes-fastProfileProbeTime, "the server is unreachable",
 			"probes need up to %s to confirm a failure (detection.normal %s, suspect %s, critical %s, %d failures, timeout.port %s); with profile fast they need %s", takes, l.Normal, l.Suspect, l.Critical, l.Failures, clientPath.ConnectTimeout, fastProfileProbeTime)
 	}
 	if set.Durability == cluster.Async && set.BackFill > 0 {
-		a.add(set.BackFill, "server crash", "durability is async: if only the server crashes, up to %s (durability.back_fill) is spent fetching transactions from its binlog; lossless mode does not need this", set.BackFill)
+		a.addAdvice(set.BackFill, "server crash", "durability is async: if only the server crashes, up to %s (durability.back_fill) is spent fetching transactions from its binlog; lossless mode does not need this", set.BackFill)
 	}
 }
 
@@ -76,7 +76,7 @@ func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clien
 	for _, w := range b.Scenarios[:min(1, len(b.Scenarios))] {
 		for _, p := range w.Phases {
 			if p.Duration != nil && p.Name == backlogPhaseName && p.Duration.Duration() > largeBacklogTime {
-				a.add(p.Duration.Duration(), "every failover and switchover", "the next primary has a large apply backlog (%s): use more applier threads on the replicas (slave_parallel_threads, replica_parallel_workers), or smaller transactions", p.Source)
+				a.addAdvice(p.Duration.Duration(), "every failover and switchover", "the next primary has a large apply backlog (%s): use more applier threads on the replicas (slave_parallel_threads, replica_parallel_workers), or smaller transactions", p.Source)
 			}
 		}
 	}
@@ -84,12 +84,12 @@ func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clien
 	if set.Durability != cluster.Lossless {
 		return
 	}
-	if t := timeline.ComputeStats(past, firstAckDelay); t.Median.Duration() > slowAck {
-		a.add(t.Median.Duration(), "the first commits", "a new primary served for %s before a replica acknowledged its first transaction (worst %s): check in `baton history EPOCH --verbose` how long the replicas took to reconnect", timeline.FormatDuration(t.Median.Duration()), timeline.FormatDuration(t.Worst.Duration()))
+	if t := timeline.ComputeStats(past, firstAckDelay); t.Median.Duration() > slowAckThreshold {
+		a.addAdvice(t.Median.Duration(), "the first commits", "a new primary served for %s before a replica acknowledged its first transaction (worst %s): check in `baton history EPOCH --verbose` how long the replicas took to reconnect", timeline.FormatDuration(t.Median.Duration()), timeline.FormatDuration(t.Worst.Duration()))
 	}
-	if h, ok := clientPath.host(b.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {
-		if wait := time.Duration(*h.ServerLimits.AckWait) * time.Microsecond; wait > slowAck {
-			a.add(wait, "every commit", "since the server started, commits have waited %s on average for an acknowledgement; one long replica outage can explain most of that. If the wait is constant, use closer replicas or faster disks (sync_binlog, sync_relay_log)", timeline.FormatDuration(wait))
+	if h, ok := clientPath.inspectedHost(b.Primary); ok && h.ServerLimits != nil && h.ServerLimits.AckWait != nil {
+		if wait := time.Duration(*h.ServerLimits.AckWait) * time.Microsecond; wait > slowAckThreshold {
+			a.addAdvice(wait, "every commit", "since the server started, commits have waited %s on average for an acknowledgement; one long replica outage can explain most of that. If the wait is constant, use closer replicas or faster disks (sync_binlog, sync_relay_log)", timeline.FormatDuration(wait))
 		}
 	}
 }
@@ -97,16 +97,16 @@ func (a *advisor) checkReplication(set cluster.Settings, b OutageEstimate, clien
 func (a *advisor) checkEndpoints(b OutageEstimate) {
 	for _, r := range b.Endpoints {
 		if r.CacheTTL != nil && r.CacheTTL.Duration() > longCacheTTL {
-			a.add(r.CacheTTL.Duration()-longCacheTTL, "clients that use "+r.Name,
+			a.addAdvice(r.CacheTTL.Duration()-longCacheTTL, "clients that use "+r.Name,
 				"the target of %s may be cached by clients for %s: use a shorter TTL", r.Name, r.CacheTTL.Duration())
 		}
-		if r.UpdateTime.Worst.Duration() > slowEndpoint {
-			a.add(r.UpdateTime.Worst.Duration(), "clients that use "+r.Name,
+		if r.UpdateTime.Worst.Duration() > slowEndpointThreshold {
+			a.addAdvice(r.UpdateTime.Worst.Duration(), "clients that use "+r.Name,
 				"updating %s took up to %s: check in `baton history EPOCH --verbose` what it waited for", r.Name,
 				r.UpdateTime.Worst.Duration().Round(time.Millisecond))
 		} else if c := r.Calls; c != nil {
-			if median := time.Duration(c.Set.Median) * time.Microsecond; median > slowEndpoint {
-				a.add(median, "clients that use "+r.Name,
+			if median := time.Duration(c.Set.Median) * time.Microsecond; median > slowEndpointThreshold {
+				a.addAdvice(median, "clients that use "+r.Name,
 					"an update of %s takes %s (median of %d calls), although no switch has been slow yet: check the service behind the endpoint", r.Name,
 					timeline.FormatDuration(median), c.Set.Count)
 			}
@@ -115,10 +115,10 @@ func (a *advisor) checkEndpoints(b OutageEstimate) {
 }
 
 func (a *advisor) checkClients(b OutageEstimate, clientPath ClientPath) {
-	if n := summarizeNeighbours(clientPath.Hosts); len(n.ignoringAnnouncements) > 0 && n.maxStale > 0 {
-		a.add(n.maxStale, "clients on such hosts", "announcements of a new primary are ignored on %s (drop_gratuitous_arp, drop_unsolicited_na, or a static entry)", strings.Join(n.ignoringAnnouncements, ", "))
+	if n := summarizeNeighbours(clientPath.Hosts); len(n.hostsIgnoringAnnouncements) > 0 && n.maxStaleTime > 0 {
+		a.addAdvice(n.maxStaleTime, "clients on such hosts", "announcements of a new primary are ignored on %s (drop_gratuitous_arp, drop_unsolicited_na, or a static entry)", strings.Join(n.hostsIgnoringAnnouncements, ", "))
 	}
-	h, known := clientPath.host(b.Primary)
+	h, known := clientPath.inspectedHost(b.Primary)
 	if !known || len(h.Paths) == 0 || clientPath.Tickle {
 		return
 	}
@@ -126,7 +126,7 @@ func (a *advisor) checkClients(b OutageEstimate, clientPath ClientPath) {
 	if c := h.ClientConnections; c != nil && c.ClientProbes != nil && c.ClientProbes.IntervalMillis > 0 && c.ClientProbes.Probed == c.ClientProbes.Idle {
 		saves, why = time.Duration(c.ClientProbes.IntervalMillis)*time.Millisecond, "the keepalive interval of the current clients"
 	}
-	a.add(saves, "idle clients of a lost host",
+	a.addAdvice(saves, "idle clients of a lost host",
 		"connections.tickle is off, so idle clients are not notified that their connection is dead (%s)", why)
 }
 
@@ -136,6 +136,6 @@ func (a *advisor) addLongestPhase(w OutageScenario) {
 		return
 	}
 	longest := slices.MaxFunc(w.Phases, func(x, y OutagePhase) int { return cmp.Compare(*x.Duration, *y.Duration) })
-	a.add(0, "", "if %s, the longest phase is: %s, %s of %s", DescribeScenario(w.Name), longest.Name, timeline.FormatDuration(longest.Duration.Duration()),
+	a.addAdvice(0, "", "if %s, the longest phase is: %s, %s of %s", DescribeScenario(w.Name), longest.Name, timeline.FormatDuration(longest.Duration.Duration()),
 		timeline.FormatDuration(w.Total.Duration()))
 }

@@ -11,7 +11,7 @@ import (
 // estimate uses the current settings and the history as it was at that time.
 type LastOutage struct {
 	Epoch  cluster.Epoch     `json:"epoch"`
-	At     string            `json:"at,omitempty"` // RFC 3339
+	At     string            `json:"at,omitempty"` // The time of the outage, in RFC 3339 format.
 	Took   timeline.Millis   `json:"took_ms"`
 	Phases []PhaseComparison `json:"parts"`
 	// LargestDeviation names the phase that differed most from its estimate. It is empty if no
@@ -36,8 +36,8 @@ func (t PhaseComparison) Deviation() (timeline.Millis, bool) {
 	return *t.Took - *t.Estimated, true
 }
 
-// findLastOutage finds the latest switch of a scenario and measures its phases. It returns nil if
-// the history has no such switch.
+// findLastOutage finds the latest failover or switchover that matches a scenario and measures its
+// phases. It returns nil if the history has none.
 func findLastOutage(whole durationFunc, past []timeline.Switch, parts []OutagePhase) *LastOutage {
 	i := len(past) - 1
 	for ; i >= 0; i-- {
@@ -62,19 +62,19 @@ func findLastOutage(whole durationFunc, past []timeline.Switch, parts []OutagePh
 	return l
 }
 
-// compareWithEstimate measures the phase in a switch and estimates it from the earlier switches.
-// The apply phase gets no estimate, because the backlog at that time is unknown.
+// compareWithEstimate measures the phase in one failover or switchover and estimates it from the
+// earlier ones. The apply phase gets no estimate, because the backlog at that time is unknown.
 func (p OutagePhase) compareWithEstimate(s timeline.Switch, earlier []timeline.Switch) PhaseComparison {
 	t := PhaseComparison{Name: p.Name}
-	if p.measure == nil {
+	if p.measureDuration == nil {
 		return t
 	}
-	if took, ok := p.measure(s); ok {
+	if took, ok := p.measureDuration(s); ok {
 		t.Took = &took
 	}
 	switch {
 	case p.fromHistory:
-		if typical := timeline.ComputeStats(earlier, p.measure); typical.Runs > 0 {
+		if typical := timeline.ComputeStats(earlier, p.measureDuration); typical.Runs > 0 {
 			t.Estimated = &typical.Median
 		}
 	case p.Name != backlogPhaseName:

@@ -10,8 +10,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// assessReadiness returns the failover readiness that all documents show, or nil if the snapshot
-// has no World.
+// assessReadiness returns the failover readiness that all API documents show, or nil if the
+// snapshot lacks the cluster state that decisions need.
 func assessReadiness(s Snapshot) *cluster.Readiness {
 	if s.World == nil {
 		return nil
@@ -62,15 +62,15 @@ func failoverPlan(s Snapshot, force bool) SwitchPlan {
 	return plan
 }
 
-// lastSwitchSummary returns the newest switch. The history of a blocked switch ends at its last
-// event, so the outage is extended to the time of the snapshot.
+// lastSwitchSummary returns the newest failover or switchover. If that is blocked, its history ends
+// at its last event, so the outage is extended to the time of the snapshot.
 func lastSwitchSummary(s Snapshot) *SwitchSummary {
 	if s.LastSwitch == nil || !s.LastSwitch.Ongoing {
 		return s.LastSwitch
 	}
 	last := *s.LastSwitch
 	if r := s.Record; r.Phase == cluster.PhaseSteady || r.Primary != "" && s.Facts[r.Primary].Value.ServingEpoch == r.Epoch {
-		last.Ongoing = false // the history is read less often than the record
+		last.Ongoing = false // The history may be stale, because it is read less often than the cluster record.
 	} else if stopped, err := time.Parse(time.RFC3339, last.WritesStoppedAt); err == nil {
 		last.Took = max(last.Took, timeline.Millis(s.Wall.Sub(stopped)))
 	}

@@ -18,7 +18,7 @@ func TestExplanation_NoPromotionWithoutQuorum(t *testing.T) {
 	}
 }
 
-func TestReadiness_DocumentsAgree(t *testing.T) {
+func TestFailoverReadiness_IsSameInAllAPIResponses(t *testing.T) {
 	for name, tt := range map[string]struct {
 		in   api.Snapshot
 		want cluster.ReadinessState
@@ -43,7 +43,7 @@ func TestReadiness_DocumentsAgree(t *testing.T) {
 	}
 }
 
-func TestStatus_OutageOfBlockedElectionKeepsGrowing(t *testing.T) {
+func TestStatus_OutageTimeGrowsWhileElectionIsBlocked(t *testing.T) {
 	s := apitest.BrokenCluster()
 	s.LastSwitch = new(api.SummarizeSwitch(timeline.Switch{Epoch: 8, Kind: timeline.Failover, From: "db1",
 		At:      s.Wall.Add(-26 * time.Second).UTC().Format(time.RFC3339Nano),

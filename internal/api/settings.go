@@ -4,10 +4,10 @@ import "github.com/baton-db/baton/internal/core/cluster"
 
 // SettingsVersion is one version of the shared settings.
 type SettingsVersion struct {
-	Version int    `json:"version"` // 0: no version yet, only the nodes' files apply
+	Version int    `json:"version"` // Version 0 means that only the nodes' configuration files apply.
 	By      string `json:"by,omitempty"`
 	Why     string `json:"why,omitempty"`
-	At      string `json:"at,omitempty"` // RFC 3339
+	At      string `json:"at,omitempty"` // The time of the change, in RFC 3339 format.
 	// Changes has one entry for each changed key.
 	Changes []string `json:"changes,omitempty"`
 	// Text is the settings in YAML. If it is empty, only the nodes' files apply.

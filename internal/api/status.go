@@ -20,19 +20,19 @@ type Status struct {
 	Schema  int              `json:"schema"`
 	Cluster string           `json:"cluster"`
 	Node    cluster.NodeName `json:"node"`            // the node that produced this document
-	Agent   string           `json:"agent,omitempty"` // incarnation ID; changes when the agent restarts
+	Agent   string           `json:"agent,omitempty"` // The agent's incarnation ID, which changes when the agent restarts.
 	Build   string           `json:"build,omitempty"`
 	Mode    cluster.Mode     `json:"mode"`
-	At      string           `json:"at"` // wall clock, RFC 3339
+	At      string           `json:"at"` // The creation time of the document, in RFC 3339 format.
 
-	HasRecord bool             `json:"known"` // the cluster has a record
+	HasRecord bool             `json:"known"` // True if a cluster record exists in the store.
 	Epoch     cluster.Epoch    `json:"epoch"`
 	Phase     cluster.Phase    `json:"phase"`
 	Primary   cluster.NodeName `json:"primary,omitempty"`
 	// Candidate is the node that is about to become primary. Previous is the former primary.
 	Candidate cluster.NodeName `json:"candidate,omitempty"`
 	Previous  cluster.NodeName `json:"previous,omitempty"`
-	Since     string           `json:"since,omitempty"` // RFC 3339
+	Since     string           `json:"since,omitempty"` // When the cluster entered its current state, in RFC 3339 format.
 	Reason    cluster.Reason   `json:"reason,omitempty"`
 	Detail    string           `json:"detail,omitempty"`
 	Paused    *cluster.Pause   `json:"paused,omitempty"`
@@ -73,7 +73,7 @@ type LeaseStatus struct {
 	// AgeMS is the time since this node last saw a renewal.
 	AgeMS    int64 `json:"age_ms"`
 	LengthMS int64 `json:"length_ms"`
-	Overdue  bool  `json:"overdue,omitempty"` // not renewed within the lease duration
+	Overdue  bool  `json:"overdue,omitempty"` // True if the lease was not renewed within its duration.
 	// Voters are the nodes that grant the lease. If empty, the store manages the lease.
 	Voters []cluster.NodeName `json:"voters,omitempty"`
 }
@@ -92,13 +92,13 @@ type RuntimeRole string
 // The runtime roles of a node.
 const (
 	RolePrimary     RuntimeRole = "primary"
-	RolePromoting   RuntimeRole = "promoting" // elected primary, not serving yet
+	RolePromoting   RuntimeRole = "promoting" // The node was elected primary but does not serve clients yet.
 	RoleCandidate   RuntimeRole = "candidate"
 	RoleReplica     RuntimeRole = "replica"
-	RoleHeld        RuntimeRole = "held"  // waits for an operator
-	RoleStandalone  RuntimeRole = "alone" // has no replication source
+	RoleHeld        RuntimeRole = "held"  // The node is on hold and waits for an operator.
+	RoleStandalone  RuntimeRole = "alone" // The node's server has no replication source.
 	RoleWitness     RuntimeRole = "witness"
-	RoleUnreachable RuntimeRole = "silent" // its agent does not respond
+	RoleUnreachable RuntimeRole = "silent" // The node's agent does not respond.
 )
 
 // NodeStatus is the status of one node.
@@ -136,7 +136,7 @@ type NodeStatus struct {
 	AgentAgeMS    *int64              `json:"agent_age_ms,omitempty"`
 	Build         string              `json:"build,omitempty"`
 	Mode          cluster.Mode        `json:"mode,omitempty"`
-	ConfigDiffers bool                `json:"config_differs,omitempty"` // its settings differ from the responding node's
+	ConfigDiffers bool                `json:"config_differs,omitempty"` // True if the node's settings differ from those of the responding node.
 	Held          string              `json:"held,omitempty"`
 	Errant        string              `json:"errant,omitempty"`
 	Lost          string              `json:"lost,omitempty"` // summary and report path of the errant transactions
@@ -167,7 +167,7 @@ func NewStatus(s Snapshot) Status {
 	}
 
 	if r.Phase == cluster.PhaseSteady && r.Reason == cluster.Bootstrapped {
-		st.Detail = "this cluster's first primary" // the record's detail describes the state before the bootstrap
+		st.Detail = "this cluster's first primary" // The cluster record's detail describes the state before the bootstrap.
 	}
 	if s.Verdict.Reason != cluster.NoReason {
 		st.Verdict = &s.Verdict
@@ -273,8 +273,8 @@ func runtimeRoleOf(s Snapshot, n cluster.Node, seen Aged[cluster.Fact]) RuntimeR
 	return RoleReplica
 }
 
-// RawFacts is the response of GET /v1/facts. It has the facts and views as they are in the store,
-// for debugging Baton.
+// RawFacts is the response of GET /v1/facts. It has each node's published state and probe results
+// exactly as they are in the store, for debugging Baton.
 type RawFacts struct {
 	Record cluster.Record                        `json:"record"`
 	Rev    cluster.Revision                      `json:"rev"`

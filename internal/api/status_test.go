@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestStatus_RuntimeRoles(t *testing.T) {
+func TestStatus_ShowsCurrentRoleOfEachNode(t *testing.T) {
 	parts := func(s api.Snapshot) map[cluster.NodeName]api.RuntimeRole {
 		got := map[cluster.NodeName]api.RuntimeRole{}
 		for _, r := range api.NewStatus(s).Nodes {
@@ -99,7 +99,7 @@ func TestStatus_ListsPrimaryAndLocalEndpoints(t *testing.T) {
 	}
 }
 
-func TestStatus_IsSettled(t *testing.T) {
+func TestStatus_ReportsWhetherClusterIsStable(t *testing.T) {
 	shop := api.NewStatus(apitest.HealthyCluster())
 	with := func(change func(*api.Status)) api.Status {
 		s := shop

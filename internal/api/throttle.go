@@ -67,8 +67,8 @@ func checkWorstLag(s Snapshot, replicas []cluster.NodeName, limit time.Duration)
 		FormatLag(lag.Time, false), worst, limit)}
 }
 
-// throttleExclusion returns why a replica's lag is ignored, or "" if it is not. failed is true if
-// the cause is a fault and not the operator's choice.
+// throttleExclusion returns why the throttle check ignores a replica's lag, or "" if the lag
+// counts. failed is true if the cause is a fault and not the operator's choice.
 func throttleExclusion(s Snapshot, n cluster.NodeName) (why string, failed bool) {
 	seen, known := s.Facts[n]
 	f := seen.Value
@@ -82,15 +82,16 @@ func throttleExclusion(s Snapshot, n cluster.NodeName) (why string, failed bool)
 		return "rejoining", true
 	case f.HoldReason != "":
 		return "held", true
-	case unreachable && isSeenDown(s, n),
+	case unreachable && isServerReportedDown(s, n),
 		!unreachable && (f.Server.State == cluster.ServerStopped || f.Server.State == cluster.ServerExiting):
 		return "down", true
 	}
 	return "", false
 }
 
-// isSeenDown reports whether a running agent finds the server of n down, and none reaches it.
-func isSeenDown(s Snapshot, n cluster.NodeName) (down bool) {
+// isServerReportedDown reports whether at least one running agent finds the server of node n down,
+// and no running agent can reach that server.
+func isServerReportedDown(s Snapshot, n cluster.NodeName) (down bool) {
 	for _, view := range s.Views {
 		if view.Age > agentTimeout(s.Settings) {
 			continue
