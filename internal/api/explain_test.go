@@ -37,7 +37,7 @@ func TestExplain_DescribesFailoverRisks(t *testing.T) {
 	with := func(edit func(*api.Snapshot)) api.Snapshot {
 		s := apitest.HealthyCluster()
 		edit(&s)
-		s = apitest.WithWorld(s)
+		s = apitest.WithDecisionInput(s)
 		s.World.ExternalStore = true // its quorum does not depend on the nodes
 		return s
 	}

@@ -89,7 +89,7 @@ func issueFakeCertificates(name string, nodes []config.Node) (generate.Certifica
 // TestScripts runs the scripts in testdata/script. Each has a healthy fake cluster named shop at
 // $SOCKET and can use these commands:
 //
-//	cluster STATE    set the cluster's state (see the cases below), or an apitest.Behaviour
+//	cluster STATE    set the cluster's state (see the cases below), or an apitest.RequestBehaviour
 //	history EPOCH    make the history contain one failover, in that epoch
 //	one-screen       expect the last stdout to fit 24 lines of 100 columns
 //	code N command…  expect the command to exit with code N
@@ -131,7 +131,7 @@ func TestScripts(t *testing.T) {
 				case "lagging":
 					c.SetSnapshot(apitest.LaggingCluster())
 				default:
-					c.SetBehaviour(apitest.Behaviour(args[0]))
+					c.SetBehaviour(apitest.RequestBehaviour(args[0]))
 				}
 			},
 			"history": func(ts *testscript.TestScript, _ bool, args []string) {

@@ -26,16 +26,16 @@ import (
 // WallTime returns the initial time on the fake cluster's clock.
 func WallTime() time.Time { return time.Date(2026, 3, 1, 3, 10, 0, 0, time.UTC) }
 
-// Behaviour selects how the fake cluster handles requests.
-type Behaviour string
+// RequestBehaviour selects how the fake cluster handles requests.
+type RequestBehaviour string
 
-// The behaviours.
+// The ways in which the fake cluster can handle a request.
 const (
-	Succeeds         Behaviour = "obeys"
-	Refuses          Behaviour = "refuses"
-	RollsBack        Behaviour = "rolls-back"
-	Ignores          Behaviour = "ignores"    // the request stays pending
-	StoreUnavailable Behaviour = "store-gone" // the request cannot be written to the store
+	AcceptRequests   RequestBehaviour = "obeys"
+	RefuseRequests   RequestBehaviour = "refuses"
+	RollBackRequests RequestBehaviour = "rolls-back"
+	IgnoreRequests   RequestBehaviour = "ignores"    // the request stays pending
+	StoreUnavailable RequestBehaviour = "store-gone" // the request cannot be written to the store
 )
 
 // Cluster is a fake cluster behind a real API server.
@@ -47,15 +47,15 @@ type Cluster struct {
 
 	clockOffset atomic.Int64 // how far the clock is ahead of WallTime
 
-	mu          sync.Mutex
-	observation *public.Observation
-	snapshot    api.Snapshot
-	parts       []timeline.NodePart
-	behaviour   Behaviour
-	deleted     []string
-	submitted   []cluster.Request
-	leaving     cluster.NodeName
-	settings    []api.SettingsVersion // newest first
+	mu                sync.Mutex
+	observation       *public.Observation
+	snapshot          api.Snapshot
+	timelineParts     []timeline.NodePart
+	behaviour         RequestBehaviour
+	deletedRequestIDs []string
+	submittedRequests []cluster.Request
+	nodeBeingRemoved  cluster.NodeName
+	settings          []api.SettingsVersion // The versions of the shared settings, newest first.
 }
 
 // Start serves a snapshot on a socket until the test ends. Without a snapshot, it simulates an
@@ -65,7 +65,7 @@ func Start(t interface {
 	Fatal(...any)
 }, socket string, s ...api.Snapshot,
 ) *Cluster {
-	c := &Cluster{Live: &server.LiveState{}, Socket: socket, behaviour: Succeeds}
+	c := &Cluster{Live: &server.LiveState{}, Socket: socket, behaviour: AcceptRequests}
 	for _, snapshot := range s {
 		c.SetSnapshot(snapshot)
 	}
@@ -92,7 +92,7 @@ func Start(t interface {
 func (c *Cluster) AdvanceClock(d time.Duration) { c.clockOffset.Add(int64(d)) }
 
 // SetSnapshot publishes s as the cluster's current state.
-func (c *Cluster) SetSnapshot(s api.Snapshot) { c.withLock(func() { c.publish(s) }) }
+func (c *Cluster) SetSnapshot(s api.Snapshot) { c.withLock(func() { c.publishSnapshot(s) }) }
 
 func (c *Cluster) withLock(do func()) {
 	c.mu.Lock()
@@ -100,7 +100,7 @@ func (c *Cluster) withLock(do func()) {
 	do()
 }
 
-func (c *Cluster) publish(s api.Snapshot) {
+func (c *Cluster) publishSnapshot(s api.Snapshot) {
 	c.snapshot = s
 	c.Live.Publish(s)
 }
@@ -113,7 +113,7 @@ func (c *Cluster) Snapshot() api.Snapshot {
 }
 
 // SetBehaviour sets how the cluster handles future requests.
-func (c *Cluster) SetBehaviour(b Behaviour) { c.withLock(func() { c.behaviour = b }) }
+func (c *Cluster) SetBehaviour(b RequestBehaviour) { c.withLock(func() { c.behaviour = b }) }
 
 // SetObservation sets the observation that the health checks use. The fake agent always holds the
 // lease.
@@ -137,40 +137,43 @@ func (w publicSource) LastObservation() *public.Observation {
 	return w.c.observation
 }
 
-// SetHistory sets the timeline parts that form the cluster's history.
-func (c *Cluster) SetHistory(parts []timeline.NodePart) { c.withLock(func() { c.parts = parts }) }
+// SetHistory sets the per-node timelines that form the fake cluster's failover history.
+func (c *Cluster) SetHistory(parts []timeline.NodePart) {
+	c.withLock(func() { c.timelineParts = parts })
+}
 
 // SubmittedRequests returns the requests that were submitted.
 func (c *Cluster) SubmittedRequests() []cluster.Request {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append([]cluster.Request(nil), c.submitted...)
+	return append([]cluster.Request(nil), c.submittedRequests...)
 }
 
 // DeletedRequests returns the IDs of the requests that were deleted after being read.
 func (c *Cluster) DeletedRequests() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append([]string(nil), c.deleted...)
+	return append([]string(nil), c.deletedRequestIDs...)
 }
 
-// TimelineParts returns the parts that were passed to SetHistory.
+// TimelineParts returns the per-node timelines that were passed to SetHistory.
 func (c *Cluster) TimelineParts(context.Context) ([]timeline.NodePart, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.parts, nil
+	return c.timelineParts, nil
 }
 
-// Refuse stores a refusal. With the behaviour Succeeds, the cluster has begun the handoff before it sees the refusal.
+// Refuse stores the refusal of a request. With AcceptRequests, the fake cluster has already begun
+// the switchover when it sees the refusal.
 func (c *Cluster) Refuse(_ context.Context, q cluster.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.snapshot
 	s.Requests = []cluster.Request{q}
-	if c.behaviour == Succeeds {
+	if c.behaviour == AcceptRequests {
 		s.Requests, s.Record.Request, s.Record.Phase = nil, q.ID, cluster.PhaseHandoff
 	}
-	c.publish(s)
+	c.publishSnapshot(s)
 	return nil
 }
 
@@ -178,15 +181,15 @@ func (c *Cluster) Refuse(_ context.Context, q cluster.Request) error {
 func (c *Cluster) DeleteRequest(_ context.Context, id string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.deleted = append(c.deleted, id)
+	c.deletedRequestIDs = append(c.deletedRequestIDs, id)
 	return nil
 }
 
-// PrepareRestart simulates a restart into a newer build, unless the behaviour is Refuses.
+// PrepareRestart simulates a restart into a newer build, unless the behaviour is RefuseRequests.
 func (c *Cluster) PrepareRestart(context.Context) (func() error, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.behaviour == Refuses {
+	if c.behaviour == RefuseRequests {
 		return nil, &api.Error{Status: http.StatusConflict, Message: "a failover or switchover is in progress: fencing, epoch 8",
 			Hint: "try again when it has finished"}
 	}
@@ -195,30 +198,30 @@ func (c *Cluster) PrepareRestart(context.Context) (func() error, error) {
 		defer c.mu.Unlock()
 		s := c.snapshot
 		s.Agent, s.Build = "the next one", "v9.9.9"
-		c.publish(s)
+		c.publishSnapshot(s)
 		return nil
 	}, nil
 }
 
-// Submit simulates the processing of a request by publishing the records that a real cluster would
-// write.
+// Submit simulates the processing of a request by publishing the cluster records that a real
+// cluster would write.
 func (c *Cluster) Submit(_ context.Context, q cluster.Request) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.behaviour == StoreUnavailable {
 		return fmt.Errorf("the store has no quorum")
 	}
-	c.submitted = append(c.submitted, q)
+	c.submittedRequests = append(c.submittedRequests, q)
 	s := c.snapshot
 	s.Requests = []cluster.Request{q}
-	c.publish(s)
+	c.publishSnapshot(s)
 	switch c.behaviour {
-	case Ignores:
+	case IgnoreRequests:
 		return nil
-	case Refuses:
+	case RefuseRequests:
 		q.Refused = "a failover or switchover is already in progress (electing at epoch 8): wait for it to end"
 		s.Requests = []cluster.Request{q}
-		c.publish(s)
+		c.publishSnapshot(s)
 		return nil
 	}
 
@@ -237,7 +240,7 @@ func (c *Cluster) Submit(_ context.Context, q cluster.Request) error {
 		s = c.simulateSwitchover(s, q)
 	}
 
-	c.publish(s)
+	c.publishSnapshot(s)
 	return nil
 }
 
@@ -248,15 +251,15 @@ func (c *Cluster) simulateSwitchover(s api.Snapshot, q cluster.Request) api.Snap
 	s.Record.Epoch++
 	s.Record.Phase, s.Record.Candidate = cluster.PhaseHandoff, to
 	s.Record.Request, s.Record.Reason, s.Record.Detail = q.ID, cluster.SwitchoverRequested, "requested by "+q.By
-	c.publish(s)
+	c.publishSnapshot(s)
 	s.Rev++
 	s.Record.Epoch++
 	s.Record.Phase, s.Record.Primary, s.Record.Previous, s.Record.Candidate = cluster.PhasePromoting, to, from, ""
-	if c.behaviour == RollsBack {
+	if c.behaviour == RollBackRequests {
 		s.Record.Primary, s.Record.Previous = from, ""
 		s.Record.Reason, s.Record.Detail = cluster.HandoffTimedOut, "the switchover did not finish within 5s: 2 transactions are open"
 	}
-	c.publish(s)
+	c.publishSnapshot(s)
 	s.Rev++
 	s.Record.Phase = cluster.PhaseSteady
 	return s

@@ -56,8 +56,8 @@ func (c *Cluster) RemoveNode(_ context.Context, n cluster.NodeName, how api.Remo
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.leaving != n {
-		c.leaving, state.WaitingFor = n, "stopping the node's agent"
+	if c.nodeBeingRemoved != n {
+		c.nodeBeingRemoved, state.WaitingFor = n, "stopping the node's agent"
 		return state, nil
 	}
 	state.Removed = true

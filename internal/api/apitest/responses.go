@@ -13,15 +13,15 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// lostMember is the store member whose node no longer responds.
-const lostMember = "w1"
+// unreachableMember is the store member whose node no longer responds.
+const unreachableMember = "w1"
 
 // StoreMembers returns three members, one of which is unreachable.
 func (c *Cluster) StoreMembers(context.Context) ([]api.StoreMember, error) {
 	return []api.StoreMember{
 		{Node: "db1", ID: "a1", State: api.MemberVoter, Leader: true},
 		{Node: "db2", ID: "b2", State: api.MemberVoter},
-		{Node: lostMember, ID: "c3", State: api.MemberVoter, Error: "connection refused"},
+		{Node: unreachableMember, ID: "c3", State: api.MemberVoter, Error: "connection refused"},
 	}, nil
 }
 
@@ -36,18 +36,18 @@ func (c *Cluster) InviteMember(_ context.Context, n cluster.NodeName) (api.Store
 	case n == "db1" || n == "db2":
 		return api.StoreMember{}, &api.Error{Status: http.StatusConflict,
 			Message: fmt.Sprintf("replace the store's member %s: the node's store member is still running: stop it first", n)}
-	case n != lostMember:
+	case n != unreachableMember:
 		return api.StoreMember{}, &api.Error{Status: http.StatusBadRequest, Message: "the configuration has no such node",
 			Hint: "use one of db1, db2, w1"}
 	}
 	return api.StoreMember{Node: n, ID: "d4", State: api.MemberInvited, Directory: "/var/lib/baton/shop/store"}, nil
 }
 
-// AdmitMember promotes the new member to a voter. With any behaviour other than Succeeds, it
-// simulates a node that never starts.
+// AdmitMember promotes the new store member to a voter. With any behaviour other than
+// AcceptRequests, it simulates a node that never starts.
 func (c *Cluster) AdmitMember(ctx context.Context, n cluster.NodeName, id string) (api.StoreMember, error) {
 	c.mu.Lock()
-	succeeds := c.behaviour == Succeeds
+	succeeds := c.behaviour == AcceptRequests
 	c.mu.Unlock()
 	if succeeds {
 		return api.StoreMember{Node: n, ID: id, State: api.MemberVoter}, nil
@@ -56,7 +56,7 @@ func (c *Cluster) AdmitMember(ctx context.Context, n cluster.NodeName, id string
 	return api.StoreMember{Node: n, ID: id, State: api.MemberInvited}, nil
 }
 
-// LostReports returns one fixed report.
+// LostReports returns one fixed report of lost transactions.
 func (c *Cluster) LostReports(context.Context) ([]api.LostReport, error) {
 	return []api.LostReport{{
 		Name: "6", Directory: "/var/lib/baton/lost/shop/6", At: "2026-03-01T12:00:00Z", Node: "db3",
@@ -69,7 +69,8 @@ func (c *Cluster) LostReports(context.Context) ([]api.LostReport, error) {
 	}}, nil
 }
 
-// CheckLostReport reports that both rows have changed on the primary.
+// CheckLostReport returns a fixed result in which both rows of the lost transaction have changed on
+// the primary.
 func (c *Cluster) CheckLostReport(ctx context.Context, name string) (api.LostReport, error) {
 	if name != "6" {
 		return api.LostReport{}, &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("this node has no audit %s", name),
@@ -85,7 +86,7 @@ func (c *Cluster) CheckLostReport(ctx context.Context, name string) (api.LostRep
 	return one, nil
 }
 
-// OpenLostReport returns a one-line report.
+// OpenLostReport returns a fixed one-line report of lost transactions.
 func (c *Cluster) OpenLostReport(_ context.Context, name string, transactions bool) (io.ReadCloser, error) {
 	switch {
 	case name != "6":

@@ -48,7 +48,7 @@ func (c *Cluster) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 		}
 	}
 	switch {
-	case c.behaviour == Refuses:
+	case c.behaviour == RefuseRequests:
 		return api.SettingsPlan{}, &api.Error{Status: http.StatusPreconditionFailed, Message: "nothing was changed: version 9 of the settings was created meanwhile by bob"}
 	case strings.Contains(text, "wrong"):
 		return api.SettingsPlan{}, &api.Error{Status: http.StatusConflict, Message: "nothing was changed:\n  db2: new settings:3: wrong"}
@@ -70,7 +70,7 @@ func (c *Cluster) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 	if !q.DryRun {
 		c.settings = slices.Insert(c.settings, 0, api.SettingsVersion{Version: plan.Version, By: by, Why: q.Why,
 			At: "2026-03-01T03:10:00Z", Changes: plan.Nodes[0].Changes, Text: text})
-		c.publish(s)
+		c.publishSnapshot(s)
 	}
 	return plan, nil
 }

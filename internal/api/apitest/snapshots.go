@@ -67,21 +67,21 @@ func HealthyCluster() api.Snapshot {
 		},
 	}
 
-	primary := newFact("db1", "up", "0-1-4711")
+	primary := newNodeFact("db1", "up", "0-1-4711")
 	primary.ServingEpoch, primary.Gate, primary.Addresses = 7, "clients", []string{"10.77.0.50", "fd77::50"}
-	s.Facts["db1"] = agedFact(primary, 40*time.Millisecond)
-	s.Facts["db2"] = agedFact(replicaFact("db2", "0-1-4711"), 900*time.Millisecond)
-	s.Facts["db3"] = agedFact(replicaFact("db3", "0-1-4702"), 350*time.Millisecond)
-	s.Facts["w1"] = agedFact(cluster.Fact{Schema: 1, Node: "w1", Agent: "a", Mode: cluster.ModeActive, ConfigHash: "c0ffee"},
+	s.Facts["db1"] = nodeFactWithAge(primary, 40*time.Millisecond)
+	s.Facts["db2"] = nodeFactWithAge(replicaNodeFact("db2", "0-1-4711"), 900*time.Millisecond)
+	s.Facts["db3"] = nodeFactWithAge(replicaNodeFact("db3", "0-1-4702"), 350*time.Millisecond)
+	s.Facts["w1"] = nodeFactWithAge(cluster.Fact{Schema: 1, Node: "w1", Agent: "a", Mode: cluster.ModeActive, ConfigHash: "c0ffee"},
 		600*time.Millisecond)
-	return WithWorld(s)
+	return WithDecisionInput(s)
 }
 
 // StoreUnreachable returns HealthyCluster as seen by a node that cannot reach the store.
 func StoreUnreachable() api.Snapshot {
 	s := HealthyCluster()
 	s.Store = api.StoreStatus{Unreachable: true, Detail: "this node cannot reach a quorum of the store"}
-	return WithWorld(s)
+	return WithDecisionInput(s)
 }
 
 // OneHostDown returns a cluster of three data nodes in which db3 is down and has left the ack set.
@@ -89,11 +89,11 @@ func OneHostDown() api.Snapshot {
 	s := HealthyCluster()
 	s.Settings.Nodes = s.Settings.Nodes[:3]
 	delete(s.Facts, "w1")
-	s.Facts["db3"] = agedFact(s.Facts["db3"].Value, time.Minute)
+	s.Facts["db3"] = nodeFactWithAge(s.Facts["db3"].Value, time.Minute)
 	s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1", Members: []cluster.NodeName{"db2"}, K: 1}}
 	s.Store = api.StoreStatus{Leader: "db1", Members: 3, Healthy: 2}
 	s.Preview = &api.SwitchPreview{Switchover: api.SwitchPlan{Candidate: "db2", DecidedBy: cluster.OnlyCandidate}}
-	return WithWorld(s)
+	return WithDecisionInput(s)
 }
 
 // LaggingCluster returns an asynchronous variant of HealthyCluster. Commits do not wait for
@@ -103,20 +103,21 @@ func LaggingCluster() api.Snapshot {
 	s.Settings.Durability, s.Settings.BackFill = cluster.Async, 5*time.Second
 	s.Record.Quorums = []cluster.AckQuorum{{Epoch: 7, Primary: "db1"}}
 	for n, executed := range map[cluster.NodeName]string{"db2": "0-1-4111", "db3": "0-1-4702"} {
-		f := replicaFact(n, executed)
+		f := replicaNodeFact(n, executed)
 		f.Server.Replica.Received = mustParseGTIDs("0-1-4702")
 		if n == "db3" {
 			f.Mode = cluster.ModeObserve
 		} else {
 			f.Server.Replica.Backlog.TransactionRate = 300
 		}
-		s.Facts[n] = agedFact(f, 100*time.Millisecond)
+		s.Facts[n] = nodeFactWithAge(f, 100*time.Millisecond)
 	}
-	return WithWorld(s)
+	return WithDecisionInput(s)
 }
 
-// WithWorld returns the snapshot with a decide.World that matches its other fields.
-func WithWorld(s api.Snapshot) api.Snapshot {
+// WithDecisionInput returns the snapshot with the input of the failover logic (decide.World)
+// derived from its other fields.
+func WithDecisionInput(s api.Snapshot) api.Snapshot {
 	s.WorldAt = cluster.Instant(time.Hour)
 	w := decide.World{
 		Self: s.Node, ConfigHash: "c0ffee", Settings: s.Settings, Record: s.Record, RecordRev: s.Rev, WallTime: WallTime().Unix(),
@@ -154,24 +155,24 @@ func BrokenCluster() api.Snapshot {
 	s.Preview = &api.SwitchPreview{
 		Switchover: api.SwitchPlan{Refused: "a failover or switchover is already in progress (electing at epoch 8): wait for it to end"},
 	}
-	s.Facts["db1"] = agedFact(s.Facts["db1"].Value, 9*time.Second)
+	s.Facts["db1"] = nodeFactWithAge(s.Facts["db1"].Value, 9*time.Second)
 
-	db2 := replicaFact("db2", "0-1-4711")
+	db2 := replicaNodeFact("db2", "0-1-4711")
 	db2.Server.Replica = cluster.ReplicaFact{Source: "db1", Error: "error 1236: could not find\nthe GTID position"}
 	db2.Conditions = []cluster.Condition{{Reason: cluster.ReplicaBroken, Detail: "error 1236"},
 		{Reason: cluster.NotRealtime}}
 	db2.ConfigHash = "other"
-	s.Facts["db2"] = agedFact(db2, 200*time.Millisecond)
+	s.Facts["db2"] = nodeFactWithAge(db2, 200*time.Millisecond)
 
-	db3 := newFact("db3", cluster.ServerStopped, "")
+	db3 := newNodeFact("db3", cluster.ServerStopped, "")
 	db3.HoldReason, db3.Errant = "it has transactions that the primary does not: 0-3-17", mustParseGTIDs("0-3-17")
-	s.Facts["db3"] = agedFact(db3, 100*time.Millisecond)
+	s.Facts["db3"] = nodeFactWithAge(db3, 100*time.Millisecond)
 	s.Views["w1"] = api.Aged[cluster.View]{Value: cluster.View{Schema: 1, Observer: "w1",
 		Nodes: map[cluster.NodeName]cluster.NodeView{
 			"db1": {Server: cluster.HealthResult{State: cluster.HealthDown, Evidence: "i/o timeout"}},
 		}}, Age: time.Second}
 	delete(s.Facts, "w1")
-	return WithWorld(s)
+	return WithDecisionInput(s)
 }
 
 // ObserveModePrimaryDown returns a cluster that Baton does not manage yet. All agents are in
@@ -205,7 +206,7 @@ func ObserveModePrimaryDown() api.Snapshot {
 		s.Facts[n] = f
 	}
 
-	return WithWorld(s)
+	return WithDecisionInput(s)
 }
 
 // ObserveModeHealthy returns a healthy cluster in which all agents are in observe mode.
@@ -218,7 +219,7 @@ func ObserveModeHealthy() api.Snapshot {
 	f := s.Facts["db1"]
 	f.Value.Server.State = cluster.ServerUp
 	s.Facts["db1"] = f
-	return WithWorld(s)
+	return WithDecisionInput(s)
 }
 
 // computeLags returns the replicas' lags, assuming that the primary commits ten transactions per
@@ -235,11 +236,11 @@ func computeLags(s api.Snapshot) map[cluster.NodeName]cluster.Lag {
 	return all
 }
 
-func agedFact(f cluster.Fact, age time.Duration) api.Aged[cluster.Fact] {
+func nodeFactWithAge(f cluster.Fact, age time.Duration) api.Aged[cluster.Fact] {
 	return api.Aged[cluster.Fact]{Value: f, Age: age}
 }
 
-func newFact(n cluster.NodeName, state cluster.ServerState, executed string) cluster.Fact {
+func newNodeFact(n cluster.NodeName, state cluster.ServerState, executed string) cluster.Fact {
 	f := cluster.Fact{Schema: 1, Node: n, Agent: "a", Seq: 12, Mode: cluster.ModeActive, ConfigHash: "c0ffee",
 		Build: "v0.1.0", Epoch: 7, RecordRev: 101}
 	f.Server = cluster.ServerFact{State: state, Flavor: "mariadb", Version: "10.11.6", BinLog: true, LogUpdates: true}
@@ -249,8 +250,8 @@ func newFact(n cluster.NodeName, state cluster.ServerState, executed string) clu
 	return f
 }
 
-func replicaFact(n cluster.NodeName, executed string) cluster.Fact {
-	f := newFact(n, cluster.ServerUp, executed)
+func replicaNodeFact(n cluster.NodeName, executed string) cluster.Fact {
+	f := newNodeFact(n, cluster.ServerUp, executed)
 	f.Server.ReadOnly, f.Gate = true, "readers"
 	f.Server.Replica = cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, Receiving: true, SemiSync: true}
 	return f

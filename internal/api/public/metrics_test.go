@@ -28,7 +28,7 @@ func withAllMetrics(n *fakeNode) *fakeNode {
 	db2 := shop.Facts["db2"]
 	db2.Value.Server.Filters = []string{"replicate_ignore_db = logs"}
 	shop.Facts["db2"], shop.Facts["db3"] = db2, db2
-	n.snapshot = new(apitest.WithWorld(shop))
+	n.snapshot = new(apitest.WithDecisionInput(shop))
 	return n
 }
 

@@ -51,24 +51,24 @@ func TestStatus_RoundTripsThroughClient(t *testing.T) {
 
 func TestRequest_FinalStates(t *testing.T) {
 	for name, tt := range map[string]struct {
-		behaviour apitest.Behaviour
+		behaviour apitest.RequestBehaviour
 		op        api.OperationRequest
 		want      api.RequestState
 	}{
-		"a switchover is done": {apitest.Succeeds, api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db3"},
+		"a switchover is done": {apitest.AcceptRequests, api.OperationRequest{Kind: cluster.RequestSwitchover, To: "db3"},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Done, Epoch: 9,
 				Phase: cluster.PhaseSteady, Primary: "db3"}},
-		"a switchover is rolled back": {apitest.RollsBack, api.OperationRequest{Kind: cluster.RequestSwitchover},
+		"a switchover is rolled back": {apitest.RollBackRequests, api.OperationRequest{Kind: cluster.RequestSwitchover},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Failed, Epoch: 9,
 				Phase: cluster.PhaseSteady, Primary: "db1",
 				Reason: cluster.HandoffTimedOut, Detail: "rolled back, db1 is primary: the switchover did not finish within 5s: 2 transactions are open"}},
-		"a switchover is refused": {apitest.Refuses, api.OperationRequest{Kind: cluster.RequestSwitchover},
+		"a switchover is refused": {apitest.RefuseRequests, api.OperationRequest{Kind: cluster.RequestSwitchover},
 			api.RequestState{Kind: cluster.RequestSwitchover, Status: api.Refused, Reason: cluster.RequestRefused,
 				Detail: "a failover or switchover is already in progress (electing at epoch 8): wait for it to end"}},
-		"a pause is done": {apitest.Succeeds, api.OperationRequest{Kind: cluster.RequestPause, Why: "upgrade"},
+		"a pause is done": {apitest.AcceptRequests, api.OperationRequest{Kind: cluster.RequestPause, Why: "upgrade"},
 			api.RequestState{Kind: cluster.RequestPause, Status: api.Done, Epoch: 7,
 				Phase: cluster.PhaseSteady, Primary: "db1"}},
-		"a resume without a pause is done": {apitest.Succeeds, api.OperationRequest{Kind: cluster.RequestResume},
+		"a resume without a pause is done": {apitest.AcceptRequests, api.OperationRequest{Kind: cluster.RequestResume},
 			api.RequestState{Kind: cluster.RequestResume, Status: api.Done, Epoch: 7,
 				Phase: cluster.PhaseSteady, Primary: "db1"}},
 	} {
@@ -91,7 +91,7 @@ func TestRequest_FinalStates(t *testing.T) {
 			if len(submitted) != 1 || submitted[0].Epoch != 7 || !strings.HasSuffix(submitted[0].By, "@db1") {
 				t.Errorf("the store got %+v", submitted)
 			}
-			if read := c.DeletedRequests(); (tt.behaviour == apitest.Refuses) != (len(read) > 0) {
+			if read := c.DeletedRequests(); (tt.behaviour == apitest.RefuseRequests) != (len(read) > 0) {
 				t.Errorf("deleted from the store after reading: %v", read)
 			}
 		})
@@ -100,7 +100,7 @@ func TestRequest_FinalStates(t *testing.T) {
 
 func TestRequest_StaysPendingUntilProcessed(t *testing.T) {
 	c, client := startServer(t, apitest.HealthyCluster())
-	c.SetBehaviour(apitest.Ignores)
+	c.SetBehaviour(apitest.IgnoreRequests)
 	first, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 	if err != nil {
 		t.Fatal(err)

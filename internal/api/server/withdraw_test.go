@@ -15,7 +15,7 @@ import (
 func TestWithdraw(t *testing.T) {
 	submit := func(t *testing.T) (*apitest.Cluster, *api.Client, string) {
 		c, client := startServer(t, apitest.HealthyCluster())
-		c.SetBehaviour(apitest.Ignores)
+		c.SetBehaviour(apitest.IgnoreRequests)
 		state, err := client.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
 		if err != nil {
 			t.Fatal(err)
@@ -49,7 +49,7 @@ func TestWithdraw(t *testing.T) {
 
 	t.Run("the handoff begins first", func(t *testing.T) {
 		c, client, id := submit(t)
-		c.SetBehaviour(apitest.Succeeds)
+		c.SetBehaviour(apitest.AcceptRequests)
 		if state, err := client.Withdraw(t.Context(), id); err == nil || !strings.Contains(err.Error(), "has begun") {
 			t.Errorf("got %+v, %v; want a conflict", state, err)
 		}

@@ -14,7 +14,7 @@ import (
 
 func TestWithdraw_AfterInterrupt(t *testing.T) {
 	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), apitest.HealthyCluster())
-	c.SetBehaviour(apitest.Ignores)
+	c.SetBehaviour(apitest.IgnoreRequests)
 	d := &drill{Options: Options{Agent: api.NewClient(c.Socket)}}
 	defer d.Agent.Close()
 	state, err := d.Agent.Submit(t.Context(), api.OperationRequest{Kind: cluster.RequestSwitchover})
