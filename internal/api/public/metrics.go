@@ -244,7 +244,7 @@ func collectReadiness(emit emitFunc, r cluster.Readiness) {
 	if r.Winner != "" {
 		emit("baton_failover_winner", 1, string(r.Winner))
 	}
-	seen := map[cluster.Reason]bool{} // several nodes may cause the same reason
+	seen := map[cluster.Reason]bool{} // Several nodes may have the same reason, which must be exported once.
 	for _, why := range r.Reasons {
 		if !seen[why.Reason] {
 			seen[why.Reason] = true

@@ -17,21 +17,21 @@ type muxListener struct {
 	net.Listener
 	tlsConfig *tls.Config
 
-	start sync.Once
-	ready chan net.Conn
-	done  chan struct{}
-	err   error // the error that ended the accept loop; set before done is closed
+	startOnce     sync.Once
+	acceptedConns chan net.Conn
+	done          chan struct{}
+	err           error // the error that ended the accept loop; set before done is closed
 }
 
 func newMuxListener(l net.Listener, tlsConfig *tls.Config) *muxListener {
-	return &muxListener{Listener: l, tlsConfig: tlsConfig, ready: make(chan net.Conn), done: make(chan struct{})}
+	return &muxListener{Listener: l, tlsConfig: tlsConfig, acceptedConns: make(chan net.Conn), done: make(chan struct{})}
 }
 
 // Accept implements net.Listener. A client that sends nothing does not block it.
 func (e *muxListener) Accept() (net.Conn, error) {
-	e.start.Do(func() { go e.acceptLoop() })
+	e.startOnce.Do(func() { go e.acceptLoop() })
 	select {
-	case conn := <-e.ready:
+	case conn := <-e.acceptedConns:
 		return conn, nil
 	case <-e.done:
 		return nil, e.err
@@ -44,7 +44,7 @@ func (e *muxListener) acceptLoop() {
 		conn, err := e.Listener.Accept()
 		var temporary interface{ Temporary() bool }
 		if errors.As(err, &temporary) && temporary.Temporary() {
-			time.Sleep(10 * time.Millisecond) // for example, too many open files
+			time.Sleep(10 * time.Millisecond) // Wait after a temporary error, such as too many open files.
 			continue
 		}
 		if err != nil {
@@ -59,18 +59,18 @@ func (e *muxListener) acceptLoop() {
 // Accept.
 func (e *muxListener) detectProtocol(conn net.Conn) {
 	peeked := &peekedConn{Conn: conn}
-	_ = conn.SetReadDeadline(time.Now().Add(headerTimeout)) // the Read below reports a closed connection
-	if n, err := conn.Read(peeked.first[:]); n == 0 || err != nil {
+	_ = conn.SetReadDeadline(time.Now().Add(headerTimeout)) // If the connection is closed, the Read below reports the error.
+	if n, err := conn.Read(peeked.firstByte[:]); n == 0 || err != nil {
 		_ = conn.Close() // a load balancer may only check that the port is open
 		return
 	}
 	_ = conn.SetReadDeadline(time.Time{})
 	var ready net.Conn = peeked
-	if peeked.first[0] == tlsHandshakeByte {
+	if peeked.firstByte[0] == tlsHandshakeByte {
 		ready = tls.Server(peeked, e.tlsConfig)
 	}
 	select {
-	case e.ready <- ready:
+	case e.acceptedConns <- ready:
 	case <-e.done:
 		_ = conn.Close()
 	}
@@ -79,16 +79,16 @@ func (e *muxListener) detectProtocol(conn net.Conn) {
 // peekedConn is a connection whose first byte was already read. Read returns that byte first.
 type peekedConn struct {
 	net.Conn
-	first         [1]byte
-	firstReturned bool
+	firstByte         [1]byte
+	firstByteReturned bool
 }
 
 // Read implements net.Conn.
 func (b *peekedConn) Read(to []byte) (int, error) {
-	if b.firstReturned || len(to) == 0 {
+	if b.firstByteReturned || len(to) == 0 {
 		return b.Conn.Read(to)
 	}
-	b.firstReturned = true
-	to[0] = b.first[0]
+	b.firstByteReturned = true
+	to[0] = b.firstByte[0]
 	return 1, nil
 }

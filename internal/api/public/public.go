@@ -38,8 +38,8 @@ import (
 // renewal.
 type LeaseState struct {
 	Epoch    cluster.Epoch
-	Until    cluster.Instant // expiry time of the lease; 0 if none is held
-	GateOpen bool            // the gate is open until the lease expires
+	Until    cluster.Instant // The lease's expiry time, or 0 if this node holds no lease.
+	GateOpen bool            // True if the firewall gate admits clients until the lease expires.
 	// LowestRemaining is the lowest remaining lease time at a recent renewal, or 0 if unknown.
 	LowestRemaining time.Duration
 }
@@ -67,9 +67,9 @@ func (o *Observation) lag(now cluster.Instant) time.Duration {
 // Source provides the data for the responses. Its methods must not block.
 type Source interface {
 	LeaseState() LeaseState
-	LastObservation() *Observation // nil before the first observation
+	LastObservation() *Observation // The result is nil until the agent has first checked its host.
 	Snapshot() (api.Snapshot, bool)
-	// Switches returns the cached list of past switches, newest first.
+	// Switches returns the cached list of past failovers and switchovers, newest first.
 	Switches() []api.SwitchSummary
 	// LateRenewals returns the number of late lease renewals.
 	LateRenewals() int64
@@ -79,9 +79,9 @@ type Source interface {
 // clock.
 func Handler(name string, source Source, now func() cluster.Instant, log *slog.Logger) http.Handler {
 	h := &handler{
-		source: source, now: now, documentSlots: make(chan struct{}, 2), text: []string{"text/plain; charset=utf-8"},
-		json:    []string{"application/json"},
-		noStore: []string{"no-store"}, methods: []string{"GET, HEAD, OPTIONS"},
+		source: source, now: now, documentSlots: make(chan struct{}, 2), textContentType: []string{"text/plain; charset=utf-8"},
+		jsonContentType: []string{"application/json"},
+		noStoreHeader:   []string{"no-store"}, allowedMethods: []string{"GET, HEAD, OPTIONS"},
 	}
 	h.metrics = metricsHandler(name, source, now, log)
 	return h
@@ -93,8 +93,8 @@ type handler struct {
 	metrics       http.Handler
 	documentSlots chan struct{} // semaphore that limits concurrent document requests
 
-	// Header values, allocated once.
-	text, json, noStore, methods []string
+	// These HTTP header values are allocated once and reused in all responses.
+	textContentType, jsonContentType, noStoreHeader, allowedMethods []string
 }
 
 // checkResult is the result of a health check, with the reason.
@@ -108,14 +108,14 @@ func failedCheck(why string) checkResult { return checkResult{text: why} }
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	head := w.Header()
-	head["Cache-Control"] = h.noStore
+	head["Cache-Control"] = h.noStoreHeader
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 	case http.MethodOptions:
-		head["Allow"] = h.methods
+		head["Allow"] = h.allowedMethods
 	default:
-		head["Allow"] = h.methods
-		h.write(w, r, http.StatusMethodNotAllowed, checkResult{text: "method not allowed: this endpoint is read-only"})
+		head["Allow"] = h.allowedMethods
+		h.writeResult(w, r, http.StatusMethodNotAllowed, checkResult{text: "method not allowed: this endpoint is read-only"})
 		return
 	}
 
@@ -131,13 +131,13 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/cluster", "/history", "/metrics":
 		h.serveDocument(w, r)
 	default:
-		h.write(w, r, http.StatusNotFound, checkResult{
+		h.writeResult(w, r, http.StatusNotFound, checkResult{
 			text: "not found; use /primary, /replica?lag=10s, /throttle, /health, /cluster, /history or /metrics"})
 	}
 }
 
-// checkPrimary evaluates the lease at the current time. The main loop's observation can only make
-// the check fail.
+// checkPrimary reports whether this node may receive writes. It evaluates the lease at the current
+// time; the main loop's observation can only make the check fail.
 func (h *handler) checkPrimary() checkResult {
 	obs := h.source.LastObservation()
 	if obs == nil {
@@ -185,18 +185,18 @@ func (h *handler) freshObservation() (obs *Observation, why string) {
 func (h *handler) serveReplica(w http.ResponseWriter, r *http.Request) {
 	limit, err := parseLagLimit(r.URL)
 	if err != nil {
-		h.write(w, r, http.StatusBadRequest, failedCheck(err.Error()))
+		h.writeResult(w, r, http.StatusBadRequest, failedCheck(err.Error()))
 		return
 	}
 	h.writeCheck(w, r, h.checkReplica(limit))
 }
 
-// noLimit means that the request has no lag limit.
-const noLimit = -1
+// noLagLimit means that the request has no replication lag limit.
+const noLagLimit = -1
 
 func parseLagLimit(u *url.URL) (time.Duration, error) {
 	if u.RawQuery == "" {
-		return noLimit, nil
+		return noLagLimit, nil
 	}
 	values, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
@@ -207,7 +207,7 @@ func parseLagLimit(u *url.URL) (time.Duration, error) {
 			return 0, fmt.Errorf("unknown parameter %s; use %s?lag=10s", strconv.Quote(name), u.Path)
 		}
 	}
-	if n := len(values["lag"]); n > 1 && u.Path == "/throttle" { // /replica uses the first value, for compatibility
+	if n := len(values["lag"]); n > 1 && u.Path == "/throttle" { // For compatibility, /replica accepts several values and uses the first.
 		return 0, fmt.Errorf("lag is given %d times; give it once", n)
 	}
 
@@ -225,7 +225,7 @@ func (h *handler) checkReplica(limit time.Duration) checkResult {
 		return failedCheck(why)
 	case obs.NotReplica != "":
 		return failedCheck(obs.NotReplica)
-	case limit == noLimit:
+	case limit == noLagLimit:
 		return checkResult{true, string(obs.Node) + " is a replica"}
 	case obs.AppliedAt == 0:
 		return failedCheck("the replication lag of this server is unknown")
@@ -238,26 +238,26 @@ func (h *handler) checkReplica(limit time.Duration) checkResult {
 
 func (h *handler) writeCheck(w http.ResponseWriter, r *http.Request, v checkResult) {
 	if !auth.PrincipalFromContext(r.Context()).Role.Allows(auth.Viewer) {
-		v.text, _, _ = strings.Cut(v.text, ": ") // a reason is "what: detail", and the detail is free text
+		v.text, _, _ = strings.Cut(v.text, ": ") // Remove the free text after the colon, which anonymous callers may not see.
 	}
 	if v.ok {
-		h.write(w, r, http.StatusOK, v)
+		h.writeResult(w, r, http.StatusOK, v)
 	} else {
-		h.write(w, r, http.StatusServiceUnavailable, v)
+		h.writeResult(w, r, http.StatusServiceUnavailable, v)
 	}
 }
 
-// write sends a check result as one line of text or JSON.
-func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, v checkResult) {
+// writeResult sends the result of a health check as one line of text or JSON.
+func (h *handler) writeResult(w http.ResponseWriter, r *http.Request, status int, v checkResult) {
 	var body []byte
 	if accept := r.Header["Accept"]; len(accept) == 1 && accept[0] == "application/json" {
-		w.Header()["Content-Type"] = h.json
-		body, _ = json.Marshal(struct { // booleans and strings always encode
+		w.Header()["Content-Type"] = h.jsonContentType
+		body, _ = json.Marshal(struct { // Encoding a boolean and a string cannot fail.
 			OK     bool   `json:"ok"`
 			Reason string `json:"reason"`
 		}{v.ok, v.text})
 	} else {
-		w.Header()["Content-Type"] = h.text
+		w.Header()["Content-Type"] = h.textContentType
 		body = make([]byte, 0, len("no: ")+len(v.text)+1)
 		if status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests {
 			body = append(body, "no: "...) // some health checkers read only the body
@@ -268,15 +268,16 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, status int, v ch
 	body = append(body, '\n')
 	w.WriteHeader(status)
 	if r.Method == http.MethodGet {
-		_, _ = w.Write(body) // an error means that the client disconnected
+		_, _ = w.Write(body) // A write error only means that the client has disconnected.
 	}
 }
 
-// documentSlotTimeout is how long a document request waits for a free slot.
+// documentSlotTimeout is how long a request for /cluster, /history or /metrics waits when too many
+// such requests are being served.
 const documentSlotTimeout = 2 * time.Second
 
-// serveDocument serves the expensive routes. It builds only a few documents at a time, so that many
-// such requests delay each other but not the health checks.
+// serveDocument serves the expensive routes /cluster, /history and /metrics. It builds only a few
+// responses at a time, so that many such requests delay each other but not the health checks.
 func (h *handler) serveDocument(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodOptions {
 		w.WriteHeader(http.StatusOK)
@@ -289,7 +290,7 @@ func (h *handler) serveDocument(w http.ResponseWriter, r *http.Request) {
 		defer func() { <-h.documentSlots }()
 	case <-ctx.Done():
 		w.Header().Set("Retry-After", "1")
-		h.write(w, r, http.StatusServiceUnavailable, failedCheck("too many concurrent requests"))
+		h.writeResult(w, r, http.StatusServiceUnavailable, failedCheck("too many concurrent requests"))
 		return
 	}
 
@@ -305,7 +306,7 @@ func (h *handler) serveDocument(w http.ResponseWriter, r *http.Request) {
 	default:
 		s, ok := h.source.Snapshot()
 		if !ok {
-			h.write(w, r, http.StatusServiceUnavailable, failedCheck(agentStartingMessage))
+			h.writeResult(w, r, http.StatusServiceUnavailable, failedCheck(agentStartingMessage))
 			return
 		}
 		h.writeJSON(w, r, api.VisibleTo(auth.PrincipalFromContext(r.Context()).Role, api.NewStatus(s)))
@@ -315,12 +316,12 @@ func (h *handler) serveDocument(w http.ResponseWriter, r *http.Request) {
 func (h *handler) writeJSON(w http.ResponseWriter, r *http.Request, v any) {
 	body, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
-		h.write(w, r, http.StatusInternalServerError, failedCheck(fmt.Sprintf("encode %T: %v", v, err)))
+		h.writeResult(w, r, http.StatusInternalServerError, failedCheck(fmt.Sprintf("encode %T: %v", v, err)))
 		return
 	}
-	w.Header()["Content-Type"] = h.json
+	w.Header()["Content-Type"] = h.jsonContentType
 	w.WriteHeader(http.StatusOK)
 	if r.Method == http.MethodGet {
-		_, _ = w.Write(append(body, '\n')) // an error means that the client disconnected
+		_, _ = w.Write(append(body, '\n')) // A write error only means that the client has disconnected.
 	}
 }

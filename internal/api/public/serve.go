@@ -19,18 +19,18 @@ const (
 	readTimeout    = 5 * time.Second
 	writeTimeout   = 10 * time.Second
 	idleTimeout    = 30 * time.Second
-	maxHeaderBytes = 12 << 10 // includes cookies of other sites on the host; net/http adds 4 kB
+	maxHeaderBytes = 12 << 10 // The limit leaves room for cookies of other sites on the host; net/http adds 4 kB.
 
-	maxConns          = 256 // concurrent connections
-	maxLongLivedConns = 256 // additional connections for open web UI pages
-	maxConnsPerAddr   = 64  // concurrent connections from one address
+	maxConns          = 256 // The maximum number of concurrent connections.
+	maxLongLivedConns = 256 // The maximum number of additional connections for open web UI pages.
+	maxConnsPerAddr   = 64  // The maximum number of concurrent connections from one address.
 )
 
 // Serve serves HTTP on l until ctx is canceled. If tlsConfig is set, it serves TLS; if plain is
 // also set, it accepts unencrypted connections on the same port. It supports only HTTP/1, which is
 // enough for health checks and uses little memory per connection.
 func Serve(ctx context.Context, l net.Listener, tlsConfig *tls.Config, plain bool, h http.Handler, log *slog.Logger) error {
-	l = &limitListener{Listener: l, perAddr: map[netip.Addr]int{}, maxTotal: maxConns, maxPerAddr: maxConnsPerAddr}
+	l = &limitListener{Listener: l, connsPerAddr: map[netip.Addr]int{}, maxTotal: maxConns, maxPerAddr: maxConnsPerAddr}
 	switch {
 	case tlsConfig != nil && plain:
 		l = newMuxListener(l, tlsConfig)
@@ -74,10 +74,10 @@ type limitListener struct {
 	net.Listener
 	maxTotal, maxPerAddr int
 
-	mu        sync.Mutex
-	total     int
-	perAddr   map[netip.Addr]int
-	longLived int // long-lived connections, not counted in total or perAddr
+	mu             sync.Mutex
+	totalConns     int
+	connsPerAddr   map[netip.Addr]int
+	longLivedConns int // Long-lived connections do not count toward the other limits.
 }
 
 // Accept implements net.Listener.
@@ -88,8 +88,8 @@ func (c *limitListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		from := addressOf(conn.RemoteAddr())
-		if c.acquire(from) {
-			return &limitedConn{Conn: conn, listener: c, from: from}, nil
+		if c.acquireConnSlot(from) {
+			return &limitedConn{Conn: conn, listener: c, remoteAddr: from}, nil
 		}
 		_ = conn.Close()
 	}
@@ -102,23 +102,23 @@ func addressOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-func (c *limitListener) acquire(from netip.Addr) bool {
+func (c *limitListener) acquireConnSlot(from netip.Addr) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.total >= c.maxTotal || c.perAddr[from] >= c.maxPerAddr {
+	if c.totalConns >= c.maxTotal || c.connsPerAddr[from] >= c.maxPerAddr {
 		return false
 	}
-	c.total++
-	c.perAddr[from]++
+	c.totalConns++
+	c.connsPerAddr[from]++
 	return true
 }
 
-// decrement removes one connection from the total and per-address counts. The caller must hold the
-// lock.
-func (c *limitListener) decrement(from netip.Addr) {
-	c.total--
-	if c.perAddr[from]--; c.perAddr[from] == 0 {
-		delete(c.perAddr, from)
+// decrementConnCount removes one connection from the total and per-address counts. The caller must
+// hold the lock.
+func (c *limitListener) decrementConnCount(from netip.Addr) {
+	c.totalConns--
+	if c.connsPerAddr[from]--; c.connsPerAddr[from] == 0 {
+		delete(c.connsPerAddr, from)
 	}
 }
 
@@ -128,23 +128,23 @@ func (c *limitListener) markLongLived(g *limitedConn) bool {
 	if g.class == connLongLived {
 		return true
 	}
-	if g.class != connRegular || c.longLived >= maxLongLivedConns {
+	if g.class != connRegular || c.longLivedConns >= maxLongLivedConns {
 		return false
 	}
-	c.decrement(g.from)
-	c.longLived++
+	c.decrementConnCount(g.remoteAddr)
+	c.longLivedConns++
 	g.class = connLongLived
 	return true
 }
 
-func (c *limitListener) release(g *limitedConn) {
+func (c *limitListener) releaseConnSlot(g *limitedConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch g.class {
 	case connRegular:
-		c.decrement(g.from)
+		c.decrementConnCount(g.remoteAddr)
 	case connLongLived:
-		c.longLived--
+		c.longLivedConns--
 	}
 	g.class = connClosed
 }
@@ -161,13 +161,13 @@ const (
 // limitedConn is a connection that a limitListener has accepted.
 type limitedConn struct {
 	net.Conn
-	listener *limitListener
-	from     netip.Addr
-	class    connClass // guarded by the listener's lock
+	listener   *limitListener
+	remoteAddr netip.Addr
+	class      connClass // The listener's mutex guards this field.
 }
 
 // Close implements net.Conn.
 func (g *limitedConn) Close() error {
-	g.listener.release(g)
+	g.listener.releaseConnSlot(g)
 	return g.Conn.Close()
 }

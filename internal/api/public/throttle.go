@@ -10,7 +10,7 @@ import (
 func (h *handler) serveThrottle(w http.ResponseWriter, r *http.Request) {
 	limit, err := parseLagLimit(r.URL)
 	if err != nil {
-		h.write(w, r, http.StatusBadRequest, failedCheck(err.Error()))
+		h.writeResult(w, r, http.StatusBadRequest, failedCheck(err.Error()))
 		return
 	}
 
@@ -20,7 +20,7 @@ func (h *handler) serveThrottle(w http.ResponseWriter, r *http.Request) {
 	case !ok:
 		result.Reason = agentStartingMessage
 	case stale == "":
-		if limit == noLimit {
+		if limit == noLagLimit {
 			limit = api.DefaultThrottleLag(s.Settings)
 		}
 		result = api.CheckThrottle(s, limit)
@@ -31,5 +31,5 @@ func (h *handler) serveThrottle(w http.ResponseWriter, r *http.Request) {
 		status = http.StatusTooManyRequests
 		w.Header().Set("Retry-After", "1")
 	}
-	h.write(w, r, status, checkResult{result.OK, result.Reason})
+	h.writeResult(w, r, status, checkResult{result.OK, result.Reason})
 }
