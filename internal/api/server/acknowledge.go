@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	acknowledgementNoteKind = "taken"
-	maxAcknowledgements     = 200
+	acknowledgementStoreKind = "taken"
+	maxAcknowledgements      = 200
 )
 
-func noteKey(t api.Acknowledgement) string { return string(t.Node) + "." + string(t.Reason) }
+func acknowledgementKey(t api.Acknowledgement) string { return string(t.Node) + "." + string(t.Reason) }
 
 // hasCondition reports whether a node currently reports the given condition.
 func hasCondition(snap api.Snapshot, r cluster.Reason, n cluster.NodeName) bool {
 	return slices.ContainsFunc(snap.Facts[n].Value.Conditions, func(c cluster.Condition) bool { return c.Reason == r })
 }
 
-func (s *Server) acknowledge(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) acknowledgeCondition(w http.ResponseWriter, r *http.Request) error {
 	var t api.Acknowledgement
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, api.MaxBody))
 	d.DisallowUnknownFields()
@@ -45,7 +45,7 @@ func (s *Server) acknowledge(w http.ResponseWriter, r *http.Request) error {
 	t.By, t.At = auth.PrincipalFromContext(r.Context()).Name, s.Now().UTC().Format(time.RFC3339)
 	value, err := json.Marshal(t)
 	if err == nil {
-		err = s.Notes.PutNote(r.Context(), acknowledgementNoteKind, noteKey(t), value, maxAcknowledgements)
+		err = s.Notes.PutNote(r.Context(), acknowledgementStoreKind, acknowledgementKey(t), value, maxAcknowledgements)
 	}
 	if err != nil {
 		return storeUnavailableError(err)
@@ -61,22 +61,22 @@ func (s *Server) Acknowledgements(ctx context.Context) ([]api.Acknowledgement, e
 	if !ok {
 		return all, nil
 	}
-	notes, err := s.Notes.SharedNotes(ctx, acknowledgementNoteKind)
+	notes, err := s.Notes.SharedNotes(ctx, acknowledgementStoreKind)
 	if err != nil {
 		return nil, storeUnavailableError(err)
 	}
 	for name, value := range notes {
 		var t api.Acknowledgement
 		switch {
-		case json.Unmarshal(value, &t) != nil || noteKey(t) != name:
+		case json.Unmarshal(value, &t) != nil || acknowledgementKey(t) != name:
 		case hasCondition(snap, t.Reason, t.Node):
 			all = append(all, t)
 		case len(snap.Facts[t.Node].Value.Agent) > 0: // the node has reported, and the condition has ended
-			if err := s.Notes.DeleteNote(ctx, acknowledgementNoteKind, name); err != nil {
+			if err := s.Notes.DeleteNote(ctx, acknowledgementStoreKind, name); err != nil {
 				s.Log.DebugContext(ctx, "failed to delete an obsolete acknowledgement", "name", name, "err", err)
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b api.Acknowledgement) int { return cmp.Compare(noteKey(a), noteKey(b)) })
+	slices.SortFunc(all, func(a, b api.Acknowledgement) int { return cmp.Compare(acknowledgementKey(a), acknowledgementKey(b)) })
 	return all, nil
 }

@@ -17,12 +17,14 @@ type Agent interface {
 	// Submit writes a request to the store. It returns when the request is visible to every node,
 	// not when it has been executed.
 	Submit(ctx context.Context, q cluster.Request) error
-	// Refuse stores the refusal in q. It fails if the request has left the store.
+	// Refuse writes the refusal reason in q to the store. It fails if the request is no longer in
+	// the store.
 	Refuse(ctx context.Context, q cluster.Request) error
 	// DeleteRequest deletes a refused request after the requester has read the reason.
 	DeleteRequest(ctx context.Context, id string) error
 
-	// TimelineParts returns all timeline parts in the store, in any order.
+	// TimelineParts returns each node's timelines of failovers and switchovers from the store, in
+	// any order.
 	TimelineParts(ctx context.Context) ([]timeline.NodePart, error)
 
 	// StoreMembers lists the members of the store, by node.
@@ -49,9 +51,11 @@ type Agent interface {
 
 	// LostReports lists this host's reports of transactions that only its server had, newest first.
 	LostReports(ctx context.Context) ([]api.LostReport, error)
-	// OpenLostReport opens the text of a report, or all its transactions as JSON.
+	// OpenLostReport opens a report of lost transactions, either as text or with all its
+	// transactions as JSON.
 	OpenLostReport(ctx context.Context, name string, transactions bool) (io.ReadCloser, error)
-	// CheckLostReport compares the rows of a report with the primary's current rows.
+	// CheckLostReport compares the rows in a report of lost transactions with the primary's current
+	// rows.
 	CheckLostReport(ctx context.Context, name string) (api.LostReport, error)
 
 	// ConnectionTable returns the client connections known to this node, sorted by client.

@@ -25,7 +25,7 @@ func (s *Server) beginAction(r *http.Request, a auth.Action) auth.Action {
 	a.ID = cmp.Or(a.ID, strings.ToLower(rand.Text()[:10]))
 	a.Epoch = cmp.Or(a.Epoch, uint64(snap.Record.Epoch))
 	s.callerLogger(r).InfoContext(r.Context(), "action requested", "what", a.What, "detail", a.Detail, "why", a.Why, "id", a.ID)
-	s.recordAction(r.Context(), a)
+	s.writeAuditEntry(r.Context(), a)
 	return a
 }
 
@@ -39,10 +39,10 @@ func (s *Server) endAction(ctx context.Context, a auth.Action, err error) {
 	if errors.As(err, &apiErr) && apiErr.Status < http.StatusInternalServerError {
 		a.Result = string(api.Refused)
 	}
-	s.recordAction(ctx, a)
+	s.writeAuditEntry(ctx, a)
 }
 
-func (s *Server) recordAction(ctx context.Context, a auth.Action) {
+func (s *Server) writeAuditEntry(ctx context.Context, a auth.Action) {
 	// The caller may disconnect before the entry is written.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditWriteTimeout)
 	defer cancel()
@@ -51,8 +51,8 @@ func (s *Server) recordAction(ctx context.Context, a auth.Action) {
 	}
 }
 
-// trackAction remembers the audit log entry of a request that has not finished yet.
-func (s *Server) trackAction(id string, a auth.Action) {
+// trackPendingAction remembers the audit log entry of a request that has not finished yet.
+func (s *Server) trackPendingAction(id string, a auth.Action) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pendingActions == nil {
@@ -77,11 +77,11 @@ func (s *Server) recordRequestResults(ctx context.Context) {
 			delete(s.pendingActions, e.Request.ID)
 			s.mu.Unlock()
 			if known && e.Request.Status == api.Refused && a.Who.Method != auth.MethodSocket {
-				s.deleteRefused(ctx, e.Request.ID) // a remote caller gets the result from this agent
+				s.deleteRefusedRequest(ctx, e.Request.ID) // A remote caller reads the result from this agent, not from the store.
 			}
 			if known {
 				a.Result, a.Detail = string(e.Request.Status), e.Request.Detail
-				s.recordAction(ctx, a)
+				s.writeAuditEntry(ctx, a)
 			}
 		}
 		select {
@@ -129,6 +129,6 @@ func requiredRole(q cluster.Request) auth.Role {
 	return auth.Operator
 }
 
-func (s *Server) handleMe(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) handleCurrentUser(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, auth.PrincipalFromContext(r.Context()))
 }

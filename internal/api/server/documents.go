@@ -17,7 +17,7 @@ func (s *Server) status(context.Context) (api.Status, error) {
 	return api.NewStatus(snap), err
 }
 
-func (s *Server) facts(context.Context) (api.RawFacts, error) {
+func (s *Server) rawStoreContents(context.Context) (api.RawFacts, error) {
 	snap, err := s.snapshot()
 	return api.NewRawFacts(snap), err
 }
@@ -31,12 +31,12 @@ func (s *Server) readHistory(ctx context.Context) ([]timeline.Switch, error) {
 	return timeline.GroupSwitches(parts), nil
 }
 
-// History returns all recorded switches, oldest first.
+// History returns all recorded failovers and switchovers, oldest first.
 func (s *Server) History(ctx context.Context) ([]timeline.Switch, error) { return s.readHistory(ctx) }
 
 func (s *Server) listSwitches(ctx context.Context) ([]timeline.Switch, error) {
 	all, err := s.readHistory(ctx)
-	return append([]timeline.Switch{}, all...), err // encode an empty list, not null
+	return append([]timeline.Switch{}, all...), err // Return an empty slice, so that the JSON is [] and not null.
 }
 
 // snapshotAndHistory returns the current snapshot and the history. It omits the history if that

@@ -20,22 +20,22 @@ const (
 // LiveState holds the newest snapshot, the latest events and the state of requests. The agent calls
 // Publish after every change; the other methods are for readers. The zero value is ready to use.
 type LiveState struct {
-	mu          sync.Mutex
-	hasSnapshot bool
-	current     api.Snapshot
-	events      []api.Event
-	seq         uint64
-	notify      chan struct{} // closed at the next event; nil while no reader waits
-	requests    map[string]*trackedRequest
-	order       []string // ids in order of arrival
+	mu           sync.Mutex
+	hasSnapshot  bool
+	current      api.Snapshot
+	events       []api.Event
+	seq          uint64
+	eventSignal  chan struct{} // This channel is closed at the next event. It is nil while no reader waits.
+	requests     map[string]*trackedRequest
+	requestOrder []string // The request IDs, in order of arrival.
 }
 
 // trackedRequest is a request's state plus the data needed to determine its result.
 type trackedRequest struct {
 	api.RequestState
-	request cluster.Request
-	seen    bool             // this node has seen the request in the store
-	seenRev cluster.Revision // record revision when the request was last seen
+	request     cluster.Request
+	seenInStore bool             // this node has seen the request in the store
+	seenRev     cluster.Revision // The revision of the cluster record when the request was last seen.
 }
 
 // Publish makes s the newest snapshot. It never waits for a reader.
@@ -63,9 +63,9 @@ func (l *LiveState) appendEvents(at time.Time, events []api.Event) {
 	if n := len(l.events) - maxEvents; n > 0 {
 		l.events = slices.Delete(l.events, 0, n)
 	}
-	if l.notify != nil {
-		close(l.notify)
-		l.notify = nil
+	if l.eventSignal != nil {
+		close(l.eventSignal)
+		l.eventSignal = nil
 	}
 }
 
@@ -86,10 +86,10 @@ func (l *LiveState) EventsSince(after uint64) ([]api.Event, <-chan struct{}) {
 		after = 0
 	}
 	i, _ := slices.BinarySearchFunc(l.events, after+1, func(e api.Event, seq uint64) int { return cmp.Compare(e.Seq, seq) })
-	if l.notify == nil {
-		l.notify = make(chan struct{})
+	if l.eventSignal == nil {
+		l.eventSignal = make(chan struct{})
 	}
-	return slices.Clone(l.events[i:]), l.notify
+	return slices.Clone(l.events[i:]), l.eventSignal
 }
 
 // changesBetween returns the events for the changes from snapshot a to snapshot b.
@@ -119,11 +119,11 @@ func reportableConditions(s api.Snapshot, n cluster.NodeName) []cluster.Conditio
 	return s.Facts[n].Value.Conditions
 }
 
-// conditionEvents returns an event for each condition that is in some but not in others.
-func conditionEvents(kind api.EventKind, n cluster.NodeName, some, others []cluster.Condition) []api.Event {
+// conditionEvents returns an event for each condition that is in current but not in excluded.
+func conditionEvents(kind api.EventKind, n cluster.NodeName, current, excluded []cluster.Condition) []api.Event {
 	var events []api.Event
-	for _, c := range some {
-		if !slices.ContainsFunc(others, func(o cluster.Condition) bool { return o.Reason == c.Reason }) {
+	for _, c := range current {
+		if !slices.ContainsFunc(excluded, func(o cluster.Condition) bool { return o.Reason == c.Reason }) {
 			events = append(events, api.Event{Kind: kind, Node: n, Condition: &c})
 		}
 	}

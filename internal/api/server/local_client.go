@@ -17,7 +17,7 @@ func (s *Server) As(p auth.Principal) *api.Client {
 
 // inProcessTransport is an http.RoundTripper that calls a handler directly.
 type inProcessTransport struct {
-	http.Handler // trusts the principal in the request context
+	http.Handler // The handler trusts the principal in the request context.
 	principal    auth.Principal
 }
 

@@ -5,13 +5,17 @@ import (
 	"errors"
 )
 
-var errNoNotes = errors.New("this agent has no shared storage for tokens, acknowledgements and scheduled operations")
+var errNoSharedStorage = errors.New("this agent has no shared storage for tokens, acknowledgements and scheduled operations")
 
-// noNotes is the auth.SharedNotes of a server without shared storage. It is always empty and
-// refuses every write.
-type noNotes struct{}
+// noSharedStorage implements auth.SharedNotes for a server without shared storage. It is always
+// empty and refuses every write.
+type noSharedStorage struct{}
 
-func (noNotes) SharedNotes(context.Context, string) (map[string][]byte, error) { return nil, nil }
-func (noNotes) PutNote(context.Context, string, string, []byte, int) error     { return errNoNotes }
-func (noNotes) ClaimNote(context.Context, string, string) error                { return errNoNotes }
-func (noNotes) DeleteNote(context.Context, string, string) error               { return nil }
+func (noSharedStorage) SharedNotes(context.Context, string) (map[string][]byte, error) {
+	return nil, nil
+}
+func (noSharedStorage) PutNote(context.Context, string, string, []byte, int) error {
+	return errNoSharedStorage
+}
+func (noSharedStorage) ClaimNote(context.Context, string, string) error  { return errNoSharedStorage }
+func (noSharedStorage) DeleteNote(context.Context, string, string) error { return nil }

@@ -11,7 +11,8 @@ import (
 
 // RejoinInspector inspects the hosts that a rejoin would affect.
 type RejoinInspector interface {
-	// InspectRejoin checks the prerequisites on the hosts of a plan. It changes nothing.
+	// InspectRejoin checks the prerequisites on the hosts that a rejoin plan involves. It changes
+	// nothing.
 	InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinInspection, error)
 }
 
@@ -55,7 +56,7 @@ func (t *trackedRequest) nextRejoinState(st api.RequestState, s api.Snapshot) ap
 	case done != nil && done.ID == t.ID && done.Failed != "":
 		st.Status, st.Reason, st.Detail = api.Failed, cluster.RejoinFailed, done.Failed
 	case done != nil && done.ID == t.ID && done.Method == cluster.RejoinHold,
-		t.request.Method == cluster.RejoinHold && t.seen && s.Rev != t.seenRev:
+		t.request.Method == cluster.RejoinHold && t.seenInStore && s.Rev != t.seenRev:
 		st.Status, st.Detail = api.Done, string(t.request.Node)+" is left as it is"
 	case done != nil && done.ID == t.ID:
 		st.Status, st.Detail = api.Done, string(done.Node)+" is replicating again; "+done.Detail

@@ -19,18 +19,18 @@ func (l *LiveState) Request(id string) (api.RequestState, bool) {
 	return t.RequestState, true
 }
 
-// TrackSubmitted registers a request that was just written to the store, before the watch delivers
-// it.
+// TrackSubmitted registers a request that was just written to the store, before the store watch
+// delivers the request to this node.
 func (l *LiveState) TrackSubmitted(q cluster.Request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.track(q)
+	l.trackRequest(q)
 	if l.hasSnapshot {
 		l.appendEvents(l.current.Wall, l.updateRequests(l.current))
 	}
 }
 
-func (l *LiveState) track(q cluster.Request) *trackedRequest {
+func (l *LiveState) trackRequest(q cluster.Request) *trackedRequest {
 	if t, ok := l.requests[q.ID]; ok {
 		return t
 	}
@@ -39,10 +39,10 @@ func (l *LiveState) track(q cluster.Request) *trackedRequest {
 	}
 	t := &trackedRequest{request: q, RequestState: api.RequestState{ID: q.ID, Kind: q.Kind, Status: api.Pending}}
 	l.requests[q.ID] = t
-	l.order = append(l.order, q.ID)
-	if len(l.order) > maxTrackedRequests {
-		delete(l.requests, l.order[0])
-		l.order = l.order[1:]
+	l.requestOrder = append(l.requestOrder, q.ID)
+	if len(l.requestOrder) > maxTrackedRequests {
+		delete(l.requests, l.requestOrder[0])
+		l.requestOrder = l.requestOrder[1:]
 	}
 	return t
 }
@@ -51,15 +51,15 @@ func (l *LiveState) track(q cluster.Request) *trackedRequest {
 // change.
 func (l *LiveState) updateRequests(s api.Snapshot) []api.Event {
 	for _, q := range s.Requests {
-		t := l.track(q)
-		t.request, t.Kind, t.seen, t.seenRev = q, q.Kind, true, s.Rev
+		t := l.trackRequest(q)
+		t.request, t.Kind, t.seenInStore, t.seenRev = q, q.Kind, true, s.Rev
 	}
 	if id := s.Record.Request; id != "" && l.requests[id] == nil {
 		// The request was executed before this agent started, so its kind is unknown.
-		l.track(cluster.Request{ID: id})
+		l.trackRequest(cluster.Request{ID: id})
 	}
 	var events []api.Event
-	for _, id := range l.order {
+	for _, id := range l.requestOrder {
 		t := l.requests[id]
 		if t.Status.IsFinal() {
 			continue
@@ -96,13 +96,13 @@ func (t *trackedRequest) nextState(s api.Snapshot) api.RequestState {
 		return st
 	}
 
-	// A request is removed from the store in the same step that changes the record.
-	changed := t.seen && s.Rev != t.seenRev
+	// A request is removed from the store in the same step that changes the cluster record.
+	changed := t.seenInStore && s.Rev != t.seenRev
 	switch {
 	case t.Kind == cluster.RequestPause && r.Paused != nil && r.Paused.At == t.request.At,
 		t.Kind == cluster.RequestMaintenance && r.MaintenanceOf(t.request.Node) != nil && r.MaintenanceOf(t.request.Node).At == t.request.At,
-		t.Kind == cluster.RequestMaintenanceEnd && r.MaintenanceOf(t.request.Node) == nil && (changed || !t.seen),
-		t.Kind == cluster.RequestResume && r.Paused == nil && (changed || !t.seen):
+		t.Kind == cluster.RequestMaintenanceEnd && r.MaintenanceOf(t.request.Node) == nil && (changed || !t.seenInStore),
+		t.Kind == cluster.RequestResume && r.Paused == nil && (changed || !t.seenInStore):
 		st.Status, st.Epoch, st.Phase, st.Primary = api.Done, r.Epoch, r.Phase, r.Primary
 	case st.Status == api.Accepted && r.Phase == cluster.PhaseSteady,
 		st.Status == api.Pending && changed:
@@ -113,8 +113,8 @@ func (t *trackedRequest) nextState(s api.Snapshot) api.RequestState {
 	return st
 }
 
-// finalState returns whether a requested switch succeeded or failed, based on the steady record
-// that ended it.
+// finalState returns whether a requested failover or switchover succeeded or failed, based on the
+// first cluster record that is back in the steady phase.
 func (t *trackedRequest) finalState(st api.RequestState, r cluster.Record) api.RequestState {
 	st.Status = api.Done
 	switch {

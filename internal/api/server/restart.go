@@ -9,9 +9,9 @@ import (
 // prepareRestartTimeout limits the preparation for an in-place restart.
 const prepareRestartTimeout = 20 * time.Second
 
-// restart sends the response before it replaces the agent process, because the response would be
-// lost afterwards.
-func (s *Server) restart(w http.ResponseWriter, r *http.Request) error {
+// restartAgent restarts the agent in place. It sends the response before it replaces the process,
+// because the response would be lost afterwards.
+func (s *Server) restartAgent(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), prepareRestartTimeout)
 	defer cancel()
 	replace, err := s.Agent.PrepareRestart(ctx)

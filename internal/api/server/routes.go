@@ -22,10 +22,10 @@ type Route struct {
 	// MinRole is the minimum role for the route. An individual request may need more; see
 	// requiredRole.
 	MinRole      auth.Role
-	Summary      string       // one-line description
-	Query        []Parameter  // accepted query parameters
-	RequestType  reflect.Type // type of the JSON body; nil if there is none
-	ResponseType reflect.Type // type of the JSON response; nil for text or a stream
+	Summary      string       // A one-line description of the route.
+	Query        []Parameter  // The query parameters that the route accepts.
+	RequestType  reflect.Type // The type of the JSON request body, or nil if there is none.
+	ResponseType reflect.Type // The type of the JSON response, or nil for text or a stream.
 	// AuditName is the route's name in the audit log. It is empty if the route changes nothing or
 	// if its handler writes its own entry.
 	AuditName string
@@ -80,7 +80,7 @@ func (s *Server) Routes() []Route {
 		documentRoute("/v1/explain", viewer, "get the reasons for the current state, and a failover forecast", s, (*Server).explain),
 		documentRoute("/v1/budget", viewer, "get the estimated outage time, by cause and phase", s, (*Server).estimateOutage),
 		documentRoute("/v1/inventory", viewer, "list the hosts and endpoints as one flat list", s, (*Server).inventory),
-		documentRoute("/v1/facts", viewer, "get the raw contents of the store", s, (*Server).facts),
+		documentRoute("/v1/facts", viewer, "get the raw contents of the store", s, (*Server).rawStoreContents),
 		documentRoute("/v1/history", viewer, "list all failovers and switchovers, oldest first", s, (*Server).listSwitches),
 		jsonRoute[timeline.Switch]("/v1/history/{epoch}", viewer, "get one failover or switchover by any of its epochs", s.handleSwitch),
 		rawRoute("/v1/events", viewer, "stream new events as server-sent events", s.streamEvents,
@@ -90,28 +90,28 @@ func (s *Server) Routes() []Route {
 		documentRoute("/v1/store/members", viewer, "list the store members", s.Agent, Agent.StoreMembers),
 		documentRoute("/v1/actions", viewer, "get the audit log, newest entry first", s, (*Server).listActions),
 		rawRoute("/v1/openapi.json", auth.Anonymous, "get this API description", serveOpenAPI),
-		jsonRoute[auth.Principal]("/v1/me", auth.Anonymous, "get the caller's identity and role", s.handleMe),
+		jsonRoute[auth.Principal]("/v1/me", auth.Anonymous, "get the caller's identity and role", s.handleCurrentUser),
 
 		actionRoute[api.OperationRequest, api.RequestState](http.MethodPost, "/v1/requests", operator,
-			"request a switchover, failover, pause, resume, maintenance, maintenance-end or rejoin", s.submit),
-		documentRoute("/v1/planned", viewer, "list the scheduled operations", s, (*Server).listScheduled),
+			"request a switchover, failover, pause, resume, maintenance, maintenance-end or rejoin", s.submitRequest),
+		documentRoute("/v1/planned", viewer, "list the scheduled operations", s, (*Server).listScheduledRequests),
 		actionRoute[none, none](http.MethodDelete, "/v1/planned/{name}", operator, "cancel a scheduled operation",
-			s.cancelScheduled).auditedAs("cancel"),
+			s.cancelScheduledRequest).auditedAs("cancel"),
 		jsonRoute[api.RequestState]("/v1/requests/{id}", viewer, "get the state of a request", s.handleRequestState, waitParameter),
 		actionRoute[none, api.RequestState](http.MethodDelete, "/v1/requests/{id}", operator, "withdraw a switchover that has not started",
-			s.withdraw).auditedAs("withdraw"),
+			s.withdrawSwitchover).auditedAs("withdraw"),
 		actionRoute[api.OperationRequest, api.RejoinPlan](http.MethodPost, "/v1/rejoin/plan", viewer,
 			"get the plan of a rejoin without starting it", s.planRejoin),
 
 		documentRoute("/v1/taken", viewer, "list the acknowledged conditions", s, (*Server).Acknowledgements),
 		actionRoute[api.Acknowledgement, api.Acknowledgement](http.MethodPost, "/v1/taken", operator,
-			"acknowledge a condition", s.acknowledge).auditedAs("acknowledge a condition"),
+			"acknowledge a condition", s.acknowledgeCondition).auditedAs("acknowledge a condition"),
 
 		documentRoute("/v1/lost", viewer, "list the reports of transactions that only this host's server had", s.Agent, Agent.LostReports),
 		rawRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostReport),
 		rawRoute("/v1/lost/{name}/transactions", operator, "get the lost transactions with all rows as JSON", s.handleLostTransactions),
 		actionRoute[none, api.LostReport](http.MethodPost, "/v1/lost/{name}/check", operator,
-			"compare the rows of a report with the primary's current rows", s.handleLostCheck),
+			"compare the rows of a report with the primary's current rows", s.handleCheckLostReport),
 
 		actionRoute[none, api.StoreMember](http.MethodPost, "/v1/store/members/{node}/replace", administrator,
 			"permanently remove a node's store member and invite a new one", s.replaceMember).auditedAs("replace the store member of"),
@@ -127,7 +127,7 @@ func (s *Server) Routes() []Route {
 			Parameter{"dry_run", "only report the consequences"},
 			Parameter{"again", "the removal has already started"}),
 		actionRoute[none, none](http.MethodPost, "/v1/agent/restart", administrator,
-			"restart this node's agent in place", s.restart).auditedAs("restart the agent"),
+			"restart this node's agent in place", s.restartAgent).auditedAs("restart the agent"),
 
 		documentRoute("/v1/settings", viewer, "get the shared settings and the version that each node uses", s, (*Server).settings),
 		documentRoute("/v1/settings/versions", viewer, "list all versions of the shared settings, newest first", s, (*Server).settingsVersions),
@@ -143,7 +143,7 @@ func (s *Server) Routes() []Route {
 
 func serveOpenAPI(w http.ResponseWriter, _ *http.Request) error {
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = io.WriteString(w, api.OpenAPI) // an error means that the client disconnected
+	_, _ = io.WriteString(w, api.OpenAPI) // A write error only means that the client has disconnected.
 	return nil
 }
 

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	scheduledNoteKind = "planned"
-	maxScheduled      = 100
+	scheduledRequestStoreKind = "planned"
+	maxScheduledRequests      = 100
 	// maxScheduleAhead is how far in the future a request can be scheduled.
 	maxScheduleAhead = 366 * 24 * time.Hour
 	// schedulePollInterval is how often the primary's agent reads the scheduled requests.
@@ -51,7 +51,7 @@ func (s *Server) scheduleRequest(ctx context.Context, q cluster.Request, op api.
 
 	value, err := json.Marshal(api.ScheduledRequest{ID: q.ID, At: at.UTC().Format(time.RFC3339), By: q.By, OperationRequest: op})
 	if err == nil {
-		err = s.Notes.PutNote(ctx, scheduledNoteKind, q.ID, value, maxScheduled)
+		err = s.Notes.PutNote(ctx, scheduledRequestStoreKind, q.ID, value, maxScheduledRequests)
 	}
 	if err != nil {
 		return api.RequestState{}, true, storeUnavailableError(err)
@@ -59,9 +59,9 @@ func (s *Server) scheduleRequest(ctx context.Context, q cluster.Request, op api.
 	return api.RequestState{ID: q.ID, Kind: q.Kind, Status: api.Scheduled, Detail: "at " + op.At}, true, nil
 }
 
-func (s *Server) listScheduled(ctx context.Context) ([]api.ScheduledRequest, error) {
+func (s *Server) listScheduledRequests(ctx context.Context) ([]api.ScheduledRequest, error) {
 	all := []api.ScheduledRequest{}
-	notes, err := s.Notes.SharedNotes(ctx, scheduledNoteKind)
+	notes, err := s.Notes.SharedNotes(ctx, scheduledRequestStoreKind)
 	if err != nil {
 		return nil, storeUnavailableError(err)
 	}
@@ -75,9 +75,9 @@ func (s *Server) listScheduled(ctx context.Context) ([]api.ScheduledRequest, err
 	return all, nil
 }
 
-func (s *Server) cancelScheduled(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) cancelScheduledRequest(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("name")
-	all, err := s.listScheduled(r.Context())
+	all, err := s.listScheduledRequests(r.Context())
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (s *Server) cancelScheduled(w http.ResponseWriter, r *http.Request) error {
 		return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("no scheduled operation has the ID %q", id),
 			Hint: "`baton planned` lists the scheduled operations"}
 	}
-	if err := s.Notes.DeleteNote(r.Context(), scheduledNoteKind, id); err != nil {
+	if err := s.Notes.DeleteNote(r.Context(), scheduledRequestStoreKind, id); err != nil {
 		return storeUnavailableError(err)
 	}
 	return writeJSON(w, http.StatusOK, struct{}{})
@@ -99,7 +99,7 @@ func (s *Server) runScheduler(ctx context.Context) {
 		pause := schedulePollInterval
 		snap, ok := s.Live.Snapshot()
 		if ok && snap.Record.Primary == snap.Node && snap.Record.Phase == cluster.PhaseSteady {
-			pause = min(pause, max(s.submitDue(ctx, snap), 10*time.Millisecond))
+			pause = min(pause, max(s.submitDueRequests(ctx, snap), 10*time.Millisecond))
 		}
 		timer := time.NewTimer(pause)
 		select {
@@ -111,9 +111,10 @@ func (s *Server) runScheduler(ctx context.Context) {
 	}
 }
 
-// submitDue submits all requests that are due and returns the time until the next one.
-func (s *Server) submitDue(ctx context.Context, snap api.Snapshot) time.Duration {
-	all, err := s.listScheduled(ctx)
+// submitDueRequests submits all scheduled requests that are due and returns the time until the next
+// one is due.
+func (s *Server) submitDueRequests(ctx context.Context, snap api.Snapshot) time.Duration {
+	all, err := s.listScheduledRequests(ctx)
 	if err != nil {
 		return schedulePollInterval
 	}
@@ -122,23 +123,23 @@ func (s *Server) submitDue(ctx context.Context, snap api.Snapshot) time.Duration
 		if left := at.Sub(s.Now()); err == nil && left > 0 {
 			return left
 		}
-		if s.Notes.ClaimNote(ctx, scheduledNoteKind, p.ID) != nil {
-			return schedulePollInterval // another agent claimed it, or the next poll retries
+		if s.Notes.ClaimNote(ctx, scheduledRequestStoreKind, p.ID) != nil {
+			return schedulePollInterval // Another agent has claimed the request, or the next poll will retry.
 		}
-		s.submitScheduled(ctx, snap, p, s.Now().Sub(at))
+		s.submitScheduledRequest(ctx, snap, p, s.Now().Sub(at))
 	}
 	return schedulePollInterval
 }
 
-func (s *Server) submitScheduled(ctx context.Context, snap api.Snapshot, p api.ScheduledRequest, late time.Duration) {
+func (s *Server) submitScheduledRequest(ctx context.Context, snap api.Snapshot, p api.ScheduledRequest, late time.Duration) {
 	q := cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: p.ID, Kind: p.Kind, To: p.To, Node: p.Node, Why: p.Why, By: p.By,
 		SlowWriters: p.SlowWriters, Epoch: snap.Record.Epoch, At: s.Now().UTC().Format(time.RFC3339Nano)}
 	a := auth.Action{ID: p.ID, At: auth.FormatTimestamp(s.Now()), Who: auth.Principal{Name: p.By}, Node: string(snap.Node),
 		What: describeRequest(q) + ", as scheduled", Why: p.Why, Epoch: uint64(q.Epoch)}
 	err := fmt.Errorf("the operation was due %s ago, but there was no primary to submit it", late.Round(time.Second))
 	if late <= maxScheduleDelay {
-		s.recordAction(ctx, a)
-		s.trackAction(q.ID, a)
+		s.writeAuditEntry(ctx, a)
+		s.trackPendingAction(q.ID, a)
 		if err = s.Agent.Submit(ctx, q); err == nil {
 			s.Live.TrackSubmitted(q)
 			return

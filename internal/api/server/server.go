@@ -28,11 +28,11 @@ import (
 type Options struct {
 	Live           *LiveState
 	Agent          Agent
-	Rejoins        RejoinInspector  // if nil, a rejoin plan has no host inspection
-	SharedSettings SettingsManager  // if nil, there are no shared settings
-	Public         http.Handler     // health checks and metrics; may be nil
+	Rejoins        RejoinInspector  // If this is nil, the hosts are not inspected for a rejoin plan.
+	SharedSettings SettingsManager  // If this is nil, the server offers no shared settings.
+	Public         http.Handler     // The handler for health checks and metrics. It may be nil.
 	Notes          auth.SharedNotes // storage for tokens and the audit log; if nil, nothing can be stored
-	Now            func() time.Time // wall clock, for request timestamps
+	Now            func() time.Time // The wall clock, which is used for request timestamps.
 	Log            *slog.Logger
 }
 
@@ -40,7 +40,7 @@ type Options struct {
 type Server struct {
 	Options
 	Tokens       *auth.TokenStore
-	localHandler http.Handler // used by As
+	localHandler http.Handler // This handler serves the in-process clients that As returns.
 
 	mu             sync.Mutex
 	pendingActions map[string]auth.Action // audit log entries of unfinished requests, by request ID
@@ -49,7 +49,7 @@ type Server struct {
 // NewServer returns a server that does not listen yet.
 func NewServer(o Options) *Server {
 	if o.Notes == nil {
-		o.Notes = noNotes{}
+		o.Notes = noSharedStorage{}
 	}
 	s := &Server{Options: o, Tokens: auth.NewTokenStore(o.Notes, o.Now)}
 	s.localHandler = s.newMux(func(r *http.Request) (auth.Principal, error) { return auth.PrincipalFromContext(r.Context()), nil })
@@ -105,7 +105,7 @@ func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error) {
 		s.Log.WarnContext(r.Context(), "API request failed", "method", r.Method, "path", r.URL.Path,
 			"status", apiErr.Status, "err", err)
 	}
-	_ = writeJSON(w, apiErr.Status, apiErr) // the client may have disconnected
+	_ = writeJSON(w, apiErr.Status, apiErr) // Ignore a write error, because the client may have disconnected.
 }
 
 func writeJSON(w http.ResponseWriter, status int, v any) error {
@@ -115,7 +115,7 @@ func writeJSON(w http.ResponseWriter, status int, v any) error {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(b, '\n')) // an error means that the client disconnected
+	_, _ = w.Write(append(b, '\n')) // A write error only means that the client has disconnected.
 	return nil
 }
 

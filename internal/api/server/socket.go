@@ -94,7 +94,7 @@ func (s *socketListener) Addr() net.Addr { return &net.UnixAddr{Name: s.path, Ne
 
 func (s *socketListener) Close() error {
 	if now, err := os.Lstat(s.path); err == nil && os.SameFile(now, s.fileInfo) {
-		_ = os.Remove(s.path) // the next start replaces a leftover file
+		_ = os.Remove(s.path) // If the removal fails, the next start replaces the socket file.
 	}
 	return s.Listener.Close()
 }
@@ -102,7 +102,7 @@ func (s *socketListener) Close() error {
 // PeerCredentials identifies the process at the other end of a unix socket, as reported by the
 // kernel.
 type PeerCredentials struct {
-	User string // user name, or uid:N if it has none; "unknown" without credentials
+	User string // The user name, uid:N for a user without a name, or "unknown".
 	UID  int
 	PID  int
 }

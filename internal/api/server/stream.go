@@ -31,23 +31,24 @@ func (s *Server) handleRequestState(w http.ResponseWriter, r *http.Request) erro
 			Hint: "it may have finished long ago: see `baton history`"}
 	}
 	if state.Status == api.Refused {
-		s.deleteRefused(r.Context(), id)
+		s.deleteRefusedRequest(r.Context(), id)
 	}
 	return writeJSON(w, http.StatusOK, state)
 }
 
-// deleteRefused deletes a refused request, which stays in the store until it has been read. If this
-// fails, the next reader retries.
-func (s *Server) deleteRefused(ctx context.Context, id string) {
+// deleteRefusedRequest deletes a refused request, which stays in the store until it has been read.
+// If the deletion fails, the next reader retries.
+func (s *Server) deleteRefusedRequest(ctx context.Context, id string) {
 	if err := s.Agent.DeleteRequest(ctx, id); err != nil {
 		s.Log.DebugContext(ctx, "failed to delete a refused request", "id", id, "err", err)
 	}
 }
 
-// extendDeadline lifts the listener's timeouts so that the response may take an additional time.
+// extendDeadline extends the connection's timeouts, so that the response may take longer by the
+// given duration.
 func extendDeadline(w http.ResponseWriter, more time.Duration) {
 	c := http.NewResponseController(w)
-	_ = c.SetReadDeadline(time.Time{}) // fails only if the connection has no deadlines
+	_ = c.SetReadDeadline(time.Time{}) // This call fails only if the connection does not support deadlines.
 	_ = c.SetWriteDeadline(time.Now().Add(more + 10*time.Second))
 }
 

@@ -46,7 +46,7 @@ func (s *Server) parseRequest(w http.ResponseWriter, r *http.Request) (snap api.
 	return snap, q, op, nil
 }
 
-func (s *Server) submit(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) submitRequest(w http.ResponseWriter, r *http.Request) error {
 	_, q, op, err := s.parseRequest(w, r)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (s *Server) submit(w http.ResponseWriter, r *http.Request) error {
 		}
 		return writeJSON(w, http.StatusAccepted, state)
 	}
-	s.trackAction(q.ID, a)
+	s.trackPendingAction(q.ID, a)
 	if err := s.Agent.Submit(r.Context(), q); err != nil {
 		err = &api.Error{Status: http.StatusServiceUnavailable,
 			Message: fmt.Sprintf("write request %s into the store: %v", q.ID, err),

@@ -14,12 +14,13 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// withdrawTimeout is how long a withdrawal waits for the primary to end its catch-up.
+// withdrawTimeout is how long the withdrawal of a switchover waits for the primary to stop waiting
+// for the candidate to catch up.
 const withdrawTimeout = 2 * time.Second
 
-// withdraw refuses a switchover request that still waits for its candidate or for hooks. The
-// refusal is stored, so that a command that waits on any node ends.
-func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
+// withdrawSwitchover cancels a switchover request that still waits for its candidate or for hooks.
+// It stores the request as refused, so that a command that waits for the request on any node ends.
+func (s *Server) withdrawSwitchover(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
 	switch state, known := s.Live.Request(id); {
 	case !known:
@@ -29,7 +30,7 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 		return &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("request %s is %s: only a pending switchover can be withdrawn",
 			id, state.Status), Hint: "see `baton status`"}
 	}
-	q := s.Live.submitted(id)
+	q := s.Live.submittedRequest(id)
 	q.Refused = "withdrawn by " + auth.PrincipalFromContext(r.Context()).Name
 	if err := s.Agent.Refuse(r.Context(), q); err != nil {
 		if _, isAPIError := errors.AsType[*api.Error](err); isAPIError {
@@ -43,8 +44,9 @@ func (s *Server) withdraw(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, s.Live.markWithdrawn(q))
 }
 
-// confirmWithdrawal waits for a snapshot in which the request is not pending and the primary has
-// ended its catch-up, because the primary can begin the handoff before it sees the refusal.
+// confirmWithdrawal waits until the switchover request is no longer pending and the primary has
+// stopped waiting for the candidate to catch up. The wait is needed because the primary can begin
+// the switchover before it sees the withdrawal.
 func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
 	defer cancel()
@@ -63,19 +65,20 @@ func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
 		Message: fmt.Sprintf("the primary has not confirmed the withdrawal of request %s", id), Hint: "see `baton status`"}
 }
 
-// submitted returns a request as it was submitted.
-func (l *LiveState) submitted(id string) cluster.Request {
+// submittedRequest returns the request with the given ID as it was submitted.
+func (l *LiveState) submittedRequest(id string) cluster.Request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.track(cluster.Request{ID: id}).request
+	return l.trackRequest(cluster.Request{ID: id}).request
 }
 
-// markWithdrawn returns the state of a withdrawn request. It ends one whose refusal was read and
-// deleted on another node before this node saw it.
+// markWithdrawn returns the state of a withdrawn request. It marks the request as refused if it is
+// still pending, which happens when another node read and deleted the refusal before this node saw
+// it.
 func (l *LiveState) markWithdrawn(q cluster.Request) api.RequestState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t := l.track(q)
+	t := l.trackRequest(q)
 	if t.Status == api.Pending {
 		t.Status, t.Reason, t.Detail = api.Refused, cluster.RequestRefused, q.Refused
 		state := t.RequestState
