@@ -2,15 +2,15 @@ package web
 
 // chineseTexts maps the English texts in the templates to their Chinese translations.
 var chineseTexts = map[string]string{
-	// Language selection.
+	// Translations for the language selector.
 	"en": "zh", "zh": "en", "中文": "English",
 
-	// Page layout.
+	// Translations for the page layout.
 	"Skip to content": "跳到正文", "Pages": "页面", "Cluster": "集群", "History": "切换历史", "Outage estimate": "中断时间估算",
 	"Lost transactions": "丢失的事务", "Audit log": "审计日志", "Log in": "登录", "Log out": "退出", "Log in with your account": "使用您的账号登录", "as seen by %s": "由 %s 观察",
 	"The operation failed": "操作失败", "Back to the cluster": "返回集群",
 
-	// Status banner.
+	// Translations for the status banner.
 	"The connection to the agent was lost. This page shows the last known state and is reconnecting.": "页面与 agent 失去联系：下面是之前的状态，正在重试。",
 	"This cluster is not bootstrapped yet":               "集群尚未初始化",
 	"%s is accepting writes":                             "%s 正在接受客户端写入",
@@ -26,14 +26,14 @@ var chineseTexts = map[string]string{
 	"Risks and rejected candidates":                      "风险和未被选中的候选节点",
 	"%s is rejected":                                     "%s 未被选中",
 
-	// Failover readiness.
+	// Translations for the failover readiness.
 	"Failover: ready.": "故障切换：就绪。", "Failover: at risk.": "故障切换：有风险。", "Failover: not possible.": "故障切换：无法进行。",
 	"If the primary's host failed now, %s would take over.": "如果主库的主机现在故障，将由 %s 接管。",
 	"No node would take over automatically.":                "没有节点会自动接管。",
 	"Acknowledged writes could be lost.":                    "已确认的写入可能丢失。",
 	"No other node would be promoted":                       "没有其他节点会被提升",
 
-	// Operations in progress.
+	// Translations for operations in progress.
 	"%s is rejoining": "%s 正在重新加入", "waits for": "等待", "Baton is waiting": "Baton 正在等待",
 	"Switch progress": "切换进度", "its agent stopped responding": "agent 没有响应", "its agent responds again": "agent 恢复响应",
 	"its server is %s": "数据库：%s", "its gate for clients: %s": "对客户端的闸门：%s", "its server is read-only": "数据库停止接受写入",
@@ -42,7 +42,7 @@ var chineseTexts = map[string]string{
 	"fencing the old primary, or waiting for its lease to expire": "隔离旧主库，或等待其租约到期",
 	"the replicas report their positions":                         "各从库报告自己的位点",
 
-	// Nodes.
+	// Translations for the node list.
 	"The cluster": "集群", "There is no primary.": "目前没有主库。", "server": "数据库", "read-only": "只读", "writable": "可写",
 	"replicates from": "复制自", "replication error": "复制错误", "replication lag": "复制延迟", "unknown": "未知", "%d transactions": "%d 个事务", "in the ack set": "在确认集合中", "yes": "是", "no": "否",
 	"gate": "闸门", "lease": "租约", "overdue": "已逾期", "is being renewed": "正在续期", "VIP": "VIP", "reader VIP": "读 VIP",
@@ -51,11 +51,11 @@ var chineseTexts = map[string]string{
 	"not installed": "未安装", "closed": "关闭", "open for reading": "对读开放", "open for writing": "对写入开放",
 	"holding connections without refusing them": "保持连接等待，不拒绝",
 
-	// Endpoints and conditions.
+	// Translations for endpoints and conditions.
 	"Endpoints": "接入点", "endpoint": "接入点", "kind": "类型", "points to": "指向", "reason": "原因", "expected": "应为",
 	"Active conditions": "异常情况", "Remedy": "处理办法", "None.": "无。", "Acknowledged by %s": "%s 已确认", "Acknowledge": "确认告警",
 
-	// Operator actions.
+	// Translations for operator actions.
 	"Switchover": "计划内切换", "Pause": "暂停", "Resume": "恢复", "Failover": "故障切换",
 	"Drag onto the server that should become primary": "拖到要成为主库的节点上", "Make primary": "设为主库", "Maintenance": "维护",
 	"End maintenance": "结束维护", "Rejoin": "重新加入",
@@ -74,7 +74,7 @@ var chineseTexts = map[string]string{
 	"Scheduled operations": "计划中的操作", "Cancel operation": "取消计划",
 	"Confirm": "确认执行", "Cancel": "取消",
 
-	// History and reports.
+	// Translations for the history and the reports.
 	"time": "时间", "operation": "操作", "from": "从", "to": "到", "write outage": "写入中断", "No failover or switchover is recorded.": "还没有切换记录。",
 	"Writes were unavailable for %s.":     "有 %s 无法写入。",
 	"The previous one took %s:":           "上一次是 %s：",
@@ -86,7 +86,7 @@ var chineseTexts = map[string]string{
 	"Were they acknowledged to clients?": "客户端是否收到过提交成功的应答？", "possibly": "可能", "They cannot be undone": "无法撤销",
 	"All affected rows": "所有受影响的行", "There are no reports.": "没有报告。",
 
-	// Audit log, tokens and settings.
+	// Translations for the audit log, tokens and settings.
 	"user": "用户", "result": "结果", "No entries yet.": "还没有任何操作。", "Tokens": "令牌", "name": "名称", "role": "角色",
 	"created by": "创建者", "expires": "过期时间", "never": "永不过期", "Token": "令牌", "viewer": "查看者", "operator": "操作员", "administrator": "管理员",
 	"Settings": "设置", "Cluster settings": "集群设置", "Version %d": "版本 %d", "Only the nodes' files are in use.": "全部以各节点的配置文件为准。",

@@ -18,10 +18,10 @@ import (
 // clusterView is the data of the cluster page.
 type clusterView struct {
 	api.Status
-	Tone      string // style of the banner: well, busy or bad
+	Tone      string // The banner's style: "well", "busy" or "bad".
 	Forecast  *api.FailoverForecast
-	Primary   []api.NodeStatus // zero or one element
-	Others    []api.NodeStatus // the other data nodes
+	Primary   []api.NodeStatus // The primary node. The slice is empty if there is no primary.
+	Others    []api.NodeStatus // The data nodes other than the primary.
 	Witnesses []api.NodeStatus
 	Alerts    []alertGroup
 	Steps     []ProgressStep
@@ -38,7 +38,7 @@ type alertGroup struct {
 	reasons.Entry
 	Nodes            []cluster.NodeName
 	Detail           string
-	Acknowledgements []api.Acknowledgement // one for each node on which the condition is acknowledged
+	Acknowledgements []api.Acknowledgement // There is one entry for each node on which the condition is acknowledged.
 }
 
 // UnacknowledgedNodes returns the nodes on which no operator has acknowledged the condition.
@@ -56,7 +56,7 @@ type historyCache struct {
 	acknowledgements []api.Acknowledgement
 	readAt           time.Time
 	epoch            cluster.Epoch
-	reading          bool
+	isRefreshing     bool
 }
 
 const (
@@ -66,8 +66,8 @@ const (
 	initialHistoryWait = 150 * time.Millisecond
 )
 
-// cachedHistory returns the cached switches. It starts a background refresh if the cache is old or
-// a new switch has happened.
+// cachedHistory returns the cached failovers and switchovers. It starts a background refresh if the
+// cache is old or the primary has changed.
 func (s *site) cachedHistory() []timeline.Switch {
 	p := &s.progress.history
 	var newest cluster.Epoch
@@ -77,10 +77,10 @@ func (s *site) cachedHistory() []timeline.Switch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	age := s.Now().Sub(p.readAt)
-	if p.reading || age >= 0 && age < historyTTL && p.epoch == newest {
+	if p.isRefreshing || age >= 0 && age < historyTTL && p.epoch == newest {
 		return p.switches
 	}
-	p.reading = true
+	p.isRefreshing = true
 	ready := make(chan struct{})
 	go func() {
 		defer close(ready)
@@ -90,7 +90,7 @@ func (s *site) cachedHistory() []timeline.Switch {
 		acknowledged, _ := s.API.Acknowledgements(ctx) // on error the page shows no acknowledgements
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.reading, p.readAt, p.epoch, p.acknowledgements = false, s.Now(), newest, acknowledged
+		p.isRefreshing, p.readAt, p.epoch, p.acknowledgements = false, s.Now(), newest, acknowledged
 		if err == nil {
 			p.switches = all
 		}
@@ -184,7 +184,7 @@ func (s *site) showCluster(w http.ResponseWriter, r *http.Request, v *pageContex
 	return s.render(w, http.StatusOK, "cluster", v)
 }
 
-// phaseTexts describes each phase of a switch.
+// phaseTexts describes each phase of a failover or switchover.
 var phaseTexts = map[cluster.Phase]string{
 	cluster.PhaseSteady:    "%s is accepting writes",
 	cluster.PhaseHandoff:   "switchover to %s",

@@ -13,22 +13,23 @@ import (
 	"github.com/baton-db/baton/internal/platform/auth"
 )
 
-// showSwitches lists the past switches, newest first.
-func (s *site) showSwitches(w http.ResponseWriter, _ *http.Request, v *pageContext) error {
+// showFailoverHistory lists the past failovers and switchovers, newest first.
+func (s *site) showFailoverHistory(w http.ResponseWriter, _ *http.Request, v *pageContext) error {
 	all := slices.Clone(s.cachedHistory())
 	slices.Reverse(all)
 	v.View = all
 	return s.render(w, http.StatusOK, "switches", v)
 }
 
-// switchView is a switch together with the previous switch of the same kind, for comparison.
-type switchView struct {
+// historyEntryView is a failover or switchover together with the previous one of the same kind, for
+// comparison.
+type historyEntryView struct {
 	timeline.Switch
 	Before *timeline.Switch
 	Text   string
 }
 
-func (s *site) findSwitch(r *http.Request, v *pageContext) (timeline.Switch, error) {
+func (s *site) findHistoryEntry(r *http.Request, v *pageContext) (timeline.Switch, error) {
 	epoch, err := strconv.ParseUint(r.FormValue("epoch"), 10, 64)
 	if err != nil {
 		return timeline.Switch{}, &api.Error{Status: http.StatusBadRequest,
@@ -37,12 +38,12 @@ func (s *site) findSwitch(r *http.Request, v *pageContext) (timeline.Switch, err
 	return v.client.Switch(r.Context(), cluster.Epoch(epoch))
 }
 
-func (s *site) showSwitch(w http.ResponseWriter, r *http.Request, v *pageContext) error {
-	one, err := s.findSwitch(r, v)
+func (s *site) showHistoryEntry(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+	one, err := s.findHistoryEntry(r, v)
 	if err != nil {
 		return err
 	}
-	view := switchView{Switch: one}
+	view := historyEntryView{Switch: one}
 	for _, before := range slices.Backward(s.cachedHistory()) {
 		if before.Epoch < one.First && before.Kind == one.Kind {
 			view.Before = &before
@@ -57,9 +58,10 @@ func (s *site) showSwitch(w http.ResponseWriter, r *http.Request, v *pageContext
 	return s.render(w, http.StatusOK, "switch", v)
 }
 
-// serveSwitchSVG draws the timeline of a switch. The image has inline styles and no scripts.
-func (s *site) serveSwitchSVG(w http.ResponseWriter, r *http.Request, v *pageContext) error {
-	one, err := s.findSwitch(r, v)
+// serveTimelineSVG draws the timeline of a failover or switchover. The image has inline styles and
+// no scripts.
+func (s *site) serveTimelineSVG(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+	one, err := s.findHistoryEntry(r, v)
 	if err != nil {
 		return err
 	}
@@ -69,7 +71,7 @@ func (s *site) serveSwitchSVG(w http.ResponseWriter, r *http.Request, v *pageCon
 	}
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'")
 	w.Header().Set("Content-Type", "image/svg+xml")
-	_, _ = w.Write(b.Bytes()) // an error means that the client disconnected
+	_, _ = w.Write(b.Bytes()) // A write error only means that the client has disconnected.
 	return nil
 }
 
@@ -110,8 +112,8 @@ type auditView struct {
 	Planned []api.ScheduledRequest
 }
 
-// cancelScheduled cancels a scheduled request.
-func (s *site) cancelScheduled(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+// cancelScheduledRequest cancels a scheduled request.
+func (s *site) cancelScheduledRequest(w http.ResponseWriter, r *http.Request, v *pageContext) error {
 	if err := v.client.CancelScheduled(r.Context(), r.PostFormValue("id")); err != nil {
 		return err
 	}

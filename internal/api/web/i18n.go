@@ -59,7 +59,7 @@ func templateFuncs(language string) template.FuncMap {
 		"t":         func(text string, values ...any) string { return translate(language, text, values...) },
 		"nodeData":  func(v *pageContext, node api.NodeStatus) nodeTemplateData { return nodeTemplateData{v, node} },
 		"title":     func(k cluster.RequestKind) string { return operationTitles[k] },
-		"gate":      func(mode string) string { return translate(language, gateText(mode)) },
+		"gate":      func(mode string) string { return translate(language, firewallGateText(mode)) },
 		"scenario":  api.DescribeScenario,
 		"deref":     func(n uint64) uint64 { return n }, // the template engine dereferences the argument
 		"timestamp": timeline.FormatTimestamp,
@@ -76,13 +76,15 @@ var operationTitles = map[cluster.RequestKind]string{
 	cluster.RequestMaintenanceEnd: "End maintenance", cluster.RequestRejoin: "Rejoin",
 }
 
-// gateTexts describes each mode of a host's gate.
-var gateTexts = map[reconcile.GateMode]string{
+// firewallGateTexts describes each mode of a host's firewall gate.
+var firewallGateTexts = map[reconcile.GateMode]string{
 	reconcile.GateMissing: "not installed", reconcile.GateClosed: "closed", reconcile.GateOpenRead: "open for reading",
 	reconcile.GateOpenLeased: "open for writing", reconcile.GateClientsPaused: "holding connections without refusing them",
 }
 
-func gateText(mode string) string { return cmp.Or(gateTexts[reconcile.GateMode(mode)], mode) }
+func firewallGateText(mode string) string {
+	return cmp.Or(firewallGateTexts[reconcile.GateMode(mode)], mode)
+}
 
 // nodeTemplateData passes the page context and one node to a template.
 type nodeTemplateData struct {

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// Poll intervals during a switch and at other times.
+	// The cluster status is polled at the first interval during a failover or switchover, and at
+	// the second one otherwise.
 	switchPollInterval = 50 * time.Millisecond
 	idlePollInterval   = time.Second
 	// streamWriteTimeout is how long a browser may take to read an update.
@@ -26,7 +27,7 @@ var liveSections = []string{"banner", "going", "nodes", "endpoints", "wrong"}
 
 // renderedSections is the HTML of one cluster state, shared by all viewers with the same viewerKey.
 type renderedSections struct {
-	generation uint64 // the switchProgress generation that was rendered
+	generation uint64 // The number of the status poll from which the HTML was rendered.
 	sections   map[string]string
 }
 
@@ -39,8 +40,8 @@ type viewerKey struct {
 // renderCache keeps the newest HTML for each viewerKey, so that two hundred open pages cost little
 // more than one.
 type renderCache struct {
-	mu  sync.Mutex
-	all map[viewerKey]renderedSections
+	mu       sync.Mutex
+	byViewer map[viewerKey]renderedSections
 }
 
 func (s *site) renderSections(v *pageContext) (map[string]string, error) {
@@ -48,7 +49,7 @@ func (s *site) renderSections(v *pageContext) (map[string]string, error) {
 	s.progress.renders.mu.Lock()
 	defer s.progress.renders.mu.Unlock()
 	key := viewerKey{v.Language, v.Who.Role}
-	if d, ok := s.progress.renders.all[key]; ok && d.generation == generation {
+	if d, ok := s.progress.renders.byViewer[key]; ok && d.generation == generation {
 		return d.sections, nil
 	}
 
@@ -61,10 +62,10 @@ func (s *site) renderSections(v *pageContext) (map[string]string, error) {
 		}
 		sections[name] = b.String()
 	}
-	if s.progress.renders.all == nil {
-		s.progress.renders.all = map[viewerKey]renderedSections{}
+	if s.progress.renders.byViewer == nil {
+		s.progress.renders.byViewer = map[viewerKey]renderedSections{}
 	}
-	s.progress.renders.all[key] = renderedSections{generation, sections}
+	s.progress.renders.byViewer[key] = renderedSections{generation, sections}
 	return sections, nil
 }
 
@@ -78,7 +79,7 @@ func (s *site) withRequestState(sections map[string]string, v *pageContext, id s
 	if err := s.templates[v.Language].ExecuteTemplate(&b, "part-asked", api.VisibleTo(v.Who.Role, state)); err != nil {
 		return nil, fmt.Errorf("render the request state: %w", err)
 	}
-	sections = maps.Clone(sections) // the cached map is shared with other viewers
+	sections = maps.Clone(sections) // Clone the map, because the cached one is shared with other viewers.
 	sections["asked"] = b.String()
 	return sections, nil
 }
@@ -100,9 +101,9 @@ func (s *site) streamSections(w http.ResponseWriter, r *http.Request) {
 	defer leave()
 
 	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx buffers the stream
+	w.Header().Set("X-Accel-Buffering", "no") // Without this header, nginx would buffer the event stream.
 	out := http.NewResponseController(w)
-	_ = out.SetReadDeadline(time.Time{}) // there is nothing more to read
+	_ = out.SetReadDeadline(time.Time{}) // The server reads nothing more from this connection.
 	sent := map[string]string{}
 	requestID := r.FormValue("asked")
 	for {
@@ -120,7 +121,7 @@ func (s *site) streamSections(w http.ResponseWriter, r *http.Request) {
 			if sent[name] == sections[name] {
 				continue
 			}
-			text, _ := json.Marshal(sections[name]) // strings always encode
+			text, _ := json.Marshal(sections[name]) // Encoding a string cannot fail.
 			fmt.Fprintf(&b, "event: %s\ndata: %s\n\n", name, text)
 		}
 		if b.Len() == 0 {
@@ -132,7 +133,7 @@ func (s *site) streamSections(w http.ResponseWriter, r *http.Request) {
 		if _, err := w.Write(b.Bytes()); err != nil || out.Flush() != nil {
 			return // the browser disconnected
 		}
-		if !s.progress.wait(r.Context()) {
+		if !s.progress.waitForNextPoll(r.Context()) {
 			return
 		}
 	}

@@ -21,9 +21,9 @@ type confirmationView struct {
 	Epoch  cluster.Epoch // the epoch that the operator sees
 	Status api.Status
 
-	Plan     *api.SwitchPlan       // set for a switchover or failover
-	Estimate *api.DurationEstimate // set for a switchover
-	Rejoin   *api.RejoinPlan       // set for a rejoin
+	Plan     *api.SwitchPlan       // The plan is set only for a switchover or failover.
+	Estimate *api.DurationEstimate // The duration estimate is set only for a switchover.
+	Rejoin   *api.RejoinPlan       // The rejoin plan is set only for a rejoin.
 	Refused  string                // why the operation would be refused
 	Others   []cluster.NodeName
 }
@@ -57,7 +57,8 @@ func (s *site) showConfirmation(w http.ResponseWriter, r *http.Request, v *pageC
 	return s.render(w, http.StatusOK, "confirm", v)
 }
 
-// fillSwitchPlan adds the node that would take over, or the reason why none would.
+// fillSwitchPlan adds the node that would become primary to the confirmation page, or the reason
+// why no node would.
 func (q *confirmationView) fillSwitchPlan(e api.Explanation) {
 	if q.Status.Preview == nil {
 		q.Refused = "this node cannot compute a plan now"
@@ -135,16 +136,16 @@ func (s *site) submitOperation(w http.ResponseWriter, r *http.Request, v *pageCo
 	return nil
 }
 
-// acknowledge records that the current user is handling a condition.
-func (s *site) acknowledge(w http.ResponseWriter, r *http.Request, v *pageContext) error {
-	reason := cluster.Reason(r.PostFormValue("reason")) // this call also parses the form
+// acknowledgeCondition records that the current user is handling a condition.
+func (s *site) acknowledgeCondition(w http.ResponseWriter, r *http.Request, v *pageContext) error {
+	reason := cluster.Reason(r.PostFormValue("reason")) // PostFormValue also parses the form, which the loop below needs.
 	for _, n := range r.PostForm["node"] {
 		if _, err := v.client.Acknowledge(r.Context(), api.Acknowledgement{Reason: reason, Node: cluster.NodeName(n)}); err != nil {
 			return err
 		}
 	}
 	s.progress.history.mu.Lock()
-	s.progress.history.readAt = time.Time{} // invalidate the cache so that the next page shows it
+	s.progress.history.readAt = time.Time{} // Invalidate the cache, so that the next page shows the acknowledgement.
 	s.progress.history.mu.Unlock()
 	redirectRelative(w, "./")
 	return nil

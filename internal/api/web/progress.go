@@ -13,60 +13,62 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// maxSteps is the maximum number of steps that are shown for a switch.
-const maxSteps = 60
+// maxProgressSteps is the maximum number of steps that are shown for a failover or switchover.
+const maxProgressSteps = 60
 
-// stepRetention is how long the steps of a switch remain visible after its last step.
+// stepRetention is how long the steps of a failover or switchover remain visible after its last
+// step.
 const stepRetention = 10 * time.Minute
 
-// ProgressStep is one change of a node or of the cluster during a switch.
+// ProgressStep is one change of a node or of the cluster during a failover or switchover.
 type ProgressStep struct {
-	At   time.Duration // time since the switch started
+	At   time.Duration // The time since the failover or switchover started.
 	Node cluster.NodeName
-	Text string // translatable format string
+	Text string // The step's description, as a format string that can be translated.
 	Arg  string // argument for the format string
 }
 
-// switchProgress records the steps of a switch while at least one page is open.
-type switchProgress struct {
+// failoverProgress records the steps of a failover or switchover while at least one web page is
+// open.
+type failoverProgress struct {
 	live *server.LiveState
 	now  func() time.Time
 
-	mu         sync.Mutex
-	viewers    int
-	stop       func()
-	pollCount  uint64
-	previous   api.Status
-	began      time.Time // start of the current or last switch; zero if none was seen
-	steps      []ProgressStep
-	lastStepAt time.Time     // when the newest step was seen
-	changed    chan struct{} // closed after each poll
+	mu             sync.Mutex
+	viewers        int
+	stopPolling    func()
+	pollCount      uint64
+	previousStatus api.Status
+	startedAt      time.Time // The start of the current or last failover or switchover, or zero.
+	steps          []ProgressStep
+	lastStepAt     time.Time     // when the newest step was seen
+	changed        chan struct{} // This channel is closed and replaced after each poll.
 
 	renders renderCache
 	history historyCache
 }
 
-func newSwitchProgress(live *server.LiveState, now func() time.Time) *switchProgress {
-	return &switchProgress{live: live, now: now, changed: make(chan struct{})}
+func newFailoverProgress(live *server.LiveState, now func() time.Time) *failoverProgress {
+	return &failoverProgress{live: live, now: now, changed: make(chan struct{})}
 }
 
 // addViewer registers an open page and returns a function that unregisters it. Polling runs while
 // there is at least one viewer.
-func (f *switchProgress) addViewer() (leave func()) {
+func (f *failoverProgress) addViewer() (leave func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.viewers++; f.viewers == 1 {
 		ctx, stop := context.WithCancel(context.Background())
 		done := make(chan struct{})
-		go func() { defer close(done); f.run(ctx) }()
-		f.stop = func() { stop(); <-done }
+		go func() { defer close(done); f.pollLoop(ctx) }()
+		f.stopPolling = func() { stop(); <-done }
 	}
 	return sync.OnceFunc(func() {
 		f.mu.Lock()
 		f.viewers--
 		var stop func()
 		if f.viewers == 0 {
-			stop, f.stop = f.stop, nil
+			stop, f.stopPolling = f.stopPolling, nil
 		}
 		f.mu.Unlock()
 		if stop != nil {
@@ -75,11 +77,12 @@ func (f *switchProgress) addViewer() (leave func()) {
 	})
 }
 
-// run polls the cluster's status after every event and on a timer, which is faster during a switch.
-func (f *switchProgress) run(ctx context.Context) {
+// pollLoop polls the cluster's status after every event and on a timer, which is faster during a
+// failover or switchover.
+func (f *failoverProgress) pollLoop(ctx context.Context) {
 	_, more := f.live.EventsSince(0)
 	for {
-		switching := f.poll()
+		switching := f.pollStatus()
 		pause := idlePollInterval
 		if switching {
 			pause = switchPollInterval
@@ -97,9 +100,9 @@ func (f *switchProgress) run(ctx context.Context) {
 	}
 }
 
-// poll records the changes since the previous poll and wakes up the waiting viewers. It reports
-// whether a switch is in progress.
-func (f *switchProgress) poll() (switching bool) {
+// pollStatus records the changes since the previous poll and wakes up the waiting viewers. It
+// reports whether a failover or switchover is in progress.
+func (f *failoverProgress) pollStatus() (switching bool) {
 	snap, ok := f.live.Snapshot()
 	if !ok {
 		return false
@@ -108,30 +111,31 @@ func (f *switchProgress) poll() (switching bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switching = now.HasRecord && now.Phase != cluster.PhaseSteady
-	if switching && f.previous.Phase == cluster.PhaseSteady || f.began.IsZero() && switching {
-		f.began, f.steps = f.now(), nil
+	if switching && f.previousStatus.Phase == cluster.PhaseSteady || f.startedAt.IsZero() && switching {
+		f.startedAt, f.steps = f.now(), nil
 	}
-	if !f.began.IsZero() && f.previous.HasRecord {
-		at := f.now().Sub(f.began)
-		for _, step := range stepsBetween(f.previous, now) {
-			if len(f.steps) < maxSteps {
+	if !f.startedAt.IsZero() && f.previousStatus.HasRecord {
+		at := f.now().Sub(f.startedAt)
+		for _, step := range stepsBetween(f.previousStatus, now) {
+			if len(f.steps) < maxProgressSteps {
 				step.At = at
 				f.steps, f.lastStepAt = append(f.steps, step), f.now()
 			}
 		}
 	}
-	if f.now().Sub(f.began) > time.Minute && !switching {
-		f.began = time.Time{} // later changes do not belong to this switch
+	if f.now().Sub(f.startedAt) > time.Minute && !switching {
+		f.startedAt = time.Time{} // Later changes do not belong to this failover or switchover.
 	}
-	f.previous = now
+	f.previousStatus = now
 	f.pollCount++
 	close(f.changed)
 	f.changed = make(chan struct{})
 	return switching
 }
 
-// wait blocks until the next poll. It returns false if ctx is canceled.
-func (f *switchProgress) wait(ctx context.Context) bool {
+// waitForNextPoll blocks until the next poll of the cluster status. It returns false if ctx is
+// canceled.
+func (f *failoverProgress) waitForNextPoll(ctx context.Context) bool {
 	f.mu.Lock()
 	moved := f.changed
 	f.mu.Unlock()
@@ -145,15 +149,15 @@ func (f *switchProgress) wait(ctx context.Context) bool {
 
 // generation returns the number of polls so far. A page that was rendered after the latest poll is
 // up to date.
-func (f *switchProgress) generation() uint64 {
+func (f *failoverProgress) generation() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.pollCount
 }
 
-// recentSteps returns the steps of the last observed switch, unless they are older than
-// stepRetention.
-func (f *switchProgress) recentSteps() []ProgressStep {
+// recentSteps returns the steps of the last observed failover or switchover, unless they are older
+// than stepRetention.
+func (f *failoverProgress) recentSteps() []ProgressStep {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.now().Sub(f.lastStepAt) > stepRetention {
@@ -166,7 +170,7 @@ func (f *switchProgress) recentSteps() []ProgressStep {
 func stepsBetween(a, b api.Status) []ProgressStep {
 	var all []ProgressStep
 	if a.Epoch != b.Epoch || a.Phase != b.Phase {
-		all = append(all, ProgressStep{Text: phaseTexts[b.Phase], Arg: string(phaseSubject(b))})
+		all = append(all, ProgressStep{Text: phaseTexts[b.Phase], Arg: string(nodeNamedInPhaseText(b))})
 	}
 	for _, now := range b.Nodes {
 		i := slices.IndexFunc(a.Nodes, func(r api.NodeStatus) bool { return r.Name == now.Name })
@@ -182,7 +186,7 @@ func stepsBetween(a, b api.Status) []ProgressStep {
 		addIf(was.RuntimeRole != api.RoleUnreachable && now.RuntimeRole == api.RoleUnreachable, "its agent stopped responding", "")
 		addIf(was.RuntimeRole == api.RoleUnreachable && now.RuntimeRole != api.RoleUnreachable, "its agent responds again", "")
 		addIf(was.Server != now.Server, "its server is %s", string(now.Server))
-		addIf(was.Gate != now.Gate, "its gate for clients: %s", gateText(now.Gate))
+		addIf(was.Gate != now.Gate, "its gate for clients: %s", firewallGateText(now.Gate))
 		addIf(!was.ReadOnly && now.ReadOnly, "its server is read-only", "")
 		addIf(was.ReadOnly && !now.ReadOnly, "its server is writable", "")
 		addIf(was.Source != now.Source && now.Source != "", "replicates from %s", now.Source)
@@ -199,7 +203,7 @@ func stepsBetween(a, b api.Status) []ProgressStep {
 	return all
 }
 
-func phaseSubject(s api.Status) cluster.NodeName {
+func nodeNamedInPhaseText(s api.Status) cluster.NodeName {
 	if s.Phase == cluster.PhaseHandoff {
 		return s.Candidate
 	}

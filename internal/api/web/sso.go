@@ -92,7 +92,7 @@ func (s *site) startSSO(w http.ResponseWriter, r *http.Request, v *pageContext) 
 	// The provider redirects to one fixed address, and the browser sends the state cookie only to
 	// the host that set it, so the login must start there. A proxy may hide the real address, so
 	// redirect at most once.
-	if (!v.Secure || !s.Provider.isOwnHost(r.Host)) && r.FormValue("moved") == "" {
+	if (!v.Secure || !s.Provider.isWebUIHost(r.Host)) && r.FormValue("moved") == "" {
 		redirectRelative(w, s.Provider.pageURL("sso?moved=yes"))
 		return nil
 	}
@@ -115,18 +115,18 @@ func (s *site) startSSO(w http.ResponseWriter, r *http.Request, v *pageContext) 
 	return nil
 }
 
-// isOwnHost reports whether host is the host of the web UI's external URL.
-func (p *OIDCProvider) isOwnHost(host string) bool {
+// isWebUIHost reports whether host is the host of the web UI's external URL.
+func (p *OIDCProvider) isWebUIHost(host string) bool {
 	own, err := url.Parse(p.URL)
 	return err == nil && strings.EqualFold(own.Host, host)
 }
 
-// claims are the provider's claims about a user.
+// claims are the OpenID Connect provider's claims about a user.
 type claims map[string]any
 
 // userName returns the user's name for the audit log.
 func (c claims) userName() string {
-	// Some providers send this boolean as a string.
+	// Some identity providers send email_verified as a string instead of a boolean.
 	if mail, _ := c["email"].(string); mail != "" && fmt.Sprint(c["email_verified"]) == "true" {
 		return mail
 	}

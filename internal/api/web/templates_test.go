@@ -16,7 +16,7 @@ import (
 var pageViews = map[string]any{
 	"actions.html": auditView{}, "cluster.html": clusterView{}, "confirm.html": confirmationView{},
 	"lost.html": []api.LostReport{}, "outage.html": api.OutageEstimate{}, "report.html": "",
-	"settings.html": settingsView{}, "switch.html": switchView{}, "switches.html": []timeline.Switch{},
+	"settings.html": settingsView{}, "switch.html": historyEntryView{}, "switches.html": []timeline.Switch{},
 	"error.html": nil, "layout.html": nil, "logged_in.html": nil, "login.html": nil,
 }
 

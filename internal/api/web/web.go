@@ -44,8 +44,8 @@ var staticFS embed.FS
 // site is the handler of all pages.
 type site struct {
 	Options
-	templates   map[string]*template.Template // by language
-	progress    *switchProgress
+	templates   map[string]*template.Template // The parsed templates, keyed by language.
+	progress    *failoverProgress
 	renderSlots chan struct{} // semaphore that limits concurrent page rendering
 	// ssoSlots is a separate semaphore for requests that call the identity provider, so that a hung
 	// provider does not block the other pages.
@@ -74,7 +74,7 @@ func acquireSlot(r *http.Request, slots chan struct{}) (done func(), err error) 
 func Handler(o Options) http.Handler {
 	s := &site{Options: o, templates: parseTemplates(), renderSlots: make(chan struct{}, maxConcurrentPages),
 		ssoSlots: make(chan struct{}, maxConcurrentPages)}
-	s.progress = newSwitchProgress(o.API.Live, o.Now)
+	s.progress = newFailoverProgress(o.API.Live, o.Now)
 
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", s.serveHealthCheck)
@@ -83,9 +83,9 @@ func Handler(o Options) http.Handler {
 	mux.Handle("/v1/", o.API.RemoteHandler(o.Authenticator.Authenticate))
 	for pattern, page := range map[string]pageHandler{
 		"GET /{$}":         {s.showCluster, auth.Anonymous},
-		"GET /switches":    {s.showSwitches, auth.Anonymous},
-		"GET /switch":      {s.showSwitch, auth.Viewer},
-		"GET /switch.svg":  {s.serveSwitchSVG, auth.Viewer},
+		"GET /switches":    {s.showFailoverHistory, auth.Anonymous},
+		"GET /switch":      {s.showHistoryEntry, auth.Viewer},
+		"GET /switch.svg":  {s.serveTimelineSVG, auth.Viewer},
 		"GET /outage":      {s.showOutageEstimate, auth.Viewer},
 		"GET /lost":        {s.showLostReports, auth.Viewer},
 		"GET /lost-report": {s.showLostReport, auth.Operator},
@@ -93,8 +93,8 @@ func Handler(o Options) http.Handler {
 		"GET /settings":    {s.showSettings, auth.Viewer},
 		"GET /do":          {s.showConfirmation, auth.Operator},
 		"POST /do":         {s.submitOperation, auth.Operator},
-		"POST /take":       {s.acknowledge, auth.Operator},
-		"POST /cancel":     {s.cancelScheduled, auth.Operator},
+		"POST /take":       {s.acknowledgeCondition, auth.Operator},
+		"POST /cancel":     {s.cancelScheduledRequest, auth.Operator},
 		"GET /login":       {s.showLogin, auth.Anonymous},
 		"POST /login":      {s.submitLogin, auth.Anonymous},
 		"POST /logout":     {s.logOut, auth.Anonymous},
@@ -137,15 +137,15 @@ type pageHandler struct {
 type pageContext struct {
 	Who      auth.Principal
 	Language string
-	Secure   bool // the connection is secure enough for a login
+	Secure   bool // True if the connection is secure enough for a login.
 	Page     string
 	Cluster  string
 	Node     string
 
-	// Fields that only some pages use.
+	// Only some pages use the following fields.
 	View  any
 	Error *api.Error // the error to show
-	SSO   bool       // single sign-on is configured
+	SSO   bool       // True if single sign-on is configured.
 
 	client *api.Client
 }
@@ -209,7 +209,7 @@ func (s *site) render(w http.ResponseWriter, status int, name string, v *pageCon
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Language", v.Language)
 	w.WriteHeader(status)
-	_, _ = w.Write(b.Bytes()) // an error means that the client disconnected
+	_, _ = w.Write(b.Bytes()) // A write error only means that the client has disconnected.
 	return nil
 }
 

@@ -309,7 +309,7 @@ func TestTranslations_CoverAllTexts(t *testing.T) {
 	for _, text := range phaseTexts {
 		texts[text] = true
 	}
-	for _, text := range gateTexts {
+	for _, text := range firewallGateTexts {
 		texts[text] = true
 	}
 	for _, part := range []api.RuntimeRole{api.RolePrimary, api.RolePromoting, api.RoleCandidate, api.RoleReplica, api.RoleHeld, api.RoleStandalone,
