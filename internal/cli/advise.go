@@ -61,8 +61,8 @@ func (e *Env) listClientKinds() error {
 // clientAdvice is the JSON output of `baton advise client`.
 type clientAdvice struct {
 	Cluster string `json:"cluster"`
-	// From names the agent or the file that provided the facts. Missing explains why some facts are
-	// unavailable.
+	// From names the agent or the configuration file that provided the cluster information. Missing
+	// explains why some information is unavailable.
 	From    string `json:"from"`
 	Missing string `json:"missing,omitempty"`
 	advise.Advice
@@ -75,7 +75,7 @@ func (e *Env) adviseClient(ctx context.Context, kind string, longest time.Durati
 	if _, err := advise.ForClient(kind, advise.Facts{}); err != nil {
 		return UsageErrorf("%w", err)
 	}
-	known, err := e.gatherClientFacts(ctx)
+	known, err := e.gatherAdviceInput(ctx)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (e *Env) adviseClient(ctx context.Context, kind string, longest time.Durati
 	if err != nil {
 		return err
 	}
-	d := clientAdvice{Cluster: known.cluster, From: known.from, Missing: known.missing, Advice: a,
+	d := clientAdvice{Cluster: known.cluster, From: known.source, Missing: known.missingReason, Advice: a,
 		PrimaryAddresses: append([]advise.ConnectAddress{}, known.facts.PrimaryAddresses...), Readers: known.facts.Readers, Proxies: known.facts.Proxies}
 	return e.printResult(d, func(b *strings.Builder) { e.printAdvice(b, d) })
 }

@@ -14,50 +14,51 @@ import (
 	"github.com/baton-db/baton/internal/ops/advise"
 )
 
-// clusterFacts has the facts about a cluster that the client advice is based on.
-type clusterFacts struct {
-	cluster string
-	from    string // the agent's node or the configuration file
-	missing string // why the agent provided no facts
-	facts   advise.Facts
+// clientAdviceInput is the information about a cluster that the recommended client settings are
+// based on.
+type clientAdviceInput struct {
+	cluster       string
+	source        string // The source is the agent's node name or the configuration file's path.
+	missingReason string // Why the agent could not provide its information.
+	facts         advise.Facts
 }
 
-// gatherClientFacts queries this host's agent and reads the configuration. Either source is enough.
-func (e *Env) gatherClientFacts(ctx context.Context) (clusterFacts, error) {
+// gatherAdviceInput queries this host's agent and reads the configuration. Either source is enough.
+func (e *Env) gatherAdviceInput(ctx context.Context) (clientAdviceInput, error) {
 	c, found := config.Load(e.config)
 	if c == nil && e.socket == "" && e.remote.server == "" {
-		return clusterFacts{}, UsageErrorf("%w", found.Err())
+		return clientAdviceInput{}, UsageErrorf("%w", found.Err())
 	}
 
-	k := clusterFacts{}
+	k := clientAdviceInput{}
 	if c != nil {
-		k = clusterFacts{cluster: c.Cluster, from: e.config, facts: factsFromConfig(c)}
+		k = clientAdviceInput{cluster: c.Cluster, source: e.config, facts: adviceInputFromConfig(c)}
 	}
 	client, err := e.agentClient()
 	if err != nil {
-		return clusterFacts{}, err
+		return clientAdviceInput{}, err
 	}
 	defer client.Close()
 	st, err := client.Status(ctx)
 	if err != nil {
 		if c == nil || isInterrupted(ctx) {
-			return clusterFacts{}, err
+			return clientAdviceInput{}, err
 		}
-		k.missing = fmt.Sprintf("the servers were not queried: %v", err)
+		k.missingReason = fmt.Sprintf("the servers were not queried: %v", err)
 		return k, nil
 	}
 
-	if st.Cluster != k.cluster { // the file describes another cluster
+	if st.Cluster != k.cluster { // The configuration file describes another cluster, so ignore it.
 		k.facts = advise.Facts{}
 	}
-	k.cluster, k.from = st.Cluster, string(st.Node)
+	k.cluster, k.source = st.Cluster, string(st.Node)
 	k.facts.Lease = time.Duration(st.Lease.LengthMS) * time.Millisecond
 	if len(k.facts.PrimaryAddresses) == 0 {
 		k.facts.PrimaryAddresses = primaryVIPs(st)
 	}
 	b, err := client.OutageEstimate(ctx)
 	if err != nil {
-		k.missing = fmt.Sprintf("the servers were not queried: %v", err)
+		k.missingReason = fmt.Sprintf("the servers were not queried: %v", err)
 	}
 	k.facts.WaitTimeout = minWaitTimeout(b)
 	return k, nil
@@ -89,8 +90,9 @@ func primaryVIPs(st api.Status) (all []advise.ConnectAddress) {
 	return all
 }
 
-// factsFromConfig returns the facts that follow from the configuration alone.
-func factsFromConfig(c *config.Config) advise.Facts {
+// adviceInputFromConfig returns the information for client advice that follows from the
+// configuration alone.
+func adviceInputFromConfig(c *config.Config) advise.Facts {
 	port := c.Server.Port
 	f := advise.Facts{Lease: c.Timing.Lease}
 	for _, a := range c.Addresses {
@@ -111,7 +113,7 @@ func factsFromConfig(c *config.Config) advise.Facts {
 		f.Readers = append(f.Readers, name)
 	}
 	if len(c.HTTP.Listen) > 0 && c.HTTP.TLS.Cert == "" {
-		at, _ := netip.ParseAddrPort(c.HTTP.Listen[0]) // validated when the file was loaded
+		at, _ := netip.ParseAddrPort(c.HTTP.Listen[0]) // The address was validated when the configuration was loaded.
 		f.AgentPort = int(at.Port())
 		for _, n := range c.Nodes {
 			if n.Role == cluster.DataRole {

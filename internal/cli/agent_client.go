@@ -18,7 +18,7 @@ import (
 // agentClient returns a client for the agent that the flags or the configuration select.
 func (e *Env) agentClient() (*api.Client, error) {
 	if e.remote.server != "" {
-		return e.remote.client()
+		return e.remote.newClient()
 	}
 	if e.socket != "" {
 		return api.NewClient(e.socket), nil
@@ -41,12 +41,12 @@ const defaultRunDir = "/run/baton"
 func findSingleSocket(config string) (string, bool) {
 	f, err := os.Open(config)
 	if err == nil {
-		_ = f.Close() // the file was only opened for reading
+		_ = f.Close() // The file was only opened for reading, so the error is irrelevant.
 	}
 	if !errors.Is(err, fs.ErrPermission) {
 		return "", false
 	}
-	all, _ := filepath.Glob(filepath.Join(defaultRunDir, "*.sock")) // the pattern is valid
+	all, _ := filepath.Glob(filepath.Join(defaultRunDir, "*.sock")) // Glob cannot fail, because the pattern is valid.
 	return strings.Join(all, ""), len(all) == 1
 }
 
@@ -60,7 +60,7 @@ func (e *Env) withAgent(f func(ctx context.Context, c *api.Client, args []string
 			return err
 		}
 		defer c.Close()
-		defer e.followStatus(cmd, c)()
+		defer e.trackProgressFromStatus(cmd, c)()
 		return f(cmd.Context(), c, args)
 	}
 }
@@ -90,7 +90,7 @@ func (e *Env) confirm(yes bool, question string) error {
 	var answer string
 	// An empty answer or the end of input means no.
 	_, _ = fmt.Fscanln(e.in, &answer)
-	e.progress.restart()
+	e.progress.resetTimer()
 	if answer != "y" && answer != "Y" && answer != "yes" {
 		return exitErrorf(exitFailed, "not confirmed; no request was sent to the cluster")
 	}

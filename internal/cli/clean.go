@@ -11,7 +11,7 @@ import (
 
 // CleanOptions are the options for Wiring.Clean.
 type CleanOptions struct {
-	Config    *config.Config // nil if it cannot be read
+	Config    *config.Config // The configuration is nil if the file cannot be read.
 	DryRun    bool
 	ForceOpen bool // remove the firewall table even if the server may be writable
 }
@@ -21,14 +21,14 @@ type CleanResult struct {
 	DryRun   bool       `json:"dry_run,omitempty"`
 	Removed  []Leftover `json:"removed"`
 	Kept     []Leftover `json:"kept"`
-	ReadOnly bool       `json:"read_only,omitempty"` // the server is reachable again and is read-only
+	ReadOnly bool       `json:"read_only,omitempty"` // True if the server is reachable again and is read-only.
 }
 
 // Leftover is a network object that an agent left on this host.
 type Leftover struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
-	Why  string `json:"why,omitempty"` // why it was kept
+	Why  string `json:"why,omitempty"` // The reason why the network object was kept.
 }
 
 func newCleanCommand(e *Env) *cobra.Command {
@@ -49,7 +49,7 @@ It never changes the database server, its data, or any file.`,
 		Example: "  baton clean --dry-run\n  systemctl stop baton && baton clean",
 		Args:    NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c.Config, _ = config.Load(e.config) // optional; only needed to query the server
+			c.Config, _ = config.Load(e.config) // The configuration is optional: it is needed only to query the server.
 			result, err := e.wiring.Clean(cmd.Context(), c)
 			if err != nil {
 				return err

@@ -45,7 +45,7 @@ func Run(commands func(*Env) *cobra.Command, args []string, stdin, stdout, stder
 		width:       func() int { return terminalWidth(stdout) },
 		barWidth:    func() int { return progressBarWidth(stderr) },
 	}
-	return execute(ctx, commands(e), args, e)
+	return executeCommand(ctx, commands(e), args, e)
 }
 
 // terminalWidth returns the width of a terminal, or 0 if it is unknown.
@@ -61,22 +61,22 @@ func terminalWidth(f *os.File) int {
 type Env struct {
 	in          io.Reader
 	Out, Err    io.Writer
-	interactive bool       // the user can be prompted
-	IsTerminal  bool       // Out is a terminal
-	noColor     bool       // https://no-color.org
+	interactive bool       // True if the user can be prompted on a terminal.
+	IsTerminal  bool       // True if standard output is a terminal.
+	noColor     bool       // True if NO_COLOR disables colored output (https://no-color.org).
 	utf8        bool       // the terminal supports UTF-8
-	width       func() int // columns of Out; 0 if unknown
-	barWidth    func() int // columns of Err; 0 if it cannot show a progress bar
-	progress    *progress  // nil unless the command shows its progress
+	width       func() int // The width of standard output in columns, or 0 if it is unknown.
+	barWidth    func() int // The width of standard error in columns, or 0 if it cannot show a progress bar.
+	progress    *progress  // The progress display is nil unless the command shows its progress.
 	wiring      Wiring
 
 	// Global flags.
-	output string // table or json
+	output string // The output format: "table" or "json".
 	config string
 	socket string
 	remote remoteFlags
 
-	started bool // the command line was parsed successfully
+	commandStarted bool // True once the command line has been parsed successfully.
 }
 
 func isUTF8Locale(getenv func(string) string) bool {
@@ -89,10 +89,10 @@ func isUTF8Locale(getenv func(string) string) bool {
 	return false
 }
 
-func execute(ctx context.Context, root *cobra.Command, args []string, e *Env) int {
+func executeCommand(ctx context.Context, root *cobra.Command, args []string, e *Env) int {
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
-	return e.finish(err)
+	return e.reportErrorAndGetExitCode(err)
 }
 
 func newRootCommand(e *Env) *cobra.Command {
@@ -114,7 +114,7 @@ commands that act on this host, such as setup and clean, refuse that flag.`,
 		newStatusCommand(e), newExplainCommand(e), newDoctorCommand(e), newHistoryCommand(e), newActionsCommand(e),
 		newLostCommand(e), newConnsCommand(e), newCheckCommand(e), newExportCommand(e))
 	AddCommandGroup(root, "Operate the cluster",
-		e.onlyForOwnServer(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedCommand(e),
+		e.skipUnlessUnitRunsClusterServer(newSwitchoverCommand(e)), newFailoverCommand(e), newPlannedCommand(e),
 		newPauseCommand(e), newResumeCommand(e), newMaintenanceCommand(e), newRejoinCommand(e))
 	AddCommandGroup(root, "Set up and configure the cluster",
 		newInitCommand(e), newImportCommand(e), newSetupCommand(e), newNodeCommand(e), newJoinCommand(e),
@@ -154,7 +154,7 @@ func (e *Env) Prepare(root *cobra.Command) {
 	flags.StringVarP(&e.output, "output", "o", "table", "output format: table or json")
 	flags.StringVar(&e.config, "config", "/etc/baton/baton.yaml", "configuration `file`")
 	flags.StringVar(&e.socket, "socket", "", "unix `socket` of the agent (default: from the configuration)")
-	e.remote.register(flags)
+	e.remote.registerFlags(flags)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, err) })
 	e.wrapCommands(root)
 }
@@ -174,7 +174,7 @@ func (e *Env) wrapCommands(cmd *cobra.Command) {
 			if err := e.resolveTarget(cmd); err != nil {
 				return err
 			}
-			e.started = true
+			e.commandStarted = true
 			defer e.showProgress(cmd)()
 			return inner(cmd, args)
 		}
@@ -246,7 +246,8 @@ type Wiring struct {
 	AccountsSQL func(generate.Accounts) (string, error)
 	// Setup configures this host as a node of a cluster.
 	Setup SetupFunc
-	// StopsServer reports whether the systemd unit with that main process runs this node's server.
+	// StopsServer reports whether the systemd unit whose main process is mainPID runs this node's
+	// database server.
 	StopsServer func(ctx context.Context, c *config.Config, mainPID int) (bool, error)
 	// Join adds this host to a running cluster.
 	Join JoinFunc

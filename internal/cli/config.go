@@ -49,7 +49,7 @@ func (e *Env) checkConfig(ctx context.Context, fileOnly bool) error {
 // reportFindings prints the findings. If any of them is an error, the command exits with code 2.
 func (e *Env) reportFindings(found config.Findings) error {
 	if found == nil {
-		found = config.Findings{} // encode an empty list, not null
+		found = config.Findings{} // Use an empty slice, so that the JSON is [] and not null.
 	}
 	err := e.printResult(found, func(b *strings.Builder) {
 		e.printFindings(b, found)

@@ -23,31 +23,31 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// settingsChange has the flags of all commands that change the shared settings.
-type settingsChange struct {
+// settingsChangeFlags has the flags of all commands that change the shared settings.
+type settingsChangeFlags struct {
 	api.SettingsChangeRequest
-	without []string
-	timeout time.Duration
+	skippedNodes []string
+	timeout      time.Duration
 }
 
-func (p *settingsChange) register(cmd *cobra.Command) {
+func (p *settingsChangeFlags) registerFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&p.Why, "because", "", "`reason` for the change, shown by baton config history")
 	flags.BoolVar(&p.DryRun, "dry-run", false, "show what would change on each node, without changing anything")
-	flags.StringSliceVar(&p.without, "without", nil, "skip this offline `node`; it applies the settings when it returns")
+	flags.StringSliceVar(&p.skippedNodes, "without", nil, "skip this offline `node`; it applies the settings when it returns")
 	flags.BoolVar(&p.HandOver, "hand-over", false, "allow a switchover if the primary's agent cannot be restarted in place")
 	flags.DurationVar(&p.timeout, "timeout", 3*time.Minute, "how long to wait until all nodes use the new settings")
 }
 
 // applySettingsChange submits a settings change and waits until all nodes have applied it.
-func (e *Env) applySettingsChange(ctx context.Context, c *api.Client, p settingsChange) error {
-	for _, n := range p.without {
+func (e *Env) applySettingsChange(ctx context.Context, c *api.Client, p settingsChangeFlags) error {
+	for _, n := range p.skippedNodes {
 		p.Without = append(p.Without, cluster.NodeName(n))
 	}
 	plan, err := c.ChangeSettings(ctx, p.SettingsChangeRequest)
 	var apiErr *api.Error
 	if errors.As(err, &apiErr) && p.Text == "" {
-		apiErr.Message = findingLinePattern.ReplaceAllString(apiErr.Message, "") // the line numbers refer to a text that the user has not seen
+		apiErr.Message = findingLinePattern.ReplaceAllString(apiErr.Message, "") // Remove the line numbers: they refer to a text that the user has not seen.
 	}
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (e *Env) awaitSettings(ctx context.Context, c *api.Client, plan api.Setting
 }
 
 func newConfigSetCommand(e *Env) *cobra.Command {
-	var p settingsChange
+	var p settingsChangeFlags
 	cmd := &cobra.Command{
 		Use: "set KEY=VALUE…", Short: "Change the shared settings on all nodes at once",
 		Long: `Changes shared settings on all nodes at once. Every node first validates the change
@@ -184,12 +184,12 @@ restores the default.`,
 			return e.applySettingsChange(ctx, c, p)
 		}),
 	}
-	p.register(cmd)
+	p.registerFlags(cmd)
 	return cmd
 }
 
 func newConfigUndoCommand(e *Env) *cobra.Command {
-	var p settingsChange
+	var p settingsChangeFlags
 	cmd := &cobra.Command{
 		Use: "undo [VERSION]", Short: "Restore an earlier version of the shared settings",
 		Long: `Restores an earlier version of the shared settings as the newest version. The default
@@ -214,7 +214,7 @@ is the previous version. Version 0 means the settings in the nodes' own files.`,
 			return e.applySettingsChange(ctx, c, p)
 		}),
 	}
-	p.register(cmd)
+	p.registerFlags(cmd)
 	return cmd
 }
 
@@ -240,7 +240,7 @@ func newConfigHistoryCommand(e *Env) *cobra.Command {
 }
 
 func newConfigEditCommand(e *Env) *cobra.Command {
-	var p settingsChange
+	var p settingsChangeFlags
 	var file string
 	cmd := &cobra.Command{
 		Use: "edit", Short: "Edit the shared settings for all nodes at once",
@@ -258,7 +258,7 @@ those lines in the files are ignored, and ` + "`baton config check`" + ` lists t
 			if file == "" {
 				return e.editSettings(ctx, c, p)
 			}
-			text, err := e.readText(file)
+			text, err := e.readSettingsText(file)
 			if err != nil {
 				return err
 			}
@@ -266,12 +266,12 @@ those lines in the files are ignored, and ` + "`baton config check`" + ` lists t
 			return e.applySettingsChange(ctx, c, p)
 		}),
 	}
-	p.register(cmd)
+	p.registerFlags(cmd)
 	cmd.Flags().StringVar(&file, "file", "", "read the new settings from `file` instead of opening an editor; - means standard input")
 	return cmd
 }
 
-func (e *Env) readText(file string) (string, error) {
+func (e *Env) readSettingsText(file string) (string, error) {
 	from := e.in
 	if file != "-" {
 		f, err := os.Open(file)
@@ -291,12 +291,13 @@ func (e *Env) readText(file string) (string, error) {
 	return string(text), nil
 }
 
-// editorNotePrefix starts the lines that are notes for the user and not part of the settings.
-const editorNotePrefix = "#: "
+// editorCommentPrefix starts the lines that are instructions for the user and not part of the
+// settings.
+const editorCommentPrefix = "#: "
 
 // editSettings opens the editor until the settings are accepted or the user gives up. Rejected text
 // is kept in a file.
-func (e *Env) editSettings(ctx context.Context, c *api.Client, p settingsChange) error {
+func (e *Env) editSettings(ctx context.Context, c *api.Client, p settingsChangeFlags) error {
 	editor := strings.Fields(cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi"))
 	now, err := c.Settings(ctx)
 	if err != nil {
@@ -310,7 +311,7 @@ func (e *Env) editSettings(ctx context.Context, c *api.Client, p settingsChange)
 	p.Base = &now.Version
 	text, why := now.Text, ""
 	for {
-		shown := editorNotes(now.Version, why) + text
+		shown := editorComments(now.Version, why) + text
 		if err := os.WriteFile(file, []byte(shown), 0o600); err != nil {
 			return err
 		}
@@ -323,12 +324,12 @@ func (e *Env) editSettings(ctx context.Context, c *api.Client, p settingsChange)
 		if err != nil {
 			return err
 		}
-		left := stripEditorNotes(string(written))
+		left := stripEditorComments(string(written))
 		if string(written) == shown && why != "" {
 			return exitErrorf(exitRefused, "nothing was changed; your text is in %s", file)
 		}
 		if left == now.Text || strings.TrimSpace(left) == "" {
-			_ = os.RemoveAll(dir) // only a temporary directory
+			_ = os.RemoveAll(dir) // The directory is temporary, so a failed removal is harmless.
 			return e.printText("nothing was changed\n")
 		}
 
@@ -348,37 +349,37 @@ func (e *Env) editSettings(ctx context.Context, c *api.Client, p settingsChange)
 	}
 }
 
-// findingLinePattern matches a finding's reference to a line of the new settings.
+// findingLinePattern matches the line number in a validation error about the new settings.
 var findingLinePattern = regexp.MustCompile(`new settings:(\d+): `)
 
-// editorNotes returns the notes shown above the settings in the editor: the reason for a rejection,
-// or else an introduction.
-func editorNotes(version int, why string) string {
+// editorComments returns the comment lines shown above the settings in the editor: the reason for a
+// rejection, or else an introduction.
+func editorComments(version int, why string) string {
 	var b strings.Builder
 	if why = strings.TrimSpace(why); why != "" {
-		above := strings.Count(why, "\n") + 3 // number of note lines above the settings
+		above := strings.Count(why, "\n") + 3 // Count the comment lines that precede the settings.
 		why = findingLinePattern.ReplaceAllStringFunc(why, func(at string) string {
 			line, _ := strconv.Atoi(findingLinePattern.FindStringSubmatch(at)[1])
 			return fmt.Sprintf("line %d: ", line+above)
 		})
 		for line := range strings.Lines(why) {
-			b.WriteString(editorNotePrefix + strings.TrimRight(line, "\n") + "\n")
+			b.WriteString(editorCommentPrefix + strings.TrimRight(line, "\n") + "\n")
 		}
-		b.WriteString(editorNotePrefix + "\n" + editorNotePrefix + "Fix the error and save, or exit without saving to keep your text in a file.\n")
+		b.WriteString(editorCommentPrefix + "\n" + editorCommentPrefix + "Fix the error and save, or exit without saving to keep your text in a file.\n")
 	} else {
 		what := fmt.Sprintf("The settings that all nodes of the cluster share, version %d.", version)
 		if version == 0 {
 			what = "The cluster-wide settings from this node's file. After your change they apply to all nodes."
 		}
-		b.WriteString(editorNotePrefix + what + "\n" + editorNotePrefix + "All keys: docs/reference/configuration.md. Lines with this prefix are ignored.\n")
+		b.WriteString(editorCommentPrefix + what + "\n" + editorCommentPrefix + "All keys: docs/reference/configuration.md. Lines with this prefix are ignored.\n")
 	}
 	return b.String()
 }
 
-func stripEditorNotes(text string) string {
+func stripEditorComments(text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
-		if !strings.HasPrefix(line, strings.TrimSpace(editorNotePrefix)) {
+		if !strings.HasPrefix(line, strings.TrimSpace(editorCommentPrefix)) {
 			b.WriteString(line)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/baton-db/baton/internal/api/apitest"
 )
 
-func TestEditorNotes_AdjustLineNumbers(t *testing.T) {
-	got := editorNotes(3, "nothing was changed:\n  db2: new settings:1: timing.leese: there is no such key")
+func TestEditSettings_ErrorCommentsHaveAdjustedLineNumbers(t *testing.T) {
+	got := editorComments(3, "nothing was changed:\n  db2: new settings:1: timing.leese: there is no such key")
 	const want = `#: nothing was changed:
 #:   db2: line 5: timing.leese: there is no such key
 #: 
@@ -22,7 +22,7 @@ func TestEditorNotes_AdjustLineNumbers(t *testing.T) {
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if left := stripEditorNotes(got + "# mine\nleese: 1\n"); left != "# mine\nleese: 1\n" {
+	if left := stripEditorComments(got + "# mine\nleese: 1\n"); left != "# mine\nleese: 1\n" {
 		t.Errorf("text without the notes is %q", left)
 	}
 }
@@ -43,7 +43,7 @@ func TestEditSettings_ReopensEditorAfterError(t *testing.T) {
 	e := &Env{interactive: true, in: strings.NewReader(""), Out: &out, Err: &out}
 	client := api.NewClient(c.Socket)
 	defer client.Close()
-	if err := e.editSettings(t.Context(), client, settingsChange{timeout: time.Minute}); err != nil {
+	if err := e.editSettings(t.Context(), client, settingsChangeFlags{timeout: time.Minute}); err != nil {
 		t.Fatal(err)
 	}
 	again, err := os.ReadFile(filepath.Join(dir, "again"))

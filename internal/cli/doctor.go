@@ -48,7 +48,7 @@ func (e *Env) printOutageEstimate(b *strings.Builder, x api.OutageEstimate, all 
 		fmt.Fprintf(b, "Largest possible saving: %s\n", adviceText(x.Advice[0]))
 	}
 	if len(x.Scenarios) == 0 {
-		printItem(b, "", "no node can be promoted now: see `baton explain`")
+		printLabeledItem(b, "", "no node can be promoted now: see `baton explain`")
 	}
 	for _, w := range x.Scenarios {
 		e.printScenario(b, w)
@@ -85,7 +85,8 @@ func adviceText(a api.Advice) string {
 	return text + ": " + Printable(a.Text)
 }
 
-// printScenario prints the phases of one scenario and compares them with its last occurrence.
+// printScenario prints the phases of one outage scenario and compares them with the last outage of
+// that kind.
 func (e *Env) printScenario(b *strings.Builder, w api.OutageScenario) {
 	e.printTitle(b, fmt.Sprintf("If %s: %s", api.DescribeScenario(w.Name), scenarioTotalText(w)))
 	t := NewTable(b)
@@ -102,7 +103,7 @@ func (e *Env) printScenario(b *strings.Builder, w api.OutageScenario) {
 
 	t.Flush()
 	if w.Measured.Runs > 0 {
-		fmt.Fprintf(b, "  measured %s, %s\n", timeline.FormatDuration(w.Measured.Median.Duration()), measuredText(w.Measured))
+		fmt.Fprintf(b, "  measured %s, %s\n", timeline.FormatDuration(w.Measured.Median.Duration()), measuredDurationText(w.Measured))
 	}
 	if w.Last != nil {
 		fmt.Fprintf(b, "  last time, epoch %d: %s\n", w.Last.Epoch, lastOutageText(*w.Last))
@@ -155,7 +156,7 @@ func (e *Env) printEndpointDelays(b *strings.Builder, endpoints []api.EndpointDe
 	for _, r := range endpoints {
 		delay := "not known: no update in the history"
 		if r.UpdateTime.Runs > 0 {
-			delay = fmt.Sprintf("%s (%s)", timeline.FormatDuration(r.UpdateTime.Median.Duration()), measuredText(r.UpdateTime))
+			delay = fmt.Sprintf("%s (%s)", timeline.FormatDuration(r.UpdateTime.Median.Duration()), measuredDurationText(r.UpdateTime))
 		}
 		if r.CacheTTL != nil {
 			delay += fmt.Sprintf(", plus up to %s until cached answers expire", config.FormatDuration(r.CacheTTL.Duration().Round(time.Millisecond)))
@@ -217,7 +218,7 @@ func phaseSourceText(p api.OutagePhase) string {
 	return p.Source
 }
 
-func measuredText(t timeline.DurationStats) string {
+func measuredDurationText(t timeline.DurationStats) string {
 	if t.Runs == 1 {
 		return "the only occurrence in the history"
 	}

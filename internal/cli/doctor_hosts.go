@@ -30,11 +30,11 @@ func (e *Env) printClientPath(b *strings.Builder, x api.OutageEstimate, all bool
 	if len(shown) > 0 {
 		e.printTitle(b, title)
 	}
-	for _, g := range groupNotes(shown) {
+	for _, g := range groupHostSettings(shown) {
 		fmt.Fprintf(b, "  %s = %s on %s\n", g.Setting, g.Value, strings.Join(g.nodes, ", "))
-		printItem(b, "", g.Effect)
+		printLabeledItem(b, "", g.Effect)
 		if g.Recommendation != "" {
-			printItem(b, "remedy", g.Recommendation)
+			printLabeledItem(b, "remedy", g.Recommendation)
 		}
 	}
 
@@ -44,8 +44,8 @@ func (e *Env) printClientPath(b *strings.Builder, x api.OutageEstimate, all bool
 	e.printTitle(b, "Typical behavior of other systems, from their documentation (not measured)")
 	for _, k := range x.TypicalBehavior {
 		fmt.Fprintf(b, "  %s: %s: %s\n", k.System, k.Subject, k.Duration)
-		printItem(b, "advice", k.Advice)
-		printItem(b, "source", k.Source)
+		printLabeledItem(b, "advice", k.Advice)
+		printLabeledItem(b, "source", k.Source)
 	}
 }
 
@@ -60,7 +60,7 @@ func (e *Env) printHosts(b *strings.Builder, hosts []convergence.Host) {
 		}
 		name := string(h.Node)
 		for _, p := range h.Paths {
-			fmt.Fprintf(t, "  %s\t%s\n", name, Printable(pathText(p)))
+			fmt.Fprintf(t, "  %s\t%s\n", name, Printable(vipPathText(p)))
 			name = ""
 		}
 		if len(h.Paths) == 0 {
@@ -74,7 +74,7 @@ func (e *Env) printHosts(b *strings.Builder, hosts []convergence.Host) {
 	t.Flush()
 }
 
-func pathText(p convergence.AddressPath) string {
+func vipPathText(p convergence.AddressPath) string {
 	switch {
 	case p.ReadError != "":
 		return fmt.Sprintf("%s: %s", p.Address, p.ReadError)
@@ -91,21 +91,21 @@ func pathText(p convergence.AddressPath) string {
 	return fmt.Sprintf("%s is a neighbour on %s, %s (%s)", p.Address, p.Interface, p.MAC, p.Entry)
 }
 
-// noteGroup is a note that applies to several nodes.
-type noteGroup struct {
+// hostSettingGroup is a remark about a host setting, with all the nodes that it applies to.
+type hostSettingGroup struct {
 	convergence.Note
 	nodes []string
 }
 
-// groupNotes groups identical notes, in order of first appearance.
-func groupNotes(notes []convergence.Note) (all []noteGroup) {
+// groupHostSettings groups identical remarks about host settings, in order of first appearance.
+func groupHostSettings(notes []convergence.Note) (all []hostSettingGroup) {
 	for _, n := range notes {
-		i := slices.IndexFunc(all, func(g noteGroup) bool {
+		i := slices.IndexFunc(all, func(g hostSettingGroup) bool {
 			return g.Setting == n.Setting && g.Value == n.Value && g.Effect == n.Effect && g.Recommendation == n.Recommendation
 		})
 		if i < 0 {
 			i = len(all)
-			all = append(all, noteGroup{Note: n})
+			all = append(all, hostSettingGroup{Note: n})
 		}
 		all[i].nodes = append(all[i].nodes, string(n.Node))
 	}

@@ -22,12 +22,12 @@ type DrillOptions struct {
 	Fault         string
 	FaultDuration time.Duration
 
-	Address  string
-	User     string
-	Password config.Secret
-	CA       string
-	Write    string
-	Health   string
+	Address        string
+	User           string
+	Password       config.Secret
+	CA             string
+	WriteStatement string
+	HealthURL      string
 
 	// Confirm is called with a description of the drill before it starts. An error cancels the
 	// drill.
@@ -39,7 +39,7 @@ type DrillOptions struct {
 type DrillReport interface {
 	Text(timeline.TextRenderer) string
 	HTML() ([]byte, error)
-	Failed() bool // the state from before the drill was not restored
+	Failed() bool // Failed reports whether the drill left the cluster's earlier state unrestored.
 }
 
 // DrillFunc runs a drill. Once a fault has been injected, it returns a report even with an error.
@@ -93,8 +93,8 @@ cluster is healthy. A separate process reverts the fault even if this command di
 	flags.StringVar(&o.User, "user", "", "database `account` of your application")
 	flags.StringVar(&passwordFile, "password-file", "", "`file` with the account's password, mode 0600 (default: $MYSQL_PWD)")
 	flags.StringVar(&o.CA, "ca", "", "require TLS at --connect, with a certificate for that host from the CA in this `file`")
-	flags.StringVar(&o.Write, "write", "", "write `statement` to run at --connect, instead of checking whether the server is writable")
-	flags.StringVar(&o.Health, "health", "", "health check `URL` of your application")
+	flags.StringVar(&o.WriteStatement, "write", "", "write `statement` to run at --connect, instead of checking whether the server is writable")
+	flags.StringVar(&o.HealthURL, "health", "", "health check `URL` of your application")
 	flags.StringVar(&report, "report", "", "also write the report as HTML to `file`")
 	flags.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
@@ -114,7 +114,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 	switch {
 	case o.Cluster == "":
 		return UsageErrorf("specify the cluster's name: --cluster %s", o.Config.Cluster)
-	case o.Address == "" && o.Health == "":
+	case o.Address == "" && o.HealthURL == "":
 		return UsageErrorf("specify your application's database address (--connect) or its health check URL (--health)")
 	case o.Address != "" && o.User == "":
 		return UsageErrorf("specify your application's database account with --user")
@@ -122,7 +122,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 		return UsageErrorf("--for %s: the duration must be between 1s and %s", o.FaultDuration, config.FormatDuration(maxFaultDuration))
 	}
 
-	if o.Address == "" && (o.User != "" || o.Write != "") {
+	if o.Address == "" && (o.User != "" || o.WriteStatement != "") {
 		e.warn("--user and --write have no effect without --connect")
 	}
 
@@ -130,7 +130,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 	if err != nil {
 		return UsageErrorf("%w", err)
 	}
-	defer page.close()
+	defer page.closeFile()
 	o.Progress = func(line string) { fmt.Fprintln(e.Err, Printable(line)) }
 	o.Confirm = func(what string) error {
 		fmt.Fprint(e.Err, what)
@@ -141,7 +141,7 @@ func (e *Env) runDrill(ctx context.Context, o DrillOptions, report string, yes b
 	if r == nil {
 		return err
 	}
-	err = errors.Join(err, page.write(r))
+	err = errors.Join(err, page.writeReport(r))
 	if e.JSON() {
 		err = errors.Join(err, e.PrintJSON(r))
 	} else {
@@ -165,7 +165,7 @@ func openReportFile(name string) (reportFile, error) {
 	return reportFile{file}, err
 }
 
-func (p reportFile) write(r DrillReport) error {
+func (p reportFile) writeReport(r DrillReport) error {
 	if p.file == nil {
 		return nil
 	}
@@ -179,9 +179,9 @@ func (p reportFile) write(r DrillReport) error {
 	return err
 }
 
-// close closes the file. If no report was written, it keeps an older report and removes an empty
-// file.
-func (p reportFile) close() {
+// closeFile closes the report file. If no report was written, it keeps an older report and removes
+// an empty file.
+func (p reportFile) closeFile() {
 	if p.file == nil {
 		return
 	}

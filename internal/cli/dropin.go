@@ -9,16 +9,17 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// dropInReason is the --why of the systemd drop-in that switches over before a server stops.
+// dropInReason is the --why text of the switchover that Baton's systemd drop-in requests before a
+// database server stops.
 const dropInReason = "the database server is being stopped"
 
-// onlyForOwnServer makes the drop-in's switchover do nothing unless the unit that is being stopped
-// runs this cluster's server. The check is here and not in the drop-in, because earlier versions
-// have copied the drop-in to other units.
-func (e *Env) onlyForOwnServer(cmd *cobra.Command) *cobra.Command {
+// skipUnlessUnitRunsClusterServer makes the switchover that the systemd drop-in requests do nothing
+// unless the unit that is being stopped runs this cluster's server. The check is here and not in
+// the drop-in, because earlier versions have copied the drop-in to other units.
+func (e *Env) skipUnlessUnitRunsClusterServer(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		mainPID, err := strconv.Atoi(os.Getenv("MAINPID")) // set by systemd for ExecStop
+		mainPID, err := strconv.Atoi(os.Getenv("MAINPID")) // systemd sets MAINPID for ExecStop commands.
 		if err != nil || cmd.Flag("why").Value.String() != dropInReason {
 			return run(cmd, args)
 		}
@@ -33,14 +34,15 @@ func (e *Env) onlyForOwnServer(cmd *cobra.Command) *cobra.Command {
 			fmt.Fprintf(e.Err, "no switchover: this unit does not run the server of cluster %s\n", c.Cluster)
 			return nil
 		}
-		return withSlowWriters(cmd, func() error { return run(cmd, args) })
+		return withWriteThrottling(cmd, func() error { return run(cmd, args) })
 	}
 	return cmd
 }
 
-// withSlowWriters runs a switchover with --slow-writers, because the alternative for a server that
-// stops is a failover. An agent of an earlier version rejects the option, and is asked without it.
-func withSlowWriters(cmd *cobra.Command, run func() error) error {
+// withWriteThrottling runs a switchover with --slow-writers, because the alternative for a server
+// that stops is a failover. An agent of an earlier version rejects the option, so the request is
+// then repeated without it.
+func withWriteThrottling(cmd *cobra.Command, run func() error) error {
 	option := cmd.Flag("slow-writers").Value
 	if err := option.Set("true"); err != nil {
 		return err

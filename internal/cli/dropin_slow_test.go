@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func TestDropIn_SlowsWritersUnlessAgentRejectsOption(t *testing.T) {
+func TestSwitchover_ThrottlesWritesUnlessAgentRejectsOption(t *testing.T) {
 	earlier := json.NewDecoder(strings.NewReader(`{"slow_writers": true}`))
 	earlier.DisallowUnknownFields()
 	for name, tt := range map[string]struct {
@@ -25,7 +25,7 @@ func TestDropIn_SlowsWritersUnlessAgentRejectsOption(t *testing.T) {
 		cmd := &cobra.Command{}
 		slow := cmd.Flags().Bool("slow-writers", false, "")
 		var asked []bool
-		err := withSlowWriters(cmd, func() error {
+		err := withWriteThrottling(cmd, func() error {
 			if asked = append(asked, *slow); *slow {
 				return tt.answer
 			}

@@ -87,7 +87,7 @@ func (e *Env) exitCodeOf(err error) exitCode {
 		return exitInterrupted
 	case errors.As(err, &apiErr):
 		return exitCodeForStatus(apiErr.Status)
-	case !e.started:
+	case !e.commandStarted:
 		return exitUsage // the command line could not be parsed
 	}
 	return exitFailed
@@ -103,13 +103,13 @@ func exitCodeForStatus(status int) exitCode {
 	return exitFailed
 }
 
-// finish prints an error, if there is one, and returns the exit code.
-func (e *Env) finish(err error) int {
+// reportErrorAndGetExitCode prints an error, if there is one, and returns the exit code.
+func (e *Env) reportErrorAndGetExitCode(err error) int {
 	code := e.exitCodeOf(err)
 	switch {
 	case err == nil:
 	case e.output == "json":
-		b, _ := json.Marshal(struct { // strings and numbers always encode
+		b, _ := json.Marshal(struct { // Encoding a string and a number cannot fail.
 			Error string `json:"error"`
 			Code  int    `json:"code"`
 		}{err.Error(), int(code)})

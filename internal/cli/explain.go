@@ -41,7 +41,7 @@ func (e *Env) printExplanation(b *strings.Builder, x api.Explanation) {
 		e.printFailoverForecast(b, x)
 	} else if x.Readiness != nil {
 		e.printTitle(b, "Failover readiness")
-		printItem(b, "failover", readinessLines(x.Readiness)...)
+		printLabeledItem(b, "failover", readinessLines(x.Readiness)...)
 	}
 	if x.Switchover != nil {
 		e.printSwitchoverForecast(b, x)
@@ -52,8 +52,8 @@ func (e *Env) printTitle(b *strings.Builder, text string) {
 	fmt.Fprintf(b, "\n%s\n", e.colorize(bold, text))
 }
 
-// printItem prints a labeled item. Only its first line has the label.
-func printItem(b *strings.Builder, name string, lines ...string) {
+// printLabeledItem prints the lines of an item, with the label on the first line only.
+func printLabeledItem(b *strings.Builder, name string, lines ...string) {
 	for _, l := range lines {
 		fmt.Fprintf(b, "  %-9s %s\n", name, Printable(l))
 		name = ""
@@ -67,48 +67,48 @@ func (e *Env) printVerdict(b *strings.Builder, x api.Explanation) {
 	}
 	e.printTitle(b, title)
 	if v := x.Verdict; v.Reason != "" {
-		printItem(b, "reason", timeline.FormatReason(v.Reason, v.Detail))
+		printLabeledItem(b, "reason", timeline.FormatReason(v.Reason, v.Detail))
 	} else if x.Primary != "" {
-		printItem(b, "reason", "nothing is wrong with "+string(x.Primary))
+		printLabeledItem(b, "reason", "nothing is wrong with "+string(x.Primary))
 	}
 
-	printItem(b, "evidence", x.Evidence...)
+	printLabeledItem(b, "evidence", x.Evidence...)
 	for _, w := range x.Waiting {
 		if w.Detail != x.Verdict.Detail {
-			printItem(b, "waits for", waitText(w))
+			printLabeledItem(b, "waits for", waitConditionText(w))
 		}
 	}
 
 	if x.Verdict.Reason != "" {
-		printItem(b, "meaning", x.Meaning.Summary)
-		printItem(b, "response", x.Meaning.BatonAction)
-		printItem(b, "remedy", x.Meaning.Remedy)
+		printLabeledItem(b, "meaning", x.Meaning.Summary)
+		printLabeledItem(b, "response", x.Meaning.BatonAction)
+		printLabeledItem(b, "remedy", x.Meaning.Remedy)
 	}
 }
 
 func (e *Env) printFailoverForecast(b *strings.Builder, x api.Explanation) {
 	g := x.Forecast
 	e.printTitle(b, fmt.Sprintf("If the host of %s were lost now", x.Primary))
-	printItem(b, "failover", readinessLines(x.Readiness)...)
+	printLabeledItem(b, "failover", readinessLines(x.Readiness)...)
 	switch {
 	case g.Blocked != nil:
-		printItem(b, "promoted", "no node")
+		printLabeledItem(b, "promoted", "no node")
 	case g.Held != nil:
-		printItem(b, "promoted", fmt.Sprintf("%s (decided by %s), but only after this condition ends: %s", g.Promoted, g.DecidedBy, g.Held.Reason))
+		printLabeledItem(b, "promoted", fmt.Sprintf("%s (decided by %s), but only after this condition ends: %s", g.Promoted, g.DecidedBy, g.Held.Reason))
 	default:
-		printItem(b, "promoted", fmt.Sprintf("%s (decided by %s)", g.Promoted, g.DecidedBy))
+		printLabeledItem(b, "promoted", fmt.Sprintf("%s (decided by %s)", g.Promoted, g.DecidedBy))
 	}
 
-	if g.Blocked != nil && x.Readiness == nil { // an agent of an earlier version
-		printItem(b, "reason", timeline.FormatReason(g.Blocked.Reason, g.Blocked.Detail))
+	if g.Blocked != nil && x.Readiness == nil { // An agent of an earlier version reports no failover readiness.
+		printLabeledItem(b, "reason", timeline.FormatReason(g.Blocked.Reason, g.Blocked.Detail))
 	}
-	printRejected(b, g.Rejected, "")
+	printRejectedCandidates(b, g.Rejected, "")
 	if g.Blocked == nil && g.Held == nil {
-		printItem(b, "duration", estimateText(g.Took, "failover"))
+		printLabeledItem(b, "duration", durationEstimateText(g.Took, "failover"))
 	}
-	printItem(b, "risks", g.Risks...)
+	printLabeledItem(b, "risks", g.Risks...)
 	if g.LostGTIDs != "" {
-		printItem(b, "data loss", g.LostGTIDs)
+		printLabeledItem(b, "data loss", g.LostGTIDs)
 	}
 }
 
@@ -116,26 +116,26 @@ func (e *Env) printSwitchoverForecast(b *strings.Builder, x api.Explanation) {
 	e.printTitle(b, "If a switchover were requested now")
 	p := x.Switchover
 	if p.Refused != "" {
-		printItem(b, "refused", p.Refused)
+		printLabeledItem(b, "refused", p.Refused)
 		return
 	}
 	if p.Candidate == "" {
-		printItem(b, "promoted", "no node")
+		printLabeledItem(b, "promoted", "no node")
 		return
 	}
-	printItem(b, "promoted", fmt.Sprintf("%s (decided by %s)", p.Candidate, p.DecidedBy))
-	printRejected(b, p.Rejected, " (possible with --to)")
+	printLabeledItem(b, "promoted", fmt.Sprintf("%s (decided by %s)", p.Candidate, p.DecidedBy))
+	printRejectedCandidates(b, p.Rejected, " (possible with --to)")
 	var waits []string
 	for _, w := range p.Waits {
-		waits = append(waits, waitText(w))
+		waits = append(waits, waitConditionText(w))
 	}
-	printItem(b, "waits for", waits...)
+	printLabeledItem(b, "waits for", waits...)
 	if x.SwitchoverEstimate != nil {
-		printItem(b, "duration", estimateText(*x.SwitchoverEstimate, "switchover"))
+		printLabeledItem(b, "duration", durationEstimateText(*x.SwitchoverEstimate, "switchover"))
 	}
 }
 
-func printRejected(b *strings.Builder, rejected []api.RejectedCandidate, eligibleSuffix string) {
+func printRejectedCandidates(b *strings.Builder, rejected []api.RejectedCandidate, eligibleSuffix string) {
 	var all []string
 	for _, a := range rejected {
 		text := fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail))
@@ -144,11 +144,12 @@ func printRejected(b *strings.Builder, rejected []api.RejectedCandidate, eligibl
 		}
 		all = append(all, text)
 	}
-	printItem(b, "rejected", all...)
+	printLabeledItem(b, "rejected", all...)
 }
 
-// estimateText describes the parts of a switch's estimated duration.
-func estimateText(t api.DurationEstimate, kind cluster.RequestKind) string {
+// durationEstimateText describes the estimated duration of a failover or switchover and the times
+// that it consists of.
+func durationEstimateText(t api.DurationEstimate, kind cluster.RequestKind) string {
 	var parts []string
 	if t.Lease > 0 {
 		parts = append(parts, fmt.Sprintf("at most %s until the lease expires", timeline.FormatDuration(t.Lease.Duration())))

@@ -49,11 +49,11 @@ node was not promoted, and how the record changed.`,
 				}
 				return e.printResult(all, func(b *strings.Builder) { _ = e.timelineStyle().List(b, all) }) // writing to a strings.Builder cannot fail
 			}
-			s, err := pickSwitch(ctx, c, args[0])
+			s, err := fetchHistoryEntry(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
-			return e.showSwitch(s, svg, verbose)
+			return e.showHistoryEntry(s, svg, verbose)
 		}),
 	}
 
@@ -62,7 +62,7 @@ node was not promoted, and how the record changed.`,
 	return cmd
 }
 
-func pickSwitch(ctx context.Context, c *api.Client, arg string) (timeline.Switch, error) {
+func fetchHistoryEntry(ctx context.Context, c *api.Client, arg string) (timeline.Switch, error) {
 	if arg == "last" {
 		all, err := c.History(ctx)
 		if err != nil {
@@ -85,7 +85,7 @@ func pickSwitch(ctx context.Context, c *api.Client, arg string) (timeline.Switch
 	return c.Switch(ctx, cluster.Epoch(epoch))
 }
 
-func (e *Env) showSwitch(s timeline.Switch, svg string, verbose bool) error {
+func (e *Env) showHistoryEntry(s timeline.Switch, svg string, verbose bool) error {
 	switch {
 	case svg == "-":
 		return timeline.WriteSVG(e.Out, s)
@@ -99,5 +99,5 @@ func (e *Env) showSwitch(s timeline.Switch, svg string, verbose bool) error {
 		}
 		return nil
 	}
-	return e.printResult(s, func(b *strings.Builder) { e.printSwitchReport(b, s, verbose) })
+	return e.printResult(s, func(b *strings.Builder) { e.printPrimaryChangeReport(b, s, verbose) })
 }

@@ -149,7 +149,8 @@ host, both ports, two empty names (MaxScale's), and failover or switchover.`,
 	return cmd
 }
 
-// hookArgs returns a validator that expects one of names, followed by one to most commands.
+// hookArgs returns an argument validator that expects one of the given names, followed by at least
+// one command. most is the maximum number of commands.
 func hookArgs(names []string, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < 2 || len(args) > most+1 || !slices.Contains(names, args[0]) {
@@ -233,7 +234,7 @@ func (e *Env) runScript(ctx context.Context, c legacyhook.Call) error {
 	if self, err := user.Current(); err == nil && os.Getenv("HOME") == "" {
 		run.Env = append(run.Env, "HOME="+self.HomeDir, "USER="+self.Username)
 	}
-	if c.Background { // it outlives this process, so its output is discarded
+	if c.Background { // A background script outlives this process, so its output is discarded.
 		run = &exec.Cmd{Path: run.Path, Args: run.Args, Env: run.Env, Err: run.Err}
 		if err := run.Start(); err != nil {
 			return fmt.Errorf("run %s: %w", c.Args[0], err)

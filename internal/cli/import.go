@@ -66,7 +66,7 @@ docs/migration.md describes the next steps.`,
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.Balanced), "timing profile: fast, balanced or wan")
 	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", "", "`flavor` of the servers: mariadb or mysql")
-	n.register(cmd)
+	n.registerFlags(cmd)
 	return cmd
 }
 

@@ -56,7 +56,7 @@ a certificate. Keep it in a safe place, not on the nodes.`,
 	cmd.Flags().StringVar(&n.flavor, "flavor", flavor.MariaDB, "`flavor` of the servers: mariadb or mysql")
 	cmd.Flags().StringVar(&n.dir, "dir", "", "`directory` to create (default: ./baton-<cluster>)")
 	cmd.Flags().StringVar(&n.from, "from", "", "existing configuration `file`; it replaces all other flags except --dir")
-	n.register(cmd)
+	n.registerFlags(cmd)
 	for _, other := range []string{"cluster", "data", "witness", "address", "profile", "mode", "flavor", "server-socket",
 		"server-unit"} {
 		cmd.MarkFlagsMutuallyExclusive("from", other)
@@ -64,8 +64,8 @@ a certificate. Keep it in a safe place, not on the nodes.`,
 	return cmd
 }
 
-// register adds the flags that describe the cluster.
-func (n *initFlags) register(cmd *cobra.Command) {
+// registerFlags adds the flags that describe the cluster.
+func (n *initFlags) registerFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&n.cluster, "cluster", "", "`name` of the cluster")
 	cmd.Flags().StringArrayVar(&n.data, "data", nil, "a node with a database server, as `NAME=ADDRESS[@SITE]`; can be repeated")
 	cmd.Flags().StringArrayVar(&n.witnesses, "witness", nil, "a node without a database server, as `NAME=ADDRESS[@SITE]`")

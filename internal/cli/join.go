@@ -48,7 +48,7 @@ If the command is interrupted, run it again to continue.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.Invitation, o.Config = strings.Join(args, ""), e.config // a terminal may have wrapped the invitation
+			o.Invitation, o.Config = strings.Join(args, ""), e.config // Join the arguments, because a terminal may have wrapped the invitation.
 			return e.joinCluster(cmd.Context(), o, p)
 		},
 	}
@@ -61,13 +61,13 @@ If the command is interrupted, run it again to continue.`,
 	flags.StringVar(&o.Client, "client", "", "database client `program` (default: mariadb or mysql)")
 	flags.StringVar(&o.Defaults, "defaults-file", "",
 		"option `file` with the administrator's credentials (default: the client's own default)")
-	p.register(cmd, "wait until the node replicates; --wait=false returns once its agent is running", 24*time.Hour)
+	p.registerWaitFlags(cmd, "wait until the node replicates; --wait=false returns once its agent is running", 24*time.Hour)
 	cmd.MarkFlagsMutuallyExclusive("keep-data", "replace-data")
 	return cmd
 }
 
 func (e *Env) joinCluster(ctx context.Context, o JoinOptions, p waitFlags) error {
-	result, err := e.changeHost(func(report func(string)) (SetupResult, config.Findings, error) { return e.wiring.Join(ctx, o, report) })
+	result, err := e.runHostSetup(func(report func(string)) (SetupResult, config.Findings, error) { return e.wiring.Join(ctx, o, report) })
 	if err != nil {
 		return err
 	}
@@ -109,8 +109,8 @@ func (e *Env) awaitJoined(ctx context.Context, c *api.Client, n cluster.NodeName
 		}
 		if reason != lastReason {
 			lastReason = reason
-			if !strings.HasPrefix(reason, reclonePrefix) { // a reclone has its own progress bar
-				e.progress.set(step{text: reason})
+			if !strings.HasPrefix(reason, recloneProgressPrefix) { // a reclone has its own progress bar
+				e.progress.setStep(progressStep{text: reason})
 			}
 			report(Printable(reason))
 		}
@@ -149,8 +149,8 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 		return "", nil
 	case st.Rejoin != nil && st.Rejoin.Node == n:
 		*replace = false
-		e.progress.set(rejoinStep(st))
-		return reclonePrefix + OrDash(st.Rejoin.Progress), nil
+		e.progress.setStep(rejoinStep(st))
+		return recloneProgressPrefix + OrDash(st.Rejoin.Progress), nil
 	case *replace && row.RuntimeRole != api.RoleUnreachable && row.Server == cluster.ServerUp:
 		op := api.OperationRequest{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinReclone, Why: "baton join --replace-data"}
 		if plan, err := c.PlanRejoin(ctx, op); err != nil || plan.Refused != "" {
@@ -174,8 +174,8 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 	return "", nil
 }
 
-// reclonePrefix starts the progress lines of a reclone.
-const reclonePrefix = "the server is receiving the cluster's data: "
+// recloneProgressPrefix starts the progress lines of a reclone.
+const recloneProgressPrefix = "the server is receiving the cluster's data: "
 
 // maxCaughtUpLag is the number of transactions that a new replica may be behind and still count as
 // caught up.

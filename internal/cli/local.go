@@ -7,14 +7,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// localCommands act on this host or read its files, and so do their subcommands.
+// localCommands lists the commands that act on this host or read its files. Their subcommands are
+// local too.
 var localCommands = []string{
 	"baton clean", "baton config check", "baton config keepalived", "baton config show", "baton drill", "baton hook",
 	"baton import", "baton init", "baton join", "baton notify test", "baton run", "baton setup", "baton version",
 }
 
-func isLocal(cmd *cobra.Command) bool {
-	return cmd != nil && (slices.Contains(localCommands, cmd.CommandPath()) || isLocal(cmd.Parent()))
+func isLocalCommand(cmd *cobra.Command) bool {
+	return cmd != nil && (slices.Contains(localCommands, cmd.CommandPath()) || isLocalCommand(cmd.Parent()))
 }
 
 // resolveTarget decides whether a command addresses this host or a remote agent. A flag that
@@ -23,7 +24,7 @@ func isLocal(cmd *cobra.Command) bool {
 func (e *Env) resolveTarget(cmd *cobra.Command) error {
 	flags := cmd.Root().PersistentFlags()
 	explicit := flags.Changed("server")
-	if e.socket != "" && isLocal(cmd) && !slices.Contains([]string{"drill", "join"}, cmd.Name()) { // these two use the local agent
+	if e.socket != "" && isLocalCommand(cmd) && !slices.Contains([]string{"drill", "join"}, cmd.Name()) { // The commands drill and join do use the local agent.
 		e.warn("--socket has no effect: `%s` does not contact an agent", cmd.CommandPath())
 	}
 	switch {
@@ -33,9 +34,9 @@ func (e *Env) resolveTarget(cmd *cobra.Command) error {
 				e.warn("--%s has no effect without --server", name)
 			}
 		}
-	case isLocal(cmd) && explicit:
+	case isLocalCommand(cmd) && explicit:
 		return UsageErrorf("`%s` acts on this host only and does not take --server; run it on that host", cmd.CommandPath())
-	case isLocal(cmd):
+	case isLocalCommand(cmd):
 		e.warn("BATON_SERVER is ignored: `%s` acts on this host", cmd.CommandPath())
 		e.remote.server = ""
 	case e.socket != "" && explicit:
@@ -46,7 +47,8 @@ func (e *Env) resolveTarget(cmd *cobra.Command) error {
 	return nil
 }
 
-// warn writes a warning to standard error, unless that is reserved for an error in JSON.
+// warn writes a warning to standard error. With JSON output it writes nothing, because standard
+// error is then reserved for the error object.
 func (e *Env) warn(format string, args ...any) {
 	if !e.JSON() {
 		fmt.Fprintf(e.Err, "baton: warning: "+format+"\n", args...)

@@ -41,9 +41,9 @@ func newNodeCommand(e *Env) *cobra.Command {
 
 // nodeAddFlags are the flags of `baton node add`.
 type nodeAddFlags struct {
-	role, site, authority, lasts, file string
-	prefer                             int
-	never, dryRun                      bool
+	role, site, caDir, validFor, file string
+	prefer                            int
+	neverPromote, dryRun              bool
 }
 
 func newNodeAddCommand(e *Env) *cobra.Command {
@@ -73,16 +73,16 @@ With --file, everything that the host needs is written to a file for ` + "`baton
 	flags.StringVar(&n.role, "role", string(cluster.DataRole), "data, or witness for a node without a server")
 	flags.StringVar(&n.site, "site", "", "the node's `site`")
 	flags.IntVar(&n.prefer, "prefer", 0, "`priority` for promotion; a node with a higher value is preferred")
-	flags.BoolVar(&n.never, "never", false, "never promote the node")
-	flags.StringVar(&n.authority, "authority", "", "`directory` with ca.crt and ca.key of the cluster")
-	flags.StringVar(&n.lasts, "lasts", "24h", "`duration` for which the invitation is valid, such as 2h or 7d")
+	flags.BoolVar(&n.neverPromote, "never", false, "never promote the node")
+	flags.StringVar(&n.caDir, "authority", "", "`directory` with ca.crt and ca.key of the cluster")
+	flags.StringVar(&n.validFor, "lasts", "24h", "`duration` for which the invitation is valid, such as 2h or 7d")
 	flags.StringVar(&n.file, "file", "", "write everything that the new host needs to `file`")
 	flags.BoolVar(&n.dryRun, "dry-run", false, "only check whether the node can be added")
 	return cmd
 }
 
-// parse parses NAME=ADDRESS[@SITE], the same format as in `baton init`.
-func (n nodeAddFlags) parse(arg string) (config.Node, error) {
+// parseNode parses NAME=ADDRESS[@SITE], the same format as in `baton init`.
+func (n nodeAddFlags) parseNode(arg string) (config.Node, error) {
 	name, rest, ok := strings.Cut(arg, "=")
 	address, site, _ := strings.Cut(rest, "@")
 	if !ok || name == "" || address == "" {
@@ -99,15 +99,15 @@ func (n nodeAddFlags) parse(arg string) (config.Node, error) {
 		return config.Node{}, UsageErrorf("--role %s: use data or witness", n.role)
 	}
 	return config.Node{Name: cluster.NodeName(name), Role: cluster.Role(n.role), Address: ip.Unmap(), Site: cmp.Or(n.site, site),
-		Prefer: n.prefer, Never: n.never}, nil
+		Prefer: n.prefer, Never: n.neverPromote}, nil
 }
 
 func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n nodeAddFlags) error {
-	node, err := n.parse(arg)
+	node, err := n.parseNode(arg)
 	if err != nil {
 		return err
 	}
-	lasts, err := parseDurationWithDays(n.lasts)
+	lasts, err := parseDurationWithDays(n.validFor)
 	if err != nil {
 		return UsageErrorf("--lasts: %w", err)
 	}
@@ -123,7 +123,7 @@ func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n nodeAddF
 	if n.dryRun {
 		return e.printResult(dryRun, func(b *strings.Builder) {
 			fmt.Fprintf(b, "%s can be added. Notes:\n", node.Name)
-			printNotes(b, dryRun.Notes)
+			printBulletList(b, dryRun.Notes)
 		})
 	}
 
@@ -131,7 +131,7 @@ func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n nodeAddF
 	if err != nil {
 		return err
 	}
-	dir, err := findCADirectory(st.Cluster, n.authority)
+	dir, err := findCADirectory(st.Cluster, n.caDir)
 	if err != nil {
 		return err
 	}
@@ -161,11 +161,11 @@ func (e *Env) addNode(ctx context.Context, c *api.Client, arg string, n nodeAddF
 			fmt.Fprintf(b, "Run on %s, as root:\n\n", node.Address)
 		}
 		fmt.Fprintf(b, "  baton join %s\n\nThe host needs the same packages as the other nodes. Notes:\n", joinArg)
-		printNotes(b, invitation.Notes)
+		printBulletList(b, invitation.Notes)
 	})
 }
 
-func printNotes(b *strings.Builder, notes []string) {
+func printBulletList(b *strings.Builder, notes []string) {
 	for _, n := range notes {
 		fmt.Fprintf(b, "  - %s\n", Printable(n))
 	}
@@ -189,7 +189,7 @@ func findCADirectory(clusterName, given string) (string, error) {
 	}
 	if given != "" {
 		if info, err := os.Stat(given); err == nil && !info.IsDir() {
-			given = filepath.Dir(given) // the path names ca.key itself
+			given = filepath.Dir(given) // The given path names the file ca.key, so use its directory.
 		}
 		if below := filepath.Join(given, "ca"); !has(given) && has(below) {
 			return below, nil
@@ -258,7 +258,7 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 	if how.DryRun {
 		return e.printResult(plan, func(b *strings.Builder) {
 			fmt.Fprintf(b, "Without %s:\n", n)
-			printNotes(b, append(plan.Consequences, plan.Objections...))
+			printBulletList(b, append(plan.Consequences, plan.Objections...))
 		})
 	}
 	question := fmt.Sprintf("Permanently remove %s (%s)? Consequences: %s.", n, address, strings.Join(append(plan.Consequences, plan.Objections...), "; "))
@@ -274,7 +274,7 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 			fmt.Fprintln(e.Err, "  "+Printable(text))
 		}
 		lastStep = text
-		e.progress.set(step{text: text})
+		e.progress.setStep(progressStep{text: text})
 	}
 	for again := false; ; again = true {
 		state, err := c.RemoveNode(ctx, n, how, again)

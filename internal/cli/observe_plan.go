@@ -40,7 +40,7 @@ func observePlanLines(w api.ObserveModePlan) []labeledLine {
 	switch {
 	case w.Failover != nil:
 		add("would", "%s: %s", promotionText("fail over", *w.Failover), timeline.FormatReason(w.Reason, w.Detail))
-		lines = append(lines, rejectedLines(*w.Failover)...)
+		lines = append(lines, rejectedCandidateLines(*w.Failover)...)
 	case w.Changes:
 		add("would", "change the record: %s", timeline.FormatReason(w.Reason, w.Detail))
 	case w.Reason != cluster.NoReason && w.Primary != "":
@@ -51,7 +51,7 @@ func observePlanLines(w api.ObserveModePlan) []labeledLine {
 
 	if p := w.IfLost; p != nil {
 		add("forecast", "if %s were lost now, it would %s", w.Primary, promotionText("fail over", *p))
-		lines = append(lines, rejectedLines(*p)...)
+		lines = append(lines, rejectedCandidateLines(*p)...)
 	}
 	if w.DataLossRisk != "" && (w.Failover != nil || w.IfLost != nil) {
 		add("data risk", "%s", w.DataLossRisk)
@@ -67,8 +67,8 @@ func promotionText(verb string, p api.SwitchPlan) string {
 	return fmt.Sprintf("%s to %s (decided by %s)", verb, p.Candidate, p.DecidedBy)
 }
 
-// rejectedLines explains why each other node would not be promoted.
-func rejectedLines(p api.SwitchPlan) []labeledLine {
+// rejectedCandidateLines explains why each other node would not be promoted.
+func rejectedCandidateLines(p api.SwitchPlan) []labeledLine {
 	var lines []labeledLine
 	for _, a := range p.Rejected {
 		lines = append(lines, labeledLine{"rejected", Printable(fmt.Sprintf("%s: %s", a.Node, timeline.FormatReason(a.Reason, a.Detail)))})

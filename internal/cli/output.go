@@ -27,12 +27,12 @@ func (e *Env) timelineStyle() timeline.TextRenderer {
 }
 
 // PrintJSON writes v as indented JSON.
-func (e *Env) PrintJSON(v any) error { return e.encode(v, "  ") }
+func (e *Env) PrintJSON(v any) error { return e.writeJSON(v, "  ") }
 
 // PrintJSONLine writes v as JSON on one line.
-func (e *Env) PrintJSONLine(v any) error { return e.encode(v, "") }
+func (e *Env) PrintJSONLine(v any) error { return e.writeJSON(v, "") }
 
-func (e *Env) encode(v any, indent string) error {
+func (e *Env) writeJSON(v any, indent string) error {
 	enc := json.NewEncoder(e.Out)
 	enc.SetIndent("", indent)
 	enc.SetEscapeHTML(false)

@@ -34,7 +34,7 @@ type waitFlags struct {
 	timeout time.Duration
 }
 
-func (p *waitFlags) register(cmd *cobra.Command, wait string, timeout time.Duration) {
+func (p *waitFlags) registerWaitFlags(cmd *cobra.Command, wait string, timeout time.Duration) {
 	cmd.Flags().BoolVar(&p.wait, "wait", true, wait)
 	cmd.Flags().DurationVar(&p.timeout, "timeout", timeout, "how long to wait")
 }
@@ -48,7 +48,7 @@ func (e *Env) newRequestCommand(kind cluster.RequestKind, why *string) *cobra.Co
 			return e.submitRequest(ctx, c, api.OperationRequest{Kind: kind, Why: *why}, p)
 		}),
 	}
-	p.register(cmd, "wait until the request is done", time.Minute)
+	p.registerWaitFlags(cmd, "wait until the request is done", time.Minute)
 	return cmd
 }
 
@@ -79,6 +79,6 @@ The primary cannot be put into maintenance: switch over first.`,
 	}
 
 	cmd.Flags().StringVar(&why, "why", "", "reason `text` to show in the status")
-	p.register(cmd, "wait until the request is done", time.Minute)
+	p.registerWaitFlags(cmd, "wait until the request is done", time.Minute)
 	return cmd
 }

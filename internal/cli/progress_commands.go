@@ -17,17 +17,17 @@ import (
 
 // longCommand describes the progress of a command that can take more than a few seconds.
 type longCommand struct {
-	text   string                // shown while no step is known
-	stepOf func(api.Status) step // nil: the cluster's status does not show the step
+	text           string                        // This text is shown while the current step is unknown.
+	stepFromStatus func(api.Status) progressStep // This function is nil if the cluster status does not show the command's step.
 }
 
 // longCommands lists the long-running commands by path. It excludes commands that stream their
 // output or hand the terminal to another program.
 var longCommands = map[string]longCommand{
 	"baton rejoin":               {"waiting for the rejoin", rejoinStep},
-	"baton switchover":           {"waiting for the switchover", switchStep},
-	"baton failover":             {"waiting for the failover", switchStep},
-	"baton drill":                {"running the drill", switchStep},
+	"baton switchover":           {"waiting for the switchover", primaryChangeStep},
+	"baton failover":             {"waiting for the failover", primaryChangeStep},
+	"baton drill":                {"running the drill", primaryChangeStep},
 	"baton pause":                {text: "waiting for the pause"},
 	"baton resume":               {text: "waiting for the pause to end"},
 	"baton maintenance":          {text: "waiting for the cluster"},
@@ -65,23 +65,24 @@ func (e *Env) showProgress(cmd *cobra.Command) (stop func()) {
 		return func() {}
 	}
 	out, errOut := e.Out, e.Err
-	p := &progress{out: errOut, width: e.barWidth, name: long.text}
+	p := &progress{out: errOut, width: e.barWidth, defaultText: long.text}
 	if p.width == nil {
 		p.width = func() int { return 0 }
 	}
-	p.restart()
+	p.resetTimer()
 	e.progress, e.Out, e.Err = p, progressAwareWriter{p, out}, progressAwareWriter{p, errOut}
 	stopDrawing := clock.StartPeriodic(cmd.Context(), progressRedrawInterval, p.draw)
 	return func() {
 		stopDrawing()
-		p.erase()
+		p.eraseProgressLine()
 		e.progress, e.Out, e.Err = nil, out, errOut
 	}
 }
 
-// followStatus takes the command's step from the cluster's status until stop is called.
-func (e *Env) followStatus(cmd *cobra.Command, c *api.Client) (stop func()) {
-	p, stepOf := e.progress, longCommands[cmd.CommandPath()].stepOf
+// trackProgressFromStatus updates the command's progress display from the cluster's status until
+// stop is called.
+func (e *Env) trackProgressFromStatus(cmd *cobra.Command, c *api.Client) (stop func()) {
+	p, stepOf := e.progress, longCommands[cmd.CommandPath()].stepFromStatus
 	if p == nil || stepOf == nil {
 		return func() {}
 	}
@@ -89,8 +90,8 @@ func (e *Env) followStatus(cmd *cobra.Command, c *api.Client) (stop func()) {
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		for clock.Sleep(ctx, statusPollInterval) {
-			if st, err := c.Status(ctx); err == nil { // the command itself reports an agent that is down
-				p.set(cmp.Or(stepOf(st), pendingStep(ctx, c, st)))
+			if st, err := c.Status(ctx); err == nil { // Ignore errors here: the command itself reports an agent that is down.
+				p.setStep(cmp.Or(stepOf(st), pendingRequestStep(ctx, c, st)))
 			}
 		}
 	})
@@ -100,39 +101,40 @@ func (e *Env) followStatus(cmd *cobra.Command, c *api.Client) (stop func()) {
 	}
 }
 
-// pendingStep returns what a request waits for before it is accepted, such as a catch-up.
-func pendingStep(ctx context.Context, c *api.Client, st api.Status) step {
+// pendingRequestStep returns what a request waits for before it is accepted, such as a replica
+// catching up.
+func pendingRequestStep(ctx context.Context, c *api.Client, st api.Status) progressStep {
 	for _, q := range st.Requests {
 		if state, err := c.Request(ctx, q.ID, 0); err == nil && state.Status == api.Pending && state.Detail != "" {
-			return step{text: state.Detail}
+			return progressStep{text: state.Detail}
 		}
 	}
-	return step{}
+	return progressStep{}
 }
 
 // rejoinStep returns the step of the current rejoin.
-func rejoinStep(st api.Status) step {
+func rejoinStep(st api.Status) progressStep {
 	j := st.Rejoin
 	switch {
 	case j == nil:
-		return step{}
+		return progressStep{}
 	case j.TotalBytes > 0:
-		return step{text: fmt.Sprintf("copying %s to %s", j.Donor, j.Node), done: j.CopiedBytes, total: j.TotalBytes}
+		return progressStep{text: fmt.Sprintf("copying %s to %s", j.Donor, j.Node), done: j.CopiedBytes, total: j.TotalBytes}
 	}
-	return step{text: fmt.Sprintf("%s: %s", j.Node, cmp.Or(j.Progress, "waiting for the node"))}
+	return progressStep{text: fmt.Sprintf("%s: %s", j.Node, cmp.Or(j.Progress, "waiting for the node"))}
 }
 
-// switchStep returns what the current switchover or failover waits for.
-func switchStep(st api.Status) step {
+// primaryChangeStep returns what the current switchover or failover waits for.
+func primaryChangeStep(st api.Status) progressStep {
 	var waits []string
 	for _, w := range st.Waiting {
-		waits = append(waits, waitText(w))
+		waits = append(waits, waitConditionText(w))
 	}
 	switch {
 	case st.Phase == cluster.PhaseSteady:
-		return step{}
+		return progressStep{}
 	case len(waits) == 0:
-		return step{text: string(st.Phase)}
+		return progressStep{text: string(st.Phase)}
 	}
-	return step{text: fmt.Sprintf("%s: %s", st.Phase, strings.Join(waits, "; "))}
+	return progressStep{text: fmt.Sprintf("%s: %s", st.Phase, strings.Join(waits, "; "))}
 }

@@ -24,7 +24,7 @@ func runLongCommand(t *testing.T, width int, format string, body func(*Env)) (st
 		root := &cobra.Command{Use: "baton"}
 		root.AddCommand(&cobra.Command{Use: "rejoin", RunE: func(*cobra.Command, []string) error { body(e); return nil }})
 		e.Prepare(root)
-		if code := execute(t.Context(), root, []string{"rejoin", "-o", format}, e); code != 0 {
+		if code := executeCommand(t.Context(), root, []string{"rejoin", "-o", format}, e); code != 0 {
 			t.Errorf("exit code %d", code)
 		}
 	})
@@ -34,13 +34,13 @@ func runLongCommand(t *testing.T, width int, format string, body func(*Env)) (st
 // copyFor20Seconds copies 10 MiB a second.
 func copyFor20Seconds(e *Env) {
 	for i := range int64(20) {
-		e.progress.set(step{text: "copying db2 to db3", done: i * 10 << 20, total: 200 << 20})
+		e.progress.setStep(progressStep{text: "copying db2 to db3", done: i * 10 << 20, total: 200 << 20})
 		time.Sleep(time.Second + time.Millisecond)
 	}
 	fmt.Fprintln(e.Out, "done")
 }
 
-func TestProgress_BarOnTerminal(t *testing.T) {
+func TestProgress_DrawsBarOnTerminal(t *testing.T) {
 	stdout, stderr := runLongCommand(t, 100, "table", copyFor20Seconds)
 	want := "copying db2 to db3 [##########----------] 50% of 200.0 MiB, 10.0 MiB/s, 11s left"
 	if stdout != "done\n" || !strings.Contains(stderr, want) || !strings.HasSuffix(stderr, eraseLine) || strings.Contains(stderr, "\n") {
@@ -64,7 +64,7 @@ func TestProgress_PlainLinesWithoutTerminal(t *testing.T) {
 	}
 }
 
-func TestProgress_ShowsNothing(t *testing.T) {
+func TestProgress_HiddenForJSONFastCommandsAndPrompts(t *testing.T) {
 	for name, tt := range map[string]struct {
 		format string
 		body   func(*Env)
@@ -79,7 +79,7 @@ func TestProgress_ShowsNothing(t *testing.T) {
 	}
 }
 
-func TestLongCommands_Exist(t *testing.T) {
+func TestProgress_AllListedLongRunningCommandsExist(t *testing.T) {
 	root := newRootCommand(&Env{Out: io.Discard, Err: io.Discard})
 	for path := range longCommands {
 		cmd, _, err := root.Find(strings.Fields(path)[1:])
@@ -89,9 +89,9 @@ func TestLongCommands_Exist(t *testing.T) {
 	}
 }
 
-func TestSwitchStep_ShowsWaitCondition(t *testing.T) {
+func TestSwitchoverProgress_ShowsWaitCondition(t *testing.T) {
 	st := api.Status{Phase: cluster.PhasePromoting, Waiting: []api.WaitCondition{{For: "awaiting-catch-up", Node: "db2", Detail: "7 left"}}}
-	if got, want := switchStep(st).text, "promoting: db2, awaiting-catch-up: 7 left"; got != want {
+	if got, want := primaryChangeStep(st).text, "promoting: db2, awaiting-catch-up: 7 left"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

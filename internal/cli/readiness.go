@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// readinessLines returns the verdict in one line, followed by one line for each reason. It returns
-// nothing for an agent of a version that gives no verdict.
+// readinessLines returns the failover readiness in one line, followed by one line for each reason.
+// It returns nothing for an agent of a version that does not report readiness.
 func readinessLines(r *cluster.Readiness) []string {
 	if r == nil {
 		return nil

@@ -15,11 +15,11 @@ import (
 
 // rejoinFlags are the flags of `baton rejoin`.
 type rejoinFlags struct {
-	rewind, reclone, hold bool
-	asIs, all             bool
-	from                  string
-	drop, force, yes      bool
-	dryRun                bool
+	rewind, reclone, hold   bool
+	asIs, allNodes          bool
+	donor                   string
+	dropOldData, force, yes bool
+	dryRun                  bool
 	waitFlags
 	why string
 }
@@ -51,7 +51,7 @@ If the command is interrupted, run it again.`,
   baton rejoin db1 --hold
   baton rejoin --all --dry-run`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if f.all {
+			if f.allNodes {
 				return argsBetween(0, 0, "%[1]s takes one node or --all, not both")(cmd, args)
 			}
 			return argsBetween(1, 1, "%[1]s takes one node; see `%[1]s --help`")(cmd, args)
@@ -61,11 +61,11 @@ If the command is interrupted, run it again.`,
 			if err != nil {
 				return err
 			}
-			if f.all {
-				return e.rejoinAll(ctx, c, op, f)
+			if f.allNodes {
+				return e.rejoinAllNodes(ctx, c, op, f)
 			}
 			op.Node = cluster.NodeName(args[0])
-			return e.rejoin(ctx, c, op, f)
+			return e.rejoinNode(ctx, c, op, f)
 		}),
 	}
 
@@ -74,20 +74,20 @@ If the command is interrupted, run it again.`,
 	flags.BoolVar(&f.reclone, "reclone", false, "replace the server's data with a copy from another server")
 	flags.BoolVar(&f.hold, "hold", false, "leave the node unchanged and cancel a running rejoin")
 	flags.BoolVar(&f.asIs, "as-is", false, "replicate from the current position after a changed GTID history")
-	flags.BoolVar(&f.all, "all", false, "reclone every node that replication cannot bring up to date")
-	flags.StringVar(&f.from, "from", "", "reclone: the donor `node` (default: the best one)")
-	flags.BoolVar(&f.drop, "drop-old", false, "reclone: delete the old data after the copy has replaced it")
+	flags.BoolVar(&f.allNodes, "all", false, "reclone every node that replication cannot bring up to date")
+	flags.StringVar(&f.donor, "from", "", "reclone: the donor `node` (default: the best one)")
+	flags.BoolVar(&f.dropOldData, "drop-old", false, "reclone: delete the old data after the copy has replaced it")
 	flags.BoolVar(&f.force, "force", false, "proceed even if no other replica acknowledges commits in the meantime")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
-	f.register(cmd, "wait until it is done; --wait=false returns the request's id", 24*time.Hour)
+	f.registerWaitFlags(cmd, "wait until it is done; --wait=false returns the request's id", 24*time.Hour)
 	flags.StringVar(&f.why, "why", "", "reason `text` for the audit log")
 	return cmd
 }
 
 func (f rejoinFlags) toRequest() (api.OperationRequest, error) {
-	a := api.OperationRequest{Kind: cluster.RequestRejoin, To: cluster.NodeName(f.from),
-		Force: f.force, Drop: f.drop, Why: f.why}
+	a := api.OperationRequest{Kind: cluster.RequestRejoin, To: cluster.NodeName(f.donor),
+		Force: f.force, Drop: f.dropOldData, Why: f.why}
 	n := 0
 	for m, is := range map[cluster.RejoinMethod]bool{cluster.RejoinRewind: f.rewind,
 		cluster.RejoinReclone: f.reclone, cluster.RejoinHold: f.hold} {
@@ -102,9 +102,9 @@ func (f rejoinFlags) toRequest() (api.OperationRequest, error) {
 		return a, UsageErrorf("use only one of --rewind, --reclone and --hold")
 	case f.asIs && n > 0:
 		return a, UsageErrorf("--as-is cannot be combined with --rewind, --reclone or --hold")
-	case f.all && (f.rewind || f.hold || !f.wait):
+	case f.allNodes && (f.rewind || f.hold || !f.wait):
 		return a, UsageErrorf("--all reclones one node at a time and waits for each: omit --rewind, --hold and --wait=false")
-	case (f.from != "" || f.drop) && !f.reclone:
+	case (f.donor != "" || f.dropOldData) && !f.reclone:
 		return a, UsageErrorf("--from and --drop-old require --reclone")
 	case f.asIs:
 		a.Method = cluster.RejoinAsIs
@@ -112,7 +112,7 @@ func (f rejoinFlags) toRequest() (api.OperationRequest, error) {
 	return a, nil
 }
 
-func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.OperationRequest, f rejoinFlags) error {
+func (e *Env) rejoinNode(ctx context.Context, c *api.Client, a api.OperationRequest, f rejoinFlags) error {
 	if a.Method != cluster.RejoinHold || f.dryRun {
 		p, err := c.PlanRejoin(ctx, a)
 		if err != nil {
@@ -123,7 +123,7 @@ func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.OperationRequest,
 				return err
 			}
 		} else if f.dryRun || p.Refused == "" && !e.JSON() {
-			if err := e.printText(rejoinPlanText(p, f.drop)); err != nil {
+			if err := e.printText(rejoinPlanText(p, f.dropOldData)); err != nil {
 				return err
 			}
 		}
@@ -135,7 +135,7 @@ func (e *Env) rejoin(ctx context.Context, c *api.Client, a api.OperationRequest,
 			return nil
 		}
 
-		a.Method = p.Method // request exactly the method that was shown
+		a.Method = p.Method // Request exactly the rejoin method that was shown to the operator.
 		if !f.yes {
 			a.To = p.Donor // with --yes, the cluster picks the donor when the rejoin starts
 		}

@@ -9,10 +9,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// rejoinAll repairs, one at a time, every node that replication cannot bring up to date. If the
-// rejoin of one node would be refused, the others are still repaired.
-func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.OperationRequest, f rejoinFlags) error {
-	plans, err := planAll(ctx, c, a)
+// rejoinAllNodes repairs, one at a time, every node that replication cannot bring up to date. If
+// the rejoin of one node would be refused, the others are still repaired.
+func (e *Env) rejoinAllNodes(ctx context.Context, c *api.Client, a api.OperationRequest, f rejoinFlags) error {
+	plans, err := planAllRejoins(ctx, c, a)
 	if err != nil {
 		return err
 	}
@@ -20,7 +20,7 @@ func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.OperationReque
 	var possible []cluster.NodeName
 	var refused []string
 	for _, p := range plans {
-		fmt.Fprintf(&text, "%s: %s\n%s", p.Node, Printable(p.Cause), rejoinPlanText(p, f.drop))
+		fmt.Fprintf(&text, "%s: %s\n%s", p.Node, Printable(p.Cause), rejoinPlanText(p, f.dropOldData))
 		if p.Refused == "" {
 			possible = append(possible, p.Node)
 		} else {
@@ -41,7 +41,7 @@ func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.OperationReque
 	}
 
 	if !f.dryRun && len(possible) > 0 {
-		if err := e.rejoinEach(ctx, c, a, possible, f); err != nil {
+		if err := e.rejoinNodesInOrder(ctx, c, a, possible, f); err != nil {
 			return err
 		}
 	}
@@ -51,8 +51,8 @@ func (e *Env) rejoinAll(ctx context.Context, c *api.Client, a api.OperationReque
 	return nil
 }
 
-// planAll returns the plans of the nodes that cannot replicate without a repair.
-func planAll(ctx context.Context, c *api.Client, a api.OperationRequest) ([]api.RejoinPlan, error) {
+// planAllRejoins returns a rejoin plan for each node that cannot replicate without a repair.
+func planAllRejoins(ctx context.Context, c *api.Client, a api.OperationRequest) ([]api.RejoinPlan, error) {
 	st, err := c.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func planAll(ctx context.Context, c *api.Client, a api.OperationRequest) ([]api.
 	return plans, nil
 }
 
-func (e *Env) rejoinEach(ctx context.Context, c *api.Client, a api.OperationRequest, nodes []cluster.NodeName, f rejoinFlags) error {
+func (e *Env) rejoinNodesInOrder(ctx context.Context, c *api.Client, a api.OperationRequest, nodes []cluster.NodeName, f rejoinFlags) error {
 	question := fmt.Sprintf("Replace all data of %s, one node at a time?", api.JoinNames(nodes))
 	if f.asIs {
 		question = fmt.Sprintf("Let %s replicate without comparing the data?", api.JoinNames(nodes))

@@ -15,7 +15,7 @@ import (
 // remoteFlags have the address of a remote agent and the credentials for it.
 type remoteFlags struct{ server, token, ca string }
 
-func (r *remoteFlags) register(flags *pflag.FlagSet) {
+func (r *remoteFlags) registerFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&r.server, "server", os.Getenv("BATON_SERVER"),
 		"`address` of a remote agent, such as https://db1:7482 (environment: BATON_SERVER)")
 	flags.StringVar(&r.token, "token-file", "", "`file` with the token for --server (or set the token in BATON_TOKEN)")
@@ -24,7 +24,7 @@ func (r *remoteFlags) register(flags *pflag.FlagSet) {
 	flags.Lookup("server").DefValue, flags.Lookup("ca").DefValue = "", ""
 }
 
-func (r *remoteFlags) client() (*api.Client, error) {
+func (r *remoteFlags) newClient() (*api.Client, error) {
 	token := os.Getenv("BATON_TOKEN")
 	if r.token != "" {
 		b, err := os.ReadFile(r.token)

@@ -61,7 +61,7 @@ client program.`,
 }
 
 func (e *Env) setUpHost(ctx context.Context, o SetupOptions) error {
-	result, err := e.changeHost(func(report func(string)) (SetupResult, config.Findings, error) { return e.wiring.Setup(ctx, o, report) })
+	result, err := e.runHostSetup(func(report func(string)) (SetupResult, config.Findings, error) { return e.wiring.Setup(ctx, o, report) })
 	if err != nil {
 		return err
 	}
@@ -77,11 +77,11 @@ func (e *Env) setUpHost(ctx context.Context, o SetupOptions) error {
 // SetupFunc performs `baton setup`.
 type SetupFunc func(ctx context.Context, o SetupOptions, report func(string)) (SetupResult, config.Findings, error)
 
-// changeHost runs a setup or join function and prints each step. Blocking problems are reported
+// runHostSetup runs a setup or join function and prints each step. Blocking problems are reported
 // before anything is changed.
-func (e *Env) changeHost(change func(report func(step string)) (SetupResult, config.Findings, error)) (SetupResult, error) {
+func (e *Env) runHostSetup(change func(report func(step string)) (SetupResult, config.Findings, error)) (SetupResult, error) {
 	result, found, err := change(func(text string) {
-		e.progress.set(step{text: text})
+		e.progress.setStep(progressStep{text: text})
 		e.printStep(text)
 	})
 	if errorCount := len(found.Errors()); errorCount > 0 {

@@ -36,7 +36,7 @@ which clients its firewall admits, and LAST SEEN when its agent last reported.`,
 			if watch {
 				return e.watchStatus(ctx, c)
 			}
-			st, timeoutErr, err := waitForSettledStatus(ctx, c, wait)
+			st, timeoutErr, err := waitForStableStatus(ctx, c, wait)
 			if err != nil {
 				return err
 			}
@@ -52,9 +52,9 @@ which clients its firewall admits, and LAST SEEN when its agent last reported.`,
 	return cmd
 }
 
-// waitForSettledStatus returns the status as soon as the cluster is stable. After the timeout it
+// waitForStableStatus returns the status as soon as the cluster is stable. After the timeout it
 // returns the current status and a timeout error.
-func waitForSettledStatus(ctx context.Context, c *api.Client, timeout time.Duration) (st api.Status, timeoutErr, err error) {
+func waitForStableStatus(ctx context.Context, c *api.Client, timeout time.Duration) (st api.Status, timeoutErr, err error) {
 	const retryInterval = 200 * time.Millisecond
 	for begun := time.Now(); ; {
 		st, err = c.Status(ctx)
@@ -67,7 +67,7 @@ func waitForSettledStatus(ctx context.Context, c *api.Client, timeout time.Durat
 		select {
 		case <-ctx.Done():
 			return st, nil, ctx.Err()
-		case <-time.After(retryInterval): // an agent that has just started does not respond yet
+		case <-time.After(retryInterval): // Retry after errors too: an agent that has just started does not respond yet.
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 
 	line("reason", timeline.FormatReason(st.Reason, st.Detail))
 	line("lease", leaseText(st))
-	line("writes", acksText(st))
+	line("writes", durabilityText(st))
 	line("store", storeText(st.Store))
 	label := "failover"
 	for _, text := range readinessLines(st.Readiness) {
@@ -149,20 +149,20 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 	}
 
 	for _, waiting := range st.Waiting {
-		line("waits for", waitText(waiting))
+		line("waits for", waitConditionText(waiting))
 	}
-	if st.Verdict != nil && (st.HasRecord || st.ObservePlan == nil) { // the observe mode plan already includes the verdict
+	if st.Verdict != nil && (st.HasRecord || st.ObservePlan == nil) { // The observe mode plan already shows why no action is taken.
 		line("no action", timeline.FormatReason(st.Verdict.Reason, st.Verdict.Detail))
 	}
 	for _, q := range st.Requests {
 		line("request", requestText(q))
 	}
 	if l := st.LastSwitch; l != nil {
-		line("last switch", Printable(switchText(*l)))
+		line("last switch", Printable(lastPrimaryChangeText(*l)))
 	}
 }
 
-func switchText(l api.SwitchSummary) string {
+func lastPrimaryChangeText(l api.SwitchSummary) string {
 	if l.Ongoing {
 		return fmt.Sprintf("%s from %s since %s, %s without writes so far (%s); baton history %d", l.Kind, l.From,
 			timeline.FormatTimestamp(l.At), timeline.FormatDuration(l.Took.Duration()), l.Reason, l.Epoch)
@@ -185,7 +185,7 @@ func leaseText(st api.Status) string {
 	return text
 }
 
-func acksText(st api.Status) string {
+func durabilityText(st api.Status) string {
 	switch a := st.Acks; {
 	case !st.HasRecord:
 		return ""
@@ -212,7 +212,7 @@ func storeText(s api.StoreStatus) string {
 	return text
 }
 
-func waitText(w api.WaitCondition) string {
+func waitConditionText(w api.WaitCondition) string {
 	text := timeline.FormatReason(w.For, w.Detail)
 	if w.Node != "" {
 		return string(w.Node) + ", " + text
@@ -237,12 +237,12 @@ func printNodeTable(b *strings.Builder, st api.Status) {
 	w := NewTable(b)
 	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVER\tSOURCE\tTX BEHIND\tLAG\tACKS\tGATE\tVIPS\tLAST SEEN")
 	for _, r := range st.Nodes {
-		columns := []string{serverText(r), replicationSourceText(r), lagColumns(r), ackText(st, r),
+		columns := []string{serverStateText(r), replicationSourceText(r), lagColumns(r), ackSetMembershipText(st, r),
 			OrDash(r.Gate), OrDash(addressesText(r))}
-		if r.RuntimeRole == api.RoleUnreachable { // its last report may be outdated
-			columns = []string{"?", "?", "?", "?", ackText(st, r), "?", "?"}
+		if r.RuntimeRole == api.RoleUnreachable { // The last report of an unreachable node may be outdated, so hide its values.
+			columns = []string{"?", "?", "?", "?", ackSetMembershipText(st, r), "?", "?"}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, r.RuntimeRole, OrDash(r.Site), strings.Join(columns, "\t"), agentText(r))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, r.RuntimeRole, OrDash(r.Site), strings.Join(columns, "\t"), agentLastSeenText(r))
 	}
 	w.Flush() // writing to a strings.Builder cannot fail
 }
@@ -289,7 +289,7 @@ func addressesText(r api.NodeStatus) string {
 	return strings.Join(all, " ")
 }
 
-func serverText(r api.NodeStatus) string {
+func serverStateText(r api.NodeStatus) string {
 	switch {
 	case r.Role == cluster.WitnessRole:
 		return "none"
@@ -318,7 +318,7 @@ func replicationSourceText(r api.NodeStatus) string {
 // lagColumns returns the columns TX BEHIND and LAG.
 func lagColumns(r api.NodeStatus) string {
 	switch {
-	case r.Behind != nil: // an agent of an earlier version reports no time
+	case r.Behind != nil: // An agent of an earlier version reports the transaction count but no lag time.
 		return fmt.Sprintf("%d\t%s", *r.Behind, cmp.Or(r.LagText(), "?"))
 	case r.CanLag():
 		return "?\t?"
@@ -326,7 +326,7 @@ func lagColumns(r api.NodeStatus) string {
 	return "-\t-"
 }
 
-func ackText(st api.Status, r api.NodeStatus) string {
+func ackSetMembershipText(st api.Status, r api.NodeStatus) string {
 	switch {
 	case r.Acks:
 		return "yes"
@@ -336,7 +336,7 @@ func ackText(st api.Status, r api.NodeStatus) string {
 	return "-"
 }
 
-func agentText(r api.NodeStatus) string {
+func agentLastSeenText(r api.NodeStatus) string {
 	if r.AgentAgeMS == nil {
 		return "never seen"
 	}

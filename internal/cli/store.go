@@ -71,7 +71,7 @@ not affected.`,
 	}
 
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	p.register(cmd, "wait until the new member is a voter; --wait=false returns once it is invited", 2*time.Minute)
+	p.registerWaitFlags(cmd, "wait until the new member is a voter; --wait=false returns once it is invited", 2*time.Minute)
 	return cmd
 }
 

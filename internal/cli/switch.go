@@ -16,7 +16,7 @@ import (
 )
 
 func newSwitchoverCommand(e *Env) *cobra.Command {
-	return e.switchCommand(cluster.RequestSwitchover, &cobra.Command{
+	return e.primaryChangeCommand(cluster.RequestSwitchover, &cobra.Command{
 		Short: "Move the primary role to another node without losing writes",
 		Long: `Requests a switchover. The candidate catches up and open transactions finish while
 clients keep writing. Clients are then blocked for at most timing.max_block, and the
@@ -33,7 +33,7 @@ clients; use --slow-writers in that case.`,
 
 func newFailoverCommand(e *Env) *cobra.Command {
 	var force, yes bool
-	cmd := e.switchCommand(cluster.RequestFailover, &cobra.Command{
+	cmd := e.primaryChangeCommand(cluster.RequestFailover, &cobra.Command{
 		Short: "Fence the primary and promote another node",
 		Long: `Fences the primary, even if it is healthy, and elects another one. For a healthy
 primary, use switchover instead.
@@ -51,9 +51,9 @@ old primary. --force does not wait for missing promises, so acknowledged writes 
 	return cmd
 }
 
-// switchCommand adds the common flags and logic to the switchover or failover command. confirm runs
-// before the request is submitted and can cancel it.
-func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force *bool,
+// primaryChangeCommand adds the common flags and logic to the switchover or failover command.
+// confirm runs before the request is submitted and can cancel it.
+func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command, force *bool,
 	confirm func(api.Status) error) *cobra.Command {
 	var to, why, at string
 	var dryRun, slowWriters, verbose bool
@@ -79,11 +79,11 @@ func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force 
 		if err != nil || state.Status != api.Done || e.JSON() {
 			return err
 		}
-		return e.reportFinishedSwitch(ctx, c, state.Epoch, verbose)
+		return e.reportFinishedPrimaryChange(ctx, c, state.Epoch, verbose)
 	})
 	timeout := time.Minute
 	if kind == cluster.RequestSwitchover {
-		timeout = 10 * time.Minute // longer than the default catch-up and handoff of every profile
+		timeout = 10 * time.Minute // This exceeds the default catch-up and switchover timeouts of every profile.
 		cmd.Flags().BoolVar(&slowWriters, "slow-writers", false, "delay commits on the primary until the candidate has caught up")
 		cmd.Flags().StringVar(&at, "at", "", "schedule the switchover for this local `time`, such as 03:10 or \"2026-03-01 03:10\"")
 	}
@@ -91,7 +91,7 @@ func (e *Env) switchCommand(kind cluster.RequestKind, cmd *cobra.Command, force 
 	cmd.Flags().StringVar(&to, "to", "", "the `node` to promote (default: the best candidate)")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would happen")
 	cmd.Flags().BoolVar(&verbose, "verbose", false, verboseUsage)
-	p.register(cmd, "wait until it is done; --wait=false returns the request's id", timeout)
+	p.registerWaitFlags(cmd, "wait until it is done; --wait=false returns the request's id", timeout)
 	cmd.Flags().StringVar(&why, "why", "", "reason `text` for the audit log and the history")
 	return cmd
 }
@@ -124,7 +124,7 @@ func (e *Env) runRequest(ctx context.Context, c *api.Client, a api.OperationRequ
 		defer cancel()
 		if state, err = c.Await(waiting, state.ID); err != nil {
 			if isInterrupted(ctx) && a.Kind == cluster.RequestSwitchover {
-				e.withdraw(ctx, c, state.ID)
+				e.withdrawSwitchover(ctx, c, state.ID)
 			}
 			return state, unknownOutcomeError(ctx, state, err, p.timeout)
 		}
@@ -193,16 +193,16 @@ type dryRunResult struct {
 	Epoch     cluster.Epoch       `json:"epoch"`
 	Primary   cluster.NodeName    `json:"primary,omitempty"`
 	Requested cluster.NodeName    `json:"asked_for,omitempty"`
-	Promoted  cluster.NodeName    `json:"promoted,omitempty"` // empty if no node would be promoted
+	Promoted  cluster.NodeName    `json:"promoted,omitempty"` // The node that would be promoted, or empty if there is none.
 	Refused   string              `json:"refused,omitempty"`
 	Plan      api.SwitchPlan      `json:"plan"`
 	Force     bool                `json:"force,omitempty"`
-	// Readiness is the verdict on an automatic failover, as in `baton status`.
+	// Readiness says whether an automatic failover would work, as in `baton status`.
 	Readiness *cluster.Readiness `json:"readiness,omitempty"`
 }
 
-// printDryRun prints the plan of a switch. If the switch would be refused, it returns the same exit
-// code as the real request.
+// printDryRun prints the plan of a failover or switchover. If the operation would be refused, it
+// returns the same exit code as the real request.
 func (e *Env) printDryRun(st api.Status, kind cluster.RequestKind, to cluster.NodeName, force bool) error {
 	if st.Preview == nil {
 		return exitErrorf(exitFailed, "the agent on %s returned no preview; see `baton status`", st.Node)
@@ -297,7 +297,7 @@ func printSwitchPlan(b *strings.Builder, p dryRunResult) {
 		if i == 0 {
 			fmt.Fprintln(b, "\nIt would wait for")
 		}
-		fmt.Fprintf(b, "  %s\n", waitText(wait))
+		fmt.Fprintf(b, "  %s\n", waitConditionText(wait))
 	}
 	if lines := readinessLines(p.Readiness); lines != nil {
 		fmt.Fprintf(b, "\nAutomatic failover in the current state\n  %s\n", strings.Join(lines, "\n  "))

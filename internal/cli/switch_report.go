@@ -12,15 +12,17 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// verboseUsage describes the --verbose flag of the commands that print the report of a switch.
+// verboseUsage describes the --verbose flag of the commands that print the report of a failover or
+// switchover.
 const verboseUsage = "also show the steps of every node and their durations"
 
-// historyTimeout is how long a command waits for the nodes to save the history of its switch. They
-// save it twice a second.
+// historyTimeout is how long a command waits for the nodes to save the history of its failover or
+// switchover. The nodes save the history twice a second.
 const historyTimeout = 2 * time.Second
 
-// printSwitchReport prints the one-screen summary of a switch or, if verbose is set, all its steps.
-func (e *Env) printSwitchReport(b *strings.Builder, s timeline.Switch, verbose bool) {
+// printPrimaryChangeReport prints the one-screen summary of a failover or switchover or, if verbose
+// is set, all its steps.
+func (e *Env) printPrimaryChangeReport(b *strings.Builder, s timeline.Switch, verbose bool) {
 	if verbose {
 		_ = e.timelineStyle().Waterfall(b, s) // writing to a strings.Builder cannot fail
 		return
@@ -29,9 +31,10 @@ func (e *Env) printSwitchReport(b *strings.Builder, s timeline.Switch, verbose b
 	fmt.Fprintf(b, "`baton history %d --verbose` shows the steps of every node\n", s.Epoch)
 }
 
-// reportFinishedSwitch prints the report of the switch that has just ended in epoch. The switch has
-// succeeded, so a history that cannot be read does not fail the command.
-func (e *Env) reportFinishedSwitch(ctx context.Context, c *api.Client, epoch cluster.Epoch, verbose bool) error {
+// reportFinishedPrimaryChange prints the report of the failover or switchover that has just ended
+// in epoch. The operation has succeeded, so a history that cannot be read does not fail the
+// command.
+func (e *Env) reportFinishedPrimaryChange(ctx context.Context, c *api.Client, epoch cluster.Epoch, verbose bool) error {
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
 	var latest timeline.Switch
@@ -47,6 +50,6 @@ func (e *Env) reportFinishedSwitch(ctx context.Context, c *api.Client, epoch clu
 		return e.printText(fmt.Sprintf("the report is not available yet; see `baton history %d`\n", epoch))
 	}
 	var b strings.Builder
-	e.printSwitchReport(&b, latest, verbose)
+	e.printPrimaryChangeReport(&b, latest, verbose)
 	return e.printText(b.String())
 }

@@ -18,8 +18,8 @@ import (
 type buildInfo struct {
 	Version  string `json:"version"`
 	Commit   string `json:"commit,omitempty"`
-	Modified bool   `json:"modified,omitempty"` // built from a tree with uncommitted changes
-	Time     string `json:"time,omitempty"`     // commit time
+	Modified bool   `json:"modified,omitempty"` // True if the build came from a tree with uncommitted changes.
+	Time     string `json:"time,omitempty"`     // The time of the Git commit.
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 	// Store is the version of the embedded store. An agent reads it from the new executable before
@@ -31,14 +31,15 @@ type buildInfo struct {
 // install`, takes its version from the Go build information.
 var version, commit, committed, modified string
 
-// Version returns this build's version as one word, for logs and facts.
+// Version returns this build's version as one word, for logs and for the state that a node
+// publishes.
 func Version() string { return currentBuild().Version }
 
 func currentBuild() buildInfo {
 	b := buildInfo{Version: "unknown", Go: runtime.Version(),
 		Platform: runtime.GOOS + "/" + runtime.GOARCH, Store: store.EtcdVersion()}
 	if info, ok := debug.ReadBuildInfo(); ok {
-		b.readInfo(info)
+		b.readGoBuildInfo(info)
 	}
 	if version == "" {
 		return b
@@ -55,7 +56,7 @@ func currentBuild() buildInfo {
 // v0.0.0-20261122025823-cf39f9a400d2.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})(\+|$)`)
 
-func (b *buildInfo) readInfo(info *debug.BuildInfo) {
+func (b *buildInfo) readGoBuildInfo(info *debug.BuildInfo) {
 	b.Version = info.Main.Version
 
 	// A build from a module path has no VCS information, only the version.

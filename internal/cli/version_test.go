@@ -37,7 +37,7 @@ func TestBuildInfo_ExtractsCommit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got buildInfo
-			got.readInfo(&tt.info)
+			got.readGoBuildInfo(&tt.info)
 			if diff := cmp.Diff(tt.want, got); diff != "" {
 				t.Error(diff)
 			}

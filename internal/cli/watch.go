@@ -37,7 +37,7 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	defer stream.Close()
-	st, err := c.Status(ctx) // read after the stream is open, so that no change is missed
+	st, err := c.Status(ctx) // Read the status after the stream is open, so that no change is missed.
 	if err != nil {
 		return err
 	}
@@ -125,8 +125,8 @@ func (e *Env) watchScreen(ctx context.Context, c *api.Client) error {
 	}
 }
 
-// forwardEvents signals changed for every event. If the agent disconnects, it reconnects once per
-// watchRedrawInterval.
+// forwardEvents sends a signal on the channel changed for every event from the agent. If the agent
+// disconnects, it reconnects once per watchRedrawInterval.
 func (e *Env) forwardEvents(ctx context.Context, c *api.Client, changed chan<- struct{}) {
 	retry := time.NewTicker(watchRedrawInterval)
 	defer retry.Stop()
@@ -154,7 +154,7 @@ func (e *Env) forwardEvents(ctx context.Context, c *api.Client, changed chan<- s
 
 func (e *Env) drawStatus(ctx context.Context, c *api.Client) error {
 	var b strings.Builder
-	b.WriteString("\x1b[H\x1b[2J") // home, erase (ECMA-48)
+	b.WriteString("\x1b[H\x1b[2J") // These ECMA-48 sequences move the cursor home and erase the screen.
 	st, err := c.Status(ctx)
 	switch {
 	case ctx.Err() != nil:

@@ -33,7 +33,7 @@ func startCommand(t *testing.T, e *Env, args ...string) *runningCommand {
 	}
 	b := &runningCommand{t: t, out: bufio.NewScanner(r), stop: stop, ended: make(chan int, 1)}
 	go func() {
-		code := execute(ctx, newRootCommand(e), args, e)
+		code := executeCommand(ctx, newRootCommand(e), args, e)
 		w.Close()
 		b.ended <- code
 	}()
@@ -122,7 +122,7 @@ func TestFailover_AsksForConfirmation(t *testing.T) {
 			c := apitest.Start(t, socket, apitest.HealthyCluster())
 			var out, stderr bytes.Buffer
 			e := &Env{interactive: true, in: strings.NewReader(tt.answer), Out: &out, Err: &stderr, width: func() int { return 0 }}
-			code := execute(t.Context(), newRootCommand(e), append([]string{"failover", "--socket", socket}, tt.args...), e)
+			code := executeCommand(t.Context(), newRootCommand(e), append([]string{"failover", "--socket", socket}, tt.args...), e)
 			if code != tt.code || len(c.SubmittedRequests()) != tt.requests || !strings.Contains(stderr.String(), tt.stderr) {
 				t.Errorf("exit code %d, %d requests submitted, stderr %q", code, len(c.SubmittedRequests()), stderr.String())
 			}

@@ -8,12 +8,12 @@ import (
 	"github.com/baton-db/baton/internal/api"
 )
 
-// withdrawTimeout is how long an interrupted command waits for the agent.
+// withdrawTimeout is how long an interrupted command waits for the agent to cancel its switchover.
 const withdrawTimeout = 3 * time.Second
 
-// withdraw cancels a switchover whose command was interrupted, so that it does not continue to
-// delay commits or move the primary minutes later.
-func (e *Env) withdraw(ctx context.Context, c *api.Client, id string) {
+// withdrawSwitchover cancels a switchover whose command was interrupted, so that it does not
+// continue to delay commits or move the primary minutes later.
+func (e *Env) withdrawSwitchover(ctx context.Context, c *api.Client, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
 	if state, err := c.Withdraw(ctx, id); err == nil && state.Status == api.Refused {
