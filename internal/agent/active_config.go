@@ -55,9 +55,9 @@ func (a *Agent) propagateConfig(next *config.Config, watchers []*nodeWatcher) {
 	default:
 	}
 	a.watcherUpdates <- watchers
-	compatible := next.CompatibleRuleHashes(next.Previous)
+	compatible := next.CompatibleElectionRulesHashes(next.Previous)
 	a.postEvent(func(l *loop) {
-		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.RulesHash()
+		l.Settings, l.Sites, l.ConfigHash, l.RulesHash = next.Settings(), next.Sites, next.Hash(), next.ElectionRulesHash()
 		l.SettingsVersion, l.CompatibleRules = next.Shared.Version, compatible
 		l.Host.CanStartServer = len(next.ServerOf(next.Node).Start) > 0
 	})

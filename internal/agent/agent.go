@@ -171,7 +171,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	c := a.Config
 	l := &loop{
 		Node: node.Node{Self: c.Node, Agent: a.incarnation, Mode: c.Mode, Build: a.Build, Settings: a.settings,
-			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.RulesHash(), CompatibleRules: c.CompatibleRuleHashes(c.Previous), SettingsVersion: c.Shared.Version,
+			Sites: c.Sites, ConfigHash: c.Hash(), RulesHash: c.ElectionRulesHash(), CompatibleRules: c.CompatibleElectionRulesHashes(c.Previous), SettingsVersion: c.Shared.Version,
 			Cache: node.NewClusterCache(), Conditions: node.Conditions{}, WantRealtime: c.Realtime},
 		log: a.Log, wallClock: a.Wall, storeLiveness: a.storeLiveness, lastResponses: &a.lastResponses, timeline: a.recorder, liveState: a.liveState,
 		observeNow: func() {}, state: m, saveState: func(m persistentState) error { return m.save(c.StateDir()) },
@@ -179,7 +179,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 
 	l.Cache.NewestEpoch, l.Divergence.Errant = m.Epoch, m.Errant
 	l.OutsideSource = m.OutsideSource
-	l.ExternalStore, l.HasPeerCertificates = c.Store.External(), a.peerLink != nil
+	l.ExternalStore, l.HasPeerCertificates = c.Store.IsExternal(), a.peerLink != nil
 	l.queryLeaseExpiry, l.pollStore, l.setHeartbeat = a.queryLeaseExpiry, a.store.pollNow, a.heartbeat.Store
 	l.voter = a.voter
 	l.Host.AddressCount = len(c.Addresses)

@@ -42,7 +42,7 @@ type storeClient struct {
 func openStore(ctx context.Context, a *Agent) (*storeClient, error) {
 	c := a.Config
 	s := &storeClient{wakePoller: make(chan struct{}, 1), liveness: a.storeLiveness, log: a.Log, callTimeout: a.settings.StoreTimeout}
-	if c.Store.External() {
+	if c.Store.IsExternal() {
 		if err := s.dial(c, a.activeConfig().passwords.Store.Reveal()); err != nil {
 			return nil, err
 		}

@@ -43,7 +43,7 @@ func (e *Env) checkConfig(ctx context.Context, fileOnly bool) error {
 	if c != nil && !fileOnly {
 		found = append(found, e.wiring.Check(ctx, c)...)
 	}
-	return e.reportFindings(found.Strict())
+	return e.reportFindings(found.WithStrictSeverity())
 }
 
 // reportFindings prints the findings. If any of them is an error, the command exits with code 2.

@@ -23,29 +23,29 @@ type HostInfo struct {
 	Interfaces []Interface
 	// Mismatches lists further configuration keys whose values do not match this host.
 	Mismatches []HostMismatch
-	// GateError explains why nftables cannot implement the gate on this host. It is empty if the
-	// gate works.
-	GateError string
-	// MissingGateFeature names the nftables feature that the kernel lacks if it can close the gate
-	// but cannot open it.
+	// FirewallGateError explains why nftables cannot implement Baton's firewall gate on this host.
+	// It is empty if the firewall gate works.
+	FirewallGateError string
+	// MissingGateFeature names the missing nftables feature if the kernel can close the firewall
+	// gate but cannot open it.
 	MissingGateFeature string
 	// SocketDestroyError explains why the kernel cannot close client connections. It is empty if
 	// the kernel can.
 	SocketDestroyError string
 	// SocketUnits lists the systemd socket units that listen on the server's port or unix socket.
 	SocketUnits []string
-	// RulesetFlushers lists the units and files of the host's own firewall that begin with "flush
-	// ruleset". Reloading them would remove the gate.
-	RulesetFlushers []string
+	// NftablesRulesetFlushers lists the units and files of the host's own firewall that begin with
+	// "flush ruleset". Reloading them would remove Baton's firewall rules.
+	NftablesRulesetFlushers []string
 	// RecloneProblems explains why this host cannot take part in a reclone although server.stop is
 	// configured.
 	RecloneProblems []string
 	// RealtimeError explains why the agent is not permitted to use real-time priority or lock its
 	// memory. It is empty if both are permitted.
 	RealtimeError string
-	// LongestStall is the longest scheduling delay measured during the inspection. It is 0
-	// if the lease is so long that stalls do not matter.
-	LongestStall time.Duration
+	// LongestSchedulingStall is the longest scheduling delay measured during the inspection. It is
+	// 0 if the primary's lease is so long that stalls do not matter.
+	LongestSchedulingStall time.Duration
 	// ClockSource is the kernel's clock source, read from /sys/devices/system/clocksource. It is
 	// empty if unknown.
 	ClockSource string
@@ -59,7 +59,7 @@ type HostInfo struct {
 type Interface struct {
 	Name     string
 	Up       bool
-	Networks []netip.Prefix // its addresses with their prefix length
+	Networks []netip.Prefix // the interface's addresses with their prefix length
 }
 
 // HostMismatch describes a configuration key whose value does not match the host.
@@ -78,17 +78,17 @@ var ErrServerTLS = errors.New("TLS connection failed")
 type ServerInspector func(context.Context, Node) (ServerInfo, error)
 
 // ServerInfo holds the settings that a database server reports. A remote server is queried with the
-// probe account, so the fields after Local may be unknown for it.
+// probe account, so the fields after IsLocal may be unknown for it.
 type ServerInfo struct {
 	Flavor  string // "mariadb" or "mysql"
 	Version string
 	// Unsupported explains why Baton cannot manage the server. If it is set, all other fields are
 	// unknown.
 	Unsupported *flavor.UnsupportedError
-	ID          uint32 // server_id
+	ID          uint32 // the server_id variable
 
-	BinLog     bool
-	LogUpdates bool // writes replicated transactions to its binlog
+	BinLog            bool
+	LogReplicaUpdates bool // the server writes replicated transactions to its binlog
 
 	// Privileges lists the known privilege problems of Baton's accounts.
 	Privileges []PrivilegeProblem
@@ -100,8 +100,9 @@ type ServerInfo struct {
 	// unknown for a remote MySQL server.
 	Filters []string
 
-	// Local is true for the server on this host. Only then are the following fields known.
-	Local bool
+	// IsLocal is true for the database server on this host. Only then are the following fields
+	// known.
+	IsLocal bool
 
 	Port      int
 	ExtraPort int // 0 if there is no extra port
@@ -109,9 +110,9 @@ type ServerInfo struct {
 	ExtraPortError string
 	// TLSError explains why the server does not offer the TLS that the configuration requires.
 	TLSError string
-	// Delay is the configured replication delay in seconds.
-	Delay        int
-	BinlogFormat string // ROW, MIXED or STATEMENT
+	// ReplicationDelay is the configured replication delay in seconds.
+	ReplicationDelay int
+	BinlogFormat     string // ROW, MIXED or STATEMENT
 	// StrictGTID is MariaDB's gtid_strict_mode.
 	StrictGTID bool
 	// SemiSync is true if the server supports semi-synchronous replication both as source and as
@@ -148,16 +149,16 @@ type StartupOptions struct {
 	Detail                string // how the options were read, or why that failed
 	ReadOnly              bool   // the server would start read-only
 	SkipReplicaStart      bool   // the server would not start replication automatically
-	InitRole              string // MariaDB: its semi-synchronous role during crash recovery
-	ReplicateSameServerID bool   // MySQL: it would replicate its own lost transactions back
+	InitRole              string // MariaDB's semi-sync role during crash recovery (init_rpl_role)
+	ReplicateSameServerID bool   // MySQL would replicate its own lost transactions back
 }
 
 // PrivilegeProblem describes a privilege that an account lacks, or has but must not have.
 type PrivilegeProblem struct {
-	Account string // in the server's notation
-	Name    string
-	Excess  bool
-	Remedy  string // the SQL statement that fixes the problem
+	Account  string // the account as 'user'@'host'
+	Name     string
+	IsExcess bool
+	Remedy   string // the SQL statement that fixes the problem
 }
 
 // Check validates a configuration against the local host and all database servers, and returns all
@@ -175,7 +176,7 @@ func Check(ctx context.Context, cfg *Config, host HostInspector, servers ServerI
 // mode, no server finding prevents the start, because the agent's job is then to report such
 // problems.
 func CheckStart(ctx context.Context, cfg *Config, host HostInspector, own ServerInspector) Findings {
-	c := &checker{cfg: cfg, starting: true}
+	c := &checker{cfg: cfg, isAgentStartup: true}
 	c.checkHost(ctx, host)
 	before := len(c.findings)
 	c.checkLocalServerAtStart(ctx, own)
@@ -195,10 +196,10 @@ func (c *checker) checkLocalServerAtStart(ctx context.Context, own ServerInspect
 	seen, err := own(ctx, n)
 	switch {
 	case errors.Is(err, ErrServerUnreachable):
-		c.report(Warning, "server of "+string(n.Name), "it does not respond yet, so it was not checked: "+err.Error(), "",
+		c.addFinding(Warning, "server of "+string(n.Name), "it does not respond yet, so it was not checked: "+err.Error(), "",
 			"run `baton config check` after it has started")
 	case err != nil:
-		c.reportUnreachable(n, err)
+		c.reportUnreachableServer(n, err)
 	default:
 		c.checkServer(i, n, seen)
 	}
@@ -208,14 +209,14 @@ func (c *checker) checkLocalServerAtStart(ctx context.Context, own ServerInspect
 func (c *checker) checkHost(ctx context.Context, host HostInspector) {
 	seen, err := host(ctx)
 	if err != nil {
-		c.report(Error, "", "failed to inspect this host: "+err.Error(), "", "run it as root")
+		c.addFinding(Error, "", "failed to inspect this host: "+err.Error(), "", "run it as root")
 		if len(seen.Interfaces) == 0 {
 			c.findings = append(c.findings, c.cfg.CheckFiles(time.Now())...)
 			return
 		}
 	}
 
-	if c.starting {
+	if c.isAgentStartup {
 		seen.Interfaces = slices.Clone(seen.Interfaces)
 		for i := range seen.Interfaces {
 			seen.Interfaces[i].Up = true
@@ -228,14 +229,15 @@ func (c *checker) checkHost(ctx context.Context, host HostInspector) {
 	c.checkClocksAndScheduling(seen)
 	if !c.cfg.IsWitness() {
 		c.checkVIPs(seen)
-		c.reportMismatches(seen)
-		c.checkGate(seen)
+		c.reportHostMismatches(seen)
+		c.checkFirewallGate(seen)
 		c.checkSocketActivation(seen)
 	}
 }
 
-// reportMismatches adds a finding for each mismatch whose key has no finding yet.
-func (c *checker) reportMismatches(seen HostInfo) {
+// reportHostMismatches adds a finding for each configuration key that does not match this host,
+// unless the key already has a finding.
+func (c *checker) reportHostMismatches(seen HostInfo) {
 	reported := slices.Clone(c.findings)
 	for _, m := range seen.Mismatches {
 		if !slices.ContainsFunc(reported, func(f Finding) bool {
@@ -248,21 +250,21 @@ func (c *checker) reportMismatches(seen HostInfo) {
 
 // checker holds the state of one run of Check.
 type checker struct {
-	cfg      *Config
-	findings Findings
-	starting bool // true if called from CheckStart
+	cfg            *Config
+	findings       Findings
+	isAgentStartup bool // true if CheckStart runs the checks
 }
 
-// reportAtKey records a finding about a configuration key.
-func (c *checker) reportAtKey(s Severity, key, problem, remedy string) {
+// reportKeyProblem adds a finding about a configuration key.
+func (c *checker) reportKeyProblem(s Severity, key, problem, remedy string) {
 	f := c.cfg.newFinding(key, problem, remedy)
 	f.Severity = s
 	c.findings = append(c.findings, f)
 }
 
-// report records a finding about a host or server, with the statement or command that shows the
+// addFinding adds a finding about a host or server, with the statement or command that shows the
 // problem.
-func (c *checker) report(s Severity, about, problem, shown, remedy string) {
+func (c *checker) addFinding(s Severity, about, problem, shown, remedy string) {
 	c.findings = append(c.findings, Finding{Key: about, Problem: problem, Evidence: shown, Remedy: remedy, Severity: s})
 }
 
@@ -284,7 +286,7 @@ func (c *checker) checkServers(ctx context.Context, inspect ServerInspector) {
 			continue
 		}
 		if other, twice := ids[seen.ID]; twice && seen.ID != 0 {
-			c.report(Error, "server of "+string(n.Name), "it has the same server_id as the server of "+string(other)+
+			c.addFinding(Error, "server of "+string(n.Name), "it has the same server_id as the server of "+string(other)+
 				", so they cannot replicate from each other",
 				selectVariableSQL(seen, "server_id"), "set a unique server_id in the option file of each server and restart it")
 		} else {
@@ -296,22 +298,22 @@ func (c *checker) checkServers(ctx context.Context, inspect ServerInspector) {
 
 	for _, n := range c.cfg.Nodes {
 		if err := silent[n.Name]; err != nil {
-			c.reportUnreachable(n, err, slices.Sorted(maps.Keys(ids))...)
+			c.reportUnreachableServer(n, err, slices.Sorted(maps.Keys(ids))...)
 		}
 	}
 }
 
-// reportUnreachable records a server that could not be queried: as an error for the local server,
-// and as a warning for a remote one, which may be down. ids are the server_id values of the other
-// servers.
-func (c *checker) reportUnreachable(n Node, err error, ids ...uint32) {
+// reportUnreachableServer adds a finding for a server that could not be queried: an error for the
+// local server, and a warning for a remote one, which may be down. ids are the server_id values of
+// the other servers.
+func (c *checker) reportUnreachableServer(n Node, err error, ids ...uint32) {
 	about := "server of " + string(n.Name)
 	if errors.Is(err, ErrServerTLS) {
 		c.reportMissingTLS(n, err.Error())
 		return
 	}
 	if n.Name == c.cfg.Node {
-		c.report(Error, about, "cannot query it: "+err.Error(), "",
+		c.addFinding(Error, about, "cannot query it: "+err.Error(), "",
 			"start it, and make sure that the account in server.user exists (see accounts.sql from `baton init`)")
 		return
 	}
@@ -319,5 +321,5 @@ func (c *checker) reportUnreachable(n Node, err error, ids ...uint32) {
 	if len(ids) > 0 { // freshly installed servers all have the same server_id
 		remedy += ", and make sure that its server_id is not " + joinWithOr(strings.Fields(strings.Trim(fmt.Sprint(ids), "[]")))
 	}
-	c.report(Warning, about, "cannot query it from this host, so it was not checked: "+err.Error(), "", remedy)
+	c.addFinding(Warning, about, "cannot query it from this host, so it was not checked: "+err.Error(), "", remedy)
 }

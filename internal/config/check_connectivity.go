@@ -13,20 +13,20 @@ import (
 func (c *checker) checkConnectivity(about string, n Node, want Server, seen ServerInfo) {
 	bind, known := seen.Settings["bind_address"]
 	if strings.EqualFold(seen.Settings["skip_networking"], "ON") {
-		c.report(c.errorUnlessStarting(), about, "it does not listen on a TCP port, so no replica can replicate from it", "SELECT @@global.skip_networking",
+		c.addFinding(c.errorUnlessStarting(), about, "it does not listen on a TCP port, so no replica can replicate from it", "SELECT @@global.skip_networking",
 			"remove skip_networking from its option file and restart it")
 	} else if unreachable := c.cfg.UnreachableAddresses(n, bind); known && len(unreachable) > 0 {
 		all := "0.0.0.0"
 		if slices.ContainsFunc(unreachable, netip.Addr.Is6) {
 			all = "::"
 		}
-		c.report(c.errorUnlessStarting(), about, fmt.Sprintf("it listens only on %s, so replicas and clients cannot reach it at %s", bind,
+		c.addFinding(c.errorUnlessStarting(), about, fmt.Sprintf("it listens only on %s, so replicas and clients cannot reach it at %s", bind,
 			formatAddresses(unreachable)), "SELECT @@global.bind_address",
 			"set bind_address = "+all+" in its option file and restart it")
 	}
 
 	if strings.EqualFold(seen.Settings["require_secure_transport"], "ON") && !want.Replication.TLS {
-		c.reportAtKey(c.errorUnlessStarting(), "server.replication.tls", "the server of "+string(n.Name)+
+		c.reportKeyProblem(c.errorUnlessStarting(), "server.replication.tls", "the server of "+string(n.Name)+
 			" refuses connections without TLS (require_secure_transport), so no replica can replicate from it",
 			"set this key to true on every node")
 	}
@@ -38,7 +38,7 @@ func (c *checker) checkConnectivity(about string, n Node, want Server, seen Serv
 // reportMissingTLS reports a server that cannot provide the encryption required by
 // server.replication.tls.
 func (c *checker) reportMissingTLS(n Node, why string) {
-	c.reportAtKey(c.errorUnlessStarting(), "server.replication.tls", fmt.Sprintf("replication from %s cannot be encrypted as configured: %s", n.Name, why),
+	c.reportKeyProblem(c.errorUnlessStarting(), "server.replication.tls", fmt.Sprintf("replication from %s cannot be encrypted as configured: %s", n.Name, why),
 		fmt.Sprintf("give that server a certificate for %s (ssl_cert, ssl_key), signed by server.replication.ca if that is set", n.Address))
 }
 
@@ -50,24 +50,24 @@ func (c *Config) UnreachableAddresses(n Node, bind string) (unreachable []netip.
 		wanted = append(wanted, a.Address)
 	}
 	for _, a := range wanted {
-		if !listensAt(bind, a) {
+		if !bindAddressCovers(bind, a) {
 			unreachable = append(unreachable, a)
 		}
 	}
 	return unreachable
 }
 
-// listensAt reports whether a server with the given bind_address listens at a. The value is a
-// comma-separated list of addresses or host names. In MySQL, each may be followed by a slash and a
-// network namespace.
-func listensAt(bind string, a netip.Addr) bool {
+// bindAddressCovers reports whether a server with the given bind_address listens at the IP address
+// a. bind_address is a comma-separated list of addresses or host names. In MySQL, each may be
+// followed by a slash and a network namespace.
+func bindAddressCovers(bind string, a netip.Addr) bool {
 	for one := range strings.SplitSeq(bind, ",") {
 		one, _, _ = strings.Cut(strings.TrimSpace(one), "/")
 		at, err := netip.ParseAddr(one)
 		switch {
 		case one == "localhost":
 			at = netip.AddrFrom4([4]byte{127, 0, 0, 1})
-		case err != nil: // a wildcard or a host name
+		case err != nil: // the entry is a wildcard or a host name
 			return true
 		}
 		if at == a || at == netip.IPv6Unspecified() || at == netip.IPv4Unspecified() && a.Is4() {

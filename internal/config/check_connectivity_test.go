@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestListensAt(t *testing.T) {
+func TestBindAddressCovers_MatchesServerAddress(t *testing.T) {
 	for _, tt := range []struct {
 		bind, at string
 		want     bool
@@ -18,7 +18,7 @@ func TestListensAt(t *testing.T) {
 		{"127.0.0.1,10.0.0.2", "10.0.0.1", false},
 		{"db1.example.org", "10.0.0.1", true}, // host names are not resolved
 	} {
-		if got := listensAt(tt.bind, netip.MustParseAddr(tt.at)); got != tt.want {
+		if got := bindAddressCovers(tt.bind, netip.MustParseAddr(tt.at)); got != tt.want {
 			t.Errorf("listensAt(%s, %s) = %v", tt.bind, tt.at, got)
 		}
 	}

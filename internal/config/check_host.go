@@ -37,7 +37,7 @@ func (c *checker) checkNodeAddress(seen HostInfo) {
 			}
 		}
 
-		c.reportAtKey(Error, entryPath("nodes", i, "address"), fmt.Sprintf("%s is not an address of this host, which has %s",
+		c.reportKeyProblem(Error, entryPath("nodes", i, "address"), fmt.Sprintf("%s is not an address of this host, which has %s",
 			n.Address, joinOrNone(all)), remedy)
 	}
 }
@@ -54,18 +54,18 @@ func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
 		key := entryPath(list, i, "address")
 		in, ok := findInterface(seen.Interfaces, a.Interface)
 		if !ok {
-			c.reportAtKey(Error, entryPath(list, i, "interface"), fmt.Sprintf("this host has no interface %s", a.Interface),
+			c.reportKeyProblem(Error, entryPath(list, i, "interface"), fmt.Sprintf("this host has no interface %s", a.Interface),
 				"use "+suggestInterface(seen, a.Address))
 			continue
 		}
 
 		if !in.Up {
-			c.reportAtKey(Error, entryPath(list, i, "interface"), fmt.Sprintf("%s is down", a.Interface), "ip link set "+a.Interface+" up")
+			c.reportKeyProblem(Error, entryPath(list, i, "interface"), fmt.Sprintf("%s is down", a.Interface), "ip link set "+a.Interface+" up")
 		}
 		if a.Interface == loopbackInterface {
 			for _, other := range seen.Interfaces {
 				if isInInterfaceNetwork(other, a.Address) {
-					c.reportAtKey(Error, key, fmt.Sprintf("%s is in a network of %s, where neighbours resolve it directly and are not notified when it moves", a.Address, other.Name), "use an address outside the hosts' networks, or set interface: "+other.Name)
+					c.reportKeyProblem(Error, key, fmt.Sprintf("%s is in a network of %s, where neighbours resolve it directly and are not notified when it moves", a.Address, other.Name), "use an address outside the hosts' networks, or set interface: "+other.Name)
 				}
 			}
 		} else if !isInInterfaceNetwork(in, a.Address) {
@@ -73,7 +73,7 @@ func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
 			if there := suggestInterface(seen, a.Address); !strings.HasPrefix(there, "one of") {
 				remedy = "use interface: " + there
 			}
-			c.reportAtKey(Error, key, fmt.Sprintf("%s is not in any network of %s (%s)", a.Address,
+			c.reportKeyProblem(Error, key, fmt.Sprintf("%s is not in any network of %s (%s)", a.Address,
 				a.Interface, formatNetworks(in)), remedy)
 		}
 
@@ -89,14 +89,14 @@ func (c *checker) checkVIPList(seen HostInfo, list string, all []Address) {
 	}
 }
 
-// reportActiveModeConflict records a problem that prevents Baton from binding addresses. In observe
-// mode it is only a warning, because clients may still need the addresses where they are.
+// reportActiveModeConflict reports a problem that prevents Baton from binding VIPs. In observe mode
+// it is only a warning, because clients may still need the addresses on their current host.
 func (c *checker) reportActiveModeConflict(key, problem, remedy string) {
 	if c.cfg.Mode == cluster.ModeObserve {
-		c.reportAtKey(Warning, key, problem, "before you set mode: active, "+remedy)
+		c.reportKeyProblem(Warning, key, problem, "before you set mode: active, "+remedy)
 		return
 	}
-	c.reportAtKey(Error, key, problem, remedy)
+	c.reportKeyProblem(Error, key, problem, remedy)
 }
 
 func findInterface(all []Interface, name string) (Interface, bool) {
@@ -107,8 +107,8 @@ func findInterface(all []Interface, name string) (Interface, bool) {
 	return all[i], true
 }
 
-// isInInterfaceNetwork reports whether a is in a network in which the interface has another
-// address.
+// isInInterfaceNetwork reports whether the IP address a is in a subnet in which the interface has
+// another address.
 func isInInterfaceNetwork(in Interface, a netip.Addr) bool {
 	return slices.ContainsFunc(in.Networks, func(p netip.Prefix) bool {
 		return p.Addr() != a && !p.IsSingleIP() && p.Contains(a)
@@ -159,37 +159,37 @@ func (c *checker) checkTrackedInterfaces(seen HostInfo) {
 		in, ok := findInterface(seen.Interfaces, t.Interface)
 		switch {
 		case !ok:
-			c.reportAtKey(Error, entryPath("detection.track", i, "interface"), fmt.Sprintf("this host has no interface %s", t.Interface),
+			c.reportKeyProblem(Error, entryPath("detection.track", i, "interface"), fmt.Sprintf("this host has no interface %s", t.Interface),
 				"use an interface that `ip link` shows, or remove the entry")
 		case t.Gateway.IsValid() && !isInInterfaceNetwork(in, t.Gateway):
-			c.reportAtKey(Error, entryPath("detection.track", i, "gateway"),
+			c.reportKeyProblem(Error, entryPath("detection.track", i, "gateway"),
 				fmt.Sprintf("%s is not in any network of %s (%s)", t.Gateway, t.Interface, formatNetworks(in)),
 				"specify a gateway that is directly connected to this interface")
 		}
 	}
 }
 
-// checkGate verifies that the kernel supports the gate. Without the gate, the split-brain
-// protection is weaker.
-func (c *checker) checkGate(seen HostInfo) {
+// checkFirewallGate verifies that the kernel supports the firewall gate. Without it, the
+// split-brain protection is weaker.
+func (c *checker) checkFirewallGate(seen HostInfo) {
 	if seen.MissingGateFeature != "" {
 		c.reportActiveModeConflict("gate", seen.MissingGateFeature+", so no server could become writable on this host",
 			"use Linux 5.4 or later; the kernels of RHEL 8 and other 4.x kernels are not supported")
 		return
 	}
-	if seen.GateError != "" {
-		c.report(Warning, "gate", "the gate (firewall fencing) is not available on this host: "+seen.GateError, "",
+	if seen.FirewallGateError != "" {
+		c.addFinding(Warning, "gate", "the gate (firewall fencing) is not available on this host: "+seen.FirewallGateError, "",
 			"use a kernel with nf_tables and run the agent as root; "+
 				"until then, the port stays open if the agent is killed or frozen, and only read_only and semi-synchronous acknowledgements stop clients from writing")
 		return
 	}
 	if seen.SocketDestroyError != "" {
-		c.report(Warning, "gate", "the kernel cannot close client connections: "+seen.SocketDestroyError,
+		c.addFinding(Warning, "gate", "the kernel cannot close client connections: "+seen.SocketDestroyError,
 			"grep INET_DIAG_DESTROY /boot/config-$(uname -r)", "use a kernel with CONFIG_INET_DIAG_DESTROY=y; "+
 				"until then, clients of a former primary hang until they time out, which delays their failover")
 	}
-	for _, f := range seen.RulesetFlushers {
-		c.report(Warning, "gate", f+" removes all firewall tables when it is reloaded, including Baton's; the agent restores its table, but only after a short delay", "flush ruleset",
+	for _, f := range seen.NftablesRulesetFlushers {
+		c.addFinding(Warning, "gate", f+" removes all firewall tables when it is reloaded, including Baton's; the agent restores its table, but only after a short delay", "flush ruleset",
 			"in that file, replace \"flush ruleset\" with: table inet filter {}; flush table inet filter (use the names of your own tables)")
 	}
 }
@@ -198,7 +198,7 @@ func (c *checker) checkGate(seen HostInfo) {
 // server.
 func (c *checker) checkSocketActivation(seen HostInfo) {
 	for _, unit := range seen.SocketUnits {
-		c.report(Warning, "server of "+string(c.cfg.Node),
+		c.addFinding(Warning, "server of "+string(c.cfg.Node),
 			"systemd listens on its port ("+unit+"): any connection starts a server that was stopped for a reclone, and a crash is detected late", "systemctl is-active "+unit,
 			"systemctl disable --now "+unit+", and restart the server")
 	}
@@ -210,22 +210,22 @@ var stableClockSources = []string{"tsc", "kvm-clock", "hyperv_clocksource_tsc_pa
 
 func (c *checker) checkClocksAndScheduling(seen HostInfo) {
 	if seen.ClockSource != "" && !slices.Contains(stableClockSources, seen.ClockSource) {
-		c.report(Warning, "clock", fmt.Sprintf("the kernel's clock source is %s, whose rate may drift by more than timing.drift", seen.ClockSource),
+		c.addFinding(Warning, "clock", fmt.Sprintf("the kernel's clock source is %s, whose rate may drift by more than timing.drift", seen.ClockSource),
 			"cat /sys/devices/system/clocksource/clocksource0/current_clocksource", "choose a more stable clock source, or increase timing.drift")
 	}
 	if !seen.ClockSynchronised && seen.ClockStatusError == "" {
-		c.report(Warning, "clock", "this host's wall clock is not synchronised; no decision depends on it, but timestamps in the history will not match those of other nodes", "", "run chrony or another NTP client")
+		c.addFinding(Warning, "clock", "this host's wall clock is not synchronised; no decision depends on it, but timestamps in the history will not match those of other nodes", "", "run chrony or another NTP client")
 	}
 	for _, why := range seen.RecloneProblems {
-		c.report(Warning, "reclone", "this host cannot take part in `baton rejoin --reclone`: "+why, "",
+		c.addFinding(Warning, "reclone", "this host cannot take part in `baton rejoin --reclone`: "+why, "",
 			"fix the cause, or remove server.stop")
 	}
 	if c.cfg.Realtime && seen.RealtimeError != "" {
-		c.report(Warning, "realtime", "the agent is not permitted to use real-time priority on this host: "+seen.RealtimeError, "",
+		c.addFinding(Warning, "realtime", "the agent is not permitted to use real-time priority on this host: "+seen.RealtimeError, "",
 			"give the systemd unit LimitRTPRIO=50, LimitMEMLOCK=infinity and CAP_SYS_NICE, or set realtime: false and a longer lease")
 	}
-	if lease := c.cfg.Timing.Lease; seen.LongestStall > lease/8 {
-		c.report(Error, "timing.lease", fmt.Sprintf("this host stalled a process for %s during the check, and a primary that stalls for most of %s is replaced",
-			FormatDuration(seen.LongestStall.Round(time.Millisecond)), FormatDuration(lease)), "", "use profile: fast, or give the host more CPU time")
+	if lease := c.cfg.Timing.Lease; seen.LongestSchedulingStall > lease/8 {
+		c.addFinding(Error, "timing.lease", fmt.Sprintf("this host stalled a process for %s during the check, and a primary that stalls for most of %s is replaced",
+			FormatDuration(seen.LongestSchedulingStall.Round(time.Millisecond)), FormatDuration(lease)), "", "use profile: fast, or give the host more CPU time")
 	}
 }

@@ -26,7 +26,7 @@ type TableSize struct {
 // rows.
 func (c *checker) checkKeylessTables(about string, seen ServerInfo) {
 	if seen.KeylessTablesError != "" {
-		c.report(Warning, about, "its tables were not checked for primary keys: "+seen.KeylessTablesError, "",
+		c.addFinding(Warning, about, "its tables were not checked for primary keys: "+seen.KeylessTablesError, "",
 			"fix the cause and run `baton config check` again")
 	}
 	large := slices.DeleteFunc(slices.Clone(seen.KeylessTables), func(t TableSize) bool { return t.Rows < largeTableRows })
@@ -48,7 +48,7 @@ func (c *checker) checkKeylessTables(about string, seen ServerInfo) {
 	if more := len(large) - len(names); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	c.report(Warning, about, "it has large tables without a primary key: "+list+
+	c.addFinding(Warning, about, "it has large tables without a primary key: "+list+
 		"; a replica scans such a table to apply an UPDATE or DELETE, and a failover waits for that", "",
 		"on the primary, add a primary key, or a unique key on NOT NULL columns, to each of them")
 }

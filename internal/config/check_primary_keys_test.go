@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestKeylessTables_NamesTheLargestInOneWarning(t *testing.T) {
+func TestTablesWithoutPrimaryKey_OneWarningListsLargest(t *testing.T) {
 	seen := ServerInfo{KeylessTables: []TableSize{{"app", "small", 999}, {"app", "a\nb", 5000}}}
 	for i := range 12 {
 		seen.KeylessTables = append(seen.KeylessTables, TableSize{"app", fmt.Sprint("t", i), uint64(1000 + i)})

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// variableName translates the name of a MariaDB server variable into its equivalent in the given
-// flavor.
-func variableName(flavorName, name string) string {
+// variableNameForFlavor translates the name of a MariaDB server variable into its equivalent in the
+// given flavor.
+func variableNameForFlavor(flavorName, name string) string {
 	if flavorName == flavor.MySQL {
 		switch name {
 		case "log_slave_updates":
@@ -30,45 +30,45 @@ func variableName(flavorName, name string) string {
 
 // selectVariableSQL returns the statement that shows the value of a server variable.
 func selectVariableSQL(seen ServerInfo, name string) string {
-	return "SELECT @@global." + variableName(seen.Flavor, name)
+	return "SELECT @@global." + variableNameForFlavor(seen.Flavor, name)
 }
 
 // checkServer validates the server of n, which is entry i of the node list.
 func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 	about := "server of " + string(n.Name)
 	if no := seen.Unsupported; no != nil {
-		c.report(Error, about, no.Error(), no.CheckStatement, no.Remedy)
+		c.addFinding(Error, about, no.Error(), no.CheckStatement, no.Remedy)
 		return
 	}
 	want := c.cfg.ServerOf(n.Name)
 	own := c.serverBlockPath(i)
 	if seen.Flavor != want.Flavor {
-		c.reportAtKey(Error, own+".flavor", fmt.Sprintf("the server of %s is %s %s, not %s", n.Name, seen.Flavor, seen.Version,
+		c.reportKeyProblem(Error, own+".flavor", fmt.Sprintf("the server of %s is %s %s, not %s", n.Name, seen.Flavor, seen.Version,
 			want.Flavor), "set flavor: "+seen.Flavor+" if that is the server you want to run")
 	}
 	if want.Version != "" && !hasVersion(seen.Version, want.Version) {
-		c.reportAtKey(Error, own+".version", fmt.Sprintf("the server of %s has version %s, not %s", n.Name, seen.Version,
+		c.reportKeyProblem(Error, own+".version", fmt.Sprintf("the server of %s has version %s, not %s", n.Name, seen.Version,
 			want.Version), "set the version that you run, or remove the key")
 	}
 	option := func(bad bool, s Severity, problem, name, value string) {
 		if bad {
-			c.report(s, about, problem, selectVariableSQL(seen, name), fmt.Sprintf("set %s = %s in its option file and restart it",
-				variableName(seen.Flavor, name), value))
+			c.addFinding(s, about, problem, selectVariableSQL(seen, name), fmt.Sprintf("set %s = %s in its option file and restart it",
+				variableNameForFlavor(seen.Flavor, name), value))
 		}
 	}
 
 	binlog := "binlog"
-	if seen.Flavor == flavor.MariaDB && !seen.LogUpdates { // MySQL enables it by default
+	if seen.Flavor == flavor.MariaDB && !seen.LogReplicaUpdates { // MySQL enables log_replica_updates by default
 		binlog += " and log_slave_updates = ON"
 	}
 	option(!seen.BinLog, Error, "its binary log is disabled, so no replica can replicate from it", "log_bin", binlog)
-	option(seen.BinLog && !seen.LogUpdates, Error,
+	option(seen.BinLog && !seen.LogReplicaUpdates, Error,
 		"it does not write replicated transactions to its binary log, so no replica can replicate from it", "log_slave_updates", "ON")
 	option(seen.ID == 0, Error, "its server_id is 0, so no replica can replicate from it",
 		"server_id", "a unique number")
 	for _, name := range []string{"transaction_read_only", "tx_read_only"} { // versions before 11.1 have only tx_read_only
 		if seen.Flavor == flavor.MariaDB && strings.EqualFold(seen.Settings[name], "ON") {
-			c.report(c.errorUnlessStarting(), about, "its transactions are read-only by default, so replicated transactions would fail", selectVariableSQL(seen, name),
+			c.addFinding(c.errorUnlessStarting(), about, "its transactions are read-only by default, so replicated transactions would fail", selectVariableSQL(seen, name),
 				"SET GLOBAL "+name+" = OFF, and remove transaction_read_only from its option file")
 			break
 		}
@@ -76,25 +76,25 @@ func (c *checker) checkServer(i int, n Node, seen ServerInfo) {
 
 	c.checkConnectivity(about, n, want, seen)
 	for _, f := range seen.Filters {
-		c.report(c.errorUnlessStarting(), about, "it filters out changes ("+f+"), which would be missing for clients after it becomes primary", "",
+		c.addFinding(c.errorUnlessStarting(), about, "it filters out changes ("+f+"), which would be missing for clients after it becomes primary", "",
 			"remove the filter from its option file and restart it"+neverPromoteHint(n))
 	}
-	if seen.Local {
+	if seen.IsLocal {
 		c.checkLocalServer(n, want, seen)
 	}
 	for _, p := range seen.Privileges {
 		problem := fmt.Sprintf("%s lacks the privilege %s", p.Account, p.Name)
-		if p.Excess {
+		if p.IsExcess {
 			problem = fmt.Sprintf("%s has the privilege %s, which it must not have", p.Account, p.Name)
 		}
-		c.report(Error, about, problem, "SHOW GRANTS FOR "+p.Account, p.Remedy)
+		c.addFinding(Error, about, problem, "SHOW GRANTS FOR "+p.Account, p.Remedy)
 	}
 }
 
 // errorUnlessStarting returns the severity for a problem that an existing cluster may have had for
 // a long time: Error for Check, but Warning for CheckStart, so that an upgraded agent still starts.
 func (c *checker) errorUnlessStarting() Severity {
-	if c.starting {
+	if c.isAgentStartup {
 		return Warning
 	}
 	return Error
@@ -129,32 +129,32 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 	about := "server of " + string(n.Name)
 	block, _ := c.cfg.localServerBlock()
 	if seen.Port != want.Port {
-		c.reportAtKey(Error, block+".port", fmt.Sprintf("the server at %s listens on port %d, not %d", want.Socket, seen.Port,
+		c.reportKeyProblem(Error, block+".port", fmt.Sprintf("the server at %s listens on port %d, not %d", want.Socket, seen.Port,
 			want.Port), fmt.Sprintf("set port: %d, or specify the socket of the correct server", seen.Port))
 	}
 	if want.ExtraPort != 0 && seen.ExtraPort != want.ExtraPort {
-		c.reportAtKey(Error, block+".extra_port", fmt.Sprintf("the server has %s %d, not %d", variableName(seen.Flavor, "extra_port"),
+		c.reportKeyProblem(Error, block+".extra_port", fmt.Sprintf("the server has %s %d, not %d", variableNameForFlavor(seen.Flavor, "extra_port"),
 			seen.ExtraPort, want.ExtraPort), fmt.Sprintf("set extra_port: %d", seen.ExtraPort))
 	}
 	if seen.ExtraPortError != "" {
-		c.reportAtKey(Warning, block+".extra_port", "the agent cannot use this port when all other connections are in use: "+seen.ExtraPortError,
+		c.reportKeyProblem(Warning, block+".extra_port", "the agent cannot use this port when all other connections are in use: "+seen.ExtraPortError,
 			extraPortRemedy(seen))
 	}
-	if seen.Delay > 0 {
-		c.report(Warning, about, fmt.Sprintf("it replicates with a delay of %d s, which a promotion would have to wait for",
-			seen.Delay), "SHOW "+replicaStatusClause(seen.Flavor), removeDelaySQL(seen.Flavor)+neverPromoteHint(n))
+	if seen.ReplicationDelay > 0 {
+		c.addFinding(Warning, about, fmt.Sprintf("it replicates with a delay of %d s, which a promotion would have to wait for",
+			seen.ReplicationDelay), "SHOW "+replicaStatusClause(seen.Flavor), removeDelaySQL(seen.Flavor)+neverPromoteHint(n))
 	}
 	c.checkKeylessTables(about, seen)
 	c.checkStartupOptions(about, seen)
 	if seen.Startup.Known && seen.Startup.InitRole != "SLAVE" && c.cfg.Durability.Mode == cluster.Lossless &&
 		flavor.NeedsInitRplRole(seen.Flavor, seen.Version) {
-		c.report(Warning, about, "after a crash as primary, it would recover unacknowledged transactions and could not replicate from the new primary automatically", seen.Startup.Detail,
+		c.addFinding(Warning, about, "after a crash as primary, it would recover unacknowledged transactions and could not replicate from the new primary automatically", seen.Startup.Detail,
 			"set init_rpl_role = SLAVE in its option file; no restart is needed")
 	}
 
 	option := func(bad bool, problem, name, value string) {
 		if bad {
-			c.report(Warning, about, problem, selectVariableSQL(seen, name),
+			c.addFinding(Warning, about, problem, selectVariableSQL(seen, name),
 				fmt.Sprintf("SET GLOBAL %s = %s, and add the setting to its option file", name, value))
 		}
 	}
@@ -163,9 +163,9 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 		", which can give different results on different servers and cannot be rewound", "binlog_format", "ROW")
 	option(seen.Flavor == flavor.MariaDB && !seen.StrictGTID,
 		"it accepts out-of-order transactions, so its GTID position does not identify its data", "gtid_strict_mode", "ON")
-	skips := variableName(seen.Flavor, "slave_skip_errors")
+	skips := variableNameForFlavor(seen.Flavor, "slave_skip_errors")
 	if v := seen.Settings[skips]; v != "" && !strings.EqualFold(v, "OFF") {
-		c.report(Warning, about, "it skips replication errors, so its data may silently differ from the primary's",
+		c.addFinding(Warning, about, "it skips replication errors, so its data may silently differ from the primary's",
 			selectVariableSQL(seen, skips), "set "+skips+" = OFF in its option file and restart it")
 	}
 	if !seen.SemiSync && c.cfg.Durability.Mode == cluster.Lossless {
@@ -176,7 +176,7 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 				remedy = "its old plugins conflict with the new ones: " + replacePluginsRemedy
 			}
 		}
-		c.report(Error, about, "it does not support semi-synchronous replication, which durability.mode lossless requires",
+		c.addFinding(Error, about, "it does not support semi-synchronous replication, which durability.mode lossless requires",
 			"SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'", remedy)
 	}
 
@@ -187,7 +187,7 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 		name, _, _ := strings.Cut(s, "=")
 		durable := "1"
 		if name == "innodb_flush_log_at_trx_commit" && seen.Flavor == flavor.MariaDB {
-			durable = "3" // 1 is not enough: see the next check
+			durable = "3" // 1 is not durable enough on MariaDB: see the next check
 		}
 		option(true, "a power loss can lose transactions that it has acknowledged ("+s+
 			"); if the primary then fails, they are lost permanently", name, durable)
@@ -204,12 +204,12 @@ func (c *checker) checkLocalServer(n Node, want Server, seen ServerInfo) {
 func (c *checker) checkMySQLSettings(about string, want Server, seen ServerInfo) {
 	option := func(bad bool, s Severity, problem, query, setting string) {
 		if bad {
-			c.report(s, about, problem, query, "set "+setting+" in its option file and restart it")
+			c.addFinding(s, about, problem, query, "set "+setting+" in its option file and restart it")
 		}
 	}
 
 	if hasOldSemiSyncPlugins(seen) && c.cfg.Durability.Mode != cluster.Lossless {
-		c.report(Warning, about, "it has the old semi-synchronous replication plugins, which can block commits without Baton noticing", "SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'", replacePluginsRemedy)
+		c.addFinding(Warning, about, "it has the old semi-synchronous replication plugins, which can block commits without Baton noticing", "SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'", replacePluginsRemedy)
 	}
 	option(seen.GTIDDisabled, Error, "GTIDs are disabled, but Baton needs them to compare servers",
 		"SELECT @@global.gtid_mode, @@global.enforce_gtid_consistency", "gtid_mode = ON and enforce_gtid_consistency = ON")
@@ -231,20 +231,20 @@ func (c *checker) checkMySQLSettings(about string, want Server, seen ServerInfo)
 func (c *checker) checkStartupOptions(about string, seen ServerInfo) {
 	r := seen.Startup
 	if !r.Known {
-		c.report(Warning, about, "cannot determine its startup options: "+r.Detail, "",
-			"make sure that its option file has read_only = ON and "+variableName(seen.Flavor, "skip_slave_start")+" = ON")
+		c.addFinding(Warning, about, "cannot determine its startup options: "+r.Detail, "",
+			"make sure that its option file has read_only = ON and "+variableNameForFlavor(seen.Flavor, "skip_slave_start")+" = ON")
 		return
 	}
 
 	if !r.ReadOnly {
-		name := variableName(seen.Flavor, "read_only")
-		c.report(Error, about, "it would be writable after a restart", r.Detail,
+		name := variableNameForFlavor(seen.Flavor, "read_only")
+		c.addFinding(Error, about, "it would be writable after a restart", r.Detail,
 			"set "+name+" = ON in its option file; no restart is needed")
 	}
 
 	if !r.SkipReplicaStart {
-		name := variableName(seen.Flavor, "skip_slave_start")
-		c.report(Error, about, "after a restart, it would automatically replicate from its previous source", r.Detail,
+		name := variableNameForFlavor(seen.Flavor, "skip_slave_start")
+		c.addFinding(Error, about, "after a restart, it would automatically replicate from its previous source", r.Detail,
 			"set "+name+" = ON in its option file; no restart is needed")
 	}
 }

@@ -56,15 +56,15 @@ func validHostInfo() HostInfo {
 }
 
 func validServerInfo(id uint32, local bool) ServerInfo {
-	s := ServerInfo{Flavor: flavor.MariaDB, Version: "10.11.6-MariaDB-log", ID: id, BinLog: true, LogUpdates: true}
+	s := ServerInfo{Flavor: flavor.MariaDB, Version: "10.11.6-MariaDB-log", ID: id, BinLog: true, LogReplicaUpdates: true}
 	if local {
-		s.Local, s.Port, s.BinlogFormat, s.StrictGTID, s.SemiSync = true, 3306, "ROW", true, true
+		s.IsLocal, s.Port, s.BinlogFormat, s.StrictGTID, s.SemiSync = true, 3306, "ROW", true, true
 		s.Startup = StartupOptions{Known: true, Detail: "my_print_defaults --mysqld", ReadOnly: true, SkipReplicaStart: true}
 	}
 	return s
 }
 
-func TestCheck(t *testing.T) {
+func TestCheck_ReportsHostAndServerProblems(t *testing.T) {
 	type fixture struct {
 		cfg  *Config
 		host *HostInfo
@@ -118,10 +118,10 @@ func TestCheck(t *testing.T) {
 			w.cfg.Detection.TrackedInterfaces = []TrackedInterface{{Interface: "eth1", Gateway: netip.MustParseAddr("10.0.0.1")}}
 		}, []string{"detection.track[0].gateway: 10.0.0.1 is not in any network of eth1 (192.168.7.0/24); specify a gateway that is directly connected to this interface"}},
 
-		"no gate": {func(w fixture) { w.host.GateError = "the kernel has no nf_tables" },
+		"no gate": {func(w fixture) { w.host.FirewallGateError = "the kernel has no nf_tables" },
 			[]string{"warning: gate: the gate (firewall fencing) is not available on this host: the kernel has no nf_tables; use a kernel with nf_tables and run the agent as root; " +
 				"until then, the port stays open if the agent is killed or frozen, and only read_only and semi-synchronous acknowledgements stop clients from writing"}},
-		"firewall that flushes the ruleset": {func(w fixture) { w.host.RulesetFlushers = []string{"/etc/nftables.conf"} },
+		"firewall that flushes the ruleset": {func(w fixture) { w.host.NftablesRulesetFlushers = []string{"/etc/nftables.conf"} },
 			[]string{"warning: gate: /etc/nftables.conf removes all firewall tables when it is reloaded, including Baton's; the agent restores its table, but only after a short delay (flush ruleset); " +
 				"in that file, replace \"flush ruleset\" with: table inet filter {}; flush table inet filter (use the names of your own tables)"}},
 		"unstable clock and no real-time priority": {func(w fixture) {
@@ -133,11 +133,11 @@ func TestCheck(t *testing.T) {
 		}},
 
 		"host stalls too long for its lease": {func(w fixture) {
-			w.cfg.Timing.Lease, w.host.LongestStall = 350*time.Millisecond, 60*time.Millisecond
+			w.cfg.Timing.Lease, w.host.LongestSchedulingStall = 350*time.Millisecond, 60*time.Millisecond
 		}, []string{"timing.lease: this host stalled a process for 60ms during the check, and a primary that stalls for most of 350ms is replaced; use profile: fast, or give the host more CPU time"}},
-		"a server without a binary log": {func(w fixture) { w.own.BinLog, w.own.LogUpdates = false, false },
+		"a server without a binary log": {func(w fixture) { w.own.BinLog, w.own.LogReplicaUpdates = false, false },
 			[]string{"server of db1: its binary log is disabled, so no replica can replicate from it (SELECT @@global.log_bin); set log_bin = binlog and log_slave_updates = ON in its option file and restart it"}},
-		"a server that does not log what it replicates": {func(w fixture) { w.own.LogUpdates = false },
+		"a server that does not log what it replicates": {func(w fixture) { w.own.LogReplicaUpdates = false },
 			[]string{"server of db1: it does not write replicated transactions to its binary log, so no replica can replicate from it (SELECT @@global.log_slave_updates); set log_slave_updates = ON in its option file and restart it"}},
 		"duplicate server_id": {func(w fixture) { w.all["db2"] = validServerInfo(1, false) },
 			[]string{"server of db2: it has the same server_id as the server of db1, so they cannot replicate from each other (SELECT @@global.server_id); set a unique server_id in the option file of each server and restart it"}},
@@ -157,10 +157,10 @@ func TestCheck(t *testing.T) {
 		"misconfigured MySQL": {func(w fixture) {
 			w.cfg.Server.Flavor = flavor.MySQL
 			for n := range w.all {
-				w.all[n] = ServerInfo{Flavor: flavor.MySQL, Version: "9.7.4", ID: uint32(n[2]), BinLog: true, LogUpdates: true}
+				w.all[n] = ServerInfo{Flavor: flavor.MySQL, Version: "9.7.4", ID: uint32(n[2]), BinLog: true, LogReplicaUpdates: true}
 			}
-			*w.own = ServerInfo{Flavor: flavor.MySQL, Version: "9.7.4", ID: 1, BinLog: true, LogUpdates: true,
-				Local: true, Port: 3306, BinlogFormat: "ROW",
+			*w.own = ServerInfo{Flavor: flavor.MySQL, Version: "9.7.4", ID: 1, BinLog: true, LogReplicaUpdates: true,
+				IsLocal: true, Port: 3306, BinlogFormat: "ROW",
 				GTIDDisabled: true, PerfSchemaDisabled: true, RelayLogRecovery: true,
 				Startup: StartupOptions{Known: true, Detail: "mysqld --print-defaults", ReadOnly: true, SkipReplicaStart: true}}
 		}, []string{
@@ -172,16 +172,16 @@ func TestCheck(t *testing.T) {
 		}},
 		"a MySQL with the old plugins": {func(w fixture) {
 			w.cfg.Server.Flavor = flavor.MySQL
-			*w.own = ServerInfo{Flavor: flavor.MySQL, Version: "8.0.36", ID: 1, BinLog: true, LogUpdates: true, Local: true, Port: 3306,
+			*w.own = ServerInfo{Flavor: flavor.MySQL, Version: "8.0.36", ID: 1, BinLog: true, LogReplicaUpdates: true, IsLocal: true, Port: 3306,
 				BinlogFormat: "ROW", Settings: map[string]string{"rpl_semi_sync_master_enabled": "ON"},
 				Startup: StartupOptions{Known: true, Detail: "mysqld --print-defaults", ReadOnly: true,
 					SkipReplicaStart: true, ReplicateSameServerID: true}}
-			w.all["db2"] = ServerInfo{Flavor: flavor.MySQL, Version: "8.0.36", ID: 2, BinLog: true, LogUpdates: true}
+			w.all["db2"] = ServerInfo{Flavor: flavor.MySQL, Version: "8.0.36", ID: 2, BinLog: true, LogReplicaUpdates: true}
 		}, []string{
 			"server of db1: it does not support semi-synchronous replication, which durability.mode lossless requires (SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync%'); its old plugins conflict with the new ones: " + replacePluginsRemedy,
 		}},
 		"new server with default settings": {func(w fixture) {
-			w.own.BinLog, w.own.LogUpdates,
+			w.own.BinLog, w.own.LogReplicaUpdates,
 				w.own.BinlogFormat = false, false, "MIXED"
 		}, []string{
 			"server of db1: its binary log is disabled, so no replica can replicate from it (SELECT @@global.log_bin); set log_bin = binlog and log_slave_updates = ON in its option file and restart it",
@@ -237,7 +237,7 @@ func TestCheck(t *testing.T) {
 			w.own.Privileges = []PrivilegeProblem{
 				{Account: "'baton'@'localhost'", Name: "CONNECTION ADMIN",
 					Remedy: "GRANT CONNECTION ADMIN ON *.* TO 'baton'@'localhost'"},
-				{Account: "'baton_probe'@'%'", Name: "READ_ONLY ADMIN", Excess: true,
+				{Account: "'baton_probe'@'%'", Name: "READ_ONLY ADMIN", IsExcess: true,
 					Remedy: "REVOKE READ_ONLY ADMIN ON *.* FROM 'baton_probe'@'%'"},
 			}
 		}, []string{
@@ -289,10 +289,10 @@ func listDir(t *testing.T, dir string) []string {
 	return all
 }
 
-func TestCheck_WitnessSkipsVIPAndGateChecks(t *testing.T) {
+func TestCheck_WitnessSkipsVIPAndFirewallChecks(t *testing.T) {
 	cfg, _, _ := newNodeWithFiles(t, "w1")
 	cfg.Addresses = []Address{{Address: netip.MustParseAddr("10.77.0.50"), Interface: "eth0"}}
-	host := HostInfo{Now: testNow, ClockSource: "tsc", ClockSynchronised: true, GateError: "none",
+	host := HostInfo{Now: testNow, ClockSource: "tsc", ClockSynchronised: true, FirewallGateError: "none",
 		Interfaces: []Interface{{Name: "ens5", Up: true, Networks: mustParsePrefixes("10.77.0.20/24")}}}
 	for _, f := range Check(t.Context(), cfg, fakeHost{seen: host}.InspectHost,
 		fakeServers{"db1": validServerInfo(1, false), "db2": validServerInfo(2, false)}.InspectServer) {

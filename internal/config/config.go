@@ -25,7 +25,7 @@ import (
 type Config struct {
 	File     string  // the path that was passed to Load
 	Shared   Shared  // the cluster settings merged into the file
-	Previous *Config // the configuration with the previous cluster settings, or nil
+	Previous *Config // this file with the previous cluster settings, or nil
 
 	Node       cluster.NodeName `key:"node"`
 	Cluster    string           `key:"cluster"`
@@ -69,10 +69,10 @@ type Profile string
 
 // The supported profiles.
 const (
-	ShortProfile Profile = "short"    // a quiet LAN and spare CPU: outage under half a second
-	Fast         Profile = "fast"     // a quiet LAN: outage of about one second
-	Balanced     Profile = "balanced" // one LAN
-	WAN          Profile = "wan"      // nodes in several sites
+	ShortProfile    Profile = "short"    // for a quiet LAN and spare CPU; the outage is under 0.5 s
+	FastProfile     Profile = "fast"     // for a quiet LAN; the outage is about 1 s
+	BalancedProfile Profile = "balanced" // for nodes in one LAN
+	WANProfile      Profile = "wan"      // for nodes in several sites
 )
 
 // Node is the configuration of one cluster member.
@@ -88,21 +88,21 @@ type Node struct {
 	Server *Server `key:"server"`
 }
 
-// Store configures where the record is stored: in etcd members embedded in the agents, or in an
-// existing external etcd cluster. For an external store, the first three fields are zero.
+// Store configures where the cluster record is stored: in etcd members embedded in the agents, or
+// in an existing external etcd cluster. For an external store, the first three fields are zero.
 type Store struct {
 	PeerPort  int           `key:"peer_port"`
 	Heartbeat time.Duration `key:"heartbeat"`
 	Election  time.Duration `key:"election"`
 	Endpoints []string      `key:"endpoints"`
-	TLS       TLS           `key:"tls"` // for the external store
+	TLS       TLS           `key:"tls"` // TLS files for the external etcd
 	User      string        `key:"user"`
 	// PasswordFile is the file that contains the password of User.
 	PasswordFile string `key:"password_file"`
 }
 
-// External reports whether the store is an etcd cluster that Baton does not run itself.
-func (s Store) External() bool { return len(s.Endpoints) > 0 }
+// IsExternal reports whether the store is an etcd cluster that Baton does not run itself.
+func (s Store) IsExternal() bool { return len(s.Endpoints) > 0 }
 
 // PeerLink configures the direct connections between agents.
 type PeerLink struct {
@@ -219,7 +219,8 @@ type ProbeTimeouts struct {
 	Business time.Duration `key:"business"`
 }
 
-// TrackedInterface is a client network that Baton monitors. A primary that loses it hands over its role.
+// TrackedInterface is a network interface for clients that Baton monitors. If the primary loses
+// that network, it hands the primary role over to another node.
 type TrackedInterface struct {
 	Interface string     `key:"interface"`
 	Gateway   netip.Addr `key:"gateway"`
@@ -255,7 +256,7 @@ func (l Log) SlogLevel() slog.Level {
 	return level
 }
 
-// Self returns the node that this file is for.
+// Self returns the configuration of the local node.
 func (c *Config) Self() Node {
 	n, _ := c.NodeByName(c.Node)
 	return n
@@ -324,11 +325,11 @@ func (c *Config) PeerLinkAddress(n Node) netip.AddrPort {
 	return netip.AddrPortFrom(n.Address, uint16(c.PeerLink.Port))
 }
 
-// HasPeerTLS reports whether the agents can use the peer link for more than the lease. That
-// requires the cluster's own certificates, which are optional with an external store.
+// HasPeerTLS reports whether the direct connections between agents can carry more than lease
+// traffic. That requires the cluster's own certificates, which are optional with an external store.
 func (c *Config) HasPeerTLS() bool {
 	_, isSet := c.lines["tls"]
-	return isSet || !c.Store.External()
+	return isSet || !c.Store.IsExternal()
 }
 
 // Settings returns the settings that the failover protocol uses.

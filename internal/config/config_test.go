@@ -54,9 +54,9 @@ func TestKeys_MatchConfigFields(t *testing.T) {
 			switch {
 			case f.Kind() == reflect.Pointer:
 				fields = append(fields, full) // the keys of server: apply to it
-			case isBlock(f):
+			case isYAMLMappingType(f):
 				walk(f, full)
-			case f.Kind() == reflect.Slice && isBlock(f.Elem()):
+			case f.Kind() == reflect.Slice && isYAMLMappingType(f.Elem()):
 				fields = append(fields, full)
 				walk(f.Elem(), full+"[]")
 			default:
@@ -90,15 +90,15 @@ func TestKeys_DefaultsAreInRange(t *testing.T) {
 		if (k.Kind == Duration || k.Kind == Integer || k.Kind == Ratio || k.Kind == Size || k.Kind == Rate) && k.Min == "" {
 			t.Errorf("%s has no bounds", k.Path)
 		}
-		if k.DefaultRule != "" && k.Balanced != "" {
+		if k.DefaultRule != "" && k.BalancedDefault != "" {
 			t.Errorf("%s has both a default and a rule", k.Path)
 		}
-		for _, p := range []Profile{Fast, Balanced, WAN} {
+		for _, p := range []Profile{FastProfile, BalancedProfile, WANProfile} {
 			text := k.Default(p)
 			if text == "" {
 				continue
 			}
-			if what, _ := k.assign(reflect.New(kindType(k.Kind)).Elem(), text); what != "" {
+			if what, _ := k.parseInto(reflect.New(kindType(k.Kind)).Elem(), text); what != "" {
 				t.Errorf("default of %s under %s: %s", k.Path, p, what)
 			}
 		}
@@ -124,7 +124,7 @@ func kindType(k Kind) reflect.Type {
 }
 
 func TestProfiles_HaveConsistentDefaults(t *testing.T) {
-	for _, p := range []Profile{Fast, Balanced, WAN} {
+	for _, p := range []Profile{FastProfile, BalancedProfile, WANProfile} {
 		cfg, found := Parse("baton.yaml", fmt.Appendf(nil, minimalConfig, p))
 		if len(found) > 0 {
 			t.Fatalf("%s: %s", p, found)
@@ -132,14 +132,14 @@ func TestProfiles_HaveConsistentDefaults(t *testing.T) {
 		if err := cfg.DetectionLimits().Validate(); err != nil {
 			t.Errorf("%s: %v", p, err)
 		}
-		if cfg.Detection.Normal*4 > cfg.Timing.Hang && p == Fast {
+		if cfg.Detection.Normal*4 > cfg.Timing.Hang && p == FastProfile {
 			t.Errorf("%s: a probe interval of %s is too long to detect a hang within %s", p, cfg.Detection.Normal, cfg.Timing.Hang)
 		}
 	}
 }
 
-func TestSettings_MatchFile(t *testing.T) {
-	cfg := mustParse(t, fmt.Sprintf(minimalConfig, Fast)+`
+func TestSettings_MatchConfigFileValues(t *testing.T) {
+	cfg := mustParse(t, fmt.Sprintf(minimalConfig, FastProfile)+`
 durability: {mode: lossless, acks: 1, alone: wait}
 timing: {hang: 2s}
 automation: {cool_down: 3m, max_per_hour: 2}
@@ -217,7 +217,7 @@ server:
 }
 
 func TestParse_ResolvesRelativePaths(t *testing.T) {
-	cfg, found := Parse("/srv/baton/baton.yaml", fmt.Appendf(nil, minimalConfig, Balanced))
+	cfg, found := Parse("/srv/baton/baton.yaml", fmt.Appendf(nil, minimalConfig, BalancedProfile))
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -229,7 +229,7 @@ func TestParse_ResolvesRelativePaths(t *testing.T) {
 	}
 }
 
-func TestYAML_RoundTrip(t *testing.T) {
+func TestConfigYAML_RoundTrip(t *testing.T) {
 	files, err := filepath.Glob("../../docs/examples/*.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -255,8 +255,8 @@ func TestYAML_RoundTrip(t *testing.T) {
 	}
 }
 
-func TestRows_ReportValueSource(t *testing.T) {
-	cfg := mustParse(t, fmt.Sprintf(minimalConfig, Fast)+"timing:\n  hang: 2s\n")
+func TestConfigRows_ReportSourceOfEachValue(t *testing.T) {
+	cfg := mustParse(t, fmt.Sprintf(minimalConfig, FastProfile)+"timing:\n  hang: 2s\n")
 	got := map[string]string{}
 	for _, r := range cfg.Rows() {
 		got[r.Key] = r.Value + " from " + r.Source
@@ -285,7 +285,7 @@ func mustParse(t *testing.T, text string) *Config {
 }
 
 func TestHealth_FailoverChecksAndThresholds(t *testing.T) {
-	cfg := mustParse(t, fmt.Sprintf(minimalConfig, Fast)+`
+	cfg := mustParse(t, fmt.Sprintf(minimalConfig, FastProfile)+`
 health:
   locks: {above: 10, for: 2s, action: failover}
   prometheus:

@@ -12,7 +12,7 @@ func (l *loader) applyDefaults() {
 	c := reflect.ValueOf(l.cfg).Elem()
 	set := func(path string, v reflect.Value, text string) {
 		k, _ := l.table.lookup(path)
-		if problem, _ := k.assign(v, text); problem != "" {
+		if problem, _ := k.parseInto(v, text); problem != "" {
 			// Only a derived default can be out of range, because of an unusual value of another
 			// key.
 			if k.DefaultRule == "" {
@@ -24,17 +24,17 @@ func (l *loader) applyDefaults() {
 	}
 
 	if l.cfg.Profile == "" {
-		l.cfg.Profile = Balanced
+		l.cfg.Profile = BalancedProfile
 	}
 	walkValues(c, "", func(path string, v reflect.Value) {
 		k, ok := l.table.lookup(path)
-		if text := k.Default(l.cfg.Profile); ok && !l.isSet(path) && text != "" {
+		if text := k.Default(l.cfg.Profile); ok && !l.isKeySet(path) && text != "" {
 			set(path, v, text)
 		}
 	})
 
 	walkValues(c, "", func(path string, v reflect.Value) {
-		if k, ok := l.table.lookup(path); ok && k.deriveDefault != nil && !l.isSet(path) {
+		if k, ok := l.table.lookup(path); ok && k.deriveDefault != nil && !l.isKeySet(path) {
 			set(path, v, k.deriveDefault(l.cfg))
 		}
 	})
@@ -43,25 +43,25 @@ func (l *loader) applyDefaults() {
 	l.reportMissingKeys(c)
 }
 
-// isSet reports whether the file sets the key to a usable value.
-func (l *loader) isSet(path string) bool {
-	if l.invalid[path] {
+// isKeySet reports whether the configuration file sets the key to a usable value.
+func (l *loader) isKeySet(path string) bool {
+	if l.invalidPaths[path] {
 		return false
 	}
 	_, ok := l.cfg.lines[path]
-	return ok && !l.empty[path]
+	return ok && !l.emptyPaths[path]
 }
 
 // reportMissingKeys reports every required key that has no value. For an endpoint, only the keys of
 // its kind are required.
 func (l *loader) reportMissingKeys(c reflect.Value) {
 	walkValues(c, "", func(path string, v reflect.Value) {
-		if k, _ := l.table.lookup(path); k.Required != "" && isBlank(v) && l.cfg.applies(path) {
-			l.reportError(path, "is missing", k.Required)
+		if k, _ := l.table.lookup(path); k.MissingRemedy != "" && isBlank(v) && l.cfg.keyApplies(path) {
+			l.reportError(path, "is missing", k.MissingRemedy)
 		}
 	})
 	if k := l.table["nodes"]; len(l.cfg.Nodes) == 0 {
-		l.reportError("nodes", "is missing", k.Required)
+		l.reportError("nodes", "is missing", k.MissingRemedy)
 	}
 }
 

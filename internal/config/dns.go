@@ -72,7 +72,7 @@ func (l *loader) validateDNS() {
 	d := l.cfg.DNS
 	if d.Zone == "" {
 		for _, key := range []string{"listen", "name_servers", "secondaries"} {
-			if path := "dns." + key; l.isSet(path) {
+			if path := "dns." + key; l.isKeySet(path) {
 				l.reportError(path, "no DNS zone is configured", "add dns.zone, or remove this key")
 			}
 		}

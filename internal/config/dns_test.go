@@ -6,7 +6,7 @@ import (
 )
 
 // Each case adds one block to a valid file, on line 11.
-func TestValidateDNS(t *testing.T) {
+func TestValidateDNS_ReportsInvalidSettings(t *testing.T) {
 	const here = "baton.yaml:11: dns."
 	for name, tt := range map[string]struct {
 		block string

@@ -86,7 +86,7 @@ func profileTable() string {
 	var b strings.Builder
 	b.WriteString("| key | short | fast | balanced | wan | rule |\n|---|---|---|---|---|---|\n")
 	var columns []map[string]string
-	for _, p := range []Profile{ShortProfile, Fast, Balanced, WAN} {
+	for _, p := range []Profile{ShortProfile, FastProfile, BalancedProfile, WANProfile} {
 		column := make(map[string]string)
 		cfg, _ := Parse("baton.yaml", fmt.Appendf(nil, minimalConfig, p))
 		for _, r := range cfg.Rows() {

@@ -13,16 +13,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// PreviewShared validates new cluster settings on this host, as a start with them would, and
-// returns the changes that they cause here. next is the resulting configuration, or nil if the
-// settings are invalid.
-func (c *Config) PreviewShared(s Shared) (next *Config, changes []Change, found Findings) {
-	next, found = LoadWith(c.File, s)
+// PreviewSharedSettings validates new cluster settings as an agent starting on this host would, and
+// returns the changes that they cause on this host. next is the resulting configuration, or nil if
+// the settings are invalid.
+func (c *Config) PreviewSharedSettings(s Shared) (next *Config, changes []Change, found Findings) {
+	next, found = LoadWithSettings(c.File, s)
 	if next == nil {
 		return nil, nil, found
 	}
 	// Reload the file, so that edits made since the agent started are not counted as changes.
-	now, _ := LoadWith(c.File, c.Shared)
+	now, _ := LoadWithSettings(c.File, c.Shared)
 	if now == nil {
 		now = c
 	}
@@ -37,7 +37,7 @@ func (c *Config) SharedText() (string, error) {
 	if strings.TrimSpace(c.Shared.Text) != "" {
 		return c.Shared.Text, nil
 	}
-	l, root, err := c.parseOwnFile()
+	l, root, err := c.parseLocalFile()
 	if err != nil {
 		return "", err
 	}
@@ -48,8 +48,8 @@ func (c *Config) SharedText() (string, error) {
 	return encodeYAML(part)
 }
 
-// parseOwnFile parses this node's file without merging the cluster settings.
-func (c *Config) parseOwnFile() (*loader, *yaml.Node, error) {
+// parseLocalFile parses this node's configuration file without merging the cluster settings.
+func (c *Config) parseLocalFile() (*loader, *yaml.Node, error) {
 	content, dir, bad := readFile(c.File)
 	if bad != nil {
 		return nil, nil, bad.Err()
@@ -76,10 +76,10 @@ func encodeYAML(n *yaml.Node) (string, error) {
 // keySegmentPattern matches one segment of a key path, such as timing or nodes[db2].
 var keySegmentPattern = regexp.MustCompile(`^([a-z0-9_]+)(?:\[([^\]]+)\])?(?:\.|$)`)
 
-// SetShared changes one key in the text of the cluster settings and preserves the rest, including
-// comments. List entries are selected by name, as in nodes[db2].prefer. An empty value removes the
-// key, which restores its default.
-func SetShared(text, key, value string) (string, error) {
+// SetSharedKey changes one key in the text of the cluster settings and preserves the rest,
+// including comments. List entries are selected by name, as in nodes[db2].prefer. An empty value
+// removes the key, which restores its default.
+func SetSharedKey(text, key, value string) (string, error) {
 	refuse := func(why string) error { return fmt.Errorf("%s: %s", key, why) }
 	var doc yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &doc); err != nil {

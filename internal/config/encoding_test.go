@@ -27,7 +27,7 @@ func encodingVariants(text string) map[string]string {
 }
 
 func TestParse_AcceptsEditorEncodings(t *testing.T) {
-	text := fmt.Sprintf(minimalConfig, Fast)
+	text := fmt.Sprintf(minimalConfig, FastProfile)
 	want := mustParse(t, text)
 	for name, saved := range encodingVariants(text) {
 		if got := mustParse(t, saved); len(Diff(want, got)) > 0 || got.Hash() != want.Hash() {
@@ -52,12 +52,12 @@ func TestParse_AcceptsBooleanSpellingsAndQuotes(t *testing.T) {
 	for text, want := range map[string]bool{"true": true, "TRUE": true, "True": true, "yes": true, "On": true,
 		"'true'": true, `"yes"`: true,
 		"false": false, "FALSE": false, "no": false, "OFF": false, "'false'": false} {
-		cfg := mustParse(t, fmt.Sprintf(minimalConfig, Fast)+"realtime: "+text+"\n")
+		cfg := mustParse(t, fmt.Sprintf(minimalConfig, FastProfile)+"realtime: "+text+"\n")
 		if cfg.Realtime != want {
 			t.Errorf("realtime: %s is read as %v", text, cfg.Realtime)
 		}
 	}
-	cfg := mustParse(t, strings.Replace(fmt.Sprintf(minimalConfig, Fast), "server:\n", "server:\n  port: \"3307\"\n", 1))
+	cfg := mustParse(t, strings.Replace(fmt.Sprintf(minimalConfig, FastProfile), "server:\n", "server:\n  port: \"3307\"\n", 1))
 	if cfg.Server.Port != 3307 {
 		t.Errorf("a port in quotes is read as %d", cfg.Server.Port)
 	}

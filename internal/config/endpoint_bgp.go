@@ -39,7 +39,7 @@ func bgpKeys() []Key {
 	const block, router = "endpoints[].bgp", "endpoints[].bgp.neighbors[]"
 	return []Key{
 		newKey(block+".as", Integer).withRange("0", "4294967295").sameOnAllNodes().withExample("65001").
-			required("specify the AS number of the data nodes, such as 65001").
+			requiredWithRemedy("specify the AS number of the data nodes, such as 65001").
 			withDoc("The AS number of the data nodes. A BGP speaker in the agent announces the VIPs on lo, as /32 and /128, to the routers in neighbors: while this host holds them. The metric (MED) of an announcement is 4000000000 minus the epoch, so that routers prefer the newer of two announcements."),
 		newKey(block+".router_id", IP).withExample("10.77.0.11").
 			withDoc("The BGP router ID, in the form of an IPv4 address. It must be different on every node. If empty, the node's own address is used, provided that it is IPv4."),
@@ -55,10 +55,10 @@ func bgpKeys() []Key {
 			withDoc("The local preference sent to neighbours in the same AS. 0 means the usual default of 100."),
 		newKey(block+".neighbors", BlockList).sameOnAllNodes().
 			withDoc("The routers to announce to. Clients can be routed as soon as one of them has the announcement. Each router without a session, or whose BFD session is down, is reported."),
-		newKey(router+".address", IP).required("specify the address of the router").sameOnAllNodes().withExample("10.77.0.1").
-			unique("list each router only once").
+		newKey(router+".address", IP).requiredWithRemedy("specify the address of the router").sameOnAllNodes().withExample("10.77.0.1").
+			withUniqueValues("list each router only once").
 			withDoc("The router's address."),
-		newKey(router+".as", Integer).required("specify the AS number of the router").withRange("1",
+		newKey(router+".as", Integer).requiredWithRemedy("specify the AS number of the router").withRange("1",
 			"4294967295").sameOnAllNodes().withExample("65000").
 			withDoc("The router's AS number."),
 		newKey(router+".port", Integer).withDefault("179").withRange("1", "65535").sameOnAllNodes().withDoc("The port on which the router listens."),
@@ -92,7 +92,7 @@ func (c *Config) EffectiveRouterID(b BGP) netip.Addr {
 }
 
 // NextHopAddresses returns the parsed next hops.
-func (b BGP) NextHopAddresses() []netip.Addr { return parseAll(b.NextHops, parseAddress) }
+func (b BGP) NextHopAddresses() []netip.Addr { return parseValidItems(b.NextHops, parseAddress) }
 
 // ParsedCommunities returns the configured standard and large communities as numbers.
 func (b BGP) ParsedCommunities() (standard []uint32, large [][3]uint32) {
@@ -128,7 +128,7 @@ func parseCommunity(text string) ([]uint32, bool) {
 
 func isCommunity(text string) bool { _, ok := parseCommunity(text); return ok }
 
-func sameFamily(a netip.Addr) func(netip.Addr) bool {
+func sameAddressFamily(a netip.Addr) func(netip.Addr) bool {
 	return func(b netip.Addr) bool { return a.Is4() == b.Is4() }
 }
 
@@ -136,7 +136,7 @@ func (l *loader) validateBGP(block string, endpoint Endpoint) {
 	b := endpoint.BGP
 	l.requireLoopbackVIP(block, "announces")
 	for i := range l.cfg.Endpoints {
-		if other := entryPath("endpoints", i, "bgp"); l.isSet(other) {
+		if other := entryPath("endpoints", i, "bgp"); l.isKeySet(other) {
 			if other != block {
 				l.reportError(block, "a host can have only one BGP speaker, and "+other+" already defines it", "add the neighbours there")
 			}
@@ -158,9 +158,9 @@ func (l *loader) validateBGP(block string, endpoint Endpoint) {
 	}
 
 	l.validateBGPNeighbors(block, b)
-	for _, a := range l.cfg.RoutedAddresses() {
-		if len(b.Neighbors) > 0 && !slices.ContainsFunc(b.NextHopAddresses(), sameFamily(a)) &&
-			!slices.ContainsFunc(b.Neighbors, func(n BGPRouter) bool { return sameFamily(a)(n.Address) }) {
+	for _, a := range l.cfg.LoopbackVIPs() {
+		if len(b.Neighbors) > 0 && !slices.ContainsFunc(b.NextHopAddresses(), sameAddressFamily(a)) &&
+			!slices.ContainsFunc(b.Neighbors, func(n BGPRouter) bool { return sameAddressFamily(a)(n.Address) }) {
 			l.reportError(block+".neighbors", fmt.Sprintf("%s cannot be announced to any neighbour", a),
 				"add a neighbour with an address of that family, or add such an address of this host to next_hops:")
 		}

@@ -126,7 +126,7 @@ func TestEndpointTTL_OnlyForDNSNames(t *testing.T) {
 	}
 }
 
-func TestPasswords_KeysFileNeedsIDAndSecret(t *testing.T) {
+func TestPasswords_CloudKeysFileNeedsIDAndSecret(t *testing.T) {
 	for block, tt := range map[string]struct {
 		content string
 		good    bool

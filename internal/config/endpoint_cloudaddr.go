@@ -42,7 +42,7 @@ type CloudRoute struct {
 // cloudAddressKind describes one kind of cloud address endpoint.
 type cloudAddressKind struct {
 	kind         string
-	specificKeys func(block string) []Key // the keys in addition to the common ones
+	specificKeys func(block string) []Key // returns the keys that only this kind has
 	// exampleTarget is an example of a node's resource ID. targetPrefixes lists the valid prefixes
 	// of such IDs.
 	exampleTarget, region, url string
@@ -92,8 +92,8 @@ func cloudAddressKinds() []cloudAddressKind {
 				return []Key{
 					newKey(block+".destination", Text).sameOnAllNodes().withExample("10.99.0.1/32").requiredWithExample().withValidator(validateRouteDestination).withDoc(
 						"The destination of an AWS route. Choose one outside the VPC's own ranges, so that it can move between subnets. Also list the address in `addresses:`, so that the host binds it."),
-					newKey(block+".tables", StringList).sameOnAllNodes().withExample("[rtb-0123456789abcdef0]").unique("list each route table only once").
-						required("specify the route tables, such as [rtb-0123456789abcdef0]").
+					newKey(block+".tables", StringList).sameOnAllNodes().withExample("[rtb-0123456789abcdef0]").withUniqueValues("list each route table only once").
+						requiredWithRemedy("specify the route tables, such as [rtb-0123456789abcdef0]").
 						withFormat(idWithPrefix("rtb-"), "is not a route table ID", "").withDoc(
 						"The route tables that contain the route. It is created in tables where it is missing."),
 				}

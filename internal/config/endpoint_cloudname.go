@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// CloudName configures a DNS name in a zone hosted by a cloud provider.
-type CloudName struct {
+// CloudDNSName configures a DNS name in a zone hosted by a cloud provider.
+type CloudDNSName struct {
 	Name      string        `key:"name"`
 	Zone      string        `key:"zone"`
 	KeysFile  string        `key:"keys_file"`
@@ -58,8 +58,8 @@ func cloudDNSProviders() []cloudDNSProvider {
 	}
 }
 
-func (v cloudDNSProvider) configOf(e Endpoint) CloudName {
-	return e.fieldValue(v.kind).Interface().(CloudName)
+func (v cloudDNSProvider) configOf(e Endpoint) CloudDNSName {
+	return e.fieldValue(v.kind).Interface().(CloudDNSName)
 }
 
 func (v cloudDNSProvider) endpointKind() endpointKindSpec {
@@ -84,7 +84,7 @@ func (v cloudDNSProvider) keys() []Key {
 	}
 
 	if !v.supportsInstanceRole {
-		keys = keys.required("store the token in a file that only root can read, and specify that file here")
+		keys = keys.requiredWithRemedy("store the token in a file that only root can read, and specify that file here")
 	}
 	return append([]Key{
 		newKey(block+".name", Text).sameOnAllNodes().withExample("db.shop.example.org").requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").

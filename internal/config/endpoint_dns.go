@@ -31,7 +31,7 @@ func dnsNameKeys() []Key {
 			requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
 			withDoc("The zone that contains the name."),
 		newKey("endpoints[].dns.servers", StringList).sameOnAllNodes().withExample("[10.0.0.53]").
-			required("specify the addresses of the zone's primary servers, such as [10.0.0.53]").withValidator(validateDNSServer).
+			requiredWithRemedy("specify the addresses of the zone's primary servers, such as [10.0.0.53]").withValidator(validateDNSServer).
 			withDoc("The addresses of the zone's primary servers, with a port if it is not 53. Baton tries them in order over TCP until one accepts the update."),
 		newKey("endpoints[].dns.key", Text).sameOnAllNodes().withExample("baton").requiredWithExample().withFormat(isDNSName, "is not a valid DNS name", "").
 			withDoc("The name of the TSIG key that may update both names and query the zone."),
@@ -39,7 +39,7 @@ func dnsNameKeys() []Key {
 			"hmac-sha1").withDefault("hmac-sha256").sameOnAllNodes().
 			withDoc("The algorithm of the TSIG key."),
 		newKey("endpoints[].dns.secret_file", File).sameOnAllNodes().
-			required("store the key's secret in a file that only root can read, and specify that file here").
+			requiredWithRemedy("store the key's secret in a file that only root can read, and specify that file here").
 			withDoc("The file that contains the secret of the TSIG key on one line, in base64 as in a key file."),
 	}, ttlKeys("endpoints[].dns", "10s", "2s", "0s",
 		"The normal TTL of the record. After a failover, resolvers may route clients to the old primary for this long.")...)
@@ -88,10 +88,12 @@ var validateDNSServer = formatValidator(func(text string) bool { _, ok := parseD
 func isDNSName(text string) bool { _, ok := normalizeDNSName(text); return ok }
 
 // ParseDNSServers parses a validated list of DNS server addresses.
-func ParseDNSServers(written []string) []netip.AddrPort { return parseAll(written, parseDNSServer) }
+func ParseDNSServers(written []string) []netip.AddrPort {
+	return parseValidItems(written, parseDNSServer)
+}
 
-// parseAll parses each word and skips the invalid ones.
-func parseAll[T any](words []string, parse func(string) (T, bool)) (all []T) {
+// parseValidItems parses each string in a list and skips the invalid ones.
+func parseValidItems[T any](words []string, parse func(string) (T, bool)) (all []T) {
 	for _, w := range words {
 		if v, ok := parse(w); ok {
 			all = append(all, v)

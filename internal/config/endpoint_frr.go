@@ -31,8 +31,8 @@ func frrKeys() []Key {
 	}
 }
 
-// RoutedAddresses returns the VIPs on the loopback interface.
-func (c *Config) RoutedAddresses() []netip.Addr {
+// LoopbackVIPs returns the VIPs on the loopback interface, which clients reach through routing.
+func (c *Config) LoopbackVIPs() []netip.Addr {
 	var all []netip.Addr
 	for _, a := range c.Addresses {
 		if a.Interface == loopbackInterface {
@@ -43,7 +43,7 @@ func (c *Config) RoutedAddresses() []netip.Addr {
 }
 
 // NeighborAddresses returns the parsed addresses of the BGP neighbors.
-func (f FRR) NeighborAddresses() []netip.Addr { return parseAll(f.Neighbors, parseAddress) }
+func (f FRR) NeighborAddresses() []netip.Addr { return parseValidItems(f.Neighbors, parseAddress) }
 
 // Command returns the command that controls FRR.
 func (f FRR) Command() []string { return commandOrDefault(f.Vtysh, "vtysh") }
@@ -69,7 +69,7 @@ func (c *Config) checkFRR() Findings {
 
 // requireLoopbackVIP reports a routing endpoint if no VIP is configured on the loopback interface.
 func (l *loader) requireLoopbackVIP(block, verb string) {
-	if len(l.cfg.RoutedAddresses()) == 0 {
+	if len(l.cfg.LoopbackVIPs()) == 0 {
 		l.reportError(block, verb+" the VIPs on lo, but no such VIP is configured",
 			"add one to addresses:, such as {address: 10.99.0.50, interface: lo}")
 	}

@@ -21,12 +21,12 @@ type HAProxy struct {
 func haproxyKeys() []Key {
 	return []Key{
 		newKey("endpoints[].haproxy.sockets", StringList).sameOnAllNodes().withExample("[/run/haproxy/admin.sock]").
-			required("specify the socket of the runtime API, such as [/run/haproxy/admin.sock]").unique("list each HAProxy only once").
-			withFormat(isSocket, "is neither a path nor an address with a port", "use a value such as /run/haproxy/admin.sock or 10.77.0.60:9999").
+			requiredWithRemedy("specify the socket of the runtime API, such as [/run/haproxy/admin.sock]").withUniqueValues("list each HAProxy only once").
+			withFormat(isSocketAddress, "is neither a path nor an address with a port", "use a value such as /run/haproxy/admin.sock or 10.77.0.60:9999").
 			withDoc("The sockets of HAProxy's runtime API, through which Baton changes a backend immediately. Each is the path of a `stats socket … level admin`, or an address with a port. All instances are updated in parallel, and all must succeed. Any client that reaches such a port has full control of HAProxy, so bind it to loopback or to a private network.",
 				"If nodes: is set, the agent on each of those hosts updates its local HAProxy. Otherwise the primary's agent updates all instances."),
 		newKey("endpoints[].haproxy.backend", Text).sameOnAllNodes().withExample("mysql-write").
-			required("specify the name of the backend, such as mysql-write").
+			requiredWithRemedy("specify the name of the backend, such as mysql-write").
 			withFormat(haproxyNamePattern.MatchString, "is not a valid backend name", haproxyNameRemedy).
 			withDoc("The name of the backend or listen section."),
 		newKey("endpoints[].haproxy.server", Text).sameOnAllNodes().withExample("current").
@@ -43,7 +43,9 @@ var haproxyNamePattern = regexp.MustCompile(`^[A-Za-z0-9_.:-]+$`)
 
 const haproxyNameRemedy = "use the name from HAProxy's configuration"
 
-func isSocket(text string) bool { return strings.HasPrefix(text, "/") || isAddressWithPort(text) }
+func isSocketAddress(text string) bool {
+	return strings.HasPrefix(text, "/") || isAddressWithPort(text)
+}
 
 func (l *loader) validateHAProxy(block string, endpoint Endpoint) {
 	e := endpoint.HAProxy

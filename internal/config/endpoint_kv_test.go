@@ -151,7 +151,7 @@ func TestDocs_EachEndpointKindIsInOnePage(t *testing.T) {
 	}
 }
 
-func TestCheckTemplates_ReportsMissingResources(t *testing.T) {
+func TestCheckTemplates_ReportsMissingFilesAndCommands(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{"good.tmpl": "{{.Primary.HostPort}}", "bad.tmpl": "{{.Primary"} {
 		if err := os.WriteFile(dir+"/"+name, []byte(text), 0o600); err != nil {

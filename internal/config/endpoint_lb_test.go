@@ -94,7 +94,7 @@ func TestValidate_LoadBalancerEndpoints(t *testing.T) {
 	}
 }
 
-func TestCheckProxies_ReportsMissingResources(t *testing.T) {
+func TestCheckProxies_ReportsMissingCommandsAndDirectories(t *testing.T) {
 	dir := t.TempDir()
 	cfg := mustParse(t, validConfig+`endpoints:
   - {name: a, nginx: {file: `+dir+`/shop.conf, upstream: shop, check: ["true"]}}

@@ -21,10 +21,10 @@ type Nginx struct {
 func nginxKeys() []Key {
 	return []Key{
 		newKey("endpoints[].nginx.file", File).sameOnAllNodes().withExample("/etc/nginx/baton/shop.conf").
-			required("specify the file that nginx includes, such as /etc/nginx/baton/shop.conf").
+			requiredWithRemedy("specify the file that nginx includes, such as /etc/nginx/baton/shop.conf").
 			withDoc("The file that defines an upstream for the nginx on each host in nodes:. Include it in a stream or http block. Baton replaces the file atomically and reloads nginx. If nginx rejects the file, the previous one is restored."),
 		newKey("endpoints[].nginx.upstream", Text).sameOnAllNodes().withExample("shop_primary").
-			required("specify the upstream name, such as shop_primary").
+			requiredWithRemedy("specify the upstream name, such as shop_primary").
 			withFormat(upstreamNamePattern.MatchString, "is not a valid upstream name", "use letters, digits, _, . and -").
 			withDoc("The upstream's name, for proxy_pass."),
 		newKey("endpoints[].nginx.port", Integer).withDefault("0").withRange("0", "65535").withUnitName("TCP port").sameOnAllNodes().
@@ -36,7 +36,7 @@ func nginxKeys() []Key {
 		newKey("endpoints[].nginx.reload", StringList).sameOnAllNodes().withExample("[systemctl, reload, nginx]").asCommand().
 			withDoc("A command that reloads nginx, used instead of the signal."),
 		newKey("endpoints[].nginx.through", Text).sameOnAllNodes().withExample("127.0.0.1:3306").
-			withFormat(isPathOrPort, "is neither an address with a port nor a path",
+			withFormat(isPathOrAddressWithPort, "is neither an address with a port nor a path",
 				"specify where nginx listens for that upstream, such as 127.0.0.1:3306").
 			withDoc("Where nginx accepts clients for that upstream: an address with a port, or the path of a socket. After each failover or switchover, Baton connects there once and waits for the greeting of a database server; the timeline shows the result. The server counts this as one aborted connection. If empty, Baton checks only the file and the nginx workers."),
 	}
@@ -44,7 +44,7 @@ func nginxKeys() []Key {
 
 var upstreamNamePattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
 
-func isPathOrPort(text string) bool {
+func isPathOrAddressWithPort(text string) bool {
 	_, err := netip.ParseAddrPort(text)
 	return err == nil || filepath.IsAbs(text)
 }
@@ -55,7 +55,7 @@ func (l *loader) validateNginx(block string, endpoint Endpoint) {
 		l.reportError(block+".file", "is the main nginx configuration file and would be overwritten",
 			"specify a file that it includes, such as /etc/nginx/baton/shop.conf")
 	}
-	if isPathOrPort(n.Through) && n.Port != 0 {
+	if isPathOrAddressWithPort(n.Through) && n.Port != 0 {
 		l.reportError(block+".through", fmt.Sprintf("expects the greeting of a database server, but the upstream points to port %d", n.Port), "remove either through or port")
 	}
 }

@@ -25,7 +25,7 @@ type ProxySQL struct {
 func proxysqlKeys() []Key {
 	return append([]Key{
 		newKey("endpoints[].proxysql.admins", StringList).sameOnAllNodes().withExample("['10.77.0.60:6032', '10.77.0.61:6032']").
-			required("specify the address of the admin interface, such as ['10.77.0.60:6032']").unique("list each ProxySQL only once").
+			requiredWithRemedy("specify the address of the admin interface, such as ['10.77.0.60:6032']").withUniqueValues("list each ProxySQL only once").
 			withFormat(isAddressWithPort, "is not an IP address with a port", "use a value such as 10.77.0.60:6032").
 			withDoc("The addresses and ports of ProxySQL's admin interface, through which Baton changes the hostgroups immediately. All instances are updated in parallel, and all must succeed.",
 				"If nodes: is set, the agent on each of those hosts updates its local ProxySQL, for example at 127.0.0.1:6032. Otherwise the primary's agent updates all instances."),

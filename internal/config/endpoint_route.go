@@ -25,9 +25,9 @@ func routeKeys() []Key {
 	return []Key{
 		newKey("endpoints[].route.ways", BlockList).sameOnAllNodes().
 			withDoc("The paths for routes to the VIPs on lo. Baton installs the routes on the witness hosts listed in nodes:, which act as routers or clients, and points them to the current primary. If a node has no path here, its own address is the gateway for VIPs of the same address family."),
-		newKey("endpoints[].route.ways[].node", Text).required("specify the data node that this path reaches").sameOnAllNodes().withExample("db1").
+		newKey("endpoints[].route.ways[].node", Text).requiredWithRemedy("specify the data node that this path reaches").sameOnAllNodes().withExample("db1").
 			withDoc("The data node that this path reaches."),
-		newKey("endpoints[].route.ways[].gateway", IP).required(
+		newKey("endpoints[].route.ways[].gateway", IP).requiredWithRemedy(
 			"specify the node's address in a network that the router is connected to").sameOnAllNodes().withExample("10.77.0.11").
 			withDoc("The node's address in a network that the witness host is connected to."),
 		newKey("endpoints[].route.ways[].metric", Integer).withDefault("100").withRange("1", "1000000").sameOnAllNodes().
@@ -76,9 +76,9 @@ func (l *loader) validateRoutes(block string, e Endpoint) {
 	}
 
 	for _, n := range c.Nodes {
-		for _, a := range c.RoutedAddresses() {
+		for _, a := range c.LoopbackVIPs() {
 			if n.Role == cluster.DataRole &&
-				!slices.ContainsFunc(c.RoutePathsTo(n, e.Route), func(w RoutePath) bool { return sameFamily(a)(w.Gateway) }) {
+				!slices.ContainsFunc(c.RoutePathsTo(n, e.Route), func(w RoutePath) bool { return sameAddressFamily(a)(w.Gateway) }) {
 				l.reportError(block+".ways", fmt.Sprintf("there is no path to %s for %s", n.Name, a),
 					"add one: {node: "+string(n.Name)+", gateway: …}, with a gateway of the same address family")
 			}

@@ -16,11 +16,11 @@ type Webhook struct {
 	SecretFile string           `key:"secret_file"`
 	Sign       bool             `key:"sign"`
 	Then       []WebhookRequest `key:"then"`
-	Observe    WebhookObserve   `key:"observe"`
+	Observe    WebhookReadBack  `key:"observe"`
 	TLS        TLS              `key:"tls"`
 }
 
-// WebhookRequest is an additional request that follows the first one.
+// WebhookRequest is an additional HTTP request that a webhook sends after its first one.
 type WebhookRequest struct {
 	URL    string `key:"url"`
 	Method string `key:"method"`
@@ -28,8 +28,9 @@ type WebhookRequest struct {
 	Expect string `key:"expect"`
 }
 
-// WebhookObserve configures the request that reads back which primary the external service has.
-type WebhookObserve struct {
+// WebhookReadBack configures the HTTP request that asks the external service which primary it
+// currently points to.
+type WebhookReadBack struct {
 	URL   string `key:"url"`
 	JSON  string `key:"json"`
 	Match string `key:"match"`
@@ -66,7 +67,7 @@ func webhookKeys() []Key {
 func webhookRequestKeys(path, urlDoc string) []Key {
 	return []Key{
 		newKey(path+"url", Text).sameOnAllNodes().withExample("https://nacos.example.com/nacos/v2/cs/config").withDoc(urlDoc).
-			required("specify the URL of the request, such as https://config.example.com/shop").withValidator(validateTemplateURL),
+			requiredWithRemedy("specify the URL of the request, such as https://config.example.com/shop").withValidator(validateTemplateURL),
 		newChoiceKey(path+"method", "method", "POST", "PUT", "PATCH", "GET", "DELETE").withDefault("POST").sameOnAllNodes().
 			withDoc("The HTTP method of the request."),
 		newKey(path+"body", Text).withDefault("{{.Value}}").sameOnAllNodes().withExample(

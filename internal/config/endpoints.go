@@ -30,10 +30,10 @@ type Endpoint struct {
 
 	MySQLRouter MySQLRouter `key:"mysqlrouter"`
 
-	Route53    CloudName `key:"route53"`
-	Cloudflare CloudName `key:"cloudflare"`
-	AliDNS     CloudName `key:"alidns"`
-	DNSPod     CloudName `key:"dnspod"`
+	Route53    CloudDNSName `key:"route53"`
+	Cloudflare CloudDNSName `key:"cloudflare"`
+	AliDNS     CloudDNSName `key:"alidns"`
+	DNSPod     CloudDNSName `key:"dnspod"`
 
 	AWSElasticIP   CloudAddress     `key:"aws_eip"`
 	AWSSecondaryIP CloudSecondaryIP `key:"aws_secondary_ip"`
@@ -60,12 +60,12 @@ type endpointKindSpec struct {
 type endpointManager int
 
 const (
-	// managedByPrimary is for a shared resource that every node can reach, such as a key in a
-	// store. The primary's agent points it to its own node.
+	// managedByPrimary is for a shared resource that every node can reach, such as a key in etcd.
+	// The primary's agent points the resource to the primary.
 	managedByPrimary endpointManager = iota
 	// managedByEachNode is for a resource that is local to each host, such as a proxy's file. The
-	// agents listed in nodes:, or all agents if the list is empty, point it to the primary in the
-	// record.
+	// agents listed in nodes:, or all agents if the list is empty, point it to the primary that the
+	// cluster record names.
 	managedByEachNode
 	// managedByEachNodeIfListed means managedByEachNode if nodes: is not empty, and
 	// managedByPrimary otherwise.
@@ -113,7 +113,7 @@ func (c *Config) EndpointTTL(i int) time.Duration {
 	switch block := c.Endpoints[i].fieldValue(c.EndpointKindOf(i)).Interface().(type) {
 	case DNSName:
 		return block.TTL
-	case CloudName:
+	case CloudDNSName:
 		return block.TTL
 	}
 	return 0
@@ -166,7 +166,7 @@ func endpointListKeys() []Key {
 	keys := []Key{
 		newKey("endpoints", BlockList).sameOnAllNodes().
 			withDoc("The ways in which clients find the primary, in addition to VIPs: DNS names, load balancers, and values that applications watch. The primary points all of them to itself in parallel and keeps monitoring them. Failovers and switchovers do not wait for them."),
-		newKey("endpoints[].name", Text).required("give the endpoint a name").sameOnAllNodes().withExample("app-config").
+		newKey("endpoints[].name", Text).requiredWithRemedy("give the endpoint a name").sameOnAllNodes().withExample("app-config").
 			asEntryName("an", "endpoint").
 			withDoc("The endpoint's name in `baton status`, the log and the timeline. It must be unique in the cluster."),
 		newKey("endpoints[].timeout", Duration).withDefault("2s").withRange("10ms", "5m").sameOnAllNodes().
@@ -189,7 +189,7 @@ func (l *loader) validateEndpoints() {
 		var kinds []string
 		for _, b := range endpointKindSpecs() {
 			path := entryPath("endpoints", i, b.kind)
-			if !l.isSet(path) {
+			if !l.isKeySet(path) {
 				continue
 			}
 			kinds = append(kinds, b.kind)

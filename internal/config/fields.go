@@ -31,8 +31,8 @@ func keyTags(t reflect.Type) []string {
 
 func joinKeyTags(t reflect.Type, separator string) string { return strings.Join(keyTags(t), separator) }
 
-// isBlock reports whether values of type t are written as YAML mappings.
-func isBlock(t reflect.Type) bool {
+// isYAMLMappingType reports whether values of type t are written as YAML mappings.
+func isYAMLMappingType(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t != reflect.TypeFor[netip.Addr]()
 }
 
@@ -51,9 +51,9 @@ func walkValues(v reflect.Value, path string, f func(path string, v reflect.Valu
 			if !field.IsNil() {
 				walkValues(field.Elem(), full, f)
 			}
-		case isBlock(field.Type()):
+		case isYAMLMappingType(field.Type()):
 			walkValues(field, full, f)
-		case field.Kind() == reflect.Slice && isBlock(field.Type().Elem()):
+		case field.Kind() == reflect.Slice && isYAMLMappingType(field.Type().Elem()):
 			for j := range field.Len() {
 				walkValues(field.Index(j), entryPath(full, j, ""), f)
 			}

@@ -22,7 +22,7 @@ import (
 // now is used to check the validity period of certificates.
 func (c *Config) CheckFiles(now time.Time) Findings {
 	_, passwords := c.Passwords()
-	found := slices.Concat(passwords, c.checkSocketUser(), c.checkCertificates(now), c.checkPublicTLS(now),
+	found := slices.Concat(passwords, c.checkSocketUser(), c.checkCertificates(now), c.checkHTTPListenerTLS(now),
 		c.checkCommands(), c.checkTemplates(), c.checkFRR(), c.checkHooks(), c.checkProxies(), c.checkNotifyURLs())
 	return append(found, slices.Concat(c.checkDirectory("data_dir", c.DataDir), c.checkDirectory("run_dir", c.RunDir))...).
 		sorted()
@@ -84,7 +84,7 @@ const certExpiryWarning = 60 * 24 * time.Hour
 
 func (c *Config) checkCertificates(now time.Time) Findings {
 	var found Findings
-	if c.Store.External() {
+	if c.Store.IsExternal() {
 		if c.Store.TLS != (TLS{}) {
 			found = append(found, c.checkTLS("store.tls", c.Store.TLS, nil, now)...)
 		}
@@ -102,12 +102,12 @@ func (c *Config) checkCertificates(now time.Time) Findings {
 func (c *Config) checkTLS(block string, t TLS, node *Node, now time.Time) Findings {
 	var found Findings
 	report := func(key, problem, remedy string) { found = append(found, c.newFinding(block+"."+key, problem, remedy)) }
-	const remake = "create it with `baton init`, or correct the path"
+	const recreateRemedy = "create it with `baton init`, or correct the path"
 	roots := x509.NewCertPool()
 	if t.CA != "" {
 		authorities, err := readCertificates(t.CA)
 		if err != nil {
-			report("ca", err.Error(), remake)
+			report("ca", err.Error(), recreateRemedy)
 			roots = nil
 		}
 		for _, a := range authorities {
@@ -131,14 +131,14 @@ func (c *Config) checkTLS(block string, t TLS, node *Node, now time.Time) Findin
 	if problem, remedy := checkKeyFile(t.Key, forbiddenBits); problem != "" {
 		report("key", problem, remedy)
 		if _, err := readCertificates(t.Cert); err != nil {
-			report("cert", err.Error(), remake)
+			report("cert", err.Error(), recreateRemedy)
 		}
 		return found
 	}
 
 	pair, err := tls.LoadX509KeyPair(t.Cert, t.Key)
 	if err != nil {
-		report("cert", fmt.Sprintf("%s and %s are not a valid key pair: %s", t.Cert, t.Key, errorCause(err)), remake)
+		report("cert", fmt.Sprintf("%s and %s are not a valid key pair: %s", t.Cert, t.Key, errorCause(err)), recreateRemedy)
 		return found
 	}
 	for _, f := range validateCertificate(pair.Leaf, t, roots, node, now) {

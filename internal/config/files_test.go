@@ -98,7 +98,7 @@ func newNodeWithFiles(t *testing.T, node string) (cfg *Config, dir string, ca te
 	return cfg, dir, ca
 }
 
-func TestCheckFiles(t *testing.T) {
+func TestCheckFiles_ReportsUnusableFiles(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(t *testing.T, cfg *Config, ca testCA)
 		want   []string // without the file name; the directory is replaced by DIR

@@ -14,13 +14,13 @@ type Severity string
 // The severities of findings.
 const (
 	Error   Severity = "error"   // the configuration is rejected
-	Warning Severity = "warning" // it works, but worse than the operator may expect
+	Warning Severity = "warning" // the configuration works, but worse than expected
 )
 
 // Finding describes one configuration problem and its remedy.
 type Finding struct {
 	File     string   `json:"file,omitempty"`
-	Line     int      `json:"line,omitempty"`  // 0 if no specific line applies
+	Line     int      `json:"line,omitempty"`  // 0 if the finding has no specific line
 	Key      string   `json:"key,omitempty"`   // the key path, or the affected server
 	Problem  string   `json:"what"`            // description of the problem
 	Evidence string   `json:"shown,omitempty"` // the statement or command that shows the problem
@@ -87,8 +87,9 @@ func (fs Findings) withSeverity(s Severity) Findings {
 	return some
 }
 
-// Strict returns the findings as `config check` reports them: those marked FailsCheck are errors.
-func (fs Findings) Strict() Findings {
+// WithStrictSeverity returns the findings as `config check` reports them: those marked FailsCheck
+// are errors.
+func (fs Findings) WithStrictSeverity() Findings {
 	strict := slices.Clone(fs)
 	for i, f := range strict {
 		if f.FailsCheck {

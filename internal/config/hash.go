@@ -14,12 +14,12 @@ import (
 //
 // Nodes are upgraded one at a time, and they suspend automatic decisions while their hashes differ.
 // All versions must therefore compute the same hash for a file that they can all read. See
-// Key.AddedLater.
+// Key.AddedInLaterRelease.
 func (c *Config) Hash() string { return c.hashOf(c.values()) }
 
-// RulesHash returns a hash of the settings that elections and the lease depend on. Only a
-// difference in these settings prevents nodes from making decisions together.
-func (c *Config) RulesHash() string {
+// ElectionRulesHash returns a hash of the settings that elections and the primary's lease depend
+// on. Only a difference in these settings prevents nodes from making decisions together.
+func (c *Config) ElectionRulesHash() string {
 	return c.hashOf(slices.DeleteFunc(c.values(), func(x configValue) bool {
 		block, _, _ := strings.Cut(strings.ReplaceAll(x.key.Path, "[]", ""), ".")
 		return !slices.Contains([]string{"cluster", "nodes", "sites", "timing", "durability"}, block)
@@ -29,7 +29,7 @@ func (c *Config) RulesHash() string {
 func (c *Config) hashOf(values []configValue) string {
 	var lines []string
 	for _, x := range values {
-		if x.key.SameOnAllNodes && !(x.key.AddedLater && c.isDefault(x)) {
+		if x.key.SameOnAllNodes && !(x.key.AddedInLaterRelease && c.isDefault(x)) {
 			lines = append(lines, x.namedPath+"="+formatValue(x.v)+"\n")
 		}
 	}
@@ -46,7 +46,7 @@ func (c *Config) isDefault(x configValue) bool {
 	}
 	v := reflect.New(x.v.Type()).Elem()
 	if text != "" {
-		x.key.assign(v, text)
+		x.key.parseInto(v, text)
 	}
 	return formatValue(v) == formatValue(x.v)
 }

@@ -54,10 +54,10 @@ func TestHash_IgnoresNewKeyAtDefault(t *testing.T) {
 			1500 * time.Millisecond, time.Second},
 		"a list": {newKey("", StringList), []string(nil), []string{"x"}},
 	} {
-		if with(tt.key.sameOnAllNodes().addedLater(), tt.defaultValue) != cfg.Hash() {
+		if with(tt.key.sameOnAllNodes().asAddedInLaterRelease(), tt.defaultValue) != cfg.Hash() {
 			t.Errorf("%s: the default value changes the hash", name)
 		}
-		if with(tt.key.sameOnAllNodes().addedLater(), tt.otherValue) == cfg.Hash() {
+		if with(tt.key.sameOnAllNodes().asAddedInLaterRelease(), tt.otherValue) == cfg.Hash() {
 			t.Errorf("%s: a non-default value does not change the hash", name)
 		}
 	}

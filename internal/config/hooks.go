@@ -38,9 +38,9 @@ const serverStopWait = time.Minute
 
 // The nodes on which a hook runs.
 const (
-	HookOnEveryNode  = "every" // every node
-	HookOnOldPrimary = "old"   // the current or former primary
-	HookOnNewPrimary = "new"   // the new primary, as soon as it is chosen
+	HookOnEveryNode  = "every" // the hook runs on every node
+	HookOnOldPrimary = "old"   // the hook runs on the current or former primary
+	HookOnNewPrimary = "new"   // the hook runs on the new primary as soon as it is chosen
 )
 
 var hookPhases = []string{string(cluster.PhaseSteady), string(cluster.PhaseHandoff), string(cluster.PhaseFencing),
@@ -50,7 +50,7 @@ func hookKeys() []Key {
 	return []Key{
 		newKey("hooks", BlockList).sameOnAllNodes().
 			withDoc("Your own commands that run before or after the phases of a failover or switchover (docs/endpoints/commands.md). They receive JSON on standard input. A failover never waits for them."),
-		newKey("hooks[].name", Text).required("give the hook a name").sameOnAllNodes().withExample("notify-batch-jobs").asEntryName("a", "hook").
+		newKey("hooks[].name", Text).requiredWithRemedy("give the hook a name").sameOnAllNodes().withExample("notify-batch-jobs").asEntryName("a", "hook").
 			withDoc("The hook's name in the log and the timeline."),
 		newKey("hooks[].command", StringList).withExample("[/etc/baton/hooks/notify-batch-jobs]").asCommand().
 			withDoc("The program and its arguments. It runs without a shell."),

@@ -3,7 +3,7 @@ package config
 import "testing"
 
 // Each case adds one hook to a valid file, on line 12.
-func TestValidateHooks(t *testing.T) {
+func TestValidateHooks_ReportsInvalidHooks(t *testing.T) {
 	const here = "baton.yaml:12: hooks[0]"
 	for name, tt := range map[string]struct {
 		hook string

@@ -13,7 +13,7 @@ import (
 // HTTP configures the listener on which a node serves load balancers and Prometheus.
 type HTTP struct {
 	Listen []string `key:"listen"`
-	TLS    TLS      `key:"tls"` // its CA verifies client certificates
+	TLS    TLS      `key:"tls"` // TLS.CA verifies client certificates
 	// Proxies lists the trusted reverse proxies. Certificates assigns roles to client certificate
 	// names.
 	Proxies      []string `key:"proxies"`
@@ -76,7 +76,7 @@ func validateRoleAssignment(text string) (problem, remedy string) {
 
 func httpKeys() []Key {
 	return []Key{
-		newKey("http.listen", StringList).withExample(`["10.77.0.11:7482"]`).unique("list each address only once").
+		newKey("http.listen", StringList).withExample(`["10.77.0.11:7482"]`).withUniqueValues("list each address only once").
 			withFormat(isAddressWithPort, "is not an IP address with a port",
 				"use a value such as 10.77.0.11:7482, \"[fd77::11]:7482\", or 0.0.0.0:7482 for all addresses of this host").
 			withDoc("The addresses and ports on which this node serves load balancers and Prometheus: /primary, /replica, /throttle, /health, /cluster, /history, /metrics. It also serves the web UI, and the API under /v1. If empty, there is no TCP listener; everything is also available on the unix socket.",
@@ -115,7 +115,7 @@ func (l *loader) validateHTTP() {
 		}
 	}
 	if len(h.Certificates) > 0 && h.TLS.CA == "" && (h.TLS.Cert != "" || l.cfg.TLS.Cert == "") {
-		l.failCheck("http.certificates", "has no effect: clients are not asked for a certificate",
+		l.reportStrictError("http.certificates", "has no effect: clients are not asked for a certificate",
 			"set http.tls.ca to the CA of the client certificates, or remove http.certificates")
 	}
 	switch t := h.TLS; {
@@ -141,7 +141,7 @@ func (l *loader) validatePortConflict(path, address string) {
 			l.reportError(path, fmt.Sprintf("%s uses port %d", owner, port), "choose another port, or change "+key)
 		}
 	}
-	if !c.Store.External() {
+	if !c.Store.IsExternal() {
 		taken(c.Store.PeerPort, "store.peer_port", "the embedded store")
 	}
 	taken(c.PeerLink.Port, "peer.port", "the peer link")
@@ -150,9 +150,9 @@ func (l *loader) validatePortConflict(path, address string) {
 	}
 }
 
-// checkPublicTLS validates the files in http.tls. It returns only warnings, because the cluster can
-// run without that listener.
-func (c *Config) checkPublicTLS(now time.Time) Findings {
+// checkHTTPListenerTLS validates the files in http.tls. It returns only warnings, because the
+// cluster can run without the HTTP listener.
+func (c *Config) checkHTTPListenerTLS(now time.Time) Findings {
 	t := c.HTTP.TLS
 	found := c.checkTLS("http.tls", TLS{Cert: t.Cert, Key: t.Key}, nil, now)
 	if t.CA != "" {

@@ -28,27 +28,30 @@ const (
 
 // Key defines one key of baton.yaml: its type, range, default and documentation.
 type Key struct {
-	Path    string // "timing.lease", "nodes[].role"
-	Kind    Kind
-	Unit    string   // the unit of a number; empty for durations
-	Noun    string   // what messages call a value of kind Choice
-	Choices []string // the allowed values of kind Choice
-	Min     string   // the minimum in file syntax; empty if unbounded
-	Max     string   // the maximum in file syntax
-	// Fast, Balanced and WAN are the defaults of each profile, in file syntax. They are all empty
-	// if the key has no default. Short is the default of the short profile. If it is empty, Fast
-	// applies.
-	Short, Fast, Balanced, WAN string
+	Path       string // the key path, such as "timing.lease" or "nodes[].role"
+	Kind       Kind
+	Unit       string   // the unit of a number; empty for durations
+	ChoiceNoun string   // the name of a Choice value in error messages
+	Choices    []string // the allowed values of kind Choice
+	Min        string   // the minimum value, as written in YAML; empty if unbounded
+	Max        string   // the maximum value, as written in YAML
+	// FastDefault, BalancedDefault and WANDefault are the key's default values in each timing
+	// profile, as written in YAML. They are all empty if the key has no default. ShortDefault is
+	// the default in the short profile. If it is empty, FastDefault applies.
+	ShortDefault, FastDefault, BalancedDefault, WANDefault string
 	// DefaultRule describes how the default is derived from other keys. It is empty if the default
 	// is not derived.
 	DefaultRule string
-	// Required is the remedy to report if the key is missing. It is empty for optional keys.
-	Required string
-	// SameOnAllNodes means that nodes with different values suspend automatic decisions.
+	// MissingRemedy is the remedy to report if a required key is missing. It is empty for optional
+	// keys.
+	MissingRemedy string
+	// SameOnAllNodes means that the key must have the same value on all nodes. While the values
+	// differ, the nodes suspend automatic decisions.
 	SameOnAllNodes bool
-	// AddedLater marks a key that did not exist in the first release that compared settings between
-	// nodes. Such a key is excluded from the hash while it has its default value.
-	AddedLater bool
+	// AddedInLaterRelease marks a key that did not exist in the first release that compared
+	// settings between nodes. Such a key is excluded from the settings hash while it has its
+	// default value.
+	AddedInLaterRelease bool
 	// Reloadable means that SIGHUP applies a new value without a restart.
 	Reloadable bool
 	Doc        string
@@ -65,13 +68,13 @@ type Key struct {
 func (k Key) Default(p Profile) string {
 	switch p {
 	case ShortProfile:
-		return cmp.Or(k.Short, k.Fast)
-	case Fast:
-		return k.Fast
-	case WAN:
-		return k.WAN
+		return cmp.Or(k.ShortDefault, k.FastDefault)
+	case FastProfile:
+		return k.FastDefault
+	case WANProfile:
+		return k.WANDefault
 	}
-	return k.Balanced
+	return k.BalancedDefault
 }
 
 // Name returns the last segment of the key's path.
@@ -82,31 +85,31 @@ func (k Key) Name() string {
 func newKey(path string, kind Kind) Key { return Key{Path: path, Kind: kind} }
 
 func newChoiceKey(path, noun string, choices ...string) Key {
-	return Key{Path: path, Kind: Choice, Noun: noun, Choices: choices}
+	return Key{Path: path, Kind: Choice, ChoiceNoun: noun, Choices: choices}
 }
 
 func (k Key) withDefault(v string) Key { return k.withProfileDefaults(v, v, v) }
 
 func (k Key) withProfileDefaults(fast, balanced, wan string) Key {
-	k.Fast, k.Balanced, k.WAN = fast, balanced, wan
+	k.FastDefault, k.BalancedDefault, k.WANDefault = fast, balanced, wan
 	return k
 }
 
-func (k Key) withShortDefault(v string) Key { k.Short = v; return k }
+func (k Key) withShortDefault(v string) Key { k.ShortDefault = v; return k }
 
 func (k Key) withDerivedDefault(rule string, from func(*Config) string) Key {
 	k.DefaultRule, k.deriveDefault = rule, from
 	return k
 }
 
-func (k Key) withRange(least, most string) Key { k.Min, k.Max = least, most; return k }
-func (k Key) withUnitName(unit string) Key     { k.Unit = unit; return k }
-func (k Key) sameOnAllNodes() Key              { k.SameOnAllNodes = true; return k }
-func (k Key) addedLater() Key                  { k.AddedLater = true; return k }
-func (k Key) reloadable() Key                  { k.Reloadable = true; return k }
-func (k Key) required(remedy string) Key       { k.Required = remedy; return k }
-func (k Key) withExample(example string) Key   { k.Example = example; return k }
-func (k Key) withDoc(lines ...string) Key      { k.Doc = strings.Join(lines, " "); return k }
+func (k Key) withRange(least, most string) Key     { k.Min, k.Max = least, most; return k }
+func (k Key) withUnitName(unit string) Key         { k.Unit = unit; return k }
+func (k Key) sameOnAllNodes() Key                  { k.SameOnAllNodes = true; return k }
+func (k Key) asAddedInLaterRelease() Key           { k.AddedInLaterRelease = true; return k }
+func (k Key) asReloadable() Key                    { k.Reloadable = true; return k }
+func (k Key) requiredWithRemedy(remedy string) Key { k.MissingRemedy = remedy; return k }
+func (k Key) withExample(example string) Key       { k.Example = example; return k }
+func (k Key) withDoc(lines ...string) Key          { k.Doc = strings.Join(lines, " "); return k }
 
 // keySection is a group of keys under one heading of the documentation.
 type keySection struct {
@@ -131,7 +134,7 @@ func keySections() []keySection {
 		{"Detection", detectionKeys()},
 		{"Resource health checks", healthKeys()},
 		{"Preheating of replicas", preheatKeys()},
-		{"Automation, priority, log", otherKeys()},
+		{"Automation, priority, log", miscellaneousKeys()},
 		{"HTTP listener", httpKeys()},
 		{"Built-in DNS server", dnsKeys()},
 	}

@@ -45,8 +45,8 @@ func Load(path string) (*Config, Findings) {
 	return whole.result()
 }
 
-// LoadWith is like Load, but uses the given cluster settings instead of the stored ones.
-func LoadWith(path string, s Shared) (*Config, Findings) {
+// LoadWithSettings is like Load, but uses the given cluster settings instead of the stored ones.
+func LoadWithSettings(path string, s Shared) (*Config, Findings) {
 	content, dir, bad := readFile(path)
 	if bad != nil {
 		return nil, bad
@@ -90,7 +90,7 @@ func Parse(file string, content []byte) (*Config, Findings) {
 // load parses a file, merges the cluster settings into it and validates the result.
 func load(file, dir string, content []byte, s Shared) *loader {
 	l := &loader{file: file, cfg: &Config{File: file, Shared: s, dir: dir, lines: map[string]int{}}, table: newKeyTable(),
-		invalid: map[string]bool{}, empty: map[string]bool{}}
+		invalidPaths: map[string]bool{}, emptyPaths: map[string]bool{}}
 	if root := l.parseDocument(content); root != nil {
 		if over := l.parseShared(s); over != nil {
 			root = l.table.mergeShared(root, over, "")
@@ -102,7 +102,7 @@ func load(file, dir string, content []byte, s Shared) *loader {
 	}
 
 	l.findings.sorted()
-	if l.cfg.Store.External() {
+	if l.cfg.Store.IsExternal() {
 		l.cfg.Store.PeerPort, l.cfg.Store.Heartbeat, l.cfg.Store.Election = 0, 0, 0
 	}
 	return l
@@ -122,11 +122,11 @@ type loader struct {
 	cfg      *Config
 	table    keyTable
 	findings Findings
-	// invalid holds the paths whose values could not be parsed. They keep their defaults so that
-	// the rest can be validated, and no further findings are reported for them.
-	invalid map[string]bool
-	// empty holds the keys that are present without a value. They get their defaults.
-	empty           map[string]bool
+	// invalidPaths holds the key paths whose values could not be parsed. They keep their defaults
+	// so that the rest can be validated, and no further findings are reported for them.
+	invalidPaths map[string]bool
+	// emptyPaths holds the keys that are present without a value. They get their defaults.
+	emptyPaths      map[string]bool
 	serverOverrides []serverOverride
 }
 
@@ -138,9 +138,9 @@ func (l *loader) reportError(path, problem, remedy string) {
 // warn records a warning about a value that the operator may not have intended.
 func (l *loader) warn(path, problem, remedy string) { l.addFinding(Warning, path, problem, remedy) }
 
-// failCheck records a mistake that fails `config check` but does not prevent an agent from
+// reportStrictError reports a mistake that fails `config check` but does not prevent an agent from
 // starting.
-func (l *loader) failCheck(path, problem, remedy string) {
+func (l *loader) reportStrictError(path, problem, remedy string) {
 	before := len(l.findings)
 	if l.warn(path, problem, remedy); len(l.findings) > before {
 		l.findings[before].FailsCheck = true
@@ -149,7 +149,7 @@ func (l *loader) failCheck(path, problem, remedy string) {
 
 func (l *loader) addFinding(s Severity, path, problem, remedy string) {
 	for p := path; p != ""; p = parentPath(p) {
-		if l.invalid[p] {
+		if l.invalidPaths[p] {
 			return
 		}
 	}
@@ -170,7 +170,7 @@ func (l *loader) reportAtLine(line int, key, problem, remedy string) {
 // reportInvalid records an error for a value that cannot be parsed. The key keeps its default.
 func (l *loader) reportInvalid(path, problem, remedy string) {
 	l.reportError(path, problem, remedy)
-	l.invalid[path] = true
+	l.invalidPaths[path] = true
 }
 
 var yamlErrorPrefix = regexp.MustCompile(`^yaml: (?:line (\d+): )?`)
@@ -249,7 +249,7 @@ func (l *loader) decodeMapping(n *yaml.Node, v reflect.Value, path string) {
 		}
 		l.cfg.lines[full] = name.Line
 		if value = resolveAlias(value); isNull(value) {
-			l.empty[full] = true
+			l.emptyPaths[full] = true
 			continue
 		}
 		l.decodeValue(value, field, full)
@@ -267,16 +267,16 @@ func (l *loader) decodeValue(n *yaml.Node, v reflect.Value, path string) {
 			l.reportInvalid(path, "must be a mapping", "use a value such as server: {port: 3307}")
 			return
 		}
-		l.serverOverrides = append(l.serverOverrides, serverOverride{node: n, into: v, path: path})
+		l.serverOverrides = append(l.serverOverrides, serverOverride{node: n, target: v, path: path})
 
-	case isBlock(v.Type()):
+	case isYAMLMappingType(v.Type()):
 		if n.Kind != yaml.MappingNode {
 			l.reportInvalid(path, "must be a mapping", "its valid keys are: "+joinKeyTags(v.Type(), ", "))
 			return
 		}
 		l.decodeMapping(n, v, path)
 
-	case v.Kind() == reflect.Slice && isBlock(v.Type().Elem()):
+	case v.Kind() == reflect.Slice && isYAMLMappingType(v.Type().Elem()):
 		l.decodeBlockList(n, v, path)
 	case v.Kind() == reflect.Slice:
 		l.decodeStringList(n, v, path)
@@ -334,16 +334,17 @@ func (l *loader) decodeScalar(n *yaml.Node, v reflect.Value, path string) {
 		l.reportInvalid(path, "must be a single value", "use a value such as "+k.Name()+": "+k.exampleValue())
 		return
 	}
-	if problem, remedy := k.assign(v, n.Value); problem != "" {
+	if problem, remedy := k.parseInto(v, n.Value); problem != "" {
 		l.reportInvalid(path, problem, remedy)
 	}
 }
 
-// serverOverride is a node's own server block. It is kept until the common block has been decoded.
+// serverOverride is the `server` block in a node's entry. It is kept until the common `server`
+// block has been decoded.
 type serverOverride struct {
-	node *yaml.Node
-	into reflect.Value
-	path string
+	node   *yaml.Node
+	target reflect.Value
+	path   string
 }
 
 // applyServerOverrides merges each node's own server block into a copy of the common block.
@@ -355,11 +356,11 @@ func (l *loader) applyServerOverrides() {
 		// Recompute the derived defaults from this node's values.
 		walkValues(block, "server", func(path string, v reflect.Value) {
 			k := l.table[path]
-			if k.deriveDefault != nil && !l.isSet(path) && !l.isSet(o.path+strings.TrimPrefix(path, "server")) {
-				k.assign(v, k.deriveDefault(&own))
+			if k.deriveDefault != nil && !l.isKeySet(path) && !l.isKeySet(o.path+strings.TrimPrefix(path, "server")) {
+				k.parseInto(v, k.deriveDefault(&own))
 			}
 		})
 		l.resolvePaths(block, "server")
-		o.into.Set(reflect.ValueOf(&own.Server))
+		o.target.Set(reflect.ValueOf(&own.Server))
 	}
 }

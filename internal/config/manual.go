@@ -66,16 +66,16 @@ func (k Key) rangeDescription() string {
 func (k Key) defaultDescription() string {
 	short := k.Default(ShortProfile)
 	switch {
-	case k.Required != "":
+	case k.MissingRemedy != "":
 		return "required"
 	case k.DefaultRule != "":
 		return k.DefaultRule
-	case k.Balanced == "":
+	case k.BalancedDefault == "":
 		return ""
-	case short == k.Fast && k.Fast == k.Balanced && k.Balanced == k.WAN:
-		return "`" + k.Balanced + "`"
+	case short == k.FastDefault && k.FastDefault == k.BalancedDefault && k.BalancedDefault == k.WANDefault:
+		return "`" + k.BalancedDefault + "`"
 	}
-	return fmt.Sprintf("short `%s`, fast `%s`, balanced `%s`, wan `%s`", short, k.Fast, k.Balanced, k.WAN)
+	return fmt.Sprintf("short `%s`, fast `%s`, balanced `%s`, wan `%s`", short, k.FastDefault, k.BalancedDefault, k.WANDefault)
 }
 
 const manPageHeader = `# NAME

@@ -8,9 +8,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// hostBlocks lists the top-level keys that describe a single host: its identity, its directories
-// and its access control.
-var hostBlocks = []string{"node", "cluster", "mode", "data_dir", "run_dir", "store", "tls", "server", "http", "dns", "log"}
+// hostOnlyBlocks lists the top-level keys that describe a single host: its identity, its
+// directories and its access control.
+var hostOnlyBlocks = []string{"node", "cluster", "mode", "data_dir", "run_dir", "store", "tls", "server", "http", "dns", "log"}
 
 // topLevelBlock returns the first segment of the key's path.
 func (k Key) topLevelBlock() string {
@@ -23,7 +23,7 @@ func (k Key) topLevelBlock() string {
 // every host.
 func (k Key) isHostOnly() bool {
 	switch {
-	case slices.Contains(hostBlocks, k.topLevelBlock()), k.Kind == File, k.Kind == Override, k.isCommand:
+	case slices.Contains(hostOnlyBlocks, k.topLevelBlock()), k.Kind == File, k.Kind == Override, k.isCommand:
 		return true
 	case k.SameOnAllNodes:
 		return false
@@ -124,13 +124,13 @@ func (t keyTable) onlyClusterKeys(n *yaml.Node, path string) *yaml.Node {
 	return filterMapping(n, path, t.onlyClusterKeys)
 }
 
-// filterMapping returns a copy of block with part applied to each value. It drops the values for
-// which part returns nil, and returns nil if nothing remains.
-func filterMapping(block *yaml.Node, path string, part func(value *yaml.Node, path string) *yaml.Node) *yaml.Node {
+// filterMapping returns a copy of a YAML mapping with filter applied to each value. It drops the
+// values for which filter returns nil, and returns nil if nothing remains.
+func filterMapping(block *yaml.Node, path string, filter func(value *yaml.Node, path string) *yaml.Node) *yaml.Node {
 	out := *block
 	out.Content = nil
 	for name, value := range mappingPairs(block) {
-		if value = part(value, joinPath(path, name.Value)); value != nil {
+		if value = filter(value, joinPath(path, name.Value)); value != nil {
 			out.Content = append(out.Content, name, value)
 		}
 	}
@@ -232,7 +232,7 @@ func (l *loader) validateSharedKeys(n *yaml.Node, path string) {
 			l.reportAtLine(name.Line, full, fmt.Sprintf("duplicate key, first set on line %d", line), "keep only one of them")
 		}
 		seen[name.Value] = name.Line
-		if k, known := l.table[full]; known && k.isHostOnly() || path == "" && slices.Contains(hostBlocks, name.Value) {
+		if k, known := l.table[full]; known && k.isHostOnly() || path == "" && slices.Contains(hostOnlyBlocks, name.Value) {
 			l.reportAtLine(name.Line, full, "is a per-host setting and cannot be set for the cluster",
 				"remove it here, and set it in the host's own baton.yaml")
 			continue

@@ -9,7 +9,7 @@ import (
 // TextForNode returns the configuration file for a new node: this node's file merged with the
 // cluster settings, with the given node name and node list.
 func (c *Config) TextForNode(node Node, nodes []Node) (string, error) {
-	l, root, err := c.parseOwnFile()
+	l, root, err := c.parseLocalFile()
 	if err != nil {
 		return "", err
 	}
@@ -18,7 +18,7 @@ func (c *Config) TextForNode(node Node, nodes []Node) (string, error) {
 	}
 	text, err := encodeYAML(root)
 	if err == nil {
-		text, err = SetShared(text, "node", string(node.Name))
+		text, err = SetSharedKey(text, "node", string(node.Name))
 	}
 	if err == nil {
 		text, err = SetSharedNodes(text, nodes)

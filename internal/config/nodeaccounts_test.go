@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestNodeAccounts_FailCheckAndStillStart(t *testing.T) {
+func TestPerNodeAccounts_FailConfigCheckButAllowAgentStart(t *testing.T) {
 	for block, want := range map[string]string{
 		"{replication: {user: other}}":          "nodes[1].server.replication.user",
 		"{replication: {password_file: other}}": "nodes[1].server.replication.password_file",
@@ -24,7 +24,7 @@ nodes:
   - {name: db3, address: 10.0.0.3}
 `))
 		got := []string{""}
-		for _, f := range found.Strict().Errors() {
+		for _, f := range found.WithStrictSeverity().Errors() {
 			got = append(slices.DeleteFunc(got, func(key string) bool { return key == "" }), f.Key)
 		}
 		if c == nil || !slices.Equal(got, []string{want}) {

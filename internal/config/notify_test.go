@@ -7,7 +7,7 @@ import (
 )
 
 // Each case adds one target to a valid file, on line 13.
-func TestValidateNotify(t *testing.T) {
+func TestValidateNotify_ReportsInvalidTargets(t *testing.T) {
 	const here = "baton.yaml:13: notify.targets[0]"
 	for name, tt := range map[string]struct {
 		target string

@@ -15,9 +15,9 @@ func readerKeys() []Key {
 	return []Key{
 		newKey("readers.addresses", BlockList).sameOnAllNodes().
 			withDoc("The VIPs that route clients to replicas. Each is assigned to a healthy replica with acceptable lag. Several VIPs are distributed across the replicas."),
-		newKey("readers.addresses[].address", IP).required("specify the VIP").sameOnAllNodes().withExample("10.77.0.60").
+		newKey("readers.addresses[].address", IP).requiredWithRemedy("specify the VIP").sameOnAllNodes().withExample("10.77.0.60").
 			withDoc("The VIP, in the same form as in addresses."),
-		newKey("readers.addresses[].interface", Text).required(
+		newKey("readers.addresses[].interface", Text).requiredWithRemedy(
 			"specify the interface that binds the VIP, such as interface: eth0").sameOnAllNodes().withExample("eth0").
 			withDoc("The interface that binds the VIP."),
 		newKey("readers.addresses[].mac", Text).sameOnAllNodes().withExample("auto").
@@ -30,7 +30,8 @@ func readerKeys() []Key {
 }
 
 // ReaderVIPHoldTime returns how long a replica keeps its reader VIPs without a message from the
-// primary. It is three leases and at least 3 s, so that the VIPs stay in place during a failover.
+// primary. It is three lease durations and at least 3 s, so that the VIPs stay in place during a
+// failover.
 func (c *Config) ReaderVIPHoldTime() time.Duration { return max(3*c.Timing.Lease, 3*time.Second) }
 
 // validateReaders validates the reader VIPs like the primary's VIPs. They must differ from the node

@@ -17,7 +17,7 @@ var destinationKeys = []string{
 // destination that is neither in c nor in the host's own file.
 func (c *Config) RedirectedSecrets(next *Config) []string {
 	known := []map[string]string{c.secretDestinations()}
-	if file, _ := LoadWith(c.File, Shared{}); file != nil {
+	if file, _ := LoadWithSettings(c.File, Shared{}); file != nil {
 		known = append(known, file.secretDestinations())
 	}
 	var keys []string

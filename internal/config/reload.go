@@ -8,7 +8,7 @@ import (
 
 // Change is one key that differs between two configurations.
 type Change struct {
-	Key        string `json:"key"` // nodes[db2].prefer
+	Key        string `json:"key"` // the key path, such as nodes[db2].prefer
 	Old        string `json:"old"`
 	New        string `json:"new"`
 	Line       int    `json:"line,omitempty"` // line in the new file; 0 if the key is not set there
@@ -90,7 +90,7 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 	for _, x := range next.values() {
 		w, ok := wanted[x.namedPath]
 		if _, isSet := new.lines[w.path]; ok && !isSet && x.key.deriveDefault != nil && x.key.Reloadable {
-			x.key.assign(x.v, x.key.deriveDefault(next))
+			x.key.parseInto(x.v, x.key.deriveDefault(next))
 		}
 	}
 
@@ -125,7 +125,7 @@ func (c *Config) remapLines(new *Config, wanted map[string]configValue) map[stri
 	}
 
 	for path, line := range c.lines {
-		if strings.HasPrefix(path, "endpoints[") { // endpoints are not reloaded, and their kinds are read from these entries
+		if strings.HasPrefix(path, "endpoints[") { // endpoints are not reloaded; these entries determine their kinds
 			lines[path] = line
 		}
 	}

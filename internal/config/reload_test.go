@@ -47,7 +47,7 @@ func mutateValue(v reflect.Value) {
 
 // For every key, a change must alter the hash if and only if the key must be the same on all nodes,
 // and Diff must report the change under the key's name.
-func TestHashAndDiff_FollowKeyTable(t *testing.T) {
+func TestHashAndDiff_DetectChangeOfEachConfigKey(t *testing.T) {
 	seen := 0
 	for i := range mustParse(t, configWithOptionalBlocks).values() {
 		before, after := mustParse(t, configWithOptionalBlocks), mustParse(t, configWithOptionalBlocks)
@@ -98,7 +98,7 @@ server:
 	}
 }
 
-func TestReload(t *testing.T) {
+func TestReload_AppliesOnlyReloadableKeys(t *testing.T) {
 	const restart = "this key cannot be reloaded: restart the agent"
 	for name, tt := range map[string]struct {
 		old, new       string
@@ -197,7 +197,7 @@ func TestReload_PreservesEndpointKinds(t *testing.T) {
 }
 
 // An endpoint must not show the keys of other kinds, even if those have defaults.
-func TestRows_ShowOnlyKeysOfEndpointKind(t *testing.T) {
+func TestConfigRows_ShowOnlyKeysOfEndpointKind(t *testing.T) {
 	c := mustParse(t, configWithEndpoints)
 	for _, row := range c.Rows() {
 		if strings.Contains(row.Key, ".webhook.") || strings.HasPrefix(row.Key, "endpoints[1].dns") {
@@ -209,7 +209,7 @@ func TestRows_ShowOnlyKeysOfEndpointKind(t *testing.T) {
 	}
 }
 
-func TestReload_RefusesConflictWithFixedKeys(t *testing.T) {
+func TestReload_RefusesConflictWithNonReloadableKeys(t *testing.T) {
 	// Each file is valid alone, but the new ack_leave is invalid with the old lease.
 	before := mustParse(t, validConfig+"timing: {lease: 4s}\n")
 	after := mustParse(t, validConfig+"timing: {lease: 1s, ack_leave: 2s}\nstore: {heartbeat: 50ms, election: 250ms}\n")
@@ -223,7 +223,7 @@ func TestReload_RefusesConflictWithFixedKeys(t *testing.T) {
 	}
 }
 
-func TestReload_RefusesAllIfProfileChanges(t *testing.T) {
+func TestReload_RefusesAllChangesIfProfileChanges(t *testing.T) {
 	before, after := mustParse(t, validConfig), mustParse(t, validConfig+"profile: fast\n")
 	next, taken, refused := Reload(before, after)
 	if next != before || len(taken) > 0 || len(refused) < 10 || refused[0].Key != "profile" {

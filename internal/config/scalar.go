@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// assign parses text and stores the result in v. On failure it leaves v unchanged and returns the
-// problem and a remedy.
-func (k Key) assign(v reflect.Value, text string) (problem, remedy string) {
+// parseInto parses text and stores the result in v. On failure it leaves v unchanged and returns
+// the problem and a remedy.
+func (k Key) parseInto(v reflect.Value, text string) (problem, remedy string) {
 	switch k.Kind {
 	case Duration, Size, Rate, Integer, Ratio:
 		return k.assignNumber(v, text)
@@ -24,7 +24,7 @@ func (k Key) assign(v reflect.Value, text string) (problem, remedy string) {
 		return k.assignIP(v, text)
 	case Choice:
 		if !slices.Contains(k.Choices, text) {
-			return fmt.Sprintf("%q is not a valid %s", text, k.Noun), "use " + joinWithOr(k.Choices)
+			return fmt.Sprintf("%q is not a valid %s", text, k.ChoiceNoun), "use " + joinWithOr(k.Choices)
 		}
 	}
 
@@ -197,8 +197,8 @@ func (k Key) exampleValue() string {
 	switch {
 	case k.Example != "":
 		return k.Example
-	case k.Balanced != "":
-		return k.Balanced
+	case k.BalancedDefault != "":
+		return k.BalancedDefault
 	case k.Min != "":
 		return k.Min
 	case len(k.Choices) > 0:

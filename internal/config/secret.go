@@ -51,12 +51,12 @@ type Passwords struct {
 	Replication Secret
 	Probe       Secret
 	Writer      Secret
-	Endpoints   []Secret   // in the order of Config.Endpoints
+	Endpoints   []Secret   // one secret for each entry of Config.Endpoints
 	Neighbors   [][]Secret // the BGP neighbor passwords of each endpoint
 	Notify      []NotifySecrets
-	Store       Secret            // for an external store
+	Store       Secret            // the password for an external etcd
 	Login       Secret            // the OpenID Connect client secret; zero if unreadable
-	Prometheus  map[string]Secret // by check name
+	Prometheus  map[string]Secret // Prometheus passwords by health check name
 }
 
 // ValuesToRedact returns all secrets in plain text, so that the caller can remove them from output.
@@ -116,7 +116,7 @@ func (c *Config) Passwords() (Passwords, Findings) {
 		}
 	}
 
-	p.Login = c.readSecret(new(Findings), "http.login.secret_file", c.HTTP.Login.SecretFile) // the agent can start without it
+	p.Login = c.readSecret(new(Findings), "http.login.secret_file", c.HTTP.Login.SecretFile) // the agent can start without this secret
 	p.Prometheus = map[string]Secret{}
 	for i, q := range c.Health.Prometheus {
 		p.Prometheus[q.Name] = c.readSecret(&found, entryPath("health.prometheus", i, "password_file"), q.PasswordFile)

@@ -77,7 +77,7 @@ func TestPasswords_ReadsFiles(t *testing.T) {
 	}
 }
 
-func TestPasswords_WitnessNeedsOnlyProbe(t *testing.T) {
+func TestPasswords_WitnessNeedsOnlyProbePassword(t *testing.T) {
 	cfg, dir := configInTempDir(t, "w1")
 	for _, name := range []string{"agent", "repl"} {
 		if err := os.Remove(filepath.Join(dir, name+".password")); err != nil {

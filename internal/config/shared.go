@@ -24,7 +24,7 @@ type Shared struct {
 	Text   string `json:"text,omitempty"`
 	Author string `json:"by,omitempty"`
 	Reason string `json:"why,omitempty"`
-	At     string `json:"at,omitempty"` // RFC 3339
+	At     string `json:"at,omitempty"` // the time of the change, in RFC 3339 format
 	// Changes describes the changes in this version, one entry per key.
 	Changes []string `json:"changes,omitempty"`
 	// HandOver allows a switchover if the primary's agent cannot be restarted in place.
@@ -33,8 +33,9 @@ type Shared struct {
 	SkippedNodes []cluster.NodeName `json:"without,omitempty"`
 }
 
-// sharedSchema is the schema version that this build writes, and the newest one that it can read.
-const sharedSchema = 1
+// sharedSettingsSchema is the schema version of the cluster settings that this build writes, and
+// the newest one that it can read.
+const sharedSettingsSchema = 1
 
 // String returns a readable name of this version. Findings use it in place of a file name.
 func (s Shared) String() string {
@@ -46,18 +47,18 @@ func (s Shared) String() string {
 
 // Encode serializes the settings for the store.
 func (s Shared) Encode() ([]byte, error) {
-	s.Schema = sharedSchema
+	s.Schema = sharedSettingsSchema
 	return json.Marshal(s)
 }
 
-// DecodeShared parses the output of Encode. It rejects settings in a newer schema.
-func DecodeShared(b []byte) (s Shared, err error) {
+// DecodeSharedSettings parses the output of Encode. It rejects settings in a newer schema.
+func DecodeSharedSettings(b []byte) (s Shared, err error) {
 	if err = json.Unmarshal(b, &s); err != nil {
 		return Shared{}, fmt.Errorf("decode the cluster settings: %w", err)
 	}
-	if s.Schema < 1 || s.Schema > sharedSchema || s.Version < 1 {
+	if s.Schema < 1 || s.Schema > sharedSettingsSchema || s.Version < 1 {
 		return Shared{}, fmt.Errorf("the cluster settings use schema %d from a newer Baton; this version supports up to %d",
-			s.Schema, sharedSchema)
+			s.Schema, sharedSettingsSchema)
 	}
 	return s, nil
 }
@@ -90,14 +91,14 @@ func (c *Config) readStoredSettings() (StoredSettings, error) {
 	return k, nil
 }
 
-// CompatibleRuleHashes returns the RulesHash of each given configuration whose nodes may safely
-// make decisions together with this node. Callers pass the previous and the next version of the
-// settings.
-func (c *Config) CompatibleRuleHashes(others ...*Config) []string {
+// CompatibleElectionRulesHashes returns the ElectionRulesHash of each given configuration whose
+// nodes may safely make decisions together with this node. Callers pass the previous and the next
+// version of the settings.
+func (c *Config) CompatibleElectionRulesHashes(others ...*Config) []string {
 	var all []string
 	for _, o := range others {
-		if o != nil && c.onlyTimingDiffers(o) && !slices.Contains(all, o.RulesHash()) {
-			all = append(all, o.RulesHash())
+		if o != nil && c.onlyTimingDiffers(o) && !slices.Contains(all, o.ElectionRulesHash()) {
+			all = append(all, o.ElectionRulesHash())
 		}
 	}
 	return all

@@ -25,7 +25,7 @@ func writeHostConfig(t *testing.T, text string) string {
 // configures.
 func storeSharedSettings(t *testing.T, file string, k StoredSettings) {
 	t.Helper()
-	cfg, found := LoadWith(file, Shared{})
+	cfg, found := LoadWithSettings(file, Shared{})
 	if cfg == nil {
 		t.Fatal(found.Err())
 	}
@@ -52,7 +52,7 @@ func mustLoad(t *testing.T, file string) (*Config, Findings) {
 
 // The first cluster settings are taken from the files, so they must not change the configuration of
 // any node.
-func TestSharedText_AsSettingsChangesNothing(t *testing.T) {
+func TestSharedSettings_TakenFromFileLeaveConfigUnchanged(t *testing.T) {
 	files := map[string]string{"rich": configWithOptionalBlocks, "endpoints": configWithEndpoints, "hooks": validConfig + "hooks: [{name: notify, command: [/bin/true], before: [handoff]}]\n"}
 	examples, _ := filepath.Glob("testdata/hash/*.yaml")
 	more, _ := filepath.Glob("../../docs/examples/*.yaml")
@@ -144,16 +144,16 @@ detection: {failures: 4}
 
 	// Only the timing has changed since version 6, so nodes with either version may decide
 	// together.
-	if cfg.Previous == nil || !slices.Equal(cfg.CompatibleRuleHashes(cfg.Previous), []string{cfg.Previous.RulesHash()}) {
+	if cfg.Previous == nil || !slices.Equal(cfg.CompatibleElectionRulesHashes(cfg.Previous), []string{cfg.Previous.ElectionRulesHash()}) {
 		t.Errorf("version 6 is not reported as compatible")
 	}
-	other, found := LoadWith(file, Shared{Version: 8, Text: cfg.Shared.Text + "durability: {mode: async}\n"})
-	if other == nil || len(cfg.CompatibleRuleHashes(other)) != 0 {
+	other, found := LoadWithSettings(file, Shared{Version: 8, Text: cfg.Shared.Text + "durability: {mode: async}\n"})
+	if other == nil || len(cfg.CompatibleElectionRulesHashes(other)) != 0 {
 		t.Errorf("a different durability mode is reported as compatible: %v", found)
 	}
 }
 
-func TestLoadWith_RejectsInvalidSharedSettings(t *testing.T) {
+func TestLoadWithSettings_RejectsInvalidSettings(t *testing.T) {
 	file := writeHostConfig(t, validConfig)
 	for text, want := range map[string]string{
 		"node: db2":                                                  "new settings:1: node: is a per-host setting and cannot be set for the cluster; remove it here, and set it in the host's own baton.yaml",
@@ -166,14 +166,14 @@ func TestLoadWith_RejectsInvalidSharedSettings(t *testing.T) {
 		"timing:\n\tlease: 3s":                                       "new settings:2: the line is indented with a tab",
 		"endpoints: [{name: x, etcd: {password_file: /etc/shadow}}]": "endpoints[].etcd.password_file: is a per-host setting",
 	} {
-		cfg, found := LoadWith(file, Shared{Text: text})
+		cfg, found := LoadWithSettings(file, Shared{Text: text})
 		if cfg != nil || !strings.Contains(found.Err().Error(), want) {
 			t.Errorf("%q:\n%v\nwant %s", text, found, want)
 		}
 	}
 }
 
-func TestSetShared_PreservesOtherText(t *testing.T) {
+func TestSetSharedKey_PreservesOtherText(t *testing.T) {
 	const text = `# of the shop
 nodes:
   - {name: db1, address: 10.77.0.11} # in the cellar
@@ -190,7 +190,7 @@ timing:
 		{"detection.failures", "4", "has it\n", "has it\ndetection:\n  failures: 4\n"},
 		{"sites", "[a, b]", "has it\n", "has it\nsites: [a, b]\n"},
 	} {
-		got, err := SetShared(text, tt.key, tt.value)
+		got, err := SetSharedKey(text, tt.key, tt.value)
 		if want := strings.Replace(text, tt.old, tt.new, 1); err != nil || got != want {
 			t.Errorf("%s=%s: %v\n%s\nwant\n%s", tt.key, tt.value, err, got, want)
 		}
@@ -202,7 +202,7 @@ timing:
 		"nodes[db9].prefer": "nodes has no entry db9",
 		"nodes[db1]":        "specify a key of the entry",
 	} {
-		if _, err := SetShared(text, key, "1"); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := SetSharedKey(text, key, "1"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", key, err, want)
 		}
 	}
@@ -215,7 +215,7 @@ func TestSetSharedNodes_ReplacesNodeList(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, found := LoadWith(writeHostConfig(t, validConfig), Shared{Text: got})
+	next, found := LoadWithSettings(writeHostConfig(t, validConfig), Shared{Text: got})
 	if next == nil || next.Timing.Lease != 3*time.Second || !strings.Contains(got, "in the cellar") || strings.Contains(got, "gone") {
 		t.Fatalf("%v\n%s", found, got)
 	}
@@ -226,19 +226,19 @@ func TestSetSharedNodes_ReplacesNodeList(t *testing.T) {
 	}
 }
 
-func TestPreviewShared_ReportsChanges(t *testing.T) {
+func TestPreviewSharedSettings_ReportsChanges(t *testing.T) {
 	file := writeHostConfig(t, validConfig)
 	cfg, _ := mustLoad(t, file)
 	text, err := cfg.SharedText()
 	for key, value := range map[string]string{"timing.lease": "3s", "timing.hang": "5s"} {
 		if err == nil {
-			text, err = SetShared(text, key, value)
+			text, err = SetSharedKey(text, key, value)
 		}
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, changes, found := cfg.PreviewShared(Shared{Text: text})
+	next, changes, found := cfg.PreviewSharedSettings(Shared{Text: text})
 	if next == nil {
 		t.Fatal(found.Err())
 	}

@@ -29,14 +29,14 @@ func (c *Config) Rows() []Row {
 		line, isSet := c.lines[x.path]
 		switch {
 		case x.v.IsZero() && !x.key.allowsZero():
-			continue // the key does not apply
+			continue // the key does not apply to this configuration
 		case isSet:
 			source = c.describeLine(line)
 		case strings.HasPrefix(keyPattern(x.path), "server.") && strings.HasPrefix(x.path, "nodes["):
-			continue // inherited from the common block
+			continue // the node inherits the value from the common server block
 		case x.key.DefaultRule != "":
 			source = x.key.DefaultRule
-		case x.key.Fast != x.key.Balanced || x.key.Balanced != x.key.WAN:
+		case x.key.FastDefault != x.key.BalancedDefault || x.key.BalancedDefault != x.key.WANDefault:
 			source = "profile " + string(c.Profile)
 		}
 		rows = append(rows, Row{Key: x.namedPath, Value: x.redactedText(), Source: source, Doc: x.key.Doc})
@@ -46,8 +46,8 @@ func (c *Config) Rows() []Row {
 
 // configValue is one scalar or string list of a Config, with its path and key definition.
 type configValue struct {
-	path      string // nodes[1].role
-	namedPath string // nodes[db2].role
+	path      string // the key path with an index, such as nodes[1].role
+	namedPath string // the key path with a name, such as nodes[db2].role
 	key       Key
 	v         reflect.Value
 }
@@ -60,16 +60,16 @@ func (c *Config) values() []configValue {
 	var all []configValue
 	t := newKeyTable()
 	walkValues(reflect.ValueOf(c).Elem(), "", func(path string, v reflect.Value) {
-		if k, ok := t.lookup(path); ok && c.applies(path) {
+		if k, ok := t.lookup(path); ok && c.keyApplies(path) {
 			all = append(all, configValue{path: path, namedPath: c.withEntryNames(path), key: k, v: v})
 		}
 	})
 	return all
 }
 
-// applies reports whether a key is relevant in this configuration. For an endpoint, only the keys
-// of its own kind are relevant.
-func (c *Config) applies(path string) bool {
+// keyApplies reports whether a key is relevant in this configuration. For an endpoint, only the
+// keys of its own kind are relevant.
+func (c *Config) keyApplies(path string) bool {
 	if !strings.HasPrefix(path, "endpoints[") {
 		return true
 	}

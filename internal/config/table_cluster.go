@@ -8,12 +8,12 @@ import (
 
 func identityKeys() []Key {
 	return []Key{
-		newKey("node", Text).required("specify which entry of nodes: this file is for").withExample("db1").
+		newKey("node", Text).requiredWithRemedy("specify which entry of nodes: this file is for").withExample("db1").
 			withDoc("The name of the node that this file is for. This is the only key that differs between the files of a cluster."),
-		newKey("cluster", Text).required("give the cluster a name, such as cluster: shop").sameOnAllNodes().withExample("shop").
+		newKey("cluster", Text).requiredWithRemedy("give the cluster a name, such as cluster: shop").sameOnAllNodes().withExample("shop").
 			withFormat(namePattern.MatchString, "is not a valid cluster name", nameRemedy).
 			withDoc("The name of the cluster: at most 32 lower-case letters, digits and dashes. Baton includes it in the name of everything that it creates on a host."),
-		newChoiceKey("profile", "profile", string(ShortProfile), string(Fast), string(Balanced), string(WAN)).withDefault(string(Balanced)).sameOnAllNodes().
+		newChoiceKey("profile", "profile", string(ShortProfile), string(FastProfile), string(BalancedProfile), string(WANProfile)).withDefault(string(BalancedProfile)).sameOnAllNodes().
 			withDoc("The set of defaults: short for a quiet LAN and hosts with spare CPU time, fast for a quiet LAN, balanced for any LAN, wan for nodes in several sites.",
 				"The profile sets the lease, the timing of the embedded store, the probe intervals and the hang limit. You can override each of them."),
 		newChoiceKey("mode", "mode", "active", "observe").withDefault("active").
@@ -27,23 +27,23 @@ func identityKeys() []Key {
 
 func nodeKeys() []Key {
 	return []Key{
-		newKey("nodes", BlockList).required("list all nodes; at least three are required, and one of them may be a witness").sameOnAllNodes().
+		newKey("nodes", BlockList).requiredWithRemedy("list all nodes; at least three are required, and one of them may be a witness").sameOnAllNodes().
 			withDoc("The members of the cluster. At least three are required, so that a quorum remains when one is lost."),
-		newKey("nodes[].name", Text).required("give the node a name").sameOnAllNodes().withExample("db1").asEntryName("a", "node").
+		newKey("nodes[].name", Text).requiredWithRemedy("give the node a name").sameOnAllNodes().withExample("db1").asEntryName("a", "node").
 			withDoc("The name of the node, unique in the cluster: at most 32 lower-case letters, digits and dashes."),
 		newChoiceKey("nodes[].role", "role", "data", "witness").withDefault("data").sameOnAllNodes().
 			withDoc("A data node has a database server. A witness has no server and only monitors and votes."),
-		newKey("nodes[].address", IP).required("specify the address at which the other nodes reach this node").sameOnAllNodes().withExample("10.77.0.11").
-			unique("use a different address for each node").
+		newKey("nodes[].address", IP).requiredWithRemedy("specify the address at which the other nodes reach this node").sameOnAllNodes().withExample("10.77.0.11").
+			withUniqueValues("use a different address for each node").
 			withDoc("The node's fixed IP address, used for replication, the embedded store and probes. Host names are not allowed, because a failover must not depend on DNS."),
-		newKey("nodes[].site", Text).sameOnAllNodes().reloadable().withExample("a").
+		newKey("nodes[].site", Text).sameOnAllNodes().asReloadable().withExample("a").
 			withDoc("The node's data centre. A failover prefers the site of the old primary, and then follows the order in sites. Nodes without a site form one site together. See also durability.across_sites."),
-		newKey("nodes[].prefer", Integer).withDefault("0").withRange("-1000", "1000").sameOnAllNodes().reloadable().
+		newKey("nodes[].prefer", Integer).withDefault("0").withRange("-1000", "1000").sameOnAllNodes().asReloadable().
 			withDoc("Among equally good candidates in one site, the node with the highest value becomes primary. A failover never loses data to satisfy this preference."),
-		newKey("nodes[].never", Boolean).withDefault("false").sameOnAllNodes().reloadable().
+		newKey("nodes[].never", Boolean).withDefault("false").sameOnAllNodes().asReloadable().
 			withDoc("Never promote this node under any circumstances. Use it for backup and reporting servers."),
 		newKey("nodes[].server", Override).withDoc("Overrides of the keys in server: for this node.").withExample("{port: 3307}"),
-		newKey("sites", StringList).sameOnAllNodes().reloadable().withExample("[a, b, cloud]").unique("list each site only once").
+		newKey("sites", StringList).sameOnAllNodes().asReloadable().withExample("[a, b, cloud]").withUniqueValues("list each site only once").
 			withDoc("The sites in order of preference, nearest first. Needed only if nodes have a site."),
 	}
 }
@@ -57,7 +57,7 @@ func storeKeys() []Key {
 		newKey("store.election", Duration).withProfileDefaults("200ms", "500ms", "1s").withRange("50ms", "50s").
 			withDoc("Embedded store: the election timeout, after which the members replace a leader that does not respond. The election timeout must be at least five heartbeat intervals."),
 		newKey("store.endpoints", StringList).withExample("[https://10.0.0.1:2379, https://10.0.0.2:2379, https://10.0.0.3:2379]").
-			unique("list each endpoint only once").
+			withUniqueValues("list each endpoint only once").
 			withDoc("External store: the client URLs of an existing etcd cluster. If empty, every node runs a member of the embedded store.",
 				"By default, etcd keeps every revision of every key and fills up within a week. If only Baton uses the etcd cluster, Baton compacts the old revisions. If other applications use the etcd cluster too, start its members with `--auto-compaction-mode=periodic --auto-compaction-retention=1h`."),
 		newKey("store.tls.ca", File).withDoc("External store: the CA that signed its certificates."),
@@ -87,9 +87,9 @@ func vipKeys() []Key {
 	return []Key{
 		newKey("addresses", BlockList).sameOnAllNodes().
 			withDoc("The virtual IP addresses (VIPs), which are always bound on the primary's host. You can list any number of IPv4 and IPv6 addresses."),
-		newKey("addresses[].address", IP).required("specify the VIP").sameOnAllNodes().withExample("10.77.0.50").
+		newKey("addresses[].address", IP).requiredWithRemedy("specify the VIP").sameOnAllNodes().withExample("10.77.0.50").
 			withDoc("The VIP, without a prefix length: it is bound as /32 or /128. The VIP must be in a network of the interface or, on lo, outside all networks of this host. The VIP must not be configured anywhere else."),
-		newKey("addresses[].interface", Text).required(
+		newKey("addresses[].interface", Text).requiredWithRemedy(
 			"specify the interface that binds the VIP, such as interface: eth0").sameOnAllNodes().withExample("eth0").
 			withDoc("The interface that binds the VIP on the primary. With lo, the VIP does not depend on a single interface: routers forward its packets to this host because an endpoint announces it (bgp, frr) or sets their routes (route)."),
 		newKey("addresses[].mac", Text).sameOnAllNodes().withExample("auto").
@@ -106,25 +106,25 @@ func durabilityKeys() []Key {
 		newChoiceKey("durability.alone", "policy", "continue", "wait").withDefault("continue").sameOnAllNodes().
 			withDoc("In lossless mode: what the primary does when no replica is left to acknowledge. continue: confirm commits, raise an alert, and allow only a node with this primary's data to be elected.",
 				"wait: block commits until a replica is available again."),
-		newKey("durability.across_sites", Boolean).withDefault("true").sameOnAllNodes().addedLater().reloadable().
+		newKey("durability.across_sites", Boolean).withDefault("true").sameOnAllNodes().asAddedInLaterRelease().asReloadable().
 			withDoc("In lossless mode with data nodes in several sites: confirm a commit only after a replica in another site has received it, so that the loss of a whole site loses no acknowledged write. Waiting for another site adds one round trip between sites to each commit.",
 				"If no replica in another site acknowledges, commits wait for about timing.lease. Then replicas in the primary's site acknowledge instead, and the status reports acks-of-one-site. If false, any replica may acknowledge. Commits are then faster, but after the loss of the primary's site no node may take over, because the latest writes may be lost."),
-		newKey("durability.disconnect_foreign_replicas", Boolean).withDefault("false").sameOnAllNodes().addedLater().reloadable().
+		newKey("durability.disconnect_foreign_replicas", Boolean).withDefault("false").sameOnAllNodes().asAddedInLaterRelease().asReloadable().
 			withDoc("In lossless mode: disconnect a semi-synchronous replica that is not a cluster node whenever its acknowledgement alone could confirm a commit (semi-sync-stranger). The replica stops receiving; other connections from its host are not affected.",
 				"The replica reconnects after its replica_net_timeout and is disconnected again within about a second. Nothing is disconnected while an asynchronous replica outside the cluster is also connected, because the server does not report which replica acknowledges."),
-		newKey("durability.back_fill", Duration).withDefault("5s").withRange("0s", "10m").sameOnAllNodes().reloadable().
+		newKey("durability.back_fill", Duration).withDefault("5s").withRange("0s", "10m").sameOnAllNodes().asReloadable().
 			withDoc("In async mode: how long a new primary may fetch unreplicated transactions from the failed primary's binary log before it accepts writes. The new primary fetches the transactions from the old primary's agent, and only if that agent reports that its server is down. 0 disables this.",
 				"This delays a failover by at most this time, plus the time to apply the fetched transactions. Transactions that were not fetched are recorded in the history as possibly lost. Encrypted logs and logs with tagged GTIDs (MySQL 8.3 and later) cannot be fetched."),
 	}
 }
 
-func otherKeys() []Key {
+func miscellaneousKeys() []Key {
 	return []Key{
-		newKey("automation.cool_down", Duration).withProfileDefaults("1m", "1m", "5m").withRange("0s", "24h").sameOnAllNodes().reloadable().
+		newKey("automation.cool_down", Duration).withProfileDefaults("1m", "1m", "5m").withRange("0s", "24h").sameOnAllNodes().asReloadable().
 			withDoc("For this long after an automatic failover, a primary that still serves clients, even poorly, is not replaced again. A primary on which no client can write is replaced after 10 s, and one that has stopped serving is replaced immediately."),
-		newKey("automation.max_per_hour", Integer).withDefault("3").withRange("0", "1000").withUnitName("failovers").sameOnAllNodes().reloadable().
+		newKey("automation.max_per_hour", Integer).withDefault("3").withRange("0", "1000").withUnitName("failovers").sameOnAllNodes().asReloadable().
 			withDoc("After this many automatic failovers within an hour, a primary that still serves clients, even poorly, is not replaced. If clients cannot write, each further failover is delayed by 1 s to 30 s. 0 means no limit."),
-		newChoiceKey("rejoin.acknowledged", "rejoin method", "hold", "rewind", "reclone").withDefault("hold").sameOnAllNodes().reloadable().
+		newChoiceKey("rejoin.acknowledged", "rejoin method", "hold", "rewind", "reclone").withDefault("hold").sameOnAllNodes().asReloadable().
 			withDoc("What to do with a server that has transactions that the primary lacks, if one of them may have been confirmed to a client. hold: wait for an operator (`baton rejoin`); if no other node could take over, writes made directly on a replica are still saved to a report and undone. rewind: undo the transactions. reclone: replace the server's data."),
 		newChoiceKey("rejoin.unacknowledged", "rejoin method", "hold", "rewind",
 			"reclone").withDerivedDefault("rewind; hold on MySQL, which does not support rewind", func(c *Config) string {
@@ -132,17 +132,17 @@ func otherKeys() []Key {
 				return "hold"
 			}
 			return "rewind"
-		}).sameOnAllNodes().reloadable().
+		}).sameOnAllNodes().asReloadable().
 			withDoc("Like rejoin.acknowledged, but for transactions that were never confirmed to a client."),
-		newKey("rejoin.rate", Rate).withDefault("0").withRange("0", "1TiB/s").reloadable().withExample("50MiB/s").
+		newKey("rejoin.rate", Rate).withDefault("0").withRange("0", "1TiB/s").asReloadable().withExample("50MiB/s").
 			withDoc("The rate limit of a reclone, which protects the donor server and its network. Each node has its own value: the donor's applies on MariaDB, and the recipient's on MySQL. 0 means no limit."),
-		newKey("rejoin.keep_log", Size).withDefault("256MiB").withRange("0", "1TiB").reloadable().
+		newKey("rejoin.keep_log", Size).withDefault("256MiB").withRange("0", "1TiB").asReloadable().
 			withDoc("After the primary's server has crashed, its agent copies the end of the binary log before restarting it, because crash recovery may remove transactions from the log. This key sets the maximum size of the copy, which is stored under data_dir and delays the start. The copy is deleted when it is known that nothing is missing. 0 disables the copy."),
 		newKey("realtime", Boolean).withDefault("true").
 			withDoc("Run with real-time priority (SCHED_RR) and locked memory where permitted, so that load on the host does not delay lease renewals."),
-		newKey("drills", Boolean).withDefault("false").reloadable().
+		newKey("drills", Boolean).withDefault("false").asReloadable().
 			withDoc("Allow `baton drill` to inject faults into this cluster. Enable it only on test clusters."),
-		newChoiceKey("log.level", "level", "debug", "info", "warn", "error").withDefault("info").reloadable().
+		newChoiceKey("log.level", "level", "debug", "info", "warn", "error").withDefault("info").asReloadable().
 			withDoc("The minimum level of messages that are logged."),
 		newChoiceKey("log.format", "format", "text", "json").withDefault("text").
 			withDoc("The format of the log lines written to standard error."),

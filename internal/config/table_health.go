@@ -64,7 +64,7 @@ func (q PrometheusQuery) URLWithLogin(password Secret) string {
 // builtinCheck defines one of the built-in resource checks.
 type builtinCheck struct {
 	name, unit, doc               string
-	defaultLimit, defaultDuration string // defaults
+	defaultLimit, defaultDuration string
 	valueSuffix                   string // the text that follows the measured value in messages
 	field                         func(*Health) *ResourceCheck
 }
@@ -92,30 +92,30 @@ func builtinChecks() []builtinCheck {
 }
 
 func healthKeys() []Key {
-	keys := []Key{newKey("health.every", Duration).withProfileDefaults("1s", "5s", "5s").withRange("100ms", "10m").reloadable().
+	keys := []Key{newKey("health.every", Duration).withProfileDefaults("1s", "5s", "5s").withRange("100ms", "10m").asReloadable().
 		withDoc("The interval between two resource measurements. A check that exceeds its limit is reported, and causes a failover only if its action is failover.")}
 	for _, r := range builtinChecks() {
 		path := "health." + r.name
 		keys = append(keys,
-			newKey(path+".above", Integer).withDefault(r.defaultLimit).withRange("0", "1000000").withUnitName(r.unit).reloadable().
+			newKey(path+".above", Integer).withDefault(r.defaultLimit).withRange("0", "1000000").withUnitName(r.unit).asReloadable().
 				withDoc(r.doc+" The check fails above this value and recovers at nine tenths of the value. 0 means no limit."),
-			newKey(path+".for", Duration).withDefault(r.defaultDuration).withRange("0s", "24h").reloadable().
+			newKey(path+".for", Duration).withDefault(r.defaultDuration).withRange("0s", "24h").asReloadable().
 				withDoc("How long the limit must be exceeded continuously before the check fails."),
-			newChoiceKey(path+".action", "action", ActionAlert, ActionFailover).withDefault(ActionAlert).sameOnAllNodes().reloadable().
+			newChoiceKey(path+".action", "action", ActionAlert, ActionFailover).withDefault(ActionAlert).sameOnAllNodes().asReloadable().
 				withDoc("alert: notify the operators. failover: replace the primary if a node within this limit can take over; automation.cool_down and automation.max_per_hour apply."))
 	}
 
 	return append(keys,
 		newKey("health.prometheus", BlockList).
 			withDoc("Health checks that query a Prometheus server. In a query, $node is replaced with the node's name."),
-		newKey("health.prometheus[].name", Text).required("give the check a name").withExample("replication-lag").
+		newKey("health.prometheus[].name", Text).requiredWithRemedy("give the check a name").withExample("replication-lag").
 			withDoc("The name of the check. The name must differ from the names of the built-in checks."),
-		newKey("health.prometheus[].url", Text).required("specify the URL of Prometheus").withExample("http://10.0.0.9:9090").
+		newKey("health.prometheus[].url", Text).requiredWithRemedy("specify the URL of Prometheus").withExample("http://10.0.0.9:9090").
 			withFormat(isHTTPURL, "is not a valid HTTP URL", "").
 			withDoc("The base URL of Prometheus. Baton appends /api/v1/query."),
 		newKey("health.prometheus[].user", Text).withExample("baton").withDoc("The user name for basic authentication. If empty, Baton does not authenticate."),
 		newKey("health.prometheus[].password_file", File).withDoc("The file that contains the user's password."),
-		newKey("health.prometheus[].query", Text).required("specify the query").withExample(`node_load1{instance="$node:9100"}`).
+		newKey("health.prometheus[].query", Text).requiredWithRemedy("specify the query").withExample(`node_load1{instance="$node:9100"}`).
 			withDoc("A query that returns a number, or a vector of which the worst value is used. An empty result is ignored."),
 		newKey("health.prometheus[].above", Text).withExample("8").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
 			withDoc("The upper limit."),
@@ -159,7 +159,7 @@ func (q PrometheusQuery) Threshold() detect.Threshold {
 	if q.Below != "" {
 		text, t.IsLowerBound = q.Below, true
 	}
-	t.Limit, _ = strconv.ParseFloat(text, 64) // validated when the file was loaded
+	t.Limit, _ = strconv.ParseFloat(text, 64) // the limit was validated when the file was loaded
 	return t
 }
 

@@ -10,9 +10,9 @@ type Preheat struct {
 
 func preheatKeys() []Key {
 	return []Key{
-		newKey("preheat.every", Duration).withDefault("0s").withRange("0s", "24h").sameOnAllNodes().reloadable().
+		newKey("preheat.every", Duration).withDefault("0s").withRange("0s", "24h").sameOnAllNodes().asReloadable().
 			withDoc("How often a replica loads the pages that are in the primary's buffer pool, so that its cache is warm when it is promoted. The minimum is 10s, and 0s disables preheating. Pages are identified by number, so this helps a replica whose data files are a physical copy (mariadb-backup, clone) or that applies transactions serially. A replica that filled its tables with parallel appliers stores its rows in other pages. Preheating causes disk reads on the replica. On MariaDB, the agent's account needs SUPER for it."),
-		newKey("preheat.percent", Integer).withDefault("25").withRange("1", "100").withUnitName("percent").sameOnAllNodes().reloadable().
+		newKey("preheat.percent", Integer).withDefault("25").withRange("1", "100").withUnitName("percent").sameOnAllNodes().asReloadable().
 			withDoc("The share of the primary's buffer pool to load, starting with the most recently used pages."),
 	}
 }

@@ -17,21 +17,21 @@ func serverKeys() []Key {
 		newKey("server.password_file", File).withExample("agent.password").
 			withDoc("The file that contains the password of server.user. If empty, unix_socket authentication is used (auth_socket on MySQL), and server.user must be the system user that the agent runs as, usually root."),
 		newKey("server.replication.user", Text).withDefault("baton_repl").withDoc("The account that replicas connect with."),
-		newKey("server.replication.password_file", File).withExample("repl.password").reloadable().withDoc("The file that contains the password of the replication account."),
+		newKey("server.replication.password_file", File).withExample("repl.password").asReloadable().withDoc("The file that contains the password of the replication account."),
 		newKey("server.replication.tls", Boolean).withDefault("false").
 			withDoc("Encrypt all TCP connections to the servers: replication, clone, probes and checks. The servers must have certificates (ssl_cert, ssl_key). A replication channel that is already encrypted stays encrypted without this key."),
 		newKey("server.replication.ca", File).withExample("/etc/mysql/ca.pem").
 			withDoc("The CA that must have signed the servers' certificates. Each certificate must contain its node's address, or a name that resolves to it. The file is needed on every node, and the server's system user must be able to read it. If empty, any certificate is accepted."),
 		newKey("server.probe.user", Text).withDefault("baton_probe").
 			withDoc("The account with which other nodes check that the server responds."),
-		newKey("server.probe.password_file", File).withExample("probe.password").reloadable().
+		newKey("server.probe.password_file", File).withExample("probe.password").asReloadable().
 			withDoc("The file that contains the password of the probe account. This is the only password that a witness needs."),
 		newKey("server.writer.user", Text).withDerivedDefault("server.probe.user", func(c *Config) string { return c.Server.Probe.User }).
 			withDoc("The local account that writes the write probe and the marker of each epoch. The account must be subject to read_only, so it must not have READ_ONLY ADMIN (on MySQL: CONNECTION_ADMIN or SUPER)."),
 		newKey("server.writer.password_file", File).withDerivedDefault("server.probe.password_file",
 			func(c *Config) string { return c.Server.Probe.PasswordFile }).
 			withDoc("The file that contains the password of the writer account."),
-		newKey("server.start", StringList).withExample("[systemctl, start, mariadb]").reloadable().asCommand().
+		newKey("server.start", StringList).withExample("[systemctl, start, mariadb]").asReloadable().asCommand().
 			withDoc("The command that starts the server, as a list of arguments. The command runs without a shell. If empty, Baton never starts the server."),
 		newKey("server.binlog_program", Text).withDerivedDefault(
 			"mariadb-binlog (mysqlbinlog on MySQL), found on the PATH", func(c *Config) string {
@@ -41,17 +41,17 @@ func serverKeys() []Key {
 				return "mariadb-binlog"
 			}).
 			withDoc("The program that decodes the server's binary logs, to report the transactions that only this server has. Use the same version as the server."),
-		newKey("server.program", StringList).withExample("[/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]").reloadable().
+		newKey("server.program", StringList).withExample("[/usr/sbin/mysqld, --defaults-file=/etc/mysql/my.cnf]").asReloadable().
 			withDoc("MySQL only: the server binary, with the arguments that make it read its option files. `baton rejoin --reclone` starts it as a temporary instance if no server is running (on a new host, or with damaged data) or if the data directory is a mount point. That instance is initialised in its own directory, fetches the copy and is then removed. If empty, mysqld on the PATH with the default option files."),
-		newKey("server.stop", StringList).withExample("[systemctl, stop, mariadb]").reloadable().
+		newKey("server.stop", StringList).withExample("[systemctl, stop, mariadb]").asReloadable().
 			withDoc("The command that stops the server and returns after it has exited, as a list of arguments. The command runs without a shell. Only `baton rejoin --reclone` uses it, to replace the server's data. If empty, this node cannot be recloned."),
 		newKey("server.datadir", File).withExample("/var/lib/mysql").
 			withDoc("The server's data directory, used by `baton rejoin --reclone`. If empty, Baton queries the running server. This key is required on a node whose server is not running yet. The directory must exist and belong to the server's system user, and it may be empty."),
-		newKey("server.kill_hung", Boolean).withDefault("true").reloadable().
+		newKey("server.kill_hung", Boolean).withDefault("true").asReloadable().
 			withDoc("Allow fencing to kill a server that does not respond, or a former primary that cannot be made read-only through SQL, unless it is making progress. If false, only the firewall keeps clients away from such a server."),
-		newKey("server.business.read", Text).withExample("SELECT 1 FROM shop.orders LIMIT 1").reloadable().
+		newKey("server.business.read", Text).withExample("SELECT 1 FROM shop.orders LIMIT 1").asReloadable().
 			withDoc("Your own SQL statement that must succeed on every data node within detection.timeout.business. The statement runs as the probe account, which needs the privileges for it. If the statement fails, operators are notified (business-read-wrong). If empty, no such check runs."),
-		newKey("server.business.write", Text).withExample("REPLACE INTO shop.health VALUES (1, NOW())").reloadable().
+		newKey("server.business.write", Text).withExample("REPLACE INTO shop.health VALUES (1, NOW())").asReloadable().
 			withDoc("Your own SQL statement that must succeed on the primary within detection.timeout.business. The statement runs as the writer account, does not wait for locks, and is logged and replicated. After the statement has succeeded once in an epoch, failing for timing.hang causes a failover. If empty, only Baton's own write probe runs."),
 	}
 }

@@ -183,8 +183,8 @@ func (l *loader) validateSiteLossTolerance() {
 		l.warn("nodes", fmt.Sprintf("only %s has nodes that can become primary, so no failover is possible if it is lost",
 			describeSite(promotable[0])), "add a data node in another site")
 	}
-	if l.cfg.Store.External() {
-		return // the store members do not run on the nodes
+	if l.cfg.Store.IsExternal() {
+		return // the members of an external etcd do not run on the nodes
 	}
 	for _, s := range slices.Sorted(maps.Keys(nodes)) {
 		left := all - nodes[s]
@@ -209,16 +209,16 @@ func describeSite(s string) string {
 
 func (l *loader) validateStore() {
 	s := l.cfg.Store
-	if !s.External() {
+	if !s.IsExternal() {
 		for _, key := range []string{"ca", "cert", "key"} {
-			if path := "store.tls." + key; l.isSet(path) {
+			if path := "store.tls." + key; l.isKeySet(path) {
 				l.reportError(path, "applies only to an external store, but store.endpoints is empty",
 					"add store.endpoints, or use tls: for the embedded store")
 			}
 		}
 
 		for _, key := range []string{"user", "password_file"} {
-			if path := "store." + key; l.isSet(path) {
+			if path := "store." + key; l.isKeySet(path) {
 				l.reportError(path, "applies only to an external store, but store.endpoints is empty", "add store.endpoints, or remove this key")
 			}
 		}
@@ -231,7 +231,7 @@ func (l *loader) validateStore() {
 	}
 
 	for _, key := range []string{"peer_port", "heartbeat", "election"} {
-		if path := "store." + key; l.isSet(path) {
+		if path := "store." + key; l.isKeySet(path) {
 			l.reportError(path, "applies only to the embedded store, but store.endpoints selects an external one",
 				"remove it, or remove store.endpoints")
 		}

@@ -34,7 +34,7 @@ func (l *loader) validateEncryption() {
 	for i, t := range c.Notify.Targets {
 		block := entryPath("notify.targets", i, "")
 		if t.Kind == mailKind && t.Security == "none" && t.TLS != (TLS{}) {
-			l.failCheck(block+".tls", "has no effect with security: none", "set security: starttls or implicit, or remove tls")
+			l.reportStrictError(block+".tls", "has no effect with security: none", "set security: starttls or implicit, or remove tls")
 		}
 		if t.Kind != mailKind {
 			l.validateURLEncryption(block, ".url", t.TLS, t.URL)
@@ -70,7 +70,7 @@ func (l *loader) validateURLEncryption(block, key string, t TLS, urls ...string)
 	}
 	switch {
 	case plain && !encrypted && t != (TLS{}):
-		l.failCheck(block+".tls", "has no effect: no URL is encrypted", "use https://, or remove tls")
+		l.reportStrictError(block+".tls", "has no effect: no URL is encrypted", "use https://, or remove tls")
 	case remote != "":
 		l.warn(block+key, "requests to "+remote+" are not encrypted, including any secrets in them", "use https://")
 	}
@@ -89,7 +89,7 @@ func (l *loader) warnPlaintextLogin(block string, plain bool, servers []string) 
 // checkNotifyURLs checks the encryption of the notification URLs that are stored in files.
 func (c *Config) checkNotifyURLs() Findings {
 	l := &loader{cfg: c}
-	secrets, _ := c.NotifySecrets() // Passwords reports files that cannot be read
+	secrets, _ := c.NotifySecrets() // Config.Passwords reports unreadable files
 	for i, t := range c.Notify.Targets {
 		l.validateURLEncryption(entryPath("notify.targets", i, ""), ".url_file", t.TLS, secrets[i].URL.Reveal())
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // An agent can start with every file in this test. want lists the findings of `config check`.
-func TestValidateEncryption_UnusedTLSAndPlainText(t *testing.T) {
+func TestValidateEncryption_ReportsUnusedTLSAndPlainText(t *testing.T) {
 	const login = "client_id: b, secret_file: s, url: 'https://db1:7482', roles: ['*=viewer']"
 	for text, want := range map[string]string{
 		"endpoints: [{name: e, consul: {urls: ['http://127.0.0.1:8500'], key: k}}]":                     "",
@@ -32,7 +32,7 @@ func TestValidateEncryption_UnusedTLSAndPlainText(t *testing.T) {
 	} {
 		c, found := Parse("baton.yaml", []byte(validConfig+text))
 		var got []string
-		for _, f := range found.Strict() {
+		for _, f := range found.WithStrictSeverity() {
 			got = append(got, fmt.Sprint(f.Severity, " ", f.Key))
 		}
 		if c == nil || strings.Join(got, "; ") != want {
@@ -41,12 +41,12 @@ func TestValidateEncryption_UnusedTLSAndPlainText(t *testing.T) {
 	}
 }
 
-func TestNotifyURLFile_TLSWithoutEffect(t *testing.T) {
+func TestNotifyURLFile_ReportsUnusedTLSSettings(t *testing.T) {
 	file := writeHostConfig(t, validConfig+"notify: {targets: [{name: t, kind: slack, url_file: url, tls: {ca: ca}}]}\n")
 	writeTestFile(t, filepath.Join(filepath.Dir(file), "url"), "http://chat/hunter2", 0o600)
 	c, _ := mustLoad(t, file)
 	found := c.checkNotifyURLs()
-	if len(found.Errors()) != 0 || len(found.Strict().Errors()) != 1 || strings.Contains(found.String(), "hunter2") {
+	if len(found.Errors()) != 0 || len(found.WithStrictSeverity().Errors()) != 1 || strings.Contains(found.String(), "hunter2") {
 		t.Errorf("got %q", found)
 	}
 }
@@ -67,13 +67,13 @@ endpoints: [{name: e, webhook: {url: 'https://a/?token=hunter3', headers: ['Auth
 	}
 }
 
-func TestValuesToRedact_IncludesSecretPartOfKeys(t *testing.T) {
+func TestValuesToRedact_IncludesSecretOfCloudAccessKey(t *testing.T) {
 	if got := (Passwords{Endpoints: []Secret{NewSecret("ID: hunter2")}}).ValuesToRedact(); !slices.Contains(got, "hunter2") {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestRedirectedSecrets(t *testing.T) {
+func TestRedirectedSecrets_ReportsNewDestinations(t *testing.T) {
 	c, _ := mustLoad(t, writeHostConfig(t, validConfig+`endpoints:
   - {name: hook, webhook: {url: 'https://a/', secret_file: s}}
   - {name: open, consul: {urls: ['https://a'], key: k}}
@@ -92,11 +92,11 @@ func TestRedirectedSecrets(t *testing.T) {
 		"endpoints[open].consul.urls=[https://b]":        nil,
 	} {
 		key, value, _ := strings.Cut(change, "=")
-		changed, err := SetShared(text, key, value)
+		changed, err := SetSharedKey(text, key, value)
 		if err != nil {
 			t.Fatal(err)
 		}
-		next, found := LoadWith(c.File, Shared{Text: changed})
+		next, found := LoadWithSettings(c.File, Shared{Text: changed})
 		if next == nil {
 			t.Fatal(found)
 		}
@@ -109,7 +109,7 @@ func TestRedirectedSecrets(t *testing.T) {
 	}
 }
 
-func TestDestinationKeys_Exist(t *testing.T) {
+func TestSecretDestinationKeys_ExistInKeyTable(t *testing.T) {
 	for _, path := range destinationKeys {
 		if _, ok := newKeyTable()["endpoints[]."+path]; !ok {
 			t.Errorf("there is no key %s", path)

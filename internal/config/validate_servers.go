@@ -36,7 +36,7 @@ func (l *loader) rejectPerNodeAccounts(block string, s Server) {
 		{"probe.password_file", s.Probe.PasswordFile, common.Probe.PasswordFile},
 	} {
 		if k.own != k.common {
-			l.failCheck(block+"."+k.key, "cannot differ between nodes: each node logs in to the other nodes' servers with this account",
+			l.reportStrictError(block+"."+k.key, "cannot differ between nodes: each node logs in to the other nodes' servers with this account",
 				"remove it, and set server."+k.key)
 		}
 	}
@@ -49,14 +49,14 @@ func (l *loader) validateServer(block string, s Server) {
 			return true
 		}
 		for _, k := range keys {
-			if l.isSet(block + "." + k) {
+			if l.isKeySet(block + "." + k) {
 				return true
 			}
 		}
 		return false
 	}
 
-	if !l.cfg.Store.External() && s.Port == l.cfg.Store.PeerPort && setInBlock("port") {
+	if !l.cfg.Store.IsExternal() && s.Port == l.cfg.Store.PeerPort && setInBlock("port") {
 		l.reportError(block+".port", fmt.Sprintf("the embedded store also uses port %d", s.Port), "change this port or store.peer_port")
 	}
 	if l.cfg.HasPeerTLS() && s.Port == l.cfg.PeerLink.Port && setInBlock("port") {
@@ -188,7 +188,7 @@ func (l *loader) validateDurability() {
 	replicas := len(c.dataNodeNames()) - 1
 	if d.Mode == cluster.Async {
 		for _, key := range []string{"acks", "alone", "across_sites"} {
-			if path := "durability." + key; l.isSet(path) {
+			if path := "durability." + key; l.isKeySet(path) {
 				l.warn(path, "has no effect in async mode", "remove it, or use mode: lossless")
 			}
 		}

@@ -40,7 +40,7 @@ server: &server
 `
 
 // Each case makes one change to a valid file: it replaces or appends some text.
-func TestFindings(t *testing.T) {
+func TestParse_ReportsFindingForEachInvalidSetting(t *testing.T) {
 	for name, tt := range map[string]struct {
 		replace, by string
 		want        []string

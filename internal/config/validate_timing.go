@@ -23,8 +23,8 @@ func (l *loader) requireAtMost(path string, d, most time.Duration, why string) {
 // storeLeaseDuration returns the duration of a lease that is renewed through the store.
 func (t Timing) storeLeaseDuration() time.Duration { return max(t.Lease, t.Pace) }
 
-// validateLease verifies that several renewals fit into one lease, and that some of the lease
-// remains when the next renewal is due.
+// validateLease verifies that several renewals fit into one lease duration, and that the lease has
+// not expired when the next renewal is due.
 func (l *loader) validateLease() {
 	t := l.cfg.Timing
 	lease := FormatDuration(t.Lease)
@@ -37,7 +37,7 @@ func (l *loader) validateLease() {
 		return
 	}
 
-	// The gate closes timing.margin before the lease expires, and a renewal may take up to
+	// The firewall gate closes timing.margin before the lease expires, and a renewal may take up to
 	// timing.call.
 	left := t.Lease - t.Renew - t.Call - t.Margin
 	if left <= 0 {

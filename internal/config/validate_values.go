@@ -36,15 +36,17 @@ func formatValidator(isValid func(string) bool, message, remedy string) valueVal
 
 func (k Key) withValidator(w valueValidator) Key { k.validator = w; return k }
 
-// unique forbids duplicate values, both within a string list and across the entries of a block
-// list.
-func (k Key) unique(remedy string) Key { k.duplicateRemedy = remedy; return k }
+// withUniqueValues forbids duplicate values, both within a string list and across the entries of a
+// block list.
+func (k Key) withUniqueValues(remedy string) Key { k.duplicateRemedy = remedy; return k }
 
 // asCommand marks a list as a command with its arguments.
 func (k Key) asCommand() Key { k.isCommand = true; return k }
 
 // requiredWithExample marks the key as required, with a remedy that suggests the key's example.
-func (k Key) requiredWithExample() Key { return k.required("specify a value such as " + k.Example) }
+func (k Key) requiredWithExample() Key {
+	return k.requiredWithRemedy("specify a value such as " + k.Example)
+}
 
 var namePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 
@@ -52,7 +54,7 @@ const nameRemedy = "use at most 32 lower-case letters, digits and dashes"
 
 // asEntryName marks the key as the name of a list entry, which must be valid and unique.
 func (k Key) asEntryName(article, noun string) Key {
-	return k.withFormat(namePattern.MatchString, "is not a valid name for "+article+" "+noun, nameRemedy).unique("give each " + noun +
+	return k.withFormat(namePattern.MatchString, "is not a valid name for "+article+" "+noun, nameRemedy).withUniqueValues("give each " + noun +
 		" a unique name")
 }
 
@@ -73,7 +75,7 @@ func (l *loader) validateValues() {
 
 	walkValues(reflect.ValueOf(l.cfg).Elem(), "", func(path string, v reflect.Value) {
 		k, _ := l.table.lookup(path)
-		if k.validator == nil && k.duplicateRemedy == "" && !k.isCommand || !l.isSet(path) || !l.cfg.applies(path) {
+		if k.validator == nil && k.duplicateRemedy == "" && !k.isCommand || !l.isKeySet(path) || !l.cfg.keyApplies(path) {
 			return
 		}
 		words, list := v.Interface().([]string)

@@ -73,7 +73,7 @@ func startLab(t *testing.T, o lab.Options) *lab.Lab {
 	t.Helper()
 	skipUnlessLabAvailable(t, o.Flavor)
 	if o.Profile == "" {
-		o.Profile = string(config.Balanced)
+		o.Profile = string(config.BalancedProfile)
 	}
 	dir, err := os.MkdirTemp("", "be2e")
 	if err != nil {

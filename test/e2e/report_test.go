@@ -49,7 +49,7 @@ func TestDemo_FitsOneScreen(t *testing.T) {
 	defer os.RemoveAll(dir)
 	var out strings.Builder
 	noError(t, lab.Demo(testContext(t), lab.Options{Name: fmt.Sprintf("d%d", os.Getpid()), Dir: filepath.Join(dir, "lab"),
-		Binary: testEnv.binary, Profile: string(config.Balanced)}, false, &out))
+		Binary: testEnv.binary, Profile: string(config.BalancedProfile)}, false, &out))
 	assertOneScreen(t, out.String(), `failover: db\d to db\d`, "reason +primary-resigned", "data loss +none detected: ",
 		`switchover: db\d to db\d`, "data loss +none: ", "acknowledged, 0 lost, no split-brain")
 }

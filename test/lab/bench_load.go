@@ -123,7 +123,7 @@ type loadBench struct {
 // another is given, and servers whose buffer pool and redo log do not limit sysbench.
 func (o Options) ForLoadBench() Options {
 	if o.Profile == "" {
-		o.Profile = string(config.Balanced)
+		o.Profile = string(config.BalancedProfile)
 	}
 	redoLog := "innodb_log_file_size=128M"
 	if o.Flavor == flavor.MySQL {

@@ -111,7 +111,7 @@ func (o Options) withDefaults() (Options, error) {
 	or(&o.Name, "lab")
 	o.Adopt = o.Adopt || o.AdoptTLS
 	if o.Defaults {
-		or(&o.Profile, string(config.Balanced))
+		or(&o.Profile, string(config.BalancedProfile))
 	}
 	or(&o.Profile, "fast")
 	or(&o.Manager, ManagerBaton)

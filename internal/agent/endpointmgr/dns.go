@@ -54,7 +54,7 @@ func normalizeZone(zone string) string { return strings.ToLower(strings.TrimSuff
 
 // openCloudDNSName returns the endpoint for a name in a cloud DNS zone, or err if its keys could not be
 // read.
-func (o openParams) openCloudDNSName(n config.CloudName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
+func (o openParams) openCloudDNSName(n config.CloudDNSName, zone cloud.Zone, err error) (endpoint.Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ func openBGP(o openParams) (endpoint.Endpoint, error) {
 	b := o.BGP
 	communities, large := b.ParsedCommunities()
 	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.EffectiveRouterID(b), Listen: b.Listen,
-		Addresses: o.config.RoutedAddresses(), HasAddress: isLocalAddress, NextHops: b.NextHopAddresses(), Communities: communities,
+		Addresses: o.config.LoopbackVIPs(), HasAddress: isLocalAddress, NextHops: b.NextHopAddresses(), Communities: communities,
 		LocalPref: uint32(b.LocalPref), Self: o.config.Node}
 	for _, l := range large {
 		options.LargeCommunities = append(options.LargeCommunities, l)
@@ -36,12 +36,12 @@ func openBGP(o openParams) (endpoint.Endpoint, error) {
 
 func openFRR(o openParams) (endpoint.Endpoint, error) {
 	f := o.FRR
-	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.RoutedAddresses(), HasAddress: isLocalAddress,
+	return frr.Open(o.Name, frr.Options{Vtysh: f.Command(), Addresses: o.config.LoopbackVIPs(), HasAddress: isLocalAddress,
 		RouteMap: f.RouteMap, Neighbors: f.NeighborAddresses(), Self: o.config.Node, Timeout: o.Timeout}), nil
 }
 
 func openRoutes(o openParams) (endpoint.Endpoint, error) {
-	r := route.Options{Owner: o.config.Cluster + "/" + o.Name, Addresses: o.config.RoutedAddresses(),
+	r := route.Options{Owner: o.config.Cluster + "/" + o.Name, Addresses: o.config.LoopbackVIPs(),
 		NextHops: map[cluster.NodeName][]route.NextHop{}}
 	for _, n := range o.config.Nodes {
 		if n.Role != cluster.DataRole {

@@ -49,7 +49,7 @@ func (m *Manager) StoreMembers(ctx context.Context) ([]api.StoreMember, error) {
 // nodeOfMember returns the node that a store member belongs to. A member that has never started has
 // no name yet.
 func (m *Manager) nodeOfMember(member store.Member) cluster.NodeName {
-	if member.Name != "" || m.opts.Config.Store.External() {
+	if member.Name != "" || m.opts.Config.Store.IsExternal() {
 		return cluster.NodeName(member.Name)
 	}
 	for _, n := range m.opts.Config.Nodes {

@@ -36,7 +36,7 @@ func (a *Applier) ApplyMissed(ctx context.Context) {
 	if err != nil || next.Version <= now.Shared.Version {
 		return
 	}
-	wanted, changes, found := now.PreviewShared(next)
+	wanted, changes, found := now.PreviewSharedSettings(next)
 	if wanted != nil {
 		found = append(found, preflight.CheckStart(ctx, wanted)...)
 	}
@@ -127,7 +127,7 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 		a.reportOutdated(fmt.Sprintf("version %d is not active on this node: %v", next.Version, err))
 		return retryInterval
 	}
-	wanted, changes, found := now.PreviewShared(next)
+	wanted, changes, found := now.PreviewSharedSettings(next)
 	if wanted == nil {
 		return failed(found.Err())
 	}
@@ -139,7 +139,7 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 		return 0
 	}
 
-	compatible := now.CompatibleRuleHashes(now.Previous, wanted)
+	compatible := now.CompatibleElectionRulesHashes(now.Previous, wanted)
 	turn, err := queryLoop(ctx, a.opts.Loop, func(n *node.Node) bool {
 		n.CompatibleRules = compatible
 		return isTurnToRestart(n, next, since, clock.Now())

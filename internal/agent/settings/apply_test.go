@@ -68,7 +68,7 @@ server: {password_file: secret, replication: {password_file: secret}, probe: {pa
 	c := load()
 	text, err := c.SharedText()
 	if err == nil {
-		text, err = config.SetShared(text, "timing.hang", "42s")
+		text, err = config.SetSharedKey(text, "timing.hang", "42s")
 	}
 	if err = errors.Join(err, os.MkdirAll(c.StateDir(), 0o700)); err != nil {
 		t.Fatal(err)

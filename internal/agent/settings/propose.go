@@ -35,7 +35,7 @@ func (m *Manager) ChangeSettings(ctx context.Context, by string, q api.SettingsC
 		}
 		var errs []error
 		for _, key := range slices.Sorted(maps.Keys(q.Set)) {
-			next, err := config.SetShared(text, key, q.Set[key])
+			next, err := config.SetSharedKey(text, key, q.Set[key])
 			if err != nil {
 				errs = append(errs, err)
 				continue

@@ -51,7 +51,7 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) validationResul
 	defer cancel()
 	now := m.opts.ActiveConfig()
 	v := validationResult{Version: now.Shared.Version}
-	next, changes, found := now.PreviewShared(s)
+	next, changes, found := now.PreviewSharedSettings(s)
 	if next != nil {
 		// A restart also runs the host checks, and the agent must be able to start again.
 		found = append(found, preflight.CheckStart(ctx, next)...)

@@ -35,7 +35,7 @@ func readVersions(ctx context.Context, s Store) (all []config.Shared, at cluster
 		return nil, 0, err
 	}
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(notes))) {
-		one, err := config.DecodeShared(notes[name])
+		one, err := config.DecodeSharedSettings(notes[name])
 		if err != nil && len(all) == 0 {
 			return nil, at, err
 		}

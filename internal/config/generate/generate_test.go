@@ -24,7 +24,7 @@ func newTestNode(name, address string, role cluster.Role) config.Node {
 
 func testOptions(dir string) Options {
 	return Options{
-		Dir: dir, Cluster: "shop", Profile: config.Fast, Sites: []string{"a", "no"},
+		Dir: dir, Cluster: "shop", Profile: config.FastProfile, Sites: []string{"a", "no"},
 		Nodes: []config.Node{
 			{Name: "db1", Address: netip.MustParseAddr("10.77.0.11"), Role: cluster.DataRole, Site: "a", Prefer: 10},
 			{Name: "db2", Address: netip.MustParseAddr("fd77::12"), Role: cluster.DataRole, Site: "no"},
@@ -113,7 +113,7 @@ func TestInit_ConfigsAreValidAndConsistent(t *testing.T) {
 			t.Fatal(err)
 		}
 		hashes[cfg.Hash()] = true
-		if cfg.Node != n.Name || cfg.Cluster != "shop" || cfg.Profile != config.Fast {
+		if cfg.Node != n.Name || cfg.Cluster != "shop" || cfg.Profile != config.FastProfile {
 			t.Errorf("%s: node %q, cluster %q, profile %q", n.Name, cfg.Node, cfg.Cluster, cfg.Profile)
 		}
 		if diff := cmp.Diff(opts.Nodes, cfg.Nodes, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
@@ -164,7 +164,7 @@ func TestInit_PasswordsAreRandomAndShared(t *testing.T) {
 // Every commented-out default must be the real default: uncommenting all of them must not change
 // the configuration.
 func TestConfiguration_UncommentedDefaultsChangeNothing(t *testing.T) {
-	for _, profile := range []config.Profile{config.Fast, config.Balanced, config.WAN} {
+	for _, profile := range []config.Profile{config.FastProfile, config.BalancedProfile, config.WANProfile} {
 		opts := testOptions("")
 		opts.Profile = profile
 		text, found := Configuration(opts, "db1")

@@ -68,7 +68,7 @@ func minimalConfigText(opts Options, node cluster.NodeName) string {
 func explicitValues(opts Options, node cluster.NodeName) map[string]string {
 	keys := map[string]string{
 		"node": Quote(string(node)), "cluster": Quote(opts.Cluster),
-		"profile": Quote(string(cmp.Or(opts.Profile, config.Balanced))),
+		"profile": Quote(string(cmp.Or(opts.Profile, config.BalancedProfile))),
 		"mode":    Quote(string(cmp.Or(opts.Mode, cluster.ModeActive))),
 
 		"server.flavor": Quote(cmp.Or(opts.Flavor, flavor.MariaDB)),

@@ -75,7 +75,7 @@ func writeTimeoutTable(t *testing.T, b *strings.Builder) {
 	keys := config.Keys()
 	lease := keys[slices.IndexFunc(keys, func(k config.Key) bool { return k.Path == "timing.lease" })]
 	var columns [][]timeLimit
-	for _, text := range []string{lease.Fast, lease.Balanced, lease.WAN} {
+	for _, text := range []string{lease.FastDefault, lease.BalancedDefault, lease.WANDefault} {
 		d, err := time.ParseDuration(text)
 		if err != nil {
 			t.Fatal(err)

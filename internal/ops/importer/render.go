@@ -98,7 +98,7 @@ func (d *draft) setCommonKeys() {
 	set("node", name)
 	set("cluster", generate.Quote(cmp.Or(d.clusterName(), placeholder)))
 	set("mode", string(cmp.Or(d.known.Mode, "observe")))
-	if p := d.known.Profile; p != "" && p != config.Balanced {
+	if p := d.known.Profile; p != "" && p != config.BalancedProfile {
 		set("profile", string(p))
 	}
 

@@ -167,14 +167,14 @@ func ManualSteps(c *config.Config, n config.Node) []string {
 	var notes []string
 	add := func(format string, args ...any) { notes = append(notes, fmt.Sprintf(format, args...)) }
 	ports := fmt.Sprintf("%d and %d", c.Store.PeerPort, c.PeerLink.Port)
-	if c.Store.External() {
+	if c.Store.IsExternal() {
 		ports = fmt.Sprint(c.PeerLink.Port)
 	}
 	if n.Role == cluster.DataRole {
 		ports = fmt.Sprintf("%d, ", c.ServerOf(n.Name).Port) + ports
 	}
 	add("a firewall between the hosts must allow traffic between %s and the other nodes on the ports %s, in both directions", n.Address, ports)
-	if c.Store.External() {
+	if c.Store.IsExternal() {
 		add("the store at store.endpoints must also accept connections from %s", n.Address)
 	}
 	if n.Role != cluster.DataRole {

@@ -30,7 +30,7 @@ func addFiltersAndDelay(ctx context.Context, server config.Server, a db.Account,
 	}
 	for _, row := range sources {
 		seen.Filters = append(seen.Filters, extractFilters(row[connection], row)...)
-		seen.Delay = max(seen.Delay, int(sqlbase.ParseNumber(row["SQL_Delay"])))
+		seen.ReplicationDelay = max(seen.ReplicationDelay, int(sqlbase.ParseNumber(row["SQL_Delay"])))
 	}
 	if seen.Flavor == flavor.MySQL { // global filters also apply to future channels
 		rows, err := queryRows(ctx, pool, "SELECT filter_name AS name, filter_rule AS rule FROM performance_schema.replication_applier_global_filters")

@@ -55,7 +55,7 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 		seen.RealtimeError = oneLine(errors.Join(g.Scheduling, g.Memory))
 	}
 	if h.MeasureStalls && h.Config.Timing.Lease < stallSensitiveLease {
-		seen.LongestStall = realtime.MeasureLongestStall(stallMeasurementTime)
+		seen.LongestSchedulingStall = realtime.MeasureLongestStall(stallMeasurementTime)
 	}
 	if h.Config.IsWitness() {
 		return seen, nil
@@ -65,12 +65,12 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	case errors.Is(err, fence.ErrIncomplete):
 		seen.MissingGateFeature = oneLine(err)
 	case err != nil:
-		seen.GateError = oneLine(err)
+		seen.FirewallGateError = oneLine(err)
 	default:
 		seen.SocketDestroyError = oneLine(fence.CheckDestroy(ctx))
 	}
 	seen.SocketUnits = ActiveSocketUnits(ctx)
-	seen.RulesetFlushers = h.findRulesetFlushers()
+	seen.NftablesRulesetFlushers = h.findRulesetFlushers()
 	seen.RecloneProblems = recloneProblems(h.Config.ServerOf(h.Config.Node))
 	seen.Mismatches, err = vipMismatches(h.Config)
 	return seen, err

@@ -181,8 +181,8 @@ func TestHostInspect_LeavesNoState(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if seen.GateError != "" {
-			t.Logf("this host cannot have a gate: %s", seen.GateError)
+		if seen.FirewallGateError != "" {
+			t.Logf("this host cannot have a gate: %s", seen.FirewallGateError)
 		}
 		if len(seen.Mismatches) > 0 {
 			t.Errorf("mismatches: %v", seen.Mismatches)
@@ -207,7 +207,7 @@ func TestHostInspect_WitnessSkipsGate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if seen.GateError != "" || seen.RulesetFlushers != nil || seen.Mismatches != nil {
+	if seen.FirewallGateError != "" || seen.NftablesRulesetFlushers != nil || seen.Mismatches != nil {
 		t.Errorf("the gate or the VIPs were checked on a witness: %+v", seen)
 	}
 }

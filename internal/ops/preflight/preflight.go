@@ -40,7 +40,7 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	for i, n := range cfg.Nodes {
 		if n.Role == cluster.DataRole {
 			wg.Go(func() {
-				if seen[i], failed[i] = servers.Inspect(ctx, n); failed[i] == nil && seen[i].Local {
+				if seen[i], failed[i] = servers.Inspect(ctx, n); failed[i] == nil && seen[i].IsLocal {
 					servers.addKeylessTables(ctx, &seen[i])
 				}
 			})

@@ -123,8 +123,8 @@ func (s ServerInspector) inspectLocal(ctx context.Context, seen config.ServerInf
 	if err != nil {
 		return seen, markUnreachable(err)
 	}
-	seen.Local = true
-	seen.Version, seen.ID, seen.BinLog, seen.LogUpdates = id.Version, id.ID, id.BinLog, id.LogUpdates
+	seen.IsLocal = true
+	seen.Version, seen.ID, seen.BinLog, seen.LogReplicaUpdates = id.Version, id.ID, id.BinLog, id.LogUpdates
 	seen.Port, seen.ExtraPort, seen.BinlogFormat, seen.StrictGTID, seen.SemiSync = id.Port, id.ExtraPort,
 		id.BinlogFormat, id.StrictGTID, id.SemiSync
 	seen.NonDurableSettings, seen.CommitNotSynced, seen.GTIDDisabled, seen.PerfSchemaDisabled, seen.RelayLogRecovery = id.NonDurableSettings,
@@ -147,7 +147,7 @@ func (s ServerInspector) inspectLocal(ctx context.Context, seen config.ServerInf
 	found, err := driver.CheckAccounts(ctx)
 	for _, f := range found {
 		seen.Privileges = append(seen.Privileges, config.PrivilegeProblem{Account: f.Account, Name: f.Privilege,
-			Excess: f.Excess, Remedy: f.FixSQL})
+			IsExcess: f.Excess, Remedy: f.FixSQL})
 	}
 	switch err = markUnreachable(err); {
 	case err == nil:
@@ -259,7 +259,7 @@ func readServerInfoWithTLS(ctx context.Context, network, address string, a db.Ac
 	id, _ := strconv.ParseUint(v["server_id"], 10, 32) // an invalid value becomes 0, which means unknown
 	return config.ServerInfo{Flavor: flavor.FlavorOf(v), Version: v["version"],
 		ID: uint32(id), BinLog: v["log_bin"] == "ON",
-		LogUpdates: v["log_slave_updates"] == "ON" ||
+		LogReplicaUpdates: v["log_slave_updates"] == "ON" ||
 			v["log_replica_updates"] == "ON", Settings: v, Filters: extractFilters("", v)}, nil
 }
 

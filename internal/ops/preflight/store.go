@@ -11,7 +11,7 @@ import (
 
 // checkStore checks that an external etcd is reachable and is not filling up.
 func checkStore(ctx context.Context, cfg *config.Config) config.Findings {
-	if !cfg.Store.External() {
+	if !cfg.Store.IsExternal() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, serverCheckTimeout)

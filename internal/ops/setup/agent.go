@@ -44,7 +44,7 @@ func (p *plan) planAgentStart() (found config.Findings) {
 				"choose another port on every node; each cluster on a host needs its own"))
 		}
 	}
-	if !p.cfg.Store.External() {
+	if !p.cfg.Store.IsExternal() {
 		checkPort("store.peer_port", p.cfg.StorePeerAddress(p.cfg.Self()))
 		checkPort("peer.port", p.cfg.PeerLinkAddress(p.cfg.Self()))
 	}

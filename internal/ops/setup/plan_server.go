@@ -103,7 +103,7 @@ func (p *plan) planOptions(ctx context.Context, own config.Server, about string)
 	wanted := generate.ServerOptions(own.Flavor, p.cfg.Self().Address)
 	missing := p.serverState.missingOptions(wanted)
 	var live, restart []string
-	replace, oldPlugins := config.ReplaceOldSemiSync(own.Flavor, p.serverState.variables)
+	replace, oldPlugins := config.OldSemiSyncPluginRemedy(own.Flavor, p.serverState.variables)
 	if oldPlugins {
 		found = append(found, errorFinding(about, "its old semi-synchronous plugins conflict with the ones that Baton needs", replace))
 	}

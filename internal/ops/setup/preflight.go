@@ -227,7 +227,7 @@ func (s serverState) predictAfterSetup(flavorName string) config.ServerInfo {
 		n, _ := strconv.Atoi(s.variables[name]) // a missing variable counts as 0
 		return n
 	}
-	return config.ServerInfo{Flavor: flavorName, Version: s.version, ID: 1, BinLog: true, LogUpdates: true, Settings: s.variables,
-		Local: true, Port: number("port"), ExtraPort: number("extra_port") + number("admin_port"), SemiSync: true,
+	return config.ServerInfo{Flavor: flavorName, Version: s.version, ID: 1, BinLog: true, LogReplicaUpdates: true, Settings: s.variables,
+		IsLocal: true, Port: number("port"), ExtraPort: number("extra_port") + number("admin_port"), SemiSync: true,
 		PerfSchemaDisabled: flavorName == flavor.MySQL && !sqlbase.IsOn(s.variables["performance_schema"])}
 }
