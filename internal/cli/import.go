@@ -51,7 +51,7 @@ docs/migration.md describes the next steps.`,
 			if err != nil {
 				return err
 			}
-			o.Unit = n.unit
+			o.ServerUnit = n.unit
 			result, err := importer.Read(importer.Options{Known: o, UnitOf: defaultServerUnit, From: from, Files: args})
 			if err != nil {
 				return UsageErrorf("%w", err)

@@ -92,7 +92,7 @@ func (n initFlags) options() (generate.Options, error) {
 	o := generate.Options{
 		Dir: cmp.Or(n.dir, "baton-"+n.cluster), Cluster: n.cluster,
 		Profile: config.Profile(n.profile), Mode: cluster.Mode(n.mode), Flavor: n.flavor, Socket: n.socket,
-		Unit: cmp.Or(n.unit, defaultServerUnit(n.flavor)),
+		ServerUnit: cmp.Or(n.unit, defaultServerUnit(n.flavor)),
 	}
 
 	var errs []error
@@ -152,7 +152,7 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 			Agent: generate.Account{User: c.Server.User}, Replication: generate.Account{User: c.Server.Replication.User},
 			Probe: generate.Account{User: c.Server.Probe.User}, Writer: generate.Account{User: c.Server.Writer.User}}}
 	if file := c.Server.Writer.PasswordFile; file != "" && file != c.Server.Probe.PasswordFile {
-		o.Existing.WriterFile = filepath.Base(file)
+		o.Existing.WriterPasswordFile = filepath.Base(file)
 	}
 
 	for _, path := range regexp.MustCompile(`[\w./-]+\.password\b`).FindAllString(string(text), -1) {
@@ -171,7 +171,7 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 			o.Existing.Agent.Password = secret.Reveal()
 		case name == "probe.password":
 			o.Existing.Probe.Password = secret.Reveal()
-		case name == o.Existing.WriterFile:
+		case name == o.Existing.WriterPasswordFile:
 			o.Existing.Writer.Password = secret.Reveal()
 		default:
 			o.Existing.Secrets[name] = []byte(secret.Reveal() + "\n")
@@ -203,7 +203,7 @@ func (e *Env) initCluster(n initFlags) error {
 	return e.printInitResult(o.Cluster, made)
 }
 
-func (e *Env) printInitResult(name string, made generate.Bundle) error {
+func (e *Env) printInitResult(name string, made generate.GeneratedFiles) error {
 	if e.JSON() {
 		return e.PrintJSON(struct {
 			Cluster string   `json:"cluster"`

@@ -30,16 +30,16 @@ import (
 
 // Options describes the cluster to generate files for.
 type Options struct {
-	Dir       string // the output directory; if it exists, it must be empty
-	Cluster   string
-	Profile   config.Profile // balanced if empty
-	Mode      cluster.Mode   // active if empty
-	Flavor    string         // mariadb if empty
-	Socket    string         // the servers' unix socket; the default if empty
-	Unit      string         // the server's systemd unit; if empty, Baton neither starts nor stops it
-	Nodes     []config.Node  // name, role, address, site, prefer, never
-	Sites     []string       // in order of preference
-	Addresses []config.Address
+	Dir        string // the output directory; if it exists, it must be empty
+	Cluster    string
+	Profile    config.Profile // the timing profile; balanced if empty
+	Mode       cluster.Mode   // the agent mode; active if empty
+	Flavor     string         // the server flavor; mariadb if empty
+	Socket     string         // the servers' unix socket; the default if empty
+	ServerUnit string         // the server's systemd unit; if empty, Baton neither starts nor stops it
+	Nodes      []config.Node  // only name, role, address, site, prefer and never are used
+	Sites      []string       // site names in order of preference
+	Addresses  []config.Address
 
 	// Existing is an optional complete configuration. It must agree with the fields above.
 	Existing ExistingConfig
@@ -57,9 +57,9 @@ type ExistingConfig struct {
 	// These are the accounts that the configuration uses. A password is generated for each account
 	// that has no password.
 	Agent, Replication, Probe, Writer Account
-	// WriterFile is the name of the writer's password file. It is empty if the writer uses the
-	// probe's password.
-	WriterFile string
+	// WriterPasswordFile is the name of the password file of the write probe's account. It is empty
+	// if that account uses the probe account's password.
+	WriterPasswordFile string
 	// Secrets holds the contents of further password files that the configuration references, by
 	// file name.
 	Secrets map[string][]byte
@@ -78,7 +78,7 @@ var nodeLinePattern = regexp.MustCompile(`(?m)^node:.*$`)
 // Certificates holds the CA and the node certificates in PEM format.
 type Certificates struct {
 	CA    []byte
-	CAKey []byte // needed only to issue further certificates
+	CAKey []byte // the CA's key, needed only to issue more certificates
 	Nodes map[cluster.NodeName]KeyPair
 }
 
@@ -95,40 +95,41 @@ type Account struct {
 type Accounts struct {
 	Flavor      string
 	Nodes       []config.Node // the accounts connect from these nodes' addresses
-	Agent       Account       // over the unix socket
-	Replication Account       // from data nodes
-	Probe       Account       // from every node
-	Writer      Account       // locally, for the write probe
+	Agent       Account       // the agent's account, used over the unix socket
+	Replication Account       // the replication account, used from data nodes
+	Probe       Account       // the health probe account, used from every node
+	Writer      Account       // the local account of the write probe
 }
 
-// Bundle describes the generated directory.
-type Bundle struct {
+// GeneratedFiles describes the generated directory.
+type GeneratedFiles struct {
 	Dir   string
-	Files []string // relative to Dir, sorted
+	Files []string // sorted file paths, relative to Dir
 	// NextSteps lists the instructions for the operator, in order.
 	NextSteps []string
 }
 
-// Init generates the directory. If the findings contain an error, nothing was written.
-func Init(opts Options) (Bundle, config.Findings) {
+// Init generates the directory with the files of all nodes. If the findings contain an error,
+// nothing was written.
+func Init(opts Options) (GeneratedFiles, config.Findings) {
 	opts.Nodes = slices.Clone(opts.Nodes)
 	for i := range opts.Nodes {
 		opts.Nodes[i].Role = cmp.Or(opts.Nodes[i].Role, cluster.DataRole)
 	}
 	found := validateOutputDir(opts)
-	p := bundlePlan{opts: opts, accounts: newAccounts(opts)}
+	p := outputPlan{opts: opts, accounts: newAccounts(opts)}
 	p.addConfigs(&found)
 	if len(found.Errors()) == 0 {
 		p.addSecrets(&found)
 	}
 	if len(found.Errors()) > 0 {
-		return Bundle{}, found
+		return GeneratedFiles{}, found
 	}
-	if err := p.write(); err != nil {
-		return Bundle{}, append(found, config.Finding{Problem: err.Error(),
+	if err := p.writeFiles(); err != nil {
+		return GeneratedFiles{}, append(found, config.Finding{Problem: err.Error(),
 			Remedy: "choose another directory with --dir", Severity: config.Error})
 	}
-	return p.bundle(), found
+	return p.describeOutput(), found
 }
 
 // validateOutputDir verifies that the output directory can be created, or exists and is empty.
@@ -166,7 +167,7 @@ func newAccounts(opts Options) Accounts {
 	a := Accounts{Flavor: opts.Flavor, Nodes: opts.Nodes, Agent: complete(r.Agent, "baton"),
 		Replication: complete(r.Replication, "baton_repl"), Probe: complete(r.Probe, "baton_probe")}
 	a.Writer = complete(r.Writer, a.Probe.User)
-	if r.WriterFile == "" {
+	if r.WriterPasswordFile == "" {
 		a.Writer.Password = a.Probe.Password
 	}
 	return a
@@ -181,7 +182,7 @@ func randomPassword() string {
 
 // plannedFile is a file that will be written.
 type plannedFile struct {
-	path    string // relative to the output directory
+	path    string // file path relative to the output directory
 	content []byte
 	mode    fs.FileMode
 }
@@ -192,20 +193,20 @@ const (
 	publicFileMode = 0o644
 )
 
-// bundlePlan collects all files before any of them is written.
-type bundlePlan struct {
+// outputPlan collects all generated files before any of them is written.
+type outputPlan struct {
 	opts     Options
 	accounts Accounts
 	files    []plannedFile
 }
 
-func (p *bundlePlan) add(mode fs.FileMode, content []byte, path ...string) {
+func (p *outputPlan) addFile(mode fs.FileMode, content []byte, path ...string) {
 	p.files = append(p.files, plannedFile{path: filepath.Join(path...), content: content, mode: mode})
 }
 
 // addConfigs adds the configuration files to the plan and validates them with the real loader. The
 // findings are the same for every node, so they are reported once.
-func (p *bundlePlan) addConfigs(found *config.Findings) {
+func (p *outputPlan) addConfigs(found *config.Findings) {
 	if len(p.opts.Nodes) == 0 {
 		*found = append(*found, config.Finding{Key: "nodes", Problem: "is missing",
 			Remedy: "specify every node with its address, such as --node db1=10.77.0.11; at least three are required, and one of them may be a witness", Severity: config.Error})
@@ -221,12 +222,12 @@ func (p *bundlePlan) addConfigs(found *config.Findings) {
 		if i == 0 {
 			*found = append(*found, problems...)
 		}
-		p.add(mode, text, string(n.Name), "baton.yaml")
+		p.addFile(mode, text, string(n.Name), "baton.yaml")
 	}
 }
 
 // addSecrets adds the certificates, the password files and the account SQL to the plan.
-func (p *bundlePlan) addSecrets(found *config.Findings) {
+func (p *outputPlan) addSecrets(found *config.Findings) {
 	fail := func(err error, remedy string) {
 		*found = append(*found, config.Finding{Key: "init", Problem: err.Error(), Remedy: remedy, Severity: config.Error})
 	}
@@ -242,44 +243,44 @@ func (p *bundlePlan) addSecrets(found *config.Findings) {
 			return
 		}
 		name := string(n.Name)
-		p.add(publicFileMode, certs.CA, name, "tls", "ca.crt")
-		p.add(publicFileMode, pair.Cert, name, "tls", name+".crt")
-		p.add(secretFileMode, pair.Key, name, "tls", name+".key")
-		p.add(secretFileMode, passwordFileContent(p.accounts.Probe), name, "probe.password")
+		p.addFile(publicFileMode, certs.CA, name, "tls", "ca.crt")
+		p.addFile(publicFileMode, pair.Cert, name, "tls", name+".crt")
+		p.addFile(secretFileMode, pair.Key, name, "tls", name+".key")
+		p.addFile(secretFileMode, passwordFileContent(p.accounts.Probe), name, "probe.password")
 		for _, file := range slices.Sorted(maps.Keys(p.opts.Existing.Secrets)) {
-			p.add(secretFileMode, p.opts.Existing.Secrets[file], name, file)
+			p.addFile(secretFileMode, p.opts.Existing.Secrets[file], name, file)
 		}
 		if n.Role == cluster.DataRole {
-			p.add(secretFileMode, passwordFileContent(p.accounts.Agent), name, "agent.password")
-			p.add(secretFileMode, passwordFileContent(p.accounts.Replication), name, "repl.password")
-			if file := p.opts.Existing.WriterFile; file != "" {
-				p.add(secretFileMode, passwordFileContent(p.accounts.Writer), name, file)
+			p.addFile(secretFileMode, passwordFileContent(p.accounts.Agent), name, "agent.password")
+			p.addFile(secretFileMode, passwordFileContent(p.accounts.Replication), name, "repl.password")
+			if file := p.opts.Existing.WriterPasswordFile; file != "" {
+				p.addFile(secretFileMode, passwordFileContent(p.accounts.Writer), name, file)
 			}
-			p.add(publicFileMode, OptionFile(ServerOptions(p.accounts.Flavor, n.Address)), name, OptionFileName)
+			p.addFile(publicFileMode, OptionFile(ServerOptions(p.accounts.Flavor, n.Address)), name, OptionFileName)
 		}
 	}
 
-	p.add(publicFileMode, certs.CA, "ca", "ca.crt")
-	p.add(secretFileMode, certs.CAKey, "ca", "ca.key")
+	p.addFile(publicFileMode, certs.CA, "ca", "ca.crt")
+	p.addFile(secretFileMode, certs.CAKey, "ca", "ca.key")
 	sql, err := p.opts.SQL(p.accounts)
 	if err != nil {
 		fail(fmt.Errorf("generate the SQL for the accounts: %w", err), "fix the cause and try again")
 		return
 	}
-	p.add(secretFileMode, []byte(sql), "accounts.sql")
+	p.addFile(secretFileMode, []byte(sql), "accounts.sql")
 }
 
 func passwordFileContent(a Account) []byte { return []byte(a.Password + "\n") }
 
-// write creates all files in a temporary directory next to the output directory, and then renames
-// it.
-func (p *bundlePlan) write() error {
+// writeFiles creates all files in a temporary directory next to the output directory, and then
+// renames the temporary directory.
+func (p *outputPlan) writeFiles() error {
 	dir := filepath.Clean(p.opts.Dir)
 	temp, err := os.MkdirTemp(filepath.Dir(dir), "."+filepath.Base(dir)+".new-")
 	if err != nil {
 		return fmt.Errorf("create a temporary directory next to %s: %w", dir, err)
 	}
-	defer os.RemoveAll(temp) // no effect after a successful rename
+	defer os.RemoveAll(temp) // removes nothing after a successful rename
 	for _, f := range p.files {
 		path := filepath.Join(temp, f.path)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -307,8 +308,8 @@ func writeFile(path string, content []byte, mode fs.FileMode) error {
 	return errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
 }
 
-func (p *bundlePlan) bundle() Bundle {
-	b := Bundle{Dir: filepath.Clean(p.opts.Dir)}
+func (p *outputPlan) describeOutput() GeneratedFiles {
+	b := GeneratedFiles{Dir: filepath.Clean(p.opts.Dir)}
 	for _, f := range p.files {
 		b.Files = append(b.Files, f.path)
 	}

@@ -49,7 +49,7 @@ func fakeIssueCertificates(_ string, nodes []config.Node) (Certificates, error) 
 	return c, nil
 }
 
-func mustInit(t *testing.T, opts Options) Bundle {
+func mustInit(t *testing.T, opts Options) GeneratedFiles {
 	t.Helper()
 	b, found := Init(opts)
 	if err := found.Err(); err != nil {

@@ -21,7 +21,7 @@ type Option struct {
 	// Reason is the comment for the operator who reads the file.
 	Reason string
 	// TakesEffect specifies when a changed value takes effect.
-	TakesEffect Effect
+	TakesEffect EffectTime
 	// Alternatives lists other values that are also acceptable.
 	Alternatives []string
 	// Variable is a server variable that exists only if the option's plugin is loaded. Install is
@@ -29,14 +29,14 @@ type Option struct {
 	Variable, Install string
 }
 
-// Effect specifies when a changed option takes effect.
-type Effect int
+// EffectTime specifies when a changed server option takes effect.
+type EffectTime int
 
 // The times at which an option can take effect.
 const (
-	Immediately  Effect = iota // can be changed with SET GLOBAL
-	AfterRestart               // requires a server restart
-	StartupOnly                // affects only future starts; no restart is needed
+	Immediately  EffectTime = iota // the option can be changed with SET GLOBAL
+	AfterRestart                   // the option requires a server restart
+	StartupOnly                    // the option affects only future starts and needs no restart
 )
 
 // ServerOptions returns the options that Baton needs on a server of the given flavor and address.

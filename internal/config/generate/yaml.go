@@ -21,7 +21,7 @@ func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings
 	chosen := minimalConfigText(opts, node)
 	cfg, found := config.Parse("baton.yaml", []byte(chosen))
 	for i := range found {
-		found[i].File, found[i].Line = "", 0 // the operator has not written this file
+		found[i].File, found[i].Line = "", 0 // omit the location, because the file is generated
 	}
 	if cfg == nil {
 		return nil, found
@@ -80,9 +80,9 @@ func explicitValues(opts Options, node cluster.NodeName) map[string]string {
 	if opts.Socket != "" {
 		keys["server.socket"] = Quote(opts.Socket)
 	}
-	if opts.Unit != "" {
-		keys["server.start"] = "[systemctl, start, " + Quote(opts.Unit) + "]"
-		keys["server.stop"] = "[systemctl, stop, " + Quote(opts.Unit) + "]"
+	if opts.ServerUnit != "" {
+		keys["server.start"] = "[systemctl, start, " + Quote(opts.ServerUnit) + "]"
+		keys["server.stop"] = "[systemctl, stop, " + Quote(opts.ServerUnit) + "]"
 	}
 	if len(opts.Sites) > 0 {
 		var sites []string

@@ -115,7 +115,7 @@ func (d *draft) setCommonKeys() {
 	set("server.replication.password_file", "repl.password")
 	set("server.probe.user", "baton_probe")
 	set("server.probe.password_file", "probe.password")
-	if unit := cmp.Or(d.known.Unit, d.unitOf(d.keys["server.flavor"])); unit != "" {
+	if unit := cmp.Or(d.known.ServerUnit, d.unitOf(d.keys["server.flavor"])); unit != "" {
 		set("server.start", "[systemctl, start, "+generate.Quote(unit)+"]")
 		set("server.stop", "[systemctl, stop, "+generate.Quote(unit)+"]")
 	}

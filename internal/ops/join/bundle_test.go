@@ -25,7 +25,7 @@ func configNode(name, at string, role cluster.Role) config.Node {
 func initCluster(t *testing.T) (dir string, ca *pki.Authority) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "shop")
-	_, found := generate.Init(generate.Options{Dir: dir, Cluster: "shop", Unit: "mariadb",
+	_, found := generate.Init(generate.Options{Dir: dir, Cluster: "shop", ServerUnit: "mariadb",
 		Nodes: []config.Node{configNode("db1", "10.0.0.11", cluster.DataRole), configNode("db2", "10.0.0.12", cluster.DataRole),
 			configNode("w1", "10.0.0.13", cluster.WitnessRole)},
 		Addresses: []config.Address{{Address: netip.MustParseAddr("10.0.0.50"), Interface: "eth0"}},

@@ -44,7 +44,7 @@ func newTestHost(t *testing.T, change func(*generate.Options), args ...string) *
 	h := &testHost{t: t, server: dbtest.Start(t, dbtest.Options{ID: 1, Flavor: flavorName,
 		Args: append(args, "--bind-address=*")})}
 	o := generate.Options{Flavor: flavorName, Dir: filepath.Join(dir, "shop"), Cluster: "shop", Socket: h.server.Socket,
-		IssueCertificates: issueCertificates, SQL: accountsSQL, Unit: "mariadb"}
+		IssueCertificates: issueCertificates, SQL: accountsSQL, ServerUnit: "mariadb"}
 	for i, name := range []cluster.NodeName{"db1", "db2", "db3"} {
 		o.Nodes = append(o.Nodes, config.Node{Name: name, Address: netip.AddrFrom4([4]byte{127, 0, 0, byte(i + 1)})})
 	}
@@ -250,7 +250,7 @@ func TestSetup_RetriesAccountsAfterLockWait(t *testing.T) {
 
 // A host with several servers has a separate unit for each, which needs its own drop-in.
 func TestSetup_InstallsDropInForCustomUnit(t *testing.T) {
-	h := newTestHost(t, func(o *generate.Options) { o.Unit = "mariadb@shop" })
+	h := newTestHost(t, func(o *generate.Options) { o.ServerUnit = "mariadb@shop" })
 	const conf = "mariadb.service.d/baton.conf"
 	if err := os.MkdirAll(filepath.Dir(filepath.Join(h.packageUnitDir, conf)), 0o755); err != nil {
 		t.Fatal(err)
