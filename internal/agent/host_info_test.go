@@ -142,7 +142,7 @@ func newLinkedPeer(t *testing.T, setup func(db1 *peer.Link)) *peer.Link {
 		l, err := peer.Listen(t.Context(), peer.Options{Self: self,
 			Nodes:  map[cluster.NodeName]netip.AddrPort{self: netip.AddrPortFrom(here, 0), other: at},
 			Server: id.ServerTLS(), Log: slog.New(slog.DiscardHandler),
-			Client: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
+			ClientTLS: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -194,7 +194,7 @@ func (m *Manager) sendRemovalRequest(ctx context.Context, n cluster.NodeName, pa
 	call, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	err := m.link.Call(call, n, path, auth.PrincipalFromContext(ctx).Name, &done)
-	var refusal peer.Refusal
+	var refusal peer.RemoteError
 	switch {
 	case errors.As(err, &refusal):
 		return fmt.Sprintf("%s, but: %s", what, refusal.Reason)

@@ -124,7 +124,7 @@ func (m *Manager) validateOnNode(ctx context.Context, n cluster.NodeName, s conf
 	defer cancel()
 	var v validationResult
 	err := m.link.Call(ctx, n, validatePath, s, &v)
-	var refused peer.Refusal
+	var refused peer.RemoteError
 	switch {
 	case errors.Is(err, peer.ErrUnknownRequest):
 		v.Refused = []string{"its agent is of a version that does not support cluster settings: upgrade it"}

@@ -75,7 +75,7 @@ func FuzzRequest(f *testing.F) {
 			return err
 		}))
 
-		r := httptest.NewRequest(http.MethodPost, "https://db1"+pathRoot+url.PathEscape(path), bytes.NewReader(body))
+		r := httptest.NewRequest(http.MethodPost, "https://db1"+apiPathPrefix+url.PathEscape(path), bytes.NewReader(body))
 		chain := []*x509.Certificate{{Subject: pkix.Name{CommonName: from}, DNSNames: []string{from}}}
 		r.TLS = &tls.ConnectionState{PeerCertificates: chain, VerifiedChains: [][]*x509.Certificate{chain}}
 		w := deadlineRecorder{httptest.NewRecorder()}
@@ -105,9 +105,9 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// FuzzStream checks that a stream counts as complete only if the checksum of the received data
+// FuzzStream_IsCompleteOnlyIfChecksumMatches checks that a stream counts as complete only if the checksum of the received data
 // matches the trailer.
-func FuzzStream(f *testing.F) {
+func FuzzStream_IsCompleteOnlyIfChecksumMatches(f *testing.F) {
 	sum := sha256.Sum256([]byte("rows"))
 	f.Add([]byte("rows"), hex.EncodeToString(sum[:]), "")
 	f.Add([]byte("row"), hex.EncodeToString(sum[:]), "")
@@ -123,7 +123,7 @@ func FuzzStream(f *testing.F) {
 
 		late := time.AfterFunc(time.Hour, func() {})
 		r := &streamReader{cancel: func(error) {}, timedOut: func() bool { return false }, idleTimer: late, idleTimeout: time.Hour,
-			sum: sha256.New(), from: "db2", path: "p",
+			checksum: sha256.New(), sender: "db2", path: "p",
 			response: &http.Response{Body: io.NopCloser(bytes.NewReader(body)), Trailer: trailer}}
 		defer r.Close()
 		got, err := io.ReadAll(r)
@@ -132,7 +132,7 @@ func FuzzStream(f *testing.F) {
 		if !bytes.Equal(got, body) || (err == nil) != complete {
 			t.Errorf("body %q with checksum %q and error trailer %q: got %q, %v", body, sentSum, failed, got, err)
 		}
-		var refused Refusal
+		var refused RemoteError
 		if failed != "" && !errors.As(err, &refused) {
 			t.Errorf("got error %v, want a Refusal with the sender's error", err)
 		}

@@ -15,39 +15,40 @@ import (
 	"time"
 )
 
-// GuestName is the TLS server name that a guest (a joining host without a certificate) uses to
+// JoinServerName is the TLS server name that a joining host, which has no certificate yet, uses to
 // connect to a node. It cannot collide with a node name, because node names contain no dots.
-const GuestName = "guest.baton"
+const JoinServerName = "guest.baton"
 
-const guestRoot = "/guest/"
+const joinPathPrefix = "/guest/"
 
-// serverTLSConfig returns the TLS configuration for incoming connections. While a guest is
-// expected, it gets a separate configuration that requires no client certificate.
-// authenticateCaller keeps guests out of the handlers for nodes.
+// serverTLSConfig returns the TLS configuration for incoming connections. While a new host is
+// invited to join the cluster, joining hosts get a separate configuration that requires no client
+// certificate. authenticateCaller keeps such hosts out of the handlers for nodes.
 func (l *Link) serverTLSConfig() *tls.Config {
 	conf := l.opts.Server.Clone()
-	if l.opts.GuestTLS == nil {
+	if l.opts.JoinTLS == nil {
 		return conf
 	}
-	unexpected := l.opts.GuestTLS.Clone()
+	unexpected := l.opts.JoinTLS.Clone()
 	unexpected.ClientAuth, unexpected.ClientCAs = conf.ClientAuth, conf.ClientCAs
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		switch {
-		case hello.ServerName != GuestName:
-			return nil, nil // use the default configuration
-		case l.opts.IsGuestExpected(hello.Context()):
-			return l.opts.GuestTLS, nil
+		case hello.ServerName != JoinServerName:
+			return nil, nil // use the default TLS configuration
+		case l.opts.IsJoinExpected(hello.Context()):
+			return l.opts.JoinTLS, nil
 		}
 		return unexpected, nil
 	}
 	return conf
 }
 
-// HandleGuest registers a handler that hosts without a node certificate can call. The handler must
-// authenticate the caller from the request body. HandleGuest must be called before Serve.
+// HandleGuest registers a handler that joining hosts, which have no node certificate yet, can call.
+// The handler must authenticate the caller from the request body. HandleGuest must be called before
+// Serve.
 func (l *Link) HandleGuest(path string, h func(ctx context.Context, from string, question []byte) (any, error)) {
-	l.mux.HandleFunc("POST "+guestRoot+path, func(w http.ResponseWriter, r *http.Request) {
-		if r.TLS == nil || r.TLS.ServerName != GuestName {
+	l.mux.HandleFunc("POST "+joinPathPrefix+path, func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS == nil || r.TLS.ServerName != JoinServerName {
 			http.NotFound(w, r)
 			return
 		}
@@ -79,14 +80,14 @@ func (l *Link) HandleGuest(path string, h func(ctx context.Context, from string,
 	})
 }
 
-// CallAsGuest sends a request to a node without a client certificate. conf must use GuestName as
-// the server name. An error from the node's handler is returned as a Refusal.
-func CallAsGuest(ctx context.Context, at netip.AddrPort, conf *tls.Config, path string, question, answer any) error {
+// CallAsJoiningHost sends a request to a node without a client certificate. conf must use
+// JoinServerName as the server name. An error from the node's handler is returned as a RemoteError.
+func CallAsJoiningHost(ctx context.Context, at netip.AddrPort, conf *tls.Config, path string, question, answer any) error {
 	body, err := json.Marshal(question)
 	if err != nil {
 		return err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+GuestName+guestRoot+path, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+JoinServerName+joinPathPrefix+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func CallAsGuest(ctx context.Context, at netip.AddrPort, conf *tls.Config, path 
 	case err != nil:
 		return fmt.Errorf("call %s: %w", at, wrapCertRequiredError(err))
 	case response.StatusCode == http.StatusUnprocessableEntity:
-		return Refusal{Reason: strings.TrimSpace(string(b))}
+		return RemoteError{Reason: strings.TrimSpace(string(b))}
 	case response.StatusCode == http.StatusServiceUnavailable:
 		return fmt.Errorf("call %s: %w: %s", at, ErrRetryLater, strings.TrimSpace(string(b)))
 	case response.StatusCode != http.StatusOK:
@@ -120,8 +121,8 @@ func CallAsGuest(ctx context.Context, at netip.AddrPort, conf *tls.Config, path 
 	return nil
 }
 
-// ErrRetryLater is wrapped by a handler that can neither accept nor reject the request at the
-// moment.
+// ErrRetryLater tells the caller to send its request again. A handler wraps this error if it can
+// neither accept nor reject the request at the moment.
 var ErrRetryLater = errors.New("temporarily unavailable, retry in a moment")
 
 // ErrNoOpenInvitation means that the cluster does not expect any host to join.

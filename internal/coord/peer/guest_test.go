@@ -23,9 +23,9 @@ func startGuestServer(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]
 	t.Helper()
 	id := newAuthority(t).identity(t, "db1")
 	l, err := peer.Listen(t.Context(), peer.Options{Self: "db1", Server: id.ServerTLS(), Log: slog.New(slog.DiscardHandler),
-		Nodes:    map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 0)},
-		Client:   func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) },
-		GuestTLS: id.GuestServerTLS(), IsGuestExpected: func(context.Context) bool { return expected.Load() }})
+		Nodes:     map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 0)},
+		ClientTLS: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) },
+		JoinTLS:   id.GuestServerTLS(), IsJoinExpected: func(context.Context) bool { return expected.Load() }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,11 +43,11 @@ func startGuestServer(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]
 	return serve(t, l), id.Fingerprint()
 }
 
-func TestGuest_NeedsInvitationAndCannotCallNodeHandlers(t *testing.T) {
+func TestJoiningHost_NeedsInvitationAndCannotCallNodeHandlers(t *testing.T) {
 	var expected atomic.Bool
 	at, print := startGuestServer(t, &expected)
 	visit := func(print [32]byte, path, word string) (answer string, err error) {
-		err = peer.CallAsGuest(t.Context(), at, pki.GuestClientTLS(peer.GuestName, print, time.Now), path, word, &answer)
+		err = peer.CallAsJoiningHost(t.Context(), at, pki.GuestClientTLS(peer.JoinServerName, print, time.Now), path, word, &answer)
 		return answer, err
 	}
 	if _, err := visit(print, "files", "the secret"); !errors.Is(err, peer.ErrNoOpenInvitation) {

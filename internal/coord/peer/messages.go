@@ -23,10 +23,10 @@ import (
 const messageProtocol = "baton-talk/1"
 
 const (
-	messageHeaderSize  = 8        // length and sequence number
-	maxMessageSize     = 64 << 10 // without the header
+	messageHeaderSize  = 8        // 4 bytes of length and 4 bytes of sequence number
+	maxMessageSize     = 64 << 10 // limit in bytes, excluding the message header
 	messageIdleTimeout = 30 * time.Second
-	maxConcurrentDials = 8 // per node
+	maxConcurrentDials = 8 // limit on parallel connection attempts to one node
 )
 
 // HandleMessages registers the handler for small messages from other nodes. It must be called
@@ -35,9 +35,9 @@ func (l *Link) HandleMessages(answer func(from cluster.NodeName, message []byte)
 	l.messageHandler = answer
 }
 
-// protocolHandlers returns the handlers for the protocols that the link supports besides HTTP/1.1.
-// HTTP/1.1 closes the connection when a call is canceled, so a frozen peer cannot block later
-// calls.
+// protocolHandlers returns the handlers for the protocols that the peer port supports besides
+// HTTP/1.1. HTTP/1.1 closes the connection when a call is canceled, so a frozen peer cannot block
+// later calls.
 func (l *Link) protocolHandlers(ctx context.Context) map[string]func(*http.Server, *tls.Conn, http.Handler) {
 	all := map[string]func(*http.Server, *tls.Conn, http.Handler){}
 	if l.messageHandler != nil {
@@ -96,7 +96,8 @@ type MessageClientOptions struct {
 	// connection. RedialInterval is the time between such attempts. TCP alone retransmits only
 	// after 200, 600 and 1400 ms, so it would be slow to detect that the network has recovered.
 	ResponseTimeout, RedialInterval time.Duration
-	// OnConnect is called for each new connection. Messages sent before it may have been lost.
+	// OnConnect is called for each new connection. Messages that were sent on an earlier connection
+	// may have been lost.
 	OnConnect func()
 }
 
@@ -104,25 +105,25 @@ type MessageClientOptions struct {
 // lost.
 type MessageClient struct {
 	MessageClientOptions
-	link *Link
-	conf *tls.Config
+	link      *Link
+	tlsConfig *tls.Config
 
-	mu              sync.Mutex
-	ctx             context.Context
-	conn            *messageConn
-	lastSeq         uint32
-	unansweredSince time.Time // send time of the first message after the last response; zero if none
-	lastDialAt      time.Time
-	activeDials     int
-	lastErr         error // most recent failure
+	mu                    sync.Mutex
+	ctx                   context.Context
+	conn                  *messageConn
+	lastSeq               uint32
+	awaitingResponseSince time.Time // send time of the first message after the last response; zero if none
+	lastDialAt            time.Time
+	activeDials           int
+	lastErr               error // most recent connection error
 }
 
 // NewMessageClient returns a client that connects when it has a message to send. It stops when ctx
 // is done.
 func (l *Link) NewMessageClient(ctx context.Context, o MessageClientOptions) *MessageClient {
-	conf := l.opts.Client(o.To).Clone()
+	conf := l.opts.ClientTLS(o.To).Clone()
 	conf.NextProtos = []string{messageProtocol}
-	line := &MessageClient{MessageClientOptions: o, link: l, conf: conf, ctx: ctx}
+	line := &MessageClient{MessageClientOptions: o, link: l, tlsConfig: conf, ctx: ctx}
 	context.AfterFunc(ctx, func() {
 		line.mu.Lock()
 		defer line.mu.Unlock()
@@ -133,13 +134,13 @@ func (l *Link) NewMessageClient(ctx context.Context, o MessageClientOptions) *Me
 
 // messageConn is one connection of a MessageClient.
 type messageConn struct {
-	conn  net.Conn
-	out   chan outgoingMessage
-	ended chan struct{}
-	once  sync.Once
+	conn      net.Conn
+	sendQueue chan outgoingMessage
+	closedCh  chan struct{}
+	closeOnce sync.Once
 
-	mu      sync.Mutex
-	pending map[uint32]func([]byte)
+	mu                sync.Mutex
+	responseCallbacks map[uint32]func([]byte)
 }
 
 type outgoingMessage struct {
@@ -148,8 +149,8 @@ type outgoingMessage struct {
 }
 
 func (s *messageConn) shutdown() {
-	s.once.Do(func() {
-		close(s.ended)
+	s.closeOnce.Do(func() {
+		close(s.closedCh)
 		_ = s.conn.Close()
 	})
 }
@@ -159,22 +160,22 @@ func (l *MessageClient) Send(message []byte, onResponse func([]byte)) {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.conn == nil || !l.unansweredSince.IsZero() && now.Sub(l.unansweredSince) > l.ResponseTimeout {
+	if l.conn == nil || !l.awaitingResponseSince.IsZero() && now.Sub(l.awaitingResponseSince) > l.ResponseTimeout {
 		l.connect(now)
 	}
 	if l.conn == nil {
 		return
 	}
-	if l.unansweredSince.IsZero() {
-		l.unansweredSince = now
+	if l.awaitingResponseSince.IsZero() {
+		l.awaitingResponseSince = now
 	}
 	l.lastSeq++
 	l.conn.mu.Lock()
-	l.conn.pending[l.lastSeq] = onResponse
+	l.conn.responseCallbacks[l.lastSeq] = onResponse
 	l.conn.mu.Unlock()
 	select {
-	case l.conn.out <- outgoingMessage{l.lastSeq, message}:
-	default: // the queue is full because the peer is not reading
+	case l.conn.sendQueue <- outgoingMessage{l.lastSeq, message}:
+	default: // drop the message: the peer is not reading, so the queue is full
 	}
 }
 
@@ -185,7 +186,7 @@ func (l *MessageClient) Err() error {
 	switch {
 	case l.conn == nil && l.lastErr == nil:
 		return errors.New("not connected yet")
-	case l.conn == nil || !l.unansweredSince.IsZero() && time.Since(l.unansweredSince) > l.ResponseTimeout:
+	case l.conn == nil || !l.awaitingResponseSince.IsZero() && time.Since(l.awaitingResponseSince) > l.ResponseTimeout:
 		return errors.Join(l.lastErr, fmt.Errorf("%s does not respond", l.To))
 	}
 	return nil
@@ -195,10 +196,10 @@ func (l *MessageClient) Err() error {
 // been unreachable, the less often it is dialed.
 func (l *MessageClient) connect(now time.Time) {
 	every := l.RedialInterval
-	if !l.unansweredSince.IsZero() {
-		every = min(max(every, now.Sub(l.unansweredSince)/32), time.Second)
+	if !l.awaitingResponseSince.IsZero() {
+		every = min(max(every, now.Sub(l.awaitingResponseSince)/32), time.Second)
 	} else {
-		l.unansweredSince = now
+		l.awaitingResponseSince = now
 	}
 	if l.ctx.Err() != nil || l.activeDials >= maxConcurrentDials || now.Sub(l.lastDialAt) < every {
 		return
@@ -215,8 +216,8 @@ func (l *MessageClient) connect(now time.Time) {
 			return
 		}
 		l.closeConn(l.conn, nil)
-		l.conn, l.unansweredSince, l.lastErr = &messageConn{conn: conn, out: make(chan outgoingMessage, 16), ended: make(chan struct{}),
-			pending: map[uint32]func([]byte){}}, time.Time{}, nil
+		l.conn, l.awaitingResponseSince, l.lastErr = &messageConn{conn: conn, sendQueue: make(chan outgoingMessage, 16), closedCh: make(chan struct{}),
+			responseCallbacks: map[uint32]func([]byte){}}, time.Time{}, nil
 		s := l.conn
 		if l.ctx.Err() != nil {
 			l.closeConn(s, l.ctx.Err())
@@ -231,9 +232,9 @@ func (l *MessageClient) connect(now time.Time) {
 	}()
 }
 
-// dial connects to the peer. It gives up after one second, because later attempts have replaced it
-// by then. If the SYN gets no response within connectTimeout, dial fails to make room for the next
-// attempt, because the kernel would retransmit only after a second.
+// dial connects to the peer. It gives up after one second, because newer connection attempts have
+// started by then. If the SYN gets no response within connectTimeout, dial fails to make room for
+// the next attempt, because the kernel would retransmit only after a second.
 func (l *MessageClient) dial(connectTimeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, time.Second)
 	defer cancel()
@@ -243,7 +244,7 @@ func (l *MessageClient) dial(connectTimeout time.Duration) (net.Conn, error) {
 		return nil, fmt.Errorf("message connection to %s: %w", l.To, err)
 	}
 
-	conn := tls.Client(plain, l.conf)
+	conn := tls.Client(plain, l.tlsConfig)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = plain.Close()
 		return nil, fmt.Errorf("message connection to %s: %w", l.To, err)
@@ -270,9 +271,9 @@ func (l *MessageClient) closeConn(s *messageConn, reason error) {
 func (s *messageConn) writeLoop() {
 	for {
 		select {
-		case <-s.ended:
+		case <-s.closedCh:
 			return
-		case m := <-s.out:
+		case m := <-s.sendQueue:
 			if err := writeMessage(s.conn, m.seq, m.message); err != nil {
 				s.shutdown()
 				return
@@ -292,16 +293,16 @@ func (l *MessageClient) readLoop(s *messageConn) {
 			return
 		}
 		s.mu.Lock()
-		onResponse := s.pending[number]
-		for n := range s.pending {
+		onResponse := s.responseCallbacks[number]
+		for n := range s.responseCallbacks {
 			if n <= number {
-				delete(s.pending, n) // responses arrive in order
+				delete(s.responseCallbacks, n) // responses arrive in order
 			}
 		}
 		s.mu.Unlock()
 		l.mu.Lock()
 		if l.conn == s {
-			l.unansweredSince = time.Time{}
+			l.awaitingResponseSince = time.Time{}
 		}
 		l.mu.Unlock()
 		if onResponse != nil {

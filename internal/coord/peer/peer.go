@@ -29,30 +29,30 @@ import (
 
 // Built-in timeouts and size limits.
 const (
-	dialTimeout              = 2 * time.Second // for the connect, and again for the TLS handshake
-	defaultCallTimeout       = 5 * time.Second // for a call whose context has no deadline
-	defaultStreamIdleTimeout = 2 * time.Minute // for a stream that transfers no data
-	maxBodyBytes             = 1 << 20         // of a request or a response
-	pathRoot                 = "/v1/"
+	dialTimeout              = 2 * time.Second // applies separately to the TCP and TLS handshakes
+	defaultCallTimeout       = 5 * time.Second // applies to calls whose context has no deadline
+	defaultStreamIdleTimeout = 2 * time.Minute // a stream fails after this long without data
+	maxBodyBytes             = 1 << 20         // size limit of a request or response body
+	apiPathPrefix            = "/v1/"
 )
 
 // Options configures a Link with the name of this node and the addresses of its peers.
 type Options struct {
 	Self  cluster.NodeName
-	Nodes map[cluster.NodeName]netip.AddrPort // all nodes, including this one
+	Nodes map[cluster.NodeName]netip.AddrPort // peer addresses of all nodes, including this one
 
-	Server *tls.Config                        // for incoming connections; must verify client certificates
-	Client func(cluster.NodeName) *tls.Config // for a connection to that node; must verify its identity
-	// SelfSigned means that Server and Client verify certificates by key fingerprint, because no CA
-	// has signed them.
+	Server    *tls.Config                        // TLS settings of the listener; must verify client certificates
+	ClientTLS func(cluster.NodeName) *tls.Config // returns TLS settings that verify the given node
+	// SelfSigned means that ServerTLS and ClientTLS verify certificates by key fingerprint, because
+	// no CA has signed them.
 	SelfSigned bool
 
-	// GuestTLS is the TLS configuration for hosts without a certificate, which can call only the
-	// handlers registered with HandleGuest. If it is nil, guests are not accepted. IsGuestExpected
-	// reports whether a guest is currently expected. If not, the handshake rejects clients without
-	// a certificate.
-	GuestTLS        *tls.Config
-	IsGuestExpected func(context.Context) bool
+	// JoinTLS is the TLS configuration for joining hosts, which have no certificate and can call
+	// only the handlers registered with HandleGuest. If it is nil, such hosts are not accepted.
+	// IsJoinExpected reports whether a host is currently invited to join. If not, the handshake
+	// rejects clients without a certificate.
+	JoinTLS        *tls.Config
+	IsJoinExpected func(context.Context) bool
 
 	// StreamIdleTimeout is how long a stream may transfer no data. Zero means 2 minutes.
 	StreamIdleTimeout time.Duration
@@ -61,7 +61,7 @@ type Options struct {
 
 // Handler handles a request from another node. The same request may arrive twice, because the
 // client retries if the connection breaks before the response. The caller receives a returned error
-// as a Refusal.
+// as a RemoteError.
 type Handler func(ctx context.Context, from cluster.NodeName, request []byte) (answer any, err error)
 
 // JSONHandler returns a Handler that decodes the request as Q, calls f and responds with its
@@ -90,14 +90,14 @@ var ErrUnknownRequest = errors.New("the remote agent does not support this reque
 // of its cluster.
 var ErrNotMember = errors.New("this node is not a member of the remote node's cluster")
 
-// Refusal is an error returned by the handler on a remote node.
-type Refusal struct {
+// RemoteError is an error returned by the handler on a remote node.
+type RemoteError struct {
 	Node   cluster.NodeName
 	Reason string
 }
 
-func (r Refusal) Error() string {
-	if r.Node == "" { // a guest does not know the node's name
+func (r RemoteError) Error() string {
+	if r.Node == "" { // a joining host does not know the remote node's name
 		return r.Reason
 	}
 	return fmt.Sprintf("%s: %s", r.Node, r.Reason)
@@ -109,7 +109,7 @@ type Link struct {
 	listener       net.Listener
 	mux            *http.ServeMux
 	clients        map[cluster.NodeName]*http.Client
-	messageHandler func(from cluster.NodeName, message []byte) []byte // nil if small messages are not served
+	messageHandler func(from cluster.NodeName, message []byte) []byte // nil unless HandleMessages was called
 }
 
 // Listen opens the peer port. The caller then registers handlers and calls Serve.
@@ -128,7 +128,7 @@ func Listen(ctx context.Context, o Options) (*Link, error) {
 	l := &Link{opts: o, listener: listener, mux: http.NewServeMux(), clients: map[cluster.NodeName]*http.Client{}}
 	for n, at := range o.Nodes {
 		if n != o.Self {
-			l.clients[n] = newClient(at, o.Client(n))
+			l.clients[n] = newClient(at, o.ClientTLS(n))
 		}
 	}
 	return l, nil
@@ -154,7 +154,7 @@ func (l *Link) Addr() net.Addr { return l.listener.Addr() }
 
 // Handle registers the handler for requests to path. It must be called before Serve.
 func (l *Link) Handle(path string, h Handler) {
-	l.mux.HandleFunc("POST "+pathRoot+path, func(w http.ResponseWriter, r *http.Request) {
+	l.mux.HandleFunc("POST "+apiPathPrefix+path, func(w http.ResponseWriter, r *http.Request) {
 		request, from, ok := l.acceptRequest(w, r)
 		if !ok {
 			return
@@ -248,11 +248,11 @@ func (l *Link) Serve(ctx context.Context) error {
 	return err
 }
 
-// Close closes the listener of a link on which Serve was not called.
+// Close closes the listener. It is needed only if Serve was not called.
 func (l *Link) Close() error { return l.listener.Close() }
 
 // Call sends a request to a node and waits for the response until ctx is done, or for 5 seconds if
-// ctx has no deadline. An error from the node's handler is returned as a Refusal.
+// ctx has no deadline. An error from the node's handler is returned as a RemoteError.
 func (l *Link) Call(ctx context.Context, to cluster.NodeName, path string, request, answer any) error {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
@@ -290,7 +290,7 @@ func (l *Link) sendRequest(ctx context.Context, to cluster.NodeName, path string
 	if err != nil {
 		return nil, fmt.Errorf("call %s (%s): %w", to, path, err)
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+string(to)+pathRoot+path, bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+string(to)+apiPathPrefix+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, fmt.Errorf("call %s (%s): %w", to, path, err)
 	}
@@ -314,7 +314,7 @@ func errorFromResponse(to cluster.NodeName, path string, response *http.Response
 	reason := strings.TrimSpace(string(text))
 	switch response.StatusCode {
 	case http.StatusUnprocessableEntity:
-		return Refusal{Node: to, Reason: reason}
+		return RemoteError{Node: to, Reason: reason}
 	case http.StatusForbidden:
 		return fmt.Errorf("call %s (%s): %w: %s", to, path, ErrNotMember, reason)
 	case http.StatusNotFound:

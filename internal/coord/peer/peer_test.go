@@ -69,8 +69,8 @@ func listen(t *testing.T, id *pki.Identity, node cluster.NodeName, others map[cl
 		nodes[n] = at
 	}
 	l, err := peer.Listen(t.Context(), peer.Options{Self: node, Nodes: nodes, Server: id.ServerTLS(), StreamIdleTimeout: quiet,
-		Log:    slog.New(slog.DiscardHandler),
-		Client: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
+		Log:       slog.New(slog.DiscardHandler),
+		ClientTLS: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func newLinkPair(t *testing.T, quiet time.Duration, setup func(*peer.Link)) (db1
 type testRequest struct{ Epoch int }
 type testResponse struct{ Caller cluster.NodeName }
 
-func TestCall_PassesCallerNameResponseAndErrors(t *testing.T) {
+func TestCall_IdentifiesCallerAndReturnsResponseOrError(t *testing.T) {
 	requestedEpoch := 0
 	db1 := newLinkPair(t, 0, func(l *peer.Link) {
 		l.Handle("promise", peer.JSONHandler(func(_ context.Context, from cluster.NodeName, q testRequest) (testResponse, error) {
@@ -124,9 +124,9 @@ func TestCall_PassesCallerNameResponseAndErrors(t *testing.T) {
 	if err := db1.Call(t.Context(), "db2", "promise", testRequest{7}, &got); err != nil || got.Caller != "db1" || requestedEpoch != 7 {
 		t.Errorf("got response %+v for epoch %d, error %v", got, requestedEpoch, err)
 	}
-	var refused peer.Refusal
+	var refused peer.RemoteError
 	if err := db1.Call(t.Context(), "db2", "promise", testRequest{-1}, &got); !errors.As(err, &refused) ||
-		refused != (peer.Refusal{Node: "db2", Reason: "a newer epoch is known"}) {
+		refused != (peer.RemoteError{Node: "db2", Reason: "a newer epoch is known"}) {
 		t.Errorf("refusal: %v", err)
 	}
 	if err := db1.Call(t.Context(), "db2", "unheard", testRequest{}, &got); err == nil ||
@@ -274,7 +274,7 @@ func TestStream_IsCompleteOrReturnsError(t *testing.T) {
 	if b, err := read("empty", nil); err != nil || len(b) != 0 {
 		t.Errorf("an empty stream: %d bytes, %v", len(b), err)
 	}
-	var refused peer.Refusal
+	var refused peer.RemoteError
 	if b, err := read("fails", nil); !errors.As(err, &refused) || refused.Reason != broken.Error() || len(b) != 3<<16 {
 		t.Errorf("stream with a sender error: got %d bytes, error %v", len(b), err)
 	}
@@ -287,7 +287,7 @@ func TestStream_IsCompleteOrReturnsError(t *testing.T) {
 	}
 }
 
-func TestStream_IdleTimeout(t *testing.T) {
+func TestStream_FailsAfterIdleTimeout(t *testing.T) {
 	ended := make(chan error, 2)
 	db1 := newLinkPair(t, time.Second, func(l *peer.Link) {
 		l.HandleStream("silent", func(ctx context.Context, from cluster.NodeName, q []byte, w io.Writer) error {

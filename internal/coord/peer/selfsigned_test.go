@@ -36,7 +36,7 @@ func TestSelfSigned_AuthenticatesByKeyFingerprint(t *testing.T) {
 	open := func(t *testing.T, self cluster.NodeName, key pki.SelfSigned, db2 netip.AddrPort) *peer.Link {
 		l, err := peer.Listen(t.Context(), peer.Options{Self: self, SelfSigned: true, Log: slog.New(slog.DiscardHandler),
 			Nodes:  map[cluster.NodeName]netip.AddrPort{"db1": free, "db2": db2, "db3": free, "db4": free},
-			Server: key.ServerTLS(known), Client: func(n cluster.NodeName) *tls.Config { return key.ClientTLS(string(n), known) }})
+			Server: key.ServerTLS(known), ClientTLS: func(n cluster.NodeName) *tls.Config { return key.ClientTLS(string(n), known) }})
 		if err != nil {
 			t.Fatal(err)
 		}

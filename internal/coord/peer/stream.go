@@ -21,9 +21,9 @@ const (
 	errorTrailer    = "Baton-Error"
 )
 
-// StreamHandler writes a response of any size to w. The link keeps only one buffer in memory, so a
-// slow reader slows down the writer. A returned error ends the stream and is reported to the
-// reader. w has a method Flush() error, which sends buffered data immediately.
+// StreamHandler writes a response of any size to w. Only one buffer is kept in memory, so a slow
+// reader slows down the writer. A returned error ends the stream and is reported to the reader. w
+// has a method Flush() error, which sends buffered data immediately.
 type StreamHandler func(ctx context.Context, from cluster.NodeName, request []byte, w io.Writer) error
 
 // JSONStreamHandler returns a StreamHandler that decodes the request as Q and calls f.
@@ -40,7 +40,7 @@ func JSONStreamHandler[Q any](f func(ctx context.Context, from cluster.NodeName,
 // HandleStream registers a handler that responds to requests to path with a stream. It must be
 // called before Serve.
 func (l *Link) HandleStream(path string, s StreamHandler) {
-	l.mux.HandleFunc("POST "+pathRoot+path, func(w http.ResponseWriter, r *http.Request) {
+	l.mux.HandleFunc("POST "+apiPathPrefix+path, func(w http.ResponseWriter, r *http.Request) {
 		request, from, ok := l.acceptRequest(w, r)
 		if !ok {
 			return
@@ -48,7 +48,7 @@ func (l *Link) HandleStream(path string, s StreamHandler) {
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Connection", "close") // do not reuse a connection that has stream deadlines
 		w.Header().Set("Trailer", checksumTrailer+", "+errorTrailer)
-		out := &streamWriter{to: w, control: http.NewResponseController(w), idleTimeout: l.opts.StreamIdleTimeout, sum: sha256.New()}
+		out := &streamWriter{dest: w, responseController: http.NewResponseController(w), idleTimeout: l.opts.StreamIdleTimeout, checksum: sha256.New()}
 		if err := out.flushHeaders(); err != nil {
 			return // the reader has disconnected
 		}
@@ -59,36 +59,36 @@ func (l *Link) HandleStream(path string, s StreamHandler) {
 			return
 		}
 
-		w.Header().Set(checksumTrailer, hex.EncodeToString(out.sum.Sum(nil)))
+		w.Header().Set(checksumTrailer, hex.EncodeToString(out.checksum.Sum(nil)))
 	})
 }
 
 // streamWriter writes a stream and computes its checksum. A write fails if it blocks for longer
 // than idleTimeout.
 type streamWriter struct {
-	to          io.Writer
-	control     *http.ResponseController
-	idleTimeout time.Duration
-	sum         hash.Hash
+	dest               io.Writer
+	responseController *http.ResponseController
+	idleTimeout        time.Duration
+	checksum           hash.Hash
 }
 
 // flushHeaders sends the response headers, so that the reader knows that its request was accepted.
 func (p *streamWriter) flushHeaders() error {
-	if err := p.control.SetWriteDeadline(time.Now().Add(p.idleTimeout)); err != nil {
+	if err := p.responseController.SetWriteDeadline(time.Now().Add(p.idleTimeout)); err != nil {
 		return err
 	}
-	return p.control.Flush()
+	return p.responseController.Flush()
 }
 
-// Flush sends the buffered data. Endless streams need it.
-func (p *streamWriter) Flush() error { return p.control.Flush() }
+// Flush sends the buffered data immediately. A stream that stays open indefinitely must call it.
+func (p *streamWriter) Flush() error { return p.responseController.Flush() }
 
 func (p *streamWriter) Write(b []byte) (int, error) {
-	if err := p.control.SetWriteDeadline(time.Now().Add(p.idleTimeout)); err != nil {
+	if err := p.responseController.SetWriteDeadline(time.Now().Add(p.idleTimeout)); err != nil {
 		return 0, err
 	}
-	n, err := p.to.Write(b)
-	p.sum.Write(b[:n]) // never fails
+	n, err := p.dest.Write(b)
+	p.checksum.Write(b[:n]) // writing to a hash never fails
 	return n, err
 }
 
@@ -109,7 +109,7 @@ func (l *Link) Stream(ctx context.Context, to cluster.NodeName, path string, req
 		return nil, err
 	}
 	return &streamReader{cancel: cancel, timedOut: timedOut, idleTimer: idleTimer, idleTimeout: l.opts.StreamIdleTimeout, response: response,
-		sum: sha256.New(), from: to, path: path}, nil
+		checksum: sha256.New(), sender: to, path: path}, nil
 }
 
 var errStreamIdle = errors.New("stream idle timeout: no data received")
@@ -121,8 +121,8 @@ type streamReader struct {
 	idleTimer   *time.Timer
 	idleTimeout time.Duration
 	response    *http.Response
-	sum         hash.Hash
-	from        cluster.NodeName
+	checksum    hash.Hash
+	sender      cluster.NodeName
 	path        string
 }
 
@@ -132,16 +132,16 @@ func (r *streamReader) Read(b []byte) (int, error) {
 	r.idleTimer.Reset(r.idleTimeout)
 	n, err := r.response.Body.Read(b)
 	r.idleTimer.Stop()
-	r.sum.Write(b[:n]) // never fails
+	r.checksum.Write(b[:n]) // writing to a hash never fails
 	switch {
 	case err == nil:
 		return n, nil
 	case errors.Is(err, io.EOF):
 		err = r.checkTrailers()
 	case r.timedOut():
-		err = fmt.Errorf("read stream %s from %s: %w", r.path, r.from, errStreamIdle)
+		err = fmt.Errorf("read stream %s from %s: %w", r.path, r.sender, errStreamIdle)
 	default:
-		err = fmt.Errorf("read stream %s from %s: %w", r.path, r.from, err)
+		err = fmt.Errorf("read stream %s from %s: %w", r.path, r.sender, err)
 	}
 	return n, err
 }
@@ -153,13 +153,13 @@ func (r *streamReader) checkTrailers() error {
 		if text, err := url.QueryUnescape(reason); err == nil {
 			reason = text
 		}
-		return Refusal{Node: r.from, Reason: reason}
+		return RemoteError{Node: r.sender, Reason: reason}
 	}
-	switch sent, got := r.response.Trailer.Get(checksumTrailer), hex.EncodeToString(r.sum.Sum(nil)); {
+	switch sent, got := r.response.Trailer.Get(checksumTrailer), hex.EncodeToString(r.checksum.Sum(nil)); {
 	case sent == "":
-		return fmt.Errorf("read stream %s from %s: %w", r.path, r.from, io.ErrUnexpectedEOF)
+		return fmt.Errorf("read stream %s from %s: %w", r.path, r.sender, io.ErrUnexpectedEOF)
 	case sent != got:
-		return fmt.Errorf("read stream %s from %s: checksum mismatch (received SHA-256 %s, sent %s)", r.path, r.from, got, sent)
+		return fmt.Errorf("read stream %s from %s: checksum mismatch (received SHA-256 %s, sent %s)", r.path, r.sender, got, sent)
 	}
 	return io.EOF
 }

@@ -131,13 +131,13 @@ func (j *joiner) loadBundle(ctx context.Context) error {
 // callCluster sends a request to the cluster's agents in turn until one responds. A refusal from
 // that agent is final.
 func (j *joiner) callCluster(ctx context.Context, path string, response any) error {
-	conf := pki.GuestClientTLS(peer.GuestName, j.invitation.CAFingerprint, time.Now)
+	conf := pki.GuestClientTLS(peer.JoinServerName, j.invitation.CAFingerprint, time.Now)
 	var silent []error
 	for _, at := range j.invitation.Agents {
 		call, cancel := context.WithTimeout(ctx, clusterCallTimeout)
-		err := peer.CallAsGuest(call, at, conf, path, join.Request{Secret: j.invitation.Secret, Host: j.hostID}, response)
+		err := peer.CallAsJoiningHost(call, at, conf, path, join.Request{Secret: j.invitation.Secret, Host: j.hostID}, response)
 		cancel()
-		var no peer.Refusal
+		var no peer.RemoteError
 		switch {
 		case err == nil:
 			return nil
