@@ -26,7 +26,7 @@ func (a *Agent) listenPeers(ctx context.Context) (*peer.Link, error) {
 		return nil, err
 	}
 	link, err := peer.Listen(ctx, peer.Options{Self: c.Node, Nodes: peerAddresses(c), Server: id.ServerTLS(), Log: a.Log,
-		JoinTLS: id.GuestServerTLS(), IsJoinExpected: a.membership.HasPendingJoins,
+		JoinTLS: id.JoinServerTLS(), IsJoinExpected: a.membership.HasPendingJoins,
 		ClientTLS: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) }})
 	if err != nil {
 		return nil, err

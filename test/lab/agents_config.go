@@ -159,7 +159,7 @@ func (a *Agents) writeSecrets() error {
 func (a *Agents) writeCertificates() error {
 	now := time.Now()
 	if a.CertificateValidity > 0 {
-		now = now.Add(a.CertificateValidity - pki.Validity) // backdate the certificates so that they expire early
+		now = now.Add(a.CertificateValidity - pki.CertLifetime) // backdate the certificates so that they expire early
 	}
 	authority, err := pki.NewAuthority(clusterName, now)
 	if err != nil {

@@ -25,7 +25,7 @@ func startGuestServer(t *testing.T, expected *atomic.Bool) (netip.AddrPort, [32]
 	l, err := peer.Listen(t.Context(), peer.Options{Self: "db1", Server: id.ServerTLS(), Log: slog.New(slog.DiscardHandler),
 		Nodes:     map[cluster.NodeName]netip.AddrPort{"db1": netip.AddrPortFrom(loopback, 0)},
 		ClientTLS: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) },
-		JoinTLS:   id.GuestServerTLS(), IsJoinExpected: func(context.Context) bool { return expected.Load() }})
+		JoinTLS:   id.JoinServerTLS(), IsJoinExpected: func(context.Context) bool { return expected.Load() }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestJoiningHost_NeedsInvitationAndCannotCallNodeHandlers(t *testing.T) {
 	var expected atomic.Bool
 	at, print := startGuestServer(t, &expected)
 	visit := func(print [32]byte, path, word string) (answer string, err error) {
-		err = peer.CallAsJoiningHost(t.Context(), at, pki.GuestClientTLS(peer.JoinServerName, print, time.Now), path, word, &answer)
+		err = peer.CallAsJoiningHost(t.Context(), at, pki.JoinClientTLS(peer.JoinServerName, print, time.Now), path, word, &answer)
 		return answer, err
 	}
 	if _, err := visit(print, "files", "the secret"); !errors.Is(err, peer.ErrNoOpenInvitation) {

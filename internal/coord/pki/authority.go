@@ -20,9 +20,9 @@ import (
 	"time"
 )
 
-// Validity is the lifetime of CA and node certificates: ten years. It is long because an expired
-// certificate would stop an otherwise healthy cluster.
-const Validity = 10 * 365 * 24 * time.Hour
+// CertLifetime is the lifetime of CA and node certificates: ten years. It is long because an
+// expired certificate would stop an otherwise healthy cluster.
+const CertLifetime = 10 * 365 * 24 * time.Hour
 
 // clockSkewAllowance is how far certificates are backdated. A node's clock may be an hour or more
 // behind the issuer's clock, for example because of a wrong time zone.
@@ -35,14 +35,14 @@ type KeyPair struct {
 
 // An Authority signs the certificates of one cluster's nodes.
 type Authority struct {
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	pair KeyPair
+	cert    *x509.Certificate
+	key     *ecdsa.PrivateKey
+	keyPair KeyPair
 }
 
 // NewAuthority creates a CA for a cluster, valid from now.
 func NewAuthority(cluster string, now time.Time) (*Authority, error) {
-	a, err := (*Authority)(nil).sign(&x509.Certificate{
+	a, err := (*Authority)(nil).generateAndSign(&x509.Certificate{
 		Subject:        pkix.Name{CommonName: "Baton authority of " + cluster, Organization: []string{"Baton"}},
 		KeyUsage:       x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		IsCA:           true,
@@ -61,7 +61,7 @@ func ReadAuthority(certFile, keyFile string, now time.Time) (*Authority, error) 
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(checkAuthority(Files{CA: certFile}, cert, now), checkKeyPermissions(keyFile)); err != nil {
+	if err := errors.Join(checkCACert(Files{CA: certFile}, cert, now), checkKeyPermissions(keyFile)); err != nil {
 		return nil, err
 	}
 	if !key.PublicKey.Equal(cert.PublicKey) {
@@ -75,11 +75,11 @@ func ReadAuthority(certFile, keyFile string, now time.Time) (*Authority, error) 
 	if err != nil {
 		return nil, fmt.Errorf("read the key: %w", err)
 	}
-	return &Authority{cert: cert, key: key, pair: KeyPair{Cert: certText, Key: keyText}}, nil
+	return &Authority{cert: cert, key: key, keyPair: KeyPair{Cert: certText, Key: keyText}}, nil
 }
 
 // KeyPair returns the CA's certificate and key.
-func (a *Authority) KeyPair() KeyPair { return a.pair }
+func (a *Authority) KeyPair() KeyPair { return a.keyPair }
 
 // Issue creates the certificate that identifies a node, both as server and as client. The node name
 // becomes the common name and a DNS name. addrs are the addresses at which other nodes reach the
@@ -94,21 +94,21 @@ func (a *Authority) Issue(node string, addrs []netip.Addr, now time.Time) (KeyPa
 	for _, addr := range addrs {
 		template.IPAddresses = append(template.IPAddresses, net.IP(addr.Unmap().AsSlice()))
 	}
-	made, err := a.sign(template, now)
+	made, err := a.generateAndSign(template, now)
 	if err != nil {
 		return KeyPair{}, fmt.Errorf("create the certificate of %s: %w", node, err)
 	}
-	return made.pair, nil
+	return made.keyPair, nil
 }
 
-// sign generates a key and a certificate for it, valid from now. If a is nil, the certificate is
-// self-signed. crypto/x509 assigns a random serial number.
-func (a *Authority) sign(template *x509.Certificate, now time.Time) (*Authority, error) {
+// generateAndSign generates a key and a certificate for it, valid from now. If the receiver is nil,
+// the certificate is self-signed. crypto/x509 assigns a random serial number.
+func (a *Authority) generateAndSign(template *x509.Certificate, now time.Time) (*Authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("generate a key: %w", err)
 	}
-	template.NotBefore, template.NotAfter, template.BasicConstraintsValid = now.Add(-clockSkewAllowance), now.Add(Validity), true
+	template.NotBefore, template.NotAfter, template.BasicConstraintsValid = now.Add(-clockSkewAllowance), now.Add(CertLifetime), true
 	if a == nil {
 		a = &Authority{cert: template, key: key}
 	} else if template.NotAfter.After(a.cert.NotAfter) {
@@ -156,7 +156,7 @@ func writeNewFile(file string, b []byte, mode os.FileMode) (err error) {
 		}
 	}()
 
-	if err := f.Chmod(mode); err != nil { // independent of the umask
+	if err := f.Chmod(mode); err != nil { // set the file mode regardless of the umask
 		return err
 	}
 	if _, err := f.Write(b); err != nil {

@@ -27,7 +27,7 @@ type Files struct {
 func (f Files) ClientTLS() (*tls.Config, error) {
 	c, err := transport.TLSInfo{CertFile: f.Cert, KeyFile: f.Key, TrustedCAFile: f.CA}.ClientConfig()
 	if err != nil {
-		return nil, fmt.Errorf("load the certificates: %w", err)
+		return nil, fmt.Errorf("load the TLS client certificates: %w", err)
 	}
 	return c, nil
 }
@@ -38,9 +38,9 @@ type Identity struct {
 	// earlier.
 	Expires time.Time
 
-	pair      tls.Certificate
-	pool      *x509.CertPool
-	authority *x509.Certificate
+	keyPair tls.Certificate
+	caPool  *x509.CertPool
+	caCert  *x509.Certificate
 }
 
 // Load reads and validates a node's certificate files. The error lists all problems, one per line,
@@ -54,11 +54,11 @@ func Load(f Files, node string, addrs []netip.Addr, now time.Time) (*Identity, e
 		findings = append(findings, checkKeyPermissions(f.Key))
 	}
 	if ca != nil {
-		findings = append(findings, checkAuthority(f, ca, now))
+		findings = append(findings, checkCACert(f, ca, now))
 	}
 	if cert != nil {
 		findings = append(findings, checkValidityPeriod(f.Cert, cert, now),
-			checkNames(f.Cert, cert, node, addrs), checkKeyUsage(f.Cert, cert))
+			checkCertNames(f.Cert, cert, node, addrs), checkKeyUsage(f.Cert, cert))
 	}
 	if cert != nil && ca != nil && ca.IsCA {
 		if err := cert.CheckSignatureFrom(ca); err != nil {
@@ -74,14 +74,14 @@ func Load(f Files, node string, addrs []netip.Addr, now time.Time) (*Identity, e
 	}
 	id := &Identity{
 		Expires: cert.NotAfter,
-		pair:    tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert},
-		pool:    x509.NewCertPool(), authority: ca,
+		keyPair: tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert},
+		caPool:  x509.NewCertPool(), caCert: ca,
 	}
 
 	if ca.NotAfter.Before(id.Expires) {
 		id.Expires = ca.NotAfter
 	}
-	id.pool.AddCert(ca)
+	id.caPool.AddCert(ca)
 	return id, nil
 }
 
@@ -90,8 +90,8 @@ func Load(f Files, node string, addrs []netip.Addr, now time.Time) (*Identity, e
 func (i *Identity) ServerTLS() *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
-		Certificates: []tls.Certificate{i.pair},
-		ClientCAs:    i.pool,
+		Certificates: []tls.Certificate{i.keyPair},
+		ClientCAs:    i.caPool,
 		ClientAuth:   tls.RequireAndVerifyClientCert,
 	}
 }
@@ -101,34 +101,34 @@ func (i *Identity) ServerTLS() *tls.Config {
 func (i *Identity) ClientTLS(node string) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
-		Certificates: []tls.Certificate{i.pair},
-		RootCAs:      i.pool,
+		Certificates: []tls.Certificate{i.keyPair},
+		RootCAs:      i.caPool,
 		ServerName:   node,
 	}
 }
 
-// GuestServerTLS returns a TLS configuration for a listener that accepts joining hosts without a
-// certificate. It also presents the CA certificate, so that the host can verify that it has reached
-// the right cluster.
-func (i *Identity) GuestServerTLS() *tls.Config {
-	pair := i.pair
-	pair.Certificate = append(slices.Clone(pair.Certificate), i.authority.Raw)
+// JoinServerTLS returns a TLS configuration for a listener that accepts joining hosts without a
+// certificate. The listener also presents the CA certificate, so that the host can verify that it
+// has reached the right cluster.
+func (i *Identity) JoinServerTLS() *tls.Config {
+	pair := i.keyPair
+	pair.Certificate = append(slices.Clone(pair.Certificate), i.caCert.Raw)
 	return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}}
 }
 
 // Fingerprint returns the SHA-256 hash of the CA's public key.
-func (i *Identity) Fingerprint() [sha256.Size]byte { return fingerprint(i.authority) }
+func (i *Identity) Fingerprint() [sha256.Size]byte { return fingerprint(i.caCert) }
 
 func fingerprint(c *x509.Certificate) [sha256.Size]byte {
 	return sha256.Sum256(c.RawSubjectPublicKeyInfo)
 }
 
-// GuestClientTLS returns a TLS configuration for a joining host that knows only the fingerprint of
+// JoinClientTLS returns a TLS configuration for a joining host that knows only the fingerprint of
 // the CA key. It accepts any node of that cluster as the server.
-func GuestClientTLS(name string, authority [sha256.Size]byte, now func() time.Time) *tls.Config {
+func JoinClientTLS(name string, authority [sha256.Size]byte, now func() time.Time) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, ServerName: name,
-		InsecureSkipVerify: true, // crypto/tls needs the CA, so VerifyConnection verifies instead
+		InsecureSkipVerify: true, // VerifyConnection checks the certificate, as the CA is not known yet
 		VerifyConnection: func(s tls.ConnectionState) error {
 			roots := x509.NewCertPool()
 			for _, c := range s.PeerCertificates[1:] {
@@ -153,17 +153,17 @@ func (i *Identity) VerifyNodeCert(certPEM, keyPEM []byte, node string, addr neti
 		return fmt.Errorf("read the certificate of %s: %w", node, err)
 	}
 	const file = "the new certificate"
-	if err := errors.Join(checkValidityPeriod(file, pair.Leaf, now), checkNames(file, pair.Leaf, node, []netip.Addr{addr}),
+	if err := errors.Join(checkValidityPeriod(file, pair.Leaf, now), checkCertNames(file, pair.Leaf, node, []netip.Addr{addr}),
 		checkKeyUsage(file, pair.Leaf)); err != nil {
 		return err
 	}
-	if err := pair.Leaf.CheckSignatureFrom(i.authority); err != nil {
+	if err := pair.Leaf.CheckSignatureFrom(i.caCert); err != nil {
 		return fmt.Errorf("the certificate of %s was not signed by this cluster's authority: use the ca.key from the `baton init` run that created this cluster (%w)", node, err)
 	}
 	return nil
 }
 
-func checkAuthority(f Files, ca *x509.Certificate, now time.Time) error {
+func checkCACert(f Files, ca *x509.Certificate, now time.Time) error {
 	if !ca.IsCA {
 		return fmt.Errorf("%s is not a CA certificate: use the ca.crt that `baton init` created", f.CA)
 	}
@@ -181,7 +181,7 @@ func checkValidityPeriod(file string, cert *x509.Certificate, now time.Time) err
 	return nil
 }
 
-func checkNames(file string, cert *x509.Certificate, node string, addrs []netip.Addr) error {
+func checkCertNames(file string, cert *x509.Certificate, node string, addrs []netip.Addr) error {
 	if cert.Subject.CommonName != node || !slices.Contains(cert.DNSNames, node) {
 		return fmt.Errorf("%s is the certificate of %q, but this node is %q: use this node's own certificate", file,
 			cert.Subject.CommonName, node)

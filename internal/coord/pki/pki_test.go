@@ -55,7 +55,7 @@ func overwrite(t *testing.T, file string, b []byte) {
 	}
 }
 
-func TestIssue_CertificateFields(t *testing.T) {
+func TestIssue_SetsExpectedCertificateFields(t *testing.T) {
 	f, ca := writeNodeFiles(t, issuedAt)
 	cert := parseCertFile(t, f.Cert)
 	root := parseCertFile(t, f.CA)
@@ -65,8 +65,8 @@ func TestIssue_CertificateFields(t *testing.T) {
 			cert.SerialNumber, root.SerialNumber)
 	}
 
-	if got := cert.NotAfter.Sub(issuedAt); got != pki.Validity {
-		t.Errorf("valid for %s, want %s", got, pki.Validity)
+	if got := cert.NotAfter.Sub(issuedAt); got != pki.CertLifetime {
+		t.Errorf("valid for %s, want %s", got, pki.CertLifetime)
 	}
 	for _, host := range []string{"db1", "10.0.0.1", "fd00::1"} {
 		if err := cert.VerifyHostname(host); err != nil {
@@ -74,7 +74,7 @@ func TestIssue_CertificateFields(t *testing.T) {
 		}
 	}
 
-	later, err := ca.Issue("db2", nil, issuedAt.Add(pki.Validity-time.Hour))
+	later, err := ca.Issue("db2", nil, issuedAt.Add(pki.CertLifetime-time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func TestIssue_CertificateFields(t *testing.T) {
 	}
 }
 
-func TestKeyPairWrite_PrivateModeAndNoOverwrite(t *testing.T) {
+func TestKeyPairWrite_KeepsKeyPrivateAndNeverOverwrites(t *testing.T) {
 	f, ca := writeNodeFiles(t, issuedAt)
 	if st, err := os.Stat(f.Key); err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, err %v", st.Mode(), err)
@@ -105,7 +105,7 @@ func TestKeyPairWrite_PrivateModeAndNoOverwrite(t *testing.T) {
 	}
 }
 
-func TestLoad_ReportsAllProblems(t *testing.T) {
+func TestLoad_ReportsAllCertificateProblems(t *testing.T) {
 	for name, tt := range map[string]struct {
 		corrupt func(t *testing.T, f *pki.Files)
 		node    string
@@ -114,7 +114,7 @@ func TestLoad_ReportsAllProblems(t *testing.T) {
 		want    []string
 	}{
 		"valid files": {},
-		"expired certificates": {now: issuedAt.Add(pki.Validity + time.Hour),
+		"expired certificates": {now: issuedAt.Add(pki.CertLifetime + time.Hour),
 			want: []string{"ca.crt expired on 2036-02-27", "db1.crt expired on 2036-02-27"}},
 		"the clock is one hour behind": {now: issuedAt.Add(-61 * time.Minute)},
 		"the clock is two days behind": {now: issuedAt.Add(-48 * time.Hour),

@@ -12,20 +12,20 @@ import (
 
 // SelfSigned is a node certificate that no CA has signed. Other nodes identify it by its key
 // fingerprint, which they obtain from a trusted source. Its validity period is ignored.
-type SelfSigned struct{ pair tls.Certificate }
+type SelfSigned struct{ keyPair tls.Certificate }
 
 // FingerprintLookup returns the key fingerprint of a node, or "" if it is unknown.
 type FingerprintLookup func(node string) string
 
 // NewSelfSigned generates a self-signed certificate and its key, and returns both as one PEM text.
 func NewSelfSigned(node string, now time.Time) ([]byte, error) {
-	made, err := (*Authority)(nil).sign(&x509.Certificate{
+	made, err := (*Authority)(nil).generateAndSign(&x509.Certificate{
 		Subject: pkix.Name{CommonName: node}, DNSNames: []string{node}, KeyUsage: x509.KeyUsageDigitalSignature,
 	}, now)
 	if err != nil {
 		return nil, fmt.Errorf("generate the key of %s: %w", node, err)
 	}
-	return slices.Concat(made.pair.Cert, made.pair.Key), nil
+	return slices.Concat(made.keyPair.Cert, made.keyPair.Key), nil
 }
 
 // ParseSelfSigned parses the output of NewSelfSigned and checks that it belongs to node.
@@ -41,15 +41,15 @@ func ParseSelfSigned(text []byte, node string) (SelfSigned, error) {
 }
 
 // Fingerprint returns the key fingerprint by which other nodes identify this node.
-func (u SelfSigned) Fingerprint() string { return hexFingerprint(u.pair.Leaf) }
+func (u SelfSigned) Fingerprint() string { return hexFingerprint(u.keyPair.Leaf) }
 
 // ServerTLS returns a TLS configuration for a listener that accepts a client only if it has the
 // known key of the node named in its certificate.
 func (u SelfSigned) ServerTLS(known FingerprintLookup) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{u.pair}, ClientAuth: tls.RequireAnyClientCert,
+		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{u.keyPair}, ClientAuth: tls.RequireAnyClientCert,
 		VerifyConnection: func(s tls.ConnectionState) error {
-			return known.check(s.PeerCertificates[0], s.PeerCertificates[0].Subject.CommonName)
+			return known.verifyCert(s.PeerCertificates[0], s.PeerCertificates[0].Subject.CommonName)
 		},
 	}
 }
@@ -58,13 +58,13 @@ func (u SelfSigned) ServerTLS(known FingerprintLookup) *tls.Config {
 // of that node.
 func (u SelfSigned) ClientTLS(node string, known FingerprintLookup) *tls.Config {
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{u.pair}, ServerName: node,
-		InsecureSkipVerify: true, // crypto/tls needs a CA, so VerifyConnection verifies instead
-		VerifyConnection:   func(s tls.ConnectionState) error { return known.check(s.PeerCertificates[0], node) },
+		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{u.keyPair}, ServerName: node,
+		InsecureSkipVerify: true, // there is no CA, so VerifyConnection checks the fingerprint
+		VerifyConnection:   func(s tls.ConnectionState) error { return known.verifyCert(s.PeerCertificates[0], node) },
 	}
 }
 
-func (known FingerprintLookup) check(c *x509.Certificate, node string) error {
+func (known FingerprintLookup) verifyCert(c *x509.Certificate, node string) error {
 	if hexFingerprint(c) != known(node) {
 		return fmt.Errorf("the peer's key does not match the known fingerprint of %q", node)
 	}

@@ -131,7 +131,7 @@ func (j *joiner) loadBundle(ctx context.Context) error {
 // callCluster sends a request to the cluster's agents in turn until one responds. A refusal from
 // that agent is final.
 func (j *joiner) callCluster(ctx context.Context, path string, response any) error {
-	conf := pki.GuestClientTLS(peer.JoinServerName, j.invitation.CAFingerprint, time.Now)
+	conf := pki.JoinClientTLS(peer.JoinServerName, j.invitation.CAFingerprint, time.Now)
 	var silent []error
 	for _, at := range j.invitation.Agents {
 		call, cancel := context.WithTimeout(ctx, clusterCallTimeout)

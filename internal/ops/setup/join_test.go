@@ -44,7 +44,7 @@ func startFakeAgent(t *testing.T, respond func(join.Request) (any, error)) join.
 	link, err := peer.Listen(t.Context(), peer.Options{Self: "db2", Server: id.ServerTLS(), Log: slog.New(slog.DiscardHandler),
 		Nodes:     map[cluster.NodeName]netip.AddrPort{"db2": netip.AddrPortFrom(here, 0)},
 		ClientTLS: func(n cluster.NodeName) *tls.Config { return id.ClientTLS(string(n)) },
-		JoinTLS:   id.GuestServerTLS(), IsJoinExpected: func(context.Context) bool { return true }})
+		JoinTLS:   id.JoinServerTLS(), IsJoinExpected: func(context.Context) bool { return true }})
 	if err != nil {
 		t.Fatal(err)
 	}
