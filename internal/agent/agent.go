@@ -198,11 +198,11 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	a.statusCache.renewer.Store(l.renewer)
 	l.swapper = &recordSwapper{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.swapClusterRecord,
 		refuseRequest: a.store.refuseRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onSwapResult}
-	l.factPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutFact, func(f cluster.Fact, rev cluster.Revision) {
+	l.factPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutNodeFact, func(f cluster.Fact, rev cluster.Revision) {
 		a.recorder.RecordBeacon(rev, true)
 		a.postEvent(func(l *loop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
 	})
-	l.viewPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutView, func(v cluster.View, rev cluster.Revision) {})
+	l.viewPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutProbeView, func(v cluster.View, rev cluster.Revision) {})
 	l.stepQueues = &stepQueueRunner{performStep: func(context.Context, reconcile.Step) (node.StepResult, error) {
 		return node.StepResult{}, errors.New("a witness does not execute steps")
 	},

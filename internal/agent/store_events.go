@@ -9,7 +9,7 @@ import (
 )
 
 // onWatchBatch handles a batch that the store's watch delivered at now.
-func (l *loop) onWatchBatch(b store.Batch, now cluster.Instant) {
+func (l *loop) onWatchBatch(b store.WatchBatch, now cluster.Instant) {
 	if b.Err != nil {
 		l.log.Debug("the store watch was interrupted", "err", b.Err)
 		return
@@ -86,24 +86,24 @@ func (l *loop) onStoreChange(c store.Change, now cluster.Instant) {
 	delete(l.Cache.DecodeErrors, c.Key)
 	name := cluster.NodeName(c.Name)
 	switch {
-	case c.Kind == store.KindRecord && c.Deleted:
+	case c.Kind == store.KindClusterRecord && c.Deleted:
 		l.log.Error("the cluster record was deleted from the store; this node keeps using the last one that it saw",
 			"epoch", l.Cache.Record.Epoch)
-	case c.Kind == store.KindFact && c.Deleted:
+	case c.Kind == store.KindNodeFact && c.Deleted:
 		delete(l.Cache.Facts, name)
-	case c.Kind == store.KindView && c.Deleted:
+	case c.Kind == store.KindProbeView && c.Deleted:
 		delete(l.Cache.Views, name)
 	case c.Kind == store.KindRequest && c.Deleted:
 		delete(l.Cache.Requests, c.Name)
 	case c.Deleted:
-	case c.Kind == store.KindRecord:
+	case c.Kind == store.KindClusterRecord:
 		l.onClusterRecord(c.Record, c.Rev)
 	case c.Kind == store.KindLease:
 		l.onLease(c.Lease, c.Rev, now)
-	case c.Kind == store.KindFact:
+	case c.Kind == store.KindNodeFact:
 		l.timeline.RecordBeacon(c.Rev, false)
 		l.Cache.UpdateFact(name, c.Fact, c.Rev, now)
-	case c.Kind == store.KindView:
+	case c.Kind == store.KindProbeView:
 		l.Cache.UpdateView(name, c.View, c.Rev, now)
 	case c.Kind == store.KindRequest:
 		l.Cache.UpdateRequest(c.Request, c.Rev, now)

@@ -59,7 +59,7 @@ func TestUnreadableStoreValue_IsReportedAndIgnored(t *testing.T) {
 		for what, damage := range bad {
 			t.Run(key+" holds "+what, func(t *testing.T) {
 				l, kept := newHealthyReplicaLoop(t, good)
-				l.onWatchBatch(store.Batch{Changes: []store.Change{
+				l.onWatchBatch(store.WatchBatch{Changes: []store.Change{
 					{Key: key, Kind: keyKind(key), Name: keyName(key), Rev: 99, Err: mustFailDecoding(t, key, damage(valid))}}}, clock.Now())
 				now := clock.Now()
 				result := l.Tick(node.TickInput{Now: now, WallTime: time.Now()})
@@ -91,7 +91,7 @@ func TestUnreadableStoreValue_IsReportedAndIgnored(t *testing.T) {
 	for what, corrupted := range clustertest.Corruptions(valid) {
 		if _, err := cluster.DecodeRecord(corrupted); err != nil {
 			l, kept := newHealthyReplicaLoop(t, good)
-			l.onWatchBatch(store.Batch{Changes: []store.Change{{Key: "record", Kind: store.KindRecord, Rev: 99, Err: err}}},
+			l.onWatchBatch(store.WatchBatch{Changes: []store.Change{{Key: "record", Kind: store.KindClusterRecord, Rev: 99, Err: err}}},
 				clock.Now())
 			if out := l.Tick(node.TickInput{Now: clock.Now(), WallTime: time.Now()}).Outcome; out.Next != nil ||
 				!slices.Equal(cachedState(l), kept) {
@@ -146,13 +146,13 @@ func mustFailDecoding(t *testing.T, key string, b []byte) error {
 	t.Helper()
 	var err error
 	switch keyKind(key) {
-	case store.KindRecord:
+	case store.KindClusterRecord:
 		_, err = cluster.DecodeRecord(b)
 	case store.KindLease:
 		_, err = cluster.DecodeLease(b)
-	case store.KindFact:
+	case store.KindNodeFact:
 		_, err = cluster.DecodeFact(b)
-	case store.KindView:
+	case store.KindProbeView:
 		_, err = cluster.DecodeView(b)
 	default:
 		_, err = cluster.DecodeRequest(b)
@@ -165,8 +165,8 @@ func mustFailDecoding(t *testing.T, key string, b []byte) error {
 
 func keyKind(key string) store.Kind {
 	kind, _, _ := strings.Cut(key, "/")
-	return map[string]store.Kind{"record": store.KindRecord, "lease": store.KindLease, "facts": store.KindFact,
-		"views": store.KindView, "requests": store.KindRequest}[kind]
+	return map[string]store.Kind{"record": store.KindClusterRecord, "lease": store.KindLease, "facts": store.KindNodeFact,
+		"views": store.KindProbeView, "requests": store.KindRequest}[kind]
 }
 
 func keyName(key string) string {

@@ -199,7 +199,7 @@ func (l *Lab) readEndpointHistory(ctx context.Context, primary string) (gate clu
 	if err != nil {
 		return 0, nil, err
 	}
-	var parts []store.HistoryPart
+	var parts []store.NodeHistory
 	if err := l.Store.withClient(ctx, primary, func(ctx context.Context, e *store.Etcd) (err error) {
 		parts, err = store.New(e, clusterName, store.Options{}).History(ctx)
 		return err

@@ -7,10 +7,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Errors that callers handle specifically. All other errors need no special handling.
+// Store errors that callers check for with errors.Is. All other errors need no special handling.
 var (
-	// ErrConflict means that a guard failed because of a concurrent write, so nothing was written.
-	// This is normal: read again and retry.
+	// ErrConflict means that a precondition of a transaction failed because of a concurrent write,
+	// so nothing was written. This is normal: read again and retry.
 	ErrConflict = errors.New("conflict with a concurrent write")
 	// ErrOutcomeUnknown means that a write timed out after it was sent, so it may or may not have
 	// been applied. The caller must read the key to find out.
@@ -37,8 +37,8 @@ type Backend interface {
 	List(ctx context.Context, prefixes ...string) ([]KV, cluster.Revision, error)
 	// Keys is like List, but omits the values.
 	Keys(ctx context.Context, prefix string) ([]KV, error)
-	// Commit applies all ops atomically if all guards hold, and returns the new revision. It can
-	// return ErrConflict, ErrOutcomeUnknown, ErrNoQuorum and ErrNoSpace.
+	// Commit applies all ops atomically if all guards (revision preconditions) are met, and returns
+	// the new revision. It can return ErrConflict, ErrOutcomeUnknown, ErrNoQuorum and ErrNoSpace.
 	Commit(ctx context.Context, guards []Guard, ops []Op) (cluster.Revision, error)
 	// Watch reports all changes under prefix after the given revision, oldest first, until ctx is
 	// done or the stream breaks. A broken stream ends with an EventBatch whose Err is set, for
@@ -50,7 +50,7 @@ type Backend interface {
 type KV struct {
 	Key   string
 	Value []byte
-	Rev   cluster.Revision // of the last change; 0 if the key does not exist
+	Rev   cluster.Revision // revision of the last change; 0 if the key does not exist
 }
 
 // A Guard is a precondition of a commit: the key was last changed at revision Rev. Rev 0 means that
@@ -63,15 +63,15 @@ type Guard struct {
 // An Op writes or deletes a key. A commit must not contain two operations on the same key.
 type Op struct {
 	Key    string
-	Value  []byte // nil deletes the key
-	Prefix bool   // delete every key that begins with Key
+	Value  []byte // new value of the key; nil deletes the key
+	Prefix bool   // if true, all keys that begin with Key are deleted
 }
 
 // An EventBatch is a group of changes reported by a watch.
 type EventBatch struct {
-	At      cluster.Revision // everything up to this revision has been reported
+	At      cluster.Revision // all changes up to this revision have been reported
 	Changes []Event
-	Err     error // the stream broke; the channel is closed after it
+	Err     error // set if the watch broke; its channel is then closed
 }
 
 // An Event is one change of one key.

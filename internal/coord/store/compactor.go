@@ -16,9 +16,9 @@ import (
 // old revisions. If it is shared, compaction is left to its administrator, and Compactor reports a
 // problem if none happens. It is not safe for concurrent use.
 type Compactor struct {
-	etcd        *Etcd
-	samples     []revisionSample // recently observed revisions, oldest first
-	uncompacted bool             // the last check found that old revisions were not compacted
+	etcd              *Etcd
+	revisionSamples   []revisionSample // recently observed revisions, oldest first
+	compactionOverdue bool             // the last check found that etcd still has old revisions
 }
 
 type revisionSample struct {
@@ -44,25 +44,26 @@ const (
 // NewCompactor returns a Compactor for e. It does not contact etcd.
 func NewCompactor(e *Etcd) *Compactor { return &Compactor{etcd: e} }
 
-// RunOnce compacts a dedicated etcd or checks a shared one, and should be called every few minutes.
-// It returns a problem that the operator must fix, or "" if there is none.
+// RunOnce compacts an etcd that only Baton uses, or checks that a shared etcd is being compacted.
+// It should be called every few minutes. It returns a problem that the operator must fix, or "" if
+// there is none.
 func (u *Compactor) RunOnce(ctx context.Context, now time.Time) (problem string, err error) {
-	rev, others, err := u.detectForeignKeys(ctx)
+	rev, others, err := u.detectNonBatonKeys(ctx)
 	if err != nil {
 		return "", err
 	}
-	u.samples = append(u.samples, revisionSample{now, rev})
+	u.revisionSamples = append(u.revisionSamples, revisionSample{now, rev})
 
 	if !others {
 		err = u.compact(ctx, now.Add(-historyRetention))
 	} else {
-		u.uncompacted, err = u.isUncompacted(ctx, now.Add(-maxUncompactedAge))
+		u.compactionOverdue, err = u.hasRevisionsBefore(ctx, now.Add(-maxUncompactedAge))
 	}
 	if err != nil {
 		return "", err
 	}
 	var problems []string
-	if others && u.uncompacted {
+	if others && u.compactionOverdue {
 		problems = append(problems, fmt.Sprintf("etcd has not been compacted for %s, and Baton does not compact it because other applications use it too", maxUncompactedAge))
 	}
 	size, err := u.checkQuota(ctx)
@@ -72,9 +73,9 @@ func (u *Compactor) RunOnce(ctx context.Context, now time.Time) (problem string,
 	return strings.Join(problems, "; "), err
 }
 
-// detectForeignKeys returns the current revision and whether etcd has keys that do not belong to
+// detectNonBatonKeys returns the current revision and whether etcd has keys that do not belong to
 // Baton. If Baton may not read all keys, it assumes that there are such keys.
-func (u *Compactor) detectForeignKeys(ctx context.Context) (rev int64, others bool, err error) {
+func (u *Compactor) detectNonBatonKeys(ctx context.Context) (rev int64, others bool, err error) {
 	err = u.etcd.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error {
 		own, err := c.Get(ctx, rootPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 		if err != nil {
@@ -103,7 +104,7 @@ func (u *Compactor) compact(ctx context.Context, before time.Time) error {
 	if rev == 0 {
 		return nil
 	}
-	err := u.etcd.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error { // safe to repeat
+	err := u.etcd.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error { // compaction is idempotent
 		_, err := c.Compact(ctx, rev)
 		return err
 	})
@@ -113,12 +114,12 @@ func (u *Compactor) compact(ctx context.Context, before time.Time) error {
 	return nil
 }
 
-// isUncompacted reports whether etcd still has a revision from before the given time. If no such
-// revision is known, it returns the previous result.
-func (u *Compactor) isUncompacted(ctx context.Context, before time.Time) (bool, error) {
+// hasRevisionsBefore reports whether etcd still has a revision from before the given time. If no
+// such revision is known, it returns the result of the previous check.
+func (u *Compactor) hasRevisionsBefore(ctx context.Context, before time.Time) (bool, error) {
 	rev := u.lastRevisionBefore(before)
 	if rev == 0 {
-		return u.uncompacted, nil
+		return u.compactionOverdue, nil
 	}
 	err := u.etcd.callWithRetry(ctx, readCall, func(ctx context.Context, c *clientv3.Client) error {
 		_, err := c.Get(ctx, rootPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithRev(rev))
@@ -133,13 +134,13 @@ func (u *Compactor) isUncompacted(ctx context.Context, before time.Time) (bool, 
 // lastRevisionBefore returns the last revision observed before the given time, or 0 if there is
 // none. It discards older samples.
 func (u *Compactor) lastRevisionBefore(before time.Time) int64 {
-	for len(u.samples) > 1 && !u.samples[1].at.After(before) {
-		u.samples = u.samples[1:]
+	for len(u.revisionSamples) > 1 && !u.revisionSamples[1].at.After(before) {
+		u.revisionSamples = u.revisionSamples[1:]
 	}
-	if len(u.samples) == 0 || u.samples[0].at.After(before) {
+	if len(u.revisionSamples) == 0 || u.revisionSamples[0].at.After(before) {
 		return 0
 	}
-	return u.samples[0].rev
+	return u.revisionSamples[0].rev
 }
 
 // checkQuota returns a description if etcd is nearly full or rejects writes, and "" otherwise. If
@@ -171,22 +172,23 @@ func (m Member) quotaBytes() int64 {
 	return m.Quota
 }
 
-// longHistoryRevisions is more revisions than Baton writes in two hours.
+// longHistoryRevisions is the revision count above which an etcd that was never compacted is
+// reported. Baton writes fewer revisions than this in two hours.
 const longHistoryRevisions = 200_000
 
 // CheckGrowth checks once whether a shared etcd is at risk of filling up. It returns a problem that
 // the operator must fix, or "" if there is none.
 func (u *Compactor) CheckGrowth(ctx context.Context) (string, error) {
-	rev, others, err := u.detectForeignKeys(ctx)
+	rev, others, err := u.detectNonBatonKeys(ctx)
 	if err != nil {
 		return "", err
 	}
 	if others && rev > longHistoryRevisions {
-		u.samples = []revisionSample{{rev: 1}}
-		if u.uncompacted, err = u.isUncompacted(ctx, time.Now()); err != nil {
+		u.revisionSamples = []revisionSample{{rev: 1}}
+		if u.compactionOverdue, err = u.hasRevisionsBefore(ctx, time.Now()); err != nil {
 			return "", err
 		}
-		if u.uncompacted {
+		if u.compactionOverdue {
 			return fmt.Sprintf("etcd has never been compacted and holds %d revisions", rev), nil
 		}
 	}

@@ -39,12 +39,12 @@ func hasRevision(t *testing.T, c *clientv3.Client, rev int64) bool {
 	return err == nil
 }
 
-func TestCompactor_CompactsOnlyDedicatedEtcd(t *testing.T) {
+func TestCompactor_DoesNotCompactSharedEtcd(t *testing.T) {
 	all := startEtcdCluster(t)
 	b := dial(t, all[0], testTimeout, all[0].Client, all[1].Client, all[2].Client)
 	s, c := store.New(b, "shop", store.Options{}), adminClient(t, all[0])
 	write := func() int64 {
-		rev, err := s.PutFact(timeoutContext(t, testTimeout), cluster.Fact{Schema: 1, Node: "db1"})
+		rev, err := s.PutNodeFact(timeoutContext(t, testTimeout), cluster.Fact{Schema: 1, Node: "db1"})
 		if err != nil {
 			t.Fatal(err)
 		}

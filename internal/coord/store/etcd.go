@@ -21,7 +21,7 @@ import (
 
 // DialOptions configures the connection to an external etcd.
 type DialOptions struct {
-	Endpoints []string    // client URLs, the preferred one first
+	Endpoints []string    // etcd client URLs; the first one is preferred
 	TLS       *tls.Config // nil disables TLS
 	// User and Password are the credentials for etcd authentication. Leave them empty if etcd
 	// requires none or authenticates by client certificate.
@@ -39,23 +39,23 @@ type DialOptions struct {
 // every third call to a frozen host.
 type Etcd struct {
 	endpoints        []endpointClient
-	current          atomic.Uint32 // selects the endpoint in use
-	local            bool          // the member runs in this process
+	currentEndpoint  atomic.Uint32 // index of the endpoint in use, modulo their number
+	isEmbedded       bool          // true if the etcd member runs in this process
 	watchIdleTimeout time.Duration
-	probe            func(ctx context.Context, m Member) error
+	probeMember      func(ctx context.Context, m Member) error
 }
 
 type endpointClient struct {
 	client *clientv3.Client
 	url    string
-	login  *tokenAuth // nil without password authentication
+	auth   *tokenAuth // nil if no etcd user and password are configured
 }
 
 // Dial returns a backend for an external etcd. It does not wait for a connection, so an endpoint
 // that is down causes an error only when it is used.
 func Dial(o DialOptions) (*Etcd, error) {
 	if len(o.Endpoints) == 0 {
-		return nil, errors.New("dial the store: no endpoints are configured")
+		return nil, errors.New("connect to the store: no etcd endpoints are configured")
 	}
 	e := &Etcd{watchIdleTimeout: cmp.Or(o.WatchIdleTimeout, time.Second)}
 	for _, url := range o.Endpoints {
@@ -66,7 +66,7 @@ func Dial(o DialOptions) (*Etcd, error) {
 			// WatchIdleTimeout detect a dead endpoint sooner.
 			DialKeepAliveTime:    10 * time.Second,
 			DialKeepAliveTimeout: 3 * time.Second,
-			MaxUnaryRetries:      1, // this package retries, at another endpoint
+			MaxUnaryRetries:      1, // callWithRetry does the retries, at another endpoint
 			DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
 				// An endpoint that has recovered is used again within one second.
 				Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6,
@@ -86,7 +86,7 @@ func Dial(o DialOptions) (*Etcd, error) {
 		}
 		c, err := clientv3.New(cfg)
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("dial the store at %s: %w", url, err), e.Close())
+			return nil, errors.Join(fmt.Errorf("connect to the store at %s: %w", url, err), e.Close())
 		}
 		e.endpoints = append(e.endpoints, endpointClient{c, url, user})
 	}
@@ -94,16 +94,16 @@ func Dial(o DialOptions) (*Etcd, error) {
 	return e, nil
 }
 
-// NewLocal returns a backend that uses the client of a member in this process (see package embed).
-// probe checks whether another member responds. The caller remains responsible for closing the
-// client.
-func NewLocal(c *clientv3.Client, probe func(ctx context.Context, m Member) error) *Etcd {
-	return &Etcd{endpoints: []endpointClient{{client: c}}, local: true, probe: probe, watchIdleTimeout: math.MaxInt64} // an in-process watch needs no timeout
+// NewEmbeddedBackend returns a backend that uses the client of an etcd member in this process (see
+// package embed). probe checks whether another member responds. The caller remains responsible for
+// closing the client.
+func NewEmbeddedBackend(c *clientv3.Client, probe func(ctx context.Context, m Member) error) *Etcd {
+	return &Etcd{endpoints: []endpointClient{{client: c}}, isEmbedded: true, probeMember: probe, watchIdleTimeout: math.MaxInt64} // an in-process watch needs no timeout
 }
 
 // Close closes all watches and the connections that Dial opened.
 func (e *Etcd) Close() error {
-	if e.local {
+	if e.isEmbedded {
 		return nil
 	}
 	var errs []error
@@ -130,16 +130,16 @@ func (e *Etcd) Get(ctx context.Context, key string) (KV, error) {
 
 // List implements Backend.
 func (e *Etcd) List(ctx context.Context, prefixes ...string) ([]KV, cluster.Revision, error) {
-	return e.list(ctx, prefixes)
+	return e.listPrefixes(ctx, prefixes)
 }
 
 // Keys implements Backend.
 func (e *Etcd) Keys(ctx context.Context, prefix string) ([]KV, error) {
-	kvs, _, err := e.list(ctx, []string{prefix}, clientv3.WithKeysOnly())
+	kvs, _, err := e.listPrefixes(ctx, []string{prefix}, clientv3.WithKeysOnly())
 	return kvs, err
 }
 
-func (e *Etcd) list(ctx context.Context, prefixes []string, opts ...clientv3.OpOption) ([]KV, cluster.Revision, error) {
+func (e *Etcd) listPrefixes(ctx context.Context, prefixes []string, opts ...clientv3.OpOption) ([]KV, cluster.Revision, error) {
 	var kvs []KV
 	var at cluster.Revision
 	opts = append(opts, clientv3.WithPrefix())

@@ -20,9 +20,9 @@ import (
 type callKind int
 
 const (
-	readCall   callKind = iota // changes nothing, so it is safe to repeat
-	writeCall                  // may have been applied even without a response
-	statusCall                 // reads the store's health; must also work without a quorum
+	readCall   callKind = iota // a read changes nothing, so it is safe to repeat
+	writeCall                  // a write may have been applied even without a response
+	statusCall                 // a health query, which must also work without a quorum
 )
 
 // retryDelay is the pause before a retry after every endpoint has temporarily rejected a call.
@@ -36,7 +36,7 @@ const connectTimeout = time.Second
 // was certainly not applied.
 func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.Context, *clientv3.Client) error) error {
 	for tries := 1; ; tries++ {
-		n := e.current.Load()
+		n := e.currentEndpoint.Load()
 		err := e.callOnce(ctx, k, e.endpoints[int(n)%len(e.endpoints)], call)
 		if err == nil || errors.Is(err, ErrConflict) {
 			e.preconnect(int(n) + 1)
@@ -44,7 +44,7 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 		}
 		v := classifyError(err)
 		if v.switchEndpoint {
-			e.current.CompareAndSwap(n, n+1) // unless another call has already switched
+			e.currentEndpoint.CompareAndSwap(n, n+1) // no effect if another call has already changed the endpoint
 		}
 		if !v.retryable || k == writeCall && !v.notApplied || ctx.Err() != nil {
 			return v.wrapError(ctx, k, err)
@@ -55,11 +55,11 @@ func (e *Etcd) callWithRetry(ctx context.Context, k callKind, call func(context.
 	}
 }
 
-// preconnect connects to the endpoint that is used if the current one fails. The first call after a
-// switch then needs no handshake. On a busy machine the handshake could exceed connectTimeout, and
-// the call would return to the frozen endpoint.
+// preconnect connects to the endpoint that is used if the current one fails. The first call after
+// an endpoint change then needs no handshake. On a busy machine the handshake could exceed
+// connectTimeout, and the call would return to the frozen endpoint.
 func (e *Etcd) preconnect(n int) {
-	if e.local || len(e.endpoints) == 1 {
+	if e.isEmbedded || len(e.endpoints) == 1 {
 		return
 	}
 	if conn := e.endpoints[n%len(e.endpoints)].client.ActiveConnection(); conn.GetState() == connectivity.Idle {
@@ -81,15 +81,15 @@ func (e *Etcd) callOnce(ctx context.Context, k callKind, at endpointClient, call
 	if k != statusCall {
 		ctx = clientv3.WithRequireLeader(ctx) // without a leader, fail immediately instead of waiting
 	}
-	if err := at.login.ensureToken(ctx, at.client); err != nil {
+	if err := at.auth.ensureToken(ctx, at.client); err != nil {
 		return err
 	}
-	return at.login.checkTokenError(call(ctx, at.client))
+	return at.auth.checkTokenError(call(ctx, at.client))
 }
 
 // errorClass describes how to handle an error from the etcd client.
 type errorClass struct {
-	sentinel       error // matching error of this package, if any
+	sentinelErr    error // the matching Err* value of this package, or nil
 	notApplied     bool  // the call was certainly not applied
 	retryable      bool  // the call may succeed later or at another endpoint
 	switchEndpoint bool  // the next call must use another endpoint
@@ -109,23 +109,23 @@ func classifyError(err error) errorClass {
 	}
 	switch {
 	case errors.Is(err, errNotConnected):
-		return errorClass{sentinel: ErrNoQuorum, notApplied: true, retryable: true, switchEndpoint: true}
+		return errorClass{sentinelErr: ErrNoQuorum, notApplied: true, retryable: true, switchEndpoint: true}
 	case errors.Is(err, errTokenInvalid):
 		return errorClass{notApplied: true, retryable: true}
 	case errors.Is(err, rpctypes.ErrNoSpace):
-		return errorClass{sentinel: ErrNoSpace, notApplied: true}
+		return errorClass{sentinelErr: ErrNoSpace, notApplied: true}
 	case errors.Is(err, rpctypes.ErrCompacted):
-		return errorClass{sentinel: ErrCompacted, notApplied: true}
+		return errorClass{sentinelErr: ErrCompacted, notApplied: true}
 	case errors.Is(err, rpctypes.ErrNoLeader), strings.Contains(err.Error(), learnerErrorMessage):
-		return errorClass{sentinel: ErrNoQuorum, notApplied: true, retryable: true, switchEndpoint: true}
+		return errorClass{sentinelErr: ErrNoQuorum, notApplied: true, retryable: true, switchEndpoint: true}
 	case errors.Is(err, rpctypes.ErrTooManyRequests), strings.Contains(err.Error(), proposalDroppedMessage):
-		return errorClass{sentinel: ErrNoQuorum, notApplied: true, retryable: true}
+		return errorClass{sentinelErr: ErrNoQuorum, notApplied: true, retryable: true}
 	case errors.Is(err, ErrClosed):
 		return errorClass{notApplied: true, switchEndpoint: true}
 	case errors.Is(err, rpctypes.ErrStopped), errors.Is(err, clientv3.ErrNoAvailableEndpoints):
-		return errorClass{sentinel: ErrClosed, switchEndpoint: true}
+		return errorClass{sentinelErr: ErrClosed, switchEndpoint: true}
 	case s.Code() == codes.Unavailable, s.Code() == codes.DeadlineExceeded, errors.Is(err, context.DeadlineExceeded):
-		return errorClass{sentinel: ErrNoQuorum, retryable: true, switchEndpoint: true}
+		return errorClass{sentinelErr: ErrNoQuorum, retryable: true, switchEndpoint: true}
 	case s.Code() == codes.Canceled, errors.Is(err, context.Canceled):
 		return errorClass{}
 	case s.Code() == codes.InvalidArgument, s.Code() == codes.PermissionDenied, s.Code() == codes.Unauthenticated,
@@ -144,7 +144,7 @@ var errNotConnected = errors.New("no connection")
 // unknown whether the call was sent. After a timeout the connection attempt continues for the next
 // call.
 func (e *Etcd) connect(ctx context.Context, to endpointClient) error {
-	if e.local {
+	if e.isEmbedded {
 		return nil
 	}
 	share := connectTimeout
@@ -176,8 +176,8 @@ func (v errorClass) wrapError(ctx context.Context, k callKind, err error) error 
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		err = fmt.Errorf("%w: %w", cause, err)
 	}
-	if v.sentinel != nil {
-		err = fmt.Errorf("%w: %w", v.sentinel, err)
+	if v.sentinelErr != nil {
+		err = fmt.Errorf("%w: %w", v.sentinelErr, err)
 	}
 	if k == writeCall && !v.notApplied {
 		err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)

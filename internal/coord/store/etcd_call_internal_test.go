@@ -15,7 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestWrite_ErrorClassification(t *testing.T) {
+func TestWriteError_ShowsWhetherWriteMayHaveBeenApplied(t *testing.T) {
 	for name, tt := range map[string]struct {
 		err     error
 		is      error
@@ -45,7 +45,7 @@ func TestWrite_ErrorClassification(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			tries := 0
-			e := &Etcd{endpoints: []endpointClient{{}}, local: true}
+			e := &Etcd{endpoints: []endpointClient{{}}, isEmbedded: true}
 			err := e.callWithRetry(ctx, writeCall, func(context.Context, *clientv3.Client) error {
 				if tries++; tries == 3 {
 					cancel()
@@ -65,9 +65,9 @@ func TestWrite_ErrorClassification(t *testing.T) {
 	}
 }
 
-func TestCall_MovesToNextEndpoint(t *testing.T) {
+func TestEtcdCall_UsesNextEndpointAfterFailure(t *testing.T) {
 	clients := []*clientv3.Client{{}, {}, {}}
-	e := &Etcd{local: true}
+	e := &Etcd{isEmbedded: true}
 	for _, c := range clients {
 		e.endpoints = append(e.endpoints, endpointClient{client: c})
 	}

@@ -34,9 +34,9 @@ func (s Status) HealthyVoters() int {
 // Member is one member of the store.
 type Member struct {
 	ID       uint64
-	Name     string // empty if the member was added but never started
+	Name     string // member name; empty if the member has never started
 	PeerURLs []string
-	Learner  bool  // receives the log but does not vote
+	Learner  bool  // true if the member receives the Raft log but does not vote
 	DBBytes  int64 // size of the database file; 0 if unknown
 	Quota    int64 // size limit of the database file; 0 if unknown
 	Err      error // set if the member does not respond
@@ -47,8 +47,8 @@ type Member struct {
 
 // Alarm is an etcd alarm. The store rejects writes until an operator clears it.
 type Alarm struct {
-	Member string // name, or the ID if it has none
-	Kind   string // NOSPACE or CORRUPT
+	Member string // member name, or the member ID if it has no name
+	Kind   string // alarm type: NOSPACE or CORRUPT
 }
 
 // Status queries the health of all members. A member that does not respond by the deadline of ctx
@@ -104,14 +104,14 @@ func (e *Etcd) queryMembers(ctx context.Context, members []Member, self uint64) 
 			m := &members[i]
 			var resp *clientv3.StatusResponse
 			switch {
-			case !e.local:
+			case !e.isEmbedded:
 				resp, m.Err = e.queryExternalMember(ctx, *m)
 			case m.ID == self:
 				resp, m.Err = e.endpoints[0].client.Status(ctx, "")
-			case e.probe == nil:
+			case e.probeMember == nil:
 				m.Err = errors.New("no probe is configured for remote members")
 			default:
-				m.Err = e.probe(ctx, *m)
+				m.Err = e.probeMember(ctx, *m)
 			}
 
 			if resp == nil || m.Err != nil {
@@ -137,7 +137,7 @@ func (e *Etcd) queryExternalMember(ctx context.Context, m Member) (*clientv3.Sta
 	}
 	for _, end := range e.endpoints {
 		if slices.Contains(m.clientURLs, end.url) {
-			if err := end.login.ensureToken(ctx, end.client); err != nil {
+			if err := end.auth.ensureToken(ctx, end.client); err != nil {
 				return nil, err
 			}
 			// Reuse the open connection. Client.Status would open a new one, with a handshake, for
@@ -147,14 +147,14 @@ func (e *Etcd) queryExternalMember(ctx context.Context, m Member) (*clientv3.Sta
 			if errors.Is(err, rpctypes.ErrPermissionDenied) {
 				return nil, nil // only administrators may read the status, but the member responded
 			}
-			return resp, end.login.checkTokenError(err)
+			return resp, end.auth.checkTokenError(err)
 		}
 	}
 	return nil, fmt.Errorf("%w: %q", ErrNotAnEndpoint, m.clientURLs)
 }
 
-// ErrNotAnEndpoint is the Err of a member of an external etcd that cannot be queried because it is
-// not a configured endpoint.
+// ErrNotAnEndpoint is set in Member.Err if a member of an external etcd cannot be queried because
+// it is not among the configured endpoints.
 var ErrNotAnEndpoint = errors.New("none of the member's client URLs is a configured endpoint")
 
 func (e *Etcd) listAlarms(ctx context.Context, s Status) ([]Alarm, error) {
@@ -164,7 +164,7 @@ func (e *Etcd) listAlarms(ctx context.Context, s Status) ([]Alarm, error) {
 		return err
 	})
 	if errors.Is(err, ErrNoQuorum) || errors.Is(err, rpctypes.ErrPermissionDenied) {
-		return nil, nil // listing needs a quorum; Members shows if there is none
+		return nil, nil // listing alarms needs a quorum; Status.Members shows its loss
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list the alarms of the store: %w", err)
@@ -197,7 +197,7 @@ func (e *Etcd) MoveLeader(ctx context.Context, to string) error {
 		return fmt.Errorf("transfer store leadership to %s: %w: there is no leader", to, ErrNoQuorum)
 	}
 	for _, end := range e.endpoints {
-		if e.local || slices.Contains(s.Members[from].clientURLs, end.url) {
+		if e.isEmbedded || slices.Contains(s.Members[from].clientURLs, end.url) {
 			if _, err := end.client.MoveLeader(ctx, s.Members[i].ID); err != nil {
 				return fmt.Errorf("transfer store leadership to %s from %s: %w", to, s.Leader, err)
 			}

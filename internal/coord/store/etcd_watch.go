@@ -30,14 +30,14 @@ func (e *Etcd) Watch(ctx context.Context, prefix string, after cluster.Revision)
 func (e *Etcd) forwardEvents(ctx context.Context, prefix string, after cluster.Revision, out chan<- EventBatch) error {
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
-	n := e.current.Load()
+	n := e.currentEndpoint.Load()
 	end := e.endpoints[int(n)%len(e.endpoints)]
-	if err := end.login.ensureToken(ctx, end.client); err != nil {
+	if err := end.auth.ensureToken(ctx, end.client); err != nil {
 		return classifyError(err).wrapError(ctx, readCall, err)
 	}
 	in := end.client.Watch(ctx, prefix, clientv3.WithPrefix(),
 		clientv3.WithRev(int64(after)+1), clientv3.WithCreatedNotify())
-	idle := idleDetector{limit: e.watchIdleTimeout, timer: time.NewTimer(e.watchIdleTimeout)}
+	idle := idleDetector{idleTimeout: e.watchIdleTimeout, timer: time.NewTimer(e.watchIdleTimeout)}
 	defer idle.timer.Stop()
 	for {
 		select {
@@ -45,17 +45,17 @@ func (e *Etcd) forwardEvents(ctx context.Context, prefix string, after cluster.R
 			return ctx.Err()
 		case <-idle.timer.C:
 			if !idle.requestProgress(ctx, end.client) {
-				e.current.CompareAndSwap(n, n+1)
+				e.currentEndpoint.CompareAndSwap(n, n+1)
 				return fmt.Errorf("the watch received nothing from %s for %s", end.url, 2*e.watchIdleTimeout)
 			}
 
 		case resp, ok := <-in:
 			idle.reset()
 			events, err := parseWatchResponse(resp, ok, after)
-			if err = end.login.checkTokenError(err); err != nil {
+			if err = end.auth.checkTokenError(err); err != nil {
 				v := classifyError(err)
 				if v.switchEndpoint {
-					e.current.CompareAndSwap(n, n+1)
+					e.currentEndpoint.CompareAndSwap(n, n+1)
 				}
 				return v.wrapError(ctx, readCall, err)
 			}
@@ -73,8 +73,8 @@ func (e *Etcd) forwardEvents(ctx context.Context, prefix string, after cluster.R
 	}
 }
 
-// parseWatchResponse converts one response of a watch that has reported everything up to the
-// revision after. At is 0 in the result if there is nothing to report.
+// parseWatchResponse converts an etcd watch response to an EventBatch. after is the last revision
+// that the watch has reported. The batch has Revision 0 if there is nothing to report.
 func parseWatchResponse(resp clientv3.WatchResponse, open bool, after cluster.Revision) (EventBatch, error) {
 	if !open {
 		return EventBatch{}, ErrClosed
@@ -108,14 +108,14 @@ func parseWatchResponse(resp clientv3.WatchResponse, open bool, after cluster.Re
 // idleDetector detects an endpoint that has stopped responding. A watch on a frozen host looks like
 // a watch without changes, so the detector requests a progress notification after some idle time.
 type idleDetector struct {
-	limit             time.Duration
+	idleTimeout       time.Duration
 	timer             *time.Timer
 	progressRequested bool
 }
 
 func (s *idleDetector) reset() {
 	s.progressRequested = false
-	s.timer.Reset(s.limit)
+	s.timer.Reset(s.idleTimeout)
 }
 
 // requestProgress requests a progress notification. It returns false if the request fails or if the
@@ -125,8 +125,8 @@ func (s *idleDetector) requestProgress(ctx context.Context, c *clientv3.Client) 
 		return false
 	}
 	s.progressRequested = true
-	s.timer.Reset(s.limit)
-	ctx, cancel := context.WithTimeout(ctx, s.limit)
+	s.timer.Reset(s.idleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.idleTimeout)
 	defer cancel()
 	return c.RequestProgress(ctx) == nil
 }

@@ -51,7 +51,7 @@ func testFrozenEndpoint(t *testing.T, all []*etcdServer) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	in := s.Watch(ctx, rev) // uses the endpoint that is frozen next
-	if _, err := s.PutFact(timeoutContext(t, testTimeout), cluster.Fact{Schema: 1, Node: "db1"}); err != nil {
+	if _, err := s.PutNodeFact(timeoutContext(t, testTimeout), cluster.Fact{Schema: 1, Node: "db1"}); err != nil {
 		t.Fatal(err)
 	}
 	<-in

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster/clustertest"
 )
 
-// FuzzChange checks that any stored value is decoded completely or not at all, and is never
+// FuzzDecodeChange_DecodesCompletelyOrNotAtAll checks that any stored value is decoded completely or not at all, and is never
 // attributed to another node or request.
-func FuzzChange(f *testing.F) {
+func FuzzDecodeChange_DecodesCompletelyOrNotAtAll(f *testing.F) {
 	request, err := cluster.Encode(cluster.Request{SchemaVersion: 1, ID: "r1", Kind: cluster.RequestPause, By: "ann"})
 	if err != nil {
 		f.Fatal(err)

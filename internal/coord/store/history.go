@@ -11,12 +11,12 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// maxDeletesPerWrite limits how many old epochs or notes one write deletes, because etcd allows
-// only 128 operations per transaction.
+// maxDeletesPerWrite limits how many old history epochs or shared documents one write deletes,
+// because etcd allows only 128 operations per transaction.
 const maxDeletesPerWrite = 64
 
-// A HistoryPart is one node's timeline of one epoch, encoded by package timeline.
-type HistoryPart struct {
+// A NodeHistory is one node's timeline of one epoch, encoded by package timeline.
+type NodeHistory struct {
 	Epoch cluster.Epoch
 	Node  cluster.NodeName
 	Value []byte
@@ -35,9 +35,9 @@ func (s *Store) PutHistory(ctx context.Context, epoch cluster.Epoch, node cluste
 	if value == nil {
 		value = []byte{}
 	}
-	ops := []Op{{Key: s.key(historyKey(epoch, node)), Value: value}}
+	ops := []Op{{Key: s.fullKey(historyKey(epoch, node)), Value: value}}
 	for _, old := range s.epochsToPrune(kept, epoch) {
-		ops = append(ops, Op{Key: s.key(historyKey(old, "")), Prefix: true})
+		ops = append(ops, Op{Key: s.fullKey(historyKey(old, "")), Prefix: true})
 	}
 	if _, err := s.backend.Commit(ctx, nil, ops); err != nil {
 		return wrap(err)
@@ -52,22 +52,22 @@ func (s *Store) epochsToPrune(kept []cluster.Epoch, epoch cluster.Epoch) []clust
 		kept = append(kept, epoch)
 		slices.Sort(kept)
 	}
-	if len(kept) <= s.opts.KeepHistory {
+	if len(kept) <= s.opts.HistoryEpochs {
 		return nil
 	}
-	old := kept[:min(len(kept)-s.opts.KeepHistory, maxDeletesPerWrite)]
+	old := kept[:min(len(kept)-s.opts.HistoryEpochs, maxDeletesPerWrite)]
 	return slices.DeleteFunc(slices.Clone(old), func(e cluster.Epoch) bool { return e == epoch })
 }
 
 // HistoryEpochs returns the epochs for which any node has written history, in ascending order.
 func (s *Store) HistoryEpochs(ctx context.Context) ([]cluster.Epoch, error) {
-	kvs, err := s.backend.Keys(ctx, s.key(historyDir))
+	kvs, err := s.backend.Keys(ctx, s.fullKey(historyPrefix))
 	if err != nil {
 		return nil, fmt.Errorf("list the history of %s: %w", s.cluster, err)
 	}
 	var epochs []cluster.Epoch
 	for _, kv := range kvs {
-		if p, ok := s.parseHistoryPart(kv); ok {
+		if p, ok := s.parseNodeHistory(kv); ok {
 			epochs = append(epochs, p.Epoch)
 		}
 	}
@@ -75,34 +75,34 @@ func (s *Store) HistoryEpochs(ctx context.Context) ([]cluster.Epoch, error) {
 	return slices.Compact(epochs), nil
 }
 
-// History returns the history parts of all epochs, sorted by epoch and node.
-func (s *Store) History(ctx context.Context) ([]HistoryPart, error) {
-	kvs, _, err := s.backend.List(ctx, s.key(historyDir))
+// History returns the stored timelines of all nodes and epochs, sorted by epoch and node.
+func (s *Store) History(ctx context.Context) ([]NodeHistory, error) {
+	kvs, _, err := s.backend.List(ctx, s.fullKey(historyPrefix))
 	if err != nil {
 		return nil, fmt.Errorf("read the history of %s: %w", s.cluster, err)
 	}
-	var all []HistoryPart
+	var all []NodeHistory
 	for _, kv := range kvs {
-		if p, ok := s.parseHistoryPart(kv); ok {
+		if p, ok := s.parseNodeHistory(kv); ok {
 			all = append(all, p)
 		}
 	}
-	slices.SortFunc(all, func(a, b HistoryPart) int {
+	slices.SortFunc(all, func(a, b NodeHistory) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Node, b.Node))
 	})
 	return all, nil
 }
 
-// parseHistoryPart converts kv to a HistoryPart. It returns false if the key is not a history key.
-func (s *Store) parseHistoryPart(kv KV) (HistoryPart, bool) {
-	rest, ok := strings.CutPrefix(kv.Key, s.key(historyDir))
+// parseNodeHistory converts kv to a NodeHistory. It returns false if the key is not a history key.
+func (s *Store) parseNodeHistory(kv KV) (NodeHistory, bool) {
+	rest, ok := strings.CutPrefix(kv.Key, s.fullKey(historyPrefix))
 	if !ok {
-		return HistoryPart{}, false
+		return NodeHistory{}, false
 	}
 	number, node, ok := strings.Cut(rest, "/")
 	epoch, err := strconv.ParseUint(number, 10, 64)
 	if !ok || err != nil || node == "" {
-		return HistoryPart{}, false
+		return NodeHistory{}, false
 	}
-	return HistoryPart{Epoch: cluster.Epoch(epoch), Node: cluster.NodeName(node), Value: kv.Value}, true
+	return NodeHistory{Epoch: cluster.Epoch(epoch), Node: cluster.NodeName(node), Value: kv.Value}, true
 }

@@ -233,7 +233,7 @@ func dial(t testing.TB, s *etcdServer, idleTimeout time.Duration, endpoints ...s
 	return b
 }
 
-func TestExternalEtcd(t *testing.T) {
+func TestExternalEtcd_PassesConformanceSuite(t *testing.T) {
 	all := startEtcdCluster(t)
 	rig := &storetest.Harness{}
 	for i := range all {

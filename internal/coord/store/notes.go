@@ -10,20 +10,21 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// SharedNotes returns all notes of a kind, keyed by name. Notes are documents that this package
-// does not interpret and that no failover decision depends on. Watch does not report them.
+// SharedNotes returns all notes of a kind, keyed by name. A note is a small document that the
+// agents share through the store, such as an API token or a settings version. This package does not
+// interpret notes, no failover decision depends on them, and Watch does not report them.
 func (s *Store) SharedNotes(ctx context.Context, kind string) (map[string][]byte, error) {
 	all, _, err := s.NotesWithRevision(ctx, kind)
 	return all, err
 }
 
-// NotesWithRevision is like SharedNotes, but also returns the store revision at which the notes
-// were read.
+// NotesWithRevision is like SharedNotes, but also returns the store revision at which the shared
+// documents were read.
 func (s *Store) NotesWithRevision(ctx context.Context, kind string) (map[string][]byte, cluster.Revision, error) {
-	dir := s.key(notesDir, kind, "/")
+	dir := s.fullKey(notesDir, kind, "/")
 	kvs, at, err := s.backend.List(ctx, dir)
 	if err != nil {
-		return nil, 0, fmt.Errorf("read the %s of %s: %w", kind, s.cluster, err)
+		return nil, 0, fmt.Errorf("read the shared documents (%s) of cluster %s: %w", kind, s.cluster, err)
 	}
 	all := make(map[string][]byte, len(kvs))
 	for _, kv := range kvs {
@@ -32,14 +33,14 @@ func (s *Store) NotesWithRevision(ctx context.Context, kind string) (map[string]
 	return all, at, nil
 }
 
-// WaitForNoteChange blocks until a note of the kind changes after the given revision, or until the
-// watch fails. In both cases the caller should read the notes again.
+// WaitForNoteChange blocks until a shared document (note) of the given kind changes after the given
+// revision, or until the watch fails. In both cases the caller should read the documents again.
 func (s *Store) WaitForNoteChange(ctx context.Context, kind string, after cluster.Revision) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for events := range s.backend.Watch(ctx, s.key(notesDir, kind, "/"), after) {
+	for events := range s.backend.Watch(ctx, s.fullKey(notesDir, kind, "/"), after) {
 		if events.Err != nil {
-			return fmt.Errorf("watch the %s of %s: %w", kind, s.cluster, events.Err)
+			return fmt.Errorf("watch the shared documents (%s) of cluster %s: %w", kind, s.cluster, events.Err)
 		}
 		if len(events.Changes) > 0 {
 			return nil
@@ -48,28 +49,30 @@ func (s *Store) WaitForNoteChange(ctx context.Context, kind string, after cluste
 	return ctx.Err()
 }
 
-// PutNote writes a note. The same transaction deletes the notes whose names sort first, so that at
-// most keep notes remain. If keep is 0, no note is deleted.
+// PutNote writes a shared document (note) to the store. The same transaction deletes the documents
+// of that kind whose names sort first, so that at most keep documents remain. If keep is 0, none is
+// deleted.
 func (s *Store) PutNote(ctx context.Context, kind, name string, value []byte, keep int) error {
 	return s.putNote(ctx, nil, kind, name, value, keep)
 }
 
-// AddNote is like PutNote, but returns ErrConflict if a note with that name already exists.
+// AddNote is like PutNote, but returns ErrConflict if a shared document with that name already
+// exists.
 func (s *Store) AddNote(ctx context.Context, kind, name string, value []byte, keep int) error {
-	return s.putNote(ctx, []Guard{{s.key(notesDir, kind, "/", name), 0}}, kind, name, value, keep)
+	return s.putNote(ctx, []Guard{{s.fullKey(notesDir, kind, "/", name), 0}}, kind, name, value, keep)
 }
 
 func (s *Store) putNote(ctx context.Context, guards []Guard, kind, name string, value []byte, keep int) error {
 	wrap := func(err error) error {
-		return fmt.Errorf("write the note %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
+		return fmt.Errorf("write the shared document %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
 	}
-	key := s.key(notesDir, kind, "/", name)
+	key := s.fullKey(notesDir, kind, "/", name)
 	if value == nil {
 		value = []byte{}
 	}
 	ops := []Op{{Key: key, Value: value}}
 	if keep > 0 {
-		existing, err := s.backend.Keys(ctx, s.key(notesDir, kind, "/"))
+		existing, err := s.backend.Keys(ctx, s.fullKey(notesDir, kind, "/"))
 		if err != nil {
 			return wrap(err)
 		}
@@ -85,10 +88,10 @@ func (s *Store) putNote(ctx context.Context, guards []Guard, kind, name string, 
 	return nil
 }
 
-// ClaimNote deletes a note so that only one of several concurrent callers succeeds. The others get
-// ErrConflict.
+// ClaimNote deletes a shared document (note) atomically, so that only one of several concurrent
+// callers succeeds. The others get ErrConflict.
 func (s *Store) ClaimNote(ctx context.Context, kind, name string) error {
-	key := s.key(notesDir, kind, "/", name)
+	key := s.fullKey(notesDir, kind, "/", name)
 	existing, err := s.backend.Get(ctx, key)
 	if err == nil && existing.Rev == 0 {
 		err = ErrConflict
@@ -97,15 +100,16 @@ func (s *Store) ClaimNote(ctx context.Context, kind, name string) error {
 		_, err = s.backend.Commit(ctx, []Guard{{key, existing.Rev}}, []Op{{Key: key}})
 	}
 	if err != nil {
-		return fmt.Errorf("claim the note %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
+		return fmt.Errorf("claim the shared document %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
 	}
 	return nil
 }
 
-// DeleteNote deletes a note. It succeeds if the note does not exist.
+// DeleteNote deletes a shared document (note) from the store. It succeeds if the document does not
+// exist.
 func (s *Store) DeleteNote(ctx context.Context, kind, name string) error {
-	if _, err := s.backend.Commit(ctx, nil, []Op{{Key: s.key(notesDir, kind, "/", name)}}); err != nil {
-		return fmt.Errorf("delete the note %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
+	if _, err := s.backend.Commit(ctx, nil, []Op{{Key: s.fullKey(notesDir, kind, "/", name)}}); err != nil {
+		return fmt.Errorf("delete the shared document %s (%s) of cluster %s: %w", name, kind, s.cluster, err)
 	}
 	return nil
 }

@@ -37,16 +37,16 @@ func (s Snapshot) UnreadableKeys() map[string]error {
 		}
 	}
 
-	note(recordKey, s.Record.Err)
+	note(clusterRecordKey, s.Record.Err)
 	note(leaseKey, s.Lease.Err)
 	for n, e := range s.Facts {
-		note(factsDir+string(n), e.Err)
+		note(nodeFactsPrefix+string(n), e.Err)
 	}
 	for n, e := range s.Views {
-		note(viewsDir+string(n), e.Err)
+		note(probeViewsPrefix+string(n), e.Err)
 	}
 	for id, e := range s.Requests {
-		note(requestsDir+id, e.Err)
+		note(requestsPrefix+id, e.Err)
 	}
 	return all
 }
@@ -54,22 +54,22 @@ func (s Snapshot) UnreadableKeys() map[string]error {
 // Kind identifies the type of value that a key holds.
 type Kind string
 
-// The kinds of values that are watched.
+// The kinds of stored values that Store.Watch reports.
 const (
-	KindRecord  Kind = "record"
-	KindLease   Kind = "lease"
-	KindFact    Kind = "fact"
-	KindView    Kind = "view"
-	KindRequest Kind = "request"
+	KindClusterRecord Kind = "record"
+	KindLease         Kind = "lease"
+	KindNodeFact      Kind = "fact"
+	KindProbeView     Kind = "view"
+	KindRequest       Kind = "request"
 )
 
 // A Change describes the write or deletion of one value. The field that matches Kind holds the new
 // value. It holds the zero value after a deletion or if the value cannot be decoded.
 type Change struct {
 	Kind    Kind
-	Key     string           // relative to the cluster's prefix
-	Name    string           // node name or request ID; empty for record and lease
-	Rev     cluster.Revision // of the write or the deletion
+	Key     string           // the changed key, without the cluster's key prefix
+	Name    string           // node name or request ID; empty for cluster record and lease
+	Rev     cluster.Revision // store revision of the write or the deletion
 	Deleted bool
 	Err     error // set if this build cannot decode the value
 
@@ -82,8 +82,8 @@ type Change struct {
 
 // Snapshot reads the shared state of the cluster, without its history.
 func (s *Store) Snapshot(ctx context.Context) (Snapshot, error) {
-	kvs, at, err := s.backend.List(ctx, s.key(recordKey), s.key(leaseKey), s.key(factsDir),
-		s.key(viewsDir), s.key(requestsDir))
+	kvs, at, err := s.backend.List(ctx, s.fullKey(clusterRecordKey), s.fullKey(leaseKey), s.fullKey(nodeFactsPrefix),
+		s.fullKey(probeViewsPrefix), s.fullKey(requestsPrefix))
 	if err != nil {
 		return Snapshot{}, fmt.Errorf("read the state of %s: %w", s.cluster, err)
 	}
@@ -107,7 +107,7 @@ func (s *Store) Snapshot(ctx context.Context) (Snapshot, error) {
 // snapshot's entry for that key.
 func (s *Snapshot) Apply(c Change) {
 	switch c.Kind {
-	case KindRecord:
+	case KindClusterRecord:
 		if c.Rev > s.Record.Rev {
 			s.Record = entryFromChange(c, c.Record)
 		}
@@ -115,9 +115,9 @@ func (s *Snapshot) Apply(c Change) {
 		if c.Rev > s.Lease.Rev {
 			s.Lease = entryFromChange(c, c.Lease)
 		}
-	case KindFact:
+	case KindNodeFact:
 		applyToMap(s.Facts, cluster.NodeName(c.Name), c, c.Fact)
-	case KindView:
+	case KindProbeView:
 		applyToMap(s.Views, cluster.NodeName(c.Name), c, c.View)
 	case KindRequest:
 		applyToMap(s.Requests, c.Name, c, c.Request)
@@ -156,21 +156,21 @@ func (s *Store) decodeChange(e Event) (Change, bool) {
 	}
 	c.Name = name
 	switch {
-	case key == recordKey:
-		c.Kind = KindRecord
+	case key == clusterRecordKey:
+		c.Kind = KindClusterRecord
 		decodeInto(&c, e, &c.Record, cluster.DecodeRecord)
 	case key == leaseKey:
 		c.Kind = KindLease
 		decodeInto(&c, e, &c.Lease, cluster.DecodeLease)
-	case nested && dir+"/" == factsDir:
-		c.Kind = KindFact
+	case nested && dir+"/" == nodeFactsPrefix:
+		c.Kind = KindNodeFact
 		decodeInto(&c, e, &c.Fact, cluster.DecodeFact)
 		checkNameMatchesKey(&c, string(c.Fact.Node), &c.Fact)
-	case nested && dir+"/" == viewsDir:
-		c.Kind = KindView
+	case nested && dir+"/" == probeViewsPrefix:
+		c.Kind = KindProbeView
 		decodeInto(&c, e, &c.View, cluster.DecodeView)
 		checkNameMatchesKey(&c, string(c.View.Observer), &c.View)
-	case nested && dir+"/" == requestsDir:
+	case nested && dir+"/" == requestsPrefix:
 		c.Kind = KindRequest
 		decodeInto(&c, e, &c.Request, cluster.DecodeRequest)
 		checkNameMatchesKey(&c, c.Request.ID, &c.Request)

@@ -3,9 +3,9 @@
 // state.
 //
 // It makes no decisions, caches nothing and compares no clocks. A value that other nodes rely on
-// (the record, the lease) is written only in a transaction that compares revisions. The caller
-// always learns whether the write was applied (no error), was not applied (ErrConflict and other
-// errors), or may have been applied (ErrOutcomeUnknown).
+// (the cluster record, the primary's lease) is written only in a transaction that compares
+// revisions. The caller always learns whether the write was applied (no error), was not applied
+// (ErrConflict and other errors), or may have been applied (ErrOutcomeUnknown).
 package store
 
 import (
@@ -18,14 +18,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// KeepHistory is the default number of epochs of history that the store retains.
-const KeepHistory = 100
+// DefaultHistoryEpochs is the default number of epochs of history that the store retains.
+const DefaultHistoryEpochs = 100
 
 // Options configures a Store. The zero value selects the defaults.
 type Options struct {
-	// KeepHistory is the number of most recent epochs whose history is retained. Zero means the
-	// constant KeepHistory.
-	KeepHistory int
+	// HistoryEpochs is the number of most recent epochs whose history is retained. Zero means
+	// DefaultHistoryEpochs.
+	HistoryEpochs int
 	// WatchBacklog is how many changes a watch buffers for a slow reader before it discards them
 	// and sends a new snapshot. Zero means 1024.
 	WatchBacklog int
@@ -41,71 +41,72 @@ type Store struct {
 
 // New returns a Store for the named cluster on backend b.
 func New(b Backend, cluster string, o Options) *Store {
-	o.KeepHistory, o.WatchBacklog = cmp.Or(o.KeepHistory, KeepHistory), cmp.Or(o.WatchBacklog, 1024)
+	o.HistoryEpochs, o.WatchBacklog = cmp.Or(o.HistoryEpochs, DefaultHistoryEpochs), cmp.Or(o.WatchBacklog, 1024)
 	return &Store{backend: b, cluster: cluster, prefix: "/baton/" + cluster + "/", opts: o}
 }
 
 // Keys of a cluster, relative to its prefix. See docs/dev/design.md.
 const (
-	recordKey   = "record"
-	leaseKey    = "lease"
-	factsDir    = "facts/"
-	viewsDir    = "views/"
-	requestsDir = "requests/"
-	historyDir  = "history/"
-	notesDir    = "notes/"
+	clusterRecordKey = "record"
+	leaseKey         = "lease"
+	nodeFactsPrefix  = "facts/"
+	probeViewsPrefix = "views/"
+	requestsPrefix   = "requests/"
+	historyPrefix    = "history/"
+	notesDir         = "notes/"
 )
 
-func (s *Store) key(parts ...string) string { return s.prefix + strings.Join(parts, "") }
+func (s *Store) fullKey(parts ...string) string { return s.prefix + strings.Join(parts, "") }
 
 func historyKey(epoch cluster.Epoch, node cluster.NodeName) string {
-	return historyDir + strconv.FormatUint(uint64(epoch), 10) + "/" + string(node)
+	return historyPrefix + strconv.FormatUint(uint64(epoch), 10) + "/" + string(node)
 }
 
-// SwapRecord replaces the record at revision prev with next, and in the same transaction deletes
-// the requests that next executes. If prev is 0, it creates the first record. If lease is not nil,
-// the lease key must still be at that revision, so that a renewal that the caller has not seen
-// makes the swap fail.
+// SwapRecord replaces the cluster record at revision prev with next (compare-and-swap). The same
+// transaction deletes the operator requests listed in done, which next executes. If prev is 0, it
+// creates the first cluster record. If lease is not nil, the lease key must still be at that
+// revision, so that a lease renewal that the caller has not seen makes the write fail.
 //
-// It returns ErrConflict if a concurrent write won, and ErrOutcomeUnknown if the swap may have been
-// applied. It can also return ErrNoQuorum and ErrNoSpace.
+// It returns ErrConflict if a concurrent write won, and ErrOutcomeUnknown if the write may have
+// been applied. It can also return ErrNoQuorum and ErrNoSpace.
 func (s *Store) SwapRecord(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
 	done ...string) (cluster.Revision, error) {
-	return s.swap(ctx, prev, lease, next, nil, done)
+	return s.compareAndSwapRecord(ctx, prev, lease, next, nil, done)
 }
 
-// SwapRecordForRequest is like SwapRecord for one request, but also requires that the request is
-// still at revision request. The swap therefore fails if the request has been withdrawn.
+// SwapRecordForRequest is like SwapRecord for one operator request, but also requires that the
+// request is still at the given revision. The cluster record is therefore not changed if the
+// request has been withdrawn.
 func (s *Store) SwapRecordForRequest(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
 	id string, request cluster.Revision) (cluster.Revision, error) {
-	return s.swap(ctx, prev, lease, next, nil, []string{id}, Guard{s.key(requestsDir, id), request})
+	return s.compareAndSwapRecord(ctx, prev, lease, next, nil, []string{id}, Guard{s.fullKey(requestsPrefix, id), request})
 }
 
-// SwapRecordAndLease replaces the record and writes the lease key in one transaction. It is used
-// when the lease voters or the agent that holds the lease change. The lease key must still be at
-// revision lease. Afterwards both keys have the returned revision.
+// SwapRecordAndLease replaces the cluster record and writes the lease key in one transaction. It is
+// used when the lease voters change, or when another agent process takes over the lease. The lease
+// key must still be at revision lease. Afterwards both keys have the returned revision.
 func (s *Store) SwapRecordAndLease(ctx context.Context, prev, lease cluster.Revision, next cluster.Record,
 	key cluster.Lease) (cluster.Revision, error) {
 	b, err := cluster.Encode(key)
 	if err != nil {
 		return 0, err
 	}
-	return s.swap(ctx, prev, &lease, next, []Op{{Key: s.key(leaseKey), Value: b}}, nil)
+	return s.compareAndSwapRecord(ctx, prev, &lease, next, []Op{{Key: s.fullKey(leaseKey), Value: b}}, nil)
 }
 
-func (s *Store) swap(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
+func (s *Store) compareAndSwapRecord(ctx context.Context, prev cluster.Revision, lease *cluster.Revision, next cluster.Record,
 	more []Op, done []string, guards ...Guard) (cluster.Revision, error) {
 	b, err := cluster.Encode(next)
 	if err != nil {
 		return 0, err
 	}
-	guards = append([]Guard{{s.key(recordKey), prev}}, guards...)
+	guards = append([]Guard{{s.fullKey(clusterRecordKey), prev}}, guards...)
 	if lease != nil {
-		guards = append(guards, Guard{s.key(leaseKey), *lease})
+		guards = append(guards, Guard{s.fullKey(leaseKey), *lease})
 	}
-	ops := append([]Op{{Key: s.key(recordKey), Value: b}}, more...)
+	ops := append([]Op{{Key: s.fullKey(clusterRecordKey), Value: b}}, more...)
 	for _, id := range done {
-		ops = append(ops, Op{Key: s.key(requestsDir, id)})
+		ops = append(ops, Op{Key: s.fullKey(requestsPrefix, id)})
 	}
 	rev, err := s.backend.Commit(ctx, guards, ops)
 	if err != nil {
@@ -114,18 +115,19 @@ func (s *Store) swap(ctx context.Context, prev cluster.Revision, lease *cluster.
 	return rev, nil
 }
 
-// RenewLease writes the lease if the record is still at the given revision, and returns the new
-// revision of the lease. It is a single transaction, and repeating it is harmless. It returns the
-// same errors as SwapRecord; ErrConflict means that the record has changed.
+// RenewLease writes the primary's lease if the cluster record is still at the given revision, and
+// returns the new revision of the lease. It is a single transaction, and repeating it is harmless.
+// It returns the same errors as SwapRecord; ErrConflict means that the cluster record has changed.
 func (s *Store) RenewLease(ctx context.Context, record cluster.Revision,
 	lease cluster.Lease) (cluster.Revision, error) {
-	return s.putLease(ctx, lease, Guard{s.key(recordKey), record})
+	return s.putLease(ctx, lease, Guard{s.fullKey(clusterRecordKey), record})
 }
 
-// AcquireLease is like RenewLease, but also requires that the lease key is still at revision key.
+// AcquireLease is like RenewLease, but also requires that the lease key has not changed since the
+// given revision.
 func (s *Store) AcquireLease(ctx context.Context, record, key cluster.Revision,
 	lease cluster.Lease) (cluster.Revision, error) {
-	return s.putLease(ctx, lease, Guard{s.key(recordKey), record}, Guard{s.key(leaseKey), key})
+	return s.putLease(ctx, lease, Guard{s.fullKey(clusterRecordKey), record}, Guard{s.fullKey(leaseKey), key})
 }
 
 func (s *Store) putLease(ctx context.Context, lease cluster.Lease, guards ...Guard) (cluster.Revision, error) {
@@ -133,7 +135,7 @@ func (s *Store) putLease(ctx context.Context, lease cluster.Lease, guards ...Gua
 	if err != nil {
 		return 0, err
 	}
-	rev, err := s.backend.Commit(ctx, guards, []Op{{Key: s.key(leaseKey), Value: b}})
+	rev, err := s.backend.Commit(ctx, guards, []Op{{Key: s.fullKey(leaseKey), Value: b}})
 	if err != nil {
 		return 0, fmt.Errorf("renew the lease of %s: %w", s.cluster, err)
 	}
@@ -143,65 +145,66 @@ func (s *Store) putLease(ctx context.Context, lease cluster.Lease, guards ...Gua
 // ReadLease reads the lease through a quorum of the store. A successful read therefore also proves
 // that the store was available at that time.
 func (s *Store) ReadLease(ctx context.Context) (Entry[cluster.Lease], error) {
-	kv, err := s.backend.Get(ctx, s.key(leaseKey))
+	kv, err := s.backend.Get(ctx, s.fullKey(leaseKey))
 	if err != nil {
 		return Entry[cluster.Lease]{}, fmt.Errorf("read the lease of %s: %w", s.cluster, err)
 	}
 	return decodeEntry(kv, cluster.DecodeLease), nil
 }
 
-// PutFact writes a node's fact.
-func (s *Store) PutFact(ctx context.Context, f cluster.Fact) (cluster.Revision, error) {
-	return put(ctx, s, factsDir+string(f.Node), f)
+// PutNodeFact publishes a node's report about its own host and database server.
+func (s *Store) PutNodeFact(ctx context.Context, f cluster.Fact) (cluster.Revision, error) {
+	return putEncoded(ctx, s, nodeFactsPrefix+string(f.Node), f)
 }
 
-// PutView writes a node's view of the others.
-func (s *Store) PutView(ctx context.Context, v cluster.View) (cluster.Revision, error) {
-	return put(ctx, s, viewsDir+string(v.Observer), v)
+// PutProbeView publishes the results of a node's probes of the other servers.
+func (s *Store) PutProbeView(ctx context.Context, v cluster.View) (cluster.Revision, error) {
+	return putEncoded(ctx, s, probeViewsPrefix+string(v.Observer), v)
 }
 
-// DeleteNodeState deletes the fact and the view of a node.
+// DeleteNodeState deletes the state and the probe results that a node has published.
 func (s *Store) DeleteNodeState(ctx context.Context, n cluster.NodeName) error {
-	ops := []Op{{Key: s.key(factsDir, string(n))}, {Key: s.key(viewsDir, string(n))}}
+	ops := []Op{{Key: s.fullKey(nodeFactsPrefix, string(n))}, {Key: s.fullKey(probeViewsPrefix, string(n))}}
 	if _, err := s.backend.Commit(ctx, nil, ops); err != nil {
-		return fmt.Errorf("delete the fact and view of %s: %w", n, err)
+		return fmt.Errorf("delete the published state and probe results of node %s: %w", n, err)
 	}
 	return nil
 }
 
-// PutRequest writes a new request. It returns ErrConflict if a request with the same ID exists.
+// PutRequest stores a new operator request, such as a switchover request. It returns ErrConflict if
+// a request with the same ID exists.
 func (s *Store) PutRequest(ctx context.Context, q cluster.Request) (cluster.Revision, error) {
-	return put(ctx, s, requestsDir+q.ID, q, Guard{s.key(requestsDir, q.ID), 0})
+	return putEncoded(ctx, s, requestsPrefix+q.ID, q, Guard{s.fullKey(requestsPrefix, q.ID), 0})
 }
 
 // UpdateRequest replaces a stored request with q, which carries the reason why it was rejected. It
 // returns ErrConflict if the request has been withdrawn or executed in the meantime.
 func (s *Store) UpdateRequest(ctx context.Context, q cluster.Request) (cluster.Revision, error) {
-	existing, err := s.backend.Get(ctx, s.key(requestsDir, q.ID))
+	existing, err := s.backend.Get(ctx, s.fullKey(requestsPrefix, q.ID))
 	if err == nil && existing.Rev == 0 {
 		err = fmt.Errorf("%w: the request no longer exists", ErrConflict)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("update request %s of %s: %w", q.ID, s.cluster, err)
 	}
-	return put(ctx, s, requestsDir+q.ID, q, Guard{existing.Key, existing.Rev})
+	return putEncoded(ctx, s, requestsPrefix+q.ID, q, Guard{existing.Key, existing.Rev})
 }
 
 // DeleteRequest deletes a request. It succeeds if the request does not exist.
 func (s *Store) DeleteRequest(ctx context.Context, id string) error {
-	if _, err := s.backend.Commit(ctx, nil, []Op{{Key: s.key(requestsDir, id)}}); err != nil {
+	if _, err := s.backend.Commit(ctx, nil, []Op{{Key: s.fullKey(requestsPrefix, id)}}); err != nil {
 		return fmt.Errorf("delete request %s of %s: %w", id, s.cluster, err)
 	}
 	return nil
 }
 
-func put[T cluster.Fact | cluster.View | cluster.Request](ctx context.Context, s *Store, key string, v T,
+func putEncoded[T cluster.Fact | cluster.View | cluster.Request](ctx context.Context, s *Store, key string, v T,
 	guards ...Guard) (cluster.Revision, error) {
 	b, err := cluster.Encode(v)
 	if err != nil {
 		return 0, err
 	}
-	rev, err := s.backend.Commit(ctx, guards, []Op{{Key: s.key(key), Value: b}})
+	rev, err := s.backend.Commit(ctx, guards, []Op{{Key: s.fullKey(key), Value: b}})
 	if err != nil {
 		return 0, fmt.Errorf("write %s of %s: %w", key, s.cluster, err)
 	}

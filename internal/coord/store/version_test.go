@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-func TestCheckUpgradePath(t *testing.T) {
+func TestCheckUpgradePath_AllowsOnlySameOrNextMinorVersion(t *testing.T) {
 	for name, tt := range map[string]struct{ before, after, want string }{
 		"same version":       {store.EtcdVersion(), store.EtcdVersion(), ""},
 		"patch release":      {"3.7.3", "3.7.9", ""},

@@ -10,20 +10,20 @@ import (
 
 // Timing of a watch's recovery after a failure.
 const (
-	listTimeout    = 2 * time.Second       // for one snapshot read
-	minListBackoff = 20 * time.Millisecond // between failed snapshot reads
+	listTimeout    = 2 * time.Second       // timeout for reading one snapshot
+	minListBackoff = 20 * time.Millisecond // initial delay after a failed snapshot read
 	maxListBackoff = time.Second
 )
 
 // errSlowReader means that changes were discarded because the reader did not receive them in time.
 var errSlowReader = errors.New("the reader of the watch was too slow")
 
-// A Batch is one notification from a watch. Exactly one of Snapshot, Changes and Err is set.
-type Batch struct {
+// A WatchBatch is one notification from a watch. Exactly one of Snapshot, Changes and Err is set.
+type WatchBatch struct {
 	// Changes lists the changes, oldest first.
 	Changes []Change
-	// Snapshot is the complete current state, and the reader owns it. Earlier changes may have been
-	// skipped. A key that is missing from it has been deleted.
+	// Snapshot is the complete current state of the cluster, and the receiver may modify it.
+	// Earlier changes may have been skipped. A key that is missing from it has been deleted.
 	Snapshot *Snapshot
 	// Reason is why a Snapshot was sent: ErrCompacted, an interruption or a slow reader. It is nil
 	// for the initial snapshot of a watch that starts at revision 0.
@@ -32,7 +32,7 @@ type Batch struct {
 	Err error
 }
 
-func (b Batch) isEmpty() bool { return b.Changes == nil && b.Snapshot == nil && b.Err == nil }
+func (b WatchBatch) isEmpty() bool { return b.Changes == nil && b.Snapshot == nil && b.Err == nil }
 
 // Watch reports changes to the shared state, without the history, after the given revision. It
 // closes the channel when ctx is done. If after is 0, the first batch is a snapshot.
@@ -40,18 +40,18 @@ func (b Batch) isEmpty() bool { return b.Changes == nil && b.Snapshot == nil && 
 // The changes of one transaction arrive in one batch. If the watch cannot resume, because the
 // revision was compacted, the connection broke or the reader was too slow, it sends a new snapshot
 // with the reason.
-func (s *Store) Watch(ctx context.Context, after cluster.Revision) <-chan Batch {
-	w := &watcher{store: s, revision: after, out: make(chan Batch)}
+func (s *Store) Watch(ctx context.Context, after cluster.Revision) <-chan WatchBatch {
+	w := &watcher{store: s, revision: after, out: make(chan WatchBatch)}
 	go w.run(ctx)
 	return w.out
 }
 
 // watcher holds the state of one Watch call. Only its goroutine accesses it.
 type watcher struct {
-	store    *Store
-	revision cluster.Revision // all changes up to this revision have been received
-	out      chan Batch
-	pending  Batch // waits until the reader receives it
+	store        *Store
+	revision     cluster.Revision // all changes up to this revision have been received
+	out          chan WatchBatch
+	pendingBatch WatchBatch // the batch that the reader has not received yet
 }
 
 func (w *watcher) run(ctx context.Context) {
@@ -71,15 +71,15 @@ func (w *watcher) forwardChanges(ctx context.Context) error {
 	defer cancel()
 	in := w.store.backend.Watch(ctx, w.store.prefix, w.revision)
 	for {
-		var out chan<- Batch
-		if !w.pending.isEmpty() {
+		var out chan<- WatchBatch
+		if !w.pendingBatch.isEmpty() {
 			out = w.out
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case out <- w.pending:
-			w.pending = Batch{}
+		case out <- w.pendingBatch:
+			w.pendingBatch = WatchBatch{}
 		case events, ok := <-in:
 			if !ok {
 				return errors.New("the watch stream ended")
@@ -102,45 +102,45 @@ func (w *watcher) addEvents(events EventBatch) bool {
 		c, ok := w.store.decodeChange(e)
 		switch {
 		case !ok:
-		case w.pending.Snapshot != nil:
-			w.pending.Snapshot.Apply(c)
+		case w.pendingBatch.Snapshot != nil:
+			w.pendingBatch.Snapshot.Apply(c)
 		default:
-			w.pending.Changes = append(w.pending.Changes, c)
+			w.pendingBatch.Changes = append(w.pendingBatch.Changes, c)
 		}
 	}
-	return len(w.pending.Changes) <= w.store.opts.WatchBacklog
+	return len(w.pendingBatch.Changes) <= w.store.opts.WatchBacklog
 }
 
 // relist reads a snapshot and retries until it succeeds or ctx is done. The snapshot replaces the
 // pending batch, whose changes it includes.
 func (w *watcher) relist(ctx context.Context, reason error) {
 	for pause := minListBackoff; ctx.Err() == nil; pause = min(2*pause, maxListBackoff) {
-		snap, err := w.snapshot(ctx)
+		snap, err := w.readSnapshot(ctx)
 		if err == nil {
 			w.revision = snap.At
-			w.pending = Batch{Snapshot: &snap, Reason: reason}
+			w.pendingBatch = WatchBatch{Snapshot: &snap, Reason: reason}
 			return
 		}
 		if pause == minListBackoff {
-			w.pending = Batch{Err: errors.Join(reason, err)}
+			w.pendingBatch = WatchBatch{Err: errors.Join(reason, err)}
 		}
-		w.wait(ctx, pause)
+		w.waitAndDeliver(ctx, pause)
 	}
 }
 
-func (w *watcher) snapshot(ctx context.Context) (Snapshot, error) {
+func (w *watcher) readSnapshot(ctx context.Context) (Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	return w.store.Snapshot(ctx)
 }
 
-// wait waits for d, and meanwhile delivers the pending batch if the reader is ready.
-func (w *watcher) wait(ctx context.Context, d time.Duration) {
+// waitAndDeliver waits for d, and meanwhile delivers the pending batch if the reader is ready.
+func (w *watcher) waitAndDeliver(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for {
-		var out chan<- Batch
-		if !w.pending.isEmpty() {
+		var out chan<- WatchBatch
+		if !w.pendingBatch.isEmpty() {
 			out = w.out
 		}
 		select {
@@ -148,8 +148,8 @@ func (w *watcher) wait(ctx context.Context, d time.Duration) {
 			return
 		case <-timer.C:
 			return
-		case out <- w.pending:
-			w.pending = Batch{}
+		case out <- w.pendingBatch:
+			w.pendingBatch = WatchBatch{}
 		}
 	}
 }

@@ -133,7 +133,7 @@ func (m *Member) start(ctx context.Context) error {
 	}
 
 	m.client = v3client.New(m.etcd.Server)
-	m.backend = store.NewLocal(m.client, m.probe)
+	m.backend = store.NewEmbeddedBackend(m.client, m.probe)
 	return nil
 }
 

@@ -41,9 +41,9 @@ func actAsAgent(m *embed.Member, self cluster.NodeName, lease time.Duration) {
 				_, err = s.RenewLease(ctx, rev, cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Holder: self, Seq: seq})
 			}
 		case <-beat.C:
-			if _, err = s.PutFact(ctx, cluster.Fact{Schema: cluster.SchemaVersion, Node: self, Seq: seq,
+			if _, err = s.PutNodeFact(ctx, cluster.Fact{Schema: cluster.SchemaVersion, Node: self, Seq: seq,
 				Build: strings.Repeat("x", 1000)}); err == nil {
-				_, err = s.PutView(ctx, cluster.View{Schema: cluster.SchemaVersion, Observer: self, Seq: seq,
+				_, err = s.PutProbeView(ctx, cluster.View{Schema: cluster.SchemaVersion, Observer: self, Seq: seq,
 					Agent: strings.Repeat("x", 500)})
 			}
 		}

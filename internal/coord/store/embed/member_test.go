@@ -410,7 +410,7 @@ func TestClose_LeaksNoGoroutines(t *testing.T) {
 		}
 	}()
 
-	if _, err := store.New(n.members["db2"].Backend(), "c", store.Options{}).PutFact(timeoutContext(t, testTimeout),
+	if _, err := store.New(n.members["db2"].Backend(), "c", store.Options{}).PutNodeFact(timeoutContext(t, testTimeout),
 		cluster.Fact{Schema: 1, Node: "db1"}); err != nil {
 		t.Error(err)
 	}

@@ -147,7 +147,7 @@ func eventually(t *testing.T, what string, check func(ctx context.Context) error
 // watchReader collects the batches of a watch.
 type watchReader struct {
 	t               *testing.T
-	in              <-chan store.Batch
+	in              <-chan store.WatchBatch
 	seen            store.Snapshot
 	snapshotReasons []error // one entry per snapshot
 	changes         []store.Change
@@ -178,7 +178,7 @@ func (r *watchReader) readUntil(what string, enough func() bool) {
 	}
 }
 
-func (r *watchReader) apply(b store.Batch) {
+func (r *watchReader) apply(b store.WatchBatch) {
 	if b.Snapshot != nil {
 		r.seen = *b.Snapshot
 		r.snapshotReasons = append(r.snapshotReasons, b.Reason)

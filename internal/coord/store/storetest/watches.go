@@ -26,7 +26,7 @@ func testWatchOrder(t *testing.T, r *Harness) {
 		case 0, 1, 2:
 			want = append(want, must(t)(s[i%3].RenewLease(ctx, rev, newLease(i))))
 		case 3:
-			want = append(want, must(t)(s[i%3].PutFact(ctx, newFact("db1", i))))
+			want = append(want, must(t)(s[i%3].PutNodeFact(ctx, newFact("db1", i))))
 		case 4:
 			want = append(want, must(t)(s[i%3].PutRequest(ctx, newRequest("r"))))
 			if err := s[0].PutHistory(ctx, 1, "db1", []byte("{}")); err != nil { // the watch does not report history

@@ -176,8 +176,8 @@ func testSnapshot(t *testing.T, r *Harness) {
 	want.Lease = store.Entry[cluster.Lease]{Value: newLease(1), Rev: must(t)(s[0].RenewLease(ctx, want.Record.Rev, newLease(1)))}
 	for i, n := range []cluster.NodeName{"db1", "db2", "w1"} {
 		f, v := newFact(n, uint64(i)), newView(n, uint64(i))
-		want.Facts[n] = store.Entry[cluster.Fact]{Value: f, Rev: must(t)(s[i].PutFact(ctx, f))}
-		want.Views[n] = store.Entry[cluster.View]{Value: v, Rev: must(t)(s[i].PutView(ctx, v))}
+		want.Facts[n] = store.Entry[cluster.Fact]{Value: f, Rev: must(t)(s[i].PutNodeFact(ctx, f))}
+		want.Views[n] = store.Entry[cluster.View]{Value: v, Rev: must(t)(s[i].PutProbeView(ctx, v))}
 	}
 
 	want.Requests["one"] = store.Entry[cluster.Request]{Value: newRequest("one"),
@@ -198,7 +198,7 @@ func testUnreadableValues(t *testing.T, r *Harness) {
 	s := r.stores(t)
 	ctx := timeoutContext(t)
 	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
-	after := must(t)(s[0].PutFact(ctx, newFact("db2", 1)))
+	after := must(t)(s[0].PutNodeFact(ctx, newFact("db2", 1)))
 	w := startWatch(t, s[1], after)
 	putRaw(t, r.Backends[0], "facts/db1", `{"schema":1,"node":`)
 	putRaw(t, r.Backends[0], "views/db1", "\x00\xff")
@@ -207,7 +207,7 @@ func testUnreadableValues(t *testing.T, r *Harness) {
 	newer := putRaw(t, r.Backends[0], "record", `{"schema":99,"epoch":2,"phase":"dancing"}`)
 	putRaw(t, r.Backends[0], "surprise", `?`)
 	putRaw(t, r.Backends[0], "facts/db9/deeper", `?`)
-	last := must(t)(s[0].PutFact(ctx, newFact("db3", 1)))
+	last := must(t)(s[0].PutNodeFact(ctx, newFact("db3", 1)))
 
 	w.readUntil("the last fact", func() bool { return w.seen.Facts["db3"].Rev == last })
 	for name, got := range map[string]store.Snapshot{"listed": mustSnapshot(t, s[2]), "watched": w.seen} {
@@ -249,7 +249,7 @@ func testUnknownFields(t *testing.T, r *Harness) {
 }
 
 func testHistory(t *testing.T, r *Harness) {
-	s := r.store(t, 0, store.Options{KeepHistory: 3})
+	s := r.store(t, 0, store.Options{HistoryEpochs: 3})
 	ctx := timeoutContext(t)
 	put := func(e cluster.Epoch, n cluster.NodeName) {
 		t.Helper()
@@ -284,7 +284,7 @@ func testClusterIsolation(t *testing.T, r *Harness) {
 	mine := store.New(r.Backends[0], t.Name(), store.Options{})
 	longer := store.New(r.Backends[0], t.Name()+"2", store.Options{})
 	must(t)(longer.SwapRecord(ctx, 0, nil, newRecord(9)))
-	must(t)(longer.PutFact(ctx, newFact("db1", 9)))
+	must(t)(longer.PutNodeFact(ctx, newFact("db1", 9)))
 	if got := mustSnapshot(t, mine); got.Record.Rev != 0 || len(got.Facts) != 0 {
 		t.Errorf("the snapshot contains another cluster's values: %+v", got)
 	}
