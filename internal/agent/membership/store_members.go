@@ -151,7 +151,7 @@ func (m *Manager) memberError(err error) error {
 		}
 		return &api.Error{Status: http.StatusBadRequest, Message: err.Error(),
 			Hint: "use one of " + strings.Join(names, ", ")}
-	case errors.Is(err, embed.ErrRunning), errors.Is(err, embed.ErrNotInvited):
+	case errors.Is(err, embed.ErrMemberRunning), errors.Is(err, embed.ErrNotInvited):
 		return &api.Error{Status: http.StatusConflict, Message: err.Error()}
 	}
 	return api.NewStoreUnavailableError(err)

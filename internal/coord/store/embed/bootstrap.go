@@ -26,13 +26,13 @@ const peerPollInterval = 100 * time.Millisecond
 // exists.
 type bootstrapConfig struct {
 	state          string // initial cluster state: new or existing
-	initialCluster string // member list in the form name=URL
+	initialCluster string // etcd member list in the form name=URL
 }
 
-// chooseBootstrap returns the configuration with which the member may start. A member with data may
-// always start. A member without data needs confirmation from the other nodes.
+// chooseBootstrap returns the configuration with which the etcd member may start. A member with
+// data may always start. A member without data needs confirmation from the other nodes.
 func (m *Member) chooseBootstrap(ctx context.Context) (bootstrapConfig, error) {
-	marked, err := readMarker(m.opts)
+	marked, err := readMemberIDFile(m.opts)
 	if err != nil {
 		return bootstrapConfig{}, err
 	}
@@ -40,7 +40,7 @@ func (m *Member) chooseBootstrap(ctx context.Context) (bootstrapConfig, error) {
 		return m.newClusterConfig(), nil
 	}
 	if left, err := os.ReadDir(filepath.Join(m.opts.DataDir, "member", "snap")); err == nil && len(left) > 0 {
-		return bootstrapConfig{}, fmt.Errorf("%w: %s has a database and no log. %s", ErrDataLost, m.opts.DataDir, m.replaceHint())
+		return bootstrapConfig{}, fmt.Errorf("%w: %s has a database and no log. %s", ErrDataLost, m.opts.DataDir, m.memberReplaceHint())
 	}
 	if len(m.opts.Peers) == 1 {
 		if marked != nil {
@@ -51,10 +51,10 @@ func (m *Member) chooseBootstrap(ctx context.Context) (bootstrapConfig, error) {
 	return m.negotiateBootstrap(ctx, marked)
 }
 
-// negotiateBootstrap polls the other nodes until their responses allow a decision. In the meantime
-// it reports to them that this node is new.
-func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberMarker) (bootstrapConfig, error) {
-	stopAnnouncing, err := m.announceFresh(marked)
+// negotiateBootstrap polls the other nodes until their responses show whether this etcd member may
+// start with an empty data directory. In the meantime it reports to them that this node is new.
+func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberIdentity) (bootstrapConfig, error) {
+	stopAnnouncing, err := m.announceNewNode(marked)
 	if err != nil {
 		return bootstrapConfig{}, err
 	}
@@ -80,15 +80,15 @@ func (m *Member) negotiateBootstrap(ctx context.Context, marked *memberMarker) (
 
 // decideBootstrap decides from the other nodes' responses how this member may start. If it returns
 // neither a configuration nor an error, the nodes in missing must respond first.
-func (m *Member) decideBootstrap(marked *memberMarker, responses map[cluster.NodeName]peerResponse) (f bootstrapConfig,
+func (m *Member) decideBootstrap(marked *memberIdentity, responses map[cluster.NodeName]peerResponse) (f bootstrapConfig,
 	missing []cluster.NodeName, err error) {
 	started, absent := false, cluster.NodeName("")
 	for name, a := range responses {
-		switch a.kind {
+		switch a.state {
 		case peerUnreachable:
 			missing = append(missing, name)
 		case peerRunning:
-			e, listed := m.findSelf(a.members)
+			e, listed := m.findLocalMember(a.members)
 			switch {
 			case !listed:
 				absent = name
@@ -103,9 +103,9 @@ func (m *Member) decideBootstrap(marked *memberMarker, responses map[cluster.Nod
 	slices.Sort(missing)
 	switch {
 	case started || marked != nil:
-		return bootstrapConfig{}, nil, fmt.Errorf("%w: %s is empty, but this node was a member of the store. It must not start with its old identity. %s", ErrDataLost, m.opts.DataDir, m.replaceHint())
+		return bootstrapConfig{}, nil, fmt.Errorf("%w: %s is empty, but this node was a member of the store. It must not start with its old identity. %s", ErrDataLost, m.opts.DataDir, m.memberReplaceHint())
 	case absent != "":
-		return bootstrapConfig{}, nil, fmt.Errorf("%w: %s does not list it. %s", ErrNotMember, absent, m.replaceHint())
+		return bootstrapConfig{}, nil, fmt.Errorf("%w: %s does not list it. %s", ErrNotMember, absent, m.memberReplaceHint())
 	case len(missing) > 0:
 		return bootstrapConfig{}, missing, nil
 	}
@@ -113,12 +113,12 @@ func (m *Member) decideBootstrap(marked *memberMarker, responses map[cluster.Nod
 	return m.newClusterConfig(), nil, nil
 }
 
-func (m *Member) replaceHint() string {
+func (m *Member) memberReplaceHint() string {
 	return fmt.Sprintf("On another node, run `baton store member replace %s`, then start baton here: it joins as a new member and copies all data", m.opts.Self)
 }
 
-// findSelf returns this node's entry in the member list.
-func (m *Member) findSelf(members []memberEntry) (memberEntry, bool) {
+// findLocalMember returns this node's entry in the etcd member list.
+func (m *Member) findLocalMember(members []memberEntry) (memberEntry, bool) {
 	i := slices.IndexFunc(members, func(e memberEntry) bool {
 		return e.Name == string(m.opts.Self) || slices.Contains(e.PeerURLs, m.opts.peerURL(m.opts.Self))
 	})
@@ -156,9 +156,9 @@ func (m *Member) joinConfig(members []memberEntry, self memberEntry) bootstrapCo
 	return bootstrapConfig{etcd.ClusterStateFlagExisting, strings.Join(all, ",")}
 }
 
-// announceFresh starts a server that reports to the other nodes that this node is new. It starts
-// none if this node has been a member before.
-func (m *Member) announceFresh(marked *memberMarker) (stopAnnouncing func(), err error) {
+// announceNewNode starts an HTTPS server that reports to the other nodes that this node has never
+// been an etcd member. It starts none if this node has been a member before.
+func (m *Member) announceNewNode(marked *memberIdentity) (stopAnnouncing func(), err error) {
 	if marked != nil {
 		return func() {}, nil
 	}
@@ -170,7 +170,7 @@ func (m *Member) announceFresh(marked *memberMarker) (stopAnnouncing func(), err
 	srv := &http.Server{
 		ReadHeaderTimeout: peerQueryTimeout,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set(freshHeader, m.opts.Cluster)
+			w.Header().Set(newNodeHeader, m.opts.Cluster)
 			w.WriteHeader(http.StatusNotFound)
 		}),
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestDecideBootstrap(t *testing.T) {
+func TestDecideBootstrap_StartsEmptyMemberOnlyIfSafe(t *testing.T) {
 	at := func(port uint16) netip.AddrPort {
 		return netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), port)
 	}
@@ -24,16 +24,16 @@ func TestDecideBootstrap(t *testing.T) {
 	const url1, url2, url3 = "https://10.0.0.1:1", "https://10.0.0.1:2", "https://10.0.0.1:3"
 	others := []memberEntry{entry(2, "db2", url2, "unix:///x"), entry(3, "w1", url3, "unix:///x")}
 	with := func(self ...memberEntry) peerResponse {
-		return peerResponse{kind: peerRunning, members: slices.Concat(self, others)}
+		return peerResponse{state: peerRunning, members: slices.Concat(self, others)}
 	}
-	newOne, none := peerResponse{kind: peerFresh}, peerResponse{kind: peerUnreachable, err: errors.New("refused")}
+	newOne, none := peerResponse{state: peerAwaitingBootstrap}, peerResponse{state: peerUnreachable, err: errors.New("refused")}
 	started := entry(1, "db1", url1, "unix:///x")
 	neverReady := entry(1, "db1", url1)
 	invited := entry(9, "", url1)
-	memory := func(id string) *memberMarker { return &memberMarker{Cluster: "shop", Name: "db1", Member: id} }
+	memory := func(id string) *memberIdentity { return &memberIdentity{Cluster: "shop", Name: "db1", Member: id} }
 
 	for name, tt := range map[string]struct {
-		marked      *memberMarker
+		marked      *memberIdentity
 		db2, w1     peerResponse
 		state       string
 		initial     string
@@ -59,7 +59,7 @@ func TestDecideBootstrap(t *testing.T) {
 		"this node is invited and one peer lags": {marked: memory("1"), db2: with(started), w1: with(invited), state: "existing",
 			initial: "db1=" + url1 + ",db2=" + url2 + ",w1=" + url3},
 		"the invitation was already used": {marked: memory("9"), db2: with(invited), w1: none, err: ErrDataLost},
-		"another node is invited as well": {db2: peerResponse{kind: peerRunning,
+		"another node is invited as well": {db2: peerResponse{state: peerRunning,
 			members: []memberEntry{invited, others[0], entry(0xa, "", url3)}}, w1: none,
 			state: "existing", initial: "db1=" + url1 + ",db2=" + url2 + ",unstarted-a=" + url3},
 	} {

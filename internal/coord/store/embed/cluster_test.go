@@ -165,7 +165,7 @@ func (l *testLogWriter) disable() {
 	l.closed = true
 }
 
-func TestEmbeddedStore_Conformance(t *testing.T) {
+func TestEmbeddedStore_PassesConformanceSuite(t *testing.T) {
 	t.Parallel()
 	n := newTestCluster(t)
 	n.start(nodeNames...)

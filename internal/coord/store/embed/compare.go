@@ -44,7 +44,7 @@ func (m *Member) CheckConsistency(ctx context.Context) (string, error) {
 		}
 		hash, compacted, err := m.hashAtRevision(ctx, n, rev)
 		if err != nil || compacted != own.CompactRevision {
-			continue // unreachable, or compacted to another revision; compare next time
+			continue // skip a member that is unreachable or compacted to another revision
 		}
 		sums[hash] = append(sums[hash], string(n))
 	}
@@ -54,11 +54,11 @@ func (m *Member) CheckConsistency(ctx context.Context) (string, error) {
 // hashAtRevision returns the data hash and the compaction revision of another member at revision
 // rev.
 func (m *Member) hashAtRevision(ctx context.Context, n cluster.NodeName, rev int64) (hash uint32, compacted int64, err error) {
-	if m.peers.err != nil {
-		return 0, 0, m.peers.err
+	if m.peerClient.certLoadErr != nil {
+		return 0, 0, m.peerClient.certLoadErr
 	}
 	for {
-		got, err := etcdserver.HashByRev(ctx, m.etcd.Server.Cluster().ID(), m.peers.http, m.opts.peerURL(n), rev)
+		got, err := etcdserver.HashByRev(ctx, m.etcd.Server.Cluster().ID(), m.peerClient.http, m.opts.peerURL(n), rev)
 		if err == nil {
 			return got.Hash, got.CompactRevision, nil
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestCheckConsistency_NamesDivergedMember checks that the leader names a member with different
+// TestCheckConsistency_ReportsMemberWithDifferentData checks that the leader names a member with different
 // data while all members keep serving.
-func TestCheckConsistency_NamesDivergedMember(t *testing.T) {
+func TestCheckConsistency_ReportsMemberWithDifferentData(t *testing.T) {
 	n := newTestCluster(t)
 	n.start(nodeNames...)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)

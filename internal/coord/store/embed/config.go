@@ -14,16 +14,16 @@ import (
 	etcd "go.etcd.io/etcd/server/v3/embed"
 )
 
-// The member is tuned for a few hundred small keys and a constant load of a few tens of small
-// writes per second.
+// The embedded etcd member is tuned for a few hundred small keys and a constant load of a few tens
+// of small writes per second.
 const (
-	quotaBytes          = 256 << 20   // above it, etcd raises the NOSPACE alarm
-	compactionRetention = "1m"        // old key versions are compacted after one to two such periods
-	snapshotCount       = 2000        // log entries between snapshots; they are held in memory
-	catchUpEntries      = 500         // log entries retained for a lagging member
-	maxWALFiles         = 2           // 64 MiB each
-	batchInterval       = time.Second // between syncs of the database file; the log is synced on every write
-	slowApplyThreshold  = time.Second // an entry that takes longer to apply is logged
+	quotaBytes             = 256 << 20   // database size above which etcd raises the NOSPACE alarm
+	compactionRetention    = "1m"        // etcd compacts old key versions after one to two minutes
+	snapshotCount          = 2000        // number of Raft log entries, held in memory, between snapshots
+	snapshotCatchUpEntries = 500         // number of Raft log entries retained for a lagging member
+	maxWALFiles            = 2           // each write-ahead log file takes 64 MiB
+	backendBatchInterval   = time.Second // how often the database file is synced; the WAL is synced on every write
+	slowApplyThreshold     = time.Second // etcd logs a warning if applying an entry takes longer
 )
 
 func (o Options) withDefaults() Options {
@@ -99,9 +99,9 @@ func (m *Member) etcdConfig(f bootstrapConfig) (*etcd.Config, error) {
 
 	cfg.QuotaBackendBytes = quotaBytes
 	cfg.AutoCompactionMode, cfg.AutoCompactionRetention = etcd.CompactorModePeriodic, compactionRetention
-	cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotCount, catchUpEntries
+	cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotCount, snapshotCatchUpEntries
 	cfg.MaxWalFiles = maxWALFiles
-	cfg.BackendBatchInterval = batchInterval
+	cfg.BackendBatchInterval = backendBatchInterval
 	cfg.WarningApplyDuration, cfg.WarningUnaryRequestDuration = slowApplyThreshold, slowApplyThreshold
 
 	cfg.LogLevel = "info"

@@ -18,11 +18,11 @@ const diskProbeInterval = 10 * time.Second
 // fdatasync that took a second or more, and a hung disk blocks etcd before it can report anything.
 type diskMonitor struct {
 	path          string
-	slowThreshold time.Duration // a write that takes this long is slow
+	slowThreshold time.Duration // a disk write that takes this long counts as slow
 	log           *slog.Logger
 
 	mu             sync.Mutex
-	writeStartedAt time.Time // zero if no write is in progress
+	writeStartedAt time.Time // start of the running probe write; zero if there is none
 	lastDuration   time.Duration
 }
 
@@ -33,7 +33,7 @@ func newDiskMonitor(dir string, election time.Duration, log *slog.Logger) *diskM
 }
 
 // run probes the disk until done is closed. A hung write is not aborted, because that is not
-// possible; SlowReason reports how long it has been running.
+// possible; DescribeSlowWrite reports how long it has been running.
 func (d *diskMonitor) run(done <-chan struct{}) {
 	tick := time.NewTicker(diskProbeInterval)
 	defer tick.Stop()
@@ -41,7 +41,7 @@ func (d *diskMonitor) run(done <-chan struct{}) {
 	for {
 		err := d.probeWrite()
 		was := slow
-		if slow = d.SlowReason() != ""; slow != was || err != nil {
+		if slow = d.DescribeSlowWrite() != ""; slow != was || err != nil {
 			d.log.Warn("the store's disk changed state or failed a probe", "slow", slow, "took", d.lastDuration, "path", d.path, "err", err)
 		}
 		select {
@@ -78,8 +78,9 @@ func (d *diskMonitor) setWriteStart(began time.Time) {
 	d.writeStartedAt = began
 }
 
-// SlowReason describes the slow write, or returns "" if the disk is not slow.
-func (d *diskMonitor) SlowReason() string {
+// DescribeSlowWrite describes a slow write to the store's disk, or returns "" if the disk is not
+// slow.
+func (d *diskMonitor) DescribeSlowWrite() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.writeStartedAt.IsZero() {

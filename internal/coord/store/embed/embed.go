@@ -34,24 +34,24 @@ import (
 // Options configures an embedded member.
 type Options struct {
 	Cluster string                              // name of the cluster
-	Self    cluster.NodeName                    // one of Peers
+	Self    cluster.NodeName                    // name of this node; must be a key of Peers
 	Peers   map[cluster.NodeName]netip.AddrPort // peer address of every member, including this one
 
-	DataDir string // created with mode 0700
-	// MarkerFile is a file outside DataDir that records that this node has been a member, so that
-	// a wiped data directory can be detected. If it is empty, a file next to DataDir is used.
+	DataDir string // etcd data directory; it is created with mode 0700
+	// MarkerFile is a file outside DataDir that records this node's etcd member ID, so that a wiped
+	// data directory can be detected. If it is empty, a file next to DataDir is used.
 	MarkerFile string
 
 	CA, Cert, Key string // PEM files: cluster CA, node certificate (common name Self), node key
 
-	// RunDir is the parent of a directory with mode 0700 that holds a Unix socket for the etcd
-	// tools (see Socket). If it is empty, the member listens only for its peers.
+	// RunDir is the parent of a directory with mode 0700 that holds a Unix socket for tools such as
+	// etcdctl (see Socket). If it is empty, the etcd member listens only for its peers.
 	RunDir string
 
 	HeartbeatInterval time.Duration // Raft heartbeat; 0 means 50 ms
 	ElectionTimeout   time.Duration // time without a heartbeat before an election; 0 means 500 ms
 
-	Log *slog.Logger // nil means slog.Default
+	Log *slog.Logger // logger for the member; nil means slog.Default
 }
 
 // Errors that Start returns or that stop a running member.
@@ -69,19 +69,19 @@ var (
 
 // Member is a running member of the store.
 type Member struct {
-	opts    Options
-	log     *slog.Logger
-	etcd    *etcd.Etcd
-	client  *clientv3.Client
-	backend *store.Etcd
-	peers   *peerClient
-	disk    *diskMonitor
+	opts        Options
+	log         *slog.Logger
+	etcd        *etcd.Etcd
+	client      *clientv3.Client
+	backend     *store.Etcd
+	peerClient  *peerClient
+	diskMonitor *diskMonitor
 
-	closing   atomic.Bool
-	closeOnce sync.Once
-	done      chan struct{} // closed when the member has stopped
-	fatal     chan error    // first fatal error from etcd
-	err       error         // why the member stopped; set before done is closed
+	isClosing  atomic.Bool
+	closeOnce  sync.Once
+	done       chan struct{} // closed when the member has stopped
+	fatalErrCh chan error    // receives the first fatal error from etcd
+	err        error         // why the member stopped; set before done is closed
 }
 
 // Start starts this node's member. If the member already has data, Start returns immediately,
@@ -95,10 +95,10 @@ func Start(ctx context.Context, o Options) (*Member, error) {
 	if err := o.validate(); err != nil {
 		return nil, fmt.Errorf("start the store's member %s: %w", o.Self, err)
 	}
-	m := &Member{opts: o, log: o.Log, done: make(chan struct{}), fatal: make(chan error, 1)}
-	m.peers = newPeerClient(o)
+	m := &Member{opts: o, log: o.Log, done: make(chan struct{}), fatalErrCh: make(chan error, 1)}
+	m.peerClient = newPeerClient(o)
 	if err := m.start(ctx); err != nil {
-		m.peers.close()
+		m.peerClient.closeIdleConnections()
 		return nil, fmt.Errorf("start the store's member %s: %w", o.Self, err)
 	}
 	return m, nil
@@ -120,10 +120,10 @@ func (m *Member) start(ctx context.Context) error {
 		return err
 	}
 	go m.waitForStop()
-	m.disk = newDiskMonitor(m.opts.DataDir, m.opts.ElectionTimeout, m.log)
-	go m.disk.run(m.done)
-	err = writeMarker(m.opts, m.etcd.Server.MemberID())
-	if m.opts.RunDir != "" { // etcd uses the umask; until now the directory has protected the socket
+	m.diskMonitor = newDiskMonitor(m.opts.DataDir, m.opts.ElectionTimeout, m.log)
+	go m.diskMonitor.run(m.done)
+	err = writeMemberIDFile(m.opts, m.etcd.Server.MemberID())
+	if m.opts.RunDir != "" { // etcd creates the socket with the umask; the private directory has protected it so far
 		err = errors.Join(err, os.Chmod(m.opts.Socket(), 0o600))
 	}
 	if err != nil {
@@ -133,7 +133,7 @@ func (m *Member) start(ctx context.Context) error {
 	}
 
 	m.client = v3client.New(m.etcd.Server)
-	m.backend = store.NewEmbeddedBackend(m.client, m.probe)
+	m.backend = store.NewEmbeddedBackend(m.client, m.probeMember)
 	return nil
 }
 
@@ -155,7 +155,7 @@ func (m *Member) startEtcd(cfg *etcd.Config) (*etcd.Etcd, error) {
 
 	<-finished
 	select {
-	case fatal := <-m.fatal:
+	case fatal := <-m.fatalErrCh:
 		err = fmt.Errorf("etcd failed to start: %w", fatal)
 	default:
 	}
@@ -169,9 +169,9 @@ func (m *Member) startEtcd(cfg *etcd.Config) (*etcd.Etcd, error) {
 func (m *Member) waitForStop() {
 	var err error
 	select {
-	case err = <-m.fatal:
+	case err = <-m.fatalErrCh:
 	case <-m.etcd.Server.StopNotify():
-		if !m.closing.Load() {
+		if !m.isClosing.Load() {
 			err = m.stopReason()
 		}
 	}
@@ -187,7 +187,7 @@ func (m *Member) stopReason() error {
 		return fmt.Errorf("%w: the other nodes have replaced it; to rejoin, stop baton here, remove %s, and on another node run `baton store member replace %s`", ErrRemoved, m.opts.DataDir, m.opts.Self)
 	}
 	select {
-	case err := <-m.fatal:
+	case err := <-m.fatalErrCh:
 		return err
 	default:
 		return errors.New("etcd stopped unexpectedly")
@@ -196,7 +196,7 @@ func (m *Member) stopReason() error {
 
 // SlowDiskReason describes a slow write to this member's disk, or returns "" if the disk is not
 // slow. A member that waits for its disk appears unreachable to the others.
-func (m *Member) SlowDiskReason() string { return m.disk.SlowReason() }
+func (m *Member) SlowDiskReason() string { return m.diskMonitor.DescribeSlowWrite() }
 
 // Done returns a channel that is closed when the member has stopped, either through Close or
 // because of the error that Err returns. A member does not restart by itself, so the process should
@@ -216,14 +216,14 @@ func (m *Member) Backend() *store.Etcd { return m.backend }
 func (m *Member) Close(ctx context.Context) error {
 	var err error
 	m.closeOnce.Do(func() {
-		m.closing.Store(true)
+		m.isClosing.Store(true)
 		m.transferLeadership(ctx)
 		// Close the in-process client first, because etcd waits several seconds for open watches.
 		if cerr := m.client.Close(); cerr != nil && !errors.Is(cerr, context.Canceled) {
 			err = fmt.Errorf("close the client of the store's member %s: %w", m.opts.Self, cerr)
 		}
 		err = errors.Join(err, m.stop(ctx))
-		m.peers.close()
+		m.peerClient.closeIdleConnections()
 	})
 	return err
 }
@@ -237,7 +237,7 @@ func (m *Member) transferLeadership(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*m.opts.ElectionTimeout)
 	defer cancel()
 	over := make(chan error, 1)
-	go func() { over <- m.etcd.Server.TryTransferLeadershipOnShutdown() }() // ends at the latest when the server stops
+	go func() { over <- m.etcd.Server.TryTransferLeadershipOnShutdown() }() // the call returns at the latest when etcd stops
 	select {
 	case err := <-over:
 		if err != nil {
@@ -249,7 +249,7 @@ func (m *Member) transferLeadership(ctx context.Context) {
 }
 
 func (m *Member) stop(ctx context.Context) error {
-	m.closing.Store(true)
+	m.isClosing.Store(true)
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
@@ -273,7 +273,8 @@ func (o Options) nodeNames() []cluster.NodeName { return slices.Sorted(maps.Keys
 // peerURL returns the URL on which the member of node n listens for its peers.
 func (o Options) peerURL(n cluster.NodeName) string { return "https://" + o.Peers[n].String() }
 
-// Socket returns the path of the member's Unix socket, which is meant for the etcd tools.
+// Socket returns the path of the etcd member's Unix socket, which is meant for tools such as
+// etcdctl.
 func (o Options) Socket() string {
 	return filepath.Join(o.RunDir, o.Cluster+".store", "etcd.sock")
 }

@@ -24,14 +24,14 @@ func (m *Member) newZapLogger() *zap.Logger {
 	end := goexitHook{m}
 	// etcd logs an unreachable member several times per second, which would hide the agent's own
 	// messages.
-	sampled := zapcore.NewSamplerWithOptions(&slogCore{m: m, to: m.log.With("part", "etcd")}, time.Minute, maxRepeatsPerMinute, 0)
+	sampled := zapcore.NewSamplerWithOptions(&slogCore{member: m, logger: m.log.With("part", "etcd")}, time.Minute, maxRepeatsPerMinute, 0)
 	return zap.New(sampled, zap.WithFatalHook(end), zap.WithPanicHook(end))
 }
 
 // maxRepeatsPerMinute is how often the same etcd message is logged per minute.
 const maxRepeatsPerMinute = 2
 
-type goexitHook struct{ m *Member }
+type goexitHook struct{ member *Member }
 
 // OnWrite implements zapcore.CheckWriteHook.
 func (e goexitHook) OnWrite(ce *zapcore.CheckedEntry, fields []zapcore.Field) {
@@ -42,7 +42,7 @@ func (e goexitHook) OnWrite(ce *zapcore.CheckedEntry, fields []zapcore.Field) {
 		}
 	}
 	select {
-	case e.m.fatal <- err:
+	case e.member.fatalErrCh <- err:
 	default: // keep only the first error
 	}
 	runtime.Goexit()
@@ -50,8 +50,8 @@ func (e goexitHook) OnWrite(ce *zapcore.CheckedEntry, fields []zapcore.Field) {
 
 // slogCore is a zapcore.Core that writes to slog.
 type slogCore struct {
-	m      *Member
-	to     *slog.Logger
+	member *Member
+	logger *slog.Logger
 	fields []zapcore.Field
 }
 
@@ -64,7 +64,7 @@ func isStartupNoise(message string) bool {
 
 func (b *slogCore) slogLevel(l zapcore.Level) slog.Level {
 	switch {
-	case l <= zapcore.InfoLevel, b.m.closing.Load():
+	case l <= zapcore.InfoLevel, b.member.isClosing.Load():
 		return slog.LevelDebug
 	case l == zapcore.WarnLevel:
 		return slog.LevelInfo
@@ -76,7 +76,7 @@ func (b *slogCore) slogLevel(l zapcore.Level) slog.Level {
 
 // Enabled implements zapcore.Core. It always disables etcd's debug messages.
 func (b *slogCore) Enabled(l zapcore.Level) bool {
-	return l >= zapcore.InfoLevel && b.to.Enabled(context.Background(), b.slogLevel(l))
+	return l >= zapcore.InfoLevel && b.logger.Enabled(context.Background(), b.slogLevel(l))
 }
 
 // With implements zapcore.Core.
@@ -104,7 +104,7 @@ func (b *slogCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	for _, k := range slices.Sorted(maps.Keys(enc.Fields)) {
 		attrs = append(attrs, slog.Any(k, enc.Fields[k]))
 	}
-	b.to.LogAttrs(context.Background(), b.slogLevel(e.Level), "etcd", attrs...)
+	b.logger.LogAttrs(context.Background(), b.slogLevel(e.Level), "etcd", attrs...)
 	return nil
 }
 

@@ -29,7 +29,7 @@ func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-func TestMoveLeader(t *testing.T) {
+func TestMoveLeader_TransfersEtcdLeadership(t *testing.T) {
 	t.Parallel()
 	n := newTestCluster(t)
 	n.start(nodeNames...)
@@ -134,7 +134,7 @@ func TestRestart_KeepsMemberID(t *testing.T) {
 	}
 }
 
-func TestReplace_MemberWithLostData(t *testing.T) {
+func TestReplaceMember_RestoresMemberThatLostItsData(t *testing.T) {
 	t.Parallel()
 	n := newTestCluster(t)
 	n.start(nodeNames...)
@@ -206,12 +206,12 @@ func TestReplace_MemberWithLostData(t *testing.T) {
 	}
 }
 
-func TestReplace_RejectsRunningOrUnknownMember(t *testing.T) {
+func TestReplaceMember_RejectsRunningOrUnknownMember(t *testing.T) {
 	t.Parallel()
 	n := newTestCluster(t)
 	n.start(nodeNames...)
-	for node, want := range map[cluster.NodeName]error{"db2": embed.ErrRunning,
-		"db1": embed.ErrRunning, "db7": embed.ErrNoSuchNode} {
+	for node, want := range map[cluster.NodeName]error{"db2": embed.ErrMemberRunning,
+		"db1": embed.ErrMemberRunning, "db7": embed.ErrNoSuchNode} {
 		if err := n.members["db1"].Replace(timeoutContext(t, testTimeout), node); !errors.Is(err, want) {
 			t.Errorf("replace %s through db1: got error %v", node, err)
 		}

@@ -35,13 +35,13 @@ func (m *Member) PromoteLearners(ctx context.Context) (admitted []string, err er
 	return admitted, nil
 }
 
-// RemoveMember permanently removes the member of node n, whether it is running or not. It succeeds
-// if the member is no longer listed.
+// RemoveMember permanently removes the etcd member of node n, whether it is running or not. It
+// succeeds if the member is no longer listed.
 //
-// It returns ErrRunning if n is this node. All other errors come from etcd.
+// It returns ErrMemberRunning if n is this node. All other errors come from etcd.
 func (m *Member) RemoveMember(ctx context.Context, n cluster.NodeName) error {
 	if n == m.opts.Self {
-		return fmt.Errorf("remove the store's member %s: %w: it is serving this request; run the command on another node", n, ErrRunning)
+		return fmt.Errorf("remove the store's member %s: %w: it is serving this request; run the command on another node", n, ErrMemberRunning)
 	}
 	err := m.retryMemberChange(ctx, func() error {
 		list, err := m.client.MemberList(ctx)

@@ -53,7 +53,7 @@ func TestMembership_AddAndRemoveWhileServing(t *testing.T) {
 	n.waitForKey(db4, "before")
 
 	gone := n.members["db2"]
-	if err := gone.RemoveMember(timeoutContext(t, testTimeout), "db2"); !errors.Is(err, embed.ErrRunning) {
+	if err := gone.RemoveMember(timeoutContext(t, testTimeout), "db2"); !errors.Is(err, embed.ErrMemberRunning) {
 		t.Errorf("a member removing itself: got %v, want ErrRunning", err)
 	}
 	for range 2 { // the second call simulates a retry after a lost response

@@ -21,26 +21,26 @@ const (
 	peerQueryTimeout = time.Second
 	// membersPath is the path at which etcd serves the member list to its peers.
 	membersPath = "/members"
-	// freshHeader is the response header that a node sends instead of a member list while it waits
-	// with an empty data directory. Its value is the cluster name.
-	freshHeader = "X-Baton-Fresh"
+	// newNodeHeader is the response header that a node sends instead of an etcd member list while
+	// it waits with an empty data directory. Its value is the cluster name.
+	newNodeHeader = "X-Baton-Fresh"
 	// maxResponseBytes limits the size of a member list response.
 	maxResponseBytes = 1 << 20
 )
 
 // peerResponse is another node's response to a request for the member list.
 type peerResponse struct {
-	kind    peerState
+	state   peerState
 	members []memberEntry
-	err     error // cause, if kind is peerUnreachable
+	err     error // why the peer is unreachable; nil in other states
 }
 
 type peerState int
 
 const (
-	peerUnreachable peerState = iota // no response, or an invalid one
-	peerFresh                        // also waiting with an empty data directory
-	peerRunning                      // a running member that returned the member list
+	peerUnreachable       peerState = iota // the peer sent no response, or an invalid one
+	peerAwaitingBootstrap                  // the peer is waiting with an empty data directory
+	peerRunning                            // the peer's etcd member runs and returned the member list
 )
 
 // memberEntry is an entry of the member list that etcd serves to its peers.
@@ -48,29 +48,29 @@ type memberEntry struct {
 	ID         uint64   `json:"id"`
 	PeerURLs   []string `json:"peerURLs"`
 	Learner    bool     `json:"isLearner"`
-	Name       string   `json:"name"`       // empty if added but never started
+	Name       string   `json:"name"`       // member name; empty if the member has never started
 	ClientURLs []string `json:"clientURLs"` // empty if the member has never been ready
 }
 
 // peerClient queries the peer listeners of other members over mutual TLS.
 type peerClient struct {
-	opts Options
-	http *http.Client
-	err  error // set if the certificates cannot be loaded
+	opts        Options
+	http        *http.Client
+	certLoadErr error // set if the certificates cannot be loaded
 }
 
 func newPeerClient(o Options) *peerClient {
 	c := &peerClient{opts: o}
 	t, err := transport.NewTransport(o.tlsInfo(), peerQueryTimeout)
 	if err != nil {
-		c.err = fmt.Errorf("read the certificates: %w", err)
+		c.certLoadErr = fmt.Errorf("read the TLS certificates of the store member: %w", err)
 		return c
 	}
 	c.http = &http.Client{Transport: t}
 	return c
 }
 
-func (c *peerClient) close() {
+func (c *peerClient) closeIdleConnections() {
 	if c.http != nil {
 		c.http.CloseIdleConnections()
 	}
@@ -80,14 +80,14 @@ func (c *peerClient) close() {
 func (c *peerClient) queryMembers(ctx context.Context, url string) peerResponse {
 	a, err := c.get(ctx, url+membersPath)
 	if err != nil {
-		return peerResponse{kind: peerUnreachable, err: err}
+		return peerResponse{state: peerUnreachable, err: err}
 	}
 	return a
 }
 
 func (c *peerClient) get(ctx context.Context, url string) (peerResponse, error) {
-	if c.err != nil {
-		return peerResponse{}, c.err
+	if c.certLoadErr != nil {
+		return peerResponse{}, c.certLoadErr
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerQueryTimeout)
 	defer cancel()
@@ -104,17 +104,17 @@ func (c *peerClient) get(ctx context.Context, url string) (peerResponse, error) 
 	if err != nil {
 		return peerResponse{}, err
 	}
-	if cluster := resp.Header.Get(freshHeader); cluster != "" {
+	if cluster := resp.Header.Get(newNodeHeader); cluster != "" {
 		if cluster != c.opts.Cluster {
 			return peerResponse{}, fmt.Errorf("the node belongs to the cluster %q", cluster)
 		}
-		return peerResponse{kind: peerFresh}, nil
+		return peerResponse{state: peerAwaitingBootstrap}, nil
 	}
 
 	if resp.StatusCode != http.StatusOK {
 		return peerResponse{}, fmt.Errorf("unexpected HTTP status %s", resp.Status)
 	}
-	a := peerResponse{kind: peerRunning}
+	a := peerResponse{state: peerRunning}
 	if err := json.Unmarshal(body, &a.members); err != nil {
 		return peerResponse{}, fmt.Errorf("invalid member list: %w", err)
 	}
@@ -128,7 +128,7 @@ func (c *peerClient) get(ctx context.Context, url string) (peerResponse, error) 
 func (m *Member) isRemovedByPeers() bool {
 	self := uint64(m.etcd.Server.MemberID())
 	for _, a := range m.queryAllPeers(context.Background()) {
-		if a.kind == peerRunning && !slices.ContainsFunc(a.members, func(e memberEntry) bool { return e.ID == self }) {
+		if a.state == peerRunning && !slices.ContainsFunc(a.members, func(e memberEntry) bool { return e.ID == self }) {
 			return true
 		}
 	}
@@ -145,7 +145,7 @@ func (m *Member) queryAllPeers(ctx context.Context) map[cluster.NodeName]peerRes
 			continue
 		}
 		queries.Go(func() {
-			a := m.peers.queryMembers(ctx, m.opts.peerURL(p))
+			a := m.peerClient.queryMembers(ctx, m.opts.peerURL(p))
 			mu.Lock()
 			defer mu.Unlock()
 			all[p] = a

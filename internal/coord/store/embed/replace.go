@@ -18,32 +18,32 @@ import (
 // temporarily.
 const memberChangeRetryDelay = 100 * time.Millisecond
 
-// Errors that prevent the replacement of a member, regardless of which node is asked.
+// Errors that prevent the replacement of an etcd member. Retrying on another node does not help.
 var (
 	// ErrNoSuchNode means that the node is not in the configuration.
 	ErrNoSuchNode = errors.New("the configuration has no such node")
-	// ErrRunning means that the old member is still running and must not be removed.
-	ErrRunning = errors.New("the node's store member is still running")
+	// ErrMemberRunning means that the old etcd member is still running and must not be removed.
+	ErrMemberRunning = errors.New("the node's store member is still running")
 	// ErrNotInvited means that the member is no longer listed, because it has been replaced again
 	// in the meantime.
 	ErrNotInvited = errors.New("the member is no longer part of the store")
 )
 
-// Invite permanently removes the old member of node n, if it is listed, and adds a new member as a
-// learner. Call it on any other running member. The node joins and copies all data when it starts
-// with an empty data directory. A repeated call returns the same new member.
+// Invite permanently removes the old etcd member of node n, if it is listed, and adds a new member
+// as a learner. Call it on any other running member. The node joins and copies all data when it
+// starts with an empty data directory. A repeated call returns the same new member.
 //
 // etcd rejects membership changes until the members have been connected for 5 s, so the call can
 // take that long.
 //
-// It can return ErrNoSuchNode and ErrRunning. All other errors come from etcd.
+// It can return ErrNoSuchNode and ErrMemberRunning. All other errors come from etcd.
 func (m *Member) Invite(ctx context.Context, n cluster.NodeName) (id uint64, err error) {
 	if _, ok := m.opts.Peers[n]; !ok {
 		return 0, fmt.Errorf("replace the store's member %s: %w", n, ErrNoSuchNode)
 	}
 	if n == m.opts.Self {
 		return 0, fmt.Errorf("replace the store's member %s: %w: it is serving this request; stop it, then run the command on another node",
-			n, ErrRunning)
+			n, ErrMemberRunning)
 	}
 	// Retry the whole sequence, starting with the member list. A change may have been applied
 	// although its response was lost, for example during a leader change.
@@ -63,7 +63,7 @@ func (m *Member) PromoteMember(ctx context.Context, n cluster.NodeName, id uint6
 	err := m.retryMemberChange(ctx, func() error {
 		_, err := m.client.MemberPromote(ctx, id)
 		if errors.Is(err, rpctypes.ErrMemberNotLearner) {
-			return nil // already a voting member
+			return nil // the member is already a voting member
 		}
 		return err
 	})
@@ -87,7 +87,7 @@ func (m *Member) replaceWithLearner(ctx context.Context, n cluster.NodeName) (ui
 		if e.Name != string(n) && !slices.Contains(e.PeerURLs, m.opts.peerURL(n)) {
 			continue
 		}
-		if e.Name == "" || e.IsLearner { // added by an earlier call
+		if e.Name == "" || e.IsLearner { // an earlier call has already added the new member
 			return e.ID, nil
 		}
 		if err := m.checkNotRunning(ctx, e); err != nil {
@@ -106,19 +106,19 @@ func (m *Member) replaceWithLearner(ctx context.Context, n cluster.NodeName) (ui
 	return added.Member.ID, nil
 }
 
-// checkNotRunning returns ErrRunning if the member responds, because a running member must not be
-// removed.
+// checkNotRunning returns ErrMemberRunning if the etcd member responds, because a running member
+// must not be removed.
 func (m *Member) checkNotRunning(ctx context.Context, e *pb.Member) error {
 	for _, u := range e.PeerURLs {
-		if a := m.peers.queryMembers(ctx, u); a.kind == peerRunning {
-			return fmt.Errorf("%w at %s: stop it first", ErrRunning, u)
+		if a := m.peerClient.queryMembers(ctx, u); a.state == peerRunning {
+			return fmt.Errorf("%w at %s: stop it first", ErrMemberRunning, u)
 		}
 	}
 	return nil
 }
 
-// retryMemberChange retries a membership change while it fails with one of transientErrors or with
-// one of the errors in also.
+// retryMemberChange retries an etcd membership change while it fails with one of transientErrors or
+// with one of the additional errors that the caller passes.
 func (m *Member) retryMemberChange(ctx context.Context, change func() error, also ...error) error {
 	for {
 		err := change()

@@ -13,25 +13,27 @@ import (
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 )
 
-// memberMarker records the identity of a node's member in a file outside the data directory.
-type memberMarker struct {
+// memberIdentity identifies a node's etcd member. It is stored in a file outside the data
+// directory.
+type memberIdentity struct {
 	Cluster string `json:"cluster"`
 	Name    string `json:"name"`
 	Member  string `json:"member"` // etcd member ID
 }
 
-// readMarker reads the marker file. It returns nil if the file does not exist.
-func readMarker(o Options) (*memberMarker, error) {
+// readMemberIDFile reads the file that records this node's etcd member ID. It returns nil if the
+// file does not exist.
+func readMemberIDFile(o Options) (*memberIdentity, error) {
 	b, err := os.ReadFile(o.MarkerFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the store's member marker: %w", err)
+		return nil, fmt.Errorf("read the etcd member ID file: %w", err)
 	}
-	var m memberMarker
+	var m memberIdentity
 	if err := json.Unmarshal(b, &m); err != nil {
-		return nil, fmt.Errorf("parse the store's member marker %s: %w", o.MarkerFile, err)
+		return nil, fmt.Errorf("parse the etcd member ID file %s: %w", o.MarkerFile, err)
 	}
 	if m.Cluster != o.Cluster || m.Name != string(o.Self) {
 		return nil, fmt.Errorf("%s belongs to node %s in cluster %s, but this is node %s in cluster %s: was a directory copied from another host?", o.MarkerFile, m.Name, m.Cluster, o.Self, o.Cluster)
@@ -39,11 +41,11 @@ func readMarker(o Options) (*memberMarker, error) {
 	return &m, nil
 }
 
-// writeMarker writes the marker file durably. Once the member votes, the file must survive a power
-// loss.
-func writeMarker(o Options, id types.ID) error {
-	wrap := func(err error) error { return fmt.Errorf("write the store's member marker %s: %w", o.MarkerFile, err) }
-	b, err := json.Marshal(memberMarker{Cluster: o.Cluster, Name: string(o.Self), Member: id.String()})
+// writeMemberIDFile durably writes the file that records this node's etcd member ID. Once the
+// member votes, the file must survive a power loss.
+func writeMemberIDFile(o Options, id types.ID) error {
+	wrap := func(err error) error { return fmt.Errorf("write the etcd member ID file %s: %w", o.MarkerFile, err) }
+	b, err := json.Marshal(memberIdentity{Cluster: o.Cluster, Name: string(o.Self), Member: id.String()})
 	if err != nil {
 		return wrap(err)
 	}
