@@ -28,8 +28,8 @@ func testStatus(t *testing.T, r *Harness) {
 
 func testMoveLeader(t *testing.T, r *Harness) {
 	ctx := timeoutContext(t)
-	s := r.stores(t)
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
+	s := r.newStorePerBackend(t)
+	rev := mustWrite(t)(s[0].SwapRecord(ctx, 0, nil, newClusterRecord(1)))
 	for round := range 3 {
 		st, err := r.Backends[0].Status(ctx)
 		if err != nil {
@@ -61,7 +61,7 @@ func testMoveLeader(t *testing.T, r *Harness) {
 
 		for i, one := range s {
 			if _, err := one.RenewLease(ctx, rev, newLease(uint64(round*10+i))); err != nil {
-				t.Errorf("a renewal after the leader has moved: %v", err)
+				t.Errorf("lease renewal failed after the leadership transfer: %v", err)
 			}
 		}
 	}
@@ -69,10 +69,10 @@ func testMoveLeader(t *testing.T, r *Harness) {
 
 // testQuorumLoss stops a majority of the members while calls and a watch are active.
 func testQuorumLoss(t *testing.T, r *Harness) {
-	s := r.store(t, 0, store.Options{})
-	rev := must(t)(s.SwapRecord(timeoutContext(t), 0, nil, newRecord(1)))
-	must(t)(s.RenewLease(timeoutContext(t), rev, newLease(1)))
-	must(t)(s.PutRequest(timeoutContext(t), newRequest("asked")))
+	s := r.newStore(t, 0, store.Options{})
+	rev := mustWrite(t)(s.SwapRecord(timeoutContext(t), 0, nil, newClusterRecord(1)))
+	mustWrite(t)(s.RenewLease(timeoutContext(t), rev, newLease(1)))
+	mustWrite(t)(s.PutRequest(timeoutContext(t), newRequest("asked")))
 	w := startWatch(t, s, rev)
 	r.LoseQuorum(t)
 	lost := true
@@ -104,7 +104,7 @@ func testQuorumLoss(t *testing.T, r *Harness) {
 	}
 	swapped := call("swap", true, func(ctx context.Context) error {
 		_,
-			err := s.SwapRecord(ctx, rev, nil, newRecord(2))
+			err := s.SwapRecord(ctx, rev, nil, newClusterRecord(2))
 		return err
 	})
 	for range 3 {
@@ -118,7 +118,7 @@ func testQuorumLoss(t *testing.T, r *Harness) {
 	st, err := r.Backends[0].Status(ctx)
 	cancel()
 	if err != nil || len(st.Members) != 3 || st.HealthyVoters() != 1 {
-		t.Errorf("status without a quorum: %+v, %v", st, err)
+		t.Errorf("unexpected store status without a quorum: %+v, %v", st, err)
 	}
 
 	r.RestoreQuorum(t)
@@ -135,7 +135,7 @@ func testQuorumLoss(t *testing.T, r *Harness) {
 	case happened && !errors.Is(swapped, store.ErrOutcomeUnknown):
 		t.Errorf("the swap was applied but reported as not applied: %v", swapped)
 	case happened && now.Value.Epoch != 2:
-		t.Errorf("the record is %+v", now)
+		t.Errorf("unexpected cluster record after the recovery: %+v", now)
 	}
 	var next cluster.Revision
 	eventually(t, "a swap succeeds again", func(ctx context.Context) error {
@@ -143,9 +143,9 @@ func testQuorumLoss(t *testing.T, r *Harness) {
 		defer cancel()
 		got, err := s.Snapshot(call)
 		if err == nil {
-			next, err = s.SwapRecord(call, got.Record.Rev, nil, newRecord(3))
+			next, err = s.SwapRecord(call, got.Record.Rev, nil, newClusterRecord(3))
 		}
 		return err
 	})
-	w.readUntil("the change after the recovery", func() bool { return w.seen.Record.Rev >= next && w.seen.Record.Value.Epoch == 3 })
+	w.readUntil("the change after the recovery", func() bool { return w.observedState.Record.Rev >= next && w.observedState.Record.Value.Epoch == 3 })
 }

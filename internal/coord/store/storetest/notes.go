@@ -9,9 +9,9 @@ import (
 	"github.com/baton-db/baton/internal/coord/store"
 )
 
-func testNotes(t *testing.T, r *Harness) {
+func testSharedDocuments(t *testing.T, r *Harness) {
 	ctx := timeoutContext(t)
-	s := r.store(t, 0, store.Options{})
+	s := r.newStore(t, 0, store.Options{})
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -26,30 +26,30 @@ func testNotes(t *testing.T, r *Harness) {
 	must(s.DeleteNote(ctx, "actions", "missing"))
 	must(s.PutNote(ctx, "planned", "x", []byte("once"), 0))
 	must(s.ClaimNote(ctx, "planned", "x"))
-	if err := r.store(t, 1, store.Options{}).ClaimNote(ctx, "planned", "x"); !errors.Is(err, store.ErrConflict) {
-		t.Errorf("claiming a note twice: got %v, want ErrConflict", err)
+	if err := r.newStore(t, 1, store.Options{}).ClaimNote(ctx, "planned", "x"); !errors.Is(err, store.ErrConflict) {
+		t.Errorf("claiming a shared document twice: got %v, want ErrConflict", err)
 	}
 
-	got, err := r.store(t, 1, store.Options{}).SharedNotes(ctx, "actions")
+	got, err := r.newStore(t, 1, store.Options{}).SharedNotes(ctx, "actions")
 	must(err)
 	want := map[string][]byte{"b": []byte("of b"), "d": []byte("of d")}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("the notes (-want +got):\n%s", diff)
+		t.Errorf("unexpected shared documents (-want +got):\n%s", diff)
 	}
 
 	must(s.AddNote(ctx, "settings", "1", []byte("first"), 0))
-	if err := r.store(t, 1, store.Options{}).AddNote(ctx, "settings", "1", []byte("second"), 0); !errors.Is(err, store.ErrConflict) {
-		t.Errorf("adding an existing note: got %v, want ErrConflict", err)
+	if err := r.newStore(t, 1, store.Options{}).AddNote(ctx, "settings", "1", []byte("second"), 0); !errors.Is(err, store.ErrConflict) {
+		t.Errorf("adding an existing shared document: got %v, want ErrConflict", err)
 	}
 	there, at, err := s.NotesWithRevision(ctx, "settings")
 	must(err)
 	if string(there["1"]) != "first" {
-		t.Errorf("the note is %q", there["1"])
+		t.Errorf("the shared document contains %q, want the first value", there["1"])
 	}
 	changed := make(chan error, 1)
 	go func() { changed <- s.WaitForNoteChange(ctx, "settings", at) }()
-	must(s.PutNote(ctx, "tokens", "b", nil, 0)) // a note of another kind
+	must(s.PutNote(ctx, "tokens", "b", nil, 0)) // a document of another kind must not end the wait
 	must(s.AddNote(ctx, "settings", "2", nil, 0))
 	must(<-changed)
-	must(s.WaitForNoteChange(ctx, "settings", at)) // returns immediately after an earlier change
+	must(s.WaitForNoteChange(ctx, "settings", at)) // returns immediately, because a document has already changed
 }

@@ -17,8 +17,8 @@ import (
 
 // Harness is a three-member store under test, with fault injection.
 type Harness struct {
-	// Backends holds one client per member. The member of the first one keeps running after
-	// LoseQuorum.
+	// Backends holds one client per etcd member. LoseQuorum does not stop the member behind
+	// Backends[0].
 	Backends []*store.Etcd
 	// LoseQuorum stops a majority of the members, and RestoreQuorum brings them back.
 	LoseQuorum, RestoreQuorum func(t *testing.T)
@@ -35,17 +35,17 @@ func Run(t *testing.T, r *Harness) {
 		name string
 		run  func(t *testing.T, r *Harness)
 	}{
-		{"exactly one concurrent swap wins", testOneSwapWins},
-		{"a renewal fails after the record has changed", testRenewalGuardedByRecord},
-		{"a swap fails after an unobserved renewal", testSwapGuardedByLease},
-		{"a swap deletes the requests it executes", testSwapDeletesRequests},
-		{"a swap for a withdrawn request fails", testSwapFailsForWithdrawnRequest},
+		{"exactly one concurrent compare-and-swap wins", testOneConcurrentCASWins},
+		{"a lease renewal fails after the cluster record has changed", testLeaseRenewalFailsAfterRecordChange},
+		{"a cluster record update fails after an unobserved lease renewal", testCASFailsAfterUnseenLeaseRenewal},
+		{"a cluster record update deletes the requests it executes", testCASDeletesExecutedRequests},
+		{"a cluster record update for a withdrawn request fails", testCASFailsForWithdrawnRequest},
 		{"a request is created once and updated only while it exists", testRequests},
 		{"a snapshot contains everything except the history", testSnapshot},
 		{"corrupt and newer values do not hide other values", testUnreadableValues},
 		{"unknown fields of a newer version are preserved", testUnknownFields},
 		{"the history retains the newest epochs", testHistory},
-		{"notes are stored and the oldest are pruned", testNotes},
+		{"shared documents are stored and the oldest are pruned", testSharedDocuments},
 		{"a watch reports all changes in order", testWatchOrder},
 		{"a watch from revision 0 starts with a snapshot", testWatchInitialSnapshot},
 		{"a watch sends a snapshot with the reason after a compaction", testWatchAfterCompaction},
@@ -53,22 +53,22 @@ func Run(t *testing.T, r *Harness) {
 		{"a canceled watch closes its channel", testWatchCancel},
 		{"two clusters in one store are isolated", testClusterIsolation},
 		{"status reports the members and the leader", testStatus},
-		{"renewals continue after a leadership transfer", testMoveLeader},
+		{"lease renewals continue after a leadership transfer", testMoveLeader},
 		{"calls time out without a quorum and succeed after recovery", testQuorumLoss},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(t, r) })
 	}
 }
 
-// store returns a Store for the test's cluster that uses the i-th backend.
-func (r *Harness) store(t *testing.T, i int, o store.Options) *store.Store {
+// newStore returns a Store for the test's cluster that uses the i-th backend.
+func (r *Harness) newStore(t *testing.T, i int, o store.Options) *store.Store {
 	return store.New(r.Backends[i%len(r.Backends)], t.Name(), o)
 }
 
-func (r *Harness) stores(t *testing.T) []*store.Store {
+func (r *Harness) newStorePerBackend(t *testing.T) []*store.Store {
 	var all []*store.Store
 	for i := range r.Backends {
-		all = append(all, r.store(t, i, store.Options{}))
+		all = append(all, r.newStore(t, i, store.Options{}))
 	}
 	return all
 }
@@ -79,7 +79,7 @@ func timeoutContext(t *testing.T) context.Context {
 	return ctx
 }
 
-func newRecord(epoch cluster.Epoch) cluster.Record {
+func newClusterRecord(epoch cluster.Epoch) cluster.Record {
 	return cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: epoch, Phase: cluster.PhaseSteady, Primary: "db1"}
 }
 
@@ -87,11 +87,11 @@ func newLease(seq uint64) cluster.Lease {
 	return cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: 1, Holder: "db1", Agent: "a", Seq: seq}
 }
 
-func newFact(node cluster.NodeName, seq uint64) cluster.Fact {
+func newNodeFact(node cluster.NodeName, seq uint64) cluster.Fact {
 	return cluster.Fact{Schema: cluster.SchemaVersion, Node: node, Seq: seq}
 }
 
-func newView(node cluster.NodeName, seq uint64) cluster.View {
+func newProbeView(node cluster.NodeName, seq uint64) cluster.View {
 	return cluster.View{Schema: cluster.SchemaVersion, Observer: node, Seq: seq}
 }
 
@@ -99,8 +99,9 @@ func newRequest(id string) cluster.Request {
 	return cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: id, Kind: cluster.RequestSwitchover, By: "ops"}
 }
 
-// must returns a function that fails the test on a write error and otherwise returns the revision.
-func must(t *testing.T) func(rev cluster.Revision, err error) cluster.Revision {
+// mustWrite returns a function that fails the test on a write error and otherwise returns the
+// revision.
+func mustWrite(t *testing.T) func(rev cluster.Revision, err error) cluster.Revision {
 	return func(rev cluster.Revision, err error) cluster.Revision {
 		t.Helper()
 		if err != nil {
@@ -122,7 +123,7 @@ func mustSnapshot(t *testing.T, s *store.Store) store.Snapshot {
 // putRaw writes a value directly to the backend, without encoding or validation.
 func putRaw(t *testing.T, b store.Backend, key, value string) cluster.Revision {
 	t.Helper()
-	return must(t)(b.Commit(timeoutContext(t), nil, []store.Op{{Key: "/baton/" + t.Name() + "/" + key, Value: []byte(value)}}))
+	return mustWrite(t)(b.Commit(timeoutContext(t), nil, []store.Op{{Key: "/baton/" + t.Name() + "/" + key, Value: []byte(value)}}))
 }
 
 // eventually polls check until it succeeds, and fails the test after a timeout.
@@ -147,49 +148,49 @@ func eventually(t *testing.T, what string, check func(ctx context.Context) error
 // watchReader collects the batches of a watch.
 type watchReader struct {
 	t               *testing.T
-	in              <-chan store.WatchBatch
-	seen            store.Snapshot
-	snapshotReasons []error // one entry per snapshot
+	batches         <-chan store.WatchBatch
+	observedState   store.Snapshot
+	snapshotReasons []error // the reason for each snapshot that the watch sent
 	changes         []store.Change
 }
 
 func startWatch(t *testing.T, s *store.Store, after cluster.Revision) *watchReader {
 	t.Helper()
-	r := &watchReader{t: t, seen: mustSnapshot(t, s)}
-	r.in = s.Watch(t.Context(), after)
+	r := &watchReader{t: t, observedState: mustSnapshot(t, s)}
+	r.batches = s.Watch(t.Context(), after)
 	return r
 }
 
-// readUntil reads batches until enough returns true.
+// readUntil reads batches from the watch until the function enough returns true.
 func (r *watchReader) readUntil(what string, enough func() bool) {
 	r.t.Helper()
 	timer := time.NewTimer(testTimeout)
 	defer timer.Stop()
 	for !enough() {
 		select {
-		case b, ok := <-r.in:
+		case b, ok := <-r.batches:
 			if !ok {
 				r.t.Fatalf("%s: the watch ended", what)
 			}
-			r.apply(b)
+			r.applyBatch(b)
 		case <-timer.C:
-			r.t.Fatalf("timed out waiting for %s; %d changes, state %s", what, len(r.changes), summarize(r.seen))
+			r.t.Fatalf("timed out waiting for %s; %d changes, state %s", what, len(r.changes), summarizeSnapshot(r.observedState))
 		}
 	}
 }
 
-func (r *watchReader) apply(b store.WatchBatch) {
+func (r *watchReader) applyBatch(b store.WatchBatch) {
 	if b.Snapshot != nil {
-		r.seen = *b.Snapshot
+		r.observedState = *b.Snapshot
 		r.snapshotReasons = append(r.snapshotReasons, b.Reason)
 	}
 	for _, c := range b.Changes {
-		r.seen.Apply(c)
+		r.observedState.Apply(c)
 		r.changes = append(r.changes, c)
 	}
 }
 
-func summarize(s store.Snapshot) string {
+func summarizeSnapshot(s store.Snapshot) string {
 	return fmt.Sprintf("at %d: record %d, lease %d, %d facts, %d views, %d requests", s.At, s.Record.Rev, s.Lease.Rev,
 		len(s.Facts), len(s.Views), len(s.Requests))
 }

@@ -15,20 +15,20 @@ import (
 func allowUnexported(reflect.Type) bool { return true }
 
 func testWatchOrder(t *testing.T, r *Harness) {
-	s := r.stores(t)
+	s := r.newStorePerBackend(t)
 	ctx := timeoutContext(t)
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
+	rev := mustWrite(t)(s[0].SwapRecord(ctx, 0, nil, newClusterRecord(1)))
 	w := startWatch(t, s[1], rev)
 	const n = 150
 	var want []cluster.Revision
 	for i := range uint64(n) {
 		switch i % 5 {
 		case 0, 1, 2:
-			want = append(want, must(t)(s[i%3].RenewLease(ctx, rev, newLease(i))))
+			want = append(want, mustWrite(t)(s[i%3].RenewLease(ctx, rev, newLease(i))))
 		case 3:
-			want = append(want, must(t)(s[i%3].PutNodeFact(ctx, newFact("db1", i))))
+			want = append(want, mustWrite(t)(s[i%3].PutNodeFact(ctx, newNodeFact("db1", i))))
 		case 4:
-			want = append(want, must(t)(s[i%3].PutRequest(ctx, newRequest("r"))))
+			want = append(want, mustWrite(t)(s[i%3].PutRequest(ctx, newRequest("r"))))
 			if err := s[0].PutHistory(ctx, 1, "db1", []byte("{}")); err != nil { // the watch does not report history
 				t.Fatal(err)
 			}
@@ -38,7 +38,7 @@ func testWatchOrder(t *testing.T, r *Harness) {
 		}
 	}
 
-	w.readUntil("all changes", func() bool { return w.seen.Lease.Value.Seq == n-3 && len(w.changes) >= n+n/5 })
+	w.readUntil("all changes", func() bool { return w.observedState.Lease.Value.Seq == n-3 && len(w.changes) >= n+n/5 })
 	if len(w.snapshotReasons) != 0 {
 		t.Fatalf("the watch sent an unexpected snapshot: %v", w.snapshotReasons)
 	}
@@ -51,7 +51,7 @@ func testWatchOrder(t *testing.T, r *Harness) {
 		before = c.Rev
 		if c.Deleted {
 			if c.Kind != store.KindRequest || c.Name != "r" || c.Request.ID != "" {
-				t.Errorf("deleted: %+v", c)
+				t.Errorf("unexpected deletion: %+v", c)
 			}
 			deleted++
 			continue
@@ -63,27 +63,28 @@ func testWatchOrder(t *testing.T, r *Harness) {
 	}
 
 	if i != len(want) || deleted != n/5 {
-		t.Errorf("%d of %d changes, %d of %d deletions", i, len(want), deleted, n/5)
+		t.Errorf("the watch reported %d of %d changes and %d of %d deletions", i, len(want), deleted, n/5)
 	}
-	step := must(t)(s[0].PutRequest(ctx, newRequest("x")))
-	w.readUntil("the request", func() bool { return w.seen.Requests["x"].Rev == step })
-	checkSwapInOneBatch(t, s[2], w, rev)
+	step := mustWrite(t)(s[0].PutRequest(ctx, newRequest("x")))
+	w.readUntil("the request", func() bool { return w.observedState.Requests["x"].Rev == step })
+	checkTransactionInOneBatch(t, s[2], w, rev)
 }
 
-// checkSwapInOneBatch checks that a swap and the request deletion in it arrive in the same batch.
-func checkSwapInOneBatch(t *testing.T, s *store.Store, w *watchReader, rev cluster.Revision) {
+// checkTransactionInOneBatch checks that a watch delivers a cluster record update and the request
+// deletion of the same transaction in one batch.
+func checkTransactionInOneBatch(t *testing.T, s *store.Store, w *watchReader, rev cluster.Revision) {
 	t.Helper()
-	next := must(t)(s.SwapRecord(timeoutContext(t), rev, nil, newRecord(2), "x"))
+	next := mustWrite(t)(s.SwapRecord(timeoutContext(t), rev, nil, newClusterRecord(2), "x"))
 	for {
-		b, ok := <-w.in
+		b, ok := <-w.batches
 		if !ok {
 			t.Fatal("the watch ended")
 		}
-		w.apply(b)
-		if w.seen.Record.Rev != next {
+		w.applyBatch(b)
+		if w.observedState.Record.Rev != next {
 			continue
 		}
-		if _, left := w.seen.Requests["x"]; left {
+		if _, left := w.observedState.Requests["x"]; left {
 			t.Errorf("the batch with the record lacks the deletion of the request: %+v", b.Changes)
 		}
 		return
@@ -91,8 +92,8 @@ func checkSwapInOneBatch(t *testing.T, s *store.Store, w *watchReader, rev clust
 }
 
 func testWatchInitialSnapshot(t *testing.T, r *Harness) {
-	s := r.stores(t)
-	rev := must(t)(s[0].SwapRecord(timeoutContext(t), 0, nil, newRecord(1)))
+	s := r.newStorePerBackend(t)
+	rev := mustWrite(t)(s[0].SwapRecord(timeoutContext(t), 0, nil, newClusterRecord(1)))
 	in := s[1].Watch(t.Context(), 0)
 	select {
 	case b := <-in:
@@ -102,58 +103,58 @@ func testWatchInitialSnapshot(t *testing.T, r *Harness) {
 	case <-time.After(testTimeout):
 		t.Fatal("timed out waiting for the first batch")
 	}
-	next := must(t)(s[2].SwapRecord(timeoutContext(t), rev, nil, newRecord(2)))
-	w := &watchReader{t: t, in: in}
-	w.readUntil("the next record", func() bool { return w.seen.Record.Rev == next })
+	next := mustWrite(t)(s[2].SwapRecord(timeoutContext(t), rev, nil, newClusterRecord(2)))
+	w := &watchReader{t: t, batches: in}
+	w.readUntil("the next record", func() bool { return w.observedState.Record.Rev == next })
 }
 
 func testWatchAfterCompaction(t *testing.T, r *Harness) {
-	s := r.stores(t)
+	s := r.newStorePerBackend(t)
 	ctx := timeoutContext(t)
-	old := must(t)(s[0].PutRequest(ctx, newRequest("gone")))
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
+	old := mustWrite(t)(s[0].PutRequest(ctx, newRequest("gone")))
+	rev := mustWrite(t)(s[0].SwapRecord(ctx, 0, nil, newClusterRecord(1)))
 	if err := s[0].DeleteRequest(ctx, "gone"); err != nil {
 		t.Fatal(err)
 	}
 	var last cluster.Revision
 	for i := range uint64(20) {
-		last = must(t)(s[0].RenewLease(ctx, rev, newLease(i)))
+		last = mustWrite(t)(s[0].RenewLease(ctx, rev, newLease(i)))
 	}
 	if err := r.Compact(ctx, last); err != nil {
 		t.Fatal(err)
 	}
 	in := s[1].Watch(t.Context(), old)
-	w := &watchReader{t: t, in: in}
-	w.readUntil("the state", func() bool { return w.seen.Lease.Rev == last })
+	w := &watchReader{t: t, batches: in}
+	w.readUntil("the state", func() bool { return w.observedState.Lease.Rev == last })
 	if len(w.snapshotReasons) != 1 || !errors.Is(w.snapshotReasons[0], store.ErrCompacted) {
 		t.Errorf("got snapshot reasons %v, want ErrCompacted", w.snapshotReasons)
 	}
-	if len(w.seen.Requests) != 0 || w.seen.Record.Rev != rev {
-		t.Errorf("unexpected snapshot: %s", summarize(w.seen))
+	if len(w.observedState.Requests) != 0 || w.observedState.Record.Rev != rev {
+		t.Errorf("unexpected snapshot: %s", summarizeSnapshot(w.observedState))
 	}
-	next := must(t)(s[2].RenewLease(ctx, rev, newLease(99)))
-	w.readUntil("the change after the snapshot", func() bool { return w.seen.Lease.Rev == next })
+	next := mustWrite(t)(s[2].RenewLease(ctx, rev, newLease(99)))
+	w.readUntil("the change after the snapshot", func() bool { return w.observedState.Lease.Rev == next })
 	if len(w.snapshotReasons) != 1 {
 		t.Errorf("the watch sent a second snapshot: %v", w.snapshotReasons)
 	}
 }
 
 func testWatchSlowReader(t *testing.T, r *Harness) {
-	s := r.store(t, 0, store.Options{WatchBacklog: 10})
+	s := r.newStore(t, 0, store.Options{WatchBacklog: 10})
 	ctx := timeoutContext(t)
-	rev := must(t)(s.SwapRecord(ctx, 0, nil, newRecord(1)))
-	must(t)(s.PutRequest(ctx, newRequest("gone")))
+	rev := mustWrite(t)(s.SwapRecord(ctx, 0, nil, newClusterRecord(1)))
+	mustWrite(t)(s.PutRequest(ctx, newRequest("gone")))
 	in := s.Watch(t.Context(), rev)
 	var last cluster.Revision
 	for i := range uint64(60) {
-		last = must(t)(s.RenewLease(ctx, rev, newLease(i)))
+		last = mustWrite(t)(s.RenewLease(ctx, rev, newLease(i)))
 	}
 	if err := s.DeleteRequest(ctx, "gone"); err != nil {
 		t.Fatal(err)
 	}
-	w := &watchReader{t: t, in: in}
+	w := &watchReader{t: t, batches: in}
 	w.readUntil("a snapshot", func() bool {
-		return len(w.snapshotReasons) > 0 && w.seen.Lease.Rev == last && len(w.seen.Requests) == 0
+		return len(w.snapshotReasons) > 0 && w.observedState.Lease.Rev == last && len(w.observedState.Requests) == 0
 	})
 	if w.snapshotReasons[0] == nil || len(w.changes) > 20 {
 		t.Errorf("snapshot reasons %v; %d changes were buffered", w.snapshotReasons, len(w.changes))
@@ -162,7 +163,7 @@ func testWatchSlowReader(t *testing.T, r *Harness) {
 
 func testWatchCancel(t *testing.T, r *Harness) {
 	ctx, cancel := context.WithCancel(t.Context())
-	in := r.store(t, 0, store.Options{}).Watch(ctx, 1)
+	in := r.newStore(t, 0, store.Options{}).Watch(ctx, 1)
 	cancel()
 	timer := time.NewTimer(testTimeout)
 	defer timer.Stop()

@@ -14,16 +14,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func testOneSwapWins(t *testing.T, r *Harness) {
-	stores := r.stores(t)
-	var rev cluster.Revision // 0 in the first round, which creates the record
+func testOneConcurrentCASWins(t *testing.T, r *Harness) {
+	stores := r.newStorePerBackend(t)
+	var rev cluster.Revision // the revision is 0 in the first round, which creates the cluster record
 	for epoch := cluster.Epoch(1); epoch <= 5; epoch++ {
 		var won, lost atomic.Int32
 		var winner atomic.Int64
 		var all sync.WaitGroup
 		for i := range 12 {
 			all.Go(func() {
-				next := newRecord(epoch)
+				next := newClusterRecord(epoch)
 				next.Detail = fmt.Sprint(i)
 				got, err := stores[i%len(stores)].SwapRecord(timeoutContext(t), rev, nil, next)
 				switch {
@@ -40,7 +40,7 @@ func testOneSwapWins(t *testing.T, r *Harness) {
 
 		all.Wait()
 		if won.Load() != 1 || lost.Load() != 11 {
-			t.Fatalf("epoch %d: %d won, %d lost", epoch, won.Load(), lost.Load())
+			t.Fatalf("epoch %d: %d concurrent writes succeeded and %d conflicted, want 1 and 11", epoch, won.Load(), lost.Load())
 		}
 		rev = cluster.Revision(winner.Load() >> 8)
 		got := mustSnapshot(t, stores[epoch%3])
@@ -50,19 +50,19 @@ func testOneSwapWins(t *testing.T, r *Harness) {
 	}
 }
 
-func testRenewalGuardedByRecord(t *testing.T, r *Harness) {
-	s := r.stores(t)
+func testLeaseRenewalFailsAfterRecordChange(t *testing.T, r *Harness) {
+	s := r.newStorePerBackend(t)
 	ctx := timeoutContext(t)
 	if _, err := s[0].RenewLease(ctx, 7, newLease(1)); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("renewal without a record: got %v, want ErrConflict", err)
 	}
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
-	first := must(t)(s[1].RenewLease(ctx, rev, newLease(1)))
-	second := must(t)(s[2].RenewLease(ctx, rev, newLease(2)))
+	rev := mustWrite(t)(s[0].SwapRecord(ctx, 0, nil, newClusterRecord(1)))
+	first := mustWrite(t)(s[1].RenewLease(ctx, rev, newLease(1)))
+	second := mustWrite(t)(s[2].RenewLease(ctx, rev, newLease(2)))
 	if first <= rev || second <= first {
 		t.Errorf("revisions %d, %d, %d do not increase", rev, first, second)
 	}
-	must(t)(s[1].SwapRecord(ctx, rev, nil, newRecord(2)))
+	mustWrite(t)(s[1].SwapRecord(ctx, rev, nil, newClusterRecord(2)))
 	_, err := s[0].RenewLease(ctx, rev, newLease(3))
 	if !errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrOutcomeUnknown) {
 		t.Errorf("renewal after a record change: got %v, want ErrConflict", err)
@@ -73,76 +73,76 @@ func testRenewalGuardedByRecord(t *testing.T, r *Harness) {
 	}
 }
 
-func testSwapGuardedByLease(t *testing.T, r *Harness) {
-	s := r.stores(t)
+func testCASFailsAfterUnseenLeaseRenewal(t *testing.T, r *Harness) {
+	s := r.newStorePerBackend(t)
 	ctx := timeoutContext(t)
 	none := cluster.Revision(0)
-	rev := must(t)(s[0].SwapRecord(ctx, 0, &none, newRecord(1))) // the lease key does not exist yet
-	seen := must(t)(s[0].RenewLease(ctx, rev, newLease(1)))
-	unseen := must(t)(s[0].RenewLease(ctx, rev, newLease(2)))
+	rev := mustWrite(t)(s[0].SwapRecord(ctx, 0, &none, newClusterRecord(1))) // the lease key does not exist yet
+	seen := mustWrite(t)(s[0].RenewLease(ctx, rev, newLease(1)))
+	unseen := mustWrite(t)(s[0].RenewLease(ctx, rev, newLease(2)))
 	for _, guard := range []cluster.Revision{none, seen} {
-		if _, err := s[1].SwapRecord(ctx, rev, &guard, newRecord(2)); !errors.Is(err, store.ErrConflict) {
+		if _, err := s[1].SwapRecord(ctx, rev, &guard, newClusterRecord(2)); !errors.Is(err, store.ErrConflict) {
 			t.Errorf("swap guarded by lease revision %d, actual revision %d: got %v, want ErrConflict", guard, unseen, err)
 		}
 	}
 	if got := mustSnapshot(t, s[2]); got.Record.Rev != rev {
 		t.Fatalf("a failed swap changed the record: %+v", got.Record)
 	}
-	must(t)(s[1].SwapRecord(ctx, rev, &unseen, newRecord(2)))
+	mustWrite(t)(s[1].SwapRecord(ctx, rev, &unseen, newClusterRecord(2)))
 }
 
-func testSwapDeletesRequests(t *testing.T, r *Harness) {
-	s := r.stores(t)
+func testCASDeletesExecutedRequests(t *testing.T, r *Harness) {
+	s := r.newStorePerBackend(t)
 	ctx := timeoutContext(t)
 	for _, id := range []string{"one", "two", "three"} {
-		must(t)(s[0].PutRequest(ctx, newRequest(id)))
+		mustWrite(t)(s[0].PutRequest(ctx, newRequest(id)))
 	}
-	if _, err := s[0].SwapRecord(ctx, 99, nil, newRecord(1), "one"); !errors.Is(err, store.ErrConflict) {
+	if _, err := s[0].SwapRecord(ctx, 99, nil, newClusterRecord(1), "one"); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("swap from a wrong revision: got %v, want ErrConflict", err)
 	}
-	must(t)(s[1].SwapRecord(ctx, 0, nil, newRecord(1), "one", "three", "never-requested"))
+	mustWrite(t)(s[1].SwapRecord(ctx, 0, nil, newClusterRecord(1), "one", "three", "never-requested"))
 	got := mustSnapshot(t, s[2])
 	if _, two := got.Requests["two"]; len(got.Requests) != 1 || !two {
-		t.Errorf("requests left: %+v", got.Requests)
+		t.Errorf("unexpected remaining requests: %+v", got.Requests)
 	}
 }
 
-func testSwapFailsForWithdrawnRequest(t *testing.T, r *Harness) {
-	s := r.stores(t)
+func testCASFailsForWithdrawnRequest(t *testing.T, r *Harness) {
+	s := r.newStorePerBackend(t)
 	ctx := timeoutContext(t)
 	revs := map[string]cluster.Revision{}
 	for _, id := range []string{"refused", "deleted", "pending"} {
-		revs[id] = must(t)(s[0].PutRequest(ctx, newRequest(id)))
+		revs[id] = mustWrite(t)(s[0].PutRequest(ctx, newRequest(id)))
 	}
 	refused := newRequest("refused")
 	refused.Refused = "withdrawn by ops"
-	must(t)(s[1].UpdateRequest(ctx, refused))
+	mustWrite(t)(s[1].UpdateRequest(ctx, refused))
 	if err := s[1].DeleteRequest(ctx, "deleted"); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range []string{"refused", "deleted"} {
-		if _, err := s[0].SwapRecordForRequest(ctx, 0, nil, newRecord(1), id, revs[id]); !errors.Is(err, store.ErrConflict) {
+		if _, err := s[0].SwapRecordForRequest(ctx, 0, nil, newClusterRecord(1), id, revs[id]); !errors.Is(err, store.ErrConflict) {
 			t.Errorf("swap for the %s request: got %v, want ErrConflict", id, err)
 		}
 	}
-	must(t)(s[0].SwapRecordForRequest(ctx, 0, nil, newRecord(1), "pending", revs["pending"]))
+	mustWrite(t)(s[0].SwapRecordForRequest(ctx, 0, nil, newClusterRecord(1), "pending", revs["pending"]))
 	if got := mustSnapshot(t, s[2]).Requests; len(got) != 1 || got["refused"].Value.Refused == "" {
 		t.Errorf("requests left: %+v, want only the refused one", got)
 	}
 }
 
 func testRequests(t *testing.T, r *Harness) {
-	s := r.stores(t)
+	s := r.newStorePerBackend(t)
 	ctx := timeoutContext(t)
-	must(t)(s[0].PutRequest(ctx, newRequest("one")))
+	mustWrite(t)(s[0].PutRequest(ctx, newRequest("one")))
 	if _, err := s[1].PutRequest(ctx, newRequest("one")); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("duplicate request ID: got %v, want ErrConflict", err)
 	}
 	refused := newRequest("one")
 	refused.Refused = "not now"
-	must(t)(s[1].UpdateRequest(ctx, refused))
+	mustWrite(t)(s[1].UpdateRequest(ctx, refused))
 	if got := mustSnapshot(t, s[2]).Requests["one"]; got.Value.Refused != "not now" {
-		t.Errorf("the updated request is %+v", got)
+		t.Errorf("the request was not updated: %+v", got)
 	}
 	for range 2 {
 		if err := s[0].DeleteRequest(ctx, "one"); err != nil {
@@ -159,7 +159,7 @@ func testRequests(t *testing.T, r *Harness) {
 }
 
 func testSnapshot(t *testing.T, r *Harness) {
-	s := r.stores(t)
+	s := r.newStorePerBackend(t)
 	ctx := timeoutContext(t)
 	want := store.Snapshot{
 		Facts:    map[cluster.NodeName]store.Entry[cluster.Fact]{},
@@ -172,16 +172,16 @@ func testSnapshot(t *testing.T, r *Harness) {
 	if diff := cmp.Diff(want, mustSnapshot(t, s[1]), ignore, plain); diff != "" {
 		t.Errorf("snapshot of an empty store (-want +got):\n%s", diff)
 	}
-	want.Record = store.Entry[cluster.Record]{Value: newRecord(1), Rev: must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))}
-	want.Lease = store.Entry[cluster.Lease]{Value: newLease(1), Rev: must(t)(s[0].RenewLease(ctx, want.Record.Rev, newLease(1)))}
+	want.Record = store.Entry[cluster.Record]{Value: newClusterRecord(1), Rev: mustWrite(t)(s[0].SwapRecord(ctx, 0, nil, newClusterRecord(1)))}
+	want.Lease = store.Entry[cluster.Lease]{Value: newLease(1), Rev: mustWrite(t)(s[0].RenewLease(ctx, want.Record.Rev, newLease(1)))}
 	for i, n := range []cluster.NodeName{"db1", "db2", "w1"} {
-		f, v := newFact(n, uint64(i)), newView(n, uint64(i))
-		want.Facts[n] = store.Entry[cluster.Fact]{Value: f, Rev: must(t)(s[i].PutNodeFact(ctx, f))}
-		want.Views[n] = store.Entry[cluster.View]{Value: v, Rev: must(t)(s[i].PutProbeView(ctx, v))}
+		f, v := newNodeFact(n, uint64(i)), newProbeView(n, uint64(i))
+		want.Facts[n] = store.Entry[cluster.Fact]{Value: f, Rev: mustWrite(t)(s[i].PutNodeFact(ctx, f))}
+		want.Views[n] = store.Entry[cluster.View]{Value: v, Rev: mustWrite(t)(s[i].PutProbeView(ctx, v))}
 	}
 
 	want.Requests["one"] = store.Entry[cluster.Request]{Value: newRequest("one"),
-		Rev: must(t)(s[0].PutRequest(ctx, newRequest("one")))}
+		Rev: mustWrite(t)(s[0].PutRequest(ctx, newRequest("one")))}
 	if err := s[0].PutHistory(ctx, 1, "db1", []byte("{}")); err != nil {
 		t.Error(err)
 	}
@@ -195,10 +195,10 @@ func testSnapshot(t *testing.T, r *Harness) {
 }
 
 func testUnreadableValues(t *testing.T, r *Harness) {
-	s := r.stores(t)
+	s := r.newStorePerBackend(t)
 	ctx := timeoutContext(t)
-	rev := must(t)(s[0].SwapRecord(ctx, 0, nil, newRecord(1)))
-	after := must(t)(s[0].PutNodeFact(ctx, newFact("db2", 1)))
+	rev := mustWrite(t)(s[0].SwapRecord(ctx, 0, nil, newClusterRecord(1)))
+	after := mustWrite(t)(s[0].PutNodeFact(ctx, newNodeFact("db2", 1)))
 	w := startWatch(t, s[1], after)
 	putRaw(t, r.Backends[0], "facts/db1", `{"schema":1,"node":`)
 	putRaw(t, r.Backends[0], "views/db1", "\x00\xff")
@@ -207,10 +207,10 @@ func testUnreadableValues(t *testing.T, r *Harness) {
 	newer := putRaw(t, r.Backends[0], "record", `{"schema":99,"epoch":2,"phase":"dancing"}`)
 	putRaw(t, r.Backends[0], "surprise", `?`)
 	putRaw(t, r.Backends[0], "facts/db9/deeper", `?`)
-	last := must(t)(s[0].PutNodeFact(ctx, newFact("db3", 1)))
+	last := mustWrite(t)(s[0].PutNodeFact(ctx, newNodeFact("db3", 1)))
 
-	w.readUntil("the last fact", func() bool { return w.seen.Facts["db3"].Rev == last })
-	for name, got := range map[string]store.Snapshot{"listed": mustSnapshot(t, s[2]), "watched": w.seen} {
+	w.readUntil("the last fact", func() bool { return w.observedState.Facts["db3"].Rev == last })
+	for name, got := range map[string]store.Snapshot{"listed": mustSnapshot(t, s[2]), "watched": w.observedState} {
 		var keys []string
 		for key := range got.UnreadableKeys() {
 			keys = append(keys, key)
@@ -220,14 +220,14 @@ func testUnreadableValues(t *testing.T, r *Harness) {
 			t.Errorf("%s: got unreadable keys %q, want %q", name, keys, want)
 		}
 		if got.Record.Rev != newer || !errors.Is(got.Record.Err, cluster.ErrNewerSchema) || got.Record.Value.Epoch != 0 {
-			t.Errorf("%s: the newer record is %+v", name, got.Record)
+			t.Errorf("%s: want ErrNewerSchema for the newer cluster record, got %+v", name, got.Record)
 		}
 		if errors.Is(got.Facts["db1"].Err, cluster.ErrNewerSchema) || got.Facts["db2"].Err != nil ||
 			got.Facts["db3"].Value.Seq != 1 || len(got.Facts) != 3 {
-			t.Errorf("%s: facts %+v", name, got.Facts)
+			t.Errorf("%s: unexpected node facts: %+v", name, got.Facts)
 		}
 	}
-	if _, err := s[0].SwapRecord(ctx, rev, nil, newRecord(2)); !errors.Is(err, store.ErrConflict) {
+	if _, err := s[0].SwapRecord(ctx, rev, nil, newClusterRecord(2)); !errors.Is(err, store.ErrConflict) {
 		t.Errorf("the newer record was overwritten: %v", err)
 	}
 	if got, err := s[0].ReadLease(ctx); err != nil || got.Err == nil || got.Rev == 0 {
@@ -236,20 +236,20 @@ func testUnreadableValues(t *testing.T, r *Harness) {
 }
 
 func testUnknownFields(t *testing.T, r *Harness) {
-	s := r.stores(t)
+	s := r.newStorePerBackend(t)
 	rev := putRaw(t, r.Backends[0], "record", `{"schema":1,"epoch":1,"phase":"steady","primary":"db1","reason":"","colour":"green"}`)
 	next := mustSnapshot(t, s[1]).Record.Value
 	next.Epoch = 2
-	must(t)(s[2].SwapRecord(timeoutContext(t), rev, nil, next))
+	mustWrite(t)(s[2].SwapRecord(timeoutContext(t), rev, nil, next))
 	kv, err := r.Backends[0].Get(timeoutContext(t), "/baton/"+t.Name()+"/record")
 	if want := `{"schema":1,"epoch":2,"phase":"steady","primary":"db1","reason":"","colour":"green"}`; err != nil ||
 		string(kv.Value) != want {
-		t.Errorf("%s (%v), want %s", kv.Value, err, want)
+		t.Errorf("got cluster record %s (error: %v), want %s", kv.Value, err, want)
 	}
 }
 
 func testHistory(t *testing.T, r *Harness) {
-	s := r.store(t, 0, store.Options{HistoryEpochs: 3})
+	s := r.newStore(t, 0, store.Options{HistoryEpochs: 3})
 	ctx := timeoutContext(t)
 	put := func(e cluster.Epoch, n cluster.NodeName) {
 		t.Helper()
@@ -264,9 +264,9 @@ func testHistory(t *testing.T, r *Harness) {
 	}
 	put(5, "db1") // a late write for an old epoch; the next write prunes it
 	put(100, "db2")
-	other := r.store(t, 1, store.Options{})
+	other := r.newStore(t, 1, store.Options{})
 	if got, err := other.HistoryEpochs(ctx); err != nil || !slices.Equal(got, []cluster.Epoch{10, 11, 100}) {
-		t.Errorf("epochs %v, %v", got, err)
+		t.Errorf("unexpected history epochs: %v (error: %v)", got, err)
 	}
 	var got []string
 	all, err := other.History(ctx)
@@ -275,7 +275,7 @@ func testHistory(t *testing.T, r *Harness) {
 	}
 	if want := []string{"10/db1=10 db1", "10/db2=10 db2", "11/db1=11 db1", "11/db2=11 db2", "100/db1=100 db1",
 		"100/db2=100 db2"}; err != nil || !slices.Equal(got, want) {
-		t.Errorf("%q, %v, want %q", got, err, want)
+		t.Errorf("got history %q (error: %v), want %q", got, err, want)
 	}
 }
 
@@ -283,10 +283,10 @@ func testClusterIsolation(t *testing.T, r *Harness) {
 	ctx := timeoutContext(t)
 	mine := store.New(r.Backends[0], t.Name(), store.Options{})
 	longer := store.New(r.Backends[0], t.Name()+"2", store.Options{})
-	must(t)(longer.SwapRecord(ctx, 0, nil, newRecord(9)))
-	must(t)(longer.PutNodeFact(ctx, newFact("db1", 9)))
+	mustWrite(t)(longer.SwapRecord(ctx, 0, nil, newClusterRecord(9)))
+	mustWrite(t)(longer.PutNodeFact(ctx, newNodeFact("db1", 9)))
 	if got := mustSnapshot(t, mine); got.Record.Rev != 0 || len(got.Facts) != 0 {
 		t.Errorf("the snapshot contains another cluster's values: %+v", got)
 	}
-	must(t)(mine.SwapRecord(ctx, 0, nil, newRecord(1)))
+	mustWrite(t)(mine.SwapRecord(ctx, 0, nil, newClusterRecord(1)))
 }
