@@ -6,7 +6,7 @@ type Activity struct {
 	// has been in a commit, DROP, TRUNCATE or PURGE for at least one second.
 	CommittingThreads, KilledThreads []int
 	Rows                             map[string]uint64 // rows changed by each of the largest open transactions
-	RedoFull                         bool              // writers may have to wait for a checkpoint
-	PagesFlushed                     uint64            // increases when the server writes pages to disk
+	RedoFull                         bool              // RedoFull means that writers may wait for a redo log checkpoint.
+	PagesFlushed                     uint64            // PagesFlushed counts the pages that the server has written to disk.
 	FreePageWaits                    uint64            // number of waits for a free page in the buffer pool
 }

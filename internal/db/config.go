@@ -12,8 +12,8 @@ type Config struct {
 	Socket string // path of the server's unix socket
 	// Agent is the account that observes the server and runs failover and switchover steps.
 	Agent Account
-	// Writer is the local account that writes probes and markers. It must not have a privilege that
-	// bypasses read_only.
+	// Writer is the local account that runs the write probe and writes epoch markers. It must not
+	// have a privilege that bypasses read_only.
 	Writer Account
 	// ExtraPort is MariaDB's extra_port or MySQL's admin_port. If it is not 0, the driver connects
 	// to it on the loopback address when the server has reached its connection limit.
@@ -22,8 +22,8 @@ type Config struct {
 	TLS *dbtls.Client
 	// Passwords, if it is set, returns the current passwords of Agent and Writer.
 	Passwords func() (agent, writer string)
-	// RequiredAcks is the number of semi-sync acknowledgements that a commit must wait for. Observe
-	// reports a source that waits for fewer as weak. 0 disables this check.
+	// RequiredAcks is the number of semi-sync acknowledgements that a commit must wait for. If the
+	// source waits for fewer, Observe reports a weak semi-sync setting. 0 disables this check.
 	RequiredAcks int
 	// NodeOf returns the cluster node for the host and port of a replication source. A source that
 	// it does not know is treated as outside the cluster.

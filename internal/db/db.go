@@ -18,9 +18,9 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// Schema is the name of the database in which Baton stores the marker of each epoch, the rows of
-// the write probe, and the list of scheduled events enabled on the primary. It is replicated like
-// any other database.
+// Schema is the name of the database in which Baton stores the epoch markers (one row per new
+// primary), the rows of the write probe, and the list of scheduled events enabled on the primary.
+// It is replicated like any other database.
 const Schema = "baton"
 
 // Server is the local database server, accessed through its Unix socket. Its methods are safe for
@@ -166,11 +166,11 @@ type PrimaryOps interface {
 	// transactions that it has lost. This matters only for flavors that can lose a transaction that
 	// a replica has received. It does not wait for an acknowledgement and can be repeated.
 	//
-	// The transaction that skips the numbers is also the marker of epoch, with node as the primary.
-	// A server that has this transaction has all data that the epoch started with, so its data is
-	// newer than any unacknowledged tail of an earlier epoch. If the server refuses the marker (the
-	// account lacks the privilege, or the schema does not exist yet), markerRefusal contains the
-	// reason, and the numbers are still skipped.
+	// The transaction that skips the numbers is also the epoch marker for epoch, with node as the
+	// primary. A server that has this transaction has all data that the epoch started with, so its
+	// data is newer than any unacknowledged tail of an earlier epoch. If the server refuses the
+	// marker (the account lacks the privilege, or the schema does not exist yet), markerRefusal
+	// contains the reason, and the numbers are still skipped.
 	SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) (markerRefusal string, err error)
 
 	// OpenTransactions lists the open client transactions that a drain waits for. The server

@@ -22,7 +22,7 @@ var (
 	ErrNotReceived = errors.New("the required transactions were not received, and the replication receiver is stopped")
 )
 
-// AccountRefusedError means that the server responds but rejects one of Baton's accounts.
+// AccountRefusedError means that the database server responds but rejects one of Baton's accounts.
 type AccountRefusedError struct {
 	User string
 	Err  error
@@ -42,7 +42,7 @@ func (e *AccountRefusedError) Unwrap() error { return e.Err }
 // UnappliedError is returned by a step that would discard transactions that are received but not
 // applied.
 type UnappliedError struct {
-	Step    string   // the step that was refused
+	Step    string   // name of the refused operation
 	Missing gtid.Set // transactions that are received but not applied
 }
 

@@ -9,7 +9,7 @@ import (
 // the server writes the binary log.
 type GroupCommit struct {
 	Wait  time.Duration `json:"wait"`
-	Count uint64        `json:"count"` // the wait ends when the group reaches this size
+	Count uint64        `json:"count"` // the commit delay ends when this many commits are waiting
 }
 
 // MaxGroupCommitCount is the highest GroupCommit.Count that all flavors accept.

@@ -8,11 +8,11 @@ import (
 
 // GTIDHistory is a server's GTID state as reported by its system variables.
 type GTIDHistory struct {
-	Logged     gtid.Set // gtid_executed on MySQL, gtid_binlog_state on MariaDB
-	Base       gtid.Set // gtid_purged on MySQL, gtid_slave_pos on MariaDB
-	HasChannel bool     // at least one replication channel is configured
-	DataDir    string
-	Index      string // path of the binary log index; may be relative to DataDir
+	Logged          gtid.Set // gtid_executed on MySQL, gtid_binlog_state on MariaDB
+	Base            gtid.Set // gtid_purged on MySQL, gtid_slave_pos on MariaDB
+	HasChannel      bool     // at least one replication channel is configured
+	DataDir         string
+	BinlogIndexPath string // path of the binary log index; may be relative to DataDir
 }
 
 // ServerIDSetter is a Session that can change the server_id.

@@ -2,7 +2,7 @@ package db
 
 import "time"
 
-// Verdict classifies the outcome of a probe or another SQL statement.
+// Verdict classifies the outcome of a health probe or another SQL statement.
 type Verdict string
 
 // The possible outcomes of a probe.

@@ -21,7 +21,7 @@ type Auditor interface {
 
 // Table is the definition of a table on the server.
 type Table struct {
-	Columns         []Column // in definition order
+	Columns         []Column // the table's columns in definition order
 	Engine          string
 	SystemVersioned bool // the table keeps the history of its rows
 	// CascadingKeys lists the foreign keys through which a change to this table changes other rows
@@ -35,7 +35,7 @@ type CascadingForeignKey struct {
 	Table    string   // the child table, as database.name
 	Columns  []string // the referenced columns of the parent table
 	OnDelete string   // the ON DELETE action: CASCADE, SET NULL, or empty for none
-	OnUpdate string   // the ON UPDATE action, with the same values
+	OnUpdate string   // the ON UPDATE action: CASCADE, SET NULL, or empty for none
 }
 
 // Column is one column of a table.

@@ -20,7 +20,7 @@ type Account struct {
 type Identity struct {
 	Flavor      string // "mariadb" or "mysql"
 	Version     string
-	ID          uint32 // server_id
+	ID          uint32 // the server's server_id
 	Incarnation string // changes on every restart of the server
 	PID         int    // ID of the server process; 0 if unknown
 
@@ -47,7 +47,7 @@ type Identity struct {
 
 	DataDir   string
 	Port      int
-	ExtraPort int // accepts connections when Port is at its connection limit; 0 if none
+	ExtraPort int // port that accepts connections at the connection limit; 0 if none
 
 	// RestartOptions contains the options that the server would use after a restart.
 	RestartOptions RestartOptions
@@ -56,7 +56,7 @@ type Identity struct {
 // RestartOptions describes how a server would start, according to its option files and command
 // line.
 type RestartOptions struct {
-	Known  bool   // false if the options could not be determined; see Detail
+	Known  bool   // false if the restart options could not be determined; see Detail
 	Detail string // the command that was run, or the error message
 
 	ReadOnly         bool // the server would start in read-only mode
@@ -85,13 +85,13 @@ type Observation struct {
 // ReplicaPosition contains the transactions that a server has after its receiver has stopped.
 type ReplicaPosition struct {
 	Executed gtid.Set // applied transactions
-	Received gtid.Set // applied, or received and waiting to be applied
+	Received gtid.Set // transactions that are applied, or received and waiting to be applied
 	Marker   cluster.Epoch
 }
 
 // Source describes a replication source and the options for connecting to it.
 type Source struct {
-	Node    cluster.NodeName // used only in messages
+	Node    cluster.NodeName // name of the source node, used only in messages
 	Host    string
 	Port    int
 	Account Account
@@ -131,14 +131,14 @@ const TransactionPollInterval = 110 * time.Millisecond
 
 // Transaction is an open transaction on a server.
 type Transaction struct {
-	ID     string // unique while the transaction is open
-	Thread uint64
-	User   string
-	Host   string
-	Age    time.Duration // whole seconds
-	Writes bool          // the transaction has changed or locked rows
-	Idle   bool          // the client is not running a statement
-	Query  string        // the running statement, if any
+	ID        string // transaction ID, unique while the transaction is open
+	Thread    uint64
+	User      string
+	Host      string
+	Age       time.Duration // time since the transaction began, in whole seconds
+	HasWrites bool          // the transaction has changed or locked rows
+	Idle      bool          // the client is not running a statement
+	Query     string        // the running statement, if any
 }
 
 // Statement is a statement that a client is running.
@@ -147,7 +147,7 @@ type Statement struct {
 	User   string
 	Host   string
 	Local  bool          // the client is connected through the Unix socket
-	Age    time.Duration // whole seconds
+	Age    time.Duration // run time of the statement, in whole seconds
 	Query  string
 }
 
@@ -195,7 +195,7 @@ type Replicas struct {
 type BinlogStream struct {
 	Thread uint64
 	User   string
-	Peer   string // address and port
+	Peer   string // the replica's address and port
 	State  string // the thread state from the process list
 }
 
@@ -208,7 +208,7 @@ type RegisteredReplica struct {
 
 // AccountFinding describes a missing or excess privilege of one of Baton's accounts.
 type AccountFinding struct {
-	Account   string // in the server's 'user'@'host' format
+	Account   string // account name in the format 'user'@'host'
 	Privilege string
 	// Excess is true if the account has a privilege that it must not have, and false if it lacks a
 	// required one.

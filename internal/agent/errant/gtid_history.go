@@ -182,7 +182,7 @@ func oldestLog(h db.GTIDHistory, known continuity.LogFile) (continuity.LogFile, 
 		}
 		return filepath.Join(h.DataDir, path)
 	}
-	index, err := os.Open(resolve(h.Index))
+	index, err := os.Open(resolve(h.BinlogIndexPath))
 	if err != nil {
 		return continuity.LogFile{}, err
 	}

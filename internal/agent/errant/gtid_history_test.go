@@ -40,7 +40,7 @@ func TestOldestLog_EncryptedLogHasNoTimestamp(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got, err := oldestLog(db.GTIDHistory{DataDir: dir, Index: "binlog.index"}, continuity.LogFile{})
+	got, err := oldestLog(db.GTIDHistory{DataDir: dir, BinlogIndexPath: "binlog.index"}, continuity.LogFile{})
 	if err != nil || got.Number != 3 || got.Created != 0 {
 		t.Errorf("got %+v, %v; want file 3 without a timestamp", got, err)
 	}

@@ -234,7 +234,7 @@ func (t *openTransactionTracker) longRunning(open []db.Transaction, now cluster.
 			first = now
 			t.firstSeen[o.ID] = now
 		}
-		if o.Writes && (t.openAtStart[o.ID] || now.Sub(first) >= longTransactionThreshold) {
+		if o.HasWrites && (t.openAtStart[o.ID] || now.Sub(first) >= longTransactionThreshold) {
 			lasting = append(lasting, o)
 		}
 	}

@@ -12,7 +12,7 @@ func TestDrain_WaitsOnlyForLongTransactions(t *testing.T) {
 	const ms = cluster.Instant(time.Millisecond)
 	writes := func(ids ...string) (open []db.Transaction) {
 		for _, id := range ids {
-			open = append(open, db.Transaction{ID: id, Writes: true})
+			open = append(open, db.Transaction{ID: id, HasWrites: true})
 		}
 		return open
 	}

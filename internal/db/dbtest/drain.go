@@ -33,7 +33,7 @@ func testWritingTransactionCount(t *testing.T, db1 *testNode) {
 			t.Fatal(err)
 		}
 		for _, o := range open {
-			if o.Writes {
+			if o.HasWrites {
 				n++
 			}
 		}

@@ -89,7 +89,7 @@ func testOpenTransactions(t *testing.T, db1 *testNode) {
 		}
 		return len(open) == 1
 	}, func() string { return "want exactly one open transaction" })
-	if o := open[0]; o.User != "app" || !o.Writes || !o.Idle {
+	if o := open[0]; o.User != "app" || !o.HasWrites || !o.Idle {
 		t.Errorf("got %+v", o)
 	}
 

@@ -11,7 +11,7 @@ import (
 
 // ParseHistory builds a db.GTIDHistory from the values of the server's variables.
 func ParseHistory(logged, base, index string, id db.Identity, channels int) (db.GTIDHistory, error) {
-	h := db.GTIDHistory{HasChannel: channels > 0, DataDir: id.DataDir, Index: index}
+	h := db.GTIDHistory{HasChannel: channels > 0, DataDir: id.DataDir, BinlogIndexPath: index}
 	var errLogged, errBase error
 	h.Logged, errLogged = gtid.Parse(logged)
 	h.Base, errBase = gtid.Parse(base)

@@ -31,8 +31,8 @@ func (s *Session) OpenTransactions(ctx context.Context) (open []db.Transaction, 
 		for _, row := range got {
 			open = append(open, db.Transaction{
 				ID: row["trx"] + "@" + row["id"], Thread: ParseNumber(row["id"]), User: row["user"], Host: row["host"],
-				Age:    time.Duration(ParseNumber(row["age"])) * time.Second,
-				Writes: IsOn(row["writes"]), Idle: row["command"] == "Sleep", Query: row["info"],
+				Age:       time.Duration(ParseNumber(row["age"])) * time.Second,
+				HasWrites: IsOn(row["writes"]), Idle: row["command"] == "Sleep", Query: row["info"],
 			})
 		}
 		return nil
