@@ -34,22 +34,22 @@ const (
 	FormatDescription  Kind = 15
 	Xid                Kind = 16
 	Incident           Kind = 26
-	GTID               Kind = 33 // MySQL
+	GTID               Kind = 33 // MySQL's GTID event
 	AnonymousGTID      Kind = 34
 	PreviousGTIDs      Kind = 35
 	XAPrepare          Kind = 38
 	TransactionPayload Kind = 40 // a complete compressed transaction
 	TaggedGTID         Kind = 42
-	GTIDMaria          Kind = 162
+	MariaDBGTID        Kind = 162
 	GTIDList           Kind = 163
-	StartEncryption    Kind = 164 // all later events are encrypted
+	StartEncryption    Kind = 164 // all events after a StartEncryption event are encrypted
 	QueryCompressed    Kind = 165
 )
 
 // BeginsTransaction reports whether an event of this type starts a transaction.
 func (k Kind) BeginsTransaction() bool {
 	switch k {
-	case GTID, AnonymousGTID, TaggedGTID, GTIDMaria:
+	case GTID, AnonymousGTID, TaggedGTID, MariaDBGTID:
 		return true
 	}
 	return false

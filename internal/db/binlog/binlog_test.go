@@ -32,7 +32,7 @@ func TestHeader_ParsesAndValidates(t *testing.T) {
 
 func TestKind_OnlyGTIDEventsBeginTransactions(t *testing.T) {
 	begins := map[binlog.Kind]bool{binlog.GTID: true, binlog.AnonymousGTID: true,
-		binlog.TaggedGTID: true, binlog.GTIDMaria: true}
+		binlog.TaggedGTID: true, binlog.MariaDBGTID: true}
 	for k := range 256 {
 		if got := binlog.Kind(k).BeginsTransaction(); got != begins[binlog.Kind(k)] {
 			t.Errorf("kind %d: %v", k, got)

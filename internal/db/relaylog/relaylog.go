@@ -215,7 +215,7 @@ func (s *Scanner) addEvent(h binlog.Header, body []byte) error {
 }
 
 func transactionID(h binlog.Header, body []byte) (gtid.Set, error) {
-	if id, _, ok := binlog.ParseMariaDBGTID(h, body); ok && h.Kind == binlog.GTIDMaria {
+	if id, _, ok := binlog.ParseMariaDBGTID(h, body); ok && h.Kind == binlog.MariaDBGTID {
 		return gtid.Parse(id)
 	}
 	if source, number, ok := binlog.ParseMySQLGTID(body); ok && h.Kind == binlog.GTID {

@@ -25,7 +25,7 @@ func buildEvent(kind binlog.Kind, body ...byte) []byte {
 }
 
 func gtidEvent(number byte) []byte {
-	return buildEvent(binlog.GTIDMaria, append([]byte{number}, make([]byte, 12)...)...)
+	return buildEvent(binlog.MariaDBGTID, append([]byte{number}, make([]byte, 12)...)...)
 }
 
 // Test events: a table a.t with one TINYINT column, an insert of two rows, and a commit.

@@ -108,7 +108,7 @@ func (l Log) gtidsBeforeFile(path string) (set gtid.Set, err error) {
 			}
 			return set, nil
 
-		case binlog.GTID, binlog.GTIDMaria, binlog.TaggedGTID, binlog.AnonymousGTID:
+		case binlog.GTID, binlog.MariaDBGTID, binlog.TaggedGTID, binlog.AnonymousGTID:
 			return set, unreadableError("%s has no list of previous GTIDs; it may have been written without GTIDs",
 				filepath.Base(path))
 		}

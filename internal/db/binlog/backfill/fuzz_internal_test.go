@@ -48,7 +48,7 @@ func buildLog(before []byte, events ...[]byte) []byte {
 func FuzzFind(f *testing.F) {
 	list := buildEvent(binlog.GTIDList, append([]byte{1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0}, uint64Bytes(5)...)...) // 0-3-5
 	transaction := func(n uint64) []byte {
-		return bytes.Join([][]byte{buildEvent(binlog.GTIDMaria, append(uint64Bytes(n), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)...),
+		return bytes.Join([][]byte{buildEvent(binlog.MariaDBGTID, append(uint64Bytes(n), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)...),
 			queryEvent("INSERT INTO t VALUES (1)"), buildEvent(binlog.Xid, uint64Bytes(n)...)}, nil)
 	}
 	maria := buildLog(list, transaction(6), transaction(7), transaction(8))

@@ -138,7 +138,7 @@ func (w *logScanner) handleEvent(f *eventReader, h binlog.Header) (ended bool, e
 		}
 		return false, nil
 
-	case binlog.GTID, binlog.GTIDMaria:
+	case binlog.GTID, binlog.MariaDBGTID:
 		return false, w.beginTransaction(f, h)
 	}
 
@@ -193,7 +193,7 @@ func (w *logScanner) beginTransaction(f *eventReader, h binlog.Header) error {
 	}
 	g := eventGroup{offset: f.eventStart}
 	ok := false
-	if h.Kind == binlog.GTIDMaria {
+	if h.Kind == binlog.MariaDBGTID {
 		var flags byte
 		g.id, flags, ok = binlog.ParseMariaDBGTID(h, body)
 		i := strings.LastIndexByte(g.id, '-')

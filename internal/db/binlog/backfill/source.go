@@ -243,7 +243,7 @@ func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
 		if h.Length < binlog.HeaderLength {
 			return fmt.Errorf("read the next backfill event: invalid length %d", h.Length)
 		}
-		if h.Kind == binlog.GTID || h.Kind == binlog.GTIDMaria {
+		if h.Kind == binlog.GTID || h.Kind == binlog.MariaDBGTID {
 			s.recordSent(current, given)
 			if current, err = s.peekGTID(h); err != nil {
 				return err
@@ -291,7 +291,7 @@ func (s *Source) peekGTID(h binlog.Header) (gtid.Set, error) {
 	}
 	var id string
 	ok := false
-	if h.Kind == binlog.GTIDMaria {
+	if h.Kind == binlog.MariaDBGTID {
 		id, _, ok = binlog.ParseMariaDBGTID(h, event[binlog.HeaderLength:])
 	} else {
 		var source string
