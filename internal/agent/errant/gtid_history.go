@@ -214,7 +214,7 @@ func oldestLog(h db.GTIDHistory, known continuity.LogFile) (continuity.LogFile, 
 	if oldest.Number == known.Number && oldest.Created == known.Created {
 		return known, nil
 	}
-	if oldest.Before, err = backfill.LoggedBefore(path); errors.Is(err, io.ErrUnexpectedEOF) {
+	if oldest.Before, err = backfill.ReadPreviousGTIDs(path); errors.Is(err, io.ErrUnexpectedEOF) {
 		return continuity.LogFile{}, err // the server is still creating the file
 	}
 	return oldest, nil // for an encrypted log, the GTIDs before the file stay unknown

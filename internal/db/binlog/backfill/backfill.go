@@ -22,18 +22,20 @@ import (
 
 // Errors that explain why no transactions can be transferred.
 var (
-	// ErrDiverged means that each server has a transaction that the other lacks.
+	// ErrDiverged means that the dead server and the receiving server each have a transaction that
+	// the other lacks.
 	ErrDiverged = errors.New("the two servers have diverged")
-	// ErrPurged means that the log starts after the first missing transaction.
+	// ErrPurged means that the binary log starts after the first transaction that the receiving
+	// server lacks.
 	ErrPurged = errors.New("the required transactions have been purged from the log")
-	// ErrUnreadable means that the log is damaged or in a format that cannot be transferred.
+	// ErrUnreadable means that the binary log is damaged or in a format that cannot be transferred.
 	ErrUnreadable = errors.New("the log cannot be read")
 )
 
-// Tail describes the transactions in a log that another server lacks.
+// Tail describes the last transactions of a binary log, which the receiving server lacks.
 type Tail struct {
 	Transactions uint64   `json:"transactions"` // number of complete transactions
-	Set          gtid.Set `json:"set,omitzero"` // the GTIDs of exactly those transactions
+	Set          gtid.Set `json:"set,omitzero"` // the GTIDs of the complete transactions
 	Bytes        int64    `json:"bytes"`
 	// Truncation describes the incomplete transaction or event at the end of the log. Such a
 	// transaction was never committed. It is empty if the log ends with a complete transaction.
@@ -45,10 +47,10 @@ type Tail struct {
 	// Checksums reports whether the events have checksums.
 	Checksums bool `json:"checksums,omitempty"`
 
-	parts []fileRange
+	fileRanges []fileRange
 }
 
-// fileRange is a byte range in one log file.
+// fileRange is a byte range in one binary log file.
 type fileRange struct {
 	path       string
 	start, end int64
@@ -61,9 +63,9 @@ type fileRange struct {
 // StatusMessage is a JSON line that Send writes before the events. Progress messages are followed
 // by one message with the result or an error.
 type StatusMessage struct {
-	BytesScanned int64  `json:"looked,omitempty"` // bytes of the log that have been scanned
+	BytesScanned int64  `json:"looked,omitempty"` // bytes of the binary log scanned so far
 	Found        *Tail  `json:"found,omitempty"`
-	ErrorText    string `json:"why,omitempty"`  // the error message
+	ErrorText    string `json:"why,omitempty"`
 	ErrorKind    string `json:"kind,omitempty"` // diverged, purged or unreadable; empty for other errors
 }
 
@@ -99,7 +101,7 @@ type remoteError struct {
 func (t remoteError) Error() string { return t.text }
 func (t remoteError) Unwrap() error { return t.sentinel }
 
-// progressInterval is the interval at which Send reports progress while it scans the log.
+// progressInterval is the interval at which Send reports progress while it scans the binary log.
 const progressInterval = 200 * time.Millisecond
 
 func divergedError(format string, args ...any) error {

@@ -12,12 +12,12 @@ import (
 
 // Flags, sizes and offsets of the binary log event format.
 const (
-	flagInUse         = 0x01
-	flagArtificial    = 0x20 // the event is generated and is not in any log
-	checksumLength    = 4    // bytes
-	flagStandalone    = 0x01 // in a MariaDB GTID event: one statement without a COMMIT
-	createdTimeOffset = binlog.HeaderLength + 2 + 50
-	versionLength     = 50
+	flagBinlogInUse         = 0x01
+	flagArtificialEvent     = 0x20 // marks a generated event that is not in any binary log
+	checksumLength          = 4    // size of an event checksum in bytes
+	flagStandaloneStatement = 0x01 // in a MariaDB GTID event: one statement without a COMMIT
+	createdTimeOffset       = binlog.HeaderLength + 2 + 50
+	serverVersionLength     = 50
 )
 
 // updateChecksum recomputes the checksum at the end of an event.
@@ -31,7 +31,7 @@ func artificialRotateEvent(server uint32, file string, pos uint64, checksums boo
 	b := make([]byte, binlog.HeaderLength+8, binlog.HeaderLength+8+len(file)+checksumLength)
 	b[binlog.KindOffset] = byte(binlog.Rotate)
 	binary.LittleEndian.PutUint32(b[binlog.ServerIDOffset:], server)
-	binary.LittleEndian.PutUint16(b[binlog.FlagsOffset:], flagArtificial)
+	binary.LittleEndian.PutUint16(b[binlog.FlagsOffset:], flagArtificialEvent)
 	binary.LittleEndian.PutUint64(b[binlog.HeaderLength:], pos)
 	b = append(b, file...)
 	if checksums {
@@ -50,17 +50,17 @@ type formatDescription struct {
 	checksums bool
 }
 
-// normalizeDescription parses a format description event and modifies it in place so that it can be
-// sent. The modified event describes a closed log and does not indicate a server restart.
-func normalizeDescription(event []byte) (formatDescription, error) {
+// normalizeFormatDescription parses a format description event and modifies it in place so that it
+// can be sent. The modified event describes a closed log and does not indicate a server restart.
+func normalizeFormatDescription(event []byte) (formatDescription, error) {
 	if len(event) < createdTimeOffset+4+1+1+checksumLength {
 		return formatDescription{}, unreadableError("the format description event is too short: %d bytes", len(event))
 	}
-	event[binlog.FlagsOffset] &^= flagInUse
+	event[binlog.FlagsOffset] &^= flagBinlogInUse
 	copy(event[createdTimeOffset:], []byte{0, 0, 0, 0})
 	binary.LittleEndian.PutUint32(event[binlog.EndPosOffset:], 0)
 	updateChecksum(event)
-	v, _, _ := bytes.Cut(event[binlog.HeaderLength+2:binlog.HeaderLength+2+versionLength], []byte{0})
+	v, _, _ := bytes.Cut(event[binlog.HeaderLength+2:binlog.HeaderLength+2+serverVersionLength], []byte{0})
 	d := formatDescription{version: string(v)}
 	switch algorithm := event[len(event)-checksumLength-1]; algorithm {
 	case 0:

@@ -14,9 +14,9 @@ import (
 // eventReader reads the events of one log file in order.
 type eventReader struct {
 	*os.File
-	in   *bufio.Reader
-	path string
-	size int64
+	reader *bufio.Reader
+	path   string
+	size   int64
 
 	eventStart int64 // offset of the current event
 	eventEnd   int64 // offset of the next event
@@ -35,9 +35,9 @@ func openEventReader(path string) (*eventReader, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read the binary log: %w", err), f.Close())
 	}
-	r := &eventReader{File: f, in: bufio.NewReaderSize(f, 256<<10), path: path, size: info.Size()}
+	r := &eventReader{File: f, reader: bufio.NewReaderSize(f, 256<<10), path: path, size: info.Size()}
 	magic := make([]byte, len(binlog.Magic))
-	_, err = io.ReadFull(r.in, magic)
+	_, err = io.ReadFull(r.reader, magic)
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		r.eventEnd = r.size // the file is truncated inside its magic number
@@ -53,10 +53,10 @@ func openEventReader(path string) (*eventReader, error) {
 	return r, nil
 }
 
-// next advances to the next event. It returns io.EOF at the end of the file, and
+// nextEvent advances to the next event. It returns io.EOF at the end of the file, and
 // io.ErrUnexpectedEOF if the remaining bytes are not a complete event.
-func (f *eventReader) next() (binlog.Header, error) {
-	if err := f.skip(f.eventEnd - f.readPos); err != nil {
+func (f *eventReader) nextEvent() (binlog.Header, error) {
+	if err := f.skipBytes(f.eventEnd - f.readPos); err != nil {
 		return binlog.Header{}, err
 	}
 	f.eventStart = f.eventEnd
@@ -67,7 +67,7 @@ func (f *eventReader) next() (binlog.Header, error) {
 	if left < binlog.HeaderLength {
 		return binlog.Header{}, io.ErrUnexpectedEOF
 	}
-	if _, err := io.ReadFull(f.in, f.header[:]); err != nil {
+	if _, err := io.ReadFull(f.reader, f.header[:]); err != nil {
 		return binlog.Header{}, fmt.Errorf("read %s: %w", f.path, err)
 	}
 	f.readPos += binlog.HeaderLength
@@ -89,7 +89,7 @@ func (f *eventReader) next() (binlog.Header, error) {
 	if err != nil {
 		return h, err
 	}
-	f.format, err = normalizeDescription(event)
+	f.format, err = normalizeFormatDescription(event)
 	if err != nil {
 		err = fmt.Errorf("%s: %w", filepath.Base(f.path), err)
 	}
@@ -99,7 +99,7 @@ func (f *eventReader) next() (binlog.Header, error) {
 // readBody reads up to maxBytes of the current event after its header.
 func (f *eventReader) readBody(maxBytes int64) ([]byte, error) {
 	b := make([]byte, min(maxBytes, f.eventEnd-f.readPos))
-	n, err := io.ReadFull(f.in, b)
+	n, err := io.ReadFull(f.reader, b)
 	f.readPos += int64(n)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", f.path, err)
@@ -117,9 +117,9 @@ func (f *eventReader) readEvent() ([]byte, error) {
 	return append(append([]byte{}, f.header[:]...), body...), err
 }
 
-func (f *eventReader) skip(n int64) error {
+func (f *eventReader) skipBytes(n int64) error {
 	for n > 0 {
-		skipped, err := f.in.Discard(int(min(n, 1<<20)))
+		skipped, err := f.reader.Discard(int(min(n, 1<<20)))
 		f.readPos += int64(skipped)
 		n -= int64(skipped)
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 // Log is the binary log of a server that is not running.
 type Log struct {
 	Flavor string
-	Files  []string // oldest first
+	Files  []string // paths of the log files, oldest first
 	// LastKnownGTIDs contains the transactions that the server had when it was last observed. It
 	// can contain more than the log, for example history that came with a copy of another server's
 	// data.
@@ -23,8 +23,8 @@ type Log struct {
 	IsRelayLog bool
 }
 
-// Find returns the transactions in the log that are not in have. If progress is not nil, Find calls
-// it with the number of bytes read.
+// Find returns the transactions in the log that the receiving server lacks. have is that server's
+// GTID set. If progress is not nil, Find calls it with the number of bytes read.
 func (l Log) Find(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
 	if len(l.Files) == 0 {
 		return Tail{}, unreadableError("no log files were found")
@@ -39,21 +39,22 @@ func (l Log) Find(ctx context.Context, have gtid.Set, progress func(int64)) (Tai
 	if err != nil {
 		return Tail{}, err
 	}
-	return l.scanFrom(ctx, from, &logScanner{log: l, have: have, progress: progress, seen: before})
+	return l.scanFrom(ctx, from, &logScanner{log: l, receiverGTIDs: have, reportProgress: progress, scannedGTIDs: before})
 }
 
-// scanFrom scans the files from the index from to the last file.
+// scanFrom scans the log files from l.Files[from] to the last one and returns the missing
+// transactions.
 func (l Log) scanFrom(ctx context.Context, from int, w *logScanner) (Tail, error) {
 	for i, path := range l.Files[from:] {
 		if err := w.scanFile(ctx, path, from+i == len(l.Files)-1); err != nil {
 			return Tail{}, err
 		}
 	}
-	return w.finish()
+	return w.finishScan()
 }
 
-// findStartFile returns the index of the newest file for which have contains all earlier
-// transactions.
+// findStartFile returns the index of the newest log file that can be the start of the scan: the
+// receiving server's GTID set (have) contains all transactions before that file.
 func (l Log) findStartFile(have gtid.Set) (i int, before gtid.Set, err error) {
 	for i = len(l.Files) - 1; i >= 0; i-- {
 		before, err = l.gtidsBeforeFile(l.Files[i])
@@ -77,7 +78,7 @@ func (l Log) gtidsBeforeFile(path string) (set gtid.Set, err error) {
 	}
 	defer f.Close()
 	for {
-		h, err := f.next()
+		h, err := f.nextEvent()
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return set, fmt.Errorf("read %s: the file ends before its list of previous GTIDs: %w", path, io.ErrUnexpectedEOF)
 		}

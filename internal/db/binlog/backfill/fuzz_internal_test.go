@@ -89,14 +89,14 @@ func FuzzFind(f *testing.F) {
 			return
 		}
 		at := int64(0)
-		for _, p := range tail.parts {
+		for _, p := range tail.fileRanges {
 			if p.start < at || p.end <= p.start || p.end > int64(len(log)) {
 				t.Fatalf("invalid range in a log of %d bytes: %d to %d, previous range ended at %d", len(log), p.start, p.end, at)
 			}
 			at = p.end
 		}
 
-		if (tail.Transactions > 0) != (len(tail.parts) > 0) || have.Subtract(tail.Set).IsZero() && !have.IsZero() {
+		if (tail.Transactions > 0) != (len(tail.fileRanges) > 0) || have.Subtract(tail.Set).IsZero() && !have.IsZero() {
 			t.Fatalf("Find returned the inconsistent tail %+v for a server that has %s", tail, have)
 		}
 		var sent bytes.Buffer

@@ -19,24 +19,24 @@ import (
 
 // The capability flags that the Source advertises, and the commands that a replica sends.
 const (
-	capabilities     = 0x1 | 0x4 | 0x200 | 0x2000 | 0x8000 | 0x80000 // long password, long flag, 4.1, transactions, secure connection, plugin
+	capabilities     = 0x1 | 0x4 | 0x200 | 0x2000 | 0x8000 | 0x80000 // flags: long password, long flag, protocol 4.1, transactions, secure connection, auth plugin
 	capabilityTLS    = 0x800
 	statusAutocommit = 0x2
 
-	commandQuit     = 0x01
-	commandQuery    = 0x03
-	commandPing     = 0x0e
-	commandDump     = 0x12
-	commandRegister = 0x15
-	commandDumpGTID = 0x1e
+	commandQuit            = 0x01
+	commandQuery           = 0x03
+	commandPing            = 0x0e
+	commandBinlogDump      = 0x12
+	commandRegisterReplica = 0x15
+	commandBinlogDumpGTID  = 0x1e
 
 	maxPacketSize = 1<<24 - 1
 )
 
 // The authentication plugins of MariaDB and MySQL.
 const (
-	nativePassword = "mysql_native_password"
-	sha2Password   = "caching_sha2_password"
+	nativePasswordPlugin = "mysql_native_password"
+	sha2PasswordPlugin   = "caching_sha2_password"
 )
 
 var errProtocol = errors.New("the replica sent an invalid packet")
@@ -44,29 +44,29 @@ var errProtocol = errors.New("the replica sent an invalid packet")
 // replicaConn is one connection from a replica.
 type replicaConn struct {
 	net.Conn
-	in  *bufio.Reader
-	out *bufio.Writer
-	seq byte
+	reader         *bufio.Reader
+	writer         *bufio.Writer
+	packetSequence byte
 }
 
-func newConn(c net.Conn) *replicaConn {
-	return &replicaConn{Conn: c, in: bufio.NewReader(c), out: bufio.NewWriterSize(c, 64<<10)}
+func newReplicaConn(c net.Conn) *replicaConn {
+	return &replicaConn{Conn: c, reader: bufio.NewReader(c), writer: bufio.NewWriterSize(c, 64<<10)}
 }
 
 // readPacket reads one packet. It rejects packets over 1 MiB, because a replica sends only short
 // ones.
 func (c *replicaConn) readPacket() ([]byte, error) {
 	var head [4]byte
-	if _, err := io.ReadFull(c.in, head[:]); err != nil {
+	if _, err := io.ReadFull(c.reader, head[:]); err != nil {
 		return nil, err
 	}
 	n := int(head[0]) | int(head[1])<<8 | int(head[2])<<16
 	if n > 1<<20 {
 		return nil, fmt.Errorf("%w: %d bytes", errProtocol, n)
 	}
-	c.seq = head[3] + 1
+	c.packetSequence = head[3] + 1
 	b := make([]byte, n)
-	_, err := io.ReadFull(c.in, b)
+	_, err := io.ReadFull(c.reader, b)
 	return b, err
 }
 
@@ -80,11 +80,11 @@ func (c *replicaConn) writePacket(b []byte) error {
 func (c *replicaConn) writePacketFrom(n int64, from io.Reader) error {
 	for {
 		size := min(n, maxPacketSize)
-		if _, err := c.out.Write([]byte{byte(size), byte(size >> 8), byte(size >> 16), c.seq}); err != nil {
+		if _, err := c.writer.Write([]byte{byte(size), byte(size >> 8), byte(size >> 16), c.packetSequence}); err != nil {
 			return err
 		}
-		c.seq++
-		if _, err := io.CopyN(c.out, from, size); err != nil {
+		c.packetSequence++
+		if _, err := io.CopyN(c.writer, from, size); err != nil {
 			return err
 		}
 		if n -= size; size < maxPacketSize {
@@ -103,7 +103,7 @@ func (c *replicaConn) sendPackets(packets ...[]byte) error {
 			return err
 		}
 	}
-	return c.out.Flush()
+	return c.writer.Flush()
 }
 
 // sendError sends an error packet with a MySQL error code and SQLSTATE.
@@ -136,7 +136,7 @@ func appendLengthEncoded(b []byte, s string) []byte {
 	if n := len(s); n < 251 {
 		b = append(b, byte(n))
 	} else {
-		b = append(b, 0xfc, byte(n), byte(n>>8)) // all strings here are shorter than 64 KiB
+		b = append(b, 0xfc, byte(n), byte(n>>8)) // a two-byte length suffices: no string reaches 64 KiB
 	}
 	return append(b, s...)
 }
@@ -144,14 +144,14 @@ func appendLengthEncoded(b []byte, s string) []byte {
 // bufferedConn reads through a buffer that may already hold the start of a TLS handshake.
 type bufferedConn struct {
 	net.Conn
-	in io.Reader
+	reader io.Reader
 }
 
-func (b bufferedConn) Read(p []byte) (int, error) { return b.in.Read(p) }
+func (b bufferedConn) Read(p []byte) (int, error) { return b.reader.Read(p) }
 
 // startTLS continues the connection over TLS, and returns the first packet.
 func (c *replicaConn) startTLS(config *tls.Config) ([]byte, error) {
-	*c = *newConn(tls.Server(bufferedConn{c.Conn, c.in}, config))
+	*c = *newReplicaConn(tls.Server(bufferedConn{c.Conn, c.reader}, config))
 	return c.readPacket()
 }
 
@@ -163,18 +163,18 @@ func (c *replicaConn) handshake(version, plugin, user, password string, nonce []
 		offered |= capabilityTLS
 	}
 	b := append([]byte{10}, version...)
-	b = append(b, 0, 1, 0, 0, 0) // the connection ID
+	b = append(b, 0, 1, 0, 0, 0) // append a constant connection ID
 	b = append(append(b, nonce[:8]...), 0)
 	b = append(binary.LittleEndian.AppendUint16(b, offered), 33, statusAutocommit, 0, capabilities>>16&0xff,
 		capabilities>>24&0xff, byte(len(nonce)+1))
 	b = append(append(b, make([]byte, 10)...), nonce[8:]...)
 	b = append(append(append(b, 0), plugin...), 0)
-	c.seq = 0
+	c.packetSequence = 0
 	if err := c.sendPackets(b); err != nil {
 		return err
 	}
 	response, err := c.readPacket()
-	if err == nil && encryption != nil { // the first packet was the TLS request
+	if err == nil && encryption != nil { // the client's first packet was a TLS request
 		response, err = c.startTLS(encryption)
 	}
 	if err != nil {
@@ -187,8 +187,8 @@ func (c *replicaConn) handshake(version, plugin, user, password string, nonce []
 	if loginUser != user || subtle.ConstantTimeCompare(proof, scramblePassword(plugin, password, nonce)) != 1 {
 		return errors.Join(fmt.Errorf("access denied for user %q", loginUser), c.sendError(1045, "28000", "Access denied"))
 	}
-	if plugin == sha2Password {
-		if err := c.sendPackets([]byte{1, 3}); err != nil { // fast authentication succeeded
+	if plugin == sha2PasswordPlugin {
+		if err := c.sendPackets([]byte{1, 3}); err != nil { // caching_sha2_password's "fast auth success" packet
 			return err
 		}
 	}
@@ -210,7 +210,7 @@ func parseLoginPacket(b []byte) (user string, proof []byte, ok bool) {
 
 // scramblePassword computes the challenge response that proves knowledge of the password.
 func scramblePassword(plugin, password string, nonce []byte) []byte {
-	if plugin == nativePassword {
+	if plugin == nativePasswordPlugin {
 		once := sha1.Sum([]byte(password))
 		twice := sha1.Sum(once[:])
 		with := sha1.Sum(append(bytes.Clone(nonce), twice[:]...))

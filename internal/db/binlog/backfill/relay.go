@@ -16,19 +16,19 @@ import (
 // other server has.
 func (l Log) findInRelayLog(ctx context.Context, have gtid.Set, progress func(int64)) (Tail, error) {
 	for from := len(l.Files) - 1; from >= 0; from-- {
-		head, err := l.readHead(l.Files[from])
+		head, err := l.readRelayFileStart(l.Files[from])
 		if err != nil {
 			return Tail{}, err
 		}
 		if !head.startsWithKnownTransaction(have) {
 			continue
 		}
-		l.LastKnownGTIDs = have // most of have is older than the relay log
-		tail, err := l.scanFrom(ctx, from, &logScanner{log: l, have: have, progress: progress})
-		for i := 0; err == nil && i < len(tail.parts); i++ {
-			head, err = l.readHead(tail.parts[i].path)
-			if tail.parts[i].descriptionOffset = head.descriptionOffset; err == nil && head.checksums != tail.parts[i].checksums {
-				err = unreadableError("the source's checksum setting changes within %s", filepath.Base(tail.parts[i].path))
+		l.LastKnownGTIDs = have // most of the receiving server's GTIDs are older than the relay log
+		tail, err := l.scanFrom(ctx, from, &logScanner{log: l, receiverGTIDs: have, reportProgress: progress})
+		for i := 0; err == nil && i < len(tail.fileRanges); i++ {
+			head, err = l.readRelayFileStart(tail.fileRanges[i].path)
+			if tail.fileRanges[i].descriptionOffset = head.descriptionOffset; err == nil && head.checksums != tail.fileRanges[i].checksums {
+				err = unreadableError("the source's checksum setting changes within %s", filepath.Base(tail.fileRanges[i].path))
 			}
 		}
 		return tail, err
@@ -36,25 +36,25 @@ func (l Log) findInRelayLog(ctx context.Context, have gtid.Set, progress func(in
 	return Tail{}, fmt.Errorf("%w: no relay log file begins with a transaction that both servers have", ErrPurged)
 }
 
-// relayHead describes the start of a relay log file.
-type relayHead struct {
-	descriptionOffset int64 // offset of the source's format description, which follows the replica's own
+// relayFileStart describes the start of a relay log file.
+type relayFileStart struct {
+	descriptionOffset int64 // offset of the source's format description event, after the replica's
 	checksums         bool
-	first             gtid.Set // the first transaction that begins in the file; zero if there is none
+	firstGTID         gtid.Set // the first transaction that begins in the file; zero if there is none
 }
 
-func (h relayHead) startsWithKnownTransaction(have gtid.Set) bool {
-	return !h.first.IsZero() && have.Contains(h.first)
+func (h relayFileStart) startsWithKnownTransaction(have gtid.Set) bool {
+	return !h.firstGTID.IsZero() && have.Contains(h.firstGTID)
 }
 
-func (l Log) readHead(path string) (head relayHead, err error) {
+func (l Log) readRelayFileStart(path string) (head relayFileStart, err error) {
 	f, err := openEventReader(path)
 	if err != nil {
 		return head, err
 	}
 	defer f.Close()
 	for w := (&logScanner{log: l}); ; {
-		h, err := f.next()
+		h, err := f.nextEvent()
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return head, nil
 		}
@@ -66,8 +66,8 @@ func (l Log) readHead(path string) (head relayHead, err error) {
 			return head, err
 		case h.Kind == binlog.FormatDescription:
 			head.descriptionOffset, head.checksums = f.eventStart, f.format.checksums
-		case w.current.id != "":
-			head.first, err = gtid.ParseTransaction(w.current.id)
+		case w.currentTransaction.id != "":
+			head.firstGTID, err = gtid.ParseTransaction(w.currentTransaction.id)
 			return head, err
 		}
 	}

@@ -15,37 +15,37 @@ import (
 
 // logScanner scans the log files and records the transactions that another server lacks.
 type logScanner struct {
-	log      Log
-	have     gtid.Set
-	progress func(int64)
+	log            Log
+	receiverGTIDs  gtid.Set
+	reportProgress func(int64)
 
 	tail         Tail
-	seen         gtid.Set   // the transactions in the log, up to the current position
-	pendingGTIDs []string   // GTIDs that have not been merged into seen yet
-	tailGTIDs    gtidRanges // the GTIDs of the tail
+	scannedGTIDs gtid.Set   // the transactions in the log, up to the current position
+	pendingGTIDs []string   // GTIDs that are not merged into scannedGTIDs yet
+	tailGTIDs    gtidRanges // the GTIDs of the missing transactions
 
-	earlierFileBytes int64 // total size of the files that are already scanned
-	reportedBytes    int64
-	foundMissing     bool // the first missing transaction has been found
-	rangeStarted     bool // the current file has a range in tail.parts
-	current          eventGroup
+	earlierFileBytes   int64 // total size of the files that are already scanned
+	reportedBytes      int64
+	foundMissing       bool // the first missing transaction has been found
+	rangeStarted       bool // the current file has an entry in tail.fileRanges
+	currentTransaction eventGroup
 }
 
 // eventGroup is the transaction that is being read.
 type eventGroup struct {
-	id                string // empty between transactions
-	source            string // the GTID without its sequence number
-	number            uint64
+	id                string // the transaction's GTID; empty between transactions
+	gtidPrefix        string // the GTID without its sequence number
+	sequenceNumber    uint64
 	offset            int64
-	isSingleStatement bool // one statement, without a COMMIT
+	isSingleStatement bool // the transaction is one statement without a COMMIT
 	sawBegin          bool // MySQL only: a BEGIN statement was read
 	isMissing         bool
 }
 
 const (
 	progressStepBytes    = 16 << 20 // bytes between two progress reports
-	maxControlEventBytes = 16 << 10 // a longer query event cannot be a COMMIT
-	gtidMergeBatch       = 10_000   // number of GTIDs that are merged at once
+	maxControlEventBytes = 16 << 10 // a query event above this size cannot be a COMMIT
+	gtidMergeBatchSize   = 10_000   // number of GTIDs that are merged at once
 )
 
 // scanFile scans one log file.
@@ -55,13 +55,13 @@ func (w *logScanner) scanFile(ctx context.Context, path string, last bool) error
 		return err
 	}
 	defer f.Close()
-	w.rangeStarted, w.current = false, eventGroup{}
+	w.rangeStarted, w.currentTransaction = false, eventGroup{}
 	rangeEnd := int64(0) // end offset of the last complete missing transaction
 	for {
-		h, err := f.next()
+		h, err := f.nextEvent()
 		if w.earlierFileBytes+f.eventStart >= w.reportedBytes+progressStepBytes {
 			w.reportedBytes = w.earlierFileBytes + f.eventStart
-			w.progress(w.reportedBytes)
+			w.reportProgress(w.reportedBytes)
 			if ctx.Err() != nil {
 				return fmt.Errorf("scan %s: %w", path, ctx.Err())
 			}
@@ -80,19 +80,19 @@ func (w *logScanner) scanFile(ctx context.Context, path string, last bool) error
 			return err
 		}
 		if ended {
-			if w.current.isMissing {
+			if w.currentTransaction.isMissing {
 				w.addToTail(f)
 				rangeEnd = f.eventEnd
 			}
-			w.current = eventGroup{}
+			w.currentTransaction = eventGroup{}
 		}
 	}
 
 	if rangeEnd > 0 {
-		w.tail.parts[len(w.tail.parts)-1].end = rangeEnd
-		w.tail.Bytes += rangeEnd - w.tail.parts[len(w.tail.parts)-1].start
+		w.tail.fileRanges[len(w.tail.fileRanges)-1].end = rangeEnd
+		w.tail.Bytes += rangeEnd - w.tail.fileRanges[len(w.tail.fileRanges)-1].start
 	} else if w.rangeStarted {
-		w.tail.parts = w.tail.parts[:len(w.tail.parts)-1]
+		w.tail.fileRanges = w.tail.fileRanges[:len(w.tail.fileRanges)-1]
 	}
 
 	w.earlierFileBytes += f.size
@@ -104,16 +104,16 @@ func (w *logScanner) scanFile(ctx context.Context, path string, last bool) error
 func (w *logScanner) handleEndOfFile(f *eventReader, last, truncated bool) error {
 	name := filepath.Base(f.path)
 	switch {
-	case w.current.id == "" && !truncated:
+	case w.currentTransaction.id == "" && !truncated:
 		return nil
-	case !last && (w.current.isMissing || w.foundMissing):
+	case !last && (w.currentTransaction.isMissing || w.foundMissing):
 		return unreadableError("%s ends in the middle of an event or transaction, but it is not the last file", name)
 	case !last:
 		return nil
-	case w.current.id == "":
+	case w.currentTransaction.id == "":
 		w.tail.Truncation = name + " ends in the middle of an event"
-	case w.current.isMissing:
-		w.tail.Truncation = fmt.Sprintf("%s ends in the middle of %s", name, w.current.id)
+	case w.currentTransaction.isMissing:
+		w.tail.Truncation = fmt.Sprintf("%s ends in the middle of %s", name, w.currentTransaction.id)
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (w *logScanner) handleEndOfFile(f *eventReader, last, truncated bool) error
 // handleEvent processes one event and reports whether it ends a transaction.
 func (w *logScanner) handleEvent(f *eventReader, h binlog.Header) (ended bool, err error) {
 	name := filepath.Base(f.path)
-	g := &w.current
+	g := &w.currentTransaction
 	switch h.Kind {
 	case binlog.FormatDescription:
 		w.tail.Version, w.tail.Checksums, w.tail.Server = f.format.version, f.format.checksums, h.ServerID
@@ -188,8 +188,8 @@ func (w *logScanner) beginTransaction(f *eventReader, h binlog.Header) error {
 		return err
 	}
 	name := filepath.Base(f.path)
-	if w.current.id != "" && (w.foundMissing || w.current.isMissing) {
-		return unreadableError("transaction %s has no end in %s", w.current.id, name)
+	if w.currentTransaction.id != "" && (w.foundMissing || w.currentTransaction.isMissing) {
+		return unreadableError("transaction %s has no end in %s", w.currentTransaction.id, name)
 	}
 	g := eventGroup{offset: f.eventStart}
 	ok := false
@@ -198,12 +198,12 @@ func (w *logScanner) beginTransaction(f *eventReader, h binlog.Header) error {
 		g.id, flags, ok = binlog.ParseMariaDBGTID(h, body)
 		i := strings.LastIndexByte(g.id, '-')
 		if ok {
-			g.source, g.isSingleStatement = g.id[:i+1], flags&flagStandalone != 0
-			_, err = fmt.Sscan(g.id[i+1:], &g.number)
+			g.gtidPrefix, g.isSingleStatement = g.id[:i+1], flags&flagStandaloneStatement != 0
+			_, err = fmt.Sscan(g.id[i+1:], &g.sequenceNumber)
 		}
-	} else if g.source, g.number, ok = binlog.ParseMySQLGTID(body); ok {
-		g.source += ":"
-		g.id = fmt.Sprintf("%s%d", g.source, g.number)
+	} else if g.gtidPrefix, g.sequenceNumber, ok = binlog.ParseMySQLGTID(body); ok {
+		g.gtidPrefix += ":"
+		g.id = fmt.Sprintf("%s%d", g.gtidPrefix, g.sequenceNumber)
 	}
 	if !ok || err != nil {
 		return unreadableError("%s contains an unreadable GTID event", name)
@@ -212,46 +212,46 @@ func (w *logScanner) beginTransaction(f *eventReader, h binlog.Header) error {
 	if err != nil {
 		return unreadableError("invalid GTID in %s: %v", name, err)
 	}
-	g.isMissing = !w.have.Contains(one)
+	g.isMissing = !w.receiverGTIDs.Contains(one)
 	switch {
 	case w.foundMissing && !g.isMissing:
 		return divergedError("%s follows %s in the log, but the receiving server has only the later transaction", g.id, w.tailGTIDs.first())
 	case g.isMissing && !w.rangeStarted:
 		w.rangeStarted = true
-		w.tail.parts = append(w.tail.parts, fileRange{path: f.path, start: f.eventStart, checksums: f.format.checksums})
+		w.tail.fileRanges = append(w.tail.fileRanges, fileRange{path: f.path, start: f.eventStart, checksums: f.format.checksums})
 	}
 
 	w.foundMissing = w.foundMissing || g.isMissing
-	w.current = g
+	w.currentTransaction = g
 	w.recordGTID(g.id)
 	return nil
 }
 
 // recordGTID records that the log contains a transaction.
 func (w *logScanner) recordGTID(id string) {
-	if w.pendingGTIDs = append(w.pendingGTIDs, id); len(w.pendingGTIDs) == gtidMergeBatch {
+	if w.pendingGTIDs = append(w.pendingGTIDs, id); len(w.pendingGTIDs) == gtidMergeBatchSize {
 		w.mergePendingGTIDs()
 	}
 }
 
 func (w *logScanner) mergePendingGTIDs() {
 	if set, err := gtid.Parse(strings.Join(w.pendingGTIDs, ",")); err == nil { // each GTID has already been validated
-		w.seen = w.seen.Union(set)
+		w.scannedGTIDs = w.scannedGTIDs.Union(set)
 	}
 	w.pendingGTIDs = w.pendingGTIDs[:0]
 }
 
-// addToTail adds the transaction that has just been read to the tail.
+// addToTail adds the transaction that has just been read to the missing transactions.
 func (w *logScanner) addToTail(f *eventReader) {
 	w.tail.Transactions++
-	w.tailGTIDs.add(w.current.source, w.current.number, w.log.Flavor)
+	w.tailGTIDs.add(w.currentTransaction.gtidPrefix, w.currentTransaction.sequenceNumber, w.log.Flavor)
 }
 
-// finish returns the tail. It returns ErrDiverged if the other server has a transaction that the
-// log's server never had.
-func (w *logScanner) finish() (Tail, error) {
+// finishScan returns the missing transactions. It returns ErrDiverged if the receiving server has a
+// transaction that the server that wrote the log never had.
+func (w *logScanner) finishScan() (Tail, error) {
 	w.mergePendingGTIDs()
-	if beyond := w.have.Subtract(w.seen.Union(w.log.LastKnownGTIDs)); !beyond.IsZero() {
+	if beyond := w.receiverGTIDs.Subtract(w.scannedGTIDs.Union(w.log.LastKnownGTIDs)); !beyond.IsZero() {
 		return Tail{}, divergedError("the receiving server has %s, which the log does not contain", beyond)
 	}
 	var err error
@@ -263,42 +263,42 @@ func (w *logScanner) finish() (Tail, error) {
 
 // gtidRanges collects GTIDs as ranges of consecutive sequence numbers from the same source.
 type gtidRanges struct {
-	done   []string
-	flavor string
-	source string
-	lo, hi uint64
+	closedRanges            []string
+	flavor                  string
+	gtidPrefix              string
+	firstNumber, lastNumber uint64
 }
 
 func (r *gtidRanges) add(source string, number uint64, flavor string) {
-	if r.flavor = flavor; r.source == source && number == r.hi+1 {
-		r.hi = number
+	if r.flavor = flavor; r.gtidPrefix == source && number == r.lastNumber+1 {
+		r.lastNumber = number
 		return
 	}
-	r.flush()
-	r.source, r.lo, r.hi = source, number, number
+	r.closeRange()
+	r.gtidPrefix, r.firstNumber, r.lastNumber = source, number, number
 }
 
-func (r *gtidRanges) flush() {
-	if r.source == "" {
+func (r *gtidRanges) closeRange() {
+	if r.gtidPrefix == "" {
 		return
 	}
 	separator := ".."
 	if r.flavor == flavor.MySQL {
 		separator = "-"
 	}
-	r.done = append(r.done, fmt.Sprintf("%s%d%s%d", r.source, r.lo, separator, r.hi))
-	r.source = ""
+	r.closedRanges = append(r.closedRanges, fmt.Sprintf("%s%d%s%d", r.gtidPrefix, r.firstNumber, separator, r.lastNumber))
+	r.gtidPrefix = ""
 }
 
 // first returns the first GTID or range that was added.
 func (r *gtidRanges) first() string {
-	if len(r.done) > 0 {
-		return r.done[0]
+	if len(r.closedRanges) > 0 {
+		return r.closedRanges[0]
 	}
-	return fmt.Sprintf("%s%d", r.source, r.lo)
+	return fmt.Sprintf("%s%d", r.gtidPrefix, r.firstNumber)
 }
 
 func (r *gtidRanges) String() string {
-	r.flush()
-	return strings.Join(r.done, ",")
+	r.closeRange()
+	return strings.Join(r.closedRanges, ",")
 }

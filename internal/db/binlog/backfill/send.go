@@ -14,9 +14,10 @@ import (
 	"github.com/baton-db/baton/internal/db/binlog"
 )
 
-// Send writes the transactions in the log that are not in have to w. While it scans, it writes
-// progress as JSON lines (StatusMessage). It then writes one line with the result, followed by the
-// events as a source would send them. Its memory use is limited to one buffer.
+// Send writes the transactions that the receiving server lacks to w. have is that server's GTID
+// set. While Send scans the log, it writes progress as JSON lines (StatusMessage). It then writes
+// one line with the result, followed by the events as a replication source would send them. Its
+// memory use is limited to one buffer.
 func (l Log) Send(ctx context.Context, have gtid.Set, w io.Writer) error {
 	out := json.NewEncoder(w)
 	lastProgress := time.Now()
@@ -40,7 +41,7 @@ func (l Log) Send(ctx context.Context, have gtid.Set, w io.Writer) error {
 	if err := out.Encode(StatusMessage{Found: &tail}); err != nil {
 		return err
 	}
-	for _, p := range tail.parts {
+	for _, p := range tail.fileRanges {
 		if err := tail.sendRange(ctx, p, w); err != nil {
 			return fmt.Errorf("send %s: %w", p.path, err)
 		}
@@ -57,7 +58,7 @@ func (t Tail) sendRange(ctx context.Context, p fileRange, w io.Writer) error {
 	}
 	defer f.Close()
 	for f.eventEnd <= max(p.descriptionOffset, int64(len(binlog.Magic))) {
-		if _, err := f.next(); err != nil {
+		if _, err := f.nextEvent(); err != nil {
 			return err
 		}
 	}
@@ -65,7 +66,7 @@ func (t Tail) sendRange(ctx context.Context, p fileRange, w io.Writer) error {
 	if _, err := f.ReadAt(description, f.eventStart); err != nil {
 		return err
 	}
-	if _, err := normalizeDescription(description); err != nil {
+	if _, err := normalizeFormatDescription(description); err != nil {
 		return err
 	}
 	begin := append(artificialRotateEvent(t.Server, filepath.Base(p.path), uint64(len(binlog.Magic)), p.checksums), description...)

@@ -184,9 +184,9 @@ func (n *testNode) dataFingerprint(t testing.TB) string {
 	return strings.Join(all, "\n")
 }
 
-// TestBackfill_RealServers transfers the transactions that a killed primary had and its replica
+// TestBackfill_RealServersReceiveMissingTransactions transfers the transactions that a killed primary had and its replica
 // lacked.
-func TestBackfill_RealServers(t *testing.T) {
+func TestBackfill_RealServersReceiveMissingTransactions(t *testing.T) {
 	for _, kind := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()

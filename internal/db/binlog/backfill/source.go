@@ -52,25 +52,25 @@ func Receive(r io.Reader) (*IncomingTail, error) {
 	}
 }
 
-// Source serves a tail to the local database server, which replicates from it like from any other
-// source. It listens only on the loopback address, requires the password, and sends the tail only
-// once.
+// Source acts as a replication source that sends the missing transactions to the local database
+// server. It listens only on the loopback address, requires a password, and sends the transactions
+// only once.
 type Source struct {
 	User, Password string
 	// TLS, if it is set before Serve is called, makes TLS mandatory for the database server.
 	TLS *tls.Config
 
-	in       *IncomingTail
+	incoming *IncomingTail
 	flavor   string
 	listener net.Listener
 	log      *slog.Logger
 
-	mu             sync.Mutex
-	dumpStarted    bool
-	unapplied      []sentTransaction // completely sent transactions that are not known to be applied
-	appliedBytes   int64             // bytes of the stream that the server has applied
-	sentGTIDs      gtid.Set
-	appliedChanged chan struct{}
+	mu                    sync.Mutex
+	dumpStarted           bool
+	unappliedTransactions []sentTransaction // completely sent transactions that are not known to be applied
+	appliedBytes          int64             // bytes of the stream that the server has applied
+	sentGTIDs             gtid.Set
+	appliedChanged        chan struct{}
 }
 
 // sentTransaction is a transaction that was sent, with its end offset in the stream.
@@ -83,21 +83,21 @@ type sentTransaction struct {
 // timeout, the replica still has to apply this many bytes, or one larger transaction.
 const MaxUnappliedBytes = 4 << 20
 
-// A Source listens on one port in this range. The range is among the ports to which SELinux allows
-// a database server to connect.
-const firstPort, lastPort = 63132, 63164
+// A backfill Source listens on one port in this range. SELinux allows a database server to connect
+// to these ports.
+const firstListenPort, lastListenPort = 63132, 63164
 
 // User is the user name with which a server logs in to a Source.
 const User = "baton-backfill"
 
 // NewSource creates a Source with a random password and starts listening on the loopback address.
 func NewSource(in *IncomingTail, flavor string, log *slog.Logger) (*Source, error) {
-	s := &Source{User: User, in: in, flavor: flavor, log: log, appliedChanged: make(chan struct{}, 1)}
+	s := &Source{User: User, incoming: in, flavor: flavor, log: log, appliedChanged: make(chan struct{}, 1)}
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails
+	_, _ = rand.Read(b[:]) // crypto/rand.Read never fails
 	s.Password = hex.EncodeToString(b[:])
 	var err error
-	for port := firstPort; port <= lastPort; port++ {
+	for port := firstListenPort; port <= lastListenPort; port++ {
 		if s.listener, err = net.Listen("tcp4", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))); err == nil {
 			return s, nil
 		}
@@ -108,9 +108,9 @@ func NewSource(in *IncomingTail, flavor string, log *slog.Logger) (*Source, erro
 // Addr returns the address on which the Source listens.
 func (s *Source) Addr() *net.TCPAddr { return s.listener.Addr().(*net.TCPAddr) }
 
-// Serve sends the tail to the first replica that requests it. It then keeps running until ctx ends,
-// because a replica that loses its source reconnects repeatedly. It returns an error if it could
-// not send the whole tail.
+// Serve sends the missing transactions to the first replica that requests them. It then keeps
+// running until ctx ends, because a replica that loses its source reconnects repeatedly. It returns
+// an error if it could not send all transactions.
 func (s *Source) Serve(ctx context.Context) error {
 	broken := make(chan error, 1)
 	var all sync.WaitGroup
@@ -143,22 +143,23 @@ func (s *Source) Serve(ctx context.Context) error {
 	}
 }
 
-// serveConn handles one connection. It returns an error only if sending the tail fails.
+// serveConn handles one replica connection. It returns an error only if sending the transactions
+// fails.
 func (s *Source) serveConn(ctx context.Context, nc net.Conn) error {
 	defer nc.Close()
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	defer stop()
-	c := newConn(nc)
+	c := newReplicaConn(nc)
 	nonce := make([]byte, 20)
-	_, _ = rand.Read(nonce) // never fails
+	_, _ = rand.Read(nonce) // crypto/rand.Read never fails
 	for i := range nonce {
 		nonce[i] = nonce[i]%94 + '!' // avoid zero bytes, which would terminate the nonce
 	}
-	plugin := nativePassword
+	plugin := nativePasswordPlugin
 	if s.flavor == flavor.MySQL {
-		plugin = sha2Password
+		plugin = sha2PasswordPlugin
 	}
-	if err := c.handshake(s.in.Tail.Version, plugin, s.User, s.Password, nonce, s.TLS); err != nil {
+	if err := c.handshake(s.incoming.Tail.Version, plugin, s.User, s.Password, nonce, s.TLS); err != nil {
 		s.log.Warn("failed to authenticate a connection to the backfill source", "err", err)
 		return nil
 	}
@@ -172,9 +173,9 @@ func (s *Source) serveConn(ctx context.Context, nc net.Conn) error {
 			return nil
 		case commandQuery:
 			err = s.handleQuery(c, string(b[1:]))
-		case commandPing, commandRegister:
+		case commandPing, commandRegisterReplica:
 			err = c.sendOK()
-		case commandDump, commandDumpGTID:
+		case commandBinlogDump, commandBinlogDumpGTID:
 			return s.streamEvents(ctx, c)
 		default:
 			err = c.sendError(1047, "08S01", "Unknown command")
@@ -189,17 +190,17 @@ func (s *Source) serveConn(ctx context.Context, nc net.Conn) error {
 func (s *Source) handleQuery(c *replicaConn, query string) error {
 	q := strings.ToUpper(strings.TrimSpace(query))
 	checksums := "NONE"
-	if s.in.Tail.Checksums {
+	if s.incoming.Tail.Checksums {
 		checksums = "CRC32"
 	}
 	values := []struct{ word, name, value string }{
 		{"UNIX_TIMESTAMP", "UNIX_TIMESTAMP()", strconv.FormatInt(time.Now().Unix(), 10)},
-		{"SERVER_ID", "SERVER_ID", strconv.FormatUint(uint64(s.in.Tail.Server), 10)},
+		{"SERVER_ID", "SERVER_ID", strconv.FormatUint(uint64(s.incoming.Tail.Server), 10)},
 		{"SERVER_UUID", "SERVER_UUID", "ba704000-0000-4000-8000-" + s.Password[:12]},
 		{"BINLOG_CHECKSUM", "binlog_checksum", checksums},
 		{"GTID_MODE", "GTID_MODE", "ON"},
 		{"GTID_DOMAIN_ID", "gtid_domain_id", "0"},
-		{"VERSION()", "VERSION()", s.in.Tail.Version},
+		{"VERSION()", "VERSION()", s.incoming.Tail.Version},
 	}
 
 	if strings.HasPrefix(q, "SET ") {
@@ -219,7 +220,7 @@ func (s *Source) handleQuery(c *replicaConn, query string) error {
 	return c.sendError(1193, "HY000", "Unknown system variable")
 }
 
-// streamEvents sends the events of the tail to the replica.
+// streamEvents sends the events of the missing transactions to the replica.
 func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
 	s.mu.Lock()
 	again := s.dumpStarted
@@ -232,7 +233,7 @@ func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
 	var given int64
 	var current gtid.Set
 	for {
-		head, err := s.in.events.Peek(binlog.HeaderLength)
+		head, err := s.incoming.events.Peek(binlog.HeaderLength)
 		if errors.Is(err, io.EOF) && len(head) == 0 {
 			break
 		}
@@ -249,7 +250,7 @@ func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
 				return err
 			}
 			if s.isWindowFull(given) {
-				if err := c.out.Flush(); err != nil {
+				if err := c.writer.Flush(); err != nil {
 					return fmt.Errorf("send the next backfill event: %w", err)
 				}
 				if err := s.waitForWindow(ctx, given); err != nil {
@@ -258,25 +259,25 @@ func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
 			}
 		}
 
-		if int64(s.in.events.Buffered()) < h.Length {
-			// Flush first, because the rest of this event may never arrive.
-			if err := c.out.Flush(); err != nil {
+		if int64(s.incoming.events.Buffered()) < h.Length {
+			// Flush the buffered events first, because the rest of the next event may never arrive.
+			if err := c.writer.Flush(); err != nil {
 				return fmt.Errorf("send the next backfill event: %w", err)
 			}
 		}
 
-		if err := c.writePacketFrom(1+h.Length, io.MultiReader(bytes.NewReader([]byte{0}), s.in.events)); err != nil {
+		if err := c.writePacketFrom(1+h.Length, io.MultiReader(bytes.NewReader([]byte{0}), s.incoming.events)); err != nil {
 			return fmt.Errorf("send the next backfill event: %w", err)
 		}
 		given += h.Length
-		if s.in.events.Buffered() < binlog.HeaderLength {
-			if err := c.out.Flush(); err != nil {
+		if s.incoming.events.Buffered() < binlog.HeaderLength {
+			if err := c.writer.Flush(); err != nil {
 				return fmt.Errorf("send the next backfill event: %w", err)
 			}
 		}
 	}
 
-	if err := c.out.Flush(); err != nil {
+	if err := c.writer.Flush(); err != nil {
 		return fmt.Errorf("send the last backfill event: %w", err)
 	}
 	_, _ = c.readPacket() // wait until the replica disconnects or ctx ends, so that it does not reconnect
@@ -285,7 +286,7 @@ func (s *Source) streamEvents(ctx context.Context, c *replicaConn) error {
 
 // peekGTID returns the GTID of the next event without consuming the event.
 func (s *Source) peekGTID(h binlog.Header) (gtid.Set, error) {
-	event, err := s.in.events.Peek(int(min(h.Length, binlog.HeaderLength+25)))
+	event, err := s.incoming.events.Peek(int(min(h.Length, binlog.HeaderLength+25)))
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read the next backfill event: %w", err)
 	}
@@ -312,7 +313,7 @@ func (s *Source) recordSent(id gtid.Set, until int64) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unapplied = append(s.unapplied, sentTransaction{id, until})
+	s.unappliedTransactions = append(s.unappliedTransactions, sentTransaction{id, until})
 	s.sentGTIDs = s.sentGTIDs.Union(id)
 }
 
@@ -327,7 +328,7 @@ func (s *Source) SentGTIDs() gtid.Set {
 func (s *Source) isWindowFull(given int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.unapplied) > 0 && given-s.appliedBytes > MaxUnappliedBytes
+	return len(s.unappliedTransactions) > 0 && given-s.appliedBytes > MaxUnappliedBytes
 }
 
 func (s *Source) waitForWindow(ctx context.Context, given int64) error {
@@ -346,11 +347,11 @@ func (s *Source) waitForWindow(ctx context.Context, given int64) error {
 func (s *Source) SetApplied(set gtid.Set) {
 	s.mu.Lock()
 	n := 0
-	for n < len(s.unapplied) && set.Contains(s.unapplied[n].id) {
-		s.appliedBytes = s.unapplied[n].endOffset
+	for n < len(s.unappliedTransactions) && set.Contains(s.unappliedTransactions[n].id) {
+		s.appliedBytes = s.unappliedTransactions[n].endOffset
 		n++
 	}
-	s.unapplied = s.unapplied[n:]
+	s.unappliedTransactions = s.unappliedTransactions[n:]
 	s.mu.Unlock()
 	select {
 	case s.appliedChanged <- struct{}{}:
