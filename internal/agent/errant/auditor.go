@@ -191,7 +191,7 @@ func (a *auditor) newJob(ctx context.Context, now nodeState) (txreport.Job, erro
 	}
 	acks, why := now.ackClassifier()
 	return txreport.Job{
-		Program: a.BinlogProgram, Flavor: a.Flavor, Files: files, Want: now.errant,
+		DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, Files: files, ErrantGTIDs: now.errant,
 		Cluster: a.Cluster, Node: a.Node, Primary: now.record.Primary, Epoch: now.record.Epoch, At: time.Now(),
 		AckStatusOf: acks, AckReason: why, DescribeTable: a.describeTable, StartCommand: startLowPriority, MaxUndoRows: maxRewindRows, Notes: now.primaryEpoch.auditNotes(),
 	}, nil

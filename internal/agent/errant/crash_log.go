@@ -234,7 +234,7 @@ func (d *crashLogArchive) copyLogTail(ctx context.Context, s nodeState, dir stri
 	if err != nil {
 		return nil, nil, err
 	}
-	job := txreport.Job{Program: d.auditor.BinlogProgram, Flavor: d.auditor.Flavor, Files: logs}
+	job := txreport.Job{DecoderProgram: d.auditor.BinlogProgram, Flavor: d.auditor.Flavor, Files: logs}
 	from := len(logs) - 1
 	for _, held := range s.peerPositions {
 		files, known, err := job.FilesAfter(ctx, held)
@@ -302,7 +302,7 @@ func (d *crashLogArchive) saveMetadata(dir string, k savedLog) error {
 // neither the restarted server nor the primary has.
 func (d *crashLogArchive) reportDroppedTransactions(ctx context.Context, s nodeState, dir string, k savedLog) error {
 	a, primary, epoch := d.auditor, s.record.Primary, s.record.Epoch
-	job := txreport.Job{Program: a.BinlogProgram, Flavor: a.Flavor, StartCommand: startLowPriority, DroppedByRecovery: true, Notes: k.Notes,
+	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, StartCommand: startLowPriority, DroppedByRecovery: true, Notes: k.Notes,
 		Cluster: a.Cluster, Node: k.Node, Primary: primary, Epoch: epoch, At: time.Now(), DescribeTable: a.describeTable}
 	for _, name := range k.Logs {
 		job.Files = append(job.Files, filepath.Join(dir, filepath.Base(name)))
@@ -323,7 +323,7 @@ func (d *crashLogArchive) reportDroppedTransactions(ctx context.Context, s nodeS
 		return os.RemoveAll(dir)
 	}
 
-	job.Want = logged.Complete
+	job.ErrantGTIDs = logged.Complete
 	s.primaryEpoch = k.PrimaryEpoch
 	s.primaryEpoch.FinalPosition = s.primaryEpoch.FinalPosition.Union(logged.Complete) // all logged transactions were written in the crashed primary's epoch
 	job.AckStatusOf, job.AckReason = s.ackClassifier()
@@ -333,11 +333,11 @@ func (d *crashLogArchive) reportDroppedTransactions(ctx context.Context, s nodeS
 		return err
 	}
 	d.Log.Warn("crash recovery dropped transactions that the primary lacks; a report was written",
-		"gtids", job.Want.String(), "what", sum.Headline(), "acknowledged", sum.AckStatus(), "directory", to)
+		"gtids", job.ErrantGTIDs.String(), "what", sum.Headline(), "acknowledged", sum.AckStatus(), "directory", to)
 	if err := os.RemoveAll(dir); err != nil { // the audit has its own copy of the logs
 		return err
 	}
-	_, err = a.Compare(ctx, primary, Audit{Dir: to, Summary: sum, errant: job.Want})
+	_, err = a.Compare(ctx, primary, Audit{Dir: to, Summary: sum, errant: job.ErrantGTIDs})
 	return err
 }
 

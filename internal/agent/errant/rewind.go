@@ -318,7 +318,7 @@ func (r *rewinder) resetBinaryLog(ctx context.Context, session db.Session, undoi
 	if err := r.saveRewindState(in); err != nil {
 		return err
 	}
-	if err := txreport.PreserveLogs(files, filepath.Join(in.Audit, txreport.EvidenceDir)); err != nil {
+	if err := txreport.PreserveLogs(files, filepath.Join(in.Audit, txreport.SavedBinlogDir)); err != nil {
 		return err
 	}
 	var waiting *db.UnappliedError // the unapplied transactions are applied afterwards

@@ -121,7 +121,7 @@ func (d *divergedServer) assertRewound() {
 	if got := d.QueryValue(d.t, "SELECT @@global.gtid_slave_pos = @@global.gtid_binlog_pos"); got != "1" {
 		d.t.Errorf("the server would replicate from position %s", d.QueryValue(d.t, "SELECT @@global.gtid_slave_pos"))
 	}
-	kept, err := filepath.Glob(filepath.Join(d.r.auditor.AuditDir, "7", txreport.EvidenceDir, "bin.0*"))
+	kept, err := filepath.Glob(filepath.Join(d.r.auditor.AuditDir, "7", txreport.SavedBinlogDir, "bin.0*"))
 	if err != nil || len(kept) == 0 {
 		d.t.Errorf("no log was saved, %v", err)
 	}
@@ -167,7 +167,7 @@ func TestRewind_ResumesAfterAnyInterruption(t *testing.T) {
 				_, err = d.r.undoRows(testContext(d.t), d.session().(db.Rewinder), in)
 			}
 			if in.Undone = true; err == nil {
-				err = errors.Join(d.r.saveRewindState(in), txreport.PreserveLogs(nil, filepath.Join(in.Audit, txreport.EvidenceDir)))
+				err = errors.Join(d.r.saveRewindState(in), txreport.PreserveLogs(nil, filepath.Join(in.Audit, txreport.SavedBinlogDir)))
 			}
 			if err != nil {
 				d.t.Fatal(err)

@@ -128,12 +128,12 @@ func (a *auditor) readRowStates(ctx context.Context, q rowsRequest) (response ro
 // own.
 func (a *auditor) Compare(ctx context.Context, primary cluster.NodeName, found Audit) (RowComparison, error) {
 	s := RowComparison{At: time.Now().UTC().Format(time.RFC3339), Primary: primary}
-	logs, err := txreport.PreservedLogs(found.Dir)
+	logs, err := txreport.ListPreservedLogs(found.Dir)
 	if err != nil {
 		return s, err
 	}
 
-	job := txreport.Job{Program: a.BinlogProgram, Flavor: a.Flavor, Files: logs, Want: found.Summary.Errant,
+	job := txreport.Job{DecoderProgram: a.BinlogProgram, Flavor: a.Flavor, Files: logs, ErrantGTIDs: found.Summary.Errant,
 		Node: found.Summary.Node, Primary: primary, DescribeTable: a.describeTable, StartCommand: startLowPriority}
 	rows, _, err := job.ChangedRows(ctx, maxComparedRows)
 	switch {

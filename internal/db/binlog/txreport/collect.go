@@ -17,29 +17,30 @@ import (
 // probe rows are not user data.
 const batonSchema = "baton"
 
-// transaction contains the state of a requested transaction while it is being read.
+// transaction contains the state of a transaction to report on while it is read from the binary
+// log.
 type transaction struct {
 	id        string
-	set       gtid.Set
-	at        time.Time
+	gtidSet   gtid.Set
+	loggedAt  time.Time
 	file      string
 	pos       uint64
 	ackStatus AckStatus
 
-	hasBegin           bool // the transaction has a BEGIN and must end with a commit
-	ended              bool
-	rolledBack         bool
-	rows               int
-	statements         int
-	harmlessStatements int // number of statements that change no data
-	userChanges        int // number of changes other than to Baton's own rows
-	lossy              bool
+	hasBegin            bool // the transaction has a BEGIN and must end with a commit
+	ended               bool
+	rolledBack          bool
+	rowCount            int
+	statementCount      int
+	harmlessStatements  int // number of statements that change no data
+	userChanges         int // number of changes outside Baton's schema
+	hasIncompleteValues bool
 }
 
 // isComplete reports whether the whole transaction has been read. A standalone statement, such as
 // DDL, is complete without a commit.
 func (t *transaction) isComplete() bool {
-	return t.ended || !t.hasBegin && t.rows == 0 && t.statements > 0
+	return t.ended || !t.hasBegin && t.rowCount == 0 && t.statementCount > 0
 }
 
 // trackBoundary updates the transaction's state if item is a BEGIN, COMMIT or ROLLBACK.
@@ -52,7 +53,7 @@ func (t *transaction) trackBoundary(item any) {
 	}
 }
 
-// transactionSink receives the requested transactions, one change at a time.
+// transactionSink receives the transactions to report on, one change at a time.
 type transactionSink interface {
 	beginTransaction(*transaction) error
 	addRow(*transaction, *namedTable, rowChange) error
@@ -60,26 +61,27 @@ type transactionSink interface {
 	endTransaction(*transaction) error
 }
 
-// collector selects the requested transactions from the logs and passes them to a transactionSink.
+// collector selects the transactions to report on from the binary logs and passes them to a
+// transactionSink.
 type collector struct {
 	job     Job
-	out     transactionSink
+	sink    transactionSink
 	summary Summary
 
 	tableCache          map[string]*namedTable
 	spatialTable        string       // the first table whose changed rows contain a spatial value
-	current             *transaction // the requested transaction that is being read, or nil
+	currentTransaction  *transaction // the requested transaction that is being read, or nil
 	pendingGTIDs        []string     // MySQL only, where GTID sets are exact: GTIDs not yet in foundGTIDs
 	foundGTIDs          gtid.Set
-	sawLaterTransaction bool     // another transaction follows the first requested one
-	stateBefore         gtid.Set // MariaDB only: the GTID state before the first requested transaction
+	sawLaterTransaction bool     // an unreported transaction follows the first reported one
+	gtidStateBefore     gtid.Set // MariaDB only: the GTID state before the first requested transaction
 }
 
 // readFile processes one binary log file.
 func (c *collector) readFile(ctx context.Context, path string) error {
-	p := &parser{wanted: func() bool { return c.current != nil }}
-	p.visit = func(item any) error { return c.handleItem(ctx, path, item) }
-	decoderError, err := c.job.decode(ctx, path, p)
+	p := &parser{isTransactionWanted: func() bool { return c.currentTransaction != nil }}
+	p.visitItem = func(item any) error { return c.handleItem(ctx, path, item) }
+	decoderError, err := c.job.decodeLogFile(ctx, path, p)
 	if err != nil {
 		return err
 	}
@@ -87,7 +89,7 @@ func (c *collector) readFile(ctx context.Context, path string) error {
 		c.summary.addFindings("the binary log could not be read completely: " + decoderError)
 		c.summary.setUndoBlocker("binary log %s cannot be read completely", filepath.Base(path))
 	}
-	if t := c.current; t != nil && !t.isComplete() {
+	if t := c.currentTransaction; t != nil && !t.isComplete() {
 		c.summary.addFindings(fmt.Sprintf("the log %s ends in the middle of a transaction: %s", filepath.Base(path), t.id))
 	}
 	return c.finishTransaction()
@@ -97,7 +99,7 @@ func (c *collector) readFile(ctx context.Context, path string) error {
 func (c *collector) finishSummary() {
 	c.mergePendingGTIDs()
 	if c.job.Flavor == flavor.MySQL {
-		c.summary.Missing = c.job.Want.Subtract(c.foundGTIDs)
+		c.summary.Missing = c.job.ErrantGTIDs.Subtract(c.foundGTIDs)
 	}
 	switch {
 	case !c.summary.Missing.IsZero():
@@ -116,13 +118,13 @@ func (c *collector) handleItem(ctx context.Context, path string, item any) error
 	switch item := item.(type) {
 	case previousGTIDsItem:
 		if before, err := gtid.Parse(item.gtids); err == nil && c.summary.Transactions == 0 {
-			c.stateBefore = before
+			c.gtidStateBefore = before
 		}
 	case gtidItem:
 		return c.handleBegin(path, item)
 	}
 
-	t := c.current
+	t := c.currentTransaction
 	if t == nil {
 		return nil
 	}
@@ -133,15 +135,15 @@ func (c *collector) handleItem(ctx context.Context, path string, item any) error
 	case loggedStatement:
 		return c.handleStatement(ctx, item)
 	case warningItem:
-		t.lossy = true
-		c.summary.addFindings("binary log decoder warning: " + shorten(item.text))
-		c.summary.setUndoBlocker("%s: %s", t.id, shorten(item.text))
+		t.hasIncompleteValues = true
+		c.summary.addFindings("binary log decoder warning: " + shortenText(item.text))
+		c.summary.setUndoBlocker("%s: %s", t.id, shortenText(item.text))
 	}
 	return nil
 }
 
 func (c *collector) handleBegin(path string, b gtidItem) error {
-	if t := c.current; t != nil && !t.isComplete() {
+	if t := c.currentTransaction; t != nil && !t.isComplete() {
 		// A server that crashes in the middle of a transaction starts a new log file. So here the
 		// decoder must have printed the end of the transaction in an unknown form.
 		c.summary.addFindings(fmt.Sprintf("the end of transaction %s was not found", t.id))
@@ -152,14 +154,14 @@ func (c *collector) handleBegin(path string, b gtidItem) error {
 	}
 	set, err := gtid.ParseTransaction(b.id)
 	if err != nil {
-		c.summary.addFindings("skipped a transaction with an unreadable GTID: " + shorten(b.id))
-		c.summary.setUndoBlocker("a transaction has an unreadable GTID: %s", shorten(b.id))
+		c.summary.addFindings("skipped a transaction with an unreadable GTID: " + shortenText(b.id))
+		c.summary.setUndoBlocker("a transaction has an unreadable GTID: %s", shortenText(b.id))
 		return nil
 	}
 
-	if !c.job.Want.Contains(set) {
+	if !c.job.ErrantGTIDs.Contains(set) {
 		if state, err := gtid.Parse(b.id); err == nil && c.summary.Transactions == 0 {
-			c.stateBefore = c.stateBefore.Union(state)
+			c.gtidStateBefore = c.gtidStateBefore.Union(state)
 		}
 		if c.summary.Transactions > 0 && !c.sawLaterTransaction {
 			c.sawLaterTransaction = true
@@ -168,19 +170,19 @@ func (c *collector) handleBegin(path string, b gtidItem) error {
 		return nil
 	}
 
-	t := &transaction{id: b.id, set: set, at: b.at, file: filepath.Base(path), pos: b.pos, ackStatus: PossiblyAcknowledged}
+	t := &transaction{id: b.id, gtidSet: set, loggedAt: b.loggedAt, file: filepath.Base(path), pos: b.pos, ackStatus: PossiblyAcknowledged}
 	if c.job.AckStatusOf != nil {
 		t.ackStatus = c.job.AckStatusOf(set)
 	}
 	if c.summary.Transactions == 0 {
-		c.summary.First = formatRFC3339(b.at)
+		c.summary.First = formatRFC3339(b.loggedAt)
 		c.summary.UndoInfo.File, c.summary.UndoInfo.Position = t.file, t.pos
 		if c.job.Flavor == flavor.MariaDB {
-			c.summary.UndoInfo.State = c.stateBefore
+			c.summary.UndoInfo.State = c.gtidStateBefore
 		}
 	}
 
-	c.summary.Last = formatRFC3339(b.at)
+	c.summary.Last = formatRFC3339(b.loggedAt)
 	c.summary.Transactions++
 	if t.ackStatus == NotAcknowledged {
 		c.summary.Unacknowledged++
@@ -192,8 +194,8 @@ func (c *collector) handleBegin(path string, b gtidItem) error {
 		}
 	}
 
-	c.current = t
-	return c.out.beginTransaction(t)
+	c.currentTransaction = t
+	return c.sink.beginTransaction(t)
 }
 
 // mergePendingGTIDs merges the collected GTIDs into foundGTIDs, where consecutive ones become one
@@ -206,13 +208,13 @@ func (c *collector) mergePendingGTIDs() {
 }
 
 func (c *collector) handleRow(ctx context.Context, r rowChange) error {
-	t := c.current
+	t := c.currentTransaction
 	tbl, err := c.lookupTable(ctx, r.database, r.table)
 	if err != nil {
 		return err
 	}
-	t.rows++
-	t.lossy = t.lossy || r.truncated
+	t.rowCount++
+	t.hasIncompleteValues = t.hasIncompleteValues || r.truncated
 	if r.truncated {
 		c.summary.addFindings(fmt.Sprintf("%s has values that are too long for these files or that the decoder cannot print; only the binary log contains the complete values", t.id))
 	}
@@ -234,10 +236,10 @@ func (c *collector) handleRow(ctx context.Context, r rowChange) error {
 		c.summary.setUndoBlocker("%s changed %s.%s, and %s", t.id, r.database, r.table, reason)
 	}
 	if c.spatialTable == "" && slices.ContainsFunc(slices.Concat(r.before, r.after),
-		func(c Cell) bool { return c.Value.hasType("GEOMETRY") }) {
+		func(c ColumnValue) bool { return c.Value.hasType("GEOMETRY") }) {
 		c.spatialTable = r.database + "." + r.table
 	}
-	return c.out.addRow(t, tbl, r)
+	return c.sink.addRow(t, tbl, r)
 }
 
 // checkSpatialUndo tests whether this version of mariadb-binlog can undo rows with spatial values.
@@ -259,7 +261,7 @@ func (c *collector) checkSpatialUndo(ctx context.Context) error {
 // maxColumnNumber returns the highest column number in the images of a row.
 func maxColumnNumber(r rowChange) int {
 	most := 0
-	for _, image := range [][]Cell{r.before, r.after} {
+	for _, image := range [][]ColumnValue{r.before, r.after} {
 		for _, c := range image {
 			most = max(most, c.Column)
 		}
@@ -273,23 +275,23 @@ func (c *collector) handleStatement(ctx context.Context, s loggedStatement) erro
 		return err
 	}
 	if harmless {
-		c.current.harmlessStatements++
+		c.currentTransaction.harmlessStatements++
 	} else {
-		c.summary.setUndoBlocker("%s is logged as a statement and not as rows: %s", c.current.id, redact.Statement(s.sql))
+		c.summary.setUndoBlocker("%s is logged as a statement and not as rows: %s", c.currentTransaction.id, redact.Statement(s.sql))
 	}
-	c.current.statements++
-	c.current.userChanges++
-	c.current.lossy = c.current.lossy || s.truncated
+	c.currentTransaction.statementCount++
+	c.currentTransaction.userChanges++
+	c.currentTransaction.hasIncompleteValues = c.currentTransaction.hasIncompleteValues || s.truncated
 	c.summary.Statements++
-	return c.out.addStatement(c.current, s)
+	return c.sink.addStatement(c.currentTransaction, s)
 }
 
 func (c *collector) finishTransaction() error {
-	t := c.current
+	t := c.currentTransaction
 	if t == nil {
 		return nil
 	}
-	c.current = nil
+	c.currentTransaction = nil
 	if !t.isComplete() {
 		c.summary.Incomplete++
 		c.summary.setUndoBlocker("transaction %s is incomplete in the binary log", t.id)
@@ -297,10 +299,10 @@ func (c *collector) finishTransaction() error {
 	if t.userChanges == 0 && t.isComplete() {
 		c.summary.BatonOnly++
 	}
-	if t.rows == 0 && t.statements == t.harmlessStatements && t.isComplete() {
+	if t.rowCount == 0 && t.statementCount == t.harmlessStatements && t.isComplete() {
 		c.summary.Harmless++
 	}
-	return c.out.endTransaction(t)
+	return c.sink.endTransaction(t)
 }
 
 // maxCachedTables is the maximum number of cached table definitions.
@@ -319,7 +321,7 @@ func (c *collector) lookupTable(ctx context.Context, database, name string) (*na
 		}
 		if err != nil {
 			c.summary.addFindings(fmt.Sprintf("the column names of %s.%s are unknown (%s), so they are named @1, @2 …",
-				database, name, shorten(err.Error())))
+				database, name, shortenText(err.Error())))
 		}
 		t.Table = now
 	}

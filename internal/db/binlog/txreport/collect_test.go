@@ -19,9 +19,9 @@ func TestIsFullImage_IgnoresGeneratedColumns(t *testing.T) {
 		{[]int{3}, false},
 		{nil, false},
 	} {
-		var image []Cell
+		var image []ColumnValue
 		for _, n := range tt.columns {
-			image = append(image, Cell{Column: n})
+			image = append(image, ColumnValue{Column: n})
 		}
 		if got := tbl.isFullImage(image); got != tt.want {
 			t.Errorf("columns %v: isFullImage returned %t", tt.columns, got)

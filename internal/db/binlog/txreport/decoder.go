@@ -19,10 +19,11 @@ import (
 // errStopParsing stops the parser when the caller has found what it needs.
 var errStopParsing = errors.New("parsing stopped early")
 
-// decode runs the decoder on one file and parses its output. If the decoder fails, its message is
-// returned as text and not as an error, because a truncated log is an expected case.
-func (j Job) decode(ctx context.Context, file string, p *parser) (decoderError string, err error) {
-	scratch, err := os.MkdirTemp("", "baton-audit-") // the decoder extracts the files of LOAD DATA events here
+// decodeLogFile runs mysqlbinlog or mariadb-binlog on one file and parses the output. If the
+// program fails, its message is returned as text and not as an error, because a truncated log is an
+// expected case.
+func (j Job) decodeLogFile(ctx context.Context, file string, p *parser) (decoderError string, err error) {
+	scratch, err := os.MkdirTemp("", "baton-audit-") // mysqlbinlog extracts the files of LOAD DATA events here
 	if err != nil {
 		return "", fmt.Errorf("decode %s: %w", file, err)
 	}
@@ -32,7 +33,7 @@ func (j Job) decode(ctx context.Context, file string, p *parser) (decoderError s
 		args = append(args, "-vv")
 	}
 	stderr, err := j.runDecoder(ctx, append(args, file), func(out io.Reader) error {
-		p.in, p.flavor = newLineReader(out), j.Flavor
+		p.lines, p.flavor = newLineReader(out), j.Flavor
 		return p.parse()
 	})
 	var exit *exec.ExitError
@@ -42,15 +43,16 @@ func (j Job) decode(ctx context.Context, file string, p *parser) (decoderError s
 	case ctx.Err() != nil:
 		return "", ctx.Err()
 	}
-	return fmt.Sprintf("%s on %s: %v: %s", j.Program, file, err, stderr), nil
+	return fmt.Sprintf("%s on %s: %v: %s", j.DecoderProgram, file, err, stderr), nil
 }
 
-// runDecoder runs the decoder and passes its output to read. It returns the decoder's error output,
-// and the error of read or of the decoder. A decoder failure is an *exec.ExitError.
+// runDecoder runs mysqlbinlog or mariadb-binlog and passes its output to read. It returns the
+// program's error output, and the error of read or of the program. A failure of the program is an
+// *exec.ExitError.
 func (j Job) runDecoder(ctx context.Context, args []string, read func(io.Reader) error) (stderr string, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, j.Program, args...)
+	cmd := exec.CommandContext(ctx, j.DecoderProgram, args...)
 	cmd.Env = append(os.Environ(), "TZ=UTC", "LC_ALL=C")
 	cmd.WaitDelay = time.Second
 	stderrBuf := &prefixBuffer{limit: 4 << 10}
@@ -64,18 +66,19 @@ func (j Job) runDecoder(ctx context.Context, args []string, read func(io.Reader)
 		err = start(cmd)
 	}
 	if err != nil {
-		return "", fmt.Errorf("run %s: %w", j.Program, err)
+		return "", fmt.Errorf("run %s: %w", j.DecoderProgram, err)
 	}
 	readErr := read(out)
 	if readErr != nil {
-		cancel() // otherwise the decoder would keep printing
+		cancel() // stop mysqlbinlog, which would otherwise keep printing
 	}
 	_, _ = io.Copy(io.Discard, out)
 	waitErr := cmd.Wait()
 	return stderrBuf.String(), cmp.Or(readErr, waitErr)
 }
 
-// prefixBuffer keeps only the first bytes written to it, which name the cause of a failure.
+// prefixBuffer keeps only the first bytes written to it. In a program's error output, they name the
+// cause of the failure.
 type prefixBuffer struct {
 	bytes.Buffer
 	limit int
@@ -98,7 +101,7 @@ func (j Job) relevantFiles(ctx context.Context) (files, notes []string, err erro
 		if err != nil {
 			return nil, nil, err
 		}
-		if known && j.Want.Subtract(before).Equal(j.Want) {
+		if known && j.ErrantGTIDs.Subtract(before).Equal(j.ErrantGTIDs) {
 			return j.Files[i:], nil, nil
 		}
 	}
@@ -114,7 +117,7 @@ func (j Job) relevantFiles(ctx context.Context) (files, notes []string, err erro
 func (j Job) gtidsBeforeFile(ctx context.Context, file string) (set gtid.Set, known bool, err error) {
 	j.skipRows = true
 	var gtids string
-	p := &parser{wanted: func() bool { return false }, visit: func(item any) error {
+	p := &parser{isTransactionWanted: func() bool { return false }, visitItem: func(item any) error {
 		switch item := item.(type) {
 		case previousGTIDsItem:
 			gtids, known = item.gtids, true
@@ -125,7 +128,7 @@ func (j Job) gtidsBeforeFile(ctx context.Context, file string) (set gtid.Set, kn
 		return nil
 	}}
 
-	if _, err := j.decode(ctx, file, p); err != nil && !errors.Is(err, errStopParsing) {
+	if _, err := j.decodeLogFile(ctx, file, p); err != nil && !errors.Is(err, errStopParsing) {
 		return gtid.Set{}, false, err
 	}
 	if !known {
@@ -133,24 +136,24 @@ func (j Job) gtidsBeforeFile(ctx context.Context, file string) (set gtid.Set, kn
 	}
 	set, err = gtid.Parse(gtids)
 	if err != nil {
-		return gtid.Set{}, false, nil // treat as unknown, so that older files are read too
+		return gtid.Set{}, false, nil // the GTID list is unreadable, so older files are read too
 	}
 	return set, true, nil
 }
 
-// maxLineBytes is the maximum length of one line. A value can be a gigabyte long, so the rest is
-// truncated and reported.
+// maxLineBytes is the maximum length of one line of mysqlbinlog output. A column value can be a
+// gigabyte long, so a longer line is truncated, and the report says so.
 const maxLineBytes = 8 << 20
 
 // lineReader reads text line by line with bounded memory.
 type lineReader struct {
-	in    *bufio.Reader
-	buf   []byte
-	limit int
+	reader        *bufio.Reader
+	buf           []byte
+	maxLineLength int
 }
 
 func newLineReader(r io.Reader) *lineReader {
-	return &lineReader{in: bufio.NewReaderSize(r, 256<<10), limit: maxLineBytes}
+	return &lineReader{reader: bufio.NewReaderSize(r, 256<<10), maxLineLength: maxLineBytes}
 }
 
 // next returns the next line without its newline, and whether it was truncated. The line is valid
@@ -161,11 +164,11 @@ func (l *lineReader) next() (line []byte, cut bool, err error) {
 		l.buf = nil // release the buffer after a very long line
 	}
 	for {
-		part, err := l.in.ReadSlice('\n')
+		part, err := l.reader.ReadSlice('\n')
 		if err == nil && len(l.buf) == 0 {
-			return part[:len(part)-1], false, nil // the common case, which needs no copy
+			return part[:len(part)-1], false, nil // the whole line is in the read buffer, so no copy is needed
 		}
-		if room := l.limit - len(l.buf); len(part) > room {
+		if room := l.maxLineLength - len(l.buf); len(part) > room {
 			part, cut = part[:max(room, 0)], true
 		}
 		l.buf = append(l.buf, part...)

@@ -36,16 +36,17 @@ func (j Job) UndoStatements(ctx context.Context, u UndoInfo, do func(statement s
 	stderr, err := j.runDecoder(ctx, args, func(out io.Reader) error { return extractBinlogStatements(out, do) })
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
-		return fmt.Errorf("%s --flashback: %w: %s", j.Program, err, stderr)
+		return fmt.Errorf("%s --flashback: %w: %s", j.DecoderProgram, err, stderr)
 	}
 	return err
 }
 
-// extractBinlogStatements calls do with each BINLOG statement in the decoder's output. Only these
-// statements change data. The rest of the output is settings and transaction boundaries.
+// extractBinlogStatements calls the callback with each BINLOG statement in the output of
+// mariadb-binlog. Only these statements change data. The rest of the output is settings and
+// transaction boundaries.
 func extractBinlogStatements(r io.Reader, do func(string) error) error {
 	in := newLineReader(r)
-	in.limit = maxUndoStatementBytes
+	in.maxLineLength = maxUndoStatementBytes
 	var statement bytes.Buffer
 	for {
 		line, cut, err := in.next()

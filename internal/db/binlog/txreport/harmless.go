@@ -34,7 +34,7 @@ var systemTables = map[string][]string{
 		"time_zone", "time_zone_leap_second",
 		"time_zone_name", "time_zone_transition", "time_zone_transition_type", "transaction_registry", "user",
 	},
-	"sys": {"sys_config", "sys_config_insert_set_user", "sys_config_update_set_user"}, // the table and its triggers
+	"sys": {"sys_config", "sys_config_insert_set_user", "sys_config_update_set_user"}, // the sys_config table and its triggers
 }
 
 // isSystemTable reports whether a table is in systemTables or in performance_schema, which stores
@@ -112,8 +112,8 @@ func (c *collector) isMemoryTableReset(ctx context.Context, sql string) (bool, e
 	return err == nil && t.Engine == "MEMORY", err
 }
 
-// unquoteName removes the backquotes from an identifier, if it has any. If written is empty, it
-// returns otherwise.
+// unquoteName removes the backquotes from an identifier, if it has any. For an empty identifier, it
+// returns the default name in the second argument.
 func unquoteName(written, otherwise string) string {
 	if written == "" {
 		return otherwise

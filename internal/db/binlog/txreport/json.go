@@ -18,72 +18,72 @@ func encodeJSON(v any) string {
 	return string(b)
 }
 
-func (w *reportWriter) jsonHead() {
+func (w *reportWriter) writeJSONHeader() {
 	j := w.job
-	w.json.printf("{\"schema\":%d,\"cluster\":%s,\"node\":%s,\"primary\":%s,\"epoch\":%d,\"errant\":%s,\"transactions\":[",
-		SchemaVersion, encodeJSON(j.Cluster), encodeJSON(j.Node), encodeJSON(j.Primary), j.Epoch, encodeJSON(j.Want.String()))
+	w.jsonFile.printf("{\"schema\":%d,\"cluster\":%s,\"node\":%s,\"primary\":%s,\"epoch\":%d,\"errant\":%s,\"transactions\":[",
+		SchemaVersion, encodeJSON(j.Cluster), encodeJSON(j.Node), encodeJSON(j.Primary), j.Epoch, encodeJSON(j.ErrantGTIDs.String()))
 }
 
-func (w *reportWriter) jsonSeparator(n *int) {
+func (w *reportWriter) writeJSONSeparator(n *int) {
 	if *n > 0 {
-		w.json.printf(",")
+		w.jsonFile.printf(",")
 	}
 	*n++
-	w.json.printf("\n")
+	w.jsonFile.printf("\n")
 }
 
-func (w *reportWriter) jsonBegin(t *transaction) {
-	w.jsonSeparator(&w.transactions)
-	w.changes = 0
-	w.json.printf("{\"gtid\":%s,\"at\":%s,\"file\":%s,\"position\":%d,\"acknowledged\":%s,\"changes\":[",
-		encodeJSON(t.id), encodeJSON(formatRFC3339(t.at)), encodeJSON(t.file), t.pos, encodeJSON(t.ackStatus))
+func (w *reportWriter) writeJSONTransactionStart(t *transaction) {
+	w.writeJSONSeparator(&w.transactionCount)
+	w.changeCount = 0
+	w.jsonFile.printf("{\"gtid\":%s,\"at\":%s,\"file\":%s,\"position\":%d,\"acknowledged\":%s,\"changes\":[",
+		encodeJSON(t.id), encodeJSON(formatRFC3339(t.loggedAt)), encodeJSON(t.file), t.pos, encodeJSON(t.ackStatus))
 }
 
-func (w *reportWriter) jsonRow(tbl *namedTable, r rowChange) {
-	w.jsonSeparator(&w.changes)
-	w.json.printf("{\"op\":%s,\"database\":%s,\"table\":%s", encodeJSON(r.op), encodeJSON(tbl.database), encodeJSON(tbl.name))
+func (w *reportWriter) writeJSONRow(tbl *namedTable, r rowChange) {
+	w.writeJSONSeparator(&w.changeCount)
+	w.jsonFile.printf("{\"op\":%s,\"database\":%s,\"table\":%s", encodeJSON(r.op), encodeJSON(tbl.database), encodeJSON(tbl.name))
 	for _, part := range []struct {
 		name  string
-		image []Cell
+		image []ColumnValue
 	}{{"before", r.before}, {"after", r.after}} {
 		if part.image == nil {
 			continue
 		}
-		w.json.printf(",\"%s\":{", part.name)
+		w.jsonFile.printf(",\"%s\":{", part.name)
 		for i, c := range part.image {
 			if i > 0 {
-				w.json.printf(",")
+				w.jsonFile.printf(",")
 			}
-			w.json.printf("%s:%s", encodeJSON(tbl.columnName(c.Column)), jsonValue(c.Value, tbl.columnAt(c.Column)))
+			w.jsonFile.printf("%s:%s", encodeJSON(tbl.columnName(c.Column)), jsonValue(c.Value, tbl.columnAt(c.Column)))
 		}
-		w.json.printf("}")
+		w.jsonFile.printf("}")
 	}
 
 	if r.truncated {
-		w.json.printf(",\"cut\":true")
+		w.jsonFile.printf(",\"cut\":true")
 	}
-	w.json.printf("}")
+	w.jsonFile.printf("}")
 }
 
 // jsonValue encodes numbers as JSON numbers and text as JSON strings. Other values become an object
 // whose key names the encoding.
 func jsonValue(v Value, c *Column) string {
 	switch v.format {
-	case formNull:
+	case notationNull:
 		return "null"
-	case formBits:
+	case notationBits:
 		if n, ok := v.bitsToNumber(); ok {
 			return encodeJSON(n)
 		}
 		return encodeJSON(map[string]string{"bits": v.text})
 
-	case formNumber:
+	case notationNumber:
 		text, _ := v.numberLiteral(c)
 		if strings.HasPrefix(text, "'") {
 			return encodeJSON(strings.Trim(text, "'"))
 		}
 		if at, ok := strings.CutPrefix(text, "FROM_UNIXTIME("); ok {
-			text = strings.TrimSuffix(at, ")") // seconds since 1970
+			text = strings.TrimSuffix(at, ")") // a TIMESTAMP is written as seconds since 1970
 		}
 		text = strings.TrimSuffix(text, "e0")
 		if json.Valid([]byte(text)) {
@@ -108,17 +108,19 @@ func jsonValue(v Value, c *Column) string {
 
 func isASCII(s string) bool { return !strings.ContainsFunc(s, func(r rune) bool { return r >= 0x80 }) }
 
-func (w *reportWriter) jsonStatement(s loggedStatement) {
-	w.jsonSeparator(&w.changes)
-	w.json.printf("{\"statement\":%s,\"database\":%s", encodeJSON(s.sql), encodeJSON(s.database))
+func (w *reportWriter) writeJSONStatement(s loggedStatement) {
+	w.writeJSONSeparator(&w.changeCount)
+	w.jsonFile.printf("{\"statement\":%s,\"database\":%s", encodeJSON(s.sql), encodeJSON(s.database))
 	if s.truncated {
-		w.json.printf(",\"cut\":true")
+		w.jsonFile.printf(",\"cut\":true")
 	}
-	w.json.printf("}")
+	w.jsonFile.printf("}")
 }
 
-func (w *reportWriter) jsonEnd(t *transaction) {
-	w.json.printf("],\"complete\":%t}", t.isComplete())
+func (w *reportWriter) writeJSONTransactionEnd(t *transaction) {
+	w.jsonFile.printf("],\"complete\":%t}", t.isComplete())
 }
 
-func (w *reportWriter) jsonTail(s Summary) { w.json.printf("\n],\"summary\":%s}\n", encodeJSON(s)) }
+func (w *reportWriter) writeJSONFooter(s Summary) {
+	w.jsonFile.printf("\n],\"summary\":%s}\n", encodeJSON(s))
+}

@@ -8,9 +8,9 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-// TestRun_MemoryDoesNotGrowWithLogSize checks that a 48 MiB transaction needs about as much memory
+// TestReport_MemoryDoesNotGrowWithBinlogSize checks that a 48 MiB transaction needs about as much memory
 // as a 4 MiB one.
-func TestRun_MemoryDoesNotGrowWithLogSize(t *testing.T) {
+func TestReport_MemoryDoesNotGrowWithBinlogSize(t *testing.T) {
 	peak := map[int]uint64{}
 	s := startServer(t, flavor.MariaDB, "--max-allowed-packet=64M", "--innodb-log-file-size=64M")
 	for _, mib := range []int{2, 24} { // each row is logged twice, for its insert and its delete

@@ -41,14 +41,14 @@ func ListSiblingLogs(log string) ([]string, error) {
 	return logs, nil
 }
 
-// PreservedLogs lists the binary logs that were saved in a report directory, oldest first.
-func PreservedLogs(dir string) ([]string, error) {
-	entries, err := os.ReadDir(filepath.Join(dir, EvidenceDir))
+// ListPreservedLogs lists the binary logs that were saved in a report directory, oldest first.
+func ListPreservedLogs(dir string) ([]string, error) {
+	entries, err := os.ReadDir(filepath.Join(dir, SavedBinlogDir))
 	if err != nil {
 		return nil, fmt.Errorf("list the binary logs saved with the report: %w", err)
 	}
 	for _, e := range entries {
-		if log := filepath.Join(dir, EvidenceDir, e.Name()); !strings.HasPrefix(e.Name(), ".") {
+		if log := filepath.Join(dir, SavedBinlogDir, e.Name()); !strings.HasPrefix(e.Name(), ".") {
 			if _, _, ok := splitLogName(log); ok {
 				return ListSiblingLogs(log)
 			}
@@ -64,22 +64,23 @@ func splitLogName(path string) (base string, n uint64, ok bool) {
 	return strings.TrimSuffix(path, ext), n, err == nil && len(ext) >= 7
 }
 
-// FilesAfter returns the job's log files that can contain a transaction that is not in held. known
-// is false if some of those transactions may be older than the oldest file.
-func (j Job) FilesAfter(ctx context.Context, held gtid.Set) (files []string, known bool, err error) {
+// FilesAfter returns the job's log files that can contain a transaction that is not in knownGTIDs.
+// The boolean result is false if some of those transactions may be older than the oldest file.
+func (j Job) FilesAfter(ctx context.Context, knownGTIDs gtid.Set) (files []string, known bool, err error) {
 	for i := len(j.Files) - 1; i >= 0; i-- {
 		before, hasList, err := j.gtidsBeforeFile(ctx, j.Files[i])
 		if err != nil {
 			return nil, false, err
 		}
-		if hasList && held.Contains(before) {
+		if hasList && knownGTIDs.Contains(before) {
 			return j.Files[i:], true, nil
 		}
 	}
 	return j.Files, false, nil
 }
 
-// LoggedTransactions is the result of Job.TransactionsAfter.
+// LoggedTransactions describes the complete transactions that Job.TransactionsAfter found in the
+// binary logs.
 type LoggedTransactions struct {
 	Complete gtid.Set // the transactions that are complete in the logs
 	Count    int
@@ -88,14 +89,14 @@ type LoggedTransactions struct {
 	DecoderErrors []string
 }
 
-// TransactionsAfter returns the complete transactions in the job's logs that are not in held. An
-// incomplete transaction was not committed on any server.
-func (j Job) TransactionsAfter(ctx context.Context, held gtid.Set) (l LoggedTransactions, err error) {
+// TransactionsAfter returns the complete transactions in the job's logs that are not in knownGTIDs.
+// An incomplete transaction was not committed on any server.
+func (j Job) TransactionsAfter(ctx context.Context, knownGTIDs gtid.Set) (l LoggedTransactions, err error) {
 	j.skipRows = true
 	var current *transaction
 	end := func() {
 		if current != nil && current.isComplete() && !current.rolledBack {
-			l.Complete = l.Complete.Union(current.set)
+			l.Complete = l.Complete.Union(current.gtidSet)
 			l.Count++
 		}
 		current = nil
@@ -104,21 +105,21 @@ func (j Job) TransactionsAfter(ctx context.Context, held gtid.Set) (l LoggedTran
 	visit := func(item any) error {
 		if b, is := item.(gtidItem); is {
 			end()
-			if set, err := gtid.ParseTransaction(b.id); err == nil && !held.Contains(set) {
-				current = &transaction{id: b.id, set: set}
+			if set, err := gtid.ParseTransaction(b.id); err == nil && !knownGTIDs.Contains(set) {
+				current = &transaction{id: b.id, gtidSet: set}
 			}
 		}
 		if current != nil {
 			current.trackBoundary(item)
 			if _, is := item.(loggedStatement); is {
-				current.statements++
+				current.statementCount++
 			}
 		}
 		return nil
 	}
 
 	for _, f := range j.Files {
-		decoderError, err := j.decode(ctx, f, &parser{wanted: func() bool { return false }, visit: visit})
+		decoderError, err := j.decodeLogFile(ctx, f, &parser{isTransactionWanted: func() bool { return false }, visitItem: visit})
 		if err != nil {
 			return l, fmt.Errorf("list the transactions in %s: %w", f, err)
 		}

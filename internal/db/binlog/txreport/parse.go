@@ -13,15 +13,15 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-// The items that the parser produces from the decoder's output. Every item belongs to the most
-// recently started transaction.
+// The items that the parser produces from the output of mysqlbinlog or mariadb-binlog. Every item
+// belongs to the most recently started transaction.
 type (
 	// previousGTIDsItem lists the transactions that were logged before this file.
 	previousGTIDsItem struct{ gtids string }
 	// gtidItem marks the start of a transaction.
 	gtidItem struct {
-		id string // GTID
-		at time.Time
+		id       string // the transaction's GTID
+		loggedAt time.Time
 		// pos is the file offset of the transaction's first event.
 		pos uint64
 	}
@@ -30,21 +30,21 @@ type (
 		op            Op
 		database      string
 		table         string
-		before, after []Cell
+		before, after []ColumnValue
 		truncated     bool // a value was too long or unreadable and is incomplete
 	}
 	// loggedStatement is a statement that was logged as text: DDL, or DML in statement format.
 	loggedStatement struct {
 		sql       string
 		database  string   // the default database
-		settings  []string // the SET statements that must run before it
+		settings  []string // the SET statements that must run before the statement
 		truncated bool
 	}
 	// beginItem marks a BEGIN statement, so the transaction must end with a commit.
 	beginItem struct{}
 	// commitItem marks the end of a transaction, by COMMIT or ROLLBACK.
 	commitItem struct{ rolledBack bool }
-	// warningItem contains decoder output that the parser does not understand.
+	// warningItem contains mysqlbinlog output that the parser does not understand.
 	warningItem struct{ text string }
 )
 
@@ -61,34 +61,34 @@ const (
 // parser reads the text of mysqlbinlog or mariadb-binlog with --verbose and
 // --base64-output=decode-rows.
 type parser struct {
-	in     *lineReader
+	lines  *lineReader
 	flavor string
-	// visit receives each item. wanted reports whether the current transaction is requested; the
-	// rows of other transactions are not parsed.
-	visit  func(item any) error
-	wanted func() bool
+	// visitItem receives each parsed item. isTransactionWanted reports whether the current
+	// transaction belongs in the report; the rows of other transactions are not parsed.
+	visitItem           func(item any) error
+	isTransactionWanted func() bool
 
-	pos           uint64 // offset of the current event
-	at            time.Time
-	gtidPos       uint64     // offset of the last GTID event
-	currentRow    *rowChange // the row that is being parsed
-	image         *[]Cell
-	db            string // default database, which the decoder prints when it changes
-	settings      []string
-	stmt          *bytes.Buffer // the statement that is being parsed
-	stmtTruncated bool
+	pos             uint64 // offset of the current event
+	eventTime       time.Time
+	gtidPos         uint64     // offset of the last GTID event
+	currentRow      *rowChange // the row that is being parsed
+	currentRowImage *[]ColumnValue
+	db              string // default database, which mysqlbinlog prints when it changes
+	settings        []string
+	stmt            *bytes.Buffer // the statement that is being parsed
+	stmtTruncated   bool
 }
 
 // parse parses the whole input and calls visit for each item.
 func (p *parser) parse() error {
 	for {
-		line, cut, err := p.in.next()
+		line, cut, err := p.lines.next()
 		if errors.Is(err, io.EOF) {
 			if err := p.endRow(); err != nil {
 				return err
 			}
 			if p.stmt != nil && len(bytes.TrimSpace(p.stmt.Bytes())) > 0 {
-				return p.visit(warningItem{"incomplete statement: " + redact.Statement(p.stmt.String())})
+				return p.visitItem(warningItem{"incomplete statement: " + redact.Statement(p.stmt.String())})
 			}
 			return nil
 		}
@@ -120,7 +120,7 @@ func (p *parser) parseLine(line []byte, cut bool) error {
 	case line[0] == '#' && len(line) > 1 && line[1] >= '0' && line[1] <= '9':
 		return p.parseEventHeader(line)
 	case string(line) == "START TRANSACTION", string(line) == "BEGIN":
-		return p.visit(beginItem{})
+		return p.visitItem(beginItem{})
 	case bytes.HasPrefix(line, []byte("SET @@SESSION.GTID_NEXT=")):
 		return p.parseGTIDNext(line)
 	case bytes.HasPrefix(line, []byte("SET ")):
@@ -130,7 +130,7 @@ func (p *parser) parseLine(line []byte, cut bool) error {
 		}
 
 	case bytes.HasPrefix(line, []byte("WARNING:")), bytes.HasPrefix(line, []byte("ERROR:")):
-		return p.visit(warningItem{string(line)})
+		return p.visitItem(warningItem{string(line)})
 	}
 
 	return nil
@@ -144,7 +144,7 @@ func (p *parser) parseEventHeader(line []byte) error {
 	if !ok {
 		return nil
 	}
-	p.at = at
+	p.eventTime = at
 	_, what, ok := strings.Cut(rest, "\t")
 	if !ok {
 		return nil
@@ -165,13 +165,14 @@ func (p *parser) parseEventHeader(line []byte) error {
 		p.stmt = &bytes.Buffer{}
 	case word == "Xid":
 		p.settings = nil
-		return p.visit(commitItem{})
+		return p.visitItem(commitItem{})
 	}
 
 	return nil
 }
 
-// parseHeaderTime parses the prefix #YYMMDD hh:mm:ss. The decoder runs with TZ=UTC.
+// parseHeaderTime parses the prefix #YYMMDD hh:mm:ss of an event header. The time is in UTC,
+// because mysqlbinlog runs with TZ=UTC.
 func parseHeaderTime(line []byte) (time.Time, string, bool) {
 	const form = "060102 15:04:05"
 	if len(line) < 1+len(form)+1 {
@@ -189,12 +190,12 @@ func parseHeaderTime(line []byte) (time.Time, string, bool) {
 	return at, rest, strings.HasPrefix(rest, " server id ")
 }
 
-// parseMariaDBGTID parses a description such as "0-1-5 trans" or "0-1-6 ddl", which may have more
-// words.
+// parseMariaDBGTID parses the description of a MariaDB GTID event, such as "0-1-5 trans" or "0-1-6
+// ddl". More words may follow.
 func (p *parser) parseMariaDBGTID(rest string) error {
 	id, _, _ := strings.Cut(rest, " ")
 	p.settings = nil
-	return p.visit(gtidItem{id: id, at: p.at, pos: p.pos})
+	return p.visitItem(gtidItem{id: id, loggedAt: p.eventTime, pos: p.pos})
 }
 
 // parseGTIDNext parses a line such as SET @@SESSION.GTID_NEXT= 'uuid:5'/*!*/;
@@ -205,7 +206,7 @@ func (p *parser) parseGTIDNext(line []byte) error {
 		return nil
 	}
 	p.settings = nil
-	return p.visit(gtidItem{id: id, at: p.at, pos: p.gtidPos})
+	return p.visitItem(gtidItem{id: id, loggedAt: p.eventTime, pos: p.gtidPos})
 }
 
 // parseGTIDList parses a bracketed list of MariaDB GTIDs, which has one GTID per line.
@@ -214,26 +215,26 @@ func (p *parser) parseGTIDList(rest string) error {
 	b.WriteString(rest)
 	for line := []byte(rest); !bytes.Contains(line, []byte("]")) && b.Len() < maxLineBytes; {
 		var err error
-		if line, _, err = p.in.next(); err != nil {
+		if line, _, err = p.lines.next(); err != nil {
 			break // the output is truncated, so use the GTIDs read so far
 		}
 		b.Write(bytes.TrimPrefix(line, []byte("#")))
 	}
 	all, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(b.String()), "["), "]")
-	return p.visit(previousGTIDsItem{strings.TrimSpace(all)})
+	return p.visitItem(previousGTIDsItem{strings.TrimSpace(all)})
 }
 
 // parsePreviousGTIDs parses lines such as "# uuid:1-5" or "# [empty]".
 func (p *parser) parsePreviousGTIDs() error {
 	var all strings.Builder
 	for {
-		line, _, err := p.in.next()
+		line, _, err := p.lines.next()
 		if err != nil || bytes.HasPrefix(line, []byte("# at ")) || !bytes.HasPrefix(line, []byte("# ")) {
-			if err := p.visit(previousGTIDsItem{strings.TrimSuffix(strings.TrimSpace(all.String()), ",")}); err != nil {
+			if err := p.visitItem(previousGTIDsItem{strings.TrimSuffix(strings.TrimSpace(all.String()), ",")}); err != nil {
 				return err
 			}
 			if err != nil {
-				return nil // end of input; parse will get the same error
+				return nil // the input has ended; parser.parse gets the same read error
 			}
 			return p.parseLine(line, false)
 		}
@@ -279,13 +280,13 @@ func (p *parser) endStatement() error {
 	case "":
 		return nil
 	case "BEGIN", "START TRANSACTION":
-		return p.visit(beginItem{})
+		return p.visitItem(beginItem{})
 	case "COMMIT":
-		return p.visit(commitItem{})
+		return p.visitItem(commitItem{})
 	case "ROLLBACK":
-		return p.visit(commitItem{rolledBack: true})
+		return p.visitItem(commitItem{rolledBack: true})
 	}
-	return p.visit(s)
+	return p.visitItem(s)
 }
 
 // parseSettingLine parses a one-line statement such as SET or USE.
@@ -316,23 +317,23 @@ func (p *parser) parseRowLine(line []byte, cut bool) error {
 			return p.beginRow(line)
 		case p.currentRow == nil:
 		case word == "SET":
-			p.image = &p.currentRow.after
+			p.currentRowImage = &p.currentRow.after
 		default:
-			p.image = &p.currentRow.before
+			p.currentRowImage = &p.currentRow.before
 		}
 		return nil
 	}
 
-	if p.currentRow == nil || p.image == nil {
+	if p.currentRow == nil || p.currentRowImage == nil {
 		return nil
 	}
-	c, ok := parseCell(line, p.flavor, cut)
+	c, ok := parseColumnValue(line, p.flavor, cut)
 	if !ok {
 		p.currentRow.truncated = true
-		return p.visit(warningItem{"unreadable column value"})
+		return p.visitItem(warningItem{"unreadable column value"})
 	}
 	p.currentRow.truncated = p.currentRow.truncated || c.Value.truncated
-	*p.image = append(*p.image, c)
+	*p.currentRowImage = append(*p.currentRowImage, c)
 	return nil
 }
 
@@ -349,7 +350,7 @@ func (p *parser) beginRow(line []byte) error {
 		if !ok {
 			break
 		}
-		if p.wanted() {
+		if p.isTransactionWanted() {
 			p.currentRow = &rowChange{op: op, database: database, table: table}
 		}
 		return nil
@@ -358,7 +359,7 @@ func (p *parser) beginRow(line []byte) error {
 	if bytes.HasPrefix(line, []byte("Extra row info")) {
 		return nil
 	}
-	return p.visit(warningItem{"unreadable line in a row event"})
+	return p.visitItem(warningItem{"unreadable line in a row event"})
 }
 
 func (p *parser) endRow() error {
@@ -366,8 +367,8 @@ func (p *parser) endRow() error {
 	if r == nil {
 		return nil
 	}
-	p.currentRow, p.image = nil, nil
-	return p.visit(*r)
+	p.currentRow, p.currentRowImage = nil, nil
+	return p.visitItem(*r)
 }
 
 // parseQualifiedName parses a name of the form `database`.`table`.
@@ -401,8 +402,8 @@ func parseIdentifier(b []byte) (name string, rest []byte, ok bool) {
 	return "", b, false
 }
 
-// shorten collapses whitespace in a text and truncates it to 200 bytes.
-func shorten(s string) string {
+// shortenText collapses whitespace in a text and truncates it to 200 bytes.
+func shortenText(s string) string {
 	const maxBytes = 200
 	s = strings.Join(strings.Fields(s), " ")
 	if len(s) > maxBytes {

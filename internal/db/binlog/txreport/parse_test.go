@@ -14,11 +14,11 @@ import (
 
 // parseToStrings parses decoder output and returns one string per item.
 func parseToStrings(flavor, text string) (items []string) {
-	p := &parser{in: newLineReader(strings.NewReader(text)), flavor: flavor, wanted: func() bool { return true }}
-	p.visit = func(item any) error {
+	p := &parser{lines: newLineReader(strings.NewReader(text)), flavor: flavor, isTransactionWanted: func() bool { return true }}
+	p.visitItem = func(item any) error {
 		text := strings.TrimPrefix(fmt.Sprintf("%T %+v", item, item), "txreport.")
 		if b, ok := item.(gtidItem); ok {
-			text = fmt.Sprintf("begin %s %s %d", b.id, formatRFC3339(b.at), b.pos)
+			text = fmt.Sprintf("begin %s %s %d", b.id, formatRFC3339(b.loggedAt), b.pos)
 		}
 		items = append(items, text)
 		return nil
@@ -73,7 +73,7 @@ DELIMITER ;
 # End of log file
 `
 
-func TestParser_MariaDBOutput(t *testing.T) {
+func TestParser_ParsesMariaDBBinlogOutput(t *testing.T) {
 	want := []string{
 		"previousGTIDsItem {gtids:0-1-100, 0-2-57}",
 		"begin 0-1-101 2023-11-21T19:05:04Z 343",
@@ -90,7 +90,7 @@ func TestParser_MariaDBOutput(t *testing.T) {
 	}
 }
 
-func TestParser_MySQLOutput(t *testing.T) {
+func TestParser_ParsesMysqlbinlogOutput(t *testing.T) {
 	const text = `# at 126
 #240101 12:00:00 server id 1  end_log_pos 197 CRC32 0x1 	Previous-GTIDs
 # 3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5,
@@ -130,7 +130,7 @@ SET @@SESSION.GTID_NEXT= 'AUTOMATIC' /* added by mysqlbinlog */ /*!*/;
 	}
 }
 
-func TestValue_SQLLiteral(t *testing.T) {
+func TestColumnValue_FormatsAsSQLLiteral(t *testing.T) {
 	utf8, latin, binary, unsigned := &Column{Name: "c", Type: "varchar", Charset: "utf8mb4"},
 		&Column{Name: "c", Type: "varchar", Charset: "latin1"}, &Column{Name: "c", Type: "binary"},
 		&Column{Name: "c", Type: "int", Unsigned: true}
@@ -172,7 +172,7 @@ func TestValue_SQLLiteral(t *testing.T) {
 		"NULL": {`@1=NULL /* INT meta=0 nullable=1 is_null=1 */`, nil, `NULL`, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, ok := parseCell([]byte(tt.cell), flavor.MySQL, false)
+			c, ok := parseColumnValue([]byte(tt.cell), flavor.MySQL, false)
 			if !ok {
 				t.Fatal("parseCell failed")
 			}
@@ -185,7 +185,7 @@ func TestValue_SQLLiteral(t *testing.T) {
 
 func TestLineReader_TruncatesOnlyLongLines(t *testing.T) {
 	for _, size := range []int{0, 1, 15, 16, 17, 99, 101, 102, 1000} {
-		l := &lineReader{in: bufio.NewReaderSize(strings.NewReader(strings.Repeat("x", size)+"\nnext\nlast"), 16), limit: 100}
+		l := &lineReader{reader: bufio.NewReaderSize(strings.NewReader(strings.Repeat("x", size)+"\nnext\nlast"), 16), maxLineLength: 100}
 		line, cut, err := l.next()
 		if want := min(size, 100); err != nil || len(line) != want || cut != (size > 100) {
 			t.Errorf("line of %d bytes: got %d bytes, truncated: %t, %v", size, len(line), cut, err)
@@ -215,10 +215,10 @@ func FuzzParse(f *testing.F) {
 			flavorName = flavor.MariaDB
 		}
 		var out bytes.Buffer
-		p := &parser{in: newLineReader(bytes.NewReader(text)), flavor: flavorName, wanted: func() bool { return true }}
+		p := &parser{lines: newLineReader(bytes.NewReader(text)), flavor: flavorName, isTransactionWanted: func() bool { return true }}
 		tbl := &namedTable{database: "a", name: "b", Table: Table{
 			Columns: []Column{{Name: "c", Type: "uuid"}, {Name: "d", InPrimaryKey: true}}}}
-		p.visit = func(item any) error {
+		p.visitItem = func(item any) error {
 			if r, ok := item.(rowChange); ok {
 				sql, _ := tbl.changeSQL(r)
 				out.WriteString(sql)

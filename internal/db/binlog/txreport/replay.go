@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// delimiter terminates a statement that may contain semicolons.
-const delimiter = "/*!*/"
+// statementDelimiter terminates a statement that may contain semicolons.
+const statementDelimiter = "/*!*/"
 
 // assertOneRowSQL fails unless the previous statement changed exactly one row, which aborts the
 // script and its transaction. That happens if the row has changed since, or if the script has
@@ -16,9 +16,9 @@ const delimiter = "/*!*/"
 // needed. A DO statement would not report the error.
 const assertOneRowSQL = "SET @baton_as_before = (SELECT CASE ROW_COUNT() WHEN 1 THEN 0 ELSE (SELECT 1 UNION SELECT 2) END);"
 
-func (w *reportWriter) replayHead() {
+func (w *reportWriter) writeReplayHeader() {
 	j := w.job
-	w.replay.printf(`-- This script replays transactions that %s has and the primary %s lacks.
+	w.replayFile.printf(`-- This script replays transactions that %s has and the primary %s lacks.
 -- Read %s first. It is your decision whether to run the script.
 --
 --   %s < %s     on the primary, with an account that can write to these tables
@@ -46,8 +46,8 @@ func sanitizeForComment(s string) string {
 	return strings.Join(strings.Fields(replaceControlChars(s)), " ")
 }
 
-func (w *reportWriter) replayBegin(t *transaction) {
-	w.replay.printf("\n-- %s  %s  acknowledged: %s\n", t.id, formatRFC3339(t.at), t.ackStatus)
+func (w *reportWriter) writeReplayTransactionStart(t *transaction) {
+	w.replayFile.printf("\n-- %s  %s  acknowledged: %s\n", t.id, formatRFC3339(t.loggedAt), t.ackStatus)
 	w.inTransaction = false
 }
 
@@ -55,20 +55,20 @@ func (w *reportWriter) replayBegin(t *transaction) {
 // a transaction.
 func (w *reportWriter) openTransaction() {
 	if !w.inTransaction {
-		w.replay.printf("START TRANSACTION;\n")
+		w.replayFile.printf("START TRANSACTION;\n")
 		w.inTransaction = true
 	}
 }
 
-func (w *reportWriter) replayRow(t *transaction, tbl *namedTable, r rowChange) {
-	f := w.replay
+func (w *reportWriter) writeReplayRow(t *transaction, tbl *namedTable, r rowChange) {
+	f := w.replayFile
 	sql, roundedColumns := tbl.changeSQL(r)
 	switch {
 	case r.database == batonSchema:
 		f.printf("-- skipped Baton's own row in %s.%s, which must not be replayed\n", sanitizeForComment(r.database), sanitizeForComment(r.table))
 		return
 	case r.truncated:
-		f.printf("-- OMITTED: a row of %s.%s has a value that is too long for this file or cannot be printed; see %s/%s\n", sanitizeForComment(r.database), sanitizeForComment(r.table), EvidenceDir, t.file)
+		f.printf("-- OMITTED: a row of %s.%s has a value that is too long for this file or cannot be printed; see %s/%s\n", sanitizeForComment(r.database), sanitizeForComment(r.table), SavedBinlogDir, t.file)
 		return
 	case !tbl.hasColumnNames(r):
 		f.printf("-- NOT EXECUTABLE because the column names are unknown: %s\n", sql)
@@ -85,24 +85,24 @@ func (w *reportWriter) replayRow(t *transaction, tbl *namedTable, r rowChange) {
 	}
 }
 
-func (w *reportWriter) replayStatement(s loggedStatement) {
-	f := w.replay
+func (w *reportWriter) writeReplayStatement(s loggedStatement) {
+	f := w.replayFile
 	if s.truncated {
-		f.printf("-- OMITTED: a statement is too long for this file: %s\n", shorten(s.sql))
+		f.printf("-- OMITTED: a statement is too long for this file: %s\n", shortenText(s.sql))
 		return
 	}
 	if s.database != "" {
 		f.printf("USE %s;\n", quoteName(s.database))
 	}
-	f.printf("DELIMITER %s;\n", delimiter)
+	f.printf("DELIMITER %s;\n", statementDelimiter)
 	for _, c := range s.settings {
-		f.printf("%s%s;\n", c, delimiter)
+		f.printf("%s%s;\n", c, statementDelimiter)
 	}
-	f.printf("%s\n%s;\nDELIMITER ;\nSET SESSION sql_mode = '', time_zone = '+00:00', timestamp = DEFAULT;\nSET NAMES utf8mb4;\n", s.sql, delimiter)
+	f.printf("%s\n%s;\nDELIMITER ;\nSET SESSION sql_mode = '', time_zone = '+00:00', timestamp = DEFAULT;\nSET NAMES utf8mb4;\n", s.sql, statementDelimiter)
 }
 
-func (w *reportWriter) replayEnd(t *transaction) {
-	f := w.replay
+func (w *reportWriter) writeReplayTransactionEnd(t *transaction) {
+	f := w.replayFile
 	end := "COMMIT;"
 	switch {
 	case !t.isComplete():
@@ -117,6 +117,6 @@ func (w *reportWriter) replayEnd(t *transaction) {
 	}
 }
 
-func (w *reportWriter) replayTail(s Summary) {
-	w.replay.printf("\n-- end: %s\n", fmt.Sprint(s.Headline()))
+func (w *reportWriter) writeReplayFooter(s Summary) {
+	w.replayFile.printf("\n-- end: %s\n", fmt.Sprint(s.Headline()))
 }

@@ -35,15 +35,15 @@ func writeReportHeader(f *outputFile, s Summary) {
 		line("NOTE", "%s", n)
 	}
 	f.printf("\n%s replays the transactions on the primary, but only if the affected rows are\nunchanged there. %s has the same data for programs. %s/ contains the binary logs.\n",
-		ReplayFile, TransactionsFile, EvidenceDir)
+		ReplayFile, TransactionsFile, SavedBinlogDir)
 }
 
-func (w *reportWriter) reportBegin(t *transaction) {
-	w.report.printf("\n%s  %s  acknowledged: %s  (%s at %d)\n", t.id, formatRFC3339(t.at), t.ackStatus, t.file, t.pos)
+func (w *reportWriter) writeTextTransactionStart(t *transaction) {
+	w.textFile.printf("\n%s  %s  acknowledged: %s  (%s at %d)\n", t.id, formatRFC3339(t.loggedAt), t.ackStatus, t.file, t.pos)
 }
 
-func (w *reportWriter) reportRow(tbl *namedTable, r rowChange) {
-	f := w.report
+func (w *reportWriter) writeTextRow(tbl *namedTable, r rowChange) {
+	f := w.textFile
 	f.printf("  %s %s.%s\n", strings.ToUpper(string(r.op)), tbl.database, tbl.name)
 	if r.op != Update {
 		image := r.after
@@ -93,20 +93,20 @@ func displayValue(v Value, c *Column) string {
 		}
 		text = fmt.Sprintf("%s… (%d bytes)", cut, len(v.text))
 	}
-	if !exact && v.format == formNumber {
+	if !exact && v.format == notationNumber {
 		text += " (approximate)"
 	}
 	return text
 }
 
-func (w *reportWriter) reportStatement(s loggedStatement) {
+func (w *reportWriter) writeTextStatement(s loggedStatement) {
 	in := ""
 	if s.database != "" {
 		in = " in " + s.database
 	}
-	w.report.printf("  STATEMENT%s\n", in)
+	w.textFile.printf("  STATEMENT%s\n", in)
 	for line := range strings.SplitSeq(s.sql, "\n") {
-		w.report.printf("    %s\n", replaceControlChars(line))
+		w.textFile.printf("    %s\n", replaceControlChars(line))
 	}
 }
 
@@ -121,11 +121,11 @@ func replaceControlChars(s string) string {
 	}, s)
 }
 
-func (w *reportWriter) reportEnd(t *transaction) {
+func (w *reportWriter) writeTextTransactionEnd(t *transaction) {
 	switch {
 	case !t.isComplete():
-		w.report.printf("  THE LOG ENDS HERE, in the middle of this transaction\n")
+		w.textFile.printf("  THE LOG ENDS HERE, in the middle of this transaction\n")
 	case t.rolledBack:
-		w.report.printf("  ROLLED BACK: only non-transactional changes remain\n")
+		w.textFile.printf("  ROLLED BACK: only non-transactional changes remain\n")
 	}
 }

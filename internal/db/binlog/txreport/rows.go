@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// RowState describes how a row's current values compare with its values before and after the
+// RowState describes how a row's current values compare with its values before and after the errant
 // transactions.
 type RowState string
 
@@ -22,7 +22,7 @@ const (
 	RowUnknown       RowState = "unknown"   // the table is missing or has different columns
 )
 
-// ChangedRow is one row that the transactions changed, with its first and last image.
+// ChangedRow is one row that the errant transactions changed, with its first and last row image.
 type ChangedRow struct {
 	Database string   `json:"database"`
 	Name     string   `json:"name"`
@@ -36,7 +36,7 @@ type ChangedRow struct {
 	AfterCondition  string `json:"became"`
 }
 
-// ErrTooManyRows means that the transactions changed more rows than the limit allows.
+// ErrTooManyRows means that the errant transactions changed more rows than the limit allows.
 var ErrTooManyRows = errors.New("too many rows")
 
 // ErrNoPrimaryKey means that a table has no primary key that could identify a changed row.
@@ -50,8 +50,8 @@ func (j Job) ChangedRows(ctx context.Context, maxRows int) (rows []ChangedRow, b
 	if err != nil {
 		return nil, "", err
 	}
-	r := &rowTracker{maxRows: maxRows, index: map[string]int{}}
-	c := &collector{job: j, out: r, summary: newSummary(j), tableCache: map[string]*namedTable{}}
+	r := &rowTracker{maxRows: maxRows, indexByKey: map[string]int{}}
+	c := &collector{job: j, sink: r, summary: newSummary(j), tableCache: map[string]*namedTable{}}
 	for _, f := range files {
 		if err := c.readFile(ctx, f); err != nil {
 			return nil, c.summary.UndoInfo.Blocker, fmt.Errorf("list the changed rows: %w", err)
@@ -62,9 +62,9 @@ func (j Job) ChangedRows(ctx context.Context, maxRows int) (rows []ChangedRow, b
 
 // rowTracker is a transactionSink that keeps the first and last image of each row.
 type rowTracker struct {
-	maxRows int
-	rows    []ChangedRow
-	index   map[string]int // index into rows, by table and primary key
+	maxRows    int
+	rows       []ChangedRow
+	indexByKey map[string]int // index into rows, by table and primary key
 }
 
 func (b *rowTracker) beginTransaction(*transaction) error              { return nil }
@@ -77,7 +77,7 @@ func (b *rowTracker) addRow(t *transaction, tbl *namedTable, r rowChange) error 
 	}
 	before, after := "", ""
 	for _, image := range []struct {
-		cells []Cell
+		cells []ColumnValue
 		into  *string
 	}{{r.before, &before}, {r.after, &after}} {
 		if image.cells == nil {
@@ -99,7 +99,7 @@ func (b *rowTracker) addRow(t *transaction, tbl *namedTable, r rowChange) error 
 	if after == "" {
 		return nil
 	}
-	var was []Cell
+	var was []ColumnValue
 	if before == after {
 		was = r.before
 	}
@@ -108,15 +108,15 @@ func (b *rowTracker) addRow(t *transaction, tbl *namedTable, r rowChange) error 
 
 // recordChange records that a row changed from one image to another. A nil image means that the row
 // does not exist.
-func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, was, became []Cell) error {
+func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, was, became []ColumnValue) error {
 	id := tbl.database + "\x00" + tbl.name + "\x00" + key
-	i, known := b.index[id]
+	i, known := b.indexByKey[id]
 	if !known {
 		if len(b.rows) == b.maxRows {
 			return fmt.Errorf("%w: more than %d were changed", ErrTooManyRows, b.maxRows)
 		}
 		i = len(b.rows)
-		b.index[id] = i
+		b.indexByKey[id] = i
 		b.rows = append(b.rows, ChangedRow{Table: tbl.database + "." + tbl.name, Key: key, Database: tbl.database,
 			Name: tbl.name, BeforeCondition: tbl.imageCondition(was)})
 	}
@@ -131,8 +131,8 @@ func (b *rowTracker) recordChange(t *transaction, tbl *namedTable, key string, w
 
 // primaryKeyCondition returns the SQL condition that selects a row by its primary key, and whether
 // the image contains the whole key.
-func (t *namedTable) primaryKeyCondition(image []Cell) (string, bool) {
-	var keys []Cell
+func (t *namedTable) primaryKeyCondition(image []ColumnValue) (string, bool) {
+	var keys []ColumnValue
 	for _, c := range image {
 		if of := t.columnAt(c.Column); of != nil && of.InPrimaryKey {
 			keys = append(keys, c)
@@ -149,7 +149,7 @@ func (t *namedTable) primaryKeyCondition(image []Cell) (string, bool) {
 
 // imageCondition returns an SQL condition that is true if a row matches the image byte for byte. It
 // returns "" for a nil image.
-func (t *namedTable) imageCondition(image []Cell) string {
+func (t *namedTable) imageCondition(image []ColumnValue) string {
 	if image == nil {
 		return ""
 	}
@@ -160,20 +160,20 @@ func (t *namedTable) imageCondition(image []Cell) string {
 	return strings.Join(all, " AND ")
 }
 
-// equalsCondition returns an SQL condition that compares a column with the decoded value. If the
-// decoder rounds the type, the column is rounded in the same way.
+// equalsCondition returns an SQL condition that compares a column with the decoded value. If
+// mysqlbinlog rounds values of this type, the column is rounded in the same way.
 func (v Value) equalsCondition(name string, c *Column) string {
 	text, _ := v.sqlLiteral(c)
 	switch {
-	case v.format == formNull:
+	case v.format == notationNull:
 		return name + " IS NULL"
-	case v.format == formBits, v.hasType("ENUM"):
+	case v.format == notationBits, v.hasType("ENUM"):
 		return name + "+0 <=> " + text
-	case v.hasType("TIMESTAMP") && v.format == formNumber:
+	case v.hasType("TIMESTAMP") && v.format == notationNumber:
 		return "UNIX_TIMESTAMP(" + name + ") <=> " + v.text
 	case v.hasType("FLOAT"):
 		return "CAST(CONCAT(" + name + ") AS DOUBLE) <=> CAST(CONCAT(CAST(" + text + " AS FLOAT)) AS DOUBLE)"
-	case v.format == formNumber, v.hasType("DATE"), v.hasType("DATETIME"), v.hasType("TIME"), v.hasType("TIMESTAMP"):
+	case v.format == notationNumber, v.hasType("DATE"), v.hasType("DATETIME"), v.hasType("TIME"), v.hasType("TIMESTAMP"):
 		return name + " <=> " + text
 	case v.hasType("JSON"):
 		return name + " <=> CAST(" + text + " AS JSON)"

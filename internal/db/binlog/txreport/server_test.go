@@ -44,8 +44,8 @@ func (p serverPair) resetTables(t *testing.T) gtid.Set {
 	return p.diverged.executedGTIDs(t)
 }
 
-// TestReport_RealServers runs its subtests in order on the same two servers of each flavor.
-func TestReport_RealServers(t *testing.T) {
+// TestReport_RealServersListErrantTransactions runs its subtests in order on the same two servers of each flavor.
+func TestReport_RealServersListErrantTransactions(t *testing.T) {
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()
@@ -138,9 +138,9 @@ func (s *testServer) executedGTIDs(t testing.TB) gtid.Set {
 func (s *testServer) jobSince(t testing.TB, since gtid.Set) Job {
 	t.Helper()
 	return Job{
-		Program: s.toolPath("mariadb-binlog", "mysqlbinlog"), Flavor: s.flavor, Files: s.BinaryLogs(t),
-		Want:    s.executedGTIDs(t).Subtract(since),
-		Cluster: "shop", Node: "db1", Primary: "db2", Epoch: 7, At: time.Unix(1700000000, 0), DescribeTable: s.describeTable,
+		DecoderProgram: s.toolPath("mariadb-binlog", "mysqlbinlog"), Flavor: s.flavor, Files: s.BinaryLogs(t),
+		ErrantGTIDs: s.executedGTIDs(t).Subtract(since),
+		Cluster:     "shop", Node: "db1", Primary: "db2", Epoch: 7, At: time.Unix(1700000000, 0), DescribeTable: s.describeTable,
 	}
 }
 
@@ -470,7 +470,7 @@ func runAndUndo(t *testing.T, p serverPair, script string) Summary {
 		}
 	}
 
-	if got := lost.executedGTIDs(t); !got.Subtract(before).Equal(j.Want) {
+	if got := lost.executedGTIDs(t); !got.Subtract(before).Equal(j.ErrantGTIDs) {
 		t.Errorf("the undo was written to the binary log: %s", got)
 	}
 	return sum
@@ -603,7 +603,7 @@ func testOnlyRequestedTransactions(t *testing.T, p serverPair) {
 	wanted := s.executedGTIDs(t).Subtract(before)
 	s.mustRun(t, "UPDATE app.plain SET v = 'afterwards' WHERE id = 1")
 	j := s.jobSince(t, before)
-	j.Want = wanted
+	j.ErrantGTIDs = wanted
 	files, _, err := j.relevantFiles(t.Context())
 	if err != nil || len(files) != 2 {
 		t.Errorf("%d of %d files are read, %v", len(files), len(j.Files), err)
@@ -639,10 +639,10 @@ func (s *testServer) writeLargeTransaction(t testing.TB, mib int) {
 	s.mustRun(t, script.String())
 }
 
-// TestRun_MariaDBDDLRecoveryIsHarmless kills a server while it runs unlogged statements like those
+// TestReport_TreatsMariaDBDDLRecoveryAsHarmless kills a server while it runs unlogged statements like those
 // of the upgrade program. Crash recovery completes and logs one of them, and the report must
 // classify it as harmless.
-func TestRun_MariaDBDDLRecoveryIsHarmless(t *testing.T) {
+func TestReport_TreatsMariaDBDDLRecoveryAsHarmless(t *testing.T) {
 	s := startServer(t, flavor.MariaDB)
 	before := s.executedGTIDs(t)
 	for s.executedGTIDs(t).Equal(before) { // repeat until a kill interrupts a statement

@@ -10,18 +10,18 @@ import (
 )
 
 // sqlLiteral formats a value as an SQL literal and reports whether it is exactly the logged value.
-// The decoders round FLOAT to six digits.
+// mysqlbinlog and mariadb-binlog round FLOAT to six digits.
 func (v Value) sqlLiteral(c *Column) (sql string, exact bool) {
 	switch v.format {
-	case formNull:
+	case notationNull:
 		return "NULL", true
-	case formBits:
+	case notationBits:
 		n, ok := v.bitsToNumber()
 		if !ok {
 			return "b'" + v.text + "'", false
 		}
 		return strconv.FormatUint(n, 10), true
-	case formNumber:
+	case notationNumber:
 		return v.numberLiteral(c)
 	}
 
@@ -54,8 +54,8 @@ func (v Value) paddedText(c *Column) string {
 	return v.text + strings.Repeat("\x00", n-len(v.text))
 }
 
-// hasType reports whether the decoder's type has the given name, ignoring parameters. For example,
-// DATETIME(6) has the type DATETIME.
+// hasType reports whether the type that mysqlbinlog printed has the given name, ignoring
+// parameters. For example, DATETIME(6) has the type DATETIME.
 func (v Value) hasType(name string) bool {
 	rest, ok := strings.CutPrefix(v.typeName, name)
 	return ok && (rest == "" || rest[0] == '(' || rest[0] == ' ')
@@ -77,14 +77,14 @@ func (v Value) numberLiteral(c *Column) (string, bool) {
 		return text, false
 	case v.hasType("DOUBLE"):
 		if !strings.ContainsAny(text, "eE") {
-			text += "e0" // without an exponent, the server would compare it as DECIMAL
+			text += "e0" // without an exponent, the server compares the literal as DECIMAL
 		}
 		return text, true
 	}
 	return text, !both || c != nil
 }
 
-// bitsToNumber converts a BIT or SET value to a number. The decoder prints BIT with the most
+// bitsToNumber converts a BIT or SET value to a number. mysqlbinlog prints BIT with the most
 // significant byte first, and SET with the least significant byte first.
 func (v Value) bitsToNumber() (uint64, bool) {
 	text := v.text
@@ -110,7 +110,8 @@ func (v Value) uuidLiteral() (string, bool) {
 		return textLiteral(v.text, nil), false
 	}
 	b = append(b, bytes.Repeat([]byte{0}, 16-len(b))...) // the log omits trailing zero bytes
-	// Reverse the parts, and use the result if it has a valid version (1 to 5) and variant.
+	// Reverse the five parts of the UUID, and use the result if it has a valid version (1 to 5) and
+	// variant.
 	reversed := append(append(append(append(append([]byte{}, b[12:16]...), b[10:12]...), b[8:10]...), b[6:8]...), b[0:6]...)
 	if version := reversed[6] >> 4; version >= 1 && version <= 5 && reversed[8]&0x80 != 0 {
 		b = reversed
@@ -153,7 +154,7 @@ func quoteName(name string) string { return "`" + strings.ReplaceAll(name, "`", 
 // roundedColumns lists the columns whose values are not exact.
 func (t *namedTable) changeSQL(r rowChange) (sql string, roundedColumns []string) {
 	name := quoteName(t.database) + "." + quoteName(t.name)
-	value := func(c Cell) (string, bool) {
+	value := func(c ColumnValue) (string, bool) {
 		text, exact := c.Value.sqlLiteral(t.columnAt(c.Column))
 		if !exact {
 			roundedColumns = append(roundedColumns, t.columnName(c.Column))
@@ -195,21 +196,21 @@ func (t *namedTable) changeSQL(r rowChange) (sql string, roundedColumns []string
 	}
 
 	if set(false); len(sets) == 0 {
-		set(true) // the change is hidden by the decoder's rounding
+		set(true) // rounding by mysqlbinlog hides the change, so set all columns
 	}
 	return fmt.Sprintf("UPDATE %s SET %s WHERE %s LIMIT 1;", name, strings.Join(sets, ", "), t.whereClause(r.before)), roundedColumns
 }
 
-// whereClause returns a condition that matches the image in all columns that can be compared
+// whereClause returns an SQL condition that matches a row image in all columns that can be compared
 // exactly.
-func (t *namedTable) whereClause(image []Cell) string {
+func (t *namedTable) whereClause(image []ColumnValue) string {
 	var all []string
 	for _, c := range image {
 		text, exact := c.Value.sqlLiteral(t.columnAt(c.Column))
 		if !exact {
 			continue
 		}
-		if c.Value.hasType("JSON") && c.Value.format == formText {
+		if c.Value.hasType("JSON") && c.Value.format == notationText {
 			text = "CAST(" + text + " AS JSON)"
 		}
 		all = append(all, quoteName(t.columnName(c.Column))+" <=> "+text)

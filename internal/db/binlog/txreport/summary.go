@@ -18,7 +18,7 @@ const (
 	maxFindings      = 50
 )
 
-// Summary contains the results of a report without the individual rows.
+// Summary contains the results of an errant transaction report without the individual rows.
 type Summary struct {
 	SchemaVersion int              `json:"schema"`
 	Cluster       string           `json:"cluster"`
@@ -26,14 +26,14 @@ type Summary struct {
 	Primary       cluster.NodeName `json:"primary"`
 	Epoch         cluster.Epoch    `json:"epoch"`
 	Flavor        string           `json:"flavor"`
-	At            string           `json:"at"`     // RFC 3339
-	Errant        gtid.Set         `json:"errant"` // the requested transactions
+	At            string           `json:"at"`     // time of detection, in RFC 3339 format
+	Errant        gtid.Set         `json:"errant"` // the errant transactions to report on
 
-	Transactions int         `json:"transactions"`       // transactions found, including Baton's own
-	BatonOnly    int         `json:"own"`                // transactions that changed only Baton's own rows
+	Transactions int         `json:"transactions"`       // transactions found, including those in Baton's schema
+	BatonOnly    int         `json:"own"`                // transactions that changed only Baton's schema
 	Harmless     int         `json:"harmless,omitempty"` // transactions that changed no data, such as ANALYZE TABLE
 	Incomplete   int         `json:"incomplete"`         // transactions whose end is missing from the log
-	Rows         int         `json:"rows"`               // changed rows, excluding Baton's own
+	Rows         int         `json:"rows"`               // changed rows outside Baton's schema
 	Statements   int         `json:"statements"`         // statements logged as text, such as DDL
 	Tables       []TableRows `json:"tables,omitempty"`
 	First        string      `json:"first,omitempty"` // time of the first transaction
@@ -64,7 +64,8 @@ type TableRows struct {
 	Deleted  int    `json:"deleted"`
 }
 
-// UndoInfo describes whether and from which position the transactions can be undone.
+// UndoInfo describes whether the errant transactions can be undone, and from which binary log
+// position.
 type UndoInfo struct {
 	// File and Position locate the start of the first transaction. If no other transaction follows,
 	// the requested transactions extend from there to the end of the binary log.
@@ -118,7 +119,7 @@ func pluralize(n int, noun string) string {
 
 func newSummary(j Job) Summary {
 	return Summary{SchemaVersion: SchemaVersion, Cluster: j.Cluster, Node: j.Node, Primary: j.Primary, Epoch: j.Epoch, Flavor: j.Flavor,
-		At: formatRFC3339(j.At), Errant: j.Want, AckReason: j.AckReason, DroppedByRecovery: j.DroppedByRecovery}
+		At: formatRFC3339(j.At), Errant: j.ErrantGTIDs, AckReason: j.AckReason, DroppedByRecovery: j.DroppedByRecovery}
 }
 
 // addFindings adds findings to the summary and skips duplicates.

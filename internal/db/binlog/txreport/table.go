@@ -9,7 +9,7 @@ import (
 
 // Table is the current definition of a table on the server.
 type Table struct {
-	Columns []Column // in definition order
+	Columns []Column // the table's columns in definition order
 	Engine  string
 	// SystemVersioned is true if the table keeps the history of its rows.
 	SystemVersioned bool
@@ -34,7 +34,7 @@ type CascadingForeignKey struct {
 	Table    string   // the child table, as database.name
 	Columns  []string // the referenced columns of the parent table
 	OnDelete string   // the ON DELETE action, such as CASCADE; empty for none
-	OnUpdate string   // the ON UPDATE action, with the same values
+	OnUpdate string   // the ON UPDATE action, such as CASCADE; empty for none
 }
 
 // namedTable is a table's current definition together with its name.
@@ -66,7 +66,7 @@ func (t *namedTable) hasColumnNames(r rowChange) bool {
 
 // isFullImage reports whether a row image contains every column that is not generated. MariaDB
 // omits generated columns since 11.4.11 and 11.8.7; older versions log them.
-func (t *namedTable) isFullImage(image []Cell) bool {
+func (t *namedTable) isFullImage(image []ColumnValue) bool {
 	for i, column := range t.Columns {
 		if len(image) > 0 && image[0].Column == i+1 {
 			image = image[1:]
@@ -106,8 +106,8 @@ func (t *namedTable) undoBlocker(r rowChange) string {
 // mayChangeColumns reports whether an update changed, or may have changed, one of the given
 // columns. The result can be uncertain because some versions do not log generated columns.
 func (t *namedTable) mayChangeColumns(r rowChange, columns []string) bool {
-	value := func(image []Cell, name string) (Value, bool) {
-		i := slices.IndexFunc(image, func(c Cell) bool { return strings.EqualFold(t.columnName(c.Column), name) })
+	value := func(image []ColumnValue, name string) (Value, bool) {
+		i := slices.IndexFunc(image, func(c ColumnValue) bool { return strings.EqualFold(t.columnName(c.Column), name) })
 		if i < 0 {
 			return Value{}, false
 		}

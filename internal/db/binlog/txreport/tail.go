@@ -77,7 +77,7 @@ func copyTail(ctx context.Context, log, to string, maxBytes int64) (n, from int6
 	if err != nil {
 		return 0, 0, err
 	}
-	size := info.Size() // the server is down, so the size is stable
+	size := info.Size() // the server is down, so the file size cannot change
 	head := size
 	if size > maxBytes {
 		if head, from, err = findTransactionBoundary(ctx, in, size-maxBytes); err != nil || from == 0 {

@@ -25,10 +25,10 @@ import (
 
 // Job describes one set of transactions to report on.
 type Job struct {
-	Program string   // mariadb-binlog or mysqlbinlog
-	Flavor  string   // MariaDB or MySQL
-	Files   []string // the server's binary logs, oldest first
-	Want    gtid.Set // the transactions to report
+	DecoderProgram string   // mariadb-binlog or mysqlbinlog
+	Flavor         string   // MariaDB or MySQL
+	Files          []string // the server's binary logs, oldest first
+	ErrantGTIDs    gtid.Set // the transactions to report
 
 	Cluster string
 	Node    cluster.NodeName // the node that owns the logs
@@ -72,9 +72,9 @@ const (
 const (
 	ReportFile       = "report.txt"        // the report for the operator
 	ReplayFile       = "replay.sql"        // the script to run on the primary
-	TransactionsFile = "transactions.json" // all details, for programs
-	SummaryFile      = "summary.json"      // a Summary
-	EvidenceDir      = "binlog"            // copies of the binary logs
+	TransactionsFile = "transactions.json" // all transaction details, for programs to read
+	SummaryFile      = "summary.json"      // the Summary as JSON
+	SavedBinlogDir   = "binlog"            // directory with copies of the binary logs
 )
 
 // Run writes the report files to a new directory. The directory appears atomically when it is
@@ -86,14 +86,14 @@ func Run(ctx context.Context, j Job, dir string) (Summary, error) {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return Summary{}, fmt.Errorf("write the transaction report to %s: %w", dir, err)
 	}
-	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".unfinished-") // mode 0700
+	tmp, err := os.MkdirTemp(filepath.Dir(dir), ".unfinished-") // MkdirTemp creates the directory with mode 0700
 	if err != nil {
 		return Summary{}, fmt.Errorf("write the transaction report to %s: %w", dir, err)
 	}
-	defer os.RemoveAll(tmp) // has no effect after the rename
+	defer os.RemoveAll(tmp) // the removal has no effect after a successful rename
 	s, err := j.writeFiles(ctx, tmp)
 	if err != nil {
-		return Summary{}, fmt.Errorf("create the report for transactions %s: %w", j.Want, err)
+		return Summary{}, fmt.Errorf("create the report for transactions %s: %w", j.ErrantGTIDs, err)
 	}
 	if err := os.Rename(tmp, dir); err != nil {
 		return Summary{}, fmt.Errorf("write the transaction report to %s: %w", dir, err)
@@ -111,8 +111,8 @@ func (j Job) writeFiles(ctx context.Context, dir string) (Summary, error) {
 	if err != nil {
 		return Summary{}, err
 	}
-	defer w.close()
-	c := &collector{job: j, out: w, summary: newSummary(j), tableCache: map[string]*namedTable{}}
+	defer w.closeFiles()
+	c := &collector{job: j, sink: w, summary: newSummary(j), tableCache: map[string]*namedTable{}}
 	c.summary.addFindings(j.Notes...)
 	c.summary.addFindings(notes...)
 	if j.DroppedByRecovery {
@@ -129,7 +129,7 @@ func (j Job) writeFiles(ctx context.Context, dir string) (Summary, error) {
 	if err := errors.Join(c.checkSpatialUndo(ctx), c.checkRowsUndoable(ctx)); err != nil {
 		return Summary{}, err
 	}
-	if err := PreserveLogs(files, filepath.Join(dir, EvidenceDir)); err != nil {
+	if err := PreserveLogs(files, filepath.Join(dir, SavedBinlogDir)); err != nil {
 		return Summary{}, err
 	}
 	if err := w.finish(c.summary); err != nil {

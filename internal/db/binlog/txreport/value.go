@@ -8,23 +8,23 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// valueForm is the notation in which the decoder prints a value.
-type valueForm uint8
+// valueNotation is the notation in which mysqlbinlog prints a column value.
+type valueNotation uint8
 
 const (
-	formNull   valueForm = iota + 1
-	formNumber           // digits; an integer may be shown as signed and unsigned: -1 (255)
-	formText             // quoted text: strings, blobs and dates
-	formBits             // b'0101'
+	notationNull   valueNotation = iota + 1
+	notationNumber               // a number; an integer may be both signed and unsigned: -1 (255)
+	notationText                 // quoted text: strings, blobs and dates
+	notationBits                 // a bit string such as b'0101'
 )
 
 // Value is one column of a row image.
 type Value struct {
-	format valueForm
+	format valueNotation
 	// text contains the bytes of a string, the digits of a number, or the zeros and ones of a bit
 	// string.
 	text string
-	// typeName is the decoder's name for the type, such as VARSTRING(80).
+	// typeName is mysqlbinlog's name for the column type, such as VARSTRING(80).
 	typeName  string
 	truncated bool // only the start of the value was kept
 	// hasControlChars is true if the value contains escaped control characters. mariadb-binlog
@@ -32,26 +32,26 @@ type Value struct {
 	hasControlChars bool
 }
 
-// Cell is a value with its column number, counted from 1.
-type Cell struct {
+// ColumnValue is a value in a row image, with its column number, counted from 1.
+type ColumnValue struct {
 	Column int
 	Value  Value
 }
 
-// parseCell parses one line of a row image after its ### prefix, such as @1='x' /* STRING(5) meta=…
-// */.
-func parseCell(line []byte, flavor string, cut bool) (Cell, bool) {
+// parseColumnValue parses one line of a row image after its ### prefix, such as @1='x' /* STRING(5)
+// meta=… */.
+func parseColumnValue(line []byte, flavor string, cut bool) (ColumnValue, bool) {
 	line = bytes.TrimLeft(line, " ")
 	if len(line) == 0 || line[0] != '@' {
-		return Cell{}, false
+		return ColumnValue{}, false
 	}
 	eq := bytes.IndexByte(line, '=')
 	if eq < 0 {
-		return Cell{}, false
+		return ColumnValue{}, false
 	}
 	n, err := strconv.Atoi(string(line[1:eq]))
 	if err != nil || n < 1 || n > 1<<16 {
-		return Cell{}, false
+		return ColumnValue{}, false
 	}
 	rest := line[eq+1:]
 	var v Value
@@ -67,32 +67,32 @@ func parseCell(line []byte, flavor string, cut bool) (Cell, bool) {
 	}
 
 	if cut && len(rest) > 0 && rest[0] == '\'' {
-		v.format, v.truncated = formText, true
+		v.format, v.truncated = notationText, true
 		v.text, v.hasControlChars = unescape(rest[1:], flavor)
-		return Cell{n, v}, true
+		return ColumnValue{n, v}, true
 	}
 
-	return Cell{n, v}, v.parse(bytes.TrimRight(rest, " "), flavor)
+	return ColumnValue{n, v}, v.parse(bytes.TrimRight(rest, " "), flavor)
 }
 
 func (v *Value) parse(b []byte, flavor string) bool {
 	switch {
 	case string(b) == "NULL":
-		v.format = formNull
+		v.format = notationNull
 	case len(b) >= 2 && b[0] == '\'' && b[len(b)-1] == '\'':
-		v.format = formText
+		v.format = notationText
 		v.text, v.hasControlChars = unescape(b[1:len(b)-1], flavor)
 	case len(b) >= 3 && b[0] == 'b' && b[1] == '\'' && b[len(b)-1] == '\'':
-		v.format, v.text = formBits, string(b[2:len(b)-1])
+		v.format, v.text = notationBits, string(b[2:len(b)-1])
 		return strings.Trim(v.text, "01") == ""
 	default:
-		v.format, v.text = formNumber, string(b)
+		v.format, v.text = notationNumber, string(b)
 		return isNumber(b)
 	}
 	return true
 }
 
-// isNumber reports whether b is a number as the decoder prints it, possibly in both signed and
+// isNumber reports whether b is a number as mysqlbinlog prints it, possibly in both signed and
 // unsigned form.
 func isNumber(b []byte) bool {
 	if i := bytes.Index(b, []byte(" (")); i > 0 && b[len(b)-1] == ')' {

@@ -15,20 +15,20 @@ import (
 // reportWriter is a transactionSink that writes all files of one report in a single pass over the
 // transactions.
 type reportWriter struct {
-	job    Job
-	dir    string
-	report *outputFile // the report body; the header is known only at the end
-	replay *outputFile
-	json   *outputFile
+	job        Job
+	dir        string
+	textFile   *outputFile // the report body; the header is known only at the end
+	replayFile *outputFile
+	jsonFile   *outputFile
 
-	transactions, changes int // number of entries written to the JSON file
-	inTransaction         bool
+	transactionCount, changeCount int // number of entries written to the JSON file
+	inTransaction                 bool
 }
 
 // outputFile is a buffered file that remembers its first write error.
 type outputFile struct {
 	*bufio.Writer
-	f *os.File
+	file *os.File
 }
 
 func createOutputFile(dir, name string) (*outputFile, error) {
@@ -36,15 +36,15 @@ func createOutputFile(dir, name string) (*outputFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &outputFile{Writer: bufio.NewWriterSize(f, 64<<10), f: f}, nil
+	return &outputFile{Writer: bufio.NewWriterSize(f, 64<<10), file: f}, nil
 }
 
 func (f *outputFile) printf(format string, args ...any) { fmt.Fprintf(f, format, args...) }
 
 // syncAndClose flushes the buffer, syncs the file to disk and closes it.
 func (f *outputFile) syncAndClose() error {
-	err := errors.Join(f.Flush(), f.f.Sync(), f.f.Close())
-	f.f = nil
+	err := errors.Join(f.Flush(), f.file.Sync(), f.file.Close())
+	f.file = nil
 	return err
 }
 
@@ -52,59 +52,59 @@ const reportBodyFile = "report.body"
 
 func newReportWriter(j Job, dir string) (*reportWriter, error) {
 	w := &reportWriter{job: j, dir: dir}
-	for name, into := range map[string]**outputFile{reportBodyFile: &w.report, ReplayFile: &w.replay, TransactionsFile: &w.json} {
+	for name, into := range map[string]**outputFile{reportBodyFile: &w.textFile, ReplayFile: &w.replayFile, TransactionsFile: &w.jsonFile} {
 		f, err := createOutputFile(dir, name)
 		if err != nil {
-			w.close()
+			w.closeFiles()
 			return nil, fmt.Errorf("create the report files: %w", err)
 		}
 		*into = f
 	}
-	w.replayHead()
-	w.jsonHead()
+	w.writeReplayHeader()
+	w.writeJSONHeader()
 	return w, nil
 }
 
-// close closes the files that are still open after an error.
-func (w *reportWriter) close() {
-	for _, f := range []*outputFile{w.report, w.replay, w.json} {
-		if f != nil && f.f != nil {
-			_ = f.f.Close()
+// closeFiles closes the files that are still open after an error.
+func (w *reportWriter) closeFiles() {
+	for _, f := range []*outputFile{w.textFile, w.replayFile, w.jsonFile} {
+		if f != nil && f.file != nil {
+			_ = f.file.Close()
 		}
 	}
 }
 
 func (w *reportWriter) beginTransaction(t *transaction) error {
-	w.reportBegin(t)
-	w.replayBegin(t)
-	w.jsonBegin(t)
+	w.writeTextTransactionStart(t)
+	w.writeReplayTransactionStart(t)
+	w.writeJSONTransactionStart(t)
 	return w.firstError()
 }
 
 func (w *reportWriter) addRow(t *transaction, tbl *namedTable, r rowChange) error {
-	w.reportRow(tbl, r)
-	w.replayRow(t, tbl, r)
-	w.jsonRow(tbl, r)
+	w.writeTextRow(tbl, r)
+	w.writeReplayRow(t, tbl, r)
+	w.writeJSONRow(tbl, r)
 	return w.firstError()
 }
 
 func (w *reportWriter) addStatement(t *transaction, s loggedStatement) error {
-	w.reportStatement(s)
-	w.replayStatement(s)
-	w.jsonStatement(s)
+	w.writeTextStatement(s)
+	w.writeReplayStatement(s)
+	w.writeJSONStatement(s)
 	return w.firstError()
 }
 
 func (w *reportWriter) endTransaction(t *transaction) error {
-	w.reportEnd(t)
-	w.replayEnd(t)
-	w.jsonEnd(t)
+	w.writeTextTransactionEnd(t)
+	w.writeReplayTransactionEnd(t)
+	w.writeJSONTransactionEnd(t)
 	return w.firstError()
 }
 
 // firstError returns the first write error of any file. A bufio.Writer remembers its error.
 func (w *reportWriter) firstError() error {
-	for _, f := range []*outputFile{w.report, w.replay, w.json} {
+	for _, f := range []*outputFile{w.textFile, w.replayFile, w.jsonFile} {
 		if _, err := f.Write(nil); err != nil {
 			return fmt.Errorf("write the report files: %w", err)
 		}
@@ -114,9 +114,9 @@ func (w *reportWriter) firstError() error {
 
 // finish writes the parts that need the final summary, and closes the files.
 func (w *reportWriter) finish(s Summary) error {
-	w.replayTail(s)
-	w.jsonTail(s)
-	err := errors.Join(w.report.syncAndClose(), w.replay.syncAndClose(), w.json.syncAndClose(), w.assembleReport(s), w.writeSummary(s))
+	w.writeReplayFooter(s)
+	w.writeJSONFooter(s)
+	err := errors.Join(w.textFile.syncAndClose(), w.replayFile.syncAndClose(), w.jsonFile.syncAndClose(), w.assembleReport(s), w.writeSummary(s))
 	if err != nil {
 		return fmt.Errorf("finish the report files: %w", err)
 	}
@@ -136,7 +136,7 @@ func (w *reportWriter) assembleReport(s Summary) error {
 	}
 	writeReportHeader(f, s)
 	if _, err := io.Copy(f, body); err != nil {
-		return errors.Join(err, f.f.Close())
+		return errors.Join(err, f.file.Close())
 	}
 	return errors.Join(f.syncAndClose(), os.Remove(filepath.Join(w.dir, reportBodyFile)))
 }
