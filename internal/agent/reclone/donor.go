@@ -99,7 +99,7 @@ func (c *Cloner) checkHost(ctx context.Context, q checkRequest) hostCheck {
 				err = c.checkTools(ctx, place, true)
 			}
 		} else if l, err = c.checkRecipient(ctx, place); err == nil {
-			h.Bytes, h.Free, h.OldPrefix = l.Bytes, l.Free, place.OldDataPrefix()
+			h.Bytes, h.Free, h.OldPrefix = l.Bytes, l.FreeBytes, place.OldDataPrefix()
 		}
 	}
 	if err != nil {

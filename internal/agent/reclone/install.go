@@ -25,7 +25,7 @@ func (c *Cloner) installCopy(ctx context.Context, at datadir.RecloneState) error
 		return errors.Join(err, at.Dir.RemoveStaging(), c.StartServer(ctx))
 	}
 	c.SetUnfinishedReason(c.unfinishedReason(at))
-	if err := at.Dir.InstallCopy(at.ID, at.DisplacedPath()); err != nil {
+	if err := at.Dir.InstallCopy(at.ID, at.ReplacedDataPath()); err != nil {
 		if at.HasUnfinishedData() {
 			return err // the reclone journal keeps the node on hold until another attempt
 		}

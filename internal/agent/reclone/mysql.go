@@ -40,7 +40,7 @@ func (c *Cloner) cloneFrom(ctx context.Context, s reconcile.Step, place datadir.
 	if err = errors.Join(err, end()); err != nil {
 		return err
 	}
-	return place.CarryOverFile("mysqld-auto.cnf") // keeps this server's SET PERSIST settings
+	return place.PreserveFileInCopy("mysqld-auto.cnf") // keeps this server's SET PERSIST settings
 }
 
 // openCloneServer returns the server that fetches the copy: this host's own server or, if that

@@ -90,11 +90,11 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 	if at.IsUnmounted() {
 		return "", errors.New(unmountedReason(at))
 	}
-	if at.ID != "" && at.Dir.IsHalfMoved() {
+	if at.ID != "" && at.Dir.IsMoveIncomplete() {
 		if err := c.StopServer(ctx); err != nil {
 			return "", err
 		}
-		if err := at.Dir.FinishMove(at.DisplacedPath()); err != nil {
+		if err := at.Dir.FinishMove(at.ReplacedDataPath()); err != nil {
 			return "", err
 		}
 	}
@@ -128,7 +128,7 @@ func (c *Cloner) Run(ctx context.Context, s reconcile.Step) (detail string, err 
 func (c *Cloner) Resume() (unfinished string) {
 	at, err := c.journal().Load()
 	if err == nil && at.ID != "" {
-		err = at.Dir.FinishMove(at.DisplacedPath())
+		err = at.Dir.FinishMove(at.ReplacedDataPath())
 	}
 	switch {
 	case err != nil:
@@ -190,7 +190,7 @@ func (c *Cloner) fetchCopy(ctx context.Context, s reconcile.Step, before datadir
 		return at, err
 	}
 	c.ReportProgress("copied the data of " + string(s.Node) + ", syncing it to disk")
-	if err := place.SealCopy(info, s.RequestID); err != nil {
+	if err := place.FinalizeCopy(info, s.RequestID); err != nil {
 		return at, err
 	}
 	if err := ctx.Err(); err != nil {

@@ -69,7 +69,7 @@ func (c *Cloner) queryDonor(ctx context.Context, s reconcile.Step, place datadir
 		c.ReportProgress(fmt.Sprintf("waiting for %s: %v", s.Node, err))
 	}
 
-	return d, d.checkSpace(string(place), info.Free)
+	return d, d.checkSpace(string(place), info.FreeBytes)
 }
 
 // copyFrom streams a copy of a MariaDB server and prepares it. It returns the GTID state that must

@@ -29,14 +29,15 @@ type CloneHelper struct {
 
 func (p Dir) helperDataDir() string { return filepath.Join(p.stagingPath(), "seed") }
 
-// CloneHelperSocket returns the helper's Unix socket, on which root can log in without a password.
+// CloneHelperSocket returns the Unix socket of the temporary clone server, on which root can log in
+// without a password.
 func (p Dir) CloneHelperSocket() string { return filepath.Join(p.stagingPath(), "seed.sock") }
 
 func (p Dir) helperPIDFile() string { return filepath.Join(p.stagingPath(), "seed.pid") }
 func (p Dir) helperLogFile() string { return filepath.Join(p.stagingPath(), "seed.log") }
 
-// helperBufferPoolSize is the buffer pool size of the helper. It is small because the helper only
-// transfers data.
+// helperBufferPoolSize is the buffer pool size of the temporary clone server. It is small because
+// that server only transfers data.
 const helperBufferPoolSize = 128 << 20
 
 // StartCloneHelper initializes and starts a helper server. Call it after BeginCopy. program is the
@@ -58,7 +59,7 @@ func (p Dir) StartCloneHelper(ctx context.Context, l Info, program []string, sta
 	initCmd := p.helperCommand(ctx, l, program, append([]string{"--initialize-insecure"}, common...))
 	err := os.Mkdir(p.helperDataDir(), 0o700)
 	if err == nil {
-		err = os.Chown(p.helperDataDir(), l.Owner, l.Group)
+		err = os.Chown(p.helperDataDir(), l.OwnerUID, l.OwnerGID)
 	}
 	if err == nil {
 		if err = start(initCmd); err == nil {
@@ -82,23 +83,24 @@ func (p Dir) StartCloneHelper(ctx context.Context, l Info, program []string, sta
 	return s, nil
 }
 
-// helperCommand returns a command that runs the helper as the system user of the real server.
+// helperCommand returns a command that runs the temporary clone server as the system user of the
+// real server.
 func (p Dir) helperCommand(ctx context.Context, l Info, program, args []string) *exec.Cmd {
 	args = append(program[1:len(program):len(program)], args...)
-	if l.Owner == 0 {
+	if l.OwnerUID == 0 {
 		args = append(args, "--user=root")
 	}
 	cmd := exec.CommandContext(ctx, program[0], args...)
 	cmd.Dir = p.stagingPath()
-	if os.Geteuid() == 0 && l.Owner != 0 {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(l.Owner), Gid: uint32(l.Group)}}
+	if os.Geteuid() == 0 && l.OwnerUID != 0 {
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(l.OwnerUID), Gid: uint32(l.OwnerGID)}}
 	}
 	cmd.WaitDelay = time.Second
 	return cmd
 }
 
-// WaitReady calls ping until it succeeds. It returns an error if the helper exits or ctx ends
-// first.
+// WaitReady calls ping until it succeeds. It returns an error if the temporary clone server exits
+// or ctx ends first.
 func (s *CloneHelper) WaitReady(ctx context.Context, ping func(context.Context) error) error {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -119,7 +121,7 @@ func (s *CloneHelper) WaitReady(ctx context.Context, ping func(context.Context) 
 	}
 }
 
-// Stop kills the helper and removes its data, which is not needed after the clone.
+// Stop kills the temporary clone server and removes its data, which is not needed after the clone.
 func (s *CloneHelper) Stop() error {
 	_ = s.cmd.Process.Kill() // the process may have exited already
 	<-s.exited
@@ -129,7 +131,7 @@ func (s *CloneHelper) Stop() error {
 	return nil
 }
 
-// killOrphanedHelper kills a helper that an earlier agent process left running.
+// killOrphanedHelper kills a temporary clone server that an earlier agent process left running.
 func (p Dir) killOrphanedHelper() error {
 	b, err := os.ReadFile(p.helperPIDFile())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -137,9 +139,9 @@ func (p Dir) killOrphanedHelper() error {
 	}
 	pid, parseErr := strconv.Atoi(strings.TrimSpace(string(b)))
 	if err != nil || parseErr != nil || pid <= 1 {
-		return nil // the helper was killed before it finished writing its PID file
+		return nil // the clone server was killed before it finished its PID file
 	}
-	process, err := os.FindProcess(pid) // uses a pidfd if the kernel supports it
+	process, err := os.FindProcess(pid) // FindProcess uses a pidfd if the kernel supports it
 	if err != nil {
 		return fmt.Errorf("find the temporary clone server (process %d): %w", pid, err)
 	}
@@ -170,16 +172,16 @@ func hasExited(pid int) bool {
 		bytes.Contains(status, []byte("\nState:\tZ")) && bytes.Contains(status, []byte("\nThreads:\t1\n"))
 }
 
-// helperExitTimeout is how long to wait for a killed helper to exit.
+// helperExitTimeout is how long to wait for the temporary clone server to exit after it is killed.
 const helperExitTimeout = 10 * time.Second
 
-// helperLogErrors returns the error lines of the helper's log, formatted as a suffix for an error
-// message.
+// helperLogErrors returns the error lines in the log of the temporary clone server, formatted as a
+// suffix for an error message.
 func (p Dir) helperLogErrors() string {
 	b, err := os.ReadFile(p.helperLogFile())
 	if err != nil || len(bytes.TrimSpace(b)) == 0 {
 		return ""
 	}
-	output := outputTail{b: b}
+	output := outputTail{data: b}
 	return ": " + output.errorLines()
 }

@@ -18,7 +18,7 @@ func newStagedDir(t *testing.T) (Dir, Info) {
 	if err := os.Mkdir(string(p), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	l := Info{Owner: os.Getuid(), Group: os.Getgid()}
+	l := Info{OwnerUID: os.Getuid(), OwnerGID: os.Getgid()}
 	if err := p.BeginCopy(l, false); err != nil {
 		t.Fatal(err)
 	}

@@ -35,25 +35,27 @@ func Resolve(dir string) Dir {
 
 // Info contains the size, free space and owner of a data directory.
 type Info struct {
-	Bytes int64 // total size of the files in the directory
-	Free  int64 // free bytes on its file system
-	Owner int   // user and group that the server runs as
-	Group int
+	Bytes     int64 // total size of the files in the directory
+	FreeBytes int64 // free bytes on its file system
+	OwnerUID  int   // user and group that the server runs as
+	OwnerGID  int
 }
 
-// stagingPath returns the directory in which the copy is built. The copy is one level below it,
-// because the server's user may not be allowed to write to the parent of its data directory.
+// stagingPath returns the directory in which a reclone builds its copy of the data. The copy is one
+// level below it, because the server's user may not be allowed to write to the parent of its data
+// directory.
 func (p Dir) stagingPath() string { return p.auxiliaryPath("reclone") }
 
 // auxiliaryPath returns a path that is on the same file system as the data but is not part of it.
 func (p Dir) auxiliaryPath(name string) string {
 	if p.IsMountPoint() {
-		return filepath.Join(p.workPath(), "."+name)
+		return filepath.Join(p.workDirPath(), "."+name)
 	}
 	return string(p) + "." + name
 }
 
-// CopyPath returns the directory that receives the copy. It does not create the directory.
+// CopyPath returns the directory that receives the copy of the donor's data. It does not create the
+// directory.
 func (p Dir) CopyPath() string { return filepath.Join(p.stagingPath(), "data") }
 
 // Inspect returns information about the data directory, or an error that explains why it cannot be
@@ -81,7 +83,7 @@ func (p Dir) Inspect() (Info, error) {
 	if err := unix.Statfs(dir, &fsys); err != nil {
 		return Info{}, fmt.Errorf("inspect the file system of %s: %w", dir, err)
 	}
-	l := Info{Free: int64(fsys.Bavail) * fsys.Bsize, Owner: int(stat.Uid), Group: int(stat.Gid)}
+	l := Info{FreeBytes: int64(fsys.Bavail) * fsys.Bsize, OwnerUID: int(stat.Uid), OwnerGID: int(stat.Gid)}
 	l.Bytes, err = TotalBytes(dir)
 	return l, err
 }
@@ -113,7 +115,7 @@ func (p Dir) BeginCopy(l Info, createCopyDir bool) error {
 func (p Dir) mkdir(dir string, l Info) error {
 	err := os.Mkdir(dir, 0o700)
 	if err == nil {
-		err = os.Chown(dir, l.Owner, l.Group)
+		err = os.Chown(dir, l.OwnerUID, l.OwnerGID)
 	}
 	if err == nil {
 		err = p.copySELinuxLabel(dir)
@@ -139,7 +141,8 @@ func (p Dir) copySELinuxLabel(dir string) error {
 	return nil
 }
 
-// RemoveStaging removes the leftovers of a copy that was not installed.
+// RemoveStaging removes the staging directory, including any copy of the donor's data that was not
+// installed.
 func (p Dir) RemoveStaging() error {
 	if err := p.killOrphanedHelper(); err != nil {
 		return err
@@ -150,11 +153,13 @@ func (p Dir) RemoveStaging() error {
 	return p.cleanWorkDir()
 }
 
-// copyMarkerFile is the file that identifies a copy, wherever it has been moved. Servers ignore it.
+// copyMarkerFile is the file that identifies a reclone's copy of the data, wherever the copy has
+// been moved. Database servers ignore the file.
 const copyMarkerFile = "baton-copy"
 
-// SealCopy marks the copy with the request ID, gives it to the server's user, and syncs it to disk.
-func (p Dir) SealCopy(l Info, id string) error {
+// FinalizeCopy writes the reclone request ID into the copy of the data, makes the server's user its
+// owner, and syncs it to disk.
+func (p Dir) FinalizeCopy(l Info, id string) error {
 	if err := os.WriteFile(filepath.Join(p.CopyPath(), copyMarkerFile), []byte(id), 0o600); err != nil {
 		return fmt.Errorf("write the copy's marker file: %w", err)
 	}
@@ -167,7 +172,7 @@ func (p Dir) SealCopy(l Info, id string) error {
 	}
 	err := filepath.WalkDir(p.CopyPath(), func(path string, d fs.DirEntry, err error) error {
 		if err == nil {
-			err = os.Lchown(path, l.Owner, l.Group)
+			err = os.Lchown(path, l.OwnerUID, l.OwnerGID)
 		}
 		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
 			err = atomicfile.Sync(path)
@@ -180,9 +185,9 @@ func (p Dir) SealCopy(l Info, id string) error {
 	return atomicfile.Sync(p.stagingPath())
 }
 
-// HoldsCopy reports whether the copy for the given request is in the data directory or is being
-// moved into it.
-func (p Dir) HoldsCopy(id string) bool {
+// ContainsCopy reports whether the data copied for the given reclone request is in the data
+// directory or is being moved into it.
+func (p Dir) ContainsCopy(id string) bool {
 	b, err := os.ReadFile(filepath.Join(p.incomingPath(), copyMarkerFile))
 	if err != nil {
 		b, err = os.ReadFile(filepath.Join(string(p), copyMarkerFile))
@@ -190,7 +195,8 @@ func (p Dir) HoldsCopy(id string) bool {
 	return err == nil && id != "" && string(b) == id
 }
 
-// RemoveCopyMarker removes the marker file, so that the installed copy counts as regular data.
+// RemoveCopyMarker removes the file that identifies the data as a reclone's copy, so that it counts
+// as regular data.
 func (p Dir) RemoveCopyMarker() error {
 	if err := os.Remove(filepath.Join(string(p), copyMarkerFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the copy's marker file: %w", err)
@@ -198,7 +204,8 @@ func (p Dir) RemoveCopyMarker() error {
 	return nil
 }
 
-// OldDataPrefix returns OldDataPath without the timestamp.
+// OldDataPrefix returns the path prefix of the directories that keep the data from before a
+// reclone. OldDataPath appends a timestamp to it.
 func (p Dir) OldDataPrefix() string { return p.auxiliaryPath("before-reclone-") }
 
 // OldDataPath returns the path to which the old data is moved when a copy replaces it.
@@ -206,21 +213,21 @@ func (p Dir) OldDataPath(now time.Time) string {
 	return p.OldDataPrefix() + now.UTC().Format("20060102-150405.000")
 }
 
-// InstallCopy replaces the data with the copy and moves the old data to old. It can be called again
-// after a crash.
+// InstallCopy replaces the server's data with the copy of the donor's data, and moves the replaced
+// data to the path old. It can be called again after a crash.
 func (p Dir) InstallCopy(id, old string) error {
 	if err := p.checkNotInUse(); err != nil {
 		return err
 	}
 	if p.IsMountPoint() {
-		if !p.HoldsCopy(id) {
+		if !p.ContainsCopy(id) {
 			if err := p.beginMove(p.CopyPath(), p.incomingPath()); err != nil {
 				return err
 			}
 		}
 		return errors.Join(p.FinishMove(old), p.RemoveStaging())
 	}
-	if !p.HoldsCopy(id) {
+	if !p.ContainsCopy(id) {
 		if err := unix.Renameat2(unix.AT_FDCWD, p.CopyPath(), unix.AT_FDCWD, string(p), unix.RENAME_EXCHANGE); err != nil {
 			return fmt.Errorf("exchange %s with its copy (the file system must support RENAME_EXCHANGE): %w", p, err)
 		}
@@ -263,7 +270,7 @@ var ErrInUse = errors.New("a server is still using the data directory")
 // the lock that InnoDB holds on the system tablespace.
 func (p Dir) checkNotInUse() error {
 	f, err := os.OpenFile(filepath.Join(string(p), systemTablespace), os.O_RDWR, 0)
-	if errors.Is(err, fs.ErrNotExist) || p.isStartBlocked() {
+	if errors.Is(err, fs.ErrNotExist) || p.isServerStartBlocked() {
 		return nil // the directory has no usable data
 	}
 	if err != nil {
@@ -280,9 +287,9 @@ func (p Dir) checkNotInUse() error {
 	return nil
 }
 
-// CarryOverFile copies the named file from the current data directory into the copy. It does
+// PreserveFileInCopy copies the named file from the current data directory into the copy. It does
 // nothing if the file does not exist.
-func (p Dir) CarryOverFile(name string) error {
+func (p Dir) PreserveFileInCopy(name string) error {
 	b, err := os.ReadFile(filepath.Join(string(p), name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -62,7 +62,7 @@ func createSealedCopy(t *testing.T, p Dir, id string) {
 		t.Fatal(err)
 	}
 	writeTestFile(t, filepath.Join(p.CopyPath(), "ibdata1"), "new")
-	if err := p.SealCopy(info, id); err != nil {
+	if err := p.FinalizeCopy(info, id); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -71,15 +71,15 @@ func TestInstallCopy_ReplacesAndRestoresData(t *testing.T) {
 	p := newOldDataDir(t)
 	old := p.OldDataPath(testTime)
 	createSealedCopy(t, p, "r1")
-	if got := describeLayout(t, p); got != "mysql old, mysql.reclone" || p.HoldsCopy("r1") {
+	if got := describeLayout(t, p); got != "mysql old, mysql.reclone" || p.ContainsCopy("r1") {
 		t.Fatalf("creating the copy changed the data: %s", got)
 	}
 	for range 2 { // the second call simulates a retry after a crash
 		if err := p.InstallCopy("r1", old); err != nil {
 			t.Fatal(err)
 		}
-		if got := describeLayout(t, p); got != "mysql new, mysql.before-reclone-20261121-120000.000 old" || !p.HoldsCopy("r1") ||
-			p.HoldsCopy("r2") || p.HoldsCopy("") {
+		if got := describeLayout(t, p); got != "mysql new, mysql.before-reclone-20261121-120000.000 old" || !p.ContainsCopy("r1") ||
+			p.ContainsCopy("r2") || p.ContainsCopy("") {
 			t.Fatalf("wrong layout after InstallCopy: %s", got)
 		}
 	}
@@ -87,7 +87,7 @@ func TestInstallCopy_ReplacesAndRestoresData(t *testing.T) {
 	if err := p.RestoreOldData(old); err != nil {
 		t.Fatal(err)
 	}
-	if got := describeLayout(t, p); got != "mysql old" || p.HoldsCopy("r1") {
+	if got := describeLayout(t, p); got != "mysql old" || p.ContainsCopy("r1") {
 		t.Errorf("wrong layout after RestoreOldData: %s", got)
 	}
 }
@@ -175,12 +175,12 @@ func TestInspect_ExplainsUnusableDirectory(t *testing.T) {
 	}
 
 	p := newOldDataDir(t)
-	if l, err := p.Inspect(); err != nil || l.Bytes != 3 || l.Free == 0 || l.Owner != os.Getuid() {
+	if l, err := p.Inspect(); err != nil || l.Bytes != 3 || l.FreeBytes == 0 || l.OwnerUID != os.Getuid() {
 		t.Errorf("%+v, %v", l, err)
 	}
 }
 
-func TestJournal_LoadReturnsLastSave(t *testing.T) {
+func TestRecloneJournal_LoadReturnsLastSavedState(t *testing.T) {
 	j := Journal(filepath.Join(t.TempDir(), "reclone.json"))
 	if s, err := j.Load(); err != nil || s != (RecloneState{}) || s.IsCopyInstalled() {
 		t.Fatalf("%+v, %v", s, err)
@@ -215,8 +215,8 @@ func TestBackupTool_ReportsInterruptedCopy(t *testing.T) {
 	}
 
 	tool := BackupTool{
-		Backup: script("backup", "echo some data; echo 'line one' >&2; echo 'Error: no privilege' >&2; exit 3\n"),
-		Unpack: script("unpack", "cat > \"$3/got\"\n"),
+		BackupProgram: script("backup", "echo some data; echo 'line one' >&2; echo 'Error: no privilege' >&2; exit 3\n"),
+		UnpackProgram: script("unpack", "cat > \"$3/got\"\n"),
 	}
 	var out bytes.Buffer
 	if err := tool.Send(t.Context(), BackupLogin{}, filepath.Join(dir, "scratch"), &out); err == nil ||
@@ -234,12 +234,12 @@ func TestBackupTool_ReportsInterruptedCopy(t *testing.T) {
 
 	// Receive must read the stream to its end even if the program exits early, because the stream
 	// can still fail.
-	tool.Unpack = script("early", "head -c 4 > /dev/null\n")
+	tool.UnpackProgram = script("early", "head -c 4 > /dev/null\n")
 	late := io.MultiReader(strings.NewReader(strings.Repeat("x", 1<<20)), iotest.ErrReader(broken))
 	if err := tool.Receive(t.Context(), late, dir); !errors.Is(err, broken) {
 		t.Errorf("Receive returned %v, want the error at the end of the stream", err)
 	}
-	tool.Unpack = script("hidden", "echo 'mbstream: invalid filename .cache/db.opt' >&2\n")
+	tool.UnpackProgram = script("hidden", "echo 'mbstream: invalid filename .cache/db.opt' >&2\n")
 	if err := tool.Receive(t.Context(), strings.NewReader(""), dir); err == nil || !strings.Contains(err.Error(), ".cache") {
 		t.Errorf("Receive returned %v, want an error for the incomplete copy", err)
 	}
@@ -250,7 +250,7 @@ func TestBackupTool_ReportsInterruptedCopy(t *testing.T) {
 	}
 }
 
-func TestReadBackupGTID(t *testing.T) {
+func TestReadBackupGTID_ParsesBinlogInfoFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"binlog.000001\t3585\t0-11-10\n":          "0-11-10",
 		"binlog.000001\t3585\t0-11-10,1-11-7\n":   "0-11-10,1-11-7",

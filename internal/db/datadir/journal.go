@@ -12,7 +12,7 @@ import (
 )
 
 // RecloneState is the persistent state of a data replacement in progress, which must survive any
-// crash. The copy's marker file shows whether the copy is already installed (see Dir.HoldsCopy).
+// crash. The copy's marker file shows whether the copy is already installed (see Dir.ContainsCopy).
 type RecloneState struct {
 	ID    string `json:"id"` // the request ID; empty if no replacement is in progress
 	Dir   Dir    `json:"dir"`
@@ -26,9 +26,9 @@ type RecloneState struct {
 	BinlogState string `json:"logged,omitempty"`
 }
 
-// IsCopyInstalled reports whether the copy is in the data directory. The server's GTID state may
-// not be initialized yet.
-func (s RecloneState) IsCopyInstalled() bool { return s.ID != "" && s.Dir.HoldsCopy(s.ID) }
+// IsCopyInstalled reports whether the copy of the donor's data is in the data directory. The
+// server's GTID state may not be initialized yet.
+func (s RecloneState) IsCopyInstalled() bool { return s.ID != "" && s.Dir.ContainsCopy(s.ID) }
 
 // HasUnfinishedData reports whether the data directory contains a copy that must not be used yet:
 // either this copy, or the earlier one that it replaces.
@@ -36,12 +36,13 @@ func (s RecloneState) HasUnfinishedData() bool {
 	return s.IsCopyInstalled() || s.UnfinishedCopyPath != ""
 }
 
-// DisplacedPath returns the path to which the data that the copy replaces is moved.
-func (s RecloneState) DisplacedPath() string { return cmp.Or(s.UnfinishedCopyPath, s.OldDataPath) }
+// ReplacedDataPath returns the path to which the data that the copy replaces is moved.
+func (s RecloneState) ReplacedDataPath() string { return cmp.Or(s.UnfinishedCopyPath, s.OldDataPath) }
 
-// IsUnmounted reports whether the replacement began in a mount point that is not mounted now.
+// IsUnmounted reports whether the data directory was a mount point when the reclone began, but is
+// not mounted now.
 func (s RecloneState) IsUnmounted() bool {
-	return filepath.Dir(s.OldDataPath) == s.Dir.workPath() && !s.Dir.IsMountPoint()
+	return filepath.Dir(s.OldDataPath) == s.Dir.workDirPath() && !s.Dir.IsMountPoint()
 }
 
 // Journal is the path of the file that stores a RecloneState.
@@ -68,7 +69,7 @@ func (j Journal) Save(s RecloneState) error {
 	return nil
 }
 
-// Clear removes the journal. Call it when the data is complete.
+// Clear removes the reclone journal. Call it when the new data is complete.
 func (j Journal) Clear() error {
 	if err := os.Remove(string(j)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the reclone journal: %w", err)

@@ -15,9 +15,9 @@ import (
 
 // BackupTool contains the paths of the MariaDB programs that copy the data of a running server.
 type BackupTool struct {
-	Backup string // mariadb-backup
-	Unpack string // mbstream
-	Server string // mariadbd of the same version; empty if it is not installed with them
+	BackupProgram string // path of mariadb-backup
+	UnpackProgram string // path of mbstream
+	Server        string // path of the matching mariadbd; empty if it is not installed
 	// StartCommand starts a program. If nil, exec.Cmd.Start is used.
 	StartCommand func(*exec.Cmd) error
 }
@@ -27,18 +27,18 @@ func FindBackupTool(start func(*exec.Cmd) error) (BackupTool, error) {
 	t := BackupTool{StartCommand: start}
 	var err error
 	for _, name := range []string{"mariadb-backup", "mariabackup"} {
-		if t.Backup, err = exec.LookPath(name); err == nil {
+		if t.BackupProgram, err = exec.LookPath(name); err == nil {
 			break
 		}
 	}
 	if err != nil {
 		return t, errors.New("mariadb-backup was not found in PATH: install the package mariadb-backup in the same version as the server")
 	}
-	if t.Unpack, err = exec.LookPath("mbstream"); err != nil {
+	if t.UnpackProgram, err = exec.LookPath("mbstream"); err != nil {
 		return t, errors.New("mbstream was not found in PATH: install the package mariadb-backup")
 	}
 	for _, name := range []string{"mariadbd", "../sbin/mariadbd", "../libexec/mariadbd"} {
-		if server := filepath.Join(filepath.Dir(t.Backup), name); t.Server == "" && isExecutable(server) {
+		if server := filepath.Join(filepath.Dir(t.BackupProgram), name); t.Server == "" && isExecutable(server) {
 			t.Server = server
 		}
 	}
@@ -64,13 +64,13 @@ func (t BackupTool) Send(ctx context.Context, l BackupLogin, scratch string, w i
 		return fmt.Errorf("create the temporary backup directory: %w", err)
 	}
 	defer os.RemoveAll(scratch)
-	options := filepath.Join(scratch, "login.cnf") // keeps the password off the command line
+	options := filepath.Join(scratch, "login.cnf") // an option file keeps the password off the command line
 	text := fmt.Sprintf("[mariadb-backup]\nsocket=%q\nuser=%q\npassword=%q\n", l.Socket, l.User, l.Password)
 	if err := os.WriteFile(options, []byte(text), 0o600); err != nil {
 		return fmt.Errorf("write the credentials file for mariadb-backup: %w", err)
 	}
 	target := filepath.Join(scratch, "target")
-	cmd := exec.CommandContext(ctx, t.Backup, "--defaults-file="+options, "--backup", "--stream=xbstream",
+	cmd := exec.CommandContext(ctx, t.BackupProgram, "--defaults-file="+options, "--backup", "--stream=xbstream",
 		"--target-dir="+target, "--tmpdir="+scratch)
 	cmd.Stdout = w
 	return t.run(cmd, "copy the data with mariadb-backup")
@@ -78,16 +78,16 @@ func (t BackupTool) Send(ctx context.Context, l BackupLogin, scratch string, w i
 
 // Receive unpacks the stream from Send into dir.
 func (t BackupTool) Receive(ctx context.Context, r io.Reader, dir string) error {
-	cmd := exec.CommandContext(ctx, t.Unpack, "-x", "-C", dir)
+	cmd := exec.CommandContext(ctx, t.UnpackProgram, "-x", "-C", dir)
 	// mbstream sees only the end of its input, so record whether the stream ended with an error.
-	in := &streamWatcher{from: r}
+	in := &streamWatcher{reader: r}
 	cmd.Stdin = in
 	var output outputTail
 	err := t.runWithOutput(&output, cmd, "unpack the copy with mbstream")
 	if in.err != nil {
 		return in.err
 	}
-	if bytes.Contains(output.b, []byte("invalid filename")) { // mbstream stops at such a file but exits with status 0
+	if bytes.Contains(output.data, []byte("invalid filename")) { // mbstream stops at an invalid file name but exits with status 0
 		return fmt.Errorf("unpack the copy: %s: move that hidden directory out of the donor's data directory", output.errorLines())
 	}
 	if err == nil && !in.sawEOF {
@@ -99,13 +99,13 @@ func (t BackupTool) Receive(ctx context.Context, r io.Reader, dir string) error 
 
 // streamWatcher is a reader that records how its stream ended.
 type streamWatcher struct {
-	from   io.Reader
+	reader io.Reader
 	err    error
 	sawEOF bool
 }
 
 func (w *streamWatcher) Read(b []byte) (int, error) {
-	n, err := w.from.Read(b)
+	n, err := w.reader.Read(b)
 	switch {
 	case errors.Is(err, io.EOF):
 		w.sawEOF = true
@@ -119,25 +119,25 @@ func (w *streamWatcher) Read(b []byte) (int, error) {
 // copy's GTID position.
 func (t BackupTool) Prepare(ctx context.Context, dir string) (gtid string, err error) {
 	// The copy's own option file contains its table encryption settings.
-	cmd := exec.CommandContext(ctx, t.Backup, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"),
+	cmd := exec.CommandContext(ctx, t.BackupProgram, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"),
 		"--prepare", "--target-dir="+dir)
 	cmd.Dir = dir // ProgressBytes finds the process by its working directory
 	if err := t.run(cmd, "prepare the copy with mariadb-backup"); err != nil {
 		return "", err
 	}
-	if err := t.rollBackPrepared(ctx, dir); err != nil {
+	if err := t.rollBackPreparedTransactions(ctx, dir); err != nil {
 		return "", err
 	}
 	return readBackupGTID(dir)
 }
 
-// rollBackPrepared rolls back the transactions in the copy that are prepared but not committed. A
-// replica that applies in parallel always has some. They are not part of the backup's GTID
-// position, so replication delivers them again. A server does not start if it finds them without
-// the binary log that decides their outcome (MDEV-36025).
-func (t BackupTool) rollBackPrepared(ctx context.Context, dir string) error {
+// rollBackPreparedTransactions rolls back the transactions in the copy that are prepared but not
+// committed. A replica that applies in parallel always has some. They are not part of the backup's
+// GTID position, so replication delivers them again. A server does not start if it finds them
+// without the binary log that decides their outcome (MDEV-36025).
+func (t BackupTool) rollBackPreparedTransactions(ctx context.Context, dir string) error {
 	if t.Server == "" {
-		return nil // most copies have no prepared transactions
+		return nil // mariadbd is not installed; most copies need no rollback
 	}
 	cmd := exec.CommandContext(ctx, t.Server, "--defaults-file="+filepath.Join(dir, "backup-my.cnf"), "--bootstrap",
 		"--datadir="+dir, "--tc-heuristic-recover=ROLLBACK", "--skip-log-bin", "--user=root")
@@ -199,14 +199,14 @@ func (t BackupTool) runWithOutput(output *outputTail, cmd *exec.Cmd, what string
 }
 
 // outputTail keeps the last bytes that are written to it.
-type outputTail struct{ b []byte }
+type outputTail struct{ data []byte }
 
 const outputTailBytes = 2000
 
 func (t *outputTail) Write(b []byte) (int, error) {
-	t.b = append(t.b, b...)
-	if len(t.b) > 2*outputTailBytes {
-		t.b = append(t.b[:0], t.b[len(t.b)-outputTailBytes:]...)
+	t.data = append(t.data, b...)
+	if len(t.data) > 2*outputTailBytes {
+		t.data = append(t.data[:0], t.data[len(t.data)-outputTailBytes:]...)
 	}
 	return len(b), nil
 }
@@ -214,7 +214,7 @@ func (t *outputTail) Write(b []byte) (int, error) {
 // errorLines returns the last three lines that mention an error, or the last line if there are
 // none.
 func (t *outputTail) errorLines() string {
-	lines := bytes.Split(bytes.TrimSpace(t.b), []byte("\n"))
+	lines := bytes.Split(bytes.TrimSpace(t.data), []byte("\n"))
 	var errorLines []string
 	for _, l := range lines {
 		if bytes.Contains(bytes.ToLower(l), []byte("error")) {

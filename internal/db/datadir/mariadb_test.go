@@ -44,7 +44,7 @@ func TestRollBackPrepared_LetsServerStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	tool := BackupTool{Server: s.ToolPath("mariadbd")}
-	if err := tool.rollBackPrepared(t.Context(), dir); err != nil {
+	if err := tool.rollBackPreparedTransactions(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
 	s.StartProcess(t)

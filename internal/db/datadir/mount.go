@@ -31,18 +31,19 @@ const (
 	systemTablespace = "ibdata1"
 )
 
-// isReserved reports whether an entry of a data directory is not part of the server's data.
-func isReserved(name string) bool { return name == workDirName || name == lostFoundName }
+// isReservedName reports whether an entry of a data directory is not part of the server's data.
+func isReservedName(name string) bool { return name == workDirName || name == lostFoundName }
 
-func (p Dir) workPath() string { return filepath.Join(string(p), workDirName) }
+func (p Dir) workDirPath() string { return filepath.Join(string(p), workDirName) }
 
-// incomingPath returns the directory with the entries of a copy that have not been moved in yet.
-func (p Dir) incomingPath() string { return filepath.Join(p.workPath(), ".incoming") }
+// incomingPath returns the directory with the copied files that have not been moved into the data
+// directory yet.
+func (p Dir) incomingPath() string { return filepath.Join(p.workDirPath(), ".incoming") }
 
-// restoringPath returns the directory with the old entries that have not been moved back yet.
-// rejectedPath receives the copy that they replace.
-func (p Dir) restoringPath() string { return filepath.Join(p.workPath(), ".restoring") }
-func (p Dir) rejectedPath() string  { return filepath.Join(p.workPath(), ".rejected") }
+// restoringPath returns the directory with the old files that have not been moved back into the
+// data directory yet. rejectedPath receives the copied data that they replace.
+func (p Dir) restoringPath() string { return filepath.Join(p.workDirPath(), ".restoring") }
+func (p Dir) rejectedPath() string  { return filepath.Join(p.workDirPath(), ".rejected") }
 
 // IsMountPoint reports whether the data directory is a mount point, or a Btrfs subvolume.
 func (p Dir) IsMountPoint() bool {
@@ -81,13 +82,14 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// IsHalfMoved reports whether a data exchange inside a mount point has started but is not complete.
-func (p Dir) IsHalfMoved() bool { return exists(p.incomingPath()) || exists(p.restoringPath()) }
+// IsMoveIncomplete reports whether a data exchange inside a mount point has started but is not
+// complete.
+func (p Dir) IsMoveIncomplete() bool { return exists(p.incomingPath()) || exists(p.restoringPath()) }
 
 // FinishMove completes an interrupted data exchange inside a mount point, if there is one. The data
 // that a copy replaces is moved to old.
 func (p Dir) FinishMove(old string) error {
-	if !p.IsHalfMoved() {
+	if !p.IsMoveIncomplete() {
 		return nil
 	}
 	if err := p.checkNotInUse(); err != nil {
@@ -105,10 +107,11 @@ func (p Dir) FinishMove(old string) error {
 	return nil
 }
 
-// beginMove commits to replacing the data with that in dir, by renaming dir to pending.
+// beginMove renames dir to the path pending. After that rename, the replacement of the server's
+// data with that directory is only ever completed, not undone.
 func (p Dir) beginMove(dir, pending string) error {
-	if p.IsHalfMoved() {
-		return fmt.Errorf("begin to move %s into %s: an earlier move in %s is not complete", dir, p, p.workPath())
+	if p.IsMoveIncomplete() {
+		return fmt.Errorf("begin to move %s into %s: an earlier move in %s is not complete", dir, p, p.workDirPath())
 	}
 	err := os.RemoveAll(p.rejectedPath())
 	if err == nil {
@@ -136,37 +139,37 @@ func (p Dir) moveSteps(from, to string) (steps []func() error) {
 	if !exists(to) {
 		steps = append(steps,
 			func() error { return os.MkdirAll(partial, 0o700) },
-			sync(p.workPath()),
-			func() error { return p.blockStart(partial) },
+			sync(p.workDirPath()),
+			func() error { return p.blockServerStart(partial) },
 			sync(partial, dir),
 			func() error { return moveEntries(dir, partial, false) },
 			sync(partial, dir),
 			func() error { return os.Rename(partial, to) })
 	}
 	return append(steps,
-		sync(p.workPath()),
+		sync(p.workDirPath()),
 		func() error { return moveEntries(from, dir, true) },
 		sync(dir, from),
-		func() error { return p.unblockStart(from) },
+		func() error { return p.unblockServerStart(from) },
 		sync(dir),
 		func() error { return os.RemoveAll(from) },
-		sync(p.workPath()))
+		sync(p.workDirPath()))
 }
 
-// isStartBlocked reports whether the system tablespace has been replaced by the symbolic link that
-// blockStart creates.
-func (p Dir) isStartBlocked() bool {
+// isServerStartBlocked reports whether the system tablespace has been replaced by the symbolic link
+// that blockServerStart creates.
+func (p Dir) isServerStartBlocked() bool {
 	target, _ := os.Readlink(filepath.Join(string(p), systemTablespace))
 	return target == workDirName
 }
 
-// blockStart atomically moves the system tablespace into old and leaves a symbolic link to a
+// blockServerStart atomically moves the system tablespace into old and leaves a symbolic link to a
 // directory in its place. A server that is started after a crash then neither opens a mixture of
 // old and new files nor initializes the directory.
-func (p Dir) blockStart(old string) error {
+func (p Dir) blockServerStart(old string) error {
 	file, moved := filepath.Join(string(p), systemTablespace), filepath.Join(old, systemTablespace)
 	switch {
-	case p.isStartBlocked():
+	case p.isServerStartBlocked():
 		return nil
 	case !exists(file):
 		return os.Symlink(workDirName, file)
@@ -177,12 +180,12 @@ func (p Dir) blockStart(old string) error {
 	return unix.Renameat2(unix.AT_FDCWD, file, unix.AT_FDCWD, moved, unix.RENAME_EXCHANGE)
 }
 
-// unblockStart replaces the symbolic link with the system tablespace in from. If from has none, it
-// only removes the link.
-func (p Dir) unblockStart(from string) error {
+// unblockServerStart replaces the symbolic link with the system tablespace in from. If from has
+// none, it only removes the link.
+func (p Dir) unblockServerStart(from string) error {
 	file, next := filepath.Join(string(p), systemTablespace), filepath.Join(from, systemTablespace)
 	switch {
-	case !p.isStartBlocked():
+	case !p.isServerStartBlocked():
 		return nil
 	case !exists(next):
 		return os.Remove(file)
@@ -201,7 +204,7 @@ func moveEntries(from, to string, inward bool) error {
 	for _, e := range entries {
 		source, target := filepath.Join(from, e.Name()), filepath.Join(to, e.Name())
 		switch {
-		case isReserved(e.Name()) || e.Name() == systemTablespace:
+		case isReservedName(e.Name()) || e.Name() == systemTablespace:
 		case !exists(target):
 			err = os.Rename(source, target)
 		case !inward:
@@ -220,27 +223,27 @@ func moveEntries(from, to string, inward bool) error {
 
 // createWorkDir creates the work directory inside a mount point.
 func (p Dir) createWorkDir(l Info) error {
-	if !exists(p.workPath()) {
-		if err := p.mkdir(p.workPath(), l); err != nil {
+	if !exists(p.workDirPath()) {
+		if err := p.mkdir(p.workDirPath(), l); err != nil {
 			return err
 		}
 	}
 	const text = "Baton keeps the old data of a reclone here, in hidden directories (ls -A). When no reclone\n" +
 		"is running and you do not need that data, remove this whole directory.\n"
-	return atomicfile.Write(filepath.Join(p.workPath(), workReadmeName), []byte(text), 0o644)
+	return atomicfile.Write(filepath.Join(p.workDirPath(), workReadmeName), []byte(text), 0o644)
 }
 
 // cleanWorkDir removes a rejected copy, and then the work directory if it is empty.
 func (p Dir) cleanWorkDir() error {
-	if p.IsHalfMoved() {
-		return nil // the rejected directory records the progress of the move
+	if p.IsMoveIncomplete() {
+		return nil // keep the .rejected directory: it records the progress of the move
 	}
 	if err := os.RemoveAll(p.rejectedPath()); err != nil {
 		return fmt.Errorf("remove the copy: %w", err)
 	}
-	if entries, _ := os.ReadDir(p.workPath()); len(entries) == 1 && entries[0].Name() == workReadmeName {
-		_ = os.Remove(filepath.Join(p.workPath(), workReadmeName)) // a leftover is harmless
+	if entries, _ := os.ReadDir(p.workDirPath()); len(entries) == 1 && entries[0].Name() == workReadmeName {
+		_ = os.Remove(filepath.Join(p.workDirPath(), workReadmeName)) // a leftover README file is harmless
 	}
-	_ = unix.Rmdir(p.workPath()) // fails if the directory still contains old data
+	_ = unix.Rmdir(p.workDirPath()) // rmdir fails if the directory still contains old data
 	return nil
 }

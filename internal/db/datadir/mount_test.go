@@ -72,7 +72,7 @@ func requireFiles(t *testing.T, dir, want string) {
 	}
 }
 
-func TestMountPoint_InstallAndRestore(t *testing.T) {
+func TestMountPoint_InstallsCopyAndRestoresOldData(t *testing.T) {
 	p := mountedWithCopy(t)
 	old := p.OldDataPath(testTime)
 	if info, err := p.Inspect(); err != nil || info.Bytes != 9 {
@@ -83,17 +83,17 @@ func TestMountPoint_InstallAndRestore(t *testing.T) {
 		requireFiles(t, string(p), newFiles)
 		requireFiles(t, old, "app/t.ibd=old bin.000001=old ibdata1=old")
 	}
-	if !exists(filepath.Join(p.workPath(), workReadmeName)) {
+	if !exists(filepath.Join(p.workDirPath(), workReadmeName)) {
 		t.Error("the README is missing, so mariadb-backup would copy the work directory as an empty database")
 	}
 	noError(t, p.RestoreOldData(old))
 	requireFiles(t, string(p), oldFiles)
-	if exists(p.workPath()) {
+	if exists(p.workDirPath()) {
 		t.Error("the empty work directory was left behind")
 	}
 }
 
-func TestMountPoint_CrashAtEveryStep(t *testing.T) {
+func TestMountPoint_DataMoveRecoversFromCrashAtEveryStep(t *testing.T) {
 	for _, back := range []bool{false, true} {
 		for done, more := 0, true; more; done++ {
 			more = false
@@ -112,13 +112,13 @@ func TestMountPoint_CrashAtEveryStep(t *testing.T) {
 					noError(t, step())
 				}
 
-				if got := listFiles(t, string(p)); !p.isStartBlocked() && got != oldFiles && got != newFiles {
+				if got := listFiles(t, string(p)); !p.isServerStartBlocked() && got != oldFiles && got != newFiles {
 					t.Errorf("a server could start on %q", got)
 				}
-				if !back && !p.HoldsCopy("r1") {
+				if !back && !p.ContainsCopy("r1") {
 					t.Error("the copy is not reported as installed, so the node would not be held")
 				}
-				if name := filepath.Join(string(p), "app"); p.isStartBlocked() && !exists(name) {
+				if name := filepath.Join(string(p), "app"); p.isServerStartBlocked() && !exists(name) {
 					writeTestFile(t, name, "from a failed start")
 				}
 				noError(t, p.RemoveStaging())
@@ -157,7 +157,7 @@ func TestResolve_MeasuresAndReplacesTheLinkTarget(t *testing.T) {
 	noError(t, os.Symlink(filepath.Join(volume, "data"), link))
 
 	p := Resolve(link)
-	if info, err := p.Inspect(); err != nil || info.Free == 0 || info.Free > capacity {
+	if info, err := p.Inspect(); err != nil || info.FreeBytes == 0 || info.FreeBytes > capacity {
 		t.Errorf("Inspect returned %+v, %v; want the free space of the volume", info, err)
 	}
 	createSealedCopy(t, p, "r1")

@@ -15,13 +15,13 @@ import (
 // chunk to get the current limit in bytes per second, where 0 means no limit. A write returns early
 // when ctx ends.
 func NewRateLimitedWriter(ctx context.Context, w io.Writer, limit func() int64) io.Writer {
-	// The bucket starts full, so that the first chunk does not wait.
-	return &rateLimitedWriter{ctx: ctx, to: w, limit: limit, bucket: rate.NewLimiter(0, math.MaxInt)}
+	// The token bucket starts full, so that the first chunk does not wait.
+	return &rateLimitedWriter{ctx: ctx, writer: w, limit: limit, bucket: rate.NewLimiter(0, math.MaxInt)}
 }
 
 type rateLimitedWriter struct {
 	ctx    context.Context // stored because io.Writer has no context parameter
-	to     io.Writer
+	writer io.Writer
 	limit  func() int64
 	bucket *rate.Limiter
 }
@@ -32,7 +32,7 @@ func (w *rateLimitedWriter) Write(b []byte) (n int, err error) {
 		if err := w.ctx.Err(); err != nil {
 			return n, err
 		}
-		size, err = w.to.Write(b[n : n+size])
+		size, err = w.writer.Write(b[n : n+size])
 		n += size
 	}
 	return n, err

@@ -35,8 +35,8 @@ func CopyBytes(dir string) (int64, error) {
 	})
 }
 
-// RedoBytes returns the size of the redo log. It is not copied, but a server that starts from
-// the copy creates its own.
+// RedoBytes returns the size of the redo log. A reclone does not copy the redo log, but the server
+// creates a new one when it starts from the copied data.
 func RedoBytes(dir string) (int64, error) { return sumFileSizes(dir, redoLogPattern.MatchString) }
 
 // sumFileSizes returns the total size of the files for which include returns true. It passes paths
@@ -47,7 +47,7 @@ func sumFileSizes(dir string, include func(path string) bool) (int64, error) {
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		path = strings.TrimPrefix(path, root)
 		switch {
-		case isReserved(path) && d != nil && d.IsDir():
+		case isReservedName(path) && d != nil && d.IsDir():
 			return fs.SkipDir
 		case errors.Is(err, fs.ErrNotExist):
 			return nil // a running server has removed the file
