@@ -198,7 +198,7 @@ func TestFailover_EndsStatementsOnDeadHost(t *testing.T) {
 	}
 
 	p.servers[0].Freeze(t)
-	defer p.servers[0].Thaw(t)
+	defer p.servers[0].Unfreeze(t)
 	var all sync.WaitGroup
 	got := map[string]error{}
 	var mu sync.Mutex

@@ -41,7 +41,7 @@ func testAuditor(t *testing.T, n *testNode) {
 		}
 		n.Exec(t, "SET GLOBAL innodb_flush_log_at_trx_commit = 3")
 	}
-	for range 2 { // the second call finds a small log
+	for range 2 { // the second rotation finds a small binary log and does nothing
 		n.runStep(func(ctx context.Context, s db.Session) error { return s.RotateLargeBinlog(ctx) })
 	}
 	if long, err := n.db.BinaryLogs(testContext(t)); err != nil || len(long) != len(logs)+1 {

@@ -21,7 +21,7 @@ func testWritingTransactionCount(t *testing.T, db1 *testNode) {
 	s := db1.openSession()
 	poll := time.NewTicker(db.TransactionPollInterval)
 	defer poll.Stop()
-	writers := func() (n int) { // polls no faster than InnoDB refreshes the list
+	writers := func() (n int) { // count no more often than InnoDB refreshes its transaction list
 		select {
 		case <-poll.C:
 		case <-ctx.Done():
@@ -114,7 +114,7 @@ func testKillQuery(t *testing.T, db1 *testNode) {
 		seen = running()
 		return len(seen) == 1 && seen[0].User == "app" && seen[0].Query == "DO SLEEP(1000)"
 	}, func() string { return fmt.Sprintf("want only the SLEEP statement to be listed; got %+v", seen) })
-	for range 2 { // the second call finds no running statement
+	for range 2 { // the second KillQuery finds no running statement
 		if err := s.KillQuery(testContext(t), seen[0].Thread); err != nil {
 			t.Fatal(err)
 		}

@@ -18,8 +18,8 @@ import (
 // flavorSpec contains the flavor-specific details that the suite cannot get from the driver.
 type flavorSpec struct {
 	settings string
-	// install initializes a data directory with the given server binary.
-	install func(mysqld, dir string) error
+	// initDataDir initializes a data directory with the given server binary.
+	initDataDir func(mysqld, dir string) error
 
 	stopApplierSQL, stopReplicaSQL, showReplicaSQL string
 	// filePositionColumn is the column name and value in the output of showReplicaSQL that indicate
@@ -33,7 +33,7 @@ type flavorSpec struct {
 	wantRestartOptions      db.RestartOptions
 	unknownGTID             string // a GTID that no test server has
 	readOnlyBypassPrivilege string // a privilege that allows writes on a read-only server
-	supportsMultipleAcks    bool   // a commit can wait for more than one acknowledgement
+	supportsMultipleAcks    bool   // the flavor can wait for several semi-sync acknowledgements
 	// canHaveStaleRelayPosition is true if the applier's relay log position is stored outside the
 	// transactional data, so that a crash can leave an outdated position.
 	canHaveStaleRelayPosition bool
@@ -48,7 +48,7 @@ func specForFlavor(flavorName string) flavorSpec {
 
 func mariadbSpec() flavorSpec {
 	return flavorSpec{
-		settings: mariadbSettings, install: installMariaDB,
+		settings: mariadbSettings, initDataDir: installMariaDB,
 		stopApplierSQL: "STOP SLAVE SQL_THREAD", stopReplicaSQL: "STOP SLAVE",
 		showReplicaSQL: "SHOW SLAVE STATUS", filePositionColumn: [2]string{"Using_Gtid", "No"},
 		writableStartArgs: []string{"--skip-read-only", "--init-rpl-role=SLAVE"}, setReadOnlySQL: "SET GLOBAL read_only = 1",
@@ -60,7 +60,7 @@ func mariadbSpec() flavorSpec {
 
 func mysqlSpec() flavorSpec {
 	return flavorSpec{
-		settings: mysqlSettings, install: installMySQL,
+		settings: mysqlSettings, initDataDir: installMySQL,
 		stopApplierSQL: "STOP REPLICA SQL_THREAD", stopReplicaSQL: "STOP REPLICA",
 		showReplicaSQL: "SHOW REPLICA STATUS", filePositionColumn: [2]string{"Auto_Position", "0"},
 		writableStartArgs: []string{"--skip-super-read-only"}, setReadOnlySQL: "SET GLOBAL super_read_only = 1",
@@ -155,9 +155,9 @@ func runAsRootArgs() []string {
 	return nil
 }
 
-// RequireVar is the environment variable that lists required flavors, separated by spaces. If a
-// listed flavor is not installed, the test fails instead of being skipped.
-const RequireVar = "BATON_REQUIRE"
+// RequiredFlavorsEnvVar is the environment variable that lists required flavors, separated by
+// spaces. If a listed flavor is not installed, the test fails instead of being skipped.
+const RequiredFlavorsEnvVar = "BATON_REQUIRE"
 
 // RequireServer returns the server binary of a flavor and its version. If none is installed, it
 // skips the test with a prominent message, or fails the test if the environment requires that
@@ -174,7 +174,7 @@ func RequireServer(t testing.TB, flavorName string) (mysqld, version string) {
 	if err == nil {
 		return mysqld, version
 	}
-	if slices.Contains(strings.Fields(os.Getenv(RequireVar)), flavorName) || serverbin.FromEnv(flavorName) != "" {
+	if slices.Contains(strings.Fields(os.Getenv(RequiredFlavorsEnvVar)), flavorName) || serverbin.FromEnv(flavorName) != "" {
 		t.Fatalf("NOTHING WAS TESTED, but the environment requires this server: %v", err)
 	}
 	t.Skipf("SKIPPED, NOTHING WAS TESTED: %v", err)

@@ -24,7 +24,7 @@ func testObserver(t *testing.T, d Driver) {
 	}
 	if id.ID != 1 || id.PID != db1.PID() || id.Incarnation == "" || id.Port != db1.Port || !id.BinLog || !id.LogUpdates ||
 		!id.SemiSync || id.BinlogFormat != "ROW" {
-		t.Errorf("identity %+v", id)
+		t.Errorf("unexpected server identity: %+v", id)
 	}
 	if r := id.RestartOptions; !r.Known || !r.ReadOnly || !r.SkipReplicaStart {
 		t.Errorf("want ReadOnly and SkipReplicaStart from the option file; got %+v", r)
@@ -60,7 +60,7 @@ func testObserver(t *testing.T, d Driver) {
 	r := o.Server.Replica
 	if r.Source != "db1" || r.Foreign != "" || !r.Receiver || !r.Started || !r.Applier || !r.SemiSync ||
 		r.Error != "" || o.Server.Marker != 7 {
-		t.Errorf("want a healthy semi-sync replica of db1 with marker 7; got %+v, marker %d", r, o.Server.Marker)
+		t.Errorf("want a healthy semi-sync replica of db1 with epoch marker 7; got %+v, epoch marker %d", r, o.Server.Marker)
 	}
 	if !o.Server.Executed.Equal(db1.executedGTIDs()) {
 		t.Errorf("the replica has executed %s, but its source has executed %s", o.Server.Executed, db1.executedGTIDs())
@@ -112,13 +112,13 @@ func testObserver(t *testing.T, d Driver) {
 		}
 	})
 
-	t.Run("source outside the cluster is reported as foreign", func(t *testing.T) {
+	t.Run("source outside the cluster is reported as unmanaged", func(t *testing.T) {
 		db1.runStep(func(ctx context.Context, s db.Session) error {
 			return s.ReplicateFrom(ctx, db.Source{Node: "x", Host: "127.0.0.1", Port: 1, Account: replicationAccount})
 		})
 		o := db1.observe()
 		if r := o.Server.Replica; r.Foreign != "127.0.0.1:1" || r.Source != "" || r.Receiver || !r.Started {
-			t.Errorf("got %+v", r)
+			t.Errorf("want the unmanaged source 127.0.0.1:1 and a started but disconnected receiver; got %+v", r)
 		}
 		db1.runStep(func(ctx context.Context, s db.Session) error { return s.Detach(ctx) })
 	})
@@ -129,7 +129,7 @@ func testObserver(t *testing.T, d Driver) {
 		if _, err := db2.db.Observe(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Observe returned %v, want a deadline error", err)
 		}
-		db2.Thaw(t)
+		db2.Unfreeze(t)
 		db2.observe()
 	})
 	t.Run("restart options are read from the option files", func(t *testing.T) {
@@ -143,7 +143,7 @@ func testObserver(t *testing.T, d Driver) {
 			func() string { return fmt.Sprint(err) })
 		if r := id.RestartOptions; !r.Known || r.ReadOnly || !r.SkipReplicaStart || r.InitRole != db1.spec.wantRestartOptions.InitRole ||
 			r.ReplicateSameServerID != db1.spec.wantRestartOptions.ReplicateSameServerID {
-			t.Errorf("got %+v", r)
+			t.Errorf("unexpected restart options: %+v", r)
 		}
 		if id.Incarnation == before {
 			t.Errorf("the incarnation is still %s after a restart", before)

@@ -18,7 +18,7 @@ func testPrimaryOps(t *testing.T, d Driver) {
 	db2.replicateFrom(db1, true)
 
 	t.Run("epoch marker is replicated and cannot be written on a read-only server", func(t *testing.T) {
-		for range 2 { // the repeated call must commit a transaction too
+		for range 2 { // a repeated WriteMarker must also commit a transaction
 			before := db1.executedGTIDs()
 			if err := db1.db.WriteMarker(testContext(t), 3, "db1"); err != nil {
 				t.Fatal(err)
@@ -29,7 +29,7 @@ func testPrimaryOps(t *testing.T, d Driver) {
 		}
 
 		written := db1.executedGTIDs()
-		db2.waitForObservation("the replica has both markers", func(o db.Observation) bool {
+		db2.waitForObservation("the replica has both epoch markers", func(o db.Observation) bool {
 			return o.Server.Marker == 3 && o.Server.Executed.Contains(written)
 		})
 		before := db2.executedGTIDs()
@@ -90,7 +90,7 @@ func testOpenTransactions(t *testing.T, db1 *testNode) {
 		return len(open) == 1
 	}, func() string { return "want exactly one open transaction" })
 	if o := open[0]; o.User != "app" || !o.HasWrites || !o.Idle {
-		t.Errorf("got %+v", o)
+		t.Errorf("want an idle write transaction of user app; got %+v", o)
 	}
 
 	if err := s.SetReadOnly(ctx, true, time.Second); err != nil {
@@ -144,7 +144,7 @@ func testAckWaiters(t *testing.T, db1, db2 *testNode) {
 		return len(waiting) == 1
 	}, func() string { return "want exactly one waiting commit" })
 	if w := waiting[0]; w.User != "app" {
-		t.Errorf("got %+v", w)
+		t.Errorf("want a waiting commit of user app; got %+v", w)
 	}
 
 	for _, limit := range []time.Duration{100 * time.Millisecond, 0} {
@@ -202,7 +202,7 @@ func testScheduledEvents(t *testing.T, db1, db2 *testNode) {
 	createEvent("late", "ENABLE") // created after the last RecordEvents, so its state is unknown
 	db2.replicateFrom(db1, true)
 
-	// Switch over from db1 to db2.
+	// Perform a switchover from db1 to db2.
 	db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, true, time.Second) })
 	before := db1.executedGTIDs()
 	for range 2 {

@@ -35,10 +35,10 @@ func (n *testNode) waitForVerdict(what string, want db.Verdict) {
 		got = n.runProbeWithShortTimeout(n.db.WriteProbe)
 		return got.Verdict != db.VerdictTimeout
 	}, func() string { return what + ": " + got.Detail })
-	n.wantVerdict(what, got, want)
+	n.assertProbeVerdict(what, got, want)
 }
 
-func (n *testNode) wantVerdict(what string, got db.ProbeResult, want db.Verdict) {
+func (n *testNode) assertProbeVerdict(what string, got db.ProbeResult, want db.Verdict) {
 	n.t.Helper()
 	if got.Verdict != want {
 		n.t.Errorf("%s: %s (%s), want %s", what, got.Verdict, got.Detail, want)
@@ -49,18 +49,18 @@ func testProbes(t *testing.T, d Driver) {
 	n := startNodes(t, d, 2)
 	db1, db2 := n[0], n[1]
 
-	db1.wantVerdict("reading", db1.runProbe(db1.db.ReadProbe), db.VerdictOK)
+	db1.assertProbeVerdict("reading", db1.runProbe(db1.db.ReadProbe), db.VerdictOK)
 	db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, false, time.Second) })
-	db1.wantVerdict("write before the schema exists", db1.runProbe(db1.db.WriteProbe), db.VerdictNoSchema)
+	db1.assertProbeVerdict("write before the schema exists", db1.runProbe(db1.db.WriteProbe), db.VerdictNoSchema)
 	db1.promote()
-	db1.wantVerdict("writing", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
-	db1.wantVerdict("second write", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
+	db1.assertProbeVerdict("writing", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
+	db1.assertProbeVerdict("second write", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
 	testBusinessProbe(db1)
 
 	// A rejected write must not reach the binary log, because it would be an errant transaction.
 	db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, true, time.Second) })
 	before := db1.executedGTIDs()
-	db1.wantVerdict("writing on a read-only server", db1.runProbe(db1.db.WriteProbe), db.VerdictReadOnly)
+	db1.assertProbeVerdict("writing on a read-only server", db1.runProbe(db1.db.WriteProbe), db.VerdictReadOnly)
 	if after := db1.executedGTIDs(); !after.Equal(before) {
 		t.Errorf("the probe wrote %s on a read-only server", after.Subtract(before))
 	}
@@ -70,20 +70,20 @@ func testProbes(t *testing.T, d Driver) {
 	t.Run("commit waiting for an acknowledgement is not reported as a hang", func(t *testing.T) { testProbeWaitingForAck(t, db1, db2) })
 	t.Run("frozen server times out", func(t *testing.T) {
 		db1.Freeze(t)
-		db1.wantVerdict("reading", db1.runProbeWithShortTimeout(db1.db.ReadProbe), db.VerdictTimeout)
-		db1.wantVerdict("writing", db1.runProbeWithShortTimeout(db1.db.WriteProbe), db.VerdictTimeout)
-		db1.Thaw(t)
-		db1.wantVerdict("read after the server resumes", db1.runProbe(db1.db.ReadProbe), db.VerdictOK)
-		db1.wantVerdict("write after the server resumes", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
+		db1.assertProbeVerdict("reading", db1.runProbeWithShortTimeout(db1.db.ReadProbe), db.VerdictTimeout)
+		db1.assertProbeVerdict("writing", db1.runProbeWithShortTimeout(db1.db.WriteProbe), db.VerdictTimeout)
+		db1.Unfreeze(t)
+		db1.assertProbeVerdict("read after the server resumes", db1.runProbe(db1.db.ReadProbe), db.VerdictOK)
+		db1.assertProbeVerdict("write after the server resumes", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
 	})
 	t.Run("connection limit is distinguished from a dead server", func(t *testing.T) { testConnectionLimit(t, db1) })
 	t.Run("killed server is reported as connection lost", func(t *testing.T) {
 		db1.Kill(t)
-		db1.wantVerdict("reading", db1.runProbe(db1.db.ReadProbe), db.VerdictConnectionLost)
-		db1.wantVerdict("writing", db1.runProbe(db1.db.WriteProbe), db.VerdictConnectionLost)
+		db1.assertProbeVerdict("reading", db1.runProbe(db1.db.ReadProbe), db.VerdictConnectionLost)
+		db1.assertProbeVerdict("writing", db1.runProbe(db1.db.WriteProbe), db.VerdictConnectionLost)
 		db1.StartProcess(t)
-		db1.wantVerdict("read after the restart", db1.runProbe(db1.db.ReadProbe), db.VerdictOK)
-		db1.wantVerdict("write after the restart", db1.runProbe(db1.db.WriteProbe), db.VerdictReadOnly)
+		db1.assertProbeVerdict("read after the restart", db1.runProbe(db1.db.ReadProbe), db.VerdictOK)
+		db1.assertProbeVerdict("write after the restart", db1.runProbe(db1.db.WriteProbe), db.VerdictReadOnly)
 	})
 }
 
@@ -98,7 +98,7 @@ func testProbeBehindLock(t *testing.T, db1 *testNode) {
 		if _, err := backup.ExecContext(ctx, lock); err != nil {
 			t.Fatal(err)
 		}
-		db1.wantVerdict(lock, db1.runProbe(db1.db.WriteProbe), db.VerdictLockWait)
+		db1.assertProbeVerdict(lock, db1.runProbe(db1.db.WriteProbe), db.VerdictLockWait)
 		client := func() error { return nil }
 		if strings.HasPrefix(lock, "FLUSH") {
 			client = db1.execInBackground("INSERT INTO app.t VALUES (252)")
@@ -133,7 +133,7 @@ func (n *testNode) waitForLockWaiters(sessions int) {
 func testProbeWaitingForAck(t *testing.T, db1, db2 *testNode) {
 	db2.replicateFrom(db1, true)
 	db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
-	db1.wantVerdict("write with a semi-sync replica", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
+	db1.assertProbeVerdict("write with a semi-sync replica", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
 	db2.runStep(func(ctx context.Context, s db.Session) error { _, err := s.StopReceiver(ctx); return err })
 
 	db1.waitForVerdict("write while no replica acknowledges", db.VerdictAckWait)
@@ -150,7 +150,7 @@ func testProbeWaitingForAck(t *testing.T, db1, db2 *testNode) {
 		return err
 	})
 	db2.replicateFrom(db1, true)
-	db1.wantVerdict("write after the replica reconnects", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
+	db1.assertProbeVerdict("write after the replica reconnects", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
 
 	// A client's waiting commit blocks the probe's commit, so the probe's own session is not in the
 	// acknowledgement wait state.
@@ -162,7 +162,7 @@ func testProbeWaitingForAck(t *testing.T, db1, db2 *testNode) {
 	if err := client(); err != nil {
 		t.Errorf("the client's commit failed after semi-sync was turned off: %v", err)
 	}
-	db1.wantVerdict("write after semi-sync is turned off", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
+	db1.assertProbeVerdict("write after semi-sync is turned off", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
 }
 
 // execInBackground starts a client statement and returns a function that waits for its result.
@@ -212,8 +212,8 @@ func testConnectionLimit(t *testing.T, db1 *testNode) {
 		}
 		clients.Close()
 	}()
-	db1.wantVerdict("read over the existing connection", db1.runProbe(db1.db.ReadProbe), db.VerdictOK)
-	db1.wantVerdict("write over the existing connection", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
+	db1.assertProbeVerdict("read over the existing connection", db1.runProbe(db1.db.ReadProbe), db.VerdictOK)
+	db1.assertProbeVerdict("write over the existing connection", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
 	// One connection is reserved for administrators, so a session can still be opened. The test
 	// retries because MariaDB briefly uses that connection to authenticate the client that it
 	// rejects.
@@ -241,7 +241,7 @@ func testConnectionLimit(t *testing.T, db1 *testNode) {
 		got = db1.runProbe(db1.db.WriteProbe)
 		return got.Verdict != db.VerdictOK
 	}, func() string { return "the probe always finds a free connection slot" })
-	db1.wantVerdict("write at the connection limit", got, db.VerdictTooManyConnections)
+	db1.assertProbeVerdict("write at the connection limit", got, db.VerdictTooManyConnections)
 }
 
 // testBusinessProbe checks the verdicts for the operator's custom write statement.
@@ -252,12 +252,12 @@ func testBusinessProbe(db1 *testNode) {
 		return func(ctx context.Context) db.ProbeResult { return db1.db.BusinessProbe(ctx, statement) }
 	}
 	const beat = "REPLACE INTO app.health VALUES (1, NOW(6))"
-	db1.wantVerdict("a business write without the privilege", db1.runProbe(probeWith(beat)), db.VerdictDenied)
+	db1.assertProbeVerdict("a business write without the privilege", db1.runProbe(probeWith(beat)), db.VerdictDenied)
 	db1.ExecUnlogged(t, "GRANT INSERT, DELETE ON app.health TO baton_probe@localhost")
-	db1.wantVerdict("a business write", db1.runProbe(probeWith(beat)), db.VerdictOK)
-	db1.wantVerdict("a business write to a missing table",
+	db1.assertProbeVerdict("a business write", db1.runProbe(probeWith(beat)), db.VerdictOK)
+	db1.assertProbeVerdict("a business write to a missing table",
 		db1.runProbe(probeWith("REPLACE INTO app.nowhere VALUES (1)")), db.VerdictDenied)
-	db1.wantVerdict("a business write with invalid SQL", db1.runProbe(probeWith("REPLACE HERE")), db.VerdictBadStatement)
+	db1.assertProbeVerdict("a business write with invalid SQL", db1.runProbe(probeWith("REPLACE HERE")), db.VerdictBadStatement)
 
 	holder, err := db1.Client(t, "app", "app").BeginTx(t.Context(), nil)
 	if err != nil {
@@ -266,9 +266,9 @@ func testBusinessProbe(db1 *testNode) {
 	if _, err := holder.ExecContext(t.Context(), "SELECT * FROM app.health FOR UPDATE"); err != nil {
 		t.Fatal(err)
 	}
-	db1.wantVerdict("a business write to a locked row", db1.runProbe(probeWith(beat)), db.VerdictLockWait)
+	db1.assertProbeVerdict("a business write to a locked row", db1.runProbe(probeWith(beat)), db.VerdictLockWait)
 	if err := holder.Rollback(); err != nil {
 		t.Fatal(err)
 	}
-	db1.wantVerdict("a business write after the lock is released", db1.runProbe(probeWith(beat)), db.VerdictOK)
+	db1.assertProbeVerdict("a business write after the lock is released", db1.runProbe(probeWith(beat)), db.VerdictOK)
 }

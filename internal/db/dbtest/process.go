@@ -60,8 +60,8 @@ func startProcess(cmd *exec.Cmd) (*serverProcess, error) {
 	return p, nil
 }
 
-// watchLog reads a server's log to the end. It sends nil on up when the server is ready, or an
-// error if the server exits before that.
+// watchLog reads a server's log to the end. It sends nil on the channel when the server is ready,
+// or an error if the server exits before that.
 func watchLog(log io.Reader, up chan<- error) {
 	var seen []string
 	ready := false

@@ -7,26 +7,26 @@ import (
 	"testing"
 )
 
-// limitProxy is a TCP proxy that can limit how many bytes it forwards from the server to the
+// byteLimitProxy is a TCP proxy that can limit how many bytes it forwards from the server to the
 // client.
-type limitProxy struct {
+type byteLimitProxy struct {
 	port int
 
-	mu        sync.Mutex
-	cond      *sync.Cond
-	remaining int64 // bytes that may still be forwarded; negative means no limit
-	closed    bool
-	conns     []net.Conn
+	mu             sync.Mutex
+	cond           *sync.Cond
+	remainingBytes int64 // bytes that may still be forwarded; negative means no limit
+	closed         bool
+	conns          []net.Conn
 }
 
-// newLimitProxy starts a proxy to a server, initially without a limit.
-func newLimitProxy(t testing.TB, n *testNode) *limitProxy {
+// newByteLimitProxy starts a proxy to a server, initially without a limit.
+func newByteLimitProxy(t testing.TB, n *testNode) *byteLimitProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &limitProxy{port: l.Addr().(*net.TCPAddr).Port, remaining: -1}
+	p := &byteLimitProxy{port: l.Addr().(*net.TCPAddr).Port, remainingBytes: -1}
 	p.cond = sync.NewCond(&p.mu)
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -40,7 +40,7 @@ func newLimitProxy(t testing.TB, n *testNode) *limitProxy {
 				client.Close()
 				continue
 			}
-			p.track(client, server)
+			p.trackConns(client, server)
 			running.Go(func() { defer server.Close(); _, _ = io.Copy(server, client) })
 			running.Go(func() { defer client.Close(); _, _ = io.Copy(client, &limitedConn{server, p}) })
 		}
@@ -55,21 +55,21 @@ func newLimitProxy(t testing.TB, n *testNode) *limitProxy {
 	return p
 }
 
-func (p *limitProxy) track(conns ...net.Conn) {
+func (p *byteLimitProxy) trackConns(conns ...net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.conns = append(p.conns, conns...)
 }
 
 // allowBytes sets how many more bytes the proxy forwards. A negative value removes the limit.
-func (p *limitProxy) allowBytes(bytes int64) {
+func (p *byteLimitProxy) allowBytes(bytes int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.remaining = bytes
+	p.remainingBytes = bytes
 	p.cond.Broadcast()
 }
 
-func (p *limitProxy) shutdown() {
+func (p *byteLimitProxy) shutdown() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
@@ -82,18 +82,18 @@ func (p *limitProxy) shutdown() {
 // limitedConn reads from the server and blocks when the proxy's byte limit is reached.
 type limitedConn struct {
 	net.Conn
-	proxy *limitProxy
+	proxy *byteLimitProxy
 }
 
 func (r *limitedConn) Read(b []byte) (int, error) {
 	p := r.proxy
 	p.mu.Lock()
-	for p.remaining == 0 && !p.closed {
+	for p.remainingBytes == 0 && !p.closed {
 		p.cond.Wait()
 	}
 	closed := p.closed
-	if p.remaining > 0 {
-		b = b[:min(int64(len(b)), p.remaining)]
+	if p.remainingBytes > 0 {
+		b = b[:min(int64(len(b)), p.remainingBytes)]
 	}
 	p.mu.Unlock()
 	if closed {
@@ -102,8 +102,8 @@ func (r *limitedConn) Read(b []byte) (int, error) {
 	n, err := r.Conn.Read(b)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.remaining > 0 {
-		p.remaining -= min(p.remaining, int64(n))
+	if p.remainingBytes > 0 {
+		p.remainingBytes -= min(p.remainingBytes, int64(n))
 	}
 	return n, err
 }

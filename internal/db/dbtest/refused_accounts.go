@@ -16,7 +16,7 @@ import (
 func testRefusedAccounts(t *testing.T, d Driver) {
 	n := startNodes(t, d, 1)[0]
 	n.promote()
-	n.wantVerdict("writing", n.runProbe(n.db.WriteProbe), db.VerdictOK)
+	n.assertProbeVerdict("writing", n.runProbe(n.db.WriteProbe), db.VerdictOK)
 	const account = "baton_probe@localhost"
 	for _, cause := range []struct{ name, breakSQL, fixSQL, wantText string }{
 		{"the password has expired", "ALTER USER " + account + " PASSWORD EXPIRE",
@@ -32,7 +32,7 @@ func testRefusedAccounts(t *testing.T, d Driver) {
 		n.ExecUnlogged(t, cause.breakSQL)
 		n.killSessionsOf("baton_probe")
 		got := n.runProbe(n.db.WriteProbe)
-		n.wantVerdict("writing although "+cause.name, got, db.VerdictOK)
+		n.assertProbeVerdict("writing although "+cause.name, got, db.VerdictOK)
 		if !strings.Contains(got.RefusalReason, "baton_probe") || !strings.Contains(got.RefusalReason, cause.wantText) {
 			t.Errorf("%s, but the refusal reason %q does not contain %q", cause.name, got.RefusalReason, cause.wantText)
 		}
@@ -42,7 +42,7 @@ func testRefusedAccounts(t *testing.T, d Driver) {
 
 		n.runStep(func(ctx context.Context, s db.Session) error { return s.SetReadOnly(ctx, true, time.Second) })
 		before := n.executedGTIDs()
-		n.wantVerdict("writing on a read-only server although "+cause.name, n.runProbe(n.db.WriteProbe), db.VerdictReadOnly)
+		n.assertProbeVerdict("writing on a read-only server although "+cause.name, n.runProbe(n.db.WriteProbe), db.VerdictReadOnly)
 		if err := n.db.WriteMarker(testContext(t), cluster.Epoch(8), n.name); !errors.Is(err, db.ErrReadOnly) {
 			t.Errorf("WriteMarker on a read-only server returned %v, want ErrReadOnly", err)
 		}
@@ -64,7 +64,7 @@ func testRefusedAccounts(t *testing.T, d Driver) {
 	if refusal, is := errors.AsType[*db.AccountRefusedError](err); !is || refusal.User != "baton" {
 		t.Errorf("Observe with a locked agent account returned %v, want an AccountRefusedError", err)
 	}
-	n.wantVerdict("read with a locked agent account", n.runProbe(n.db.ReadProbe), db.VerdictDenied)
+	n.assertProbeVerdict("read with a locked agent account", n.runProbe(n.db.ReadProbe), db.VerdictDenied)
 	n.ExecUnlogged(t, "ALTER USER baton@localhost ACCOUNT UNLOCK")
 	if _, err := n.db.Observe(testContext(t)); err != nil {
 		t.Errorf("Observe failed after the account was unlocked: %v", err)

@@ -48,7 +48,7 @@ func switchToFilePosition(t *testing.T, replica *testNode) {
 	replica.waitForObservation("the receiver is running", func(o db.Observation) bool { return o.Server.Replica.Receiver })
 }
 
-func wantUnapplied(t *testing.T, what string, err error, missing gtid.Set) {
+func assertUnappliedError(t *testing.T, what string, err error, missing gtid.Set) {
 	t.Helper()
 	var unapplied *db.UnappliedError
 	if !errors.As(err, &unapplied) || errors.Is(err, db.ErrSessionBroken) {
@@ -120,11 +120,11 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		missing := want.Subtract(db2.executedGTIDs())
 		db2.Exec(t, db2.spec.stopReplicaSQL)
 		db1.Freeze(t)
-		defer db1.Thaw(t)
+		defer db1.Unfreeze(t)
 		s := db2.openSession()
-		wantUnapplied(t, "changing the source", s.ReplicateFrom(testContext(t),
+		assertUnappliedError(t, "changing the source", s.ReplicateFrom(testContext(t),
 			db.Source{Node: "db3", Host: "127.0.0.1", Port: 1, Account: replicationAccount}), missing)
-		wantUnapplied(t, "detaching from the source", s.Detach(testContext(t)), missing)
+		assertUnappliedError(t, "detaching from the source", s.Detach(testContext(t)), missing)
 		if err := s.WaitApplied(testContext(t), want, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -147,7 +147,7 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		db2.Kill(t)
 		db2.StartProcess(t)
 		db1.Freeze(t)
-		defer db1.Thaw(t)
+		defer db1.Unfreeze(t)
 		if o := db2.waitForObservation("the driver has read the whole relay log",
 			func(o db.Observation) bool { return o.IncompleteReason == "" }); !o.Server.Replica.Received.Contains(want) {
 			t.Errorf("the relay log contains %s, but the replica reports %s as received", want, o.Server.Replica.Received)
@@ -156,7 +156,7 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		if held, err := s.StopReceiver(testContext(t)); err != nil || !held.Received.Contains(want) {
 			t.Fatalf("StopReceiver returned %+v, %v; want %s to be received", held, err, want)
 		}
-		wantUnapplied(t, "detaching from the source", s.Detach(testContext(t)), missing)
+		assertUnappliedError(t, "detaching from the source", s.Detach(testContext(t)), missing)
 		if err := s.WaitApplied(testContext(t), want, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -191,7 +191,7 @@ func testRelayLogPreserved(t *testing.T, d Driver) {
 		db1.Exec(t, "CREATE TABLE app.big (v LONGBLOB) ENGINE=InnoDB")
 		before := db1.executedGTIDs()
 		db2.waitForObservation("the replica has created the table", func(o db.Observation) bool { return o.Server.Executed.Contains(before) })
-		proxy := newLimitProxy(t, db1)
+		proxy := newByteLimitProxy(t, db1)
 		db2.runStep(func(ctx context.Context, s db.Session) error {
 			source := db1.asSource(true)
 			source.Port = proxy.port

@@ -47,7 +47,7 @@ func testReplication(t *testing.T, d Driver) {
 		if err := client(); err != nil {
 			t.Errorf("the waiting commit failed: %v", err)
 		}
-		db1.wantVerdict("write after ResendAck", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
+		db1.assertProbeVerdict("write after ResendAck", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
 		testWritesContinueAfterResendAck(t, db1, db2)
 		want = db1.executedGTIDs()
 		db2.waitForObservation("replication continues", func(o db.Observation) bool {
@@ -66,7 +66,7 @@ func testReplication(t *testing.T, d Driver) {
 	t.Run("weak semi-sync setting is reported and corrected", func(t *testing.T) {
 		db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		if o := db1.observe().Server.SemiSyncSource; !o.IsEnforced() {
-			t.Fatalf("got %+v", o)
+			t.Fatalf("semi-sync is not enforced after it was turned on: %+v", o)
 		}
 		name := "rpl_semi_sync_source_timeout"
 		if db1.observe().Server.Flavor == flavor.MariaDB {
@@ -74,11 +74,11 @@ func testReplication(t *testing.T, d Driver) {
 		}
 		db1.Exec(t, "SET GLOBAL "+name+" = 10000")
 		if o := db1.observe().Server.SemiSyncSource; o.IsEnforced() || o.WeakSetting != name+" is 10000" {
-			t.Errorf("got %+v", o)
+			t.Errorf("want the short timeout reported as a weak semi-sync setting; got %+v", o)
 		}
 		db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		if o := db1.observe().Server.SemiSyncSource; !o.IsEnforced() {
-			t.Errorf("got %+v", o)
+			t.Errorf("semi-sync is not enforced after it was turned on again: %+v", o)
 		}
 		db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, false, 0) })
 	})
@@ -88,7 +88,7 @@ func testReplication(t *testing.T, d Driver) {
 		db1.runStep(func(ctx context.Context, s db.Session) error { return s.SetSourceSemiSync(ctx, true, 1) })
 		db1.Exec(t, "INSERT INTO app.t VALUES (4)")
 		if o := db1.observe().Server.SemiSyncSource; o.Clients != 1 || !o.Active {
-			t.Errorf("got %+v", o)
+			t.Errorf("want active semi-sync with one replica; got %+v", o)
 		}
 	})
 
@@ -147,7 +147,7 @@ func testReplication(t *testing.T, d Driver) {
 			t.Fatalf("want a duplicate key ApplierError; got %v", err)
 		}
 		if r := db2.observe().Server.Replica; r.Error == "" || r.Applier || !r.Broken {
-			t.Errorf("got %+v", r)
+			t.Errorf("want a stopped applier with an error; got %+v", r)
 		}
 		db2.ExecUnlogged(t, "DELETE FROM app.t WHERE v = 8")
 		if err := s.WaitApplied(testContext(t), want, nil); err != nil {

@@ -14,9 +14,9 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// testSkipSequenceNumbers checks that a server does not reuse the sequence numbers of transactions
-// that it may have lost. The transaction that skips the numbers must also be the marker of the
-// epoch.
+// testSkipSequenceNumbers checks that a server does not reuse the GTID sequence numbers of
+// transactions that it may have lost. The transaction that skips the numbers must also write the
+// epoch marker.
 func testSkipSequenceNumbers(t *testing.T, d Driver) {
 	n := startNodes(t, d, 2)
 	db1, db2 := n[0], n[1]
@@ -68,7 +68,7 @@ func testSkipSequenceNumbers(t *testing.T, d Driver) {
 	// An up-to-date replica continues to replicate, with or without semi-sync.
 	for i, semiSync := range []bool{false, true} {
 		if markerRefusal := startNextEpoch(semiSync); markerRefusal != "" {
-			t.Errorf("the marker was refused although the account has the required privileges: %s", markerRefusal)
+			t.Errorf("the epoch marker was refused although the account has the required privileges: %s", markerRefusal)
 		}
 		db1.Exec(t, fmt.Sprintf("INSERT INTO app.t VALUES (%d)", 300+i))
 		db2.waitForObservation("the replica has applied the later transactions", func(o db.Observation) bool {
@@ -86,7 +86,7 @@ func testSkipSequenceNumbers(t *testing.T, d Driver) {
 		t.Error("sequence numbers were skipped on a writable server, which may have reused some already")
 	}
 
-	// The numbers are skipped even if the marker cannot be written.
+	// The sequence numbers are skipped even if the epoch marker cannot be written.
 	for reason, statement := range map[string]string{
 		"the account lacks the INSERT privilege": "REVOKE INSERT ON baton.* FROM baton@localhost",
 		"the schema does not exist yet":          "RENAME TABLE baton.epochs TO baton.elsewhere"} {
@@ -99,7 +99,7 @@ func testSkipSequenceNumbers(t *testing.T, d Driver) {
 		db1.ExecUnlogged(t, "GRANT INSERT ON baton.* TO baton@localhost",
 			"RENAME TABLE IF EXISTS baton.elsewhere TO baton.epochs")
 	}
-	// The step also does not wait for an unacknowledged marker of the same epoch.
+	// SkipSequenceNumbers also does not wait for an unacknowledged epoch marker of the same epoch.
 	db2.runStep(func(ctx context.Context, s db.Session) error { _, err := s.StopReceiver(ctx); return err })
 	for _, refused := range []bool{false, true} {
 		db1.runStep(func(ctx context.Context, s db.Session) error {
@@ -110,7 +110,7 @@ func testSkipSequenceNumbers(t *testing.T, d Driver) {
 			}
 			markerRefusal, err := skip(ctx, s)
 			if (markerRefusal != "") != refused {
-				t.Errorf("marker row locked: %t; got refusal %q", refused, markerRefusal)
+				t.Errorf("epoch marker row locked: %t; got refusal %q", refused, markerRefusal)
 			}
 			return err
 		})
@@ -143,7 +143,7 @@ func testSkipSequenceNumbers(t *testing.T, d Driver) {
 	db2.runStep(func(ctx context.Context, s db.Session) error { return s.ReplicateFrom(ctx, db1.asSource(false)) })
 	o := db2.waitForObservation("the source rejects the replica", func(o db.Observation) bool { return o.Server.Replica.Error != "" })
 	if !strings.Contains(o.Server.Replica.Error, "1236") {
-		t.Errorf("got %s", describeObservation(o))
+		t.Errorf("want replication error 1236; got %s", describeObservation(o))
 	}
 	db2.waitForRow(400)
 }

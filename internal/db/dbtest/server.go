@@ -28,7 +28,7 @@ type Options struct {
 	ID    uint32   // server_id, which must differ between servers that replicate; 0 means 1
 	Netns string   // network namespace to start the server in; empty means the current one
 	Bind  string   // address to listen on; empty means 127.0.0.1
-	Port  int      // 0 selects a free port (only in the current network namespace)
+	Port  int      // TCP port; 0 selects a free one (only in the current network namespace)
 	Args  []string // additional command line options for the server
 
 	Flavor string // MariaDB or MySQL; empty means MariaDB
@@ -38,7 +38,7 @@ type Options struct {
 // its socket without a password.
 type Server struct {
 	ID     uint32
-	Dir    string // contains all files of the server
+	Dir    string // directory that contains all files of the server
 	Socket string
 	Host   string
 	Port   int
@@ -195,8 +195,8 @@ func (s *Server) Freeze(t testing.TB) {
 	}, func() string { return "a thread of the server is still running" })
 }
 
-// Thaw resumes a frozen server with SIGCONT.
-func (s *Server) Thaw(t testing.TB) { s.signal(t, syscall.SIGCONT) }
+// Unfreeze resumes a frozen server with SIGCONT.
+func (s *Server) Unfreeze(t testing.TB) { s.signal(t, syscall.SIGCONT) }
 
 func (s *Server) signal(t testing.TB, sig syscall.Signal) {
 	t.Helper()
@@ -283,7 +283,7 @@ func (s *Server) WaitForValue(t testing.TB, want, query string, args ...any) {
 }
 
 // WaitUntil waits until the condition is true. After WaitTimeout, it fails the test with the
-// message that why returns.
+// message that reason returns.
 func WaitUntil(t testing.TB, condition func() bool, reason func() string) {
 	t.Helper()
 	deadline := time.NewTimer(WaitTimeout)

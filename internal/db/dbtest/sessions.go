@@ -79,7 +79,7 @@ func testSessions(t *testing.T, d Driver) {
 			t.Errorf("want no account findings; got %v, %v", found, err)
 		}
 		before := db1.executedGTIDs()
-		db1.wantVerdict("writing", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
+		db1.assertProbeVerdict("writing", db1.runProbe(db1.db.WriteProbe), db.VerdictOK)
 		if db1.executedGTIDs().Equal(before) {
 			t.Error("the probe's write was not committed")
 		}
@@ -91,7 +91,7 @@ func testSessions(t *testing.T, d Driver) {
 		s := db2.openSession()
 		db2.Kill(t)
 		if _, err := s.StopReceiver(testContext(t)); !errors.Is(err, db.ErrSessionBroken) {
-			t.Errorf("got %v", err)
+			t.Errorf("StopReceiver after a server crash returned %v, want ErrSessionBroken", err)
 		}
 	})
 }

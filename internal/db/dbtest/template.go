@@ -55,7 +55,7 @@ func makeTemplate(k flavorSpec, mysqld, version string) (string, error) {
 		return "", fmt.Errorf("create a temporary template directory: %w", err)
 	}
 	defer os.RemoveAll(fresh)
-	if err := k.install(mysqld, fresh); err != nil {
+	if err := k.initDataDir(mysqld, fresh); err != nil {
 		return "", err
 	}
 

@@ -120,7 +120,7 @@ func TestProbe_FrozenServerTimesOutWithOpenPort(t *testing.T) {
 	}
 
 	wantClass(t, "frozen", patient.Probe(t.Context(), detect.PortProbe), probe.Answered)
-	s.Thaw(t)
+	s.Unfreeze(t)
 	wantClass(t, "thawed", patient.Probe(t.Context(), detect.ServerProbe), probe.Answered)
 
 	// Two probers sent twenty probes each while the server was frozen. Each query stayed pending

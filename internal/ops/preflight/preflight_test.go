@@ -426,7 +426,7 @@ func TestCheckStart_ToleratesUnreachableServer(t *testing.T) {
 	t.Parallel()
 	for name, disable := range map[string]func(*dbtest.Server, *testing.T){
 		"it is down":   func(s *dbtest.Server, t *testing.T) { s.Kill(t) },
-		"it is frozen": func(s *dbtest.Server, t *testing.T) { s.Freeze(t); t.Cleanup(func() { s.Thaw(t) }) },
+		"it is frozen": func(s *dbtest.Server, t *testing.T) { s.Freeze(t); t.Cleanup(func() { s.Unfreeze(t) }) },
 		"too many connections": func(s *dbtest.Server, t *testing.T) {
 			s.ExecUnlogged(t, "REVOKE CONNECTION ADMIN ON *.* FROM 'baton'@'localhost'", "SET GLOBAL max_connections = 10")
 			for range 20 { // each keeps its connection
