@@ -221,7 +221,7 @@ func useSharedMySQLLab(t *testing.T) *lab.Lab { return useSharedLab(t, flavor.My
 // flavor.
 func TestOnMySQL(t *testing.T) {
 	if server := os.Getenv(mysqldVar); server != "" {
-		t.Setenv(serverbin.MySQLVar, server)
+		t.Setenv(serverbin.MySQLEnvVar, server)
 		stopSharedLab(t) // the shared lab may use a different mysqld
 	}
 	defer stopSharedLab(t) // the remaining parallel tests use their own labs

@@ -16,8 +16,8 @@ import (
 // Environment variables that select the mysqld or mariadbd binary. If they are not set, Find
 // searches for it.
 const (
-	MySQLVar   = "BATON_MYSQLD"
-	MariaDBVar = "BATON_MARIADBD"
+	MySQLEnvVar   = "BATON_MYSQLD"
+	MariaDBEnvVar = "BATON_MARIADBD"
 )
 
 // unpackedMySQLPath is where scripts/setup.sh unpacks MySQL, relative to the repository root.
@@ -44,9 +44,9 @@ func Find(flavor string) (program, version string, err error) {
 // selected.
 func FromEnv(flavor string) string {
 	if flavor == "mysql" {
-		return os.Getenv(MySQLVar)
+		return os.Getenv(MySQLEnvVar)
 	}
-	return os.Getenv(MariaDBVar)
+	return os.Getenv(MariaDBEnvVar)
 }
 
 // ToolPath returns the path of the named tool in the directory of the server binary, as in an
@@ -104,7 +104,7 @@ func checkVersion(name, flavor string) (program, version string, err error) {
 
 func installHint(flavor string) string {
 	if flavor == "mysql" {
-		return "run scripts/setup.sh mysql to unpack one, or set " + MySQLVar + " to its path"
+		return "run scripts/setup.sh mysql to unpack one, or set " + MySQLEnvVar + " to its path"
 	}
-	return "on Debian, run apt-get install mariadb-server, or set " + MariaDBVar + " to its path"
+	return "on Debian, run apt-get install mariadb-server, or set " + MariaDBEnvVar + " to its path"
 }

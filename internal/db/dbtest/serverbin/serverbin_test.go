@@ -21,8 +21,8 @@ func TestFind_IdentifiesFlavorByVersionOutput(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	t.Setenv("PATH", dir+":/bin:/usr/bin")
-	t.Setenv(MySQLVar, "")
-	t.Setenv(MariaDBVar, "")
+	t.Setenv(MySQLEnvVar, "")
+	t.Setenv(MariaDBEnvVar, "")
 
 	writeFakeServer(t, dir, "mysqld", "mysqld  Ver 10.11.6-MariaDB for Linux")
 	if _, _, err := Find("mysql"); err == nil || !strings.Contains(err.Error(), "MariaDB") ||
@@ -48,23 +48,23 @@ func TestFind_IdentifiesFlavorByVersionOutput(t *testing.T) {
 	}
 
 	given := writeFakeServer(t, dir, "mine", "mysqld  Ver 8.4.0 for Linux")
-	t.Setenv(MySQLVar, given)
+	t.Setenv(MySQLEnvVar, given)
 	if got, version, err := Find("mysql"); got != given || !strings.Contains(version, "8.4.0") || err != nil {
 		t.Errorf("MySQL selected by the environment: got %q, %q, %v", got, version, err)
 	}
-	t.Setenv(MySQLVar, filepath.Join(dir, "gone"))
-	if _, _, err := Find("mysql"); err == nil || !strings.Contains(err.Error(), MySQLVar) {
+	t.Setenv(MySQLEnvVar, filepath.Join(dir, "gone"))
+	if _, _, err := Find("mysql"); err == nil || !strings.Contains(err.Error(), MySQLEnvVar) {
 		t.Errorf("missing binary selected by the environment: got %v", err)
 	}
 
 	newer := writeFakeServer(t, below, "mariadbd", "mariadbd  Ver 11.8.9-MariaDB for Linux")
-	t.Setenv(MariaDBVar, newer)
+	t.Setenv(MariaDBEnvVar, newer)
 	if got, version, err := Find("mariadb"); got != newer || !strings.Contains(version, "11.8.9") || err != nil {
 		t.Errorf("MariaDB selected by the environment: got %q, %q, %v", got, version, err)
 	}
-	t.Setenv(MariaDBVar, given)
+	t.Setenv(MariaDBEnvVar, given)
 	if _, _, err := Find("mariadb"); err == nil || !strings.Contains(err.Error(), "8.4.0") ||
-		!strings.Contains(err.Error(), MariaDBVar) {
+		!strings.Contains(err.Error(), MariaDBEnvVar) {
 		t.Errorf("MySQL binary selected as MariaDB: got %v, want a wrong flavor error", err)
 	}
 }
