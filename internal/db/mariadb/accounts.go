@@ -26,19 +26,20 @@ func Privileges() sqlbase.Privileges {
 			{Privilege: "SELECT", Why: "reading column names and current rows for reports on errant transactions"},
 			{Privilege: "SET USER", Alternatives: super, Why: "keeping the definer when altering scheduled events"},
 			{Privilege: "SLAVE MONITOR", Alternatives: super, Why: "SHOW ALL SLAVES STATUS, SHOW RELAYLOG EVENTS"},
-			{Privilege: "INSERT", On: markerSchema, Why: markerPrivilegeReason},
-			{Privilege: "UPDATE", On: markerSchema, Why: markerPrivilegeReason},
+			{Privilege: "INSERT", On: epochMarkerGrantScope, Why: epochMarkerPrivilegeReason},
+			{Privilege: "UPDATE", On: epochMarkerGrantScope, Why: epochMarkerPrivilegeReason},
 		},
 		ReadOnlyBypass:   []string{"READ_ONLY ADMIN"},
 		SocketAuthClause: "IDENTIFIED VIA unix_socket",
 	}
 }
 
-// The agent's account writes the marker in the transaction that skips sequence numbers. The server
-// is read-only at that time, so the account that writes the other markers cannot do it.
+// The agent's account writes the epoch marker in the transaction that skips GTID sequence numbers.
+// The server is read-only at that time, so the account that writes the other epoch markers cannot
+// do it.
 const (
-	markerSchema          = db.Schema + ".*"
-	markerPrivilegeReason = "writing the epoch marker in the transaction that skips GTID sequence numbers"
+	epochMarkerGrantScope      = db.Schema + ".*"
+	epochMarkerPrivilegeReason = "writing the epoch marker in the transaction that skips GTID sequence numbers"
 )
 
 // LeastPrivilegeSQL returns the statements that create Baton's accounts with the minimum

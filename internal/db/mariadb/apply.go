@@ -95,7 +95,7 @@ func (s *session) applyRelayLog(ctx context.Context, r replicaStatus) error {
 	if err != nil {
 		return err
 	}
-	at, found := scan.firstUnapplied(pos)
+	at, found := scan.firstUnappliedPosition(pos)
 	if !found {
 		return fmt.Errorf("search the relay log starting at %s: %w", r.relayFile, db.ErrNotReceived)
 	}

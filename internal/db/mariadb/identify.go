@@ -24,7 +24,7 @@ func identify(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 		LogUpdates:                sqlbase.IsOn(v["@@global.log_slave_updates"]),
 		BinlogFormat:              v["@@global.binlog_format"],
 		StrictGTID:                sqlbase.IsOn(v["@@global.gtid_strict_mode"]),
-		SemiSync:                  true, // built in since 10.3.3
+		SemiSync:                  true, // MariaDB has built-in semi-sync since 10.3.3
 		EventsEnabled:             sqlbase.IsOn(v["@@global.event_scheduler"]),
 		DataDir:                   v["@@datadir"],
 		Port:                      int(sqlbase.ParseNumber(v["@@port"])),

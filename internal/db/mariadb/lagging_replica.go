@@ -14,10 +14,10 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// resumeOrApply stops the receiver of a lagging replica. If the source is unchanged, it restarts
-// the receiver and returns true; the relay log is kept because the applier is running. Otherwise it
-// applies the backlog if that must not be discarded.
-func (s *session) resumeOrApply(ctx context.Context, source db.Source) (done bool, err error) {
+// resumeReceiverOrApplyBacklog stops the receiver of a lagging replica. If the source is unchanged,
+// it restarts the receiver and returns true; the relay log is kept because the applier is running.
+// Otherwise it applies the backlog if that must not be discarded.
+func (s *session) resumeReceiverOrApplyBacklog(ctx context.Context, source db.Source) (done bool, err error) {
 	if err := s.replica.StopReceiverIfRunning(ctx); err != nil {
 		return false, err
 	}
@@ -28,7 +28,7 @@ func (s *session) resumeOrApply(ctx context.Context, source db.Source) (done boo
 	if err != nil {
 		return false, err
 	}
-	const firstClientError = 2000 // lower codes are server errors, which a retry would get again
+	const firstClientError = 2000 // codes below 2000 are server errors, which a retry would get again
 	refused := r.IOErrno != 0 && r.IOErrno < firstClientError
 	if r.Host != source.ServerName() || r.Port != source.Port || !r.usingGTID || !r.IsApplierRunning() || refused {
 		return false, s.waitApplied(ctx, held.Received, nil)
@@ -40,11 +40,11 @@ func (s *session) resumeOrApply(ctx context.Context, source db.Source) (done boo
 }
 
 const (
-	// interruptAfter is how long the applier gets to stop before it is interrupted.
-	interruptAfter = 40 * time.Millisecond
-	// interruptEvery is the interval between interruptions. They are repeated because a parallel
-	// worker retries its transaction once.
-	interruptEvery = 10 * time.Millisecond
+	// applierInterruptDelay is how long the applier gets to stop before it is interrupted.
+	applierInterruptDelay = 40 * time.Millisecond
+	// applierInterruptInterval is the interval between interruptions. They are repeated because a
+	// parallel worker retries its transaction once.
+	applierInterruptInterval = 10 * time.Millisecond
 )
 
 // interruptibleStatement matches statements that roll back completely when they are interrupted.
@@ -74,7 +74,7 @@ func (s *session) stopLaggingApplier(ctx context.Context) error {
 // interruptApplier interrupts the applier's statements until ctx ends. It does nothing on a server
 // with non-transactional tables, where a partial transaction could not be rolled back.
 func (s *Server) interruptApplier(ctx context.Context) error {
-	if !clock.Sleep(ctx, interruptAfter) {
+	if !clock.Sleep(ctx, applierInterruptDelay) {
 		return nil
 	}
 	l, err := s.DialAgent(ctx)
@@ -84,7 +84,7 @@ func (s *Server) interruptApplier(ctx context.Context) error {
 	defer l.Close()
 
 	checked := false
-	for pause := interruptEvery; ; pause = min(pause+interruptEvery, time.Second) {
+	for pause := applierInterruptInterval; ; pause = min(pause+applierInterruptInterval, time.Second) {
 		threads, err := l.Query(ctx, "SHOW PROCESSLIST")
 		if err != nil {
 			return fmt.Errorf("list the applier's threads: %w", err)
@@ -94,7 +94,7 @@ func (s *Server) interruptApplier(ctx context.Context) error {
 				continue
 			}
 			if !checked {
-				if can, err := canInterrupt(ctx, l); !can {
+				if can, err := canInterruptApplier(ctx, l); !can {
 					return err
 				}
 				checked = true
@@ -114,9 +114,9 @@ func isApplier(thread map[string]string) bool {
 	return thread["Command"] == "Slave_worker" || thread["Command"] == "Slave_SQL"
 }
 
-// canInterrupt reports whether all user tables are transactional and the workers serve no other
-// channel.
-func canInterrupt(ctx context.Context, l *sqlbase.Connection) (bool, error) {
+// canInterruptApplier reports whether all user tables are transactional and the workers serve no
+// other channel.
+func canInterruptApplier(ctx context.Context, l *sqlbase.Connection) (bool, error) {
 	r, err := queryReplicaStatus(ctx, l)
 	if err != nil || len(r.NamedChannels) > 0 {
 		return false, err
@@ -149,7 +149,7 @@ func (s *session) refetchBacklog(ctx context.Context, backlog gtid.Set) error {
 	}
 	for end := clock.Now().Add(maxApplierPause); clock.Now() < end; {
 		r, err := queryReplicaStatus(ctx, s.Conn)
-		if err != nil || r.IsReceiverStopped() || r.IOErrno != 0 || hasReached(r.received, backlog) {
+		if err != nil || r.IsReceiverStopped() || r.IOErrno != 0 || positionHasReached(r.receivedGTIDs, backlog) {
 			return err
 		}
 		if !clock.Sleep(ctx, 10*time.Millisecond) {
@@ -159,8 +159,8 @@ func (s *session) refetchBacklog(ctx context.Context, backlog gtid.Set) error {
 	return nil
 }
 
-// hasReached reports whether a position is at or beyond the newest transactions of a set.
-func hasReached(position string, set gtid.Set) bool {
+// positionHasReached reports whether a position is at or beyond the newest transactions of a set.
+func positionHasReached(position string, set gtid.Set) bool {
 	at := newestByDomain(position)
 	for domain, want := range newestByDomain(set.String()) {
 		if at[domain].seq < want.seq {

@@ -12,14 +12,14 @@ import (
 
 // gtidCache stores the last parsed GTID state, because most observations return the same text.
 type gtidCache struct {
-	state, pos string // gtid_binlog_state, gtid_slave_pos
-	executed   gtid.Set
+	binlogState, slavePos string // gtid_binlog_state, gtid_slave_pos
+	executed              gtid.Set
 
-	oldest binlogStartCache
+	binlogStart binlogStartCache
 }
 
-// observeSQL reads an observation in one round trip. The marker query comes last, because it fails
-// and ends the batch if Baton's schema is missing.
+// observeSQL reads the server's state in one round trip. The query for the epoch marker comes last,
+// because it fails and ends the batch if Baton's schema is missing.
 const observeSQL = `SELECT @@global.read_only AS read_only, @@global.server_id AS server_id,
 	@@global.gtid_binlog_state AS state, @@global.gtid_slave_pos AS pos, @@global.log_bin_index AS log_index,
 	@@global.rpl_semi_sync_master_enabled AS source_semi, @@global.rpl_semi_sync_slave_enabled AS replica_semi,
@@ -42,7 +42,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	v := results[0][0]
 	r := parseReplicaStatus(results[1])
 	semi := sqlbase.ParseVariables(results[2])
-	executed, err := s.parseExecuted(ctx, v["state"], v["pos"])
+	executed, err := s.parseExecutedGTIDs(ctx, v["state"], v["pos"])
 	if err != nil {
 		return sqlbase.Sample{}, err
 	}
@@ -76,21 +76,21 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 		ReplicaSemiSync: sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])}, nil
 }
 
-// parseExecuted converts gtid_binlog_state and gtid_slave_pos into the executed GTID set.
-func (s *Server) parseExecuted(ctx context.Context, state, pos string) (gtid.Set, error) {
+// parseExecutedGTIDs converts gtid_binlog_state and gtid_slave_pos into the executed GTID set.
+func (s *Server) parseExecutedGTIDs(ctx context.Context, state, pos string) (gtid.Set, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := &s.cache
-	if m.state == state && m.pos == pos && !m.executed.IsZero() {
+	if m.binlogState == state && m.slavePos == pos && !m.executed.IsZero() {
 		return m.executed, nil
 	}
-	if err := m.oldest.refresh(ctx, s.Server, state); err != nil {
+	if err := m.binlogStart.refresh(ctx, s.Server, state); err != nil {
 		return gtid.Set{}, err
 	}
-	set, err := gtid.ParseExecuted(state, pos, m.oldest.first)
+	set, err := gtid.ParseExecuted(state, pos, m.binlogStart.firstGTIDs)
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("parse the executed GTID set: %w", err)
 	}
-	m.state, m.pos, m.executed = state, pos, set
+	m.binlogState, m.slavePos, m.executed = state, pos, set
 	return set, nil
 }

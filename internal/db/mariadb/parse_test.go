@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestPositionToWaitFor(t *testing.T) {
+func TestPositionToWaitFor_ReturnsNewestGTIDOfEachDomain(t *testing.T) {
 	for set, want := range map[string]string{
 		"":                           "",
 		"0-1-100":                    "0-1-100",
@@ -55,17 +55,17 @@ func TestRelayScan_CountsOnlyCompleteTransactions(t *testing.T) {
 		"0-1-4": {"relay.000002", 2}, "0-1-5": {"relay.000002", 5}, "0-1-6": {"relay.000002", 7},
 		"1-1-99": {"relay.000002", 2},
 	} {
-		if at, ok := c.firstUnapplied(applied); !ok || at != want {
+		if at, ok := c.firstUnappliedPosition(applied); !ok || at != want {
 			t.Errorf("firstUnapplied(%s) returned the wrong position %v", applied, at)
 		}
 	}
 
-	if at, ok := c.firstUnapplied("0-2-7"); ok {
+	if at, ok := c.firstUnappliedPosition("0-2-7"); ok {
 		t.Errorf("firstUnapplied returned %v although all transactions are applied", at)
 	}
 }
 
-func TestNextRelayLogName(t *testing.T) {
+func TestNextRelayLogName_IncrementsFileNumber(t *testing.T) {
 	for file, want := range map[string]string{
 		"db1-relay-bin.000001": "db1-relay-bin.000002",
 		"a.b.000999":           "a.b.001000",

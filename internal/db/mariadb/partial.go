@@ -10,9 +10,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// largePartialBytes is the size above which it is worth starting the rollback of a partially
-// received transaction early.
-const largePartialBytes = 1 << 20
+// largePartialTransactionBytes is the size above which it is worth starting the rollback of a
+// partially received transaction early.
+const largePartialTransactionBytes = 1 << 20
 
 // hasLargePartialTransaction reports whether the applier's only remaining work is a large,
 // partially received transaction.
@@ -21,7 +21,7 @@ func (r replicaStatus) hasLargePartialTransaction(held db.ReplicaPosition) bool 
 	if r.sourceFile == r.appliedFile {
 		received -= min(received, r.appliedPos)
 	}
-	return r.usingGTID && r.IsApplierRunning() && held.Executed.Contains(held.Received) && received > largePartialBytes
+	return r.usingGTID && r.IsApplierRunning() && held.Executed.Contains(held.Received) && received > largePartialTransactionBytes
 }
 
 // beginRollback stops the applier without waiting for its rollback, so the rollback runs during the

@@ -47,7 +47,7 @@ func newestByDomain(texts ...string) map[uint64]domainGTID {
 func removeFromPosition(position string, set gtid.Set) string {
 	byDomain := newestByDomain(position)
 	maps.DeleteFunc(byDomain, func(_ uint64, p domainGTID) bool {
-		one, err := gtid.Parse(fmt.Sprintf("%s..%d", p, p.seq)) // only this transaction, without the earlier ones
+		one, err := gtid.Parse(fmt.Sprintf("%s..%d", p, p.seq)) // the range form excludes the earlier transactions of the domain
 		return err == nil && set.Contains(one)
 	})
 	return formatPosition(byDomain)
@@ -66,16 +66,16 @@ func formatPosition(byDomain map[uint64]domainGTID) string {
 // be applied by replication.
 func positionToWaitFor(set gtid.Set) string { return formatPosition(newestByDomain(set.String())) }
 
-// gtidInEvent extracts the GTID from the description of a Gtid event.
-var gtidInEvent = regexp.MustCompile(`GTID (\d+-\d+-\d+)`)
+// eventGTIDPattern extracts the GTID from the description of a Gtid event.
+var eventGTIDPattern = regexp.MustCompile(`GTID (\d+-\d+-\d+)`)
 
 // binlogStartCache stores the first transaction of each domain in the oldest binary log. All later
 // transactions are covered by gtid_binlog_state, which only RESET MASTER can reduce.
 type binlogStartCache struct {
-	first   string // one GTID for each domain, if known
-	loaded  bool
-	domains map[uint64]domainGTID // the newest GTIDs in gtid_binlog_state at the last refresh
-	state   gtid.Set
+	firstGTIDs  string // the first GTID of each domain, if known
+	loaded      bool
+	domains     map[uint64]domainGTID // the newest GTIDs in gtid_binlog_state at the last refresh
+	binlogState gtid.Set
 }
 
 // refresh reads the oldest binary log again if state has a new domain or does not extend the
@@ -93,8 +93,8 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 	if err != nil {
 		return fmt.Errorf("read gtid_binlog_state: %w", err)
 	}
-	if !mustReload && logged.Contains(o.state) {
-		o.domains, o.state = domains, logged
+	if !mustReload && logged.Contains(o.binlogState) {
+		o.domains, o.binlogState = domains, logged
 		return nil
 	}
 
@@ -107,7 +107,7 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 	}
 	first := map[uint64]domainGTID{}
 	for _, e := range events {
-		m := gtidInEvent.FindStringSubmatch(e["Info"])
+		m := eventGTIDPattern.FindStringSubmatch(e["Info"])
 		if e["Event_type"] != "Gtid" || m == nil {
 			continue
 		}
@@ -118,7 +118,7 @@ func (o *binlogStartCache) refresh(ctx context.Context, server *sqlbase.Server, 
 		}
 	}
 
-	o.first, o.loaded, o.domains, o.state = formatPosition(first), responded, domains, logged
+	o.firstGTIDs, o.loaded, o.domains, o.binlogState = formatPosition(first), responded, domains, logged
 	return nil
 }
 

@@ -14,7 +14,7 @@ import (
 
 // While a commit waits for an acknowledgement, the next commit waits and holds the binary log lock.
 // Observe must still work in this state, or the agent cannot end the wait.
-func TestObserve_WhileCommitsHoldTheBinaryLog(t *testing.T) {
+func TestObserve_SucceedsWhileCommitsHoldBinlogLock(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Start(t, dbtest.Options{})
 	agent, prober := db.Account{User: "baton", Password: "a"}, db.Account{User: "baton_probe", Password: "p"}

@@ -17,7 +17,7 @@ import (
 // statement succeeds fails at COMMIT with error 1290. Both were tested on 10.11.
 func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
 	return s.RunStep(ctx, fmt.Sprintf("set read_only to %t", on), func() error {
-		if !on { // turning it off never waits for a lock
+		if !on { // turning read_only off never waits for a lock
 			return s.Exec(ctx, "SET GLOBAL read_only = OFF")
 		}
 		// lock_wait_timeout takes whole seconds, and 0 means no wait. max_statement_time provides
@@ -63,7 +63,7 @@ func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
 		if k != 1 {
 			return sqlbase.RefusalError(fmt.Sprintf("%d acknowledgements were requested, but MariaDB supports only one", k))
 		}
-		const year = 365 * 24 * time.Hour // so the server never falls back to asynchronous replication
+		const year = 365 * 24 * time.Hour // a timeout this long prevents the fallback to asynchronous replication
 
 		// Use a single statement, because this step delays a new primary's first write.
 		err := s.Exec(ctx, fmt.Sprintf(`SET GLOBAL rpl_semi_sync_master_timeout = %d, GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC,

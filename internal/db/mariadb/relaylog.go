@@ -19,8 +19,8 @@ import (
 
 // Limits on the number of relay log events that one call reads.
 const (
-	observeEventLimit = 2000 // during an observation
-	noEventLimit      = 0    // no limit
+	observeEventLimit = 2000 // event limit for one observation of the server
+	noEventLimit      = 0    // read the relay log to its end
 )
 
 // relayScan stores the progress of reading the relay log of a stopped replica.
@@ -29,13 +29,13 @@ type relayScan struct {
 	applierPos  logPosition // the applier's position in the relay log
 	receiverPos logPosition // the receiver's last position in the source's binary log
 
-	next              logPosition      // the next event to read
-	nextAlreadyRead   bool             // the event at next has already been read
-	current           relayTransaction // the incomplete transaction; its id is empty if there is none
-	isSingleStatement bool             // the current transaction is one statement without a COMMIT
-	transactions      []relayTransaction
-	appliedMeanwhile  string // gtid_slave_pos, if the applier deleted files during the scan
-	done              bool
+	nextEventPos       logPosition      // the next event to read
+	nextAlreadyRead    bool             // the event at nextEventPos has already been read
+	currentTransaction relayTransaction // the incomplete transaction; its id is empty if there is none
+	isSingleStatement  bool             // the current transaction is one statement without a COMMIT
+	transactions       []relayTransaction
+	appliedMeanwhile   string // gtid_slave_pos, if the applier deleted files during the scan
+	done               bool
 }
 
 // firstEventOffset is the offset of the first event in a log file.
@@ -50,7 +50,7 @@ type logPosition struct {
 // relayTransaction is a complete transaction in the relay log.
 type relayTransaction struct {
 	id    string
-	start logPosition // the position of its Gtid event
+	start logPosition // the position of the transaction's Gtid event
 }
 
 // receivedGTIDs returns the transactions that a replica has received, and whether the result is
@@ -61,17 +61,17 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Connection, r rep
 	if !r.Configured {
 		return executed, true, nil
 	}
-	received, err := executed.WithReceived(r.received)
+	received, err := executed.WithReceived(r.receivedGTIDs)
 	if err != nil {
 		return gtid.Set{}, false, fmt.Errorf("read the received position: %w", err)
 	}
-	if r.received != "" && r.usingGTID || !r.IsReceiverStopped() || r.relayFile == "" {
+	if r.receivedGTIDs != "" && r.usingGTID || !r.IsReceiverStopped() || r.relayFile == "" {
 		return received, true, nil
 	}
 
 	// The server has lost its received position or does not report it. If the applier is already
 	// running, the previous scan shows which transactions it will apply.
-	scan, err := s.lastScan(ctx, l)
+	scan, err := s.lastRelayScan(ctx, l)
 	if (r.bothThreadsStopped() || !r.usingGTID) && err == nil {
 		scan, err = s.scanRelayLog(ctx, l, r, limit)
 	}
@@ -89,8 +89,8 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Connection, r rep
 	return received, scan.done, nil
 }
 
-// lastScan returns the most recent relay log scan since the server started.
-func (s *Server) lastScan(ctx context.Context, l *sqlbase.Connection) (relayScan, error) {
+// lastRelayScan returns the most recent relay log scan since the server started.
+func (s *Server) lastRelayScan(ctx context.Context, l *sqlbase.Connection) (relayScan, error) {
 	id, err := s.CachedIdentity(ctx, l)
 	if err != nil {
 		return relayScan{}, err
@@ -107,13 +107,13 @@ func (s *Server) lastScan(ctx context.Context, l *sqlbase.Connection) (relayScan
 
 // scanRelayLog continues to read the relay log of a stopped replica.
 func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Connection, r replicaStatus, limit int) (relayScan, error) {
-	scan, err := s.lastScan(ctx, l)
+	scan, err := s.lastRelayScan(ctx, l)
 	if err != nil {
 		return relayScan{}, err
 	}
 	from, to := logPosition{r.relayFile, r.relayPos}, logPosition{r.sourceFile, r.sourcePos}
 	if scan.applierPos != from || scan.receiverPos != to {
-		scan = relayScan{incarnation: scan.incarnation, applierPos: from, receiverPos: to, next: from}
+		scan = relayScan{incarnation: scan.incarnation, applierPos: from, receiverPos: to, nextEventPos: from}
 	}
 	for read := 0; !scan.done && (limit == 0 || read < limit); {
 		n, err := scan.readBatch(ctx, l)
@@ -136,11 +136,11 @@ func (s *Server) scanRelayLog(ctx context.Context, l *sqlbase.Connection, r repl
 func (c *relayScan) readBatch(ctx context.Context, l *sqlbase.Connection) (n int, err error) {
 	const batchSize = 1000
 	events, err := l.Query(ctx, fmt.Sprintf("SHOW RELAYLOG EVENTS IN %s FROM %d LIMIT %d",
-		sqlbase.Quote(c.next.file), c.next.pos, batchSize+1))
+		sqlbase.Quote(c.nextEventPos.file), c.nextEventPos.pos, batchSize+1))
 	truncated := false
 	if err != nil {
 		if sqlbase.ErrorCode(err) != sqlbase.ErNoSuchSlaveLog {
-			return 0, fmt.Errorf("read relay log %s at offset %d: %w", c.next.file, c.next.pos, err)
+			return 0, fmt.Errorf("read relay log %s at offset %d: %w", c.nextEventPos.file, c.nextEventPos.pos, err)
 		}
 		// The file does not exist, or a crash truncated an event. Only the events before that point
 		// in this response count.
@@ -157,7 +157,7 @@ func (c *relayScan) readBatch(ctx context.Context, l *sqlbase.Connection) (n int
 	if truncated || rowCount <= batchSize {
 		// If the relay log was missing when the server started, the server returns no rows for any
 		// file.
-		c.nextFile(rowCount == 0 && c.next.pos == firstEventOffset)
+		c.nextFile(rowCount == 0 && c.nextEventPos.pos == firstEventOffset)
 	}
 	return len(events), nil
 }
@@ -174,9 +174,9 @@ func (c *relayScan) skipDeletedFiles(ctx context.Context, l *sqlbase.Connection)
 	if c.appliedMeanwhile, err = l.QueryValue(ctx, "SELECT @@global.gtid_slave_pos"); err != nil {
 		return err
 	}
-	if relayLogNumber(r.relayFile) > relayLogNumber(c.next.file) {
-		c.next, c.nextAlreadyRead = logPosition{r.relayFile, r.relayPos}, false
-		c.current, c.done = relayTransaction{}, false
+	if relayLogNumber(r.relayFile) > relayLogNumber(c.nextEventPos.file) {
+		c.nextEventPos, c.nextAlreadyRead = logPosition{r.relayFile, r.relayPos}, false
+		c.currentTransaction, c.done = relayTransaction{}, false
 	}
 	return nil
 }
@@ -192,8 +192,8 @@ func (c *relayScan) nextFile(missing bool) {
 		c.done = true
 		return
 	}
-	c.current = relayTransaction{} // a transaction truncated by a restart does not continue in the next file
-	c.next, c.nextAlreadyRead = logPosition{nextRelayLogName(c.next.file), firstEventOffset}, false
+	c.currentTransaction = relayTransaction{} // a transaction truncated by a restart does not continue in the next file
+	c.nextEventPos, c.nextAlreadyRead = logPosition{nextRelayLogName(c.nextEventPos.file), firstEventOffset}, false
 }
 
 // nextRelayLogName returns the name of the next relay log file, for example db1-relay-bin.000007
@@ -210,24 +210,25 @@ func nextRelayLogName(file string) string {
 // addEvent updates the scan with one row of SHOW RELAYLOG EVENTS.
 func (c *relayScan) addEvent(e map[string]string) {
 	at := logPosition{e["Log_name"], sqlbase.ParseNumber(e["Pos"])}
-	c.next, c.nextAlreadyRead = at, true
+	c.nextEventPos, c.nextAlreadyRead = at, true
 	kind, text := e["Event_type"], e["Info"]
 	switch {
 	case kind == "Gtid":
-		if m := gtidInEvent.FindStringSubmatch(text); m != nil {
-			c.current, c.isSingleStatement = relayTransaction{m[1], at}, !strings.HasPrefix(text, "BEGIN ")
+		if m := eventGTIDPattern.FindStringSubmatch(text); m != nil {
+			c.currentTransaction, c.isSingleStatement = relayTransaction{m[1], at}, !strings.HasPrefix(text, "BEGIN ")
 		}
-	case c.current.id == "":
+	case c.currentTransaction.id == "":
 	case kind == "Xid", kind == "XA_prepare",
 		strings.HasPrefix(kind, "Query") && (c.isSingleStatement || text == "COMMIT" || text == "ROLLBACK"):
-		c.transactions = append(c.transactions, c.current)
-		c.current = relayTransaction{}
+		c.transactions = append(c.transactions, c.currentTransaction)
+		c.currentTransaction = relayTransaction{}
 	}
 }
 
-// firstUnapplied returns the position of the first complete transaction after the GTID position
-// pos. The server's own position in relay-log.info can be older than the data after a crash.
-func (c relayScan) firstUnapplied(pos string) (logPosition, bool) {
+// firstUnappliedPosition returns the position of the first complete transaction after the GTID
+// position pos. The server's own position in relay-log.info can be older than the data after a
+// crash.
+func (c relayScan) firstUnappliedPosition(pos string) (logPosition, bool) {
 	applied := newestByDomain(pos)
 	for _, f := range c.transactions {
 		for domain, p := range newestByDomain(f.id) {

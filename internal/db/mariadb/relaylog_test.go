@@ -45,7 +45,7 @@ func TestReceivedGTIDs_CompleteIfApplierDeletesRelayLogFiles(t *testing.T) {
 		check(err)
 		return r
 	}
-	dbtest.WaitUntil(t, func() bool { return status().received == last }, func() string { return fmt.Sprintf("status %+v", status()) })
+	dbtest.WaitUntil(t, func() bool { return status().receivedGTIDs == last }, func() string { return fmt.Sprintf("status %+v", status()) })
 	replica.Exec(t, "STOP SLAVE")
 	replica.Exec(t, fmt.Sprintf("CHANGE MASTER TO MASTER_USE_GTID = no, RELAY_LOG_FILE = '%s', RELAY_LOG_POS = 4", status().relayFile))
 	outdated := status()

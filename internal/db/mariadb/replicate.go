@@ -70,7 +70,7 @@ func (s *session) Detach(ctx context.Context) error {
 func (s *session) ReplicateFrom(ctx context.Context, source db.Source) error {
 	return s.replica.ReplicateFrom(ctx, source, func(replicaStatus) error {
 		if source.Lagging {
-			if done, err := s.resumeOrApply(ctx, source); done || err != nil {
+			if done, err := s.resumeReceiverOrApplyBacklog(ctx, source); done || err != nil {
 				return err
 			}
 		}

@@ -47,7 +47,7 @@ func (s *session) Undo(ctx context.Context, events func(func(string) error) erro
 			return errors.Join(undoErr, err)
 		}
 		if undoErr != nil {
-			return sqlbase.RefusalError(undoErr.Error()) // rolled back, so the session is still usable
+			return sqlbase.RefusalError(undoErr.Error()) // the undo was rolled back, so the session is still usable
 		}
 		return nil
 	})

@@ -42,13 +42,13 @@ func (s *session) SetReplicaSemiSync(ctx context.Context, on bool) error {
 // released. With AFTER_SYNC, at most two commit groups are in progress at a time, so no later
 // commit is sent and acknowledged either. Connecting once by file and offset releases all of them.
 func (s *session) ResendAck(ctx context.Context) error {
-	connected, err := s.connectByFile(ctx)
+	connected, err := s.reconnectByFilePosition(ctx)
 	if err != nil || !connected {
 		return err
 	}
 
-	// Wait outside a step, so that cancellation does not break the session. In that case the
-	// replica stays connected by file and offset until the next ReplicateFrom.
+	// Wait outside RunStep, so that cancellation does not break the session. After a cancellation,
+	// the replica stays connected by file and offset until the next ReplicateFrom.
 	if !clock.Sleep(ctx, ackSettleTime) {
 		return context.Cause(ctx)
 	}
@@ -67,9 +67,9 @@ func (s *session) ResendAck(ctx context.Context) error {
 // replica to connect, and every connecting replica waits for that thread.
 const ackSettleTime = time.Second
 
-// connectByFile reconnects to the source by file and offset, if this server is a connected
-// semi-sync replica.
-func (s *session) connectByFile(ctx context.Context) (connected bool, err error) {
+// reconnectByFilePosition reconnects to the source by file and offset, if this server is a
+// connected semi-sync replica.
+func (s *session) reconnectByFilePosition(ctx context.Context) (connected bool, err error) {
 	err = s.replica.ResendAck(ctx, "rpl_semi_sync_slave_enabled", func() error {
 		r, err := s.drainAndStopReplica(ctx)
 		if err != nil {
@@ -105,7 +105,7 @@ func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error
 	}
 
 	// The server updates the applier's file position shortly after it commits the transactions.
-	const timeoutSeconds = 1 // the position is never reached if it is inside a transaction
+	const timeoutSeconds = 1 // the wait times out if the position is inside a transaction
 	if _, err := s.Conn.QueryValue(ctx, "SELECT MASTER_POS_WAIT(?, ?, ?)", r.sourceFile, r.sourcePos, timeoutSeconds); err != nil {
 		return r, err
 	}

@@ -20,12 +20,12 @@ import (
 // higher number, and the domain continues from there (tested on 10.11). With gtid_strict_mode, the
 // source then rejects a replica that has one of the skipped numbers (error 1236).
 //
-// This transaction writes the marker of the epoch. Otherwise, a primary that crashes before writing
-// its marker would have no proof that its data is newer than the unacknowledged tail of the
-// previous primary. Each server would have transactions that the other lacks, and only the operator
-// could decide between them. If the server refuses the marker, the transaction is a logged
-// statement that has no lasting effect and needs only the agent's privileges (BINLOG REPLAY,
-// RELOAD).
+// This transaction writes the epoch marker, the row that records the start of the new primary's
+// epoch. Otherwise, a primary that crashes before writing that row would have no proof that its
+// data is newer than the last, unacknowledged transactions of the previous primary. Each server
+// would have transactions that the other lacks, and only the operator could decide between them. If
+// the server refuses the epoch marker, the transaction is a logged statement that has no lasting
+// effect and needs only the agent's privileges (BINLOG REPLAY, RELOAD).
 func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 	node cluster.NodeName) (markerRefusal string, err error) {
 	err = s.RunStep(ctx, "skip GTID sequence numbers", func() error {
@@ -37,7 +37,7 @@ func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 			return sqlbase.RefusalError("the server is already writable and may have reused sequence numbers")
 		}
 		domain := sqlbase.ParseNumber(got[0]["domain"])
-		to := skipTransaction{domainGTID{domain, 0, newestByDomain(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
+		to := sequenceSkipTransaction{domainGTID{domain, 0, newestByDomain(got[0]["state"], got[0]["pos"])[domain].seq + gtid.SequenceGap}, epoch, node}
 		if sqlbase.IsOn(got[0]["waits"]) {
 			markerRefusal, err = s.skipWithoutWaitingForAck(ctx, to)
 			return err
@@ -53,22 +53,22 @@ func (s *session) SkipSequenceNumbers(ctx context.Context, epoch cluster.Epoch,
 	return markerRefusal, err
 }
 
-// skipTransaction describes a transaction that skips GTID sequence numbers.
-type skipTransaction struct {
+// sequenceSkipTransaction describes a transaction that skips GTID sequence numbers.
+type sequenceSkipTransaction struct {
 	target domainGTID
-	epoch  cluster.Epoch // the epoch whose marker the transaction writes
+	epoch  cluster.Epoch // the epoch to write in the epoch marker
 	node   cluster.NodeName
 }
 
-// commit commits the transaction. If the server refuses the marker, it calls onMarkerRefused and
-// commits a transaction without the marker.
-func (to skipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onMarkerRefused func(reason string)) error {
-	// Do not wait for the row lock. It can only be held by a marker of the same epoch that is
-	// waiting for its acknowledgement.
+// commit commits the transaction. If the server refuses the epoch marker, it calls onMarkerRefused
+// and commits a transaction without the marker.
+func (to sequenceSkipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onMarkerRefused func(reason string)) error {
+	// Do not wait for the row lock. Only an earlier write of the same epoch marker can hold it,
+	// while that write waits for its semi-sync acknowledgement.
 	marker := fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, gtid_seq_no = %d, innodb_lock_wait_timeout = 0 FOR ",
 		to.target.domain, to.target.seq) + sqlbase.InsertMarkerSQL
 	err := l.Exec(ctx, marker, uint64(to.epoch), string(to.node))
-	if err == nil || !isMarkerRefusal(err) {
+	if err == nil || !isEpochMarkerRefusal(err) {
 		return err
 	}
 	onMarkerRefused(err.Error())
@@ -79,9 +79,9 @@ func (to skipTransaction) commit(ctx context.Context, l *sqlbase.Connection, onM
 	return l.Exec(ctx, "FLUSH HOSTS")
 }
 
-// isMarkerRefusal reports whether err means that the server is healthy but refused to write the
-// marker.
-func isMarkerRefusal(err error) bool {
+// isEpochMarkerRefusal reports whether err means that the server is healthy but refused to write
+// the epoch marker.
+func isEpochMarkerRefusal(err error) bool {
 	switch sqlbase.VerdictOf(err) {
 	case db.VerdictDenied, db.VerdictNoSchema, db.VerdictLockWait, db.VerdictReadOnly, db.VerdictBadStatement, db.VerdictFailed:
 		return true
@@ -99,7 +99,7 @@ func (s *session) binlogHasReached(ctx context.Context, next domainGTID) (bool, 
 // semi-sync enabled. The step cannot wait for the acknowledgement, so it returns as soon as the
 // transaction is in the binary log, which assigns the number. The connection's session keeps
 // waiting in the server, like a client's would.
-func (s *session) skipWithoutWaitingForAck(ctx context.Context, to skipTransaction) (markerRefusal string, err error) {
+func (s *session) skipWithoutWaitingForAck(ctx context.Context, to sequenceSkipTransaction) (markerRefusal string, err error) {
 	l, err := s.server.DialAgent(ctx)
 	if err != nil {
 		return "", err

@@ -15,16 +15,16 @@ import (
 type replicaStatus struct {
 	sqlbase.Replica
 
-	received   string // Gtid_IO_Pos, which counts only complete transactions
-	usingGTID  bool
-	relayFile  string // the applier's position in the relay log
-	relayPos   uint64
-	sourceFile string // the receiver's position in the source's binary log
-	sourcePos  uint64
+	receivedGTIDs string // Gtid_IO_Pos, which counts only complete transactions
+	usingGTID     bool
+	relayFile     string // the applier's position in the relay log
+	relayPos      uint64
+	sourceFile    string // the receiver's position in the source's binary log
+	sourcePos     uint64
 	// The applier's position in the source's binary log.
 	appliedFile     string
 	appliedPos      uint64
-	heartbeatPeriod string // in seconds
+	heartbeatPeriod string // interval of replication heartbeats, in seconds
 	receiveToken    string
 }
 
@@ -36,17 +36,17 @@ func parseReplicaStatus(status []map[string]string) replicaStatus {
 	if row == nil {
 		return r
 	}
-	r.received = row["Gtid_IO_Pos"]
+	r.receivedGTIDs = row["Gtid_IO_Pos"]
 	r.usingGTID = row["Using_Gtid"] != "No"
 	r.relayFile, r.relayPos = row["Relay_Log_File"], sqlbase.ParseNumber(row["Relay_Log_Pos"])
 	r.sourceFile, r.sourcePos = row["Master_Log_File"], sqlbase.ParseNumber(row["Read_Master_Log_Pos"])
 	r.appliedFile, r.appliedPos = row["Relay_Master_Log_File"], sqlbase.ParseNumber(row["Exec_Master_Log_Pos"])
 	r.heartbeatPeriod = row["Slave_heartbeat_period"]
 
-	// Any data from the source changes one of these values. A heartbeat changes the first, and part
-	// of a transaction changes the next two.
+	// Any data from the source changes the receive token: a heartbeat changes the heartbeat count,
+	// and a partial transaction changes the log file or offset.
 	r.receiveToken = strings.Join([]string{row["Slave_received_heartbeats"], row["Master_Log_File"],
-		row["Read_Master_Log_Pos"], r.received}, " ")
+		row["Read_Master_Log_Pos"], r.receivedGTIDs}, " ")
 	return r
 }
 
@@ -71,7 +71,7 @@ func (s *Server) executedGTIDs(ctx context.Context, l *sqlbase.Connection) (gtid
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("read the executed GTID set: %w", err)
 	}
-	return s.parseExecuted(ctx, got[0]["state"], got[0]["pos"])
+	return s.parseExecutedGTIDs(ctx, got[0]["state"], got[0]["pos"])
 }
 
 // readPosition returns the server's applied and received transactions, up to the last complete
@@ -82,8 +82,8 @@ func (s *Server) readPosition(ctx context.Context, l *sqlbase.Connection) (db.Re
 		return db.ReplicaPosition{}, r, err
 	}
 
-	// Read the executed set after the received position, so that a transaction applied in between
-	// is in both.
+	// Read the executed GTID set after the received position, so that a transaction applied in
+	// between is in both.
 	executed, err := s.executedGTIDs(ctx, l)
 	if err != nil {
 		return db.ReplicaPosition{}, r, err
