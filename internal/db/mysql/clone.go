@@ -60,7 +60,7 @@ func (s *Server) CloneFrom(ctx context.Context, source db.Source, dir string, ra
 		return nil
 	}
 	if ctx.Err() != nil {
-		return errors.Join(ctx.Err(), s.killClone(context.WithoutCancel(ctx), l.ID))
+		return errors.Join(ctx.Err(), s.killCloneConnection(context.WithoutCancel(ctx), l.ID))
 	}
 	return fmt.Errorf("clone %s: %w", source.Node, sqlbase.ClassifyError(err))
 }
@@ -97,8 +97,8 @@ func limitCloneBandwidth(ctx context.Context, l *sqlbase.Connection, rate int64)
 	return nil
 }
 
-// killClone kills the abandoned connection that is running the clone statement.
-func (s *Server) killClone(ctx context.Context, id uint64) error {
+// killCloneConnection kills the abandoned connection that is running the clone statement.
+func (s *Server) killCloneConnection(ctx context.Context, id uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, killCloneTimeout)
 	defer cancel()
 	return s.ObserveConn.Use(ctx, func(l *sqlbase.Connection) error {

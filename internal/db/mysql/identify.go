@@ -42,7 +42,7 @@ func identify(ctx context.Context, l *sqlbase.Connection) (db.Identity, error) {
 		RelayLogRecovery:    sqlbase.IsOn(v["relay_log_recovery"]),
 	}
 
-	if v["admin_address"] != "" { // without an address, the server does not listen on admin_port
+	if v["admin_address"] != "" { // without admin_address, the server does not listen on admin_port
 		id.ExtraPort = int(sqlbase.ParseNumber(v["admin_port"]))
 	}
 	return id, nil

@@ -45,7 +45,7 @@ func newDialect() sqlbase.Dialect {
 		// Only information_schema shows that a session was killed.
 		SessionThreadsSQL: `SELECT t.thread_os_id AS tid, p.command AS command, p.time AS seconds, p.state AS state, LEFT(p.info, 200) AS info
 			FROM information_schema.processlist p JOIN performance_schema.threads t ON t.processlist_id = p.id WHERE p.command <> 'Sleep'`,
-		DisableOnReplicaClause: "DISABLE ON SLAVE", // 8.2 renamed this to ON REPLICA but still accepts it
+		DisableOnReplicaClause: "DISABLE ON SLAVE", // MySQL 8.2 renamed ON SLAVE to ON REPLICA but accepts both
 		ListReplicasSQL:        "SHOW REPLICAS",
 		ReadOnlyOption:         "super-read-only",
 		Identify:               identify,

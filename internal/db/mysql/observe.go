@@ -13,8 +13,8 @@ import (
 
 // observeCache stores the last parsed GTID sets, because most observations return the same text.
 type observeCache struct {
-	executed, owned string
-	set             gtid.Set
+	executedText, ownedText string
+	parsedSet               gtid.Set
 
 	// readOnlyUnreliableUntil is the time until which super_read_only may read ON although the
 	// server is writable.
@@ -22,8 +22,8 @@ type observeCache struct {
 }
 
 // observeSQL reads an observation in one round trip. It reads the received set before the executed
-// set, so that a transaction applied in between is in both. The marker query comes last, because it
-// fails and ends the batch if Baton's schema is missing.
+// set, so that a transaction applied in between is in both. The epoch marker query comes last,
+// because it fails and ends the batch if Baton's schema is missing.
 const observeSQL = showReplicaStatusSQL + `;
 	SELECT @@global.super_read_only AS read_only, @@global.server_id AS server_id, @@global.gtid_executed AS executed, @@global.gtid_owned AS owned,
 		@@global.gtid_purged AS purged, @@global.server_uuid AS uuid, @@global.log_bin_index AS log_index,
@@ -75,7 +75,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	sample := sqlbase.Sample{Observation: o, Replica: r.Replica, MarkerResult: results[4:],
 		ReplicaSemiSync: sqlbase.IsOn(semi["rpl_semi_sync_replica_enabled"]) || sqlbase.IsOn(semi["Rpl_semi_sync_replica_status"])}
 	if r.Configured {
-		received, err := gtid.Parse(r.received)
+		received, err := gtid.Parse(r.receivedGTIDs)
 		if err != nil {
 			return sqlbase.Sample{}, fmt.Errorf("parse the received GTID set: %w", err)
 		}

@@ -26,15 +26,16 @@ func (s *session) SetReadOnly(ctx context.Context, on bool, lockWait time.Durati
 }
 
 func (s *session) setReadOnly(ctx context.Context, on bool, lockWait time.Duration) error {
-	if !on { // this never waits for a lock, and also turns super_read_only off
+	if !on { // turning read_only off never waits for a lock, and also clears super_read_only
 		return s.Exec(ctx, "SET GLOBAL read_only = OFF")
 	}
 	if err := s.Exec(ctx, fmt.Sprintf("SET SESSION lock_wait_timeout = %.0f",
 		max(1, math.Ceil(lockWait.Seconds())))); err != nil {
 		return err
 	}
-	// While the statement waits for its lock the variable already reads ON, and it reverts if the
-	// statement fails. An abandoned statement goes on waiting in the server.
+	// While SET GLOBAL super_read_only waits for its lock, the variable already reads ON, and it
+	// reverts if the statement fails. If the client disconnects, the statement continues to wait in
+	// the server.
 	was, err := s.Conn.QueryValue(ctx, "SELECT @@global.super_read_only")
 	if err != nil {
 		return err
@@ -147,7 +148,7 @@ func (s *session) SetSourceSemiSync(ctx context.Context, on bool, k int) error {
 }
 
 func (s *session) enableSourceSemiSync(ctx context.Context, k int) error {
-	const year = 365 * 24 * time.Hour // so the server never falls back to asynchronous replication
+	const year = 365 * 24 * time.Hour // a timeout this long prevents the fallback to asynchronous replication
 	// Use a single statement, because this step delays a new primary's first write.
 	err := s.Exec(ctx, fmt.Sprintf(`SET GLOBAL rpl_semi_sync_source_timeout = %d, GLOBAL rpl_semi_sync_source_wait_point = AFTER_SYNC,
 		GLOBAL rpl_semi_sync_source_wait_no_replica = ON, GLOBAL rpl_semi_sync_source_wait_for_replica_count = %d,

@@ -27,8 +27,8 @@ func (s *session) stopReceiverThread(ctx context.Context, _ replicaStatus) error
 	return s.Exec(ctx, "STOP REPLICA IO_THREAD"+defaultChannelClause)
 }
 
-// applierStopGrace is how long the applier gets to stop before its workers are killed.
-const applierStopGrace = 200 * time.Millisecond
+// applierStopGracePeriod is how long the applier gets to stop before its workers are killed.
+const applierStopGracePeriod = 200 * time.Millisecond
 
 // killWorkersTimeout is the timeout for killing the applier's workers.
 const killWorkersTimeout = 2 * time.Second
@@ -47,7 +47,7 @@ func (s *session) stopApplier(ctx context.Context) error {
 	defer stopped()
 	var watch sync.WaitGroup
 	var killErr error
-	watch.Go(func() { killErr = s.server.killWorkers(stopping, ctx.Done()) })
+	watch.Go(func() { killErr = s.server.killApplierWorkers(stopping, ctx.Done()) })
 	err := s.Exec(ctx, "STOP REPLICA SQL_THREAD"+defaultChannelClause)
 	if ctx.Err() == nil {
 		stopped()
@@ -59,10 +59,10 @@ func (s *session) stopApplier(ctx context.Context) error {
 	return nil
 }
 
-// killWorkers kills the applier's workers after applierStopGrace, or when killNow is closed. It
-// does nothing if ctx ends first.
-func (s *Server) killWorkers(ctx context.Context, killNow <-chan struct{}) error {
-	late := time.NewTimer(applierStopGrace)
+// killApplierWorkers kills the applier's workers after applierStopGracePeriod, or when killNow is
+// closed. It does nothing if ctx ends first.
+func (s *Server) killApplierWorkers(ctx context.Context, killNow <-chan struct{}) error {
+	late := time.NewTimer(applierStopGracePeriod)
 	defer late.Stop()
 	select {
 	case <-late.C:
@@ -248,6 +248,6 @@ func receiverOptions(source db.Source) []string {
 		"GET_SOURCE_PUBLIC_KEY = 1", // encrypts the password if TLS is not used
 		fmt.Sprintf("SOURCE_HEARTBEAT_PERIOD = %.3f", sqlbase.HeartbeatSeconds(source)),
 		"SOURCE_CONNECT_RETRY = 1",
-		"SOURCE_RETRY_COUNT = 0", // retry forever
+		"SOURCE_RETRY_COUNT = 0", // the receiver retries the connection forever
 	}, sqlbase.TLSOptions(source.TLS, "SOURCE")...)
 }

@@ -55,7 +55,7 @@ func (s *session) ResendAck(ctx context.Context) error {
 		return err
 	}
 
-	// Wait outside the step, so that cancellation does not break the session.
+	// Wait outside RunStep, so that cancellation does not break the session.
 	if !clock.Sleep(ctx, ackSettleTime) {
 		return context.Cause(ctx)
 	}

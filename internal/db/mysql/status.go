@@ -17,7 +17,7 @@ type replicaStatus struct {
 	sqlbase.Replica
 
 	autoPosition     bool   // the channel uses GTID auto-positioning
-	received         string // Retrieved_Gtid_Set, which counts only complete transactions
+	receivedGTIDs    string // Retrieved_Gtid_Set, which counts only complete transactions
 	appliedFile      string // the applier's position in the source's binary log
 	appliedPos       uint64
 	receiverPosition string // source file, offset and received GTID set, as one string
@@ -36,9 +36,9 @@ func parseReplicaStatus(status []map[string]string) replicaStatus {
 		return r
 	}
 	r.autoPosition = row["Auto_Position"] == "1"
-	r.received = row["Retrieved_Gtid_Set"]
+	r.receivedGTIDs = row["Retrieved_Gtid_Set"]
 	r.appliedFile, r.appliedPos = row["Relay_Source_Log_File"], sqlbase.ParseNumber(row["Exec_Source_Log_Pos"])
-	r.receiverPosition = strings.Join([]string{row["Source_Log_File"], row["Read_Source_Log_Pos"], r.received}, " ")
+	r.receiverPosition = strings.Join([]string{row["Source_Log_File"], row["Read_Source_Log_Pos"], r.receivedGTIDs}, " ")
 	return r
 }
 
@@ -64,8 +64,8 @@ func (m *observeCache) executedSet(executed, owned string, replica bool) (gtid.S
 	if replica {
 		owned = ""
 	}
-	if m.executed == executed && m.owned == owned && !m.set.IsZero() {
-		return m.set, nil
+	if m.executedText == executed && m.ownedText == owned && !m.parsedSet.IsZero() {
+		return m.parsedSet, nil
 	}
 	set, err := gtid.Parse(executed)
 	if err != nil {
@@ -75,8 +75,8 @@ func (m *observeCache) executedSet(executed, owned string, replica bool) (gtid.S
 	if err != nil {
 		return gtid.Set{}, fmt.Errorf("parse gtid_owned: %w", err)
 	}
-	m.executed, m.owned, m.set = executed, owned, set.Union(waiting)
-	return m.set, nil
+	m.executedText, m.ownedText, m.parsedSet = executed, owned, set.Union(waiting)
+	return m.parsedSet, nil
 }
 
 const selectExecutedSQL = "SELECT @@global.gtid_executed AS executed, @@global.gtid_owned AS owned"
@@ -97,7 +97,7 @@ func (s *session) readPosition(ctx context.Context) (db.ReplicaPosition, replica
 	if err != nil {
 		return db.ReplicaPosition{}, r, err
 	}
-	received, err := gtid.Parse(r.received)
+	received, err := gtid.Parse(r.receivedGTIDs)
 	if err != nil {
 		return db.ReplicaPosition{}, r, fmt.Errorf("parse the received GTID set: %w", err)
 	}
