@@ -34,7 +34,7 @@ const (
 // Transaction describes one transaction in a relay log.
 type Transaction struct {
 	Bytes  uint64
-	Rows   uint64   // estimated from a sample of its row events; 0 if unknown
+	Rows   uint64   // row count, estimated from a sample of row events; 0 if unknown
 	Tables []string // the first few tables that the transaction changes
 	// IsStatement is true if the transaction is logged as SQL text, as DDL is. SourceSeconds is its
 	// run time on the source.
@@ -50,17 +50,17 @@ type Scanner struct {
 	offset             int64
 	executed, received gtid.Set
 
-	checksumSize    int // bytes at the end of each event
+	checksumSize    int // size of the checksum at the end of each event
 	inTransaction   bool
 	result          Transaction
-	rows            float64
+	estimatedRows   float64
 	hasRows         bool
 	rowCountUnknown bool // some rows could not be counted
 	tables          map[uint64]*tableInfo
 }
 
 // NewScanner returns a scanner that starts at the applier's position in a relay log file. That
-// position may be older than executed.
+// position may be older than the executed GTID set.
 func NewScanner(path string, offset uint64, executed, received gtid.Set) *Scanner {
 	return &Scanner{path: path, offset: int64(offset), executed: executed, received: received, tables: map[uint64]*tableInfo{}}
 }
@@ -79,7 +79,7 @@ func (s *Scanner) Scan(ctx context.Context) (Transaction, error) {
 		switch {
 		case errors.Is(err, errTransactionEnd):
 			if !s.rowCountUnknown {
-				s.result.Rows = uint64(s.rows + 0.5)
+				s.result.Rows = uint64(s.estimatedRows + 0.5)
 			}
 			if s.hasRows {
 				s.result.IsStatement, s.result.SourceSeconds = false, 0
@@ -119,7 +119,7 @@ func (s *Scanner) scanFile(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.readFormat(file); err != nil {
+	if err := s.readFormatDescription(file); err != nil {
 		return err
 	}
 
@@ -148,9 +148,9 @@ func (s *Scanner) scanFile(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// readFormat rejects an encrypted file and determines whether events end with a checksum. It reads
-// this from the source's format description, which is one of the first events.
-func (s *Scanner) readFormat(file io.ReaderAt) error {
+// readFormatDescription rejects an encrypted file and determines whether events end with a
+// checksum. It reads this from the source's format description, which is one of the first events.
+func (s *Scanner) readFormatDescription(file io.ReaderAt) error {
 	start := make([]byte, 4096)
 	n, _ := file.ReadAt(start, 0) // for a short file, use the bytes that were read
 	events, isLog := strings.CutPrefix(string(start[:n]), binlog.Magic)
@@ -165,7 +165,7 @@ func (s *Scanner) readFormat(file io.ReaderAt) error {
 		switch h.Kind {
 		case binlog.StartEncryption:
 			return errors.New("the relay log is encrypted")
-		case binlog.FormatDescription: // ends with the checksum algorithm and four bytes
+		case binlog.FormatDescription: // the event ends with the checksum algorithm and a 4-byte checksum
 			s.checksumSize = 4 * int(min(rest[h.Length-5], 1))
 		}
 		rest = rest[h.Length:]
@@ -196,7 +196,7 @@ func (s *Scanner) addEvent(h binlog.Header, body []byte) error {
 	if complete {
 		body = body[:max(len(body)-s.checksumSize, 0)]
 	}
-	switch layout, isRows := rowEvents[h.Kind]; {
+	switch layout, isRows := rowEventLayouts[h.Kind]; {
 	case h.Kind == binlog.Xid, h.Kind == binlog.XAPrepare:
 		return errTransactionEnd
 	case h.Kind == binlog.Query:
@@ -205,7 +205,7 @@ func (s *Scanner) addEvent(h binlog.Header, body []byte) error {
 		s.addTable(body)
 	case isRows && !complete:
 		s.hasRows = true
-		s.rows++
+		s.estimatedRows++
 	case isRows:
 		s.addRows(layout, body)
 	case hasUndecodableRows(h.Kind):
@@ -224,12 +224,12 @@ func transactionID(h binlog.Header, body []byte) (gtid.Set, error) {
 	return gtid.Set{}, fmt.Errorf("unsupported event type %d at the start of a transaction", h.Kind)
 }
 
-const identifier = "(`[^`]+`|[\\w$]+)"
+const identifierPattern = "(`[^`]+`|[\\w$]+)"
 
-// ddlTable extracts the table name and optional schema from statements that rebuild or index a
-// table.
-var ddlTable = regexp.MustCompile(`(?is)^\s*(?:/\*.*?\*/\s*)*(?:(?:ALTER|OPTIMIZE)\s+(?:\w+\s+)??TABLE(?:\s+IF\s+EXISTS)?|` +
-	`CREATE\s+(?:\w+\s+)?INDEX\s+\S+\s+ON)\s+` + identifier + `(?:\.` + identifier + `)?`)
+// ddlTablePattern extracts the table name and optional schema from statements that rebuild or index
+// a table.
+var ddlTablePattern = regexp.MustCompile(`(?is)^\s*(?:/\*.*?\*/\s*)*(?:(?:ALTER|OPTIMIZE)\s+(?:\w+\s+)??TABLE(?:\s+IF\s+EXISTS)?|` +
+	`CREATE\s+(?:\w+\s+)?INDEX\s+\S+\s+ON)\s+` + identifierPattern + `(?:\.` + identifierPattern + `)?`)
 
 func (s *Scanner) addStatement(body []byte) {
 	schema, text := binlog.QueryText(body)
@@ -238,7 +238,7 @@ func (s *Scanner) addStatement(body []byte) {
 	}
 	s.result.IsStatement = true
 	s.result.SourceSeconds = max(s.result.SourceSeconds, binary.LittleEndian.Uint32(body[4:]))
-	if m := ddlTable.FindStringSubmatch(text[:min(len(text), 1024)]); m != nil {
+	if m := ddlTablePattern.FindStringSubmatch(text[:min(len(text), 1024)]); m != nil {
 		s.result.RebuildsTable = true
 		name := m[1]
 		if m[2] != "" {
@@ -249,30 +249,31 @@ func (s *Scanner) addStatement(body []byte) {
 }
 
 func (s *Scanner) addTable(body []byte) {
-	c := cursor{rest: body}
+	c := eventCursor{unread: body}
 	if id := c.readUint(6); s.tables[id] == nil {
-		s.tables[id] = readTable(&c)
+		s.tables[id] = readTableMap(&c)
 	}
 }
 
 func (s *Scanner) addRows(layout rowLayout, body []byte) {
 	s.hasRows = true
-	c := cursor{rest: body}
+	c := eventCursor{unread: body}
 	t := s.tables[c.readUint(6)]
 	if t == nil {
 		s.rowCountUnknown = true
 		return
 	}
 	s.recordTableName(t.name)
-	// A statement's last event is short, so a sample is used only for events of similar size.
+	// The last row event of a statement is short, so the rows-per-byte sample is used only for
+	// events of similar size.
 	sample := &t.sample
-	if sample.uses%rowSampleInterval == 0 || sample.layout != layout || len(body) > sample.bytes*5/4 || len(body) < sample.bytes*3/4 {
+	if sample.useCount%rowSampleInterval == 0 || sample.layout != layout || len(body) > sample.bytes*5/4 || len(body) < sample.bytes*3/4 {
 		rows, ok := t.countRows(&c, layout)
 		s.rowCountUnknown = s.rowCountUnknown || !ok
 		*sample = rowSample{layout: layout, rows: rows, bytes: len(body)}
 	}
-	sample.uses++
-	s.rows += float64(sample.rows) * float64(len(body)) / float64(max(sample.bytes, 1))
+	sample.useCount++
+	s.estimatedRows += float64(sample.rows) * float64(len(body)) / float64(max(sample.bytes, 1))
 }
 
 func (s *Scanner) recordTableName(table string) {

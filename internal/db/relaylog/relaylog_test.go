@@ -48,7 +48,7 @@ func newTestScanner(t *testing.T, files ...[]byte) *Scanner {
 	return NewScanner(base+"1", 4, gtid.MustParse("0-1-1"), gtid.MustParse("0-1-2"))
 }
 
-func TestScan_SkipsAppliedAndSpansFiles(t *testing.T) {
+func TestScan_SkipsAppliedTransactionsAndReadsSeveralFiles(t *testing.T) {
 	head, tail := slices.Concat(gtidEvent(2), mapEvent, rowsEvent), slices.Concat(rowsEvent, commitEvent)
 	s := newTestScanner(t, slices.Concat(gtidEvent(1), mapEvent, rowsEvent, commitEvent, head), slices.Concat(tail, gtidEvent(3)))
 	ended, cancel := context.WithCancel(t.Context())
@@ -86,8 +86,8 @@ func FuzzEvents(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		if !(s.rows >= 0 && s.rows <= float64(2*len(rows))) {
-			t.Errorf("%g rows in two events of %d bytes", s.rows, len(rows))
+		if !(s.estimatedRows >= 0 && s.estimatedRows <= float64(2*len(rows))) {
+			t.Errorf("%g rows in two events of %d bytes", s.estimatedRows, len(rows))
 		}
 	})
 }
