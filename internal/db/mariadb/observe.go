@@ -27,32 +27,32 @@ const observeSQL = `SELECT @@global.read_only AS read_only, @@global.server_id A
 	@@global.rpl_semi_sync_master_wait_no_slave AS semi_alone;
 	` + showReplicaStatusSQL + `;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
-	` + sqlbase.SelectMarkerSQL
+	` + sqlbase.SelectEpochMarkerSQL
 
 // Observe implements db.Observer.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 	return s.RunObservation(ctx, s.observe)
 }
 
-func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Identity) (sqlbase.Sample, error) {
+func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Identity) (sqlbase.ObservationSample, error) {
 	results, err := sqlbase.QueryBatch(ctx, l, observeSQL, 3)
 	if err != nil {
-		return sqlbase.Sample{}, err
+		return sqlbase.ObservationSample{}, err
 	}
 	v := results[0][0]
 	r := parseReplicaStatus(results[1])
 	semi := sqlbase.ParseVariables(results[2])
 	executed, err := s.parseExecutedGTIDs(ctx, v["state"], v["pos"])
 	if err != nil {
-		return sqlbase.Sample{}, err
+		return sqlbase.ObservationSample{}, err
 	}
 	received, complete, err := s.receivedGTIDs(ctx, l, r, executed, observeEventLimit)
 	if err != nil {
-		return sqlbase.Sample{}, err
+		return sqlbase.ObservationSample{}, err
 	}
 	o := db.Observation{ReceiveToken: r.receiveToken}
 	if o.History, err = sqlbase.ParseHistory(v["state"], v["pos"], v["log_index"], id, len(results[1])); err != nil {
-		return sqlbase.Sample{}, err
+		return sqlbase.ObservationSample{}, err
 	}
 	if !complete {
 		o.IncompleteReason = "still reading the relay log from before the server's last restart"
@@ -72,7 +72,7 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 			}, s.RequiredAcks),
 		},
 	}
-	return sqlbase.Sample{Observation: o, Replica: r.Replica, Received: received, MarkerResult: results[3:],
+	return sqlbase.ObservationSample{Observation: o, Replica: r.Replica, Received: received, MarkerResult: results[3:],
 		ReplicaSemiSync: sqlbase.IsOn(v["replica_semi"]) || sqlbase.IsOn(semi["Rpl_semi_sync_slave_status"])}, nil
 }
 

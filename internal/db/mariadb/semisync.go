@@ -99,7 +99,7 @@ func (s *session) restartWithGTIDs(ctx context.Context, r replicaStatus) error {
 // drainAndStopReplica stops the receiver, waits until all received transactions are applied, and
 // stops the applier. It returns the status from just before the applier was stopped.
 func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error) {
-	r, err := s.replica.Drain(ctx)
+	r, err := s.replica.DrainRelayLog(ctx)
 	if err != nil {
 		return r, err
 	}

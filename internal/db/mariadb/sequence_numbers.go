@@ -66,7 +66,7 @@ func (to sequenceSkipTransaction) commit(ctx context.Context, l *sqlbase.Connect
 	// Do not wait for the row lock. Only an earlier write of the same epoch marker can hold it,
 	// while that write waits for its semi-sync acknowledgement.
 	marker := fmt.Sprintf("SET STATEMENT gtid_domain_id = %d, gtid_seq_no = %d, innodb_lock_wait_timeout = 0 FOR ",
-		to.target.domain, to.target.seq) + sqlbase.InsertMarkerSQL
+		to.target.domain, to.target.seq) + sqlbase.InsertEpochMarkerSQL
 	err := l.Exec(ctx, marker, uint64(to.epoch), string(to.node))
 	if err == nil || !isEpochMarkerRefusal(err) {
 		return err

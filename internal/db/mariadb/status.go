@@ -95,7 +95,7 @@ func (s *Server) readPosition(ctx context.Context, l *sqlbase.Connection) (db.Re
 	if !complete {
 		return db.ReplicaPosition{}, r, fmt.Errorf("read the relay log starting at %s: the scan did not reach the end", r.relayFile)
 	}
-	marker, err := sqlbase.ReadMarker(ctx, l)
+	marker, err := sqlbase.ReadEpochMarker(ctx, l)
 	return db.ReplicaPosition{Executed: executed, Received: received, Marker: marker}, r, err
 }
 

@@ -30,20 +30,20 @@ const observeSQL = showReplicaStatusSQL + `;
 		(SELECT CONCAT(count_received_heartbeats, ' ', last_heartbeat_timestamp) FROM performance_schema.replication_connection_status WHERE channel_name = '') AS heartbeat;
 	SHOW GLOBAL STATUS LIKE 'Rpl\_semi\_sync%';
 	SHOW GLOBAL VARIABLES LIKE 'rpl\_semi\_sync%';
-	` + sqlbase.SelectMarkerSQL
+	` + sqlbase.SelectEpochMarkerSQL
 
 // Observe implements db.Observer.
 func (s *Server) Observe(ctx context.Context) (db.Observation, error) {
 	return s.RunObservation(ctx, s.observe)
 }
 
-func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Identity) (sqlbase.Sample, error) {
+func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Identity) (sqlbase.ObservationSample, error) {
 	s.superReadOnlyMu.RLock()
 	began := time.Now()
 	results, err := sqlbase.QueryBatch(ctx, l, observeSQL, 4)
 	s.superReadOnlyMu.RUnlock()
 	if err != nil {
-		return sqlbase.Sample{}, err
+		return sqlbase.ObservationSample{}, err
 	}
 	r, v, semi := parseReplicaStatus(results[0]), results[1][0], sqlbase.ParseVariables(results[2], results[3])
 	s.mu.Lock()
@@ -51,11 +51,11 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 	executed, err := s.cache.executedSet(v["executed"], v["owned"], r.Configured)
 	s.mu.Unlock()
 	if err != nil {
-		return sqlbase.Sample{}, err
+		return sqlbase.ObservationSample{}, err
 	}
 	o := db.Observation{ReceiveToken: v["heartbeat"] + " " + r.receiverPosition}
 	if o.History, err = sqlbase.ParseHistory(v["executed"], v["purged"], v["log_index"], id, len(results[0])); err != nil {
-		return sqlbase.Sample{}, err
+		return sqlbase.ObservationSample{}, err
 	}
 	o.Server = cluster.ServerFact{
 		UUID:     v["uuid"],
@@ -72,12 +72,12 @@ func (s *Server) observe(ctx context.Context, l *sqlbase.Connection, id db.Ident
 			WeakSetting: sqlbase.WeakSemiSyncSettings(sqlbase.IsOn(semi["rpl_semi_sync_source_enabled"]), semi, s.RequiredAcks),
 		},
 	}
-	sample := sqlbase.Sample{Observation: o, Replica: r.Replica, MarkerResult: results[4:],
+	sample := sqlbase.ObservationSample{Observation: o, Replica: r.Replica, MarkerResult: results[4:],
 		ReplicaSemiSync: sqlbase.IsOn(semi["rpl_semi_sync_replica_enabled"]) || sqlbase.IsOn(semi["Rpl_semi_sync_replica_status"])}
 	if r.Configured {
 		received, err := gtid.Parse(r.receivedGTIDs)
 		if err != nil {
-			return sqlbase.Sample{}, fmt.Errorf("parse the received GTID set: %w", err)
+			return sqlbase.ObservationSample{}, fmt.Errorf("parse the received GTID set: %w", err)
 		}
 		sample.Received = executed.Union(received)
 	}

@@ -228,7 +228,7 @@ func (s *session) repointReceiver(ctx context.Context, source db.Source) (done b
 func (s *session) startReplication(ctx context.Context, source db.Source) error {
 	err := s.Exec(ctx, changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
 	switch sqlbase.ErrorCode(err) {
-	case sqlbase.ErWorkersWereKilled, sqlbase.ErApplierInfoLost:
+	case sqlbase.ErApplierWorkerGaps, sqlbase.ErApplierInfoLost:
 		err = s.Exec(ctx, "RESET REPLICA"+defaultChannelClause, changeSourceSQL(source), "START REPLICA"+defaultChannelClause)
 	}
 	return err

@@ -71,7 +71,7 @@ const ackSettleTime = 1200 * time.Millisecond
 // stops the applier. It returns the resulting status, in which the receiver's position can be
 // inside a transaction but the applier's cannot.
 func (s *session) drainAndStopReplica(ctx context.Context) (replicaStatus, error) {
-	r, err := s.replica.Drain(ctx)
+	r, err := s.replica.DrainRelayLog(ctx)
 	if err != nil {
 		return r, err
 	}

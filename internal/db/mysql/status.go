@@ -107,6 +107,6 @@ func (s *session) readPosition(ctx context.Context) (db.ReplicaPosition, replica
 	if err != nil {
 		return db.ReplicaPosition{}, r, err
 	}
-	marker, err := sqlbase.ReadMarker(ctx, s.Conn)
+	marker, err := sqlbase.ReadEpochMarker(ctx, s.Conn)
 	return db.ReplicaPosition{Executed: executed, Received: executed.Union(received), Marker: marker}, r, err
 }

@@ -60,7 +60,7 @@ func (s *Server) CheckAccounts(ctx context.Context, p Privileges) ([]db.AccountF
 	var found []db.AccountFinding
 	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
 		account, has, err := queryGrants(ctx, l)
-		if err == nil { // on error, Use may call this function again
+		if err == nil { // assign only on success, because Use may retry this callback
 			found = missingPrivileges(account, has, p.agentPrivileges())
 		}
 		return err

@@ -53,8 +53,8 @@ type LogPositions struct {
 	RelayBytes        uint64              // total size of all relay log files
 }
 
-// ReadLogPositions parses a row of the replication status. source is the flavor's term in the
-// column names, "Master" or "Source".
+// ReadLogPositions parses a row of the replication status. source is the word that the flavor uses
+// in the column names: "Master" or "Source".
 func ReadLogPositions(row map[string]string, source string) LogPositions {
 	at := func(file, offset string) cluster.LogPosition {
 		return cluster.LogPosition{File: row[file], Offset: ParseNumber(row[offset])}

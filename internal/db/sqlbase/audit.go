@@ -88,8 +88,8 @@ func (s *Session) RotateLargeBinlog(ctx context.Context) error {
 }
 
 // RotateBinlogAbove starts a new binary log file if the current one has reached the size that
-// threshold returns. Clients are waiting during this step, so it calls threshold only if the file
-// has reached BinlogRotateSize.
+// threshold returns. Clients are waiting during the rotation, so it calls threshold only if the
+// file has reached BinlogRotateSize.
 func (s *Session) RotateBinlogAbove(ctx context.Context, threshold func() (int, error)) error {
 	return s.RunStep(ctx, "rotate the binary log", func() error {
 		logs, err := s.Conn.Query(ctx, "SHOW BINARY LOGS")

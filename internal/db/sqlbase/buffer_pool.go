@@ -23,10 +23,10 @@ func (s *Server) PoolFile(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer l.Close()
-	return poolFile(ctx, l)
+	return queryBufferPoolFile(ctx, l)
 }
 
-func poolFile(ctx context.Context, l *Connection) (string, error) {
+func queryBufferPoolFile(ctx context.Context, l *Connection) (string, error) {
 	rows, err := l.Query(ctx, "SELECT @@global.datadir AS dir, COALESCE(@@global.innodb_data_home_dir, '') AS home, @@global.innodb_buffer_pool_filename AS name")
 	if err != nil || len(rows) != 1 {
 		return "", errors.Join(errors.New("query the path of the buffer pool dump file"), err)
@@ -52,7 +52,7 @@ func (s *Server) DumpPool(ctx context.Context, percent int) (file string, err er
 		return "", err
 	}
 	defer l.Close()
-	if file, err = poolFile(ctx, l); err != nil {
+	if file, err = queryBufferPoolFile(ctx, l); err != nil {
 		return "", err
 	}
 	before, err := os.Stat(file)
@@ -140,12 +140,12 @@ func (s *Server) LoadPool(ctx context.Context) (err error) {
 		case <-poll.C:
 		case <-ctx.Done():
 			return errors.Join(fmt.Errorf("load the buffer pool: %w", context.Cause(ctx)),
-				s.abortLoad(context.WithoutCancel(ctx)))
+				s.abortBufferPoolLoad(context.WithoutCancel(ctx)))
 		}
 
 		now, err := state()
 		switch {
-		case ctx.Err() != nil: // handled by the select in the next iteration
+		case ctx.Err() != nil: // the next iteration's select handles the cancellation
 		case err != nil:
 			return err
 		case now == before:
@@ -157,9 +157,9 @@ func (s *Server) LoadPool(ctx context.Context) (err error) {
 	}
 }
 
-// abortLoad aborts a buffer pool load. It uses a new connection, because the original one may be
-// broken.
-func (s *Server) abortLoad(ctx context.Context) error {
+// abortBufferPoolLoad aborts a buffer pool load. It uses a new connection, because the original one
+// may be broken.
+func (s *Server) abortBufferPoolLoad(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	l, err := s.DialAgent(ctx)

@@ -11,7 +11,7 @@ import (
 type NamedChannel struct {
 	Name, Host        string
 	Port              int
-	Receiver, Applier string // the thread states, with the same values as in Replica
+	Receiver, Applier string // states of the replication threads, such as Yes or No
 }
 
 // splitChannels separates the channels whose source is outside the cluster from those whose source

@@ -38,7 +38,8 @@ func (s *Server) DialAgent(ctx context.Context) (*Connection, error) {
 	return s.newDialer(s.Agent, false, nil)(ctx)
 }
 
-// DialWriter opens a new connection with the account that writes probes and markers.
+// DialWriter opens a new connection with the account that runs the write probe and writes epoch
+// markers.
 func (s *Server) DialWriter(ctx context.Context) (*Connection, error) {
 	return s.newDialer(s.Writer, false, nil)(ctx)
 }
@@ -183,8 +184,8 @@ func peerPID(nc net.Conn) (pid int) {
 // SharedConn is a persistent connection that one caller uses at a time. It is reopened after a
 // failure.
 type SharedConn struct {
-	openConn dialFunc
-	token    chan struct{} // contains one token while the connection is not in use
+	openConn  dialFunc
+	idleToken chan struct{} // contains one token while the connection is not in use
 
 	mu     sync.Mutex
 	conn   *Connection
@@ -192,8 +193,8 @@ type SharedConn struct {
 }
 
 func newSharedConn(d dialFunc) *SharedConn {
-	h := &SharedConn{openConn: d, token: make(chan struct{}, 1)}
-	h.token <- struct{}{}
+	h := &SharedConn{openConn: d, idleToken: make(chan struct{}, 1)}
+	h.idleToken <- struct{}{}
 	return h
 }
 
@@ -202,12 +203,12 @@ func newSharedConn(d dialFunc) *SharedConn {
 // show that the server has failed, so Use then calls f once more with a new connection.
 func (h *SharedConn) Use(ctx context.Context, f func(*Connection) error) error {
 	select {
-	case <-h.token:
+	case <-h.idleToken:
 	case <-ctx.Done():
 		return fmt.Errorf("wait for the connection: %w", ctx.Err())
 	}
 
-	defer func() { h.token <- struct{}{} }()
+	defer func() { h.idleToken <- struct{}{} }()
 	for {
 		l, fresh, err := h.getOrDial(ctx)
 		if err != nil {
@@ -234,7 +235,7 @@ func (h *SharedConn) getOrDial(ctx context.Context) (l *Connection, fresh bool, 
 	h.mu.Unlock()
 	switch {
 	case closed:
-		return nil, false, errClosed
+		return nil, false, errConnClosed
 	case l != nil:
 		return l, false, nil
 	}
@@ -246,13 +247,13 @@ func (h *SharedConn) getOrDial(ctx context.Context) (l *Connection, fresh bool, 
 	defer h.mu.Unlock()
 	if h.closed {
 		l.Close()
-		return nil, true, errClosed
+		return nil, true, errConnClosed
 	}
 	h.conn = l
 	return l, true, nil
 }
 
-var errClosed = errors.New("the connection was closed by Baton")
+var errConnClosed = errors.New("the connection was closed by Baton")
 
 func (h *SharedConn) dropConn() {
 	h.mu.Lock()
@@ -263,7 +264,7 @@ func (h *SharedConn) dropConn() {
 	}
 }
 
-func (h *SharedConn) close() error {
+func (h *SharedConn) closeConn() error {
 	h.mu.Lock()
 	h.closed = true
 	h.mu.Unlock()

@@ -34,7 +34,7 @@ const (
 	ErReadOnly          = 1290
 	ErQueryInterrupted  = 1317
 	ErReadOnlyTx        = 1792
-	ErWorkersWereKilled = 1802 // ER_MTA_CHANGE_SOURCE_CANT_RUN_WITH_GAPS
+	ErApplierWorkerGaps = 1802 // ER_MTA_CHANGE_SOURCE_CANT_RUN_WITH_GAPS
 	ErReadOnlyMode      = 1836
 	ErApplierInfoLost   = 1872 // ER_REPLICA_RLI_INIT_REPOSITORY
 	ErConnectionKilled  = 1927
@@ -99,7 +99,7 @@ func VerdictOf(err error) db.Verdict {
 
 	// Match the texts that the C library and the servers use for ENOSPC, EROFS and EIO. Any
 	// statement can fail with them.
-	original, _ := errors.AsType[*mysql.MySQLError](err) // err may be redacted
+	original, _ := errors.AsType[*mysql.MySQLError](err) // use the original MySQL error, because the text of err may be redacted
 	text := original.Message
 	has := func(fragments ...string) bool {
 		return slices.ContainsFunc(fragments, func(s string) bool { return strings.Contains(text, s) })

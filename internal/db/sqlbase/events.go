@@ -115,7 +115,7 @@ func (e scheduledEvent) isReplicaSideDisabled() bool {
 // EnableEvents implements db.PrimaryOps.
 func (s *Session) EnableEvents(ctx context.Context) (enabled, unknown []string, err error) {
 	err = s.RunStep(ctx, "restore the status of scheduled events", func() error {
-		// Check explicitly, because the agent's account bypasses read_only.
+		// Check read_only explicitly, because the agent's account bypasses it.
 		readOnly, err := s.Conn.QueryValue(ctx, "SELECT @@global.read_only")
 		if err != nil {
 			return err

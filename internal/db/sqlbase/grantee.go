@@ -8,13 +8,13 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// ManagedSchema names a schema that does not exist. A privilege on it marks an account as
-// created by Baton. The mark permits nothing, is copied with the server's data, and
+// ManagedSchema names a schema that does not exist. A privilege on it identifies an account as
+// created by Baton. That privilege permits nothing, is copied with the server's data, and
 // disappears with the account.
 const ManagedSchema = "baton-managed"
 
-// ManagedMark is the privilege that marks an account as created by Baton.
-var ManagedMark = RequiredPrivilege{Privilege: "SHOW VIEW", On: QuoteIdentifier(ManagedSchema) + ".*"}
+// ManagedAccountPrivilege is the privilege that marks an account as created by Baton.
+var ManagedAccountPrivilege = RequiredPrivilege{Privilege: "SHOW VIEW", On: QuoteIdentifier(ManagedSchema) + ".*"}
 
 // A Grantee is one user@host that Baton logs in as.
 type Grantee struct {
@@ -59,13 +59,13 @@ func (p Privileges) Grantees(a db.Accounts) (all []Grantee) {
 
 // sqlStatement is SQL text or, if computed is true, an SQL expression that produces the text.
 type sqlStatement struct {
-	text     string
-	computed bool
+	text         string
+	isExpression bool
 }
 
-// readableLiteral quotes a statement as a string literal. It doubles single quotes to keep the
+// quoteStatement quotes a statement as a string literal. It doubles single quotes to keep the
 // result readable.
-func readableLiteral(text string) string {
+func quoteStatement(text string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `''`).Replace(text) + "'"
 }
 
@@ -83,15 +83,16 @@ func (p Privileges) CreateUserSQL(g Grantee) string {
 	return fmt.Sprintf("CREATE USER IF NOT EXISTS %s %s", g, authClause)
 }
 
-// grantStatements returns one GRANT statement per scope. The statement for ManagedMark comes first.
+// grantStatements returns one GRANT statement per scope. The statement for ManagedAccountPrivilege
+// comes first.
 func (g Grantee) grantStatements() (statements []sqlStatement) {
 	var scopes []string
 	var computed []sqlStatement
 	byScope := map[string][]string{}
-	for _, n := range append([]RequiredPrivilege{ManagedMark}, g.Required...) {
+	for _, n := range append([]RequiredPrivilege{ManagedAccountPrivilege}, g.Required...) {
 		if n.NameSQL != "" {
 			computed = append(computed, sqlStatement{fmt.Sprintf("CONCAT('GRANT ', %s, %s)", n.NameSQL,
-				readableLiteral(fmt.Sprintf(" ON %s TO %s", n.scope(), g))), true})
+				quoteStatement(fmt.Sprintf(" ON %s TO %s", n.scope(), g))), true})
 			continue
 		}
 		if byScope[n.scope()] == nil {
@@ -108,7 +109,7 @@ func (g Grantee) grantStatements() (statements []sqlStatement) {
 // GrantSQL returns the statements that mark an account as Baton's and give it its privileges.
 func (g Grantee) GrantSQL() (statements []string) {
 	for _, s := range g.grantStatements() {
-		if s.computed {
+		if s.isExpression {
 			statements = append(statements, dynamicSQL(s.text)...)
 		} else {
 			statements = append(statements, s.text)
@@ -127,8 +128,9 @@ func (p Privileges) LeastPrivilegeSQL(a db.Accounts) (statements []string) {
 }
 
 // AccountScript returns a script that creates the accounts on any server. The script skips and
-// reports every user name that already has an account without ManagedMark. A grant would change
-// that account, and a new account with a more specific host would take over its logins.
+// reports every user name that already has an account without ManagedAccountPrivilege. A grant
+// would change that account, and a new account with a more specific host would take over its
+// logins.
 func (p Privileges) AccountScript(a db.Accounts) string {
 	var statements []string
 	grantees := p.Grantees(a)
@@ -137,12 +139,12 @@ func (p Privileges) AccountScript(a db.Accounts) string {
 		if i == 0 || grantees[i-1].User != g.User {
 			statements = append(statements, fmt.Sprintf("\nSET @baton_skip = EXISTS (SELECT 1 FROM mysql.user u WHERE u.user = %s AND NOT EXISTS "+
 				"(SELECT 1 FROM mysql.db d WHERE d.db = %s AND d.user = u.user AND d.host = u.host))", Quote(g.User), Quote(ManagedSchema)),
-				fmt.Sprintf("SELECT %s AS warning FROM DUAL WHERE @baton_skip", readableLiteral("user "+g.User+
+				fmt.Sprintf("SELECT %s AS warning FROM DUAL WHERE @baton_skip", quoteStatement("user "+g.User+
 					" exists and was not created by Baton, so it was left unchanged; baton config check reports what it lacks")))
 		}
 		for _, s := range append([]sqlStatement{{text: p.CreateUserSQL(g)}}, g.grantStatements()...) {
-			if !s.computed {
-				s.text = readableLiteral(s.text)
+			if !s.isExpression {
+				s.text = quoteStatement(s.text)
 			}
 			statements = append(statements, strings.Join(dynamicSQL("IF(@baton_skip, 'DO 0', "+s.text+")"), "; "))
 		}

@@ -40,7 +40,7 @@ func (s *Session) RunWithLockDiagnosis(ctx context.Context, limit time.Duration,
 		if holders != "" {
 			err = fmt.Errorf("%w; %s", err, holders)
 		}
-	case <-time.After(diagnosisTimeout): // keep this short, because clients are waiting
+	case <-time.After(diagnosisTimeout): // wait only briefly for the lock holders, because clients are waiting
 	}
 	return err
 }
@@ -58,7 +58,7 @@ func (s *Session) ExecWithKillTimeout(ctx context.Context, limit time.Duration, 
 		if !clock.Sleep(running, limit) {
 			return
 		}
-		// If this fails, the server's own timeout ends the statement.
+		// If KILL QUERY fails, the server's own timeout ends the statement.
 		call, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if l, err := s.server.DialAgent(call); err == nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// NextStart predicts the options with which a server starts once an option file has been
-// written. The server's own --print-defaults cannot, because the file does not exist yet.
-type NextStart struct {
+// StartOptionsPredictor predicts the options with which a server starts once an option file has
+// been written. The server's own --print-defaults cannot, because the file does not exist yet.
+type StartOptionsPredictor struct {
 	PID       int
 	Variables map[string]string // variables of the running server
 	Persisted []string          // variables set with SET PERSIST, as options
@@ -23,25 +23,25 @@ type NextStart struct {
 
 // StartOptions contains the options with which a server starts.
 type StartOptions struct {
-	Args      []string // in the order in which the server applies them
+	Args      []string // the options, in the order in which the server applies them
 	MainFile  string   // the first option file that the server reads; empty if none
-	ReadsFile bool     // the server reads NextStart.File
+	ReadsFile bool     // the server reads the option file that will be written
 }
 
-// Restart returns the effective restart options. readOnly is the name of the flavor's read-only
-// option.
-func (o StartOptions) Restart(readOnly string) db.RestartOptions {
+// RestartOptions returns the effective restart options. readOnly is the name of the flavor's
+// read-only option.
+func (o StartOptions) RestartOptions(readOnly string) db.RestartOptions {
 	return effectiveRestartOptions(o.Args, strings.ReplaceAll(readOnly, "_", "-"))
 }
 
 // Options reads the server's option files, command line and persisted variables.
-func (n NextStart) Options() (o StartOptions, err error) {
+func (n StartOptionsPredictor) Options() (o StartOptions, err error) {
 	cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", n.PID))
 	if err != nil {
 		return o, fmt.Errorf("read the server's command line: %w", err)
 	}
-	_, args := splitLoader(strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00"))
-	selectors, given := splitArgs(args[1:])
+	_, args := splitLoaderArgs(strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00"))
+	selectors, given := splitOptionFileArgs(args[1:])
 	chosen := map[string]string{}
 	for _, s := range selectors {
 		name, value, _ := strings.Cut(s, "=")
@@ -79,7 +79,7 @@ const maxIncludeDepth = 10
 
 // readOptionFile adds the options from the server's groups in an option file to o. Like the server,
 // it skips a file that cannot be read.
-func (n NextStart) readOptionFile(o *StartOptions, file string, groups *regexp.Regexp, depth int) {
+func (n StartOptionsPredictor) readOptionFile(o *StartOptions, file string, groups *regexp.Regexp, depth int) {
 	content, _ := os.ReadFile(file)
 	text := string(content)
 	if n.isFileInDir(filepath.Dir(file)) && filepath.Base(file) == filepath.Base(n.File) {
@@ -111,7 +111,7 @@ func (n NextStart) readOptionFile(o *StartOptions, file string, groups *regexp.R
 
 // includedFiles returns the files that an include directive refers to, in the order in which the
 // server reads them.
-func (n NextStart) includedFiles(directive, path string) []string {
+func (n StartOptionsPredictor) includedFiles(directive, path string) []string {
 	if directive == "!include" {
 		return []string{path}
 	}
@@ -125,7 +125,7 @@ func (n NextStart) includedFiles(directive, path string) []string {
 
 // isFileInDir reports whether n.File is in dir, even if dir is a different path to the same
 // directory.
-func (n NextStart) isFileInDir(dir string) bool {
+func (n StartOptionsPredictor) isFileInDir(dir string) bool {
 	a, err := os.Stat(dir)
 	b, other := os.Stat(filepath.Dir(n.File))
 	return n.File != "" && err == nil && other == nil && os.SameFile(a, b)

@@ -9,24 +9,24 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-// Sample is the result of a driver's flavor-specific observation queries.
-type Sample struct {
-	// Observation is complete except for the server's identity, the replication status, the marker
-	// and the connected replicas. RunObservation adds these.
+// ObservationSample is the result of a driver's flavor-specific observation queries.
+type ObservationSample struct {
+	// Observation is complete except for the server's identity, the replication status, the epoch
+	// marker and the connected replicas. RunObservation adds these.
 	Observation db.Observation
 	Replica     Replica
-	Received    gtid.Set // used only if replication is configured
+	Received    gtid.Set // received GTIDs; used only if replication is configured
 	// ReplicaSemiSync is true if replica semi-sync is enabled or still active. After it is disabled,
 	// the replica still acknowledges until its receiver restarts.
 	ReplicaSemiSync bool
-	// MarkerResult contains the result of SelectMarkerSQL. It is empty if that query failed because
-	// Baton's schema is missing.
+	// MarkerResult contains the result of SelectEpochMarkerSQL. It is empty if that query failed
+	// because Baton's schema is missing.
 	MarkerResult [][]map[string]string
 }
 
 // RunObservation calls the driver's read function on the observation connection and builds an
 // observation from its result.
-func (s *Server) RunObservation(ctx context.Context, read func(context.Context, *Connection, db.Identity) (Sample, error)) (db.Observation, error) {
+func (s *Server) RunObservation(ctx context.Context, read func(context.Context, *Connection, db.Identity) (ObservationSample, error)) (db.Observation, error) {
 	var o db.Observation
 	err := s.ObserveConn.Use(ctx, func(l *Connection) error {
 		id, err := s.CachedIdentity(ctx, l)
@@ -46,7 +46,7 @@ func (s *Server) RunObservation(ctx context.Context, read func(context.Context, 
 	return o, nil
 }
 
-func (s *Server) buildObservation(id db.Identity, sample Sample) db.Observation {
+func (s *Server) buildObservation(id db.Identity, sample ObservationSample) db.Observation {
 	o := sample.Observation
 	f := &o.Server
 	f.State = cluster.ServerUp
@@ -55,7 +55,7 @@ func (s *Server) buildObservation(id db.Identity, sample Sample) db.Observation 
 
 	var conflicting []string
 	f.Channels, conflicting = s.splitChannels(sample.Replica.NamedChannels)
-	f.Replica = sample.Replica.toFact(s.NodeOf, conflicting, sample.ReplicaSemiSync)
+	f.Replica = sample.Replica.toReplicaFact(s.NodeOf, conflicting, sample.ReplicaSemiSync)
 	if sample.Replica.Configured {
 		f.Replica.Received = sample.Received
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/db"
 )
 
-func TestEffectiveRestartOptions(t *testing.T) {
+func TestEffectiveRestartOptions_ParsesServerOptions(t *testing.T) {
 	for name, tt := range map[string]struct {
 		args []string
 		want db.RestartOptions
@@ -37,7 +37,7 @@ func TestEffectiveRestartOptions(t *testing.T) {
 }
 
 func TestPrintDefaults_SplitsArgsAndParsesOutput(t *testing.T) {
-	files, others := splitArgs([]string{"--defaults-file=/etc/x.cnf", "--defaults-group-suffix=2",
+	files, others := splitOptionFileArgs([]string{"--defaults-file=/etc/x.cnf", "--defaults-group-suffix=2",
 		"--user=mysql", "--read-only"})
 	if !slices.Equal(files, []string{"--defaults-file=/etc/x.cnf", "--defaults-group-suffix=2"}) ||
 		!slices.Equal(others, []string{"--user=mysql", "--read-only"}) {
@@ -82,7 +82,7 @@ func TestEventRecordUpdates_MatchPrimaryState(t *testing.T) {
 	}
 }
 
-func TestVerdictOf_DiskErrors(t *testing.T) {
+func TestVerdictOf_ClassifiesDiskErrors(t *testing.T) {
 	for text, want := range map[string]db.Verdict{
 		`Error writing file 'binlog' (Errcode: 28 "No space left on device")`:                db.VerdictDiskFull,
 		`Got error 28 from storage engine`:                                                   db.VerdictDiskFull,

@@ -44,23 +44,23 @@ type writeProbe struct {
 	fallbackConn  *SharedConn
 	fallbackWrite func(context.Context, *Connection) error
 
-	mu      sync.Mutex
-	pending *pendingWrite
-	closed  bool
-	running sync.WaitGroup
+	mu              sync.Mutex
+	currentWrite    *pendingWrite
+	closed          bool
+	writeGoroutines sync.WaitGroup
 }
 
 type pendingWrite struct {
-	cancel context.CancelFunc
-	thread uint64        // the server's connection ID; 0 while connecting
-	done   chan struct{} // closed when the fields below are set
+	cancel       context.CancelFunc
+	connectionID uint64        // the server's connection ID; 0 while connecting
+	done         chan struct{} // closed when the write has finished and its errors are set
 
 	err        error
-	refusalErr error // why the first account was rejected; nil if it was not
+	refusalErr error // why the writer account was rejected; nil if it was not
 }
 
-// result builds the probe result of the write, with the duration measured from began.
-func (p *pendingWrite) result(began time.Time, err error) db.ProbeResult {
+// probeResult builds the probe result of the write, with the duration measured from began.
+func (p *pendingWrite) probeResult(began time.Time, err error) db.ProbeResult {
 	a := newProbeResult(began, err)
 	if p.isDone() && p.refusalErr != nil {
 		a.RefusalReason = p.refusalErr.Error()
@@ -70,14 +70,14 @@ func (p *pendingWrite) result(began time.Time, err error) db.ProbeResult {
 
 // WriteProbe implements db.Prober.
 func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
-	return s.runWriteProbe(ctx, &s.write, func(ctx context.Context, l *Connection) error {
+	return s.runWriteProbe(ctx, &s.builtinProbe, func(ctx context.Context, l *Connection) error {
 		// Each connection writes its own row. So a hanging write, even one from an earlier agent,
 		// is not mistaken for a lock that another client holds. If two connections map to the same
 		// row, the next row is tried.
-		row := l.ID % probeRows
-		err := writeRow(ctx, l, row)
+		row := l.ID % maxProbeRows
+		err := writeProbeRow(ctx, l, row)
 		if VerdictOf(err) == db.VerdictLockWait {
-			err = writeRow(ctx, l, (row+1)%probeRows)
+			err = writeProbeRow(ctx, l, (row+1)%maxProbeRows)
 		}
 		return err
 	})
@@ -85,7 +85,7 @@ func (s *Server) WriteProbe(ctx context.Context) db.ProbeResult {
 
 // BusinessProbe implements db.Prober.
 func (s *Server) BusinessProbe(ctx context.Context, statement string) db.ProbeResult {
-	return s.runWriteProbe(ctx, &s.business, func(ctx context.Context, l *Connection) error {
+	return s.runWriteProbe(ctx, &s.businessProbe, func(ctx context.Context, l *Connection) error {
 		return redactUserError(l.Exec(ctx, statement))
 	})
 }
@@ -103,50 +103,50 @@ func (s *Server) runWriteProbe(ctx context.Context, w *writeProbe, write func(co
 	}
 
 	for {
-		p, fresh := w.startOrJoin(write)
+		p, fresh := w.startOrJoinWrite(write)
 		if p == nil {
-			return newProbeResult(began, errClosed)
+			return newProbeResult(began, errConnClosed)
 		}
 		before := p.isDone()
 		err := p.wait(writing)
 		if !p.isDone() {
 			return s.diagnoseStuckWrite(ctx, began, w, p)
 		}
-		w.clearPending(p)
+		w.clearPendingWrite(p)
 		if fresh || err == nil && !before {
-			return p.result(began, err)
+			return p.probeResult(began, err)
 		}
 		// The result and duration of an older write do not show the server's current health, so
 		// write again.
 	}
 }
 
-// startOrJoin returns the write in progress, or starts a new one if there is none.
-func (w *writeProbe) startOrJoin(write func(context.Context, *Connection) error) (p *pendingWrite, fresh bool) {
+// startOrJoinWrite returns the write in progress, or starts a new one if there is none.
+func (w *writeProbe) startOrJoinWrite(write func(context.Context, *Connection) error) (p *pendingWrite, fresh bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
 		return nil, false
 	}
-	if w.pending != nil {
-		return w.pending, false
+	if w.currentWrite != nil {
+		return w.currentWrite, false
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p = &pendingWrite{cancel: cancel, done: make(chan struct{})}
-	w.pending = p
-	w.running.Go(func() { w.run(ctx, p, write) })
+	w.currentWrite = p
+	w.writeGoroutines.Go(func() { w.runWrite(ctx, p, write) })
 	return p, true
 }
 
-// run executes the write. Its context is canceled only when the server is closed or connecting
-// takes too long. The write itself has no timeout.
-func (w *writeProbe) run(ctx context.Context, p *pendingWrite, write func(context.Context, *Connection) error) {
+// runWrite executes a probe write. Its context is canceled only when the server handle is closed or
+// connecting takes too long. The write itself has no timeout.
+func (w *writeProbe) runWrite(ctx context.Context, p *pendingWrite, write func(context.Context, *Connection) error) {
 	defer close(p.done)
 	defer p.cancel()
 	writeOn := func(held *SharedConn, write func(context.Context, *Connection) error) error {
 		return held.Use(ctx, func(l *Connection) error {
 			w.mu.Lock()
-			p.thread = l.ID
+			p.connectionID = l.ID
 			w.mu.Unlock()
 			return write(ctx, l)
 		})
@@ -158,21 +158,21 @@ func (w *writeProbe) run(ctx context.Context, p *pendingWrite, write func(contex
 	}
 }
 
-// probeRows is the maximum number of rows in the probe table.
-const probeRows = 250
+// maxProbeRows is the maximum number of rows in the probe table.
+const maxProbeRows = 250
 
-// writeRow commits a probe row. It waits for locks only as long as the flavor requires, because a
-// lock held by a backup is a valid probe result.
-func writeRow(ctx context.Context, l *Connection, row uint64) error {
+// writeProbeRow commits a probe row. It waits for locks only as long as the flavor requires,
+// because a lock held by a backup is a valid probe result.
+func writeProbeRow(ctx context.Context, l *Connection, row uint64) error {
 	return l.Exec(ctx, "INSERT INTO baton.probe (id, writes) VALUES (?, 1) ON DUPLICATE KEY UPDATE writes = writes + 1",
 		row)
 }
 
-// writeRowIfWritable commits a probe row only if the server is writable. It is for the agent's
+// writeProbeRowIfWritable commits a probe row only if the server is writable. It is for the agent's
 // account, which may bypass read_only.
-func writeRowIfWritable(ctx context.Context, l *Connection) error {
+func writeProbeRowIfWritable(ctx context.Context, l *Connection) error {
 	return execIfWritable(ctx, l, "INSERT INTO baton.probe (id, writes) SELECT ?, 1"+ifWritableClause+
-		" ON DUPLICATE KEY UPDATE writes = writes + 1", l.ID%probeRows)
+		" ON DUPLICATE KEY UPDATE writes = writes + 1", l.ID%maxProbeRows)
 }
 
 // ifWritableClause makes an INSERT … SELECT of constants write nothing on a read-only server.
@@ -192,33 +192,33 @@ func execIfWritable(ctx context.Context, l *Connection, q string, args ...any) e
 	return nil
 }
 
-// clearPending removes the given pending write, so that the next probe starts a new one.
-func (w *writeProbe) clearPending(p *pendingWrite) {
+// clearPendingWrite removes the given pending write, so that the next probe starts a new one.
+func (w *writeProbe) clearPendingWrite(p *pendingWrite) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.pending == p {
-		w.pending = nil
+	if w.currentWrite == p {
+		w.currentWrite = nil
 	}
 }
 
-func (w *writeProbe) threadOf(p *pendingWrite) uint64 {
+func (w *writeProbe) connectionIDOf(p *pendingWrite) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return p.thread
+	return p.connectionID
 }
 
-func (w *writeProbe) close() {
+func (w *writeProbe) closeConns() {
 	w.mu.Lock()
-	p := w.pending
+	p := w.currentWrite
 	w.closed = true
 	w.mu.Unlock()
 	if p != nil {
 		p.cancel()
 	}
-	w.running.Wait()
-	_ = w.conn.close()
+	w.writeGoroutines.Wait()
+	_ = w.conn.closeConn()
 	if w.fallbackConn != nil {
-		_ = w.fallbackConn.close()
+		_ = w.fallbackConn.closeConn()
 	}
 }
 
@@ -243,11 +243,11 @@ func (p *pendingWrite) isDone() bool {
 // diagnoseStuckWrite distinguishes a commit that is waiting for an acknowledgement or a lock from a
 // server that cannot write.
 func (s *Server) diagnoseStuckWrite(ctx context.Context, began time.Time, w *writeProbe, p *pendingWrite) db.ProbeResult {
-	thread := w.threadOf(p)
+	thread := w.connectionIDOf(p)
 	if thread == 0 {
 		// The write has not even connected. Cancel it, so that the next probe starts again.
 		p.cancel()
-		w.clearPending(p)
+		w.clearPendingWrite(p)
 		return newProbeResult(began, fmt.Errorf("connect for the write probe: %w", context.DeadlineExceeded))
 	}
 
@@ -281,8 +281,8 @@ func (s *Server) diagnoseStuckWrite(ctx context.Context, began time.Time, w *wri
 		return a
 
 	case p.isDone():
-		w.clearPending(p)
-		return p.result(began, p.err)
+		w.clearPendingWrite(p)
+		return p.probeResult(began, p.err)
 	case waiters > 0:
 		// Commits pass through the binary log in order, so one commit that waits for an
 		// acknowledgement blocks all later commits.

@@ -27,10 +27,10 @@ func TestRedactedErrors_KeepCodeAndVerdict(t *testing.T) {
 	}
 }
 
-func TestServerText_HasNoRowValues(t *testing.T) {
+func TestServerErrorText_ContainsNoRowValues(t *testing.T) {
 	const message = "Could not execute Write_rows event on table app.t; Duplicate entry 'private' for key 'PRIMARY'"
 	for _, text := range []string{
-		Replica{Configured: true, SQLErrno: 1062, SQLError: message}.toFact(noNode, nil, false).Error,
+		Replica{Configured: true, SQLErrno: 1062, SQLError: message}.toReplicaFact(noNode, nil, false).Error,
 		(&db.ApplierError{Code: 1062, Text: message}).Error(),
 		db.Client{Query: "UPDATE app.t SET v = 'private'"}.String(),
 	} {

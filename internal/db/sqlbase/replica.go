@@ -19,9 +19,9 @@ type Replica struct {
 	Port          int
 	User          string
 	TLS           cluster.ChannelTLS
-	SourceID      uint32 // server_id
-	Receiver      string // No, Connecting or Yes; on MariaDB also Preparing
-	Applier       string // No or Yes
+	SourceID      uint32 // server_id of the replication source
+	Receiver      string // receiver thread state: No, Connecting, Yes, or Preparing (MariaDB)
+	Applier       string // applier thread state: No or Yes
 	IOErrno       int
 	IOError       string
 	SQLErrno      int
@@ -34,8 +34,8 @@ type Replica struct {
 // ReplicaColumns contains the flavor-specific parts of the column names of the replication status.
 type ReplicaColumns struct {
 	Channel string // the column with the channel's name
-	Source  string // "Master" or "Source"
-	Replica string // "Slave" or "Replica"
+	Source  string // prefix of the source's columns: "Master" or "Source"
+	Replica string // prefix of the replica's columns: "Slave" or "Replica"
 }
 
 // ParseReplica parses the replication status, which has one row per channel. It also returns the
@@ -61,7 +61,7 @@ func ParseReplica(rows []map[string]string, c ReplicaColumns) (r Replica, defaul
 	return r, defaultRow
 }
 
-func (r Replica) common() Replica { return r }
+func (r Replica) commonStatus() Replica { return r }
 
 // IsReceiverStopped reports whether the receiver thread is stopped or replication is not
 // configured.
@@ -70,9 +70,9 @@ func (r Replica) IsReceiverStopped() bool { return r.Receiver == "No" || !r.Conf
 // IsApplierRunning reports whether the applier thread is running.
 func (r Replica) IsApplierRunning() bool { return r.Applier == "Yes" }
 
-// toFact converts the status to a cluster.ReplicaFact. conflicting lists the named channels whose
-// source is a node. The caller sets the Received field.
-func (r Replica) toFact(nodeOf func(string, int) (cluster.NodeName, bool), conflicting []string, semiSync bool) cluster.ReplicaFact {
+// toReplicaFact converts the status to a cluster.ReplicaFact. conflicting lists the named channels
+// whose source is a node. The caller sets the Received field.
+func (r Replica) toReplicaFact(nodeOf func(string, int) (cluster.NodeName, bool), conflicting []string, semiSync bool) cluster.ReplicaFact {
 	f := cluster.ReplicaFact{SemiSync: semiSync, Foreign: strings.Join(conflicting, ", ")}
 	if !r.Configured {
 		return f
@@ -92,7 +92,7 @@ func (r Replica) toFact(nodeOf func(string, int) (cluster.NodeName, bool), confl
 	f.Error = r.IOError
 	f.TLSFailed = !f.Receiver && r.IOErrno == CrSSLConnection
 	f.HostBlocked = !f.Receiver && r.IOErrno == flavor.CodeHostBlocked
-	f.Purged = r.IsReceiverStopped() && strings.Contains(r.IOError, "purged") // both flavors use this word, with different error numbers
+	f.Purged = r.IsReceiverStopped() && strings.Contains(r.IOError, "purged") // both flavors say "purged", but with different error numbers
 	if hint, refused := flavor.RemedyForRefusal(uint16(r.IOErrno)); refused {
 		f.Error += " (" + hint + ")"
 		f.Denied = !f.Receiver && !f.HostBlocked
@@ -111,8 +111,8 @@ func (r Replica) verifyReceiverStopped() error {
 	return nil
 }
 
-// SourceCanResend reports whether err refused a step only because of unapplied transactions that
-// source will send again.
+// SourceCanResend reports whether err means only that the replica has unapplied transactions that
+// the given source will send again.
 func SourceCanResend(err error, source db.Source) bool {
 	var unapplied *db.UnappliedError
 	return errors.As(err, &unapplied) && source.KnownGTIDs.Contains(unapplied.Missing)

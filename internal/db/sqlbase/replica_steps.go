@@ -10,7 +10,7 @@ import (
 )
 
 // ReplicaStatus is a driver's replication status: a struct that embeds Replica.
-type ReplicaStatus interface{ common() Replica }
+type ReplicaStatus interface{ commonStatus() Replica }
 
 // ReplicaSteps runs the parts of the db.ReplicaOps steps that are the same for all flavors. The
 // driver provides the flavor-specific operations.
@@ -35,7 +35,7 @@ func (s ReplicaSteps[R]) StopReceiver(ctx context.Context, after func(db.Replica
 		}
 		var r R
 		held, r, err = s.ReadPosition(ctx)
-		if err := errors.Join(err, r.common().verifyReceiverStopped()); err != nil || after == nil {
+		if err := errors.Join(err, r.commonStatus().verifyReceiverStopped()); err != nil || after == nil {
 			return err
 		}
 		return after(held, r)
@@ -48,7 +48,7 @@ func (s ReplicaSteps[R]) StopReceiver(ctx context.Context, after func(db.Replica
 func (s ReplicaSteps[R]) Detach(ctx context.Context, statement string, reset func() error) error {
 	return s.Session.RunStep(ctx, "remove the replication source", func() error {
 		r, err := s.RequireAllApplied(ctx, statement)
-		if err != nil || !r.common().Configured {
+		if err != nil || !r.commonStatus().Configured {
 			return err
 		}
 		return reset()
@@ -63,7 +63,7 @@ func (s ReplicaSteps[R]) ReplicateFrom(ctx context.Context, source db.Source, ch
 		if err != nil {
 			return err
 		}
-		if err := s.Session.server.checkNamedChannels(r.common().NamedChannels); err != nil {
+		if err := s.Session.server.checkNamedChannels(r.commonStatus().NamedChannels); err != nil {
 			return err
 		}
 		return change(r)
@@ -78,7 +78,7 @@ func (s ReplicaSteps[R]) SetSemiSync(ctx context.Context, on bool, setVariable f
 			return err
 		}
 		r, err := s.ReadStatus(ctx, s.Session.Conn)
-		if err != nil || r.common().IsReceiverStopped() {
+		if err != nil || r.commonStatus().IsReceiverStopped() {
 			return err
 		}
 		if err := s.StopReceiverAndVerify(ctx); err != nil {
@@ -100,16 +100,16 @@ func (s ReplicaSteps[R]) ResendAck(ctx context.Context, variable string, reconne
 			return err
 		}
 		r, err := s.ReadStatus(ctx, s.Session.Conn)
-		if err != nil || !IsOn(on) || r.common().Receiver != "Yes" {
+		if err != nil || !IsOn(on) || r.commonStatus().Receiver != "Yes" {
 			return err
 		}
 		return reconnect()
 	})
 }
 
-// Drain stops the receiver and waits until all received transactions are applied. It returns the
-// status from just after the receiver stopped.
-func (s ReplicaSteps[R]) Drain(ctx context.Context) (r R, err error) {
+// DrainRelayLog stops the receiver and waits until all received transactions are applied. It
+// returns the status from just after the receiver stopped.
+func (s ReplicaSteps[R]) DrainRelayLog(ctx context.Context) (r R, err error) {
 	if err := s.StopReceiverAndVerify(ctx); err != nil {
 		return r, err
 	}
@@ -126,13 +126,14 @@ func (s ReplicaSteps[R]) StopReceiverAndVerify(ctx context.Context) error {
 		return err
 	}
 	r, err := s.ReadStatus(ctx, s.Session.Conn)
-	return errors.Join(err, r.common().verifyReceiverStopped())
+	return errors.Join(err, r.commonStatus().verifyReceiverStopped())
 }
 
-// StopReceiverIfRunning stops the receiver if it is running. Every election waits for this call.
+// StopReceiverIfRunning stops the replication receiver if it is running. Every election of a new
+// primary waits for this call.
 func (s ReplicaSteps[R]) StopReceiverIfRunning(ctx context.Context) error {
 	r, err := s.ReadStatus(ctx, s.Session.Conn)
-	if err != nil || r.common().IsReceiverStopped() {
+	if err != nil || r.commonStatus().IsReceiverStopped() {
 		return err
 	}
 	return s.StopReceiverThread(ctx, r)
@@ -144,7 +145,7 @@ func (s ReplicaSteps[R]) StopReceiverIfRunning(ctx context.Context) error {
 // receiver, nothing has arrived since.
 func (s ReplicaSteps[R]) RequireAllApplied(ctx context.Context, step string) (R, error) {
 	r, err := s.checkNoBacklog(ctx, step)
-	if err != nil || r.common().IsReceiverStopped() {
+	if err != nil || r.commonStatus().IsReceiverStopped() {
 		return r, err
 	}
 	if err := s.StopReceiverAndVerify(ctx); err != nil {

@@ -26,8 +26,8 @@ func readRestartOptions(ctx context.Context, pid int, persisted []string, readOn
 		return db.RestartOptions{Detail: fmt.Sprintf("read the server's command line: %v", err)}
 	}
 	args := strings.Split(strings.TrimRight(string(cmdline), "\x00"), "\x00")
-	launcher, args := splitLoader(args)
-	files, given := splitArgs(args[1:])
+	launcher, args := splitLoaderArgs(args)
+	files, given := splitOptionFileArgs(args[1:])
 
 	// Use the binary of the running process, even if an upgrade has replaced the file.
 	program := fmt.Sprintf("/proc/%d/exe", pid)
@@ -42,9 +42,9 @@ func readRestartOptions(ctx context.Context, pid int, persisted []string, readOn
 	return r
 }
 
-// splitLoader separates the arguments of an explicitly started dynamic loader (see ld.so(8)) from
-// the server's arguments. A server with its own C library is started this way.
-func splitLoader(args []string) (launcher, server []string) {
+// splitLoaderArgs separates the arguments of an explicitly started dynamic loader (see ld.so(8))
+// from the server's arguments. A server with its own C library is started this way.
+func splitLoaderArgs(args []string) (launcher, server []string) {
 	if !strings.HasPrefix(filepath.Base(args[0]), "ld-linux") {
 		return nil, args
 	}
@@ -59,9 +59,9 @@ func splitLoader(args []string) (launcher, server []string) {
 	return nil, args
 }
 
-// splitArgs separates the options that select option files, which must come first on a command
-// line, from the other options.
-func splitArgs(args []string) (files, others []string) {
+// splitOptionFileArgs separates the options that select option files, which must come first on a
+// command line, from the other options.
+func splitOptionFileArgs(args []string) (files, others []string) {
 	for _, a := range args {
 		option, _, _ := strings.Cut(a, "=")
 		switch option {

@@ -10,7 +10,7 @@ import (
 // createTableStatements creates the tables of Baton's schema, in this order.
 var createTableStatements = [...]string{
 	// One row per epoch, written by the transaction that starts the epoch. The writes column
-	// increases each time the marker is written again.
+	// increases each time the epoch marker is written again.
 	`CREATE TABLE IF NOT EXISTS baton.epochs (
 		epoch BIGINT UNSIGNED NOT NULL PRIMARY KEY,
 		node VARCHAR(255) NOT NULL,

@@ -2,7 +2,7 @@ package sqlbase
 
 import "testing"
 
-func TestWeakSemiSyncSettings(t *testing.T) {
+func TestWeakSemiSyncSettings_ReportsSettingsThatAllowDataLoss(t *testing.T) {
 	strong := map[string]string{
 		"rpl_semi_sync_master_timeout": "31536000000", "rpl_semi_sync_master_wait_point": "AFTER_SYNC",
 		"rpl_semi_sync_master_wait_no_slave":          "ON",

@@ -56,15 +56,15 @@ type Dialect struct {
 // Server is the part of a driver that all dialects share.
 type Server struct {
 	db.Config
-	ObserveConn   *SharedConn // for observations and queries about other sessions
-	ReadProbeConn *SharedConn // for the read probe
+	ObserveConn   *SharedConn // connection for reading the server's state and other sessions
+	ReadProbeConn *SharedConn // connection for the read probe
 
-	dialect  Dialect
-	write    writeProbe // Baton's own write probe
-	business writeProbe // the operator's custom write probe
+	dialect       Dialect
+	builtinProbe  writeProbe // Baton's own write probe
+	businessProbe writeProbe // the operator's custom write probe
 
 	mu           sync.Mutex  // guards the fields below
-	identityConn *Connection // the connection on which identity was read
+	identityConn *Connection // the connection on which the cached identity was read
 	identity     db.Identity
 }
 
@@ -76,29 +76,29 @@ func Open(c db.Config, d Dialect) (*Server, error) {
 	s := &Server{Config: c, dialect: d}
 	s.ObserveConn = newSharedConn(s.newDialer(c.Agent, true, nil))
 	s.ReadProbeConn = newSharedConn(s.newDialer(c.Agent, false, nil))
-	s.write.conn = newSharedConn(s.newDialer(c.Writer, false, d.ProbeVariables))
-	s.write.fallbackConn, s.write.fallbackWrite = newSharedConn(s.newDialer(c.Agent, false, d.ProbeVariables)), writeRowIfWritable
-	s.business.conn = newSharedConn(s.newDialer(c.Writer, false, d.ProbeVariables))
+	s.builtinProbe.conn = newSharedConn(s.newDialer(c.Writer, false, d.ProbeVariables))
+	s.builtinProbe.fallbackConn, s.builtinProbe.fallbackWrite = newSharedConn(s.newDialer(c.Agent, false, d.ProbeVariables)), writeProbeRowIfWritable
+	s.businessProbe.conn = newSharedConn(s.newDialer(c.Writer, false, d.ProbeVariables))
 	return s, nil
 }
 
 // Close closes all connections.
 func (s *Server) Close() error {
-	s.write.close()
-	s.business.close()
-	return errors.Join(s.ObserveConn.close(), s.ReadProbeConn.close())
+	s.builtinProbe.closeConns()
+	s.businessProbe.closeConns()
+	return errors.Join(s.ObserveConn.closeConn(), s.ReadProbeConn.closeConn())
 }
 
 // WriteMarker implements db.Server.
 func (s *Server) WriteMarker(ctx context.Context, epoch cluster.Epoch, node cluster.NodeName) error {
-	err := s.writeMarker(ctx, s.DialWriter, func(l *Connection) error {
-		return wrapAccountRefused(l.user, l.Exec(ctx, InsertMarkerSQL, uint64(epoch), string(node)))
+	err := s.writeEpochMarkerWith(ctx, s.DialWriter, func(l *Connection) error {
+		return wrapAccountRefused(l.user, l.Exec(ctx, InsertEpochMarkerSQL, uint64(epoch), string(node)))
 	})
 	if VerdictOf(err) == db.VerdictDenied {
-		// Fall back to the agent's account, so that the epoch does not wait for the operator to fix
-		// the writer's account.
-		fallbackErr := s.writeMarker(ctx, s.DialAgent, func(l *Connection) error {
-			return execIfWritable(ctx, l, insertMarkerIfWritableSQL, uint64(epoch), string(node))
+		// Fall back to the agent's account, so that the new primary does not have to wait for the
+		// operator to fix the writer account.
+		fallbackErr := s.writeEpochMarkerWith(ctx, s.DialAgent, func(l *Connection) error {
+			return execIfWritable(ctx, l, insertEpochMarkerIfWritableSQL, uint64(epoch), string(node))
 		})
 		if VerdictOf(fallbackErr) != db.VerdictDenied {
 			err = fallbackErr
@@ -110,7 +110,7 @@ func (s *Server) WriteMarker(ctx context.Context, epoch cluster.Epoch, node clus
 	return nil
 }
 
-func (s *Server) writeMarker(ctx context.Context, open dialFunc, write func(*Connection) error) error {
+func (s *Server) writeEpochMarkerWith(ctx context.Context, open dialFunc, write func(*Connection) error) error {
 	l, err := open(ctx)
 	if err != nil {
 		return err
@@ -119,28 +119,29 @@ func (s *Server) writeMarker(ctx context.Context, open dialFunc, write func(*Con
 	return write(l)
 }
 
-// InsertMarkerSQL writes the marker of an epoch with the name of its primary. It increments a
-// counter, so that a repeated write is a new transaction that needs its own acknowledgement. The
-// first write may be in the data without having been acknowledged.
-const InsertMarkerSQL = "INSERT INTO baton.epochs (epoch, node) VALUES (?, ?)" + markerUpsertClause
+// InsertEpochMarkerSQL writes the epoch marker: a row with the epoch number and the name of its
+// primary. It increments a counter, so that a repeated write is a new transaction that needs its
+// own acknowledgement. The first write may be in the data without having been acknowledged.
+const InsertEpochMarkerSQL = "INSERT INTO baton.epochs (epoch, node) VALUES (?, ?)" + epochMarkerUpsertClause
 
 const (
-	insertMarkerIfWritableSQL = "INSERT INTO baton.epochs (epoch, node) SELECT ?, ?" + ifWritableClause + markerUpsertClause
+	insertEpochMarkerIfWritableSQL = "INSERT INTO baton.epochs (epoch, node) SELECT ?, ?" + ifWritableClause + epochMarkerUpsertClause
 
-	markerUpsertClause = " ON DUPLICATE KEY UPDATE node = VALUES(node), writes = writes + 1"
+	epochMarkerUpsertClause = " ON DUPLICATE KEY UPDATE node = VALUES(node), writes = writes + 1"
 )
 
-// ReadMarker returns the epoch of the newest marker in the server's data.
-func ReadMarker(ctx context.Context, l *Connection) (cluster.Epoch, error) {
-	v, err := l.QueryValue(ctx, SelectMarkerSQL)
+// ReadEpochMarker returns the highest epoch number that is recorded in the server's data.
+func ReadEpochMarker(ctx context.Context, l *Connection) (cluster.Epoch, error) {
+	v, err := l.QueryValue(ctx, SelectEpochMarkerSQL)
 	if err != nil && VerdictOf(err) != db.VerdictNoSchema {
 		return 0, fmt.Errorf("read the newest epoch marker: %w", err)
 	}
 	return cluster.Epoch(ParseNumber(v)), nil
 }
 
-// SelectMarkerSQL reads the epoch of the newest marker, in the column MAX(epoch).
-const SelectMarkerSQL = "SELECT MAX(epoch) FROM baton.epochs"
+// SelectEpochMarkerSQL reads the highest epoch number that is recorded in the server's data, in the
+// column MAX(epoch).
+const SelectEpochMarkerSQL = "SELECT MAX(epoch) FROM baton.epochs"
 
 // Quote formats text as an SQL string literal. It uses backslash escapes, which are enabled on
 // every Baton connection (see sessionVariables).

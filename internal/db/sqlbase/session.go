@@ -37,7 +37,7 @@ func (s *Server) Session(ctx context.Context) (*Session, error) {
 // acquireSessionLock kills the current holder of the session lock, repeatedly if necessary, until
 // it gets the lock.
 func acquireSessionLock(ctx context.Context, l *Connection) error {
-	const timeoutSeconds = 1 // MySQL accepts only whole seconds; the loop then checks the holder again
+	const timeoutSeconds = 1 // MySQL accepts only whole seconds; the loop then checks the lock holder again
 	for {
 		holder, err := l.QueryValue(ctx, "SELECT IS_USED_LOCK(?)", sessionLockName)
 		if err != nil {
@@ -78,8 +78,8 @@ func (s *Session) Close() error {
 	return s.Conn.Close()
 }
 
-// RunStep runs one step unless the session is broken. It marks the session as broken if the
-// connection fails or ctx ends during a failed step.
+// RunStep runs one failover or switchover step unless the session is broken. It marks the session
+// as broken if the connection fails or ctx ends during a failed step.
 func (s *Session) RunStep(ctx context.Context, what string, f func() error) error {
 	if s.brokenErr != nil {
 		return fmt.Errorf("%s: %w: %w", what, db.ErrSessionBroken, s.brokenErr)
@@ -109,8 +109,8 @@ func ignoreDriverRefusal(err error) error {
 	return err
 }
 
-// RefusalError is an error with which the driver refuses a step. Callers do not handle it
-// specially, and the session stays usable.
+// RefusalError is an error with which the database driver refuses an operation. Callers do not
+// handle it specially, and the session stays usable.
 type RefusalError string
 
 func (r RefusalError) Error() string { return string(r) }

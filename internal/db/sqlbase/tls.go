@@ -24,7 +24,7 @@ func ChannelTLS(row map[string]string, prefix string) cluster.ChannelTLS {
 		CAPath: column("CA_Path"), Cert: column("Cert"), Key: column("Key"), Cipher: column("Cipher"),
 		CRL: column("Crl"), CRLPath: column("Crlpath"), Version: row[prefix+"_TLS_Version"]}
 	if prefix == "Master" && t.CRL == t.CA && t.CRLPath == t.CAPath {
-		t.CRL, t.CRLPath = "", "" // some MariaDB versions show the CA in these columns
+		t.CRL, t.CRLPath = "", "" // some MariaDB versions show the CA in the CRL columns
 	}
 	return t
 }

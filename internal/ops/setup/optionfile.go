@@ -28,7 +28,7 @@ var optionDirs = map[string][]string{
 // reads. It refuses if the server would start without a required option, either because it reads no
 // such directory, or because a later file, its command line or SET PERSIST overrides the option.
 func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about string) (found config.Findings) {
-	next := sqlbase.NextStart{PID: p.serverState.process.PID, Variables: p.serverState.variables, Persisted: p.serverState.persisted}
+	next := sqlbase.StartOptionsPredictor{PID: p.serverState.process.PID, Variables: p.serverState.variables, Persisted: p.serverState.persisted}
 	start, unknown := next.Options()
 	var unreadDir string
 	for _, dir := range p.optionDirs[own.Flavor] {
@@ -99,7 +99,7 @@ func readOnlyVariable(flavorName string) string {
 // missingAtNextStart returns the required options that the server would not have after its next
 // start.
 func (s serverState) missingAtNextStart(wanted []generate.Option, start sqlbase.StartOptions, readOnly string) (lacking []generate.Option) {
-	startup := start.Restart(readOnly)
+	startup := start.RestartOptions(readOnly)
 	for _, o := range wanted {
 		ok := true
 		switch {

@@ -71,7 +71,7 @@ var defaultUsers = []string{"baton", "baton_repl", "baton_probe"}
 // markManagedAccounts determines which existing accounts Baton created. wanted lists the accounts
 // that Baton would create.
 //
-// The evidence is sqlbase.ManagedMark. Earlier versions set no mark. A server that they set up is
+// The evidence is sqlbase.ManagedAccountPrivilege. Earlier versions set no mark. A server that they set up is
 // recognised by the two local accounts of the probe user, which always got the write probe's
 // privileges. On such a server, an account is Baton's if its host is one that Baton uses and one of
 // these holds:

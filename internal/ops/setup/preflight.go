@@ -119,7 +119,7 @@ func (a adminClient) checkAdministrator(ctx context.Context, about, flavorName s
 		}
 	}
 
-	needs := []string{"CREATE", "CREATE USER", "DELETE", "INSERT", "REPLICATION SLAVE", "SELECT", "UPDATE", sqlbase.ManagedMark.Privilege}
+	needs := []string{"CREATE", "CREATE USER", "DELETE", "INSERT", "REPLICATION SLAVE", "SELECT", "UPDATE", sqlbase.ManagedAccountPrivilege.Privilege}
 	for _, n := range privileges.Agent {
 		// MySQL lets GRANT OPTION grant any dynamic privilege. Their names have no spaces.
 		if flavorName != flavor.MySQL || !strings.Contains(n.Privilege, "_") {
