@@ -3,15 +3,15 @@
 //
 // There are three kinds of endpoint:
 //   - A central endpoint (a DNS zone, a load balancer, a cloud API) is set by the node that holds
-//     the lease and reports its own target. It keeps its last setting.
+//     the primary's lease, and reports its own target. It keeps its last setting.
 //   - A local endpoint (package vip) exists on the primary's host. Pointing it to this host
 //     acquires it, and pointing it elsewhere releases it. It cannot move to a host that does not
 //     cooperate. It is dangerous on a partitioned host, so it expires with the lease even if no
 //     code runs. Anything that advertises it, for example to a router (HostLocal), is updated when
 //     the lease ends.
 //   - A per-host endpoint, such as the configuration file of a proxy, can point to any node. The
-//     agent on each such host points it to the primary in the record, whether or not that agent is
-//     the primary.
+//     agent on each such host points it to the primary that the cluster record names, whether or
+//     not that agent is the primary.
 //
 // An endpoint never chooses the primary and never sends commands to a database. Observe must never
 // return cached state, because it is the only check that clients are routed to the new primary.
@@ -58,9 +58,9 @@ func (t Target) String() string {
 // proxy.
 type Endpoint interface {
 	// Observe returns the current target. It changes nothing and never uses cached state, because
-	// it verifies the result of Set. ErrForeign means that the endpoint points to a wrong target.
-	// ErrUnobservable means that the endpoint can never be queried. Any other error means that the
-	// target is unknown.
+	// it verifies the result of Set. ErrUnmanagedTarget means that the endpoint points to a wrong
+	// target. ErrUnobservable means that the endpoint can never be queried. Any other error means
+	// that the target is unknown.
 	Observe(ctx context.Context) (Target, error)
 
 	// Set routes clients to target. It is idempotent, so the caller need not know how far an
@@ -87,8 +87,8 @@ type HostLocal interface {
 	StandBy(ctx context.Context) error
 }
 
-// A StatusReporter is an Endpoint with its own view of its target, such as a load balancer that
-// runs health checks, or an endpoint that sees its updates propagate.
+// A StatusReporter is an Endpoint that can report more about its target, such as a load balancer
+// that runs health checks, or a DNS endpoint that sees its updates propagate.
 type StatusReporter interface {
 	// StatusText describes for the operator what the last Observe or Maintain call found. It is
 	// empty if there is nothing to report.
@@ -101,9 +101,9 @@ type Runner interface {
 	Run(ctx context.Context)
 }
 
-// ErrForeign means that the endpoint holds a value that Baton did not write, so its target is
-// wrong. Set replaces the value.
-var ErrForeign = errors.New("the value was not written by Baton")
+// ErrUnmanagedTarget means that the endpoint holds a value that Baton did not write, so its target
+// is wrong. Set replaces the value.
+var ErrUnmanagedTarget = errors.New("the value was not written by Baton")
 
 // ErrUnobservable means that an endpoint can be set but its target cannot be read back. The
 // reconciler sets it repeatedly and reports it as unverified.

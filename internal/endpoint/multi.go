@@ -25,9 +25,9 @@ func ForEachInstance(kind string, at []string, do func(i int, at string) error) 
 	return JoinErrors(errs)
 }
 
-// JoinErrors is like errors.Join but formats the errors on one line. The result matches ErrForeign
-// only if all errors do, because an instance in an unknown state takes precedence over an instance
-// with a wrong target.
+// JoinErrors is like errors.Join but formats the errors on one line. The result matches
+// ErrUnmanagedTarget only if all errors do, because a proxy instance in an unknown state takes
+// precedence over an instance with a wrong target.
 func JoinErrors(errs []error) error {
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	if len(errs) < 2 {
@@ -37,7 +37,7 @@ func JoinErrors(errs []error) error {
 	var text []string
 	for _, err := range errs {
 		text = append(text, err.Error())
-		if !errors.Is(err, ErrForeign) {
+		if !errors.Is(err, ErrUnmanagedTarget) {
 			unknown = append(unknown, err)
 		}
 	}
@@ -78,13 +78,13 @@ func CommonTarget(at []string, targets []Target) (Target, error) {
 }
 
 // WrongTargetError reports that an endpoint points to a wrong target or to no target. It matches
-// ErrForeign, so calling Set again may fix it.
+// ErrUnmanagedTarget, so calling Set again may fix it.
 type WrongTargetError struct{ Message string }
 
 func (e *WrongTargetError) Error() string { return e.Message }
 
-// Unwrap returns ErrForeign.
-func (e *WrongTargetError) Unwrap() error { return ErrForeign }
+// Unwrap returns ErrUnmanagedTarget.
+func (e *WrongTargetError) Unwrap() error { return ErrUnmanagedTarget }
 
 // WrongTargetf returns a *WrongTargetError with a formatted message.
 func WrongTargetf(format string, args ...any) error {

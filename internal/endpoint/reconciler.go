@@ -13,12 +13,13 @@ import (
 
 // Timing holds the timeouts and intervals for reconciling one endpoint.
 type Timing struct {
-	// Call is the timeout of one Set or Observe call.
-	Call time.Duration
-	// Check is the polling interval in the steady state.
-	Check time.Duration
-	// Retry is the delay after the first attempt and after any change. It doubles up to Check.
-	Retry time.Duration
+	// CallTimeout is the timeout of one Set or Observe call.
+	CallTimeout time.Duration
+	// PollInterval is how often an endpoint is polled in the steady state.
+	PollInterval time.Duration
+	// RetryDelay is the delay after the first attempt and after any change. It doubles up to
+	// PollInterval.
+	RetryDelay time.Duration
 }
 
 // A Reconciler keeps one endpoint pointed at the desired target. It sets the endpoint, verifies the
@@ -36,10 +37,10 @@ type Reconciler struct {
 	// goroutine. Calls that were cancelled because the target changed are not reported.
 	OnCallDone func(call Call, took time.Duration, err error)
 
-	mu     sync.Mutex
-	want   Target
-	cancel context.CancelFunc // cancels the work for an outdated target
-	wakeup chan struct{}
+	mu            sync.Mutex
+	desiredTarget Target
+	cancel        context.CancelFunc // cancels the work for an outdated target
+	wakeup        chan struct{}
 }
 
 // A Call names an operation on an endpoint: set or observe.
@@ -66,10 +67,10 @@ func (r *Reconciler) timedCall(ctx context.Context, call Call, what string, do f
 func (r *Reconciler) SetTarget(target Target) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.want.Epoch == target.Epoch && r.want.HasSameNode(target) {
+	if r.desiredTarget.Epoch == target.Epoch && r.desiredTarget.HasSameNode(target) {
 		return
 	}
-	r.want = target
+	r.desiredTarget = target
 	if r.cancel != nil {
 		r.cancel()
 	}
@@ -94,7 +95,7 @@ func (r *Reconciler) currentTarget(ctx context.Context) (context.Context, contex
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	ctx, r.cancel = context.WithCancel(ctx)
-	return ctx, r.cancel, r.want, r.wakeupChanLocked()
+	return ctx, r.cancel, r.desiredTarget, r.wakeupChanLocked()
 }
 
 // Run keeps the endpoint pointed at the desired target until ctx ends.
@@ -121,7 +122,7 @@ const staleAfter = 2 * time.Minute
 // reconcileTarget keeps the endpoint pointed at want until ctx ends.
 func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 	state := State{Name: r.Name, Kind: r.Kind, Want: want}
-	pause := r.Timing.Retry
+	pause := r.Timing.RetryDelay
 	var failingSince time.Time // time of the first Observe failure since the last success
 	for observeOnly := false; ; observeOnly = state.Converged {
 		before := state
@@ -133,7 +134,7 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 
 		setErr := state.Problem
 		r.observe(ctx, &state)
-		if state.Problem == nil || errors.Is(state.Problem, ErrForeign) || errors.Is(state.Problem, ErrUnobservable) {
+		if state.Problem == nil || errors.Is(state.Problem, ErrUnmanagedTarget) || errors.Is(state.Problem, ErrUnobservable) {
 			failingSince = time.Time{}
 		} else if failingSince.IsZero() {
 			failingSince = time.Now()
@@ -164,14 +165,14 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		if state.Converged != before.Converged {
 			// Poll again soon, because a call from the previous epoch may still be in flight and
 			// arrive late.
-			pause = r.Timing.Retry
+			pause = r.Timing.RetryDelay
 			if before.Converged {
-				continue // repair immediately
+				continue // the endpoint was changed externally, so repair it immediately
 			}
 		}
 
 		if state.SetUnverified && !before.SetUnverified {
-			pause = r.Timing.Retry // set it again soon, in case a call from the previous epoch arrives late
+			pause = r.Timing.RetryDelay // set the endpoint again soon, in case a call from the previous epoch arrives late
 		}
 		if state.Converged || state.SetUnverified {
 			state.Attempts = 0
@@ -179,21 +180,21 @@ func (r *Reconciler) reconcileTarget(ctx context.Context, want Target) {
 		if !clock.Sleep(ctx, max(pause, retryAfterDelay(setErr))) {
 			return
 		}
-		pause = min(2*pause, r.Timing.Check)
+		pause = min(2*pause, r.Timing.PollInterval)
 	}
 }
 
 // standBy keeps a host-local endpoint inactive but ready until ctx ends.
 func (r *Reconciler) standBy(ctx context.Context, local HostLocal) {
 	state := State{Name: r.Name, Kind: r.Kind}
-	for pause := r.Timing.Retry; ; pause = min(2*pause, r.Timing.Check) {
+	for pause := r.Timing.RetryDelay; ; pause = min(2*pause, r.Timing.PollInterval) {
 		before := state
 		state.Problem = r.callWithTimeout(ctx, "enter standby", local.StandBy)
 		if ctx.Err() != nil {
 			return
 		}
 		if (state.Problem == nil) != (before.Problem == nil) {
-			pause = r.Timing.Retry
+			pause = r.Timing.RetryDelay
 		}
 		r.reportState(before, state)
 		if !clock.Sleep(ctx, pause) {
@@ -219,19 +220,19 @@ func (r *Reconciler) observe(ctx context.Context, state *State) {
 		got, err = r.Endpoint.Observe(ctx)
 		return err
 	})
-	if state.Problem != nil && !errors.Is(state.Problem, ErrForeign) {
+	if state.Problem != nil && !errors.Is(state.Problem, ErrUnmanagedTarget) {
 		return
 	}
 	if state.Converged && (state.Problem != nil || !got.HasSameNode(state.Want)) {
-		state.Repaired++
+		state.RepairCount++
 	}
 	state.Got, state.Observed, state.Converged = got, true, state.Problem == nil && got.HasSameNode(state.Want)
 }
 
-// callWithTimeout runs one endpoint call with the Call timeout. It waits even if the call overruns
-// its deadline, because two concurrent calls could take effect in the wrong order.
+// callWithTimeout runs one endpoint call with Timing.CallTimeout. It waits even if the call
+// overruns its deadline, because two concurrent calls could take effect in the wrong order.
 func (r *Reconciler) callWithTimeout(ctx context.Context, what string, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, r.Timing.Call, fmt.Errorf("no response within %s", r.Timing.Call))
+	ctx, cancel := context.WithTimeoutCause(ctx, r.Timing.CallTimeout, fmt.Errorf("no response within %s", r.Timing.CallTimeout))
 	defer cancel()
 	err := do(ctx)
 	switch {
@@ -257,7 +258,7 @@ func (r *Reconciler) reportState(before, now State) {
 			now.Want.String(), "attempts", now.Attempts)
 	}
 
-	drifted := before.Converged && !now.Converged // already logged above
+	drifted := before.Converged && !now.Converged // an external change was already logged above
 	if !drifted && now.Problem != nil && (before.Problem == nil || before.Problem.Error() != now.Problem.Error()) {
 		r.Log.Warn("failed to reconcile the endpoint", "endpoint", r.Name, "kind", r.Kind, "wanted",
 			now.Want.String(), "err", now.Problem)

@@ -75,7 +75,7 @@ type testReconciler struct {
 func startReconciler(t *testing.T, b endpoint.Endpoint) *testReconciler {
 	r := &testReconciler{}
 	r.Reconciler = &endpoint.Reconciler{Name: "board", Endpoint: b, Log: slog.New(slog.DiscardHandler),
-		Timing: endpoint.Timing{Call: time.Second, Check: 8 * time.Second, Retry: time.Second},
+		Timing: endpoint.Timing{CallTimeout: time.Second, PollInterval: 8 * time.Second, RetryDelay: time.Second},
 		Report: func(s endpoint.State) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -130,8 +130,8 @@ func TestReconciler_RepairsExternalChange(t *testing.T) {
 		b.withLock(func() { b.target = targetDB2() })
 		time.Sleep(8 * time.Second)
 		synctest.Wait()
-		if got := r.lastState(); !got.Converged || got.Repaired != 1 || !b.target.HasSameNode(targetDB1()) {
-			t.Errorf("%s, repaired %d times; the endpoint points to %s", got, got.Repaired, b.target)
+		if got := r.lastState(); !got.Converged || got.RepairCount != 1 || !b.target.HasSameNode(targetDB1()) {
+			t.Errorf("%s, repaired %d times; the endpoint points to %s", got, got.RepairCount, b.target)
 		}
 	})
 }
@@ -160,17 +160,17 @@ func TestReconciler_MarksStateStaleWhenObserveFails(t *testing.T) {
 	})
 }
 
-func TestReconciler_ReplacesForeignValue(t *testing.T) {
+func TestReconciler_ReplacesValueNotWrittenByBaton(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &fakeEndpoint{}
 		r := startReconciler(t, b)
 		r.SetTarget(targetDB1())
 		time.Sleep(time.Minute)
-		b.withLock(func() { b.observeErr = fmt.Errorf("the key holds nonsense: %w", endpoint.ErrForeign) })
+		b.withLock(func() { b.observeErr = fmt.Errorf("the key holds nonsense: %w", endpoint.ErrUnmanagedTarget) })
 		time.Sleep(8 * time.Second)
 		synctest.Wait()
-		if got := r.lastState(); b.sets < 2 || got.Converged || got.Repaired != 1 {
-			t.Errorf("%d calls of Set, %s, repaired %d times", b.sets, got, got.Repaired)
+		if got := r.lastState(); b.sets < 2 || got.Converged || got.RepairCount != 1 {
+			t.Errorf("%d calls of Set, %s, repaired %d times", b.sets, got, got.RepairCount)
 		}
 		b.withLock(func() { b.observeErr = nil })
 		time.Sleep(8 * time.Second)
@@ -418,7 +418,7 @@ func (a *fakeHostLocal) StandBy(ctx context.Context) error {
 	return a.call(ctx, &a.standByErr, func() { a.target, a.standBys = endpoint.Target{}, a.standBys+1 })
 }
 
-func TestReconciler_HostLocalOnStandbyWithoutTarget(t *testing.T) {
+func TestReconciler_PutsLocalEndpointOnStandbyIfNoTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &fakeHostLocal{}
 		r := startReconciler(t, a)

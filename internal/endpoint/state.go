@@ -28,8 +28,8 @@ type State struct {
 	Attempts int
 	// StatusText is the status that a StatusReporter endpoint gave at the last poll.
 	StatusText string
-	// Repaired counts how often the endpoint pointed to a wrong target after it had converged.
-	Repaired int
+	// RepairCount counts how often the endpoint pointed to a wrong target after it had converged.
+	RepairCount int
 }
 
 // String describes for the operator the current target, the desired target and any problem.

@@ -34,7 +34,7 @@ func NewTemplateData(cluster string, target Target, all []tmpl.Server) (tmpl.Dat
 	value := NewValue(cluster, target)
 	text, err := json.Marshal(value)
 	if err != nil {
-		return tmpl.Data{}, fmt.Errorf("encode the value: %w", err)
+		return tmpl.Data{}, fmt.Errorf("encode the primary's address as JSON: %w", err)
 	}
 	primary := tmpl.Server{Node: target.Node, Address: value.Address, Port: target.Port}
 	d := tmpl.NewData(all, cluster, target.Epoch, primary, target.Planned)
@@ -70,23 +70,23 @@ type CASEndpoint struct {
 }
 
 // Observe implements Endpoint. An empty key gives the zero Target. A value that Baton did not write
-// gives a *ForeignValueError.
+// gives an *UnmanagedValueError.
 func (c *CASEndpoint) Observe(ctx context.Context) (Target, error) {
-	v, _, err := c.read(ctx)
+	v, _, err := c.readValue(ctx)
 	if err != nil {
 		return Target{}, err
 	}
 	return v.Target(), nil
 }
 
-// ForeignValueError reports that a key holds a value that Baton did not write.
-type ForeignValueError struct {
+// UnmanagedValueError reports that a key holds a value that Baton did not write.
+type UnmanagedValueError struct {
 	Key   string
 	Value string
 	Cause error
 }
 
-func (e *ForeignValueError) Error() string {
+func (e *UnmanagedValueError) Error() string {
 	const most = 80
 	shown := e.Value
 	if len(shown) > most {
@@ -95,10 +95,10 @@ func (e *ForeignValueError) Error() string {
 	return fmt.Sprintf("%s holds %q, which was not written by Baton: %v", e.Key, shown, e.Cause)
 }
 
-// Unwrap returns ErrForeign and the reason why the value is invalid.
-func (e *ForeignValueError) Unwrap() []error { return []error{ErrForeign, e.Cause} }
+// Unwrap returns ErrUnmanagedTarget and the reason why the value is invalid.
+func (e *UnmanagedValueError) Unwrap() []error { return []error{ErrUnmanagedTarget, e.Cause} }
 
-func (c *CASEndpoint) read(ctx context.Context) (v Value, revision int64, err error) {
+func (c *CASEndpoint) readValue(ctx context.Context) (v Value, revision int64, err error) {
 	text, revision, err := c.Store.Read(ctx)
 	switch {
 	case err != nil:
@@ -107,10 +107,10 @@ func (c *CASEndpoint) read(ctx context.Context) (v Value, revision int64, err er
 		return Value{}, revision, nil
 	}
 	if err := json.Unmarshal(text, &v); err != nil {
-		return Value{}, revision, &ForeignValueError{c.Key, string(text), err}
+		return Value{}, revision, &UnmanagedValueError{c.Key, string(text), err}
 	}
 	if v.Cluster != c.Cluster {
-		return Value{}, revision, &ForeignValueError{c.Key, string(text),
+		return Value{}, revision, &UnmanagedValueError{c.Key, string(text),
 			fmt.Errorf("the value belongs to cluster %q, not %q", v.Cluster, c.Cluster)}
 	}
 	return v, revision, nil
@@ -124,8 +124,8 @@ func (c *CASEndpoint) Set(ctx context.Context, target Target) error {
 		return fmt.Errorf("encode the value of %s: %w", c.Key, err)
 	}
 	for ctx.Err() == nil {
-		have, revision, err := c.read(ctx)
-		var foreign *ForeignValueError
+		have, revision, err := c.readValue(ctx)
+		var foreign *UnmanagedValueError
 		switch {
 		case errors.As(err, &foreign): // the key is reserved for Baton, so overwrite it
 		case err != nil:

@@ -77,7 +77,7 @@ func Open(o Options) (*Set, error) {
 func (s *Set) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
 	one := &managedEndpoint{hostLocal: hostLocal}
 	one.Reconciler = &endpoint.Reconciler{Name: e.Name, Kind: kind, Endpoint: opened, Log: s.opts.Log,
-		Timing: endpoint.Timing{Call: e.Timeout, Check: e.Check, Retry: initialRetryDelay}, OnCallDone: one.callLatencies.record,
+		Timing: endpoint.Timing{CallTimeout: e.Timeout, PollInterval: e.Check, RetryDelay: initialRetryDelay}, OnCallDone: one.callLatencies.record,
 		Report: func(now endpoint.State) { s.onStateChange(one, now) }}
 	s.endpoints = append(s.endpoints, one)
 	slices.SortFunc(s.endpoints, func(a, b *managedEndpoint) int { return cmp.Compare(a.Name, b.Name) })

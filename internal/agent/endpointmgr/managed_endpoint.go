@@ -23,7 +23,7 @@ type managedEndpoint struct {
 func (e *managedEndpoint) status(self cluster.NodeName) cluster.EndpointStatus {
 	s := e.state
 	result := cluster.EndpointStatus{Endpoint: s.Name, Kind: string(s.Kind), Wanted: s.Want.Node, To: s.Got.Node, Settled: s.Converged,
-		Unverifiable: s.SetUnverified, TargetUnknown: s.Want.Node != "" && !s.Observed && !s.SetUnverified, ObservationStale: s.Stale, RepairCount: s.Repaired}
+		Unverifiable: s.SetUnverified, TargetUnknown: s.Want.Node != "" && !s.Observed && !s.SetUnverified, ObservationStale: s.Stale, RepairCount: s.RepairCount}
 	if s.Want.Node == "" || e.hostLocal {
 		result.On = self
 	}
@@ -49,7 +49,7 @@ func (c *callLatencies) record(call endpoint.Call, took time.Duration, err error
 	}
 	// An endpoint that cannot be observed, or that points to a target outside the cluster, does not
 	// count as a failed call.
-	times.Observe(took, err != nil && !errors.Is(err, endpoint.ErrUnobservable) && !errors.Is(err, endpoint.ErrForeign))
+	times.Observe(took, err != nil && !errors.Is(err, endpoint.ErrUnobservable) && !errors.Is(err, endpoint.ErrUnmanagedTarget))
 }
 
 func (c *callLatencies) stats() (_ convergence.EndpointLatency, called bool) {

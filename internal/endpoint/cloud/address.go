@@ -79,7 +79,7 @@ func (e *AddressEndpoint) Observe(ctx context.Context) (endpoint.Target, error) 
 	}
 
 	if len(slices.Compact(nodes)) != 1 {
-		return endpoint.Target{}, fmt.Errorf("%s: %w", strings.Join(descriptions, ", "), endpoint.ErrForeign)
+		return endpoint.Target{}, fmt.Errorf("%s: %w", strings.Join(descriptions, ", "), endpoint.ErrUnmanagedTarget)
 	}
 	return endpoint.Target{Node: nodes[0]}, nil
 }
@@ -93,7 +93,7 @@ func (e *AddressEndpoint) attachedNode(h Attachment) (cluster.NodeName, error) {
 	case h.BusyReason != "":
 		return "", fmt.Errorf("%s %s", h.Part, h.BusyReason)
 	case h.ForeignReason != "":
-		return "", fmt.Errorf("%s %s: %w", h.Part, h.ForeignReason, endpoint.ErrForeign)
+		return "", fmt.Errorf("%s %s: %w", h.Part, h.ForeignReason, endpoint.ErrUnmanagedTarget)
 	case len(h.IDs) == 0:
 		return "", nil
 	}
@@ -102,7 +102,7 @@ func (e *AddressEndpoint) attachedNode(h Attachment) (cluster.NodeName, error) {
 			return node, nil
 		}
 	}
-	return "", fmt.Errorf("%s points to %s, which does not belong to any node: %w", h.Part, strings.Join(h.IDs, ", "), endpoint.ErrForeign)
+	return "", fmt.Errorf("%s points to %s, which does not belong to any node: %w", h.Part, strings.Join(h.IDs, ", "), endpoint.ErrUnmanagedTarget)
 }
 
 // Set implements endpoint.Endpoint.

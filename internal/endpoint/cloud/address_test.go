@@ -160,7 +160,7 @@ func TestAddress_AttachesUnattachedAddress(t *testing.T) {
 		e := s.endpoint()
 		got, err := e.Observe(t.Context())
 		if name, second := s.open("", "").(*cloud.SecondaryIP); second {
-			if !errors.Is(err, endpoint.ErrForeign) ||
+			if !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 				!strings.Contains(err.Error(), name.Address.String()+" is assigned to eni-0elsewhere in vpc-1, which does not belong to any node") {
 				t.Errorf("Observe() = %s, %v", got, err)
 			}
@@ -175,7 +175,7 @@ func TestAddress_TakesOverFromForeignInstance(t *testing.T) {
 	forEachAddressKind(t, func(t *testing.T, s *addressFixture) {
 		s.attachTo(s.foreign)
 		e := s.endpoint()
-		if got, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+		if got, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 			!strings.Contains(err.Error(), s.foreign) {
 			t.Errorf("Observe() = %s, %v", got, err)
 		}
@@ -218,7 +218,7 @@ func TestAddress_ExplainsAPIErrors(t *testing.T) {
 			s.Override(func(string) *cloudtest.Response { return &a })
 			_, observeErr := s.endpoint().Observe(t.Context())
 			for what, err := range map[string]error{"observe": observeErr, "set": s.endpoint().Set(t.Context(), targetOf("db2", 7))} {
-				if err == nil || !strings.Contains(err.Error(), wantText) || errors.Is(err, endpoint.ErrForeign) {
+				if err == nil || !strings.Contains(err.Error(), wantText) || errors.Is(err, endpoint.ErrUnmanagedTarget) {
 					t.Errorf("%s, %s: %v", code, what, err)
 				}
 			}
@@ -267,7 +267,7 @@ func TestRoute_DetectsAndFixesInconsistentTables(t *testing.T) {
 	s := newAddressFixture(t, addressKinds()["aws_route"])
 	s.attachTo(db1ENI, "")
 	e := s.endpoint()
-	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "the route 10.99.0.1/32 in rtb-1 points to db1, the route 10.99.0.1/32 in rtb-2 points to nowhere") {
 		t.Errorf("got %v", err)
 	}
@@ -276,7 +276,7 @@ func TestRoute_DetectsAndFixesInconsistentTables(t *testing.T) {
 		t.Errorf("the tables point to %v after %d changes, %v", s.state.attachedTo, s.state.changes, err)
 	}
 	s.WithLock(func() { s.state.blackhole = true })
-	if got, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
+	if got, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "is a black hole") {
 		t.Errorf("Observe() = %s, %v", got, err)
 	}
@@ -315,7 +315,7 @@ func TestAliyun_WaitsForPendingOperation(t *testing.T) {
 			s.attachTo(db1Instance)
 			s.WithLock(func() { s.state.startOperation("Unassociating", func() { s.state.attachedTo = nil }) })
 			e := s.endpoint()
-			if got, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
+			if got, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 				!strings.Contains(err.Error(), "is Unassociating") {
 				t.Errorf("Observe() = %s, %v", got, err)
 			}
@@ -330,7 +330,7 @@ func TestAliyunHAVIP_AssociatedOnlyWithPrimary(t *testing.T) {
 			s := newAddressFixture(t, addressKinds()["aliyun_havip"])
 			s.attachTo(at...)
 			e := s.endpoint()
-			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 				!strings.Contains(err.Error(), "any of them can announce it and receive the traffic") {
 				t.Errorf("got %v", err)
 			}

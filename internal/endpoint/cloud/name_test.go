@@ -224,7 +224,7 @@ func TestName_RemovesConflictingRecords(t *testing.T) {
 				}
 				s.zone.entries = append(s.zone.entries, entries...)
 				e := s.open()
-				if got, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) {
+				if got, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) {
 					t.Errorf("Observe() = %s, %v, want ErrForeign", got, err)
 				}
 				mustSetAndMaintain(t, e, db2Target())
@@ -317,7 +317,7 @@ func TestName_ReportsAndFixesVendorSpecificRecords(t *testing.T) {
 			s := newZoneFixture(t, tt.vendor)
 			s.zone.entries = append(s.zone.entries, tt.entries...)
 			e := s.open()
-			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 				!strings.Contains(err.Error(), tt.wantText) {
 				t.Errorf("got %v, want an error containing %q", err, tt.wantText)
 			}
@@ -352,7 +352,7 @@ func TestName_ExplainsAPIErrors(t *testing.T) {
 			_, observeErr := e.Observe(t.Context())
 			for what, err := range map[string]error{"observe": observeErr, "set": e.Set(t.Context(), db1Target())} {
 				var fault interface{ RetryAfter() time.Duration }
-				if !errors.As(err, &fault) || errors.Is(err, endpoint.ErrForeign) || !strings.Contains(err.Error(), tt.wantText) ||
+				if !errors.As(err, &fault) || errors.Is(err, endpoint.ErrUnmanagedTarget) || !strings.Contains(err.Error(), tt.wantText) ||
 					strings.Contains(err.Error(), tt.secret) {
 					t.Errorf("%s, %s: %v, want an error containing %q", failure, what, err, tt.wantText)
 				} else if (fault.RetryAfter() > 0) != tt.after {

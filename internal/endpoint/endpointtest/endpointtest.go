@@ -39,7 +39,7 @@ type ForeignAsEmpty struct{ endpoint.Endpoint }
 // Observe implements endpoint.Endpoint.
 func (e ForeignAsEmpty) Observe(ctx context.Context) (endpoint.Target, error) {
 	t, err := e.Endpoint.Observe(ctx)
-	if errors.Is(err, endpoint.ErrForeign) {
+	if errors.Is(err, endpoint.ErrUnmanagedTarget) {
 		return endpoint.Target{}, nil
 	}
 	return t, err

@@ -85,7 +85,7 @@ func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 	}
 	if n.Sum != checksum(content) {
 		return endpoint.Target{}, fmt.Errorf("%s differs from the content that was last loaded: %w",
-			e.o.File, endpoint.ErrForeign)
+			e.o.File, endpoint.ErrUnmanagedTarget)
 	}
 	return endpoint.Target{Epoch: n.Epoch, Node: n.Node}, nil
 }

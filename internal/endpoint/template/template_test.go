@@ -233,7 +233,7 @@ func TestSet_RevertsManualEdit(t *testing.T) {
 	if err := os.WriteFile(w.o.File, []byte("primary 10.77.0.12:3306\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) {
+	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) {
 		t.Errorf("Observe returned %v for an edited file, want ErrForeign", err)
 	}
 	if err := e.Set(t.Context(), db1Target()); err != nil || w.read(t, "loaded") != db1Content+db1Content {
@@ -249,7 +249,7 @@ func TestSet_LoadsFileThatWasNeverLoaded(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := w.open(t)
-	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) {
+	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) {
 		t.Errorf("Observe returned %v for a file that was never loaded, want ErrForeign", err)
 	}
 	if err := e.Set(t.Context(), db1Target()); err != nil || w.read(t, "loaded") != db1Content {

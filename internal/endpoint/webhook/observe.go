@@ -69,7 +69,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	value, err := e.observer.extract(answer)
 	if err != nil {
 		return endpoint.Target{}, fmt.Errorf("unexpected response %q: %w: %w",
-			httpclient.Excerpt(answer, e.secretsToRedact()), err, endpoint.ErrForeign)
+			httpclient.Excerpt(answer, e.secretsToRedact()), err, endpoint.ErrUnmanagedTarget)
 	}
 	return e.parseTarget(value)
 }
@@ -143,5 +143,5 @@ func (e *Endpoint) parseTarget(text string) (endpoint.Target, error) {
 		}
 	}
 	return endpoint.Target{}, fmt.Errorf("the response names %q, which is not a node of this cluster: %w",
-		httpclient.Excerpt([]byte(text), e.secretsToRedact()), endpoint.ErrForeign)
+		httpclient.Excerpt([]byte(text), e.secretsToRedact()), endpoint.ErrUnmanagedTarget)
 }

@@ -169,7 +169,7 @@ func TestObserve_ParsesTargetFromResponse(t *testing.T) {
 		c.value = value
 		got, err := open(t, testOptions(c)).Observe(t.Context())
 		if err != nil {
-			if !errors.Is(err, endpoint.ErrForeign) || !strings.Contains(err.Error(), want) {
+			if !errors.Is(err, endpoint.ErrUnmanagedTarget) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: %v", value, err)
 			}
 		} else if got.String() != want {
@@ -189,7 +189,7 @@ func TestObserve_MissingValueIsForeign(t *testing.T) {
 		o := testOptions(c)
 		observe.URL = o.Observe.URL
 		o.Observe = observe
-		if _, err := open(t, o).Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) {
+		if _, err := open(t, o).Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -136,7 +136,7 @@ type ForeignError struct{ Name, Reason string }
 func (e *ForeignError) Error() string { return e.Name + " " + e.Reason }
 
 // Unwrap returns endpoint.ErrForeign.
-func (e *ForeignError) Unwrap() error { return endpoint.ErrForeign }
+func (e *ForeignError) Unwrap() error { return endpoint.ErrUnmanagedTarget }
 
 // TTLPolicy chooses the TTL of a record. The TTL is Normal, except that it is at most Switch for
 // the duration SwitchFor after this process first sets the record for an epoch.

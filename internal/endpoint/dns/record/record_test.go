@@ -60,7 +60,7 @@ func TestName_Target(t *testing.T) {
 				t.Errorf("Target() = %s with epoch %d", got, got.Epoch)
 			}
 			if tt.wantErr == "" && err != nil || tt.wantErr != "" &&
-				(!errors.Is(err, endpoint.ErrForeign) || !strings.Contains(err.Error(), tt.wantErr)) {
+				(!errors.Is(err, endpoint.ErrUnmanagedTarget) || !strings.Contains(err.Error(), tt.wantErr)) {
 				t.Errorf("got %v, want %q", err, tt.wantErr)
 			}
 		})

@@ -351,7 +351,7 @@ func testReplacesForeignRecords(t *testing.T, s *dnstest.Server, db string) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		got, err := e.Observe(t.Context())
-		if !errors.Is(err, endpoint.ErrForeign) || !strings.Contains(normalizeTestName(err.Error()), tt.wantErr) || got.Node != tt.wantNode {
+		if !errors.Is(err, endpoint.ErrUnmanagedTarget) || !strings.Contains(normalizeTestName(err.Error()), tt.wantErr) || got.Node != tt.wantNode {
 			t.Errorf("%s: Observe() = %s, %v; want %s and an error containing %q", name, got, err, tt.wantNode, tt.wantErr)
 		}
 		mustSet(t, e, db1(4))

@@ -187,7 +187,7 @@ func TestSet_ReplacesForeignValue(t *testing.T) {
 	s := startFakeConsul(t)
 	for _, value := range []string{"", "db1:3306", `{"cluster":"crm","epoch":30,"node":"db7"}`} {
 		s.store(testKey, []byte(value))
-		if _, err := open(s).Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) {
+		if _, err := open(s).Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) {
 			t.Errorf("%q: %v", value, err)
 		}
 		if err := open(s).Set(t.Context(), db1Target()); err != nil {

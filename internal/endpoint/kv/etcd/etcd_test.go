@@ -189,7 +189,7 @@ func TestEndpoint_ReportsAndReplacesForeignValue(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := e.Observe(t.Context())
-		var foreign *endpoint.ForeignValueError
+		var foreign *endpoint.UnmanagedValueError
 		if !errors.As(err, &foreign) || !strings.Contains(err.Error(), wantErr) {
 			t.Errorf("%.20s: got %v, want an error containing %q", value, err, wantErr)
 		}

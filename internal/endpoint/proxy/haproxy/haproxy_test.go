@@ -97,7 +97,7 @@ func TestSet_ReportsConfigurationErrors(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			err := haproxy.Open("lb", tt.options).Set(ctx, targetOf("db1", 1))
-			if err == nil || !strings.Contains(err.Error(), tt.wantErr) || errors.Is(err, endpoint.ErrForeign) {
+			if err == nil || !strings.Contains(err.Error(), tt.wantErr) || errors.Is(err, endpoint.ErrUnmanagedTarget) {
 				t.Errorf("got %v, want %q", err, tt.wantErr)
 			}
 		})
@@ -115,7 +115,7 @@ func TestSet_UpdatesOtherInstancesWhenOneIsDown(t *testing.T) {
 		t.Error(err)
 	}
 	one.SetAddress(t, "write", "current", "10.77.0.12")
-	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), one.Socket+" points to db2, but "+down.Socket+" points to db1") {
 		t.Errorf("with one instance routing to another node: %v", err)
 	}
@@ -133,7 +133,7 @@ func TestSet_UpdatesOtherInstancesWhenOneIsDown(t *testing.T) {
 		}
 	}
 
-	if _, err := e.Observe(ctx); err == nil || errors.Is(err, endpoint.ErrForeign) {
+	if _, err := e.Observe(ctx); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) {
 		t.Errorf("Observe returned %v, want an error other than ErrForeign for an unresponsive instance", err)
 	}
 }
@@ -145,7 +145,7 @@ func TestObserve_DetectsManualChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Command(t, "set server each/db3 state ready")
-	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "backend each routes to [db1 db3] at the same time") {
 		t.Errorf("with two ready servers: %v", err)
 	}
@@ -165,7 +165,7 @@ func TestObserve_DetectsManualChanges(t *testing.T) {
 	}
 
 	h.SetAddress(t, "write", "current", "192.0.2.1")
-	if _, err := s.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := s.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "write/current points to 192.0.2.1:3306, which is not the address of any node's server") {
 		t.Errorf("with a foreign address: %v", err)
 	}
@@ -193,7 +193,7 @@ listen each
 		_, err := e.Observe(t.Context())
 		if err != nil {
 			const found = "each/db1 is ready, but HAProxy's health check reports DOWN (L4CON"
-			if !errors.Is(err, endpoint.ErrForeign) || !strings.Contains(err.Error(), found) {
+			if !errors.Is(err, endpoint.ErrUnmanagedTarget) || !strings.Contains(err.Error(), found) {
 				t.Fatalf("unexpected error: %v", err)
 			}
 			// While the next check is running, HAProxy omits the detail of the previous one.

@@ -81,7 +81,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err != nil {
 		return nil // the router reads the file when it is started
 	}
-	if err := e.checkFileLoaded(p); !errors.Is(err, endpoint.ErrForeign) {
+	if err := e.checkFileLoaded(p); !errors.Is(err, endpoint.ErrUnmanagedTarget) {
 		return err
 	}
 	// The router was starting while the file was written, so it may have read the old one.

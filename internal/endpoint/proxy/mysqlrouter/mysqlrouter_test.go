@@ -81,25 +81,25 @@ func TestEndpoint_RoutesAndVerifiesRealServers(t *testing.T) {
 
 	swapped := map[cluster.NodeName]netip.AddrPort{"db1": at["db2"], "db2": at["db1"]}
 	wrong := r.open(swapped, func(o *mysqlrouter.Options) { o.User, o.Password = "who", "x" })
-	if _, err := wrong.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := wrong.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "db1 responds at "+r.listen.String()) ||
 		!strings.Contains(err.Error(), "shop.conf specifies db2: check that this is the port of [routing:shop]") {
 		t.Errorf("when another node responds: %v", err)
 	}
 	strange := r.open(map[cluster.NodeName]netip.AddrPort{"db1": at["db1"], "db2": at["db1"]},
 		func(o *mysqlrouter.Options) { o.User, o.Password = "who", "x" })
-	if _, err := strange.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := strange.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "responds at "+r.listen.String()+", but is not the server of any node") {
 		t.Errorf("when an unknown server responds: %v", err)
 	}
 	silent := r.open(map[cluster.NodeName]netip.AddrPort{"db1": netip.MustParseAddrPort("127.0.0.1:1"), "db2": at["db1"]},
 		func(o *mysqlrouter.Options) { o.User, o.Password = "who", "x" })
-	if _, err := silent.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := silent.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "specifies db2, which is a different server. The responding server may be one of the unreachable replicas: db1 (dial tcp 127.0.0.1:1: connect: connection refused); check that") {
 		t.Errorf("with an unreachable replica: %v", err)
 	}
 	denied := r.open(at, func(o *mysqlrouter.Options) { o.User, o.Password = "who", "wr0ng" })
-	if _, err := denied.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := denied.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "Access denied for user 'who'") || strings.Contains(err.Error(), "wr0ng") {
 		t.Errorf("a wrong password: %v", err)
 	}
@@ -111,7 +111,7 @@ func TestEndpoint_RoutesAndVerifiesRealServers(t *testing.T) {
 		t.Errorf("a server that cannot be verified: %v", err)
 	}
 	servers["db2"].Kill(t)
-	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "identify the server behind "+r.listen.String()) ||
 		!strings.Contains(err.Error(), "Can't connect to remote MySQL server") {
 		t.Errorf("with a dead primary: %v", err)
@@ -165,7 +165,7 @@ func TestEndpoint_RouterNotRunning(t *testing.T) {
 		!strings.Contains(r.read("shop.conf"), "destinations = 127.0.0.1:1\n") {
 		t.Errorf("the file was not written: %v, %s", err, r.read("shop.conf"))
 	}
-	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "MySQL Router is not running") {
 		t.Errorf("unexpected error: %v", err)
 	}
@@ -179,7 +179,7 @@ func TestEndpoint_RouterNotRunning(t *testing.T) {
 	// The file was written while the router was starting, so it may have read the previous one.
 	note := strings.Replace(r.read("note-loaded.json"), `"ticks":`, `"ticks":9`, 1)
 	r.write("note-loaded.json", note)
-	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "has not read "+r.path("shop.conf")+": the process is older than the file") {
 		t.Errorf("with a router older than the file: %v", err)
 	}
@@ -192,7 +192,7 @@ func TestEndpoint_RouterNotRunning(t *testing.T) {
 	for name, holds := range map[string]string{"PID of another program": strconv.Itoa(os.Getpid()),
 		"not a number": "x", "nothing": ""} {
 		r.write("pid", holds)
-		if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) {
+		if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -223,7 +223,7 @@ func TestEndpoint_ReportsConfigurationErrors(t *testing.T) {
 	other := r.open(unreachableNodes(), func(o *mysqlrouter.Options) {
 		o.Listen = netip.AddrPortFrom(o.Listen.Addr(), 9)
 	})
-	if _, err := other.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := other.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "does not listen on port 9") {
 		t.Errorf("another port: %v", err)
 	}

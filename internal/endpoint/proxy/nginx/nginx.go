@@ -98,7 +98,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 		return endpoint.Target{}, err
 	case len(old) > 0:
 		return endpoint.Target{}, fmt.Errorf("nginx has not loaded %s: its workers %v are older than the file: %w",
-			e.o.File, old, endpoint.ErrForeign)
+			e.o.File, old, endpoint.ErrUnmanagedTarget)
 	case young == 0:
 		return endpoint.Target{}, fmt.Errorf("nginx (process %d) has no workers", m.pid)
 	}

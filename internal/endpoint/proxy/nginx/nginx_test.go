@@ -337,7 +337,7 @@ func TestObserve_DetectsUnloadedFile(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "the previous file was restored") {
 		t.Errorf("unexpected error: %v", err)
 	}
-	if got, err := p.open().Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) {
+	if got, err := p.open().Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) {
 		t.Errorf("Observe() = %s, %v", got, err)
 	}
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
@@ -358,7 +358,7 @@ func TestObserve_DetectsUnloadedFile(t *testing.T) {
 	if err := os.WriteFile(note, []byte(later), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "nginx has not loaded") {
 		t.Errorf("workers older than the file: %v", err)
 	}
@@ -375,7 +375,7 @@ func TestEndpoint_NginxNotRunning(t *testing.T) {
 	if err := e.Set(t.Context(), want); err != nil {
 		t.Errorf("the file was not written: %v", err)
 	}
-	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), "nginx is not running") {
 		t.Errorf("unexpected error: %v", err)
 	}
@@ -389,7 +389,7 @@ func TestEndpoint_NginxNotRunning(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(p.dir, "pid"), []byte(holds), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrForeign) {
+		if _, err := e.Observe(t.Context()); err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -235,7 +235,7 @@ func TestObserve_ReportsWrongTarget(t *testing.T) {
 			e := proxysql.Open("proxysql", testOptions(s))
 			mustRouteTo(t, e, targetOf("db1", 1))
 			s.Exec(tt.statement)
-			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+			if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 				!strings.Contains(err.Error(), tt.wantErr) || !strings.Contains(err.Error(), "ProxySQL at "+s.Addr()) {
 				t.Errorf("unexpected error: %v", err)
 			}
@@ -249,7 +249,7 @@ func TestSet_UpdatesOtherInstancesWhenOneIsDown(t *testing.T) {
 	e := proxysql.Open("proxysql", testOptions(one, hung, gone, two))
 	mustRouteTo(t, e, targetOf("db1", 1))
 	two.Exec("UPDATE mysql_servers SET status='OFFLINE_HARD' WHERE hostgroup_id=10", "LOAD MYSQL SERVERS TO RUNTIME")
-	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrForeign) ||
+	if _, err := e.Observe(t.Context()); !errors.Is(err, endpoint.ErrUnmanagedTarget) ||
 		!strings.Contains(err.Error(), one.Addr()+" points to db1, but "+two.Addr()+" points to nowhere") {
 		t.Errorf("with one instance routing elsewhere: %v", err)
 	}
@@ -322,7 +322,7 @@ func TestSet_ReportsErrorsWithHints(t *testing.T) {
 				tt.before(s)
 			}
 			err := proxysql.Open("proxysql", o).Set(t.Context(), targetOf("db2", 1))
-			if err == nil || errors.Is(err, endpoint.ErrForeign) || strings.Contains(err.Error(), o.Password) {
+			if err == nil || errors.Is(err, endpoint.ErrUnmanagedTarget) || strings.Contains(err.Error(), o.Password) {
 				t.Fatalf("unexpected error: %v", err)
 			}
 			for _, wantText := range tt.wantErr {

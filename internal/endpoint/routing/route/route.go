@@ -218,7 +218,7 @@ func (e *Endpoint) resolveNode(h kernelState, a netip.Addr) (cluster.NodeName, e
 	}
 	if first := present[0]; first.protocol != Protocol {
 		return "", fmt.Errorf("another route to %s (metric %d, protocol %s) takes precedence: %w", a, first.metric,
-			routes.RouteProtocol(first.protocol), endpoint.ErrForeign)
+			routes.RouteProtocol(first.protocol), endpoint.ErrUnmanagedTarget)
 	}
 	present = slices.DeleteFunc(present, func(p hostRoute) bool { return p.protocol != Protocol })
 	first := formatGateways(resolveHops(present[0], h.objects))
@@ -240,7 +240,7 @@ func (e *Endpoint) resolveNode(h kernelState, a netip.Addr) (cluster.NodeName, e
 	}
 
 	return "", fmt.Errorf("the route to %s goes via %s, which is not a gateway of any node: %w",
-		a, first, endpoint.ErrForeign)
+		a, first, endpoint.ErrUnmanagedTarget)
 }
 
 func formatGateways(hops []hop) string {
