@@ -14,7 +14,7 @@ import (
 func openElasticIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AWSElasticIP
 	aws, err := o.awsClient(e.KeysFile, e.URL, e.Region)
-	return o.openCloudAddress(&cloud.ElasticIP{AWS: aws, Allocation: e.ID, Private: config.CloudPrivateIPsByID(e.To)}, e.To, err)
+	return o.openCloudAddress(&cloud.ElasticIP{AWS: aws, AllocationID: e.ID, PrivateAddresses: config.CloudPrivateIPsByID(e.To)}, e.To, err)
 }
 
 func openSecondaryIP(o openParams) (endpoint.Endpoint, error) {
@@ -38,7 +38,7 @@ func openAliyunEIP(o openParams) (endpoint.Endpoint, error) {
 	e := o.AliyunEIP
 	a, err := o.cloudAPIClient(e.KeysFile, e.URL, cloud.NewECSRole)
 	aliyun := cloud.Aliyun{APIClient: a, Region: e.Region}
-	address := &cloud.AliyunEIP{Aliyun: aliyun, Allocation: e.ID, Private: config.CloudPrivateIPsByID(e.To)}
+	address := &cloud.AliyunEIP{Aliyun: aliyun, AllocationID: e.ID, PrivateAddresses: config.CloudPrivateIPsByID(e.To)}
 	return o.openCloudAddress(address, e.To, err)
 }
 

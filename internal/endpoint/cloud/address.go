@@ -16,27 +16,28 @@ import (
 
 // An Address is a cloud IP address or route that points to one instance or network interface.
 type Address interface {
-	// Attachments returns the instance or interface that each part of the address is attached to.
+	// Attachments returns the instance or network interface that the address is attached to. A
+	// route has one attachment per route table.
 	Attachments(ctx context.Context) ([]Attachment, error)
 	// Move attaches the address to the instance or interface with the given ID. It returns when the
 	// address is attached or ctx ends. have is the latest result of Attachments.
 	Move(ctx context.Context, id string, have []Attachment) error
 }
 
-// Attachment describes what one part of an address is attached to. For example, a route has one
-// part per route table.
+// Attachment describes what a cloud IP address, or a route in one route table, is attached to.
 type Attachment struct {
-	Part string // human-readable name of the part
-	// IDs identify the resource that the part is attached to, such as an instance and its
-	// interface. IDs is empty if the part is not attached.
+	ResourceName string // names the IP address or route in messages
+	// IDs identify what the IP address or route is attached to, such as an instance and its network
+	// interface. IDs is empty if it is not attached.
 	IDs []string
-	// ForeignReason explains why the part does not point to a node, regardless of IDs. In messages
-	// it follows Part.
-	ForeignReason string
-	// BusyReason explains why the target is not known yet. In messages it follows Part.
+	// UnmanagedReason explains why the IP address or route does not point to a cluster node,
+	// regardless of IDs. Error messages put this text after ResourceName.
+	UnmanagedReason string
+	// BusyReason explains why the target of the IP address or route is not known yet. Error
+	// messages put this text after ResourceName.
 	BusyReason string
-	// Note is additional status text for the operator.
-	Note string
+	// StatusText is additional information about the attachment for the operator.
+	StatusText string
 }
 
 // AddressEndpoint manages one cloud IP address or route. It implements endpoint.Endpoint.
@@ -46,10 +47,10 @@ type Attachment struct {
 // configured for the primary. These APIs have no compare-and-swap, so an older epoch is rejected
 // only within this process.
 type AddressEndpoint struct {
-	address Address
-	ids     map[cluster.NodeName]string
-	guard   endpoint.EpochGuard
-	note    string // from the last Observe call
+	address    Address
+	ids        map[cluster.NodeName]string
+	guard      endpoint.EpochGuard
+	statusText string // status text from the last Observe call
 }
 
 // OpenAddress returns an endpoint for address. ids maps each node to its instance or interface ID.
@@ -60,7 +61,7 @@ func OpenAddress(name string, address Address, ids map[cluster.NodeName]string) 
 
 // Observe implements endpoint.Endpoint. An unattached address has an empty target.
 func (e *AddressEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
-	e.note = ""
+	e.statusText = ""
 	have, err := e.address.Attachments(ctx)
 	if err != nil {
 		return endpoint.Target{}, err
@@ -68,14 +69,14 @@ func (e *AddressEndpoint) Observe(ctx context.Context) (endpoint.Target, error) 
 	var nodes []cluster.NodeName
 	var descriptions []string
 	for _, h := range have {
-		if h.Note != "" {
-			e.note = h.Part + ": " + h.Note
+		if h.StatusText != "" {
+			e.statusText = h.ResourceName + ": " + h.StatusText
 		}
 		node, err := e.attachedNode(h)
 		if err != nil {
 			return endpoint.Target{}, err
 		}
-		nodes, descriptions = append(nodes, node), append(descriptions, fmt.Sprintf("%s points to %s", h.Part, endpoint.Target{Node: node}))
+		nodes, descriptions = append(nodes, node), append(descriptions, fmt.Sprintf("%s points to %s", h.ResourceName, endpoint.Target{Node: node}))
 	}
 
 	if len(slices.Compact(nodes)) != 1 {
@@ -85,15 +86,16 @@ func (e *AddressEndpoint) Observe(ctx context.Context) (endpoint.Target, error) 
 }
 
 // StatusText implements endpoint.StatusReporter.
-func (e *AddressEndpoint) StatusText() string { return e.note }
+func (e *AddressEndpoint) StatusText() string { return e.statusText }
 
-// attachedNode returns the node that the part is attached to, or "" if it is not attached.
+// attachedNode returns the node that the IP address or route is attached to, or "" if it is not
+// attached.
 func (e *AddressEndpoint) attachedNode(h Attachment) (cluster.NodeName, error) {
 	switch {
 	case h.BusyReason != "":
-		return "", fmt.Errorf("%s %s", h.Part, h.BusyReason)
-	case h.ForeignReason != "":
-		return "", fmt.Errorf("%s %s: %w", h.Part, h.ForeignReason, endpoint.ErrUnmanagedTarget)
+		return "", fmt.Errorf("%s %s", h.ResourceName, h.BusyReason)
+	case h.UnmanagedReason != "":
+		return "", fmt.Errorf("%s %s: %w", h.ResourceName, h.UnmanagedReason, endpoint.ErrUnmanagedTarget)
 	case len(h.IDs) == 0:
 		return "", nil
 	}
@@ -102,7 +104,7 @@ func (e *AddressEndpoint) attachedNode(h Attachment) (cluster.NodeName, error) {
 			return node, nil
 		}
 	}
-	return "", fmt.Errorf("%s points to %s, which does not belong to any node: %w", h.Part, strings.Join(h.IDs, ", "), endpoint.ErrUnmanagedTarget)
+	return "", fmt.Errorf("%s points to %s, which does not belong to any node: %w", h.ResourceName, strings.Join(h.IDs, ", "), endpoint.ErrUnmanagedTarget)
 }
 
 // Set implements endpoint.Endpoint.
@@ -121,17 +123,17 @@ func (e *AddressEndpoint) Set(ctx context.Context, target endpoint.Target) error
 	return e.address.Move(ctx, id, have)
 }
 
-// allAttachedTo reports whether every part already points to the given instance or interface.
+// allAttachedTo reports whether every attachment already points to the given instance or interface.
 func allAttachedTo(have []Attachment, id string) bool {
 	return !slices.ContainsFunc(have, func(h Attachment) bool { return !h.isAttachedTo(id) })
 }
 
 func (h Attachment) isAttachedTo(id string) bool {
-	return slices.Contains(h.IDs, id) && h.ForeignReason == "" && h.BusyReason == ""
+	return slices.Contains(h.IDs, id) && h.UnmanagedReason == "" && h.BusyReason == ""
 }
 
-// nonEmpty returns the IDs that are not empty.
-func nonEmpty(ids ...string) []string {
+// nonEmptyIDs returns the IDs that are not empty.
+func nonEmptyIDs(ids ...string) []string {
 	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 }
 

@@ -23,9 +23,9 @@ func withAliyunTarget(params url.Values, id string) url.Values {
 // it can be attached to the next, and both operations are asynchronous.
 type AliyunEIP struct {
 	Aliyun
-	Allocation string
-	Private    map[string]string // private address to point to, by interface ID
-	Pause      time.Duration     // poll interval during an operation; default 500 ms
+	AllocationID     string
+	PrivateAddresses map[string]string // private address to point to, by interface ID
+	PollInterval     time.Duration     // poll interval during an operation; default 500 ms
 }
 
 type aliyunEIP struct{ IpAddress, Status, InstanceId string }
@@ -34,8 +34,8 @@ func (a *AliyunEIP) describe(ctx context.Context) (aliyunEIP, error) {
 	var answer struct {
 		EipAddresses struct{ EipAddress []aliyunEIP }
 	}
-	err := a.vpc(ctx, "DescribeEipAddresses", url.Values{"AllocationId": {a.Allocation}}, &answer)
-	return exactlyOne(answer.EipAddresses.EipAddress, err, "elastic IP", a.Allocation)
+	err := a.callVPC(ctx, "DescribeEipAddresses", url.Values{"AllocationId": {a.AllocationID}}, &answer)
+	return requireSingleResult(answer.EipAddresses.EipAddress, err, "elastic IP", a.AllocationID)
 }
 
 // Attachments implements Address.
@@ -44,10 +44,10 @@ func (a *AliyunEIP) Attachments(ctx context.Context) ([]Attachment, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := Attachment{Part: e.IpAddress}
+	h := Attachment{ResourceName: e.IpAddress}
 	switch e.Status {
 	case "InUse":
-		h.IDs = nonEmpty(e.InstanceId)
+		h.IDs = nonEmptyIDs(e.InstanceId)
 	case "Available":
 	default:
 		h.BusyReason = "is " + e.Status
@@ -57,13 +57,13 @@ func (a *AliyunEIP) Attachments(ctx context.Context) ([]Attachment, error) {
 
 // Move implements Address.
 func (a *AliyunEIP) Move(ctx context.Context, id string, _ []Attachment) error {
-	params := withAliyunTarget(url.Values{"AllocationId": {a.Allocation}}, id)
-	if address := a.Private[id]; address != "" {
+	params := withAliyunTarget(url.Values{"AllocationId": {a.AllocationID}}, id)
+	if address := a.PrivateAddresses[id]; address != "" {
 		params.Set("PrivateIpAddress", address)
 	} else if strings.HasPrefix(id, "eni-") {
 		return fmt.Errorf("%s is a network interface, so Alibaba Cloud also requires one of its private addresses: write it as %s/10.77.0.21", id, id)
 	}
-	return pollUntilDone(ctx, a.Pause, func(ctx context.Context) (done bool, waits string, err error) {
+	return pollUntilDone(ctx, a.PollInterval, func(ctx context.Context) (done bool, waits string, err error) {
 		e, err := a.describe(ctx)
 		if err != nil {
 			return false, "", err
@@ -72,9 +72,9 @@ func (a *AliyunEIP) Move(ctx context.Context, id string, _ []Attachment) error {
 		case e.Status == "InUse" && e.InstanceId == id:
 			return true, "", nil
 		case e.Status == "InUse":
-			err = a.vpc(ctx, "UnassociateEipAddress", withAliyunTarget(url.Values{"AllocationId": {a.Allocation}}, e.InstanceId), nil)
+			err = a.callVPC(ctx, "UnassociateEipAddress", withAliyunTarget(url.Values{"AllocationId": {a.AllocationID}}, e.InstanceId), nil)
 		case e.Status == "Available":
-			err = a.vpc(ctx, "AssociateEipAddress", params, nil)
+			err = a.callVPC(ctx, "AssociateEipAddress", params, nil)
 		}
 		return false, fmt.Sprintf("%s had status %s", e.IpAddress, e.Status), ignoreInProgress(err)
 	})
@@ -85,8 +85,8 @@ func (a *AliyunEIP) Move(ctx context.Context, id string, _ []Attachment) error {
 // only with the primary's instance, so that no other instance can receive the traffic.
 type AliyunHAVIP struct {
 	Aliyun
-	ID    string
-	Pause time.Duration // poll interval during an operation; default 500 ms
+	ID           string
+	PollInterval time.Duration // poll interval during an operation; default 500 ms
 }
 
 type aliyunHAVIP struct {
@@ -99,8 +99,8 @@ func (a *AliyunHAVIP) describe(ctx context.Context) (aliyunHAVIP, error) {
 	var answer struct {
 		HaVips struct{ HaVip []aliyunHAVIP }
 	}
-	err := a.vpc(ctx, "DescribeHaVips", url.Values{"Filter.1.Key": {"HaVipId"}, "Filter.1.Value.1": {a.ID}}, &answer)
-	return exactlyOne(answer.HaVips.HaVip, err, "HAVIP", a.ID)
+	err := a.callVPC(ctx, "DescribeHaVips", url.Values{"Filter.1.Key": {"HaVipId"}, "Filter.1.Value.1": {a.ID}}, &answer)
+	return requireSingleResult(answer.HaVips.HaVip, err, "HAVIP", a.ID)
 }
 
 // Attachments implements Address.
@@ -109,14 +109,14 @@ func (a *AliyunHAVIP) Attachments(ctx context.Context) ([]Attachment, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := Attachment{Part: v.IpAddress, IDs: v.AssociatedInstances.AssociatedInstance}
+	h := Attachment{ResourceName: v.IpAddress, IDs: v.AssociatedInstances.AssociatedInstance}
 	switch {
 	case v.Status != "InUse" && v.Status != "Available":
 		h.BusyReason = "is " + v.Status
 	case len(h.IDs) > 1:
-		h.ForeignReason = fmt.Sprintf("is associated with %s: any of them can announce it and receive the traffic", strings.Join(h.IDs, " and "))
+		h.UnmanagedReason = fmt.Sprintf("is associated with %s: any of them can announce it and receive the traffic", strings.Join(h.IDs, " and "))
 	case len(h.IDs) == 1 && v.MasterInstanceId == "":
-		h.Note = "no host announces it yet; it must be listed in addresses: on " + h.IDs[0]
+		h.StatusText = "no host announces it yet; it must be listed in addresses: on " + h.IDs[0]
 	}
 	return []Attachment{h}, nil
 }
@@ -127,7 +127,7 @@ const maxHAVIPInstances = 2
 // Move implements Address. If the instance limit allows, it associates the new instance before it
 // removes the others, so that the address always has an instance.
 func (a *AliyunHAVIP) Move(ctx context.Context, id string, _ []Attachment) error {
-	return pollUntilDone(ctx, a.Pause, func(ctx context.Context) (done bool, waits string, err error) {
+	return pollUntilDone(ctx, a.PollInterval, func(ctx context.Context) (done bool, waits string, err error) {
 		v, err := a.describe(ctx)
 		if err != nil {
 			return false, "", err
@@ -139,11 +139,11 @@ func (a *AliyunHAVIP) Move(ctx context.Context, id string, _ []Attachment) error
 		case v.Status != "InUse" && v.Status != "Available":
 		case len(have) == 1 && other < 0:
 			return true, "", nil
-		case len(have) >= maxHAVIPInstances: // the target may be one of them
-			params.Set("Force", "True") // required for the instance that receives the traffic, the old primary
-			err = a.vpc(ctx, "UnassociateHaVip", withAliyunTarget(params, have[other]), nil)
+		case len(have) >= maxHAVIPInstances: // the target may already be one of the associated instances
+			params.Set("Force", "True") // Force is required to remove the instance that receives the traffic
+			err = a.callVPC(ctx, "UnassociateHaVip", withAliyunTarget(params, have[other]), nil)
 		default:
-			err = a.vpc(ctx, "AssociateHaVip", withAliyunTarget(params, id), nil)
+			err = a.callVPC(ctx, "AssociateHaVip", withAliyunTarget(params, id), nil)
 		}
 		return false, fmt.Sprintf("%s had status %s", v.IpAddress, v.Status), ignoreInProgress(err)
 	})

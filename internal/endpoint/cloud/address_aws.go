@@ -25,8 +25,8 @@ func withAWSTarget(params url.Values, id string) url.Values {
 // replaces any Elastic IP that is already associated with the same private address.
 type ElasticIP struct {
 	AWS
-	Allocation string
-	Private    map[string]string // private address to point to, by ID; default: the first one
+	AllocationID     string
+	PrivateAddresses map[string]string // private address by instance or interface ID; default: its first address
 }
 
 // Attachments implements Address.
@@ -38,29 +38,29 @@ func (a *ElasticIP) Attachments(ctx context.Context) ([]Attachment, error) {
 			Interface string `xml:"networkInterfaceId"`
 		} `xml:"addressesSet>item"`
 	}
-	err := a.ec2(ctx, "DescribeAddresses", url.Values{"AllocationId.1": {a.Allocation}}, &answer)
-	i, err := exactlyOne(answer.Items, err, "Elastic IP", a.Allocation)
+	err := a.callEC2(ctx, "DescribeAddresses", url.Values{"AllocationId.1": {a.AllocationID}}, &answer)
+	i, err := requireSingleResult(answer.Items, err, "Elastic IP", a.AllocationID)
 	if err != nil {
 		return nil, err
 	}
-	return []Attachment{{Part: i.PublicIP, IDs: nonEmpty(i.Instance, i.Interface)}}, nil
+	return []Attachment{{ResourceName: i.PublicIP, IDs: nonEmptyIDs(i.Instance, i.Interface)}}, nil
 }
 
 // Move implements Address.
 func (a *ElasticIP) Move(ctx context.Context, id string, _ []Attachment) error {
-	params := withAWSTarget(url.Values{"AllocationId": {a.Allocation}, "AllowReassociation": {"true"}}, id)
-	if address := a.Private[id]; address != "" {
+	params := withAWSTarget(url.Values{"AllocationId": {a.AllocationID}, "AllowReassociation": {"true"}}, id)
+	if address := a.PrivateAddresses[id]; address != "" {
 		params.Set("PrivateIpAddress", address)
 	}
-	return a.ec2(ctx, "AssociateAddress", params, nil)
+	return a.callEC2(ctx, "AssociateAddress", params, nil)
 }
 
-// SecondaryIP is a secondary private address of AWS, IPv4, which belongs to an interface.
+// SecondaryIP is a secondary private IPv4 address of an AWS network interface.
 type SecondaryIP struct {
 	AWS
 	Address netip.Addr
-	// Nodes are the IDs of the nodes' interfaces. They are needed because an interface in another
-	// network may have the same address.
+	// Nodes are the IDs of the nodes' network interfaces. They are needed because an interface in
+	// another network may have the same address.
 	Nodes []string
 }
 
@@ -74,22 +74,22 @@ func (a *SecondaryIP) Attachments(ctx context.Context) ([]Attachment, error) {
 	}
 
 	params := url.Values{"Filter.1.Name": {"addresses.private-ip-address"}, "Filter.1.Value.1": {a.Address.String()}}
-	if err := a.ec2(ctx, "DescribeNetworkInterfaces", params, &answer); err != nil {
+	if err := a.callEC2(ctx, "DescribeNetworkInterfaces", params, &answer); err != nil {
 		return nil, err
 	}
-	h := Attachment{Part: a.Address.String()}
+	h := Attachment{ResourceName: a.Address.String()}
 	for _, i := range answer.Items {
 		if slices.Contains(a.Nodes, i.Interface) {
-			return []Attachment{{Part: h.Part, IDs: []string{i.Interface}}}, nil
+			return []Attachment{{ResourceName: h.ResourceName, IDs: []string{i.Interface}}}, nil
 		}
-		h.ForeignReason = fmt.Sprintf("is assigned to %s in %s, which does not belong to any node", i.Interface, i.Network)
+		h.UnmanagedReason = fmt.Sprintf("is assigned to %s in %s, which does not belong to any node", i.Interface, i.Network)
 	}
 	return []Attachment{h}, nil
 }
 
 // Move implements Address.
 func (a *SecondaryIP) Move(ctx context.Context, id string, _ []Attachment) error {
-	return a.ec2(ctx, "AssignPrivateIpAddresses",
+	return a.callEC2(ctx, "AssignPrivateIpAddresses",
 		url.Values{"NetworkInterfaceId": {id}, "PrivateIpAddress.1": {a.Address.String()}, "AllowReassignment": {"true"}},
 		nil)
 }
@@ -135,7 +135,7 @@ func (a *Route) Attachments(ctx context.Context) ([]Attachment, error) {
 	for i, t := range a.Tables {
 		params.Set("RouteTableId."+strconv.Itoa(i+1), t)
 	}
-	if err := a.ec2(ctx, "DescribeRouteTables", params, &answer); err != nil {
+	if err := a.callEC2(ctx, "DescribeRouteTables", params, &answer); err != nil {
 		return nil, err
 	}
 	var all []Attachment
@@ -151,12 +151,12 @@ func (a *Route) Attachments(ctx context.Context) ([]Attachment, error) {
 
 // attachment returns the target of the route in one table.
 func (a *Route) attachment(t awsRouteTable) Attachment {
-	h := Attachment{Part: fmt.Sprintf("the route %s in %s", a.Destination, t.ID)}
+	h := Attachment{ResourceName: fmt.Sprintf("the route %s in %s", a.Destination, t.ID)}
 	for _, r := range t.Routes {
 		if p, err := netip.ParsePrefix(r.V4 + r.V6); err != nil || p != a.Destination {
 			continue
 		}
-		h.IDs = nonEmpty(r.Instance, r.Interface, r.Gateway, r.NAT, r.Transit, r.Peering)
+		h.IDs = nonEmptyIDs(r.Instance, r.Interface, r.Gateway, r.NAT, r.Transit, r.Peering)
 		if r.State == "blackhole" {
 			h.BusyReason = fmt.Sprintf("points to %s and is a black hole: the target is detached, or its instance is not running",
 				strings.Join(h.IDs, ", "))
@@ -176,9 +176,9 @@ func (a *Route) Move(ctx context.Context, id string, have []Attachment) error {
 		if len(h.IDs) == 0 {
 			action = "CreateRoute"
 		}
-		if err := a.ec2(ctx, action, withAWSTarget(url.Values{"RouteTableId": {a.Tables[i]},
+		if err := a.callEC2(ctx, action, withAWSTarget(url.Values{"RouteTableId": {a.Tables[i]},
 			a.destinationParam(): {a.Destination.String()}}, id), nil); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", h.Part, err))
+			errs = append(errs, fmt.Errorf("%s: %w", h.ResourceName, err))
 		}
 	}
 	return errors.Join(errs...)

@@ -14,8 +14,8 @@ import (
 // it.
 type TencentHAVIP struct {
 	Tencent
-	ID    string
-	Pause time.Duration // poll interval; default 500 ms
+	ID           string
+	PollInterval time.Duration // poll interval; default 500 ms
 }
 
 type tencentHAVIP struct {
@@ -34,11 +34,11 @@ type tencentAssociation struct {
 
 func (a *TencentHAVIP) describe(ctx context.Context) (tencentHAVIP, error) {
 	var answer struct{ HaVipSet []tencentHAVIP }
-	err := a.vpc(ctx, "DescribeHaVips", struct{ HaVipIds []string }{[]string{a.ID}}, &answer)
-	return exactlyOne(answer.HaVipSet, err, "HAVIP", a.ID)
+	err := a.callVPC(ctx, "DescribeHaVips", struct{ HaVipIds []string }{[]string{a.ID}}, &answer)
+	return requireSingleResult(answer.HaVipSet, err, "HAVIP", a.ID)
 }
 
-func (v tencentHAVIP) attachedIDs() []string { return nonEmpty(v.InstanceID, v.NetworkInterfaceID) }
+func (v tencentHAVIP) attachedIDs() []string { return nonEmptyIDs(v.InstanceID, v.NetworkInterfaceID) }
 
 // Attachments implements Address.
 func (a *TencentHAVIP) Attachments(ctx context.Context) ([]Attachment, error) {
@@ -46,12 +46,12 @@ func (a *TencentHAVIP) Attachments(ctx context.Context) ([]Attachment, error) {
 	if err != nil {
 		return nil, err
 	}
-	return []Attachment{{Part: v.Vip, IDs: v.attachedIDs()}}, nil
+	return []Attachment{{ResourceName: v.Vip, IDs: v.attachedIDs()}}, nil
 }
 
 // Move implements Address.
 func (a *TencentHAVIP) Move(ctx context.Context, id string, _ []Attachment) error {
-	return pollUntilDone(ctx, a.Pause, func(ctx context.Context) (done bool, waits string, err error) {
+	return pollUntilDone(ctx, a.PollInterval, func(ctx context.Context) (done bool, waits string, err error) {
 		v, err := a.describe(ctx)
 		if err != nil {
 			return false, "", err
@@ -67,7 +67,7 @@ func (a *TencentHAVIP) Move(ctx context.Context, id string, _ []Attachment) erro
 				kind = "ENI"
 			}
 			return false, v.Vip + " was being associated",
-				a.vpc(ctx, "AssociateHaVipInstance", struct{ HaVipAssociationSet []tencentAssociation }{
+				a.callVPC(ctx, "AssociateHaVipInstance", struct{ HaVipAssociationSet []tencentAssociation }{
 					[]tencentAssociation{{id, a.ID, kind}}}, nil)
 		}
 

@@ -45,7 +45,7 @@ func addressKinds() map[string]addressKind {
 	eip, second, route := onAWS, onAWS, onAWS
 	eip.moveAction = "ec2:AssociateAddress"
 	eip.open = func(at, secret string) cloud.Address {
-		return &cloud.ElasticIP{AWS: aws(at, secret), Allocation: allocationID}
+		return &cloud.ElasticIP{AWS: aws(at, secret), AllocationID: allocationID}
 	}
 	second.db1, second.db2, second.foreign, second.moveAction = db1ENI, db2ENI, foreignENI, "ec2:AssignPrivateIpAddresses"
 	second.open = func(at, secret string) cloud.Address {
@@ -61,11 +61,11 @@ func addressKinds() map[string]addressKind {
 	elastic, havip := onAliyun, onAliyun
 	elastic.moveAction = "vpc:UnassociateEipAddress"
 	elastic.open = func(at, secret string) cloud.Address {
-		return &cloud.AliyunEIP{Aliyun: ali(at, secret), Allocation: "eip-1", Pause: pollInterval}
+		return &cloud.AliyunEIP{Aliyun: ali(at, secret), AllocationID: "eip-1", PollInterval: pollInterval}
 	}
 	havip.moveAction = "vpc:AssociateHaVip"
 	havip.open = func(at, secret string) cloud.Address {
-		return &cloud.AliyunHAVIP{Aliyun: ali(at, secret), ID: "havip-1", Pause: pollInterval}
+		return &cloud.AliyunHAVIP{Aliyun: ali(at, secret), ID: "havip-1", PollInterval: pollInterval}
 	}
 	return map[string]addressKind{"aws_eip": eip, "aws_secondary_ip": second, "aws_route": route,
 		"aliyun_eip": elastic, "aliyun_havip": havip}
@@ -171,7 +171,7 @@ func TestAddress_AttachesUnattachedAddress(t *testing.T) {
 	})
 }
 
-func TestAddress_TakesOverFromForeignInstance(t *testing.T) {
+func TestAddress_TakenOverFromInstanceOutsideCluster(t *testing.T) {
 	forEachAddressKind(t, func(t *testing.T, s *addressFixture) {
 		s.attachTo(s.foreign)
 		e := s.endpoint()
@@ -242,14 +242,14 @@ func TestAddress_ErrorNamesMissingResource(t *testing.T) {
 		wantErr string
 	}{
 		"AWS Elastic IP": {&cloud.ElasticIP{
-			AWS: cloud.AWS{APIClient: addressAPIClient(s.URL, cloudtest.Secret), Region: "eu-central-1"}, Allocation: "eipalloc-9"},
+			AWS: cloud.AWS{APIClient: addressAPIClient(s.URL, cloudtest.Secret), Region: "eu-central-1"}, AllocationID: "eipalloc-9"},
 			"'eipalloc-9' does not exist"},
 		"a route table": {&cloud.Route{AWS: cloud.AWS{APIClient: addressAPIClient(s.URL, cloudtest.Secret),
 			Region: "eu-central-1"}, Destination: netip.MustParsePrefix(routeDestination), Tables: []string{"rtb-1", "rtb-9"}},
 			"route table rtb-9 not found"},
 		"Alibaba Cloud elastic IP": {&cloud.AliyunEIP{
-			Aliyun:     cloud.Aliyun{APIClient: addressAPIClient(startFakeAliyun(t, &addressState{}).URL, cloudtest.Secret), Region: "cn-hangzhou"},
-			Allocation: "eip-9"}, "elastic IP eip-9 not found"},
+			Aliyun:       cloud.Aliyun{APIClient: addressAPIClient(startFakeAliyun(t, &addressState{}).URL, cloudtest.Secret), Region: "cn-hangzhou"},
+			AllocationID: "eip-9"}, "elastic IP eip-9 not found"},
 		"Alibaba Cloud HAVIP": {&cloud.AliyunHAVIP{
 			Aliyun: cloud.Aliyun{APIClient: addressAPIClient(startFakeAliyun(t, &addressState{}).URL, cloudtest.Secret), Region: "cn-hangzhou"},
 			ID:     "havip-9"}, "HAVIP havip-9 not found"},
@@ -356,12 +356,12 @@ func TestAliyunHAVIP_ReportsUnannouncedAddress(t *testing.T) {
 	}
 }
 
-func TestElasticIP_SecondPrivateAddressKeepsHostEIP(t *testing.T) {
+func TestElasticIP_DoesNotReplaceHostsOwnElasticIP(t *testing.T) {
 	s := newAddressFixture(t, addressKinds()["aws_eip"])
 	s.attachTo(db1Instance)
 	s.WithLock(func() { s.state.hostEIPAddress = "10.77.0.12" })
 	eip := s.open(s.URL, cloudtest.Secret).(*cloud.ElasticIP)
-	eip.Private = map[string]string{db2Instance: "10.77.0.22"}
+	eip.PrivateAddresses = map[string]string{db2Instance: "10.77.0.22"}
 	mustMoveTo(t, cloud.OpenAddress("address", eip, map[cluster.NodeName]string{"db1": db1Instance, "db2": db2Instance}), "db2")
 	s.WithLock(func() {
 		if s.state.hostEIPAddress == "" {
@@ -379,7 +379,7 @@ func TestAliyunEIP_InterfaceRequiresPrivateAddress(t *testing.T) {
 		!strings.Contains(err.Error(), "write it as eni-0db2/10.") || s.state.changes != 0 {
 		t.Errorf("without an address, after %d changes: %v", s.state.changes, err)
 	}
-	eip.Private = map[string]string{db2ENI: "10.77.0.22"}
+	eip.PrivateAddresses = map[string]string{db2ENI: "10.77.0.22"}
 	mustMoveTo(t, e, "db2")
 }
 
@@ -408,7 +408,7 @@ func newTencentFixture(t *testing.T) *addressFixture {
 	return newAddressFixture(t, addressKind{start: startFakeTencent, db1: db1Instance, db2: db2Instance, foreign: foreignInstance, parts: 1,
 		open: func(at, secret string) cloud.Address {
 			return &cloud.TencentHAVIP{Tencent: cloud.Tencent{APIClient: addressAPIClient(at, secret), Region: "ap-guangzhou"},
-				ID: "havip-1", Pause: pollInterval}
+				ID: "havip-1", PollInterval: pollInterval}
 		}})
 }
 

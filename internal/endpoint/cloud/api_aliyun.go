@@ -14,18 +14,18 @@ type Aliyun struct {
 	Region string
 }
 
-// dns calls an action of the DNS API (RPC, version 2015-01-09).
-func (a Aliyun) dns(ctx context.Context, action string, params url.Values, into any) error {
-	return a.rpc(ctx, "alidns", "https://alidns.aliyuncs.com", "2015-01-09", action, params, into)
+// callDNS calls an action of the Alibaba Cloud DNS API (RPC, version 2015-01-09).
+func (a Aliyun) callDNS(ctx context.Context, action string, params url.Values, into any) error {
+	return a.callRPC(ctx, "alidns", "https://alidns.aliyuncs.com", "2015-01-09", action, params, into)
 }
 
-// vpc calls an action of the VPC API (RPC, version 2016-04-28).
-func (a Aliyun) vpc(ctx context.Context, action string, params url.Values, into any) error {
+// callVPC calls an action of the Alibaba Cloud VPC API (RPC, version 2016-04-28).
+func (a Aliyun) callVPC(ctx context.Context, action string, params url.Values, into any) error {
 	params.Set("RegionId", a.Region)
-	return a.rpc(ctx, "vpc", "https://vpc."+a.Region+".aliyuncs.com", "2016-04-28", action, params, into)
+	return a.callRPC(ctx, "vpc", "https://vpc."+a.Region+".aliyuncs.com", "2016-04-28", action, params, into)
 }
 
-func (a Aliyun) rpc(ctx context.Context, product, defaultURL, version, action string, params url.Values, into any) error {
+func (a Aliyun) callRPC(ctx context.Context, product, defaultURL, version, action string, params url.Values, into any) error {
 	return a.do(ctx, apiCall{action: product + ":" + action, defaultURL: defaultURL, parseError: parseAliyunError, decode: json.Unmarshal,
 		request: request{Method: "POST", Path: "/", Query: encodeQuery(params),
 			Header: map[string]string{"x-acs-action": action, "x-acs-version": version}},

@@ -22,8 +22,8 @@ func (a AWS) domainSuffix() string {
 	return "amazonaws.com"
 }
 
-// ec2 calls an action of the EC2 API (Query, version 2016-11-15) and decodes the XML response.
-func (a AWS) ec2(ctx context.Context, action string, params url.Values, into any) error {
+// callEC2 calls an action of the EC2 API (Query, version 2016-11-15) and decodes the XML response.
+func (a AWS) callEC2(ctx context.Context, action string, params url.Values, into any) error {
 	params.Set("Action", action)
 	params.Set("Version", "2016-11-15")
 	return a.callXML(ctx, "ec2", action, "https://ec2."+a.Region+"."+a.domainSuffix(), a.Region, request{Method: "POST", Path: "/",
@@ -31,9 +31,9 @@ func (a AWS) ec2(ctx context.Context, action string, params url.Values, into any
 		Body:   []byte(params.Encode())}, into)
 }
 
-// route53 calls an action of the Route 53 API (REST, version 2013-04-01). path is relative to the
-// version prefix. A body is sent as XML.
-func (a AWS) route53(ctx context.Context, action, method, path string, query url.Values, body, into any) error {
+// callRoute53 calls an action of the Route 53 API (REST, version 2013-04-01). path is relative to
+// the version prefix. A body is sent as XML.
+func (a AWS) callRoute53(ctx context.Context, action, method, path string, query url.Values, body, into any) error {
 	// Route 53 has one global API endpoint. China and GovCloud have separate ones.
 	signingRegion, at := "us-east-1", "route53."+a.domainSuffix()
 	switch {

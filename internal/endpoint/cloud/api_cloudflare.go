@@ -12,9 +12,9 @@ import (
 // Keys.
 type Cloudflare struct{ APIClient }
 
-// dns calls the DNS records API of a zone and decodes the result. path is relative to the zone's
-// dns_records URL. A body is sent as JSON.
-func (c Cloudflare) dns(ctx context.Context, method, zone, path string, query url.Values, body, into any) error {
+// callDNS calls the DNS records API of a zone and decodes the result. path is relative to the
+// zone's dns_records URL. A body is sent as JSON.
+func (c Cloudflare) callDNS(ctx context.Context, method, zone, path string, query url.Values, body, into any) error {
 	r := request{Method: method, Path: "/client/v4/zones/" + zone + "/dns_records" + path, Query: encodeQuery(query)}
 	if body != nil {
 		var err error

@@ -10,7 +10,7 @@ import (
 // apiError is an error returned by a vendor's API.
 type apiError struct {
 	Vendor string
-	Action string // the API action, named like its permission
+	Action string // the API action; its permission has the same name
 	Status int    // HTTP status; 0 for an error in a 200 response
 	Code   string // the vendor's error code
 	// Message is the vendor's error message, with secrets removed.
@@ -57,7 +57,7 @@ var errorCodePatterns = [...]struct {
 // kind classifies the error by its message, code and HTTP status.
 func (f *apiError) kind() errorKind {
 	if strings.Contains(f.Message, "Signature expired") || strings.Contains(f.Message, "Signature not yet current") {
-		return kindClockSkew // AWS uses the same code as for a wrong secret
+		return kindClockSkew // AWS uses the same error code for clock skew and for a wrong secret
 	}
 	for _, s := range errorCodePatterns {
 		for _, code := range s.codes {
@@ -104,7 +104,7 @@ func (f *apiError) Error() string {
 	switch {
 	case f.kind() == kindPermissionDenied:
 		text = "the credentials lack the permission " + cmp.Or(f.Permission, f.Action)
-	case f.kind() == kindInvalidCredentials && f.Code == "10000": // Cloudflare does not distinguish the two cases
+	case f.kind() == kindInvalidCredentials && f.Code == "10000": // Cloudflare uses this code for both an unknown token and a missing permission
 		text = fmt.Sprintf("%s rejected the token: it is unknown or lacks the permission %s", f.Vendor, f.Action)
 	}
 	return f.Action + ": " + text + detail

@@ -12,13 +12,13 @@ type Tencent struct {
 	Region string
 }
 
-// dnspod calls an action of the DNSPod API, version 2021-03-23.
-func (t Tencent) dnspod(ctx context.Context, action string, params, into any) error {
+// callDNSPod calls an action of the DNSPod API, version 2021-03-23.
+func (t Tencent) callDNSPod(ctx context.Context, action string, params, into any) error {
 	return t.post(ctx, "dnspod", "2021-03-23", "", action, params, into)
 }
 
-// vpc calls an action of the VPC API, version 2017-03-12.
-func (t Tencent) vpc(ctx context.Context, action string, params, into any) error {
+// callVPC calls an action of the Tencent Cloud VPC API, version 2017-03-12.
+func (t Tencent) callVPC(ctx context.Context, action string, params, into any) error {
 	return t.post(ctx, "vpc", "2017-03-12", t.Region, action, params, into)
 }
 

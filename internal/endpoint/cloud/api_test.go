@@ -85,16 +85,16 @@ func vendorCalls(at string) map[string]func(context.Context) error {
 	var into struct{ Anything string }
 	return map[string]func(context.Context) error{
 		"AWS": func(ctx context.Context) error {
-			return AWS{APIClient: a, Region: "eu-central-1"}.ec2(ctx, "DescribeAddresses", url.Values{}, &into)
+			return AWS{APIClient: a, Region: "eu-central-1"}.callEC2(ctx, "DescribeAddresses", url.Values{}, &into)
 		},
 		"Alibaba Cloud": func(ctx context.Context) error {
-			return Aliyun{APIClient: a, Region: "cn-hangzhou"}.vpc(ctx, "DescribeEipAddresses", url.Values{}, &into)
+			return Aliyun{APIClient: a, Region: "cn-hangzhou"}.callVPC(ctx, "DescribeEipAddresses", url.Values{}, &into)
 		},
 		"Tencent Cloud": func(ctx context.Context) error {
-			return Tencent{APIClient: a, Region: "ap-guangzhou"}.vpc(ctx, "DescribeHaVips", struct{}{}, &into)
+			return Tencent{APIClient: a, Region: "ap-guangzhou"}.callVPC(ctx, "DescribeHaVips", struct{}{}, &into)
 		},
 		"Cloudflare": func(ctx context.Context) error {
-			return Cloudflare{APIClient: APIClient{URL: at, Keys: Keys{Token: cloudtest.Secret}}}.dns(ctx,
+			return Cloudflare{APIClient: APIClient{URL: at, Keys: Keys{Token: cloudtest.Secret}}}.callDNS(ctx,
 				"GET", "z", "", nil, nil, &into)
 		},
 	}
@@ -110,7 +110,7 @@ func TestRoute53_SigningRegionPerPartition(t *testing.T) {
 			Respond:         func(*http.Request, []byte) cloudtest.Response { return cloudtest.Response{Body: "<Answer/>"} },
 		})
 		a := AWS{APIClient: APIClient{URL: s.URL, Keys: Keys{ID: cloudtest.ID, Secret: cloudtest.Secret}}, Region: region}
-		if err := a.route53(t.Context(), "GetHostedZone", "GET", "hostedzone/Z1", nil, nil, &struct{}{}); err != nil {
+		if err := a.callRoute53(t.Context(), "GetHostedZone", "GET", "hostedzone/Z1", nil, nil, &struct{}{}); err != nil {
 			t.Errorf("%s: %v", region, err)
 		}
 	}

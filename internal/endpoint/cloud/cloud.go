@@ -49,7 +49,7 @@ func (a APIClient) baseURL(defaultURL string) (base, host string) {
 
 // apiCall is one request to a vendor's API.
 type apiCall struct {
-	action     string // named like its permission, such as ec2:AssociateAddress
+	action     string // API action and permission name, such as ec2:AssociateAddress
 	defaultURL string // the vendor's URL for this API
 	request
 	sign func(request, Keys) http.Header
@@ -103,8 +103,9 @@ func (a APIClient) do(ctx context.Context, c apiCall, into any) error {
 	return &f
 }
 
-// exactlyOne returns the single result of a lookup by ID, or an error if there is not exactly one.
-func exactlyOne[T any](all []T, err error, what, id string) (one T, _ error) {
+// requireSingleResult returns the single result of a lookup by ID, or an error if there is not
+// exactly one.
+func requireSingleResult[T any](all []T, err error, what, id string) (one T, _ error) {
 	switch {
 	case err != nil:
 		return one, err

@@ -21,8 +21,8 @@ import (
 type NameOptions struct {
 	Name string // fully qualified domain name
 	Zone Zone
-	// TTL is the normal time to live of the record. SwitchTTL is used instead for the duration
-	// SwitchFor after a new epoch writes the record.
+	// TTL is the normal time to live of the DNS record. After a failover or switchover, SwitchTTL
+	// is used instead for the duration SwitchFor.
 	TTL, SwitchTTL, SwitchFor time.Duration
 	Cluster                   string // cluster name, stored in the epoch TXT record
 	// NodeOf returns the node whose server has the given address.
@@ -49,23 +49,23 @@ type Record struct {
 	Name  string // fully qualified, lower case, without the trailing dot
 	Type  string // for example A, AAAA, CNAME or TXT
 	Value string // a TXT value has no quotes
-	TTL   uint32 // in seconds
+	TTL   uint32 // time to live in seconds
 	// Line is the group of clients that receive this record, if the vendor supports such groups.
 	// Empty means all clients.
 	Line string
 	// Disabled is true if the record is not served to any client.
 	Disabled bool
-	// ForeignReason describes special treatment by the vendor, such as an alias or a proxy. In
-	// messages it follows the name.
-	ForeignReason string
+	// UnmanagedReason describes special treatment of the DNS record by the vendor, such as an alias
+	// or a proxy. Error messages put this text after the DNS name.
+	UnmanagedReason string
 
 	raw any // the vendor's representation of the record
 }
 
 // Plan describes the changes to make in a zone. Its IDs refer to existing records.
 type Plan struct {
-	// Drop lists the address and CNAME records of the name that must be deleted.
-	Drop []Record
+	// ToDelete lists the address and CNAME records of the name that must be deleted.
+	ToDelete []Record
 	// Address is the desired address record. If it has an ID, it replaces the record with that ID.
 	// AddressUpToDate is true if that record needs no change.
 	Address         Record
@@ -89,8 +89,8 @@ type Plan struct {
 // leaves a race window of one request.
 type NameEndpoint struct {
 	record.ManagedName
-	endpoint string // the endpoint's name in the configuration
-	o        NameOptions
+	endpointName string // the endpoint's name in the configuration
+	options      NameOptions
 }
 
 // propagationDelay is how long after its TTL an old record may still be found in a resolver. The
@@ -103,8 +103,8 @@ func OpenName(name string, o NameOptions) *NameEndpoint {
 		o.Now = clock.Now
 	}
 	o.Name = canonicalName(o.Name)
-	e := &NameEndpoint{endpoint: name, o: o}
-	e.ManagedName = record.ManagedName{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.write,
+	e := &NameEndpoint{endpointName: name, options: o}
+	e.ManagedName = record.ManagedName{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.writeRecords,
 		TTLs:  record.TTLPolicy{Normal: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
 		Watch: resolver.Checker{Name: o.Name, Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + propagationDelay, NodeOf: o.NodeOf}}
 	return e
@@ -114,37 +114,37 @@ func canonicalName(name string) string { return strings.ToLower(strings.TrimSuff
 
 // Observe implements endpoint.Endpoint. A name that does not exist has an empty target.
 func (e *NameEndpoint) Observe(ctx context.Context) (endpoint.Target, error) {
-	have, err := e.read(ctx)
+	have, err := e.readRecords(ctx)
 	if err != nil {
 		return endpoint.Target{}, err
 	}
 	return e.Name.Target(summarizeRecords(have))
 }
 
-// maxAttempts limits how often one write reads the records and tries to change them.
-const maxAttempts = 8
+// maxWriteAttempts limits how often one write reads the DNS records and tries to change them.
+const maxWriteAttempts = 8
 
-func (e *NameEndpoint) write(ctx context.Context, want record.Desired, isSatisfied func(record.Records) bool) error {
-	for range maxAttempts {
+func (e *NameEndpoint) writeRecords(ctx context.Context, want record.Desired, isSatisfied func(record.Records) bool) error {
+	for range maxWriteAttempts {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		have, err := e.read(ctx)
+		have, err := e.readRecords(ctx)
 		if err != nil {
 			return err
 		}
 		current := summarizeRecords(have)
 		if newer, ok := newerEpoch(current.Texts, want.EpochTXT); ok {
-			return &endpoint.StaleEpochError{Endpoint: e.endpoint, Requested: want.EpochTXT.Epoch, Known: newer}
+			return &endpoint.StaleEpochError{Endpoint: e.endpointName, Requested: want.EpochTXT.Epoch, Known: newer}
 		}
 		if isSatisfied(current) {
 			return nil
 		}
-		if done, err := e.o.Zone.Apply(ctx, buildPlan(e.o.Name, have, want)); done || err != nil {
+		if done, err := e.options.Zone.Apply(ctx, buildPlan(e.options.Name, have, want)); done || err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("set %s: the name or its epoch record changed between read and write in each of %d attempts", e.o.Name, maxAttempts)
+	return fmt.Errorf("set %s: the name or its epoch record changed between read and write in each of %d attempts", e.options.Name, maxWriteAttempts)
 }
 
 // newerEpoch returns the highest epoch of the same cluster in texts, and whether it is higher than
@@ -159,18 +159,18 @@ func newerEpoch(texts []string, than record.EpochTXT) (epoch cluster.Epoch, newe
 	return epoch, newer
 }
 
-// zoneRecords holds the records of a name and of its companion epoch name.
+// zoneRecords holds the DNS records of a name, and those at _baton.NAME, where the epoch is stored.
 type zoneRecords struct{ name, epoch []Record }
 
-// read fetches the records of the name and of its epoch name in parallel, because each API call is
-// slow.
-func (e *NameEndpoint) read(ctx context.Context) (zoneRecords, error) {
+// readRecords fetches the DNS records of the name and its epoch TXT record in parallel, because
+// each API call is slow.
+func (e *NameEndpoint) readRecords(ctx context.Context) (zoneRecords, error) {
 	var have zoneRecords
 	var epochErr error
 	var both sync.WaitGroup
-	both.Go(func() { have.epoch, epochErr = e.o.Zone.Records(ctx, record.EpochName(e.o.Name)) })
+	both.Go(func() { have.epoch, epochErr = e.options.Zone.Records(ctx, record.EpochName(e.options.Name)) })
 	var err error
-	have.name, err = e.o.Zone.Records(ctx, e.o.Name)
+	have.name, err = e.options.Zone.Records(ctx, e.options.Name)
 	both.Wait()
 	if err == nil {
 		err = epochErr // if both calls fail, the errors are usually the same
@@ -187,8 +187,8 @@ func summarizeRecords(have zoneRecords) record.Records {
 		address, err := netip.ParseAddr(r.Value)
 		switch {
 		case r.Disabled || !slices.Contains(addressTypes[:], r.Type):
-		case r.ForeignReason != "":
-			h.ForeignReason = r.ForeignReason
+		case r.UnmanagedReason != "":
+			h.ForeignReason = r.UnmanagedReason
 		case r.Line != "":
 			h.ForeignReason = "has a separate record for some clients (" + r.Line + ")"
 		case r.Type == "CNAME":
@@ -227,7 +227,7 @@ func buildPlan(name string, have zoneRecords, want record.Desired) Plan {
 		}
 	}
 
-	p.Drop, p.AddressUpToDate = reuseRecord(addressRecords, &p.Address)
+	p.ToDelete, p.AddressUpToDate = reuseRecord(addressRecords, &p.Address)
 	for _, r := range have.epoch {
 		if r.Type == "TXT" {
 			p.ExistingTXT = append(p.ExistingTXT, r)
@@ -252,7 +252,7 @@ func reuseRecord(existing []Record, want *Record) (rest []Record, upToDate bool)
 	r := existing[kept]
 	want.ID = r.ID
 	return slices.Delete(slices.Clone(existing), kept, kept+1), r.Value == want.Value &&
-		(r.TTL == want.TTL || r.Type == "TXT") && r.ForeignReason == ""
+		(r.TTL == want.TTL || r.Type == "TXT") && r.UnmanagedReason == ""
 }
 
 func canReuse(r Record, want *Record) bool { return r.Type == want.Type && r.Line == "" && !r.Disabled }
@@ -267,7 +267,7 @@ type recordWriter interface {
 // applyStepwise executes a plan one record at a time. It writes the epoch record first and returns
 // false, so that the caller reads the records again before the address is changed.
 func applyStepwise(ctx context.Context, w recordWriter, p Plan) (done bool, err error) {
-	drop, put, upToDate, done := p.Drop, p.Address, p.AddressUpToDate, true
+	drop, put, upToDate, done := p.ToDelete, p.Address, p.AddressUpToDate, true
 	if !p.EpochUpToDate || len(p.StaleTXT) > 0 {
 		drop, put, upToDate, done = p.StaleTXT, p.EpochTXT, p.EpochUpToDate, false
 	}

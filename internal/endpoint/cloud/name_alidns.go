@@ -11,7 +11,7 @@ import (
 // AliDNS is a zone of Alibaba Cloud DNS. It changes one record at a time, by its ID.
 type AliDNS struct {
 	Aliyun
-	Zone string // the domain
+	Zone string // domain name of the zone
 }
 
 // relativeName returns name relative to its zone, or "@" for the zone apex.
@@ -22,8 +22,8 @@ func relativeName(name, zone string) string {
 	return strings.TrimSuffix(name, "."+zone)
 }
 
-// normalizeLine returns "" for the vendor's default line, which covers all clients, and any other
-// line unchanged.
+// normalizeLine returns "" for the vendor's default resolution line (the group of all DNS clients),
+// and any other line unchanged.
 func normalizeLine(vendorLine string, defaultLines ...string) string {
 	if slices.Contains(defaultLines, vendorLine) {
 		return ""
@@ -43,7 +43,7 @@ func (z *AliDNS) Records(ctx context.Context, name string) ([]Record, error) {
 		}
 	}
 
-	err := z.dns(ctx, "DescribeSubDomainRecords",
+	err := z.callDNS(ctx, "DescribeSubDomainRecords",
 		url.Values{"SubDomain": {name}, "DomainName": {z.Zone}, "PageSize": {"100"}}, &answer)
 	if err != nil {
 		return nil, err
@@ -69,15 +69,15 @@ func (z *AliDNS) params(r Record) url.Values {
 func (z *AliDNS) add(ctx context.Context, r Record) error {
 	params := z.params(r)
 	params.Set("DomainName", z.Zone)
-	return z.dns(ctx, "AddDomainRecord", params, nil)
+	return z.callDNS(ctx, "AddDomainRecord", params, nil)
 }
 
 func (z *AliDNS) update(ctx context.Context, r Record) error {
 	params := z.params(r)
 	params.Set("RecordId", r.ID)
-	return z.dns(ctx, "UpdateDomainRecord", params, nil)
+	return z.callDNS(ctx, "UpdateDomainRecord", params, nil)
 }
 
 func (z *AliDNS) remove(ctx context.Context, r Record) error {
-	return z.dns(ctx, "DeleteDomainRecord", url.Values{"RecordId": {r.ID}}, nil)
+	return z.callDNS(ctx, "DeleteDomainRecord", url.Values{"RecordId": {r.ID}}, nil)
 }

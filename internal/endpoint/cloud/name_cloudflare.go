@@ -26,7 +26,7 @@ type cloudflareRecord struct {
 // Records implements Zone.
 func (z *CloudflareZone) Records(ctx context.Context, name string) ([]Record, error) {
 	var got []cloudflareRecord
-	if err := z.dns(ctx, http.MethodGet, z.Zone, "",
+	if err := z.callDNS(ctx, http.MethodGet, z.Zone, "",
 		url.Values{"name.exact": {name}, "per_page": {"100"}}, nil, &got); err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func (z *CloudflareZone) Records(ctx context.Context, name string) ([]Record, er
 	for _, g := range got {
 		r := Record{ID: g.ID, Name: canonicalName(g.Name), Type: g.Type, Value: unquoteTXT(g.Content), TTL: g.TTL}
 		if g.Proxied != nil && *g.Proxied {
-			r.ForeignReason = "is proxied by Cloudflare, which does not forward database connections"
+			r.UnmanagedReason = "is proxied by Cloudflare, which does not forward database connections"
 		}
 		if r.Name == name {
 			all = append(all, r)
@@ -51,7 +51,7 @@ func (z *CloudflareZone) Apply(ctx context.Context, p Plan) (bool, error) {
 		Posts   []cloudflareRecord `json:"posts,omitempty"`
 	}
 
-	for _, all := range [][]Record{p.Drop, p.ExistingTXT} {
+	for _, all := range [][]Record{p.ToDelete, p.ExistingTXT} {
 		for _, r := range all {
 			batch.Deletes = append(batch.Deletes, cloudflareRecord{ID: r.ID})
 		}
@@ -68,7 +68,7 @@ func (z *CloudflareZone) Apply(ctx context.Context, p Plan) (bool, error) {
 
 	batch.Posts = append(batch.Posts, cloudflareRecord{Type: "TXT", Name: p.EpochTXT.Name,
 		Content: quoteTXT(p.EpochTXT.Value), TTL: p.EpochTXT.TTL})
-	err := z.dns(ctx, http.MethodPost, z.Zone, "/batch", nil, batch, nil)
+	err := z.callDNS(ctx, http.MethodPost, z.Zone, "/batch", nil, batch, nil)
 	if hasErrorCode(err, "81044", "81057", "81058") { // record not found, or already exists
 		return false, nil
 	}

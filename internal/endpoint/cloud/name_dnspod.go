@@ -15,10 +15,10 @@ import (
 // ID.
 type DNSPod struct {
 	Tencent
-	Zone string // the domain
+	Zone string // domain name of the zone
 
-	mu     sync.Mutex
-	recent []unlistedRecord
+	mu              sync.Mutex
+	unlistedRecords []unlistedRecord
 }
 
 // unlistedRecord is a record that has been added but is not yet in the record list. It has no ID if
@@ -32,7 +32,8 @@ type unlistedRecord struct {
 // list.
 const listIndexDelay = time.Minute
 
-// dnspodDefaultLine is DNSPod's name for the line that covers all clients.
+// dnspodDefaultLine is DNSPod's name for the resolution line (group of DNS clients) that covers all
+// clients.
 const dnspodDefaultLine = "默认"
 
 // dnspodRecordParams describes a record in an API request.
@@ -61,7 +62,7 @@ func (z *DNSPod) Records(ctx context.Context, name string) ([]Record, error) {
 		Domain, Subdomain string
 		Limit             int
 	}{z.Zone, relativeName(name, z.Zone), 100}
-	err := z.dnspod(ctx, "DescribeRecordList", request, &answer)
+	err := z.callDNSPod(ctx, "DescribeRecordList", request, &answer)
 	if err != nil && !hasErrorCode(err, "ResourceNotFound.NoDataOfRecord") {
 		return nil, err
 	}
@@ -79,12 +80,12 @@ func (z *DNSPod) Records(ctx context.Context, name string) ([]Record, error) {
 // appendUnlisted appends the records of a name that are too new to be in the record list.
 func (z *DNSPod) appendUnlisted(ctx context.Context, name string, listed []Record) ([]Record, error) {
 	z.mu.Lock()
-	z.recent = slices.DeleteFunc(z.recent, func(n unlistedRecord) bool {
+	z.unlistedRecords = slices.DeleteFunc(z.unlistedRecords, func(n unlistedRecord) bool {
 		return time.Since(n.addedAt) > listIndexDelay || slices.ContainsFunc(listed, func(r Record) bool {
 			return r.Name == n.Name && (r.ID == n.ID || n.ID == "" && r.Type == n.Type)
 		})
 	})
-	unlisted := slices.Clone(z.recent)
+	unlisted := slices.Clone(z.unlistedRecords)
 	z.mu.Unlock()
 
 	for _, n := range unlisted {
@@ -114,7 +115,7 @@ func (z *DNSPod) getByID(ctx context.Context, r Record) (now Record, there bool,
 		}
 	}
 
-	err = z.dnspod(ctx, "DescribeRecord", dnspodRecordParams{Domain: z.Zone, RecordID: z.recordParams(r).RecordID}, &answer)
+	err = z.callDNSPod(ctx, "DescribeRecord", dnspodRecordParams{Domain: z.Zone, RecordID: z.recordParams(r).RecordID}, &answer)
 	if hasErrorCode(err, "InvalidParameter.RecordIdInvalid", "ResourceNotFound.NoDataOfRecord") {
 		return r, false, nil
 	}
@@ -140,7 +141,7 @@ func (z *DNSPod) add(ctx context.Context, r Record) error {
 	var created struct {
 		RecordID uint64 `json:"RecordId"`
 	}
-	err := z.dnspod(ctx, "CreateRecord", z.recordParams(r), &created)
+	err := z.callDNSPod(ctx, "CreateRecord", z.recordParams(r), &created)
 	if err != nil && !hasErrorCode(err, "InvalidParameter.DomainRecordExist") {
 		return err
 	}
@@ -149,17 +150,17 @@ func (z *DNSPod) add(ctx context.Context, r Record) error {
 	}
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	z.recent = append(z.recent, unlistedRecord{r, time.Now()})
+	z.unlistedRecords = append(z.unlistedRecords, unlistedRecord{r, time.Now()})
 	return nil
 }
 
 func (z *DNSPod) update(ctx context.Context, r Record) error {
-	return z.dnspod(ctx, "ModifyRecord", z.recordParams(r), nil)
+	return z.callDNSPod(ctx, "ModifyRecord", z.recordParams(r), nil)
 }
 
 func (z *DNSPod) remove(ctx context.Context, r Record) error {
 	if r.ID == "" {
-		return nil // it is removed later, when it is listed with an ID
+		return nil // the DNS record is removed later, when the API lists it with an ID
 	}
-	return z.dnspod(ctx, "DeleteRecord", dnspodRecordParams{Domain: z.Zone, RecordID: z.recordParams(r).RecordID}, nil)
+	return z.callDNSPod(ctx, "DeleteRecord", dnspodRecordParams{Domain: z.Zone, RecordID: z.recordParams(r).RecordID}, nil)
 }

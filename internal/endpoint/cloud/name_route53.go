@@ -19,13 +19,13 @@ type Route53 struct {
 
 // rrset is a resource record set. It keeps its inner XML, because a deletion must repeat it.
 type rrset struct {
-	Inner            string `xml:",innerxml"`
-	Name             string
-	Type             string
-	SetIdentifier    string
-	TTL              uint32
-	Values           []string `xml:"ResourceRecords>ResourceRecord>Value"`
-	AliasTargetNamed string   `xml:"AliasTarget>DNSName"`
+	Inner           string `xml:",innerxml"`
+	Name            string
+	Type            string
+	SetIdentifier   string
+	TTL             uint32
+	Values          []string `xml:"ResourceRecords>ResourceRecord>Value"`
+	AliasTargetName string   `xml:"AliasTarget>DNSName"`
 }
 
 // Records implements Zone.
@@ -35,7 +35,7 @@ func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
 	}
 	// The API lists record sets in name order, starting at this name.
 	query := url.Values{"name": {name}, "maxitems": {"100"}}
-	if err := z.route53(ctx, "ListResourceRecordSets", "GET", "hostedzone/"+z.Zone+"/rrset",
+	if err := z.callRoute53(ctx, "ListResourceRecordSets", "GET", "hostedzone/"+z.Zone+"/rrset",
 		query, nil, &answer); err != nil {
 		return nil, err
 	}
@@ -46,11 +46,11 @@ func (z *Route53) Records(ctx context.Context, name string) ([]Record, error) {
 		}
 		r := Record{Name: name, Type: s.Type, TTL: s.TTL, raw: &answer.Sets[i]}
 		switch {
-		case s.AliasTargetNamed != "":
-			r.ForeignReason = "is a Route 53 alias for " + strings.TrimSuffix(s.AliasTargetNamed, ".")
+		case s.AliasTargetName != "":
+			r.UnmanagedReason = "is a Route 53 alias for " + strings.TrimSuffix(s.AliasTargetName, ".")
 			s.Values = []string{""}
 		case s.SetIdentifier != "":
-			r.ForeignReason, r.Line = "has a Route 53 routing policy ("+s.SetIdentifier+")", s.SetIdentifier
+			r.UnmanagedReason, r.Line = "has a Route 53 routing policy ("+s.SetIdentifier+")", s.SetIdentifier
 		}
 		for _, v := range s.Values {
 			r.Value = unquoteTXT(v)
@@ -85,7 +85,7 @@ func (z *Route53) Apply(ctx context.Context, p Plan) (bool, error) {
 		Changes []route53Change `xml:"ChangeBatch>Changes>Change"`
 	}{}
 	deleted := map[*rrset]bool{}
-	for _, r := range slices.Concat(p.Drop, p.ExistingTXT) {
+	for _, r := range slices.Concat(p.ToDelete, p.ExistingTXT) {
 		s := r.raw.(*rrset)
 		// UPSERT replaces a set that has the address's type and no routing policy, so it needs no
 		// DELETE.
@@ -102,7 +102,7 @@ func (z *Route53) Apply(ctx context.Context, p Plan) (bool, error) {
 	create.setRecord(p.EpochTXT, quoteTXT(p.EpochTXT.Value))
 	upsert.setRecord(p.Address, p.Address.Value)
 	batch.Changes = append(batch.Changes, create, upsert)
-	err := z.route53(ctx, "ChangeResourceRecordSets", "POST", "hostedzone/"+z.Zone+"/rrset", nil, batch, nil)
+	err := z.callRoute53(ctx, "ChangeResourceRecordSets", "POST", "hostedzone/"+z.Zone+"/rrset", nil, batch, nil)
 	if isWriteConflict(err) {
 		return false, nil
 	}

@@ -93,7 +93,7 @@ func forEachDNSVendor(t *testing.T, do func(t *testing.T, s *zoneFixture)) {
 	}
 }
 
-func TestName_Conformance(t *testing.T) {
+func TestDNSName_Conformance(t *testing.T) {
 	for name, v := range dnsVendors() {
 		t.Run(name, func(t *testing.T) {
 			endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
@@ -118,7 +118,7 @@ func TestName_Conformance(t *testing.T) {
 	}
 }
 
-func TestName_WritesAddressAndEpochOnce(t *testing.T) {
+func TestDNSName_WritesAddressAndEpochOnce(t *testing.T) {
 	forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
 		e := s.open()
 		for range 2 {
@@ -200,7 +200,7 @@ func TestDNSPod_RecreatesDeletedUnlistedRecord(t *testing.T) {
 	s.assertRecords(t, epochName+" 30 TXT cluster=shop epoch=7 node=db1", testName+" 30 A 10.77.0.11")
 }
 
-func TestName_RemovesConflictingRecords(t *testing.T) {
+func TestDNSName_RemovesConflictingRecords(t *testing.T) {
 	for reason, entries := range map[string][]zoneEntry{
 		"an alias": {{id: "9", name: testName, kind: "CNAME", value: "old.example.org", ttl: 60}},
 		"several addresses": {{id: "7", name: testName, kind: "A", value: "192.0.2.1", ttl: 60},
@@ -247,7 +247,7 @@ func TestName_RemovesConflictingRecords(t *testing.T) {
 	}
 }
 
-func TestName_IPv6RecordReplacesIPv4Record(t *testing.T) {
+func TestDNSName_IPv6RecordReplacesIPv4Record(t *testing.T) {
 	forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
 		e := s.open()
 		for _, to := range []endpoint.Target{db1Target(), targetAt("db2", 8, "fd00::12")} {
@@ -260,7 +260,7 @@ func TestName_IPv6RecordReplacesIPv4Record(t *testing.T) {
 }
 
 // A newer epoch writes the records between the read and the write of an older epoch.
-func TestName_OldEpochLosesRaceWithNewEpoch(t *testing.T) {
+func TestDNSName_OldEpochLosesRaceWithNewEpoch(t *testing.T) {
 	forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
 		e := s.open()
 		if err := e.Set(t.Context(), targetAt("db2", 6, "10.77.0.12")); err != nil {
@@ -291,7 +291,7 @@ func TestName_OldEpochLosesRaceWithNewEpoch(t *testing.T) {
 	})
 }
 
-func TestName_ReportsAndFixesVendorSpecificRecords(t *testing.T) {
+func TestDNSName_ReportsAndFixesVendorSpecificRecords(t *testing.T) {
 	epochRecord := zoneEntry{id: "8", name: epochName, kind: "TXT", value: "cluster=shop epoch=8 node=db2", ttl: 30}
 	for name, tt := range map[string]struct {
 		vendor   dnsVendor
@@ -327,7 +327,7 @@ func TestName_ReportsAndFixesVendorSpecificRecords(t *testing.T) {
 	}
 }
 
-func TestName_ExplainsAPIErrors(t *testing.T) {
+func TestDNSName_ExplainsAPIErrors(t *testing.T) {
 	forEachDNSVendor(t, func(t *testing.T, s *zoneFixture) {
 		if err := s.open().Set(t.Context(), targetAt("db2", 6, "10.77.0.12")); err != nil {
 			t.Fatal(err)
@@ -388,7 +388,7 @@ func startStaleResolver(t *testing.T, address string) netip.AddrPort {
 	return netip.MustParseAddrPort(conn.LocalAddr().String())
 }
 
-func TestName_ReportsStaleResolver(t *testing.T) {
+func TestDNSName_ReportsStaleResolver(t *testing.T) {
 	s := newZoneFixture(t, fakeRoute53())
 	at := startStaleResolver(t, "10.77.0.11")
 	s.resolvers = []netip.AddrPort{at}
@@ -404,7 +404,7 @@ func TestName_ReportsStaleResolver(t *testing.T) {
 }
 
 // The credentials allow reading the records, but not changing them.
-func TestName_ErrorNamesMissingPermission(t *testing.T) {
+func TestDNSName_ErrorNamesMissingPermission(t *testing.T) {
 	for name, permission := range map[string]string{"route53": "route53:ChangeResourceRecordSets",
 		"alidns": "alidns:UpdateDomainRecord", "dnspod": "dnspod:ModifyRecord"} {
 		s := newZoneFixture(t, dnsVendors()[name])

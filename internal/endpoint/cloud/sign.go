@@ -19,18 +19,18 @@ import (
 type request struct {
 	Method string
 	Host   string
-	Path   string // starts with a slash; not escaped
-	Query  string // formatted by encodeQuery
+	Path   string // URL path; starts with a slash and is not escaped
+	Query  string // query string as encodeQuery formats it
 	Header map[string]string
 	Body   []byte
 }
 
 // signature holds a request signature and the intermediate values that the vendors document.
 type signature struct {
-	Canonical string // the canonical request
-	ToSign    string
-	Signature string // in hexadecimal
-	Header    http.Header
+	Canonical    string // the canonical request
+	StringToSign string
+	Signature    string // the signature in hexadecimal
+	Header       http.Header
 }
 
 // encodeQuery formats parameters with the order and escaping that signing requires (RFC 3986: a
@@ -47,7 +47,7 @@ func signAWSV4(r request, k Keys, region, service string, at time.Time) signatur
 	header := r.mergeHeaders("X-Amz-Date", stamp, "X-Amz-Security-Token", k.Token)
 	canonical, names := r.canonicalForm(header, slices.Sorted(maps.Keys(header)), strings.TrimSpace)
 	scope := strings.Join([]string{day, region, service, "aws4_request"}, "/")
-	s := signature{Canonical: canonical, ToSign: strings.Join([]string{algorithm, stamp, scope, sha256Hex(canonical)}, "\n")}
+	s := signature{Canonical: canonical, StringToSign: strings.Join([]string{algorithm, stamp, scope, sha256Hex(canonical)}, "\n")}
 	key := hmacChain([]byte("AWS4"+k.Secret), day, region, service, "aws4_request")
 	return s.finalize(header, key, algorithm+" Credential="+k.ID+"/"+scope+", SignedHeaders="+names+", Signature=")
 }
@@ -60,7 +60,7 @@ func signAliyunACS3(r request, k Keys, nonce string, at time.Time) signature {
 	header := r.mergeHeaders("x-acs-date", at.UTC().Format(time.RFC3339), "x-acs-signature-nonce", nonce,
 		"x-acs-content-sha256", sha256Hex(string(r.Body)), "x-acs-security-token", k.Token)
 	canonical, names := r.canonicalForm(header, slices.Sorted(maps.Keys(header)), strings.TrimSpace)
-	s := signature{Canonical: canonical, ToSign: algorithm + "\n" + sha256Hex(canonical)}
+	s := signature{Canonical: canonical, StringToSign: algorithm + "\n" + sha256Hex(canonical)}
 	return s.finalize(header, []byte(k.Secret), algorithm+" Credential="+k.ID+",SignedHeaders="+names+",Signature=")
 }
 
@@ -74,7 +74,7 @@ func signTencentTC3(r request, k Keys, service string, at time.Time) signature {
 	signed := []string{"content-type", "host", "x-tc-action"}
 	canonical, names := r.canonicalForm(header, signed, func(v string) string { return strings.ToLower(strings.TrimSpace(v)) })
 	scope := day + "/" + service + "/tc3_request"
-	s := signature{Canonical: canonical, ToSign: strings.Join([]string{algorithm, stamp, scope, sha256Hex(canonical)}, "\n")}
+	s := signature{Canonical: canonical, StringToSign: strings.Join([]string{algorithm, stamp, scope, sha256Hex(canonical)}, "\n")}
 	key := hmacChain([]byte("TC3"+k.Secret), day, service, "tc3_request")
 	return s.finalize(header, key, algorithm+" Credential="+k.ID+"/"+scope+", SignedHeaders="+names+", Signature=")
 }
@@ -108,7 +108,7 @@ func (r request) canonicalForm(header map[string]string, signed []string, trim f
 
 // finalize computes the signature and sets the headers to send.
 func (s signature) finalize(header map[string]string, key []byte, authorization string) signature {
-	s.Signature = hex.EncodeToString(hmacChain(key, s.ToSign))
+	s.Signature = hex.EncodeToString(hmacChain(key, s.StringToSign))
 	s.Header = http.Header{}
 	for name, value := range header {
 		s.Header.Set(name, value)

@@ -22,8 +22,8 @@ func checkSignature(t *testing.T, v signatureVector) {
 	if v.canonical != "" && v.signed.Canonical != v.canonical {
 		t.Errorf("the canonical request is\n%s\n\nwant\n%s", v.signed.Canonical, v.canonical)
 	}
-	if v.hash != "" && !strings.HasSuffix(v.signed.ToSign, "\n"+v.hash) {
-		t.Errorf("the string to sign is\n%s\n\nwhose last line should be %s", v.signed.ToSign, v.hash)
+	if v.hash != "" && !strings.HasSuffix(v.signed.StringToSign, "\n"+v.hash) {
+		t.Errorf("the string to sign is\n%s\n\nwhose last line should be %s", v.signed.StringToSign, v.hash)
 	}
 	if v.signed.Signature != v.signature {
 		t.Errorf("the signature is %s, want %s", v.signed.Signature, v.signature)
