@@ -31,7 +31,7 @@ const (
 
 // Response is an HTTP response of the fake server.
 type Response struct {
-	Status int // 0 means 200
+	Status int // HTTP status; 0 means 200
 	Header http.Header
 	Body   string
 }
