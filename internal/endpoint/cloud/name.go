@@ -105,8 +105,8 @@ func OpenName(name string, o NameOptions) *NameEndpoint {
 	o.Name = canonicalName(o.Name)
 	e := &NameEndpoint{endpointName: name, options: o}
 	e.ManagedName = record.ManagedName{Name: record.Name{Name: o.Name, Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now, Write: e.writeRecords,
-		TTLs:  record.TTLPolicy{Normal: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
-		Watch: resolver.Checker{Name: o.Name, Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + propagationDelay, NodeOf: o.NodeOf}}
+		TTLs:            record.TTLPolicy{Normal: o.TTL, AfterFailover: o.SwitchTTL, FailoverWindow: o.SwitchFor},
+		ResolverChecker: resolver.Checker{Name: o.Name, Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + propagationDelay, NodeOf: o.NodeOf}}
 	return e
 }
 
@@ -134,7 +134,7 @@ func (e *NameEndpoint) writeRecords(ctx context.Context, want record.Desired, is
 			return err
 		}
 		current := summarizeRecords(have)
-		if newer, ok := newerEpoch(current.Texts, want.EpochTXT); ok {
+		if newer, ok := newerEpoch(current.TXTValues, want.EpochTXT); ok {
 			return &endpoint.StaleEpochError{Endpoint: e.endpointName, Requested: want.EpochTXT.Epoch, Known: newer}
 		}
 		if isSatisfied(current) {
@@ -188,9 +188,9 @@ func summarizeRecords(have zoneRecords) record.Records {
 		switch {
 		case r.Disabled || !slices.Contains(addressTypes[:], r.Type):
 		case r.UnmanagedReason != "":
-			h.ForeignReason = r.UnmanagedReason
+			h.UnmanagedReason = r.UnmanagedReason
 		case r.Line != "":
-			h.ForeignReason = "has a separate record for some clients (" + r.Line + ")"
+			h.UnmanagedReason = "has a separate record for some clients (" + r.Line + ")"
 		case r.Type == "CNAME":
 			h.Alias = r.Value
 		case err == nil:
@@ -203,7 +203,7 @@ func summarizeRecords(have zoneRecords) record.Records {
 
 	for _, r := range have.epoch {
 		if r.Type == "TXT" && !r.Disabled {
-			h.Texts = append(h.Texts, r.Value)
+			h.TXTValues = append(h.TXTValues, r.Value)
 		}
 	}
 	return h

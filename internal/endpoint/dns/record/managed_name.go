@@ -12,9 +12,9 @@ import (
 // it implements endpoint.Endpoint, endpoint.Maintainer and endpoint.StatusReporter.
 type ManagedName struct {
 	Name
-	TTLs  TTLPolicy
-	Watch resolver.Checker
-	Now   func() cluster.Instant
+	TTLs            TTLPolicy
+	ResolverChecker resolver.Checker
+	Now             func() cluster.Instant
 	// Write writes the desired records to the zone, unless isSatisfied accepts the existing
 	// records.
 	Write func(ctx context.Context, want Desired, isSatisfied func(Records) bool) error
@@ -22,20 +22,20 @@ type ManagedName struct {
 
 // Set implements endpoint.Endpoint.
 func (l *ManagedName) Set(ctx context.Context, target endpoint.Target) error {
-	return l.write(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) })
+	return l.writeRecords(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) })
 }
 
 // Maintain implements endpoint.Maintainer. It updates the record's TTL to the value that applies
 // now, and checks that the resolvers return the target.
 func (l *ManagedName) Maintain(ctx context.Context, target endpoint.Target) error {
-	err := l.write(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) && have.TTL == want.TTL })
+	err := l.writeRecords(ctx, target, func(have Records, want Desired) bool { return have.Matches(want) && have.TTL == want.TTL })
 	if err != nil {
 		return err
 	}
-	return l.Watch.Check(ctx, target, l.Now())
+	return l.ResolverChecker.Check(ctx, target, l.Now())
 }
 
-func (l *ManagedName) write(ctx context.Context, target endpoint.Target, isSatisfied func(Records, Desired) bool) error {
+func (l *ManagedName) writeRecords(ctx context.Context, target endpoint.Target, isSatisfied func(Records, Desired) bool) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -48,4 +48,4 @@ func (l *ManagedName) write(ctx context.Context, target endpoint.Target, isSatis
 
 // StatusText implements endpoint.StatusReporter. It lists the resolvers that return the current
 // target.
-func (l *ManagedName) StatusText() string { return l.Watch.StatusText() }
+func (l *ManagedName) StatusText() string { return l.ResolverChecker.StatusText() }

@@ -41,30 +41,30 @@ func ParseEpochTXT(text string) (r EpochTXT, err error) {
 	return r, nil
 }
 
-// Records summarizes a zone's records for a name and for its epoch name.
+// Records summarizes the DNS records of a name and its epoch TXT record at _baton.NAME.
 type Records struct {
-	Addresses     []netip.Addr
-	TTL           uint32   // TTL of the first address, in seconds
-	Alias         string   // CNAME target
-	ForeignReason string   // any other reason why the name points elsewhere; follows the name in messages
-	Texts         []string // TXT values at the epoch name
+	Addresses       []netip.Addr
+	TTL             uint32   // TTL of the first address, in seconds
+	Alias           string   // CNAME target
+	UnmanagedReason string   // any other reason why the name does not point to a node, for error messages
+	TXTValues       []string // values of the TXT records at _baton.NAME
 }
 
 // EpochTXT parses the epoch TXT record. It fails unless there is exactly one valid record.
 func (h Records) EpochTXT() (EpochTXT, error) {
-	switch len(h.Texts) {
+	switch len(h.TXTValues) {
 	case 0:
 		return EpochTXT{}, errors.New("has no TXT record written by Baton")
 	case 1:
-		return ParseEpochTXT(h.Texts[0])
+		return ParseEpochTXT(h.TXTValues[0])
 	}
-	return EpochTXT{}, fmt.Errorf("has %d TXT records, but Baton writes only one", len(h.Texts))
+	return EpochTXT{}, fmt.Errorf("has %d TXT records, but Baton writes only one", len(h.TXTValues))
 }
 
 // Matches reports whether the records equal the desired ones, ignoring the TTL.
 func (h Records) Matches(w Desired) bool {
 	stored, err := h.EpochTXT()
-	return err == nil && stored == w.EpochTXT && h.Alias == "" && h.ForeignReason == "" &&
+	return err == nil && stored == w.EpochTXT && h.Alias == "" && h.UnmanagedReason == "" &&
 		slices.Equal(h.Addresses, []netip.Addr{w.Address})
 }
 
@@ -72,7 +72,7 @@ func (h Records) Matches(w Desired) bool {
 type Desired struct {
 	EpochTXT EpochTXT
 	Address  netip.Addr
-	TTL      uint32 // in seconds
+	TTL      uint32 // time to live in seconds
 }
 
 // NewDesired returns the records that point a cluster's name to target.
@@ -85,25 +85,25 @@ func NewDesired(name, cluster string, target endpoint.Target, ttl uint32) (Desir
 
 // Name is a DNS name that belongs to a cluster.
 type Name struct {
-	Name    string // without the trailing dot
+	Name    string // DNS name without the trailing dot
 	Cluster string
 	// NodeOf returns the node whose server has the given address.
 	NodeOf func(netip.Addr) (cluster.NodeName, bool)
 }
 
-// Target returns the target that the given records point to. A name that does not exist has an
-// empty target. Records that Baton did not write result in a *ForeignError.
+// Target returns the target that the given DNS records point to. A name that does not exist has an
+// empty target. Records that Baton did not write result in an *UnmanagedRecordError.
 func (n Name) Target(have Records) (endpoint.Target, error) {
 	foreign := func(t endpoint.Target, format string, args ...any) (endpoint.Target, error) {
-		return t, &ForeignError{Name: n.Name, Reason: fmt.Sprintf(format, args...)}
+		return t, &UnmanagedRecordError{Name: n.Name, Reason: fmt.Sprintf(format, args...)}
 	}
 	epochName := EpochName(n.Name)
 	switch {
 	case have.Alias != "":
 		return foreign(endpoint.Target{}, "is an alias for %s", strings.TrimSuffix(have.Alias, "."))
-	case have.ForeignReason != "":
-		return foreign(endpoint.Target{}, "%s", have.ForeignReason)
-	case len(have.Addresses) == 0 && len(have.Texts) == 0:
+	case have.UnmanagedReason != "":
+		return foreign(endpoint.Target{}, "%s", have.UnmanagedReason)
+	case len(have.Addresses) == 0 && len(have.TXTValues) == 0:
 		return endpoint.Target{}, nil
 	case len(have.Addresses) == 0:
 		return foreign(endpoint.Target{}, "has no address, although %s shows that it was set", epochName)
@@ -130,22 +130,23 @@ func (n Name) Target(have Records) (endpoint.Target, error) {
 	return t, nil
 }
 
-// ForeignError reports that a name has records that Baton did not write.
-type ForeignError struct{ Name, Reason string }
+// UnmanagedRecordError reports that a DNS name has records that Baton did not write.
+type UnmanagedRecordError struct{ Name, Reason string }
 
-func (e *ForeignError) Error() string { return e.Name + " " + e.Reason }
+func (e *UnmanagedRecordError) Error() string { return e.Name + " " + e.Reason }
 
-// Unwrap returns endpoint.ErrForeign.
-func (e *ForeignError) Unwrap() error { return endpoint.ErrUnmanagedTarget }
+// Unwrap returns endpoint.ErrUnmanagedTarget.
+func (e *UnmanagedRecordError) Unwrap() error { return endpoint.ErrUnmanagedTarget }
 
-// TTLPolicy chooses the TTL of a record. The TTL is Normal, except that it is at most Switch for
-// the duration SwitchFor after this process first sets the record for an epoch.
+// TTLPolicy chooses the TTL of a DNS record. The TTL is Normal, except that it is at most
+// AfterFailover for the duration FailoverWindow after this process first sets the record for an
+// epoch.
 type TTLPolicy struct {
-	Normal, Switch, SwitchFor time.Duration
+	Normal, AfterFailover, FailoverWindow time.Duration
 
-	mu    sync.Mutex
-	epoch cluster.Epoch
-	since cluster.Instant
+	mu         sync.Mutex
+	epoch      cluster.Epoch
+	epochStart cluster.Instant
 }
 
 // TTLFor returns the TTL, in seconds, that a record of the given epoch should have now.
@@ -153,11 +154,11 @@ func (l *TTLPolicy) TTLFor(epoch cluster.Epoch, now cluster.Instant) uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if epoch > l.epoch {
-		l.epoch, l.since = epoch, now
+		l.epoch, l.epochStart = epoch, now
 	}
 	ttl := l.Normal
-	if now.Sub(l.since) < l.SwitchFor {
-		ttl = min(ttl, l.Switch)
+	if now.Sub(l.epochStart) < l.FailoverWindow {
+		ttl = min(ttl, l.AfterFailover)
 	}
 	return uint32(ttl / time.Second)
 }

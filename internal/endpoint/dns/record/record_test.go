@@ -24,9 +24,9 @@ func testName() record.Name {
 	}}
 }
 
-func TestName_Target(t *testing.T) {
+func TestName_DerivesTargetFromDNSRecords(t *testing.T) {
 	one := func(a netip.Addr, texts ...string) record.Records {
-		return record.Records{Addresses: []netip.Addr{a}, Texts: texts}
+		return record.Records{Addresses: []netip.Addr{a}, TXTValues: texts}
 	}
 	const epochValue = "cluster=shop epoch=7 node=db1"
 	for reason, tt := range map[string]struct {
@@ -46,13 +46,13 @@ func TestName_Target(t *testing.T) {
 		"two TXT records": {one(db1, epochValue, epochValue), "db1", 0, "has 2 TXT records"},
 		"name of another cluster": {one(db1, "cluster=crm epoch=9 node=db1"), "db1", 0,
 			"belongs to cluster crm, not shop"},
-		"two addresses": {record.Records{Addresses: []netip.Addr{db1, db2}, Texts: []string{epochValue}},
+		"two addresses": {record.Records{Addresses: []netip.Addr{db1, db2}, TXTValues: []string{epochValue}},
 			"", 0, "has several addresses"},
-		"epoch record without an address": {record.Records{Texts: []string{epochValue}}, "", 0,
+		"epoch record without an address": {record.Records{TXTValues: []string{epochValue}}, "", 0,
 			"has no address, although _baton.db.example.org shows that it was set"},
 		"CNAME record": {record.Records{Alias: "x.example.org."}, "", 0, "is an alias for x.example.org"},
-		"proxied record": {record.Records{Addresses: []netip.Addr{db1}, ForeignReason: "is proxied",
-			Texts: []string{epochValue}}, "", 0, "db.example.org is proxied"},
+		"proxied record": {record.Records{Addresses: []netip.Addr{db1}, UnmanagedReason: "is proxied",
+			TXTValues: []string{epochValue}}, "", 0, "db.example.org is proxied"},
 	} {
 		t.Run(reason, func(t *testing.T) {
 			got, err := testName().Target(tt.records)
@@ -73,7 +73,7 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	held := record.Records{Addresses: []netip.Addr{db1}, TTL: 60, Texts: []string{want.EpochTXT.String()}}
+	held := record.Records{Addresses: []netip.Addr{db1}, TTL: 60, TXTValues: []string{want.EpochTXT.String()}}
 	if !held.Matches(want) {
 		t.Error("the records do not match, although only the TTL differs")
 	}
@@ -81,9 +81,9 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 		"another address":       func(h *record.Records) { h.Addresses = []netip.Addr{db2} },
 		"an additional address": func(h *record.Records) { h.Addresses = append(h.Addresses, db2) },
 		"an alias":              func(h *record.Records) { h.Alias = "x." },
-		"a proxy":               func(h *record.Records) { h.ForeignReason = "is proxied" },
-		"another epoch":         func(h *record.Records) { h.Texts = []string{"cluster=shop epoch=6 node=db1"} },
-		"no epoch record":       func(h *record.Records) { h.Texts = nil },
+		"a proxy":               func(h *record.Records) { h.UnmanagedReason = "is proxied" },
+		"another epoch":         func(h *record.Records) { h.TXTValues = []string{"cluster=shop epoch=6 node=db1"} },
+		"no epoch record":       func(h *record.Records) { h.TXTValues = nil },
 	} {
 		h := held
 		h.Addresses = append([]netip.Addr{}, held.Addresses...)
@@ -98,7 +98,7 @@ func TestRecords_MatchesOnlyDesiredRecords(t *testing.T) {
 }
 
 func TestTTLPolicy_ShortTTLAfterNewEpoch(t *testing.T) {
-	l := record.TTLPolicy{Normal: time.Minute, Switch: 5 * time.Second, SwitchFor: 10 * time.Minute}
+	l := record.TTLPolicy{Normal: time.Minute, AfterFailover: 5 * time.Second, FailoverWindow: 10 * time.Minute}
 	start := cluster.Instant(time.Hour)
 	for _, step := range []struct {
 		after time.Duration

@@ -81,8 +81,8 @@ func Open(name string, o Options) (*Endpoint, error) {
 	}
 	e := &Endpoint{name: name, o: o}
 	e.ManagedName = record.ManagedName{Name: record.Name{Name: displayName(o.Name), Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now,
-		TTLs: record.TTLPolicy{Normal: o.TTL, Switch: o.SwitchTTL, SwitchFor: o.SwitchFor},
-		Watch: resolver.Checker{Name: displayName(o.Name), Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + inFlightMargin,
+		TTLs: record.TTLPolicy{Normal: o.TTL, AfterFailover: o.SwitchTTL, FailoverWindow: o.SwitchFor},
+		ResolverChecker: resolver.Checker{Name: displayName(o.Name), Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + inFlightMargin,
 			NodeOf: o.NodeOf},
 		Write: func(ctx context.Context, want record.Desired, enough func(record.Records) bool) error {
 			return e.withSession(ctx, func(s *session) error { return e.compareAndSwap(ctx, s, want, enough) })

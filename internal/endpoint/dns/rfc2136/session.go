@@ -52,9 +52,9 @@ func (s *session) readEpochTXT(name string, have *nameState) (err error) {
 	}
 	for _, rr := range have.epochRRs {
 		if txt, ok := rr.(*dns.TXT); ok {
-			have.Texts = append(have.Texts, strings.Join(txt.Txt, ""))
+			have.TXTValues = append(have.TXTValues, strings.Join(txt.Txt, ""))
 		} else {
-			have.Texts = append(have.Texts, rr.String()) // a CNAME
+			have.TXTValues = append(have.TXTValues, rr.String()) // a CNAME
 		}
 	}
 	return nil
