@@ -30,8 +30,8 @@ type Checker struct {
 
 	mu           sync.Mutex
 	epoch        cluster.Epoch
-	since        cluster.Instant                  // when the name was first seen to point to this epoch's primary
-	updatedAfter map[netip.AddrPort]time.Duration // time from since until each resolver first returned the target
+	targetSetAt  cluster.Instant                  // when the name was first seen to point to this epoch's primary
+	updatedAfter map[netip.AddrPort]time.Duration // how long each resolver took to return the new target
 }
 
 // earlyQueryTimeout limits queries while the resolvers may still cache the old record. No error is
@@ -84,9 +84,9 @@ func (w *Checker) cacheState(epoch cluster.Epoch, now cluster.Instant) (cachesEx
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if epoch != w.epoch {
-		w.epoch, w.since, w.updatedAfter = epoch, now, map[netip.AddrPort]time.Duration{}
+		w.epoch, w.targetSetAt, w.updatedAfter = epoch, now, map[netip.AddrPort]time.Duration{}
 	}
-	return now.Sub(w.since) > w.MaxCacheAge, len(w.updatedAfter) == len(w.Resolvers)
+	return now.Sub(w.targetSetAt) > w.MaxCacheAge, len(w.updatedAfter) == len(w.Resolvers)
 }
 
 // markUpdated records that a resolver returns the current target.
@@ -94,7 +94,7 @@ func (w *Checker) markUpdated(r netip.AddrPort, epoch cluster.Epoch, now cluster
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if _, known := w.updatedAfter[r]; !known && epoch == w.epoch {
-		w.updatedAfter[r] = now.Sub(w.since)
+		w.updatedAfter[r] = now.Sub(w.targetSetAt)
 	}
 }
 
