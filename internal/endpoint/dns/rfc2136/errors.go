@@ -14,7 +14,7 @@ import (
 
 // RefusedError reports that a DNS server rejected a request, and how to fix the cause.
 type RefusedError struct {
-	Operation string // for example "update db.example.org"
+	Operation string // the rejected operation, for example "update db.example.org"
 	Server    netip.AddrPort
 	Code      int // response code (RFC 6895), from the TSIG record if that has one
 	Advice    string

@@ -34,8 +34,8 @@ type Options struct {
 	// Servers accept updates for the zone. They are tried in order until one succeeds.
 	Servers []netip.AddrPort
 	Key     Key
-	// TTL is the normal time to live of the record. SwitchTTL is used instead for the duration
-	// SwitchFor after a new epoch writes the record.
+	// TTL is the normal time to live of the DNS record. After a failover or switchover, SwitchTTL
+	// is used instead for the duration SwitchFor.
 	TTL       time.Duration
 	SwitchTTL time.Duration
 	SwitchFor time.Duration
@@ -55,14 +55,14 @@ type Options struct {
 type Key struct {
 	Name      string
 	Algorithm string // hmac-sha1, -sha224, -sha256, -sha384 or -sha512
-	Secret    string // base64, as in key files
+	Secret    string // the secret in base64, as in key files
 }
 
 // Endpoint manages one DNS name. It implements endpoint.Endpoint and endpoint.Maintainer.
 type Endpoint struct {
 	record.ManagedName
-	name string // the endpoint's name in the configuration
-	o    Options
+	name    string // the endpoint's name in the configuration
+	options Options
 }
 
 // Open returns an endpoint for a DNS name. It does not connect to any server.
@@ -79,7 +79,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 	if o.WallClock == nil {
 		o.WallClock = time.Now
 	}
-	e := &Endpoint{name: name, o: o}
+	e := &Endpoint{name: name, options: o}
 	e.ManagedName = record.ManagedName{Name: record.Name{Name: displayName(o.Name), Cluster: o.Cluster, NodeOf: o.NodeOf}, Now: o.Now,
 		TTLs: record.TTLPolicy{Normal: o.TTL, AfterFailover: o.SwitchTTL, FailoverWindow: o.SwitchFor},
 		ResolverChecker: resolver.Checker{Name: displayName(o.Name), Resolvers: o.Resolvers, MaxCacheAge: max(o.TTL, o.SwitchTTL) + inFlightMargin,
@@ -99,8 +99,8 @@ func displayName(name string) string { return strings.TrimSuffix(name, ".") }
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	var have nameState
 	err := e.withSession(ctx, func(s *session) (err error) {
-		if err = s.readEpochTXT(e.o.Name, &have); err == nil {
-			err = s.readAddresses(e.o.Name, &have)
+		if err = s.readEpochTXT(e.options.Name, &have); err == nil {
+			err = s.readAddresses(e.options.Name, &have)
 		}
 		return err
 	})
@@ -114,15 +114,15 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 // a query was in flight during the update.
 const inFlightMargin = 2 * time.Second
 
-// maxAttempts limits how often one call tries the update when other writers interfere.
-const maxAttempts = 8
+// maxUpdateAttempts limits how often one call tries the DNS update when other writers interfere.
+const maxUpdateAttempts = 8
 
 // compareAndSwap updates the name on condition that its epoch record has not changed since it was
 // read.
 func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.Desired, isSatisfied func(record.Records) bool) error {
-	for range maxAttempts {
+	for range maxUpdateAttempts {
 		var have nameState
-		if err := s.readEpochTXT(e.o.Name, &have); err != nil {
+		if err := s.readEpochTXT(e.options.Name, &have); err != nil {
 			return err
 		}
 		stored, err := have.EpochTXT()
@@ -131,7 +131,7 @@ func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.D
 		case stored.Epoch > want.EpochTXT.Epoch:
 			return &endpoint.StaleEpochError{Endpoint: e.name, Requested: want.EpochTXT.Epoch, Known: stored.Epoch}
 		case stored == want.EpochTXT:
-			if err := s.readAddresses(e.o.Name, &have); err != nil {
+			if err := s.readAddresses(e.options.Name, &have); err != nil {
 				return err
 			}
 			if isSatisfied(have.Records) {
@@ -142,7 +142,7 @@ func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.D
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		err = s.update(buildUpdate(e.o, want, have))
+		err = s.update(buildUpdate(e.options, want, have))
 		var refused *RefusedError
 		if !errors.As(err, &refused) || !refused.isPrerequisiteFailure() {
 			return err
@@ -151,5 +151,5 @@ func (e *Endpoint) compareAndSwap(ctx context.Context, s *session, want record.D
 	}
 
 	return fmt.Errorf("update %s: %s changed between read and update in each of %d attempts; check whether a wildcard record matches it",
-		displayName(e.o.Name), displayName(record.EpochName(e.o.Name)), maxAttempts)
+		displayName(e.options.Name), displayName(record.EpochName(e.options.Name)), maxUpdateAttempts)
 }

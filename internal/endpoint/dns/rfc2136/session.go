@@ -29,11 +29,11 @@ type session struct {
 // withSession calls do with a session to each server in turn, until one call succeeds or finds a
 // newer epoch.
 func (e *Endpoint) withSession(ctx context.Context, do func(*session) error) error {
-	return endpoint.TryEachServer(ctx, e.o.Servers, func(ctx context.Context, server netip.AddrPort) error {
+	return endpoint.TryEachServer(ctx, e.options.Servers, func(ctx context.Context, server netip.AddrPort) error {
 		conn, err := endpoint.Dial(ctx, server.String())
 		if err == nil {
 			defer conn.Close()
-			err = do(&session{conn: conn, server: server, o: e.o})
+			err = do(&session{conn: conn, server: server, o: e.options})
 		}
 		switch {
 		case err != nil && ctx.Err() != nil:
@@ -54,7 +54,7 @@ func (s *session) readEpochTXT(name string, have *nameState) (err error) {
 		if txt, ok := rr.(*dns.TXT); ok {
 			have.TXTValues = append(have.TXTValues, strings.Join(txt.Txt, ""))
 		} else {
-			have.TXTValues = append(have.TXTValues, rr.String()) // a CNAME
+			have.TXTValues = append(have.TXTValues, rr.String()) // the record is a CNAME, not a TXT record
 		}
 	}
 	return nil
@@ -115,7 +115,7 @@ func (s *session) lookup(name string, kind uint16) ([]dns.RR, error) {
 	return found, nil
 }
 
-// update sends one update.
+// update sends one dynamic DNS update to the server.
 func (s *session) update(m *dns.Msg) error {
 	answer, err := s.exchange(m)
 	if err != nil {
