@@ -13,7 +13,7 @@ import (
 
 // Zone describes the zone that a server serves and the keys that it knows.
 type Zone struct {
-	Name string // for example shop.test
+	Name string // zone name, for example shop.test
 	Key  Key    // the key that may update the zone
 	// UnprivilegedKey is a key that the server knows but that has no permissions.
 	UnprivilegedKey Key
@@ -138,7 +138,7 @@ func StartPowerDNS(t testing.TB, z Zone) *Server {
 		t.Fatalf("pdns-server is installed without pdns-backend-sqlite3: %v", err)
 	}
 	s := newServer(t)
-	modules := "" // needed for a PowerDNS that scripts/install-server.sh unpacked
+	modules := "" // PowerDNS needs module-dir if scripts/install-server.sh unpacked it
 	if found, _ := filepath.Glob(filepath.Join(filepath.Dir(program), "../root/usr/lib/*/pdns")); len(found) > 0 {
 		modules = "module-dir=" + found[0]
 	}
