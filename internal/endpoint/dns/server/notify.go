@@ -23,27 +23,27 @@ const (
 // ends.
 func (s *Server) RunNotifier(ctx context.Context) {
 	var all sync.WaitGroup
-	for i, secondary := range s.o.Secondaries {
+	for i, secondary := range s.options.Secondaries {
 		all.Go(func() {
 			failing := false
 			for {
 				select {
 				case <-ctx.Done():
 					return
-				case <-s.changes[i]:
+				case <-s.zoneChanged[i]:
 				}
 
-				err := s.notifyWithRetry(ctx, secondary, s.changes[i])
+				err := s.notifyWithRetry(ctx, secondary, s.zoneChanged[i])
 				if ctx.Err() != nil {
 					return
 				}
-				if (err != nil) != failing { // log only when the state changes, not on every zone change
+				if (err != nil) != failing { // log only when NOTIFY starts or stops failing, not on every zone change
 					failing = err != nil
 					if failing {
-						s.o.Log.Warn("failed to notify a secondary name server of a zone change", "secondary",
+						s.options.Log.Warn("failed to notify a secondary name server of a zone change", "secondary",
 							secondary.String(), "err", err)
 					} else {
-						s.o.Log.Info("a secondary name server acknowledges zone changes again", "secondary", secondary.String())
+						s.options.Log.Info("a secondary name server acknowledges zone changes again", "secondary", secondary.String())
 					}
 				}
 			}
@@ -83,13 +83,13 @@ func (s *Server) notifyWithRetry(ctx context.Context, secondary netip.AddrPort, 
 }
 
 func (s *Server) sendNotify(ctx context.Context, secondary netip.AddrPort) error {
-	c := s.current.Load()
+	c := s.contents.Load()
 	m := new(dns.Msg)
 	m.SetNotify(c.origin)
 	m.Answer = []dns.RR{c.soa}
 	var dialer net.Dialer
-	if s.o.NotifySource.IsValid() && s.o.NotifySource.Unmap().Is4() == secondary.Addr().Unmap().Is4() {
-		dialer.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.o.NotifySource, 0))
+	if s.options.NotifySource.IsValid() && s.options.NotifySource.Unmap().Is4() == secondary.Addr().Unmap().Is4() {
+		dialer.LocalAddr = net.UDPAddrFromAddrPort(netip.AddrPortFrom(s.options.NotifySource, 0))
 	}
 	conn, err := dialer.DialContext(ctx, "udp", secondary.String())
 	if err != nil {
@@ -107,7 +107,7 @@ func (s *Server) sendNotify(ctx context.Context, secondary netip.AddrPort) error
 				return nil
 			}
 			err = fmt.Errorf("the secondary responded with %s: configure this node there as a primary server of zone %s",
-				dns.RcodeToString[answer.Rcode], s.o.Zone.Name)
+				dns.RcodeToString[answer.Rcode], s.options.Zone.Name)
 		}
 	}
 

@@ -27,7 +27,7 @@ func newQueryLimiter() *rate.Limiter { return rate.NewLimiter(maxQueriesPerSecon
 // allowQuery reports whether one more query is within the rate limit.
 func (s *Server) allowQuery() bool {
 	// The limiter uses only differences between times, so the clock's origin does not matter.
-	return s.limiter.AllowN(time.Unix(0, int64(s.o.Now())), 1)
+	return s.limiter.AllowN(time.Unix(0, int64(s.options.Now())), 1)
 }
 
 // rateLimitedReader drops queries that exceed the rate limit, before they are parsed.

@@ -17,10 +17,10 @@ const maxUDPSize = 1232
 
 // query is one DNS query, with details about how it was received.
 type query struct {
-	msg       *dns.Msg
-	tcp       bool
-	secondary bool // the sender may transfer the zone
-	at        cluster.Instant
+	msg           *dns.Msg
+	overTCP       bool
+	fromSecondary bool // the sender may transfer the zone
+	receivedAt    cluster.Instant
 }
 
 // rejectReason says why a query was rejected. It is used to count rejections in the log, and is
@@ -67,7 +67,7 @@ func (z Zone) respond(q query, c *zoneContents) (*dns.Msg, rejectReason) {
 			"this node has not yet read the current primary from the store")
 	}
 
-	if age := q.at.Sub(c.snapshot.LastStoreContact); age > z.MaxStaleness {
+	if age := q.receivedAt.Sub(c.snapshot.LastStoreContact); age > z.MaxStaleness {
 		return fail(dns.RcodeServerFailure, rejectStateUnknown, dns.ExtendedErrorCodeOther,
 			fmt.Sprintf("this node has had no contact with the store for %s", age.Round(time.Second)))
 	}
@@ -76,7 +76,7 @@ func (z Zone) respond(q query, c *zoneContents) (*dns.Msg, rejectReason) {
 		switch {
 		case name != c.origin:
 			return fail(dns.RcodeRefused, rejectWrongZone, dns.ExtendedErrorCodeNotAuthoritative, "")
-		case !q.secondary:
+		case !q.fromSecondary:
 			return fail(dns.RcodeRefused, rejectTransferDenied, dns.ExtendedErrorCodeProhibited,
 				"only servers listed in dns.secondaries may transfer the zone")
 		}
@@ -117,7 +117,7 @@ func (c *zoneContents) transferRecords(q query) []dns.RR {
 			}
 		}
 	}
-	if !q.tcp {
+	if !q.overTCP {
 		return []dns.RR{c.soa}
 	}
 	return append(append([]dns.RR{c.soa}, c.records...), c.soa)
@@ -167,7 +167,7 @@ func addEDNS(m, q *dns.Msg, code uint16, text string) {
 // truncateResponse truncates a response to the size that the client accepts.
 func truncateResponse(m *dns.Msg, q query) *dns.Msg {
 	size := dns.MaxMsgSize
-	if !q.tcp {
+	if !q.overTCP {
 		size = dns.MinMsgSize
 		if edns := q.msg.IsEdns0(); edns != nil {
 			size = min(max(int(edns.UDPSize()), dns.MinMsgSize), maxUDPSize)

@@ -66,7 +66,7 @@ func newQuery(name string, kind uint16) *dns.Msg {
 
 const testSOA = "shop.test. 1 IN SOA db1.shop.test. hostmaster.shop.test. 51 10 5 3600 1"
 
-func TestRespond_Queries(t *testing.T) {
+func TestRespond_ReturnsRecordsForEachQueryType(t *testing.T) {
 	type change = func(*Snapshot)
 	moved := func(s *Snapshot) { s.Primary, s.Replicas = "db2", nil }
 	noNodes := func(s *Snapshot) { s.Primary, s.Replicas = "", nil }
@@ -124,7 +124,7 @@ func TestRespond_Queries(t *testing.T) {
 			if tt.when != nil {
 				tt.when(&s)
 			}
-			m, _ := testZone().respond(query{msg: newQuery(tt.qname, tt.kind), at: 5000}, testZone().buildContents(&s))
+			m, _ := testZone().respond(query{msg: newQuery(tt.qname, tt.kind), receivedAt: 5000}, testZone().buildContents(&s))
 			if got := formatResponse(m); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
@@ -134,13 +134,13 @@ func TestRespond_Queries(t *testing.T) {
 
 func TestRespond_NameServersDefaultToNodes(t *testing.T) {
 	s := testSnapshot()
-	m, _ := testZone().respond(query{msg: newQuery("shop.test.", dns.TypeNS), at: 1000}, testZone().buildContents(&s))
+	m, _ := testZone().respond(query{msg: newQuery("shop.test.", dns.TypeNS), receivedAt: 1000}, testZone().buildContents(&s))
 	if len(m.Answer) != 4 || len(m.Extra) != 4 {
 		t.Errorf("default name servers: %s", formatResponse(m))
 	}
 	z := testZone()
 	z.NameServers = []string{"ns1.example.org", "ns2.example.org."}
-	m, _ = z.respond(query{msg: newQuery("shop.test.", dns.TypeNS), at: 1000}, z.buildContents(&s))
+	m, _ = z.respond(query{msg: newQuery("shop.test.", dns.TypeNS), receivedAt: 1000}, z.buildContents(&s))
 	if got, want := formatResponse(m), "NOERROR aa; shop.test. 1 IN NS ns1.example.org.; shop.test. 1 IN NS ns2.example.org."; got != want {
 		t.Errorf("configured name servers:\ngot  %s\nwant %s", got, want)
 	}
@@ -177,7 +177,7 @@ func TestRespond_RejectsInvalidQueries(t *testing.T) {
 			q := newQuery("primary.shop.test.", dns.TypeA)
 			q.SetEdns0(4096, false)
 			tt.change(q)
-			m, reason := testZone().respond(query{msg: q, at: 1000}, tt.from)
+			m, reason := testZone().respond(query{msg: q, receivedAt: 1000}, tt.from)
 			if got := formatResponse(m); got != tt.want || reason != tt.reason {
 				t.Errorf("got %s (%s), want %s (%s)", got, reason, tt.want, tt.reason)
 			}
@@ -195,13 +195,13 @@ func TestRespond_RejectsInvalidQueries(t *testing.T) {
 func TestRespond_UsesEDNSOnlyIfRequested(t *testing.T) {
 	s := testSnapshot()
 	for name, kind := range map[string]uint16{"with records": dns.TypeA, "none": dns.TypeMX} {
-		plain, _ := testZone().respond(query{msg: newQuery("primary.shop.test.", kind), at: 1000}, testZone().buildContents(&s))
+		plain, _ := testZone().respond(query{msg: newQuery("primary.shop.test.", kind), receivedAt: 1000}, testZone().buildContents(&s))
 		if plain.IsEdns0() != nil {
 			t.Errorf("%s: the response uses EDNS, but the query did not", name)
 		}
 		q := newQuery("primary.shop.test.", kind)
 		q.SetEdns0(4096, true)
-		response, _ := testZone().respond(query{msg: q, at: 1000}, testZone().buildContents(&s))
+		response, _ := testZone().respond(query{msg: q, receivedAt: 1000}, testZone().buildContents(&s))
 		edns := response.IsEdns0()
 		if edns == nil || edns.UDPSize() != maxUDPSize || !edns.Do() || len(edns.Option) != 0 {
 			t.Errorf("%s: unexpected EDNS record in the response: %v", name, edns)
@@ -235,7 +235,7 @@ func TestRespond_TruncatesToClientSize(t *testing.T) {
 		if tt.edns != 0 {
 			q.SetEdns0(tt.edns, false)
 		}
-		m, _ := z.respond(query{msg: q, tcp: tt.tcp, at: 1000}, z.buildContents(&s))
+		m, _ := z.respond(query{msg: q, overTCP: tt.tcp, receivedAt: 1000}, z.buildContents(&s))
 		if wire, err := m.Pack(); err != nil || len(wire) > tt.most || m.Truncated == tt.tcp || len(m.Answer) == 0 {
 			t.Errorf("%s: %d bytes of at most %d, truncated: %v, %d answers (%v)", name, len(wire), tt.most,
 				m.Truncated, len(m.Answer), err)
@@ -243,14 +243,14 @@ func TestRespond_TruncatesToClientSize(t *testing.T) {
 	}
 }
 
-func TestRespond_RotatesReplicas(t *testing.T) {
+func TestRespond_RotatesOrderOfReplicaAddresses(t *testing.T) {
 	z, s := testZone(), testSnapshot()
 	s.Replicas = []cluster.NodeName{"db1", "db2"}
 	first := map[string]int{}
 	for id := range uint16(10) {
 		q := newQuery("replicas.shop.test.", dns.TypeA)
 		q.Id = id
-		m, _ := z.respond(query{msg: q, at: 1000}, z.buildContents(&s))
+		m, _ := z.respond(query{msg: q, receivedAt: 1000}, z.buildContents(&s))
 		first[m.Answer[0].(*dns.A).A.String()]++
 		if len(m.Answer) != 2 {
 			t.Fatal(formatResponse(m))
@@ -270,7 +270,7 @@ func TestRespond_ZoneTransfer(t *testing.T) {
 			q.Ns = []dns.RR{&dns.SOA{Hdr: dns.RR_Header{Name: "shop.test.", Rrtype: dns.TypeSOA, Class: dns.ClassINET},
 				Serial: has}}
 		}
-		m, reason := testZone().respond(query{msg: q, tcp: tcp, secondary: true, at: 1000}, c)
+		m, reason := testZone().respond(query{msg: q, overTCP: tcp, fromSecondary: true, receivedAt: 1000}, c)
 		if m.Rcode != dns.RcodeSuccess || reason != "" {
 			t.Errorf("%s: %s", dns.TypeToString[kind], formatResponse(m))
 		}
@@ -359,7 +359,7 @@ func FuzzAnswer(f *testing.F) {
 		if q.Unpack(wire) != nil {
 			t.Skip()
 		}
-		m, _ := testZone().respond(query{msg: q, tcp: tcp, secondary: tcp, at: 1000}, c)
+		m, _ := testZone().respond(query{msg: q, overTCP: tcp, fromSecondary: tcp, receivedAt: 1000}, c)
 		if _, err := m.Pack(); err != nil {
 			t.Fatalf("%s: %v", q, err)
 		}

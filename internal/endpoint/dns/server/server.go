@@ -35,11 +35,11 @@ type Options struct {
 
 // Server responds to DNS queries from the latest snapshot.
 type Server struct {
-	o          Options
-	current    atomic.Pointer[zoneContents] // nil until the first snapshot
-	rejections rejectionLog
-	limiter    *rate.Limiter
-	changes    []chan struct{} // one for each secondary
+	options     Options
+	contents    atomic.Pointer[zoneContents] // the served DNS records; nil until the first snapshot
+	rejections  rejectionLog
+	limiter     *rate.Limiter
+	zoneChanged []chan struct{} // signals a zone change; one channel per secondary name server
 }
 
 // New returns a server without a snapshot. It starts no goroutines.
@@ -47,9 +47,9 @@ func New(o Options) *Server {
 	if o.Now == nil {
 		o.Now = clock.Now
 	}
-	s := &Server{o: o, rejections: rejectionLog{log: o.Log, now: o.Now}, limiter: newQueryLimiter()}
+	s := &Server{options: o, rejections: rejectionLog{log: o.Log, now: o.Now}, limiter: newQueryLimiter()}
 	for range o.Secondaries {
-		s.changes = append(s.changes, make(chan struct{}, 1))
+		s.zoneChanged = append(s.zoneChanged, make(chan struct{}, 1))
 	}
 	return s
 }
@@ -57,15 +57,15 @@ func New(o Options) *Server {
 // SetSnapshot replaces the snapshot that the server responds from. It never blocks. Only one
 // goroutine may call it.
 func (s *Server) SetSnapshot(what Snapshot) {
-	before := s.current.Load()
+	before := s.contents.Load()
 	if before != nil && before.snapshot.Serial == what.Serial {
 		same := *before
 		same.snapshot = &what
-		s.current.Store(&same)
+		s.contents.Store(&same)
 		return
 	}
-	s.current.Store(s.o.Zone.buildContents(&what))
-	for _, c := range s.changes {
+	s.contents.Store(s.options.Zone.buildContents(&what))
+	for _, c := range s.zoneChanged {
 		select {
 		case c <- struct{}{}:
 		default:
@@ -75,7 +75,7 @@ func (s *Server) SetSnapshot(what Snapshot) {
 
 // CurrentSnapshot returns the snapshot that the server responds from, or nil if there is none yet.
 func (s *Server) CurrentSnapshot() *Snapshot {
-	if c := s.current.Load(); c != nil {
+	if c := s.contents.Load(); c != nil {
 		return c.snapshot
 	}
 	return nil
@@ -126,7 +126,7 @@ func (s *Server) Serve(ctx context.Context, address string, listening func()) er
 		})
 	}
 
-	s.o.Log.Info("serving DNS", "address", packets.LocalAddr().String(), "zone", s.o.Zone.Name)
+	s.options.Log.Info("serving DNS", "address", packets.LocalAddr().String(), "zone", s.options.Zone.Name)
 	listening()
 	all.Wait()
 	if err := errors.Join(<-ended, <-ended); err != nil {
@@ -138,7 +138,7 @@ func (s *Server) Serve(ctx context.Context, address string, listening func()) er
 func (s *Server) handler(tcp bool) dns.Handler {
 	return dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		from := ipOf(w.RemoteAddr())
-		m, reason := s.o.Zone.respond(query{msg: q, tcp: tcp, secondary: s.isSecondary(from), at: s.o.Now()}, s.current.Load())
+		m, reason := s.options.Zone.respond(query{msg: q, overTCP: tcp, fromSecondary: s.isSecondary(from), receivedAt: s.options.Now()}, s.contents.Load())
 		if reason != "" {
 			s.rejections.count(reason, from, q)
 		}
@@ -147,7 +147,7 @@ func (s *Server) handler(tcp bool) dns.Handler {
 }
 
 func (s *Server) isSecondary(a netip.Addr) bool {
-	return slices.ContainsFunc(s.o.Secondaries, func(other netip.AddrPort) bool { return other.Addr().Unmap() == a })
+	return slices.ContainsFunc(s.options.Secondaries, func(other netip.AddrPort) bool { return other.Addr().Unmap() == a })
 }
 
 // rejectionLog counts rejected queries and logs at most one line per minute.

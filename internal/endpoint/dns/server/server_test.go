@@ -366,7 +366,7 @@ func TestServe_RateLimitsUDPAndTCP(t *testing.T) {
 func BenchmarkRespond(b *testing.B) {
 	s := New(Options{Zone: testZone(), Log: slog.New(slog.DiscardHandler)})
 	now := testSnapshot()
-	now.LastStoreContact = s.o.Now()
+	now.LastStoreContact = s.options.Now()
 	s.SetSnapshot(now)
 	wire, err := newQuery("primary.shop.test.", dns.TypeA).Pack()
 	if err != nil {
@@ -377,7 +377,7 @@ func BenchmarkRespond(b *testing.B) {
 		if err := q.Unpack(wire); err != nil {
 			b.Fatal(err)
 		}
-		m, _ := s.o.Zone.respond(query{msg: q, at: s.o.Now()}, s.current.Load())
+		m, _ := s.options.Zone.respond(query{msg: q, receivedAt: s.options.Now()}, s.contents.Load())
 		if _, err := m.Pack(); err != nil {
 			b.Fatal(err)
 		}

@@ -1,6 +1,6 @@
 // Package server implements an authoritative DNS server for one zone, which contains the addresses
 // of the cluster's primary and replicas. The data comes from this node's copy of the cluster record
-// and of the other nodes' facts. Every node runs one server.
+// and of the state that the other nodes publish. Every node runs one server.
 //
 // The server responds only for that zone and never recursively. It makes no decisions: the caller
 // supplies the primary and the healthy replicas. A node that loses contact with the store keeps
@@ -21,7 +21,7 @@ import (
 
 // Zone is the static configuration of the served zone.
 type Zone struct {
-	Name    string // for example shop.example.org
+	Name    string // zone name, for example shop.example.org
 	Cluster string
 	Nodes   []Node
 	// NameServers are the names in the NS records. The first one is also used in the SOA record. If
