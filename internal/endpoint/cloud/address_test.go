@@ -123,7 +123,7 @@ func TestAddress_Conformance(t *testing.T) {
 				s := newAddressFixture(t, k)
 				return endpointtest.Subject{
 					Endpoint: s.endpoint(), NewInstance: func() endpoint.Endpoint { return s.endpoint() },
-					Here: targetOf("db1", 0), There: targetOf("db2", 0),
+					FirstTarget: targetOf("db1", 0), SecondTarget: targetOf("db2", 0),
 					ChangeExternally: func(context.Context) error { s.attachTo(s.db2); return nil },
 					StopResponding:   s.StopResponding,
 				}
@@ -416,7 +416,7 @@ func TestTencentHAVIP_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		s := newTencentFixture(t)
 		again := func() endpoint.Endpoint { return announcedHAVIP{s.endpoint(), s} }
-		return endpointtest.Subject{Endpoint: again(), NewInstance: again, Here: targetOf("db1", 0), There: targetOf("db2", 0),
+		return endpointtest.Subject{Endpoint: again(), NewInstance: again, FirstTarget: targetOf("db1", 0), SecondTarget: targetOf("db2", 0),
 			ChangeExternally: func(context.Context) error { s.attachTo(db2Instance); return nil }, StopResponding: s.StopResponding}
 	})
 }

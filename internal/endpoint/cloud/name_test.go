@@ -100,7 +100,7 @@ func TestDNSName_Conformance(t *testing.T) {
 				s := newZoneFixture(t, v)
 				return endpointtest.Subject{
 					Endpoint: s.open(), NewInstance: func() endpoint.Endpoint { return s.open() },
-					Here: db1Target(), There: db2Target(),
+					FirstTarget: db1Target(), SecondTarget: db2Target(),
 					ChangeExternally: func(context.Context) error {
 						s.WithLock(func() {
 							for i, e := range s.zone.entries {

@@ -22,22 +22,23 @@ type Subject struct {
 	// NewInstance returns a second endpoint instance for the same environment, as after an agent
 	// restart.
 	NewInstance func() endpoint.Endpoint
-	// Here and There are two different targets. The suite sets their epochs.
-	Here, There endpoint.Target
-	// ChangeExternally changes the target from Here to There, or to no node, without using the
-	// endpoint.
+	// FirstTarget and SecondTarget are two different targets. The conformance suite sets their
+	// epochs.
+	FirstTarget, SecondTarget endpoint.Target
+	// ChangeExternally changes the target from FirstTarget to SecondTarget, or to no node, without
+	// using the endpoint.
 	ChangeExternally func(ctx context.Context) error
 	// StopResponding makes the external system stop responding. It is nil if that is impossible, as
 	// with the local kernel.
 	StopResponding func()
 }
 
-// ForeignAsEmpty wraps an endpoint so that Observe returns the zero Target instead of ErrForeign.
-// The suite expects that result after an external change.
-type ForeignAsEmpty struct{ endpoint.Endpoint }
+// UnmanagedAsEmptyTarget wraps an endpoint so that Observe returns the zero Target instead of
+// ErrUnmanagedTarget. The conformance suite expects that result after an external change.
+type UnmanagedAsEmptyTarget struct{ endpoint.Endpoint }
 
 // Observe implements endpoint.Endpoint.
-func (e ForeignAsEmpty) Observe(ctx context.Context) (endpoint.Target, error) {
+func (e UnmanagedAsEmptyTarget) Observe(ctx context.Context) (endpoint.Target, error) {
 	t, err := e.Endpoint.Observe(ctx)
 	if errors.Is(err, endpoint.ErrUnmanagedTarget) {
 		return endpoint.Target{}, nil
@@ -93,10 +94,10 @@ func verifyTarget(ctx context.Context, e endpoint.Endpoint, want endpoint.Target
 }
 
 func checkSetThenObserve(ctx context.Context, s Subject) error {
-	if err := s.Endpoint.Set(ctx, withEpoch(s.Here, 1)); err != nil {
+	if err := s.Endpoint.Set(ctx, withEpoch(s.FirstTarget, 1)); err != nil {
 		return err
 	}
-	return verifyTarget(ctx, s.Endpoint, s.Here)
+	return verifyTarget(ctx, s.Endpoint, s.FirstTarget)
 }
 
 func checkSetIsIdempotent(ctx context.Context, s Subject) error {
@@ -108,14 +109,14 @@ func checkSetAfterRestart(ctx context.Context, s Subject) error {
 		return err
 	}
 	s.Endpoint = s.NewInstance()
-	if err := verifyTarget(ctx, s.Endpoint, s.Here); err != nil {
+	if err := verifyTarget(ctx, s.Endpoint, s.FirstTarget); err != nil {
 		return fmt.Errorf("after a restart: %w", err)
 	}
 	return checkSetThenObserve(ctx, s)
 }
 
 func checkMoveAndMoveBack(ctx context.Context, s Subject) error {
-	for i, to := range []endpoint.Target{s.Here, s.There, s.Here} {
+	for i, to := range []endpoint.Target{s.FirstTarget, s.SecondTarget, s.FirstTarget} {
 		if err := s.Endpoint.Set(ctx, withEpoch(to, cluster.Epoch(i+1))); err != nil {
 			return fmt.Errorf("move %d: %w", i+1, err)
 		}
@@ -124,7 +125,7 @@ func checkMoveAndMoveBack(ctx context.Context, s Subject) error {
 		case err != nil:
 			return fmt.Errorf("move %d: %w", i+1, err)
 		case got.HasSameNode(to):
-		case to.HasSameNode(s.There) && got.Node == "":
+		case to.HasSameNode(s.SecondTarget) && got.Node == "":
 			// A local endpoint only releases the address. The other host must acquire it.
 		default:
 			return fmt.Errorf("move %d: points to %s, expected %s", i+1, got, to)
@@ -141,7 +142,7 @@ func checkObserveIsNotCached(ctx context.Context, s Subject) error {
 		return fmt.Errorf("change the target externally: %w", err)
 	}
 	got, err := s.Endpoint.Observe(ctx)
-	if err == nil && got.HasSameNode(s.Here) {
+	if err == nil && got.HasSameNode(s.FirstTarget) {
 		return fmt.Errorf("Observe returned %s although the target was changed externally", got)
 	}
 	return err
@@ -155,10 +156,10 @@ func checkRepairsExternalChange(ctx context.Context, s Subject) error {
 }
 
 func checkRejectsStaleEpoch(ctx context.Context, s Subject) error {
-	if err := s.Endpoint.Set(ctx, withEpoch(s.Here, 7)); err != nil {
+	if err := s.Endpoint.Set(ctx, withEpoch(s.FirstTarget, 7)); err != nil {
 		return err
 	}
-	err := s.Endpoint.Set(ctx, withEpoch(s.There, 6))
+	err := s.Endpoint.Set(ctx, withEpoch(s.SecondTarget, 6))
 	var old *endpoint.StaleEpochError
 	if !errors.As(err, &old) {
 		return fmt.Errorf("epoch 6 after epoch 7: want a StaleEpochError, got %v", err)
@@ -166,7 +167,7 @@ func checkRejectsStaleEpoch(ctx context.Context, s Subject) error {
 	if old.Requested != 6 || old.Known != 7 {
 		return fmt.Errorf("epoch 6 after epoch 7: %w", old)
 	}
-	return verifyTarget(ctx, s.Endpoint, s.Here)
+	return verifyTarget(ctx, s.Endpoint, s.FirstTarget)
 }
 
 func checkCancelledSet(ctx context.Context, s Subject) error {
@@ -175,10 +176,10 @@ func checkCancelledSet(ctx context.Context, s Subject) error {
 	}
 	gone, cancel := context.WithCancel(ctx)
 	cancel()
-	if err := s.Endpoint.Set(gone, withEpoch(s.There, 2)); !errors.Is(err, context.Canceled) {
+	if err := s.Endpoint.Set(gone, withEpoch(s.SecondTarget, 2)); !errors.Is(err, context.Canceled) {
 		return fmt.Errorf("set with a cancelled context: want context.Canceled, got %v", err)
 	}
-	return verifyTarget(ctx, s.Endpoint, s.Here)
+	return verifyTarget(ctx, s.Endpoint, s.FirstTarget)
 }
 
 func checkSetHonoursDeadline(ctx context.Context, s Subject) error {
@@ -189,7 +190,7 @@ func checkSetHonoursDeadline(ctx context.Context, s Subject) error {
 	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 	defer cancel()
 	done := make(chan error, 1)
-	go func() { done <- s.Endpoint.Set(short, withEpoch(s.Here, 1)) }()
+	go func() { done <- s.Endpoint.Set(short, withEpoch(s.FirstTarget, 1)) }()
 	select {
 	case err := <-done:
 		if !errors.Is(err, context.DeadlineExceeded) {

@@ -83,8 +83,8 @@ func newSubject(bug string) endpointtest.Subject {
 	return endpointtest.Subject{
 		Endpoint:         again(),
 		NewInstance:      again,
-		Here:             endpoint.Target{Node: "db1"},
-		There:            endpoint.Target{Node: "db2"},
+		FirstTarget:      endpoint.Target{Node: "db1"},
+		SecondTarget:     endpoint.Target{Node: "db2"},
 		ChangeExternally: func(context.Context) error { fake.node = "db2"; return nil },
 		StopResponding:   func() { fake.unresponsive = true },
 	}

@@ -17,7 +17,7 @@ import (
 type Process struct {
 	process    *os.Process
 	outputPath string        // file that receives stdout and stderr
-	ended      chan struct{} // closed when the process has exited
+	exited     chan struct{} // closed when the process has exited
 }
 
 // StartProcess runs a program until the test ends. If the test fails, the program's output is
@@ -30,10 +30,10 @@ func StartProcess(t testing.TB, cmd *exec.Cmd) *Process {
 	}
 	cmd.Stdout, cmd.Stderr = output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	p := &Process{outputPath: output.Name(), ended: make(chan struct{})}
+	p := &Process{outputPath: output.Name(), exited: make(chan struct{})}
 	started := make(chan error)
 	go func() {
-		defer close(p.ended)
+		defer close(p.exited)
 		// Pdeathsig fires when the parent thread exits. Threads that entered another network
 		// namespace do exit, which would kill the program, so lock this goroutine to its own
 		// thread.
@@ -70,7 +70,7 @@ func (p *Process) Output() string {
 // Kill kills the process and waits for it to exit.
 func (p *Process) Kill(testing.TB) {
 	_ = p.process.Kill()
-	<-p.ended
+	<-p.exited
 }
 
 // WaitReady waits until check returns nil. The test fails if the process exits first.
@@ -78,7 +78,7 @@ func (p *Process) WaitReady(t testing.TB, check func() error) {
 	t.Helper()
 	Eventually(t, 5*time.Millisecond, func() error {
 		select {
-		case <-p.ended:
+		case <-p.exited:
 			t.Fatalf("the process has exited:\n%s", p.Output())
 		default:
 		}

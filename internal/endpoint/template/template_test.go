@@ -88,7 +88,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		w := newFixture(t)
 		return endpointtest.Subject{
-			Endpoint: w.open(t), NewInstance: func() endpoint.Endpoint { return w.open(t) }, Here: db1Target(), There: db2Target(),
+			Endpoint: w.open(t), NewInstance: func() endpoint.Endpoint { return w.open(t) }, FirstTarget: db1Target(), SecondTarget: db2Target(),
 			ChangeExternally: func(context.Context) error { return os.Remove(w.o.File) },
 		}
 	})

@@ -123,7 +123,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 		c := startConfigService(t)
 		return endpointtest.Subject{
 			Endpoint: open(t, testOptions(c)), NewInstance: func() endpoint.Endpoint { return open(t, testOptions(c)) },
-			Here: db1Target(), There: targetAt("db2", 7, "10.77.0.12"),
+			FirstTarget: db1Target(), SecondTarget: targetAt("db2", 7, "10.77.0.12"),
 			ChangeExternally: func(context.Context) error { c.withLock(func() { c.value = "10.77.0.12:3306" }); return nil },
 			StopResponding:   func() { c.withLock(func() { c.hung = true }) },
 		}

@@ -158,7 +158,7 @@ func testConformance(t *testing.T, s *dnstest.Server, db string) {
 		name := fmt.Sprint(db, "-", n)
 		return endpointtest.Subject{
 			Endpoint: open(t, testOptions(name, s.Addr)), NewInstance: func() endpoint.Endpoint { return open(t, testOptions(name, s.Addr)) },
-			Here: db1(0), There: db2(0),
+			FirstTarget: db1(0), SecondTarget: db2(0),
 			ChangeExternally: func(context.Context) error { return replaceRecords(s, name, "60 A 10.77.0.12") },
 			StopResponding:   func() { s.Freeze(t) },
 		}

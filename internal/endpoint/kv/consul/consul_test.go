@@ -146,7 +146,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 		s := startFakeConsul(t)
 		return endpointtest.Subject{
 			Endpoint: open(s), NewInstance: func() endpoint.Endpoint { return open(s) },
-			Here: db1Target(), There: targetAt("db2", 7, "10.77.0.12"),
+			FirstTarget: db1Target(), SecondTarget: targetAt("db2", 7, "10.77.0.12"),
 			ChangeExternally: func(context.Context) error { s.withLock(func() { delete(s.keys, testKey) }); return nil },
 			StopResponding:   func() { s.withLock(func() { s.hung = true }) },
 		}

@@ -130,7 +130,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 		from, w := startSocketProxy(t, socket)
 		return endpointtest.Subject{
 			Endpoint: open(t, from), NewInstance: func() endpoint.Endpoint { return open(t, from) },
-			Here: targetAt("db1", "10.77.0.11"), There: targetAt("db2", "10.77.0.12"),
+			FirstTarget: targetAt("db1", "10.77.0.11"), SecondTarget: targetAt("db2", "10.77.0.12"),
 			ChangeExternally: func(ctx context.Context) error { _, err := client.Delete(ctx, testKey); return err },
 			StopResponding:   func() { w.dropping.Store(true) },
 		}

@@ -182,7 +182,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 		through := func(o *zookeeper.Options) { o.Servers = []string{w.Addr().String()} }
 		return endpointtest.Subject{
 			Endpoint: open(path, through), NewInstance: func() endpoint.Endpoint { return open(path, through) },
-			Here: db1Target(), There: db2Target(),
+			FirstTarget: db1Target(), SecondTarget: db2Target(),
 			ChangeExternally: func(ctx context.Context) error {
 				there := db2Target()
 				there.Epoch = 1

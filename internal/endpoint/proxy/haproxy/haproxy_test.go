@@ -64,8 +64,8 @@ func TestEndpoint_Conformance(t *testing.T) {
 			endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 				h := haproxytest.Start(t, "admin", testBackends)
 				open := func() endpoint.Endpoint { return haproxy.Open("lb", tt.options(h.Socket)) }
-				return endpointtest.Subject{Endpoint: endpointtest.ForeignAsEmpty{Endpoint: open()}, NewInstance: open,
-					Here: targetOf("db1", 0), There: targetOf("db2", 0),
+				return endpointtest.Subject{Endpoint: endpointtest.UnmanagedAsEmptyTarget{Endpoint: open()}, NewInstance: open,
+					FirstTarget: targetOf("db1", 0), SecondTarget: targetOf("db2", 0),
 					ChangeExternally: func(context.Context) error { tt.change(t, h); return nil },
 					StopResponding:   func() { h.Freeze(t) }}
 			})

@@ -36,9 +36,9 @@ func mustRouteTo(t testing.TB, e *mysqlrouter.Endpoint, target endpoint.Target) 
 func TestEndpoint_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		r := newRouter(t).start()
-		return endpointtest.Subject{Endpoint: endpointtest.ForeignAsEmpty{Endpoint: r.open(unreachableNodes())},
+		return endpointtest.Subject{Endpoint: endpointtest.UnmanagedAsEmptyTarget{Endpoint: r.open(unreachableNodes())},
 			NewInstance: func() endpoint.Endpoint { return r.open(unreachableNodes()) },
-			Here:        targetOf(unreachableNodes(), "db1", 0), There: targetOf(unreachableNodes(), "db2", 0), StopResponding: r.freeze,
+			FirstTarget: targetOf(unreachableNodes(), "db1", 0), SecondTarget: targetOf(unreachableNodes(), "db2", 0), StopResponding: r.freeze,
 			ChangeExternally: func(context.Context) error {
 				return os.WriteFile(r.path("shop.conf"), []byte("[routing:shop]\ndestinations = 127.0.0.1:2\n"), 0o644)
 			}}

@@ -210,8 +210,8 @@ func unreachableTarget(n cluster.NodeName, epoch cluster.Epoch) endpoint.Target 
 func TestEndpoint_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		p := newTestNginx(t, streamConf).start()
-		return endpointtest.Subject{Endpoint: endpointtest.ForeignAsEmpty{Endpoint: p.open()}, StopResponding: p.freeze,
-			NewInstance: func() endpoint.Endpoint { return p.open() }, Here: unreachableTarget("db1", 0), There: unreachableTarget("db2", 0),
+		return endpointtest.Subject{Endpoint: endpointtest.UnmanagedAsEmptyTarget{Endpoint: p.open()}, StopResponding: p.freeze,
+			NewInstance: func() endpoint.Endpoint { return p.open() }, FirstTarget: unreachableTarget("db1", 0), SecondTarget: unreachableTarget("db2", 0),
 			ChangeExternally: func(context.Context) error {
 				return os.WriteFile(p.file(), []byte("upstream shop { server 127.0.0.1:2; }\n"), 0o644)
 			}}

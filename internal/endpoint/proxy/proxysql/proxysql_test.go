@@ -58,9 +58,9 @@ func TestEndpoint_Conformance(t *testing.T) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		s := startProxySQL(t)
 		open := func() endpoint.Endpoint {
-			return endpointtest.ForeignAsEmpty{Endpoint: proxysql.Open("proxysql", testOptions(s))}
+			return endpointtest.UnmanagedAsEmptyTarget{Endpoint: proxysql.Open("proxysql", testOptions(s))}
 		}
-		return endpointtest.Subject{Endpoint: open(), NewInstance: open, Here: targetOf("db1", 0), There: targetOf("db2", 0), StopResponding: s.Freeze,
+		return endpointtest.Subject{Endpoint: open(), NewInstance: open, FirstTarget: targetOf("db1", 0), SecondTarget: targetOf("db2", 0), StopResponding: s.Freeze,
 			ChangeExternally: func(context.Context) error {
 				s.Exec("UPDATE mysql_servers SET status='OFFLINE_SOFT' WHERE hostgroup_id=10", "LOAD MYSQL SERVERS TO RUNTIME")
 				return nil

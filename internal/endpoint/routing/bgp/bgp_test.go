@@ -180,7 +180,7 @@ func testConformance(t *testing.T, w testEnv) {
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		again := func() endpoint.Endpoint { return bindingEndpoint{w.endpoint(), t, w} }
 		return endpointtest.Subject{Endpoint: again(), NewInstance: again,
-			Here: endpoint.Target{Node: "db1"}, There: endpoint.Target{Node: "db2"},
+			FirstTarget: endpoint.Target{Node: "db1"}, SecondTarget: endpoint.Target{Node: "db2"},
 			ChangeExternally: func(context.Context) error { w.setAddressesPresent(t, false); return nil }}
 	})
 }

@@ -140,10 +140,10 @@ func testConformance(t *testing.T, w testEnv) {
 	w.setAddressesPresent(t, true)
 	endpointtest.Run(t, func(t *testing.T) endpointtest.Subject {
 		return endpointtest.Subject{
-			Endpoint:    w.endpoint(),
-			NewInstance: func() endpoint.Endpoint { return w.endpoint() },
-			Here:        endpoint.Target{Node: "db1"},
-			There:       endpoint.Target{Node: "db2"},
+			Endpoint:     w.endpoint(),
+			NewInstance:  func() endpoint.Endpoint { return w.endpoint() },
+			FirstTarget:  endpoint.Target{Node: "db1"},
+			SecondTarget: endpoint.Target{Node: "db2"},
 			ChangeExternally: func(context.Context) error {
 				w.frr.RunCommands(t, "configure terminal", "router bgp 65001", "address-family ipv6 unicast", "no network fd99::50/128")
 				w.Router.AwaitRoute(t, service6, false)

@@ -93,7 +93,7 @@ func TestConformance_NexthopGroups(t *testing.T) {
 		return endpointtest.Subject{
 			Endpoint:    openEndpoint(t, routerOptions(h)),
 			NewInstance: func() endpoint.Endpoint { return openEndpoint(t, routerOptions(h)) },
-			Here:        newTarget("db1", 0), There: newTarget("db2", 0),
+			FirstTarget: newTarget("db1", 0), SecondTarget: newTarget("db2", 0),
 			ChangeExternally: func(ctx context.Context) error {
 				return openEndpoint(t, routerOptions(h)).Set(ctx, newTarget("db2", 1))
 			},
@@ -107,7 +107,7 @@ func TestConformance_MultipathRoutes(t *testing.T) {
 		again := func() endpoint.Endpoint { return openWithoutGroups(t, routerOptions(h)) }
 		return endpointtest.Subject{
 			Endpoint: again(), NewInstance: again,
-			Here: newTarget("db1", 0), There: newTarget("db2", 0),
+			FirstTarget: newTarget("db1", 0), SecondTarget: newTarget("db2", 0),
 			ChangeExternally: func(ctx context.Context) error { return again().Set(ctx, newTarget("db2", 1)) },
 		}
 	})
