@@ -22,12 +22,12 @@ import (
 
 // Options configures an Endpoint.
 type Options struct {
-	URLs       []string // tried in order
+	URLs       []string // URLs of the Consul servers, tried in order
 	Key        string
 	Token      string // ACL token; empty for anonymous access
 	Datacenter string // default: the datacenter of the contacted server
 	Client     httpclient.Client
-	Cluster    string // cluster name, stored in the value
+	Cluster    string // cluster name, stored in the key's value
 }
 
 // Endpoint manages one Consul key. It implements endpoint.Endpoint.

@@ -153,7 +153,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 	})
 }
 
-func TestSet_WritesDocumentedValueOnce(t *testing.T) {
+func TestSet_WritesPrimaryToKeyOnce(t *testing.T) {
 	s := startFakeConsul(t)
 	e := open(s)
 	for range 2 {
@@ -183,7 +183,7 @@ func TestSet_OldEpochLosesRaceWithNewEpoch(t *testing.T) {
 	}
 }
 
-func TestSet_ReplacesForeignValue(t *testing.T) {
+func TestSet_ReplacesValueNotWrittenByBaton(t *testing.T) {
 	s := startFakeConsul(t)
 	for _, value := range []string{"", "db1:3306", `{"cluster":"crm","epoch":30,"node":"db7"}`} {
 		s.store(testKey, []byte(value))
@@ -196,7 +196,7 @@ func TestSet_ReplacesForeignValue(t *testing.T) {
 	}
 }
 
-func TestEndpoint_ReportsErrorsWithoutToken(t *testing.T) {
+func TestEndpoint_ErrorsDoNotContainToken(t *testing.T) {
 	s := startFakeConsul(t)
 	gone := httptest.NewServer(nil)
 	gone.Close()
@@ -244,7 +244,7 @@ func TestEndpoint_SkipsServerWithoutLeader(t *testing.T) {
 	}
 }
 
-func TestEndpoint_HungServerLeavesTimeForNext(t *testing.T) {
+func TestEndpoint_TriesNextServerIfOneHangs(t *testing.T) {
 	s, hung := startFakeConsul(t), startFakeConsul(t)
 	hung.hung = true
 	e := open(s, func(o *consul.Options) { o.URLs = []string{hung.URL, s.URL} })
