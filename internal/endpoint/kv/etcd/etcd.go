@@ -27,7 +27,7 @@ type Options struct {
 	User     string
 	Password string
 	TLS      *tls.Config // nil disables TLS
-	Cluster  string      // cluster name, stored in the value
+	Cluster  string      // cluster name, stored in the key's value
 	// CallTimeout is the approximate time limit of one call. A connection that does not respond for
 	// longer is reopened.
 	CallTimeout time.Duration
@@ -39,7 +39,7 @@ type Endpoint struct {
 	o Options
 
 	mu     sync.Mutex
-	client *clientv3.Client // created on first use
+	client *clientv3.Client // the etcd client is created on first use
 }
 
 // Open returns an endpoint for a key. It does not connect to etcd.
@@ -64,7 +64,7 @@ func (e *Endpoint) getClient(ctx context.Context) (*clientv3.Client, error) {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: e.o.URLs, TLS: e.o.TLS, Username: e.o.User, Password: e.o.Password,
 		DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: max(e.o.CallTimeout, time.Second),
-		DialTimeout: max(wait, time.Millisecond), // limits the token request
+		DialTimeout: max(wait, time.Millisecond), // this timeout limits the request for an auth token
 		Logger:      zap.NewNop(),
 	})
 	if err != nil {

@@ -137,7 +137,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 	})
 }
 
-func TestSet_WritesDocumentedValueOnce(t *testing.T) {
+func TestSet_WritesPrimaryToKeyOnce(t *testing.T) {
 	socket, client := startEtcd(t)
 	e := open(t, socket)
 	target := targetAt("db1", "10.77.0.11")
@@ -177,7 +177,7 @@ func TestSet_RejectsOldEpochAfterRestart(t *testing.T) {
 	}
 }
 
-func TestEndpoint_ReportsAndReplacesForeignValue(t *testing.T) {
+func TestEndpoint_ReportsAndReplacesValueNotWrittenByBaton(t *testing.T) {
 	socket, client := startEtcd(t)
 	e := open(t, socket)
 	for value, wantErr := range map[string]string{
