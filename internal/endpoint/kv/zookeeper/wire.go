@@ -86,27 +86,27 @@ func readFrame(from io.Reader) (*frameReader, error) {
 	if _, err := io.ReadFull(from, b); err != nil {
 		return nil, err
 	}
-	return &frameReader{rest: b}, nil
+	return &frameReader{unread: b}, nil
 }
 
 // frameReader decodes a received frame. After a read past the end, truncated remains set.
 type frameReader struct {
-	rest      []byte
+	unread    []byte
 	truncated bool
 }
 
-func (a *frameReader) take(n int) []byte {
-	if n < 0 || n > len(a.rest) {
+func (a *frameReader) readBytes(n int) []byte {
+	if n < 0 || n > len(a.unread) {
 		a.truncated = true
 		return make([]byte, max(0, min(n, 8)))
 	}
-	b := a.rest[:n]
-	a.rest = a.rest[n:]
+	b := a.unread[:n]
+	a.unread = a.unread[n:]
 	return b
 }
 
-func (a *frameReader) readInt() int32  { return int32(binary.BigEndian.Uint32(a.take(4))) }
-func (a *frameReader) readLong() int64 { return int64(binary.BigEndian.Uint64(a.take(8))) }
+func (a *frameReader) readInt() int32  { return int32(binary.BigEndian.Uint32(a.readBytes(4))) }
+func (a *frameReader) readLong() int64 { return int64(binary.BigEndian.Uint64(a.readBytes(8))) }
 
 // readBuffer reads a length-prefixed buffer. It returns nil for a null buffer.
 func (a *frameReader) readBuffer() []byte {
@@ -114,13 +114,13 @@ func (a *frameReader) readBuffer() []byte {
 	if n == -1 {
 		return nil
 	}
-	return a.take(int(n))
+	return a.readBytes(int(n))
 }
 
 // readVersion reads the data version from the Stat structure that follows a znode's data. It skips
 // the two transaction IDs and the two timestamps before it.
 func (a *frameReader) readVersion() int64 {
-	a.take(4 * 8)
+	a.readBytes(4 * 8)
 	return int64(a.readInt())
 }
 

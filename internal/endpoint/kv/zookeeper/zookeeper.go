@@ -21,12 +21,12 @@ import (
 
 // Options configures an Endpoint.
 type Options struct {
-	Servers  []string // host:port, tried in order
+	Servers  []string // host:port of each ZooKeeper server, tried in order
 	Node     string   // path of the znode
 	User     string   // user for the digest scheme; may be empty
 	Password string
 	TLS      *tls.Config // nil disables TLS
-	Cluster  string      // cluster name, stored in the value
+	Cluster  string      // cluster name, stored in the znode's value
 }
 
 // Endpoint manages one znode. It implements endpoint.Endpoint.
@@ -50,7 +50,7 @@ func (e *Endpoint) Read(ctx context.Context) (text []byte, version int64, err er
 		if _, err := s.request(opSync, packet{}.putString(e.o.Node)); err != nil {
 			return err
 		}
-		got, err := s.request(opGetData, append(packet{}.putString(e.o.Node), 0)) // no watch
+		got, err := s.request(opGetData, append(packet{}.putString(e.o.Node), 0)) // the final 0 means: do not set a watch
 		switch {
 		case errors.Is(err, errNoNode):
 			return nil
@@ -70,7 +70,7 @@ func (e *Endpoint) Read(ctx context.Context) (text []byte, version int64, err er
 func (e *Endpoint) Swap(ctx context.Context, text []byte, version int64) (done bool, err error) {
 	err = e.withSession(ctx, func(s *session) error {
 		if version == noNodeVersion {
-			err = s.create(e.o.Node, string(text), e.o.User != "")
+			err = s.createZNode(e.o.Node, string(text), e.o.User != "")
 		} else {
 			_, err = s.request(opSetData, packet{}.putString(e.o.Node).putString(string(text)).putInt(int32(version)))
 		}
@@ -125,8 +125,8 @@ func (e *Endpoint) withServerSession(ctx context.Context, server string, do func
 
 // session is a ZooKeeper connection that handles one request at a time.
 type session struct {
-	conn   net.Conn
-	lastID int32
+	conn          net.Conn
+	lastRequestID int32
 }
 
 // sessionTimeoutMs is how long the server keeps a session that was not closed, in milliseconds.
@@ -141,7 +141,7 @@ func (s *session) handshake(user, password string) error {
 	if err != nil {
 		return err
 	}
-	got.readInt() // protocol version
+	got.readInt() // skip the protocol version
 	granted, id := got.readInt(), got.readLong()
 	if err := got.checkComplete(); err != nil {
 		return err
@@ -158,12 +158,12 @@ func (s *session) handshake(user, password string) error {
 
 // sendClose closes the session, so that the server does not have to wait for its timeout.
 func (s *session) sendClose() {
-	_ = writeFrames(s.conn, packet{}.putInt(s.lastID+1).putInt(opClose))
+	_ = writeFrames(s.conn, packet{}.putInt(s.lastRequestID+1).putInt(opClose))
 }
 
 func (s *session) request(op int32, body packet) (*frameReader, error) {
-	s.lastID++
-	return s.exchange(s.lastID, op, body)
+	s.lastRequestID++
+	return s.exchange(s.lastRequestID, op, body)
 }
 
 func (s *session) exchange(id, op int32, body packet) (*frameReader, error) {
@@ -176,13 +176,13 @@ func (s *session) exchange(id, op int32, body packet) (*frameReader, error) {
 			return nil, err
 		}
 		responseID := got.readInt()
-		got.readLong() // transaction ID
+		got.readLong() // skip the transaction ID
 		failed := errorCode(got.readInt())
 		switch {
 		case got.checkComplete() != nil:
 			return nil, got.checkComplete()
 		case responseID != id:
-			continue // an unsolicited event
+			continue // skip events that are not a response to this request
 		case failed != 0:
 			return nil, failed
 		}
@@ -196,9 +196,9 @@ const (
 	permAll  = 31
 )
 
-// create creates a znode and any missing parents. If restricted is true, only the authenticated
-// user may change them.
-func (s *session) create(node, text string, restricted bool) error {
+// createZNode creates a znode and any missing parents. If restricted is true, only the
+// authenticated user may change them.
+func (s *session) createZNode(node, text string, restricted bool) error {
 	acl := packet{}.putInt(1).putInt(permAll).putString("world").putString("anyone")
 	if restricted {
 		acl = packet{}.putInt(2).putInt(permAll).putString("auth").putString("").putInt(permRead).putString("world").putString("anyone")
@@ -208,7 +208,7 @@ func (s *session) create(node, text string, restricted bool) error {
 		if !errors.Is(err, errNoNode) || path.Dir(node) == "/" {
 			return err
 		}
-		if err := s.create(path.Dir(node), "", restricted); err != nil && !errors.Is(err, errNodeExists) {
+		if err := s.createZNode(path.Dir(node), "", restricted); err != nil && !errors.Is(err, errNodeExists) {
 			return err
 		}
 	}

@@ -207,7 +207,7 @@ func overwriteNode(ctx context.Context, path string, target endpoint.Target) err
 	return nil
 }
 
-func TestSet_WritesDocumentedValueOnce(t *testing.T) {
+func TestSet_WritesPrimaryToZNodeOnce(t *testing.T) {
 	requireServer(t)
 	e := open(uniquePath())
 	var versions []int64
