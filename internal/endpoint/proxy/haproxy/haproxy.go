@@ -42,8 +42,8 @@ type Options struct {
 type Endpoint struct {
 	o           Options
 	guard       endpoint.EpochGuard
-	statusTexts []string                 // per instance, from the last Observe call
-	lastServers []map[string]serverState // per instance, from the last Observe call; used only for messages
+	statusTexts []string                 // status text of each HAProxy instance at the last Observe call
+	lastServers []map[string]serverState // servers of each instance at the last Observe call; only for messages
 }
 
 // Open returns an endpoint for a backend. It does not connect to HAProxy.
@@ -191,7 +191,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 // node.
 func (e *Endpoint) switchServers(ctx context.Context, socket string, servers map[string]serverState,
 	target endpoint.Target) error {
-	var off, on []string // server names
+	var off, on []string // names of the servers to disable and to enable
 	for _, n := range slices.Sorted(maps.Keys(e.o.Nodes)) {
 		s, err := e.findServer(servers, e.serverNameFor(n))
 		switch {

@@ -44,18 +44,18 @@ func sendCommand(ctx context.Context, socket, line string) (string, error) {
 type serverState struct {
 	name       string
 	addr       netip.AddrPort
-	adminState uint64 // srv_admin_state
-	down       bool   // operationally down: it receives no clients even if it is ready
+	adminState uint64 // HAProxy's srv_admin_state column
+	down       bool   // HAProxy considers the server down and sends it no clients, even if it is ready
 	health     healthStatus
 }
 
 // healthStatus is the result of HAProxy's own health checks for a server, as HAProxy words it. It
 // is empty if unknown.
 type healthStatus struct {
-	status       string // for example UP, or UP 1/3 if recent checks disagree
+	status       string // HAProxy's server status, such as UP, or UP 1/3 if recent checks disagree
 	check        string // status and code of the last check
 	detail       string // result text of the last check
-	checkRunning bool   // a check is running, during which HAProxy omits detail
+	checkRunning bool   // a health check is running, so HAProxy omits the result text
 }
 
 // withPreviousDetail copies the detail from the previous status if a check is running and the
@@ -93,7 +93,7 @@ func (f healthStatus) stableSummary() string {
 
 // The bits of srv_admin_state (management guide, "show servers state").
 const (
-	maintenanceMask = 0x01 | 0x02 | 0x20 // forced, inherited, or no address; 0x04 and 0x40 only record the source of a setting
+	maintenanceMask = 0x01 | 0x02 | 0x20 // forced, inherited or no-address maintenance; bits 0x04 and 0x40 only give a setting's source
 	drainingMask    = 0x08 | 0x10
 )
 
@@ -171,7 +171,7 @@ func addHealthStatus(servers map[string]serverState, stat string) {
 			s.health.check += "/" + code
 		}
 		if detail := field(statLastCheck); detail != "" {
-			s.health.detail = truncate(detail)
+			s.health.detail = truncateText(detail)
 		}
 		servers[s.name] = s
 	}
@@ -180,7 +180,7 @@ func addHealthStatus(servers map[string]serverState, stat string) {
 func parseServerStates(answer string) (map[string]serverState, error) {
 	lines := strings.Split(strings.TrimSpace(answer), "\n")
 	if len(lines) < 2 || lines[0] != "1" || !strings.HasPrefix(lines[1], "# ") {
-		return nil, fmt.Errorf("unexpected response %q", truncate(answer))
+		return nil, fmt.Errorf("unexpected response %q", truncateText(answer))
 	}
 	columns := strings.Fields(lines[1])[1:]
 	servers := map[string]serverState{}
@@ -195,7 +195,7 @@ func parseServerStates(answer string) (map[string]serverState, error) {
 
 		admin, err := strconv.ParseUint(field(srvAdminState), 10, 64)
 		if err != nil || field(srvName) == "" {
-			return nil, fmt.Errorf("unexpected response %q", truncate(l))
+			return nil, fmt.Errorf("unexpected response %q", truncateText(l))
 		}
 		s := serverState{name: field(srvName), adminState: admin, down: field(srvOpState) == "0"}
 		if address, err := netip.ParseAddr(field(srvAddress)); err == nil {
@@ -222,13 +222,13 @@ func runCommands(ctx context.Context, socket string, commands []string) error {
 	for reply := range strings.Lines(answer) {
 		reply = strings.TrimSpace(reply)
 		if reply != "" && !slices.ContainsFunc(successPrefixes, func(begins string) bool { return strings.HasPrefix(reply, begins) }) {
-			return fmt.Errorf("run %q: unexpected response %q", line, truncate(reply))
+			return fmt.Errorf("run %q: unexpected response %q", line, truncateText(reply))
 		}
 	}
 	return nil
 }
 
-func truncate(s string) string {
+func truncateText(s string) string {
 	s = strings.TrimSpace(s)
 	const maxLen = 200
 	if len(s) > maxLen {

@@ -3,7 +3,7 @@ package haproxy
 import "testing"
 
 // The summary changes only when HAProxy's verdict changes, not with every check.
-func TestHealthStatus_StableSummary(t *testing.T) {
+func TestHealthStatus_SummaryOmitsChangingDetails(t *testing.T) {
 	for name, tt := range map[string]struct{ status, check, code, detail, want string }{
 		"server up":                    {"UP", "L7OK", "200", "", "UP (L7OK/200)"},
 		"server up, with check output": {"UP", "L7OK", "0", "11.4.2-MariaDB, 4711 sessions", "UP (L7OK/0)"},

@@ -31,7 +31,7 @@ func (e *Endpoint) shutdownSessions(ctx context.Context, socket, server string) 
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err != nil: // too many sessions to list; this must not keep clients waiting
+		case err != nil: // the sessions cannot be listed in time; close them all, so that clients do not wait
 			return runCommands(ctx, socket, shutdownAll)
 		case len(all) == 0:
 			return nil
