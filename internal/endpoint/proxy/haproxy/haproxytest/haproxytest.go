@@ -35,7 +35,7 @@ func Start(t testing.TB, level, sections string) *HAProxy {
 	if program == "" {
 		program = endpointtest.FindProgram(t, "haproxy")
 	}
-	dir, err := os.MkdirTemp("", "haproxy-") // short, because the length of socket paths is limited
+	dir, err := os.MkdirTemp("", "haproxy-") // use a short directory name, because socket paths have a length limit
 	if err != nil {
 		t.Fatal(err)
 	}
