@@ -39,7 +39,7 @@ func openMySQLRouter(o openParams) (endpoint.Endpoint, error) {
 		router = &dbtls.Client{Mode: func() dbtls.Mode { return min(own.Mode(), dbtls.Preferred) }}
 	}
 	return mysqlrouter.Open(o.Name, mysqlrouter.Options{File: m.File, Section: m.Routing, Listen: listen,
-		PIDFile: m.PIDFile, Restart: m.RestartCommand(), User: m.User, Password: o.secret.Reveal(), Timeout: o.Timeout,
+		PIDFile: m.PIDFile, RestartCommand: m.RestartCommand(), User: m.User, Password: o.secret.Reveal(), Timeout: o.Timeout,
 		StateFile: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers(), TLS: servers, RouterTLS: router})
 }
 

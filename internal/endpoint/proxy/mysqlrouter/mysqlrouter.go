@@ -26,12 +26,12 @@ import (
 
 // Options configures an Endpoint.
 type Options struct {
-	File    string // the extra configuration file that the router is started with
-	Section string // the section key, which follows "routing:"
-	Listen  netip.AddrPort
-	PIDFile string   // PID file of the router
-	Restart []string // the command that restarts the router
-	Timeout time.Duration
+	File           string // the extra configuration file that the router is started with
+	Section        string // key of the router's [routing:KEY] section
+	Listen         netip.AddrPort
+	PIDFile        string   // PID file of the router
+	RestartCommand []string // the command that restarts the router
+	Timeout        time.Duration
 	// User and Password are a database account that is used to query which server responds behind
 	// the router. It needs no privileges. Without an account, this check is skipped.
 	User     string
@@ -41,7 +41,7 @@ type Options struct {
 	TLS       map[cluster.NodeName]*dbtls.Client
 	RouterTLS *dbtls.Client
 
-	StateFile string // records which content was loaded last
+	StateFile string // file that records which configuration was loaded last
 	Cluster   string
 	Servers   []tmpl.Server // the servers of all data nodes
 }
@@ -51,16 +51,16 @@ type Options struct {
 type Endpoint struct {
 	o          Options
 	file       *template.Endpoint
-	placement  reload.PlacementFile
+	writeTime  reload.PlacementFile
 	statusText string // the server that responded in the last Observe call
 }
 
 // Open returns an endpoint for a routing section. It writes no file and restarts nothing.
 func Open(name string, o Options) (*Endpoint, error) {
-	e := &Endpoint{o: o, placement: reload.NewPlacementFile(o.StateFile)}
+	e := &Endpoint{o: o, writeTime: reload.NewPlacementFile(o.StateFile)}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\n[routing:%s]\nrouting_strategy = first-available\ndestinations = {{.Primary.HostPort}}\n", name, o.Section)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644,
-		UID: -1, GID: -1, Load: e.restart,
+		UID: -1, GID: -1, Load: e.restartRouter,
 		Timeout: o.Timeout, StateFile: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		return err
 	}
 	// The router was starting while the file was written, so it may have read the old one.
-	return e.restart(ctx, false)
+	return e.restartRouter(ctx, false)
 }
 
 // Observe implements endpoint.Endpoint. It checks the file, the running process, and which server
@@ -125,7 +125,7 @@ func (e *Endpoint) StatusText() string { return e.statusText }
 
 // checkFileLoaded returns an error if the process started before the file was written.
 func (e *Endpoint) checkFileLoaded(p reload.Process) error {
-	since, err := e.placement.Since()
+	since, err := e.writeTime.Since()
 	if err != nil {
 		return err
 	}
@@ -139,29 +139,29 @@ func (e *Endpoint) checkFileLoaded(p reload.Process) error {
 	return nil
 }
 
-// restart restarts the router with the current file and waits until it listens. A stopped router is
-// not started. A rollback differs in both respects: it does not wait, and it starts a stopped
-// router, because the new file may have prevented the start.
-func (e *Endpoint) restart(ctx context.Context, isRollback bool) error {
+// restartRouter restarts MySQL Router with the current file and waits until it listens. A stopped
+// router is not started. A rollback differs in both respects: it does not wait, and it starts a
+// stopped router, because the new file may have prevented the start.
+func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	p, err := e.findProcess()
 	stopped := errors.Is(err, reload.ErrNotRunning)
 	switch {
 	case err != nil && !stopped:
 		return err
 	case stopped && !isRollback:
-		return e.placement.Write(reload.NowTicks())
+		return e.writeTime.Write(reload.NowTicks())
 	}
 
 	if !stopped {
 		if err := e.checkStartedWithFile(p); err != nil && isRollback {
-			return nil // nothing was restarted
+			return nil // the router was never restarted, so there is nothing to roll back
 		} else if err != nil {
 			return err
 		}
 	}
 
 	since := reload.NowTicks()
-	if err := e.placement.Write(since); err != nil {
+	if err := e.writeTime.Write(since); err != nil {
 		return err
 	}
 
@@ -170,7 +170,7 @@ func (e *Endpoint) restart(ctx context.Context, isRollback bool) error {
 	if err := reload.WaitForNextTick(ctx, since); err != nil {
 		return err
 	}
-	if _, err := (runcmd.Command{Args: e.o.Restart, Timeout: e.o.Timeout}).Run(ctx); err != nil {
+	if _, err := (runcmd.Command{Args: e.o.RestartCommand, Timeout: e.o.Timeout}).Run(ctx); err != nil {
 		return fmt.Errorf("restart MySQL Router: %w", err)
 	}
 	if isRollback {

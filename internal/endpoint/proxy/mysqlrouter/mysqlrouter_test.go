@@ -125,7 +125,7 @@ func TestSet_RollsBackWhenRestartFails(t *testing.T) {
 	good, main := r.read("shop.conf"), r.read("main.conf")
 	// The restart command reports a failure and fixes nothing, as systemctl does.
 	refused := r.open(unreachableNodes(), func(o *mysqlrouter.Options) {
-		o.Restart = []string{"sh", "-c", "if grep -q '::1' " + o.File +
+		o.RestartCommand = []string{"sh", "-c", "if grep -q '::1' " + o.File +
 			"; then echo 'Job for mysqlrouter.service failed' >&2; exit 1; fi; " + r.restartCommand()}
 	})
 	pid := r.pid()
@@ -142,7 +142,7 @@ func TestSet_RollsBackWhenRestartFails(t *testing.T) {
 
 	// The real router rejects its configuration and exits.
 	breaks := r.open(unreachableNodes(), func(o *mysqlrouter.Options) {
-		o.Restart = []string{"sh", "-c", "if grep -q '::1' " + o.File + "; then echo 'bind_address = nonsense nonsense' >>" +
+		o.RestartCommand = []string{"sh", "-c", "if grep -q '::1' " + o.File + "; then echo 'bind_address = nonsense nonsense' >>" +
 			r.path("main.conf") + "; else cp " + r.path("main.good") + " " + r.path("main.conf") + "; fi; " + r.restartCommand()}
 	})
 	r.write("main.good", main)
@@ -231,7 +231,7 @@ func TestEndpoint_ReportsConfigurationErrors(t *testing.T) {
 		!strings.Contains(err.Error(), "cannot have an empty target") {
 		t.Errorf("with an empty target: %v", err)
 	}
-	idle := r.open(unreachableNodes(), func(o *mysqlrouter.Options) { o.Restart = []string{"touch", r.path("restart-requested")} })
+	idle := r.open(unreachableNodes(), func(o *mysqlrouter.Options) { o.RestartCommand = []string{"touch", r.path("restart-requested")} })
 	err := r.setUntil("the restart command has run", idle, targetOf(unreachableNodes(), "db2", 2),
 		func() bool { _, err := os.Stat(r.path("restart-requested")); return err == nil })
 	if !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "the previous file was restored") {

@@ -235,8 +235,8 @@ func (r *testRouter) open(at map[cluster.NodeName]netip.AddrPort,
 	change ...func(*mysqlrouter.Options)) *mysqlrouter.Endpoint {
 	r.t.Helper()
 	o := mysqlrouter.Options{File: r.path("shop.conf"), Section: "shop", Listen: r.listen, PIDFile: r.path("pid"),
-		Restart: []string{"sh", "-c", r.restartCommand()},
-		Timeout: testTimeout, StateFile: r.path("note.json"), Cluster: "shop"}
+		RestartCommand: []string{"sh", "-c", r.restartCommand()},
+		Timeout:        testTimeout, StateFile: r.path("note.json"), Cluster: "shop"}
 	for _, n := range []cluster.NodeName{"db1", "db2"} {
 		o.Servers = append(o.Servers, tmpl.Server{Node: n, Address: at[n].Addr(), Port: int(at[n].Port())})
 	}
