@@ -46,7 +46,7 @@ func openMySQLRouter(o openParams) (endpoint.Endpoint, error) {
 func openNginx(o openParams) (endpoint.Endpoint, error) {
 	n := o.Nginx
 	return nginx.Open(o.Name, nginx.Options{File: n.File, Upstream: n.Upstream, Port: n.Port, PIDFile: n.PIDFile,
-		Check: n.CheckCommand(), Reload: n.Reload, ProbeAddress: n.Through, WallClock: o.wall, Timeout: o.Timeout, StateFile: o.stateFile(),
+		CheckCommand: n.CheckCommand(), ReloadCommand: n.Reload, ProbeAddress: n.Through, WallClock: o.wall, Timeout: o.Timeout, StateFile: o.stateFile(),
 		Cluster: o.config.Cluster, Servers: o.servers()})
 }
 

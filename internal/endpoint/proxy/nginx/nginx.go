@@ -26,18 +26,18 @@ import (
 
 // Options configures an Endpoint.
 type Options struct {
-	File     string // the file that nginx includes
-	Upstream string
-	Port     int      // upstream port; 0 for the port of the database server
-	PIDFile  string   // PID file of nginx
-	Check    []string // the command that validates the configuration
-	Reload   []string // reload command; if empty, SIGHUP is sent to the process in PIDFile
+	File          string // the file that nginx includes
+	Upstream      string
+	Port          int      // upstream port; 0 for the port of the database server
+	PIDFile       string   // PID file of nginx
+	CheckCommand  []string // the command that validates the configuration
+	ReloadCommand []string // reload command; if empty, SIGHUP is sent to the process in PIDFile
 	// ProbeAddress is where nginx accepts clients for this upstream: a path, or an address and
 	// port. If it is empty, the endpoint does not test whether a server is reachable through nginx.
 	ProbeAddress string
-	WallClock    func() time.Time // for timestamps in messages; default time.Now
-	Timeout      time.Duration    // per command
-	StateFile    string           // records which content was loaded last
+	WallClock    func() time.Time // clock for timestamps in messages; the default is time.Now
+	Timeout      time.Duration    // timeout of each command
+	StateFile    string           // file that records which configuration was loaded last
 	Cluster      string
 	Servers      []tmpl.Server // the servers of all data nodes
 }
@@ -48,7 +48,7 @@ type Endpoint struct {
 	o         Options
 	file      *template.Endpoint
 	probe     probeState
-	placement reload.PlacementFile
+	writeTime reload.PlacementFile
 	now       func() cluster.Instant // this host's clock; tests replace it
 }
 
@@ -57,10 +57,10 @@ func Open(name string, o Options) (*Endpoint, error) {
 	if o.WallClock == nil {
 		o.WallClock = time.Now
 	}
-	e := &Endpoint{o: o, placement: reload.NewPlacementFile(o.StateFile), now: clock.Now}
+	e := &Endpoint{o: o, writeTime: reload.NewPlacementFile(o.StateFile), now: clock.Now}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\nupstream %s {\n    server {{.Primary.HostPort}};\n}\n", name, o.Upstream)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644, UID: -1,
-		GID: -1, Check: o.Check, Load: e.load,
+		GID: -1, Check: o.CheckCommand, Load: e.reloadNginx,
 		Timeout: o.Timeout, StateFile: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err != nil || t.Node == "" {
 		return t, err
 	}
-	since, err := e.placement.Since()
+	since, err := e.writeTime.Since()
 	if err != nil {
 		return endpoint.Target{}, err
 	}
@@ -105,18 +105,19 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	return t, nil
 }
 
-// load makes nginx load the current file, and waits until it has done so, except during a rollback.
-// If nginx is not running, there is nothing to do, because it reads the file when it starts.
-func (e *Endpoint) load(ctx context.Context, isRollback bool) error {
+// reloadNginx makes nginx load the current file, and waits until it has done so, except during a
+// rollback. If nginx is not running, there is nothing to do, because it reads the file when it
+// starts.
+func (e *Endpoint) reloadNginx(ctx context.Context, isRollback bool) error {
 	m, err := findMaster(e.o.PIDFile)
 	if errors.Is(err, reload.ErrNotRunning) {
-		return e.placement.Write(0)
+		return e.writeTime.Write(0)
 	}
 	if err != nil {
 		return err
 	}
 	since := reload.NowTicks()
-	if err := e.placement.Write(since); err != nil {
+	if err := e.writeTime.Write(since); err != nil {
 		return err
 	}
 
@@ -125,8 +126,8 @@ func (e *Endpoint) load(ctx context.Context, isRollback bool) error {
 	if err := reload.WaitForNextTick(ctx, since); err != nil {
 		return err
 	}
-	if len(e.o.Reload) > 0 {
-		_, err = (runcmd.Command{Args: e.o.Reload, Timeout: e.o.Timeout}).Run(ctx)
+	if len(e.o.ReloadCommand) > 0 {
+		_, err = (runcmd.Command{Args: e.o.ReloadCommand, Timeout: e.o.Timeout}).Run(ctx)
 	} else {
 		err = unix.Kill(m.pid, unix.SIGHUP)
 	}

@@ -172,7 +172,7 @@ func (p *testNginx) stop() {
 
 func (p *testNginx) options(nodes map[cluster.NodeName]netip.AddrPort) nginx.Options {
 	o := nginx.Options{File: p.file(), Upstream: "shop", PIDFile: filepath.Join(p.dir, "pid"),
-		Check: p.command("-t", "-q"), Timeout: testTimeout,
+		CheckCommand: p.command("-t", "-q"), Timeout: testTimeout,
 		StateFile: filepath.Join(p.dir, "note.json"), Cluster: "shop"}
 	for n, at := range nodes {
 		o.Servers = append(o.Servers, tmpl.Server{Node: n, Address: at.Addr(), Port: int(at.Port())})
@@ -332,7 +332,7 @@ func TestSet_RollsBackRejectedFile(t *testing.T) {
 func TestObserve_DetectsUnloadedFile(t *testing.T) {
 	p := newTestNginx(t, streamConf).start()
 	p.freeze()
-	err := p.open(func(o *nginx.Options) { o.Check, o.Timeout = nil, 200*time.Millisecond }).Set(
+	err := p.open(func(o *nginx.Options) { o.CheckCommand, o.Timeout = nil, 200*time.Millisecond }).Set(
 		t.Context(), unreachableTarget("db1", 1))
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "the previous file was restored") {
 		t.Errorf("unexpected error: %v", err)

@@ -55,10 +55,10 @@ func (e *Endpoint) Maintain(ctx context.Context, target endpoint.Target) error {
 		return nil
 	}
 	if errors.Is(err, context.Canceled) {
-		return err // the target has changed
+		return err // the probe was cancelled because the endpoint's target has changed
 	}
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil {
-		err = context.Cause(ctx) // the cause includes the timeout
+		err = context.Cause(ctx) // the context's cause states the length of the timeout
 	}
 	if t.err == nil {
 		t.failingSince = e.o.WallClock()

@@ -34,7 +34,7 @@ func (m masterProcess) workers(since uint64) (old []int, young int, err error) {
 		}
 		title, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		if err != nil || string(bytes.TrimRight(title, "\x00 ")) != "nginx: worker process" {
-			continue // exited, shutting down, or not a worker
+			continue // this child process has exited, is shutting down or is not a worker
 		}
 		began, err := reload.StartTicks(pid)
 		switch {
