@@ -61,8 +61,8 @@ func openProxySQL(o openParams) (endpoint.Endpoint, error) {
 		hosts[n] = h
 	}
 
-	options := proxysql.Options{Admins: p.Admins, User: p.User, Password: o.secret.Reveal(), AnyName: p.AnyName,
-		Writers: p.Writers, Readers: p.Readers, PrimaryReads: p.PrimaryReads, Save: p.Save, Hosts: hosts}
+	options := proxysql.Options{AdminAddresses: p.Admins, User: p.User, Password: o.secret.Reveal(), SkipHostnameCheck: p.AnyName,
+		WriterHostgroup: p.Writers, Readers: p.Readers, PrimaryServesReads: p.PrimaryReads, SaveToDisk: p.Save, Hosts: hosts}
 	if p.Encrypted {
 		var err error
 		if options.TLS, err = pki.Files(p.TLS).ClientTLS(); err != nil {

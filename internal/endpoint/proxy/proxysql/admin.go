@@ -46,7 +46,7 @@ func dialAdmin(ctx context.Context, at, user, password string, encrypted *tls.Co
 	conn, err := a.db.Conn(ctx)
 	if err != nil {
 		a.close()
-		return nil, fmt.Errorf("connect to the admin interface as %s: %w", user, withHint(err))
+		return nil, fmt.Errorf("connect to the admin interface as %s: %w", user, addRemedyToError(err))
 	}
 	_ = conn.Close() // returns the connection to the single-connection pool
 	return a, nil
@@ -56,7 +56,7 @@ func (a *adminConn) close() { _ = a.db.Close() }
 
 // adminTLSConfig returns the TLS configuration for the admin interface, or nil if TLS is disabled.
 func adminTLSConfig(o Options) *tls.Config {
-	if o.TLS == nil || !o.AnyName {
+	if o.TLS == nil || !o.SkipHostnameCheck {
 		return o.TLS
 	}
 	c := o.TLS.Clone()
@@ -78,8 +78,8 @@ func adminTLSConfig(o Options) *tls.Config {
 	return c
 }
 
-// withHint adds the remedy to a known ProxySQL error.
-func withHint(err error) error {
+// addRemedyToError adds the remedy to a known ProxySQL error.
+func addRemedyToError(err error) error {
 	var mysqlErr *mysql.MySQLError
 	var name x509.HostnameError
 	switch {
@@ -109,7 +109,7 @@ func withHint(err error) error {
 
 func (a *adminConn) exec(ctx context.Context, statement string) error {
 	if _, err := a.db.ExecContext(ctx, statement); err != nil {
-		return fmt.Errorf("run %q: %w", statement, withHint(err))
+		return fmt.Errorf("run %q: %w", statement, addRemedyToError(err))
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (a *adminConn) exec(ctx context.Context, statement string) error {
 func query[T any](ctx context.Context, a *adminConn, statement string, into func(*T) []any) ([]T, error) {
 	rows, err := a.db.QueryContext(ctx, statement)
 	if err != nil {
-		return nil, fmt.Errorf("run %q: %w", statement, withHint(err))
+		return nil, fmt.Errorf("run %q: %w", statement, addRemedyToError(err))
 	}
 	defer rows.Close()
 	var all []T
@@ -133,11 +133,12 @@ func query[T any](ctx context.Context, a *adminConn, statement string, into func
 	return all, nil
 }
 
-// readServers reads the servers of the given hostgroups from one layer.
+// readServers reads the servers of the given hostgroups from one ProxySQL configuration layer:
+// runtime, memory or disk.
 func (a *adminConn) readServers(ctx context.Context, layer string, groups []int) ([]serverRow, error) {
 	all, err := query(ctx, a, fmt.Sprintf("SELECT hostgroup_id, hostname, port, status, %s FROM %s WHERE hostgroup_id IN (%s) ORDER BY hostgroup_id, hostname, port",
 		strings.Join(settings[:], ", "), layer, joinInts(groups)), func(r *serverRow) []any {
-		into := []any{&r.group, &r.Name, &r.Port, &r.status}
+		into := []any{&r.hostgroup, &r.Name, &r.Port, &r.status}
 		for i := range r.settings {
 			into = append(into, &r.settings[i])
 		}
@@ -157,7 +158,7 @@ func joinInts(groups []int) string {
 // refers to it. A server in such a hostgroup would never receive clients.
 func (a *adminConn) checkHostgroupKnown(ctx context.Context, group int, layers ...[]serverRow) error {
 	for _, rows := range layers {
-		if slices.ContainsFunc(rows, func(r serverRow) bool { return r.group == group }) {
+		if slices.ContainsFunc(rows, func(r serverRow) bool { return r.hostgroup == group }) {
 			return nil
 		}
 	}

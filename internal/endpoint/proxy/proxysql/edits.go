@@ -19,7 +19,7 @@ const (
 
 // serverRow is one row of mysql_servers.
 type serverRow struct {
-	group int
+	hostgroup int
 	Host
 	status   string
 	settings [len(settings)]int
@@ -45,7 +45,7 @@ func (e *Endpoint) planStatements(rows []serverRow, target endpoint.Target) (sta
 	to := e.o.Hosts[target.Node]
 	found := false
 	for _, r := range rows {
-		if r.group != e.o.Writers {
+		if r.hostgroup != e.o.WriterHostgroup {
 			continue
 		}
 		want := statusOfflineHard
@@ -61,7 +61,7 @@ func (e *Endpoint) planStatements(rows []serverRow, target endpoint.Target) (sta
 		return statements
 	}
 	if !found {
-		statements = append(statements, e.insertServerSQL(rows, e.o.Writers, to))
+		statements = append(statements, e.insertServerSQL(rows, e.o.WriterHostgroup, to))
 	}
 	if e.o.Readers == 0 {
 		return statements
@@ -74,15 +74,15 @@ func (e *Endpoint) planStatements(rows []serverRow, target endpoint.Target) (sta
 
 // readerStatements returns the statements that add a node to the readers or take it out.
 func (e *Endpoint) readerStatements(rows []serverRow, n cluster.NodeName, target endpoint.Target) []string {
-	i := slices.IndexFunc(rows, func(r serverRow) bool { return r.group == e.o.Readers && r.Host == e.o.Hosts[n] })
+	i := slices.IndexFunc(rows, func(r serverRow) bool { return r.hostgroup == e.o.Readers && r.Host == e.o.Hosts[n] })
 	switch {
-	case n == target.Node && (i < 0 || e.o.PrimaryReads):
+	case n == target.Node && (i < 0 || e.o.PrimaryServesReads):
 		return nil
 	case i < 0:
 		return []string{e.insertServerSQL(rows, e.o.Readers, e.o.Hosts[n])}
 	case n == target.Node && rows[i].isRoutable():
 		return []string{updateStatusSQL(rows[i], statusOfflineHard)}
-	case n != target.Node && !e.o.PrimaryReads && rows[i].status == statusOfflineHard:
+	case n != target.Node && !e.o.PrimaryServesReads && rows[i].status == statusOfflineHard:
 		return []string{updateStatusSQL(rows[i], statusOnline)}
 	}
 	return nil
@@ -90,7 +90,7 @@ func (e *Endpoint) readerStatements(rows []serverRow, n cluster.NodeName, target
 
 func updateStatusSQL(r serverRow, status string) string {
 	return fmt.Sprintf("UPDATE mysql_servers SET status=%s WHERE hostgroup_id=%d AND hostname=%s AND port=%d",
-		quoteSQL(status), r.group, quoteSQL(r.Name), r.Port)
+		quoteSQL(status), r.hostgroup, quoteSQL(r.Name), r.Port)
 }
 
 // insertServerSQL returns a statement that adds a server to a hostgroup, with the same settings as
@@ -98,9 +98,9 @@ func updateStatusSQL(r serverRow, status string) string {
 func (e *Endpoint) insertServerSQL(rows []serverRow, group int, h Host) string {
 	columns, values := []string{"hostgroup_id", "hostname", "port", "status", "comment"},
 		[]string{fmt.Sprint(group), quoteSQL(h.Name), fmt.Sprint(h.Port), quoteSQL(statusOnline), quoteSQL("made by Baton")}
-	model := slices.IndexFunc(rows, func(r serverRow) bool { _, ours := e.nodeAt(r.Host); return ours && r.group == group })
+	model := slices.IndexFunc(rows, func(r serverRow) bool { _, ours := e.nodeAt(r.Host); return ours && r.hostgroup == group })
 	if model < 0 {
-		model = slices.IndexFunc(rows, func(r serverRow) bool { return r.group == group })
+		model = slices.IndexFunc(rows, func(r serverRow) bool { return r.hostgroup == group })
 	}
 	if model >= 0 {
 		for i, name := range settings {

@@ -24,23 +24,24 @@ import (
 
 // Options configures an Endpoint.
 type Options struct {
-	// Admins are the admin interfaces of the ProxySQL instances, each an address and port. All
-	// instances must route to the same node.
-	Admins   []string
-	User     string
-	Password string
+	// AdminAddresses are the admin interfaces of the ProxySQL instances, each an address and port.
+	// All instances must route to the same node.
+	AdminAddresses []string
+	User           string
+	Password       string
 	// TLS is the TLS configuration for the admin interfaces. A nil value disables TLS.
 	TLS *tls.Config
-	// AnyName accepts any certificate signed by a trusted CA, regardless of its host name.
-	AnyName bool
-	// Writers is the hostgroup in which only the primary is online.
-	Writers int
+	// SkipHostnameCheck accepts any certificate signed by a trusted CA, regardless of its host
+	// name.
+	SkipHostnameCheck bool
+	// WriterHostgroup is the hostgroup in which only the primary is online.
+	WriterHostgroup int
 	// Readers is the hostgroup of the replicas, or 0 if there is none.
 	Readers int
-	// PrimaryReads keeps the primary in the reader hostgroup if it is already there.
-	PrimaryReads bool
-	// Save writes changes to disk, so that they survive a restart of ProxySQL.
-	Save bool
+	// PrimaryServesReads keeps the primary in the reader hostgroup if it is already there.
+	PrimaryServesReads bool
+	// SaveToDisk writes changes to disk, so that they survive a restart of ProxySQL.
+	SaveToDisk bool
 	// Hosts maps each node to its server's entry in mysql_servers.
 	Hosts map[cluster.NodeName]Host
 }
@@ -59,7 +60,7 @@ type Endpoint struct {
 	o           Options
 	tls         *tls.Config
 	guard       endpoint.EpochGuard
-	statusTexts []string // per instance, from the last Observe call
+	statusTexts []string // status text of each ProxySQL instance at the last Observe call
 }
 
 // Open returns an endpoint for a hostgroup. It does not connect to ProxySQL.
@@ -70,20 +71,20 @@ func Open(name string, o Options) *Endpoint {
 // Observe implements endpoint.Endpoint by reading the runtime tables. It reports a wrong target if
 // ProxySQL has shunned the primary.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
-	targets := make([]endpoint.Target, len(e.o.Admins))
-	e.statusTexts = make([]string, len(e.o.Admins))
+	targets := make([]endpoint.Target, len(e.o.AdminAddresses))
+	e.statusTexts = make([]string, len(e.o.AdminAddresses))
 	err := e.forEachAdmin(ctx, func(i int, a *adminConn) error {
 		rows, err := a.readServers(ctx, runtimeTable, e.hostgroups())
 		if err == nil {
 			targets[i], err = e.writerTarget(rows)
-			e.statusTexts[i] = e.describeConnections(ctx, a, e.o.Admins[i])
+			e.statusTexts[i] = e.describeConnections(ctx, a, e.o.AdminAddresses[i])
 		}
 		return err
 	})
 	if err != nil {
 		return endpoint.Target{}, err
 	}
-	return endpoint.CommonTarget(e.o.Admins, targets)
+	return endpoint.CommonTarget(e.o.AdminAddresses, targets)
 }
 
 // StatusText implements endpoint.StatusReporter. It lists the servers of the writer hostgroup and
@@ -97,7 +98,7 @@ func (e *Endpoint) StatusText() string {
 // What matters is whether ProxySQL is connected to the new primary, and whether sessions still use
 // the old one.
 func (e *Endpoint) describeConnections(ctx context.Context, a *adminConn, at string) string {
-	pools, err := a.connectionPools(ctx, e.o.Writers)
+	pools, err := a.connectionPools(ctx, e.o.WriterHostgroup)
 	if err != nil {
 		return ""
 	}
@@ -121,7 +122,7 @@ func (e *Endpoint) describeConnections(ctx context.Context, a *adminConn, at str
 
 // forEachAdmin calls do for all ProxySQL instances in parallel, each with its own connection.
 func (e *Endpoint) forEachAdmin(ctx context.Context, do func(i int, a *adminConn) error) error {
-	return endpoint.ForEachInstance("ProxySQL", e.o.Admins, func(i int, at string) error {
+	return endpoint.ForEachInstance("ProxySQL", e.o.AdminAddresses, func(i int, at string) error {
 		a, err := dialAdmin(ctx, at, e.o.User, e.o.Password, e.tls)
 		if err != nil {
 			return err
@@ -133,9 +134,9 @@ func (e *Endpoint) forEachAdmin(ctx context.Context, do func(i int, a *adminConn
 
 func (e *Endpoint) hostgroups() []int {
 	if e.o.Readers == 0 {
-		return []int{e.o.Writers}
+		return []int{e.o.WriterHostgroup}
 	}
-	return []int{e.o.Writers, e.o.Readers}
+	return []int{e.o.WriterHostgroup, e.o.Readers}
 }
 
 // writerTarget returns the node that the given runtime rows route writes to.
@@ -143,7 +144,7 @@ func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
 	var in []serverRow
 	var names []string
 	for _, r := range rows {
-		if r.group == e.o.Writers && r.isRoutable() {
+		if r.hostgroup == e.o.WriterHostgroup && r.isRoutable() {
 			in = append(in, r)
 			names = append(names, e.displayName(r))
 		}
@@ -155,12 +156,12 @@ func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
 	case 1:
 	default:
 		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d routes to %s at the same time",
-			e.o.Writers, strings.Join(names, " and "))
+			e.o.WriterHostgroup, strings.Join(names, " and "))
 	}
 
 	n, ok := e.nodeAt(in[0].Host)
 	if !ok {
-		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d routes to %s, which is not the server of any node", e.o.Writers,
+		return endpoint.Target{}, endpoint.WrongTargetf("hostgroup %d routes to %s, which is not the server of any node", e.o.WriterHostgroup,
 			in[0].Host)
 	}
 	t := endpoint.Target{Node: n, Port: in[0].Port}
@@ -168,7 +169,7 @@ func (e *Endpoint) writerTarget(rows []serverRow) (endpoint.Target, error) {
 		t.Addresses = []netip.Addr{address}
 	}
 	if in[0].status == statusShunned {
-		return t, endpoint.WrongTargetf("hostgroup %d contains %s, but ProxySQL has shunned it: connections to it failed, or ProxySQL's monitor cannot reach it", e.o.Writers, n)
+		return t, endpoint.WrongTargetf("hostgroup %d contains %s, but ProxySQL has shunned it: connections to it failed, or ProxySQL's monitor cannot reach it", e.o.WriterHostgroup, n)
 	}
 	return t, nil
 }
@@ -239,7 +240,7 @@ func (e *Endpoint) applyTarget(ctx context.Context, a *adminConn, target endpoin
 	// That difference does not require a reload.
 	for _, r := range rows {
 		if r.status == statusOfflineHard && !slices.ContainsFunc(running,
-			func(t serverRow) bool { return t.group == r.group && t.Host == r.Host }) {
+			func(t serverRow) bool { return t.hostgroup == r.hostgroup && t.Host == r.Host }) {
 			running = append(running, r)
 		}
 	}
@@ -256,7 +257,7 @@ func (e *Endpoint) applyTarget(ctx context.Context, a *adminConn, target endpoin
 		}
 	}
 
-	if !e.o.Save {
+	if !e.o.SaveToDisk {
 		return nil
 	}
 	saved, err := a.readServers(ctx, diskTable, e.hostgroups())

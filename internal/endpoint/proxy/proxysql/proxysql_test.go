@@ -34,10 +34,10 @@ func startProxySQL(t testing.TB) *proxysqltest.Server {
 }
 
 func testOptions(servers ...*proxysqltest.Server) proxysql.Options {
-	o := proxysql.Options{User: proxysqltest.User, Password: proxysqltest.Password, Writers: 10, Readers: 20,
-		PrimaryReads: true, Save: true, Hosts: testHosts()}
+	o := proxysql.Options{User: proxysqltest.User, Password: proxysqltest.Password, WriterHostgroup: 10, Readers: 20,
+		PrimaryServesReads: true, SaveToDisk: true, Hosts: testHosts()}
 	for _, s := range servers {
-		o.Admins = append(o.Admins, s.Addr())
+		o.AdminAddresses = append(o.AdminAddresses, s.Addr())
 	}
 	return o
 }
@@ -70,7 +70,7 @@ func TestEndpoint_Conformance(t *testing.T) {
 
 // The test checks the rows in all three layers, and after a restart of ProxySQL. Existing rows keep
 // their settings, a new row copies those of its hostgroup, and nothing else changes.
-func TestSet_UpdatesAllLayersAndKeepsSettings(t *testing.T) {
+func TestSet_UpdatesMemoryRuntimeAndDiskAndKeepsSettings(t *testing.T) {
 	s := startProxySQL(t)
 	e := proxysql.Open("proxysql", testOptions(s))
 	mustRouteTo(t, e, targetOf("db1", 1))
@@ -104,7 +104,7 @@ func TestSet_UpdatesAllLayersAndKeepsSettings(t *testing.T) {
 }
 
 // A single LOAD replaces the old primary with the new one. Nothing changes for clients before it.
-func TestSet_SwapsWritersInOneLoad(t *testing.T) {
+func TestSet_SwapsWritersInOneLoadToRuntime(t *testing.T) {
 	s := startProxySQL(t)
 	o := testOptions(s)
 	o.Readers = 0
@@ -175,7 +175,7 @@ func TestSet_CompletesInterruptedChange(t *testing.T) {
 func TestSet_ManagesReaderHostgroup(t *testing.T) {
 	s := startProxySQL(t)
 	o := testOptions(s)
-	o.PrimaryReads = false
+	o.PrimaryServesReads = false
 	e := proxysql.Open("proxysql", o)
 	s.Exec("UPDATE mysql_servers SET status='OFFLINE_SOFT' WHERE hostname='db3.example.org'") // an operator is working on db3
 	readers := func() []string {
@@ -293,7 +293,7 @@ func TestSet_ReportsErrorsWithHints(t *testing.T) {
 		"a wrong password": {change: func(o *proxysql.Options) { o.Password = "wr0ng" },
 			wantErr: []string{"as baton: Error 1045 (28000): ProxySQL Error: Access denied for user 'baton'",
 				"admin-admin_credentials must list this user with this password"}},
-		"closed port": {change: func(o *proxysql.Options) { o.Admins = []string{free.Addr().String()} },
+		"closed port": {change: func(o *proxysql.Options) { o.AdminAddresses = []string{free.Addr().String()} },
 			wantErr: []string{"connect to the admin interface as baton", "connection refused"}},
 		"a read-only admin interface": {before: func(s *proxysqltest.Server) {
 			s.InjectError("UPDATE", "attempt to write a readonly database")
@@ -305,7 +305,7 @@ func TestSet_ReportsErrorsWithHints(t *testing.T) {
 		"another version": {before: func(s *proxysqltest.Server) {
 			s.Exec("ALTER TABLE mysql_servers DROP COLUMN max_latency_ms")
 		}, wantErr: []string{"no such column: max_latency_ms"}},
-		"unknown writer hostgroup": {change: func(o *proxysql.Options) { o.Writers = 11 },
+		"unknown writer hostgroup": {change: func(o *proxysql.Options) { o.WriterHostgroup = 11 },
 			wantErr: []string{"hostgroup 11 is unknown: it has no servers, and no user or query rule routes to it"}},
 		"unknown reader hostgroup": {change: func(o *proxysql.Options) { o.Readers = 21 },
 			wantErr: []string{"hostgroup 21 is unknown"}},
@@ -405,7 +405,7 @@ func TestStatus_DescribesConnections(t *testing.T) {
 func TestSet_LeavesDiskUnchangedWithoutSave(t *testing.T) {
 	s := startProxySQL(t)
 	o := testOptions(s)
-	o.Save = false
+	o.SaveToDisk = false
 	mustRouteTo(t, proxysql.Open("proxysql", o), targetOf("db2", 1))
 	if got := s.Servers("disk.mysql_servers")[0]; got != "10 10.77.0.11:3306 ONLINE" {
 		t.Errorf("on the disk: %q", got)

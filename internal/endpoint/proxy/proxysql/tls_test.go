@@ -72,7 +72,7 @@ func (s testCA) clientConfig() *tls.Config {
 	return &tls.Config{RootCAs: pool}
 }
 
-func TestAdmin_TLS(t *testing.T) {
+func TestAdminInterface_ConnectsWithTLS(t *testing.T) {
 	own, other := newTestCA(t), newTestCA(t)
 	for name, tt := range map[string]struct {
 		serverCert *tls.Certificate // nil: the server does not offer TLS
@@ -100,7 +100,7 @@ func TestAdmin_TLS(t *testing.T) {
 				s.EnableTLS(*tt.serverCert)
 			}
 			o := testOptions(s)
-			o.TLS, o.AnyName = tt.clientTLS, tt.anyName
+			o.TLS, o.SkipHostnameCheck = tt.clientTLS, tt.anyName
 			e := proxysql.Open("proxysql", o)
 			err := e.Set(t.Context(), targetOf("db2", 1))
 			if tt.wantErr != "" {
