@@ -18,7 +18,7 @@ import (
 const (
 	serverVersion    = "8.0.11 (ProxySQL Admin Module)"
 	capabilitySSL    = 0x800                                         // a client that sets this flag switches to TLS
-	capabilities     = 0x1 | 0x8 | 0x200 | 0x2000 | 0x8000 | 0x80000 // long password, with a database, 4.1, transactions, secure connection, plugin
+	capabilities     = 0x1 | 0x8 | 0x200 | 0x2000 | 0x8000 | 0x80000 // capability flags: long password, connect with database, protocol 4.1, transactions, secure connection, auth plugin
 	statusAutocommit = 0x2
 	authPlugin       = "mysql_native_password"
 
@@ -192,7 +192,7 @@ func (s *Server) serve(conn net.Conn) {
 				err = c.writeResultSet(columns, rows)
 			}
 
-		default: // including prepared statements
+		default: // all other commands are rejected, including prepared statements
 			err = c.writeError("Command not supported")
 		}
 		if err != nil {
