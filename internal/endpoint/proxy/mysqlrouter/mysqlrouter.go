@@ -51,13 +51,13 @@ type Options struct {
 type Endpoint struct {
 	o          Options
 	file       *template.Endpoint
-	writeTime  reload.PlacementFile
+	writeTime  reload.WriteTimeFile
 	statusText string // the server that responded in the last Observe call
 }
 
 // Open returns an endpoint for a routing section. It writes no file and restarts nothing.
 func Open(name string, o Options) (*Endpoint, error) {
-	e := &Endpoint{o: o, writeTime: reload.NewPlacementFile(o.StateFile)}
+	e := &Endpoint{o: o, writeTime: reload.NewWriteTimeFile(o.StateFile)}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\n[routing:%s]\nrouting_strategy = first-available\ndestinations = {{.Primary.HostPort}}\n", name, o.Section)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644,
 		UID: -1, GID: -1, Load: e.restartRouter,
@@ -125,7 +125,7 @@ func (e *Endpoint) StatusText() string { return e.statusText }
 
 // checkFileLoaded returns an error if the process started before the file was written.
 func (e *Endpoint) checkFileLoaded(p reload.Process) error {
-	since, err := e.writeTime.Since()
+	since, err := e.writeTime.ReadTicks()
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	case err != nil && !stopped:
 		return err
 	case stopped && !isRollback:
-		return e.writeTime.Write(reload.NowTicks())
+		return e.writeTime.WriteTicks(reload.NowTicks())
 	}
 
 	if !stopped {
@@ -161,7 +161,7 @@ func (e *Endpoint) restartRouter(ctx context.Context, isRollback bool) error {
 	}
 
 	since := reload.NowTicks()
-	if err := e.writeTime.Write(since); err != nil {
+	if err := e.writeTime.WriteTicks(since); err != nil {
 		return err
 	}
 

@@ -48,7 +48,7 @@ type Endpoint struct {
 	o         Options
 	file      *template.Endpoint
 	probe     probeState
-	writeTime reload.PlacementFile
+	writeTime reload.WriteTimeFile
 	now       func() cluster.Instant // this host's clock; tests replace it
 }
 
@@ -57,7 +57,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 	if o.WallClock == nil {
 		o.WallClock = time.Now
 	}
-	e := &Endpoint{o: o, writeTime: reload.NewPlacementFile(o.StateFile), now: clock.Now}
+	e := &Endpoint{o: o, writeTime: reload.NewWriteTimeFile(o.StateFile), now: clock.Now}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\nupstream %s {\n    server {{.Primary.HostPort}};\n}\n", name, o.Upstream)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644, UID: -1,
 		GID: -1, Check: o.CheckCommand, Load: e.reloadNginx,
@@ -84,7 +84,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if err != nil || t.Node == "" {
 		return t, err
 	}
-	since, err := e.writeTime.Since()
+	since, err := e.writeTime.ReadTicks()
 	if err != nil {
 		return endpoint.Target{}, err
 	}
@@ -111,13 +111,13 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 func (e *Endpoint) reloadNginx(ctx context.Context, isRollback bool) error {
 	m, err := findMaster(e.o.PIDFile)
 	if errors.Is(err, reload.ErrNotRunning) {
-		return e.writeTime.Write(0)
+		return e.writeTime.WriteTicks(0)
 	}
 	if err != nil {
 		return err
 	}
 	since := reload.NowTicks()
-	if err := e.writeTime.Write(since); err != nil {
+	if err := e.writeTime.WriteTicks(since); err != nil {
 		return err
 	}
 

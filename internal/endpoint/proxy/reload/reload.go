@@ -25,7 +25,7 @@ import (
 // Process is a running process.
 type Process struct {
 	PID  int
-	Name string   // the kernel's name for it, at most 15 bytes
+	Name string   // process name in /proc/PID/comm, at most 15 bytes
 	Args []string // the command line, which the process may have overwritten
 }
 
@@ -113,29 +113,29 @@ func PollUntil(ctx context.Context, cond func() (bool, error)) error {
 	}
 }
 
-// PlacementFile records on disk when a configuration file was last written.
-type PlacementFile struct{ File string }
+// WriteTimeFile records on disk when a configuration file was last written.
+type WriteTimeFile struct{ File string }
 
-// NewPlacementFile returns the PlacementFile that belongs to an endpoint's state file.
-func NewPlacementFile(stateFile string) PlacementFile {
-	return PlacementFile{strings.TrimSuffix(stateFile, filepath.Ext(stateFile)) + "-loaded" + filepath.Ext(stateFile)}
+// NewWriteTimeFile returns the WriteTimeFile that belongs to an endpoint's state file.
+func NewWriteTimeFile(stateFile string) WriteTimeFile {
+	return WriteTimeFile{strings.TrimSuffix(stateFile, filepath.Ext(stateFile)) + "-loaded" + filepath.Ext(stateFile)}
 }
 
-// placementRecord is the content of a PlacementFile.
-type placementRecord struct {
+// writeTimeEntry is the content of a WriteTimeFile.
+type writeTimeEntry struct {
 	Boot  string `json:"boot"`
-	Ticks uint64 `json:"ticks"` // clock ticks since that boot
+	Ticks uint64 `json:"ticks"` // clock ticks since the boot that the Boot field identifies
 }
 
-// Write records that processes that start after since read the new file. Call it before reloading
-// or restarting the daemon.
-func (p PlacementFile) Write(since uint64) error {
-	text, err := json.Marshal(placementRecord{bootID(), since})
+// WriteTicks records the clock tick after which a starting process reads the new configuration
+// file. Call it before reloading or restarting the daemon.
+func (p WriteTimeFile) WriteTicks(since uint64) error {
+	text, err := json.Marshal(writeTimeEntry{bootID(), since})
 	if err == nil {
 		err = os.MkdirAll(filepath.Dir(p.File), 0o700)
 	}
 	if err == nil {
-		err = os.WriteFile(p.File, append(text, '\n'), 0o600) // Since treats a partially written file as written just now
+		err = os.WriteFile(p.File, append(text, '\n'), 0o600) // no atomic write is needed: ReadTicks treats a partial file as written just now
 	}
 	if err != nil {
 		return fmt.Errorf("record when the configuration file was written: %w", err)
@@ -143,12 +143,12 @@ func (p PlacementFile) Write(since uint64) error {
 	return nil
 }
 
-// Since returns the tick after which a process must have started to have read the file. It returns
-// 0 if every process has read it, because the host has rebooted since or the daemon was not
-// running.
-func (p PlacementFile) Since() (uint64, error) {
+// ReadTicks returns the clock tick after which a process must have started to have read the
+// configuration file. It returns 0 if every process has read the file, because the host has
+// rebooted since or the daemon was not running.
+func (p WriteTimeFile) ReadTicks() (uint64, error) {
 	text, err := os.ReadFile(p.File)
-	var n placementRecord
+	var n writeTimeEntry
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return 0, nil // the daemon was not running when the file was written

@@ -60,19 +60,19 @@ func TestFindProcess_ValidatesPIDFile(t *testing.T) {
 	}
 }
 
-func TestPlacementFile_OrdersProcessStartAndWrite(t *testing.T) {
-	placed := reload.NewPlacementFile(filepath.Join(t.TempDir(), "state", "web.json"))
+func TestWriteTimeFile_TellsIfProcessStartedAfterWrite(t *testing.T) {
+	placed := reload.NewWriteTimeFile(filepath.Join(t.TempDir(), "state", "web.json"))
 	if filepath.Base(placed.File) != "web-loaded.json" {
 		t.Errorf("the placement file is %s", placed.File)
 	}
-	if since, err := placed.Since(); since != 0 || err != nil {
+	if since, err := placed.ReadTicks(); since != 0 || err != nil {
 		t.Errorf("without a placement file: %d, %v", since, err)
 	}
 	now := reload.NowTicks()
-	if err := placed.Write(now); err != nil {
+	if err := placed.WriteTicks(now); err != nil {
 		t.Fatal(err)
 	}
-	if since, err := placed.Since(); since != now || err != nil {
+	if since, err := placed.ReadTicks(); since != now || err != nil {
 		t.Errorf("wrote %d, but Since() = %d, %v", now, since, err)
 	}
 	if began, err := reload.StartTicks(os.Getpid()); began > now || err != nil {
@@ -99,7 +99,7 @@ func TestPlacementFile_OrdersProcessStartAndWrite(t *testing.T) {
 		if err := os.WriteFile(placed.File, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		since, err := placed.Since()
+		since, err := placed.ReadTicks()
 		if torn := strings.HasPrefix(name, "a torn"); err != nil || torn && since <= now || !torn && since != 0 {
 			t.Errorf("%s: %d, %v", name, since, err)
 		}
