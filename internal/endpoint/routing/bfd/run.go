@@ -25,38 +25,38 @@ type Peer struct {
 // changed for every session state change, in order for each peer. It returns an error if no session
 // can start, for example because FRR's bfdd already uses the port.
 func Run(ctx context.Context, peers []Peer, log *slog.Logger, changed func(netip.Addr, StateChange)) error {
-	r := &runner{log: log, byPeer: map[netip.Addr]*activeSession{}}
+	r := &runner{log: log, sessionsByPeer: map[netip.Addr]*activeSession{}}
 	for _, p := range peers {
 		out := &sender{to: p.Address, from: p.Local}
 		defer out.close()
 		s := &activeSession{peer: p.Address, log: log, wake: make(chan struct{}, 1), send: out.send,
-			drain: r.drain, onChange: changed,
+			drainSockets: r.drainSockets, onChange: changed,
 			session: NewSession(p.Settings, rand.Uint32N(1<<32-1)+1, time.Now())}
-		r.byPeer[p.Address] = s
+		r.sessionsByPeer[p.Address] = s
 	}
 
 	if err := r.listen(peers); err != nil {
 		return err
 	}
 	var running sync.WaitGroup
-	for _, s := range r.byPeer {
+	for _, s := range r.sessionsByPeer {
 		running.Go(func() { s.run(ctx) })
 	}
 	var reading sync.WaitGroup
 	for _, l := range r.listeners {
-		reading.Go(func() { l.read(r.deliver) })
+		reading.Go(func() { l.read(r.deliverPacket) })
 	}
 	running.Wait()
-	r.close()
+	r.closeListeners()
 	reading.Wait()
 	return nil
 }
 
 // runner holds all sessions of this host and their shared receive sockets.
 type runner struct {
-	log       *slog.Logger
-	listeners []*listener
-	byPeer    map[netip.Addr]*activeSession
+	log            *slog.Logger
+	listeners      []*listener
+	sessionsByPeer map[netip.Addr]*activeSession
 }
 
 func (r *runner) listen(peers []Peer) error {
@@ -66,7 +66,7 @@ func (r *runner) listen(peers []Peer) error {
 		}
 		l, err := listen(v6)
 		if err != nil {
-			r.close()
+			r.closeListeners()
 			return fmt.Errorf("listen for BFD packets: %w", err)
 		}
 		r.listeners = append(r.listeners, l)
@@ -74,22 +74,22 @@ func (r *runner) listen(peers []Peer) error {
 	return nil
 }
 
-func (r *runner) close() {
+func (r *runner) closeListeners() {
 	for _, l := range r.listeners {
 		l.close()
 	}
 }
 
-// drain delivers the packets that are still unread in the sockets.
-func (r *runner) drain() {
+// drainSockets delivers the BFD packets that are still unread in the sockets.
+func (r *runner) drainSockets() {
 	for _, l := range r.listeners {
-		l.drain(r.deliver)
+		l.drain(r.deliverPacket)
 	}
 }
 
-// deliver hands a packet to its session (RFC 5880, section 6.8.6; RFC 5881, section 5).
-func (r *runner) deliver(from netip.Addr, ttl int, b []byte) {
-	s, ok := r.byPeer[from]
+// deliverPacket passes a BFD packet to its session (RFC 5880, section 6.8.6; RFC 5881, section 5).
+func (r *runner) deliverPacket(from netip.Addr, ttl int, b []byte) {
+	s, ok := r.sessionsByPeer[from]
 	if !ok || ttl != 255 {
 		return // only a directly connected sender can deliver TTL 255
 	}
@@ -104,12 +104,12 @@ func (r *runner) deliver(from netip.Addr, ttl int, b []byte) {
 
 // activeSession drives a Session with the real clock and sockets.
 type activeSession struct {
-	peer     netip.Addr
-	log      *slog.Logger
-	wake     chan struct{}
-	send     func(b []byte) error
-	drain    func()
-	onChange func(netip.Addr, StateChange)
+	peer         netip.Addr
+	log          *slog.Logger
+	wake         chan struct{}
+	send         func(b []byte) error
+	drainSockets func()
+	onChange     func(netip.Addr, StateChange)
 
 	mu      sync.Mutex
 	session *Session
@@ -142,7 +142,7 @@ func (s *activeSession) run(ctx context.Context) {
 		}
 
 		if s.isDetectionTimeExpired() {
-			s.drain() // this process may have stalled, so read queued packets first
+			s.drainSockets() // this process may have stalled, so read queued packets first
 		}
 		s.mu.Lock()
 		send, changes := s.session.Step(time.Now(), rand.Float64())

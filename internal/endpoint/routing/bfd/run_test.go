@@ -30,9 +30,9 @@ func newFakeLink(t *testing.T) *fakeLink {
 	for i := range l.ends {
 		l.ends[i] = &activeSession{peer: netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}),
 			log: slog.New(slog.DiscardHandler), wake: make(chan struct{}, 1),
-			session: NewSession(Settings{50 * time.Millisecond, 3}, uint32(i+1), time.Now()),
-			send:    func(b []byte) error { l.transmit(1-i, b); return nil },
-			drain:   func() { l.drain(i) },
+			session:      NewSession(Settings{50 * time.Millisecond, 3}, uint32(i+1), time.Now()),
+			send:         func(b []byte) error { l.transmit(1-i, b); return nil },
+			drainSockets: func() { l.drain(i) },
 			onChange: func(_ netip.Addr, c StateChange) {
 				l.mu.Lock()
 				defer l.mu.Unlock()

@@ -52,7 +52,7 @@ type Session struct {
 	remoteMinRx         time.Duration // the neighbour's minimum receive interval
 	remoteDesiredTx     time.Duration // the neighbour's desired transmit interval
 	remoteMultiplier    uint8         // the neighbour's detection multiplier
-	demand              bool
+	remoteDemandMode    bool
 
 	polling      bool      // our intervals changed, and the neighbour has not yet sent Final
 	finalPending bool      // the neighbour sent Poll and waits for Final
@@ -74,7 +74,7 @@ func (s *Session) Receive(p Packet, now time.Time) error {
 		return errors.New("packet belongs to another session")
 	}
 	before := s.txInterval()
-	s.remoteDiscriminator, s.remoteState, s.demand = p.MyDiscriminator, p.State, p.Demand
+	s.remoteDiscriminator, s.remoteState, s.remoteDemandMode = p.MyDiscriminator, p.State, p.Demand
 	s.remoteMinRx, s.remoteDesiredTx, s.remoteMultiplier = p.RequiredRx, p.DesiredTx, p.Multiplier
 	s.lastReceived = now
 	s.finalPending = s.finalPending || p.Poll
@@ -138,7 +138,7 @@ func (s *Session) NextDeadline() time.Time {
 // previous call. jitter is a number from 0 to 1.
 func (s *Session) Step(now time.Time, jitter float64) (send []Packet, changes []StateChange) {
 	if at, ok := s.DetectionDeadline(); ok && !now.Before(at) {
-		s.lastReceived, s.remoteDiscriminator, s.demand = time.Time{}, 0, false
+		s.lastReceived, s.remoteDiscriminator, s.remoteDemandMode = time.Time{}, 0, false
 		s.remoteState, s.remoteMinRx = Down, time.Microsecond
 		if s.state != Down {
 			s.setState(Down, DetectionTimeExpired, false)
@@ -185,7 +185,7 @@ func (s *Session) txInterval() time.Duration { return max(s.desiredTxInterval(),
 // isSendingPeriodically reports whether the session sends periodic packets (RFC 5880, section
 // 6.8.7).
 func (s *Session) isSendingPeriodically() bool {
-	quiet := s.demand && s.state == Up && s.remoteState == Up && !s.polling
+	quiet := s.remoteDemandMode && s.state == Up && s.remoteState == Up && !s.polling
 	return s.remoteMinRx > 0 && !quiet
 }
 

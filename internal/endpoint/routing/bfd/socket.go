@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	port = 3784 // RFC 5881, section 4
+	port = 3784 // BFD control port (RFC 5881, section 4)
 	// Packets are sent from a port in this range. The port stays the same for the whole session.
 	minSourcePort, maxSourcePort = 49152, 65535
-	// dscpNetworkControl is the traffic class for network control (CS6), which switches prioritize.
+	// dscpNetworkControl is the traffic class for network control (CS6), which network switches
+	// prioritize.
 	dscpNetworkControl = 0xc0
 )
 
