@@ -12,7 +12,7 @@ import (
 func openBGP(o openParams) (endpoint.Endpoint, error) {
 	b := o.BGP
 	communities, large := b.ParsedCommunities()
-	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.EffectiveRouterID(b), Listen: b.Listen,
+	options := bgp.Options{AS: uint32(b.AS), RouterID: o.config.EffectiveRouterID(b), ListenPort: b.Listen,
 		Addresses: o.config.LoopbackVIPs(), HasAddress: isLocalAddress, NextHops: b.NextHopAddresses(), Communities: communities,
 		LocalPref: uint32(b.LocalPref), Self: o.config.Node}
 	for _, l := range large {
@@ -20,8 +20,8 @@ func openBGP(o openParams) (endpoint.Endpoint, error) {
 	}
 
 	for i, n := range b.Neighbors {
-		to := bgp.Neighbor{Address: n.Address, AS: uint32(n.AS), Port: n.Port, Local: n.LocalAddress, Hops: n.Hops,
-			TTLSecurity: n.TTLSecurity, Hold: n.HoldTime}
+		to := bgp.Neighbor{Address: n.Address, AS: uint32(n.AS), Port: n.Port, LocalAddress: n.LocalAddress, Hops: n.Hops,
+			TTLSecurity: n.TTLSecurity, HoldTime: n.HoldTime}
 		if i < len(o.neighborPasswords) {
 			to.Password = o.neighborPasswords[i].Reveal()
 		}

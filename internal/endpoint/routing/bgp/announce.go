@@ -16,7 +16,7 @@ import (
 // desiredState specifies how this host announces its addresses.
 type desiredState struct {
 	role  role
-	epoch cluster.Epoch // used with rolePrimary
+	epoch cluster.Epoch // the epoch determines the metric of rolePrimary
 }
 
 type role int
@@ -27,14 +27,14 @@ const (
 	roleStandby role = iota
 	// rolePrimary announces the addresses with the metric of the epoch.
 	rolePrimary
-	// roleMuted announces nothing, even if the host has the addresses.
-	roleMuted
+	// roleWithdrawn announces no routes, even if the host has the VIPs.
+	roleWithdrawn
 )
 
 // announcement holds the BGP attributes that vary for an announced address.
 type announcement struct {
-	med      uint32
-	shutdown bool
+	med                uint32
+	isGracefulShutdown bool
 }
 
 const (
@@ -47,7 +47,7 @@ const (
 
 func (w desiredState) announcement() announcement {
 	if w.role != rolePrimary {
-		return announcement{med: baseMED, shutdown: true}
+		return announcement{med: baseMED, isGracefulShutdown: true}
 	}
 	return announcement{med: baseMED - uint32(min(w.epoch, baseMED))}
 }
@@ -65,22 +65,22 @@ func (s *Speaker) syncAnnouncements() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.server == nil {
-		return s.problem
+		return s.runErr
 	}
 	var errs []error
-	for _, a := range s.o.Addresses {
-		here, err := s.o.HasAddress(a)
+	for _, a := range s.options.Addresses {
+		here, err := s.options.HasAddress(a)
 		errs = append(errs, err) // on error, treat the address as absent
 		current, isAnnounced := s.announced[a]
 		switch want := s.desired.announcement(); {
-		case (err != nil || !here || s.desired.role == roleMuted) && isAnnounced:
+		case (err != nil || !here || s.desired.role == roleWithdrawn) && isAnnounced:
 			err := s.server.DeletePath(apiutil.DeletePathRequest{Paths: []*apiutil.Path{s.toGoBGPPath(a, current)}})
 			if err != nil {
 				errs = append(errs, fmt.Errorf("withdraw %s: %w", a, err))
 				continue
 			}
 			delete(s.announced, a)
-		case err != nil || !here || s.desired.role == roleMuted || isAnnounced && current == want:
+		case err != nil || !here || s.desired.role == roleWithdrawn || isAnnounced && current == want:
 		default:
 			if _, err := s.server.AddPath(apiutil.AddPathRequest{Paths: []*apiutil.Path{s.toGoBGPPath(a, want)}}); err != nil {
 				errs = append(errs, fmt.Errorf("announce %s: %w", a, err))
@@ -95,12 +95,12 @@ func (s *Speaker) syncAnnouncements() error {
 
 // toGoBGPPath converts an announcement to a GoBGP path.
 func (s *Speaker) toGoBGPPath(a netip.Addr, n announcement) *apiutil.Path {
-	nlri, _ := gobgp.NewIPAddrPrefix(netip.PrefixFrom(a, a.BitLen())) // a is valid
+	nlri, _ := gobgp.NewIPAddrPrefix(netip.PrefixFrom(a, a.BitLen())) // the address is valid, so no error is possible
 	hop := netip.IPv6Unspecified()
 	if a.Is4() {
-		hop = netip.IPv4Unspecified() // means the host's own address in each session
+		hop = netip.IPv4Unspecified() // the unspecified next hop means this host's address in each BGP session
 	}
-	for _, h := range s.o.NextHops {
+	for _, h := range s.options.NextHops {
 		if h.Is4() == a.Is4() {
 			hop = h
 		}
@@ -116,23 +116,23 @@ func (s *Speaker) toGoBGPPath(a netip.Addr, n announcement) *apiutil.Path {
 		attributes = append(attributes, reach)
 	}
 
-	communities := s.o.Communities
-	if n.shutdown {
+	communities := s.options.Communities
+	if n.isGracefulShutdown {
 		communities = append([]uint32{gracefulShutdown}, communities...)
 	}
 	if len(communities) > 0 {
 		attributes = append(attributes, gobgp.NewPathAttributeCommunities(communities))
 	}
-	if len(s.o.LargeCommunities) > 0 {
+	if len(s.options.LargeCommunities) > 0 {
 		var large []*gobgp.LargeCommunity
-		for _, l := range s.o.LargeCommunities {
+		for _, l := range s.options.LargeCommunities {
 			large = append(large, &gobgp.LargeCommunity{ASN: l[0], LocalData1: l[1], LocalData2: l[2]})
 		}
 		attributes = append(attributes, gobgp.NewPathAttributeLargeCommunities(large))
 	}
 
-	if s.o.LocalPref > 0 {
-		attributes = append(attributes, gobgp.NewPathAttributeLocalPref(s.o.LocalPref))
+	if s.options.LocalPref > 0 {
+		attributes = append(attributes, gobgp.NewPathAttributeLocalPref(s.options.LocalPref))
 	}
 	return &apiutil.Path{Family: familyOf(a), Nlri: nlri, Attrs: attributes}
 }
@@ -149,11 +149,11 @@ func (s *Speaker) advertisedTo() (map[netip.Addr][]netip.Addr, error) {
 		return nil, err
 	}
 	advertised := map[netip.Addr][]netip.Addr{}
-	for _, n := range s.o.Neighbors {
+	for _, n := range s.options.Neighbors {
 		if !isEstablished(states[n.Address]) {
 			continue
 		}
-		for _, f := range n.families(s.o) {
+		for _, f := range n.families(s.options) {
 			if !isFamilyNegotiated(states[n.Address], f) {
 				continue
 			}

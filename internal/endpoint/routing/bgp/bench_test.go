@@ -39,7 +39,7 @@ func startBenchSpeaker(b *testing.B, kind string, withBFD bool) (testEnv, *bgp.E
 	w.DB.IP(b, "addr add 10.79.1.12/24 dev eth0")
 	routers[kind](b, w.Router)
 	o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) {
-		n.Local, n.Hold = w.secondHostAddr(), 3*time.Second
+		n.LocalAddress, n.HoldTime = w.secondHostAddr(), 3*time.Second
 		if withBFD {
 			n.BFD = bfd.Settings{Interval: 50 * time.Millisecond, Multiplier: 3}
 		}

@@ -8,7 +8,8 @@
 // the desired state. The kernel removes the address when the lease ends, and this process then
 // withdraws it. A process that cannot see the removal cannot send either. If it is killed, its
 // connections close. If it is frozen or the host is dead, the router notices within the BFD
-// detection time, or the hold time without BFD. Until then, clients are routed to a closed gate.
+// detection time, or the hold time without BFD. Until then, clients are routed to this host, whose
+// firewall gate blocks them.
 package bgp
 
 import (
@@ -35,9 +36,9 @@ import (
 type Options struct {
 	AS       uint32
 	RouterID netip.Addr // an IPv4 address that no other speaker has
-	// Listen is the port on which routers may connect. 0 disables incoming connections.
-	Listen    int
-	Neighbors []Neighbor
+	// ListenPort is the port on which routers may connect. 0 disables incoming connections.
+	ListenPort int
+	Neighbors  []Neighbor
 	// Addresses are the VIPs that route clients to the primary. HasAddress reports whether this
 	// host has one of them.
 	Addresses  []netip.Addr
@@ -47,7 +48,7 @@ type Options struct {
 	NextHops         []netip.Addr
 	Communities      []uint32
 	LargeCommunities []LargeCommunity
-	LocalPref        uint32 // sent to iBGP neighbours; 0 means the default of 100
+	LocalPref        uint32 // LOCAL_PREF for iBGP neighbours; 0 means the default of 100
 	// FloodHoldDown is how long a session stays down after the router sent too many routes. 0 means
 	// one minute.
 	FloodHoldDown time.Duration
@@ -61,17 +62,17 @@ type LargeCommunity [3]uint32
 type Neighbor struct {
 	Address netip.Addr
 	AS      uint32
-	// Local is the host's address in the session. If it is zero, the kernel chooses the source
-	// address.
-	Local    netip.Addr
-	Port     int    // 0 means 179
-	Password string // TCP MD5 password (RFC 2385); empty disables it
+	// LocalAddress is this host's address in the BGP session. If it is zero, the kernel chooses the
+	// source address.
+	LocalAddress netip.Addr
+	Port         int    // the router's BGP port; 0 means 179
+	Password     string // TCP MD5 password (RFC 2385); empty disables it
 	// Hops is the maximum number of routers between this host and the neighbour. 0 means directly
 	// connected.
 	Hops int
 	// TTLSecurity makes both ends reject packets from more distant senders (RFC 5082).
 	TTLSecurity bool
-	Hold        time.Duration // hold time in whole seconds, at least 3
+	HoldTime    time.Duration // hold time in whole seconds, at least 3
 	BFD         bfd.Settings  // the zero value disables BFD
 }
 
@@ -102,21 +103,21 @@ func familyOf(a netip.Addr) gobgp.Family {
 
 // Speaker is the BGP speaker of this host. It is safe for concurrent use.
 type Speaker struct {
-	o   Options
-	log *slog.Logger
+	options Options
+	log     *slog.Logger
 
 	// mu also serializes announcements, so the latest observed state is the one announced.
 	mu        sync.Mutex
-	server    *server.BgpServer // nil while the speaker is not running
-	problem   error             // why the speaker or BFD is not running
+	server    *server.BgpServer // the GoBGP server; nil while the speaker is not running
+	runErr    error             // why the speaker or BFD is not running
 	desired   desiredState
 	announced map[netip.Addr]announcement
-	links     map[netip.Addr]*neighborState
+	neighbors map[netip.Addr]*neighborState
 }
 
 // New returns a speaker without starting it.
 func New(o Options, log *slog.Logger) *Speaker {
-	return &Speaker{o: o, log: log, problem: errors.New("the BGP speaker has not started yet")}
+	return &Speaker{options: o, log: log, runErr: errors.New("the BGP speaker has not started yet")}
 }
 
 // retryDelay is the delay before the speaker or BFD is started again after a local failure.
@@ -135,7 +136,7 @@ func (s *Speaker) Run(ctx context.Context) {
 		}
 		s.log.WarnContext(ctx, "BGP speaker failed", "err", err)
 		s.mu.Lock()
-		s.problem = err
+		s.runErr = err
 		s.mu.Unlock()
 		clock.Sleep(ctx, retryDelay)
 	}
@@ -143,32 +144,32 @@ func (s *Speaker) Run(ctx context.Context) {
 
 // runSpeaker runs one GoBGP server until ctx ends or an error occurs.
 func (s *Speaker) runSpeaker(ctx context.Context) error {
-	logs := newLogAdapter(s.log, len(s.o.Neighbors))
+	logs := newLogAdapter(s.log, len(s.options.Neighbors))
 	level := &slog.LevelVar{}
 	level.Set(slog.LevelDebug)
 	b := server.NewBgpServer(server.LoggerOption(slog.New(logs), level))
 	var running sync.WaitGroup
 	running.Go(b.Serve)
 	defer running.Wait()
-	defer b.Stop() // notifies the routers
+	defer b.Stop() // Stop also notifies the routers of the shutdown
 	port := int32(-1)
-	if s.o.Listen > 0 {
-		port = int32(s.o.Listen)
+	if s.options.ListenPort > 0 {
+		port = int32(s.options.ListenPort)
 	}
 	if err := b.StartBgp(ctx, &api.StartBgpRequest{
-		Global: &api.Global{Asn: s.o.AS, RouterId: s.o.RouterID.String(), ListenPort: port}}); err != nil {
+		Global: &api.Global{Asn: s.options.AS, RouterId: s.options.RouterID.String(), ListenPort: port}}); err != nil {
 		return fmt.Errorf("start the BGP speaker: %w", err)
 	}
 	if err := rejectImportedRoutes(ctx, b); err != nil {
 		return fmt.Errorf("set the BGP import policy: %w", err)
 	}
 	links := map[netip.Addr]*neighborState{}
-	for _, n := range s.o.Neighbors {
+	for _, n := range s.options.Neighbors {
 		links[n.Address] = &neighborState{reason: logs.trackNeighbor(n.Address)}
 	}
 	s.setRunning(b, links)
 	defer s.setStopped()
-	for _, n := range s.o.Neighbors {
+	for _, n := range s.options.Neighbors {
 		if err := b.AddPeer(ctx, &api.AddPeerRequest{Peer: s.toGoBGPPeer(n)}); err != nil {
 			return fmt.Errorf("add BGP neighbour %s: %w", n.Address, err)
 		}
@@ -179,7 +180,7 @@ func (s *Speaker) runSpeaker(ctx context.Context) error {
 	running.Go(func() { s.runBFD(ctx, lost) })
 	running.Go(func() { s.probeRejections(ctx, links) })
 	defer cancel()
-	return s.runEventLoop(ctx, lost, logs.flooded)
+	return s.runEventLoop(ctx, lost, logs.overPrefixLimit)
 }
 
 // rejectImportedRoutes installs an import policy that accepts only local routes. Routes received
@@ -199,14 +200,14 @@ func rejectImportedRoutes(ctx context.Context, b *server.BgpServer) error {
 func (s *Speaker) setRunning(b *server.BgpServer, links map[netip.Addr]*neighborState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.server, s.links, s.announced, s.problem = b, links, map[netip.Addr]announcement{}, nil
+	s.server, s.neighbors, s.announced, s.runErr = b, links, map[netip.Addr]announcement{}, nil
 }
 
 func (s *Speaker) setStopped() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.server, s.links, s.announced = nil, nil, nil
-	s.problem = errors.New("the BGP speaker has stopped")
+	s.server, s.neighbors, s.announced = nil, nil, nil
+	s.runErr = errors.New("the BGP speaker has stopped")
 }
 
 // runEventLoop keeps the announcements in sync with the host's addresses. It resets a session when
@@ -234,7 +235,7 @@ func (s *Speaker) runEventLoop(ctx context.Context, lost, flooded <-chan netip.A
 				s.resumeHeldDownSessions(ctx, heldDown)
 			case n := <-flooded:
 				s.removeSession(ctx, n)
-				heldDown[n] = time.After(cmp.Or(s.o.FloodHoldDown, time.Minute))
+				heldDown[n] = time.After(cmp.Or(s.options.FloodHoldDown, time.Minute))
 			case n := <-lost:
 				if heldDown[n] == nil {
 					s.resetSession(ctx, n)

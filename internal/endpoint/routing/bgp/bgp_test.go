@@ -62,14 +62,14 @@ func (w testEnv) options() bgp.Options {
 		Addresses: serviceAddrs, HasAddress: w.DB.HasAddress, Self: "db1",
 		Communities: []uint32{65001<<16 | 50}, LargeCommunities: []bgp.LargeCommunity{{65001, 1, 2}},
 		Neighbors: []bgp.Neighbor{
-			{Address: router4, AS: 65000, Password: "sesame", Hold: 9 * time.Second},
-			{Address: router6, AS: 65000, Hold: 9 * time.Second}}}
+			{Address: router4, AS: 65000, Password: "sesame", HoldTime: 9 * time.Second},
+			{Address: router6, AS: 65000, HoldTime: 9 * time.Second}}}
 }
 
 // optionsForNeighbor returns options with a single IPv4 neighbour.
 func (w testEnv) optionsForNeighbor(address string, change ...func(*bgp.Neighbor)) bgp.Options {
 	o := w.options()
-	n := bgp.Neighbor{Address: netip.MustParseAddr(address), AS: 65000, Hold: 9 * time.Second}
+	n := bgp.Neighbor{Address: netip.MustParseAddr(address), AS: 65000, HoldTime: 9 * time.Second}
 	for _, f := range change {
 		f(&n)
 	}
@@ -125,7 +125,7 @@ func TestSpeaker_Announcements(t *testing.T) {
 	}
 	var stop func()
 	w.main, stop = startSpeaker(t, w.options())
-	o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) { n.Local, n.BFD = w.secondHostAddr(), fastBFD })
+	o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) { n.LocalAddress, n.BFD = w.secondHostAddr(), fastBFD })
 	o.RouterID = w.secondHostAddr()
 	var stopAnother func()
 	w.another, stopAnother = startSpeaker(t, o)

@@ -32,8 +32,8 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if err := e.guard.CheckEpoch(ctx, target.Epoch); err != nil {
 		return err
 	}
-	if target.Node != e.o.Self {
-		return e.setDesiredState(desiredState{role: roleMuted})
+	if target.Node != e.options.Self {
+		return e.setDesiredState(desiredState{role: roleWithdrawn})
 	}
 	problem := e.setDesiredState(desiredState{role: rolePrimary, epoch: target.Epoch})
 	for {
@@ -41,7 +41,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 			problem = e.checkAdvertised()
 		}
 		if problem == nil || !clock.Sleep(ctx, advertisePollInterval) {
-			return problem // more informative than the context's timeout error
+			return problem // this error is more informative than the context's timeout error
 		}
 		problem = e.syncAnnouncements()
 	}
@@ -57,9 +57,9 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 		return endpoint.Target{}, err
 	}
 	if e.checkAdvertised() != nil {
-		return endpoint.Target{}, nil // Set reports what is missing
+		return endpoint.Target{}, nil // Set reports which address is not advertised, and why
 	}
-	return endpoint.Target{Node: e.o.Self}, nil
+	return endpoint.Target{Node: e.options.Self}, nil
 }
 
 // checkAdvertised returns nil if every address has been advertised to at least one router.
@@ -69,8 +69,8 @@ func (e *Endpoint) checkAdvertised() error {
 	if err != nil {
 		return err
 	}
-	for _, a := range e.o.Addresses {
-		here, err := e.o.HasAddress(a)
+	for _, a := range e.options.Addresses {
+		here, err := e.options.HasAddress(a)
 		switch {
 		case err != nil:
 			return err
@@ -110,10 +110,10 @@ func (e *Endpoint) checkSessions(includeBFD bool) error {
 	var errs []error
 	if includeBFD {
 		e.mu.Lock()
-		errs = append(errs, e.problem)
+		errs = append(errs, e.runErr)
 		e.mu.Unlock()
 	}
-	for _, n := range e.o.Neighbors {
+	for _, n := range e.options.Neighbors {
 		errs = append(errs, e.checkNeighbor(n, states[n.Address]))
 	}
 	return endpoint.JoinErrors(errs)

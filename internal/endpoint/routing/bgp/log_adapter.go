@@ -11,9 +11,9 @@ import (
 	gobgp "github.com/osrg/gobgp/v4/pkg/packet/bgp"
 )
 
-// downReason holds the latest known reason why the session with a neighbour is down.
-type downReason struct {
-	at netip.Addr
+// sessionDownReason holds the latest known reason why the BGP session with a neighbour is down.
+type sessionDownReason struct {
+	neighbor netip.Addr
 
 	mu          sync.Mutex
 	text        string
@@ -24,13 +24,13 @@ type downReason struct {
 	needsProbe chan struct{}
 }
 
-func (w *downReason) get() string {
+func (w *sessionDownReason) get() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.text
 }
 
-func (w *downReason) set(text string) {
+func (w *sessionDownReason) set(text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.frozen {
@@ -40,7 +40,7 @@ func (w *downReason) set(text string) {
 
 // freeze sets the reason and ignores later updates until unfreeze is called. It reports whether the
 // reason was not frozen before.
-func (w *downReason) freeze(text string) bool {
+func (w *sessionDownReason) freeze(text string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	changed := !w.frozen
@@ -49,13 +49,13 @@ func (w *downReason) freeze(text string) bool {
 }
 
 // unfreeze allows updates of the reason again.
-func (w *downReason) unfreeze() {
+func (w *sessionDownReason) unfreeze() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.frozen = false
 }
 
-func (w *downReason) isFrozen() bool {
+func (w *sessionDownReason) isFrozen() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.frozen
@@ -65,27 +65,28 @@ func (w *downReason) isFrozen() bool {
 // extracts those reasons and forwards warnings to the agent's log.
 type logAdapter struct {
 	log      *slog.Logger
-	neighbor string // the neighbour that the records are about
+	neighbor string // the BGP neighbour that the log records are about
 
-	reasons *reasonRegistry
-	flooded chan netip.Addr // neighbours that sent too many routes, once per session
+	reasons         *downReasonRegistry
+	overPrefixLimit chan netip.Addr // neighbours that sent too many routes, once per session
 }
 
-type reasonRegistry struct {
+type downReasonRegistry struct {
 	mu         sync.Mutex
-	byNeighbor map[string]*downReason
+	byNeighbor map[string]*sessionDownReason
 }
 
 // newLogAdapter returns a logAdapter for the given number of neighbours.
 func newLogAdapter(log *slog.Logger, neighbours int) logAdapter {
-	return logAdapter{log: log, reasons: &reasonRegistry{byNeighbor: map[string]*downReason{}}, flooded: make(chan netip.Addr, neighbours)}
+	return logAdapter{log: log, reasons: &downReasonRegistry{byNeighbor: map[string]*sessionDownReason{}}, overPrefixLimit: make(chan netip.Addr, neighbours)}
 }
 
-// trackNeighbor returns a downReason that is updated from the neighbour's future log records.
-func (o logAdapter) trackNeighbor(at netip.Addr) *downReason {
+// trackNeighbor returns a sessionDownReason that is updated from the neighbour's future log
+// records.
+func (o logAdapter) trackNeighbor(at netip.Addr) *sessionDownReason {
 	o.reasons.mu.Lock()
 	defer o.reasons.mu.Unlock()
-	w := &downReason{at: at, needsProbe: make(chan struct{}, 1)}
+	w := &sessionDownReason{neighbor: at, needsProbe: make(chan struct{}, 1)}
 	o.reasons.byNeighbor[at.String()] = w
 	return w
 }
@@ -120,10 +121,10 @@ func (o logAdapter) Handle(ctx context.Context, r slog.Record) error {
 	switch {
 	case w == nil:
 	case w.isFrozen():
-		return nil // GoBGP repeats this for every message until the peer is removed
+		return nil // GoBGP repeats this log record for every message until the peer is removed
 	case r.Message == "prefix limit reached":
 		if w.freeze(fmt.Sprintf("the session was closed because the router sent more than %d routes, which use memory and are not needed on this host: configure the router to send none", maxPrefixes)) {
-			o.flooded <- w.at // never blocks: the buffer has one slot per neighbour
+			o.overPrefixLimit <- w.neighbor // never blocks: the buffer has one slot per neighbour
 		}
 	default:
 		w.updateFromLog(r.Message, attrs)
@@ -142,7 +143,7 @@ func (o logAdapter) Handle(ctx context.Context, r slog.Record) error {
 
 // updateFromLog updates the reason from one GoBGP log record. It matches on the message text, which
 // the tests of rejected sessions check against the GoBGP version in use.
-func (w *downReason) updateFromLog(message string, attrs map[string]slog.Value) {
+func (w *sessionDownReason) updateFromLog(message string, attrs map[string]slog.Value) {
 	switch message {
 	case "try to connect": // the attempt may take two seconds to time out
 		w.setIfEmpty("the router has not responded yet: " + noResponseHint)
@@ -165,7 +166,7 @@ func (w *downReason) updateFromLog(message string, attrs map[string]slog.Value) 
 		w.set("the router closed the connection without a reason: check that it has this host as a neighbour")
 	case "Peer Down":
 		switch reason := attrs["Reason"].String(); {
-		case strings.HasPrefix(reason, "notification"): // already recorded from the notification
+		case strings.HasPrefix(reason, "notification"): // the reason was already recorded from the BGP NOTIFICATION
 		case reason == "unknown": // this host closed the session
 		default:
 			w.set("the session was lost: " + reason)
@@ -174,7 +175,7 @@ func (w *downReason) updateFromLog(message string, attrs map[string]slog.Value) 
 }
 
 // setIfEmpty sets a provisional reason if there is no reason yet.
-func (w *downReason) setIfEmpty(text string) {
+func (w *sessionDownReason) setIfEmpty(text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.text == "" {
@@ -184,7 +185,7 @@ func (w *downReason) setIfEmpty(text string) {
 
 // requestProbe records that the router rejected the session for an unknown reason, and requests a
 // probe to find the reason.
-func (w *downReason) requestProbe() {
+func (w *sessionDownReason) requestProbe() {
 	w.mu.Lock()
 	if w.text == "" || w.provisional {
 		w.text, w.provisional = "the router closed the session during setup, and the reason is not known yet", false

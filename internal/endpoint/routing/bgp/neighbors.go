@@ -18,23 +18,23 @@ import (
 // neighborState holds the BFD state of a neighbour and the last reason why its BGP session was
 // down.
 type neighborState struct {
-	reason *downReason // why the session was last down
+	reason *sessionDownReason // why the session was last down
 
 	// BFD state, guarded by the speaker's lock.
 	bfdState      bfd.State
 	lastBFDChange bfd.StateChange
 }
 
-// wantsBFD reports whether BFD is enabled for the neighbour.
-func (n Neighbor) wantsBFD() bool { return n.BFD.Interval > 0 }
+// isBFDEnabled reports whether BFD is enabled for the neighbour.
+func (n Neighbor) isBFDEnabled() bool { return n.BFD.Interval > 0 }
 
 // runBFD runs BFD and sends the address of each neighbour whose path failed to lost. If BFD cannot
 // start on this host, it retries, and routers rely on the hold timer in the meantime.
 func (s *Speaker) runBFD(ctx context.Context, lost chan<- netip.Addr) {
 	var peers []bfd.Peer
-	for _, n := range s.o.Neighbors {
-		if n.wantsBFD() {
-			peers = append(peers, bfd.Peer{Address: n.Address, Local: n.Local, Settings: n.BFD})
+	for _, n := range s.options.Neighbors {
+		if n.isBFDEnabled() {
+			peers = append(peers, bfd.Peer{Address: n.Address, Local: n.LocalAddress, Settings: n.BFD})
 		}
 	}
 
@@ -44,18 +44,18 @@ func (s *Speaker) runBFD(ctx context.Context, lost chan<- netip.Addr) {
 			return
 		}
 		s.log.WarnContext(ctx, "failed to run BFD", "err", err)
-		s.setProblem(err)
+		s.setRunError(err)
 		if clock.Sleep(ctx, retryDelay) {
-			s.setProblem(nil)
+			s.setRunError(nil)
 		}
 	}
 }
 
-func (s *Speaker) setProblem(err error) {
+func (s *Speaker) setRunError(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.server != nil {
-		s.problem = err
+		s.runErr = err
 	}
 }
 
@@ -79,7 +79,7 @@ func (s *Speaker) onBFDChange(ctx context.Context, at netip.Addr, c bfd.StateCha
 // toGoBGPPeer converts a neighbour to a GoBGP peer. Graceful restart is never negotiated, because a
 // router that kept the route to a host without a speaker would keep sending clients there.
 func (s *Speaker) toGoBGPPeer(n Neighbor) *api.Peer {
-	hold := uint64(n.Hold / time.Second)
+	hold := uint64(n.HoldTime / time.Second)
 	p := &api.Peer{
 		Conf: &api.PeerConf{NeighborAddress: n.Address.String(), PeerAsn: n.AS, AuthPassword: n.Password},
 		Timers: &api.Timers{Config: &api.TimersConfig{HoldTime: hold, KeepaliveInterval: max(hold/3, 1),
@@ -87,8 +87,8 @@ func (s *Speaker) toGoBGPPeer(n Neighbor) *api.Peer {
 		Transport: &api.Transport{RemotePort: uint32(n.port())},
 	}
 
-	if n.Local.IsValid() {
-		p.Transport.LocalAddress = n.Local.String()
+	if n.LocalAddress.IsValid() {
+		p.Transport.LocalAddress = n.LocalAddress.String()
 	}
 	switch {
 	case n.TTLSecurity:
@@ -97,7 +97,7 @@ func (s *Speaker) toGoBGPPeer(n Neighbor) *api.Peer {
 		p.EbgpMultihop = &api.EbgpMultihop{Enabled: true, MultihopTtl: uint32(n.Hops + 1)}
 	}
 
-	for _, f := range n.families(s.o) {
+	for _, f := range n.families(s.options) {
 		family := &api.Family{Afi: api.Family_Afi(f.Afi()), Safi: api.Family_Safi(f.Safi())}
 		p.AfiSafis = append(p.AfiSafis, &api.AfiSafi{Config: &api.AfiSafiConfig{Enabled: true, Family: family},
 			PrefixLimits: &api.PrefixLimit{Family: family, MaxPrefixes: maxPrefixes}})
@@ -139,9 +139,9 @@ func (s *Speaker) removeSession(ctx context.Context, at netip.Addr) bool {
 // addSession starts a session with a neighbour whose session was removed.
 func (s *Speaker) addSession(ctx context.Context, at netip.Addr) {
 	b, err := s.runningServer()
-	i := slices.IndexFunc(s.o.Neighbors, func(n Neighbor) bool { return n.Address == at })
+	i := slices.IndexFunc(s.options.Neighbors, func(n Neighbor) bool { return n.Address == at })
 	if err == nil {
-		err = b.AddPeer(ctx, &api.AddPeerRequest{Peer: s.toGoBGPPeer(s.o.Neighbors[i])})
+		err = b.AddPeer(ctx, &api.AddPeerRequest{Peer: s.toGoBGPPeer(s.options.Neighbors[i])})
 	}
 	if err != nil {
 		s.log.WarnContext(ctx, "failed to restart a BGP session", "neighbour", at, "err", err)
@@ -165,7 +165,7 @@ func (s *Speaker) resumeHeldDownSessions(ctx context.Context, heldDown map[netip
 func (s *Speaker) withNeighborState(at netip.Addr, do func(*neighborState)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l := s.links[at]; l != nil {
+	if l := s.neighbors[at]; l != nil {
 		do(l)
 	}
 }
@@ -175,7 +175,7 @@ func (s *Speaker) runningServer() (*server.BgpServer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.server == nil {
-		return nil, s.problem
+		return nil, s.runErr
 	}
 	return s.server, nil
 }
@@ -224,9 +224,9 @@ const (
 
 // checkNeighbor returns the problem with a neighbour's session, or nil if it is healthy.
 func (s *Speaker) checkNeighbor(n Neighbor, p *api.Peer) error {
-	label := fmt.Sprintf("neighbour %s (AS %d, we are AS %d)", n.Address, n.AS, s.o.AS)
+	label := fmt.Sprintf("neighbour %s (AS %d, we are AS %d)", n.Address, n.AS, s.options.AS)
 	s.mu.Lock()
-	l := s.links[n.Address]
+	l := s.neighbors[n.Address]
 	path, change := bfd.Down, bfd.StateChange{}
 	if l != nil {
 		path, change = l.bfdState, l.lastBFDChange
@@ -243,7 +243,7 @@ func (s *Speaker) checkNeighbor(n Neighbor, p *api.Peer) error {
 		return fmt.Errorf("%s has no session: %s", label, cause)
 	}
 
-	if n.wantsBFD() && path != bfd.Up {
+	if n.isBFDEnabled() && path != bfd.Up {
 		if path == bfd.Init {
 			return fmt.Errorf("%s: BFD is coming up: the router has not received packets from this host yet", label)
 		}
@@ -253,7 +253,7 @@ func (s *Speaker) checkNeighbor(n Neighbor, p *api.Peer) error {
 		return fmt.Errorf("%s: BFD is down: %s", label, change.Diagnostic)
 	}
 
-	for _, f := range n.families(s.o) {
+	for _, f := range n.families(s.options) {
 		if !isFamilyNegotiated(p, f) {
 			return fmt.Errorf("%s does not accept %s: activate this address family for this host on the router", label, f)
 		}

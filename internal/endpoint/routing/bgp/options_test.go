@@ -35,11 +35,11 @@ const wantMED = "BGP.med: 3999999995"
 var sessionCases = map[string]sessionCase{
 	"routers open the connection": {host: 21,
 		neighbor: func(n *bgp.Neighbor) { n.Port = 1179 }, // nothing listens on this port
-		options:  func(o *bgp.Options) { o.Listen = 179 },
+		options:  func(o *bgp.Options) { o.ListenPort = 179 },
 		bird:     "passive off;", frr: "no neighbor N passive\n neighbor N timers connect 1",
 		want: map[netip.Addr][]string{service4: {wantMED, "BGP.next_hop: 10.79.1.21"}}},
 	"both ends connect": {host: 20,
-		options: func(o *bgp.Options) { o.Listen = 1790 },
+		options: func(o *bgp.Options) { o.ListenPort = 1790 },
 		bird:    "passive off; neighbor port 1790;",
 		frr:     "no neighbor N passive\n neighbor N timers connect 1\n neighbor N port 1790",
 		want:    map[netip.Addr][]string{service4: {wantMED, "BGP.next_hop: 10.79.1.20"}}},
@@ -117,7 +117,7 @@ func (v sessionCase) speakerOptions(w testEnv) bgp.Options {
 
 	bird, frr := v.routerAddrs()
 	for _, at := range []netip.Addr{bird, frr} {
-		n := bgp.Neighbor{Address: at, AS: 65000, Local: v.localAddr(), Hold: 9 * time.Second}
+		n := bgp.Neighbor{Address: at, AS: 65000, LocalAddress: v.localAddr(), HoldTime: 9 * time.Second}
 		if v.neighbor != nil {
 			v.neighbor(&n)
 		}

@@ -23,7 +23,7 @@ import (
 func (s *Speaker) probeRejections(ctx context.Context, links map[netip.Addr]*neighborState) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
-	for _, n := range s.o.Neighbors {
+	for _, n := range s.options.Neighbors {
 		w := links[n.Address].reason
 		probes.Go(func() {
 			for {
@@ -61,9 +61,9 @@ const probeTimeout = 2 * time.Second
 func (s *Speaker) probeRejection(ctx context.Context, n Neighbor) string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	d := net.Dialer{Control: n.socketControl(n.AS == s.o.AS)}
-	if n.Local.IsValid() {
-		d.LocalAddr = &net.TCPAddr{IP: n.Local.AsSlice()}
+	d := net.Dialer{Control: n.socketControl(n.AS == s.options.AS)}
+	if n.LocalAddress.IsValid() {
+		d.LocalAddr = &net.TCPAddr{IP: n.LocalAddress.AsSlice()}
 	}
 	conn, err := d.DialContext(ctx, "tcp", net.JoinHostPort(n.Address.String(), strconv.Itoa(n.port())))
 	if err != nil {
@@ -72,14 +72,14 @@ func (s *Speaker) probeRejection(ctx context.Context, n Neighbor) string {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
 	as := uint16(gobgp.AS_TRANS)
-	if s.o.AS < 1<<16 {
-		as = uint16(s.o.AS)
+	if s.options.AS < 1<<16 {
+		as = uint16(s.options.AS)
 	}
-	capabilities := []gobgp.ParameterCapabilityInterface{gobgp.NewCapFourOctetASNumber(s.o.AS)}
-	for _, f := range n.families(s.o) {
+	capabilities := []gobgp.ParameterCapabilityInterface{gobgp.NewCapFourOctetASNumber(s.options.AS)}
+	for _, f := range n.families(s.options) {
 		capabilities = append(capabilities, gobgp.NewCapMultiProtocol(f))
 	}
-	open, err := gobgp.NewBGPOpenMessage(as, uint16(n.Hold/time.Second), s.o.RouterID,
+	open, err := gobgp.NewBGPOpenMessage(as, uint16(n.HoldTime/time.Second), s.options.RouterID,
 		[]gobgp.OptionParameterInterface{gobgp.NewOptionParameterCapability(capabilities)})
 	if err != nil {
 		return ""
@@ -154,7 +154,7 @@ func (n Neighbor) setSocketOptions(fd int, ownAS bool) error {
 	if n.TTLSecurity {
 		ttl = 255
 	} else if ownAS {
-		return nil // GoBGP leaves it at the host's default, too
+		return nil // for iBGP, GoBGP also keeps the host's default TTL
 	}
 
 	if n.Address.Is4() {

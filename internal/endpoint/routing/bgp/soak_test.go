@@ -28,7 +28,7 @@ func BenchmarkSoak(b *testing.B) {
 			w.DB.IP(b, "addr add 10.79.1.12/24 dev eth0")
 			routers[kind](b, w.Router) // inherits the priority
 			o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) {
-				n.Local, n.Hold, n.BFD = w.secondHostAddr(), 3*time.Second, bfd.Settings{Interval: 50 * time.Millisecond, Multiplier: 3}
+				n.LocalAddress, n.HoldTime, n.BFD = w.secondHostAddr(), 3*time.Second, bfd.Settings{Interval: 50 * time.Millisecond, Multiplier: 3}
 			})
 			o.RouterID = w.secondHostAddr()
 			var log warningLog

@@ -13,7 +13,7 @@ func (e *Endpoint) StatusText() string {
 		return ""
 	}
 	var all []string
-	for _, a := range e.o.Addresses {
+	for _, a := range e.options.Addresses {
 		if routers := advertised[a]; len(routers) > 0 {
 			all = append(all, fmt.Sprintf("advertised to %s: %s", strings.Trim(fmt.Sprint(routers), "[]"), a))
 		}
