@@ -136,7 +136,7 @@ func TestSession_InteroperatesWithFRRAndBIRD(t *testing.T) {
 	type change func(t *testing.T, rig *bgptest.Topology)
 	for name, tt := range map[string]struct{ breakLink, restoreLink change }{
 		"FRR": {
-			func(t *testing.T, rig *bgptest.Topology) { rig.DB.IP(t, "link set eth0 down") },
+			func(t *testing.T, rig *bgptest.Topology) { rig.DB.RunIP(t, "link set eth0 down") },
 			nil, // recovery would take several seconds
 		},
 		"BIRD": {

@@ -36,7 +36,7 @@ exit
 // without BFD.
 func startBenchSpeaker(b *testing.B, kind string, withBFD bool) (testEnv, *bgp.Endpoint) {
 	w := testEnv{Topology: bgptest.NewInCurrentNamespace(b, 7)}
-	w.DB.IP(b, "addr add 10.79.1.12/24 dev eth0")
+	w.DB.RunIP(b, "addr add 10.79.1.12/24 dev eth0")
 	routers[kind](b, w.Router)
 	o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) {
 		n.LocalAddress, n.HoldTime = w.secondHostAddr(), 3*time.Second
@@ -62,7 +62,7 @@ func BenchmarkAnnounce(b *testing.B) {
 			for b.Loop() {
 				for _, there := range []bool{true, false} {
 					began := clock.Now()
-					w.DB.IP(b, fmt.Sprintf("addr %s %s/32 dev lo", map[bool]string{true: "add", false: "del"}[there], service4))
+					w.DB.RunIP(b, fmt.Sprintf("addr %s %s/32 dev lo", map[bool]string{true: "add", false: "del"}[there], service4))
 					w.Router.AwaitRoute(b, service4, there)
 					took[there] = append(took[there], clock.Now().Sub(began))
 				}

@@ -117,7 +117,7 @@ func targetAtEpoch(epoch cluster.Epoch) endpoint.Target {
 func TestSpeaker_Announcements(t *testing.T) {
 	t.Parallel() // runs in parallel with TestSpeaker_SessionOptions, which has its own network namespace
 	w := testEnv{Topology: bgptest.NewInCurrentNamespace(t, 3, 4, 5, 6, 7)}
-	w.DB.IP(t, "addr add 10.79.1.12/24 dev eth0")
+	w.DB.RunIP(t, "addr add 10.79.1.12/24 dev eth0")
 	w.bird = w.Router.StartBIRD(t, routerBIRD)
 	for _, s := range rejectingRouters {
 		w.Router.StartBIRD(t, "router id 10.79.1.1; protocol device {} protocol bgp { "+s+

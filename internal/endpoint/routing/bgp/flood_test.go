@@ -29,7 +29,7 @@ protocol bgp { local 10.79.1.8 as 65000; neighbor 10.79.1.30 as 65001; strict bi
 // startFloodedEndpoint starts a speaker that peers with the flooding router.
 func (w testEnv) startFloodedEndpoint(t testing.TB) *bgp.Endpoint {
 	t.Helper()
-	w.DB.IP(t, "addr replace 10.79.1.30/24 dev eth0")
+	w.DB.RunIP(t, "addr replace 10.79.1.30/24 dev eth0")
 	o := w.optionsForNeighbor("10.79.1.8", func(n *bgp.Neighbor) { n.LocalAddress, n.HoldTime = netip.MustParseAddr("10.79.1.30"), time.Minute })
 	o.RouterID, o.FloodHoldDown = o.Neighbors[0].LocalAddress, 50*time.Millisecond
 	s, _ := startSpeaker(t, o)

@@ -162,10 +162,10 @@ func TestSpeaker_SessionOptions(t *testing.T) {
 		return
 	}
 	w := testEnv{Topology: bgptest.NewInCurrentNamespace(t, 7, 8)}
-	w.Router.IP(t, "addr add fd79:1::7/64 dev eth0 nodad")
+	w.Router.RunIP(t, "addr add fd79:1::7/64 dev eth0 nodad")
 	far := w.AddRemoteHost(t, 7)
 	for _, v := range sessionCases {
-		w.DB.IP(t, fmt.Sprintf("addr add 10.79.1.%d/24 dev eth0", v.host),
+		w.DB.RunIP(t, fmt.Sprintf("addr add 10.79.1.%d/24 dev eth0", v.host),
 			fmt.Sprintf("addr add fd79:1::%d/64 dev eth0 nodad", v.host))
 	}
 	w.setAddressesPresent(t, true)

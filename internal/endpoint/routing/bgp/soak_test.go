@@ -25,7 +25,7 @@ func BenchmarkSoak(b *testing.B) {
 	for kind := range routers {
 		b.Run(kind, func(b *testing.B) {
 			w := testEnv{Topology: bgptest.NewInCurrentNamespace(b, 7)}
-			w.DB.IP(b, "addr add 10.79.1.12/24 dev eth0")
+			w.DB.RunIP(b, "addr add 10.79.1.12/24 dev eth0")
 			routers[kind](b, w.Router) // inherits the priority
 			o := w.optionsForNeighbor("10.79.1.7", func(n *bgp.Neighbor) {
 				n.LocalAddress, n.HoldTime, n.BFD = w.secondHostAddr(), 3*time.Second, bfd.Settings{Interval: 50 * time.Millisecond, Multiplier: 3}

@@ -61,7 +61,7 @@ func NewInCurrentNamespace(t testing.TB, others ...int) *Topology {
 		t.Fatal(err)
 	}
 	h := &Host{NS: fd, handle: handle}
-	h.IP(t, "link set lo up")
+	h.RunIP(t, "link set lo up")
 
 	// The link is deleted together with its peer, but possibly too late, so delete it explicitly.
 	t.Cleanup(func() {

@@ -82,12 +82,12 @@ func namespacePrefix() string { return fmt.Sprintf("bbg-%d-%d-", os.Getpid(), to
 func attachRouter(t testing.TB, db *Host, others []int) *Topology {
 	t.Helper()
 	r := &Topology{DB: db, Router: newHost(t, namespacePrefix()+"rt")}
-	r.Router.IP(t, "link add eth0 type veth peer name eth0 netns "+db.namespaceRef(), "link set eth0 up",
+	r.Router.RunIP(t, "link add eth0 type veth peer name eth0 netns "+db.namespaceRef(), "link set eth0 up",
 		"addr add "+RouterAddress+"/24 dev eth0", "addr add "+RouterAddress6+"/64 dev eth0 nodad")
 	for _, n := range others {
-		r.Router.IP(t, fmt.Sprintf("addr add 10.79.1.%d/24 dev eth0", n))
+		r.Router.RunIP(t, fmt.Sprintf("addr add 10.79.1.%d/24 dev eth0", n))
 	}
-	r.DB.IP(t, "link set eth0 up", "addr add "+HostAddress+"/24 dev eth0", "addr add "+HostAddress6+"/64 dev eth0 nodad")
+	r.DB.RunIP(t, "link set eth0 up", "addr add "+HostAddress+"/24 dev eth0", "addr add "+HostAddress6+"/64 dev eth0 nodad")
 	return r
 }
 
@@ -113,7 +113,7 @@ func newHost(t testing.TB, name string) *Host {
 	}
 	t.Cleanup(func() { handle.Close(); fd.Close() })
 	h := &Host{NS: fd, name: name, handle: handle}
-	h.IP(t, "link set lo up")
+	h.RunIP(t, "link set lo up")
 	return h
 }
 
@@ -123,18 +123,18 @@ func (r *Topology) AddRemoteHost(t testing.TB, others ...int) *Host {
 	t.Helper()
 	h := newHost(t, namespacePrefix()+"fr")
 	r.Router.Output(t, "sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward")
-	r.Router.IP(t, "link add eth1 type veth peer name eth0 netns "+h.name, "link set eth1 up",
+	r.Router.RunIP(t, "link add eth1 type veth peer name eth0 netns "+h.name, "link set eth1 up",
 		"addr add 10.79.2.1/24 dev eth1")
-	h.IP(t, "link set eth0 up", "addr add "+RemoteHostAddress+"/24 dev eth0", "route add 10.79.1.0/24 via 10.79.2.1")
+	h.RunIP(t, "link set eth0 up", "addr add "+RemoteHostAddress+"/24 dev eth0", "route add 10.79.1.0/24 via 10.79.2.1")
 	for _, n := range others {
-		h.IP(t, fmt.Sprintf("addr add 10.79.2.%d/24 dev eth0", n))
+		h.RunIP(t, fmt.Sprintf("addr add 10.79.2.%d/24 dev eth0", n))
 	}
-	r.DB.IP(t, "route add 10.79.2.0/24 via "+RouterAddress)
+	r.DB.RunIP(t, "route add 10.79.2.0/24 via "+RouterAddress)
 	return h
 }
 
-// IP runs commands of iproute2 on the host.
-func (h *Host) IP(t testing.TB, commands ...string) {
+// RunIP runs iproute2 commands on the host.
+func (h *Host) RunIP(t testing.TB, commands ...string) {
 	t.Helper()
 	for _, c := range commands {
 		args := strings.Fields(c)
@@ -145,18 +145,18 @@ func (h *Host) IP(t testing.TB, commands ...string) {
 	}
 }
 
-// Batch runs commands of iproute2 on the host in one process.
-func (h *Host) Batch(t testing.TB, commands ...string) {
+// RunIPBatch runs iproute2 commands on the host in one process.
+func (h *Host) RunIPBatch(t testing.TB, commands ...string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "batch")
 	endpointtest.WriteFile(t, file, strings.Join(commands, "\n")+"\n")
-	h.IP(t, "-batch "+file)
+	h.RunIP(t, "-batch "+file)
 }
 
 // ConnectVeth connects two hosts with a veth pair whose ends have the given names.
 func (h *Host) ConnectVeth(t testing.TB, name string, other *Host, there string) {
 	t.Helper()
-	h.IP(t, fmt.Sprintf("link add %s type veth peer name %s netns %s", name, there, other.namespaceRef()))
+	h.RunIP(t, fmt.Sprintf("link add %s type veth peer name %s netns %s", name, there, other.namespaceRef()))
 }
 
 // Output runs a command on the host and returns its output.
@@ -193,7 +193,7 @@ func (h *Host) SetAddressesPresent(t testing.TB, addresses []netip.Addr, present
 		if present {
 			verb = "add"
 		}
-		h.IP(t, fmt.Sprintf("addr %s %s/%d dev lo", verb, a, a.BitLen()))
+		h.RunIP(t, fmt.Sprintf("addr %s %s/%d dev lo", verb, a, a.BitLen()))
 	}
 }
 

@@ -71,7 +71,7 @@ func BenchmarkAnnounce(b *testing.B) {
 						verb, into = "del", &withdraw
 					}
 					began := clock.Now()
-					w.DB.IP(b, fmt.Sprintf("addr %s %s/32 dev lo", verb, service4))
+					w.DB.RunIP(b, fmt.Sprintf("addr %s %s/32 dev lo", verb, service4))
 					w.Router.AwaitRoute(b, service4, there)
 					*into = append(*into, clock.Now().Sub(began))
 				}

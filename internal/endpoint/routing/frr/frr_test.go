@@ -288,8 +288,8 @@ func TestFRR_RejectsDisabledImportCheck(t *testing.T) {
 }
 
 func testDetectsStrayAnnouncement(t *testing.T, w testEnv) {
-	w.DB.IP(t, "route add blackhole 10.99.0.50/32") // a route that a careful administrator might add
-	t.Cleanup(func() { w.DB.IP(t, "route del blackhole 10.99.0.50/32") })
+	w.DB.RunIP(t, "route add blackhole 10.99.0.50/32") // a route that a careful administrator might add
+	t.Cleanup(func() { w.DB.RunIP(t, "route del blackhole 10.99.0.50/32") })
 	w.Router.AwaitRoute(t, service4, true)
 	if err := w.endpoint().StandBy(t.Context()); err == nil ||
 		!strings.Contains(err.Error(), "FRR has a route to 10.99.0.50 (kernel) although the address is not on this host") {
@@ -365,7 +365,7 @@ func TestFRR_ReportsMissingIPv6NextHop(t *testing.T) {
 	})
 
 	ipv6(0)
-	w.DB.IP(t, "addr replace "+bgptest.HostAddress6+"/64 dev eth0 nodad")
+	w.DB.RunIP(t, "addr replace "+bgptest.HostAddress6+"/64 dev eth0 nodad")
 	w.setAddressesPresent(t, true)
 	w.Router.AwaitRoute(t, service4, true)
 	if start {

@@ -113,7 +113,7 @@ func testUplinkGoesDown(t *testing.T, open func(testing.TB, route.Options) *rout
 	h := newRouter(t)
 	e := open(t, twoGatewayOptions(h, "10.99.0.50"))
 	mustSet(t, e, newTarget("db1", 1))
-	h.IP(t, "link set x2 down")
+	h.RunIP(t, "link set x2 down")
 	expectTarget(t, e, "db1")
 	gone := "gateway 10.79.2.12: the gateway is not on the network of any active interface"
 	if err := e.Set(t.Context(), newTarget("db2", 2)); err == nil || err.Error() != gone {
@@ -124,7 +124,7 @@ func testUplinkGoesDown(t *testing.T, open func(testing.TB, route.Options) *rout
 	if err := e.Maintain(t.Context(), newTarget("db2", 2)); err == nil || err.Error() != gone {
 		t.Errorf("Maintain while the link is down: %v", err)
 	}
-	h.IP(t, "link set x2 up")
+	h.RunIP(t, "link set x2 up")
 	if err := e.Maintain(t.Context(), newTarget("db2", 2)); err != nil {
 		t.Error(err)
 	}
@@ -137,7 +137,7 @@ func TestRoute_UplinkLosesCarrier(t *testing.T) {
 	h := newRouter(t)
 	e := openEndpoint(t, twoGatewayOptions(h, "10.99.0.50"))
 	mustSet(t, e, newTarget("db1", 1))
-	h.IP(t, "link set y2 down") // the other end
+	h.RunIP(t, "link set y2 down") // the other end
 	endpointtest.Eventually(t, time.Millisecond, func() error {
 		if got := listNexthopObjects(t, h); len(got) != 2 {
 			return fmt.Errorf("the objects are %q", got)
@@ -175,11 +175,11 @@ func TestRoute_RepairsExternalNexthopChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newRouter(t)
-			h.IP(t, "nexthop add id 7 via 10.79.1.77 dev eth0",
+			h.RunIP(t, "nexthop add id 7 via 10.79.1.77 dev eth0",
 				fmt.Sprintf("nexthop add id %d via 10.79.1.78 dev eth0 proto static", route.FirstIDForOwner("shop/uplinks")+3))
 			e := openEndpoint(t, twoGatewayOptions(h, "10.99.0.50"))
 			mustSet(t, e, newTarget("db1", 1))
-			h.IP(t, changeCommand(h, route.FirstIDForOwner("shop/uplinks"), routeGroupID(t, h, mustParseAddr("10.99.0.50"), 100)))
+			h.RunIP(t, changeCommand(h, route.FirstIDForOwner("shop/uplinks"), routeGroupID(t, h, mustParseAddr("10.99.0.50"), 100)))
 			if got, err := e.Observe(t.Context()); err == nil && got.Node == "db1" {
 				err = e.Maintain(t.Context(), newTarget("db1", 1)) // the target is correct, but the objects need repair
 				if err != nil {
@@ -240,7 +240,7 @@ func TestSet_KeepsNexthopsUsedByOtherRoutes(t *testing.T) {
 	foreignRoutes := map[string]string{"20.0.0.0/8": fmt.Sprint(route.FirstIDForOwner("shop/uplinks")),
 		"10.99.0.50/31": routeGroupID(t, h, mustParseAddr("10.99.0.50"), 100), "10.99.0.77": fmt.Sprint(route.FirstIDForOwner("shop/uplinks") + 1)}
 	for to, id := range foreignRoutes {
-		h.IP(t, fmt.Sprintf("route add %s nhid %s", to, id))
+		h.RunIP(t, fmt.Sprintf("route add %s nhid %s", to, id))
 	}
 	mustSet(t, e, newTarget("db2", 2))
 	expectTarget(t, e, "db2")
@@ -251,7 +251,7 @@ func TestSet_KeepsNexthopsUsedByOtherRoutes(t *testing.T) {
 	}
 
 	for to := range foreignRoutes {
-		h.IP(t, "route del "+to+" metric 0")
+		h.RunIP(t, "route del "+to+" metric 0")
 	}
 	mustSet(t, e, newTarget("db1", 3))
 	mustSet(t, e, newTarget("db2", 4))

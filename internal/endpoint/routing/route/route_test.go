@@ -47,7 +47,7 @@ func newRouter(t testing.TB) *bgptest.Host {
 			fmt.Sprintf("link set y%d up", n), "link set "+link+" up",
 			fmt.Sprintf("addr add 10.79.%d.1/24 dev %s", n, link), fmt.Sprintf("addr add fd79:%d::1/64 dev %s nodad", n, link))
 	}
-	h.Batch(t, commands...)
+	h.RunIPBatch(t, commands...)
 	return h
 }
 
@@ -169,7 +169,7 @@ func testFallsBackToHigherMetric(t *testing.T, open func(testing.TB, route.Optio
 	o.NextHops["db1"] = []route.NextHop{{Gateway: mustParseAddr("10.79.2.11"), Metric: 100}, {Gateway: mustParseAddr("10.79.3.11"), Metric: 200}}
 	e := open(t, o)
 	mustSet(t, e, newTarget("db1", 1))
-	h.IP(t, "link set x2 down")
+	h.RunIP(t, "link set x2 down")
 	wantRoutes(t, h, "10.99.0.50", "10.99.0.50 via 10.79.3.11 dev x3 proto 183 metric 200")
 	expectTarget(t, e, "db1")
 	if got := e.StatusText(); !strings.HasPrefix(got, "10.99.0.50 goes via 10.79.3.11") {
@@ -179,7 +179,7 @@ func testFallsBackToHigherMetric(t *testing.T, open func(testing.TB, route.Optio
 		err.Error() != "gateway 10.79.2.11: the gateway is not on the network of any active interface" {
 		t.Errorf("Maintain while the link is down: %v", err)
 	}
-	h.IP(t, "link set x2 up")
+	h.RunIP(t, "link set x2 up")
 	if err := e.Maintain(t.Context(), newTarget("db1", 1)); err != nil {
 		t.Error(err)
 	}
@@ -195,7 +195,7 @@ func testReportsForeignRoutes(t *testing.T, open func(testing.TB, route.Options)
 	o.Addresses = o.Addresses[:1]
 	e := open(t, o)
 	mustSet(t, e, newTarget("db1", 1))
-	h.IP(t, "route add 10.99.0.50/32 via 10.79.1.77 metric 5")
+	h.RunIP(t, "route add 10.99.0.50/32 via 10.79.1.77 metric 5")
 	if _, err := e.Observe(t.Context()); err == nil ||
 		!strings.Contains(err.Error(), "another route to 10.99.0.50 (metric 5, protocol boot) takes precedence") {
 		t.Errorf("with a foreign route of lower metric: %v", err)
@@ -204,7 +204,7 @@ func testReportsForeignRoutes(t *testing.T, open func(testing.TB, route.Options)
 	if got := h.Output(t, "ip", "route", "show", "10.99.0.50"); !strings.Contains(got, "10.79.1.77") {
 		t.Errorf("the foreign route was removed: %s", got)
 	}
-	h.IP(t, "route del 10.99.0.50/32 via 10.79.1.77 metric 5",
+	h.RunIP(t, "route del 10.99.0.50/32 via 10.79.1.77 metric 5",
 		"route replace 10.99.0.50/32 via 10.79.1.88 metric 100 proto 183")
 	if _, err := e.Observe(t.Context()); err == nil ||
 		!strings.Contains(err.Error(), "the route to 10.99.0.50 goes via 10.79.1.88") {

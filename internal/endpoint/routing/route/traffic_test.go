@@ -47,9 +47,9 @@ func newNetwork(t *testing.T, service netip.Addr) *testNetwork {
 	}
 
 	n.client.ConnectVeth(t, "eth0", n.router, "c0")
-	n.client.Batch(t, "link set eth0 up", "addr add 10.80.0.2/24 dev eth0", "addr add fd80::2/64 dev eth0 nodad",
+	n.client.RunIPBatch(t, "link set eth0 up", "addr add 10.80.0.2/24 dev eth0", "addr add fd80::2/64 dev eth0 nodad",
 		"route add default via 10.80.0.1", "route add default via fd80::1")
-	n.router.Batch(t, "link set c0 up", "addr add 10.80.0.1/24 dev c0", "addr add fd80::1/64 dev c0 nodad")
+	n.router.RunIPBatch(t, "link set c0 up", "addr add 10.80.0.1/24 dev c0", "addr add fd80::1/64 dev c0 nodad")
 	n.router.Output(t, "sh", "-c", "cd /proc/sys/net && for f in ipv4/ip_forward ipv6/conf/all/forwarding ipv4/fib_multipath_hash_policy ipv6/fib_multipath_hash_policy; do echo 1 > $f; done")
 	warmNeighbourCache(t, n.router, mustParseAddr("10.80.0.1"), n.client, mustParseAddr("10.80.0.2"))
 	warmNeighbourCache(t, n.router, mustParseAddr("fd80::1"), n.client, mustParseAddr("fd80::2"))
@@ -59,7 +59,7 @@ func newNetwork(t *testing.T, service netip.Addr) *testNetwork {
 		for l := 1; l <= 2; l++ {
 			link := fmt.Sprintf("d%d%d", i+1, l)
 			n.router.ConnectVeth(t, link, host, fmt.Sprintf("u%d", l))
-			n.router.Batch(t, fmt.Sprintf("link set %s up", link),
+			n.router.RunIPBatch(t, fmt.Sprintf("link set %s up", link),
 				fmt.Sprintf("addr add 10.8%d.%d.1/24 dev %s", i+1, l, link),
 				fmt.Sprintf("addr add fd8%d:%d::1/64 dev %s nodad", i+1, l, link))
 			commands = append(commands, fmt.Sprintf("link set u%d up", l),
@@ -67,7 +67,7 @@ func newNetwork(t *testing.T, service netip.Addr) *testNetwork {
 				fmt.Sprintf("addr add fd8%d:%d::2/64 dev u%d nodad", i+1, l, l))
 		}
 
-		host.Batch(t, commands...)
+		host.RunIPBatch(t, commands...)
 		host.Output(t, "sh", "-c", "cd /proc/sys/net/ipv4/conf && for f in */rp_filter; do echo 0 > $f; done")
 		for l := 1; l <= 2; l++ {
 			n.startPacketCounter(t, node, l, service)
@@ -270,7 +270,7 @@ func TestTraffic_IsBalancedByWeight(t *testing.T) {
 			}
 
 			before := n.receivedOnLink("db1", 1)
-			n.router.IP(t, "link set d11 down")
+			n.router.RunIP(t, "link set d11 down")
 			all += n.mustSend(t, service, 100)
 			if got := n.receivedOnLink("db1", 1); got != before {
 				t.Errorf("%d packets used a link that is down", got-before)
@@ -351,7 +351,7 @@ func TestTraffic_AvoidsUnresponsiveGateway(t *testing.T) {
 			}
 			runOnDB1 := func(verb string) { n.db["db1"].Output(t, "sh", "-c", verb) }
 			runOnDB1("nft 'add table netdev deaf; add chain netdev deaf in { type filter hook ingress device u1 priority 0; policy drop; }'")
-			n.router.IP(t, "neigh del "+gateway+" dev d11", "neigh add "+gateway+" dev d11 use")
+			n.router.RunIP(t, "neigh del "+gateway+" dev d11", "neigh add "+gateway+" dev d11 use")
 			endpointtest.Eventually(t, time.Millisecond, state("FAILED"))
 
 			all := n.mustSend(t, service, 100)
