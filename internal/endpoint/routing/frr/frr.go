@@ -93,7 +93,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		next, err := e.queryStatus(ctx)
 		switch {
 		case err != nil && ctx.Err() != nil:
-			return problem // more informative than the context's timeout error
+			return problem // this error is more informative than the context's timeout error
 		case err != nil:
 			return err
 		}
@@ -106,7 +106,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	e.statusText = ""
 	v, err := e.queryStatus(ctx)
 	if err != nil || e.checkAdvertised(v) != nil {
-		return endpoint.Target{}, err // Set reports what is missing
+		return endpoint.Target{}, err // Set reports which address is not advertised, and why
 	}
 	var statusParts []string
 	for _, a := range e.o.Addresses {
@@ -125,7 +125,7 @@ func (e *Endpoint) StatusText() string { return e.statusText }
 // Otherwise it returns the reason.
 func (e *Endpoint) checkAdvertised(v frrStatus) error {
 	for _, a := range e.o.Addresses {
-		if !v.announced[a].active {
+		if !v.announcements[a].active {
 			return e.explainNotAnnounced(a)
 		}
 		if len(v.advertisedNeighbors(a, e.o.Neighbors)) > 0 {
@@ -205,7 +205,7 @@ func (e *Endpoint) findStrayAnnouncement(ctx context.Context, v frrStatus) (stra
 			case here:
 			case v.routeProtocol[a] != "":
 				stray = fmt.Errorf("FRR has a route to %s (%s) although the address is not on this host, and would announce it: remove that route; until then Baton leaves out the network statement on this host", a, v.routeProtocol[a])
-			case v.announced[a].active:
+			case v.announcements[a].active:
 				stray = fmt.Errorf("FRR announces %s although the address is not on this host: removing its network statement", a)
 			}
 		}

@@ -24,14 +24,14 @@ type runningConfig struct {
 // frrStatus is a snapshot of FRR's configuration, routes and neighbours.
 type frrStatus struct {
 	config        runningConfig
-	announced     map[netip.Addr]announcement
+	announcements map[netip.Addr]announcement
 	routeProtocol map[netip.Addr]string // source protocol of the route; BGP is excluded, because FRR does not originate learned routes
 	neighbors     map[netip.Addr]neighbor
 }
 
 // checkWithdrawn returns an error if FRR still announces any of the addresses.
 func (v frrStatus) checkWithdrawn() error {
-	for a, p := range v.announced {
+	for a, p := range v.announcements {
 		if p.active {
 			return fmt.Errorf("FRR still announces %s", a)
 		}
@@ -61,7 +61,7 @@ func (e *Endpoint) queryStatus(ctx context.Context) (frrStatus, error) {
 		return frrStatus{}, fmt.Errorf("query FRR's BGP status: %w", err)
 	}
 
-	v := frrStatus{announced: map[netip.Addr]announcement{}, routeProtocol: map[netip.Addr]string{}}
+	v := frrStatus{announcements: map[netip.Addr]announcement{}, routeProtocol: map[netip.Addr]string{}}
 	config, after, _ := strings.Cut(text, "\n{")
 	var ok bool
 	if v.config, ok = parseRunningConfig(config); !ok {
@@ -69,7 +69,7 @@ func (e *Endpoint) queryStatus(ctx context.Context) (frrStatus, error) {
 	}
 	answers := json.NewDecoder(strings.NewReader("{" + after))
 	for _, a := range e.o.Addresses {
-		if v.announced[a], err = readAnnouncement(answers); err != nil {
+		if v.announcements[a], err = readAnnouncement(answers); err != nil {
 			return frrStatus{}, fmt.Errorf("parse FRR's BGP entry for %s: %w", a, err)
 		}
 		if v.routeProtocol[a], err = readRoute(answers); err != nil {
@@ -99,7 +99,7 @@ func parseRunningConfig(text string) (r runningConfig, ok bool) {
 		words := strings.Fields(line)
 		switch {
 		case len(words) == 0 || words[0] == "!":
-		case line[0] != ' ': // a block begins or ends
+		case line[0] != ' ': // an unindented line begins or ends a configuration block
 			inside = len(words) >= 3 && words[0] == "router" && words[1] == "bgp" && !slices.Contains(words, "vrf") &&
 				!slices.Contains(words, "view")
 			if inside {
@@ -124,13 +124,13 @@ func parseRunningConfig(text string) (r runningConfig, ok bool) {
 // announcement is FRR's status of a prefix that it originates.
 type announcement struct {
 	active       bool         // the path is valid and is the best path
-	advertisedTo []netip.Addr // neighbours to which it was advertised
+	advertisedTo []netip.Addr // BGP neighbours to which the prefix was advertised
 }
 
 // advertisedNeighbors returns the wanted neighbours that have received the address with a usable
 // next hop. If wanted is empty, all neighbours are considered.
 func (v frrStatus) advertisedNeighbors(a netip.Addr, wanted []netip.Addr) []netip.Addr {
-	return slices.DeleteFunc(slices.Clone(v.announced[a].advertisedTo), func(n netip.Addr) bool {
+	return slices.DeleteFunc(slices.Clone(v.announcements[a].advertisedTo), func(n netip.Addr) bool {
 		return a.Is6() && v.neighbors[n].ipv6Unroutable || len(wanted) > 0 && !slices.Contains(wanted, n)
 	})
 }
@@ -142,7 +142,7 @@ func readAnnouncement(answers *json.Decoder) (found announcement, err error) {
 	var shown struct {
 		AdvertisedTo peers `json:"advertisedTo"`
 		Paths        []struct {
-			AdvertisedTo peers `json:"advertisedTo"` // used instead when several paths are advertised (addpath-tx)
+			AdvertisedTo peers `json:"advertisedTo"` // FRR uses this field when it advertises several paths (addpath-tx)
 
 			Valid    bool `json:"valid"`
 			Sourced  bool `json:"sourced"`
@@ -249,7 +249,7 @@ func readNeighbors(answers *json.Decoder) (map[netip.Addr]neighbor, error) {
 	for name, raw := range shown {
 		addr, err := netip.ParseAddr(name)
 		if err != nil {
-			continue // not a neighbour, or a neighbour identified by its interface
+			continue // skip entries that are not neighbours, and neighbours identified by interface name
 		}
 		var n neighbor
 		if err := json.Unmarshal(raw, &n); err != nil {
@@ -309,7 +309,7 @@ func (n neighbor) checkSession(at netip.Addr) error {
 	if n.NotificationReason != "" {
 		reason += ", " + n.NotificationReason
 	}
-	if reason == "BGP Notification send, Cease/Unspecific" { // sent by this side: FRR 10 refuses to start such a session
+	if reason == "BGP Notification send, Cease/Unspecific" { // the local FRR sent this notification: FRR 10 refuses to start such a session
 		return fmt.Errorf("%s has no session because the local FRR closes it: usually the session is configured for IPv6 but this host has no IPv6 address on that link; see FRR's log", label)
 	}
 	return fmt.Errorf("%s has no session; FRR's last reset reason is %q: check that the router has this host as a neighbour, with matching AS numbers and password", label, reason)
