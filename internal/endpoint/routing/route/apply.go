@@ -27,8 +27,8 @@ func (e *Endpoint) applyRoutes(node cluster.NodeName) error {
 		return err
 	}
 	c := &routeUpdate{
-		endpoint: e, host: current,
-		groups: groupManager{tables: e.tables, firstID: firstIDForOwner(e.o.Owner), objects: current.objects, wanted: map[uint32]bool{}},
+		endpoint: e, kernel: current,
+		groups: nexthopGroupManager{tables: e.tables, firstID: firstIDForOwner(e.o.Owner), nexthops: current.nexthops, idsToKeep: map[uint32]bool{}},
 	}
 
 	// The address families are independent, so a failure in one does not stop the other.
@@ -38,22 +38,22 @@ func (e *Endpoint) applyRoutes(node cluster.NodeName) error {
 		}
 	}
 
-	if current.objects != nil && len(c.failures) == 0 {
-		c.failures = append(c.failures, c.prune()...)
+	if current.nexthops != nil && len(c.failures) == 0 {
+		c.failures = append(c.failures, c.pruneNexthops()...)
 	}
-	if all := slices.Concat(c.failures, c.unavailable); len(all) > 0 {
-		return errors.New(strings.Join(all, "; ")) // one line, for a table
+	if all := slices.Concat(c.failures, c.unavailableGateways); len(all) > 0 {
+		return errors.New(strings.Join(all, "; ")) // the error must fit on one line of the status table
 	}
 	return nil
 }
 
 // routeUpdate holds the state of one update from the current routes to the desired routes.
 type routeUpdate struct {
-	endpoint    *Endpoint
-	host        kernelState
-	groups      groupManager
-	failures    []string // operations that failed
-	unavailable []string // gateways that are currently unusable, with the reason
+	endpoint            *Endpoint
+	kernel              kernelState
+	groups              nexthopGroupManager
+	failures            []string // operations that failed
+	unavailableGateways []string // gateways that are currently unusable, with the reason
 }
 
 // applyFamily updates the routes to the addresses of one address family.
@@ -75,7 +75,7 @@ func (c *routeUpdate) applyFamily(node cluster.NodeName, is4 bool) error {
 			return fmt.Errorf("gateways with metric %d: %s", t.metric, describeKernelError(err))
 		}
 		if want.nexthopID == 0 && len(want.hops) == 0 {
-			continue // no gateway of this tier is usable
+			continue // no gateway with this metric is usable
 		}
 		metrics = append(metrics, t.metric)
 		if err := c.installRoutes(want, addresses); err != nil {
@@ -86,7 +86,7 @@ func (c *routeUpdate) applyFamily(node cluster.NodeName, is4 bool) error {
 	if len(metrics) == 0 {
 		return nil // keep the old routes rather than have none
 	}
-	return c.removeOtherMetrics(addresses, metrics)
+	return c.removeRoutesWithOtherMetrics(addresses, metrics)
 }
 
 // buildRoute returns the desired route for one metric, using the gateways that are available.
@@ -97,16 +97,16 @@ func (c *routeUpdate) buildRoute(t metricTier, addresses []netip.Addr) (hostRout
 		var id uint32
 		link, err := c.endpoint.tables.interfaceForGateway(h.gateway)
 		h.ifIndex = link
-		if err == nil && c.host.objects != nil {
+		if err == nil && c.kernel.nexthops != nil {
 			id, err = c.groups.ensureGateway(h)
 		}
 		if err != nil {
-			c.unavailable = append(c.unavailable, fmt.Sprintf("gateway %s: %s", h.gateway, describeKernelError(err)))
+			c.unavailableGateways = append(c.unavailableGateways, fmt.Sprintf("gateway %s: %s", h.gateway, describeKernelError(err)))
 			continue
 		}
-		if c.host.objects != nil {
+		if c.kernel.nexthops != nil {
 			if err := c.endpoint.tables.checkGatewayResponds(h); err != nil {
-				c.unavailable = append(c.unavailable, fmt.Sprintf("gateway %s: %s", h.gateway, describeKernelError(err)))
+				c.unavailableGateways = append(c.unavailableGateways, fmt.Sprintf("gateway %s: %s", h.gateway, describeKernelError(err)))
 			}
 		}
 
@@ -114,12 +114,12 @@ func (c *routeUpdate) buildRoute(t metricTier, addresses []netip.Addr) (hostRout
 		members = append(members, groupMember{id, h.weight})
 	}
 
-	if c.host.objects == nil || len(members) == 0 {
+	if c.kernel.nexthops == nil || len(members) == 0 {
 		return want, nil
 	}
 	var present []hostRoute
 	for _, a := range addresses {
-		for _, p := range c.host.routesTo(a) {
+		for _, p := range c.kernel.routesTo(a) {
 			if p.metric == t.metric {
 				present = append(present, p)
 			}
@@ -135,7 +135,7 @@ func (c *routeUpdate) buildRoute(t metricTier, addresses []netip.Addr) (hostRout
 func (c *routeUpdate) installRoutes(want hostRoute, addresses []netip.Addr) error {
 	for _, a := range addresses {
 		want.dest = a
-		if slices.ContainsFunc(c.host.routesTo(a), func(p hostRoute) bool { return p.metric == want.metric && isSameRoute(p, want) }) {
+		if slices.ContainsFunc(c.kernel.routesTo(a), func(p hostRoute) bool { return p.metric == want.metric && isSameRoute(p, want) }) {
 			continue
 		}
 		if err := c.endpoint.tables.putRoute(want); err != nil {
@@ -145,35 +145,35 @@ func (c *routeUpdate) installRoutes(want hostRoute, addresses []netip.Addr) erro
 	return nil
 }
 
-// removeOtherMetrics removes Baton's routes whose metric is not in metrics.
-func (c *routeUpdate) removeOtherMetrics(addresses []netip.Addr, metrics []int) error {
+// removeRoutesWithOtherMetrics removes Baton's routes whose metric is not in metrics.
+func (c *routeUpdate) removeRoutesWithOtherMetrics(addresses []netip.Addr, metrics []int) error {
 	for _, a := range addresses {
-		for _, p := range c.host.routesTo(a) {
+		for _, p := range c.kernel.routesTo(a) {
 			if p.protocol != Protocol || slices.Contains(metrics, p.metric) {
 				continue
 			}
 			if err := c.endpoint.tables.removeRoute(p); err != nil {
-				return fmt.Errorf("remove the route %s via %s: %s", a, formatGateways(resolveHops(p, c.host.objects)), describeKernelError(err))
+				return fmt.Errorf("remove the route %s via %s: %s", a, formatGateways(resolveHops(p, c.kernel.nexthops)), describeKernelError(err))
 			}
 		}
 	}
 	return nil
 }
 
-// prune removes nexthop objects that are no longer used, and returns a message for each failed
-// removal.
-func (c *routeUpdate) prune() []string {
+// pruneNexthops removes nexthop objects that are no longer used, and returns a message for each
+// failed removal.
+func (c *routeUpdate) pruneNexthops() []string {
 	var used []uint32
 	var others []hostRoute
-	for _, p := range c.host.routes {
+	for _, p := range c.kernel.routes {
 		if p.protocol != Protocol || !slices.Contains(c.endpoint.o.Addresses, p.dest) {
 			others = append(others, p)
 			continue
 		}
 		used = append(used, p.nexthopID)
-		for _, m := range c.host.objects[p.nexthopID].group {
+		for _, m := range c.kernel.nexthops[p.nexthopID].group {
 			used = append(used, m.id)
 		}
 	}
-	return c.groups.prune(used, others)
+	return c.groups.pruneNexthops(used, others)
 }

@@ -72,7 +72,7 @@ func twoGatewayOptions(h *bgptest.Host, addresses ...string) route.Options {
 	return o
 }
 
-func TestSet_ReplacesGroupMembers(t *testing.T) {
+func TestSet_ReplacesNexthopGroupMembers(t *testing.T) {
 	h := newRouter(t)
 	e := openEndpoint(t, routerOptions(h))
 	mustSet(t, e, newTarget("db1", 1))
@@ -94,7 +94,7 @@ func TestSet_ReplacesGroupMembers(t *testing.T) {
 	}
 }
 
-func TestSet_AddressesShareOneGroup(t *testing.T) {
+func TestSet_AddressesShareOneNexthopGroup(t *testing.T) {
 	h := newRouter(t)
 	e := openEndpoint(t, twoGatewayOptions(h, "10.99.0.50", "10.99.0.51"))
 	mustSet(t, e, newTarget("db1", 1))
@@ -308,7 +308,7 @@ func TestRoute_KernelWithoutNexthopObjects(t *testing.T) {
 
 // The test covers two endpoints whose names map to the same ID block, and an endpoint that was
 // renamed.
-func TestRoute_SharedIDBlockAndRenamedEndpoint(t *testing.T) {
+func TestRoute_HandlesSharedNexthopIDRangeAndRenamedEndpoint(t *testing.T) {
 	h := newRouter(t)
 	one, two := openEndpoint(t, twoGatewayOptions(h, "10.99.0.50")), openEndpoint(t, twoGatewayOptions(h, "10.99.0.60"))
 	mustSet(t, one, newTarget("db1", 1))

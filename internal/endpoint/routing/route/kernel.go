@@ -19,7 +19,7 @@ import (
 // provide directly.
 const (
 	rtaNexthopID  = 30
-	sizeofNexthop = 8 // struct rtnexthop
+	sizeofNexthop = 8 // size of the kernel's struct rtnexthop
 )
 
 // routingTables gives access to the routes and nexthop objects of one network namespace. It uses
@@ -39,7 +39,7 @@ func openRoutingTables(namespace int) (*routingTables, error) {
 type hop struct {
 	gateway netip.Addr
 	ifIndex int // interface index; 0 if unknown
-	weight  int // at least 1
+	weight  int // share of the traffic; at least 1
 }
 
 // hostRoute is a route to a single address.
@@ -48,7 +48,7 @@ type hostRoute struct {
 	table     int
 	metric    int
 	protocol  uint8
-	nexthopID uint32 // the nexthop object or group that it uses; 0 if it uses hops
+	nexthopID uint32 // ID of the route's nexthop object or group; 0 if the route lists its hops directly
 	hops      []hop
 }
 
@@ -56,7 +56,7 @@ type hostRoute struct {
 type nexthop struct {
 	id       uint32
 	protocol uint8
-	hop      // set if this is not a group; the weight is unused
+	hop      // the gateway, if this nexthop is not a group; its weight is unused
 	group    []groupMember
 }
 
@@ -103,9 +103,9 @@ func (t *routingTables) request(kind uint16, flags netlink.HeaderFlags, header [
 	return answers, err
 }
 
-// dumpTries is the number of attempts for a dump that concurrent changes interrupt. The result of
-// the last attempt is accepted even if it was interrupted.
-const dumpTries = 3
+// maxDumpAttempts is the number of attempts for a netlink dump that concurrent changes interrupt.
+// The result of the last attempt is accepted even if it was interrupted.
+const maxDumpAttempts = 3
 
 // dump runs a netlink dump and keeps only the entries that read selects. A router may hold the full
 // Internet routing table, and this process's memory is locked.
@@ -124,7 +124,7 @@ func dump[T any](t *routingTables, kind uint16, header []byte, read func(data []
 			}
 			return err
 		})
-		if try == dumpTries && errors.Is(err, nlconn.ErrDumpInterrupted) {
+		if try == maxDumpAttempts && errors.Is(err, nlconn.ErrDumpInterrupted) {
 			return all, nil
 		}
 		if !errors.Is(err, nlconn.ErrDumpInterrupted) {
@@ -162,7 +162,7 @@ func (t *routingTables) interfaceForGateway(gateway netip.Addr) (int, error) {
 		case unix.RTA_OIF:
 			link = int(attributes.Uint32())
 		case unix.RTA_GATEWAY, unix.RTA_VIA:
-			far = true // behind another router
+			far = true // the gateway is behind another router
 		}
 	}
 

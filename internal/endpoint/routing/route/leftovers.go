@@ -19,12 +19,12 @@ type Leftovers struct {
 }
 
 // LeftoverRoute is one route that Baton left on this host.
-type LeftoverRoute struct{ path hostRoute }
+type LeftoverRoute struct{ route hostRoute }
 
 func (r LeftoverRoute) String() string {
-	text := fmt.Sprintf("%s metric %d", r.path.dest, r.path.metric)
-	if r.path.table != unix.RT_TABLE_MAIN {
-		text += fmt.Sprintf(" table %d", r.path.table)
+	text := fmt.Sprintf("%s metric %d", r.route.dest, r.route.metric)
+	if r.route.table != unix.RT_TABLE_MAIN {
+		text += fmt.Sprintf(" table %d", r.route.table)
 	}
 	return text
 }
@@ -51,11 +51,11 @@ func (l *Leftovers) load() error {
 		return err
 	}
 
-	inUse := map[uint32]bool{} // objects used by routes or groups that are not Baton's
+	inUse := map[uint32]bool{} // nexthop objects that other programs' routes or groups use
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		paths, err := l.tables.listAllRoutes(family)
 		if errors.Is(err, syscall.EAFNOSUPPORT) || errors.Is(err, syscall.EOPNOTSUPP) {
-			continue // a host without IPv6
+			continue // this host has no IPv6 support
 		}
 		if err != nil {
 			return err
@@ -108,7 +108,7 @@ func (t *routingTables) listAllRoutes(family uint8) ([]hostRoute, error) {
 
 // RemoveRoute removes one route. As with RemoveNexthop, it is not an error if it no longer exists.
 func (l *Leftovers) RemoveRoute(r LeftoverRoute) error {
-	if err := l.tables.removeRoute(r.path); err != nil {
+	if err := l.tables.removeRoute(r.route); err != nil {
 		return fmt.Errorf("remove the route %s: %w", r, err)
 	}
 	return nil

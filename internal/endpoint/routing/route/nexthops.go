@@ -130,24 +130,25 @@ func resolveHops(p hostRoute, objects map[uint32]nexthop) []hop {
 	return hops
 }
 
-// groupManager tracks the nexthop groups during one update: which exist, which are wanted and which
-// IDs are free.
-type groupManager struct {
-	tables  *routingTables
-	firstID uint32 // first ID of the endpoint's block
-	objects map[uint32]nexthop
-	wanted  map[uint32]bool // objects to keep
+// nexthopGroupManager tracks the nexthop groups during one route update: which exist, which must be
+// kept and which IDs are free.
+type nexthopGroupManager struct {
+	tables    *routingTables
+	firstID   uint32 // first ID in the endpoint's range of nexthop IDs
+	nexthops  map[uint32]nexthop
+	idsToKeep map[uint32]bool // IDs of the nexthop objects to keep
 }
 
-// isOwned reports whether this endpoint created the object.
-func (g *groupManager) isOwned(n nexthop) bool {
+// isOwned reports whether this endpoint created the nexthop object.
+func (g *nexthopGroupManager) isOwned(n nexthop) bool {
 	return n.protocol == Protocol && n.id >= g.firstID && n.id < g.firstID+idBlockSize
 }
 
-// create calls make with a free ID from the endpoint's block and returns that ID.
-func (g *groupManager) create(make func(id uint32) error) (uint32, error) {
+// createWithFreeID calls make with a free nexthop ID from the endpoint's ID range and returns that
+// ID.
+func (g *nexthopGroupManager) createWithFreeID(make func(id uint32) error) (uint32, error) {
 	for id := g.firstID; id < g.firstID+idBlockSize; id++ {
-		if _, taken := g.objects[id]; taken {
+		if _, taken := g.nexthops[id]; taken {
 			continue
 		}
 		err := make(id)
@@ -163,29 +164,29 @@ func (g *groupManager) create(make func(id uint32) error) (uint32, error) {
 }
 
 // ensureGateway returns the ID of the nexthop object for a hop, and creates the object if needed.
-func (g *groupManager) ensureGateway(h hop) (uint32, error) {
-	for id, n := range g.objects {
+func (g *nexthopGroupManager) ensureGateway(h hop) (uint32, error) {
+	for id, n := range g.nexthops {
 		if g.isOwned(n) && n.group == nil && n.gateway == h.gateway && n.ifIndex == h.ifIndex {
-			g.wanted[id] = true
+			g.idsToKeep[id] = true
 			return id, nil
 		}
 	}
-	id, err := g.create(func(id uint32) error { return g.tables.addGateway(id, h) })
+	id, err := g.createWithFreeID(func(id uint32) error { return g.tables.addGateway(id, h) })
 	if err != nil {
 		return 0, err
 	}
-	g.objects[id] = nexthop{id: id, protocol: Protocol, hop: hop{gateway: h.gateway, ifIndex: h.ifIndex}}
-	g.wanted[id] = true
+	g.nexthops[id] = nexthop{id: id, protocol: Protocol, hop: hop{gateway: h.gateway, ifIndex: h.ifIndex}}
+	g.idsToKeep[id] = true
 	return id, nil
 }
 
 // ensureGroup returns the ID of a group with the given members. present lists the existing routes
 // that should use it. If one of them already uses a group, that group gets the new members, so all
 // routes move atomically.
-func (g *groupManager) ensureGroup(members []groupMember, present []hostRoute) (uint32, error) {
+func (g *nexthopGroupManager) ensureGroup(members []groupMember, present []hostRoute) (uint32, error) {
 	for _, p := range present {
-		n, ok := g.objects[p.nexthopID]
-		if p.protocol != Protocol || !ok || !g.isOwned(n) || n.group == nil || g.wanted[n.id] {
+		n, ok := g.nexthops[p.nexthopID]
+		if p.protocol != Protocol || !ok || !g.isOwned(n) || n.group == nil || g.idsToKeep[n.id] {
 			continue
 		}
 		if !sameMembers(n.group, members) {
@@ -193,18 +194,18 @@ func (g *groupManager) ensureGroup(members []groupMember, present []hostRoute) (
 				return 0, err
 			}
 			n.group = members
-			g.objects[n.id] = n
+			g.nexthops[n.id] = n
 		}
-		g.wanted[n.id] = true
+		g.idsToKeep[n.id] = true
 		return n.id, nil
 	}
 
-	id, err := g.create(func(id uint32) error { return g.tables.putGroup(id, members, netlink.Excl) })
+	id, err := g.createWithFreeID(func(id uint32) error { return g.tables.putGroup(id, members, netlink.Excl) })
 	if err != nil {
 		return 0, err
 	}
-	g.objects[id] = nexthop{id: id, protocol: Protocol, group: members}
-	g.wanted[id] = true
+	g.nexthops[id] = nexthop{id: id, protocol: Protocol, group: members}
+	g.idsToKeep[id] = true
 	return id, nil
 }
 
@@ -213,17 +214,17 @@ func sameMembers(a, b []groupMember) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(m groupMember) bool { return !slices.Contains(b, m) })
 }
 
-// prune removes objects that are no longer needed and that this endpoint created or its routes
-// used. It returns a message for each failed removal. It keeps any object that another route or
-// group still uses, because the kernel would delete that route too.
-func (g *groupManager) prune(used []uint32, routes []hostRoute) (stay []string) {
+// pruneNexthops removes nexthop objects that are no longer needed and that this endpoint created or
+// its routes used. It returns a message for each failed removal. It keeps any object that another
+// route or group still uses, because the kernel would delete that route too.
+func (g *nexthopGroupManager) pruneNexthops(used []uint32, routes []hostRoute) (stay []string) {
 	busy := map[uint32]bool{}
 	for _, p := range routes {
 		busy[p.nexthopID] = true
 	}
 	var stale []nexthop
-	for id, n := range g.objects {
-		if !g.wanted[id] && !busy[id] && (g.isOwned(n) || n.protocol == Protocol && slices.Contains(used, id)) {
+	for id, n := range g.nexthops {
+		if !g.idsToKeep[id] && !busy[id] && (g.isOwned(n) || n.protocol == Protocol && slices.Contains(used, id)) {
 			stale = append(stale, n)
 		}
 	}
@@ -232,7 +233,7 @@ func (g *groupManager) prune(used []uint32, routes []hostRoute) (stay []string) 
 	for _, n := range stale {
 		going[n.id] = n.group != nil
 	}
-	for id, n := range g.objects {
+	for id, n := range g.nexthops {
 		for _, m := range n.group {
 			busy[m.id] = busy[m.id] || !going[id]
 		}

@@ -30,7 +30,7 @@ const Protocol = 183
 
 // NextHop is one gateway through which a node is reached.
 type NextHop struct {
-	Gateway netip.Addr // must be directly connected to this host
+	Gateway netip.Addr // the gateway must be directly connected to this host
 	// Metric is the route priority. The kernel uses the next hops with the lowest metric whose
 	// interface is up.
 	Metric int
@@ -44,7 +44,7 @@ type Options struct {
 	// are derived from it.
 	Owner     string
 	Addresses []netip.Addr
-	NextHops  map[cluster.NodeName][]NextHop // for every node that can be primary
+	NextHops  map[cluster.NodeName][]NextHop // next hops to every node that can become the primary
 	Table     int                            // routing table; 0 means main
 	// Namespace is a file descriptor of the network namespace. 0 means the namespace of this
 	// process.
@@ -99,8 +99,8 @@ func (e *Endpoint) Maintain(_ context.Context, target endpoint.Target) error {
 
 // kernelState is a snapshot of the kernel's routes and nexthop objects.
 type kernelState struct {
-	routes  []hostRoute        // routes to the VIPs, and other routes that use a nexthop object
-	objects map[uint32]nexthop // nil if the kernel does not support nexthop objects
+	routes   []hostRoute        // routes to the VIPs, and other routes that use a nexthop object
+	nexthops map[uint32]nexthop // nil if the kernel does not support nexthop objects
 }
 
 func (e *Endpoint) readKernelState() (kernelState, error) {
@@ -121,7 +121,7 @@ func (e *Endpoint) readKernelState() (kernelState, error) {
 		return kernelState{}, err
 	}
 	if has && !e.disableGroups {
-		h.objects = objects
+		h.nexthops = objects
 	}
 	return h, nil
 }
@@ -200,7 +200,7 @@ func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 	if slices.ContainsFunc(nodes, func(n cluster.NodeName) bool { return n != nodes[0] }) {
 		return endpoint.Target{}, nil // the addresses point to different nodes, so there is no valid target
 	}
-	if h.objects == nil {
+	if h.nexthops == nil {
 		e.statusParts = append(e.statusParts, "using multipath routes because this kernel has no nexthop objects (added in Linux 5.3)")
 	}
 	return endpoint.Target{Node: nodes[0]}, nil
@@ -221,7 +221,7 @@ func (e *Endpoint) resolveNode(h kernelState, a netip.Addr) (cluster.NodeName, e
 			routes.RouteProtocol(first.protocol), endpoint.ErrUnmanagedTarget)
 	}
 	present = slices.DeleteFunc(present, func(p hostRoute) bool { return p.protocol != Protocol })
-	first := formatGateways(resolveHops(present[0], h.objects))
+	first := formatGateways(resolveHops(present[0], h.nexthops))
 	nodes := []cluster.NodeName{e.lastTarget}
 	for node := range e.o.NextHops {
 		nodes = append(nodes, node)
@@ -230,7 +230,7 @@ func (e *Endpoint) resolveNode(h kernelState, a netip.Addr) (cluster.NodeName, e
 	for _, node := range nodes {
 		tiers := e.tiersForNode(node, a.Is4())
 		if len(tiers) > 0 && !slices.ContainsFunc(present, func(p hostRoute) bool {
-			hops := resolveHops(p, h.objects)
+			hops := resolveHops(p, h.nexthops)
 			return len(hops) == 0 || !slices.ContainsFunc(tiers,
 				func(t metricTier) bool { return t.metric == p.metric && isSubsetOfHops(hops, t.hops) })
 		}) {

@@ -187,7 +187,9 @@ func testFallsBackToHigherMetric(t *testing.T, open func(testing.TB, route.Optio
 		"10.99.0.50 via 10.79.3.11 dev x3 proto 183 metric 200")
 }
 
-func TestRoute_ReportsForeignRoutes(t *testing.T) { runInBothModes(t, testReportsForeignRoutes) }
+func TestRoute_ReportsRoutesNotCreatedByBaton(t *testing.T) {
+	runInBothModes(t, testReportsForeignRoutes)
+}
 
 func testReportsForeignRoutes(t *testing.T, open func(testing.TB, route.Options) *route.Endpoint) {
 	h := newRouter(t)

@@ -172,7 +172,7 @@ func (t *routingTables) removeRoute(p hostRoute) error {
 	header := routeHeader(familyOf(p.dest), p.dest.BitLen(), p.table, p.protocol, unix.RT_SCOPE_NOWHERE, 0)
 	all := routeAttributes(p)
 	if p.nexthopID == 0 {
-		all = all[:3] // do not match on the hops
+		all = all[:3] // omit the next hops, so that the kernel does not compare them
 	}
 	_, err := t.request(unix.RTM_DELROUTE, 0, header, all...)
 	if errors.Is(err, syscall.ESRCH) {
