@@ -86,5 +86,5 @@ func openTemplate(o openParams) (endpoint.Endpoint, error) {
 
 	return template.Open(o.Name, template.Options{File: t.File, Text: string(text),
 		Mode: t.Permissions(), UID: uid, GID: gid,
-		Check: t.Check, Reload: t.Reload, Timeout: o.Timeout, StateFile: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers()})
+		CheckCommand: t.Check, ReloadCommand: t.Reload, Timeout: o.Timeout, StateFile: o.stateFile(), Cluster: o.config.Cluster, Servers: o.servers()})
 }

@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// backupRecord holds the previous content of the file while the new content can still be rejected.
-// It is stored on disk, so that an agent that crashes in between can still roll back.
-type backupRecord struct {
+// fileBackup holds the previous content of the managed file while the new content can still be
+// rejected. It is stored on disk, so that an agent that crashes in between can still roll back.
+type fileBackup struct {
 	NewSum  string `json:"new"` // checksum of the new content
 	Existed bool   `json:"there"`
 	Content []byte `json:"content,omitempty"`
@@ -24,7 +24,7 @@ func (e *Endpoint) backupPath() string {
 
 // saveBackup stores the previous content on disk until removeBackup is called.
 func (e *Endpoint) saveBackup(before fileSnapshot, content []byte) error {
-	if err := saveJSON(e.backupPath(), backupRecord{NewSum: checksum(content), Existed: before.exists, Content: before.content}); err != nil {
+	if err := saveJSON(e.backupPath(), fileBackup{NewSum: checksum(content), Existed: before.exists, Content: before.content}); err != nil {
 		return fmt.Errorf("back up the current file: %w", err)
 	}
 	return nil
@@ -48,7 +48,7 @@ func (e *Endpoint) previousContent(now fileSnapshot, loaded loadState) (fileSnap
 	if err != nil {
 		return fileSnapshot{}, fmt.Errorf("read the backup: %w", err)
 	}
-	var a backupRecord
+	var a fileBackup
 	if json.Unmarshal(text, &a) != nil || a.NewSum != checksum(now.content) {
 		return now, nil // the file was changed externally since the backup
 	}

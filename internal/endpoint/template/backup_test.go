@@ -9,8 +9,8 @@ import (
 // simulateCrash leaves all files as they were while the check command was running for new content.
 func (w *fixture) simulateCrash(t *testing.T) {
 	t.Helper()
-	good := w.o.Check
-	w.o.Check = w.script("dies", `cp -a "`+w.dir+`/." "`+w.dir+`.then"; exit 1`)
+	good := w.o.CheckCommand
+	w.o.CheckCommand = w.script("dies", `cp -a "`+w.dir+`/." "`+w.dir+`.then"; exit 1`)
 	if err := w.open(t).Set(t.Context(), db2Target()); err == nil {
 		t.Fatal("the check did not fail")
 	}
@@ -20,7 +20,7 @@ func (w *fixture) simulateCrash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.o.Check = good
+	w.o.CheckCommand = good
 }
 
 func TestSet_RestoresBackupAfterCrash(t *testing.T) {

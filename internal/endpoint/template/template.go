@@ -3,7 +3,7 @@
 //
 // It runs only the configured commands. If the new file is rejected, the previous one is restored.
 // A target is reported only if the file still has the content of the last successful reload, which
-// is recorded on disk. A file that has changed since then is reported as foreign.
+// is recorded on disk. A file that has changed since then is reported as modified outside Baton.
 package template
 
 import (
@@ -29,19 +29,19 @@ import (
 
 // Options configures an Endpoint.
 type Options struct {
-	File   string // the managed file
-	Text   string // the template
-	Mode   os.FileMode
-	UID    int // -1 keeps the agent's user
-	GID    int
-	Check  []string // runs after the file has changed; optional
-	Reload []string // runs after the check; may be empty if the reader watches the file
-	// Load, if set, is called instead of Reload, with Timeout as its time limit. It returns when
-	// the file has been loaded. If back is true, the previous file was restored, and Load need not
-	// wait.
+	File          string // path of the file that the endpoint writes
+	Text          string // source text of the template
+	Mode          os.FileMode
+	UID           int // user ID of the file's owner; -1 keeps the agent's user
+	GID           int
+	CheckCommand  []string // optional command that validates the changed file
+	ReloadCommand []string // command that runs after the check; may be empty if the program watches the file
+	// Load, if set, is called instead of ReloadCommand, with Timeout as its time limit. It returns
+	// when the file has been loaded. If back is true, the previous file was restored, and Load need
+	// not wait.
 	Load      func(ctx context.Context, back bool) error
 	Timeout   time.Duration
-	StateFile string // records which content was loaded last
+	StateFile string // file that records which content was loaded last
 	Cluster   string
 	Servers   []tmpl.Server // the servers of all data nodes
 }
@@ -70,7 +70,7 @@ type loadState struct {
 }
 
 // Observe implements endpoint.Endpoint by reading the file. A missing file has an empty target. A
-// file that differs from the last loaded content results in endpoint.ErrForeign.
+// file that differs from the last loaded content results in endpoint.ErrUnmanagedTarget.
 func (e *Endpoint) Observe(context.Context) (endpoint.Target, error) {
 	content, err := os.ReadFile(e.o.File)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -125,7 +125,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 		return fmt.Errorf("render %s: %w", e.o.File, err)
 	}
 	want := loadState{target.Epoch, target.Node, checksum([]byte(text))}
-	before, err := e.readCurrent()
+	before, err := e.readCurrentFile()
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if before, err = e.previousContent(before, have); err != nil {
 		return err
 	}
-	if err := e.replace(ctx, before, []byte(text), e.environment(target)); err != nil {
+	if err := e.replaceFile(ctx, before, []byte(text), e.environment(target)); err != nil {
 		return err
 	}
 	return e.saveState(want)
@@ -165,7 +165,7 @@ func (k fileSnapshot) hasContent(content []byte) bool {
 	return k.exists && bytes.Equal(k.content, content)
 }
 
-func (e *Endpoint) readCurrent() (fileSnapshot, error) {
+func (e *Endpoint) readCurrentFile() (fileSnapshot, error) {
 	content, err := os.ReadFile(e.o.File)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -176,32 +176,32 @@ func (e *Endpoint) readCurrent() (fileSnapshot, error) {
 	return fileSnapshot{true, content}, nil
 }
 
-// replace writes the new content and has it checked and loaded. On failure it restores the previous
-// content, and reloads that if the new content may have been loaded.
-func (e *Endpoint) replace(ctx context.Context, before fileSnapshot, content []byte, env []string) error {
+// replaceFile writes the new content, and runs the check and the reload. On failure it restores the
+// previous content, and reloads that if the new content may have been loaded.
+func (e *Endpoint) replaceFile(ctx context.Context, before fileSnapshot, content []byte, env []string) error {
 	if err := e.saveBackup(before, content); err != nil {
 		return err
 	}
 	if err := e.writeFile(content); err != nil {
 		return err
 	}
-	err := e.runCommand(ctx, "check", e.o.Check, env)
+	err := e.runCommand(ctx, "check", e.o.CheckCommand, env)
 	needsReload := false
 	if err == nil {
-		err = e.load(ctx, "reload", env, false)
+		err = e.reloadFile(ctx, "reload", env, false)
 		needsReload = err != nil
 	}
 	if err == nil {
 		e.removeBackup() // the backup is obsolete, even if saving the state fails
 		return nil
 	}
-	rollbackErr := e.restore(before)
+	rollbackErr := e.restoreFile(before)
 	if rollbackErr == nil {
 		e.removeBackup()
 	}
 	if rollbackErr == nil && needsReload && before.exists {
 		// Reload even if ctx has ended, because the previous content must be served again.
-		rollbackErr = e.load(context.WithoutCancel(ctx), "reload the previous file", env, true)
+		rollbackErr = e.reloadFile(context.WithoutCancel(ctx), "reload the previous file", env, true)
 	}
 	if rollbackErr != nil {
 		return fmt.Errorf("%w; the rollback also failed: %w", err, rollbackErr)
@@ -209,9 +209,9 @@ func (e *Endpoint) replace(ctx context.Context, before fileSnapshot, content []b
 	return fmt.Errorf("%w; the previous file was restored", err)
 }
 
-func (e *Endpoint) load(ctx context.Context, what string, env []string, isRollback bool) error {
+func (e *Endpoint) reloadFile(ctx context.Context, what string, env []string, isRollback bool) error {
 	if e.o.Load == nil {
-		return e.runCommand(ctx, what, e.o.Reload, env)
+		return e.runCommand(ctx, what, e.o.ReloadCommand, env)
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.o.Timeout)
 	defer cancel()
@@ -221,7 +221,7 @@ func (e *Endpoint) load(ctx context.Context, what string, env []string, isRollba
 	return nil
 }
 
-func (e *Endpoint) restore(before fileSnapshot) error {
+func (e *Endpoint) restoreFile(before fileSnapshot) error {
 	if before.exists {
 		return e.writeFile(before.content)
 	}

@@ -33,9 +33,9 @@ func newFixture(t *testing.T) *fixture {
 	w.o = template.Options{
 		File: w.path("primary.conf"), StateFile: w.path("state/app.json"), Mode: 0o640, UID: -1, GID: -1,
 		Timeout: time.Minute, Cluster: "shop",
-		Text:  "primary {{.Primary.HostPort}}\n{{range .Replicas}}replica {{.HostPort}}\n{{end}}epoch {{.Epoch}}\n",
-		Check: w.script("check", `! grep -q bad "$BATON_FILE" || { echo "line 1: bad"; exit 1; }`),
-		Reload: w.script("reload", `cat "$BATON_FILE" >> `+w.path("loaded")+
+		Text:         "primary {{.Primary.HostPort}}\n{{range .Replicas}}replica {{.HostPort}}\n{{end}}epoch {{.Epoch}}\n",
+		CheckCommand: w.script("check", `! grep -q bad "$BATON_FILE" || { echo "line 1: bad"; exit 1; }`),
+		ReloadCommand: w.script("reload", `cat "$BATON_FILE" >> `+w.path("loaded")+
 			` && echo "$BATON_PRIMARY" >> `+w.path("reloads")),
 		Servers: []tmpl.Server{testServer("db1", "10.77.0.11"), testServer("db2", "10.77.0.12")},
 	}
@@ -175,18 +175,18 @@ func TestSet_RollsBackWhenCheckOrReloadFails(t *testing.T) {
 		"the check fails": {func(w *fixture) { w.o.Text = "bad\n" },
 			"check: run sh: exit status 1: output: line 1: bad; the previous file was restored", db1Content},
 		"the check hangs": {func(w *fixture) {
-			w.o.Check,
+			w.o.CheckCommand,
 				w.o.Timeout = w.script("check", "exec sleep 1000"), 50*time.Millisecond
 		},
 			"check: run sh: the command timed out and was killed (limit 50ms); the previous file was restored", db1Content},
-		"the check is missing": {func(w *fixture) { w.o.Check = []string{"baton-no-such-program"} },
+		"the check is missing": {func(w *fixture) { w.o.CheckCommand = []string{"baton-no-such-program"} },
 			"check: run baton-no-such-program: executable file not found in $PATH; the previous file was restored", db1Content},
 		"the reload fails": {func(w *fixture) {
-			w.o.Reload = w.script("reload", `cat "$BATON_FILE" >> `+w.path("loaded")+
+			w.o.ReloadCommand = w.script("reload", `cat "$BATON_FILE" >> `+w.path("loaded")+
 				`; ! grep -q 'epoch 8' "$BATON_FILE" || { echo cannot; exit 2; }`)
 		}, "reload: run sh: exit status 2: output: cannot; the previous file was restored",
 			db1Content + "primary 10.77.0.12:3306\nreplica 10.77.0.11:3306\nepoch 8\n" + db1Content},
-		"the rollback reload also fails": {func(w *fixture) { w.o.Reload = []string{"false"} },
+		"the rollback reload also fails": {func(w *fixture) { w.o.ReloadCommand = []string{"false"} },
 			"reload: run false: exit status 1; the rollback also failed: reload the previous file: run false: exit status 1", db1Content},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -267,7 +267,7 @@ func TestSet_RollsBackWhenCanceled(t *testing.T) {
 	if err := syscall.Mkfifo(start, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w.o.Reload = w.script("reload", fmt.Sprintf(
+	w.o.ReloadCommand = w.script("reload", fmt.Sprintf(
 		`if grep -q 'epoch 8' "$BATON_FILE"; then echo > %s; exec sleep 1000; fi; cat "$BATON_FILE" >> %s`, start,
 		w.path("loaded")))
 	ctx, cancel := context.WithCancel(t.Context())

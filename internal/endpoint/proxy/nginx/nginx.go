@@ -60,7 +60,7 @@ func Open(name string, o Options) (*Endpoint, error) {
 	e := &Endpoint{o: o, writeTime: reload.NewWriteTimeFile(o.StateFile), now: clock.Now}
 	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\nupstream %s {\n    server {{.Primary.HostPort}};\n}\n", name, o.Upstream)
 	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644, UID: -1,
-		GID: -1, Check: o.CheckCommand, Load: e.reloadNginx,
+		GID: -1, CheckCommand: o.CheckCommand, Load: e.reloadNginx,
 		Timeout: o.Timeout, StateFile: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
 	if err != nil {
 		return nil, err
