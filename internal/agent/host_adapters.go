@@ -169,11 +169,11 @@ func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members ma
 	probed := v.probeResults
 	v.probeResults = nil
 	v.mu.Unlock()
-	report, err := v.Set.Bind(ctx, vip.BindRequest{Until: until, MembersByMAC: members, Probed: probed})
+	report, err := v.Set.Bind(ctx, vip.BindRequest{Until: until, MembersByMAC: members, EarlierProbes: probed})
 	var foreign string
 	for _, a := range report {
-		v.log.Debug("result of binding a VIP", "address", a.Address, "outcome", a.BindOutcome, "probe", a.Probe, "add", a.Add, "route",
-			a.Route, "announce", a.Announce, "err", a.Err)
+		v.log.Debug("result of binding a VIP", "address", a.Address, "outcome", a.BindOutcome, "probe", a.ProbeDuration, "add", a.AddDuration, "route",
+			a.RouteDuration, "announce", a.AnnounceDuration, "err", a.Err)
 		switch a.Reason {
 		case cluster.AddressDuplicate:
 			// A duplicate is expected while the old primary's kernel still holds the VIP: there the
@@ -193,7 +193,7 @@ func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members ma
 
 func (v *vipAdapter) Observe(ctx context.Context) ([]string, bool, error) {
 	o, err := v.Set.Observe(ctx)
-	return o.BoundIPs(), o.Muted, err
+	return o.BoundIPs(), o.ARPSilenced, err
 }
 
 // observedVIPs implements Addresses in observe mode. It reports the VIPs that any program has bound

@@ -15,7 +15,7 @@ import (
 // gatewayFunc is a fake gateway that calls the function and then always responds.
 type gatewayFunc func(context.Context)
 
-func (gatewayFunc) Carrier(string) (bool, error) { return true, nil }
+func (gatewayFunc) HasCarrier(string) (bool, error) { return true, nil }
 
 func (f gatewayFunc) ResolveMAC(ctx context.Context, _ string, _ netip.Addr) (net.HardwareAddr, error) {
 	f(ctx)

@@ -110,7 +110,7 @@ func (s *StrayVIPRemover) removeStrayVIPs() (failures, removed []string, err err
 		return nil, nil, err
 	}
 	for _, one := range all {
-		if one.Marked && s.HasFence {
+		if one.BoundByBaton && s.HasFence {
 			continue
 		}
 		if _, _, is := s.otherPrimary(); !is {

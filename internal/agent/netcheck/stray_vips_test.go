@@ -66,7 +66,7 @@ func (h *fakeStrayHost) Remove(s vip.StrayAddress) error {
 
 func TestStrayVIPRemover_RemovesManuallyAddedVIPs(t *testing.T) {
 	stray := func(p string, marked bool) vip.StrayAddress {
-		return vip.StrayAddress{InterfaceAddress: vip.InterfaceAddress{Prefix: netip.MustParsePrefix(p), Interface: "eth0"}, Marked: marked}
+		return vip.StrayAddress{InterfaceAddress: vip.InterfaceAddress{Prefix: netip.MustParsePrefix(p), Interface: "eth0"}, BoundByBaton: marked}
 	}
 	host := &fakeStrayHost{strays: []vip.StrayAddress{stray("10.77.0.10/24", false), stray("10.77.0.10/32", true)}}
 	var condition string

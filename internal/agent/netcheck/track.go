@@ -127,7 +127,7 @@ func worstState(all []cluster.HealthResult) cluster.HealthResult {
 
 // linkProber is the subset of vip.LinkProber that is needed to check a client network.
 type linkProber interface {
-	Carrier(ifname string) (bool, error)
+	HasCarrier(ifname string) (bool, error)
 	ResolveMAC(ctx context.Context, ifname string, ip netip.Addr) (net.HardwareAddr, error)
 }
 
@@ -171,7 +171,7 @@ func (o TrackerOptions) trackNetwork(ctx context.Context, prober linkProber, t c
 
 // checkLink returns the problem with a network, or "" if there is none.
 func checkLink(ctx context.Context, prober linkProber, t config.TrackedInterface) string {
-	carrier, err := prober.Carrier(t.Interface)
+	carrier, err := prober.HasCarrier(t.Interface)
 	switch {
 	case err != nil:
 		return err.Error()

@@ -337,7 +337,7 @@ func (r *Holder) bindVIPs(ctx context.Context, ips []netip.Addr, until cluster.I
 		switch a.BindOutcome {
 		case vip.Bound:
 			r.Log.InfoContext(ctx, "bound a reader VIP", "address", a.IP, "interface", a.Interface)
-		case vip.ForeignOwner:
+		case vip.OwnedOutsideCluster:
 			foreign = a.Address.String() + " is used by " + a.Owner.String() + ", which is not a node of this cluster"
 			r.failedVIPs = append(r.failedVIPs, a.IP)
 		case vip.Failed:

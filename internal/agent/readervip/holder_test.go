@@ -187,7 +187,7 @@ func (h *fakeHost) Bind(_ context.Context, claim vip.BindRequest) (report vip.Bi
 		a := vip.AddressReport{Address: vip.Address{IP: ip, Interface: "eth0"}, BindOutcome: vip.Bound}
 		switch {
 		case h.broken:
-			a.BindOutcome, a.Owner, err = vip.ForeignOwner, net.HardwareAddr{2, 0, 0, 0, 0, 0x99}, vip.ErrForeignOwner
+			a.BindOutcome, a.Owner, err = vip.OwnedOutsideCluster, net.HardwareAddr{2, 0, 0, 0, 0, 0x99}, vip.ErrOwnedOutsideCluster
 		case h.kernel[ip] > h.cell.now:
 			a.BindOutcome = vip.AlreadyBound
 		}

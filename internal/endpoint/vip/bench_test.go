@@ -70,10 +70,10 @@ func BenchmarkMove(b *testing.B) {
 				}
 				free := vip.ProbeResults{ip: {At: fromNow(0)}}
 				began := fromNow(0)
-				report := bindWith(b, sets[next], vip.BindRequest{Until: fromNow(time.Minute), Probed: free})
+				report := bindWith(b, sets[next], vip.BindRequest{Until: fromNow(time.Minute), EarlierProbes: free})
 				total = append(total, l.cl.timeOfFirstResponse(b, ip, hosts[next]).Sub(began))
-				add, route, announce = append(add, report[0].Add), append(route, report[0].Route),
-					append(announce, report[0].Announce)
+				add, route, announce = append(add, report[0].AddDuration), append(route, report[0].RouteDuration),
+					append(announce, report[0].AnnounceDuration)
 				now = next
 			}
 
@@ -154,7 +154,7 @@ func benchmarkGateOpenToResponse(b *testing.B, ip netip.Addr, change func(*vip.C
 		began := fromNow(0)
 		must(gates[next].OpenUntil(b.Context(), fromNow(time.Hour)))
 		open := fromNow(0)
-		bindWith(b, sets[next], vip.BindRequest{Until: fromNow(time.Hour), Probed: found, MembersByMAC: membersOf(hosts...)})
+		bindWith(b, sets[next], vip.BindRequest{Until: fromNow(time.Hour), EarlierProbes: found, MembersByMAC: membersOf(hosts...)})
 		bound := fromNow(0)
 		answered := l.cl.timeOfFirstResponse(b, ip, hosts[next])
 

@@ -14,23 +14,23 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// MembersByMAC maps the MAC addresses that nodes report in their facts to the node names. Keys are
-// formatted by net.HardwareAddr.String.
+// MembersByMAC maps the MAC addresses that the nodes publish to the node names. Keys are formatted
+// by net.HardwareAddr.String.
 type MembersByMAC map[string]cluster.NodeName
 
 // BindRequest specifies which addresses to bind and until when, and what the caller knows about
 // other owners.
 type BindRequest struct {
-	// Until is when this host's permission to serve ends.
+	// Until is when this host's permission to have the VIPs ends.
 	Until cluster.Instant
 	// MembersByMAC are the nodes whose epoch has ended. If one of them still has the address, Bind
 	// proceeds, because that node is fenced and only its kernel still responds.
 	MembersByMAC MembersByMAC
-	// IPs are the addresses to bind. Nil means all.
+	// IPs are the VIPs to bind. Nil means all configured VIPs.
 	IPs []netip.Addr
-	// Probed holds the results of an earlier Probe. Bind probes again if a result is missing, is
-	// older than maxProbeAge or shows an unknown owner.
-	Probed ProbeResults
+	// EarlierProbes holds the results of an earlier Probe call. Bind probes again if a result is
+	// missing, is older than maxProbeAge or shows an unknown owner.
+	EarlierProbes ProbeResults
 }
 
 const (
@@ -45,10 +45,10 @@ type BindOutcome string
 
 // Possible results of binding one address.
 const (
-	Bound        BindOutcome = "bound"
-	AlreadyBound BindOutcome = "already-bound" // this cluster had already bound it on this host
-	ForeignOwner BindOutcome = "foreign-owner" // not bound, because an unknown host has it
-	Failed       BindOutcome = "failed"
+	Bound               BindOutcome = "bound"
+	AlreadyBound        BindOutcome = "already-bound" // this cluster had already bound the VIP on this host
+	OwnedOutsideCluster BindOutcome = "foreign-owner" // the VIP was not bound, because an unknown host uses it
+	Failed              BindOutcome = "failed"
 )
 
 // AddressReport holds the result of binding one address and the duration of each step. A skipped
@@ -60,16 +60,16 @@ type AddressReport struct {
 	// AddressOnUnmanagedHost if an unknown host replied.
 	Reason cluster.Reason
 	Owner  net.HardwareAddr // MAC address that replied to the probe
-	Node   cluster.NodeName // the member that Owner belongs to
-	// Adopted is true if the host already had the address without our mark. Bind has now given it
-	// the mark and a lifetime.
+	Node   cluster.NodeName // the cluster node that has the MAC address in Owner
+	// Adopted is true if the host already had the address, but without Baton's ownership mark. Bind
+	// has now given it the mark and a lifetime.
 	Adopted bool
 
-	Probe    time.Duration // only in this call; an earlier probe's duration is in its ProbeResult
-	Add      time.Duration
-	Route    time.Duration // time until the local route existed
-	Announce time.Duration
-	Err      error
+	ProbeDuration    time.Duration // time that this Bind call spent probing; 0 if it reused an earlier probe
+	AddDuration      time.Duration
+	RouteDuration    time.Duration // time until the local route existed
+	AnnounceDuration time.Duration
+	Err              error
 }
 
 // BindReport is one report per address, in the order of the configuration.
@@ -84,15 +84,15 @@ func (s *Set) Bind(ctx context.Context, claim BindRequest) (BindReport, error) {
 	drops := s.dropCount
 	s.mu.Unlock()
 
-	// Unmute only when an address is about to be bound. The host stays muted while an unknown host
-	// has the address.
+	// Enable ARP replies only when a VIP is about to be bound. ARP stays silenced while an unknown
+	// host has the address.
 	unmute := sync.OnceValues(func() (bool, error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.dropCount != drops {
 			return false, ErrDropped
 		}
-		removed, err := s.unmuteLocked()
+		removed, err := s.unsilenceARPLocked()
 		return len(removed) > 0, err
 	})
 	addresses := s.cfg.Addresses
@@ -101,7 +101,7 @@ func (s *Set) Bind(ctx context.Context, claim BindRequest) (BindReport, error) {
 			func(a Address) bool { return !slices.Contains(claim.IPs, a.IP) })
 	}
 	reports := mapConcurrently(addresses, func(a Address) AddressReport {
-		b := bindOperation{s: s, claim: claim, drops: drops, unmute: unmute, report: AddressReport{Address: a}}
+		b := bindOperation{set: s, request: claim, dropCountAtStart: drops, unsilenceARP: unmute, report: AddressReport{Address: a}}
 		if err := b.run(ctx); err != nil {
 			b.report.Err = fmt.Errorf("bind %s: %w", a, err)
 		}
@@ -116,26 +116,26 @@ func (s *Set) Bind(ctx context.Context, claim BindRequest) (BindReport, error) {
 
 // bindOperation holds the state of binding one address.
 type bindOperation struct {
-	s      *Set
-	claim  BindRequest
-	drops  uint64
-	unmute func() (changed bool, err error)
-	report AddressReport
+	set              *Set
+	request          BindRequest
+	dropCountAtStart uint64
+	unsilenceARP     func() (changed bool, err error)
+	report           AddressReport
 }
 
 func (b *bindOperation) run(ctx context.Context) error {
 	r := &b.report
 	r.BindOutcome = Failed
 	a := r.Address
-	on, at, err := b.s.kernel.resolveLinks(a)
+	on, at, err := b.set.kernel.resolveLinks(a)
 	if err != nil {
 		return err
 	}
-	before, err := b.s.kernel.findAddress(a, at.index)
+	before, err := b.set.kernel.findAddress(a, at.index)
 	if err != nil {
 		return err
 	}
-	marked := before != nil && b.s.kernel.mark.owns(*before)
+	marked := before != nil && b.set.kernel.mark.ownsAddress(*before)
 	r.Adopted = before != nil && !marked
 	if before == nil {
 		if err := b.checkCurrentOwner(ctx); err != nil {
@@ -143,22 +143,22 @@ func (b *bindOperation) run(ctx context.Context) error {
 		}
 	}
 
-	muted, err := b.unmute()
+	muted, err := b.unsilenceARP()
 	if err != nil {
 		return err
 	}
-	known := b.s.isAnnounced(a) && marked && !muted
+	known := b.set.isAnnounced(a) && marked && !muted
 	var l link
-	r.Add = measureDuration(func() { l, err = b.add(on) })
+	r.AddDuration = measureDuration(func() { l, err = b.addAddress(on) })
 	if err != nil {
 		return err
 	}
-	r.Route = measureDuration(func() { err = b.s.kernel.awaitLocalRoute(ctx, a.IP, localRouteTimeout) })
+	r.RouteDuration = measureDuration(func() { err = b.set.kernel.awaitLocalRoute(ctx, a.IP, localRouteTimeout) })
 	if err != nil {
 		return err
 	}
-	if !known { // otherwise the announcements are already sent or scheduled
-		r.Announce = measureDuration(func() { err = b.announce(l) })
+	if !known { // if the VIP was already announced, its announcements are sent or scheduled
+		r.AnnounceDuration = measureDuration(func() { err = b.announce(l) })
 	}
 	r.BindOutcome = Bound
 	if marked {
@@ -171,75 +171,75 @@ func (b *bindOperation) run(ctx context.Context) error {
 // prevents binding.
 func (b *bindOperation) checkCurrentOwner(ctx context.Context) error {
 	r := &b.report
-	f, ok := b.claim.Probed[r.IP]
-	unknownOwner := len(f.Owner) > 0 && b.claim.MembersByMAC[f.Owner.String()] == "" && f.Owner.String() != r.MAC.String()
+	f, ok := b.request.EarlierProbes[r.IP]
+	unknownOwner := len(f.Owner) > 0 && b.request.MembersByMAC[f.Owner.String()] == "" && f.Owner.String() != r.MAC.String()
 	if !ok || unknownOwner || clock.Now().Sub(f.At) > maxProbeAge {
 		var err error
-		if f, err = b.s.probe(ctx, r.Address); err != nil {
+		if f, err = b.set.probe(ctx, r.Address); err != nil {
 			return fmt.Errorf("probe for an owner: %w", err)
 		}
-		r.Probe = f.Duration
+		r.ProbeDuration = f.Duration
 	}
 
 	if len(f.Owner) == 0 {
 		return nil
 	}
-	r.Owner, r.Node = f.Owner, b.claim.MembersByMAC[f.Owner.String()]
+	r.Owner, r.Node = f.Owner, b.request.MembersByMAC[f.Owner.String()]
 
 	// An owner that uses the address's virtual MAC must be a cluster node, and it does not matter
 	// which one.
 	if r.Node == "" && !(r.hasVirtualMAC() && f.Owner.String() == r.MAC.String()) {
-		r.BindOutcome, r.Reason = ForeignOwner, cluster.AddressOnUnmanagedHost
-		return fmt.Errorf("%w: %s", ErrForeignOwner, f.Owner)
+		r.BindOutcome, r.Reason = OwnedOutsideCluster, cluster.AddressOnUnmanagedHost
+		return fmt.Errorf("%w: %s", ErrOwnedOutsideCluster, f.Owner)
 	}
 	r.Reason = cluster.AddressDuplicate
 	return nil
 }
 
-// add adds the address to the kernel and returns its interface. It fails if the request has expired
-// or Drop was called in the meantime.
-func (b *bindOperation) add(on link) (l link, err error) {
-	s := b.s
+// addAddress adds the VIP to the kernel and returns its interface. It fails if the request has
+// expired or Drop was called in the meantime.
+func (b *bindOperation) addAddress(on link) (l link, err error) {
+	s := b.set
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dropCount != b.drops {
+	if s.dropCount != b.dropCountAtStart {
 		return l, ErrDropped
 	}
-	if clock.Now() >= b.claim.Until {
+	if clock.Now() >= b.request.Until {
 		return l, ErrExpired
 	}
 	if l, err = s.bringUpMacvlanLocked(b.report.Address, on); err != nil {
 		return l, err
 	}
 	now := clock.Now()
-	if now >= b.claim.Until {
+	if now >= b.request.Until {
 		return l, ErrExpired
 	}
-	seconds := lifetimeSeconds(b.claim.Until.Sub(now))
+	seconds := lifetimeSeconds(b.request.Until.Sub(now))
 	if err := s.kernel.putAddress(b.report.Address, l.index, seconds); err != nil {
 		return l, err
 	}
-	h := s.held[b.report.IP]
+	h := s.boundAddresses[b.report.IP]
 	if h == nil {
-		h = &heldAddress{Address: b.report.Address, sent: -1}
-		s.held[b.report.IP] = h
+		h = &boundAddress{Address: b.report.Address, announcementsSent: -1}
+		s.boundAddresses[b.report.IP] = h
 	}
-	h.parent, h.link, h.until, h.kernelExpiry = on, l, b.claim.Until, now.Add(time.Duration(seconds)*time.Second)
+	h.parent, h.link, h.expiresAt, h.kernelExpiry = on, l, b.request.Until, now.Add(time.Duration(seconds)*time.Second)
 	return l, nil
 }
 
 // announce sends the first announcement, and Run sends the rest. It checks the expiry again,
 // because this process may have been paused and another host may have the address now.
 func (b *bindOperation) announce(l link) error {
-	s := b.s
+	s := b.set
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h := s.held[b.report.IP]
-	if s.dropCount != b.drops || h == nil {
+	h := s.boundAddresses[b.report.IP]
+	if s.dropCount != b.dropCountAtStart || h == nil {
 		return ErrDropped
 	}
-	if clock.Now() >= h.until {
-		delete(s.held, h.IP)
+	if clock.Now() >= h.expiresAt {
+		delete(s.boundAddresses, h.IP)
 		return errors.Join(ErrExpired, s.kernel.removeAddress(h.IP, l.index))
 	}
 	h.restartAnnouncements(clock.Now())
@@ -262,7 +262,7 @@ func lifetimeSeconds(left time.Duration) uint32 {
 func (s *Set) isAnnounced(a Address) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h := s.held[a.IP]
+	h := s.boundAddresses[a.IP]
 	return h != nil && h.announcedOnce
 }
 
@@ -273,7 +273,7 @@ func (k *kernelClient) findAddress(a Address, index int) (*kernelAddress, error)
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(all, func(p kernelAddress) bool { return p.index == index && p.prefix == a.hostPrefix() })
+	i := slices.IndexFunc(all, func(p kernelAddress) bool { return p.ifIndex == index && p.prefix == a.hostPrefix() })
 	if i < 0 {
 		return nil, nil
 	}

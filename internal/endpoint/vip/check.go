@@ -55,9 +55,9 @@ func (k *kernelClient) checkAddress(a Address, all []kernelAddress) *ConfigError
 	}
 
 	for _, p := range all {
-		if p.prefix.Addr() == a.IP && !k.mark.owns(p) && !k.isHandedOver(p, a) {
+		if p.prefix.Addr() == a.IP && !k.mark.ownsAddress(p) && !k.isLeftByMigration(p, a) {
 			return &ConfigError{"address", fmt.Sprintf(
-				"the host already has %s on %s, and this cluster did not add it", p.prefix, k.interfaceName(p.index)),
+				"the host already has %s on %s, and this cluster did not add it", p.prefix, k.interfaceName(p.ifIndex)),
 				"remove it, or stop the tool that manages it, because it would stay on this host when the VIP moves"}
 		}
 	}
@@ -90,10 +90,10 @@ func (k *kernelClient) checkAddress(a Address, all []kernelAddress) *ConfigError
 	return nil
 }
 
-// isHandedOver reports whether the address was left for Baton, with a limited lifetime, during a
-// migration from another tool. Bind adopts such an address. Otherwise it expires.
-func (k *kernelClient) isHandedOver(p kernelAddress, a Address) bool {
-	return p.prefix == a.hostPrefix() && p.validLifetime != infiniteLifetime && k.interfaceName(p.index) == a.Interface
+// isLeftByMigration reports whether the address was left for Baton, with a limited lifetime, during
+// a migration from another tool. Bind adopts such an address. Otherwise it expires.
+func (k *kernelClient) isLeftByMigration(p kernelAddress, a Address) bool {
+	return p.prefix == a.hostPrefix() && p.validLifetime != infiniteLifetime && k.interfaceName(p.ifIndex) == a.Interface
 }
 
 // checkVirtualMAC returns why the interface cannot carry a virtual MAC address, or nil.
@@ -131,7 +131,7 @@ func networksOf(index int, ip netip.Addr, all []kernelAddress) []netip.Prefix {
 	var networks []netip.Prefix
 	for _, p := range all {
 		own := p.prefix.Addr()
-		if p.index != index || p.prefix.IsSingleIP() || own.Is4() != ip.Is4() || own.Is6() && own.IsLinkLocalUnicast() {
+		if p.ifIndex != index || p.prefix.IsSingleIP() || own.Is4() != ip.Is4() || own.Is6() && own.IsLinkLocalUnicast() {
 			continue
 		}
 		if n := p.prefix.Masked(); !slices.Contains(networks, n) {

@@ -29,7 +29,7 @@ func (a Address) hostPrefix() netip.Prefix { return netip.PrefixFrom(a.IP, a.IP.
 // Config lists the VIPs of a cluster. A zero duration selects the default given in the field's
 // comment.
 type Config struct {
-	Cluster   string // used to mark addresses and name firewall tables on the host
+	Cluster   string // cluster name, used to mark addresses and to name firewall tables
 	Addresses []Address
 	// Group distinguishes several VIP sets of one cluster. A set never changes another set's
 	// addresses.
@@ -40,8 +40,9 @@ type Config struct {
 	ProbeTimeout time.Duration
 	// QueryTimeout is how long ResolveMAC waits for a reply. The default is 1 s.
 	QueryTimeout time.Duration
-	// Refresh is the announcement interval after the initial burst. The default is 5 s.
-	Refresh time.Duration
+	// RefreshInterval is the time between VIP announcements after the initial burst. The default is
+	// 5 s.
+	RefreshInterval time.Duration
 	// DuplicateReportInterval is the minimum time between two reports of the same duplicate
 	// address. The default is 1 s.
 	DuplicateReportInterval time.Duration
@@ -121,8 +122,8 @@ func unusableReason(ip netip.Addr) string {
 	return ""
 }
 
-// tableName returns the name of this set in firewall tables and in its mark. It is unambiguous
-// because a configured cluster name never contains a dot.
+// tableName returns the name of this VIP set in firewall tables and in the ownership mark of its
+// addresses. It is unambiguous because a configured cluster name never contains a dot.
 func (c Config) tableName() string {
 	if c.Group == "" {
 		return c.Cluster
@@ -133,7 +134,7 @@ func (c Config) tableName() string {
 func (c Config) withDefaults() Config {
 	c.ProbeTimeout = cmp.Or(c.ProbeTimeout, 50*time.Millisecond)
 	c.QueryTimeout = cmp.Or(c.QueryTimeout, time.Second)
-	c.Refresh = cmp.Or(c.Refresh, 5*time.Second)
+	c.RefreshInterval = cmp.Or(c.RefreshInterval, 5*time.Second)
 	c.DuplicateReportInterval = cmp.Or(c.DuplicateReportInterval, time.Second)
 	c.Addresses = slices.Clone(c.Addresses)
 	return c

@@ -14,11 +14,11 @@ const (
 )
 
 const (
-	etherLen   = 14
-	arpLen     = etherLen + 28
-	ipv6Len    = 40
-	ndLen      = 24 // RFC 4861 4.3 and 4.4, without options
-	linkOptLen = 8  // RFC 4861 4.6.1 for a 6-byte address
+	etherLen     = 14
+	arpLen       = etherLen + 28
+	ipv6Len      = 40
+	ndMessageLen = 24 // length of a neighbour discovery message without options (RFC 4861 4.3, 4.4)
+	linkOptLen   = 8  // length of the link-layer address option for Ethernet (RFC 4861 4.6.1)
 
 	arpRequest = 1
 	arpReply   = 2
@@ -26,11 +26,11 @@ const (
 	protoICMPv6 = 58
 	ndSolicit   = 135
 	ndAdvert    = 136
-	ndHopLimit  = 255 // RFC 4861 7.1: proves that no router forwarded the packet
+	ndHopLimit  = 255 // this hop limit proves that no router forwarded the packet (RFC 4861 7.1)
 
-	flagOverride = 0x20
-	optSource    = 1
-	optTarget    = 2
+	flagOverride      = 0x20
+	optSourceLinkAddr = 1
+	optTargetLinkAddr = 2
 )
 
 func broadcastMAC() net.HardwareAddr { return net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff} }
@@ -78,7 +78,7 @@ func ethernetHeader(dst, src net.HardwareAddr, proto uint16, payload int) []byte
 // arpFrame builds a broadcast ARP packet for IPv4 over Ethernet, RFC 826.
 func arpFrame(op uint16, sha net.HardwareAddr, spa netip.Addr, tha net.HardwareAddr, tpa netip.Addr) []byte {
 	f := ethernetHeader(broadcastMAC(), sha, etherARP, 28)
-	f = append(f, 0, 1, 8, 0, 6, 4) // Ethernet, IPv4, address lengths
+	f = append(f, 0, 1, 8, 0, 6, 4) // ARP header: hardware type Ethernet, protocol IPv4, and both address lengths
 	f = binary.BigEndian.AppendUint16(f, op)
 	f = append(append(f, sha...), spa.AsSlice()...)
 	return append(append(f, tha...), tpa.AsSlice()...)
@@ -86,26 +86,26 @@ func arpFrame(op uint16, sha net.HardwareAddr, spa netip.Addr, tha net.HardwareA
 
 func advertisementFrame(ip netip.Addr, mac net.HardwareAddr) []byte {
 	allNodes := netip.IPv6LinkLocalAllNodes()
-	icmp := make([]byte, 8, ndLen+linkOptLen)
+	icmp := make([]byte, 8, ndMessageLen+linkOptLen)
 	icmp[0], icmp[4] = ndAdvert, flagOverride
 	icmp = append(icmp, ip.AsSlice()...)
-	icmp = append(append(icmp, optTarget, 1), mac...)
+	icmp = append(append(icmp, optTargetLinkAddr, 1), mac...)
 	return icmpv6Frame(multicastMAC(allNodes), mac, ip, allNodes, icmp)
 }
 
 func solicitationFrame(ip netip.Addr, mac net.HardwareAddr, source netip.Addr) []byte {
-	icmp := make([]byte, 8, ndLen+linkOptLen)
+	icmp := make([]byte, 8, ndMessageLen+linkOptLen)
 	icmp[0] = ndSolicit
 	icmp = append(icmp, ip.AsSlice()...)
-	if !source.IsUnspecified() { // RFC 4861 4.3: no such option from an unspecified source
-		icmp = append(append(icmp, optSource, 1), mac...)
+	if !source.IsUnspecified() { // RFC 4861 4.3 forbids the link-layer option if the source address is unspecified
+		icmp = append(append(icmp, optSourceLinkAddr, 1), mac...)
 	}
-	group := solicitedNode(ip)
+	group := solicitedNodeGroup(ip)
 	return icmpv6Frame(multicastMAC(group), mac, source, group, icmp)
 }
 
 func icmpv6Frame(dstMAC, srcMAC net.HardwareAddr, src, dst netip.Addr, icmp []byte) []byte {
-	binary.BigEndian.PutUint16(icmp[2:], icmpv6Sum(src, dst, icmp))
+	binary.BigEndian.PutUint16(icmp[2:], icmpv6Checksum(src, dst, icmp))
 	f := ethernetHeader(dstMAC, srcMAC, etherIPv6, ipv6Len+len(icmp))
 	f = append(f, 0x60, 0, 0, 0)
 	f = binary.BigEndian.AppendUint16(f, uint16(len(icmp)))
@@ -114,23 +114,24 @@ func icmpv6Frame(dstMAC, srcMAC net.HardwareAddr, src, dst netip.Addr, icmp []by
 	return append(f, icmp...)
 }
 
-// solicitedNode returns the multicast group of an address, RFC 4291 2.7.1.
-func solicitedNode(ip netip.Addr) netip.Addr {
+// solicitedNodeGroup returns the solicited-node multicast group of an IPv6 address (RFC 4291
+// 2.7.1).
+func solicitedNodeGroup(ip netip.Addr) netip.Addr {
 	b := netip.MustParseAddr("ff02::1:ff00:0").As16()
 	a := ip.As16()
 	copy(b[13:], a[13:])
 	return netip.AddrFrom16(b)
 }
 
-// multicastMAC returns where a multicast packet goes on Ethernet, RFC 2464 7.
+// multicastMAC returns the Ethernet address of an IPv6 multicast group (RFC 2464 7).
 func multicastMAC(group netip.Addr) net.HardwareAddr {
 	b := group.As16()
 	return append(net.HardwareAddr{0x33, 0x33}, b[12:]...)
 }
 
-// icmpv6Sum is the checksum over the pseudo-header (RFC 8200 8.1) and an ICMPv6
-// message whose own checksum is 0.
-func icmpv6Sum(src, dst netip.Addr, icmp []byte) uint16 {
+// icmpv6Checksum returns the checksum over the pseudo-header (RFC 8200 8.1) and an ICMPv6 message
+// whose checksum field is 0.
+func icmpv6Checksum(src, dst netip.Addr, icmp []byte) uint16 {
 	sum := uint32(len(icmp)) + protoICMPv6
 	for _, part := range [][]byte{src.AsSlice(), dst.AsSlice(), icmp} {
 		for len(part) > 1 {
@@ -183,27 +184,27 @@ func parseARPClaim(f []byte) (addressClaim, bool) {
 // parseNDClaim parses a neighbour discovery packet. It accepts only packets that are valid under
 // RFC 4861 7.1.
 func parseNDClaim(f []byte) (addressClaim, bool) {
-	if len(f) < etherLen+ipv6Len+ndLen {
+	if len(f) < etherLen+ipv6Len+ndMessageLen {
 		return addressClaim{}, false
 	}
 	ip6, icmp := f[etherLen:etherLen+ipv6Len], f[etherLen+ipv6Len:]
 	length := int(binary.BigEndian.Uint16(ip6[4:]))
-	if ip6[0]>>4 != 6 || ip6[6] != protoICMPv6 || ip6[7] != ndHopLimit || length < ndLen ||
+	if ip6[0]>>4 != 6 || ip6[6] != protoICMPv6 || ip6[7] != ndHopLimit || length < ndMessageLen ||
 		length > len(icmp) || icmp[1] != 0 {
 		return addressClaim{}, false
 	}
 	icmp = icmp[:length] // the remaining bytes are padding
 	src, dst := netip.AddrFrom16([16]byte(ip6[8:])), netip.AddrFrom16([16]byte(ip6[24:]))
-	if icmpv6Sum(src, dst, icmp) != 0 {
+	if icmpv6Checksum(src, dst, icmp) != 0 {
 		return addressClaim{}, false
 	}
 	var ip netip.Addr
 	var option byte
 	switch icmp[0] {
 	case ndAdvert:
-		ip, option = netip.AddrFrom16([16]byte(icmp[8:])), optTarget
+		ip, option = netip.AddrFrom16([16]byte(icmp[8:])), optTargetLinkAddr
 	case ndSolicit:
-		ip, option = src, optSource
+		ip, option = src, optSourceLinkAddr
 	default:
 		return addressClaim{}, false
 	}
@@ -211,7 +212,7 @@ func parseNDClaim(f []byte) (addressClaim, bool) {
 	if ip.IsUnspecified() || ip.IsMulticast() {
 		return addressClaim{}, false
 	}
-	mac := findLinkLayerOption(icmp[ndLen:], option)
+	mac := findLinkLayerOption(icmp[ndMessageLen:], option)
 	if mac == nil {
 		mac = bytes.Clone(f[6:12])
 	}

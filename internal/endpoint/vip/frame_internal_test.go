@@ -77,7 +77,7 @@ func icmpFrame(t testing.TB, dstMAC string, src, dst netip.Addr, kind icmp.Type,
 	return append(f, b...)
 }
 
-func TestParseClaim(t *testing.T) {
+func TestParseClaim_FindsAddressOwnerInFrame(t *testing.T) {
 	other := netip.MustParseAddr("10.77.0.9")
 	damaged := func(f []byte, at int) []byte {
 		f = bytes.Clone(f)
@@ -144,12 +144,12 @@ func FuzzParseClaim(f *testing.F) {
 }
 
 func TestAnnouncements_BurstThenPeriodicRefresh(t *testing.T) {
-	var h heldAddress
+	var h boundAddress
 	now := cluster.Instant(0)
 	h.restartAnnouncements(now)
 	var at []time.Duration
 	for range 9 {
-		now = h.next
+		now = h.nextAnnouncement
 		at = append(at, now.Sub(0))
 		h.scheduleNextAnnouncement(now, 10*time.Second)
 	}
@@ -170,7 +170,7 @@ func TestLifetimeSeconds_OutlastsLease(t *testing.T) {
 	}
 }
 
-func TestMark_IsUniquePerClusterAndFitsLabel(t *testing.T) {
+func TestOwnerMark_IsUniquePerClusterAndFitsAddressLabel(t *testing.T) {
 	a, b := markForCluster("shop"), markForCluster("shop2")
 	if a.metric == b.metric || a.hash == b.hash {
 		t.Error("two clusters have the same mark")

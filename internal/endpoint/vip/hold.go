@@ -24,14 +24,14 @@ func (s *Set) Extend(_ context.Context, until cluster.Instant) error {
 		return ErrExpired
 	}
 	var errs []error
-	if len(s.held) < len(s.cfg.Addresses) {
+	if len(s.boundAddresses) < len(s.cfg.Addresses) {
 		errs = append(errs, s.adoptExistingLocked(now, until))
 	}
-	if len(s.held) == 0 {
+	if len(s.boundAddresses) == 0 {
 		return errors.Join(append(errs, ErrNotBound)...)
 	}
-	for _, h := range s.held {
-		h.until = until
+	for _, h := range s.boundAddresses {
+		h.expiresAt = until
 		if until.Add(lifetimeMargin) <= h.kernelExpiry {
 			continue
 		}
@@ -45,35 +45,35 @@ func (s *Set) Extend(_ context.Context, until cluster.Instant) error {
 	return errors.Join(errs...)
 }
 
-// adoptExistingLocked adopts and announces the addresses that an earlier agent process of this
-// cluster left bound. It does nothing while the host is muted, because another host is then about
-// to take the addresses.
+// adoptExistingLocked adopts and announces the VIPs that an earlier agent process of this cluster
+// left bound. It does nothing while ARP is silenced on this host, because another host is then
+// about to take the VIPs.
 func (s *Set) adoptExistingLocked(now, until cluster.Instant) error {
-	if muted, err := s.isMuteInstalled(); muted || err != nil {
+	if muted, err := s.isARPSilenced(); muted || err != nil {
 		return err
 	}
 	var errs []error
 	for _, a := range s.cfg.Addresses {
-		if s.held[a.IP] != nil {
+		if s.boundAddresses[a.IP] != nil {
 			continue
 		}
 		on, l, err := s.kernel.resolveLinks(a)
 		if err != nil || l.index == 0 {
-			continue // the address is not here; Bind reports the reason
+			continue // the VIP is not on this host; Bind reports the reason
 		}
 		p, err := s.kernel.findAddress(a, l.index)
 		if err != nil {
 			return errors.Join(append(errs, fmt.Errorf("look up %s: %w", a, err))...)
 		}
-		if p == nil || !s.kernel.mark.owns(*p) {
+		if p == nil || !s.kernel.mark.ownsAddress(*p) {
 			continue
 		}
 		if a.hasVirtualMAC() {
-			errs = append(errs, s.groups.join(a.IP, on.index))
+			errs = append(errs, s.multicast.join(a.IP, on.index))
 		}
-		h := &heldAddress{Address: a, parent: on, link: l, until: until, kernelExpiry: now}
+		h := &boundAddress{Address: a, parent: on, link: l, expiresAt: until, kernelExpiry: now}
 		h.restartAnnouncements(now)
-		s.held[a.IP] = h
+		s.boundAddresses[a.IP] = h
 		errs = append(errs, s.announceLocked(h))
 		s.log.Info("adopted a VIP bound by the previous agent process", "address", a.IP, "interface", a.Interface)
 	}
@@ -82,14 +82,14 @@ func (s *Set) adoptExistingLocked(now, until cluster.Instant) error {
 	return errors.Join(errs...)
 }
 
-// Drop stops the announcements immediately, removes all addresses and firewall tables of this
-// cluster from the host, and makes any Bind in progress fail. It is idempotent. It also works after
-// a restart, because it finds the addresses by their mark.
+// Drop stops the announcements immediately, removes all VIPs and firewall tables of this cluster
+// from the host, and makes any Bind in progress fail. It is idempotent. It also works after a
+// restart, because it finds the VIPs by their ownership mark.
 func (s *Set) Drop(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dropCount++
-	clear(s.held)
+	clear(s.boundAddresses)
 	removed, err := s.cleanupLocked()
 	if len(removed) > 0 {
 		s.log.InfoContext(ctx, "removed the VIPs from this host", "removed", removed)
@@ -108,11 +108,11 @@ func (s *Set) DropAddresses(ctx context.Context, ips ...netip.Addr) error {
 		if !slices.Contains(ips, a.IP) {
 			continue
 		}
-		delete(s.held, a.IP)
+		delete(s.boundAddresses, a.IP)
 		for _, p := range all {
-			if p.prefix.Addr() == a.IP && s.kernel.mark.owns(p) {
+			if p.prefix.Addr() == a.IP && s.kernel.mark.ownsAddress(p) {
 				s.log.InfoContext(ctx, "removed a VIP from this host", "address", a.IP)
-				errs = append(errs, s.kernel.removeAddress(a.IP, p.index))
+				errs = append(errs, s.kernel.removeAddress(a.IP, p.ifIndex))
 			}
 		}
 		errs = append(errs, s.removeMacvlanLocked(a))
@@ -136,23 +136,23 @@ func (p InterfaceAddress) String() string { return p.Prefix.String() + " on " + 
 // AddressState is the state of one of the cluster's VIPs on this host.
 type AddressState struct {
 	Address
-	// Present is true if the address is on this host with the cluster's mark. Bound is true if, in
-	// addition, its interface is up and packets to it are delivered locally.
+	// Present is true if the VIP is on this host with the cluster's ownership mark. Bound is true
+	// if, in addition, its interface is up and packets to it are delivered locally.
 	Present, Bound bool
 	// Remaining is the time until the kernel removes the address, rounded down to whole seconds.
 	Remaining time.Duration
-	// ForeignCopies lists other entries for the same address on this host that Baton did not add.
+	// UnmanagedCopies lists other entries for the same address on this host that Baton did not add.
 	// Drop never removes them.
-	ForeignCopies []InterfaceAddress
+	UnmanagedCopies []InterfaceAddress
 }
 
 // Observation is the state of the cluster's VIPs as read from the kernel.
 type Observation struct {
-	Addresses []AddressState // in the order of the configuration
-	Muted     bool           // the host does not reply to ARP or neighbour discovery for any VIP
+	Addresses   []AddressState // state of each VIP, in the order of the configuration
+	ARPSilenced bool           // the host does not reply to ARP or neighbour discovery for any VIP
 }
 
-// BoundIPs returns the bound addresses in the format of the agent's fact.
+// BoundIPs returns the bound VIPs as strings, as the agent publishes them in its node state.
 func (o Observation) BoundIPs() []string {
 	var ips []string
 	for _, a := range o.Addresses {
@@ -183,20 +183,20 @@ func (s *Set) Observe(_ context.Context) (Observation, error) {
 			if p.prefix.Addr() != a.IP {
 				continue
 			}
-			name := s.kernel.interfaceName(p.index)
-			if s.kernel.mark.owns(p) && name == s.kernel.mark.boundInterfaceName(a) {
+			name := s.kernel.interfaceName(p.ifIndex)
+			if s.kernel.mark.ownsAddress(p) && name == s.kernel.mark.boundInterfaceName(a) {
 				_, at, err := s.kernel.resolveLinks(a)
 				state.Present = true
-				state.Bound = err == nil && at.index == p.index && at.up && s.kernel.hasLocalRoute(a.IP) && rulesInstalled
+				state.Bound = err == nil && at.index == p.ifIndex && at.up && s.kernel.hasLocalRoute(a.IP) && rulesInstalled
 				state.Remaining = time.Duration(p.validLifetime) * time.Second
 			} else {
-				state.ForeignCopies = append(state.ForeignCopies, InterfaceAddress{p.prefix, name})
+				state.UnmanagedCopies = append(state.UnmanagedCopies, InterfaceAddress{p.prefix, name})
 			}
 		}
 
 		o.Addresses = append(o.Addresses, state)
 	}
 
-	o.Muted, err = s.isMuteInstalled()
+	o.ARPSilenced, err = s.isARPSilenced()
 	return o, err
 }

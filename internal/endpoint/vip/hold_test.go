@@ -113,7 +113,7 @@ func TestBind_IsIdempotent(t *testing.T) {
 	bind(t, s)
 	before := l.db1.ip(t, "-o addr show dev eth0")
 	for _, r := range bind(t, s) {
-		if r.BindOutcome != vip.AlreadyBound || r.Probe != 0 || r.Announce != 0 {
+		if r.BindOutcome != vip.AlreadyBound || r.ProbeDuration != 0 || r.AnnounceDuration != 0 {
 			t.Errorf("unexpected report from the second Bind: %+v", r)
 		}
 	}
@@ -143,7 +143,7 @@ func TestBind_CompletesAfterCrash(t *testing.T) {
 		t.Fatalf("the restarted agent observes %v", bound)
 	}
 	for _, r := range bind(t, again) {
-		if r.BindOutcome != vip.AlreadyBound || r.Announce == 0 || r.Probe != 0 {
+		if r.BindOutcome != vip.AlreadyBound || r.AnnounceDuration == 0 || r.ProbeDuration != 0 {
 			t.Errorf("report: %+v", r)
 		}
 	}
@@ -183,7 +183,7 @@ func TestBind_AdoptsManuallyAddedAddress(t *testing.T) {
 	s := l.db1.newSet(t)
 	l.db1.ip(t, "addr add 10.78.0.50/32 dev eth0", "addr add fd78::50/128 dev eth0 nodad")
 	for _, a := range observe(t, s).Addresses {
-		if a.Bound || len(a.ForeignCopies) != 1 {
+		if a.Bound || len(a.UnmanagedCopies) != 1 {
 			t.Errorf("before: %+v", a)
 		}
 	}
@@ -195,7 +195,7 @@ func TestBind_AdoptsManuallyAddedAddress(t *testing.T) {
 	}
 
 	for _, a := range observe(t, s).Addresses {
-		if !a.Bound || len(a.ForeignCopies) != 0 || a.Remaining > 61*time.Second {
+		if !a.Bound || len(a.UnmanagedCopies) != 0 || a.Remaining > 61*time.Second {
 			t.Errorf("after: %+v", a)
 		}
 	}
@@ -206,7 +206,7 @@ func TestBind_AdoptsManuallyAddedAddress(t *testing.T) {
 	}
 }
 
-func TestCleanup_RemovesOnlyMarkedItems(t *testing.T) {
+func TestCleanup_RemovesOnlyWhatThisClusterCreated(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	gone := netip.MustParseAddr("10.78.0.51") // no longer in the configuration
@@ -261,8 +261,8 @@ func TestCleanup_RemovesOnlyMarkedItems(t *testing.T) {
 	if err != nil || len(again) != 0 {
 		t.Errorf("cleaning up again: %v, %v", again, err)
 	}
-	if o := observe(t, s); len(o.Addresses[0].ForeignCopies) != 1 ||
-		o.Addresses[0].ForeignCopies[0].String() != "10.78.0.50/24 on eth0" {
+	if o := observe(t, s); len(o.Addresses[0].UnmanagedCopies) != 1 ||
+		o.Addresses[0].UnmanagedCopies[0].String() != "10.78.0.50/24 on eth0" {
 		t.Errorf("the foreign copy of the address is not reported: %+v", o.Addresses[0])
 	}
 }
@@ -298,7 +298,7 @@ func TestBind_VIPIsNotUsedAsSourceAddress(t *testing.T) {
 	}
 }
 
-func TestCheckHost_ReportsMismatches(t *testing.T) {
+func TestCheckHost_ReportsConfigThatDoesNotFitHost(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.ip(t, "addr add 10.78.0.70/24 dev eth0", "addr add 10.78.0.71/32 dev eth0 valid_lft 60 preferred_lft 0",

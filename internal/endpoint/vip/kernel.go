@@ -28,7 +28,7 @@ const kernelTimeout = 5 * time.Second
 type kernelClient struct {
 	mark    ownerMark
 	handle  *netlink.Handle
-	sockets map[int]*nl.SocketHandle // for messages that netlink.Addr cannot express
+	sockets map[int]*nl.SocketHandle // raw netlink sockets, for messages that netlink.Addr cannot express
 }
 
 // link is a network interface that can carry a VIP.
@@ -36,16 +36,16 @@ type link struct {
 	name       string
 	index      int
 	mac        net.HardwareAddr
-	up         bool // administratively up
+	up         bool // the interface is administratively up
 	carrier    bool
-	hasARP     bool // supports ARP and neighbour discovery
-	isLoopback bool // is the loopback interface
+	hasARP     bool // the interface supports ARP and neighbour discovery
+	isLoopback bool
 }
 
 // kernelAddress is an interface address as reported by the kernel.
 type kernelAddress struct {
 	prefix        netip.Prefix
-	index         int
+	ifIndex       int
 	proto         uint8
 	metric        uint32
 	flags         uint32
@@ -160,7 +160,7 @@ func parseAddress(m []byte) (kernelAddress, bool) {
 	if err != nil {
 		return kernelAddress{}, false
 	}
-	a := kernelAddress{index: int(head.Index), flags: uint32(head.IfAddrmsg.Flags), validLifetime: infiniteLifetime}
+	a := kernelAddress{ifIndex: int(head.Index), flags: uint32(head.IfAddrmsg.Flags), validLifetime: infiniteLifetime}
 	var local, other netip.Addr
 	for _, at := range attrs {
 		number := func() uint32 {
@@ -181,7 +181,7 @@ func parseAddress(m []byte) (kernelAddress, bool) {
 			a.metric = number()
 		case unix.IFA_CACHEINFO:
 			if len(at.Value) >= 8 {
-				a.validLifetime = binary.NativeEndian.Uint32(at.Value[4:]) // ifa_prefered comes first
+				a.validLifetime = binary.NativeEndian.Uint32(at.Value[4:]) // the valid lifetime follows the 4-byte preferred lifetime
 			}
 		case ifaProto:
 			if len(at.Value) > 0 {
@@ -196,11 +196,11 @@ func parseAddress(m []byte) (kernelAddress, bool) {
 	return a, a.prefix.IsValid()
 }
 
-// putAddress adds an address with the cluster's mark and a lifetime in whole seconds. If the
-// address exists, it renews both.
+// putAddress adds an address with the cluster's ownership mark and a lifetime in whole seconds. If
+// the address exists, it renews both.
 func (k *kernelClient) putAddress(a Address, index int, seconds uint32) error {
 	life := make([]byte, unix.SizeofIfaCacheinfo)
-	binary.NativeEndian.PutUint32(life[4:], seconds) // ifa_prefered before it stays 0
+	binary.NativeEndian.PutUint32(life[4:], seconds) // set the valid lifetime; the preferred lifetime stays 0
 
 	req := k.newAddressRequest(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE|unix.NLM_F_ACK, a.hostPrefix(), index)
 	req.AddData(nl.NewRtAttr(unix.IFA_FLAGS, nl.Uint32Attr(addressFlags(index))))
@@ -213,7 +213,7 @@ func (k *kernelClient) putAddress(a Address, index int, seconds uint32) error {
 	if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil {
 		return err
 	}
-	return k.removeRoute(a.IP, index)
+	return k.removeLoopbackRoute(a.IP, index)
 }
 
 // removeAddress deletes an address. It is not an error if the address does not exist.
@@ -222,7 +222,7 @@ func (k *kernelClient) removeAddress(ip netip.Addr, index int) error {
 	if errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.ENODEV) {
 		err = nil
 	}
-	return errors.Join(err, k.removeRoute(ip, index), k.deleteNeighbour(ip, index))
+	return errors.Join(err, k.removeLoopbackRoute(ip, index), k.deleteNeighbour(ip, index))
 }
 
 func (k *kernelClient) deleteAddress(p netip.Prefix, index int) error {
@@ -279,7 +279,7 @@ func (k *kernelClient) linkLocalAddr(index int) (netip.Addr, error) {
 		return netip.Addr{}, err
 	}
 	for _, a := range all {
-		if ip := a.prefix.Addr(); a.index == index && ip.Is6() && ip.IsLinkLocalUnicast() &&
+		if ip := a.prefix.Addr(); a.ifIndex == index && ip.Is6() && ip.IsLinkLocalUnicast() &&
 			a.flags&unix.IFA_F_TENTATIVE == 0 {
 			return ip, nil
 		}

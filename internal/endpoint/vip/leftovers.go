@@ -9,13 +9,14 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// Leftover is an address, firewall table or interface on this host that carries the cluster's mark.
+// Leftover is an address, firewall table or interface on this host that carries the cluster's
+// ownership mark.
 type Leftover struct {
-	Address InterfaceAddress // zero for a table or an interface
-	Table   string           // empty for an address or an interface
+	Address InterfaceAddress // the leftover VIP; zero if the leftover is a table or an interface
+	Table   string           // name of the leftover firewall table; otherwise empty
 	Device  string           // name of a macvlan interface that Baton created
 	index   int
-	metric  uint32 // the address's metric, which identifies its mark
+	metric  uint32 // the address's route metric, which identifies the cluster that owns it
 	link    netlink.Link
 }
 
@@ -29,16 +30,16 @@ func (l Leftover) String() string {
 	return l.Address.String()
 }
 
-// listLeftovers returns the marked addresses, followed by the macvlan interfaces of VIPs with a
-// virtual MAC.
+// listLeftovers returns the addresses with the cluster's ownership mark, followed by the macvlan
+// interfaces of VIPs with a virtual MAC.
 func (k *kernelClient) listLeftovers() (found []Leftover, err error) {
 	addresses, err := k.listAddresses()
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range addresses {
-		if k.mark.owns(p) {
-			found = append(found, Leftover{Address: InterfaceAddress{p.prefix, k.interfaceName(p.index)}, index: p.index, metric: p.metric})
+		if k.mark.ownsAddress(p) {
+			found = append(found, Leftover{Address: InterfaceAddress{p.prefix, k.interfaceName(p.ifIndex)}, index: p.ifIndex, metric: p.metric})
 		}
 	}
 	devices, err := k.listMacvlans()
@@ -81,13 +82,13 @@ func (s *Set) cleanupLocked() ([]Leftover, error) {
 		return nil, err
 	}
 	removed, removeErr := s.kernel.removeLeftovers(found)
-	s.groups.close()
+	s.multicast.close()
 	errs := []error{err, removeErr}
 	if len(removed) == len(found) { // without these rules, a remaining macvlan would reply for other addresses
 		tables, err := s.removeTables(MACTable(s.cfg.tableName()))
 		removed, errs = append(removed, tables...), append(errs, err)
 	}
-	tables, err := s.unmuteLocked() // last, so that the addresses stay muted until they are removed
+	tables, err := s.unsilenceARPLocked() // do this last, so that ARP stays silenced until the VIPs are removed
 	return append(removed, tables...), errors.Join(append(errs, err)...)
 }
 

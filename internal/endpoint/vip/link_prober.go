@@ -8,8 +8,8 @@ import (
 	"net/netip"
 )
 
-// LinkProber inspects the local network without holding any address. For example, it checks whether
-// an interface has carrier and whether a neighbour responds.
+// LinkProber inspects the local network without binding any VIP. For example, it checks whether an
+// interface has carrier and whether a neighbour responds.
 type LinkProber struct{ set *Set }
 
 // NewLinkProber opens the required sockets. It uses only QueryTimeout and Namespace from cfg. The
@@ -25,8 +25,8 @@ func NewLinkProber(cfg Config, log *slog.Logger) (*LinkProber, error) {
 // Close releases the sockets.
 func (a *LinkProber) Close() error { return a.set.Close() }
 
-// Carrier reports whether an interface is up and has carrier.
-func (a *LinkProber) Carrier(ifname string) (bool, error) {
+// HasCarrier reports whether an interface is up and has carrier.
+func (a *LinkProber) HasCarrier(ifname string) (bool, error) {
 	l, err := a.set.kernel.linkByName(ifname)
 	return err == nil && l.up && l.carrier, err
 }

@@ -86,7 +86,7 @@ func (a *LinkProber) lookupOnLink(ctx context.Context, s *LookupResult) error {
 	}
 	for _, p := range all {
 		if p.prefix.Addr() == s.IP {
-			s.LocalCopies = append(s.LocalCopies, InterfaceAddress{p.prefix, k.interfaceName(p.index)}.String())
+			s.LocalCopies = append(s.LocalCopies, InterfaceAddress{p.prefix, k.interfaceName(p.ifIndex)}.String())
 		}
 	}
 
@@ -202,13 +202,13 @@ func (s *Set) Placements() (map[netip.Addr]Placement, error) {
 	placements := map[netip.Addr]Placement{}
 	for _, a := range s.cfg.Addresses {
 		var h Placement
-		i := slices.IndexFunc(all, func(p kernelAddress) bool { return p.prefix.Addr() == a.IP && s.kernel.mark.owns(p) })
+		i := slices.IndexFunc(all, func(p kernelAddress) bool { return p.prefix.Addr() == a.IP && s.kernel.mark.ownsAddress(p) })
 		h.Present = i >= 0
 		for _, one := range links {
 			l := linkOf(one)
 			switch {
 			case !l.hasARP:
-			case i >= 0 && l.index == all[i].index:
+			case i >= 0 && l.index == all[i].ifIndex:
 				h.MAC = l.mac.String()
 			case !slices.Contains(h.OtherMACs, l.mac.String()):
 				h.OtherMACs = append(h.OtherMACs, l.mac.String())
@@ -219,10 +219,10 @@ func (s *Set) Placements() (map[netip.Addr]Placement, error) {
 	return placements, nil
 }
 
-// Announce restarts the announcement burst for some of the held addresses. Use it when a neighbour
-// was found to have a wrong entry.
+// Announce restarts the announcement burst for some of the bound VIPs. Use it when a neighbour was
+// found to have a wrong ARP or neighbour entry.
 func (s *Set) Announce(ips []netip.Addr) error {
-	return s.reannounce(func(h *heldAddress) bool { return slices.Contains(ips, h.IP) })
+	return s.reannounce(func(h *boundAddress) bool { return slices.Contains(ips, h.IP) })
 }
 
 // mapConcurrently calls do for all addresses concurrently and returns the results in order.

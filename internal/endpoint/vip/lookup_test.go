@@ -133,7 +133,7 @@ func TestLookup_IgnoresAnnouncements(t *testing.T) {
 }
 
 // The echo requests arrive at the requesting host, at another host, or nowhere.
-func TestLookup_UsesEchoBehindRouter(t *testing.T) {
+func TestLookup_UsesICMPEchoForVIPBehindRouter(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t)
@@ -217,7 +217,7 @@ func TestLookup_UsesEchoBehindRouter(t *testing.T) {
 	}
 }
 
-func TestPlacements_ReportInterfaceMACs(t *testing.T) {
+func TestVIPPlacements_ReportInterfaceMACs(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t)
@@ -259,7 +259,7 @@ func TestRemove_DeletesManuallyAddedAddress(t *testing.T) {
 	var found []string
 	for _, s := range strays {
 		text := s.String()
-		if s.Marked {
+		if s.BoundByBaton {
 			found = append(found, text+", ours")
 			continue
 		}

@@ -16,9 +16,9 @@ const loopbackIndex = 1
 
 // addressFlags returns the flags for a VIP on the interface with the given index.
 //
-// Without IFA_F_NOPREFIXROUTE, the kernel adds a route for a /128 with our mark as its metric. The
-// flag must not be set on loopback, because FRR 10 and later ignores addresses that have it and
-// would not announce them. On loopback, removeRoute deletes that route instead.
+// Without IFA_F_NOPREFIXROUTE, the kernel adds a route for a /128 with Baton's ownership mark as
+// its metric. The flag must not be set on loopback, because FRR 10 and later ignores addresses that
+// have it and would not announce them. On loopback, removeLoopbackRoute deletes that route instead.
 func addressFlags(index int) uint32 {
 	if index == loopbackIndex {
 		return unix.IFA_F_NODAD
@@ -26,11 +26,11 @@ func addressFlags(index int) uint32 {
 	return unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
 }
 
-// removeRoute removes the route that the kernel adds for an IPv6 address on loopback, and adds
-// again at every renewal. That route would outlive an expired address, and this host could then not
-// reach the address on another host. Local delivery uses the local route, which expires with the
-// address.
-func (k *kernelClient) removeRoute(ip netip.Addr, index int) error {
+// removeLoopbackRoute removes the route that the kernel adds for an IPv6 address on loopback, and
+// adds again at every renewal. That route would outlive an expired address, and this host could
+// then not reach the address on another host. Local delivery uses the local route, which expires
+// with the address.
+func (k *kernelClient) removeLoopbackRoute(ip netip.Addr, index int) error {
 	if index != loopbackIndex || ip.Is4() {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (k *kernelClient) removeRoute(ip netip.Addr, index int) error {
 func (k *kernelClient) checkLoopbackAddress(a Address, all []kernelAddress) *ConfigError {
 	for _, p := range all {
 		if n := p.prefix.Masked(); !n.IsSingleIP() && n.Contains(a.IP) {
-			name := k.interfaceName(p.index)
+			name := k.interfaceName(p.ifIndex)
 			return &ConfigError{"address", fmt.Sprintf(
 				"%s is in %s, the network of %s, whose neighbours would not be notified when a VIP on lo moves", a.IP, n, name),
 				"use an address outside the networks of all hosts, or set interface: " + name}

@@ -25,8 +25,8 @@ func TestLoopbackVIP_BindsWithoutProbe(t *testing.T) {
 	s := l.db1.newSet(t, useLoopbackVIPs)
 	runSet(t, s)
 	for _, a := range bind(t, s) {
-		if a.BindOutcome != vip.Bound || a.Probe > 0 || a.Owner != nil {
-			t.Errorf("%s: %s, probed for %s, owner %q", a.Address, a.BindOutcome, a.Probe, a.Owner)
+		if a.BindOutcome != vip.Bound || a.ProbeDuration > 0 || a.Owner != nil {
+			t.Errorf("%s: %s, probed for %s, owner %q", a.Address, a.BindOutcome, a.ProbeDuration, a.Owner)
 		}
 	}
 

@@ -17,7 +17,7 @@ import (
 type ownerMark struct {
 	metric     uint32
 	hash       string // hash of the cluster name, used in the label
-	anyCluster bool   // matches every cluster; only for finding addresses, not for adding them
+	anyCluster bool   // the mark matches every cluster; use it only to find addresses, not to add them
 }
 
 // addressProtocol is Baton's value for IFA_PROTO. Values from 4 upwards are unassigned.
@@ -45,9 +45,9 @@ func (m ownerMark) label(ifname string) string {
 	return ifname + ":" + m.hash[:min(room, len(m.hash))]
 }
 
-// owns reports whether this cluster bound the address. Kernels before 5.18 report no protocol, so
-// only the metric and the host prefix are checked there.
-func (m ownerMark) owns(a kernelAddress) bool {
+// ownsAddress reports whether this cluster bound the address. Kernels before 5.18 report no
+// protocol, so only the metric and the host prefix are checked there.
+func (m ownerMark) ownsAddress(a kernelAddress) bool {
 	return m.matchesMetric(a.metric) && (a.proto == addressProtocol || a.proto == 0) && a.prefix.IsSingleIP()
 }
 

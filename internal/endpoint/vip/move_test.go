@@ -47,7 +47,7 @@ func TestMove_UpdatesCachedNeighbourEntries(t *testing.T) {
 		}
 	}
 	for _, r := range report {
-		if r.BindOutcome != vip.Bound || r.Owner != nil || r.Probe == 0 || r.Add == 0 || r.Announce == 0 {
+		if r.BindOutcome != vip.Bound || r.Owner != nil || r.ProbeDuration == 0 || r.AddDuration == 0 || r.AnnounceDuration == 0 {
 			t.Errorf("report of a fresh bind: %+v", r)
 		}
 	}
@@ -197,7 +197,7 @@ func TestSwitchover_NoFailedConnectsOrSYNRetries(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := next.Bind(t.Context(), vip.BindRequest{Until: fromNow(waitTimeout * 4),
-		MembersByMAC: membersOf(l.db1), Probed: found}); err != nil {
+		MembersByMAC: membersOf(l.db1), EarlierProbes: found}); err != nil {
 		t.Fatal(err)
 	}
 	more(l.db2, 1)
@@ -227,7 +227,7 @@ func TestSwitchover_NoFailedConnectsOrSYNRetries(t *testing.T) {
 	}
 }
 
-func TestBind_UnmutesAndReannouncesOnRollback(t *testing.T) {
+func TestBind_ResumesARPAndReannouncesVIPOnRollback(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.serve(t)
@@ -243,12 +243,12 @@ func TestBind_UnmutesAndReannouncesOnRollback(t *testing.T) {
 	}
 	drop(t, next)
 	for _, r := range bind(t, old) {
-		if r.BindOutcome != vip.AlreadyBound || r.Announce == 0 {
+		if r.BindOutcome != vip.AlreadyBound || r.AnnounceDuration == 0 {
 			t.Errorf("binding again after mute: %+v", r)
 		}
 	}
 
-	if observe(t, old).Muted {
+	if observe(t, old).ARPSilenced {
 		t.Error("still muted")
 	}
 	for _, ip := range []netip.Addr{vip4, vip6} {
@@ -273,9 +273,9 @@ func TestBind_HandlesExistingOwner(t *testing.T) {
 
 	t.Run("an unknown owner blocks binding", func(t *testing.T) {
 		reports, err := s.Bind(t.Context(), vip.BindRequest{Until: fromNow(waitTimeout), MembersByMAC: membersOf(l.cl)})
-		wantError(t, err, vip.ErrForeignOwner)
+		wantError(t, err, vip.ErrOwnedOutsideCluster)
 		for _, r := range reports {
-			if r.BindOutcome != vip.ForeignOwner || r.Reason != cluster.AddressOnUnmanagedHost || r.Owner.String() != l.db1.mac {
+			if r.BindOutcome != vip.OwnedOutsideCluster || r.Reason != cluster.AddressOnUnmanagedHost || r.Owner.String() != l.db1.mac {
 				t.Errorf("report: %+v", r)
 			}
 		}
@@ -285,7 +285,7 @@ func TestBind_HandlesExistingOwner(t *testing.T) {
 	})
 	t.Run("a member from an old epoch does not block binding", func(t *testing.T) {
 		for _, probed := range []vip.ProbeResults{nil, found} {
-			for _, r := range bindWith(t, s, vip.BindRequest{Until: fromNow(waitTimeout), MembersByMAC: membersOf(l.db1), Probed: probed}) {
+			for _, r := range bindWith(t, s, vip.BindRequest{Until: fromNow(waitTimeout), MembersByMAC: membersOf(l.db1), EarlierProbes: probed}) {
 				if r.BindOutcome != vip.Bound || r.Reason != cluster.AddressDuplicate || r.Node != "db1" ||
 					r.Owner.String() != l.db1.mac {
 					t.Errorf("report: %+v", r)
@@ -296,8 +296,8 @@ func TestBind_HandlesExistingOwner(t *testing.T) {
 	})
 	t.Run("an earlier probe with an unknown owner is repeated", func(t *testing.T) {
 		drop(t, owner)
-		for _, r := range bindWith(t, s, vip.BindRequest{Until: fromNow(waitTimeout), Probed: found}) {
-			if r.BindOutcome != vip.Bound || r.Owner != nil || r.Probe == 0 {
+		for _, r := range bindWith(t, s, vip.BindRequest{Until: fromNow(waitTimeout), EarlierProbes: found}) {
+			if r.BindOutcome != vip.Bound || r.Owner != nil || r.ProbeDuration == 0 {
 				t.Errorf("report: %+v", r)
 			}
 		}
@@ -308,8 +308,8 @@ func TestBind_HandlesExistingOwner(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, r := range bindWith(t, s, vip.BindRequest{Until: fromNow(waitTimeout), Probed: free}) {
-			if r.BindOutcome != vip.Bound || r.Probe != 0 {
+		for _, r := range bindWith(t, s, vip.BindRequest{Until: fromNow(waitTimeout), EarlierProbes: free}) {
+			if r.BindOutcome != vip.Bound || r.ProbeDuration != 0 {
 				t.Errorf("report: %+v", r)
 			}
 		}
@@ -325,7 +325,7 @@ func bindWith(t testing.TB, s *vip.Set, c vip.BindRequest) vip.BindReport {
 	return r
 }
 
-func TestAsk_ReturnsOwnerMAC(t *testing.T) {
+func TestResolveMAC_ReturnsMACOfVIPOwner(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	owner, other := l.db1.newSet(t), l.db2.newSet(t)

@@ -18,7 +18,7 @@ import (
 // therefore joins on the parent interface.
 type multicastGroups struct {
 	ns     netns.NsHandle
-	fd     int // 0 until the first group is joined
+	fd     int // socket for the group memberships; 0 until the first group is joined
 	joined map[netip.Addr]int
 }
 
@@ -39,7 +39,7 @@ func (g *multicastGroups) join(ip netip.Addr, index int) error {
 		}
 	}
 
-	r := &unix.IPv6Mreq{Multiaddr: solicitedNode(ip).As16(), Interface: uint32(index)}
+	r := &unix.IPv6Mreq{Multiaddr: solicitedNodeGroup(ip).As16(), Interface: uint32(index)}
 
 	// Two addresses may share a group, so EADDRINUSE is not an error.
 	if err := unix.SetsockoptIPv6Mreq(g.fd, unix.IPPROTO_IPV6, unix.IPV6_JOIN_GROUP, r); err != nil &&
@@ -62,7 +62,7 @@ func (g *multicastGroups) leave(ip netip.Addr) {
 	}
 	delete(g.joined, ip)
 	for other, at := range g.joined {
-		if at == index && solicitedNode(other) == solicitedNode(ip) {
+		if at == index && solicitedNodeGroup(other) == solicitedNodeGroup(ip) {
 			return
 		}
 	}
@@ -72,7 +72,7 @@ func (g *multicastGroups) leave(ip netip.Addr) {
 		return
 	}
 	_ = unix.SetsockoptIPv6Mreq(g.fd, unix.IPPROTO_IPV6, unix.IPV6_LEAVE_GROUP,
-		&unix.IPv6Mreq{Multiaddr: solicitedNode(ip).As16(), Interface: uint32(index)}) // fails only if the interface was deleted
+		&unix.IPv6Mreq{Multiaddr: solicitedNodeGroup(ip).As16(), Interface: uint32(index)}) // fails only if the interface was deleted
 }
 
 func (g *multicastGroups) close() {

@@ -61,7 +61,7 @@ func neighbourFilter() ([]bpf.RawInstruction, error) {
 }
 
 // listen opens a socket that receives ARP or neighbour discovery frames on a link. It receives them
-// before the firewall does, so it also works while the host is muted.
+// before the firewall does, so it also works while the firewall blocks ARP for the VIPs.
 func (s *Set) listen(l link, v6 bool) (*packet.Conn, error) {
 	proto, cfg := etherARP, &packet.Config{}
 	if v6 {
@@ -83,10 +83,10 @@ func (s *Set) listen(l link, v6 bool) (*packet.Conn, error) {
 	return conn, nil
 }
 
-// closeInBackground closes a packet socket without blocking the caller. The kernel waits for all
-// CPUs to release the socket, which can take tens of milliseconds.
-func (s *Set) closeInBackground(conn *packet.Conn) {
-	s.closing.Go(func() { _ = conn.Close() })
+// closeSocketInBackground closes a packet socket without blocking the caller. The kernel waits for
+// all CPUs to release the socket, which can take tens of milliseconds.
+func (s *Set) closeSocketInBackground(conn *packet.Conn) {
+	s.closingSockets.Go(func() { _ = conn.Close() })
 }
 
 // queryNeighbours sends the query for ip at every interval. It passes each claim from another host
@@ -97,7 +97,7 @@ func (s *Set) queryNeighbours(ctx context.Context, l link, ip netip.Addr, query 
 	if err != nil {
 		return err
 	}
-	defer s.closeInBackground(conn)
+	defer s.closeSocketInBackground(conn)
 	// A deadline in the past interrupts a blocked read.
 	defer context.AfterFunc(ctx, func() { _ = conn.SetReadDeadline(time.Unix(1, 0)) })()
 

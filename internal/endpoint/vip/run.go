@@ -21,10 +21,10 @@ type EventKind string
 
 // The kinds of event that Run reports.
 const (
-	// DuplicateSeen means that another host claimed an address that this host holds. The caller
+	// DuplicateSeen means that another host claimed a VIP that is bound on this host. The caller
 	// uses the MAC and the epoch to decide which host is right, and calls Reannounce or Drop. The
 	// event repeats while the conflict lasts, at most once per Config.DuplicateReportInterval. A
-	// host that only replies to queries is detected at every Config.Refresh.
+	// host that only replies to queries is detected at every Config.RefreshInterval.
 	DuplicateSeen EventKind = "duplicate-seen"
 	// AddressLost means that the kernel or another program removed an address. The next Bind
 	// restores it.
@@ -54,10 +54,10 @@ func (s *Set) Events() <-chan Event { return s.events }
 // runner holds the state of one Run call.
 type runner struct {
 	*Set
-	claims    chan addressClaim
-	changes   chan kernelEvent
-	listeners map[string]linkListener // by interface name
-	carrier   map[string]bool
+	addressClaims chan addressClaim
+	kernelEvents  chan kernelEvent
+	listeners     map[string]linkListener // ARP and neighbour discovery listeners, by interface name
+	hasCarrier    map[string]bool
 	// neighbours holds the neighbour entries saved before a carrier loss, by interface name.
 	neighbours   map[string][]netlink.Neigh
 	lastReported map[netip.Addr]cluster.Instant
@@ -70,13 +70,13 @@ type linkListener struct {
 	conns []*packet.Conn
 }
 
-// Run announces the held addresses, first in a burst and then periodically. It also watches for
-// other owners, carrier changes and removed addresses. It returns nil when ctx ends, or an error if
-// it cannot subscribe to kernel events. Call only one Run at a time.
+// Run announces the bound VIPs, first in a burst and then periodically. It also watches for other
+// owners, carrier changes and removed addresses. It returns nil when ctx ends, or an error if it
+// cannot subscribe to kernel events. Call only one Run at a time.
 func (s *Set) Run(ctx context.Context) error {
 	r := &runner{
-		Set: s, claims: make(chan addressClaim, 64), changes: make(chan kernelEvent, 64),
-		listeners: map[string]linkListener{}, carrier: map[string]bool{}, neighbours: map[string][]netlink.Neigh{},
+		Set: s, addressClaims: make(chan addressClaim, 64), kernelEvents: make(chan kernelEvent, 64),
+		listeners: map[string]linkListener{}, hasCarrier: map[string]bool{}, neighbours: map[string][]netlink.Neigh{},
 		lastReported: map[netip.Addr]cluster.Instant{},
 	}
 	watch, err := s.subscribe()
@@ -84,7 +84,7 @@ func (s *Set) Run(ctx context.Context) error {
 		return fmt.Errorf("watch the VIP interfaces: %w", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	r.readers.Go(func() { watch.read(ctx, r.changes, s.log) })
+	r.readers.Go(func() { watch.read(ctx, r.kernelEvents, s.log) })
 	defer r.readers.Wait()
 	defer r.closeAllListeners()
 	defer watch.close()
@@ -108,17 +108,17 @@ func (s *Set) Run(ctx context.Context) error {
 		case <-timer.C:
 			r.ensureListeners(ctx)
 		case <-s.wake:
-		case c := <-r.claims:
+		case c := <-r.addressClaims:
 			r.handleClaim(ctx, c)
-		case c := <-r.changes:
+		case c := <-r.kernelEvents:
 			r.handleKernelEvent(ctx, c)
 		}
 
-		next, err := s.announceDue()
+		next, err := s.sendDueAnnouncements()
 		if err != nil {
 			s.log.WarnContext(ctx, "failed to announce the VIPs", "err", err)
 		}
-		wait := s.cfg.Refresh
+		wait := s.cfg.RefreshInterval
 		if next != 0 {
 			wait = min(wait, max(0, next.Sub(clock.Now())))
 		}
@@ -132,7 +132,7 @@ func (r *runner) ensureListeners(ctx context.Context) {
 	for _, name := range r.cfg.interfaces() {
 		l, err := r.kernel.linkByName(name)
 		if err != nil || !l.hasARP {
-			continue // Bind and CheckHost report this
+			continue // Bind and CheckHost report a missing or unsuitable interface
 		}
 		if r.listeners[name].index == l.index {
 			continue
@@ -155,8 +155,8 @@ func (r *runner) ensureListeners(ctx context.Context) {
 
 func (r *runner) closeListener(name string) {
 	for _, c := range r.listeners[name].conns {
-		_ = c.SetReadDeadline(time.Unix(1, 0)) // ends the reader
-		r.closeInBackground(c)
+		_ = c.SetReadDeadline(time.Unix(1, 0)) // an expired deadline ends the goroutine that reads the socket
+		r.closeSocketInBackground(c)
 	}
 	delete(r.listeners, name)
 }
@@ -167,7 +167,8 @@ func (r *runner) closeAllListeners() {
 	}
 }
 
-// readClaims forwards the claims to configured addresses that arrive on a link.
+// readClaims forwards the ARP and neighbour discovery frames in which a host claims to own a
+// configured VIP.
 func (r *runner) readClaims(ctx context.Context, name string, conn *packet.Conn) {
 	buf := make([]byte, 1514)
 	for {
@@ -176,7 +177,7 @@ func (r *runner) readClaims(ctx context.Context, name string, conn *packet.Conn)
 		case errors.Is(err, net.ErrClosed) || isTimeout(err) || ctx.Err() != nil:
 			return
 		case isDown(err):
-			continue // reported once when the interface goes down; it may come up again
+			continue // the socket returns this error once when the interface goes down; it may come up again
 		case err != nil:
 			r.log.WarnContext(ctx, "failed to listen for other VIP owners", "interface", name, "err", err)
 			return
@@ -190,7 +191,7 @@ func (r *runner) readClaims(ctx context.Context, name string, conn *packet.Conn)
 			continue
 		}
 		select {
-		case r.claims <- c:
+		case r.addressClaims <- c:
 		default: // the queue is full, and further claims add no information
 		}
 	}
@@ -199,8 +200,8 @@ func (r *runner) readClaims(ctx context.Context, name string, conn *packet.Conn)
 // handleClaim emits DuplicateSeen if another host claims an address that this host holds.
 func (r *runner) handleClaim(ctx context.Context, c addressClaim) {
 	r.mu.Lock()
-	h := r.held[c.ip]
-	affected := h != nil && !r.muted
+	h := r.boundAddresses[c.ip]
+	affected := h != nil && !r.arpSilenced
 	r.mu.Unlock()
 	now := clock.Now()
 	if last, ok := r.lastReported[c.ip]; !affected || ok && now.Sub(last) < r.cfg.DuplicateReportInterval {
@@ -217,10 +218,10 @@ func (r *runner) handleClaim(ctx context.Context, c addressClaim) {
 
 	r.lastReported[c.ip] = now
 	r.log.WarnContext(ctx, "another host claims a VIP", "address", c.ip, "mac", c.mac.String())
-	r.emit(Event{Kind: DuplicateSeen, Address: h.Address, MAC: c.mac, At: now})
+	r.emitEvent(Event{Kind: DuplicateSeen, Address: h.Address, MAC: c.mac, At: now})
 }
 
-func (s *Set) emit(e Event) {
+func (s *Set) emitEvent(e Event) {
 	select {
 	case s.events <- e:
 	default:

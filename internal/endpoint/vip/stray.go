@@ -13,8 +13,8 @@ import (
 // StrayAddress is one of the cluster's VIPs found on a host, regardless of who added it.
 type StrayAddress struct {
 	InterfaceAddress
-	// Marked is true if the address carries this cluster's mark, which means that Baton bound it.
-	Marked bool
+	// BoundByBaton is true if the address carries this cluster's ownership mark.
+	BoundByBaton bool
 	// Secondaries are the addresses that the kernel would remove together with this one.
 	Secondaries []InterfaceAddress
 
@@ -35,12 +35,12 @@ func (a *LinkProber) FindStrays(ips []netip.Addr) ([]StrayAddress, error) {
 		if !slices.Contains(ips, p.prefix.Addr()) {
 			continue
 		}
-		s := StrayAddress{InterfaceAddress: InterfaceAddress{p.prefix, k.interfaceName(p.index)}, Marked: k.mark.owns(p), index: p.index, flags: p.flags}
+		s := StrayAddress{InterfaceAddress: InterfaceAddress{p.prefix, k.interfaceName(p.ifIndex)}, BoundByBaton: k.mark.ownsAddress(p), index: p.ifIndex, flags: p.flags}
 		for _, q := range all {
 			// The kernel removes the secondary addresses of a network together with its primary
 			// address, unless promote_secondaries is set. That setting may change, so it is
 			// ignored.
-			if s.isPrimaryIPv4() && q.index == p.index && q.flags&unix.IFA_F_SECONDARY != 0 && q.prefix.Masked() == p.prefix.Masked() {
+			if s.isPrimaryIPv4() && q.ifIndex == p.ifIndex && q.flags&unix.IFA_F_SECONDARY != 0 && q.prefix.Masked() == p.prefix.Masked() {
 				s.Secondaries = append(s.Secondaries, InterfaceAddress{q.prefix, s.Interface})
 			}
 		}

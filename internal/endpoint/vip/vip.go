@@ -34,9 +34,9 @@ import (
 
 // Errors that callers are expected to handle.
 var (
-	// ErrForeignOwner means that a host outside the cluster replies for an address. The address was
-	// not bound. Retry later.
-	ErrForeignOwner = errors.New("a host outside the cluster is using the address")
+	// ErrOwnedOutsideCluster means that a host outside the cluster replies to ARP or neighbour
+	// discovery for a VIP. The VIP was not bound. Retry later.
+	ErrOwnedOutsideCluster = errors.New("a host outside the cluster is using the address")
 	// ErrExpired means that the requested expiry time has already passed. The address was not bound
 	// or extended.
 	ErrExpired = errors.New("the permission to hold the address has expired")
@@ -60,30 +60,30 @@ type Set struct {
 
 	firewall firewall
 
-	mu        sync.Mutex
-	dropCount uint64 // incremented by every Drop, so that a waiting Bind can detect it
-	muted     bool   // muted by this process; the kernel's state is read where needed
-	held      map[netip.Addr]*heldAddress
-	groups    multicastGroups
-	wake      chan struct{} // signals Run that the announcement schedule changed
-	events    chan Event
-	closing   sync.WaitGroup // sockets that are being closed in the background
+	mu             sync.Mutex
+	dropCount      uint64 // incremented by every Drop, so that a waiting Bind can detect it
+	arpSilenced    bool   // this process has silenced ARP for the VIPs; the kernel's state is read where needed
+	boundAddresses map[netip.Addr]*boundAddress
+	multicast      multicastGroups
+	wake           chan struct{} // signals Run that the announcement schedule changed
+	events         chan Event
+	closingSockets sync.WaitGroup // sockets that are being closed in the background
 }
 
-// heldAddress is one address that this process has bound.
-type heldAddress struct {
+// boundAddress is one VIP that this process has bound.
+type boundAddress struct {
 	Address
-	parent link            // the interface named in the configuration
-	link   link            // the interface that carries the address: parent or its macvlan
-	until  cluster.Instant // the latest expiry time given by the caller
+	parent    link            // the interface named in the configuration
+	link      link            // the interface that carries the address: parent or its macvlan
+	expiresAt cluster.Instant // the latest expiry time given by the caller
 	// kernelExpiry is the earliest time at which the kernel may remove the address.
 	kernelExpiry cluster.Instant
-	// burstStart is when the announcements started, sent counts them, and next is when the next one
-	// is due.
-	burstStart    cluster.Instant
-	sent          int
-	next          cluster.Instant
-	announcedOnce bool // at least one announcement was sent
+	// burstStart is when the announcements started, announcementsSent counts them, and
+	// nextAnnouncement is when the next one is due.
+	burstStart        cluster.Instant
+	announcementsSent int
+	nextAnnouncement  cluster.Instant
+	announcedOnce     bool // at least one announcement was sent
 }
 
 // New returns the Set for cfg. It opens the required sockets but starts and changes nothing. The
@@ -102,9 +102,9 @@ func New(cfg Config, log *slog.Logger) (*Set, error) {
 func openSet(cfg Config, log *slog.Logger) (*Set, error) {
 	s := &Set{
 		cfg: cfg, log: log, ns: cfg.namespace(),
-		held: map[netip.Addr]*heldAddress{}, wake: make(chan struct{}, 1), events: make(chan Event, 64),
+		boundAddresses: map[netip.Addr]*boundAddress{}, wake: make(chan struct{}, 1), events: make(chan Event, 64),
 	}
-	s.groups.ns, s.firewall.namespace = s.ns, cfg.Namespace
+	s.multicast.ns, s.firewall.namespace = s.ns, cfg.Namespace
 	var err error
 	if s.kernel, err = openKernel(s.ns, markForCluster(cfg.tableName())); err != nil {
 		return nil, err
@@ -119,8 +119,8 @@ func openSet(cfg Config, log *slog.Logger) (*Set, error) {
 // Close closes the sockets but leaves the addresses bound. Call Drop first to release them. Run
 // must have returned.
 func (s *Set) Close() error {
-	s.closing.Wait()
-	s.groups.close()
+	s.closingSockets.Wait()
+	s.multicast.close()
 	s.kernel.close()
 	return errors.Join(s.firewall.close(), s.sender.close())
 }

@@ -103,7 +103,7 @@ func (k *kernelClient) ensureMacvlan(ns netns.NsHandle, a Address, on link) (net
 		if !k.mark.ownsLink(other) {
 			return nil, fmt.Errorf("create the macvlan for %s: another interface is already named %s", a, name)
 		}
-		if err := k.deleteMacvlan(other); err != nil { // left over from an earlier configuration
+		if err := k.deleteMacvlan(other); err != nil { // the existing macvlan is left over from an earlier configuration
 			return nil, err
 		}
 	}
@@ -175,7 +175,7 @@ func setMacvlanSysctls(ns netns.NsHandle, name string, ip netip.Addr) error {
 func (k *kernelClient) deleteMacvlan(l netlink.Link) error {
 	err := errors.Join(k.handle.LinkSetDown(l), k.handle.LinkDel(l))
 	if errors.Is(err, syscall.ENODEV) || errors.As(err, &netlink.LinkNotFoundError{}) {
-		return nil // already deleted together with its parent
+		return nil // the macvlan was already deleted together with its parent interface
 	}
 	if err != nil {
 		return fmt.Errorf("remove interface %s: %w", l.Attrs().Name, err)
@@ -232,7 +232,7 @@ func (s *Set) bringUpMacvlanLocked(a Address, on link) (link, error) {
 
 	at := linkOf(l)
 	at.up = true
-	return at, s.groups.join(a.IP, on.index)
+	return at, s.multicast.join(a.IP, on.index)
 }
 
 // removeMacvlanLocked removes the macvlan of a VIP that was dropped or has expired. The caller
@@ -241,7 +241,7 @@ func (s *Set) removeMacvlanLocked(a Address) error {
 	if !a.hasVirtualMAC() {
 		return nil
 	}
-	s.groups.leave(a.IP)
+	s.multicast.leave(a.IP)
 	l, err := s.kernel.handle.LinkByName(s.kernel.mark.macvlanName(a))
 	if err != nil || !s.kernel.mark.ownsLink(l) {
 		return s.ensureMACRulesLocked() // the macvlan was deleted together with its parent
@@ -276,7 +276,7 @@ func DeriveMAC(cluster string, ip netip.Addr) MAC {
 	binary.BigEndian.PutUint64(b[:], h.Sum64())
 	var m MAC
 	copy(m[:], b[2:])
-	m[0] = (m[0]^b[0])&^0x03 | 0x02 // unicast, locally administered
+	m[0] = (m[0]^b[0])&^0x03 | 0x02 // set the bits for a locally administered unicast MAC address
 	m[1] ^= b[1]
 	return m
 }

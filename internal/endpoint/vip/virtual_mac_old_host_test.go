@@ -136,7 +136,7 @@ func (h *host) sendMLDQuery(t testing.TB) {
 	})
 }
 
-func TestVirtualMAC_MutedHostSendsNoFrames(t *testing.T) {
+func TestVirtualMAC_HostSendsNoFramesWhileARPIsSilenced(t *testing.T) {
 	t.Parallel()
 	l, fixed := newLabWithStaticClient(t, func(_ *lab, ip netip.Addr) string { return macOf(ip).String() })
 	old, next := l.db1.newSet(t, withMACs), l.db2.newSet(t, withMACs)
@@ -161,7 +161,7 @@ func TestVirtualMAC_MutedHostSendsNoFrames(t *testing.T) {
 		fixed.awaitResponder(t, ip, l.db2)
 		l.cl.awaitResponder(t, ip, l.db2)
 	}
-	if o := observe(t, old); len(o.BoundIPs()) != 2 || !o.Muted {
+	if o := observe(t, old); len(o.BoundIPs()) != 2 || !o.ARPSilenced {
 		t.Errorf("the old host, muted, observes %+v", o)
 	}
 	drop(t, old)

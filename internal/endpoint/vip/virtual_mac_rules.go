@@ -32,8 +32,8 @@ import (
 // virtual MAC.
 func MACTable(clusterName string) string { return "baton_" + clusterName + "_mac" }
 
-// macRulesPriority places these rules before the mute rules, so that a request rewritten to the
-// host's own address is not muted.
+// macRulesPriority places the virtual MAC rules before the rules that silence ARP, so that a
+// request rewritten to the host's own address is not dropped.
 const macRulesPriority = -10
 
 // macRuleTarget is a VIP whose macvlan exists or is about to be created. hostAddr is the host's own
@@ -60,7 +60,7 @@ func (s *Set) macTables(of []macRuleTarget) []table {
 			arpIn, arpOut = append(arpIn, dropRule(on)), append(arpOut, dropRule(onOut))
 			out = append(out, acceptRule(onOut, matchICMPv6Type(ndAdvert), matchPayload(transport, 8, ip)))
 		}
-		in = append(in, dropRule(on, matchICMPv6Type(ndRouter)), dropRule(on, matchICMPv6Type(ndRedirect)))
+		in = append(in, dropRule(on, matchICMPv6Type(ndRouterAdvert)), dropRule(on, matchICMPv6Type(ndRedirect)))
 		out, forward = append(out, dropRule(onOut)), append(forward, dropRule(on))
 	}
 
@@ -72,8 +72,8 @@ func (s *Set) macTables(of []macRuleTarget) []table {
 }
 
 const (
-	ndRouter   = 134
-	ndRedirect = 137
+	ndRouterAdvert = 134
+	ndRedirect     = 137
 )
 
 // ensureMACRulesLocked atomically installs the rules for every VIP whose macvlan exists, and for

@@ -44,7 +44,7 @@ func (h *host) ignoreAnnouncements(t testing.TB) {
 		add rule ip6 deaf in ip6 daddr ff02::1 icmpv6 type nd-neighbor-advert drop'`)
 }
 
-func TestVirtualMAC_MovesClientsWithAnyNeighbourEntry(t *testing.T) {
+func TestVirtualMAC_ClientsReachNewHostDespiteARPCache(t *testing.T) {
 	t.Parallel()
 	l := newLabWithoutDAD(t)
 	both := []netip.Addr{vip4, vip6}
@@ -143,7 +143,7 @@ func newLabWithStaticClient(t *testing.T, mac func(*lab, netip.Addr) string) (l 
 	return l, fixed
 }
 
-func TestMove_StaticClientNeedsVirtualMAC(t *testing.T) {
+func TestMove_ClientWithStaticARPEntryNeedsVirtualMAC(t *testing.T) {
 	t.Parallel()
 	l, fixed := newLabWithStaticClient(t, func(l *lab, _ netip.Addr) string { return l.db1.mac })
 	old, next := l.db1.newSet(t), l.db2.newSet(t)

@@ -96,8 +96,8 @@ func (r *runner) handleKernelEvent(ctx context.Context, c kernelEvent) {
 func (r *runner) handleLinkChange(ctx context.Context, name string) {
 	l, err := r.kernel.linkByName(name)
 	works := err == nil && l.up && l.carrier
-	worked, seen := r.carrier[name]
-	r.carrier[name] = works
+	worked, seen := r.hasCarrier[name]
+	r.hasCarrier[name] = works
 	if err == nil {
 		r.refreshLink(l)
 	}
@@ -113,23 +113,23 @@ func (r *runner) handleLinkChange(ctx context.Context, name string) {
 		} else if n > 0 {
 			r.log.InfoContext(ctx, "restored neighbour entries after carrier loss", "interface", name, "known_again", n)
 		}
-		if err := r.reannounce(func(h *heldAddress) bool { return h.Interface == name }); err != nil {
+		if err := r.reannounce(func(h *boundAddress) bool { return h.Interface == name }); err != nil {
 			r.log.WarnContext(ctx, "failed to announce the VIPs", "err", err)
 		}
 	}
 
 	if seen || !works {
 		r.log.InfoContext(ctx, "carrier of a VIP interface changed", "interface", name, "carrier", works)
-		r.emit(e)
+		r.emitEvent(e)
 	}
 }
 
-// refreshLink updates the held addresses and restarts their announcements when the interface's MAC
+// refreshLink updates the bound VIPs and restarts their announcements when the interface's MAC
 // address changes.
 func (r *runner) refreshLink(l link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, h := range r.held {
+	for _, h := range r.boundAddresses {
 		if h.parent.index == l.index && h.parent.mac.String() != l.mac.String() {
 			if h.link.index == l.index {
 				h.link = l
@@ -140,26 +140,26 @@ func (r *runner) refreshLink(l link) {
 	}
 }
 
-// handleAddressRemoved stops holding an address that the kernel no longer has. If the address is
-// already back, it announces it again, because neighbours may have learned another owner.
+// handleAddressRemoved forgets a bound VIP that the kernel no longer has. If the VIP is already
+// back, it announces it again, because neighbours may have learned another owner.
 func (r *runner) handleAddressRemoved(ctx context.Context, a Address) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h := r.held[a.IP]
-	if h == nil || h.sent < 0 {
+	h := r.boundAddresses[a.IP]
+	if h == nil || h.announcementsSent < 0 {
 		return
 	}
 	p, err := r.kernel.findAddress(a, h.link.index)
 	switch {
 	case err != nil:
 		r.log.WarnContext(ctx, "failed to look up a VIP", "address", a.IP, "err", err)
-	case p == nil || !r.kernel.mark.owns(*p):
-		delete(r.held, a.IP)
+	case p == nil || !r.kernel.mark.ownsAddress(*p):
+		delete(r.boundAddresses, a.IP)
 		r.log.WarnContext(ctx, "a VIP disappeared from this host", "address", a.IP)
 		if err := r.removeMacvlanLocked(a); err != nil {
 			r.log.WarnContext(ctx, "failed to remove the macvlan of a lost VIP", "err", err)
 		}
-		r.emit(Event{Kind: AddressLost, Address: a, At: clock.Now()})
+		r.emitEvent(Event{Kind: AddressLost, Address: a, At: clock.Now()})
 	default:
 		h.restartAnnouncements(clock.Now())
 		if err := r.announceLocked(h); err != nil {

@@ -122,7 +122,7 @@ func (r *frameCapture) expectNoneUntil(t testing.TB, from *host, last func(frame
 	})
 }
 
-func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
+func TestSilenceARP_HostRepliesOnlyForNonVIPAddresses(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.db1.serve(t)
@@ -138,7 +138,7 @@ func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 	if err := s.SuppressARP(t.Context()); err != nil {
 		t.Fatalf("muting twice: %v", err)
 	}
-	if o := observe(t, s); !o.Muted || len(o.BoundIPs()) != 2 {
+	if o := observe(t, s); !o.ARPSilenced || len(o.BoundIPs()) != 2 {
 		t.Errorf("observed after mute: %+v", o)
 	}
 	captured := l.cl.captureFrames(t)
@@ -177,12 +177,12 @@ func TestMute_HostRepliesOnlyForOwnAddresses(t *testing.T) {
 			t.Errorf("resolve %s after unmute: %v, %v", ip, mac, err)
 		}
 	}
-	if observe(t, s).Muted {
+	if observe(t, s).ARPSilenced {
 		t.Error("observed as muted after unmute")
 	}
 }
 
-func TestObserve_DetectsFlushedMuteRules(t *testing.T) {
+func TestObserve_DetectsFlushedARPSilenceRules(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t)
@@ -191,11 +191,11 @@ func TestObserve_DetectsFlushedMuteRules(t *testing.T) {
 		if err := s.SuppressARP(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if !observe(t, s).Muted {
+		if !observe(t, s).ARPSilenced {
 			t.Fatal("not muted")
 		}
 		l.db1.sh(t, command)
-		if observe(t, s).Muted {
+		if observe(t, s).ARPSilenced {
 			t.Errorf("muted after %s", command)
 		}
 	}
@@ -229,10 +229,10 @@ func TestRun_ReportsDuplicateOwnerAndReannounces(t *testing.T) {
 	}
 }
 
-func TestRun_DetectsPassiveOwnerByProbing(t *testing.T) {
+func TestRun_ProbeDetectsSecondVIPOwnerThatNeverAnnounces(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.newSet(t, func(c *vip.Config) { c.Refresh = 20 * time.Millisecond })
+	s := l.db1.newSet(t, func(c *vip.Config) { c.RefreshInterval = 20 * time.Millisecond })
 	runSet(t, s)
 	bind(t, s)
 	for _, by := range []string{vip4.String() + "/32", vip6.String() + "/128 nodad"} {
@@ -248,7 +248,7 @@ func TestRun_DetectsPassiveOwnerByProbing(t *testing.T) {
 	}
 }
 
-func TestRun_RateLimitsDuplicateEvents(t *testing.T) {
+func TestRun_RateLimitsDuplicateAddressEvents(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := l.db1.newSet(t, func(c *vip.Config) { c.DuplicateReportInterval = time.Hour; c.Addresses = c.Addresses[:1] })
@@ -287,7 +287,7 @@ func TestRun_RateLimitsDuplicateEvents(t *testing.T) {
 func TestRun_ReannouncesWhenCarrierReturns(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	s := l.db1.newSet(t, func(c *vip.Config) { c.Refresh = time.Hour })
+	s := l.db1.newSet(t, func(c *vip.Config) { c.RefreshInterval = time.Hour })
 	runSet(t, s)
 	bind(t, s)
 	l.sw.ip(t, "link set v-db1 down")
