@@ -29,9 +29,9 @@ type ObserveOptions struct {
 
 // observer is the parsed form of ObserveOptions.
 type observer struct {
-	url     tmpl.Template
-	pointer string
-	match   *regexp.Regexp
+	url         tmpl.Template
+	jsonPointer string
+	match       *regexp.Regexp
 }
 
 func newObserver(o Options) (*observer, error) {
@@ -42,7 +42,7 @@ func newObserver(o Options) (*observer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse the observe URL: %w", err)
 	}
-	l := &observer{url: url, pointer: o.Observe.JSON}
+	l := &observer{url: url, jsonPointer: o.Observe.JSON}
 	if o.Observe.Match != "" {
 		if l.match, err = regexp.Compile(o.Observe.Match); err != nil {
 			return nil, fmt.Errorf("compile the observe pattern: %w", err)
@@ -52,7 +52,7 @@ func newObserver(o Options) (*observer, error) {
 }
 
 // Observe implements endpoint.Endpoint by requesting the observe URL. Status 404 means an empty
-// target. A response that names no node of this cluster results in endpoint.ErrForeign.
+// target. A response that names no node of this cluster results in endpoint.ErrUnmanagedTarget.
 func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	if e.observer == nil {
 		return endpoint.Target{}, endpoint.ErrUnobservable
@@ -66,7 +66,7 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 		return endpoint.Target{}, err
 	}
 
-	value, err := e.observer.extract(answer)
+	value, err := e.observer.extractPrimary(answer)
 	if err != nil {
 		return endpoint.Target{}, fmt.Errorf("unexpected response %q: %w: %w",
 			httpclient.Excerpt(answer, e.secretsToRedact()), err, endpoint.ErrUnmanagedTarget)
@@ -74,8 +74,8 @@ func (e *Endpoint) Observe(ctx context.Context) (endpoint.Target, error) {
 	return e.parseTarget(value)
 }
 
-// extract returns the part of a response that names the primary.
-func (l *observer) extract(answer []byte) (string, error) {
+// extractPrimary returns the text in a response that names the primary.
+func (l *observer) extractPrimary(answer []byte) (string, error) {
 	switch {
 	case l.match != nil:
 		found := l.match.FindSubmatch(answer)
@@ -83,12 +83,12 @@ func (l *observer) extract(answer []byte) (string, error) {
 			return "", fmt.Errorf("no match for %s", l.match)
 		}
 		return string(found[1]), nil
-	case l.pointer != "":
+	case l.jsonPointer != "":
 		var all any
 		if err := json.Unmarshal(answer, &all); err != nil {
 			return "", err
 		}
-		return resolveJSONPointer(all, l.pointer)
+		return resolveJSONPointer(all, l.jsonPointer)
 	}
 	return strings.TrimSpace(string(answer)), nil
 }

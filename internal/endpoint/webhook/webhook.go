@@ -24,9 +24,9 @@ import (
 
 // Options configures an Endpoint. URLs, bodies and header values are templates of package tmpl.
 type Options struct {
-	Requests []Request      // sent in order, until one fails
-	Headers  []string       // added to every request, as "Name: value"
-	Observe  ObserveOptions // zero if the target cannot be queried
+	Requests []Request      // the requests are sent in order, until one fails
+	Headers  []string       // headers for every request, each as "Name: value"
+	Observe  ObserveOptions // how to query the current target; zero if that is not possible
 	Secret   string
 	// Sign adds a signature (httpclient.Signature) to every request, if a secret is set.
 	Sign    bool
@@ -123,7 +123,7 @@ func (e *Endpoint) Set(ctx context.Context, target endpoint.Target) error {
 	if e.observer != nil {
 		have, err := e.Observe(ctx)
 		switch {
-		case err != nil: // sending the requests may fix the error
+		case err != nil: // ignore the Observe error, because sending the requests may fix it
 		case have.Epoch > target.Epoch:
 			return &endpoint.StaleEpochError{Endpoint: e.guard.Endpoint, Requested: target.Epoch, Known: have.Epoch}
 		case have.HasSameNode(target) && (have.Epoch == target.Epoch || have.Epoch == 0):

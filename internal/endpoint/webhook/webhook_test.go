@@ -178,7 +178,7 @@ func TestObserve_ParsesTargetFromResponse(t *testing.T) {
 	}
 }
 
-func TestObserve_MissingValueIsForeign(t *testing.T) {
+func TestObserve_MissingValueCountsAsWrongTarget(t *testing.T) {
 	for name, observe := range map[string]webhook.ObserveOptions{
 		"pointer to a missing element": {JSON: "/data/1"},
 		"pointer into a string":        {JSON: "/data/0/x"},
@@ -227,7 +227,7 @@ func TestSet_DoesNotOverwriteNewerEpoch(t *testing.T) {
 	}
 }
 
-func TestSet_ReportsErrorsWithoutSecret(t *testing.T) {
+func TestSet_ErrorsDoNotContainSecret(t *testing.T) {
 	other := startConfigService(t)
 	for name, tt := range map[string]struct {
 		change  func(*webhook.Options)
