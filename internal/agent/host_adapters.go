@@ -29,8 +29,8 @@ func (g firewallGate) State(ctx context.Context) (node.GateState, error) {
 	if err != nil {
 		return node.GateState{}, err
 	}
-	state := node.GateState{Mode: reconcile.GateMode(s.Mode), BlockedReplicas: s.Cut}
-	if s.Mode == fence.RequestsHeld || s.Mode == fence.Held {
+	state := node.GateState{Mode: reconcile.GateMode(s.Mode), BlockedReplicas: s.BlockedReplicas}
+	if s.Mode == fence.RequestsPaused || s.Mode == fence.AllTrafficPaused {
 		state.Mode = reconcile.GateClientsPaused
 	}
 	for n, at := range g.peerServers {
@@ -97,7 +97,7 @@ func (s clientSockets) CountUnreadConns(ctx context.Context) (int, error) {
 func fenceScope(c *config.Config) fence.Scope {
 	self := c.Self()
 	own := c.ServerOf(self.Name)
-	scope := fence.Scope{Ports: []uint16{uint16(own.Port)}, OwnAddrs: []netip.Addr{self.Address},
+	scope := fence.Scope{Ports: []uint16{uint16(own.Port)}, LocalNodeAddrs: []netip.Addr{self.Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
 	if own.ExtraPort != 0 {
 		scope.Ports = append(scope.Ports, uint16(own.ExtraPort))

@@ -18,7 +18,7 @@ func (h *hostComponents) openGate(ctx context.Context, a *Agent) error {
 	present, err := fence.GateExists(ctx, a.Config.Cluster)
 	if err == nil && !present {
 		// A firewall gate that is installed later has no fallback, so check kernel support now.
-		err = fence.Check(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: fenceScope(a.Config)})
+		err = fence.CheckGateSupport(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: fenceScope(a.Config)})
 	}
 	if err == nil && !present && a.state.Epoch == 0 {
 		h.gate = &lazyGate{open: func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
@@ -47,7 +47,7 @@ func (h *hostComponents) openGate(ctx context.Context, a *Agent) error {
 // openFirewallTable adopts the cluster's existing firewall table, or installs it.
 func (h *hostComponents) openFirewallTable(ctx context.Context, a *Agent, initial fence.Mode, until cluster.Instant) (Gate, error) {
 	c := a.Config
-	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, Scope: fenceScope(c), Initial: initial, Until: until},
+	g, err := fence.Open(ctx, fence.GateConfig{Cluster: c.Cluster, Scope: fenceScope(c), InitialMode: initial, InitialLeaseEnd: until},
 		a.Log)
 	if err != nil {
 		return nil, err

@@ -119,7 +119,7 @@ func (h *hostComponents) sampleWhileServerIsSlow(ctx context.Context, a *Agent) 
 		s := detect.ActivitySample{At: clock.Now(), Threads: threads, InnoDBSample: engine,
 			LogWritten: logs.WrittenSince(before), LogSent: m.awaitsAck.Load() && logs.ReadSince(before)}
 		if queued.hasLasted(period * 3 / 2) {
-			answered, _ := fence.Answered(ctx, fenceScope(a.Config), s.At.Sub(began)+hang, period)
+			answered, _ := fence.CountAnsweredConns(ctx, fenceScope(a.Config), s.At.Sub(began)+hang, period)
 			s.ServesOtherClients = answered > 0
 		}
 		progress = progress.Observe(s, hang)

@@ -18,7 +18,7 @@ import (
 
 const agentLease = 300 * time.Millisecond
 
-func TestGate_ClosesAfterAgentIsKilled(t *testing.T) {
+func TestFirewallGate_ClosesAfterAgentIsKilled(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	a := startAgent(l.host, agentLease)
@@ -26,7 +26,7 @@ func TestGate_ClosesAfterAgentIsKilled(t *testing.T) {
 	wantClosedAfter(t, l, a.kill(t))
 }
 
-func TestGate_ClosesWhileAgentIsSuspended(t *testing.T) {
+func TestFirewallGate_ClosesWhileAgentIsSuspended(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	a := startAgent(l.host, agentLease)
@@ -60,12 +60,12 @@ func isSuspended(t *testing.T, pid int) bool {
 	return len(stats) > 0
 }
 
-func TestOpen_AdoptsGateWithRunningLease(t *testing.T) {
+func TestOpen_AdoptsFirewallGateWithUnexpiredLease(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	a := startAgent(l.host, time.Minute)
 	c := l.client.dial(vip4, dbPort)
-	if _, err := tryOpenGate(l.host, testConfig()); !errors.Is(err, ErrOwnedByOther) {
+	if _, err := tryOpenGate(l.host, testConfig()); !errors.Is(err, ErrOwnedByOtherProcess) {
 		t.Fatalf("opening the gate of a running agent returned %v, want ErrOwnedByOther", err)
 	}
 	end := a.kill(t)
@@ -83,7 +83,7 @@ func TestOpen_AdoptsGateWithRunningLease(t *testing.T) {
 	l.client.wantRefused(vip4, dbPort)
 }
 
-func TestOpen_AdoptionKeepsStateAndUpdatesPeers(t *testing.T) {
+func TestOpen_ExistingTableKeepsStateAndGetsNewPeers(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	source := netip.AddrPortFrom(peer4, dbPort)
@@ -100,7 +100,7 @@ func TestOpen_AdoptionKeepsStateAndUpdatesPeers(t *testing.T) {
 	g = openGate(l.host, cfg)
 	after, err := g.State(t.Context())
 	must(t, err)
-	if after.Mode != before.Mode || len(after.Cut) != 1 || len(after.Blocked) != 1 || after.Blocked[0] != source {
+	if after.Mode != before.Mode || len(after.BlockedReplicas) != 1 || len(after.Blocked) != 1 || after.Blocked[0] != source {
 		t.Fatalf("adopted %+v, was %+v", after, before)
 	}
 	must(t, g.Close(t.Context()))
@@ -110,7 +110,7 @@ func TestOpen_AdoptionKeepsStateAndUpdatesPeers(t *testing.T) {
 	l.peer.dial(own4, dbPort)
 }
 
-func TestOpen_ReplacesIncompatibleTable(t *testing.T) {
+func TestOpen_ReplacesIncompatibleNftablesTable(t *testing.T) {
 	for name, script := range map[string][]string{
 		"an empty table": {"add table inet baton_bfe-test"},
 		"a set of another type": {"add table inet baton_bfe-test",
@@ -133,7 +133,7 @@ func TestOpen_ReplacesIncompatibleTable(t *testing.T) {
 	}
 }
 
-func TestOpen_ClosesGateWhenPortsChange(t *testing.T) {
+func TestOpen_ClosesFirewallGateWhenPortsChange(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
@@ -148,7 +148,7 @@ func TestOpen_ClosesGateWhenPortsChange(t *testing.T) {
 	must(t, g.Remove(t.Context()))
 }
 
-func TestRemove_DeletesOnlyOwnTable(t *testing.T) {
+func TestRemoveGate_KeepsOtherNftablesTables(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	l.host.runCommand("nft", "add table inet unrelated; add chain inet unrelated input { type filter hook input priority 0; }; add rule inet unrelated input tcp dport 22 counter accept")
@@ -165,7 +165,7 @@ func TestRemove_DeletesOnlyOwnTable(t *testing.T) {
 	l.client.dial(vip4, dbPort)
 }
 
-func TestOpen_UnavailableWithoutPrivileges(t *testing.T) {
+func TestOpenFirewallGate_FailsWithoutPrivileges(t *testing.T) {
 	s := newNamespace(t)
 	_, out := startHelper(s, "unprivileged")
 	output, err := io.ReadAll(out)
@@ -175,11 +175,11 @@ func TestOpen_UnavailableWithoutPrivileges(t *testing.T) {
 	}
 }
 
-func TestGate_OwnedTableSurvivesRulesetFlush(t *testing.T) {
+func TestFirewallGate_TableWithOwnerFlagSurvivesRulesetFlush(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
-	if g.flags == 0 {
+	if g.tableFlags == 0 {
 		t.Skip("NOT TESTED: this kernel does not support persistent owned tables (Linux 6.9)")
 	}
 	l.host.runCommand("nft", "flush", "ruleset")
@@ -202,7 +202,7 @@ func TestFindTable_WorksWhileOtherTablesChange(t *testing.T) {
 		l.host.runCommand("sh", "-c", "for i in $(seq 20); do nft 'add table inet last; delete table inet last'; done")
 	}()
 	for {
-		if info, err := findTable(t.Context(), g.nft, g.table); err != nil || !info.present {
+		if info, err := findTable(t.Context(), g.nftConn, g.table); err != nil || !info.present {
 			t.Fatalf("the gate's table: %+v, %v", info, err)
 		}
 		select {
@@ -213,7 +213,7 @@ func TestFindTable_WorksWhileOtherTablesChange(t *testing.T) {
 	}
 }
 
-func TestTampering_IsRepairedAndReported(t *testing.T) {
+func TestFirewallTampering_IsRepairedAndReported(t *testing.T) {
 	for name, script := range map[string]string{
 		"flushed ruleset": "flush ruleset",
 		"deleted table":   "delete table inet baton_bfe-test",
@@ -249,7 +249,7 @@ func TestTampering_IsRepairedAndReported(t *testing.T) {
 
 				st, err := g.State(t.Context())
 				must(t, err)
-				if st.Mode != want || len(st.Cut) != 1 || len(st.Blocked) != 1 || st.Remaining > time.Minute {
+				if st.Mode != want || len(st.BlockedReplicas) != 1 || len(st.Blocked) != 1 || st.Remaining > time.Minute {
 					t.Fatalf("repaired to %+v, want %s with a cut and a block", st, want)
 				}
 				if want == Closed {
@@ -261,7 +261,7 @@ func TestTampering_IsRepairedAndReported(t *testing.T) {
 }
 
 // Neither renewals nor changes to other tables count as tampering.
-func TestTampering_IgnoresRenewalsAndOtherTables(t *testing.T) {
+func TestFirewallTampering_IgnoresLeaseRenewalsAndOtherTables(t *testing.T) {
 	l := newLab(t)
 	cfg := testConfig()
 	cfg.noOwnerFlag = true
@@ -286,7 +286,7 @@ func TestTampering_IgnoresRenewalsAndOtherTables(t *testing.T) {
 	}
 }
 
-func TestRecheck_RepairsOnlyModifiedGate(t *testing.T) {
+func TestRecheck_RepairsFirewallGateOnlyIfModified(t *testing.T) {
 	l := newLab(t)
 	g := openGate(l.host, testConfig())
 	must(t, g.OpenUntil(t.Context(), clock.Now().Add(time.Minute)))
@@ -297,9 +297,9 @@ func TestRecheck_RepairsOnlyModifiedGate(t *testing.T) {
 	default:
 	}
 
-	b := newBatch(g.table)
+	b := newNftBatch(g.table)
 	b.flushRules(chainRequests) // simulate a change by another process
-	must(t, b.commit(t.Context(), g.nft))
+	must(t, b.commit(t.Context(), g.nftConn))
 	if m := gateMode(t, g); m != Missing {
 		t.Fatalf("a gate without rules is %s, want missing", m)
 	}

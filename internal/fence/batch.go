@@ -26,16 +26,16 @@ const (
 	nfAccept        = 1    // NF_ACCEPT, of linux/netfilter.h
 )
 
-// batch is one nftables transaction. The kernel applies it atomically, so no packet sees a partial
-// change.
-type batch struct {
+// nftBatch is one nftables transaction. The kernel applies it atomically, so no packet sees a
+// partial change.
+type nftBatch struct {
 	table string
 	msgs  []netlink.Message
 	err   error
 }
 
-func newBatch(table string) *batch {
-	return &batch{table: table, msgs: []netlink.Message{batchDelimiter(unix.NFNL_MSG_BATCH_BEGIN)}}
+func newNftBatch(table string) *nftBatch {
+	return &nftBatch{table: table, msgs: []netlink.Message{batchDelimiter(unix.NFNL_MSG_BATCH_BEGIN)}}
 }
 
 func batchDelimiter(kind netlink.HeaderType) netlink.Message {
@@ -47,7 +47,7 @@ func batchDelimiter(kind netlink.HeaderType) netlink.Message {
 }
 
 // commit sends the transaction and waits until the kernel has applied it.
-func (b *batch) commit(ctx context.Context, c *nlconn.Conn) error {
+func (b *nftBatch) commit(ctx context.Context, c *nlconn.Conn) error {
 	if b.err != nil {
 		return fmt.Errorf("encode nftables batch: %w", b.err)
 	}
@@ -70,7 +70,7 @@ func nftMessage(kind int, flags netlink.HeaderFlags, attrs func(*netlink.Attribu
 	}, err
 }
 
-func (b *batch) add(kind int, flags netlink.HeaderFlags, attrs func(*netlink.AttributeEncoder)) {
+func (b *nftBatch) addMessage(kind int, flags netlink.HeaderFlags, attrs func(*netlink.AttributeEncoder)) {
 	m, err := nftMessage(kind, flags, attrs)
 	if err != nil && b.err == nil {
 		b.err = err
@@ -78,25 +78,25 @@ func (b *batch) add(kind int, flags netlink.HeaderFlags, attrs func(*netlink.Att
 	b.msgs = append(b.msgs, m)
 }
 
-func (b *batch) addTable(flags uint32, comment string) {
-	b.add(unix.NFT_MSG_NEWTABLE, netlink.Create, func(ae *netlink.AttributeEncoder) {
+func (b *nftBatch) addTable(flags uint32, comment string) {
+	b.addMessage(unix.NFT_MSG_NEWTABLE, netlink.Create, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_TABLE_NAME, b.table)
 		ae.Uint32(unix.NFTA_TABLE_FLAGS, flags)
 		ae.Bytes(nftaTableUdata, userdata.AppendString(nil, userdata.TypeComment, comment))
 	})
 }
 
-func (b *batch) deleteTable() {
-	b.add(unix.NFT_MSG_DELTABLE, 0, func(ae *netlink.AttributeEncoder) {
+func (b *nftBatch) deleteTable() {
+	b.addMessage(unix.NFT_MSG_DELTABLE, 0, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_TABLE_NAME, b.table)
 	})
 }
 
-func (b *batch) addChain(c chain) {
-	b.add(unix.NFT_MSG_NEWCHAIN, netlink.Create, func(ae *netlink.AttributeEncoder) {
+func (b *nftBatch) addChain(c chain) {
+	b.addMessage(unix.NFT_MSG_NEWCHAIN, netlink.Create, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_CHAIN_TABLE, b.table)
 		ae.String(unix.NFTA_CHAIN_NAME, c.name)
-		if !c.base {
+		if !c.isBaseChain {
 			return
 		}
 		ae.Nested(unix.NFTA_CHAIN_HOOK, func(ae *netlink.AttributeEncoder) error {
@@ -109,12 +109,12 @@ func (b *batch) addChain(c chain) {
 	})
 }
 
-func (b *batch) addSet(s setSpec, id uint32) {
+func (b *nftBatch) addSet(s setSpec, id uint32) {
 	flags := s.flags
 	if flags&nftSetConcat != 0 {
 		flags = nlconn.FeatureValue(nlconn.SetConcat, flags, 0x8000)
 	}
-	b.add(unix.NFT_MSG_NEWSET, netlink.Create, func(ae *netlink.AttributeEncoder) {
+	b.addMessage(unix.NFT_MSG_NEWSET, netlink.Create, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_TABLE, b.table)
 		ae.String(unix.NFTA_SET_NAME, s.name)
 		ae.Uint32(unix.NFTA_SET_FLAGS, flags)
@@ -149,14 +149,14 @@ type setElement struct {
 	timeout time.Duration
 }
 
-func (b *batch) addElements(setName string, elems []setElement) {
+func (b *nftBatch) addElements(setName string, elems []setElement) {
 	if len(elems) > 0 {
 		b.addElementMessage(unix.NFT_MSG_NEWSETELEM, netlink.Create, setName, elems)
 	}
 }
 
-func (b *batch) addElementMessage(kind int, flags netlink.HeaderFlags, setName string, elems []setElement) {
-	b.add(kind, flags, func(ae *netlink.AttributeEncoder) {
+func (b *nftBatch) addElementMessage(kind int, flags netlink.HeaderFlags, setName string, elems []setElement) {
+	b.addMessage(kind, flags, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_ELEM_LIST_TABLE, b.table)
 		ae.String(unix.NFTA_SET_ELEM_LIST_SET, setName)
 		ae.Nested(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func(ae *netlink.AttributeEncoder) error {
@@ -180,16 +180,16 @@ func (e setElement) encode(ae *netlink.AttributeEncoder) error {
 }
 
 // flushSet deletes all elements of a set. An empty set is not an error.
-func (b *batch) flushSet(setName string) {
-	b.add(unix.NFT_MSG_DELSETELEM, 0, func(ae *netlink.AttributeEncoder) {
+func (b *nftBatch) flushSet(setName string) {
+	b.addMessage(unix.NFT_MSG_DELSETELEM, 0, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_SET_ELEM_LIST_TABLE, b.table)
 		ae.String(unix.NFTA_SET_ELEM_LIST_SET, setName)
 	})
 }
 
 // flushRules deletes the rules of one chain, or of all chains if chainName is empty.
-func (b *batch) flushRules(chainName string) {
-	b.add(unix.NFT_MSG_DELRULE, 0, func(ae *netlink.AttributeEncoder) {
+func (b *nftBatch) flushRules(chainName string) {
+	b.addMessage(unix.NFT_MSG_DELRULE, 0, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_RULE_TABLE, b.table)
 		if chainName != "" {
 			ae.String(unix.NFTA_RULE_CHAIN, chainName)
@@ -197,8 +197,8 @@ func (b *batch) flushRules(chainName string) {
 	})
 }
 
-func (b *batch) addRule(r rule) {
-	b.add(unix.NFT_MSG_NEWRULE, netlink.Create|netlink.Append, func(ae *netlink.AttributeEncoder) {
+func (b *nftBatch) addRule(r rule) {
+	b.addMessage(unix.NFT_MSG_NEWRULE, netlink.Create|netlink.Append, func(ae *netlink.AttributeEncoder) {
 		ae.String(unix.NFTA_RULE_TABLE, b.table)
 		ae.String(unix.NFTA_RULE_CHAIN, r.chain)
 		ae.Nested(unix.NFTA_RULE_EXPRESSIONS, func(ae *netlink.AttributeEncoder) error {

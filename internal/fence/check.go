@@ -12,38 +12,39 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// checkTable is the table name for dry runs. It cannot collide with any cluster's gate.
-const checkTable = "baton-check"
+// dryRunTableName is the table name for dry runs. It cannot collide with any cluster's firewall
+// gate.
+const dryRunTableName = "baton-check"
 
-// Check tests whether this host supports the given gate. The kernel validates the whole gate,
-// including an open lease, and then discards it, because the transaction lacks its final message.
-// `nft --check` works the same way. An existing gate is ignored.
+// CheckGateSupport tests whether this host supports the given firewall gate. The kernel validates
+// the whole gate, including an open lease, and then discards it, because the transaction lacks its
+// final message. `nft --check` works the same way. An existing gate is ignored.
 //
-// Errors: ErrUnavailable, ErrIncomplete.
-func Check(ctx context.Context, cfg GateConfig) error {
+// Errors: ErrUnavailable, ErrMissingKernelFeature.
+func CheckGateSupport(ctx context.Context, cfg GateConfig) error {
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("gate of cluster %q: %w", cfg.Cluster, err)
 	}
-	g := &Gate{cfg: cfg, table: checkTable, flags: nftTableOwner | nftTablePersist}
-	g.desired = desiredState{mode: Closed, until: clock.Now().Add(time.Minute), cut: cfg.peerNames()}
+	g := &Gate{cfg: cfg, table: dryRunTableName, tableFlags: nftTableOwner | nftTablePersist}
+	g.desired = desiredState{mode: Closed, leaseEnd: clock.Now().Add(time.Minute), blockedReplicas: cfg.peerNames()}
 	for _, protocol := range []int{unix.NETLINK_SOCK_DIAG, unix.NETLINK_NETFILTER} {
 		c, err := nlconn.Dial(protocol)
 		if err != nil {
 			return fmt.Errorf("check gate support: %w", wrapUnavailable("connect", err))
 		}
 		defer c.Close()
-		g.nft = c // keep the last connection, which is netfilter
+		g.nftConn = c // the last connection of the loop is the netfilter one
 	}
 
-	tryBuild := func() error { return g.buildTable(false).dryRun(ctx, g.nft) }
-	if err := g.withFallbacks(tryBuild); errors.Is(err, unix.EINVAL) {
-		return fmt.Errorf("%w: it rejects the gate's table: %w", ErrIncomplete, err)
+	tryBuild := func() error { return g.buildTable(false).dryRun(ctx, g.nftConn) }
+	if err := g.sendWithFallbacks(tryBuild); errors.Is(err, unix.EINVAL) {
+		return fmt.Errorf("%w: it rejects the gate's table: %w", ErrMissingKernelFeature, err)
 	} else if err != nil {
 		return wrapUnavailable("check gate support", err)
 	}
-	for _, g.desired.mode = range []Mode{Leased, RequestsHeld} {
+	for _, g.desired.mode = range []Mode{Leased, RequestsPaused} {
 		if err := tryBuild(); isUnsupported(err) || errors.Is(err, unix.ENOENT) {
-			return fmt.Errorf("%w: it cannot open the gate for a lease (meta time): %w", ErrIncomplete, err)
+			return fmt.Errorf("%w: it cannot open the gate for a lease (meta time): %w", ErrMissingKernelFeature, err)
 		} else if err != nil {
 			return fmt.Errorf("check gate support: %w", err)
 		}
@@ -51,11 +52,11 @@ func Check(ctx context.Context, cfg GateConfig) error {
 	return nil
 }
 
-// CheckDestroy tests whether the kernel can destroy the sockets of other processes. It requests the
-// destruction of a connection with port 0, which cannot exist.
+// CheckSocketDestroySupport tests whether the kernel can destroy the sockets of other processes. It
+// requests the destruction of a connection with port 0, which cannot exist.
 //
 // Errors: unix.EOPNOTSUPP if the kernel lacks support, unix.EPERM without CAP_NET_ADMIN.
-func CheckDestroy(ctx context.Context) error {
+func CheckSocketDestroySupport(ctx context.Context) error {
 	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return fmt.Errorf("check support for destroying sockets: %w", err)
@@ -68,7 +69,7 @@ func CheckDestroy(ctx context.Context) error {
 }
 
 // dryRun makes the kernel validate the transaction without applying it.
-func (b *batch) dryRun(ctx context.Context, c *nlconn.Conn) error {
+func (b *nftBatch) dryRun(ctx context.Context, c *nlconn.Conn) error {
 	if b.err != nil {
 		return fmt.Errorf("encode nftables batch: %w", b.err)
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-func TestCheck_LeavesRulesetUnchanged(t *testing.T) {
+func TestCheckGateSupport_LeavesNftablesRulesetUnchanged(t *testing.T) {
 	s := newNamespace(t)
 	before := s.runCommand("nft", "list", "ruleset")
 	for range 2 {
-		if err := s.run(func() error { return Check(t.Context(), testConfig()) }); err != nil {
+		if err := s.run(func() error { return CheckGateSupport(t.Context(), testConfig()) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -20,10 +20,10 @@ func TestCheck_LeavesRulesetUnchanged(t *testing.T) {
 	}
 }
 
-func TestCheck_DoesNotAffectExistingGate(t *testing.T) {
+func TestCheckGateSupport_DoesNotAffectExistingFirewallGate(t *testing.T) {
 	s := newNamespace(t)
 	g := openGate(s, testConfig())
-	if err := s.run(func() error { return Check(t.Context(), testConfig()) }); err != nil {
+	if err := s.run(func() error { return CheckGateSupport(t.Context(), testConfig()) }); err != nil {
 		t.Fatal(err)
 	}
 	if m := gateMode(t, g); m != Closed {
@@ -41,7 +41,7 @@ func TestDryRun_ReportsKernelError(t *testing.T) {
 			return err
 		}
 		defer c.Close()
-		g := &Gate{cfg: testConfig(), table: checkTable}
+		g := &Gate{cfg: testConfig(), table: dryRunTableName}
 		b := g.buildTable(false)
 		b.addElements("no-such-set", []setElement{{key: []byte{1}}})
 		b.addTable(0, "")

@@ -16,23 +16,23 @@ type Scope struct {
 	// Ports are the server's TCP ports: its port, and its extra or
 	// administrative port if it has one.
 	Ports []uint16
-	// OwnAddrs are this node's own addresses, to which the other nodes connect for replication and
-	// monitoring. They must never include a VIP.
-	OwnAddrs []netip.Addr
+	// LocalNodeAddrs are this node's own addresses, to which the other nodes connect for
+	// replication and monitoring. They must never include a VIP.
+	LocalNodeAddrs []netip.Addr
 	// Peers are the addresses of every other node of the cluster.
 	Peers map[cluster.NodeName][]netip.Addr
 }
 
-// GateConfig describes one cluster's gate on this host.
+// GateConfig describes one cluster's firewall gate on this host.
 type GateConfig struct {
 	Cluster string // the cluster name, which also determines the table name
 	Scope
 
-	// Initial is the mode of a newly created gate; the default is Closed. Until is the end of the
-	// lease if Initial is Leased. This lets Baton take over a running cluster without blocking its
-	// clients even briefly.
-	Initial Mode
-	Until   cluster.Instant
+	// InitialMode is the mode of a newly created firewall gate; the default is Closed.
+	// InitialLeaseEnd is the end of the lease if that mode is Leased. This lets Baton take over a
+	// running cluster without blocking its clients even briefly.
+	InitialMode     Mode
+	InitialLeaseEnd cluster.Instant
 
 	// noOwnerFlag omits the table owner flag, as on kernels before 6.9. Only tests set it.
 	noOwnerFlag bool
@@ -54,7 +54,7 @@ func (c GateConfig) Validate() error {
 	return errors.Join(append(errs, c.Scope.Validate())...)
 }
 
-// Validate returns all errors in the scope.
+// Validate returns all errors in the scope's ports and addresses.
 func (s Scope) Validate() error {
 	var errs []error
 	if len(s.Ports) == 0 || slices.Contains(s.Ports, 0) {
@@ -67,13 +67,14 @@ func (s Scope) Validate() error {
 			return
 		}
 		if other, taken := owner[a]; taken && other != claimant {
-			// If a peer had one of this node's addresses, every local client could pass the gate.
+			// If a peer had one of this node's addresses, every local client could pass the
+			// firewall gate.
 			errs = append(errs, fmt.Errorf("address %v belongs both to %s and to %s", a, other, claimant))
 		}
 		owner[a] = claimant
 	}
 
-	for _, a := range s.OwnAddrs {
+	for _, a := range s.LocalNodeAddrs {
 		claim(a, "this node")
 	}
 	for _, name := range s.peerNames() {
@@ -103,9 +104,9 @@ func (s Scope) peerAddrs(nodes []cluster.NodeName) []netip.Addr {
 }
 
 // isNodeTraffic reports whether a connection goes from another node to one of this node's own
-// addresses. The gate passes such traffic in every mode.
+// addresses. The firewall gate passes such traffic in every mode.
 func (s Scope) isNodeTraffic(local, remote netip.Addr) bool {
-	if !slices.Contains(s.OwnAddrs, local) {
+	if !slices.Contains(s.LocalNodeAddrs, local) {
 		return false
 	}
 	for _, addrs := range s.Peers {

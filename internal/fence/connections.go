@@ -65,12 +65,12 @@ func (c *ConnectionLister) Each(ctx context.Context, states TCPStates, f func(So
 
 // localAddrQuery returns a query for all sockets whose local address and port are in at.
 func localAddrQuery(at []netip.AddrPort) diagQuery {
-	q := diagQuery{states: AnyConnected, only6: true}
+	q := diagQuery{states: AnyConnected, onlyIPv6: true}
 	var conditions [][]byte
 	for _, a := range at {
 		family := byte(unix.AF_INET6)
 		if a.Addr().Is4() {
-			family, q.only6 = unix.AF_INET, false
+			family, q.onlyIPv6 = unix.AF_INET, false
 		}
 		conditions = append(conditions, diagCondition(diagLocal, a.Port(), family, a.Addr().AsSlice()))
 	}

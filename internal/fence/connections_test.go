@@ -60,7 +60,7 @@ func TestConnectionLister_FiltersByLocalAddress(t *testing.T) {
 
 // A half-closed connection whose client still waits for a response is listed. A connection that the
 // server has closed is not.
-func TestConnectionLister_HalfClosedConnection(t *testing.T) {
+func TestConnectionLister_ListsHalfClosedConnOfWaitingClient(t *testing.T) {
 	l := newLab(t)
 	srv := startEchoServer(l.host)
 	at := netip.AddrPortFrom(vip4, dbPort)

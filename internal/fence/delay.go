@@ -12,26 +12,26 @@ import (
 
 // DelayNewConns drops connection attempts from other hosts to the given addresses, for at most d.
 // Existing connections are not affected. The delay ends early if it is called without addresses, or
-// if the gate is closed or opened read-only.
+// if the firewall gate is closed or opened read-only.
 func (g *Gate) DelayNewConns(ctx context.Context, at []netip.Addr, d time.Duration) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	b := newBatch(g.table)
+	b := newNftBatch(g.table)
 	setDelayedAddrs(b, at, d)
-	if err := b.commit(ctx, g.nft); err != nil {
+	if err := b.commit(ctx, g.nftConn); err != nil {
 		return fmt.Errorf("delay new connections to %v: gate %s: %w", at, g.table, err)
 	}
 	return nil
 }
 
-func setDelayedAddrs(b *batch, at []netip.Addr, d time.Duration) {
+func setDelayedAddrs(b *nftBatch, at []netip.Addr, d time.Duration) {
 	for _, f := range ipFamilies() {
 		elements := f.addrElements(at)
 		for i := range elements {
 			elements[i].timeout = d
 		}
-		b.flushSet(setDelayed + f.familySuffix)
-		b.addElements(setDelayed+f.familySuffix, elements)
+		b.flushSet(delayedAddrsSet + f.familySuffix)
+		b.addElements(delayedAddrsSet+f.familySuffix, elements)
 	}
 }
 

@@ -59,13 +59,13 @@ func TestDelayNewConns_AffectsOnlyNewRemoteClients(t *testing.T) {
 	l.client.dial(vip4, dbPort)
 }
 
-func TestDelayNewConns_ExpiresInKernel(t *testing.T) {
+func TestDelayNewConns_KernelEndsDelayAfterTimeout(t *testing.T) {
 	l, g, _, _ := newLabWithClients(t)
 	must(t, g.DelayNewConns(t.Context(), []netip.Addr{vip4}, 10*time.Millisecond))
 	waitUntil(t, "connection attempts get a response", func() bool { return !connectTimesOut(t, l.client, vip4) })
 }
 
-func TestCountPreLoginConns(t *testing.T) {
+func TestCountPreLoginConns_CountsClientsThatSentNoData(t *testing.T) {
 	l, _, _, _ := newLabWithClients(t) // these clients have already sent data
 	countPreLogin := func(younger time.Duration) (n int) {
 		l.host.mustRun(func() (err error) { n, err = CountPreLoginConns(t.Context(), testScope(), younger); return err })

@@ -14,7 +14,8 @@ import (
 
 // DropConnections drops all packets between a local TCP port and the given remote ends, each until
 // its deadline, so that the remote end does not learn when the connection is closed. It replaces
-// the previous list, and an empty list removes the table. The table is separate from the gate.
+// the previous list, and an empty list removes the table. The table is separate from the firewall
+// gate.
 func DropConnections(ctx context.Context, clusterName string, port uint16, until map[netip.AddrPort]time.Time) error {
 	c, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {
@@ -22,13 +23,13 @@ func DropConnections(ctx context.Context, clusterName string, port uint16, until
 	}
 	defer c.Close()
 
-	b := newBatch(TableName(clusterName) + "/dropped")
+	b := newNftBatch(TableName(clusterName) + "/dropped")
 	b.addTable(0, "") // create the table first, so that deleting it cannot fail
 	b.deleteTable()
 	if len(until) > 0 {
 		b.addTable(0, "connections of foreign replicas, dropped by baton")
-		b.addChain(chain{name: chainInput, base: true, hook: unix.NF_INET_LOCAL_IN, priority: gatePriority - 1})
-		b.addChain(chain{name: chainOutput, base: true, hook: unix.NF_INET_LOCAL_OUT, priority: gatePriority - 1})
+		b.addChain(chain{name: chainInput, isBaseChain: true, hook: unix.NF_INET_LOCAL_IN, priority: gatePriority - 1})
+		b.addChain(chain{name: chainOutput, isBaseChain: true, hook: unix.NF_INET_LOCAL_OUT, priority: gatePriority - 1})
 	}
 	for remote, end := range until {
 		for _, r := range dropRules(port, remote, end) {

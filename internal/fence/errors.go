@@ -9,33 +9,35 @@ import (
 )
 
 var (
-	// ErrUnavailable reports that this host cannot have a gate: the kernel lacks nftables or a
-	// required feature, or the process lacks CAP_NET_ADMIN. Fencing then relies on read_only and on
-	// destroying sockets, which is a weaker guarantee.
+	// ErrUnavailable reports that this host cannot have a firewall gate: the kernel lacks nftables
+	// or a required feature, or the process lacks CAP_NET_ADMIN. Fencing then relies on read_only
+	// and on destroying sockets, which is a weaker guarantee.
 	ErrUnavailable = errors.New("nftables is not available")
-	// ErrIncomplete reports that the kernel has nftables, but lacks a feature that the gate needs.
-	// The gate of a primary could not be opened for clients, so no agent may manage this host.
-	ErrIncomplete = errors.New("the kernel's nftables lacks a feature")
-	// ErrOwnedByOther reports that another running process owns this cluster's gate.
-	ErrOwnedByOther = errors.New("the gate belongs to another process")
-	// ErrLeaseExpired reports that the lease expired before the gate could be opened for it. The
-	// gate is closed.
+	// ErrMissingKernelFeature reports that the kernel has nftables, but lacks a feature that the
+	// firewall gate needs. The gate of a primary could not be opened for clients, so no agent may
+	// manage this host.
+	ErrMissingKernelFeature = errors.New("the kernel's nftables lacks a feature")
+	// ErrOwnedByOtherProcess reports that another running process owns this cluster's firewall
+	// gate.
+	ErrOwnedByOtherProcess = errors.New("the gate belongs to another process")
+	// ErrLeaseExpired reports that the lease expired before the firewall gate could be opened for
+	// it. The gate is closed.
 	ErrLeaseExpired = errors.New("the lease has already expired")
 )
 
 // classifyError converts a kernel error to one of the errors that callers handle.
 func (g *Gate) classifyError(ctx context.Context, operation string, err error) error {
 	if errors.Is(err, unix.EPERM) {
-		info, lookErr := findTable(ctx, g.nft, g.table)
-		if lookErr == nil && info.owner != 0 && info.owner != g.nft.Port {
-			return fmt.Errorf("%s: %w (netlink port %d, usually its process ID)", operation, ErrOwnedByOther, info.owner)
+		info, lookErr := findTable(ctx, g.nftConn, g.table)
+		if lookErr == nil && info.owner != 0 && info.owner != g.nftConn.Port {
+			return fmt.Errorf("%s: %w (netlink port %d, usually its process ID)", operation, ErrOwnedByOtherProcess, info.owner)
 		}
 	}
 	return wrapUnavailable(operation, err)
 }
 
 // wrapUnavailable adds the operation to err, and wraps ErrUnavailable if err shows that this host
-// cannot have a gate.
+// cannot have a firewall gate.
 func wrapUnavailable(operation string, err error) error {
 	switch {
 	case err == nil:

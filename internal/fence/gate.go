@@ -1,9 +1,10 @@
 // Package fence controls whether clients can reach the database server on this host.
 //
-// The gate is one nftables table per cluster. Clients reach the database port only while the gate
-// is open, and the kernel closes it automatically when the lease expires. DestroyClientSockets
-// resets the connections of a fenced server's clients. The package never decides whether the gate
-// should be open, knows nothing about the database, and never runs a command.
+// The firewall gate is one nftables table per cluster. Clients reach the database port only while
+// the gate is open, and the kernel closes it automatically when the lease expires.
+// DestroyClientSockets resets the connections of a fenced server's clients. The package never
+// decides whether the gate should be open, knows nothing about the database, and never runs a
+// command.
 //
 // The safety invariant is that the gate is never open after the time passed to OpenUntil, no matter
 // how or where this process stops. Two kernel timers enforce this: the timeout of a set element,
@@ -36,57 +37,57 @@ type Gate struct {
 	table string
 	log   *slog.Logger
 
-	mu      sync.Mutex
-	nft     *nlconn.Conn // owns the table
-	flags   uint32       // the table's flags
-	desired desiredState
-	// noConcat is true if the kernel does not support NFT_SET_CONCAT.
-	noConcat bool
+	mu         sync.Mutex
+	nftConn    *nlconn.Conn // the netlink socket that owns the nftables table
+	tableFlags uint32       // the flags of the nftables table
+	desired    desiredState
+	// lacksSetConcat is true if the kernel does not support NFT_SET_CONCAT.
+	lacksSetConcat bool
 
 	// diag lists and destroys sockets in the same network namespace. It has its own lock, because a
 	// lease renewal must not wait while thousands of connections are destroyed.
-	diagMu sync.Mutex
-	diag   *nlconn.Conn
+	diagMu   sync.Mutex
+	diagConn *nlconn.Conn
 
-	watcher  *rulesetWatcher
-	tampered chan Tampering
-	released sync.Once
+	watcher          *rulesetWatcher
+	tamperingReports chan Tampering
+	releaseOnce      sync.Once
 }
 
-// desiredState is the gate state that was last requested from the kernel.
+// desiredState is the firewall gate state that was last requested from the kernel.
 type desiredState struct {
-	mode    Mode // any mode except Missing
-	until   cluster.Instant
-	cut     []cluster.NodeName
-	sources []netip.AddrPort
+	mode            Mode // any mode except Missing
+	leaseEnd        cluster.Instant
+	blockedReplicas []cluster.NodeName
+	blockedSources  []netip.AddrPort
 }
 
-// Open takes ownership of the cluster's gate. If there is none, it installs one in the mode
-// cfg.Initial, which is closed by default. An existing gate is adopted in its current state, with
-// its timers running. If its structure is not the expected one, it is atomically replaced by a
-// closed gate.
+// Open takes ownership of the cluster's firewall gate. If there is none, it installs one in the
+// mode cfg.InitialMode, which is closed by default. An existing gate is adopted in its current
+// state, with its timers running. If its structure is not the expected one, it is atomically
+// replaced by a closed gate.
 //
-// Errors: ErrUnavailable, ErrOwnedByOther.
+// Errors: ErrUnavailable, ErrOwnedByOtherProcess.
 func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("gate of cluster %q: %w", cfg.Cluster, err)
 	}
 	g := &Gate{
-		cfg:      cfg,
-		table:    TableName(cfg.Cluster),
-		log:      log.With("table", TableName(cfg.Cluster)),
-		flags:    nftTableOwner | nftTablePersist,
-		desired:  desiredState{mode: cmp.Or(cfg.Initial, Closed), until: cfg.Until},
-		tampered: make(chan Tampering, 16),
+		cfg:              cfg,
+		table:            TableName(cfg.Cluster),
+		log:              log.With("table", TableName(cfg.Cluster)),
+		tableFlags:       nftTableOwner | nftTablePersist,
+		desired:          desiredState{mode: cmp.Or(cfg.InitialMode, Closed), leaseEnd: cfg.InitialLeaseEnd},
+		tamperingReports: make(chan Tampering, 16),
 	}
 
 	if cfg.noOwnerFlag {
-		g.flags = 0
+		g.tableFlags = 0
 	}
-	if err := g.dial(); err != nil {
+	if err := g.openNetlinkSockets(); err != nil {
 		return nil, fmt.Errorf("gate %s: %w", g.table, wrapUnavailable("connect", err))
 	}
-	if err := g.adoptOrInstall(ctx); err != nil {
+	if err := g.adoptOrInstallTable(ctx); err != nil {
 		g.Detach()
 		return nil, fmt.Errorf("gate %s: %w", g.table, err)
 	}
@@ -94,63 +95,64 @@ func Open(ctx context.Context, cfg GateConfig, log *slog.Logger) (*Gate, error) 
 	return g, nil
 }
 
-// dial opens all of the gate's sockets in the current network namespace, so that later calls can
-// come from any thread. The watcher subscribes before anything is installed, so that it misses no
-// later change.
-func (g *Gate) dial() (err error) {
-	if g.nft, err = nlconn.Dial(unix.NETLINK_NETFILTER); err != nil {
+// openNetlinkSockets opens all of the firewall gate's sockets in the current network namespace, so
+// that later calls can come from any thread. The watcher subscribes before anything is installed,
+// so that it misses no later change.
+func (g *Gate) openNetlinkSockets() (err error) {
+	if g.nftConn, err = nlconn.Dial(unix.NETLINK_NETFILTER); err != nil {
 		return err
 	}
-	if g.diag, err = nlconn.Dial(unix.NETLINK_SOCK_DIAG); err != nil {
-		g.nft.Close()
+	if g.diagConn, err = nlconn.Dial(unix.NETLINK_SOCK_DIAG); err != nil {
+		g.nftConn.Close()
 		return err
 	}
-	if g.watcher, err = newRulesetWatcher(g.table, g.nft.Port, g.log); err != nil {
-		g.diag.Close()
-		g.nft.Close()
+	if g.watcher, err = newRulesetWatcher(g.table, g.nftConn.Port, g.log); err != nil {
+		g.diagConn.Close()
+		g.nftConn.Close()
 		return err
 	}
 	return nil
 }
 
-func (g *Gate) adoptOrInstall(ctx context.Context) error {
-	info, err := findTable(ctx, g.nft, g.table)
+func (g *Gate) adoptOrInstallTable(ctx context.Context) error {
+	info, err := findTable(ctx, g.nftConn, g.table)
 	switch {
 	case err != nil:
 		return g.classifyError(ctx, "look up the table", err)
 	case info.present && info.owner != 0:
-		return fmt.Errorf("%w (netlink port %d, usually its process ID)", ErrOwnedByOther, info.owner)
+		return fmt.Errorf("%w (netlink port %d, usually its process ID)", ErrOwnedByOtherProcess, info.owner)
 	case info.present:
-		g.desired.mode, g.desired.until = Closed, 0
-		if err = g.adopt(ctx, info); err == nil {
+		g.desired.mode, g.desired.leaseEnd = Closed, 0
+		if err = g.adoptTable(ctx, info); err == nil {
 			return nil
 		}
 		g.log.WarnContext(ctx, "failed to adopt the existing gate; replacing it with a closed one", "err", err)
 	}
-	return g.classifyError(ctx, "install", g.install(ctx, info.present))
+	return g.classifyError(ctx, "install", g.installTable(ctx, info.present))
 }
 
-// install creates the whole table in the desired state, in one transaction.
-func (g *Gate) install(ctx context.Context, replace bool) error {
-	return g.withFallbacks(func() error { return g.buildTable(replace).commit(ctx, g.nft) })
+// installTable creates the whole nftables table in the desired state, in one transaction.
+func (g *Gate) installTable(ctx context.Context, replace bool) error {
+	return g.sendWithFallbacks(func() error { return g.buildTable(replace).commit(ctx, g.nftConn) })
 }
 
-// withFallbacks sends a transaction, and retries it without the optional features that the kernel
-// rejects.
-func (g *Gate) withFallbacks(send func() error) error {
+// sendWithFallbacks sends a transaction, and retries it without the optional features that the
+// kernel rejects.
+func (g *Gate) sendWithFallbacks(send func() error) error {
 	err := send()
-	if g.flags != 0 && isUnsupported(err) {
-		// Before Linux 6.9, a table with an owner is deleted when the owner exits. The gate must
-		// outlive the agent, so create it without an owner.
-		g.flags = 0
+	if g.tableFlags != 0 && isUnsupported(err) {
+		// Before Linux 6.9, a table with an owner is deleted when the owner exits. The firewall
+		// gate must outlive the agent, so create it without an owner.
+		g.tableFlags = 0
 		err = send()
 	}
-	if !g.noConcat && isUnsupported(err) {
-		// The sets work without the flag. It is still sent where the kernel supports it, because an
-		// agent can adopt a set only with the flags that it was created with.
-		g.noConcat = true
+	if !g.lacksSetConcat && isUnsupported(err) {
+		// The nftables sets work without NFT_SET_CONCAT. The flag is still sent where the kernel
+		// supports it, because an agent can adopt a set only with the flags that it was created
+		// with.
+		g.lacksSetConcat = true
 		err = send()
-		g.noConcat = err == nil
+		g.lacksSetConcat = err == nil
 	}
 	return err
 }
@@ -159,47 +161,47 @@ func isUnsupported(err error) bool {
 	return errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EINVAL)
 }
 
-func (g *Gate) buildTable(replace bool) *batch {
-	b := newBatch(g.table)
+func (g *Gate) buildTable(replace bool) *nftBatch {
+	b := newNftBatch(g.table)
 	if replace {
 		b.deleteTable()
 	}
-	b.addTable(g.flags, "made and watched by baton")
+	b.addTable(g.tableFlags, "made and watched by baton")
 	g.addStaticRules(b)
-	g.addMode(b)
+	g.addModeRules(b)
 	for _, f := range ipFamilies() {
-		b.addElements(setCut+f.familySuffix, f.addrElements(g.cfg.peerAddrs(g.desired.cut)))
-		b.addElements(setSources+f.familySuffix, f.sourceElements(g.desired.sources))
+		b.addElements(blockedReplicasSet+f.familySuffix, f.addrElements(g.cfg.peerAddrs(g.desired.blockedReplicas)))
+		b.addElements(blockedSourcesSet+f.familySuffix, f.sourceElements(g.desired.blockedSources))
 	}
 	return b
 }
 
 // addStaticRules adds the chains, sets and rules that depend only on the configuration.
-func (g *Gate) addStaticRules(b *batch) {
+func (g *Gate) addStaticRules(b *nftBatch) {
 	for _, c := range gateChains() {
 		b.addChain(c)
 	}
 	for i, s := range gateSets() {
-		if g.noConcat {
+		if g.lacksSetConcat {
 			s.flags &^= nftSetConcat
 		}
 		b.addSet(s, uint32(i+1))
 	}
-	b.addElements(setPorts, toSetElements(g.cfg.Ports, portKey))
+	b.addElements(databasePortsSet, toSetElements(g.cfg.Ports, portKey))
 	for _, f := range ipFamilies() {
-		b.addElements(setOwn+f.familySuffix, f.addrElements(g.cfg.OwnAddrs))
-		b.addElements(setNodes+f.familySuffix, f.addrElements(g.cfg.peerAddrs(g.cfg.peerNames())))
+		b.addElements(localAddrsSet+f.familySuffix, f.addrElements(g.cfg.LocalNodeAddrs))
+		b.addElements(peerAddrsSet+f.familySuffix, f.addrElements(g.cfg.peerAddrs(g.cfg.peerNames())))
 	}
-	setDelayedAddrs(b, nil, 0) // clear the delay of a previous agent, because only it knew the waiting clients
+	setDelayedAddrs(b, nil, 0) // stop a previous agent's delay of new connections: only it knew the waiting clients
 	for _, r := range gateRules() {
 		b.addRule(r)
 	}
 }
 
-// adopt takes ownership of an existing table. It rewrites the rules and addresses in one
-// transaction, and keeps the current lease, the cut nodes and the blocked sources. It fails if a
-// chain or set has an unexpected definition, or if the gate protects other ports.
-func (g *Gate) adopt(ctx context.Context, info tableInfo) error {
+// adoptTable takes ownership of an existing nftables table. It rewrites the rules and addresses in
+// one transaction, and keeps the current lease, the blocked replicas and the blocked sources. It
+// fails if a chain or set has an unexpected definition, or if the table protects other ports.
+func (g *Gate) adoptTable(ctx context.Context, info tableInfo) error {
 	seen, err := g.observe(ctx)
 	if err != nil {
 		return err
@@ -208,20 +210,20 @@ func (g *Gate) adopt(ctx context.Context, info tableInfo) error {
 		return fmt.Errorf("the existing gate protects the ports %v, not %v", seen.ports, sortedPorts(g.cfg.Ports))
 	}
 	if info.flags&nftTablePersist == 0 {
-		g.flags = 0 // the flags cannot change after the table is created
+		g.tableFlags = 0 // a table's flags cannot change after it is created
 	}
-	err = g.withFallbacks(func() error {
-		b := newBatch(g.table)
-		b.addTable(g.flags, "")
+	err = g.sendWithFallbacks(func() error {
+		b := newNftBatch(g.table)
+		b.addTable(g.tableFlags, "")
 		b.flushRules("")
-		for _, name := range staticSets() {
+		for _, name := range staticSetNames() {
 			b.flushSet(name)
 		}
 		g.addStaticRules(b)
-		for _, r := range untilRules(seen.until, seen.end) {
+		for _, r := range leaseEndRules(seen.leaseChainMode, seen.leaseWallEnd) {
 			b.addRule(r)
 		}
-		return b.commit(ctx, g.nft)
+		return b.commit(ctx, g.nftConn)
 	})
 	if err != nil {
 		return err
@@ -231,49 +233,49 @@ func (g *Gate) adopt(ctx context.Context, info tableInfo) error {
 	return nil
 }
 
-func staticSets() []string {
-	names := []string{setPorts}
+func staticSetNames() []string {
+	names := []string{databasePortsSet}
 	for _, f := range ipFamilies() {
-		names = append(names, setOwn+f.familySuffix, setNodes+f.familySuffix)
+		names = append(names, localAddrsSet+f.familySuffix, peerAddrsSet+f.familySuffix)
 	}
 	return names
 }
 
 func sortedPorts(ports []uint16) []uint16 { return slices.Sorted(slices.Values(ports)) }
 
-// Detach releases the gate and leaves it in its current state, with its timers running. It is for
-// an agent that is about to restart. The Gate cannot be used afterwards.
+// Detach releases the firewall gate and leaves it in its current state, with its timers running. It
+// is for an agent that is about to restart. The Gate cannot be used afterwards.
 func (g *Gate) Detach() { g.release(func() {}) }
 
 // release stops the watcher, calls final for the last kernel operation, and closes the sockets.
 func (g *Gate) release(final func()) {
-	g.released.Do(func() {
+	g.releaseOnce.Do(func() {
 		g.watcher.stop()
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.diagMu.Lock()
 		defer g.diagMu.Unlock()
 		final()
-		g.diag.Close()
-		g.nft.Close()
-		close(g.tampered)
+		g.diagConn.Close()
+		g.nftConn.Close()
+		close(g.tamperingReports)
 	})
 }
 
-// Remove deletes and releases the gate, which opens the database port to all clients. It is for a
-// clean shutdown, when the server is read-only.
+// Remove deletes and releases the firewall gate, which opens the database port to all clients. It
+// is for a clean shutdown, when the server is read-only.
 func (g *Gate) Remove(ctx context.Context) (err error) {
-	b := newBatch(g.table)
+	b := newNftBatch(g.table)
 	b.deleteTable()
-	g.release(func() { err = b.commit(ctx, g.nft) })
+	g.release(func() { err = b.commit(ctx, g.nftConn) })
 	if err != nil && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("remove gate %s: %w", g.table, err)
 	}
 	return nil
 }
 
-// GateExists reports whether this host has a gate for the cluster, regardless of which process
-// created it.
+// GateExists reports whether this host has a firewall gate for the cluster, regardless of which
+// process created it.
 func GateExists(ctx context.Context, clusterName string) (bool, error) {
 	nft, err := nlconn.Dial(unix.NETLINK_NETFILTER)
 	if err != nil {

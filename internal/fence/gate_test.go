@@ -14,7 +14,7 @@ import (
 
 var clientTargets = []netip.Addr{vip4, vip6, own4, own6}
 
-func TestClosedGate_RejectsClientsAtFirstSYN(t *testing.T) {
+func TestClosedFirewallGate_RejectsClientsAtFirstSYN(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	l.client.dial(vip4, dbPort).Close() // without a gate, all clients pass
@@ -39,7 +39,7 @@ func TestClosedGate_RejectsClientsAtFirstSYN(t *testing.T) {
 	}
 }
 
-func TestClosedGate_KeepsOtherPortsOpen(t *testing.T) {
+func TestClosedFirewallGate_KeepsOtherPortsOpen(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	cfg := testConfig()
@@ -49,7 +49,7 @@ func TestClosedGate_KeepsOtherPortsOpen(t *testing.T) {
 	l.client.dial(own4, adminPort)
 }
 
-func TestClose_ResetsEstablishedClientOnSend(t *testing.T) {
+func TestClosedFirewallGate_ResetsConnectedClientThatSendsData(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
@@ -65,7 +65,7 @@ func TestClose_ResetsEstablishedClientOnSend(t *testing.T) {
 	}
 }
 
-func TestClose_DropsLateServerResponse(t *testing.T) {
+func TestClosedFirewallGate_DropsLateServerResponse(t *testing.T) {
 	l := newLab(t)
 	srv := startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
@@ -95,7 +95,7 @@ func TestClose_DropsLateServerResponse(t *testing.T) {
 	}
 }
 
-func TestOpenUntil_KernelClosesGateAtExpiry(t *testing.T) {
+func TestOpenUntil_KernelClosesFirewallGateAtLeaseExpiry(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
@@ -133,7 +133,7 @@ func wantClosedAfter(t *testing.T, l *lab, end cluster.Instant) {
 }
 
 // Each of the two time limits is tested alone, with the other one far in the future.
-func TestGate_EitherTimerClosesGate(t *testing.T) {
+func TestFirewallGate_ClosesWhenEitherKernelTimerExpires(t *testing.T) {
 	hour := time.Hour
 	for name, tt := range map[string]struct {
 		timeout time.Duration
@@ -148,9 +148,9 @@ func TestGate_EitherTimerClosesGate(t *testing.T) {
 			l := newLab(t)
 			startEchoServer(l.host)
 			g := openGate(l.host, testConfig())
-			b := newBatch(g.table)
-			g.addOpen(b, Leased, tt.timeout, time.Now().Add(tt.end))
-			must(t, b.commit(t.Context(), g.nft))
+			b := newNftBatch(g.table)
+			g.addOpenGateRules(b, Leased, tt.timeout, time.Now().Add(tt.end))
+			must(t, b.commit(t.Context(), g.nftConn))
 			if tt.want == Leased {
 				l.client.dial(vip4, dbPort)
 			} else {
@@ -164,23 +164,23 @@ func TestGate_EitherTimerClosesGate(t *testing.T) {
 	}
 }
 
-func TestGate_RenewalAfterPauseDoesNotOpen(t *testing.T) {
+func TestFirewallGate_StaysClosedIfLeaseRenewalArrivesLate(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
 	end := clock.Now().Add(50 * time.Millisecond)
-	timeout, wallEnd, ok := kernelBounds(end)
+	timeout, wallEnd, ok := kernelLeaseLimits(end)
 	if !ok {
 		t.Fatal("the test itself was paused for 50ms")
 	}
-	b := newBatch(g.table)
-	g.addOpen(b, Leased, timeout+time.Hour, wallEnd) // the relative timeout must not matter
+	b := newNftBatch(g.table)
+	g.addOpenGateRules(b, Leased, timeout+time.Hour, wallEnd) // the relative timeout must not matter
 	<-time.After(end.Sub(clock.Now()) + 5*time.Millisecond)
-	must(t, b.commit(t.Context(), g.nft))
+	must(t, b.commit(t.Context(), g.nftConn))
 	l.client.wantRefused(vip4, dbPort)
 }
 
-func TestOpenUntil_ExpiredLeaseClosesGate(t *testing.T) {
+func TestOpenUntil_ExpiredLeaseClosesFirewallGate(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
@@ -194,7 +194,7 @@ func TestOpenUntil_ExpiredLeaseClosesGate(t *testing.T) {
 	}
 }
 
-func TestOpenUntil_RenewalsKeepConnectionAlive(t *testing.T) {
+func TestOpenUntil_LeaseRenewalsKeepConnectionAlive(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
@@ -206,7 +206,7 @@ func TestOpenUntil_RenewalsKeepConnectionAlive(t *testing.T) {
 	}
 }
 
-func TestCut_BlocksPeerThatPassesClosedGate(t *testing.T) {
+func TestReplicationBlock_RejectsPeerThatClosedFirewallGateAllows(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	g := openGate(l.host, testConfig())
@@ -221,8 +221,8 @@ func TestCut_BlocksPeerThatPassesClosedGate(t *testing.T) {
 	l.peer.wantRefused(own6, dbPort)
 	st, err := g.State(t.Context())
 	must(t, err)
-	if len(st.Cut) != 1 || st.Cut[0] != "db2" {
-		t.Fatalf("cut nodes %v, want db2", st.Cut)
+	if len(st.BlockedReplicas) != 1 || st.BlockedReplicas[0] != "db2" {
+		t.Fatalf("cut nodes %v, want db2", st.BlockedReplicas)
 	}
 	must(t, g.OpenReadOnly(t.Context())) // opening the gate for clients does not undo the cut
 	l.peer.wantRefused(own4, dbPort)
@@ -234,7 +234,7 @@ func TestCut_BlocksPeerThatPassesClosedGate(t *testing.T) {
 	}
 }
 
-func TestBlock_InterruptsWaitingReceiver(t *testing.T) {
+func TestReplicationBlock_InterruptsWaitingReplicationReceiver(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.peer) // the old source
 	g := openGate(l.host, testConfig())
@@ -262,7 +262,7 @@ func TestBlock_InterruptsWaitingReceiver(t *testing.T) {
 
 // This test checks the firewall rules alone. They must stop an established connection even if its
 // socket could not be destroyed.
-func TestBlock_RulesResetEitherSender(t *testing.T) {
+func TestReplicationBlock_FirewallRulesResetBothDirections(t *testing.T) {
 	l := newLab(t)
 	srv := startEchoServer(l.peer)
 	g := openGate(l.host, testConfig())

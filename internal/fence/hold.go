@@ -9,50 +9,50 @@ import (
 	"github.com/google/nftables/expr"
 )
 
-// Hold makes clients wait during a switchover. Their packets are dropped, not rejected, so their
-// kernels retransmit them and the clients continue normally if the switchover is canceled (see
-// Resume). If passResponses is false, the server's responses are dropped too, so a commit that has
-// not been acknowledged by then is never acknowledged to the client.
+// Hold pauses client traffic during a switchover. The clients' packets are dropped, not rejected,
+// so their kernels retransmit them and the clients continue normally if the switchover is canceled
+// (see Resume). If passResponses is false, the server's responses are dropped too, so a commit that
+// has not been acknowledged by then is never acknowledged to the client.
 //
 // Unless DelayNewConns is active, the kernel still accepts new connections, which receive no data
 // yet. A dropped SYN would be retransmitted only after a second.
 //
-// The hold lasts as long as the lease, which OpenUntil extends. When the lease expires, the gate
-// closes. Hold does nothing if the gate is not open for a lease.
+// The pause lasts as long as the lease, which OpenUntil extends. When the lease expires, the
+// firewall gate closes. Hold does nothing if the gate is not open for a lease.
 func (g *Gate) Hold(ctx context.Context, passResponses bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.desired.mode != Leased && !g.desired.mode.isHolding() {
+	if g.desired.mode != Leased && !g.desired.mode.isPausingClients() {
 		return nil
 	}
-	if g.desired.mode = Held; passResponses {
-		g.desired.mode = RequestsHeld
+	if g.desired.mode = AllTrafficPaused; passResponses {
+		g.desired.mode = RequestsPaused
 	}
-	return g.apply(ctx, "hold clients")
+	return g.applyMode(ctx, "hold clients")
 }
 
-// Resume ends a Hold and lets clients pass again until the lease expires. It does nothing if the
-// gate's mode has changed since.
+// Resume lets the client traffic that Hold paused pass again until the lease expires. It does
+// nothing if the firewall gate's mode has changed since.
 func (g *Gate) Resume(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.desired.mode.isHolding() {
+	if !g.desired.mode.isPausingClients() {
 		return nil
 	}
 	g.desired.mode = Leased
-	return g.apply(context.WithoutCancel(ctx), "resume clients")
+	return g.applyMode(context.WithoutCancel(ctx), "resume clients")
 }
 
-// holdRules returns rules that accept packets without a request or response: SYN, RST and bare
-// ACKs.
+// holdRules returns the firewall rules for paused client traffic. They accept packets that carry no
+// request or response: SYN, RST and bare ACKs.
 func holdRules() []rule {
-	rules := []rule{{chainUntil, commentSYNOrRST, concatExprs(matchTCPFlags(flagSYN|flagRST), verdict(expr.VerdictAccept))}}
+	rules := []rule{{chainLeaseEnd, commentSYNOrRST, concatExprs(matchTCPFlags(flagSYN|flagRST), verdict(expr.VerdictAccept))}}
 	// A packet without data is as long as its headers. The rules cover TCP headers without options
 	// or with timestamps. Other packets are dropped and retransmitted.
 	for _, f := range ipFamilies() {
 		for _, words := range []byte{5, 8} {
 			length := f.headerLen + 4*uint32(words)
-			rules = append(rules, rule{chainUntil, commentBareACK,
+			rules = append(rules, rule{chainLeaseEnd, commentBareACK,
 				concatExprs(f.matchFamily(), matchTCPHeaderWords(words), matchPacketLength(length), verdict(expr.VerdictAccept))})
 		}
 	}
@@ -81,7 +81,7 @@ func matchPacketLength(n uint32) []expr.Any {
 // yet. It works in the network namespace of the calling thread.
 func CountUnreadConns(ctx context.Context, scope Scope) (n int, err error) {
 	err = forEachClient(ctx, scope, false, func(s diagSocket) {
-		if s.unread > 0 {
+		if s.unreadBytes > 0 {
 			n++
 		}
 	})
@@ -96,7 +96,7 @@ func CountUnreadConns(ctx context.Context, scope Scope) (n int, err error) {
 // calling thread.
 func CountPreLoginConns(ctx context.Context, scope Scope, maxAge time.Duration) (n int, err error) {
 	err = forEachClient(ctx, scope, true, func(s diagSocket) {
-		if len(s.info) >= infoReceived+8 && binary.NativeEndian.Uint64(s.info[infoReceived:]) == 0 && s.sinceLastData() < maxAge {
+		if len(s.tcpInfo) >= tcpInfoBytesReceivedOffset+8 && binary.NativeEndian.Uint64(s.tcpInfo[tcpInfoBytesReceivedOffset:]) == 0 && s.sinceLastData() < maxAge {
 			n++
 		}
 	})

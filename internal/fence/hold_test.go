@@ -51,10 +51,10 @@ func wantLine(t *testing.T, c net.Conn, want string) {
 	}
 }
 
-func TestHold_ClientsContinueAfterResume(t *testing.T) {
+func TestClientTrafficPause_ClientsContinueAfterResume(t *testing.T) {
 	_, g, _, clients := newLabWithClients(t)
 	must(t, g.Hold(t.Context(), false))
-	if m := gateMode(t, g); m != Held {
+	if m := gateMode(t, g); m != AllTrafficPaused {
 		t.Fatalf("the gate is %s, want held", m)
 	}
 	for _, c := range clients {
@@ -73,7 +73,7 @@ func TestHold_ClientsContinueAfterResume(t *testing.T) {
 	}
 }
 
-func TestHold_PassesResponsesOnlyIfRequested(t *testing.T) {
+func TestClientTrafficPause_PassesResponsesOnlyIfEnabled(t *testing.T) {
 	l, g, srv, _ := newLabWithClients(t)
 	for _, passResponses := range []bool{true, false} {
 		c := l.client.dial(vip4, dbPort)
@@ -98,7 +98,7 @@ func TestHold_PassesResponsesOnlyIfRequested(t *testing.T) {
 
 // The kernel accepts a new connection, but the client receives no data. Like the existing clients,
 // it learns of the switchover by a reset.
-func TestHold_AcceptsNewConnections(t *testing.T) {
+func TestClientTrafficPause_AcceptsNewConnections(t *testing.T) {
 	l, g, _, clients := newLabWithClients(t)
 	must(t, g.Hold(t.Context(), false))
 	for _, to := range clientTargets {
@@ -126,7 +126,7 @@ func TestHold_AcceptsNewConnections(t *testing.T) {
 	}
 }
 
-func TestHold_EndsWhenLeaseExpires(t *testing.T) {
+func TestClientTrafficPause_EndsWhenLeaseExpires(t *testing.T) {
 	for _, passResponses := range []bool{true, false} {
 		l, g, _, _ := newLabWithClients(t)
 		end := clock.Now().Add(300 * time.Millisecond)
@@ -140,7 +140,7 @@ func TestHold_EndsWhenLeaseExpires(t *testing.T) {
 	}
 }
 
-func TestHold_NoEffectOnClosedGate(t *testing.T) {
+func TestClientTrafficPause_HasNoEffectOnClosedFirewallGate(t *testing.T) {
 	l, g, _, _ := newLabWithClients(t)
 	must(t, g.Hold(t.Context(), false))
 	must(t, g.Close(t.Context()))
@@ -152,12 +152,12 @@ func TestHold_NoEffectOnClosedGate(t *testing.T) {
 	}
 }
 
-func TestHold_SurvivesAgentRestart(t *testing.T) {
+func TestClientTrafficPause_SurvivesAgentRestart(t *testing.T) {
 	l, g, _, clients := newLabWithClients(t)
 	must(t, g.Hold(t.Context(), false))
 	g.Detach()
 	g = openGate(l.host, testConfig())
-	if m := gateMode(t, g); m != Held {
+	if m := gateMode(t, g); m != AllTrafficPaused {
 		t.Fatalf("the gate is %s, want held", m)
 	}
 	mustWrite(t, clients[0], "insert\n")
@@ -166,7 +166,7 @@ func TestHold_SurvivesAgentRestart(t *testing.T) {
 	wantLine(t, clients[0], "insert\n")
 }
 
-func TestCountUnreadConns(t *testing.T) {
+func TestCountUnreadConns_CountsRequestsNotYetReadByServer(t *testing.T) {
 	l, _, srv, clients := newLabWithClients(t)
 	unread := func() (n int) {
 		l.host.mustRun(func() (err error) { n, err = CountUnreadConns(t.Context(), testScope()); return err })

@@ -51,9 +51,9 @@ const testTimeout = 20 * time.Second
 
 func testScope() Scope {
 	return Scope{
-		Ports:    []uint16{dbPort, adminPort},
-		OwnAddrs: []netip.Addr{own4, own6},
-		Peers:    map[cluster.NodeName][]netip.Addr{"db2": {peer4, peer6}},
+		Ports:          []uint16{dbPort, adminPort},
+		LocalNodeAddrs: []netip.Addr{own4, own6},
+		Peers:          map[cluster.NodeName][]netip.Addr{"db2": {peer4, peer6}},
 	}
 }
 

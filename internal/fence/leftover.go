@@ -21,13 +21,13 @@ type LeftoverTable struct {
 	table *nftables.Table
 }
 
-// tableFamilies lists the nftables families that Baton uses: for the gate, and for the tables that
-// stop a host from responding for a VIP.
+// tableFamilies lists the nftables families that Baton uses: for the firewall gate, and for the
+// tables that stop a host from responding for a VIP.
 var tableFamilies = map[nftables.TableFamily]string{nftables.TableFamilyARP: "arp", nftables.TableFamilyIPv6: "ip6",
 	nftables.TableFamilyINet: "inet"}
 
-// ListLeftoverTables lists the tables of all clusters, recognized by their names. The gates come
-// last, because the caller must first inspect the servers that they protect.
+// ListLeftoverTables lists the tables of all clusters, recognized by their names. The firewall
+// gates come last, because the caller must first inspect the servers that they protect.
 func ListLeftoverTables() ([]LeftoverTable, error) {
 	c, err := nftables.New()
 	if err != nil {
@@ -67,7 +67,7 @@ func protectedPorts(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
 	}
 	var ports []uint16
 	for _, s := range sets {
-		if s.Name != setPorts {
+		if s.Name != databasePortsSet {
 			continue
 		}
 		elements, err := c.GetSetElements(s)
@@ -83,8 +83,8 @@ func protectedPorts(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
 	return ports, nil
 }
 
-// Remove deletes the table. After a gate is deleted, any client that can reach the host can connect
-// to the server.
+// Remove deletes the table. After a firewall gate is deleted, any client that can reach the host
+// can connect to the server.
 func (t LeftoverTable) Remove() error {
 	c, err := nftables.New()
 	if err != nil {

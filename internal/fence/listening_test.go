@@ -2,7 +2,7 @@ package fence
 
 import "testing"
 
-func TestIsListening(t *testing.T) {
+func TestIsListening_DetectsListeningTCPPort(t *testing.T) {
 	l := newLab(t)
 	listens := func(port uint16) (yes bool) {
 		t.Helper()

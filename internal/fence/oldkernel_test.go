@@ -10,20 +10,20 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-func TestCheck_OldKernels(t *testing.T) {
+func TestCheckGateSupport_DetectsFeaturesMissingInOldKernels(t *testing.T) {
 	s := newNamespace(t)
 	for missingFeature, want := range map[nlconn.Feature]error{
-		nlconn.SetConcat: nil, nlconn.MetaTime: ErrIncomplete, nlconn.FilterChain: ErrUnavailable,
+		nlconn.SetConcat: nil, nlconn.MetaTime: ErrMissingKernelFeature, nlconn.FilterChain: ErrUnavailable,
 	} {
 		t.Setenv(nlconn.MissingFeaturesEnv, string(missingFeature))
-		err := s.run(func() error { return Check(t.Context(), testConfig()) })
-		if !errors.Is(err, want) || errors.Is(err, ErrIncomplete) && errors.Is(err, ErrUnavailable) {
+		err := s.run(func() error { return CheckGateSupport(t.Context(), testConfig()) })
+		if !errors.Is(err, want) || errors.Is(err, ErrMissingKernelFeature) && errors.Is(err, ErrUnavailable) {
 			t.Errorf("without %s: %v, want %v", missingFeature, err, want)
 		}
 	}
 }
 
-func TestGate_WithoutSetConcatIsAdoptedOpen(t *testing.T) {
+func TestFirewallGate_StaysOpenWhenAdoptedOnKernelWithoutSetConcat(t *testing.T) {
 	t.Setenv(nlconn.MissingFeaturesEnv, string(nlconn.SetConcat))
 	s := newNamespace(t)
 	g := openGate(s, testConfig())
@@ -37,8 +37,8 @@ func TestGate_WithoutSetConcatIsAdoptedOpen(t *testing.T) {
 	}
 }
 
-func TestKernelBounds_LessThanOneTickIsTooLate(t *testing.T) {
-	if timeout, _, ok := kernelBounds(clock.Now().Add(9 * time.Millisecond)); ok {
+func TestKernelLeaseLimits_RejectsLeaseShorterThanOneKernelTick(t *testing.T) {
+	if timeout, _, ok := kernelLeaseLimits(clock.Now().Add(9 * time.Millisecond)); ok {
 		t.Errorf("the kernel would get a timeout of %v, which may never expire", timeout)
 	}
 }

@@ -16,27 +16,27 @@ import (
 // to the database port are reset, only resets are sent to them, and their existing connections are
 // destroyed.
 func (g *Gate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
-	if err := g.updateCutNodes(ctx, nodes, true); err != nil {
-		return fmt.Errorf("cut %v: gate %s: %w", nodes, g.table, err)
+	if err := g.updateBlockedReplicas(ctx, nodes, true); err != nil {
+		return fmt.Errorf("block replication to %v: firewall gate %s: %w", nodes, g.table, err)
 	}
 	addrs := g.cfg.peerAddrs(nodes)
 	err := g.destroyConns(ctx, portFilter(g.cfg.Ports, diagLocal), func(s diagSocket) bool {
-		return slices.Contains(addrs, s.Remote.Addr()) && slices.Contains(g.cfg.OwnAddrs, s.Local.Addr())
+		return slices.Contains(addrs, s.Remote.Addr()) && slices.Contains(g.cfg.LocalNodeAddrs, s.Local.Addr())
 	})
 	if err != nil {
-		return fmt.Errorf("cut %v: gate %s was updated, but their connections could not be destroyed: %w", nodes, g.table, err)
+		return fmt.Errorf("block replication to %v: firewall gate %s was updated, but their connections could not be destroyed: %w", nodes, g.table, err)
 	}
 	return nil
 }
 
-// destroyConns destroys connections that the gate no longer passes. Otherwise an idle replica,
-// which sends nothing that could be reset, would keep waiting. If the kernel cannot destroy
-// connections (CONFIG_INET_DIAG_DESTROY), the replica does keep waiting, but that is not an error,
-// because the gate still blocks the traffic.
+// destroyConns destroys connections that the firewall gate no longer passes. Otherwise an idle
+// replica, which sends nothing that could be reset, would keep waiting. If the kernel cannot
+// destroy connections (CONFIG_INET_DIAG_DESTROY), the replica does keep waiting, but that is not an
+// error, because the gate still blocks the traffic.
 func (g *Gate) destroyConns(ctx context.Context, filter []byte, match func(diagSocket) bool) error {
 	g.diagMu.Lock()
 	defer g.diagMu.Unlock()
-	_, err := destroyMatching(ctx, g.diag, diagQuery{states: AnyConnected, filter: filter}, destroyPasses, match)
+	_, err := destroyMatchingSockets(ctx, g.diagConn, diagQuery{states: AnyConnected, filter: filter}, maxDestroyPasses, match)
 	if errors.Is(err, unix.EOPNOTSUPP) {
 		return nil
 	}
@@ -45,13 +45,13 @@ func (g *Gate) destroyConns(ctx context.Context, filter []byte, match func(diagS
 
 // UnblockReplicas allows the given nodes to replicate from this server again.
 func (g *Gate) UnblockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {
-	if err := g.updateCutNodes(ctx, nodes, false); err != nil {
-		return fmt.Errorf("uncut %v: gate %s: %w", nodes, g.table, err)
+	if err := g.updateBlockedReplicas(ctx, nodes, false); err != nil {
+		return fmt.Errorf("unblock replication to %v: firewall gate %s: %w", nodes, g.table, err)
 	}
 	return nil
 }
 
-func (g *Gate) updateCutNodes(ctx context.Context, nodes []cluster.NodeName, cut bool) error {
+func (g *Gate) updateBlockedReplicas(ctx context.Context, nodes []cluster.NodeName, cut bool) error {
 	for _, n := range nodes {
 		if len(g.cfg.Peers[n]) == 0 {
 			return fmt.Errorf("node %q is not a peer with a known address", n)
@@ -59,8 +59,8 @@ func (g *Gate) updateCutNodes(ctx context.Context, nodes []cluster.NodeName, cut
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.desired.cut = withMembership(g.desired.cut, nodes, cut)
-	return g.replaceSetElements(ctx, setCut, func(f ipFamily) []setElement { return f.addrElements(g.cfg.peerAddrs(g.desired.cut)) })
+	g.desired.blockedReplicas = withMembership(g.desired.blockedReplicas, nodes, cut)
+	return g.replaceSetElements(ctx, blockedReplicasSet, func(f ipFamily) []setElement { return f.addrElements(g.cfg.peerAddrs(g.desired.blockedReplicas)) })
 }
 
 // Block stops this host from replicating from the given sources (address and database port), until
@@ -68,7 +68,7 @@ func (g *Gate) updateCutNodes(ctx context.Context, nodes []cluster.NodeName, cut
 // destroyed, so that a waiting replication receiver returns within milliseconds.
 func (g *Gate) Block(ctx context.Context, sources ...netip.AddrPort) error {
 	if err := g.updateBlockedSources(ctx, sources, true); err != nil {
-		return fmt.Errorf("block the path to %v: gate %s: %w", sources, g.table, err)
+		return fmt.Errorf("block replication from %v: firewall gate %s: %w", sources, g.table, err)
 	}
 	var ports []uint16
 	for _, s := range sources {
@@ -78,7 +78,7 @@ func (g *Gate) Block(ctx context.Context, sources ...netip.AddrPort) error {
 	err := g.destroyConns(ctx, portFilter(slices.Compact(ports), diagRemote),
 		func(s diagSocket) bool { return slices.Contains(sources, s.Remote) })
 	if err != nil {
-		return fmt.Errorf("block the path to %v: gate %s was updated, but the connections could not be destroyed: %w", sources,
+		return fmt.Errorf("block replication from %v: firewall gate %s was updated, but the connections could not be destroyed: %w", sources,
 			g.table, err)
 	}
 	return nil
@@ -87,7 +87,7 @@ func (g *Gate) Block(ctx context.Context, sources ...netip.AddrPort) error {
 // Unblock allows this host to replicate from the given sources again.
 func (g *Gate) Unblock(ctx context.Context, sources ...netip.AddrPort) error {
 	if err := g.updateBlockedSources(ctx, sources, false); err != nil {
-		return fmt.Errorf("unblock the path to %v: gate %s: %w", sources, g.table, err)
+		return fmt.Errorf("unblock replication from %v: firewall gate %s: %w", sources, g.table, err)
 	}
 	return nil
 }
@@ -95,26 +95,26 @@ func (g *Gate) Unblock(ctx context.Context, sources ...netip.AddrPort) error {
 func (g *Gate) updateBlockedSources(ctx context.Context, sources []netip.AddrPort, block bool) error {
 	for _, s := range sources {
 		if !s.IsValid() || s.Addr().Is4In6() || s.Addr().Zone() != "" || s.Port() == 0 {
-			return fmt.Errorf("source %v: use a plain address and a port", s)
+			return fmt.Errorf("invalid replication source %v: use a plain IP address and a port", s)
 		}
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.desired.sources = withMembership(g.desired.sources, sources, block)
-	return g.replaceSetElements(ctx, setSources, func(f ipFamily) []setElement { return f.sourceElements(g.desired.sources) })
+	g.desired.blockedSources = withMembership(g.desired.blockedSources, sources, block)
+	return g.replaceSetElements(ctx, blockedSourcesSet, func(f ipFamily) []setElement { return f.sourceElements(g.desired.blockedSources) })
 }
 
 // replaceSetElements atomically replaces the contents of the IPv4 and IPv6 sets with the given
 // name.
 func (g *Gate) replaceSetElements(ctx context.Context, name string, elems func(ipFamily) []setElement) error {
-	b := newBatch(g.table)
+	b := newNftBatch(g.table)
 	for _, f := range ipFamilies() {
 		b.flushSet(name + f.familySuffix)
 		b.addElements(name+f.familySuffix, elems(f))
 	}
-	err := b.commit(ctx, g.nft)
+	err := b.commit(ctx, g.nftConn)
 	if errors.Is(err, unix.ENOENT) {
-		err = g.reinstall(ctx)
+		err = g.reinstallTable(ctx)
 	}
 	return err
 }

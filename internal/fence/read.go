@@ -37,7 +37,7 @@ func dumpNft(ctx context.Context, c *nlconn.Conn, kind int, encodeRequest func(*
 // inetAttributeHandler returns a response handler that calls f with the attributes of each message
 // of the inet family.
 func inetAttributeHandler(f func(*netlink.AttributeDecoder) error) func(body []byte) error {
-	const genmsg = 4 // struct nfgenmsg
+	const genmsg = 4 // size of struct nfgenmsg
 	return func(body []byte) error {
 		if len(body) < genmsg || body[0] != unix.NFPROTO_INET {
 			return nil
@@ -96,7 +96,7 @@ func dumpChains(ctx context.Context, c *nlconn.Conn, table string) ([]chain, err
 			case unix.NFTA_CHAIN_NAME:
 				got.name = ad.String()
 			case unix.NFTA_CHAIN_HOOK:
-				got.base = true
+				got.isBaseChain = true
 				ad.Nested(func(ad *netlink.AttributeDecoder) error {
 					for ad.Next() {
 						switch ad.Type() {
@@ -120,11 +120,11 @@ func dumpChains(ctx context.Context, c *nlconn.Conn, table string) ([]chain, err
 	return chains, err
 }
 
-// kernelRule is a rule as read from the kernel.
+// kernelRule is an nftables rule as read from the kernel.
 type kernelRule struct {
 	chain, comment string
-	exprList       string // the names of its expressions, in order
-	lastCmpData    []byte // the operand of its last comparison
+	exprNameList   string // the names of the rule's expressions, in order
+	lastCmpData    []byte // the operand of the rule's last comparison
 }
 
 func dumpRules(ctx context.Context, c *nlconn.Conn, table string) ([]kernelRule, error) {
@@ -177,7 +177,7 @@ func (r *kernelRule) decodeExprs(list *netlink.AttributeDecoder) error {
 		})
 	}
 
-	r.exprList = strings.Join(names, " ")
+	r.exprNameList = strings.Join(names, " ")
 	return nil
 }
 
@@ -195,12 +195,12 @@ func exprNames(exprs []expr.Any) string {
 	return strings.Join(names, " ")
 }
 
-// kernelElement is a set element as read from the kernel. expires is the remaining part of its
-// timeout.
+// kernelElement is an nftables set element as read from the kernel. timeoutLeft is the remaining
+// part of its timeout.
 type kernelElement struct {
-	key     []byte
-	timeout time.Duration
-	expires time.Duration
+	key         []byte
+	timeout     time.Duration
+	timeoutLeft time.Duration
 }
 
 func dumpElements(ctx context.Context, c *nlconn.Conn, table, setName string) ([]kernelElement, error) {
@@ -243,7 +243,7 @@ func (e *kernelElement) decode(ad *netlink.AttributeDecoder) error {
 		case unix.NFTA_SET_ELEM_TIMEOUT:
 			e.timeout = time.Duration(ad.Uint64()) * time.Millisecond
 		case unix.NFTA_SET_ELEM_EXPIRATION:
-			e.expires = time.Duration(ad.Uint64()) * time.Millisecond
+			e.timeoutLeft = time.Duration(ad.Uint64()) * time.Millisecond
 		}
 	}
 	return nil

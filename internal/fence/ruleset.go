@@ -16,26 +16,26 @@ import (
 
 // The names of the chains and sets. Operators see them in `nft list ruleset`.
 const (
-	chainInput     = "input"    // base chain for all incoming packets
-	chainOutput    = "output"   // base chain for all outgoing packets
-	chainRequests  = "requests" // packets to the database port
-	chainResponses = "answers"  // packets from the database port
-	chainNodeIn    = "node-requests"
-	chainNodeOut   = "node-answers"
-	chainBlocked   = "blocked" // packets between this host and a blocked replication source
-	chainUntil     = "until"   // contains the rule with the absolute end of the lease
+	chainInput         = "input"    // base chain for all incoming packets
+	chainOutput        = "output"   // base chain for all outgoing packets
+	chainRequests      = "requests" // chain for packets to the database port
+	chainResponses     = "answers"  // chain for packets from the database port
+	chainNodeIn        = "node-requests"
+	chainNodeOut       = "node-answers"
+	chainBlockedSource = "blocked" // chain for packets between this host and a blocked replication source
+	chainLeaseEnd      = "until"   // chain for the rule with the wall-clock end of the lease
 
-	setPorts = "ports" // the database ports
-	setOpen  = "open"  // contains "tcp" while clients may pass; the element's timeout is the remaining lease
+	databasePortsSet = "ports" // the database ports
+	gateOpenSet      = "open"  // contains "tcp" while clients may pass; the element's timeout is the remaining lease
 )
 
-// These sets exist once for each address family.
+// These nftables sets exist once for IPv4 and once for IPv6.
 const (
-	setOwn     = "own"     // this node's own addresses, never VIPs
-	setNodes   = "nodes"   // the other nodes of the cluster
-	setCut     = "cut"     // nodes that must not replicate from this server
-	setSources = "sources" // addresses and ports that this host must not replicate from
-	setDelayed = "delayed" // addresses whose new connections are delayed; see DelayNewConns
+	localAddrsSet      = "own"     // this node's own addresses, never VIPs
+	peerAddrsSet       = "nodes"   // addresses of the other nodes of the cluster
+	blockedReplicasSet = "cut"     // nodes that must not replicate from this server
+	blockedSourcesSet  = "sources" // addresses and ports that this host must not replicate from
+	delayedAddrsSet    = "delayed" // addresses whose new connections are delayed; see DelayNewConns
 )
 
 // gatePriority runs the gate before the usual filter chains (priority 0). If the host's own
@@ -43,10 +43,10 @@ const (
 const gatePriority = -10
 
 type chain struct {
-	name     string
-	base     bool
-	hook     uint32
-	priority int32
+	name        string
+	isBaseChain bool
+	hook        uint32
+	priority    int32
 }
 
 type setSpec struct {
@@ -63,14 +63,14 @@ type rule struct {
 
 // ipFamily holds the rule parameters that differ between IPv4 and IPv6.
 type ipFamily struct {
-	familySuffix string
-	nfproto      byte
-	addr         nftables.SetDatatype
-	saddr        uint32 // offset of the source address in the network header
-	daddr        uint32
-	addrLen      uint32
-	headerLen    uint32 // length of the network header without options
-	registers    uint32 // number of 32-bit registers that an address needs
+	familySuffix      string
+	nfproto           byte
+	addrType          nftables.SetDatatype
+	saddr             uint32 // offset of the source address in the network header
+	daddr             uint32
+	addrLen           uint32
+	headerLen         uint32 // length of the network header without options
+	addrRegisterCount uint32 // number of 32-bit registers that an address needs
 }
 
 func ipFamilies() []ipFamily {
@@ -89,68 +89,68 @@ func familySuffix(a netip.Addr) string {
 
 func gateChains() []chain {
 	return []chain{
-		{name: chainUntil},
+		{name: chainLeaseEnd},
 		{name: chainNodeIn},
 		{name: chainNodeOut},
-		{name: chainBlocked},
+		{name: chainBlockedSource},
 		{name: chainRequests},
 		{name: chainResponses},
-		{name: chainInput, base: true, hook: unix.NF_INET_LOCAL_IN, priority: gatePriority},
-		{name: chainOutput, base: true, hook: unix.NF_INET_LOCAL_OUT, priority: gatePriority},
+		{name: chainInput, isBaseChain: true, hook: unix.NF_INET_LOCAL_IN, priority: gatePriority},
+		{name: chainOutput, isBaseChain: true, hook: unix.NF_INET_LOCAL_OUT, priority: gatePriority},
 	}
 }
 
 func gateSets() []setSpec {
 	sets := []setSpec{
-		{name: setPorts, key: nftables.TypeInetService},
-		{name: setOpen, key: nftables.TypeInetProto, flags: unix.NFT_SET_TIMEOUT},
+		{name: databasePortsSet, key: nftables.TypeInetService},
+		{name: gateOpenSet, key: nftables.TypeInetProto, flags: unix.NFT_SET_TIMEOUT},
 	}
 	for _, f := range ipFamilies() {
 		sets = append(sets,
-			setSpec{name: setOwn + f.familySuffix, key: f.addr},
-			setSpec{name: setNodes + f.familySuffix, key: f.addr},
-			setSpec{name: setCut + f.familySuffix, key: f.addr},
-			setSpec{name: setDelayed + f.familySuffix, key: f.addr, flags: unix.NFT_SET_TIMEOUT},
-			setSpec{name: setSources + f.familySuffix, key: nftables.MustConcatSetType(f.addr, nftables.TypeInetService),
+			setSpec{name: localAddrsSet + f.familySuffix, key: f.addrType},
+			setSpec{name: peerAddrsSet + f.familySuffix, key: f.addrType},
+			setSpec{name: blockedReplicasSet + f.familySuffix, key: f.addrType},
+			setSpec{name: delayedAddrsSet + f.familySuffix, key: f.addrType, flags: unix.NFT_SET_TIMEOUT},
+			setSpec{name: blockedSourcesSet + f.familySuffix, key: nftables.MustConcatSetType(f.addrType, nftables.TypeInetService),
 				flags: nftSetConcat},
 		)
 	}
 	return sets
 }
 
-// gateRules returns all rules except those in chainUntil.
+// gateRules returns all rules except those in chainLeaseEnd.
 func gateRules() []rule {
 	rules := []rule{
-		{chainInput, "to the database", concatExprs(matchTCP(), matchSet(loadDstPort(), setPorts), jump(expr.VerdictGoto, chainRequests))},
-		{chainOutput, "from the database", concatExprs(matchTCP(), matchSet(loadSrcPort(), setPorts), jump(expr.VerdictGoto, chainResponses))},
-		// The kernel's own resets, including those of this gate, must be able to leave.
+		{chainInput, "to the database", concatExprs(matchTCP(), matchSet(loadDstPort(), databasePortsSet), jump(expr.VerdictGoto, chainRequests))},
+		{chainOutput, "from the database", concatExprs(matchTCP(), matchSet(loadSrcPort(), databasePortsSet), jump(expr.VerdictGoto, chainResponses))},
+		// The kernel's own resets, including those of this firewall gate, must be able to leave.
 		{chainResponses, "resets leave", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
-		{chainBlocked, "resets pass", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
-		{chainBlocked, "no replication from an old source", rejectWithReset()},
+		{chainBlockedSource, "resets pass", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
+		{chainBlockedSource, "no replication from an old source", rejectWithReset()},
 	}
 
 	for _, f := range ipFamilies() {
 		rules = append(rules,
-			rule{chainInput, "from an old source", concatExprs(matchTCP(), f.matchFamily(), f.matchSources(f.saddr, 0),
-				jump(expr.VerdictGoto, chainBlocked))},
-			rule{chainOutput, "to an old source", concatExprs(matchTCP(), f.matchFamily(), f.matchSources(f.daddr, 2),
-				jump(expr.VerdictGoto, chainBlocked))},
+			rule{chainInput, "from an old source", concatExprs(matchTCP(), f.matchFamily(), f.matchBlockedSources(f.saddr, 0),
+				jump(expr.VerdictGoto, chainBlockedSource))},
+			rule{chainOutput, "to an old source", concatExprs(matchTCP(), f.matchFamily(), f.matchBlockedSources(f.daddr, 2),
+				jump(expr.VerdictGoto, chainBlockedSource))},
 			rule{chainRequests, "who connects waits", concatExprs(f.matchFamily(), matchNonLoopback(), matchTCPFlags(flagSYN),
-				matchSet(f.loadAddr(f.daddr), setDelayed+f.familySuffix), verdict(expr.VerdictDrop))},
+				matchSet(f.loadAddr(f.daddr), delayedAddrsSet+f.familySuffix), verdict(expr.VerdictDrop))},
 			rule{chainRequests, "from a node, to an own address", concatExprs(f.matchFamily(),
-				matchSet(f.loadAddr(f.saddr), setNodes+f.familySuffix), matchSet(f.loadAddr(f.daddr), setOwn+f.familySuffix),
+				matchSet(f.loadAddr(f.saddr), peerAddrsSet+f.familySuffix), matchSet(f.loadAddr(f.daddr), localAddrsSet+f.familySuffix),
 				jump(expr.VerdictGoto, chainNodeIn))},
 			rule{chainResponses, "to a node, from an own address", concatExprs(f.matchFamily(),
-				matchSet(f.loadAddr(f.daddr), setNodes+f.familySuffix), matchSet(f.loadAddr(f.saddr), setOwn+f.familySuffix),
+				matchSet(f.loadAddr(f.daddr), peerAddrsSet+f.familySuffix), matchSet(f.loadAddr(f.saddr), localAddrsSet+f.familySuffix),
 				jump(expr.VerdictGoto, chainNodeOut))},
-			rule{chainNodeIn, "this node is cut off", concatExprs(f.matchFamily(), matchSet(f.loadAddr(f.saddr), setCut+f.familySuffix), rejectWithReset())},
+			rule{chainNodeIn, "this node is cut off", concatExprs(f.matchFamily(), matchSet(f.loadAddr(f.saddr), blockedReplicasSet+f.familySuffix), rejectWithReset())},
 			rule{chainNodeOut, "this node is cut off",
-				concatExprs(f.matchFamily(), matchSet(f.loadAddr(f.daddr), setCut+f.familySuffix), verdict(expr.VerdictDrop))},
+				concatExprs(f.matchFamily(), matchSet(f.loadAddr(f.daddr), blockedReplicasSet+f.familySuffix), verdict(expr.VerdictDrop))},
 		)
 	}
 
 	open := concatExprs(singleExpr(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}),
-		singleExpr(&expr.Lookup{SourceRegister: 1, SetName: setOpen}), jump(expr.VerdictJump, chainUntil))
+		singleExpr(&expr.Lookup{SourceRegister: 1, SetName: gateOpenSet}), jump(expr.VerdictJump, chainLeaseEnd))
 	return append(rules,
 		rule{chainRequests, "clients, while the gate is open", open},
 		rule{chainRequests, "closed", rejectWithReset()},
@@ -159,29 +159,29 @@ func gateRules() []rule {
 	)
 }
 
-// The comments of the rules in chainUntil. parseUntilChain identifies the mode by them.
+// The comments of the rules in chainLeaseEnd. parseLeaseEndChain identifies the mode by them.
 const (
-	commentReadOnly     = "read-only: no end"
-	commentLeaseEnd     = "end of the lease, wall clock"
-	commentSYNOrRST     = "a connection begins, or is given up"
-	commentBareACK      = "an acknowledgement without data"
-	commentRequestsHeld = "requests wait for the switch"
-	commentAllHeld      = "everything waits for the switch"
+	commentReadOnly         = "read-only: no end"
+	commentLeaseEnd         = "end of the lease, wall clock"
+	commentSYNOrRST         = "a connection begins, or is given up"
+	commentBareACK          = "an acknowledgement without data"
+	commentRequestsPaused   = "requests wait for the switch"
+	commentAllTrafficPaused = "everything waits for the switch"
 )
 
-// untilRules returns the rules of chainUntil for a mode.
-func untilRules(m Mode, end time.Time) []rule {
+// leaseEndRules returns the rules of chainLeaseEnd for a mode.
+func leaseEndRules(m Mode, end time.Time) []rule {
 	switch m {
 	case ReadOnly:
-		return []rule{{chainUntil, commentReadOnly, verdict(expr.VerdictAccept)}}
+		return []rule{{chainLeaseEnd, commentReadOnly, verdict(expr.VerdictAccept)}}
 	case Leased:
-		return []rule{{chainUntil, commentLeaseEnd, concatExprs(matchTimeBefore(end), verdict(expr.VerdictAccept))}}
-	case RequestsHeld:
+		return []rule{{chainLeaseEnd, commentLeaseEnd, concatExprs(matchTimeBefore(end), verdict(expr.VerdictAccept))}}
+	case RequestsPaused:
 		return append(holdRules(),
-			rule{chainUntil, commentRequestsHeld, concatExprs(matchSet(loadDstPort(), setPorts), verdict(expr.VerdictDrop))},
-			rule{chainUntil, commentLeaseEnd, concatExprs(matchTimeBefore(end), verdict(expr.VerdictAccept))})
-	case Held:
-		return append(holdRules(), rule{chainUntil, commentAllHeld, verdict(expr.VerdictDrop)})
+			rule{chainLeaseEnd, commentRequestsPaused, concatExprs(matchSet(loadDstPort(), databasePortsSet), verdict(expr.VerdictDrop))},
+			rule{chainLeaseEnd, commentLeaseEnd, concatExprs(matchTimeBefore(end), verdict(expr.VerdictAccept))})
+	case AllTrafficPaused:
+		return append(holdRules(), rule{chainLeaseEnd, commentAllTrafficPaused, verdict(expr.VerdictDrop)})
 	}
 	return nil
 }
@@ -232,13 +232,13 @@ func (f ipFamily) loadAddr(offset uint32) []expr.Any {
 	return singleExpr(&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: f.addrLen})
 }
 
-// matchSources matches an address and a port of the packet against setSources.
-func (f ipFamily) matchSources(addrOffset, portOffset uint32) []expr.Any {
+// matchBlockedSources matches an address and a port of the packet against blockedSourcesSet.
+func (f ipFamily) matchBlockedSources(addrOffset, portOffset uint32) []expr.Any {
 	const first = unix.NFT_REG32_00 // the fields of a concatenation use consecutive 32-bit registers
 	return concatExprs(
 		singleExpr(&expr.Payload{DestRegister: first, Base: expr.PayloadBaseNetworkHeader, Offset: addrOffset, Len: f.addrLen}),
-		loadPort(portOffset, first+f.registers),
-		singleExpr(&expr.Lookup{SourceRegister: first, SetName: setSources + f.familySuffix}),
+		loadPort(portOffset, first+f.addrRegisterCount),
+		singleExpr(&expr.Lookup{SourceRegister: first, SetName: blockedSourcesSet + f.familySuffix}),
 	)
 }
 
@@ -267,13 +267,13 @@ func matchTimeBefore(end time.Time) []expr.Any {
 
 func portKey(p uint16) []byte { return binary.BigEndian.AppendUint16(nil, p) }
 
-// sourceKey encodes an address and port as a key of setSources. Each field is padded to a multiple
-// of four bytes.
+// sourceKey encodes an address and port as a key of blockedSourcesSet. Each field is padded to a
+// multiple of four bytes.
 func sourceKey(a netip.AddrPort) []byte {
 	return append(binary.BigEndian.AppendUint16(a.Addr().AsSlice(), a.Port()), 0, 0)
 }
 
-func openElement(timeout time.Duration) []setElement {
+func gateOpenElement(timeout time.Duration) []setElement {
 	return []setElement{{key: []byte{unix.IPPROTO_TCP}, timeout: timeout}}
 }
 

@@ -23,24 +23,24 @@ const (
 
 // Sizes and offsets of linux/inet_diag.h.
 const (
-	diagReqLen   = 56 // struct inet_diag_req_v2
-	diagIDLen    = 48 // struct inet_diag_sockid
-	diagReqID    = 8  // offset of inet_diag_sockid in a request
-	diagMsgID    = 4  // offset of inet_diag_sockid in a response (struct inet_diag_msg)
-	diagMsgLen   = 72
-	diagBytecode = 1 // INET_DIAG_REQ_BYTECODE
-	diagInfo     = 2 // INET_DIAG_INFO: include a struct tcp_info
+	diagReqLen      = 56 // size of struct inet_diag_req_v2
+	diagIDLen       = 48 // size of struct inet_diag_sockid
+	diagReqIDOffset = 8  // offset of inet_diag_sockid in a request
+	diagMsgIDOffset = 4  // offset of inet_diag_sockid in a response (struct inet_diag_msg)
+	diagMsgLen      = 72
+	diagBytecode    = 1 // INET_DIAG_REQ_BYTECODE
+	diagInfo        = 2 // INET_DIAG_INFO: include a struct tcp_info
 )
 
 // Offsets in struct tcp_info of linux/tcp.h; times are in milliseconds.
 const (
-	infoLastData   = 52
-	infoLastAck    = 56
-	infoReceived   = 128 // bytes received
-	infoSegmentsIn = 140
-	infoDataIn     = 152
-	infoDataOut    = 156
-	infoLen        = 160 // the length that covers all of these fields
+	tcpInfoLastDataOffset      = 52
+	tcpInfoLastAckOffset       = 56
+	tcpInfoBytesReceivedOffset = 128 // offset of tcpi_bytes_received
+	tcpInfoSegmentsInOffset    = 140
+	tcpInfoDataInOffset        = 152
+	tcpInfoDataOutOffset       = 156
+	tcpInfoMinLen              = 160 // size of struct tcp_info up to the last field that Baton reads
 )
 
 // diagSide selects the local or the remote end of a socket in a filter.
@@ -55,29 +55,29 @@ const (
 type diagSocket struct {
 	Socket
 	family         byte
-	id             [diagIDLen]byte // passed back unchanged; includes the cookie that makes it unique
+	id             [diagIDLen]byte // struct inet_diag_sockid, with its unique cookie; sent back unchanged
 	timer          TCPTimer
 	retransmitting bool   // a retransmitted segment is still unacknowledged
-	expires        uint32 // time until the timer fires, in milliseconds
-	unread         uint32 // received bytes that have not been read
-	info           []byte // struct tcp_info, if requested; valid until the next response
+	timerExpiresMs uint32 // time until the timer fires, in milliseconds
+	unreadBytes    uint32 // received bytes that have not been read
+	tcpInfo        []byte // struct tcp_info, if requested; valid until the next response
 }
 
 // sinceLastData returns the time since the connection last received data, or since it was opened.
 // It returns 0 if the kernel does not report it.
 func (s diagSocket) sinceLastData() time.Duration {
-	if len(s.info) < infoLastData+4 {
+	if len(s.tcpInfo) < tcpInfoLastDataOffset+4 {
 		return 0
 	}
-	return time.Duration(binary.NativeEndian.Uint32(s.info[infoLastData:])) * time.Millisecond
+	return time.Duration(binary.NativeEndian.Uint32(s.tcpInfo[tcpInfoLastDataOffset:])) * time.Millisecond
 }
 
 // diagQuery selects the TCP sockets to list.
 type diagQuery struct {
-	states TCPStates
-	filter []byte // inet_diag filter bytecode
-	info   bool   // include a struct tcp_info for each socket
-	only6  bool   // skip the IPv4 dump; IPv4 clients of a [::] listener are still listed
+	states         TCPStates
+	filter         []byte // inet_diag filter bytecode
+	includeTCPInfo bool   // include a struct tcp_info for each socket
+	onlyIPv6       bool   // skip the IPv4 dump; IPv4 clients of a [::] listener are still listed
 }
 
 // listSockets calls f for each socket that matches the query, in no particular order. The kernel
@@ -85,11 +85,11 @@ type diagQuery struct {
 // listSockets converts those to plain IPv4 addresses.
 func listSockets(ctx context.Context, c *nlconn.Conn, q diagQuery, f func(diagSocket)) error {
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		if family == unix.AF_INET && q.only6 {
+		if family == unix.AF_INET && q.onlyIPv6 {
 			continue
 		}
 		err := c.Query(ctx, q.message(family), func(body []byte) error {
-			s, err := parseDiagSocket(body, q.info)
+			s, err := parseDiagSocket(body, q.includeTCPInfo)
 			if err == nil {
 				f(s)
 			}
@@ -116,8 +116,8 @@ func dialAndListSockets(ctx context.Context, q diagQuery, f func(diagSocket)) er
 func (q diagQuery) message(family byte) netlink.Message {
 	b := make([]byte, diagReqLen, diagReqLen+4+len(q.filter))
 	b[0], b[1] = family, unix.IPPROTO_TCP
-	if q.info {
-		b[2] = 1 << (diagInfo - 1) // idiag_ext
+	if q.includeTCPInfo {
+		b[2] = 1 << (diagInfo - 1) // set the idiag_ext field to request struct tcp_info
 	}
 	binary.NativeEndian.PutUint32(b[4:], uint32(q.states))
 	b = binary.NativeEndian.AppendUint16(b, uint16(4+len(q.filter)))
@@ -140,8 +140,8 @@ func portFilter(ports []uint16, sides ...diagSide) []byte {
 
 const (
 	diagJump    = 1 // INET_DIAG_BC_JMP
-	diagOpLen   = 4 // struct inet_diag_bc_op
-	diagHostLen = 8 // struct inet_diag_hostcond without its address
+	diagOpLen   = 4 // size of struct inet_diag_bc_op
+	diagHostLen = 8 // size of struct inet_diag_hostcond without its address
 )
 
 // diagCondition encodes one condition of a kernel filter. If ip is nil, any address matches.
@@ -178,11 +178,11 @@ func parseDiagSocket(body []byte, info bool) (diagSocket, error) {
 	if len(body) < diagMsgLen {
 		return diagSocket{}, fmt.Errorf("sock_diag response has %d bytes, want %d", len(body), diagMsgLen)
 	}
-	// struct inet_diag_msg
-	s := diagSocket{family: body[0], timer: TCPTimer(body[2]), expires: binary.NativeEndian.Uint32(body[52:]),
-		unread: binary.NativeEndian.Uint32(body[56:])}
+	// The response body is a struct inet_diag_msg.
+	s := diagSocket{family: body[0], timer: TCPTimer(body[2]), timerExpiresMs: binary.NativeEndian.Uint32(body[52:]),
+		unreadBytes: binary.NativeEndian.Uint32(body[56:])}
 	s.retransmitting = s.timer == RetransmissionTimer && body[3] > 0
-	copy(s.id[:], body[diagMsgID:])
+	copy(s.id[:], body[diagMsgIDOffset:])
 	addr := func(at int) netip.Addr {
 		if s.family == unix.AF_INET {
 			return netip.AddrFrom4([4]byte(s.id[at : at+4]))
@@ -201,7 +201,7 @@ func parseDiagSocket(body []byte, info bool) (diagSocket, error) {
 	}
 	for attributes.Next() {
 		if attributes.Type() == diagInfo {
-			s.info = attributes.Bytes()
+			s.tcpInfo = attributes.Bytes()
 		}
 	}
 	return s, nil
@@ -230,7 +230,7 @@ func destroyInOneCall(ctx context.Context, c *nlconn.Conn, socks []diagSocket) (
 		data := make([]byte, diagReqLen)
 		data[0], data[1] = s.family, unix.IPPROTO_TCP
 		binary.NativeEndian.PutUint32(data[4:], uint32(AnyConnected))
-		copy(data[diagReqID:], s.id[:])
+		copy(data[diagReqIDOffset:], s.id[:])
 		msgs[i] = netlink.Message{Header: netlink.Header{Type: sockDestroy, Flags: netlink.Request}, Data: data}
 	}
 

@@ -16,9 +16,9 @@ type Socket struct {
 	Local, Remote netip.AddrPort
 }
 
-// destroyPasses limits how often the sockets are listed to catch connections that were opened in
-// the meantime. Behind a closed gate, the second pass finds none.
-const destroyPasses = 3
+// maxDestroyPasses limits how often the sockets are listed to catch connections that were opened in
+// the meantime. Behind a closed firewall gate, the second pass finds none.
+const maxDestroyPasses = 3
 
 // DestroyClientSockets resets all IPv4 and IPv6 client connections on the database ports, and
 // returns their number. Each client receives its reset within about a millisecond, if the address
@@ -27,11 +27,11 @@ const destroyPasses = 3
 // network namespace of the calling thread.
 //
 // This helps clients to reconnect, but it is not fencing: a running statement still commits. Close
-// the gate first, so that clients cannot reconnect to this server.
+// the firewall gate first, so that clients cannot reconnect to this server.
 //
 // It needs CAP_NET_ADMIN and CONFIG_INET_DIAG_DESTROY, and returns EOPNOTSUPP without the latter.
 func DestroyClientSockets(ctx context.Context, scope Scope) (int, error) {
-	n, err := resetSockets(ctx, diagQuery{states: AnyConnected, filter: portFilter(scope.Ports, diagLocal)}, destroyPasses, scope.isClient)
+	n, err := resetSockets(ctx, diagQuery{states: AnyConnected, filter: portFilter(scope.Ports, diagLocal)}, maxDestroyPasses, scope.isClient)
 	if err != nil {
 		return n, fmt.Errorf("destroy client sockets on ports %v (%d were destroyed): %w", scope.Ports, n, err)
 	}
@@ -40,19 +40,19 @@ func DestroyClientSockets(ctx context.Context, scope Scope) (int, error) {
 
 func (s Scope) isClient(c diagSocket) bool { return !s.isNodeTraffic(c.Local.Addr(), c.Remote.Addr()) }
 
-// resetSockets is like destroyMatching, but opens its own netlink connection.
+// resetSockets is like destroyMatchingSockets, but opens its own netlink connection.
 func resetSockets(ctx context.Context, q diagQuery, passes int, match func(diagSocket) bool) (int, error) {
 	c, err := nlconn.Dial(unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Close()
-	return destroyMatching(ctx, c, q, passes, match)
+	return destroyMatchingSockets(ctx, c, q, passes, match)
 }
 
-// destroyMatching destroys the connections from a query for which match returns true. Additional
-// passes catch connections that were opened in the meantime.
-func destroyMatching(ctx context.Context, c *nlconn.Conn, q diagQuery, passes int, match func(diagSocket) bool) (total int, err error) {
+// destroyMatchingSockets destroys the connections from a query for which match returns true.
+// Additional passes catch connections that were opened in the meantime.
+func destroyMatchingSockets(ctx context.Context, c *nlconn.Conn, q diagQuery, passes int, match func(diagSocket) bool) (total int, err error) {
 	for range passes {
 		var found []diagSocket
 		err := listSockets(ctx, c, q, func(s diagSocket) {

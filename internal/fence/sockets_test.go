@@ -91,7 +91,7 @@ func addrPort(a net.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(ap.Addr().Unmap(), ap.Port())
 }
 
-func TestDestroyClientSockets_NoClients(t *testing.T) {
+func TestDestroyClientSockets_SucceedsWithoutClients(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	if n := destroyClients(l, testScope()); n != 0 {
@@ -100,11 +100,11 @@ func TestDestroyClientSockets_NoClients(t *testing.T) {
 }
 
 // The check for kernel support must not destroy any connection.
-func TestCheckDestroy_KeepsConnections(t *testing.T) {
+func TestCheckSocketDestroySupport_KeepsConnections(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	connected := []net.Conn{l.client.dial(vip4, dbPort), l.client.dial(vip6, dbPort)}
-	l.host.mustRun(func() error { return CheckDestroy(t.Context()) })
+	l.host.mustRun(func() error { return CheckSocketDestroySupport(t.Context()) })
 	for _, c := range connected {
 		must(t, echo(c))
 	}
@@ -112,7 +112,7 @@ func TestCheckDestroy_KeepsConnections(t *testing.T) {
 }
 
 // The test uses enough sockets for several destroy batches and several dump responses.
-func TestDestroyClientSockets_ManyIPv4AndIPv6Clients(t *testing.T) {
+func TestDestroyClientSockets_ResetsManyIPv4AndIPv6Clients(t *testing.T) {
 	l := newLab(t)
 	startEchoServer(l.host)
 	var conns []net.Conn
@@ -127,10 +127,10 @@ func TestDestroyClientSockets_ManyIPv4AndIPv6Clients(t *testing.T) {
 	}
 }
 
-func TestValidate_RejectsUnsafeScope(t *testing.T) {
+func TestValidate_RejectsUnsafePortsAndAddresses(t *testing.T) {
 	bad := testScope()
 	bad.Ports = nil
-	bad.OwnAddrs = append(bad.OwnAddrs, netip.MustParseAddr("::ffff:10.0.0.1"))
+	bad.LocalNodeAddrs = append(bad.LocalNodeAddrs, netip.MustParseAddr("::ffff:10.0.0.1"))
 	bad.Peers["db3"] = []netip.Addr{own4}
 	bad.Peers["db4"] = []netip.Addr{peer4}
 	err := GateConfig{Cluster: "no such name", Scope: bad}.Validate()
@@ -172,31 +172,31 @@ func BenchmarkRenewalVariants(b *testing.B) {
 	g.mu.Lock() // the benchmark uses the gate's connection, which the watcher may also need
 	b.Cleanup(g.mu.Unlock)
 	end := time.Now().Add(time.Hour)
-	for name, build := range map[string]func(*batch){
-		"element only": func(bt *batch) { bt.flushSet(setOpen); bt.addElements(setOpen, openElement(time.Hour)) },
-		"rule only": func(bt *batch) {
-			bt.flushRules(chainUntil)
-			for _, r := range untilRules(Leased, end) {
+	for name, build := range map[string]func(*nftBatch){
+		"element only": func(bt *nftBatch) { bt.flushSet(gateOpenSet); bt.addElements(gateOpenSet, gateOpenElement(time.Hour)) },
+		"rule only": func(bt *nftBatch) {
+			bt.flushRules(chainLeaseEnd)
+			for _, r := range leaseEndRules(Leased, end) {
 				bt.addRule(r)
 			}
 		},
-		"both": func(bt *batch) {
-			bt.flushSet(setOpen)
-			bt.flushRules(chainUntil)
-			g.addOpen(bt, Leased, time.Hour, end)
+		"both": func(bt *nftBatch) {
+			bt.flushSet(gateOpenSet)
+			bt.flushRules(chainLeaseEnd)
+			g.addOpenGateRules(bt, Leased, time.Hour, end)
 		},
-		"add, delete, add": func(bt *batch) {
-			bt.addElements(setOpen, openElement(time.Hour))
-			bt.addElementMessage(unix.NFT_MSG_DELSETELEM, 0, setOpen, openElement(0))
-			bt.flushRules(chainUntil)
-			g.addOpen(bt, Leased, time.Hour, end)
+		"add, delete, add": func(bt *nftBatch) {
+			bt.addElements(gateOpenSet, gateOpenElement(time.Hour))
+			bt.addElementMessage(unix.NFT_MSG_DELSETELEM, 0, gateOpenSet, gateOpenElement(0))
+			bt.flushRules(chainLeaseEnd)
+			g.addOpenGateRules(bt, Leased, time.Hour, end)
 		},
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				bt := newBatch(g.table)
+				bt := newNftBatch(g.table)
 				build(bt)
-				if err := bt.commit(b.Context(), g.nft); err != nil {
+				if err := bt.commit(b.Context(), g.nftConn); err != nil {
 					b.Fatal(err)
 				}
 			}

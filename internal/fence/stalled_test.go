@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestResetStalledConns_OnlyStalledPeerConns(t *testing.T) {
+func TestResetStalledConns_ResetsOnlyStalledConnsToPeer(t *testing.T) {
 	l := newLab(t)
 	srv := startEchoServer(l.host)
 	stuck, idle := l.peer.dial(own4, dbPort), l.peer.dial(own4, dbPort)

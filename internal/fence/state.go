@@ -16,17 +16,18 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-// State is the current state of the gate in the kernel.
+// State is the current state of the firewall gate in the kernel.
 type State struct {
 	Mode Mode
-	// Remaining is how long clients can still pass, or remain held. It is not set in mode ReadOnly.
-	Remaining time.Duration
-	Cut       []cluster.NodeName // nodes that must not replicate from this server, sorted
-	Blocked   []netip.AddrPort   // sources that this host must not replicate from, sorted
+	// Remaining is how long clients can still pass, or how long their traffic stays paused. It is
+	// not set in mode ReadOnly.
+	Remaining       time.Duration
+	BlockedReplicas []cluster.NodeName // nodes that must not replicate from this server, sorted
+	Blocked         []netip.AddrPort   // sources that this host must not replicate from, sorted
 }
 
-// State reads the gate's state from the kernel, never from a cache. A table that lacks any of its
-// chains, hooks or rules is reported as Missing.
+// State reads the firewall gate's state from the kernel, never from a cache. A table that lacks any
+// of its chains, hooks or rules is reported as Missing.
 func (g *Gate) State(ctx context.Context) (State, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -37,98 +38,99 @@ func (g *Gate) State(ctx context.Context) (State, error) {
 	return seen.state(g.cfg.Scope), nil
 }
 
-// observedGate is the gate as read from the kernel.
+// observedGate is the firewall gate as read from the kernel.
 type observedGate struct {
-	complete bool // all chains, hooks and rules exist
-	// until is the mode that chain "until" allows. end is the wall-clock time at which that mode
-	// ends.
-	until Mode
-	end   time.Time
-	// open is true if the element of set "open" exists. timeoutLeft is its remaining timeout, or
-	// zero if it has none.
-	open        bool
-	timed       bool
-	timeoutLeft time.Duration
-	// boot is read before the gate, and wall after it, so that a lease expiry computed from them is
-	// too early rather than too late.
-	boot    cluster.Instant
-	wall    time.Time
-	ports   []uint16
-	cut     []netip.Addr
-	sources []netip.AddrPort
+	isComplete bool // all chains, hooks and rules exist
+	// leaseChainMode is the mode that the nftables chain "until" allows. leaseWallEnd is the
+	// wall-clock time at which that mode ends.
+	leaseChainMode Mode
+	leaseWallEnd   time.Time
+	// hasOpenElement is true if the element of the nftables set "open" exists. timeoutLeft is its
+	// remaining timeout, or zero if it has none.
+	hasOpenElement bool
+	hasTimeout     bool
+	timeoutLeft    time.Duration
+	// readAtBootClock is taken before the firewall gate is read, and readAtWallClock after it, so
+	// that a lease expiry computed from them is too early rather than too late.
+	readAtBootClock     cluster.Instant
+	readAtWallClock     time.Time
+	ports               []uint16
+	blockedReplicaAddrs []netip.Addr
+	blockedSources      []netip.AddrPort
 }
 
 // mode returns the stricter of the modes that the set element and chain "until" allow, and its
 // remaining time.
 func (s observedGate) mode() (Mode, time.Duration) {
 	switch {
-	case !s.complete:
+	case !s.isComplete:
 		return Missing, 0
-	case !s.open || s.until == Closed:
+	case !s.hasOpenElement || s.leaseChainMode == Closed:
 		return Closed, 0
-	case s.until == ReadOnly && !s.timed:
+	case s.leaseChainMode == ReadOnly && !s.hasTimeout:
 		return ReadOnly, 0
 	}
 
 	remaining := s.timeoutLeft
-	if byWall := s.end.Sub(s.wall); !s.end.IsZero() && (!s.timed || byWall < remaining) {
+	if byWall := s.leaseWallEnd.Sub(s.readAtWallClock); !s.leaseWallEnd.IsZero() && (!s.hasTimeout || byWall < remaining) {
 		remaining = byWall
 	}
 	switch {
 	case remaining <= 0:
 		return Closed, 0
-	case s.until == ReadOnly:
+	case s.leaseChainMode == ReadOnly:
 		return Leased, remaining // OpenReadOnly never sets a timeout, so treat this as a lease
 	}
-	return s.until, remaining
+	return s.leaseChainMode, remaining
 }
 
 func (s observedGate) state(scope Scope) State {
 	mode, remaining := s.mode()
-	st := State{Mode: mode, Remaining: remaining, Cut: s.cutNodes(scope), Blocked: slices.Clone(s.sources)}
+	st := State{Mode: mode, Remaining: remaining, BlockedReplicas: s.blockedReplicas(scope), Blocked: slices.Clone(s.blockedSources)}
 	slices.SortFunc(st.Blocked, netip.AddrPort.Compare)
 	return st
 }
 
-// cutNodes returns the nodes that have at least one address in the cut sets.
-func (s observedGate) cutNodes(scope Scope) []cluster.NodeName {
+// blockedReplicas returns the nodes that must not replicate from this server: those with at least
+// one address in the nftables sets of blocked replicas.
+func (s observedGate) blockedReplicas(scope Scope) []cluster.NodeName {
 	var nodes []cluster.NodeName
 	for _, name := range scope.peerNames() {
-		if slices.ContainsFunc(scope.Peers[name], func(a netip.Addr) bool { return slices.Contains(s.cut, a) }) {
+		if slices.ContainsFunc(scope.Peers[name], func(a netip.Addr) bool { return slices.Contains(s.blockedReplicaAddrs, a) }) {
 			nodes = append(nodes, name)
 		}
 	}
 	return nodes
 }
 
-// toDesiredState returns the desired state that would result in this observed gate.
+// toDesiredState returns the desired state that would result in this observed firewall gate.
 func (s observedGate) toDesiredState(scope Scope) desiredState {
 	mode, remaining := s.mode()
-	w := desiredState{mode: mode, cut: s.cutNodes(scope), sources: s.sources}
+	w := desiredState{mode: mode, blockedReplicas: s.blockedReplicas(scope), blockedSources: s.blockedSources}
 	switch mode {
 	case Missing:
 		w.mode = Closed
-	case Leased, RequestsHeld, Held:
-		w.until = s.boot.Add(remaining)
+	case Leased, RequestsPaused, AllTrafficPaused:
+		w.leaseEnd = s.readAtBootClock.Add(remaining)
 	}
 	return w
 }
 
-// matchesDesired reports whether the gate has the desired mode, cut nodes and blocked sources. A
-// gate that has closed because its lease expired also matches.
+// matchesDesired reports whether the firewall gate has the desired mode, blocked replicas and
+// blocked sources. A gate that has closed because its lease expired also matches.
 func (s observedGate) matchesDesired(w desiredState, scope Scope) bool {
 	mode, _ := s.mode()
-	ended := mode == Closed && (w.mode == Leased || w.mode.isHolding()) // the lease expired, or was never renewed
+	ended := mode == Closed && (w.mode == Leased || w.mode.isPausingClients()) // the lease expired, or was never renewed
 	return (mode == w.mode || ended) &&
-		slices.Equal(s.cutNodes(scope), slices.Sorted(slices.Values(w.cut))) &&
-		sameElements(s.sources, w.sources)
+		slices.Equal(s.blockedReplicas(scope), slices.Sorted(slices.Values(w.blockedReplicas))) &&
+		sameElements(s.blockedSources, w.blockedSources)
 }
 
 func sameElements[T comparable](a, b []T) bool {
 	return len(withMembership(a, b, false)) == 0 && len(withMembership(b, a, false)) == 0
 }
 
-// observe reads the whole gate from the kernel. A missing table is not an error.
+// observe reads the whole firewall gate from the kernel. A missing table is not an error.
 func (g *Gate) observe(ctx context.Context) (observedGate, error) {
 	for {
 		s, err := g.observeOnce(ctx)
@@ -144,25 +146,25 @@ func (g *Gate) observe(ctx context.Context) (observedGate, error) {
 
 func (g *Gate) observeOnce(ctx context.Context) (observedGate, error) {
 	boot := clock.Now()
-	info, err := findTable(ctx, g.nft, g.table)
+	info, err := findTable(ctx, g.nftConn, g.table)
 	if err != nil || !info.present {
 		return observedGate{}, err
 	}
-	s := observedGate{boot: boot}
-	rules, err := dumpRules(ctx, g.nft, g.table)
+	s := observedGate{readAtBootClock: boot}
+	rules, err := dumpRules(ctx, g.nftConn, g.table)
 	if err != nil {
-		return s, fmt.Errorf("list rules: %w", err)
+		return s, fmt.Errorf("list the nftables rules: %w", err)
 	}
-	chains, err := dumpChains(ctx, g.nft, g.table)
+	chains, err := dumpChains(ctx, g.nftConn, g.table)
 	if err != nil {
-		return s, fmt.Errorf("list chains: %w", err)
+		return s, fmt.Errorf("list the nftables chains: %w", err)
 	}
-	s.complete = info.flags&unix.NFT_TABLE_F_DORMANT == 0 && hasExpectedRules(rules) && hasExpectedChains(chains)
-	s.until, s.end = parseUntilChain(rules)
+	s.isComplete = info.flags&unix.NFT_TABLE_F_DORMANT == 0 && hasExpectedRules(rules) && hasExpectedChains(chains)
+	s.leaseChainMode, s.leaseWallEnd = parseLeaseEndChain(rules)
 	if err := g.observeSets(ctx, &s); err != nil {
-		return s, fmt.Errorf("list set elements: %w", err)
+		return s, fmt.Errorf("list the nftables set elements: %w", err)
 	}
-	s.wall = time.Now()
+	s.readAtWallClock = time.Now()
 	return s, nil
 }
 
@@ -172,28 +174,30 @@ func (g *Gate) observeSets(ctx context.Context, s *observedGate) (err error) {
 			return
 		}
 		var all []kernelElement
-		all, err = dumpElements(ctx, g.nft, g.table, setName)
+		all, err = dumpElements(ctx, g.nftConn, g.table, setName)
 		for _, e := range all {
 			take(e)
 		}
 	}
 
-	each(setOpen, func(e kernelElement) { s.open, s.timed, s.timeoutLeft = true, e.timeout > 0, e.expires })
-	each(setPorts, func(e kernelElement) {
+	each(gateOpenSet, func(e kernelElement) {
+		s.hasOpenElement, s.hasTimeout, s.timeoutLeft = true, e.timeout > 0, e.timeoutLeft
+	})
+	each(databasePortsSet, func(e kernelElement) {
 		if len(e.key) == 2 {
 			s.ports = append(s.ports, binary.BigEndian.Uint16(e.key))
 		}
 	})
 
 	for _, f := range ipFamilies() {
-		each(setCut+f.familySuffix, func(e kernelElement) {
+		each(blockedReplicasSet+f.familySuffix, func(e kernelElement) {
 			if a, ok := netip.AddrFromSlice(e.key); ok {
-				s.cut = append(s.cut, a)
+				s.blockedReplicaAddrs = append(s.blockedReplicaAddrs, a)
 			}
 		})
-		each(setSources+f.familySuffix, func(e kernelElement) {
+		each(blockedSourcesSet+f.familySuffix, func(e kernelElement) {
 			if a, ok := readSourceKey(e.key, int(f.addrLen)); ok {
-				s.sources = append(s.sources, a)
+				s.blockedSources = append(s.blockedSources, a)
 			}
 		})
 	}
@@ -222,14 +226,14 @@ func hasExpectedRules(got []kernelRule) bool {
 		}
 		for _, r := range got {
 			if r.chain == chainName {
-				have = append(have, key{r.chain, r.comment, r.exprList})
+				have = append(have, key{r.chain, r.comment, r.exprNameList})
 			}
 		}
 		return want, have
 	}
 
 	for _, c := range gateChains() {
-		if c.name == chainUntil {
+		if c.name == chainLeaseEnd {
 			continue
 		}
 		if want, have := byChain(c.name); !slices.Equal(want, have) {
@@ -248,24 +252,24 @@ func hasExpectedChains(got []chain) bool {
 	return true
 }
 
-// parseUntilChain returns the mode that chain "until" allows, and its end time. Unexpected rules
+// parseLeaseEndChain returns the mode that chain "until" allows, and its end time. Unexpected rules
 // count as Closed.
-func parseUntilChain(rules []kernelRule) (Mode, time.Time) {
+func parseLeaseEndChain(rules []kernelRule) (Mode, time.Time) {
 	var until []kernelRule
 	for _, r := range rules {
-		if r.chain == chainUntil {
+		if r.chain == chainLeaseEnd {
 			until = append(until, r)
 		}
 	}
 
-	for _, m := range []Mode{ReadOnly, Leased, RequestsHeld, Held} {
+	for _, m := range []Mode{ReadOnly, Leased, RequestsPaused, AllTrafficPaused} {
 		same := func(got kernelRule, want rule) bool {
-			return got.comment == want.comment && got.exprList == exprNames(want.exprs)
+			return got.comment == want.comment && got.exprNameList == exprNames(want.exprs)
 		}
-		if !slices.EqualFunc(until, untilRules(m, time.Time{}), same) {
+		if !slices.EqualFunc(until, leaseEndRules(m, time.Time{}), same) {
 			continue
 		}
-		if m == ReadOnly || m == Held {
+		if m == ReadOnly || m == AllTrafficPaused {
 			return m, time.Time{}
 		}
 		if end := until[len(until)-1].lastCmpData; len(end) == 8 {

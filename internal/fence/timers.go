@@ -22,20 +22,20 @@ type ConnTimers struct {
 	Timer   TCPTimer
 	Expires int64 // time until the timer fires, in milliseconds
 	// The counters come from struct tcp_info. HasInfo is false if the kernel does not report them.
-	HasInfo    bool
-	SegmentsIn uint32 // all received segments
-	DataIn     uint32 // received segments with data
-	DataOut    uint32
-	SinceAckIn uint32 // time since the last received ACK, in milliseconds
+	HasInfo         bool
+	SegmentsIn      uint32 // all received segments
+	DataSegmentsIn  uint32 // received segments with data
+	DataSegmentsOut uint32
+	SinceLastAckMs  uint32 // time since the last received ACK, in milliseconds
 }
 
 // ListConnTimers lists the client connections on the database ports, with their timers.
 func ListConnTimers(ctx context.Context, scope Scope) (all []ConnTimers, err error) {
 	err = forEachClient(ctx, scope, true, func(s diagSocket) {
-		w := ConnTimers{Socket: s.Socket, Timer: s.timer, Expires: int64(s.expires)}
-		if w.HasInfo = len(s.info) >= infoLen; w.HasInfo {
-			at := func(offset int) uint32 { return binary.NativeEndian.Uint32(s.info[offset:]) }
-			w.SegmentsIn, w.DataIn, w.DataOut, w.SinceAckIn = at(infoSegmentsIn), at(infoDataIn), at(infoDataOut), at(infoLastAck)
+		w := ConnTimers{Socket: s.Socket, Timer: s.timer, Expires: int64(s.timerExpiresMs)}
+		if w.HasInfo = len(s.tcpInfo) >= tcpInfoMinLen; w.HasInfo {
+			at := func(offset int) uint32 { return binary.NativeEndian.Uint32(s.tcpInfo[offset:]) }
+			w.SegmentsIn, w.DataSegmentsIn, w.DataSegmentsOut, w.SinceLastAckMs = at(tcpInfoSegmentsInOffset), at(tcpInfoDataInOffset), at(tcpInfoDataOutOffset), at(tcpInfoLastAckOffset)
 		}
 		all = append(all, w)
 	})
@@ -48,7 +48,7 @@ func ListConnTimers(ctx context.Context, scope Scope) (all []ConnTimers, err err
 // forEachClient calls f for each established client connection on the database ports. If info is
 // true, each includes its struct tcp_info.
 func forEachClient(ctx context.Context, scope Scope, info bool, f func(diagSocket)) error {
-	q := diagQuery{states: Established, filter: portFilter(scope.Ports, diagLocal), info: info}
+	q := diagQuery{states: Established, filter: portFilter(scope.Ports, diagLocal), includeTCPInfo: info}
 	return dialAndListSockets(ctx, q, func(s diagSocket) {
 		if scope.isClient(s) {
 			f(s)

@@ -89,11 +89,11 @@ func TestListConnTimers_DetectsKeepaliveProbes(t *testing.T) {
 		passed := uint32(time.Since(began).Milliseconds())
 		w := timersOf(t, l, withKeepalive)
 		if w.SegmentsIn > before.SegmentsIn {
-			if w.DataIn != before.DataIn || w.DataOut != before.DataOut || w.Timer != NoTimer {
+			if w.DataSegmentsIn != before.DataSegmentsIn || w.DataSegmentsOut != before.DataSegmentsOut || w.Timer != NoTimer {
 				t.Errorf("a probe counts as %+v, before %+v", w, before)
 			}
-			if least := before.SinceAckIn + passed; w.SinceAckIn+tickToleranceMs < least {
-				t.Errorf("after a probe the last ACK is %d ms old, want %d: the probe was counted as an ACK", w.SinceAckIn, least)
+			if least := before.SinceLastAckMs + passed; w.SinceLastAckMs+tickToleranceMs < least {
+				t.Errorf("after a probe the last ACK is %d ms old, want %d: the probe was counted as an ACK", w.SinceLastAckMs, least)
 			}
 			break
 		}
@@ -114,8 +114,8 @@ func TestListConnTimers_DetectsKeepaliveProbes(t *testing.T) {
 	}
 	for again, began := time.NewTicker(50*time.Millisecond), time.Now(); ; <-again.C {
 		if w := timersOf(t, l, answering); w.SegmentsIn > before.SegmentsIn {
-			if w.SinceAckIn >= uint32(time.Since(began).Milliseconds()) {
-				t.Errorf("after the probe response the last ACK is %d ms old: the response was not counted as an ACK", w.SinceAckIn)
+			if w.SinceLastAckMs >= uint32(time.Since(began).Milliseconds()) {
+				t.Errorf("after the probe response the last ACK is %d ms old: the response was not counted as an ACK", w.SinceLastAckMs)
 			}
 			break
 		}

@@ -15,25 +15,26 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// Tampering describes a change to the gate by another process.
+// Tampering describes a change to the firewall gate by another process.
 type Tampering struct {
 	At        cluster.Instant // when the change was detected
 	By        string          // name and PID of the process, as far as the kernel reports them
 	RepairErr error           // nil if the gate was restored
 }
 
-// Tampered returns a channel that reports every external change to the gate, after the repair. A
-// slow reader loses reports, but repairs still happen. Detach and Remove close the channel.
+// Tampered returns a channel that reports every external change to the firewall gate, after the
+// repair. A slow reader loses reports, but repairs still happen. Detach and Remove close the
+// channel.
 //
 // If the kernel supports the owner flag (Linux 6.9), no other process can change the gate, not even
 // by flushing the ruleset, so nothing is reported.
-func (g *Gate) Tampered() <-chan Tampering { return g.tampered }
+func (g *Gate) Tampered() <-chan Tampering { return g.tamperingReports }
 
-// repair restores the desired state of the gate. It does not extend the lease by the time that has
-// passed.
+// repair restores the desired state of the firewall gate. It does not extend the lease by the time
+// that has passed.
 func (g *Gate) repair(by string) {
 	g.mu.Lock()
-	err := g.reinstall(context.Background())
+	err := g.reinstallTable(context.Background())
 	g.mu.Unlock()
 	t := Tampering{At: clock.Now(), By: by, RepairErr: err}
 	if err != nil {
@@ -41,13 +42,13 @@ func (g *Gate) repair(by string) {
 	}
 	g.log.Warn("the gate was changed by another process", "by", by, "repaired", err == nil, "err", err)
 	select {
-	case g.tampered <- t:
+	case g.tamperingReports <- t:
 	default: // drop the report if the channel is full; the change is already logged
 	}
 }
 
-// recheck reads the gate from the kernel after notifications were lost, and repairs it if it
-// differs from the desired state.
+// recheck reads the firewall gate from the kernel after notifications were lost, and repairs it if
+// it differs from the desired state.
 func (g *Gate) recheck() {
 	g.mu.Lock()
 	seen, err := g.observe(context.Background())
@@ -60,12 +61,12 @@ func (g *Gate) recheck() {
 
 // rulesetWatcher receives the kernel's notifications about nftables changes.
 type rulesetWatcher struct {
-	table    string
-	ownPort  uint32 // the gate's netlink port, whose changes are ignored
-	conn     *netlink.Conn
-	log      *slog.Logger
-	stopping chan struct{} // closed before conn is closed
-	done     sync.WaitGroup
+	table           string
+	gateNetlinkPort uint32 // the gate's netlink port, whose changes are ignored
+	conn            *netlink.Conn
+	log             *slog.Logger
+	stopping        chan struct{} // closed before conn is closed
+	done            sync.WaitGroup
 }
 
 func newRulesetWatcher(table string, own uint32, log *slog.Logger) (*rulesetWatcher, error) {
@@ -79,11 +80,11 @@ func newRulesetWatcher(table string, own uint32, log *slog.Logger) (*rulesetWatc
 	}
 	// A host with many rules sends many notifications. Losing some only causes a recheck.
 	_ = conn.SetReadBuffer(1 << 20)
-	return &rulesetWatcher{table: table, ownPort: own, conn: conn, log: log, stopping: make(chan struct{})}, nil
+	return &rulesetWatcher{table: table, gateNetlinkPort: own, conn: conn, log: log, stopping: make(chan struct{})}, nil
 }
 
 // start watches for changes until stop is called. It calls changed for every transaction of another
-// process that affects the gate's table, and missed when notifications were lost.
+// process that affects the firewall gate's table, and missed when notifications were lost.
 func (s *rulesetWatcher) start(changed func(by string), missed func()) {
 	s.done.Go(func() {
 		touched := false
@@ -114,9 +115,9 @@ func (s *rulesetWatcher) start(changed func(by string), missed func()) {
 }
 
 // handleNotification processes one notification. ended is true if it completes another process's
-// transaction that affected the gate's table.
+// transaction that affected the firewall gate's table.
 func (s *rulesetWatcher) handleNotification(m netlink.Message, touched *bool) (by string, ended bool) {
-	if m.Header.PID == s.ownPort || m.Header.Type>>8 != unix.NFNL_SUBSYS_NFTABLES {
+	if m.Header.PID == s.gateNetlinkPort || m.Header.Type>>8 != unix.NFNL_SUBSYS_NFTABLES {
 		return "", false
 	}
 	// NEWGEN is the last message of a transaction and identifies its author.
@@ -134,8 +135,8 @@ func (s *rulesetWatcher) stop() {
 	s.done.Wait()
 }
 
-// affectsTable reports whether a notification is about the gate's table. In every message type
-// except NEWGEN, attribute 1 is the table name.
+// affectsTable reports whether a notification is about the firewall gate's table. In every message
+// type except NEWGEN, attribute 1 is the table name.
 func (s *rulesetWatcher) affectsTable(m netlink.Message) bool {
 	if len(m.Data) < 4 || m.Data[0] != unix.NFPROTO_INET {
 		return false

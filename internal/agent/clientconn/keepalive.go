@@ -51,8 +51,8 @@ func (p *KeepaliveMonitor) poll(ctx context.Context) {
 		}
 		for _, w := range watches {
 			if w.HasInfo {
-				counted = append(counted, convergence.ConnCounters{Client: w.Remote, SegmentsIn: w.SegmentsIn, DataIn: w.DataIn,
-					DataOut: w.DataOut, AckAge: time.Duration(w.SinceAckIn) * time.Millisecond})
+				counted = append(counted, convergence.ConnCounters{Client: w.Remote, SegmentsIn: w.SegmentsIn, DataIn: w.DataSegmentsIn,
+					DataOut: w.DataSegmentsOut, AckAge: time.Duration(w.SinceLastAckMs) * time.Millisecond})
 			}
 		}
 	}

@@ -24,8 +24,8 @@ func TestKeepaliveMonitor_PollsOnlyWhilePrimary(t *testing.T) {
 		began := time.Now()
 		list := func(context.Context) ([]fence.ConnTimers, error) {
 			client := netip.MustParseAddrPort("10.0.0.9:4000")
-			return []fence.ConnTimers{{Socket: fence.Socket{Remote: client}, HasInfo: true, SegmentsIn: segments.Load(), DataIn: 1,
-				SinceAckIn: 500 + uint32(time.Since(began).Milliseconds())}}, nil
+			return []fence.ConnTimers{{Socket: fence.Socket{Remote: client}, HasInfo: true, SegmentsIn: segments.Load(), DataSegmentsIn: 1,
+				SinceLastAckMs: 500 + uint32(time.Since(began).Milliseconds())}}, nil
 		}
 
 		p := KeepaliveMonitor{isPrimary: serves.Load, listConnTimers: list,

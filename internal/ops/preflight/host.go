@@ -61,13 +61,13 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 		return seen, nil
 	}
 	gate := fence.GateConfig{Cluster: h.Config.Cluster, Scope: fenceScope(h.Config)}
-	switch err := fence.Check(ctx, gate); {
-	case errors.Is(err, fence.ErrIncomplete):
+	switch err := fence.CheckGateSupport(ctx, gate); {
+	case errors.Is(err, fence.ErrMissingKernelFeature):
 		seen.MissingGateFeature = oneLine(err)
 	case err != nil:
 		seen.FirewallGateError = oneLine(err)
 	default:
-		seen.SocketDestroyError = oneLine(fence.CheckDestroy(ctx))
+		seen.SocketDestroyError = oneLine(fence.CheckSocketDestroySupport(ctx))
 	}
 	seen.SocketUnits = ActiveSocketUnits(ctx)
 	seen.NftablesRulesetFlushers = h.findRulesetFlushers()
@@ -154,7 +154,7 @@ func (h Host) path(p string) string { return filepath.Join("/", h.root, p) }
 // fenceScope returns the database ports and the node addresses that the gate applies to.
 func fenceScope(c *config.Config) fence.Scope {
 	own := c.ServerOf(c.Node)
-	s := fence.Scope{Ports: []uint16{uint16(own.Port)}, OwnAddrs: []netip.Addr{c.Self().Address},
+	s := fence.Scope{Ports: []uint16{uint16(own.Port)}, LocalNodeAddrs: []netip.Addr{c.Self().Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
 	if own.ExtraPort != 0 {
 		s.Ports = append(s.Ports, uint16(own.ExtraPort))
