@@ -62,7 +62,7 @@ func (a *Agent) ConnectionTable(context.Context) (api.ConnectionTable, error) {
 	l.Node, l.Age = known.SourceNode, timeline.Millis(now.Sub(known.At))
 	for _, e := range known.Entries {
 		l.Connections = append(l.Connections, api.Connection{Client: e.Remote.String(), Address: e.Local.String(),
-			Age: timeline.Millis(now.Sub(e.Since))})
+			Age: timeline.Millis(now.Sub(e.FirstSeen))})
 	}
 	return l, nil
 }

@@ -77,7 +77,7 @@ func (k *Ledger) copyFrom(ctx context.Context, primary cluster.NodeName) (receiv
 		}
 		idleTimer.Reset(streamIdleTimeout)
 		k.applyFrame(fresh, primary, frame)
-		if !frame.More && !received {
+		if !frame.HasMoreFrames && !received {
 			received = true
 			k.setStale("")
 		}
@@ -89,7 +89,7 @@ func (k *Ledger) copyFrom(ctx context.Context, primary cluster.NodeName) (receiv
 func (k *Ledger) applyFrame(fresh *conntable.Mirror, primary cluster.NodeName, f conntable.Frame) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if fresh.Apply(f, clock.Now()); !f.More {
+	if fresh.Apply(f, clock.Now()); !f.HasMoreFrames {
 		k.primaryCopy, k.copiedFrom = fresh, primary
 	}
 }

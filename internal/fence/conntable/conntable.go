@@ -26,14 +26,14 @@ type Connection struct {
 // An Entry is a connection and the time when it was first seen.
 type Entry struct {
 	Connection
-	Since cluster.Instant // on this host's clock
+	FirstSeen cluster.Instant // when the connection was first seen, on this host's clock
 }
 
 // packedConn is a Connection without pointers, so that the garbage collector does not have to scan
 // a large table. IPv4 addresses are stored as IPv4-mapped.
 type packedConn [36]byte
 
-func pack(c Connection) (p packedConn) {
+func packConnection(c Connection) (p packedConn) {
 	local, remote := c.Local.Addr().As16(), c.Remote.Addr().As16()
 	copy(p[:], local[:])
 	copy(p[16:], remote[:])
@@ -52,7 +52,7 @@ func (p packedConn) unpack() Connection {
 // Table holds the connections of one host, up to a limit.
 type Table struct {
 	limit  int
-	index  map[packedConn]int32 // position in rows
+	index  map[packedConn]int32 // position of each connection in rows
 	rows   []tableRow
 	scanID uint32
 }
@@ -60,7 +60,7 @@ type Table struct {
 type tableRow struct {
 	packedConn
 	lastScanID uint32 // the last scan that saw this connection
-	since      cluster.Instant
+	firstSeen  cluster.Instant
 }
 
 // NewTable returns an empty table for up to limit connections.
@@ -75,19 +75,19 @@ func (t *Table) Entries() []Entry {
 	return all
 }
 
-func (r tableRow) entry() Entry { return Entry{Connection: r.unpack(), Since: r.since} }
+func (r tableRow) entry() Entry { return Entry{Connection: r.unpack(), FirstSeen: r.firstSeen} }
 
 // put adds or updates a connection. It returns false if the table is full.
 func (t *Table) put(p packedConn, since cluster.Instant) bool {
 	if i, known := t.index[p]; known {
-		t.rows[i].since = since
+		t.rows[i].firstSeen = since
 		return true
 	}
 	if len(t.rows) >= t.limit {
 		return false
 	}
 	t.index[p] = int32(len(t.rows))
-	t.rows = append(t.rows, tableRow{packedConn: p, lastScanID: t.scanID, since: since})
+	t.rows = append(t.rows, tableRow{packedConn: p, lastScanID: t.scanID, firstSeen: since})
 	return true
 }
 
@@ -108,7 +108,7 @@ func (t *Table) removeAt(i int) {
 	t.rows = t.rows[:last]
 }
 
-// A Change is the difference between one scan and the previous one.
+// A Change is the difference between one scan of the client connections and the previous one.
 type Change struct {
 	Added    []Entry
 	Removed  []Connection
@@ -117,44 +117,44 @@ type Change struct {
 
 // A Scan is one pass over all sockets that is in progress.
 type Scan struct {
-	t      *Table
-	at     cluster.Instant
-	change Change
+	table     *Table
+	startedAt cluster.Instant
+	change    Change
 }
 
 // BeginScan starts a scan. The caller must call Add for every connection, and then End.
 func (t *Table) BeginScan(at cluster.Instant) *Scan {
 	t.scanID++
-	return &Scan{t: t, at: at}
+	return &Scan{table: t, startedAt: at}
 }
 
 // Add records that a connection exists.
 func (l *Scan) Add(c Connection) {
-	p := pack(c)
-	if i, known := l.t.index[p]; known {
-		l.t.rows[i].lastScanID = l.t.scanID
+	p := packConnection(c)
+	if i, known := l.table.index[p]; known {
+		l.table.rows[i].lastScanID = l.table.scanID
 		return
 	}
-	if !l.t.put(p, l.at) {
+	if !l.table.put(p, l.startedAt) {
 		l.change.Overflow++
 		return
 	}
-	l.change.Added = append(l.change.Added, Entry{Connection: p.unpack(), Since: l.at})
+	l.change.Added = append(l.change.Added, Entry{Connection: p.unpack(), FirstSeen: l.startedAt})
 }
 
 // rollback removes the connections that a failed scan has added.
 func (l *Scan) rollback() {
 	for _, e := range l.change.Added {
-		l.t.remove(pack(e.Connection))
+		l.table.remove(packConnection(e.Connection))
 	}
 }
 
 // End removes the connections that the scan did not see, and returns the changes.
 func (l *Scan) End() Change {
-	for i := 0; i < len(l.t.rows); {
-		if r := l.t.rows[i]; r.lastScanID != l.t.scanID {
+	for i := 0; i < len(l.table.rows); {
+		if r := l.table.rows[i]; r.lastScanID != l.table.scanID {
 			l.change.Removed = append(l.change.Removed, r.unpack())
-			l.t.removeAt(i)
+			l.table.removeAt(i)
 			continue
 		}
 		i++

@@ -51,7 +51,7 @@ func formatState(s State) string {
 	slices.SortFunc(s.Entries, func(a, b Entry) int { return cmp.Compare(a.Remote.Port(), b.Remote.Port()) })
 	var b strings.Builder
 	for _, e := range s.Entries {
-		fmt.Fprintf(&b, "%d@%d ", e.Remote.Port(), e.Since)
+		fmt.Fprintf(&b, "%d@%d ", e.Remote.Port(), e.FirstSeen)
 	}
 	fmt.Fprintf(&b, "beyond %d at %d", s.Overflow, s.At)
 	return b.String()
@@ -92,7 +92,7 @@ func (r *feedReader) catchUp(t *testing.T, f *Feed, now cluster.Instant) {
 	}
 }
 
-func TestMirror_MatchesLatestScan(t *testing.T) {
+func TestMirror_MatchesLatestConnectionScan(t *testing.T) {
 	f, r := NewFeed(100), feedReader{mirror: NewMirror(100)}
 	r.catchUp(t, f, 0)
 	wantState(t, r.mirror.State(), "beyond 0 at 0") // no scan has run yet
@@ -155,9 +155,9 @@ func TestTable_OmitsNewestConnectionsWhenFull(t *testing.T) {
 
 // A snapshot that does not fit into one frame is split, and takes effect only when it is complete.
 func TestMirror_AppliesSnapshotOnlyWhenComplete(t *testing.T) {
-	const many = 2*maxFrameRows + 17
+	const many = 2*maxFrameConnections + 17
 	c := NewMirror(many)
-	old := SplitIntoFrames(true, Change{Added: []Entry{{Connection: testConn(7), Since: 1}}}, 1)
+	old := SplitIntoFrames(true, Change{Added: []Entry{{Connection: testConn(7), FirstSeen: 1}}}, 1)
 	c.Apply(old[0], 5)
 	var entries []Entry
 	for _, x := range testConns(1, many+1) {
@@ -185,7 +185,7 @@ func TestMirror_AppliesSnapshotOnlyWhenComplete(t *testing.T) {
 }
 
 func TestReadFrame_RejectsInvalidFrames(t *testing.T) {
-	good := Frame{Full: true, Removed: []Connection{testConn(1)},
+	good := Frame{StartsSnapshot: true, Removed: []Connection{testConn(1)},
 		Added: []AgedConnection{{Connection: testConn(2), Age: time.Second}}}.Append(nil)
 	for name, tt := range map[string]struct {
 		wire      []byte
@@ -210,7 +210,7 @@ func TestReadFrame_RejectsInvalidFrames(t *testing.T) {
 }
 
 func FuzzFrame(f *testing.F) {
-	for _, frame := range []Frame{{}, {Full: true, More: true, Overflow: 3},
+	for _, frame := range []Frame{{}, {StartsSnapshot: true, HasMoreFrames: true, Overflow: 3},
 		{Removed: testConns(1, 3), Added: []AgedConnection{{Connection: testConn(2), Age: time.Second}}}} {
 		f.Add(frame.Append(nil)[4:])
 	}

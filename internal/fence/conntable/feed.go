@@ -7,7 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// maxRetainedScans is how many scans a reader may lag behind before it gets a full snapshot.
+// maxRetainedScans is how many connection scans a reader of the Feed may lag behind before it gets
+// a full snapshot.
 const maxRetainedScans = 16
 
 // Feed maintains a connection table and publishes its changes to readers. A slow reader never
@@ -17,9 +18,9 @@ type Feed struct {
 	table     *Table
 	overflow  int
 	scannedAt cluster.Instant // start time of the latest scan
-	scans     uint64          // number of completed scans
+	scanCount uint64          // number of completed scans
 	changes   []Change        // changes of the latest scans
-	updated   chan struct{}   // closed by the next scan, and by Close
+	updated   chan struct{}   // closed after the next scan, and by Close, to wake the readers
 	closed    bool
 }
 
@@ -38,7 +39,7 @@ func (f *Feed) Update(at cluster.Instant, scan func(saw func(Connection)) error)
 	}
 	c := l.End()
 	f.scannedAt, f.overflow = at, c.Overflow
-	f.scans++
+	f.scanCount++
 	f.retainChange(c)
 	f.wakeReaders()
 	return nil
@@ -78,8 +79,8 @@ func (f *Feed) FramesAfter(lastScan uint64, now cluster.Instant) (frames []Frame
 	updated <-chan struct{}, open bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	switch missed := f.scans - lastScan; {
-	case f.scans == 0 || missed == 0:
+	switch missed := f.scanCount - lastScan; {
+	case f.scanCount == 0 || missed == 0:
 	case lastScan == 0 || missed > uint64(len(f.changes)):
 		frames = SplitIntoFrames(true, Change{Added: f.table.Entries(), Overflow: f.overflow}, now)
 	default:
@@ -87,7 +88,7 @@ func (f *Feed) FramesAfter(lastScan uint64, now cluster.Instant) (frames []Frame
 			frames = append(frames, SplitIntoFrames(false, c, now)...)
 		}
 	}
-	return frames, f.scans, f.updated, !f.closed
+	return frames, f.scanCount, f.updated, !f.closed
 }
 
 // Overflow returns how many connections the latest scan omitted because the table was full.
@@ -115,12 +116,12 @@ func (f *Feed) State() State {
 // latest received update. A full snapshot replaces the previous table only when it is complete. A
 // Mirror is not safe for concurrent use.
 type Mirror struct {
-	table         *Table
-	next          *Table // a full snapshot that is still being received
-	limit         int
-	overflow      int // as reported by the sender
-	localOverflow int // received connections that did not fit into this mirror
-	at            cluster.Instant
+	table            *Table
+	incomingSnapshot *Table // a full snapshot that is still being received
+	limit            int
+	overflow         int // connections that the sender omitted because its table was full
+	localOverflow    int // received connections that did not fit into this mirror
+	updatedAt        cluster.Instant
 }
 
 // NewMirror returns an empty mirror for up to limit connections.
@@ -128,33 +129,33 @@ func NewMirror(limit int) *Mirror { return &Mirror{limit: limit, table: NewTable
 
 // Apply applies a frame that was received at the time now.
 func (c *Mirror) Apply(f Frame, now cluster.Instant) {
-	if f.Full {
-		c.next, c.localOverflow = NewTable(c.limit), 0
+	if f.StartsSnapshot {
+		c.incomingSnapshot, c.localOverflow = NewTable(c.limit), 0
 	}
 	t := c.table
-	if c.next != nil {
-		t = c.next
+	if c.incomingSnapshot != nil {
+		t = c.incomingSnapshot
 	}
 	for _, g := range f.Removed {
-		t.remove(pack(g))
+		t.remove(packConnection(g))
 	}
 	for _, a := range f.Added {
-		if !t.put(pack(a.Connection), now.Add(-a.Age)) {
+		if !t.put(packConnection(a.Connection), now.Add(-a.Age)) {
 			c.localOverflow++
 		}
 	}
 
 	c.overflow = f.Overflow
-	if f.More {
+	if f.HasMoreFrames {
 		return
 	}
-	if c.next != nil {
-		c.table, c.next = c.next, nil
+	if c.incomingSnapshot != nil {
+		c.table, c.incomingSnapshot = c.incomingSnapshot, nil
 	}
-	c.at = now
+	c.updatedAt = now
 }
 
 // State returns a snapshot of the mirrored table.
 func (c *Mirror) State() State {
-	return State{Entries: c.table.Entries(), Overflow: c.overflow + c.localOverflow, At: c.at}
+	return State{Entries: c.table.Entries(), Overflow: c.overflow + c.localOverflow, At: c.updatedAt}
 }

@@ -23,11 +23,11 @@ import (
 // A connection is encoded as the IP version (4 or 6), the two addresses and the two ports. Frames
 // carry ages instead of timestamps, because hosts do not share a clock.
 type Frame struct {
-	Full     bool // starts a full snapshot, which replaces all earlier data
-	More     bool // more frames of the same scan follow
-	Overflow int
-	Removed  []Connection
-	Added    []AgedConnection
+	StartsSnapshot bool // the frame starts a full snapshot, which replaces all earlier data
+	HasMoreFrames  bool // more frames of the same scan follow
+	Overflow       int
+	Removed        []Connection
+	Added          []AgedConnection
 }
 
 // AgedConnection is a connection and the time since it was first seen.
@@ -37,15 +37,15 @@ type AgedConnection struct {
 }
 
 const (
-	flagFull = 1 << iota
-	flagMore
+	flagFullSnapshot = 1 << iota
+	flagMoreFrames
 )
 
-// maxFrameRows is the maximum number of connections per frame. maxFrameSize is the resulting
+// maxFrameConnections is the maximum number of connections per frame. maxFrameSize is the resulting
 // maximum frame size in bytes.
 const (
-	maxFrameRows = 4096
-	maxFrameSize = 64 + maxFrameRows*(maxConnectionSize+binary.MaxVarintLen64)
+	maxFrameConnections = 4096
+	maxFrameSize        = 64 + maxFrameConnections*(maxConnectionSize+binary.MaxVarintLen64)
 
 	maxConnectionSize = 1 + 2*16 + 2*2
 )
@@ -56,15 +56,15 @@ func SplitIntoFrames(full bool, c Change, now cluster.Instant) []Frame {
 	var all []Frame
 	gone, added := c.Removed, c.Added
 	for first := true; first || len(gone)+len(added) > 0; first = false {
-		f := Frame{Full: full && first, Overflow: c.Overflow}
-		n := min(len(gone), maxFrameRows)
+		f := Frame{StartsSnapshot: full && first, Overflow: c.Overflow}
+		n := min(len(gone), maxFrameConnections)
 		f.Removed, gone = gone[:n], gone[n:]
-		m := min(len(added), maxFrameRows-n)
+		m := min(len(added), maxFrameConnections-n)
 		for _, e := range added[:m] {
-			f.Added = append(f.Added, AgedConnection{Connection: e.Connection, Age: now.Sub(e.Since)})
+			f.Added = append(f.Added, AgedConnection{Connection: e.Connection, Age: now.Sub(e.FirstSeen)})
 		}
 		added = added[m:]
-		f.More = len(gone)+len(added) > 0
+		f.HasMoreFrames = len(gone)+len(added) > 0
 		all = append(all, f)
 	}
 	return all
@@ -75,11 +75,11 @@ func (f Frame) Append(b []byte) []byte {
 	begin := len(b)
 	b = append(b, 0, 0, 0, 0)
 	var flags byte
-	if f.Full {
-		flags |= flagFull
+	if f.StartsSnapshot {
+		flags |= flagFullSnapshot
 	}
-	if f.More {
-		flags |= flagMore
+	if f.HasMoreFrames {
+		flags |= flagMoreFrames
 	}
 	b = append(b, flags)
 	b = binary.AppendUvarint(b, uint64(f.Overflow))
@@ -145,10 +145,10 @@ func decodeFrame(b []byte) (f Frame, err error) {
 	if len(b) == 0 {
 		return f, errTruncatedFrame
 	}
-	if b[0]&^(flagFull|flagMore) != 0 {
+	if b[0]&^(flagFullSnapshot|flagMoreFrames) != 0 {
 		return f, fmt.Errorf("frame has unknown flags %#x: the sender runs another version", b[0])
 	}
-	f.Full, f.More = b[0]&flagFull != 0, b[0]&flagMore != 0
+	f.StartsSnapshot, f.HasMoreFrames = b[0]&flagFullSnapshot != 0, b[0]&flagMoreFrames != 0
 	b = b[1:]
 	var counts [3]uint64
 	for i := range counts {
@@ -157,7 +157,7 @@ func decodeFrame(b []byte) (f Frame, err error) {
 		}
 	}
 
-	if counts[0] > 1<<31 || counts[1] > maxFrameRows || counts[2] > maxFrameRows {
+	if counts[0] > 1<<31 || counts[1] > maxFrameConnections || counts[2] > maxFrameConnections {
 		return f, fmt.Errorf("frame has invalid counts: %d connections removed, %d added and %d omitted", counts[1], counts[2], counts[0])
 	}
 	f.Overflow = int(counts[0])
