@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	ipv4Len = 20
-	ipv6Len = 40
-	tcpLen  = 20
+	ipv4HeaderLen = 20
+	ipv6HeaderLen = 40
+	tcpHeaderLen  = 20
 
 	hopLimit  = 64
-	tcpWindow = 1234 // an arbitrary value
+	tcpWindow = 1234 // the advertised TCP window; its value is arbitrary
 	synFlag   = 0x02
 	ackFlag   = 0x10
 )
@@ -23,28 +23,28 @@ const (
 func buildPacket(from, to netip.AddrPort, n segmentFields) []byte {
 	var b []byte
 	if from.Addr().Is4() {
-		b = make([]byte, ipv4Len+tcpLen)
-		b[0] = 4<<4 | ipv4Len/4
-		binary.BigEndian.PutUint16(b[2:], ipv4Len+tcpLen)
-		b[6] = 0x40 // don't fragment
+		b = make([]byte, ipv4HeaderLen+tcpHeaderLen)
+		b[0] = 4<<4 | ipv4HeaderLen/4
+		binary.BigEndian.PutUint16(b[2:], ipv4HeaderLen+tcpHeaderLen)
+		b[6] = 0x40 // set the IPv4 "don't fragment" flag
 		b[8], b[9] = hopLimit, unix.IPPROTO_TCP
 		copy(b[12:], from.Addr().AsSlice())
 		copy(b[16:], to.Addr().AsSlice())
 	} else {
-		b = make([]byte, ipv6Len+tcpLen)
+		b = make([]byte, ipv6HeaderLen+tcpHeaderLen)
 		b[0] = 6 << 4
-		binary.BigEndian.PutUint16(b[4:], tcpLen)
+		binary.BigEndian.PutUint16(b[4:], tcpHeaderLen)
 		b[6], b[7] = unix.IPPROTO_TCP, hopLimit
 		copy(b[8:], from.Addr().AsSlice())
 		copy(b[24:], to.Addr().AsSlice())
 	}
 
-	t := b[len(b)-tcpLen:]
+	t := b[len(b)-tcpHeaderLen:]
 	binary.BigEndian.PutUint16(t[0:], from.Port())
 	binary.BigEndian.PutUint16(t[2:], to.Port())
 	binary.BigEndian.PutUint32(t[4:], n.seq)
 	binary.BigEndian.PutUint32(t[8:], n.ack)
-	t[12], t[13] = tcpLen/4<<4, n.flags
+	t[12], t[13] = tcpHeaderLen/4<<4, n.flags
 	binary.BigEndian.PutUint16(t[14:], tcpWindow)
 	binary.BigEndian.PutUint16(t[16:], tcpChecksum(from.Addr(), to.Addr(), t))
 	return b

@@ -8,8 +8,8 @@ import (
 // A SYN with TCP Fast Open data can have an odd length.
 func TestChecksum_IncludesLastOddByte(t *testing.T) {
 	zero := netip.IPv4Unspecified()
-	segment := append(make([]byte, tcpLen), 0xab)
-	const protocol, length = 6, tcpLen + 1
+	segment := append(make([]byte, tcpHeaderLen), 0xab)
+	const protocol, length = 6, tcpHeaderLen + 1
 	if got, want := tcpChecksum(zero, zero, segment), ^uint16(protocol+length+0xab00); got != want {
 		t.Errorf("checksum = %#x, want %#x", got, want)
 	}

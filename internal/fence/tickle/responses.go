@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// responseTracker detects which clients have responded. This host's kernel has already sent them a
-// reset by then, so they need no more packets. One packet is enough unless a firewall drops it; the
-// further packets are only for that case.
+// responseTracker detects which clients have responded to a tickle ACK. This host's kernel has
+// already sent them a reset by then, so they need no more packets. One packet is enough unless a
+// firewall drops it; the further packets are only for that case.
 type responseTracker struct {
 	sockets     []rawListener
 	indexByConn map[Connection]int
@@ -27,10 +27,11 @@ type rawListener struct {
 const (
 	// maxResponseLen is the maximum length of a response, including headers. RFC 9293 allows 40
 	// bytes of options.
-	maxResponseLen = ipv4Len + tcpLen + 40
-	// maxReadsPerBurst limits how many segments are read between two bursts.
+	maxResponseLen = ipv4HeaderLen + tcpHeaderLen + 40
+	// maxReadsPerBurst limits how many TCP segments are read between two bursts of sent packets.
 	maxReadsPerBurst = 4 * burstSize
-	// responseBufferSize is large enough for the responses to several bursts.
+	// responseBufferSize is a socket buffer size that is large enough for the responses to several
+	// bursts of packets.
 	responseBufferSize = 1 << 20
 )
 
@@ -43,7 +44,7 @@ func newResponseTracker(all []Connection, from rawSockets) (*responseTracker, er
 	for local := range from {
 		l, err := newRawListener(local)
 		if err != nil {
-			a.close()
+			a.closeSockets()
 			return nil, fmt.Errorf("listen for client responses on %s: %w", local, err)
 		}
 		a.sockets = append(a.sockets, l)
@@ -73,16 +74,16 @@ func newRawListener(local netip.Addr) (rawListener, error) {
 	if err == nil {
 		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, responseBufferSize)
 	}
-	if err != nil && !errors.Is(err, unix.EPERM) { // a smaller buffer loses some responses, and those clients just get all packets
+	if err != nil && !errors.Is(err, unix.EPERM) { // without a larger buffer, some responses are lost and those clients get all packets
 		_ = unix.Close(fd)
 		return rawListener{}, err
 	}
 	return rawListener{fd, local}, nil
 }
 
-// poll calls responded for each connection that has responded since the previous call. It does not
-// block.
-func (a *responseTracker) poll(responded func(i int)) {
+// pollResponses calls responded for each connection that has responded since the previous call. It
+// does not block.
+func (a *responseTracker) pollResponses(responded func(i int)) {
 	var b [maxResponseLen]byte
 	for _, l := range a.sockets {
 		for range maxReadsPerBurst {
@@ -116,7 +117,7 @@ func (l rawListener) parseConnection(segment []byte, from unix.Sockaddr) (c Conn
 		remote = netip.AddrFrom16(from.Addr)
 	}
 
-	if len(segment) < tcpLen || segment[13]&ackFlag == 0 {
+	if len(segment) < tcpHeaderLen || segment[13]&ackFlag == 0 {
 		return c, false
 	}
 	return Connection{
@@ -125,7 +126,7 @@ func (l rawListener) parseConnection(segment []byte, from unix.Sockaddr) (c Conn
 	}, true
 }
 
-func (a *responseTracker) close() {
+func (a *responseTracker) closeSockets() {
 	for _, l := range a.sockets {
 		_ = unix.Close(l.fd)
 	}

@@ -18,7 +18,7 @@ import (
 // client would retry only after a second, so the forwarder keeps the packets and forwards them once
 // the new host responds.
 type SYNForwarder struct {
-	at      []netip.AddrPort
+	addrs   []netip.AddrPort
 	sockets []int // packet sockets, which see incoming packets before the firewall does
 }
 
@@ -33,7 +33,7 @@ const (
 // NewSYNForwarder starts capturing connection attempts from other hosts to the given local
 // addresses. It works in the network namespace of the calling thread, and needs CAP_NET_RAW.
 func NewSYNForwarder(at []netip.AddrPort) (*SYNForwarder, error) {
-	c := &SYNForwarder{at: at}
+	c := &SYNForwarder{addrs: at}
 	for _, protocol := range []uint16{unix.ETH_P_IP, unix.ETH_P_IPV6} {
 		fd, err := openSYNSocket(protocol)
 		if err != nil {
@@ -78,7 +78,7 @@ func openSYNSocket(protocol uint16) (int, error) {
 func synFilter(protocol uint16) []bpf.Instruction {
 	next, header := bpf.LoadAbsolute{Off: 9, Size: 1}, bpf.Instruction(bpf.LoadMemShift{Off: 0})
 	if protocol == unix.ETH_P_IPV6 {
-		next, header = bpf.LoadAbsolute{Off: 6, Size: 1}, bpf.LoadConstant{Dst: bpf.RegX, Val: ipv6Len}
+		next, header = bpf.LoadAbsolute{Off: 6, Size: 1}, bpf.LoadConstant{Dst: bpf.RegX, Val: ipv6HeaderLen}
 	}
 	return []bpf.Instruction{
 		next,
@@ -95,48 +95,50 @@ func synFilter(protocol uint16) []bpf.Instruction {
 // Forward sends the captured packets to the host that now has the addresses, and returns their
 // number. It works in the network namespace of the calling thread. The error is that of the first
 // packet that could not be sent.
-func (c *SYNForwarder) Forward(ctx context.Context) (int, error) { return forward(ctx, c.drain()) }
+func (c *SYNForwarder) Forward(ctx context.Context) (int, error) {
+	return forwardSYNPackets(ctx, c.readCapturedPackets())
+}
 
 // synForwardRate is the number of packets forwarded per second. A server accepts connections at a
 // limited rate, and its kernel drops the excess.
 const synForwardRate = 4000
 
-func forward(ctx context.Context, calls []synPacket) (sent int, err error) {
+func forwardSYNPackets(ctx context.Context, calls []synPacket) (sent int, err error) {
 	out := rawSockets{}
-	defer out.close()
-	p := pacer{rate: synForwardRate, begun: clock.Now()}
+	defer out.closeAll()
+	p := packetPacer{packetsPerSecond: synForwardRate, startedAt: clock.Now()}
 	for _, c := range calls {
 		if err := p.wait(ctx); err != nil {
-			return p.sent, err
+			return p.sentPackets, err
 		}
-		p.sent++
+		p.sentPackets++
 		if sending := out.forwardSYN(c); sending != nil && err == nil {
-			err = fmt.Errorf("forward connection attempt to %s: %w", c.to, sending)
+			err = fmt.Errorf("forward connection attempt to %s: %w", c.destination, sending)
 		}
 	}
-	return p.sent, err
+	return p.sentPackets, err
 }
 
 // synPacket is the first packet of a connection.
 type synPacket struct {
-	packet []byte
-	to     netip.AddrPort
+	packet      []byte
+	destination netip.AddrPort
 }
 
 // forwardSYN sends a packet unchanged, including its source address.
 func (s rawSockets) forwardSYN(c synPacket) error {
 	from := netip.IPv6Unspecified()
-	if c.to.Addr().Is4() {
+	if c.destination.Addr().Is4() {
 		from = netip.IPv4Unspecified()
 	}
 	if err := s.open(from); err != nil {
 		return err
 	}
-	return unix.Sendto(s[from], c.packet, 0, sockaddr(c.to.Addr()))
+	return unix.Sendto(s[from], c.packet, 0, sockaddr(c.destination.Addr()))
 }
 
-// drain returns the packets that were captured since the previous call.
-func (c *SYNForwarder) drain() (calls []synPacket) {
+// readCapturedPackets returns the packets that were captured since the previous call.
+func (c *SYNForwarder) readCapturedPackets() (calls []synPacket) {
 	b := make([]byte, maxSYNLen)
 	for _, fd := range c.sockets {
 		for {
@@ -150,7 +152,7 @@ func (c *SYNForwarder) drain() (calls []synPacket) {
 			if l, ok := from.(*unix.SockaddrLinklayer); !ok || l.Pkttype != unix.PACKET_HOST || l.Ifindex == loopbackIndex {
 				continue
 			}
-			if call, ok := parseSYN(slices.Clone(b[:n])); ok && slices.Contains(c.at, call.to) {
+			if call, ok := parseSYN(slices.Clone(b[:n])); ok && slices.Contains(c.addrs, call.destination) {
 				calls = append(calls, call)
 			}
 		}
@@ -164,15 +166,15 @@ func parseSYN(b []byte) (c synPacket, ok bool) {
 	var source, target netip.Addr
 	header, length := len(b), 0
 	switch {
-	case len(b) >= ipv4Len && b[0]>>4 == 4:
+	case len(b) >= ipv4HeaderLen && b[0]>>4 == 4:
 		source, target = netip.AddrFrom4([4]byte(b[12:])), netip.AddrFrom4([4]byte(b[16:]))
 		header, length = int(b[0]&0xf)*4, int(binary.BigEndian.Uint16(b[2:]))
-	case len(b) >= ipv6Len && b[0]>>4 == 6:
+	case len(b) >= ipv6HeaderLen && b[0]>>4 == 6:
 		source, target = netip.AddrFrom16([16]byte(b[8:])), netip.AddrFrom16([16]byte(b[24:]))
-		header, length = ipv6Len, ipv6Len+int(binary.BigEndian.Uint16(b[4:]))
+		header, length = ipv6HeaderLen, ipv6HeaderLen+int(binary.BigEndian.Uint16(b[4:]))
 	}
 
-	if length > len(b) || length < header+tcpLen {
+	if length > len(b) || length < header+tcpHeaderLen {
 		return c, false
 	}
 	segment := b[header:length]

@@ -63,7 +63,7 @@ func TestSYNForwarder_ConnectsClientsDuringVIPMove(t *testing.T) {
 		if time.Now().After(end) {
 			t.Fatalf("captured SYNs of %d clients, want %d", len(from), len(before))
 		}
-		for _, c := range callers.drain() {
+		for _, c := range callers.readCapturedPackets() {
 			calls = append(calls, c)
 			from[string(c.packet[12:40])] = true // these bytes include the client's address
 		}
@@ -85,7 +85,7 @@ func TestSYNForwarder_ConnectsClientsDuringVIPMove(t *testing.T) {
 	}
 	l.moveVIPsToDB2()
 	must(t, l.RunOnHost("db1", func() error {
-		sent, err := forward(t.Context(), calls)
+		sent, err := forwardSYNPackets(t.Context(), calls)
 		if sent != len(calls) {
 			t.Errorf("%d packets were forwarded, want %d", sent, len(calls))
 		}

@@ -56,8 +56,8 @@ type Options struct {
 }
 
 const (
-	defaultRate = 100_000
-	burstSize   = 64 // packets, sent or skipped, between two clock checks
+	defaultPacketsPerSecond = 100_000
+	burstSize               = 64 // packets, sent or skipped, between two clock checks
 	// sendTimeout limits the wait for space in the socket's send buffer.
 	sendTimeout = 10 * time.Millisecond
 )
@@ -77,7 +77,7 @@ type Result struct {
 // host does not have one of the addresses.
 func Send(ctx context.Context, all []Connection, o Options) (Result, error) {
 	sockets := rawSockets{}
-	defer sockets.close()
+	defer sockets.closeAll()
 	for _, c := range all {
 		if err := sockets.open(c.Local.Addr()); err != nil {
 			return Result{}, err
@@ -88,12 +88,12 @@ func Send(ctx context.Context, all []Connection, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	defer responses.close()
+	defer responses.closeSockets()
 	done := make([]bool, len(all)) // the client has responded, or sending to it failed
 	var sent Result
-	p := pacer{rate: o.Rate, begun: clock.Now()}
-	if p.rate == 0 {
-		p.rate = defaultRate
+	p := packetPacer{packetsPerSecond: o.Rate, startedAt: clock.Now()}
+	if p.packetsPerSecond == 0 {
+		p.packetsPerSecond = defaultPacketsPerSecond
 	}
 	for round, n := range tickleSequence() {
 		for i, c := range all {
@@ -104,13 +104,13 @@ func Send(ctx context.Context, all []Connection, o Options) (Result, error) {
 				if o.IsAllowed != nil && !o.IsAllowed() {
 					return sent, ErrNotAllowed
 				}
-				responses.poll(func(i int) { done[i] = true })
+				responses.pollResponses(func(i int) { done[i] = true })
 			}
 
 			if done[i] {
 				continue
 			}
-			p.sent++
+			p.sentPackets++
 			if err := sockets.send(c, n); err != nil {
 				done[i] = true
 				sent.Failed++
@@ -139,17 +139,17 @@ func tickleSequence() []segmentFields {
 
 func synAck() segmentFields { return segmentFields{0, 0, synFlag | ackFlag} }
 
-// pacer limits the packet rate, so that no switch or neighbour table on the path has to drop
-// packets.
-type pacer struct {
-	rate, sent int
-	begun      cluster.Instant
+// packetPacer limits the packet rate, so that no network switch or neighbour table on the path has
+// to drop packets.
+type packetPacer struct {
+	packetsPerSecond, sentPackets int
+	startedAt                     cluster.Instant
 }
 
 // wait blocks until the packets sent so far are within the rate limit.
-func (p *pacer) wait(ctx context.Context) error {
-	due := time.Duration(p.sent) * time.Second / time.Duration(p.rate)
-	ahead := due - clock.Now().Sub(p.begun)
+func (p *packetPacer) wait(ctx context.Context) error {
+	due := time.Duration(p.sentPackets) * time.Second / time.Duration(p.packetsPerSecond)
+	ahead := due - clock.Now().Sub(p.startedAt)
 	if ahead >= time.Millisecond {
 		clock.Sleep(ctx, ahead)
 	}
@@ -189,7 +189,7 @@ func (s rawSockets) send(c Connection, n segmentFields) error {
 	}
 }
 
-func (s rawSockets) close() {
+func (s rawSockets) closeAll() {
 	for _, fd := range s {
 		_ = unix.Close(fd)
 	}

@@ -95,7 +95,7 @@ func TestResponseTracker_DetectsClientResponses(t *testing.T) {
 	var got []int
 	must(t, l.RunOnHost("db2", func() error {
 		from := rawSockets{}
-		defer from.close()
+		defer from.closeAll()
 		for _, c := range known {
 			if err := from.open(c.Local.Addr()); err != nil {
 				return err
@@ -106,7 +106,7 @@ func TestResponseTracker_DetectsClientResponses(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		defer tracker.close()
+		defer tracker.closeSockets()
 		for _, i := range want {
 			if err := from.send(known[i], tickleSequence()[0]); err != nil {
 				return err
@@ -114,7 +114,7 @@ func TestResponseTracker_DetectsClientResponses(t *testing.T) {
 		}
 
 		for len(got) < len(want) && ctx.Err() == nil {
-			tracker.poll(func(i int) { got = append(got, i) })
+			tracker.pollResponses(func(i int) { got = append(got, i) })
 		}
 		return ctx.Err()
 	}))
@@ -127,7 +127,7 @@ func TestResponseTracker_DetectsClientResponses(t *testing.T) {
 
 // One SYN-ACK per connection is enough, regardless of its sequence numbers. Of ACKs with fixed
 // numbers, three in four would be dropped.
-func TestSYNACK_PassesStrictFirewall(t *testing.T) {
+func TestTickleSYNACK_PassesStrictFirewall(t *testing.T) {
 	l := newLab(t, "synack")
 	l.addStrictFirewall("near")
 	l.addStrictFirewall("rt")
@@ -146,7 +146,7 @@ func TestSYNACK_PassesStrictFirewall(t *testing.T) {
 	l.moveVIPsToDB2()
 	must(t, l.RunOnHost("db2", func() error {
 		from := rawSockets{}
-		defer from.close()
+		defer from.closeAll()
 		for _, c := range known {
 			if err := errors.Join(from.open(c.Local.Addr()), from.send(c, synAck())); err != nil {
 				return err
