@@ -75,9 +75,9 @@ func registerQueryHandler[T any](link *peer.Link, path string, local func(contex
 // localHostInfo inspects this host.
 func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 	c := a.Config
-	var addresses []hostnet.Binding
+	var addresses []hostnet.VIPBinding
 	for _, addr := range c.Addresses {
-		b := hostnet.Binding{Address: addr.Address}
+		b := hostnet.VIPBinding{Address: addr.Address}
 		if !c.IsWitness() {
 			b.Interface = addr.Interface
 		}

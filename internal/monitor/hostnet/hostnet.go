@@ -26,35 +26,35 @@ import (
 // sysctlRoot is the directory of the kernel's network sysctls.
 const sysctlRoot = "/proc/sys/net"
 
-// combineRule describes how the kernel combines conf/all and conf/INTERFACE
+// sysctlCombineRule describes how the kernel combines the sysctls in conf/all and conf/INTERFACE
 // (include/linux/inetdevice.h, net/ipv6/ndisc.c).
-type combineRule int
+type sysctlCombineRule int
 
 const (
-	useMaximum        combineRule = iota // the greater of the two values applies
-	useInterfaceValue                    // only the interface's value applies
+	useMaximum        sysctlCombineRule = iota // the greater of the conf/all and interface values applies
+	useInterfaceValue                          // only the interface's value applies
 )
 
 // interfaceSysctls returns the per-interface sysctls that affect a VIP move, with the rule for
 // combining each.
-func interfaceSysctls(v6 bool) map[string]combineRule {
+func interfaceSysctls(v6 bool) map[string]sysctlCombineRule {
 	if v6 {
-		return map[string]combineRule{"drop_unsolicited_na": useInterfaceValue, "ndisc_notify": useMaximum}
+		return map[string]sysctlCombineRule{"drop_unsolicited_na": useInterfaceValue, "ndisc_notify": useMaximum}
 	}
-	return map[string]combineRule{"arp_accept": useMaximum, "arp_announce": useMaximum, "arp_ignore": useMaximum, "arp_notify": useMaximum,
+	return map[string]sysctlCombineRule{"arp_accept": useMaximum, "arp_announce": useMaximum, "arp_ignore": useMaximum, "arp_notify": useMaximum,
 		"drop_gratuitous_arp": useMaximum, "rp_filter": useMaximum, "promote_secondaries": useMaximum}
 }
 
-// Binding is a VIP that moves with the primary, and the interface on which this host binds it while
-// it is primary. Interface is empty on a witness, which never binds it.
-type Binding struct {
+// VIPBinding is a VIP that moves with the primary, and the interface on which this host binds it
+// while it is primary. Interface is empty on a witness, which never binds the VIP.
+type VIPBinding struct {
 	Address   netip.Addr
 	Interface string
 }
 
 // Inspect reads this host's route, neighbour entry and sysctls for each VIP. self is the host's own
 // address.
-func Inspect(self netip.Addr, addresses []Binding) (h convergence.Host) {
+func Inspect(self netip.Addr, addresses []VIPBinding) (h convergence.Host) {
 	table, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		h.Missing = append(h.Missing, fmt.Sprintf("routes and neighbours: open netlink: %v", err))
@@ -66,7 +66,7 @@ func Inspect(self netip.Addr, addresses []Binding) (h convergence.Host) {
 	for _, b := range addresses {
 		p := convergence.AddressPath{Address: b.Address, ReadError: "failed to read the routes of this host"}
 		if err == nil {
-			p = lookupPath(table, b)
+			p = lookupRouteAndNeighbour(table, b)
 		}
 		if p.Interface == "lo" {
 			p.Loopback = true
@@ -142,8 +142,8 @@ func interfaceWithAddress(self netip.Addr) (string, error) {
 	return "", fmt.Errorf("find the interface of %s: no interface has this address", self)
 }
 
-// lookupPath queries the kernel for the route and the neighbour entry of an address.
-func lookupPath(table *netlink.Handle, b Binding) convergence.AddressPath {
+// lookupRouteAndNeighbour queries the kernel for the route and the neighbour entry of an address.
+func lookupRouteAndNeighbour(table *netlink.Handle, b VIPBinding) convergence.AddressPath {
 	a := b.Address
 	p := convergence.AddressPath{Address: a, Interface: b.Interface}
 	routes, err := table.RouteGet(a.AsSlice())

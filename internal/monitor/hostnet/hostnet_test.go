@@ -71,8 +71,8 @@ func TestInspect_ReadsCurrentKernelState(t *testing.T) {
 	runIP(t, "neigh", "add", "10.9.0.51", "lladdr", "02:00:00:00:00:51", "dev", "e0", "nud", "permanent")
 	runIP(t, "addr", "add", "10.7.0.7/32", "dev", "lo")
 
-	bound := func(a, on string) hostnet.Binding { return hostnet.Binding{Address: at(a), Interface: on} }
-	h := hostnet.Inspect(at("10.9.0.1"), []hostnet.Binding{
+	bound := func(a, on string) hostnet.VIPBinding { return hostnet.VIPBinding{Address: at(a), Interface: on} }
+	h := hostnet.Inspect(at("10.9.0.1"), []hostnet.VIPBinding{
 		bound("10.9.0.50", "e0"), bound("10.9.0.51", "e0"), bound("10.9.0.52", ""), bound("10.8.0.1", ""),
 		bound("fd09::50", ""), bound("10.7.0.7", "lo"), bound("192.0.2.1", ""),
 	})
@@ -117,22 +117,22 @@ func TestInspect_ReadsCurrentKernelState(t *testing.T) {
 	}
 	// A second call reads the current values again.
 	setSysctl(t, "ipv4/conf/all/arp_announce", "0")
-	if again := hostnet.Inspect(at("10.9.0.1"), []hostnet.Binding{
+	if again := hostnet.Inspect(at("10.9.0.1"), []hostnet.VIPBinding{
 		bound("10.9.0.50", "e0")}); again.Paths[0].Sysctls["arp_announce"] != 1 {
 		t.Errorf("after a change: %v", again.Paths[0].Sysctls)
 	}
 }
 
-func TestInspect_MissingInterface(t *testing.T) {
+func TestInspect_HandlesMissingNetworkInterface(t *testing.T) {
 	enterTestNamespace(t)
 	h := hostnet.Inspect(netip.MustParseAddr("10.9.0.1"),
-		[]hostnet.Binding{{Address: netip.MustParseAddr("192.0.2.9"), Interface: "gone0"}})
+		[]hostnet.VIPBinding{{Address: netip.MustParseAddr("192.0.2.9"), Interface: "gone0"}})
 	if p := h.Paths[0]; p.ReadError == "" || len(p.Sysctls) > 0 {
 		t.Errorf("got %+v", p)
 	}
 	// No interface has the host's own address either.
 	h = hostnet.Inspect(netip.MustParseAddr("10.9.0.99"),
-		[]hostnet.Binding{{Address: netip.MustParseAddr("10.9.0.77"), Interface: "lo"}})
+		[]hostnet.VIPBinding{{Address: netip.MustParseAddr("10.9.0.77"), Interface: "lo"}})
 	if len(h.Missing) != 1 || len(h.Paths[0].Sysctls) > 0 {
 		t.Errorf("got %+v", h)
 	}
