@@ -94,7 +94,7 @@ func (t *transactionTracker) usedResources(s applierSample, logged relaylog.Tran
 	if i := slices.IndexFunc(t.samples, func(o applierSample) bool { return o.at >= t.lastProgressAt && s.at.Sub(o.at) <= applierWorkWindow }); i >= 0 {
 		base = t.samples[i]
 	}
-	cpu, io, serverWrites := s.usage.Since(base.usage)
+	cpu, io, serverWrites := s.usage.IncreaseSince(base.usage)
 	// DDL ends by waiting until background threads have written its pages.
 	flushes := logged.IsStatement && !s.WaitsForLock && serverWrites >= ddlMinimumWrites
 	return cpu >= applierMinimumCPU || io >= applierMinimumIO || flushes

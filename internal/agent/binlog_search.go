@@ -34,7 +34,7 @@ func (h *hostComponents) watchBinlogSearch(ctx context.Context, a *Agent) {
 		if r.Primary == self && hasWaitingReceiver(self, facts) {
 			logs = hoststat.ReadBinaryLogs(h.process.pid(), h.process.dataDir())
 		}
-		if logs.BacklogReadSince(before) {
+		if logs.WasBacklogReadSince(before) {
 			advanced = clock.Now()
 		}
 		h.isScanningBinlog.Store(advanced != 0 && clock.Now().Sub(advanced) < logReadProgressWindow)

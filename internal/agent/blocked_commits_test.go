@@ -53,8 +53,8 @@ func TestCommitProgress_DetectsBlockedCommits(t *testing.T) {
 				now = probe.EndedAt
 				before := logs
 				logs = hoststat.ReadBinaryLogs(os.Getpid(), "")
-				progress = progress.Observe(detect.ActivitySample{At: now, LogWritten: logs.WrittenSince(before),
-					LogSent: logs.ReadSince(before)}, limit)
+				progress = progress.Observe(detect.ActivitySample{At: now, LogWritten: logs.WasWrittenSince(before),
+					LogSent: logs.WasReadSince(before)}, limit)
 				monitor.RecordProgress(progress.ServerEvidence())
 				commits.observe(probe, tt.noResponse && monitor.RecordNoResponse(true, now, limit).State == cluster.ServerHung)
 				writes = writes.Observe(probe).WithProgress(progress.CommitEvidence().At)

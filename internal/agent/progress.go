@@ -115,9 +115,9 @@ func (h *hostComponents) sampleWhileServerIsSlow(ctx context.Context, a *Agent) 
 			}
 		}
 		before := logs
-		logs, threads = hoststat.ReadBinaryLogs(pid, dir), hoststat.ReadTasks(pid, dir, tasks)
+		logs, threads = hoststat.ReadBinaryLogs(pid, dir), hoststat.SampleServerThreads(pid, dir, tasks)
 		s := detect.ActivitySample{At: clock.Now(), Threads: threads, InnoDBSample: engine,
-			LogWritten: logs.WrittenSince(before), LogSent: m.awaitsAck.Load() && logs.ReadSince(before)}
+			LogWritten: logs.WasWrittenSince(before), LogSent: m.awaitsAck.Load() && logs.WasReadSince(before)}
 		if queued.hasLasted(period * 3 / 2) {
 			answered, _ := fence.CountAnsweredConns(ctx, fenceScope(a.Config), s.At.Sub(began)+hang, period)
 			s.ServesOtherClients = answered > 0

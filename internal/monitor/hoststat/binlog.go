@@ -20,21 +20,21 @@ func isBinaryLog(path string) bool {
 // BinaryLogs is the state of a server's binary log files. It is read from the kernel, because the
 // server does not respond to queries about its log during a large commit.
 type BinaryLogs struct {
-	sizes   map[string]int64 // by path
-	offsets map[string]int64 // by path and file descriptor
+	fileSizes   map[string]int64 // size of each binary log file, keyed by path
+	fileOffsets map[string]int64 // offset of each open log file, keyed by path and descriptor
 }
 
 // ReadBinaryLogs returns the state of the binary logs that a process has open. If it cannot inspect
 // the process, it uses the logs in the data directory.
 func ReadBinaryLogs(pid int, dataDir string) BinaryLogs {
-	logs := BinaryLogs{sizes: map[string]int64{}, offsets: map[string]int64{}}
+	logs := BinaryLogs{fileSizes: map[string]int64{}, fileOffsets: map[string]int64{}}
 	addSize := func(path, statPath string) bool {
 		if !isBinaryLog(path) {
 			return false
 		}
 		info, err := os.Stat(statPath)
 		if err == nil {
-			logs.sizes[path] = info.Size()
+			logs.fileSizes[path] = info.Size()
 		}
 		return err == nil
 	}
@@ -47,11 +47,11 @@ func ReadBinaryLogs(pid int, dataDir string) BinaryLogs {
 			var offset int64
 			info, _ := os.ReadFile(filepath.Join(dir+"info", fd.Name()))
 			if _, err := fmt.Sscanf(string(info), "pos:%d", &offset); err == nil {
-				logs.offsets[path+" "+fd.Name()] = offset
+				logs.fileOffsets[path+" "+fd.Name()] = offset
 			}
 		}
 	}
-	if len(logs.sizes) == 0 {
+	if len(logs.fileSizes) == 0 {
 		files, _ := os.ReadDir(dataDir)
 		for _, f := range files {
 			addSize(filepath.Join(dataDir, f.Name()), filepath.Join(dataDir, f.Name()))
@@ -60,24 +60,28 @@ func ReadBinaryLogs(pid int, dataDir string) BinaryLogs {
 	return logs
 }
 
-// WrittenSince reports whether a log has grown, or the server has rotated to a new one.
-func (l BinaryLogs) WrittenSince(before BinaryLogs) bool {
-	return anyGrew(before.sizes, l.sizes) || len(before.sizes) > 0 && l.highestSequence() > before.highestSequence()
+// WasWrittenSince reports whether a binary log has grown since an earlier sample, or the server has
+// rotated to a new one.
+func (l BinaryLogs) WasWrittenSince(before BinaryLogs) bool {
+	return anyValueIncreased(before.fileSizes, l.fileSizes) || len(before.fileSizes) > 0 && l.highestSequence() > before.highestSequence()
 }
 
 // highestSequence returns the highest sequence number among the log file names.
 func (l BinaryLogs) highestSequence() (number int) {
-	for path := range l.sizes {
+	for path := range l.fileSizes {
 		n, _ := strconv.Atoi(strings.TrimPrefix(filepath.Ext(path), "."))
 		number = max(number, n)
 	}
 	return number
 }
 
-// ReadSince reports whether a reader, such as a replica's dump thread, has advanced in a log.
-func (l BinaryLogs) ReadSince(before BinaryLogs) bool { return anyGrew(before.offsets, l.offsets) }
+// WasReadSince reports whether a reader, such as a replica's dump thread, has advanced in a binary
+// log since an earlier sample.
+func (l BinaryLogs) WasReadSince(before BinaryLogs) bool {
+	return anyValueIncreased(before.fileOffsets, l.fileOffsets)
+}
 
-func anyGrew(before, now map[string]int64) bool {
+func anyValueIncreased(before, now map[string]int64) bool {
 	for key, was := range before {
 		if now[key] > was {
 			return true

@@ -48,10 +48,10 @@ func ReadDisk(dir string) (detect.Disk, error) {
 // DiskStats holds a disk's I/O counters: the number of completed requests since it was attached,
 // their total time including queueing, and the number of requests in flight.
 type DiskStats struct {
-	Requests  uint64
-	TotalTime time.Duration
-	InFlight  uint64
-	Written   uint64 // bytes written or discarded
+	Requests     uint64
+	TotalTime    time.Duration
+	InFlight     uint64
+	BytesWritten uint64 // total bytes written to or discarded on the disk
 }
 
 // ErrNoDisk reports that a directory is not on a local disk with I/O counters, for example on a
@@ -133,18 +133,18 @@ func parseDiskStats(stats []byte, major, minor uint32) (DiskStats, error) {
 		}
 		took := n[readMS] + n[writeMS] + n[flushMS]
 		return DiskStats{Requests: n[reads] + n[writes] + n[flushes],
-			TotalTime: time.Duration(took) * time.Millisecond, InFlight: n[waiting], Written: (n[written] + n[discarded]) * sector}, nil
+			TotalTime: time.Duration(took) * time.Millisecond, InFlight: n[waiting], BytesWritten: (n[written] + n[discarded]) * sector}, nil
 	}
 	return DiskStats{}, ErrNoDisk
 }
 
-// AverageLatency returns the average time per request since the reading before, which was taken
-// elapsed ago. If requests are in flight but none has completed, it returns elapsed as a lower
-// bound. It returns 0 for an idle disk.
+// AverageLatency returns the average time per disk request since the earlier sample before; elapsed
+// is the age of that sample. If requests are in flight but none has completed, it returns elapsed
+// as a lower bound. It returns 0 for an idle disk.
 func (t DiskStats) AverageLatency(before DiskStats, elapsed time.Duration) time.Duration {
 	switch done := t.Requests - before.Requests; {
 	case t.Requests < before.Requests || t.TotalTime < before.TotalTime:
-		return 0 // another disk, or the counters were reset
+		return 0 // the disk was replaced, or its counters were reset
 	case done > 0:
 		return (t.TotalTime - before.TotalTime) / time.Duration(done)
 	case t.InFlight > 0 && before.InFlight > 0:

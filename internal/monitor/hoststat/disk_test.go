@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestReadDisk(t *testing.T) {
+func TestReadDisk_ReturnsSizeAndFreeSpace(t *testing.T) {
 	dir := t.TempDir()
 	d, err := ReadDisk(dir)
 	if err != nil {
@@ -22,7 +22,7 @@ func TestReadDisk(t *testing.T) {
 	}
 }
 
-func TestIsReadOnlyFileSystem(t *testing.T) {
+func TestIsReadOnlyFileSystem_ChecksSuperblockOptions(t *testing.T) {
 	for name, tt := range map[string]struct {
 		line string
 		want bool
@@ -43,13 +43,13 @@ func TestIsReadOnlyFileSystem(t *testing.T) {
 	}
 }
 
-func TestBlockedThreads_MissingProcess(t *testing.T) {
+func TestBlockedThreads_ReturnsNoneForMissingProcess(t *testing.T) {
 	if w := BlockedThreads(1 << 30); w != nil {
 		t.Errorf("a process that does not exist has waiting threads: %v", w)
 	}
 }
 
-func TestIsRunnable(t *testing.T) {
+func TestIsRunnable_DetectsRunningProcess(t *testing.T) {
 	if !IsRunnable(os.Getpid()) {
 		t.Error("the running test process is not reported as runnable")
 	}
@@ -63,14 +63,14 @@ func TestIsRunnable(t *testing.T) {
 	}
 }
 
-func TestDiskStats_ParseAndAverageLatency(t *testing.T) {
+func TestDiskStats_ParsesCountersAndComputesAverageLatency(t *testing.T) {
 	const stats = " 254       0 vda 10 0 80 30 20 0 160 70 2 55 107 0 0 0 0 5 40\n   7       3 loop3 1 0 8 4 2 0 16 6 0 5 10\n"
 	got, err := parseDiskStats([]byte(stats), 254, 0)
-	if want := (DiskStats{Requests: 35, TotalTime: 140 * time.Millisecond, InFlight: 2, Written: 160 * 512}); err != nil || got != want {
+	if want := (DiskStats{Requests: 35, TotalTime: 140 * time.Millisecond, InFlight: 2, BytesWritten: 160 * 512}); err != nil || got != want {
 		t.Errorf("%+v, %v; want %+v", got, err, want)
 	}
 	got, err = parseDiskStats([]byte(stats), 7, 3)
-	if want := (DiskStats{Requests: 3, TotalTime: 10 * time.Millisecond, Written: 16 * 512}); err != nil || got != want {
+	if want := (DiskStats{Requests: 3, TotalTime: 10 * time.Millisecond, BytesWritten: 16 * 512}); err != nil || got != want {
 		t.Errorf("kernel without flush counters: got %+v, %v; want %+v", got, err, want)
 	}
 	if got, err := parseDiskStats([]byte(stats), 7, 4); !errors.Is(err, ErrNoDisk) {
@@ -101,7 +101,7 @@ func TestDiskStats_ParseAndAverageLatency(t *testing.T) {
 	}
 }
 
-func TestReadDiskStats_LocalDisk(t *testing.T) {
+func TestReadDiskStats_ReturnsCountersOfLocalDisk(t *testing.T) {
 	d, err := ReadDiskStats(t.TempDir())
 	if errors.Is(err, ErrNoDisk) {
 		t.Skipf("NOT TESTED: the temporary directory is not on a local disk: %v", err)

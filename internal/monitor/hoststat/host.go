@@ -21,11 +21,11 @@ func ReadCPU() (CPUTimes, error) {
 		return CPUTimes{}, fmt.Errorf("read the CPU times: %w", err)
 	}
 	t := stat.CPUTotal
-	busy := t.User + t.Nice + t.System + t.IRQ + t.SoftIRQ + t.Steal // User includes guest time
+	busy := t.User + t.Nice + t.System + t.IRQ + t.SoftIRQ + t.Steal // the kernel includes virtual machine guest time in User
 	return CPUTimes{Busy: busy, Total: busy + t.Idle + t.Iowait}, nil
 }
 
-// UsagePercent returns the CPU utilization since an earlier reading. ok is false if no time has
+// UsagePercent returns the CPU utilization since an earlier sample. ok is false if no time has
 // passed.
 func (c CPUTimes) UsagePercent(before CPUTimes) (percent float64, ok bool) {
 	if before.Total == 0 || c.Total <= before.Total || c.Busy < before.Busy {

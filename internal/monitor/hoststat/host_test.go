@@ -2,7 +2,7 @@ package hoststat
 
 import "testing"
 
-func TestCPUTimes_UsagePercent(t *testing.T) {
+func TestCPUTimes_ComputesUsagePercent(t *testing.T) {
 	before, after := CPUTimes{Busy: 150, Total: 1000}, CPUTimes{Busy: 250, Total: 1200}
 	if p, ok := after.UsagePercent(before); !ok || p != 50 {
 		t.Errorf("%g %t, want 50", p, ok)
@@ -18,7 +18,7 @@ func TestCPUTimes_UsagePercent(t *testing.T) {
 	}
 }
 
-func TestMemoryPercent(t *testing.T) {
+func TestMemoryPercent_ReturnsValidPercentage(t *testing.T) {
 	if got, err := MemoryPercent(); err != nil || got <= 0 || got > 100 {
 		t.Errorf("MemoryPercent() = %g, %v", got, err)
 	}

@@ -2,16 +2,17 @@ package hoststat
 
 import "strings"
 
-// maxCurrentReaderLag is how many bytes a reader may be behind the end of a binary log and still
+// maxCaughtUpLagBytes is how many bytes a reader may be behind the end of a binary log and still
 // count as up to date.
-const maxCurrentReaderLag = 1 << 20
+const maxCaughtUpLagBytes = 1 << 20
 
-// BacklogReadSince reports whether a reader that is far from the end of a log has advanced: a dump
-// thread that searches for its replica's position, or sends a backlog or a large transaction.
-func (l BinaryLogs) BacklogReadSince(before BinaryLogs) bool {
-	for key, was := range before.offsets {
+// WasBacklogReadSince reports whether a reader that is far from the end of a binary log has
+// advanced since an earlier sample. Such a reader is a dump thread that searches for its replica's
+// position, or sends a backlog or a large transaction.
+func (l BinaryLogs) WasBacklogReadSince(before BinaryLogs) bool {
+	for key, was := range before.fileOffsets {
 		path := key[:strings.LastIndexByte(key, ' ')]
-		if l.offsets[key] > was && was+maxCurrentReaderLag < before.sizes[path] {
+		if l.fileOffsets[key] > was && was+maxCaughtUpLagBytes < before.fileSizes[path] {
 			return true
 		}
 	}

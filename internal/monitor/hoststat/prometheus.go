@@ -26,12 +26,12 @@ func QueryPrometheus(ctx context.Context, server, query string) ([]float64, erro
 	queryURL := strings.TrimSuffix(server, "/") + "/api/v1/query?query=" + url.QueryEscape(query)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, queryURL, nil)
 	if err != nil {
-		return nil, errors.New("query Prometheus: invalid URL") // err would reveal the URL
+		return nil, errors.New("query Prometheus: invalid URL") // err is omitted because the URL in it may contain a password
 	}
 	if login := request.URL.User; login != nil {
 		password, _ := login.Password()
 		request.SetBasicAuth(login.Username(), password)
-		request.URL.User = nil // errors would reveal the credentials
+		request.URL.User = nil // keep the credentials out of error messages
 	}
 	server = request.URL.Scheme + "://" + request.URL.Host
 	response, err := http.DefaultClient.Do(request)
@@ -67,7 +67,7 @@ func parseQueryResponse(b []byte) ([]float64, error) {
 	if response.Status != "success" {
 		return nil, fmt.Errorf("status %s: %s", response.Status, response.Error)
 	}
-	var samples [][2]any // each is a timestamp and a value as a string
+	var samples [][2]any // each sample is a timestamp and a value in string form
 	switch response.Data.Type {
 	case "scalar":
 		var one [2]any

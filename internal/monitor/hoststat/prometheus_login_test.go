@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestQueryPrometheus_SendsButNeverReportsLogin(t *testing.T) {
+func TestQueryPrometheus_SendsCredentialsButOmitsThemFromErrors(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "hunter1" || password != "hunter2" {
 			t.Errorf("login %q, %q", user, password)

@@ -11,12 +11,12 @@ import (
 // RunQueue detects whether many threads on this host are waiting for a CPU. In that case, even a
 // healthy server may respond late. The zero value is ready to use.
 type RunQueue struct {
-	read       func() ([]byte, error) // reads /proc/loadavg (proc_loadavg(5))
-	processors int
+	readLoadAvg func() ([]byte, error) // reads /proc/loadavg (proc_loadavg(5))
+	cpuCount    int
 
-	mu      sync.Mutex
-	samples [4]bool // whether the queue was long in each recent sample
-	next    int
+	mu              sync.Mutex
+	samples         [4]bool // whether the queue was long in each recent sample
+	nextSampleIndex int
 }
 
 // maxRunnablePerCPU is the number of runnable threads per CPU above which the run queue counts as
@@ -28,8 +28,8 @@ const maxRunnablePerCPU = 3
 func (q *RunQueue) IsLong() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.samples[q.next] = q.sample()
-	q.next = (q.next + 1) % len(q.samples)
+	q.samples[q.nextSampleIndex] = q.isLongNow()
+	q.nextSampleIndex = (q.nextSampleIndex + 1) % len(q.samples)
 	n := 0
 	for _, long := range q.samples {
 		if long {
@@ -39,8 +39,8 @@ func (q *RunQueue) IsLong() bool {
 	return 2*n >= len(q.samples)
 }
 
-func (q *RunQueue) sample() bool {
-	read, processors := q.read, q.processors
+func (q *RunQueue) isLongNow() bool {
+	read, processors := q.readLoadAvg, q.cpuCount
 	if read == nil {
 		read = func() ([]byte, error) { return os.ReadFile("/proc/loadavg") }
 		processors = runtime.NumCPU()
@@ -48,7 +48,7 @@ func (q *RunQueue) sample() bool {
 	text, err := read()
 	fields := bytes.Fields(text)
 	if err != nil || len(fields) < 4 {
-		return false // the shorter hang limit then applies
+		return false // assume a short run queue, so the shorter hang timeout applies
 	}
 	running, _, _ := bytes.Cut(fields[3], []byte("/"))
 	n, err := strconv.Atoi(string(running))

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-func TestRunQueue_IsLong(t *testing.T) {
+func TestRunQueue_IsLongOnlyUnderSustainedLoad(t *testing.T) {
 	running := 2
-	q := RunQueue{processors: 2, read: func() ([]byte, error) { return fmt.Appendf(nil, "9.50 3.10 1.00 %d/412 7001\n", running), nil }}
+	q := RunQueue{cpuCount: 2, readLoadAvg: func() ([]byte, error) { return fmt.Appendf(nil, "9.50 3.10 1.00 %d/412 7001\n", running), nil }}
 	for i, tt := range []struct {
 		running int
 		long    bool
@@ -17,7 +17,7 @@ func TestRunQueue_IsLong(t *testing.T) {
 		}
 	}
 
-	unreadable := RunQueue{read: func() ([]byte, error) { return nil, fmt.Errorf("no /proc") }}
+	unreadable := RunQueue{readLoadAvg: func() ([]byte, error) { return nil, fmt.Errorf("no /proc") }}
 	for range 4 {
 		if unreadable.IsLong() {
 			t.Error("an unreadable load average is reported as a long queue")

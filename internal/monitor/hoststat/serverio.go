@@ -22,8 +22,8 @@ func ServerIO(dataDir string) (bytes uint64, found bool) {
 		if cwd, _ := p.Cwd(); cwd != dir {
 			continue
 		}
-		// Asynchronous I/O appears only in the last two counters, and cached reads only in the
-		// first.
+		// Sum all four counters: asynchronous I/O appears only in ReadBytes and WriteBytes, and
+		// cached reads only in RChar.
 		io, _ := p.IO()
 		bytes, found = bytes+io.RChar+io.WChar+io.ReadBytes+io.WriteBytes, true
 	}

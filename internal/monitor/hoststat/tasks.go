@@ -15,10 +15,11 @@ import (
 	"github.com/baton-db/baton/internal/core/detect"
 )
 
-// ReadTasks samples the given threads of a server, and also the threads that are blocked in a
-// system call on a log file or in the removal of a file. The task of such a blocked call replaces
-// the given task, unless that is the end of a killed session.
-func ReadTasks(pid int, dataDir string, given map[int]detect.ThreadTask) map[int]detect.ThreadSample {
+// SampleServerThreads samples the given threads of a database server, and also the threads that are
+// blocked in a system call that writes or syncs a log file or removes a file. For such a thread,
+// the activity (detect.ThreadTask) derived from the system call replaces the given one, unless the
+// thread is ending a killed session.
+func SampleServerThreads(pid int, dataDir string, given map[int]detect.ThreadTask) map[int]detect.ThreadSample {
 	process, err := procfs.NewProc(pid)
 	if err != nil {
 		return nil
@@ -45,16 +46,17 @@ func ReadTasks(pid int, dataDir string, given map[int]detect.ThreadTask) map[int
 		t := detect.ThreadSample{Task: task, Blocked: stat.State == "D", Runnable: stat.State == "R",
 			CPU: time.Duration(stat.CPUTime() * float64(time.Second)), ContextSwitches: status.VoluntaryCtxtSwitches}
 		if t.Blocked {
-			disk, _ := ReadDiskStats(cmp.Or(files[id], dataDir)) // zero if there is no local disk
-			t.DiskWritten = disk.Written
+			disk, _ := ReadDiskStats(cmp.Or(files[id], dataDir)) // the counters are zero if the file is not on a local disk
+			t.DiskWritten = disk.BytesWritten
 		}
 		threads[id] = t
 	}
 	return threads
 }
 
-// readBlockedSyscall returns the task of a blocked thread and the file that it waits for, based on
-// proc_pid_syscall(5). Reading that file needs CAP_SYS_PTRACE. Without it, the result is NoTask.
+// readBlockedSyscall returns what a blocked thread is doing and the file that it waits for, based
+// on proc_pid_syscall(5). Reading this information needs CAP_SYS_PTRACE. Without that capability,
+// the result is NoTask.
 func readBlockedSyscall(pid, thread int) (task detect.ThreadTask, file string) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/syscall", pid, thread))
 	var call int

@@ -9,7 +9,7 @@ import (
 // ThreadUsage holds the CPU time and I/O that selected threads of a process have used since they
 // started.
 type ThreadUsage struct {
-	CPU map[int]time.Duration // by thread id
+	CPU map[int]time.Duration // CPU time used, keyed by thread ID
 	IO  map[int]uint64        // bytes read from and written to storage, by thread id
 	// ProcessWrites is how many bytes the whole process has written to storage.
 	ProcessWrites uint64
@@ -41,9 +41,9 @@ func ReadThreadUsage(pid int, threads []int) ThreadUsage {
 	return u
 }
 
-// Since returns the usage since an earlier reading, counting only the threads that are in both
-// readings.
-func (u ThreadUsage) Since(earlier ThreadUsage) (cpu time.Duration, io, processWrites uint64) {
+// IncreaseSince returns the CPU time and I/O used since an earlier sample, counting only the
+// threads that are in both samples.
+func (u ThreadUsage) IncreaseSince(earlier ThreadUsage) (cpu time.Duration, io, processWrites uint64) {
 	if earlier.ProcessWrites > 0 && u.ProcessWrites > earlier.ProcessWrites {
 		processWrites = u.ProcessWrites - earlier.ProcessWrites
 	}
