@@ -25,7 +25,7 @@ func (a *Agent) openCandidate(n cluster.NodeName) executor.Replica {
 func (c candidateReader) Executed(ctx context.Context) (gtid.Set, error) {
 	position, r := c.Read(ctx)
 	switch {
-	case r.Class == probe.Answered:
+	case r.Class == probe.ClassOK:
 		return position, nil
 	case r.Responded():
 		return position, fmt.Errorf("%w: %s", executor.ErrPositionDenied, r.Detail)

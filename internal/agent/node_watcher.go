@@ -73,8 +73,8 @@ func (a *Agent) probeTarget(c *config.Config, n cluster.NodeName, port uint16, p
 	t := c.Detection.Timeout
 	return probe.Target{
 		Node: n, Address: node.Address, Port: port, User: server.Probe.User, Password: password,
-		BusinessQuery: server.BusinessQueries.Read, TLS: a.serverTLS(n),
-		HostTimeout: t.Host, PortTimeout: t.Port, ServerTimeout: t.Server, BusinessTimeout: t.Business,
+		CustomQuery: server.BusinessQueries.Read, TLS: a.serverTLS(n),
+		HostTimeout: t.Host, PortTimeout: t.Port, ServerTimeout: t.Server, CustomQueryTimeout: t.Business,
 	}
 }
 
@@ -117,9 +117,9 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 			readError = response.Detail
 			w.onReadResult(w.node, readError)
 		}
-		if evidence, ok := response.Evidence(); ok {
+		if evidence, ok := response.ToDetectorResult(); ok {
 			track = track.Observe(now, evidence)
-			if kind == detect.ServerProbe && response.Class == probe.Answered {
+			if kind == detect.ServerProbe && response.Class == probe.ClassOK {
 				w.lastResponses.set(w.node, now)
 			}
 		} else {
@@ -127,8 +127,8 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 		}
 
 		if kind == detect.ServerProbe {
-			w.isResponding.Store(response.Class == probe.Answered)
-			if is := response.Class == probe.Blocked; is != blocked {
+			w.isResponding.Store(response.Class == probe.ClassOK)
+			if is := response.Class == probe.ClassHostBlocked; is != blocked {
 				blocked = is
 				w.onHostBlocked(is)
 			}
@@ -164,7 +164,7 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 // probeRefusal returns why the server rejected the probe account, or "". Errors of the user-defined
 // statement do not count.
 func probeRefusal(kind detect.ProbeKind, r probe.Result) string {
-	if kind == detect.ServerProbe && r.Class == probe.Denied {
+	if kind == detect.ServerProbe && r.Class == probe.ClassAccessDenied {
 		return r.Detail
 	}
 	return ""

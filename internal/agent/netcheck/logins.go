@@ -37,7 +37,7 @@ func tryLogins(ctx context.Context, ips []netip.Addr, server probe.Target) []Log
 			began := clock.Now()
 			id, r := probe.ReadServerID(ctx, t)
 			all[i] = LoginResult{IP: ip, Server: id, After: clock.Now().Sub(began),
-				Failure: r.Detail, Denied: r.Class == probe.Denied || r.Class == probe.Blocked}
+				Failure: r.Detail, Denied: r.Class == probe.ClassAccessDenied || r.Class == probe.ClassHostBlocked}
 		})
 	}
 	each.Wait()

@@ -11,18 +11,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// greetingDialer returns a connection only after the server has sent its greeting. If the greeting
-// does not arrive in time, it keeps the connection for the next probe.
+// greetingDialer returns a connection only after the server has sent its greeting (the initial
+// MySQL handshake packet). If the greeting does not arrive in time, it keeps the connection for the
+// next probe.
 //
 // The kernel still accepts connections for a frozen server. When the server resumes, it counts each
 // connection that was closed in the meantime toward max_connect_errors, and would block this host.
 type greetingDialer struct {
-	mu      sync.Mutex
-	waiting *net.TCPConn
+	mu                   sync.Mutex
+	connAwaitingGreeting *net.TCPConn
 }
 
 func (d *greetingDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if conn := d.swapWaiting(nil); conn != nil {
+	if conn := d.swapWaitingConn(nil); conn != nil {
 		if err := d.awaitGreeting(ctx, conn); err == nil {
 			return conn, nil
 		} else if ctx.Err() != nil {
@@ -43,8 +44,8 @@ func (d *greetingDialer) dial(ctx context.Context, network, address string) (net
 	return tcp, nil
 }
 
-// awaitGreeting waits for the first byte without reading it. It keeps the connection if ctx
-// ends first, and closes it on any other error.
+// awaitGreeting waits for the first byte from the server without consuming it. It keeps the
+// connection if ctx ends first, and closes it on any other error.
 func (d *greetingDialer) awaitGreeting(ctx context.Context, conn *net.TCPConn) error {
 	interrupted := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -55,7 +56,7 @@ func (d *greetingDialer) awaitGreeting(ctx context.Context, conn *net.TCPConn) e
 	if !stop() {
 		<-interrupted
 		if conn.SetReadDeadline(time.Time{}) == nil {
-			conn = d.swapWaiting(conn)
+			conn = d.swapWaitingConn(conn)
 		}
 		err = ctx.Err()
 	} else if err == nil {
@@ -89,16 +90,17 @@ func peekFirstByte(conn *net.TCPConn) error {
 	return nil
 }
 
-// swapWaiting replaces the waiting connection and returns the previous one.
-func (d *greetingDialer) swapWaiting(conn *net.TCPConn) *net.TCPConn {
+// swapWaitingConn replaces the connection that is waiting for the server's greeting, and returns
+// the previous one.
+func (d *greetingDialer) swapWaitingConn(conn *net.TCPConn) *net.TCPConn {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	conn, d.waiting = d.waiting, conn
+	conn, d.connAwaitingGreeting = d.connAwaitingGreeting, conn
 	return conn
 }
 
-func (d *greetingDialer) close() {
-	if conn := d.swapWaiting(nil); conn != nil {
+func (d *greetingDialer) closeWaitingConn() {
+	if conn := d.swapWaitingConn(nil); conn != nil {
 		conn.Close()
 	}
 }

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-func TestGreetingDialer_FrozenServerGetsOneConnection(t *testing.T) {
+func TestProbeDialer_OpensOnlyOneConnectionToFrozenServer(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer listener.Close()
 	var d greetingDialer
-	defer d.close()
+	defer d.closeWaitingConn()
 	for waited := 0; waited < 3; {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		_, err := d.dial(ctx, "tcp", listener.Addr().String())
@@ -24,14 +24,14 @@ func TestGreetingDialer_FrozenServerGetsOneConnection(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("dial without a greeting: %v", err)
 		}
-		if d.waiting != nil {
+		if d.connAwaitingGreeting != nil {
 			waited++
 		}
 	}
 
 	// The server resumes and greets the oldest connection that is still open.
 	first, err := listener.Accept()
-	for err == nil && first.RemoteAddr().String() != d.waiting.LocalAddr().String() {
+	for err == nil && first.RemoteAddr().String() != d.connAwaitingGreeting.LocalAddr().String() {
 		t.Errorf("the connection from %s was abandoned", first.RemoteAddr())
 		first.Close()
 		first, err = listener.Accept()

@@ -56,20 +56,20 @@ func TestProbe_ClassifiesNetworkFailures(t *testing.T) {
 		host, port probe.Class
 	}{
 		"host and port respond": {probe.Target{Address: loopback, Port: port},
-			probe.Answered, probe.Answered},
+			probe.ClassOK, probe.ClassOK},
 		"IPv6 host with a closed port": {probe.Target{Address: netip.IPv6Loopback(), Port: 1},
-			probe.Answered, probe.Refused},
+			probe.ClassOK, probe.ClassRefused},
 		"IPv4-mapped address": {
-			probe.Target{Address: netip.MustParseAddr("::ffff:127.0.0.1"), Port: port}, probe.Answered, probe.Answered},
+			probe.Target{Address: netip.MustParseAddr("::ffff:127.0.0.1"), Port: port}, probe.ClassOK, probe.ClassOK},
 		"all packets are dropped": {
 			probe.Target{Address: netip.MustParseAddr("127.0.0.9"), Port: port, HostTimeout: short, PortTimeout: short},
-			probe.NoAnswer, probe.NoAnswer},
+			probe.ClassTimeout, probe.ClassTimeout},
 		"no IPv4 route": {probe.Target{Address: netip.MustParseAddr("10.77.9.1"), Port: 1},
-			probe.Unreachable, probe.Unreachable},
+			probe.ClassUnreachable, probe.ClassUnreachable},
 		"no IPv6 route": {probe.Target{Address: netip.MustParseAddr("fd77:9::1"), Port: 1},
-			probe.Unreachable, probe.Unreachable},
+			probe.ClassUnreachable, probe.ClassUnreachable},
 		"firewall rejects with host-unreachable": {probe.Target{Address: netip.MustParseAddr("127.0.0.8"), Port: 1},
-			probe.Answered, probe.Unreachable},
+			probe.ClassOK, probe.ClassUnreachable},
 	} {
 		p := newTestProber(t, tt.target)
 		for range 2 {
@@ -90,7 +90,7 @@ func TestProbePort_DoesNotCompleteHandshake(t *testing.T) {
 	at := listener.Addr().(*net.TCPAddr)
 	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(at.Port)})
 	for range 20 {
-		wantClass(t, "listening", p.Probe(t.Context(), detect.PortProbe), probe.Answered)
+		wantClass(t, "listening", p.Probe(t.Context(), detect.PortProbe), probe.ClassOK)
 	}
 	client, err := net.DialTCP("tcp", nil, at)
 	if err != nil {

@@ -27,17 +27,17 @@ func (p *pinger) isIPv4() bool { return p.address.Unmap().Is4() }
 
 // ping sends one echo request and waits until the host replies or ctx is done.
 func (p *pinger) ping(ctx context.Context) (Class, string) {
-	if err := p.open(); err != nil {
-		return classify(err) // there may be no route to the host
+	if err := p.openSocket(); err != nil {
+		return classifyProbeError(err) // there may be no route to the host
 	}
-	class, detail := classify(p.echo(ctx))
-	if class != Answered && class != NoAnswer {
-		p.close() // the next ping opens a new socket
+	class, detail := classifyProbeError(p.exchangeEcho(ctx))
+	if class != ClassOK && class != ClassTimeout {
+		p.closeSocket() // the next ping opens a new socket
 	}
 	return class, detail
 }
 
-func (p *pinger) open() error {
+func (p *pinger) openSocket() error {
 	if p.conn != nil {
 		return nil
 	}
@@ -54,14 +54,14 @@ func (p *pinger) open() error {
 	return nil
 }
 
-func (p *pinger) close() {
+func (p *pinger) closeSocket() {
 	if p.conn != nil {
 		p.conn.Close()
 		p.conn = nil
 	}
 }
 
-func (p *pinger) echo(ctx context.Context) error {
+func (p *pinger) exchangeEcho(ctx context.Context) error {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return errors.New("a ping needs a deadline")
@@ -75,7 +75,7 @@ func (p *pinger) echo(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { conn.SetReadDeadline(time.Unix(1, 0)) })
 	defer func() {
 		if !stop() {
-			p.close() // the callback may still run and would interrupt the next ping
+			p.closeSocket() // close the socket, or the cancellation callback could interrupt the next ping
 		}
 	}()
 	p.seq++

@@ -18,7 +18,7 @@ func TestPing_CancellationHasNoSideEffects(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		p.Probe(ctx, detect.HostProbe)
-		wantClass(t, "after a cancelled ping", p.Probe(t.Context(), detect.HostProbe), probe.Answered)
+		wantClass(t, "after a cancelled ping", p.Probe(t.Context(), detect.HostProbe), probe.ClassOK)
 
 		p.Probe(ctx, detect.HostProbe)
 		p.Close()

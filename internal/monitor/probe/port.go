@@ -32,5 +32,5 @@ func (p *Prober) probePort(ctx context.Context) (Class, string) {
 	if err == nil {
 		conn.Close()
 	}
-	return classify(err)
+	return classifyProbeError(err)
 }

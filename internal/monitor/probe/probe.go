@@ -24,45 +24,46 @@ type Class string
 
 // The classes of probe results.
 const (
-	Answered           Class = "answered"
-	NoAnswer           Class = "no-answer"            // the probe timed out
-	Refused            Class = "refused"              // connection refused or reset
-	Unreachable        Class = "unreachable"          // a router or the local host reports no route
-	TooManyConnections Class = "too-many-connections" // the server has reached its connection limit
-	Denied             Class = "denied"               // the server responds but rejects the account
-	Blocked            Class = "blocked"              // the server responds but blocks this host
-	ServerError        Class = "server-error"         // the server responds with another error
-	Unavailable        Class = "unavailable"          // this host cannot send the probe: no privilege or no socket
+	ClassOK                 Class = "answered"
+	ClassTimeout            Class = "no-answer"            // the probe timed out
+	ClassRefused            Class = "refused"              // the connection was refused or reset
+	ClassUnreachable        Class = "unreachable"          // a router or the local host reports no route
+	ClassTooManyConnections Class = "too-many-connections" // the server has reached its connection limit
+	ClassAccessDenied       Class = "denied"               // the server responds but rejects the account
+	ClassHostBlocked        Class = "blocked"              // the server responds but blocks this host
+	ClassServerError        Class = "server-error"         // the server responds with another error
+	ClassLocalError         Class = "unavailable"          // this host lacks the privilege or a socket to send the probe
 )
 
-// Result is the result of one probe. A result of class Unavailable says nothing about the target.
+// Result is the result of one probe. A result of class ClassLocalError says nothing about the
+// target.
 type Result struct {
 	Layer   detect.ProbeKind
 	Class   Class
-	Sent    cluster.Instant // when the probe was sent
+	SentAt  cluster.Instant // when the probe was sent
 	Latency time.Duration   // time until the response or the timeout
-	Detail  string          // the error description; identical for identical causes
+	Detail  string          // error description, which is the same whenever the cause is the same
 }
 
-// Responded reports whether the probed layer itself responded, even with an error.
+// Responded reports whether the probed host, port or database server responded, even with an error.
 func (r Result) Responded() bool {
 	switch r.Class {
-	case Answered, Denied, Blocked, ServerError, TooManyConnections:
+	case ClassOK, ClassAccessDenied, ClassHostBlocked, ClassServerError, ClassTooManyConnections:
 		return true
 	}
 	return false
 }
 
-// Evidence converts the result for package detect. ok is false if the result says nothing about the
-// target.
-func (r Result) Evidence() (e detect.ProbeResult, ok bool) {
-	e = detect.ProbeResult{Sent: r.Sent, Latency: r.Latency, Error: r.Detail}
+// ToDetectorResult converts the probe result for the failure detector (package detect). ok is false
+// if the result says nothing about the target.
+func (r Result) ToDetectorResult() (e detect.ProbeResult, ok bool) {
+	e = detect.ProbeResult{Sent: r.SentAt, Latency: r.Latency, Error: r.Detail}
 	switch r.Class {
-	case Answered, Denied, Blocked, ServerError:
+	case ClassOK, ClassAccessDenied, ClassHostBlocked, ClassServerError:
 		e.ProbeOutcome = detect.Responded
-	case Refused, Unreachable:
+	case ClassRefused, ClassUnreachable:
 		e.ProbeOutcome = detect.Refused
-	case NoAnswer, TooManyConnections:
+	case ClassTimeout, ClassTooManyConnections:
 		e.ProbeOutcome = detect.NoResponse
 	default:
 		return e, false
@@ -75,36 +76,36 @@ type Target struct {
 	Node     cluster.NodeName
 	Address  netip.Addr // the address of the server's host
 	Port     uint16
-	User     string // needs only the right to log in
+	User     string // the probe account, which needs only the right to log in
 	Password string
 	TLS      *dbtls.Client // nil for unencrypted connections
-	// BusinessQuery is the user's own health check statement. It may be empty.
-	BusinessQuery string
+	// CustomQuery is the user's own health check statement. It may be empty.
+	CustomQuery string
 
 	// The timeout of each type of probe. 0 means one second.
-	HostTimeout, PortTimeout, ServerTimeout, BusinessTimeout time.Duration
+	HostTimeout, PortTimeout, ServerTimeout, CustomQueryTimeout time.Duration
 }
 
 // Validate returns an error if a required field is missing.
 func (t Target) Validate() error {
 	switch {
 	case !t.Address.IsValid():
-		return errors.New("the address is missing")
+		return errors.New("the probe target has no address")
 	case t.Port == 0:
-		return errors.New("the port is missing")
+		return errors.New("the probe target has no port")
 	case t.User == "":
-		return errors.New("the user is missing")
+		return errors.New("the probe target has no user name")
 	}
 	return nil
 }
 
-// Prober probes one data node. Different layers may be probed concurrently, but each layer by only
-// one caller at a time.
+// Prober probes one data node at several layers: host, port, server and custom query. Different
+// layers may be probed concurrently, but each layer by only one caller at a time.
 type Prober struct {
-	target   Target
-	host     pinger
-	server   *queryProber
-	business *queryProber
+	target            Target
+	hostPinger        pinger
+	serverProber      *queryProber
+	customQueryProber *queryProber
 }
 
 // New returns a Prober for the target. It does not open any connection yet.
@@ -112,51 +113,52 @@ func New(t Target) (*Prober, error) {
 	if err := t.Validate(); err != nil {
 		return nil, fmt.Errorf("probe %s: %w", t.Node, err)
 	}
-	for _, d := range []*time.Duration{&t.HostTimeout, &t.PortTimeout, &t.ServerTimeout, &t.BusinessTimeout} {
+	for _, d := range []*time.Duration{&t.HostTimeout, &t.PortTimeout, &t.ServerTimeout, &t.CustomQueryTimeout} {
 		if *d <= 0 {
 			*d = time.Second
 		}
 	}
 
-	p := &Prober{target: t, host: pinger{address: t.Address}}
+	p := &Prober{target: t, hostPinger: pinger{address: t.Address}}
 	var errs [2]error
-	p.server, errs[0] = newQueryProber(t, "SELECT 1")
-	p.business, errs[1] = newQueryProber(t, t.BusinessQuery)
+	p.serverProber, errs[0] = newQueryProber(t, "SELECT 1")
+	p.customQueryProber, errs[1] = newQueryProber(t, t.CustomQuery)
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("probe %s: %w", t.Node, err)
 	}
 	return p, nil
 }
 
-// Layers returns the layers that can be probed for this target.
+// Layers returns the kinds of probe that apply to this target: host, port, server and, if it is
+// configured, the custom query.
 func (p *Prober) Layers() []detect.ProbeKind {
 	layers := []detect.ProbeKind{detect.HostProbe, detect.PortProbe, detect.ServerProbe}
-	if p.target.BusinessQuery != "" {
+	if p.target.CustomQuery != "" {
 		layers = append(layers, detect.BusinessProbe)
 	}
 	return layers
 }
 
-// Probe probes one layer and returns within that layer's timeout.
+// Probe runs one probe of the given kind and returns within the timeout for that kind.
 func (p *Prober) Probe(ctx context.Context, layer detect.ProbeKind) Result {
 	var run func(context.Context) (Class, string)
 	var timeout time.Duration
 	switch layer {
 	case detect.HostProbe:
-		run, timeout = p.host.ping, p.target.HostTimeout
+		run, timeout = p.hostPinger.ping, p.target.HostTimeout
 	case detect.PortProbe:
 		run, timeout = p.probePort, p.target.PortTimeout
 	case detect.BusinessProbe:
-		run, timeout = p.business.probe, p.target.BusinessTimeout
+		run, timeout = p.customQueryProber.probe, p.target.CustomQueryTimeout
 	default:
-		run, timeout = p.server.probe, p.target.ServerTimeout
+		run, timeout = p.serverProber.probe, p.target.ServerTimeout
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r := Result{Layer: layer, Sent: clock.Now()}
+	r := Result{Layer: layer, SentAt: clock.Now()}
 	r.Class, r.Detail = run(ctx)
-	r.Latency = clock.Now().Sub(r.Sent)
+	r.Latency = clock.Now().Sub(r.SentAt)
 	return r
 }
 
@@ -167,7 +169,7 @@ func (p *Prober) ResetConnectErrors(ctx context.Context) { ReadServerID(ctx, p.t
 
 // Close closes all connections. It must not be called while a probe is running.
 func (p *Prober) Close() {
-	p.host.close()
-	p.server.close()
-	p.business.close()
+	p.hostPinger.closeSocket()
+	p.serverProber.closeConnections()
+	p.customQueryProber.closeConnections()
 }

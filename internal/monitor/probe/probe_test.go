@@ -23,7 +23,7 @@ func newTestProber(t *testing.T, target probe.Target) *probe.Prober {
 	t.Helper()
 	target.Node, target.User, target.Password = "db1", "probe", "secret"
 	for _, d := range []*time.Duration{&target.HostTimeout, &target.PortTimeout,
-		&target.ServerTimeout, &target.BusinessTimeout} {
+		&target.ServerTimeout, &target.CustomQueryTimeout} {
 		if *d == 0 {
 			*d = dbtest.WaitTimeout
 		}
@@ -57,30 +57,30 @@ func requireRawSocket(t *testing.T, p *probe.Prober) {
 	if os.Getuid() == 0 {
 		return
 	}
-	if r := p.Probe(t.Context(), detect.HostProbe); r.Class == probe.Unavailable {
+	if r := p.Probe(t.Context(), detect.HostProbe); r.Class == probe.ClassLocalError {
 		t.Skipf("SKIPPED, NOTHING WAS TESTED: pinging needs root or CAP_NET_RAW: %s", r.Detail)
 	}
 }
 
-func TestReadServerID(t *testing.T) {
+func TestReadServerID_ReturnsIDOfReachedServer(t *testing.T) {
 	t.Parallel()
 	s := startServer(t)
 	target := probe.Target{Node: "db1", Address: loopback, Port: uint16(s.Port), User: "probe", Password: "secret",
 		ServerTimeout: dbtest.WaitTimeout}
 	id, r := probe.ReadServerID(t.Context(), target)
-	wantClass(t, "with the right password", r, probe.Answered)
+	wantClass(t, "with the right password", r, probe.ClassOK)
 	if got := s.QueryValue(t, "SELECT @@global.server_id"); got != strconv.Itoa(int(id)) {
 		t.Errorf("got server_id %d, want %s", id, got)
 	}
 	target.Password = "wrong"
 	_, r = probe.ReadServerID(t.Context(), target)
-	wantClass(t, "with a wrong password", r, probe.Denied)
+	wantClass(t, "with a wrong password", r, probe.ClassAccessDenied)
 }
 
-func TestProbe_HealthyServerRespondsOnAllLayers(t *testing.T) {
+func TestProbe_HealthyServerPassesAllProbeKinds(t *testing.T) {
 	t.Parallel()
 	s := startServer(t)
-	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port), BusinessQuery: "SELECT @@global.read_only"})
+	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port), CustomQuery: "SELECT @@global.read_only"})
 	requireRawSocket(t, p)
 	for round := range 2 {
 		layers := p.Layers()
@@ -89,8 +89,8 @@ func TestProbe_HealthyServerRespondsOnAllLayers(t *testing.T) {
 		}
 		for _, layer := range layers {
 			r := p.Probe(t.Context(), layer)
-			wantClass(t, "round "+strconv.Itoa(round), r, probe.Answered)
-			if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.Responded || e.Latency <= 0 || e.Sent != r.Sent || !r.Responded() {
+			wantClass(t, "round "+strconv.Itoa(round), r, probe.ClassOK)
+			if e, ok := r.ToDetectorResult(); !ok || e.ProbeOutcome != detect.Responded || e.Latency <= 0 || e.Sent != r.SentAt || !r.Responded() {
 				t.Errorf("%s: evidence %+v", r.Layer, e)
 			}
 		}
@@ -112,16 +112,16 @@ func TestProbe_FrozenServerTimesOutWithOpenPort(t *testing.T) {
 	for range 20 {
 		for what, p := range map[string]*probe.Prober{"over a persistent connection": p, "over a new connection": fresh} {
 			r := p.Probe(t.Context(), detect.ServerProbe)
-			wantClass(t, what, r, probe.NoAnswer)
-			if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.NoResponse || r.Responded() {
+			wantClass(t, what, r, probe.ClassTimeout)
+			if e, ok := r.ToDetectorResult(); !ok || e.ProbeOutcome != detect.NoResponse || r.Responded() {
 				t.Errorf("%s: evidence %+v", what, e)
 			}
 		}
 	}
 
-	wantClass(t, "frozen", patient.Probe(t.Context(), detect.PortProbe), probe.Answered)
+	wantClass(t, "frozen", patient.Probe(t.Context(), detect.PortProbe), probe.ClassOK)
 	s.Unfreeze(t)
-	wantClass(t, "thawed", patient.Probe(t.Context(), detect.ServerProbe), probe.Answered)
+	wantClass(t, "thawed", patient.Probe(t.Context(), detect.ServerProbe), probe.ClassOK)
 
 	// Two probers sent twenty probes each while the server was frozen. Each query stayed pending
 	// for two seconds, regardless of the number of probes.
@@ -136,9 +136,9 @@ func TestProbe_ReconnectsWhenTLSBecomesRequired(t *testing.T) {
 	// No certificate verifies against a CA file that does not exist.
 	tls := &dbtls.Client{CA: t.TempDir() + "/ca.pem", Mode: func() dbtls.Mode { return mode }}
 	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(startServer(t).Port), TLS: tls})
-	wantClass(t, "before TLS is required", p.Probe(t.Context(), detect.ServerProbe), probe.Answered)
+	wantClass(t, "before TLS is required", p.Probe(t.Context(), detect.ServerProbe), probe.ClassOK)
 	mode = dbtls.Required
-	if r := p.Probe(t.Context(), detect.ServerProbe); r.Class == probe.Answered {
+	if r := p.Probe(t.Context(), detect.ServerProbe); r.Class == probe.ClassOK {
 		t.Error("the probe still uses its unverified connection")
 	}
 }
@@ -157,21 +157,21 @@ func TestProbe_DetectsCrashAndRestart(t *testing.T) {
 	s := dbtest.Start(t, dbtest.Options{Port: freePort(t)})
 	s.ExecUnlogged(t, "CREATE USER probe@'127.0.0.1' IDENTIFIED BY 'secret'")
 	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
-	wantClass(t, "up", p.Probe(t.Context(), detect.ServerProbe), probe.Answered)
+	wantClass(t, "up", p.Probe(t.Context(), detect.ServerProbe), probe.ClassOK)
 	s.Kill(t)
 	for _, layer := range []detect.ProbeKind{detect.ServerProbe, detect.PortProbe} {
 		r := p.Probe(t.Context(), layer)
-		wantClass(t, "killed", r, probe.Refused)
-		if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.Refused || r.Responded() {
+		wantClass(t, "killed", r, probe.ClassRefused)
+		if e, ok := r.ToDetectorResult(); !ok || e.ProbeOutcome != detect.Refused || r.Responded() {
 			t.Errorf("killed, %s: evidence %+v", layer, e)
 		}
 	}
 
 	s.StartProcess(t)
-	wantClass(t, "up again", p.Probe(t.Context(), detect.ServerProbe), probe.Answered)
+	wantClass(t, "up again", p.Probe(t.Context(), detect.ServerProbe), probe.ClassOK)
 	s.Stop(t)
 	s.StartProcess(t)
-	wantClass(t, "restarted between two probes", p.Probe(t.Context(), detect.ServerProbe), probe.Answered)
+	wantClass(t, "restarted between two probes", p.Probe(t.Context(), detect.ServerProbe), probe.ClassOK)
 }
 
 func freePort(t *testing.T) int {
@@ -184,12 +184,12 @@ func freePort(t *testing.T) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-func TestProbe_DistinguishesFullFromDeadServer(t *testing.T) {
+func TestProbe_DistinguishesConnectionLimitFromDeadServer(t *testing.T) {
 	t.Parallel()
 	s := startServer(t)
 	s.ExecUnlogged(t, "CREATE USER app@'127.0.0.1'")
 	held := newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
-	wantClass(t, "at first", held.Probe(t.Context(), detect.ServerProbe), probe.Answered)
+	wantClass(t, "at first", held.Probe(t.Context(), detect.ServerProbe), probe.ClassOK)
 	clients := s.Client(t, "app", "")
 	var conns []*sql.Conn
 	for c, err := clients.Conn(t.Context()); err == nil; c, err = clients.Conn(t.Context()) {
@@ -198,11 +198,11 @@ func TestProbe_DistinguishesFullFromDeadServer(t *testing.T) {
 	if len(conns) == 0 {
 		t.Fatal("no client could connect")
 	}
-	wantClass(t, "over a persistent connection", held.Probe(t.Context(), detect.ServerProbe), probe.Answered)
+	wantClass(t, "over a persistent connection", held.Probe(t.Context(), detect.ServerProbe), probe.ClassOK)
 	late := newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
 	r := late.Probe(t.Context(), detect.ServerProbe)
-	wantClass(t, "over a new connection", r, probe.TooManyConnections)
-	if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.NoResponse || !r.Responded() {
+	wantClass(t, "over a new connection", r, probe.ClassTooManyConnections)
+	if e, ok := r.ToDetectorResult(); !ok || e.ProbeOutcome != detect.NoResponse || !r.Responded() {
 		t.Errorf("evidence %+v", e)
 	}
 	for _, c := range conns {
@@ -213,23 +213,23 @@ func TestProbe_DistinguishesFullFromDeadServer(t *testing.T) {
 func TestProbe_ServerErrorCountsAsResponse(t *testing.T) {
 	t.Parallel()
 	s := startServer(t)
-	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port), BusinessQuery: "SELECT * FROM nowhere.at_all"})
+	p := newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port), CustomQuery: "SELECT * FROM nowhere.at_all"})
 	r := p.Probe(t.Context(), detect.BusinessProbe)
-	wantClass(t, "missing table without the privilege", r, probe.Denied)
+	wantClass(t, "missing table without the privilege", r, probe.ClassAccessDenied)
 	s.ExecUnlogged(t, "GRANT SELECT ON *.* TO probe@'127.0.0.1'")
-	r = newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port), BusinessQuery: "SELECT * FROM nowhere.at_all"}).Probe(
+	r = newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port), CustomQuery: "SELECT * FROM nowhere.at_all"}).Probe(
 		t.Context(), detect.BusinessProbe)
-	wantClass(t, "missing table with the privilege", r, probe.ServerError)
+	wantClass(t, "missing table with the privilege", r, probe.ClassServerError)
 	s.ExecUnlogged(t, "DROP USER probe@'127.0.0.1'")
 	p = newTestProber(t, probe.Target{Address: loopback, Port: uint16(s.Port)})
 	r = p.Probe(t.Context(), detect.ServerProbe)
-	wantClass(t, "missing account", r, probe.Denied)
-	if e, ok := r.Evidence(); !ok || e.ProbeOutcome != detect.Responded {
+	wantClass(t, "missing account", r, probe.ClassAccessDenied)
+	if e, ok := r.ToDetectorResult(); !ok || e.ProbeOutcome != detect.Responded {
 		t.Errorf("evidence %+v", e)
 	}
 }
 
-func TestNew_RejectsIncompleteTarget(t *testing.T) {
+func TestNewProber_RejectsIncompleteTarget(t *testing.T) {
 	for name, target := range map[string]probe.Target{
 		"no address": {Port: 1, User: "u"},
 		"no port":    {Address: loopback, User: "u"},

@@ -12,9 +12,9 @@ import (
 	"github.com/baton-db/baton/internal/platform/dbtls"
 )
 
-// pendingQueryTimeout is how long a query without a response and its connection stay open before
-// the next probe uses a new connection. The new connection is kept until the server sends its
-// greeting. See greetingDialer.
+// pendingQueryTimeout is how long a probe query may wait for a response. After that its connection
+// is closed and the next probe opens a new one, which is kept until the server sends its handshake
+// packet. See greetingDialer.
 const pendingQueryTimeout = 2 * time.Second
 
 // queryProber runs one SQL statement on a server over a persistent connection.
@@ -23,11 +23,11 @@ type queryProber struct {
 	dialer    *greetingDialer
 	statement string
 	tls       *dbtls.Client // nil for unencrypted connections
-	mode      dbtls.Mode    // TLS mode of the open connection; used only by runWithRetry
+	tlsMode   dbtls.Mode    // TLS mode of the open connection; used only by runWithRetry
 
-	mu      sync.Mutex
-	pending *pendingQuery
-	running sync.WaitGroup
+	mu              sync.Mutex
+	pendingQuery    *pendingQuery
+	queryGoroutines sync.WaitGroup
 }
 
 // pendingQuery is a running query, which may outlive the probe that started it.
@@ -65,21 +65,21 @@ func openPool(t Target, dialer *greetingDialer) (*sql.DB, error) {
 // probe waits until the server responds or ctx is done. If the query of an earlier probe is still
 // pending, it waits for that query instead of sending another.
 func (a *queryProber) probe(ctx context.Context) (Class, string) {
-	q := a.pendingOrStart()
+	q := a.getOrStartQuery()
 	select {
 	case <-q.done:
-		return classify(q.err)
+		return classifyProbeError(q.err)
 	case <-ctx.Done():
-		return classify(ctx.Err())
+		return classifyProbeError(ctx.Err())
 	}
 }
 
-// pendingOrStart returns the pending query, or starts a new one. It discards a response that
+// getOrStartQuery returns the pending probe query, or starts a new one. It discards a response that
 // arrived between two probes, because that does not show the server's current state.
-func (a *queryProber) pendingOrStart() *pendingQuery {
+func (a *queryProber) getOrStartQuery() *pendingQuery {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if q := a.pending; q != nil {
+	if q := a.pendingQuery; q != nil {
 		select {
 		case <-q.done:
 		default:
@@ -89,8 +89,8 @@ func (a *queryProber) pendingOrStart() *pendingQuery {
 
 	ctx, cancel := context.WithTimeout(context.Background(), pendingQueryTimeout)
 	q := &pendingQuery{cancel: cancel, done: make(chan struct{})}
-	a.pending = q
-	a.running.Go(func() {
+	a.pendingQuery = q
+	a.queryGoroutines.Go(func() {
 		defer cancel()
 		defer close(q.done)
 		q.err = a.runWithRetry(ctx)
@@ -103,20 +103,20 @@ func (a *queryProber) pendingOrStart() *pendingQuery {
 func (a *queryProber) runWithRetry(ctx context.Context) error {
 	if a.tls != nil {
 		mode := a.tls.Mode()
-		if mode > a.mode {
-			a.dropConnection() // it may be unverified or unencrypted
+		if mode > a.tlsMode {
+			a.dropConnection() // the old connection may be unverified or unencrypted
 		}
-		a.mode = mode
+		a.tlsMode = mode
 	}
 	before := a.pool.Stats().OpenConnections
 	err := a.runQuery(ctx)
-	class, _ := classify(err)
-	if class == Denied {
+	class, _ := classifyProbeError(err)
+	if class == ClassAccessDenied {
 		// The server evaluates an account's state at login: a session that was opened with an
 		// expired password keeps failing.
 		a.dropConnection()
 	}
-	if class == Refused && before > 0 && ctx.Err() == nil {
+	if class == ClassRefused && before > 0 && ctx.Err() == nil {
 		return a.runQuery(ctx)
 	}
 	return err
@@ -133,15 +133,15 @@ func (a *queryProber) runQuery(ctx context.Context) error {
 	return rows.Err()
 }
 
-func (a *queryProber) close() {
+func (a *queryProber) closeConnections() {
 	a.mu.Lock()
-	if a.pending != nil {
-		a.pending.cancel()
+	if a.pendingQuery != nil {
+		a.pendingQuery.cancel()
 	}
 	a.mu.Unlock()
-	a.running.Wait()
+	a.queryGoroutines.Wait()
 	a.pool.Close()
-	a.dialer.close()
+	a.dialer.closeWaitingConn()
 }
 
 // dropConnection closes the persistent connection, so that the next statement logs in again.

@@ -12,14 +12,14 @@ import (
 // ReadServerID logs in on a new connection, as a client would, and returns the server_id of the
 // server that it reaches.
 func ReadServerID(ctx context.Context, t Target) (id uint32, r Result) {
-	r = Result{Layer: detect.ServerProbe, Sent: clock.Now()}
+	r = Result{Layer: detect.ServerProbe, SentAt: clock.Now()}
 	if t.ServerTimeout <= 0 {
 		t.ServerTimeout = time.Second
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.ServerTimeout)
 	defer cancel()
 	dialer := new(greetingDialer)
-	defer dialer.close()
+	defer dialer.closeWaitingConn()
 	pool, err := openPool(t, dialer)
 	if err == nil {
 		defer pool.Close()
@@ -31,7 +31,7 @@ func ReadServerID(ctx context.Context, t Target) (id uint32, r Result) {
 		}
 	}
 
-	r.Class, r.Detail = classify(err)
-	r.Latency = clock.Now().Sub(r.Sent)
+	r.Class, r.Detail = classifyProbeError(err)
+	r.Latency = clock.Now().Sub(r.SentAt)
 	return id, r
 }
