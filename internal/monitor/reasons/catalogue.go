@@ -17,21 +17,21 @@ import (
 // Severity is how urgently an operator should react.
 type Severity string
 
-// The severities.
+// The severity levels of reason codes, from lowest to highest.
 const (
-	Normal   Severity = "normal"   // informational; no action needed
-	Notice   Severity = "notice"   // check when convenient
-	Warning  Severity = "warning"  // safety is reduced; check today
-	Critical Severity = "critical" // clients cannot write, or the next failure will cause harm; check now
+	Normal   Severity = "normal"   // informational; the operator need not act
+	Notice   Severity = "notice"   // the operator should check when convenient
+	Warning  Severity = "warning"  // safety is reduced; the operator should check today
+	Critical Severity = "critical" // clients cannot write, or the next failure will cause harm; act now
 )
 
 // Entry documents one reason code.
 type Entry struct {
 	Reason      cluster.Reason `json:"reason"`
 	Severity    Severity       `json:"severity"`
-	Summary     string         `json:"sign"`     // the symptom, in one line
-	Evidence    string         `json:"evidence"` // the observations behind the reason
-	BatonAction string         `json:"baton"`    // what Baton does
+	Summary     string         `json:"sign"`     // one-line description of the symptom
+	Evidence    string         `json:"evidence"` // the observations that cause Baton to report this reason
+	BatonAction string         `json:"baton"`    // what Baton does in response
 	Remedy      string         `json:"you"`      // what the operator should do
 }
 
@@ -42,7 +42,7 @@ type Chapter struct {
 	Entries []Entry
 }
 
-// Chapters returns the whole catalogue.
+// Chapters returns the whole catalogue of reason codes, grouped by kind.
 func Chapters() []Chapter {
 	return []Chapter{
 		{"Why a primary was replaced", "These are the reasons for a new epoch, shown in the history and in `baton status`.", failoverEntries()},

@@ -130,7 +130,7 @@ func TestCatalogue_MentionsOnlyExistingCommands(t *testing.T) {
 	}
 }
 
-func TestExplain(t *testing.T) {
+func TestExplain_ReturnsEntryOrPlaceholderForReasonCode(t *testing.T) {
 	got, ok := Explain(cluster.AwaitingPromises)
 	if !ok || got.Reason != cluster.AwaitingPromises || got.Severity != Critical || !strings.Contains(got.Remedy, "--force") {
 		t.Errorf("awaiting-promises: %v %+v", ok, got)

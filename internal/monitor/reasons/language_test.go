@@ -17,9 +17,9 @@ var (
 	englishWordsPattern = regexp.MustCompile(`\b[a-z]+ [a-z]+\b`)
 )
 
-// TestChinese_CoversEveryEntry fails if an entry, or a command in an entry, is missing from the
+// TestChineseTranslation_CoversEveryCatalogueEntry fails if an entry, or a command in an entry, is missing from the
 // translation.
-func TestChinese_CoversEveryEntry(t *testing.T) {
+func TestChineseTranslation_CoversEveryCatalogueEntry(t *testing.T) {
 	for _, c := range Chapters() {
 		chinese := c.Localize("zh")
 		checkSameIdentifiers(t, c.Title, c.Title+" "+c.Intro, chinese.Title+" "+chinese.Intro)
@@ -73,7 +73,7 @@ func TestLocalize_DefaultsToEnglish(t *testing.T) {
 	}
 }
 
-func TestLocalize_UnknownReasonInChinese(t *testing.T) {
+func TestLocalize_TranslatesUnknownReasonToChinese(t *testing.T) {
 	row, _ := Explain("from-the-future")
 	row = row.Localize("zh")
 	if !strings.Contains(row.Summary, `"from-the-future"`) {
