@@ -199,7 +199,7 @@ func (a *Agent) newLoop(m persistentState) *loop {
 	l.swapper = &recordSwapper{self: c.Node, wall: a.Wall, timeout: a.settings.GracePeriod() / 2, swap: a.store.swapClusterRecord,
 		refuseRequest: a.store.refuseRequest, prepareVoterChange: l.renewer.prepareVoterChange, finishVoterChange: l.renewer.finishVoterChange, onResult: a.onSwapResult}
 	l.factPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutNodeFact, func(f cluster.Fact, rev cluster.Revision) {
-		a.recorder.RecordBeacon(rev, true)
+		a.recorder.RecordClockSyncPoint(rev, true)
 		a.postEvent(func(l *loop) { l.Cache.UpdateFact(f.Node, f, rev, clock.Now()) })
 	})
 	l.viewPublisher = newPublisher(2*a.settings.StoreTimeout, a.store.PutProbeView, func(v cluster.View, rev cluster.Revision) {})
@@ -239,12 +239,12 @@ func (a *Agent) onSwapResult(s swapRequest, rev cluster.Revision, err error) {
 	}
 	a.Log.Info("cluster record updated", "epoch", s.nextRecord.Epoch, "phase", s.nextRecord.Phase, "primary", s.nextRecord.Primary, "why",
 		s.outcome.Why, "detail", s.outcome.Detail)
-	a.recorder.RecordSwap(s.nextRecord, rev, s.outcome.Why, s.outcome.Detail)
+	a.recorder.RecordClusterRecordWrite(s.nextRecord, rev, s.outcome.Why, s.outcome.Detail)
 	if c := s.outcome.Choice; c != nil {
-		a.recorder.RecordChoice(s.nextRecord.Epoch, *c)
+		a.recorder.RecordCandidateChoice(s.nextRecord.Epoch, *c)
 	}
 	if s.outcome.Why == cluster.ElectionDecided || len(s.outcome.LossRisks) > 0 {
-		a.recorder.RecordLossCheck(s.outcome.LossRisks)
+		a.recorder.RecordDataLossCheck(s.outcome.LossRisks)
 	}
 	a.postEvent(func(l *loop) { l.onClusterRecord(s.nextRecord, rev) })
 }

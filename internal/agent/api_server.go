@@ -252,7 +252,7 @@ func (a *Agent) readLastPrimaryChange(ctx context.Context) *api.SwitchSummary {
 	if err != nil {
 		return nil
 	}
-	switches := timeline.GroupSwitches(parts)
+	switches := timeline.GroupByPrimaryChange(parts)
 	if len(switches) == 0 {
 		return nil
 	}

@@ -36,7 +36,7 @@ func newBlockerKiller(h *hostComponents, a *Agent) *blockerKiller {
 			return isClusterWaitingForNode(a.Config.Node, r, peers[a.Config.Node])
 		},
 		killAfter:    func() time.Duration { return a.activeConfig().config.Timing.Obstacle },
-		findBlockers: h.database.ListBlockers, killSession: h.database.KillSession, recordEvent: a.recorder.Note, log: a.Log,
+		findBlockers: h.database.ListBlockers, killSession: h.database.KillSession, recordEvent: a.recorder.RecordInstantStep, log: a.Log,
 	}
 }
 
@@ -89,7 +89,7 @@ func (c *blockerKiller) poll(ctx context.Context, now cluster.Instant, limit tim
 		}
 		c.log.Warn("killed a session that blocked this server's promotion", "session", client.String(),
 			"waited", found.WaitingFor, "limit", limit)
-		c.recordEvent(timeline.StepObstacle, timeline.OK, "ended "+client.String()+": "+found.WaitingFor)
+		c.recordEvent(timeline.StepKillBlockingSession, timeline.OutcomeOK, "ended "+client.String()+": "+found.WaitingFor)
 	}
 
 	c.hasKilledSessions = true

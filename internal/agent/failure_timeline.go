@@ -46,13 +46,13 @@ func (l *loop) recordMissedRenewals() {
 		return // no lease renewals are expected, or their absence is already recorded
 	}
 	if late {
-		l.missedRenewalsEvent = l.timeline.BeginAt(timeline.StepDetect, seen, string(r.Primary)+" does not renew its lease")
+		l.missedRenewalsEvent = l.timeline.BeginStepAt(timeline.StepDetectFailure, seen, string(r.Primary)+" does not renew its lease")
 	}
 }
 
 // clearSuspicion ends the timeline event that reports the primary's missing lease renewals.
 func (l *loop) clearSuspicion() {
-	l.missedRenewalsEvent.End(timeline.Cleared, "the lease was renewed")
+	l.missedRenewalsEvent.End(timeline.OutcomeFalseAlarm, "the lease was renewed")
 	l.missedRenewalsEvent = nil
 }
 
@@ -66,10 +66,10 @@ func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason
 		return
 	}
 	if at := l.lastResponses.get(primary); at != 0 && (!missed || at > l.voter.currentVote().LastContact(l.Cache.Lease)) {
-		l.timeline.BeginAt(timeline.StepDetect, at, "the server of "+string(primary)+" had answered until then").End(
-			timeline.OK, "")
+		l.timeline.BeginStepAt(timeline.StepDetectFailure, at, "the server of "+string(primary)+" had answered until then").End(
+			timeline.OutcomeOK, "")
 	}
-	l.missedRenewalsEvent.End(timeline.OK, "")
+	l.missedRenewalsEvent.End(timeline.OutcomeOK, "")
 	l.missedRenewalsEvent = nil
 }
 
@@ -79,7 +79,7 @@ func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason
 func (a *Agent) renewLease(ctx context.Context, r node.Renewal) (cluster.Revision, error) {
 	rev, err := a.store.writeLease(ctx, r)
 	if err == nil {
-		go a.recorder.RecordBeacon(rev, true)
+		go a.recorder.RecordClockSyncPoint(rev, true)
 	}
 	return rev, err
 }

@@ -17,7 +17,7 @@ import (
 // events that follow.
 func newRecorderInSwitch(epoch cluster.Epoch) *timeline.Recorder {
 	r := timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "boot", Now: clock.Now})
-	r.ObserveRecord(cluster.Record{Epoch: epoch, Phase: cluster.PhasePromoting}, 1)
+	r.ObserveClusterRecord(cluster.Record{Epoch: epoch, Phase: cluster.PhasePromoting}, 1)
 	return r
 }
 
@@ -40,10 +40,10 @@ func TestFailoverTimeline_StartsAtPrimarysLastResponse(t *testing.T) {
 			l.lastResponses.set("db1", tt.answered)
 			l.recordMissedRenewals()
 			l.recordPrimaryFailure("db1", tt.why)
-			p, _ := l.timeline.Part(5)
+			p, _ := l.timeline.EpochTimeline(5)
 			var since []cluster.Instant
 			for _, e := range p.Events {
-				if e.Step == timeline.StepDetect && e.Outcome == timeline.OK {
+				if e.Step == timeline.StepDetectFailure && e.Outcome == timeline.OutcomeOK {
 					since = append(since, e.At)
 				}
 			}
@@ -85,7 +85,7 @@ func TestWriteStall_IsRecordedInTimeline(t *testing.T) {
 			for _, w := range tt.writes {
 				s.observe(w, 250*time.Millisecond)
 			}
-			p, _ := s.timeline.Part(5)
+			p, _ := s.timeline.EpochTimeline(5)
 			var since []cluster.Instant
 			for _, e := range p.Events {
 				since = append(since, e.At)

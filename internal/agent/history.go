@@ -39,7 +39,7 @@ func (h *historyWriter) save(ctx context.Context) {
 		return
 	}
 
-	for _, p := range h.recorder.UnsavedParts() {
+	for _, p := range h.recorder.UnsavedTimelines() {
 		call, cancel := context.WithTimeout(ctx, time.Second)
 		err := h.write(call, p)
 		cancel()
@@ -62,7 +62,7 @@ func (h *historyWriter) loadPreviousRun(ctx context.Context) bool {
 		return false
 	}
 	for _, p := range parts {
-		h.recorder.Resume(p)
+		h.recorder.RestoreTimeline(p)
 	}
 	h.hasLoadedPrevious = true
 	return true

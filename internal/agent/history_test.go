@@ -20,9 +20,9 @@ func TestHistoryWriter_LoadsSavedTimelineBeforeWriting(t *testing.T) {
 	switching := cluster.Record{Epoch: 2, Phase: cluster.PhaseHandoff, Primary: "db1"}
 
 	before := recorder()
-	before.ObserveRecord(switching, 10)
-	before.Begin(timeline.StepDrain, "").End(timeline.OK, "")
-	earlier := before.UnsavedParts()
+	before.ObserveClusterRecord(switching, 10)
+	before.BeginStep(timeline.StepDrain, "").End(timeline.OutcomeOK, "")
+	earlier := before.UnsavedTimelines()
 	if len(earlier) != 1 {
 		t.Fatalf("an earlier run has %d parts to write", len(earlier))
 	}
@@ -35,8 +35,8 @@ func TestHistoryWriter_LoadsSavedTimelineBeforeWriting(t *testing.T) {
 			written = append(written, p)
 			return nil
 		}}
-	h.recorder.ObserveRecord(switching, 10)
-	h.recorder.Begin(timeline.StepFence, "").End(timeline.OK, "")
+	h.recorder.ObserveClusterRecord(switching, 10)
+	h.recorder.BeginStep(timeline.StepFence, "").End(timeline.OutcomeOK, "")
 	if h.save(t.Context()); len(written) > 0 {
 		t.Fatalf("wrote before reading the stored timeline: %+v", written)
 	}

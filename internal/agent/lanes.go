@@ -51,7 +51,7 @@ func (l *stepQueueRunner) startStep(ctx context.Context, s reconcile.Step) {
 	l.cancelFuncs[s.Lane] = func() { cancel(executor.ErrStepCancelled) }
 	var span *timeline.RunningStep
 	if s.RequestID == "" { // a rejoin is not part of a failover or switchover, and can take hours
-		span = l.timeline.Begin(timelineStep(s), s.String())
+		span = l.timeline.BeginStep(timelineStep(s), s.String())
 	}
 	l.log.Debug("step started", "step", s.String(), "epoch", s.Epoch)
 	l.runningSteps.Add(1)
@@ -64,12 +64,12 @@ func (l *stepQueueRunner) startStep(ctx context.Context, s reconcile.Step) {
 		took := clock.Now().Sub(begun)
 		switch {
 		case err == nil:
-			span.End(timeline.OK, "")
+			span.End(timeline.OutcomeOK, "")
 			l.log.Info("step done", "step", s.String(), "epoch", s.Epoch, "took", took)
 		case abandoned:
-			span.End(timeline.OK, "cancelled: no longer needed")
+			span.End(timeline.OutcomeOK, "cancelled: no longer needed")
 		default:
-			span.End(timeline.Failed, err.Error())
+			span.End(timeline.OutcomeFailed, err.Error())
 			l.log.Warn("step failed, will retry", "step", s.String(), "epoch", s.Epoch, "took", took, "err", err)
 		}
 

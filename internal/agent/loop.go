@@ -246,7 +246,7 @@ func (l *loop) onClusterRecord(r cluster.Record, rev cluster.Revision) {
 	if r.Primary != before.Primary {
 		l.recordPrimaryFailure(before.Primary, r.Reason)
 	}
-	l.timeline.ObserveRecord(r, rev)
+	l.timeline.ObserveClusterRecord(r, rev)
 	l.log.Info("record", "epoch", r.Epoch, "phase", r.Phase, "primary", r.Primary, "reason", r.Reason, "by", r.By, "acks",
 		r.CurrentAckQuorum().Members, "detail", r.Detail)
 	if r.Epoch > l.state.Epoch {
@@ -291,7 +291,7 @@ func (l *loop) onProcessEvent(k proc.Kind) {
 	default:
 		return
 	}
-	l.timeline.Note(timeline.StepDetect, timeline.OK, "the server's process is "+string(k))
+	l.timeline.RecordInstantStep(timeline.StepDetectFailure, timeline.OutcomeOK, "the server's process is "+string(k))
 	l.observeNow()
 }
 

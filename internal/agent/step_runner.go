@@ -71,18 +71,18 @@ func (e *stepRunner) reportRejoinProgress(format string, args ...any) {
 func timelineStep(s reconcile.Step) timeline.Step {
 	switch s.StepKind {
 	case reconcile.StepGateLease:
-		return timeline.StepOpenGate
+		return timeline.StepOpenFirewallGate
 	case reconcile.StepBindAddresses:
-		return timeline.StepAddress
+		return timeline.StepBindVIPs
 	case reconcile.StepFetchRelayLog:
-		return timeline.StepFetch
+		return timeline.StepFetchTransactions
 	case reconcile.StepSetReadOnly:
-		return timeline.StepReadOnly
+		return timeline.StepSetReadOnly
 	case reconcile.StepApply:
 		if !s.Position.IsZero() && s.Node != "" {
-			return timeline.StepFetch
+			return timeline.StepFetchTransactions
 		}
-		return timeline.StepApply
+		return timeline.StepApplyRelayLog
 	}
 	return timeline.Step(s.StepKind)
 }

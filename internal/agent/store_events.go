@@ -101,7 +101,7 @@ func (l *loop) onStoreChange(c store.Change, now cluster.Instant) {
 	case c.Kind == store.KindLease:
 		l.onLease(c.Lease, c.Rev, now)
 	case c.Kind == store.KindNodeFact:
-		l.timeline.RecordBeacon(c.Rev, false)
+		l.timeline.RecordClockSyncPoint(c.Rev, false)
 		l.Cache.UpdateFact(name, c.Fact, c.Rev, now)
 	case c.Kind == store.KindProbeView:
 		l.Cache.UpdateView(name, c.View, c.Rev, now)
@@ -114,7 +114,7 @@ func (l *loop) onStoreChange(c store.Change, now cluster.Instant) {
 func (l *loop) onLease(lease cluster.Lease, rev cluster.Revision, now cluster.Instant) {
 	if l.Cache.UpdateLease(lease, rev, now) {
 		l.voter.update(l.Cache.Record, l.Cache.Lease)
-		l.timeline.RecordBeacon(rev, false)
+		l.timeline.RecordClockSyncPoint(rev, false)
 		l.clearSuspicion()
 	}
 }

@@ -131,7 +131,7 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 				setCondition: func(why cluster.Reason, detail string) { l.setConditionDetail(why, "bind", detail) }}
 			l.Cache.Record.Phase = cluster.PhasePromoting
 			l.timeline = h.timeline
-			h.timeline.ObserveRecord(l.Cache.Record, l.Cache.RecordRev)
+			h.timeline.ObserveClusterRecord(l.Cache.Record, l.Cache.RecordRev)
 			l.stepQueues = &stepQueueRunner{performStep: h.perform, results: make(chan stepResult, 2), timeline: h.timeline, log: l.log,
 				cancelFuncs: map[reconcile.Lane]context.CancelFunc{}}
 			l.Host.AddressCount = 1
@@ -177,9 +177,9 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 				!strings.Contains(got, tt.wantText) {
 				t.Errorf("the log does not contain %q:\n%s", tt.wantText, got)
 			}
-			part, _ := h.timeline.Part(5)
+			part, _ := h.timeline.EpochTimeline(5)
 			if !slices.ContainsFunc(part.Events, func(e timeline.Event) bool {
-				return e.Step == timeline.StepAddress && e.Outcome == timeline.Failed && strings.Contains(e.Detail, tt.wantText)
+				return e.Step == timeline.StepBindVIPs && e.Outcome == timeline.OutcomeFailed && strings.Contains(e.Detail, tt.wantText)
 			}) {
 				t.Errorf("the timeline is %+v, want it to contain %q", part.Events, tt.wantText)
 			}

@@ -177,7 +177,7 @@ func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string
 		l.UpdateAddresses(addresses.Bound, addresses.ARPSilenced)
 		if expected {
 			detail := address + " was removed from this host by something other than Baton: it is bound again"
-			l.timeline.Note(timeline.StepLostAddress, timeline.Failed, detail)
+			l.timeline.RecordInstantStep(timeline.StepVIPLost, timeline.OutcomeFailed, detail)
 			l.raiseTransientCondition(a, cluster.AddressLost, detail)
 		}
 	})

@@ -24,10 +24,10 @@ func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold time.Durati
 	case detect.WriteDone:
 		switch slow := w.EndedAt.Sub(w.StartedAt); {
 		case s.stallEvent != nil:
-			s.stallEvent.End(timeline.OK, "")
+			s.stallEvent.End(timeline.OutcomeOK, "")
 			s.stallEvent = nil
 		case s.lastSuccess != 0 && slow > threshold:
-			s.timeline.BeginAt(timeline.StepStall, w.StartedAt, "").End(timeline.OK,
+			s.timeline.BeginStepAt(timeline.StepWriteStall, w.StartedAt, "").End(timeline.OutcomeOK,
 				"a write took "+slow.Round(time.Millisecond).String())
 		}
 		s.lastSuccess = w.EndedAt
@@ -41,7 +41,7 @@ func (s *writeStallTracker) observe(w detect.WriteAttempt, threshold time.Durati
 			if w.Outcome == detect.WriteAwaitsAck {
 				why = "commits wait for a replica's acknowledgement"
 			}
-			s.stallEvent = s.timeline.BeginAt(timeline.StepStall, s.lastSuccess, why)
+			s.stallEvent = s.timeline.BeginStepAt(timeline.StepWriteStall, s.lastSuccess, why)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func (s *writeStallTracker) isStalled() bool { return s.stallEvent != nil }
 // reset records that this node is no longer the serving primary.
 func (s *writeStallTracker) reset() {
 	if s.stallEvent != nil {
-		s.stallEvent.End(timeline.Failed, "no write has completed since")
+		s.stallEvent.End(timeline.OutcomeFailed, "no write has completed since")
 	}
 	s.stallEvent, s.lastSuccess = nil, 0
 }

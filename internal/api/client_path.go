@@ -36,11 +36,11 @@ func (s ClientPath) inspectedHost(n cluster.NodeName) (convergence.Host, bool) {
 // firstAckDelay returns the time from when a new primary started to serve until its first
 // transaction was acknowledged. In a lossless cluster no commit completes before that.
 func firstAckDelay(s timeline.Switch) (timeline.Millis, bool) {
-	if !s.Ended || s.Serving == nil || s.Kind != timeline.Failover && s.Kind != timeline.Switchover {
+	if !s.Ended || s.Serving == nil || s.Kind != timeline.KindFailover && s.Kind != timeline.KindSwitchover {
 		return 0, false
 	}
 	for _, m := range s.Milestones {
-		if m.Name == timeline.MarkerAcknowledged {
+		if m.Name == timeline.MilestoneFirstWriteAcked {
 			return max(m.At-*s.Serving, 0), true
 		}
 	}
@@ -139,7 +139,7 @@ func idleClientPhases(clientPath ClientPath, b OutageEstimate, past []timeline.S
 
 func tickleDuration(s timeline.Switch) (timeline.Millis, bool) {
 	for _, sp := range s.Spans {
-		if sp.Step == timeline.StepTickle && sp.Node == s.To && sp.Outcome == timeline.OK {
+		if sp.Step == timeline.StepResetClientConnections && sp.Node == s.To && sp.Outcome == timeline.OutcomeOK {
 			return sp.Took, true
 		}
 	}

@@ -19,10 +19,10 @@ import (
 // from the earlier history, which excludes that outage.
 func TestEstimateOutage_ComparesLastOutageWithEstimate(t *testing.T) {
 	past := []timeline.Switch{
-		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 15, timeline.PromisesReceived, 20, timeline.Chosen,
-			10, timeline.Promoted, 8, timeline.GateOpen, 40),
-		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 10, timeline.PromisesReceived, 20, timeline.Chosen,
-			10, timeline.Promoted, 8, timeline.GateOpen, 90, timeline.MarkerAcknowledged, 70),
+		recordedFailover(cluster.PrimaryResigned, timeline.MilestoneFailureConfirmed, 5, timeline.MilestoneFenced, 15, timeline.MilestoneVotesReceived, 20, timeline.MilestoneCandidateChosen,
+			10, timeline.MilestonePromoted, 8, timeline.MilestoneFirewallOpened, 40),
+		recordedFailover(cluster.PrimaryResigned, timeline.MilestoneFailureConfirmed, 5, timeline.MilestoneFenced, 10, timeline.MilestoneVotesReceived, 20, timeline.MilestoneCandidateChosen,
+			10, timeline.MilestonePromoted, 8, timeline.MilestoneFirewallOpened, 90, timeline.MilestoneFirstWriteAcked, 70),
 	}
 
 	past[0].Epoch = 8
@@ -151,8 +151,8 @@ func TestEstimateOutage_SortsAdviceByTimeSaved(t *testing.T) {
 	around := api.ClientPath{Tickle: true, Hosts: []convergence.Host{primary, other}, ConnectTimeout: 500 * time.Millisecond}
 	around.Limits.Normal, around.Limits.Suspect, around.Limits.Critical, around.Limits.Failures = time.Second,
 		250*time.Millisecond, 100*time.Millisecond, 3
-	past := []timeline.Switch{recordedFailover(cluster.LeaseExpired, timeline.Fenced, 2000, timeline.Chosen, 10,
-		timeline.GateOpen, 40, timeline.MarkerAcknowledged, 300)}
+	past := []timeline.Switch{recordedFailover(cluster.LeaseExpired, timeline.MilestoneFenced, 2000, timeline.MilestoneCandidateChosen, 10,
+		timeline.MilestoneFirewallOpened, 40, timeline.MilestoneFirstWriteAcked, 300)}
 	*past[0].Serving -= millis(300) // the marker is acknowledged after serving starts
 
 	var got []string

@@ -150,7 +150,7 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 	}
 
 	for _, old := range slices.Backward(past) {
-		if old.Ended && old.Kind != timeline.Bootstrap && len(b.RecentSwitches) < maxRecentSwitches {
+		if old.Ended && old.Kind != timeline.KindBootstrap && len(b.RecentSwitches) < maxRecentSwitches {
 			b.RecentSwitches = append(b.RecentSwitches, SummarizeSwitch(old))
 		}
 	}
@@ -247,21 +247,21 @@ func capDuration(most timeline.Millis, took durationFunc) durationFunc {
 // stopped.
 func phasesAfterFencing(t DurationEstimate, past []timeline.Switch) []OutagePhase {
 	return []OutagePhase{
-		phaseFromHistory("election", timeline.MilestoneDuration(timeline.Failover, timeline.PromisesReceived, timeline.Chosen), past, "failovers"),
-		backlogPhase(t, timeline.Failover),
-		commonOutagePhase("promotion", past, timeline.Promoted, timeline.LeaseHeld),
-		commonOutagePhase("open the gate and bind the VIPs", past, timeline.GateOpen, timeline.AddressBound),
+		phaseFromHistory("election", timeline.MilestoneDuration(timeline.KindFailover, timeline.MilestoneVotesReceived, timeline.MilestoneCandidateChosen), past, "failovers"),
+		backlogPhase(t, timeline.KindFailover),
+		commonOutagePhase("promotion", past, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
+		commonOutagePhase("open the gate and bind the VIPs", past, timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),
 	}
 }
 
 // commonOutagePhase returns a phase that failovers and switchovers have in common. If the history
 // has no failover with this phase, the estimate comes from switchovers.
 func commonOutagePhase(name string, past []timeline.Switch, milestones ...string) OutagePhase {
-	failed := timeline.MilestoneDuration(timeline.Failover, milestones...)
+	failed := timeline.MilestoneDuration(timeline.KindFailover, milestones...)
 	if p := phaseFromHistory(name, failed, past, "failovers"); p.Duration != nil {
 		return p
 	}
-	p := phaseFromHistory(name, timeline.MilestoneDuration(timeline.Switchover, milestones...), past, "switches")
+	p := phaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switches")
 	p.measureDuration = failed
 	return p
 }
@@ -270,14 +270,14 @@ func commonOutagePhase(name string, past []timeline.Switch, milestones ...string
 // drained.
 func switchoverScenario(t DurationEstimate, past []timeline.Switch) OutageScenario {
 	reaching := func(name string, milestones ...string) OutagePhase {
-		return phaseFromHistory(name, timeline.MilestoneDuration(timeline.Switchover, milestones...), past, "switchovers")
+		return phaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switchovers")
 	}
 	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, []OutagePhase{
-		reaching("drain (clients can write until the old primary refuses writes)", timeline.Drained),
-		reaching("choose the new primary", timeline.Applied, timeline.Chosen),
+		reaching("drain (clients can write until the old primary refuses writes)", timeline.MilestoneDrained),
+		reaching("choose the new primary", timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
 		backlogPhase(t, ""),
-		reaching("promotion", timeline.Promoted, timeline.LeaseHeld),
-		reaching("open the gate and bind the VIPs", timeline.GateOpen, timeline.AddressBound),
+		reaching("promotion", timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
+		reaching("open the gate and bind the VIPs", timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),
 	})
 }
 
@@ -290,7 +290,7 @@ const backlogPhaseName = "apply the relay log"
 func backlogPhase(t DurationEstimate, kind timeline.Kind) OutagePhase {
 	p := OutagePhase{Name: backlogPhaseName, Duration: t.Apply}
 	if kind != "" {
-		p.measureDuration = timeline.MilestoneDuration(kind, timeline.Applied)
+		p.measureDuration = timeline.MilestoneDuration(kind, timeline.MilestoneRelayLogApplied)
 	}
 	switch {
 	case t.Backlog == 0:

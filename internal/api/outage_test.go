@@ -26,10 +26,10 @@ func buildMilestones(names ...any) (all []timeline.Milestone, at timeline.Millis
 
 func recordedFailover(why cluster.Reason, names ...any) timeline.Switch {
 	ms, at := buildMilestones(names...)
-	s := timeline.Switch{Kind: timeline.Failover, Epoch: 9, Ended: true, To: "db2", Reason: why,
+	s := timeline.Switch{Kind: timeline.KindFailover, Epoch: 9, Ended: true, To: "db2", Reason: why,
 		Milestones: ms, Serving: &at, Took: at}
 	for _, m := range ms {
-		if m.Name == timeline.Fenced {
+		if m.Name == timeline.MilestoneFenced {
 			s.Changes = []timeline.Change{{RecordSummary: timeline.RecordSummary{Phase: cluster.PhaseElecting}, At: m.At}}
 		}
 	}
@@ -50,17 +50,17 @@ func findScenario(t *testing.T, b api.OutageEstimate, name string) api.OutageSce
 // TestEstimateOutage_SumsKnownPhases checks that the estimate combines the settings, past
 // failovers, and past switchovers for the phases that both have in common.
 func TestEstimateOutage_SumsKnownPhases(t *testing.T) {
-	ms, at := buildMilestones(timeline.Accepted, 0, timeline.Drained, 10, timeline.Applied, 5, timeline.Chosen, 10,
-		timeline.Promoted, 30, timeline.GateOpen, 4, timeline.AddressBound, 6)
-	planned := timeline.Switch{Kind: timeline.Switchover, Epoch: 8, Ended: true, To: "db2",
+	ms, at := buildMilestones(timeline.MilestoneRequestAccepted, 0, timeline.MilestoneDrained, 10, timeline.MilestoneRelayLogApplied, 5, timeline.MilestoneCandidateChosen, 10,
+		timeline.MilestonePromoted, 30, timeline.MilestoneFirewallOpened, 4, timeline.MilestoneVIPBound, 6)
+	planned := timeline.Switch{Kind: timeline.KindSwitchover, Epoch: 8, Ended: true, To: "db2",
 		Milestones: ms, Serving: &at, Took: at,
-		Spans: []timeline.Span{{Node: "db2", Step: "endpoint dns", Took: millis(700), Outcome: timeline.OK}}}
+		Spans: []timeline.Span{{Node: "db2", Step: "endpoint dns", Took: millis(700), Outcome: timeline.OutcomeOK}}}
 	past := []timeline.Switch{
 		planned,
-		recordedFailover(cluster.PrimaryResigned, timeline.Confirmed, 5, timeline.Fenced, 15, timeline.PromisesReceived, 20,
-			timeline.Chosen, 10, timeline.GateOpen, 40),
-		recordedFailover(cluster.PrimaryHung, timeline.Confirmed, 1005, timeline.Fenced, 45, timeline.PromisesReceived, 20,
-			timeline.Chosen, 10, timeline.GateOpen, 40),
+		recordedFailover(cluster.PrimaryResigned, timeline.MilestoneFailureConfirmed, 5, timeline.MilestoneFenced, 15, timeline.MilestoneVotesReceived, 20,
+			timeline.MilestoneCandidateChosen, 10, timeline.MilestoneFirewallOpened, 40),
+		recordedFailover(cluster.PrimaryHung, timeline.MilestoneFailureConfirmed, 1005, timeline.MilestoneFenced, 45, timeline.MilestoneVotesReceived, 20,
+			timeline.MilestoneCandidateChosen, 10, timeline.MilestoneFirewallOpened, 40),
 	}
 
 	s := apitest.HealthyCluster()

@@ -209,21 +209,21 @@ func failoverHistory(epoch cluster.Epoch) []timeline.NodePart {
 		{190, 13, cluster.PhaseSteady, "db1", cluster.EpochBegan},
 	} {
 		now = c.at
-		nodes["db1"].RecordSwap(rec(c.phase, c.primary), c.rev, c.why, "")
+		nodes["db1"].RecordClusterRecordWrite(rec(c.phase, c.primary), c.rev, c.why, "")
 		now += 2
-		nodes["db2"].ObserveRecord(rec(c.phase, c.primary), c.rev)
+		nodes["db2"].ObserveClusterRecord(rec(c.phase, c.primary), c.rev)
 		if c.phase == cluster.PhaseElecting {
 			now = 100
-			nodes["db2"].Note(timeline.StepFence, timeline.OK, "")
+			nodes["db2"].RecordInstantStep(timeline.StepFence, timeline.OutcomeOK, "")
 		}
 		if c.phase == cluster.PhasePromoting {
-			nodes["db1"].RecordLossCheck(nil)
-			gate := nodes["db1"].Begin(timeline.StepOpenGate, "")
+			nodes["db1"].RecordDataLossCheck(nil)
+			gate := nodes["db1"].BeginStep(timeline.StepOpenFirewallGate, "")
 			now += 40
-			gate.End(timeline.OK, "")
-			nodes["db1"].Note(timeline.StepMarker, timeline.OK, "")
+			gate.End(timeline.OutcomeOK, "")
+			nodes["db1"].RecordInstantStep(timeline.StepWriteEpochMarker, timeline.OutcomeOK, "")
 		}
 	}
 
-	return append(nodes["db1"].UnsavedParts(), nodes["db2"].UnsavedParts()...)
+	return append(nodes["db1"].UnsavedTimelines(), nodes["db2"].UnsavedTimelines()...)
 }

@@ -168,7 +168,7 @@ func lastPrimaryChangeText(l api.SwitchSummary) string {
 			timeline.FormatTimestamp(l.At), timeline.FormatDuration(l.Took.Duration()), l.Reason, l.Epoch)
 	}
 	text := fmt.Sprintf("%s to %s at %s", l.Kind, l.To, timeline.FormatTimestamp(l.At))
-	if l.Kind != timeline.Bootstrap {
+	if l.Kind != timeline.KindBootstrap {
 		text += fmt.Sprintf(", %s without writes (%s)", timeline.FormatDuration(l.Took.Duration()), l.Reason)
 	}
 	return text + fmt.Sprintf("; baton history %d", l.Epoch)

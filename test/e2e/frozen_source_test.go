@@ -51,7 +51,7 @@ func testFrozenSource(t *testing.T, flavorName string) {
 			}
 			spans = spans[:0]
 			for _, span := range s.Spans {
-				if span.Step == timeline.StepStopReceiver && span.Outcome == timeline.OK {
+				if span.Step == timeline.StepStopReceiver && span.Outcome == timeline.OutcomeOK {
 					spans = append(spans, span)
 				}
 			}

@@ -57,7 +57,7 @@ func testIdleClientsAreReset(t *testing.T, f lab.Fault) {
 	if e := load.CountIdleConns(c.Stop(), 0); e.StillOpen != 0 || e.SawClose != idle {
 		t.Errorf("got idle clients %+v, want all %d to notice the failure", e, idle)
 	}
-	waitForHistoryStep(t, l, primary, timeline.StepTickle)
+	waitForHistoryStep(t, l, primary, timeline.StepResetClientConnections)
 }
 
 // waitReplicasTrackClients waits until every replica's agent tracks at least count client
@@ -96,7 +96,7 @@ func waitForHistoryStep(t *testing.T, l *lab.Lab, node string, step timeline.Ste
 		}
 		for _, s := range all {
 			for _, span := range s.Spans {
-				if span.Step == step && span.Outcome == timeline.OK {
+				if span.Step == step && span.Outcome == timeline.OutcomeOK {
 					t.Log(span.Detail)
 					return nil
 				}

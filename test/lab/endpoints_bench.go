@@ -218,8 +218,8 @@ func (l *Lab) readEndpointHistory(ctx context.Context, primary string) (gate clu
 		}
 		for _, e := range part.Events {
 			switch {
-			case e.Outcome != timeline.OK:
-			case e.Step == timeline.StepOpenGate:
+			case e.Outcome != timeline.OutcomeOK:
+			case e.Step == timeline.StepOpenFirewallGate:
 				if string(part.Node) == primary && gate == 0 {
 					gate = e.At.Add(e.Took)
 				}

@@ -118,16 +118,16 @@ func (t *Takeover) Run(ctx context.Context) {
 
 // resetClients resets all connections of the previous host.
 func (t *Takeover) resetClients(ctx context.Context, o resetRequest) {
-	span := t.timeline.Begin(timeline.StepTickle, "")
+	span := t.timeline.BeginStep(timeline.StepResetClientConnections, "")
 	log := t.ledger.Log.With("of", o.SourceNode, "epoch", o.epoch, "connections", len(o.Entries))
 	summary, err := t.sendTickleACKs(ctx, o)
 	detail := fmt.Sprintf("%d connections that %s had %s ago: %s",
 		len(o.Entries), o.SourceNode, clock.Now().Sub(o.At).Round(10*time.Millisecond), summary)
 	if err != nil {
-		span.End(timeline.Failed, fmt.Sprintf("%s: %v", detail, err))
+		span.End(timeline.OutcomeFailed, fmt.Sprintf("%s: %v", detail, err))
 		log.Warn("failed to reset the previous primary's client connections", "did", summary, "err", err)
 	} else {
-		span.End(timeline.OK, detail)
+		span.End(timeline.OutcomeOK, detail)
 		log.Info("reset the previous primary's client connections", "did", summary)
 	}
 

@@ -170,7 +170,7 @@ func TestTakeover_SkipsReconnectedClients(t *testing.T) {
 	gone := conntable.Connection{Local: at, Remote: netip.AddrPortFrom(netip.MustParseAddr("127.0.0.9"), back.Remote.Port())}
 
 	recorder := timeline.NewRecorder(timeline.Options{Node: "db2", Clock: "boot", Now: clock.Now})
-	recorder.ObserveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2"}, 1)
+	recorder.ObserveClusterRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2"}, 1)
 	k := NewLedger(Options{Self: "db2", Services: []netip.AddrPort{at}, Log: slog.New(slog.DiscardHandler)})
 	may := true
 	ctx, cancel := context.WithCancel(t.Context())
@@ -197,9 +197,9 @@ func TestTakeover_SkipsReconnectedClients(t *testing.T) {
 	if summary, err := to.sendTickleACKs(t.Context(), request); err == nil {
 		t.Errorf("got %q without owning the VIPs, want an error", summary)
 	}
-	part, _ := recorder.Part(6)
+	part, _ := recorder.EpochTimeline(6)
 	if !slices.ContainsFunc(part.Events, func(e timeline.Event) bool {
-		return e.Step == timeline.StepTickle && e.Outcome == timeline.OK &&
+		return e.Step == timeline.StepResetClientConnections && e.Outcome == timeline.OutcomeOK &&
 			strings.HasPrefix(e.Detail, "2 connections that db1 had ") &&
 			strings.HasSuffix(e.Detail, " ago: 1 notified, 1 already reconnected")
 	}) {

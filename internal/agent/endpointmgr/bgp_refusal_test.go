@@ -132,7 +132,7 @@ func (r refusalCase) checkReported(t *testing.T) {
 		t.Errorf("the timeline does not name the router that received the route: %s", text)
 	}
 	expect("the timeline of the settled endpoint",
-		func() string { return d.stepEvents(timeline.SeenByStep("road")) }, "failed: maintain endpoint: ")
+		func() string { return d.stepEvents(timeline.EndpointStatusStep("road")) }, "failed: maintain endpoint: ")
 	expect("the log of the settled endpoint", d.log.String, "maintain endpoint: ")
 	if all := d.log.String() + condition + status() + history(); strings.Contains(all, "hunter2") {
 		t.Errorf("a password is shown: %s", all)

@@ -43,7 +43,7 @@ func newFixture() *fixture {
 	r.Settings.Nodes = []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}
 	r.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 5, Phase: cluster.PhasePromoting, Primary: "db1"}
 	r.Cache.RecordRev = 51
-	r.timeline.ObserveRecord(r.Cache.Record, r.Cache.RecordRev)
+	r.timeline.ObserveClusterRecord(r.Cache.Record, r.Cache.RecordRev)
 	return r
 }
 
@@ -186,7 +186,7 @@ func (r *fixture) endpointEvents(name string) string {
 
 // stepEvents returns the timeline events of a step.
 func (r *fixture) stepEvents(step timeline.Step) string {
-	part, _ := r.timeline.Part(5)
+	part, _ := r.timeline.EpochTimeline(5)
 	var lines []string
 	for _, e := range part.Events {
 		if e.Step == step {

@@ -27,7 +27,7 @@ func (h *endpointTimeline) recordStateChange(t *timeline.Recorder, before, now e
 	case now.Want.Epoch != before.Want.Epoch || now.Want.Node != before.Want.Node:
 		h.beginTarget(t, before, now)
 	case (now.Converged || now.SetUnverified) && h.updateEvent != nil:
-		h.updateEvent.End(timeline.OK, successDetail(before, now))
+		h.updateEvent.End(timeline.OutcomeOK, successDetail(before, now))
 		h.updateEvent, h.lastStatus = nil, now.StatusText
 	}
 	h.recordProblem(t, now)
@@ -42,12 +42,12 @@ func (h *endpointTimeline) beginTarget(t *timeline.Recorder, before, now endpoin
 		if before.Problem != nil {
 			why = before.Problem.Error()
 		}
-		h.updateEvent.End(timeline.Failed, why)
+		h.updateEvent.End(timeline.OutcomeFailed, why)
 	}
 
 	*h = endpointTimeline{problems: map[timeline.Step][]string{}}
 	if now.Want.Node != "" {
-		h.updateEvent = t.Begin(timeline.EndpointStep(now.Name), string(now.Kind))
+		h.updateEvent = t.BeginStep(timeline.EndpointStep(now.Name), string(now.Kind))
 	}
 }
 
@@ -78,13 +78,13 @@ func (h *endpointTimeline) recordProblem(t *timeline.Recorder, now endpoint.Stat
 
 	step := timeline.EndpointStep(now.Name)
 	if now.Converged {
-		step = timeline.SeenByStep(now.Name)
+		step = timeline.EndpointStatusStep(now.Name)
 	}
 	problem, recorded := now.Problem.Error(), h.problems[step]
 	if len(recorded) >= maxTimelineEntries || slices.Contains(recorded, problem) {
 		return
 	}
-	t.Note(step, timeline.Failed, problem)
+	t.RecordInstantStep(step, timeline.OutcomeFailed, problem)
 	h.problems[step] = append(recorded, problem)
 }
 
@@ -95,6 +95,6 @@ func (h *endpointTimeline) recordStatusChange(t *timeline.Recorder, before, now 
 		now.StatusText == "" || now.StatusText == h.lastStatus || h.statusChangeCount >= maxTimelineEntries {
 		return
 	}
-	t.Note(timeline.SeenByStep(now.Name), timeline.OK, now.StatusText)
+	t.RecordInstantStep(timeline.EndpointStatusStep(now.Name), timeline.OutcomeOK, now.StatusText)
 	h.lastStatus, h.statusChangeCount = now.StatusText, h.statusChangeCount+1
 }

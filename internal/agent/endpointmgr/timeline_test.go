@@ -49,7 +49,7 @@ func TestEndpointTimeline_LimitsRecordedStatusChanges(t *testing.T) {
 		h.recordStateChange(r.timeline, before, now)
 	}
 	want := []string{"ok: points to db1", "ok: a", "ok: a; b", "ok: c"}
-	got := strings.Split(r.endpointEvents("name")+"\n"+r.stepEvents(timeline.SeenByStep("name")), "\n")
+	got := strings.Split(r.endpointEvents("name")+"\n"+r.stepEvents(timeline.EndpointStatusStep("name")), "\n")
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("on the timeline:\n%s", diff)
 	}

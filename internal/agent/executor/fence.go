@@ -19,7 +19,7 @@ const vipWithdrawTimeout = time.Second
 // fenced.
 func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	h.Lease.RevokeLease(epoch) // after this call, no lease renewal can reopen the firewall gate
-	closeErr := h.withTimelineEvent(timeline.StepCloseGate, func() error { return h.Gate.Close(ctx) })
+	closeErr := h.withTimelineEvent(timeline.StepCloseFirewallGate, func() error { return h.Gate.Close(ctx) })
 	if closeErr != nil && !errors.Is(closeErr, ErrNoGate) {
 		return node.StepResult{}, fmt.Errorf("close the firewall gate: %w", closeErr)
 	}
@@ -28,7 +28,7 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 	}
 
 	// TCP resets reach the clients only while the VIP is still bound.
-	resetErr := h.withTimelineEvent(timeline.StepSockets, func() error {
+	resetErr := h.withTimelineEvent(timeline.StepDestroySockets, func() error {
 		n, err := h.Sockets.DestroyClients(ctx)
 		h.Log.Info("client sockets destroyed", "count", n, "epoch", epoch)
 		return err
@@ -36,7 +36,7 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 
 	var withdrawErr error
 	wait := h.Time.Go(func() { withdrawErr = h.withdrawVIPs(ctx) })
-	readOnlyErr := h.withTimelineEvent(timeline.StepReadOnly, func() error { return h.setReadOnlyOrKill(ctx) })
+	readOnlyErr := h.withTimelineEvent(timeline.StepSetReadOnly, func() error { return h.setReadOnlyOrKill(ctx) })
 	wait()
 	if readOnlyErr != nil {
 		return node.StepResult{}, errors.Join(readOnlyErr, withdrawErr)

@@ -93,7 +93,7 @@ func (h *Host) performInSession(ctx context.Context, session db.Session, s recon
 func (h *Host) makeElectionPromise(ctx context.Context, session db.Session, epoch cluster.Epoch) (node.StepResult, error) {
 	var none node.StepResult
 	others := h.Settings().DataNodesExcept(h.Self)
-	err := h.withTimelineEvent(timeline.StepBlock, func() error { return h.Gate.Block(ctx, others...) })
+	err := h.withTimelineEvent(timeline.StepBlockReplication, func() error { return h.Gate.Block(ctx, others...) })
 	if err != nil && !errors.Is(err, ErrNoGate) {
 		return none, fmt.Errorf("block the path to the old source: %w", err)
 	}

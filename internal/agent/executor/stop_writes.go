@@ -51,14 +51,14 @@ func (h *Host) stopWrites(ctx context.Context, session db.Session, a stopWritesA
 		h.Log.Warn("failed to disable the scheduled events", "err", err)
 	}
 	held := h.Time.Now()
-	end := h.BeginTimelineEvent(timeline.StepHoldGate)
+	end := h.BeginTimelineEvent(timeline.StepSuspendClients)
 	defer func() { end(err) }()
 	if err := h.pauseClientTraffic(ctx, true); err != nil {
 		h.resumeNewConns(ctx)
 		return final, err
 	}
 	idle := h.awaitInFlightRequests(ctx, session)
-	err = h.withTimelineEvent(timeline.StepReadOnly, func() error { return session.SetReadOnly(ctx, true, limit.remaining()) })
+	err = h.withTimelineEvent(timeline.StepSetReadOnly, func() error { return session.SetReadOnly(ctx, true, limit.remaining()) })
 	if err != nil {
 		if idle && a.canUndo && errors.Is(err, db.ErrLockWait) {
 			err = fmt.Errorf("%w: %w", errLockHeld, err)

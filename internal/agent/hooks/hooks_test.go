@@ -33,7 +33,7 @@ type hookFixture struct {
 
 // timelineEvents returns a hook's events in the timeline.
 func (h *hookFixture) timelineEvents(name string) string {
-	part, _ := h.opts.Timeline.Part(6)
+	part, _ := h.opts.Timeline.EpochTimeline(6)
 	var lines []string
 	for _, e := range part.Events {
 		if e.Step == timeline.Step("hook "+name) {
@@ -55,7 +55,7 @@ func newHookFixture(node cluster.NodeName, all ...config.Hook) *hookFixture {
 		Timeline:          timeline.NewRecorder(timeline.Options{Node: node, Now: clock.Now}),
 		OnVerdict:         func(request, why string) { h.verdicts <- [2]string{request, why} },
 		OnFailuresChanged: func(which string) { h.failed.Store(&which) }})
-	h.opts.Timeline.ObserveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db1"}, 60)
+	h.opts.Timeline.ObserveClusterRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db1"}, 60)
 	return h
 }
 

@@ -61,17 +61,17 @@ func (s *Set) runHook(ctx context.Context, h hook, m hookEvent) {
 	}
 
 	what := m.When + " " + string(m.Phase)
-	span, began := s.opts.Timeline.Begin(timeline.HookStep(h.Name), what), clock.Now()
+	span, began := s.opts.Timeline.BeginStep(timeline.HookStep(h.Name), what), clock.Now()
 	printed, err := runcmd.Command{Args: h.Command, Env: m.environment(), Input: append(input, '\n'),
 		Timeout: h.Limit}.Run(ctx)
 	log := s.opts.Log.With("hook", h.Name, "when", m.When, "phase", m.Phase, "epoch", m.Epoch,
 		"took", clock.Now().Sub(began).Round(time.Millisecond))
 	if err != nil {
 		log.Warn("a hook failed", "err", err)
-		span.End(timeline.Failed, what+": "+err.Error())
+		span.End(timeline.OutcomeFailed, what+": "+err.Error())
 	} else {
 		log.Info("a hook succeeded", "printed", printed)
-		span.End(timeline.OK, what)
+		span.End(timeline.OutcomeOK, what)
 	}
 
 	if ctx.Err() == nil {

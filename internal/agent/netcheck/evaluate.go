@@ -173,7 +173,7 @@ func (m vipProblems) String() string {
 // timelineResult returns the outcome and text of one node's report for the timeline.
 func (m vipEvaluator) timelineResult(l nodeReport) (timeline.Outcome, string) {
 	if l.err != nil {
-		return timeline.Failed, l.err.Error()
+		return timeline.OutcomeFailed, l.err.Error()
 	}
 	var found vipProblems
 	var all []string
@@ -189,9 +189,9 @@ func (m vipEvaluator) timelineResult(l nodeReport) (timeline.Outcome, string) {
 	}
 
 	if len(found.byReason) > 0 || elsewhere {
-		return timeline.Failed, strings.Join(all, "; ")
+		return timeline.OutcomeFailed, strings.Join(all, "; ")
 	}
-	return timeline.OK, strings.Join(all, "; ")
+	return timeline.OutcomeOK, strings.Join(all, "; ")
 }
 
 // describeLookup returns the result of one VIP lookup as text.

@@ -97,7 +97,7 @@ func TestVIPCheck_FindsProblemsInNeighbourLookups(t *testing.T) {
 				t.Errorf("announced again: %v", now.affectedIPs)
 			}
 			outcome, text := m.timelineResult(report)
-			if text != tt.wantText || (outcome == timeline.Failed) != (len(tt.wantProblems) > 0) {
+			if text != tt.wantText || (outcome == timeline.OutcomeFailed) != (len(tt.wantProblems) > 0) {
 				t.Errorf("on the timeline: %s, %q, want %q", outcome, text, tt.wantText)
 			}
 		})
@@ -110,15 +110,15 @@ func TestVIPCheck_TimelineShowsLoginThroughVIP(t *testing.T) {
 		outcome  timeline.Outcome
 		wantText string
 	}{
-		"the primary": {LoginResult{Server: 12, After: 2 * time.Millisecond}, timeline.OK,
+		"the primary": {LoginResult{Server: 12, After: 2 * time.Millisecond}, timeline.OutcomeOK,
 			"a login through 10.77.0.10 reaches db2, 2 ms"},
-		"the previous primary": {LoginResult{Server: 11, After: 2 * time.Millisecond}, timeline.Failed,
+		"the previous primary": {LoginResult{Server: 11, After: 2 * time.Millisecond}, timeline.OutcomeFailed,
 			"a login through 10.77.0.10 reaches db1, 2 ms"},
-		"a foreign server": {LoginResult{Server: 99}, timeline.Failed,
+		"a foreign server": {LoginResult{Server: 99}, timeline.OutcomeFailed,
 			"a login through 10.77.0.10 reaches a server with ID 99, which is not in this cluster"},
-		"no server": {LoginResult{Failure: "connection refused"}, timeline.Failed,
+		"no server": {LoginResult{Failure: "connection refused"}, timeline.OutcomeFailed,
 			"a login through 10.77.0.10 fails: connection refused"},
-		"a server that denies access": {LoginResult{Failure: "Access denied", Denied: true}, timeline.OK,
+		"a server that denies access": {LoginResult{Failure: "Access denied", Denied: true}, timeline.OutcomeOK,
 			"a server responds to a login through 10.77.0.10, but rejects it: Access denied"},
 	} {
 		t.Run(name, func(t *testing.T) {

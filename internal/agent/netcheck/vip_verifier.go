@@ -193,7 +193,7 @@ func (o *VIPVerifier) collectReports(ctx context.Context, nodes []cluster.NodeNa
 		all.Go(func() {
 			var span *timeline.RunningStep
 			if onTimeline(n) {
-				span = o.Timeline.Begin(timeline.SeenFromStep(n), "")
+				span = o.Timeline.BeginStep(timeline.RouteCheckStep(n), "")
 			}
 			call, cancel := context.WithTimeout(ctx, RequestTimeout)
 			defer cancel()

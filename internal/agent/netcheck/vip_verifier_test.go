@@ -112,7 +112,7 @@ func newFakeNetwork() *fakeNetwork {
 			n.actions.conditions = all
 		}})
 
-	n.Timeline.ObserveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1"}, 60)
+	n.Timeline.ObserveClusterRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1"}, 60)
 	return n
 }
 
@@ -124,7 +124,7 @@ func (n *fakeNetwork) setLookup(name cluster.NodeName, s vip.LookupResult) {
 }
 
 func (n *fakeNetwork) events() map[timeline.Step][]string {
-	part, _ := n.Timeline.Part(6)
+	part, _ := n.Timeline.EpochTimeline(6)
 	all := map[timeline.Step][]string{}
 	for _, e := range part.Events {
 		all[e.Step] = append(all[e.Step], string(e.Outcome)+": "+e.Detail)

@@ -62,7 +62,7 @@ func HealthyCluster() api.Snapshot {
 			Writers: []netip.Addr{netip.MustParseAddr("10.77.0.50"), netip.MustParseAddr("fd77::50")},
 		},
 		LastSwitch: &api.SwitchSummary{
-			Epoch: 7, Kind: timeline.Failover, From: "db2", To: "db1", Reason: cluster.PrimaryResigned,
+			Epoch: 7, Kind: timeline.KindFailover, From: "db2", To: "db1", Reason: cluster.PrimaryResigned,
 			At: "2026-03-01T02:58:07Z", Took: timeline.Millis(140 * time.Millisecond),
 		},
 	}

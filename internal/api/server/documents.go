@@ -28,7 +28,7 @@ func (s *Server) readHistory(ctx context.Context) ([]timeline.Switch, error) {
 		return nil, &api.Error{Status: http.StatusServiceUnavailable,
 			Message: fmt.Sprintf("read the history from the store: %v", err)}
 	}
-	return timeline.GroupSwitches(parts), nil
+	return timeline.GroupByPrimaryChange(parts), nil
 }
 
 // History returns all recorded failovers and switchovers, oldest first.
@@ -63,7 +63,7 @@ func (s *Server) handleSwitch(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	one, ok := timeline.Find(all, cluster.Epoch(epoch))
+	one, ok := timeline.FindByEpoch(all, cluster.Epoch(epoch))
 	if !ok {
 		return &api.Error{Status: http.StatusNotFound, Message: fmt.Sprintf("no switch is recorded for epoch %d", epoch),
 			Hint: "`baton history` lists the recorded switches"}

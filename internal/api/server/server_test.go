@@ -243,11 +243,11 @@ func TestHistory_MergesNodeParts(t *testing.T) {
 	now := cluster.Instant(1000)
 	r := timeline.NewRecorder(timeline.Options{Node: "db1", Clock: "x",
 		Now: func() cluster.Instant { now += 1_000_000; return now }})
-	r.RecordSwap(cluster.Record{Epoch: 8, Phase: cluster.PhaseFencing, Previous: "db1", Reason: cluster.LeaseExpired}, 200,
+	r.RecordClusterRecordWrite(cluster.Record{Epoch: 8, Phase: cluster.PhaseFencing, Previous: "db1", Reason: cluster.LeaseExpired}, 200,
 		"", "")
-	r.RecordSwap(cluster.Record{Epoch: 8, Phase: cluster.PhaseSteady, Primary: "db2", Previous: "db1",
+	r.RecordClusterRecordWrite(cluster.Record{Epoch: 8, Phase: cluster.PhaseSteady, Primary: "db2", Previous: "db1",
 		Reason: cluster.LeaseExpired}, 201, "", "")
-	c.SetHistory(r.UnsavedParts())
+	c.SetHistory(r.UnsavedTimelines())
 	all, err := client.History(t.Context())
 	if err != nil || len(all) != 1 || all[0].To != "db2" {
 		t.Fatalf("got %+v, %v", all, err)

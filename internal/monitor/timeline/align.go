@@ -8,58 +8,60 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// cutOffThreshold is the delay above which a node is considered to have been partitioned, and not
-// just to have a slow watch.
-const cutOffThreshold = Millis(100 * time.Millisecond)
+// partitionDelayThreshold is the delay in observing store changes above which a node is considered
+// to have been partitioned, and not just to have a slow watch.
+const partitionDelayThreshold = Millis(100 * time.Millisecond)
 
-// unbounded represents an unknown bound on a clock offset.
-const unbounded = time.Duration(math.MaxInt64)
+// unknownOffsetBound represents an unknown bound on a clock offset.
+const unknownOffsetBound = time.Duration(math.MaxInt64)
 
-// alignClocks determines each node's clock reading at the time of the first record change.
+// alignClocks determines what each node's clock showed at the time of the first cluster record
+// change.
 //
 // No node can observe a write to the store before its writer made it. Each pair of a write and an
 // observation therefore bounds the offset between two clocks from one side. Writes in both
 // directions bound it from both sides, and the remaining interval is the accuracy of the alignment.
 func alignClocks(sources []*clockSource, changes []Change) {
 	first := changes[0].Rev
-	ref := referenceSource(sources, first)
+	ref := referenceClockSource(sources, first)
 	for _, src := range sources {
 		if src == ref {
 			continue
 		}
 		off, within, ok := clockOffset(sources, ref, src)
-		src.zero, src.alignment.Accuracy, src.alignment.Unaligned = cluster.Instant(off), toMillis(within), !ok
+		src.timeZero, src.alignment.Accuracy, src.alignment.Unaligned = cluster.Instant(off), toMillis(within), !ok
 	}
 
-	ref.zero = 0
+	ref.timeZero = 0
 
-	// So far, time zero is the start of ref's clock. Move it to the first record change, as timed
-	// by the node that made the change, or else by the first node that observed it. If neither has
-	// saved its part yet, use the next change with a known time, or else the earliest event.
-	at, seen := changeTime(sources, first)
+	// So far, time zero is the start of the reference clock. Move it to the first cluster record
+	// change, as timed by the node that made the change, or else by the first node that observed
+	// it. If neither has saved its timeline yet, use the next change with a known time, or else the
+	// earliest event.
+	at, seen := recordChangeTime(sources, first)
 	for _, c := range changes[1:] {
 		if seen {
 			break
 		}
-		at, seen = changeTime(sources, c.Rev)
+		at, seen = recordChangeTime(sources, c.Rev)
 	}
 
 	if !seen {
 		at = firstEventTime(sources)
 	}
 	for _, src := range sources {
-		src.zero += at
+		src.timeZero += at
 	}
 }
 
-// changeTime returns the time of a record change on the reference clock.
-func changeTime(sources []*clockSource, rev cluster.Revision) (at cluster.Instant, seen bool) {
+// recordChangeTime returns the time of a cluster record change on the reference clock.
+func recordChangeTime(sources []*clockSource, rev cluster.Revision) (at cluster.Instant, seen bool) {
 	for _, src := range sources {
 		m, ok := src.observations[rev]
 		if !ok || src.alignment.Unaligned {
 			continue
 		}
-		if t := m.at - src.zero; !seen || m.isWriter || t < at {
+		if t := m.at - src.timeZero; !seen || m.isWriter || t < at {
 			at, seen = t, true
 		}
 		if m.isWriter {
@@ -74,7 +76,7 @@ func firstEventTime(sources []*clockSource) cluster.Instant {
 	seen := false
 	for _, src := range sources {
 		for _, e := range src.events {
-			if t := e.At - src.zero; !src.alignment.Unaligned && (!seen || t < at) {
+			if t := e.At - src.timeZero; !src.alignment.Unaligned && (!seen || t < at) {
 				at, seen = t, true
 			}
 		}
@@ -82,10 +84,10 @@ func firstEventTime(sources []*clockSource) cluster.Instant {
 	return at
 }
 
-// referenceSource returns the source whose clock the others are aligned to: the one that made the
-// first change, or else the one that made the most changes. The sources are sorted, so every node
-// breaks ties in the same way.
-func referenceSource(sources []*clockSource, first cluster.Revision) *clockSource {
+// referenceClockSource returns the node timeline whose clock the others are aligned to: that of the
+// node that made the first cluster record change, or else of the node that made the most store
+// changes. The sources are sorted, so every node breaks ties in the same way.
+func referenceClockSource(sources []*clockSource, first cluster.Revision) *clockSource {
 	best, most := sources[0], -1
 	for _, src := range sources {
 		made := 0
@@ -110,18 +112,18 @@ func referenceSource(sources []*clockSource, first cluster.Revision) *clockSourc
 func clockOffset(sources []*clockSource, ref, src *clockSource) (off, within time.Duration, ok bool) {
 	atMost, least := tightestOffsetBound(sources, ref, src), tightestOffsetBound(sources, src, ref)
 	switch {
-	case atMost == unbounded && least == unbounded:
+	case atMost == unknownOffsetBound && least == unknownOffsetBound:
 		off, ok = medianObservationOffset(ref, src)
 		return off, 0, ok
-	case least == unbounded:
+	case least == unknownOffsetBound:
 		return atMost, 0, true
-	case atMost == unbounded:
+	case atMost == unknownOffsetBound:
 		return -least, 0, true
 	}
 
 	atLeast := -least
 	width := atMost - atLeast
-	if width > cutOffThreshold.Duration() {
+	if width > partitionDelayThreshold.Duration() {
 		// The node observed the others' writes late because it was partitioned. Its own writes are
 		// reliable, because it made them while it was connected.
 		return atLeast, 0, true
@@ -137,7 +139,7 @@ func tightestOffsetBound(sources []*clockSource, a, b *clockSource) time.Duratio
 		if via == a || via == b {
 			continue
 		}
-		if x, y := directOffsetBound(a, via), directOffsetBound(via, b); x != unbounded && y != unbounded {
+		if x, y := directOffsetBound(a, via), directOffsetBound(via, b); x != unknownOffsetBound && y != unknownOffsetBound {
 			best = min(best, x+y)
 		}
 	}
@@ -147,7 +149,7 @@ func tightestOffsetBound(sources []*clockSource, a, b *clockSource) time.Duratio
 // directOffsetBound returns an upper bound on how far b's clock is ahead of a's. It relies on the
 // fact that b cannot observe a write before a has made it.
 func directOffsetBound(a, b *clockSource) time.Duration {
-	best := unbounded
+	best := unknownOffsetBound
 	for rev, wrote := range a.observations {
 		if saw, ok := b.observations[rev]; ok && wrote.isWriter {
 			best = min(best, saw.at.Sub(wrote.at))
@@ -157,7 +159,8 @@ func directOffsetBound(a, b *clockSource) time.Duration {
 }
 
 // medianObservationOffset estimates the clock offset by assuming that two nodes observed the same
-// changes simultaneously. It is the fallback if the parts of all writers are missing.
+// store changes simultaneously. It is the fallback if the timelines of all nodes that wrote these
+// changes are missing.
 func medianObservationOffset(a, b *clockSource) (time.Duration, bool) {
 	var diffs []time.Duration
 	for rev, m := range a.observations {

@@ -53,11 +53,12 @@ func formatTransactionCount(n uint64) string {
 	return fmt.Sprintf("%d transactions", n)
 }
 
-// RecordBackFill attaches the result to the running or most recent back-fill step.
+// RecordBackFill attaches a back-fill result (the transactions recovered from the failed primary's
+// binary log) to the running or most recent back-fill step.
 func (r *Recorder) RecordBackFill(f BackFill) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, p := range slices.Backward(r.parts) {
+	for _, p := range slices.Backward(r.epochTimelines) {
 		for _, e := range slices.Backward(p.events) {
 			if e.Step == StepBackFill {
 				e.BackFill, e.Detail = &f, f.String()

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestBackFill_String(t *testing.T) {
+func TestBackFill_StringDescribesRecoveredAndLostTransactions(t *testing.T) {
 	for want, f := range map[string]BackFill{
 		"no transaction in the binary log of db1 was lost": {From: "db1", Reason: cluster.BackFilled, Known: true},
 		"1 transaction recovered from the binary log of db1: 0-1-7; no transaction in the binary log of db1 was lost": {
@@ -26,20 +26,20 @@ func TestBackFill_String(t *testing.T) {
 
 // The result that the new primary records during the back-fill step must appear in the merged
 // switch, both in JSON and in text.
-func TestBackFill_AppearsInMergedSwitch(t *testing.T) {
+func TestBackFill_ResultAppearsInMergedFailoverTimeline(t *testing.T) {
 	at := cluster.Instant(0)
 	r := NewRecorder(Options{Node: "db2", Clock: "boot", Now: func() cluster.Instant { at += 1_000_000; return at }})
-	r.ObserveRecord(cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}, 10)
-	r.ObserveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhaseElecting, Previous: "db1", Reason: cluster.PrimaryResigned}, 11)
-	r.ObserveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1",
+	r.ObserveClusterRecord(cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}, 10)
+	r.ObserveClusterRecord(cluster.Record{Epoch: 6, Phase: cluster.PhaseElecting, Previous: "db1", Reason: cluster.PrimaryResigned}, 11)
+	r.ObserveClusterRecord(cluster.Record{Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2", Previous: "db1",
 		Reason: cluster.PrimaryResigned}, 12)
-	step := r.Begin(StepBackFill, "back-fill db1")
+	step := r.BeginStep(StepBackFill, "back-fill db1")
 	r.RecordBackFill(BackFill{From: "db1", Reason: cluster.BackFilled, Known: true, Recovered: 2, GTIDs: "0-1-7..8"})
-	step.End(OK, "")
-	r.ObserveRecord(cluster.Record{Epoch: 6, Phase: cluster.PhaseSteady, Primary: "db2", Previous: "db1",
+	step.End(OutcomeOK, "")
+	r.ObserveClusterRecord(cluster.Record{Epoch: 6, Phase: cluster.PhaseSteady, Primary: "db2", Previous: "db1",
 		Reason: cluster.PrimaryResigned}, 13)
 
-	part, _ := r.Part(6)
+	part, _ := r.EpochTimeline(6)
 	stored, err := Encode(part)
 	if err == nil {
 		part, err = Decode(stored)

@@ -13,35 +13,35 @@ import (
 )
 
 // waterfallRow is one line of a waterfall chart, in text or SVG. It shows either a step of a node
-// or a record change.
+// or a cluster record change.
 type waterfallRow struct {
 	change *Change
 	span   *Span
-	at     Millis // relative to Switch.Began
+	start  Millis // start time of the row, relative to Switch.Began
 	end    Millis
 }
 
 // timeScale is the time range that a waterfall chart shows.
 type timeScale struct {
-	length Millis // measured from Switch.Began; never zero
+	length Millis // time covered by the chart, from Switch.Began; never zero
 }
 
-// waterfallRows returns the rows of a switch's waterfall chart in chronological order. A record
-// change comes before the steps that start at the same time.
+// waterfallRows returns the rows of the waterfall chart of a failover or switchover, in
+// chronological order. A cluster record change comes before the steps that start at the same time.
 func waterfallRows(s Switch) ([]waterfallRow, timeScale) {
 	var rs []waterfallRow
 	for i := range s.Changes {
 		at := s.Changes[i].At - s.Began
-		rs = append(rs, waterfallRow{change: &s.Changes[i], at: at, end: at})
+		rs = append(rs, waterfallRow{change: &s.Changes[i], start: at, end: at})
 	}
 	for i := range s.Spans {
-		// Steps that ended before the switch began are unrelated, except the hooks that it waited
-		// for.
+		// Steps that ended before the failover or switchover began are unrelated to it, except for
+		// the hooks that it waited for.
 		if sp := &s.Spans[i]; (sp.End() >= s.Began || sp.Step.isHook()) && !s.isTransientFailure(*sp) {
-			rs = append(rs, waterfallRow{span: sp, at: sp.Start - s.Began, end: sp.End() - s.Began})
+			rs = append(rs, waterfallRow{span: sp, start: sp.Start - s.Began, end: sp.End() - s.Began})
 		}
 	}
-	slices.SortStableFunc(rs, func(a, b waterfallRow) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(rs, func(a, b waterfallRow) int { return cmp.Compare(a.start, b.start) })
 	return rs, chooseTimeScale(s, rs)
 }
 
@@ -49,15 +49,15 @@ func waterfallRows(s Switch) ([]waterfallRow, timeScale) {
 // retry. Such a failure caused no delay and needs no action from the operator.
 func (s Switch) isTransientFailure(failed Span) bool {
 	const atOnce, soon = Millis(10 * time.Millisecond), Millis(time.Second)
-	return failed.Outcome == Failed && failed.Took < atOnce && slices.ContainsFunc(s.Spans, func(sp Span) bool {
-		return sp.Node == failed.Node && sp.Step == failed.Step && sp.Outcome == OK &&
+	return failed.Outcome == OutcomeFailed && failed.Took < atOnce && slices.ContainsFunc(s.Spans, func(sp Span) bool {
+		return sp.Node == failed.Node && sp.Step == failed.Step && sp.Outcome == OutcomeOK &&
 			sp.Start >= failed.End() && sp.Start-failed.End() < soon
 	})
 }
 
-// chooseTimeScale returns a scale that covers everything until the new epoch is steady. Much later
-// steps, such as a replica that reconnects a minute later, run off the edge so that they do not
-// compress the rest.
+// chooseTimeScale returns a chart scale that covers everything until the new epoch reaches the
+// steady phase. Much later steps, such as a replica that reconnects a minute later, run off the
+// edge so that they do not compress the rest.
 func chooseTimeScale(s Switch, rs []waterfallRow) timeScale {
 	core := s.totalDuration()
 	for _, c := range s.Changes {
@@ -109,7 +109,7 @@ func tickLabel(at Millis) string {
 	}
 }
 
-func (t TextRenderer) writeBars(b *strings.Builder, s Switch) {
+func (t TextRenderer) writeWaterfallBars(b *strings.Builder, s Switch) {
 	rs, sc := waterfallRows(s)
 	nodeW, stepW := 4, 6
 	for _, r := range rs {
@@ -137,30 +137,30 @@ func (t TextRenderer) writeBars(b *strings.Builder, s Switch) {
 func (t TextRenderer) formatRow(s Switch, r waterfallRow, sc timeScale, nodeW, stepW, barW, detailW int) string {
 	if c := r.change; c != nil {
 		head := fmt.Sprintf("%s e%d", c.Phase, c.Epoch)
-		return t.colorize(dim, fmt.Sprintf("  %-*s %9s %9s %s", nodeW+stepW+1, truncateText(head, nodeW+stepW+1),
-			FormatDuration(r.at.Duration()), "", t.formatChangeMarker(r, sc, barW)))
+		return t.colorize(ansiDim, fmt.Sprintf("  %-*s %9s %9s %s", nodeW+stepW+1, truncateText(head, nodeW+stepW+1),
+			FormatDuration(r.start.Duration()), "", t.formatRecordChangeSymbol(r, sc, barW)))
 	}
 
 	sp := r.span
 	took := FormatDuration(sp.Took.Duration())
 	switch sp.Outcome {
-	case Open:
+	case OutcomeUnfinished:
 		took = "not ended"
-	case Failed:
+	case OutcomeFailed:
 		took += "!"
 	}
 
 	line := fmt.Sprintf("  %-*s %-*s %9s %9s %s", nodeW, truncateText(Sanitize(string(sp.Node)), nodeW), stepW,
 		truncateText(Sanitize(string(sp.Step)), stepW),
-		FormatDuration(r.at.Duration()), took, t.formatBar(r, sc, barW))
+		FormatDuration(r.start.Duration()), took, t.formatBar(r, sc, barW))
 	detail := Sanitize(sp.Detail)
 	switch {
-	case detail == "" && sp.Outcome != Failed:
-	case detailW > 0 && sp.Outcome != Failed:
+	case detail == "" && sp.Outcome != OutcomeFailed:
+	case detailW > 0 && sp.Outcome != OutcomeFailed:
 		line += "  " + truncateText(detail, detailW-2)
-	case sp.Outcome == Failed:
-		line = t.colorize(red, strings.TrimRight(line, " ")) + "\n" + strings.Repeat(" ",
-			nodeW+3) + t.colorize(red, truncateText("failed: "+cmp.Or(detail, "-"), t.width()-nodeW-3))
+	case sp.Outcome == OutcomeFailed:
+		line = t.colorize(ansiRed, strings.TrimRight(line, " ")) + "\n" + strings.Repeat(" ",
+			nodeW+3) + t.colorize(ansiRed, truncateText("failed: "+cmp.Or(detail, "-"), t.width()-nodeW-3))
 	}
 	return line
 }
@@ -170,7 +170,7 @@ func (t TextRenderer) formatAxis(sc timeScale, width int) string {
 	free := 0
 	for _, at := range sc.ticks(max(2, width/12)) {
 		label := []rune(tickLabel(at))
-		pos := sc.column(at, width)
+		pos := sc.columnOf(at, width)
 		if pos < free || pos+len(label) > width {
 			continue
 		}
@@ -180,29 +180,29 @@ func (t TextRenderer) formatAxis(sc timeScale, width int) string {
 	return string(axis)
 }
 
-func (sc timeScale) column(at Millis, width int) int {
+func (sc timeScale) columnOf(at Millis, width int) int {
 	return min(width-1, int(int64(max(at, 0))*int64(width)/int64(sc.length)))
 }
 
-// formatBar draws a span as a bar of at least one character, with an arrow if it runs off the
-// scale.
+// formatBar draws the duration of a step as a bar of at least one character, with an arrow if the
+// bar runs off the chart.
 func (t TextRenderer) formatBar(r waterfallRow, sc timeScale, width int) string {
 	full, point, off := "#", "|", ">"
 	if t.Unicode {
 		full, point, off = "█", "▏", "▸"
 	}
-	if r.at > sc.length {
+	if r.start > sc.length {
 		return strings.Repeat(" ", width-1) + off
 	}
-	from := sc.column(r.at, width)
+	from := sc.columnOf(r.start, width)
 	indent := strings.Repeat(" ", from)
-	if r.span.Outcome == Open || r.end > sc.length {
+	if r.span.Outcome == OutcomeUnfinished || r.end > sc.length {
 		return indent + strings.Repeat(full, width-1-from) + off
 	}
-	begin, end := sc.columnInEighths(r.at, width), sc.columnInEighths(r.end, width)
+	begin, end := sc.columnInEighths(r.start, width), sc.columnInEighths(r.end, width)
 	whole, rest := end/8-from, end%8
 	if end-begin < 8 {
-		whole, rest = 0, end-begin // one character is enough, even if the span crosses a cell boundary
+		whole, rest = 0, end-begin // use one character, even if the short bar crosses a column boundary
 	}
 	switch {
 	case whole == 0 && (rest == 0 || !t.Unicode):
@@ -218,15 +218,15 @@ func (sc timeScale) columnInEighths(at Millis, width int) int {
 	return int(int64(max(at, 0)) * int64(width) * 8 / int64(sc.length))
 }
 
-func (t TextRenderer) formatChangeMarker(r waterfallRow, sc timeScale, width int) string {
+func (t TextRenderer) formatRecordChangeSymbol(r waterfallRow, sc timeScale, width int) string {
 	dot, mark, off := "-", "*", ">"
 	if t.Unicode {
 		dot, mark, off = "┄", "◆", "▸"
 	}
-	if r.at > sc.length {
+	if r.start > sc.length {
 		return strings.Repeat(dot, width-1) + off
 	}
-	col := sc.column(r.at, width)
+	col := sc.columnOf(r.start, width)
 	return strings.Repeat(dot, col) + mark + strings.Repeat(dot, width-1-col)
 }
 

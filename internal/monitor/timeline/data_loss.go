@@ -8,23 +8,23 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// RecordLossCheck records why the new primary may lack acknowledged writes.
+// RecordDataLossCheck records why the new primary may lack acknowledged writes.
 // Without risks, it records that the election found none.
-func (r *Recorder) RecordLossCheck(risks []cluster.ReadinessReason) {
+func (r *Recorder) RecordDataLossCheck(risks []cluster.ReadinessReason) {
 	if len(risks) == 0 {
-		r.Note(StepLossCheck, Cleared, "")
+		r.RecordInstantStep(StepDataLossCheck, OutcomeFalseAlarm, "")
 	}
 	for _, risk := range risks {
-		r.Note(StepLossCheck, OK, FormatReason(risk.Reason, risk.Detail))
+		r.RecordInstantStep(StepDataLossCheck, OutcomeOK, FormatReason(risk.Reason, risk.Detail))
 	}
 }
 
-// DataLoss describes whether the switch lost acknowledged writes. It rules out a loss only on
-// recorded evidence, and returns "" for the first epoch of a cluster.
+// DataLoss describes whether the failover or switchover lost acknowledged writes. It reports "none"
+// only if the recorded history proves that, and returns "" for the first epoch of a cluster.
 func (s Switch) DataLoss() string {
-	risks, allChecked := s.lossRisks()
+	risks, allChecked := s.dataLossRisks()
 	switch {
-	case s.Kind == Bootstrap:
+	case s.Kind == KindBootstrap:
 		return ""
 	case s.BackFill != nil:
 		// The back-fill's result replaces only the risk of asynchronous replication.
@@ -37,13 +37,13 @@ func (s Switch) DataLoss() string {
 		return "possible: " + strings.Join(risks, "; ")
 	case !s.Ended:
 		return fmt.Sprintf("unknown: the end of the %s is not recorded", s.Kind)
-	case s.Kind == RolledBack:
+	case s.Kind == KindRolledBack:
 		return fmt.Sprintf("none: %s remained the primary", s.From)
-	case s.Kind == Switchover && slices.ContainsFunc(s.Changes, Change.isPlannedPromotion):
+	case s.Kind == KindSwitchover && slices.ContainsFunc(s.Changes, Change.isPlannedPromotion):
 		return fmt.Sprintf("none: %s applied all transactions of %s before it took over", s.To, s.From)
 	case allChecked:
-		// The election cannot see everything: the old primary may have stopped waiting for
-		// replicas just before it failed.
+		// The election's data loss check can miss a loss: the old primary may have stopped waiting
+		// for semi-sync acknowledgements just before it failed.
 		return fmt.Sprintf("none detected: %s has all writes that replicas acknowledged", s.To)
 	}
 	return "unknown: the history has no result of the data loss check"
@@ -51,16 +51,17 @@ func (s Switch) DataLoss() string {
 
 func (c Change) isPlannedPromotion() bool { return c.Phase == cluster.PhasePromoting && c.Planned }
 
-// lossRisks returns the risks that the elections of the switch recorded. allChecked is true if
-// there was an election and the check of every election is recorded. An older agent records none.
-func (s Switch) lossRisks() (risks []string, allChecked bool) {
+// dataLossRisks returns the data loss risks that the elections of this failover recorded.
+// allChecked is true if there was an election and the data loss check of every election is
+// recorded. Older agent versions do not record the check.
+func (s Switch) dataLossRisks() (risks []string, allChecked bool) {
 	checked := map[cluster.Epoch]bool{}
 	for _, sp := range s.Spans {
-		if sp.Step != StepLossCheck {
+		if sp.Step != StepDataLossCheck {
 			continue
 		}
 		checked[sp.Epoch] = true
-		if risk := Sanitize(sp.Detail); sp.Outcome != Cleared && !slices.Contains(risks, risk) {
+		if risk := Sanitize(sp.Detail); sp.Outcome != OutcomeFalseAlarm && !slices.Contains(risks, risk) {
 			risks = append(risks, risk)
 		}
 	}

@@ -81,11 +81,11 @@ func TestWaterfall_PlainIsASCIIAndFitsWidth(t *testing.T) {
 
 func TestWaterfall_ShowsClientRouting(t *testing.T) {
 	w := crashScenario(skewedClocks())
-	w.recordStep("db2", SeenFromStep("db3"), 200, 203, OK,
+	w.recordStep("db2", RouteCheckStep("db3"), 200, 203, OutcomeOK,
 		"10.77.0.10 answers with 02:00:0a:4d:00:0c, 0.1 ms; fd77::10 answers with 02:00:0a:4d:00:0c, 0.3 ms")
-	w.recordStep("db2", SeenFromStep("w1"), 210, 220, Failed, "nobody answers for 10.77.0.10\x1b")
-	w.recordStep("db2", EndpointStep("app"), 220, 240, OK, "")
-	w.recordStep("db2", EndpointStep("proxy"), 230, 250, OK, "2 attempts, it finds db2 UP")
+	w.recordStep("db2", RouteCheckStep("w1"), 210, 220, OutcomeFailed, "nobody answers for 10.77.0.10\x1b")
+	w.recordStep("db2", EndpointStep("app"), 220, 240, OutcomeOK, "")
+	w.recordStep("db2", EndpointStep("proxy"), 230, 250, OutcomeOK, "2 attempts, it finds db2 UP")
 	var b bytes.Buffer
 	if err := (TextRenderer{}).Waterfall(&b, mustMerge(t, w.parts())); err != nil {
 		t.Fatal(err)
@@ -103,8 +103,8 @@ func TestWaterfall_HidesTransientFailure(t *testing.T) {
 		shown       bool
 	}{"at once": {1, 20, false}, "after a while": {30, 20, true}, "much later": {1, 5000, true}} {
 		w := crashScenario(skewedClocks())
-		w.recordStep("db1", StepApply, 3000, 3000+tt.took, Failed, "the session is broken")
-		w.recordStep("db1", StepApply, 3000+tt.took+tt.again, 3200+tt.took+tt.again, OK, "")
+		w.recordStep("db1", StepApplyRelayLog, 3000, 3000+tt.took, OutcomeFailed, "the session is broken")
+		w.recordStep("db1", StepApplyRelayLog, 3000+tt.took+tt.again, 3200+tt.took+tt.again, OutcomeOK, "")
 		var b bytes.Buffer
 		if err := (TextRenderer{}).Waterfall(&b, mustMerge(t, w.parts())); err != nil {
 			t.Fatal(err)
@@ -118,7 +118,7 @@ func TestWaterfall_HidesTransientFailure(t *testing.T) {
 func TestList_MatchesGolden(t *testing.T) {
 	parts := append(crashScenario(skewedClocks()).parts(), partitionScenario(skewedClocks()).parts()...)
 	var b bytes.Buffer
-	if err := (TextRenderer{}).List(&b, GroupSwitches(parts)); err != nil {
+	if err := (TextRenderer{}).List(&b, GroupByPrimaryChange(parts)); err != nil {
 		t.Fatal(err)
 	}
 	compareGolden(t, "list.txt", b.Bytes())
@@ -137,7 +137,7 @@ func TestWriteSVG_MatchesGolden(t *testing.T) {
 
 func TestWriteSVG_EscapesUntrustedText(t *testing.T) {
 	w := crashScenario(skewedClocks())
-	w.recordStep("db2", Step("<script>"), 200, 201, Failed, "</title>]]>&\x00\x1b\"'\xff")
+	w.recordStep("db2", Step("<script>"), 200, 201, OutcomeFailed, "</title>]]>&\x00\x1b\"'\xff")
 	s := mustMerge(t, w.parts())
 	s.Reason, s.Detail = cluster.Reason("<&>"), "\ufffe<b>"
 	var b bytes.Buffer

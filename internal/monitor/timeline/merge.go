@@ -8,18 +8,20 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// clockSource holds everything that one node recorded about a switch with one clock (one boot).
+// clockSource holds everything that one node recorded about a failover or switchover with one
+// monotonic clock, that is, during one boot of its host.
 type clockSource struct {
 	node               cluster.NodeName
-	clock              string
+	bootID             string
 	recordObservations map[cluster.Revision]RecordObservation
 	observations       map[cluster.Revision]storeObservation
 	events             []epochEvent
-	zero               cluster.Instant // this clock's reading at time zero of the switch
+	timeZero           cluster.Instant // this clock's value at the first cluster record change
 	alignment          ClockAlignment
 }
 
-// storeObservation is a source's clock reading at a store change that other nodes also observed.
+// storeObservation is the time, on one node's clock, at which that node saw a store change that
+// other nodes also saw.
 type storeObservation struct {
 	at       cluster.Instant
 	isWriter bool // this node wrote the change, so no other node saw it earlier
@@ -30,25 +32,25 @@ type epochEvent struct {
 	epoch cluster.Epoch
 }
 
-// Merge combines the nodes' parts of one switch into a single timeline. The result depends neither
-// on the order of the parts nor on the offsets between the nodes' clocks. It returns false if no
-// part contains a record change.
+// Merge combines the per-node timelines of one failover or switchover into a single timeline. The
+// result depends neither on their order nor on the offsets between the nodes' clocks. It returns
+// false if none of them contains a cluster record change.
 func Merge(parts []NodePart) (Switch, bool) {
 	for _, p := range parts {
 		parts = append(parts[:len(parts):len(parts)], p.EarlierBoots...)
 	}
 	sources := groupByClock(parts)
-	changes := orderedChanges(sources)
+	changes := orderedRecordChanges(sources)
 	if len(changes) == 0 {
 		return Switch{}, false
 	}
-	s := Switch{Schema: Schema, Changes: changes, Choice: lastChoice(parts)}
+	s := Switch{Schema: Schema, Changes: changes, Choice: lastCandidateChoice(parts)}
 	alignClocks(sources, changes)
 	assignChangeTimes(sources, changes)
 	for _, src := range sources {
-		src.measureLateness(changes)
+		src.measureWatchDelay(changes)
 		s.Nodes = append(s.Nodes, src.alignment)
-		s.Spans = append(s.Spans, src.spans()...)
+		s.Spans = append(s.Spans, src.alignedSteps()...)
 	}
 
 	slices.SortFunc(s.Spans, compareSpans)
@@ -61,8 +63,8 @@ func Merge(parts []NodePart) (Switch, bool) {
 	return s, true
 }
 
-// groupByClock groups the parts by node and clock. If a part exists in two versions, it uses the
-// newer one.
+// groupByClock groups the per-node timelines by node and clock. If a timeline exists in two
+// versions, it uses the newer one.
 func groupByClock(parts []NodePart) []*clockSource {
 	type key struct {
 		node  cluster.NodeName
@@ -80,24 +82,24 @@ func groupByClock(parts []NodePart) []*clockSource {
 
 	var sources []*clockSource
 	for k, p := range newest {
-		i := slices.IndexFunc(sources, func(s *clockSource) bool { return s.node == k.node && s.clock == k.clock })
+		i := slices.IndexFunc(sources, func(s *clockSource) bool { return s.node == k.node && s.bootID == k.clock })
 		if i < 0 {
 			i = len(sources)
 			sources = append(sources, &clockSource{
-				node: k.node, clock: k.clock, recordObservations: map[cluster.Revision]RecordObservation{}, observations: map[cluster.Revision]storeObservation{},
+				node: k.node, bootID: k.clock, recordObservations: map[cluster.Revision]RecordObservation{}, observations: map[cluster.Revision]storeObservation{},
 				alignment: ClockAlignment{Node: k.node},
 			})
 		}
-		sources[i].add(p)
+		sources[i].addNodeTimeline(p)
 	}
 
 	slices.SortFunc(sources, func(a, b *clockSource) int {
-		return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.clock, b.clock))
+		return cmp.Or(cmp.Compare(a.node, b.node), cmp.Compare(a.bootID, b.bootID))
 	})
 	return sources
 }
 
-func (s *clockSource) add(p NodePart) {
+func (s *clockSource) addNodeTimeline(p NodePart) {
 	for _, b := range p.Beacons {
 		s.observations[b.Rev] = storeObservation{b.At, b.WrittenHere}
 	}
@@ -112,8 +114,9 @@ func (s *clockSource) add(p NodePart) {
 	}
 }
 
-// orderedChanges returns the record changes that any source observed, in revision order.
-func orderedChanges(sources []*clockSource) []Change {
+// orderedRecordChanges returns the cluster record changes that any node observed, in revision
+// order.
+func orderedRecordChanges(sources []*clockSource) []Change {
 	known := map[cluster.Revision]RecordObservation{}
 	for _, src := range sources {
 		for rev, sight := range src.recordObservations {
@@ -130,8 +133,8 @@ func orderedChanges(sources []*clockSource) []Change {
 	return changes
 }
 
-// assignChangeTimes sets the time of each change. It uses the time from the node that made the
-// change, or else the earliest observation.
+// assignChangeTimes sets the time of each cluster record change. It uses the time from the node
+// that made the change, or else the earliest observation.
 func assignChangeTimes(sources []*clockSource, changes []Change) {
 	for i := range changes {
 		c := &changes[i]
@@ -141,36 +144,36 @@ func assignChangeTimes(sources []*clockSource, changes []Change) {
 			if !ok || src.alignment.Unaligned || own {
 				continue
 			}
-			t := toMillis(m.at.Sub(src.zero))
+			t := toMillis(m.at.Sub(src.timeZero))
 			if own = m.isWriter; own || !seen || t < at {
 				at, seen = t, true
 			}
 		}
 		if c.TimeUnknown = !seen && i > 0; i > 0 {
-			c.At = max(at, changes[i-1].At) // the store's revision order takes precedence
+			c.At = max(at, changes[i-1].At) // a change cannot be earlier than the previous revision
 		}
 	}
 }
 
-// measureLateness computes how late the record changes reached this node.
-func (s *clockSource) measureLateness(changes []Change) {
+// measureWatchDelay computes how late the cluster record changes reached this node.
+func (s *clockSource) measureWatchDelay(changes []Change) {
 	var late []Millis
 	for _, c := range changes {
 		if m, ok := s.observations[c.Rev]; ok && !m.isWriter && !c.TimeUnknown {
-			late = append(late, toMillis(m.at.Sub(s.zero))-c.At)
+			late = append(late, toMillis(m.at.Sub(s.timeZero))-c.At)
 		}
 	}
 	if len(late) == 0 || s.alignment.Unaligned {
 		return
 	}
 	s.alignment.Late = max(0, lowerMedian(late))
-	s.alignment.CutOff = slices.Min(late) > cutOffThreshold
+	s.alignment.CutOff = slices.Min(late) > partitionDelayThreshold
 	if s.alignment.Accuracy == 0 && !s.alignment.CutOff {
 		s.alignment.Accuracy = s.alignment.Late
 	}
 }
 
-func (s *clockSource) spans() []Span {
+func (s *clockSource) alignedSteps() []Span {
 	if s.alignment.Unaligned {
 		return nil
 	}
@@ -178,7 +181,7 @@ func (s *clockSource) spans() []Span {
 	for _, e := range s.events {
 		spans = append(spans, Span{
 			Node: s.node, Step: e.Step, Epoch: e.epoch, Phase: e.Phase,
-			Start: toMillis(e.At.Sub(s.zero)), Took: max(0, toMillis(e.Took)), Outcome: e.Outcome, Detail: e.Detail,
+			Start: toMillis(e.At.Sub(s.timeZero)), Took: max(0, toMillis(e.Took)), Outcome: e.Outcome, Detail: e.Detail,
 			BackFill: e.BackFill,
 		})
 	}
@@ -193,9 +196,9 @@ func compareSpans(a, b Span) int {
 	)
 }
 
-// lastChoice returns the candidate choice of the last election. Ties between equal epochs are
-// broken by node name, so the result does not depend on the order of the parts.
-func lastChoice(parts []NodePart) *Choice {
+// lastCandidateChoice returns the candidate choice of the last election. Ties between equal epochs
+// are broken by node name, so the result does not depend on the order of the per-node timelines.
+func lastCandidateChoice(parts []NodePart) *Choice {
 	var last NodePart
 	for _, p := range parts {
 		if p.Choice == nil {

@@ -22,17 +22,17 @@ func mustMerge(t testing.TB, parts []NodePart) Switch {
 	return s
 }
 
-func TestMerge_CrashFailover(t *testing.T) {
+func TestMerge_BuildsTimelineOfFailoverAfterCrash(t *testing.T) {
 	s := mustMerge(t, crashScenario(skewedClocks()).parts())
-	if s.Kind != Failover || s.From != "db1" || s.To != "db2" || !s.Ended || s.Epoch != 7 || s.First != 7 {
+	if s.Kind != KindFailover || s.From != "db1" || s.To != "db2" || !s.Ended || s.Epoch != 7 || s.First != 7 {
 		t.Errorf("got %s (%s), from %s to %s", s.Title(), s.Kind, s.From, s.To)
 	}
 	var got []string
 	for _, m := range s.Milestones {
 		got = append(got, m.Name)
 	}
-	want := []string{Detected, Confirmed, Fenced, PromisesReceived, Chosen, LeaseHeld, Applied, Promoted, GateOpen, AddressBound,
-		Verified, MarkerAcknowledged, NewEpoch, ReplicasAttached}
+	want := []string{MilestoneFailureDetected, MilestoneFailureConfirmed, MilestoneFenced, MilestoneVotesReceived, MilestoneCandidateChosen, MilestoneLeaseAcquired, MilestoneRelayLogApplied, MilestonePromoted, MilestoneFirewallOpened, MilestoneVIPBound,
+		MilestoneEndpointsVerified, MilestoneFirstWriteAcked, MilestoneSteady, MilestoneReplicasAttached}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("milestones (-want +got):\n%s", diff)
 	}
@@ -40,7 +40,7 @@ func TestMerge_CrashFailover(t *testing.T) {
 		t.Errorf("want db2 serving after 126 ms and an outage of 175 ms; got %v and %v",
 			s.Serving, s.Took.Duration())
 	}
-	if m, _ := s.SlowestMilestone(); m.Name != Applied {
+	if m, _ := s.SlowestMilestone(); m.Name != MilestoneRelayLogApplied {
 		t.Errorf("want applied as the slowest milestone, got %s", m.Name)
 	}
 	if len(s.Choice.Rejected) != 2 {
@@ -52,10 +52,10 @@ func TestMerge_CrashFailover(t *testing.T) {
 // the switch.
 func TestMerge_IgnoresStepRepeatedLater(t *testing.T) {
 	w := crashScenario(skewedClocks())
-	w.recordStep("db2", StepAddress, 31_000, 31_010, OK, "")
+	w.recordStep("db2", StepBindVIPs, 31_000, 31_010, OutcomeOK, "")
 	s := mustMerge(t, w.parts())
 	if n := len(slices.DeleteFunc(slices.Clone(s.Spans),
-		func(sp Span) bool { return sp.Step != StepAddress || sp.Node != "db2" })); n != 2 {
+		func(sp Span) bool { return sp.Step != StepBindVIPs || sp.Node != "db2" })); n != 2 {
 		t.Fatalf("want two address steps, got %d", n)
 	}
 	if s.Serving == nil || !isNear(*s.Serving, 126) || !isNear(s.Took, 175) {
@@ -78,11 +78,11 @@ func TestMerge_FirstElectionIsBootstrap(t *testing.T) {
 	w.swapRecord(40, "db2", first(cluster.PhasePromoting, "db1"), cluster.ElectionDecided, "", nil)
 	w.swapRecord(90, "db1", first(cluster.PhaseSteady, "db1"), cluster.EpochBegan, "", nil)
 	s := mustMerge(t, w.parts())
-	if s.Kind != Bootstrap || s.From != "" || s.To != "db1" || !s.Ended {
+	if s.Kind != KindBootstrap || s.From != "" || s.To != "db1" || !s.Ended {
 		t.Errorf("got %s, from %q to %q", s.Kind, s.From, s.To)
 	}
 	for _, m := range s.Milestones {
-		if m.Name == Fenced || m.Name == Confirmed {
+		if m.Name == MilestoneFenced || m.Name == MilestoneFailureConfirmed {
 			t.Errorf("got milestone %q although there was no primary to fence", m.Name)
 		}
 	}
@@ -93,12 +93,12 @@ func isNear(got Millis, ms float64) bool {
 	return (got.Duration() - time.Duration(ms*float64(time.Millisecond))).Abs() <= 5*time.Millisecond
 }
 
-func TestGroupSwitches_IgnoresOrderOfParts(t *testing.T) {
+func TestGroupByPrimaryChange_IgnoresOrderOfNodeTimelines(t *testing.T) {
 	parts := append(crashScenario(skewedClocks()).parts(), partitionScenario(skewedClocks()).parts()...)
-	want := GroupSwitches(parts)
+	want := GroupByPrimaryChange(parts)
 	rapid.Check(t, func(t *rapid.T) {
 		shuffled := rapid.Permutation(parts).Draw(t, "parts")
-		if diff := cmp.Diff(want, GroupSwitches(shuffled)); diff != "" {
+		if diff := cmp.Diff(want, GroupByPrimaryChange(shuffled)); diff != "" {
 			t.Fatalf("the result depends on the order of the parts (-want +got):\n%s", diff)
 		}
 	})
@@ -124,7 +124,7 @@ func TestMerge_IgnoresClockOffsets(t *testing.T) {
 
 // If one node's part is missing, the spans of the other nodes may shift only by the time that a
 // record change takes to reach them.
-func TestMerge_MissingPartDoesNotShiftSpans(t *testing.T) {
+func TestMerge_MissingNodeTimelineDoesNotShiftStepTimes(t *testing.T) {
 	parts := crashScenario(skewedClocks()).parts()
 	whole := mustMerge(t, parts)
 	const watch = Millis(10 * time.Millisecond) // twice the slowest watch latency in the scenario
@@ -156,13 +156,13 @@ func TestMerge_MissingPartDoesNotShiftSpans(t *testing.T) {
 
 // For any watch latencies, the error of each span's start time must be bounded by the watch
 // latency.
-func TestMerge_SpanTimesMatchTrueTimes(t *testing.T) {
+func TestMerge_StepTimeErrorIsBoundedByWatchLatency(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		late := func(label string) float64 { return rapid.Float64Range(0, 20).Draw(t, label) }
 		w := newFakeCluster(map[cluster.NodeName]time.Duration{"a": time.Hour, "b": -7 * time.Hour, "c": 0})
 		w.setTime(-1000)
 		for _, r := range w.nodes {
-			r.ObserveRecord(newRecord(1, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary = "a" }), w.rev)
+			r.ObserveClusterRecord(newRecord(1, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary = "a" }), w.rev)
 		}
 		phases := []cluster.Phase{cluster.PhaseFencing, cluster.PhaseElecting, cluster.PhasePromoting, cluster.PhaseSteady}
 		for i, phase := range phases {
@@ -175,7 +175,7 @@ func TestMerge_SpanTimesMatchTrueTimes(t *testing.T) {
 			}
 			w.swapRecord(float64(i)*100, by, newRecord(2, phase, func(*cluster.Record) {}), "", "", rest)
 			for _, n := range []cluster.NodeName{"a", "b", "c"} {
-				w.recordStep(n, Step(phase), float64(i)*100+40, float64(i)*100+60, OK, "")
+				w.recordStep(n, Step(phase), float64(i)*100+40, float64(i)*100+60, OutcomeOK, "")
 			}
 		}
 
@@ -203,7 +203,7 @@ func partitionScenario(clocks map[cluster.NodeName]time.Duration) *fakeCluster {
 	w.setTime(-60_000)
 	steady := newRecord(20, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary = "db1" })
 	for _, r := range w.nodes {
-		r.ObserveRecord(steady, w.rev)
+		r.ObserveClusterRecord(steady, w.rev)
 	}
 	for i := range 10 { // db1 renews the lease, the others write facts, and all watch
 		for writer, offset := range map[cluster.NodeName]float64{"db1": 0, "db2": 60, "db3": 90} {
@@ -213,13 +213,13 @@ func partitionScenario(clocks map[cluster.NodeName]time.Duration) *fakeCluster {
 					late = 0.5
 				}
 				w.setTime(-3000 + float64(i)*200 + offset + late)
-				w.nodes[n].RecordBeacon(w.rev, n == writer)
+				w.nodes[n].RecordClockSyncPoint(w.rev, n == writer)
 			}
 		}
 	}
 
-	w.recordStep("db1", StepFence, -500, -480, OK, "the lease ran out")
-	w.recordStep("db2", StepDetect, -1000, -900, OK, "no route to db1")
+	w.recordStep("db1", StepFence, -500, -480, OutcomeOK, "the lease ran out")
+	w.recordStep("db2", StepDetectFailure, -1000, -900, OutcomeOK, "no route to db1")
 	fencing := newRecord(21, cluster.PhaseFencing, func(r *cluster.Record) {
 		r.Previous,
 			r.Reason = "db1", cluster.LeaseExpired
@@ -231,13 +231,13 @@ func partitionScenario(clocks map[cluster.NodeName]time.Duration) *fakeCluster {
 	w.swapRecord(0, "db2", fencing, cluster.LeaseExpired, "", map[cluster.NodeName]float64{"db1": 10_000, "db3": 2})
 	w.swapRecord(1, "db3", electing, cluster.LeaseExpired, "", map[cluster.NodeName]float64{"db1": 9_999.1, "db2": 2})
 	w.swapRecord(60, "db2", promoting, cluster.ElectionDecided, "", map[cluster.NodeName]float64{"db1": 9_940.2, "db3": 2})
-	w.recordStep("db2", StepOpenGate, 100, 101, OK, "")
+	w.recordStep("db2", StepOpenFirewallGate, 100, 101, OutcomeOK, "")
 	w.swapRecord(120, "db2", record, cluster.EpochBegan, "", map[cluster.NodeName]float64{"db1": 9_880.3, "db3": 2})
-	w.recordStep("db1", StepFollow, 10_100, 10_300, OK, "db2")
+	w.recordStep("db1", StepStartReplication, 10_100, 10_300, OutcomeOK, "db2")
 	return w
 }
 
-func TestMerge_AlignsPartitionedNodeByBeacons(t *testing.T) {
+func TestMerge_AlignsClockOfPartitionedNodeByEarlierStoreChanges(t *testing.T) {
 	s := mustMerge(t, partitionScenario(skewedClocks()).parts())
 	var db1 ClockAlignment
 	for _, n := range s.Nodes {
@@ -258,11 +258,11 @@ func TestMerge_AlignsPartitionedNodeByBeacons(t *testing.T) {
 	}
 }
 
-func TestGroupSwitches_SwitchoverSpansTwoEpochs(t *testing.T) {
+func TestGroupByPrimaryChange_SwitchoverCoversTwoEpochs(t *testing.T) {
 	w := newFakeCluster(skewedClocks())
 	others := map[cluster.NodeName]float64{"db2": 1, "db3": 1}
 	for _, r := range w.nodes {
-		r.ObserveRecord(newRecord(7, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary = "db1" }), w.rev)
+		r.ObserveClusterRecord(newRecord(7, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary = "db1" }), w.rev)
 	}
 	requested := func(e cluster.Epoch, p cluster.Phase, primary, candidate cluster.NodeName) cluster.Record {
 		return newRecord(e, p, func(r *cluster.Record) {
@@ -270,10 +270,10 @@ func TestGroupSwitches_SwitchoverSpansTwoEpochs(t *testing.T) {
 		})
 	}
 	w.swapRecord(0, "db1", requested(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverRequested, "", others)
-	w.recordStep("db1", StepDrain, 1, 20, OK, "")
-	w.recordStep("db2", StepApply, 5, 25, OK, "")
+	w.recordStep("db1", StepDrain, 1, 20, OutcomeOK, "")
+	w.recordStep("db2", StepApplyRelayLog, 5, 25, OutcomeOK, "")
 	w.swapRecord(26, "db1", requested(9, cluster.PhasePromoting, "db2", ""), cluster.DrainedAndApplied, "", others)
-	w.recordStep("db2", StepOpenGate, 30, 31, OK, "")
+	w.recordStep("db2", StepOpenFirewallGate, 30, 31, OutcomeOK, "")
 	w.swapRecord(60, "db1", requested(9, cluster.PhaseSteady, "db2", ""), cluster.EpochBegan, "", others)
 
 	back := newRecord(11, cluster.PhaseSteady, func(r *cluster.Record) {
@@ -282,7 +282,7 @@ func TestGroupSwitches_SwitchoverSpansTwoEpochs(t *testing.T) {
 	w.swapRecord(90_000, "db1", requested(10, cluster.PhaseHandoff, "db2", "db1"), cluster.SwitchoverRequested, "", others)
 	w.swapRecord(100_000, "db1", back, cluster.HandoffTimedOut, "", others)
 
-	got := GroupSwitches(w.parts())
+	got := GroupByPrimaryChange(w.parts())
 	if len(got) != 2 {
 		t.Fatalf("%d switches, want 2: %v", len(got), got)
 	}
@@ -293,23 +293,23 @@ func TestGroupSwitches_SwitchoverSpansTwoEpochs(t *testing.T) {
 		Reason       cluster.Reason
 	}
 	for i, want := range []summary{
-		{8, 9, Switchover, "db1", "db2", cluster.SwitchoverRequested},
-		{10, 11, RolledBack, "db2", "db2", cluster.HandoffTimedOut},
+		{8, 9, KindSwitchover, "db1", "db2", cluster.SwitchoverRequested},
+		{10, 11, KindRolledBack, "db2", "db2", cluster.HandoffTimedOut},
 	} {
 		s := got[i]
 		if diff := cmp.Diff(want, summary{s.First, s.Epoch, s.Kind, s.From, s.To, s.Reason}); diff != "" {
 			t.Errorf("switch %d (-want +got):\n%s", i, diff)
 		}
 	}
-	if _, ok := Find(got, 8); !ok {
+	if _, ok := FindByEpoch(got, 8); !ok {
 		t.Error("epoch 8 belongs to the switch that ended at 9, and is not found")
 	}
-	if s, ok := Find(got, 12); ok {
+	if s, ok := FindByEpoch(got, 12); ok {
 		t.Errorf("epoch 12 belongs to no switch, but Find returned %s", s.Title())
 	}
 }
 
-func TestSwitch_JSONRoundTrip(t *testing.T) {
+func TestMergedTimeline_SurvivesJSONRoundTrip(t *testing.T) {
 	want := mustMerge(t, crashScenario(skewedClocks()).parts())
 	b, err := json.Marshal(want)
 	if err != nil {
@@ -324,21 +324,21 @@ func TestSwitch_JSONRoundTrip(t *testing.T) {
 	}
 }
 
-func TestMerge_RejectsPartsWithoutChanges(t *testing.T) {
+func TestMerge_RejectsTimelinesWithoutClusterRecordChange(t *testing.T) {
 	if s, ok := Merge(nil); ok {
 		t.Errorf("Merge(nil) returned %v", s)
 	}
 	if s, ok := Merge([]NodePart{{Schema: 1, Node: "a", Epoch: 3}}); ok {
 		t.Errorf("a part without record changes produced %v", s)
 	}
-	if got := GroupSwitches([]NodePart{{Schema: 1, Node: "a", Epoch: 3}}); len(got) != 0 {
+	if got := GroupByPrimaryChange([]NodePart{{Schema: 1, Node: "a", Epoch: 3}}); len(got) != 0 {
 		t.Errorf("a part without record changes produced %v", got)
 	}
 }
 
-// FuzzSwitches checks that any stored part, from any version or after any fault, is either rendered
+// FuzzStoredTimelines_NeverCausePanic checks that any stored part, from any version or after any fault, is either rendered
 // or skipped, and never causes a panic.
-func FuzzSwitches(f *testing.F) {
+func FuzzStoredTimelines_NeverCausePanic(f *testing.F) {
 	for _, p := range crashScenario(skewedClocks()).parts() {
 		b, err := Encode(p)
 		if err != nil {
@@ -354,7 +354,7 @@ func FuzzSwitches(f *testing.F) {
 		}
 		q := p
 		q.Node, q.Epoch = "other", p.Epoch+cluster.Epoch(rand.New(rand.NewSource(seed)).Intn(3))
-		for _, s := range GroupSwitches([]NodePart{p, q}) {
+		for _, s := range GroupByPrimaryChange([]NodePart{p, q}) {
 			var sink countingWriter
 			if err := (TextRenderer{Unicode: true}).Waterfall(&sink, s); err != nil {
 				t.Fatal(err)
@@ -372,16 +372,16 @@ func (d *countingWriter) Write(b []byte) (int, error) { d.n += len(b); return le
 
 // The node that made the first change has not saved its part yet, and the others only read the
 // record at startup. Their clocks have run for hours, which must not count as part of the switch.
-func TestMerge_FirstChangeOnlyReadAtStartup(t *testing.T) {
+func TestMerge_DoesNotCountHostUptimeAsFailoverTime(t *testing.T) {
 	const up = cluster.Instant(8 * time.Hour)
 	ms := func(n int) cluster.Instant { return up.Add(time.Duration(n) * time.Millisecond) }
 	record := func(p cluster.Phase) RecordSummary { return RecordSummary{Epoch: 1, Phase: p, Primary: "db1"} }
 	found := RecordObservation{Rev: 10, At: ms(0), InitialRead: true, Record: record(cluster.PhasePromoting)}
 	for name, part := range map[string]NodePart{
 		"the next change was observed": {Observations: []RecordObservation{found, {Rev: 20, At: ms(70), Record: record(cluster.PhaseSteady)}},
-			Events: []Event{{Step: StepFollow, At: ms(40), Took: time.Millisecond}}},
+			Events: []Event{{Step: StepStartReplication, At: ms(40), Took: time.Millisecond}}},
 		"only one step was recorded": {Observations: []RecordObservation{found},
-			Events: []Event{{Step: StepFollow, At: ms(40), Took: time.Millisecond}}},
+			Events: []Event{{Step: StepStartReplication, At: ms(40), Took: time.Millisecond}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			part.Node, part.Epoch, part.Clock = "db2", 1, "boot"

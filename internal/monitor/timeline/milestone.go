@@ -7,7 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Milestone is a point that every failover or switchover of the same kind passes.
+// Milestone is a standard point in the progress of a failover or switchover, such as "fenced" or
+// "promoted", with the time at which it was reached.
 type Milestone struct {
 	Name   string           `json:"name"`
 	At     Millis           `json:"at_ms"`
@@ -18,26 +19,26 @@ type Milestone struct {
 
 // The names of the milestones, in their usual order.
 const (
-	Detected           = "detected"
-	Confirmed          = "confirmed"
-	Accepted           = "accepted" // a switchover has this instead of Detected and Confirmed
-	Drained            = "drained"
-	Fenced             = "fenced"
-	PromisesReceived   = "promises in"
-	Chosen             = "chosen"
-	Applied            = "applied"
-	Promoted           = "promoted"
-	LeaseHeld          = "lease"
-	GateOpen           = "gate"
-	AddressBound       = "address"
-	Verified           = "verified"
-	MarkerAcknowledged = "marker"
-	NewEpoch           = "steady"
-	ReplicasAttached   = "replicas following"
+	MilestoneFailureDetected   = "detected"
+	MilestoneFailureConfirmed  = "confirmed"
+	MilestoneRequestAccepted   = "accepted" // a switchover starts here, as it has no failure to detect
+	MilestoneDrained           = "drained"
+	MilestoneFenced            = "fenced"
+	MilestoneVotesReceived     = "promises in"
+	MilestoneCandidateChosen   = "chosen"
+	MilestoneRelayLogApplied   = "applied"
+	MilestonePromoted          = "promoted"
+	MilestoneLeaseAcquired     = "lease"
+	MilestoneFirewallOpened    = "gate"
+	MilestoneVIPBound          = "address"
+	MilestoneEndpointsVerified = "verified"
+	MilestoneFirstWriteAcked   = "marker"
+	MilestoneSteady            = "steady"
+	MilestoneReplicasAttached  = "replicas following"
 )
 
-// extractMilestones derives the milestones from the changes and spans. It omits a milestone that
-// was not recorded and does not guess it.
+// extractMilestones derives the milestones of a failover or switchover from the cluster record
+// changes and the nodes' steps. It omits a milestone that was not recorded and does not guess it.
 func extractMilestones(s Switch) []Milestone {
 	var ms []Milestone
 	add := func(name string, at Millis, node cluster.NodeName, detail string) {
@@ -50,47 +51,50 @@ func extractMilestones(s Switch) []Milestone {
 	}
 	first := s.Changes[0]
 	switch s.Kind {
-	case Bootstrap:
-	case Switchover, RolledBack:
-		add(Accepted, first.At, first.By, first.Detail)
-	case Failover:
-		// Prefer the old primary's own detection. Use another node's only if there is none, or if
-		// the primary was replaced for being unreachable.
-		sp, ok := firstEnded(s.Spans, func(sp Span) bool { return sp.Step == StepDetect && s.stopsWrites(sp) })
+	case KindBootstrap:
+	case KindSwitchover, KindRolledBack:
+		add(MilestoneRequestAccepted, first.At, first.By, first.Detail)
+	case KindFailover:
+		// Prefer the time at which the old primary detected its own failure. Use another node's
+		// detection only if the old primary recorded none, or if it was replaced for being
+		// unreachable.
+		sp, ok := firstCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == StepDetectFailure && s.stopsWrites(sp) })
 		if !ok || isUnreachableReason(s.Reason) {
-			sp, ok = firstEnded(s.Spans, func(sp Span) bool { return sp.Step == StepDetect && (s.stopsWrites(sp) || s.isLostContact(sp)) })
+			sp, ok = firstCompletedSpan(s.Spans, func(sp Span) bool {
+				return sp.Step == StepDetectFailure && (s.stopsWrites(sp) || s.showsLostContact(sp))
+			})
 		}
-		span(Detected, sp, ok)
-		add(Confirmed, first.At, first.By, first.Detail)
+		span(MilestoneFailureDetected, sp, ok)
+		add(MilestoneFailureConfirmed, first.At, first.By, first.Detail)
 	}
-	sp, ok := lastEnded(s.Spans, func(sp Span) bool { return sp.Step == StepDrain })
-	span(Drained, sp, ok)
+	sp, ok := lastCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == StepDrain })
+	span(MilestoneDrained, sp, ok)
 	for i, c := range s.Changes {
 		switch {
-		case i == 0 && s.Kind == Bootstrap: // there was no primary to fence
+		case i == 0 && s.Kind == KindBootstrap: // there was no primary to fence
 		case c.Phase == cluster.PhaseElecting:
-			add(Fenced, c.At, c.By, cmp.Or(c.Evidence, string(c.Why)))
+			add(MilestoneFenced, c.At, c.By, cmp.Or(c.Evidence, string(c.Why)))
 		case c.Phase == cluster.PhasePromoting:
-			if sp, ok := lastEnded(s.Spans, func(sp Span) bool { return sp.Step == StepPromise && sp.Epoch == c.Epoch }); ok {
-				span(PromisesReceived, sp, true)
+			if sp, ok := lastCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == StepElectionPromise && sp.Epoch == c.Epoch }); ok {
+				span(MilestoneVotesReceived, sp, true)
 			}
-			add(Chosen, c.At, c.By, cmp.Or(c.Evidence, string(c.Primary)))
+			add(MilestoneCandidateChosen, c.At, c.By, cmp.Or(c.Evidence, string(c.Primary)))
 		case c.Phase == cluster.PhaseSteady && (i == 0 || s.Changes[i-1].Phase != cluster.PhaseSteady):
-			add(NewEpoch, c.At, c.By, c.Evidence)
+			add(MilestoneSteady, c.At, c.By, c.Evidence)
 		}
 	}
 	for _, m := range []struct {
 		name string
 		step Step
 	}{
-		{Applied, StepApply}, {Promoted, StepPromote}, {LeaseHeld, StepLease}, {GateOpen, StepOpenGate},
-		{AddressBound, StepAddress}, {Verified, StepVerify}, {MarkerAcknowledged, StepMarker},
+		{MilestoneRelayLogApplied, StepApplyRelayLog}, {MilestonePromoted, StepPromote}, {MilestoneLeaseAcquired, StepAcquireLease}, {MilestoneFirewallOpened, StepOpenFirewallGate},
+		{MilestoneVIPBound, StepBindVIPs}, {MilestoneEndpointsVerified, StepVerifyEndpoints}, {MilestoneFirstWriteAcked, StepWriteEpochMarker},
 	} {
 		sp, ok := s.newPrimaryStep(m.step)
 		span(m.name, sp, ok)
 	}
-	sp, ok = lastEnded(s.Spans, func(sp Span) bool { return sp.Step == StepFollow && sp.Node != s.To })
-	span(ReplicasAttached, sp, ok)
+	sp, ok = lastCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == StepStartReplication && sp.Node != s.To })
+	span(MilestoneReplicasAttached, sp, ok)
 
 	slices.SortStableFunc(ms, func(a, b Milestone) int { return cmp.Compare(a.At, b.At) })
 	before := s.Began
@@ -101,34 +105,35 @@ func extractMilestones(s Switch) []Milestone {
 	return ms
 }
 
-// newPrimaryStep returns the span in which the new primary completed step for this switch. It
-// ignores repetitions after the record is steady, such as rebinding a VIP that was removed
-// externally. A span after that point is used only if there is no earlier one, as when a
-// rolled-back switchover reopens the gate.
+// newPrimaryStep returns the given step as the new primary completed it during this failover or
+// switchover. It ignores repetitions after the cluster has returned to the steady phase, such as
+// rebinding a VIP that was removed externally. A step after that point is used only if there is no
+// earlier one, as when a rolled-back switchover reopens the firewall gate.
 func (s Switch) newPrimaryStep(step Step) (Span, bool) {
 	here := func(sp Span) bool { return sp.Step == step && sp.Node == s.To }
 	steady := slices.IndexFunc(s.Changes, func(c Change) bool { return c.Phase == cluster.PhaseSteady })
 	if steady < 0 {
-		return lastEnded(s.Spans, here)
+		return lastCompletedSpan(s.Spans, here)
 	}
-	if sp, ok := lastEnded(s.Spans, func(sp Span) bool { return here(sp) && sp.Start <= s.Changes[steady].At }); ok {
+	if sp, ok := lastCompletedSpan(s.Spans, func(sp Span) bool { return here(sp) && sp.Start <= s.Changes[steady].At }); ok {
 		return sp, ok
 	}
-	return firstEnded(s.Spans, here)
+	return firstCompletedSpan(s.Spans, here)
 }
 
-func firstEnded(spans []Span, match func(Span) bool) (Span, bool) {
+func firstCompletedSpan(spans []Span, match func(Span) bool) (Span, bool) {
 	return bestSuccessfulSpan(spans, match, func(a, b Span) bool { return a.End() < b.End() })
 }
 
-func lastEnded(spans []Span, match func(Span) bool) (Span, bool) {
+func lastCompletedSpan(spans []Span, match func(Span) bool) (Span, bool) {
 	return bestSuccessfulSpan(spans, match, func(a, b Span) bool { return a.End() > b.End() })
 }
 
-// bestSuccessfulSpan returns the successful span that matches and ranks first according to better.
+// bestSuccessfulSpan returns the best successful step among those that match. The function better
+// compares two steps.
 func bestSuccessfulSpan(spans []Span, match func(Span) bool, better func(a, b Span) bool) (best Span, found bool) {
 	for _, sp := range spans {
-		if match(sp) && sp.Outcome == OK && (!found || better(sp, best)) {
+		if match(sp) && sp.Outcome == OutcomeOK && (!found || better(sp, best)) {
 			best, found = sp, true
 		}
 	}
@@ -152,8 +157,8 @@ func (s Switch) SlowestMilestone() (Milestone, bool) {
 			break
 		}
 		switch m.Name {
-		case Verified, NewEpoch, ReplicasAttached:
-			continue // clients do not wait for these
+		case MilestoneEndpointsVerified, MilestoneSteady, MilestoneReplicasAttached:
+			continue // clients do not wait for these milestones
 		}
 		if m.After = m.At - before; m.After > 0 {
 			before = m.At

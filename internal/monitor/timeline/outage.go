@@ -7,14 +7,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Stall is a period in which the new primary, after it had accepted writes, completed no write.
+// Stall is a period shortly after a failover or switchover in which the new primary had already
+// accepted writes, but then completed none.
 type Stall struct {
 	At     Millis `json:"at_ms"`
 	Took   Millis `json:"took_ms"`
 	Detail string `json:"detail,omitempty"`
 }
 
-// measureOutage computes the write outage that clients experienced, and the start of the switch.
+// measureOutage computes the write outage that clients experienced, and the start time of the
+// failover or switchover.
 func (s *Switch) measureOutage() {
 	end := s.Changes[0].At
 	for _, c := range s.Changes {
@@ -27,7 +29,7 @@ func (s *Switch) measureOutage() {
 	if at, ok := s.servingTime(); ok {
 		s.Serving = &at
 	}
-	if s.Kind == Bootstrap { // there was no previous primary, so there is no outage
+	if s.Kind == KindBootstrap { // there was no previous primary, so there is no outage
 		if s.Serving != nil {
 			end = *s.Serving
 		}
@@ -36,7 +38,7 @@ func (s *Switch) measureOutage() {
 	}
 
 	stopped, known := s.lastWriteTime()
-	if !known && s.Kind == RolledBack {
+	if !known && s.Kind == KindRolledBack {
 		return // the old primary accepted writes the whole time
 	}
 	if s.Serving != nil {
@@ -49,7 +51,7 @@ func (s *Switch) measureOutage() {
 		return
 	}
 	for _, sp := range s.Spans {
-		if sp.Step == StepStall && sp.Node == s.To && sp.Start >= *s.Writing {
+		if sp.Step == StepWriteStall && sp.Node == s.To && sp.Start >= *s.Writing {
 			s.Stalls = append(s.Stalls, Stall{At: sp.Start, Took: sp.Took, Detail: sp.Detail})
 			s.Took += sp.Took
 		}
@@ -58,7 +60,7 @@ func (s *Switch) measureOutage() {
 
 // lastWriteTime returns the last time at which the old primary is known to have accepted writes. It
 // uses the old primary's own steps, or else the observations of other nodes. If neither exists, it
-// returns the time of the first record change.
+// returns the time of the first cluster record change.
 func (s Switch) lastWriteTime() (at Millis, known bool) {
 	over := s.fencedTime()
 	var own, others []Millis
@@ -67,7 +69,7 @@ func (s Switch) lastWriteTime() (at Millis, known bool) {
 		case sp.Start > over:
 		case s.stopsWrites(sp):
 			own = append(own, sp.Start)
-		case s.isLostContact(sp):
+		case s.showsLostContact(sp):
 			others = append(others, sp.Start)
 		}
 	}
@@ -94,35 +96,36 @@ func (s Switch) fencedTime() Millis {
 	return Millis(maxDuration)
 }
 
-// stopsWrites reports whether the old primary accepted no writes from the start of this span.
+// stopsWrites reports whether the old primary accepted no writes from the start of the given step.
 func (s Switch) stopsWrites(sp Span) bool {
-	if sp.Node != s.From || sp.Outcome == Cleared {
+	if sp.Node != s.From || sp.Outcome == OutcomeFalseAlarm {
 		return false
 	}
 	switch sp.Step {
-	case StepHoldGate, StepReadOnly: // a switchover, which may need several attempts
-		return sp.Outcome == OK && sp.Phase == cluster.PhaseHandoff && !s.isUndone(sp)
-	case StepStall:
-		return sp.Outcome != OK // if the stall ended, writes resumed
-	case StepDetect:
+	case StepSuspendClients, StepSetReadOnly: // switchover steps; stopping the writes may take several attempts
+		return sp.Outcome == OutcomeOK && sp.Phase == cluster.PhaseHandoff && !s.isInAbortedAttempt(sp)
+	case StepWriteStall:
+		return sp.Outcome != OutcomeOK // a write stall that ended does not count, because writes resumed
+	case StepDetectFailure:
 		return true
 	}
 	return isFenceStep(sp.Step)
 }
 
-// isUndone reports whether a span belongs to an aborted attempt to stop the writes, after which
-// clients could write again.
-func (s Switch) isUndone(sp Span) bool {
+// isInAbortedAttempt reports whether a step belongs to an aborted attempt to stop the writes, after
+// which clients could write again.
+func (s Switch) isInAbortedAttempt(sp Span) bool {
 	return slices.ContainsFunc(s.Spans, func(hold Span) bool {
-		return hold.Step == StepHoldGate && hold.Node == sp.Node && hold.Outcome == Failed &&
+		return hold.Step == StepSuspendClients && hold.Node == sp.Node && hold.Outcome == OutcomeFailed &&
 			hold.Start <= sp.Start && sp.Start < hold.End()
 	})
 }
 
-// isLostContact reports whether the span shows that another node lost contact with the old primary.
-// A detect span of zero length is a node's report about its own server.
-func (s Switch) isLostContact(sp Span) bool {
-	return sp.Node != s.From && sp.Step == StepDetect && sp.Outcome != Cleared && sp.Took > 0
+// showsLostContact reports whether the step shows that another node lost contact with the old
+// primary. A failure detection step of zero duration does not count, because it is a node's report
+// about its own server.
+func (s Switch) showsLostContact(sp Span) bool {
+	return sp.Node != s.From && sp.Step == StepDetectFailure && sp.Outcome != OutcomeFalseAlarm && sp.Took > 0
 }
 
 // isUnreachableReason reports whether the primary was replaced because other nodes could not reach
@@ -133,9 +136,9 @@ func isUnreachableReason(why cluster.Reason) bool {
 
 // servingTime returns when the new primary completed the last step that clients need.
 func (s Switch) servingTime() (Millis, bool) {
-	gate, found := s.newPrimaryStep(StepOpenGate)
+	gate, found := s.newPrimaryStep(StepOpenFirewallGate)
 	at := gate.End()
-	for _, step := range []Step{StepLease, StepWritable, StepAddress} {
+	for _, step := range []Step{StepAcquireLease, StepSetWritable, StepBindVIPs} {
 		if sp, ok := s.newPrimaryStep(step); ok {
 			at = max(at, sp.End())
 		}
@@ -146,17 +149,17 @@ func (s Switch) servingTime() (Millis, bool) {
 // firstWriteTime returns when the first write completed on the new primary. If commits wait for a
 // replica, this is later than when clients could connect.
 func (s Switch) firstWriteTime(serving Millis) Millis {
-	if sp, ok := s.newPrimaryStep(StepMarker); ok {
+	if sp, ok := s.newPrimaryStep(StepWriteEpochMarker); ok {
 		return max(serving, sp.End())
 	}
 	return serving
 }
 
-// Outage describes the duration, start and end of the write outage. It returns "" for the first
-// epoch of a cluster.
-func (s Switch) Outage() string {
+// DescribeOutage describes the duration, start and end of the write outage. It returns "" for the
+// first epoch of a cluster.
+func (s Switch) DescribeOutage() string {
 	switch {
-	case s.Kind == Bootstrap:
+	case s.Kind == KindBootstrap:
 		return ""
 	case s.Stopped == nil:
 		return fmt.Sprintf("none: %s accepted writes the whole time", s.From)
@@ -179,10 +182,10 @@ func (s Switch) Outage() string {
 	return text
 }
 
-// outageDuration returns only the duration of the outage, as text.
-func (s Switch) outageDuration() string {
+// formatOutageDuration returns only the duration of the write outage, as text.
+func (s Switch) formatOutageDuration() string {
 	switch {
-	case s.Kind == Bootstrap:
+	case s.Kind == KindBootstrap:
 		return ""
 	case s.Stopped == nil:
 		return "none"

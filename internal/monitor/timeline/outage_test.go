@@ -15,7 +15,7 @@ func newSteadyCluster() *fakeCluster {
 	w := newFakeCluster(skewedClocks())
 	w.setTime(-60_000)
 	for _, r := range w.nodes {
-		r.ObserveRecord(newRecord(7, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary = "db1" }), w.rev)
+		r.ObserveClusterRecord(newRecord(7, cluster.PhaseSteady, func(r *cluster.Record) { r.Primary = "db1" }), w.rev)
 	}
 	return w
 }
@@ -30,17 +30,17 @@ func (w *fakeCluster) runSwitchover() {
 	}
 
 	w.swapRecord(0, "db1", requested(8, cluster.PhaseHandoff, "db1", "db2"), cluster.SwitchoverRequested, "", others)
-	w.recordStep("db1", StepReadOnly, 100, 300, Failed, "a lock does not come")
+	w.recordStep("db1", StepSetReadOnly, 100, 300, OutcomeFailed, "a lock does not come")
 	w.setTime(600)
-	held := w.nodes["db1"].Begin(StepHoldGate, "")
-	w.recordStep("db1", StepReadOnly, 620, 630, OK, "")
+	held := w.nodes["db1"].BeginStep(StepSuspendClients, "")
+	w.recordStep("db1", StepSetReadOnly, 620, 630, OutcomeOK, "")
 	w.setTime(640)
-	held.End(OK, "")
+	held.End(OutcomeOK, "")
 	w.swapRecord(650, "db1", requested(9, cluster.PhasePromoting, "db2", ""), cluster.DrainedAndApplied, "", others)
-	w.recordStep("db2", StepOpenGate, 660, 670, OK, "")
-	w.recordStep("db2", StepWritable, 671, 700, OK, "")
-	w.recordStep("db2", StepAddress, 701, 750, OK, "")
-	w.recordStep("db2", StepMarker, 701, 780, OK, "")
+	w.recordStep("db2", StepOpenFirewallGate, 660, 670, OutcomeOK, "")
+	w.recordStep("db2", StepSetWritable, 671, 700, OutcomeOK, "")
+	w.recordStep("db2", StepBindVIPs, 701, 750, OutcomeOK, "")
+	w.recordStep("db2", StepWriteEpochMarker, 701, 780, OutcomeOK, "")
 	w.swapRecord(790, "db2", requested(9, cluster.PhaseSteady, "db2", ""), cluster.EpochBegan, "",
 		map[cluster.NodeName]float64{"db1": 1, "db3": 1})
 }
@@ -54,16 +54,20 @@ func TestOutage_LastsFromLastWriteToFirstWrite(t *testing.T) {
 	}{
 		"plain switchover": {took: 180},
 		"after another node's agent had been restarted": {
-			before: func(w *fakeCluster) { w.recordStep("db3", StepFollow, -7300, -7000, OK, "db1") }, took: 180},
+			before: func(w *fakeCluster) { w.recordStep("db3", StepStartReplication, -7300, -7000, OutcomeOK, "db1") }, took: 180},
 		"after another node's server had been restarted": {
-			before: func(w *fakeCluster) { w.nodes["db3"].Note(StepDetect, OK, "the server's process is gone") }, took: 180},
+			before: func(w *fakeCluster) {
+				w.nodes["db3"].RecordInstantStep(StepDetectFailure, OutcomeOK, "the server's process is gone")
+			}, took: 180},
 		"after a write stall on db1 that ended": {
-			before: func(w *fakeCluster) { w.recordStep("db1", StepStall, -9000, -5000, OK, "") }, took: 180},
+			before: func(w *fakeCluster) { w.recordStep("db1", StepWriteStall, -9000, -5000, OutcomeOK, "") }, took: 180},
 		"on a new primary that soon waits for an acknowledgement": {
-			after: func(w *fakeCluster) { w.recordStep("db2", StepStall, 3000, 18_400, OK, "waits-for-acknowledgement") }, took: 15_580,
+			after: func(w *fakeCluster) {
+				w.recordStep("db2", StepWriteStall, 3000, 18_400, OutcomeOK, "waits-for-acknowledgement")
+			}, took: 15_580,
 			wantText: "15.4"},
 		"on a new primary that stalls a minute later": {
-			after: func(w *fakeCluster) { w.recordStep("db2", StepStall, 70_000, 80_000, OK, "") }, took: 180},
+			after: func(w *fakeCluster) { w.recordStep("db2", StepWriteStall, 70_000, 80_000, OutcomeOK, "") }, took: 180},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSteadyCluster()
@@ -76,11 +80,11 @@ func TestOutage_LastsFromLastWriteToFirstWrite(t *testing.T) {
 				tt.after(w)
 			}
 			s := mustMerge(t, w.parts())
-			if s.Kind != Switchover || !isNear(s.Took, tt.took) {
+			if s.Kind != KindSwitchover || !isNear(s.Took, tt.took) {
 				t.Errorf("%s: want an outage of %v ms, got %s", s.Title(), tt.took, s.Took.Duration())
 			}
-			if !strings.Contains(s.Outage(), tt.wantText) {
-				t.Errorf("the outage text does not contain %s: %s", tt.wantText, s.Outage())
+			if !strings.Contains(s.DescribeOutage(), tt.wantText) {
+				t.Errorf("the outage text does not contain %s: %s", tt.wantText, s.DescribeOutage())
 			}
 			if whole, ok := SwitchoverDuration(s); !ok || !isNear(whole, 750) {
 				t.Errorf("want 750 ms from the request until db2 was serving, got %s", whole.Duration())
@@ -100,7 +104,7 @@ func TestOutage_LastsFromLastWriteToFirstWrite(t *testing.T) {
 func TestOutage_StartsWhenWritesStall(t *testing.T) {
 	w := newSteadyCluster()
 	w.setTime(-3200)
-	w.nodes["db1"].Begin(StepStall, "no-answer")
+	w.nodes["db1"].BeginStep(StepWriteStall, "no-answer")
 	electing := newRecord(8, cluster.PhaseElecting,
 		func(r *cluster.Record) { r.Previous, r.Reason = "db1", cluster.PrimaryCannotWrite })
 	record := func(p cluster.Phase) cluster.Record {
@@ -111,17 +115,17 @@ func TestOutage_StartsWhenWritesStall(t *testing.T) {
 	}
 
 	others := map[cluster.NodeName]float64{"db1": 1, "db3": 1}
-	w.recordStep("db1", StepCloseGate, -20, -10, OK, "")
+	w.recordStep("db1", StepCloseFirewallGate, -20, -10, OutcomeOK, "")
 	w.swapRecord(0, "db2", electing, cluster.PrimaryCannotWrite, "", others)
 	w.swapRecord(20, "db2", record(cluster.PhasePromoting), "", "", others)
-	w.recordStep("db2", StepOpenGate, 30, 40, OK, "")
+	w.recordStep("db2", StepOpenFirewallGate, 30, 40, OutcomeOK, "")
 	w.swapRecord(60, "db2", record(cluster.PhaseSteady), "", "", others)
 	if s := mustMerge(t, w.parts()); !isNear(s.Took, 3240) || !isNear(s.Began, -3200) {
 		t.Errorf("want an outage of 3240 ms, got %s starting at %s", s.Took.Duration(), s.Began.Duration())
 	}
 }
 
-func TestOutage_NoneForEarlyRollback(t *testing.T) {
+func TestOutage_NoneIfSwitchoverIsRolledBackEarly(t *testing.T) {
 	w := newSteadyCluster()
 	others := map[cluster.NodeName]float64{"db2": 1, "db3": 1}
 	back := func(p cluster.Phase) cluster.Record {
@@ -133,15 +137,15 @@ func TestOutage_NoneForEarlyRollback(t *testing.T) {
 	w.swapRecord(0, "db1", newRecord(8, cluster.PhaseHandoff, func(r *cluster.Record) { r.Primary, r.Candidate = "db1", "db2" }),
 		cluster.SwitchoverRequested, "", others)
 	w.swapRecord(10_000, "db1", back(cluster.PhasePromoting), cluster.HandoffTimedOut, "", others)
-	w.recordStep("db1", StepOpenGate, 10_010, 10_020, OK, "")
+	w.recordStep("db1", StepOpenFirewallGate, 10_010, 10_020, OutcomeOK, "")
 	w.swapRecord(10_050, "db1", back(cluster.PhaseSteady), cluster.EpochBegan, "", others)
 	s := mustMerge(t, w.parts())
-	if s.Kind != RolledBack || s.Took != 0 || !strings.Contains(s.Outage(), "none") {
-		t.Errorf("%s: want no outage, got %s (%s)", s.Title(), s.Took.Duration(), s.Outage())
+	if s.Kind != KindRolledBack || s.Took != 0 || !strings.Contains(s.DescribeOutage(), "none") {
+		t.Errorf("%s: want no outage, got %s (%s)", s.Title(), s.Took.Duration(), s.DescribeOutage())
 	}
 }
 
-func TestOutage_ExcludesUndoneAttempt(t *testing.T) {
+func TestOutage_ExcludesAbortedAttemptToStopWrites(t *testing.T) {
 	w := newSteadyCluster()
 	others := map[cluster.NodeName]float64{"db2": 1, "db3": 1}
 	record := func(p cluster.Phase) cluster.Record {
@@ -150,11 +154,11 @@ func TestOutage_ExcludesUndoneAttempt(t *testing.T) {
 
 	w.swapRecord(0, "db1", newRecord(8, cluster.PhaseHandoff, func(r *cluster.Record) { r.Primary, r.Candidate = "db1", "db2" }),
 		cluster.SwitchoverRequested, "", others)
-	w.recordStep("db1", StepHoldGate, 100, 350, Failed, "too slow")
-	w.recordStep("db1", StepReadOnly, 110, 120, OK, "")
-	w.recordStep("db1", StepHoldGate, 2000, 2030, OK, "")
+	w.recordStep("db1", StepSuspendClients, 100, 350, OutcomeFailed, "too slow")
+	w.recordStep("db1", StepSetReadOnly, 110, 120, OutcomeOK, "")
+	w.recordStep("db1", StepSuspendClients, 2000, 2030, OutcomeOK, "")
 	w.swapRecord(2040, "db1", record(cluster.PhasePromoting), cluster.DrainedAndApplied, "", others)
-	w.recordStep("db2", StepOpenGate, 2090, 2100, OK, "")
+	w.recordStep("db2", StepOpenFirewallGate, 2090, 2100, OutcomeOK, "")
 	w.swapRecord(2200, "db1", record(cluster.PhaseSteady), cluster.EpochBegan, "", others)
 	if s := mustMerge(t, w.parts()); !isNear(s.Took, 100) {
 		t.Errorf("the outage is %s, want 100ms", s.Took.Duration())
@@ -163,14 +167,14 @@ func TestOutage_ExcludesUndoneAttempt(t *testing.T) {
 
 // A failed host records nothing, so the outage starts at the latest contact that any node had with
 // it. A node that lost contact much earlier was itself partitioned.
-func TestOutage_UsesLastContactIfPrimaryIsLost(t *testing.T) {
+func TestOutage_StartsAtLastContactIfPrimaryHostFails(t *testing.T) {
 	w := newSteadyCluster()
 	var missed []*RunningStep
 	for node, since := range map[cluster.NodeName]float64{"db2": -800, "db3": -20_000} {
 		w.setTime(since)
 		seen := cluster.Instant(w.now + w.clocks[node])
 		w.setTime(-300)
-		missed = append(missed, w.nodes[node].BeginAt(StepDetect, seen, "db1 does not renew its lease"))
+		missed = append(missed, w.nodes[node].BeginStepAt(StepDetectFailure, seen, "db1 does not renew its lease"))
 	}
 
 	gone := func(p cluster.Phase, primary cluster.NodeName) cluster.Record {
@@ -183,10 +187,10 @@ func TestOutage_UsesLastContactIfPrimaryIsLost(t *testing.T) {
 	others := map[cluster.NodeName]float64{"db3": 1}
 	w.swapRecord(0, "db2", gone(cluster.PhaseElecting, ""), cluster.LeaseExpired, "", others)
 	w.swapRecord(20, "db2", gone(cluster.PhasePromoting, "db2"), "", "", others)
-	w.recordStep("db2", StepOpenGate, 30, 40, OK, "")
+	w.recordStep("db2", StepOpenFirewallGate, 30, 40, OutcomeOK, "")
 	w.setTime(50)
 	for _, m := range missed {
-		m.End(OK, "")
+		m.End(OutcomeOK, "")
 	}
 	w.swapRecord(60, "db2", gone(cluster.PhaseSteady, "db2"), "", "", others)
 	if s := mustMerge(t, w.parts()); !isNear(s.Took, 840) {
@@ -196,7 +200,7 @@ func TestOutage_UsesLastContactIfPrimaryIsLost(t *testing.T) {
 
 // Another node briefly lost contact with the primary some time before this switch. That must not
 // count as the detection of this failure.
-func TestMilestones_PreferPrimarysOwnDetection(t *testing.T) {
+func TestMilestones_PreferFailureDetectionByOldPrimary(t *testing.T) {
 	w := newSteadyCluster()
 	others := map[cluster.NodeName]float64{"db1": 1, "db3": 1}
 	died := func(p cluster.Phase, primary cluster.NodeName) cluster.Record {
@@ -206,13 +210,13 @@ func TestMilestones_PreferPrimarysOwnDetection(t *testing.T) {
 		})
 	}
 
-	w.recordStep("db3", StepDetect, -9000, -8900, OK, "the server of db1 had answered until then")
-	w.recordStep("db1", StepDetect, -10, -10, OK, "the server's process is exiting")
+	w.recordStep("db3", StepDetectFailure, -9000, -8900, OutcomeOK, "the server of db1 had answered until then")
+	w.recordStep("db1", StepDetectFailure, -10, -10, OutcomeOK, "the server's process is exiting")
 	w.swapRecord(0, "db1", died(cluster.PhaseElecting, ""), cluster.PrimaryResigned, "", others)
 	w.swapRecord(20, "db1", died(cluster.PhasePromoting, "db2"), "", "", others)
 	w.swapRecord(60, "db1", died(cluster.PhaseSteady, "db2"), "", "", others)
 	s := mustMerge(t, w.parts())
-	if d := s.Milestones[0]; d.Name != Detected || d.Node != "db1" {
+	if d := s.Milestones[0]; d.Name != MilestoneFailureDetected || d.Node != "db1" {
 		t.Errorf("the first milestone is %+v, want the detection by db1 itself", d)
 	}
 }

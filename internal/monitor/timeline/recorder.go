@@ -13,64 +13,67 @@ import (
 // Limits on what one node keeps, so that a cluster that fails over repeatedly for a week exhausts
 // neither memory nor the store.
 const (
-	maxEvents       = 200 // per part
-	maxObservations = 64  // per part
-	maxParts        = 8   // in memory; older parts are only in the store
-	maxBeacons      = 64
-	maxBoots        = 2 // earlier boots of the host, per part
+	maxEventsPerEpoch       = 200
+	maxObservationsPerEpoch = 64
+	maxEpochsInMemory       = 8 // timelines of older epochs are only in the store
+	maxClockSyncPoints      = 64
+	maxEarlierBoots         = 2 // number of earlier host boots kept in an epoch's timeline
 
-	maxLeadTime  = time.Minute // how long before a switch an event may start and still belong to it
-	maxTrailTime = time.Minute // how long after the record is steady a step still belongs to the switch
+	maxEventAgeBeforeFailover  = time.Minute // older events do not belong to a failover or switchover
+	maxEventDelayAfterFailover = time.Minute // later steps do not belong to the finished failover or switchover
 )
 
 // Options configures a Recorder.
 type Options struct {
 	Node  cluster.NodeName
-	Clock string                 // identifies the clock: the host's boot ID
-	Now   func() cluster.Instant // reads that clock
+	Clock string                 // the host's boot ID, which identifies the monotonic clock
+	Now   func() cluster.Instant // returns the current time on the monotonic clock
 }
 
-// Recorder records one node's part of the timeline. It is safe for concurrent use.
+// Recorder records the timeline of failovers and switchovers as one node sees them. It is safe for
+// concurrent use.
 type Recorder struct {
 	Options
 
-	mu              sync.Mutex
-	parts           []*epochPart // sorted by epoch
-	hasRecord       bool         // a record has been observed
-	epoch           cluster.Epoch
-	phase           cluster.Phase
-	rev             cluster.Revision
-	steadyAt        cluster.Instant
-	steadyAtStartup bool             // the record was already steady when this agent started
-	pending         []*recordedEvent // events from the steady phase that may precede the next switch
-	beacons         []Beacon
-	earlierBoots    map[cluster.Epoch][]NodePart // parts stored before the last reboot
+	mu                   sync.Mutex
+	epochTimelines       []*epochTimeline // this node's timelines, sorted by epoch
+	hasSeenClusterRecord bool             // true after the first cluster record was observed
+	epoch                cluster.Epoch
+	phase                cluster.Phase
+	rev                  cluster.Revision
+	steadyAt             cluster.Instant
+	steadyAtStartup      bool             // the cluster was already in the steady phase when this agent started
+	unassignedEvents     []*recordedEvent // recent events that may belong to the next failover or switchover
+	clockSyncPoints      []Beacon
+	earlierBoots         map[cluster.Epoch][]NodePart // timelines stored before the last reboot
 }
 
-type epochPart struct {
+type epochTimeline struct {
 	NodePart
-	events []*recordedEvent
-	saved  uint64
+	events   []*recordedEvent
+	savedSeq uint64
 }
 
-// recordedEvent is shared between the part that contains it and the RunningStep that ends it.
+// recordedEvent is an event that is shared between the timeline that contains it and the
+// RunningStep that ends it.
 type recordedEvent struct {
 	Event
 	ended bool
-	owner *epochPart // nil while the event is in Recorder.pending
+	owner *epochTimeline // nil while the event is in Recorder.unassignedEvents
 }
 
 // NewRecorder returns an empty Recorder.
 func NewRecorder(o Options) *Recorder { return &Recorder{Options: o} }
 
-// ObserveRecord records that the watch delivered rec. The first record after a start is an initial
-// read, not an observed change.
-func (r *Recorder) ObserveRecord(rec cluster.Record, rev cluster.Revision) {
+// ObserveClusterRecord records that the store watch delivered the cluster record rec. The first one
+// after the agent starts counts as an initial read, not as an observed change.
+func (r *Recorder) ObserveClusterRecord(rec cluster.Record, rev cluster.Revision) {
 	r.addObservation(RecordObservation{Rev: rev, Record: SummarizeRecord(rec)})
 }
 
-// RecordSwap records that this node's compare-and-swap wrote rec, and the reason.
-func (r *Recorder) RecordSwap(rec cluster.Record, rev cluster.Revision, why cluster.Reason, detail string) {
+// RecordClusterRecordWrite records that this node's compare-and-swap wrote the cluster record rec,
+// and the reason.
+func (r *Recorder) RecordClusterRecordWrite(rec cluster.Record, rev cluster.Revision, why cluster.Reason, detail string) {
 	r.addObservation(RecordObservation{Rev: rev, Record: SummarizeRecord(rec), WrittenHere: true, Why: why, Detail: detail})
 }
 
@@ -79,31 +82,32 @@ func (r *Recorder) addObservation(s RecordObservation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if s.Rev <= r.rev {
-		// The response to a swap and the watch deliver the same change. The earlier one gives the
-		// more accurate time, and the swap gives the reason.
-		r.attachSwapReason(s)
+		// A node learns of its own cluster record write twice: from the store's response and from
+		// the watch. The earlier one gives the more accurate time, and only the response comes with
+		// the reason.
+		r.attachWriteReason(s)
 		return
 	}
 
-	s.InitialRead = !r.hasRecord && !s.WrittenHere
+	s.InitialRead = !r.hasSeenClusterRecord && !s.WrittenHere
 	newEpoch := s.Record.Epoch != r.epoch
-	wasSteady := r.hasRecord && r.phase == cluster.PhaseSteady
-	r.hasRecord = true
+	wasSteady := r.hasSeenClusterRecord && r.phase == cluster.PhaseSteady
+	r.hasSeenClusterRecord = true
 	r.epoch, r.phase, r.rev = s.Record.Epoch, s.Record.Phase, s.Rev
 	if s.Record.Phase == cluster.PhaseSteady {
 		if !wasSteady || newEpoch {
 			r.steadyAt, r.steadyAtStartup = s.At, s.InitialRead
-			if p := r.findPart(r.epoch); p != nil {
+			if p := r.findTimeline(r.epoch); p != nil {
 				r.restoreSteadyTime(p)
 			}
 		}
-		if s.InitialRead || (wasSteady && !newEpoch && s.At.Sub(r.steadyAt) > maxTrailTime) {
-			return // not part of a switch
+		if s.InitialRead || (wasSteady && !newEpoch && s.At.Sub(r.steadyAt) > maxEventDelayAfterFailover) {
+			return // the change does not belong to a failover or switchover
 		}
 	}
 
-	p := r.findOrCreatePart(s.Record.Epoch)
-	if len(p.Observations) < maxObservations && !slices.ContainsFunc(p.Observations, func(o RecordObservation) bool { return o.Rev == s.Rev }) {
+	p := r.findOrCreateTimeline(s.Record.Epoch)
+	if len(p.Observations) < maxObservationsPerEpoch && !slices.ContainsFunc(p.Observations, func(o RecordObservation) bool { return o.Rev == s.Rev }) {
 		p.Observations = append(p.Observations, s)
 		p.Seq++
 	}
@@ -111,12 +115,12 @@ func (r *Recorder) addObservation(s RecordObservation) {
 		if wasSteady {
 			r.attachPrecedingEvents(p, s.At)
 		}
-		r.pending = nil
+		r.unassignedEvents = nil
 	}
 }
 
-func (r *Recorder) attachSwapReason(s RecordObservation) {
-	p := r.findPart(s.Record.Epoch)
+func (r *Recorder) attachWriteReason(s RecordObservation) {
+	p := r.findTimeline(s.Record.Epoch)
 	if p == nil || !s.WrittenHere {
 		return
 	}
@@ -128,16 +132,17 @@ func (r *Recorder) attachSwapReason(s RecordObservation) {
 	}
 }
 
-// attachPrecedingEvents adds the events that led to a new switch to its part.
-func (r *Recorder) attachPrecedingEvents(p *epochPart, at cluster.Instant) {
-	p.Beacons = slices.Clone(r.beacons)
-	for _, e := range append(r.detachOpenStalls(), r.pending...) {
-		// Keep fence steps of any age: a partitioned node fences itself long before it sees the new
-		// record. Also keep stalls and suspicions that are still open, however old.
-		lasts := !e.ended && (e.Step == StepStall || e.Step == StepDetect)
-		stale := at.Sub(e.At) > maxLeadTime && !isFenceStep(e.Step) && !lasts
-		passed := e.Step == StepStall && e.Outcome == OK
-		if e.Outcome == Cleared || passed || stale || len(p.events) >= maxEvents {
+// attachPrecedingEvents adds the events that led to a new failover or switchover to its timeline.
+func (r *Recorder) attachPrecedingEvents(p *epochTimeline, at cluster.Instant) {
+	p.Beacons = slices.Clone(r.clockSyncPoints)
+	for _, e := range append(r.detachOpenStalls(), r.unassignedEvents...) {
+		// Keep fencing steps of any age: a partitioned node fences itself long before it sees the
+		// new cluster record. Also keep write stalls and suspected failures that have not ended,
+		// however old they are.
+		lasts := !e.ended && (e.Step == StepWriteStall || e.Step == StepDetectFailure)
+		stale := at.Sub(e.At) > maxEventAgeBeforeFailover && !isFenceStep(e.Step) && !lasts
+		passed := e.Step == StepWriteStall && e.Outcome == OutcomeOK
+		if e.Outcome == OutcomeFalseAlarm || passed || stale || len(p.events) >= maxEventsPerEpoch {
 			continue
 		}
 		e.owner = p
@@ -145,13 +150,13 @@ func (r *Recorder) attachPrecedingEvents(p *epochPart, at cluster.Instant) {
 	}
 }
 
-// detachOpenStalls removes the stalls that have not ended from the earlier switches and returns
-// them, because they led to the next switch.
+// detachOpenStalls removes the write stalls that have not ended from the timelines of earlier
+// epochs and returns them, because they led to the next failover.
 func (r *Recorder) detachOpenStalls() (stalls []*recordedEvent) {
-	for _, p := range r.parts {
+	for _, p := range r.epochTimelines {
 		before := len(p.events)
 		p.events = slices.DeleteFunc(p.events, func(e *recordedEvent) bool {
-			is := e.Step == StepStall && !e.ended
+			is := e.Step == StepWriteStall && !e.ended
 			if is {
 				stalls = append(stalls, e)
 			}
@@ -164,57 +169,59 @@ func (r *Recorder) detachOpenStalls() (stalls []*recordedEvent) {
 	return stalls
 }
 
-// RecordBeacon records a store change, other than a record change, that all nodes watch, such as a
-// lease renewal or a fact. A node calls it when the watch delivers the change, and with mine set
-// when the store confirms its own write. The earlier of the two times is kept.
-func (r *Recorder) RecordBeacon(rev cluster.Revision, mine bool) {
+// RecordClockSyncPoint records when this node saw a store change that all nodes watch, such as a
+// lease renewal or a node's published state, but not a cluster record change. Merge uses these
+// times to align the nodes' clocks. A node calls it when the watch delivers the change, and with
+// mine set when the store confirms its own write. The earlier of the two times is kept.
+func (r *Recorder) RecordClockSyncPoint(rev cluster.Revision, mine bool) {
 	at := r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	i, known := slices.BinarySearchFunc(r.beacons, rev,
+	i, known := slices.BinarySearchFunc(r.clockSyncPoints, rev,
 		func(b Beacon, rev cluster.Revision) int { return cmp.Compare(b.Rev, rev) })
 	if known {
-		r.beacons[i].WrittenHere = r.beacons[i].WrittenHere || mine
+		r.clockSyncPoints[i].WrittenHere = r.clockSyncPoints[i].WrittenHere || mine
 		return
 	}
-	r.beacons = slices.Insert(r.beacons, i, Beacon{Rev: rev, At: at, WrittenHere: mine})
-	if len(r.beacons) > maxBeacons {
-		r.beacons = slices.Delete(r.beacons, 0, len(r.beacons)-maxBeacons)
+	r.clockSyncPoints = slices.Insert(r.clockSyncPoints, i, Beacon{Rev: rev, At: at, WrittenHere: mine})
+	if len(r.clockSyncPoints) > maxClockSyncPoints {
+		r.clockSyncPoints = slices.Delete(r.clockSyncPoints, 0, len(r.clockSyncPoints)-maxClockSyncPoints)
 	}
 }
 
-// RecordChoice records how the candidate of an epoch's election was chosen. The node whose swap
-// made the choice calls it.
-func (r *Recorder) RecordChoice(epoch cluster.Epoch, c candidate.Choice) {
+// RecordCandidateChoice records how the candidate of an epoch's election was chosen. The node that
+// wrote the choice to the cluster record calls it.
+func (r *Recorder) RecordCandidateChoice(epoch cluster.Epoch, c candidate.Choice) {
 	choice := Choice{Chosen: c.Winner, DecidedBy: c.DecidedBy}
 	for _, p := range c.Rejected {
 		choice.Rejected = append(choice.Rejected, RejectedCandidate(p))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.findOrCreatePart(epoch)
+	p := r.findOrCreateTimeline(epoch)
 	p.Choice = &choice
 	p.Seq++
 }
 
 // RunningStep is a step that has started and is finished by End.
 type RunningStep struct {
-	r *Recorder
-	e *recordedEvent
+	recorder *Recorder
+	event    *recordedEvent
 }
 
-// Begin records the start of a step. The caller must call End.
-func (r *Recorder) Begin(step Step, detail string) *RunningStep {
-	return r.BeginAt(step, r.Now(), detail)
+// BeginStep records the start of a step. The caller must call End on the result.
+func (r *Recorder) BeginStep(step Step, detail string) *RunningStep {
+	return r.BeginStepAt(step, r.Now(), detail)
 }
 
-// BeginAt is like Begin for a step that started earlier, at the given time on the recorder's clock.
-func (r *Recorder) BeginAt(step Step, at cluster.Instant, detail string) *RunningStep {
+// BeginStepAt is like BeginStep for a step that started earlier, at the given time on the
+// recorder's clock.
+func (r *Recorder) BeginStepAt(step Step, at cluster.Instant, detail string) *RunningStep {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := &recordedEvent{Event: Event{Step: step, Rev: r.rev, Phase: r.phase, At: at, Detail: detail}}
 	r.assignEvent(e)
-	return &RunningStep{r: r, e: e}
+	return &RunningStep{recorder: r, event: e}
 }
 
 // End records the outcome of the step. A non-empty detail replaces the initial one. Only the first
@@ -223,111 +230,113 @@ func (s *RunningStep) End(outcome Outcome, detail string) {
 	if s == nil {
 		return // no step was recorded
 	}
-	at := s.r.Now()
-	s.r.mu.Lock()
-	defer s.r.mu.Unlock()
-	if s.e.ended {
+	at := s.recorder.Now()
+	s.recorder.mu.Lock()
+	defer s.recorder.mu.Unlock()
+	if s.event.ended {
 		return
 	}
-	s.e.ended = true
-	s.e.Took, s.e.Outcome = at.Sub(s.e.At), outcome
-	s.e.Detail = cmp.Or(detail, s.e.Detail)
-	if s.e.owner != nil {
-		s.e.owner.Seq++
+	s.event.ended = true
+	s.event.Took, s.event.Outcome = at.Sub(s.event.At), outcome
+	s.event.Detail = cmp.Or(detail, s.event.Detail)
+	if s.event.owner != nil {
+		s.event.owner.Seq++
 	}
 }
 
-// Note records a step of zero duration.
-func (r *Recorder) Note(step Step, outcome Outcome, detail string) {
-	r.Begin(step, "").End(outcome, detail)
+// RecordInstantStep records a step of zero duration.
+func (r *Recorder) RecordInstantStep(step Step, outcome Outcome, detail string) {
+	r.BeginStep(step, "").End(outcome, detail)
 }
 
-// assignEvent adds an event to the switch that is in progress or has just ended. Otherwise it keeps
-// the event as pending, for the next switch to claim.
+// assignEvent adds an event to the failover or switchover that is in progress or has just ended.
+// Otherwise it keeps the event unassigned, because it may belong to the next one.
 func (r *Recorder) assignEvent(e *recordedEvent) {
-	if !r.hasRecord {
+	if !r.hasSeenClusterRecord {
 		return
 	}
 	steady := r.phase == cluster.PhaseSteady
-	p := r.findPart(r.epoch)
+	p := r.findTimeline(r.epoch)
 	if !steady && p == nil {
-		p = r.findOrCreatePart(r.epoch)
+		p = r.findOrCreateTimeline(r.epoch)
 	}
-	if steady && (p == nil || e.At.Sub(r.steadyAt) > maxTrailTime || startsSwitch(e.Step)) {
-		r.addPending(e)
+	if steady && (p == nil || e.At.Sub(r.steadyAt) > maxEventDelayAfterFailover || startsNextFailover(e.Step)) {
+		r.addUnassignedEvent(e)
 		return
 	}
-	if len(p.events) < maxEvents {
+	if len(p.events) < maxEventsPerEpoch {
 		e.owner = p
 		p.events = append(p.events, e)
 		p.Seq++
 	}
 }
 
-// addPending keeps an event from the steady phase for as long as it may turn out to be the cause of
-// the next switch.
-func (r *Recorder) addPending(e *recordedEvent) {
-	r.pending = slices.DeleteFunc(r.pending, func(o *recordedEvent) bool {
+// addUnassignedEvent keeps an event from the steady phase for as long as it may turn out to be the
+// cause of the next failover or switchover.
+func (r *Recorder) addUnassignedEvent(e *recordedEvent) {
+	r.unassignedEvents = slices.DeleteFunc(r.unassignedEvents, func(o *recordedEvent) bool {
 		switch {
 		case !o.ended:
 			return false
 		case isFenceStep(o.Step):
-			return e.Step == StepOpenGate // the node serves again, so it was not replaced
+			return e.Step == StepOpenFirewallGate // forget the fencing steps once the node serves clients again
 		}
-		return o.Outcome == Cleared || e.At.Sub(o.At) > maxLeadTime
+		return o.Outcome == OutcomeFalseAlarm || e.At.Sub(o.At) > maxEventAgeBeforeFailover
 	})
-	if len(r.pending) >= maxEvents {
-		r.pending = slices.Delete(r.pending, 0, 1)
+	if len(r.unassignedEvents) >= maxEventsPerEpoch {
+		r.unassignedEvents = slices.Delete(r.unassignedEvents, 0, 1)
 	}
-	r.pending = append(r.pending, e)
+	r.unassignedEvents = append(r.unassignedEvents, e)
 }
 
-// startsSwitch reports whether a step that occurs while the record is steady belongs to the next
-// switch and not to the previous one.
-func startsSwitch(s Step) bool { return s == StepDetect || s == StepConfirm || isFenceStep(s) }
+// startsNextFailover reports whether a step that occurs in the steady phase belongs to the next
+// failover and not to the previous failover or switchover.
+func startsNextFailover(s Step) bool {
+	return s == StepDetectFailure || s == StepConfirmFailure || isFenceStep(s)
+}
 
 func isFenceStep(s Step) bool {
 	switch s {
-	case StepFence, StepCloseGate, StepSockets, StepDropAddress, StepKillServer:
+	case StepFence, StepCloseFirewallGate, StepDestroySockets, StepRemoveVIPs, StepKillServer:
 		return true
 	}
 	return false
 }
 
-// UnsavedParts returns the parts that have changed since they were last saved.
-func (r *Recorder) UnsavedParts() []NodePart {
+// UnsavedTimelines returns the per-epoch timelines that have changed since they were last saved.
+func (r *Recorder) UnsavedTimelines() []NodePart {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var parts []NodePart
-	for _, p := range r.parts {
-		if p.Seq != p.saved {
+	for _, p := range r.epochTimelines {
+		if p.Seq != p.savedSeq {
 			parts = append(parts, p.snapshot())
 		}
 	}
 	return parts
 }
 
-// MarkSaved records that this version of a part is in the store.
+// MarkSaved records that this version of the node's timeline is in the store.
 func (r *Recorder) MarkSaved(p NodePart) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if own := r.findPart(p.Epoch); own != nil {
-		own.saved = max(own.saved, p.Seq)
+	if own := r.findTimeline(p.Epoch); own != nil {
+		own.savedSeq = max(own.savedSeq, p.Seq)
 	}
 }
 
-// Part returns a snapshot of the node's part for an epoch.
-func (r *Recorder) Part(epoch cluster.Epoch) (NodePart, bool) {
+// EpochTimeline returns a snapshot of this node's timeline for an epoch.
+func (r *Recorder) EpochTimeline(epoch cluster.Epoch) (NodePart, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.findPart(epoch)
+	p := r.findTimeline(epoch)
 	if p == nil {
 		return NodePart{}, false
 	}
 	return p.snapshot(), true
 }
 
-func (p *epochPart) snapshot() NodePart {
+func (p *epochTimeline) snapshot() NodePart {
 	s := p.NodePart
 	s.Observations, s.Beacons = slices.Clone(p.Observations), slices.Clone(p.Beacons)
 	s.Events = make([]Event, len(p.events))
@@ -337,39 +346,40 @@ func (p *epochPart) snapshot() NodePart {
 	return s
 }
 
-func (r *Recorder) findPart(epoch cluster.Epoch) *epochPart {
-	i := slices.IndexFunc(r.parts, func(p *epochPart) bool { return p.Epoch == epoch })
+func (r *Recorder) findTimeline(epoch cluster.Epoch) *epochTimeline {
+	i := slices.IndexFunc(r.epochTimelines, func(p *epochTimeline) bool { return p.Epoch == epoch })
 	if i < 0 {
 		return nil
 	}
-	return r.parts[i]
+	return r.epochTimelines[i]
 }
 
-func (r *Recorder) findOrCreatePart(epoch cluster.Epoch) *epochPart {
-	if p := r.findPart(epoch); p != nil {
+func (r *Recorder) findOrCreateTimeline(epoch cluster.Epoch) *epochTimeline {
+	if p := r.findTimeline(epoch); p != nil {
 		return p
 	}
-	p := &epochPart{NodePart: NodePart{Schema: Schema, Node: r.Node, Epoch: epoch, Clock: r.Clock, EarlierBoots: r.earlierBoots[epoch]}}
-	r.insertPart(p)
+	p := &epochTimeline{NodePart: NodePart{Schema: Schema, Node: r.Node, Epoch: epoch, Clock: r.Clock, EarlierBoots: r.earlierBoots[epoch]}}
+	r.insertTimeline(p)
 	return p
 }
 
-func (r *Recorder) insertPart(p *epochPart) {
-	r.parts = append(r.parts, p)
-	slices.SortFunc(r.parts, func(a, b *epochPart) int { return cmp.Compare(a.Epoch, b.Epoch) })
-	if len(r.parts) > maxParts {
-		r.parts = slices.Delete(r.parts, 0, len(r.parts)-maxParts)
+func (r *Recorder) insertTimeline(p *epochTimeline) {
+	r.epochTimelines = append(r.epochTimelines, p)
+	slices.SortFunc(r.epochTimelines, func(a, b *epochTimeline) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	if len(r.epochTimelines) > maxEpochsInMemory {
+		r.epochTimelines = slices.Delete(r.epochTimelines, 0, len(r.epochTimelines)-maxEpochsInMemory)
 	}
 }
 
-// TimeStep begins a sub-step and returns a function that ends it with the given error.
+// TimeStep records the start of a step and returns a function that ends it. The step counts as
+// failed if that function is given an error.
 func (r *Recorder) TimeStep(step Step) (end func(error)) {
-	span := r.Begin(step, "")
+	span := r.BeginStep(step, "")
 	return func(err error) {
 		if err != nil {
-			span.End(Failed, err.Error())
+			span.End(OutcomeFailed, err.Error())
 			return
 		}
-		span.End(OK, "")
+		span.End(OutcomeOK, "")
 	}
 }

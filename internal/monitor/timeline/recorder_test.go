@@ -26,14 +26,14 @@ func stepNames(p NodePart) []Step {
 
 func mustPart(t *testing.T, r *Recorder, epoch cluster.Epoch) NodePart {
 	t.Helper()
-	p, ok := r.Part(epoch)
+	p, ok := r.EpochTimeline(epoch)
 	if !ok {
 		t.Fatalf("no part of epoch %d", epoch)
 	}
 	return p
 }
 
-func TestRecorder_AssignsEventsToSwitch(t *testing.T) {
+func TestRecorder_AssignsEventsToCorrectPrimaryChange(t *testing.T) {
 	one := map[cluster.NodeName]time.Duration{"db1": 0}
 	steady := func(e cluster.Epoch) cluster.Record {
 		return newRecord(e, cluster.PhaseSteady, func(*cluster.Record) {})
@@ -44,67 +44,67 @@ func TestRecorder_AssignsEventsToSwitch(t *testing.T) {
 		want     []Step
 	}{
 		"a record read at startup is not a switch": {func(w *fakeCluster) {
-			w.nodes["db1"].ObserveRecord(steady(4), 9)
+			w.nodes["db1"].ObserveClusterRecord(steady(4), 9)
 		}, nil},
 		"includes a suspicion that led to the switch": {func(w *fakeCluster) {
-			w.nodes["db1"].ObserveRecord(steady(3), 9)
-			w.recordStep("db1", StepDetect, -900, -100, OK, "")
+			w.nodes["db1"].ObserveClusterRecord(steady(3), 9)
+			w.recordStep("db1", StepDetectFailure, -900, -100, OutcomeOK, "")
 			w.swapRecord(0, "db1", fencing, "", "", nil)
-		}, []Step{StepDetect}},
+		}, []Step{StepDetectFailure}},
 		"includes an open suspicion": {func(w *fakeCluster) {
-			w.nodes["db1"].ObserveRecord(steady(3), 9)
+			w.nodes["db1"].ObserveClusterRecord(steady(3), 9)
 			w.setTime(-500)
-			w.nodes["db1"].Begin(StepDetect, "")
+			w.nodes["db1"].BeginStep(StepDetectFailure, "")
 			w.swapRecord(0, "db1", fencing, "", "", nil)
-		}, []Step{StepDetect}},
+		}, []Step{StepDetectFailure}},
 		"excludes a cleared suspicion": {func(w *fakeCluster) {
-			w.nodes["db1"].ObserveRecord(steady(3), 9)
-			w.recordStep("db1", StepDetect, -900, -100, Cleared, "")
+			w.nodes["db1"].ObserveClusterRecord(steady(3), 9)
+			w.recordStep("db1", StepDetectFailure, -900, -100, OutcomeFalseAlarm, "")
 			w.swapRecord(0, "db1", fencing, "", "", nil)
 		}, nil},
 		"excludes a suspicion from an hour ago": {func(w *fakeCluster) {
-			w.nodes["db1"].ObserveRecord(steady(3), 9)
-			w.recordStep("db1", StepDetect, -3_600_000, -3_500_000, OK, "")
+			w.nodes["db1"].ObserveClusterRecord(steady(3), 9)
+			w.recordStep("db1", StepDetectFailure, -3_600_000, -3_500_000, OutcomeOK, "")
 			w.swapRecord(0, "db1", fencing, "", "", nil)
 		}, nil},
 		"includes old fencing by a partitioned node": {func(w *fakeCluster) {
-			w.nodes["db1"].ObserveRecord(steady(3), 9)
-			w.recordStep("db1", StepCloseGate, -3_600_000, -3_500_000, OK, "")
+			w.nodes["db1"].ObserveClusterRecord(steady(3), 9)
+			w.recordStep("db1", StepCloseFirewallGate, -3_600_000, -3_500_000, OutcomeOK, "")
 			w.swapRecord(0, "db1", fencing, "", "", nil)
-		}, []Step{StepCloseGate}},
+		}, []Step{StepCloseFirewallGate}},
 		"excludes fencing that was undone": {func(w *fakeCluster) {
-			w.nodes["db1"].ObserveRecord(steady(3), 9)
-			w.recordStep("db1", StepCloseGate, -3000, -2900, OK, "")
-			w.recordStep("db1", StepOpenGate, -2000, -1900, OK, "")
+			w.nodes["db1"].ObserveClusterRecord(steady(3), 9)
+			w.recordStep("db1", StepCloseFirewallGate, -3000, -2900, OutcomeOK, "")
+			w.recordStep("db1", StepOpenFirewallGate, -2000, -1900, OutcomeOK, "")
 			w.swapRecord(0, "db1", fencing, "", "", nil)
-		}, []Step{StepOpenGate}},
+		}, []Step{StepOpenFirewallGate}},
 		"a suspicion survives a change of the ack set": {func(w *fakeCluster) {
-			w.nodes["db1"].ObserveRecord(steady(3), 9)
-			w.recordStep("db1", StepDetect, -900, -500, OK, "")
+			w.nodes["db1"].ObserveClusterRecord(steady(3), 9)
+			w.recordStep("db1", StepDetectFailure, -900, -500, OutcomeOK, "")
 			w.swapRecord(-200, "db1", steady(3), cluster.AckSetLeft, "", nil)
 			w.swapRecord(0, "db1", fencing, "", "", nil)
-		}, []Step{StepDetect}},
+		}, []Step{StepDetectFailure}},
 		"includes the final steps after the record is steady": {func(w *fakeCluster) {
 			w.swapRecord(0, "db1", fencing, "", "", nil)
 			w.swapRecord(100, "db1", steady(4), "", "", nil)
-			w.recordStep("db1", StepFollow, 200, 900, OK, "")
-		}, []Step{StepFollow}},
+			w.recordStep("db1", StepStartReplication, 200, 900, OutcomeOK, "")
+		}, []Step{StepStartReplication}},
 		"excludes steps much later in the epoch": {func(w *fakeCluster) {
 			w.swapRecord(0, "db1", fencing, "", "", nil)
 			w.swapRecord(100, "db1", steady(4), "", "", nil)
-			w.recordStep("db1", StepFollow, 600_000, 600_100, OK, "")
+			w.recordStep("db1", StepStartReplication, 600_000, 600_100, OutcomeOK, "")
 		}, nil},
 		"excludes a new suspicion right after the switch": {func(w *fakeCluster) {
 			w.swapRecord(0, "db1", fencing, "", "", nil)
 			w.swapRecord(100, "db1", steady(4), "", "", nil)
-			w.recordStep("db1", StepDetect, 200, 250, OK, "")
+			w.recordStep("db1", StepDetectFailure, 200, 250, OutcomeOK, "")
 		}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newFakeCluster(one)
 			w.setTime(-4_000_000)
 			tt.scenario(w)
-			p, _ := w.nodes["db1"].Part(4)
+			p, _ := w.nodes["db1"].EpochTimeline(4)
 			if diff := cmp.Diff(tt.want, stepNames(p), cmpopts.EquateEmpty()); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
@@ -112,16 +112,16 @@ func TestRecorder_AssignsEventsToSwitch(t *testing.T) {
 	}
 }
 
-func TestRecorder_MergesSwapAndWatchOfSameChange(t *testing.T) {
+func TestRecorder_MergesOwnStoreWriteWithItsWatchEvent(t *testing.T) {
 	w := newFakeCluster(map[cluster.NodeName]time.Duration{"db1": 0})
 	r := w.nodes["db1"]
 	rec := newRecord(4, cluster.PhaseFencing, func(*cluster.Record) {})
-	r.ObserveRecord(newRecord(3, cluster.PhaseSteady, func(*cluster.Record) {}), 9)
+	r.ObserveClusterRecord(newRecord(3, cluster.PhaseSteady, func(*cluster.Record) {}), 9)
 	w.setTime(10)
 	seenAt := cluster.Instant(w.now)
-	r.ObserveRecord(rec, 10) // the watch delivers before the swap returns
+	r.ObserveClusterRecord(rec, 10) // the watch delivers before the swap returns
 	w.setTime(12)
-	r.RecordSwap(rec, 10, cluster.LeaseExpired, "not renewed for 800ms")
+	r.RecordClusterRecordWrite(rec, 10, cluster.LeaseExpired, "not renewed for 800ms")
 	got := mustPart(t, r, 4).Observations
 	want := []RecordObservation{{Rev: 10, At: seenAt, WrittenHere: true, Why: cluster.LeaseExpired,
 		Detail: "not renewed for 800ms", Record: SummarizeRecord(rec)}}
@@ -130,43 +130,43 @@ func TestRecorder_MergesSwapAndWatchOfSameChange(t *testing.T) {
 	}
 }
 
-func TestRecorder_ReturnsUnsavedPartsUntilSaved(t *testing.T) {
+func TestRecorder_ReturnsChangedTimelinesUntilSaved(t *testing.T) {
 	w := newFakeCluster(map[cluster.NodeName]time.Duration{"db1": 0})
 	r := w.nodes["db1"]
 	w.swapRecord(0, "db1", newRecord(4, cluster.PhaseFencing, func(*cluster.Record) {}), "", "", nil)
-	first := r.UnsavedParts()
-	if len(first) != 1 || len(r.UnsavedParts()) != 1 {
+	first := r.UnsavedTimelines()
+	if len(first) != 1 || len(r.UnsavedTimelines()) != 1 {
 		t.Fatal("an unsaved part is not returned again")
 	}
-	w.recordStep("db1", StepFence, 1, 2, OK, "") // the part changes while it is being saved
+	w.recordStep("db1", StepFence, 1, 2, OutcomeOK, "") // the part changes while it is being saved
 	r.MarkSaved(first[0])
-	again := r.UnsavedParts()
+	again := r.UnsavedTimelines()
 	if len(again) != 1 || len(again[0].Events) != 1 {
 		t.Fatalf("the change made during the save is not returned: %+v", again)
 	}
 	r.MarkSaved(again[0])
-	if rest := r.UnsavedParts(); len(rest) != 0 {
+	if rest := r.UnsavedTimelines(); len(rest) != 0 {
 		t.Errorf("a saved part is still returned: %+v", rest)
 	}
 }
 
-func TestResume_ContinuesPartAfterRestart(t *testing.T) {
+func TestRestoreTimeline_ContinuesAfterAgentRestart(t *testing.T) {
 	w := newFakeCluster(map[cluster.NodeName]time.Duration{"db1": 0})
 	w.swapRecord(0, "db1", newRecord(4, cluster.PhaseElecting, func(*cluster.Record) {}), cluster.PrimaryResigned, "", nil)
-	w.recordStep("db1", StepBlock, 1, 2, OK, "")
-	w.nodes["db1"].Begin(StepPromise, "")
+	w.recordStep("db1", StepBlockReplication, 1, 2, OutcomeOK, "")
+	w.nodes["db1"].BeginStep(StepElectionPromise, "")
 	stored := mustPart(t, w.nodes["db1"], 4)
 
 	now := func() cluster.Instant { return cluster.Instant(w.now) }
 	again := NewRecorder(Options{Node: "db1", Clock: "boot-db1", Now: now})
-	if !again.Resume(stored) {
+	if !again.RestoreTimeline(stored) {
 		t.Fatal("Resume rejected a part from the same boot")
 	}
-	again.ObserveRecord(newRecord(4, cluster.PhaseElecting, func(*cluster.Record) {}), w.rev)
+	again.ObserveClusterRecord(newRecord(4, cluster.PhaseElecting, func(*cluster.Record) {}), w.rev)
 	w.setTime(50)
-	again.Note(StepPromise, OK, "")
+	again.RecordInstantStep(StepElectionPromise, OutcomeOK, "")
 	got := mustPart(t, again, 4)
-	if diff := cmp.Diff([]Step{StepBlock, StepPromise, StepPromise}, stepNames(got)); diff != "" {
+	if diff := cmp.Diff([]Step{StepBlockReplication, StepElectionPromise, StepElectionPromise}, stepNames(got)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	if !got.Observations[0].WrittenHere || len(got.Observations) != 1 {
@@ -180,36 +180,36 @@ func TestResume_ContinuesPartAfterRestart(t *testing.T) {
 
 // A starting agent may record steps before it has read its stored part. Neither those steps nor the
 // stored ones may be lost.
-func TestResume_AfterNewEventsLosesNothing(t *testing.T) {
+func TestRestoreTimeline_KeepsBothStoredAndNewEvents(t *testing.T) {
 	for name, tt := range map[string]struct {
 		clock string
 		want  []Step
 	}{
-		"same boot":      {"boot-db1", []Step{StepBlock, StepApply, StepPromote}},
-		"previous boot":  {"another-boot", []Step{StepApply, StepPromote}},
-		"no stored part": {"", []Step{StepApply, StepPromote}},
+		"same boot":      {"boot-db1", []Step{StepBlockReplication, StepApplyRelayLog, StepPromote}},
+		"previous boot":  {"another-boot", []Step{StepApplyRelayLog, StepPromote}},
+		"no stored part": {"", []Step{StepApplyRelayLog, StepPromote}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newFakeCluster(map[cluster.NodeName]time.Duration{"db1": 0, "db2": 0})
 			both := map[cluster.NodeName]float64{"db2": 0}
 			w.swapRecord(0, "db1", newRecord(4, cluster.PhaseElecting, func(*cluster.Record) {}), cluster.PrimaryResigned, "", both)
-			w.recordStep("db1", StepBlock, 1, 2, OK, "")
+			w.recordStep("db1", StepBlockReplication, 1, 2, OutcomeOK, "")
 			stored := mustPart(t, w.nodes["db1"], 4)
 
 			now := func() cluster.Instant { return cluster.Instant(w.now) }
 			again := NewRecorder(Options{Node: "db1", Clock: tt.clock, Now: now})
 			w.nodes["db1"] = again
-			again.ObserveRecord(newRecord(4, cluster.PhaseElecting, func(*cluster.Record) {}), w.rev)
-			w.recordStep("db1", StepApply, 20, 30, OK, "")
+			again.ObserveClusterRecord(newRecord(4, cluster.PhaseElecting, func(*cluster.Record) {}), w.rev)
+			w.recordStep("db1", StepApplyRelayLog, 20, 30, OutcomeOK, "")
 			if tt.clock != "" {
-				again.Resume(stored)
+				again.RestoreTimeline(stored)
 			}
-			w.recordStep("db1", StepPromote, 40, 50, OK, "")
+			w.recordStep("db1", StepPromote, 40, 50, OutcomeOK, "")
 			if diff := cmp.Diff(tt.want, stepNames(mustPart(t, again, 4))); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 			s := mustMerge(t, w.parts())
-			present := slices.ContainsFunc(s.Spans, func(sp Span) bool { return sp.Step == StepBlock })
+			present := slices.ContainsFunc(s.Spans, func(sp Span) bool { return sp.Step == StepBlockReplication })
 			if present != (tt.clock != "") {
 				t.Errorf("steps from before the restart are present: %t", present)
 			}
@@ -219,7 +219,7 @@ func TestResume_AfterNewEventsLosesNothing(t *testing.T) {
 
 // An agent that restarts finds a steady record. Its first steps belong to the switch only if that
 // switch ended recently.
-func TestResume_RestoresEndTimeOfSwitch(t *testing.T) {
+func TestRestoreTimeline_RestoresEndTimeOfPrimaryChange(t *testing.T) {
 	for name, tt := range map[string]struct {
 		restarts float64
 		belongs  bool
@@ -236,12 +236,12 @@ func TestResume_RestoresEndTimeOfSwitch(t *testing.T) {
 				w.nodes["db1"] = again
 				w.setTime(tt.restarts)
 				if !late {
-					again.Resume(stored)
+					again.RestoreTimeline(stored)
 				}
-				again.ObserveRecord(steady, w.rev)
-				w.recordStep("db1", StepFollow, tt.restarts+10, tt.restarts+20, OK, "")
+				again.ObserveClusterRecord(steady, w.rev)
+				w.recordStep("db1", StepStartReplication, tt.restarts+10, tt.restarts+20, OutcomeOK, "")
 				if late {
-					again.Resume(stored)
+					again.RestoreTimeline(stored)
 				}
 				if got := len(mustPart(t, again, 4).Events) > 0; got != tt.belongs {
 					t.Errorf("step belongs to the switch = %t", got)
@@ -251,13 +251,13 @@ func TestResume_RestoresEndTimeOfSwitch(t *testing.T) {
 	}
 }
 
-func TestRecorder_EnforcesLimits(t *testing.T) {
+func TestRecorder_EnforcesSizeLimits(t *testing.T) {
 	w := newFakeCluster(map[cluster.NodeName]time.Duration{"db1": 0})
 	r := w.nodes["db1"]
 	for e := range cluster.Epoch(50) {
 		for range 500 {
-			w.recordStep("db1", StepFence, 0, 1, OK, "")
-			r.RecordBeacon(w.rev, true)
+			w.recordStep("db1", StepFence, 0, 1, OutcomeOK, "")
+			r.RecordClockSyncPoint(w.rev, true)
 		}
 		for range 200 {
 			w.swapRecord(0, "db1", newRecord(e+1, cluster.PhaseFencing, func(*cluster.Record) {}), "", "", nil)
@@ -265,31 +265,31 @@ func TestRecorder_EnforcesLimits(t *testing.T) {
 		w.swapRecord(0, "db1", newRecord(e+1, cluster.PhaseSteady, func(*cluster.Record) {}), "", "", nil)
 	}
 
-	parts := r.UnsavedParts()
-	if len(parts) > maxParts {
+	parts := r.UnsavedTimelines()
+	if len(parts) > maxEpochsInMemory {
 		t.Errorf("%d parts are kept", len(parts))
 	}
 	for _, p := range parts {
-		if len(p.Events) > maxEvents || len(p.Observations) > maxObservations || len(p.Beacons) > maxBeacons {
+		if len(p.Events) > maxEventsPerEpoch || len(p.Observations) > maxObservationsPerEpoch || len(p.Beacons) > maxClockSyncPoints {
 			t.Errorf("epoch %d: %d events, %d sights, %d beacons", p.Epoch, len(p.Events), len(p.Observations), len(p.Beacons))
 		}
 	}
 }
 
-func TestRecorder_ConcurrentUse(t *testing.T) {
+func TestRecorder_IsSafeForConcurrentUse(t *testing.T) {
 	r := NewRecorder(Options{Node: "db1", Clock: "c", Now: func() cluster.Instant { return 1 }})
-	r.RecordSwap(newRecord(1, cluster.PhaseFencing, func(*cluster.Record) {}), 1, "", "")
+	r.RecordClusterRecordWrite(newRecord(1, cluster.PhaseFencing, func(*cluster.Record) {}), 1, "", "")
 	var wg sync.WaitGroup
 	for i := range 8 {
 		wg.Go(func() {
 			for range 20 {
-				s := r.Begin(StepFence, "")
-				r.ObserveRecord(newRecord(1, cluster.PhaseFencing, func(*cluster.Record) {}), cluster.Revision(i))
-				r.RecordBeacon(cluster.Revision(i), false)
-				for _, p := range r.UnsavedParts() {
+				s := r.BeginStep(StepFence, "")
+				r.ObserveClusterRecord(newRecord(1, cluster.PhaseFencing, func(*cluster.Record) {}), cluster.Revision(i))
+				r.RecordClockSyncPoint(cluster.Revision(i), false)
+				for _, p := range r.UnsavedTimelines() {
 					r.MarkSaved(p)
 				}
-				s.End(OK, "")
+				s.End(OutcomeOK, "")
 			}
 		})
 	}
@@ -300,7 +300,7 @@ func TestRecorder_ConcurrentUse(t *testing.T) {
 	}
 }
 
-func TestNodePart_PreservesUnknownFields(t *testing.T) {
+func TestNodeTimeline_PreservesUnknownJSONFields(t *testing.T) {
 	p, err := Decode([]byte(`{"schema":1,"node":"db1","epoch":4,"clock":"x","seq":3,"sights":null,"weather":{"rain":true}}`))
 	if err != nil {
 		t.Fatal(err)

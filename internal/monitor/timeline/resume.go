@@ -7,10 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Resume restores the part that an earlier run of this agent stored for an epoch, so that the next
-// save does not overwrite it. It may be called after this run has already recorded events. A part
-// from another boot is only kept alongside, because its times are meaningless on the current clock.
-func (r *Recorder) Resume(p NodePart) bool {
+// RestoreTimeline restores the timeline that an earlier run of this agent stored for an epoch, so
+// that the next save does not overwrite it. It may be called after this run has already recorded
+// events. A timeline from another boot is kept separately, because its times are meaningless on the
+// current clock.
+func (r *Recorder) RestoreTimeline(p NodePart) bool {
 	if p.Node != r.Node || p.Schema > Schema {
 		return false
 	}
@@ -20,10 +21,10 @@ func (r *Recorder) Resume(p NodePart) bool {
 		r.keepEarlierBoot(p)
 		return false
 	}
-	own := r.findPart(p.Epoch)
+	own := r.findTimeline(p.Epoch)
 	if own == nil {
-		own = &epochPart{NodePart: p, saved: p.Seq}
-		r.insertPart(own)
+		own = &epochTimeline{NodePart: p, savedSeq: p.Seq}
+		r.insertTimeline(own)
 	} else {
 		own.Seq = max(own.Seq, p.Seq) + 1
 		own.EarlierBoots = p.EarlierBoots
@@ -55,24 +56,24 @@ func mergeByRevision[T any](earlier, later []T, rev func(T) cluster.Revision) []
 	return all
 }
 
-// restoreSteadyTime restores the time at which the epoch became steady, if this run found it
-// already steady. It then reassigns the pending events, because they may belong to the end of that
-// switch.
-func (r *Recorder) restoreSteadyTime(p *epochPart) {
-	if !r.hasRecord || r.phase != cluster.PhaseSteady || r.epoch != p.Epoch || !r.steadyAtStartup {
+// restoreSteadyTime restores the time at which the epoch reached the steady phase, if that happened
+// before this agent started. It then checks the unassigned events again, because they may belong to
+// the end of that epoch's failover or switchover.
+func (r *Recorder) restoreSteadyTime(p *epochTimeline) {
+	if !r.hasSeenClusterRecord || r.phase != cluster.PhaseSteady || r.epoch != p.Epoch || !r.steadyAtStartup {
 		return
 	}
 	r.steadyAtStartup, r.steadyAt = false, p.steadyTime()
-	pendingEvents := r.pending
-	r.pending = nil
+	pendingEvents := r.unassignedEvents
+	r.unassignedEvents = nil
 	for _, e := range pendingEvents {
 		r.assignEvent(e)
 	}
 }
 
-// steadyTime returns when the part first observed the steady phase, or else the time of its latest
-// entry.
-func (p *epochPart) steadyTime() cluster.Instant {
+// steadyTime returns when this node first observed the steady phase in the epoch, or else the time
+// of the timeline's latest entry.
+func (p *epochTimeline) steadyTime() cluster.Instant {
 	var at cluster.Instant
 	for _, s := range p.Observations {
 		if s.Record.Phase == cluster.PhaseSteady && !s.InitialRead {
@@ -86,19 +87,19 @@ func (p *epochPart) steadyTime() cluster.Instant {
 	return at
 }
 
-// keepEarlierBoot stores the part from an earlier boot of this host, so that it is saved with this
-// boot's part of the same epoch, if there is one.
+// keepEarlierBoot keeps the timeline from an earlier boot of this host, so that it is saved with
+// the current boot's timeline of the same epoch, if there is one.
 func (r *Recorder) keepEarlierBoot(p NodePart) {
 	all := append(p.EarlierBoots, p)
 	all[len(all)-1].EarlierBoots = nil
-	if len(all) > maxBoots {
-		all = all[len(all)-maxBoots:]
+	if len(all) > maxEarlierBoots {
+		all = all[len(all)-maxEarlierBoots:]
 	}
 	if r.earlierBoots == nil {
 		r.earlierBoots = map[cluster.Epoch][]NodePart{}
 	}
 	r.earlierBoots[p.Epoch] = all
-	if own := r.findPart(p.Epoch); own != nil {
+	if own := r.findTimeline(p.Epoch); own != nil {
 		own.EarlierBoots = all
 		own.Seq++
 	}

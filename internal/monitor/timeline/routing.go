@@ -8,36 +8,38 @@ import (
 )
 
 const (
-	seenFromPrefix = "seen-from "
-	endpointPrefix = "endpoint "
-	seenByPrefix   = "seen-by "
-	hookPrefix     = "hook "
+	routeCheckStepPrefix     = "seen-from "
+	endpointStepPrefix       = "endpoint "
+	endpointStatusStepPrefix = "seen-by "
+	hookStepPrefix           = "hook "
 )
 
-// SeenFromStep returns the step in which node n checks, as any neighbour would, where clients are
-// routed. The step's detail is the result, and its duration includes the request to n.
-func SeenFromStep(n cluster.NodeName) Step { return Step(seenFromPrefix + n) }
+// RouteCheckStep returns the step in which node n checks where clients are routed, as any other
+// host on its network would see it. The step's detail is the result, and its duration includes the
+// request to n.
+func RouteCheckStep(n cluster.NodeName) Step { return Step(routeCheckStepPrefix + n) }
 
 // EndpointStep returns the step in which an endpoint is pointed to the new primary and verified.
 // The step's detail is the endpoint's own status.
-func EndpointStep(name string) Step { return Step(endpointPrefix + name) }
+func EndpointStep(name string) Step { return Step(endpointStepPrefix + name) }
 
-// SeenByStep returns the step for a status that an endpoint reports after it was updated, for
-// example that a resolver's cache has expired.
-func SeenByStep(name string) Step { return Step(seenByPrefix + name) }
+// EndpointStatusStep returns the step for a status that an endpoint reports after it was updated,
+// for example that a resolver's cache has expired.
+func EndpointStatusStep(name string) Step { return Step(endpointStatusStepPrefix + name) }
 
 // HookStep returns the step in which a user-defined hook runs.
-func HookStep(name string) Step { return Step(hookPrefix + name) }
+func HookStep(name string) Step { return Step(hookStepPrefix + name) }
 
-func (s Step) isHook() bool { return strings.HasPrefix(string(s), hookPrefix) }
+func (s Step) isHook() bool { return strings.HasPrefix(string(s), hookStepPrefix) }
 
 // isRoutingStep reports whether a step records where clients were observed to be routed.
 func (s Step) isRoutingStep() bool {
-	return strings.HasPrefix(string(s), seenFromPrefix) || strings.HasPrefix(string(s), endpointPrefix) ||
-		strings.HasPrefix(string(s), seenByPrefix)
+	return strings.HasPrefix(string(s), routeCheckStepPrefix) || strings.HasPrefix(string(s), endpointStepPrefix) ||
+		strings.HasPrefix(string(s), endpointStatusStepPrefix)
 }
 
-// writeClientRouting writes where each observer saw clients being routed.
+// writeClientRouting writes the report section that shows, for each node and endpoint, which server
+// clients were routed to.
 func (t TextRenderer) writeClientRouting(b *strings.Builder, s Switch) {
 	first := true
 	for _, sp := range s.Spans {
@@ -49,7 +51,7 @@ func (t TextRenderer) writeClientRouting(b *strings.Builder, s Switch) {
 			first = false
 		}
 		detail := Sanitize(sp.Detail)
-		if sp.Outcome == Failed {
+		if sp.Outcome == OutcomeFailed {
 			detail = "failed: " + detail
 		}
 		t.writeWrapped(b, fmt.Sprintf("  %s: ", Sanitize(string(sp.Step))), detail)

@@ -7,14 +7,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// DurationStats summarizes one duration over the switches in a history.
+// DurationStats holds the median and the maximum of one duration over the recorded failovers and
+// switchovers.
 type DurationStats struct {
-	Runs   int    `json:"runs"` // the number of switches with a known value
+	Runs   int    `json:"runs"` // number of failovers or switchovers that were measured
 	Median Millis `json:"median_ms"`
 	Worst  Millis `json:"worst_ms"`
 }
 
-// ComputeStats returns the statistics of took over all switches for which it has a value.
+// ComputeStats measures each failover or switchover with the function took and returns the
+// statistics. It skips those for which took returns false.
 func ComputeStats(switches []Switch, took func(Switch) (Millis, bool)) DurationStats {
 	var all []Millis
 	for _, s := range switches {
@@ -29,13 +31,14 @@ func ComputeStats(switches []Switch, took func(Switch) (Millis, bool)) DurationS
 	return DurationStats{Runs: len(all), Median: all[(len(all)-1)/2], Worst: all[len(all)-1]}
 }
 
-// SwitchoverDuration returns the duration of a completed switchover. Clients can still write during
-// its first part.
+// SwitchoverDuration returns the duration of a completed switchover. This is longer than the
+// outage, because clients can still write at the beginning of a switchover.
 func SwitchoverDuration(s Switch) (Millis, bool) {
-	return s.totalDuration(), s.Kind == Switchover && s.Ended && s.Serving != nil
+	return s.totalDuration(), s.Kind == KindSwitchover && s.Ended && s.Serving != nil
 }
 
-// totalDuration returns the time from the start of the switch until the new primary was serving.
+// totalDuration returns the time from the start of the failover or switchover until the new primary
+// was serving.
 func (s Switch) totalDuration() Millis {
 	if s.Serving == nil {
 		return 0
@@ -48,16 +51,16 @@ func (s Switch) totalDuration() Millis {
 // depends on the type of failure.
 func ElectionDuration(s Switch) (Millis, bool) {
 	i := slices.IndexFunc(s.Changes, func(c Change) bool { return c.Phase == cluster.PhaseElecting })
-	if i < 0 || s.Kind != Failover || !s.Ended || s.Serving == nil || *s.Serving < s.Changes[i].At {
+	if i < 0 || s.Kind != KindFailover || !s.Ended || s.Serving == nil || *s.Serving < s.Changes[i].At {
 		return 0, false
 	}
 	return *s.Serving - s.Changes[i].At, true
 }
 
-// MilestoneDuration returns a function that measures completed switches of the given kind. The
-// function sums the time from the previous milestone to each of the given milestones. Only
-// milestones that clients wait for count as previous, because replicas attach and the marker is
-// written in parallel.
+// MilestoneDuration returns a function that measures completed failovers or switchovers of the
+// given kind. The function sums the time from the previous milestone to each of the given
+// milestones. Only milestones that clients wait for count as previous, because replicas attach and
+// the epoch marker transaction is written in parallel with them.
 func MilestoneDuration(kind Kind, milestones ...string) func(Switch) (Millis, bool) {
 	return func(s Switch) (took Millis, known bool) {
 		if s.Kind != kind || !s.Ended || s.Serving == nil {
@@ -66,7 +69,7 @@ func MilestoneDuration(kind Kind, milestones ...string) func(Switch) (Millis, bo
 		before := s.Began
 		for _, m := range s.Milestones {
 			switch m.Name {
-			case Verified, MarkerAcknowledged, NewEpoch, ReplicasAttached:
+			case MilestoneEndpointsVerified, MilestoneFirstWriteAcked, MilestoneSteady, MilestoneReplicasAttached:
 				continue
 			}
 			if slices.Contains(milestones, m.Name) {
@@ -83,7 +86,7 @@ func MilestoneDuration(kind Kind, milestones ...string) func(Switch) (Millis, bo
 func FencingDuration(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
 	return func(s Switch) (Millis, bool) {
 		i := slices.IndexFunc(s.Changes, func(c Change) bool { return c.Phase == cluster.PhaseElecting })
-		if i < 0 || s.Kind != Failover || !s.Ended || !slices.Contains(reasons, s.Reason) {
+		if i < 0 || s.Kind != KindFailover || !s.Ended || !slices.Contains(reasons, s.Reason) {
 			return 0, false
 		}
 		return s.Changes[i].At - s.Began, true
@@ -94,7 +97,7 @@ func FencingDuration(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
 // the first sign of failure until the new primary was serving.
 func FailoverDuration(reasons ...cluster.Reason) func(Switch) (Millis, bool) {
 	return func(s Switch) (Millis, bool) {
-		return s.totalDuration(), s.Kind == Failover && s.Ended && s.Serving != nil && slices.Contains(reasons, s.Reason)
+		return s.totalDuration(), s.Kind == KindFailover && s.Ended && s.Serving != nil && slices.Contains(reasons, s.Reason)
 	}
 }
 
@@ -106,18 +109,18 @@ func VerificationDelay(s Switch) (took Millis, known bool) {
 		return 0, false
 	}
 	for _, sp := range s.Spans {
-		if strings.HasPrefix(string(sp.Step), seenFromPrefix) && sp.Outcome == OK {
+		if strings.HasPrefix(string(sp.Step), routeCheckStepPrefix) && sp.Outcome == OutcomeOK {
 			took, known = max(took, sp.End()-*s.Serving), true
 		}
 	}
 	return took, known
 }
 
-// StepDuration returns a function that measures a step that routes clients to the new primary, in
-// any kind of switch.
+// StepDuration returns a function that measures how long the new primary took for a step that
+// routes clients to it, in any failover or switchover.
 func StepDuration(step Step) func(Switch) (Millis, bool) {
 	return func(s Switch) (Millis, bool) {
-		sp, ok := lastEnded(s.Spans, func(sp Span) bool { return sp.Step == step && sp.Node == s.To })
+		sp, ok := lastCompletedSpan(s.Spans, func(sp Span) bool { return sp.Step == step && sp.Node == s.To })
 		return sp.Took, ok
 	}
 }

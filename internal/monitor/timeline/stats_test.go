@@ -7,26 +7,26 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestComputeStats(t *testing.T) {
+func TestComputeStats_ReturnsMedianAndWorstDuration(t *testing.T) {
 	ms := func(n int) Millis { return Millis(time.Duration(n) * time.Millisecond) }
 	failover := func(electing, serving int) Switch {
 		at := ms(serving)
-		return Switch{Kind: Failover, Ended: true, Serving: &at, Took: ms(serving + 700), Changes: []Change{
+		return Switch{Kind: KindFailover, Ended: true, Serving: &at, Took: ms(serving + 700), Changes: []Change{
 			{RecordSummary: RecordSummary{Phase: cluster.PhaseFencing}},
 			{RecordSummary: RecordSummary{Phase: cluster.PhaseElecting}, At: ms(electing)},
 			{RecordSummary: RecordSummary{Phase: cluster.PhaseElecting}, At: ms(electing + 50)}, // a candidate that failed
 		}}
 	}
 	at := ms(60)
-	planned := Switch{Kind: Switchover, Ended: true, Began: ms(-20), Serving: &at, Took: ms(30)}
+	planned := Switch{Kind: KindSwitchover, Ended: true, Began: ms(-20), Serving: &at, Took: ms(30)}
 	undone := planned
-	undone.Kind = RolledBack
+	undone.Kind = KindRolledBack
 	inProgress := failover(10, 20)
 	inProgress.Ended = false
 	unknown := failover(10, 20)
 	unknown.Serving = nil
 	all := []Switch{failover(100, 150), planned, failover(0, 40), undone, failover(300, 900), inProgress, unknown,
-		failover(20, 80), {Kind: Bootstrap, Ended: true, Serving: &at}}
+		failover(20, 80), {Kind: KindBootstrap, Ended: true, Serving: &at}}
 
 	if got, want := ComputeStats(all, ElectionDuration), (DurationStats{Runs: 4, Median: ms(50), Worst: ms(600)}); got != want {
 		t.Errorf("elections took %+v, want %+v", got, want)
@@ -44,24 +44,24 @@ func TestComputeStats(t *testing.T) {
 func TestMilestoneDuration_IgnoresParallelSteps(t *testing.T) {
 	ms := func(n int) Millis { return Millis(time.Duration(n) * time.Millisecond) }
 	at := ms(820)
-	s := Switch{Kind: Failover, Ended: true, Began: ms(-20), Serving: &at, Took: ms(840), Milestones: []Milestone{
-		{Name: Confirmed}, {Name: Fenced}, {Name: PromisesReceived, At: ms(165)}, {Name: Chosen, At: ms(170)},
-		{Name: Promoted, At: ms(300)},
-		{Name: GateOpen, At: ms(320)}, {Name: MarkerAcknowledged, At: ms(600)}, {Name: ReplicasAttached, At: ms(700)},
-		{Name: AddressBound, At: ms(820)}, {Name: Verified, At: ms(830)},
+	s := Switch{Kind: KindFailover, Ended: true, Began: ms(-20), Serving: &at, Took: ms(840), Milestones: []Milestone{
+		{Name: MilestoneFailureConfirmed}, {Name: MilestoneFenced}, {Name: MilestoneVotesReceived, At: ms(165)}, {Name: MilestoneCandidateChosen, At: ms(170)},
+		{Name: MilestonePromoted, At: ms(300)},
+		{Name: MilestoneFirewallOpened, At: ms(320)}, {Name: MilestoneFirstWriteAcked, At: ms(600)}, {Name: MilestoneReplicasAttached, At: ms(700)},
+		{Name: MilestoneVIPBound, At: ms(820)}, {Name: MilestoneEndpointsVerified, At: ms(830)},
 	}, Spans: []Span{
-		{Node: "db2", Step: SeenFromStep("db3"), Start: ms(821), Took: ms(4), Outcome: OK},
-		{Node: "db2", Step: SeenFromStep("db1"), Start: ms(821), Took: ms(9), Outcome: OK},
-		{Node: "db2", Step: SeenFromStep("w1"), Start: ms(821), Took: ms(900), Outcome: Failed},
+		{Node: "db2", Step: RouteCheckStep("db3"), Start: ms(821), Took: ms(4), Outcome: OutcomeOK},
+		{Node: "db2", Step: RouteCheckStep("db1"), Start: ms(821), Took: ms(9), Outcome: OutcomeOK},
+		{Node: "db2", Step: RouteCheckStep("w1"), Start: ms(821), Took: ms(900), Outcome: OutcomeFailed},
 	}}
 
 	var sum Millis
 	for _, tt := range []struct {
 		names []string
 		want  Millis
-	}{{[]string{Confirmed, Fenced}, ms(20)}, {[]string{PromisesReceived, Chosen}, ms(170)},
-		{[]string{Promoted, LeaseHeld}, ms(130)}, {[]string{GateOpen, AddressBound}, ms(520)}} {
-		got, ok := MilestoneDuration(Failover, tt.names...)(s)
+	}{{[]string{MilestoneFailureConfirmed, MilestoneFenced}, ms(20)}, {[]string{MilestoneVotesReceived, MilestoneCandidateChosen}, ms(170)},
+		{[]string{MilestonePromoted, MilestoneLeaseAcquired}, ms(130)}, {[]string{MilestoneFirewallOpened, MilestoneVIPBound}, ms(520)}} {
+		got, ok := MilestoneDuration(KindFailover, tt.names...)(s)
 		if sum += got; !ok || got != tt.want {
 			t.Errorf("reaching %v took %s, want %s", tt.names, got.Duration(), tt.want.Duration())
 		}

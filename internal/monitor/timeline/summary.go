@@ -15,15 +15,16 @@ const (
 // summaryField is one labelled value at the top of a report.
 type summaryField struct{ label, text string }
 
-func (f summaryField) lead() string { return fmt.Sprintf("  %-9s  ", f.label) }
+func (f summaryField) labelPrefix() string { return fmt.Sprintf("  %-9s  ", f.label) }
 
-// summaryFields returns when and why the switch happened, its outage and its data loss.
+// summaryFields returns when and why the failover or switchover happened, its outage and its data
+// loss.
 func (s Switch) summaryFields() []summaryField {
 	var fields []summaryField
 	for _, f := range []summaryField{
 		{"time", FormatTimestamp(s.At)},
 		{"reason", FormatReason(s.Reason, s.Detail)},
-		{"outage", s.Outage()},
+		{"outage", s.DescribeOutage()},
 		{"data loss", s.DataLoss()},
 	} {
 		if f.text != "" {
@@ -33,30 +34,30 @@ func (s Switch) summaryFields() []summaryField {
 	return fields
 }
 
-// Summary writes a report of one switch that fits one screen. It shortens long values, which
-// Waterfall shows in full.
+// Summary writes a report of one failover or switchover that fits one screen. It shortens long
+// values, which Waterfall shows in full.
 func (t TextRenderer) Summary(w io.Writer, s Switch) error {
 	t.Width = min(t.width(), maxSummaryWidth)
 	var b strings.Builder
-	fmt.Fprintln(&b, t.colorize(bold, shorten(s.Title(), t.Width)))
+	fmt.Fprintln(&b, t.colorize(ansiBold, shortenWithEllipsis(s.Title(), t.Width)))
 	for _, f := range s.summaryFields() {
 		var wrapped strings.Builder
-		t.writeWrapped(&wrapped, f.lead(), f.text)
+		t.writeWrapped(&wrapped, f.labelPrefix(), f.text)
 		lines := strings.Split(strings.TrimSuffix(wrapped.String(), "\n"), "\n")
 		if len(lines) > maxFieldLines {
 			lines = lines[:maxFieldLines]
 			lines[maxFieldLines-1] += " ..."
 		}
 		for _, line := range lines {
-			fmt.Fprintln(&b, shorten(line, t.Width))
+			fmt.Fprintln(&b, shortenWithEllipsis(line, t.Width))
 		}
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-// shorten cuts text to width characters and marks the cut.
-func shorten(text string, width int) string {
+// shortenWithEllipsis truncates text to width characters. Truncated text ends with "...".
+func shortenWithEllipsis(text string, width int) string {
 	if runes := []rune(text); len(runes) > width {
 		return string(runes[:width-len("...")]) + "..."
 	}
@@ -64,10 +65,11 @@ func shorten(text string, width int) string {
 }
 
 // HasCompleteSummary reports whether the nodes have saved everything that the summary is based on.
-// Each node saves its part periodically, so this is false for a moment after a switch has ended.
+// Each node saves its timeline periodically, so this is false for a moment after a failover or
+// switchover has ended.
 func (s Switch) HasCompleteSummary() bool {
-	_, hasFirstWrite := s.newPrimaryStep(StepMarker)
+	_, hasFirstWrite := s.newPrimaryStep(StepWriteEpochMarker)
 	_, hasLastWrite := s.lastWriteTime()
-	_, hasLossChecks := s.lossRisks()
-	return s.Ended && hasFirstWrite && hasLastWrite && (s.Kind != Failover || hasLossChecks)
+	_, hasLossChecks := s.dataLossRisks()
+	return s.Ended && hasFirstWrite && hasLastWrite && (s.Kind != KindFailover || hasLossChecks)
 }

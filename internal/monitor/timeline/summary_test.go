@@ -22,7 +22,7 @@ func checkedCrash(t *testing.T, risks ...cluster.ReadinessReason) Switch {
 	t.Helper()
 	w := crashScenario(skewedClocks())
 	w.setTime(170)
-	w.nodes["db3"].RecordLossCheck(risks)
+	w.nodes["db3"].RecordDataLossCheck(risks)
 	return mustMerge(t, w.parts())
 }
 
@@ -56,13 +56,13 @@ func TestSummary_FitsOneScreenWithLongValues(t *testing.T) {
 	}
 }
 
-func TestDataLoss_RulesOutLossOnlyOnEvidence(t *testing.T) {
+func TestDataLoss_ReportsNoneOnlyIfHistoryProvesIt(t *testing.T) {
 	edit := func(s Switch, change func(*Switch)) Switch { change(&s); return s }
 	promotion := func(epoch cluster.Epoch, planned bool) Change {
 		return Change{RecordSummary: RecordSummary{Epoch: epoch, Phase: cluster.PhasePromoting, Planned: planned}}
 	}
 	async := cluster.ReadinessReason{Reason: cluster.Asynchronous, Detail: "commits do not wait"}
-	switchover := Switch{Kind: Switchover, Ended: true, From: "db1", To: "db2", Changes: []Change{promotion(7, true)}}
+	switchover := Switch{Kind: KindSwitchover, Ended: true, From: "db1", To: "db2", Changes: []Change{promotion(7, true)}}
 	for name, tt := range map[string]struct {
 		s    Switch
 		want string
@@ -82,7 +82,7 @@ func TestDataLoss_RulesOutLossOnlyOnEvidence(t *testing.T) {
 			"possible: failover-requested: forced; "},
 		"switchover": {switchover, "none: db2 applied all transactions of db1"},
 		"switchover without a recorded promotion": {edit(switchover, func(s *Switch) { s.Changes = nil }), "unknown: "},
-		"rolled-back switchover":                  {edit(switchover, func(s *Switch) { s.Kind = RolledBack }), "none: db1 remained"},
+		"rolled-back switchover":                  {edit(switchover, func(s *Switch) { s.Kind = KindRolledBack }), "none: db1 remained"},
 	} {
 		if got := tt.s.DataLoss(); !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%s: got %q, want the prefix %q", name, got, tt.want)
@@ -90,9 +90,9 @@ func TestDataLoss_RulesOutLossOnlyOnEvidence(t *testing.T) {
 	}
 }
 
-func TestHasCompleteSummary_NeedsThePartOfEveryInvolvedNode(t *testing.T) {
+func TestHasCompleteSummary_NeedsTimelineOfEveryInvolvedNode(t *testing.T) {
 	w := crashScenario(skewedClocks())
-	w.nodes["db3"].RecordLossCheck(nil)
+	w.nodes["db3"].RecordDataLossCheck(nil)
 	for _, missing := range []cluster.NodeName{"", "db1", "db2", "db3"} {
 		var parts []NodePart
 		for _, p := range w.parts() {

@@ -17,7 +17,7 @@ const (
 	svgWidth       = 960
 	svgChartLeft   = 232 // the width of the label column
 	svgRightMargin = 84  // space for the duration label of the last bar
-	svgTop         = 92
+	svgChartTop    = 92
 	svgRowHeight   = 22
 	svgBarHeight   = 12
 )
@@ -44,28 +44,28 @@ text { fill: #e6edf3 }
 // light and dark backgrounds.
 var svgColors = [...]string{"#0f8bd0", "#d9822b", "#1a9e77", "#b56fc4", "#8a8f3c", "#c25b5b"}
 
-// WriteSVG writes the switch as an SVG waterfall chart.
+// WriteSVG writes a failover or switchover as an SVG waterfall chart.
 func WriteSVG(w io.Writer, s Switch) error {
 	rs, sc := waterfallRows(s)
-	p := svgChart{sc: sc, height: svgTop + len(rs)*svgRowHeight + 16, colors: nodeColors(s)}
+	p := svgChart{scale: sc, height: svgChartTop + len(rs)*svgRowHeight + 16, colors: nodeColors(s)}
 	p.writeHeader(s)
 	p.writeAxis()
 	for i, r := range rs {
-		y := svgTop + i*svgRowHeight
+		y := svgChartTop + i*svgRowHeight
 		if r.change != nil {
-			p.writeChange(r, y)
+			p.writeRecordChange(r, y)
 		} else {
-			p.writeSpan(r, y)
+			p.writeStepBar(r, y)
 		}
 	}
 	p.printf("</svg>\n")
-	_, err := io.WriteString(w, p.b.String())
+	_, err := io.WriteString(w, p.output.String())
 	return err
 }
 
 type svgChart struct {
-	b      strings.Builder
-	sc     timeScale
+	output strings.Builder
+	scale  timeScale
 	height int
 	colors map[cluster.NodeName]string
 }
@@ -82,12 +82,12 @@ func nodeColors(s Switch) map[cluster.NodeName]string {
 	return colors
 }
 
-func (p *svgChart) printf(format string, args ...any) { fmt.Fprintf(&p.b, format, args...) }
+func (p *svgChart) printf(format string, args ...any) { fmt.Fprintf(&p.output, format, args...) }
 
 // xPosition returns the x coordinate of a time, clamped to the edges of the scale.
 func (p *svgChart) xPosition(at Millis) float64 {
 	const chart = svgWidth - svgChartLeft - svgRightMargin
-	return svgChartLeft + chart*min(1, float64(max(at, 0))/float64(p.sc.length))
+	return svgChartLeft + chart*min(1, float64(max(at, 0))/float64(p.scale.length))
 }
 
 func (p *svgChart) writeHeader(s Switch) {
@@ -96,23 +96,23 @@ func (p *svgChart) writeHeader(s Switch) {
 	p.printf("<title>%s</title>\n<style>%s</style>\n", escapeXML(s.Title()), svgStyle)
 	p.printf(`<text class="title" x="16" y="26">%s</text>`+"\n", escapeXML(s.Title()))
 	sub := FormatReason(s.Reason, s.Detail)
-	if text := s.Outage(); text != "" {
+	if text := s.DescribeOutage(); text != "" {
 		sub = text + ". " + sub
 	}
 	p.printf(`<text class="quiet" x="16" y="46">%s</text>`+"\n", escapeXML(truncateText(sub, 140)))
 }
 
 func (p *svgChart) writeAxis() {
-	for _, at := range p.sc.ticks(8) {
+	for _, at := range p.scale.ticks(8) {
 		x := p.xPosition(at)
-		p.printf(`<line class="grid" x1="%.1f" x2="%.1f" y1="%d" y2="%d"/>`, x, x, svgTop-12, p.height-12)
+		p.printf(`<line class="grid" x1="%.1f" x2="%.1f" y1="%d" y2="%d"/>`, x, x, svgChartTop-12, p.height-12)
 		p.printf(`<text class="quiet" x="%.1f" y="%d" text-anchor="middle">%s</text>`+"\n", x,
-			svgTop-18, escapeXML(tickLabel(at)))
+			svgChartTop-18, escapeXML(tickLabel(at)))
 	}
 }
 
-func (p *svgChart) writeChange(r waterfallRow, y int) {
-	c, x, mid := r.change, p.xPosition(r.at), float64(y)+svgRowHeight/2.0
+func (p *svgChart) writeRecordChange(r waterfallRow, y int) {
+	c, x, mid := r.change, p.xPosition(r.start), float64(y)+svgRowHeight/2.0
 	p.printf(`<line class="change" x1="%d" x2="%.1f" y1="%.1f" y2="%.1f"/>`, svgChartLeft, x, mid, mid)
 	p.printf(`<line class="change" x1="%.1f" x2="%.1f" y1="%.1f" y2="%d"/>`, x, x, mid, p.height-12)
 	p.printf(`<path class="diamond" d="M%.1f %.1fl5 5l-5 5l-5 -5z"/>`, x, mid-5)
@@ -123,12 +123,12 @@ func (p *svgChart) writeChange(r waterfallRow, y int) {
 	p.printf(`<text class="quiet" x="16" y="%.1f">%s</text>`+"\n", mid+4, escapeXML(truncateText(label, 34)))
 }
 
-func (p *svgChart) writeSpan(r waterfallRow, y int) {
+func (p *svgChart) writeStepBar(r waterfallRow, y int) {
 	sp, mid := r.span, float64(y)+svgRowHeight/2.0
-	from, to := p.xPosition(r.at), p.xPosition(r.end)
+	from, to := p.xPosition(r.start), p.xPosition(r.end)
 	took := FormatDuration(sp.Took.Duration())
-	if sp.Outcome == Open {
-		to, took = p.xPosition(p.sc.length), "not ended"
+	if sp.Outcome == OutcomeUnfinished {
+		to, took = p.xPosition(p.scale.length), "not ended"
 	}
 	width := max(2, to-from)
 	p.printf(`<text x="16" y="%.1f"><tspan font-weight="600">%s</tspan> %s</text>`, mid+4,
@@ -136,12 +136,12 @@ func (p *svgChart) writeSpan(r waterfallRow, y int) {
 	p.printf(`<rect x="%.1f" y="%.1f" width="%.1f" height="%d" rx="2" fill="%s">`, from, mid-svgBarHeight/2,
 		width, svgBarHeight, p.colors[sp.Node])
 	p.printf("<title>%s</title></rect>", escapeXML(
-		fmt.Sprintf("%s %s, at %s for %s%s", sp.Node, sp.Step, FormatDuration(r.at.Duration()), took, detailSuffix(sp.Detail))))
+		fmt.Sprintf("%s %s, at %s for %s%s", sp.Node, sp.Step, FormatDuration(r.start.Duration()), took, detailSuffix(sp.Detail))))
 	class := "quiet"
-	if sp.Outcome == Failed {
+	if sp.Outcome == OutcomeFailed {
 		class, took = "failed", took+", failed"
 	}
-	if r.end > p.sc.length {
+	if r.end > p.scale.length {
 		took += " →"
 	}
 	p.printf(`<text class="%s" x="%.1f" y="%.1f">%s</text>`+"\n", class, from+width+5, mid+4, escapeXML(took))

@@ -8,41 +8,42 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Kind is the type of a switch.
+// Kind is the type of a primary change: bootstrap, switchover, rolled-back switchover or failover.
 type Kind string
 
-// The kinds of switches.
+// The kinds of primary changes.
 const (
-	Bootstrap  Kind = "bootstrap"   // the cluster's first record
-	Switchover Kind = "switchover"  // planned; the candidate became primary
-	RolledBack Kind = "rolled-back" // planned, but the old primary continues to serve
-	Failover   Kind = "failover"    // unplanned
+	KindBootstrap  Kind = "bootstrap"   // the cluster got its first primary
+	KindSwitchover Kind = "switchover"  // a planned change in which the candidate became primary
+	KindRolledBack Kind = "rolled-back" // a switchover was rolled back, so the old primary still serves
+	KindFailover   Kind = "failover"    // an unplanned change of the primary
 )
 
 // Switch is one change of primary (a failover or switchover), merged from the timelines of all
 // nodes. It may span several epochs: a switchover takes two, and each failed candidate adds one.
 //
-// All its times are relative to the first record change, when the cluster left the steady phase.
-// Events that led to the switch have negative times.
+// All its times are relative to the first cluster record change, when the cluster left the steady
+// phase. Events that led to the change of primary have negative times.
 type Switch struct {
 	Schema int           `json:"schema"`
 	First  cluster.Epoch `json:"first_epoch"`
 	Epoch  cluster.Epoch `json:"epoch"` // the last epoch, in which the new primary serves
 	Kind   Kind          `json:"kind"`
-	// Ended is true if the record became steady again. Otherwise the switch is still in progress,
-	// or the part that records its end is missing.
+	// Ended is true if the cluster returned to the steady phase. Otherwise the failover or
+	// switchover is still in progress, or the node timeline that records its end is missing.
 	Ended bool `json:"ended"`
 
 	From   cluster.NodeName `json:"from,omitempty"`
 	To     cluster.NodeName `json:"to,omitempty"`
 	Reason cluster.Reason   `json:"reason"`
 	Detail string           `json:"detail,omitempty"`
-	At     string           `json:"at,omitempty"` // wall clock of the first record change, RFC 3339
+	At     string           `json:"at,omitempty"` // wall-clock time of the first cluster record change, in RFC 3339
 
-	// Began is the time of the first sign of a problem. It is zero or negative.
+	// Began is the time of the first sign of a problem, relative to the first cluster record
+	// change. It is zero or negative.
 	Began Millis `json:"began_ms"`
-	// Serving is when the new primary was ready for clients: it had the lease, an open gate, a
-	// writable server and the VIPs. It is nil if unknown.
+	// Serving is when the new primary was ready for clients: it had the lease, an open firewall
+	// gate, a writable server and the VIPs. It is nil if unknown.
 	Serving *Millis `json:"serving_ms,omitempty"`
 	// Stopped is the last time at which the old primary is known to have accepted writes. Writing
 	// is when the first write completed on the new primary. Stalls are the periods soon after that
@@ -62,26 +63,27 @@ type Switch struct {
 	Nodes      []ClockAlignment `json:"nodes"`
 }
 
-// Change is one change of the record.
+// Change is one change of the cluster record during a failover or switchover.
 type Change struct {
 	Rev cluster.Revision `json:"rev"`
 	RecordSummary
-	// Why and Evidence explain this change. The record's Reason and Detail explain the whole
-	// switch.
+	// Why and Evidence explain this cluster record change. The Reason and Detail of the cluster
+	// record explain the whole failover or switchover.
 	Why      cluster.Reason `json:"why,omitempty"`
 	Evidence string         `json:"evidence,omitempty"`
 	At       Millis         `json:"at_ms"`
-	// TimeUnknown is true if no node's part shows how long after the previous change this one
-	// happened.
+	// TimeUnknown is true if no node's timeline shows how long after the previous cluster record
+	// change this one happened.
 	TimeUnknown bool `json:"guessed,omitempty"`
 }
 
-// Span is one step of one node, on the common time scale of the switch.
+// Span is one step of one node, with its start and duration on the common time scale of a failover
+// or switchover.
 type Span struct {
 	Node    cluster.NodeName `json:"node"`
 	Step    Step             `json:"step"`
 	Epoch   cluster.Epoch    `json:"epoch"`
-	Phase   cluster.Phase    `json:"phase"` // the phase that the node knew when the step started
+	Phase   cluster.Phase    `json:"phase"` // cluster phase, as known to the node when the step started
 	Start   Millis           `json:"start_ms"`
 	Took    Millis           `json:"took_ms"`
 	Outcome Outcome          `json:"outcome,omitempty"`
@@ -90,27 +92,27 @@ type Span struct {
 	BackFill *BackFill `json:"back_fill,omitempty"`
 }
 
-// End returns the time at which the span ended.
+// End returns the time at which the step ended.
 func (s Span) End() Millis { return s.Start + s.Took }
 
 // ClockAlignment describes how accurately one node's clock was aligned to the common time scale.
 type ClockAlignment struct {
 	Node cluster.NodeName `json:"node"`
-	// Accuracy is the maximum error of the node's span times, in either direction.
+	// Accuracy is the maximum error, in either direction, of the times of the node's steps.
 	Accuracy Millis `json:"within_ms"`
-	// Late is the median delay with which this node observed record changes.
+	// Late is the median delay with which this node observed cluster record changes.
 	Late Millis `json:"late_ms"`
-	// CutOff is true if even the node's fastest observation was late, which indicates a network
-	// partition.
+	// CutOff is true if the node observed every cluster record change late, which indicates a
+	// network partition.
 	CutOff bool `json:"cut_off,omitempty"`
-	// Unaligned is true if this node shares no observation with any other node. Its spans are then
-	// omitted.
+	// Unaligned is true if this node's clock cannot be aligned, because it observed no store change
+	// that another node also observed. Its steps are then omitted.
 	Unaligned bool `json:"unplaced,omitempty"`
 }
 
-// GroupSwitches groups the parts of a cluster's history into switches, oldest first. It drops
-// epochs that have events but no record change.
-func GroupSwitches(parts []NodePart) []Switch {
+// GroupByPrimaryChange merges the per-node timelines of a cluster's history into failovers and
+// switchovers, oldest first. It drops epochs that have events but no cluster record change.
+func GroupByPrimaryChange(parts []NodePart) []Switch {
 	byEpoch := map[cluster.Epoch][]NodePart{}
 	for _, p := range parts {
 		byEpoch[p.Epoch] = append(byEpoch[p.Epoch], p)
@@ -127,10 +129,10 @@ func GroupSwitches(parts []NodePart) []Switch {
 
 	for i, e := range epochs {
 		if i > 0 && e != epochs[i-1]+1 {
-			flush() // the epochs in between are missing
+			flush() // start a new group, because the epochs in between are missing
 		}
 		group = append(group, byEpoch[e]...)
-		if slices.ContainsFunc(byEpoch[e], reachesSteady) {
+		if slices.ContainsFunc(byEpoch[e], reachesSteadyPhase) {
 			flush()
 		}
 	}
@@ -139,8 +141,8 @@ func GroupSwitches(parts []NodePart) []Switch {
 	return switches
 }
 
-// Find returns the switch that an epoch belongs to.
-func Find(switches []Switch, epoch cluster.Epoch) (Switch, bool) {
+// FindByEpoch returns the failover or switchover that an epoch belongs to.
+func FindByEpoch(switches []Switch, epoch cluster.Epoch) (Switch, bool) {
 	i := slices.IndexFunc(switches, func(s Switch) bool { return s.First <= epoch && epoch <= s.Epoch })
 	if i < 0 {
 		return Switch{}, false
@@ -148,31 +150,31 @@ func Find(switches []Switch, epoch cluster.Epoch) (Switch, bool) {
 	return switches[i], true
 }
 
-func reachesSteady(p NodePart) bool {
+func reachesSteadyPhase(p NodePart) bool {
 	return slices.ContainsFunc(p.Observations, func(s RecordObservation) bool { return s.Record.Phase == cluster.PhaseSteady })
 }
 
-// summarizeChanges derives the kind, reason, and old and new primary of the switch from its record
-// changes.
+// summarizeChanges derives the kind, the reason, and the old and new primary of a failover or
+// switchover from its cluster record changes.
 func (s *Switch) summarizeChanges() {
 	first, last := s.Changes[0], s.Changes[len(s.Changes)-1]
 	steady := last
 	s.First, s.Epoch = first.Epoch, last.Epoch
 	s.At, s.Reason, s.Detail = first.Since, first.Reason, first.Detail
 	s.From = cmp.Or(first.Previous, first.Primary)
-	s.Kind = Failover
+	s.Kind = KindFailover
 	switch first.Phase {
 	case cluster.PhaseHandoff:
-		s.Kind, s.From = Switchover, first.Primary
+		s.Kind, s.From = KindSwitchover, first.Primary
 	case cluster.PhaseSteady:
 		s.From = first.Previous
 		if first.Planned {
-			s.Kind = Switchover
+			s.Kind = KindSwitchover
 		}
 	}
 
 	if first.Reason == cluster.Bootstrapped || first.Phase == cluster.PhaseSteady && first.Epoch <= 1 {
-		s.Kind, s.From = Bootstrap, first.Previous
+		s.Kind, s.From = KindBootstrap, first.Previous
 	}
 	forced := false
 	for _, c := range s.Changes {
@@ -193,11 +195,11 @@ func (s *Switch) summarizeChanges() {
 	}
 
 	switch {
-	case s.Kind != Switchover:
+	case s.Kind != KindSwitchover:
 	case forced:
-		s.Kind = Failover // the primary failed during the handoff
+		s.Kind = KindFailover // the primary failed during the switchover
 	case s.Ended && s.To == s.From:
-		s.Kind = RolledBack
+		s.Kind = KindRolledBack
 		s.Reason, s.Detail = steady.Reason, steady.Detail
 	}
 }

@@ -17,9 +17,9 @@ import (
 // TextRenderer formats timelines for a terminal. The zero value writes plain ASCII, 80 columns
 // wide.
 type TextRenderer struct {
-	Width   int  // in columns; at least 60, and 80 if zero
-	Unicode bool // block characters for bars
-	Color   bool // ANSI colours
+	Width   int  // line width in columns; at least 60, and 80 if zero
+	Unicode bool // if true, bars are drawn with Unicode block characters
+	Color   bool // if true, the output uses ANSI colours
 }
 
 func (t TextRenderer) width() int {
@@ -29,7 +29,7 @@ func (t TextRenderer) width() int {
 	return max(60, t.Width)
 }
 
-// List writes one line per switch, newest first.
+// List writes one line per failover or switchover, newest first.
 func (t TextRenderer) List(w io.Writer, switches []Switch) error {
 	if len(switches) == 0 {
 		_, err := fmt.Fprintln(w, "no failover or switchover has been recorded yet")
@@ -44,12 +44,12 @@ func (t TextRenderer) List(w io.Writer, switches []Switch) error {
 		}
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.epochRange(), cmp.Or(FormatTimestamp(s.At), "-"), s.kindText(),
 			cmp.Or(string(s.From), "-"), cmp.Or(s.newPrimaryText(), "-"),
-			cmp.Or(s.outageDuration(), "-"), Sanitize(string(s.Reason)), longest)
+			cmp.Or(s.formatOutageDuration(), "-"), Sanitize(string(s.Reason)), longest)
 	}
 	return tw.Flush()
 }
 
-// epochRange returns the epoch or range of epochs of the switch, such as "8-9".
+// epochRange returns the epoch or range of epochs of the failover or switchover, such as "8-9".
 func (s Switch) epochRange() string {
 	if s.First == s.Epoch {
 		return fmt.Sprint(s.Epoch)
@@ -71,7 +71,7 @@ func (s Switch) newPrimaryText() string {
 	return string(s.To)
 }
 
-// Title returns a one-line summary of the switch.
+// Title returns a one-line summary of the failover or switchover.
 func (s Switch) Title() string {
 	epochs := "epoch " + s.epochRange()
 	if s.First != s.Epoch {
@@ -79,7 +79,7 @@ func (s Switch) Title() string {
 	}
 	title := fmt.Sprintf("%s, %s: ", epochs, s.kindText())
 	switch {
-	case s.Kind == RolledBack:
+	case s.Kind == KindRolledBack:
 		return title + fmt.Sprintf("%s stays primary", s.From)
 	case s.From == "":
 		return title + cmp.Or(string(s.To), "-")
@@ -87,24 +87,24 @@ func (s Switch) Title() string {
 	return title + fmt.Sprintf("%s to %s", s.From, cmp.Or(s.newPrimaryText(), "-"))
 }
 
-// Waterfall writes the full report of one switch, including its waterfall chart.
+// Waterfall writes the full report of one failover or switchover, including its waterfall chart.
 func (t TextRenderer) Waterfall(w io.Writer, s Switch) error {
 	var b strings.Builder
-	fmt.Fprintln(&b, t.colorize(bold, s.Title()))
+	fmt.Fprintln(&b, t.colorize(ansiBold, s.Title()))
 	t.writeSummary(&b, s)
 	t.writeMilestones(&b, s)
-	t.writeBars(&b, s)
+	t.writeWaterfallBars(&b, s)
 	t.writeRecordChanges(&b, s)
 	t.writeClientRouting(&b, s)
-	t.writeChoice(&b, s)
-	t.writeAccuracy(&b, s)
+	t.writeCandidateChoice(&b, s)
+	t.writeClockAccuracy(&b, s)
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
 func (t TextRenderer) writeSummary(b *strings.Builder, s Switch) {
 	fields := s.summaryFields()
-	if s.Kind == Switchover && s.Serving != nil {
+	if s.Kind == KindSwitchover && s.Serving != nil {
 		fields = append(fields, summaryField{"duration",
 			fmt.Sprintf("%s from the request until %s was serving", FormatDuration(s.totalDuration().Duration()), s.To)})
 	}
@@ -112,7 +112,7 @@ func (t TextRenderer) writeSummary(b *strings.Builder, s Switch) {
 		fields = append(fields, summaryField{"slowest", fmt.Sprintf("%s, %s", m.Name, FormatDuration(m.After.Duration()))})
 	}
 	for _, f := range fields {
-		t.writeWrapped(b, f.lead(), f.text)
+		t.writeWrapped(b, f.labelPrefix(), f.text)
 	}
 }
 
@@ -155,7 +155,7 @@ func (t TextRenderer) writeRecordChanges(b *strings.Builder, s Switch) {
 	}
 }
 
-func (t TextRenderer) writeChoice(b *strings.Builder, s Switch) {
+func (t TextRenderer) writeCandidateChoice(b *strings.Builder, s Switch) {
 	if s.Choice == nil {
 		return
 	}
@@ -170,7 +170,7 @@ func (t TextRenderer) writeChoice(b *strings.Builder, s Switch) {
 	}
 }
 
-func (t TextRenderer) writeAccuracy(b *strings.Builder, s Switch) {
+func (t TextRenderer) writeClockAccuracy(b *strings.Builder, s Switch) {
 	var worst Millis
 	var notes []string
 	for _, n := range s.Nodes {
@@ -192,14 +192,14 @@ func (t TextRenderer) writeAccuracy(b *strings.Builder, s Switch) {
 }
 
 func (t TextRenderer) writeHeading(b *strings.Builder, text string) {
-	fmt.Fprintf(b, "\n%s\n", t.colorize(bold, text))
+	fmt.Fprintf(b, "\n%s\n", t.colorize(ansiBold, text))
 }
 
-// ANSI codes, which use the terminal's own palette.
+// ANSI codes for text styles and colours. They use the terminal's own palette.
 const (
-	bold = "1"
-	dim  = "2"
-	red  = "31"
+	ansiBold = "1"
+	ansiDim  = "2"
+	ansiRed  = "31"
 )
 
 func (t TextRenderer) colorize(color, s string) string {

@@ -2,8 +2,8 @@
 // which node, when, for how long, and why each other candidate was rejected.
 //
 // It makes no decisions, sends no messages and has no clock of its own: the caller passes one to
-// the Recorder. Invariant: the clock readings of two nodes are never compared directly. Every node
-// records with its own monotonic clock, and Merge aligns the nodes on the record changes that they
+// the Recorder. Invariant: the clocks of two nodes are never compared directly. Every node records
+// with its own monotonic clock, and Merge aligns the nodes on the cluster record changes that they
 // all observed. Wall-clock times are used only for display.
 package timeline
 
@@ -16,44 +16,44 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Schema is the version of the NodePart format that this build writes.
+// Schema is the format version of the per-node timelines (NodePart) that this build writes.
 const Schema = 1
 
-// Step names an action that a node performs or waits for during a switch. Any name may be recorded,
-// but milestones use only the constants below.
+// Step names an action that a node performs or waits for during a failover or switchover. Any name
+// may be recorded, but milestones use only the constants below.
 type Step string
 
 // The steps from which milestones are derived.
 const (
-	StepDetect       Step = "detect"        // from the first sign of failure to this node's verdict
-	StepConfirm      Step = "confirm"       // from the verdict until the failover was decided
-	StepFence        Step = "fence"         // all actions that stop clients from writing on this node
-	StepCloseGate    Step = "close-gate"    // part of fence: close the firewall gate
-	StepSockets      Step = "sockets"       // part of fence: destroy the client sockets
-	StepReadOnly     Step = "read-only"     // part of fence and handoff: set and verify read_only
-	StepDropAddress  Step = "drop-address"  // part of fence: remove the VIPs
-	StepKillServer   Step = "kill-server"   // part of fence: kill the server after the fencing SQL timed out
-	StepDrain        Step = "drain"         // switchover: wait for open transactions to finish
-	StepHoldGate     Step = "hold-gate"     // switchover: make clients wait for the new primary
-	StepBlock        Step = "block"         // a replica blocks its connection to the old source
-	StepStopReceiver Step = "stop-receiver" // a replica stops its receiver (I/O) thread
-	StepPromise      Step = "promise"       // from the start of the election until the promise is published
-	StepLossCheck    Step = "loss-check"    // the election checks whether the winner may lack acknowledged writes
-	StepFetch        Step = "fetch"         // the candidate fetches missing transactions from another node
-	StepApply        Step = "apply"         // apply all received transactions
-	StepBackFill     Step = "back-fill"     // async mode: recover transactions from the failed primary's binlog
-	StepObstacle     Step = "obstacle"      // kill a session that blocks the promotion
-	StepPromote      Step = "promote"       // promote the server to primary
-	StepLease        Step = "lease"         // acquire the lease
-	StepOpenGate     Step = "open-gate"     // open the gate for clients
-	StepWritable     Step = "writable"      // make the server writable
-	StepAddress      Step = "address"       // bind and announce the VIPs
-	StepLostAddress  Step = "address-lost"  // a VIP was removed from the primary externally
-	StepTickle       Step = "tickle"        // reset the client connections of a failed host
-	StepMarker       Step = "marker"        // the first transaction of the epoch is acknowledged
-	StepVerify       Step = "verify"        // verify that the endpoints point to this node
-	StepFollow       Step = "follow"        // a replica starts replicating from the new primary
-	StepStall        Step = "stall"         // a writable primary completes no writes
+	StepDetectFailure          Step = "detect"        // from the first sign of failure until this node declares the failure
+	StepConfirmFailure         Step = "confirm"       // from the declared failure until the cluster decides to fail over
+	StepFence                  Step = "fence"         // all actions that stop clients from writing on this node
+	StepCloseFirewallGate      Step = "close-gate"    // during fencing, the firewall is closed to clients
+	StepDestroySockets         Step = "sockets"       // during fencing, the client sockets are destroyed
+	StepSetReadOnly            Step = "read-only"     // during fencing or a switchover, read_only is set and verified
+	StepRemoveVIPs             Step = "drop-address"  // during fencing, the VIPs are removed
+	StepKillServer             Step = "kill-server"   // during fencing, the server is killed if the fencing SQL times out
+	StepDrain                  Step = "drain"         // a switchover waits for open transactions to finish
+	StepSuspendClients         Step = "hold-gate"     // a switchover makes clients wait for the new primary
+	StepBlockReplication       Step = "block"         // a replica blocks its connection to the old source
+	StepStopReceiver           Step = "stop-receiver" // a replica stops its receiver (I/O) thread
+	StepElectionPromise        Step = "promise"       // from the start of the election until this node publishes its vote
+	StepDataLossCheck          Step = "loss-check"    // the election checks whether the winner may lack acknowledged writes
+	StepFetchTransactions      Step = "fetch"         // the candidate fetches missing transactions from another node
+	StepApplyRelayLog          Step = "apply"         // the server applies all received transactions
+	StepBackFill               Step = "back-fill"     // async mode: recover transactions from the failed primary's binlog
+	StepKillBlockingSession    Step = "obstacle"      // kill a session that blocks the promotion
+	StepPromote                Step = "promote"       // promote the server to primary
+	StepAcquireLease           Step = "lease"         // the new primary acquires the lease
+	StepOpenFirewallGate       Step = "open-gate"     // the firewall is opened to clients
+	StepSetWritable            Step = "writable"      // make the server writable
+	StepBindVIPs               Step = "address"       // bind and announce the VIPs
+	StepVIPLost                Step = "address-lost"  // a VIP was removed from the primary externally
+	StepResetClientConnections Step = "tickle"        // reset the client connections of a failed host
+	StepWriteEpochMarker       Step = "marker"        // the first transaction of the epoch is acknowledged
+	StepVerifyEndpoints        Step = "verify"        // verify that the endpoints point to this node
+	StepStartReplication       Step = "follow"        // a replica starts replicating from the new primary
+	StepWriteStall             Step = "stall"         // a writable primary completes no writes
 )
 
 // Outcome is the result of a step.
@@ -61,10 +61,10 @@ type Outcome string
 
 // The outcomes of a step.
 const (
-	Open    Outcome = ""        // the step had not ended when the part was written
-	OK      Outcome = "ok"      // the step succeeded, or the suspicion was confirmed
-	Failed  Outcome = "failed"  // the detail gives the cause
-	Cleared Outcome = "cleared" // a suspicion that turned out to be wrong
+	OutcomeUnfinished Outcome = ""        // the step had not ended when the timeline was saved
+	OutcomeOK         Outcome = "ok"      // the step succeeded, or the suspected failure was confirmed
+	OutcomeFailed     Outcome = "failed"  // the step failed; its detail gives the cause
+	OutcomeFalseAlarm Outcome = "cleared" // the suspected failure turned out not to be one
 )
 
 // NodePart is the timeline that one node recorded during one epoch. It is stored under
@@ -73,31 +73,32 @@ type NodePart struct {
 	Schema int              `json:"schema"`
 	Node   cluster.NodeName `json:"node"`
 	Epoch  cluster.Epoch    `json:"epoch"`
-	// Clock identifies the monotonic clock of all times in this part: the host's boot ID. Times are
-	// comparable only between parts with the same node and the same Clock.
+	// Clock is the host's boot ID, which identifies the monotonic clock of all times in this
+	// timeline. Times are comparable only between timelines with the same node and the same Clock.
 	Clock string `json:"clock"`
-	// Seq increases with every version of this part.
+	// Seq is the version number of this timeline. It increases with every change.
 	Seq uint64 `json:"seq"`
 
-	Observations []RecordObservation `json:"sights"`            // sorted by revision
-	Beacons      []Beacon            `json:"beacons,omitempty"` // sorted by revision
-	Events       []Event             `json:"events,omitempty"`  // in the order in which they started
-	Choice       *Choice             `json:"choice,omitempty"`  // set by the node whose swap chose the candidate
+	Observations []RecordObservation `json:"sights"`            // cluster record changes, sorted by revision
+	Beacons      []Beacon            `json:"beacons,omitempty"` // store changes for clock alignment, sorted by revision
+	Events       []Event             `json:"events,omitempty"`  // this node's steps, in the order in which they started
+	Choice       *Choice             `json:"choice,omitempty"`  // set only by the node that wrote the election result
 	// EarlierBoots holds what this node recorded for the epoch before its host rebooted.
 	EarlierBoots []NodePart `json:"before,omitempty"`
 
-	unknown map[string]json.RawMessage
+	unknownFields map[string]json.RawMessage
 }
 
-// RecordObservation is a record change as one node observed it.
+// RecordObservation is a cluster record change as one node observed it.
 type RecordObservation struct {
 	Rev cluster.Revision `json:"rev"`
 	At  cluster.Instant  `json:"at"`
-	// InitialRead is true if the node read this record at startup. At then does not show when the
-	// change happened.
+	// InitialRead is true if the node read this cluster record at startup. The field At is then the
+	// time of that read, not of the change.
 	InitialRead bool `json:"read,omitempty"`
-	// WrittenHere is true if this node's swap made the change. Why and Detail are then the reason
-	// for this change, while the record holds the reason for the whole switch.
+	// WrittenHere is true if this node wrote the cluster record change. Why and Detail are then the
+	// reason for this change, while the cluster record holds the reason for the whole failover or
+	// switchover.
 	WrittenHere bool           `json:"mine,omitempty"`
 	Why         cluster.Reason `json:"why,omitempty"`
 	Detail      string         `json:"detail,omitempty"`
@@ -105,7 +106,7 @@ type RecordObservation struct {
 	Record RecordSummary `json:"record"`
 }
 
-// RecordSummary holds the fields of a record that the timeline keeps.
+// RecordSummary holds the fields of the cluster record that the timeline keeps.
 type RecordSummary struct {
 	Epoch     cluster.Epoch    `json:"epoch"`
 	Phase     cluster.Phase    `json:"phase"`
@@ -117,10 +118,10 @@ type RecordSummary struct {
 	Detail    string           `json:"detail,omitempty"`
 	By        cluster.NodeName `json:"by,omitempty"`
 	Request   string           `json:"request,omitempty"`
-	Since     string           `json:"since,omitempty"` // wall clock, RFC 3339
+	Since     string           `json:"since,omitempty"` // wall-clock time in RFC 3339 format
 }
 
-// SummarizeRecord returns the fields of r that the timeline keeps.
+// SummarizeRecord returns the fields of the cluster record r that the timeline keeps.
 func SummarizeRecord(r cluster.Record) RecordSummary {
 	return RecordSummary{
 		Epoch: r.Epoch, Phase: r.Phase, Primary: r.Primary, Candidate: r.Candidate, Previous: r.Previous,
@@ -128,22 +129,23 @@ func SummarizeRecord(r cluster.Record) RecordSummary {
 	}
 }
 
-// Beacon is a store change from just before the epoch that is not a record change but that every
-// node watches, such as a lease renewal or a fact. Beacons allow aligning the clock of a
-// partitioned node, which observed the record changes much later than the others.
+// Beacon is a reference point for clock alignment: the time at which a node saw a store change that
+// every node watches, such as a lease renewal or a node's published state, just before the epoch
+// began. Beacons allow aligning the clock of a partitioned node, which observed the cluster record
+// changes much later than the others.
 type Beacon struct {
 	Rev         cluster.Revision `json:"rev"`
 	At          cluster.Instant  `json:"at"`
-	WrittenHere bool             `json:"mine,omitempty"` // this node wrote it
+	WrittenHere bool             `json:"mine,omitempty"` // true if this node wrote the store change
 }
 
-// Event is one step on one node.
+// Event is one step of a failover or switchover on one node, timed with that node's clock.
 type Event struct {
 	Step    Step             `json:"step"`
-	Rev     cluster.Revision `json:"rev"`     // revision of the latest record known when the step started
-	Phase   cluster.Phase    `json:"phase"`   // phase of that record
-	At      cluster.Instant  `json:"at"`      // start time
-	Took    time.Duration    `json:"took_ns"` // duration
+	Rev     cluster.Revision `json:"rev"`     // revision of the cluster record known when the step started
+	Phase   cluster.Phase    `json:"phase"`   // cluster phase known when the step started
+	At      cluster.Instant  `json:"at"`      // start time of the step
+	Took    time.Duration    `json:"took_ns"` // duration of the step
 	Outcome Outcome          `json:"outcome,omitempty"`
 	Detail  string           `json:"detail,omitempty"`
 
@@ -153,7 +155,7 @@ type Event struct {
 // Choice describes how the candidate of an election was chosen.
 type Choice struct {
 	Chosen    cluster.NodeName    `json:"chosen"`
-	DecidedBy cluster.Reason      `json:"by,omitempty"` // the criterion that decided
+	DecidedBy cluster.Reason      `json:"by,omitempty"` // the criterion that decided between the candidates
 	Rejected  []RejectedCandidate `json:"passed,omitempty"`
 }
 
@@ -166,19 +168,19 @@ type RejectedCandidate struct {
 
 type nodePartJSON NodePart
 
-// MarshalJSON encodes the part, including the unknown fields that a newer version wrote.
+// MarshalJSON encodes the node's timeline, including the unknown fields that a newer version wrote.
 func (p NodePart) MarshalJSON() ([]byte, error) {
-	return cluster.MarshalWithUnknown(nodePartJSON(p), p.unknown)
+	return cluster.MarshalWithUnknown(nodePartJSON(p), p.unknownFields)
 }
 
-// UnmarshalJSON decodes the part and preserves unknown fields.
+// UnmarshalJSON decodes the node's timeline and preserves unknown fields.
 func (p *NodePart) UnmarshalJSON(b []byte) error {
 	unknown, err := cluster.UnmarshalWithUnknown(b, (*nodePartJSON)(p))
-	p.unknown = unknown
+	p.unknownFields = unknown
 	return err
 }
 
-// Encode returns the stored form of a part.
+// Encode returns a node's timeline as JSON, for writing to the store.
 func Encode(p NodePart) ([]byte, error) {
 	b, err := json.Marshal(p)
 	if err != nil {
@@ -187,19 +189,19 @@ func Encode(p NodePart) ([]byte, error) {
 	return b, nil
 }
 
-// Decode parses a stored part. For a part from a newer version, it returns the fields that it could
-// read together with cluster.ErrNewerSchema.
+// Decode parses a node's stored timeline. For a timeline from a newer version, it returns the
+// fields that it could read together with cluster.ErrNewerSchema.
 func Decode(b []byte) (NodePart, error) {
 	var p NodePart
 	if err := json.Unmarshal(b, &p); err != nil {
-		return NodePart{}, fmt.Errorf("decode a part of the history: %w", err)
+		return NodePart{}, fmt.Errorf("decode a node's stored timeline: %w", err)
 	}
 	switch {
 	case p.Schema > Schema:
-		return p, fmt.Errorf("decode a part of the history: schema %d: %w (this version supports schema %d)",
+		return p, fmt.Errorf("decode a node's stored timeline: schema %d: %w (this version supports schema %d)",
 			p.Schema, cluster.ErrNewerSchema, Schema)
 	case p.Schema < 1:
-		return NodePart{}, fmt.Errorf("decode a part of the history: invalid schema number %d", p.Schema)
+		return NodePart{}, fmt.Errorf("decode a node's stored timeline: invalid schema number %d", p.Schema)
 	}
 	return p, nil
 }
