@@ -72,7 +72,7 @@ type clientAdvice struct {
 }
 
 func (e *Env) adviseClient(ctx context.Context, kind string, longest time.Duration) error {
-	if _, err := advise.ForClient(kind, advise.Facts{}); err != nil {
+	if _, err := advise.ForClient(kind, advise.ClusterInfo{}); err != nil {
 		return UsageErrorf("%w", err)
 	}
 	known, err := e.gatherAdviceInput(ctx)

@@ -20,7 +20,7 @@ type clientAdviceInput struct {
 	cluster       string
 	source        string // The source is the agent's node name or the configuration file's path.
 	missingReason string // Why the agent could not provide its information.
-	facts         advise.Facts
+	facts         advise.ClusterInfo
 }
 
 // gatherAdviceInput queries this host's agent and reads the configuration. Either source is enough.
@@ -49,7 +49,7 @@ func (e *Env) gatherAdviceInput(ctx context.Context) (clientAdviceInput, error) 
 	}
 
 	if st.Cluster != k.cluster { // The configuration file describes another cluster, so ignore it.
-		k.facts = advise.Facts{}
+		k.facts = advise.ClusterInfo{}
 	}
 	k.cluster, k.source = st.Cluster, string(st.Node)
 	k.facts.Lease = time.Duration(st.Lease.LengthMS) * time.Millisecond
@@ -92,9 +92,9 @@ func primaryVIPs(st api.Status) (all []advise.ConnectAddress) {
 
 // adviceInputFromConfig returns the information for client advice that follows from the
 // configuration alone.
-func adviceInputFromConfig(c *config.Config) advise.Facts {
+func adviceInputFromConfig(c *config.Config) advise.ClusterInfo {
 	port := c.Server.Port
-	f := advise.Facts{Lease: c.Timing.Lease}
+	f := advise.ClusterInfo{Lease: c.Timing.Lease}
 	for _, a := range c.Addresses {
 		f.PrimaryAddresses = append(f.PrimaryAddresses, advise.ConnectAddress{Host: a.Address.String(), Port: port, What: "a VIP"})
 	}
@@ -126,7 +126,7 @@ func adviceInputFromConfig(c *config.Config) advise.Facts {
 
 // addEndpoint adds the address that clients use for an endpoint. For most proxies and cloud
 // addresses, the configuration has only the management address and not the client address.
-func addEndpoint(f *advise.Facts, c *config.Config, i int) {
+func addEndpoint(f *advise.ClusterInfo, c *config.Config, i int) {
 	endpoint, port := c.Endpoints[i], c.Server.Port
 	name := cmp.Or(endpoint.DNS.Name, endpoint.Route53.Name, endpoint.Cloudflare.Name, endpoint.AliDNS.Name,
 		endpoint.DNSPod.Name)

@@ -1,9 +1,9 @@
 // Package advise recommends the driver and connection pool settings that a client needs to survive
 // a failover or switchover of this cluster.
 //
-// It is pure: its input about the cluster is a Facts value. All timeouts are derived from it in
-// rules.go. Each client kind only supplies the names and units that its driver uses. Every key and
-// unit must match the driver's own documentation or source code.
+// It is pure: its only input about the cluster is a ClusterInfo value, from which rules.go derives
+// all timeouts. Each client kind only supplies the names and units that its driver uses. Every key
+// and unit must match the driver's own documentation or source code.
 package advise
 
 import (
@@ -12,25 +12,25 @@ import (
 	"strings"
 )
 
-// Location is the place where a setting is configured.
-type Location string
+// SettingLocation is the place where a client setting is configured.
+type SettingLocation string
 
 // The locations of settings.
 const (
-	Pool   Location = "pool"   // the pool's own properties
-	URL    Location = "url"    // a parameter of the JDBC URL or DSN
-	Driver Location = "driver" // an argument or option in the code that connects
-	JVM    Location = "jvm"    // a security property of the JVM
-	Server Location = "server" // a variable of the database server
-	System Location = "system" // a sysctl of the client's host
+	Pool   SettingLocation = "pool"   // a property of the connection pool
+	URL    SettingLocation = "url"    // a parameter of the JDBC URL or DSN
+	Driver SettingLocation = "driver" // an argument or option of the driver's connect call
+	JVM    SettingLocation = "jvm"    // a security property of the JVM
+	Server SettingLocation = "server" // a variable of the database server
+	System SettingLocation = "system" // a sysctl of the client's host
 )
 
 // Setting is one recommended client setting.
 type Setting struct {
-	Where  Location `json:"where"`
-	Key    string   `json:"key"`
-	Value  string   `json:"value"` // in the format that the driver expects
-	Reason string   `json:"reason"`
+	Where  SettingLocation `json:"where"`
+	Key    string          `json:"key"`
+	Value  string          `json:"value"` // the value in the driver's format
+	Reason string          `json:"reason"`
 	// Call is the function that applies the setting, if it is not the connect call: setsockopt,
 	// ini_set or query.
 	Call string `json:"call,omitempty"`
@@ -69,12 +69,12 @@ type Advice struct {
 	Snippet  string   `json:"snippet"`
 	Language string   `json:"language"`
 	Answers  []Answer `json:"answers"`
-	// Assumed lists the unknown facts about the cluster and the values assumed for them.
+	// Assumed lists the unknown properties of the cluster and the values assumed for them.
 	Assumed []string `json:"assumed,omitempty"`
 }
 
 // SettingsIn returns the settings that are configured in the location w.
-func (a Advice) SettingsIn(w Location) []Setting {
+func (a Advice) SettingsIn(w SettingLocation) []Setting {
 	return slices.DeleteFunc(slices.Clone(a.Settings), func(s Setting) bool { return s.Where != w })
 }
 
@@ -91,7 +91,7 @@ func (a Advice) Value(key string) string {
 type Kind struct {
 	Name    string   `json:"kind"`
 	Title   string   `json:"title"`
-	Aliases []string `json:"also,omitempty"` // alternative names
+	Aliases []string `json:"also,omitempty"` // alternative names of the client kind
 
 	settings func(timeouts) []Setting
 	avoid    []AntiPattern
@@ -104,9 +104,8 @@ func ClientKinds() []Kind {
 	return slices.Concat(javaKinds(), pythonKinds(), phpKinds(), scriptingLanguageKinds(), goKinds())
 }
 
-// ForClient returns the recommended settings for a kind of client in the cluster that facts
-// describes.
-func ForClient(kind string, facts Facts) (Advice, error) {
+// ForClient returns the recommended settings for a kind of client in the given cluster.
+func ForClient(kind string, facts ClusterInfo) (Advice, error) {
 	k, err := findKind(kind)
 	if err != nil {
 		return Advice{}, err
@@ -176,7 +175,7 @@ func editDistance(a, b string) int {
 
 // Section is a location of settings with its display title.
 type Section struct {
-	Where Location
+	Where SettingLocation
 	Title string
 }
 

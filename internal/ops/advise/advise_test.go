@@ -11,10 +11,10 @@ import (
 
 // fastProfileFacts describes a cluster with the profile fast, one address, and a wait_timeout of
 // ten minutes.
-var fastProfileFacts = Facts{Lease: 750 * time.Millisecond, WaitTimeout: 10 * time.Minute, LongestStatement: 30 * time.Second,
+var fastProfileFacts = ClusterInfo{Lease: 750 * time.Millisecond, WaitTimeout: 10 * time.Minute, LongestStatement: 30 * time.Second,
 	PrimaryAddresses: []ConnectAddress{{Host: "10.77.0.50", Port: 3307}}}
 
-func TestForClient_UsesDriverUnits(t *testing.T) {
+func TestClientAdvice_UsesTimeUnitsOfDriver(t *testing.T) {
 	for kind, want := range map[string]map[string]string{
 		"hikari": {"connectTimeout": "2000", "socketTimeout": "32000", "maxLifetime": "540000", "idleTimeout": "180000",
 			"keepaliveTime": "30000", "validationTimeout": "1000", "connectionTimeout": "10000", "net.ipv4.tcp_retries2": "6"},
@@ -56,7 +56,7 @@ func TestSnippet_RejectsReadOnlyServer(t *testing.T) {
 	const statement = "SET @read_only = (SELECT 0 UNION SELECT @@read_only <> 'OFF')"
 	for kind, line := range map[string]string{"hikari": "connection-init-sql: " + statement, "druid": "connection-init-sqls: " + statement,
 		"tomcat": "init-sql: " + statement, "sqlalchemy": `"init_command": "` + statement + `",`, "pymysql": `init_command="` + statement + `",`} {
-		a, err := ForClient(kind, Facts{})
+		a, err := ForClient(kind, ClusterInfo{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,19 +66,19 @@ func TestSnippet_RejectsReadOnlyServer(t *testing.T) {
 	}
 }
 
-func TestForClient_ResolvesAliases(t *testing.T) {
+func TestClientAdvice_ResolvesDriverAliases(t *testing.T) {
 	for name, want := range map[string]string{"HikariCP": "hikari", "Connector/J": "connectorj", "node": "mysql2", "PHP": "mysqli",
 		"MySQLdb": "mysqlclient", "golang": "go", "DBD::mysql": "perl", "mariadb_java": "mariadb-java"} {
-		if a, err := ForClient(name, Facts{}); err != nil || a.Kind != want {
+		if a, err := ForClient(name, ClusterInfo{}); err != nil || a.Kind != want {
 			t.Errorf("%s resolved to %q: %v", name, a.Kind, err)
 		}
 	}
 
-	_, err := ForClient("hikarri", Facts{})
+	_, err := ForClient("hikarri", ClusterInfo{})
 	if err == nil || !strings.Contains(err.Error(), "did you mean hikari?") || !strings.Contains(err.Error(), "mariadb-java") {
 		t.Errorf("misspelled name: got error %v", err)
 	}
-	if _, err = ForClient("cobol", Facts{}); err == nil || strings.Contains(err.Error(), "did you mean") {
+	if _, err = ForClient("cobol", ClusterInfo{}); err == nil || strings.Contains(err.Error(), "did you mean") {
 		t.Errorf("unrelated name: got error %v", err)
 	}
 }
@@ -87,23 +87,23 @@ func TestForClient_ResolvesAliases(t *testing.T) {
 // of wait_timeout values.
 func TestTimeouts_PoolClosesBeforeWaitTimeout(t *testing.T) {
 	for _, wait := range []time.Duration{40 * time.Second, time.Minute, 10 * time.Minute, time.Hour, 8 * time.Hour, 365 * 24 * time.Hour} {
-		r := deriveTimeouts(Facts{WaitTimeout: wait})
-		if !(wait > r.lifetime.value && r.lifetime.value > r.idle.value && r.lifetime.value > r.ping.value && r.idle.value > 0 && r.ping.value > 0) {
-			t.Errorf("wait_timeout %s: lifetime %s, idle %s, ping %s", wait, r.lifetime.value, r.idle.value, r.ping.value)
+		r := deriveTimeouts(ClusterInfo{WaitTimeout: wait})
+		if !(wait > r.lifetime.value && r.lifetime.value > r.idle.value && r.lifetime.value > r.pingInterval.value && r.idle.value > 0 && r.pingInterval.value > 0) {
+			t.Errorf("wait_timeout %s: lifetime %s, idle %s, ping %s", wait, r.lifetime.value, r.idle.value, r.pingInterval.value)
 		}
 	}
 	for _, tt := range []struct{ is, want time.Duration }{
 		{time.Minute, time.Hour}, {2 * time.Hour, 2 * time.Hour}, {48 * time.Hour, 8 * time.Hour}} {
-		if got := deriveTimeouts(Facts{WaitTimeout: tt.is}).serverSetting(); got.Value != newTimeLimit(tt.want, "").seconds(Server, "").Value {
+		if got := deriveTimeouts(ClusterInfo{WaitTimeout: tt.is}).serverSetting(); got.Value != newTimeLimit(tt.want, "").secondsSetting(Server, "").Value {
 			t.Errorf("for a wait_timeout of %s %s is advised, want %s", tt.is, got.Value, tt.want)
 		}
 	}
 }
 
-// TestTimeouts_GrowWithLongLease uses the lease of the profile wan and a statement that takes an
+// TestClientTimeouts_GrowWithLeaseDuration uses the lease of the profile wan and a statement that takes an
 // hour.
-func TestTimeouts_GrowWithLongLease(t *testing.T) {
-	a, err := ForClient("pymysql", Facts{Lease: 10 * time.Second, LongestStatement: time.Hour})
+func TestClientTimeouts_GrowWithLeaseDuration(t *testing.T) {
+	a, err := ForClient("pymysql", ClusterInfo{Lease: 10 * time.Second, LongestStatement: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func TestSnippet_ContainsAllSettings(t *testing.T) {
 }
 
 func TestSnippet_FormatsIPv6PerDriver(t *testing.T) {
-	six := Facts{PrimaryAddresses: []ConnectAddress{{Host: "fd77::50", Port: 3306}}}
+	six := ClusterInfo{PrimaryAddresses: []ConnectAddress{{Host: "fd77::50", Port: 3306}}}
 	for kind, want := range map[string]string{"connectorj": "jdbc:mysql://[fd77::50]:3306/", "go": "tcp([fd77::50]:3306)",
 		"mysqli": "'[fd77::50]'", "pdo": "host=[fd77::50];", "perl": "host=[fd77::50];", "pymysql": `host="fd77::50"`} {
 		if a, err := ForClient(kind, six); err != nil || !strings.Contains(a.Snippet, want) {

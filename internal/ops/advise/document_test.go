@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "regenerate docs/reference/client-settings.md")
 
-func TestDocumentation(t *testing.T) {
+func TestDocumentation_MatchesClientAdvice(t *testing.T) {
 	const file = "../../../docs/reference/client-settings.md"
 	want := renderDocument(t)
 	if *update {
@@ -35,8 +35,8 @@ func TestDocumentation(t *testing.T) {
 }
 
 // typicalFacts describes a cluster with the profile balanced, an IP address and a DNS name.
-func typicalFacts() Facts {
-	return Facts{Lease: defaultLease, WaitTimeout: defaultWaitTimeout, LongestStatement: defaultLongestStatement, PrimaryAddresses: []ConnectAddress{
+func typicalFacts() ClusterInfo {
+	return ClusterInfo{Lease: defaultLease, WaitTimeout: defaultWaitTimeout, LongestStatement: defaultLongestStatement, PrimaryAddresses: []ConnectAddress{
 		{Host: "10.77.0.50", Port: 3306}, {Host: "db.example.org", Port: 3306, Name: true, TTL: time.Second}}}
 }
 
@@ -83,7 +83,7 @@ func writeTimeoutTable(t *testing.T, b *strings.Builder) {
 		f := typicalFacts()
 		f.Lease = d
 		r := deriveTimeouts(f)
-		columns = append(columns, []timeLimit{r.connect, r.acquire, r.read, r.write, r.check, r.lifetime, r.idle, r.ping, r.socketKeepalive.idle,
+		columns = append(columns, []timeLimit{r.connect, r.acquireConnection, r.read, r.write, r.pingTimeout, r.lifetime, r.idle, r.pingInterval, r.socketKeepalive.idle,
 			r.socketKeepalive.userTimeout})
 	}
 

@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// Facts describes a cluster. A zero field is unknown, and a typical value is assumed for it.
-type Facts struct {
+// ClusterInfo describes the cluster that clients connect to. A zero field is unknown, and a typical
+// value is assumed for it.
+type ClusterInfo struct {
 	// Lease is timing.lease, the time for which a failed primary may still count as alive.
 	Lease time.Duration
 	// WaitTimeout is the wait_timeout of the servers. If their values differ, it is the smallest
@@ -51,7 +52,7 @@ func (w ConnectAddress) BracketedHost() string {
 }
 
 // preferredAddress returns the address that a client should use, or a placeholder if none is known.
-func (f Facts) preferredAddress() ConnectAddress {
+func (f ClusterInfo) preferredAddress() ConnectAddress {
 	if len(f.PrimaryAddresses) == 0 {
 		return ConnectAddress{Host: "PRIMARY", Port: 3306, What: "not known: replace it with the address that points to the primary"}
 	}
@@ -59,7 +60,7 @@ func (f Facts) preferredAddress() ConnectAddress {
 }
 
 // shortestTTLName returns the DNS name with the shortest TTL among the primary's addresses.
-func (f Facts) shortestTTLName() (ConnectAddress, bool) {
+func (f ClusterInfo) shortestTTLName() (ConnectAddress, bool) {
 	names := slices.DeleteFunc(slices.Clone(f.PrimaryAddresses), func(w ConnectAddress) bool { return !w.Name })
 	if len(names) == 0 {
 		return ConnectAddress{}, false
@@ -67,8 +68,8 @@ func (f Facts) shortestTTLName() (ConnectAddress, bool) {
 	return slices.MinFunc(names, func(a, b ConnectAddress) int { return int(a.TTL - b.TTL) }), true
 }
 
-// assumptions describes the values that are assumed for unknown facts.
-func (f Facts) assumptions() (all []string) {
+// assumptions describes the values that are assumed for the unknown properties of the cluster.
+func (f ClusterInfo) assumptions() (all []string) {
 	assume := func(known bool, format string, args ...any) {
 		if !known {
 			all = append(all, fmt.Sprintf(format, args...))

@@ -10,20 +10,20 @@ func buildFAQ(r timeouts) []Answer {
 	all := []Answer{
 		{"How often should clients check for half-open connections?", fmt.Sprintf(
 			"TCP keepalive checks after %s of inactivity, or after %s with the system-wide kernel settings. In addition, a pool ping every %s is enough. Baton also resets the connections of a dead host's clients, but cannot reach all of them.",
-			formatDuration(r.socketKeepalive.idle.value), formatDuration(r.systemKeepalive.idle.value), formatDuration(r.ping.value))},
+			formatDuration(r.socketKeepalive.idle.value), formatDuration(r.systemKeepalive.idle.value), formatDuration(r.pingInterval.value))},
 		{"Is it safe to repeat a request after error 1290 (read-only)?",
 			"Only a single INSERT, UPDATE, DELETE or SELECT in autocommit mode, or a whole transaction of such statements on InnoDB tables. A procedure, a compound statement or a multi-statement request may have committed a part of its work before the error. Close the connection in either case."},
 		{"What should wait_timeout be on the server?",
 			"From 1 to 8 hours. Failovers and switchovers do not need a shorter value, because they end the old primary's sessions."},
 		{"How should the pool's connection lifetimes relate to wait_timeout?", fmt.Sprintf(
 			"wait_timeout (%s) > maximum lifetime (%s) > idle timeout (%s) > ping interval (%s). Otherwise the server closes connections that the pool still uses.",
-			formatDuration(r.waitTimeout), formatDuration(r.lifetime.value), formatDuration(r.idle.value), formatDuration(r.ping.value))},
+			formatDuration(r.waitTimeout), formatDuration(r.lifetime.value), formatDuration(r.idle.value), formatDuration(r.pingInterval.value))},
 	}
 
-	if len(r.facts.Proxies) > 0 {
+	if len(r.clusterInfo.Proxies) > 0 {
 		all = append(all, Answer{"What about the timeouts of the proxies?", fmt.Sprintf(
 			"With %s, the proxy's timeout also closes idle connections (HAProxy: timeout client and timeout server; nginx: proxy_timeout; ProxySQL: mysql-wait_timeout). Set it longer than the ping interval.",
-			strings.Join(r.facts.Proxies, ", "))})
+			strings.Join(r.clusterInfo.Proxies, ", "))})
 	}
 	if r.dnsTTL.value > 0 {
 		all = append(all, Answer{"What about the DNS resolvers that clients use?", fmt.Sprintf(

@@ -16,7 +16,7 @@ func goKinds() []Kind {
 		{Name: "go", Title: "Go: go-sql-driver/mysql with database/sql", Aliases: []string{"golang", "go-sql-driver", "gorm", "sqlx"},
 			settings: func(r timeouts) []Setting {
 				return append(append([]Setting{
-					r.connect.duration(URL, "timeout"), r.read.duration(URL, "readTimeout"), r.write.duration(URL, "writeTimeout"),
+					r.connect.durationSetting(URL, "timeout"), r.read.durationSetting(URL, "readTimeout"), r.write.durationSetting(URL, "writeTimeout"),
 					primaryOnlyParameter(),
 				}, goPoolSettings(r)...), r.socketKeepalive.socketOptions()...)
 			},
@@ -41,9 +41,9 @@ db, err := sql.Open("mysql", "app:"+os.Getenv("DB_PASSWORD")+"@tcp({host})/shop?
 		{Name: "baton", Title: "Go: Baton's client package", Aliases: []string{"baton-client", "client"},
 			settings: func(r timeouts) []Setting {
 				return append([]Setting{
-					r.connect.duration(URL, "timeout"), r.read.duration(URL, "readTimeout"), r.write.duration(URL, "writeTimeout"),
-					fixedSetting(Driver, "Source", clientSourceExpr(r.facts), "how the connector finds the primary"),
-					r.acquire.duration(Driver, "Wait"),
+					r.connect.durationSetting(URL, "timeout"), r.read.durationSetting(URL, "readTimeout"), r.write.durationSetting(URL, "writeTimeout"),
+					fixedSetting(Driver, "Source", clientSourceExpr(r.clusterInfo), "how the connector finds the primary"),
+					r.acquireConnection.durationSetting(Driver, "Wait"),
 				}, goPoolSettings(r)...)
 			},
 			avoid: []AntiPattern{live, quick, {"rejectReadOnly", "the connector ignores it, and resends only what is certain not to have run"}}, language: "go", snippet: func(a Advice) string {
@@ -80,7 +80,7 @@ func dsnQuery(a Advice) string {
 
 // clientSourceExpr returns Go code for the fastest available client.Source: the agents if they
 // serve HTTP, and otherwise a fixed address.
-func clientSourceExpr(f Facts) string {
+func clientSourceExpr(f ClusterInfo) string {
 	if len(f.Agents) == 0 {
 		return fmt.Sprintf("client.Address(%q)", f.preferredAddress().HostPort())
 	}
@@ -95,7 +95,7 @@ func clientSourceExpr(f Facts) string {
 }
 
 func goPoolSettings(r timeouts) []Setting {
-	return []Setting{r.lifetime.duration(Pool, "SetConnMaxLifetime"), r.idle.duration(Pool, "SetConnMaxIdleTime")}
+	return []Setting{r.lifetime.durationSetting(Pool, "SetConnMaxLifetime"), r.idle.durationSetting(Pool, "SetConnMaxIdleTime")}
 }
 
 func goPoolCode(a Advice) (text string) {

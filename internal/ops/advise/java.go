@@ -19,12 +19,12 @@ func javaKinds() []Kind {
 		{Name: "hikari", Title: "HikariCP", Aliases: []string{"HikariCP", "spring", "spring-boot"},
 			settings: func(r timeouts) []Setting {
 				return append([]Setting{
-					r.acquire.millis(Pool, "connectionTimeout"),
-					newTimeLimit(r.acquire.value, "a program that starts during a failover also waits").millis(Pool, "initializationFailTimeout"),
-					r.check.millis(Pool, "validationTimeout"),
-					r.ping.atLeast(30*time.Second).millis(Pool, "keepaliveTime"),
-					r.idle.atLeast(10*time.Second).millis(Pool, "idleTimeout"),
-					r.lifetime.atLeast(30*time.Second).millis(Pool, "maxLifetime"),
+					r.acquireConnection.millisSetting(Pool, "connectionTimeout"),
+					newTimeLimit(r.acquireConnection.value, "a program that starts during a failover also waits").millisSetting(Pool, "initializationFailTimeout"),
+					r.pingTimeout.millisSetting(Pool, "validationTimeout"),
+					r.pingInterval.atLeast(30*time.Second).millisSetting(Pool, "keepaliveTime"),
+					r.idle.atLeast(10*time.Second).millisSetting(Pool, "idleTimeout"),
+					r.lifetime.atLeast(30*time.Second).millisSetting(Pool, "maxLifetime"),
 					rejectReadOnlySetting(Pool, "connectionInitSql"),
 				}, jdbcSettings(r)...)
 			},
@@ -34,19 +34,19 @@ func javaKinds() []Kind {
 		{Name: "druid", Title: "Alibaba Druid", Aliases: []string{"alibaba-druid"},
 			settings: func(r timeouts) []Setting {
 				return append([]Setting{
-					r.acquire.millis(Pool, "maxWait"),
-					r.connect.millis(Pool, "connectTimeout"),
-					r.read.millis(Pool, "socketTimeout"),
+					r.acquireConnection.millisSetting(Pool, "maxWait"),
+					r.connect.millisSetting(Pool, "connectTimeout"),
+					r.read.millisSetting(Pool, "socketTimeout"),
 					fixedSetting(Pool, "validationQuery", "SELECT 1", "the query that validates a connection"),
-					r.check.seconds(Pool, "validationQueryTimeout"),
+					r.pingTimeout.secondsSetting(Pool, "validationQueryTimeout"),
 					fixedSetting(Pool, "testWhileIdle", "true", "a connection is validated before use if it was idle for timeBetweenEvictionRunsMillis"),
-					newTimeLimit(time.Second, "short, so that only busy connections skip validation").millis(Pool, "timeBetweenEvictionRunsMillis"),
+					newTimeLimit(time.Second, "short, so that only busy connections skip validation").millisSetting(Pool, "timeBetweenEvictionRunsMillis"),
 					fixedSetting(Pool, "keepAlive", "true", "idle connections are also validated, and replaced if they are broken"),
-					r.ping.atLeast(30*time.Second).millis(Pool, "keepAliveBetweenTimeMillis"),
-					r.idle.atLeast(30*time.Second).millis(Pool, "minEvictableIdleTimeMillis"),
-					r.lifetime.atLeast(30*time.Second).millis(Pool, "maxEvictableIdleTimeMillis"),
-					r.lifetime.atLeast(30*time.Second).millis(Pool, "phyTimeoutMillis"),
-					newTimeLimit(200*time.Millisecond, "the delay between connection attempts while there is no primary").millis(Pool, "timeBetweenConnectErrorMillis"),
+					r.pingInterval.atLeast(30*time.Second).millisSetting(Pool, "keepAliveBetweenTimeMillis"),
+					r.idle.atLeast(30*time.Second).millisSetting(Pool, "minEvictableIdleTimeMillis"),
+					r.lifetime.atLeast(30*time.Second).millisSetting(Pool, "maxEvictableIdleTimeMillis"),
+					r.lifetime.atLeast(30*time.Second).millisSetting(Pool, "phyTimeoutMillis"),
+					newTimeLimit(200*time.Millisecond, "the delay between connection attempts while there is no primary").millisSetting(Pool, "timeBetweenConnectErrorMillis"),
 					rejectReadOnlySetting(Pool, "connectionInitSqls"),
 				}, jdbcSettings(r)[2:]...)
 			},
@@ -58,14 +58,14 @@ func javaKinds() []Kind {
 		{Name: "tomcat", Title: "Tomcat JDBC pool", Aliases: []string{"tomcat-jdbc"},
 			settings: func(r timeouts) []Setting {
 				return append([]Setting{
-					r.acquire.millis(Pool, "maxWait"),
+					r.acquireConnection.millisSetting(Pool, "maxWait"),
 					fixedSetting(Pool, "testOnBorrow", "true", "a connection is validated before use"),
-					newTimeLimit(time.Second, "a connection that was validated within this time is not validated again").millis(Pool, "validationInterval"),
-					r.check.seconds(Pool, "validationQueryTimeout"),
+					newTimeLimit(time.Second, "a connection that was validated within this time is not validated again").millisSetting(Pool, "validationInterval"),
+					r.pingTimeout.secondsSetting(Pool, "validationQueryTimeout"),
 					fixedSetting(Pool, "testWhileIdle", "true", "idle connections are also validated"),
-					newTimeLimit(min(r.ping.value, 5*time.Second), "the interval between checks of idle connections").millis(Pool, "timeBetweenEvictionRunsMillis"),
-					r.idle.millis(Pool, "minEvictableIdleTimeMillis"),
-					r.lifetime.millis(Pool, "maxAge"),
+					newTimeLimit(min(r.pingInterval.value, 5*time.Second), "the interval between checks of idle connections").millisSetting(Pool, "timeBetweenEvictionRunsMillis"),
+					r.idle.millisSetting(Pool, "minEvictableIdleTimeMillis"),
+					r.lifetime.millisSetting(Pool, "maxAge"),
 					rejectReadOnlySetting(Pool, "initSQL"),
 				}, jdbcSettings(r)...)
 			},
@@ -78,7 +78,7 @@ func javaKinds() []Kind {
 		{Name: "mariadb-java", Title: "MariaDB Connector/J", Aliases: []string{"mariadb-java-client", "mariadb-connector-j", "mariadb-jdbc"},
 			settings: func(r timeouts) []Setting {
 				return append(jdbcSettings(r)[:3], append([]Setting{
-					r.socketKeepalive.idle.seconds(URL, "tcpKeepIdle"), r.socketKeepalive.interval.seconds(URL, "tcpKeepInterval"),
+					r.socketKeepalive.idle.secondsSetting(URL, "tcpKeepIdle"), r.socketKeepalive.interval.secondsSetting(URL, "tcpKeepInterval"),
 					r.socketKeepalive.probeCountSetting(URL, "tcpKeepCount"),
 				}, jvmDNSSettings(r)...)...)
 			},
@@ -90,16 +90,16 @@ func javaKinds() []Kind {
 // jdbcSettings returns the settings that have the same name in both JDBC drivers, and the JVM and
 // system settings that they rely on.
 func jdbcSettings(r timeouts) []Setting {
-	all := []Setting{r.connect.millis(URL, "connectTimeout"), r.read.millis(URL, "socketTimeout"),
+	all := []Setting{r.connect.millisSetting(URL, "connectTimeout"), r.read.millisSetting(URL, "socketTimeout"),
 		fixedSetting(URL, "tcpKeepAlive", "true", "TCP keepalive detects a dead host on an idle connection")}
 	return append(append(all, jvmDNSSettings(r)...), r.systemKeepalive.sysctlSettings()...)
 }
 
 // jvmDNSSettings returns the settings of the JVM's DNS cache.
 func jvmDNSSettings(r timeouts) []Setting {
-	return []Setting{r.dnsTTL.seconds(JVM, "networkaddress.cache.ttl"),
+	return []Setting{r.dnsTTL.secondsSetting(JVM, "networkaddress.cache.ttl"),
 		newTimeLimit(min(r.dnsTTL.value, time.Second), "the cache time for failed DNS lookups").
-			seconds(JVM, "networkaddress.cache.negative.ttl")}
+			secondsSetting(JVM, "networkaddress.cache.negative.ttl")}
 }
 
 // springSnippet returns a function that renders the pool's configuration for Spring Boot.

@@ -11,8 +11,8 @@ func phpKinds() []Kind {
 	return []Kind{
 		{Name: "mysqli", Title: "PHP mysqli (mysqlnd)", Aliases: []string{"php", "php-mysqli"},
 			settings: func(r timeouts) []Setting {
-				return append([]Setting{r.connect.seconds(Driver, "MYSQLI_OPT_CONNECT_TIMEOUT"),
-					r.read.seconds(Driver, "MYSQLI_OPT_READ_TIMEOUT")}, r.systemKeepalive.sysctlSettings()...)
+				return append([]Setting{r.connect.secondsSetting(Driver, "MYSQLI_OPT_CONNECT_TIMEOUT"),
+					r.read.secondsSetting(Driver, "MYSQLI_OPT_READ_TIMEOUT")}, r.systemKeepalive.sysctlSettings()...)
 			},
 			avoid: []AntiPattern{persistent, reconnect, quick}, language: "php", snippet: func(a Advice) string {
 				return phpConnectSnippet(a, "mysqli", fillPlaceholders(`$db = mysqli_init();
@@ -23,8 +23,8 @@ func phpKinds() []Kind {
 
 		{Name: "pdo", Title: "PHP PDO (pdo_mysql)", Aliases: []string{"php-pdo", "pdo_mysql", "laravel"},
 			settings: func(r timeouts) []Setting {
-				return append([]Setting{r.connect.seconds(Driver, "PDO::ATTR_TIMEOUT"),
-					r.read.seconds(Driver, "mysqlnd.net_read_timeout").withCall("ini_set")}, r.systemKeepalive.sysctlSettings()...)
+				return append([]Setting{r.connect.secondsSetting(Driver, "PDO::ATTR_TIMEOUT"),
+					r.read.secondsSetting(Driver, "mysqlnd.net_read_timeout").withCall("ini_set")}, r.systemKeepalive.sysctlSettings()...)
 			},
 			avoid: []AntiPattern{persistent, quick}, language: "php", snippet: func(a Advice) string {
 				return phpConnectSnippet(a, "PDO", fillPlaceholders(`return new PDO('mysql:host={host};port={port};dbname=shop', 'app', getenv('DB_PASSWORD'), [

@@ -14,8 +14,8 @@ func pythonKinds() []Kind {
 			settings: func(r timeouts) []Setting {
 				return append([]Setting{
 					fixedSetting(Pool, "pool_pre_ping", "True", "a connection is validated before use"),
-					r.lifetime.seconds(Pool, "pool_recycle"),
-					r.acquire.seconds(Pool, "pool_timeout"),
+					r.lifetime.secondsSetting(Pool, "pool_recycle"),
+					r.acquireConnection.secondsSetting(Pool, "pool_timeout"),
 				}, pythonDriverSettings(r)...)
 			},
 			avoid:    []AntiPattern{quick, {"pool_recycle=-1 (the default)", "the server closes idle connections at wait_timeout, and the pool does not notice"}},
@@ -52,8 +52,8 @@ def keep_alive(connection, record):
 
 // pythonDriverSettings returns the settings that have the same name in both Python drivers.
 func pythonDriverSettings(r timeouts) []Setting {
-	return append([]Setting{r.connect.seconds(Driver, "connect_timeout"), r.read.seconds(Driver, "read_timeout"),
-		r.write.seconds(Driver, "write_timeout"), rejectReadOnlySetting(Driver, "init_command")}, r.socketKeepalive.socketOptions()...)
+	return append([]Setting{r.connect.secondsSetting(Driver, "connect_timeout"), r.read.secondsSetting(Driver, "read_timeout"),
+		r.write.secondsSetting(Driver, "write_timeout"), rejectReadOnlySetting(Driver, "init_command")}, r.socketKeepalive.socketOptions()...)
 }
 
 // pythonConnectArgs returns the driver settings that are not socket options, with their values as

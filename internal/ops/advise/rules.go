@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Values assumed for unknown facts: the lease of the profile balanced, the servers' default
-// wait_timeout, and the longest statement of most applications.
+// Values assumed for unknown properties of the cluster: the lease duration of the balanced profile,
+// the servers' default wait_timeout, and the duration of the longest statement of most
+// applications.
 const (
 	defaultLease            = 2 * time.Second
 	defaultWaitTimeout      = 8 * time.Hour
@@ -18,16 +19,16 @@ const (
 // timeouts holds the recommended time limits for the clients of a cluster. All client kinds take
 // their values from it.
 type timeouts struct {
-	connect, acquire, read, write, check timeLimit // one connect, all attempts, a read, a write, a ping
-	lifetime, idle, ping                 timeLimit // for a pooled connection
-	dnsTTL                               timeLimit // DNS cache time; zero if clients use no DNS name
+	connect, acquireConnection, read, write, pingTimeout timeLimit // timeouts of client operations
+	lifetime, idle, pingInterval                         timeLimit // time limits of a pooled connection
+	dnsTTL                                               timeLimit // DNS cache time; zero if clients use no DNS name
 
-	socketKeepalive keepalive // per connection
-	systemKeepalive keepalive // for all programs on a host
+	socketKeepalive keepalive // TCP keepalive for one connection
+	systemKeepalive keepalive // TCP keepalive for all programs on a host
 	retry           RetryPolicy
 
 	waitTimeout time.Duration // the servers' wait_timeout
-	facts       Facts
+	clusterInfo ClusterInfo
 }
 
 // timeLimit is a duration with the reason for its value.
@@ -43,8 +44,8 @@ type keepalive struct {
 	userTimeout    timeLimit // how long sent data may remain unacknowledged
 }
 
-func deriveTimeouts(f Facts) (r timeouts) {
-	r.facts = f
+func deriveTimeouts(f ClusterInfo) (r timeouts) {
+	r.clusterInfo = f
 	lease := cmp.Or(f.Lease, defaultLease)
 	longest := cmp.Or(f.LongestStatement, defaultLongestStatement)
 	r.waitTimeout = cmp.Or(f.WaitTimeout, defaultWaitTimeout)
@@ -55,23 +56,23 @@ func deriveTimeouts(f Facts) (r timeouts) {
 	// The kernel retransmits an unanswered SYN after 1, 3 and 7 s. After that, a new attempt
 	// reaches the new primary sooner.
 	r.connect = newTimeLimit(min(outage, 5*time.Second), "timeout of one connection attempt: about as long as a failover (%s); after that a new attempt is faster", outage)
-	r.acquire = newTimeLimit(max(10*time.Second, 3*outage), "time to wait for a connection: longer than a failover (%s), so that the program waits instead of failing", outage)
+	r.acquireConnection = newTimeLimit(max(10*time.Second, 3*outage), "time to wait for a connection: longer than a failover (%s), so that the program waits instead of failing", outage)
 	r.read = newTimeLimit(longest+outage, "read timeout: the longest statement (%s) plus a failover; a shorter value aborts slow statements", longest)
-	r.write = newTimeLimit(r.acquire.value, "write timeout, until the server accepts the data")
-	r.check = newTimeLimit(min(max(ceilSeconds(lease/2), time.Second), 3*time.Second), "ping timeout: after it the connection is closed")
+	r.write = newTimeLimit(r.acquireConnection.value, "write timeout, until the server accepts the data")
+	r.pingTimeout = newTimeLimit(min(max(ceilSeconds(lease/2), time.Second), 3*time.Second), "ping timeout: after it the connection is closed")
 
 	r.lifetime = newTimeLimit(min(30*time.Minute, (r.waitTimeout*9/10).Truncate(time.Second)),
 		"maximum connection lifetime: less than wait_timeout (%s), after which the server closes idle connections", r.waitTimeout)
 	r.idle = newTimeLimit((r.lifetime.value / 3).Truncate(time.Second), "idle timeout: the pool closes the connection well before the server does")
-	r.ping = newTimeLimit(min(30*time.Second, r.lifetime.value/2), "interval between pings of an idle connection")
+	r.pingInterval = newTimeLimit(min(30*time.Second, r.lifetime.value/2), "interval between pings of an idle connection")
 
 	if way, ok := f.shortestTTLName(); ok {
 		r.dnsTTL = timeLimit{max(way.TTL, time.Second),
 			fmt.Sprintf("the JVM's DNS cache time: as short as the TTL of %s, which points to another server after a failover", way.Host)}
 	}
 
-	// A pause that the cluster tolerates from its own primary must not close a client connection
-	// either.
+	// Client connections must survive any stall of the primary that is too short to cause a
+	// failover.
 	idleTime := ceilSeconds(lease)
 	r.socketKeepalive = keepalive{idle: newTimeLimit(idleTime, "idle time before the first TCP keepalive probe"),
 		interval: newTimeLimit(time.Second, "interval between keepalive probes"), count: 3,
@@ -80,7 +81,7 @@ func deriveTimeouts(f Facts) (r timeouts) {
 		"idle time before the first TCP keepalive probe, for all programs on this host or in this container"),
 		interval: newTimeLimit(max(3*time.Second, ceilSeconds(idleTime/2)), "interval between keepalive probes"), count: 3}
 
-	r.retry = RetryPolicy{InitialMS: 50, MaxMS: 1000, TotalMS: r.acquire.value.Milliseconds()}
+	r.retry = RetryPolicy{InitialMS: 50, MaxMS: 1000, TotalMS: r.acquireConnection.value.Milliseconds()}
 	return r
 }
 
@@ -100,7 +101,7 @@ func (r timeouts) serverSetting() Setting {
 	if wait != r.waitTimeout {
 		l = newTimeLimit(wait, "it is %s: pools need an hour or more, and abandoned sessions should be closed within 8 hours", r.waitTimeout)
 	}
-	return l.seconds(Server, "wait_timeout")
+	return l.secondsSetting(Server, "wait_timeout")
 }
 
 // atLeast raises the limit to the minimum that a driver accepts.
@@ -111,31 +112,31 @@ func (l timeLimit) atLeast(least time.Duration) timeLimit {
 	return l
 }
 
-func (l timeLimit) toSetting(where Location, key, value string) Setting {
+func (l timeLimit) toSetting(where SettingLocation, key, value string) Setting {
 	if l.value == 0 {
 		return Setting{} // the setting does not apply
 	}
 	return fixedSetting(where, key, value, l.reason)
 }
 
-func (l timeLimit) millis(where Location, key string) Setting {
+func (l timeLimit) millisSetting(where SettingLocation, key string) Setting {
 	return l.toSetting(where, key, strconv.FormatInt(l.value.Milliseconds(), 10))
 }
 
-func (l timeLimit) seconds(where Location, key string) Setting {
+func (l timeLimit) secondsSetting(where SettingLocation, key string) Setting {
 	return l.toSetting(where, key, strconv.FormatInt(int64(ceilSeconds(l.value)/time.Second), 10))
 }
 
-// duration returns a setting whose value is in Go's duration format.
-func (l timeLimit) duration(where Location, key string) Setting {
+// durationSetting returns a client setting whose value is in Go's duration format.
+func (l timeLimit) durationSetting(where SettingLocation, key string) Setting {
 	return l.toSetting(where, key, formatDuration(l.value))
 }
 
 // socketOptions returns the keepalive settings as socket options, whose names are the same in all
 // languages.
 func (p keepalive) socketOptions() []Setting {
-	all := []Setting{p.idle.seconds(Driver, "TCP_KEEPIDLE"), p.interval.seconds(Driver, "TCP_KEEPINTVL"),
-		p.probeCountSetting(Driver, "TCP_KEEPCNT"), p.userTimeout.millis(Driver, "TCP_USER_TIMEOUT")}
+	all := []Setting{p.idle.secondsSetting(Driver, "TCP_KEEPIDLE"), p.interval.secondsSetting(Driver, "TCP_KEEPINTVL"),
+		p.probeCountSetting(Driver, "TCP_KEEPCNT"), p.userTimeout.millisSetting(Driver, "TCP_USER_TIMEOUT")}
 	for i := range all {
 		all[i].Call = setsockopt
 	}
@@ -147,25 +148,25 @@ const setsockopt = "setsockopt"
 // sysctlSettings returns the keepalive settings as kernel settings, for programs that cannot set
 // socket options.
 func (p keepalive) sysctlSettings() []Setting {
-	return []Setting{p.idle.seconds(System, "net.ipv4.tcp_keepalive_time"),
-		p.interval.seconds(System, "net.ipv4.tcp_keepalive_intvl"), p.probeCountSetting(System, "net.ipv4.tcp_keepalive_probes"),
+	return []Setting{p.idle.secondsSetting(System, "net.ipv4.tcp_keepalive_time"),
+		p.interval.secondsSetting(System, "net.ipv4.tcp_keepalive_intvl"), p.probeCountSetting(System, "net.ipv4.tcp_keepalive_probes"),
 		fixedSetting(System, "net.ipv4.tcp_retries2", "6", "retransmissions to a host that does not respond: 25 s in total; the default is about 15 minutes")}
 }
 
-func (p keepalive) probeCountSetting(where Location, key string) Setting {
+func (p keepalive) probeCountSetting(where SettingLocation, key string) Setting {
 	return fixedSetting(where, key, strconv.Itoa(p.count), "number of unanswered keepalive probes after which the connection is closed")
 }
 
 // rejectReadOnlySetting returns an initial statement for new connections that fails on a read-only
 // server (error 1242), because the subquery returns two rows there. It contains no comma, because
 // Spring would split it into a list.
-func rejectReadOnlySetting(where Location, key string) Setting {
+func rejectReadOnlySetting(where SettingLocation, key string) Setting {
 	return fixedSetting(where, key, "SET @read_only = (SELECT 0 UNION SELECT @@read_only <> 'OFF')",
 		"fails on a read-only server, so that the pool keeps no connection to a former primary; omit it in pools that read from replicas")
 }
 
 // fixedSetting returns a setting whose value does not depend on the cluster.
-func fixedSetting(where Location, key, value, reason string) Setting {
+func fixedSetting(where SettingLocation, key, value, reason string) Setting {
 	return Setting{Where: where, Key: key, Value: value, Reason: reason}
 }
 

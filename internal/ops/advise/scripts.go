@@ -12,16 +12,16 @@ func scriptingLanguageKinds() []Kind {
 		{Name: "mysql2", Title: "Node.js mysql2", Aliases: []string{"node", "nodejs", "node-mysql2", "javascript", "typescript", "npm"},
 			settings: func(r timeouts) []Setting {
 				keep := newTimeLimit(r.socketKeepalive.idle.value, "idle time before the first TCP keepalive probe; ten probes follow, one per second")
-				idle := newTimeLimit(r.ping.value, "idle timeout: the pool closes the connection, because mysql2 does not validate connections before use")
+				idle := newTimeLimit(r.pingInterval.value, "idle timeout: the pool closes the connection, because mysql2 does not validate connections before use")
 				return []Setting{
-					r.connect.millis(Driver, "connectTimeout"),
+					r.connect.millisSetting(Driver, "connectTimeout"),
 					fixedSetting(Driver, "enableKeepAlive", "true", "TCP keepalive detects a dead host on an idle connection"),
-					keep.millis(Driver, "keepAliveInitialDelay"),
+					keep.millisSetting(Driver, "keepAliveInitialDelay"),
 					fixedSetting(Pool, "waitForConnections", "true", "the program waits while all connections are in use"),
 					fixedSetting(Pool, "connectionLimit", "10", "as many as your program needs"),
 					fixedSetting(Pool, "maxIdle", "9", "idleTimeout applies only if this is less than connectionLimit"),
-					idle.millis(Pool, "idleTimeout"),
-					r.read.millis(Driver, "timeout").withCall("query"),
+					idle.millisSetting(Pool, "idleTimeout"),
+					r.read.millisSetting(Driver, "timeout").withCall("query"),
 					rejectReadOnlySetting(Pool, "connection").withCall("pool.on"),
 				}
 			},
@@ -63,12 +63,12 @@ async function retry(work) {
 		{Name: "ruby", Title: "Ruby mysql2, Rails", Aliases: []string{"ruby-mysql2", "rails", "activerecord"},
 			settings: func(r timeouts) []Setting {
 				return append([]Setting{
-					r.connect.seconds(Driver, "connect_timeout"), r.read.seconds(Driver, "read_timeout"),
-					r.write.seconds(Driver, "write_timeout"),
+					r.connect.secondsSetting(Driver, "connect_timeout"), r.read.secondsSetting(Driver, "read_timeout"),
+					r.write.secondsSetting(Driver, "write_timeout"),
 					fixedSetting(Driver, "reconnect", "false", "an automatic reconnect loses the open transaction"),
 					rejectReadOnlySetting(Driver, "init_command"),
-					r.acquire.seconds(Pool, "checkout_timeout"),
-					r.idle.seconds(Pool, "idle_timeout"),
+					r.acquireConnection.secondsSetting(Pool, "checkout_timeout"),
+					r.idle.secondsSetting(Pool, "idle_timeout"),
 				}, r.systemKeepalive.sysctlSettings()...)
 			},
 			avoid: []AntiPattern{reconnect("reconnect: true"), quick}, language: "yaml", snippet: func(a Advice) string {
@@ -86,8 +86,8 @@ production:
 		{Name: "perl", Title: "Perl DBD::mysql", Aliases: []string{"DBD::mysql", "dbi"},
 			settings: func(r timeouts) []Setting {
 				return append([]Setting{
-					r.connect.seconds(URL, "mysql_connect_timeout"), r.read.seconds(URL, "mysql_read_timeout"),
-					r.write.seconds(URL, "mysql_write_timeout"),
+					r.connect.secondsSetting(URL, "mysql_connect_timeout"), r.read.secondsSetting(URL, "mysql_read_timeout"),
+					r.write.secondsSetting(URL, "mysql_write_timeout"),
 					fixedSetting(Driver, "mysql_auto_reconnect", "0", "it is enabled automatically under mod_perl and CGI"),
 				}, r.systemKeepalive.sysctlSettings()...)
 			},

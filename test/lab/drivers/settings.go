@@ -35,7 +35,7 @@ func (b *Bench) configureClient(s *benchCase, sysctls map[string]string) error {
 		return nil
 	}
 
-	facts := advise.Facts{Lease: b.lab.LeaseDuration(), PrimaryAddresses: []advise.ConnectAddress{{Host: host, Port: port, Name: s.accessMethod.usesDNS}}}
+	facts := advise.ClusterInfo{Lease: b.lab.LeaseDuration(), PrimaryAddresses: []advise.ConnectAddress{{Host: host, Port: port, Name: s.accessMethod.usesDNS}}}
 	if s.accessMethod.usesDNS {
 		facts.PrimaryAddresses[0].TTL = time.Second
 	}
@@ -45,7 +45,7 @@ func (b *Bench) configureClient(s *benchCase, sysctls map[string]string) error {
 
 // advisedDriverSettings returns the settings that `baton advise` prints for the given client kinds,
 // such as a pool and its driver. They are grouped by where they are configured.
-func advisedDriverSettings(kinds []string, facts advise.Facts, sysctls map[string]string) (map[string]map[string]string, error) {
+func advisedDriverSettings(kinds []string, facts advise.ClusterInfo, sysctls map[string]string) (map[string]map[string]string, error) {
 	settings := map[string]map[string]string{}
 	for _, kind := range kinds {
 		advice, err := advise.ForClient(kind, facts)
