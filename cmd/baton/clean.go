@@ -19,7 +19,7 @@ func cleanHost(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error)
 		return cli.CleanResult{}, cli.AgentRunningError(agents[0])
 	}
 
-	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, ForceOpen: c.ForceOpen,
+	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, ForceOpenGate: c.ForceOpen,
 		ReadOnly: func(ctx context.Context) (bool, error) {
 			if c.Config == nil {
 				return false, errors.New("the server cannot be queried without a configuration")

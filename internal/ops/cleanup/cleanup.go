@@ -23,10 +23,10 @@ import (
 // Options configures Clean.
 type Options struct {
 	DryRun bool // only report what would be removed
-	// ForceOpen also removes the gate of a server that may accept writes.
-	ForceOpen bool
-	// ReadOnly reports whether this host's server is read-only. An error means that its state is
-	// unknown.
+	// ForceOpenGate also removes the firewall gate of a server that may accept writes.
+	ForceOpenGate bool
+	// ReadOnly reports whether this host's database server is read-only. An error means that its
+	// state is unknown.
 	ReadOnly func(context.Context) (bool, error)
 }
 
@@ -34,7 +34,7 @@ type Options struct {
 type Resource struct {
 	Kind string `json:"kind"` // address, interface, route, nexthop or table
 	Name string `json:"name"`
-	Why  string `json:"why,omitempty"` // why it was kept
+	Why  string `json:"why,omitempty"` // why the resource was not removed
 }
 
 // Report lists the resources that were removed and those that were kept.
@@ -68,7 +68,8 @@ func (c *cleaner) removeResource(kind, name string, remove func() error) {
 // FindRunningAgents.
 func Clean(ctx context.Context, o Options) (Report, error) {
 	c := &cleaner{Options: o, report: Report{DryRun: o.DryRun, Removed: []Resource{}, Kept: []Resource{}}}
-	// First remove what routes clients to this host, and last what blocks them from the server.
+	// Remove the VIPs and routes that direct clients to this host first, and the firewall tables
+	// that block clients from the server last.
 	err := errors.Join(c.removeAddresses(), c.removeRoutes(), c.removeTables(ctx))
 	return c.report, err
 }
@@ -111,7 +112,7 @@ func (c *cleaner) removeTables(ctx context.Context) error {
 	}
 	for _, t := range tables {
 		name := t.Family + " " + t.Name
-		if why := c.reasonToKeepGate(ctx, t); why != "" {
+		if why := c.reasonToKeepFirewallGate(ctx, t); why != "" {
 			c.report.Kept = append(c.report.Kept, Resource{Kind: "table", Name: name, Why: why})
 			continue
 		}
@@ -120,10 +121,11 @@ func (c *cleaner) removeTables(ctx context.Context) error {
 	return nil
 }
 
-// reasonToKeepGate returns why a gate must be kept, or "" if it can be removed. A gate is kept if
-// the server behind it may accept writes, because another server may be the primary by now.
-func (c *cleaner) reasonToKeepGate(ctx context.Context, t fence.LeftoverTable) string {
-	if c.ForceOpen || len(t.Ports) == 0 || !hasListener(t.Ports) {
+// reasonToKeepFirewallGate returns why a firewall gate must be kept, or "" if it can be removed. It
+// is kept if the server behind it may accept writes, because another server may be the primary by
+// now.
+func (c *cleaner) reasonToKeepFirewallGate(ctx context.Context, t fence.LeftoverTable) string {
+	if c.ForceOpenGate || len(t.Ports) == 0 || !hasListener(t.Ports) {
 		return ""
 	}
 	readOnly, err := c.ReadOnly(ctx)
@@ -143,7 +145,7 @@ func hasListener(ports []uint16) bool {
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
 		sockets, err := netlink.SocketDiagTCP(family)
 		if err != nil && family == unix.AF_INET {
-			return true // unknown, so assume a listener
+			return true // the sockets cannot be listed, so assume a listener
 		}
 		if slices.ContainsFunc(sockets, func(s *netlink.Socket) bool {
 			return s.State == listening && slices.Contains(ports, s.ID.SourcePort)

@@ -160,7 +160,7 @@ func TestClean_RemovesOnlyAgentResources(t *testing.T) {
 	}
 }
 
-func TestClean_KeepsGateOfWritableServer(t *testing.T) {
+func TestClean_KeepsFirewallGateOfWritableServer(t *testing.T) {
 	enterTestNamespace(t)
 	leaveAgentResources(t)
 	server, err := net.Listen("tcp4", ":3306")
@@ -184,7 +184,7 @@ func TestClean_KeepsGateOfWritableServer(t *testing.T) {
 	}
 
 	leaveAgentResources(t)
-	if r := mustClean(t, cleanup.Options{ForceOpen: true}); len(r.Kept) != 0 {
+	if r := mustClean(t, cleanup.Options{ForceOpenGate: true}); len(r.Kept) != 0 {
 		t.Errorf("resources were kept despite ForceOpen: %+v", r.Kept)
 	}
 }
