@@ -13,11 +13,11 @@ import (
 
 // clientSample records which clients were connected to which server at one moment.
 type clientSample struct {
-	began, ended time.Time
-	primary      cluster.NodeName
-	logins       []convergence.NodeLogins
-	own          convergence.Login // the drill's own connections, as the servers list them
-	errText      string            // why the sample failed; empty on success
+	startedAt, endedAt time.Time
+	primary            cluster.NodeName
+	logins             []convergence.NodeLogins
+	drillConnections   convergence.Login // the drill's connections, as the servers list them
+	errText            string            // why the sample failed; empty on success
 }
 
 // connectionCount returns the number of a client's connections to a server, without the drill's
@@ -32,8 +32,8 @@ func (l clientSample) connectionCount(n cluster.NodeName, user, host string) (co
 			count = c.Connections
 		}
 	}
-	if n == l.primary && user == l.own.User && host == l.own.Host {
-		count -= l.own.Connections
+	if n == l.primary && user == l.drillConnections.User && host == l.drillConnections.Host {
+		count -= l.drillConnections.Connections
 	}
 	return max(count, 0), true
 }
@@ -62,7 +62,7 @@ func trackClients(before clientSample, after []clientSample, faultAt time.Time) 
 func trackClient(c Client, before clientSample, after []clientSample, faultAt time.Time) Client {
 	last := before.primary
 	for _, l := range after {
-		others := 0 // connections that it already had to this server, for reads
+		others := 0 // the client's earlier read connections to this server
 		if l.primary != before.primary {
 			others, _ = before.connectionCount(l.primary, c.User, c.Host)
 		}
@@ -72,7 +72,7 @@ func trackClient(c Client, before clientSample, after []clientSample, faultAt ti
 		case !connected:
 			c.Missing, c.Back = true, nil
 		case c.Missing || l.primary != last:
-			c.Missing, c.Back = false, new(timeline.Millis(l.ended.Sub(faultAt)))
+			c.Missing, c.Back = false, new(timeline.Millis(l.endedAt.Sub(faultAt)))
 		}
 		last = l.primary
 	}
@@ -105,9 +105,9 @@ func (ls *clientSampler) run(ctx context.Context, d *drill) {
 func (ls *clientSampler) takeSample(ctx context.Context, d *drill) {
 	limited, cancel := context.WithTimeout(ctx, 5*time.Second) // the agent may hang as part of the drill
 	defer cancel()
-	l := clientSample{began: time.Now()}
+	l := clientSample{startedAt: time.Now()}
 	if d.dbClient != nil {
-		l.own = d.dbClient.ownConnections()
+		l.drillConnections = d.dbClient.currentConnections()
 	}
 	st, err := d.Agent.Status(limited)
 	if err == nil {
@@ -120,7 +120,7 @@ func (ls *clientSampler) takeSample(ctx context.Context, d *drill) {
 	if err != nil {
 		l.errText = err.Error()
 	}
-	l.ended = time.Now()
+	l.endedAt = time.Now()
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	ls.samples = append(ls.samples, l)
@@ -132,7 +132,7 @@ func (ls *clientSampler) clients(faultAt time.Time) (all []Client, why string) {
 	if len(ls.samples) == 0 {
 		return nil, "no sample of the connections was taken"
 	}
-	after := slices.DeleteFunc(slices.Clone(ls.samples), func(l clientSample) bool { return l.began.Before(faultAt) })
+	after := slices.DeleteFunc(slices.Clone(ls.samples), func(l clientSample) bool { return l.startedAt.Before(faultAt) })
 	return trackClients(ls.samples[0], after, faultAt)
 }
 

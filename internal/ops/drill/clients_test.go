@@ -14,9 +14,9 @@ func TestTrackClients_DetectsReconnectToNewPrimary(t *testing.T) {
 	sampleAt := func(after time.Duration, primary cluster.NodeName, on1, on2 int) clientSample {
 		servers := []convergence.NodeLogins{{Node: "db1", Clients: []convergence.Login{{User: "shop", Host: "web1", Connections: on1}}},
 			{Node: "db2", Clients: []convergence.Login{{User: "shop", Host: "web1", Connections: on2}}}}
-		return clientSample{began: broken.Add(after), ended: broken.Add(after), primary: primary, logins: servers}
+		return clientSample{startedAt: broken.Add(after), endedAt: broken.Add(after), primary: primary, logins: servers}
 	}
-	failedSample := clientSample{began: broken, ended: broken, errText: "the agent hangs"}
+	failedSample := clientSample{startedAt: broken, endedAt: broken, errText: "the agent hangs"}
 	const s = time.Second
 
 	for name, tt := range map[string]struct {
@@ -45,9 +45,9 @@ func TestTrackClients_DetectsReconnectToNewPrimary(t *testing.T) {
 	}
 }
 
-func TestTrackClients_IgnoresOwnConnections(t *testing.T) {
+func TestTrackClients_IgnoresDrillConnections(t *testing.T) {
 	own := convergence.Login{User: "shop", Host: "db1", Connections: 4}
-	before := clientSample{primary: "db1", own: own, logins: []convergence.NodeLogins{{Node: "db1", Clients: []convergence.Login{own}}}}
+	before := clientSample{primary: "db1", drillConnections: own, logins: []convergence.NodeLogins{{Node: "db1", Clients: []convergence.Login{own}}}}
 	if all, why := trackClients(before, nil, time.Time{}); len(all) > 0 || why != "" {
 		t.Errorf("got %+v, %s", all, why)
 	}

@@ -10,21 +10,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cutTable returns the drill's nftables table. Its name cannot collide with a gate's, because
-// cluster names contain no underscore. `baton clean` recognizes both.
-func cutTable(cluster string) *nftables.Table {
+// networkBlockTable returns the drill's nftables table. Its name cannot collide with the table of a
+// firewall gate, because cluster names contain no underscore. `baton clean` recognizes both.
+func networkBlockTable(cluster string) *nftables.Table {
 	return &nftables.Table{Family: nftables.TableFamilyINet, Name: "baton_drill_" + cluster}
 }
 
-// cutNetwork drops all traffic of this host except on the loopback interface. The kernel ends the
-// cut by itself after the given duration, because the rule matches only until the elements of its
+// blockNetwork drops all traffic of this host except on the loopback interface. The kernel ends the
+// block by itself after the given duration, because the rule matches only until the elements of its
 // set expire.
-func cutNetwork(cluster string, duration time.Duration) error {
+func blockNetwork(cluster string, duration time.Duration) error {
 	c, err := nftables.New()
 	if err != nil {
 		return fmt.Errorf("open nftables: %w", err)
 	}
-	table := c.AddTable(cutTable(cluster))
+	table := c.AddTable(networkBlockTable(cluster))
 	while := &nftables.Set{Table: table, Name: "while", KeyType: nftables.TypeNFProto, HasTimeout: true}
 	if err := c.AddSet(while, []nftables.SetElement{
 		{Key: []byte{unix.NFPROTO_IPV4}, Timeout: duration}, {Key: []byte{unix.NFPROTO_IPV6}, Timeout: duration},
@@ -63,7 +63,7 @@ func restoreNetwork(cluster string) error {
 	if err != nil {
 		return fmt.Errorf("open nftables: %w", err)
 	}
-	c.DelTable(cutTable(cluster))
+	c.DelTable(networkBlockTable(cluster))
 	if err := c.Flush(); err != nil && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("restore the network: %w", err)
 	}

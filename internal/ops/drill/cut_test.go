@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestCutNetwork_ExpiresInKernel checks that a cut isolates the host, and that it ends even if
-// restoreNetwork is never called.
-func TestCutNetwork_ExpiresInKernel(t *testing.T) {
+// TestBlockNetwork_KernelEndsBlockAfterTimeout checks that blockNetwork isolates the host, and that
+// the block ends even if restoreNetwork is never called.
+func TestBlockNetwork_KernelEndsBlockAfterTimeout(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
@@ -41,7 +41,7 @@ func TestCutNetwork_ExpiresInKernel(t *testing.T) {
 	if !sends(outside) {
 		t.Fatal("cannot send packets before the cut")
 	}
-	if err := cutNetwork("shop", time.Hour); err != nil {
+	if err := blockNetwork("shop", time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if sends(outside) || !sends(here) {
@@ -53,7 +53,7 @@ func TestCutNetwork_ExpiresInKernel(t *testing.T) {
 	if err := restoreNetwork("shop"); err != nil {
 		t.Errorf("second call of restoreNetwork: %v", err)
 	}
-	if err := cutNetwork("shop", time.Second); err != nil {
+	if err := blockNetwork("shop", time.Second); err != nil {
 		t.Fatal(err)
 	}
 	waitUntil(t, "the cut expires", func() bool { return sends(outside) })

@@ -17,16 +17,16 @@ import (
 type dbClient struct {
 	pool           *sql.DB
 	writeStatement string
-	// self is the user and host under which the server lists this client. The host may be that of a
-	// proxy.
-	self convergence.Login
+	// login is the user and host under which the server lists this client. The host may be that of
+	// a proxy.
+	login convergence.Login
 }
 
 // openDBClient connects to the address, and fails if it does not point to a writable server.
 func openDBClient(ctx context.Context, o Options) (*dbClient, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr = o.User, o.Password.Reveal(), "tcp", o.Address
-	c.TLSConfig = "preferred" // the default of the server's own client programs
+	c.TLSConfig = "preferred" // the default TLS mode of the mysql and mariadb clients
 	if o.CA != "" {
 		verified, err := verifiedTLS(o.CA)
 		if err != nil {
@@ -40,7 +40,7 @@ func openDBClient(ctx context.Context, o Options) (*dbClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &dbClient{pool: sql.OpenDB(connector), writeStatement: o.Write}
+	w := &dbClient{pool: sql.OpenDB(connector), writeStatement: o.WriteStatement}
 	w.pool.SetMaxIdleConns(databaseSchedule.workers)
 	err = checkWithTimeout(ctx, func(ctx context.Context) error {
 		var self string
@@ -48,9 +48,9 @@ func openDBClient(ctx context.Context, o Options) (*dbClient, error) {
 			return err
 		}
 		if i := strings.LastIndexByte(self, '@'); i >= 0 {
-			w.self = convergence.Login{User: self[:i], Host: self[i+1:]}
+			w.login = convergence.Login{User: self[:i], Host: self[i+1:]}
 		}
-		return w.check(ctx)
+		return w.checkWritable(ctx)
 	})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s, as %s: %w", o.Address, o.User, err), w.pool.Close())
@@ -58,17 +58,18 @@ func openDBClient(ctx context.Context, o Options) (*dbClient, error) {
 	return w, nil
 }
 
-// ownConnections returns the connections of this client, as a server lists them.
-func (w *dbClient) ownConnections() convergence.Login {
-	own := w.self
+// currentConnections returns the connections of this client, as a server lists them.
+func (w *dbClient) currentConnections() convergence.Login {
+	own := w.login
 	own.Connections = w.pool.Stats().OpenConnections
 	return own
 }
 
 var errReadOnly = errors.New("the server that responded is read-only")
 
-// check runs the operator's statement. If there is none, it checks that the server is writable.
-func (w *dbClient) check(ctx context.Context) error {
+// checkWritable runs the write statement that the operator supplied. If there is none, it checks
+// that read_only is off.
+func (w *dbClient) checkWritable(ctx context.Context) error {
 	if w.writeStatement != "" {
 		_, err := w.pool.ExecContext(ctx, w.writeStatement)
 		return err

@@ -25,15 +25,15 @@ type Options struct {
 	Config        *config.Config // configuration of this host
 	Agent         *api.Client    // client for this host's agent
 	Cluster       string         // cluster name as the operator entered it
-	Fault         string         // name of one of Faults
+	Fault         string         // the name of a fault that Faults returns
 	FaultDuration time.Duration  // duration of a fault that does not end by itself
 
-	Address  string // host:port that the application connects to; empty disables this probe
-	User     string
-	Password config.Secret
-	CA       string // CA file for the certificate at Address; empty disables verification
-	Write    string // the application's own statement; if empty, read_only is checked
-	Health   string // URL of the application's health check; empty disables this probe
+	Address        string // host:port that the application connects to; empty disables this probe
+	User           string
+	Password       config.Secret
+	CA             string // CA file for the certificate at Address; empty disables verification
+	WriteStatement string // the application's statement; if empty, read_only is checked
+	HealthURL      string // URL of the application's health check; empty disables this probe
 
 	// Confirm receives a description of the drill. If it returns an error, the drill ends before
 	// any fault is injected.
@@ -44,9 +44,9 @@ type Options struct {
 
 // Timing of a drill.
 const (
-	warmUp                 = 2 * time.Second  // all probes must succeed for this long before the fault
-	stablePeriod           = 2 * time.Second  // and for this long afterwards, before the drill ends
-	recoveryTimeout        = 3 * time.Minute  // maximum wait for recovery
+	warmUpPeriod           = 2 * time.Second  // all probes must succeed for this long before the fault
+	stablePeriod           = 2 * time.Second  // all probes must succeed for this long before the drill ends
+	recoveryTimeout        = 3 * time.Minute  // maximum wait for the cluster to recover
 	clientReconnectTimeout = 15 * time.Second // extra wait for the last clients once everything else has recovered
 	pollInterval           = 250 * time.Millisecond
 )
@@ -54,13 +54,13 @@ const (
 // drill is the state of a running drill.
 type drill struct {
 	Options
-	fault    Fault
-	began    time.Time
-	before   api.Status
-	dbClient *dbClient // nil if no database address is monitored
-	probes   []*probe  // monitored targets
-	sampler  clientSampler
-	report   *Report
+	fault         Fault
+	startedAt     time.Time
+	initialStatus api.Status
+	dbClient      *dbClient // nil if no database address is monitored
+	probes        []*probe  // one probe for each monitored target
+	sampler       clientSampler
+	report        *Report
 }
 
 // Run runs a drill. If a fault was injected, it returns a report even with an error.
@@ -69,7 +69,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &drill{Options: o, fault: f, began: time.Now()}
+	d := &drill{Options: o, fault: f, startedAt: time.Now()}
 	expected, err := d.checkPreconditions(ctx)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err := d.openProbes(ctx); err != nil {
 		return nil, err
 	}
-	defer d.close()
+	defer d.closeDBClient()
 	if err := o.Confirm(d.describePlan(expected)); err != nil {
 		return nil, err
 	}
@@ -93,19 +93,19 @@ func (d *drill) openProbes(ctx context.Context) error {
 			return invalidInputError("cannot use the database connection, so no fault was injected: %w", err)
 		}
 		d.dbClient = w
-		d.probes = append(d.probes, newProbe("the database, through "+d.Address, w.check, databaseSchedule))
+		d.probes = append(d.probes, newProbe("the database, through "+d.Address, w.checkWritable, databaseSchedule))
 	}
-	if d.Health != "" {
-		p := healthURL{url: d.Health, client: &http.Client{}}
+	if d.HealthURL != "" {
+		p := healthURL{url: d.HealthURL, client: &http.Client{}}
 		if err := checkWithTimeout(ctx, p.check); err != nil {
-			return errors.Join(invalidInputError("the application's health check fails, so no fault was injected: %w", err), d.close())
+			return errors.Join(invalidInputError("the application's health check fails, so no fault was injected: %w", err), d.closeDBClient())
 		}
-		d.probes = append(d.probes, newProbe("the application, "+d.Health, p.check, healthURLSchedule))
+		d.probes = append(d.probes, newProbe("the application, "+d.HealthURL, p.check, healthURLSchedule))
 	}
 	return nil
 }
 
-func (d *drill) close() error {
+func (d *drill) closeDBClient() error {
 	if d.dbClient == nil {
 		return nil
 	}
@@ -115,13 +115,13 @@ func (d *drill) close() error {
 func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
-	d.sampler.takeSample(watching, d) // before the probes connect
+	d.sampler.takeSample(watching, d) // sample the clients before the probes connect
 	for _, p := range d.probes {
 		p.start(watching)
 	}
 	clients := make(chan struct{})
 	go func() { defer close(clients); d.sampler.run(watching, d) }()
-	if err := sleep(ctx, warmUp); err != nil {
+	if err := sleep(ctx, warmUpPeriod); err != nil {
 		return nil, err
 	}
 	for _, p := range d.probes {
@@ -130,8 +130,8 @@ func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 		}
 	}
 
-	d.report = &Report{Schema: Schema, Cluster: d.Cluster, Fault: d.fault.Name, What: d.fault.describe(d.before.Primary),
-		At: time.Now().UTC().Format(time.RFC3339), Expected: expected, From: d.before.Primary}
+	d.report = &Report{Schema: Schema, Cluster: d.Cluster, Fault: d.fault.Name, What: d.fault.describe(d.initialStatus.Primary),
+		At: time.Now().UTC().Format(time.RFC3339), Expected: expected, From: d.initialStatus.Primary}
 	faultAt := time.Now()
 	d.Progress(d.report.What)
 	err := d.fault.inject(ctx, d)
@@ -146,7 +146,7 @@ func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 	stop()
 	<-clients
 	for _, p := range d.probes {
-		p.running.Wait()
+		p.workers.Wait()
 	}
 	d.completeReport(faultAt)
 	return d.report, err
@@ -156,7 +156,7 @@ func (d *drill) run(ctx context.Context, expected string) (*Report, error) {
 // is not an error; it is recorded in the report.
 func (d *drill) waitForRecovery(ctx context.Context, faultAt time.Time) error {
 	limit := time.Now().Add(recoveryTimeout)
-	var healthySince time.Time // since when everything except some clients has been healthy
+	var healthySince time.Time // when the cluster and all probes became healthy
 	for {
 		st, err := d.Agent.Status(ctx)
 		problem := ""
@@ -221,7 +221,7 @@ func (d *drill) completeReport(faultAt time.Time) {
 	r.To = st.Primary
 	past, err := d.Agent.History(ctx)
 	for _, s := range past {
-		if s.First > d.before.Epoch {
+		if s.First > d.initialStatus.Epoch {
 			r.Switches = append(r.Switches, s)
 		}
 	}
@@ -252,4 +252,6 @@ func conflictError(hint, format string, args ...any) error {
 }
 
 // isPrimaryLocal reports whether this host is the primary.
-func (d *drill) isPrimaryLocal() bool { return d.before.Primary == cluster.NodeName(d.Config.Node) }
+func (d *drill) isPrimaryLocal() bool {
+	return d.initialStatus.Primary == cluster.NodeName(d.Config.Node)
+}

@@ -15,30 +15,30 @@ import (
 type Fault struct {
 	Name string
 	Help string
-	// BudgetScenario is the name of the matching outage scenario in the output of `baton doctor`.
-	BudgetScenario   string
+	// OutageScenario is the name of the matching outage scenario in the output of `baton doctor`.
+	OutageScenario   string
 	Disruptive       bool // clients notice the fault
 	OnPrimaryHost    bool // the command must run on the primary's host
 	NeedsServerStart bool // the server must be started afterwards
 	KeepsAddress     bool // the primary's host keeps its address during the fault
 
-	descriptionFormat string      // takes the primary's name
-	action            faultAction // action of the injector process; empty if it is not needed
+	descriptionFormat string      // format string that takes the primary's name
+	action            faultAction // what the injector process does; empty if none is needed
 }
 
 // Faults returns all supported faults, the default first.
 func Faults() []Fault {
 	return []Fault{
-		{Name: "switchover", Help: "run a switchover", BudgetScenario: api.ScenarioSwitchover, Disruptive: true,
+		{Name: "switchover", Help: "run a switchover", OutageScenario: api.ScenarioSwitchover, Disruptive: true,
 			descriptionFormat: "%s hands over the primary role"},
-		{Name: "kill-server", Help: "kill the primary's server, as in a crash", BudgetScenario: api.ScenarioServerCrash, Disruptive: true,
+		{Name: "kill-server", Help: "kill the primary's server, as in a crash", OutageScenario: api.ScenarioServerCrash, Disruptive: true,
 			OnPrimaryHost: true, NeedsServerStart: true, descriptionFormat: "the server of %s is killed", action: actionKillServer},
-		{Name: "hang-server", Help: "freeze the primary's server (SIGSTOP) for the duration of --for", BudgetScenario: api.ScenarioServerHang,
+		{Name: "hang-server", Help: "freeze the primary's server (SIGSTOP) for the duration of --for", OutageScenario: api.ScenarioServerHang,
 			Disruptive: true, OnPrimaryHost: true, NeedsServerStart: true, descriptionFormat: "the server of %s hangs", action: actionHangServer},
-		{Name: "hang-agent", Help: "freeze the primary's agent for the duration of --for", BudgetScenario: api.ScenarioHostLost, Disruptive: true,
+		{Name: "hang-agent", Help: "freeze the primary's agent for the duration of --for", OutageScenario: api.ScenarioHostLost, Disruptive: true,
 			OnPrimaryHost: true, KeepsAddress: true, descriptionFormat: "the agent of %s hangs", action: actionHangAgent},
-		{Name: "cut-network", Help: "drop all packets on the primary's host for the duration of --for", BudgetScenario: api.ScenarioHostLost, Disruptive: true,
-			OnPrimaryHost: true, KeepsAddress: true, descriptionFormat: "the host of %s is cut off from the network", action: actionCutNetwork},
+		{Name: "cut-network", Help: "drop all packets on the primary's host for the duration of --for", OutageScenario: api.ScenarioHostLost, Disruptive: true,
+			OnPrimaryHost: true, KeepsAddress: true, descriptionFormat: "the host of %s is cut off from the network", action: actionBlockNetwork},
 		{Name: "none", Help: "only monitor for the duration of --for, while you inject a fault yourself",
 			descriptionFormat: "no fault is injected; %s is only monitored"},
 	}
@@ -57,7 +57,7 @@ func faultByName(name string) (Fault, error) {
 
 // hasDuration reports whether the operator chooses how long the fault lasts.
 func (f Fault) hasDuration() bool {
-	return f.action != actionKillServer && f.BudgetScenario != api.ScenarioSwitchover
+	return f.action != actionKillServer && f.OutageScenario != api.ScenarioSwitchover
 }
 
 func (f Fault) describe(primary cluster.NodeName) string {
@@ -74,7 +74,7 @@ func (f Fault) describeWithDuration(primary cluster.NodeName, duration time.Dura
 // inject injects the fault and returns after it has been reverted.
 func (f Fault) inject(ctx context.Context, d *drill) error {
 	switch {
-	case f.BudgetScenario == api.ScenarioSwitchover:
+	case f.OutageScenario == api.ScenarioSwitchover:
 		return d.switchOver(ctx)
 	case f.action == "":
 		return sleep(ctx, d.FaultDuration)
@@ -89,9 +89,9 @@ func (f Fault) inject(ctx context.Context, d *drill) error {
 func (d *drill) switchOver(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	state, err := d.Agent.Submit(ctx, api.OperationRequest{Kind: cluster.RequestSwitchover, Why: "baton drill", Epoch: d.before.Epoch})
+	state, err := d.Agent.Submit(ctx, api.OperationRequest{Kind: cluster.RequestSwitchover, Why: "baton drill", Epoch: d.initialStatus.Epoch})
 	if err == nil {
-		state, err = d.await(ctx, state.ID)
+		state, err = d.awaitSwitchover(ctx, state.ID)
 	}
 	if err == nil && state.Status != api.Done {
 		err = &api.Error{Status: http.StatusConflict, Message: fmt.Sprintf("the switchover was %s: %s", state.Status, state.Detail)}
@@ -99,9 +99,9 @@ func (d *drill) switchOver(ctx context.Context) error {
 	return err
 }
 
-// await waits for a switchover. It withdraws the request if the drill is interrupted or times out,
-// so that the primary does not move later.
-func (d *drill) await(ctx context.Context, id string) (api.RequestState, error) {
+// awaitSwitchover waits for a switchover to finish. It withdraws the request if the drill is
+// interrupted or times out, so that the primary does not change later.
+func (d *drill) awaitSwitchover(ctx context.Context, id string) (api.RequestState, error) {
 	state, err := d.Agent.Await(ctx, id)
 	if err == nil || ctx.Err() == nil {
 		return state, err

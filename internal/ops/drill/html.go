@@ -19,7 +19,7 @@ var pageText string
 var pageTemplate = template.Must(template.New("report").Funcs(template.FuncMap{
 	"duration": func(m timeline.Millis) string { return timeline.FormatDuration(m.Duration()) },
 	"day":      formatDate,
-	// Every second part was between backticks and is shown as code.
+	// Splitting the text at backticks gives alternating plain text and code fragments.
 	"parts": func(text string) []string { return strings.Split(text, "`") },
 	"typed": func(i int) bool { return i%2 == 1 },
 	"picture": func(s timeline.Switch) (template.HTML, error) {

@@ -21,16 +21,16 @@ import (
 type faultAction string
 
 const (
-	actionKillServer faultAction = "kill-server"
-	actionHangServer faultAction = "hang-server"
-	actionHangAgent  faultAction = "hang-agent"
-	actionCutNetwork faultAction = "cut-network"
+	actionKillServer   faultAction = "kill-server"
+	actionHangServer   faultAction = "hang-server"
+	actionHangAgent    faultAction = "hang-agent"
+	actionBlockNetwork faultAction = "cut-network"
 )
 
 // faultSpec is the input of the injector process.
 type faultSpec struct {
 	Action   faultAction   `json:"deed"`
-	Process  proc.ID       `json:"process"` // target process
+	Process  proc.ID       `json:"process"` // the process to kill or stop
 	Duration time.Duration `json:"lasts"`
 	Cluster  string        `json:"cluster"`
 	// Socket is the server's socket, and Start is the command that starts the server. StartGrace is
@@ -57,7 +57,7 @@ func (d *drill) newFaultSpec(ctx context.Context) (faultSpec, error) {
 		}
 	case actionHangAgent:
 		socket = d.Config.Socket()
-	case actionCutNetwork:
+	case actionBlockNetwork:
 		return o, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -74,8 +74,8 @@ func (o faultSpec) apply() error {
 		return proc.Signal(o.Process, syscall.SIGKILL)
 	case actionHangServer, actionHangAgent:
 		return proc.Signal(o.Process, syscall.SIGSTOP)
-	case actionCutNetwork:
-		return cutNetwork(o.Cluster, o.Duration)
+	case actionBlockNetwork:
+		return blockNetwork(o.Cluster, o.Duration)
 	}
 	return fmt.Errorf("unknown fault action %q", o.Action)
 }
@@ -95,13 +95,14 @@ func (o faultSpec) revert(ctx context.Context) error {
 			return o.startServer(ctx)
 		}
 		return nil
-	case actionCutNetwork:
+	case actionBlockNetwork:
 		return restoreNetwork(o.Cluster)
 	}
 	return nil
 }
 
-// startServer waits until the server listens, and starts it if nothing else does.
+// startServer waits until the database server listens. It runs the start command if neither Baton
+// nor systemd starts the server in time.
 func (o faultSpec) startServer(ctx context.Context) error {
 	var failed error
 	for next := time.Now().Add(o.StartGrace); ctx.Err() == nil; {
@@ -190,7 +191,7 @@ func (o faultSpec) runInInjector(ctx context.Context) error {
 	injector := exec.Command("/proc/self/exe")
 	injector.Args = []string{InjectorProcessName}
 	injector.Dir = "/"
-	injector.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // shields it from Ctrl-C and terminal hangups
+	injector.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // shields the injector from Ctrl-C and terminal hangups
 	in, err := injector.StdinPipe()
 	if err != nil {
 		return err

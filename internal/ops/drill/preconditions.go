@@ -25,7 +25,7 @@ func (d *drill) checkPreconditions(ctx context.Context) (expected string, err er
 	if err != nil {
 		return "", err
 	}
-	d.before = st
+	d.initialStatus = st
 	switch {
 	case st.Cluster != c.Cluster:
 		return "", conflictError("see --config and --socket", "the agent that responded belongs to cluster %s", st.Cluster)
@@ -50,7 +50,7 @@ func (d *drill) predictOutage(ctx context.Context) (expected string, err error) 
 	}
 	switch gone := x.Forecast; {
 	case !d.fault.Disruptive:
-	case d.fault.BudgetScenario == api.ScenarioSwitchover:
+	case d.fault.OutageScenario == api.ScenarioSwitchover:
 		if x.Switchover == nil || x.Switchover.Refused != "" || x.Switchover.Candidate == "" {
 			return "", conflictError("see `baton explain`", "there is no candidate for a switchover")
 		}
@@ -65,7 +65,7 @@ func (d *drill) predictOutage(ctx context.Context) (expected string, err error) 
 	if err != nil {
 		return "", err
 	}
-	return expectedOutage(budget, d.fault.BudgetScenario), nil
+	return expectedOutage(budget, d.fault.OutageScenario), nil
 }
 
 // expectedOutage describes the expected duration of the outage in one scenario.
@@ -93,7 +93,7 @@ func expectedOutage(b api.OutageEstimate, way string) string {
 // describePlan describes the drill for the operator's confirmation.
 func (d *drill) describePlan(expected string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Cluster %s, primary %s: %s.\n", d.Cluster, d.before.Primary, d.fault.describeWithDuration(d.before.Primary, d.FaultDuration))
+	fmt.Fprintf(&b, "Cluster %s, primary %s: %s.\n", d.Cluster, d.initialStatus.Primary, d.fault.describeWithDuration(d.initialStatus.Primary, d.FaultDuration))
 	if d.fault.Disruptive {
 		fmt.Fprintf(&b, "Time without writes: %s.\n", expected)
 	}

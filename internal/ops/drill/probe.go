@@ -13,9 +13,9 @@ import (
 
 // probeSchedule specifies how often a probe runs, and its timeout.
 type probeSchedule struct {
-	workers  int           // run concurrently, so that one hung check does not hide successes
+	workers  int           // number of concurrent workers; one hung check hides no successes
 	interval time.Duration // minimum time between the checks of one worker
-	timeout  time.Duration // for one check
+	timeout  time.Duration // timeout of one check
 }
 
 // An application's pool has several connections, so a probe uses several workers. With more
@@ -28,36 +28,36 @@ var (
 
 // probe checks a target repeatedly and records the time of each success and failure.
 type probe struct {
-	name    string
-	check   func(context.Context) error
-	pace    probeSchedule
-	running sync.WaitGroup
+	name     string
+	check    func(context.Context) error
+	schedule probeSchedule
+	workers  sync.WaitGroup
 
-	mu        sync.Mutex
-	began     time.Time
-	successes []time.Time // in chronological order
-	failed    []failure
+	mu           sync.Mutex
+	startedAt    time.Time
+	successes    []time.Time // times of the successful checks, oldest first
+	failedChecks []failedCheck
 }
 
-type failure struct {
+type failedCheck struct {
 	at  time.Time
 	why string
 }
 
 func newProbe(name string, check func(context.Context) error, p probeSchedule) *probe {
-	return &probe{name: name, check: check, pace: p}
+	return &probe{name: name, check: check, schedule: p}
 }
 
 // start runs the checks in the background until ctx is done.
 func (p *probe) start(ctx context.Context) {
-	p.began = time.Now()
-	for i := range p.pace.workers {
-		p.running.Go(func() {
-			apart := p.pace.interval / time.Duration(p.pace.workers)
+	p.startedAt = time.Now()
+	for i := range p.schedule.workers {
+		p.workers.Go(func() {
+			apart := p.schedule.interval / time.Duration(p.schedule.workers)
 			if sleep(ctx, time.Duration(i)*apart) != nil {
 				return
 			}
-			tick := time.NewTicker(p.pace.interval)
+			tick := time.NewTicker(p.schedule.interval)
 			defer tick.Stop()
 			for ctx.Err() == nil {
 				p.checkOnce(ctx)
@@ -71,7 +71,7 @@ func (p *probe) start(ctx context.Context) {
 }
 
 func (p *probe) checkOnce(ctx context.Context) {
-	limited, cancel := context.WithTimeout(ctx, p.pace.timeout)
+	limited, cancel := context.WithTimeout(ctx, p.schedule.timeout)
 	defer cancel()
 	err := p.check(limited)
 	p.mu.Lock()
@@ -80,7 +80,7 @@ func (p *probe) checkOnce(ctx context.Context) {
 	case err == nil:
 		p.successes = append(p.successes, now)
 	case ctx.Err() == nil:
-		p.failed = append(p.failed, failure{now, failureReason(limited, err)})
+		p.failedChecks = append(p.failedChecks, failedCheck{now, failureReason(limited, err)})
 	}
 }
 
@@ -96,8 +96,8 @@ func failureReason(ctx context.Context, err error) string {
 func (p *probe) failures() (n int, why string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if n = len(p.failed); n > 0 {
-		why = p.failed[n-1].why
+	if n = len(p.failedChecks); n > 0 {
+		why = p.failedChecks[n-1].why
 	}
 	return n, why
 }
@@ -107,8 +107,8 @@ func (p *probe) failures() (n int, why string) {
 func (p *probe) isStable(period time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	fresh := len(p.successes) > 0 && time.Since(p.successes[len(p.successes)-1]) < p.pace.timeout
-	return fresh && (len(p.failed) == 0 || time.Since(p.failed[len(p.failed)-1].at) > period)
+	fresh := len(p.successes) > 0 && time.Since(p.successes[len(p.successes)-1]) < p.schedule.timeout
+	return fresh && (len(p.failedChecks) == 0 || time.Since(p.failedChecks[len(p.failedChecks)-1].at) > period)
 }
 
 // result returns the outages and errors that the probe has observed, relative to the time of the
@@ -116,10 +116,10 @@ func (p *probe) isStable(period time.Duration) bool {
 func (p *probe) result(faultAt time.Time) ProbeResult {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w := measureOutages(p.successes, p.began, faultAt, time.Now())
+	w := measureOutages(p.successes, p.startedAt, faultAt, time.Now())
 	w.Name = p.name
 	counts := map[string]int{}
-	for _, f := range p.failed {
+	for _, f := range p.failedChecks {
 		if counts[f.why]++; counts[f.why] == 1 {
 			w.Errors = append(w.Errors, ErrorCount{Error: f.why})
 		}

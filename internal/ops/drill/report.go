@@ -19,7 +19,7 @@ type Report struct {
 	Cluster  string           `json:"cluster"`
 	Fault    string           `json:"fault"`
 	What     string           `json:"what"`     // description of the fault
-	At       string           `json:"at"`       // wall clock, RFC 3339
+	At       string           `json:"at"`       // time of the fault, in RFC 3339 format
 	Expected string           `json:"expected"` // expected time without writes
 	Took     timeline.Millis  `json:"took_ms"`  // time until full recovery
 	From     cluster.NodeName `json:"from,omitempty"`
@@ -66,7 +66,7 @@ type ErrorCount struct {
 type Client struct {
 	User   string `json:"user"`
 	Host   string `json:"host"`
-	Before int    `json:"before"` // connections to the primary
+	Before int    `json:"before"` // connections to the primary before the fault
 	After  int    `json:"after"`
 	// Back is the time by which the client had reconnected to the primary. It is nil if the client
 	// never lost its connection or is Missing.

@@ -46,7 +46,7 @@ func TestHeadline_ReportsIncompleteRecovery(t *testing.T) {
 	}
 }
 
-func TestPieces_PositionsOutagesOnBar(t *testing.T) {
+func TestHTMLReport_PositionsOutagesOnTimelineBar(t *testing.T) {
 	ms := func(n int) timeline.Millis { return timeline.Millis(time.Duration(n) * time.Millisecond) }
 	r := &Report{Took: ms(10_000)}
 	got := r.Pieces(ProbeResult{Outages: []Outage{{At: ms(-10), Took: ms(1010)}, {At: ms(5000), Took: ms(1)}, {At: ms(9000), Took: ms(2000), Open: true}}})
@@ -55,7 +55,7 @@ func TestPieces_PositionsOutagesOnBar(t *testing.T) {
 	}
 }
 
-func TestDescribeUnsettled_NamesHeldNode(t *testing.T) {
+func TestUnhealthyClusterDescription_NamesNodeOnHold(t *testing.T) {
 	got := describeUnsettled(api.Status{HasRecord: true, Phase: cluster.PhaseSteady, Primary: "db1", Nodes: []api.NodeStatus{
 		{Name: "db1", RuntimeRole: api.RolePrimary}, {Name: "db2", RuntimeRole: api.RoleHeld}, {Name: "db3", RuntimeRole: api.RoleReplica, Receiving: true}}})
 	if got != "steady, primary db1, db2 is held" {
@@ -63,7 +63,7 @@ func TestDescribeUnsettled_NamesHeldNode(t *testing.T) {
 	}
 }
 
-func TestText_ListsMissingClients(t *testing.T) {
+func TestTextReport_ListsClientsThatDidNotReconnect(t *testing.T) {
 	r := sampleReport()
 	r.Advice = buildAdvice(r, api.OutageEstimate{Advice: []api.Advice{{Text: "timing.lease is long"}}})
 	text := r.Text(timeline.TextRenderer{})

@@ -34,7 +34,7 @@ func (r *Report) Text(t timeline.TextRenderer) string {
 
 	writeList(&b, "Not recovered", r.Problems)
 	writeList(&b, "Recommendations", r.Advice)
-	for _, s := range r.Switches { // printed last, because they are long
+	for _, s := range r.Switches { // failover timelines are printed last, because they are long
 		fmt.Fprintln(&b)
 		_ = t.Waterfall(&b, s) // writing to a Builder cannot fail
 	}

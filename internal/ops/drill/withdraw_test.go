@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestWithdraw_AfterInterrupt(t *testing.T) {
+func TestSwitchoverRequest_WithdrawnIfDrillIsInterrupted(t *testing.T) {
 	c := apitest.Start(t, filepath.Join(t.TempDir(), "shop.sock"), apitest.HealthyCluster())
 	c.SetBehaviour(apitest.IgnoreRequests)
 	d := &drill{Options: Options{Agent: api.NewClient(c.Socket)}}
@@ -23,7 +23,7 @@ func TestWithdraw_AfterInterrupt(t *testing.T) {
 	}
 	interrupted, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := d.await(interrupted, state.ID); !errors.Is(err, context.Canceled) {
+	if _, err := d.awaitSwitchover(interrupted, state.ID); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want the interrupt", err)
 	}
 	if got := c.Snapshot().Requests; len(got) != 1 || !strings.HasPrefix(got[0].Refused, "withdrawn by") {
