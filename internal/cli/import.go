@@ -52,7 +52,7 @@ docs/migration.md describes the next steps.`,
 				return err
 			}
 			o.ServerUnit = n.unit
-			result, err := importer.Read(importer.Options{Known: o, UnitOf: defaultServerUnit, From: from, Files: args})
+			result, err := importer.Read(importer.Options{FlagValues: o, ServerUnitOf: defaultServerUnit, From: from, Files: args})
 			if err != nil {
 				return UsageErrorf("%w", err)
 			}

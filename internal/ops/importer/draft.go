@@ -17,32 +17,32 @@ import (
 
 // draft is the Baton configuration while it is being built from the imported files.
 type draft struct {
-	known                generate.Options
-	unitOf               func(flavor string) string
+	flagValues           generate.Options
+	serverUnitOf         func(flavor string) string
 	cluster              string
 	nodes                []*node
 	generatedNames       bool // at least one node name was generated
 	addresses            []address
 	keys                 map[string]string // scalar values in YAML syntax, by key path
 	hooks                []hook
-	lists                map[string][]string // additional list entries, one line each
+	lists                map[string][]string // more entries of YAML lists, one line each
 	secrets              map[string]config.Secret
-	repl                 replicationAccount
+	replicationAccount   replicationAccount
 	settings             []Setting
-	neverPromotePatterns []*regexp.Regexp // match the hosts that must never be promoted
+	neverPromotePatterns []*regexp.Regexp // patterns of the hosts that must never be promoted
 	sitePattern          *regexp.Regexp   // extracts the site from a host name
 }
 
 // node is a cluster node as described by the imported files and the operator's flags.
 type node struct {
-	name   string
-	host   string // host name or address in the imported files
-	ip     netip.Addr
-	role   cluster.Role
-	site   string
-	port   int // 0 means the cluster's common port
-	prefer int
-	never  bool
+	name         string
+	host         string // host name or address in the imported files
+	ip           netip.Addr
+	role         cluster.Role
+	site         string
+	port         int // 0 means the cluster's common port
+	preference   int
+	neverPromote bool
 }
 
 type address struct {
@@ -56,8 +56,8 @@ type hook struct {
 	name          string
 	sourceSetting string // name of the imported setting
 	args          []string
-	when          string // the before: or after: entry, in YAML syntax
-	on            string
+	phaseEntry    string // the before: or after: entry, in YAML syntax
+	runsOn        string
 	timeout       time.Duration
 	veto          bool
 	// disabledReason is why the hook is written only as a comment. It is empty for an active hook.
@@ -65,7 +65,7 @@ type hook struct {
 }
 
 func newDraft(o Options) *draft {
-	return &draft{known: o.Known, unitOf: o.UnitOf, keys: map[string]string{}, lists: map[string][]string{},
+	return &draft{flagValues: o.FlagValues, serverUnitOf: o.ServerUnitOf, keys: map[string]string{}, lists: map[string][]string{},
 		secrets: map[string]config.Secret{}}
 }
 
@@ -132,7 +132,7 @@ func (d *draft) addSecret(file, text string) { d.secrets[file] = config.NewSecre
 // setReplicationAccount records the replication account. An empty user or password keeps the
 // earlier value.
 func (d *draft) setReplicationAccount(user, password string) {
-	d.repl = replicationAccount{cmp.Or(user, d.repl.user), cmp.Or(password, d.repl.password)}
+	d.replicationAccount = replicationAccount{cmp.Or(user, d.replicationAccount.user), cmp.Or(password, d.replicationAccount.password)}
 }
 
 // importDuration sets a configuration key to the setting's value, interpreted in unit. If the value

@@ -15,15 +15,15 @@ import (
 // key.
 const placeholder = "FILL-IN"
 
-// finish applies the operator's flags to the draft and generates the configuration.
-func (d *draft) finish(files []string) Result {
-	for _, n := range d.known.Nodes {
+// buildResult applies the operator's flags to the draft and generates the configuration.
+func (d *draft) buildResult(files []string) Result {
+	for _, n := range d.flagValues.Nodes {
 		d.mergeNode(n)
 	}
 	d.assignNodeNames()
 	d.addHostAliasesToHooks()
 	d.applyHostPatterns()
-	for _, a := range d.known.Addresses {
+	for _, a := range d.flagValues.Addresses {
 		d.addAddress(address{ip: a.Address, device: a.Interface})
 	}
 	d.disableAddressScripts()
@@ -41,7 +41,8 @@ func (d *draft) finish(files []string) Result {
 	return Result{Text: text, Settings: d.settings, Missing: missing, Secrets: d.secrets}
 }
 
-// mergeNode merges a node from the operator's flags with what the files contain about it.
+// mergeNode merges a node from the operator's flags with the data that the imported files contain
+// about that node.
 func (d *draft) mergeNode(given config.Node) {
 	i := slices.IndexFunc(d.nodes, func(n *node) bool {
 		return n.ip == given.Address || strings.EqualFold(n.host, string(given.Name)) || deriveName(n.host) == string(given.Name)
@@ -98,7 +99,7 @@ func (d *draft) applyHostPatterns() {
 		if host == "" {
 			host = n.name
 		}
-		n.never = n.never || slices.ContainsFunc(d.neverPromotePatterns, func(p *regexp.Regexp) bool { return p.MatchString(host) })
+		n.neverPromote = n.neverPromote || slices.ContainsFunc(d.neverPromotePatterns, func(p *regexp.Regexp) bool { return p.MatchString(host) })
 		if d.sitePattern == nil || n.site != "" {
 			continue
 		}
@@ -117,7 +118,7 @@ func (d *draft) applyHostPatterns() {
 			}
 		}
 	}
-	markUnmatched("nodes[].never", "set never: true on the intended nodes", func(n *node) bool { return n.never })
+	markUnmatched("nodes[].never", "set never: true on the intended nodes", func(n *node) bool { return n.neverPromote })
 	markUnmatched("nodes[].site", "pass --data NAME=ADDRESS@SITE", func(n *node) bool { return n.site != "" })
 }
 
@@ -180,8 +181,8 @@ func (d *draft) missingSettings() config.Findings {
 
 // clusterName returns the cluster name, or "" if it is unknown.
 func (d *draft) clusterName() string {
-	if d.known.Cluster != "" {
-		return d.known.Cluster
+	if d.flagValues.Cluster != "" {
+		return d.flagValues.Cluster
 	}
 	return d.cluster
 }

@@ -21,16 +21,16 @@ import (
 	"github.com/baton-db/baton/internal/config/generate"
 )
 
-// tool is a failover manager whose configuration can be imported.
-type tool struct {
+// failoverTool is a failover manager whose configuration can be imported.
+type failoverTool struct {
 	name string
 	// matches reports whether text looks like a configuration file of this tool.
 	matches func(text string) bool
 	read    func(d *draft, files []inputFile) error
 }
 
-func supportedTools() []tool {
-	return []tool{
+func supportedTools() []failoverTool {
+	return []failoverTool{
 		{"orchestrator", isOrchestrator, readOrchestrator},
 		{"replication-manager", isReplicationManager, readReplicationManager},
 		{"mha", isMHA, readMHA},
@@ -54,11 +54,13 @@ type inputFile struct {
 
 // Options holds the input files and the operator's flags.
 type Options struct {
-	// Known holds the values from the operator's flags. They override the files.
-	Known generate.Options
-	// UnitOf returns the systemd unit for a server flavor. It is used if Known has no unit.
-	UnitOf func(flavor string) string
-	// From is the name of the tool. If it is empty, the tool is detected from each file's content.
+	// FlagValues holds the values from the operator's flags. They override the imported files.
+	FlagValues generate.Options
+	// ServerUnitOf returns the systemd unit for a server flavor. It is used if FlagValues has no
+	// unit.
+	ServerUnitOf func(flavor string) string
+	// From is the name of the failover manager. If it is empty, the manager is detected from each
+	// file's content.
 	From string
 	// Files are the paths to read. All files must describe the same cluster, but may belong to
 	// different tools.
@@ -91,7 +93,7 @@ func Read(o Options) (Result, error) {
 			}
 		}
 	}
-	return d.finish(o.Files), nil
+	return d.buildResult(o.Files), nil
 }
 
 // readFilesByTool reads the files and groups them by tool. It reports all errors at once.
@@ -108,7 +110,7 @@ func readFilesByTool(o Options) (map[string][]inputFile, error) {
 			continue
 		}
 		name := o.From
-		if i := slices.IndexFunc(supportedTools(), func(t tool) bool { return t.matches(f.text) }); name == "" && i >= 0 {
+		if i := slices.IndexFunc(supportedTools(), func(t failoverTool) bool { return t.matches(f.text) }); name == "" && i >= 0 {
 			name = supportedTools()[i].name
 		}
 		if name == "" {

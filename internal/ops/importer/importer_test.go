@@ -24,7 +24,7 @@ func writeFiles(t *testing.T, files ...string) string {
 }
 
 func importFile(path string) (Result, error) {
-	return Read(Options{Files: []string{path}, UnitOf: func(string) string { return "" }})
+	return Read(Options{Files: []string{path}, ServerUnitOf: func(string) string { return "" }})
 }
 
 func mustRead(t *testing.T, files ...string) Result {
@@ -84,7 +84,7 @@ func TestKeepalived_ManyIncludesAreNotALoop(t *testing.T) {
 	}
 }
 
-func TestKeepalived_AddressSyntax(t *testing.T) {
+func TestKeepalived_ParsesEveryVIPSyntax(t *testing.T) {
 	made := mustRead(t, "keepalived.conf", `
 ! shared settings
 include parts/*.conf
@@ -152,7 +152,7 @@ func TestRead_ReportsAllMissingAndInvalidValues(t *testing.T) {
 func emptyLookup(string) string { return "" }
 
 // Rules match settings by patterns, which can easily be too broad or too narrow.
-func TestRules_CoverDocumentedSettings(t *testing.T) {
+func TestImportRules_CoverDocumentedSettings(t *testing.T) {
 	for tool, tt := range map[string]struct {
 		rules []rule
 		names string

@@ -28,9 +28,9 @@ func (s keepalivedStatement) arguments() string { return strings.Join(s.words[1:
 
 // keepalivedParser parses keepalived configuration files and the files that they include.
 type keepalivedParser struct {
-	variables    map[string]string     // defined by $NAME=VALUE lines
-	skipped      []keepalivedStatement // conditional lines that apply to only one host
-	includeDepth int                   // how many included files are being read
+	variables         map[string]string     // variables defined by $NAME=VALUE lines
+	hostSpecificLines []keepalivedStatement // conditional lines that apply to only one host
+	includeDepth      int                   // how many included files are being read
 }
 
 // keepalivedToken is a word, a brace or a line break.
@@ -45,8 +45,8 @@ var (
 	keepalivedDefinitionPattern = regexp.MustCompile(`^\s*\$(\w+)\s*=\s*(.*?)\s*$`)
 )
 
-// read returns the statements of a file.
-func (r *keepalivedParser) read(f inputFile) ([]keepalivedStatement, error) {
+// parseFile returns the statements of a keepalived configuration file.
+func (r *keepalivedParser) parseFile(f inputFile) ([]keepalivedStatement, error) {
 	var tokens []keepalivedToken
 	for i, line := range strings.Split(f.text, "\n") {
 		if m := keepalivedDefinitionPattern.FindStringSubmatch(line); m != nil {
@@ -54,7 +54,7 @@ func (r *keepalivedParser) read(f inputFile) ([]keepalivedStatement, error) {
 			continue
 		}
 		if only := strings.TrimSpace(line); strings.HasPrefix(only, "@") {
-			r.skipped = append(r.skipped, keepalivedStatement{file: f.path, line: i + 1, words: strings.Fields(only)})
+			r.hostSpecificLines = append(r.hostSpecificLines, keepalivedStatement{file: f.path, line: i + 1, words: strings.Fields(only)})
 			continue
 		}
 		for _, word := range keepalivedTokenPattern.FindAllString(r.expandVariables(line)+"\n", -1) {
@@ -170,7 +170,7 @@ func (r *keepalivedParser) readIncludes(f inputFile, s keepalivedStatement) ([]k
 		if err != nil {
 			return nil, fmt.Errorf("%s:%d: include: %w", s.file, s.line, err)
 		}
-		found, err := r.read(included)
+		found, err := r.parseFile(included)
 		if err != nil {
 			return nil, err
 		}
@@ -182,7 +182,7 @@ func (r *keepalivedParser) readIncludes(f inputFile, s keepalivedStatement) ([]k
 func readKeepalived(d *draft, files []inputFile) error {
 	r := &keepalivedParser{variables: map[string]string{}}
 	for _, f := range files {
-		found, err := r.read(f)
+		found, err := r.parseFile(f)
 		if err != nil {
 			return err
 		}
@@ -192,7 +192,7 @@ func readKeepalived(d *draft, files []inputFile) error {
 		}
 		d.addMailTarget(k.smtp, k.from, k.to)
 	}
-	for _, s := range r.skipped {
+	for _, s := range r.hostSpecificLines {
 		d.recordSetting(Setting{File: s.file, Line: s.line, Name: strings.Join(s.words, " "), Outcome: NoEquivalent,
 			Why: "the line applies to only one host"})
 	}
@@ -339,7 +339,7 @@ func (k *keepalivedImporter) importInstanceSetting(block, s keepalivedStatement,
 	case name == "unicast_src_ip", name == "mcast_src_ip":
 		one.markImported("nodes", "")
 	case name == "priority" && self != nil:
-		self.prefer, _ = strconv.Atoi(one.Value)
+		self.preference, _ = strconv.Atoi(one.Value)
 		one.markImported("nodes[].prefer", one.Value)
 		one.Why = "it decides among equally good candidates; Baton does not fail back automatically"
 	case name == "use_vmac":
@@ -358,7 +358,7 @@ func (k *keepalivedImporter) importInstanceSetting(block, s keepalivedStatement,
 // importNotifyScript imports a notify script as a hook. The script name may be followed by the user
 // that runs it.
 func (k *keepalivedImporter) importNotifyScript(block, s keepalivedStatement, kind string, one Setting) {
-	h := hook{name: kebabCase(strings.ReplaceAll(s.words[0], "_", "-")), sourceSetting: s.words[0], when: "before: [steady]", on: "every",
+	h := hook{name: kebabCase(strings.ReplaceAll(s.words[0], "_", "-")), sourceSetting: s.words[0], phaseEntry: "before: [steady]", runsOn: "every",
 		timeout: time.Minute}
 	instance := strings.Join(block.words[1:], " ")
 	switch s.words[0] {

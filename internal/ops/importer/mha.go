@@ -144,11 +144,11 @@ func (d *draft) importMHAServer(s iniSection) {
 			one.markImported("nodes", "")
 		case "candidate_master":
 			if isTruthy(one.Value) {
-				n.prefer = 10
+				n.preference = 10
 			}
 			one.markImported("nodes[].prefer", "")
 		case "no_master":
-			n.never = isTruthy(one.Value)
+			n.neverPromote = isTruthy(one.Value)
 			one.markImported("nodes[].never", "")
 		default:
 			d.applyRules(append(mhaServerRules(), mhaRules()...), Setting{File: one.File, Line: one.Line, Name: name, Value: one.Value})
@@ -188,11 +188,11 @@ func mhaRules() []rule {
 }
 
 func (d *draft) importMHAScript(s Setting, common func(string) string) {
-	h := hook{name: strings.ReplaceAll(strings.TrimSuffix(s.Name, "_script"), "_", "-"), sourceSetting: s.Name, on: "new", timeout: time.Minute}
+	h := hook{name: strings.ReplaceAll(strings.TrimSuffix(s.Name, "_script"), "_", "-"), sourceSetting: s.Name, runsOn: "new", timeout: time.Minute}
 	var words []string
 	switch s.Name {
 	case "master_ip_failover_script", "master_ip_online_change_script":
-		h.when = "before: [promoting, steady]"
+		h.phaseEntry = "before: [promoting, steady]"
 		s.Why = "it runs on the new primary's host. If it moves a VIP, let Baton do that instead: --address ADDRESS@INTERFACE"
 		if common("password") != "" {
 			words = []string{"--user", common("user"), "--password-file", "/etc/baton/mha.password"}
@@ -202,10 +202,10 @@ func (d *draft) importMHAScript(s Setting, common func(string) string) {
 			d.addSecret("mha.password", common("password"))
 		}
 	case "report_script":
-		h.when = "before: [steady]"
+		h.phaseEntry = "before: [steady]"
 		s.Why = "it runs on the new primary's host; notify.targets can also notify operators"
 	case "shutdown_script":
-		h.when = "before: [promoting]"
+		h.phaseEntry = "before: [promoting]"
 		h.disabledReason = "Baton fences the old primary without it, and powering off that host would lose its vote"
 		s.Why = "it is written as a comment: " + h.disabledReason
 	default:

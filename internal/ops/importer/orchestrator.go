@@ -96,7 +96,7 @@ func readOrchestrator(d *draft, files []inputFile) error {
 			s.Outcome, s.Why = BuiltIn, fmt.Sprintf("overridden by %s:%d", filepath.Base(other.File), other.Line)
 			d.recordSetting(s)
 		} else if strings.HasSuffix(s.Name, "Processes") {
-			d.importProcesses(s, cmp.Or(get("ProcessesShellCommand"), "bash"))
+			d.importOrchestratorHooks(s, cmp.Or(get("ProcessesShellCommand"), "bash"))
 		} else {
 			d.applyRules(orchestratorRules(get), s)
 		}
@@ -170,16 +170,16 @@ func formatValue(v any) (string, []string) {
 
 // orchestratorHooks maps orchestrator's command lists to the equivalent Baton hooks.
 var orchestratorHooks = map[string]hook{
-	"OnFailureDetectionProcesses": {when: "before: [promoting]", on: "new", timeout: 10 * time.Minute},
-	"PreFailoverProcesses":        {when: "before: [promoting]", on: "new", timeout: 10 * time.Minute},
-	"PostMasterFailoverProcesses": {when: "before: [steady]", on: "new", timeout: 10 * time.Minute},
-	"PostFailoverProcesses":       {when: "before: [steady]", on: "new", timeout: 10 * time.Minute},
-	"PreGracefulTakeoverProcesses": {when: "before: [handoff]", on: "old", timeout: time.Minute,
+	"OnFailureDetectionProcesses": {phaseEntry: "before: [promoting]", runsOn: "new", timeout: 10 * time.Minute},
+	"PreFailoverProcesses":        {phaseEntry: "before: [promoting]", runsOn: "new", timeout: 10 * time.Minute},
+	"PostMasterFailoverProcesses": {phaseEntry: "before: [steady]", runsOn: "new", timeout: 10 * time.Minute},
+	"PostFailoverProcesses":       {phaseEntry: "before: [steady]", runsOn: "new", timeout: 10 * time.Minute},
+	"PreGracefulTakeoverProcesses": {phaseEntry: "before: [handoff]", runsOn: "old", timeout: time.Minute,
 		veto: true},
-	"PostGracefulTakeoverProcesses": {when: "before: [steady]", on: "new", timeout: 10 * time.Minute},
+	"PostGracefulTakeoverProcesses": {phaseEntry: "before: [steady]", runsOn: "new", timeout: 10 * time.Minute},
 }
 
-func (d *draft) importProcesses(s Setting, shell string) {
+func (d *draft) importOrchestratorHooks(s Setting, shell string) {
 	h, ok := orchestratorHooks[s.Name]
 	switch {
 	case len(s.list) == 0:
@@ -264,7 +264,7 @@ func importSitePattern(d *draft, s *Setting) {
 	s.markImported("nodes[].site", "")
 }
 
-func importSeeds(d *draft, s *Setting) {
+func importDiscoverySeeds(d *draft, s *Setting) {
 	for _, server := range s.list {
 		d.nodeForServer(server)
 	}
@@ -284,7 +284,7 @@ func importCoolDown(unit time.Duration) func(*draft, *Setting) {
 
 func orchestratorRules(get func(string) string) []rule {
 	return []rule{
-		{names: "DiscoverySeeds", action: importSeeds},
+		{names: "DiscoverySeeds", action: importDiscoverySeeds},
 		{names: "DefaultInstancePort", action: importDefaultPort},
 		{names: "RecoveryPeriodBlockSeconds", action: importCoolDown(time.Second)},
 		{names: "RecoveryPeriodBlockMinutes", action: importCoolDown(time.Minute)},

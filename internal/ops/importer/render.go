@@ -97,17 +97,17 @@ func (d *draft) setCommonKeys() {
 	}
 	set("node", name)
 	set("cluster", generate.Quote(cmp.Or(d.clusterName(), placeholder)))
-	set("mode", string(cmp.Or(d.known.Mode, "observe")))
-	if p := d.known.Profile; p != "" && p != config.BalancedProfile {
+	set("mode", string(cmp.Or(d.flagValues.Mode, "observe")))
+	if p := d.flagValues.Profile; p != "" && p != config.BalancedProfile {
 		set("profile", string(p))
 	}
 
-	if d.known.Flavor != "" {
-		d.keys["server.flavor"] = generate.Quote(d.known.Flavor)
+	if d.flagValues.Flavor != "" {
+		d.keys["server.flavor"] = generate.Quote(d.flagValues.Flavor)
 	}
 	set("server.flavor", flavor.MariaDB)
-	if d.known.Socket != "" {
-		set("server.socket", generate.Quote(d.known.Socket))
+	if d.flagValues.Socket != "" {
+		set("server.socket", generate.Quote(d.flagValues.Socket))
 	}
 	set("server.user", "baton")
 	set("server.password_file", "agent.password")
@@ -115,7 +115,7 @@ func (d *draft) setCommonKeys() {
 	set("server.replication.password_file", "repl.password")
 	set("server.probe.user", "baton_probe")
 	set("server.probe.password_file", "probe.password")
-	if unit := cmp.Or(d.known.ServerUnit, d.unitOf(d.keys["server.flavor"])); unit != "" {
+	if unit := cmp.Or(d.flagValues.ServerUnit, d.serverUnitOf(d.keys["server.flavor"])); unit != "" {
 		set("server.start", "[systemctl, start, "+generate.Quote(unit)+"]")
 		set("server.stop", "[systemctl, stop, "+generate.Quote(unit)+"]")
 	}
@@ -152,10 +152,10 @@ func (d *draft) nodesText() string {
 		if n.site != "" {
 			fmt.Fprintf(&b, ", site: %s", generate.Quote(n.site))
 		}
-		if n.prefer != 0 {
-			fmt.Fprintf(&b, ", prefer: %d", n.prefer)
+		if n.preference != 0 {
+			fmt.Fprintf(&b, ", prefer: %d", n.preference)
 		}
-		if n.never {
+		if n.neverPromote {
 			b.WriteString(", never: true")
 		}
 		if n.port != 0 && n.port != 3306 {
@@ -214,7 +214,7 @@ func (d *draft) hooksText() string {
 		}
 		fmt.Fprintf(&b, "%s- name: %s\n", mark, h.name)
 		fmt.Fprintf(&b, "%s  command: [%s]\n", mark, strings.Join(words, ", "))
-		fmt.Fprintf(&b, "%s  %s\n%s  on: %s\n%s  limit: %s\n", mark, h.when, mark, h.on, mark, formatDuration(h.timeout))
+		fmt.Fprintf(&b, "%s  %s\n%s  on: %s\n%s  limit: %s\n", mark, h.phaseEntry, mark, h.runsOn, mark, formatDuration(h.timeout))
 		if h.veto {
 			fmt.Fprintf(&b, "%s  veto: true\n", mark)
 		}

@@ -13,7 +13,7 @@ type replicationAccount struct{ user, password string }
 // clear-text password. Otherwise Baton creates its own account, because a generated password would
 // not match the existing one.
 func (d *draft) adoptReplicationAccount() {
-	if a := d.repl; a.user != "" && a.password != "" {
+	if a := d.replicationAccount; a.user != "" && a.password != "" {
 		d.keys["server.replication.user"] = generate.Quote(a.user)
 		d.addSecret("repl.password", a.password)
 		return

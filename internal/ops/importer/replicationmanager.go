@@ -87,7 +87,7 @@ func readReplicationManager(d *draft, files []inputFile) error {
 func (d *draft) selectClusterSection(clusters map[string]tomlSection, defaults tomlSection) (string, error) {
 	names := slices.Sorted(maps.Keys(clusters))
 	for _, name := range names {
-		if d.known.Cluster != "" && (strings.EqualFold(name, d.known.Cluster) || deriveName(name) == d.known.Cluster) {
+		if d.flagValues.Cluster != "" && (strings.EqualFold(name, d.flagValues.Cluster) || deriveName(name) == d.flagValues.Cluster) {
 			return name, nil
 		}
 	}
@@ -164,7 +164,7 @@ func importRepmanScript(event, when string) func(*draft, *Setting) {
 			s.Outcome, s.Why = BuiltIn, "no script is configured"
 			return
 		}
-		h := hook{name: strings.TrimSuffix(event, "-script"), sourceSetting: event, when: when, on: "new", timeout: time.Minute}
+		h := hook{name: strings.TrimSuffix(event, "-script"), sourceSetting: event, phaseEntry: when, runsOn: "new", timeout: time.Minute}
 		d.addScriptHook(h, "replication-manager", event, s.Value)
 		s.markImported("hooks", h.name)
 		s.Why = "it runs on the new primary's host, where the program must be installed"
@@ -215,11 +215,11 @@ func repmanRules(get func(string) string) []rule {
 		}},
 		{names: "db-servers-prefered-master", action: func(d *draft, s *Setting) {
 			prefer := 10
-			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).prefer = prefer; prefer-- })
+			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).preference = prefer; prefer-- })
 			s.markImported("nodes[].prefer", "")
 		}},
 		{names: "db-servers-ignored-hosts", action: func(d *draft, s *Setting) {
-			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).never = true })
+			forEachCSV(s.Value, func(server string) { d.nodeForServer(server).neverPromote = true })
 			s.markImported("nodes[].never", "")
 		}},
 		{names: "replication-credential", action: func(d *draft, s *Setting) {
@@ -237,7 +237,7 @@ func repmanRules(get func(string) string) []rule {
 				s.Outcome, s.Why = BuiltIn, "unacknowledged transactions are rewound if the server supports it: rejoin.unacknowledged"
 				return
 			}
-			if d.known.Flavor == flavor.MySQL {
+			if d.flagValues.Flavor == flavor.MySQL {
 				s.Outcome, s.Why = NoEquivalent, "rewind is not supported on MySQL"
 				return
 			}

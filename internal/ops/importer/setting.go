@@ -12,21 +12,21 @@ type Setting struct {
 	File    string  `json:"file"`
 	Line    int     `json:"line,omitempty"`
 	Name    string  `json:"name"`
-	Value   string  `json:"value,omitempty"` // passwords are redacted
+	Value   string  `json:"value,omitempty"` // the setting's value, with passwords redacted
 	Outcome Outcome `json:"became"`
 	// Key is the equivalent key in Baton's configuration, or a key that could replace the setting.
 	Key string `json:"key,omitempty"`
 	Why string `json:"why,omitempty"`
 
-	list []string // elements, if the value is a list
+	list []string // the elements, if the value is a list
 }
 
 // Outcome is how the importer handled a setting.
 type Outcome string
 
-// The possible outcomes.
+// The possible outcomes of importing a setting.
 const (
-	Imported     Outcome = "taken"    // written to the configuration
+	Imported     Outcome = "taken"    // the setting was written to the configuration
 	BuiltIn      Outcome = "built-in" // Baton does this automatically or does not need it
 	NoEquivalent Outcome = "no-equal" // Baton has no equivalent, or the operator must decide
 	Unknown      Outcome = "unknown"  // no rule matches the setting
