@@ -86,8 +86,8 @@ The script gets --command=…, --orig_master_host=…, --new_master_host=… and
 					m.Password = password.Reveal()
 				}
 				m.Conf = e.config
-				m.Reachable = func(s legacyhook.Server) bool { return acceptsTCP(netip.AddrPortFrom(s.IP, uint16(sshPort))) }
-				return m.Calls(event, args[0], args[1]), nil
+				m.IsReachable = func(s legacyhook.Server) bool { return acceptsTCP(netip.AddrPortFrom(s.IP, uint16(sshPort))) }
+				return m.ScriptCalls(event, args[0], args[1]), nil
 			})
 		},
 	}
@@ -120,7 +120,7 @@ primary is BACKUP. notify gets INSTANCE or GROUP, the name, the state and the pr
 		Args:    hookArgs(keywords, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.runLegacyHook(cmd.Context(), nil, func(event legacyhook.Event) ([]legacyhook.Call, error) {
-				return k.Calls(event, args[0], args[1]), nil
+				return k.ScriptCalls(event, args[0], args[1]), nil
 			})
 		},
 	}

@@ -26,7 +26,7 @@ type HookInput struct {
 	Planned bool             `json:"planned"`
 }
 
-// Server is a database server as the scripts know it.
+// Server is a database server as it is described to the old failover manager's scripts.
 type Server struct {
 	Node cluster.NodeName
 	Host string // host name that the old tool used
@@ -53,11 +53,11 @@ func (e Event) server(name cluster.NodeName) Server {
 	return e.Servers[i]
 }
 
-// changesPrimary reports whether the primary role moves to another node. It does not at cluster
-// bootstrap or when a switchover is rolled back.
+// changesPrimary reports whether the primary role moves to another node. It returns false at
+// cluster bootstrap and when a switchover is rolled back.
 func (e Event) changesPrimary() bool { return e.From != "" && e.From != e.To }
 
-// joinOtherServers formats all servers except one with text and joins the results with commas.
+// joinOtherServers formats every server except the excluded one, and joins the results with commas.
 func (e Event) joinOtherServers(but cluster.NodeName, text func(Server) string) string {
 	var all []string
 	for _, s := range e.Servers {
@@ -71,7 +71,7 @@ func (e Event) joinOtherServers(but cluster.NodeName, text func(Server) string) 
 // Call is one invocation of a script.
 type Call struct {
 	Args []string
-	Env  []string // added to the hook's environment
+	Env  []string // variables added to the hook's environment
 	// Background means that the hook does not wait for the script.
 	Background bool
 	// AllowedExitCode is a non-zero exit code that also counts as success.
@@ -107,9 +107,9 @@ type Keepalived struct {
 	Priority        string
 }
 
-// Calls returns the invocations of notify, notify_master or notify_backup on the node that gains
-// the primary role and on the node that loses it.
-func (k Keepalived) Calls(e Event, keyword, script string) []Call {
+// ScriptCalls returns the invocations of notify, notify_master or notify_backup on the node that
+// gains the primary role and on the node that loses it.
+func (k Keepalived) ScriptCalls(e Event, keyword, script string) []Call {
 	state := ""
 	switch {
 	case e.From == e.To:

@@ -34,8 +34,8 @@ func TestMHA_StopCommandDependsOnSSH(t *testing.T) {
 			[]string{"--command=stopssh", "--ssh_user=root", "--host=db1", "--ip=10.77.0.11", "--port=3306"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := MHA{SSHUser: "root", Reachable: func(s Server) bool { return tt.ssh && s.Node == "db1" }}
-			calls := m.Calls(newEvent(cluster.PhasePromoting, false), tt.parameter, "/x --y")
+			m := MHA{SSHUser: "root", IsReachable: func(s Server) bool { return tt.ssh && s.Node == "db1" }}
+			calls := m.ScriptCalls(newEvent(cluster.PhasePromoting, false), tt.parameter, "/x --y")
 			if len(calls) != 1 {
 				t.Fatalf("%d calls", len(calls))
 			}
@@ -46,13 +46,13 @@ func TestMHA_StopCommandDependsOnSSH(t *testing.T) {
 	}
 }
 
-func TestNoCallsWhenPrimaryIsUnchanged(t *testing.T) {
+func TestScripts_NotCalledIfPrimaryIsUnchanged(t *testing.T) {
 	for _, from := range []cluster.NodeName{"", "db2"} { // cluster bootstrap, and a switchover that was rolled back
 		e := newEvent(cluster.PhaseSteady, false)
 		e.From = from
 		calls := slices.Concat(
 			Orchestrator(e, "db2", "PostFailoverProcesses", "bash", []string{"x"}),
-			MHA{}.Calls(e, "report_script", "x"),
+			MHA{}.ScriptCalls(e, "report_script", "x"),
 			ReplicationManager(e, "x"))
 		if len(calls) > 0 {
 			t.Errorf("from %q: %v", from, calls)

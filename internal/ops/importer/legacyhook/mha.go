@@ -12,8 +12,8 @@ type MHA struct {
 	User, Password string
 	// Conf is the path of a configuration file that is passed to report_script.
 	Conf string
-	// Reachable reports whether a host may be reachable over ssh.
-	Reachable func(Server) bool
+	// IsReachable reports whether a host may be reachable over ssh.
+	IsReachable func(Server) bool
 }
 
 // MHAScripts returns the names of the supported MHA script parameters.
@@ -21,10 +21,10 @@ func MHAScripts() []string {
 	return []string{"master_ip_failover_script", "master_ip_online_change_script", "report_script", "shutdown_script"}
 }
 
-// Calls returns the invocations of an MHA script for an event. master_ip_failover_script,
+// ScriptCalls returns the invocations of an MHA script for an event. master_ip_failover_script,
 // report_script and shutdown_script run for failovers, and master_ip_online_change_script runs for
 // switchovers.
-func (m MHA) Calls(e Event, parameter, script string) []Call {
+func (m MHA) ScriptCalls(e Event, parameter, script string) []Call {
 	if !e.changesPrimary() || e.Planned != (parameter == "master_ip_online_change_script") {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (m MHA) Calls(e Event, parameter, script string) []Call {
 // stopArgs returns the arguments with which MHA asks a script to stop the old master, over ssh if
 // the host is reachable.
 func (m MHA) stopArgs(old Server) []string {
-	if m.Reachable(old) {
+	if m.IsReachable(old) {
 		return []string{"--command=stopssh", "--ssh_user=" + m.SSHUser}
 	}
 	return []string{"--command=stop"}

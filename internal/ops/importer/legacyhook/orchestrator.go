@@ -13,8 +13,8 @@ func OrchestratorLists() []string {
 		"PostFailoverProcesses", "PreGracefulTakeoverProcesses", "PostGracefulTakeoverProcesses"}
 }
 
-// Orchestrator returns the invocations for the commands of a list, in order. host is this node's
-// host name.
+// Orchestrator returns the invocations for one of orchestrator's hook lists, such as
+// PreFailoverProcesses, in order. host is this node's host name.
 func Orchestrator(e Event, host, list, shell string, commands []string) []Call {
 	planned := strings.Contains(list, "Graceful")
 	if !e.changesPrimary() || planned && !e.Planned {
@@ -47,8 +47,8 @@ func Orchestrator(e Event, host, list, shell string, commands []string) []Call {
 // hookVariable is a value that orchestrator passes both as a placeholder and as an environment
 // variable.
 type hookVariable struct {
-	placeholders string // separated by spaces
-	envName      string // without the prefix ORC_
+	placeholders string // placeholder names, separated by spaces
+	envName      string // environment variable name without the prefix ORC_
 	value        string
 }
 
