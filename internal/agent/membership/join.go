@@ -55,7 +55,7 @@ func (m *Manager) joinBundle(i join.Invitation, secret string) (join.Bundle, err
 // host continues with another one.
 func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progress, error) {
 	n := i.Node.Name
-	e := join.Progress{Node: n, State: join.StateSpreading}
+	e := join.Progress{Node: n, State: join.StateInformingNodes}
 	if e.Waits = m.pendingSettingsRollout(ctx); e.Waits != "" {
 		return e, nil
 	}
@@ -85,7 +85,7 @@ func (m *Manager) admitNode(ctx context.Context, i join.Invitation) (join.Progre
 		e.Waits = err.Error() // a membership change needs all members to be up for a while
 		return e, nil
 	}
-	e.State = join.StateExpected
+	e.State = join.StateReadyToStart
 	return e, nil
 }
 

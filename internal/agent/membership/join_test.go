@@ -79,7 +79,7 @@ func TestAdmitNode_ChangesNodesOnceAndWaitsForRollout(t *testing.T) {
 		t.Error("a second host could use the invitation")
 	}
 	for _, want := range []string{"notifying the other nodes", "waiting for db1 to apply the new settings"} {
-		if p, err := m.admitNode(t.Context(), i); err != nil || p.State != join.StateSpreading || p.Waits != want {
+		if p, err := m.admitNode(t.Context(), i); err != nil || p.State != join.StateInformingNodes || p.Waits != want {
 			t.Fatalf("got %+v and %v, want %q", p, err, want)
 		}
 	}
@@ -87,7 +87,7 @@ func TestAdmitNode_ChangesNodesOnceAndWaitsForRollout(t *testing.T) {
 		t.Fatalf("version %d has the nodes %v", c.latestVersion, c.newNodes)
 	}
 	c.active.Nodes, c.active.Shared.Version = c.newNodes, c.latestVersion
-	if p, err := m.admitNode(t.Context(), i); err != nil || p.State != join.StateExpected {
+	if p, err := m.admitNode(t.Context(), i); err != nil || p.State != join.StateReadyToStart {
 		t.Errorf("after the rollout: got %+v and %v", p, err)
 	}
 }

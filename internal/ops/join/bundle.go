@@ -15,14 +15,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Size limits of a bundle, which is sent in a single response.
+// Size limits of the files for a joining node, which are sent in a single response.
 const (
 	maxFileBytes   = 128 << 10
 	maxBundleBytes = 512 << 10
 )
 
-// BuildBundle returns the files that a new node needs, and any problems with them. Without a
-// certificate in own, it serves only to check that the node can be added.
+// BuildBundle returns the files that a new node needs, and any problems with them. If the given key
+// pair has no certificate, the result serves only to check that the node can be added.
 func BuildBundle(c *config.Config, n config.Node, own KeyPair) (b Bundle, found config.Findings) {
 	refuse := func(err error) (Bundle, config.Findings) {
 		return b, config.Findings{{Problem: err.Error(), Severity: config.Error}}

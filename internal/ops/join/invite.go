@@ -29,7 +29,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// schemaVersion is the version of the invitations and bundles that this package writes.
+// schemaVersion is the format version of the invitations and of the file bundles for new nodes.
 const schemaVersion = 1
 
 // DefaultPort is the default port for connections between agents. An invitation token omits it.
@@ -197,7 +197,7 @@ func newAEAD(secret string) (cipher.AEAD, error) {
 	return cipher.NewGCMWithRandomNonce(block)
 }
 
-// ConfigFile is the name of the configuration file in a bundle.
+// ConfigFile is the name of the configuration file among the files that a new node receives.
 const ConfigFile = "baton.yaml"
 
 // File is a file for the new node. Its path is relative to the configuration directory.
@@ -212,10 +212,10 @@ type Bundle struct {
 	Schema  int              `json:"schema"`
 	Cluster string           `json:"cluster"`
 	Node    cluster.NodeName `json:"node"`
-	Token   string           `json:"word,omitempty"` // set if the operator copies the bundle as a file
+	Token   string           `json:"word,omitempty"` // the invitation token; set if the bundle is copied as a file
 	Files   []File           `json:"files"`
-	// MissingFiles are files that the configuration refers to but that are not in the bundle. The
-	// operator must copy them.
+	// MissingFiles lists the files that the configuration refers to but that are not sent to the
+	// new node. The operator must copy them.
 	MissingFiles []string `json:"lacks,omitempty"`
 	// Primary is the version string of the primary's server, such as 11.8.3-MariaDB.
 	Primary string `json:"primary,omitempty"`
@@ -253,17 +253,17 @@ type Request struct {
 type Progress struct {
 	Node  cluster.NodeName `json:"node"`
 	State State            `json:"state"`
-	// Waits describes what must happen before the next state.
+	// Waits describes what must happen before the joining node reaches the next state.
 	Waits string `json:"waits,omitempty"`
 }
 
 // State is a stage of joining the cluster.
 type State string
 
-// The states, in order.
+// The states of a joining node, in order.
 const (
-	StateSpreading State = "spreading" // the other nodes are being informed about the new node
-	StateExpected  State = "expected"  // the new node's agent may start
-	StateLearning  State = "learning"  // the node is copying the store and does not vote yet
-	StateMember    State = "member"
+	StateInformingNodes State = "spreading" // the other nodes are being informed about the new node
+	StateReadyToStart   State = "expected"  // the new node's agent may start
+	StateEtcdLearner    State = "learning"  // the node is copying the etcd data and does not vote yet
+	StateMember         State = "member"
 )

@@ -37,7 +37,7 @@ func TestToken_RoundTrip(t *testing.T) {
 	}
 }
 
-func TestParseToken_ReportsDamagedPart(t *testing.T) {
+func TestParseToken_ReportsWhichPartOfTokenIsInvalid(t *testing.T) {
 	text := newToken().String()
 	for typed, want := range map[string]string{
 		"": "addresses", "db4": "addresses", text[:30]: "addresses", text[5:]: "first part",
@@ -50,7 +50,7 @@ func TestParseToken_ReportsDamagedPart(t *testing.T) {
 	}
 }
 
-func TestInvitation_UnsealRequiresSecret(t *testing.T) {
+func TestInvitation_DecryptionRequiresSecret(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	secret, pair := join.NewSecret(), join.KeyPair{Cert: []byte("cert"), Key: []byte("the key")}
 	made, err := join.NewInvitation(secret, cluster.Node{Name: "db4", Role: cluster.DataRole}, netip.MustParseAddr("10.0.0.14"), pair,
@@ -75,7 +75,7 @@ func TestInvitation_UnsealRequiresSecret(t *testing.T) {
 	}
 }
 
-func TestBundle_RoundTrip(t *testing.T) {
+func TestNodeFileBundle_EncodingRoundTrip(t *testing.T) {
 	b := join.Bundle{Schema: 1, Cluster: "shop", Node: "db4", Token: "w", MissingFiles: []string{"/etc/ssl/x"},
 		Files: []join.File{{Path: "baton.yaml", Content: []byte("node: db4\n")}, {Path: "p", Mode: 0o600, Content: []byte("s")}}}
 	text, err := b.Encode()

@@ -285,7 +285,7 @@ func (j *joiner) requestAdmission(ctx context.Context) error {
 		err := j.callCluster(ctx, "enter", &e)
 		var silent *clusterUnreachableError
 		switch {
-		case err == nil && e.State != join.StateSpreading:
+		case err == nil && e.State != join.StateInformingNodes:
 			return nil
 		case err != nil && !errors.As(err, &silent):
 			return err

@@ -91,9 +91,9 @@ func TestJoin_AdmitsHostBeforeStartingAgent(t *testing.T) {
 			t.Error("the agent was started before the host was admitted")
 		}
 		if len(requests) < 3 {
-			return join.Progress{Node: "db1", State: join.StateSpreading, Waits: "db2, db3"}, nil
+			return join.Progress{Node: "db1", State: join.StateInformingNodes, Waits: "db2, db3"}, nil
 		}
-		return join.Progress{Node: "db1", State: join.StateExpected}, nil
+		return join.Progress{Node: "db1", State: join.StateReadyToStart}, nil
 	})
 	h.prepareJoin(w, nil)
 	if _, found := h.runSetup(); len(found.Errors()) > 0 {
@@ -111,7 +111,7 @@ func TestJoin_AdmitsHostBeforeStartingAgent(t *testing.T) {
 func TestJoin_RefusesExistingDataWithoutFlag(t *testing.T) {
 	h := newTestHost(t, nil)
 	h.server.Exec(t, "SET GLOBAL read_only = OFF", "CREATE DATABASE own")
-	w := startFakeAgent(t, func(join.Request) (any, error) { return join.Progress{State: join.StateExpected}, nil })
+	w := startFakeAgent(t, func(join.Request) (any, error) { return join.Progress{State: join.StateReadyToStart}, nil })
 	h.prepareJoin(w, nil)
 	h.assertRefuses("it has its own data; if the data is a copy of the cluster's")
 	h.prepareJoin(w, func(o *JoinOptions) { o.ReplaceData = true })
@@ -164,7 +164,7 @@ func TestJoin_MovesFormerNodeFilesAside(t *testing.T) {
 		os.WriteFile(filepath.Join(state, "agent.json"), []byte("{}"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	h.prepareJoin(startFakeAgent(t, func(join.Request) (any, error) { return join.Progress{State: join.StateExpected}, nil }), nil)
+	h.prepareJoin(startFakeAgent(t, func(join.Request) (any, error) { return join.Progress{State: join.StateReadyToStart}, nil }), nil)
 	h.plan.steps = nil
 	if err := h.plan.planFormerNodeCleanup(); err != nil || len(h.plan.steps) > 0 {
 		t.Errorf("the files of a node that was not removed would be moved: %v", h.plan.steps)
