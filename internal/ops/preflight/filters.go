@@ -13,7 +13,7 @@ import (
 )
 
 // addFiltersAndDelay adds the local server's binlog filters, replication filters and replication
-// delay to seen.
+// delay to the ServerInfo.
 func addFiltersAndDelay(ctx context.Context, server config.Server, a db.Account, seen *config.ServerInfo) error {
 	pool, err := openPool("unix", server.Socket, a, nil)
 	if err != nil {
@@ -43,7 +43,7 @@ func addFiltersAndDelay(ctx context.Context, server config.Server, a db.Account,
 	}
 
 	log, err := queryRows(ctx, pool, logged)
-	if sqlbase.ErrorCode(err) == erSyntax { // MySQL before 8.2
+	if sqlbase.ErrorCode(err) == erParseError { // MySQL before 8.2 has only the old statement
 		log, err = queryRows(ctx, pool, "SHOW MASTER STATUS")
 	}
 	for _, row := range log {
@@ -54,7 +54,7 @@ func addFiltersAndDelay(ctx context.Context, server config.Server, a db.Account,
 	return err
 }
 
-const erSyntax = 1064
+const erParseError = 1064
 
 // extractFilters returns the filters among server variables or status columns. Their names match
 // the option file names, except for case.

@@ -27,8 +27,8 @@ import (
 // Host inspects the local host, in the network namespace of the calling thread.
 type Host struct {
 	Config *config.Config
-	// MeasureStalls enables a measurement of scheduling stalls. A starting agent has no time for
-	// it.
+	// MeasureStalls enables a measurement of scheduling stalls. A starting agent skips the
+	// measurement because it takes too long.
 	MeasureStalls bool
 	root          string // the file system root; "/" if empty
 }
@@ -48,7 +48,7 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 		return config.HostInfo{}, err
 	}
 	seen.ClockSynchronised, err = isClockSynchronised()
-	seen.ClockStatusError = oneLine(err) // not fatal: sandboxes forbid the call, and no decision needs it
+	seen.ClockStatusError = oneLine(err) // not fatal: sandboxes forbid adjtimex, and no decision needs it
 	seen.ClockSource = h.clockSource()
 	if h.Config.Realtime {
 		g := realtime.CheckPermissions()
@@ -144,14 +144,14 @@ func isClockSynchronised() (bool, error) {
 func (h Host) clockSource() string {
 	b, err := os.ReadFile(h.path("/sys/devices/system/clocksource/clocksource0/current_clocksource"))
 	if err != nil {
-		return "" // unknown
+		return "" // the clock source is unknown
 	}
 	return strings.TrimSpace(string(b))
 }
 
 func (h Host) path(p string) string { return filepath.Join("/", h.root, p) }
 
-// fenceScope returns the database ports and the node addresses that the gate applies to.
+// fenceScope returns the database ports and the node addresses that the firewall gate applies to.
 func fenceScope(c *config.Config) fence.Scope {
 	own := c.ServerOf(c.Node)
 	s := fence.Scope{Ports: []uint16{uint16(own.Port)}, LocalNodeAddrs: []netip.Addr{c.Self().Address},

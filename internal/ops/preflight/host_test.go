@@ -117,7 +117,7 @@ server:
 	return cfg
 }
 
-func TestCheck_VIPsThatDoNotMatchHost(t *testing.T) {
+func TestCheck_ReportsVIPsThatDoNotMatchHost(t *testing.T) {
 	cfg := parseTestConfig(t, `addresses:
   - {address: 10.77.0.50, interface: eth0}
   - {address: 192.168.7.50, interface: eth0}
@@ -158,7 +158,7 @@ func TestCheck_VIPsThatDoNotMatchHost(t *testing.T) {
 	}
 }
 
-func TestCheckStart_ConfigOfAnotherHost(t *testing.T) {
+func TestCheckStart_RejectsConfigOfAnotherHost(t *testing.T) {
 	cfg := parseTestConfig(t, "")
 	cfg.Node = "db2"
 	runInTestNamespace(t, func() error {
@@ -170,7 +170,8 @@ func TestCheckStart_ConfigOfAnotherHost(t *testing.T) {
 	})
 }
 
-// The check tests the gate in the kernel and must leave nothing behind.
+// The host inspection tests the firewall gate in the kernel and must leave no nftables table or VIP
+// behind.
 func TestHostInspect_LeavesNoState(t *testing.T) {
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skipf("SKIPPED, NOTHING WAS TESTED: needs nft: %v", err)
@@ -200,7 +201,7 @@ func TestHostInspect_LeavesNoState(t *testing.T) {
 	})
 }
 
-func TestHostInspect_WitnessSkipsGate(t *testing.T) {
+func TestHostInspect_WitnessSkipsFirewallCheck(t *testing.T) {
 	cfg := parseTestConfig(t, "addresses:\n  - {address: 192.168.7.50, interface: eth0}\n")
 	cfg.Node = "w1"
 	seen, err := Host{Config: cfg}.Inspect(t.Context())
@@ -212,7 +213,7 @@ func TestHostInspect_WitnessSkipsGate(t *testing.T) {
 	}
 }
 
-func TestFindRulesetFlushers(t *testing.T) {
+func TestHostInspect_FindsFilesThatFlushNftablesRuleset(t *testing.T) {
 	const unit = "[Service]\nExecStart=/usr/sbin/nft -f /etc/nftables.conf\nExecStop=/usr/sbin/nft flush ruleset\n"
 	for name, tt := range map[string]struct {
 		files map[string]string
@@ -261,7 +262,7 @@ func TestFindRulesetFlushers(t *testing.T) {
 	}
 }
 
-func TestRecloneProblems(t *testing.T) {
+func TestRecloneProblems_ListsMissingPrerequisites(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

@@ -14,12 +14,13 @@ import (
 
 const userSchemasCondition = "table_schema NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')"
 
-// addKeylessTables adds the tables of the local server that have no usable key to seen.
+// addKeylessTables adds the local server's tables without a primary key or an equivalent unique key
+// to the ServerInfo.
 func (s ServerInspector) addKeylessTables(ctx context.Context, seen *config.ServerInfo) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	var err error
-	// A rejected login has a finding of its own.
+	// A rejected login is reported in a separate finding.
 	if seen.KeylessTables, err = s.keylessTables(ctx, seen.Flavor); err != nil && sqlbase.ErrorCode(err) != sqlbase.ErAccessDenied {
 		seen.KeylessTablesError = err.Error()
 	}
@@ -35,7 +36,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 		return nil, err
 	}
 	defer pool.Close()
-	pool.SetMaxOpenConns(1) // for the session variable below
+	pool.SetMaxOpenConns(1) // one connection, so that the session variable below applies
 
 	// Without the privilege, information_schema silently omits tables.
 	if _, err := queryRows(ctx, pool, "SELECT 1 FROM mysql.innodb_table_stats LIMIT 0"); sqlbase.ErrorCode(err) == sqlbase.ErTableAccessDenied {
@@ -77,7 +78,7 @@ func (s ServerInspector) keylessTables(ctx context.Context, flavorName string) (
 	counted := 0
 	for _, row := range sizes {
 		t := tableOf(row)
-		if !keyless[t] || row["n"] == "" { // a view has no row count
+		if !keyless[t] || row["n"] == "" { // an SQL view has no row count
 			continue
 		}
 		rows := sqlbase.ParseNumber(row["n"])

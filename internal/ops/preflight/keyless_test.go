@@ -11,7 +11,7 @@ import (
 	"github.com/baton-db/baton/internal/db/dbtest"
 )
 
-func TestCheck_NamesLargeTablesWithoutKey(t *testing.T) {
+func TestCheck_ListsLargeTablesWithoutPrimaryKey(t *testing.T) {
 	t.Parallel()
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) {

@@ -1,5 +1,5 @@
-// Package preflight collects the facts about this host and the database servers that Baton depends
-// on. Package config validates them.
+// Package preflight collects the information about this host and the database servers that Baton
+// depends on. Package config validates that information.
 //
 // It never changes anything: its kernel checks leave no state behind. Invariant: a server that
 // could not be queried is reported neither as misconfigured nor as correct.

@@ -143,7 +143,7 @@ const (
 	printDefaultsHint = " (mariadbd --defaults-file=DIR/my.cnf --print-defaults); "
 )
 
-func TestCheck_MisconfiguredMariaDB(t *testing.T) {
+func TestCheck_ReportsMisconfiguredMariaDB(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		options dbtest.Options
@@ -245,7 +245,7 @@ func TestCheck_MisconfiguredMariaDB(t *testing.T) {
 
 // Problems that an existing cluster may have had for a long time must not prevent an upgraded agent
 // from starting.
-func TestCheck_SettingsUnsuitableForPrimary(t *testing.T) {
+func TestCheck_ReportsSettingsUnsuitableForPrimary(t *testing.T) {
 	t.Parallel()
 	extra := dbtest.FreePort(t)
 	elsewhere := func(c *config.Config) { c.Nodes[0].Address = netip.MustParseAddr("127.0.0.4") }
@@ -400,7 +400,7 @@ func checkAtStart(t *testing.T, cfg *config.Config) config.Findings {
 	return config.CheckStart(t.Context(), cfg, Host{Config: cfg}.Inspect, newServerInspector(cfg, time.Minute).Inspect)
 }
 
-func TestCheckStart_SocketOfWrongServer(t *testing.T) {
+func TestCheckStart_RejectsSocketOfWrongServer(t *testing.T) {
 	t.Parallel()
 	s := startConfiguredServer(t, dbtest.Options{})
 	file := writeTestConfig(t, s, [3]int{closedPort, closedPort, closedPort}, "  version: \"10.1\"\n")

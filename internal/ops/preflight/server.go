@@ -63,11 +63,10 @@ func (s ServerInspector) Inspect(ctx context.Context, n config.Node) (config.Ser
 	return s.inspectLocal(ctx, seen, server, agent)
 }
 
-// inspectAsRoot inspects a server that rejected the agent's login with the error why. It reports
-// that failure once and checks everything else as root, so that the operator sees all problems
-// together.
+// inspectAsRoot inspects a server that rejected the agent's login. It reports the login error once
+// and checks everything else as root, so that the operator sees all problems together.
 func (s ServerInspector) inspectAsRoot(ctx context.Context, server config.Server, why error) (config.ServerInfo, error) {
-	root := db.Account{User: "root"} // over the socket, like `mysql` run in the same shell
+	root := db.Account{User: "root"} // root logs in over the socket, like the mysql client
 	seen, err := readServerInfo(ctx, "unix", server.Socket, root)
 	if os.Geteuid() != 0 || err != nil {
 		return config.ServerInfo{}, why
@@ -168,7 +167,7 @@ func loginFailure(user, host, passwordFile string, why error) config.PrivilegePr
 		remedy += ", or give the account the password in " + passwordFile
 	}
 	if refused, is := errors.AsType[*db.AccountRefusedError](why); is {
-		why = refused.Err // the remedy already contains the rest
+		why = refused.Err // the remedy already contains the rest of the error text
 	}
 	return config.PrivilegeProblem{Account: "'" + user + "'@'" + host + "'", Name: "to log in",
 		Remedy: fmt.Sprintf("%s: %v", remedy, why)}
@@ -187,7 +186,7 @@ func (s ServerInspector) checkReplicationAccount(ctx context.Context, address st
 	err = pool.QueryRowContext(ctx, "SELECT CONCAT(QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)), '@', QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', -1)))").Scan(&grantee)
 	if err = markUnreachable(err); err != nil {
 		if errors.Is(err, config.ErrServerUnreachable) {
-			return nil // it responded just before; a later check will report this
+			return nil // the server responded just before; a later check reports the failure
 		}
 		return []config.PrivilegeProblem{loginFailure(account.User, s.cfg.Self().Address.String(), account.PasswordFile, err)}
 	}

@@ -77,6 +77,6 @@ func (s ServerInspector) clientCertificate(ctx context.Context) (files cluster.C
 	if seen, err := driver.Observe(ctx); err == nil && seen.Server.Replica.TLS.Cert != "" {
 		return seen.Server.Replica.TLS
 	}
-	files, _ = driver.TLSFiles(ctx) // the check of the local server reports a failure here
+	files, _ = driver.TLSFiles(ctx) // the check of the local server reports this error
 	return files
 }
