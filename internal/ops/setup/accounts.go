@@ -32,7 +32,7 @@ func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
 	}
 	a.secrets = passwords.ValuesToRedact()
 	p.admin = a
-	if p.serverState, err = a.identify(ctx); err != nil {
+	if p.serverState, err = a.readVersionAndVariables(ctx); err != nil {
 		return err
 	}
 	accounts, err := p.planAccounts(ctx, passwords, own, removed)
@@ -41,7 +41,7 @@ func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
 	}
 	for _, user := range []string{own.Replication.User, own.Probe.User} {
 		for _, at := range removed {
-			if err := p.dropNodeAccount(ctx, accounts.existing, user, at); err != nil {
+			if err := p.dropNodeAccount(ctx, accounts.existingAccounts, user, at); err != nil {
 				return fmt.Errorf("remove the accounts of %v: %w", at, err)
 			}
 		}
@@ -51,7 +51,7 @@ func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
 			return fmt.Errorf("%s: %w", s.description, err)
 		}
 	}
-	return accounts.found.Errors().Err()
+	return accounts.findings.Errors().Err()
 }
 
 // dropNodeAccount drops a user's account for a removed node and kills its sessions, unless that
@@ -61,7 +61,7 @@ func (p *plan) dropNodeAccount(ctx context.Context, existing []account, user str
 	if slices.ContainsFunc(loginAccounts(existing, g, p.serverState.resolvesNames()), func(a account) bool { return !a.managed }) {
 		return nil
 	}
-	if err := p.runUnlogged(ctx, "DROP USER IF EXISTS "+g.String()); err != nil {
+	if err := p.runWithoutBinlog(ctx, "DROP USER IF EXISTS "+g.String()); err != nil {
 		return err
 	}
 	return p.killSessions(ctx, []netip.Addr{at}, []string{user})
@@ -70,17 +70,17 @@ func (p *plan) dropNodeAccount(ctx context.Context, existing []account, user str
 // killSessions kills the sessions of dropped accounts. Otherwise the server would keep sending
 // transactions to a replica that is already connected.
 func (p *plan) killSessions(ctx context.Context, from []netip.Addr, users []string) error {
-	rows, err := p.admin.run(ctx, "SELECT id, host FROM information_schema.processlist WHERE user IN ("+sqlbase.QuoteList(users)+")")
+	rows, err := p.admin.runSQL(ctx, "SELECT id, host FROM information_schema.processlist WHERE user IN ("+sqlbase.QuoteList(users)+")")
 	if err != nil {
 		return err
 	}
 	for _, r := range rows {
 		at, err := netip.ParseAddrPort(r[1])
 		if err != nil {
-			at = netip.AddrPortFrom(netip.Addr{}, 0) // a host name, or the unix socket
+			at = netip.AddrPortFrom(netip.Addr{}, 0) // the client address is a host name or the unix socket
 		}
 		if slices.Contains(from, at.Addr().Unmap()) {
-			if _, err := p.admin.run(ctx, "KILL "+r[0]); err != nil && !strings.Contains(err.Error(), "1094") { // error 1094: the session has already ended
+			if _, err := p.admin.runSQL(ctx, "KILL "+r[0]); err != nil && !strings.Contains(err.Error(), "1094") { // error 1094: the session has already ended
 				return err
 			}
 		}

@@ -118,7 +118,7 @@ func TestAccounts_OperatorAccountIsNeverAltered(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if err := h.runUnlogged(t.Context(), script+"DO 0"); err != nil {
+			if err := h.runWithoutBinlog(t.Context(), script+"DO 0"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -137,7 +137,7 @@ func TestAccounts_DefaultNameIsNotAdoptedOnNewServer(t *testing.T) {
 	h.assertRefuses("'baton_repl'@'127.0.0.2': its password is not", "it is locked")
 }
 
-func TestAccounts_Rotation(t *testing.T) {
+func TestAccounts_PasswordRotation(t *testing.T) {
 	forEachFlavor(t, func(t *testing.T, h *testHost) {
 		h.editConfig("user: baton_repl", "user: repl")
 		h.mustSucceed()
@@ -187,18 +187,18 @@ func TestAccounts_Rotation(t *testing.T) {
 	})
 }
 
-func TestHostRank(t *testing.T) {
+func TestHostMatchRank_PrefersMostSpecificPattern(t *testing.T) {
 	const client = "10.77.0.11"
 	last := 0
 	for _, pattern := range []string{"db1.example.com", "%", "10.%", "10.77.0.1_", "10.77.0.0/255.255.0.0", "10.77.0.0/24", client} {
-		rank := hostRank(pattern, client, true)
+		rank := hostMatchRank(pattern, client, true)
 		if rank <= last {
 			t.Errorf("%s has rank %d, want more than %d", pattern, rank, last)
 		}
 		last = rank
 	}
 	for _, pattern := range []string{"localhost", "10.77.0.1", "10.78.%", "10.77.1.0/24", "fd77::a"} {
-		if rank := hostRank(pattern, client, true); rank != 0 {
+		if rank := hostMatchRank(pattern, client, true); rank != 0 {
 			t.Errorf("%s matches with rank %d", pattern, rank)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // adminClient runs SQL on the local server as its administrator. It uses the server's own client
 // program, which finds the credentials in the usual option files.
 type adminClient struct {
-	program      string // mariadb or mysql
+	program      string // the client program: mariadb or mysql
 	socket       string
 	defaultsFile string   // an option file with the credentials; the default files if empty
 	secrets      []string // values to redact from errors
@@ -50,8 +50,8 @@ func homeDir() string {
 	return "/root"
 }
 
-// run executes the statements in order and stops at the first failure.
-func (a adminClient) run(ctx context.Context, statements ...string) (rows [][]string, err error) {
+// runSQL executes the statements in order and stops at the first failure.
+func (a adminClient) runSQL(ctx context.Context, statements ...string) (rows [][]string, err error) {
 	args := []string{a.program}
 	if a.defaultsFile != "" {
 		args = append(args, "--defaults-extra-file="+a.defaultsFile)
@@ -60,7 +60,7 @@ func (a adminClient) run(ctx context.Context, statements ...string) (rows [][]st
 	statements = append([]string{"SET SESSION sql_mode = ''"}, statements...) // sqlbase.Quote needs backslash escapes
 	printed, err := runcmd.Command{
 		Args: args, Input: []byte(strings.Join(statements, ";\n") + ";\n"), Timeout: 5 * time.Minute, Secrets: a.secrets,
-		Env: []string{"HOME=" + homeDir()}, // the client reads credentials from there
+		Env: []string{"HOME=" + homeDir()}, // the client reads credentials from the home directory
 	}.Output(ctx)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (a adminClient) run(ctx context.Context, statements ...string) (rows [][]st
 // lock_wait_timeout does not apply to one of the two locks.
 const (
 	maxLockWait      = 2 * time.Second // how long one of Baton's statements may wait for a lock
-	lockRetryTimeout = 5 * time.Minute // how long such a statement is retried
+	lockRetryTimeout = 5 * time.Minute // how long a statement that waits for a lock is retried
 )
 
 // killLockWaiters waits until the statements have finished. It kills any of them that waits too
@@ -91,14 +91,14 @@ func (a adminClient) killLockWaiters(ctx context.Context, done <-chan error, sta
 		case <-ticker.C:
 		}
 
-		rows, err := a.run(ctx, fmt.Sprintf(`SELECT id FROM information_schema.processlist
+		rows, err := a.runSQL(ctx, fmt.Sprintf(`SELECT id FROM information_schema.processlist
 			WHERE state LIKE 'Waiting for table%%lock' AND time >= %d AND info IN (%s)`, int(maxLockWait.Seconds()),
 			sqlbase.QuoteList(statements)))
 		if err != nil {
-			continue // the statements' own result is more informative
+			continue // ignore this error: the statements' result is more informative
 		}
 		for _, r := range rows {
-			if _, err := a.run(ctx, "KILL "+r[0]); err == nil {
+			if _, err := a.runSQL(ctx, "KILL "+r[0]); err == nil {
 				interrupted = true
 			}
 		}

@@ -22,16 +22,16 @@ func systemctl(ctx context.Context, words ...string) (string, error) {
 // planAgentStart adds the steps that check the host and then enable and start the agent's unit.
 func (p *plan) planAgentStart() (found config.Findings) {
 	p.addStep("check the agent's prerequisites", p.runStartupCheck)
-	if p.joiner != nil {
-		p.addStep("join the cluster", p.joiner.requestAdmission)
+	if p.joiningHost != nil {
+		p.addStep("join the cluster", p.joiningHost.requestAdmission)
 	}
-	if p.unit != "" {
+	if p.agentUnit != "" {
 		p.addStep("start the agent and enable it at boot", func(ctx context.Context) error {
-			_, err := p.systemctl(ctx, "enable", "--now", p.unit)
+			_, err := p.systemctl(ctx, "enable", "--now", p.agentUnit)
 			return err
 		})
 	}
-	if p.agentRuns {
+	if p.isAgentRunning {
 		return nil
 	}
 
@@ -65,9 +65,9 @@ func (p *plan) runStartupCheck(ctx context.Context) error {
 	return nil
 }
 
-// checkLeftovers refuses a host on which a former agent has left state behind. That state may
-// belong to another cluster, and it blocks clients from this host's server.
-func (p *plan) checkLeftovers(ctx context.Context) config.Findings {
+// checkLeftoverResources refuses a host on which a former agent has left network resources behind.
+// They may belong to another cluster, and they block clients from this host's server.
+func (p *plan) checkLeftoverResources(ctx context.Context) config.Findings {
 	running, err := cleanup.FindRunningAgents()
 	if err != nil || len(running) > 0 {
 		return nil // a running agent is detected through its files

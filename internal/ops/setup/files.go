@@ -51,7 +51,7 @@ func findNodeDirectory(clusterDir string) (string, config.Findings) {
 		if cfg == nil {
 			return "", found
 		}
-		if hasAddress(cfg.Self().Address) {
+		if hostHasAddress(cfg.Self().Address) {
 			return filepath.Dir(f), nil
 		}
 		known = append(known, fmt.Sprintf("%s (%s)", cfg.Node, cfg.Self().Address))
@@ -81,7 +81,7 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 			return err
 		}
 		switch have, err := os.ReadFile(filepath.Join(to, name)); {
-		case errors.Is(err, fs.ErrNotExist), p.joiner != nil && p.joiner.replacesFormerNode:
+		case errors.Is(err, fs.ErrNotExist), p.joiningHost != nil && p.joiningHost.replacesFormerNode:
 			missing = append(missing, name)
 		case err != nil:
 			return err
@@ -96,7 +96,7 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 		found = append(found, errorFinding(p.From, err.Error(), "specify a readable directory, and run this as root"))
 	}
 	if len(missing) > 0 {
-		found = append(found, p.checkLeftovers(ctx)...)
+		found = append(found, p.checkLeftoverResources(ctx)...)
 		slices.Sort(missing)
 		for _, name := range missing {
 			found = append(found, checkWritable(filepath.Join(to, name))...)
@@ -114,8 +114,8 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 	return found
 }
 
-// hasAddress reports whether a is configured on this host.
-func hasAddress(a netip.Addr) bool {
+// hostHasAddress reports whether the IP address a is configured on this host.
+func hostHasAddress(a netip.Addr) bool {
 	all, err := net.InterfaceAddrs()
 	return err == nil && slices.ContainsFunc(all, func(have net.Addr) bool {
 		p, err := netip.ParsePrefix(have.String())

@@ -36,8 +36,8 @@ type JoinOptions struct {
 	Timeout time.Duration
 }
 
-// joiner holds the state of a host that is joining a cluster.
-type joiner struct {
+// joiningHost holds the state of a host that is joining a cluster.
+type joiningHost struct {
 	JoinOptions
 	invitation         join.InvitationToken
 	bundle             join.Bundle
@@ -51,8 +51,8 @@ var ErrInvitationRejected = errors.New("the cluster rejected the invitation")
 // Join sets up this host according to the invitation and asks the cluster to admit it. If the
 // findings contain an error, nothing was changed.
 func Join(ctx context.Context, o JoinOptions) (Result, config.Findings, error) {
-	j := &joiner{JoinOptions: o, hostID: computeHostID()}
-	if err := j.loadBundle(ctx); err != nil {
+	j := &joiningHost{JoinOptions: o, hostID: computeHostID()}
+	if err := j.loadNodeFiles(ctx); err != nil {
 		if r, is := existingMembership(o.Config); is && errors.Is(err, ErrInvitationRejected) {
 			return r, nil, nil
 		}
@@ -68,8 +68,8 @@ func Join(ctx context.Context, o JoinOptions) (Result, config.Findings, error) {
 	}
 	o.From, o.AllowRestart = dir, o.AllowRestart || o.ReplaceData // a server whose data is replaced may be restarted
 	p := newPlan(o.Options)
-	p.joiner = j
-	return p.join(ctx)
+	p.joiningHost = j
+	return p.executeJoin(ctx)
 }
 
 // existingMembership returns the cluster and node that this host is already set up for, if an agent
@@ -83,7 +83,7 @@ func existingMembership(file string) (Result, bool) {
 	return Result{Cluster: cfg.Cluster, Node: cfg.Node}, true
 }
 
-func (p *plan) join(ctx context.Context) (Result, config.Findings, error) {
+func (p *plan) executeJoin(ctx context.Context) (Result, config.Findings, error) {
 	found := p.checkRequiredFiles()
 	if err := p.planFormerNodeCleanup(); err != nil {
 		return Result{}, nil, err
@@ -103,9 +103,9 @@ func computeHostID() string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// loadBundle gets the files of the new node, either from an invitation file or from any agent of
+// loadNodeFiles gets the files of the new node, either from an invitation file or from any agent of
 // the cluster that responds.
-func (j *joiner) loadBundle(ctx context.Context) error {
+func (j *joiningHost) loadNodeFiles(ctx context.Context) error {
 	text := strings.TrimSpace(j.Invitation)
 	if content, err := os.ReadFile(text); err == nil {
 		if j.bundle, err = join.ReadBundle(content); err != nil {
@@ -130,7 +130,7 @@ func (j *joiner) loadBundle(ctx context.Context) error {
 
 // callCluster sends a request to the cluster's agents in turn until one responds. A refusal from
 // that agent is final.
-func (j *joiner) callCluster(ctx context.Context, path string, response any) error {
+func (j *joiningHost) callCluster(ctx context.Context, path string, response any) error {
 	conf := pki.JoinClientTLS(peer.JoinServerName, j.invitation.CAFingerprint, time.Now)
 	var silent []error
 	for _, at := range j.invitation.Agents {
@@ -164,7 +164,7 @@ func (u *clusterUnreachableError) Error() string {
 
 func (u *clusterUnreachableError) Unwrap() []error { return u.errs }
 
-// unpackBundle writes the files of a bundle into an empty directory.
+// unpackBundle writes the files that the cluster sent for the new node into an empty directory.
 func unpackBundle(b join.Bundle, dir string) error {
 	for _, f := range b.Files {
 		if !filepath.IsLocal(f.Path) {
@@ -187,7 +187,7 @@ func unpackBundle(b join.Bundle, dir string) error {
 // checkRequiredFiles reports missing files that the configuration references and that the operator
 // must copy to this host.
 func (p *plan) checkRequiredFiles() (found config.Findings) {
-	for _, file := range p.joiner.bundle.MissingFiles {
+	for _, file := range p.joiningHost.bundle.MissingFiles {
 		if _, err := os.Stat(file); err != nil {
 			found = append(found, errorFinding(file, "the configuration references this file, but it does not exist on this host",
 				"copy it from another node to the same path"))
@@ -209,13 +209,13 @@ func (p *plan) planFormerNodeCleanup() error {
 	dir := filepath.Join(old.DataDir, old.Cluster)
 	_, begun := os.Stat(filepath.Join(old.StateDir(), "agent.json"))
 	_, removed := os.Stat(filepath.Join(old.StateDir(), "removed.json"))
-	same := old.Cluster == p.joiner.bundle.Cluster && old.Node == p.joiner.bundle.Node
+	same := old.Cluster == p.joiningHost.bundle.Cluster && old.Node == p.joiningHost.bundle.Node
 	neverBegan := same && begun != nil
-	if removed != nil && (!neverBegan || p.joiner.isInterruptedJoin(filepath.Dir(p.Config))) {
+	if removed != nil && (!neverBegan || p.joiningHost.isInterruptedJoin(filepath.Dir(p.Config))) {
 		return nil // planFileInstall reports the conflict or continues the join
 	}
 
-	p.joiner.replacesFormerNode = true
+	p.joiningHost.replacesFormerNode = true
 	aside := ".before-join-" + time.Now().UTC().Format("20060102T150405")
 	for _, from := range []string{filepath.Dir(p.Config), dir} {
 		if _, err := os.Stat(from); err != nil {
@@ -228,9 +228,9 @@ func (p *plan) planFormerNodeCleanup() error {
 	return nil
 }
 
-// isInterruptedJoin reports whether the files in dir match the bundle, which means that an earlier
-// join was interrupted.
-func (j *joiner) isInterruptedJoin(dir string) bool {
+// isInterruptedJoin reports whether the files in dir match those that the cluster sent, which means
+// that an earlier join was interrupted.
+func (j *joiningHost) isInterruptedJoin(dir string) bool {
 	return !slices.ContainsFunc(j.bundle.Files, func(f join.File) bool {
 		have, err := os.ReadFile(filepath.Join(dir, f.Path))
 		return err == nil && !bytes.Equal(have, f.Content)
@@ -240,7 +240,7 @@ func (j *joiner) isInterruptedJoin(dir string) bool {
 // checkExistingData refuses a server that has its own data, unless the operator has specified
 // whether to keep or replace it.
 func (p *plan) checkExistingData() config.Findings {
-	j, s := p.joiner, p.serverState
+	j, s := p.joiningHost, p.serverState
 	if j == nil || s.version == "" {
 		return nil
 	}
@@ -248,7 +248,7 @@ func (p *plan) checkExistingData() config.Findings {
 	ofCluster := s.isReplica && slices.ContainsFunc(p.cfg.Nodes, func(n config.Node) bool {
 		return n.Role == cluster.DataRole && n.Name != p.cfg.Node && (n.Address.String() == s.source || string(n.Name) == s.source)
 	})
-	copied := s.empty || j.ReplaceData
+	copied := s.isEmpty || j.ReplaceData
 	switch {
 	case copied && releaseSeries(s.version) != releaseSeries(j.bundle.Primary) && j.bundle.Primary != "":
 		return config.Findings{errorFinding(about, fmt.Sprintf("it has version %s and the primary has %s, so it cannot be cloned from the cluster",
@@ -276,7 +276,7 @@ const joinPollInterval = 300 * time.Millisecond
 
 // requestAdmission asks the cluster to admit the new node and waits until it has. The cluster's
 // agents restart in place meanwhile, so some of them may not respond for a moment.
-func (j *joiner) requestAdmission(ctx context.Context) error {
+func (j *joiningHost) requestAdmission(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, j.Timeout)
 	defer cancel()
 	lastStatus := ""

@@ -78,7 +78,7 @@ func (h *testHost) prepareJoin(w join.InvitationToken, change func(*JoinOptions)
 	if change != nil {
 		change(&o)
 	}
-	h.plan.joiner = &joiner{JoinOptions: o, invitation: w, hostID: "h1",
+	h.plan.joiningHost = &joiningHost{JoinOptions: o, invitation: w, hostID: "h1",
 		bundle: join.Bundle{Cluster: "shop", Node: "db1", Primary: h.server.QueryValue(h.t, "SELECT VERSION()")}}
 }
 
@@ -115,7 +115,7 @@ func TestJoin_RefusesExistingDataWithoutFlag(t *testing.T) {
 	h.prepareJoin(w, nil)
 	h.assertRefuses("it has its own data; if the data is a copy of the cluster's")
 	h.prepareJoin(w, func(o *JoinOptions) { o.ReplaceData = true })
-	h.plan.joiner.bundle.Primary = "9.7.1"
+	h.plan.joiningHost.bundle.Primary = "9.7.1"
 	h.assertRefuses("it cannot be cloned from the cluster; install version 9.7 on this host")
 
 	h.prepareJoin(w, func(o *JoinOptions) { o.KeepData = true })
@@ -130,7 +130,7 @@ func TestJoin_RefusesExistingDataWithoutFlag(t *testing.T) {
 	}
 }
 
-func TestJoin_StopsWhenClusterRejects(t *testing.T) {
+func TestJoin_StopsIfClusterRejectsHost(t *testing.T) {
 	h := newTestHost(t, nil)
 	w := startFakeAgent(t, func(join.Request) (any, error) { return nil, errors.New("another host has used it") })
 	h.prepareJoin(w, nil)
@@ -172,7 +172,7 @@ func TestJoin_MovesFormerNodeFilesAside(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(state, "removed.json"), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, findings, err := h.plan.join(t.Context())
+	_, findings, err := h.plan.executeJoin(t.Context())
 	if err != nil || len(findings.Errors()) > 0 {
 		t.Fatal(err, findings)
 	}

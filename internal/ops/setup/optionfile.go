@@ -33,7 +33,7 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 	var unreadDir string
 	for _, dir := range p.optionDirs[own.Flavor] {
 		// The file applies to all servers of the host, so only the first cluster writes it.
-		if info, err := os.Stat(dir); err != nil || !info.IsDir() || p.unit != defaultUnit {
+		if info, err := os.Stat(dir); err != nil || !info.IsDir() || p.agentUnit != defaultUnit {
 			continue
 		}
 		next.File = filepath.Join(dir, "zz-baton.cnf")
@@ -50,7 +50,7 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 			p.addStep("write the server's options to "+file, func(context.Context) error { return atomicfile.Write(file, text, 0o644) })
 		}
 		if err != nil {
-			return found // the check before the agent's start reports that the options are unknown
+			return found // the agent's startup check reports that the options are unknown
 		}
 		start = with
 		break
@@ -60,8 +60,8 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 	severity := config.Warning
 	for _, o := range p.serverState.missingAtNextStart(wanted, start, readOnlyVariable(own.Flavor)) {
 		lines = append(lines, o.Name+" = "+o.Value)
-		// An option that SET GLOBAL provides until the next restart is not a reason to refuse a
-		// running cluster.
+		// A missing option that SET GLOBAL can provide until the next restart causes only a
+		// warning, so setup does not refuse a running cluster for it.
 		if o.TakesEffect != generate.Immediately || o.Install != "" || o.Name == "server_id" {
 			severity = config.Error
 		}
@@ -83,7 +83,7 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 	case unreadDir != "" && start.MainFile != "":
 		f.Problem += ", because it does not read " + unreadDir
 		f.Remedy = fmt.Sprintf("add the line `!includedir %s` at the end of %s", unreadDir, start.MainFile)
-	case p.unit != defaultUnit:
+	case p.agentUnit != defaultUnit:
 		f.Remedy = "add these options to the option group of this instance"
 	}
 	return append(found, f)
@@ -109,7 +109,7 @@ func (s serverState) missingAtNextStart(wanted []generate.Option, start sqlbase.
 			ok = startup.SkipReplicaStart
 		case o.TakesEffect == generate.StartupOnly || s.hasOption(o):
 		case o.Install != "": // INSTALL PLUGIN is permanent, and is used on a server with data
-			ok = !s.empty || slices.ContainsFunc(start.Args, func(a string) bool { return strings.Contains(a, o.Value) })
+			ok = !s.isEmpty || slices.ContainsFunc(start.Args, func(a string) bool { return strings.Contains(a, o.Value) })
 		default:
 			value, set := lastOptionValue(start.Args, o.Name)
 			if o.Name == "log_bin" && value != "OFF" {

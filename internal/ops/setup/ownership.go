@@ -18,20 +18,20 @@ import (
 
 // account is a user@host that exists on the server.
 type account struct {
-	user, host   string
-	plugin, hash string
-	bySocket     bool // it accepts the system user of the same name
-	locked       bool
-	expired      bool
-	privileges   map[string][]string // by object, such as *.* and baton.*
-	managed      bool                // Baton created it, and may alter and drop it
+	user, host     string
+	plugin, hash   string
+	usesSocketAuth bool // the account accepts the system user of the same name
+	locked         bool
+	expired        bool
+	privileges     map[string][]string // privileges by object, such as *.* and baton.*
+	managed        bool                // Baton created the account and may alter or drop it
 }
 
 func (a account) String() string { return sqlbase.Quote(a.user) + "@" + sqlbase.Quote(a.host) }
 
 func (a account) matchesGrantee(g sqlbase.Grantee) bool { return a.user == g.User && a.host == g.Host }
 
-func (a account) isMarked() bool { return len(a.privileges[sqlbase.ManagedSchema+".*"]) > 0 }
+func (a account) hasManagedMark() bool { return len(a.privileges[sqlbase.ManagedSchema+".*"]) > 0 }
 
 // readAccounts returns the server's accounts with the given user names.
 func (a adminClient) readAccounts(ctx context.Context, flavorName string, users []string) (all []account, err error) {
@@ -42,7 +42,7 @@ func (a adminClient) readAccounts(ctx context.Context, flavorName string, users 
 		query = `SELECT 'account', HEX(user), host, plugin, IFNULL(HEX(authentication_string), ''), plugin = 'auth_socket',
 			account_locked = 'Y', password_expired = 'Y' FROM mysql.user`
 	}
-	rows, err := a.run(ctx, query+" WHERE host <> '' AND user IN ("+sqlbase.QuoteList(users)+") ORDER BY user, host",
+	rows, err := a.runSQL(ctx, query+" WHERE host <> '' AND user IN ("+sqlbase.QuoteList(users)+") ORDER BY user, host",
 		"SELECT 'privilege', grantee, '*.*', privilege_type FROM information_schema.user_privileges WHERE privilege_type <> 'USAGE'",
 		"SELECT 'privilege', grantee, CONCAT(table_schema, '.*'), privilege_type FROM information_schema.schema_privileges WHERE table_schema IN ("+
 			sqlbase.QuoteList([]string{db.Schema, sqlbase.ManagedSchema, "performance_schema"})+")")
@@ -53,9 +53,9 @@ func (a adminClient) readAccounts(ctx context.Context, flavorName string, users 
 	for _, r := range rows {
 		switch {
 		case r[0] == "account" && len(r) == 8:
-			user, _ := hex.DecodeString(r[1]) // the server has encoded both
+			user, _ := hex.DecodeString(r[1]) // the query hex-encodes the user and the hash
 			hash, _ := hex.DecodeString(r[4])
-			found := account{user: string(user), host: r[2], plugin: r[3], hash: string(hash), bySocket: r[5] == "1",
+			found := account{user: string(user), host: r[2], plugin: r[3], hash: string(hash), usesSocketAuth: r[5] == "1",
 				locked: r[6] == "1", expired: r[7] == "1", privileges: map[string][]string{}}
 			all, byGrantee["'"+found.user+"'@'"+found.host+"'"] = append(all, found), found.privileges
 		case r[0] == "privilege" && len(r) == 4 && byGrantee[r[1]] != nil:
@@ -82,7 +82,7 @@ var defaultUsers = []string{"baton", "baton_repl", "baton_probe"}
 // The privileges alone are not evidence, because an operator's replication account has the same
 // ones.
 func markManagedAccounts(existing []account, wanted []sqlbase.Grantee, own config.Server) {
-	marked := slices.ContainsFunc(existing, account.isMarked)
+	marked := slices.ContainsFunc(existing, account.hasManagedMark)
 	setUpByEarlierVersion := true
 	for _, host := range []string{"localhost", "127.0.0.1"} {
 		setUpByEarlierVersion = setUpByEarlierVersion && slices.ContainsFunc(existing, func(a account) bool {
@@ -92,7 +92,7 @@ func markManagedAccounts(existing []account, wanted []sqlbase.Grantee, own confi
 	for i, a := range existing {
 		at := slices.IndexFunc(wanted, a.matchesGrantee)
 		switch {
-		case a.isMarked():
+		case a.hasManagedMark():
 			existing[i].managed = true
 		case !setUpByEarlierVersion || at < 0:
 		case slices.Contains(defaultUsers, a.user):
@@ -120,7 +120,7 @@ func loginAccounts(existing []account, g sqlbase.Grantee, resolvesNames bool) []
 	var best []account
 	bestRank := 0
 	for _, a := range existing {
-		rank := hostRank(a.host, g.Host, resolvesNames)
+		rank := hostMatchRank(a.host, g.Host, resolvesNames)
 		switch {
 		case a.user != g.User || rank == 0 || rank < bestRank:
 		case rank > bestRank:
@@ -134,10 +134,11 @@ func loginAccounts(existing []account, g sqlbase.Grantee, resolvesNames bool) []
 
 var hostNamePattern = regexp.MustCompile(`^[^:]*[a-zA-Z][^:]*$`)
 
-// hostRank returns how specifically an account's host matches a client: 0 if it does not.
-func hostRank(pattern, client string, resolvesNames bool) int {
+// hostMatchRank returns how specifically an account's host pattern matches a client address, or 0
+// if it does not match.
+func hostMatchRank(pattern, client string, resolvesNames bool) int {
 	const byName, byWildcard, byNetwork, exact = 1, 2, 1000, 2000
-	address, _ := netip.ParseAddr(client) // invalid for localhost, which is the socket
+	address, _ := netip.ParseAddr(client) // the address is invalid for localhost, which means the unix socket
 	if strings.EqualFold(pattern, client) {
 		return exact
 	}

@@ -14,7 +14,7 @@ import (
 type passwordMatch int
 
 const (
-	matchUnknown passwordMatch = iota // the authentication plugin is not supported here
+	passwordMatchUnknown passwordMatch = iota // the authentication plugin is not supported here
 	passwordMatches
 	passwordDiffers
 )
@@ -24,12 +24,12 @@ const (
 func (a account) comparePassword(password string) passwordMatch {
 	var same bool
 	switch {
-	case a.bySocket && password == "":
+	case a.usesSocketAuth && password == "":
 		same = true
 	case a.plugin == "unix_socket" || a.plugin == "auth_socket":
-		return matchUnknown // it depends on the system user, or on an alternative plugin
+		return passwordMatchUnknown // the login depends on the system user or on another plugin
 	case !slices.Contains([]string{"", "mysql_native_password", "caching_sha2_password", "sha256_password"}, a.plugin):
-		return matchUnknown
+		return passwordMatchUnknown
 	case a.hash == "":
 		same = password == ""
 	case strings.HasPrefix(a.hash, "*"):
@@ -38,13 +38,13 @@ func (a account) comparePassword(password string) passwordMatch {
 	case strings.HasPrefix(a.hash, "$A$") && len(a.hash) == 70: // $A$, rounds in thousands, $, salt, digest
 		thousands, err := strconv.ParseInt(a.hash[3:6], 16, 0)
 		if err != nil {
-			return matchUnknown
+			return passwordMatchUnknown
 		}
 		same = a.hash[27:] == shaCrypt([]byte(password), []byte(a.hash[7:27]), int(thousands)*1000)
 	case strings.HasPrefix(a.hash, "$5$") && len(a.hash) == 67: // $5$, salt, $, digest
 		same = a.hash[24:] == shaCrypt([]byte(password), []byte(a.hash[3:23]), 5000)
 	default:
-		return matchUnknown
+		return passwordMatchUnknown
 	}
 	if same {
 		return passwordMatches

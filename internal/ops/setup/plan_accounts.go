@@ -15,14 +15,14 @@ import (
 
 // accountPlan holds the required changes to the accounts of one server.
 type accountPlan struct {
-	own        config.Server
-	privileges sqlbase.Privileges
-	existing   []account
+	serverConfig     config.Server
+	privileges       sqlbase.Privileges
+	existingAccounts []account
 
-	statements []string
-	managed    []sqlbase.Grantee // the accounts that the statements create or update
-	passwords  []sqlbase.Grantee // the managed accounts whose password is set
-	found      config.Findings
+	statements      []string
+	managedAccounts []sqlbase.Grantee // the accounts that the statements create or update
+	passwordChanges []sqlbase.Grantee // the managed accounts whose password is set
+	findings        config.Findings
 }
 
 // planAccounts adds the step that creates or updates Baton's accounts. They are created on each
@@ -49,16 +49,16 @@ func (p *plan) planAccounts(ctx context.Context, passwords config.Passwords, own
 		wanted.ClientHosts = append(wanted.ClientHosts, at.String())
 	}
 
-	a := &accountPlan{own: own, privileges: driver.Privileges}
-	if a.existing, err = p.admin.readAccounts(ctx, own.Flavor, userNames(own)); err != nil {
+	a := &accountPlan{serverConfig: own, privileges: driver.Privileges}
+	if a.existingAccounts, err = p.admin.readAccounts(ctx, own.Flavor, userNames(own)); err != nil {
 		return nil, err
 	}
 	recognised := driver.Privileges.Grantees(wanted)
-	wanted.Writer = wanted.Probe // as in earlier versions
-	markManagedAccounts(a.existing, append(recognised, driver.Privileges.Grantees(wanted)...), own)
+	wanted.Writer = wanted.Probe // earlier versions used the probe account as the writer
+	markManagedAccounts(a.existingAccounts, append(recognised, driver.Privileges.Grantees(wanted)...), own)
 
 	// Accounts that Baton no longer logs in with must not keep an old password either.
-	for _, e := range a.existing {
+	for _, e := range a.existingAccounts {
 		i := slices.IndexFunc(grantees, func(g sqlbase.Grantee) bool { return g.User == e.user })
 		if e.managed && i >= 0 && !slices.ContainsFunc(grantees, e.matchesGrantee) &&
 			!slices.ContainsFunc(removed, func(at netip.Addr) bool { return at.String() == e.host }) {
@@ -67,17 +67,17 @@ func (p *plan) planAccounts(ctx context.Context, passwords config.Passwords, own
 	}
 	for i, g := range grantees {
 		if slices.ContainsFunc(grantees[:i], func(other sqlbase.Grantee) bool { return other.String() == g.String() }) {
-			a.report(config.Error, g.User, "the configuration gives it two different passwords",
+			a.addFinding(config.Error, g.User, "the configuration gives it two different passwords",
 				"use the same password in both files, or two different user names")
 			continue
 		}
 		a.planLogin(g, p.serverState.resolvesNames())
 	}
 
-	if len(a.managed) > 0 {
+	if len(a.managedAccounts) > 0 {
 		var users []string
 		for _, user := range userNames(own) {
-			if slices.ContainsFunc(a.managed, func(g sqlbase.Grantee) bool { return g.User == user }) {
+			if slices.ContainsFunc(a.managedAccounts, func(g sqlbase.Grantee) bool { return g.User == user }) {
 				users = append(users, user)
 			}
 		}
@@ -85,7 +85,7 @@ func (p *plan) planAccounts(ctx context.Context, passwords config.Passwords, own
 		if len(users) > 1 {
 			names = strings.Join(users[:len(users)-1], ", ") + " and " + names
 		}
-		p.addStep("create or update the accounts "+names, func(ctx context.Context) error { return p.runUnlogged(ctx, a.statements...) })
+		p.addStep("create or update the accounts "+names, func(ctx context.Context) error { return p.runWithoutBinlog(ctx, a.statements...) })
 	}
 	return a, nil
 }
@@ -104,29 +104,30 @@ func userNames(own config.Server) (names []string) {
 // none of the operator's accounts matches, because the new account would take over that account's
 // logins.
 func (a *accountPlan) planLogin(g sqlbase.Grantee, resolvesNames bool) {
-	candidates := slices.DeleteFunc(loginAccounts(a.existing, g, resolvesNames),
+	candidates := slices.DeleteFunc(loginAccounts(a.existingAccounts, g, resolvesNames),
 		func(c account) bool { return c.managed && !c.matchesGrantee(g) })
 	switch {
 	case len(candidates) == 0:
-		a.statements, a.passwords = append(a.statements, a.privileges.CreateUserSQL(g)), append(a.passwords, g)
+		a.statements, a.passwordChanges = append(a.statements, a.privileges.CreateUserSQL(g)), append(a.passwordChanges, g)
 	case !candidates[0].managed:
 		for _, c := range candidates {
-			a.verify(c, g)
+			a.verifyUnmanagedAccount(c, g)
 		}
 		return
 	case g.Password != "" && (candidates[0].expired || candidates[0].comparePassword(g.Password) != passwordMatches):
 		// An unchanged password is not set again: a password history would refuse it.
 		a.statements = append(a.statements, fmt.Sprintf("ALTER USER %s IDENTIFIED BY %s", g, sqlbase.Quote(g.Password)))
-		a.passwords = append(a.passwords, g)
+		a.passwordChanges = append(a.passwordChanges, g)
 	}
-	a.statements, a.managed = append(a.statements, g.GrantSQL()...), append(a.managed, g)
+	a.statements, a.managedAccounts = append(a.statements, g.GrantSQL()...), append(a.managedAccounts, g)
 }
 
-// verify reports the problems that prevent Baton from using the operator's account c as g.
-func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
+// verifyUnmanagedAccount reports the problems that prevent Baton from using an account that the
+// operator created in place of the account that Baton needs.
+func (a *accountPlan) verifyUnmanagedAccount(c account, g sqlbase.Grantee) {
 	key, file := a.configKeysOf(g)
 	problem := func(s config.Severity, problemText, remedy string) {
-		a.report(s, c.String(), problemText+", and Baton does not alter an account that it did not create",
+		a.addFinding(s, c.String(), problemText+", and Baton does not alter an account that it did not create",
 			remedy+"; or set "+key+" to an unused name on every node, and Baton creates its own account")
 	}
 	switch c.comparePassword(g.Password) {
@@ -134,8 +135,8 @@ func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
 		problem(config.Error, "its password is not the one in "+file,
 			fmt.Sprintf("write the account's password into that file on every node; or, to let Baton change it, run GRANT SHOW VIEW ON %s.* TO %s",
 				sqlbase.QuoteIdentifier(sqlbase.ManagedSchema), c))
-	case matchUnknown:
-		a.report(config.Warning, c.String(), "its password cannot be verified with the plugin "+c.plugin,
+	case passwordMatchUnknown:
+		a.addFinding(config.Warning, c.String(), "its password cannot be verified with the plugin "+c.plugin,
 			"run `baton config check` on every node to test the login")
 	}
 	if c.locked {
@@ -147,7 +148,7 @@ func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
 
 	g.Host = c.host
 	for _, lacks := range g.MissingPrivileges(c.privileges) {
-		if slices.ContainsFunc(a.privileges.Replica, func(n sqlbase.RequiredPrivilege) bool { return n.Privilege == lacks.Privilege }) && g.User != a.own.User {
+		if slices.ContainsFunc(a.privileges.Replica, func(n sqlbase.RequiredPrivilege) bool { return n.Privilege == lacks.Privilege }) && g.User != a.serverConfig.User {
 			problem(config.Warning, "it lacks "+lacks.Privilege+", which is needed to copy this server's data to another node", "run "+lacks.FixSQL)
 		} else {
 			problem(config.Error, "it lacks "+lacks.Privilege, "run "+lacks.FixSQL)
@@ -165,14 +166,14 @@ func (a *accountPlan) verify(c account, g sqlbase.Grantee) {
 // password file.
 func (a *accountPlan) configKeysOf(g sqlbase.Grantee) (key, file string) {
 	switch {
-	case g.IsWriter() && (g.User != a.own.Probe.User || a.own.Writer.PasswordFile != a.own.Probe.PasswordFile):
-		key, file = "server.writer.", a.own.Writer.PasswordFile
-	case g.User == a.own.Replication.User && !g.IsWriter():
-		key, file = "server.replication.", a.own.Replication.PasswordFile
-	case g.User == a.own.Probe.User:
-		key, file = "server.probe.", a.own.Probe.PasswordFile
+	case g.IsWriter() && (g.User != a.serverConfig.Probe.User || a.serverConfig.Writer.PasswordFile != a.serverConfig.Probe.PasswordFile):
+		key, file = "server.writer.", a.serverConfig.Writer.PasswordFile
+	case g.User == a.serverConfig.Replication.User && !g.IsWriter():
+		key, file = "server.replication.", a.serverConfig.Replication.PasswordFile
+	case g.User == a.serverConfig.Probe.User:
+		key, file = "server.probe.", a.serverConfig.Probe.PasswordFile
 	default:
-		key, file = "server.", a.own.PasswordFile
+		key, file = "server.", a.serverConfig.PasswordFile
 	}
 	if file == "" {
 		file = key + "password_file"
@@ -180,7 +181,7 @@ func (a *accountPlan) configKeysOf(g sqlbase.Grantee) (key, file string) {
 	return key + "user", file
 }
 
-// report adds a finding about an account, unless the same finding already exists.
-func (a *accountPlan) report(s config.Severity, account, problemText, remedy string) {
-	a.found = deduplicate(append(a.found, config.Finding{Key: "account " + account, Problem: problemText, Remedy: remedy, Severity: s}))
+// addFinding adds a finding about an account, unless the same finding already exists.
+func (a *accountPlan) addFinding(s config.Severity, account, problemText, remedy string) {
+	a.findings = deduplicate(append(a.findings, config.Finding{Key: "account " + account, Problem: problemText, Remedy: remedy, Severity: s}))
 }

@@ -35,7 +35,7 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 		return config.Findings{errorFinding(about, err.Error(), "install it, or specify the program with --client")}
 	}
 	a.secrets = passwords.ValuesToRedact()
-	s, err := a.identify(ctx)
+	s, err := a.readVersionAndVariables(ctx)
 	if err != nil {
 		return config.Findings{adminLoginFinding(about, a, err)}
 	}
@@ -56,12 +56,12 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 		}
 		return config.Findings{adminLoginFinding(about, a, err)}
 	}
-	if s, err = a.inspect(ctx, s, own.Flavor, userNames(own)); err != nil {
+	if s, err = a.readServerState(ctx, s, own.Flavor, userNames(own)); err != nil {
 		return failed(err)
 	}
 	// The binary log of a running cluster counts as data, except on a joining host that will be
 	// cloned.
-	s.empty = s.empty && (!s.hasBatonTables || p.joiner != nil)
+	s.isEmpty = s.isEmpty && (!s.hasBatonTables || p.joiningHost != nil)
 	p.admin, p.serverState = a, s
 
 	// The accounts come first, so that a password rule that cannot be checked in advance stops
@@ -73,7 +73,7 @@ func (p *plan) planServer(ctx context.Context) config.Findings {
 	if err != nil {
 		return failed(err)
 	}
-	found = append(found, accounts.found...)
+	found = append(found, accounts.findings...)
 	if isActive {
 		found = append(found, p.planOptions(ctx, own, about)...)
 	}
@@ -113,7 +113,7 @@ func (p *plan) planOptions(ctx context.Context, own config.Server, about string)
 			found = append(found, errorFinding(about, "it lacks the plugin "+plugin, "install the server's plugins, or correct plugin_dir"))
 		}
 		switch {
-		case o.Install != "" && !p.serverState.empty:
+		case o.Install != "" && !p.serverState.isEmpty:
 			live = append(live, o.Install)
 		case o.TakesEffect == generate.AfterRestart || o.Install != "":
 			restart = append(restart, o.Name)
@@ -125,10 +125,10 @@ func (p *plan) planOptions(ctx context.Context, own config.Server, about string)
 	// With systemd socket activation, a stopped server appears to be up, and any connection starts
 	// it.
 	socketUnits := preflight.ActiveSocketUnits(ctx)
-	if len(socketUnits) > 0 && (p.serverState.empty || len(restart) > 0) {
+	if len(socketUnits) > 0 && (p.serverState.isEmpty || len(restart) > 0) {
 		restart = append(restart, "systemd's socket "+strings.Join(socketUnits, ", "))
 	}
-	if len(restart) > 0 && !p.serverState.empty && !p.AllowRestart {
+	if len(restart) > 0 && !p.serverState.isEmpty && !p.AllowRestart {
 		found = append(found, errorFinding(about, fmt.Sprintf(
 			"it has data, %d clients are connected, and it needs a restart for %s",
 			p.serverState.clients, strings.Join(restart, ", ")),
@@ -142,7 +142,7 @@ func (p *plan) planOptions(ctx context.Context, own config.Server, about string)
 	found = append(found, p.planOptionFile(own, wanted, about)...)
 	if len(live) > 0 {
 		p.addStep("apply the settings that need no restart: "+strings.Join(live, "; "),
-			func(ctx context.Context) error { return p.runUnlogged(ctx, live...) })
+			func(ctx context.Context) error { return p.runWithoutBinlog(ctx, live...) })
 	}
 	if len(restart) > 0 {
 		p.addStep("restart the server for "+strings.Join(restart, ", "),
@@ -158,14 +158,14 @@ func (p *plan) planInitialRole(own config.Server) {
 	readOnly := readOnlyVariable(own.Flavor)
 	wasReadOnly := sqlbase.IsReadOnly(p.serverState.variables[readOnly])
 	switch {
-	case p.serverState.empty:
+	case p.serverState.isEmpty:
 		p.addStep("reset the binary log of the empty server and make it read-only",
 			func(ctx context.Context) error { return p.resetEmptyServer(ctx, own) })
 	case p.serverState.isReplica && p.serverState.replicas == 0 && !wasReadOnly:
 		p.addStep("make the server read-only, because it is a replica", p.sqlStep("SET GLOBAL "+readOnly+" = ON"))
-	case !wasReadOnly && p.joiner != nil: // another server is the primary
+	case !wasReadOnly && p.joiningHost != nil: // another server is the primary
 		p.addStep("make the server read-only", p.sqlStep("SET GLOBAL "+readOnly+" = ON"))
-	case !wasReadOnly && p.plansRestart() && !(p.serverState.hasBatonTables && p.agentRuns): // in a running cluster the agent decides
+	case !wasReadOnly && p.plansRestart() && !(p.serverState.hasBatonTables && p.isAgentRunning): // in a running cluster the agent decides
 		p.addStep("make the server writable again until the cluster starts",
 			p.sqlStep("SET GLOBAL "+readOnly+" = OFF", "SET GLOBAL read_only = OFF"))
 	}
@@ -174,24 +174,24 @@ func (p *plan) planInitialRole(own config.Server) {
 // resetEmptyServer resets the binary log of a server without data. A client may have written since
 // the plan was made, so it checks the server again after making it read-only.
 func (p *plan) resetEmptyServer(ctx context.Context, own config.Server) error {
-	if _, err := p.admin.run(ctx, "SET GLOBAL "+readOnlyVariable(own.Flavor)+" = ON"); err != nil {
+	if _, err := p.admin.runSQL(ctx, "SET GLOBAL "+readOnlyVariable(own.Flavor)+" = ON"); err != nil {
 		return err
 	}
-	now, err := p.admin.inspect(ctx, p.serverState, own.Flavor, userNames(own))
+	now, err := p.admin.readServerState(ctx, p.serverState, own.Flavor, userNames(own))
 	if err != nil {
 		return err
 	}
-	if !now.empty || now.hasBatonTables && p.joiner == nil {
+	if !now.isEmpty || now.hasBatonTables && p.joiningHost == nil {
 		return errors.New("the server is not empty any more, so its binary log was kept. It is read-only now: run the command again")
 	}
-	_, err = p.admin.run(ctx, resetBinlogSQL(own.Flavor, p.serverState.version)...)
+	_, err = p.admin.runSQL(ctx, resetBinlogSQL(own.Flavor, p.serverState.version)...)
 	return err
 }
 
 // sqlStep returns a step that runs the given statements as the administrator.
 func (p *plan) sqlStep(all ...string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		_, err := p.admin.run(ctx, all...)
+		_, err := p.admin.runSQL(ctx, all...)
 		return err
 	}
 }
@@ -212,13 +212,13 @@ func resetBinlogSQL(flavorName, version string) []string {
 	return []string{"RESET BINARY LOGS AND GTIDS"}
 }
 
-// runUnlogged runs statements with binary logging disabled, so that replicas do not repeat them,
-// and with super_read_only temporarily off. The statements must be idempotent, because they are
-// retried after a lock wait.
-func (p *plan) runUnlogged(ctx context.Context, statements ...string) error {
+// runWithoutBinlog runs statements with binary logging disabled, so that replicas do not repeat
+// them, and with super_read_only temporarily off. The statements must be idempotent, because they
+// are retried after a lock wait.
+func (p *plan) runWithoutBinlog(ctx context.Context, statements ...string) error {
 	for began := time.Now(); ; {
 		done := make(chan error, 1)
-		go func() { done <- p.runUnloggedOnce(ctx, statements...) }()
+		go func() { done <- p.runOnceWithoutBinlog(ctx, statements...) }()
 		interrupted, err := p.admin.killLockWaiters(ctx, done, statements)
 		if err == nil || !interrupted || time.Since(began) > lockRetryTimeout {
 			return err
@@ -226,10 +226,10 @@ func (p *plan) runUnlogged(ctx context.Context, statements ...string) error {
 	}
 }
 
-func (p *plan) runUnloggedOnce(ctx context.Context, statements ...string) error {
+func (p *plan) runOnceWithoutBinlog(ctx context.Context, statements ...string) error {
 	before, after := []string{"SET SESSION sql_log_bin = 0"}, []string{}
 	if p.serverState.variables["super_read_only"] != "" {
-		rows, err := p.admin.run(ctx, "SELECT @@global.super_read_only")
+		rows, err := p.admin.runSQL(ctx, "SELECT @@global.super_read_only")
 		if err != nil {
 			return err
 		}
@@ -239,9 +239,9 @@ func (p *plan) runUnloggedOnce(ctx context.Context, statements ...string) error 
 		}
 	}
 
-	_, err := p.admin.run(ctx, slices.Concat(before, statements)...)
+	_, err := p.admin.runSQL(ctx, slices.Concat(before, statements)...)
 	if len(after) > 0 {
-		if _, again := p.admin.run(ctx, after...); err == nil {
+		if _, again := p.admin.runSQL(ctx, after...); err == nil {
 			err = again
 		}
 	}
@@ -268,7 +268,7 @@ func (p *plan) restartServer(ctx context.Context, own config.Server, sockets []s
 	}
 	deadline := time.Now().Add(time.Minute)
 	for {
-		_, err := p.admin.run(ctx, "SELECT 1")
+		_, err := p.admin.runSQL(ctx, "SELECT 1")
 		if err == nil || time.Now().After(deadline) || ctx.Err() != nil {
 			return err
 		}

@@ -57,7 +57,7 @@ func checkWritable(path string) config.Findings {
 func isSocketListening(ctx context.Context, socket string) bool {
 	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "unix", socket)
 	if err == nil {
-		_ = c.Close() // nothing was written to it
+		_ = c.Close() // nothing was written to the connection
 	}
 	return err == nil
 }
@@ -74,7 +74,7 @@ func isPortInUse(at netip.AddrPort) bool {
 		return false
 	}
 	defer unix.Close(fd)
-	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) // as the agent's listener does
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) // the agent's listener sets the same option
 	return errors.Is(unix.Bind(fd, address), unix.EADDRINUSE)
 }
 
@@ -105,7 +105,7 @@ var globalGrantPattern = regexp.MustCompile(`^GRANT (.+) ON \*\.\* TO `)
 // checkAdministrator refuses an administrator account that cannot see all schemas and sessions,
 // grant the privileges of Baton's accounts, or change the server's settings.
 func (a adminClient) checkAdministrator(ctx context.Context, about, flavorName string, privileges sqlbase.Privileges, changesSettings bool) config.Findings {
-	rows, err := a.run(ctx, "SHOW GRANTS") // includes the active roles
+	rows, err := a.runSQL(ctx, "SHOW GRANTS") // includes the active roles
 	if err != nil {
 		return config.Findings{adminLoginFinding(about, a, err)}
 	}
@@ -148,20 +148,20 @@ func (a adminClient) checkAdministrator(ctx context.Context, about, flavorName s
 
 // checkPasswordPolicy reports the accounts whose name or password the server would reject.
 func (a *accountPlan) checkPasswordPolicy(ctx context.Context, admin adminClient, s serverState) error {
-	for _, g := range a.passwords {
+	for _, g := range a.passwordChanges {
 		key, file := a.configKeysOf(g)
-		if limit := map[string]int{flavor.MySQL: 32, flavor.MariaDB: 80}[a.own.Flavor]; utf8.RuneCountInString(g.User) > limit {
-			a.report(config.Error, g.User, fmt.Sprintf("its name is longer than %d characters", limit), "shorten "+key)
+		if limit := map[string]int{flavor.MySQL: 32, flavor.MariaDB: 80}[a.serverConfig.Flavor]; utf8.RuneCountInString(g.User) > limit {
+			a.addFinding(config.Error, g.User, fmt.Sprintf("its name is longer than %d characters", limit), "shorten "+key)
 		}
 		query, want := "", "1"
 		problem, remedy := "", "write another password into "+file+" on every node"
 		switch unmet := s.unmetPasswordRules(g.Password); {
-		case g.Password == "" && a.own.Flavor == flavor.MySQL:
+		case g.Password == "" && a.serverConfig.Flavor == flavor.MySQL:
 			query = "SELECT COUNT(*) FROM information_schema.plugins WHERE plugin_name = 'auth_socket' AND plugin_status = 'ACTIVE'"
 			problem, remedy = "it has no password, and the server lacks the plugin auth_socket", "install that plugin, or set "+file
 		case g.Password == "":
 		case len(unmet) > 0:
-			a.report(config.Error, g.User, "its password does not satisfy "+strings.Join(unmet, ", "), remedy)
+			a.addFinding(config.Error, g.User, "its password does not satisfy "+strings.Join(unmet, ", "), remedy)
 		case s.passwordRule("policy") == "STRONG":
 			query, want = "SELECT VALIDATE_PASSWORD_STRENGTH("+sqlbase.Quote(g.Password)+")", "100"
 			problem = "its password contains a word from the validate_password dictionary"
@@ -169,12 +169,12 @@ func (a *accountPlan) checkPasswordPolicy(ctx context.Context, admin adminClient
 		if query == "" {
 			continue
 		}
-		rows, err := admin.run(ctx, query)
+		rows, err := admin.runSQL(ctx, query)
 		if err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(rows, func(r []string) bool { return r[0] == want }) {
-			a.report(config.Error, g.User, problem, remedy)
+			a.addFinding(config.Error, g.User, problem, remedy)
 		}
 	}
 	return nil

@@ -53,7 +53,7 @@ func (h *testHost) setSystemdUnits(properties map[string]string) {
 	}
 }
 
-func TestPreflight_ReportsEverythingAtOnce(t *testing.T) {
+func TestPreflight_ReportsAllProblemsAtOnce(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t, nil, "--plugin-load-add=simple_password_check")
 	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
@@ -73,7 +73,7 @@ func TestPreflight_ReportsEverythingAtOnce(t *testing.T) {
 		"not 9.9", "extra_port 0, not 3307")
 }
 
-func TestPreflight_OptionFiles(t *testing.T) {
+func TestPreflight_ChecksServerOptionFiles(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t, nil)
 	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
@@ -91,7 +91,7 @@ func TestPreflight_OptionFiles(t *testing.T) {
 	h.mustSucceed()
 }
 
-func TestPreflight_MySQL(t *testing.T) {
+func TestPreflight_ReportsMySQLProblems(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t, nil, flavor.MySQL)
 	h.server.ExecUnlogged(t, "CREATE DATABASE shop", "INSTALL COMPONENT 'file://component_validate_password'",
@@ -109,7 +109,7 @@ func TestPreflight_MySQL(t *testing.T) {
 	h.assertAlwaysRefuses("its administrator lacks GRANT OPTION on *.*")
 }
 
-func TestPreflight_Versions(t *testing.T) {
+func TestPreflight_ChecksServerVersion(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t, nil, flavor.MySQL)
 	client := h.Client
@@ -181,7 +181,7 @@ func TestBinaryLog_IsResetOnlyWithoutDataOnMySQL(t *testing.T) {
 	}
 }
 
-func TestSecondCluster_NeedsItsOwnUnitAndDropIn(t *testing.T) {
+func TestSecondClusterOnHost_NeedsSeparateSystemdUnitAndDropIn(t *testing.T) {
 	t.Parallel()
 	h := newTestHost(t, nil)
 	h.server.ExecUnlogged(t, "CREATE DATABASE shop")
@@ -222,7 +222,7 @@ func TestSecondCluster_NeedsItsOwnUnitAndDropIn(t *testing.T) {
 	}
 }
 
-func TestPreflight_KernelWithoutMetaTime(t *testing.T) {
+func TestPreflight_RejectsKernelWithoutNftablesTimeMatch(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("checking nftables requires root")
 	}

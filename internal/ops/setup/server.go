@@ -21,15 +21,16 @@ type serverState struct {
 	replicas       int      // replicas that are currently connected
 	isReplica      bool     // a replication source is configured
 	source         string   // the configured source host
-	empty          bool     // the server contains no user data
+	isEmpty        bool     // the server contains no user data
 	hasBatonTables bool     // a Baton cluster has run on this server
 	persisted      []string // MySQL's SET PERSIST values, as options
-	process        proc.ID  // zero if unknown
+	process        proc.ID  // the server process; zero if unknown
 }
 
-// identify reads the global variables and the version, which works on every server version.
-func (a adminClient) identify(ctx context.Context) (s serverState, err error) {
-	rows, err := a.run(ctx, "SHOW GLOBAL VARIABLES")
+// readVersionAndVariables reads the server's global variables and version. It works on every server
+// version.
+func (a adminClient) readVersionAndVariables(ctx context.Context) (s serverState, err error) {
+	rows, err := a.runSQL(ctx, "SHOW GLOBAL VARIABLES")
 	if err != nil {
 		return s, err
 	}
@@ -44,8 +45,9 @@ func (a adminClient) identify(ctx context.Context) (s serverState, err error) {
 	return s, nil
 }
 
-// inspect reads the remaining state that the setup steps depend on, from a supported server.
-func (a adminClient) inspect(ctx context.Context, s serverState, flavorName string, own []string) (serverState, error) {
+// readServerState reads the remaining state that the setup steps depend on, from a supported
+// server.
+func (a adminClient) readServerState(ctx context.Context, s serverState, flavorName string, own []string) (serverState, error) {
 	const counts = `SELECT
 		(SELECT COUNT(*) FROM information_schema.processlist WHERE command NOT LIKE 'Binlog Dump%%' AND command NOT IN ('Daemon', 'Slave_IO', 'Slave_SQL', 'Slave_worker', 'Connect')
 			AND user NOT IN ('system user', 'event_scheduler') AND id <> CONNECTION_ID() AND user NOT IN (%s)),
@@ -54,7 +56,7 @@ func (a adminClient) inspect(ctx context.Context, s serverState, flavorName stri
 	if flavorName == flavor.MySQL {
 		status, host = "SHOW REPLICA STATUS", 1
 	}
-	rows, err := a.run(ctx, fmt.Sprintf(counts, sqlbase.QuoteList(own)), status)
+	rows, err := a.runSQL(ctx, fmt.Sprintf(counts, sqlbase.QuoteList(own)), status)
 	if err != nil {
 		return s, err
 	}
@@ -64,12 +66,12 @@ func (a adminClient) inspect(ctx context.Context, s serverState, flavorName stri
 		s.source = rows[1][host]
 	}
 	if flavorName == flavor.MySQL && sqlbase.IsOn(s.variables["performance_schema"]) {
-		if rows, err = a.run(ctx, "SELECT CONCAT('--', variable_name, '=', variable_value) FROM performance_schema.persisted_variables"); err != nil {
+		if rows, err = a.runSQL(ctx, "SELECT CONCAT('--', variable_name, '=', variable_value) FROM performance_schema.persisted_variables"); err != nil {
 			return s, err
 		}
 		s.persisted = slices.Concat(rows...)
 	}
-	if rows, err = a.run(ctx, "SELECT 1 FROM information_schema.tables WHERE table_schema = "+sqlbase.Quote(db.Schema)); err != nil {
+	if rows, err = a.runSQL(ctx, "SELECT 1 FROM information_schema.tables WHERE table_schema = "+sqlbase.Quote(db.Schema)); err != nil {
 		return s, err
 	}
 	s.hasBatonTables = len(rows) > 0
@@ -81,9 +83,9 @@ func (a adminClient) inspect(ctx context.Context, s serverState, flavorName stri
 		inSystemSchemas = `SELECT 1 FROM information_schema.innodb_tables WHERE space_type = 'Single'
 			AND (name LIKE 'mysql/%' OR name LIKE 'sys/%') AND name <> 'sys/sys_config'`
 	}
-	rows, err = a.run(ctx, append(sqlbase.UserDataQueries(own...), inSystemSchemas, "SELECT 1 FROM information_schema.events",
+	rows, err = a.runSQL(ctx, append(sqlbase.UserDataQueries(own...), inSystemSchemas, "SELECT 1 FROM information_schema.events",
 		"SELECT 1 FROM information_schema.routines WHERE routine_schema = 'test'")...)
-	s.empty = err == nil && len(rows) == 0 && !s.isReplica && s.replicas == 0
+	s.isEmpty = err == nil && len(rows) == 0 && !s.isReplica && s.replicas == 0
 	return s, err
 }
 
@@ -96,7 +98,7 @@ func (s serverState) resolvesNames() bool { return !sqlbase.IsOn(s.variables["sk
 func (s serverState) optionsToWrite(options []generate.Option, previousFile string) (lines []generate.Option) {
 	for _, o := range options {
 		chosen := slices.Contains([]string{"server_id", "bind_address", "log_bin", "slave_parallel_threads"}, o.Name) ||
-			o.Install != "" && !s.empty
+			o.Install != "" && !s.isEmpty
 		if !chosen || !s.hasOption(o) || strings.Contains(previousFile, "\n"+o.Name+" = ") {
 			lines = append(lines, o)
 		}

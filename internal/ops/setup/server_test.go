@@ -11,7 +11,7 @@ import (
 
 // Any non-zero number of applier threads lets a replica keep up, so setup keeps the operator's
 // value.
-func TestOptionsToWrite_KeepsConfiguredApplierCount(t *testing.T) {
+func TestOptionsToWrite_KeepsConfiguredApplierThreadCount(t *testing.T) {
 	options := generate.ServerOptions(flavor.MariaDB, netip.MustParseAddr("10.0.0.11"))
 	for now, want := range map[string]bool{"0": true, "16": false} {
 		lines := serverState{variables: map[string]string{"slave_parallel_threads": now}}.optionsToWrite(options, "")

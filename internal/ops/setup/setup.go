@@ -54,20 +54,20 @@ type step struct {
 // runs.
 type plan struct {
 	Options
-	cfg               *config.Config // loaded from From, or from the installed file
+	cfg               *config.Config // the configuration from From, or the installed one
 	admin             adminClient
 	serverState       serverState
 	steps             []step
 	remainingFindings config.Findings // the findings that remain after all steps
 
-	unit      string // the unit that runs the agent with this configuration; empty if unknown
-	agentRuns bool
+	agentUnit      string // the agent's systemd unit; empty if unknown
+	isAgentRunning bool
 
-	// joiner is set if this host joins a running cluster. It is nil if the host is part of a new
-	// cluster.
-	joiner *joiner
+	// joiningHost is set if this host joins a running cluster. It is nil if the host is part of a
+	// new cluster.
+	joiningHost *joiningHost
 
-	// Access to the host, which tests replace.
+	// The following fields give access to the host. Tests replace them.
 	systemctl      func(ctx context.Context, words ...string) (string, error)
 	runningAgents  func() ([]int, error) // returns the PIDs of the agents on this host
 	optionDirs     map[string][]string
@@ -111,9 +111,9 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 	if p.cfg == nil || len(found.Errors()) > 0 {
 		return found
 	}
-	p.agentRuns = isSocketListening(ctx, p.cfg.Socket())
+	p.isAgentRunning = isSocketListening(ctx, p.cfg.Socket())
 	found = append(found, p.planFileInstall(ctx)...)
-	found = append(found, p.findUnit(ctx)...)
+	found = append(found, p.findAgentUnit(ctx)...)
 	if own := p.cfg.ServerOf(p.cfg.Node); !p.cfg.IsWitness() {
 		found = append(found, p.planServer(ctx)...)
 		found = append(found, p.checkServerUnit(ctx, own)...)

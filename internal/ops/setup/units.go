@@ -36,10 +36,10 @@ func (p *plan) unitProperties(ctx context.Context, unit string) map[string]strin
 
 var configFlagPattern = regexp.MustCompile(`--config[= ](\S+)`)
 
-// findUnit finds the unit that runs the agent with this configuration. No unit is required if the
-// agent is already running.
-func (p *plan) findUnit(ctx context.Context) config.Findings {
-	p.unit = ""
+// findAgentUnit finds the systemd unit that runs the agent with this configuration. No unit is
+// required if the agent is already running.
+func (p *plan) findAgentUnit(ctx context.Context) config.Findings {
+	p.agentUnit = ""
 	own := "baton-" + p.cfg.Cluster + ".service"
 	var other string // the configuration of the default unit
 	for _, unit := range []string{defaultUnit, own, "baton@" + p.cfg.Cluster + ".service"} {
@@ -51,7 +51,7 @@ func (p *plan) findUnit(ctx context.Context) config.Findings {
 		if unit == defaultUnit {
 			other = reads
 			if _, err := p.systemctl(ctx, "cat", unit); err != nil || props["LoadState"] == "masked" {
-				p.unit = unit
+				p.agentUnit = unit
 				return config.Findings{errorFinding(unit, "systemd cannot load this unit: "+oneLine(cmp.Or(err, errMasked)),
 					"install the package, or run `make install` and `systemctl daemon-reload`; unmask it if it is masked")}
 			}
@@ -62,14 +62,14 @@ func (p *plan) findUnit(ctx context.Context) config.Findings {
 			}
 		}
 		if (unit == defaultUnit || props["LoadState"] == "loaded") && samePath(reads, p.Config) {
-			p.unit = unit
+			p.agentUnit = unit
 			return nil
 		}
 	}
-	if p.agentRuns {
+	if p.isAgentRunning {
 		return nil
 	}
-	file, _ := filepath.Abs(p.Config) // only for the message
+	file, _ := filepath.Abs(p.Config) // the absolute path is used only in the message
 	return config.Findings{errorFinding(p.Config, "no systemd unit starts an agent with this file: "+defaultUnit+" reads "+other,
 		fmt.Sprintf("copy %s to %s, add --config %s to its ExecStart, and run `systemctl daemon-reload`",
 			defaultUnit, filepath.Join(p.adminUnitDir, own), file))}
@@ -80,7 +80,7 @@ var errMasked = errors.New("it is masked")
 // samePath reports whether two paths name the same file, which need not exist.
 func samePath(a, b string) bool {
 	resolve := func(path string) string {
-		path, _ = filepath.Abs(path) // fails only without a working directory
+		path, _ = filepath.Abs(path) // Abs fails only without a working directory
 		if target, err := filepath.EvalSymlinks(path); err == nil {
 			return target
 		}
@@ -102,7 +102,7 @@ var cgroupUnitPattern = regexp.MustCompile(`(?m)/([^/\n]+\.service)$`)
 // checkServerUnit refuses server.start and server.stop if they would not act on this server.
 func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found config.Findings) {
 	remedy := "specify the server's unit in server.start and server.stop (baton init --server-unit)"
-	cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", p.serverState.process.PID)) // only for the message
+	cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", p.serverState.process.PID)) // the cgroup is used only in the message
 	if m := cgroupUnitPattern.FindSubmatch(cgroup); m != nil {
 		remedy += "; its process is in " + string(m[1])
 	}
@@ -169,7 +169,7 @@ func (p *plan) planSwitchoverDropIn(own config.Server) config.Findings {
 	}
 	text := string(template)
 	if !samePath(p.Config, p.defaultConfig) {
-		file, _ := filepath.Abs(p.Config) // fails only without a working directory
+		file, _ := filepath.Abs(p.Config) // Abs fails only without a working directory
 		if !plainPathPattern.MatchString(file) {
 			return config.Findings{errorFinding(file, "this path cannot be used in a systemd drop-in", "use a path of letters, digits and _@+./-")}
 		}
@@ -177,8 +177,8 @@ func (p *plan) planSwitchoverDropIn(own config.Server) config.Findings {
 	} else if _, err := os.Stat(filepath.Join(p.packageUnitDir, unit+".d/baton.conf")); err == nil {
 		return nil
 	}
-	if p.unit != "" {
-		text += "\n# At shutdown the server stops before its agent.\n[Unit]\nAfter=" + p.unit + "\n"
+	if p.agentUnit != "" {
+		text += "\n# At shutdown the server stops before its agent.\n[Unit]\nAfter=" + p.agentUnit + "\n"
 	}
 
 	to := filepath.Join(p.adminUnitDir, unit+".d/baton.conf")
