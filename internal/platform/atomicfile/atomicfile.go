@@ -30,7 +30,7 @@ func WriteFunc(path string, mode fs.FileMode, owner *Owner, write func(io.Writer
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) // has no effect after the rename
+	defer os.Remove(f.Name()) // remove the temporary file on failure; after the rename this has no effect
 
 	err = write(f)
 	if err == nil {
@@ -48,7 +48,7 @@ func WriteFunc(path string, mode fs.FileMode, owner *Owner, write func(io.Writer
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	return Sync(filepath.Dir(path)) // otherwise a power loss can undo the rename
+	return Sync(filepath.Dir(path)) // sync the directory, because a power loss could otherwise undo the rename
 }
 
 // Sync flushes a file, or the entries of a directory, to disk.
