@@ -8,24 +8,26 @@ import (
 )
 
 const (
-	// ioSamples is how often the counter is sampled within the limit.
-	ioSamples = 10
-	// minimumIO, in bytes between two samples, is more than a hung server writes to its error log.
-	minimumIO = 256 << 10
+	// samplesPerTimeout is how often the byte counter is sampled within the idle timeout.
+	samplesPerTimeout = 10
+	// minProgressBytes is the least I/O between two samples that counts as progress. It is more
+	// than a hung server writes to its error log.
+	minProgressBytes = 256 << 10
 )
 
-// WithIdleTimeout returns a context that ends once a counter of bytes has stood still for the limit.
+// WithIdleTimeout returns a context that is cancelled when the byte counter count shows no progress
+// for the duration limit.
 func WithIdleTimeout(ctx context.Context, limit time.Duration, count func() uint64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
 		var last uint64
-		for idle := 0; idle < ioSamples; idle++ {
-			if !Sleep(ctx, limit/ioSamples) {
+		for idle := 0; idle < samplesPerTimeout; idle++ {
+			if !Sleep(ctx, limit/samplesPerTimeout) {
 				return
 			}
 			now := count()
-			if now >= last+minimumIO {
+			if now >= last+minProgressBytes {
 				idle = -1
 			}
 			last = now

@@ -18,53 +18,54 @@ const (
 )
 
 // clockSample holds a reading of CLOCK_MONOTONIC, which NTP slews like CLOCK_BOOTTIME, and one of
-// CLOCK_MONOTONIC_RAW, which NTP does not slew. spread is an upper bound for the time between the
-// two readings.
-type clockSample struct{ slewed, raw, spread time.Duration }
+// CLOCK_MONOTONIC_RAW, which NTP does not slew. uncertainty is an upper bound for the time between
+// the two readings.
+type clockSample struct{ slewed, raw, uncertainty time.Duration }
 
 // slewFilter removes fast slewing from readings of CLOCK_BOOTTIME.
 type slewFilter struct {
-	nextSampleAt atomic.Int64 // clock reading at which the next sample is due
-	gained       atomic.Int64 // time gained by fast slewing; negative if time was lost
-	rate         atomic.Int64 // slew rate in the last interval, in parts per million
-	latest       atomic.Int64 // the highest corrected reading
+	nextSampleAt  atomic.Int64 // clock reading at which the next sample is due
+	timeGained    atomic.Int64 // time gained by fast slewing; negative if time was lost
+	rate          atomic.Int64 // slew rate in the last interval, in parts per million
+	latestReading atomic.Int64 // the highest corrected clock reading so far
 
-	mu   sync.Mutex
-	last clockSample
+	mu         sync.Mutex
+	lastSample clockSample
 }
 
-// correct returns the reading boot without the effect of fast slewing. Its results never decrease.
-func (f *slewFilter) correct(boot time.Duration, take func() clockSample) time.Duration {
+// correctReading returns the CLOCK_BOOTTIME reading boot without the effect of fast NTP slewing.
+// Its results never decrease.
+func (f *slewFilter) correctReading(boot time.Duration, take func() clockSample) time.Duration {
 	if int64(boot) >= f.nextSampleAt.Load() {
-		f.measure(boot, take)
+		f.measureSlew(boot, take)
 	}
-	now := int64(boot) - f.gained.Load()
+	now := int64(boot) - f.timeGained.Load()
 	for {
-		latest := f.latest.Load()
-		if now <= latest || f.latest.CompareAndSwap(latest, now) {
+		latest := f.latestReading.Load()
+		if now <= latest || f.latestReading.CompareAndSwap(latest, now) {
 			return time.Duration(max(now, latest))
 		}
 	}
 }
 
-func (f *slewFilter) measure(boot time.Duration, take func() clockSample) {
+func (f *slewFilter) measureSlew(boot time.Duration, take func() clockSample) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if int64(boot) < f.nextSampleAt.Load() {
 		return
 	}
 	s := take()
-	for try := 0; try < 2 && s.spread > maxSampleSpread; try++ { // the thread was interrupted
+	for try := 0; try < 2 && s.uncertainty > maxSampleSpread; try++ { // take the sample again if the thread was interrupted between the clock readings
 		s = take()
 	}
-	elapsed := s.raw - f.last.raw
-	gained := s.slewed - f.last.slewed - elapsed
+	elapsed := s.raw - f.lastSample.raw
+	gained := s.slewed - f.lastSample.slewed - elapsed
 	rate := 0.0
-	if f.last.raw != 0 && gained.Abs() > time.Duration(normalSlew*float64(elapsed))+s.spread+f.last.spread {
-		f.gained.Add(int64(gained))
+	if f.lastSample.raw != 0 && gained.Abs() > time.Duration(normalSlew*float64(elapsed))+s.uncertainty+f.lastSample.uncertainty {
+		f.timeGained.Add(int64(gained))
 		rate = float64(gained) / float64(max(elapsed, 1))
 	}
-	f.last = s
+	f.lastSample = s
 	f.rate.Store(int64(rate * 1e6))
 	f.nextSampleAt.Store(int64(boot + sampleInterval))
 }

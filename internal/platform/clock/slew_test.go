@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestSlewFilter(t *testing.T) {
+func TestSlewFilter_RemovesFastNTPSlewing(t *testing.T) {
 	const lease, step = 2 * time.Second, 3 * time.Millisecond
 	for name, c := range map[string]struct {
 		slew float64
@@ -19,7 +19,7 @@ func TestSlewFilter(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var f slewFilter
 			s := clockSample{slewed: time.Hour, raw: time.Minute}
-			read := func() time.Duration { return f.correct(s.slewed, func() clockSample { return s }) }
+			read := func() time.Duration { return f.correctReading(s.slewed, func() clockSample { return s }) }
 			began := read()
 			last := began
 			for range lease / step {
@@ -41,12 +41,12 @@ func TestSlewFilter(t *testing.T) {
 	}
 }
 
-func TestSlewFilter_KeepsSuspension(t *testing.T) {
+func TestSlewFilter_CountsTimeWhileHostIsSuspended(t *testing.T) {
 	var f slewFilter
 	s := clockSample{slewed: time.Minute, raw: time.Minute}
 	take := func() clockSample { return s }
-	began := f.correct(time.Minute, take)
-	if got := f.correct(time.Minute+time.Hour, take) - began; got != time.Hour {
+	began := f.correctReading(time.Minute, take)
+	if got := f.correctReading(time.Minute+time.Hour, take) - began; got != time.Hour {
 		t.Errorf("a suspension of an hour counts as %v", got)
 	}
 }

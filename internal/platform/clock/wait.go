@@ -36,14 +36,16 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// started is the origin of the ticks. It differs between agents, so that they do not all
-// poll a shared store at the same moment.
-var started = time.Now()
+// processStartTime is the origin of the polling ticks. It differs between agents, so that they do
+// not all poll a shared store at the same moment.
+var processStartTime = time.Now()
 
-// UntilTick returns the time until the next multiple of period since the process started:
-// more than zero, and at most period. Polls that wait for it wake the process together, and
-// waking is most of what an idle agent costs. It is not for timeouts or back-off.
-func UntilTick(period time.Duration) time.Duration { return untilTick(time.Since(started), period) }
+// UntilTick returns the time until the next multiple of period since the process started. The
+// result is more than zero and at most period. Pollers that use it wake the process at the same
+// moment, which saves most of an idle agent's CPU time. Do not use it for timeouts or backoff.
+func UntilTick(period time.Duration) time.Duration {
+	return untilTick(time.Since(processStartTime), period)
+}
 
 func untilTick(elapsed, period time.Duration) time.Duration {
 	if period <= 0 || elapsed < 0 {

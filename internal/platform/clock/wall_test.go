@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestWall_AddsOffsetFromFile(t *testing.T) {
+func TestWallClock_AddsOffsetFromFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "ahead")
 	wall := Wall(file)
 	for _, tt := range []struct {
