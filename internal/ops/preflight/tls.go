@@ -18,7 +18,7 @@ func (s ServerInspector) tlsPolicy(n config.Node) *dbtls.Client {
 	if !r.TLS {
 		return &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Preferred)}
 	}
-	return &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Required), CA: r.CA, Addresses: []netip.Addr{n.Address}, CheckFirst: true}
+	return &dbtls.Client{Mode: dbtls.FixedMode(dbtls.Required), CA: r.CA, Addresses: []netip.Addr{n.Address}, VerifyBeforeLogin: true}
 }
 
 // certificateProblem explains why replicas could not use the configured TLS with the local server.
@@ -42,7 +42,7 @@ func (s ServerInspector) certificateProblem(ctx context.Context, driver db.Serve
 // login is refused, it retries with a client certificate, which the account may require.
 func (s ServerInspector) checkReplicationLogin(ctx context.Context, n config.Node, address string) []config.PrivilegeProblem {
 	tls := s.tlsPolicy(n)
-	tls.CheckFirst = false // the login as the probe account has just verified the server
+	tls.VerifyBeforeLogin = false // the login as the probe account has just verified the server
 	problems := s.checkReplicationAccount(ctx, address, tls)
 	if len(problems) == 0 {
 		return nil

@@ -55,19 +55,19 @@ func FixedMode(m Mode) func() Mode { return func() Mode { return m } }
 
 // Client opens connections to one server. A nil Client uses plain text.
 type Client struct {
-	Mode func() Mode // called for each connection
+	Mode func() Mode // Mode returns the TLS mode; it is called for each connection
 	// CA is the file of the CA that must have signed the server's certificate. The certificate must
 	// be valid for one of Addresses. If CA is empty, any certificate is accepted.
 	CA        string
 	Addresses []netip.Addr
 	// Cert and Key are the files of the client certificate. If they are empty, none is presented.
 	Cert, Key string
-	// CheckFirst verifies the certificate over an anonymous connection before every login. It is
-	// for short-lived clients, which cannot remember a failed handshake.
-	CheckFirst bool
+	// VerifyBeforeLogin verifies the server's certificate over an anonymous connection before every
+	// login. It is for short-lived clients, which cannot remember a failed handshake.
+	VerifyBeforeLogin bool
 
-	tlsDemanded     atomic.Bool // the server has refused a login in plain text
-	handshakeFailed atomic.Bool // the last handshake failed
+	serverRequiresTLS atomic.Bool // the server has refused a login in plain text
+	handshakeFailed   atomic.Bool // the last handshake failed
 }
 
 // Connector returns a connector for cfg that applies the client's policy.
@@ -80,18 +80,18 @@ func (c *Client) Connector(cfg *mysql.Config) (driver.Connector, error) {
 }
 
 type connector struct {
-	driver.Connector // plain text
+	driver.Connector // the embedded connector opens unencrypted connections
 	client           *Client
 	cfg              *mysql.Config
 }
 
 func (k connector) Connect(ctx context.Context) (driver.Conn, error) {
 	c, mode := k.client, k.client.Mode()
-	if mode == OnDemand && !c.tlsDemanded.Load() {
+	if mode == OnDemand && !c.serverRequiresTLS.Load() {
 		conn, err := k.Connector.Connect(ctx)
 		refusal, is := errors.AsType[*mysql.MySQLError](err)
 		if is && (refusal.Number == erAccessDenied || refusal.Number == erSecureTransportRequired) {
-			c.tlsDemanded.Store(true) // for the next login: a retry now would count twice toward max_password_errors
+			c.serverRequiresTLS.Store(true) // use TLS at the next login; a retry now would count twice toward max_password_errors
 		}
 		return conn, err
 	}
@@ -104,7 +104,7 @@ func (k connector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 
 	verify := func(chain []*x509.Certificate) error { return Verify(ctx, chain, c.CA, c.Addresses...) }
-	if c.CheckFirst || c.handshakeFailed.Load() {
+	if c.VerifyBeforeLogin || c.handshakeFailed.Load() {
 		anonymous := k.cfg.Clone()
 		anonymous.User, anonymous.Passwd = "", ""
 		chain, err := FetchCertificates(ctx, anonymous)
@@ -158,7 +158,7 @@ func (c *Client) connect(ctx context.Context, cfg *mysql.Config, verify func([]*
 func FetchCertificates(ctx context.Context, cfg *mysql.Config) (chain []*x509.Certificate, err error) {
 	conn, err := new(Client).connect(ctx, cfg, func(c []*x509.Certificate) error { chain = c; return nil }, true)
 	if err == nil {
-		_ = conn.Close() // the chain is valid either way
+		_ = conn.Close() // a close error does not affect the certificate chain
 		return chain, nil
 	}
 	// Errors that precede the greeting, such as a blocked host, have no SQL state.

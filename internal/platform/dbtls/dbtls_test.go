@@ -85,7 +85,7 @@ func TestExtraPort_UsesTLS(t *testing.T) {
 	}
 }
 
-func TestClient(t *testing.T) {
+func TestClient_AppliesEachTLSMode(t *testing.T) {
 	dir := writeCerts(t)
 	ca, otherCA := filepath.Join(dir, "ca.crt"), filepath.Join(writeCerts(t), "ca.crt")
 	withTLS := dbtest.Start(t, dbtest.Options{Args: []string{"--ssl", "--ssl-cert=" + filepath.Join(dir, "server.crt"),

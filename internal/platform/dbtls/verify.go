@@ -41,7 +41,7 @@ func verifyChain(ctx context.Context, chain []*x509.Certificate, ca string, addr
 	}
 	if _, err := chain[0].Verify(o); err != nil {
 		if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.Expired {
-			return errors.New("it has expired or is not valid yet") // crypto/x509 would include the current time in the text
+			return errors.New("the certificate has expired or is not valid yet") // crypto/x509 would include the current time in the text
 		}
 		return err
 	}
