@@ -11,10 +11,10 @@ type Feature string
 
 // The features whose absence tests can emulate.
 const (
-	Pidfd       Feature = "pidfd"        // pidfd_open, Linux 5.3
-	MetaTime    Feature = "meta-time"    // nftables: meta time, Linux 5.4
-	SetConcat   Feature = "set-concat"   // nftables: NFT_SET_CONCAT, Linux 5.7
-	FilterChain Feature = "filter-chain" // nftables: filter chains, which the gate requires
+	Pidfd       Feature = "pidfd"        // the pidfd_open system call, added in Linux 5.3
+	MetaTime    Feature = "meta-time"    // the nftables "meta time" match, added in Linux 5.4
+	SetConcat   Feature = "set-concat"   // nftables sets with NFT_SET_CONCAT, added in Linux 5.7
+	FilterChain Feature = "filter-chain" // nftables filter chains, which the firewall gate requires
 )
 
 // MissingFeaturesEnv is the environment variable in which tests list the features to emulate as

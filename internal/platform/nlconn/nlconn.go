@@ -132,7 +132,7 @@ func (c *Conn) receive(f func(unix.NlMsghdr, []byte) (last bool, err error)) err
 				Pid:   binary.NativeEndian.Uint32(m[12:]),
 			}
 			if h.Len < unix.SizeofNlMsghdr || int(h.Len) > len(m) {
-				return fmt.Errorf("netlink message of %d bytes in a datagram of %d", h.Len, len(m))
+				return fmt.Errorf("invalid netlink message length %d in a datagram of %d bytes", h.Len, len(m))
 			}
 			last, err := f(h, m[unix.SizeofNlMsghdr:h.Len])
 			if last || err != nil {
@@ -143,9 +143,9 @@ func (c *Conn) receive(f func(unix.NlMsghdr, []byte) (last bool, err error)) err
 	}
 }
 
-// drain discards the rest of a response. The kernel has queued all of it before the send call
-// returns.
-func (c *Conn) drain() {
+// discardUnread discards the rest of a netlink response. The kernel has queued all of it before the
+// send call returns.
+func (c *Conn) discardUnread() {
 	for {
 		if _, _, err := unix.Recvfrom(c.fd, c.buf, unix.MSG_DONTWAIT); err != nil && !errors.Is(err, unix.EINTR) {
 			return
@@ -164,12 +164,12 @@ func (c *Conn) Exchange(ctx context.Context, msgs []netlink.Message,
 	if err != nil {
 		return err
 	}
-	c.drain()
+	c.discardUnread()
 	if err := c.send(wire); err != nil {
 		return fmt.Errorf("send to the kernel: %w", err)
 	}
 	if err = c.receive(f); err != nil {
-		c.drain()
+		c.discardUnread()
 	}
 	return err
 }
@@ -208,7 +208,7 @@ func (c *Conn) Query(ctx context.Context, request netlink.Message, f func(body [
 }
 
 // ErrDumpInterrupted means that the data changed during a dump. The caller should repeat the dump.
-var ErrDumpInterrupted = errors.New("the dump was interrupted by a change")
+var ErrDumpInterrupted = errors.New("the netlink dump was interrupted by a concurrent change")
 
 // DecodeError decodes the body of an NLMSG_ERROR or NLMSG_DONE message. It returns nil if the
 // kernel reports success. The error includes the kernel's message text, if there is one.
@@ -249,7 +249,7 @@ func RunInNamespace(namespace int, f func() error) error {
 	}
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
+		runtime.LockOSThread() // the thread is never unlocked, so it ends with the goroutine
 		if err := unix.Setns(namespace, unix.CLONE_NEWNET); err != nil {
 			done <- fmt.Errorf("enter the network namespace: %w", err)
 			return
