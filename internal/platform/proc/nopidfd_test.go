@@ -6,7 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
-func TestWithoutPidfd(t *testing.T) {
+func TestWatchAndSignal_WorkWithoutPidfd(t *testing.T) {
 	t.Setenv(nlconn.MissingFeaturesEnv, string(nlconn.Pidfd))
 	t.Run("stopped and running", TestWatch_ReportsStopAndContinue)
 	t.Run("zombie", TestZombie_CountsAsGone)

@@ -31,7 +31,7 @@ var ErrGone = errors.New("the process has exited")
 type ID struct {
 	PID   int
 	Start uint64 // start time in clock ticks since boot: field 22 in proc_pid_stat(5)
-	Boot  string // /proc/sys/kernel/random/boot_id
+	Boot  string // the host's boot ID, from /proc/sys/kernel/random/boot_id
 }
 
 // String returns "pid@start@boot".
@@ -51,7 +51,7 @@ func Identify(pid int) (ID, error) {
 	if err != nil {
 		return ID{}, fmt.Errorf("identify process %d: %w", pid, err)
 	}
-	return ID{PID: pid, Start: st.start, Boot: string(bytes.TrimSpace(boot))}, nil
+	return ID{PID: pid, Start: st.startTicks, Boot: string(bytes.TrimSpace(boot))}, nil
 }
 
 // FindBySocket returns the process that listens on a Unix socket. It connects and disconnects,

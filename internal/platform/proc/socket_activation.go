@@ -70,7 +70,7 @@ func listeningSocketInode(path string) (inode string, err error) {
 	for lines.Scan() {
 		f := strings.SplitN(strings.Join(strings.Fields(lines.Text()), " "), " ", 8)
 		if len(f) < 8 {
-			continue // unnamed socket
+			continue // skip sockets that have no path
 		}
 		flags, err := strconv.ParseUint(f[3], 16, 64)
 		if err == nil && flags&soAcceptCon != 0 && resolveSymlinks(f[7]) == want {

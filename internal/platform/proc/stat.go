@@ -12,18 +12,18 @@ import (
 
 // Process flags from linux/sched.h, in field 9 of /proc/PID/stat.
 const (
-	pfExiting      = 0x4   // PF_EXITING: in do_exit, its memory is being freed
-	pfPostCoredump = 0x8   // PF_POSTCOREDUMP, Linux 5.16: waits for another thread's core dump
-	pfDumpCore     = 0x200 // PF_DUMPCORE: writes the core dump
-	pfSignaled     = 0x400 // PF_SIGNALED: killed by a signal
+	pfExiting      = 0x4   // PF_EXITING: the process is exiting and its memory is being freed
+	pfPostCoredump = 0x8   // PF_POSTCOREDUMP (Linux 5.16): the thread waits for another thread's core dump
+	pfDumpCore     = 0x200 // PF_DUMPCORE: the thread is writing a core dump
+	pfSignaled     = 0x400 // PF_SIGNALED: the process was killed by a signal
 )
 
 // procStat holds the fields of /proc/PID/stat that this package uses. See proc_pid_stat(5).
 type procStat struct {
-	state   byte
-	flags   uint64
-	start   uint64
-	threads int
+	state      byte
+	flags      uint64
+	startTicks uint64
+	threads    int
 }
 
 // isExiting reports whether the process is terminating, although it may still have its PID, memory
@@ -60,7 +60,7 @@ func parseStat(b []byte) (procStat, error) {
 	if open < 0 || end < open {
 		return procStat{}, fmt.Errorf("read process state %.40q: no program name", b)
 	}
-	const first = 3 // the field that follows the name
+	const first = 3 // number of the first field after the program name
 	fields := bytes.Fields(b[end+1:])
 	if len(fields) <= 22-first {
 		return procStat{}, fmt.Errorf("read process state: only %d fields after the program name", len(fields))
@@ -77,5 +77,5 @@ func parseStat(b []byte) (procStat, error) {
 	if err != nil {
 		return procStat{}, fmt.Errorf("read process state: threads: %w", err)
 	}
-	return procStat{state: fields[0][0], flags: flags, start: start, threads: threads}, nil
+	return procStat{state: fields[0][0], flags: flags, startTicks: start, threads: threads}, nil
 }

@@ -72,7 +72,7 @@ func (t *fdTicker) wait() {
 // stop ends the current wait and makes all later waits return immediately.
 func (t *fdTicker) stop() { _ = t.file.SetReadDeadline(expiredDeadline()) }
 
-func (t *fdTicker) close() { _ = t.file.Close() } // no written data can be lost
+func (t *fdTicker) close() { _ = t.file.Close() } // ignore the close error, because a timer has no data to lose
 
 // newPollableFile wraps a descriptor in a file that the Go network poller waits on, so that no
 // thread blocks in the kernel for it. It closes the descriptor on failure.

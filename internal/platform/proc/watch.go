@@ -21,12 +21,12 @@ type Kind string
 // The process states that Watch reports.
 const (
 	Running Kind = "running"
-	Stopped Kind = "stopped" // by SIGSTOP or a debugger; sockets stay open but do not respond
+	Stopped Kind = "stopped" // SIGSTOP or a debugger stopped the process; its sockets stay open but do not respond
 	// Exiting means that the process is terminating but still exists. A killed process frees its
 	// memory (about 90 ms per GiB) before its sockets close and its pidfd fires. A crashed process
 	// first writes its core dump.
 	Exiting Kind = "exiting"
-	Gone    Kind = "gone" // exited; may be a zombie, which holds only its PID
+	Gone    Kind = "gone" // the process has exited, but may remain as a zombie
 )
 
 // Event is one change of a process's state.
@@ -72,20 +72,20 @@ func Watch(ctx context.Context, id ID, interval func() time.Duration) (<-chan Ev
 }
 
 type watcher struct {
-	id       ID
-	pidfd    *os.File // nil if the exit is detected by polling
-	ticker   *fdTicker
-	interval func() time.Duration
-	statFD   int
-	buf      [1024]byte
-	last     Kind
-	events   chan Event
-	exited   chan struct{} // closed when the pidfd reports the exit
+	id        ID
+	pidfd     *os.File // the process's pidfd; nil if its exit is detected by polling
+	ticker    *fdTicker
+	interval  func() time.Duration
+	statFD    int
+	buf       [1024]byte
+	lastState Kind
+	events    chan Event
+	exited    chan struct{} // closed when the pidfd reports the exit
 }
 
 func (w *watcher) close() {
 	if w.pidfd != nil {
-		_ = w.pidfd.Close() // no written data can be lost
+		_ = w.pidfd.Close() // ignore the close error, because a pidfd has no data to lose
 	}
 	if w.ticker != nil {
 		w.ticker.close()
@@ -100,13 +100,13 @@ func (w *watcher) run(ctx context.Context) {
 		var waiting sync.WaitGroup
 		waiting.Go(w.waitForExit)
 		defer waiting.Wait()
-		defer func() { _ = w.pidfd.SetReadDeadline(expiredDeadline()) }() // ends waitForExit
+		defer func() { _ = w.pidfd.SetReadDeadline(expiredDeadline()) }() // an expired deadline makes waitForExit return
 	}
 	defer context.AfterFunc(ctx, w.ticker.stop)()
 	for ctx.Err() == nil {
 		kind := w.poll()
-		if kind != w.last {
-			w.last = kind
+		if kind != w.lastState {
+			w.lastState = kind
 			select {
 			case w.events <- Event{Kind: kind, At: clock.Now()}:
 			case <-ctx.Done():
@@ -152,15 +152,15 @@ func (w *watcher) poll() Kind {
 	case errors.Is(err, unix.ESRCH):
 		return Exiting // the main thread was reaped; the pidfd will fire next
 	case err != nil:
-		return w.last // an unknown error does not prove a change
+		return w.lastState // an unknown error does not prove a change
 	}
 	st, err := parseStat(w.buf[:n])
 	switch {
 	case err != nil:
-		return w.last
-	case w.pidfd == nil && (st.start != w.id.Start || st.isDead() && st.threads <= 1):
-		return Gone // count threads: the main thread is a zombie while others still exit
-	case st.isExiting() || st.start != w.id.Start:
+		return w.lastState
+	case w.pidfd == nil && (st.startTicks != w.id.Start || st.isDead() && st.threads <= 1):
+		return Gone // check the thread count, because the main thread is a zombie while other threads still exit
+	case st.isExiting() || st.startTicks != w.id.Start:
 		return Exiting
 	case st.isStopped():
 		return Stopped
