@@ -27,7 +27,7 @@ func tryOnThread() error {
 		defer runtime.UnlockOSThread()
 		return tryScheduling()
 	}
-	if err := setRR(0, Priority, 0); err != nil {
+	if err := setRoundRobinPriority(0, Priority, 0); err != nil {
 		return explainSchedulingError(err)
 	}
 	return nil

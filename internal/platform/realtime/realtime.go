@@ -23,8 +23,8 @@ const Priority = 10
 
 // Permissions reports what the host permits. A nil error means permitted.
 type Permissions struct {
-	Scheduling error // SCHED_RR for all threads
-	Memory     error // locked memory, so that the process never waits for paging
+	Scheduling error // why SCHED_RR is not permitted for all threads, or nil
+	Memory     error // why memory cannot be locked to avoid paging delays, or nil
 }
 
 // Enable requests real-time priority and locked memory. Each request succeeds or fails
@@ -58,7 +58,7 @@ func scheduleAllThreads() error {
 				continue
 			}
 			changed = true
-			if err := setRR(t.ID, Priority, 0); err != nil && !errors.Is(err, unix.ESRCH) {
+			if err := setRoundRobinPriority(t.ID, Priority, 0); err != nil && !errors.Is(err, unix.ESRCH) {
 				return explainSchedulingError(err)
 			}
 		}
@@ -70,7 +70,7 @@ func scheduleAllThreads() error {
 	return fmt.Errorf("put all threads under SCHED_RR %d: new threads without it still appeared after %d passes", Priority, maxSchedulePasses)
 }
 
-func setRR(tid, priority int, flags uint64) error {
+func setRoundRobinPriority(tid, priority int, flags uint64) error {
 	return unix.SchedSetAttr(tid, &unix.SchedAttr{
 		Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: uint32(priority), Flags: flags,
 	}, 0)

@@ -49,12 +49,12 @@ func startOnThread(cmd *exec.Cmd) error {
 		defer runtime.UnlockOSThread()
 		return cmd.Start() // there is no real-time priority to inherit
 	}
-	if err := setRR(0, int(attr.Priority), unix.SCHED_FLAG_RESET_ON_FORK); err != nil {
+	if err := setRoundRobinPriority(0, int(attr.Priority), unix.SCHED_FLAG_RESET_ON_FORK); err != nil {
 		runtime.UnlockOSThread()
 		return fmt.Errorf("start program %s at normal priority: %w", cmd.Path, err)
 	}
 	startErr := cmd.Start()
-	if err := setRR(0, int(attr.Priority), 0); err == nil {
+	if err := setRoundRobinPriority(0, int(attr.Priority), 0); err == nil {
 		runtime.UnlockOSThread()
 	}
 	return startErr
