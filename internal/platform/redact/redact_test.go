@@ -6,7 +6,7 @@ import (
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
-func TestCredentials(t *testing.T) {
+func TestCredentials_AreRedacted(t *testing.T) {
 	for text, want := range map[string]string{
 		"http://baton:p@ss@prom:9090/x":             "http://baton:(secret)@prom:9090/x",
 		"https://h/set?accessToken=abc&id=1":        "https://h/set?accessToken=(secret)&id=1",
@@ -35,13 +35,13 @@ func TestCredentials_KeepsTemplatesAndProse(t *testing.T) {
 	}
 }
 
-func TestSecrets_OverlappingSecrets(t *testing.T) {
+func TestSecrets_RedactsOverlappingSecrets(t *testing.T) {
 	if got := redact.Secrets("abc abcdef", []string{"", "abc", "abcdef"}); got != "(secret) (secret)" {
 		t.Errorf("got %q", got)
 	}
 }
 
-func TestStatement(t *testing.T) {
+func TestStatement_IsTruncatedAtFirstLiteral(t *testing.T) {
 	for sql, want := range map[string]string{
 		"":                                         "",
 		"FLUSH TABLES\n WITH READ LOCK":            "FLUSH TABLES WITH READ LOCK",
@@ -59,7 +59,7 @@ func TestStatement(t *testing.T) {
 	}
 }
 
-func TestServerMessage(t *testing.T) {
+func TestServerMessage_OmitsRowValues(t *testing.T) {
 	for _, tt := range []struct {
 		code          int
 		message, want string
@@ -74,7 +74,7 @@ func TestServerMessage(t *testing.T) {
 	}
 }
 
-func TestApplierError(t *testing.T) {
+func TestApplierError_OmitsRowValues(t *testing.T) {
 	const hint = "; SHOW REPLICA STATUS on that server has the full message"
 	for _, tt := range []struct {
 		code          int

@@ -60,7 +60,7 @@ var (
 // ApplierError describes a replica's Last_SQL_Error without the key values and the statement
 // that the server quotes in it.
 func ApplierError(code int, message string) string {
-	event := failedRowEvent.FindStringSubmatch(message) // followed by every warning of the event
+	event := failedRowEvent.FindStringSubmatch(message) // the server appends every warning of the row event to this message
 	if event == nil && slices.Contains(valueFreeErrors, code) {
 		head, _, _ := strings.Cut(message, " Query: ")
 		return fmt.Sprintf("error %d: %s", code, head)
