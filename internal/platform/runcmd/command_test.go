@@ -23,7 +23,7 @@ func shellCommand(script string) runcmd.Command {
 		Env: []string{"BATON_X=1"}, Secrets: []string{"hunter2"}}
 }
 
-func TestRun_InputEnvironmentAndOutput(t *testing.T) {
+func TestRun_PassesInputAndEnvironmentAndReturnsOutput(t *testing.T) {
 	t.Setenv("AGENTS_OWN", "x")
 	c := shellCommand(`cat; echo " $BATON_X $AGENTS_OWN $PWD"; echo oops >&2`)
 	c.Input = []byte(`{"epoch":7}`)
@@ -41,7 +41,7 @@ func TestRun_TruncatesAndRedactsOutput(t *testing.T) {
 	}
 }
 
-func TestRun_StartErrors(t *testing.T) {
+func TestRun_ReportsStartErrors(t *testing.T) {
 	dir := t.TempDir()
 	plain, broken := filepath.Join(dir, "plain"), filepath.Join(dir, "broken")
 	for path, mode := range map[string]os.FileMode{plain: 0o644, broken: 0o755} {
@@ -141,7 +141,7 @@ func TestRun_DoesNotWaitForBackgroundChild(t *testing.T) {
 	}
 }
 
-func TestOutput(t *testing.T) {
+func TestOutput_ReturnsFullOutputUpToLimit(t *testing.T) {
 	got, err := shellCommand(`i=0; while [ $i -lt 2000 ]; do echo "  $i"; i=$((i+1)); done`).Output(t.Context())
 	if err != nil || strings.Count(got, "\n") != 2000 || !strings.HasPrefix(got, "  0\n  1\n") {
 		t.Errorf("%d lines, %.20q, %v", strings.Count(got, "\n"), got, err)

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestRun_RemovesSecretsOfTheContext(t *testing.T) {
+func TestRun_RedactsContextSecretsFromOutput(t *testing.T) {
 	ctx := WithSecrets(t.Context(), func() []string { return []string{"hunter2"} })
 	for name, output := range map[string]string{
 		"known secret":       "hunter2",
