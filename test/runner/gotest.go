@@ -159,7 +159,7 @@ func (j job) run(o testOptions, out io.Writer) ([]skip, error) {
 	args := []string{"test", "-json", "-vet=off", fmt.Sprintf("-race=%t", j.race), "./" + j.pkg}
 	cmd := goCommand(j.race, slices.Concat(args, j.tests.flags(), o.goFlags)...)
 	if slices.Contains(basicParts, o.part) {
-		cmd.Env = append(cmd.Env, testsuite.BasicVar+"=1")
+		cmd.Env = append(cmd.Env, testsuite.BasicSuiteEnv+"=1")
 	}
 	r := newReport(j.pkg, o.verbose, out)
 	cmd.Stdout, cmd.Stderr = r, r

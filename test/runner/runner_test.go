@@ -19,11 +19,11 @@ import (
 
 func TestFlavors(t *testing.T) {
 	for _, name := range []string{"mariadb", "mysql", "mysql-8"} {
-		t.Run(name, func(t *testing.T) { t.Log("ran", t.Name(), "basic="+os.Getenv("` + testsuite.BasicVar + `")) })
+		t.Run(name, func(t *testing.T) { t.Log("ran", t.Name(), "basic="+os.Getenv("` + testsuite.BasicSuiteEnv + `")) })
 	}
 }
 
-func TestPlain(t *testing.T)   { t.Log("ran", t.Name(), "basic="+os.Getenv("` + testsuite.BasicVar + `")) }
+func TestPlain(t *testing.T)   { t.Log("ran", t.Name(), "basic="+os.Getenv("` + testsuite.BasicSuiteEnv + `")) }
 func TestSkipped(t *testing.T) { t.Log("unrelated"); t.Skip("lacks a prerequisite:\nneeds root") }
 `
 
@@ -44,7 +44,7 @@ func enterDirectory(t *testing.T, files map[string]string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	t.Setenv(skipLogVar, "")
-	t.Setenv(testsuite.BasicVar, "")
+	t.Setenv(testsuite.BasicSuiteEnv, "")
 	for name, text := range files {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			t.Fatal(err)

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// BasicVar is the environment variable that is set while the tests of `make test` run.
-const BasicVar = "BATON_BASIC_SUITE"
+// BasicSuiteEnv is the environment variable that is set while the tests of `make test` run.
+const BasicSuiteEnv = "BATON_BASIC_SUITE"
 
 // basicPrograms are the programs that tests search for and `make test` installs.
 var basicPrograms = []string{"ip", "nft"}
@@ -20,7 +20,7 @@ var basicPrograms = []string{"ip", "nft"}
 // would not run it either.
 func CheckProgramAllowed(t testing.TB, program string) {
 	t.Helper()
-	if os.Getenv(BasicVar) != "" && !slices.Contains(basicPrograms, program) {
+	if os.Getenv(BasicSuiteEnv) != "" && !slices.Contains(basicPrograms, program) {
 		t.Fatalf("this test needs %s, which make test does not install: assign it to make test-system in test/runner/plan.go",
 			program)
 	}

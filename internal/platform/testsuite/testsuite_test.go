@@ -17,11 +17,11 @@ func (r *failureRecorder) Fatalf(format string, args ...any) {
 
 func TestCheckProgramAllowed_RejectsThirdPartyProgramsInBasicSuite(t *testing.T) {
 	r := &failureRecorder{TB: t}
-	t.Setenv(BasicVar, "")
+	t.Setenv(BasicSuiteEnv, "")
 	if CheckProgramAllowed(r, "haproxy"); r.failure != "" {
 		t.Errorf("failed outside make test: %s", r.failure)
 	}
-	t.Setenv(BasicVar, "1")
+	t.Setenv(BasicSuiteEnv, "1")
 	if CheckProgramAllowed(r, "ip"); r.failure != "" {
 		t.Errorf("failed for a program that make test installs: %s", r.failure)
 	}
