@@ -32,7 +32,7 @@ type Agents struct {
 	once        sync.Once
 	http        http.Client
 	mu          sync.Mutex
-	lastPrimary string // host that was the primary at the last poll
+	lastPrimary string // lastPrimary is the host that was the primary at the last poll.
 }
 
 func (a *Agents) validate() error {
@@ -62,7 +62,7 @@ func (a *Agents) initTransport() {
 
 // Close implements [io.Closer]. It closes the idle HTTP connections.
 func (a *Agents) Close() error {
-	a.once.Do(a.initTransport) // otherwise this would close the connections of http.DefaultTransport
+	a.once.Do(a.initTransport) // Without a transport, the next call would affect http.DefaultTransport.
 	a.http.CloseIdleConnections()
 	return nil
 }
@@ -86,7 +86,7 @@ func (a *Agents) Primary(ctx context.Context) (string, error) {
 	}
 	host, err := firstSuccess(ctx, queries)
 	a.mu.Lock()
-	a.lastPrimary = host // empty without a primary, so the next poll queries all nodes at once
+	a.lastPrimary = host // Without a primary, host is empty, so the next poll queries all nodes.
 	a.mu.Unlock()
 	if err != nil {
 		return "", fmt.Errorf("no agent reports that its node is the primary: %w", err)
@@ -120,15 +120,15 @@ func (a *Agents) serverAddress(host string) string {
 	return net.JoinHostPort(host, strconv.Itoa(cmp.Or(a.ServerPort, 3306)))
 }
 
-// checkRole calls an agent's health check at the path what. It returns nil for status 200, and
-// otherwise an error with the agent's response.
-func (a *Agents) checkRole(ctx context.Context, host, what string) error {
+// checkRole calls the health check at the given path on a host's agent. It returns nil for HTTP
+// status 200, and otherwise an error with the agent's response.
+func (a *Agents) checkRole(ctx context.Context, host, path string) error {
 	a.once.Do(a.initTransport)
 	scheme := "http"
 	if a.TLS != nil {
 		scheme = "https"
 	}
-	url := fmt.Sprintf("%s://%s/%s", scheme, net.JoinHostPort(host, strconv.Itoa(cmp.Or(a.Port, 7482))), what)
+	url := fmt.Sprintf("%s://%s/%s", scheme, net.JoinHostPort(host, strconv.Itoa(cmp.Or(a.Port, 7482))), path)
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err

@@ -22,11 +22,11 @@ type driverConn interface {
 
 // pool opens connections, either to the primary or to replicas.
 type pool interface {
-	open(ctx context.Context) (openConn, error)
+	openConnection(ctx context.Context) (openConn, error)
 	canReuse(*trackedSocket) bool // reports whether the connection's server still belongs to this pool
 	isForWrites() bool
 	requestPoll()
-	emit(Event)
+	emitEvent(Event)
 }
 
 // conn wraps a connection of the driver, and passes every request through [execute].
@@ -34,15 +34,15 @@ type conn struct {
 	openConn
 	pool pool
 
-	session session
-	request request // the current or most recent request
-	unused  bool    // no statement has run since database/sql took it from its pool
-	broken  bool
+	session           session
+	request           request // request is the current or most recent request.
+	hasNoStatementYet bool    // True if no statement has run since the connection left the pool.
+	broken            bool
 }
 
 // connect opens a connection for database/sql.
 func connect(ctx context.Context, p pool) (driver.Conn, error) {
-	c := &conn{pool: p, unused: true}
+	c := &conn{pool: p, hasNoStatementYet: true}
 	if err := c.reconnect(ctx); err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func connect(ctx context.Context, p pool) (driver.Conn, error) {
 
 // ExecContext implements [driver.ExecerContext].
 func (c *conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return executeAndComplete(ctx, c, classify(query, c.multiStatements), func() (driver.Result, error) {
+	return executeAndComplete(ctx, c, classifyStatement(query, c.multiStatements), func() (driver.Result, error) {
 		result, err := c.driverConn.ExecContext(ctx, query, args)
 		if !errors.Is(err, driver.ErrSkip) {
 			return result, err
@@ -65,18 +65,19 @@ func (c *conn) ExecContext(ctx context.Context, query string, args []driver.Name
 	})
 }
 
-// executeAndComplete is execute for a request that returns no rows.
+// executeAndComplete executes a request that returns no rows and, if it succeeds, records the
+// session's new transaction status.
 func executeAndComplete[T any](ctx context.Context, c *conn, s statement, send func() (T, error)) (T, error) {
 	result, err := execute(ctx, c, s, send)
 	if err == nil {
-		c.complete()
+		c.recordCompletion()
 	}
 	return result, err
 }
 
 // QueryContext implements [driver.QueryerContext].
 func (c *conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return execute(ctx, c, classify(query, c.multiStatements), func() (driver.Rows, error) {
+	return execute(ctx, c, classifyStatement(query, c.multiStatements), func() (driver.Rows, error) {
 		found, err := c.driverConn.QueryContext(ctx, query, args)
 		if !errors.Is(err, driver.ErrSkip) {
 			return c.wrapRows(found, nil, err)
@@ -86,14 +87,14 @@ func (c *conn) QueryContext(ctx context.Context, query string, args []driver.Nam
 			return nil, err
 		}
 		if found, err = s.QueryContext(ctx, args); err != nil {
-			_ = s.Close() // not joined to err: applications assert its type
+			_ = s.Close() // The error is not joined to err, because applications assert err's type.
 		}
 		return c.wrapRows(found, s, err)
 	})
 }
 
-// prepareOnCurrentConn prepares a statement on the current connection. It is meant for functions
-// that are passed to execute.
+// prepareOnCurrentConn prepares a statement on the current connection, without a retry. The
+// callbacks that are passed to [execute] use it.
 func (c *conn) prepareOnCurrentConn(ctx context.Context, query string) (driverStmt, error) {
 	s, err := c.driverConn.PrepareContext(ctx, query)
 	if err != nil {
@@ -104,16 +105,16 @@ func (c *conn) prepareOnCurrentConn(ctx context.Context, query string) (driverSt
 
 // PrepareContext implements [driver.ConnPrepareContext].
 func (c *conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	s, err := execute(ctx, c, statement{effect: effectNone}, func() (driverStmt, error) { return c.prepareOnCurrentConn(ctx, query) })
+	s, err := execute(ctx, c, statement{dataEffect: effectNone}, func() (driverStmt, error) { return c.prepareOnCurrentConn(ctx, query) })
 	if err != nil {
 		return nil, err
 	}
-	return &stmt{driverStmt: s, conn: c, socket: c.socket, query: query, statement: classify(query, c.multiStatements)}, nil
+	return &stmt{driverStmt: s, conn: c, socket: c.socket, query: query, statement: classifyStatement(query, c.multiStatements)}, nil
 }
 
 // BeginTx implements [driver.ConnBeginTx].
 func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
-	begin := statement{effect: effectCommit} // START TRANSACTION commits an open transaction
+	begin := statement{dataEffect: effectCommit} // START TRANSACTION commits an open transaction
 	t, err := executeAndComplete(ctx, c, begin, func() (driver.Tx, error) { return c.driverConn.BeginTx(ctx, options) })
 	if err != nil {
 		return nil, err
@@ -124,7 +125,7 @@ func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx
 
 // Ping implements [driver.Pinger].
 func (c *conn) Ping(ctx context.Context) error {
-	_, err := executeAndComplete(ctx, c, statement{effect: effectNone}, func() (struct{}, error) { return struct{}{}, c.driverConn.Ping(ctx) })
+	_, err := executeAndComplete(ctx, c, statement{dataEffect: effectNone}, func() (struct{}, error) { return struct{}{}, c.driverConn.Ping(ctx) })
 	return err
 }
 
@@ -134,8 +135,8 @@ func (c *conn) ResetSession(ctx context.Context) error {
 	if c.broken {
 		return driver.ErrBadConn
 	}
-	c.unused = true
-	if c.session.hasState() {
+	c.hasNoStatementYet = true
+	if c.session.hasTransactionState() {
 		// The application began a transaction with Exec on the pool. If the connection were
 		// replaced silently, the rest of that transaction would run in autocommit mode.
 		return nil
@@ -146,10 +147,10 @@ func (c *conn) ResetSession(ctx context.Context) error {
 	if err := c.driverConn.ResetSession(ctx); err != nil || c.session.status.known {
 		return err
 	}
-	if c.driverConn.Ping(ctx) != nil { // the ping response carries the status that the last error lacked
+	if c.driverConn.Ping(ctx) != nil { // A ping fetches the transaction status, which error packets lack.
 		return driver.ErrBadConn
 	}
-	c.session.completed(request{}, serverStatus(c.driverConn))
+	c.session.recordSuccess(request{}, serverStatus(c.driverConn))
 	return nil
 }
 
@@ -165,7 +166,7 @@ type tx struct {
 // Commit implements [driver.Tx].
 func (t *tx) Commit() error {
 	c := t.conn
-	_, err := executeAndComplete(context.Background(), c, statement{effect: effectCommit},
+	_, err := executeAndComplete(context.Background(), c, statement{dataEffect: effectCommit},
 		func() (struct{}, error) { return struct{}{}, t.Tx.Commit() })
 	c.session.tx = transaction{hasWrites: err != nil && !c.broken}
 	return err

@@ -17,18 +17,18 @@ import (
 // Connector opens connections to the primary. Pass it to [database/sql.OpenDB]. Closing that
 // database also closes the connector.
 type Connector struct {
-	options Options
-	login   *mysql.Config
-	sockets socketSet
+	options     Options
+	loginConfig *mysql.Config
+	sockets     socketSet
 
-	backgroundCtx context.Context // canceled by Close
-	stop          context.CancelFunc
-	goroutines    sync.WaitGroup
-	pollRequests  chan struct{} // signals a failed connection, so that the source is polled early
+	backgroundCtx    context.Context // Close cancels this context to stop the background goroutines.
+	cancelBackground context.CancelFunc
+	goroutines       sync.WaitGroup
+	pollRequests     chan struct{} // signals a failed connection, so that the source is polled early
 
-	mu      sync.Mutex
-	current primaryState
-	changed chan struct{} // closed when the primary changes or on Close
+	mu             sync.Mutex
+	current        primaryState
+	primaryChanged chan struct{} // This channel is closed when the primary changes or the connector closes.
 }
 
 // primaryState is what the connector knows about the primary.
@@ -48,17 +48,17 @@ func NewConnector(o Options) (*Connector, error) {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(withLogin(context.Background(), login))
-	c := &Connector{options: o, login: login, backgroundCtx: ctx, stop: stop, sockets: socketSet{all: map[*trackedSocket]bool{}},
-		pollRequests: make(chan struct{}, 1), changed: make(chan struct{}), current: primaryState{err: errors.New("the source has not responded yet")}}
+	c := &Connector{options: o, loginConfig: login, backgroundCtx: ctx, cancelBackground: stop, sockets: socketSet{sockets: map[*trackedSocket]bool{}},
+		pollRequests: make(chan struct{}, 1), primaryChanged: make(chan struct{}), current: primaryState{err: errors.New("the source has not responded yet")}}
 	if s, ok := o.Source.(*Servers); ok {
-		s.adoptLogin(ctx)
+		s.loadLoginFromContext(ctx)
 	}
-	c.start(c.watch)
+	c.startGoroutine(c.watchPrimary)
 	return c, nil
 }
 
-// start runs a goroutine that Close stops and waits for.
-func (c *Connector) start(run func(context.Context)) {
+// startGoroutine runs a background goroutine that Close stops and waits for.
+func (c *Connector) startGoroutine(run func(context.Context)) {
 	c.goroutines.Add(1)
 	go func() {
 		defer c.goroutines.Done()
@@ -72,7 +72,7 @@ func (c *Connector) Driver() driver.Driver { return mysql.MySQLDriver{} }
 // Close stops polling and closes all connections, including those of [Connector.Readers]. It
 // also closes the source, if that is an [io.Closer].
 func (c *Connector) Close() error {
-	c.stop()
+	c.cancelBackground()
 	c.goroutines.Wait()
 	c.setState(primaryState{closed: true, err: ErrClosed})
 	c.sockets.closeExcept(func(*trackedSocket) bool { return false })
@@ -95,7 +95,7 @@ func (c *Connector) Primary() string {
 func (c *Connector) currentState() (now primaryState, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.current, c.changed
+	return c.current, c.primaryChanged
 }
 
 func (c *Connector) setState(s primaryState) {
@@ -106,8 +106,8 @@ func (c *Connector) setState(s primaryState) {
 	}
 	before := c.current
 	if c.current = s; s.primary != before.primary || s.closed {
-		close(c.changed)
-		c.changed = make(chan struct{})
+		close(c.primaryChanged)
+		c.primaryChanged = make(chan struct{})
 	}
 }
 
@@ -138,7 +138,7 @@ type openConn struct {
 	multiStatements bool
 }
 
-func (c *Connector) open(ctx context.Context) (openConn, error) {
+func (c *Connector) openConnection(ctx context.Context) (openConn, error) {
 	o, err := c.awaitPrimary(ctx)
 	if errors.Is(err, ErrNoPrimary) && ctx.Value(attemptKey{}) == nil {
 		err = untrackedError{err}
@@ -160,7 +160,7 @@ func (c *Connector) awaitPrimary(ctx context.Context) (openConn, error) {
 		case now.primary == "":
 			last = now.err
 		default:
-			o, err := c.dialUntil(ctx, changed, now.primary)
+			o, err := c.dialUntilPrimaryChanges(ctx, changed, now.primary)
 			if err == nil {
 				return o, nil
 			}
@@ -189,9 +189,9 @@ func (c *Connector) awaitPrimary(ctx context.Context) (openConn, error) {
 	}
 }
 
-// dialUntil connects to server and aborts when the primary changes, because a connection attempt to
-// a lost host hangs instead of failing.
-func (c *Connector) dialUntil(ctx context.Context, changed <-chan struct{}, server string) (openConn, error) {
+// dialUntilPrimaryChanges connects to server and aborts when the primary changes, because a
+// connection attempt to a lost host hangs instead of failing.
+func (c *Connector) dialUntilPrimaryChanges(ctx context.Context, changed <-chan struct{}, server string) (openConn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -209,7 +209,7 @@ var errWaitTimeout = errors.New("timed out waiting for a primary")
 // dial logs in to a server. For writes it also checks that the server is writable: the source
 // can be out of date, and an address can point to a server that has just become read-only.
 func (c *Connector) dial(ctx context.Context, server string, writes bool) (o openConn, err error) {
-	cfg := c.login.Clone()
+	cfg := c.loginConfig.Clone()
 	cfg.Addr = server
 	cfg.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		w, err := c.sockets.dial(ctx, server, writes)

@@ -26,13 +26,13 @@ var ErrClosed = errors.New("client: the connector is closed")
 // Error is returned by a statement or commit that was not resent after its connection was lost
 // or its server became read-only. The connection is closed, and an open transaction is rolled back.
 type Error struct {
-	// Err is the cause.
+	// Err is the driver or server error that ended the request.
 	Err error
 	// MayHaveActed is true if the request, or an earlier part of its transaction, may have been
 	// applied. See the function [MayHaveActed].
 	MayHaveActed bool
 
-	rolledBack *writeSet
+	rolledBackWrites *writeSet
 }
 
 // Error implements the error interface.
@@ -64,13 +64,14 @@ func MayHaveActed(err error) bool {
 	if errors.As(err, &failure) {
 		return failure.MayHaveActed
 	}
-	if errors.As(err, &server) && isMarked(server) {
+	if errors.As(err, &server) && isMarkedMaybeApplied(server) {
 		return true
 	}
 	return mayHaveActedByDefault(err)
 }
 
-// mayHaveActedByDefault is MayHaveActed for an error whose request is not known.
+// mayHaveActedByDefault reports whether a failed request may have changed data, based only on its
+// error.
 func mayHaveActedByDefault(err error) bool {
 	var server *mysql.MySQLError
 	switch {
@@ -78,7 +79,7 @@ func mayHaveActedByDefault(err error) bool {
 		return false
 	case errors.As(err, &server):
 		switch server.Number {
-		case 1180, 1317, 3100: // error during COMMIT, interrupted, error in a replication hook
+		case 1180, 1317, 3100: // The codes mean: error during COMMIT, query interrupted, replication hook error.
 			return true
 		}
 		return isReadOnlyError(err) || isConnectionLost(err)
@@ -86,36 +87,37 @@ func mayHaveActedByDefault(err error) bool {
 	return true
 }
 
-// markActedIf returns err unchanged if acted is false. Otherwise it returns an equivalent error for
-// which MayHaveActed is true.
-func markActedIf(acted bool, err error) error {
+// markMaybeAppliedIf returns err unchanged if acted is false. Otherwise it returns an equivalent
+// error for which [MayHaveActed] reports that data may have changed.
+func markMaybeAppliedIf(acted bool, err error) error {
 	if !acted || MayHaveActed(err) {
 		return err
 	}
 	switch err := err.(type) {
 	case *mysql.MySQLError:
-		return markedCopy(err)
+		return copyAsMaybeApplied(err)
 	case *Error:
 		return &Error{Err: err.Err, MayHaveActed: true}
 	}
 	return &Error{Err: err, MayHaveActed: true}
 }
 
-// markedErrors is the set of server errors that followed a possible commit. These errors cannot be
-// wrapped, because applications and libraries assert the type *mysql.MySQLError.
-var markedErrors sync.Map // maps an error's address to a weak pointer, because addresses are reused
+// maybeAppliedErrors is the set of server errors that followed a possible commit. These errors
+// cannot be wrapped, because applications and libraries assert the type *mysql.MySQLError.
+var maybeAppliedErrors sync.Map // maps an error's address to a weak pointer, because addresses are reused
 
-// markedCopy returns a copy of err that is marked until it is garbage collected.
-func markedCopy(err *mysql.MySQLError) error {
+// copyAsMaybeApplied returns a copy of err and registers the copy in maybeAppliedErrors until it is
+// garbage collected.
+func copyAsMaybeApplied(err *mysql.MySQLError) error {
 	copied := *err
 	address, entry := reflect.ValueOf(&copied).Pointer(), weak.Make(&copied)
-	markedErrors.Store(address, entry)
-	runtime.AddCleanup(&copied, func(address uintptr) { markedErrors.CompareAndDelete(address, entry) }, address)
+	maybeAppliedErrors.Store(address, entry)
+	runtime.AddCleanup(&copied, func(address uintptr) { maybeAppliedErrors.CompareAndDelete(address, entry) }, address)
 	return &copied
 }
 
-func isMarked(err *mysql.MySQLError) bool {
-	entry, ok := markedErrors.Load(reflect.ValueOf(err).Pointer())
+func isMarkedMaybeApplied(err *mysql.MySQLError) bool {
+	entry, ok := maybeAppliedErrors.Load(reflect.ValueOf(err).Pointer())
 	return ok && entry.(weak.Pointer[mysql.MySQLError]).Value() == err
 }
 
@@ -140,11 +142,11 @@ func isPermanentLoginError(err error) bool {
 	var refused *mysql.MySQLError
 	if errors.As(err, &refused) {
 		switch refused.Number {
-		case 1044, 1045, 1049, 1102, 1698, // access denied, unknown database
-			1129, 1130, // host blocked or not allowed
-			1251, 1275, 1524, 3159, // authentication method, insecure transport
-			1820, 1862, 3118, 3955, 4150, 4151, // password expired, account locked
-			1054, 1064, 1115, 1193, 1227, 1229, 1231, 1232, 1238, 1253, 1273, 1298, 1621: // a parameter of the DSN
+		case 1044, 1045, 1049, 1102, 1698, // Access is denied, or the database is unknown.
+			1129, 1130, // The client's host is blocked or not allowed.
+			1251, 1275, 1524, 3159, // The authentication method or an insecure transport is rejected.
+			1820, 1862, 3118, 3955, 4150, 4151, // The password has expired, or the account is locked.
+			1054, 1064, 1115, 1193, 1227, 1229, 1231, 1232, 1238, 1253, 1273, 1298, 1621: // A DSN parameter is invalid.
 			return true
 		}
 		return false
@@ -163,8 +165,8 @@ func isConnectionLost(err error) bool {
 	}
 	if errors.As(err, &refused) {
 		switch refused.Number {
-		case 1053, 1927, 3169, // shutdown, killed
-			1152, 1158, 1159, 1160, 1161, // network errors
+		case 1053, 1927, 3169, // The server shuts down, or the session was killed.
+			1152, 1158, 1159, 1160, 1161, // The server reports a network error.
 			2006, 2013: // a proxy has lost its backend
 			return true
 		}

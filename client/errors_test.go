@@ -12,7 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-func TestMayHaveActed(t *testing.T) {
+func TestMayHaveActed_ReportsPossibleDataChange(t *testing.T) {
 	for name, tt := range map[string]struct {
 		err  error
 		want bool
@@ -23,8 +23,8 @@ func TestMayHaveActed(t *testing.T) {
 		"rejected by the server":              {&mysql.MySQLError{Number: 1062}, false},
 		"a read-only error of another driver": {&mysql.MySQLError{Number: 1836}, true},
 		"the session was killed":              {&mysql.MySQLError{Number: 1927}, true},
-		"a server error after a commit":       {fmt.Errorf("call: %w", markActedIf(true, &mysql.MySQLError{Number: 1062})), true},
-		"no primary after a commit":           {markActedIf(true, ErrNoPrimary), true},
+		"a server error after a commit":       {fmt.Errorf("call: %w", markMaybeAppliedIf(true, &mysql.MySQLError{Number: 1062})), true},
+		"no primary after a commit":           {markMaybeAppliedIf(true, ErrNoPrimary), true},
 		"there was no primary":                {fmt.Errorf("connect: %w", ErrNoPrimary), false},
 		"nothing was sent":                    {driver.ErrBadConn, false},
 		"canceled by the caller":              {context.Canceled, true},
@@ -35,7 +35,7 @@ func TestMayHaveActed(t *testing.T) {
 	}
 }
 
-func TestIsReadOnlyError(t *testing.T) {
+func TestIsReadOnlyError_RecognizesServerErrors(t *testing.T) {
 	for err, want := range map[error]bool{
 		&mysql.MySQLError{Number: 1290, Message: "The MariaDB server is running with the --read-only option so it cannot execute this statement"}:      true,
 		&mysql.MySQLError{Number: 1290, Message: "The MySQL server is running with the --secure-file-priv option so it cannot execute this statement"}: false,

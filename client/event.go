@@ -27,13 +27,13 @@ const (
 // Event describes something that a connector did or observed.
 type Event struct {
 	Kind     EventKind
-	From, To string        // the old and the new server, as host:port; To is set for Switched only
-	Closed   int           // for Switched: the number of connections to the old primary that were closed
-	Took     time.Duration // for Switched: how long the source reported no primary
-	Err      error         // the cause, for all other kinds
+	From, To string        // The old and the new server, as host:port. Only Switched events set To.
+	Closed   int           // In a Switched event, the number of closed connections to the old primary.
+	Took     time.Duration // In a Switched event, the time during which no primary was known.
+	Err      error         // The error that caused the event. Switched events have none.
 }
 
-func (c *Connector) emit(e Event) {
+func (c *Connector) emitEvent(e Event) {
 	if c.options.OnEvent != nil {
 		c.options.OnEvent(e)
 	}

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// rollbackTimeout limits rollbackIsIncomplete, because the server may be about to be fenced.
+// rollbackTimeout limits the ROLLBACK and its warning check, because the server may be about to be
+// fenced.
 const rollbackTimeout = time.Second
 
 // rollbackIsIncomplete rolls back the open transaction and reports whether the server warns
@@ -42,7 +43,7 @@ func hasRollbackWarning(ctx context.Context, c driverConn) bool {
 // writeSet names the tables that a transaction wrote to before its connection ended.
 type writeSet struct {
 	pool  pool
-	names []string // tables, schemas and some keywords
+	names []string // The names include tables, schemas and some SQL keywords.
 }
 
 // newWriteSet returns nil for a transaction without writes.
@@ -57,13 +58,13 @@ func newWriteSet(p pool, targets map[string]bool) *writeSet {
 	return w
 }
 
-// hasNonTransactional asks the current primary whether one of the tables uses an engine that
-// keeps writes after a rollback.
-func (w *writeSet) hasNonTransactional(ctx context.Context) (bool, error) {
+// hasNonTransactionalTable asks the current primary whether one of the written tables uses an
+// engine that keeps writes after a rollback.
+func (w *writeSet) hasNonTransactionalTable(ctx context.Context) (bool, error) {
 	if w == nil {
 		return false, nil
 	}
-	c, err := w.pool.open(ctx)
+	c, err := w.pool.openConnection(ctx)
 	if err != nil {
 		return false, err
 	}

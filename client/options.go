@@ -52,7 +52,7 @@ const (
 	pollTimeout      = time.Second
 )
 
-// A validator is a source that can validate its own fields.
+// A validator is a [Source] that can validate its own configuration fields.
 type validator interface{ validate() error }
 
 // validateAndApplyDefaults validates the options, reports all problems at once, and fills in
@@ -91,8 +91,8 @@ func (o *Options) validateAndApplyDefaults() (*mysql.Config, error) {
 	if cfg.Timeout > o.Wait && o.Wait > 0 {
 		addErr("Options.DSN has timeout=%s, and Options.Wait is %s: one attempt would use the whole wait time; set timeout=1s", cfg.Timeout, o.Wait)
 	}
-	cfg.Logger = &mysql.NopLogger{} // errors and events carry the same information
-	cfg.RejectReadOnly = false      // it would resend procedures and scripts; see execute
+	cfg.Logger = &mysql.NopLogger{} // The driver's log is not needed: errors and events carry the same information.
+	cfg.RejectReadOnly = false      // With this option, the driver would resend procedures and scripts, which is unsafe.
 
 	if cfg.TLS != nil && hasDerivedServerName(cfg) {
 		cfg.TLS.ServerName = "" // the driver derives it again from the address of each server
@@ -112,7 +112,7 @@ func (o *Options) validateAndApplyDefaults() (*mysql.Config, error) {
 // hasDerivedServerName reports whether the driver took the TLS server name from its default
 // address, as opposed to a configuration that the application registered.
 func hasDerivedServerName(cfg *mysql.Config) bool {
-	const host = "derived.invalid" // parsed only, never resolved
+	const host = "derived.invalid" // This host name is only parsed and never resolved.
 	probe, err := mysql.ParseDSN("tcp(" + host + ")/?tls=" + url.QueryEscape(cfg.TLSConfig))
 	return err == nil && probe.TLS != nil && probe.TLS.ServerName == host
 }

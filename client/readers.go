@@ -14,26 +14,26 @@ import (
 type replicaConnector struct {
 	*Connector
 
-	mu         sync.Mutex
-	replicas   []string
-	next       int
-	pollFailed bool // the last poll of the source failed
+	mu          sync.Mutex
+	replicas    []string
+	nextReplica int
+	pollFailed  bool // the last poll of the source failed
 }
 
 // Readers returns a connector for read-only statements. Pass it to [database/sql.OpenDB]. It
 // distributes connections over the replicas, and falls back to the primary while no replica is
 // available. It stops working when c is closed.
 func (c *Connector) Readers() driver.Connector {
-	r := &replicaConnector{Connector: c, next: rand.Int()}
-	c.start(r.watch)
+	r := &replicaConnector{Connector: c, nextReplica: rand.Int()}
+	c.startGoroutine(r.watchReplicas)
 	return r
 }
 
 // Close does nothing. Closing the primary's connector also closes the replica connections.
 func (r *replicaConnector) Close() error { return nil }
 
-// watch keeps the list of replicas up to date until ctx ends.
-func (r *replicaConnector) watch(ctx context.Context) {
+// watchReplicas keeps the list of replicas up to date until ctx ends.
+func (r *replicaConnector) watchReplicas(ctx context.Context) {
 	for {
 		r.pollReplicas(ctx)
 		select {
@@ -57,20 +57,20 @@ func (r *replicaConnector) pollReplicas(ctx context.Context) {
 	}
 	r.mu.Unlock()
 	if err != nil && !alreadyFailed && ctx.Err() == nil {
-		r.emit(Event{Kind: NoReplicas, Err: err})
+		r.emitEvent(Event{Kind: NoReplicas, Err: err})
 	}
 }
 
 // Connect implements [driver.Connector].
 func (r *replicaConnector) Connect(ctx context.Context) (driver.Conn, error) { return connect(ctx, r) }
 
-func (r *replicaConnector) open(ctx context.Context) (openConn, error) {
+func (r *replicaConnector) openConnection(ctx context.Context) (openConn, error) {
 	for _, server := range r.rotateReplicas() {
 		if o, err := r.dial(ctx, server, false); err == nil {
 			return o, nil
 		}
 	}
-	return r.Connector.open(ctx)
+	return r.Connector.openConnection(ctx)
 }
 
 // rotateReplicas returns the replicas, starting with the next one in round-robin order.
@@ -80,8 +80,8 @@ func (r *replicaConnector) rotateReplicas() []string {
 	if len(r.replicas) == 0 {
 		return nil
 	}
-	r.next = (r.next + 1) % len(r.replicas)
-	return slices.Concat(r.replicas[r.next:], r.replicas[:r.next])
+	r.nextReplica = (r.nextReplica + 1) % len(r.replicas)
+	return slices.Concat(r.replicas[r.nextReplica:], r.replicas[:r.nextReplica])
 }
 
 func (r *replicaConnector) isForWrites() bool { return false }

@@ -39,8 +39,8 @@ const maxAttempts = 8
 // names a non-transactional table. It cannot see such a table behind a trigger, a view or a
 // stored function once the connection is lost.
 func Retry(ctx context.Context, do func(context.Context) error) error {
-	outer, _ := ctx.Value(attemptKey{}).(*attempt)
-	a := &attempt{outer: outer, idempotent: isIdempotent(ctx)}
+	outer, _ := ctx.Value(attemptKey{}).(*retryAttempt)
+	a := &retryAttempt{enclosingAttempt: outer, idempotent: isIdempotent(ctx)}
 	tracked := context.WithValue(ctx, attemptKey{}, a)
 
 	err := do(tracked)
@@ -58,7 +58,7 @@ func Retry(ctx context.Context, do func(context.Context) error) error {
 		}
 
 		if failure != nil && !a.idempotent {
-			kept, lookupErr := failure.rolledBack.hasNonTransactional(ctx)
+			kept, lookupErr := failure.rolledBackWrites.hasNonTransactionalTable(ctx)
 			if kept {
 				a.markCommitted()
 			}
@@ -68,7 +68,7 @@ func Retry(ctx context.Context, do func(context.Context) error) error {
 		}
 		err = do(tracked)
 	}
-	return markActedIf(a.committed.Load(), err)
+	return markMaybeAppliedIf(a.committed.Load(), err)
 }
 
 // sleep waits for d, and returns false if ctx is done first.
@@ -83,25 +83,26 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// attempt records whether the function passed to Retry may have committed anything.
-type attempt struct {
-	outer      *attempt // attempt of an enclosing Retry
-	idempotent bool
-	committed  atomic.Bool
+// retryAttempt records whether the function passed to Retry may have committed anything.
+type retryAttempt struct {
+	enclosingAttempt *retryAttempt // The attempt of the enclosing Retry call, if calls are nested.
+	idempotent       bool
+	committed        atomic.Bool
 }
 
 type attemptKey struct{}
 
-// untrackedError marks an [ErrNoPrimary] of a request that did not have the context of a Retry.
-// Retry then cannot know whether earlier statements of its function have committed.
+// untrackedError marks an [ErrNoPrimary] of a request that did not use the context that Retry
+// passed to its callback. Retry then cannot know whether earlier statements of the callback have
+// committed.
 type untrackedError struct{ error }
 
 func (e untrackedError) Unwrap() error { return e.error }
 
-// attemptOf returns the attempt that a request counts toward, or nil. An idempotent request does
-// not prevent a non-idempotent function from being retried.
-func attemptOf(ctx context.Context) *attempt {
-	a, _ := ctx.Value(attemptKey{}).(*attempt)
+// attemptOf returns the Retry attempt that a request belongs to, or nil. It returns nil for an
+// idempotent request in a non-idempotent callback, so that such a request does not prevent a retry.
+func attemptOf(ctx context.Context) *retryAttempt {
+	a, _ := ctx.Value(attemptKey{}).(*retryAttempt)
 	if a != nil && isIdempotent(ctx) && !a.idempotent {
 		return nil
 	}
@@ -109,8 +110,8 @@ func attemptOf(ctx context.Context) *attempt {
 }
 
 // markCommitted records a possible commit in a and in all enclosing attempts. a may be nil.
-func (a *attempt) markCommitted() {
-	for ; a != nil; a = a.outer {
+func (a *retryAttempt) markCommitted() {
+	for ; a != nil; a = a.enclosingAttempt {
 		a.committed.Store(true)
 	}
 }

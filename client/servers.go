@@ -27,8 +27,8 @@ type Servers struct {
 	MaxLag time.Duration
 
 	mu    sync.Mutex
-	login *mysql.Config      // login configuration of the connector
-	pools map[string]*sql.DB // one connection per server
+	login *mysql.Config      // The login configuration comes from the connector.
+	pools map[string]*sql.DB // Each server has a pool with one connection for polling.
 }
 
 var (
@@ -44,8 +44,9 @@ func withLogin(ctx context.Context, login *mysql.Config) context.Context {
 	return context.WithValue(ctx, loginKey{}, login)
 }
 
-// adoptLogin keeps the login in ctx, if there is one, and reports whether s has a login.
-func (s *Servers) adoptLogin(ctx context.Context) bool {
+// loadLoginFromContext stores the login configuration that ctx carries, if any, and reports whether
+// s has a login configuration.
+func (s *Servers) loadLoginFromContext(ctx context.Context) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if login, ok := ctx.Value(loginKey{}).(*mysql.Config); ok {
@@ -64,7 +65,7 @@ func (s *Servers) validate() error {
 
 // Primary implements [Source].
 func (s *Servers) Primary(ctx context.Context) (string, error) {
-	if !s.adoptLogin(ctx) {
+	if !s.loadLoginFromContext(ctx) {
 		return "", errNoLogin
 	}
 	var refused atomic.Int32
@@ -93,13 +94,13 @@ func (s *Servers) Primary(ctx context.Context) (string, error) {
 
 // Replicas implements [Source].
 func (s *Servers) Replicas(ctx context.Context) ([]string, error) {
-	if !s.adoptLogin(ctx) {
+	if !s.loadLoginFromContext(ctx) {
 		return nil, errNoLogin
 	}
 	usable, errs := make([]bool, len(s.Addresses)), make([]error, len(s.Addresses))
 	inParallel(s.Addresses, func(i int, at string) {
 		if !errors.Is(s.checkWritable(ctx, at), errReadOnly) {
-			return // the primary, or a server that does not respond
+			return // Skip the primary and any server that does not respond.
 		}
 		if s.MaxLag == 0 {
 			usable[i] = true

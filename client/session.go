@@ -41,55 +41,57 @@ func (s txStatus) isAutocommit() bool { return s.known && !s.defersCommit() }
 
 // session tracks what the requests on one connection may have made permanent. It performs no I/O.
 type session struct {
-	initial txStatus // after login
-	status  txStatus // after the last request
-	tx      transaction
+	initialStatus txStatus // The transaction status right after the login.
+	status        txStatus // The transaction status after the last request.
+	tx            transaction
 }
 
-// transaction describes the open transaction, however it was begun.
+// transaction describes the open transaction, whether it was begun by BeginTx or by an SQL
+// statement.
 type transaction struct {
-	explicit  bool            // begun as a sql.Tx, which lasts until Commit or Rollback
-	attempt   *attempt        // the Retry attempt that began the sql.Tx
-	hasWrites bool            // a COMMIT could make something permanent
-	committed bool            // a part of it may already be permanent
-	targets   map[string]bool // tables and schemas that it wrote to
+	explicit  bool            // True if the transaction is a sql.Tx, which lasts until Commit or Rollback.
+	attempt   *retryAttempt   // the Retry attempt that began the sql.Tx
+	hasWrites bool            // True if a COMMIT could make a write permanent.
+	committed bool            // True if a part of the transaction may already be committed.
+	targets   map[string]bool // The tables and schemas that the transaction wrote to.
 }
 
-// request is a statement and the circumstances in which it was sent.
+// request is an SQL statement with the transaction status and the Retry attempt at the time it was
+// sent.
 type request struct {
 	statement
-	before  txStatus
-	attempt *attempt // nil outside Retry
+	statusBefore txStatus
+	attempt      *retryAttempt // The attempt is nil for a request outside of Retry.
 }
 
-// start returns the request for a statement that is about to be sent.
-func (s *session) start(st statement, a *attempt) request {
+// newRequest returns the request for a statement that is about to be sent.
+func (s *session) newRequest(st statement, a *retryAttempt) request {
 	if a == nil {
 		a = s.tx.attempt
 	}
-	return request{statement: st, before: s.status, attempt: a}
+	return request{statement: st, statusBefore: s.status, attempt: a}
 }
 
-// isClean reports whether a new connection would be in the same transaction state.
-func (s *session) isClean() bool {
-	return s.status.known && s.status == s.initial && !s.tx.explicit && !s.tx.hasWrites
+// isInInitialState reports whether the session has the same transaction state as a new connection.
+func (s *session) isInInitialState() bool {
+	return s.status.known && s.status == s.initialStatus && !s.tx.explicit && !s.tx.hasWrites
 }
 
-// hasState reports whether a transaction is open or the autocommit mode has been changed, as
-// far as that is known.
-func (s *session) hasState() bool {
-	return s.status.known && !s.isClean() || len(s.tx.targets) > 0
+// hasTransactionState reports whether a transaction is known to be open or the autocommit mode is
+// known to have changed.
+func (s *session) hasTransactionState() bool {
+	return s.status.known && !s.isInInitialState() || len(s.tx.targets) > 0
 }
 
-// executed records that the server has executed r, or may have.
-func (s *session) executed(r request) {
-	switch r.effect {
+// recordExecution records that the server has executed, or may have executed, the request r.
+func (s *session) recordExecution(r request) {
+	switch r.dataEffect {
 	case effectUnknown:
 		s.tx.hasWrites = true
 		s.markCommitted(r)
 	case effectWrite:
 		s.tx.hasWrites = true
-		if !r.before.defersCommit() {
+		if !r.statusBefore.defersCommit() {
 			s.markCommitted(r)
 		}
 	case effectCommit:
@@ -97,8 +99,8 @@ func (s *session) executed(r request) {
 			s.markCommitted(r)
 		}
 	}
-	if r.before.defersCommit() {
-		s.addTargets(r.targets)
+	if r.statusBefore.defersCommit() {
+		s.addWrittenTables(r.targets)
 	}
 }
 
@@ -107,36 +109,37 @@ func (s *session) markCommitted(r request) {
 	r.attempt.markCommitted()
 }
 
-func (s *session) addTargets(names []string) {
+func (s *session) addWrittenTables(names []string) {
 	for _, name := range names {
 		if s.tx.targets == nil {
 			s.tx.targets = map[string]bool{}
 		}
 		if !s.tx.targets[name] {
-			s.tx.targets[strings.Clone(name)] = true // a substring would retain the whole query
+			s.tx.targets[strings.Clone(name)] = true // Clone the name, because a substring would keep the whole query in memory.
 		}
 	}
 }
 
-// completed records the status that came with the last packet of a successful request.
-func (s *session) completed(r request, now txStatus) {
+// recordSuccess records the transaction status that came with the last packet of a successful
+// request.
+func (s *session) recordSuccess(r request, now txStatus) {
 	s.status = now
-	if !s.tx.explicit && (now.isAutocommit() || r.effect == effectCommit || r.effect == effectRollback) {
+	if !s.tx.explicit && (now.isAutocommit() || r.dataEffect == effectCommit || r.dataEffect == effectRollback) {
 		s.tx = transaction{}
 	}
 }
 
-// failed records an error after which the connection may still be usable. An error packet has
-// no status flags, so the status is kept only if the error cannot have changed it.
-func (s *session) failed(r request, err error) {
-	if r.effect == effectUnknown || mayHaveActedByDefault(err) {
-		s.executed(r)
+// recordFailure records an error after which the connection may still be usable. An error packet
+// has no status flags, so the transaction status is kept only if the error cannot have changed it.
+func (s *session) recordFailure(r request, err error) {
+	if r.dataEffect == effectUnknown || mayHaveActedByDefault(err) {
+		s.recordExecution(r)
 	}
 	switch {
-	case r.effect != effectRead && r.effect != effectWrite:
+	case r.dataEffect != effectRead && r.dataEffect != effectWrite:
 		s.status = txStatus{}
-	case r.before.isAutocommit():
-		s.completed(r, r.before)
+	case r.statusBefore.isAutocommit():
+		s.recordSuccess(r, r.statusBefore)
 	case !rollsBackStatementOnly(err):
 		s.status = txStatus{} // a deadlock, for example, ends the transaction
 	}
@@ -155,13 +158,13 @@ func rollsBackStatementOnly(err error) bool {
 // mayPersist reports whether any effect of r can remain after its connection is closed. rejected
 // means that the server responded with a read-only error.
 func (r request) mayPersist(rejected bool) bool {
-	switch r.effect {
+	switch r.dataEffect {
 	case effectUnknown:
 		return true
 	case effectRead, effectWrite:
-		return !rejected && !r.before.defersCommit()
+		return !rejected && !r.statusBefore.defersCommit()
 	case effectCommit:
-		return !rejected && (r.before.inTransaction || !r.before.known)
+		return !rejected && (r.statusBefore.inTransaction || !r.statusBefore.known)
 	}
 	return false
 }

@@ -15,15 +15,15 @@ import (
 type trackedSocket struct {
 	*net.TCPConn
 	server     string
-	forWrites  bool // closed when another server becomes the primary
-	sent       atomic.Int64
+	forWrites  bool // A socket for writes is closed when another server becomes the primary.
+	bytesSent  atomic.Int64
 	unregister func()
 }
 
 // Write implements net.Conn.
 func (w *trackedSocket) Write(b []byte) (int, error) {
 	n, err := w.TCPConn.Write(b)
-	w.sent.Add(int64(n))
+	w.bytesSent.Add(int64(n))
 	return n, err
 }
 
@@ -35,8 +35,8 @@ func (w *trackedSocket) Close() error {
 
 // socketSet holds all open sockets.
 type socketSet struct {
-	mu  sync.Mutex
-	all map[*trackedSocket]bool
+	mu      sync.Mutex
+	sockets map[*trackedSocket]bool
 }
 
 // deadHostTimeout is how soon a dead host is detected without help from the source: through
@@ -59,11 +59,11 @@ func (ws *socketSet) dial(ctx context.Context, server string, writes bool) (*tra
 	w.unregister = sync.OnceFunc(func() {
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
-		delete(ws.all, w)
+		delete(ws.sockets, w)
 	})
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.all[w] = true
+	ws.sockets[w] = true
 	return w, nil
 }
 
@@ -71,7 +71,7 @@ func (ws *socketSet) dial(ctx context.Context, server string, writes bool) (*tra
 func (ws *socketSet) closeExcept(keep func(*trackedSocket) bool) int {
 	ws.mu.Lock()
 	var closing []*trackedSocket
-	for w := range ws.all {
+	for w := range ws.sockets {
 		if !keep(w) {
 			closing = append(closing, w)
 		}

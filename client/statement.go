@@ -5,14 +5,15 @@ import (
 	"strings"
 )
 
-// effect is the worst-case effect of a request on stored data.
-type effect int
+// statementEffect is the worst-case effect of a request on stored data.
+type statementEffect int
 
 const (
-	// effectUnknown covers everything that is not on the allow list of classify: procedures,
-	// compound statements, EXECUTE, DDL, LOAD DATA, executable comments and multi-statement
-	// requests. Such a request can commit at any point, and can begin or end a transaction.
-	effectUnknown effect = iota
+	// effectUnknown covers everything that is not on the allow list of classifyStatement:
+	// procedures, compound statements, EXECUTE, DDL, LOAD DATA, executable comments and
+	// multi-statement requests. Such a request can commit at any point, and can begin or end a
+	// transaction.
+	effectUnknown statementEffect = iota
 	// effectNone is a ping, or the preparation of a statement.
 	effectNone
 	// effectRead is a single statement that changes at most the session.
@@ -28,64 +29,65 @@ const (
 
 // statement is the classification of a request's SQL text.
 type statement struct {
-	effect effect
-	// targets are the names that precede the values and conditions of a write. They include
-	// the tables that it names as its destination, and their schemas.
+	dataEffect statementEffect
+	// targets are the identifiers between the verb of a write statement and its values or
+	// conditions. They include the written tables and their schemas.
 	targets []string
 }
 
-// classify determines the effect of a request. multi reports whether the connection accepts several
-// statements in one request.
-func classify(query string, multi bool) statement {
-	s := scanner{rest: query, multi: multi}
-	verb := s.next()
-	for verb.is("(") {
-		verb = s.next()
+// classifyStatement determines the effect of a request on stored data. multi reports whether the
+// connection accepts several statements in one request.
+func classifyStatement(query string, multi bool) statement {
+	s := scanner{remainingSQL: query, multiStatements: multi}
+	verb := s.nextToken()
+	for verb.matchesAny("(") {
+		verb = s.nextToken()
 	}
 
 	var result statement
 	switch {
-	case verb.is("INSERT", "REPLACE", "UPDATE", "DELETE"):
-		result = statement{effectWrite, scanTargets(&s)}
-	case verb.is("SELECT", "WITH", "VALUES", "TABLE", "DO", "SHOW", "EXPLAIN", "DESCRIBE", "DESC", "SET", "USE",
+	case verb.matchesAny("INSERT", "REPLACE", "UPDATE", "DELETE"):
+		result = statement{effectWrite, scanWriteTargets(&s)}
+	case verb.matchesAny("SELECT", "WITH", "VALUES", "TABLE", "DO", "SHOW", "EXPLAIN", "DESCRIBE", "DESC", "SET", "USE",
 		"SAVEPOINT", "RELEASE"):
 		result = classifyRead(&s, verb)
-	case verb.is("COMMIT"):
-		result.effect = effectCommit
-	case verb.is("BEGIN"):
-		if next := s.next(); next.kind == tokenEnd || next.is("WORK") && s.next().kind == tokenEnd {
-			result.effect = effectCommit // anything else is a compound statement
+	case verb.matchesAny("COMMIT"):
+		result.dataEffect = effectCommit
+	case verb.matchesAny("BEGIN"):
+		if next := s.nextToken(); next.kind == tokenEnd || next.matchesAny("WORK") && s.nextToken().kind == tokenEnd {
+			result.dataEffect = effectCommit // Any other BEGIN starts a compound statement.
 		}
-	case verb.is("START"):
-		if s.next().is("TRANSACTION") {
-			result.effect = effectCommit
+	case verb.matchesAny("START"):
+		if s.nextToken().matchesAny("TRANSACTION") {
+			result.dataEffect = effectCommit
 		}
-	case verb.is("ROLLBACK"):
-		result.effect = effectRollback
-		if next := s.next(); next.is("TO") || next.is("WORK") && s.next().is("TO") {
-			result.effect = effectRead // the transaction continues from a savepoint
+	case verb.matchesAny("ROLLBACK"):
+		result.dataEffect = effectRollback
+		if next := s.nextToken(); next.matchesAny("TO") || next.matchesAny("WORK") && s.nextToken().matchesAny("TO") {
+			result.dataEffect = effectRead // the transaction continues from a savepoint
 		}
 	}
 
-	for s.next().kind != tokenEnd {
+	for s.nextToken().kind != tokenEnd {
 	}
-	if s.opaque {
-		return statement{effect: effectUnknown}
+	if s.hasUnscannedSQL {
+		return statement{dataEffect: effectUnknown}
 	}
 	return result
 }
 
-// scanTargets returns the names between the verb of a write and its values or conditions.
-func scanTargets(s *scanner) (names []string) {
+// scanWriteTargets returns the identifiers between the verb of a write statement and its values or
+// conditions.
+func scanWriteTargets(s *scanner) (names []string) {
 	depth := 0
-	for t := s.next(); t.kind != tokenEnd; t = s.next() {
+	for t := s.nextToken(); t.kind != tokenEnd; t = s.nextToken() {
 		switch {
-		case t.is("("):
+		case t.matchesAny("("):
 			depth++
-		case t.is(")"):
+		case t.matchesAny(")"):
 			depth--
 		case depth > 0:
-		case t.is("VALUES", "SET", "SELECT", "WHERE"):
+		case t.matchesAny("VALUES", "SET", "SELECT", "WHERE"):
 			return names
 		case t.isName():
 			names = append(names, t.text)
@@ -94,30 +96,31 @@ func scanTargets(s *scanner) (names []string) {
 	return names
 }
 
-// classifyRead examines a statement whose verb does not write, for the parts that can.
+// classifyRead classifies a statement such as SELECT or SET, and looks for clauses and function
+// calls in it that can write.
 func classifyRead(s *scanner, verb token) statement {
-	result := statement{effect: effectRead}
-	isSet, commits, qualified := verb.is("SET"), false, false
-	for previous, t := verb, s.next(); t.kind != tokenEnd; previous, t = t, s.next() {
+	result := statement{dataEffect: effectRead}
+	isSet, commits, qualified := verb.matchesAny("SET"), false, false
+	for previous, t := verb, s.nextToken(); t.kind != tokenEnd; previous, t = t, s.nextToken() {
 		switch {
-		case t.is("OUTFILE", "DUMPFILE"),
-			isSet && t.is("GLOBAL", "PERSIST", "PERSIST_ONLY", "PASSWORD", "ROLE", "RESOURCE", "STATEMENT"):
-			return statement{effect: effectUnknown}
+		case t.matchesAny("OUTFILE", "DUMPFILE"),
+			isSet && t.matchesAny("GLOBAL", "PERSIST", "PERSIST_ONLY", "PASSWORD", "ROLE", "RESOURCE", "STATEMENT"):
+			return statement{dataEffect: effectUnknown}
 		case isSet && t.isName() && strings.EqualFold(t.text, "autocommit"):
 			commits = true
-		case t.is("UPDATE", "DELETE", "INSERT") && !previous.is("FOR"): // WITH … UPDATE
-			result = statement{effectWrite, scanTargets(s)}
-		case t.is("(") && previous.isName() && (qualified || !previous.is(builtinNames...)):
-			result.effect = effectWrite // a stored function can write, but cannot commit
+		case t.matchesAny("UPDATE", "DELETE", "INSERT") && !previous.matchesAny("FOR"): // A WITH clause can precede a write.
+			result = statement{effectWrite, scanWriteTargets(s)}
+		case t.matchesAny("(") && previous.isName() && (qualified || !previous.matchesAny(builtinNames...)):
+			result.dataEffect = effectWrite // a stored function can write, but cannot commit
 		}
-		qualified = previous.is(".")
+		qualified = previous.matchesAny(".")
 	}
 
 	switch {
-	case commits && result.effect == effectWrite:
-		result.effect = effectUnknown
+	case commits && result.dataEffect == effectWrite:
+		result.dataEffect = effectUnknown
 	case commits:
-		result.effect = effectCommit
+		result.dataEffect = effectCommit
 	}
 	return result
 }
@@ -142,11 +145,11 @@ const (
 
 type token struct {
 	kind tokenKind
-	text string // without quotes
+	text string // The text excludes the enclosing quotes.
 }
 
-// is reports whether t is one of the given keywords or symbols.
-func (t token) is(words ...string) bool {
+// matchesAny reports whether the token is one of the given keywords or symbols.
+func (t token) matchesAny(words ...string) bool {
 	return (t.kind == tokenWord || t.kind == tokenSymbol) &&
 		slices.ContainsFunc(words, func(w string) bool { return len(w) == len(t.text) && strings.EqualFold(w, t.text) })
 }
@@ -155,23 +158,24 @@ func (t token) isName() bool { return t.kind == tokenWord || t.kind == tokenQuot
 
 // scanner splits the first statement of a request into tokens.
 type scanner struct {
-	rest  string
-	multi bool // a semicolon in rest could begin another statement
-	// opaque is set if the request contains, or could contain, SQL that next did not return.
-	opaque bool
+	remainingSQL    string
+	multiStatements bool // If true, a semicolon in the remaining SQL could begin another statement.
+	// hasUnscannedSQL is set if the request contains, or could contain, SQL that nextToken did not
+	// return.
+	hasUnscannedSQL bool
 }
 
-// next returns the next token, or tokenEnd after the first statement.
-func (s *scanner) next() token {
+// nextToken returns the next token, or tokenEnd after the first statement.
+func (s *scanner) nextToken() token {
 	s.skipComments()
-	if s.rest == "" {
+	if s.remainingSQL == "" {
 		return token{}
 	}
-	switch c := s.rest[0]; {
+	switch c := s.remainingSQL[0]; {
 	case c == ';':
-		s.rest = s.rest[1:]
-		if s.skipComments(); s.rest != "" {
-			s.markOpaque()
+		s.remainingSQL = s.remainingSQL[1:]
+		if s.skipComments(); s.remainingSQL != "" {
+			s.markUnscannedSQL()
 		}
 		return token{}
 	case c == '\'':
@@ -179,69 +183,69 @@ func (s *scanner) next() token {
 	case c == '"' || c == '`':
 		return s.scanQuoted(tokenQuoted)
 	case !isWordByte(c):
-		return s.take(tokenSymbol, 1)
+		return s.consumeToken(tokenSymbol, 1)
 	}
 	n := 1
-	for n < len(s.rest) && isWordByte(s.rest[n]) {
+	for n < len(s.remainingSQL) && isWordByte(s.remainingSQL[n]) {
 		n++
 	}
-	if s.rest[n-1] >= 0x80 && strings.HasPrefix(s.rest[n:], "`") {
-		s.noteAmbiguousQuote()
+	if s.remainingSQL[n-1] >= 0x80 && strings.HasPrefix(s.remainingSQL[n:], "`") {
+		s.handleAmbiguousQuote()
 	}
-	return s.take(tokenWord, n)
+	return s.consumeToken(tokenWord, n)
 }
 
-func (s *scanner) take(kind tokenKind, n int) token {
-	t := token{kind, s.rest[:n]}
-	s.rest = s.rest[n:]
+func (s *scanner) consumeToken(kind tokenKind, n int) token {
+	t := token{kind, s.remainingSQL[:n]}
+	s.remainingSQL = s.remainingSQL[n:]
 	return t
 }
 
 // scanQuoted reads up to the closing quote. A doubled quote yields two tokens, which is harmless.
 func (s *scanner) scanQuoted(kind tokenKind) token {
-	quote := s.rest[0]
-	for i := 1; i < len(s.rest); i++ {
-		switch c := s.rest[i]; {
+	quote := s.remainingSQL[0]
+	for i := 1; i < len(s.remainingSQL); i++ {
+		switch c := s.remainingSQL[i]; {
 		case c == '\\' && quote != '`':
-			s.noteAmbiguousQuote()
+			s.handleAmbiguousQuote()
 			i++
 		case c == quote:
-			if quote == '`' && s.rest[i-1] >= 0x80 {
-				s.noteAmbiguousQuote()
+			if quote == '`' && s.remainingSQL[i-1] >= 0x80 {
+				s.handleAmbiguousQuote()
 			}
-			t := token{kind, s.rest[1:i]}
-			s.rest = s.rest[i+1:]
+			t := token{kind, s.remainingSQL[1:i]}
+			s.remainingSQL = s.remainingSQL[i+1:]
 			return t
 		}
 	}
-	s.markOpaque()
+	s.markUnscannedSQL()
 	return token{}
 }
 
-// noteAmbiguousQuote is called where the end of a quoted text depends on the session: on sql_mode
+// handleAmbiguousQuote is called where the end of a quoted text depends on the session: on sql_mode
 // for a backslash, and on the character set for a backtick that can be the second byte of a
 // character. From there on, any semicolon could separate two statements.
-func (s *scanner) noteAmbiguousQuote() {
-	if s.multi && strings.Contains(strings.TrimRight(s.rest, "; \t\r\n"), ";") {
-		s.opaque = true
+func (s *scanner) handleAmbiguousQuote() {
+	if s.multiStatements && strings.Contains(strings.TrimRight(s.remainingSQL, "; \t\r\n"), ";") {
+		s.hasUnscannedSQL = true
 	}
-	s.multi = false // the rest has been checked
+	s.multiStatements = false // The remaining SQL has now been checked for semicolons.
 }
 
 // skipComments skips white space and comments.
 func (s *scanner) skipComments() {
-	for s.rest != "" {
-		switch r := s.rest; {
+	for s.remainingSQL != "" {
+		switch r := s.remainingSQL; {
 		case r[0] <= ' ':
-			s.rest = r[1:]
+			s.remainingSQL = r[1:]
 		case r[0] == '#', strings.HasPrefix(r, "--") && (len(r) == 2 || r[2] <= ' ' || r[2] == 0x7f):
-			_, s.rest, _ = strings.Cut(r, "\n")
-		case strings.HasPrefix(r, "/*!"), strings.HasPrefix(r, "/*M!"): // the server executes these
-			s.markOpaque()
+			_, s.remainingSQL, _ = strings.Cut(r, "\n")
+		case strings.HasPrefix(r, "/*!"), strings.HasPrefix(r, "/*M!"): // The server executes the SQL in such comments.
+			s.markUnscannedSQL()
 		case strings.HasPrefix(r, "/*"):
 			var closed bool
-			if _, s.rest, closed = strings.Cut(r[2:], "*/"); !closed {
-				s.markOpaque()
+			if _, s.remainingSQL, closed = strings.Cut(r[2:], "*/"); !closed {
+				s.markUnscannedSQL()
 			}
 		default:
 			return
@@ -249,7 +253,7 @@ func (s *scanner) skipComments() {
 	}
 }
 
-func (s *scanner) markOpaque() { s.rest, s.opaque = "", true }
+func (s *scanner) markUnscannedSQL() { s.remainingSQL, s.hasUnscannedSQL = "", true }
 
 func isWordByte(c byte) bool {
 	return c >= 0x80 || c == '_' || c == '$' || '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'

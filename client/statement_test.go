@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-func TestClassify(t *testing.T) {
-	for want, queries := range map[effect][]string{
+func TestClassifyStatement_DeterminesEffectOnData(t *testing.T) {
+	for want, queries := range map[statementEffect][]string{
 		effectWrite: {
 			"insert into t values (1)", "  UPDATE t SET a = 1", "DELETE\tFROM t", "REPLACE t VALUES (1);  -- done",
 			"-- name: CreateAuthor :exec\nINSERT INTO t VALUES (?)", "# note; CALL p()\nINSERT t VALUES (1)",
@@ -33,25 +33,25 @@ func TestClassify(t *testing.T) {
 		},
 	} {
 		for _, query := range queries {
-			if got := classify(query, true).effect; got != want {
+			if got := classifyStatement(query, true).dataEffect; got != want {
 				t.Errorf("%q has effect %d, want %d", query, got, want)
 			}
 		}
 	}
 
-	if got := classify(`INSERT t VALUES ('it\'s; fine')`, false).effect; got != effectWrite {
+	if got := classifyStatement(`INSERT t VALUES ('it\'s; fine')`, false).dataEffect; got != effectWrite {
 		t.Errorf("without multiStatements, an escaped quote before a semicolon gives effect %d", got)
 	}
 }
 
-func TestClassify_Targets(t *testing.T) {
+func TestClassifyStatement_FindsWrittenTables(t *testing.T) {
 	for query, want := range map[string][]string{
 		"INSERT INTO shop.`the log` (a, b) VALUES (1, c)": {"INTO", "shop", "the log"},
 		"INSERT t SELECT * FROM u":                        {"t"},
 		"UPDATE t, u SET a = 1":                           {"t", "u"},
 		"DELETE FROM t WHERE a = 1":                       {"FROM", "t"},
 	} {
-		if got := classify(query, false).targets; !slices.Equal(got, want) {
+		if got := classifyStatement(query, false).targets; !slices.Equal(got, want) {
 			t.Errorf("%q has the targets %q, want %q", query, got, want)
 		}
 	}

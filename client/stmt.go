@@ -73,7 +73,7 @@ type driverRows interface {
 type rows struct {
 	driverRows
 	conn      *conn
-	statement io.Closer // statement prepared only for these rows, or nil
+	statement io.Closer // The statement that was prepared only for these rows, or nil.
 	failed    bool
 }
 
@@ -86,10 +86,10 @@ func (c *conn) wrapRows(found driver.Rows, statement io.Closer, err error) (driv
 }
 
 // Next implements [driver.Rows].
-func (r *rows) Next(dest []driver.Value) error { return r.translate(r.driverRows.Next(dest)) }
+func (r *rows) Next(dest []driver.Value) error { return r.translateError(r.driverRows.Next(dest)) }
 
 // NextResultSet implements [driver.RowsNextResultSet].
-func (r *rows) NextResultSet() error { return r.translate(r.driverRows.NextResultSet()) }
+func (r *rows) NextResultSet() error { return r.translateError(r.driverRows.NextResultSet()) }
 
 // Close implements [driver.Rows]. It reads the rest of the response, which can hold an error.
 func (r *rows) Close() error {
@@ -97,19 +97,19 @@ func (r *rows) Close() error {
 	if r.failed {
 		err = nil // the caller has already received the first error
 	}
-	if err = r.translate(err); !r.failed {
-		r.conn.complete()
+	if err = r.translateError(err); !r.failed {
+		r.conn.recordCompletion()
 	}
 	if r.statement != nil {
-		_ = r.statement.Close() // it fails only on a lost connection, which the next request reports
+		_ = r.statement.Close() // Close fails only on a lost connection, which the next request reports.
 	}
 	return err
 }
 
-func (r *rows) translate(err error) error {
+func (r *rows) translateError(err error) error {
 	if err == nil || err == io.EOF {
 		return err
 	}
 	r.failed = true
-	return r.conn.streamError(err)
+	return r.conn.translateStreamError(err)
 }

@@ -9,10 +9,10 @@ import (
 // primary. No failover or switchover should take longer, so the normal interval applies afterwards.
 const fastPollPeriod = 15 * time.Second
 
-// watch polls the source for the primary until ctx is done. When the primary changes, it closes the
-// connections to the old one.
-func (c *Connector) watch(ctx context.Context) {
-	var failingSince time.Time // zero while the source reports a primary
+// watchPrimary polls the source for the primary until ctx is done. When the primary changes, it
+// closes the connections to the old primary.
+func (c *Connector) watchPrimary(ctx context.Context) {
+	var failingSince time.Time // The time is zero while the source reports a primary.
 	for {
 		primary, err := c.pollPrimary(ctx)
 		if ctx.Err() != nil {
@@ -24,12 +24,12 @@ func (c *Connector) watch(ctx context.Context) {
 		if err != nil {
 			if failingSince.IsZero() {
 				failingSince = time.Now()
-				c.emit(Event{Kind: NoPrimary, From: before.primary, Err: err})
+				c.emitEvent(Event{Kind: NoPrimary, From: before.primary, Err: err})
 			}
 			if time.Since(failingSince) < fastPollPeriod {
 				pause = fastPollInterval
 			}
-			primary = before.primary // the source may have failed while the primary is healthy
+			primary = before.primary // Keep the last primary: it may be healthy although the poll failed.
 		}
 		c.setState(primaryState{primary: primary, err: err})
 		if primary != before.primary && before.primary != "" {
@@ -38,7 +38,7 @@ func (c *Connector) watch(ctx context.Context) {
 			if !failingSince.IsZero() {
 				e.Took = time.Since(failingSince)
 			}
-			c.emit(e)
+			c.emitEvent(e)
 		}
 		if err == nil {
 			failingSince = time.Time{}
