@@ -37,7 +37,7 @@ func main() {
 		os.Exit(drill.RunInjector(os.Stdin, os.Stdout))
 	}
 	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, cli.Wiring{
-		Run: runAgent, Check: preflight.Check, CheckStart: checkStart, IssueCertificates: issueCertificates, AccountsSQL: accountsSQL,
+		Run: runAgent, Check: preflight.Check, CheckStart: runStartupChecks, IssueCertificates: issueCertificates, AccountsSQL: accountsSQL,
 		Notify: sendTestNotification, Clean: cleanHost, Setup: setUpHost, Join: joinCluster, IssueNodeCertificate: issueNodeCertificate, Drill: runDrill,
 		StopsServer: setup.UnitRunsServer,
 	}))
@@ -52,17 +52,17 @@ func runAgent(ctx context.Context, c *config.Config) error {
 	defer signal.Stop(reload)
 	err := agent.Run(ctx, agent.Options{Config: c, Build: cli.Version(), Log: slog.New(newLogHandler(c.Log, level)),
 		Ready: func() {
-			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // does nothing without systemd
+			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // The notification does nothing without systemd.
 		},
 		CheckPrerequisites: activeModeBlockers(c),
 		UpdateAccounts:     newAccountUpdater(c),
 		Successor:          newSuccessor(c.File),
-		FailpointFile:      os.Getenv("BATON_DIE_AT"),                  // set by the end-to-end tests
-		Wall:               clock.Wall(os.Getenv("BATON_CLOCK_AHEAD")), // set by the end-to-end tests
+		FailpointFile:      os.Getenv("BATON_DIE_AT"),                  // Only the end-to-end tests set this variable.
+		Wall:               clock.Wall(os.Getenv("BATON_CLOCK_AHEAD")), // Only the end-to-end tests set this variable.
 		Reload:             reload, Reloaded: func(c *config.Config) { level.Set(c.Log.SlogLevel()) },
 	})
 	if errors.Is(err, membership.ErrNodeRemoved) {
-		return cli.UsageErrorf("%w", err) // with any other exit code, systemd would restart it forever
+		return cli.UsageErrorf("%w", err) // With any other exit code, systemd would restart the agent forever.
 	}
 	return err
 }
@@ -102,9 +102,9 @@ func newLogHandler(l config.Log, level slog.Leveler) slog.Handler {
 	return slog.NewTextHandler(os.Stderr, o)
 }
 
-// checkStart runs the startup checks. If there is no error, it logs the warnings; otherwise the
-// command reports all findings.
-func checkStart(ctx context.Context, c *config.Config) config.Findings {
+// runStartupChecks runs the agent's startup checks. If there is no error, it logs the warnings;
+// otherwise the command reports all findings.
+func runStartupChecks(ctx context.Context, c *config.Config) config.Findings {
 	found := preflight.CheckStart(ctx, c)
 	if len(found.Errors()) == 0 {
 		log := slog.New(newLogHandler(c.Log, c.Log.SlogLevel()))

@@ -57,7 +57,7 @@ func (r successorBinary) Check(ctx context.Context) error {
 		return fmt.Errorf("%s version: %w", r.program, err)
 	}
 	if next.Store == "" {
-		return nil // the first release omits it and has the same store as the second
+		return nil // The first release omits the etcd version, which equals that of the second release.
 	}
 	if err := store.CheckUpgradePath(store.EtcdVersion(), next.Store); err != nil {
 		return fmt.Errorf("%s is version %s: %w", r.program, next.Version, err)
