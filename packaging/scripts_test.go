@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestMaintainerScripts runs the package scripts as dpkg and rpm do, with fake systemctl and baton
+// TestPackageScripts_RunExpectedCommandsUnderDpkgAndRPM runs the package scripts as dpkg and rpm do, with fake systemctl and baton
 // commands that only record their arguments.
-func TestMaintainerScripts(t *testing.T) {
+func TestPackageScripts_RunExpectedCommandsUnderDpkgAndRPM(t *testing.T) {
 	const restart, stop = "baton restart\n", "systemctl stop baton.service\nbaton clean\nsystemctl disable baton.service\n"
 	for _, tt := range []struct {
 		name, script, args string

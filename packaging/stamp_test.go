@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestVersionScript_StampsTheProgram builds baton with the script's linker flags. The linker
+// TestVersionScript_EmbedsVersionInBinary builds baton with the script's linker flags. The linker
 // silently ignores a flag whose variable was renamed.
-func TestVersionScript_StampsTheProgram(t *testing.T) {
+func TestVersionScript_EmbedsVersionInBinary(t *testing.T) {
 	const commitTime = "2026-12-18T10:00:00Z"
 	checkout := t.TempDir()
 	commit := commandOutput(t, "sh", "-ec", `mkdir "$0/scripts"; cp ../scripts/version.sh "$0/scripts"; cd "$0"
