@@ -175,9 +175,9 @@ func TestSwitchover_CausesNoErrors(t *testing.T) {
 	}
 }
 
-// TestFailover_EndsStatementsOnDeadHost freezes the primary, so that it neither responds nor
+// TestFailover_AbortsStatementsRunningOnDeadHost freezes the primary, so that it neither responds nor
 // refuses connections.
-func TestFailover_EndsStatementsOnDeadHost(t *testing.T) {
+func TestFailover_AbortsStatementsRunningOnDeadHost(t *testing.T) {
 	p := newServerPair(t)
 	var events sync.Map
 	db := openDB(t, client.Options{Source: p, OnEvent: func(e client.Event) { events.Store(e.Kind, e) }})
@@ -275,9 +275,9 @@ func TestNoPrimary_ErrorIncludesCause(t *testing.T) {
 	}
 }
 
-// TestServers_FindsPrimaryAndReplicas checks that the writable server becomes the primary and that
+// TestServerList_FindsPrimaryAndReplicas checks that the writable server becomes the primary and that
 // the others serve reads.
-func TestServers_FindsPrimaryAndReplicas(t *testing.T) {
+func TestServerList_FindsPrimaryAndReplicas(t *testing.T) {
 	p := newServerPair(t)
 	list := []string{address(p.servers[0]), address(p.servers[1])}
 	c, err := client.NewConnector(client.Options{DSN: dsn, Source: &client.Servers{Addresses: list}, Wait: dbtest.WaitTimeout,

@@ -82,7 +82,7 @@ func TestConnect_VerifiesCertificateAgainstServer(t *testing.T) {
 	}
 }
 
-func TestServers_WithoutConnectorReturnsError(t *testing.T) {
+func TestServerList_ReturnsErrorIfUsedWithoutConnector(t *testing.T) {
 	s := &client.Servers{Addresses: []string{"127.0.0.1:1"}}
 	_, primaryErr := s.Primary(t.Context())
 	_, replicasErr := s.Replicas(t.Context())
@@ -119,7 +119,7 @@ func TestConnect_RetriesTransientLoginErrors(t *testing.T) {
 	}
 }
 
-func TestConnector_PrimaryAndSwitchedFollowSource(t *testing.T) {
+func TestConnector_ReportsCurrentPrimaryAndPrimaryChanges(t *testing.T) {
 	p := &serverPair{}
 	p.primary.Store("127.0.0.1:1")
 	var switches atomic.Int32

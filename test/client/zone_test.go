@@ -15,7 +15,7 @@ import (
 	"github.com/baton-db/baton/client"
 )
 
-func TestZone_ResolvesPrimaryAndReplicas(t *testing.T) {
+func TestDNSZone_ResolvesPrimaryAndReplicas(t *testing.T) {
 	var primary atomic.Value
 	primary.Store("")
 	answer := func(w dns.ResponseWriter, q *dns.Msg) {
