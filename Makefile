@@ -83,10 +83,10 @@ PDNS_NEW    := $(wildcard $(CURDIR)/.cache/pdns/bin)
 # The tests that are repeated on those versions.
 DB_PACKAGES      := ./internal/db/binlog/txreport ./internal/db/binlog/backfill ./internal/db/datadir ./internal/ops/preflight
 E2E_MARIADB_NEW  := $(addprefix TestFailover_PrimaryFaults/,crash power freeze agent-kill partition) \
-	TestSwitchoverUnderLoad TestReclone_Replica
-E2E_MYSQL_ONLY   := TestOnMySQL TestReclone_EmptyMySQLNode
+	TestSwitchoverUnderLoad TestReclone_ReplicaGetsCopyAndReplicatesAgain
+E2E_MYSQL_ONLY   := TestMainScenarios_PassOnMySQL TestReclone_ProvisionsEmptyMySQLNode
 E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_RejectedWithoutChanges \
-	TestFailover_FrozenSourceDoesNotDelayStopReplica TestReclone_DivergedOldPrimary
+	TestFailover_FrozenSourceDoesNotDelayStopReplica TestReclone_RecoversDivergedOldPrimary
 
 .PHONY: all help build build-all build-arm64 packages manual install uninstall clean demo \
 	check quick test test-system lint test-core test-integration test-e2e-smoke \
@@ -260,7 +260,7 @@ test-browser: build
 	scripts/setup.sh test-browser
 	mkdir -p .cache/browser && cp internal/api/web/browser/package*.json .cache/browser/ && cd .cache/browser && npm ci --silent
 	$(RUN_TESTS) -v -run TestSSO_RealBrowserAndProvider ./internal/api/web -- -count 1
-	$(WITH_BINARY) $(RUN_TESTS) -v -run TestWebUI_InRealBrowser $(E2E) -- -count 1
+	$(WITH_BINARY) $(RUN_TESTS) -v -run TestWebUI_WorksInRealBrowser $(E2E) -- -count 1
 
 test-examples:
 	scripts/setup.sh test-system

@@ -29,9 +29,9 @@ const (
 	freeTextMarker = "MARKED-FREE-TEXT" // visible to viewers, hidden from anonymous callers
 )
 
-// TestAccessSecretsAndSwitchoverSettings runs agents with authentication, hooks, health checks and
+// TestAuthAndHooks_WorkWithoutLeakingSecrets runs agents with authentication, hooks, health checks and
 // endpoints configured. Every secret contains a marker string, so that leaks can be detected.
-func TestAccessSecretsAndSwitchoverSettings(t *testing.T) {
+func TestAuthAndHooks_WorkWithoutLeakingSecrets(t *testing.T) {
 	t.Parallel()
 	runSubtestsInOneLab(t, lab.Options{},
 		labSubtest{"configure", configureAccessAndHooks},

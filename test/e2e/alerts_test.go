@@ -23,10 +23,10 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// TestPrometheus_AlertRulesAndDashboard runs a real Prometheus with the alert rules and the
+// TestPrometheus_AlertsFireOnlyOnFaults runs a real Prometheus with the alert rules and the
 // dashboard that Baton ships. No alert may fire while the cluster is steady. Extended runs also
 // trigger every alert with a fault, and check that every dashboard query returns data.
-func TestPrometheus_AlertRulesAndDashboard(t *testing.T) {
+func TestPrometheus_AlertsFireOnlyOnFaults(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		t.Skip("NOT TESTED: prometheus is not installed (Debian: apt-get install prometheus)")

@@ -15,7 +15,7 @@ import (
 )
 
 // TestInvalidRequests_RejectedWithoutChanges checks on real servers that an invalid request is
-// rejected with a reason and a remedy, and changes nothing. TestReclone_Replica covers invalid
+// rejected with a reason and a remedy, and changes nothing. TestReclone_ReplicaGetsCopyAndReplicatesAgain covers invalid
 // rejoin requests. The tests of package decide cover all cases of both.
 func TestInvalidRequests_RejectedWithoutChanges(t *testing.T) {
 	skipUnlessExtendedRun(t)

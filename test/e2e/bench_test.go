@@ -15,9 +15,9 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestBench_SysbenchWorkload runs `baton lab bench` with sysbench. Measurements that inject no
+// TestLabBench_RunsWithSysbenchWorkload runs `baton lab bench` with sysbench. Measurements that inject no
 // fault are part of every test run; the others are only part of extended runs.
-func TestBench_SysbenchWorkload(t *testing.T) {
+func TestLabBench_RunsWithSysbenchWorkload(t *testing.T) {
 	t.Parallel()
 	flavors, measures := []string{flavor.MariaDB}, "throughput,script"
 	want := []string{"throughput/semi-sync", "throughput/baton", "script/script", "script/baton"}
@@ -61,7 +61,7 @@ func TestBench_SysbenchWorkload(t *testing.T) {
 	}
 }
 
-func TestLab_SevenServersFailOver(t *testing.T) {
+func TestFailover_WorksWithSevenServers(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, Servers: 7})
 	noError(t, l.Agents.Switchover(testContext(t), "db7"))

@@ -74,9 +74,9 @@ func flapPrimaryLink(t *testing.T, l *lab.Lab, length time.Duration, dropSilentl
 	return true
 }
 
-// TestLinkFlap_OnOtherLinksCausesNoFailover interrupts a replica's link, or the link between a
+// TestLinkFlap_OnReplicaLinksCausesNoFailover interrupts a replica's link, or the link between a
 // replica and the primary, for 2 to 10 s. The primary must not change.
-func TestLinkFlap_OnOtherLinksCausesNoFailover(t *testing.T) {
+func TestLinkFlap_OnReplicaLinksCausesNoFailover(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	for _, what := range []string{"link", "partition", "partition-in", "partition-out", "partition-pair"} {
 		for _, length := range []time.Duration{2 * time.Second, 5 * time.Second, 10 * time.Second} {

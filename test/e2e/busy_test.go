@@ -29,9 +29,9 @@ const (
 // longStatementTimeout is the timeout for one statement in these tests.
 const longStatementTimeout = 15 * time.Minute
 
-// TestLoad_BusyServer runs statements that take longer than timing.hang on servers with default
+// TestLoad_BusyServerCausesNoFailover runs statements that take longer than timing.hang on servers with default
 // settings. In the scaled-down run, a slow disk or CPU simulates the large data size.
-func TestLoad_BusyServer(t *testing.T) {
+func TestLoad_BusyServerCausesNoFailover(t *testing.T) {
 	t.Parallel()
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) {

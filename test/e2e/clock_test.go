@@ -35,9 +35,9 @@ func TestClockJump_CausesNoFailover(t *testing.T) {
 	}
 }
 
-// TestClockJump_DuringSwitchover runs a switchover while the clock of the primary or of the
+// TestClockJump_DoesNotBreakSwitchover runs a switchover while the clock of the primary or of the
 // candidate jumps forward and backward continuously.
-func TestClockJump_DuringSwitchover(t *testing.T) {
+func TestClockJump_DoesNotBreakSwitchover(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	for _, who := range []string{"primary", "replica"} {
 		t.Run(who, func(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"github.com/baton-db/baton/test/lab/workload"
 )
 
-// TestConnector_SwitchoversApplyNothingTwice runs procedures, multi-statement requests,
+// TestConnector_SwitchoversCauseNoDuplicateWrites runs procedures, multi-statement requests,
 // transactions and sql.Conn through switchovers, and compares every result with the stored rows.
-func TestConnector_SwitchoversApplyNothingTwice(t *testing.T) {
+func TestConnector_SwitchoversCauseNoDuplicateWrites(t *testing.T) {
 	testConnectorAppliesNothingTwice(t, flavor.MariaDB)
 }
 

@@ -58,10 +58,10 @@ func allAgentCrashCases() []agentCrashCase {
 	return all
 }
 
-// TestAgentCrash_AtEachStepOfPrimaryChange crashes an agent during a failover or switchover.
+// TestAgentCrash_DuringPrimaryChangeLosesNoWrites crashes an agent during a failover or switchover.
 // Whichever agent crashes, the operation must complete or roll back, without lost writes or
 // split-brain.
-func TestAgentCrash_AtEachStepOfPrimaryChange(t *testing.T) {
+func TestAgentCrash_DuringPrimaryChangeLosesNoWrites(t *testing.T) {
 	few := os.Getenv(agentCrashesVar) != "all"
 	all, tries := allAgentCrashCases(), 1
 	if few {

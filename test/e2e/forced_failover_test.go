@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-func TestForcedFailover_ExternalStoreAndOneSurvivor(t *testing.T) {
+func TestForcedFailover_PromotesOnlySurvivingNode(t *testing.T) {
 	t.Parallel()
 	skipUnlessEtcdInstalled(t)
 	l, ctx := startLab(t, lab.Options{Store: lab.StoreExternal, Sites: []string{"a", "a", "b"}}), testContext(t)

@@ -31,9 +31,9 @@ func requireClientsCanWrite(t *testing.T, clients *load.Client) {
 	noError(t, clients.WaitForAckOnEachHost(testContext(t), clients.Now()))
 }
 
-// TestForeignReplica_MariaDB attaches a semi-synchronous replica from outside the cluster. MariaDB
+// TestUnmanagedSemiSyncReplica_IsReportedOnMariaDB attaches a semi-synchronous replica from outside the cluster. MariaDB
 // cannot wait for more than one acknowledgement, so Baton cannot compensate for it.
-func TestForeignReplica_MariaDB(t *testing.T) {
+func TestUnmanagedSemiSyncReplica_IsReportedOnMariaDB(t *testing.T) {
 	t.Parallel()
 	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB, Rewind: true}), testContext(t)
 	foreign, clients := attachForeignReplica(t, l, "--rpl-semi-sync-slave-enabled=ON", "--rpl-semi-sync-slave-kill-conn-timeout=1")
@@ -74,7 +74,7 @@ func TestForeignReplica_MariaDB(t *testing.T) {
 	}
 }
 
-func TestForeignReplica_MySQL(t *testing.T) {
+func TestUnmanagedSemiSyncReplica_RaisesAckCountOnMySQL(t *testing.T) {
 	t.Parallel()
 	l, ctx := startLab(t, lab.Options{Flavor: flavor.MySQL}), testContext(t)
 	foreign, clients := attachForeignReplica(t, l, "--rpl-semi-sync-replica-enabled=ON", "--replicate-do-db=none")

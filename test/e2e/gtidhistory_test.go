@@ -18,9 +18,9 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestGTIDHistory changes GTID histories and server identities in the ways that operators do. All
+// TestManualGTIDAndServerIDChanges_AreHandled changes GTID histories and server identities in the ways that operators do. All
 // steps of a flavor share one lab, and each step leaves it steady.
-func TestGTIDHistory(t *testing.T) {
+func TestManualGTIDAndServerIDChanges_AreHandled(t *testing.T) {
 	t.Parallel()
 	type step struct {
 		name string

@@ -18,8 +18,8 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestGuarantees_ElectionAndFencing checks the documented guarantees about elections and fencing.
-func TestGuarantees_ElectionAndFencing(t *testing.T) {
+// TestElectionAndFencing_MeetDocumentedGuarantees checks the documented guarantees about elections and fencing.
+func TestElectionAndFencing_MeetDocumentedGuarantees(t *testing.T) {
 	t.Parallel()
 	runSubtestsInOneLab(t, lab.Options{},
 		labSubtest{"a table lock does not cause a server kill", testTableLockCausesNoServerKill},
@@ -28,9 +28,9 @@ func TestGuarantees_ElectionAndFencing(t *testing.T) {
 		labSubtest{"no promotion without the acknowledging replica", testNoPromotionWithoutAckReplica})
 }
 
-// TestGuarantees_DurabilityAndRecovery checks the documented guarantees about durability and
+// TestDurabilityAndRecovery_MeetDocumentedGuarantees checks the documented guarantees about durability and
 // recovery.
-func TestGuarantees_DurabilityAndRecovery(t *testing.T) {
+func TestDurabilityAndRecovery_MeetDocumentedGuarantees(t *testing.T) {
 	t.Parallel()
 	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	runSubtestsInOneLab(t, lab.Options{},

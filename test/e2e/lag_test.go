@@ -15,7 +15,7 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-func TestLoad_LagAndThrottle(t *testing.T) {
+func TestLoad_ReplicationLagIsReportedForThrottling(t *testing.T) {
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) {
 			t.Parallel()

@@ -21,9 +21,9 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestLoad_LaggingReplica changes the primary while one replica's applier is blocked. That replica
+// TestLoad_LaggingReplicaStillAcknowledgesCommits changes the primary while one replica's applier is blocked. That replica
 // must still acknowledge the new primary's commits, and the ack set must never become empty.
-func TestLoad_LaggingReplica(t *testing.T) {
+func TestLoad_LaggingReplicaStillAcknowledgesCommits(t *testing.T) {
 	t.Parallel()
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) {
@@ -181,10 +181,10 @@ func testPartiallyReceivedTransaction(t *testing.T, l *lab.Lab) {
 	t.Logf("outage %.0f ms", v.OutageMS)
 }
 
-// TestLoad_ReconnectIntoLongBinaryLog reconnects both replicas while the primary is slow to find
+// TestLoad_ReplicasReconnectDespiteLargeBinlog reconnects both replicas while the primary is slow to find
 // their position in the binary log. The search takes longer than timing.ack_leave and longer than
 // the replicas' network timeout.
-func TestLoad_ReconnectIntoLongBinaryLog(t *testing.T) {
+func TestLoad_ReplicasReconnectDespiteLargeBinlog(t *testing.T) {
 	t.Parallel()
 	if err := errors.Join(disk.CheckRequirements(), lab.CheckDiskThrottling()); err != nil {
 		t.Skip(err)

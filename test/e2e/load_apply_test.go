@@ -14,10 +14,10 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestLoad_LostHostDuringLongApply cuts the primary's power while both replicas apply a transaction
+// TestLoad_FailoverWaitsForLongRelayLogApply cuts the primary's power while both replicas apply a transaction
 // that takes longer than timing.promote_stall. There must be exactly one failover, and the status
 // must describe the wait.
-func TestLoad_LostHostDuringLongApply(t *testing.T) {
+func TestLoad_FailoverWaitsForLongRelayLogApply(t *testing.T) {
 	t.Parallel()
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) {

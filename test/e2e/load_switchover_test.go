@@ -27,9 +27,9 @@ type switchoverFlavor struct {
 	commitDelayVar, commitCountVar string // names of the group commit variables
 }
 
-// TestLoad_Switchover checks that a switchover blocks clients only when the candidate has almost
+// TestLoad_SwitchoverBlocksClientsOnlyAfterCatchUp checks that a switchover blocks clients only when the candidate has almost
 // caught up.
-func TestLoad_Switchover(t *testing.T) {
+func TestLoad_SwitchoverBlocksClientsOnlyAfterCatchUp(t *testing.T) {
 	t.Parallel()
 	for flavorName, f := range map[string]switchoverFlavor{
 		flavor.MariaDB: {"slave_parallel_threads=0", "BINLOG ADMIN", "binlog_commit_wait_usec", "binlog_commit_wait_count"},

@@ -19,11 +19,11 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestLostTransactions_AreReportedAndRewound partitions an asynchronous primary, which returns with
+// TestErrantTransactions_AreReportedAndRewound partitions an asynchronous primary, which returns with
 // transactions that the new primary lacks. Baton must save a report of these transactions and their
 // rows before it changes anything. After the operator requests a rewind, the server must replicate
 // again and have the same rows as the others.
-func TestLostTransactions_AreReportedAndRewound(t *testing.T) {
+func TestErrantTransactions_AreReportedAndRewound(t *testing.T) {
 	t.Parallel()
 	l := startLab(t, lab.Options{Async: true})
 	old, primary := createDivergedPrimary(t, l, func(old, primary string) error {

@@ -25,7 +25,7 @@ const (
 	runsVar         = "BATON_E2E_RUNS"   // number of runs for each fault; default: 1
 	agentCrashesVar = "BATON_E2E_DEATHS" // "all": crash agents at every failpoint; default: at a few
 	mysqlVar        = "BATON_E2E_MYSQL"  // "all": run every test on MySQL too; default: only the main faults
-	mysqldVar       = "BATON_E2E_MYSQLD" // mysqld binary for TestOnMySQL; default: the same as for the other tests
+	mysqldVar       = "BATON_E2E_MYSQLD" // mysqld binary for TestMainScenarios_PassOnMySQL; default: the same as for the other tests
 )
 
 var testEnv struct {

@@ -270,9 +270,9 @@ func TestFailover_SkipsDelayedReplica(t *testing.T) {
 	}
 }
 
-// TestUnfitReplica_IsReportedBeforeFailover checks that Baton reports a replica as unfit for
+// TestUnpromotableReplica_IsReportedBeforeFailover checks that Baton reports a replica as unfit for
 // promotion if it has a replication filter, or if clients could not reach it at the VIP.
-func TestUnfitReplica_IsReportedBeforeFailover(t *testing.T) {
+func TestUnpromotableReplica_IsReportedBeforeFailover(t *testing.T) {
 	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)

@@ -137,12 +137,12 @@ func mustSnapshotNodeState(t *testing.T, l *lab.Lab, node string) string {
 	return f
 }
 
-// TestObserveMode_ActivationUnderLoad switches the agents from observe mode to active mode one by
+// TestObserveMode_CanChangeToActiveUnderLoad switches the agents from observe mode to active mode one by
 // one, while clients write continuously to the primary's own address. No server may be restarted
 // and no write may fail. One replica uses a source address that is not in the configuration, and
 // must use the configured address afterwards. Finally one agent returns to observe mode. The
 // cluster must not rely on that node and must fail over without it.
-func TestObserveMode_ActivationUnderLoad(t *testing.T) {
+func TestObserveMode_CanChangeToActiveUnderLoad(t *testing.T) {
 	t.Parallel()
 	l := startLab(t, lab.Options{Flavor: flavor.MariaDB, Observe: true})
 	ctx := testContext(t)

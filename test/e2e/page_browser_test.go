@@ -13,10 +13,10 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestWebUI_InRealBrowser opens every page of a running cluster's web UI in Chromium. It operates
+// TestWebUI_WorksInRealBrowser opens every page of a running cluster's web UI in Chromium. It operates
 // the UI with a mouse, a keyboard and a phone layout, and checks what a screen reader would
 // announce. `make test-browser` installs the dependencies.
-func TestWebUI_InRealBrowser(t *testing.T) {
+func TestWebUI_WorksInRealBrowser(t *testing.T) {
 	programs, err := filepath.Abs("../../.cache/browser")
 	if err != nil {
 		t.Fatal(err)

@@ -16,10 +16,10 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestPreheat_ReducesDiskReadsAfterSwitchover switches over first to a replica that was not
+// TestBufferPoolWarmUp_ReducesDiskReadsAfterSwitchover switches over first to a replica that was not
 // preheated and then to a preheated one. Clients read the same rows each time. Their first reads
 // must cause far fewer disk reads on the preheated server.
-func TestPreheat_ReducesDiskReadsAfterSwitchover(t *testing.T) {
+func TestBufferPoolWarmUp_ReducesDiskReadsAfterSwitchover(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) { testPreheatReducesDiskReads(t, flavorName) })

@@ -23,9 +23,9 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestReadiness_SameVerdictEverywhere degrades a three-node cluster in several ways. Every node
+// TestFailoverReadiness_IsSameInCLIAPIAndWebUI degrades a three-node cluster in several ways. Every node
 // must report the same readiness verdict in the CLI, the API, the metrics and the web UI.
-func TestReadiness_SameVerdictEverywhere(t *testing.T) {
+func TestFailoverReadiness_IsSameInCLIAPIAndWebUI(t *testing.T) {
 	t.Parallel()
 	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB}), testContext(t)
 	must := func(t *testing.T, err error) {

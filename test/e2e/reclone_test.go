@@ -24,9 +24,9 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// TestLoad_Reclone logs the duration of a reclone and the agents' peak memory for each data size.
+// TestLoad_RecloneMeasuresDurationAndMemory logs the duration of a reclone and the agents' peak memory for each data size.
 // It checks that the announced size does not include the donor's logs.
-func TestLoad_Reclone(t *testing.T) {
+func TestLoad_RecloneMeasuresDurationAndMemory(t *testing.T) {
 	sizes := []int{30} // MB
 	if isFullSizeRun() {
 		sizes = []int{200, 2000}
@@ -58,10 +58,10 @@ func TestLoad_Reclone(t *testing.T) {
 	}
 }
 
-// TestReclone_MountPointAndSymlink reclones a node whose data directory is a symbolic link to a
+// TestReclone_DataDirMayBeMountPointOrSymlink reclones a node whose data directory is a symbolic link to a
 // mount point. It then uses that node as the donor for a node whose data directory is a symbolic
 // link to an ordinary directory.
-func TestReclone_MountPointAndSymlink(t *testing.T) {
+func TestReclone_DataDirMayBeMountPointOrSymlink(t *testing.T) {
 	t.Parallel()
 	if err := disk.CheckRequirements(); err != nil {
 		t.Skipf("NOT TESTED: %v", err)

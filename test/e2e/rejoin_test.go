@@ -17,10 +17,12 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestReclone_Replica reclones a server with errant transactions and a server without any data.
+// TestReclone_ReplicaGetsCopyAndReplicatesAgain reclones a server with errant transactions and a server without any data.
 // Each must get a copy of a replica's data and replicate again. Invalid rejoin requests must be
 // rejected without any change.
-func TestReclone_Replica(t *testing.T) { testRecloneReplica(t, flavor.MariaDB) }
+func TestReclone_ReplicaGetsCopyAndReplicatesAgain(t *testing.T) {
+	testRecloneReplica(t, flavor.MariaDB)
+}
 
 // skipUnlessRecloneAvailable skips a MariaDB test if mariadb-backup is not installed.
 func skipUnlessRecloneAvailable(t *testing.T, flavorName string) {
@@ -97,9 +99,9 @@ func testRecloneReplica(t *testing.T, flavorName string) {
 	removeOldData(t, l, node)
 }
 
-// TestReclone_EmptyMySQLNode reclones a MySQL node whose data directory is empty. It runs only the
+// TestReclone_ProvisionsEmptyMySQLNode reclones a MySQL node whose data directory is empty. It runs only the
 // last part of testRecloneReplica.
-func TestReclone_EmptyMySQLNode(t *testing.T) {
+func TestReclone_ProvisionsEmptyMySQLNode(t *testing.T) {
 	if os.Getenv(mysqlVar) != "all" {
 		t.Skip("this test runs only in make test-all")
 	}
@@ -312,9 +314,9 @@ func waitForRejoinStatus(t *testing.T, l *lab.Lab, what string, check func(api.S
 	}
 }
 
-// TestReclone_DivergedOldPrimary covers the whole recovery of a partitioned primary: it diverges,
+// TestReclone_RecoversDivergedOldPrimary covers the whole recovery of a partitioned primary: it diverges,
 // is reported and held, and is recloned.
-func TestReclone_DivergedOldPrimary(t *testing.T) {
+func TestReclone_RecoversDivergedOldPrimary(t *testing.T) {
 	if os.Getenv(mysqlVar) != "all" {
 		t.Skip("this test runs only in make test-all")
 	}

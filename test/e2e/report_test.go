@@ -26,7 +26,7 @@ func assertOneScreen(t *testing.T, output string, patterns ...string) {
 	}
 }
 
-func TestReport_ShowsReasonOutageAndDataLoss(t *testing.T) {
+func TestFailoverReport_ShowsReasonOutageAndDataLoss(t *testing.T) {
 	l := useSharedLab(t, flavor.MariaDB)
 	for _, tt := range []struct{ command, reason, dataLoss string }{
 		{"switchover", "switchover-requested", "none: "},
@@ -41,7 +41,7 @@ func TestReport_ShowsReasonOutageAndDataLoss(t *testing.T) {
 	}
 }
 
-func TestDemo_FitsOneScreen(t *testing.T) {
+func TestDemo_OutputFitsOneScreen(t *testing.T) {
 	t.Parallel()
 	skipUnlessLabAvailable(t, flavor.MariaDB)
 	dir, err := os.MkdirTemp("", "be2e") // t.TempDir is too long for Unix sockets

@@ -47,11 +47,11 @@ func TestRewind_RejectedAfterCascadingDelete(t *testing.T) {
 	assertRowsOnAllServers(t, l, "app.orders", "10 1,11 1,12 2")
 }
 
-// TestErrantTransactions_OnReplicas writes directly on replicas. These transactions use the GTID
+// TestErrantTransactions_OnReplicasAreResolved writes directly on replicas. These transactions use the GTID
 // sequence numbers of the primary's next transactions, so replication stops. A rewind removes them,
 // automatically if they changed no data. Two such replicas must not leave the cluster without a
 // primary permanently.
-func TestErrantTransactions_OnReplicas(t *testing.T) {
+func TestErrantTransactions_OnReplicasAreResolved(t *testing.T) {
 	t.Parallel()
 	skipUnlessRecloneAvailable(t, flavor.MariaDB)
 	l := startLab(t, lab.Options{})

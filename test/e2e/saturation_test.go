@@ -14,10 +14,10 @@ import (
 	"github.com/baton-db/baton/test/lab/process"
 )
 
-// TestLoad_Saturation lets sysbench write as fast as the primary can commit. The load must not
+// TestLoad_SaturatedHostCausesNoFailover lets sysbench write as fast as the primary can commit. The load must not
 // cause a failover, a server kill or an empty ack set. The test is not parallel, because it uses
 // the whole machine.
-func TestLoad_Saturation(t *testing.T) {
+func TestLoad_SaturatedHostCausesNoFailover(t *testing.T) {
 	// Even the short run lasts longer than timing.hang and timing.ack_leave.
 	length, workload := 6*time.Second, lab.SysbenchOptions{Rows: 1000, Threads: 16}
 	if isFullSizeRun() {

@@ -14,8 +14,8 @@ import (
 // quickScenarios lists the scenarios that are part of every test run.
 var quickScenarios = []string{"host-death-seen-late", "transactions-left-behind"}
 
-// TestScenarios_OnRealServers runs the simulator's scenario scripts in a lab with real servers.
-func TestScenarios_OnRealServers(t *testing.T) {
+// TestScenarioScripts_PassOnRealServers runs the simulator's scenario scripts in a lab with real servers.
+func TestScenarioScripts_PassOnRealServers(t *testing.T) {
 	files, err := filepath.Glob("../scenario/scripts/*.scenario")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scenario scripts found: %v", err)

@@ -13,10 +13,10 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestRestart_AllServersAtOnce restarts all servers at the same time, as scheduled package upgrades
+// TestCluster_RecoversAfterAllServersRestart restarts all servers at the same time, as scheduled package upgrades
 // would. Replicas must be able to replicate from a former primary again, even if it blocked them in
 // its earlier epoch.
-func TestRestart_AllServersAtOnce(t *testing.T) {
+func TestCluster_RecoversAfterAllServersRestart(t *testing.T) {
 	l, ctx := useSharedLabWithDefaults(t), testContext(t)
 	if err := l.WaitSteady(ctx); err != nil {
 		t.Fatal(err)
@@ -65,9 +65,9 @@ func TestRestart_AllServersAtOnce(t *testing.T) {
 	assertSafetyGuarantees(t, v)
 }
 
-// TestFailover_WithDistinctGTIDDomains gives each server its own GTID domain, as is usual after
+// TestFailover_WorksWithDistinctGTIDDomains gives each server its own GTID domain, as is usual after
 // multi-source replication.
-func TestFailover_WithDistinctGTIDDomains(t *testing.T) {
+func TestFailover_WorksWithDistinctGTIDDomains(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	l, ctx := startLab(t, lab.Options{Defaults: true}), testContext(t)
 	for i, n := range l.DataNodes() {

@@ -15,7 +15,7 @@ import (
 
 // Read-only clients fill the queue of MariaDB's thread pool, so that every statement of the agents
 // waits for longer than timing.hang. The server is overloaded, as the next primary would be.
-func TestLoad_SaturatedThreadPool(t *testing.T) {
+func TestLoad_SaturatedThreadPoolCausesNoFailover(t *testing.T) {
 	t.Parallel()
 	const clients, rounds = 80, 2
 	pool := []string{"thread_handling=pool-of-threads", "thread_pool_size=1", "thread_pool_max_threads=6"}

@@ -19,9 +19,9 @@ import (
 	"github.com/baton-db/baton/test/lab/load"
 )
 
-// TestTLS_HardenedCluster runs routine operations on servers that reject unencrypted connections,
+// TestTLS_OperationsWorkWhenServersRequireTLS runs routine operations on servers that reject unencrypted connections,
 // so any connection without TLS fails the test.
-func TestTLS_HardenedCluster(t *testing.T) {
+func TestTLS_OperationsWorkWhenServersRequireTLS(t *testing.T) {
 	t.Parallel()
 	for _, flavorName := range []string{flavor.MariaDB, flavor.MySQL} {
 		t.Run(flavorName, func(t *testing.T) {
@@ -75,9 +75,9 @@ func testAdoptedTLSOptionsAreKept(t *testing.T, l *lab.Lab) {
 	})
 }
 
-// TestTLS_EnabledWithoutCertificates starts with a configuration that requires TLS on servers
+// TestTLS_MissingServerCertificatesAreReported starts with a configuration that requires TLS on servers
 // without certificates, and fixes one mistake after the other.
-func TestTLS_EnabledWithoutCertificates(t *testing.T) {
+func TestTLS_MissingServerCertificatesAreReported(t *testing.T) {
 	t.Parallel()
 	l := startLab(t, lab.Options{Settings: []string{"skip_ssl"}})
 	ca := filepath.Join(l.Dir, "configured-ca.crt")

@@ -16,9 +16,9 @@ import (
 	"github.com/baton-db/baton/test/lab"
 )
 
-// TestTools_SwitchoverAndFailover runs the commands of docs/load.md: sysbench, pt-heartbeat and
+// TestPerconaToolkit_SurvivesSwitchoverAndFailover runs the commands of docs/load.md: sysbench, pt-heartbeat and
 // pt-online-schema-change through a switchover and a failover, and then pt-table-checksum.
-func TestTools_SwitchoverAndFailover(t *testing.T) {
+func TestPerconaToolkit_SurvivesSwitchoverAndFailover(t *testing.T) {
 	t.Parallel()
 	for _, program := range []string{"sysbench", "pt-heartbeat", "pt-online-schema-change", "pt-table-checksum"} {
 		endpointtest.FindProgram(t, program)

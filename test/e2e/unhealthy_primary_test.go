@@ -52,9 +52,9 @@ var expectedFailoverReasons = map[string][]cluster.Reason{
 	"out-of-memory":  {cluster.PrimaryResigned},
 }
 
-// TestFailover_PrimaryResourceFailures checks that Baton replaces a primary whose disk is full,
+// TestFailover_OnPrimaryDiskOrMemoryFailure checks that Baton replaces a primary whose disk is full,
 // read-only or stalled, or that runs out of memory.
-func TestFailover_PrimaryResourceFailures(t *testing.T) {
+func TestFailover_OnPrimaryDiskOrMemoryFailure(t *testing.T) {
 	testPrimaryResourceFailures(t, flavor.MariaDB)
 }
 

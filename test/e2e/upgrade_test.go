@@ -13,10 +13,10 @@ import (
 	"github.com/baton-db/baton/test/lab/released"
 )
 
-// TestRollingUpgrade_FromFirstReleaseAndBack upgrades and downgrades the agents node by node, under
+// TestRollingUpgradeAndDowngrade_KeepPrimary upgrades and downgrades the agents node by node, under
 // load and with unchanged configuration files. Lease renewal moves from the store to the nodes and
 // back. The primary must not change.
-func TestRollingUpgrade_FromFirstReleaseAndBack(t *testing.T) {
+func TestRollingUpgradeAndDowngrade_KeepPrimary(t *testing.T) {
 	skipUnlessLabAvailable(t, "")
 	first := filepath.Join(released.Build(t), "baton") // build before the parallel tests start
 	t.Parallel()

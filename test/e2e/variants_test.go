@@ -54,9 +54,9 @@ func assertPrimaryUnchanged(t *testing.T, primary string, v lab.Verdict) {
 	}
 }
 
-// TestWitness_WithTwoServers runs the smallest possible cluster with the default profile. The
+// TestWitness_ProvidesThirdVoteForTwoServers runs the smallest possible cluster with the default profile. The
 // witness provides the third vote, and is not needed while both servers are healthy.
-func TestWitness_WithTwoServers(t *testing.T) {
+func TestWitness_ProvidesThirdVoteForTwoServers(t *testing.T) {
 	t.Parallel()
 	l := startLab(t, lab.Options{Witness: true})
 	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "partition", ""))
@@ -64,9 +64,9 @@ func TestWitness_WithTwoServers(t *testing.T) {
 	testRollingAgentRestart(t, l)
 }
 
-// TestAgentRestart_WithShortLease restarts the agents with a lease of 750 ms, which would normally
+// TestAgentRestart_WithShortLeaseCausesNoFailover restarts the agents with a lease of 750 ms, which would normally
 // expire before the new agent renews it.
-func TestAgentRestart_WithShortLease(t *testing.T) {
+func TestAgentRestart_WithShortLeaseCausesNoFailover(t *testing.T) {
 	t.Parallel()
 	testRollingAgentRestart(t, startLab(t, lab.Options{Profile: "fast"}))
 }
@@ -103,9 +103,9 @@ func testRollingAgentRestart(t *testing.T, l *lab.Lab) {
 	t.Logf("longest time without an acknowledged write: %.0f ms", v.OutageMS)
 }
 
-// TestVIP_ClientBehindRouter checks that clients behind a router reach the new primary, like
+// TestVIP_ClientBehindRouterReachesNewPrimary checks that clients behind a router reach the new primary, like
 // clients on the same network. Only the new primary can refresh the router's neighbour table.
-func TestVIP_ClientBehindRouter(t *testing.T) {
+func TestVIP_ClientBehindRouterReachesNewPrimary(t *testing.T) {
 	t.Parallel()
 	l := startLab(t, lab.Options{Routed: true})
 	for _, fault := range []string{"power", "switchover"} {
@@ -116,9 +116,9 @@ func TestVIP_ClientBehindRouter(t *testing.T) {
 	}
 }
 
-// TestExternalStore_WithMutualTLS runs the distribution's etcd server on separate hosts. The agents
+// TestExternalEtcd_WorksWithMutualTLS runs the distribution's etcd server on separate hosts. The agents
 // connect to it with mutual TLS.
-func TestExternalStore_WithMutualTLS(t *testing.T) {
+func TestExternalEtcd_WorksWithMutualTLS(t *testing.T) {
 	t.Parallel()
 	skipUnlessEtcdInstalled(t)
 	l := startLab(t, lab.Options{Store: lab.StoreExternal})
@@ -135,9 +135,9 @@ func TestExternalStore_WithMutualTLS(t *testing.T) {
 	assertPrimaryUnchanged(t, currentPrimary(t, l), runFaultUnderLoad(t, l, "store-loss", ""))
 }
 
-// TestExternalStore_WithoutCertificates uses an external store without TLS certificates. The agents
+// TestExternalEtcd_WorksWithoutCertificates uses an external store without TLS certificates. The agents
 // authenticate each other with their own keys.
-func TestExternalStore_WithoutCertificates(t *testing.T) {
+func TestExternalEtcd_WorksWithoutCertificates(t *testing.T) {
 	t.Parallel()
 	skipUnlessEtcdInstalled(t)
 	l := startLab(t, lab.Options{Store: lab.StoreExternal, OmitSections: []string{"tls"}})
@@ -175,9 +175,9 @@ func waitEtcdKeyPointsToPrimary(t *testing.T, l *lab.Lab) {
 	}
 }
 
-// TestFailover_ClientNetworkLoss disconnects the primary from the clients while replication and the
+// TestFailover_WhenPrimaryLosesClientNetwork disconnects the primary from the clients while replication and the
 // store still work. Baton must fail over, unless all nodes have lost the client network.
-func TestFailover_ClientNetworkLoss(t *testing.T) {
+func TestFailover_WhenPrimaryLosesClientNetwork(t *testing.T) {
 	t.Parallel()
 	l := startLab(t, lab.Options{ClientNet: true})
 	assertPrimaryChanged(t, runFaultUnderLoad(t, l, "clients-link", ""))
@@ -216,10 +216,10 @@ func TestFailover_ClientNetworkLoss(t *testing.T) {
 
 func useSharedMySQLLab(t *testing.T) *lab.Lab { return useSharedLab(t, flavor.MySQL) }
 
-// TestOnMySQL runs the most important tests on MySQL, or all of them if BATON_E2E_MYSQL is "all".
+// TestMainScenarios_PassOnMySQL runs the most important tests on MySQL, or all of them if BATON_E2E_MYSQL is "all".
 // It must be the last test that uses the shared lab, because that lab has servers of only one
 // flavor.
-func TestOnMySQL(t *testing.T) {
+func TestMainScenarios_PassOnMySQL(t *testing.T) {
 	if server := os.Getenv(mysqldVar); server != "" {
 		t.Setenv(serverbin.MySQLEnvVar, server)
 		stopSharedLab(t) // the shared lab may use a different mysqld
