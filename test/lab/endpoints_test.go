@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/config"
 )
 
-func TestOptions_EndpointRequirements(t *testing.T) {
+func TestOptions_CheckRequirementsOfEndpoints(t *testing.T) {
 	for name, tt := range map[string]struct {
 		options         Options
 		endpoints       string
@@ -109,7 +109,7 @@ func TestAgentConfig_ValidForEveryEndpoint(t *testing.T) {
 	}
 }
 
-func TestMissingRequirements_NameThePackage(t *testing.T) {
+func TestMissingRequirements_NamePackageToInstall(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	r := Endpoint{Name: "dns", requirements: []requirement{{file: "no-such-named", debianPackage: "bind9"},
 		{file: "/no/such/module.so", debianPackage: "libnginx-mod-stream"}, {file: "/dev/null", debianPackage: "base"}}}

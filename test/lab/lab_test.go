@@ -93,8 +93,8 @@ func injectFault(t *testing.T, l *Lab, fault, target string) {
 	}
 }
 
-// TestLab_InjectAndHealWithoutManager injects and heals the faults that need no agent.
-func TestLab_InjectAndHealWithoutManager(t *testing.T) {
+// TestLab_InjectsAndRevertsFaultsWithoutAgents injects and heals the faults that need no agent.
+func TestLab_InjectsAndRevertsFaultsWithoutAgents(t *testing.T) {
 	l := newTestLab(t, Options{Manager: ManagerNone, Routed: true})
 	again, err := Open(Options{Name: l.Name, Dir: l.Dir})
 	if err != nil {
@@ -161,9 +161,9 @@ func TestLab_InjectAndHealWithoutManager(t *testing.T) {
 	t.Logf("verdict: %+v", v)
 }
 
-// TestVerdict_DetectsSplitBrainAndLostWrites deliberately causes a split-brain and lost writes, to
+// TestLab_DetectsSplitBrainAndLostWrites deliberately causes a split-brain and lost writes, to
 // show that the lab detects both.
-func TestVerdict_DetectsSplitBrainAndLostWrites(t *testing.T) {
+func TestLab_DetectsSplitBrainAndLostWrites(t *testing.T) {
 	l := newTestLab(t, Options{Manager: ManagerNone})
 	c := startLoad(t, l)
 	waitForAck(t, c, "before", anyAck)
@@ -202,7 +202,7 @@ func TestVerdict_DetectsSplitBrainAndLostWrites(t *testing.T) {
 	}
 }
 
-func TestDown_RemovesEverything(t *testing.T) {
+func TestLabDown_RemovesAllLabResources(t *testing.T) {
 	l := newTestLab(t, Options{Manager: ManagerNone})
 	injectFault(t, l, "freeze", "db2")
 	injectFault(t, l, "power", "db3")

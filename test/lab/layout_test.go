@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestLayout_HostsNodesAndSites(t *testing.T) {
+func TestLabLayout_AssignsHostsNodesAndSites(t *testing.T) {
 	for name, tt := range map[string]struct {
 		options              Options
 		hosts, nodes, inSite string // inSite lists the nodes in the site of db1
@@ -67,9 +67,9 @@ func TestSetMode_RejectsUnknownNode(t *testing.T) {
 	}
 }
 
-// TestFaults_AllHaveInjectHealAndHelp checks that every fault has a unique name, an inject
+// TestFaults_CanBeInjectedAndRevertedAndHaveHelpText checks that every fault has a unique name, an inject
 // function, a heal function and a help text.
-func TestFaults_AllHaveInjectHealAndHelp(t *testing.T) {
+func TestFaults_CanBeInjectedAndRevertedAndHaveHelpText(t *testing.T) {
 	seen := map[string]bool{}
 	for _, f := range newLab(new(Layout)).Faults.supported() {
 		if f.inject == nil || f.heal == nil || f.Help == "" || seen[f.Name] {

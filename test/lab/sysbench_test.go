@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestParseSysbench(t *testing.T) {
+func TestParseSysbench_ExtractsResultsFromOutput(t *testing.T) {
 	const output = `Threads started!
 
 baton-report 1.000000 50 90.000000
@@ -27,7 +27,7 @@ baton-report 1.000000 7 1`
 	}
 }
 
-func TestCheckSysbench_NamesTheRemedy(t *testing.T) {
+func TestCheckSysbench_ErrorExplainsHowToFixProblem(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	if err := CheckSysbench(); err == nil || !strings.Contains(err.Error(), "scripts/setup.sh bench") {
 		t.Errorf("got %v, want an error that names scripts/setup.sh", err)
