@@ -36,7 +36,7 @@ func writeTestFile(d Disk, size int) error {
 	return os.WriteFile(filepath.Join(d.MountPoint, "file"), make([]byte, size), 0o600)
 }
 
-func TestFill_WritesFailUntilSpaceIsFreed(t *testing.T) {
+func TestFillDisk_WritesFailUntilSpaceIsFreed(t *testing.T) {
 	d := newMountedDisk(t)
 	if err := d.Fill(); err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func TestFill_WritesFailUntilSpaceIsFreed(t *testing.T) {
 	}
 }
 
-func TestInjectError_ReadOnlyUntilRepaired(t *testing.T) {
+func TestInjectError_MakesDiskReadOnlyUntilRepaired(t *testing.T) {
 	d := newMountedDisk(t)
 	if err := writeTestFile(d, 1); err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func TestInjectError_ReadOnlyUntilRepaired(t *testing.T) {
 	}
 }
 
-func TestStall_BlocksWrites(t *testing.T) {
+func TestStallDisk_BlocksWrites(t *testing.T) {
 	d := newMountedDisk(t)
 	if err := d.Stall(); err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestCleanup_IgnoresMissingDisk(t *testing.T) {
 
 // Every destructive operation calls device first. This test calls only device, so a wrong result
 // cannot damage the machine's own disk.
-func TestDevice_RejectsPlainDirectory(t *testing.T) {
+func TestDeviceLookup_RejectsPlainDirectory(t *testing.T) {
 	if device, err := (Disk{MountPoint: t.TempDir()}).device(); err == nil ||
 		!strings.Contains(err.Error(), "no disk is mounted") {
 		t.Errorf("device of a plain directory = %q, %v; want an error", device, err)
