@@ -18,7 +18,7 @@ func ackedAttempts(at ...int) (all []attempt) {
 
 func ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
-func TestMeasureClient_OutageDuration(t *testing.T) {
+func TestMeasureClient_ComputesOutageDuration(t *testing.T) {
 	span := TimeSpan{From: ms(1000), Until: ms(9000)}
 	steady := []int{8100, 8200, 8300, 8400, 8500, 8600, 8700, 8800, 8900}
 	for name, tt := range map[string]struct {
@@ -62,7 +62,7 @@ func TestMeasureClient_CountsErrorsDuringFault(t *testing.T) {
 	}
 }
 
-func TestErrorLabel_SameForAllLanguages(t *testing.T) {
+func TestErrorLabel_IsSameForAllProgrammingLanguages(t *testing.T) {
 	for text, want := range map[string]string{
 		"CommunicationsException: Communications link failure\n\nThe last packet …; java.net.SocketException: Connection reset": "reset",
 		"ECONNRESET: read ECONNRESET": "reset", "write tcp 10.0.0.1:5: write: broken pipe": "reset",
@@ -84,7 +84,7 @@ func TestErrorLabel_SameForAllLanguages(t *testing.T) {
 	}
 }
 
-func TestResultCell_AggregatesRuns(t *testing.T) {
+func TestResultTableCell_AggregatesRepeatedRuns(t *testing.T) {
 	var c ResultCell
 	for _, m := range []Measurement{{OutageMS: 300, Errors: map[string]int{"2013": 1}, DeadConns: 1},
 		{OutageMS: 60100, Ongoing: true}, {OutageMS: 200, Errors: map[string]int{"2013": 2}}} {
@@ -98,7 +98,7 @@ func TestResultCell_AggregatesRuns(t *testing.T) {
 	}
 }
 
-func TestCompareWithRows_CountsLostAndDuplicated(t *testing.T) {
+func TestCompareWithRows_CountsLostAndDuplicatedWrites(t *testing.T) {
 	d := Driver{workers: 1}
 	p := &clientProcess{}
 	s := &benchCase{driver: d, client: ClientConfig{Number: 7}, clientProcess: p}

@@ -43,7 +43,7 @@ func TestPrograms_HaveValidSyntax(t *testing.T) {
 // driverInstallDir is where scripts/install-drivers.sh installs the dependencies of the programs.
 var driverInstallDir = filepath.Join("..", "..", "..", ".cache", "drivers")
 
-func TestDrivers_EachHasAProgram(t *testing.T) {
+func TestDatabaseDrivers_EachHasATestProgram(t *testing.T) {
 	seen := map[string]bool{}
 	for _, d := range AllDrivers() {
 		dir := d.Language

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestRenderSVG(t *testing.T) {
+func TestRenderSVG_DrawsChartOfDriverResults(t *testing.T) {
 	never := ResultCell{Driver: "pymysql", AccessMethod: "dns", Settings: DefaultSettings, Fault: "power"}
 	never.add(Measurement{OutageMS: 60100, Ongoing: true})
 	soon := ResultCell{Driver: "connector", AccessMethod: "connector", Settings: AdvisedSettings, Fault: "power"}
