@@ -29,7 +29,7 @@ func journalFromPattern(picture string) Journal {
 	return Journal{Acks: acksFromPattern(picture), Length: time.Duration(len(picture)) * ms}
 }
 
-func TestLongestGap(t *testing.T) {
+func TestLongestGap_FindsLongestTimeWithoutAcknowledgedWrite(t *testing.T) {
 	for name, tt := range map[string]struct {
 		pattern    string
 		begin, end time.Duration
@@ -52,14 +52,14 @@ func TestLongestGap(t *testing.T) {
 	}
 }
 
-func TestLongestGap_SortsByArrival(t *testing.T) {
+func TestLongestGap_SortsWritesByResponseArrivalTime(t *testing.T) {
 	j := Journal{Length: 9 * ms, Acks: []Ack{{Acked: 8 * ms}, {Acked: 1 * ms}, {Acked: 5 * ms}}}
 	if got, want := LongestGap(j, 0, time.Hour), (Gap{From: 1 * ms, To: 5 * ms}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
-func TestOverlappingAcks(t *testing.T) {
+func TestOverlappingAcks_DetectsTwoServersAcceptingWrites(t *testing.T) {
 	for name, tt := range map[string]struct {
 		pattern string
 		epoch   time.Duration
@@ -97,7 +97,7 @@ func TestOverlappingAcks_IgnoresResponseInFlight(t *testing.T) {
 	}
 }
 
-func TestLostWrites(t *testing.T) {
+func TestLostWrites_FindsAcknowledgedWritesThatAreMissing(t *testing.T) {
 	all := acksFromPattern("ABC")
 	for name, tt := range map[string]struct {
 		have map[uint64]uint32
@@ -116,7 +116,7 @@ func TestLostWrites(t *testing.T) {
 	}
 }
 
-func TestCountConnects(t *testing.T) {
+func TestCountConnects_SummarizesConnectionAttempts(t *testing.T) {
 	j := Journal{Connects: []ConnectAttempt{
 		{Began: 0, Took: 2 * ms, Plain: true}, // before the fault
 		{Began: 9 * ms, Took: 2 * ms, Plain: true},
@@ -136,7 +136,7 @@ func TestCountConnects(t *testing.T) {
 	}
 }
 
-func TestCountIdleConns(t *testing.T) {
+func TestCountIdleConns_SummarizesIdleConnectionResults(t *testing.T) {
 	j := Journal{IdleConns: []IdleConn{
 		{Opened: 1 * ms, Ended: 30 * ms},
 		{Opened: 1 * ms},
