@@ -169,7 +169,7 @@ func TestDropRules_DropOnlyMatchingPackets(t *testing.T) {
 	}
 }
 
-func TestSetPort_DownAndUp(t *testing.T) {
+func TestSetPort_DisconnectsAndReconnectsHost(t *testing.T) {
 	n := newTestNetwork(t)
 	serveHostName(t, n, "db1")
 	if err := n.SetPort(t.Context(), "db1", false); err != nil {
@@ -186,7 +186,7 @@ func TestSetPort_DownAndUp(t *testing.T) {
 	}
 }
 
-func TestRemove_DeletesOnlyOwnNamespaces(t *testing.T) {
+func TestRemove_DeletesOnlyNamespacesOfThisLab(t *testing.T) {
 	n := newTestNetwork(t)
 	other := Network{Prefix: fmt.Sprintf("baton-nettest%dx-", os.Getpid())}
 	if err := other.Build(t.Context()); err != nil {
