@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestParseStat(t *testing.T) {
+func TestParseStat_ReadsFieldsOfProcPIDStat(t *testing.T) {
 	tail := " 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 4711 20"
 	for name, tt := range map[string]struct {
 		line string
@@ -58,7 +58,7 @@ func newTestNamespace(t *testing.T) string {
 	return name
 }
 
-func TestProcess_LookupFreezeAndKill(t *testing.T) {
+func TestProcess_CanBeFoundFrozenAndKilled(t *testing.T) {
 	ns, lab := newTestNamespace(t), t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
@@ -167,9 +167,9 @@ func TestKillLabProcesses_KillsOnlyOwnDescendants(t *testing.T) {
 	}
 }
 
-// TestKillLabProcesses_FindsUnmarkedChildBySession uses a child whose parent has exited. The
+// TestKillLabProcesses_FindsOrphanedChildBySessionID uses a child whose parent has exited. The
 // child's environment is empty, as if it had been overwritten with a process title.
-func TestKillLabProcesses_FindsUnmarkedChildBySession(t *testing.T) {
+func TestKillLabProcesses_FindsOrphanedChildBySessionID(t *testing.T) {
 	ns, lab := newTestNamespace(t), t.TempDir()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
