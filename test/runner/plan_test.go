@@ -82,7 +82,7 @@ func readMakefile(t *testing.T) string {
 	return strings.ReplaceAll(string(text), "\\\n", " ")
 }
 
-func TestPlan_NamesExistingTests(t *testing.T) {
+func TestPlan_ListsOnlyExistingTests(t *testing.T) {
 	packages := repositoryPackages(t)
 	for _, table := range []map[string][]string{systemTests, basicTests} {
 		for pkg, names := range table {
@@ -103,7 +103,7 @@ func TestPlan_NamesExistingTests(t *testing.T) {
 	}
 }
 
-func TestPlan_NamesExistingPackages(t *testing.T) {
+func TestPlan_ListsOnlyExistingPackages(t *testing.T) {
 	packages := slices.Collect(maps.Keys(repositoryPackages(t)))
 	for _, pattern := range slices.Concat(corePackages, packagesWithoutGoroutines, otherRaceExceptions, serialPackages) {
 		if !slices.ContainsFunc(packages, func(pkg string) bool { return matchesAny(pkg, []string{pattern}) }) {
@@ -112,7 +112,7 @@ func TestPlan_NamesExistingPackages(t *testing.T) {
 	}
 }
 
-func TestPlan_PackagesWithoutGoroutinesStartNone(t *testing.T) {
+func TestPlan_PackagesListedAsGoroutineFreeStartNoGoroutine(t *testing.T) {
 	for pkg, source := range repositoryPackages(t) {
 		if source.startsGoroutines && len(source.tests) > 0 && matchesAny(pkg, packagesWithoutGoroutines) {
 			t.Errorf("%s starts goroutines, so it must run under the race detector", pkg)
@@ -120,7 +120,7 @@ func TestPlan_PackagesWithoutGoroutinesStartNone(t *testing.T) {
 	}
 }
 
-func TestMakefile_NamesExistingTests(t *testing.T) {
+func TestMakefile_ListsOnlyExistingTests(t *testing.T) {
 	packages := slices.Collect(maps.Values(repositoryPackages(t)))
 	makefile := strings.ReplaceAll(readMakefile(t), "$(ONLY)", "")
 	names := regexp.MustCompile(`\bTest[A-Z]\w*(\.\*)?`).FindAllString(makefile, -1)
@@ -134,7 +134,7 @@ func TestMakefile_NamesExistingTests(t *testing.T) {
 	}
 }
 
-func TestMakefile_RunsAndDocumentsEveryPart(t *testing.T) {
+func TestMakefile_RunsAndDocumentsEveryPartOfTestSuite(t *testing.T) {
 	makefile := readMakefile(t)
 	recipe := func(target string) string {
 		return regexp.MustCompile(`(?m)^` + target + `:.*\n(\t.*\n)+`).FindString(makefile)

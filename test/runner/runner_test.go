@@ -76,7 +76,7 @@ func assertMatches(t *testing.T, out string, patterns ...string) {
 	}
 }
 
-func TestParts_RunEachTestExactlyOnce(t *testing.T) {
+func TestSuiteParts_TogetherRunEachTestExactlyOnce(t *testing.T) {
 	enterExampleModule(t)
 	systemTests["example"] = []string{"TestFlavors/mysql"}
 	defer delete(systemTests, "example")
@@ -114,7 +114,7 @@ func TestRun_ReportsFailuresAndSkipsOfAllPackages(t *testing.T) {
 	}
 }
 
-func TestTargets_ContinueAfterFailureAndPrintSummary(t *testing.T) {
+func TestMakeTargets_ContinueAfterFailureAndPrintSummary(t *testing.T) {
 	// The two FIFO targets finish only if they run concurrently.
 	enterDirectory(t, map[string]string{"Makefile": `
 prepare: ; mkfifo pipe
