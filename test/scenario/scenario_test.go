@@ -96,9 +96,9 @@ func TestRun_FailsOnUnmetExpectation(t *testing.T) {
 	}
 }
 
-// TestScenarios_CoverKnownComplaints checks that a script exists for each known complaint of DBAs
+// TestScenarios_CoverKnownProblemsOfOtherFailoverTools checks that a script exists for each known complaint of DBAs
 // about other failover tools.
-func TestScenarios_CoverKnownComplaints(t *testing.T) {
+func TestScenarios_CoverKnownProblemsOfOtherFailoverTools(t *testing.T) {
 	want := []string{
 		"lagging-replica", "old-primary-writable", "both-writable-after-partition",
 		"acknowledged-writes-lost", "no-failover-no-explanation",
@@ -118,8 +118,8 @@ func TestScenarios_CoverKnownComplaints(t *testing.T) {
 	}
 }
 
-// TestParse_SyntaxErrors checks that each error reports the line number, the problem and a hint.
-func TestParse_SyntaxErrors(t *testing.T) {
+// TestParse_SyntaxErrorsIncludeLineNumberAndHint checks that each error reports the line number, the problem and a hint.
+func TestParse_SyntaxErrorsIncludeLineNumberAndHint(t *testing.T) {
 	for name, tt := range map[string]struct {
 		script   string
 		line     int
