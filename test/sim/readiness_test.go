@@ -2,9 +2,9 @@ package sim
 
 import "testing"
 
-// TestReadiness_ReadyVerdictImpliesFailoverSucceeds checks the readiness verdict in many more
+// TestReadiness_FailoverSucceedsIfClusterIsReportedReady checks the readiness verdict in many more
 // clusters than the full runs do, by skipping the random faults before the check.
-func TestReadiness_ReadyVerdictImpliesFailoverSucceeds(t *testing.T) {
+func TestReadiness_FailoverSucceedsIfClusterIsReportedReady(t *testing.T) {
 	seeds := 60
 	if testing.Short() {
 		seeds = 20

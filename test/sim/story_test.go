@@ -8,10 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// TestStories_PassAndComplete runs each story with a few seeds. No run may fail, and at least one
+// TestScriptedFaultSequences_CompleteWithoutViolations runs each story with a few seeds. No run may fail, and at least one
 // must reach the situation that the story tests. Package mutants verifies that the stories detect
 // the bugs that they target.
-func TestStories_PassAndComplete(t *testing.T) {
+func TestScriptedFaultSequences_CompleteWithoutViolations(t *testing.T) {
 	for _, name := range StoryNames() {
 		t.Run(strings.ReplaceAll(name, " ", "-"), func(t *testing.T) {
 			completed := 0
@@ -38,10 +38,10 @@ func TestStories_PassAndComplete(t *testing.T) {
 	}
 }
 
-// TestSkipSequenceNumbers_ElectionBlocksWithoutMarker runs storyCrashBeforeMarker with servers that
+// TestSkipGTIDSequenceNumbers_ElectionBlocksWithoutEpochMarker runs storyCrashBeforeMarker with servers that
 // do not write the epoch marker when they skip GTID sequence numbers. The election must then wait
 // for an operator, which shows that the marker is needed.
-func TestSkipSequenceNumbers_ElectionBlocksWithoutMarker(t *testing.T) {
+func TestSkipGTIDSequenceNumbers_ElectionBlocksWithoutEpochMarker(t *testing.T) {
 	i := slices.IndexFunc(stories, func(s storyDef) bool { return s.name == "primary crashes before writing its epoch marker" })
 	waited := 0
 	for seed := range uint64(storySeeds) {
