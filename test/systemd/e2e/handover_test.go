@@ -13,8 +13,8 @@ const releasedDropIn = `[Service]
 ExecStop=-+/bin/sh -c '[ -n "$$MAINPID" ] && /usr/bin/baton check primary >/dev/null 2>&1 && exec /usr/bin/baton switchover --timeout 1m --why "the database server is being stopped"'
 `
 
-// TestDropIn_IgnoresOtherUnits stops a unit that has the drop-in and does not run the cluster's server.
-func TestDropIn_IgnoresOtherUnits(t *testing.T) {
+// TestSystemdDropIn_IgnoresUnitsOfOtherServers stops a unit that has the drop-in and does not run the cluster's server.
+func TestSystemdDropIn_IgnoresUnitsOfOtherServers(t *testing.T) {
 	h := sharedCluster(t)
 	primary := waitSteady(t, h)
 	runOn(t, h, primary, "cat >/run/systemd/system/billing.service <<'END'\n"+releasedDropIn+`ExecStart=/bin/sleep infinity

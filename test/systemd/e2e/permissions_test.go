@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestGroupBaton_IsReadOnly checks that members of the group baton can read the cluster state
+// TestUnixGroupBaton_HasReadOnlyAccess checks that members of the group baton can read the cluster state
 // through the agent's socket but cannot change it. Other users can do neither.
-func TestGroupBaton_IsReadOnly(t *testing.T) {
+func TestUnixGroupBaton_HasReadOnlyAccess(t *testing.T) {
 	h := sharedCluster(t)
 	primary := waitSteady(t, h)
 	runOn(t, h, primary, "useradd --groups baton member && useradd stranger")

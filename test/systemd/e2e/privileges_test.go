@@ -18,9 +18,9 @@ hooks:
   - {name: a-key, command: [/usr/bin/install, -o, mysql, /root/.ssh/authorized_keys, /srv/key], before: [steady]}
 `
 
-// TestUnit_AllowsDocumentedEndpointsAndHooks checks that the documented endpoints and hooks work
+// TestSystemdUnit_AllowsDocumentedEndpointsAndHooks checks that the documented endpoints and hooks work
 // when the agent runs under the packaged systemd unit.
-func TestUnit_AllowsDocumentedEndpointsAndHooks(t *testing.T) {
+func TestSystemdUnit_AllowsDocumentedEndpointsAndHooks(t *testing.T) {
 	h := sharedCluster(t)
 	primary := waitSteady(t, h)
 	for _, n := range nodes {

@@ -86,9 +86,9 @@ var directiveChecks = map[string]func(t *testing.T, h *systemd.Hosts, node strin
 	},
 }
 
-// TestUnit_EveryDirectiveHasEffect checks that every directive in the systemd unit has its intended
+// TestSystemdUnit_EveryDirectiveHasEffect checks that every directive in the systemd unit has its intended
 // effect, and that no expected directive is missing.
-func TestUnit_EveryDirectiveHasEffect(t *testing.T) {
+func TestSystemdUnit_EveryDirectiveHasEffect(t *testing.T) {
 	h := sharedCluster(t)
 	node := nextNode(waitSteady(t, h))
 
