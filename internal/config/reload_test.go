@@ -49,8 +49,9 @@ func mutateValue(v reflect.Value) {
 // and Diff must report the change under the key's name.
 func TestHashAndDiff_DetectChangeOfEachConfigKey(t *testing.T) {
 	seen := 0
-	for i := range mustParse(t, configWithOptionalBlocks).values() {
-		before, after := mustParse(t, configWithOptionalBlocks), mustParse(t, configWithOptionalBlocks)
+	before := mustParse(t, configWithOptionalBlocks)
+	for i, old := range before.values() {
+		after := mustParse(t, configWithOptionalBlocks)
 		x := after.values()[i]
 		mutateValue(x.v)
 		if strings.HasSuffix(x.path, ".name") || x.path == "addresses[0].address" {
@@ -60,7 +61,7 @@ func TestHashAndDiff_DetectChangeOfEachConfigKey(t *testing.T) {
 		if differs := before.Hash() != after.Hash(); differs != x.key.SameOnAllNodes {
 			t.Errorf("%s: the hash differs: %v, want %v", x.path, differs, x.key.SameOnAllNodes)
 		}
-		want := []Change{{Key: x.namedPath, Old: formatValue(before.values()[i].v), New: formatValue(x.v),
+		want := []Change{{Key: x.namedPath, Old: formatValue(old.v), New: formatValue(x.v),
 			Line: after.lineOf(x.path), Reloadable: x.key.Reloadable}}
 		if diff := cmp.Diff(want, Diff(before, after)); diff != "" {
 			t.Errorf("%s: %s", x.path, diff)

@@ -12,7 +12,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// BlockReplicas stops the given nodes from replicating from this server, until Uncut is called. Their packets
+// BlockReplicas stops the given nodes from replicating from this server, until UnblockReplicas is called. Their packets
 // to the database port are reset, only resets are sent to them, and their existing connections are
 // destroyed.
 func (g *Gate) BlockReplicas(ctx context.Context, nodes ...cluster.NodeName) error {

@@ -47,17 +47,17 @@ var systemTests = map[string][]string{
 	"internal/api/public":   {"TestHAProxy_RoutesByHealthChecks", "TestMetrics_PassPromtoolLint", "TestAlertRules_PassPromtool"},
 	"internal/cli":          {"TestKeepalived_MovesVIPWithPrimary"},
 
-	"internal/db/binlog/backfill": {"TestBackfill_RealServers/mysql"},
-	"internal/db/binlog/txreport": {"TestReport_RealServers/mysql"},
+	"internal/db/binlog/backfill": {"TestBackfill_RealServersReceiveMissingTransactions/mysql"},
+	"internal/db/binlog/txreport": {"TestReport_RealServersListErrantTransactions/mysql"},
 
 	"internal/endpoint/dns/resolver": {"TestCheck_ReportsResolverThatCachesTooLong"},
 	"internal/endpoint/dns/server":   {"TestNotify_UpdatesRealSecondary"},
 	"internal/endpoint/routing/bfd":  {"TestSession_InteroperatesWithFRRAndBIRD"},
 
-	"internal/ops/preflight": {"TestCheck_NamesLargeTablesWithoutKey/mysql", "TestCheck_SettingsUnsuitableForPrimary/MySQL_.*",
-		"TestCheckStart_MisconfiguredMySQL", "TestCheckStart_UnsupportedServers/Group_Replication", "TestCheckStart_WrongFlavor"},
-	"internal/ops/setup": {"TestAccounts_OperatorAccountIsNeverAltered/mysql", "TestAccounts_Rotation/mysql", "TestPreflight_MySQL",
-		"TestPreflight_Versions", "TestBinaryLog_IsResetOnlyWithoutDataOnMySQL", "TestSetup_MySQLReplicaStaysReadOnly"},
+	"internal/ops/preflight": {"TestCheck_ListsLargeTablesWithoutPrimaryKey/mysql", "TestCheck_ReportsSettingsUnsuitableForPrimary/MySQL_.*",
+		"TestCheckStart_ReportsMisconfiguredMySQL", "TestCheckStart_RejectsUnsupportedServers/Group_Replication", "TestCheckStart_RejectsWrongServerFlavor"},
+	"internal/ops/setup": {"TestAccounts_OperatorAccountIsNeverAltered/mysql", "TestAccounts_PasswordRotation/mysql", "TestPreflight_ReportsMySQLProblems",
+		"TestPreflight_ChecksServerVersion", "TestBinaryLog_IsResetOnlyWithoutDataOnMySQL", "TestSetup_MySQLReplicaStaysReadOnly"},
 
 	"packaging":        {"TestPackages_ContentsAndVersions"},
 	"test/client":      {"TestResend/mysql"},

@@ -145,7 +145,8 @@ func (r *report) checkNamesMatched(names []string) error {
 func (r *report) hasResult(patterns []string) bool {
 	for test, result := range r.results {
 		path := strings.Split(test, "/")
-		if len(path) > len(patterns) || len(path) < len(patterns) && result != "skip" {
+		path = path[:min(len(path), len(patterns))] // a subtest's own name may contain a slash
+		if len(path) < len(patterns) && result != "skip" {
 			continue
 		}
 		if slices.EqualFunc(patterns[:len(path)], path, matchesName) {

@@ -135,3 +135,10 @@ last: ; echo '[{"Test": "a TestX", "Reason": "needs root"}, {"Test": "b TestY", 
 		t.Errorf("a passing target failed with %v:\n%s", err, out)
 	}
 }
+
+func TestHasResult_MatchesSubtestWithSlashInItsName(t *testing.T) {
+	r := report{results: map[string]string{"TestFaults": "pass", "TestFaults/crash/1": "pass"}}
+	if err := r.checkNamesMatched([]string{"TestFaults/crash", "TestFaults/power"}); err == nil || err.Error() != "no test matches TestFaults/power" {
+		t.Errorf("got %v, want only TestFaults/power to be unmatched", err)
+	}
+}

@@ -33,7 +33,7 @@ func (h *boundAddress) scheduleNextAnnouncement(now cluster.Instant, refresh tim
 }
 
 // announceLocked announces one VIP to the neighbours, unless it has expired or ARP is silenced on
-// this host. The caller holds mu, so nothing is sent after Drop or Mute.
+// this host. The caller holds mu, so nothing is sent after Drop or SuppressARP.
 func (s *Set) announceLocked(h *boundAddress) error {
 	now := clock.Now()
 	if now >= h.expiresAt || s.arpSilenced {
