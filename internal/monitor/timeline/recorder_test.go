@@ -319,7 +319,7 @@ func TestNodeTimeline_PreservesUnknownJSONFields(t *testing.T) {
 	if _, err := Decode([]byte(`{"schema":2}`)); !errors.Is(err, cluster.ErrNewerSchema) {
 		t.Errorf("schema 2 gave %v", err)
 	}
-	if _, err := Decode([]byte(`{`)); err == nil || !strings.Contains(err.Error(), "history") {
+	if _, err := Decode([]byte(`{`)); err == nil || !strings.Contains(err.Error(), "stored timeline") {
 		t.Errorf("broken JSON gave %v", err)
 	}
 }
