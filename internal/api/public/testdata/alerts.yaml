@@ -1,10 +1,10 @@
-# For `promtool test rules`: one Prometheus watches the clusters shop and bank. Whatever
-# happens, happens to shop, and nobody is called for bank.
+# For `promtool test rules`: one Prometheus monitors several clusters (shop, bank, depot).
+# Alerts must fire only for shop, never for the other clusters.
 rule_files: [../../../../docs/examples/prometheus/alerts.yaml]
 evaluation_interval: 15s
 
 tests:
-  - name: Both clusters are well, and shop has a switchover in minute 5.
+  - name: No alert fires when both clusters are healthy and shop has a switchover in minute 5.
     interval: 15s
     input_series:
       - {series: 'baton_build_info{cluster="shop", job="baton", instance="s1", node="db1", mode="active"}', values: 1x300}
@@ -31,14 +31,14 @@ tests:
       - {eval_time: 6m, alertname: BatonReplicaBehind}
       - {eval_time: 70m, alertname: BatonPaused}
 
-  - name: A cluster that is only observed has no primary of Baton's.
+  - name: BatonNoPrimary does not fire for a cluster in observe mode.
     interval: 15s
     input_series:
       - {series: 'baton_build_info{cluster="shop", job="baton", instance="s1", node="db1", mode="observe"}', values: 1x40}
       - {series: 'baton_primary{cluster="shop", job="baton", instance="s1"}', values: 0x40}
     alert_rule_test: [{eval_time: 6m, alertname: BatonNoPrimary}]
 
-  - name: Shop has no primary, has lost the store, and is paused; its replica is behind, and its third node gone.
+  - name: Cluster shop has no primary, cannot reach the store and is paused; a replica lags, and db3 sends no heartbeats.
     interval: 15s
     input_series:
       - {series: 'baton_build_info{cluster="shop", job="baton", instance="s1", node="db1", mode="active"}', values: 1x300}
@@ -92,7 +92,7 @@ tests:
               summary: Automatic failover is paused in shop
               description: The pause has lasted an hour. No replica is promoted if the primary fails. Run `baton resume` to end the pause.
 
-  - name: Shop has two primaries and conditions, one of them on a node that somebody works on.
+  - name: Cluster shop has two primaries and several conditions; the condition of a node in maintenance mode raises no alert.
     interval: 15s
     input_series:
       - {series: 'baton_primary{cluster="shop", job="baton", instance="s1"}', values: 1x40}
@@ -131,7 +131,7 @@ tests:
               description: "Run `baton status` for details."
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#server-down
 
-  - name: All agents of shop are gone.
+  - name: Prometheus cannot scrape any agent of cluster shop.
     interval: 15s
     input_series:
       - {series: 'baton_build_info{cluster="shop", job="baton", instance="s1", node="db1", mode="active"}', values: 1x20 stale}
@@ -146,7 +146,7 @@ tests:
               summary: Prometheus cannot scrape any agent of shop
               description: All agents are down, or their http.listen port is unreachable. If the cluster was removed, this alert resolves after one day.
 
-  - name: No failover is possible in shop. In bank one node is cut off, and depot is paused.
+  - name: No failover is possible in cluster shop. An isolated node in bank and a pause in depot do not raise this alert.
     interval: 15s
     input_series:
       - {series: 'baton_build_info{cluster="shop", job="baton", instance="s1", node="db1", mode="active"}', values: 1x40}
@@ -169,7 +169,7 @@ tests:
               description: No node would take over if the primary's host failed now. Run `baton status` to see the reason.
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/readiness.md#reasons
 
-  - name: A replica of shop lags, and bank is asynchronous.
+  - name: Replication lag puts a failover at risk in cluster shop. Asynchronous replication in bank raises no alert.
     interval: 15s
     input_series:
       - {series: 'baton_failover_readiness{cluster="shop", job="baton", instance="s1", state="at-risk"}', values: 1x40}

@@ -103,7 +103,7 @@ await waitForPrimary(page, was);
 assert.ok(await other.locator('.steps li').count() >= 4, 'the steps of the switch are missing');
 console.log(`switchover by keyboard back to ${was}; a phone showed its progress`);
 
-// Start and end a pause and a maintenance.
+// Pause and resume automatic failover, and turn maintenance mode on and off.
 async function press(name) {
   await page.goto(base + '/');
   await page.getByRole('link', { name }).first().click();

@@ -28,7 +28,7 @@ function replaceSection(section, html) {
 function connect() {
   if (stream) stream.close();
   stream = undefined;
-  if (document.hidden) return; // a browser limits its connections, so a hidden tab releases its own
+  if (document.hidden) return; // browsers limit connections, so a hidden tab closes its event stream
   stream = new EventSource("live" + location.search);
   stream.onopen = () => { disconnectedNotice.hidden = true; };
   stream.onerror = () => {
@@ -46,7 +46,7 @@ if (live.length) {
   connect();
   document.addEventListener("visibilitychange", connect);
   addEventListener("online", connect);
-  addEventListener("offline", () => { disconnectedNotice.hidden = false; }); // the stream would notice minutes later
+  addEventListener("offline", () => { disconnectedNotice.hidden = false; }); // the event stream would fail only minutes later
   const target = (e) => e.target.closest && e.target.closest("[data-takes]");
   document.addEventListener("dragstart", (e) => {
     if (!e.target.classList || !e.target.classList.contains("crown")) return;

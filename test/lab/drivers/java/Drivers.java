@@ -157,7 +157,7 @@ public final class Drivers {
         }
     }
 
-    /** Milliseconds since 1970, with a fraction. */
+    /** Returns the Unix time in milliseconds, including the fractional part. */
     private static double now() {
         Instant now = Instant.now();
         return now.getEpochSecond() * 1e3 + now.getNano() / 1e6;

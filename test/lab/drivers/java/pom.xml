@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What Drivers.java is compiled and run with; scripts/install-drivers.sh fetches it. -->
+<!-- The dependencies of Drivers.java; scripts/install-drivers.sh downloads them. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>com.github.baton-db</groupId>

@@ -70,6 +70,6 @@ for ($n = 1; ; $n++) {
         $line += ['stage' => $stage, 'code' => (int) $code, 'text' => get_class($error) . ': ' . $error->getMessage()];
     }
     echo json_encode($line, JSON_THROW_ON_ERROR | JSON_INVALID_UTF8_SUBSTITUTE), "\n";
-    $error = $e = null; // these variables keep the connection open
+    $error = $e = null; // release the exception, which would keep the connection open
     usleep($client['pause_ms'] * 1000);
 }

@@ -12,7 +12,7 @@ import time
 
 
 def value(text):
-    """A setting as a keyword argument has it: a number or a truth value, if it looks like one."""
+    """Converts the text of a setting to a number or a boolean, if it has that form."""
     for kind in (int, float):
         try:
             return kind(text)
@@ -22,7 +22,7 @@ def value(text):
 
 
 class Kept:
-    """A connection that is kept until an error, as programs without a pool have it."""
+    """Reuses one connection until an error occurs, like a program without a connection pool."""
 
     def __init__(self, connect):
         self.connect, self.connection = connect, None
@@ -43,7 +43,7 @@ class Kept:
 
 
 class Pooled:
-    """A connection of SQLAlchemy's pool for each statement."""
+    """Borrows a connection from SQLAlchemy's pool for each statement."""
 
     def __init__(self, engine):
         self.engine, self.connection = engine, None
@@ -62,14 +62,14 @@ class Pooled:
 
 
 def set_options(descriptor, options):
-    """Sets a connection's socket options, by the names that Python has for them."""
+    """Sets a connection's TCP options. The keys of options are constant names in the socket module."""
     with socket.socket(fileno=os.dup(descriptor)) as s:
         for name, number in options.items():
             s.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), number)
 
 
 def opener(client):
-    """What gives each worker its connection."""
+    """Returns a function that creates the session (Kept or Pooled) of one worker."""
     arguments = {"host": client["host"], "port": client["port"], "user": client["user"],
                  "password": client["password"], "database": client["database"]}
     settings = {where: {k: value(v) for k, v in of.items()} for where, of in (client["settings"] or {}).items()}
@@ -102,7 +102,7 @@ def opener(client):
 
 
 def code_of(error):
-    """The first number in an error, or in what it was raised for."""
+    """Returns the first numeric error code in the exception or its causes, or 0 if there is none."""
     while error is not None:
         found = getattr(error, "orig", error)
         if found.args and isinstance(found.args[0], int):
