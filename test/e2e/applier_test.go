@@ -15,11 +15,7 @@ import (
 // the primary, which stops the replica's applier. The replica still receives transactions, but it
 // could never complete a promotion.
 func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	broken, next := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	if err := l.Servers.Exec(ctx, primary, "CREATE OR REPLACE TABLE app.clash (n INT PRIMARY KEY)"); err != nil {
 		t.Fatal(err)
@@ -55,11 +51,7 @@ func TestFailover_SkipsReplicaWithBrokenApplier(t *testing.T) {
 // TestSwitchover_LockedCandidateDoesNotBlockWrites requests a switchover while a backup holds a
 // global read lock on the candidate. The switchover must fail without affecting clients.
 func TestSwitchover_LockedCandidateDoesNotBlockWrites(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	locked := replicaNames(l, primary)[0]
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {

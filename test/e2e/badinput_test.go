@@ -26,9 +26,7 @@ func TestInvalidRequests_RejectedWithoutChanges(t *testing.T) {
 
 func testInvalidRequests(t *testing.T, flavor string) {
 	l, ctx := useSharedLab(t, flavor), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
+	waitSteady(t, l)
 	before, err := l.Agents.Status(ctx, l.DataNodes()[0])
 	if err != nil {
 		t.Fatal(err)

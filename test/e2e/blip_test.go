@@ -81,11 +81,7 @@ func TestLinkFlap_OnReplicaLinksCausesNoFailover(t *testing.T) {
 	for _, what := range []string{"link", "partition", "partition-in", "partition-out", "partition-pair"} {
 		for _, length := range []time.Duration{2 * time.Second, 5 * time.Second, 10 * time.Second} {
 			t.Run(fmt.Sprintf("%s/%s", what, length), func(t *testing.T) {
-				l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-				if err := l.WaitSteady(ctx); err != nil {
-					t.Fatal(err)
-				}
-				primary := currentPrimary(t, l)
+				l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 				before, err := l.Agents.Status(ctx, primary)
 				if err != nil {
 					t.Fatal(err)

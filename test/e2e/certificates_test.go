@@ -17,9 +17,7 @@ import (
 func TestCertificateExpiry_CausesNoFailover(t *testing.T) {
 	skipUnlessExtendedRun(t)
 	l, ctx := startLab(t, lab.Options{Defaults: true, CertificateValidity: time.Minute}), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
+	waitSteady(t, l)
 	primary := currentPrimary(t, l)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {

@@ -16,11 +16,7 @@ import (
 // advice.
 func TestDoctor_InspectsEveryHost(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	ignoringNode, queriedNode := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	before := fetchDoctorReport(ctx, t, l, queriedNode)
 	if len(before.Hosts) != len(l.DataNodes()) {

@@ -220,11 +220,7 @@ func testReplicaFaults(t *testing.T, flavor string) {
 // TestConfigReload_ChangesPreferredCandidate edits the prefer setting and sends SIGHUP. The cluster
 // must then choose the preferred node as its candidate.
 func TestConfigReload_ChangesPreferredCandidate(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	reconfigure := func(edit func(string) string) {
 		t.Helper()
 		if err := l.Agents.Reconfigure(edit); err != nil {
@@ -253,11 +249,7 @@ func TestVIP_DuplicateOnReplicaIsRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	other, err := l.Faults.DefaultTarget(ctx, f)
 	if err != nil {
 		t.Fatal(err)
@@ -290,16 +282,6 @@ func TestVIP_DuplicateOnReplicaIsRemoved(t *testing.T) {
 		return strings.Contains(all, `"step": "seen-from `) && strings.Contains(all, " answers with ") &&
 			strings.Contains(all, "a login through ") && strings.Contains(all, " reaches "+primary)
 	}, func() string { return "the history lacks the other nodes' VIP checks:\n" + all })
-}
-
-// currentPrimary returns the node whose server accepts writes.
-func currentPrimary(t *testing.T, l *lab.Lab) string {
-	t.Helper()
-	p, err := l.Agents.Primary(testContext(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return p
 }
 
 // TestAdoption_RestartsNoServer checks that Baton adopts a manually configured, running cluster

@@ -25,9 +25,7 @@ func TestFailover_FrozenSourceDoesNotDelayStopReplica(t *testing.T) {
 
 func testFrozenSource(t *testing.T, flavorName string) {
 	l, ctx := startLab(t, lab.Options{Flavor: flavorName}), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
+	waitSteady(t, l)
 	old := currentPrimary(t, l)
 	reconnect := []string{"STOP SLAVE IO_THREAD", "START SLAVE IO_THREAD"}
 	if flavorName == flavor.MySQL {

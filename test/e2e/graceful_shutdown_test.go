@@ -15,19 +15,9 @@ import (
 // TestAgentStop_OnPrimaryTriggersSwitchover stops the primary's agent. No connection may be
 // refused, no write may be lost, and the change must count as a switchover, not as a failover.
 func TestAgentStop_OnPrimaryTriggersSwitchover(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
-	c, err := l.Load.Start(ctx, load.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
+	c := startClients(t, l, load.Options{})
 	defer c.Stop()
-	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
-		t.Fatal(err)
-	}
 	if err := l.Agents.Stop(ctx, primary); err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +25,7 @@ func TestAgentStop_OnPrimaryTriggersSwitchover(t *testing.T) {
 		t.Fatal(err)
 	}
 	others := replicaNames(l, primary)
-	err = waitStatus(ctx, l, "the switchover has completed", others, func(s api.Status) error {
+	err := waitStatus(ctx, l, "the switchover has completed", others, func(s api.Status) error {
 		if string(s.Primary) == primary || s.Phase != cluster.PhaseSteady || s.Reason != cluster.SwitchoverRequested {
 			return fmt.Errorf("the primary is %s, the phase is %s, the reason is %s", s.Primary, s.Phase, s.Reason)
 		}
@@ -67,24 +57,14 @@ func TestAgentStop_OnPrimaryTriggersSwitchover(t *testing.T) {
 // TestServerShutdown_TriggersImmediateFailover sends SHUTDOWN to the primary's server. The failover
 // must not wait for the process to exit, which can take minutes.
 func TestServerShutdown_TriggersImmediateFailover(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
-	c, err := l.Load.Start(ctx, load.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
+	c := startClients(t, l, load.Options{})
 	defer c.Stop()
-	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
-		t.Fatal(err)
-	}
 	if err := l.Servers.Exec(ctx, primary, "SHUTDOWN"); err != nil {
 		t.Fatal(err)
 	}
 	others := replicaNames(l, primary)
-	err = waitStatus(ctx, l, "another node is primary and the status gives the reason", others, func(s api.Status) error {
+	err := waitStatus(ctx, l, "another node is primary and the status gives the reason", others, func(s api.Status) error {
 		if string(s.Primary) == primary || s.Phase != cluster.PhaseSteady ||
 			s.Detail != "the server of "+primary+" was shut down" {
 			return fmt.Errorf("the primary is %s, the phase is %s, the detail is: %s", s.Primary, s.Phase, s.Detail)

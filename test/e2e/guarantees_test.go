@@ -316,10 +316,3 @@ func execOn(t *testing.T, l *lab.Lab, node string, statements ...string) {
 	t.Helper()
 	noError(t, l.Servers.Exec(testContext(t), node, statements...))
 }
-
-func noError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

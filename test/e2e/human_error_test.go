@@ -15,11 +15,7 @@ import (
 // forget to undo. None may cause a failover. Replication must recover automatically, and clients
 // must keep writing.
 func TestManualServerChanges_CauseNoFailover(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	a, b := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	do := func(node string, statements ...string) {
 		t.Helper()

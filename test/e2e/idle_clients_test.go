@@ -31,9 +31,7 @@ func TestIdleClients_AreResetAfterHostFailure(t *testing.T) {
 
 func testIdleClientsAreReset(t *testing.T, f lab.Fault) {
 	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB, ClientNet: f.NeedsClientNet}), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
+	waitSteady(t, l)
 	const idle = 32
 	old := currentPrimary(t, l)
 	c, err := l.Load.Start(ctx, load.Options{IdleConns: idle})

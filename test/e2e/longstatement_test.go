@@ -19,11 +19,7 @@ import (
 // from becoming read-only. Clients must not be affected, and the switchover's error must name the
 // user who ran the statement.
 func TestSwitchover_LongStatementDoesNotBlockWrites(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	if err := l.Servers.Exec(ctx, primary, "CREATE TABLE IF NOT EXISTS app.slow (n INT)"); err != nil {
 		t.Fatal(err)
 	}

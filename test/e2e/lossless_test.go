@@ -20,11 +20,7 @@ import (
 // acknowledgement, for example with a short timeout or by disabling semi-sync. The agent must
 // detect, log and revert each change.
 func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	for _, c := range []struct{ set, name, want, logged string }{
 		{"SET GLOBAL rpl_semi_sync_master_timeout = 1", "rpl_semi_sync_master_timeout", "31536000000",
 			"rpl_semi_sync_master_timeout is 1"},
@@ -70,11 +66,7 @@ func TestSemiSync_WeakenedSettingsAreRestored(t *testing.T) {
 // rejoin the ack set when they recover. The simulator and the tests of core/decide check that only
 // a server with this primary's data can be elected in the meantime.
 func TestSemiSync_WritesContinueWithEmptyAckSet(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	c, err := l.Load.Start(ctx, load.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -112,19 +104,9 @@ func TestSemiSync_WritesContinueWithEmptyAckSet(t *testing.T) {
 // while all replicas are frozen. The demotion must not hang behind commits that wait for an
 // acknowledgement, and clients must be able to write afterwards.
 func TestSwitchover_EndsWhenNoReplicaAcknowledges(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
-	c, err := l.Load.Start(ctx, load.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
+	c := startClients(t, l, load.Options{})
 	defer c.Stop()
-	if err := c.WaitForAckOnEachHost(ctx, c.Now()); err != nil {
-		t.Fatal(err)
-	}
 	rest := replicaNames(l, primary)
 	for _, n := range rest {
 		mustInjectFault(t, l, "freeze", n)

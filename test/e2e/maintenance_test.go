@@ -15,11 +15,7 @@ import (
 // TestFailover_SkipsNodeInMaintenance crashes the primary while the first candidate is in
 // maintenance mode. The other replica must take over without lost writes.
 func TestFailover_SkipsNodeInMaintenance(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	rest := replicaNames(l, primary)
 	inMaintenance, other := rest[0], rest[1] // among equal replicas the first is promoted
 	setMaintenance(t, l, primary, inMaintenance, "on")

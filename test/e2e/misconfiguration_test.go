@@ -23,11 +23,7 @@ import (
 // and writes markers, as a password policy would. Baton must report the problem without a failover,
 // and a switchover must still work.
 func TestExpiredProbePassword_CausesNoFailover(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
@@ -74,11 +70,7 @@ func TestExpiredProbePassword_CausesNoFailover(t *testing.T) {
 // replicates, so no agent can query its own server. The replicas must keep acknowledging, and Baton
 // must not disconnect a replica only because its state is unknown.
 func TestChangedAgentPassword_CausesNoFailover(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
@@ -140,11 +132,7 @@ func alterUser(t *testing.T, l *lab.Lab, primary, name, change string) {
 // TestDroppedBatonSchema_IsRecreated drops the baton schema on the primary. Baton must recreate it,
 // and no failover may happen.
 func TestDroppedBatonSchema_IsRecreated(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	before, err := l.Agents.Status(ctx, primary)
 	if err != nil {
 		t.Fatal(err)
@@ -175,9 +163,7 @@ func TestDroppedBatonSchema_IsRecreated(t *testing.T) {
 func TestFailover_KillsBackupLockOnOnlyReplica(t *testing.T) {
 	t.Parallel()
 	l, ctx := startLab(t, lab.Options{Witness: true}), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
+	waitSteady(t, l)
 	primary := currentPrimary(t, l)
 	replica := replicaNames(l, primary)[0]
 	c, err := l.Load.Start(ctx, load.Options{})
@@ -230,11 +216,7 @@ func TestFailover_KillsBackupLockOnOnlyReplica(t *testing.T) {
 // Another replica must be promoted, and the delayed replica must replicate from it with the same
 // delay.
 func TestFailover_SkipsDelayedReplica(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	late, next := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	mustRunBaton(t, l, primary, "maintenance", late, "on")
 	if err := l.Servers.Exec(ctx, late, "STOP SLAVE", "CHANGE MASTER TO MASTER_DELAY = 3600", "START SLAVE"); err != nil {
@@ -273,11 +255,7 @@ func TestFailover_SkipsDelayedReplica(t *testing.T) {
 // TestUnpromotableReplica_IsReportedBeforeFailover checks that Baton reports a replica as unfit for
 // promotion if it has a replication filter, or if clients could not reach it at the VIP.
 func TestUnpromotableReplica_IsReportedBeforeFailover(t *testing.T) {
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	partial, whole := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	filter := func(tables string) {
 		t.Helper()

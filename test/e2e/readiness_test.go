@@ -133,9 +133,7 @@ func TestFailoverReadiness_IsSameInCLIAPIAndWebUI(t *testing.T) {
 func TestReadiness_ExternalStoreToleratesWitnessLoss(t *testing.T) {
 	t.Parallel()
 	l, ctx := startLab(t, lab.Options{Flavor: flavor.MariaDB, Servers: 2, Witness: true, Store: lab.StoreExternal}), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
+	waitSteady(t, l)
 	primary, replica := "db1", "db2"
 	if currentPrimary(t, l) != primary {
 		primary, replica = replica, primary

@@ -34,11 +34,7 @@ func skipUnlessRecloneAvailable(t *testing.T, flavorName string) {
 
 func testRecloneReplica(t *testing.T, flavorName string) {
 	skipUnlessRecloneAvailable(t, flavorName)
-	l, ctx := useSharedLab(t, flavorName), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavorName)
 	node := replicaNames(l, primary)[1]
 	for name, args := range map[string][]string{
 		"not a data node":                   {"rejoin", "db9", "--reclone", "--yes"},
@@ -105,11 +101,7 @@ func TestReclone_ProvisionsEmptyMySQLNode(t *testing.T) {
 	if os.Getenv(mysqlVar) != "all" {
 		t.Skip("this test runs only in make test-all")
 	}
-	l, ctx := useSharedLab(t, flavor.MySQL), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MySQL)
 	node := replicaNames(l, primary)[1]
 	if err := l.DataDirs.Wipe(ctx, node); err != nil {
 		t.Fatal(err)
@@ -241,11 +233,7 @@ func TestReclone_DonorCrashKeepsOldData(t *testing.T) {
 		t.Skip("this test runs only in make test-all")
 	}
 	skipUnlessRecloneAvailable(t, flavor.MariaDB)
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	donor, node := replicaNames(l, primary)[0], replicaNames(l, primary)[1]
 	createErrantTransactions(t, l, node)
 	before, err := countServerStarts(l, node)

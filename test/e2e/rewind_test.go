@@ -319,11 +319,7 @@ func waitForAutomaticRewind(t *testing.T, l *lab.Lab, node string) {
 // binary logs that it needs. A plain `baton rejoin` must then reclone it.
 func TestRejoin_ReclonesWhenBinlogsArePurged(t *testing.T) {
 	skipUnlessRecloneAvailable(t, flavor.MariaDB)
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	late, other := replicaNames(l, primary)[1], replicaNames(l, primary)[0]
 	setMaintenance(t, l, primary, late, "on")
 	if err := l.Servers.Stop(ctx, late); err != nil {

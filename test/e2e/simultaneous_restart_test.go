@@ -18,9 +18,7 @@ import (
 // its earlier epoch.
 func TestCluster_RecoversAfterAllServersRestart(t *testing.T) {
 	l, ctx := useSharedLabWithDefaults(t), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
+	waitSteady(t, l)
 	epoch := func() cluster.Epoch {
 		t.Helper()
 		st, err := l.Agents.Status(ctx, l.DataNodes()[0])

@@ -404,11 +404,6 @@ func reloadAgents(t *testing.T, l *lab.Lab) {
 	noError(t, l.Agents.Reconfigure(func(text string) string { return text }))
 }
 
-func waitSteady(t *testing.T, l *lab.Lab) {
-	t.Helper()
-	noError(t, l.WaitSteady(testContext(t)))
-}
-
 func oneMinuteContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(testContext(t), time.Minute)
 	t.Cleanup(cancel)

@@ -123,11 +123,7 @@ func testBusyPrimaryCausesNoFailover(t *testing.T, flavor string) {
 // Baton must not fail over, and must report the lock for as long as it is held.
 func TestBackupLock_IsReportedWithoutFailover(t *testing.T) {
 	skipUnlessExtendedRun(t)
-	l, ctx := useSharedLab(t, flavor.MariaDB), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	primary := currentPrimary(t, l)
+	l, ctx, primary := useSteadyLab(t, flavor.MariaDB)
 	mustInjectFault(t, l, "backup-lock", primary)
 	detail, err := waitCondition(ctx, l, primary, cluster.WritesLocked, true)
 	if err != nil {
@@ -158,9 +154,7 @@ func TestHealthCheck_FailsOverOnlyIfConfigured(t *testing.T) {
 
 func testHealthCheckActions(t *testing.T, flavor string) {
 	l, ctx := useSharedLab(t, flavor), testContext(t)
-	if err := l.WaitSteady(ctx); err != nil {
-		t.Fatal(err)
-	}
+	waitSteady(t, l)
 	const limits = "health:\n  every: 200ms\n  connections: {for: 1s}\n  locks: {above: 3, for: 1s, action: failover}\n"
 	if err := l.Agents.Reconfigure(func(text string) string { return text + limits }); err != nil {
 		t.Fatal(err)
