@@ -247,7 +247,7 @@ func testOpenIDLoginGrantsRole(t *testing.T, l *lab.Lab) {
 	browser.expectResponse(t, db1+"/sso", "", http.StatusOK, "")
 	browser.expectResponse(t, db1+"/v1/me", "", http.StatusOK, "alice")
 	browser.expectResponse(t, db1+"/do?kind=pause", "", http.StatusOK, "")
-	browser.expectResponse(t, db1+"/v1/tokens", "", http.StatusForbidden, "alice is operator")
+	browser.expectResponse(t, db1+"/v1/tokens", "", http.StatusForbidden, "alice has the role operator")
 }
 
 func testSecretURLChangeRequiresRoot(t *testing.T, l *lab.Lab) {
