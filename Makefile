@@ -35,7 +35,7 @@
 # Other tests
 #   make test-browser        5 min   the web UI in Chromium, with Playwright
 #   make test-examples       10 min  the Ansible role, the cloud-init example and the migration from keepalived
-#   make test-load           hours   the load tests at production size (ONLY=Saturation)
+#   make test-load           hours   the load tests at production size (ONLY=SaturatedHost)
 #   make test-all            hours   every test and every fault REPEAT=10 times, on all server versions
 #   make sim                 20 min  simulate clusters under random faults (SEEDS=1000 FROM=0)
 #   make sim-mutants         15 min  check that the simulator detects every injected bug
@@ -195,8 +195,8 @@ test:
 
 test-system:
 	@scripts/setup.sh test-system
-	@status=0; $(RUN_TARGETS) build 'test-third-party | nice: systemd-images' test-e2e \
-		'test-systemd | test-endpoints-new test-mysql-8 test-mariadb-new | nice: build-arm64' || status=1; \
+	@status=0; $(RUN_TARGETS) build 'test-third-party | nice: systemd-images' test-endpoints-new test-e2e \
+		'test-systemd | test-mysql-8 test-mariadb-new | nice: build-arm64' || status=1; \
 	scripts/report-missing-servers.sh; exit $$status
 
 lint:

@@ -277,7 +277,9 @@ func TestMail_TimesOutOnHangingServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	m := Mail{Server: l.Addr().String(), From: "a@b", To: []string{"c@d"}, Now: fixedTime}
-	if err := m.Send(ctx, sampleNotice()); err == nil || !strings.Contains(err.Error(), context.DeadlineExceeded.Error()) {
+	// On a busy machine the deadline can pass while connecting, which reports "i/o timeout".
+	if err := m.Send(ctx, sampleNotice()); err == nil ||
+		!strings.Contains(err.Error(), context.DeadlineExceeded.Error()) && !strings.Contains(err.Error(), "i/o timeout") {
 		t.Errorf("got %v", err)
 	}
 }
