@@ -18,15 +18,15 @@
 #
 # Parts of make test (run `scripts/setup.sh test` first)
 #   make lint                1 min   gofmt, go vet, staticcheck and shellcheck
-#   make test-core           3 min   the decision logic and the simulator
-#   make test-integration    6 min   all other packages, with the race detector, MariaDB and network namespaces
+#   make test-core           4 min   the decision logic and the simulator
+#   make test-integration    7 min   all other packages, with the race detector, MariaDB and network namespaces
 #   make test-e2e-smoke      1 min   four failovers and a switchover in a lab with default settings
 #
 # Parts of make test-system (run `scripts/setup.sh test-system` first)
 #   make test-third-party    3 min   package tests that need MySQL, proxies, DNS servers or routing software
 #   make build-arm64         1 min   check that the programs compile for arm64
 #   make systemd-images      3 min   create the Debian images for test-systemd (only the first time)
-#   make test-e2e            27 min  all other lab tests
+#   make test-e2e            29 min  all other lab tests
 #   make test-systemd        12 min  the package on Debian hosts with systemd
 #   make test-mariadb-new    3 min   database tests and failovers on MariaDB 11.8
 #   make test-mysql-8        2 min   database tests on MySQL 8.0 and 8.4
@@ -196,7 +196,7 @@ test:
 test-system:
 	@scripts/setup.sh test-system
 	@status=0; $(RUN_TARGETS) build 'test-third-party | nice: systemd-images' test-endpoints-new test-e2e \
-		'test-systemd | test-mysql-8 test-mariadb-new | nice: build-arm64' || status=1; \
+		'test-mysql-8 test-mariadb-new test-systemd | nice: build-arm64' || status=1; \
 	scripts/report-missing-servers.sh; exit $$status
 
 lint:
