@@ -57,6 +57,9 @@ func runInTestNamespace(t *testing.T, f func() error) {
 // A user who cannot read the agent's files gets a permission error, and not the misleading findings
 // that would follow from it.
 func TestCheck_ReportsMissingPermission(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("NOT TESTED: changing to another user needs root")
+	}
 	file := writeTestConfig(t, &dbtest.Server{Socket: "/nowhere"}, [3]int{closedPort, closedPort, closedPort}, "")
 	cfg := mustLoad(t, file)
 	result := make(chan string)
