@@ -187,7 +187,7 @@ quick:
 	$(GO) test ./internal ./internal/core/... ./internal/agent/executor ./internal/monitor/reasons
 
 # Each argument of RUN_TARGETS is a stage, and "|" separates targets that run concurrently. Work
-# that only computes runs at the lowest priority beside tests that mostly wait. The lab tests run
+# that only computes runs at a lower priority beside tests that mostly wait. The lab tests run
 # alone, because a busy machine could cause failovers.
 test:
 	@scripts/setup.sh test

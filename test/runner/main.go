@@ -8,7 +8,7 @@
 //
 // "targets" runs make targets, continues after failures, and prints a summary. Stages run one after
 // another. A stage is a list of targets, or several lists separated by "|" that run concurrently.
-// A list that begins with "nice:" runs at the lowest priority.
+// A list that begins with "nice:" runs at a lower priority.
 package main
 
 import (

@@ -128,7 +128,7 @@ last: ; echo '[{"Test": "a TestX", "Reason": "needs root"}, {"Test": "b TestY", 
 	if err == nil || err.Error() != "failed targets: broken" {
 		t.Errorf("got error %v, want the failed target", err)
 	}
-	assertMatches(t, out, `hello`, `niceness 19`, `needs root\n +a TestX and 1 more`,
+	assertMatches(t, out, `hello`, `niceness ([4-9]|1\d)`, `needs root\n +a TestX and 1 more`,
 		`Summary:\n +ok +prepare +\d+s\n +FAILED +broken .*\n +ok +writer .*\n +ok +reader .*\n +ok +last `)
 
 	if out, err := runRunner("targets", "last"); err != nil {

@@ -69,7 +69,8 @@ func parseTargets(list string) []*target {
 func (t *target) run(makeProgram, skipLog string, out io.Writer) {
 	args := []string{makeProgram, "--no-print-directory", "--silent", t.name}
 	if t.lowPriority {
-		args = append([]string{"nice", "-n", "19"}, args...)
+		// At the lowest priority, other busy processes would starve these targets.
+		args = append([]string{"nice", "-n", "4"}, args...)
 	}
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), skipLogVar+"="+skipLog)
