@@ -10,12 +10,16 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// Scope defines which traffic belongs to the database, and which part of it flows between the
-// cluster's own nodes.
+// Scope defines which traffic belongs to the database or service, and which part of it flows
+// between the cluster's own nodes.
 type Scope struct {
 	// Ports are the server's TCP ports: its port, and its extra or
 	// administrative port if it has one.
 	Ports []uint16
+	// Only limits the scope to these local addresses, the VIPs of a service. The service then stays
+	// reachable on the node's own addresses, and another cluster can use the same ports on its own
+	// VIPs. If Only is empty, the scope covers every local address.
+	Only []netip.Addr
 	// LocalNodeAddrs are this node's own addresses, to which the other nodes connect for
 	// replication and monitoring. They must never include a VIP.
 	LocalNodeAddrs []netip.Addr
@@ -58,7 +62,7 @@ func (c GateConfig) Validate() error {
 func (s Scope) Validate() error {
 	var errs []error
 	if len(s.Ports) == 0 || slices.Contains(s.Ports, 0) {
-		errs = append(errs, fmt.Errorf("database ports %v: specify at least one, each from 1 to 65535", s.Ports))
+		errs = append(errs, fmt.Errorf("ports %v: specify at least one, each from 1 to 65535", s.Ports))
 	}
 	owner := map[netip.Addr]string{}
 	claim := func(a netip.Addr, claimant string) {
@@ -76,6 +80,9 @@ func (s Scope) Validate() error {
 
 	for _, a := range s.LocalNodeAddrs {
 		claim(a, "this node")
+	}
+	for _, a := range s.Only {
+		claim(a, "the VIPs")
 	}
 	for _, name := range s.peerNames() {
 		for _, a := range s.Peers[name] {
@@ -101,6 +108,11 @@ func (s Scope) peerAddrs(nodes []cluster.NodeName) []netip.Addr {
 		addrs = append(addrs, s.Peers[name]...)
 	}
 	return addrs
+}
+
+// coversAddr reports whether connections to a local address belong to the scope.
+func (s Scope) coversAddr(local netip.Addr) bool {
+	return len(s.Only) == 0 || slices.Contains(s.Only, local)
 }
 
 // isNodeTraffic reports whether a connection goes from another node to one of this node's own

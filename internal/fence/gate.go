@@ -1,4 +1,4 @@
-// Package fence controls whether clients can reach the database server on this host.
+// Package fence controls whether clients can reach the database server or service on this host.
 //
 // The firewall gate is one nftables table per cluster. Clients reach the database port only while
 // the gate is open, and the kernel closes it automatically when the lease expires.
@@ -193,7 +193,7 @@ func (g *Gate) addStaticRules(b *nftBatch) {
 		b.addElements(peerAddrsSet+f.familySuffix, f.addrElements(g.cfg.peerAddrs(g.cfg.peerNames())))
 	}
 	setDelayedAddrs(b, nil, 0) // stop a previous agent's delay of new connections: only it knew the waiting clients
-	for _, r := range gateRules() {
+	for _, r := range gateRules(g.cfg.Scope) {
 		b.addRule(r)
 	}
 }

@@ -1,13 +1,17 @@
 package fence
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // A LeftoverTable is a Baton firewall table of any cluster, left behind by an agent that is no
@@ -17,6 +21,8 @@ type LeftoverTable struct {
 	Name   string
 	// Ports are the database ports that the table protects. VIP tables have none.
 	Ports []uint16
+	// ServiceVIPs are the only addresses that the gate of a service covers. Other tables have none.
+	ServiceVIPs []netip.Addr
 
 	table *nftables.Table
 }
@@ -49,11 +55,14 @@ func ListLeftoverTables() ([]LeftoverTable, error) {
 		if left.Ports, err = protectedPorts(c, t); err != nil {
 			return nil, err
 		}
-		if len(left.Ports) > 0 {
-			gates = append(gates, left)
-		} else {
+		if len(left.Ports) == 0 {
 			others = append(others, left)
+			continue
 		}
+		if left.ServiceVIPs, err = serviceVIPs(t.Name); err != nil {
+			return nil, err
+		}
+		gates = append(gates, left)
 	}
 
 	return append(others, gates...), nil
@@ -81,6 +90,28 @@ func protectedPorts(c *nftables.Conn, t *nftables.Table) ([]uint16, error) {
 		}
 	}
 	return ports, nil
+}
+
+// serviceVIPs returns the VIPs that a firewall gate is limited to.
+func serviceVIPs(table string) ([]netip.Addr, error) {
+	c, err := nlconn.Dial(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return nil, fmt.Errorf("open nftables: %w", err)
+	}
+	defer c.Close()
+	rules, err := dumpRules(context.Background(), c, table)
+	if err != nil {
+		return nil, fmt.Errorf("read the rules of table %s: %w", table, err)
+	}
+	var vips []netip.Addr
+	for _, r := range rules {
+		if text, found := strings.CutPrefix(r.comment, commentToService); found {
+			if vip, err := netip.ParseAddr(text); err == nil {
+				vips = append(vips, vip)
+			}
+		}
+	}
+	return vips, nil
 }
 
 // Remove deletes the table. After a firewall gate is deleted, any client that can reach the host

@@ -118,16 +118,44 @@ func gateSets() []setSpec {
 	return sets
 }
 
+// commentToService is the start of the comment of the rule that selects the requests to one VIP of
+// a service. The VIP follows it, so that a comparison of the comments also compares the VIPs.
+const commentToService = "to the service on "
+
+// scopeRules returns the rules that select the traffic of the scope for the gate.
+func scopeRules(scope Scope) []rule {
+	requests := concatExprs(matchTCP(), matchSet(loadDstPort(), databasePortsSet))
+	responses := concatExprs(matchTCP(), matchSet(loadSrcPort(), databasePortsSet))
+	toRequests, toResponses := jump(expr.VerdictGoto, chainRequests), jump(expr.VerdictGoto, chainResponses)
+	if len(scope.Only) == 0 {
+		return []rule{
+			{chainInput, "to the database", concatExprs(requests, toRequests)},
+			{chainOutput, "from the database", concatExprs(responses, toResponses)},
+		}
+	}
+
+	var rules []rule
+	for _, f := range ipFamilies() {
+		for _, vip := range scope.Only {
+			if familySuffix(vip) != f.familySuffix {
+				continue
+			}
+			rules = append(rules,
+				rule{chainInput, commentToService + vip.String(), concatExprs(requests, f.matchAddr(f.daddr, vip), toRequests)},
+				rule{chainOutput, "from the service on " + vip.String(), concatExprs(responses, f.matchAddr(f.saddr, vip), toResponses)})
+		}
+	}
+	return rules
+}
+
 // gateRules returns all rules except those in chainLeaseEnd.
-func gateRules() []rule {
-	rules := []rule{
-		{chainInput, "to the database", concatExprs(matchTCP(), matchSet(loadDstPort(), databasePortsSet), jump(expr.VerdictGoto, chainRequests))},
-		{chainOutput, "from the database", concatExprs(matchTCP(), matchSet(loadSrcPort(), databasePortsSet), jump(expr.VerdictGoto, chainResponses))},
+func gateRules(scope Scope) []rule {
+	rules := append(scopeRules(scope), []rule{
 		// The kernel's own resets, including those of this firewall gate, must be able to leave.
 		{chainResponses, "resets leave", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
 		{chainBlockedSource, "resets pass", concatExprs(matchReset(), verdict(expr.VerdictAccept))},
 		{chainBlockedSource, "no replication from an old source", rejectWithReset()},
-	}
+	}...)
 
 	for _, f := range ipFamilies() {
 		rules = append(rules,
@@ -230,6 +258,12 @@ func (f ipFamily) matchFamily() []expr.Any {
 
 func (f ipFamily) loadAddr(offset uint32) []expr.Any {
 	return singleExpr(&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: f.addrLen})
+}
+
+// matchAddr matches packets of this family that have the given address at an offset of the network
+// header.
+func (f ipFamily) matchAddr(offset uint32, addr netip.Addr) []expr.Any {
+	return concatExprs(f.matchFamily(), f.loadAddr(offset), singleExpr(&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: addr.AsSlice()}))
 }
 
 // matchBlockedSources matches an address and a port of the packet against blockedSourcesSet.

@@ -20,7 +20,7 @@ type Socket struct {
 // the meantime. Behind a closed firewall gate, the second pass finds none.
 const maxDestroyPasses = 3
 
-// DestroyClientSockets resets all IPv4 and IPv6 client connections on the database ports, and
+// DestroyClientSockets resets all IPv4 and IPv6 client connections in the scope, and
 // returns their number. Each client receives its reset within about a millisecond, if the address
 // it connected to is still on this host. Listening sockets, and connections from other nodes to
 // this node's own addresses, are kept. Connections through a VIP are always reset. It works in the
@@ -38,7 +38,9 @@ func DestroyClientSockets(ctx context.Context, scope Scope) (int, error) {
 	return n, nil
 }
 
-func (s Scope) isClient(c diagSocket) bool { return !s.isNodeTraffic(c.Local.Addr(), c.Remote.Addr()) }
+func (s Scope) isClient(c diagSocket) bool {
+	return s.coversAddr(c.Local.Addr()) && !s.isNodeTraffic(c.Local.Addr(), c.Remote.Addr())
+}
 
 // resetSockets is like destroyMatchingSockets, but opens its own netlink connection.
 func resetSockets(ctx context.Context, q diagQuery, passes int, match func(diagSocket) bool) (int, error) {

@@ -134,7 +134,7 @@ func TestValidate_RejectsUnsafePortsAndAddresses(t *testing.T) {
 	bad.Peers["db3"] = []netip.Addr{own4}
 	bad.Peers["db4"] = []netip.Addr{peer4}
 	err := GateConfig{Cluster: "no such name", Scope: bad}.Validate()
-	for _, want := range []string{"cluster name", "database ports", "::ffff:10.0.0.1", "10.77.1.1", "10.77.1.2"} {
+	for _, want := range []string{"cluster name", "ports []", "::ffff:10.0.0.1", "10.77.1.1", "10.77.1.2"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("the errors do not mention %q:\n%v", want, err)
 		}

@@ -159,7 +159,7 @@ func (g *Gate) observeOnce(ctx context.Context) (observedGate, error) {
 	if err != nil {
 		return s, fmt.Errorf("list the nftables chains: %w", err)
 	}
-	s.isComplete = info.flags&unix.NFT_TABLE_F_DORMANT == 0 && hasExpectedRules(rules) && hasExpectedChains(chains)
+	s.isComplete = info.flags&unix.NFT_TABLE_F_DORMANT == 0 && hasExpectedRules(rules, g.cfg.Scope) && hasExpectedChains(chains)
 	s.leaseChainMode, s.leaseWallEnd = parseLeaseEndChain(rules)
 	if err := g.observeSets(ctx, &s); err != nil {
 		return s, fmt.Errorf("list the nftables set elements: %w", err)
@@ -216,10 +216,10 @@ func readSourceKey(key []byte, addrLen int) (netip.AddrPort, bool) {
 
 // hasExpectedRules reports whether the rules have the expected chains, order, comments and
 // expressions. It ignores chain "until".
-func hasExpectedRules(got []kernelRule) bool {
+func hasExpectedRules(got []kernelRule, scope Scope) bool {
 	type key struct{ chain, comment, exprs string }
 	byChain := func(chainName string) (want, have []key) {
-		for _, r := range gateRules() {
+		for _, r := range gateRules(scope) {
 			if r.chain == chainName {
 				want = append(want, key{r.chain, r.comment, exprNames(r.exprs)})
 			}
