@@ -84,6 +84,10 @@ const (
 type Settings struct {
 	Cluster string `json:"cluster"`
 	Nodes   []Node `json:"nodes"` // all nodes of the cluster, sorted by name
+	// Service is true if the nodes run a service without data, such as a proxy, instead of a
+	// database. Such a cluster runs the asynchronous protocol with empty GTID sets: its active node
+	// is the primary, and its standby nodes are the replicas.
+	Service bool `json:"service,omitempty"`
 
 	Lease         time.Duration `json:"lease"`  // how long a lease renewal is valid, counted from before it is sent
 	RenewInterval time.Duration `json:"renew"`  // interval between lease renewals; a quarter of Lease

@@ -107,6 +107,14 @@ const (
 	RequestedByOperator Reason = "asked-for"      // the operator requested this node
 )
 
+// Reasons that only a service has.
+const (
+	CheckFailed    Reason = "check-failed"    // a health check fails; a failover reason, a rejection reason and a condition
+	CheckFlapping  Reason = "check-flapping"  // health checks fail and recover repeatedly; also a reason to defer a failover
+	NoHealthyNode  Reason = "no-healthy-node" // the active node fails a health check, and no other node passes its checks
+	AwaitingChecks Reason = "awaiting-checks" // it is not known yet whether all nodes share the failure of a health check
+)
+
 // Results of a backfill from the binary log of a failed primary.
 const (
 	BackFilled         Reason = "back-filled"          // the new primary has all transactions of the old one

@@ -18,7 +18,7 @@ func (n *Node) LocalFact() cluster.Fact {
 	return cluster.Fact{
 		Schema: cluster.SchemaVersion, Node: n.Self, Agent: n.Agent, Mode: n.Mode, ConfigHash: n.ConfigHash, RulesHash: n.RulesHash,
 		SettingsVersion: n.SettingsVersion, Build: n.Build,
-		Epoch: n.Cache.Record.Epoch, RecordRev: n.AppliedRecordRev, NewestSeenEpoch: n.Cache.NewestEpoch, Server: n.Server,
+		Epoch: n.Cache.Record.Epoch, RecordRev: n.AppliedRecordRev, NewestSeenEpoch: n.Cache.NewestEpoch, Server: n.Server, Service: n.service,
 		Promise: n.Promise, FencedEpoch: n.FencedEpoch, ClientsReset: n.ClientsReset, FinalPosition: n.FinalPosition, ARPMutedEpoch: n.ARPMutedEpoch,
 		MarkerAckedEpoch: n.MarkerAckedEpoch, EndpointsEpoch: n.EndpointsEpoch,
 		Gate: n.displayedGateMode(), CutReplicas: n.BlockedReplicas, CutPosition: n.PositionAfterBlock, PendingCuts: n.Plan.PendingCuts, Addresses: n.Addresses, Readers: n.Readers,

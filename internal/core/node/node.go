@@ -47,6 +47,7 @@ type Node struct {
 	Server      cluster.ServerFact
 	readAt      cluster.Instant // start time of the newest successful status query
 	stepEffects []stepEffect    // changes by steps that a running status query may not show
+	service     cluster.ServiceFact
 	Host        reconcile.Host
 	Addresses   []string
 	MACs        []string
