@@ -166,7 +166,9 @@ type PrivilegeProblem struct {
 func Check(ctx context.Context, cfg *Config, host HostInspector, servers ServerInspector) Findings {
 	c := &checker{cfg: cfg}
 	c.checkHost(ctx, host)
-	c.checkServers(ctx, servers)
+	if !cfg.IsService() {
+		c.checkServers(ctx, servers)
+	}
 	return c.findings.sorted()
 }
 
@@ -190,7 +192,7 @@ func CheckStart(ctx context.Context, cfg *Config, host HostInspector, own Server
 // only a warning.
 func (c *checker) checkLocalServerAtStart(ctx context.Context, own ServerInspector) {
 	n, i := c.cfg.Self(), slices.IndexFunc(c.cfg.Nodes, func(n Node) bool { return n.Name == c.cfg.Node })
-	if n.Role != cluster.DataRole {
+	if n.Role != cluster.DataRole || c.cfg.IsService() {
 		return
 	}
 	seen, err := own(ctx, n)

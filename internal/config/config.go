@@ -38,6 +38,7 @@ type Config struct {
 	PeerLink   PeerLink         `key:"peer"`
 	TLS        TLS              `key:"tls"`
 	Server     Server           `key:"server"`
+	Service    Service          `key:"service"`
 	Addresses  []Address        `key:"addresses"`
 	Readers    Readers          `key:"readers"`
 	Endpoints  []Endpoint       `key:"endpoints"`
@@ -283,7 +284,8 @@ func (c *Config) nodeNames(roles ...cluster.Role) (names []string) {
 }
 
 // ServerOf returns the server configuration of a node: the common block merged with the node's
-// overrides. For a witness, which has no server, it returns the common block.
+// overrides. For a witness, which has no server, it returns the common block. For a service, only
+// Port is set, to the first port of the service.
 func (c *Config) ServerOf(name cluster.NodeName) Server {
 	if n, ok := c.NodeByName(name); ok && n.Server != nil {
 		return *n.Server
@@ -335,8 +337,8 @@ func (c *Config) HasPeerTLS() bool {
 // Settings returns the settings that the failover protocol uses.
 func (c *Config) Settings() cluster.Settings {
 	s := cluster.Settings{
-		Cluster: c.Cluster,
-		Lease:   c.Timing.Lease, RenewInterval: c.Timing.Renew, StoreTimeout: c.Timing.Call, Drift: c.Timing.Drift, Margin: c.Timing.Margin,
+		Cluster: c.Cluster, Service: c.IsService(),
+		Lease: c.Timing.Lease, RenewInterval: c.Timing.Renew, StoreTimeout: c.Timing.Call, Drift: c.Timing.Drift, Margin: c.Timing.Margin,
 		Grace: c.Timing.Pace, HeartbeatInterval: c.Timing.Beat, HangTimeout: c.Timing.Hang, DrainTimeout: c.Timing.Drain, HandoffTimeout: c.Timing.Handoff,
 		MaxBlock: c.Timing.MaxBlock, CatchUp: c.Timing.CatchUp,
 		PromoteStallTimeout: c.Timing.PromoteStall, AckLeaveTimeout: c.Timing.AckLeave, PromiseWait: c.Timing.PromiseWait,

@@ -35,11 +35,16 @@ func (l *loader) applyDefaults() {
 
 	walkValues(c, "", func(path string, v reflect.Value) {
 		if k, ok := l.table.lookup(path); ok && k.deriveDefault != nil && !l.isKeySet(path) {
-			set(path, v, k.deriveDefault(l.cfg))
+			set(path, v, k.deriveDefault(l.cfg, path))
 		}
 	})
 
 	l.resolvePaths(c, "")
+	if l.cfg.IsService() {
+		l.rejectDatabaseKeys()
+		l.serverOverrides = nil
+		l.cfg.applyServiceValues()
+	}
 	l.reportMissingKeys(c)
 }
 

@@ -23,7 +23,7 @@ import (
 func (c *Config) CheckFiles(now time.Time) Findings {
 	_, passwords := c.Passwords()
 	found := slices.Concat(passwords, c.checkSocketUser(), c.checkCertificates(now), c.checkHTTPListenerTLS(now),
-		c.checkCommands(), c.checkTemplates(), c.checkFRR(), c.checkHooks(), c.checkProxies(), c.checkNotifyURLs())
+		c.checkCommands(), c.checkServiceFiles(now), c.checkTemplates(), c.checkFRR(), c.checkHooks(), c.checkProxies(), c.checkNotifyURLs())
 	return append(found, slices.Concat(c.checkDirectory("data_dir", c.DataDir), c.checkDirectory("run_dir", c.RunDir))...).
 		sorted()
 }
@@ -32,7 +32,7 @@ func (c *Config) CheckFiles(now time.Time) Findings {
 // user. Without a password, the server accepts only the system user with the account's name.
 func (c *Config) checkSocketUser() Findings {
 	block, s := c.localServerBlock()
-	if c.IsWitness() || s.PasswordFile != "" {
+	if c.IsWitness() || c.IsService() || s.PasswordFile != "" {
 		return nil
 	}
 	self, err := user.Current()
@@ -66,6 +66,19 @@ func (c *Config) checkCommands() Findings {
 	}
 	block, s := c.localServerBlock()
 	return append(c.checkCommand(block+".start", s.Start), c.checkCommand(block+".stop", s.Stop)...)
+}
+
+// checkServiceFiles verifies the programs and certificates of the service checks.
+func (c *Config) checkServiceFiles(now time.Time) Findings {
+	if c.IsWitness() {
+		return nil
+	}
+	var found Findings
+	for i, check := range c.Service.Checks {
+		found = append(found, c.checkCommand(entryPath(serviceCheckList, i, "command"), check.Command)...)
+		found = append(found, c.checkTLS(entryPath(serviceCheckList, i, "tls"), check.TLS, nil, now)...)
+	}
+	return found
 }
 
 // checkCommand verifies that the program named by the first word of a command exists.

@@ -42,7 +42,7 @@ func (c *Config) hashOf(values []configValue) string {
 func (c *Config) isDefault(x configValue) bool {
 	text := x.key.Default(c.Profile)
 	if x.key.deriveDefault != nil {
-		text = x.key.deriveDefault(c)
+		text = x.key.deriveDefault(c, x.path)
 	}
 	v := reflect.New(x.v.Type()).Elem()
 	if text != "" {

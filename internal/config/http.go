@@ -146,7 +146,9 @@ func (l *loader) validatePortConflict(path, address string) {
 	}
 	taken(c.PeerLink.Port, "peer.port", "the peer link")
 	if n, ok := c.NodeByName(c.Node); ok && n.Role == cluster.DataRole {
-		taken(c.ServerOf(c.Node).Port, "server.port", "the database server")
+		for _, port := range c.ClientPorts(c.Node) {
+			taken(port, c.clientPortsKey(), "the "+c.workloadNoun())
+		}
 	}
 }
 

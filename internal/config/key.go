@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -22,6 +23,7 @@ const (
 	Boolean    Kind = "true or false"
 	IP         Kind = "IP address"
 	StringList Kind = "list"
+	PortList   Kind = "list of ports"
 	BlockList  Kind = "list of blocks"
 	Override   Kind = "block"
 )
@@ -57,10 +59,11 @@ type Key struct {
 	Doc        string
 	Example    string
 
-	deriveDefault   func(*Config) string // computes the default that DefaultRule describes
-	validator       valueValidator       // validates the value, or each element of a list
-	duplicateRemedy string               // the remedy for a duplicate value; empty if duplicates are allowed
-	isCommand       bool                 // the list is a command and its arguments
+	// deriveDefault computes the default that DefaultRule describes, for the value at path.
+	deriveDefault   func(c *Config, path string) string
+	validator       valueValidator // validates the value, or each element of a list
+	duplicateRemedy string         // the remedy for a duplicate value; empty if duplicates are allowed
+	isCommand       bool           // the list is a command and its arguments
 }
 
 // Default returns the key's default in a profile, in file syntax. It returns "" if there is no
@@ -98,7 +101,17 @@ func (k Key) withProfileDefaults(fast, balanced, wan string) Key {
 func (k Key) withShortDefault(v string) Key { k.ShortDefault = v; return k }
 
 func (k Key) withDerivedDefault(rule string, from func(*Config) string) Key {
-	k.DefaultRule, k.deriveDefault = rule, from
+	k.DefaultRule, k.deriveDefault = rule, func(c *Config, _ string) string { return from(c) }
+	return k
+}
+
+// withEntryDefault is like withDerivedDefault, for a default that depends on an earlier key of the
+// same list entry. from receives the index of that entry.
+func (k Key) withEntryDefault(rule string, from func(c *Config, i int) string) Key {
+	k.DefaultRule, k.deriveDefault = rule, func(c *Config, path string) string {
+		i, _ := strconv.Atoi(strings.Trim(listIndexPattern.FindString(path), "[]"))
+		return from(c, i)
+	}
 	return k
 }
 
@@ -123,6 +136,7 @@ func keySections() []keySection {
 		{"Nodes and sites", nodeKeys()},
 		{"Store and certificates", storeKeys()},
 		{"Server", serverKeys()},
+		{"Service", serviceKeys()},
 		{"Virtual IPs (VIPs)", vipKeys()},
 		{"Reader VIPs", readerKeys()},
 		{"Other endpoints", endpointListKeys()},

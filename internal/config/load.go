@@ -93,6 +93,10 @@ func load(file, dir string, content []byte, s Shared) *loader {
 		invalidPaths: map[string]bool{}, emptyPaths: map[string]bool{}}
 	if root := l.parseDocument(content); root != nil {
 		if over := l.parseShared(s); over != nil {
+			// Cluster settings without a service block must not turn a service into a database.
+			if _, name := lookupMappingKey(root, "service"); name != nil {
+				l.cfg.lines["service"] = name.Line
+			}
 			root = l.table.mergeShared(root, over, "")
 		}
 		l.decodeMapping(root, reflect.ValueOf(l.cfg).Elem(), "")
@@ -303,7 +307,7 @@ func (l *loader) decodeBlockList(n *yaml.Node, v reflect.Value, path string) {
 	}
 }
 
-// decodeStringList decodes a list of strings.
+// decodeStringList decodes a list of strings or ports.
 func (l *loader) decodeStringList(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.SequenceNode {
 		remedy := "use list syntax"
@@ -324,6 +328,10 @@ func (l *loader) decodeStringList(n *yaml.Node, v reflect.Value, path string) {
 		list = append(list, item.Value)
 	}
 
+	if k, _ := l.table.lookup(path); k.Kind == PortList {
+		l.decodePorts(list, v, path)
+		return
+	}
 	v.Set(reflect.ValueOf(list))
 }
 
@@ -357,7 +365,7 @@ func (l *loader) applyServerOverrides() {
 		walkValues(block, "server", func(path string, v reflect.Value) {
 			k := l.table[path]
 			if k.deriveDefault != nil && !l.isKeySet(path) && !l.isKeySet(o.path+strings.TrimPrefix(path, "server")) {
-				k.parseInto(v, k.deriveDefault(&own))
+				k.parseInto(v, k.deriveDefault(&own, path))
 			}
 		})
 		l.resolvePaths(block, "server")

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -68,6 +69,9 @@ func Diff(old, new *Config) []Change {
 // change from new that can be applied at run time. It also returns the applied changes, and the
 // refused ones with their reasons. It modifies neither old nor new.
 func Reload(old, new *Config) (next *Config, applied, refused []Change) {
+	if old.IsService() != new.IsService() {
+		return old, nil, markRefused(Diff(old, new), "a cluster cannot change between a service and a database, so no change was applied")
+	}
 	if old.Profile != new.Profile || old.Node != new.Node {
 		return old, nil, markRefused(Diff(old, new), "the profile and the node name cannot be reloaded, so no change was applied: restart the agent")
 	}
@@ -78,6 +82,7 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 		wanted[x.namedPath] = x
 	}
 	next.lines = next.remapLines(new, wanted)
+	next.reloadServiceChecks(new)
 	for _, x := range next.values() {
 		w, ok := wanted[x.namedPath]
 		_, isSet := new.lines[w.path]
@@ -90,7 +95,7 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 	for _, x := range next.values() {
 		w, ok := wanted[x.namedPath]
 		if _, isSet := new.lines[w.path]; ok && !isSet && x.key.deriveDefault != nil && x.key.Reloadable {
-			x.key.parseInto(x.v, x.key.deriveDefault(next))
+			x.key.parseInto(x.v, x.key.deriveDefault(next, x.path))
 		}
 	}
 
@@ -105,6 +110,18 @@ func Reload(old, new *Config) (next *Config, applied, refused []Change) {
 	}
 	refused = slices.DeleteFunc(Diff(next, new), func(c Change) bool { return c.Reloadable })
 	return next, applied, markRefused(refused, "this key cannot be reloaded: restart the agent")
+}
+
+// reloadServiceChecks replaces the whole list of checks, so that a reload can also add and remove
+// checks.
+func (c *Config) reloadServiceChecks(new *Config) {
+	c.Service.Checks = slices.Clone(new.Service.Checks)
+	maps.DeleteFunc(c.lines, func(path string, _ int) bool { return isAtOrBelow(path, serviceCheckList) })
+	for path, line := range new.lines {
+		if isAtOrBelow(path, serviceCheckList) {
+			c.lines[path] = line
+		}
+	}
 }
 
 func markRefused(changes []Change, why string) []Change {

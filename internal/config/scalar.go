@@ -220,6 +220,8 @@ func formatValue(v reflect.Value) string {
 		return x.String()
 	case []string:
 		return "[" + strings.Join(x, ", ") + "]"
+	case []int:
+		return strings.ReplaceAll(fmt.Sprint(x), " ", ", ")
 	case float64:
 		return strconv.FormatFloat(x, 'g', -1, 64)
 	}

@@ -119,16 +119,26 @@ func (c *Config) Passwords() (Passwords, Findings) {
 	p.Login = c.readSecret(new(Findings), "http.login.secret_file", c.HTTP.Login.SecretFile) // the agent can start without this secret
 	p.Prometheus = map[string]Secret{}
 	for i, q := range c.Health.Prometheus {
-		p.Prometheus[q.Name] = c.readSecret(&found, entryPath("health.prometheus", i, "password_file"), q.PasswordFile)
-		if u, err := url.Parse(q.URL); err == nil && q.PasswordFile == "" {
-			password, _ := u.User.Password()
-			p.Prometheus[q.Name] = NewSecret(password)
+		p.Prometheus[q.Name] = c.readPrometheusPassword(&found, entryPath("health.prometheus", i, ""), q)
+	}
+	for i, check := range c.Service.Checks {
+		if check.Prometheus.URL != "" && !c.IsWitness() {
+			p.Prometheus[check.Name] = c.readPrometheusPassword(&found, entryPath(serviceCheckList, i, "prometheus"), check.PrometheusQuery())
 		}
 	}
 
 	notify, bad := c.NotifySecrets()
 	p.Notify = notify
 	return p, append(found, bad...).sorted()
+}
+
+// readPrometheusPassword returns the password of the query at block, from its file or its URL.
+func (c *Config) readPrometheusPassword(found *Findings, block string, q PrometheusQuery) Secret {
+	if u, err := url.Parse(q.URL); err == nil && q.PasswordFile == "" {
+		password, _ := u.User.Password()
+		return NewSecret(password)
+	}
+	return c.readSecret(found, block+".password_file", q.PasswordFile)
 }
 
 // NotifySecrets reads the secret files of each entry in notify.targets, in order.

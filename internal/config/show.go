@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -67,10 +68,17 @@ func (c *Config) values() []configValue {
 	return all
 }
 
-// keyApplies reports whether a key is relevant in this configuration. For an endpoint, only the
-// keys of its own kind are relevant.
+// keyApplies reports whether a key is relevant in this configuration. The keys of a service and of
+// a database exclude each other. For an endpoint or a service check, only the keys of its own kind
+// are relevant.
 func (c *Config) keyApplies(path string) bool {
-	if !strings.HasPrefix(path, "endpoints[") {
+	switch {
+	case c.IsService() && isDatabaseOnly(path), !c.IsService() && isAtOrBelow(path, "service"):
+		return false
+	case isAtOrBelow(path, serviceCheckList):
+		entry, key, _ := strings.Cut(path, "].")
+		return c.checkKeyApplies(entry+"]", key)
+	case !strings.HasPrefix(path, "endpoints["):
 		return true
 	}
 	for i := range c.Endpoints {
@@ -83,12 +91,17 @@ func (c *Config) keyApplies(path string) bool {
 	return true
 }
 
-// withEntryNames replaces the list index in a path with the node name or the VIP, so that
+// withEntryNames replaces the list index in a path with the node name, check name or VIP, so that
 // reordering a list does not count as a change.
 func (c *Config) withEntryNames(path string) string {
 	for i, n := range c.Nodes {
 		if rest, ok := strings.CutPrefix(path, entryPath("nodes", i, "")); ok {
 			return "nodes[" + string(n.Name) + "]" + rest
+		}
+	}
+	for i, check := range c.Service.Checks {
+		if rest, ok := strings.CutPrefix(path, entryPath(serviceCheckList, i, "")); ok {
+			return serviceCheckList + "[" + check.Name + "]" + rest
 		}
 	}
 	for list, all := range map[string][]Address{"addresses": c.Addresses, "readers.addresses": c.Readers.Addresses} {
@@ -173,6 +186,12 @@ func (x configValue) yamlNode() *yaml.Node {
 		all := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
 		for _, w := range words {
 			all.Content = append(all.Content, stringNode(redact.Credentials(w)))
+		}
+		return all
+	case x.key.Kind == PortList:
+		all := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
+		for _, port := range x.v.Interface().([]int) {
+			all.Content = append(all.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: strconv.Itoa(port)})
 		}
 		return all
 	case x.v.Kind() == reflect.String || x.key.Kind == IP:

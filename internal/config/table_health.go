@@ -105,26 +105,35 @@ func healthKeys() []Key {
 				withDoc("alert: notify the operators. failover: replace the primary if a node within this limit can take over; automation.cool_down and automation.max_per_hour apply."))
 	}
 
-	return append(keys,
+	keys = append(keys,
 		newKey("health.prometheus", BlockList).
 			withDoc("Health checks that query a Prometheus server. In a query, $node is replaced with the node's name."),
 		newKey("health.prometheus[].name", Text).requiredWithRemedy("give the check a name").withExample("replication-lag").
 			withDoc("The name of the check. The name must differ from the names of the built-in checks."),
-		newKey("health.prometheus[].url", Text).requiredWithRemedy("specify the URL of Prometheus").withExample("http://10.0.0.9:9090").
-			withFormat(isHTTPURL, "is not a valid HTTP URL", "").
-			withDoc("The base URL of Prometheus. Baton appends /api/v1/query."),
-		newKey("health.prometheus[].user", Text).withExample("baton").withDoc("The user name for basic authentication. If empty, Baton does not authenticate."),
-		newKey("health.prometheus[].password_file", File).withDoc("The file that contains the user's password."),
-		newKey("health.prometheus[].query", Text).requiredWithRemedy("specify the query").withExample(`node_load1{instance="$node:9100"}`).
-			withDoc("A query that returns a number, or a vector of which the worst value is used. An empty result is ignored."),
-		newKey("health.prometheus[].above", Text).withExample("8").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
-			withDoc("The upper limit."),
-		newKey("health.prometheus[].below", Text).withExample("0.5").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
-			withDoc("The lower limit. Set either above or below."),
+	)
+	keys = append(keys, prometheusQueryKeys("health.prometheus[].")...)
+	return append(keys,
 		newKey("health.prometheus[].for", Duration).withDefault("1m").withRange("0s", "24h").withDoc("How long the limit must be exceeded continuously before the check fails."),
 		newChoiceKey("health.prometheus[].action", "action", ActionAlert, ActionFailover).withDefault(ActionAlert).sameOnAllNodes().
 			withDoc("alert or failover, as for the built-in checks."),
 	)
+}
+
+// prometheusQueryKeys returns the keys that define a query and its limit. block ends with a dot.
+func prometheusQueryKeys(block string) []Key {
+	return []Key{
+		newKey(block+"url", Text).requiredWithRemedy("specify the URL of Prometheus").withExample("http://10.0.0.9:9090").
+			withFormat(isHTTPURL, "is not a valid HTTP URL", "").
+			withDoc("The base URL of Prometheus. Baton appends /api/v1/query."),
+		newKey(block+"user", Text).withExample("baton").withDoc("The user name for basic authentication. If empty, Baton does not authenticate."),
+		newKey(block+"password_file", File).withDoc("The file that contains the user's password."),
+		newKey(block+"query", Text).requiredWithRemedy("specify the query").withExample(`node_load1{instance="$node:9100"}`).
+			withDoc("A query that returns a number, or a vector of which the worst value is used. An empty result is ignored."),
+		newKey(block+"above", Text).withExample("8").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
+			withDoc("The upper limit."),
+		newKey(block+"below", Text).withExample("0.5").withFormat(isValidLimit, "is not a valid limit", limitRemedy).
+			withDoc("The lower limit. Set either above or below."),
+	}
 }
 
 // Threshold returns the threshold of the built-in check with the given name.
@@ -174,11 +183,21 @@ func (l *loader) validateHealth() {
 				fmt.Sprintf("another check is already named %s", q.Name), "choose another name")
 		}
 		taken[q.Name] = true
-		l.validateLogin(entryPath("health.prometheus", i, ""), q.User, q.PasswordFile)
-		if (q.Above == "") == (q.Below == "") {
-			l.reportError(entryPath("health.prometheus", i, ""), fmt.Sprintf("check %s must have exactly one limit", q.Name), "set either above or below")
-		}
+		l.validatePrometheusQuery(entryPath("health.prometheus", i, ""), q)
 	}
+}
+
+func (l *loader) validatePrometheusQuery(block string, q PrometheusQuery) {
+	l.validateLogin(block, q.User, q.PasswordFile)
+	if (q.Above == "") == (q.Below == "") {
+		l.reportError(block, fmt.Sprintf("check %s must have exactly one limit", q.Name), "set either above or below")
+	}
+}
+
+// hasCheck reports whether a check that also applies to a service has the given name.
+func (h Health) hasCheck(name string) bool {
+	return slices.ContainsFunc(builtinChecks(), func(r builtinCheck) bool { return r.name == name && !isDatabaseOnly("health."+name) }) ||
+		slices.ContainsFunc(h.Prometheus, func(q PrometheusQuery) bool { return q.Name == name })
 }
 
 const limitRemedy = "use a non-zero number, such as 0.5"

@@ -22,12 +22,16 @@ func (l *loader) validate() {
 	l.validateSites()
 	l.validateSiteLossTolerance()
 	l.validateStore()
-	l.validateServers()
+	if l.cfg.IsService() {
+		l.validateService()
+	} else {
+		l.validateServers()
+		l.validateDurability()
+	}
 	l.validateAddresses()
 	l.validateEndpoints()
 	l.validateHooks()
 	l.validateNotify()
-	l.validateDurability()
 	l.validateLease()
 	l.validateTimeouts()
 	l.validateDetection()
@@ -73,13 +77,15 @@ func (l *loader) validateMembers() {
 	data := len(c.nodeNames(cluster.DataRole))
 	switch n := len(c.Nodes); {
 	case n == 0:
+	case n <= 2 && c.IsService():
+		l.validateServicePair(data)
 	case n == 1:
 		l.reportError("nodes", "a single node cannot fail over", "at least three nodes are required: two data nodes and a witness")
 	case n == 2:
 		l.reportError("nodes", "two voters have no quorum when one is lost",
 			"add a third node, which may be a witness: - {name: w1, role: witness, address: …}")
 	case data < 2:
-		l.reportError("nodes", fmt.Sprintf("only %d of %d nodes have a database server, so no failover is possible", data, n),
+		l.reportError("nodes", fmt.Sprintf("only %d of %d nodes have a %s, so no failover is possible", data, n, c.workloadNoun()),
 			"set role: data on at least two of them")
 	case n%2 == 0:
 		before := len(l.findings)
@@ -123,7 +129,7 @@ func (l *loader) validateRoles() {
 			set bool
 		}{{"server", n.Server != nil}, {"prefer", n.Prefer != 0}, {"never", n.Never}} {
 			if k.set {
-				l.reportError(entryPath("nodes", i, k.key), "a witness has no database server", "remove this key, or set role: data")
+				l.reportError(entryPath("nodes", i, k.key), "a witness has no "+l.cfg.workloadNoun(), "remove this key, or set role: data")
 			}
 		}
 	}

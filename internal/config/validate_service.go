@@ -1,0 +1,213 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// rejectDatabaseKeys reports each database setting in the file of a service. It reports a block
+// once, and suppresses all findings about the keys inside it.
+func (l *loader) rejectDatabaseKeys() {
+	for _, path := range slices.Sorted(maps.Keys(l.cfg.lines)) {
+		for _, k := range databaseOnlyKeys() {
+			if listIndexPattern.ReplaceAllString(path, "[]") != k.path {
+				continue
+			}
+			l.findings = slices.DeleteFunc(l.findings, func(f Finding) bool { return isAtOrBelow(f.Key, path) })
+			delete(l.invalidPaths, path)
+			l.reportInvalid(path, fmt.Sprintf("cannot be used together with service: (%s), because %s",
+				l.cfg.describeLine(l.cfg.lineOf("service")), k.reason), "remove it, or remove service: if the nodes run a database")
+		}
+	}
+}
+
+// validateServicePair validates a service with fewer than three nodes. Two nodes cannot distinguish
+// a failed peer from a broken link, so they need an external etcd to decide between them.
+func (l *loader) validateServicePair(dataNodes int) {
+	switch {
+	case dataNodes < 2:
+		l.reportError("nodes", "fewer than two nodes run the service, so no failover is possible",
+			"list two nodes that run the service, and a witness")
+	case !l.cfg.Store.IsExternal():
+		l.reportError("nodes", "two nodes alone cannot distinguish a failed node from a broken link, so both could take the VIP",
+			"choose one of three options: (1) add a witness on any third host, such as a database host: - {name: w1, role: witness, address: …}; "+
+				"(2) use an external etcd: store.endpoints; (3) use keepalived, if you have only two machines and accept a duplicate VIP during a partition")
+	}
+}
+
+// validateService validates the ports and the health checks of a service.
+func (l *loader) validateService() {
+	c := l.cfg
+	for i, port := range c.Service.Ports {
+		path := entryPath("service.ports", i, "")
+		if !c.Store.IsExternal() && port == c.Store.PeerPort {
+			l.reportError(path, fmt.Sprintf("the embedded store also uses port %d", port), "change store.peer_port")
+		}
+		if port == c.PeerLink.Port {
+			l.reportError(path, fmt.Sprintf("the peer link also uses port %d", port), "change peer.port")
+		}
+	}
+	for i, check := range c.Service.Checks {
+		l.validateServiceCheck(entryPath(serviceCheckList, i, ""), check)
+	}
+}
+
+func (l *loader) validateServiceCheck(block string, check ServiceCheck) {
+	if l.cfg.Health.hasCheck(check.Name) {
+		l.reportError(block+".name", "a check in health: is already named "+check.Name, "choose another name")
+	}
+	l.requireOneCheckKind(block, check)
+	if _, isHTTP := l.cfg.lines[block+".http"]; isHTTP {
+		l.validateHTTPCheck(block, check)
+	} else {
+		for _, key := range httpCheckKeys() {
+			if path := block + "." + key; l.isKeySet(path) {
+				l.reportError(path, "applies only to an HTTP check", "add http: with the URL, or remove this key")
+			}
+		}
+	}
+	if host, _, err := net.SplitHostPort(check.TCP); err == nil {
+		l.validateCheckTarget(block+".tcp", host)
+	}
+	if l.isKeySet(block + ".prometheus") {
+		l.validatePrometheusQuery(block+".prometheus", check.PrometheusQuery())
+	}
+}
+
+// requireOneCheckKind reports a check that tests nothing, or more than one thing.
+func (l *loader) requireOneCheckKind(block string, check ServiceCheck) {
+	isEmpty := map[string]bool{"http": check.HTTP == "", "tcp": check.TCP == "", "command": len(check.Command) == 0 || check.Command[0] == "",
+		"prometheus": l.emptyPaths[block+".prometheus"]}
+	var kinds []string
+	for _, kind := range serviceCheckKinds() {
+		path := block + "." + kind
+		if _, isPresent := l.cfg.lines[path]; !isPresent {
+			continue
+		}
+		kinds = append(kinds, kind)
+		if k, isValue := l.table.lookup(path); isValue && isEmpty[kind] {
+			l.reportError(path, "is empty", "use a value such as "+k.Example)
+		}
+	}
+	switch len(kinds) {
+	case 0:
+		l.reportError(block, "does not say what to check", "add one of "+joinWithOr(serviceCheckKinds())+
+			"; a command and a Prometheus query must be in each node's own file")
+	case 1:
+	default:
+		l.reportError(block+"."+kinds[1], "a health check can have only one kind, and it already has "+kinds[0]+" set",
+			"move this key to a separate check")
+	}
+}
+
+func (l *loader) validateHTTPCheck(block string, check ServiceCheck) {
+	switch {
+	case check.JSON != "" && check.Equals == "":
+		l.reportError(block+".json", "has no value to compare with", "add equals: with the value of a healthy service, such as equals: healthy")
+	case check.JSON == "" && check.Equals != "":
+		l.reportError(block+".equals", "has no field to compare", "add json: with a JSON pointer, such as json: /status")
+	}
+	l.validateTLSPair(block, check.TLS)
+	if check.Insecure && check.TLS.CA != "" {
+		l.reportError(block+".insecure", "disables the verification for which tls.ca is set", "keep only one of them")
+	}
+	u, err := url.Parse(check.HTTP)
+	if err != nil {
+		return
+	}
+	l.validateCheckTarget(block+".http", u.Hostname())
+	for _, key := range []string{"tls", "insecure"} {
+		if path := block + "." + key; u.Scheme == "http" && l.isKeySet(path) && (key == "tls" || check.Insecure) {
+			l.reportError(path, "applies only to an https URL", "use https:// in http:, or remove this key")
+		}
+	}
+}
+
+// validateCheckTarget reports a check that would test another node instead of the node that runs it.
+func (l *loader) validateCheckTarget(path, host string) {
+	addr, err := netip.ParseAddr(host)
+	if err != nil {
+		return
+	}
+	const remedy = "use 127.0.0.1, or " + ownAddressPlaceholder + " for each node's own address"
+	addr = addr.Unmap()
+	if slices.ContainsFunc(l.cfg.Addresses, func(a Address) bool { return a.Address == addr }) {
+		l.reportError(path, fmt.Sprintf("%s is a VIP, so a standby node would test the active node instead of itself", addr), remedy)
+	}
+	for _, n := range l.cfg.Nodes {
+		if n.Address == addr && n.Role == cluster.DataRole {
+			l.reportError(path, fmt.Sprintf("%s is the address of %s, so the other nodes would test that node instead of themselves", addr, n.Name), remedy)
+		}
+	}
+}
+
+func validateCheckURL(text string) (problem, remedy string) {
+	const example = "http://127.0.0.1:8080/health"
+	if problem, remedy = urlValidator("an HTTP or HTTPS server", example)(text); problem != "" {
+		if !strings.Contains(text, "://") && !strings.Contains(text, "@") && isHTTPURL("http://"+text) {
+			remedy = "use http://" + text
+		}
+		return problem, remedy
+	}
+	u, _ := url.Parse(text)
+	if _, ok := parsePort(u.Port()); !ok && u.Port() != "" {
+		return fmt.Sprintf("%s is not a TCP port", u.Port()), "use a number from 1 to 65535"
+	}
+	if !isCheckHost(u.Hostname()) || isAddress(u.Host) && strings.Contains(u.Host, ":") {
+		return fmt.Sprintf("%q has no valid host", text), "use a value such as " + example + ", and put an IPv6 address in square brackets"
+	}
+	if strings.ContainsAny(text, " \t") {
+		return fmt.Sprintf("%q contains a space", text), "write a space as %20"
+	}
+	return "", ""
+}
+
+func validateCheckAddress(text string) (problem, remedy string) {
+	if _, isPort := parsePort(strings.TrimPrefix(text, ":")); isPort {
+		return fmt.Sprintf("%q has no host", text), "use 127.0.0.1:" + strings.TrimPrefix(text, ":")
+	}
+	host, port, err := net.SplitHostPort(text)
+	if err != nil || !isCheckHost(host) {
+		return fmt.Sprintf("%q is not a host with a port", redactURL(text)), `use a value such as 127.0.0.1:9000 or "[::1]:9000"`
+	}
+	if _, ok := parsePort(port); !ok {
+		return fmt.Sprintf("%q is not a TCP port", port), "use a number from 1 to 65535"
+	}
+	return "", ""
+}
+
+var (
+	// The last label of a host name is not a number, so 127.0.0.300 is neither an address nor a name.
+	hostNamePattern      = regexp.MustCompile(`^([A-Za-z0-9_-]+\.)*[0-9]*[A-Za-z_-][A-Za-z0-9_-]*\.?$`)
+	invalidPointerEscape = regexp.MustCompile(`~([^01]|$)`)
+)
+
+// isHostName reports whether text is a host name or an IP address.
+func isHostName(text string) bool { return isAddress(text) || hostNamePattern.MatchString(text) }
+
+func isCheckHost(text string) bool { return text == ownAddressPlaceholder || isHostName(text) }
+
+// validateJSONPointer validates a pointer according to RFC 6901. For a JSONPath or a jq filter, it
+// suggests the equivalent pointer.
+func validateJSONPointer(text string) (problem, remedy string) {
+	problem = fmt.Sprintf("%q is not a valid JSON pointer", text)
+	if !isJSONPointer(text) {
+		steps := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune("$#./[]", r) })
+		if len(steps) == 0 {
+			steps = []string{"status"}
+		}
+		return problem, "begin each step with a slash, such as /" + strings.Join(steps, "/")
+	}
+	if invalidPointerEscape.MatchString(text) {
+		return problem, "write ~ in a field name as ~0, and / as ~1"
+	}
+	return "", ""
+}
