@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/baton-db/baton/internal/platform/realtime"
 	"github.com/baton-db/baton/internal/platform/redact"
 )
 
@@ -91,7 +92,9 @@ func (c Command) run(ctx context.Context, out *prefixBuffer) (printed string, er
 	run.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	run.Cancel = func() error { return unix.Kill(-run.Process.Pid, unix.SIGKILL) }
 	run.WaitDelay = outputWaitDelay
-	err = run.Run()
+	if err = realtime.Start(run); err == nil { // a busy script with the agent's priority would starve the host
+		err = run.Wait()
+	}
 	printed = out.excerpt(append(secretsFromContext(ctx), c.Secrets...))
 	switch {
 	case errors.Is(err, exec.ErrWaitDelay): // the command succeeded, but a child keeps its output open
