@@ -52,12 +52,13 @@ var importRules = map[string][]string{
 	"ops/drill": {"core", "platform/proc", "platform/redact", "config", "api", "monitor/timeline"},
 
 	// The agent connects its components. They import neither the agent nor each other.
-	"agent":            slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
-	"agent/*":          lowerLayers,
-	"agent/membership": slices.Concat(lowerLayers, []string{"api", "ops/join"}),
-	"agent/settings":   slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
-	"agent/executor":   {"core", "platform/clock", "platform/redact", "db", "monitor/timeline"},
-	"cli":              slices.Concat(readModel, []string{"api", "ops/advise", "ops/importer", "ops/join"}),
+	"agent":              slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
+	"agent/*":            lowerLayers,
+	"agent/membership":   slices.Concat(lowerLayers, []string{"api", "ops/join"}),
+	"agent/servicecheck": slices.Concat(lowerLayers, []string{"ops/serviceprobe"}),
+	"agent/settings":     slices.Concat(lowerLayers, []string{"api", "ops/preflight"}),
+	"agent/executor":     {"core", "platform/clock", "platform/redact", "db", "monitor/timeline"},
+	"cli":                slices.Concat(readModel, []string{"api", "ops/advise", "ops/importer", "ops/join"}),
 
 	"cmd/baton":     slices.Concat(lowerLayers, []string{"agent", "api", "cli", "ops"}),
 	"cmd/baton-lab": {"test/lab/labcli"},

@@ -2,7 +2,14 @@ package fence
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 // IsListening reports whether any process listens on one of the TCP ports, over IPv4 or IPv6. It
@@ -14,4 +21,72 @@ func IsListening(ctx context.Context, ports []uint16) (found bool, err error) {
 		return false, fmt.Errorf("check for listeners on ports %v: %w", ports, err)
 	}
 	return found, nil
+}
+
+// ListeningPorts returns the ports that have a listener for clients of at least one of the
+// addresses, in the given order. It works in the network namespace of the calling thread.
+func ListeningPorts(ctx context.Context, ports []uint16, addresses []netip.Addr) ([]uint16, error) {
+	l := ListenerLister{Ports: ports, Addresses: addresses}
+	defer l.Close()
+	sockets, err := l.List(ctx)
+	return slices.DeleteFunc(slices.Clone(ports), func(port uint16) bool { return len(sockets[port]) == 0 }), err
+}
+
+// ListenerLister lists the listening TCP sockets that clients of at least one of the addresses can
+// reach. The addresses need not be on this host. It keeps its netlink connection between calls, so
+// that frequent polling is cheap. It is not safe for concurrent use.
+type ListenerLister struct {
+	Ports     []uint16
+	Addresses []netip.Addr
+
+	conn *nlconn.Conn
+}
+
+// List returns the inode numbers of the listening sockets, by port.
+func (l *ListenerLister) List(ctx context.Context) (map[uint16][]uint32, error) {
+	inodes := map[uint16][]uint32{}
+	var err error
+	if l.conn == nil {
+		l.conn, err = nlconn.Dial(unix.NETLINK_SOCK_DIAG)
+	}
+	if err == nil {
+		query := diagQuery{states: stateListen, filter: portFilter(l.Ports, diagLocal), includeTCPInfo: true}
+		err = listSockets(ctx, l.conn, query, func(s diagSocket) {
+			if slices.ContainsFunc(l.Addresses, s.acceptsClientsOf) {
+				inodes[s.Local.Port()] = append(inodes[s.Local.Port()], s.inode)
+			}
+		})
+	}
+	if err != nil {
+		l.Close()
+		return nil, fmt.Errorf("list the listeners on ports %v: %w", l.Ports, err)
+	}
+	return inodes, nil
+}
+
+// Close closes the netlink connection. A later call of List opens a new one.
+func (l *ListenerLister) Close() {
+	if l.conn != nil {
+		l.conn.Close()
+		l.conn = nil
+	}
+}
+
+const (
+	diagInterfaceOffset = 36 // offset of idiag_if in struct inet_diag_sockid
+	loopbackIndex       = 1  // the index of lo in every network namespace
+)
+
+// acceptsClientsOf reports whether a listener accepts connections from other hosts to the address.
+func (s diagSocket) acceptsClientsOf(address netip.Addr) bool {
+	bound := s.Local.Addr()
+	switch {
+	case binary.NativeEndian.Uint32(s.id[diagInterfaceOffset:]) == loopbackIndex:
+		return false
+	case !bound.IsUnspecified():
+		return bound == address.WithZone("")
+	case bound.Is4():
+		return address.Is4()
+	}
+	return address.Is6() || !s.isIPv6Only
 }

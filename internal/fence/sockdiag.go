@@ -28,8 +28,9 @@ const (
 	diagReqIDOffset = 8  // offset of inet_diag_sockid in a request
 	diagMsgIDOffset = 4  // offset of inet_diag_sockid in a response (struct inet_diag_msg)
 	diagMsgLen      = 72
-	diagBytecode    = 1 // INET_DIAG_REQ_BYTECODE
-	diagInfo        = 2 // INET_DIAG_INFO: include a struct tcp_info
+	diagBytecode    = 1  // INET_DIAG_REQ_BYTECODE
+	diagInfo        = 2  // INET_DIAG_INFO: include a struct tcp_info
+	diagIPv6Only    = 11 // INET_DIAG_SKV6ONLY
 )
 
 // Offsets in struct tcp_info of linux/tcp.h; times are in milliseconds.
@@ -60,6 +61,8 @@ type diagSocket struct {
 	retransmitting bool   // a retransmitted segment is still unacknowledged
 	timerExpiresMs uint32 // time until the timer fires, in milliseconds
 	unreadBytes    uint32 // received bytes that have not been read
+	inode          uint32
+	isIPv6Only     bool   // a listener has IPV6_V6ONLY; set only together with tcpInfo
 	tcpInfo        []byte // struct tcp_info, if requested; valid until the next response
 }
 
@@ -180,7 +183,7 @@ func parseDiagSocket(body []byte, info bool) (diagSocket, error) {
 	}
 	// The response body is a struct inet_diag_msg.
 	s := diagSocket{family: body[0], timer: TCPTimer(body[2]), timerExpiresMs: binary.NativeEndian.Uint32(body[52:]),
-		unreadBytes: binary.NativeEndian.Uint32(body[56:])}
+		unreadBytes: binary.NativeEndian.Uint32(body[56:]), inode: binary.NativeEndian.Uint32(body[68:])}
 	s.retransmitting = s.timer == RetransmissionTimer && body[3] > 0
 	copy(s.id[:], body[diagMsgIDOffset:])
 	addr := func(at int) netip.Addr {
@@ -200,8 +203,11 @@ func parseDiagSocket(body []byte, info bool) (diagSocket, error) {
 		return s, fmt.Errorf("parse sock_diag response: %w", err)
 	}
 	for attributes.Next() {
-		if attributes.Type() == diagInfo {
+		switch attributes.Type() {
+		case diagInfo:
 			s.tcpInfo = attributes.Bytes()
+		case diagIPv6Only:
+			s.isIPv6Only = attributes.Uint8() != 0
 		}
 	}
 	return s, nil

@@ -8,11 +8,11 @@ import (
 	"net/http"
 	"net/netip"
 	"regexp"
-	"strconv"
 	"strings"
 
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/platform/httpclient"
+	"github.com/baton-db/baton/internal/platform/jsonpointer"
 	"github.com/baton-db/baton/internal/platform/tmpl"
 )
 
@@ -84,43 +84,9 @@ func (l *observer) extractPrimary(answer []byte) (string, error) {
 		}
 		return string(found[1]), nil
 	case l.jsonPointer != "":
-		var all any
-		if err := json.Unmarshal(answer, &all); err != nil {
-			return "", err
-		}
-		return resolveJSONPointer(all, l.jsonPointer)
+		return jsonpointer.Resolve(answer, l.jsonPointer)
 	}
 	return strings.TrimSpace(string(answer)), nil
-}
-
-var pointerUnescaper = strings.NewReplacer("~1", "/", "~0", "~")
-
-// resolveJSONPointer returns the value at a JSON pointer. A string is returned as it is, and any
-// other value as JSON.
-func resolveJSONPointer(v any, pointer string) (string, error) {
-	for _, step := range strings.Split(strings.TrimPrefix(pointer, "/"), "/") {
-		step = pointerUnescaper.Replace(step)
-		var next any
-		ok := false
-		switch x := v.(type) {
-		case map[string]any:
-			next, ok = x[step]
-		case []any:
-			if i, err := strconv.Atoi(step); err == nil && i >= 0 && i < len(x) {
-				next, ok = x[i], true
-			}
-		}
-		if !ok {
-			return "", fmt.Errorf("element %q of JSON pointer %s not found", step, pointer)
-		}
-		v = next
-	}
-
-	if text, ok := v.(string); ok {
-		return text, nil
-	}
-	b, err := json.Marshal(v)
-	return string(b), err
 }
 
 // parseTarget returns the node that text identifies. text is Baton's own JSON value, a node name,

@@ -9,11 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// probePort checks whether the port accepts connections, without completing one: it replies to the
+func (p *Prober) probePort(ctx context.Context) (Class, string) {
+	return classifyProbeError(CheckPort(ctx, netip.AddrPortFrom(p.target.Address, p.target.Port).String()))
+}
+
+// CheckPort checks whether HOST:PORT accepts connections, without completing one: it replies to the
 // SYN-ACK with a reset, so the server never sees the probe. Otherwise the server would log an
 // aborted connection for each probe and, if it resolves host names, block this host after
 // max_connect_errors probes.
-func (p *Prober) probePort(ctx context.Context) (Class, string) {
+func CheckPort(ctx context.Context, address string) error {
 	d := net.Dialer{ControlContext: func(_ context.Context, _, _ string, raw syscall.RawConn) (err error) {
 		controlled := raw.Control(func(fd uintptr) {
 			// With quick ACKs disabled, the kernel delays the final ACK of the handshake (tcp(7)).
@@ -28,9 +32,9 @@ func (p *Prober) probePort(ctx context.Context) (Class, string) {
 		return err
 	}}
 
-	conn, err := d.DialContext(ctx, "tcp", netip.AddrPortFrom(p.target.Address, p.target.Port).String())
+	conn, err := d.DialContext(ctx, "tcp", address)
 	if err == nil {
 		conn.Close()
 	}
-	return classifyProbeError(err)
+	return err
 }

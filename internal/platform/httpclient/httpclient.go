@@ -35,21 +35,30 @@ type Client struct {
 	TLS *tls.Config
 	// NoProxy ignores the proxy that is configured in the environment.
 	NoProxy bool
+	// NoRedirects returns a redirect to the caller instead of following it.
+	NoRedirects bool
 }
 
-// maxResponseBytes limits how much of a response body is read.
-const maxResponseBytes = 1 << 20
+// MaxResponseBytes limits how much of a response body is read.
+const MaxResponseBytes = 1 << 20
 
 // Do sends the request and returns the response body. A status other than 2xx is returned as a
 // *StatusError.
 func (c Client) Do(ctx context.Context, q Request) ([]byte, error) {
+	_, body, err := c.DoWithStatus(ctx, q)
+	return body, err
+}
+
+// DoWithStatus is like Do, but also returns the status. The status is 0 if there is no complete
+// response.
+func (c Client) DoWithStatus(ctx context.Context, q Request) (status int, body []byte, err error) {
 	host, err := schemeAndHost(q.URL)
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	request, err := http.NewRequestWithContext(ctx, q.Method, q.URL, bytes.NewReader(q.Body))
 	if err != nil {
-		return nil, fmt.Errorf("request to %s: %w", host, withoutURL(err))
+		return 0, nil, fmt.Errorf("request to %s: %w", host, withoutURL(err))
 	}
 	for name, values := range q.Header {
 		request.Header[name] = values
@@ -66,20 +75,23 @@ func (c Client) Do(ctx context.Context, q Request) ([]byte, error) {
 		transport.Proxy = nil
 	}
 	client := http.Client{Transport: transport, CheckRedirect: checkRedirect}
+	if c.NoRedirects {
+		client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	}
 	response, err := client.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("request to %s: %w", host, &redactedError{withoutURL(err), q.Secrets})
+		return 0, nil, fmt.Errorf("request to %s: %w", host, &redactedError{withoutURL(err), q.Secrets})
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	answer, err := io.ReadAll(io.LimitReader(response.Body, MaxResponseBytes))
 	if err != nil {
-		return nil, fmt.Errorf("read the response from %s: %w", host, &redactedError{err, q.Secrets})
+		return 0, nil, fmt.Errorf("read the response from %s: %w", host, &redactedError{err, q.Secrets})
 	}
 	if response.StatusCode/100 != 2 {
-		return nil, &StatusError{Host: host, Status: response.StatusCode, BodyExcerpt: Excerpt(answer, q.Secrets), Body: answer,
+		return response.StatusCode, nil, &StatusError{Host: host, Status: response.StatusCode, BodyExcerpt: Excerpt(answer, q.Secrets), Body: answer,
 			RetryDelay: parseRetryAfter(response.Header), RedirectTarget: redirectTarget(response)}
 	}
-	return answer, nil
+	return response.StatusCode, answer, nil
 }
 
 // schemeAndHost returns the part of a URL that is safe to show. The rest may contain a token.

@@ -1,0 +1,130 @@
+package servicecheck
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/proc"
+)
+
+const (
+	// A standby node polls less often, because no failover waits for it.
+	activePollInterval  = 25 * time.Millisecond
+	standbyPollInterval = 100 * time.Millisecond
+	// closedListenerGrace is how long a port may have no listener after its socket was closed. It
+	// covers a program that closes the socket and immediately binds a new one.
+	closedListenerGrace = 75 * time.Millisecond
+	// pausedListenerGrace applies instead while a process still has the socket open. In a reload
+	// without SO_REUSEPORT, the old HAProxy process stops listening and keeps the socket, and the
+	// new process tries to bind the port for up to 2 s.
+	pausedListenerGrace = 2 * time.Second
+)
+
+// ListenerOptions configures WatchListeners.
+type ListenerOptions struct {
+	Ports []uint16
+	// Addresses are the addresses that clients connect to. A listener counts only if it accepts
+	// connections to one of them.
+	Addresses []netip.Addr
+	IsActive  func() bool
+	// Report receives the ports that have a listener: first the initial state, then every change.
+	Report func(listening []uint16)
+	Log    *slog.Logger
+}
+
+// WatchListeners polls the kernel for the service's listeners until ctx is done. A failed query is
+// no evidence about the service, so it changes nothing.
+func WatchListeners(ctx context.Context, o ListenerOptions) {
+	lister := fence.ListenerLister{Ports: o.Ports, Addresses: o.Addresses}
+	defer lister.Close()
+	tracker := listenerTracker{ports: o.Ports, isSocketOpen: func(inodes []uint32) bool {
+		ctx, cancel := context.WithTimeout(ctx, closedListenerGrace)
+		defer cancel()
+		return proc.IsSocketOpen(ctx, inodes)
+	}}
+
+	var reported []uint16
+	var hasReported, hasWarned bool
+	for next := range clock.Wakeups(ctx, nil) {
+		now := clock.Now() // before the query, so that a delay of this goroutine does not count as time without a listener
+		sockets, err := lister.List(ctx)
+		if err == nil {
+			if listening := tracker.observe(sockets, now); !hasReported || !slices.Equal(listening, reported) {
+				o.Log.Info("the service's listeners changed", "listening", listening, "ports", o.Ports)
+				reported, hasReported = listening, true
+				o.Report(slices.Clone(listening))
+			}
+		} else if !hasWarned && ctx.Err() == nil {
+			o.Log.Warn("failed to list the service's listeners, will retry", "err", err)
+		}
+		hasWarned = err != nil
+
+		if o.IsActive() {
+			next.Reset(clock.UntilTick(activePollInterval))
+		} else {
+			next.Reset(clock.UntilTick(standbyPollInterval))
+		}
+	}
+}
+
+// listenerTracker distinguishes a stop of the service from the short gap in a reload.
+type listenerTracker struct {
+	ports        []uint16
+	isSocketOpen func(inodes []uint32) bool
+
+	listeners map[uint16]listener // the ports that count as listening
+}
+
+// listener is the state of one port.
+type listener struct {
+	inodes       []uint32        // the sockets that listened last
+	missingSince cluster.Instant // 0 while the port has a listener
+	closedSince  cluster.Instant // 0 unless all sockets are closed
+}
+
+// observe records the sockets that listen at now, and returns the ports that count as listening.
+func (t *listenerTracker) observe(sockets map[uint16][]uint32, now cluster.Instant) (listening []uint16) {
+	if t.listeners == nil {
+		t.listeners = map[uint16]listener{}
+	}
+	var missing []uint32
+	for port, l := range t.listeners {
+		if len(sockets[port]) == 0 && l.closedSince == 0 {
+			missing = append(missing, l.inodes...)
+		}
+	}
+	isPaused := len(missing) > 0 && t.isSocketOpen(missing) // one search for all ports
+
+	for _, port := range t.ports {
+		l, wasListening := t.listeners[port]
+		switch {
+		case len(sockets[port]) > 0:
+			l = listener{inodes: sockets[port]}
+		case !wasListening:
+			continue
+		case l.missingSince == 0:
+			l.missingSince = now
+		}
+		if l.missingSince != 0 && l.closedSince == 0 && !isPaused {
+			l.closedSince = now
+		}
+		if l.hasStopped(now) {
+			delete(t.listeners, port)
+			continue
+		}
+		t.listeners[port] = l
+		listening = append(listening, port)
+	}
+	return listening
+}
+
+func (l listener) hasStopped(now cluster.Instant) bool {
+	return l.closedSince != 0 && now.Sub(l.closedSince) >= closedListenerGrace ||
+		l.missingSince != 0 && now.Sub(l.missingSince) >= pausedListenerGrace
+}
