@@ -19,10 +19,7 @@ func (h *hostComponents) runHealthChecks(ctx context.Context, a *Agent) {
 			return active.config.Health, active.passwords.Prometheus
 		},
 		Report: func(breaches []cluster.CheckBreach, unknown string) {
-			a.postEvent(func(l *loop) {
-				l.CheckBreaches = breaches
-				l.Conditions.Set(cluster.CheckUnknown, unknown)
-			})
+			a.postEvent(func(l *loop) { l.CheckBreaches, l.UnknownChecks = breaches, unknown })
 		}})
 }
 

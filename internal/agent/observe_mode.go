@@ -132,7 +132,7 @@ func dryRunSteps(e decide.Explanation, in reconcile.Input, now cluster.Instant) 
 
 	descriptions := make([]string, len(steps))
 	for i, s := range steps {
-		descriptions[i] = s.Description()
+		descriptions[i] = s.DescriptionFor(in.Settings)
 	}
 	return slices.Compact(descriptions)
 }

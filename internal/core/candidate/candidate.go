@@ -13,8 +13,9 @@ import (
 
 // Replica describes one data node as input to an election.
 type Replica struct {
-	Node   cluster.Node
-	Server cluster.ServerFact
+	Node    cluster.Node
+	Server  cluster.ServerFact
+	Service cluster.ServiceFact
 	// Promise is the node's election promise (its vote and GTID position) for this election's
 	// epoch, or nil if the node has not given one.
 	Promise *cluster.Promise
@@ -37,7 +38,7 @@ type Replica struct {
 // NewReplica builds a Replica from a node's configuration and published state, for the election of
 // the given epoch. It ignores an election promise for another epoch.
 func NewReplica(node cluster.Node, fact cluster.Fact, election cluster.Epoch) Replica {
-	r := Replica{Node: node, Server: fact.Server, Errant: fact.Errant, HoldReason: fact.HoldReason,
+	r := Replica{Node: node, Server: fact.Server, Service: fact.Service, Errant: fact.Errant, HoldReason: fact.HoldReason,
 		ObserveOnly: fact.Mode == cluster.ModeObserve, UnfitReason: fact.Server.WhyUnfitAsPrimary()}
 	if fact.Network.State == cluster.HealthDown || fact.Network.State == cluster.HealthSuspect {
 		r.NetworkProblem = fact.Network.Evidence
@@ -67,6 +68,9 @@ type Election struct {
 	Planned bool
 	// Force is true if the operator accepts the loss of transactions that cannot be retrieved.
 	Force bool
+	// Service is true if the nodes run a service, and so have no data to compare.
+	// OldPrimaryFailsCheck is true if its active node fails a health check.
+	Service, OldPrimaryFailsCheck bool
 }
 
 // Choice is the outcome of an election.

@@ -47,7 +47,7 @@ func newCandidatePool(e Election, counted cluster.NodeName) *candidatePool {
 		f.findLocalWrites(counted)
 	}
 	for _, r := range f.contenders {
-		r.disqualify(e.Planned, e.Force && !e.Planned)
+		r.disqualify(e)
 	}
 	f.rejectDiverged()
 	if e.Planned {
@@ -72,8 +72,8 @@ func (f *candidatePool) eligibleNodes() []*contender {
 
 // disqualify rejects a node that must not be chosen, regardless of the other nodes. It checks the
 // most permanent reasons first, because they are the most useful to the operator.
-func (r *contender) disqualify(planned, force bool) {
-	s := r.Server
+func (r *contender) disqualify(e Election) {
+	s, planned, force := r.Server, e.Planned, e.Force && !e.Planned
 	switch {
 	case r.Node.NeverPromote:
 		r.reject(cluster.RejectedNeverPromote, "it is configured with never: true")
@@ -81,6 +81,8 @@ func (r *contender) disqualify(planned, force bool) {
 		r.reject(cluster.RejectedObserveOnly, "its agent only observes (mode: observe) and would not promote it")
 	case r.Maintenance != "":
 		r.reject(cluster.RejectedMaintenance, r.Maintenance)
+	case e.Service:
+		r.disqualifyServiceNode(e)
 	case !planned && r.Promise == nil:
 		r.reject(cluster.RejectedNoPromise, "it has not stopped replication and promised yet")
 	case !r.Errant.IsZero() && !force:
@@ -178,6 +180,8 @@ func (f *candidatePool) rejectLastResortNodes() {
 		func(r *contender) (cluster.Reason, string) { return cluster.OlderServer, f.describeTooOld(r) },
 		func(r *contender) (cluster.Reason, string) { return cluster.UnfitAsPrimary, r.UnfitReason },
 		func(r *contender) (cluster.Reason, string) { return cluster.RejectedNetworkLost, r.NetworkProblem },
+		func(r *contender) (cluster.Reason, string) { return cluster.CheckFailed, r.Service.DescribeProblems() },
+		func(r *contender) (cluster.Reason, string) { return cluster.CheckFlapping, r.describeFlapping() },
 		func(r *contender) (cluster.Reason, string) { return cluster.RejectedDegraded, r.CheckBreach },
 		func(r *contender) (cluster.Reason, string) { return cluster.RejectedFailedBefore, r.describeFailure() },
 		// A candidate may have failed while it fetched transactions from another replica. So among

@@ -45,7 +45,8 @@ func (f *candidatePool) compareByOldPrimary(a, b *contender) (int, string) {
 		}
 		return 1
 	}
-	return cmp.Compare(rank(a), rank(b)), fmt.Sprintf("%s was the primary and is healthy", f.election.OldPrimary)
+	return cmp.Compare(rank(a), rank(b)),
+		fmt.Sprintf(cluster.TermsFor(f.election.Service).Pick("%s was the primary and is healthy", "%s was the active node, and no other node is healthier"), f.election.OldPrimary)
 }
 
 // compareBySite prefers the old primary's site, then the sites in their configured order, then

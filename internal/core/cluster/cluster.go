@@ -185,6 +185,10 @@ func (s Settings) DataNodesExcept(excluded NodeName) []NodeName {
 // Majority returns the smallest number of nodes that is more than half of the cluster.
 func (s Settings) Majority() int { return len(s.Nodes)/2 + 1 }
 
+// IsPair reports whether the cluster is a service of two nodes. A pair needs an external store,
+// which always keeps its lease: one surviving node would be no majority of two voters.
+func (s Settings) IsPair() bool { return s.Service && len(s.Nodes) == 2 }
+
 // SortNodes sorts nodes by name, as Settings.Nodes requires.
 func SortNodes(nodes []Node) {
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })

@@ -33,19 +33,17 @@ func TermsFor(service bool) Terms { return Terms{service} }
 func (s Settings) Terms() Terms { return TermsFor(s.Service) }
 
 // PrimaryRole returns the name of the role of the node that serves clients.
-func (t Terms) PrimaryRole() string {
-	if t.service {
-		return "active"
-	}
-	return "primary"
-}
+func (t Terms) PrimaryRole() string { return t.Pick("primary", "active") }
 
 // ReplicaRole returns the name of the role of a node that can take over.
-func (t Terms) ReplicaRole() string {
+func (t Terms) ReplicaRole() string { return t.Pick("replica", "standby") }
+
+// Pick returns one of two messages, for the few that differ in more than their terms.
+func (t Terms) Pick(forDatabase, forService string) string {
 	if t.service {
-		return "standby"
+		return forService
 	}
-	return "replica"
+	return forDatabase
 }
 
 // Sprintf formats a message in these terms. Only the format is reworded, so the user's text and

@@ -191,8 +191,11 @@ func addAckMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
 // isHealthyReplica reports whether n replicates from the current primary and an election could rely
 // on it. A node in observe mode does not qualify, because it would neither vote nor promote its
 // server. A delayed replica does not qualify, because an election would have to wait for its
-// acknowledged transactions.
+// acknowledged transactions. A standby service only has to run.
 func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
+	if w.Settings.Service {
+		return w.isAlive(n, now) && !w.isObserveOnly(n)
+	}
 	f := w.fact(n)
 	rep := f.Server.Replica
 	return w.isAlive(n, now) && !w.isObserveOnly(n) && f.Epoch == w.Record.Epoch && rep.Source == w.Record.Primary &&

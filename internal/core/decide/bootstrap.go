@@ -13,6 +13,9 @@ import (
 // replicate from, or else the one that has all transactions. A node configured with never: true is
 // adopted only if it is already writable.
 func bootstrap(w World, now cluster.Instant) Outcome {
+	if w.Settings.Service {
+		return bootstrapService(w, now)
+	}
 	var missing, observing, writable, sources []cluster.NodeName
 	for _, n := range w.Settings.Nodes {
 		f := w.fact(n.Name)

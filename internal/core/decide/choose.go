@@ -29,7 +29,8 @@ func PreviewSwitchover(w World, wanted cluster.NodeName, now cluster.Instant) (c
 
 func (w World) buildElection(old, wanted cluster.NodeName, planned bool, now cluster.Instant) candidate.Election {
 	e := candidate.Election{Sites: w.Sites, OldPrimary: old, RequestedNode: wanted, Planned: planned,
-		Force: w.Record.Force, Quorums: w.effectiveQuorums()}
+		Force: w.Record.Force, Quorums: w.effectiveQuorums(),
+		Service: w.Settings.Service, OldPrimaryFailsCheck: w.fact(old).Service.HasFailingCheck()}
 	e.OldVersion = w.fact(old).Server.Version
 	if n, ok := w.Settings.Node(old); ok {
 		e.OldSite = n.Site

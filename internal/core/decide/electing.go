@@ -18,38 +18,12 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 		return out
 	}
 	promised := w.nodesWithPromise()
-	if out := rewindForForcedElection(w, promised, now); out.Why != cluster.NoReason {
+	awaitPromises := awaitDataPromises
+	if w.Settings.Service {
+		awaitPromises = awaitBestServiceNode
+	}
+	if out := awaitPromises(w, promised, now); out.Why != cluster.NoReason {
 		return out
-	}
-	valid := w.nodesWithValidPromise(promised, now)
-	for i, q := range w.effectiveQuorums() {
-		if !q.IsSatisfiedBy(valid) && !w.Record.Force {
-			if out := rewindNoOpTransactions(w, append(slices.Clone(q.Members), q.Primary), promised, now); out.Next != nil {
-				return out
-			}
-			return noChange(cluster.AwaitingPromises, describeMissingPromises(w, w.Record.Quorums[i], valid, now)).withWakeAt(now.Add(w.Settings.PollInterval()))
-		}
-	}
-
-	if len(promised) == 0 {
-		return noChange(cluster.AwaitingPromises, "no node has voted in the election yet")
-	}
-	if n, lost := w.findTruncatedTransactions(promised, now); n != "" && !w.Record.Force {
-		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
-			"%s lost %s in a restart; waiting for %s, which has received these transactions", w.Record.CurrentAckQuorum().Primary, lost, n)).withWakeAt(
-			now.Add(w.Settings.PollInterval()))
-	}
-
-	if until := w.PhaseStartedAt.Add(w.Settings.PromiseWait); now < until && !w.Record.Force &&
-		w.awaitsHealthyOldPrimary(promised, now) {
-		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
-			"waiting for the promise of %s, which is healthy although it lost its lease", w.Record.Previous)).withWakeAt(until)
-	}
-
-	if (w.Record.CurrentAckQuorum().K == 0 || w.reliesOnRestartedPrimary(promised)) && !w.Record.Force {
-		if until, more := w.awaitsMorePromises(promised, now); more {
-			return noChange(cluster.AwaitingPromises, "waiting for more nodes to vote in the election").withWakeAt(until)
-		}
 	}
 
 	choice, ok := chooseCandidate(w, w.Record.Candidate, now)
@@ -93,8 +67,47 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 		detail = fmt.Sprintf("%s, forced by the operator with promises from %s only", detail, formatNames(promised))
 	}
 	o := replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.ElectionDecided, detail)
-	o.Choice, o.LossRisks = &choice, w.electionLossRisks(choice.Winner, valid)
+	o.Choice, o.LossRisks = &choice, w.electionLossRisks(choice.Winner, w.nodesWithValidPromise(promised, now))
 	return o
+}
+
+// awaitDataPromises makes the election of a database wait until its promises cover the data. Why is
+// NoReason if the election need not wait.
+func awaitDataPromises(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
+	if out := rewindForForcedElection(w, promised, now); out.Why != cluster.NoReason {
+		return out
+	}
+	valid := w.nodesWithValidPromise(promised, now)
+	for i, q := range w.effectiveQuorums() {
+		if !q.IsSatisfiedBy(valid) && !w.Record.Force {
+			if out := rewindNoOpTransactions(w, append(slices.Clone(q.Members), q.Primary), promised, now); out.Next != nil {
+				return out
+			}
+			return noChange(cluster.AwaitingPromises, describeMissingPromises(w, w.Record.Quorums[i], valid, now)).withWakeAt(now.Add(w.Settings.PollInterval()))
+		}
+	}
+
+	if len(promised) == 0 {
+		return noChange(cluster.AwaitingPromises, "no node has voted in the election yet")
+	}
+	if n, lost := w.findTruncatedTransactions(promised, now); n != "" && !w.Record.Force {
+		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
+			"%s lost %s in a restart; waiting for %s, which has received these transactions", w.Record.CurrentAckQuorum().Primary, lost, n)).withWakeAt(
+			now.Add(w.Settings.PollInterval()))
+	}
+
+	if until := w.PhaseStartedAt.Add(w.Settings.PromiseWait); now < until && !w.Record.Force &&
+		w.awaitsHealthyOldPrimary(promised, now) {
+		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
+			"waiting for the promise of %s, which is healthy although it lost its lease", w.Record.Previous)).withWakeAt(until)
+	}
+
+	if (w.Record.CurrentAckQuorum().K == 0 || w.reliesOnRestartedPrimary(promised)) && !w.Record.Force {
+		if until, more := w.awaitsMorePromises(promised, now); more {
+			return noChange(cluster.AwaitingPromises, "waiting for more nodes to vote in the election").withWakeAt(until)
+		}
+	}
+	return Outcome{}
 }
 
 // awaitsHealthyOldPrimary reports whether the old primary is healthy, did not cause the end of its
@@ -103,19 +116,24 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 // that it was alive after its lease ended.
 func (w World) awaitsHealthyOldPrimary(promised []cluster.NodeName, now cluster.Instant) bool {
 	p := w.Record.Previous
-	f := w.fact(p)
 	return p != "" && !slices.Contains(w.Record.Failed, p) && !slices.Contains(promised, p) &&
-		w.isAlive(p, now) && f.FencedEpoch+1 >= w.Record.Epoch && f.FencedEpoch > 0 && f.HoldReason == ""
+		w.isAlive(p, now) && w.hasReportedFence(p) && w.fact(p).HoldReason == ""
+}
+
+// hasReportedFence reports whether n has published that it is fenced for the previous epoch.
+func (w World) hasReportedFence(n cluster.NodeName) bool {
+	fenced := w.fact(n).FencedEpoch
+	return fenced+1 >= w.Record.Epoch && fenced > 0
 }
 
 // isLastResort reports whether n should serve only if no other node can. That is the case if it
 // failed in this failover, clients cannot reach it or would miss data, or it fails a resource check
-// that triggers failover.
+// that triggers failover or a health check of its service.
 func (w World) isLastResort(n cluster.NodeName) bool {
 	degraded := slices.ContainsFunc(w.Settings.FailOverOn,
 		func(check string) bool { return w.fact(n).BreachOf(check) != nil })
 	return slices.Contains(w.Record.Failed, n) || isCheckFailing(w.fact(n).Network) || degraded ||
-		w.fact(n).Server.WhyUnfitAsPrimary() != ""
+		w.fact(n).Server.WhyUnfitAsPrimary() != "" || !w.fact(n).Service.IsHealthy()
 }
 
 // pendingBetterCandidate returns a live node that is not a last resort and has not given its

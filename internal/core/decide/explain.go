@@ -55,7 +55,7 @@ func Explain(w World, now cluster.Instant) Explanation {
 	e.Current = Next(w, now)
 	if e.RecordInferred && e.Current.Why == cluster.PrimaryResigned {
 		p := w.Record.Primary
-		e.Current.Detail = fmt.Sprintf("the server of %s is %s, and its agent would resign immediately", p,
+		e.Current.Detail = w.terms().Sprintf("the server of %s is %s, and its agent would resign immediately", p,
 			w.fact(p).Server.State)
 	}
 
@@ -134,8 +134,11 @@ func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
 }
 
 // inferPrimary returns the node that others replicate from and that has no source itself. If there
-// is only one data node, it returns that node.
+// is only one data node, it returns that node. For a service, it returns the node with the VIP.
 func (w World) inferPrimary() (cluster.NodeName, bool) {
+	if holders := w.nodesAnsweringOnVIP(); w.Settings.Service && len(holders) == 1 {
+		return holders[0], true
+	}
 	data := w.Settings.DataNodes()
 	if len(data) == 1 {
 		_, known := w.Facts[data[0]]
@@ -182,17 +185,22 @@ func (w World) simulateElection(next cluster.Record, now cluster.Instant) *Outco
 	w.Record.Phase = cluster.PhaseElecting
 	w.RecordRev++
 	w = w.restrictToOneGTIDHistory(now)
-	w = w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
-		if !w.isAlive(n, now) || w.isObserveOnly(n) || s.Value.HoldReason != "" {
+	out := decideElecting(w.withExpectedPromises(now, func(cluster.NodeName) bool { return true }), now)
+	return &out
+}
+
+// withExpectedPromises returns a copy of w in which every live, active node that is expected to
+// vote has given its election promise.
+func (w World) withExpectedPromises(now cluster.Instant, expected func(cluster.NodeName) bool) World {
+	return w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
+		if !expected(n) || !w.isAlive(n, now) || w.isObserveOnly(n) || s.Value.HoldReason != "" {
 			return
 		}
 		srv := s.Value.Server
-		s.At, s.Value.Epoch = now, next.Epoch
-		s.Value.Promise = &cluster.Promise{Epoch: next.Epoch, Incarnation: srv.Incarnation, Received: srv.Replica.Received,
+		s.At, s.Value.Epoch = now, w.Record.Epoch
+		s.Value.Promise = &cluster.Promise{Epoch: w.Record.Epoch, Incarnation: srv.Incarnation, Received: srv.Replica.Received,
 			Executed: srv.Executed, Marker: srv.Marker}
 	})
-	out := decideElecting(w, now)
-	return &out
 }
 
 // DescribeDuplicateServerID names the other data nodes that have the same server_id as n, or

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -58,7 +59,7 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 				detail: fmt.Sprintf("the server of %s was shut down", p)}
 		}
 		return primaryFailure{why: cluster.PrimaryResigned, cannotServe: true, fenced: true, notAtFault: up && f.Server.WriteError == "",
-			detail: fmt.Sprintf("%s resigned and is fenced (server %s)", p, f.Server.State)}
+			detail: fmt.Sprintf("%s resigned and is fenced (%s)", p, describeServer(w, f))}
 	}
 
 	holds := w.Lease.Holder == p && (r.Phase != cluster.PhasePromoting || w.Lease.Epoch == r.Epoch)
@@ -71,6 +72,12 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 	}
 	if !w.isFactFresh(p, now, w.maxFactAge()) {
 		return primaryFailure{}
+	}
+	if w.Settings.Service {
+		if failure, _ := detectServiceFailure(w, now); failure.why != cluster.NoReason {
+			return failure
+		}
+		return detectHostFailure(w, now)
 	}
 	if f.Server.WriteError != "" {
 		return primaryFailure{why: writeFailureReason(f.Server), detail: fmt.Sprintf("%s: %s", p, f.Server.WriteError)}
@@ -89,7 +96,13 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 		return primaryFailure{why: cluster.PrimaryUnreachable,
 			detail: fmt.Sprintf("%s cannot reach the server of %s, and no replica receives from it", formatNames(down), p)}
 	}
+	return detectHostFailure(w, now)
+}
 
+// detectHostFailure checks whether the primary has lost its client network or fails a resource
+// check that triggers failover, while another node does not.
+func detectHostFailure(w World, now cluster.Instant) primaryFailure {
+	p, f := w.Record.Primary, w.fact(w.Record.Primary)
 	if f.Network.State == cluster.HealthDown && w.hasCandidateWithNetwork(p, now) {
 		return primaryFailure{why: cluster.NetworkLost, detail: fmt.Sprintf("%s: %s", p, f.Network.Evidence)}
 	}
@@ -100,6 +113,11 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 	}
 
 	return primaryFailure{}
+}
+
+// describeServer describes the state of a node's database server or service.
+func describeServer(w World, f cluster.Fact) string {
+	return cmp.Or(f.Service.DescribeClosedPorts(), w.terms().Sprintf("server %s", f.Server.State))
 }
 
 // describeLeaseExpiry describes the evidence that the lease of n has expired.
@@ -124,7 +142,7 @@ func (w World) isFactNewerThanLease(n cluster.NodeName) bool {
 // over. Without one, a failover would not help.
 func (w World) hasCandidatePassingCheck(p cluster.NodeName, check string, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
-		return w.fact(n.Name).BreachOf(check) == nil && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
+		return w.fact(n.Name).BreachOf(check) == nil && w.fact(n.Name).Service.IsHealthy() && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
 	})
 }
 
@@ -140,6 +158,10 @@ func writeFailureReason(s cluster.ServerFact) cluster.Reason {
 // explainNoFailover explains why no failover starts although a node reports a problem with the
 // primary.
 func explainNoFailover(w World, now cluster.Instant) Outcome {
+	if w.Settings.Service {
+		_, held := detectServiceFailure(w, now)
+		return held.withWakeAt(w.Lease.ExpiresAt(w.Settings))
+	}
 	p := w.Record.Primary
 	o := noChange(cluster.NoReason, "")
 	switch srv := w.fact(p).Server; {
@@ -171,7 +193,8 @@ func explainNoFailover(w World, now cluster.Instant) Outcome {
 // The limits prevent flapping, but never leave a cluster without a writer for more than some
 // seconds. A primary that has stopped serving is replaced regardless of the cool-down. A primary
 // that runs but accepts no writes is replaced after a short warm-up period. The full cool-down
-// applies only to a degraded primary that still serves.
+// applies only to a degraded primary that still serves. A service has no warm-up period, so
+// nothing else is delayed for it; earliestTakeover limits the failovers of flapping checks.
 func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome {
 	if w.Record.Paused != nil {
 		return noChange(cluster.ClusterPaused, fmt.Sprintf("paused by %s; pending failover: %s, %s", w.Record.Paused.By, f.why, f.detail))
@@ -185,6 +208,9 @@ func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome
 	}
 	recent := dropFutureTimes(w.Record.FailoverTimes, w.WallTime)
 	serves := f.why == cluster.PrimaryDegraded
+	if w.Settings.Service && !serves {
+		return Outcome{}
+	}
 	coolDown := w.Settings.CoolDown
 	if !serves {
 		coolDown = min(coolDown, warmupGrace)
@@ -307,6 +333,9 @@ func isServerUnreachable(v cluster.NodeView) bool {
 // Either n has given an election promise in this epoch and blocks the path until it replicates from
 // p, or p blocks replication to n. In both cases, n's health checks of p are not evidence.
 func (w World) isPathBlocked(n, p cluster.NodeName) bool {
+	if w.Settings.Service {
+		return false
+	}
 	f := w.fact(n)
 	return w.fact(p).BlocksReplicationTo(n) ||
 		f.Promise != nil && f.Promise.Epoch == w.Record.Epoch && f.Server.Replica.Source != p

@@ -37,7 +37,7 @@ func decideHandoff(w World, now cluster.Instant) Outcome {
 	}
 	switch {
 	case !w.isAlive(r.Candidate, now):
-		return rollBackHandoff(w, cluster.HandoffAborted, fmt.Sprintf(
+		return rollBackHandoff(w, cluster.HandoffAborted, w.terms().Sprintf(
 			"the agent of %s does not respond, or its server is %s", r.Candidate, c.Server.State))
 	case c.HoldReason != "" || !c.Errant.IsZero():
 		return rollBackHandoff(w, cluster.HandoffAborted, fmt.Sprintf("%s diverged: %s", r.Candidate, c.Errant))
@@ -88,7 +88,7 @@ func completeHandoff(w World, final cluster.Position, now cluster.Instant) Outco
 	next.Quorums = appendAckQuorum(w, next.Epoch, r.Candidate, members)
 	next = w.endRejoinOfNewPrimary(next)
 	o := replaceRecord(w.withReleasedLease(next, r.Primary), r.Reason, r.Detail).withReason(cluster.DrainedAndApplied,
-		fmt.Sprintf("%s has applied all transactions of %s", r.Candidate, r.Primary)).withLeaseGuard(w)
+		fmt.Sprintf(w.terms().Pick("%s has applied all transactions of %s", "%s is ready, and %s has paused its clients"), r.Candidate, r.Primary)).withLeaseGuard(w)
 	o.LossRisks = w.switchoverLossRisks(r.Candidate)
 	return o
 }

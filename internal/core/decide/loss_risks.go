@@ -11,6 +11,9 @@ import (
 // electionLossRisks lists why the winner of an election may lack acknowledged writes. promised
 // contains the nodes whose election promises are valid.
 func (w World) electionLossRisks(winner cluster.NodeName, promised []cluster.NodeName) []cluster.ReadinessReason {
+	if w.Settings.Service {
+		return nil
+	}
 	risks := w.lossRisks(winner)
 	q := w.Record.CurrentAckQuorum()
 	if e := w.fact(q.Primary).UnprotectedEpoch; e != 0 && e >= q.Epoch && !slices.ContainsFunc(risks, isSemiSyncRisk) {

@@ -57,7 +57,7 @@ func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
 	case w.RecordRev != 0:
 		r.Detail = fmt.Sprintf("epoch %d is in phase %s", w.Record.Epoch, w.Record.Phase)
 	case slices.ContainsFunc(w.Settings.DataNodes(), w.isObserveOnly):
-		r.Reason, r.Detail = cluster.ObserveOnly, "the cluster is not managed while a data node runs with mode: observe"
+		r.Reason, r.Detail = cluster.ObserveOnly, w.terms().Text("the cluster is not managed while a data node runs with mode: observe")
 	}
 	return r
 }
@@ -65,6 +65,9 @@ func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
 // lossRisks lists why acknowledged writes could be missing although an election has all the votes
 // that it needs. winner may be empty.
 func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
+	if w.Settings.Service {
+		return nil
+	}
 	var all []cluster.ReadinessReason
 	q := w.Record.CurrentAckQuorum()
 	switch {
@@ -165,7 +168,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 func (w World) winnerRisks(o FailoverForecast) []cluster.ReadinessReason {
 	winner := o.Choice.Winner
 	all := w.conditionsOf(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
-		cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ChannelOnReplica)
+		cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ChannelOnReplica, cluster.CheckFailed, cluster.CheckFlapping)
 	for _, check := range w.Settings.FailOverOn {
 		if s := w.fact(winner).BreachOf(check); s != nil {
 			all = append(all, cluster.ReadinessReason{Reason: cluster.Degraded, Node: winner, Detail: s.Detail})

@@ -65,8 +65,8 @@ func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survi
 	case len(s.deciding) == 0:
 		lacks(cluster.NoStoreQuorum, "no node that reaches the store would remain")
 	case len(voters) > 0 && mostVotes < lease.Majority(voters):
-		lacks(cluster.NoLeaseQuorum, "a new primary would reach %d of the %d lease voters, and %d are needed",
-			mostVotes, len(voters), lease.Majority(voters))
+		lacks(cluster.NoLeaseQuorum, "%s would reach %d of the %d lease voters, and %d are needed",
+			w.terms().Text("a new primary"), mostVotes, len(voters), lease.Majority(voters))
 	}
 	if i := slices.IndexFunc(s.online, func(n cluster.NodeName) bool { return w.fact(n).Store.Alarm != "" }); i >= 0 {
 		lacks(cluster.StoreNearlyFull, "the store refuses writes: %s", w.fact(s.online[i]).Store.Alarm)

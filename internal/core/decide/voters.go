@@ -29,10 +29,12 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 
 	if len(r.Voters) > 0 {
 		switch lost := w.UnreachablePeers(w.Self); {
+		case w.Settings.IsPair():
+			return change(nil, cluster.LeaseMovedToStore, "one of two nodes would be no majority")
 		case w.VotersMissingSince != 0 && now >= w.StoreFallbackAt():
-			return change(nil, cluster.LeaseMovedToStore, "the primary cannot reach a majority of the nodes directly, but can reach the store")
+			return change(nil, cluster.LeaseMovedToStore, w.terms().Text("the primary cannot reach a majority of the nodes directly, but can reach the store"))
 		case w.ExternalStore && len(lost) > 0:
-			return change(nil, cluster.LeaseMovedToStore, fmt.Sprintf("%s does not respond to the primary; with the lease in the store, the remaining nodes can take over even if more are lost", formatNames(lost)))
+			return change(nil, cluster.LeaseMovedToStore, w.terms().Sprintf("%s does not respond to the primary; with the lease in the store, the remaining nodes can take over even if more are lost", formatNames(lost)))
 		case w.isStableSince(w.IsolatedSince, now):
 			return change(nil, cluster.LeaseMovedToStore, fmt.Sprintf("%s could not take over, because it cannot reach a majority of the nodes directly", formatNames(w.IsolatedNodes(now))))
 		}
@@ -85,8 +87,11 @@ func (w World) UnreachablePeers(n cluster.NodeName) []cluster.NodeName {
 
 // IsFullyConnected reports whether all live nodes reach each other directly, according to their
 // published states, and are enough to grant a lease. With an external store, all nodes must be
-// alive; see chooseLeaseVoters.
+// alive; see chooseLeaseVoters. A pair never grants a lease.
 func (w World) IsFullyConnected(now cluster.Instant) bool {
+	if w.Settings.IsPair() {
+		return false
+	}
 	var living []cluster.NodeName
 	for _, n := range w.Settings.Nodes {
 		if w.isFactFresh(n.Name, now, w.maxFactAge()) {

@@ -99,6 +99,8 @@ type World struct {
 	// RemoteAcks tracks the acknowledgements of replicas at other sites. It is set only on the
 	// primary.
 	RemoteAcks RemoteAckState
+	// CheckHistory tracks how long the health checks of a service have had their state.
+	CheckHistory CheckHistory
 	// WallTime is the wall-clock time that most nodes agree on, in Unix seconds. Only the cool-down
 	// and the hourly failover limit use it.
 	WallTime int64
@@ -187,6 +189,8 @@ func (w World) isAgentConfirmedAlive(n cluster.NodeName, now cluster.Instant) bo
 }
 
 func (w World) fact(n cluster.NodeName) cluster.Fact { return w.Facts[n].Value }
+
+func (w World) terms() cluster.Terms { return w.Settings.Terms() }
 
 // isAlive reports whether n's agent has reported recently, and its server is up and accepts the
 // agent's login.

@@ -35,6 +35,9 @@ func (n *Node) coalesceUntil(now cluster.Instant) cluster.Instant {
 func (n *Node) criticalFields(f cluster.Fact) cluster.Fact {
 	if len(f.Addresses) < n.Host.AddressCount {
 		f.ServingEpoch = 0
+		if n.Settings.Service {
+			f.MarkerAckedEpoch = 0 // it only repeats ServingEpoch
+		}
 	}
 	return cluster.Fact{
 		Agent: f.Agent, Promise: f.Promise, FencedEpoch: f.FencedEpoch, ClientsReset: f.ClientsReset,

@@ -12,36 +12,49 @@ import (
 
 // UpdateConditions sets or clears the conditions that follow from this host's state.
 func (n *Node) UpdateConditions(f cluster.Fact) {
-	srv, r := f.Server, n.Cache.Record
-	setIf := func(reason cluster.Reason, is bool, format string, args ...any) {
-		detail := ""
-		if is {
-			detail = fmt.Sprintf(format, args...)
-		}
-		n.Conditions.Set(reason, detail)
-	}
-
+	r, setIf := n.Cache.Record, n.Conditions.setIf
 	serving := f.ServingEpoch == r.Epoch && r.Primary == n.Self
 	wrongTargets, unobservable := n.endpointProblems(serving)
 	setIf(cluster.EndpointWrong, r.Phase == cluster.PhaseSteady && wrongTargets != "", "%s", wrongTargets)
 	setIf(cluster.EndpointUnobservable, unobservable != "", "%s", unobservable)
 	n.Conditions.Set(cluster.HostBlocked, describeHostBlock(f.BlockedBy))
+	n.Conditions.Set(cluster.CheckUnknown, strings.Trim(n.UnknownChecks+"; "+f.Service.DescribeChecks(cluster.CheckInconclusive), "; "))
 	self, _ := n.Settings.Node(n.Self)
 	if self.Role != cluster.DataRole {
 		return
 	}
-	up := srv.State == cluster.ServerUp
 	setIf(cluster.NetworkLost, f.Network.State == cluster.HealthDown, "%s", f.Network.Evidence)
+	setIf(cluster.PrimaryIsNeverPromote, self.NeverPromote && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
+	setIf(cluster.Degraded, len(f.CheckBreaches) > 0, "%s", describeBreaches(f))
+	if n.Settings.Service {
+		n.updateServiceConditions(f)
+	} else {
+		n.updateDatabaseConditions(f, self, serving)
+	}
+	if n.Mode == cluster.ModeObserve {
+		return // the remaining conditions concern the firewall gate and the lease, which observe mode lacks
+	}
+
+	setIf(cluster.FirewallGateUnavailable, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
+		"no firewall gate: only %s and connection resets block clients, and only while this agent runs",
+		n.Settings.Terms().Pick("read_only", "the removal of the VIPs"))
+	setIf(cluster.NotRealtime, n.WantRealtime && !n.Realtime,
+		"the lease is renewed without real-time priority: under load it may expire on a healthy host")
+}
+
+// updateDatabaseConditions sets or clears the conditions that follow from the state of the database
+// server.
+func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, serving bool) {
+	srv, r, setIf := f.Server, n.Cache.Record, n.Conditions.setIf
+	up := srv.State == cluster.ServerUp
 	wrong := n.whyMisconfigured(srv)
 	setIf(cluster.MisconfiguredNode, up && wrong != "", "%s", wrong)
 	unfit := srv.WhyUnfitAsPrimary()
 	setIf(cluster.UnfitAsPrimary, up && unfit != "" && !self.NeverPromote && !srv.Replica.Broken, "%s", unfit)
-	setIf(cluster.PrimaryIsNeverPromote, self.NeverPromote && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
 	older := candidate.DescribeOlderVersion(srv.Version, n.Cache.Facts[r.Primary].Value.Server.Version)
 	setIf(cluster.OlderServer, up && r.Primary != n.Self && older != "", "%s", older)
 	recloned := r.RejoinOf(n.Self) != nil && r.Rejoin.Method == cluster.RejoinReclone && n.RejoinProgress != ""
 	setIf(cluster.ServerDown, srv.State != cluster.ServerUnknown && !up && !recloned, "the server is %s", srv.State)
-	setIf(cluster.Degraded, len(f.CheckBreaches) > 0, "%s", describeBreaches(f))
 	setIf(cluster.DiskUnfit, n.Host.DiskUnfit != "", "%s", n.Host.DiskUnfit)
 	broken := srv.Replica.Error
 	if why := r.RecloneReason(srv); why != "" && r.Primary != n.Self {
@@ -65,15 +78,11 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 		setIf(cluster.SemiSyncUnexpectedReplica, n.Cache.RecordRev != 0 && up && srv.Replica.SemiSync &&
 			!reconcile.ShouldAcknowledge(r, n.Settings, n.Self),
 			"this server acknowledges although it is not in the ack set, so the primary blocks its replication; this node only observes and does not disable semi-sync (SET GLOBAL rpl_semi_sync_slave_enabled = OFF, on MySQL rpl_semi_sync_replica_enabled, then restart the receiver)")
-		return // the remaining conditions concern the firewall gate and the lease, which observe mode lacks
+		return
 	}
 
 	n.updateUnmanagedAckConditions(srv, serving)
 	n.updateChannelConditions(srv, serving)
-	setIf(cluster.FirewallGateUnavailable, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
-		"no firewall gate: only read_only and connection resets block clients, and only while this agent runs")
-	setIf(cluster.NotRealtime, n.WantRealtime && !n.Realtime,
-		"the lease is renewed without real-time priority: under load it may expire on a healthy host")
 }
 
 // sufficientLocalAckMembers returns the ack set members at this primary's site if they alone can
@@ -102,7 +111,7 @@ func withCause(why string) string {
 func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
 	var wrong, unseen []string
 	if serving && (n.Host.BoundCount < n.Host.AddressCount || n.Host.ARPSilenced) {
-		wrong = append(wrong, fmt.Sprintf("%d of %d VIPs are bound and active on the primary%s", n.activeVIPCount(),
+		wrong = append(wrong, n.Settings.Terms().Sprintf("%d of %d VIPs are bound and active on the primary%s", n.activeVIPCount(),
 			n.Host.AddressCount, withCause(n.BindError)))
 	}
 	for _, l := range n.EndpointStatuses {

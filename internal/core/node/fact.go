@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -18,7 +19,7 @@ func (n *Node) LocalFact() cluster.Fact {
 	return cluster.Fact{
 		Schema: cluster.SchemaVersion, Node: n.Self, Agent: n.Agent, Mode: n.Mode, ConfigHash: n.ConfigHash, RulesHash: n.RulesHash,
 		SettingsVersion: n.SettingsVersion, Build: n.Build,
-		Epoch: n.Cache.Record.Epoch, RecordRev: n.AppliedRecordRev, NewestSeenEpoch: n.Cache.NewestEpoch, Server: n.Server, Service: n.service,
+		Epoch: n.Cache.Record.Epoch, RecordRev: n.AppliedRecordRev, NewestSeenEpoch: n.Cache.NewestEpoch, Server: n.serverFact(), Service: n.service,
 		Promise: n.Promise, FencedEpoch: n.FencedEpoch, ClientsReset: n.ClientsReset, FinalPosition: n.FinalPosition, ARPMutedEpoch: n.ARPMutedEpoch,
 		MarkerAckedEpoch: n.MarkerAckedEpoch, EndpointsEpoch: n.EndpointsEpoch,
 		Gate: n.displayedGateMode(), CutReplicas: n.BlockedReplicas, CutPosition: n.PositionAfterBlock, PendingCuts: n.Plan.PendingCuts, Addresses: n.Addresses, Readers: n.Readers,
@@ -62,6 +63,9 @@ func (n *Node) completeFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f.Server.CommitsBlocked = n.CommitsBlocked
 	f.Store = n.Store
 	f.RunsCatchUp, f.CatchUp = true, n.catchUpProgress()
+	if n.Settings.Service { // a service has nothing to catch up with, and writes no epoch marker
+		f.RunsCatchUp, f.MarkerAckedEpoch = false, f.ServingEpoch
+	}
 	f.Network, f.BlockedBy = n.Network, n.serversBlockingThisHost()
 	f.Progress = n.Progress + "|" + f.Server.Executed.String()
 	if r := n.Cache.Record; r.Primary == n.Self && (f.ServingEpoch == 0 && r.Phase == cluster.PhaseSteady ||
@@ -157,6 +161,15 @@ func (c Conditions) Set(reason cluster.Reason, detail string) {
 		return
 	}
 	c[reason] = cluster.Condition{Reason: reason, Detail: detail}
+}
+
+// setIf sets a condition if applies is true, and otherwise clears it.
+func (c Conditions) setIf(reason cluster.Reason, applies bool, format string, args ...any) {
+	detail := ""
+	if applies {
+		detail = fmt.Sprintf(format, args...)
+	}
+	c.Set(reason, detail)
 }
 
 // sortedByReason returns all conditions, sorted by reason. It sets Since to the given wall-clock

@@ -50,6 +50,9 @@ func (r serverStatus) isTrusted(now cluster.Instant, maxAge time.Duration) bool 
 // known. It is the only source of lag figures (docs/load.md, "How lag is measured").
 func (n *Node) measureLags(now cluster.Instant) {
 	n.lags, n.sharedLags = map[cluster.NodeName]cluster.Lag{}, map[cluster.NodeName]time.Duration{}
+	if n.Settings.Service {
+		return
+	}
 	r := n.Cache.Record
 	primary := n.lastServerStatus(r.Primary, now)
 	if primary.ageKnown {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/core/detect"
 	"github.com/baton-db/baton/internal/core/gtid"
 	"github.com/baton-db/baton/internal/core/lease"
 	"github.com/baton-db/baton/internal/core/reconcile"
@@ -48,6 +49,7 @@ type Node struct {
 	readAt      cluster.Instant // start time of the newest successful status query
 	stepEffects []stepEffect    // changes by steps that a running status query may not show
 	service     cluster.ServiceFact
+	flaps       detect.FlapDetector
 	Host        reconcile.Host
 	Addresses   []string
 	MACs        []string
@@ -83,6 +85,7 @@ type Node struct {
 	Filters          []string // the server's replication and binary log filters
 	Progress         string
 	CheckBreaches    []cluster.CheckBreach    // the breached resource checks on this host
+	UnknownChecks    string                   // describes the resource checks that cannot be measured
 	EndpointStatuses []cluster.EndpointStatus // the targets of the endpoints that this node manages
 	Network          cluster.HealthResult     // the state of the client network on this host
 	BindError        string                   // why the last attempt to bind the VIPs failed
@@ -125,7 +128,8 @@ type Node struct {
 	probesBlocked      []cluster.NodeName // the nodes whose servers refuse this host's probes with error 1129
 	reconnectTurnSince cluster.Instant    // since when this replica is next in line to reconnect; 0 if it is not
 
-	checkpoint checkpointTracker
+	checkpoint   checkpointTracker
+	checkHistory decide.CheckHistory
 
 	handoffStart      handoffStart
 	commitsStuckSince cluster.Instant // since when the primary reports stuck commits; 0 if it does not
@@ -178,6 +182,7 @@ type TickResult struct {
 func (n *Node) Tick(s TickInput) TickResult {
 	now := s.Now
 	var result TickResult
+	n.trackFlapping(now)
 	in := n.ReconcileInput(s)
 	n.Divergence = n.Divergence.Update(in)
 	n.UnmanagedReplicas = n.UnmanagedReplicas.Update(in)
@@ -197,6 +202,9 @@ func (n *Node) Tick(s TickInput) TickResult {
 	w := n.DecisionInput(s)
 	n.links.update(&w, now)
 	n.updateLinkConditions(w, now)
+	n.checkHistory = n.checkHistory.Update(w, now)
+	w.CheckHistory = n.checkHistory
+	n.updateNoHealthyNodeCondition(w, now)
 	n.JoinBackoff = n.JoinBackoff.Update(w, now)
 	w.JoinBackoff = n.JoinBackoff
 	if n.AckMissingSince = decide.TrackMissingAcks(n.AckMissingSince, w, now); s.StoreUnavailable {
@@ -282,7 +290,7 @@ func (n *Node) DecisionInput(s TickInput) decide.World {
 		Self: n.Self, ConfigHash: n.ConfigHash, RulesHash: n.RulesHash, CompatibleRules: n.CompatibleRules, Settings: n.Settings, Sites: n.Sites,
 		Record: n.Cache.Record, RecordRev: n.Cache.RecordRev, PhaseStartedAt: n.Cache.PhaseStartedAt, Lease: n.Cache.Lease,
 		Facts: n.knownFacts(s.Now), Views: n.Cache.Views, Requests: n.Cache.SortedRequests(), Announcement: n.Cache.Announcement,
-		Checkpoint: n.checkpoint.Checkpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp,
+		Checkpoint: n.checkpoint.Checkpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp, CheckHistory: n.checkHistory,
 		ExternalStore: n.ExternalStore, StoreRollback: n.Cache.StoreRollback, StoreUnavailable: s.StoreUnavailable, StoreRespondedAt: s.StoreRespondedAt, StoreRecoveredAt: s.StoreRecoveredAt, WallTime: n.medianWallTime(s.WallTime, s.Now),
 	}
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
 )
 
 // UpdateServicePorts stores on which of its ports the service listens. The service counts as
@@ -22,4 +23,41 @@ func (n *Node) UpdateServicePorts(ports, listening []uint16) {
 // UpdateServiceChecks stores the state of all health checks of the service.
 func (n *Node) UpdateServiceChecks(checks []cluster.CheckResult) {
 	n.service.Checks = slices.Clone(checks)
+}
+
+// serverFact returns the state of the server as this node publishes it. A service counts as
+// read-only unless it answers on the VIPs.
+func (n *Node) serverFact() cluster.ServerFact {
+	s := n.Server
+	if n.Settings.Service && s.State != cluster.ServerUnknown {
+		s.ReadOnly = !n.Host.AnswersOnVIPs()
+	}
+	return s
+}
+
+// trackFlapping updates the hold time of a service whose checks fail and recover repeatedly.
+func (n *Node) trackFlapping(now cluster.Instant) {
+	n.flaps = n.flaps.Observe(n.service.HasFailingCheck(), now)
+	n.service.FlapHold = n.flaps.Hold(now)
+}
+
+// updateServiceConditions sets or clears the conditions that follow from the state of the service.
+func (n *Node) updateServiceConditions(f cluster.Fact) {
+	s, r := f.Service, n.Cache.Record
+	n.Conditions.Set(cluster.ServerDown, s.DescribeClosedPorts())
+	n.Conditions.Set(cluster.CheckFailed, s.DescribeChecks(cluster.CheckFailing))
+	n.Conditions.setIf(cluster.CheckFlapping, s.IsFlapping(),
+		"its checks have failed and recovered repeatedly; it counts as stable once they have passed for %s", s.FlapHold)
+	n.Conditions.setIf(cluster.MultipleWritable, n.Mode == cluster.ModeObserve && n.Host.AnswersOnVIPs() && r.Primary != "" && r.Primary != n.Self,
+		"this node has a VIP although %s is the active node, and it only observes, so it does not block clients", r.Primary)
+}
+
+// updateNoHealthyNodeCondition reports an active node that keeps the VIPs although it fails its
+// checks, because no other node passes them.
+func (n *Node) updateNoHealthyNodeCondition(w decide.World, now cluster.Instant) {
+	detail := ""
+	if n.Settings.Service && w.Record.Primary == n.Self {
+		detail = decide.DescribeNoHealthyNode(w, now)
+	}
+	n.Conditions.Set(cluster.NoHealthyNode, detail)
 }

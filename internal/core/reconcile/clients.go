@@ -26,23 +26,23 @@ func IsServingVIPs(in Input) bool {
 
 // WhyNotWritable returns why writes must not be routed to this node, or "" if they may.
 func WhyNotWritable(in Input) string {
-	r := in.Record
+	r, terms := in.Record, in.Settings.Terms()
 	switch {
 	case r.Primary == "":
-		return "the cluster has no primary now"
+		return terms.Text("the cluster has no primary now")
 	case r.Primary != in.Self:
-		return fmt.Sprintf("the primary is %s, this is %s", r.Primary, in.Self)
+		return terms.Sprintf("the primary is %s, this is %s", r.Primary, in.Self)
 	case in.Host.Gate != GateOpenLeased:
-		return "the gate is not open for clients that write"
+		return terms.Pick("the gate is not open for clients that write", "the gate is not open for clients")
 	case ServingEpoch(in) != r.Epoch:
-		return "this server does not accept writes now"
+		return terms.Pick("this server does not accept writes now", "the service does not accept clients now")
 	}
 	return ""
 }
 
 // WhyNotHealthyReplica returns why reads must not be routed to this node, or "" if they may.
 func WhyNotHealthyReplica(in Input) string {
-	if why := WhyNotReadable(in.Self, in.LocalFact, in.Host.Gate, in); why != "" {
+	if why := WhyNotReadable(in.Self, in.LocalFact, in.Host.Gate, in); why != "" || in.Settings.Service {
 		return why
 	}
 	if r := in.LocalFact.Server.Replica; in.Record.Phase == cluster.PhaseSteady && (!r.Receiving || !r.Applier) {
@@ -60,13 +60,15 @@ func WhyNotReadable(node cluster.NodeName, fact cluster.Fact, gate GateMode, in 
 	behindGate := gate != GateOpenRead && gate != GateMissing
 	switch {
 	case self.Role != cluster.DataRole:
-		return "a witness has no server"
+		return in.Settings.Terms().Text("a witness has no server")
 	case in.Rev == 0:
 		return "there is no record of the cluster yet"
 	case r.Primary == node:
-		return "this node is primary"
+		return "this node is " + in.Settings.Terms().PrimaryRole()
 	case r.MaintenanceOf(node) != nil:
 		return "this node is in maintenance"
+	case in.Settings.Service:
+		return whyNotHealthyStandby(fact)
 	case srv.State != cluster.ServerUp:
 		return "the server is " + cmp.Or(string(srv.State), "not known")
 	case fact.HoldReason != "":

@@ -102,6 +102,9 @@ func (in Input) afterStep(s Step) Input {
 		host.Blocked = nil
 	}
 
+	if in.Settings.Service {
+		srv.ReadOnly = !host.AnswersOnVIPs()
+	}
 	host.CompletedSteps[s.StepKind] = s.Epoch
 	return in
 }

@@ -125,6 +125,10 @@ func acksAfterSwitchover(in Input) bool {
 // old primary's final position, and the other replicas are repointed to the candidate.
 func planReplicaHandoff(in Input, plan *Plan) {
 	r := in.Record
+	if in.Settings.Service {
+		planStandbyHandoff(in, plan)
+		return
+	}
 	if in.Self != r.Candidate {
 		planEarlyRepoint(in, plan)
 		return

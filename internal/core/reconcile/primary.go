@@ -22,8 +22,8 @@ func planPrimary(in Input, plan *Plan) {
 		plan.WaitReason = "the lease has expired"
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
-	case srv.State == cluster.ServerStopped, srv.State == cluster.ServerExiting:
-		plan.WaitReason = "the server is gone"
+	case srv.State == cluster.ServerStopped && !keepsRoleWhileStopped(in), srv.State == cluster.ServerExiting:
+		plan.WaitReason = in.Settings.Terms().Text("the server is gone")
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
 	case serverRestarted(in):
@@ -31,10 +31,13 @@ func planPrimary(in Input, plan *Plan) {
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
 	case srv.State == cluster.ServerUnknown, srv.State == cluster.ServerStarting:
-		plan.WaitReason = "the server does not respond yet"
+		plan.WaitReason = in.Settings.Terms().Text("the server does not respond yet")
 		if r.Phase != cluster.PhasePromoting {
 			plan.Lease = r.Epoch
 		}
+		return
+	case in.Settings.Service:
+		planActiveNode(in, plan)
 		return
 	}
 
@@ -84,11 +87,7 @@ func planPromotion(in Input, plan *Plan) bool {
 	}
 	srv.Replica.Delay = 0 // a future primary ignores its replication delay
 	wait := CommitsNeedAck(r, in.Settings)
-	if in.Host.BoundCount < in.Host.AddressCount && !hasProbedVIPs(in) {
-		// Usually the check for another owner of the VIPs has been running since the election, and
-		// continues.
-		plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: r.Epoch})
-	}
+	planPromotionVIPProbe(in, plan)
 	if s, wanted := relayFetchStep(in); wanted {
 		plan.WaitReason = fmt.Sprintf("it fetches %s from the relay log of %s", r.Required.Subtract(srv.Transactions()), r.Source)
 		plan.addStep(LaneServer, s)
@@ -152,6 +151,14 @@ func planPromotion(in Input, plan *Plan) bool {
 	return true
 }
 
+// planPromotionVIPProbe checks for another owner of the VIPs before a new primary binds them.
+// Usually that check has been running since the election, and continues.
+func planPromotionVIPProbe(in Input, plan *Plan) {
+	if in.Host.BoundCount < in.Host.AddressCount && !hasProbedVIPs(in) {
+		plan.addStep(LaneAddress, Step{StepKind: StepProbeAddresses, Epoch: in.Record.Epoch})
+	}
+}
+
 // hasProbedVIPs reports whether the VIPs were probed for another owner since this election started,
 // or since this switchover started, which spans two epochs.
 func hasProbedVIPs(in Input) bool {
@@ -174,13 +181,7 @@ func planServing(in Input, plan *Plan) {
 	} else if want && srv.SemiSyncSource.Enabled && in.UnmanagedReplicas.mustChangeWaitCount {
 		plan.addStep(LaneServer, Step{StepKind: StepSemiSyncSource, On: true, ExtraAcks: in.UnmanagedReplicas.extraAcks})
 	}
-	if !in.Lease.IsValid(r.Epoch, in.Now) {
-		plan.WaitReason = "acquiring the lease"
-		return
-	}
-	if in.Host.Gate != GateOpenLeased || in.Host.InheritedGate {
-		// The firewall gate must have its timeout before the server becomes writable.
-		plan.addStep(LaneGate, Step{StepKind: StepGateLease, Epoch: r.Epoch})
+	if !planLeasedGate(in, plan) {
 		return
 	}
 
@@ -196,14 +197,7 @@ func planServing(in Input, plan *Plan) {
 		plan.addStep(LaneServer, Step{StepKind: StepSetWritable, Epoch: r.Epoch, On: mustSkipSequenceNumbers(in)})
 		return
 	}
-	switch {
-	case in.Host.BoundCount < in.Host.AddressCount && r.Phase == cluster.PhasePromoting && !hasProbedVIPs(in):
-		plan.WaitReason = "checking whether another host has the VIPs" // starting a second probe would take longer
-	case in.Host.BoundCount < in.Host.AddressCount || in.Host.ARPSilenced:
-		plan.addStep(LaneAddress, Step{StepKind: StepBindAddresses, Epoch: r.Epoch})
-	case in.LocalFact.EndpointsEpoch != r.Epoch:
-		plan.addStep(LaneVerify, Step{StepKind: StepVerifyEndpoints, Epoch: r.Epoch})
-	}
+	planVIPBinding(in, plan)
 
 	switch late := in.PhaseStartedAt.Add(in.Settings.GracePeriod()); {
 	case mustDetach:
@@ -226,6 +220,35 @@ func planServing(in Input, plan *Plan) {
 		plan.addStep(LaneServer, Step{StepKind: StepEnableEvents, Epoch: r.Epoch})
 	} else if mustAlignPosition(in) {
 		plan.addStep(LaneServer, Step{StepKind: StepAlignPosition})
+	}
+}
+
+// planLeasedGate opens the firewall gate for the duration of the lease. It reports whether the gate
+// is open.
+func planLeasedGate(in Input, plan *Plan) bool {
+	r := in.Record
+	if !in.Lease.IsValid(r.Epoch, in.Now) {
+		plan.WaitReason = "acquiring the lease"
+		return false
+	}
+	if in.Host.Gate != GateOpenLeased || in.Host.InheritedGate {
+		// The firewall gate must have its timeout before the server becomes writable.
+		plan.addStep(LaneGate, Step{StepKind: StepGateLease, Epoch: r.Epoch})
+		return false
+	}
+	return true
+}
+
+// planVIPBinding routes clients to a primary that accepts them.
+func planVIPBinding(in Input, plan *Plan) {
+	r := in.Record
+	switch {
+	case in.Host.BoundCount < in.Host.AddressCount && r.Phase == cluster.PhasePromoting && !hasProbedVIPs(in):
+		plan.WaitReason = "checking whether another host has the VIPs" // starting a second probe would take longer
+	case in.Host.BoundCount < in.Host.AddressCount || in.Host.ARPSilenced:
+		plan.addStep(LaneAddress, Step{StepKind: StepBindAddresses, Epoch: r.Epoch})
+	case in.LocalFact.EndpointsEpoch != r.Epoch:
+		plan.addStep(LaneVerify, Step{StepKind: StepVerifyEndpoints, Epoch: r.Epoch})
 	}
 }
 

@@ -47,6 +47,8 @@ func planReplicaGate(in Input, plan *Plan) {
 	// While the VIPs are bound here, even without ARP responses, writing clients may still arrive,
 	// and read_only does not apply to all accounts.
 	readable := srv.State == cluster.ServerUp && srv.ReadOnly && in.LocalFact.HoldReason == "" && in.Host.BoundCount == 0
+	// A standby service would answer on a VIP that another program binds here.
+	readable = readable && !in.Settings.Service
 
 	// A step for an earlier cluster record may still make the server writable, or may have done so
 	// since the last status query. For example, a paused agent resumes with an expired lease and a

@@ -161,10 +161,10 @@ func planElectionPromise(in Input, plan *Plan) {
 	srv := in.LocalFact.Server
 	switch p := in.LocalFact.Promise; {
 	case srv.State != cluster.ServerUp:
-		plan.WaitReason = fmt.Sprintf("the server is %s, so this node cannot vote in the election", srv.State)
+		plan.WaitReason = in.Settings.Terms().Sprintf("the server is %s, so this node cannot vote in the election", srv.State)
 		planServerStart(in, plan)
 	case in.Now < in.VoteGrantedUntil:
-		plan.WaitReason = "the previous primary may still hold the lease by this node's own vote"
+		plan.WaitReason = in.Settings.Terms().Text("the previous primary may still hold the lease by this node's own vote")
 		plan.wakeBy(in.VoteGrantedUntil)
 	case in.LocalFact.HoldReason != "" && !mayElectDivergedServer(in):
 		plan.WaitReason = in.LocalFact.HoldReason
@@ -199,6 +199,8 @@ func planReplication(in Input, plan *Plan) {
 	r, srv := in.Record, in.LocalFact.Server
 	steadyPause := r.Paused != nil && r.Phase == cluster.PhaseSteady
 	switch {
+	case in.Settings.Service:
+		return
 	case steadyPause:
 		plan.WaitReason = "paused: replication is left unchanged"
 		return
@@ -344,7 +346,7 @@ func aheadOfPrimary(in Input) gtid.Set {
 // so during a pause or maintenance, or while an election may still be decided without this server.
 func planServerStart(in Input, plan *Plan) {
 	stopped := in.LocalFact.Server.State == cluster.ServerStopped
-	if !stopped || !in.Host.CanStartServer || in.Record.Paused != nil || in.Record.MaintenanceOf(in.Self) != nil {
+	if !stopped || in.Settings.Service || !in.Host.CanStartServer || in.Record.Paused != nil || in.Record.MaintenanceOf(in.Self) != nil {
 		return
 	}
 	if in.Host.StoppedBy != "" {

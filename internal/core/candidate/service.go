@@ -1,0 +1,30 @@
+package candidate
+
+import (
+	"cmp"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// disqualifyServiceNode rejects a node of a service that must not be chosen. Failing checks make a
+// node only a last resort, except in a switchover from a healthy node, which a failover would undo
+// at once.
+func (r *contender) disqualifyServiceNode(e Election) {
+	switch {
+	case r.AgentUnresponsive:
+		r.reject(cluster.RejectedServerDown, "its agent has not reported recently")
+	case !r.isUp():
+		r.reject(cluster.RejectedServerDown, cmp.Or(r.Service.DescribeClosedPorts(), "the state of its service is unknown"))
+	case !e.Planned && r.Promise == nil:
+		r.reject(cluster.RejectedNoPromise, "it has not voted in the election yet")
+	case e.Planned && r.Service.HasFailingCheck() && !e.OldPrimaryFailsCheck:
+		r.reject(cluster.CheckFailed, r.Service.DescribeProblems())
+	}
+}
+
+func (r *contender) describeFlapping() string {
+	if !r.Service.IsFlapping() {
+		return ""
+	}
+	return "its checks have failed and recovered repeatedly"
+}

@@ -1,0 +1,113 @@
+package decide
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// CheckHistory records since when this node has seen the health checks of a service in their
+// current state. The zero value knows nothing.
+type CheckHistory struct {
+	healthySince map[cluster.NodeName]cluster.Instant // nodes whose service runs and passes its checks
+	failedSince  map[nodeCheck]cluster.Instant        // checks that are suspect or failing
+}
+
+type nodeCheck struct {
+	node  cluster.NodeName
+	check string
+}
+
+// Update returns the history after one more look at the nodes' published states.
+func (h CheckHistory) Update(w World, now cluster.Instant) CheckHistory {
+	if !w.Settings.Service {
+		return h
+	}
+	next := CheckHistory{map[cluster.NodeName]cluster.Instant{}, map[nodeCheck]cluster.Instant{}}
+	for _, n := range w.Settings.DataNodes() {
+		service := w.fact(n).Service
+		if w.isAlive(n, now) && service.IsHealthy() {
+			next.healthySince[n] = cmp.Or(h.healthySince[n], now)
+		}
+		for _, c := range service.ChecksIn(cluster.CheckSuspect, cluster.CheckFailing) {
+			key := nodeCheck{n, c.Name}
+			next.failedSince[key] = cmp.Or(h.failedSince[key], now)
+		}
+	}
+	return next
+}
+
+// detectServiceFailure checks whether the active node of a service must be replaced although it
+// holds the lease. If it has a problem but keeps the VIP, the Outcome explains why.
+func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome) {
+	p := w.Record.Primary
+	if down := w.observersReporting(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() && w.hasCandidateWithNetwork(p, now) {
+		return primaryFailure{why: cluster.PrimaryUnreachable, detail: fmt.Sprintf("%s cannot reach the service of %s", formatNames(down), p)}, Outcome{}
+	}
+
+	var held Outcome
+	for _, c := range w.fact(p).Service.ChecksIn(cluster.CheckFailing) {
+		failure := fmt.Sprintf("%s fails its check %s", p, c)
+		target, at := w.earliestTakeover(c, now)
+		switch {
+		case target == "":
+			held = noChange(cluster.NoHealthyNode, failure+", and no other node that could take over passes its checks")
+		case c.Failures == 0:
+			held = noChange(cluster.AwaitingChecks, fmt.Sprintf("%s passes its check %s again, but not often enough yet", p, c.Name))
+		case now >= at:
+			// The election compares the checks again, and keeps this node if all others fail by then.
+			return primaryFailure{why: cluster.CheckFailed, detail: failure, notAtFault: true}, Outcome{}
+		case w.fact(target).Service.IsFlapping():
+			return primaryFailure{}, noChange(cluster.CheckFlapping, fmt.Sprintf(
+				"%s, but the checks of %s are flapping: the VIP moves once %s has failed, or %[2]s has passed, for %[4]s, or when you run `baton switchover`",
+				failure, target, p, w.fact(target).Service.FlapHold)).withWakeAt(at)
+		default:
+			return primaryFailure{}, noChange(cluster.AwaitingChecks,
+				fmt.Sprintf("%s; waiting for the next result of %s, which may share the failure", failure, target)).withWakeAt(at)
+		}
+	}
+	return primaryFailure{}, held
+}
+
+// earliestTakeover returns the healthy node that may first take over from an active node whose
+// check c fails, and from when. It returns "" if no node is healthy.
+//
+// The nodes run their checks at different moments, so a failure that they share begins and ends up
+// to one period apart. The active node must therefore fail, while the other node passes, for longer
+// than one period and the time to publish a result. A node that is flapping takes over only from an
+// active node that has failed for the hold time. See docs/dev/design.md, "Services".
+func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (target cluster.NodeName, earliest cluster.Instant) {
+	p := w.Record.Primary
+	failedSince := cmp.Or(w.CheckHistory.failedSince[nodeCheck{p, c.Name}], now)
+	for _, n := range w.Settings.Nodes {
+		service := w.fact(n.Name).Service
+		passes := slices.ContainsFunc(service.ChecksIn(cluster.CheckPassing), func(own cluster.CheckResult) bool { return own.Name == c.Name })
+		if !passes || !service.IsHealthy() || !w.canTakeOver(n, p, now) || isCheckFailing(w.fact(n.Name).Network) {
+			continue
+		}
+		since := max(failedSince, cmp.Or(w.CheckHistory.healthySince[n.Name], now), w.PhaseStartedAt, w.StoreRecoveredAt)
+		at := max(since.Add(w.sharedFailureWindow(c)), failedSince.Add(service.FlapHold))
+		if target == "" || at < earliest {
+			target, earliest = n.Name, at
+		}
+	}
+	return target, earliest
+}
+
+// sharedFailureWindow returns how much later than one node another node may report the same change
+// of check c.
+func (w World) sharedFailureWindow(c cluster.CheckResult) time.Duration {
+	return c.Period + w.Settings.PollInterval()
+}
+
+// DescribeNoHealthyNode returns why the VIP of a service stays on an active node that fails its
+// checks, if no other node passes them. Otherwise it returns "".
+func DescribeNoHealthyNode(w World, now cluster.Instant) string {
+	if _, held := detectServiceFailure(w, now); held.Why == cluster.NoHealthyNode {
+		return held.Detail
+	}
+	return ""
+}

@@ -1,0 +1,71 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// bootstrapService decides the first cluster record of a service. It waits until every node has
+// reported, because a missing node could have the VIP. A node that has the VIP, for example from
+// keepalived, is adopted whatever its health, so that clients notice nothing. Otherwise an election
+// chooses the active node.
+func bootstrapService(w World, now cluster.Instant) Outcome {
+	var missing, observing []cluster.NodeName
+	for _, n := range w.Settings.Nodes {
+		f := w.fact(n.Name)
+		switch {
+		case !w.isFactFresh(n.Name, now, w.maxFactAge()):
+			missing = append(missing, n.Name)
+		case n.Role == cluster.WitnessRole:
+		case f.Server.State == cluster.ServerUnknown, f.Server.State == cluster.ServerUp && len(f.Service.ChecksIn(cluster.CheckPending)) > 0:
+			missing = append(missing, n.Name)
+		case f.Mode == cluster.ModeObserve:
+			observing = append(observing, n.Name)
+		}
+	}
+
+	first := cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: firstEpoch(w), Phase: cluster.PhaseElecting}
+	switch holders := w.nodesAnsweringOnVIP(); {
+	case len(missing) > 0:
+		return noChange(cluster.AwaitingNodes, fmt.Sprintf("these nodes have not reported, or have not run their checks yet: %s", formatNames(missing)))
+	case len(observing) > 0:
+		return noChange(cluster.ObserveOnly, fmt.Sprintf(
+			"%s run in observe mode, so they could not be fenced or made active: set mode: active", formatNames(observing)))
+	case len(w.nodesWithOtherConfig(now)) > 0:
+		return noChange(cluster.ConfigDiffers, fmt.Sprintf("%s has different settings than %s", formatNames(w.nodesWithOtherConfig(now)), w.Self))
+	case len(holders) > 1:
+		return noChange(cluster.MultipleWritable, fmt.Sprintf(
+			"%s each have a VIP of this cluster: move all VIPs to the node that clients use", formatNames(holders)))
+	case len(holders) == 1:
+		first.Phase, first.Primary = cluster.PhasePromoting, holders[0]
+		first.Quorums = appendAckQuorum(w, first.Epoch, first.Primary, nil)
+		return replaceRecord(first, cluster.Bootstrapped, fmt.Sprintf("%s already has the VIP", first.Primary))
+	}
+	return replaceRecord(first, cluster.Bootstrapped, "no node has the VIP, so an election chooses the active node")
+}
+
+// nodesAnsweringOnVIP returns the nodes of a service that have a VIP and admit clients to it.
+func (w World) nodesAnsweringOnVIP() []cluster.NodeName {
+	return slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
+		f := w.fact(n)
+		return len(f.Addresses) == 0 || f.Server.ReadOnly
+	})
+}
+
+// awaitBestServiceNode makes the election of a service wait for the promise of the node that would
+// win if every live node had voted. No other promise matters, because the nodes hold no data. Why
+// is NoReason if the election need not wait.
+func awaitBestServiceNode(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
+	until := w.PhaseStartedAt.Add(w.Settings.PromiseWait)
+	if now >= until {
+		return Outcome{}
+	}
+	// The last state of a lost host looks alive, so the old active node must have reported since.
+	expected := w.withExpectedPromises(now, func(n cluster.NodeName) bool { return n != w.Record.Previous || w.hasReportedFence(n) })
+	if best, ok := chooseCandidate(expected, w.Record.Candidate, now); ok && !slices.Contains(promised, best.Winner) {
+		return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for %s to vote in the election", best.Winner)).withWakeAt(until)
+	}
+	return Outcome{}
+}
