@@ -124,7 +124,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	a = &Agent{Options: o, incarnation: newIncarnation(), settings: c.Settings(), events: make(chan event, 1024), liveState: &server.LiveState{},
 		storeLiveness: &storeLiveness{tracker: node.StoreLiveness{PollInterval: c.Settings().PollInterval(), CallTimeout: c.Settings().StoreTimeout}}, watcherUpdates: make(chan []*nodeWatcher, 1)}
 	a.statusCache.liveState, a.statusCache.lateRenewals = a.liveState, &a.lateRenewalCount
-	a.Log = o.Log.With("node", string(c.Node), "cluster", c.Cluster)
+	a.Log = withClusterTerms(o.Log, a.settings).With("node", string(c.Node), "cluster", c.Cluster)
 	if err := membership.CheckNotRemoved(c); err != nil {
 		return nil, err
 	}

@@ -97,7 +97,7 @@ func isApplierAwaited(self cluster.NodeName, r cluster.Record, s cluster.ServerF
 
 // reportApplierProgress reports the applier's progress within long transactions, during which the
 // GTID position does not change.
-func (h *hostComponents) reportApplierProgress(ctx context.Context, a *Agent) {
+func (h *databaseHost) reportApplierProgress(ctx context.Context, a *Agent) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -110,7 +110,7 @@ func (h *hostComponents) reportApplierProgress(ctx context.Context, a *Agent) {
 
 // sampleTransaction samples the applier until its position changes. During a promotion it also
 // reports progress: without that the candidate would count as stalled.
-func (h *hostComponents) sampleTransaction(ctx context.Context, a *Agent) {
+func (h *databaseHost) sampleTransaction(ctx context.Context, a *Agent) {
 	_, since := h.applier.latestServerState()
 	if since == 0 {
 		return // the wake-up was for the previous transaction
@@ -159,7 +159,7 @@ func (h *hostComponents) sampleTransaction(ctx context.Context, a *Agent) {
 }
 
 // currentRelayLogPath returns the path of the relay log file that the applier is reading.
-func (h *hostComponents) currentRelayLogPath(ctx context.Context) (string, error) {
+func (h *databaseHost) currentRelayLogPath(ctx context.Context) (string, error) {
 	server, _ := h.applier.latestServerState()
 	work, err := h.database.ApplierWork(ctx)
 	return filepath.Join(work.RelayLogDir, filepath.Base(server.Replica.Backlog.RelayPosition.File)), err

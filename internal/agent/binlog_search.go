@@ -22,7 +22,7 @@ const (
 // replica's position and sends nothing. The primary reports its progress, so that the replica stays
 // in the ack set. The replica extends its network timeout, because a timeout would restart the
 // search.
-func (h *hostComponents) watchBinlogSearch(ctx context.Context, a *Agent) {
+func (h *databaseHost) watchBinlogSearch(ctx context.Context, a *Agent) {
 	self := a.Config.Node
 	var logs hoststat.BinaryLogs
 	var advanced cluster.Instant

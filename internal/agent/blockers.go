@@ -29,7 +29,7 @@ type blockerKiller struct {
 	hasKilledSessions bool            // sessions were killed, but the server is still blocked
 }
 
-func newBlockerKiller(h *hostComponents, a *Agent) *blockerKiller {
+func newBlockerKiller(h *databaseHost, a *Agent) *blockerKiller {
 	return &blockerKiller{
 		isClusterWaiting: func() bool {
 			r, peers := h.executor.ClusterState()

@@ -29,7 +29,9 @@ const (
 // The host components must already be attached.
 func (a *Agent) attachComponents(l *loop) {
 	h := a.host
-	addComponent(l, beforeSteps, h.commitDelay)
+	if database, ok := h.workload.(*databaseHost); ok {
+		addComponent(l, beforeSteps, database.commitDelay)
+	}
 
 	addComponent(l, afterSteps, h.clientTakeover)
 	addComponent(l, afterSteps, h.vipVerifier)

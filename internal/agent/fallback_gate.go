@@ -14,7 +14,8 @@ import (
 
 // fallbackGate replaces the firewall gate on a host without nftables. It blocks no traffic and only
 // remembers the requested mode, so that steps run in the same order. Clients are blocked by
-// read_only and socket destruction instead, and only while this agent is running.
+// read_only and socket destruction instead, and only while this agent is running. A service without
+// a VIP also uses it, because it has no traffic to block.
 type fallbackGate struct {
 	mu              sync.Mutex
 	mode            reconcile.GateMode

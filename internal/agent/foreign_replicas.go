@@ -30,7 +30,7 @@ type unmanagedReplicaConn struct {
 
 // watchUnmanagedReplicas finds the addresses of replicas outside the cluster while one of them
 // acknowledges, and disconnects it if durability.disconnect_foreign_replicas is set.
-func (h *hostComponents) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
+func (h *databaseHost) watchUnmanagedReplicas(ctx context.Context, a *Agent) {
 	dropped := map[netip.AddrPort]time.Time{}
 	var shown string
 	for next := range clock.Wakeups(ctx, nil) {
@@ -77,7 +77,7 @@ func (a *Agent) canUnmanagedAckCommit(ctx context.Context) bool {
 }
 
 // listUnmanagedReplicaConns lists the replication connections from hosts that are not nodes.
-func (h *hostComponents) listUnmanagedReplicaConns(ctx context.Context, c *config.Config) ([]unmanagedReplicaConn, error) {
+func (h *databaseHost) listUnmanagedReplicaConns(ctx context.Context, c *config.Config) ([]unmanagedReplicaConn, error) {
 	connected, err := h.database.ListReplicas(ctx)
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func hostsOf(streams []unmanagedReplicaConn) string {
 // disconnectReplicas ends replication connections without notifying the replicas, because a replica
 // that sees its connection close reconnects immediately. Other connections from the same hosts are
 // not affected.
-func (h *hostComponents) disconnectReplicas(ctx context.Context, a *Agent, streams []unmanagedReplicaConn, dropped map[netip.AddrPort]time.Time) error {
+func (h *databaseHost) disconnectReplicas(ctx context.Context, a *Agent, streams []unmanagedReplicaConn, dropped map[netip.AddrPort]time.Time) error {
 	now := time.Now()
 	maps.DeleteFunc(dropped, func(_ netip.AddrPort, until time.Time) bool { return until.Before(now) })
 	for _, s := range streams {

@@ -93,10 +93,10 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 		if r.Previous != l.Self || !r.Planned {
 			return handoverState{done: true}
 		}
-		// The handover is complete once the clients are reset and this server replicates from the
-		// new primary.
+		// The handover is complete once the clients are reset and a database server replicates from
+		// the new primary.
 		clientsMoved := r.Phase == cluster.PhaseSteady && l.Host.BoundCount == 0 && l.Host.Gate != reconcile.GateClientsPaused
-		return handoverState{done: clientsMoved && (requestID == "" || l.Server.Replica.Started), storeLeaders: preferredStoreLeaders(r, l.Self, l.Settings)}
+		return handoverState{done: clientsMoved && (requestID == "" || l.Settings.Service || l.Server.Replica.Started), storeLeaders: preferredStoreLeaders(r, l.Self, l.Settings)}
 
 	case r.Phase != cluster.PhaseSteady:
 		return handoverState{}
@@ -104,7 +104,7 @@ func handoverStateOf(l *loop, requestID, why string) handoverState {
 		return handoverState{request: &cluster.Request{
 			SchemaVersion: cluster.SchemaVersion, ID: "switchover-" + strings.ToLower(rand.Text()[:10]), Kind: cluster.RequestSwitchover,
 			By: string(l.Self), Why: why, Epoch: r.Epoch, At: l.wallClock().UTC().Format(time.RFC3339Nano),
-			SlowWriters: true, // the alternative is a failover, which blocks clients until the backlog is applied
+			SlowWriters: !l.Settings.Service, // the alternative is a failover, which blocks clients until the backlog is applied
 		}}
 	}
 

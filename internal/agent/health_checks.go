@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/baton-db/baton/internal/agent/healthcheck"
@@ -12,8 +13,8 @@ import (
 )
 
 // runHealthChecks runs the resource health checks until ctx is cancelled.
-func (h *hostComponents) runHealthChecks(ctx context.Context, a *Agent) {
-	healthcheck.Run(ctx, healthcheck.Options{Node: a.Config.Node, Host: healthCheckHost{h, a.Config.Node}, Log: a.Log,
+func runHealthChecks(ctx context.Context, a *Agent, host healthcheck.Host) {
+	healthcheck.Run(ctx, healthcheck.Options{Node: a.Config.Node, Host: host, Log: a.Log,
 		Config: func() (config.Health, map[string]config.Secret) {
 			active := a.activeConfig()
 			return active.config.Health, active.passwords.Prometheus
@@ -23,9 +24,9 @@ func (h *hostComponents) runHealthChecks(ctx context.Context, a *Agent) {
 		}})
 }
 
-// healthCheckHost implements healthcheck.Host.
+// healthCheckHost implements healthcheck.Host for a database server.
 type healthCheckHost struct {
-	host *hostComponents
+	host *databaseHost
 	self cluster.NodeName
 }
 
@@ -38,4 +39,16 @@ func (h healthCheckHost) LastWriteDuration() time.Duration {
 
 func (h healthCheckHost) ServerLoad(ctx context.Context) (db.Load, error) {
 	return h.host.database.Load(ctx)
+}
+
+// serviceHealthCheckHost implements healthcheck.Host for a service. It has no data directory and no
+// server to measure, so only the checks of the host and the Prometheus queries have values.
+type serviceHealthCheckHost struct{}
+
+func (serviceHealthCheckHost) IsPrimary() bool                  { return false }
+func (serviceHealthCheckHost) Disk() *detect.Disk               { return nil }
+func (serviceHealthCheckHost) LastWriteDuration() time.Duration { return 0 }
+
+func (serviceHealthCheckHost) ServerLoad(context.Context) (db.Load, error) {
+	return db.Load{}, errors.ErrUnsupported
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,21 +12,17 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/baton-db/baton/internal/agent/binlogfetch"
 	"github.com/baton-db/baton/internal/agent/clientconn"
 	"github.com/baton-db/baton/internal/agent/endpointmgr"
-	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/executor"
 	"github.com/baton-db/baton/internal/agent/netcheck"
-	"github.com/baton-db/baton/internal/agent/preheat"
 	"github.com/baton-db/baton/internal/agent/readervip"
-	"github.com/baton-db/baton/internal/agent/reclone"
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/core/detect"
-	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/core/convergence"
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/fence"
-	"github.com/baton-db/baton/internal/monitor/hoststat"
 	"github.com/baton-db/baton/internal/platform/realtime"
 )
 
@@ -36,28 +31,19 @@ type hostComponents struct {
 	isWitness   bool
 	observeOnly bool // observe mode: the host is never changed
 	lockFile    *os.File
-	applier     applierWatch
+	workload    workload       // nil on a witness
+	executor    *executor.Host // nil on a witness
 
 	gate       Gate
 	fenceMu    sync.Mutex
 	fence      *fence.Gate // nftables rules; nil without nftables or until first needed
 	vip        Addresses
 	writerVIPs *vip.Set // nil if no writer VIPs are configured
-	database   db.Server
 	// stopAgent stops the agent with the given cause.
-	stopAgent context.CancelCauseFunc
-	// emptyCheck detects a server without user data. It is nil on a witness node.
-	emptyCheck     *emptyServerCheck
-	process        *serverProcess
-	observer       *serverObserver
-	channel        *channelManager
-	executor       *stepRunner
-	renewer        *leaseRenewer // the main loop's lease renewer
-	cloner         *reclone.Cloner
+	stopAgent      context.CancelCauseFunc
+	renewer        *leaseRenewer                // the main loop's lease renewer
 	clusterState   atomic.Pointer[clusterState] // owned by the main loop; nil until the store is joined
-	errantData     *errant.Manager              // manages errant transactions; nil on a witness
 	endpoints      *endpointmgr.Set             // proxies and DNS names to update; empty in observe mode
-	preheater      *preheat.Preheater           // warms up the buffer pool; nil on a witness
 	clientLedger   *clientconn.Ledger           // nil if client connections are not tracked
 	clientTakeover *clientconn.Takeover         // resets old clients; nil without clientLedger or in observe mode
 
@@ -67,20 +53,23 @@ type hostComponents struct {
 	readerVIPHolder *readervip.Holder // nil on a witness, in observe mode, and without reader VIPs
 	readerVIPs      *vip.Set
 
-	commitDelay *commitDelay // throttles writers before a switchover; nil on a witness
+	realtime realtime.Permissions
+}
 
-	wasManagedBefore bool // a previous agent on this host has seen a cluster record
-
-	binlogSender     *binlogfetch.Sender
-	keepaliveMonitor *clientconn.KeepaliveMonitor // checks the clients' TCP keepalive; nil on a witness
-	realtime         realtime.Permissions
-
-	progress          progressMonitor
-	cpuQueue          hoststat.RunQueue
-	disk              atomic.Pointer[detect.Disk] // latest state of the data directory's disk
-	lastWriteDuration atomic.Int64                // in nanoseconds; 0 if no write probe succeeded in this epoch
-	isScanningBinlog  atomic.Bool                 // see cluster.ServerFact.ScanningBinlog
-	writeTimedOut     atomic.Bool                 // the primary's last write probe got no response
+// workload is what a data node runs for its clients: a database server (databaseHost) or a service
+// (serviceHost). Everything else on the host is the same for both.
+type workload interface {
+	// openGate returns the gate that keeps clients away from the workload.
+	openGate(ctx context.Context, a *Agent) (Gate, error)
+	attachToLoop(a *Agent, l *loop)
+	startWorkers(ctx context.Context, a *Agent)
+	registerPeerHandlers(link *peer.Link)
+	// addHostInfo adds the workload's part to the description of this host.
+	addHostInfo(ctx context.Context, info *convergence.Host)
+	// prepareGateRemoval is called when the agent stops. It reports whether the firewall gate can be
+	// removed.
+	prepareGateRemoval(ctx context.Context) bool
+	close() error
 }
 
 // openHost opens the host resources that the agent needs. Only the firewall gate changes the host,
@@ -109,21 +98,17 @@ func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 	if h.isWitness {
 		return h, nil
 	}
-	if err := h.openServer(a); err != nil {
+	h.executor = newExecutor(a, h)
+	if h.workload, err = openWorkload(a, h); err != nil {
 		return nil, err
 	}
-	h.executor.Sockets = clientSockets{fenceScope(c)}
-	h.executor.PendingConns = &clientconn.PendingConns{Scope: fenceScope(c), At: serviceAddresses(c), Gate: h.firewall}
+	h.clientLedger = openClientLedger(a, c)
 	if h.observeOnly {
-		var wanted []netip.Addr
-		for _, addr := range c.Addresses {
-			wanted = append(wanted, addr.Address)
-		}
-		h.vip = observedVIPs{configuredVIPs: wanted}
+		h.vip = observedVIPs{configuredVIPs: writerIPs(c)}
 		return h, nil
 	}
 
-	if err := h.openGate(ctx, a); err != nil {
+	if h.gate, err = h.workload.openGate(ctx, a); err != nil {
 		return nil, err
 	}
 	h.executor.Gate = h.gate // close needs the firewall gate even if the agent fails to join the store
@@ -131,6 +116,32 @@ func openHost(ctx context.Context, a *Agent) (h *hostComponents, err error) {
 		return nil, err
 	}
 	return h, h.openReaderVIPs(a)
+}
+
+// openWorkload opens the database server or the service of a data node.
+func openWorkload(a *Agent, h *hostComponents) (workload, error) {
+	if a.Config.IsService() {
+		return openServiceHost(a, h), nil
+	}
+	return openDatabaseHost(a, h)
+}
+
+// newExecutor returns the executor with the parts that every workload needs.
+func newExecutor(a *Agent, h *hostComponents) *executor.Host {
+	c := a.Config
+	return &executor.Host{
+		Self: c.Node, Settings: func() cluster.Settings { return a.activeConfig().settings }, Log: a.Log,
+		Time: executor.RealTime{}, BeginTimelineEvent: a.recorder.TimeStep,
+		Sockets:      clientSockets{fenceScope(c)},
+		PendingConns: &clientconn.PendingConns{Scope: fenceScope(c), At: serviceAddresses(c), Gate: h.firewall},
+		OnFenced: func(e cluster.Epoch) {
+			a.postEvent(func(l *loop) {
+				l.MarkFenced(e)
+				l.observeNow()
+			})
+		},
+		ReportProgress: func(p string) { a.postEvent(func(l *loop) { l.Progress = p }) },
+	}
 }
 
 // lockHost ensures that only one agent per cluster runs on a host.
@@ -163,11 +174,7 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 	}
 	h.executor.Gate, h.executor.Addresses, h.executor.Lease = h.gate, h.vip, l.renewer
 	h.executor.ClusterState, h.renewer = l.clusterState.get, l.renewer
-	_, l.Host.NoFirewall = h.gate.(*fallbackGate)
-	l.Host.UnfinishedRewind = h.errantData.UnfinishedRewind()
-	l.stepQueues.performStep = h.executor.perform
-	l.errantData = h.errantData
-	l.observeNow, l.preheater = h.observer.observeNow, h.preheater
+	h.workload.attachToLoop(a, l)
 	if l.clientLedger = h.clientLedger; h.clientLedger != nil && !h.observeOnly {
 		h.clientTakeover = clientconn.NewTakeover(h.clientLedger, func(epoch cluster.Epoch) bool {
 			_, held := l.renewer.Until(epoch)
@@ -175,8 +182,6 @@ func (h *hostComponents) attachToLoop(a *Agent, l *loop) {
 		}, func() bool { return a.activeConfig().config.Conns.Tickle }, a.recorder)
 	}
 
-	l.Host.UnfinishedReclone = h.cloner.Resume()
-	l.Host.CanStartServer = len(a.Config.ServerOf(a.Config.Node).Start) > 0
 	if h.writerVIPs != nil {
 		l.addMACs(h.writerVIPs.MACs())
 	}
@@ -192,41 +197,21 @@ func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
 		return
 	}
 	h.startReaderVIPs(ctx, a)
-	a.startGoroutine(func() { h.process.run(ctx) })
-	a.startGoroutine(func() { h.observer.run(ctx) })
-	a.startGoroutine(func() { h.channel.watchCertificate(ctx) })
-	a.startGoroutine(func() { h.channel.watchDrift(ctx) })
+	h.workload.startWorkers(ctx, a)
 	a.startGoroutine(func() { h.pollKernelState(ctx, a) })
-	a.startGoroutine(func() { h.errantData.Run(ctx, h.observeOnly) })
-	a.startGoroutine(func() { h.executor.gtidHistory.Run(ctx) })
-	a.startGoroutine(func() { h.monitorProgress(ctx, a) })
-	if h.preheater != nil {
-		a.startGoroutine(func() { h.preheater.Run(ctx) })
-	}
 	if h.clientLedger != nil {
 		a.startGoroutine(func() { h.clientLedger.Run(ctx) })
 	}
 	if h.clientTakeover != nil {
 		a.startGoroutine(func() { h.clientTakeover.Run(ctx) })
 	}
-	a.startGoroutine(func() { h.commitDelay.run(ctx) }) // in mode observe, it only restores what an earlier agent changed
-	if !h.observeOnly {                                 // these workers change the server
-		a.startGoroutine(func() { h.runWriteProbes(ctx, a) })
-		a.startGoroutine(func() { h.flushHostCacheForBlockedNodes(ctx, a) })
-		a.startGoroutine(func() { h.watchUnmanagedReplicas(ctx, a) })
-		a.startGoroutine(func() { h.watchBinlogSearch(ctx, a) })
-		a.startGoroutine(func() { newBlockerKiller(h, a).run(ctx) })
+	if !h.observeOnly {
 		a.startGoroutine(func() {
 			netcheck.Run(ctx, netcheck.TrackerOptions{Config: a.currentConfig, Log: a.Log,
 				Report: func(v cluster.HealthResult) { a.postEvent(func(l *loop) { l.Network = v }) }})
 		})
 	}
 
-	a.startGoroutine(func() { h.reportApplierProgress(ctx, a) })
-	a.startGoroutine(func() { h.watchDisk(ctx, a) })
-	a.startGoroutine(func() { h.watchPrimaryFitness(ctx, a) })
-	a.startGoroutine(func() { h.runHealthChecks(ctx, a) })
-	a.startGoroutine(func() { h.keepaliveMonitor.Run(ctx) })
 	if h.writerVIPs != nil {
 		a.startGoroutine(func() {
 			if err := h.writerVIPs.Run(ctx); err != nil && ctx.Err() == nil {
@@ -244,7 +229,7 @@ func (h *hostComponents) startWorkers(ctx context.Context, a *Agent) {
 func (h *hostComponents) close(ctx context.Context) error {
 	var errs []error
 	f := h.firewall()
-	removeGate := f != nil && h.isSafeWithoutGate(ctx)
+	removeGate := f != nil && h.workload.prepareGateRemoval(ctx)
 	if removeGate && h.executor != nil {
 		errs = append(errs, h.executor.ResetBlockedClients(ctx)) // send the resets before the VIP is removed
 	}
@@ -263,14 +248,14 @@ func (h *hostComponents) close(ctx context.Context) error {
 		}
 		errs = append(errs, f.Remove(ctx))
 	} else if f != nil {
-		// Stopping the agent must not expose a writable server, so the firewall gate stays in place
-		// and its timers keep running.
+		// Stopping the agent must not expose a writable server or a VIP, so the firewall gate stays in
+		// place and its timers keep running.
 		f.Detach()
 	}
 
 	errs = append(errs, h.endpoints.Close())
-	if h.database != nil {
-		errs = append(errs, h.database.Close())
+	if h.workload != nil {
+		errs = append(errs, h.workload.close())
 	}
 	if h.lockFile != nil {
 		errs = append(errs, h.lockFile.Close())
@@ -286,6 +271,16 @@ func (h *hostComponents) isPrimary(self cluster.NodeName) bool {
 		return own.State == cluster.ServerUp && !own.ReadOnly
 	}
 	return r.Primary == self && (r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting)
+}
+
+// clusterRecord returns the latest cluster record that the main loop has acted on.
+func (h *hostComponents) clusterRecord() cluster.Record {
+	s := h.clusterState.Load()
+	if s == nil {
+		return cluster.Record{}
+	}
+	r, _ := s.get()
+	return r
 }
 
 // bootID identifies the current boot of this host.

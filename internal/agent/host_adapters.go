@@ -93,14 +93,19 @@ func (s clientSockets) CountUnreadConns(ctx context.Context) (int, error) {
 	return fence.CountUnreadConns(ctx, s.scope)
 }
 
-// fenceScope returns the database ports and node addresses that define the traffic to be fenced.
+// fenceScope returns the ports and addresses that define the traffic to be fenced. For a service,
+// that is only the traffic to the VIPs.
 func fenceScope(c *config.Config) fence.Scope {
 	self := c.Self()
-	own := c.ServerOf(self.Name)
-	scope := fence.Scope{Ports: []uint16{uint16(own.Port)}, LocalNodeAddrs: []netip.Addr{self.Address},
-		Peers: map[cluster.NodeName][]netip.Addr{}}
-	if own.ExtraPort != 0 {
-		scope.Ports = append(scope.Ports, uint16(own.ExtraPort))
+	scope := fence.Scope{LocalNodeAddrs: []netip.Addr{self.Address}, Peers: map[cluster.NodeName][]netip.Addr{}}
+	for _, port := range c.ClientPorts(self.Name) {
+		scope.Ports = append(scope.Ports, uint16(port))
+	}
+	if extra := c.ServerOf(self.Name).ExtraPort; extra != 0 {
+		scope.Ports = append(scope.Ports, uint16(extra))
+	}
+	if c.IsService() {
+		scope.Only = writerIPs(c)
 	}
 	for _, n := range c.Nodes {
 		if n.Name != self.Name {

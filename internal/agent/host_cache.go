@@ -16,7 +16,7 @@ const minHostCacheFlushInterval = 5 * time.Second
 // flushHostCacheForBlockedNodes flushes the server's host cache when another node reports that this
 // server blocks its connections. It runs until ctx is cancelled. Each node report causes at most
 // one flush, so that the last report of a dead node does not disable max_connect_errors in effect.
-func (h *hostComponents) flushHostCacheForBlockedNodes(ctx context.Context, a *Agent) {
+func (h *databaseHost) flushHostCacheForBlockedNodes(ctx context.Context, a *Agent) {
 	type version struct {
 		agent string
 		seq   uint64

@@ -12,36 +12,23 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
-// openGate takes control of the firewall gate. The gate is closed unless it is still open for a
-// valid lease.
-func (h *hostComponents) openGate(ctx context.Context, a *Agent) error {
+// openFirewallGate takes control of the firewall gate. The gate is closed unless it is still open
+// for a valid lease. The error is fence.ErrUnavailable on a host without nftables.
+func (h *hostComponents) openFirewallGate(ctx context.Context, a *Agent) (Gate, error) {
 	present, err := fence.GateExists(ctx, a.Config.Cluster)
 	if err == nil && !present {
 		// A firewall gate that is installed later has no fallback, so check kernel support now.
 		err = fence.CheckGateSupport(ctx, fence.GateConfig{Cluster: a.Config.Cluster, Scope: fenceScope(a.Config)})
 	}
-	if err == nil && !present && a.state.Epoch == 0 {
-		h.gate = &lazyGate{open: func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
+	if err != nil {
+		return nil, err
+	}
+	if !present && a.state.Epoch == 0 {
+		return &lazyGate{open: func(ctx context.Context, initial fence.Mode, until cluster.Instant) (Gate, error) {
 			return h.openFirewallTable(ctx, a, initial, until)
-		}}
-		return nil
+		}}, nil
 	}
-
-	var gate Gate
-	if err == nil {
-		gate, err = h.openFirewallTable(ctx, a, fence.Closed, 0)
-	}
-	switch {
-	case errors.Is(err, fence.ErrUnavailable):
-		a.Log.Error("THIS HOST HAS NO GATE: only read_only and socket destruction block clients, and only while this agent is running", "err", err)
-		h.gate = &fallbackGate{}
-		return nil
-	case err != nil:
-		return err
-	}
-
-	h.gate = gate
-	return nil
+	return h.openFirewallTable(ctx, a, fence.Closed, 0)
 }
 
 // openFirewallTable adopts the cluster's existing firewall table, or installs it.

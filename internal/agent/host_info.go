@@ -87,19 +87,8 @@ func (a *Agent) localHostInfo(ctx context.Context) convergence.Host {
 	h := hostnet.Inspect(c.Self().Address, addresses)
 	h.Node = c.Node
 	h.EndpointLatency = a.host.endpoints.CallStats()
-	if c.IsWitness() {
-		return h
-	}
-	if limits, err := a.host.database.ConnectionSettings(ctx); err != nil {
-		h.Missing = append(h.Missing, err.Error())
-	} else {
-		h.ServerLimits = &limits
-	}
-
-	if connected, err := a.host.keepaliveMonitor.Clients(ctx); err != nil {
-		h.Missing = append(h.Missing, err.Error())
-	} else {
-		h.ClientConnections = &connected
+	if a.host.workload != nil {
+		a.host.workload.addHostInfo(ctx, &h)
 	}
 	return h
 }

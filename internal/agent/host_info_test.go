@@ -79,8 +79,8 @@ addresses: [{address: 192.0.2.9, interface: lo}]
 	}
 
 	remote := agentOf("db1", &hostComponents{isWitness: true, endpoints: &endpointmgr.Set{}})
-	local := agentOf("db2", &hostComponents{database: frozenServer{},
-		keepaliveMonitor: clientconn.NewKeepaliveMonitor(fence.Scope{Ports: []uint16{3306}}, nil), endpoints: newCalledEndpoints(t)})
+	local := agentOf("db2", &hostComponents{workload: &databaseHost{database: frozenServer{},
+		keepaliveMonitor: clientconn.NewKeepaliveMonitor(fence.Scope{Ports: []uint16{3306}}, nil)}, endpoints: newCalledEndpoints(t)})
 	local.peerLink = newLinkedPeer(t, remote.registerHostInfoHandler)
 	got := local.InspectClientPath(t.Context())
 

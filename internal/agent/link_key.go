@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/baton-db/baton/internal/coord/peer"
@@ -40,8 +41,8 @@ func (a *Agent) leaseLink(ctx context.Context) *peer.Link {
 // are sent over this link.
 func (a *Agent) listenWithLinkKey(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
-	if s := c.ServerOf(c.Node); c.PeerLink.Port == s.Port || c.PeerLink.Port == s.ExtraPort {
-		return nil, errors.New("peer.port is also a port of the database server")
+	if slices.Contains(fenceScope(c).Ports, uint16(c.PeerLink.Port)) {
+		return nil, errors.New(a.settings.Terms().Text("peer.port is also a port of the database server"))
 	}
 	key, err := loadOrCreateLinkKey(c.StateDir(), c.Node, a.Wall())
 	if err != nil {

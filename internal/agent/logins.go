@@ -31,7 +31,11 @@ func (a *Agent) registerLoginsHandler(link *peer.Link) {
 
 // localLogins lists the clients connected to this host's server.
 func (a *Agent) localLogins(ctx context.Context) convergence.NodeLogins {
-	all, err := a.host.database.CountLogins(ctx)
+	var all []convergence.Login
+	h, err := a.localDatabase()
+	if err == nil {
+		all, err = h.database.CountLogins(ctx)
+	}
 	if err != nil {
 		return convergence.NodeLogins{Node: a.Config.Node, ReadError: err.Error()}
 	}

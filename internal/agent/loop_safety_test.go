@@ -105,8 +105,8 @@ func TestWriteProbe_ClearsFailureAfterDemotion(t *testing.T) {
 			events: make(chan event, 100)}
 		a.Config.Detection.Normal = time.Second
 		a.runningConfig.Store(&activeConfig{config: a.Config, settings: l.Settings})
-		h := &hostComponents{process: &serverProcess{}, executor: &stepRunner{
-			Host: &executor.Host{ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
+		h := &databaseHost{process: &serverProcess{}, hostComponents: &hostComponents{
+			executor: &executor.Host{ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {
 				return l.Cache.Record, nil
 			}}}}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
@@ -129,7 +129,8 @@ func TestNoFirewall_DisablesReplicationBlockingAndWarns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &hostComponents{gate: &fallbackGate{}, executor: &stepRunner{Host: &executor.Host{}}, errantData: errantData,
+	h := &hostComponents{gate: &fallbackGate{}, executor: &executor.Host{}}
+	h.workload = &databaseHost{hostComponents: h, steps: &stepRunner{Host: h.executor}, errantData: errantData,
 		observer: &serverObserver{}, cloner: &reclone.Cloner{StateDir: t.TempDir()}}
 	h.attachToLoop(&Agent{Options: Options{Config: c, Log: l.log}}, l)
 	if !l.Host.NoFirewall {

@@ -94,7 +94,11 @@ func (a *Agent) CheckLostReport(ctx context.Context, name string) (api.LostRepor
 	if i < 0 {
 		return api.LostReport{}, errAuditNotFound(name)
 	}
-	if _, err := a.joinedStore(); err != nil || a.host.errantData == nil {
+	h, err := a.localDatabase()
+	if err != nil {
+		return api.LostReport{}, err
+	}
+	if _, err := a.joinedStore(); err != nil {
 		return api.LostReport{}, &api.Error{Status: http.StatusServiceUnavailable,
 			Message: "this node does not know the primary yet", Hint: "try again in a moment"}
 	}
@@ -103,7 +107,7 @@ func (a *Agent) CheckLostReport(ctx context.Context, name string) (api.LostRepor
 		return api.LostReport{}, &api.Error{Status: http.StatusConflict, Message: "there is no primary to compare the rows with",
 			Hint: "try again when the cluster has a primary (baton status)"}
 	}
-	if _, err := a.host.errantData.Compare(ctx, record.Primary, found[i]); err != nil {
+	if _, err := h.errantData.Compare(ctx, record.Primary, found[i]); err != nil {
 		return api.LostReport{}, err
 	}
 	return auditToAPI(found[i]), nil

@@ -56,7 +56,11 @@ func (a membershipAgent) PingPeer(ctx context.Context, n cluster.NodeName) error
 }
 
 func (a membershipAgent) StopReplication(ctx context.Context) error {
-	return a.host.executor.InSession(ctx, func(s db.Session) error {
+	h, err := a.localDatabase()
+	if err != nil {
+		return err
+	}
+	return h.executor.InSession(ctx, func(s db.Session) error {
 		_, err := s.StopReceiver(ctx)
 		return errors.Join(err, s.SetReplicaSemiSync(ctx, false))
 	})

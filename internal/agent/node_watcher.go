@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,18 +15,28 @@ import (
 	"github.com/baton-db/baton/internal/platform/clock"
 )
 
+// nodeProber runs the probes of one other node: probe.Prober for a database server, serviceProber
+// for a service.
+type nodeProber interface {
+	Layers() []detect.ProbeKind
+	Probe(ctx context.Context, layer detect.ProbeKind) probe.Result
+	ResetConnectErrors(ctx context.Context)
+	Close()
+}
+
 // nodeWatcher probes one other data node. Each layer (host, port, server, user query) has its own
 // interval, which is shorter after a failure. The verdicts are sent to the main loop.
 type nodeWatcher struct {
 	node    cluster.NodeName
-	prober  *probe.Prober
+	prober  nodeProber
 	limits  detect.Limits
 	timeout func(detect.ProbeKind) time.Duration // timeout of one probe
 	report  func(cluster.NodeName, detect.ProbeKind, cluster.HealthResult)
 	// onReadResult receives the error of the user-defined read statement, or "" on success.
 	onReadResult  func(of cluster.NodeName, problem string)
 	lastResponses *lastResponses
-	isResponding  atomic.Bool // the server responded to the last probe
+	clientLayer   detect.ProbeKind // the probe whose response shows that clients are served
+	isResponding  atomic.Bool      // the server responded to the last probe
 	// onAccountRefused receives the reason why a responding server rejects the probe account, or "" if it
 	// accepts it.
 	onAccountRefused func(why string)
@@ -46,13 +57,18 @@ func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 		return map[detect.ProbeKind]time.Duration{detect.HostProbe: t.Host, detect.PortProbe: t.Port, detect.ServerProbe: t.Server,
 			detect.BusinessProbe: t.Business}[l]
 	}
+	clientLayer := detect.ServerProbe
+	if c.IsService() {
+		clientLayer = detect.PortProbe
+	}
 	var all []*nodeWatcher
 	for n, at := range otherServerAddrs(c) {
-		p, err := probe.New(a.probeTarget(c, n, at.Port(), passwords.Probe.Reveal()))
+		p, err := a.newNodeProber(c, n, at, passwords)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, &nodeWatcher{node: n, prober: p, limits: c.DetectionLimits(), timeout: timeout, lastResponses: &a.lastResponses, log: a.Log,
+		all = append(all, &nodeWatcher{node: n, prober: p, limits: c.DetectionLimits(), timeout: timeout, lastResponses: &a.lastResponses,
+			clientLayer: clientLayer, log: a.Log,
 			report: func(n cluster.NodeName, kind detect.ProbeKind, v cluster.HealthResult) {
 				a.postEvent(func(l *loop) { l.onProbeVerdict(n, kind, v) })
 			},
@@ -65,6 +81,13 @@ func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 			}})
 	}
 	return all, nil
+}
+
+func (a *Agent) newNodeProber(c *config.Config, n cluster.NodeName, at netip.AddrPort, passwords config.Passwords) (nodeProber, error) {
+	if c.IsService() {
+		return newServiceProber(a, c, n, at)
+	}
+	return probe.New(a.probeTarget(c, n, at.Port(), passwords.Probe.Reveal()))
 }
 
 func (a *Agent) probeTarget(c *config.Config, n cluster.NodeName, port uint16, password string) probe.Target {
@@ -119,9 +142,11 @@ func (w *nodeWatcher) runProbeLoop(ctx context.Context, kind detect.ProbeKind) {
 		}
 		if evidence, ok := response.ToDetectorResult(); ok {
 			track = track.Observe(now, evidence)
-			if kind == detect.ServerProbe && response.Class == probe.ClassOK {
+			if kind == w.clientLayer && response.Class == probe.ClassOK {
 				w.lastResponses.set(w.node, now)
 			}
+		} else if response.Class == probe.ClassNotApplicable {
+			track = detect.NewHealthTracker(kind, w.limits)
 		} else {
 			track = track.Tick(now)
 		}

@@ -53,15 +53,8 @@ func (a *Agent) registerPeerHandlers(link *peer.Link, id *pki.Identity) {
 	a.registerAnnouncementHandler(link)
 	a.settingsManager.AttachLink(link)
 	a.membership.AttachLink(link, id)
-	if a.host.cloner != nil {
-		a.host.cloner.RegisterHandlers(link)
-		a.host.errantData.RegisterHandlers(link)
-		a.host.binlogSender.RelayLog = a.host.currentRelayLogPath
-		a.host.binlogSender.RegisterHandlers(link)
-	}
-
-	if a.host.preheater != nil {
-		a.host.preheater.RegisterHandlers(link)
+	if a.host.workload != nil {
+		a.host.workload.registerPeerHandlers(link)
 	}
 	if a.host.clientLedger != nil {
 		a.host.clientLedger.RegisterHandlers(link)

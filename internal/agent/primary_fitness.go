@@ -17,7 +17,7 @@ const fitnessCheckInterval = 10 * time.Second
 
 // watchPrimaryFitness periodically checks whether the server is fit to be the primary, until ctx is
 // cancelled. A failed check keeps the previous result.
-func (h *hostComponents) watchPrimaryFitness(ctx context.Context, a *Agent) {
+func (h *databaseHost) watchPrimaryFitness(ctx context.Context, a *Agent) {
 	c := a.Config
 	var reported, start string
 	var checkedAt cluster.Instant

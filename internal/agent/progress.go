@@ -59,7 +59,7 @@ func (m *progressMonitor) hasWaitedFor(d time.Duration) bool {
 }
 
 // monitorProgress samples the server whenever its responses are late.
-func (h *hostComponents) monitorProgress(ctx context.Context, a *Agent) {
+func (h *databaseHost) monitorProgress(ctx context.Context, a *Agent) {
 	for next := range clock.Wakeups(ctx, nil) {
 		if h.needsProgressSamples(a) {
 			h.sampleWhileServerIsSlow(ctx, a)
@@ -70,7 +70,7 @@ func (h *hostComponents) monitorProgress(ctx context.Context, a *Agent) {
 
 // needsProgressSamples reports whether the server's responses are late, so that its activity must
 // be sampled. While this server is being promoted, the promotion also counts as a wait for it.
-func (h *hostComponents) needsProgressSamples(a *Agent) bool {
+func (h *databaseHost) needsProgressSamples(a *Agent) bool {
 	r, facts := h.executor.ClusterState()
 	if r.Phase == cluster.PhasePromoting && r.Primary == a.Config.Node && facts[r.Primary].ServingEpoch != r.Epoch {
 		h.progress.promotion.begin()
@@ -80,7 +80,7 @@ func (h *hostComponents) needsProgressSamples(a *Agent) bool {
 	return h.progress.hasWaitedFor(a.activeConfig().settings.HangTimeout/progressSamples/2) && h.process.Alive()
 }
 
-func (h *hostComponents) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
+func (h *databaseHost) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
 	m, pid, dir := &h.progress, h.process.pid(), h.process.dataDir()
 	hang := a.activeConfig().settings.HangTimeout
 	period, began := hang/progressSamples, clock.Now()

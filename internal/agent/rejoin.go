@@ -17,7 +17,7 @@ import (
 )
 
 // openCloner sets up the component that sends and receives copies of the data.
-func (h *hostComponents) openCloner(a *Agent, own config.Server) {
+func (h *databaseHost) openCloner(a *Agent, own config.Server) {
 	h.cloner = &reclone.Cloner{
 		Self: a.Config.Node, StateDir: a.Config.StateDir(), Database: h.database, Log: a.Log,
 		Login: func() datadir.BackupLogin {
@@ -26,25 +26,21 @@ func (h *hostComponents) openCloner(a *Agent, own config.Server) {
 		Server:    func() config.Server { return a.activeConfig().config.ServerOf(a.Config.Node) },
 		RateLimit: func() int64 { return int64(a.activeConfig().config.Rejoin.Rate) },
 		Link:      func() *peer.Link { return a.peerLink }, Source: h.executor.Source, ClusterRecord: h.clusterRecord,
-		StartServer: h.process.Start, StopServer: h.process.Stop, ReportProgress: h.executor.onRejoinProgress,
+		StartServer: h.process.Start, StopServer: h.process.Stop, ReportProgress: h.steps.onRejoinProgress,
 		SetUnfinishedReason: func(why string) { a.postEvent(func(l *loop) { l.Host.UnfinishedReclone = why }) },
 	}
-	h.executor.cloner = h.cloner
-}
-
-// clusterRecord returns the latest cluster record that the main loop has acted on.
-func (h *hostComponents) clusterRecord() cluster.Record {
-	s := h.clusterState.Load()
-	if s == nil {
-		return cluster.Record{}
-	}
-	r, _ := s.get()
-	return r
+	h.steps.cloner = h.cloner
 }
 
 // InspectRejoin implements server.RejoinInspector.
 func (a *Agent) InspectRejoin(ctx context.Context, p decide.RejoinPlan) (api.RejoinInspection, error) {
-	result, err := reclone.CheckHosts(ctx, a.host.cloner, a.peerLink, p.Node, p.Donor)
+	var cloner *reclone.Cloner // a witness only asks the other nodes
+	if h, err := a.localDatabase(); err == nil {
+		cloner = h.cloner
+	} else if a.Config.IsService() {
+		return api.RejoinInspection{}, err
+	}
+	result, err := reclone.CheckHosts(ctx, cloner, a.peerLink, p.Node, p.Donor)
 	return api.RejoinInspection(result), err
 }
 

@@ -89,7 +89,7 @@ func queryLoop[T any](ctx context.Context, a *Agent, query func(*loop) T) (resul
 func (l *loop) checkRestartAllowed() error {
 	r := l.Cache.Record
 	refuse := func(message, hint string) error {
-		return &api.Error{Status: http.StatusConflict, Message: message, Hint: hint}
+		return &api.Error{Status: http.StatusConflict, Message: l.Settings.Terms().Text(message), Hint: l.Settings.Terms().Text(hint)}
 	}
 	switch unreachable, _ := l.storeLiveness.state(clock.Now()); {
 	case unreachable:

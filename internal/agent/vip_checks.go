@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/agent/netcheck"
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint/vip"
@@ -24,9 +25,9 @@ const (
 )
 
 // writerIPs returns the VIPs that point to the primary.
-func (a *Agent) writerIPs() []netip.Addr {
+func writerIPs(c *config.Config) []netip.Addr {
 	var ips []netip.Addr
-	for _, v := range a.Config.Addresses {
+	for _, v := range c.Addresses {
 		ips = append(ips, v.Address)
 	}
 	return ips
@@ -54,7 +55,7 @@ func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
 			return netcheck.CheckResponse{}, err
 		}
 		prober, _ := a.Config.NodeByName(from)
-		return netcheck.CheckVIPs(ctx, h.linkProber, q, a.writerIPs(), prober.Address, a.vipProbeTarget(from)), nil
+		return netcheck.CheckVIPs(ctx, h.linkProber, q, writerIPs(a.Config), prober.Address, a.vipProbeTarget(from)), nil
 	}
 
 	link.Handle(vipCheckPath, peer.JSONHandler(check))
@@ -67,13 +68,17 @@ func (h *hostComponents) registerVIPHandlers(a *Agent, link *peer.Link) {
 	}))
 }
 
-// vipProbeTarget returns the login settings for another node's server, or nil if that node has no
-// server.
+// vipProbeTarget returns how to connect to another node's server or service, or nil if that node is
+// a witness.
 func (a *Agent) vipProbeTarget(n cluster.NodeName) *probe.Target {
 	now := a.activeConfig()
 	at, known := otherServerAddrs(now.config)[n]
 	if !known {
 		return nil
+	}
+	if now.config.IsService() {
+		t := serviceProbeTarget(now.config, n, at)
+		return &t
 	}
 	t := a.probeTarget(now.config, n, at.Port(), now.passwords.Probe.Reveal())
 	t.TLS.Addresses = a.serverAddresses() // a VIP may point to any of the servers
@@ -100,13 +105,13 @@ func (l *loop) addMACs(macs []string, err error) {
 // attachVIPChecks connects the main loop to the component that asks other nodes to check the VIPs.
 func (h *hostComponents) attachVIPChecks(a *Agent, l *loop) {
 	if h.linkProber != nil && len(l.MACs) == 0 {
-		l.addMACs(h.linkProber.MACs(a.writerIPs()))
+		l.addMACs(h.linkProber.MACs(writerIPs(a.Config)))
 	}
 	if h.writerVIPs == nil || a.peerLink == nil || h.observeOnly {
 		return
 	}
 
-	o := netcheck.Options{Node: a.netcheckNode(l), IPs: a.writerIPs(), HostAddr: a.Config.Self().Address,
+	o := netcheck.Options{Node: a.netcheckNode(l), IPs: writerIPs(a.Config), HostAddr: a.Config.Self().Address,
 		VIPPlacements: h.writerVIPs.Placements, Announce: h.writerVIPs.Announce, Timeline: a.recorder, Log: a.Log,
 		RequestCheck: func(ctx context.Context, of cluster.NodeName, q netcheck.CheckRequest) (response netcheck.CheckResponse, err error) {
 			err = a.peerLink.Call(ctx, of, vipCheckPath, q, &response)
@@ -135,8 +140,8 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 	if h.linkProber == nil || h.observeOnly {
 		return
 	}
-	s := &netcheck.StrayVIPRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: a.writerIPs(),
-		HasFence: h.writerVIPs != nil, Log: a.Log,
+	s := &netcheck.StrayVIPRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: writerIPs(a.Config),
+		HasFence: h.writerVIPs != nil, Terms: a.settings.Terms(), Log: a.Log,
 		NotifyPrimary: func(ctx context.Context, primary cluster.NodeName) {
 			if a.peerLink == nil {
 				return // the primary announces the VIPs every few seconds anyway

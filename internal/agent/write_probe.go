@@ -21,7 +21,7 @@ const eventRecordInterval = 10 * time.Second
 // runWriteProbes periodically checks that a write completes on the primary, because no other check
 // detects a full or stuck disk. A commit that waits for an acknowledgement or a lock counts as a
 // response. The user-defined write statement, if configured, must also succeed.
-func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
+func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 	var own, business detect.WriteTracker
 	stalls := writeStallTracker{timeline: a.recorder}
 	var recorded cluster.Instant
@@ -98,7 +98,7 @@ func (h *hostComponents) runWriteProbes(ctx context.Context, a *Agent) {
 // probeBusinessWrite runs the user-defined write statement. If it gets no response while the server
 // makes progress, Baton's own write probe decides whether all commits are queued or only this
 // statement is stuck.
-func (h *hostComponents) probeBusinessWrite(ctx context.Context, writes detect.WriteTracker, statement string, limit time.Duration) detect.WriteTracker {
+func (h *databaseHost) probeBusinessWrite(ctx context.Context, writes detect.WriteTracker, statement string, limit time.Duration) detect.WriteTracker {
 	h.progress.businessWrite.begin()
 	defer h.progress.businessWrite.end()
 	probe := func(ctx context.Context) db.ProbeResult { return h.database.BusinessProbe(ctx, statement) }
@@ -119,7 +119,7 @@ func (h *hostComponents) probeBusinessWrite(ctx context.Context, writes detect.W
 
 // watchCPUStarvation checks whether the server is running or waiting for a CPU, starting when half
 // of the probe's timeout has passed. If it is neither, a longer timeout would not help.
-func (h *hostComponents) watchCPUStarvation(ctx context.Context, within time.Duration) (starved func() bool) {
+func (h *databaseHost) watchCPUStarvation(ctx context.Context, within time.Duration) (starved func() bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var seen atomic.Bool
 	late := time.AfterFunc(within/2, func() {
@@ -136,7 +136,7 @@ func (h *hostComponents) watchCPUStarvation(ctx context.Context, within time.Dur
 
 // hangTimeout returns how long the server may be unresponsive before it counts as hung. The timeout
 // is longer if the server may only be waiting for a CPU.
-func (h *hostComponents) hangTimeout(s cluster.Settings) time.Duration {
+func (h *databaseHost) hangTimeout(s cluster.Settings) time.Duration {
 	if h.cpuQueue.IsLong() {
 		return max(s.HangTimeout, 2*s.GracePeriod())
 	}
@@ -146,7 +146,7 @@ func (h *hostComponents) hangTimeout(s cluster.Settings) time.Duration {
 // recreateBatonSchema recreates Baton's schema after it was dropped, and writes the epoch marker of
 // this epoch. Without the marker, this server's data would look older than any copy that still has
 // one. It returns the reason for a failure, or "".
-func (h *hostComponents) recreateBatonSchema(ctx context.Context, a *Agent, epoch cluster.Epoch) string {
+func (h *databaseHost) recreateBatonSchema(ctx context.Context, a *Agent, epoch cluster.Epoch) string {
 	ctx, cancel := context.WithTimeout(ctx, a.activeConfig().settings.HangTimeout)
 	defer cancel()
 	err := h.database.EnsureSchema(ctx)
@@ -161,7 +161,7 @@ func (h *hostComponents) recreateBatonSchema(ctx context.Context, a *Agent, epoc
 }
 
 // probeWrite runs one write probe, and inspects the host if the write did not complete.
-func (h *hostComponents) probeWrite(ctx context.Context, timeout time.Duration, probe func(context.Context) db.ProbeResult,
+func (h *databaseHost) probeWrite(ctx context.Context, timeout time.Duration, probe func(context.Context) db.ProbeResult,
 	classify func(db.Verdict) detect.WriteOutcome) (detect.WriteAttempt, db.ProbeResult) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -238,7 +238,7 @@ func (l *loop) onWriteProbeResult(p writeProbeResult) {
 
 // watchDisk polls the disk of the server's data directory. It runs in its own goroutine, because
 // even this check can hang on a network file system.
-func (h *hostComponents) watchDisk(ctx context.Context, a *Agent) {
+func (h *databaseHost) watchDisk(ctx context.Context, a *Agent) {
 	var unfit string
 	for next := range clock.Wakeups(ctx, nil) {
 		next.Reset(clock.UntilTick(a.activeConfig().config.Detection.Normal))
@@ -262,7 +262,7 @@ func (h *hostComponents) watchDisk(ctx context.Context, a *Agent) {
 
 // recordScheduledEvents records which scheduled events are enabled, so that the next primary can enable
 // them.
-func (h *hostComponents) recordScheduledEvents(ctx context.Context, a *Agent) {
+func (h *databaseHost) recordScheduledEvents(ctx context.Context, a *Agent) {
 	call, cancel := context.WithTimeout(ctx, a.activeConfig().settings.HangTimeout)
 	defer cancel()
 	if _, err := h.database.RecordEvents(call); err != nil {

@@ -150,7 +150,7 @@ func (k *Ledger) Snapshot() Snapshot {
 	switch {
 	case known.Why != "":
 	case primary == "":
-		known.Why = "no primary is serving clients"
+		known.Why = "no node is serving clients"
 	case primary != k.Self && k.Stream == nil:
 		known.Why = "there is no direct link to the other agents (tls)"
 	case known.At == 0:

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/node"
@@ -44,8 +45,14 @@ type Host struct {
 	Sockets      Sockets
 	PendingConns PendingConns
 	Addresses    Addresses
-	Process      Process
-	Database     Database
+
+	// CountActiveConns counts the client connections of a service that were opened or received data
+	// within the last period. If nil, a switchover does not wait for requests in progress.
+	CountActiveConns func(ctx context.Context, period time.Duration) (int, error)
+
+	// Process, Database and the other fields about the server are not used for a service.
+	Process  Process
+	Database Database
 
 	// OpenReplica prepares to read the candidate of a switchover, and CommitDelay throttles writers
 	// so that it can catch up.
@@ -98,10 +105,6 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 		h.Lease.OnGateClosed()
 		return h.withGateState(ctx, h.Gate.Close(ctx))
 
-	case reconcile.StepGateReadOnly:
-		h.Lease.OnGateClosed()
-		return h.withGateState(ctx, h.admitReaders(ctx))
-
 	case reconcile.StepGateLease:
 		err := h.Lease.OpenGate(ctx, s.Epoch)
 		if err == nil {
@@ -109,15 +112,6 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 			h.resumeNewConns(ctx)
 		}
 		return h.withGateState(ctx, err)
-
-	case reconcile.StepBlockReplication:
-		return h.blockReplicationTo(ctx, s.Nodes)
-	case reconcile.StepUnblockReplication:
-		return h.withGateState(ctx, h.Gate.UnblockReplicas(ctx, s.Nodes...))
-	case reconcile.StepUnblockPaths:
-		return h.withGateState(ctx, h.Gate.Unblock(ctx))
-	case reconcile.StepFence:
-		return h.fence(ctx, s.Epoch)
 
 	case reconcile.StepProbeAddresses:
 		return h.probeVIPs(ctx)
@@ -129,6 +123,29 @@ func (h *Host) perform(ctx context.Context, s reconcile.Step) (node.StepResult, 
 		return h.releaseVIPs(ctx)
 	case reconcile.StepVerifyEndpoints:
 		return h.verifyVIPs(ctx)
+	}
+
+	if h.Settings().Service {
+		return h.performForService(ctx, s)
+	}
+	return h.performForDatabase(ctx, s)
+}
+
+// performForDatabase executes the steps that depend on the database server.
+func (h *Host) performForDatabase(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+	switch s.StepKind {
+	case reconcile.StepGateReadOnly:
+		h.Lease.OnGateClosed()
+		return h.withGateState(ctx, h.admitReaders(ctx))
+
+	case reconcile.StepBlockReplication:
+		return h.blockReplicationTo(ctx, s.Nodes)
+	case reconcile.StepUnblockReplication:
+		return h.withGateState(ctx, h.Gate.UnblockReplicas(ctx, s.Nodes...))
+	case reconcile.StepUnblockPaths:
+		return h.withGateState(ctx, h.Gate.Unblock(ctx))
+	case reconcile.StepFence:
+		return h.fence(ctx, s.Epoch)
 
 	case reconcile.StepWriteEpochMarker:
 		return h.writeEpochMarker(ctx, s.Epoch)

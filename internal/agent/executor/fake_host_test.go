@@ -24,6 +24,8 @@ type fakeHost struct {
 	muted   bool
 	alive   bool
 	running bool // the process is not stopped by a signal
+
+	isService bool
 }
 
 func (s *fakeHost) record(what string) error {
@@ -44,6 +46,7 @@ func (s *fakeHost) host() *Host {
 		Gate:               &fakeGate{fakeHost: s, mode: reconcile.GateClosed}, Lease: fakeLease{},
 		Sockets: fakeSockets{s}, PendingConns: fakePendingConns{s},
 		Addresses: fakeVIPs{s}, Process: fakeProcess{s}, IsServerHung: no, WriteTimedOut: no,
+		Settings: func() cluster.Settings { return cluster.Settings{Service: s.isService} },
 		OnFenced: func(cluster.Epoch) { _ = s.record("report fenced") },
 		Observe:  func(context.Context) (cluster.ServerFact, error) { return cluster.ServerFact{}, s.record("observe") },
 		ClusterState: func() (cluster.Record, map[cluster.NodeName]cluster.Fact) {

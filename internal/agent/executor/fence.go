@@ -28,11 +28,7 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 	}
 
 	// TCP resets reach the clients only while the VIP is still bound.
-	resetErr := h.withTimelineEvent(timeline.StepDestroySockets, func() error {
-		n, err := h.Sockets.DestroyClients(ctx)
-		h.Log.Info("client sockets destroyed", "count", n, "epoch", epoch)
-		return err
-	})
+	resetErr := h.resetClients(ctx, epoch)
 
 	var withdrawErr error
 	wait := h.Time.Go(func() { withdrawErr = h.withdrawVIPs(ctx) })
@@ -41,7 +37,20 @@ func (h *Host) fence(ctx context.Context, epoch cluster.Epoch) (node.StepResult,
 	if readOnlyErr != nil {
 		return node.StepResult{}, errors.Join(readOnlyErr, withdrawErr)
 	}
+	return h.readFenceResult(ctx, epoch, resetErr, withdrawErr)
+}
 
+// resetClients resets the client connections during a fence.
+func (h *Host) resetClients(ctx context.Context, epoch cluster.Epoch) error {
+	return h.withTimelineEvent(timeline.StepDestroySockets, func() error {
+		n, err := h.Sockets.DestroyClients(ctx)
+		h.Log.Info("client sockets destroyed", "count", n, "epoch", epoch)
+		return err
+	})
+}
+
+// readFenceResult reads the firewall gate and the VIPs back at the end of a fence.
+func (h *Host) readFenceResult(ctx context.Context, epoch cluster.Epoch, resetErr, withdrawErr error) (node.StepResult, error) {
 	state, err := h.Gate.State(ctx)
 	if err != nil {
 		return node.StepResult{}, fmt.Errorf("read the firewall gate's state: %w", err)

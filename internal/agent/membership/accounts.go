@@ -27,7 +27,7 @@ const accountRetryInterval = 10 * time.Second
 // connects from its own address. The initial accounts are created by `baton setup`. It does nothing
 // if update is nil.
 func SyncAccounts(ctx context.Context, c *config.Config, update AccountUpdater, log *slog.Logger) {
-	if update == nil || c.IsWitness() || c.Mode == cluster.ModeObserve {
+	if update == nil || c.IsWitness() || c.IsService() || c.Mode == cluster.ModeObserve {
 		return
 	}
 	var current []netip.Addr

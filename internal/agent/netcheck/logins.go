@@ -19,6 +19,8 @@ type LoginResult struct {
 	Failure string        `json:"wrong,omitempty"` // why the server could not be identified
 	// Denied means that a server responded but rejected the account.
 	Denied bool `json:"refuses,omitempty"`
+	// Port is set for a service, which has no login: the result is that of a TCP connection to it.
+	Port uint16 `json:"port,omitempty"`
 }
 
 // loginTimeout limits a test login through a VIP. It is shorter than the time for which the primary
@@ -27,13 +29,18 @@ const loginTimeout = time.Second
 
 // tryLogins logs in through each of the addresses concurrently.
 func tryLogins(ctx context.Context, ips []netip.Addr, server probe.Target) []LoginResult {
-	server.ServerTimeout = min(server.ServerTimeout, loginTimeout)
+	server.ServerTimeout, server.PortTimeout = min(server.ServerTimeout, loginTimeout), min(server.PortTimeout, loginTimeout)
 	all := make([]LoginResult, len(ips))
 	var each sync.WaitGroup
 	for i, ip := range ips {
 		each.Go(func() {
 			t := server
 			t.Address = ip
+			if t.TCPOnly {
+				r := probe.ConnectTo(ctx, t)
+				all[i] = LoginResult{IP: ip, Port: t.Port, After: r.Latency, Failure: r.Detail}
+				return
+			}
 			began := clock.Now()
 			id, r := probe.ReadServerID(ctx, t)
 			all[i] = LoginResult{IP: ip, Server: id, After: clock.Now().Sub(began),
@@ -48,6 +55,10 @@ func tryLogins(ctx context.Context, ips []netip.Addr, server probe.Target) []Log
 // is known.
 func (m vipEvaluator) describeLogin(l LoginResult) (text string, ok bool) {
 	switch n := m.nodesByID[l.Server]; {
+	case l.Port != 0 && l.Failure != "":
+		return fmt.Sprintf("a connection to %s fails: %s", netip.AddrPortFrom(l.IP, l.Port), l.Failure), false
+	case l.Port != 0:
+		return fmt.Sprintf("a connection to %s is accepted, %s", netip.AddrPortFrom(l.IP, l.Port), formatMillis(l.After)), true
 	case l.Denied:
 		return fmt.Sprintf("a server responds to a login through %s, but rejects it: %s", l.IP, l.Failure), true
 	case l.Failure != "":

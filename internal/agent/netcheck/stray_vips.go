@@ -2,7 +2,6 @@ package netcheck
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -36,6 +35,7 @@ type StrayVIPRemover struct {
 	HasFence      bool
 	NotifyPrimary func(context.Context, cluster.NodeName) // called after a stray VIP was removed
 	SetCondition  func(string)
+	Terms         cluster.Terms
 	Log           *slog.Logger
 
 	removedAt   map[string]cluster.Instant // when each stray VIP was last removed
@@ -91,14 +91,14 @@ func (s *StrayVIPRemover) checkOnce(ctx context.Context, now cluster.Instant) {
 
 	var text []string
 	if why != "" {
-		text = append(text, fmt.Sprintf("%s is the primary since epoch %d, and this host cannot remove a VIP: %s",
+		text = append(text, s.Terms.Sprintf("%s is the primary since epoch %d, and this host cannot remove a VIP: %s",
 			primary, epoch, why))
 	}
 	for _, what := range removed {
 		if s.removedAt == nil {
 			s.removedAt = map[string]cluster.Instant{}
 		}
-		what = fmt.Sprintf("%s was on this host although %s is the primary since epoch %d: removed", what, primary, epoch)
+		what = s.Terms.Sprintf("%s was on this host although %s is the primary since epoch %d: removed", what, primary, epoch)
 		s.removedAt[what] = now
 	}
 	s.SetCondition(strings.Join(append(text, slices.Sorted(maps.Keys(s.removedAt))...), "; "))

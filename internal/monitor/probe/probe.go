@@ -7,6 +7,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,10 +34,11 @@ const (
 	ClassHostBlocked        Class = "blocked"              // the server responds but blocks this host
 	ClassServerError        Class = "server-error"         // the server responds with another error
 	ClassLocalError         Class = "unavailable"          // this host lacks the privilege or a socket to send the probe
+	ClassNotApplicable      Class = "not-applicable"       // no response is expected now, and earlier results no longer count
 )
 
-// Result is the result of one probe. A result of class ClassLocalError says nothing about the
-// target.
+// Result is the result of one probe. A result of class ClassLocalError or ClassNotApplicable says
+// nothing about the target.
 type Result struct {
 	Layer   detect.ProbeKind
 	Class   Class
@@ -81,6 +83,8 @@ type Target struct {
 	TLS      *dbtls.Client // nil for unencrypted connections
 	// CustomQuery is the user's own health check statement. It may be empty.
 	CustomQuery string
+	// TCPOnly means that the target is not a database server, so only its host and port are probed.
+	TCPOnly bool
 
 	// The timeout of each type of probe. 0 means one second.
 	HostTimeout, PortTimeout, ServerTimeout, CustomQueryTimeout time.Duration
@@ -93,7 +97,7 @@ func (t Target) Validate() error {
 		return errors.New("the probe target has no address")
 	case t.Port == 0:
 		return errors.New("the probe target has no port")
-	case t.User == "":
+	case t.User == "" && !t.TCPOnly:
 		return errors.New("the probe target has no user name")
 	}
 	return nil
@@ -120,6 +124,9 @@ func New(t Target) (*Prober, error) {
 	}
 
 	p := &Prober{target: t, hostPinger: pinger{address: t.Address}}
+	if t.TCPOnly {
+		return p, nil
+	}
 	var errs [2]error
 	p.serverProber, errs[0] = newQueryProber(t, "SELECT 1")
 	p.customQueryProber, errs[1] = newQueryProber(t, t.CustomQuery)
@@ -132,6 +139,9 @@ func New(t Target) (*Prober, error) {
 // Layers returns the kinds of probe that apply to this target: host, port, server and, if it is
 // configured, the custom query.
 func (p *Prober) Layers() []detect.ProbeKind {
+	if p.target.TCPOnly {
+		return []detect.ProbeKind{detect.HostProbe, detect.PortProbe}
+	}
 	layers := []detect.ProbeKind{detect.HostProbe, detect.PortProbe, detect.ServerProbe}
 	if p.target.CustomQuery != "" {
 		layers = append(layers, detect.BusinessProbe)
@@ -167,9 +177,17 @@ func (p *Prober) Probe(ctx context.Context, layer detect.ProbeKind) Result {
 // delayed port probe, would add up to max_connect_errors.
 func (p *Prober) ResetConnectErrors(ctx context.Context) { ReadServerID(ctx, p.target) }
 
+// ConnectTo probes the port of a target once.
+func ConnectTo(ctx context.Context, t Target) Result {
+	t.PortTimeout = cmp.Or(t.PortTimeout, time.Second)
+	return (&Prober{target: t}).Probe(ctx, detect.PortProbe)
+}
+
 // Close closes all connections. It must not be called while a probe is running.
 func (p *Prober) Close() {
 	p.hostPinger.closeSocket()
-	p.serverProber.closeConnections()
-	p.customQueryProber.closeConnections()
+	if !p.target.TCPOnly {
+		p.serverProber.closeConnections()
+		p.customQueryProber.closeConnections()
+	}
 }

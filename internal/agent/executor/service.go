@@ -1,0 +1,107 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/core/reconcile"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// performForService executes the steps that differ for a service. A service has no read_only and is
+// never started or killed, so only the firewall gate and the VIPs keep clients away from it.
+func (h *Host) performForService(ctx context.Context, s reconcile.Step) (node.StepResult, error) {
+	switch s.StepKind {
+	case reconcile.StepFence:
+		return h.fenceService(ctx, s.Epoch)
+	case reconcile.StepElectionPromise:
+		return node.StepResult{Promise: &cluster.Promise{Epoch: s.Epoch}}, nil
+	case reconcile.StepDrain:
+		return h.drainService(ctx, s.Epoch)
+	}
+	return node.StepResult{}, fmt.Errorf("step %q does not apply to a service", s.StepKind)
+}
+
+// fenceService ensures that this host no longer answers on the VIPs.
+//
+// If the firewall gate cannot be closed, it removes the VIPs instead, and fails. The node does not
+// report itself as fenced then, so the other nodes wait for the lease to expire.
+func (h *Host) fenceService(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
+	h.Lease.RevokeLease(epoch) // after this call, no lease renewal can reopen the firewall gate
+	closeErr := h.withTimelineEvent(timeline.StepCloseFirewallGate, func() error { return h.Gate.Close(ctx) })
+	if closeErr == nil {
+		h.OnFenced(epoch) // the other nodes need not wait for the client cleanup
+	}
+
+	// The main loop may cancel the step as soon as it sees the closed gate, but the clients still need
+	// their TCP resets, and those reach them only while the VIP is bound.
+	ctx = context.WithoutCancel(ctx)
+	resetErr := h.resetClients(ctx, epoch)
+	if closeErr == nil {
+		return h.readFenceResult(ctx, epoch, resetErr, h.withdrawVIPs(ctx))
+	}
+
+	err := fmt.Errorf("close the firewall gate: %w", closeErr)
+	if dropErr := h.Addresses.Drop(ctx); dropErr != nil {
+		err = errors.Join(err, fmt.Errorf("remove the VIPs: %w", dropErr))
+	}
+	addresses := h.ObserveVIPs(ctx)
+	return node.StepResult{Addresses: &addresses}, err
+}
+
+// serviceDrainTimeout is how long a switchover lets the requests in progress finish. New connections
+// wait during that time.
+const serviceDrainTimeout = 30 * time.Millisecond
+
+// drainService ends this node's role as the active node in a switchover. New connections wait for
+// the next active node, requests in progress get a short time to finish, and then the firewall gate
+// pauses all traffic. The connections stay open, so a rollback interrupts no client.
+func (h *Host) drainService(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
+	if err := h.PendingConns.Pause(ctx); err != nil {
+		h.Log.Warn("failed to pause new connections; some may be reset", "err", err)
+	}
+	var r node.StepResult
+	err := h.withTimelineEvent(timeline.StepSuspendClients, func() (err error) {
+		if h.awaitIdleClients(ctx); ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err := h.Gate.Hold(ctx, false); err != nil {
+			return fmt.Errorf("pause client traffic at the firewall gate: %w", err)
+		}
+		if r, err = h.withGateState(ctx, nil); err != nil {
+			return err
+		}
+		if mode := r.Gate.Mode; mode != reconcile.GateClientsPaused && mode != reconcile.GateClosed {
+			return fmt.Errorf("the firewall gate is %s although client traffic was paused", mode)
+		}
+		return nil
+	})
+	if err != nil {
+		h.resumeNewConns(ctx)
+		return r, err
+	}
+	r.FinalPosition = &cluster.Position{Epoch: epoch}
+	return r, nil
+}
+
+// awaitIdleClients waits until no client connection is in use, for at most serviceDrainTimeout.
+func (h *Host) awaitIdleClients(ctx context.Context) {
+	if h.CountActiveConns == nil {
+		return
+	}
+	begun := h.Time.Now()
+	for now := begun; now.Sub(begun) < serviceDrainTimeout && ctx.Err() == nil; now = h.Time.Now() {
+		active, err := h.CountActiveConns(ctx, serviceDrainTimeout+now.Sub(begun))
+		if err != nil {
+			h.Log.Warn("failed to count the requests in progress", "err", err)
+		}
+		if active == 0 {
+			return
+		}
+		h.Time.Sleep(ctx, fastPollInterval)
+	}
+}

@@ -1,0 +1,302 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/baton-db/baton/internal/agent/binlogfetch"
+	"github.com/baton-db/baton/internal/agent/clientconn"
+	"github.com/baton-db/baton/internal/agent/errant"
+	"github.com/baton-db/baton/internal/agent/preheat"
+	"github.com/baton-db/baton/internal/agent/reclone"
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/core/detect"
+	"github.com/baton-db/baton/internal/core/flavor"
+	"github.com/baton-db/baton/internal/core/gtid"
+	"github.com/baton-db/baton/internal/core/node"
+	"github.com/baton-db/baton/internal/db"
+	"github.com/baton-db/baton/internal/db/drivers"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/monitor/hoststat"
+	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/proc"
+)
+
+// databaseHost is the workload of a data node that runs a database server.
+type databaseHost struct {
+	*hostComponents
+	database   db.Server
+	process    *serverProcess
+	observer   *serverObserver
+	channel    *channelManager
+	steps      *stepRunner
+	applier    applierWatch
+	emptyCheck *emptyServerCheck // detects a server without user data
+
+	cloner           *reclone.Cloner
+	errantData       *errant.Manager    // manages errant transactions
+	preheater        *preheat.Preheater // warms up the buffer pool; nil if the server cannot, or in observe mode
+	commitDelay      *commitDelay       // throttles writers before a switchover
+	binlogSender     *binlogfetch.Sender
+	keepaliveMonitor *clientconn.KeepaliveMonitor // checks the clients' TCP keepalive
+
+	wasManagedBefore bool // a previous agent on this host has seen a cluster record
+
+	progress          progressMonitor
+	cpuQueue          hoststat.RunQueue
+	disk              atomic.Pointer[detect.Disk] // latest state of the data directory's disk
+	lastWriteDuration atomic.Int64                // in nanoseconds; 0 if no write probe succeeded in this epoch
+	isScanningBinlog  atomic.Bool                 // see cluster.ServerFact.ScanningBinlog
+	writeTimedOut     atomic.Bool                 // the primary's last write probe got no response
+}
+
+func openDatabaseHost(a *Agent, host *hostComponents) (*databaseHost, error) {
+	h := &databaseHost{hostComponents: host}
+	return h, h.openServer(a)
+}
+
+// localDatabase returns this node's database workload, or an error if the node has none.
+func (a *Agent) localDatabase() (*databaseHost, error) {
+	if h, ok := a.host.workload.(*databaseHost); ok {
+		return h, nil
+	}
+	if a.Config.IsService() {
+		return nil, &api.Error{Status: http.StatusConflict, Message: "cluster " + a.Config.Cluster + " runs a service and has no database",
+			Hint: "use this request with a database cluster"}
+	}
+	return nil, &api.Error{Status: http.StatusConflict, Message: "this node is a witness and has no database server", Hint: "use a data node"}
+}
+
+func (h *databaseHost) openServer(a *Agent) error {
+	c := a.Config
+	own := c.ServerOf(c.Node)
+	passwords := a.activeConfig().passwords
+	driver, err := drivers.ForFlavor(own.Flavor)
+	if err != nil {
+		return fmt.Errorf("server.flavor: %w", err)
+	}
+	nodes := map[netip.AddrPort]cluster.NodeName{}
+	for n, at := range otherServerAddrs(c) {
+		nodes[at] = n
+	}
+	if h.channel, err = newChannelManager(a); err != nil {
+		return err
+	}
+	server, err := driver.Open(db.Config{
+		Socket: own.Socket, ExtraPort: own.ExtraPort, TLS: a.serverTLS(c.Node),
+		Passwords: func() (agent, writer string) {
+			now := a.activeConfig().passwords
+			return now.Agent.Reveal(), now.Writer.Reveal()
+		},
+		Agent:        db.Account{User: own.User, Password: passwords.Agent.Reveal()},
+		Writer:       db.Account{User: own.Writer.User, Password: passwords.Writer.Reveal()},
+		RequiredAcks: c.Durability.Acks, // read only at startup, like all settings that must match on all nodes
+		NodeOf: func(host string, port int) (cluster.NodeName, bool) {
+			if n, named := h.channel.nodeByHostName(host); named {
+				return n, port == c.ServerOf(n).Port
+			}
+			addr, err := netip.ParseAddr(host)
+			n, ok := nodes[netip.AddrPortFrom(addr, uint16(port))]
+			return n, err == nil && ok
+		},
+	})
+	if err != nil {
+		return err
+	}
+	h.database, h.channel.server = server, server
+	h.process = &serverProcess{socket: own.Socket, ports: fenceScope(c).Ports, configuredDataDir: own.DataDir,
+		startCommand: func() []string { return a.activeConfig().config.ServerOf(c.Node).Start },
+		stopCommand:  func() []string { return a.activeConfig().config.ServerOf(c.Node).Stop },
+		mayKill:      func() bool { return a.activeConfig().config.ServerOf(c.Node).KillHung },
+		pollInterval: func() time.Duration { return processPollInterval(a.settings, h.isPrimary(c.Node)) }, log: a.Log,
+		onEvent: func(k proc.Kind) { a.postEvent(func(l *loop) { l.onProcessEvent(k) }) }, onFound: func() { h.observer.observeNow() }}
+
+	h.applier.self, h.applier.wake = c.Node, make(chan struct{}, 1)
+	h.observer = &serverObserver{read: h.readServerState, process: h.process, pid: h.process.pid, interval: a.settings.PollInterval(), progress: &h.progress,
+		hangTimeout: func() time.Duration { return h.hangTimeout(a.activeConfig().settings) }, log: a.Log,
+		report: func(s cluster.ServerFact, began cluster.Instant) {
+			a.postEvent(func(l *loop) { l.onServerState(s, began) })
+		},
+		wake: make(chan struct{}, 1), readSlot: make(chan struct{}, 1),
+		monitor: node.ServerMonitor{ReceiveTimeout: node.ReceiveTimeoutFor(a.settings)}}
+
+	h.commitDelay = openCommitDelay(server, c.StateDir(), a.Log)
+	e := h.executor
+	e.SessionUseMu, e.SessionOpenMu = new(sync.Mutex), new(sync.Mutex)
+	e.Database, e.Process, e.OpenReplica, e.CommitDelay = server, h.process, a.openCandidate, h.commitDelay
+	e.Observe, e.IsServerHung, e.WriteTimedOut = h.observer.observe, h.observer.isServerHung, h.writeTimedOut.Load
+	e.Progress = fenceProgress{&h.progress, h.observer.hangTimeout}
+	e.ReplicationUser, e.Source = own.Replication.User, h.channel.prepareSource
+	h.steps = &stepRunner{
+		Host: e, timeline: a.recorder, process: h.process, startCommand: h.process.startCommand,
+		onRejoinProgress: func(p string) { a.postEvent(func(l *loop) { l.RejoinProgress = p }) },
+	}
+
+	h.openCloner(a, own)
+	h.openPreheater(a)
+	h.emptyCheck = &emptyServerCheck{log: a.Log,
+		canReclone: func() bool { s := a.activeConfig().config.ServerOf(c.Node); return len(s.Start) > 0 && len(s.Stop) > 0 },
+		query:      func(ctx context.Context) (bool, error) { return server.IsEmpty(ctx, own.Replication.User) }}
+	h.keepaliveMonitor = clientconn.NewKeepaliveMonitor(fenceScope(c), func() bool { return h.isPrimary(c.Node) })
+	h.errantData, err = errant.Open(errant.Options{Cluster: c.Cluster, Node: c.Node, Flavor: own.Flavor,
+		BinlogProgram: own.Binlog, AuditDir: c.LostTransactionsDir(), StateDir: c.StateDir(), Database: server, Link: h.cloner.Link, Log: a.Log,
+		MaxSavedLogBytes: func() int64 { return int64(a.activeConfig().config.Rejoin.KeepLog) },
+		AuditWaitTimeout: 30*time.Second + 20*a.settings.PollInterval(),
+		OnAudit: func(errant gtid.Set, lost cluster.ErrantSummary) {
+			a.postEvent(func(l *loop) { l.onAuditResult(errant, lost) })
+		},
+		OnDropped: func(detail string) {
+			a.postEvent(func(l *loop) { l.Conditions.Set(cluster.RecoveryTruncatedBinlog, detail) })
+		}})
+	if err != nil {
+		return err
+	}
+	h.steps.errantData = h.errantData
+	h.steps.gtidHistory = errant.OpenHistoryWatch(c.StateDir(), h.errantData.UnfinishedRewind() != "", a.Log)
+	h.wasManagedBefore = a.state.Epoch != 0
+	h.binlogSender = &binlogfetch.Sender{Flavor: own.Flavor, LastLog: h.errantData.LastLog,
+		Process: h.process, ClusterRecord: h.clusterRecord, Log: a.Log}
+	h.steps.binlogSender = h.binlogSender
+	h.steps.binlogReceiver = &binlogfetch.Receiver{Settings: h.executor.Settings, Observe: h.executor.Observe,
+		InSession: h.executor.InSession, ReportProgress: h.executor.ReportProgress, UsesTLS: h.channel.wasEncrypted, Log: a.Log,
+		OpenStream: func(ctx context.Context, of cluster.NodeName, q binlogfetch.Request) (io.ReadCloser, error) {
+			return a.openPeerStream(ctx, of, binlogfetch.Path, q)
+		}}
+
+	return nil
+}
+
+// openGate returns the firewall gate. A host without nftables relies on read_only instead.
+func (h *databaseHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
+	gate, err := h.openFirewallGate(ctx, a)
+	if errors.Is(err, fence.ErrUnavailable) {
+		a.Log.Error("THIS HOST HAS NO GATE: only read_only and socket destruction block clients, and only while this agent is running", "err", err)
+		return &fallbackGate{}, nil
+	}
+	return gate, err
+}
+
+func (h *databaseHost) attachToLoop(a *Agent, l *loop) {
+	_, l.Host.NoFirewall = h.gate.(*fallbackGate)
+	l.Host.UnfinishedRewind = h.errantData.UnfinishedRewind()
+	l.stepQueues.performStep = h.steps.perform
+	l.errantData = h.errantData
+	l.observeNow, l.preheater = h.observer.observeNow, h.preheater
+	l.Host.UnfinishedReclone = h.cloner.Resume()
+	l.Host.CanStartServer = len(a.Config.ServerOf(a.Config.Node).Start) > 0
+}
+
+func (h *databaseHost) startWorkers(ctx context.Context, a *Agent) {
+	a.startGoroutine(func() { h.process.run(ctx) })
+	a.startGoroutine(func() { h.observer.run(ctx) })
+	a.startGoroutine(func() { h.channel.watchCertificate(ctx) })
+	a.startGoroutine(func() { h.channel.watchDrift(ctx) })
+	a.startGoroutine(func() { h.errantData.Run(ctx, h.observeOnly) })
+	a.startGoroutine(func() { h.steps.gtidHistory.Run(ctx) })
+	a.startGoroutine(func() { h.monitorProgress(ctx, a) })
+	if h.preheater != nil {
+		a.startGoroutine(func() { h.preheater.Run(ctx) })
+	}
+	a.startGoroutine(func() { h.commitDelay.run(ctx) }) // in mode observe, it only restores what an earlier agent changed
+	if !h.observeOnly {                                 // these workers change the server
+		a.startGoroutine(func() { h.runWriteProbes(ctx, a) })
+		a.startGoroutine(func() { h.flushHostCacheForBlockedNodes(ctx, a) })
+		a.startGoroutine(func() { h.watchUnmanagedReplicas(ctx, a) })
+		a.startGoroutine(func() { h.watchBinlogSearch(ctx, a) })
+		a.startGoroutine(func() { newBlockerKiller(h, a).run(ctx) })
+	}
+
+	a.startGoroutine(func() { h.reportApplierProgress(ctx, a) })
+	a.startGoroutine(func() { h.watchDisk(ctx, a) })
+	a.startGoroutine(func() { h.watchPrimaryFitness(ctx, a) })
+	a.startGoroutine(func() { runHealthChecks(ctx, a, healthCheckHost{h, a.Config.Node}) })
+	a.startGoroutine(func() { h.keepaliveMonitor.Run(ctx) })
+}
+
+func (h *databaseHost) registerPeerHandlers(link *peer.Link) {
+	h.cloner.RegisterHandlers(link)
+	h.errantData.RegisterHandlers(link)
+	h.binlogSender.RelayLog = h.currentRelayLogPath
+	h.binlogSender.RegisterHandlers(link)
+	if h.preheater != nil {
+		h.preheater.RegisterHandlers(link)
+	}
+}
+
+func (h *databaseHost) addHostInfo(ctx context.Context, info *convergence.Host) {
+	if limits, err := h.database.ConnectionSettings(ctx); err != nil {
+		info.Missing = append(info.Missing, err.Error())
+	} else {
+		info.ServerLimits = &limits
+	}
+
+	if connected, err := h.keepaliveMonitor.Clients(ctx); err != nil {
+		info.Missing = append(info.Missing, err.Error())
+	} else {
+		info.ClientConnections = &connected
+	}
+}
+
+func (h *databaseHost) close() error { return h.database.Close() }
+
+// openPreheater sets up the component that keeps this server's buffer pool similar to the
+// primary's.
+func (h *databaseHost) openPreheater(a *Agent) {
+	server, can := h.database.(preheat.Server)
+	if !can || h.observeOnly {
+		return
+	}
+	h.preheater = &preheat.Preheater{Self: a.Config.Node, Server: server, Log: a.Log,
+		Config:       func() config.Preheat { return a.activeConfig().config.Preheat },
+		ReportStatus: func(p string) { a.postEvent(func(l *loop) { l.PreheatResult = p }) },
+		RequestPages: func(ctx context.Context, n cluster.NodeName) (io.ReadCloser, error) {
+			return a.openPeerStream(ctx, n, preheat.Path, nil)
+		}}
+}
+
+// readServerState observes the server and adds the state that the server itself cannot report.
+func (h *databaseHost) readServerState(ctx context.Context) (cluster.ServerFact, string, error) {
+	r := h.clusterRecord()
+	o, err := h.steps.gtidHistory.Observe(ctx, h.database.Observe, r, !h.observeOnly && (h.wasManagedBefore || r.Epoch != 0))
+	if o.IncompleteReason != "" && o.Server.Replica.Error == "" {
+		o.Server.Replica.Error = o.IncompleteReason
+	}
+	if err == nil {
+		o.Server.Connection = h.channel.observe(o.Server)
+		o.Server.ScanningBinlog = h.isScanningBinlog.Load()
+		h.binlogSender.ObserveServer(o.Server)
+		h.applier.addApplierState(&o.Server, r, clock.Now())
+		o.Server.Empty = h.emptyCheck.isEmpty(ctx, o.Server)
+	}
+	if no, refused := errors.AsType[*flavor.UnsupportedError](err); refused && !h.observeOnly {
+		// The server is not supported. After a host boot, the agent starts before the server, so it
+		// finds that out only now. The agent exits, because it would otherwise treat the server as
+		// hung and kill it.
+		h.stopAgent(no)
+	}
+	return o.Server, o.ReceiveToken, err
+}
+
+// prepareGateRemoval reports whether the server cannot accept writes even without the firewall
+// gate: it is read-only right now, or it has no process.
+func (h *databaseHost) prepareGateRemoval(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	o, err := h.database.Observe(ctx)
+	if err == nil {
+		return o.Server.ReadOnly
+	}
+	_, listens := h.process.find(ctx)
+	return !listens && h.process.Gone()
+}

@@ -1,0 +1,143 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/baton-db/baton/internal/agent/servicecheck"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/coord/peer"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/convergence"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+)
+
+// serviceHost is the workload of a node that runs a service. Baton only observes the service, and
+// never starts, stops or kills it.
+//
+// The firewall gate and the connection resets cover the service's ports on the VIPs. Without a VIP
+// they cover nothing: every node answers on its own address, and only the endpoints move.
+type serviceHost struct {
+	*hostComponents
+	scope fence.Scope
+}
+
+func openServiceHost(a *Agent, host *hostComponents) *serviceHost {
+	h := &serviceHost{hostComponents: host, scope: fenceScope(a.Config)}
+	if !h.hasVIPs() {
+		h.executor.Sockets = noSockets{} // a scope without addresses would cover all of them
+		return h
+	}
+	h.executor.CountActiveConns = func(ctx context.Context, period time.Duration) (int, error) {
+		return fence.CountActiveConns(ctx, h.scope, period)
+	}
+	return h
+}
+
+func (h *serviceHost) hasVIPs() bool { return len(h.scope.Only) > 0 }
+
+// openGate returns the firewall gate. A host without nftables is refused: if its agent died, it
+// would answer on the VIP for up to two seconds after another node has taken over.
+func (h *serviceHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
+	if !h.hasVIPs() {
+		return &fallbackGate{}, nil
+	}
+	gate, err := h.openFirewallGate(ctx, a)
+	if errors.Is(err, fence.ErrUnavailable) {
+		return nil, fmt.Errorf("a service with a VIP needs nftables, or two nodes could answer on the VIP; "+
+			"load the kernel module nf_tables, and give the agent CAP_NET_ADMIN: %w", err)
+	}
+	return gate, err
+}
+
+func (h *serviceHost) attachToLoop(a *Agent, l *loop) {
+	l.stepQueues.performStep = h.executor.Perform
+	l.UpdateServiceChecks(servicecheck.PendingResults(a.currentConfig().LocalServiceChecks()))
+
+	// The first state that this node publishes must show whether it has the VIPs.
+	h.vip = adoptableVIPs{Addresses: h.vip, onHost: observedVIPs{configuredVIPs: h.scope.Only}, record: h.clusterRecord}
+	if bound, muted, err := h.vip.Observe(context.Background()); err == nil {
+		l.UpdateAddresses(bound, muted)
+	}
+}
+
+func (h *serviceHost) startWorkers(ctx context.Context, a *Agent) {
+	a.startGoroutine(func() { h.watchListeners(ctx, a) })
+	a.startGoroutine(func() {
+		servicecheck.RunChecks(ctx, servicecheck.CheckOptions{Node: a.Config.Node, Log: a.Log,
+			Config: func() ([]config.ServiceCheck, map[string]config.Secret) {
+				active := a.activeConfig()
+				return active.config.LocalServiceChecks(), active.passwords.Prometheus
+			},
+			Report: func(all []cluster.CheckResult) { a.postEvent(func(l *loop) { l.UpdateServiceChecks(all) }) }})
+	})
+	a.startGoroutine(func() { runHealthChecks(ctx, a, serviceHealthCheckHost{}) })
+}
+
+// watchListeners reports to the main loop on which ports the service listens for clients.
+func (h *serviceHost) watchListeners(ctx context.Context, a *Agent) {
+	addresses := h.scope.Only
+	if !h.hasVIPs() {
+		addresses = []netip.Addr{a.Config.Self().Address}
+	}
+	servicecheck.WatchListeners(ctx, servicecheck.ListenerOptions{Ports: h.scope.Ports, Addresses: addresses, Log: a.Log,
+		IsActive: func() bool { return h.clusterRecord().Primary == a.Config.Node },
+		Report:   func(listening []uint16) { a.postEvent(func(l *loop) { l.onServicePorts(h.scope.Ports, listening) }) }})
+}
+
+// onServicePorts handles a change of the ports on which the service listens.
+func (l *loop) onServicePorts(ports, listening []uint16) {
+	wasUp := l.Server.State == cluster.ServerUp
+	l.UpdateServicePorts(ports, listening)
+	if wasUp && l.Server.State != cluster.ServerUp && l.Cache.Record.Primary == l.Self {
+		l.timeline.RecordInstantStep(timeline.StepDetectFailure, timeline.OutcomeOK, l.LocalFact().Service.DescribeClosedPorts())
+	}
+}
+
+// registerPeerHandlers registers nothing, because the nodes of a service exchange no data.
+func (h *serviceHost) registerPeerHandlers(*peer.Link) {}
+
+// addHostInfo adds nothing, because the connection limits of a service are not known.
+func (h *serviceHost) addHostInfo(context.Context, *convergence.Host) {}
+
+// prepareGateRemoval resets the clients and removes the VIPs. It reports whether no VIP is left on
+// this host, because the service would answer on it without the firewall gate.
+func (h *serviceHost) prepareGateRemoval(ctx context.Context) bool {
+	if h.writerVIPs == nil {
+		return false
+	}
+	_, _ = h.executor.Sockets.DestroyClients(ctx) // the resets only spare the clients a timeout
+	if err := h.writerVIPs.Drop(ctx); err != nil {
+		return false
+	}
+	left, _, err := observedVIPs{configuredVIPs: h.scope.Only}.Observe(ctx)
+	return err == nil && len(left) == 0
+}
+
+func (h *serviceHost) close() error { return nil }
+
+// adoptableVIPs also reports the VIPs that another program, such as keepalived, has bound on this
+// host, until there is a cluster record. The node that has them becomes the first active node.
+type adoptableVIPs struct {
+	Addresses
+	onHost Addresses
+	record func() cluster.Record
+}
+
+func (v adoptableVIPs) Observe(ctx context.Context) (bound []string, muted bool, err error) {
+	bound, muted, err = v.Addresses.Observe(ctx)
+	if err == nil && len(bound) == 0 && v.record().Epoch == 0 {
+		return v.onHost.Observe(ctx)
+	}
+	return bound, muted, err
+}
+
+// noSockets implements executor.Sockets for a host whose client connections are left alone.
+type noSockets struct{}
+
+func (noSockets) DestroyClients(context.Context) (int, error)   { return 0, nil }
+func (noSockets) CountUnreadConns(context.Context) (int, error) { return 0, nil }

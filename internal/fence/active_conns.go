@@ -1,0 +1,21 @@
+package fence
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// CountActiveConns counts the client connections that were opened or received data within the last
+// period. It works in the network namespace of the calling thread.
+func CountActiveConns(ctx context.Context, scope Scope, period time.Duration) (n int, err error) {
+	err = forEachClient(ctx, scope, true, func(s diagSocket) {
+		if s.sinceLastData() < period {
+			n++
+		}
+	})
+	if err != nil {
+		return 0, fmt.Errorf("count the active connections on ports %v: %w", scope.Ports, err)
+	}
+	return n, nil
+}
