@@ -29,7 +29,7 @@ func agentProcessName(node string) string { return node + "-agent" }
 // Agents controls the Baton agents of a lab, or the keepalived processes that replace them.
 type Agents struct {
 	labEnv
-	servers   *Servers
+	program   protectedProgram
 	vips      *VIPs
 	store     *Store
 	endpoints *Endpoints
@@ -145,19 +145,12 @@ func (a *Agents) latestStatus(ctx context.Context) (api.Status, error) {
 // Primary returns the node that clients are routed to.
 func (a *Agents) Primary(ctx context.Context) (string, error) {
 	if a.Manager == ManagerKeepalived {
-		holders, err := a.vips.HoldersOf(ctx, a.WriterVIPs()[0])
-		if err == nil && len(holders) != 1 {
-			err = fmt.Errorf("expected exactly one node with the VIP, found %v", holders)
-		}
-		if err != nil {
-			return "", err
-		}
-		return holders[0], nil
+		return a.vips.onlyHolder(ctx)
 	}
 
 	if a.Manager == ManagerNone || !slices.ContainsFunc(a.Nodes(),
 		func(n string) bool { return a.modeOf(n) == cluster.ModeActive }) {
-		return a.servers.WritablePrimary(ctx)
+		return a.program.findPrimary(ctx)
 	}
 	st, err := a.latestStatus(ctx)
 	if err == nil && st.Primary == "" {

@@ -10,7 +10,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/baton-db/baton/internal/coord/pki"
-	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/test/lab/network"
 )
 
@@ -19,7 +18,7 @@ type configSection = map[string]any
 
 // buildConfig returns the agent configuration of a node. The hosts of a lab share one file system,
 // so each node has its own paths, unlike on real hosts.
-func (a *Agents) buildConfig(node string) configSection {
+func (a *Agents) buildConfig(node string) (configSection, error) {
 	var nodes, addresses []configSection
 	for _, n := range a.Nodes() {
 		entry := configSection{"name": n, "role": "data", "address": a.address(n)}
@@ -40,8 +39,7 @@ func (a *Agents) buildConfig(node string) configSection {
 		addresses = append(addresses, virtual)
 	}
 
-	password := func(name string) string { return a.path("secrets", name+".password") }
-	storeSection := configSection{"peer_port": PeerPort}
+	storeSection := configSection{"peer_port": a.agentPort(PeerPort)}
 	if a.Store == StoreExternal {
 		storeSection = configSection{"endpoints": a.storeEndpoints(), "tls": a.storeTLS()}
 	}
@@ -49,54 +47,24 @@ func (a *Agents) buildConfig(node string) configSection {
 	if a.ClientNet {
 		detection["track"] = []configSection{{"interface": "eth1", "gateway": "10.77.2.1"}}
 	}
-	durability := configSection{}
-	if a.Async {
-		durability["mode"] = string(cluster.Async)
-		if a.BackFill != "" {
-			durability["back_fill"] = a.BackFill
-		}
-	}
-
-	server := configSection{
-		"flavor": a.Flavor, "port": Port, "socket": a.serverSocket(node),
-		"binlog_program": a.serverTool(a.dialect().binlog),
-		"user":           agentUser, "password_file": password("agent"),
-		"replication": configSection{"user": replicationUser, "password_file": password("repl")},
-		"probe":       configSection{"user": probeUser, "password_file": password("probe")},
-		"start":       []string{a.Binary, "lab", "server", "start", node, "--dir", a.Dir, "--name", a.Name},
-		"stop":        []string{a.Binary, "lab", "server", "stop", node, "--dir", a.Dir, "--name", a.Name},
-		"datadir":     a.dataDir(node),
-		"program":     []string{a.Program, "--defaults-file=" + a.path(node, "my.cnf")},
-	}
-
-	if a.Hardened {
-		replication := server["replication"].(configSection)
-		replication["tls"], replication["ca"] = true, a.ServerCA()
-	}
 
 	config := configSection{
-		"node": node, "cluster": clusterName, "profile": a.Profile, "mode": string(a.modeOf(node)),
+		"node": node, "cluster": a.ClusterName(), "profile": a.Profile, "mode": string(a.modeOf(node)),
 		"data_dir": a.path(node, "state"), "run_dir": filepath.Dir(a.ControlSocket(node)),
 		"nodes": nodes, "addresses": addresses, "endpoints": a.endpointsConfig(),
-		"store": storeSection, "peer": configSection{"port": LinkPort},
+		"store": storeSection, "peer": configSection{"port": a.agentPort(LinkPort)},
 		"tls": configSection{"ca": a.path("tls", "ca.crt"), "cert": a.path("tls", node+".crt"),
 			"key": a.path("tls", node+".key")},
-		"server":     server,
-		"detection":  detection,
-		"durability": durability,
-		"log":        configSection{"level": "debug"},
-		"drills":     true,
-		"http":       configSection{"listen": []string{fmt.Sprintf("%s:%d", a.address(node), HTTPPort)}},
+		"detection": detection,
+		"log":       configSection{"level": "debug"},
+		"drills":    true,
+		"http":      configSection{"listen": []string{fmt.Sprintf("%s:%d", a.address(node), a.agentPort(HTTPPort))}},
 	}
 
+	if err := a.program.configureAgent(node, config); err != nil {
+		return nil, err
+	}
 	if !a.Defaults {
-		server["extra_port"] = Port + 1
-		// Each test decides how to handle a diverged server.
-		rejoin := configSection{"acknowledged": "hold", "unacknowledged": "hold"}
-		if a.Rewind {
-			rejoin["unacknowledged"] = "rewind"
-		}
-		config["rejoin"] = rejoin
 		// Disable the failover rate limits, because a benchmark injects faults repeatedly.
 		config["automation"] = configSection{"cool_down": "0s", "max_per_hour": 0}
 	}
@@ -108,7 +76,7 @@ func (a *Agents) buildConfig(node string) configSection {
 	for _, block := range a.OmitSections {
 		delete(config, block)
 	}
-	return config
+	return config, nil
 }
 
 // readerMaxLag is the maximum replication lag of a replica that serves readers.
@@ -135,7 +103,11 @@ func (a *Agents) endpointsConfig() []configSection {
 }
 
 func (a *Agents) writeConfig(node string) error {
-	b, err := yaml.Marshal(a.buildConfig(node))
+	config, err := a.buildConfig(node)
+	if err != nil {
+		return err
+	}
+	b, err := yaml.Marshal(config)
 	if err != nil {
 		return fmt.Errorf("write the configuration of %s: %w", node, err)
 	}
@@ -161,7 +133,7 @@ func (a *Agents) writeCertificates() error {
 	if a.CertificateValidity > 0 {
 		now = now.Add(a.CertificateValidity - pki.CertLifetime) // backdate the certificates so that they expire early
 	}
-	authority, err := pki.NewAuthority(clusterName, now)
+	authority, err := pki.NewAuthority(a.ClusterName(), now)
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func (a *Agents) writeKeepalivedFiles(node string) error {
 
 func (l *Lab) setUpKeepalived(ctx context.Context) error {
 	for _, n := range l.DataNodes() {
-		if err := l.Agents.writeKeepalivedFiles(n); err != nil {
+		if err := l.program.configureKeepalived(n); err != nil {
 			return err
 		}
 		if err := l.Agents.Start(ctx, n); err != nil {
@@ -124,7 +124,7 @@ func (l *Lab) recreateDataNodes(ctx context.Context) error {
 			return ForEachParallel(l.DataNodes(), func(n string) error { return l.Power.powerOff(ctx, n) })
 		},
 		func() error {
-			return ForEachParallel(l.DataNodes(), func(n string) error { return l.Power.addHost(ctx, n) })
+			return ForEachParallel(l.DataNodes(), func(n string) error { return l.addHost(ctx, n) })
 		},
 		func() error { return l.resetAndStartServers(ctx) },
 		func() error { return l.setUpKeepalived(ctx) },

@@ -22,7 +22,9 @@ func CheckRequirements(o Options) error {
 		missing = append(missing, errors.New("a lab creates network namespaces: run this command as root"))
 	}
 	needs := []requirement{{file: "ip", debianPackage: "iproute2"}, {file: "nft", debianPackage: "nftables"}}
-	if server, _, err := serverbin.Find(o.Flavor); err != nil {
+	if o.Service != nil {
+		needs = append(needs, requirement{file: o.Service.Program, debianPackage: o.Service.Program})
+	} else if server, _, err := serverbin.Find(o.Flavor); err != nil {
 		missing = append(missing, err)
 	} else if o.Flavor == flavor.MariaDB {
 		needs = append(needs, requirement{file: serverbin.ToolPath(server, "mariadb-install-db"), debianPackage: "mariadb-server"})

@@ -23,19 +23,10 @@ const (
 // fault. It then waits until the lab is steady again and evaluates what the clients observed. An
 // empty target selects the fault's default target.
 func (l *Lab) RunDrill(ctx context.Context, f Fault, target string, o load.Options) (Verdict, error) {
-	if err := l.WaitSteady(ctx); err != nil {
-		return Verdict{}, fmt.Errorf("before injecting %s: %w", f.Name, err)
-	}
-	primary, err := l.Agents.Primary(ctx)
+	primary, target, err := l.prepareDrill(ctx, f, target)
 	if err != nil {
 		return Verdict{}, err
 	}
-	if target == "" {
-		if target, err = l.Faults.DefaultTarget(ctx, f); err != nil {
-			return Verdict{}, err
-		}
-	}
-
 	c, err := l.Load.Start(ctx, o)
 	if err != nil {
 		return Verdict{}, err
@@ -56,6 +47,19 @@ func (l *Lab) RunDrill(ctx context.Context, f Fault, target string, o load.Optio
 	v, err := l.Load.Evaluate(ctx, j, span, MinEpochDuration)
 	v.began = began
 	return v, err
+}
+
+// prepareDrill waits until the lab is steady. It returns the primary, and the fault's default
+// target if the given target is empty.
+func (l *Lab) prepareDrill(ctx context.Context, f Fault, given string) (primary, target string, err error) {
+	if err := l.WaitSteady(ctx); err != nil {
+		return "", "", fmt.Errorf("before injecting %s: %w", f.Name, err)
+	}
+	if primary, err = l.Agents.Primary(ctx); err != nil || given != "" {
+		return primary, given, err
+	}
+	target, err = l.Faults.DefaultTarget(ctx, f)
+	return primary, target, err
 }
 
 // injectAndHeal runs the part of a drill during which the clients write.

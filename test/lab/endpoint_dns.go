@@ -24,7 +24,8 @@ type dnsEndpoints struct{ *Endpoints }
 func (s dnsEndpoints) dynamicUpdateEndpoint() Endpoint {
 	r := Endpoint{
 		Name: "dns", Help: "a DNS name in a BIND zone, updated with RFC 2136; clients query Unbound",
-		requirements: []requirement{{file: "named", debianPackage: "bind9"}, {file: "unbound", debianPackage: "unbound"}},
+		supportsService: true,
+		requirements:    []requirement{{file: "named", debianPackage: "bind9"}, {file: "unbound", debianPackage: "unbound"}},
 		writeFiles: func() error {
 			return writeFile(s.path("secrets", "tsig.secret"), []byte(s.tsigSecret()+"\n"), 0o600)
 		},

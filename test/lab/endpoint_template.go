@@ -15,7 +15,7 @@ import (
 func (e *Endpoints) templateEndpoint() Endpoint {
 	return Endpoint{
 		Name: "template", Help: "a file on the witness host that the agent renders from a template and reloads with a command",
-		needsWitness: true,
+		needsWitness: true, supportsService: true,
 		configEntry: func() configSection {
 			return configSection{"nodes": []string{witnessName}, "template": configSection{
 				"file": e.renderedFile(), "source": e.path("secrets", "primary.tmpl"),

@@ -25,12 +25,13 @@ type Endpoint struct {
 
 	// replaces names the endpoint that this one is an alternative to. A lab cannot have both, and
 	// "all" selects the other one.
-	replaces     string
-	optional     bool // excluded from "all" because its software is not available everywhere
-	requirements []requirement
-	needsWitness bool // part of the endpoint runs on the witness host
-	needsRouter  bool // the endpoint's clients are behind the router
-	needsUplinks bool // all nodes, including the witness, need a second network interface
+	replaces        string
+	optional        bool // excluded from "all" because its software is not available everywhere
+	requirements    []requirement
+	supportsService bool // a service lab can have the endpoint
+	needsWitness    bool // part of the endpoint runs on the witness host
+	needsRouter     bool // the endpoint's clients are behind the router
+	needsUplinks    bool // all nodes, including the witness, need a second network interface
 	// ipCommands returns the ip(8) commands to run when a host starts. It may be nil.
 	ipCommands func(host string) []string
 	// sysctls returns the kernel settings for a host, such as a.b=1. It may be nil.

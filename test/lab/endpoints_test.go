@@ -77,7 +77,11 @@ func TestAgentConfig_ValidForEveryEndpoint(t *testing.T) {
 			}
 			o.Dir = dir
 			l := newLab(&Layout{Options: o, Secrets: newSecrets()})
-			b, err := yaml.Marshal(l.Agents.buildConfig("db1"))
+			built, err := l.Agents.buildConfig("db1")
+			if err != nil {
+				t.Fatal(err)
+			}
+			b, err := yaml.Marshal(built)
 			if err != nil {
 				t.Fatal(err)
 			}

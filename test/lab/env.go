@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -24,11 +25,19 @@ func (g labEnv) start(host, name, log string, args []string, env ...string) (pro
 		Log: g.path(host, log), Args: args, Env: env})
 }
 
+// StartOnHost starts an additional program on a host, with its output in NAME.log. Down and a power
+// failure of the host kill it.
+func (l *Lab) StartOnHost(host, name string, args ...string) (process.Process, error) {
+	return labEnv{l.Layout, l.Network}.start(host, host+"-"+name, name+".log", args)
+}
+
+var errNotRunning = errors.New("not running")
+
 // runningProcess returns the named process, or an error if it is not running.
 func (g labEnv) runningProcess(name string) (process.Process, error) {
 	p, ok := process.Lookup(g.Dir, name)
 	if !ok || !p.IsAlive() {
-		return p, fmt.Errorf("%s is not running", name)
+		return p, fmt.Errorf("%s is %w", name, errNotRunning)
 	}
 	return p, nil
 }

@@ -29,6 +29,8 @@ type Fault struct {
 	NeedsSites bool
 	// NeedsDisks is true if the fault requires a lab whose servers have dedicated disks.
 	NeedsDisks bool
+	// NeedsDatabase and NeedsService are true if the fault applies only to that kind of lab.
+	NeedsDatabase, NeedsService bool
 	// Cgroup is the cgroup controller that the fault requires, if any.
 	Cgroup string
 
@@ -43,7 +45,9 @@ type hostAction func(ctx context.Context, host string) error
 // Faults injects faults by name and records which of them still need to be healed.
 type Faults struct {
 	labEnv
+	program  protectedProgram
 	servers  *Servers
+	service  *Service
 	data     *DataDirs
 	sessions *Sessions
 	store    *Store
@@ -65,20 +69,20 @@ func AllFaults() []Fault {
 func (fs *Faults) supported() []Fault {
 	const memory, cpu = "memory", "cpu"
 	return []Fault{
-		{Name: "crash", MovesPrimary: true, Help: "the server is killed; its host keeps running",
-			inject: fs.signalAction(serverProcessName, unix.SIGKILL), heal: fs.servers.Start},
+		{Name: "crash", MovesPrimary: true, Help: "the server or service is killed; its host keeps running",
+			inject: fs.signalServer(unix.SIGKILL), heal: fs.program.Start},
 		{Name: "power", MovesPrimary: true, Help: "the host loses power without closing its connections",
 			inject: fs.power.powerOff, heal: fs.power.powerOn},
 		{Name: "site", MovesPrimary: true, NeedsSites: true, Help: "all hosts in the node's site lose power at the same time",
 			inject: fs.power.powerOffSite, heal: fs.power.powerOnSite},
 		{Name: "link", MovesPrimary: true, Help: "the host's switch port goes down; the host detects the loss of carrier",
 			inject: fs.portAction(fs.net.SetPort, false), heal: fs.portAction(fs.net.SetPort, true)},
-		{Name: "freeze", MovesPrimary: true, Help: "the server hangs (SIGSTOP); it still accepts connections",
-			inject: fs.signalAction(serverProcessName, unix.SIGSTOP), heal: fs.thawServer},
+		{Name: "freeze", MovesPrimary: true, Help: "the server or service hangs (SIGSTOP); it still accepts connections",
+			inject: fs.signalServer(unix.SIGSTOP), heal: fs.thawServer},
 		{Name: "agent-kill", MovesPrimary: true, Help: "the agent is killed; the server keeps running",
 			inject: fs.killAgent, heal: fs.agents.Start},
 		{Name: "agent-freeze", MovesPrimary: true, Help: "the agent hangs (SIGSTOP)",
-			inject: fs.signalAction(agentProcessName, unix.SIGSTOP), heal: fs.signalAction(agentProcessName, unix.SIGCONT)},
+			inject: fs.signalAgent(unix.SIGSTOP), heal: fs.signalAgent(unix.SIGCONT)},
 		{Name: "clients-link", MovesPrimary: true, NeedsClientNet: true,
 			Help:   "the host's port in the client network goes down; the node network still works",
 			inject: fs.portAction(fs.net.SetClientPort, false), heal: fs.portAction(fs.net.SetClientPort, true)},
@@ -98,17 +102,18 @@ func (fs *Faults) supported() []Fault {
 			inject: fs.dropPackets(fs.splitNetwork), heal: fs.restoreNetwork},
 		{Name: "store-loss", Help: "the store members cannot reach each other; agents, servers and clients still can",
 			inject: fs.dropPackets(func(string) network.DropRules {
-				return network.DropTCPPort(PeerPort).And(network.DropTCPPort(externalPeerPort))
+				return network.DropTCPPort(fs.agentPort(PeerPort)).And(network.DropTCPPort(externalPeerPort))
 			}), heal: fs.restoreNetwork},
 		{Name: "agents-apart", BlocksWrites: true, Help: "neither store members nor agents can reach each other; servers and clients still can",
 			inject: fs.dropPackets(func(string) network.DropRules {
-				return network.DropTCPPort(PeerPort).And(network.DropTCPPort(externalPeerPort)).And(network.DropTCPPort(LinkPort))
+				return network.DropTCPPort(fs.agentPort(PeerPort)).And(network.DropTCPPort(externalPeerPort)).
+					And(network.DropTCPPort(fs.agentPort(LinkPort)))
 			}), heal: fs.restoreNetwork},
 		{Name: "store-leader", Help: "the host of the store leader, which is not the primary, loses power",
 			inject: fs.cutPowerOfStoreLeader, heal: fs.power.powerOn},
 		{Name: "store-garbage", Help: "the facts, views and lease in the store are overwritten with invalid data",
 			inject: fs.store.writeGarbage, heal: fs.store.removeGarbage},
-		{Name: "replica-restart", MovesPrimary: true, Help: "the server is killed, and a replica's server is restarted during the election",
+		{Name: "replica-restart", NeedsDatabase: true, MovesPrimary: true, Help: "the server is killed, and a replica's server is restarted during the election",
 			inject: fs.killAndRestartReplica, heal: fs.servers.Start},
 		{Name: "duplicate", Help: "the VIPs are also added manually to a replica's host; its agent removes them",
 			inject: fs.vips.addTo, heal: fs.vips.removeFrom},
@@ -117,34 +122,34 @@ func (fs *Faults) supported() []Fault {
 
 		// The following faults leave the server running but unusable, or only make it appear
 		// unusable.
-		{Name: "disk-full", MovesPrimary: true, NeedsDisks: true, Help: "the server's data disk is full",
+		{Name: "disk-full", NeedsDatabase: true, MovesPrimary: true, NeedsDisks: true, Help: "the server's data disk is full",
 			inject: func(_ context.Context, h string) error { return fs.disk(h).Fill() },
 			heal: func(ctx context.Context, h string) error {
 				return errors.Join(fs.disk(h).FreeSpace(), fs.servers.Start(ctx, h))
 			}},
-		{Name: "disk-read-only", MovesPrimary: true, NeedsDisks: true,
+		{Name: "disk-read-only", NeedsDatabase: true, MovesPrimary: true, NeedsDisks: true,
 			Help:   "the kernel detects an error on the server's data disk and remounts it read-only",
 			inject: func(_ context.Context, h string) error { return fs.disk(h).InjectError() }, heal: fs.data.repairDisk},
-		{Name: "disk-stall", MovesPrimary: true, NeedsDisks: true,
+		{Name: "disk-stall", NeedsDatabase: true, MovesPrimary: true, NeedsDisks: true,
 			Help:   "writes to the server's data disk hang (fsfreeze)",
 			inject: func(_ context.Context, h string) error { return fs.disk(h).Stall() },
 			heal: func(ctx context.Context, h string) error {
 				return errors.Join(fs.disk(h).Resume(), fs.servers.Start(ctx, h))
 			}},
-		{Name: "out-of-memory", MovesPrimary: true, Cgroup: memory,
+		{Name: "out-of-memory", NeedsDatabase: true, MovesPrimary: true, Cgroup: memory,
 			Help:   "the OOM killer kills the server (cgroup memory limit)",
 			inject: fs.triggerOOMKill, heal: func(ctx context.Context, h string) error {
 				return errors.Join(fs.cgroup(memory, h).remove(ctx), fs.servers.Start(ctx, h))
 			}},
-		{Name: "backup-lock", BlocksWrites: true, Help: "a backup holds FLUSH TABLES WITH READ LOCK",
+		{Name: "backup-lock", NeedsDatabase: true, BlocksWrites: true, Help: "a backup holds FLUSH TABLES WITH READ LOCK",
 			inject: fs.sessions.holdAction(HoldReadLock), heal: fs.sessions.release},
-		{Name: "metadata-lock", BlocksWrites: true, Help: "all writes wait for LOCK TABLES, which waits for an idle open transaction",
+		{Name: "metadata-lock", NeedsDatabase: true, BlocksWrites: true, Help: "all writes wait for LOCK TABLES, which waits for an idle open transaction",
 			inject: fs.sessions.holdAction(HoldMetadataLock), heal: fs.sessions.release},
-		{Name: "connections", Help: "a client uses up all remaining connections of the server",
+		{Name: "connections", NeedsDatabase: true, Help: "a client uses up all remaining connections of the server",
 			inject: fs.sessions.holdAction(HoldConnections), heal: fs.sessions.release},
 		{Name: "busy", Help: "other processes saturate the host's CPUs",
 			inject: fs.startCPUHogs, heal: fs.stopCPUHogs},
-		{Name: "throttle", Cgroup: cpu, Help: "the server is limited to a tenth of one CPU (cgroup limit)",
+		{Name: "throttle", NeedsDatabase: true, Cgroup: cpu, Help: "the server is limited to a tenth of one CPU (cgroup limit)",
 			inject: fs.throttleCPU, heal: func(ctx context.Context, h string) error { return fs.cgroup(cpu, h).remove(ctx) }},
 		{Name: "blip", Help: "the host's switch port goes down for a fifth of the lease duration",
 			inject: fs.injectBlip, heal: fs.portAction(fs.net.SetPort, true)},
@@ -157,7 +162,18 @@ func (fs *Faults) supported() []Fault {
 			inject: fs.dropPackets(func(h string) network.DropRules {
 				return network.DropBetween([]string{h}, []string{fs.dataNodeAfter(h)})
 			}), heal: fs.restoreNetwork},
+
+		{Name: "health", NeedsService: true, MovesPrimary: true, Help: "the service's health page returns 503; its other pages still work",
+			inject: func(ctx context.Context, h string) error { return fs.service.SetHealthy(ctx, h, false) },
+			heal:   func(ctx context.Context, h string) error { return fs.service.SetHealthy(ctx, h, true) }},
+		{Name: "reload", NeedsService: true, Help: "not a fault: the service reloads its configuration",
+			inject: fs.service.Reload, heal: func(context.Context, string) error { return nil }},
 	}
+}
+
+// Applicable returns the faults that this lab supports.
+func (fs *Faults) Applicable() []Fault {
+	return slices.DeleteFunc(AllFaults(), func(f Fault) bool { return fs.checkApplicable(f) != nil })
 }
 
 // FaultByName returns the named fault. If the name is unknown, the error lists all faults.
@@ -217,11 +233,13 @@ func (fs *Faults) DefaultTarget(ctx context.Context, f Fault) (string, error) {
 	return fs.agents.Primary(ctx)
 }
 
-// Validate returns an error if the fault cannot be injected on the target now.
-func (fs *Faults) Validate(f Fault, target string) error {
-	switch all := append(fs.Nodes(), fs.StoreHosts()...); {
-	case !slices.Contains(all, target):
-		return fmt.Errorf("cannot inject %s: unknown node %q; use one of %s", f.Name, target, strings.Join(all, ", "))
+// checkApplicable returns an error if this lab lacks something that the fault needs.
+func (fs *Faults) checkApplicable(f Fault) error {
+	switch {
+	case f.NeedsDatabase && fs.Service != nil:
+		return fmt.Errorf("%s needs a database lab: `baton lab up` without --service", f.Name)
+	case f.NeedsService && fs.Service == nil:
+		return fmt.Errorf("%s needs a service lab: `baton lab up --service haproxy`", f.Name)
 	case f.NeedsClientNet && !fs.ClientNet:
 		return fmt.Errorf("%s needs a separate client network: `baton lab up --client-net`", f.Name)
 	case f.NeedsSites && len(fs.Sites) == 0:
@@ -235,7 +253,20 @@ func (fs *Faults) Validate(f Fault, target string) error {
 			return fmt.Errorf("%s: %w", f.Name, err)
 		}
 	}
+	return nil
+}
 
+// Validate returns an error if the fault cannot be injected on the target now.
+func (fs *Faults) Validate(f Fault, target string) error {
+	if all := append(fs.Nodes(), fs.StoreHosts()...); !slices.Contains(all, target) {
+		return fmt.Errorf("cannot inject %s: unknown node %q; use one of %s", f.Name, target, strings.Join(all, ", "))
+	}
+	if f.NeedsService && fs.Service != nil && !slices.Contains(fs.DataNodes(), target) {
+		return fmt.Errorf("cannot inject %s: %s does not run the service; use one of %s", f.Name, target, strings.Join(fs.DataNodes(), ", "))
+	}
+	if err := fs.checkApplicable(f); err != nil {
+		return err
+	}
 	broken, err := fs.Active()
 	if err != nil {
 		return err
@@ -326,7 +357,7 @@ func isolateHost(host string) network.DropRules {
 // splitNetwork partitions the host and the second client host from all other hosts.
 func (fs *Faults) splitNetwork(host string) network.DropRules {
 	rest := append(append(fs.nodesExcept(host), fs.StoreHosts()...), "cl")
-	for _, h := range fs.endpointHosts() {
+	for _, h := range append(fs.endpointHosts(), fs.ExtraHosts...) {
 		rest = append(rest, h.Name)
 	}
 	if fs.Routed {

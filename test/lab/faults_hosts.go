@@ -9,23 +9,25 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/coord/store"
-	"github.com/baton-db/baton/test/lab/process"
 )
 
-// signalAction returns an action that sends a signal to a host's server or agent. The process must
-// be running.
-func (fs *Faults) signalAction(name func(host string) string, sig unix.Signal) hostAction {
-	return func(_ context.Context, host string) error { return fs.signal(name(host), sig) }
+// signalServer returns an action that sends a signal to a host's server, which must be running.
+func (fs *Faults) signalServer(sig unix.Signal) hostAction {
+	return func(ctx context.Context, host string) error { return fs.program.sendSignal(ctx, host, sig) }
+}
+
+// signalAgent returns an action that sends a signal to a host's agent, which must be running.
+func (fs *Faults) signalAgent(sig unix.Signal) hostAction {
+	return func(_ context.Context, host string) error { return fs.signal(agentProcessName(host), sig) }
 }
 
 // thawServer resumes a frozen server. If the server was killed while it was frozen, which can
 // happen to a hung server, thawServer starts it again.
 func (fs *Faults) thawServer(ctx context.Context, host string) error {
-	p, _ := process.Lookup(fs.Dir, serverProcessName(host))
-	if err := p.Signal(unix.SIGCONT); err != nil {
+	if err := fs.program.sendSignal(ctx, host, unix.SIGCONT); IgnoreError(errNotRunning, err) != nil {
 		return err
 	}
-	return fs.servers.Start(ctx, host)
+	return fs.program.Start(ctx, host)
 }
 
 // killAgent kills the agent and waits until it has exited. Otherwise a following Start could

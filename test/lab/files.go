@@ -19,12 +19,15 @@ func (l *Layout) path(elements ...string) string {
 	return filepath.Join(append([]string{l.Dir}, elements...)...)
 }
 
+// HostDir returns the directory that holds a host's files and logs.
+func (l *Layout) HostDir(host string) string { return l.path(host) }
+
 // ConfigFile returns the path of the configuration file of the node's agent.
 func (l *Layout) ConfigFile(node string) string { return l.path(node, "baton.yaml") }
 
 // ControlSocket returns the path of the socket on which the node's agent accepts commands.
 func (l *Layout) ControlSocket(node string) string {
-	return l.path(node, "run", clusterName+".sock")
+	return l.path(node, "run", l.ClusterName()+".sock")
 }
 
 // FailpointFile returns the file that specifies the next point at which the node's agent is killed.

@@ -1,6 +1,6 @@
 // Package lab provides an end-to-end test environment for Baton. It creates hosts from network
-// namespaces, starts a real database server and a real agent on each, runs real clients, injects
-// faults by name, and evaluates what the clients observed.
+// namespaces, starts a real database server or service and a real agent on each, runs real clients,
+// injects faults by name, and evaluates what the clients observed.
 //
 // A lab never changes the machine's own network, or a process that the lab did not start. Another
 // invocation can find everything that a lab has created, and Down removes it, even if Up failed or
@@ -36,22 +36,34 @@ type Lab struct {
 	Prober      *Prober         // checks which node a client reaches
 	Load        *Load           // runs writing clients and evaluates their results
 	Sysbench    *Sysbench       // an OLTP workload through the VIP
+	Service     *Service        // HAProxy or nginx, in a service lab
+	Requests    *Requests       // runs HTTP clients against a service and evaluates their results
+
+	program protectedProgram
 }
 
 // newLab returns a Lab with all components initialized for the layout.
 func newLab(l *Layout) *Lab {
 	g := labEnv{l, network.Network{Prefix: "baton-" + l.Name + "-"}}
-	servers, virtual, visitor, store := &Servers{g}, &VIPs{g}, &Prober{g}, &Store{g}
-	data, sessions := &DataDirs{g, servers}, &Sessions{g, servers}
-	endpoints := &Endpoints{g, visitor}
-	agents := &Agents{g, servers, virtual, store, endpoints}
-	power := &PowerControl{g, servers, agents, store, endpoints}
-	return &Lab{
-		Layout: l, Network: g.net, Servers: servers, DataDirs: data, Replication: &Replication{g, servers},
-		Sessions: sessions, Store: store, Endpoints: endpoints, Agents: agents, VIPs: virtual, Power: power,
-		Faults: &Faults{g, servers, data, sessions, store, agents, virtual, power},
-		Prober: visitor, Load: &Load{g, servers, agents}, Sysbench: &Sysbench{g, servers},
+	servers := &Servers{g}
+	lab := &Lab{
+		Layout: l, Network: g.net, Servers: servers, DataDirs: &DataDirs{g, servers}, Replication: &Replication{g, servers},
+		Sessions: &Sessions{g, servers}, Store: &Store{g}, VIPs: &VIPs{g}, Power: &PowerControl{g}, Prober: &Prober{g},
+		Sysbench: &Sysbench{g, servers}, Requests: &Requests{g},
 	}
+	lab.Service = &Service{g, lab}
+	if l.Parent != nil {
+		lab.Service.Layout = l.Parent
+	}
+	lab.program = databaseProgram{servers, lab}
+	if l.Service != nil {
+		lab.program = lab.Service
+	}
+	lab.Endpoints = &Endpoints{g, lab.Prober}
+	lab.Agents = &Agents{g, lab.program, lab.VIPs, lab.Store, lab.Endpoints}
+	lab.Faults = &Faults{g, lab.program, servers, lab.Service, lab.DataDirs, lab.Sessions, lab.Store, lab.Agents, lab.VIPs, lab.Power}
+	lab.Load = &Load{g, servers, lab.Agents}
+	return lab
 }
 
 // ErrNoLab is returned if the directory contains no lab.
@@ -64,16 +76,20 @@ func Open(o Options) (*Lab, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := os.ReadFile(filepath.Join(o.Dir, stateFile))
+	return openDir(o.Dir)
+}
+
+func openDir(dir string) (*Lab, error) {
+	b, err := os.ReadFile(filepath.Join(dir, stateFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%w in %s; create one with `baton lab up`", ErrNoLab, o.Dir)
+		return nil, fmt.Errorf("%w in %s; create one with `baton lab up`", ErrNoLab, dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the lab's state: %w", err)
 	}
 	l := new(Layout)
 	if err := json.Unmarshal(b, l); err != nil {
-		return nil, fmt.Errorf("read the lab's state in %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("read the lab's state in %s: %w", dir, err)
 	}
 	l.Options, err = l.withEndpoints() // another version may have created the running lab
 	return newLab(l), err

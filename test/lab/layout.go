@@ -20,6 +20,8 @@ type Layout struct {
 	Secrets Secrets `json:"secrets"`
 	// Modes holds the mode of each node whose mode was changed after Up.
 	Modes map[string]cluster.Mode `json:"modes,omitempty"`
+	// Parent is the lab whose hosts and service this lab shares. Only AddService sets it.
+	Parent *Layout `json:"parent,omitempty"`
 }
 
 // Secrets holds the passwords of a lab's accounts. Each lab generates new ones.
@@ -34,7 +36,7 @@ func newSecrets() Secrets {
 	return Secrets{Agent: rand.Text(), Replication: rand.Text(), Probe: rand.Text(), App: rand.Text()}
 }
 
-// dataNodeNames lists the names of all data nodes that a lab can have.
+// dataNodeNames lists the names of all data nodes that a database lab can have.
 var dataNodeNames = [...]string{"db1", "db2", "db3", "db4", "db5", "db6", "db7"}
 
 // gatewayName is the host that acts as the gateway of the separate client network.
@@ -49,7 +51,7 @@ const routerName = "rt"
 // servicesHost is the host for services that belong to no node, such as DNS servers and proxies.
 const servicesHost = "sv"
 
-// The cluster name, account names and ports of a lab.
+// The cluster name, account names and ports of a database lab.
 const (
 	clusterName = "shop"
 	appUser     = "app"
@@ -60,8 +62,8 @@ const (
 	HTTPPort    = 7482 // port of the agents' health checks for load balancers
 )
 
-// DataNodes returns the hosts with a database server, in order.
-func (l *Layout) DataNodes() []string { return slices.Clone(dataNodeNames[:l.Servers]) }
+// DataNodes returns the hosts with a database server or the service, in order.
+func (l *Layout) DataNodes() []string { return slices.Clone(l.plan().nodeNames[:l.Servers]) }
 
 // Nodes returns all hosts with an agent, in order.
 func (l *Layout) Nodes() []string {
@@ -130,7 +132,7 @@ func (l *Layout) hosts() []network.Host {
 		hosts = append(hosts, network.Host{Name: gatewayName, Number: 1, Network: clients})
 	}
 	for i, n := range l.DataNodes() {
-		hosts = append(hosts, network.Host{Name: n, Number: 11 + i, HasSecondInterface: l.ClientNet || l.Uplinks})
+		hosts = append(hosts, network.Host{Name: n, Number: l.plan().firstHost + i, HasSecondInterface: l.ClientNet || l.Uplinks})
 	}
 	for i, n := range l.StoreHosts() {
 		hosts = append(hosts, network.Host{Name: n, Number: 31 + i})
@@ -142,7 +144,7 @@ func (l *Layout) hosts() []network.Host {
 		hosts = append(hosts, network.Host{Name: routerName, Number: 1, IsRouter: true},
 			network.Host{Name: "rc", Number: 100, Network: 1})
 	}
-	return append(hosts, l.endpointHosts()...)
+	return slices.Concat(hosts, l.endpointHosts(), l.ExtraHosts)
 }
 
 // host returns the host with the given name. It panics if the name is unknown.
@@ -157,6 +159,9 @@ func (l *Layout) host(name string) network.Host {
 
 // address returns a host's own IPv4 address.
 func (l *Layout) address(name string) string { return l.host(name).IPv4().String() }
+
+// HostAddress returns a host's own IPv4 address. It panics if the name is unknown.
+func (l *Layout) HostAddress(name string) string { return l.address(name) }
 
 // nodeByAddress returns the data node that has the address on one of its network interfaces.
 func (l *Layout) nodeByAddress(a netip.Addr) (string, error) {
@@ -184,10 +189,11 @@ func (l *Layout) nodeByServerID(serverID uint32) string {
 
 // WriterVIPs returns the VIPs through which clients connect to the primary.
 func (l *Layout) WriterVIPs() []netip.Addr {
+	v4, v6, last := "10.77.0.", "fd77::", strconv.Itoa(l.plan().vip)
 	if l.ClientNet {
-		return []netip.Addr{netip.MustParseAddr("10.77.2.50"), netip.MustParseAddr("fd77:2::50")}
+		v4, v6 = "10.77.2.", "fd77:2::"
 	}
-	return []netip.Addr{netip.MustParseAddr("10.77.0.50"), netip.MustParseAddr("fd77::50")}
+	return []netip.Addr{netip.MustParseAddr(v4 + last), netip.MustParseAddr(v6 + last)}
 }
 
 // clientAddresses returns host:port for every writer VIP.

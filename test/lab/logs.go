@@ -19,7 +19,7 @@ func (l *Lab) SaveLogs(dir string) (string, error) {
 	}
 
 	for _, h := range l.hosts() {
-		for _, of := range []string{"*.log", "*.yaml", "*.cnf"} {
+		for _, of := range []string{"*.log", "*.yaml", "*.cnf", "*.conf"} {
 			files, err := filepath.Glob(l.path(h.Name, of))
 			if err != nil {
 				return fail(err)
@@ -36,7 +36,12 @@ func (l *Lab) SaveLogs(dir string) (string, error) {
 			}
 		}
 	}
-	return dir, nil
+	added, err := l.addedClusters()
+	for _, a := range added {
+		_, saveErr := a.SaveLogs(filepath.Join(dir, a.ClusterName()))
+		err = errors.Join(err, saveErr)
+	}
+	return dir, err
 }
 
 // wrapWithSavedLogs saves the logs before the lab is removed, and adds their location to err.

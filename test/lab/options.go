@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/dbtest/serverbin"
 	"github.com/baton-db/baton/internal/db/drivers"
+	"github.com/baton-db/baton/test/lab/network"
 )
 
 // The failover managers that a lab can run.
@@ -59,6 +61,12 @@ type Options struct {
 	// ExtraEndpoints holds additional entries for the endpoints section of the agent configuration.
 	// The caller runs the servers that they refer to.
 	ExtraEndpoints []map[string]any `json:"endpoints,omitempty"`
+
+	// ExtraHosts lists additional hosts, on which the lab starts no program.
+	ExtraHosts []network.Host `json:"extra_hosts,omitempty"`
+	// Service, if set, runs a service on the data nodes instead of database servers. Such a lab has
+	// two data nodes by default, and a witness unless the store is external.
+	Service *ServiceOptions `json:"service,omitempty"`
 
 	// Defaults keeps the default settings of `baton init` and `baton setup`: the failover limits,
 	// the handling of diverged servers, and the server options. The client accounts have all
@@ -121,6 +129,13 @@ func (o Options) withDefaults() (Options, error) {
 	if o, err = o.withEndpoints(); err != nil {
 		return o, err
 	}
+	if o.Service != nil {
+		if err := o.validateService(); err != nil {
+			return o, err
+		}
+		o.Servers = cmp.Or(o.Servers, 2)
+		o.Witness = o.Witness || o.Servers == 2 && o.Manager == ManagerBaton && o.Store == StoreEmbedded
+	}
 	if o.Servers == 0 {
 		o.Servers = 3
 		if o.Witness {
@@ -152,7 +167,7 @@ func (o Options) withDefaults() (Options, error) {
 			len(o.Sites), len((&Layout{Options: o}).Nodes()))
 	case !slices.Contains([]string{StoreEmbedded, StoreExternal}, o.Store):
 		return o, fmt.Errorf("store %q: use %s or %s", o.Store, StoreEmbedded, StoreExternal)
-	case o.Manager == ManagerBaton && o.Servers == 2 && !o.Witness:
+	case o.Manager == ManagerBaton && o.Servers == 2 && !o.Witness && o.Service == nil:
 		return o, errors.New("two nodes have no quorum if one fails: add a witness with --witness")
 	case o.Manager != ManagerBaton && (o.Readers || o.VirtualMAC):
 		return o, fmt.Errorf("only %s supports reader VIPs and virtual MAC addresses: do not use them with %s", ManagerBaton, o.Manager)

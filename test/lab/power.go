@@ -2,6 +2,7 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -11,26 +12,20 @@ import (
 )
 
 // PowerControl simulates powering hosts off and on.
-type PowerControl struct {
-	labEnv
-	servers   *Servers
-	agents    *Agents
-	store     *Store
-	endpoints *Endpoints
-}
+type PowerControl struct{ labEnv }
 
 // addHost creates a host and applies the network settings that the endpoints need.
-func (p *PowerControl) addHost(ctx context.Context, name string) error {
-	if err := p.net.AddHost(ctx, p.host(name)); err != nil {
+func (l *Lab) addHost(ctx context.Context, name string) error {
+	if err := l.Network.AddHost(ctx, l.host(name)); err != nil {
 		return err
 	}
-	for _, r := range p.endpoints.All() {
+	for _, r := range l.Endpoints.All() {
 		var err error
 		if r.ipCommands != nil {
-			err = p.net.RunIP(ctx, name, r.ipCommands(name)...)
+			err = l.Network.RunIP(ctx, name, r.ipCommands(name)...)
 		}
 		if r.sysctls != nil && err == nil {
-			err = p.net.Sysctl(ctx, name, r.sysctls(name)...)
+			err = l.Network.Sysctl(ctx, name, r.sysctls(name)...)
 		}
 		if err != nil {
 			return fmt.Errorf("configure the host for endpoint %s: %w", r.Name, err)
@@ -51,40 +46,55 @@ func (p *PowerControl) powerOff(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	if err := process.KillLabProcesses(ctx, p.Dir, p.net.Namespace(name)); err != nil {
+	if err := p.killProcesses(ctx, name); err != nil {
 		return err
 	}
 	return p.net.RemoveHost(ctx, name)
 }
 
-// powerOn starts a host as if it had just booted. The agent starts before the server, in the same
-// order as their systemd units.
+// killProcesses kills the processes of all clusters on a host.
+func (p *PowerControl) killProcesses(ctx context.Context, name string) error {
+	clusters, err := p.allClusters()
+	for _, c := range clusters {
+		err = errors.Join(err, process.KillLabProcesses(ctx, c.Dir, p.net.Namespace(name)))
+	}
+	return err
+}
+
+// powerOn starts a host as if it had just booted.
 func (p *PowerControl) powerOn(ctx context.Context, name string) error {
-	if err := RunSteps(
-		// Kill the processes that an incomplete power-off has left, or that an earlier heal has
-		// started. They would be unreachable after their namespace is removed.
-		func() error {
-			return IgnoreError(os.ErrNotExist, process.KillLabProcesses(ctx, p.Dir, p.net.Namespace(name)))
-		},
-		func() error { return p.net.RemoveHost(ctx, name) },
-		func() error { return p.addHost(ctx, name) },
-	); err != nil {
+	clusters, err := p.allClusters()
+	if err != nil {
 		return err
 	}
-
-	if slices.Contains(p.StoreHosts(), name) {
-		return p.store.startMember(name)
+	steps := []func() error{
+		// Kill the processes that an incomplete power-off has left, or that an earlier heal has
+		// started. They would be unreachable after their namespace is removed.
+		func() error { return IgnoreError(os.ErrNotExist, p.killProcesses(ctx, name)) },
+		func() error { return p.net.RemoveHost(ctx, name) },
+		func() error { return clusters[0].addHost(ctx, name) },
 	}
-	if p.Manager != ManagerNone {
-		if err := p.agents.Start(ctx, name); err != nil {
+	for _, c := range clusters {
+		steps = append(steps, func() error { return c.startPrograms(ctx, name) })
+	}
+	return RunSteps(steps...)
+}
+
+// startPrograms starts the cluster's programs on a host. The agent starts before the server, in the
+// same order as their systemd units.
+func (l *Lab) startPrograms(ctx context.Context, host string) error {
+	if slices.Contains(l.StoreHosts(), host) {
+		return l.Store.startMember(host)
+	}
+	if l.Manager != ManagerNone && slices.Contains(l.Nodes(), host) {
+		if err := l.Agents.Start(ctx, host); err != nil {
 			return err
 		}
 	}
-
-	if err := p.endpoints.startOnHost(ctx, name); err != nil || name == witnessName {
+	if err := l.Endpoints.startOnHost(ctx, host); err != nil || !slices.Contains(l.DataNodes(), host) {
 		return err
 	}
-	return p.servers.Start(ctx, name)
+	return l.program.Start(ctx, host)
 }
 
 // powerOffSite cuts the power of all hosts in a node's site. It first disconnects all of them at

@@ -40,6 +40,8 @@ const MinEpochDuration = 500 * time.Millisecond
 func (l *Lab) RunScenario(ctx context.Context, s scenario.Script, logf func(string, ...any)) error {
 	c := s.Cluster
 	switch {
+	case l.Options.Service != nil:
+		return errors.New("scenarios need a database lab: create the lab without --service")
 	case !s.RunsIn(scenario.InLab):
 		return fmt.Errorf("this scenario runs only in the %s: %s", s.OnlyIn, s.OnlyInReason)
 	case c.Servers != l.Options.Servers || c.Witness != l.Witness:

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/baton-db/baton/test/lab/process"
 )
@@ -38,7 +37,6 @@ func (l *Lab) HostStates(ctx context.Context) ([]HostState, error) {
 		return all
 	}
 
-	writable := l.Servers.WritableNodes(ctx)
 	var states []HostState
 	for _, n := range append(l.StoreHosts(), l.Nodes()...) {
 		s := HostState{Host: n, Address: l.address(n)}
@@ -46,20 +44,17 @@ func (l *Lab) HostStates(ctx context.Context) ([]HostState, error) {
 			s.Namespace = ns
 		}
 		if slices.Contains(l.StoreHosts(), n) {
-			s.Store = l.processState(storeProcessName(n))
+			s.Store = l.Store.processState(storeProcessName(n))
 			states = append(states, s)
 			continue
 		}
 
-		if n != witnessName {
-			s.Server, s.Writable = l.processState(serverProcessName(n)), slices.Contains(writable, n)
-			if s.Server == "runs" && !l.isServerResponding(ctx, n) {
-				s.Server = "silent"
-			}
+		if slices.Contains(l.DataNodes(), n) {
+			s.Server, s.Writable = l.program.observe(ctx, n)
 		}
 
 		if l.Manager != ManagerNone {
-			s.Agent = l.processState(agentProcessName(n))
+			s.Agent = l.Agents.processState(agentProcessName(n))
 		}
 		if l.Manager == ManagerBaton {
 			s.Socket = l.ControlSocket(n)
@@ -71,8 +66,9 @@ func (l *Lab) HostStates(ctx context.Context) ([]HostState, error) {
 	return states, nil
 }
 
-func (l *Lab) processState(name string) string {
-	p, _ := process.Lookup(l.Dir, name)
+// processState returns "runs", "frozen" or "down" for the named process.
+func (g labEnv) processState(name string) string {
+	p, _ := process.Lookup(g.Dir, name)
 	switch {
 	case !p.IsAlive():
 		return "down"
@@ -80,10 +76,4 @@ func (l *Lab) processState(name string) string {
 		return "frozen"
 	}
 	return "runs"
-}
-
-func (l *Lab) isServerResponding(ctx context.Context, node string) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	return l.Servers.ping(ctx, node) == nil
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // WaitSteady waits until the lab is in the same state as after Up: clients reach one primary, and
-// all other data nodes replicate from it.
+// all other data nodes are ready to take over.
 func (l *Lab) WaitSteady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, steadyTimeout)
 	defer cancel()
@@ -33,7 +33,7 @@ func (l *Lab) CheckSteady(ctx context.Context) error {
 		}
 
 	case ManagerKeepalived:
-		primary, err := l.Servers.WritablePrimary(ctx)
+		primary, err := l.program.findPrimary(ctx)
 		if err == nil {
 			err = l.VIPs.checkOnlyHolder(ctx, primary)
 		}
@@ -41,7 +41,7 @@ func (l *Lab) CheckSteady(ctx context.Context) error {
 			return err
 		}
 	}
-	return l.Replication.Check(ctx)
+	return l.program.checkSteady(ctx)
 }
 
 // CheckAgreement returns an error unless the agents of all given nodes report the same epoch and

@@ -73,7 +73,7 @@ func (s *Store) startMember(host string) error {
 // client host.
 func (s *Store) dial(node string) (*store.Etcd, error) {
 	if s.Store != StoreExternal {
-		socket := embed.Options{Cluster: clusterName, Self: cluster.NodeName(node),
+		socket := embed.Options{Cluster: s.ClusterName(), Self: cluster.NodeName(node),
 			RunDir: filepath.Dir(s.ControlSocket(node))}.Socket()
 		return store.Dial(store.DialOptions{Endpoints: []string{"unix://" + socket}})
 	}
@@ -100,15 +100,18 @@ func (s *Store) withClient(ctx context.Context, node string, do func(context.Con
 	return do(ctx, e)
 }
 
-const invalidRequestKey = "/baton/" + clusterName + "/requests/stray"
+// keyPrefix returns the prefix of the cluster's keys.
+func (s *Store) keyPrefix() string { return "/baton/" + s.ClusterName() + "/" }
+
+const invalidRequestKey = "requests/stray"
 
 // writeGarbage repeatedly overwrites the lease, the facts and the views with invalid data. These
 // are all the inputs of a decision except the record. It also writes a request whose ID does not
 // match its key.
 func (s *Store) writeGarbage(ctx context.Context, node string) error {
-	prefix := "/baton/" + clusterName + "/"
+	prefix := s.keyPrefix()
 	ops := []store.Op{
-		{Key: invalidRequestKey, Value: []byte(`{"schema":1,"id":"another","kind":"switchover","by":"nobody","epoch":0}`)},
+		{Key: prefix + invalidRequestKey, Value: []byte(`{"schema":1,"id":"another","kind":"switchover","by":"nobody","epoch":0}`)},
 		{Key: prefix + "lease", Value: []byte(`{"schema":1,"epoch":1,"holder":"nobody","length":9223372036854775807}`)},
 	}
 	for i, n := range s.Nodes() {
@@ -132,7 +135,7 @@ func (s *Store) writeGarbage(ctx context.Context, node string) error {
 // overwritten the other invalid values.
 func (s *Store) removeGarbage(ctx context.Context, node string) error {
 	return s.withClient(ctx, node, func(ctx context.Context, e *store.Etcd) error {
-		_, err := e.Commit(ctx, nil, []store.Op{{Key: invalidRequestKey}})
+		_, err := e.Commit(ctx, nil, []store.Op{{Key: s.keyPrefix() + invalidRequestKey}})
 		return err
 	})
 }

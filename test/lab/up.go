@@ -30,14 +30,21 @@ func Up(ctx context.Context, o Options, progress io.Writer) (*Lab, error) {
 	if err := CheckRequirements(o); err != nil {
 		return nil, err
 	}
-	if o.Program, _, err = serverbin.Find(o.Flavor); err != nil {
-		return nil, err
+	if o.Service == nil {
+		if o.Program, _, err = serverbin.Find(o.Flavor); err != nil {
+			return nil, err
+		}
 	}
-	if _, err := os.Stat(o.Dir); err == nil {
-		return nil, fmt.Errorf("%s already exists: a lab with this name is running or was not cleaned up; remove it with `baton lab down --name %s`", o.Dir, o.Name)
+	return create(ctx, &Layout{Options: o, Secrets: newSecrets()}, func(ctx context.Context, l *Lab) error { return l.build(ctx, progress) })
+}
+
+// create creates the directory of a lab and calls build. If build fails, it removes the lab.
+func create(ctx context.Context, layout *Layout, build func(context.Context, *Lab) error) (*Lab, error) {
+	l := newLab(layout)
+	if _, err := os.Stat(l.Dir); err == nil {
+		return nil, fmt.Errorf("%s already exists: a lab with this name is running or was not cleaned up; remove it with `baton lab down --name %s`", l.Dir, l.Name)
 	}
-	l := newLab(&Layout{Options: o, Secrets: newSecrets()})
-	if err := os.MkdirAll(o.Dir, 0o750); err != nil {
+	if err := os.MkdirAll(l.Dir, 0o750); err != nil {
 		return nil, fmt.Errorf("create the lab directory: %w", err)
 	}
 	if err := l.save(); err != nil { // from now on, Down can find the lab
@@ -45,7 +52,7 @@ func Up(ctx context.Context, o Options, progress io.Writer) (*Lab, error) {
 	}
 	short, cancel := context.WithTimeout(ctx, upTimeout)
 	defer cancel()
-	if err := l.build(short, progress); err != nil {
+	if err := build(short, l); err != nil {
 		return nil, errors.Join(l.wrapWithSavedLogs(err), l.Down(ctx))
 	}
 	return l, nil
@@ -57,24 +64,17 @@ func (l *Lab) build(ctx context.Context, progress io.Writer) error {
 	if err := l.buildNetwork(ctx); err != nil {
 		return err
 	}
-	printf("starting %s servers on %s", l.dialect().displayName, strings.Join(l.DataNodes(), ", "))
-	if err := l.buildServers(ctx); err != nil {
+	if err := l.program.setUp(ctx, progress); err != nil {
 		return err
 	}
-	if l.Manager == ManagerKeepalived {
+	switch l.Manager {
+	case ManagerKeepalived:
 		printf("starting keepalived on %s", strings.Join(l.DataNodes(), ", "))
 		return l.setUpKeepalived(ctx)
-	}
-	if l.Adopt || l.Observe || l.Manager == ManagerNone {
-		printf("setting up replication manually")
-		if err := l.Replication.setUpManually(ctx); err != nil {
-			return err
-		}
-	}
-
-	if l.Manager == ManagerNone {
+	case ManagerNone:
 		return l.VIPs.addTo(ctx, l.DataNodes()[0])
 	}
+
 	printf("starting agents (%s run) on %s", l.Binary, strings.Join(l.Nodes(), ", "))
 	if err := l.Agents.setUp(ctx); err != nil {
 		return err
@@ -106,7 +106,7 @@ func (l *Lab) buildNetwork(ctx context.Context) error {
 		func() error { return l.Network.Build(ctx) },
 	}
 	for _, h := range l.hosts() {
-		steps = append(steps, func() error { return l.Power.addHost(ctx, h.Name) })
+		steps = append(steps, func() error { return l.addHost(ctx, h.Name) })
 	}
 	return RunSteps(steps...)
 }
@@ -145,7 +145,17 @@ func (l *Lab) Down(ctx context.Context) error {
 	if _, err := os.Stat(l.path(stateFile)); err != nil {
 		return fmt.Errorf("%s does not appear to be a lab directory and was not removed: %w", l.Dir, err)
 	}
+	if l.Parent != nil { // the hosts belong to the parent
+		return RunSteps(func() error { return process.KillLabProcesses(ctx, l.Dir, "") }, func() error { return os.RemoveAll(l.Dir) })
+	}
 	return RunSteps(
+		func() error {
+			added, err := l.addedClusters()
+			for _, a := range added {
+				err = errors.Join(err, a.Down(ctx))
+			}
+			return err
+		},
 		l.DataDirs.thawDisks,
 		func() error { return process.KillLabProcesses(ctx, l.Dir, "") },
 		func() error { return errors.Join(l.Faults.removeCgroups(ctx), l.DataDirs.removeDisks(ctx)) },

@@ -54,6 +54,19 @@ func (v *VIPs) HoldersOf(ctx context.Context, a netip.Addr) ([]string, error) {
 	return holders, nil
 }
 
+// onlyHolder returns the data node that has the first VIP. It returns an error unless there is
+// exactly one.
+func (v *VIPs) onlyHolder(ctx context.Context) (string, error) {
+	holders, err := v.HoldersOf(ctx, v.WriterVIPs()[0])
+	if err != nil {
+		return "", err
+	}
+	if len(holders) != 1 {
+		return "", fmt.Errorf("expected exactly one node with the VIP, found %v", holders)
+	}
+	return holders[0], nil
+}
+
 // checkOnlyHolder returns an error unless the node, and no other node, has all VIPs.
 func (v *VIPs) checkOnlyHolder(ctx context.Context, node string) error {
 	for _, a := range v.WriterVIPs() {

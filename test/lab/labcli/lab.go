@@ -37,10 +37,10 @@ func newRootCommand(e *cli.Env) *cobra.Command {
 	root := &cobra.Command{
 		Use: "baton-lab", Short: cli.LabSummary,
 		Annotations: map[string]string{cobra.CommandDisplayNameAnnotation: "baton lab"}, // the name that users type
-		Long: `Creates hosts from network namespaces, each with a real MariaDB or MySQL server and a
-Baton agent, runs real clients, and injects faults by name. A lab has no route to the
-outside, and ` + "`baton lab down`" + ` removes it completely. It requires root and reports any
-missing programs.`,
+		Long: `Creates hosts from network namespaces, each with a Baton agent and a real MariaDB or
+MySQL server, HAProxy or nginx, runs real clients, and injects faults by name. A lab has
+no route to the outside, and ` + "`baton lab down`" + ` removes it completely. It requires root
+and reports any missing programs.`,
 		Example: `  baton lab up
   baton lab client &
   baton lab fault crash
@@ -145,7 +145,7 @@ func progressWriter(e *cli.Env) io.Writer {
 func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "up", Short: "Create a lab and leave it running",
-		Example: "  baton lab up\n  baton lab up --witness --profile balanced\n  baton lab up --routed\n  baton lab up --store external\n  baton lab up --endpoints dns,haproxy,nginx\n  baton lab up --flavor mysql --endpoints mysqlrouter\n  baton lab up --readers --mac\n  baton lab up --adopt\n  baton lab up --mode observe\n  baton lab up --flavor mysql",
+		Example: "  baton lab up\n  baton lab up --witness --profile balanced\n  baton lab up --routed\n  baton lab up --store external\n  baton lab up --endpoints dns,haproxy,nginx\n  baton lab up --flavor mysql --endpoints mysqlrouter\n  baton lab up --readers --mac\n  baton lab up --adopt\n  baton lab up --mode observe\n  baton lab up --flavor mysql\n  baton lab up --service haproxy\n  baton lab up --service nginx --store external",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := lab.Up(cmd.Context(), *o, progressWriter(e))
@@ -175,9 +175,15 @@ func newUpCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	addManagerFlag(cmd, o)
 	mode := cmd.Flags().String("mode", "active",
 		"`mode` of the agents; with observe, replication is set up manually and Baton only monitors it until you run baton lab mode active")
-	cmd.PreRunE = func(*cobra.Command, []string) error {
+	var service serviceFlags
+	service.addTo(cmd)
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		m, err := parseMode(*mode)
+		if err != nil {
+			return err
+		}
 		o.Observe = m == cluster.ModeObserve
+		o.Service, err = service.options(cmd)
 		return err
 	}
 
@@ -230,7 +236,11 @@ func printLabStatus(e *cli.Env, ctx context.Context, l *lab.Lab) error {
 		if h.Namespace == "" {
 			power = "off"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\t%s\n", h.Host, h.Address, power, cli.OrDash(runs), h.Writable,
+		writable := "-"
+		if l.Options.Service == nil {
+			writable = fmt.Sprint(h.Writable)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", h.Host, h.Address, power, cli.OrDash(runs), writable,
 			cli.OrDash(h.Agent), cli.OrDash(strings.Join(vips, " ")))
 	}
 
@@ -362,12 +372,18 @@ func newClientCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 		Long: `Writes increasing IDs from several clients until --for has passed or you press Ctrl-C.
 Then reports the longest time without an acknowledged write, the acknowledged writes
 that are missing on the primary, and the writes that were acknowledged while two
-servers accepted writes (split-brain).`,
+servers accepted writes (split-brain).
+
+In a service lab, the clients send HTTP requests. The command reports the longest time
+without a response, and the requests that were answered while two nodes answered.`,
 		Example: "  baton lab client --for 30s\n  baton lab client --workers 2 -o json",
 		Args:    cli.NoArgs,
 		RunE: withRunningLab(o, func(ctx context.Context, l *lab.Lab, _ []string) error {
 			if load.Workers < 1 || load.WriteInterval <= 0 || length <= 0 {
 				return cli.UsageErrorf("--workers, --pace and --for must be greater than 0")
+			}
+			if l.Options.Service != nil {
+				return runServiceClients(e, ctx, l, length)
 			}
 			if e.IsTerminal && !e.JSON() {
 				fmt.Fprintf(e.Err, "writing to %s; press Ctrl-C to stop and show the results\n", l.WriterVIPs()[0])

@@ -51,6 +51,30 @@ func findLabProcesses(lab, namespace string) ([]Process, error) {
 	if err != nil {
 		return nil, err
 	}
+	return listProcesses(func(pid int) (Process, bool) { return matchLabProcess(pid, lab, inode, leaders) })
+}
+
+// LookupSession returns the running processes in the session of the process that was started most
+// recently under the name, with the session leader first.
+func LookupSession(lab, name string) ([]Process, error) {
+	leader, ok := loadRecord(lab, name)
+	if !ok {
+		return nil, nil
+	}
+	sessions := map[int]processRecord{leader.PID: leader}
+	all, err := listProcesses(func(pid int) (Process, bool) {
+		stat, err := readStat(pid)
+		p := Process{PID: pid, StartTime: stat.start}
+		return p, err == nil && isInLabSession(pid, stat, sessions) && p.IsAlive()
+	})
+	if i := slices.Index(all, leader.Process); i > 0 {
+		all[0], all[i] = all[i], all[0]
+	}
+	return all, err
+}
+
+// listProcesses returns the processes that match selects, except the caller.
+func listProcesses(match func(pid int) (Process, bool)) ([]Process, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
@@ -61,7 +85,7 @@ func findLabProcesses(lab, namespace string) ([]Process, error) {
 		if err != nil || pid == os.Getpid() {
 			continue
 		}
-		if p, ok := matchLabProcess(pid, lab, inode, leaders); ok {
+		if p, ok := match(pid); ok {
 			found = append(found, p)
 		}
 	}

@@ -1,0 +1,89 @@
+package lab
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/baton-db/baton/test/lab/httpload"
+	"github.com/baton-db/baton/test/lab/load"
+)
+
+// Requests runs HTTP clients against the VIPs of a service lab, and evaluates what they observed.
+type Requests struct{ labEnv }
+
+// requestInterval is the time between two requests of one client.
+const requestInterval = 20 * time.Millisecond
+
+// ServiceAddresses returns host:port of the service's first port for every VIP.
+func (l *Layout) ServiceAddresses() []string {
+	var all []string
+	for _, a := range l.WriterVIPs() {
+		all = append(all, net.JoinHostPort(a.String(), strconv.Itoa(l.servicePorts()[0])))
+	}
+	return all
+}
+
+// Start starts clients on the client hosts and on the data nodes. A client on a data node is on
+// that node's side of every partition and does not depend on a neighbor cache, so it notices
+// whenever its node answers on the VIP.
+func (r *Requests) Start(ctx context.Context) *httpload.Clients {
+	return httpload.Start(ctx, httpload.Options{Hosts: append(r.ClientHosts(), r.DataNodes()...),
+		Addresses: r.ServiceAddresses(), Interval: requestInterval, Dial: r.net.DialContext})
+}
+
+// WaitForEachHost waits until every client host has received a response on a new connection that it
+// opened at or after the given time.
+func (r *Requests) WaitForEachHost(ctx context.Context, c *httpload.Clients, after time.Duration) error {
+	for _, host := range r.ClientHosts() {
+		if _, err := c.WaitFor(ctx, after, func(q httpload.Request) bool { return q.Host == host && !q.Persistent }); err != nil {
+			return fmt.Errorf("client on %s: %w", host, err)
+		}
+	}
+	return nil
+}
+
+// A ServiceVerdict summarizes what the HTTP clients observed.
+type ServiceVerdict struct {
+	Answered int `json:"answered"` // requests of all clients that got a response
+	// Failed counts the requests from the client hosts that failed on a new connection.
+	Failed int `json:"failed"`
+	// OutageMS is the longest time in which no client host got a response.
+	OutageMS float64 `json:"outage_ms"`
+	// Overlapping counts the requests that one node answered between two responses of another node.
+	// Each of them proves that two nodes answered on the VIP at the same time.
+	Overlapping int            `json:"overlapping"`
+	Nodes       map[string]int `json:"nodes"`            // number of responses by node
+	Active      string         `json:"active,omitempty"` // node that sent the last response to a client host
+}
+
+// Evaluate summarizes a journal. It looks for the outage within the given span.
+func (r *Requests) Evaluate(j httpload.Journal, s FaultSpan) ServiceVerdict {
+	v := ServiceVerdict{Nodes: map[string]int{}}
+	var all []load.Ack
+	outside := load.Journal{Length: j.Length}
+	nodeIDs, clientHosts := map[string]uint32{}, r.ClientHosts()
+	for _, q := range j.Requests {
+		isOutside := slices.Contains(clientHosts, q.Host)
+		if q.Node == "" {
+			if isOutside && !q.Persistent {
+				v.Failed++
+			}
+			continue
+		}
+		if v.Nodes[q.Node]++; v.Nodes[q.Node] == 1 {
+			nodeIDs[q.Node] = uint32(len(nodeIDs))
+		}
+		ack := load.Ack{Server: nodeIDs[q.Node], Sent: q.Sent, Acked: q.Ended}
+		all = append(all, ack)
+		if isOutside {
+			outside.Acks, v.Active = append(outside.Acks, ack), q.Node
+		}
+	}
+	v.Answered, v.Overlapping = len(all), len(load.OverlappingAcks(all, MinEpochDuration))
+	v.OutageMS = milliseconds(load.LongestGap(outside, s.InjectedAt, s.HealedAt).Length())
+	return v
+}
