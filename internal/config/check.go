@@ -232,8 +232,12 @@ func (c *checker) checkHost(ctx context.Context, host HostInspector) {
 	if !c.cfg.IsWitness() {
 		c.checkVIPs(seen)
 		c.reportHostMismatches(seen)
-		c.checkFirewallGate(seen)
-		c.checkSocketActivation(seen)
+		if c.cfg.IsService() {
+			c.checkServiceGate(seen)
+		} else {
+			c.checkFirewallGate(seen)
+			c.checkSocketActivation(seen)
+		}
 	}
 }
 

@@ -38,7 +38,7 @@ func dnsKeys() []Key {
 				"use a value such as 10.77.0.11:53, \"[fd77::11]:53\", or 0.0.0.0:53 for all addresses of this host").
 			withDoc("The addresses and ports on which this node serves DNS over UDP and TCP. If empty, the node's own address with port 53."),
 		newKey("dns.primary", Text).withDefault("primary").
-			withDoc("The name in the zone that points to the primary. The SRV record _mysql._tcp below it provides the port."),
+			withDoc("The name in the zone that points to the primary. The SRV record _mysql._tcp below it provides the port. For a service, that record is _CLUSTER._tcp and has the first of service.ports."),
 		newKey("dns.replicas", Text).withDefault("replicas").
 			withDoc("The name in the zone that points to the healthy replicas."),
 		newKey("dns.max_lag", Duration).withDefault("10s").withRange("1s", "24h").

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -17,6 +18,7 @@ type Endpoint struct {
 	Timeout time.Duration `key:"timeout"`
 	Check   time.Duration `key:"check"`
 	Nodes   []string      `key:"nodes"`
+	Port    int           `key:"port"`
 	Etcd    EtcdKey       `key:"etcd"`
 
 	Consul    ConsulKey     `key:"consul"`
@@ -108,6 +110,14 @@ func (e Endpoint) fieldValue(keys ...string) reflect.Value {
 	return v
 }
 
+// ForEndpoint returns the configuration in which the nodes' servers have the port that the i-th
+// endpoint publishes.
+func (c *Config) ForEndpoint(i int) *Config {
+	view := *c
+	view.Server.Port = cmp.Or(c.Endpoints[i].Port, c.Server.Port)
+	return &view
+}
+
 // EndpointTTL returns how long clients may cache the previous value of the i-th endpoint.
 func (c *Config) EndpointTTL(i int) time.Duration {
 	switch block := c.Endpoints[i].fieldValue(c.EndpointKindOf(i)).Interface().(type) {
@@ -175,6 +185,8 @@ func endpointListKeys() []Key {
 			withDoc("How often Baton verifies that the endpoint still points to the primary. Changes made outside Baton are reverted."),
 		newKey("endpoints[].nodes", StringList).sameOnAllNodes().withExample("[w1]").
 			withDoc("For endpoints that are local to each host, such as a proxy's file: the nodes whose agents manage it. Each of them, including a witness, points it to the current primary. If empty, all nodes."),
+		newKey("endpoints[].port", Integer).withRange("1", "65535").withUnitName("TCP port").sameOnAllNodes().asAddedInLaterRelease().withExample("443").
+			withDoc("For a service: the one of service.ports that this endpoint publishes. If empty, the first one."),
 	}
 
 	for _, b := range endpointKindSpecs() {
@@ -186,6 +198,7 @@ func endpointListKeys() []Key {
 func (l *loader) validateEndpoints() {
 	for i, e := range l.cfg.Endpoints {
 		l.validateEndpointNodes(i, e)
+		l.validateEndpointPort(entryPath("endpoints", i, "port"), e.Port)
 		var kinds []string
 		for _, b := range endpointKindSpecs() {
 			path := entryPath("endpoints", i, b.kind)

@@ -213,6 +213,7 @@ func databaseOnlyKeys() []databaseOnlyKey {
 		{"timing.drain", "a switchover of a service does not wait for transactions"},
 		{"timing.obstacle", "a service has no database sessions"},
 		{"timing.ack_leave", noReplication},
+		{"dns.max_lag", noReplication},
 		{"detection.timeout.server", "the timeout of a service check is service.checks[].timeout"},
 		{"detection.timeout.business", "the timeout of a service check is service.checks[].timeout"},
 		{"endpoints[].proxysql", "ProxySQL routes only MySQL connections"},

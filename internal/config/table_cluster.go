@@ -28,11 +28,11 @@ func identityKeys() []Key {
 func nodeKeys() []Key {
 	return []Key{
 		newKey("nodes", BlockList).requiredWithRemedy("list all nodes; at least three are required, and one of them may be a witness").sameOnAllNodes().
-			withDoc("The members of the cluster. At least three are required, so that a quorum remains when one is lost."),
+			withDoc("The members of the cluster. At least three are required, so that a quorum remains when one is lost. For a service with an external store, two are enough."),
 		newKey("nodes[].name", Text).requiredWithRemedy("give the node a name").sameOnAllNodes().withExample("db1").asEntryName("a", "node").
 			withDoc("The name of the node, unique in the cluster: at most 32 lower-case letters, digits and dashes."),
 		newChoiceKey("nodes[].role", "role", "data", "witness").withDefault("data").sameOnAllNodes().
-			withDoc("A data node has a database server. A witness has no server and only monitors and votes."),
+			withDoc("A data node has a database server or runs the service. A witness has neither, and only monitors and votes."),
 		newKey("nodes[].address", IP).requiredWithRemedy("specify the address at which the other nodes reach this node").sameOnAllNodes().withExample("10.77.0.11").
 			withUniqueValues("use a different address for each node").
 			withDoc("The node's fixed IP address, used for replication, the embedded store and probes. Host names are not allowed, because a failover must not depend on DNS."),

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -60,6 +61,18 @@ func (l *loader) validateService() {
 	}
 }
 
+// validateEndpointPort requires an endpoint's own port to be a port of the service.
+func (l *loader) validateEndpointPort(path string, port int) {
+	ports := l.cfg.Service.Ports
+	switch {
+	case port == 0 || l.invalidPaths["service.ports"]:
+	case !l.cfg.IsService():
+		l.reportError(path, "applies only to a service", "remove it: an endpoint of a database publishes server.port")
+	case !slices.Contains(ports, port):
+		l.reportError(path, fmt.Sprintf("%d is not listed in service.ports", port), "use one of the listed ports, or add this one")
+	}
+}
+
 func (l *loader) validateServiceCheck(block string, check ServiceCheck) {
 	if l.cfg.Health.hasCheck(check.Name) {
 		l.reportError(block+".name", "a check in health: is already named "+check.Name, "choose another name")
@@ -77,6 +90,7 @@ func (l *loader) validateServiceCheck(block string, check ServiceCheck) {
 	if host, _, err := net.SplitHostPort(check.TCP); err == nil {
 		l.validateCheckTarget(block+".tcp", host)
 	}
+	l.validateCheckCommand(block+".command", check.Command)
 	if l.isKeySet(block + ".prometheus") {
 		l.validatePrometheusQuery(block+".prometheus", check.PrometheusQuery())
 	}
@@ -131,6 +145,19 @@ func (l *loader) validateHTTPCheck(block string, check ServiceCheck) {
 	}
 }
 
+var shellOperatorPattern = regexp.MustCompile(`^(\|\|?|&&|[12&]?>>?(/.*|&[12])?)$`)
+
+// validateCheckCommand reports a command that works in the operator's shell but not in the agent.
+func (l *loader) validateCheckCommand(path string, words []string) {
+	if len(words) > 0 && strings.Contains(words[0], "/") && !filepath.IsAbs(words[0]) && !strings.Contains(words[0], " ") {
+		l.reportError(path, fmt.Sprintf("%s depends on the agent's working directory", words[0]), "specify the full path of the program")
+	}
+	if i := slices.IndexFunc(words, shellOperatorPattern.MatchString); i >= 0 {
+		l.reportError(path, fmt.Sprintf("%q has no effect, because the command runs without a shell", words[i]),
+			fmt.Sprintf("use [sh, -c, %q]", strings.Join(words, " ")))
+	}
+}
+
 // validateCheckTarget reports a check that would test another node instead of the node that runs it.
 func (l *loader) validateCheckTarget(path, host string) {
 	addr, err := netip.ParseAddr(host)
@@ -139,7 +166,7 @@ func (l *loader) validateCheckTarget(path, host string) {
 	}
 	const remedy = "use 127.0.0.1, or " + ownAddressPlaceholder + " for each node's own address"
 	addr = addr.Unmap()
-	if slices.ContainsFunc(l.cfg.Addresses, func(a Address) bool { return a.Address == addr }) {
+	if l.cfg.isVIP(addr) {
 		l.reportError(path, fmt.Sprintf("%s is a VIP, so a standby node would test the active node instead of itself", addr), remedy)
 	}
 	for _, n := range l.cfg.Nodes {

@@ -28,6 +28,9 @@ func OpenZone(c *config.Config, log *slog.Logger) *Zone {
 
 	z := server.Zone{Name: d.Zone, Cluster: c.Cluster, NameServers: d.NameServers, Primary: d.Primary,
 		Replicas: d.Replicas, TTL: d.TTL, MaxStaleness: d.Stale}
+	if c.IsService() {
+		z.SRVService = c.Cluster
+	}
 	for _, n := range c.Nodes {
 		known := server.Node{Name: n.Name, Address: n.Address}
 		if n.Role == cluster.DataRole {

@@ -64,7 +64,7 @@ func Open(o Options) (*Set, error) {
 			continue
 		}
 		kind := o.Config.EndpointKindOf(i)
-		opened, err := endpointConstructors()[kind](openParams{config: o.Config, Endpoint: e, secret: o.Passwords.Endpoints[i],
+		opened, err := endpointConstructors()[kind](openParams{config: o.Config.ForEndpoint(i), Endpoint: e, secret: o.Passwords.Endpoints[i],
 			neighborPasswords: o.Passwords.Neighbors[i], log: o.Log, wall: o.Wall, serverTLS: o.ServerTLS})
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("endpoints[%d] (%s): %w", i, e.Name, err), s.Close())
@@ -75,7 +75,7 @@ func Open(o Options) (*Set, error) {
 }
 
 func (s *Set) add(e config.Endpoint, kind endpoint.Kind, hostLocal bool, opened endpoint.Endpoint) *managedEndpoint {
-	one := &managedEndpoint{hostLocal: hostLocal}
+	one := &managedEndpoint{hostLocal: hostLocal, port: e.Port}
 	one.Reconciler = &endpoint.Reconciler{Name: e.Name, Kind: kind, Endpoint: opened, Log: s.opts.Log,
 		Timing: endpoint.Timing{CallTimeout: e.Timeout, PollInterval: e.Check, RetryDelay: initialRetryDelay}, OnCallDone: one.callLatencies.record,
 		Report: func(now endpoint.State) { s.onStateChange(one, now) }}
@@ -128,11 +128,14 @@ func (s *Set) OnTick(_ context.Context, _ *node.Node, tick node.TickResult) {
 	}
 
 	for _, e := range s.endpoints {
+		target := sharedTarget
 		if e.hostLocal {
-			e.SetTarget(localTarget)
-		} else {
-			e.SetTarget(sharedTarget)
+			target = localTarget
 		}
+		if e.port != 0 && target.Node != "" {
+			target.Port = e.port
+		}
+		e.SetTarget(target)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 type managedEndpoint struct {
 	*endpoint.Reconciler
 	hostLocal     bool // the endpoint serves only this host
+	port          int  // the port of a service that the endpoint publishes; 0 for the default
 	state         endpoint.State
 	history       endpointTimeline
 	callLatencies callLatencies

@@ -154,7 +154,7 @@ func (h Host) path(p string) string { return filepath.Join("/", h.root, p) }
 // fenceScope returns the database ports and the node addresses that the firewall gate applies to.
 func fenceScope(c *config.Config) fence.Scope {
 	own := c.ServerOf(c.Node)
-	s := fence.Scope{Ports: []uint16{uint16(own.Port)}, LocalNodeAddrs: []netip.Addr{c.Self().Address},
+	s := fence.Scope{Ports: clientPorts(c), LocalNodeAddrs: []netip.Addr{c.Self().Address},
 		Peers: map[cluster.NodeName][]netip.Addr{}}
 	if own.ExtraPort != 0 {
 		s.Ports = append(s.Ports, uint16(own.ExtraPort))

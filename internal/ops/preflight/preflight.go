@@ -25,8 +25,8 @@ const (
 	startupCheckTimeout = 2 * time.Second
 )
 
-// Check reports all problems with the configuration, this host, all servers of the cluster and an
-// external store.
+// Check reports all problems with the configuration, this host, all servers of the cluster or the
+// local service, and an external store.
 func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	if file := findUnreadableFile(cfg); file != "" {
 		return config.Findings{{File: cfg.File, Problem: "you do not have permission to read " + file +
@@ -38,7 +38,7 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 	seen, failed := make([]config.ServerInfo, len(cfg.Nodes)), make([]error, len(cfg.Nodes))
 	var wg sync.WaitGroup // query in parallel, so that timeouts overlap
 	for i, n := range cfg.Nodes {
-		if n.Role == cluster.DataRole {
+		if n.Role == cluster.DataRole && !cfg.IsService() {
 			wg.Go(func() {
 				if seen[i], failed[i] = servers.Inspect(ctx, n); failed[i] == nil && seen[i].IsLocal {
 					servers.addKeylessTables(ctx, &seen[i])
@@ -47,14 +47,15 @@ func Check(ctx context.Context, cfg *config.Config) config.Findings {
 		}
 	}
 
-	var store config.Findings
+	var store, service config.Findings
+	wg.Go(func() { service = CheckService(ctx, cfg) })
 	wg.Go(func() { store = checkStore(ctx, cfg) })
 	wg.Wait()
 	return append(config.Check(ctx, cfg, Host{Config: cfg, MeasureStalls: true}.Inspect,
 		func(_ context.Context, n config.Node) (config.ServerInfo, error) {
 			i := slices.IndexFunc(cfg.Nodes, func(o config.Node) bool { return o.Name == n.Name })
 			return seen[i], failed[i]
-		}), store...)
+		}), append(service, store...)...)
 }
 
 // findUnreadableFile returns a file that the agent needs and that the current user is not permitted

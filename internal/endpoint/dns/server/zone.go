@@ -8,6 +8,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -30,7 +31,9 @@ type Zone struct {
 	// Primary and Replicas are the DNS labels that point to the primary and to the replicas.
 	Primary  string
 	Replicas string
-	TTL      time.Duration
+	// SRVService is the service name in the SRV records; mysql if empty.
+	SRVService string
+	TTL        time.Duration
 	// MaxStaleness is how long the server keeps responding after the last contact with the store.
 	MaxStaleness time.Duration
 }
@@ -105,6 +108,7 @@ func (z Zone) buildContents(s *Snapshot) *zoneContents {
 	for _, name := range servers {
 		add(&dns.NS{Hdr: head(c.origin, dns.TypeNS), Ns: name})
 	}
+	srvPrefix := "_" + cmp.Or(z.SRVService, "mysql") + "._tcp."
 	addTargets := func(label string, to []cluster.NodeName) {
 		for _, n := range z.Nodes {
 			if !slices.Contains(to, n.Name) {
@@ -112,7 +116,7 @@ func (z Zone) buildContents(s *Snapshot) *zoneContents {
 			}
 			add(addressRecord(head, in(label), n.Address))
 			// RFC 2782: for clients that look up the port by service name.
-			add(&dns.SRV{Hdr: head(in("_mysql._tcp."+label), dns.TypeSRV), Weight: 1, Port: n.Port, Target: in(string(n.Name))})
+			add(&dns.SRV{Hdr: head(in(srvPrefix+label), dns.TypeSRV), Weight: 1, Port: n.Port, Target: in(string(n.Name))})
 		}
 	}
 	for _, n := range z.Nodes {
@@ -129,7 +133,7 @@ func (z Zone) buildContents(s *Snapshot) *zoneContents {
 	}
 	// These names exist even when there is no primary or no replica.
 	for _, label := range []string{z.Primary, z.Replicas} {
-		c.addName(in("_mysql._tcp." + label))
+		c.addName(in(srvPrefix + label))
 	}
 	return c
 }

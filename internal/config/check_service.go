@@ -1,0 +1,128 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// ServiceInfo describes the service on the local host.
+type ServiceInfo struct {
+	// Listeners has an entry for each combination of ServiceAddresses and the service's ports.
+	Listeners []ListenerInfo
+	// ListenersError explains why the listeners could not be listed.
+	ListenersError string
+	Checks         []ServiceCheckInfo // one entry for each of service.checks
+}
+
+// ListenerInfo describes how the service listens for the clients of one address and port.
+type ListenerInfo struct {
+	At          netip.AddrPort
+	IsListening bool
+	IsWildcard  bool // the listener is bound to all addresses of the host
+	// DisabledNonlocalBind names the sysctl that would let a program bind the address while it is
+	// on another host. It is empty if that sysctl is enabled.
+	DisabledNonlocalBind string
+}
+
+// ServiceCheckInfo is the result of one run of a health check.
+type ServiceCheckInfo struct {
+	State   cluster.CheckState
+	Detail  string
+	Targets []netip.Addr // the addresses of the host that an HTTP or TCP check connects to
+}
+
+// ServiceCheckFailed is the finding that a health check failed when it was run once.
+const ServiceCheckFailed FindingKind = "service-check-failed"
+
+// ServiceAddresses returns the addresses at which clients reach the service on this node: the VIPs,
+// or the node's own address if there are none.
+func (c *Config) ServiceAddresses() []netip.Addr {
+	if len(c.Addresses) == 0 {
+		return []netip.Addr{c.Self().Address}
+	}
+	var all []netip.Addr
+	for _, a := range c.Addresses {
+		all = append(all, a.Address)
+	}
+	return all
+}
+
+func (c *Config) isVIP(address netip.Addr) bool {
+	return slices.ContainsFunc(c.Addresses, func(a Address) bool { return a.Address == address.Unmap() })
+}
+
+// CheckService validates the service on the local host, and returns all findings at once.
+func CheckService(cfg *Config, seen ServiceInfo) Findings {
+	c := &checker{cfg: cfg}
+	if seen.ListenersError != "" {
+		c.reportKeyProblem(Error, "service.ports", seen.ListenersError, "use a kernel with CONFIG_INET_DIAG, which Baton needs to watch the service")
+	} else {
+		for i, port := range cfg.Service.Ports {
+			c.checkListeners(entryPath("service.ports", i, ""), slices.DeleteFunc(slices.Clone(seen.Listeners),
+				func(l ListenerInfo) bool { return int(l.At.Port()) != port }))
+		}
+	}
+	for i, result := range seen.Checks {
+		c.checkServiceCheckResult(entryPath(serviceCheckList, i, ""), cfg.Service.Checks[i].Name, result)
+	}
+	return c.findings.sorted()
+}
+
+// checkListeners validates the listeners of one port. As in the agent, the port counts as listening
+// if the clients of at least one address reach it.
+func (c *checker) checkListeners(key string, listeners []ListenerInfo) {
+	hasListener := slices.ContainsFunc(listeners, func(l ListenerInfo) bool { return l.IsListening })
+	for _, l := range listeners {
+		needsSysctl := c.cfg.isVIP(l.At.Addr()) && l.DisabledNonlocalBind != ""
+		enableSysctl := fmt.Sprintf("set %s = 1 in /etc/sysctl.d and run `sysctl --system`", l.DisabledNonlocalBind)
+		switch {
+		case !hasListener:
+			remedy := "start the service and make it listen on all addresses, or correct the port"
+			if needsSysctl {
+				remedy += "; if it binds the VIP itself, first " + enableSysctl
+			}
+			c.reportActiveModeConflict(key, fmt.Sprintf("nothing on this host listens for clients of %s, so %s cannot be the active node", l.At, c.cfg.Node), remedy)
+			return
+		case !l.IsListening:
+			c.reportKeyProblem(Warning, key, fmt.Sprintf("the service does not listen on %s, so these clients are refused", l.At),
+				"make it listen on all IPv4 and IPv6 addresses, unless this VIP does not need the port")
+		case !l.IsWildcard && needsSysctl:
+			c.reportKeyProblem(Warning, key, fmt.Sprintf("the service binds the VIP %s itself, so it cannot start while another node has the VIP", l.At),
+				enableSysctl+" on every node, or make the service listen on all addresses")
+		}
+	}
+}
+
+func (c *checker) checkServiceCheckResult(key, name string, result ServiceCheckInfo) {
+	if i := slices.IndexFunc(result.Targets, c.cfg.isVIP); i >= 0 {
+		c.reportKeyProblem(Error, key, fmt.Sprintf("the host of check %s resolves to the VIP %s, so a standby node would test the active node instead of itself",
+			name, result.Targets[i].Unmap()), "use 127.0.0.1; for an HTTP check, put the name in host:")
+		return
+	}
+	switch result.State {
+	case cluster.CheckPassing:
+	case cluster.CheckFailing:
+		c.reportKeyProblem(Error, key, fmt.Sprintf("check %s fails on this host: %s", name, result.Detail),
+			"repair the service or correct the check; until it passes, "+string(c.cfg.Node)+" cannot take over")
+		c.findings[len(c.findings)-1].Kind = ServiceCheckFailed
+	default:
+		c.reportKeyProblem(Warning, key, fmt.Sprintf("check %s has no result: %s", name, result.Detail),
+			"correct the URL or the query; a check without a result causes no failover")
+	}
+}
+
+// checkServiceGate requires the firewall gate for a service with a VIP. A service has no read-only
+// mode, so only the gate stops a former active node from answering when its lease expires.
+func (c *checker) checkServiceGate(seen HostInfo) {
+	switch {
+	case len(c.cfg.Addresses) == 0:
+	case seen.FirewallGateError != "" || seen.MissingGateFeature != "":
+		c.reportActiveModeConflict("gate", "the gate (firewall fencing) is not available on this host, so two nodes could answer on the VIP: "+
+			seen.FirewallGateError+seen.MissingGateFeature, "use Linux 5.4 or later with nf_tables, and run the agent as root")
+	default:
+		c.checkFirewallGate(seen)
+	}
+}
