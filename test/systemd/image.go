@@ -28,12 +28,17 @@ var basePackages = []string{
 	"mariadb-server", "mariadb-backup", "openssh-server", "openssh-client", "sudo",
 }
 
+// servicePackages are the programs for the tests of service clusters. nginx is disabled in the image,
+// and keepalived does not start without a configuration file.
+var servicePackages = []string{"nginx-light", "keepalived"}
+
 // mmdebstrapArgs returns the arguments that build an image. A cached image built with other
 // arguments is rebuilt. The build skips fsync and documentation. The image keeps the package files,
 // because tests reinstall the server and hosts cannot reach a mirror.
 func mmdebstrapArgs(suite string) []string {
 	return []string{
-		"--variant=apt", "--include=" + strings.Join(basePackages, ","), "--skip=cleanup/apt",
+		"--variant=apt", "--include=" + strings.Join(slices.Concat(basePackages, servicePackages), ","), "--skip=cleanup/apt",
+		`--customize-hook=rm "$1"/etc/systemd/system/multi-user.target.wants/nginx.service`,
 		`--aptopt=APT::Install-Recommends "false"`, `--aptopt=Acquire::Languages "none"`, "--aptopt=Acquire::Retries 3",
 		"--dpkgopt=force-unsafe-io", `--customize-hook=sed -i /unsafe-io/d "$1"/etc/dpkg/dpkg.cfg.d/99mmdebstrap`, // running hosts must use fsync
 		"--dpkgopt=path-exclude=/usr/share/man/*", "--dpkgopt=path-exclude=/usr/share/locale/*",

@@ -118,6 +118,9 @@ func newExampleHosts(t *testing.T, packages ...string) *systemd.Hosts {
 		t.Skip("example tests are disabled by default; run make test-examples")
 	}
 	h := newHosts(t, systemd.Bookworm, nodes...)
+	if len(packages) == 0 {
+		return h
+	}
 	dir := t.TempDir()
 	runLocal(t, "mkdir", filepath.Join(dir, "partial"))
 	runLocal(t, "apt-get", append([]string{"-y", "-o", "Dir::State::status=" + h.Image + "/var/lib/dpkg/status",

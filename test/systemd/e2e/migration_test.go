@@ -42,7 +42,7 @@ const checkVIPScript = "ip address | grep -F " + systemd.VirtualAddress + "/"
 // TestMigration_FromKeepalivedAndBack follows docs/migration.md to migrate from keepalived to Baton
 // and back, while clients write to the VIP.
 func TestMigration_FromKeepalivedAndBack(t *testing.T) {
-	h := newExampleHosts(t, "keepalived")
+	h := newExampleHosts(t)
 	setUpManualReplication(t, h)
 	runOn(t, h, "db1", fmt.Sprintf(keepalivedSetupScript, 150))
 	waitForScript(t, h, "db1", checkVIPScript)
