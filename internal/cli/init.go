@@ -25,6 +25,7 @@ type initFlags struct {
 	cluster, profile, flavor, mode, socket, unit, dir string
 	data, witnesses, addresses                        []string
 	from                                              string
+	service                                           serviceInitFlags
 }
 
 func newInitCommand(e *Env) *cobra.Command {
@@ -37,6 +38,10 @@ passwords, and a certificate from the cluster's own CA), the option file for eac
 database server, and the SQL for the database accounts. It contacts no server and
 installs nothing. ` + "`baton setup`" + ` then installs these files on each host.
 
+With --service the nodes run a service such as HAProxy or nginx instead of a database
+(docs/services.md). The first --data node has the highest priority. Two such nodes need
+a --witness or an external --etcd.
+
 With --from it uses an existing configuration, such as one from ` + "`baton import`" + `, and
 generates the missing parts.
 
@@ -46,6 +51,8 @@ a certificate. Keep it in a safe place, not on the nodes.`,
     --witness w1=10.77.0.20 --address 10.77.0.50@eth0
   baton init --cluster shop --profile fast --data db1=10.0.0.1@paris \
     --data db2=10.0.0.2@paris --data db3=10.0.1.1@lyon
+  baton init --cluster edge --service 80,443 --check http://127.0.0.1/health \
+    --data lb1=10.0.0.21 --data lb2=10.0.0.22 --witness db1=10.0.0.11 --address 10.0.0.60@eth0
   baton init --from shop.yaml`,
 		Args: NoArgs,
 		RunE: func(*cobra.Command, []string) error { return e.initCluster(n) },
@@ -61,19 +68,21 @@ a certificate. Keep it in a safe place, not on the nodes.`,
 		"server-unit"} {
 		cmd.MarkFlagsMutuallyExclusive("from", other)
 	}
+	n.service.registerInitFlags(cmd)
 	return cmd
 }
 
 // registerFlags adds the flags that describe the cluster.
 func (n *initFlags) registerFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&n.cluster, "cluster", "", "`name` of the cluster")
-	cmd.Flags().StringArrayVar(&n.data, "data", nil, "a node with a database server, as `NAME=ADDRESS[@SITE]`; can be repeated")
-	cmd.Flags().StringArrayVar(&n.witnesses, "witness", nil, "a node without a database server, as `NAME=ADDRESS[@SITE]`")
+	cmd.Flags().StringArrayVar(&n.data, "data", nil, "a node with a database server or the service, as `NAME=ADDRESS[@SITE]`; can be repeated")
+	cmd.Flags().StringArrayVar(&n.witnesses, "witness", nil, "a node that only votes, as `NAME=ADDRESS[@SITE]`")
 	cmd.Flags().StringArrayVar(&n.addresses, "address", nil, "a virtual IP (VIP) for the clients, as `ADDRESS@INTERFACE`")
 	cmd.Flags().StringVar(&n.socket, "server-socket", "",
 		"unix `socket` of the servers (default: the distribution's path)")
 	cmd.Flags().StringVar(&n.unit, "server-unit", "",
 		"systemd `unit` of the servers (default: mariadb; for MySQL mysql, or mysqld if this host is a Red Hat system)")
+	n.service.registerFlags(cmd)
 }
 
 // defaultServerUnit returns the distribution's systemd unit name for a server flavor.
@@ -133,6 +142,7 @@ func (n initFlags) options() (generate.Options, error) {
 		o.Addresses = append(o.Addresses, config.Address{Address: ip, Interface: device})
 	}
 
+	errs = append(errs, n.service.applyTo(&o))
 	return o, errors.Join(errs...)
 }
 
@@ -151,6 +161,9 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 		Existing: generate.ExistingConfig{Text: config.DecodeText(text), Secrets: map[string][]byte{},
 			Agent: generate.Account{User: c.Server.User}, Replication: generate.Account{User: c.Server.Replication.User},
 			Probe: generate.Account{User: c.Server.Probe.User}, Writer: generate.Account{User: c.Server.Writer.User}}}
+	if c.IsService() {
+		o.Service = &c.Service
+	}
 	if file := c.Server.Writer.PasswordFile; file != "" && file != c.Server.Probe.PasswordFile {
 		o.Existing.WriterPasswordFile = filepath.Base(file)
 	}
@@ -165,6 +178,8 @@ func (n initFlags) optionsFromFile() (generate.Options, error) {
 		switch {
 		case err != nil:
 			return generate.Options{}, UsageErrorf("%w", err)
+		case c.IsService():
+			o.Existing.Secrets[name] = []byte(secret.Reveal() + "\n")
 		case name == filepath.Base(c.Server.Replication.PasswordFile):
 			o.Existing.Replication.Password = secret.Reveal()
 		case name == "agent.password":

@@ -38,6 +38,9 @@ applies the dynamic server settings, creates Baton's accounts, and starts the ag
 A server without data is restarted if necessary; a server with data only with
 --restart-server.
 
+For a service, it only installs the files, tests the running service, and starts the
+agent. It does not configure, start or stop the service.
+
 All blocking problems are reported before anything is changed, and completed steps are
 not repeated. It connects to the server as its administrator, with the mariadb or mysql
 client program.`,

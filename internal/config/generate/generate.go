@@ -41,6 +41,11 @@ type Options struct {
 	Sites      []string       // site names in order of preference
 	Addresses  []config.Address
 
+	// Service is set if the nodes run a service instead of a database server. Of its checks, only
+	// the name, http, json, equals, tcp and command are used.
+	Service *config.Service
+	Etcd    ExternalEtcd // the zero value selects the embedded store
+
 	// Existing is an optional complete configuration. It must agree with the fields above.
 	Existing ExistingConfig
 
@@ -209,7 +214,7 @@ func (p *outputPlan) addFile(mode fs.FileMode, content []byte, path ...string) {
 func (p *outputPlan) addConfigs(found *config.Findings) {
 	if len(p.opts.Nodes) == 0 {
 		*found = append(*found, config.Finding{Key: "nodes", Problem: "is missing",
-			Remedy: "specify every node with its address, such as --node db1=10.77.0.11; at least three are required, and one of them may be a witness", Severity: config.Error})
+			Remedy: "specify every node with its address, such as --data db1=10.77.0.11; at least three are required, and one of them may be a witness", Severity: config.Error})
 		return
 	}
 	for i, n := range p.opts.Nodes {
@@ -226,7 +231,7 @@ func (p *outputPlan) addConfigs(found *config.Findings) {
 	}
 }
 
-// addSecrets adds the certificates, the password files and the account SQL to the plan.
+// addSecrets adds the certificates and all files with passwords to the plan.
 func (p *outputPlan) addSecrets(found *config.Findings) {
 	fail := func(err error, remedy string) {
 		*found = append(*found, config.Finding{Key: "init", Problem: err.Error(), Remedy: remedy, Severity: config.Error})
@@ -246,10 +251,27 @@ func (p *outputPlan) addSecrets(found *config.Findings) {
 		p.addFile(publicFileMode, certs.CA, name, "tls", "ca.crt")
 		p.addFile(publicFileMode, pair.Cert, name, "tls", name+".crt")
 		p.addFile(secretFileMode, pair.Key, name, "tls", name+".key")
-		p.addFile(secretFileMode, passwordFileContent(p.accounts.Probe), name, "probe.password")
+		p.addEtcdFiles(n)
 		for _, file := range slices.Sorted(maps.Keys(p.opts.Existing.Secrets)) {
 			p.addFile(secretFileMode, p.opts.Existing.Secrets[file], name, file)
 		}
+	}
+
+	p.addFile(publicFileMode, certs.CA, "ca", "ca.crt")
+	p.addFile(secretFileMode, certs.CAKey, "ca", "ca.key")
+	if p.opts.isService() {
+		return
+	}
+	if err := p.addDatabaseFiles(); err != nil {
+		fail(err, "fix the cause and try again")
+	}
+}
+
+// addDatabaseFiles adds the password files, the option files and the account SQL to the plan.
+func (p *outputPlan) addDatabaseFiles() error {
+	for _, n := range p.opts.Nodes {
+		name := string(n.Name)
+		p.addFile(secretFileMode, passwordFileContent(p.accounts.Probe), name, "probe.password")
 		if n.Role == cluster.DataRole {
 			p.addFile(secretFileMode, passwordFileContent(p.accounts.Agent), name, "agent.password")
 			p.addFile(secretFileMode, passwordFileContent(p.accounts.Replication), name, "repl.password")
@@ -259,15 +281,12 @@ func (p *outputPlan) addSecrets(found *config.Findings) {
 			p.addFile(publicFileMode, OptionFile(ServerOptions(p.accounts.Flavor, n.Address)), name, OptionFileName)
 		}
 	}
-
-	p.addFile(publicFileMode, certs.CA, "ca", "ca.crt")
-	p.addFile(secretFileMode, certs.CAKey, "ca", "ca.key")
 	sql, err := p.opts.SQL(p.accounts)
 	if err != nil {
-		fail(fmt.Errorf("generate the SQL for the accounts: %w", err), "fix the cause and try again")
-		return
+		return fmt.Errorf("generate the SQL for the accounts: %w", err)
 	}
 	p.addFile(secretFileMode, []byte(sql), "accounts.sql")
+	return nil
 }
 
 func passwordFileContent(a Account) []byte { return []byte(a.Password + "\n") }
@@ -314,10 +333,14 @@ func (p *outputPlan) describeOutput() GeneratedFiles {
 		b.Files = append(b.Files, f.path)
 	}
 	slices.Sort(b.Files)
+	serverStep := "configures the server"
+	if p.opts.isService() {
+		serverStep = "tests the running service"
+	}
 	b.NextSteps = []string{
 		fmt.Sprintf("Copy the directory of every other node to its host, as root: %s.",
 			strings.Join(nodeDirs(b.Dir, p.opts.Nodes), ", ")),
-		"On every host, run `baton setup DIRECTORY`. It installs the files in /etc/baton, configures the server and starts the agent; --dry-run shows what it would do.",
+		"On every host, run `baton setup DIRECTORY`. It installs the files in /etc/baton, " + serverStep + " and starts the agent; --dry-run shows what it would do.",
 		"When all agents are running, the cluster starts automatically: see `baton status`. With mode: observe, it only monitors.",
 		fmt.Sprintf("Store %s in a safe place: it is needed only to issue further node certificates (docs/operate.md).",
 			filepath.Join(b.Dir, "ca", "ca.key")),

@@ -3,6 +3,7 @@ package generate
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -31,9 +32,12 @@ func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings
 	lists := map[string]string{"nodes": formatNodes(opts), "addresses": formatVIPs(opts)}
 	for _, r := range cfg.Rows() {
 		list, _, isList := strings.Cut(r.Key, "[")
-		if isList {
+		switch {
+		case strings.HasPrefix(r.Key, "service."):
+			w.writeList("service", formatService(opts))
+		case isList:
 			w.writeList(list, lists[list])
-		} else {
+		default:
 			w.writeRow(r)
 		}
 	}
@@ -54,7 +58,7 @@ const configHeader = `# Node %s of cluster %s. The files of all nodes are identi
 // minimalConfigText returns the shortest file that contains the chosen values.
 func minimalConfigText(opts Options, node cluster.NodeName) string {
 	w := newConfigWriter(explicitValues(opts, node))
-	w.b.WriteString(formatNodes(opts) + formatVIPs(opts))
+	w.b.WriteString(formatNodes(opts) + formatService(opts) + formatVIPs(opts))
 	for _, k := range config.Keys() {
 		if _, isExplicit := w.explicit[k.Path]; isExplicit {
 			w.writeRow(config.Row{Key: k.Path})
@@ -85,13 +89,22 @@ func explicitValues(opts Options, node cluster.NodeName) map[string]string {
 		keys["server.stop"] = "[systemctl, stop, " + Quote(opts.ServerUnit) + "]"
 	}
 	if len(opts.Sites) > 0 {
-		var sites []string
-		for _, s := range opts.Sites {
-			sites = append(sites, Quote(s))
-		}
-		keys["sites"] = "[" + strings.Join(sites, ", ") + "]"
+		keys["sites"] = formatList(opts.Sites, Quote)
+	}
+	opts.Etcd.addKeys(keys)
+	if opts.isService() {
+		maps.DeleteFunc(keys, func(key, _ string) bool { return strings.HasPrefix(key, "server.") })
 	}
 	return keys
+}
+
+// formatList returns a YAML list on one line.
+func formatList[T any](values []T, format func(T) string) string {
+	var words []string
+	for _, v := range values {
+		words = append(words, format(v))
+	}
+	return "[" + strings.Join(words, ", ") + "]"
 }
 
 func formatNodes(opts Options) string {
@@ -138,7 +151,7 @@ func formatIP(a netip.Addr) string {
 func Quote(s string) string {
 	b, err := yaml.Marshal(s)
 	text := strings.TrimSuffix(string(b), "\n")
-	if err != nil || strings.ContainsAny(s, ":,[]{}#'\"\\\n") {
+	if err != nil || strings.ContainsAny(s, ":,[]{}?#'\"\\\n") {
 		return strconv.Quote(s)
 	}
 	return text

@@ -171,7 +171,9 @@ func ManualSteps(c *config.Config, n config.Node) []string {
 		ports = fmt.Sprint(c.PeerLink.Port)
 	}
 	if n.Role == cluster.DataRole {
-		ports = fmt.Sprintf("%d, ", c.ServerOf(n.Name).Port) + ports
+		for _, port := range slices.Backward(c.ClientPorts(n.Name)) {
+			ports = fmt.Sprintf("%d, %s", port, ports)
+		}
 	}
 	add("a firewall between the hosts must allow traffic between %s and the other nodes on the ports %s, in both directions", n.Address, ports)
 	if c.Store.IsExternal() {

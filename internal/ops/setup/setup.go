@@ -114,7 +114,9 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 	p.isAgentRunning = isSocketListening(ctx, p.cfg.Socket())
 	found = append(found, p.planFileInstall(ctx)...)
 	found = append(found, p.findAgentUnit(ctx)...)
-	if own := p.cfg.ServerOf(p.cfg.Node); !p.cfg.IsWitness() {
+	if p.cfg.IsService() {
+		found = append(found, p.checkService(ctx)...)
+	} else if own := p.cfg.ServerOf(p.cfg.Node); !p.cfg.IsWitness() {
 		found = append(found, p.planServer(ctx)...)
 		found = append(found, p.checkServerUnit(ctx, own)...)
 		found = append(found, p.checkExistingData()...)

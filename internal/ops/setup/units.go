@@ -145,7 +145,7 @@ func runsOtherServer(main int, server proc.ID) bool {
 // UnitRunsServer reports whether the unit with the given main process runs the server of cfg's
 // node.
 func UnitRunsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool, error) {
-	if cfg.IsWitness() {
+	if cfg.IsWitness() || cfg.IsService() {
 		return false, nil
 	}
 	server, err := proc.FindBySocket(ctx, cfg.ServerOf(cfg.Node).Socket)

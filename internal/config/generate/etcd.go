@@ -1,0 +1,45 @@
+package generate
+
+import "github.com/baton-db/baton/internal/config"
+
+// ExternalEtcd describes an existing etcd cluster that replaces the embedded store.
+type ExternalEtcd struct {
+	Endpoints     []string
+	CA, Cert, Key []byte // the contents of the PEM files; each may be empty
+}
+
+// etcdFile is a file that every node needs to connect to an external etcd.
+type etcdFile struct {
+	key string // the configuration key that names the file
+	plannedFile
+}
+
+func (e ExternalEtcd) files() (all []etcdFile) {
+	for _, f := range []etcdFile{
+		{"store.tls.ca", plannedFile{"tls/etcd-ca.crt", e.CA, publicFileMode}},
+		{"store.tls.cert", plannedFile{"tls/etcd-client.crt", e.Cert, publicFileMode}},
+		{"store.tls.key", plannedFile{"tls/etcd-client.key", e.Key, secretFileMode}},
+	} {
+		if len(f.content) > 0 {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+// addKeys adds the keys that select the external etcd, if there is one.
+func (e ExternalEtcd) addKeys(keys map[string]string) {
+	for _, f := range e.files() {
+		keys[f.key] = f.path
+	}
+	if len(e.Endpoints) > 0 {
+		keys["store.endpoints"] = formatList(e.Endpoints, Quote)
+		keys["tls.ca"] = "tls/ca.crt" // with an external store, the agents use their certificates only if tls: is set
+	}
+}
+
+func (p *outputPlan) addEtcdFiles(n config.Node) {
+	for _, f := range p.opts.Etcd.files() {
+		p.addFile(f.mode, f.content, string(n.Name), f.path)
+	}
+}
