@@ -14,6 +14,7 @@ import (
 func TestPrimaryHandover_SelectsNextActionOfStoppingAgent(t *testing.T) {
 	const requestID = "switchover-x"
 	type situation struct {
+		service       bool
 		record        cluster.Record
 		requestID     string
 		refused       string // the refusal stored in the request
@@ -53,12 +54,14 @@ func TestPrimaryHandover_SelectsNextActionOfStoppingAgent(t *testing.T) {
 			situation{record: steady("db2", "db1", "another"), bound: 1}, false, false},
 		"a fenced node does not wait for the election": {
 			situation{record: cluster.Record{Phase: cluster.PhaseElecting, Previous: "db1"}}, false, true},
+		"a service does not replicate": {
+			situation{record: steady("db2", "db1", requestID), requestID: requestID, service: true}, false, true},
 		"the handover is complete": {
 			situation{record: steady("db2", "db1", requestID), requestID: requestID, replicating: true}, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newPrimaryLoop()
-			l.wallClock = time.Now
+			l.wallClock, l.Settings.Service = time.Now, tt.service
 			l.storeLiveness.tracker.PollInterval = time.Hour
 			l.storeLiveness.recordResponse(clock.Now())
 			l.Self, l.Cache.Record, l.Cache.RecordRev = "db1", tt.record, 9

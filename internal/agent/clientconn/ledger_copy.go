@@ -43,8 +43,8 @@ func (k *Ledger) syncFromPrimary(ctx context.Context, primary cluster.NodeName) 
 }
 
 var (
-	errNotPrimary = errors.New("the node is not serving as primary yet")
-	errStreamIdle = errors.New("the update stream of the primary's client connections was idle for too long")
+	errNotPrimary = errors.New("the node does not serve clients yet")
+	errStreamIdle = errors.New("the update stream of the client connections was idle for too long")
 )
 
 // copyFrom copies the primary's list of client connections until the stream ends. received reports
@@ -150,7 +150,7 @@ func (k *Ledger) Snapshot() Snapshot {
 	switch {
 	case known.Why != "":
 	case primary == "":
-		known.Why = "no node is serving clients"
+		known.Why = k.Terms.Text("no primary is serving clients")
 	case primary != k.Self && k.Stream == nil:
 		known.Why = "there is no direct link to the other agents (tls)"
 	case known.At == 0:

@@ -118,6 +118,10 @@ func TestVIPCheck_TimelineShowsLoginThroughVIP(t *testing.T) {
 			"a login through 10.77.0.10 reaches a server with ID 99, which is not in this cluster"},
 		"no server": {LoginResult{Failure: "connection refused"}, timeline.OutcomeFailed,
 			"a login through 10.77.0.10 fails: connection refused"},
+		"a service": {LoginResult{Port: 80, After: 2 * time.Millisecond}, timeline.OutcomeOK,
+			"a connection to 10.77.0.10:80 is accepted, 2 ms"},
+		"no service": {LoginResult{Port: 80, Failure: "connection refused"}, timeline.OutcomeFailed,
+			"a connection to 10.77.0.10:80 fails: connection refused"},
 		"a server that denies access": {LoginResult{Failure: "Access denied", Denied: true}, timeline.OutcomeOK,
 			"a server responds to a login through 10.77.0.10, but rejects it: Access denied"},
 	} {

@@ -16,6 +16,9 @@ func (d *drill) checkPreconditions(ctx context.Context) (expected string, err er
 	switch {
 	case d.Cluster != c.Cluster:
 		return "", invalidInputError("this host belongs to cluster %s, not to %q", c.Cluster, d.Cluster)
+	case c.IsService():
+		return "", conflictError("to test it, run `baton switchover` or stop the service on the active node, and then read `baton history`",
+			"drills measure database clients, and cluster %s runs a service", c.Cluster)
 	case d.fault.Disruptive && !c.Drills:
 		return "", conflictError(fmt.Sprintf("if this cluster is meant for drills, set drills: true in %s", c.File),
 			"cluster %s does not permit drills", c.Cluster)

@@ -1,0 +1,193 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/endpoint/vip"
+	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/monitor/timeline"
+	"github.com/baton-db/baton/internal/platform/clock"
+)
+
+const serviceVIP = "addresses: [{address: 10.9.0.50, interface: e0}]"
+
+// newServiceAgent returns the agent of node lb1 of a service cluster, with its host not yet opened.
+// extra is added to its configuration file.
+func newServiceAgent(t *testing.T, extra string) *Agent {
+	t.Helper()
+	c, found := config.Parse("/etc/baton/baton.yaml", []byte(`
+node: lb1
+cluster: edge
+realtime: false
+data_dir: `+t.TempDir()+`
+run_dir: `+t.TempDir()+`
+nodes: [{name: lb1, address: 10.9.0.1}, {name: lb2, address: 10.9.0.2}, {name: w1, role: witness, address: 10.9.0.3}]
+service: {ports: [80, 443]}
+`+extra))
+	if err := found.Err(); err != nil {
+		t.Fatal(err)
+	}
+	a := &Agent{Options: Options{Config: c, Log: slog.New(slog.DiscardHandler), Wall: time.Now}, settings: c.Settings(),
+		events: make(chan event, 64), recorder: timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: "boot", Now: clock.Now})}
+	if err := a.activateConfig(c); err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+// openTestServiceHost opens the host of a new service agent in the network namespace of this thread.
+func openTestServiceHost(t *testing.T, extra string) (*Agent, *hostComponents) {
+	t.Helper()
+	a := newServiceAgent(t, extra)
+	a.state.Epoch = 1 // a host that Baton has managed gets its firewall gate at once
+	var err error
+	if a.host, err = openHost(t.Context(), a); err != nil {
+		t.Fatal(err)
+	}
+	return a, a.host
+}
+
+func hasGate(t *testing.T) bool {
+	t.Helper()
+	present, err := fence.GateExists(t.Context(), "edge")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return present
+}
+
+func TestServiceScope_CoversAllPortsOfVIPs(t *testing.T) {
+	c := newServiceAgent(t, serviceVIP).Config
+	scope := fenceScope(c)
+	if !slices.Equal(scope.Ports, []uint16{80, 443}) || !slices.Equal(scope.Only, []netip.Addr{netip.MustParseAddr("10.9.0.50")}) {
+		t.Errorf("the gate covers the ports %v on %v", scope.Ports, scope.Only)
+	}
+	want := []netip.AddrPort{netip.MustParseAddrPort("10.9.0.50:80"), netip.MustParseAddrPort("10.9.0.50:443")}
+	if got := serviceAddresses(c); !slices.Equal(got, want) {
+		t.Errorf("the client ledger covers %v, want %v", got, want)
+	}
+}
+
+func TestServiceWithoutVIP_LeavesClientsAlone(t *testing.T) {
+	setupTwoNamespaces(t)
+	_, h := openTestServiceHost(t, "")
+	defer h.close(t.Context())
+	client, server := connectLocally(t, "10.9.0.1:80")
+
+	_, resetErr := h.executor.Sockets.DestroyClients(t.Context())
+	if err := errors.Join(h.gate.Close(t.Context()), resetErr); err != nil {
+		t.Fatal(err)
+	}
+	if hasGate(t) {
+		t.Error("a firewall gate was installed")
+	}
+	_, writeErr := client.Write([]byte{1})
+	if _, err := server.Read(make([]byte, 1)); errors.Join(writeErr, err) != nil {
+		t.Errorf("the client of the node's own address was disconnected: %v", errors.Join(writeErr, err))
+	}
+}
+
+func TestStoppedServiceAgent_KeepsGateWhileVIPIsOnHost(t *testing.T) {
+	for name, tt := range map[string]struct {
+		bind      func(*testing.T, *hostComponents)
+		keepsGate bool
+	}{
+		"Baton bound the VIP": {func(t *testing.T, h *hostComponents) {
+			if _, err := h.writerVIPs.Bind(t.Context(), vip.BindRequest{Until: clock.Now().Add(time.Hour)}); err != nil {
+				t.Fatal(err)
+			}
+		}, false},
+		"another program bound the VIP": {func(t *testing.T, _ *hostComponents) { runIP(t, "addr", "add", "10.9.0.50/24", "dev", "e0") }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			setupTwoNamespaces(t)
+			a, h := openTestServiceHost(t, serviceVIP)
+			tt.bind(t, h)
+			if err := h.close(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			left, _, err := observedVIPs{configuredVIPs: writerIPs(a.Config)}.Observe(t.Context())
+			if err != nil || hasGate(t) != tt.keepsGate || (len(left) > 0) != tt.keepsGate {
+				t.Errorf("the host has a gate: %t, and the VIPs %v, error %v", hasGate(t), left, err)
+			}
+		})
+	}
+}
+
+// The node that has the VIP of keepalived must say so in its first published state. Once there is a
+// cluster record, only a VIP that expires with the lease counts.
+func TestServiceHost_ReportsForeignVIPUntilFirstRecord(t *testing.T) {
+	setupTwoNamespaces(t)
+	runIP(t, "addr", "add", "10.9.0.50/24", "dev", "e0")
+	a, h := openTestServiceHost(t, serviceVIP)
+	defer h.close(context.Background())
+	l := newPrimaryLoop()
+	h.attachToLoop(a, l)
+	if !slices.Equal(l.Addresses, []string{"10.9.0.50"}) {
+		t.Errorf("before the first record, the node has the VIPs %v", l.Addresses)
+	}
+	l.clusterState.set(cluster.Record{Epoch: 1}, nil)
+	if bound, _, err := h.vip.Observe(t.Context()); err != nil || len(bound) > 0 {
+		t.Errorf("after the first record, the node has the VIPs %v, error %v", bound, err)
+	}
+}
+
+func TestServiceAgent_RefusesDatabaseRequests(t *testing.T) {
+	a := newServiceAgent(t, "")
+	a.host = &hostComponents{workload: &serviceHost{}}
+	_, rejoinErr := a.InspectRejoin(t.Context(), decide.RejoinPlan{Node: "lb1", Donor: "lb2"})
+	for name, err := range map[string]error{"rejoin": rejoinErr, "stop replication": membershipAgent{a}.StopReplication(t.Context())} {
+		if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Status != http.StatusConflict || !strings.Contains(refusal.Message, "runs a service") {
+			t.Errorf("%s: got %v, want a refusal", name, err)
+		}
+	}
+	if got := a.localLogins(t.Context()); !strings.Contains(got.ReadError, "runs a service") {
+		t.Errorf("logins: got %+v, want a refusal", got)
+	}
+}
+
+func TestLog_UsesTermsOfCluster(t *testing.T) {
+	for service, want := range map[bool]string{
+		false: `msg="no node can take over the primary role" node=db1 why="the server of the user"`,
+		true:  `msg="no node can take over the active role" node=db1 why="the server of the user"`,
+	} {
+		var out bytes.Buffer
+		log := withClusterTerms(slog.New(slog.NewTextHandler(&out, nil)), cluster.Settings{Service: service})
+		log.With("node", "db1").Warn("no node can take over the primary role", "why", "the server of the user")
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("got %s, want %s", &out, want)
+		}
+	}
+}
+
+// connectLocally returns both ends of a new TCP connection to a local address.
+func connectLocally(t *testing.T, address string) (client, server net.Conn) {
+	t.Helper()
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if client, err = net.Dial("tcp", address); err == nil {
+		server, err = l.Accept()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { client.Close(); server.Close() })
+	return client, server
+}
