@@ -12,7 +12,13 @@ var nodes = []string{"db1", "db2", "db3"}
 // forEachNode calls do for all nodes in parallel, and fails the test on an error.
 func forEachNode(t *testing.T, do func(node string) error) {
 	t.Helper()
-	if err := lab.ForEachParallel(nodes, do); err != nil {
+	forEachHost(t, nodes, do)
+}
+
+// forEachHost is like forEachNode, for the given hosts.
+func forEachHost(t *testing.T, hosts []string, do func(host string) error) {
+	t.Helper()
+	if err := lab.ForEachParallel(hosts, do); err != nil {
 		t.Fatal(err)
 	}
 }
