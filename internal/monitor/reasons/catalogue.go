@@ -52,6 +52,7 @@ func Chapters() []Chapter {
 		{"Result of a back-fill", "After an asynchronous epoch, Baton fetches the transactions that only the failed server's binlog contains. `baton history EPOCH` shows the result.", backFillEntries()},
 		{"Why a failover is at risk or not possible", "These are the reasons for the failover readiness shown in `baton status`. Reasons from the other chapters can appear there too.", readinessEntries()},
 		{"Conditions", "A condition is a problem on a host. `baton status` shows each one until it is resolved.", conditionEntries()},
+		{"Health checks of a service", "Only a service cluster reports these reasons.", serviceEntries()},
 	}
 }
 

@@ -16,6 +16,8 @@ var chaptersZH = map[string][2]string{
 		"`baton status` 中故障切换就绪状态的原因。它也会给出其他各章中的原因。"},
 	"Conditions": {"异常",
 		"某台主机上不正常的地方。`baton status` 会一直显示，直到恢复正常。"},
+	"Health checks of a service": {"服务的健康检查",
+		"只有服务集群会报告这些原因。"},
 }
 
 var severitiesZH = map[Severity]string{Normal: "正常", Notice: "注意", Warning: "警告", Critical: "严重"}

@@ -17,15 +17,34 @@ type docPage struct {
 	index       string // heading and table header of the index of problems
 	entryFormat string // format for an entry's summary, severity, evidence, action and remedy
 	noReason    string
+	service     bool // the page has the reasons and words of a service cluster
 }
 
-var docPages = []docPage{
+var docPages = append(databasePages, databasePages[0].forService(serviceHead), databasePages[1].forService(serviceHeadZH))
+
+var databasePages = []docPage{
 	{"en", "../../../docs/reference/reasons.md", documentHead,
 		"## Problems that need an operator\n\n| symptom | severity | reason |",
-		"**%s** (%s)\n\n- *Evidence:* %s\n- *What Baton does:* %s\n- *Remedy:* %s\n", "(no reason)"},
+		"**%s** (%s)\n\n- *Evidence:* %s\n- *What Baton does:* %s\n- *Remedy:* %s\n", "(no reason)", false},
 	{"zh", "../../../docs/reference/reasons.zh.md", documentHeadZH,
 		"## 需要你处理的问题\n\n| 现象 | 紧急程度 | 原因 |",
-		"**%s**（%s）\n\n- *依据*：%s\n- *Baton 的处理*：%s\n- *你要做的*：%s\n", "（没有原因）"},
+		"**%s**（%s）\n\n- *依据*：%s\n- *Baton 的处理*：%s\n- *你要做的*：%s\n", "（没有原因）", false},
+}
+
+// forService returns the page for service clusters in the same language.
+func (p docPage) forService(head string) docPage {
+	p.file, p.head, p.service = strings.Replace(p.file, "reasons.", "service-reasons.", 1), head, true
+	return p
+}
+
+// describe returns the entries that belong on the page, in its words, most severe first.
+func (p docPage) describe(entries []Entry) (all []Entry) {
+	for _, r := range sortBySeverity(entries) {
+		if !p.service || !slices.Contains(databaseOnlyReasons, r.Reason) {
+			all = append(all, Describe(r.Reason, p.service, p.language))
+		}
+	}
+	return all
 }
 
 // Render returns the catalogue as Markdown.
@@ -35,8 +54,15 @@ func (p docPage) Render() string {
 	p.writeIndex(&b)
 	for _, c := range Chapters() {
 		c = c.Localize(p.language)
+		entries := p.describe(c.Entries)
+		if len(entries) == 0 {
+			continue
+		}
+		if p.service {
+			c.Title = ServiceWordsZH.Replace(cluster.TermsFor(true).Text(c.Title))
+		}
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n", c.Title, c.Intro)
-		for _, r := range sortBySeverity(c.Entries) {
+		for _, r := range entries {
 			fmt.Fprintf(&b, "\n### %s\n\n", p.heading(r.Reason))
 			fmt.Fprintf(&b, p.entryFormat, markCode(r.Summary), r.Severity.Localize(p.language),
 				markCode(r.Evidence), markCode(r.BatonAction), markCode(r.Remedy))
@@ -67,11 +93,11 @@ func markCode(text string) string {
 // writeIndex lists the warnings and critical reasons by symptom, most severe first. It omits the
 // reasons for rejecting a candidate, which are not separate problems.
 func (p docPage) writeIndex(b *strings.Builder) {
-	all := slices.Concat(failoverEntries(), recordChangeEntries(), waitEntries(), backFillEntries(), conditionEntries())
+	all := slices.Concat(failoverEntries(), recordChangeEntries(), waitEntries(), backFillEntries(), conditionEntries(), serviceEntries())
 	fmt.Fprintf(b, "\n%s\n|---|---|---|\n", p.index)
-	for _, r := range sortBySeverity(all) {
+	for _, r := range p.describe(all) {
 		if r.Severity == Critical || r.Severity == Warning {
-			summary := strings.ReplaceAll(markCode(r.Localize(p.language).Summary), "|", `\|`)
+			summary := strings.ReplaceAll(markCode(r.Summary), "|", `\|`)
 			fmt.Fprintf(b, "| %s | %s | [`%s`](#%s) |\n", summary, r.Severity.Localize(p.language), r.Reason, r.Reason)
 		}
 	}
@@ -103,6 +129,7 @@ const documentHead = `# Reason reference: meanings and remedies
 
 Every decision of Baton, including a decision not to act, has a reason code. The same code appears in the log, the metrics,
 ` + "`baton status`, `baton history`" + ` and here: search this page for it.
+For a service cluster, see the [reason reference for services](service-reasons.md).
 
 Severities: **critical**, clients cannot write or the next failure will cause harm, so check now; **warning**, safety
 is reduced, so check today; **notice**, check when convenient; **normal**, no action is needed.

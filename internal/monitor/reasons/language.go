@@ -9,7 +9,7 @@ import (
 // translation has the texts of an entry in another language.
 type translation struct{ summary, evidence, batonAction, remedy string }
 
-var chineseEntries = []map[cluster.Reason]translation{failoversZH, recordChangesZH, waitsZH, candidatesZH, backFillsZH, readinessZH, conditionsZH}
+var chineseEntries = []map[cluster.Reason]translation{failoversZH, recordChangesZH, waitsZH, candidatesZH, backFillsZH, readinessZH, conditionsZH, serviceEntriesZH}
 
 // Localize returns the entry in the given language. "zh" selects simplified Chinese; any other
 // value returns the English entry.

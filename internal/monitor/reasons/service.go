@@ -1,0 +1,47 @@
+package reasons
+
+import (
+	"cmp"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// Describe returns the entry for a reason as the operator of a database or service cluster reads
+// it, in the given language (see Entry.Localize).
+func Describe(r cluster.Reason, service bool, language string) Entry {
+	entry, _ := Explain(r)
+	if entry = entry.Localize(language); !service {
+		return entry
+	}
+	own, reword := serviceTexts[r], cluster.TermsFor(true).Text
+	if language == "zh" {
+		own, reword = serviceTextsZH[r], ServiceWordsZH.Replace
+	}
+	entry.Summary = cmp.Or(own.summary, reword(entry.Summary))
+	entry.Evidence = cmp.Or(own.evidence, reword(entry.Evidence))
+	entry.BatonAction = cmp.Or(own.batonAction, reword(entry.BatonAction))
+	entry.Remedy = cmp.Or(own.remedy, reword(entry.Remedy))
+	return entry
+}
+
+// serviceEntries returns the reasons that only a service cluster reports.
+func serviceEntries() []Entry {
+	return []Entry{
+		{cluster.CheckFailed, Warning, "A health check of the service fails on this node.",
+			"A check in service.checks failed `fall` times in a row, and has not passed `rise` times since. The detail gives the check and its result. The reason has the same meaning in the history, and when a node is rejected in an election.",
+			"If the node is active, Baton moves the VIPs to a standby node that passes all its checks. The VIPs do not move back automatically. A standby node that fails a check takes over only if the active node is lost and no other node is left.",
+			"Fix the cause in the detail. `baton status` shows the checks of all nodes."},
+		{cluster.NoHealthyNode, Critical, "The active node fails a health check, and no other node passes its checks.",
+			"The active node fails a check, and every standby node fails a check too, is down, or may not be promoted.",
+			"Baton leaves the VIPs on the active node, because a failover would reset the clients and not help. Baton fails over as soon as a standby node is healthy.",
+			"Look for something that the nodes share, such as a backend or the check's own settings. `baton status` shows the checks of all nodes."},
+		{cluster.CheckFlapping, Warning, "The health checks of this node fail and recover repeatedly.",
+			"The node's checks have failed and recovered several times in a short period.",
+			"Baton waits longer before a failed check moves the VIPs to this node, so that they do not move back and forth. The node still takes over at once if the active node is lost or its service stops.",
+			"Find the cause of the intermittent failure. If the check is too strict, raise its timeout or `fall`."},
+		{cluster.AwaitingChecks, Notice, "The active node fails a health check, and the other nodes have not confirmed their health yet.",
+			"No standby node has passed all its checks since the failure began.",
+			"Baton waits for the next results of the standby nodes, because a failure that all nodes share must not move the VIPs.",
+			"No action is needed. The wait ends after about one check interval."},
+	}
+}

@@ -1,0 +1,80 @@
+package reasons
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/core/cluster/clustertest"
+)
+
+// databaseOnlyReasons are the reasons that a service cluster never reports.
+var databaseOnlyReasons = []cluster.Reason{
+	cluster.PrimaryHung, cluster.PrimaryCannotWrite, cluster.PrimaryDiskFull, cluster.PrimaryDiskReadOnly, cluster.PrimaryDiskStuck,
+	cluster.AckSetJoined, cluster.AckSetJoining, cluster.AckSetLeft, cluster.RejoinBegan, cluster.RejoinEnded, cluster.RejoinFailed,
+	cluster.RejoinOnHold, cluster.HistoryRepaired, cluster.ObserversPartitioned, cluster.AwaitingEpochMarker, cluster.AwaitingDetach,
+	cluster.NoCompleteReplica, cluster.RejectedDiverged, cluster.RejectedNoBinLog, cluster.RejectedOldEpoch, cluster.RejectedNewerServer,
+	cluster.RejectedIncomplete, cluster.RejectedLargerBacklog, cluster.RejectedOnHold, cluster.RejectedRestarted, cluster.BackFilled,
+	cluster.BackFillIncomplete, cluster.BackFillDiverged, cluster.Asynchronous, cluster.ReplicationFilter, cluster.BinlogPurged,
+	cluster.ReplicaLag, cluster.TooFewAckReplicas, cluster.DiskUnfit, cluster.WritesLocked, cluster.ReplicaBroken, cluster.Diverged,
+	cluster.HistoryChanged, cluster.LogsPurged, cluster.ClonedServer, cluster.RecoveryTruncatedBinlog, cluster.SemiSyncOff,
+	cluster.SemiSyncUnexpectedReplica, cluster.SemiSyncCompensated, cluster.ChannelNotOnPrimary, cluster.ChannelOnReplica,
+	cluster.AckSetEmpty, cluster.AcksFromOneSite, cluster.ReaderAddressUnbound, cluster.UnfitAsPrimary, cluster.OlderServer,
+	cluster.MisconfiguredNode, cluster.AccountRefused, cluster.HostBlocked, cluster.ReplicationTLS, cluster.BusinessWriteFailing,
+	cluster.BusinessReadFailing, cluster.ScheduledEventsUnknown,
+}
+
+// A new reason must be listed in databaseOnlyReasons, or read correctly for a service.
+func TestDescribe_ServiceTextsHaveNoDatabaseWords(t *testing.T) {
+	// In these entries, the words are about the store or about copying a file.
+	otherMeaning := map[cluster.Reason][]string{
+		cluster.StoreSlow: {"write", "写入"}, cluster.StoreNearlyFull: {"writes", "写入"}, cluster.NewerSchema: {"写入"},
+		cluster.LeaseMovedToVoters: {"写入"}, cluster.ObserveOnly: {"写入"}, cluster.RejectedObserveOnly: {"写入"}, cluster.ConfigDiffers: {"复制"},
+	}
+	for r := range declaredReasons(t) {
+		if slices.Contains(databaseOnlyReasons, r) {
+			continue
+		}
+		en, zh := Describe(r, true, "en"), Describe(r, true, "zh")
+		for _, text := range [][2]string{{en.Summary, zh.Summary}, {en.Evidence, zh.Evidence}, {en.BatonAction, zh.BatonAction}, {en.Remedy, zh.Remedy}} {
+			checkSameIdentifiers(t, string(r), text[0], text[1])
+			checkIsChinese(t, string(r), text[1])
+			for _, word := range clustertest.DatabaseWords(text[0] + " " + text[1]) {
+				if !slices.Contains(otherMeaning[r], word) {
+					t.Errorf("%q has the word %q for a service: %s", r, word, text)
+				}
+			}
+		}
+	}
+}
+
+func TestServiceTexts_AreTranslatedFieldByField(t *testing.T) {
+	for r := range declaredReasons(t) {
+		isSet := func(t translation) [4]bool {
+			return [4]bool{t.summary != "", t.evidence != "", t.batonAction != "", t.remedy != ""}
+		}
+		if isSet(serviceTexts[r]) != isSet(serviceTextsZH[r]) {
+			t.Errorf("%q replaces different texts in English and in Chinese", r)
+		}
+	}
+}
+
+const serviceHead = `# Reason reference for services
+
+` + generatedNotice + `
+
+[中文](service-reasons.zh.md)
+
+This page lists the reason codes that a [service cluster](../services.md) reports. They are the same codes as
+[for a database](reasons.md): in a code, ` + "`primary`" + ` means the active node, and ` + "`server`" + ` means the service.
+`
+
+const serviceHeadZH = `# 服务的故障原因
+
+` + generatedNotice + `
+
+[English](service-reasons.md)
+
+本页列出[服务集群](../services.md)会报告的原因代码。它们与[数据库集群](reasons.zh.md)的代码相同：
+代码中的 ` + "`primary`" + ` 指主用节点，` + "`server`" + ` 指服务。
+`
