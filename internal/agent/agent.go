@@ -131,7 +131,7 @@ func newAgent(ctx context.Context, o Options) (a *Agent, err error) {
 	a.settingsManager = a.newSettingsManager()
 	a.membership = a.newMembershipManager()
 	a.apiServer = a.newAPIServer()
-	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now})
+	a.recorder = timeline.NewRecorder(timeline.Options{Node: c.Node, Clock: bootID(), Now: clock.Now, Service: c.IsService()})
 	a.dnsZone = endpointmgr.OpenZone(c, a.Log)
 	a.voter = &leaseVoter{settings: a.settings, startedAt: clock.Now(), isStoreReachable: func(now cluster.Instant) bool {
 		unreachable, _ := a.storeLiveness.state(now)

@@ -25,6 +25,12 @@ func (a *Agent) InspectClientPath(ctx context.Context) api.ClientPath {
 	c := a.activeConfig().config
 	s := api.ClientPath{Limits: c.DetectionLimits(), ConnectTimeout: c.Detection.Timeout.Port, Tickle: c.Conns.Tickle &&
 		c.Conns.Limit > 0 && c.HasPeerTLS()}
+	for _, check := range c.Service.Checks {
+		timing := api.CheckTiming{Name: check.Name, Every: check.Every, Timeout: check.Timeout, Fall: check.Fall}
+		if timing.DetectionTime() > s.SlowestCheck.DetectionTime() {
+			s.SlowestCheck = timing
+		}
+	}
 	s.Hosts = queryAllAgents(ctx, a, c.Nodes, hostInfoPath, a.localHostInfo, func(n cluster.NodeName, err error) convergence.Host {
 		return convergence.Host{Node: n, ReadError: err.Error()}
 	})

@@ -69,7 +69,9 @@ func unhealthyReason(in reconcile.Input, w decide.World) string {
 	case w.DecodeError != "":
 		return "a value in the store cannot be read: " + w.DecodeError
 	case self.Role == cluster.DataRole && in.LocalFact.Server.State != cluster.ServerUp:
-		return "the server is " + cmp.Or(string(in.LocalFact.Server.State), "in an unknown state")
+		return in.Settings.Terms().Sprintf("the server is %s", cmp.Or(string(in.LocalFact.Server.State), "in an unknown state"))
+	case in.LocalFact.Service.HasFailingCheck():
+		return "a health check fails: " + in.LocalFact.Service.DescribeChecks(cluster.CheckFailing)
 	}
 	return ""
 }
@@ -80,6 +82,7 @@ func (l *loop) publishStatus(in reconcile.Input, w decide.World) {
 		return
 	}
 	observation := &public.Observation{At: in.Now, MaxAge: max(2*l.Settings.GracePeriod(), 2*time.Second), Node: l.Self, Epoch: in.Record.Epoch,
+		Service:    l.Settings.Service,
 		NotPrimary: reconcile.WhyNotWritable(in), NotReplica: reconcile.WhyNotHealthyReplica(in), Unhealthy: unhealthyReason(in, w)}
 	if lag, known := l.ReadLag(l.Self, in.LocalFact.Server.Executed, in.Now); known {
 		observation.AppliedAt, observation.Interval = in.Now.Add(-lag), l.Settings.PollInterval()

@@ -21,6 +21,22 @@ type ClientPath struct {
 	// Tickle is true if Baton sends TCP tickle ACKs, so that the clients of a lost host notice that
 	// their connections are dead.
 	Tickle bool
+	// SlowestCheck is the health check of a service that takes longest to detect a failure. It is
+	// zero if there is no check.
+	SlowestCheck CheckTiming
+}
+
+// CheckTiming has the settings of a health check that determine how fast it detects a failure.
+type CheckTiming struct {
+	Name           string
+	Every, Timeout time.Duration
+	Fall           int
+}
+
+// DetectionTime returns the longest time from a failure until the check counts as failing. That is
+// the time for a service that hangs, so that every run times out.
+func (c CheckTiming) DetectionTime() time.Duration {
+	return c.Every + time.Duration(c.Fall-1)*max(c.Every, c.Timeout) + c.Timeout
 }
 
 // inspectedHost returns the inspection result for a node's host, if there is one.
@@ -123,6 +139,9 @@ func idleClientPhases(clientPath ClientPath, b OutageEstimate, past []timeline.S
 	switch measured := phaseFromHistory(phase.Name, tickleDuration, past, ""); {
 	case !clientPath.Tickle:
 		phase.Source = "connections.tickle is off: the client waits for its own keepalive or its next statement"
+		if b.Service {
+			phase.Source = "connections.tickle is off: the client waits for its own keepalive or its next request"
+		}
 	case measured.Duration == nil:
 		phase.Source = "clients are notified (connections.tickle); the history has no such switch"
 	default:
@@ -133,6 +152,9 @@ func idleClientPhases(clientPath ClientPath, b OutageEstimate, past []timeline.S
 	all := []OutagePhase{phase}
 	if c := h.ClientConnections; c != nil {
 		all = append(all, clientKeepalivePhases(c)...)
+	}
+	if b.Service {
+		return all
 	}
 	return append(all, serverKeepalivePhases(h)...)
 }

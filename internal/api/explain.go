@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -21,8 +20,9 @@ const ExplanationSchema = 1
 type Explanation struct {
 	Schema   int              `json:"schema"`
 	Cluster  string           `json:"cluster"`
-	Node     cluster.NodeName `json:"node"` // the node that produced this document
-	At       string           `json:"at"`   // The creation time of the document, in RFC 3339 format.
+	Service  bool             `json:"service,omitempty"` // True in a service cluster.
+	Node     cluster.NodeName `json:"node"`              // the node that produced this document
+	At       string           `json:"at"`                // The creation time of the document, in RFC 3339 format.
 	Epoch    cluster.Epoch    `json:"epoch"`
 	Phase    cluster.Phase    `json:"phase"`
 	Primary  cluster.NodeName `json:"primary,omitempty"`
@@ -101,25 +101,25 @@ type DurationEstimate struct {
 func NewExplanation(s Snapshot, past []timeline.Switch) Explanation {
 	st := NewStatus(s)
 	e := Explanation{
-		Schema: ExplanationSchema, Cluster: st.Cluster, Node: st.Node, At: st.At, Epoch: st.Epoch,
+		Schema: ExplanationSchema, Cluster: st.Cluster, Service: st.Service, Node: st.Node, At: st.At, Epoch: st.Epoch,
 		Phase: st.Phase, Primary: st.Primary,
 		Headline: st.Headline(), Verdict: s.Verdict, Evidence: primaryEvidence(s, st), Waiting: s.Waiting, Applying: st.Applying, Readiness: st.Readiness,
 	}
 
-	e.Meaning, _ = reasons.Explain(s.Verdict.Reason)
+	e.Meaning = reasons.Describe(s.Verdict.Reason, st.Service, "en")
 	if s.World != nil {
 		if o, ok := decide.ForecastFailover(*s.World, s.WorldAt); ok {
 			e.Forecast = new(newFailoverForecast(s, o, past))
 		}
 	}
 
-	if s.Preview != nil {
-		plan := s.Preview.Switchover
+	if st.Preview != nil {
+		plan := st.Preview.Switchover
 		e.Switchover = new(plan)
 		if plan.Refused == "" && plan.Candidate != "" {
 			lag := s.lagOf(plan.Candidate)
 			took := estimateDuration(0, timeline.ComputeStats(past, timeline.SwitchoverDuration), lag.Transactions, s.Facts[plan.Candidate].Value.Server, lag.PrimaryPosition)
-			if !lag.Known {
+			if !lag.Known && !st.Service {
 				took.Apply, took.Total = nil, nil
 			}
 			e.SwitchoverEstimate = &took
@@ -134,8 +134,9 @@ func primaryEvidence(s Snapshot, st Status) []string {
 	if p == "" {
 		return nil
 	}
+	row, isNode := st.findNode(p)
 	var lines []string
-	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	add := func(format string, args ...any) { lines = append(lines, st.Terms().Sprintf(format, args...)) }
 	age := time.Duration(st.Lease.AgeMS) * time.Millisecond
 	switch {
 	case st.Lease.Holder == "":
@@ -153,7 +154,11 @@ func primaryEvidence(s Snapshot, st Status) []string {
 	case f.Age > agentTimeout(s.Settings):
 		add("the agent of %s last reported %s ago", p, f.Age.Round(time.Millisecond))
 	default:
-		add("its own agent reports that the server is %s", f.Value.Server.State)
+		if st.Service {
+			lines = append(lines, serviceEvidence(row)...)
+		} else {
+			add("its own agent reports that the server is %s", f.Value.Server.State)
+		}
 		if why := f.Value.Server.WriteError; why != "" {
 			add("its own agent reports that writes do not complete: %s", why)
 		}
@@ -170,19 +175,20 @@ func primaryEvidence(s Snapshot, st Status) []string {
 		}
 	}
 
-	switch len(receive) {
-	case 0:
+	switch {
+	case st.Service:
+	case len(receive) == 0:
 		add("no replica receives from it")
-	case 1:
+	case len(receive) == 1:
 		add("%s receives from it", receive[0])
 	default:
 		add("%s receive from it", JoinNames(receive))
 	}
 
-	if r, ok := st.findNode(p); ok && len(r.Unreachable) > 0 {
-		add("%s cannot reach its server; a majority is %d of %d nodes", JoinNames(r.Unreachable),
+	if len(row.Unreachable) > 0 {
+		add("%s cannot reach its server; a majority is %d of %d nodes", JoinNames(row.Unreachable),
 			s.Settings.Majority(), len(s.Settings.Nodes))
-	} else if ok {
+	} else if isNode {
 		add("no node reports its server as unreachable")
 	}
 
@@ -220,10 +226,14 @@ func newFailoverForecast(s Snapshot, o decide.FailoverForecast, past []timeline.
 // describeRisks describes the risks of losing the primary in plain text.
 func describeRisks(s Snapshot, o decide.FailoverForecast, g FailoverForecast) []string {
 	var lines []string
-	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	add := func(format string, args ...any) { lines = append(lines, s.Settings.Terms().Sprintf(format, args...)) }
 	switch {
 	case len(o.MissingQuorums) > 0:
 		add("no node could be elected until the quorum is back: %s", g.Blocked.Detail)
+	case s.Settings.Service && g.Blocked != nil:
+		add("no node would serve clients until %s is back or another node can take over", o.Primary)
+	case s.Settings.Service:
+		add("clients of %s would have to reconnect", o.Primary)
 	case g.Blocked != nil && o.ForcedWinner == "":
 		add("writes would be unavailable until %s or another node with the data is back", o.Primary)
 	case g.Blocked != nil:
@@ -239,7 +249,7 @@ func describeRisks(s Snapshot, o decide.FailoverForecast, g FailoverForecast) []
 	}
 
 	switch fill := s.Settings.BackFill; {
-	case g.Blocked != nil || o.ProvenLossless || s.Settings.Durability != cluster.Async:
+	case g.Blocked != nil || o.ProvenLossless || s.Settings.Service || s.Settings.Durability != cluster.Async:
 	case fill == 0:
 		add("they would also be lost if only its server crashed, because nothing is fetched from its binary log (durability.back_fill: 0)")
 	default:

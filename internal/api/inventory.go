@@ -20,7 +20,7 @@ type Item struct {
 	Target  string `json:"leads_to"`
 	Site    string `json:"site"`
 
-	Server        string `json:"server"` // The server flavor: "mariadb" or "mysql".
+	Server        string `json:"server"` // The server flavor: "mariadb", "mysql" or "service".
 	ServerVersion string `json:"server_version"`
 	BatonVersion  string `json:"baton_version"`
 }
@@ -44,6 +44,9 @@ type ConfiguredAddresses struct {
 func BuildInventory(s Snapshot) []Item {
 	st, all := NewStatus(s), []Item{}
 	for _, r := range st.Nodes {
+		if st.Service && r.Role == cluster.DataRole {
+			r.Flavor = "service"
+		}
 		all = append(all, Item{Cluster: st.Cluster, Item: itemHost, Name: string(r.Name), Kind: string(r.Role),
 			Role: string(r.RuntimeRole), Address: formatAddr(s.Addresses.Hosts[r.Name]), Site: r.Site,
 			Server: r.Flavor, ServerVersion: r.ServerVersion, BatonVersion: r.Build})

@@ -7,9 +7,9 @@ import (
 	"github.com/baton-db/baton/internal/monitor/timeline"
 )
 
-// lagOf returns a node's lag as the agent measured it.
+// lagOf returns a node's lag as the agent measured it. A service has none.
 func (s Snapshot) lagOf(n cluster.NodeName) cluster.Lag {
-	if s.World == nil {
+	if s.World == nil || s.Settings.Service {
 		return cluster.Lag{}
 	}
 	return s.World.Lags[n]

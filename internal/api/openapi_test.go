@@ -88,6 +88,9 @@ func (d schemaGenerator) operation(r server.Route) object {
 	if r.MinRole == auth.Anonymous {
 		needs = "Needs no authentication."
 	}
+	if r.DatabaseOnly {
+		needs += " A service cluster refuses it with status 409."
+	}
 	o := object{"summary": summary, "description": needs, "operationId": r.Method + strings.ReplaceAll(r.Path, "/", "-")}
 	var parameters []object
 	for _, name := range pathParamPattern.FindAllStringSubmatch(r.Path, -1) {
@@ -114,11 +117,11 @@ func (d schemaGenerator) operation(r server.Route) object {
 // throttleOperation describes the /throttle route, which package public serves without
 // authentication.
 func (d schemaGenerator) throttleOperation(method string) object {
-	o := d.operation(server.Route{Method: method, Path: "/throttle", MinRole: auth.Anonymous,
+	o := d.operation(server.Route{Method: method, Path: "/throttle", MinRole: auth.Anonymous, DatabaseOnly: true,
 		Summary: "check whether a batch job may continue, based on the highest replication lag",
 		Query:   []server.Parameter{{Name: "lag", Description: "the lag limit, such as 5s; default: 2s, or two heartbeat intervals if that is longer"}}})
 	responses := object{}
-	for code, description := range map[string]string{"200": "continue", "400": "invalid parameter",
+	for code, description := range map[string]string{"200": "continue", "400": "invalid parameter", "409": "the cluster is a service",
 		"429": "pause: the lag is above the limit or unknown, or no primary is serving"} {
 		response := object{"description": description}
 		if method == "GET" {

@@ -20,8 +20,9 @@ const OutageEstimateSchema = 1
 type OutageEstimate struct {
 	Schema  int              `json:"schema"`
 	Cluster string           `json:"cluster"`
-	Node    cluster.NodeName `json:"node"` // the node that produced this document
-	At      string           `json:"at"`   // The creation time of the document, in RFC 3339 format.
+	Service bool             `json:"service,omitempty"` // True in a service cluster.
+	Node    cluster.NodeName `json:"node"`              // the node that produced this document
+	At      string           `json:"at"`                // The creation time of the document, in RFC 3339 format.
 	Epoch   cluster.Epoch    `json:"epoch"`
 	Primary cluster.NodeName `json:"primary,omitempty"`
 
@@ -64,19 +65,22 @@ const (
 	ScenarioHostLost    = "the host is gone, or cut off"
 	ScenarioServerCrash = "the server dies, and its agent does not"
 	ScenarioServerHang  = "the server hangs"
+	ScenarioCheckFails  = "a health check fails"
+
+	scenarioServerUnreachable = "the server is unreachable, but its agent is running"
 )
 
 // DescribeScenario returns the cause of a scenario as a clause that can follow the word "if".
-func DescribeScenario(name string) string {
+func (b OutageEstimate) DescribeScenario(name string) string {
 	switch name {
 	case ScenarioSwitchover:
-		return "a switchover is requested"
+		name = "a switchover is requested"
 	case ScenarioHostLost:
-		return "the primary's host fails or is isolated"
+		name = "the primary's host fails or is isolated"
 	case ScenarioServerCrash:
-		return "the server crashes, but its agent keeps running"
+		name = "the server crashes, but its agent keeps running"
 	}
-	return name
+	return cluster.TermsFor(b.Service).Text(name)
 }
 
 // OutagePhase is one phase of an outage.
@@ -132,13 +136,13 @@ const maxRecentSwitches = 5
 // EstimateOutage builds the OutageEstimate from a snapshot and the cluster's history.
 func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) OutageEstimate {
 	x := NewExplanation(s, past)
-	b := OutageEstimate{Schema: OutageEstimateSchema, Cluster: x.Cluster, Node: x.Node, At: x.At, Epoch: x.Epoch, Primary: x.Primary,
+	b := OutageEstimate{Schema: OutageEstimateSchema, Cluster: x.Cluster, Service: x.Service, Node: x.Node, At: x.At, Epoch: x.Epoch, Primary: x.Primary,
 		Hosts: clientPath.Hosts, TypicalBehavior: convergence.DocumentedTimeouts()}
 	if g := x.Forecast; g != nil && g.Blocked == nil {
 		b.Scenarios = failoverScenarios(s.Settings, clientPath, g.Took, past)
 	}
 	if t := x.SwitchoverEstimate; t != nil {
-		b.Scenarios = append(b.Scenarios, switchoverScenario(*t, past))
+		b.Scenarios = append(b.Scenarios, switchoverScenario(s.Settings, *t, past))
 	}
 	for _, r := range s.Endpoints {
 		delay := EndpointDelay{Name: r.Name, Kind: r.Kind, Calls: endpointCallStats(clientPath.Hosts, r.Name), UpdateTime: timeline.ComputeStats(past,
@@ -156,7 +160,10 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 	}
 
 	for _, h := range b.Hosts {
-		b.Notes = append(b.Notes, convergence.ExplainSettings(h)...)
+		for _, n := range convergence.ExplainSettings(h) {
+			n.Effect = s.Settings.Terms().Text(n.Effect)
+			b.Notes = append(b.Notes, n)
+		}
 	}
 	b.ClientDelays = clientDelays(s, clientPath, b, past)
 	b.Advice = buildAdvice(s, clientPath, b, past)
@@ -194,11 +201,16 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 		measureDuration: capDuration(hangTimeout, timeline.FencingDuration(hung...))}
 	fenced := phaseFromHistory("block clients", subtractDuration(hangTimeout, timeline.FencingDuration(hung...)), past, "such failures")
 
-	rest := phasesAfterFencing(t, past)
+	rest := phasesAfterFencing(set, t, past)
 	scenarios := []OutageScenario{
 		newScenario(ScenarioHostLost, timeline.FailoverDuration(gone...), past, append([]OutagePhase{lease}, rest...)),
 		newScenario(ScenarioServerCrash, timeline.FailoverDuration(died...), past, append([]OutagePhase{noticed}, rest...)),
-		newScenario(ScenarioServerHang, timeline.FailoverDuration(hung...), past, append([]OutagePhase{hangs, fenced}, rest...)),
+	}
+	switch {
+	case !set.Service:
+		scenarios = append(scenarios, newScenario(ScenarioServerHang, timeline.FailoverDuration(hung...), past, append([]OutagePhase{hangs, fenced}, rest...)))
+	case clientPath.SlowestCheck.Name != "":
+		scenarios = append(scenarios, checkFailureScenario(clientPath.SlowestCheck, past, rest))
 	}
 	if clientPath.Limits.Normal == 0 {
 		return scenarios
@@ -208,8 +220,17 @@ func failoverScenarios(set cluster.Settings, clientPath ClientPath, t DurationEs
 	gateClosed := phaseFromHistory("block clients",
 		subtractDuration(*probed.Duration, timeline.FencingDuration(unreachable...)), past, "such failures")
 	probed.measureDuration = capDuration(*probed.Duration, timeline.FencingDuration(unreachable...))
-	return append(scenarios, newScenario("the server is unreachable, but its agent is running", timeline.FailoverDuration(unreachable...), past,
+	return append(scenarios, newScenario(scenarioServerUnreachable, timeline.FailoverDuration(unreachable...), past,
 		append([]OutagePhase{probed, gateClosed}, rest...)))
+}
+
+// checkFailureScenario returns the phases of a failover after a failed health check of a service.
+// The history begins when the check has failed, so it does not show the time to detect that.
+func checkFailureScenario(check CheckTiming, past []timeline.Switch, afterFencing []OutagePhase) OutageScenario {
+	detected := OutagePhase{Name: "detect the failure", Duration: new(timeline.Millis(check.DetectionTime())),
+		Source: fmt.Sprintf("at most: check %s, fall %d, every %s, timeout %s", check.Name, check.Fall, check.Every, check.Timeout)}
+	fenced := phaseFromHistory("block clients", timeline.FencingDuration(cluster.CheckFailed), past, "such failures")
+	return newScenario(ScenarioCheckFails, timeline.FailoverDuration(cluster.CheckFailed), past, append([]OutagePhase{detected, fenced}, afterFencing...))
 }
 
 // probeDetectionPhase returns the maximum time that the other nodes need to confirm that a server
@@ -245,13 +266,18 @@ func capDuration(most timeline.Millis, took durationFunc) durationFunc {
 
 // phasesAfterFencing returns the phases of a failover after the old primary is known to have
 // stopped.
-func phasesAfterFencing(t DurationEstimate, past []timeline.Switch) []OutagePhase {
-	return []OutagePhase{
+func phasesAfterFencing(set cluster.Settings, t DurationEstimate, past []timeline.Switch) []OutagePhase {
+	return applicablePhases(set, []OutagePhase{
 		phaseFromHistory("election", timeline.MilestoneDuration(timeline.KindFailover, timeline.MilestoneVotesReceived, timeline.MilestoneCandidateChosen), past, "failovers"),
 		backlogPhase(t, timeline.KindFailover),
 		commonOutagePhase("promotion", past, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
 		commonOutagePhase("open the gate and bind the VIPs", past, timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),
-	}
+	})
+}
+
+// applicablePhases removes the phase that a service does not have.
+func applicablePhases(set cluster.Settings, phases []OutagePhase) []OutagePhase {
+	return slices.DeleteFunc(phases, func(p OutagePhase) bool { return set.Service && p.Name == backlogPhaseName })
 }
 
 // commonOutagePhase returns a phase that failovers and switchovers have in common. If the history
@@ -268,17 +294,21 @@ func commonOutagePhase(name string, past []timeline.Switch, milestones ...string
 
 // switchoverScenario returns the phases of a switchover. Clients can write until the old primary is
 // drained.
-func switchoverScenario(t DurationEstimate, past []timeline.Switch) OutageScenario {
+func switchoverScenario(set cluster.Settings, t DurationEstimate, past []timeline.Switch) OutageScenario {
 	reaching := func(name string, milestones ...string) OutagePhase {
 		return phaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switchovers")
 	}
-	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, []OutagePhase{
-		reaching("drain (clients can write until the old primary refuses writes)", timeline.MilestoneDrained),
-		reaching("choose the new primary", timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
+	drain := "drain (clients can write until the old primary refuses writes)"
+	if set.Service {
+		drain = "pause the clients"
+	}
+	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, applicablePhases(set, []OutagePhase{
+		reaching(drain, timeline.MilestoneDrained),
+		reaching(set.Terms().Text("choose the new primary"), timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
 		backlogPhase(t, ""),
 		reaching("promotion", timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
 		reaching("open the gate and bind the VIPs", timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),
-	})
+	}))
 }
 
 // backlogPhaseName names the phase whose duration depends on the replica's current apply backlog.

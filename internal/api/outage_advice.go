@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -26,15 +25,18 @@ const (
 )
 
 // advisor collects suggestions to shorten an outage.
-type advisor struct{ suggestions []Advice }
+type advisor struct {
+	terms       cluster.Terms
+	suggestions []Advice
+}
 
 func (a *advisor) addAdvice(saves time.Duration, of, format string, args ...any) {
-	a.suggestions = append(a.suggestions, Advice{Saves: timeline.Millis(saves), AppliesTo: of, Text: fmt.Sprintf(format, args...)})
+	a.suggestions = append(a.suggestions, Advice{Saves: timeline.Millis(saves), AppliesTo: of, Text: a.terms.Sprintf(format, args...)})
 }
 
 // buildAdvice returns suggestions to shorten an outage, largest saving first.
 func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []timeline.Switch) []Advice {
-	var a advisor
+	a := advisor{terms: s.Settings.Terms()}
 	a.checkSettings(s.Settings, clientPath)
 	a.checkReplication(s.Settings, b, clientPath, past)
 	a.checkEndpoints(b)
@@ -49,7 +51,7 @@ func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []tim
 		a.addAdvice(0, "", "the duration of a switch in this cluster is unknown: run one switchover (baton switchover) to measure most of it")
 	}
 	if len(b.Scenarios) > 0 {
-		a.addLongestPhase(b.Scenarios[0])
+		a.addLongestPhase(b)
 	}
 	slices.SortStableFunc(a.suggestions, func(x, y Advice) int { return cmp.Compare(y.Saves, x.Saves) })
 	return a.suggestions
@@ -59,12 +61,12 @@ func (a *advisor) checkSettings(set cluster.Settings, clientPath ClientPath) {
 	if saves := set.Lease - fastProfileLease; saves > 0 {
 		a.addAdvice(saves, "host failure", "timing.lease is %s: profile fast sets it to %s and detects the loss of a host sooner, but requires a network without long pauses", set.Lease, fastProfileLease)
 	}
-	if saves := set.HangTimeout - fastProfileHang; saves > 0 {
+	if saves := set.HangTimeout - fastProfileHang; saves > 0 && !set.Service {
 		a.addAdvice(saves, ScenarioServerHang, "timing.hang is %s: a hung server is treated as busy for that long; profile fast uses %s", set.HangTimeout, fastProfileHang)
 	}
 	l := clientPath.Limits
 	if takes := maxProbeTime(l, clientPath.ConnectTimeout); l.Normal > 0 && takes > fastProfileProbeTime {
-		a.addAdvice(takes-fastProfileProbeTime, "the server is unreachable",
+		a.addAdvice(takes-fastProfileProbeTime, a.terms.Text("the server is unreachable"),
 			"probes need up to %s to confirm a failure (detection.normal %s, suspect %s, critical %s, %d failures, timeout.port %s); with profile fast they need %s", takes, l.Normal, l.Suspect, l.Critical, l.Failures, clientPath.ConnectTimeout, fastProfileProbeTime)
 	}
 	if set.Durability == cluster.Async && set.BackFill > 0 {
@@ -130,12 +132,13 @@ func (a *advisor) checkClients(b OutageEstimate, clientPath ClientPath) {
 		"connections.tickle is off, so idle clients are not notified that their connection is dead (%s)", why)
 }
 
-// addLongestPhase reports the longest phase of a scenario. The caller passes the worst scenario.
-func (a *advisor) addLongestPhase(w OutageScenario) {
+// addLongestPhase reports the longest phase of the first scenario, which is the worst.
+func (a *advisor) addLongestPhase(b OutageEstimate) {
+	w := b.Scenarios[0]
 	if w.Total == nil {
 		return
 	}
 	longest := slices.MaxFunc(w.Phases, func(x, y OutagePhase) int { return cmp.Compare(*x.Duration, *y.Duration) })
-	a.addAdvice(0, "", "if %s, the longest phase is: %s, %s of %s", DescribeScenario(w.Name), longest.Name, timeline.FormatDuration(longest.Duration.Duration()),
+	a.addAdvice(0, "", "if %s, the longest phase is: %s, %s of %s", b.DescribeScenario(w.Name), longest.Name, timeline.FormatDuration(longest.Duration.Duration()),
 		timeline.FormatDuration(w.Total.Duration()))
 }

@@ -25,8 +25,12 @@ func buildPreview(s Snapshot) *SwitchPreview {
 	if s.Preview == nil || s.World == nil {
 		return s.Preview
 	}
-	return &SwitchPreview{Switchover: s.Preview.Switchover, Failover: failoverPlan(s, false),
+	p := &SwitchPreview{Switchover: s.Preview.Switchover, Failover: failoverPlan(s, false),
 		ForcedFailover: new(failoverPlan(s, true))}
+	if s.Settings.Service {
+		p.Switchover.Waits = nil // a service has no transactions or backlog to wait for
+	}
+	return p
 }
 
 func failoverPlan(s Snapshot, force bool) SwitchPlan {

@@ -53,6 +53,7 @@ type SettingsPlan struct {
 	// changes.
 	Version int              `json:"version"`
 	Nodes   []SettingsEffect `json:"nodes"`
+	Service bool             `json:"service,omitempty"` // True in a service cluster.
 }
 
 // SettingsEffect is the effect of a settings change on one node.

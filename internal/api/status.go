@@ -17,8 +17,12 @@ const StatusSchema = 1
 
 // Status is the response of GET /v1/status: the cluster as seen by one node.
 type Status struct {
-	Schema  int              `json:"schema"`
-	Cluster string           `json:"cluster"`
+	Schema  int    `json:"schema"`
+	Cluster string `json:"cluster"`
+	// Service is true if the nodes run a service instead of a database. The active node is then
+	// reported as the primary and the standby nodes as replicas, and the fields about replication
+	// have no meaning.
+	Service bool             `json:"service,omitempty"`
 	Node    cluster.NodeName `json:"node"`            // the node that produced this document
 	Agent   string           `json:"agent,omitempty"` // The agent's incarnation ID, which changes when the agent restarts.
 	Build   string           `json:"build,omitempty"`
@@ -112,6 +116,9 @@ type NodeStatus struct {
 	ServerVersion string `json:"server_version,omitempty"`
 	Flavor        string `json:"flavor,omitempty"`
 	ReadOnly      bool   `json:"read_only"`
+	// Ports and Checks are the ports and health checks of a service, in configuration order.
+	Ports  []cluster.PortState `json:"ports,omitempty"`
+	Checks []CheckStatus       `json:"checks,omitempty"`
 
 	Source    string `json:"follows,omitempty"` // replication source: a node, or host:port outside the cluster
 	Receiving bool   `json:"receiving,omitempty"`
@@ -154,7 +161,8 @@ type NodeStatus struct {
 func NewStatus(s Snapshot) Status {
 	r := s.Record
 	st := Status{
-		Schema: StatusSchema, Cluster: s.Settings.Cluster, Node: s.Node, Agent: s.Agent, Build: s.Build, Mode: s.Mode,
+		Schema: StatusSchema, Cluster: s.Settings.Cluster, Service: s.Settings.Service,
+		Node: s.Node, Agent: s.Agent, Build: s.Build, Mode: s.Mode,
 		At: s.Wall.UTC().Format(time.RFC3339), HasRecord: s.Rev != 0,
 		Epoch: r.Epoch, Phase: r.Phase, Primary: r.Primary, Candidate: r.Candidate, Previous: r.Previous,
 		Since: r.Since, Reason: r.Reason, Detail: r.Detail, Paused: r.Paused, Maintenance: r.Maintenance,
@@ -167,7 +175,7 @@ func NewStatus(s Snapshot) Status {
 	}
 
 	if r.Phase == cluster.PhaseSteady && r.Reason == cluster.Bootstrapped {
-		st.Detail = "this cluster's first primary" // The cluster record's detail describes the state before the bootstrap.
+		st.Detail = st.Terms().Text("this cluster's first primary") // The cluster record's detail describes the state before the bootstrap.
 	}
 	if s.Verdict.Reason != cluster.NoReason {
 		st.Verdict = &s.Verdict
@@ -237,9 +245,11 @@ func newNodeStatus(s Snapshot, n cluster.Node) NodeStatus {
 	row.Held, row.Errant, row.Lost, row.Conditions = f.HoldReason, f.Errant.String(), f.ErrantReport.String(), f.Conditions
 	row.PlannedSteps, row.MissingPrerequisites, row.Preheated = f.PlannedSteps, f.MissingPrerequisites, f.PreheatResult
 	row.setLag(s.lagOf(n.Name))
+	row.setService(f.Service)
 	row.RuntimeRole = runtimeRoleOf(s, n, seen)
 	for _, o := range slices.Sorted(maps.Keys(s.Views)) {
-		if s.Views[o].Value.Nodes[n.Name].Server.State == cluster.HealthDown {
+		view := s.Views[o].Value.Nodes[n.Name]
+		if view.Server.State == cluster.HealthDown || s.Settings.Service && view.Port.State == cluster.HealthDown {
 			row.Unreachable = append(row.Unreachable, o)
 		}
 	}
@@ -267,7 +277,7 @@ func runtimeRoleOf(s Snapshot, n cluster.Node, seen Aged[cluster.Fact]) RuntimeR
 		return RoleCandidate
 	case f.HoldReason != "":
 		return RoleHeld
-	case f.Server.Replica.Source == "" && f.Server.Replica.Foreign == "":
+	case !s.Settings.Service && f.Server.Replica.Source == "" && f.Server.Replica.Foreign == "":
 		return RoleStandalone
 	}
 	return RoleReplica
@@ -306,17 +316,18 @@ func (st Status) Headline() string {
 	case !st.HasRecord:
 		return "no record yet"
 	case st.Primary == "":
-		return fmt.Sprintf("%s, no primary", st.Phase)
+		return st.Terms().Sprintf("%s, no primary", st.Phase)
 	case st.Phase == cluster.PhaseHandoff:
 		return fmt.Sprintf("%s from %s to %s", st.Phase, st.Primary, st.Candidate)
 	case st.Phase == cluster.PhasePromoting:
 		return fmt.Sprintf("%s %s", st.Phase, st.Primary)
 	}
-	return fmt.Sprintf("%s, primary %s", st.Phase, st.Primary)
+	return fmt.Sprintf("%s, %s %s", st.Phase, st.Terms().PrimaryRole(), st.Primary)
 }
 
 // IsSettled reports whether the cluster is stable: a primary serves and every other server
-// replicates from it. In observe mode, it reports whether all agents respond.
+// replicates from it, or the service is healthy on all nodes. In observe mode, it reports whether
+// all agents respond.
 func (s Status) IsSettled() bool {
 	observed := !s.HasRecord && s.Mode == cluster.ModeObserve
 	busy := s.Rejoin != nil || s.Store.Unreachable || s.Store.Healthy < s.Store.Members
@@ -325,10 +336,13 @@ func (s Status) IsSettled() bool {
 	}
 	return !slices.ContainsFunc(s.Nodes, func(r NodeStatus) bool {
 		switch r.RuntimeRole {
-		case RolePrimary, RoleWitness:
+		case RoleWitness:
 			return false
-		case RoleReplica:
-			return !r.Receiving && !observed
+		case RolePrimary, RoleReplica:
+			if s.Service {
+				return !r.IsServiceHealthy() && !observed
+			}
+			return r.RuntimeRole == RoleReplica && !r.Receiving && !observed
 		}
 		return !observed || r.RuntimeRole == RoleUnreachable
 	})

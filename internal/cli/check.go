@@ -28,7 +28,9 @@ passes and 1 if it fails. Any other code means that the agent is not running or 
 respond within --timeout. One line of output gives the reason.
 
 Every node serves the same checks over HTTP (docs/monitoring.md). With --socket the
-configuration is not read, which is faster.`
+configuration is not read, which is faster.
+
+In a service cluster, use the names active and standby for primary and replica.`
 	return cmd
 }
 
@@ -58,11 +60,14 @@ func withLagLimit(path string, lag time.Duration) string {
 	return path + "?" + url.Values{"lag": {lag.String()}}.Encode()
 }
 
+// serviceCheckNames are the other names of the checks, in the words of a service cluster.
+var serviceCheckNames = map[string][]string{"primary": {"active"}, "replica": {"standby"}}
+
 // newHealthCheckCommand returns a command that runs one health check.
 func newHealthCheckCommand(e *Env, use, short, long, example string, path func() string) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: use, Short: short, Long: long, Example: example, Args: NoArgs,
+		Use: use, Aliases: serviceCheckNames[use], Short: short, Long: long, Example: example, Args: NoArgs,
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()

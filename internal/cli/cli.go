@@ -101,6 +101,7 @@ func newRootCommand(e *Env) *cobra.Command {
 		Short: "Automatic failover and client routing for MySQL and MariaDB",
 		Long: `Baton keeps exactly one primary in a cluster of MySQL or MariaDB servers. It replaces
 a failed primary automatically and moves the addresses that clients connect to.
+It does the same for a service without data, such as a pair of proxies.
 
 Run ` + "`baton run`" + ` on every node. The other commands talk to this host's agent through
 its unix socket, and work on any node. With --server they contact a remote agent;
@@ -175,6 +176,9 @@ func (e *Env) wrapCommands(cmd *cobra.Command) {
 				return err
 			}
 			e.commandStarted = true
+			if err := e.refuseOnService(cmd); err != nil {
+				return err
+			}
 			defer e.showProgress(cmd)()
 			return inner(cmd, args)
 		}

@@ -51,7 +51,7 @@ func (e *Env) printOutageEstimate(b *strings.Builder, x api.OutageEstimate, all 
 		printLabeledItem(b, "", "no node can be promoted now: see `baton explain`")
 	}
 	for _, w := range x.Scenarios {
-		e.printScenario(b, w)
+		e.printScenario(b, x.DescribeScenario(w.Name), w)
 	}
 	e.printEndpointDelays(b, x.Endpoints)
 	e.printClientDelays(b, x.ClientDelays)
@@ -87,8 +87,8 @@ func adviceText(a api.Advice) string {
 
 // printScenario prints the phases of one outage scenario and compares them with the last outage of
 // that kind.
-func (e *Env) printScenario(b *strings.Builder, w api.OutageScenario) {
-	e.printTitle(b, fmt.Sprintf("If %s: %s", api.DescribeScenario(w.Name), scenarioTotalText(w)))
+func (e *Env) printScenario(b *strings.Builder, cause string, w api.OutageScenario) {
+	e.printTitle(b, fmt.Sprintf("If %s: %s", cause, scenarioTotalText(w)))
 	t := NewTable(b)
 	if w.Last != nil {
 		fmt.Fprintln(t, "  \texpected\tlast time")

@@ -41,7 +41,7 @@ func (e *Env) printExplanation(b *strings.Builder, x api.Explanation) {
 		e.printFailoverForecast(b, x)
 	} else if x.Readiness != nil {
 		e.printTitle(b, "Failover readiness")
-		printLabeledItem(b, "failover", readinessLines(x.Readiness)...)
+		printLabeledItem(b, "failover", readinessLines(x.Readiness, x.Service)...)
 	}
 	if x.Switchover != nil {
 		e.printSwitchoverForecast(b, x)
@@ -63,7 +63,7 @@ func printLabeledItem(b *strings.Builder, name string, lines ...string) {
 func (e *Env) printVerdict(b *strings.Builder, x api.Explanation) {
 	title := "Why there is no failover now"
 	if x.Primary == "" {
-		title = "Why there is no primary now"
+		title = cluster.TermsFor(x.Service).Text("Why there is no primary now")
 	}
 	e.printTitle(b, title)
 	if v := x.Verdict; v.Reason != "" {
@@ -89,7 +89,7 @@ func (e *Env) printVerdict(b *strings.Builder, x api.Explanation) {
 func (e *Env) printFailoverForecast(b *strings.Builder, x api.Explanation) {
 	g := x.Forecast
 	e.printTitle(b, fmt.Sprintf("If the host of %s were lost now", x.Primary))
-	printLabeledItem(b, "failover", readinessLines(x.Readiness)...)
+	printLabeledItem(b, "failover", readinessLines(x.Readiness, x.Service)...)
 	switch {
 	case g.Blocked != nil:
 		printLabeledItem(b, "promoted", "no node")

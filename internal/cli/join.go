@@ -77,7 +77,7 @@ func (e *Env) joinCluster(ctx context.Context, o JoinOptions, p waitFlags) error
 				fmt.Fprintf(b, "Nothing was changed. These steps would make this host %s of cluster %s.\n", result.Node, result.Cluster)
 				return
 			}
-			fmt.Fprintf(b, "The agent of %s is running. `baton status` shows when the node replicates.\n", result.Node)
+			fmt.Fprintf(b, "The agent of %s is running. `baton status` shows when the node is ready.\n", result.Node)
 		})
 	}
 
@@ -90,7 +90,7 @@ func (e *Env) joinCluster(ctx context.Context, o JoinOptions, p waitFlags) error
 	defer cancel()
 	if err := e.awaitJoined(waiting, c, cluster.NodeName(result.Node), o.ReplaceData, e.printStep); err != nil {
 		if errors.Is(waiting.Err(), context.DeadlineExceeded) && ctx.Err() == nil {
-			return exitErrorf(exitTimeout, "%s is not replicating yet: %w; see `baton status`", result.Node, err)
+			return exitErrorf(exitTimeout, "%s is not ready yet: %w; see `baton status`", result.Node, err)
 		}
 		return err
 	}
@@ -147,6 +147,10 @@ func (e *Env) joinWaitReason(ctx context.Context, c *api.Client, n cluster.NodeN
 	switch {
 	case row.Role == cluster.WitnessRole:
 		return "", nil
+	case st.Service && row.RuntimeRole != api.RoleUnreachable && row.IsServiceHealthy():
+		return "", nil
+	case st.Service:
+		return "the service does not listen on all its ports or does not pass its checks", nil
 	case st.Rejoin != nil && st.Rejoin.Node == n:
 		*replace = false
 		e.progress.setStep(rejoinStep(st))

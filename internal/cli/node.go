@@ -261,6 +261,10 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 			printBulletList(b, append(plan.Consequences, plan.Objections...))
 		})
 	}
+	left := "The database server is unchanged and read-only."
+	if st, err := c.Status(ctx); err == nil && st.Service {
+		left = "The service is unchanged."
+	}
 	question := fmt.Sprintf("Permanently remove %s (%s)? Consequences: %s.", n, address, strings.Join(append(plan.Consequences, plan.Objections...), "; "))
 	if err := e.confirm(yes, question); err != nil {
 		return err
@@ -282,7 +286,7 @@ func (e *Env) removeNode(ctx context.Context, c *api.Client, n cluster.NodeName,
 		switch {
 		case err == nil && state.Removed:
 			return e.printResult(state, func(b *strings.Builder) {
-				fmt.Fprintf(b, "%s was removed from the cluster. On %s, uninstall Baton with:\n\n  apt-get purge baton\n\nThe database server is unchanged and read-only.\n", n, address)
+				fmt.Fprintf(b, "%s was removed from the cluster. On %s, uninstall Baton with:\n\n  apt-get purge baton\n\n%s\n", n, address, left)
 			})
 		case err == nil:
 			report(state.WaitingFor)

@@ -13,12 +13,15 @@ import (
 type labeledLine struct{ label, text string }
 
 // observePlanLines describes what active agents would and would not do, and why.
-func observePlanLines(w api.ObserveModePlan) []labeledLine {
+func observePlanLines(w api.ObserveModePlan, service bool) []labeledLine {
+	terms := cluster.TermsFor(service)
 	var lines []labeledLine
 	add := func(label, format string, args ...any) {
-		lines = append(lines, labeledLine{label, Printable(fmt.Sprintf(format, args...))})
+		lines = append(lines, labeledLine{label, Printable(terms.Sprintf(format, args...))})
 	}
-	if w.Inferred {
+	if w.Inferred && service {
+		add("detected", "%s as active node", w.Primary)
+	} else if w.Inferred {
 		replicas := "no node"
 		if len(w.Replicas) > 0 {
 			replicas = api.JoinNames(w.Replicas)
@@ -53,7 +56,7 @@ func observePlanLines(w api.ObserveModePlan) []labeledLine {
 		add("forecast", "if %s were lost now, it would %s", w.Primary, promotionText("fail over", *p))
 		lines = append(lines, rejectedCandidateLines(*p)...)
 	}
-	if w.DataLossRisk != "" && (w.Failover != nil || w.IfLost != nil) {
+	if w.DataLossRisk != "" && !service && (w.Failover != nil || w.IfLost != nil) {
 		add("data risk", "%s", w.DataLossRisk)
 	}
 	return lines

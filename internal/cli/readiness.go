@@ -9,7 +9,7 @@ import (
 
 // readinessLines returns the failover readiness in one line, followed by one line for each reason.
 // It returns nothing for an agent of a version that does not report readiness.
-func readinessLines(r *cluster.Readiness) []string {
+func readinessLines(r *cluster.Readiness, service bool) []string {
 	if r == nil {
 		return nil
 	}
@@ -23,6 +23,7 @@ func readinessLines(r *cluster.Readiness) []string {
 		verdict = "not possible: no node would take over automatically"
 	}
 	switch {
+	case service:
 	case r.MayLoseWrites:
 		verdict += "; acknowledged writes could be lost"
 	case r.State != cluster.FailoverNotPossible:

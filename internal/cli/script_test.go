@@ -128,6 +128,12 @@ func TestScripts(t *testing.T) {
 					c.SetObservation(public.Observation{Node: "db1", NotReplica: "this node is primary"})
 				case "replica":
 					c.SetObservation(public.Observation{Node: "db1", NotPrimary: "db2 is primary", AppliedAt: -cluster.Instant(3 * time.Second)})
+				case "service":
+					c.SetSnapshot(apitest.HealthyService())
+				case "service-check-fails":
+					c.SetSnapshot(apitest.WithFailingCheck(apitest.HealthyService(), "lb2", args[1]))
+				case "service-port-closed":
+					c.SetSnapshot(apitest.WithClosedPort(apitest.HealthyService(), "lb2"))
 				case "lagging":
 					c.SetSnapshot(apitest.LaggingCluster())
 				default:

@@ -29,7 +29,11 @@ status is shown and the exit code is 5.
 
 In the table of nodes, SOURCE is the node that a server replicates from, and TX BEHIND is
 the number of transactions that it lacks. ACKS shows whether it acknowledges commits, GATE
-which clients its firewall admits, and LAST SEEN when its agent last reported.`,
+which clients its firewall admits, and LAST SEEN when its agent last reported.
+
+In a service cluster, SERVICE shows whether the service listens on all its ports. CHECKS
+shows how many health checks pass, or a check that does not, with its number of consecutive
+failures. Such a cluster is stable once all nodes listen and pass their checks.`,
 		Example: "  baton status\n  baton status --watch\n  baton status --wait\n  baton status -o json",
 		Args:    NoArgs,
 		RunE: e.withAgent(func(ctx context.Context, c *api.Client, _ []string) error {
@@ -75,7 +79,11 @@ func waitForStableStatus(ctx context.Context, c *api.Client, timeout time.Durati
 // printStatus prints the cluster summary, the nodes and their problems as text.
 func (e *Env) printStatus(b *strings.Builder, st api.Status) {
 	e.printSummary(b, st)
-	printNodeTable(b, st)
+	if st.Service {
+		printServiceTable(b, st)
+	} else {
+		printNodeTable(b, st)
+	}
 	printEndpointTable(b, st)
 	e.printPlannedSteps(b, st)
 	e.printProblems(b, st)
@@ -105,7 +113,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 	line("writes", durabilityText(st))
 	line("store", storeText(st.Store))
 	label := "failover"
-	for _, text := range readinessLines(st.Readiness) {
+	for _, text := range readinessLines(st.Readiness, st.Service) {
 		if st.Readiness.State != cluster.FailoverReady {
 			text = e.colorize(yellow, text)
 		}
@@ -143,7 +151,7 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		line("mode", e.colorize(yellow, "observe: Baton only reports what it would do"))
 	}
 	if w := st.ObservePlan; w != nil {
-		for _, item := range observePlanLines(*w) {
+		for _, item := range observePlanLines(*w, st.Service) {
 			line(item.label, item.text)
 		}
 	}
@@ -158,18 +166,22 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		line("request", requestText(q))
 	}
 	if l := st.LastSwitch; l != nil {
-		line("last switch", Printable(lastPrimaryChangeText(*l)))
+		line("last switch", Printable(lastPrimaryChangeText(*l, st.Service)))
 	}
 }
 
-func lastPrimaryChangeText(l api.SwitchSummary) string {
+func lastPrimaryChangeText(l api.SwitchSummary, service bool) string {
+	outage := timeline.FormatDuration(l.Took.Duration()) + " without writes"
+	if service {
+		outage = timeline.FormatDuration(l.Took.Duration()) + " without service"
+	}
 	if l.Ongoing {
-		return fmt.Sprintf("%s from %s since %s, %s without writes so far (%s); baton history %d", l.Kind, l.From,
-			timeline.FormatTimestamp(l.At), timeline.FormatDuration(l.Took.Duration()), l.Reason, l.Epoch)
+		return fmt.Sprintf("%s from %s since %s, %s so far (%s); baton history %d", l.Kind, l.From,
+			timeline.FormatTimestamp(l.At), outage, l.Reason, l.Epoch)
 	}
 	text := fmt.Sprintf("%s to %s at %s", l.Kind, l.To, timeline.FormatTimestamp(l.At))
 	if l.Kind != timeline.KindBootstrap {
-		text += fmt.Sprintf(", %s without writes (%s)", timeline.FormatDuration(l.Took.Duration()), l.Reason)
+		text += fmt.Sprintf(", %s (%s)", outage, l.Reason)
 	}
 	return text + fmt.Sprintf("; baton history %d", l.Epoch)
 }
@@ -187,7 +199,7 @@ func leaseText(st api.Status) string {
 
 func durabilityText(st api.Status) string {
 	switch a := st.Acks; {
-	case !st.HasRecord:
+	case !st.HasRecord, st.Service:
 		return ""
 	case a.K == 0:
 		return "asynchronous: a failover may lose the newest transactions"
@@ -363,7 +375,11 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 			func(o api.NodeStatus) bool {
 				return o.Mode == cluster.ModeActive && o.RuntimeRole != api.RoleUnreachable
 			}) {
-			add("", "its agent is in observe mode (mode: observe): the node is never promoted, and its acknowledgements do not count")
+			text := "its agent is in observe mode (mode: observe): the node is never promoted"
+			if !st.Service {
+				text += ", and its acknowledgements do not count"
+			}
+			add("", text)
 		}
 		for _, lack := range r.MissingPrerequisites {
 			add("prevents active mode: ", lack)
@@ -375,7 +391,7 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 		if r.ConfigDiffers {
 			add("its settings differ from those of ", string(st.Node))
 		}
-		add("its server is unreachable from ", api.JoinNames(r.Unreachable))
+		add(st.Terms().Text("its server is unreachable from "), api.JoinNames(r.Unreachable))
 		for _, c := range r.Conditions {
 			add("", timeline.FormatReason(c.Reason, c.Detail))
 		}

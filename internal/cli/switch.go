@@ -21,7 +21,10 @@ func newSwitchoverCommand(e *Env) *cobra.Command {
 		Long: `Requests a switchover. The candidate catches up and open transactions finish while
 clients keep writing. Clients are then blocked for at most timing.max_block, and the
 VIPs move. If the candidate cannot keep up, the switchover is refused without blocking
-clients; use --slow-writers in that case.`,
+clients; use --slow-writers in that case.
+
+In a service cluster, a standby node becomes active. New connections wait until the VIPs
+have moved, and open connections are reset.`,
 		Example: `  baton switchover
   baton switchover --to db2
   baton switchover --to db2 --dry-run
@@ -79,6 +82,9 @@ func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command,
 		if err != nil || state.Status != api.Done || e.JSON() {
 			return err
 		}
+		if err := e.printText(fmt.Sprintf("%s is %s at epoch %d\n", state.Primary, st.Terms().PrimaryRole(), state.Epoch)); err != nil {
+			return err
+		}
 		return e.reportFinishedPrimaryChange(ctx, c, state.Epoch, verbose)
 	})
 	timeout := time.Minute
@@ -97,11 +103,11 @@ func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command,
 }
 
 func failoverPrompt(st api.Status, force bool) string {
-	question := fmt.Sprintf("Fail over cluster %s from its primary %s", st.Cluster, OrDash(string(st.Primary)))
+	question := st.Terms().Sprintf("Fail over cluster %s from its primary %s", st.Cluster, OrDash(string(st.Primary)))
 	if st.Primary == "" {
-		question = fmt.Sprintf("Elect a primary for cluster %s", st.Cluster)
+		question = st.Terms().Sprintf("Elect a primary for cluster %s", st.Cluster)
 	}
-	if force {
+	if force && !st.Service {
 		question += ", although acknowledged writes may be lost"
 	}
 	return question + "?"
@@ -180,7 +186,7 @@ func (e *Env) printRequestResult(s api.RequestState, kind cluster.RequestKind) e
 	case kind == cluster.RequestRejoin:
 		line = s.Detail
 	default:
-		line = fmt.Sprintf("%s is primary at epoch %d", s.Primary, s.Epoch)
+		return nil // switchover and failover print their own report
 	}
 
 	return e.printText(line + "\n")
@@ -190,6 +196,7 @@ func (e *Env) printRequestResult(s api.RequestState, kind cluster.RequestKind) e
 type dryRunResult struct {
 	Kind      cluster.RequestKind `json:"kind"`
 	Cluster   string              `json:"cluster"`
+	Service   bool                `json:"service,omitempty"`
 	Epoch     cluster.Epoch       `json:"epoch"`
 	Primary   cluster.NodeName    `json:"primary,omitempty"`
 	Requested cluster.NodeName    `json:"asked_for,omitempty"`
@@ -207,7 +214,7 @@ func (e *Env) printDryRun(st api.Status, kind cluster.RequestKind, to cluster.No
 	if st.Preview == nil {
 		return exitErrorf(exitFailed, "the agent on %s returned no preview; see `baton status`", st.Node)
 	}
-	p := dryRunResult{Kind: kind, Cluster: st.Cluster, Epoch: st.Epoch, Primary: st.Primary,
+	p := dryRunResult{Kind: kind, Cluster: st.Cluster, Service: st.Service, Epoch: st.Epoch, Primary: st.Primary,
 		Requested: to, Plan: st.Preview.Switchover, Force: force, Readiness: st.Readiness}
 	switch {
 	case force && st.Preview.ForcedFailover == nil:
@@ -241,7 +248,7 @@ func resolveCandidate(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (
 		}
 		return plan.Candidate, ""
 	case to == st.Primary:
-		return "", fmt.Sprintf("%s is already the primary", to)
+		return "", st.Terms().Sprintf("%s is already the primary", to)
 	}
 
 	for _, a := range plan.Rejected {
@@ -255,7 +262,7 @@ func resolveCandidate(plan api.SwitchPlan, st api.Status, to cluster.NodeName) (
 	if plan.Blocked != nil && slices.ContainsFunc(st.Nodes, func(r api.NodeStatus) bool { return r.Name == to && r.Role == cluster.DataRole }) {
 		return resolveCandidate(plan, st, "") // the election would stop before it compares the nodes
 	}
-	return "", fmt.Sprintf("%q is not a data node of cluster %s", to, st.Cluster)
+	return "", st.Terms().Sprintf("%q is not a data node of cluster %s", to, st.Cluster)
 }
 
 func printSwitchPlan(b *strings.Builder, p dryRunResult) {
@@ -299,7 +306,7 @@ func printSwitchPlan(b *strings.Builder, p dryRunResult) {
 		}
 		fmt.Fprintf(b, "  %s\n", waitConditionText(wait))
 	}
-	if lines := readinessLines(p.Readiness); lines != nil {
+	if lines := readinessLines(p.Readiness, p.Service); lines != nil {
 		fmt.Fprintf(b, "\nAutomatic failover in the current state\n  %s\n", strings.Join(lines, "\n  "))
 	}
 }

@@ -55,13 +55,13 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 		if e.JSON() {
 			err = e.PrintJSONLine(event)
 		} else {
-			err = e.printText(fmt.Sprintf("%s %s\n", timeline.FormatTimestamp(event.At), eventText(event)))
+			err = e.printText(fmt.Sprintf("%s %s\n", timeline.FormatTimestamp(event.At), eventText(event, st.Terms())))
 		}
 	}
 	return err
 }
 
-func eventText(ev api.Event) string {
+func eventText(ev api.Event, terms cluster.Terms) string {
 	switch {
 	case ev.Record != nil:
 		r := ev.Record
@@ -70,7 +70,7 @@ func eventText(ev api.Event) string {
 		case r.Phase == cluster.PhaseHandoff:
 			text += fmt.Sprintf(", %s to %s", r.Primary, r.Candidate)
 		case r.Primary != "":
-			text += ", primary " + string(r.Primary)
+			text += fmt.Sprintf(", %s %s", terms.PrimaryRole(), r.Primary)
 		}
 		if ev.Paused {
 			text += ", paused"

@@ -15,7 +15,8 @@ import (
 // hookEvent is the input of a hook, passed as JSON on its standard input.
 type hookEvent struct {
 	Cluster string           `json:"cluster"`
-	Node    cluster.NodeName `json:"node"` // the node on which the hook runs
+	Service bool             `json:"service,omitempty"` // true in a service cluster
+	Node    cluster.NodeName `json:"node"`              // the node on which the hook runs
 	Hook    string           `json:"hook"`
 	When    string           `json:"when"` // "before" or "after"
 	Phase   cluster.Phase    `json:"phase"`
@@ -30,8 +31,8 @@ type hookEvent struct {
 }
 
 func (s *Set) newEvent(h hook, when string, phase cluster.Phase, r cluster.Record, planned bool) hookEvent {
-	m := hookEvent{Cluster: s.opts.Config.Cluster, Node: s.opts.Config.Node, Hook: h.Name, When: when, Phase: phase,
-		Epoch: r.Epoch, Planned: planned, Cause: r.Reason, Detail: r.Detail}
+	m := hookEvent{Cluster: s.opts.Config.Cluster, Service: s.opts.Config.IsService(), Node: s.opts.Config.Node, Hook: h.Name,
+		When: when, Phase: phase, Epoch: r.Epoch, Planned: planned, Cause: r.Reason, Detail: r.Detail}
 	switch r.Phase {
 	case cluster.PhaseHandoff:
 		m.From, m.To = r.Primary, r.Candidate

@@ -43,6 +43,7 @@ type ReasonInfo struct {
 // have been missed. An EventDetector has no clock of its own and is not safe for concurrent use.
 type EventDetector struct {
 	Cluster string
+	Service bool // true in a service cluster
 	Self    cluster.NodeName
 	// MinDuration is how long a problem must last, or stay resolved, before it is notified. This
 	// suppresses problems that appear only during a failover or switchover.
@@ -115,7 +116,7 @@ func (w *EventDetector) Update(v View) []Notice {
 	}
 	var toSend []Notice
 	emit := func(n Notice, own bool) {
-		n.Cluster, n.By, n.At = w.Cluster, w.Self, v.Wall.UTC().Format(time.RFC3339)
+		n.Cluster, n.Service, n.By, n.At = w.Cluster, w.Service, w.Self, v.Wall.UTC().Format(time.RFC3339)
 		if own || v.NotifyingNode == w.Self && !v.StoreUnreachable {
 			toSend = append(toSend, n)
 			return

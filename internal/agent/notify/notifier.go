@@ -32,14 +32,15 @@ func New(c *config.Config, secrets []config.NotifySecrets, wall func() time.Time
 		return nil, err
 	}
 	return &Notifier{dispatcher: NewDispatcher(log, receivers...),
-		detector: EventDetector{Cluster: c.Cluster, Self: c.Node, MinDuration: c.Notify.Hold, Explain: explainReason}}, nil
+		detector: EventDetector{Cluster: c.Cluster, Service: c.IsService(), Self: c.Node, MinDuration: c.Notify.Hold,
+			Explain: func(r cluster.Reason) ReasonInfo { return explainReason(r, c.IsService()) }}}, nil
 }
 
 // Run delivers the queued notifications until ctx is cancelled.
 func (t *Notifier) Run(ctx context.Context) { t.dispatcher.Run(ctx) }
 
-func explainReason(r cluster.Reason) ReasonInfo {
-	row, _ := reasons.Explain(r)
+func explainReason(r cluster.Reason, service bool) ReasonInfo {
+	row := reasons.Describe(r, service, "en")
 	return ReasonInfo{Severity: Severity(row.Severity), Explanation: row.Summary, Advice: row.Remedy}
 }
 
@@ -63,7 +64,8 @@ func (t *Notifier) Update(w decide.World, own cluster.Fact, out decide.Outcome, 
 	}
 
 	row, _ := reasons.Explain(out.Why)
-	if out.Next == nil && (row.Severity == reasons.Warning || row.Severity == reasons.Critical) {
+	isCondition := out.Why == cluster.NoHealthyNode || out.Why == cluster.CheckFlapping // these are notified as a node's condition
+	if out.Next == nil && !isCondition && (row.Severity == reasons.Warning || row.Severity == reasons.Critical) {
 		v.InactionReason, v.InactionDetail = out.Why, out.Detail
 	}
 	for _, one := range t.detector.Update(v) {
@@ -129,7 +131,7 @@ func SendTest(ctx context.Context, c *config.Config, only string) ([]TestResult,
 			continue
 		}
 		n := Notice{ID: fmt.Sprintf("%s/test/%d", c.Cluster, time.Now().UnixNano()), Kind: Test,
-			Severity: SeverityNotice, Cluster: c.Cluster, By: c.Node, At: time.Now().UTC().Format(time.RFC3339),
+			Severity: SeverityNotice, Cluster: c.Cluster, Service: c.IsService(), By: c.Node, At: time.Now().UTC().Format(time.RFC3339),
 			Detail: "this is a test of the notification settings"}
 		all = append(all, TestResult{r.Name, c.Notify.Targets[i].Kind, SendOnce(ctx, r.Sender, n)})
 	}

@@ -87,7 +87,7 @@ func TestNotifier_ReportsActionableConditions(t *testing.T) {
 	notifier := &Notifier{dispatcher: NewDispatcher(slog.New(slog.DiscardHandler)),
 		detector: EventDetector{Cluster: "shop", Self: "db1", Explain: func(r cluster.Reason) ReasonInfo {
 			results = append(results, string(r))
-			return explainReason(r)
+			return explainReason(r, false)
 		}}}
 
 	own := cluster.Fact{Node: "db1", Conditions: []cluster.Condition{{Reason: cluster.ServerDown, Detail: "here"}}}

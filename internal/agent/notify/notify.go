@@ -52,7 +52,8 @@ type Notice struct {
 	Kind        Kind             `json:"kind"`
 	Severity    Severity         `json:"severity"`
 	Cluster     string           `json:"cluster"`
-	Node        cluster.NodeName `json:"node,omitempty"` // the affected node; empty for the whole cluster
+	Service     bool             `json:"service,omitempty"` // true in a service cluster
+	Node        cluster.NodeName `json:"node,omitempty"`    // the affected node; empty for the whole cluster
 	Reason      cluster.Reason   `json:"reason,omitempty"`
 	Explanation string           `json:"sign,omitempty"`   // what the reason means
 	Detail      string           `json:"detail,omitempty"` // what was observed
@@ -71,18 +72,20 @@ func (n Notice) Title() string {
 	if n.Node != "" {
 		place += "/" + string(n.Node)
 	}
+	terms := cluster.TermsFor(n.Service)
+	role := terms.PrimaryRole()
 	switch n.Kind {
 	case ProblemRaised:
 		return fmt.Sprintf("[%s] %s: %s", strings.ToUpper(string(n.Severity)), place, n.Reason)
 	case ProblemResolved:
 		return fmt.Sprintf("[OK] %s: %s is resolved", place, n.Reason)
 	case PrimaryChangeStarted:
-		return fmt.Sprintf("[SWITCH] %s: %s is being replaced as primary (epoch %d)", place, cmp.Or(n.From, "(none)"), n.Epoch)
+		return terms.Sprintf("[SWITCH] %s: %s is being replaced as primary (epoch %d)", place, cmp.Or(n.From, "(none)"), n.Epoch)
 	case PrimaryChanged:
-		return fmt.Sprintf("[PRIMARY] %s: %s is primary, it was %s (epoch %d, %d ms)", place, n.To,
+		return fmt.Sprintf("[%s] %s: %s is %s, it was %s (epoch %d, %d ms)", strings.ToUpper(role), place, n.To, role,
 			cmp.Or(n.From, "(none)"), n.Epoch, n.TookMS)
 	case SwitchoverFailed:
-		return fmt.Sprintf("[SWITCH FAILED] %s: %s is still primary (epoch %d)", place, n.To, n.Epoch)
+		return fmt.Sprintf("[SWITCH FAILED] %s: %s is still %s (epoch %d)", place, n.To, role, n.Epoch)
 	}
 	return fmt.Sprintf("[TEST] %s: test notification from Baton", place)
 }

@@ -35,10 +35,14 @@ func (c *Cluster) InspectClientPath(context.Context) api.ClientPath {
 		Missing: []string{"connection tracking: permission denied"}}
 	w1 := convergence.Host{Node: "w1", Paths: []convergence.AddressPath{
 		{Address: address, Interface: "eth0", Gateway: netip.MustParseAddr("10.78.0.1"), Sysctls: settings(0)}}, TCP: tcp}
+	var slowest api.CheckTiming
+	if c.Snapshot().Settings.Service {
+		db1.ServerLimits, slowest = nil, api.CheckTiming{Name: "page", Every: 500 * time.Millisecond, Timeout: time.Second, Fall: 3}
+	}
 	return api.ClientPath{
 		Hosts: []convergence.Host{db1, db2, {Node: "db3", ReadError: "call db3 (surroundings): context deadline exceeded"}, w1},
 		Limits: detect.Limits{Normal: 250 * time.Millisecond, Suspect: 100 * time.Millisecond,
 			Critical: 50 * time.Millisecond, Failures: 3},
-		ConnectTimeout: 200 * time.Millisecond, Tickle: true,
+		ConnectTimeout: 200 * time.Millisecond, Tickle: true, SlowestCheck: slowest,
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -71,6 +72,9 @@ func metricCatalogue() []metricSpec {
 			[]string{"node"}},
 		{"baton_node_unreachable_observers", gauge, "Number of nodes that cannot reach the node's server.", []string{"node"}},
 		{"baton_node_maintenance", gauge, "1 while the node is in maintenance.", []string{"node"}},
+		{"baton_service_port_listening", gauge, "1 if the node's service listens on the port. The baton_service metrics exist only in a service cluster, for nodes whose agent is online.", []string{"node", "port"}},
+		{"baton_service_check_state", gauge, "1 for the state of a health check of the node's service, 0 for the other states: pending, passing, inconclusive, suspect or failing.", []string{"node", "check", "state"}},
+		{"baton_service_check_failures", gauge, "Number of consecutive failed runs of a health check of the node's service.", []string{"node", "check"}},
 		{"baton_condition", gauge, "1 for each condition that a node has (docs/reference/reasons.md).",
 			[]string{"node", "reason", "severity"}},
 		{"baton_endpoint_settled", gauge, "1 if the endpoint points to the primary. For a per-node endpoint, the label host names its node.", []string{"endpoint", "kind", "host"}},
@@ -83,6 +87,12 @@ func metricCatalogue() []metricSpec {
 		{"baton_endpoint_calls_seconds_total", counter, deprecatedHelp("baton_endpoint_call_seconds_sum"),
 			[]string{"endpoint", "kind", "call"}},
 	}
+}
+
+// databaseMetrics are the metrics that a service cluster does not export.
+var databaseMetrics = []string{
+	"baton_cluster_acknowledging_replicas", "baton_failover_may_lose_writes", "baton_node_behind_transactions", "baton_node_lag_seconds",
+	"baton_node_receiving", "baton_node_server_read_only", "baton_replica_lag_seconds",
 }
 
 // deprecatedHelp returns the help text for the old name of a renamed metric. Old names are still
@@ -133,11 +143,14 @@ func (c *collector) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(out chan<- prometheus.Metric) {
+	s, ok := c.source.Snapshot()
 	emit := func(name string, v float64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(c.descs[name].desc, c.descs[name].kind, v, labels...)
+		if !s.Settings.Service || !slices.Contains(databaseMetrics, name) {
+			out <- prometheus.MustNewConstMetric(c.descs[name].desc, c.descs[name].kind, v, labels...)
+		}
 	}
 	c.collectLocal(emit)
-	if s, ok := c.source.Snapshot(); ok {
+	if ok {
 		collectSnapshot(emit, s)
 		for _, of := range s.EndpointCalls {
 			for call, d := range map[string]convergence.Distribution{"set": of.Set, "observe": of.Observe} {
@@ -276,5 +289,22 @@ func collectNode(emit emitFunc, st api.Status, row api.NodeStatus) {
 	}
 	if row.Lag != nil {
 		emit("baton_node_lag_seconds", row.Lag.Duration().Seconds(), node)
+	}
+	if row.RuntimeRole != api.RoleUnreachable { // The last report of an unreachable node may be outdated.
+		collectService(emit, row)
+	}
+}
+
+func collectService(emit emitFunc, row api.NodeStatus) {
+	node := string(row.Name)
+	for _, p := range row.Ports {
+		emit("baton_service_port_listening", boolToFloat(p.Listening), node, strconv.Itoa(int(p.Port)))
+	}
+	for _, c := range row.Checks {
+		emit("baton_service_check_failures", float64(c.Failures), node, string(c.Name))
+		for _, state := range []cluster.CheckState{cluster.CheckPending, cluster.CheckPassing, cluster.CheckInconclusive,
+			cluster.CheckSuspect, cluster.CheckFailing} {
+			emit("baton_service_check_state", boolToFloat(state == c.State), node, string(c.Name), string(state))
+		}
 	}
 }

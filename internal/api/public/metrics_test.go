@@ -119,7 +119,8 @@ func TestMetrics_KeepReleasedSeries(t *testing.T) {
 
 // TestMetrics_PassPromtoolLint checks the metrics with the Prometheus linter.
 func TestMetrics_PassPromtoolLint(t *testing.T) {
-	for name, n := range map[string]*fakeNode{"primary": withAllMetrics(primaryNode()), "replica": withAllMetrics(replicaNode())} {
+	for name, n := range map[string]*fakeNode{"primary": withAllMetrics(primaryNode()), "replica": withAllMetrics(replicaNode()),
+		"service": inService(primaryNode(), apitest.HealthyService())} {
 		if out := runPromtool(t, doRequest(n.handler(), "GET", "/metrics").Body, "check", "metrics"); out != "" {
 			t.Errorf("metrics of a %s: %s", name, out)
 		}

@@ -13,6 +13,7 @@
 //	GET /history           past failovers and switchovers as JSON
 //	GET /metrics           Prometheus metrics
 //
+// /active and /standby are other names for /primary and /replica, in the words of a service.
 // HEAD and OPTIONS return the same status without a body. The first four routes respond with one
 // line of text, or with JSON if the client accepts only JSON. Anonymous callers get no free text
 // (api.VisibleTo).
@@ -50,6 +51,8 @@ type Observation struct {
 	MaxAge time.Duration // age after which the observation is stale
 	Node   cluster.NodeName
 	Epoch  cluster.Epoch
+	// Service is true in a service cluster.
+	Service bool
 	// NotPrimary and NotReplica explain why writers or readers must not be routed here. Each is
 	// empty if they may be. Unhealthy describes what is wrong with this node.
 	NotPrimary, NotReplica, Unhealthy string
@@ -79,7 +82,7 @@ type Source interface {
 // clock.
 func Handler(name string, source Source, now func() cluster.Instant, log *slog.Logger) http.Handler {
 	h := &handler{
-		source: source, now: now, documentSlots: make(chan struct{}, 2), textContentType: []string{"text/plain; charset=utf-8"},
+		clusterName: name, source: source, now: now, documentSlots: make(chan struct{}, 2), textContentType: []string{"text/plain; charset=utf-8"},
 		jsonContentType: []string{"application/json"},
 		noStoreHeader:   []string{"no-store"}, allowedMethods: []string{"GET, HEAD, OPTIONS"},
 	}
@@ -88,6 +91,7 @@ func Handler(name string, source Source, now func() cluster.Instant, log *slog.L
 }
 
 type handler struct {
+	clusterName   string
 	source        Source
 	now           func() cluster.Instant
 	metrics       http.Handler
@@ -120,9 +124,9 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	switch r.URL.Path {
-	case "/primary":
+	case "/primary", "/active":
 		h.writeCheck(w, r, h.checkPrimary())
-	case "/replica":
+	case "/replica", "/standby":
 		h.serveReplica(w, r)
 	case "/throttle":
 		h.serveThrottle(w, r)
@@ -147,12 +151,14 @@ func (h *handler) checkPrimary() checkResult {
 	switch {
 	case obs.NotPrimary != "":
 		return failedCheck(obs.NotPrimary)
+	case !s.GateOpen && obs.Service:
+		return failedCheck("the gate is not open")
 	case !s.GateOpen:
 		return failedCheck("the gate is not open for clients that write")
 	case now >= s.Until || s.Epoch != obs.Epoch:
 		return failedCheck("the lease has expired")
 	}
-	return checkResult{true, string(obs.Node) + " is primary"}
+	return checkResult{true, string(obs.Node) + " is " + cluster.TermsFor(obs.Service).PrimaryRole()}
 }
 
 func (h *handler) checkHealth() checkResult {
@@ -188,7 +194,20 @@ func (h *handler) serveReplica(w http.ResponseWriter, r *http.Request) {
 		h.writeResult(w, r, http.StatusBadRequest, failedCheck(err.Error()))
 		return
 	}
-	h.writeCheck(w, r, h.checkReplica(limit))
+	if limit == noLagLimit || !h.refuseForService(w, r, "a lag limit") {
+		h.writeCheck(w, r, h.checkReplica(limit))
+	}
+}
+
+// refuseForService refuses an operation if the cluster is a service, and reports whether it did.
+func (h *handler) refuseForService(w http.ResponseWriter, r *http.Request, operation string) bool {
+	obs := h.source.LastObservation()
+	if obs == nil || !obs.Service {
+		return false
+	}
+	refusal := api.DatabaseOnlyError(operation, h.clusterName)
+	h.writeResult(w, r, refusal.Status, failedCheck(refusal.Message))
+	return true
 }
 
 // noLagLimit means that the request has no replication lag limit.
@@ -226,7 +245,7 @@ func (h *handler) checkReplica(limit time.Duration) checkResult {
 	case obs.NotReplica != "":
 		return failedCheck(obs.NotReplica)
 	case limit == noLagLimit:
-		return checkResult{true, string(obs.Node) + " is a replica"}
+		return checkResult{true, string(obs.Node) + " is a " + cluster.TermsFor(obs.Service).ReplicaRole()}
 	case obs.AppliedAt == 0:
 		return failedCheck("the replication lag of this server is unknown")
 	}

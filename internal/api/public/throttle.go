@@ -8,6 +8,9 @@ import (
 
 // serveThrottle responds with 200 if a batch job may continue, and with 429 if it should pause.
 func (h *handler) serveThrottle(w http.ResponseWriter, r *http.Request) {
+	if h.refuseForService(w, r, "the throttle check") {
+		return
+	}
 	limit, err := parseLagLimit(r.URL)
 	if err != nil {
 		h.writeResult(w, r, http.StatusBadRequest, failedCheck(err.Error()))

@@ -29,6 +29,8 @@ type Route struct {
 	// AuditName is the route's name in the audit log. It is empty if the route changes nothing or
 	// if its handler writes its own entry.
 	AuditName string
+	// DatabaseOnly is true if a service cluster refuses the route.
+	DatabaseOnly bool
 
 	handle handler
 }
@@ -71,6 +73,9 @@ func actionRoute[In, Out any](method, path string, minRole auth.Role, summary st
 // auditedAs returns the route with the given name for the audit log.
 func (r Route) auditedAs(name string) Route { r.AuditName = name; return r }
 
+// databaseOnly returns the route marked as refused in a service cluster.
+func (r Route) databaseOnly() Route { r.DatabaseOnly = true; return r }
+
 // Routes returns all routes of the API.
 func (s *Server) Routes() []Route {
 	const viewer, operator, administrator = auth.Viewer, auth.Operator, auth.Administrator
@@ -86,7 +91,7 @@ func (s *Server) Routes() []Route {
 		rawRoute("/v1/events", viewer, "stream new events as server-sent events", s.streamEvents,
 			Parameter{"after", "the ID of the last event that the client has received"}),
 		documentRoute("/v1/connections", viewer, "list the client connections known to this node", s.Agent, Agent.ConnectionTable),
-		documentRoute("/v1/logins", viewer, "list the clients of each server, from its process list", s, (*Server).listLogins),
+		documentRoute("/v1/logins", viewer, "list the clients of each server, from its process list", s, (*Server).listLogins).databaseOnly(),
 		documentRoute("/v1/store/members", viewer, "list the store members", s.Agent, Agent.StoreMembers),
 		documentRoute("/v1/actions", viewer, "get the audit log, newest entry first", s, (*Server).listActions),
 		rawRoute("/v1/openapi.json", auth.Anonymous, "get this API description", serveOpenAPI),
@@ -101,17 +106,17 @@ func (s *Server) Routes() []Route {
 		actionRoute[none, api.RequestState](http.MethodDelete, "/v1/requests/{id}", operator, "withdraw a switchover that has not started",
 			s.withdrawSwitchover).auditedAs("withdraw"),
 		actionRoute[api.OperationRequest, api.RejoinPlan](http.MethodPost, "/v1/rejoin/plan", viewer,
-			"get the plan of a rejoin without starting it", s.planRejoin),
+			"get the plan of a rejoin without starting it", s.planRejoin).databaseOnly(),
 
 		documentRoute("/v1/taken", viewer, "list the acknowledged conditions", s, (*Server).Acknowledgements),
 		actionRoute[api.Acknowledgement, api.Acknowledgement](http.MethodPost, "/v1/taken", operator,
 			"acknowledge a condition", s.acknowledgeCondition).auditedAs("acknowledge a condition"),
 
-		documentRoute("/v1/lost", viewer, "list the reports of transactions that only this host's server had", s.Agent, Agent.LostReports),
-		rawRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostReport),
-		rawRoute("/v1/lost/{name}/transactions", operator, "get the lost transactions with all rows as JSON", s.handleLostTransactions),
+		documentRoute("/v1/lost", viewer, "list the reports of transactions that only this host's server had", s.Agent, Agent.LostReports).databaseOnly(),
+		rawRoute("/v1/lost/{name}/report", operator, "get a report of lost transactions as text", s.handleLostReport).databaseOnly(),
+		rawRoute("/v1/lost/{name}/transactions", operator, "get the lost transactions with all rows as JSON", s.handleLostTransactions).databaseOnly(),
 		actionRoute[none, api.LostReport](http.MethodPost, "/v1/lost/{name}/check", operator,
-			"compare the rows of a report with the primary's current rows", s.handleCheckLostReport),
+			"compare the rows of a report with the primary's current rows", s.handleCheckLostReport).databaseOnly(),
 
 		actionRoute[none, api.StoreMember](http.MethodPost, "/v1/store/members/{node}/replace", administrator,
 			"permanently remove a node's store member and invite a new one", s.replaceMember).auditedAs("replace the store member of"),
@@ -154,7 +159,7 @@ type authenticateFunc = func(*http.Request) (auth.Principal, error)
 func (s *Server) Handler() http.Handler {
 	mux := s.newMux(func(r *http.Request) (auth.Principal, error) { return socketPrincipal(r), nil })
 	if s.Public != nil {
-		for _, path := range []string{"/primary", "/replica", "/throttle", "/health", "/metrics"} {
+		for _, path := range []string{"/primary", "/active", "/replica", "/standby", "/throttle", "/health", "/metrics"} {
 			mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 				s.Public.ServeHTTP(w, r.WithContext(auth.WithPrincipal(r.Context(), socketPrincipal(r))))
 			})
@@ -188,6 +193,9 @@ func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, route Route,
 	}
 	if err := Authorize(p, route.MinRole); err != nil {
 		return err
+	}
+	if snap, _ := s.Live.Snapshot(); route.DatabaseOnly && snap.Settings.Service {
+		return api.DatabaseOnlyError(route.Method+" "+route.Path, snap.Settings.Cluster)
 	}
 	r = r.WithContext(auth.WithPrincipal(r.Context(), p))
 	if route.AuditName == "" {

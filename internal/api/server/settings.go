@@ -106,8 +106,14 @@ func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
 		return &api.Error{Status: http.StatusBadRequest, Message: "the request must specify exactly one kind of change",
 			Hint: "send one of text, set and back"}
 	}
-	if q.DryRun {
+	change := func() (api.SettingsPlan, error) {
 		plan, err := manager.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
+		snap, _ := s.Live.Snapshot()
+		plan.Service = snap.Settings.Service
+		return plan, err
+	}
+	if q.DryRun {
+		plan, err := change()
 		if err != nil {
 			return err
 		}
@@ -115,7 +121,7 @@ func (s *Server) changeSettings(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	a := s.beginAction(r, auth.Action{What: describeSettingsChange(q), Why: q.Why})
-	plan, err := manager.ChangeSettings(r.Context(), auth.PrincipalFromContext(r.Context()).Name, q)
+	plan, err := change()
 	if err == nil && len(plan.Nodes) > 0 {
 		a.Detail = fmt.Sprintf("version %d: %s", plan.Version, strings.Join(plan.Nodes[0].Changes, "; "))
 	}

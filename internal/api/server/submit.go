@@ -92,6 +92,10 @@ func validateRequest(a api.OperationRequest, settings cluster.Settings) error {
 		return bad(fmt.Sprintf("unknown request kind %q", a.Kind),
 			"use switchover, failover, pause, resume, maintenance, maintenance-end or rejoin")
 
+	case settings.Service && a.Kind == cluster.RequestRejoin:
+		return api.DatabaseOnlyError("a rejoin", settings.Cluster)
+	case settings.Service && a.SlowWriters:
+		return api.DatabaseOnlyError(`"slow_writers"`, settings.Cluster)
 	case a.To != "" && !takesTo:
 		return bad(fmt.Sprintf("a %s does not accept \"to\"", a.Kind), "omit the field")
 	case a.Force && a.Kind != cluster.RequestFailover && a.Kind != cluster.RequestRejoin:
@@ -101,7 +105,7 @@ func validateRequest(a api.OperationRequest, settings cluster.Settings) error {
 	case (a.Method != "" || a.Drop) && a.Kind != cluster.RequestRejoin:
 		return bad(fmt.Sprintf("a %s does not accept \"method\" or \"drop\"", a.Kind), "omit these fields")
 	case a.To != "" && !slices.Contains(data, a.To):
-		return bad(fmt.Sprintf("%q is not a data node of cluster %s", a.To, settings.Cluster),
+		return bad(settings.Terms().Sprintf("%q is not a data node of cluster %s", a.To, settings.Cluster),
 			fmt.Sprintf("use one of %s", api.JoinNames(data)))
 	case a.Kind == cluster.RequestRejoin && !slices.Contains(data, a.Node):
 		return bad(fmt.Sprintf("%q is not a data node of cluster %s", a.Node, settings.Cluster),

@@ -61,8 +61,9 @@ func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
 			return nil
 		}
 	}
+	snap, _ := s.Live.Snapshot()
 	return &api.Error{Status: http.StatusServiceUnavailable,
-		Message: fmt.Sprintf("the primary has not confirmed the withdrawal of request %s", id), Hint: "see `baton status`"}
+		Message: snap.Settings.Terms().Sprintf("the primary has not confirmed the withdrawal of request %s", id), Hint: "see `baton status`"}
 }
 
 // submittedRequest returns the request with the given ID as it was submitted.

@@ -51,6 +51,11 @@ var chineseTexts = map[string]string{
 	"not installed": "未安装", "closed": "关闭", "open for reading": "对读开放", "open for writing": "对写入开放",
 	"holding connections without refusing them": "保持连接等待，不拒绝",
 
+	// Translations for the nodes of a service.
+	"active": "主用", "standby": "备用", "service": "服务", "listening": "正在监听", "not listening on %s": "没有监听 %s", "check %s": "检查 %s",
+	"passing": "通过", "inconclusive": "无法判断", "suspect": "可疑", "failing": "未通过", "no result yet": "尚无结果", "failed runs: %d": "连续失败 %d 次",
+	"%s is active but fails a health check": "%s 是主用节点，但没有通过健康检查",
+
 	// Translations for endpoints and conditions.
 	"Endpoints": "接入点", "endpoint": "接入点", "kind": "类型", "points to": "指向", "reason": "原因", "expected": "应为",
 	"Active conditions": "异常情况", "Remedy": "处理办法", "None.": "无。", "Acknowledged by %s": "%s 已确认", "Acknowledge": "确认告警",

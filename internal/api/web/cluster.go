@@ -18,14 +18,15 @@ import (
 // clusterView is the data of the cluster page.
 type clusterView struct {
 	api.Status
-	Tone      string // The banner's style: "well", "busy" or "bad".
-	Forecast  *api.FailoverForecast
-	Primary   []api.NodeStatus // The primary node. The slice is empty if there is no primary.
-	Others    []api.NodeStatus // The data nodes other than the primary.
-	Witnesses []api.NodeStatus
-	Alerts    []alertGroup
-	Steps     []ProgressStep
-	Request   *api.RequestState
+	Tone        string // The banner's style: "well", "busy" or "bad".
+	FailsChecks bool   // True if the active node of a service serves although a health check fails.
+	Forecast    *api.FailoverForecast
+	Primary     []api.NodeStatus // The primary node. The slice is empty if there is no primary.
+	Others      []api.NodeStatus // The data nodes other than the primary.
+	Witnesses   []api.NodeStatus
+	Alerts      []alertGroup
+	Steps       []ProgressStep
+	Request     *api.RequestState
 }
 
 // IsMaintained reports whether a node is in maintenance mode.
@@ -130,6 +131,9 @@ func (s *site) buildClusterView(role auth.Role) clusterView {
 	switch serves := len(v.Primary) == 1 && v.Primary[0].RuntimeRole == api.RolePrimary; {
 	case v.Phase == cluster.PhaseSteady && serves && !v.Store.Unreachable:
 		v.Tone = "well"
+		if v.FailsChecks = v.Service && snap.Facts[v.Status.Primary].Value.Service.HasFailingCheck(); v.FailsChecks {
+			v.Tone = "bad"
+		}
 	case v.Phase == cluster.PhaseSteady && v.HasRecord:
 		v.Tone = "bad"
 	default:

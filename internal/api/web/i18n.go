@@ -32,12 +32,26 @@ func requestLanguage(r *http.Request) string {
 	return "en"
 }
 
-// translate translates a UI text and formats it with the given values.
-func translate(language, text string, values ...any) string {
-	if language == "zh" {
-		if words, ok := chineseTexts[text]; ok {
-			text = words
-		}
+// translate returns a UI text in the given language.
+func translate(language, text string) string {
+	if words, ok := chineseTexts[text]; ok && language == "zh" {
+		return words
+	}
+	return text
+}
+
+// wording selects the texts of a page: their language, and the words of a database or a service.
+type wording struct {
+	Language string
+	Service  bool
+}
+
+// format returns a UI text in this wording, formatted with the given values.
+func (w wording) format(text string, values ...any) string {
+	if w.Service {
+		text = translateForService(w.Language, text)
+	} else {
+		text = translate(w.Language, text)
 	}
 	if len(values) == 0 {
 		return text
@@ -45,27 +59,28 @@ func translate(language, text string, values ...any) string {
 	return fmt.Sprintf(text, values...)
 }
 
-func parseTemplates() map[string]*template.Template {
-	all := map[string]*template.Template{}
+func parseTemplates() map[wording]*template.Template {
+	all := map[wording]*template.Template{}
 	for _, language := range languages {
-		all[language] = template.Must(template.New("").Funcs(templateFuncs(language)).ParseFS(pageFS, "pages/*.html"))
+		for _, w := range []wording{{language, false}, {language, true}} {
+			all[w] = template.Must(template.New("").Funcs(templateFuncs(w)).ParseFS(pageFS, "pages/*.html"))
+		}
 	}
 	return all
 }
 
-// templateFuncs returns the functions that the templates of one language can call.
-func templateFuncs(language string) template.FuncMap {
+// templateFuncs returns the functions that the templates of one wording can call.
+func templateFuncs(w wording) template.FuncMap {
 	return template.FuncMap{
-		"t":         func(text string, values ...any) string { return translate(language, text, values...) },
+		"t":         w.format,
 		"nodeData":  func(v *pageContext, node api.NodeStatus) nodeTemplateData { return nodeTemplateData{v, node} },
 		"title":     func(k cluster.RequestKind) string { return operationTitles[k] },
-		"gate":      func(mode string) string { return translate(language, firewallGateText(mode)) },
-		"scenario":  api.DescribeScenario,
+		"gate":      func(mode string) string { return w.format(firewallGateText(mode)) },
 		"deref":     func(n uint64) uint64 { return n }, // the template engine dereferences the argument
 		"timestamp": timeline.FormatTimestamp,
 		"duration":  timeline.FormatDuration,
 		"millis":    func(m timeline.Millis) string { return timeline.FormatDuration(m.Duration()) },
-		"localize":  func(e reasons.Entry) reasons.Entry { return e.Localize(language) },
+		"localize":  func(e reasons.Entry) reasons.Entry { return reasons.Describe(e.Reason, w.Service, w.Language) },
 	}
 }
 

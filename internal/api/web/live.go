@@ -33,8 +33,8 @@ type renderedSections struct {
 
 // viewerKey has the properties of a viewer that affect the rendered HTML.
 type viewerKey struct {
-	language string
-	role     auth.Role
+	wording wording
+	role    auth.Role
 }
 
 // renderCache keeps the newest HTML for each viewerKey, so that two hundred open pages cost little
@@ -48,7 +48,10 @@ func (s *site) renderSections(v *pageContext) (map[string]string, error) {
 	generation := s.progress.generation()
 	s.progress.renders.mu.Lock()
 	defer s.progress.renders.mu.Unlock()
-	key := viewerKey{v.Language, v.Who.Role}
+	if snap, ok := s.API.Live.Snapshot(); ok { // The stream may have begun before the agent's first snapshot.
+		v.Service = snap.Settings.Service
+	}
+	key := viewerKey{v.wording, v.Who.Role}
 	if d, ok := s.progress.renders.byViewer[key]; ok && d.generation == generation {
 		return d.sections, nil
 	}
@@ -57,7 +60,7 @@ func (s *site) renderSections(v *pageContext) (map[string]string, error) {
 	sections := map[string]string{}
 	for _, name := range liveSections {
 		var b bytes.Buffer
-		if err := s.templates[v.Language].ExecuteTemplate(&b, "part-"+name, v); err != nil {
+		if err := s.templates[v.wording].ExecuteTemplate(&b, "part-"+name, v); err != nil {
 			return nil, fmt.Errorf("render section %s: %w", name, err)
 		}
 		sections[name] = b.String()
@@ -76,7 +79,7 @@ func (s *site) withRequestState(sections map[string]string, v *pageContext, id s
 		return sections, nil
 	}
 	var b bytes.Buffer
-	if err := s.templates[v.Language].ExecuteTemplate(&b, "part-asked", api.VisibleTo(v.Who.Role, state)); err != nil {
+	if err := s.templates[v.wording].ExecuteTemplate(&b, "part-asked", api.VisibleTo(v.Who.Role, state)); err != nil {
 		return nil, fmt.Errorf("render the request state: %w", err)
 	}
 	sections = maps.Clone(sections) // Clone the map, because the cached one is shared with other viewers.

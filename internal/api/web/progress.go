@@ -186,10 +186,12 @@ func stepsBetween(a, b api.Status) []ProgressStep {
 		addIf(was.RuntimeRole != api.RoleUnreachable && now.RuntimeRole == api.RoleUnreachable, "its agent stopped responding", "")
 		addIf(was.RuntimeRole == api.RoleUnreachable && now.RuntimeRole != api.RoleUnreachable, "its agent responds again", "")
 		addIf(was.Server != now.Server, "its server is %s", string(now.Server))
-		addIf(was.Gate != now.Gate, "its gate for clients: %s", firewallGateText(now.Gate))
-		addIf(!was.ReadOnly && now.ReadOnly, "its server is read-only", "")
-		addIf(was.ReadOnly && !now.ReadOnly, "its server is writable", "")
-		addIf(was.Source != now.Source && now.Source != "", "replicates from %s", now.Source)
+		if !b.Service {
+			addIf(was.Gate != now.Gate, "its gate for clients: %s", firewallGateText(now.Gate))
+			addIf(!was.ReadOnly && now.ReadOnly, "its server is read-only", "")
+			addIf(was.ReadOnly && !now.ReadOnly, "its server is writable", "")
+			addIf(was.Source != now.Source && now.Source != "", "replicates from %s", now.Source)
+		}
 		removed, added := difference(was.Addresses, now.Addresses), difference(now.Addresses, was.Addresses)
 		addIf(len(removed) > 0, "releases %s", strings.Join(removed, ", "))
 		addIf(len(added) > 0, "binds %s", strings.Join(added, ", "))

@@ -44,7 +44,7 @@ var staticFS embed.FS
 // site is the handler of all pages.
 type site struct {
 	Options
-	templates   map[string]*template.Template // The parsed templates, keyed by language.
+	templates   map[wording]*template.Template
 	progress    *failoverProgress
 	renderSlots chan struct{} // semaphore that limits concurrent page rendering
 	// ssoSlots is a separate semaphore for requests that call the identity provider, so that a hung
@@ -135,12 +135,12 @@ type pageHandler struct {
 
 // pageContext is the template data for one page request: the user, the language and the content.
 type pageContext struct {
-	Who      auth.Principal
-	Language string
-	Secure   bool // True if the connection is secure enough for a login.
-	Page     string
-	Cluster  string
-	Node     string
+	Who auth.Principal
+	wording
+	Secure  bool // True if the connection is secure enough for a login.
+	Page    string
+	Cluster string
+	Node    string
 
 	// Only some pages use the following fields.
 	View  any
@@ -190,9 +190,9 @@ func (s *site) wrapPage(p pageHandler, slots chan struct{}) http.HandlerFunc {
 
 func (s *site) pageContext(r *http.Request) (*pageContext, error) {
 	who, err := s.Authenticator.Authenticate(r)
-	v := &pageContext{Who: who, Language: requestLanguage(r), Secure: s.Authenticator.IsSecure(r), SSO: s.Provider != nil}
+	v := &pageContext{Who: who, wording: wording{Language: requestLanguage(r)}, Secure: s.Authenticator.IsSecure(r), SSO: s.Provider != nil}
 	if snap, ok := s.API.Live.Snapshot(); ok {
-		v.Cluster, v.Node = snap.Settings.Cluster, string(snap.Node)
+		v.Cluster, v.Node, v.Service = snap.Settings.Cluster, string(snap.Node), snap.Settings.Service
 	}
 	v.client = s.API.As(who)
 	return v, err
@@ -203,7 +203,7 @@ func (s *site) pageContext(r *http.Request) (*pageContext, error) {
 func (s *site) render(w http.ResponseWriter, status int, name string, v *pageContext) error {
 	v.Page = name
 	var b bytes.Buffer
-	if err := s.templates[v.Language].ExecuteTemplate(&b, name+".html", v); err != nil {
+	if err := s.templates[v.wording].ExecuteTemplate(&b, name+".html", v); err != nil {
 		return fmt.Errorf("render the page %s: %w", name, err)
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

@@ -20,11 +20,12 @@ func (r *Recorder) RecordDataLossCheck(risks []cluster.ReadinessReason) {
 }
 
 // DataLoss describes whether the failover or switchover lost acknowledged writes. It reports "none"
-// only if the recorded history proves that, and returns "" for the first epoch of a cluster.
+// only if the recorded history proves that, and returns "" for a service and for the first epoch
+// of a cluster.
 func (s Switch) DataLoss() string {
 	risks, allChecked := s.dataLossRisks()
 	switch {
-	case s.Kind == KindBootstrap:
+	case s.Kind == KindBootstrap, s.Service:
 		return ""
 	case s.BackFill != nil:
 		// The back-fill's result replaces only the risk of asynchronous replication.

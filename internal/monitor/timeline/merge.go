@@ -44,7 +44,8 @@ func Merge(parts []NodePart) (Switch, bool) {
 	if len(changes) == 0 {
 		return Switch{}, false
 	}
-	s := Switch{Schema: Schema, Changes: changes, Choice: lastCandidateChoice(parts)}
+	s := Switch{Schema: Schema, Changes: changes, Choice: lastCandidateChoice(parts),
+		Service: slices.ContainsFunc(parts, func(p NodePart) bool { return p.Service })}
 	alignClocks(sources, changes)
 	assignChangeTimes(sources, changes)
 	for _, src := range sources {
@@ -53,6 +54,9 @@ func Merge(parts []NodePart) (Switch, bool) {
 		s.Spans = append(s.Spans, src.alignedSteps()...)
 	}
 
+	if s.Service { // The election records its data loss check in every kind of cluster.
+		s.Spans = slices.DeleteFunc(s.Spans, func(sp Span) bool { return sp.Step == StepDataLossCheck })
+	}
 	slices.SortFunc(s.Spans, compareSpans)
 	slices.SortFunc(s.Nodes, func(a, b ClockAlignment) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Late, b.Late))

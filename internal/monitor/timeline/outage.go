@@ -106,6 +106,8 @@ func (s Switch) stopsWrites(sp Span) bool {
 		return sp.Outcome == OutcomeOK && sp.Phase == cluster.PhaseHandoff && !s.isInAbortedAttempt(sp)
 	case StepWriteStall:
 		return sp.Outcome != OutcomeOK // a write stall that ended does not count, because writes resumed
+	case StepDrain: // a service pauses its clients in this step
+		return s.Service && sp.Outcome == OutcomeOK
 	case StepDetectFailure:
 		return true
 	}
@@ -158,17 +160,20 @@ func (s Switch) firstWriteTime(serving Millis) Millis {
 // DescribeOutage describes the duration, start and end of the write outage. It returns "" for the
 // first epoch of a cluster.
 func (s Switch) DescribeOutage() string {
+	served, last, first := "accepted writes", "the last write on", "the first write on"
+	if s.Service {
+		served, last, first = "served clients", "the end of service on", "the start of service on"
+	}
 	switch {
 	case s.Kind == KindBootstrap:
 		return ""
 	case s.Stopped == nil:
-		return fmt.Sprintf("none: %s accepted writes the whole time", s.From)
+		return fmt.Sprintf("none: %s %s the whole time", s.From, served)
 	case s.Writing == nil:
-		return fmt.Sprintf("%s from the last write on %s to the last recorded event", FormatDuration(s.Took.Duration()), s.From)
+		return fmt.Sprintf("%s from %s %s to the last recorded event", FormatDuration(s.Took.Duration()), last, s.From)
 	}
 
-	first := *s.Writing - *s.Stopped
-	text := fmt.Sprintf("%s from the last write on %s to the first write on %s", FormatDuration(first.Duration()), s.From, s.To)
+	text := fmt.Sprintf("%s from %s %s to %s %s", FormatDuration((*s.Writing - *s.Stopped).Duration()), last, s.From, first, s.To)
 	for _, again := range s.Stalls {
 		text += fmt.Sprintf(", and a stall of %s that started %s later", FormatDuration(again.Took.Duration()), FormatDuration((again.At - *s.Writing).Duration()))
 		if again.Detail != "" {

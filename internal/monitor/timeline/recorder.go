@@ -28,6 +28,8 @@ type Options struct {
 	Node  cluster.NodeName
 	Clock string                 // the host's boot ID, which identifies the monotonic clock
 	Now   func() cluster.Instant // returns the current time on the monotonic clock
+	// Service is true in a service cluster.
+	Service bool
 }
 
 // Recorder records the timeline of failovers and switchovers as one node sees them. It is safe for
@@ -358,7 +360,8 @@ func (r *Recorder) findOrCreateTimeline(epoch cluster.Epoch) *epochTimeline {
 	if p := r.findTimeline(epoch); p != nil {
 		return p
 	}
-	p := &epochTimeline{NodePart: NodePart{Schema: Schema, Node: r.Node, Epoch: epoch, Clock: r.Clock, EarlierBoots: r.earlierBoots[epoch]}}
+	p := &epochTimeline{NodePart: NodePart{Schema: Schema, Node: r.Node, Epoch: epoch, Clock: r.Clock, Service: r.Service,
+		EarlierBoots: r.earlierBoots[epoch]}}
 	r.insertTimeline(p)
 	return p
 }

@@ -71,5 +71,8 @@ func (s Switch) HasCompleteSummary() bool {
 	_, hasFirstWrite := s.newPrimaryStep(StepWriteEpochMarker)
 	_, hasLastWrite := s.lastWriteTime()
 	_, hasLossChecks := s.dataLossRisks()
+	if s.Service {
+		return s.Ended && s.Serving != nil && hasLastWrite
+	}
 	return s.Ended && hasFirstWrite && hasLastWrite && (s.Kind != KindFailover || hasLossChecks)
 }

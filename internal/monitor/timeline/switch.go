@@ -32,6 +32,8 @@ type Switch struct {
 	// Ended is true if the cluster returned to the steady phase. Otherwise the failover or
 	// switchover is still in progress, or the node timeline that records its end is missing.
 	Ended bool `json:"ended"`
+	// Service is true in a service cluster. Its outage is the time in which no node served clients.
+	Service bool `json:"service,omitempty"`
 
 	From   cluster.NodeName `json:"from,omitempty"`
 	To     cluster.NodeName `json:"to,omitempty"`

@@ -78,6 +78,8 @@ type NodePart struct {
 	Clock string `json:"clock"`
 	// Seq is the version number of this timeline. It increases with every change.
 	Seq uint64 `json:"seq"`
+	// Service is true in a service cluster.
+	Service bool `json:"service,omitempty"`
 
 	Observations []RecordObservation `json:"sights"`            // cluster record changes, sorted by revision
 	Beacons      []Beacon            `json:"beacons,omitempty"` // store changes for clock alignment, sorted by revision

@@ -131,6 +131,29 @@ tests:
               description: "Run `baton status` for details."
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#server-down
 
+  - name: Both nodes of the service cluster edge fail a health check.
+    interval: 15s
+    input_series:
+      - {series: 'baton_condition{cluster="edge", job="baton", instance="e1", node="lb1", reason="no-healthy-node", severity="critical"}', values: 1x40}
+      - {series: 'baton_condition{cluster="edge", job="baton", instance="e1", node="lb2", reason="check-failed", severity="warning"}', values: 1x40}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: BatonCritical
+        exp_alerts:
+          - exp_labels: {cluster: edge, node: lb1, reason: no-healthy-node, severity: critical}
+            exp_annotations:
+              summary: "lb1 of edge: no-healthy-node"
+              description: "Run `baton status` for details."
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#no-healthy-node
+      - eval_time: 3m
+        alertname: BatonWarning
+        exp_alerts:
+          - exp_labels: {cluster: edge, node: lb2, reason: check-failed, severity: warning}
+            exp_annotations:
+              summary: "lb2 of edge: check-failed"
+              description: "Run `baton status` for details."
+              runbook_url: https://github.com/baton-db/baton/blob/main/docs/reference/reasons.md#check-failed
+
   - name: Prometheus cannot scrape any agent of cluster shop.
     interval: 15s
     input_series:

@@ -1,0 +1,33 @@
+package web
+
+import (
+	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/internal/monitor/reasons"
+)
+
+// serviceTexts has the UI texts that need more than other role words in a service cluster, in
+// English and in Chinese.
+var serviceTexts = map[string]struct{ en, zh string }{
+	"%s is accepting writes":                          {"%s is active", "%s 是主用节点，正在提供服务"},
+	"%s is primary but does not accept writes":        {"%s is active but does not serve clients", "%s 是主用节点，但没有提供服务"},
+	"the replicas report their positions":             {"the nodes vote", "各节点投票"},
+	"Drag onto the server that should become primary": {"Drag onto the node that should become active", "拖到要成为主用节点的节点上"},
+	"Make primary": {"Make active", "设为主用"},
+	"Clients wait during the switchover, and no writes are lost.": {"New connections wait during the switchover, and open connections are reset.", "新连接在此期间等待，已建立的连接会被重置。"},
+	"write outage":                    {"outage", "中断时间"},
+	"Writes were unavailable for %s.": {"The service was unavailable for %s.", "服务中断了 %s。"},
+}
+
+// translateForService returns a UI text in the given language and the words of a service cluster.
+func translateForService(language, text string) string {
+	own, hasOwn := serviceTexts[text]
+	switch {
+	case hasOwn && language == "zh":
+		return own.zh
+	case hasOwn:
+		return own.en
+	case language == "zh":
+		return reasons.ServiceWordsZH.Replace(translate(language, text))
+	}
+	return cluster.TermsFor(true).Text(text)
+}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+)
+
+// databaseOnlyCommands lists the commands that a service cluster refuses, and the flags of other
+// commands that it refuses. The health checks are not listed, because the agent refuses them and
+// they must not cost a second request.
+var databaseOnlyCommands = []string{
+	"baton advise client", "baton drill", "baton hook mha", "baton hook orchestrator", "baton hook replication-manager",
+	"baton lost", "baton rejoin", "baton switchover --slow-writers",
+}
+
+// refuseOnService returns an error if the command is only for databases and the cluster is a service.
+func (e *Env) refuseOnService(cmd *cobra.Command) error {
+	i := slices.IndexFunc(databaseOnlyCommands, func(entry string) bool {
+		path, flag, hasFlag := strings.Cut(entry, " --")
+		return path == cmd.CommandPath() && (!hasFlag || cmd.Flag(flag).Value.String() == "true")
+	})
+	if i < 0 {
+		return nil
+	}
+	if name, isService := e.findServiceCluster(cmd); isService {
+		return api.DatabaseOnlyError("`"+databaseOnlyCommands[i]+"`", name)
+	}
+	return nil
+}
+
+// findServiceCluster returns the name of the cluster that a command addresses, and whether it is
+// known to be a service. If that cannot be determined, the command itself reports the cause.
+func (e *Env) findServiceCluster(cmd *cobra.Command) (name string, isService bool) {
+	if isLocalCommand(cmd) || e.socket == "" && e.remote.server == "" {
+		if c, _ := config.Load(e.config); c != nil {
+			return c.Cluster, c.IsService()
+		}
+	}
+	if isLocalCommand(cmd) {
+		return "", false
+	}
+	c, err := e.agentClient()
+	if err != nil {
+		return "", false
+	}
+	defer c.Close()
+	st, err := c.Status(cmd.Context())
+	return st.Cluster, err == nil && st.Service
+}
+
+// printServiceTable prints the nodes of a service cluster.
+func printServiceTable(b *strings.Builder, st api.Status) {
+	fmt.Fprintln(b)
+	w := NewTable(b)
+	fmt.Fprintln(w, "NODE\tROLE\tSITE\tSERVICE\tCHECKS\tVIPS\tLAST SEEN")
+	for _, r := range st.Nodes {
+		columns := []string{OrDash(r.ListeningText()), OrDash(checksText(r)), OrDash(addressesText(r))}
+		if r.RuntimeRole == api.RoleUnreachable { // The last report of an unreachable node may be outdated, so hide its values.
+			columns = []string{"?", "?", "?"}
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.Name, st.RoleName(r.RuntimeRole), OrDash(r.Site), strings.Join(columns, "\t"), agentLastSeenText(r))
+	}
+	w.Flush() // writing to a strings.Builder cannot fail
+}
+
+// maxCheckDetail is the number of characters of a check's detail that fit into the table of nodes.
+// The node's conditions have the whole detail.
+const maxCheckDetail = 40
+
+// checksText returns the number of passing checks if all pass, and otherwise the worst result.
+func checksText(r api.NodeStatus) string {
+	others := r.ChecksNotPassing()
+	switch {
+	case len(r.Checks) == 0:
+		return ""
+	case len(others) == 0:
+		return fmt.Sprintf("%d of %d", len(r.Checks), len(r.Checks))
+	}
+	worst := slices.MaxFunc(others, func(a, b api.CheckStatus) int { return cmp.Compare(a.Failures, b.Failures) })
+	if detail := []rune(worst.Detail); len(detail) > maxCheckDetail {
+		worst.Detail = string(detail[:maxCheckDetail]) + "..."
+	}
+	if len(others) > 1 {
+		return fmt.Sprintf("%s and %d more", worst, len(others)-1)
+	}
+	return worst.String()
+}
