@@ -124,6 +124,19 @@ func (a *Agents) Status(ctx context.Context, node string) (api.Status, error) {
 	return st, nil
 }
 
+// Facts returns the facts of all nodes, as the given node's agent knows them.
+func (a *Agents) Facts(ctx context.Context, node string) (map[cluster.NodeName]cluster.Fact, error) {
+	ctx, cancel := context.WithTimeout(ctx, agentRequestTimeout)
+	defer cancel()
+	c := api.NewClient(a.ControlSocket(node))
+	defer c.Close()
+	raw, err := c.Facts(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("get the facts from the agent of %s: %w", node, err)
+	}
+	return raw.Facts, nil
+}
+
 // latestStatus queries all agents and returns the status with the highest epoch.
 func (a *Agents) latestStatus(ctx context.Context) (api.Status, error) {
 	var newest api.Status

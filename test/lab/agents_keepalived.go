@@ -18,6 +18,15 @@ var keepalivedFaults = []string{
 	"partition-split", "switchover",
 }
 
+// checkManagerSupports returns an error if a benchmark cannot measure the fault with the lab's
+// failover manager.
+func (l *Layout) checkManagerSupports(f Fault) error {
+	if l.Manager == ManagerKeepalived && !slices.Contains(keepalivedFaults, f.Name) {
+		return fmt.Errorf("fault %s is not supported with keepalived; supported faults: %s", f.Name, strings.Join(keepalivedFaults, ", "))
+	}
+	return nil
+}
+
 // keepalivedPriorities has the VRRP priority of each data node. The first node takes the VIP back
 // when it recovers.
 var keepalivedPriorities = [len(dataNodeNames)]int{150, 100, 90, 80, 70, 60, 50}

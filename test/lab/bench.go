@@ -51,9 +51,8 @@ type Machine struct {
 // Bench repeats a fault drill and summarizes the results. Every run starts from a steady cluster.
 // If the cluster does not become steady, Bench returns an error instead of skipping the run.
 func (l *Lab) Bench(ctx context.Context, f Fault, runs int, o load.Options, progress io.Writer) (BenchResult, error) {
-	if l.Manager == ManagerKeepalived && !slices.Contains(keepalivedFaults, f.Name) {
-		return BenchResult{}, fmt.Errorf("fault %s is not supported with keepalived; supported faults: %s", f.Name,
-			strings.Join(keepalivedFaults, ", "))
+	if err := l.checkManagerSupports(f); err != nil {
+		return BenchResult{}, err
 	}
 	r := BenchResult{Fault: f.Name, Manager: l.Manager, Machine: LocalMachine()}
 	if l.Manager == ManagerBaton {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/test/lab/httpload"
 	"github.com/baton-db/baton/test/lab/process"
 )
@@ -230,8 +231,28 @@ func (s *Service) checkSteady(ctx context.Context) error {
 			return fmt.Errorf("%s on %s is %s", s.Service.Program, n, state)
 		}
 	}
-	if s.lab.Manager == ManagerKeepalived {
+	switch s.lab.Manager {
+	case ManagerKeepalived:
 		return s.checkKeepalivedStates()
+	case ManagerBaton:
+		return s.checkReportedHealthy(ctx)
+	}
+	return nil
+}
+
+// checkReportedHealthy returns an error unless every agent knows that the service listens and passes
+// its health checks on all data nodes.
+func (s *Service) checkReportedHealthy(ctx context.Context) error {
+	for _, asked := range s.Nodes() {
+		facts, err := s.lab.Agents.Facts(ctx, asked)
+		if err != nil {
+			return err
+		}
+		for _, n := range s.DataNodes() {
+			if f := facts[cluster.NodeName(n)]; f.Server.State != cluster.ServerUp || !f.Service.IsHealthy() {
+				return fmt.Errorf("%s reports that the service on %s is not healthy: %s %s", asked, n, f.Server.State, f.Service.DescribeProblems())
+			}
+		}
 	}
 	return nil
 }

@@ -59,6 +59,7 @@ func newBenchCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var idle idleOptions
 	var clients load.Options
 	var workload workloadOptions
+	var service serviceBenchFlags
 	cmd := &cobra.Command{
 		Use: "bench", Short: "Measure the client outage that each fault causes",
 		Long: `Creates a temporary lab and repeats each fault under load: inject the fault, wait until
@@ -72,12 +73,18 @@ OBSERVED is when an external poller saw the change. The poller runs every --look
 same machine.
 
 With --idle, no faults are injected. The command measures the resource usage of each
-agent, including its embedded store member, in several runs of --seconds.` + workloadHelp,
-		Example: "  baton lab bench --fault crash --runs 10\n  baton lab bench --fault crash,power,switchover --runs 10 -o json\n  baton lab bench --fault partition --runs 3 --with keepalived\n  baton lab bench --idle --profile balanced --seconds 20\n  baton lab bench --endpoints all --fault switchover,crash --runs 10\n  baton lab bench --workload sysbench --defaults --runs 3\n  baton lab bench --workload sysbench --measure lag --lag 0s,10s --runs 1",
+agent, including its embedded store member, in several runs of --seconds.` + workloadHelp + serviceBenchHelp,
+		Example: "  baton lab bench --fault crash --runs 10\n  baton lab bench --fault crash,power,switchover --runs 10 -o json\n  baton lab bench --fault partition --runs 3 --with keepalived\n  baton lab bench --idle --profile balanced --seconds 20\n  baton lab bench --endpoints all --fault switchover,crash --runs 10\n  baton lab bench --workload sysbench --defaults --runs 3\n  baton lab bench --workload sysbench --measure lag --lag 0s,10s --runs 1\n  baton lab bench --service haproxy --with keepalived --runs 5",
 		Args:    cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := workload.validate(cmd, *o); err != nil {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if o.Service, err = service.options(cmd); err != nil {
 				return err
+			}
+			if err := cmp.Or(service.validate(cmd, *o), workload.validate(cmd, *o)); err != nil {
+				return err
+			}
+			if o.Service != nil && !cmd.Flags().Changed("fault") {
+				faults = defaultServiceFaults()
 			}
 			if workload.name != "" && !cmd.Flags().Changed("fault") {
 				faults = []string{"crash", "power"}
@@ -106,6 +113,10 @@ agent, including its embedded store member, in several runs of --seconds.` + wor
 				wanted = append(wanted, f)
 			}
 
+			if o.Service != nil {
+				service.Faults, service.Runs = wanted, runs
+				return benchService(e, cmd.Context(), *o, service.ServiceBenchOptions)
+			}
 			if workload.name != "" {
 				workload.Runs, workload.Span = runs, time.Duration(idle.seconds)*time.Second
 				workload.Faults, workload.Clients = wanted, clients
@@ -127,6 +138,7 @@ agent, including its embedded store member, in several runs of --seconds.` + wor
 	cmd.Flags().BoolVar(&idle.load, "load", false, "with --idle: run writing clients during the measurement")
 	cmd.Flags().DurationVar(&pollInterval, "look", 10*time.Millisecond, "with --endpoints: `interval` at which each endpoint is polled")
 	workload.addFlags(cmd)
+	service.addTo(cmd)
 	addLayoutFlags(cmd, o)
 	addManagerFlag(cmd, o)
 	cmd.Flags().Lookup("with").Usage = "failover manager: baton, or keepalived as a baseline"
