@@ -43,6 +43,7 @@
 # Benchmarks (FLAVOR=mysql, RUNS=3)
 #   make bench               20 min  the outage that clients see for each fault
 #   make bench-keepalived    15 min  the same with keepalived instead of Baton
+#   make bench-service       8 min   a pair of HAProxy hosts with Baton and with keepalived (RUNS=5)
 #   make bench-systemd       30 min  the same on Debian hosts with systemd and default settings
 #   make bench-load          hours   failover, switchover and throughput under sysbench (ONLY=outage,lag)
 #   make bench-clients       hours   recovery time of drivers and pools (ONLY=hikari FAULTS=crash WAYS=address)
@@ -92,7 +93,7 @@ E2E_BOTH_FLAVORS := TestBackfill_RecoversUnreplicatedWrites TestInvalidRequests_
 	check quick test test-system lint test-core test-integration test-e2e-smoke \
 	test-third-party systemd-images systemd-package test-e2e test-systemd test-mariadb-new test-mysql-8 test-endpoints-new \
 	test-browser test-examples test-load test-all repeat-packages repeat-e2e repeat-systemd all-on-mariadb-new all-on-mysql-8 \
-	sim sim-mutants bench bench-keepalived bench-systemd bench-load bench-clients
+	sim sim-mutants bench bench-keepalived bench-service bench-systemd bench-load bench-clients
 
 all: build
 
@@ -339,6 +340,11 @@ bench-keepalived:
 	scripts/setup.sh bench
 	$(MAKE) --no-print-directory build
 	@for fault in crash power link freeze partition switchover; do $(BIN) lab bench --name benchk --with keepalived --runs $(RUNS) --fault $$fault || exit 1; done
+
+bench-service:
+	scripts/setup.sh bench-service
+	$(MAKE) --no-print-directory build
+	$(BIN) lab bench --name benchs --service haproxy --with keepalived --database --runs $(or $(call user_value,RUNS),5)
 
 bench-systemd:
 	scripts/setup.sh test-system

@@ -8,7 +8,7 @@
 # and 8.4 are unpacked only if micromamba is available.
 #
 #   scripts/setup.sh build | test | test-system | test-browser
-#   scripts/setup.sh demo | bench | bench-clients [mariadb | mysql]
+#   scripts/setup.sh demo | bench | bench-clients | bench-service [mariadb | mysql]
 #   scripts/setup.sh mysql     only unpack MySQL
 #
 # "test" also succeeds without root. It then lists what is missing, and those tests are skipped.
@@ -92,6 +92,7 @@ requirements() {
 		;;
 	test-browser) echo chromium:chromium node:nodejs npm:npm ;;
 	bench) echo keepalived:keepalived sysbench:sysbench ;;
+	bench-service) echo haproxy:haproxy keepalived:keepalived ;;
 	bench-clients) echo haproxy:haproxy unbound:unbound ;;
 	esac
 }
