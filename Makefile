@@ -145,7 +145,9 @@ root     = $(DESTDIR)$(PREFIX)
 install: build manual
 	install -D -m 755 -t $(root)/bin $(BIN) $(BIN)-lab
 	install -d $(DESTDIR)/etc/baton $(root)/lib/systemd/system $(root)/share/man/man1 $(root)/share/man/man5
-	sed 's|/usr/bin/baton|$(PREFIX)/bin/baton|' packaging/systemd/baton.service >$(root)/lib/systemd/system/baton.service
+	for unit in baton.service baton@.service; do \
+		sed 's|/usr/bin/baton|$(PREFIX)/bin/baton|' packaging/systemd/$$unit >$(root)/lib/systemd/system/$$unit || exit 1; \
+	done
 	for server in mariadb mysql mysqld; do \
 		install -d $(root)/lib/systemd/system/$$server.service.d && \
 		sed 's|/usr/bin/baton|$(PREFIX)/bin/baton|g' packaging/systemd/server.conf >$(root)/lib/systemd/system/$$server.service.d/baton.conf || exit 1; \
@@ -159,7 +161,8 @@ install: build manual
 
 # Keeps the configuration and the data: /etc/baton and /var/lib/baton.
 uninstall:
-	rm -f $(root)/bin/baton $(root)/bin/baton-lab $(root)/lib/systemd/system/baton.service $(root)/lib/systemd/system/m*.service.d/baton.conf \
+	rm -f $(root)/bin/baton $(root)/bin/baton-lab $(root)/lib/systemd/system/baton.service $(root)/lib/systemd/system/baton@.service \
+		$(root)/lib/systemd/system/m*.service.d/baton.conf \
 		$(root)/share/man/man1/baton.1.gz $(root)/share/man/man1/baton-*.1.gz $(root)/share/man/man5/baton.yaml.5.gz \
 		$(root)/share/bash-completion/completions/baton $(root)/share/zsh/site-functions/_baton $(root)/share/fish/vendor_completions.d/baton.fish
 	@[ -n "$(DESTDIR)" ] || systemctl daemon-reload 2>/dev/null || true

@@ -27,6 +27,9 @@ contents:
   - src: packaging/systemd/baton.service
     dst: /usr/lib/systemd/system/baton.service
     file_info: {mode: 0644}
+  - src: packaging/systemd/baton@.service
+    dst: /usr/lib/systemd/system/baton@.service
+    file_info: {mode: 0644}
   - src: packaging/systemd/sysusers.conf
     dst: /usr/lib/sysusers.d/baton.conf
     file_info: {mode: 0644}

@@ -5,26 +5,36 @@ import (
 	"errors"
 
 	"github.com/baton-db/baton/internal/cli"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/installed"
 	"github.com/baton-db/baton/internal/ops/cleanup"
 	"github.com/baton-db/baton/internal/ops/preflight"
 )
 
 // cleanHost removes the network state that a dead agent left on this host.
 func cleanHost(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
-	agents, err := cleanup.FindRunningAgents()
-	if err != nil {
-		return cli.CleanResult{}, err
-	}
-	if len(agents) > 0 {
-		return cli.CleanResult{}, cli.AgentRunningError(agents[0])
+	all := installed.List()
+	for _, other := range all {
+		// An agent whose cluster is unknown may own anything.
+		if other.PID != 0 && (c.Cluster == "" || other.Name == c.Cluster || other.Name == "") {
+			return cli.CleanResult{}, cli.AgentRunningError(other)
+		}
 	}
 
-	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, ForceOpenGate: c.ForceOpen,
-		ReadOnly: func(ctx context.Context) (bool, error) {
-			if c.Config == nil {
-				return false, errors.New("the server cannot be queried without a configuration")
+	report, err := cleanup.Clean(ctx, cleanup.Options{DryRun: c.DryRun, ForceOpenGate: c.ForceOpen, Cluster: c.Cluster, Config: c.Config,
+		ReadOnly: func(ctx context.Context, name string) (bool, error) {
+			cfg := c.Config
+			if cfg == nil || cfg.Cluster != name {
+				own, _ := all.Find(name)
+				cfg, _ = config.Load(own.File)
 			}
-			return preflight.IsServerReadOnly(ctx, c.Config)
+			switch {
+			case cfg == nil:
+				return false, errors.New("the server cannot be queried without a configuration")
+			case cfg.IsService():
+				return false, cleanup.ErrNoDatabase
+			}
+			return preflight.IsServerReadOnly(ctx, cfg)
 		}})
 	result := cli.CleanResult{DryRun: report.DryRun, Removed: []cli.Leftover{}, Kept: []cli.Leftover{}, ReadOnly: report.ReadOnly}
 	for _, t := range report.Removed {

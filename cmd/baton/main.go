@@ -50,7 +50,11 @@ func runAgent(ctx context.Context, c *config.Config) error {
 	reload := make(chan os.Signal, 1)
 	signal.Notify(reload, unix.SIGHUP)
 	defer signal.Stop(reload)
-	err := agent.Run(ctx, agent.Options{Config: c, Build: cli.Version(), Log: slog.New(newLogHandler(c.Log, level)),
+	log := slog.New(newLogHandler(c.Log, level))
+	if err := c.RecordClaims(); err != nil {
+		log.WarnContext(ctx, "cannot record the ports and addresses of this cluster", "error", err)
+	}
+	err := agent.Run(ctx, agent.Options{Config: c, Build: cli.Version(), Log: log,
 		Ready: func() {
 			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // The notification does nothing without systemd.
 		},

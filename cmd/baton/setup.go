@@ -15,12 +15,12 @@ import (
 )
 
 func toSetupOptions(o cli.SetupOptions, report func(string)) setup.Options {
-	return setup.Options{From: o.From, Config: o.Config, Client: o.Client, DefaultsFile: o.Defaults, AllowRestart: o.Restart,
+	return setup.Options{From: o.From, Config: o.Config, Cluster: o.Cluster, Client: o.Client, DefaultsFile: o.Defaults, AllowRestart: o.Restart,
 		DryRun: o.DryRun, OnStep: report}
 }
 
 func toSetupResult(r setup.Result) cli.SetupResult {
-	return cli.SetupResult{Cluster: r.Cluster, Node: string(r.Node), Steps: r.Steps}
+	return cli.SetupResult{Cluster: r.Cluster, Node: string(r.Node), Config: r.Config, Steps: r.Steps}
 }
 
 // setUpHost configures this host as a node of a cluster.

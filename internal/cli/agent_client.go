@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ func (e *Env) agentClient() (*api.Client, error) {
 	if e.socket != "" {
 		return api.NewClient(e.socket), nil
 	}
-	if socket, ok := findSingleSocket(e.config); ok {
+	if socket, ok := e.findSocketWithoutConfig(); ok {
 		return api.NewClient(socket), nil
 	}
 	c, found := config.Load(e.config)
@@ -36,17 +37,18 @@ func (e *Env) agentClient() (*api.Client, error) {
 // defaultRunDir is the directory of the agents' sockets unless run_dir is set.
 const defaultRunDir = "/run/baton"
 
-// findSingleSocket returns the only agent socket on this host, for users who may not read the
-// configuration. It returns false for other users, and if there is not exactly one socket.
-func findSingleSocket(config string) (string, bool) {
-	f, err := os.Open(config)
+// findSocketWithoutConfig returns the socket of the selected cluster, or else the only agent socket
+// on this host, for users who may not read the configuration. It returns false for other users, and
+// if there is not exactly one such socket.
+func (e *Env) findSocketWithoutConfig() (string, bool) {
+	f, err := os.Open(e.config)
 	if err == nil {
 		_ = f.Close() // The file was only opened for reading, so the error is irrelevant.
 	}
 	if !errors.Is(err, fs.ErrPermission) {
 		return "", false
 	}
-	all, _ := filepath.Glob(filepath.Join(defaultRunDir, "*.sock")) // Glob cannot fail, because the pattern is valid.
+	all, _ := filepath.Glob(filepath.Join(defaultRunDir, cmp.Or(e.cluster.name, "*")+".sock")) // Glob cannot fail, because the pattern is valid.
 	return strings.Join(all, ""), len(all) == 1
 }
 
@@ -60,6 +62,9 @@ func (e *Env) withAgent(f func(ctx context.Context, c *api.Client, args []string
 			return err
 		}
 		defer c.Close()
+		if err := e.verifyAgentCluster(cmd.Context(), c); err != nil {
+			return err
+		}
 		defer e.trackProgressFromStatus(cmd, c)()
 		return f(cmd.Context(), c, args)
 	}

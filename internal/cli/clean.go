@@ -1,17 +1,20 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/installed"
 )
 
 // CleanOptions are the options for Wiring.Clean.
 type CleanOptions struct {
 	Config    *config.Config // The configuration is nil if the file cannot be read.
+	Cluster   string         // the only cluster to clean; all clusters if empty
 	DryRun    bool
 	ForceOpen bool // remove the firewall table even if the server may be writable
 }
@@ -33,6 +36,7 @@ type Leftover struct {
 
 func newCleanCommand(e *Env) *cobra.Command {
 	var c CleanOptions
+	var all bool
 	cmd := &cobra.Command{
 		Use: "clean", Short: "Remove the network state that a dead agent left on this host",
 		Long: `Removes the network state that a dead agent left on this host: firewall tables, VIPs and
@@ -45,11 +49,22 @@ another server may be the primary now and clients would write to both. Make the 
 read-only or stop it. Use --open if no other server is the primary, for example on a host
 that continues without Baton.
 
+On a host with several clusters, select one with --cluster; the agents of the others may
+keep running. --all cleans every cluster, and requires that no agent is running.
+
 It never changes the database server, its data, or any file.`,
 		Example: "  baton clean --dry-run\n  systemctl stop baton && baton clean",
 		Args:    NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c.Config, _ = config.Load(e.config) // The configuration is optional: it is needed only to query the server.
+			c.Config, _ = config.Load(e.config) // The configuration is optional: it is needed only for the server and the routes.
+			if all && e.cluster.flag != "" {
+				return UsageErrorf("--all and --cluster contradict each other; give one of them")
+			}
+			if name := cmp.Or(e.cluster.name, e.cluster.flag, config.ReadClusterName(e.config)); !all && len(installed.List().Without(name)) > 0 {
+				if c.Cluster = name; name == "" {
+					return UsageErrorf("%s names no cluster; select one with --cluster NAME, or clean all clusters with --all", e.config)
+				}
+			}
 			result, err := e.wiring.Clean(cmd.Context(), c)
 			if err != nil {
 				return err
@@ -65,14 +80,16 @@ It never changes the database server, its data, or any file.`,
 	}
 
 	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "only show what would be removed")
+	cmd.Flags().BoolVar(&all, "all", false, "clean all clusters of this host")
 	cmd.Flags().BoolVar(&c.ForceOpen, "open", false, "remove the firewall table even if the server may accept writes")
 	return cmd
 }
 
 // AgentRunningError returns the error for a host that cannot be cleaned because an agent is
 // running.
-func AgentRunningError(pid int) error {
-	return exitErrorf(exitRefused, "an agent is running on this host (process %d) and still uses the network state: stop it first with systemctl stop baton", pid)
+func AgentRunningError(c installed.Cluster) error {
+	return exitErrorf(exitRefused, "an agent is running on this host (process %d) and still uses the network state: stop it first with systemctl stop %s",
+		c.PID, strings.TrimSuffix(c.Unit(), ".service"))
 }
 
 func printCleanResult(b *strings.Builder, c CleanResult) {

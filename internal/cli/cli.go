@@ -19,6 +19,7 @@ import (
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/config/generate"
+	"github.com/baton-db/baton/internal/config/installed"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 )
@@ -71,10 +72,11 @@ type Env struct {
 	wiring      Wiring
 
 	// Global flags.
-	output string // The output format: "table" or "json".
-	config string
-	socket string
-	remote remoteFlags
+	output  string // The output format: "table" or "json".
+	config  string
+	socket  string
+	remote  remoteFlags
+	cluster clusterSelection
 
 	commandStarted bool // True once the command line has been parsed successfully.
 }
@@ -105,7 +107,9 @@ It does the same for a service without data, such as a pair of proxies.
 
 Run ` + "`baton run`" + ` on every node. The other commands talk to this host's agent through
 its unix socket, and work on any node. With --server they contact a remote agent;
-commands that act on this host, such as setup and clean, refuse that flag.`,
+commands that act on this host, such as setup and clean, refuse that flag.
+
+On a host with several clusters, select one with --cluster or BATON_CLUSTER.`,
 		Example: `  baton status
   baton switchover --to db2
   baton history 7`,
@@ -125,6 +129,7 @@ commands that act on this host, such as setup and clean, refuse that flag.`,
 	AddCommandGroup(root, "Test failover and notifications", newDrillCommand(e), newNotifyCommand(e), newLabCommand())
 	root.AddCommand(newVersionCommand(e), newExitCodesTopic(e))
 
+	e.registerClusterFlag(root)
 	e.Prepare(root)
 	return root
 }
@@ -153,7 +158,7 @@ func (e *Env) Prepare(root *cobra.Command) {
 
 	flags := root.PersistentFlags()
 	flags.StringVarP(&e.output, "output", "o", "table", "output format: table or json")
-	flags.StringVar(&e.config, "config", "/etc/baton/baton.yaml", "configuration `file`")
+	flags.StringVar(&e.config, "config", installed.DefaultFile(), "configuration `file`")
 	flags.StringVar(&e.socket, "socket", "", "unix `socket` of the agent (default: from the configuration)")
 	e.remote.registerFlags(flags)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(cmd, err) })
@@ -173,6 +178,9 @@ func (e *Env) wrapCommands(cmd *cobra.Command) {
 				return UsageErrorf("-o %s is not a valid output format; use %s or json", e.output, cmp.Or(cmd.Annotations[extraFormatAnnotation], "table"))
 			}
 			if err := e.resolveTarget(cmd); err != nil {
+				return err
+			}
+			if err := e.selectCluster(cmd, args); err != nil {
 				return err
 			}
 			e.commandStarted = true

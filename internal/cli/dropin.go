@@ -13,14 +13,24 @@ import (
 // database server stops.
 const dropInReason = "the database server is being stopped"
 
+// stoppingUnitPID returns the main process of the unit whose drop-in runs this command, or 0 if the
+// command is not the drop-in's switchover.
+func stoppingUnitPID(cmd *cobra.Command) int {
+	if why := cmd.Flag("why"); why == nil || why.Value.String() != dropInReason || cmd.Name() != "switchover" {
+		return 0
+	}
+	pid, _ := strconv.Atoi(os.Getenv("MAINPID")) // systemd sets MAINPID for ExecStop commands.
+	return pid
+}
+
 // skipUnlessUnitRunsClusterServer makes the switchover that the systemd drop-in requests do nothing
 // unless the unit that is being stopped runs this cluster's server. The check is here and not in
 // the drop-in, because earlier versions have copied the drop-in to other units.
 func (e *Env) skipUnlessUnitRunsClusterServer(cmd *cobra.Command) *cobra.Command {
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		mainPID, err := strconv.Atoi(os.Getenv("MAINPID")) // systemd sets MAINPID for ExecStop commands.
-		if err != nil || cmd.Flag("why").Value.String() != dropInReason {
+		mainPID := stoppingUnitPID(cmd)
+		if mainPID == 0 {
 			return run(cmd, args)
 		}
 		c, err := e.loadConfig()

@@ -26,6 +26,7 @@ type initFlags struct {
 	data, witnesses, addresses                        []string
 	from                                              string
 	service                                           serviceInitFlags
+	instance                                          int
 }
 
 func newInitCommand(e *Env) *cobra.Command {
@@ -41,6 +42,10 @@ installs nothing. ` + "`baton setup`" + ` then installs these files on each host
 With --service the nodes run a service such as HAProxy or nginx instead of a database
 (docs/services.md). The first --data node has the highest priority. Two such nodes need
 a --witness or an external --etcd.
+
+With --instance N the cluster can share its hosts with other clusters
+(docs/multiple-clusters.md). Its agents use the ports 7480+10N and 7481+10N. Its database
+servers use the port 3306+N, their own socket and the unit mariadb@NAME.
 
 With --from it uses an existing configuration, such as one from ` + "`baton import`" + `, and
 generates the missing parts.
@@ -62,7 +67,8 @@ a certificate. Keep it in a safe place, not on the nodes.`,
 	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeActive), "active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", flavor.MariaDB, "`flavor` of the servers: mariadb or mysql")
 	cmd.Flags().StringVar(&n.dir, "dir", "", "`directory` to create (default: ./baton-<cluster>)")
-	cmd.Flags().StringVar(&n.from, "from", "", "existing configuration `file`; it replaces all other flags except --dir")
+	cmd.Flags().StringVar(&n.from, "from", "", "existing configuration `file`; it replaces all other flags except --dir and --instance")
+	cmd.Flags().IntVar(&n.instance, "instance", 0, "`number` of the cluster on hosts that run several, from 1; it determines the ports")
 	n.registerFlags(cmd)
 	for _, other := range []string{"cluster", "data", "witness", "address", "profile", "mode", "flavor", "server-socket",
 		"server-unit"} {
@@ -102,6 +108,9 @@ func (n initFlags) options() (generate.Options, error) {
 		Dir: cmp.Or(n.dir, "baton-"+n.cluster), Cluster: n.cluster,
 		Profile: config.Profile(n.profile), Mode: cluster.Mode(n.mode), Flavor: n.flavor, Socket: n.socket,
 		ServerUnit: cmp.Or(n.unit, defaultServerUnit(n.flavor)),
+	}
+	if n.instance != 0 && n.unit == "" {
+		o.ServerUnit += "@" + n.cluster
 	}
 
 	var errs []error
@@ -205,6 +214,7 @@ func (e *Env) initCluster(n initFlags) error {
 	if err != nil {
 		return err
 	}
+	o.Instance = n.instance
 	o.IssueCertificates, o.SQL = e.wiring.IssueCertificates, e.wiring.AccountsSQL
 	made, found := generate.Init(o)
 	var errs []error

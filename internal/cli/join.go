@@ -48,7 +48,8 @@ If the command is interrupted, run it again to continue.`,
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.Invitation, o.Config = strings.Join(args, ""), e.config // Join the arguments, because a terminal may have wrapped the invitation.
+			e.setInstallTarget(cmd, &o.SetupOptions)
+			o.Invitation = strings.Join(args, "") // Join the arguments, because a terminal may have wrapped the invitation.
 			return e.joinCluster(cmd.Context(), o, p)
 		},
 	}

@@ -55,7 +55,7 @@ func (e *Env) printResult(document any, print func(*strings.Builder)) error {
 
 // printText writes text to standard output.
 func (e *Env) printText(text string) error {
-	if _, err := io.WriteString(e.Out, text); err != nil {
+	if _, err := io.WriteString(e.Out, e.addClusterToHints(text)); err != nil {
 		return fmt.Errorf("write the output: %w", err)
 	}
 	return nil

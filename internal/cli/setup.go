@@ -12,7 +12,8 @@ import (
 
 // SetupOptions are the options of `baton setup`.
 type SetupOptions struct {
-	From, Config     string
+	From, Config     string // if Config is empty, setup chooses where to install the files
+	Cluster          string // the cluster that the files must belong to; any if empty
 	Client, Defaults string
 	Restart, DryRun  bool
 }
@@ -21,6 +22,7 @@ type SetupOptions struct {
 type SetupResult struct {
 	Cluster string   `json:"cluster"`
 	Node    string   `json:"node"`
+	Config  string   `json:"config,omitempty"` // the installed configuration file
 	Steps   []string `json:"steps"`
 }
 
@@ -41,16 +43,20 @@ A server without data is restarted if necessary; a server with data only with
 For a service, it only installs the files, tests the running service, and starts the
 agent. It does not configure, start or stop the service.
 
+A cluster from ` + "`baton init --instance`" + `, and any further cluster on this host, is installed
+in /etc/baton/NAME and run by the unit baton@NAME (docs/multiple-clusters.md).
+
 All blocking problems are reported before anything is changed, and completed steps are
 not repeated. It connects to the server as its administrator, with the mariadb or mysql
 client program.`,
 		Example: "  baton setup baton-shop\n  baton setup db2 --dry-run",
 		Args:    argsBetween(0, 1, "%s takes one directory, got %d"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			o.Config = e.config
 			if len(args) == 1 {
 				o.From = args[0]
+				e.setInstallTarget(cmd, &o)
 			}
-			o.Config = e.config
 			return e.setUpHost(cmd.Context(), o)
 		},
 	}
@@ -61,6 +67,14 @@ client program.`,
 	cmd.Flags().StringVar(&o.Defaults, "defaults-file", "",
 		"option `file` with the administrator's credentials (default: the client's own default)")
 	return cmd
+}
+
+// setInstallTarget passes on the file and the cluster that the command line names, if any.
+func (e *Env) setInstallTarget(cmd *cobra.Command, o *SetupOptions) {
+	o.Config, o.Cluster = "", e.cluster.flag
+	if cmd.Flag("config").Changed {
+		o.Config = e.config
+	}
 }
 
 func (e *Env) setUpHost(ctx context.Context, o SetupOptions) error {
@@ -94,6 +108,7 @@ func (e *Env) runHostSetup(change func(report func(step string)) (SetupResult, c
 	if err != nil {
 		return result, exitErrorf(exitFailed, "%w", err)
 	}
+	e.useInstalledFile(result)
 	e.printFindings(e.Err, found)
 	return result, nil
 }
@@ -102,6 +117,6 @@ func (e *Env) runHostSetup(change func(report func(step string)) (SetupResult, c
 // the result.
 func (e *Env) printStep(step string) {
 	if !e.JSON() {
-		fmt.Fprintln(e.Out, "  "+step)
+		fmt.Fprintln(e.Out, "  "+e.addClusterToHints(step))
 	}
 }

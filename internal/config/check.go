@@ -23,6 +23,10 @@ type HostInfo struct {
 	Interfaces []Interface
 	// Mismatches lists further configuration keys whose values do not match this host.
 	Mismatches []HostMismatch
+	// OtherClusters holds the configurations of the other clusters on this host. HeldClaims lists the
+	// ports, addresses and files for which this cluster has priority over them.
+	OtherClusters []*Config
+	HeldClaims    []string
 	// FirewallGateError explains why nftables cannot implement Baton's firewall gate on this host.
 	// It is empty if the firewall gate works.
 	FirewallGateError string
@@ -227,6 +231,7 @@ func (c *checker) checkHost(ctx context.Context, host HostInspector) {
 
 	c.findings = append(c.findings, c.cfg.CheckFiles(seen.Now)...)
 	c.checkNodeAddress(seen)
+	c.checkOtherClusters(seen)
 	c.checkTrackedInterfaces(seen)
 	c.checkClocksAndScheduling(seen)
 	if !c.cfg.IsWitness() {

@@ -41,6 +41,10 @@ type Options struct {
 	Sites      []string       // site names in order of preference
 	Addresses  []config.Address
 
+	// Instance is a number from 1 to MaxInstance that gives the cluster its own ports and server
+	// socket, so that it can share hosts with other clusters. With 0, it uses the defaults.
+	Instance int
+
 	// Service is set if the nodes run a service instead of a database server. Of its checks, only
 	// the name, http, json, equals, tcp and command are used.
 	Service *config.Service
@@ -122,6 +126,7 @@ func Init(opts Options) (GeneratedFiles, config.Findings) {
 		opts.Nodes[i].Role = cmp.Or(opts.Nodes[i].Role, cluster.DataRole)
 	}
 	found := validateOutputDir(opts)
+	found = append(found, opts.applyInstance()...)
 	p := outputPlan{opts: opts, accounts: newAccounts(opts)}
 	p.addConfigs(&found)
 	if len(found.Errors()) == 0 {
@@ -228,6 +233,9 @@ func (p *outputPlan) addConfigs(found *config.Findings) {
 			*found = append(*found, problems...)
 		}
 		p.addFile(mode, text, string(n.Name), "baton.yaml")
+		if p.opts.Instance != 0 {
+			p.addFile(publicFileMode, fmt.Appendln(nil, p.opts.Instance), string(n.Name), InstanceFileName)
+		}
 	}
 }
 
@@ -278,7 +286,7 @@ func (p *outputPlan) addDatabaseFiles() error {
 			if file := p.opts.Existing.WriterPasswordFile; file != "" {
 				p.addFile(secretFileMode, passwordFileContent(p.accounts.Writer), name, file)
 			}
-			p.addFile(publicFileMode, OptionFile(ServerOptions(p.accounts.Flavor, n.Address)), name, OptionFileName)
+			p.addFile(publicFileMode, OptionFile(p.opts.groupSuffix(), ServerOptions(p.accounts.Flavor, n.Address)), name, OptionFileName)
 		}
 	}
 	sql, err := p.opts.SQL(p.accounts)
@@ -337,13 +345,20 @@ func (p *outputPlan) describeOutput() GeneratedFiles {
 	if p.opts.isService() {
 		serverStep = "tests the running service"
 	}
+	configDir, status := "/etc/baton", "baton status"
+	if p.opts.Instance != 0 {
+		configDir, status = configDir+"/"+p.opts.Cluster, "baton --cluster "+p.opts.Cluster+" status"
+	}
 	b.NextSteps = []string{
 		fmt.Sprintf("Copy the directory of every other node to its host, as root: %s.",
 			strings.Join(nodeDirs(b.Dir, p.opts.Nodes), ", ")),
-		"On every host, run `baton setup DIRECTORY`. It installs the files in /etc/baton, " + serverStep + " and starts the agent; --dry-run shows what it would do.",
-		"When all agents are running, the cluster starts automatically: see `baton status`. With mode: observe, it only monitors.",
+		"On every host, run `baton setup DIRECTORY`. It installs the files in " + configDir + ", " + serverStep + " and starts the agent; --dry-run shows what it would do.",
+		"When all agents are running, the cluster starts automatically: see `" + status + "`. With mode: observe, it only monitors.",
 		fmt.Sprintf("Store %s in a safe place: it is needed only to issue further node certificates (docs/operate.md).",
 			filepath.Join(b.Dir, "ca", "ca.key")),
+	}
+	if p.opts.groupSuffix() != "" {
+		b.NextSteps = slices.Insert(b.NextSteps, 0, p.opts.instanceServerStep())
 	}
 	return b
 }

@@ -106,10 +106,11 @@ func ServerID(a netip.Addr) uint32 {
 	return max(id, 1) // a server with server_id 0 cannot take part in replication
 }
 
-// OptionFile returns the content of an option file with the given options.
-func OptionFile(options []Option) []byte {
+// OptionFile returns the content of an option file with the given options, in the group [mysqld]
+// with the given suffix.
+func OptionFile(groupSuffix string, options []Option) []byte {
 	var b strings.Builder
-	b.WriteString("# Server settings that Baton requires. Written by baton.\n[mysqld]\n")
+	b.WriteString("# Server settings that Baton requires. Written by baton.\n[mysqld" + groupSuffix + "]\n")
 	for _, o := range options {
 		line := o.Name + " = " + o.Value
 		fmt.Fprintf(&b, "%-44s # %s\n", line, o.Reason)

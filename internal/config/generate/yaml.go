@@ -91,6 +91,7 @@ func explicitValues(opts Options, node cluster.NodeName) map[string]string {
 	if len(opts.Sites) > 0 {
 		keys["sites"] = formatList(opts.Sites, Quote)
 	}
+	opts.addInstanceKeys(keys)
 	opts.Etcd.addKeys(keys)
 	if opts.isService() {
 		maps.DeleteFunc(keys, func(key, _ string) bool { return strings.HasPrefix(key, "server.") })

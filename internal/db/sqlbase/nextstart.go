@@ -23,9 +23,12 @@ type StartOptionsPredictor struct {
 
 // StartOptions contains the options with which a server starts.
 type StartOptions struct {
-	Args      []string // the options, in the order in which the server applies them
-	MainFile  string   // the first option file that the server reads; empty if none
-	ReadsFile bool     // the server reads the option file that will be written
+	Args     []string // the options, in the order in which the server applies them
+	MainFile string   // the first option file that the server reads; empty if none
+	// GroupSuffix is the server's --defaults-group-suffix. An instance reads the option group
+	// [mysqld] and the group with this suffix, such as [mysqld.billing].
+	GroupSuffix string
+	ReadsFile   bool // the server reads the option file that will be written
 }
 
 // RestartOptions returns the effective restart options. readOnly is the name of the flavor's
@@ -55,12 +58,13 @@ func (n StartOptionsPredictor) Options() (o StartOptions, err error) {
 		files = []string{only}
 	}
 
+	o.GroupSuffix = chosen["--defaults-group-suffix"]
 	release := regexp.QuoteMeta(regexp.MustCompile(`^\d+\.\d+`).FindString(n.Variables["version"]))
 	names := "mysqld(-" + release + ")?|server"
 	if strings.Contains(n.Variables["version"], "MariaDB") {
 		names += "|mariadbd?(-" + release + ")?|client-server"
 	}
-	groups := regexp.MustCompile(`(?i)^\[\s*(` + names + `)(` + regexp.QuoteMeta(chosen["--defaults-group-suffix"]) + `)?\s*\]`)
+	groups := regexp.MustCompile(`(?i)^\[\s*(` + names + `)(` + regexp.QuoteMeta(o.GroupSuffix) + `)?\s*\]`)
 	for i, file := range files {
 		if _, err := os.Stat(file); err == nil && !slices.Contains(files[:i], file) {
 			if o.MainFile == "" {

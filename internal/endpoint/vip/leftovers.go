@@ -30,6 +30,15 @@ func (l Leftover) String() string {
 	return l.Address.String()
 }
 
+// BelongsTo reports whether an address or interface carries the mark of a cluster's VIP set with
+// one of the given groups.
+func (l Leftover) BelongsTo(cluster string, groups ...string) bool {
+	return slices.ContainsFunc(groups, func(group string) bool {
+		mark := markForCluster(Config{Cluster: cluster, Group: group}.tableName())
+		return mark.matchesMetric(l.metric) || l.link != nil && mark.ownsLink(l.link)
+	})
+}
+
 // listLeftovers returns the addresses with the cluster's ownership mark, followed by the macvlan
 // interfaces of VIPs with a virtual MAC.
 func (k *kernelClient) listLeftovers() (found []Leftover, err error) {
@@ -123,7 +132,7 @@ type Leftovers struct {
 	kernel *kernelClient
 }
 
-// FindLeftovers lists Baton's VIPs and interfaces on a host where no agent runs. Each interface is
+// FindLeftovers lists Baton's VIPs and interfaces of all clusters on this host. Each interface is
 // listed after its addresses.
 func FindLeftovers() (*Leftovers, error) {
 	k, err := openKernel(netns.None(), ownerMark{anyCluster: true})

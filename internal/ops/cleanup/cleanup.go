@@ -10,11 +10,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/endpoint/routing/route"
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/fence"
@@ -23,12 +25,20 @@ import (
 // Options configures Clean.
 type Options struct {
 	DryRun bool // only report what would be removed
+	// Cluster limits the cleanup to one cluster. If it is empty, all clusters are cleaned.
+	Cluster string
+	// Config is the configuration of Cluster, or nil. Routes carry no mark of their cluster, so they
+	// are kept without it.
+	Config *config.Config
 	// ForceOpenGate also removes the firewall gate of a server that may accept writes.
 	ForceOpenGate bool
-	// ReadOnly reports whether this host's database server is read-only. An error means that its
-	// state is unknown.
-	ReadOnly func(context.Context) (bool, error)
+	// ReadOnly reports whether a cluster's database server on this host is read-only. It returns
+	// ErrNoDatabase for a service cluster. Any other error means that the state is unknown.
+	ReadOnly func(ctx context.Context, cluster string) (bool, error)
 }
+
+// ErrNoDatabase reports that a cluster has no database server, so its gate protects no data.
+var ErrNoDatabase = errors.New("the cluster has no database server")
 
 // Resource is a network resource that an agent left behind.
 type Resource struct {
@@ -64,8 +74,7 @@ func (c *cleaner) removeResource(kind, name string, remove func() error) {
 	c.report.Removed = append(c.report.Removed, resource)
 }
 
-// Clean removes the leftover resources. No agent may be running on this host; see
-// FindRunningAgents.
+// Clean removes the leftover resources. The agents of the affected clusters must not be running.
 func Clean(ctx context.Context, o Options) (Report, error) {
 	c := &cleaner{Options: o, report: Report{DryRun: o.DryRun, Removed: []Resource{}, Kept: []Resource{}}}
 	// Remove the VIPs and routes that direct clients to this host first, and the firewall tables
@@ -81,6 +90,9 @@ func (c *cleaner) removeAddresses() error {
 	}
 	defer left.Close()
 	for _, one := range left.All {
+		if c.Cluster != "" && !one.BelongsTo(c.Cluster, "", "readers") {
+			continue
+		}
 		kind, name := "address", one.Address.String()
 		if one.Device != "" {
 			kind, name = "interface", one.Device
@@ -96,6 +108,9 @@ func (c *cleaner) removeRoutes() error {
 		return err
 	}
 	defer left.Close()
+	if c.Cluster != "" {
+		left.Restrict(routeOptionsOf(c.Config))
+	}
 	for _, r := range left.Routes {
 		c.removeResource("route", r.String(), func() error { return left.RemoveRoute(r) })
 	}
@@ -105,12 +120,40 @@ func (c *cleaner) removeRoutes() error {
 	return nil
 }
 
+// routeOptionsOf returns the owner and the addresses of each route endpoint of a cluster.
+func routeOptionsOf(cfg *config.Config) (all []route.Options) {
+	if cfg == nil {
+		return nil
+	}
+	for i, e := range cfg.Endpoints {
+		if cfg.EndpointKindOf(i) == "route" {
+			all = append(all, route.Options{Owner: cfg.Cluster + "/" + e.Name, Addresses: cfg.LoopbackVIPs()})
+		}
+	}
+	return all
+}
+
+// tableNamePattern matches the names of the tables of the gate, the VIPs and the drills, and
+// captures the cluster. The name of a cluster contains neither an underscore nor a dot.
+var tableNamePattern = regexp.MustCompile(`^baton_(?:([^_.]+)(?:\.readers)?(?:_mute|_mac)?|drill_([^_.]+))$`)
+
+// clusterOfTable returns the cluster that a firewall table belongs to, or "" if it is unknown.
+func clusterOfTable(name string) string {
+	if m := tableNamePattern.FindStringSubmatch(name); m != nil {
+		return m[1] + m[2]
+	}
+	return ""
+}
+
 func (c *cleaner) removeTables(ctx context.Context) error {
 	tables, err := fence.ListLeftoverTables()
 	if err != nil {
 		return err
 	}
 	for _, t := range tables {
+		if c.Cluster != "" && clusterOfTable(t.Name) != c.Cluster {
+			continue
+		}
 		name := t.Family + " " + t.Name
 		if why := c.reasonToKeepFirewallGate(ctx, t); why != "" {
 			c.report.Kept = append(c.report.Kept, Resource{Kind: "table", Name: name, Why: why})
@@ -128,8 +171,16 @@ func (c *cleaner) reasonToKeepFirewallGate(ctx context.Context, t fence.Leftover
 	if c.ForceOpenGate || len(t.Ports) == 0 || !hasListener(t.Ports) {
 		return ""
 	}
-	readOnly, err := c.ReadOnly(ctx)
+	if len(t.ServiceVIPs) > 0 { // the gate of a service covers only its VIPs, which are removed first
+		if slices.ContainsFunc(c.report.Kept, func(r Resource) bool { return r.Kind == "address" }) {
+			return "a VIP could not be removed, and another node may be active by now"
+		}
+		return ""
+	}
+	readOnly, err := c.ReadOnly(ctx, clusterOfTable(t.Name))
 	switch {
+	case errors.Is(err, ErrNoDatabase):
+		return ""
 	case err != nil:
 		return fmt.Sprintf("the server behind it may accept writes, and another server may be the primary by now (%v)", err)
 	case !readOnly:

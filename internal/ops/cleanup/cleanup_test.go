@@ -18,6 +18,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/endpoint"
 	"github.com/baton-db/baton/internal/endpoint/routing/route"
@@ -117,7 +118,7 @@ func leaveAgentResources(t *testing.T) {
 	}
 }
 
-func unknownReadOnlyState(context.Context) (bool, error) {
+func unknownReadOnlyState(context.Context, string) (bool, error) {
 	return false, errors.New("the server does not respond")
 }
 
@@ -169,8 +170,8 @@ func TestClean_KeepsFirewallGateOfWritableServer(t *testing.T) {
 	}
 	defer server.Close()
 
-	takesWrites := func(context.Context) (bool, error) { return false, nil }
-	for name, readOnly := range map[string]func(context.Context) (bool, error){"unknown state": unknownReadOnlyState,
+	takesWrites := func(context.Context, string) (bool, error) { return false, nil }
+	for name, readOnly := range map[string]func(context.Context, string) (bool, error){"unknown state": unknownReadOnlyState,
 		"writable server": takesWrites} {
 		r := mustClean(t, cleanup.Options{ReadOnly: readOnly})
 		if len(r.Kept) != 1 || r.Kept[0].Name != "inet baton_shop" ||
@@ -178,7 +179,7 @@ func TestClean_KeepsFirewallGateOfWritableServer(t *testing.T) {
 			t.Errorf("%s: kept %+v, want only the table of shop", name, r.Kept)
 		}
 	}
-	r := mustClean(t, cleanup.Options{ReadOnly: func(context.Context) (bool, error) { return true, nil }})
+	r := mustClean(t, cleanup.Options{ReadOnly: func(context.Context, string) (bool, error) { return true, nil }})
 	if len(r.Removed) != 1 || !r.ReadOnly {
 		t.Errorf("read-only server: got %+v, want the table removed and ReadOnly set", r)
 	}
@@ -186,5 +187,59 @@ func TestClean_KeepsFirewallGateOfWritableServer(t *testing.T) {
 	leaveAgentResources(t)
 	if r := mustClean(t, cleanup.Options{ForceOpenGate: true}); len(r.Kept) != 0 {
 		t.Errorf("resources were kept despite ForceOpen: %+v", r.Kept)
+	}
+}
+
+func TestClean_OfOneClusterKeepsOtherCluster(t *testing.T) {
+	enterTestNamespace(t)
+	before := networkState(t)
+	leaveAgentResources(t)
+	clean := func(name, vip string) []cleanup.Resource {
+		cfg, found := config.Parse("baton.yaml", fmt.Appendf(nil, `{node: w1, cluster: %s,
+nodes: [{name: db1, address: 10.76.0.21}, {name: db2, address: 10.76.0.22}, {name: w1, address: 10.76.0.11, role: witness}],
+server: {replication: {password_file: r}, probe: {password_file: p}}, addresses: [{address: %s, interface: lo}],
+endpoints: [{name: uplinks, nodes: [w1], route: {}}]}`, name, vip))
+		if cfg == nil {
+			t.Fatal(found)
+		}
+		return mustClean(t, cleanup.Options{Cluster: name, Config: cfg}).Removed
+	}
+
+	if removed := clean("sho", "10.99.0.59"); len(removed) > 0 {
+		t.Errorf("cleaning a cluster without resources removed %v", removed)
+	}
+	ofShop := clean("shop", "10.99.0.50")
+	now := networkState(t)
+	for _, kept := range []string{"10.76.0.51", "fd76::51", "10.76.0.61", "inet baton_blog", "baton_blog_mac"} {
+		if !strings.Contains(now, kept) {
+			t.Errorf("cleaning shop removed %s of blog:\n%s", kept, now)
+		}
+	}
+	if ofBlog := clean("blog", "10.99.0.51"); len(ofBlog) != len(ofShop) {
+		t.Errorf("the clusters had the same resources, but the cleanups removed %v and %v", ofShop, ofBlog)
+	}
+	if now := networkState(t); now != before {
+		t.Errorf("the network state was not restored:\n%s\nwant:\n%s", now, before)
+	}
+}
+
+func TestClean_AsksEachClusterAboutItsServer(t *testing.T) {
+	enterTestNamespace(t)
+	leaveAgentResources(t)
+	for _, port := range []string{":3306", ":3307"} {
+		server, err := net.Listen("tcp4", port)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer server.Close()
+	}
+	r := mustClean(t, cleanup.Options{ReadOnly: func(_ context.Context, cluster string) (bool, error) {
+		if cluster == "shop" {
+			return false, cleanup.ErrNoDatabase
+		}
+		return false, nil
+	}})
+	if len(r.Kept) != 1 || r.Kept[0].Name != "inet baton_blog" || r.ReadOnly {
+		t.Errorf("got %+v, want only the gate of the writable server kept", r)
 	}
 }

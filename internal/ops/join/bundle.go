@@ -121,7 +121,7 @@ func collectConfigDirFiles(dir string, named, own []string) (all []File, err err
 			return err
 		case path == dir:
 			return nil
-		case strings.HasPrefix(name, ".") && d.IsDir():
+		case d.IsDir() && (strings.HasPrefix(name, ".") || hasConfigFile(path)):
 			return filepath.SkipDir
 		case d.IsDir(), strings.HasPrefix(name, "."), strings.HasSuffix(name, "~"), strings.Contains(name, ".dpkg-"),
 			strings.Contains(name, ".rpm"), name == generate.OptionFileName, slices.Contains(own, path):
@@ -159,6 +159,13 @@ func collectConfigDirFiles(dir string, named, own []string) (all []File, err err
 		return nil, fmt.Errorf("read the files of this node for the new one: %w", err)
 	}
 	return all, nil
+}
+
+// hasConfigFile reports whether a directory has its own configuration. Its passwords belong to
+// another cluster and must not be sent to a new node.
+func hasConfigFile(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, ConfigFile))
+	return err == nil
 }
 
 // ManualSteps returns the steps that the operator must perform for a new node, such as firewall and

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/installed"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/flavor"
 	"github.com/baton-db/baton/internal/db/datadir"
@@ -47,6 +48,7 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	if seen.Interfaces, err = listInterfaces(); err != nil {
 		return config.HostInfo{}, err
 	}
+	seen.OtherClusters, seen.HeldClaims = installed.List().Without(h.Config.Cluster).Configs(), h.Config.HeldClaims()
 	seen.ClockSynchronised, err = isClockSynchronised()
 	seen.ClockStatusError = oneLine(err) // not fatal: sandboxes forbid adjtimex, and no decision needs it
 	seen.ClockSource = h.clockSource()
@@ -69,7 +71,7 @@ func (h Host) Inspect(ctx context.Context) (config.HostInfo, error) {
 	default:
 		seen.SocketDestroyError = oneLine(fence.CheckSocketDestroySupport(ctx))
 	}
-	seen.SocketUnits = ActiveSocketUnits(ctx)
+	seen.SocketUnits = ActiveSocketUnits(ctx, h.Config.ServerOf(h.Config.Node))
 	seen.NftablesRulesetFlushers = h.findRulesetFlushers()
 	seen.RecloneProblems = recloneProblems(h.Config.ServerOf(h.Config.Node))
 	seen.Mismatches, err = vipMismatches(h.Config)
@@ -279,10 +281,14 @@ func containsFlushRuleset(file string) bool {
 	return false
 }
 
-// ActiveSocketUnits returns the active systemd socket units that listen on behalf of a database
-// server. It returns nil on a host without systemd.
-func ActiveSocketUnits(ctx context.Context) (active []string) {
-	units := []string{"mariadb.socket", "mariadb-extra.socket", "mysql.socket", "mysqld.socket"}
+// ActiveSocketUnits returns the active systemd socket units that listen on behalf of the given
+// database server. It returns nil on a host without systemd.
+func ActiveSocketUnits(ctx context.Context, s config.Server) (active []string) {
+	suffix := ".socket"
+	if _, instance, ok := strings.Cut(config.UnitOfCommand(s.Start), "@"); ok {
+		suffix = "@" + strings.TrimSuffix(instance, ".service") + suffix
+	}
+	units := []string{"mariadb" + suffix, "mariadb-extra" + suffix, "mysql" + suffix, "mysqld" + suffix}
 	// systemctl prints one state per unit, and exits with an error if any unit is not active.
 	out, _ := exec.CommandContext(ctx, "systemctl", append([]string{"is-active"}, units...)...).Output()
 	for i, state := range strings.Fields(string(out)) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,13 +21,18 @@ func systemctl(ctx context.Context, words ...string) (string, error) {
 }
 
 // planAgentStart adds the steps that check the host and then enable and start the agent's unit.
-func (p *plan) planAgentStart() (found config.Findings) {
+// It does not report a port whose key already has one of the known findings.
+func (p *plan) planAgentStart(known config.Findings) (found config.Findings) {
 	p.addStep("check the agent's prerequisites", p.runStartupCheck)
 	if p.joiningHost != nil {
 		p.addStep("join the cluster", p.joiningHost.requestAdmission)
 	}
 	if p.agentUnit != "" {
-		p.addStep("start the agent and enable it at boot", func(ctx context.Context) error {
+		what := "start the agent and enable it at boot"
+		if p.agentUnit != defaultUnit {
+			what += ", as " + p.agentUnit
+		}
+		p.addStep(what, func(ctx context.Context) error {
 			_, err := p.systemctl(ctx, "enable", "--now", p.agentUnit)
 			return err
 		})
@@ -39,7 +45,7 @@ func (p *plan) planAgentStart() (found config.Findings) {
 		found = append(found, checkWritable(filepath.Join(dir, "new"))...)
 	}
 	checkPort := func(key string, at netip.AddrPort) {
-		if isPortInUse(at) {
+		if isPortInUse(at) && !slices.ContainsFunc(known, func(f config.Finding) bool { return f.Key == key }) {
 			found = append(found, errorFinding(key, "another program listens on "+at.String(),
 				"choose another port on every node; each cluster on a host needs its own"))
 		}
@@ -66,14 +72,17 @@ func (p *plan) runStartupCheck(ctx context.Context) error {
 }
 
 // checkLeftoverResources refuses a host on which a former agent has left network resources behind.
-// They may belong to another cluster, and they block clients from this host's server.
+// They block clients from this host's server. On a host with other clusters, only the resources of
+// this cluster count.
 func (p *plan) checkLeftoverResources(ctx context.Context) config.Findings {
-	running, err := cleanup.FindRunningAgents()
-	if err != nil || len(running) > 0 {
+	if own, _ := p.clusters.Find(p.cfg.Cluster); own.PID != 0 {
 		return nil // a running agent is detected through its files
 	}
-	r, err := cleanup.Clean(ctx, cleanup.Options{DryRun: true,
-		ReadOnly: func(context.Context) (bool, error) { return true, nil }})
+	o, command := cleanup.Options{DryRun: true, ForceOpenGate: true}, "baton clean"
+	if len(p.clusters.Without(p.cfg.Cluster)) > 0 {
+		o.Cluster, o.Config, command = p.cfg.Cluster, p.cfg, "baton --cluster "+p.cfg.Cluster+" clean"
+	}
+	r, err := cleanup.Clean(ctx, o)
 	if err != nil || len(r.Removed) == 0 {
 		return nil
 	}
@@ -82,5 +91,5 @@ func (p *plan) checkLeftoverResources(ctx context.Context) config.Findings {
 		all = append(all, t.Kind+" "+t.Name)
 	}
 	return config.Findings{errorFinding("this host", "a former agent has left "+strings.Join(all, ", "),
-		"remove it with `baton clean`")}
+		"remove it with `"+command+"`")}
 }

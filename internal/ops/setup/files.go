@@ -87,8 +87,7 @@ func (p *plan) planFileInstall(ctx context.Context) (found config.Findings) {
 			return err
 		case !bytes.Equal(have, want):
 			found = append(found, errorFinding(filepath.Join(to, name), "it already exists with different content",
-				"to move this host to cluster "+p.cfg.Cluster+", stop the agent and move "+to+" away; "+
-					"a second cluster needs its own directory, specified with --config"))
+				"to keep the installed files, omit the directory; to replace them, stop the agent and remove them (docs/multiple-clusters.md)"))
 		}
 		return nil
 	})

@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/installed"
 	"github.com/baton-db/baton/internal/coord/peer"
 	"github.com/baton-db/baton/internal/coord/pki"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/ops/cleanup"
 	"github.com/baton-db/baton/internal/ops/join"
 	"github.com/baton-db/baton/internal/platform/clock"
 )
@@ -53,7 +53,7 @@ var ErrInvitationRejected = errors.New("the cluster rejected the invitation")
 func Join(ctx context.Context, o JoinOptions) (Result, config.Findings, error) {
 	j := &joiningHost{JoinOptions: o, hostID: computeHostID()}
 	if err := j.loadNodeFiles(ctx); err != nil {
-		if r, is := existingMembership(o.Config); is && errors.Is(err, ErrInvitationRejected) {
+		if r, is := existingMembership(installed.List(), j.invitation); is && errors.Is(err, ErrInvitationRejected) {
 			return r, nil, nil
 		}
 		return Result{}, nil, err
@@ -73,24 +73,22 @@ func Join(ctx context.Context, o JoinOptions) (Result, config.Findings, error) {
 }
 
 // existingMembership returns the cluster and node that this host is already set up for, if an agent
-// is running on it.
-func existingMembership(file string) (Result, bool) {
-	cfg, _ := config.Load(file)
-	running, err := cleanup.FindRunningAgents()
-	if cfg == nil || err != nil || len(running) == 0 {
-		return Result{}, false
+// of the inviting cluster is running on it.
+func existingMembership(all installed.Clusters, invitation join.InvitationToken) (Result, bool) {
+	running := slices.DeleteFunc(slices.Clone(all), func(c installed.Cluster) bool { return c.PID == 0 })
+	for _, cfg := range running.Configs() {
+		if slices.ContainsFunc(cfg.Nodes, func(n config.Node) bool { return slices.Contains(invitation.Agents, cfg.PeerLinkAddress(n)) }) {
+			return Result{Cluster: cfg.Cluster, Node: cfg.Node, Config: cfg.File}, true
+		}
 	}
-	return Result{Cluster: cfg.Cluster, Node: cfg.Node}, true
+	return Result{}, false
 }
 
 func (p *plan) executeJoin(ctx context.Context) (Result, config.Findings, error) {
-	found := p.checkRequiredFiles()
-	if err := p.planFormerNodeCleanup(); err != nil {
-		return Result{}, nil, err
-	}
-	if len(found) > 0 {
+	if found := append(p.placeConfig(p.joiningHost.bundle.Cluster), p.checkRequiredFiles()...); len(found) > 0 {
 		return Result{}, found, nil
 	}
+	p.planFormerNodeCleanup()
 	return executePlan(ctx, p)
 }
 
@@ -198,34 +196,30 @@ func (p *plan) checkRequiredFiles() (found config.Findings) {
 
 // planFormerNodeCleanup adds the steps that move aside the files of a node that was removed or that
 // never started.
-func (p *plan) planFormerNodeCleanup() error {
+func (p *plan) planFormerNodeCleanup() {
 	old, _ := config.Load(p.Config)
 	if old == nil {
-		return nil
+		return
 	}
-	if running, err := p.runningAgents(); err != nil || len(running) > 0 {
-		return err
+	if former, _ := p.clusters.Find(old.Cluster); former.PID != 0 {
+		return
 	}
-	dir := filepath.Join(old.DataDir, old.Cluster)
 	_, begun := os.Stat(filepath.Join(old.StateDir(), "agent.json"))
-	_, removed := os.Stat(filepath.Join(old.StateDir(), "removed.json"))
 	same := old.Cluster == p.joiningHost.bundle.Cluster && old.Node == p.joiningHost.bundle.Node
 	neverBegan := same && begun != nil
-	if removed != nil && (!neverBegan || p.joiningHost.isInterruptedJoin(filepath.Dir(p.Config))) {
-		return nil // planFileInstall reports the conflict or continues the join
+	if !installed.IsRemoved(old) && (!neverBegan || p.joiningHost.isInterruptedJoin(filepath.Dir(p.Config))) {
+		return // planFileInstall reports the conflict or continues the join
 	}
 
 	p.joiningHost.replacesFormerNode = true
 	aside := ".before-join-" + time.Now().UTC().Format("20060102T150405")
-	for _, from := range []string{filepath.Dir(p.Config), dir} {
-		if _, err := os.Stat(from); err != nil {
-			continue
+	planMove := func(from string, move func(from, to string) error) {
+		if _, err := os.Stat(from); err == nil {
+			p.addStep(fmt.Sprintf("move %s to %s", from, from+aside), func(context.Context) error { return move(from, from+aside) })
 		}
-		p.addStep(fmt.Sprintf("move %s to %s", from, from+aside), func(context.Context) error {
-			return os.Rename(from, from+aside)
-		})
 	}
-	return nil
+	planMove(filepath.Dir(p.Config), moveConfigAside)
+	planMove(filepath.Join(old.DataDir, old.Cluster), os.Rename)
 }
 
 // isInterruptedJoin reports whether the files in dir match those that the cluster sent, which means

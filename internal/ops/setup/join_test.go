@@ -166,12 +166,14 @@ func TestJoin_MovesFormerNodeFilesAside(t *testing.T) {
 	}
 	h.prepareJoin(startFakeAgent(t, func(join.Request) (any, error) { return join.Progress{State: join.StateReadyToStart}, nil }), nil)
 	h.plan.steps = nil
-	if err := h.plan.planFormerNodeCleanup(); err != nil || len(h.plan.steps) > 0 {
+	if h.plan.planFormerNodeCleanup(); len(h.plan.steps) > 0 {
 		t.Errorf("the files of a node that was not removed would be moved: %v", h.plan.steps)
 	}
 	if err := os.WriteFile(filepath.Join(state, "removed.json"), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	otherCluster := filepath.Join(filepath.Dir(h.Config), "billing", "baton.yaml")
+	writeFile(t, otherCluster, "cluster: billing\n")
 	_, findings, err := h.plan.executeJoin(t.Context())
 	if err != nil || len(findings.Errors()) > 0 {
 		t.Fatal(err, findings)
@@ -179,6 +181,9 @@ func TestJoin_MovesFormerNodeFilesAside(t *testing.T) {
 	now, err := os.ReadFile(h.Config)
 	if err != nil || strings.Contains(string(now), data) {
 		t.Errorf("the old configuration is still installed: %v", err)
+	}
+	if _, err := os.Stat(otherCluster); err != nil {
+		t.Errorf("the files of another cluster were moved too: %v", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(data, "shop.before-join-*", "state", "removed.json")); len(left) != 1 {
 		t.Errorf("the old directory is %q", left)

@@ -32,20 +32,24 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 	start, unknown := next.Options()
 	var unreadDir string
 	for _, dir := range p.optionDirs[own.Flavor] {
-		// The file applies to all servers of the host, so only the first cluster writes it.
-		if info, err := os.Stat(dir); err != nil || !info.IsDir() || p.agentUnit != defaultUnit {
+		file, suffix := p.chooseOptionFile(own, dir, start.GroupSuffix)
+		if info, err := os.Stat(dir); err != nil || !info.IsDir() || file == "" {
 			continue
 		}
-		next.File = filepath.Join(dir, "zz-baton.cnf")
+		next.File = file
 		before, _ := os.ReadFile(next.File) // the file does not exist on the first run
-		text := generate.OptionFile(p.serverState.optionsToWrite(wanted, string(before)))
+		options := p.serverState.optionsToWrite(wanted, string(before))
+		if suffix != "" {
+			options = p.serverState.instanceOptionsToWrite(wanted)
+		}
+		text := generate.OptionFile(suffix, options)
 		next.Text = string(text)
 		with, err := next.Options()
 		if err == nil && !with.ReadsFile {
 			unreadDir = cmp.Or(unreadDir, dir)
 			continue
 		}
-		if file := next.File; !bytes.Equal(before, text) {
+		if !bytes.Equal(before, text) {
 			found = checkWritable(file)
 			p.addStep("write the server's options to "+file, func(context.Context) error { return atomicfile.Write(file, text, 0o644) })
 		}
@@ -83,10 +87,25 @@ func (p *plan) planOptionFile(own config.Server, wanted []generate.Option, about
 	case unreadDir != "" && start.MainFile != "":
 		f.Problem += ", because it does not read " + unreadDir
 		f.Remedy = fmt.Sprintf("add the line `!includedir %s` at the end of %s", unreadDir, start.MainFile)
-	case p.agentUnit != defaultUnit:
+	case p.agentUnit != defaultUnit || start.GroupSuffix != "":
 		f.Remedy = "add these options to the option group of this instance"
 	}
 	return append(found, f)
+}
+
+// chooseOptionFile returns Baton's option file in dir and the suffix of its option group, or "" if
+// any file would also change the server of another cluster.
+//
+// All servers of a host read the group [mysqld] in zz-baton.cnf. An instance with a group suffix
+// gets its own file, whose name sorts after that one, so that its values win.
+func (p *plan) chooseOptionFile(own config.Server, dir, groupSuffix string) (file, suffix string) {
+	switch {
+	case groupSuffix != "":
+		return filepath.Join(dir, "zz-baton@"+p.cfg.Cluster+".cnf"), groupSuffix
+	case p.agentUnit == defaultUnit, slices.Contains([]string{"mariadb.service", "mysql.service", "mysqld.service"}, config.UnitOfCommand(own.Start)):
+		return filepath.Join(dir, "zz-baton.cnf"), ""
+	}
+	return "", ""
 }
 
 func readOnlyVariable(flavorName string) string {

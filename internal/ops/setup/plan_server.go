@@ -124,7 +124,7 @@ func (p *plan) planOptions(ctx context.Context, own config.Server, about string)
 
 	// With systemd socket activation, a stopped server appears to be up, and any connection starts
 	// it.
-	socketUnits := preflight.ActiveSocketUnits(ctx)
+	socketUnits := preflight.ActiveSocketUnits(ctx, own)
 	if len(socketUnits) > 0 && (p.serverState.isEmpty || len(restart) > 0) {
 		restart = append(restart, "systemd's socket "+strings.Join(socketUnits, ", "))
 	}

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -92,16 +93,37 @@ func (a adminClient) readServerState(ctx context.Context, s serverState, flavorN
 // resolvesNames reports whether accounts can match clients by host name.
 func (s serverState) resolvesNames() bool { return !sqlbase.IsOn(s.variables["skip_name_resolve"]) }
 
+// operatorOptions lists the options for which setup keeps an acceptable value.
+var operatorOptions = []string{"server_id", "bind_address", "log_bin", "slave_parallel_threads"}
+
 // optionsToWrite returns the options for Baton's option file. It omits options for which the
 // operator has already chosen an acceptable value, unless an earlier version of Baton's file
 // contains them.
 func (s serverState) optionsToWrite(options []generate.Option, previousFile string) (lines []generate.Option) {
 	for _, o := range options {
-		chosen := slices.Contains([]string{"server_id", "bind_address", "log_bin", "slave_parallel_threads"}, o.Name) ||
-			o.Install != "" && !s.isEmpty
+		chosen := slices.Contains(operatorOptions, o.Name) || o.Install != "" && !s.isEmpty
 		if !chosen || !s.hasOption(o) || strings.Contains(previousFile, "\n"+o.Name+" = ") {
 			lines = append(lines, o)
 		}
+	}
+	return lines
+}
+
+// instanceOptionsToWrite returns the options for the file of an instance. It repeats the values that
+// the operator has chosen, because the instance also reads the file of the default server, which
+// may be written or deleted later.
+func (s serverState) instanceOptionsToWrite(options []generate.Option) (lines []generate.Option) {
+	for _, o := range options {
+		switch {
+		case !s.hasOption(o):
+		case o.Install != "" && !s.isEmpty:
+			continue
+		case o.Name == "log_bin":
+			o.Value = cmp.Or(strings.TrimPrefix(s.variables["log_bin_basename"], s.variables["datadir"]), o.Value)
+		case slices.Contains(operatorOptions, o.Name):
+			o.Value = cmp.Or(s.variables[o.Name], o.Value)
+		}
+		lines = append(lines, o)
 	}
 	return lines
 }

@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/installed"
 	"github.com/baton-db/baton/internal/core/cluster"
-	"github.com/baton-db/baton/internal/ops/cleanup"
 	"github.com/baton-db/baton/internal/ops/preflight"
 )
 
@@ -23,8 +23,11 @@ type Options struct {
 	// From is the directory that `baton init` created, either for one node or for the whole
 	// cluster. If it is empty, the configuration is already installed.
 	From string
-	// Config is the path of the configuration file that the agent reads.
+	// Config is the path of the configuration file that the agent reads. If it is empty, the files
+	// in From become the default cluster, or are installed next to it.
 	Config string
+	// Cluster is the cluster that the files must belong to. If it is empty, any is accepted.
+	Cluster string
 	// AllowRestart permits restarting a server that has data.
 	AllowRestart bool
 	// Client is the SQL client program for administrator access, and DefaultsFile is an option file
@@ -41,6 +44,7 @@ type Options struct {
 type Result struct {
 	Cluster string
 	Node    cluster.NodeName
+	Config  string // the installed configuration file
 	Steps   []string
 }
 
@@ -69,7 +73,7 @@ type plan struct {
 
 	// The following fields give access to the host. Tests replace them.
 	systemctl      func(ctx context.Context, words ...string) (string, error)
-	runningAgents  func() ([]int, error) // returns the PIDs of the agents on this host
+	clusters       installed.Clusters // the clusters that this host has before the first step
 	optionDirs     map[string][]string
 	packageUnitDir string // the directory of the systemd units installed by packages
 	adminUnitDir   string // the directory of the administrator's systemd units
@@ -82,8 +86,8 @@ func Run(ctx context.Context, o Options) (Result, config.Findings, error) {
 }
 
 func newPlan(o Options) *plan {
-	return &plan{Options: o, systemctl: systemctl, runningAgents: cleanup.FindRunningAgents, optionDirs: optionDirs, packageUnitDir: "/usr/lib/systemd/system",
-		adminUnitDir: "/etc/systemd/system", defaultConfig: defaultConfig}
+	return &plan{Options: o, systemctl: systemctl, clusters: installed.List(), optionDirs: optionDirs, packageUnitDir: findPackageUnitDir(),
+		adminUnitDir: "/etc/systemd/system", defaultConfig: installed.DefaultFile()}
 }
 
 func executePlan(ctx context.Context, p *plan) (Result, config.Findings, error) {
@@ -91,7 +95,7 @@ func executePlan(ctx context.Context, p *plan) (Result, config.Findings, error) 
 	if len(found.Errors()) > 0 {
 		return Result{}, found, nil
 	}
-	r := Result{Cluster: p.cfg.Cluster, Node: p.cfg.Node}
+	r := Result{Cluster: p.cfg.Cluster, Node: p.cfg.Node, Config: p.Config}
 	for _, s := range p.steps {
 		r.Steps = append(r.Steps, s.description)
 		p.OnStep(s.description)
@@ -111,6 +115,9 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 	if p.cfg == nil || len(found.Errors()) > 0 {
 		return found
 	}
+	if misplaced := p.placeConfig(p.cfg.Cluster); len(misplaced) > 0 {
+		return misplaced
+	}
 	p.isAgentRunning = isSocketListening(ctx, p.cfg.Socket())
 	found = append(found, p.planFileInstall(ctx)...)
 	found = append(found, p.findAgentUnit(ctx)...)
@@ -122,8 +129,8 @@ func (p *plan) buildPlan(ctx context.Context) config.Findings {
 		found = append(found, p.checkExistingData()...)
 		found = append(found, p.planSwitchoverDropIn(own)...)
 	}
-	found = append(found, p.planAgentStart()...)
-	return deduplicate(append(found, p.checkStart(ctx)...))
+	atStart := p.checkStart(ctx)
+	return deduplicate(slices.Concat(found, p.planAgentStart(atStart), atStart))
 }
 
 // checkStart returns the errors that would prevent the agent from starting after all steps.
@@ -134,7 +141,15 @@ func (p *plan) checkStart(ctx context.Context) config.Findings {
 		}
 		return p.serverState.predictAfterSetup(p.cfg.ServerOf(p.cfg.Node).Flavor), nil
 	}
-	return config.CheckStart(ctx, p.cfg, preflight.Host{Config: p.cfg}.Inspect, predicted).Errors()
+	host := func(ctx context.Context) (config.HostInfo, error) {
+		seen, err := preflight.Host{Config: p.cfg}.Inspect(ctx)
+		seen.OtherClusters = p.clusters.Without(p.cfg.Cluster).Configs()
+		if !p.isAgentRunning {
+			seen.HeldClaims = nil // the state of an earlier installation gives no priority
+		}
+		return seen, err
+	}
+	return config.CheckStart(ctx, p.cfg, host, predicted).Errors()
 }
 
 // deduplicate returns the findings without duplicates.

@@ -77,7 +77,6 @@ func newTestHost(t *testing.T, change func(*generate.Options), args ...string) *
 			h.systemctlCalls = append(h.systemctlCalls, strings.Join(words, " "))
 			return "", nil
 		},
-		runningAgents:  func() ([]int, error) { return nil, nil }, // ignore other agents on the test machine
 		optionDirs:     map[string][]string{flavor.MariaDB: {options}, flavor.MySQL: {options}},
 		packageUnitDir: filepath.Join(dir, "shipped"), adminUnitDir: filepath.Join(dir, "units"),
 		defaultConfig: filepath.Join(etc, "baton.yaml"),

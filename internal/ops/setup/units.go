@@ -12,16 +12,26 @@ import (
 	"strings"
 
 	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/installed"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/platform/atomicfile"
 	"github.com/baton-db/baton/internal/platform/proc"
 )
 
-// The agent's systemd unit from the package, and the configuration file that it reads.
 const (
-	defaultUnit   = "baton.service"
-	defaultConfig = "/etc/baton/baton.yaml"
+	defaultUnit = installed.DefaultUnit
+	// dropInTemplate is the package's drop-in for the database server, in its unit directory.
+	dropInTemplate = "mariadb.service.d/baton.conf"
 )
+
+// findPackageUnitDir returns the directory in which the package or `make install` has put the units.
+func findPackageUnitDir() string {
+	const local = "/usr/local/lib/systemd/system"
+	if _, err := os.Stat(filepath.Join(local, dropInTemplate)); err == nil {
+		return local
+	}
+	return "/usr/lib/systemd/system"
+}
 
 // unitProperties returns the systemd properties of a unit. The map is empty if systemctl fails.
 func (p *plan) unitProperties(ctx context.Context, unit string) map[string]string {
@@ -42,7 +52,7 @@ func (p *plan) findAgentUnit(ctx context.Context) config.Findings {
 	p.agentUnit = ""
 	own := "baton-" + p.cfg.Cluster + ".service"
 	var other string // the configuration of the default unit
-	for _, unit := range []string{defaultUnit, own, "baton@" + p.cfg.Cluster + ".service"} {
+	for _, unit := range []string{defaultUnit, own, installed.UnitOf(p.cfg.Cluster)} {
 		props := p.unitProperties(ctx, unit)
 		reads := p.defaultConfig
 		if m := configFlagPattern.FindStringSubmatch(props["ExecStart"]); m != nil {
@@ -51,6 +61,9 @@ func (p *plan) findAgentUnit(ctx context.Context) config.Findings {
 		if unit == defaultUnit {
 			other = reads
 			if _, err := p.systemctl(ctx, "cat", unit); err != nil || props["LoadState"] == "masked" {
+				if !samePath(reads, p.Config) {
+					continue // another cluster does not need this unit
+				}
 				p.agentUnit = unit
 				return config.Findings{errorFinding(unit, "systemd cannot load this unit: "+oneLine(cmp.Or(err, errMasked)),
 					"install the package, or run `make install` and `systemctl daemon-reload`; unmask it if it is masked")}
@@ -71,7 +84,7 @@ func (p *plan) findAgentUnit(ctx context.Context) config.Findings {
 	}
 	file, _ := filepath.Abs(p.Config) // the absolute path is used only in the message
 	return config.Findings{errorFinding(p.Config, "no systemd unit starts an agent with this file: "+defaultUnit+" reads "+other,
-		fmt.Sprintf("copy %s to %s, add --config %s to its ExecStart, and run `systemctl daemon-reload`",
+		fmt.Sprintf("omit --config, and install the package or unmask its units; or copy %s to %s, add --config %s to its ExecStart, and run `systemctl daemon-reload`",
 			defaultUnit, filepath.Join(p.adminUnitDir, own), file))}
 }
 
@@ -87,14 +100,6 @@ func samePath(a, b string) bool {
 		return path
 	}
 	return resolve(a) == resolve(b)
-}
-
-// unitOfCommand returns the unit that a command such as [systemctl, stop, mariadb] acts on.
-func unitOfCommand(words []string) (string, bool) {
-	if len(words) != 3 || filepath.Base(words[0]) != "systemctl" {
-		return "", false
-	}
-	return strings.TrimSuffix(words[2], ".service") + ".service", true
 }
 
 var cgroupUnitPattern = regexp.MustCompile(`(?m)/([^/\n]+\.service)$`)
@@ -115,8 +120,8 @@ func (p *plan) checkServerUnit(ctx context.Context, own config.Server) (found co
 	}
 
 	for _, words := range [][]string{own.Start, own.Stop} {
-		unit, isUnit := unitOfCommand(words)
-		if !isUnit {
+		unit := config.UnitOfCommand(words)
+		if unit == "" {
 			continue
 		}
 		props := p.unitProperties(ctx, unit)
@@ -157,32 +162,37 @@ func UnitRunsServer(ctx context.Context, cfg *config.Config, mainPID int) (bool,
 
 var plainPathPattern = regexp.MustCompile(`^[\w@+./-]+$`)
 
+// generatedDropInParts matches what setup adds to the package's drop-in. A drop-in that differs only
+// in these parts may be left from a cluster that was removed, and is replaced.
+var generatedDropInParts = regexp.MustCompile(`--config \S+ |\[Unit\]\nAfter=baton\S*\.service\n$`)
+
 // planSwitchoverDropIn adds the step that installs a systemd drop-in, which performs a switchover
 // before the server's unit stops. The package includes one for the distributions' units and the
 // default configuration. Any other unit or configuration gets its own. A drop-in that the operator
 // has edited is kept.
 func (p *plan) planSwitchoverDropIn(own config.Server) config.Findings {
-	unit, isUnit := unitOfCommand(own.Stop)
-	template, err := os.ReadFile(filepath.Join(p.packageUnitDir, "mariadb.service.d/baton.conf"))
-	if !isUnit || err != nil {
+	unit := config.UnitOfCommand(own.Stop)
+	template, err := os.ReadFile(filepath.Join(p.packageUnitDir, dropInTemplate))
+	if unit == "" || err != nil {
 		return nil // the server or Baton was not installed from a package
 	}
-	text := string(template)
+	text, to := string(template), filepath.Join(p.adminUnitDir, unit+".d/baton.conf")
+	before, readErr := os.ReadFile(to)
 	if !samePath(p.Config, p.defaultConfig) {
 		file, _ := filepath.Abs(p.Config) // Abs fails only without a working directory
 		if !plainPathPattern.MatchString(file) {
 			return config.Findings{errorFinding(file, "this path cannot be used in a systemd drop-in", "use a path of letters, digits and _@+./-")}
 		}
-		text = strings.ReplaceAll(text, "/usr/bin/baton ", "/usr/bin/baton --config "+file+" ")
-	} else if _, err := os.Stat(filepath.Join(p.packageUnitDir, unit+".d/baton.conf")); err == nil {
-		return nil
+		text = strings.ReplaceAll(text, "/bin/baton ", "/bin/baton --config "+file+" ")
+	} else if _, err := os.Stat(filepath.Join(p.packageUnitDir, unit+".d/baton.conf")); err == nil && readErr != nil {
+		return nil // the package's drop-in applies, and no other replaces it
 	}
 	if p.agentUnit != "" {
 		text += "\n# At shutdown the server stops before its agent.\n[Unit]\nAfter=" + p.agentUnit + "\n"
 	}
 
-	to := filepath.Join(p.adminUnitDir, unit+".d/baton.conf")
-	if before, err := os.ReadFile(to); err == nil && (string(before) == text || unitDirectives(before) != unitDirectives(template)) {
+	isEdited := generatedDropInParts.ReplaceAllString(unitDirectives(before), "") != unitDirectives(template)
+	if readErr == nil && (string(before) == text || isEdited) {
 		return nil
 	}
 	p.addStep("configure a switchover before "+own.Stop[2]+" stops, in "+to, func(ctx context.Context) error {

@@ -29,7 +29,7 @@ func (r LeftoverRoute) String() string {
 	return text
 }
 
-// FindLeftovers lists Baton's routes and nexthop objects on a host where no agent runs. It omits
+// FindLeftovers lists Baton's routes and nexthop objects of all clusters on this host. It omits
 // objects that another program's route or group uses, because the kernel would delete that route or
 // group with them.
 func FindLeftovers() (*Leftovers, error) {
@@ -87,6 +87,19 @@ func (l *Leftovers) load() error {
 		return int(a) - int(b)
 	})
 	return nil
+}
+
+// Restrict drops everything from the lists that does not belong to one of the given endpoints.
+func (l *Leftovers) Restrict(endpoints []Options) {
+	l.Routes = slices.DeleteFunc(l.Routes, func(r LeftoverRoute) bool {
+		return !slices.ContainsFunc(endpoints, func(o Options) bool { return slices.Contains(o.Addresses, r.route.dest) })
+	})
+	l.Nexthops = slices.DeleteFunc(l.Nexthops, func(id uint32) bool {
+		return !slices.ContainsFunc(endpoints, func(o Options) bool {
+			first := firstIDForOwner(o.Owner)
+			return first <= id && id < first+idBlockSize
+		})
+	})
 }
 
 // listAllRoutes returns Baton's routes from all tables, and all other routes that use a nexthop

@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/baton-db/baton/internal/api"
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/installed"
+)
+
+// readOnlyCommands lists the commands that change nothing. On a host with several clusters, they
+// show the default cluster. All other commands refuse to guess.
+var readOnlyCommands = []string{
+	"baton actions", "baton advise client", "baton check health", "baton check primary", "baton check replica",
+	"baton check throttle", "baton config check", "baton config history", "baton config keepalived", "baton config show",
+	"baton conns", "baton doctor", "baton explain", "baton export", "baton history", "baton lost", "baton node",
+	"baton planned", "baton status", "baton store member list", "baton token",
+}
+
+// commandsWithoutCluster lists the commands that do not act on an installed cluster.
+var commandsWithoutCluster = []string{
+	"baton", "baton advise", "baton check", "baton config", "baton hook", "baton import", "baton init", "baton join",
+	"baton lab", "baton notify", "baton store", "baton store member", "baton version",
+}
+
+// clusterSelection is the cluster that a command acts on.
+type clusterSelection struct {
+	isEnabled bool   // false in baton-lab, whose commands act on no installed cluster
+	flag      string // the value of --cluster
+	name      string // the selected cluster; empty if only a file or a socket was selected
+	// hint is the cluster that the commands in messages must name. It is empty if they need no name.
+	hint installed.Cluster
+}
+
+// registerClusterFlag adds the global flag --cluster. The commands that create a cluster, and
+// `baton drill`, have their own flag of that name.
+func (e *Env) registerClusterFlag(root *cobra.Command) {
+	e.cluster.isEnabled = true
+	root.PersistentFlags().StringVar(&e.cluster.flag, "cluster", "",
+		"`name` of the cluster, on a host that has several (environment: "+installed.ClusterEnv+")")
+	_ = root.RegisterFlagCompletionFunc("cluster", // the flag exists, so this cannot fail
+		func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+			return clusterNames(installed.List()), cobra.ShellCompDirectiveNoFileComp
+		})
+}
+
+// selectCluster sets the configuration file of the cluster that a command acts on. BATON_CLUSTER is
+// only a default: a flag that names a file or an agent replaces it.
+func (e *Env) selectCluster(cmd *cobra.Command, args []string) error {
+	path := cmd.CommandPath()
+	if !e.cluster.isEnabled || slices.Contains(commandsWithoutCluster, path) || path == "baton setup" && len(args) > 0 {
+		return nil
+	}
+	flag := cmd.Flag("cluster").Value.String()
+	switch {
+	case cmd.Flag("config").Changed:
+		if inFile := config.ReadClusterName(e.config); flag != "" && inFile != "" && inFile != flag && path != "baton drill" { // a drill has its own check
+			return UsageErrorf("--cluster %s contradicts --config: %s belongs to cluster %s", flag, e.config, inFile)
+		}
+		return nil
+	case e.remote.server != "", e.socket != "" && !isLocalCommand(cmd):
+		return nil // verifyAgentCluster compares the agent's cluster with the flag
+	case path == "baton clean" && cmd.Flag("all").Value.String() == "true":
+		return nil
+	}
+
+	all := installed.List()
+	if name := cmp.Or(flag, os.Getenv(installed.ClusterEnv)); name != "" {
+		return e.selectClusterByName(cmd, all, name, flag != "")
+	}
+	hasDefault := len(all) > 0 && all[0].File == installed.DefaultFile()
+	switch {
+	case len(all) == 0, path == "baton run": // baton.service must never start another cluster's agent
+	case len(all) == 1:
+		e.config = all[0].File
+	case hasDefault && stoppingUnitPID(cmd) != 0: // the drop-in acts only if the unit runs this cluster's server
+	case hasDefault && slices.Contains(readOnlyCommands, path):
+		e.setHintCluster(cmd, all[0])
+		if e.interactive {
+			e.warn("this host has the clusters %s; showing %s. Select another with --cluster", joinClusterNames(all), OrDash(all[0].Name))
+		}
+	default:
+		return UsageErrorf("this host has several clusters (%s); select one with --cluster NAME or %s", joinClusterNames(all), installed.ClusterEnv)
+	}
+	return nil
+}
+
+func (e *Env) selectClusterByName(cmd *cobra.Command, all installed.Clusters, name string, isFlag bool) error {
+	if !config.IsClusterName(name) {
+		return UsageErrorf("%q is not a valid cluster name; check --cluster and %s", name, installed.ClusterEnv)
+	}
+	selected, ok := all.Find(name)
+	if !ok {
+		selected = installed.Cluster{Name: name, File: installed.FileOf(name)}
+		socket := filepath.Join(defaultRunDir, name+".sock")
+		switch _, err := os.Stat(socket); {
+		case cmd.CommandPath() == "baton clean": // the files may already be deleted
+		case err == nil && !isLocalCommand(cmd): // this user cannot read the configuration
+			e.socket = socket
+		case len(all) == 0:
+			return UsageErrorf("this host has no cluster %s; install it with `baton setup DIRECTORY`, or specify its file with --config", name)
+		default:
+			return UsageErrorf("this host has no cluster %s; it has %s", name, joinClusterNames(all))
+		}
+	}
+	e.config, e.cluster.name = selected.File, name
+	if isFlag && len(all) > 1 {
+		e.setHintCluster(cmd, selected)
+	}
+	return nil
+}
+
+// verbatimCommands lists the commands that print settings or data, which must not be changed.
+var verbatimCommands = []string{"baton config history", "baton config keepalived", "baton config show", "baton export", "baton lost"}
+
+func (e *Env) setHintCluster(cmd *cobra.Command, c installed.Cluster) {
+	if !slices.Contains(verbatimCommands, cmd.CommandPath()) {
+		e.cluster.hint = c
+	}
+}
+
+// useInstalledFile selects the cluster that setup or join has installed.
+func (e *Env) useInstalledFile(r SetupResult) {
+	e.config = cmp.Or(r.Config, e.config)
+	if len(installed.List().Without(r.Cluster)) > 0 {
+		e.cluster.hint = installed.Cluster{Name: r.Cluster, File: e.config}
+	}
+}
+
+// verifyAgentCluster returns an error if --cluster names another cluster than that of an agent that
+// was selected by its address or socket.
+func (e *Env) verifyAgentCluster(ctx context.Context, c *api.Client) error {
+	if e.cluster.flag == "" || e.cluster.name != "" || e.socket == "" && e.remote.server == "" {
+		return nil
+	}
+	st, err := c.Status(ctx)
+	if err == nil && st.Cluster != e.cluster.flag {
+		return UsageErrorf("the agent at %s belongs to cluster %s, not to %s", cmp.Or(e.remote.server, e.socket), Printable(st.Cluster), e.cluster.flag)
+	}
+	return err
+}
+
+func clusterNames(all installed.Clusters) (names []string) {
+	for _, c := range all {
+		names = append(names, cmp.Or(c.Name, c.File))
+	}
+	return names
+}
+
+func joinClusterNames(all installed.Clusters) string { return strings.Join(clusterNames(all), ", ") }
+
+// These patterns match the commands that messages recommend.
+var (
+	commandHintPattern = regexp.MustCompile("(^|[\\s`(])baton (actions|advise|check|clean|config|conns|doctor|explain|export|failover|history|lost|" +
+		"maintenance|node|notify|pause|planned|rejoin|restart|resume|status|store|switchover|token)\\b")
+	unitHintPattern = regexp.MustCompile("((?:systemctl [a-z]+(?: --now)?|journalctl -u) baton)($|[\\s`),;])")
+)
+
+// addClusterToHints makes the commands that a message recommends act on the selected cluster. The
+// agents write many of these messages, and do not know what the reader's host needs.
+func (e *Env) addClusterToHints(text string) string {
+	if e.cluster.hint.Name == "" {
+		return text
+	}
+	c := e.cluster.hint
+	text = commandHintPattern.ReplaceAllString(text, "${1}baton --cluster "+c.Name+" ${2}")
+	if c.Unit() != installed.DefaultUnit {
+		text = unitHintPattern.ReplaceAllString(text, "${1}@"+c.Name+"${2}")
+	}
+	return text
+}

@@ -1,0 +1,81 @@
+package installed
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/baton-db/baton/internal/config"
+)
+
+// findAgents returns the clusters of all other `baton run` processes in this network namespace.
+func findAgents() (agents Clusters) {
+	network, _ := os.Readlink("/proc/self/ns/net") // without /proc, no agent can run
+	all, _ := os.ReadDir("/proc")
+	for _, entry := range all {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil || pid == os.Getpid() {
+			continue
+		}
+		// Skip a process that exits during the scan, or that belongs to another user.
+		dir := filepath.Join("/proc", entry.Name())
+		if in, err := os.Readlink(filepath.Join(dir, "ns/net")); err != nil || in != network {
+			continue
+		}
+		if command, err := os.ReadFile(filepath.Join(dir, "cmdline")); err == nil && isAgentCommandLine(command) {
+			environment, _ := os.ReadFile(filepath.Join(dir, "environ"))
+			workDir, _ := os.Readlink(filepath.Join(dir, "cwd"))
+			agent := clusterOfAgent(splitWords(command), splitWords(environment), workDir)
+			agent.PID = pid
+			agents = append(agents, agent)
+		}
+	}
+	return agents
+}
+
+// isAgentCommandLine reports whether the content of /proc/PID/cmdline belongs to an agent.
+func isAgentCommandLine(cmdline []byte) bool {
+	words := splitWords(cmdline)
+	return strings.HasPrefix(filepath.Base(words[0]), "baton") && slices.Contains(words[1:], "run")
+}
+
+// splitWords splits the content of /proc/PID/cmdline or /proc/PID/environ.
+func splitWords(content []byte) []string {
+	return strings.Split(strings.TrimRight(string(content), "\x00"), "\x00")
+}
+
+// clusterOfAgent returns the cluster that an agent's arguments and environment select.
+func clusterOfAgent(args, environment []string, workDir string) Cluster {
+	file, name := lastValue(args, "--config"), cmp.Or(lastValue(args, "--cluster"), lastValue(environment, ClusterEnv))
+	switch {
+	case file == "" && name != "":
+		if c, ok := listFiles().Find(name); ok {
+			return c
+		}
+		return Cluster{Name: name, File: FileOf(name)}
+	case file == "":
+		file = DefaultFile()
+	case !filepath.IsAbs(file):
+		file = filepath.Join(workDir, file)
+	}
+	c := Cluster{Name: config.ReadClusterName(file), File: filepath.Clean(file)}
+	if dir := filepath.Base(filepath.Dir(file)); c.Name == "" && c.File == FileOf(dir) {
+		c.Name = dir // the file was deleted while the agent was running
+	}
+	return c
+}
+
+// lastValue returns the last value of a flag or variable, written as NAME=VALUE or as two words.
+func lastValue(words []string, name string) (value string) {
+	for i, word := range words {
+		if rest, ok := strings.CutPrefix(word, name+"="); ok {
+			value = rest
+		} else if word == name && i+1 < len(words) {
+			value = words[i+1]
+		}
+	}
+	return value
+}

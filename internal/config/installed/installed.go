@@ -1,0 +1,135 @@
+// Package installed finds the clusters of this host, and names their configuration files and
+// systemd units.
+//
+// The default cluster has /etc/baton/baton.yaml and baton.service. Every other cluster has
+// /etc/baton/NAME/baton.yaml and baton@NAME.service. A cluster whose file is in another place is
+// found only while its agent is running.
+package installed
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/baton-db/baton/internal/config"
+)
+
+const (
+	// ClusterEnv is the environment variable that selects a cluster, like the flag --cluster.
+	ClusterEnv = "BATON_CLUSTER"
+	// FileName is the name of a configuration file.
+	FileName = "baton.yaml"
+	// DefaultUnit is the systemd unit that runs the agent of the default cluster.
+	DefaultUnit = "baton.service"
+)
+
+// DefaultFile returns the configuration file of the default cluster. Tests move it, and the other
+// clusters' files with it, by setting BATON_CONFIG_DIR.
+func DefaultFile() string {
+	return filepath.Join(cmp.Or(os.Getenv("BATON_CONFIG_DIR"), "/etc/baton"), FileName)
+}
+
+// FileOf returns the configuration file of a cluster that is not the default cluster.
+func FileOf(name string) string { return filepath.Join(filepath.Dir(DefaultFile()), name, FileName) }
+
+// UnitOf returns the systemd unit of a cluster that is not the default cluster.
+func UnitOf(name string) string { return "baton@" + name + ".service" }
+
+// Cluster is a cluster that has a node on this host.
+type Cluster struct {
+	Name string // empty if the file cannot be read and its path does not show the name
+	File string
+	PID  int // the agent's process; 0 if no agent is running or this user cannot see it
+}
+
+// Unit returns the systemd unit that the package provides for the cluster's file.
+func (c Cluster) Unit() string {
+	if c.File == FileOf(c.Name) {
+		return UnitOf(c.Name)
+	}
+	return DefaultUnit
+}
+
+// Clusters is a list of clusters with different names.
+type Clusters []Cluster
+
+// Find returns the cluster with the given name.
+func (all Clusters) Find(name string) (Cluster, bool) {
+	i := slices.IndexFunc(all, func(c Cluster) bool { return c.Name == name })
+	if i < 0 {
+		return Cluster{}, false
+	}
+	return all[i], true
+}
+
+// Without returns all clusters except the one with the given name.
+func (all Clusters) Without(name string) Clusters {
+	return slices.DeleteFunc(slices.Clone(all), func(c Cluster) bool { return c.Name == name })
+}
+
+// Configs returns the configurations of the clusters. It omits invalid files and nodes that were
+// removed from their cluster, because no agent can start with them.
+func (all Clusters) Configs() (configs []*config.Config) {
+	for _, c := range all {
+		if cfg, _ := config.Load(c.File); cfg != nil && !IsRemoved(cfg) {
+			configs = append(configs, cfg)
+		}
+	}
+	return configs
+}
+
+// IsRemoved reports whether `baton node remove` has removed the node from its cluster.
+func IsRemoved(c *config.Config) bool {
+	_, err := os.Stat(filepath.Join(c.StateDir(), "removed.json"))
+	return err == nil
+}
+
+// List returns the clusters of this host, beginning with the default cluster. If several files name
+// one cluster, the file of its running agent counts.
+func List() Clusters { return merge(listFiles(), findAgents()) }
+
+func listFiles() (all Clusters) {
+	if _, err := os.Stat(DefaultFile()); err == nil {
+		all = append(all, Cluster{Name: config.ReadClusterName(DefaultFile()), File: DefaultFile()})
+	}
+	root := filepath.Dir(DefaultFile())
+	entries, _ := os.ReadDir(root) // without the directory, no cluster is installed
+	for _, entry := range entries {
+		if _, listed := all.Find(entry.Name()); !listed && IsClusterDir(filepath.Join(root, entry.Name())) {
+			all = append(all, Cluster{Name: entry.Name(), File: FileOf(entry.Name())})
+		}
+	}
+	return all
+}
+
+// IsClusterDir reports whether dir has the configuration of the cluster that it is named after. A
+// backup of a configuration in a directory with another name does not count.
+func IsClusterDir(dir string) bool {
+	file, name := filepath.Join(dir, FileName), filepath.Base(dir)
+	if _, err := os.Stat(file); err != nil && !errors.Is(err, fs.ErrPermission) || !config.IsClusterName(name) {
+		return false
+	}
+	inFile := config.ReadClusterName(file)
+	return inFile == name || inFile == "" && !slices.Contains(ReservedNames, name)
+}
+
+// ReservedNames lists the subdirectories of the default cluster, which no other cluster can use.
+var ReservedNames = []string{"tls", "hooks"}
+
+// merge adds the running agents to the clusters that have files.
+func merge(all, agents Clusters) Clusters {
+	for _, agent := range agents {
+		i := slices.IndexFunc(all, func(c Cluster) bool { return c.File == agent.File })
+		if i >= 0 {
+			all[i].PID = agent.PID
+		} else if i = slices.IndexFunc(all, func(c Cluster) bool { return c.Name == agent.Name }); i < 0 {
+			all = append(all, agent)
+		} else if all[i].PID == 0 {
+			all[i] = agent
+		}
+	}
+	return all
+}
