@@ -61,16 +61,25 @@ func (l *loader) validateHAProxy(block string, endpoint Endpoint) {
 // validateNodePairs validates NODE=NAME entries such as db1=mysql1. Each node must be a data node,
 // and nodes and names must be unique.
 func (l *loader) validateNodePairs(block string, words []string, noun, example string, validateName valueValidator) {
-	names, nodes := map[string]int{}, map[string]int{}
+	names := map[string]int{}
+	l.validateNodeValues(block, words, noun, example, func(path, name string) {
+		l.applyValidator(path, name, validateName)
+		l.requireUnique(names, path, name, fmt.Sprintf("use a different %s for each node", noun))
+	})
+}
+
+// validateNodeValues validates NODE=VALUE entries. Each node must be a data node and may appear
+// only once.
+func (l *loader) validateNodeValues(block string, words []string, noun, example string, validateValue func(path, value string)) {
+	nodes := map[string]int{}
 	for i, s := range words {
 		path := entryPath(block, i, "")
-		node, name, ok := strings.Cut(s, "=")
-		if !ok || name == "" {
+		node, value, ok := strings.Cut(s, "=")
+		if !ok || value == "" {
 			l.reportError(path, fmt.Sprintf("%q does not specify both a node and a %s", s, noun), "use a value such as "+example)
 			continue
 		}
-		l.applyValidator(path, name, validateName)
-		l.requireUnique(names, path, name, fmt.Sprintf("use a different %s for each node", noun))
+		validateValue(path, value)
 		l.requireUnique(nodes, path, node, "list each node only once")
 		if n, ok := l.cfg.NodeByName(cluster.NodeName(node)); !ok || n.Role != cluster.DataRole {
 			l.reportError(path, fmt.Sprintf("%q is not a data node", node), "use "+joinWithOr(l.cfg.dataNodeNames()))

@@ -45,7 +45,11 @@ func openMySQLRouter(o openParams) (endpoint.Endpoint, error) {
 
 func openNginx(o openParams) (endpoint.Endpoint, error) {
 	n := o.Nginx
-	return nginx.Open(o.Name, nginx.Options{File: n.File, Upstream: n.Upstream, Port: n.Port, PIDFile: n.PIDFile,
+	parameters := nginx.ServerParameters{Backup: n.Backup, Weights: n.NodeWeights()}
+	if n.HasFailureLimit() {
+		parameters.FailureLimit = &nginx.FailureLimit{MaxFails: n.MaxFails, Timeout: n.FailTimeout}
+	}
+	return nginx.Open(o.Name, nginx.Options{File: n.File, Upstream: n.Upstream, Parameters: parameters, Port: n.Port, PIDFile: n.PIDFile,
 		CheckCommand: n.CheckCommand(), ReloadCommand: n.Reload, ProbeAddress: n.Through, WallClock: o.wall, Timeout: o.Timeout, StateFile: o.stateFile(),
 		Cluster: o.config.Cluster, Servers: o.servers()})
 }

@@ -28,7 +28,8 @@ import (
 type Options struct {
 	File          string // the file that nginx includes
 	Upstream      string
-	Port          int      // upstream port; 0 for the port of the database server
+	Parameters    ServerParameters
+	Port          int      // upstream port; 0 for the port of each node's server
 	PIDFile       string   // PID file of nginx
 	CheckCommand  []string // the command that validates the configuration
 	ReloadCommand []string // reload command; if empty, SIGHUP is sent to the process in PIDFile
@@ -58,10 +59,9 @@ func Open(name string, o Options) (*Endpoint, error) {
 		o.WallClock = time.Now
 	}
 	e := &Endpoint{o: o, writeTime: reload.NewWriteTimeFile(o.StateFile), now: clock.Now}
-	text := fmt.Sprintf("# Baton keeps this file (endpoint %s of cluster {{.Cluster}}): a change by hand is undone.\nupstream %s {\n    server {{.Primary.HostPort}};\n}\n", name, o.Upstream)
-	file, err := template.Open(name, template.Options{File: o.File, Text: text, Mode: 0o644, UID: -1,
+	file, err := template.Open(name, template.Options{File: o.File, Text: upstreamTemplate(name, o), Mode: 0o644, UID: -1,
 		GID: -1, CheckCommand: o.CheckCommand, Load: e.reloadNginx,
-		Timeout: o.Timeout, StateFile: o.StateFile, Cluster: o.Cluster, Servers: o.Servers})
+		Timeout: o.Timeout, StateFile: o.StateFile, Cluster: o.Cluster, Servers: upstreamServers(o)})
 	if err != nil {
 		return nil, err
 	}
