@@ -8,7 +8,7 @@
 #   make install             1 min   install from source (PREFIX=/usr DESTDIR=)
 #   make uninstall           1 s     remove the installed files, but keep configuration and data
 #   make clean               1 s     remove bin/ and dist/
-#   make demo                1 min   show a failover and a switchover in a lab (FLAVOR=mysql VERBOSE=1)
+#   make demo                1 min   show a failover and a switchover in a lab (FLAVOR=mysql SERVICE=haproxy VERBOSE=1)
 #
 # Test
 #   make check PKG=./DIR     seconds lint and race tests of one package
@@ -133,6 +133,7 @@ manual:
 	rm -rf dist/manual
 	SOURCE_DATE_EPOCH=$$(scripts/version.sh time) $(GO) run ./packaging/manual dist/manual
 	cp -r docs/. dist/manual/doc
+	rm dist/manual/doc/examples/*.go
 	GO=$(GO) scripts/licenses.sh >dist/manual/doc/third-party-licenses
 	gzip -9n dist/manual/doc/third-party-licenses
 	find dist/manual -exec touch -d @$$(scripts/version.sh time) {} +
@@ -174,9 +175,9 @@ clean:
 FLAVOR ?= mariadb
 
 demo:
-	@scripts/setup.sh demo $(FLAVOR)
+	@scripts/setup.sh demo $(FLAVOR) '$(SERVICE)'
 	@$(MAKE) --silent --no-print-directory build
-	@$(BIN) lab demo --name demo --flavor $(FLAVOR) $(if $(VERBOSE),--verbose)
+	@$(BIN) lab demo --name demo --flavor $(FLAVOR) $(if $(SERVICE),--service $(SERVICE)) $(if $(VERBOSE),--verbose)
 
 # --- Test ----------------------------------------------------------------------------------------
 

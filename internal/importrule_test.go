@@ -65,7 +65,7 @@ var importRules = map[string][]string{
 	"client":        nil,
 	"packaging":     {"config", "cli", "test/lab/labcli"},
 
-	"test":            slices.Concat(lowerLayers, []string{"agent/executor", "api", "ops"}),
+	"test":            slices.Concat(lowerLayers, []string{"agent/executor", "api", "ops", "docs/examples"}),
 	"test/client":     {"client", "test/lab"},
 	"test/lab/labcli": {"core", "config", "cli", "test/lab", "test/scenario"},
 }

@@ -9,6 +9,7 @@
 #
 #   scripts/setup.sh build | test | test-system | test-browser
 #   scripts/setup.sh demo | bench | bench-clients | bench-service [mariadb | mysql]
+#   scripts/setup.sh demo mariadb haproxy     also install the program of a service demo
 #   scripts/setup.sh mysql     only unpack MySQL
 #
 # "test" also succeeds without root. It then lists what is missing, and those tests are skipped.
@@ -17,6 +18,7 @@ cd "$(dirname "$0")/.."
 
 target=${1:-demo}
 flavor=${2:-mariadb}
+demo_service=${3:-}
 problems=()
 
 add_problem() { problems+=("$1"); }
@@ -83,6 +85,7 @@ requirements() {
 		echo named:bind9 knotd:knot unbound:unbound sqlite3:sqlite3
 		echo pdns_server:pdns-server /usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql:pdns-backend-sqlite3
 		echo haproxy:haproxy nginx:nginx /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
+		echo curl:curl /usr/bin/python3:python3 # for the service examples
 		echo prometheus:prometheus promtool:prometheus
 		echo rpm:rpm
 		echo sysbench:sysbench pt-table-checksum:percona-toolkit
@@ -90,6 +93,7 @@ requirements() {
 		echo mmdebstrap:mmdebstrap nsenter:util-linux
 		echo ansible-playbook:ansible-core ssh:openssh-client
 		;;
+	demo) [[ -z $demo_service ]] || echo haproxy:haproxy ;;
 	test-browser) echo chromium:chromium node:nodejs npm:npm ;;
 	bench) echo keepalived:keepalived sysbench:sysbench ;;
 	bench-service) echo haproxy:haproxy keepalived:keepalived ;;
@@ -346,7 +350,7 @@ clean_up() {
 trap clean_up EXIT
 
 case $target in
-build | demo | test | test-system | test-browser | bench | bench-clients) ;;
+build | demo | test | test-system | test-browser | bench | bench-clients | bench-service) ;;
 mysql)
 	flavor=mysql
 	unpack_mysql
@@ -354,7 +358,7 @@ mysql)
 	exit
 	;;
 *)
-	echo "setup: unknown target $target; use build, demo, test, test-system, test-browser, bench, bench-clients or mysql" >&2
+	echo "setup: unknown target $target; use build, demo, test, test-system, test-browser, bench, bench-clients, bench-service or mysql" >&2
 	exit 2
 	;;
 esac
@@ -362,6 +366,13 @@ case $flavor in
 mariadb | mysql) ;;
 *)
 	echo "setup: unknown flavor $flavor; use mariadb or mysql" >&2
+	exit 2
+	;;
+esac
+case $demo_service in
+'' | haproxy) ;;
+*)
+	echo "setup: there is no demo of the service $demo_service; use SERVICE=haproxy, or omit SERVICE for the database demo" >&2
 	exit 2
 	;;
 esac

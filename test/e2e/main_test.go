@@ -71,6 +71,12 @@ func runTests(m *testing.M) int {
 // therefore balanced, so that such a stall causes no failover.
 func startLab(t *testing.T, o lab.Options) *lab.Lab {
 	t.Helper()
+	return startLabWith(t, o, func(o lab.Options) (*lab.Lab, error) { return lab.Up(testContext(t), o, t.Output()) })
+}
+
+// startLabWith is like startLab, but calls up to create the lab.
+func startLabWith(t *testing.T, o lab.Options, up func(lab.Options) (*lab.Lab, error)) *lab.Lab {
+	t.Helper()
 	skipUnlessLabAvailable(t, o.Flavor)
 	if o.Profile == "" {
 		o.Profile = string(config.BalancedProfile)
@@ -81,7 +87,7 @@ func startLab(t *testing.T, o lab.Options) *lab.Lab {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	o.Name, o.Dir, o.Binary = fmt.Sprintf("x%dn%d", os.Getpid(), testEnv.dedicatedLabCount.Add(1)%100), filepath.Join(dir, "lab"), testEnv.binary
-	l, err := lab.Up(testContext(t), o, t.Output())
+	l, err := up(o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -113,9 +113,13 @@ const agentRequestTimeout = 2 * time.Second
 
 // Status returns the cluster status that the node's agent reports.
 func (a *Agents) Status(ctx context.Context, node string) (api.Status, error) {
+	return queryStatus(ctx, a.ControlSocket(node), node)
+}
+
+func queryStatus(ctx context.Context, socket, node string) (api.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentRequestTimeout)
 	defer cancel()
-	c := api.NewClient(a.ControlSocket(node))
+	c := api.NewClient(socket)
 	defer c.Close()
 	st, err := c.Status(ctx)
 	if err != nil {

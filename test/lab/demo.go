@@ -41,7 +41,7 @@ func (l *Lab) runDemo(ctx context.Context, verbose bool, out io.Writer) error {
 		if err != nil {
 			return v, err
 		}
-		s, err := l.lastSwitch(ctx, v.Primary)
+		s, err := l.lastSwitch(ctx, l.ControlSocket(v.Primary))
 		if err != nil {
 			return v, err
 		}
@@ -60,15 +60,21 @@ func (l *Lab) runDemo(ctx context.Context, verbose bool, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if lost, double := failover.Lost+switchover.Lost, failover.DoubleWriters+switchover.DoubleWriters; lost > 0 || double > 0 {
+	return checkDemoWrites(failover.Lost+switchover.Lost, failover.DoubleWriters+switchover.DoubleWriters)
+}
+
+// checkDemoWrites returns an error if writes were lost or acknowledged during a split-brain.
+func checkDemoWrites(lost, double int) error {
+	if lost > 0 || double > 0 {
 		return fmt.Errorf("%d acknowledged writes were lost, and %d were acknowledged while two servers accepted writes", lost, double)
 	}
 	return nil
 }
 
-// lastSwitch returns the latest failover or switchover in the history, as seen from a node.
-func (l *Lab) lastSwitch(ctx context.Context, node string) (s timeline.Switch, err error) {
-	text, err := exec.CommandContext(ctx, l.Binary, "history", "last", "-o", "json", "--socket", l.ControlSocket(node)).CombinedOutput()
+// lastSwitch returns the latest failover or switchover in the history of the agent that
+// listens on the socket.
+func (l *Lab) lastSwitch(ctx context.Context, socket string) (s timeline.Switch, err error) {
+	text, err := exec.CommandContext(ctx, l.Binary, "history", "last", "-o", "json", "--socket", socket).CombinedOutput()
 	if err == nil {
 		err = json.Unmarshal(text, &s)
 	}

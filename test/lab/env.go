@@ -51,6 +51,23 @@ func (g labEnv) signal(name string, sig unix.Signal) error {
 	return p.Signal(sig)
 }
 
+// signalSession sends a signal to the named process and to its workers. It signals the master
+// process first, so that it cannot replace a killed worker. After SIGKILL it waits until all
+// processes have exited.
+func (g labEnv) signalSession(ctx context.Context, name string, sig unix.Signal) error {
+	all, err := process.LookupSession(g.Dir, name)
+	errs := []error{err}
+	for _, p := range all {
+		errs = append(errs, p.Signal(sig))
+	}
+	if sig == unix.SIGKILL {
+		for _, p := range all {
+			errs = append(errs, p.Wait(ctx))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // stop terminates the named process if it is running, and kills it after gracePeriod.
 func (g labEnv) stop(ctx context.Context, name string, gracePeriod time.Duration) error {
 	p, _ := process.Lookup(g.Dir, name)

@@ -123,20 +123,11 @@ func (s *Service) processes(node string) ([]process.Process, error) {
 	return process.LookupSession(s.Dir, serverProcessName(node))
 }
 
-// sendSignal signals the master process first, so that it cannot replace a killed worker. After
-// SIGKILL it waits until all processes have exited.
 func (s *Service) sendSignal(ctx context.Context, node string, sig unix.Signal) error {
-	all, err := s.processes(node)
-	errs := []error{err}
-	for _, p := range all {
-		errs = append(errs, p.Signal(sig))
+	if _, err := s.runningProcess(serverProcessName(node)); err != nil {
+		return err
 	}
-	if sig == unix.SIGKILL {
-		for _, p := range all {
-			errs = append(errs, p.Wait(ctx))
-		}
-	}
-	return errors.Join(errs...)
+	return s.signalSession(ctx, serverProcessName(node), sig)
 }
 
 // Reload makes the service on a node read its configuration again, as `systemctl reload` does, and

@@ -189,24 +189,6 @@ func benchFaults(e *cli.Env, ctx context.Context, o lab.Options, faults []lab.Fa
 	return errors.Join(flushTable(e, w, below), failed)
 }
 
-func newDemoCommand(e *cli.Env, o *lab.Options) *cobra.Command {
-	var verbose bool
-	cmd := &cobra.Command{
-		Use: "demo", Short: "Demonstrate a failover and a switchover in a temporary lab",
-		Long: `Creates a temporary lab and kills the primary's server while clients write. After the
-failover, it runs a switchover back to the first node. For both, it shows the reason, the
-outage and whether data was lost, as recorded by Baton and as observed by the clients.`,
-		Example: "  baton lab demo\n  baton lab demo --verbose\n  baton lab demo --flavor mysql",
-		Args:    cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return lab.Demo(cmd.Context(), *o, verbose, e.Out)
-		},
-	}
-	addFlavorFlag(cmd, o)
-	cmd.Flags().BoolVar(&verbose, "verbose", false, "also show the steps of every node")
-	return cmd
-}
-
 // newServerCommand returns the hidden command that a lab's agents use in place of a service
 // manager.
 func newServerCommand(o *lab.Options) *cobra.Command {
