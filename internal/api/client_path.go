@@ -138,10 +138,8 @@ func idleClientPhases(clientPath ClientPath, b OutageEstimate, past []timeline.S
 	phase := OutagePhase{Name: "idle connections to a lost host"}
 	switch measured := phaseFromHistory(phase.Name, tickleDuration, past, ""); {
 	case !clientPath.Tickle:
-		phase.Source = "connections.tickle is off: the client waits for its own keepalive or its next statement"
-		if b.Service {
-			phase.Source = "connections.tickle is off: the client waits for its own keepalive or its next request"
-		}
+		phase.Source = "connections.tickle is off: the client waits for its own keepalive or its next " +
+			cluster.TermsFor(b.Service).Pick("statement", "request")
 	case measured.Duration == nil:
 		phase.Source = "clients are notified (connections.tickle); the history has no such switch"
 	default:

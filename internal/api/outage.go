@@ -298,12 +298,8 @@ func switchoverScenario(set cluster.Settings, t DurationEstimate, past []timelin
 	reaching := func(name string, milestones ...string) OutagePhase {
 		return phaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switchovers")
 	}
-	drain := "drain (clients can write until the old primary refuses writes)"
-	if set.Service {
-		drain = "pause the clients"
-	}
 	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, applicablePhases(set, []OutagePhase{
-		reaching(drain, timeline.MilestoneDrained),
+		reaching(set.Terms().Pick("drain (clients can write until the old primary refuses writes)", "pause the clients"), timeline.MilestoneDrained),
 		reaching(set.Terms().Text("choose the new primary"), timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
 		backlogPhase(t, ""),
 		reaching("promotion", timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),

@@ -166,15 +166,12 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 		line("request", requestText(q))
 	}
 	if l := st.LastSwitch; l != nil {
-		line("last switch", Printable(lastPrimaryChangeText(*l, st.Service)))
+		line("last switch", Printable(lastPrimaryChangeText(*l, st.Terms())))
 	}
 }
 
-func lastPrimaryChangeText(l api.SwitchSummary, service bool) string {
-	outage := timeline.FormatDuration(l.Took.Duration()) + " without writes"
-	if service {
-		outage = timeline.FormatDuration(l.Took.Duration()) + " without service"
-	}
+func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.Terms) string {
+	outage := timeline.FormatDuration(l.Took.Duration()) + terms.Pick(" without writes", " without service")
 	if l.Ongoing {
 		return fmt.Sprintf("%s from %s since %s, %s so far (%s); baton history %d", l.Kind, l.From,
 			timeline.FormatTimestamp(l.At), outage, l.Reason, l.Epoch)
@@ -375,11 +372,8 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 			func(o api.NodeStatus) bool {
 				return o.Mode == cluster.ModeActive && o.RuntimeRole != api.RoleUnreachable
 			}) {
-			text := "its agent is in observe mode (mode: observe): the node is never promoted"
-			if !st.Service {
-				text += ", and its acknowledgements do not count"
-			}
-			add("", text)
+			add("", "its agent is in observe mode (mode: observe): the node is never promoted"+
+				st.Terms().Pick(", and its acknowledgements do not count", ""))
 		}
 		for _, lack := range r.MissingPrerequisites {
 			add("prevents active mode: ", lack)

@@ -151,10 +151,8 @@ func (h *handler) checkPrimary() checkResult {
 	switch {
 	case obs.NotPrimary != "":
 		return failedCheck(obs.NotPrimary)
-	case !s.GateOpen && obs.Service:
-		return failedCheck("the gate is not open")
 	case !s.GateOpen:
-		return failedCheck("the gate is not open for clients that write")
+		return failedCheck(cluster.TermsFor(obs.Service).Pick("the gate is not open for clients that write", "the gate is not open"))
 	case now >= s.Until || s.Epoch != obs.Epoch:
 		return failedCheck("the lease has expired")
 	}

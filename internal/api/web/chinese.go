@@ -71,7 +71,7 @@ var chineseTexts = map[string]string{
 	"Clients wait during the switchover, and no writes are lost.": "客户端在此期间等待，不会丢失数据。",
 	"Estimated duration: %s.":                                     "预计耗时 %s。",
 	"Its clients are disconnected, even if it is healthy.":        "无论它是否仍在工作，其客户端都会被断开。",
-	"It would wait for":                                           "需要等待", "New primary": "新主库", "Reason": "原因", "for the audit log": "写入审计日志",
+	"It would wait for":                                           "需要等待", "New primary": "新主库", "Reason": "原因", "for the audit log": "记入审计日志",
 	"Baton takes no automatic action: if the primary fails, there is no failover until the pause ends.": "不再自动做任何事：如果主库故障，在暂停结束前没有节点接管。",
 	"The node is not promoted, and its conditions raise no alerts.":                                     "它不会被提升，其上的异常也不会告警。",
 	"Throttle writes until the candidate has caught up":                                                 "降低写入速度，直到候选节点追上",
