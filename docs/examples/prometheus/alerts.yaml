@@ -8,8 +8,8 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: Cluster {{ $labels.cluster }} has no writable primary
-          description: None of the nodes that Prometheus can scrape is the primary. Run `baton explain` on any node to see the reason.
+          summary: Cluster {{ $labels.cluster }} has no writable primary or active node
+          description: None of the nodes that Prometheus can scrape serves clients. Run `baton explain` on any node to see the reason.
 
       - alert: BatonTwoPrimaries
         expr: sum by (cluster) (baton_primary) > 1
@@ -80,7 +80,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Automatic failover is paused in {{ $labels.cluster }}
-          description: The pause has lasted an hour. No replica is promoted if the primary fails. Run `baton resume` to end the pause.
+          description: The pause has lasted an hour. No node takes over after a failure. Run `baton resume` to end the pause.
 
       # All nodes must agree, because an isolated node also reports not-possible. A pause has its own alert.
       - alert: BatonFailoverNotPossible
@@ -92,7 +92,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No failover is possible in {{ $labels.cluster }}
-          description: No node would take over if the primary's host failed now. Run `baton status` to see the reason.
+          description: No node would take over if the host that serves clients failed now. Run `baton status` to see the reason.
           runbook_url: https://github.com/baton-db/baton/blob/main/docs/readiness.md#reasons
 
       # Asynchronous replication is a choice in the configuration, so it raises no alert.

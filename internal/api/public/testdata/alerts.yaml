@@ -59,8 +59,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: shop, severity: critical}
             exp_annotations:
-              summary: Cluster shop has no writable primary
-              description: None of the nodes that Prometheus can scrape is the primary. Run `baton explain` on any node to see the reason.
+              summary: Cluster shop has no writable primary or active node
+              description: None of the nodes that Prometheus can scrape serves clients. Run `baton explain` on any node to see the reason.
       - eval_time: 1m
         alertname: BatonStoreSilent
         exp_alerts:
@@ -90,7 +90,7 @@ tests:
           - exp_labels: {cluster: shop, severity: warning}
             exp_annotations:
               summary: Automatic failover is paused in shop
-              description: The pause has lasted an hour. No replica is promoted if the primary fails. Run `baton resume` to end the pause.
+              description: The pause has lasted an hour. No node takes over after a failure. Run `baton resume` to end the pause.
 
   - name: Cluster shop has two primaries and several conditions; the condition of a node in maintenance mode raises no alert.
     interval: 15s
@@ -189,7 +189,7 @@ tests:
           - exp_labels: {cluster: shop, severity: critical}
             exp_annotations:
               summary: No failover is possible in shop
-              description: No node would take over if the primary's host failed now. Run `baton status` to see the reason.
+              description: No node would take over if the host that serves clients failed now. Run `baton status` to see the reason.
               runbook_url: https://github.com/baton-db/baton/blob/main/docs/readiness.md#reasons
 
   - name: Replication lag puts a failover at risk in cluster shop. Asynchronous replication in bank raises no alert.
