@@ -20,6 +20,7 @@ import (
 func newImportCommand(e *Env) *cobra.Command {
 	var n initFlags
 	var from, out string
+	var instances []string
 	cmd := &cobra.Command{
 		Use:   "import FILE...",
 		Short: "Convert the configuration of another failover manager",
@@ -31,6 +32,10 @@ Pass all files of one cluster: app1.cnf with masterha_default.cnf,
 config.toml with the files in cluster.d, the keepalived.conf of every host, and the
 files of all tools that work together.
 
+With --service it converts a keepalived pair that protects a service such as HAProxy or
+nginx: each tracked script becomes a health check. Run it on one of the hosts, so that it
+can read the scripts and report those that restart the service or stop keepalived.
+
 Values that no file provides are listed and marked FILL-IN. Supply them with flags,
 which are the same as in ` + "`baton init`" + ` and override the files.
 
@@ -39,20 +44,31 @@ directory that only their owner can read; without it they are not written.
 docs/migration.md describes the next steps.`,
 		Example: `  baton import /etc/mha/app1.cnf /etc/masterha_default.cnf --out shop.yaml
   baton import orchestrator.conf.json keepalived.conf --cluster shop \
-    --data db1=10.77.0.11 --data db2=10.77.0.12 --witness w1=10.77.0.20`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
+    --data db1=10.77.0.11 --data db2=10.77.0.12 --witness w1=10.77.0.20
+  baton import lb1.conf lb2.conf --service 80,443 --cluster edge \
+    --data lb1=10.0.0.21 --data lb2=10.0.0.22 --witness db1=10.0.0.11`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, files []string) error {
+			// In `import --service keepalived.conf`, the flag has consumed the file instead of ports.
+			lacksPorts := len(n.service.ports) == 1 && isRegularFile(n.service.ports[0])
+			if lacksPorts {
+				files, n.service.ports = append(n.service.ports, files...), nil
+			}
+			if len(files) == 0 {
 				return UsageErrorf("%s needs the files of the other tool, such as /etc/orchestrator.conf.json", cmd.CommandPath())
 			}
-			return nil
-		},
-		RunE: func(_ *cobra.Command, args []string) error {
 			o, err := n.options()
 			if err != nil {
 				return err
 			}
+			if lacksPorts {
+				o.Service = &config.Service{}
+			}
+			if o.Service == nil && len(instances) > 0 {
+				return UsageErrorf("--vrrp-instance applies only to a service: add its ports, such as --service 80,443")
+			}
 			o.ServerUnit = n.unit
-			result, err := importer.Read(importer.Options{FlagValues: o, ServerUnitOf: defaultServerUnit, From: from, Files: args})
+			result, err := importer.Read(importer.Options{FlagValues: o, ServerUnitOf: defaultServerUnit, From: from, Files: files, Instances: instances})
 			if err != nil {
 				return UsageErrorf("%w", err)
 			}
@@ -66,8 +82,18 @@ docs/migration.md describes the next steps.`,
 	cmd.Flags().StringVar(&n.profile, "profile", string(config.BalancedProfile), "timing profile: fast, balanced or wan")
 	cmd.Flags().StringVar(&n.mode, "mode", string(cluster.ModeObserve), "active, or observe to monitor without acting")
 	cmd.Flags().StringVar(&n.flavor, "flavor", "", "`flavor` of the servers: mariadb or mysql")
+	cmd.Flags().StringSliceVar(&instances, "vrrp-instance", nil,
+		"with --service: the `names` of the keepalived instances whose VIPs belong to this cluster (default: all)")
 	n.registerFlags(cmd)
+	for _, name := range []string{"flavor", "server-socket", "server-unit"} {
+		cmd.MarkFlagsMutuallyExclusive("service", name)
+	}
 	return cmd
+}
+
+func isRegularFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
 }
 
 // printImport outputs the converted configuration and the import report. If out is set, the
@@ -93,7 +119,8 @@ func (e *Env) printImport(result importer.Result, out string) error {
 			Configuration string             `json:"configuration,omitempty"`
 			Settings      []importer.Setting `json:"settings"`
 			Missing       config.Findings    `json:"missing"`
-		}{Files: files, Settings: result.Settings, Missing: missing}
+			Hints         []string           `json:"hints,omitempty"`
+		}{Files: files, Settings: result.Settings, Missing: missing, Hints: result.Hints}
 		if out == "" {
 			document.Configuration = string(result.Text)
 		}
@@ -111,6 +138,11 @@ func (e *Env) printImport(result importer.Result, out string) error {
 		}
 	}
 
+	if !e.JSON() {
+		for _, hint := range result.Hints {
+			fmt.Fprintf(e.Err, "\nHint: %s.\n", Printable(hint))
+		}
+	}
 	if len(missing) == 0 {
 		return nil
 	}

@@ -31,6 +31,9 @@ type draft struct {
 	settings             []Setting
 	neverPromotePatterns []*regexp.Regexp // patterns of the hosts that must never be promoted
 	sitePattern          *regexp.Regexp   // extracts the site from a host name
+	service              *serviceDraft    // nil for a database cluster
+	questions            config.Findings  // what the operator must decide before the configuration can be used
+	hints                []string
 }
 
 // node is a cluster node as described by the imported files and the operator's flags.
@@ -49,23 +52,28 @@ type address struct {
 	ip     netip.Addr
 	device string
 	mac    string
+	// replacedDevice is an interface that an earlier file named instead of device.
+	replacedDevice string
 }
 
 // hook is a script of the old tool that Baton runs as a hook.
 type hook struct {
 	name          string
 	sourceSetting string // name of the imported setting
-	args          []string
-	phaseEntry    string // the before: or after: entry, in YAML syntax
-	runsOn        string
-	timeout       time.Duration
-	veto          bool
+	// origin identifies a keepalived script and its block, so that the files of several hosts
+	// result in one hook.
+	origin     string
+	args       []string
+	phaseEntry string // the before: or after: entry, in YAML syntax
+	runsOn     string
+	timeout    time.Duration
+	veto       bool
 	// disabledReason is why the hook is written only as a comment. It is empty for an active hook.
 	disabledReason string
 }
 
 func newDraft(o Options) *draft {
-	return &draft{flagValues: o.FlagValues, serverUnitOf: o.ServerUnitOf, keys: map[string]string{}, lists: map[string][]string{},
+	return &draft{service: newServiceDraft(o), flagValues: o.FlagValues, serverUnitOf: o.ServerUnitOf, keys: map[string]string{}, lists: map[string][]string{},
 		secrets: map[string]config.Secret{}}
 }
 
@@ -168,11 +176,14 @@ func (d *draft) addMailTarget(server, from string, to []string) {
 	if _, port := splitPort(server); port == 0 {
 		server += ":25"
 	}
-	quoted := make([]string, len(to))
-	for i, t := range to {
-		quoted[i] = generate.Quote(t)
+	d.addListEntry("notify.targets", fmt.Sprintf(
+		"{name: mail, kind: mail, server: %s, security: none, from: %s, to: %s}",
+		generate.Quote(server), generate.Quote(cmp.Or(from, "baton@localhost")), quoteList(to)))
+}
+
+// addListEntry adds an entry to a YAML list, unless the file of another host has already added it.
+func (d *draft) addListEntry(list, entry string) {
+	if !slices.Contains(d.lists[list], entry) {
+		d.lists[list] = append(d.lists[list], entry)
 	}
-	d.lists["notify.targets"] = append(d.lists["notify.targets"], fmt.Sprintf(
-		"{name: mail, kind: mail, server: %s, security: none, from: %s, to: [%s]}",
-		generate.Quote(server), generate.Quote(cmp.Or(from, "baton@localhost")), strings.Join(quoted, ", ")))
 }

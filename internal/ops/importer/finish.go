@@ -29,7 +29,7 @@ func (d *draft) buildResult(files []string) Result {
 	d.disableAddressScripts()
 	d.adoptReplicationAccount()
 
-	missing := d.missingSettings()
+	missing := append(d.missingSettings(), d.questions...)
 	text := d.renderConfig(files)
 	_, found := config.Parse("", text)
 	for _, f := range found.Errors() {
@@ -38,7 +38,7 @@ func (d *draft) buildResult(files []string) Result {
 			missing = append(missing, f)
 		}
 	}
-	return Result{Text: text, Settings: d.settings, Missing: missing, Secrets: d.secrets}
+	return Result{Text: text, Settings: d.settings, Missing: missing, Secrets: d.secrets, Hints: d.hints}
 }
 
 // mergeNode merges a node from the operator's flags with the data that the imported files contain
@@ -74,7 +74,7 @@ func deriveName(text string) string {
 	return name
 }
 
-// assignNodeNames names every unnamed node after its host, or otherwise db1, db2 and so on.
+// assignNodeNames names every unnamed node after its host, or otherwise with a number, such as db1.
 func (d *draft) assignNodeNames() {
 	taken := func(name string) bool {
 		return slices.ContainsFunc(d.nodes, func(n *node) bool { return n.name == name })
@@ -84,7 +84,7 @@ func (d *draft) assignNodeNames() {
 			n.name = name
 		}
 		for next := i + 1; n.name == ""; next++ {
-			if name := fmt.Sprintf("db%d", next); !taken(name) {
+			if name := fmt.Sprintf("%s%d", d.wording().nodePrefix, next); !taken(name) {
 				n.name, d.generatedNames = name, true
 			}
 		}
@@ -129,6 +129,9 @@ func (d *draft) addAddress(a address) {
 	case i < 0:
 		d.addresses = append(d.addresses, a)
 	case a.device != "":
+		if d.addresses[i].device != a.device {
+			d.addresses[i].replacedDevice = d.addresses[i].device
+		}
 		d.addresses[i].device = a.device
 	}
 }
@@ -151,7 +154,7 @@ func (d *draft) missingSettings() config.Findings {
 		found = append(found, config.Finding{Key: key, Problem: what, Remedy: hint, Severity: config.Error})
 	}
 	if d.clusterName() == "" {
-		add("cluster", "no file names the cluster", "give it a name, such as --cluster shop")
+		add("cluster", "no file names the cluster", "give it a name, such as --cluster "+d.wording().clusterExample)
 	}
 
 	voters := 0
@@ -165,10 +168,9 @@ func (d *draft) missingSettings() config.Findings {
 	data := slices.ContainsFunc(d.nodes, func(n *node) bool { return n.role != cluster.WitnessRole })
 	switch {
 	case !data:
-		add("nodes", "no file names the servers", "specify each one, such as --data db1=10.77.0.11")
+		add("nodes", "no file names the servers", "specify each one, such as --data "+d.wording().nodePrefix+"1=10.77.0.11")
 	case voters < 3:
-		add("nodes", fmt.Sprintf("%d hosts have no quorum if one fails", voters),
-			"add a third: --data NAME=ADDRESS, or --witness NAME=ADDRESS for a host without a database server, such as the old manager's host")
+		add("nodes", fmt.Sprintf("%d hosts have no quorum if one fails", voters), d.wording().quorumRemedy)
 	}
 	for i, a := range d.addresses {
 		if a.device == "" {
@@ -185,4 +187,17 @@ func (d *draft) clusterName() string {
 		return d.flagValues.Cluster
 	}
 	return d.cluster
+}
+
+// wording holds the texts that differ between a database cluster and a service.
+type wording struct{ nodePrefix, clusterExample, quorumRemedy string }
+
+func (d *draft) wording() wording {
+	if d.service != nil {
+		return wording{"lb", "edge", "pass --witness NAME=ADDRESS for any third host, such as a database host. " +
+			"With an external etcd, delete the " + placeholder + " node and set store.endpoints instead. " +
+			"If you have only two machines and accept a duplicate VIP during a partition, keep keepalived"}
+	}
+	return wording{"db", "shop",
+		"add a third: --data NAME=ADDRESS, or --witness NAME=ADDRESS for a host without a database server, such as the old manager's host"}
 }

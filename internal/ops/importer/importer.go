@@ -54,7 +54,8 @@ type inputFile struct {
 
 // Options holds the input files and the operator's flags.
 type Options struct {
-	// FlagValues holds the values from the operator's flags. They override the imported files.
+	// FlagValues holds the values from the operator's flags. They override the imported files. If
+	// its Service is set, the files describe a service instead of a database cluster.
 	FlagValues generate.Options
 	// ServerUnitOf returns the systemd unit for a server flavor. It is used if FlagValues has no
 	// unit.
@@ -65,6 +66,9 @@ type Options struct {
 	// Files are the paths to read. All files must describe the same cluster, but may belong to
 	// different tools.
 	Files []string
+	// Instances are the names of the keepalived instances that belong to the service. They are
+	// needed only if keepalived moves several instances independently.
+	Instances []string
 }
 
 // Result is the outcome of an import.
@@ -77,6 +81,8 @@ type Result struct {
 	Missing config.Findings
 	// Secrets are the password files to write next to the configuration, keyed by file name.
 	Secrets map[string]config.Secret
+	// Hints suggest other flags for these files.
+	Hints []string
 }
 
 // Read imports the configuration files of other failover managers.
@@ -116,6 +122,10 @@ func readFilesByTool(o Options) (map[string][]inputFile, error) {
 		if name == "" {
 			errs = append(errs, fmt.Errorf("%s: not recognized as a file of %s; if it is one, pass --from",
 				path, strings.Join(ToolNames(), ", ")))
+			continue
+		}
+		if o.FlagValues.Service != nil && name != "keepalived" {
+			errs = append(errs, fmt.Errorf("%s: %s manages databases, and --service imports only the files of keepalived", path, name))
 			continue
 		}
 		byTool[name] = append(byTool[name], f)

@@ -1,10 +1,6 @@
 package importer
 
 import (
-	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -16,170 +12,10 @@ var keepalivedBlock = regexp.MustCompile(`(?m)^\s*((vrrp_instance|vrrp_sync_grou
 
 func isKeepalived(text string) bool { return keepalivedBlock.MatchString(text) }
 
-// keepalivedStatement is a line of keepalived.conf, with the block in braces that follows it.
-type keepalivedStatement struct {
-	file  string
-	line  int
-	words []string
-	body  []keepalivedStatement
-}
-
-func (s keepalivedStatement) arguments() string { return strings.Join(s.words[1:], " ") }
-
-// keepalivedParser parses keepalived configuration files and the files that they include.
-type keepalivedParser struct {
-	variables         map[string]string     // variables defined by $NAME=VALUE lines
-	hostSpecificLines []keepalivedStatement // conditional lines that apply to only one host
-	includeDepth      int                   // how many included files are being read
-}
-
-// keepalivedToken is a word, a brace or a line break.
-type keepalivedToken struct {
-	text string
-	line int
-}
-
-var (
-	keepalivedTokenPattern      = regexp.MustCompile(`"[^"\n]*"|'[^'\n]*'|[!#][^\n]*|[{}\n]|[^\s{}"'!#]+`)
-	keepalivedVariablePattern   = regexp.MustCompile(`\$\{?(\w+)\}?`)
-	keepalivedDefinitionPattern = regexp.MustCompile(`^\s*\$(\w+)\s*=\s*(.*?)\s*$`)
-)
-
-// parseFile returns the statements of a keepalived configuration file.
-func (r *keepalivedParser) parseFile(f inputFile) ([]keepalivedStatement, error) {
-	var tokens []keepalivedToken
-	for i, line := range strings.Split(f.text, "\n") {
-		if m := keepalivedDefinitionPattern.FindStringSubmatch(line); m != nil {
-			r.variables[m[1]] = r.expandVariables(m[2])
-			continue
-		}
-		if only := strings.TrimSpace(line); strings.HasPrefix(only, "@") {
-			r.hostSpecificLines = append(r.hostSpecificLines, keepalivedStatement{file: f.path, line: i + 1, words: strings.Fields(only)})
-			continue
-		}
-		for _, word := range keepalivedTokenPattern.FindAllString(r.expandVariables(line)+"\n", -1) {
-			if !strings.ContainsAny(word[:1], "!#") {
-				tokens = append(tokens, keepalivedToken{word, i + 1})
-			}
-		}
-	}
-	rest, found, err := r.parseBlock(f, tokens, false)
-	if err == nil && len(rest) > 0 {
-		err = fmt.Errorf("%s:%d: unmatched closing brace", f.path, rest[0].line)
-	}
-	return found, err
-}
-
-func (r *keepalivedParser) expandVariables(line string) string {
-	return keepalivedVariablePattern.ReplaceAllStringFunc(line, func(text string) string {
-		if value, ok := r.variables[keepalivedVariablePattern.FindStringSubmatch(text)[1]]; ok {
-			return value
-		}
-		return text
-	})
-}
-
-// parseBlock parses statements up to the closing brace of the current block.
-func (r *keepalivedParser) parseBlock(f inputFile, tokens []keepalivedToken, inner bool) (rest []keepalivedToken, all []keepalivedStatement, err error) {
-	var current keepalivedStatement
-	endStatement := func() error {
-		if len(current.words) == 0 {
-			return nil
-		}
-		s := current
-		current = keepalivedStatement{}
-		if strings.HasPrefix(s.words[0], "include") && len(s.words) > 1 {
-			included, err := r.readIncludes(f, s)
-			all = append(all, included...)
-			return err
-		}
-		all = append(all, s)
-		return nil
-	}
-
-	for len(tokens) > 0 {
-		t := tokens[0]
-		tokens = tokens[1:]
-		switch t.text {
-		case "\n":
-			if next := slices.IndexFunc(tokens, func(t keepalivedToken) bool { return t.text != "\n" }); next >= 0 &&
-				tokens[next].text == "{" && len(current.words) > 0 {
-				continue // the opening brace of this statement is on a later line
-			}
-			if err := endStatement(); err != nil {
-				return nil, nil, err
-			}
-		case "{":
-			if len(current.words) == 0 {
-				return nil, nil, fmt.Errorf("%s:%d: an opening brace has no keyword before it", f.path, t.line)
-			}
-			tokens, current.body, err = r.parseBlock(f, tokens, true)
-			if err != nil {
-				return nil, nil, err
-			}
-			if err := endStatement(); err != nil {
-				return nil, nil, err
-			}
-		case "}":
-			if err := endStatement(); err != nil || inner {
-				return tokens, all, err
-			}
-			return append([]keepalivedToken{t}, tokens...), all, nil
-		default:
-			if len(current.words) == 0 {
-				current.file, current.line = f.path, t.line
-			}
-			current.words = append(current.words, unquote(t.text))
-		}
-	}
-	if inner {
-		return nil, nil, fmt.Errorf("%s: a block that begins with { is not closed", f.path)
-	}
-	return nil, all, endStatement()
-}
-
-// maxIncludeDepth is the nesting depth above which the files are assumed to include each other.
-const maxIncludeDepth = 100
-
-// readIncludes reads the files that an include pattern matches. A relative pattern is resolved from
-// the directory of the including file.
-func (r *keepalivedParser) readIncludes(f inputFile, s keepalivedStatement) ([]keepalivedStatement, error) {
-	pattern := s.arguments()
-	if !filepath.IsAbs(pattern) {
-		pattern = filepath.Join(filepath.Dir(f.path), pattern)
-	}
-	paths, err := filepath.Glob(pattern)
-	if err == nil && len(paths) == 0 && !strings.ContainsAny(pattern, "*?[") {
-		err = errors.New("there is no such file")
-	}
-	r.includeDepth++
-	defer func() { r.includeDepth-- }()
-	if r.includeDepth > maxIncludeDepth {
-		err = errors.New("the files include each other")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s:%d: include %s: %w", s.file, s.line, pattern, err)
-	}
-
-	var all []keepalivedStatement
-	for _, path := range paths {
-		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			continue
-		}
-		included, err := readInputFile(path)
-		if err != nil {
-			return nil, fmt.Errorf("%s:%d: include: %w", s.file, s.line, err)
-		}
-		found, err := r.parseFile(included)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, found...)
-	}
-	return all, nil
-}
-
 func readKeepalived(d *draft, files []inputFile) error {
+	if d.service != nil {
+		return readKeepalivedService(d, files)
+	}
 	r := &keepalivedParser{variables: map[string]string{}}
 	for _, f := range files {
 		found, err := r.parseFile(f)
@@ -189,6 +25,7 @@ func readKeepalived(d *draft, files []inputFile) error {
 		k := keepalivedImporter{draft: d}
 		for _, s := range found {
 			k.importTopLevel(s)
+			d.suggestService(s)
 		}
 		d.addMailTarget(k.smtp, k.from, k.to)
 	}
@@ -260,30 +97,26 @@ func (k *keepalivedImporter) importGlobalDef(s Setting) {
 
 // importInstance imports a vrrp_instance block.
 func (k *keepalivedImporter) importInstance(s keepalivedStatement) {
-	get := func(name string) string {
-		for _, one := range s.body {
-			if one.words[0] == name {
-				return one.arguments()
-			}
-		}
-		return ""
-	}
-
-	var self *node
-	for _, name := range []string{"unicast_src_ip", "mcast_src_ip"} {
-		if ip := parseIP(get(name)); ip.IsValid() {
-			self = k.nodeForIP(ip.String())
-		}
-	}
+	self := k.sourceNode(s)
 	for _, one := range s.body {
 		switch one.words[0] {
 		case "virtual_ipaddress", "virtual_ipaddress_excluded":
-			k.importAddresses(s, one, get("interface"), slices.ContainsFunc(s.body,
-				func(other keepalivedStatement) bool { return other.words[0] == "use_vmac" }))
+			k.importAddresses(s, one,
+				"stop keepalived before Baton becomes active, or keep it with `baton config keepalived`. Put addresses for readers in readers.addresses")
 		default:
 			k.importInstanceSetting(s, one, "--instance", self)
 		}
 	}
+}
+
+// sourceNode returns the node whose address an instance sends from, or nil if it names none.
+func (k *keepalivedImporter) sourceNode(instance keepalivedStatement) (self *node) {
+	for _, name := range []string{"unicast_src_ip", "mcast_src_ip"} {
+		if ip := parseIP(instance.value(name)); ip.IsValid() {
+			self = k.nodeForIP(ip.String())
+		}
+	}
+	return self
 }
 
 // nodeForIP returns the node with the given IP address. A new node gets no host name, because
@@ -299,18 +132,19 @@ func (k *keepalivedImporter) nodeForIP(ip string) *node {
 
 // importAddresses imports lines in the syntax of `ip addr add`: ADDRESS[/LENGTH] [dev NAME] [label
 // NAME] …
-func (k *keepalivedImporter) importAddresses(instance, s keepalivedStatement, device string, mac bool) {
+func (k *keepalivedImporter) importAddresses(instance, s keepalivedStatement, advice string) {
+	_, hasVirtualMAC := instance.child("use_vmac")
 	for _, line := range s.body {
 		one := line.toSetting(strings.Join(instance.words, " "))
 		one.Name, one.Value = strings.Join(instance.words, " ")+"."+s.words[0], strings.Join(line.words, " ")
 		text, _, _ := strings.Cut(line.words[0], "/")
-		a := address{ip: parseIP(text), device: device}
+		a := address{ip: parseIP(text), device: instance.value("interface")}
 		for i, word := range line.words[:len(line.words)-1] {
 			if word == "dev" {
 				a.device = line.words[i+1]
 			}
 		}
-		if mac {
+		if hasVirtualMAC {
 			a.mac = "auto"
 		}
 		if !a.ip.IsValid() {
@@ -320,7 +154,7 @@ func (k *keepalivedImporter) importAddresses(instance, s keepalivedStatement, de
 		}
 		k.addAddress(a)
 		one.markImported("addresses", a.ip.String())
-		one.Why = "stop keepalived before Baton becomes active, or keep it with `baton config keepalived`. Put addresses for readers in readers.addresses"
+		one.Why = advice
 		k.recordSetting(one)
 	}
 }
@@ -355,9 +189,9 @@ func (k *keepalivedImporter) importInstanceSetting(block, s keepalivedStatement,
 	k.recordSetting(one)
 }
 
-// importNotifyScript imports a notify script as a hook. The script name may be followed by the user
-// that runs it.
-func (k *keepalivedImporter) importNotifyScript(block, s keepalivedStatement, kind string, one Setting) {
+// importNotifyScript imports a notify script and returns its hook, or nil if Baton does not run the
+// script. The script name may be followed by the user that runs it.
+func (k *keepalivedImporter) importNotifyScript(block, s keepalivedStatement, kind string, one Setting) *hook {
 	h := hook{name: kebabCase(strings.ReplaceAll(s.words[0], "_", "-")), sourceSetting: s.words[0], phaseEntry: "before: [steady]", runsOn: "every",
 		timeout: time.Minute}
 	instance := strings.Join(block.words[1:], " ")
@@ -366,12 +200,12 @@ func (k *keepalivedImporter) importNotifyScript(block, s keepalivedStatement, ki
 	default:
 		one.Outcome, one.Why = NoEquivalent, "Baton has no such state; notify.targets are notified about problems"
 		k.recordSetting(one)
-		return
+		return nil
 	}
 	if len(s.words) < 2 {
 		one.Outcome, one.Why = BuiltIn, "no script is configured"
 		k.recordSetting(one)
-		return
+		return nil
 	}
 
 	var words []string
@@ -383,15 +217,31 @@ func (k *keepalivedImporter) importNotifyScript(block, s keepalivedStatement, ki
 			}
 		}
 	}
-	if len(k.hooks) > 0 && slices.ContainsFunc(k.hooks, func(other hook) bool { return other.name == h.name }) {
-		h.name += "-" + deriveName(instance)
-	}
-	if !slices.ContainsFunc(k.hooks, func(other hook) bool { return other.name == h.name }) { // another host's file may contain the same script
+	h.origin = strings.Join(append(slices.Clone(words[:min(len(words), 2)]), s.words[0], s.words[1]), " ")
+	i := slices.IndexFunc(k.hooks, func(other hook) bool { return other.origin == h.origin })
+	if i < 0 {
+		h.name, i = k.unusedHookName(h.name, instance), len(k.hooks)
 		k.addScriptHook(h, "keepalived", s.words[0], append(words, s.words[1])...)
 	}
-	one.markImported("hooks", h.name)
+	one.markImported("hooks", k.hooks[i].name)
 	one.Why = "it runs as root, on the hosts that gain or lose the primary role"
 	k.recordSetting(one)
+	return &k.hooks[i]
+}
+
+// unusedHookName returns name if no hook has it, and otherwise adds the instance or a number.
+func (k *keepalivedImporter) unusedHookName(name, instance string) string {
+	isTaken := func(name string) bool {
+		return slices.ContainsFunc(k.hooks, func(h hook) bool { return h.name == name })
+	}
+	if !isTaken(name) {
+		return name
+	}
+	unused := name + "-" + deriveName(instance)
+	for i := 2; isTaken(unused) || !namePattern.MatchString(unused); i++ {
+		unused = name + "-" + strconv.Itoa(i)
+	}
+	return unused
 }
 
 func keepalivedInstanceRules() []rule {

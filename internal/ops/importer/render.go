@@ -28,7 +28,8 @@ func (d *draft) renderConfig(files []string) []byte {
 	fmt.Fprintf(&b, configHeader, strings.Join(names, ", "))
 
 	d.setCommonKeys()
-	blocks := map[string]string{"nodes": d.nodesText(), "addresses": d.addressesText(), "hooks": d.hooksText()}
+	blocks := map[string]string{"nodes": d.nodesText(), "addresses": d.addressesText(), "hooks": d.hooksText(),
+		"service.checks": d.service.checksText()}
 	for list, entries := range d.lists {
 		blocks[list] = "\n" + strings.Join(yamlListLines(entries), "")
 	}
@@ -102,6 +103,25 @@ func (d *draft) setCommonKeys() {
 		set("profile", string(p))
 	}
 
+	if d.service != nil {
+		set("service.ports", d.service.portsText())
+	} else {
+		d.setServerKeys(set)
+	}
+
+	var sites []string
+	for _, n := range d.nodes {
+		if n.site != "" && !slices.Contains(sites, generate.Quote(n.site)) {
+			sites = append(sites, generate.Quote(n.site))
+		}
+	}
+	if len(sites) > 0 {
+		set("sites", "["+strings.Join(sites, ", ")+"]")
+	}
+}
+
+// setServerKeys sets the keys that every database cluster needs.
+func (d *draft) setServerKeys(set func(key, value string)) {
 	if d.flagValues.Flavor != "" {
 		d.keys["server.flavor"] = generate.Quote(d.flagValues.Flavor)
 	}
@@ -118,16 +138,6 @@ func (d *draft) setCommonKeys() {
 	if unit := cmp.Or(d.flagValues.ServerUnit, d.serverUnitOf(d.keys["server.flavor"])); unit != "" {
 		set("server.start", "[systemctl, start, "+generate.Quote(unit)+"]")
 		set("server.stop", "[systemctl, stop, "+generate.Quote(unit)+"]")
-	}
-
-	var sites []string
-	for _, n := range d.nodes {
-		if n.site != "" && !slices.Contains(sites, generate.Quote(n.site)) {
-			sites = append(sites, generate.Quote(n.site))
-		}
-	}
-	if len(sites) > 0 {
-		set("sites", "["+strings.Join(sites, ", ")+"]")
 	}
 }
 
@@ -208,12 +218,8 @@ func (d *draft) hooksText() string {
 			mark = "  # "
 			fmt.Fprintf(&b, "  # Off: %s.\n", h.disabledReason)
 		}
-		words := make([]string, len(h.args))
-		for i, w := range h.args {
-			words[i] = generate.Quote(w)
-		}
 		fmt.Fprintf(&b, "%s- name: %s\n", mark, h.name)
-		fmt.Fprintf(&b, "%s  command: [%s]\n", mark, strings.Join(words, ", "))
+		fmt.Fprintf(&b, "%s  command: %s\n", mark, quoteList(h.args))
 		fmt.Fprintf(&b, "%s  %s\n%s  on: %s\n%s  limit: %s\n", mark, h.phaseEntry, mark, h.runsOn, mark, formatDuration(h.timeout))
 		if h.veto {
 			fmt.Fprintf(&b, "%s  veto: true\n", mark)

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/baton-db/baton/internal/platform/redact"
 )
 
 // Setting is a setting from an imported file, with the outcome of its import.
@@ -45,17 +47,11 @@ type rule struct {
 // applyRules applies the first rule that matches the setting and records the outcome.
 func (d *draft) applyRules(rules []rule, s Setting) {
 	s.Outcome, s.Why = Unknown, "baton import does not know this setting"
-	i := slices.IndexFunc(rules, func(r rule) bool {
-		return slices.ContainsFunc(strings.Fields(r.names), func(pattern string) bool {
-			fits, _ := path.Match(strings.ToLower(pattern), strings.ToLower(s.Name))
-			return fits
-		})
-	})
-	if i >= 0 {
-		s.Outcome, s.Why = rules[i].outcome, rules[i].why
+	if r, ok := findRule(rules, s.Name); ok {
+		s.Outcome, s.Why = r.outcome, r.why
 		switch off := slices.Contains([]string{"", "0", "false", "off", "no"}, strings.ToLower(s.Value)); {
-		case rules[i].action != nil:
-			rules[i].action(d, &s)
+		case r.action != nil:
+			r.action(d, &s)
 		case s.Outcome == NoEquivalent && off:
 			s.Outcome, s.Why = BuiltIn, "it is disabled or empty"
 		}
@@ -63,16 +59,29 @@ func (d *draft) applyRules(rules []rule, s Setting) {
 	d.recordSetting(s)
 }
 
+// findRule returns the first rule that matches the name of a setting.
+func findRule(rules []rule, name string) (rule, bool) {
+	for _, r := range rules {
+		for pattern := range strings.FieldsSeq(r.names) {
+			if fits, _ := path.Match(strings.ToLower(pattern), strings.ToLower(name)); fits {
+				return r, true
+			}
+		}
+	}
+	return rule{}, false
+}
+
 // recordSetting adds a setting to the report, with secret values redacted.
 func (d *draft) recordSetting(s Setting) {
 	if s.Value != "" && secretNamePattern.MatchString(s.Name) {
 		s.Value = "(secret)"
 	}
+	s.Value = redact.Credentials(s.Value)
 	d.settings = append(d.settings, s)
 }
 
 var secretNamePattern = regexp.MustCompile(
-	`(?i)password|passwd|secret|token|credential|auth_?pass|[-_]pass$|^(rpl)?user$|webhook|slack-url|teams-url|vault|access-key`)
+	`(?i)password|passwd|secret|token|credential|auth_?pass|[-_]pass$|^(rpl)?user$|webhook|slack-url|teams-url|vault|access-key|^authentication$`)
 
 // markImported records that the setting was written to the given configuration key.
 func (s *Setting) markImported(key, value string) {

@@ -1,0 +1,248 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// definitionKeywords maps a statement that tracks something to the block that defines it.
+var definitionKeywords = map[string]string{"track_script": "vrrp_script", "track_process": "vrrp_track_process"}
+
+// isTracked reports whether an instance or a sync group of the service tracks a script or a process.
+func (k *serviceImporter) isTracked(definition keepalivedStatement) bool {
+	groups := slices.DeleteFunc(k.host.blocks("vrrp_sync_group"), func(group keepalivedStatement) bool {
+		return !slices.ContainsFunc(groupMembers(group), k.service.includesInstance)
+	})
+	for _, block := range append(groups, k.selectedInstances(k.host)...) {
+		for _, s := range block.body {
+			if definitionKeywords[s.words[0]] == definition.words[0] &&
+				slices.ContainsFunc(trackedEntries(s), func(e keepalivedStatement) bool { return e.words[0] == definition.arguments() }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// trackWeight is how a tracked script, process or interface changes the VRRP priority.
+type trackWeight struct {
+	value      int
+	isReversed bool
+}
+
+// overriddenBy returns the weight with the options in words: weight N [reverse|noreverse].
+func (w trackWeight) overriddenBy(words []string) trackWeight {
+	for i, word := range words {
+		switch word {
+		case "weight":
+			w.value, _ = strconv.Atoi(strings.Join(words[i+1:min(i+2, len(words))], ""))
+		case "reverse":
+			w.isReversed = true
+		case "noreverse", "no_reverse":
+			w.isReversed = false
+		}
+	}
+	return w
+}
+
+// describeChange says how Baton handles an event that keepalived handled with this weight.
+func (w trackWeight) describeChange(event string) string {
+	if w.value == 0 {
+		return ""
+	}
+	return fmt.Sprintf("weight %d is dropped: %s moves the VIPs to a healthy standby node, whatever the priorities are", w.value, event)
+}
+
+// importTracked imports one line of track_script or track_process, and the block that it names.
+func (k *serviceImporter) importTracked(settingName, keyword string, tracked keepalivedStatement) {
+	one := Setting{File: tracked.file, Line: tracked.line, Name: settingName, Value: strings.Join(tracked.words, " "), Outcome: NoEquivalent}
+	definitions := k.host.blocks(definitionKeywords[keyword])
+	i := slices.IndexFunc(definitions, func(s keepalivedStatement) bool { return s.arguments() == tracked.words[0] })
+	if i < 0 {
+		one.Why = fmt.Sprintf("no %s is named %s: correct the name, or add a health check", definitionKeywords[keyword], tracked.words[0])
+		k.recordSetting(one)
+		return
+	}
+
+	t := checkTranslator{serviceImporter: k, block: definitions[i]}
+	t.check.source = strings.Join(t.block.words, " ")
+	if keyword == "track_script" {
+		t.translateScript()
+	} else {
+		t.translateProcess()
+	}
+	ownWeight, _ := t.block.child("weight")
+	weight := trackWeight{}.overriddenBy(ownWeight.words).overriddenBy(tracked.words[1:])
+	if weight.isReversed {
+		t.disable("reverse makes a success count as a failure: write a check that fails instead")
+	}
+
+	check := k.addCheck(t.check, tracked.words[0])
+	if check.disabledReason != "" {
+		one.Why = tracked.words[0] + " is written as a comment, because " + check.disabledReason
+	} else {
+		one.markImported("service.checks", check.Name)
+		one.Why = joinNotes(append(t.notes, weight.describeChange("a failed check"))...)
+	}
+	k.recordSetting(one)
+}
+
+// addCheck adds a check and returns it. If another host's file has the same block, it returns that
+// check instead, and asks the operator if the two differ.
+func (k *serviceImporter) addCheck(c serviceCheck, name string) serviceCheck {
+	i := slices.IndexFunc(k.service.checks, func(other serviceCheck) bool { return other.source == c.source })
+	if i < 0 {
+		c.Name = k.service.unusedCheckName(name)
+		k.service.checks = append(k.service.checks, c)
+		return c
+	}
+	known := k.service.checks[i]
+	if c.Name = known.Name; !reflect.DeepEqual(c, known) {
+		k.ask("service.checks", fmt.Sprintf("%s differs between the hosts, and the configuration has only the first version", c.source),
+			"make it the same in all files, for example with 127.0.0.1 instead of the host's address, or edit the check "+known.Name)
+	}
+	return known
+}
+
+// checkTranslator translates a vrrp_script or vrrp_track_process block to a health check.
+type checkTranslator struct {
+	*serviceImporter
+	block keepalivedStatement
+
+	check serviceCheck
+	notes []string // the differences in behaviour
+}
+
+// disable keeps the check out of the configuration. The first reason is reported.
+func (t *checkTranslator) disable(reason string) {
+	t.check.disabledReason = cmp.Or(t.check.disabledReason, reason)
+}
+
+// devTCPPattern matches the bash redirection that tutorials use as a TCP check.
+var devTCPPattern = regexp.MustCompile(`^\s*<\s*/dev/tcp/([\w.:-]+)/(\d+)\s*$`)
+
+// translateScript translates a vrrp_script block, with keepalived's defaults.
+func (t *checkTranslator) translateScript() {
+	t.reportUnknownKeywords("script", "interval", "timeout", "fall", "rise", "weight", "user", "init_fail")
+	t.check.Every = t.seconds("interval", time.Second)
+	t.check.Timeout = t.seconds("timeout", t.check.Every)
+	t.check.Fall, t.check.Rise = t.count("fall"), t.count("rise")
+
+	script, _ := t.block.child("script")
+	line := script.arguments()
+	if m := devTCPPattern.FindStringSubmatch(line); m != nil {
+		t.check.TCP = net.JoinHostPort(m[1], m[2])
+	} else {
+		t.translateCommand(line)
+	}
+	if len(script.words) > 2 {
+		t.notes = append(t.notes, "the script's arguments are not inside its quotes, so keepalived ignored them; Baton passes them")
+	}
+	if t.check.Fall == 1 {
+		t.notes = append(t.notes, "as in keepalived, one failed run moves the VIPs; fall: 3 avoids needless failovers")
+	}
+}
+
+func (t *checkTranslator) translateCommand(line string) {
+	words, needsShell := splitCommandLine(line)
+	if len(words) == 0 {
+		t.disable("it has no script")
+		return
+	}
+	if needsShell {
+		words = []string{"bash", "-c", line}
+		t.notes = append(t.notes, "the script has shell syntax, so bash runs it")
+	}
+	ownUser, _ := t.block.child("user")
+	user := t.host.scriptUser(ownUser.words[1:])
+	t.check.Command = append(commandPrefixFor(user), words...)
+	t.notes = append(t.notes, describeUser(user))
+
+	switch effects := inspectScript(line); {
+	case strings.Contains(line, "${_"):
+		t.disable("its command has a variable that only keepalived defines: replace it with its value")
+	case effects.stopsKeepalived:
+		t.disable("its script stops keepalived to move the VIPs. Baton needs a script that only exits with a non-zero status, and already watches the ports of the service")
+	case effects.startsService:
+		t.disable("its script starts a service. Baton moves the VIPs as soon as a port closes, and kills a check at its timeout: use Restart=on-failure in the service's systemd unit")
+	case effects.unreadableFile != "":
+		t.notes = append(t.notes, effects.unreadableFile+" cannot be read here: make sure that it neither stops keepalived nor restarts the service, and that it reports a failure by its exit status")
+	}
+}
+
+// maxProcessName is the length at which the kernel truncates the name of a process.
+const maxProcessName = 15
+
+// translateProcess translates a vrrp_track_process block to a pgrep command.
+func (t *checkTranslator) translateProcess() {
+	t.reportUnknownKeywords("process", "param_match", "weight", "quorum", "quorum_max", "fork_delay", "terminate_delay", "delay", "full_command")
+	process, _ := t.block.child("process")
+	_, isFullCommand := t.block.child("full_command")
+	match, matchesParameters := t.block.child("param_match")
+	pattern := regexp.QuoteMeta(process.arguments())
+	switch {
+	case len(process.words) == 1:
+		t.disable("it names no process")
+	case len(process.words) == 2 && !isFullCommand && !matchesParameters && len(process.words[1]) <= maxProcessName:
+		t.check.Command = []string{"pgrep", "-x", pattern}
+	default:
+		end := map[string]string{"initial": "", "partial": "( |$)", "": "$"}[match.arguments()]
+		if len(process.words) == 2 && !matchesParameters {
+			end = "( |$)"
+		}
+		t.check.Command = []string{"pgrep", "-f", "^([^ ]*/)?" + pattern + end}
+	}
+	if _, hasMaximum := t.block.child("quorum_max"); hasMaximum || t.count("quorum") > 1 {
+		t.disable("it counts processes (quorum): write a command that counts them")
+	}
+
+	t.check.Every = time.Second
+	t.check.Fall = 1 + int(math.Ceil(t.seconds("terminate_delay", t.seconds("delay", 0)).Seconds()))
+	t.check.Rise = 1 + int(math.Ceil(t.seconds("fork_delay", t.seconds("delay", 0)).Seconds()))
+	t.notes = append(t.notes, "pgrep looks for the process every second; remove the check if the process listens on the ports of the service, because Baton already watches them")
+}
+
+// seconds returns a duration in the block, or fallback if it is absent, zero or invalid.
+func (t *checkTranslator) seconds(keyword string, fallback time.Duration) time.Duration {
+	if d := time.Duration(t.number(keyword) * float64(time.Second)); d > 0 {
+		return d
+	}
+	return fallback
+}
+
+// count returns a number of runs or processes in the block, which is at least 1.
+func (t *checkTranslator) count(keyword string) int { return max(int(t.number(keyword)), 1) }
+
+// number returns a number in the block. It returns 0 if the number is absent, and also reports one
+// that is invalid.
+func (t *checkTranslator) number(keyword string) float64 {
+	const limit = 1e6
+	s, isSet := t.block.child(keyword)
+	n, err := strconv.ParseFloat(s.arguments(), 64)
+	if err == nil && n >= 0 && n <= limit {
+		return n
+	}
+	if isSet {
+		one := s.toSetting(t.check.source)
+		one.Outcome, one.Why = NoEquivalent, fmt.Sprintf("%q is not a valid number, so the check has keepalived's default", s.arguments())
+		t.recordSetting(one)
+	}
+	return 0
+}
+
+// reportUnknownKeywords reports the other statements in the block, which are usually typing errors.
+func (t *checkTranslator) reportUnknownKeywords(known ...string) {
+	for _, s := range t.block.body {
+		if !slices.Contains(known, s.words[0]) {
+			t.applyRules(nil, s.toSetting(t.check.source))
+		}
+	}
+}

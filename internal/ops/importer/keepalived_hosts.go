@@ -1,0 +1,184 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/baton-db/baton/internal/core/cluster"
+)
+
+// keepalivedHost is the keepalived configuration of one host of a service.
+type keepalivedHost struct {
+	path       string
+	configID   string // the ID that selected the conditional lines of the file, if it has any
+	statements []keepalivedStatement
+	node       *node // nil while it is not known which node this is
+}
+
+// parseKeepalivedHosts parses a file. A file with conditional lines (@ID …) describes several hosts.
+func (d *draft) parseKeepalivedHosts(f inputFile) (hosts []*keepalivedHost, err error) {
+	parse := func(id string) (*keepalivedParser, error) {
+		r := &keepalivedParser{variables: map[string]string{}, configID: id}
+		statements, err := r.parseFile(f)
+		hosts = append(hosts, &keepalivedHost{path: f.path, configID: id, statements: statements})
+		for _, s := range r.emptyIncludes {
+			d.recordSetting(Setting{File: s.file, Line: s.line, Name: s.words[0], Value: s.arguments(), Outcome: NoEquivalent,
+				Why: "no file on this host matches " + s.arguments() + ": if keepalived reads such files, copy them here and import again"})
+		}
+		return r, err
+	}
+	r, err := parse("")
+	if len(r.hostSpecificLines) == 0 {
+		return hosts, err
+	}
+
+	var ids []string
+	for _, s := range r.hostSpecificLines {
+		ids = append(ids, strings.TrimLeft(s.words[0], "@^"))
+	}
+	if slices.ContainsFunc(ids, func(id string) bool { return d.dataNodeNamed(id) != nil }) {
+		for _, n := range d.dataNodes() { // the IDs are host names, and @^ID can apply to a host that no line names
+			if n.name != "" && !slices.ContainsFunc(ids, func(id string) bool { return d.dataNodeNamed(id) == n }) {
+				ids = append(ids, n.name)
+			}
+		}
+	}
+	hosts = nil
+	for i, id := range ids {
+		if slices.Index(ids, id) < i {
+			continue
+		}
+		if _, err := parse(id); err != nil {
+			return nil, err
+		}
+	}
+	return hosts, nil
+}
+
+// blocks returns the top-level statements that have the given keyword.
+func (h *keepalivedHost) blocks(keyword string) []keepalivedStatement {
+	return slices.DeleteFunc(slices.Clone(h.statements), func(s keepalivedStatement) bool { return s.words[0] != keyword })
+}
+
+// globalDef returns the arguments of a statement in global_defs.
+func (h *keepalivedHost) globalDef(keyword string) (words []string) {
+	for _, block := range h.blocks("global_defs") {
+		if s, ok := block.child(keyword); ok {
+			words = s.words[1:]
+		}
+	}
+	return words
+}
+
+// syncGroupOf returns "group NAME" for an instance in a sync group, and "" otherwise.
+func (h *keepalivedHost) syncGroupOf(instance string) string {
+	for _, group := range h.blocks("vrrp_sync_group") {
+		if slices.Contains(groupMembers(group), instance) {
+			return "group " + group.arguments()
+		}
+	}
+	return ""
+}
+
+func groupMembers(syncGroup keepalivedStatement) (names []string) {
+	group, _ := syncGroup.child("group")
+	for _, line := range group.body {
+		names = append(names, line.words...)
+	}
+	return names
+}
+
+// selectedInstances returns the host's instances that belong to the service.
+func (d *draft) selectedInstances(h *keepalivedHost) []keepalivedStatement {
+	return slices.DeleteFunc(h.blocks("vrrp_instance"), func(s keepalivedStatement) bool { return !d.service.includesInstance(s.arguments()) })
+}
+
+func (d *draft) dataNodes() []*node {
+	return slices.DeleteFunc(slices.Clone(d.nodes), func(n *node) bool { return n.role == cluster.WitnessRole })
+}
+
+// dataNodeNamed returns the data node that text names by its name or address, or nil.
+func (d *draft) dataNodeNamed(text string) *node {
+	for _, n := range d.dataNodes() {
+		if n.name != "" && n.name == deriveName(text) || n.ip.IsValid() && n.ip == parseIP(text) {
+			return n
+		}
+	}
+	return nil
+}
+
+// identifyHosts finds the node of each host that has no source address. The evidence is the only
+// node that is not among its unicast peers, a node's name in the file or in its path, or the only
+// node that remains.
+func (d *draft) identifyHosts(hosts []*keepalivedHost) {
+	for _, h := range hosts {
+		candidates := d.dataNodes()
+		for _, instance := range d.selectedInstances(h) {
+			peers, _ := instance.child("unicast_peer")
+			for _, peer := range peers.body {
+				candidates = slices.DeleteFunc(candidates, func(n *node) bool { return n.ip == parseIP(peer.words[0]) })
+			}
+		}
+		if h.node == nil && len(candidates) == 1 && len(d.dataNodes()) > 1 {
+			h.node = candidates[0]
+		}
+		names := slices.Concat([]string{h.configID, baseName(h.path), filepath.Base(filepath.Dir(h.path))}, h.globalDef("router_id"))
+		if h.configID != "" {
+			names = append([]string{h.configID}, h.globalDef("router_id")...) // all hosts share the path
+		}
+		for _, name := range names {
+			h.node = cmp.Or(h.node, d.dataNodeNamed(name))
+		}
+	}
+
+	unknown := slices.DeleteFunc(slices.Clone(hosts), func(h *keepalivedHost) bool { return h.node != nil })
+	if remaining := d.nodesWithoutFile(hosts); len(unknown) == 1 && len(remaining) == 1 && len(hosts) > 1 {
+		unknown[0].node = remaining[0]
+	}
+}
+
+func (d *draft) nodesWithoutFile(hosts []*keepalivedHost) []*node {
+	return slices.DeleteFunc(d.dataNodes(), func(n *node) bool {
+		return slices.ContainsFunc(hosts, func(h *keepalivedHost) bool { return h.node == n })
+	})
+}
+
+// defaultVRRPPriority is keepalived's priority for an instance that sets none.
+const defaultVRRPPriority = "100"
+
+// importPriorities sets each node's preference to the priority of its first instance.
+func (d *draft) importPriorities(hosts []*keepalivedHost) {
+	hosts = slices.DeleteFunc(slices.Clone(hosts), func(h *keepalivedHost) bool { return len(d.selectedInstances(h)) == 0 })
+	d.identifyHosts(hosts)
+	isComplete := len(d.nodesWithoutFile(hosts)) == 0
+	for _, h := range hosts {
+		for _, instance := range d.selectedInstances(h) {
+			s, _ := instance.child("priority")
+			one := Setting{File: cmp.Or(s.file, instance.file), Line: cmp.Or(s.line, instance.line), Name: strings.Join(instance.words, " ") + ".priority",
+				Value: cmp.Or(s.arguments(), defaultVRRPPriority), Outcome: NoEquivalent}
+			priority, err := strconv.Atoi(one.Value)
+			switch {
+			case err != nil || priority < 1 || priority > 255:
+				one.Why = "it is not a number from 1 to 255: set prefer: on this host's node"
+			case h.node == nil:
+				one.Why = "the file does not say which node it belongs to: name it after the node, such as lb1.conf, or set prefer: " + one.Value + " on that node"
+			case h.node.preference != 0 && h.node.preference != priority:
+				one.Why = fmt.Sprintf("a node has one preference for all VIPs, and this node already has prefer: %d", h.node.preference)
+			case !isComplete && !strings.EqualFold(instance.value("state"), "MASTER"):
+				one.Why = "the priority of another node is not known: pass the file of every host, or set prefer: on each node"
+			default:
+				h.node.preference = priority
+				one.markImported("nodes[].prefer", one.Value)
+				one.Why = "it decides among healthy standby nodes"
+				if !isComplete {
+					one.Why += "; the priority of another node is not known, so that node has the lowest preference"
+				}
+			}
+			d.recordSetting(one)
+		}
+	}
+}

@@ -1,0 +1,118 @@
+package importer
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// splitCommandLine splits a script of keepalived into a program and its arguments. Quotes group
+// words, and a backslash escapes the next character. needsShell reports shell syntax outside of
+// quotes, such as a pipe.
+func splitCommandLine(line string) (words []string, needsShell bool) {
+	var word strings.Builder
+	var quote rune
+	var isInWord, isEscaped bool
+	for _, r := range line + " " {
+		switch {
+		case isEscaped:
+			word.WriteRune(r)
+			isEscaped = false
+		case r == '\\':
+			isInWord, isEscaped = true, true
+		case r == quote:
+			quote = 0
+		case quote != 0:
+			word.WriteRune(r)
+		case r == '\'' || r == '"':
+			isInWord, quote = true, r
+		case r != ' ' && r != '\t':
+			needsShell = needsShell || strings.ContainsRune("|;<>`$", r) || r == '&' && !strings.Contains(word.String(), "://")
+			word.WriteRune(r)
+			isInWord = true
+		case isInWord:
+			words, isInWord = append(words, word.String()), false
+			word.Reset()
+		}
+	}
+	if isInWord { // a quote is not closed
+		words = append(words, strings.TrimSuffix(word.String(), " "))
+	}
+	return words, needsShell || len(words) > 0 && words[0] == "[["
+}
+
+// scriptUser returns USER or USER:GROUP for a script that names these words as its user. It
+// returns "" if neither the script nor global_defs names a user.
+func (h *keepalivedHost) scriptUser(words []string) string {
+	if len(words) == 0 {
+		words = h.globalDef("script_user")
+	}
+	return strings.Join(words[:min(len(words), 2)], ":")
+}
+
+// commandPrefixFor returns the words that run a command as a user, or nil for root. Unlike runuser
+// and sudo, chroot does not log every run, and unlike setpriv, it looks up the user's group.
+func commandPrefixFor(user string) []string {
+	if user == "" || user == "root" || user == "root:root" {
+		return nil
+	}
+	return []string{"chroot", "--userspec=" + user, "/"}
+}
+
+// describeUser says as which user Baton runs a script, if that needs the operator's attention.
+func describeUser(user string) string {
+	switch {
+	case user == "":
+		return "it runs as root, even if the user keepalived_script exists"
+	case commandPrefixFor(user) != nil:
+		return "chroot --userspec runs it as " + user
+	}
+	return ""
+}
+
+// scriptEffects is what a script does besides checking or notifying.
+type scriptEffects struct {
+	startsService, stopsService, stopsKeepalived bool
+	// unreadableFile is a file of the command that could not be inspected, or "".
+	unreadableFile string
+}
+
+// The commands that tutorials use to control a service.
+const (
+	serviceManager = `(?:\b(?:systemctl|service|docker|supervisorctl)|/etc/(?:rc\.d/)?init\.d/\S+)\s(?:[^\n;|&]*\s)?`
+	killCommand    = `\b(?:killall|pkill|kill)\s+(?:-[^0\s]\S*\s+)*`
+)
+
+var (
+	startsServicePattern = regexp.MustCompile(`(?m)` + serviceManager + `(?:re)?start\b|` +
+		`(?:^|[;&|]|\bthen)\s*(?:\S*/)?(?:nginx|haproxy)(?:\s+-[cfpD][^\n;|&]*)?\s*(?:$|[;&>])`)
+	stopsServicePattern    = regexp.MustCompile(serviceManager + `stop\b|\bnginx\s+-s\s+(?:stop|quit)|` + killCommand + `(?:nginx|haproxy)\b`)
+	stopsKeepalivedPattern = regexp.MustCompile(serviceManager + `(?:stop|kill)\s+keepalived|keepalived(?:\.service)?\s+stop\b|` +
+		killCommand + `[^-\s][^\n;]*keepalived|` + killCommand + `keepalived|keepalived[^\n;]*\bxargs\s+kill`)
+	shellCommentPattern = regexp.MustCompile(`(?m)(?:^|\s)#.*$`)
+	// systemProgramPattern matches the usual programs of the distribution, which are not inspected.
+	systemProgramPattern = regexp.MustCompile(`^(?:/usr)?/s?bin/(?:curl|wget|nc|killall|pkill|pgrep|pidof|systemctl|service|test|true|logger|docker)$`)
+	shellPattern         = regexp.MustCompile(`^(?:ba|da)?sh$`)
+)
+
+// inspectScript searches a command line, and the script file that it runs, for commands that start
+// or stop a service. It never runs the script.
+func inspectScript(line string) (effects scriptEffects) {
+	text := line
+	words, _ := splitCommandLine(line)
+	if len(words) > 1 && shellPattern.MatchString(filepath.Base(words[0])) {
+		words = words[1:]
+	}
+	if len(words) > 0 && filepath.IsAbs(words[0]) && !systemProgramPattern.MatchString(words[0]) {
+		switch f, err := readInputFile(words[0]); {
+		case err != nil:
+			effects.unreadableFile = words[0]
+		case !strings.Contains(f.text, "\x00"): // not a binary program
+			text += "\n" + shellCommentPattern.ReplaceAllString(f.text, "")
+		}
+	}
+	effects.startsService = startsServicePattern.MatchString(text)
+	effects.stopsService = stopsServicePattern.MatchString(text)
+	effects.stopsKeepalived = stopsKeepalivedPattern.MatchString(text)
+	return effects
+}

@@ -1,0 +1,251 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/baton-db/baton/internal/config"
+	"github.com/baton-db/baton/internal/config/generate"
+)
+
+// readKeepalivedService imports the keepalived files of the hosts that run a service.
+func readKeepalivedService(d *draft, files []inputFile) error {
+	for _, n := range d.flagValues.Nodes { // first, so that the files can be matched to the nodes
+		d.mergeNode(n)
+	}
+	var hosts []*keepalivedHost
+	for _, f := range files {
+		found, err := d.parseKeepalivedHosts(f)
+		if err != nil {
+			return err
+		}
+		hosts = append(hosts, found...)
+	}
+	if err := d.checkInstanceSelection(hosts); err != nil {
+		return err
+	}
+
+	for _, h := range hosts {
+		k := serviceImporter{keepalivedImporter: keepalivedImporter{draft: d}, host: h}
+		for _, s := range h.statements {
+			k.importServiceStatement(s)
+		}
+		d.addMailTarget(k.smtp, k.from, k.to)
+	}
+	d.importPriorities(hosts)
+	d.askForServiceSettings()
+	d.settings = withoutRepeatedSettings(d.settings)
+	return nil
+}
+
+// withoutRepeatedSettings removes the repetitions from a file that was read once for each host.
+func withoutRepeatedSettings(settings []Setting) []Setting {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(settings, func(s Setting) bool {
+		key := fmt.Sprint(s)
+		isRepeated := seen[key]
+		seen[key] = true
+		return isRepeated
+	})
+}
+
+// includesInstance reports whether a keepalived instance belongs to the service.
+func (s *serviceDraft) includesInstance(name string) bool {
+	return len(s.instances) == 0 || slices.Contains(s.instances, name)
+}
+
+// checkInstanceSelection returns an error if the operator selected an instance that does not exist.
+// It asks for a selection if keepalived moves several instances independently, because all VIPs of a
+// cluster move together.
+func (d *draft) checkInstanceSelection(hosts []*keepalivedHost) error {
+	movesWith := map[string]string{} // for each instance, its sync group or its own name
+	for _, h := range hosts {
+		for _, instance := range h.blocks("vrrp_instance") {
+			name := instance.arguments()
+			movesWith[name] = cmp.Or(h.syncGroupOf(name), movesWith[name], name)
+		}
+	}
+	names := slices.Sorted(maps.Keys(movesWith))
+	for _, name := range d.service.instances {
+		if !slices.Contains(names, name) {
+			return fmt.Errorf("--vrrp-instance %s: no file has this instance; the instances are: %s", name, strings.Join(names, ", "))
+		}
+	}
+	if len(d.service.instances) == 0 && len(slices.Compact(slices.Sorted(maps.Values(movesWith)))) > 1 {
+		d.ask("addresses", fmt.Sprintf("keepalived moves the instances %s independently, but all VIPs of a cluster move together", strings.Join(names, ", ")),
+			fmt.Sprintf("to move them together, pass --vrrp-instance %s. To keep them apart, import each one as its own cluster, "+
+				"such as --vrrp-instance %s, and see docs/multiple-clusters.md", strings.Join(names, ","), names[0]))
+	}
+	return nil
+}
+
+// askForServiceSettings asks for what the files cannot tell, or on what they disagree.
+func (d *draft) askForServiceSettings() {
+	if len(d.service.ports) == 0 {
+		d.ask("service.ports", "keepalived does not know the TCP ports of the service", "pass them, such as --service 80,443")
+	}
+	if len(d.addresses)+len(d.flagValues.Addresses) == 0 {
+		d.ask("addresses", "no file has a virtual_ipaddress", "pass all included files, or --address ADDRESS@INTERFACE")
+	}
+	for i, a := range d.addresses {
+		if a.replacedDevice != "" && !slices.ContainsFunc(d.flagValues.Addresses, func(given config.Address) bool { return given.Address == a.ip }) {
+			d.ask(fmt.Sprintf("addresses[%d].interface", i), fmt.Sprintf("the hosts bind %s to different interfaces, %s and %s", a.ip, a.replacedDevice, a.device),
+				fmt.Sprintf("pass --address %s@%s, and change the interface in the other host's file after `baton init`", a.ip, a.replacedDevice))
+		}
+	}
+}
+
+// serviceImporter imports the keepalived configuration of one host of a service.
+type serviceImporter struct {
+	keepalivedImporter
+	host *keepalivedHost
+}
+
+func (k *serviceImporter) importServiceStatement(s keepalivedStatement) {
+	one := s.toSetting("")
+	one.Name = strings.Join(s.words, " ")
+	switch s.words[0] {
+	case "vrrp_instance":
+		if k.service.includesInstance(s.arguments()) {
+			k.importServiceBlock(s, "--instance")
+			return
+		}
+		one.Outcome, one.Why = NoEquivalent, "--vrrp-instance does not select it: import it as another cluster, or leave it to keepalived"
+	case "vrrp_sync_group":
+		if slices.ContainsFunc(groupMembers(s), k.service.includesInstance) {
+			k.importServiceBlock(s, "--group")
+			return
+		}
+		one.Outcome, one.Why = BuiltIn, "--vrrp-instance selects none of its instances"
+	case "vrrp_script", "vrrp_track_process":
+		if k.isTracked(s) {
+			return // it is imported with the statement that tracks it
+		}
+		one.Outcome, one.Why = BuiltIn, "no imported instance tracks it, so it does not become a health check"
+	case "vrrp_track_file", "track_file":
+		one.Outcome, one.Why = NoEquivalent, trackFileAdvice
+	case "virtual_server", "virtual_server_group":
+		one.Outcome, one.Why = NoEquivalent, "IPVS opens no listening socket, so Baton cannot watch or fence this port: leave it out of --service"
+	default:
+		k.importTopLevel(s)
+		return
+	}
+	one.Value = ""
+	k.recordSetting(one)
+}
+
+const trackFileAdvice = "to move the VIPs by hand, use `baton switchover` or `baton maintenance`; otherwise, add a command check that reads the file"
+
+// importServiceBlock imports a vrrp_instance or a vrrp_sync_group.
+func (k *serviceImporter) importServiceBlock(block keepalivedStatement, kind string) {
+	if self := k.sourceNode(block); self != nil && k.host.node == nil {
+		k.host.node = self
+	}
+	for _, s := range block.body {
+		one := s.toSetting(strings.Join(block.words, " "))
+		switch keyword := s.words[0]; keyword {
+		case "virtual_ipaddress", "virtual_ipaddress_excluded":
+			k.importAddresses(block, s, "docs/migration.md describes how to take it over from keepalived without an outage")
+		case "track_script", "track_process":
+			for _, tracked := range trackedEntries(s) {
+				k.importTracked(one.Name, keyword, tracked)
+			}
+		case "track_interface":
+			for _, tracked := range trackedEntries(s) {
+				k.importTrackedInterface(one.Name, tracked)
+			}
+		case "notify", "notify_master", "notify_backup":
+			k.importServiceNotifyScript(block, s, kind, one)
+		case "priority": // importPriorities needs the files of all hosts
+		default:
+			if rule, ok := findRule(keepalivedServiceRules(), keyword); ok {
+				one.Outcome, one.Why = rule.outcome, rule.why
+				k.recordSetting(one)
+				continue
+			}
+			k.importInstanceSetting(block, s, kind, nil)
+		}
+	}
+	if _, staysOnBackup := block.child("nopreempt"); kind == "--instance" && !staysOnBackup {
+		k.recordSetting(Setting{File: block.file, Line: block.line, Name: strings.Join(block.words, " "), Outcome: NoEquivalent,
+			Why: "keepalived moves the VIPs back to the host with the higher priority when it recovers (preemption). Baton does not: use `baton switchover`"})
+	}
+}
+
+func keepalivedServiceRules() []rule {
+	return []rule{
+		{names: "nopreempt", outcome: BuiltIn, why: "Baton never fails back automatically. Unlike keepalived with a weight, it still moves the VIPs when a health check fails"},
+		{names: "preempt*", outcome: NoEquivalent, why: "Baton never fails back automatically: use `baton switchover`"},
+		{names: "state", outcome: BuiltIn, why: "the node that has the VIPs becomes the first active node"},
+		{names: "track_file", outcome: NoEquivalent, why: trackFileAdvice},
+		{names: "track_bfd", outcome: NoEquivalent, why: "to monitor a gateway, set detection.track[].gateway"},
+		{names: "track_src_ip", outcome: BuiltIn, why: "a node that loses its address also loses the lease"},
+		{names: "sync_group_tracking_weight", outcome: BuiltIn, why: "Baton has no weights"},
+	}
+}
+
+// trackedEntries returns the lines of a block such as track_script.
+func trackedEntries(s keepalivedStatement) []keepalivedStatement {
+	if len(s.words) > 1 && len(s.body) == 0 { // a single entry without braces
+		return []keepalivedStatement{{file: s.file, line: s.line, words: s.words[1:]}}
+	}
+	return s.body
+}
+
+// importTrackedInterface imports one line of track_interface.
+func (k *serviceImporter) importTrackedInterface(name string, tracked keepalivedStatement) {
+	one := Setting{File: tracked.file, Line: tracked.line, Name: name, Value: strings.Join(tracked.words, " ")}
+	if w := (trackWeight{}).overriddenBy(tracked.words); w.isReversed {
+		one.Outcome, one.Why = NoEquivalent, "Baton cannot prefer a node whose interface is down (reverse)"
+	} else {
+		k.addListEntry("detection.track", "{interface: "+generate.Quote(tracked.words[0])+"}")
+		one.markImported("detection.track", tracked.words[0])
+		one.Why = w.describeChange("the loss of its carrier")
+	}
+	k.recordSetting(one)
+}
+
+// importServiceNotifyScript imports a notify script as a hook that runs as the same user. It
+// disables a script that starts or stops a service.
+func (k *serviceImporter) importServiceNotifyScript(block, s keepalivedStatement, kind string, one Setting) {
+	if len(s.words) < 2 {
+		k.importNotifyScript(block, s, kind, one)
+		return
+	}
+	effects, user := inspectScript(s.words[1]), k.host.scriptUser(s.words[2:])
+	if prefix := commandPrefixFor(user); prefix != nil {
+		s.words = []string{s.words[0], strings.Join(prefix, " ") + " " + s.words[1]}
+	}
+	h := k.importNotifyScript(block, s, kind, one)
+	reported := &k.settings[len(k.settings)-1]
+	reported.Why = joinNotes("it runs after a failover or switchover, but not when a node starts or enters the FAULT state", describeUser(user))
+	switch {
+	case effects.startsService || effects.stopsService || effects.stopsKeepalived:
+		h.disabledReason = "the script starts or stops a service, but the service must run on the standby nodes too, and a restart causes a failover"
+		reported.Outcome, reported.Key, reported.Why = NoEquivalent, "", h.disabledReason+". The hook is written as a comment"
+	case effects.unreadableFile != "":
+		reported.Why = joinNotes(reported.Why, effects.unreadableFile+" cannot be read here: make sure that it does not start or stop the service")
+	}
+}
+
+// joinNotes joins the notes that are not empty.
+func joinNotes(notes ...string) string {
+	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
+}
+
+var proxyNamePattern = regexp.MustCompile(`(?i)nginx|haproxy|proxysql|maxscale|httpd|apache|envoy|traefik`)
+
+// suggestService adds a hint if a script or a process check of a database import names a proxy.
+func (d *draft) suggestService(s keepalivedStatement) {
+	if s.words[0] != "vrrp_script" && s.words[0] != "vrrp_track_process" || len(d.hints) > 0 {
+		return
+	}
+	if proxy := proxyNamePattern.FindString(s.arguments() + " " + s.value("script") + " " + s.value("process")); proxy != "" {
+		d.hints = append(d.hints, fmt.Sprintf("%s:%d checks %s, but this configuration is for a database cluster. "+
+			"To fail over %[3]s itself, pass --service with its TCP ports, such as --service 80,443", s.file, s.line, strings.ToLower(proxy)))
+	}
+}
