@@ -60,9 +60,10 @@ It never changes the database server, its data, or any file.`,
 			if all && e.cluster.flag != "" {
 				return UsageErrorf("--all and --cluster contradict each other; give one of them")
 			}
-			if name := cmp.Or(e.cluster.name, e.cluster.flag, config.ReadClusterName(e.config)); !all && len(installed.List().Without(name)) > 0 {
-				if c.Cluster = name; name == "" {
-					return UsageErrorf("%s names no cluster; select one with --cluster NAME, or clean all clusters with --all", e.config)
+			if !all {
+				var err error
+				if c.Cluster, err = e.clusterToClean(); err != nil {
+					return err
 				}
 			}
 			result, err := e.wiring.Clean(cmd.Context(), c)
@@ -83,6 +84,23 @@ It never changes the database server, its data, or any file.`,
 	cmd.Flags().BoolVar(&all, "all", false, "clean all clusters of this host")
 	cmd.Flags().BoolVar(&c.ForceOpen, "open", false, "remove the firewall table even if the server may accept writes")
 	return cmd
+}
+
+// clusterToClean returns the only cluster to clean, or "" if none was named and the host has no other.
+func (e *Env) clusterToClean() (string, error) {
+	inFile := config.ReadClusterName(e.config)
+	switch name := cmp.Or(e.cluster.name, e.cluster.flag); {
+	case name != "":
+		if inFile == "" {
+			e.warn("this host has no configuration of cluster %s, so its routes cannot be found", name)
+		}
+		return name, nil
+	case len(installed.List().Without(inFile)) == 0:
+		return "", nil
+	case inFile == "":
+		return "", UsageErrorf("%s names no cluster; select one with --cluster NAME, or clean all clusters with --all", e.config)
+	}
+	return inFile, nil
 }
 
 // AgentRunningError returns the error for a host that cannot be cleaned because an agent is

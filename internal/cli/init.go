@@ -45,7 +45,8 @@ a --witness or an external --etcd.
 
 With --instance N the cluster can share its hosts with other clusters
 (docs/multiple-clusters.md). Its agents use the ports 7480+10N and 7481+10N. Its database
-servers use the port 3306+N, their own socket and the unit mariadb@NAME.
+servers use the port 3306+N, their own socket and the unit mariadb@NAME; with
+--server-unit mariadb, mysql or mysqld they keep their default port and socket.
 
 With --from it uses an existing configuration, such as one from ` + "`baton import`" + `, and
 generates the missing parts.

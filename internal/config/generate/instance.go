@@ -49,10 +49,18 @@ func (o Options) groupSuffix() string {
 	return "." + o.Cluster
 }
 
+// IsDefaultServerUnit reports whether a systemd unit runs a distribution's default database server.
+func IsDefaultServerUnit(unit string) bool {
+	return slices.Contains([]string{"mariadb", "mysql", "mysqld"}, strings.TrimSuffix(unit, ".service"))
+}
+
 // addInstanceKeys adds the ports and the socket of an instance, if the cluster is one.
 func (o Options) addInstanceKeys(keys map[string]string) {
-	if o.Instance != 0 {
-		maps.Copy(keys, instanceAgentPorts(o.Instance, len(o.Etcd.Endpoints) > 0))
+	if o.Instance == 0 {
+		return
+	}
+	maps.Copy(keys, instanceAgentPorts(o.Instance, len(o.Etcd.Endpoints) > 0))
+	if !IsDefaultServerUnit(o.ServerUnit) { // otherwise the cluster shares only its witness hosts
 		keys["server.port"], keys["server.socket"] = strconv.Itoa(o.instanceServerPort()), Quote(o.instanceSocket())
 	}
 }

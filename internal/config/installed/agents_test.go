@@ -1,6 +1,10 @@
 package installed
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,5 +22,32 @@ func TestIsAgentCommandLine(t *testing.T) {
 		if got := isAgentCommandLine([]byte(strings.ReplaceAll(command, " ", "\x00") + "\x00")); got != want {
 			t.Errorf("%q: %t, want %t", command, got, want)
 		}
+	}
+}
+
+func TestList_MergesFilesAndRunningAgents(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("BATON_CONFIG_DIR", dir)
+	for file, name := range map[string]string{".": "shop", "billing": "billing", "blog": "blog", "backup": "shop", "other": "crm"} {
+		path := filepath.Join(dir, file, FileName)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("cluster: "+name), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var agents Clusters
+	for i, process := range [][2]string{
+		{"baton run", ""},
+		{"baton run", "BATON_CLUSTER=billing"},
+		{"baton --config=other/baton.yaml run", "BATON_CLUSTER=billing"},
+		{"baton run --config " + FileOf("deleted"), ""},
+	} {
+		agent := clusterOfAgent(strings.Fields(process[0]), []string{process[1]}, dir)
+		agent.PID = i + 1
+		agents = append(agents, agent)
+	}
+	want := Clusters{{"shop", DefaultFile(), 1}, {"billing", FileOf("billing"), 2}, {"blog", FileOf("blog"), 0},
+		{"crm", FileOf("other"), 3}, {"deleted", FileOf("deleted"), 4}}
+	if got := merge(listFiles(), agents); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

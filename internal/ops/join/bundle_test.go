@@ -176,3 +176,19 @@ func TestBuildBundle_ReportsErrorsAndMissingFiles(t *testing.T) {
 		t.Errorf("a key outside the configuration directory: got errors %q", errText)
 	}
 }
+
+func TestBuildBundle_OmitsFilesOfOtherClusters(t *testing.T) {
+	dir, _ := initCluster(t)
+	if err := os.CopyFS(filepath.Join(dir, "db1", "billing"), os.DirFS(filepath.Join(dir, "db2"))); err != nil {
+		t.Fatal(err)
+	}
+	b, found := join.BuildBundle(loadConfig(t, filepath.Join(dir, "db1")), configNode("db4", "10.0.0.14", cluster.DataRole), join.KeyPair{})
+	if found.Err() != nil || len(b.Files) == 0 {
+		t.Fatalf("no files: %v", found)
+	}
+	for _, f := range b.Files {
+		if strings.HasPrefix(f.Path, "billing") {
+			t.Errorf("the new node would get %s", f.Path)
+		}
+	}
+}

@@ -32,8 +32,8 @@ func TestSetup_RejectsConfigWithoutSystemdUnit(t *testing.T) {
 	h := sharedCluster(t)
 	waitSteady(t, h)
 	out := runOn(t, h, "db1", `baton init --cluster billing --data db1=10.0.0.11 --data db2=10.0.0.12 --data db3=10.0.0.13 --server-unit absent
-		! baton setup baton-billing --config /etc/baton/billing/baton.yaml 2>&1 && rm -r baton-billing && test ! -e /etc/baton/billing`)
-	for _, want := range []string{"no systemd unit starts an agent", "absent.service: systemd cannot load", "store.peer_port: another program"} {
+		! baton setup baton-billing --config /etc/billing/baton.yaml 2>&1 && rm -r baton-billing && test ! -e /etc/billing`)
+	for _, want := range []string{"no systemd unit starts an agent", "absent.service: systemd cannot load", "store.peer_port: cluster shop on this host also uses"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output of setup does not contain %q: %s", want, out)
 		}

@@ -69,18 +69,32 @@ func allowRootSSH(t *testing.T, h *systemd.Hosts, from string, to []string) {
 // additional arguments, which are appended to matching commands on db1.
 func runInstallGuide(t *testing.T, h *systemd.Hosts, extra map[string]string) {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/install.md")
+	copyPackageToNodes(t, h, packagePath(t))
+	setUpRootSSH(t, h)
+	if commandCount := runPageBlocks(t, h, readPageBlocks(t, "install.md"), extra); commandCount > 10 {
+		t.Errorf("the installation guide requires %d commands, want at most 10", commandCount)
+	}
+}
+
+// readPageBlocks returns the command blocks of a page in docs.
+func readPageBlocks(t *testing.T, name string) []page.Block {
+	t.Helper()
+	text, err := os.ReadFile("../../../docs/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	blocks, err := page.ParseBlocks(string(text))
 	if err != nil {
-		t.Fatalf("docs/install.md: %v", err)
+		t.Fatalf("docs/%s: %v", name, err)
 	}
-	copyPackageToNodes(t, h, packagePath(t))
-	setUpRootSSH(t, h)
+	return blocks
+}
 
-	commandCount, began := 0, time.Now()
+// runPageBlocks runs each block on its hosts, and returns the number of commands. See
+// runInstallGuide for extra.
+func runPageBlocks(t *testing.T, h *systemd.Hosts, blocks []page.Block, extra map[string]string) (commandCount int) {
+	t.Helper()
+	began := time.Now()
 	for _, b := range blocks {
 		commandCount += len(b.Commands) * len(b.Hosts)
 		err := lab.ForEachParallel(b.Hosts, func(n string) error {
@@ -92,7 +106,7 @@ func runInstallGuide(t *testing.T, h *systemd.Hosts, extra map[string]string) {
 				}
 				_, err := h.Run(testContext(t), n, c)
 				if err != nil {
-					return fmt.Errorf("docs/install.md, line %d: %w", b.Line, err)
+					return fmt.Errorf("block in line %d of the page: %w", b.Line, err)
 				}
 				t.Logf("%s# %s", n, c)
 			}
@@ -103,9 +117,7 @@ func runInstallGuide(t *testing.T, h *systemd.Hosts, extra map[string]string) {
 		}
 	}
 	t.Logf("%d commands, %.0f s", commandCount, time.Since(began).Seconds())
-	if commandCount > 10 {
-		t.Errorf("the installation guide requires %d commands, want at most 10", commandCount)
-	}
+	return commandCount
 }
 
 // TestInstallGuide_CreatesWorkingCluster follows the installation guide on empty servers, on a

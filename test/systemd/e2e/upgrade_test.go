@@ -12,7 +12,7 @@ import (
 
 // TestUpgrade_KeepsPrimaryAndHistory installs the package over an older version, node by node. The
 // primary must not change, no connection attempt may fail, and the cluster history must be
-// preserved.
+// preserved. Further clusters are then added next to the upgraded one.
 func TestUpgrade_KeepsPrimaryAndHistory(t *testing.T) {
 	first := released.Build(t)
 	h := newHosts(t, systemd.Bookworm, nodes...)
@@ -41,6 +41,7 @@ func TestUpgrade_KeepsPrimaryAndHistory(t *testing.T) {
 			t.Errorf("the history on %s lacks the bootstrap entry: %s", n, history)
 		}
 	}
+	t.Run("MultipleClusters", func(t *testing.T) { testMultipleClusters(t, h) })
 }
 
 // legacyOptionFile is the server option file that the old version's manual tells the operator to

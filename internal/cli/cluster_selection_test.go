@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/baton-db/baton/internal/config/installed"
+)
+
+func TestClusterSelection_ListsOnlyExistingCommands(t *testing.T) {
+	for _, path := range slices.Concat(readOnlyCommands, commandsWithoutCluster, verbatimCommands) {
+		if cmd, _, err := Commands().Find(strings.Fields(path)[1:]); err != nil || cmd.CommandPath() != path {
+			t.Errorf("there is no command %q", path)
+		}
+	}
+}
+
+func TestAddClusterToHints(t *testing.T) {
+	e := &Env{cluster: clusterSelection{hint: installed.Cluster{Name: "crm", File: installed.FileOf("crm")}}}
+	for text, want := range map[string]string{
+		"see `baton status`":                        "see `baton --cluster crm status`",
+		"run baton resume first":                    "run baton --cluster crm resume first",
+		"start it (systemctl start baton)":          "start it (systemctl start baton@crm)",
+		"systemctl disable --now baton on db1":      "systemctl disable --now baton@crm on db1",
+		"systemctl stop baton@crm":                  "systemctl stop baton@crm",
+		"the baton agent, created by `baton init`":  "the baton agent, created by `baton init`",
+		"command: /usr/local/bin/baton status json": "command: /usr/local/bin/baton status json",
+	} {
+		if got := e.addClusterToHints(text); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
