@@ -132,7 +132,6 @@ packages: manual
 manual:
 	rm -rf dist/manual
 	SOURCE_DATE_EPOCH=$$(scripts/version.sh time) $(GO) run ./packaging/manual dist/manual
-	cp -r docs/. dist/manual/doc
 	rm dist/manual/doc/examples/*.go
 	GO=$(GO) scripts/licenses.sh >dist/manual/doc/third-party-licenses
 	gzip -9n dist/manual/doc/third-party-licenses

@@ -1,5 +1,5 @@
 // Command manual generates the supporting files for the packages: man pages, shell completions, and
-// the front pages of the documentation. The man pages and completions come from the programs' own
+// the documentation. The man pages and completions come from the programs' own
 // command definitions. Files for baton-lab go to the subdirectory lab.
 //
 //	manual DIRECTORY
@@ -46,7 +46,7 @@ func writeAll(dir string) error {
 		writeCommandPages(labcli.Commands(), filepath.Join(dir, "lab", "man1")),
 		writeConfigurationPage(filepath.Join(dir, "man5")),
 		writeCompletions(root, filepath.Join(dir, "completion")),
-		writeFrontPages(filepath.Join(dir, "doc")),
+		writeDocumentation(os.DirFS("."), filepath.Join(dir, "doc")),
 	)
 }
 
@@ -87,22 +87,6 @@ func writeCompletions(root *cobra.Command, dir string) error {
 			return err
 		}
 		if err := writeFile(filepath.Join(dir, name), script.Bytes()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// writeFrontPages copies the repository's top-level pages and adjusts their links, because a
-// package installs them in the same directory as the pages from docs/.
-func writeFrontPages(dir string) error {
-	for _, page := range []string{"README.md", "README.zh.md", "ARCHITECTURE.md", "CHANGELOG.md"} {
-		text, err := os.ReadFile(page)
-		if err != nil {
-			return err
-		}
-		text = bytes.ReplaceAll(text, []byte("](docs/"), []byte("]("))
-		if err := writeFile(filepath.Join(dir, page), text); err != nil {
 			return err
 		}
 	}
