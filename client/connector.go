@@ -182,6 +182,11 @@ func (c *Connector) awaitPrimary(ctx context.Context) (openConn, error) {
 		if ctx.Err() == nil {
 			continue
 		}
+		if errors.Is(last, driver.ErrBadConn) {
+			// Keep only the text. database/sql would resend the request, and the result of the resend
+			// would replace an error that reports a possible commit.
+			last = errors.New(last.Error())
+		}
 		if errors.Is(context.Cause(ctx), errWaitTimeout) {
 			return openConn{}, fmt.Errorf("client: %w that accepts writes was found within %s: %w", ErrNoPrimary, c.options.Wait, last)
 		}

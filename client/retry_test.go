@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 )
@@ -37,5 +39,25 @@ func TestRetry_RetriesErrNoPrimaryOnlyIfContextIsPassedOn(t *testing.T) {
 		if calls != want {
 			t.Errorf("context passed on: %t: %d calls, want %d", passesContext, calls, want)
 		}
+	}
+}
+
+// badConnSource fails like a source whose own database connection is lost.
+type badConnSource struct{ noPrimarySource }
+
+func (badConnSource) Primary(context.Context) (string, error) { return "", driver.ErrBadConn }
+
+// database/sql resends a request whose error contains driver.ErrBadConn.
+func TestConnect_ErrNoPrimaryDoesNotContainErrBadConn(t *testing.T) {
+	c, err := NewConnector(Options{DSN: "app@/app", Source: badConnSource{}, Wait: time.Millisecond})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for err == nil || !strings.Contains(err.Error(), driver.ErrBadConn.Error()) { // until the source has been polled
+		_, err = c.Connect(t.Context())
+	}
+	if !errors.Is(err, ErrNoPrimary) || errors.Is(err, driver.ErrBadConn) {
+		t.Errorf("got %v, want ErrNoPrimary without driver.ErrBadConn", err)
 	}
 }
