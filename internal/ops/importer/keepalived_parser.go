@@ -54,6 +54,7 @@ type keepalivedToken struct {
 
 var (
 	keepalivedTokenPattern      = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|[!#][^\n]*|[{}\n]|[^\s{}"'!#]+`)
+	keepalivedEscapePattern     = regexp.MustCompile(`\\(.)`)
 	keepalivedVariablePattern   = regexp.MustCompile(`\$\{?(\w+)\}?`)
 	keepalivedDefinitionPattern = regexp.MustCompile(`^\s*\$(\w+)\s*=\s*(.*?)\s*$`)
 )
@@ -147,7 +148,7 @@ func (r *keepalivedParser) parseBlock(f inputFile, tokens []keepalivedToken, inn
 			if len(current.words) == 0 {
 				current.file, current.line = f.path, t.line
 			}
-			current.words = append(current.words, unquote(t.text))
+			current.words = append(current.words, keepalivedEscapePattern.ReplaceAllString(unquote(t.text), "$1"))
 		}
 	}
 	if inner {

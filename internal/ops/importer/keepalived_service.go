@@ -92,6 +92,13 @@ func (d *draft) askForServiceSettings() {
 		d.ask("addresses", "no file has a virtual_ipaddress", "pass all included files, or --address ADDRESS@INTERFACE")
 	}
 	for i, a := range d.addresses {
+		vip := regexp.MustCompile(`(^|[^\w.])` + regexp.QuoteMeta(a.ip.String()) + `($|\W)`)
+		for _, c := range d.service.checks {
+			if c.disabledReason == "" && slices.ContainsFunc(c.Command, vip.MatchString) {
+				d.ask("service.checks", fmt.Sprintf("the check %s uses the VIP %s, so a standby node would test the active node instead of itself", c.Name, a.ip),
+					"use 127.0.0.1 in its command")
+			}
+		}
 		if a.replacedDevice != "" && !slices.ContainsFunc(d.flagValues.Addresses, func(given config.Address) bool { return given.Address == a.ip }) {
 			d.ask(fmt.Sprintf("addresses[%d].interface", i), fmt.Sprintf("the hosts bind %s to different interfaces, %s and %s", a.ip, a.replacedDevice, a.device),
 				fmt.Sprintf("pass --address %s@%s, and change the interface in the other host's file after `baton init`", a.ip, a.replacedDevice))
