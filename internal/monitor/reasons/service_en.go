@@ -123,10 +123,13 @@ var serviceTexts = map[cluster.Reason]translation{
 		summary:     "A check cannot be measured.",
 		batonAction: "Baton does not count the run as a failure, because a Prometheus outage says nothing about the node.",
 		remedy:      "Check Prometheus, and the query in service.checks or health.prometheus."},
+	cluster.PrimaryIsNeverPromote: {
+		evidence:    "The configuration says `never: true` for this node. The node was marked while it was active, or it already had the VIP when Baton adopted the cluster.",
+		batonAction: "Baton keeps the node active, but does not promote it again."},
 	cluster.FirewallGateFlushed: {
 		batonAction: "Baton restores the table immediately."},
 	cluster.FirewallGateUnavailable: {
-		batonAction: "Baton fences only by removing the VIPs and resetting connections. If the active node's agent is killed or frozen, its host keeps the VIPs until their address lifetime ends, so two hosts may answer for a moment (split-brain)."},
+		batonAction: "The agent of a service with a VIP refuses to start with mode: active, because nothing would stop two hosts from answering on the VIP (split-brain)."},
 	cluster.EndpointWrong: {
 		batonAction: "Baton keeps binding and announcing the VIPs and updating the other endpoints, each independently and with backoff."},
 	cluster.StoreSlow: {

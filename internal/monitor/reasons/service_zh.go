@@ -148,10 +148,13 @@ var serviceTextsZH = map[cluster.Reason]translation{
 		summary:     "有一个检查无法测量。",
 		batonAction: "这次运行不算失败。Prometheus 停了，并不能说明节点有问题。",
 		remedy:      "检查 Prometheus，以及 `service.checks` 或 `health.prometheus` 中的查询。"},
+	cluster.PrimaryIsNeverPromote: {
+		evidence:    "配置中这个节点设置了 `never: true`。它是在担任主用节点期间被标记的，或者在 Baton 接管集群时就已经持有虚拟 IP。",
+		batonAction: "让它继续担任主用节点，但以后不会再提升它。"},
 	cluster.FirewallGateFlushed: {
 		batonAction: "立即恢复规则表。"},
 	cluster.FirewallGateUnavailable: {
-		batonAction: "只靠移除虚拟 IP 和重置连接来隔离。如果主用节点的 agent 被杀掉或冻结，它的主机会保留虚拟 IP，直到地址的有效期结束，因此可能短时间有两台主机同时响应（脑裂）。"},
+		batonAction: "如果服务有虚拟 IP，agent 会拒绝以 `mode: active` 启动，因为无法阻止两台主机同时响应虚拟 IP（脑裂）。"},
 	cluster.EndpointWrong: {
 		batonAction: "继续绑定并通告虚拟 IP，继续设置其他接入点；各自独立进行，间隔逐渐加长。"},
 	cluster.StoreSlow: {
