@@ -2,6 +2,7 @@ package main
 
 import (
 	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -35,7 +36,15 @@ func writeDocumentation(repository fs.FS, dir string) error {
 		if path.Ext(name) == ".md" {
 			content = []byte(adjustLinks(name, string(content)))
 		}
-		return writeFile(filepath.Join(dir, packaged), content)
+		to := filepath.Join(dir, packaged)
+		if err := writeFile(to, content); err != nil {
+			return err
+		}
+		info, err := entry.Info()
+		if err != nil || info.Mode()&0o100 == 0 {
+			return err
+		}
+		return os.Chmod(to, 0o755) // a script of an example
 	})
 }
 
