@@ -105,6 +105,7 @@ func TestScripts(t *testing.T) {
 			c := apitest.Start(scriptCleanup{env, t}, socket, apitest.HealthyCluster())
 			c.SetHistory(failoverHistory(7))
 			env.Setenv("SOCKET", socket)
+			env.Setenv("BATON_CONFIG_DIR", filepath.Join(env.WorkDir, "etc")) // hide this machine's clusters
 			env.Values["cluster"] = c
 			return nil
 		},

@@ -27,6 +27,9 @@ func findAgents() (agents Clusters) {
 		}
 		if command, err := os.ReadFile(filepath.Join(dir, "cmdline")); err == nil && isAgentCommandLine(command) {
 			environment, _ := os.ReadFile(filepath.Join(dir, "environ"))
+			if lastValue(splitWords(environment), dirEnv) != os.Getenv(dirEnv) {
+				continue
+			}
 			workDir, _ := os.Readlink(filepath.Join(dir, "cwd"))
 			agent := clusterOfAgent(splitWords(command), splitWords(environment), workDir)
 			agent.PID = pid

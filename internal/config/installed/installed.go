@@ -20,16 +20,18 @@ import (
 const (
 	// ClusterEnv is the environment variable that selects a cluster, like the flag --cluster.
 	ClusterEnv = "BATON_CLUSTER"
+	// dirEnv is the environment variable with which tests replace /etc/baton. They then see only the
+	// agents that have the same value.
+	dirEnv = "BATON_CONFIG_DIR"
 	// FileName is the name of a configuration file.
 	FileName = "baton.yaml"
 	// DefaultUnit is the systemd unit that runs the agent of the default cluster.
 	DefaultUnit = "baton.service"
 )
 
-// DefaultFile returns the configuration file of the default cluster. Tests move it, and the other
-// clusters' files with it, by setting BATON_CONFIG_DIR.
+// DefaultFile returns the configuration file of the default cluster.
 func DefaultFile() string {
-	return filepath.Join(cmp.Or(os.Getenv("BATON_CONFIG_DIR"), "/etc/baton"), FileName)
+	return filepath.Join(cmp.Or(os.Getenv(dirEnv), "/etc/baton"), FileName)
 }
 
 // FileOf returns the configuration file of a cluster that is not the default cluster.
