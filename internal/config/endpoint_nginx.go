@@ -107,11 +107,14 @@ func (l *loader) validateNginxServers(block string, n Nginx) {
 		l.reportError(block+".fail_timeout", fmt.Sprintf("nginx accepts only whole seconds, not %s", n.FailTimeout),
 			"use a value such as "+(n.FailTimeout.Truncate(time.Second)+time.Second).String())
 	}
-	for _, key := range []string{"weights", "max_fails", "fail_timeout"} {
-		if path := block + "." + key; !n.Backup && l.isKeySet(path) {
-			l.warn(path, "has no effect, because the upstream has only one server", "remove this key, or set backup: true for a service")
+	warnIfUnused := func(key string, isChanged bool) {
+		if isChanged && !n.Backup {
+			l.warn(block+"."+key, "has no effect, because the upstream has only one server", "remove this key, or set backup: true for a service")
 		}
 	}
+	warnIfUnused("weights", len(n.Weights) > 0)
+	warnIfUnused("max_fails", n.MaxFails != nginxDefaultMaxFails)
+	warnIfUnused("fail_timeout", n.FailTimeout != nginxDefaultFailTimeout)
 }
 
 // NodeWeights returns the weight of each node for which one is configured.

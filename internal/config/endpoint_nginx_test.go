@@ -24,8 +24,9 @@ func TestValidate_NginxServerParameters(t *testing.T) {
 		keys string
 		want []string
 	}{
-		"valid":       {"backup: true, weights: [web1=5, web2=5], max_fails: 3, fail_timeout: 1m", nil},
-		"zero values": {"backup: true, max_fails: 0, fail_timeout: 0s", nil},
+		"valid":                               {"backup: true, weights: [web1=5, web2=5], max_fails: 3, fail_timeout: 1m", nil},
+		"zero values":                         {"backup: true, max_fails: 0, fail_timeout: 0s", nil},
+		"defaults, as printed by config show": {"backup: false, max_fails: 1, fail_timeout: 10s", nil},
 		"invalid weights": {"backup: true, weights: [5, web1=0, web1=2, web2=1 down, px1=1001]", []string{
 			here + `weights[0]: "5" does not specify both a node and a weight; use a value such as web1=5`,
 			here + `weights[1]: "0" is not a valid weight; use a whole number from 1 to 1000`,
