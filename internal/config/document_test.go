@@ -14,12 +14,33 @@ func ReferenceMarkdown() string {
 	for _, part := range keySections() {
 		general := slices.DeleteFunc(slices.Clone(part.keys), func(k Key) bool { return endpointKindOfKey(k) != "" })
 		fmt.Fprintf(&b, "\n### %s\n\n%s", part.title, keyTableMarkdown(general, ""))
+		if part.title == "Service" {
+			b.WriteString(databaseOnlyKeysMarkdown())
+		}
 		if len(general) < len(part.keys) {
 			b.WriteString("\nEach kind of endpoint has its own keys, which are listed on its page: see [endpoint types](../clients.md#endpoint-types).\n")
 		}
 	}
 	b.WriteString(referenceFooter())
 	return b.String()
+}
+
+// databaseOnlyKeysMarkdown returns the table of the keys that a service cannot have.
+func databaseOnlyKeysMarkdown() string {
+	keys := map[string][]string{}
+	var reasons []string
+	for _, k := range databaseOnlyKeys() {
+		if keys[k.reason] == nil {
+			reasons = append(reasons, k.reason)
+		}
+		keys[k.reason] = append(keys[k.reason], "`"+k.path+"`")
+	}
+	text := "\nFor a service, the primary in this reference is the active node, and a replica is a standby node. " +
+		"All keys apply, except these, which Baton refuses:\n\n| key | reason |\n|---|---|\n"
+	for _, reason := range reasons {
+		text += fmt.Sprintf("| %s | %s |\n", strings.Join(keys[reason], ", "), reason)
+	}
+	return text
 }
 
 // EndpointKeysMarkdown returns the keys of the given endpoint kinds as Markdown, for the page that
@@ -125,8 +146,8 @@ const referenceHeader = `# Configuration
 
 Baton reads one YAML file, ` + "`/etc/baton/baton.yaml`" + `. The files of all nodes are identical except for ` + "`node:`" + `.
 ` + "`baton init`" + ` generates them, together with certificates, passwords and the SQL that creates the accounts.
-For common setups, see the [examples](../examples). ` + "`baton config check`" + ` validates the file, the host and the
-database servers, and changes nothing. ` + "`baton config show`" + ` prints every effective value and its source.
+For common setups, see the [examples](../examples). ` + "`baton config check`" + ` validates the file, the host, and the
+database servers or the service, and changes nothing. ` + "`baton config show`" + ` prints every effective value and its source.
 
 ` + "`baton config set`" + ` and ` + "`baton config edit`" + ` change [cluster-wide settings](../operate.md#cluster-wide-settings)
 on all nodes at once. These settings are the keys marked *same*, and the numeric and on/off values among the other keys.
@@ -148,7 +169,7 @@ How to read the tables:
   reports its name and keeps the old value until it is restarted.
 - Secrets are stored in separate files that the configuration refers to. These files must not be world-readable.
 
-The minimal configuration:
+The minimal configuration for a database. A [service](#service) has ` + "`service: {ports: [80]}`" + ` in place of ` + "`server:`" + `.
 
 ` + "```yaml\n" + `node: db1
 cluster: shop

@@ -202,6 +202,9 @@ func (l *loader) validateEndpoints() {
 		var kinds []string
 		for _, b := range endpointKindSpecs() {
 			path := entryPath("endpoints", i, b.kind)
+			if l.invalidPaths[path] { // the block was already reported
+				kinds = append(kinds, b.kind)
+			}
 			if !l.isKeySet(path) {
 				continue
 			}

@@ -80,7 +80,7 @@ func (l *loader) validateHooks() {
 		}
 		l.validateHookPhases(block+".before", h.Before)
 		l.validateHookPhases(block+".after", h.After)
-		if h.BlocksSwitchover() && h.Limit >= serverStopWait {
+		if h.BlocksSwitchover() && h.Limit >= serverStopWait && !l.cfg.IsService() {
 			l.warn(block+".limit", "a stop of the database server waits only 1m for the switchover; if the hook takes longer, a failover follows",
 				"run `baton switchover` before you stop the server, or set a shorter limit")
 		}

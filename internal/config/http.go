@@ -147,7 +147,7 @@ func (l *loader) validatePortConflict(path, address string) {
 	taken(c.PeerLink.Port, "peer.port", "the peer link")
 	if n, ok := c.NodeByName(c.Node); ok && n.Role == cluster.DataRole {
 		for _, port := range c.ClientPorts(c.Node) {
-			taken(port, c.clientPortsKey(), "the "+c.workloadNoun())
+			taken(port, c.clientPortsKey(), c.terms().Text("the database server"))
 		}
 	}
 }

@@ -58,7 +58,7 @@ func Diff(old, new *Config) []Change {
 	}
 
 	for _, x := range old.values() {
-		if _, gone := before[x.namedPath]; gone && formatValue(x.v) != "" && formatValue(x.v) != "[]" {
+		if _, gone := before[x.namedPath]; gone && x.redactedText() != "" && x.redactedText() != "[]" {
 			changes = append(changes, Change{Key: x.namedPath, Old: x.redactedText()})
 		}
 	}

@@ -101,13 +101,8 @@ func (c *Config) clientPortsKey() string {
 	return "server.port"
 }
 
-// workloadNoun returns what the nodes of the cluster run, for use in messages.
-func (c *Config) workloadNoun() string {
-	if c.IsService() {
-		return "service"
-	}
-	return "database server"
-}
+// terms returns the terms for messages about this cluster.
+func (c *Config) terms() cluster.Terms { return cluster.TermsFor(c.IsService()) }
 
 const serviceCheckList = "service.checks"
 
@@ -120,7 +115,7 @@ func serviceKeys() []Key {
 	keys := []Key{
 		newKey("service.ports", PortList).requiredWithRemedy("list the TCP ports of the service, such as ports: [80, 443]").
 			withRange("1", "65535").sameOnAllNodes().withExample("[80, 443]").
-			withDoc("The TCP ports on which the service accepts clients. A file has either service: or server:. Only the active node answers on these ports of the VIPs, and a node on which one of them has no listener cannot be active.",
+			withDoc("The TCP ports on which the service accepts clients. Only the active node answers on these ports of the VIPs, and a node on which one of them has no listener cannot be active.",
 				"Endpoints publish the first port, unless they set endpoints[].port."),
 		newKey(serviceCheckList, BlockList).sameOnAllNodes().
 			withDoc("The health checks that each node runs against its own instance of the service. Each has exactly one of http, tcp, command and prometheus.",
@@ -195,6 +190,8 @@ func databaseOnlyKeys() []databaseOnlyKey {
 	const (
 		noServer      = "a cluster has either a service or a database server"
 		noReplication = "a service has no replication"
+		noDataDir     = "this check measures the data directory of a database server"
+		ownTimeout    = "each health check of a service has its own timeout"
 		noStatistics  = "this check measures a database server"
 	)
 	return []databaseOnlyKey{
@@ -208,14 +205,13 @@ func databaseOnlyKeys() []databaseOnlyKey {
 		{"health.locks", noStatistics},
 		{"health.latency", noStatistics},
 		{"health.errors", noStatistics},
-		{"health.disk", "this check measures the data directory of a database server"},
-		{"health.disk_latency", "this check measures the data directory of a database server"},
-		{"timing.drain", "a switchover of a service does not wait for transactions"},
+		{"health.disk", noDataDir},
+		{"health.disk_latency", noDataDir},
 		{"timing.obstacle", "a service has no database sessions"},
 		{"timing.ack_leave", noReplication},
 		{"dns.max_lag", noReplication},
-		{"detection.timeout.server", "the timeout of a service check is service.checks[].timeout"},
-		{"detection.timeout.business", "the timeout of a service check is service.checks[].timeout"},
+		{"detection.timeout.server", ownTimeout},
+		{"detection.timeout.business", ownTimeout},
 		{"endpoints[].proxysql", "ProxySQL routes only MySQL connections"},
 		{"endpoints[].mysqlrouter", "MySQL Router routes only MySQL connections"},
 	}

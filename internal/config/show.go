@@ -53,8 +53,14 @@ type configValue struct {
 	v         reflect.Value
 }
 
-// redactedText returns the value for output and logs, with inline credentials removed.
-func (x configValue) redactedText() string { return redact.Credentials(formatValue(x.v)) }
+// redactedText returns the value for output and logs, with inline credentials removed. It
+// returns "" for an optional number that is not set.
+func (x configValue) redactedText() string {
+	if x.v.IsZero() && !x.key.allowsZero() {
+		return ""
+	}
+	return redact.Credentials(formatValue(x.v))
+}
 
 // values returns all scalars and string lists of the configuration, in field order.
 func (c *Config) values() []configValue {
@@ -180,7 +186,7 @@ func (x configValue) yamlNode() *yaml.Node {
 	words, list := x.v.Interface().([]string)
 	text := x.redactedText()
 	switch {
-	case list && len(words) == 0, !list && text == "", x.v.IsZero() && !x.key.allowsZero():
+	case list && len(words) == 0, !list && text == "":
 		return nil
 	case list:
 		all := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}

@@ -85,7 +85,7 @@ func (l *loader) validateMembers() {
 		l.reportError("nodes", "two voters have no quorum when one is lost",
 			"add a third node, which may be a witness: - {name: w1, role: witness, address: …}")
 	case data < 2:
-		l.reportError("nodes", fmt.Sprintf("only %d of %d nodes have a %s, so no failover is possible", data, n, c.workloadNoun()),
+		l.reportError("nodes", c.terms().Sprintf("only %d of %d nodes have a database server, so no failover is possible", data, n),
 			"set role: data on at least two of them")
 	case n%2 == 0:
 		before := len(l.findings)
@@ -129,7 +129,7 @@ func (l *loader) validateRoles() {
 			set bool
 		}{{"server", n.Server != nil}, {"prefer", n.Prefer != 0}, {"never", n.Never}} {
 			if k.set {
-				l.reportError(entryPath("nodes", i, k.key), "a witness has no "+l.cfg.workloadNoun(), "remove this key, or set role: data")
+				l.reportError(entryPath("nodes", i, k.key), l.cfg.terms().Text("a witness has no database server"), "remove this key, or set role: data")
 			}
 		}
 	}
@@ -137,7 +137,7 @@ func (l *loader) validateRoles() {
 	switch {
 	case len(data) < 2:
 	case len(promotable) == 0:
-		l.reportError("nodes", "every data node has never: true, so no node can become primary",
+		l.reportError("nodes", "every data node has never: true, so no node can become "+l.cfg.terms().PrimaryRole(),
 			"remove never: true from at least two of them")
 	case len(promotable) == 1:
 		l.warn("nodes", fmt.Sprintf("all data nodes except %s have never: true, so no node can take over from it", promotable[0]),
@@ -186,8 +186,8 @@ func (l *loader) validateSiteLossTolerance() {
 		return
 	}
 	if len(promotable) > 1 && len(slices.Compact(promotable)) == 1 {
-		l.warn("nodes", fmt.Sprintf("only %s has nodes that can become primary, so no failover is possible if it is lost",
-			describeSite(promotable[0])), "add a data node in another site")
+		l.warn("nodes", fmt.Sprintf("only %s has nodes that can become %s, so no failover is possible if it is lost",
+			describeSite(promotable[0]), l.cfg.terms().PrimaryRole()), "add a data node in another site")
 	}
 	if l.cfg.Store.IsExternal() {
 		return // the members of an external etcd do not run on the nodes

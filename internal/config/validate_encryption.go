@@ -41,11 +41,18 @@ func (l *loader) validateEncryption() {
 		}
 	}
 	for i, q := range c.Health.Prometheus {
-		if q.User != "" || redact.HasCredentials(q.URL) {
-			l.validateURLEncryption(entryPath("health.prometheus", i, ""), ".url", TLS{}, q.URL)
-		}
+		l.warnPlaintextPrometheusLogin(entryPath("health.prometheus", i, ""), q)
+	}
+	for i, check := range c.Service.Checks {
+		l.warnPlaintextPrometheusLogin(entryPath(serviceCheckList, i, "prometheus"), check.PrometheusQuery())
 	}
 	l.validateURLEncryption("http.login", ".issuer", TLS{}, c.HTTP.Login.Issuer)
+}
+
+func (l *loader) warnPlaintextPrometheusLogin(block string, q PrometheusQuery) {
+	if q.User != "" || redact.HasCredentials(q.URL) {
+		l.validateURLEncryption(block, ".url", TLS{}, q.URL)
+	}
 }
 
 // validateURLEncryption checks the URLs at block+key. It reports unencrypted URLs of remote hosts,
@@ -105,7 +112,7 @@ func (l *loader) warnInlineCredentials() {
 		}
 		var remedy string
 		switch {
-		case x.key.Path == "health.prometheus[].url":
+		case x.key.Path == "health.prometheus[].url", x.key.Path == serviceCheckList+"[].prometheus.url":
 			remedy = "use user and password_file"
 		case x.key.Path == "notify.targets[].url" && !hasURLCredentials(formatValue(x.v)):
 			remedy = "store the URL in a file, and specify that file in url_file"

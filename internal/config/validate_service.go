@@ -181,6 +181,8 @@ func validateCheckURL(text string) (problem, remedy string) {
 	if problem, remedy = urlValidator("an HTTP or HTTPS server", example)(text); problem != "" {
 		if !strings.Contains(text, "://") && !strings.Contains(text, "@") && isHTTPURL("http://"+text) {
 			remedy = "use http://" + text
+		} else if isHTTPURL(text) {
+			remedy = "use a page that needs no login, or a command that reads the password from a file"
 		}
 		return problem, remedy
 	}

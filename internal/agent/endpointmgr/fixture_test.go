@@ -82,6 +82,12 @@ func startAsPrimary(t *testing.T, files map[string]string, endpoints string) *fi
 // startOnStandby runs the endpoints without setting a target.
 func startOnStandby(t *testing.T, files map[string]string, endpoints string) *fixture {
 	t.Helper()
+	return startCluster(t, files, "server: {password_file: password, replication: {password_file: password}, probe: {password_file: password}}", endpoints)
+}
+
+// startCluster is like startOnStandby, with the given server or service block.
+func startCluster(t *testing.T, files map[string]string, block, endpoints string) *fixture {
+	t.Helper()
 	dir := t.TempDir()
 	write := func(name, text string) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -97,9 +103,9 @@ cluster: shop
 data_dir: %[1]s/data
 run_dir: %[1]s/run
 nodes: [{name: db1, address: 10.77.0.11}, {name: db2, address: 10.77.0.12}, {name: db3, address: 10.77.0.13}]
-server: {password_file: password, replication: {password_file: password}, probe: {password_file: password}}
+%[2]s
 endpoints:
-%[2]s`, dir, endpoints))
+%[3]s`, dir, block, endpoints))
 	if err := found.Err(); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,8 @@ import (
 )
 
 // Configuration returns the text of a node's baton.yaml. It contains the chosen values, and every
-// other key commented out with its default and description. The findings come from the loader.
+// other key commented out with its default and description. The file of a service has only the
+// chosen values, because most descriptions are about databases. The findings come from the loader.
 func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings) {
 	chosen := minimalConfigText(opts, node)
 	cfg, found := config.Parse("baton.yaml", []byte(chosen))
@@ -28,7 +29,12 @@ func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings
 		return nil, found
 	}
 	w := newConfigWriter(explicitValues(opts, node))
-	fmt.Fprintf(&w.b, configHeader, node, opts.Cluster)
+	w.terms = cluster.TermsFor(opts.isService())
+	header := configHeader
+	if opts.isService() {
+		header = serviceConfigHeader
+	}
+	fmt.Fprintf(&w.b, header, node, opts.Cluster)
 	lists := map[string]string{"nodes": formatNodes(opts), "addresses": formatVIPs(opts)}
 	for _, r := range cfg.Rows() {
 		list, _, isList := strings.Cut(r.Key, "[")
@@ -37,7 +43,7 @@ func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings
 			w.writeList("service", formatService(opts))
 		case isList:
 			w.writeList(list, lists[list])
-		default:
+		case !opts.isService() || w.explicit[r.Key] != "":
 			w.writeRow(r)
 		}
 	}
@@ -161,6 +167,7 @@ func Quote(s string) string {
 // configWriter writes keys in row order. It opens each block when it reaches the block's first key.
 type configWriter struct {
 	b            strings.Builder
+	terms        cluster.Terms // the terms of the comments
 	keys         map[string]config.Key
 	explicit     map[string]string
 	openBlocks   []string // the path of the current block
@@ -183,7 +190,7 @@ func (w *configWriter) writeList(name, text string) {
 	}
 	w.writtenLists = append(w.writtenLists, name)
 	w.openBlocks = nil
-	w.b.WriteString("\n" + wrapComment("", w.keys[name].Doc) + text)
+	w.b.WriteString("\n" + wrapComment("", w.terms.Text(w.keys[name].Doc)) + text)
 }
 
 func (w *configWriter) writeRow(r config.Row) {
@@ -192,7 +199,7 @@ func (w *configWriter) writeRow(r config.Row) {
 	w.enterBlocks(parts[:len(parts)-1])
 	indent := strings.Repeat("  ", len(parts)-1)
 	name := parts[len(parts)-1]
-	w.b.WriteString(wrapComment(indent, k.Doc))
+	w.b.WriteString(wrapComment(indent, w.terms.Text(k.Doc)))
 	text, isExplicit := w.explicit[r.Key]
 	switch {
 	case isExplicit:

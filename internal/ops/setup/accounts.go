@@ -20,9 +20,6 @@ func SyncAccounts(ctx context.Context, o Options, removed []netip.Addr) error {
 	if cfg == nil {
 		return found.Err()
 	}
-	if cfg.IsService() {
-		return nil // a service has no accounts
-	}
 	p.cfg = cfg
 	own := cfg.ServerOf(cfg.Node)
 	passwords, found := cfg.Passwords()
