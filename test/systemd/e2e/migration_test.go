@@ -116,7 +116,13 @@ func migrationDocCommand(t *testing.T, with string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for l := range strings.Lines(string(text)) {
+	return findDocCommand(t, string(text), with)
+}
+
+// findDocCommand returns the first command in a part of docs/migration.md that contains with.
+func findDocCommand(t *testing.T, text, with string) string {
+	t.Helper()
+	for l := range strings.Lines(text) {
 		if strings.HasPrefix(l, "       ") && strings.Contains(l, with) {
 			return strings.TrimSpace(l)
 		}
