@@ -22,8 +22,8 @@ const coreImportPrefix = "github.com/baton-db/baton/internal/core/"
 // if it has no side effects.
 var allowedImports = []string{
 	"bytes", "cmp", "container/heap", "crypto/sha256", "encoding", "encoding/binary", "encoding/hex", "encoding/json",
-	"errors", "fmt", "hash/fnv", "iter", "maps", "math", "math/bits", "math/rand/v2", "net/netip", "reflect", "slices",
-	"sort", "strconv", "strings", "time", "unicode", "unicode/utf8",
+	"errors", "fmt", "hash/fnv", "iter", "maps", "math", "math/bits", "math/rand/v2", "net/netip", "reflect", "regexp",
+	"slices", "sort", "strconv", "strings", "time", "unicode", "unicode/utf8",
 }
 
 // forbiddenNames lists the names in allowed packages that do I/O or read the clock.

@@ -146,6 +146,9 @@ type Fact struct {
 	unknownFields map[string]json.RawMessage
 }
 
+// NoGate is the value of Fact.Gate on a host without a firewall gate.
+const NoGate = "missing"
+
 // ErrantSummary describes the effect of a server's errant transactions.
 type ErrantSummary struct {
 	What       string `json:"what"`          // description of the errant transactions, for operators

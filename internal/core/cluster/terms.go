@@ -11,19 +11,21 @@ type Terms struct{ service bool }
 
 // serviceTerms maps the terms of a database cluster to those of a service. The first match wins, so
 // a phrase precedes the words that it begins with.
-var serviceTerms = [][2]string{
-	{"a primary", "an active node"},
-	{"primary role", "active role"},
-	{"primary", "active node"},
-	{"primaries", "active nodes"},
-	{"replica", "standby node"},
-	{"replicas", "standby nodes"},
-	{"database server", "service"},
-	{"database", "service"},
-	{"server", "service"},
-	{"servers", "services"},
-	{"data node", "service node"},
-	{"data nodes", "service nodes"},
+func serviceTerms() [][2]string {
+	return [][2]string{
+		{"a primary", "an active node"},
+		{"primary role", "active role"},
+		{"primary", "active node"},
+		{"primaries", "active nodes"},
+		{"replica", "standby node"},
+		{"replicas", "standby nodes"},
+		{"database server", "service"},
+		{"database", "service"},
+		{"server", "service"},
+		{"servers", "services"},
+		{"data node", "service node"},
+		{"data nodes", "service nodes"},
+	}
 }
 
 // TermsFor returns the terms of a service cluster or of a database cluster.
@@ -70,12 +72,15 @@ func (t Terms) Text(message string) string {
 // nextTerm returns the term, other word or single character with which text begins, and its
 // replacement for a service.
 func nextTerm(text string) (from, to string) {
-	for _, term := range serviceTerms {
-		for _, cased := range [][2]string{term, {capitalize(term[0]), capitalize(term[1])}} {
-			if rest, found := strings.CutPrefix(text, cased[0]); found && wordLength(rest) == 0 {
-				return cased[0], cased[1]
-			}
+	for _, term := range serviceTerms() {
+		n := len(term[0])
+		if len(text) < n || text[0]|0x20 != term[0][0] || text[1:n] != term[0][1:] || wordLength(text[n:]) > 0 {
+			continue
 		}
+		if text[0] != term[0][0] { // the term begins a sentence
+			return text[:n], strings.ToUpper(term[1][:1]) + term[1][1:]
+		}
+		return term[0], term[1]
 	}
 	word := text[:max(wordLength(text), 1)]
 	return word, word
@@ -91,5 +96,3 @@ func wordLength(text string) int {
 	}
 	return n
 }
-
-func capitalize(word string) string { return strings.ToUpper(word[:1]) + word[1:] }

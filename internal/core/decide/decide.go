@@ -104,8 +104,11 @@ func decideFencing(w World, now cluster.Instant) Outcome {
 
 // isWritableWithoutLease reports whether the primary to be fenced was adopted while writable, and
 // no node has held a lease since. An elected candidate, in contrast, is read-only until it holds
-// the lease.
+// the lease. An adopted service also counts if it took the lease but has not reported a gate.
 func (w World) isWritableWithoutLease() bool {
+	if w.hasVIPWithoutGate(w.Record.Previous) {
+		return true
+	}
 	s := w.fact(w.Record.Previous).Server
 	return w.Lease.Rev == 0 && (s.State == cluster.ServerUp || s.State == cluster.ServerHung) && !s.ReadOnly
 }

@@ -64,7 +64,8 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 
 	holds := w.Lease.Holder == p && (r.Phase != cluster.PhasePromoting || w.Lease.Epoch == r.Epoch)
 	if holds && w.Lease.Expired(now, w.Settings) {
-		return primaryFailure{why: cluster.LeaseExpired, cannotServe: true, notAtFault: w.isAlive(p, now),
+		unfenced := r.Phase == cluster.PhasePromoting && w.hasVIPWithoutGate(p)
+		return primaryFailure{why: cluster.LeaseExpired, cannotServe: !unfenced, notAtFault: w.isAlive(p, now),
 			detail: w.describeLeaseExpiry(p, now)}
 	}
 	if r.Phase == cluster.PhasePromoting && f.ServingEpoch != r.Epoch {

@@ -54,6 +54,13 @@ func (w World) nodesAnsweringOnVIP() []cluster.NodeName {
 	})
 }
 
+// hasVIPWithoutGate reports whether n is a node of a service that has a VIP from another program
+// and no firewall gate yet. The expiry of a lease does not stop such a node.
+func (w World) hasVIPWithoutGate(n cluster.NodeName) bool {
+	f := w.fact(n)
+	return w.Settings.Service && len(f.Addresses) > 0 && f.ServingEpoch == 0 && (f.Gate == "" || f.Gate == cluster.NoGate)
+}
+
 // awaitBestServiceNode makes the election of a service wait for the promise of the node that would
 // win if every live node had voted. No other promise matters, because the nodes hold no data. Why
 // is NoReason if the election need not wait.

@@ -78,18 +78,14 @@ func whyNotHealthyStandby(f cluster.Fact) string {
 	return ""
 }
 
-// serviceStepDescriptions replaces the descriptions of the steps that do less for a service.
-var serviceStepDescriptions = map[StepKind]string{
-	StepGateClose:       "close the firewall gate for the VIPs; the service stays reachable on the node's own address",
-	StepFence:           "fence: close the gate, reset client connections, remove the VIPs",
-	StepElectionPromise: "report to the other nodes that this node is ready to take over",
-	StepDrain:           "pause the clients at the firewall gate",
-}
-
-// DescriptionFor describes the step for an operator of the given cluster.
+// DescriptionFor describes the step for an operator of the given cluster. Some steps do less for a
+// service.
 func (s Step) DescriptionFor(settings cluster.Settings) string {
-	if text, differs := serviceStepDescriptions[s.StepKind]; differs && settings.Service {
-		return text
+	forService := map[StepKind]string{
+		StepGateClose:       "close the firewall gate for the VIPs; the service stays reachable on the node's own address",
+		StepFence:           "fence: close the gate, reset client connections, remove the VIPs",
+		StepElectionPromise: "report to the other nodes that this node is ready to take over",
+		StepDrain:           "pause the clients at the firewall gate",
 	}
-	return s.Description()
+	return settings.Terms().Pick(s.Description(), cmp.Or(forService[s.StepKind], s.Description()))
 }

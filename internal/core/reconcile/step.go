@@ -137,7 +137,7 @@ type GateMode string
 
 // The modes of the firewall gate.
 const (
-	GateMissing       GateMode = "missing" // there is no firewall gate, so nothing is blocked
+	GateMissing       GateMode = cluster.NoGate // there is no firewall gate, so nothing is blocked
 	GateClosed        GateMode = "closed"
 	GateOpenRead      GateMode = "read-only" // open without a time limit, because the server is read-only
 	GateOpenLeased    GateMode = "leased"    // the firewall gate is open until the lease expires
