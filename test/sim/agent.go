@@ -79,7 +79,8 @@ func (h *host) startAgent() {
 		a.n.Host.UnfinishedRewind = rewindInProgress
 	}
 	a.n.Host.CanStartServer = h.isData && w.params.agentStartsServer
-	a.leaseHolder = node.LeaseHolder{Settings: s, Self: h.name, Agent: name}
+	a.n.ExternalStore = w.params.externalStoreHosts > 0
+	a.leaseHolder = node.LeaseHolder{Settings: s, Self: h.name, Agent: name, ExternalStore: a.n.ExternalStore}
 	a.stepExecutor = a.newExecutor()
 	a.stepExecutor.Progress = &fenceProgress{a: a}
 	a.startedAt, a.storeLiveness = h.clock(), node.StoreLiveness{PollInterval: s.PollInterval(), CallTimeout: s.StoreTimeout}
@@ -91,8 +92,12 @@ func (h *host) startAgent() {
 			h.gate.mode = reconcile.GateClosed // Baton has managed this host before
 		}
 		a.runEvery(time.Second, a.observeKernel)
-		a.runEvery(s.RenewInterval, a.observeNow)
-		a.runEvery(w.params.limits.Normal, a.probeWrites)
+		if s.Service {
+			a.watchService()
+		} else {
+			a.runEvery(s.RenewInterval, a.observeNow)
+			a.runEvery(w.params.limits.Normal, a.probeWrites)
+		}
 		a.scheduleRenewal(s.RenewInterval)
 		a.runEvery(s.RenewInterval/2, a.requestLease)
 		a.observeKernel()
@@ -100,7 +105,11 @@ func (h *host) startAgent() {
 	}
 
 	for _, o := range w.nodes {
-		if o != h && o.isData {
+		switch {
+		case o == h || !o.isData:
+		case s.Service:
+			a.probeActiveService(o)
+		default:
 			a.watchPeer(o)
 		}
 	}
@@ -207,6 +216,9 @@ func (a *agent) finishShutdown() {
 		a.w.scheduleAfter(100*time.Millisecond, a.h.startAgent)
 	}
 	a.h.killAgent()
+	if a.h.svc != nil {
+		a.h.releaseServiceHost()
+	}
 	if srv := a.h.srv; srv != nil {
 		a.h.vip = vipState{}
 		if m := a.h.gateMode(); m == reconcile.GateClosed || m == reconcile.GateClientsPaused {
@@ -442,9 +454,7 @@ func (a *agent) handleRecord(r cluster.Record, rev cluster.Revision) {
 	}
 	if a.n.ReceiveRecord(r, rev, a.h.clock()) == node.RecordNewer {
 		a.h.persistedEpoch = max(a.h.persistedEpoch, r.Epoch)
-		if a.h.isData {
-			a.observeNow()
-		}
+		a.observeNow()
 	}
 }
 
@@ -462,7 +472,12 @@ func (a *agent) readGate() {
 
 func (a *agent) readVIPs() { a.n.UpdateAddresses(a.h.boundVIPs(), a.h.vip.muted) }
 
-func (a *agent) observeNow() { a.observeServer(func(cluster.ServerFact, error) {}) }
+// observeNow reads the state of the local database server, if there is one.
+func (a *agent) observeNow() {
+	if a.h.srv != nil {
+		a.observeServer(func(cluster.ServerFact, error) {})
+	}
+}
 
 // observeServer reads the state of the local server and passes it to done. Only one read runs at a
 // time.

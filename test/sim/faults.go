@@ -77,9 +77,9 @@ func (c *faultInjector) injectNext() {
 		c.endFaults()
 		return
 	}
-	c.inject(randomFaults[w.rng.IntN(len(randomFaults))])
+	c.inject(c.pickFault())
 	if w.withProbability(0.2) { // inject two faults at once
-		c.inject(randomFaults[w.rng.IntN(len(randomFaults))])
+		c.inject(c.pickFault())
 	}
 	pause := w.randomDuration(w.params.faultInterval/4, 2*w.params.faultInterval)
 	if w.withProbability(0.3) {
@@ -88,10 +88,15 @@ func (c *faultInjector) injectNext() {
 	w.scheduleAfter(pause, c.injectNext)
 }
 
+func (c *faultInjector) pickFault() Fault {
+	all := faultsOf(c.w.settings.Service)
+	return all[c.w.rng.IntN(len(all))]
+}
+
 // injectRandom injects one random fault, unless injection has ended or is paused.
 func (c *faultInjector) injectRandom() {
 	if c.endedAt == 0 && !c.paused {
-		c.inject(randomFaults[c.w.rng.IntN(len(randomFaults))])
+		c.inject(c.pickFault())
 	}
 }
 
@@ -115,8 +120,8 @@ func (c *faultInjector) healAll() {
 	for _, h := range w.nodes {
 		h.start()
 		h.startAgent()
-		if h.srv != nil {
-			w.scheduleAfter(w.randomDuration(0, time.Second), h.srv.start)
+		if h.isData {
+			w.scheduleAfter(w.randomDuration(0, time.Second), h.startServer)
 		}
 	}
 }
@@ -157,7 +162,7 @@ func (c *faultInjector) pickTarget(data bool) *host {
 
 func (c *faultInjector) inject(f Fault) {
 	c.recordCoverage(f)
-	c.injectAt(f, c.pickTarget(f == ServerCrash || f == ServerHang || f == DiskFull || f == ServerStop))
+	c.injectAt(f, c.pickTarget(f == ServerCrash || f == ServerHang || f == DiskFull || f == ServerStop || f == CheckFails || f == CheckFlaps))
 }
 
 // recordCoverage counts a fault under the cluster phase in which it is injected.
@@ -181,6 +186,8 @@ func (c *faultInjector) injectAt(f Fault, h *host) {
 	case ServerCrash, ServerHang, DiskFull, ServerStop:
 		h.markFaulted()
 		c.injectServerFault(f, h)
+	case CheckFails, CheckFlaps, CheckFailsEverywhere, StrayVIP:
+		c.injectServiceFault(f, h)
 	case HostCrash:
 		h.markFaulted()
 		h.crash()
@@ -240,6 +247,10 @@ func (c *faultInjector) injectAt(f Fault, h *host) {
 }
 
 func (c *faultInjector) injectServerFault(f Fault, h *host) {
+	if h.svc != nil {
+		c.injectServiceFault(f, h)
+		return
+	}
 	w := c.w
 	switch f {
 	case ServerCrash:

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// host is a simulated machine with a kernel, a clock, a database server and an agent.
+// host is a simulated machine with a kernel, a clock, a database server or a service, and an agent.
 type host struct {
 	w      *world
 	i      int
@@ -26,7 +26,8 @@ type host struct {
 
 	inboundNoise, outboundNoise linkNoise // loss and delay of the agent's incoming and outgoing peer messages
 
-	srv              *server
+	srv              *server  // nil unless the host runs a database server
+	svc              *service // nil unless the host runs a service
 	agent            *agent
 	agentStarts      int                                  // number of agent starts
 	settingsOverride *cluster.Settings                    // settings for the next agent; nil means the world's settings
@@ -65,7 +66,10 @@ func newHost(w *world, i int, n cluster.Node) *host {
 	h := &host{w: w, i: i, name: n.Name, isData: n.Role == cluster.DataRole, up: true, gate: gate{mode: reconcile.GateMissing}}
 	h.clockRate = 1 + (w.rng.Float64()-0.5)*0.98*w.settings.Drift
 	h.bootAt = -int64(w.randomDuration(time.Minute, time.Hour))
-	if h.isData {
+	switch {
+	case h.isData && w.settings.Service:
+		h.svc = &service{h: h, up: true}
+	case h.isData:
 		h.srv = newServer(w, h)
 	}
 	return h
@@ -212,6 +216,9 @@ func (h *host) crash() {
 	if h.srv != nil {
 		h.srv.crash("together with its host")
 	}
+	if h.svc != nil {
+		h.svc.stop()
+	}
 	h.up = false
 	h.gate = gate{mode: reconcile.GateMissing}
 	h.vip = vipState{}
@@ -226,9 +233,26 @@ func (h *host) start() {
 	h.up, h.bootAt, h.grants = true, h.w.now, nil // the monotonic clock restarts from zero
 	delete(h.w.store.lastRenewalSent, h.name)
 	h.startAgent()
-	if h.srv != nil {
-		h.w.scheduleAfter(h.w.randomDuration(200*time.Millisecond, 2*time.Second), h.srv.start)
+	if h.isData {
+		h.w.scheduleAfter(h.w.randomDuration(200*time.Millisecond, 2*time.Second), h.startServer)
 	}
+}
+
+// startServer starts the database server or the service of a data node.
+func (h *host) startServer() {
+	if h.svc != nil {
+		h.svc.start()
+		return
+	}
+	h.srv.start()
+}
+
+// isServerHealthy reports whether the database server or the service of a data node has no fault.
+func (h *host) isServerHealthy() bool {
+	if h.svc != nil {
+		return h.svc.isHealthy()
+	}
+	return h.srv.isResponsive() && !h.srv.diskFull
 }
 
 func (h *host) killAgent() {

@@ -13,6 +13,10 @@ import (
 
 // checkInvariants checks the invariants that must hold after every event.
 func (w *world) checkInvariants() {
+	if w.settings.Service {
+		w.checkOneNodeAnswers()
+		return
+	}
 	writers, owners := 0, 0
 	for _, h := range w.nodes {
 		if !h.isData {
@@ -78,6 +82,10 @@ func (w *world) checkGrant(h *host, until cluster.Instant) {
 // checkStepResult checks that the result of a step matches the real state of the host, because
 // other nodes rely on that result.
 func (w *world) checkStepResult(h *host, seen node.StepResult) {
+	if w.settings.Service {
+		w.checkServiceStepResult(h, seen)
+		return
+	}
 	srv, mode := h.srv, h.gateMode()
 	if seen.FencedEpoch != 0 && mode != reconcile.GateClosed {
 		w.reportViolation("%s reports that it is fenced, but its gate is %s", h.name, mode)
@@ -200,6 +208,9 @@ func (w *world) checkRecordChange(before, next cluster.Record) {
 		w.scheduleAfter(w.randomDuration(0, 40*time.Millisecond), w.chaos.injectRandom) // inject a fault during the transition
 	}
 	w.checkStall(before, next)
+	if w.settings.Service && before.Epoch == 0 {
+		w.checkServiceBootstrap(next)
+	}
 	if next.Epoch < before.Epoch {
 		w.reportViolation("the epoch in the record decreased from %d to %d", before.Epoch, next.Epoch)
 	}
@@ -227,8 +238,8 @@ func (w *world) isHostHealthy(h *host) bool {
 	if h.hasOldAgent && len(w.store.record.value.Voters) > 0 {
 		return false // an old agent cannot parse a record that lists lease voters
 	}
-	if c.storeLossRate > 0 || c.storeDelay > 0 || h.agent == nil || h.agent.n.ShuttingDown || !h.srv.isResponsive() ||
-		h.srv.diskFull || w.store.accessBlocks[h.i] > 0 || !w.store.hasQuorum(h.i) {
+	if c.storeLossRate > 0 || c.storeDelay > 0 || h.agent == nil || h.agent.n.ShuttingDown || !h.isServerHealthy() ||
+		w.store.accessBlocks[h.i] > 0 || !w.store.hasQuorum(h.i) {
 		return false
 	}
 	if h.settingsOverride != nil && h.settingsOverride.StoreTimeout < 2*w.params.maxLinkDelay && len(w.store.record.value.Voters) == 0 {
@@ -258,6 +269,10 @@ func (w *world) hasHealthyQuorum() bool {
 // waitForRecovery waits for the cluster to become healthy after the faults have ended. It reports a
 // violation if that takes too long.
 func (w *world) waitForRecovery() {
+	if w.settings.Service {
+		w.ended = true // the experiments start by waiting for the recovery
+		return
+	}
 	problem := w.healthProblem()
 	w.actAsOperator()
 	if problem == "" && w.hasBacklog() {

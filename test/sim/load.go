@@ -85,7 +85,7 @@ func (w *world) checkStall(before, next cluster.Record) {
 		return
 	}
 	c := w.hostByName(before.Primary)
-	if w.isHostHealthy(c) && c.srv.isApplyingLarge() && w.now-c.srv.large.applyingSince > int64(2*w.settings.HeartbeatInterval) &&
+	if c.srv != nil && w.isHostHealthy(c) && c.srv.isApplyingLarge() && w.now-c.srv.large.applyingSince > int64(2*w.settings.HeartbeatInterval) &&
 		!c.srv.executedGTIDs().Contains(before.Required) {
 		w.reportViolation("candidate %s was abandoned while applying a large transaction: %s", c.name, next.Detail)
 	}

@@ -40,7 +40,7 @@ func (n *network) delay(from, to int) time.Duration {
 		if n.w.withProbability(0.05) {
 			d += n.w.randomDuration(200*time.Millisecond, time.Second)
 		}
-	} else if n.w.withProbability(0.002) {
+	} else if n.w.withProbability(0.002) && !n.w.overrides.noRandomDelays {
 		d += 200 * time.Millisecond
 	}
 	return d

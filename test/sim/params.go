@@ -25,6 +25,9 @@ type runParams struct {
 	siteLossRNG       *rand.Rand    // schedules the loss of a site; nil disables it
 	hasPeerLinks      bool          // the agents have direct connections to each other
 	hasSpareWitness   bool          // an extra witness joins and leaves the cluster
+	// externalStoreHosts is the number of hosts that run only the store. If it is 0, every host runs a member.
+	externalStoreHosts int
+	checks             detect.CheckLimits // the settings of a service's health checks
 }
 
 // startRandomCluster chooses a random topology and random settings, and starts the cluster.
@@ -33,26 +36,7 @@ func (w *world) startRandomCluster() {
 	s := cluster.Settings{Cluster: "sim", Durability: cluster.Lossless, Acks: 1, OnEmptyAckSet: cluster.EmptyAckSetContinue,
 		Drift: 0.01, CoolDown: 10 * time.Second}
 	ms := time.Millisecond
-	profile := "balanced"
-	quick := r.IntN(2) == 0
-	if w.params.hasPeerLinks = r.IntN(4) != 0; quick {
-		profile = "fast"
-		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 750*ms, 20*ms, time.Second,
-			time.Second, 2*time.Second, 5*time.Second
-		w.params.limits = detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, HangTimeout: s.HangTimeout}
-		w.params.portProbeTimeout = 200 * ms
-	} else {
-		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 2*time.Second, 50*ms, time.Second,
-			3*time.Second, 3*time.Second, 10*time.Second
-		w.params.limits = detect.Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, HangTimeout: s.HangTimeout}
-		w.params.portProbeTimeout = 500 * ms
-	}
-
-	s.RenewInterval, s.StoreTimeout = s.Lease/4, s.Lease/8
-	if quick && r.IntN(2) == 0 {
-		profile, s.Grace, s.Lease, s.RenewInterval, s.Margin = "short", s.Lease, 350*ms, 60*ms, 10*ms
-	}
-	s.HandoffTimeout, s.AckLeaveTimeout, s.PromiseWait = max(2*s.DrainTimeout, 2*s.GracePeriod()), 2*s.GracePeriod(), s.GracePeriod()/2
+	profile := w.chooseTiming(&s)
 	if r.IntN(4) == 0 {
 		s.Durability = cluster.Async
 		s.BackFill = []time.Duration{0, 50 * ms, 5 * time.Second}[r.IntN(3)]
@@ -94,19 +78,51 @@ func (w *world) startRandomCluster() {
 	w.chaos.start(w)
 }
 
+// chooseTiming sets the timing of a random profile, and returns the profile's name.
+func (w *world) chooseTiming(s *cluster.Settings) string {
+	r, ms := w.rng, time.Millisecond
+	profile := "balanced"
+	quick := r.IntN(2) == 0
+	if w.params.hasPeerLinks = r.IntN(4) != 0; quick {
+		profile = "fast"
+		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 750*ms, 20*ms, time.Second,
+			time.Second, 2*time.Second, 5*time.Second
+		w.params.limits = detect.Limits{Normal: 250 * ms, Suspect: 100 * ms, Critical: 50 * ms, HangTimeout: s.HangTimeout}
+		w.params.portProbeTimeout = 200 * ms
+	} else {
+		s.Lease, s.Margin, s.HeartbeatInterval, s.HangTimeout, s.DrainTimeout, s.PromoteStallTimeout = 2*time.Second, 50*ms, time.Second,
+			3*time.Second, 3*time.Second, 10*time.Second
+		w.params.limits = detect.Limits{Normal: time.Second, Suspect: 250 * ms, Critical: 100 * ms, HangTimeout: s.HangTimeout}
+		w.params.portProbeTimeout = 500 * ms
+	}
+
+	s.RenewInterval, s.StoreTimeout = s.Lease/4, s.Lease/8
+	if quick && r.IntN(2) == 0 {
+		profile, s.Grace, s.Lease, s.RenewInterval, s.Margin = "short", s.Lease, 350*ms, 60*ms, 10*ms
+	}
+	s.HandoffTimeout, s.AckLeaveTimeout, s.PromiseWait = max(2*s.DrainTimeout, 2*s.GracePeriod()), 2*s.GracePeriod(), s.GracePeriod()/2
+	return profile
+}
+
 // buildCluster creates the hosts, the store, the agents and the clients for the current settings.
 func (w *world) buildCluster() {
 	s := w.settings
-	w.net = newNetwork(w, len(s.Nodes)+2)
+	w.net = newNetwork(w, len(s.Nodes)+w.params.externalStoreHosts+2)
 	for i, n := range s.Nodes {
 		w.nodes = append(w.nodes, newHost(w, i, n))
 	}
 	if w.params.hasSpareWitness {
 		w.nodes = append(w.nodes, newHost(w, len(s.Nodes), cluster.Node{Name: spareWitness, Role: cluster.WitnessRole}))
 	}
+	for i := range w.params.externalStoreHosts {
+		w.nodes = append(w.nodes, newHost(w, len(w.nodes), cluster.Node{Name: cluster.NodeName(fmt.Sprintf("e%d", i+1))}))
+	}
 	w.store = newStore(w)
 	for _, h := range w.nodes {
 		w.scheduleAfter(w.randomDuration(0, 500*time.Millisecond), func() { h.startAgent() })
+	}
+	if s.Service {
+		return // its invariants depend only on the hosts' gates and VIPs
 	}
 	for i := range 3 {
 		w.clients = append(w.clients, newClient(w, i))

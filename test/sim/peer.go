@@ -30,7 +30,7 @@ func (a *agent) sendToPeer(o *host, handle func(*agent)) {
 	switch {
 	case lost:
 		return
-	case w.withProbability(0.002):
+	case w.withProbability(0.002) && !w.overrides.noRandomDelays:
 		late += w.randomDuration(0, 3*w.settings.Lease)
 	case !w.net.canSend(a.h.i, o.i):
 		return
@@ -166,7 +166,7 @@ func (h *host) quorumGrantExpiry(voters []cluster.NodeName) (until cluster.Insta
 // everything else is healthy.
 func (w *world) checkServesWithoutStore() {
 	p := w.hostByName(w.store.record.value.Primary)
-	if p == nil || p.agent == nil || w.chaos.endedAt > 0 || w.hasRecentLargeTransaction() || w.store.record.value.Phase != cluster.PhaseSteady ||
+	if p == nil || p.srv == nil || p.agent == nil || w.chaos.endedAt > 0 || w.hasRecentLargeTransaction() || w.store.record.value.Phase != cluster.PhaseSteady ||
 		len(w.store.record.value.Voters) == 0 || time.Duration(w.now-w.chaos.lastAckAt) < 4*time.Second {
 		return
 	}

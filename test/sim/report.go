@@ -13,6 +13,7 @@ import (
 type Summary struct {
 	Runs, Steps, Switches, RenewalsWithoutStore, VoterRenewals, AckedWrites, LostWrites, Backfilled, Recloned, Rewound, Forced int
 
+	Service     bool // the runs simulated service clusters
 	Readiness   ReadinessProbes
 	VirtualTime time.Duration
 	Coverage    map[Fault]map[cluster.Phase]int
@@ -22,6 +23,7 @@ type Summary struct {
 // Add adds the result of one run to the summary.
 func (s *Summary) Add(r Result) {
 	s.Runs++
+	s.Service = r.Service
 	s.Steps += r.Steps
 	s.Switches += r.Switches
 	s.RenewalsWithoutStore += r.RenewalsWithoutStore
@@ -57,10 +59,12 @@ func (s *Summary) String(took time.Duration) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d seeds, %d steps (%.1f million per minute), %s of virtual time, %d completed failovers and switchovers\n",
 		s.Runs, s.Steps, float64(s.Steps)/1e6/max(took.Minutes(), 1e-9), s.VirtualTime.Round(time.Minute), s.Switches)
-	fmt.Fprintf(&b, "%d writes acknowledged, %d of them lost by asynchronous replication; %d transactions backfilled from failed servers; %d servers rewound; the operator recloned %d nodes and forced %d elections; voters renewed a lease %d times, %d of them without the store\n",
-		s.AckedWrites, s.LostWrites, s.Backfilled, s.Rewound, s.Recloned, s.Forced, s.VoterRenewals, s.RenewalsWithoutStore)
-	fmt.Fprintf(&b, "readiness checks: the primary was powered off after %d ready verdicts, %d of them in a degraded cluster; %d states were not ready\n",
-		s.Readiness.Ready, s.Readiness.Degraded, s.Readiness.NotReady)
+	if !s.Service {
+		fmt.Fprintf(&b, "%d writes acknowledged, %d of them lost by asynchronous replication; %d transactions backfilled from failed servers; %d servers rewound; the operator recloned %d nodes and forced %d elections; voters renewed a lease %d times, %d of them without the store\n",
+			s.AckedWrites, s.LostWrites, s.Backfilled, s.Rewound, s.Recloned, s.Forced, s.VoterRenewals, s.RenewalsWithoutStore)
+		fmt.Fprintf(&b, "readiness checks: the primary was powered off after %d ready verdicts, %d of them in a degraded cluster; %d states were not ready\n",
+			s.Readiness.Ready, s.Readiness.Degraded, s.Readiness.NotReady)
+	}
 	phases := []cluster.Phase{"none", cluster.PhaseSteady, cluster.PhaseHandoff, cluster.PhaseFencing,
 		cluster.PhaseElecting, cluster.PhasePromoting}
 	fmt.Fprintf(&b, "%-22s", "fault, by phase")
@@ -69,7 +73,7 @@ func (s *Summary) String(took time.Duration) string {
 	}
 	b.WriteByte('\n')
 	printed := map[Fault]bool{}
-	for _, f := range slices.Concat(randomFaults[:], []Fault{ServerStop, SiteCrash, TimingChange}, allLeaseFaults, allRoutineOps, allLoads) {
+	for _, f := range s.faults() {
 		if printed[f] {
 			continue
 		}
@@ -87,11 +91,23 @@ func (s *Summary) String(took time.Duration) string {
 	return b.String()
 }
 
+// faults returns all faults that the runs may inject.
+func (s *Summary) faults() []Fault {
+	if !s.Service {
+		return slices.Concat(randomFaults[:], []Fault{ServerStop, SiteCrash, TimingChange}, allLeaseFaults, allRoutineOps, allLoads)
+	}
+	all := slices.Concat(serviceFaults, allLeaseFaults)
+	for _, e := range serviceExperiments {
+		all = append(all, e.name)
+	}
+	return all
+}
+
 // FormatFailure reruns a failed seed with tracing, and returns the violation together with the last
 // lines of the trace.
 func FormatFailure(r Result, lines int) string {
-	again := Run(Options{Seed: r.Seed, Trace: true})
+	again := Run(Options{Seed: r.Seed, Service: r.Service, Trace: true})
 	t := again.Trace[max(0, len(again.Trace)-lines):]
-	return fmt.Sprintf("seed %d: %s\n%s\nBROKEN by seed %d: %s\nfull trace: go run ./test/sim/run -seed %d -trace\n",
-		r.Seed, again.Description, strings.Join(t, "\n"), r.Seed, again.Violation, r.Seed)
+	return fmt.Sprintf("seed %d: %s\n%s\nBROKEN by seed %d: %s\nfull trace: go run ./test/sim/run -service=%t -seed %d -trace\n",
+		r.Seed, again.Description, strings.Join(t, "\n"), r.Seed, again.Violation, r.Service, r.Seed)
 }

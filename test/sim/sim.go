@@ -20,6 +20,8 @@ import (
 // Options configures one simulation run.
 type Options struct {
 	Seed uint64
+	// Service simulates a service cluster instead of a database cluster.
+	Service bool
 	// Trace enables a human-readable log of all significant events.
 	Trace bool
 }
@@ -27,6 +29,7 @@ type Options struct {
 // Result is the outcome of one simulation run.
 type Result struct {
 	Seed                 uint64
+	Service              bool
 	Description          string // one-line description of the cluster and its settings
 	Steps                int    // delivered events that ran Decide and Reconcile
 	Events               int
@@ -89,6 +92,10 @@ type world struct {
 // then checks the readiness verdict.
 func Run(o Options) Result {
 	w := newWorld(o)
+	if o.Service {
+		w.runService(o.Seed)
+		return w.result
+	}
 	w.maybeAddShutdowns(o.Seed)
 	w.startRandomCluster()
 	w.maybeAddRoutineOps(o.Seed)
@@ -111,7 +118,7 @@ func (w *world) runAndCheckReadiness() {
 
 func newWorld(o Options) *world {
 	w := &world{reportedLost: map[*clientWrite]bool{}, rng: rand.New(rand.NewPCG(o.Seed, 0x9e3779b97f4a7c15)), tracing: o.Trace}
-	w.result = Result{Seed: o.Seed, Coverage: map[Fault]map[cluster.Phase]int{}}
+	w.result = Result{Seed: o.Seed, Service: o.Service, Coverage: map[Fault]map[cluster.Phase]int{}}
 	return w
 }
 

@@ -64,7 +64,7 @@ func TestRun_InvariantsHoldUnderRandomFaults(t *testing.T) {
 		}
 	}
 
-	for _, f := range slices.Concat(randomFaults[:], []Fault{ServerStop, SiteCrash, TimingChange}, allLeaseFaults, allRoutineOps, allLoads) {
+	for _, f := range sum.faults() {
 		if len(sum.Coverage[f]) == 0 {
 			t.Errorf("%s was never injected", f)
 		}

@@ -33,12 +33,13 @@ type storeEntry[T any] struct {
 	rev   cluster.Revision
 }
 
-// store simulates a linearizable store with one member on every host. It is available while its
+// store simulates a linearizable store with one member on every host, or on hosts of its own. It is available while its
 // leader can reach a quorum. A host that cannot reach the leader cannot use the store.
 type store struct {
-	w      *world
-	rev    cluster.Revision
-	leader int // index of the leader's host; -1 if there is no leader
+	w       *world
+	rev     cluster.Revision
+	members []*host
+	leader  int // index of the leader's host; -1 if there is no leader
 	// accessBlocks counts, for each host, the active faults that block its access to the store but
 	// not to other hosts.
 	accessBlocks     []int
@@ -79,11 +80,16 @@ type watchEvent struct {
 }
 
 func newStore(w *world) *store {
-	s := &store{w: w, rev: 1, leader: 0, facts: map[cluster.NodeName]storeEntry[cluster.Fact]{},
+	s := &store{w: w, rev: 1, facts: map[cluster.NodeName]storeEntry[cluster.Fact]{},
 		views:    map[cluster.NodeName]storeEntry[cluster.View]{},
 		requests: map[string]storeEntry[cluster.Request]{}, watches: make([]storeWatch, len(w.nodes)),
 		lastContact: make([]int64, len(w.nodes)), accessBlocks: make([]int, len(w.nodes)),
 		lastRenewalSent: map[cluster.NodeName]cluster.Instant{}}
+	s.members = w.nodes
+	if external := w.params.externalStoreHosts; external > 0 {
+		s.members = w.nodes[len(w.nodes)-external:]
+	}
+	s.leader = s.members[0].i
 	for i := range s.watches {
 		s.watches[i].broken = true
 	}
@@ -109,8 +115,8 @@ func (s *store) maintain() {
 	}
 
 	if s.leader < 0 {
-		for _, i := range s.w.rng.Perm(len(s.w.nodes)) {
-			if s.hasQuorum(i) {
+		for _, m := range s.w.rng.Perm(len(s.members)) {
+			if i := s.members[m].i; s.hasQuorum(i) {
 				s.leader, s.unavailableSince = i, 0
 				s.w.trace("etcd", "%s is the leader", s.w.nodes[i].name)
 				break
@@ -131,18 +137,18 @@ func (s *store) maintain() {
 	s.w.scheduleAfter(s.w.randomDuration(20*time.Millisecond, 60*time.Millisecond), s.maintain)
 }
 
-// hasQuorum reports whether host i is up and connected to a majority of the hosts.
+// hasQuorum reports whether host i is up and connected to a majority of the members.
 func (s *store) hasQuorum(i int) bool {
 	if !s.w.nodes[i].up {
 		return false
 	}
 	n := 0
-	for j, h := range s.w.nodes {
-		if h.up && s.w.net.isConnected(i, j) {
+	for _, h := range s.members {
+		if h.up && s.w.net.isConnected(i, h.i) {
 			n++
 		}
 	}
-	return n >= len(s.w.nodes)/2+1
+	return n >= len(s.members)/2+1
 }
 
 func (s *store) isAvailable() bool {
@@ -219,7 +225,7 @@ func (s *store) call(a *agent, what storeOp, within time.Duration, apply func() 
 		return
 	}
 	requestDelay := late + a.storeDelay + w.net.delay(i, s.leader) + w.randomDuration(0, w.chaos.storeDelay+time.Millisecond)
-	if w.withProbability(0.01) {
+	if w.withProbability(0.01) && !w.overrides.noRandomDelays {
 		requestDelay += w.randomDuration(0, 2*w.settings.Lease) // the request may arrive long after its timeout
 	}
 	w.scheduleAfter(requestDelay, func() {
@@ -245,13 +251,13 @@ func (s *store) call(a *agent, what storeOp, within time.Duration, apply func() 
 // commitDelay returns how long the leader waits for the fastest members that form a quorum with it.
 func (s *store) commitDelay() time.Duration {
 	var all []time.Duration
-	for i, h := range s.w.nodes {
-		if i != s.leader && h.up && s.w.net.isConnected(i, s.leader) {
+	for _, h := range s.members {
+		if i := h.i; i != s.leader && h.up && s.w.net.isConnected(i, s.leader) {
 			all = append(all, 2*s.w.net.delay(s.leader, i))
 		}
 	}
 	slices.Sort(all)
-	if most := len(s.w.nodes)/2 - 1; most < len(all) {
+	if most := len(s.members)/2 - 1; most < len(all) {
 		return all[most]
 	}
 	return time.Millisecond

@@ -69,7 +69,8 @@ func StoryNames() (names []string) {
 // simOverrides lets a story control the simulation in ways other than faults. All of these
 // behaviours can also occur in random runs, except allowRelayLogDiscard and skipWithoutMarker.
 type simOverrides struct {
-	clientsPaused bool // clients do not write
+	noRandomDelays bool // the network and the store never delay a message far beyond the usual time
+	clientsPaused  bool // clients do not write
 	// allowRelayLogDiscard makes servers discard an unapplied relay log when the source changes, as
 	// real servers do. In production, Baton's drivers refuse to do that.
 	allowRelayLogDiscard bool

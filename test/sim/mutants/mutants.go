@@ -42,7 +42,7 @@ func All() []Mutant {
 	// older epoch. This edit disables it.
 	notAcknowledged := []Edit{{"!known.Contains(f.ackedButUnapplied(r))", "false"}}
 
-	return []Mutant{
+	return append(serviceMutants(), []Mutant{
 		{"lag ignores received but unapplied transactions", "node/measure.go",
 			"n.PrimaryHistory.Measure(replica.Executed, replica.at)", "n.PrimaryHistory.Measure(replica.Transactions(), replica.at)", 0, nil},
 		{"node measures lag from its stale published position", "node/measure.go",
@@ -211,7 +211,7 @@ func All() []Mutant {
 			"	if err := h.pauseClientTraffic(ctx, false); err != nil {", "	if err := h.Gate.Resume(ctx); err != nil {", 0, nil},
 		{"switchover does not hold clients at the gate", "../agent/executor/stop_writes.go",
 			"	if err := h.Gate.Hold(ctx, allowResponses); err != nil", "	if err := error(nil); err != nil", 0, nil},
-	}
+	}...)
 }
 
 // Story returns the name of the story (see sim.RunStory) that detects this mutant, or "" if random

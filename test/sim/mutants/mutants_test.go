@@ -79,7 +79,8 @@ func detectMutant(t *testing.T, core string, m Mutant) string {
 		return runSimulator(t, binary, "-story", story, "-seeds", strconv.Itoa(storySeeds))
 	}
 	for seed := m.Seed; seed < m.Seed+maxSeeds; seed += 10 {
-		if found := runSimulator(t, binary, "-from", strconv.FormatUint(seed, 10), "-seeds", "10", "-lines", "1"); found != "" {
+		if found := runSimulator(t, binary, "-from", strconv.FormatUint(seed, 10), "-seeds", "10", "-lines", "1",
+			"-service="+strconv.FormatBool(m.IsForService())); found != "" {
 			return found
 		}
 	}

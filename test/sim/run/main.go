@@ -4,6 +4,7 @@
 //
 //	go run ./test/sim/run -seeds 1000
 //	go run ./test/sim/run -seed 1104 -trace
+//	go run ./test/sim/run -service -seeds 1000
 //	go run ./test/sim/run -story "store outage" -seeds 20
 package main
 
@@ -24,6 +25,7 @@ func main() {
 	seeds := flag.Uint64("seeds", 100, "number of consecutive seeds to run")
 	from := flag.Uint64("from", 0, "first seed to run")
 	seed := flag.Int64("seed", -1, "run only this seed")
+	service := flag.Bool("service", false, "simulate service clusters instead of database clusters")
 	trace := flag.Bool("trace", false, "print the full trace of each seed")
 	lines := flag.Int("lines", 60, "number of trace lines to print for a failed seed")
 	story := flag.String("story", "", "run only this scripted story, once per seed; use ? to list the stories")
@@ -48,7 +50,7 @@ func main() {
 	if *story != "" {
 		failed = runStory(*story, *from, *seeds, *trace)
 	} else {
-		failed = runSeeds(*from, *seeds, *trace, *lines)
+		failed = runSeeds(*from, *seeds, *service, *trace, *lines)
 	}
 
 	if *profile != "" {
@@ -93,10 +95,10 @@ func runStory(name string, from, seeds uint64, trace bool) (failed bool) {
 	return failed
 }
 
-func runSeeds(from, seeds uint64, trace bool, lines int) (failed bool) {
+func runSeeds(from, seeds uint64, service, trace bool, lines int) (failed bool) {
 	var sum sim.Summary
 	for s := from; s < from+seeds; s++ {
-		r := sim.Run(sim.Options{Seed: s, Trace: trace})
+		r := sim.Run(sim.Options{Seed: s, Service: service, Trace: trace})
 		sum.Add(r)
 		if trace {
 			fmt.Println(strings.Join(r.Trace, "\n"))
