@@ -97,6 +97,9 @@ func (s *Service) Start(ctx context.Context, node string) error {
 		if err != nil {
 			return err
 		}
+		if err := s.startPortWatcher(node); err != nil {
+			return err
+		}
 		log := s.Service.Program + ".log"
 		p, err := s.start(node, serverProcessName(node), log,
 			append([]string{program}, s.kind().args(s.path(node), s.configFile(node))...))

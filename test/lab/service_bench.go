@@ -83,7 +83,7 @@ func (b ServiceBenchOptions) validate(o Options) error {
 				return err
 			}
 			if f.Name == "freeze" && b.Keepalived {
-				return errors.New("keepalived does not detect the fault freeze, because its script checks only the port")
+				return errors.New("keepalived does not detect the fault freeze, because it checks only the port")
 			}
 		}
 	}
@@ -109,6 +109,13 @@ func (b ServiceBenchOptions) variants(o Options) []Options {
 }
 
 func (l *Lab) measureService(ctx context.Context, b ServiceBenchOptions, r *ServiceBenchResult, progress io.Writer) error {
+	if b.Reloads > 0 { // first, because a partition can leave wrong entries in the clients' neighbor caches
+		v, err := l.RunReloads(ctx, b.Reloads)
+		if err != nil {
+			return err
+		}
+		r.Reloads = &ReloadResult{Count: b.Reloads, Moved: len(v.Nodes) > 1, Failed: v.Failed}
+	}
 	for _, f := range b.Faults {
 		var verdicts []ServiceVerdict
 		for i := range b.Runs {
@@ -123,12 +130,7 @@ func (l *Lab) measureService(ctx context.Context, b ServiceBenchOptions, r *Serv
 		}
 		r.OutageMS[f.Name] = rangeOf(verdicts, func(v ServiceVerdict) float64 { return v.OutageMS })
 	}
-	if b.Reloads == 0 {
-		return nil
-	}
-	v, err := l.RunReloads(ctx, b.Reloads)
-	r.Reloads = &ReloadResult{Count: b.Reloads, Moved: len(v.Nodes) > 1, Failed: v.Failed}
-	return err
+	return nil
 }
 
 // measureDatabaseHostLoss measures the fault "power" in a database lab with the profile of the

@@ -6,25 +6,20 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"time"
 )
 
-// keepalivedServiceConfig is the baseline for the benchmarks of a service. Its script detects a
-// stopped service as quickly as Baton does: it checks the port every 100 ms and needs two failures.
-// VRRP version 3 allows an advert_int below one second. As with Baton, a node that recovers does
-// not take the VIP back.
+// keepalivedServiceConfig is the baseline for the benchmarks of a service. VRRP version 3 allows an
+// advert_int below one second. As with Baton, a node that recovers does not take the VIP back.
 const keepalivedServiceConfig = `global_defs {
     router_id %[1]s
     vrrp_version 3
-    script_user root
-    enable_script_security
 }
-vrrp_script service_listens {
-    script "/bin/bash -c ': 2>/dev/null </dev/tcp/127.0.0.1/%[2]d'"
-    interval 0.1
-    timeout 1
-    fall 2
-    rise 2
+track_file service_stopped {
+    file %[2]s
+    weight 0
+    init_file 0
 }
 vrrp_instance service {
     state BACKUP
@@ -39,16 +34,41 @@ vrrp_instance service {
     virtual_ipaddress_excluded {
         %[6]s/128 dev eth0
     }
-    track_script {
-        service_listens
+    track_file {
+        service_stopped
     }
 }
 `
 
 func (s *Service) configureKeepalived(node string) error {
-	text := fmt.Sprintf(keepalivedServiceConfig, node, s.servicePorts()[0], keepalivedPriorities[slices.Index(s.DataNodes(), node)],
+	text := fmt.Sprintf(keepalivedServiceConfig, node, s.stoppedFile(node), keepalivedPriorities[slices.Index(s.DataNodes(), node)],
 		cmp.Or(s.Service.AdvertInterval, time.Second).Seconds(), s.WriterVIPs()[0], s.WriterVIPs()[1])
 	return writeFile(s.path(node, "keepalived.conf"), []byte(text), 0o600)
+}
+
+// stoppedFile returns the file that tells keepalived whether the node's service has stopped.
+func (s *Service) stoppedFile(node string) string { return s.path(node, "service-stopped") }
+
+// portWatcherScript connects to port $1 every 20 ms, and writes 1 to the file $2 while that fails.
+// It replaces vrrp_track_process, which needs the machine's own network namespace. A vrrp_script
+// would make keepalived look slower than it is, because it runs at most once per second.
+const portWatcherScript = `exec 3<> <(:)
+while :; do
+	if : 2>/dev/null </dev/tcp/127.0.0.1/"$1"; then stopped=0; else stopped=1; fi
+	[ $stopped = "$written" ] || echo $stopped >"$2"
+	written=$stopped
+	read -r -t 0.02 -u 3
+done`
+
+// startPortWatcher starts portWatcherScript on a node of a keepalived lab, unless it is running.
+func (s *Service) startPortWatcher(node string) error {
+	name := node + "-port-watcher"
+	if s.Manager != ManagerKeepalived || s.processState(name) != "down" {
+		return nil
+	}
+	_, err := s.start(node, name, "port-watcher.log",
+		[]string{"bash", "-c", portWatcherScript, name, strconv.Itoa(s.servicePorts()[0]), s.stoppedFile(node)})
+	return err
 }
 
 // keepalivedEventPattern matches the log lines in which keepalived starts, stops or changes its

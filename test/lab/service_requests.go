@@ -35,12 +35,16 @@ func (r *Requests) Start(ctx context.Context) *httpload.Clients {
 		Addresses: r.ServiceAddresses(), Interval: requestInterval, Dial: r.net.DialContext})
 }
 
-// WaitForEachHost waits until every client host has received a response on a new connection that it
-// opened at or after the given time.
+// WaitForEachHost waits until every client host has received a response from every VIP, on a new
+// connection that it opened at or after the given time.
 func (r *Requests) WaitForEachHost(ctx context.Context, c *httpload.Clients, after time.Duration) error {
 	for _, host := range r.ClientHosts() {
-		if _, err := c.WaitFor(ctx, after, func(q httpload.Request) bool { return q.Host == host && !q.Persistent }); err != nil {
-			return fmt.Errorf("client on %s: %w", host, err)
+		for _, address := range r.ServiceAddresses() {
+			if _, err := c.WaitFor(ctx, after, func(q httpload.Request) bool {
+				return q.Host == host && q.Address == address && !q.Persistent
+			}); err != nil {
+				return fmt.Errorf("client of %s on %s: %w", address, host, err)
+			}
 		}
 	}
 	return nil
@@ -51,25 +55,25 @@ type ServiceVerdict struct {
 	Answered int `json:"answered"` // requests of all clients that got a response
 	// Failed counts the requests from the client hosts that failed on a new connection.
 	Failed int `json:"failed"`
-	// OutageMS is the longest time in which no client host got a response.
+	// OutageMS is the longest time in which the first client host got no response. That host is on
+	// the side of the majority in every partition.
 	OutageMS float64 `json:"outage_ms"`
 	// Overlapping counts the requests that one node answered between two responses of another node.
 	// Each of them proves that two nodes answered on the VIP at the same time.
 	Overlapping int            `json:"overlapping"`
 	Nodes       map[string]int `json:"nodes"`            // number of responses by node
-	Active      string         `json:"active,omitempty"` // node that sent the last response to a client host
+	Active      string         `json:"active,omitempty"` // node that sent the last response to the first client host
 }
 
 // Evaluate summarizes a journal. It looks for the outage within the given span.
 func (r *Requests) Evaluate(j httpload.Journal, s FaultSpan) ServiceVerdict {
 	v := ServiceVerdict{Nodes: map[string]int{}}
 	var all []load.Ack
-	outside := load.Journal{Length: j.Length}
+	majority := load.Journal{Length: j.Length}
 	nodeIDs, clientHosts := map[string]uint32{}, r.ClientHosts()
 	for _, q := range j.Requests {
-		isOutside := slices.Contains(clientHosts, q.Host)
 		if q.Node == "" {
-			if isOutside && !q.Persistent {
+			if slices.Contains(clientHosts, q.Host) && !q.Persistent {
 				v.Failed++
 			}
 			continue
@@ -79,11 +83,11 @@ func (r *Requests) Evaluate(j httpload.Journal, s FaultSpan) ServiceVerdict {
 		}
 		ack := load.Ack{Server: nodeIDs[q.Node], Sent: q.Sent, Acked: q.Ended}
 		all = append(all, ack)
-		if isOutside {
-			outside.Acks, v.Active = append(outside.Acks, ack), q.Node
+		if q.Host == clientHosts[0] {
+			majority.Acks, v.Active = append(majority.Acks, ack), q.Node
 		}
 	}
 	v.Answered, v.Overlapping = len(all), len(load.OverlappingAcks(all, MinEpochDuration))
-	v.OutageMS = milliseconds(load.LongestGap(outside, s.InjectedAt, s.HealedAt).Length())
+	v.OutageMS = milliseconds(load.LongestGap(majority, s.InjectedAt, s.HealedAt).Length())
 	return v
 }

@@ -17,10 +17,10 @@ func TestRequests_EvaluateFindsOutageAndOverlap(t *testing.T) {
 		outageMS            float64
 	}{
 		"failover": {failed: 1, outageMS: 180, requests: []httpload.Request{
-			request("cl", "lb1", 0, 10), request("cl", "", 20, 30), request("cl2", "lb2", 180, 190)}},
+			request("cl", "lb1", 0, 10), request("cl", "", 20, 30), request("cl", "lb2", 180, 190)}},
 		"a slow response of the old node proves no overlap": {outageMS: 100, requests: []httpload.Request{
 			request("cl", "lb1", 0, 10), request("cl", "lb2", 100, 110), request("cl2", "lb1", 20, 150)}},
-		"one node on each side of a partition": {overlapping: 1, outageMS: 90, requests: []httpload.Request{
+		"one node on each side of a partition": {overlapping: 1, outageMS: 100, requests: []httpload.Request{
 			request("cl2", "lb1", 0, 10), request("cl", "lb2", 90, 100), request("cl2", "lb1", 180, 190)}},
 		"only its own client reaches the old node": {overlapping: 1, outageMS: 140, requests: []httpload.Request{
 			request("cl", "lb1", 0, 10), request("lb1", "lb1", 70, 80), request("lb2", "", 90, 100),

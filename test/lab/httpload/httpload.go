@@ -30,6 +30,7 @@ type Options struct {
 // process's monotonic clock. The node created its response between Sent and Ended.
 type Request struct {
 	Host       string // host of the client
+	Address    string // address of the service
 	Persistent bool   // sent by the client that reuses its connection
 	Node       string // node that answered; empty if the request failed
 	Sent       time.Duration
@@ -127,7 +128,7 @@ func (c *Clients) repeat(ctx context.Context, send func(address string)) {
 func (c *Clients) runNewConnections(ctx context.Context, host string) {
 	c.repeat(ctx, func(address string) {
 		c.running.Go(func() {
-			if conn := c.send(ctx, Request{Host: host}, address, nil); conn != nil {
+			if conn := c.send(ctx, Request{Host: host, Address: address}, nil); conn != nil {
 				conn.Close()
 			}
 		})
@@ -136,21 +137,27 @@ func (c *Clients) runNewConnections(ctx context.Context, host string) {
 
 func (c *Clients) runPersistentConnection(ctx context.Context, host string) {
 	var conn net.Conn
-	c.repeat(ctx, func(address string) { conn = c.send(ctx, Request{Host: host, Persistent: true}, address, conn) })
+	r := Request{Host: host, Persistent: true}
+	c.repeat(ctx, func(address string) {
+		if conn == nil {
+			r.Address = address
+		}
+		conn = c.send(ctx, r, conn)
+	})
 	if conn != nil {
 		conn.Close()
 	}
 }
 
-// send sends one request and records the result. It connects to the address if conn is nil. It
+// send sends one request and records the result. It opens a connection if conn is nil. It
 // returns the open connection, or nil if the request failed.
-func (c *Clients) send(ctx context.Context, r Request, address string, conn net.Conn) net.Conn {
+func (c *Clients) send(ctx context.Context, r Request, conn net.Conn) net.Conn {
 	short, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	r.Sent = c.Now()
 	var err error
 	if conn == nil {
-		conn, err = c.options.Dial(short, r.Host, "tcp", address)
+		conn, err = c.options.Dial(short, r.Host, "tcp", r.Address)
 	}
 	if err == nil {
 		if r.Node, err = AskNodeName(short, conn); err != nil {
