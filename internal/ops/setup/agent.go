@@ -17,7 +17,7 @@ import (
 
 // systemctl runs systemctl with the given arguments and returns its output.
 func systemctl(ctx context.Context, words ...string) (string, error) {
-	return runcmd.Command{Args: append([]string{"systemctl"}, words...), Timeout: 2 * time.Minute}.Run(ctx)
+	return runcmd.Command{Args: append([]string{"systemctl"}, words...), Timeout: 2 * time.Minute}.Output(ctx)
 }
 
 // planAgentStart adds the steps that check the host and then enable and start the agent's unit.
