@@ -114,8 +114,17 @@ func TestStoppedServiceAgent_KeepsGateWhileVIPIsOnHost(t *testing.T) {
 		"another program bound the VIP": {func(t *testing.T, _ *hostComponents) { runIP(t, "addr", "add", "10.9.0.50/24", "dev", "e0") }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			setupTwoNamespaces(t)
+			here, _ := setupTwoNamespaces(t)
 			a, h := openTestServiceHost(t, serviceVIP)
+			// Bind uses other threads, so the set must be told its namespace.
+			cfg, err := writerVIPConfig(a.Config)
+			if err := errors.Join(err, h.writerVIPs.Close()); err != nil {
+				t.Fatal(err)
+			}
+			cfg.Namespace = here
+			if h.writerVIPs, err = vip.New(cfg, a.Log); err != nil {
+				t.Fatal(err)
+			}
 			tt.bind(t, h)
 			if err := h.close(t.Context()); err != nil {
 				t.Fatal(err)
