@@ -16,6 +16,7 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 	"github.com/baton-db/baton/internal/endpoint/vip"
 	"github.com/baton-db/baton/internal/fence"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 // firewallGate adapts fence.Gate to the Gate interface, which uses node names instead of addresses.
@@ -156,17 +157,32 @@ type vipAdapter struct {
 	*vip.Set
 	setCondition func(cluster.Reason, string)
 	log          *slog.Logger
+	// knownFree returns the VIPs if they need no probe, and otherwise nil. It may be nil.
+	knownFree func() []netip.Addr
 
 	mu           sync.Mutex
 	probeResults vip.ProbeResults
 }
 
 func (v *vipAdapter) Probe(ctx context.Context) error {
-	found, err := v.Set.Probe(ctx)
+	found, err := v.probeUnlessKnownFree(ctx)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.probeResults = found
 	return err
+}
+
+func (v *vipAdapter) probeUnlessKnownFree(ctx context.Context) (vip.ProbeResults, error) {
+	found := vip.ProbeResults{}
+	if v.knownFree != nil {
+		for _, ip := range v.knownFree() {
+			found[ip] = vip.ProbeResult{At: clock.Now()}
+		}
+	}
+	if len(found) > 0 {
+		return found, nil
+	}
+	return v.Set.Probe(ctx)
 }
 
 func (v *vipAdapter) Bind(ctx context.Context, until cluster.Instant, members map[string]cluster.NodeName) error {

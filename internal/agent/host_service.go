@@ -57,12 +57,29 @@ func (h *serviceHost) openGate(ctx context.Context, a *Agent) (Gate, error) {
 func (h *serviceHost) attachToLoop(a *Agent, l *loop) {
 	l.stepQueues.performStep = h.executor.Perform
 	l.UpdateServiceChecks(servicecheck.PendingResults(a.currentConfig().LocalServiceChecks()))
+	if adapter, ok := h.vip.(*vipAdapter); ok {
+		adapter.knownFree = h.vipsOfFencedNode
+	}
 
 	// The first state that this node publishes must show whether it has the VIPs.
 	h.vip = adoptableVIPs{Addresses: h.vip, onHost: observedVIPs{configuredVIPs: h.scope.Only}, record: h.clusterRecord}
 	if bound, muted, err := h.vip.Observe(context.Background()); err == nil {
 		l.UpdateAddresses(bound, muted)
 	}
+}
+
+// vipsOfFencedNode returns the VIPs if the previous active node of the current failover is fenced
+// and still has all of them. That node no longer answers ARP, so a probe for another owner would
+// only add its whole timeout to the outage. As in a switchover, the other nodes check the VIPs after
+// they are bound.
+func (h *serviceHost) vipsOfFencedNode() []netip.Addr {
+	r, facts := h.executor.ClusterState()
+	previous := facts[r.Previous]
+	isFailover := r.Phase == cluster.PhaseElecting || r.Phase == cluster.PhasePromoting
+	if isFailover && previous.FencedEpoch+1 == r.Epoch && len(previous.Addresses) == len(h.scope.Only) {
+		return h.scope.Only
+	}
+	return nil
 }
 
 func (h *serviceHost) startWorkers(ctx context.Context, a *Agent) {

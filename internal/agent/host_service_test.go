@@ -155,6 +155,33 @@ func TestServiceHost_ReportsForeignVIPUntilFirstRecord(t *testing.T) {
 	}
 }
 
+func TestServiceFailover_SkipsProbeOnlyForVIPsOfFencedNode(t *testing.T) {
+	held := []string{"10.9.0.50"}
+	for name, tt := range map[string]struct {
+		phase    cluster.Phase
+		previous cluster.Fact
+		skips    bool
+	}{
+		"the previous node is fenced and has the VIP": {cluster.PhaseElecting, cluster.Fact{FencedEpoch: 4, Addresses: held}, true},
+		"its host is lost":                            {cluster.PhaseElecting, cluster.Fact{FencedEpoch: 2, Addresses: held}, false},
+		"it has released the VIP":                     {cluster.PhaseElecting, cluster.Fact{FencedEpoch: 4}, false},
+		"the failover is over":                        {cluster.PhaseSteady, cluster.Fact{FencedEpoch: 4, Addresses: held}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			setupTwoNamespaces(t)
+			// The interface does not exist, so a probe fails.
+			a, h := openTestServiceHost(t, "addresses: [{address: 10.9.0.50, interface: missing0}]")
+			defer h.close(context.Background())
+			l := newPrimaryLoop()
+			h.attachToLoop(a, l)
+			l.clusterState.set(cluster.Record{Epoch: 5, Phase: tt.phase, Previous: "lb2"}, map[cluster.NodeName]cluster.Fact{"lb2": tt.previous})
+			if err := h.executor.Addresses.Probe(t.Context()); (err == nil) != tt.skips {
+				t.Errorf("the probe returned %v, want it skipped: %t", err, tt.skips)
+			}
+		})
+	}
+}
+
 func TestServiceAgent_RefusesDatabaseRequests(t *testing.T) {
 	a := newServiceAgent(t, "")
 	a.host = &hostComponents{workload: &serviceHost{}}
