@@ -55,7 +55,7 @@ func handleRequest(w World, q cluster.Request, now cluster.Instant) Outcome {
 		return handleFailoverRequest(w, q)
 	case cluster.RequestRejoin:
 		if w.Settings.Service {
-			return refuseRequest(q, "a service has no data, so its nodes need no rejoin")
+			return refuseRequest(q, "a service has no data to repair: its nodes return by themselves")
 		}
 		return handleRejoinRequest(w, q, now)
 	}
