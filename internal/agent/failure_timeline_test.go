@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -52,6 +53,19 @@ func TestFailoverTimeline_StartsAtPrimarysLastResponse(t *testing.T) {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 		})
+	}
+}
+
+func TestFailoverTimeline_StartsWhenServiceListenerWasFirstMissed(t *testing.T) {
+	l := newPrimaryLoop()
+	l.Settings.Service, l.timeline = true, newRecorderInSwitch(5)
+	ports, missed := []uint16{80, 443}, clock.Now().Add(-time.Second)
+	l.onServicePorts(ports, ports, 0)
+	l.onServicePorts(ports, []uint16{80}, missed)
+	p, _ := l.timeline.EpochTimeline(5)
+	i := slices.IndexFunc(p.Events, func(e timeline.Event) bool { return e.Step == timeline.StepDetectFailure })
+	if i < 0 || p.Events[i].At != missed || p.Events[i].Detail != "nothing listens on port 443" {
+		t.Errorf("got the events %+v, want a failure at %v", p.Events, missed)
 	}
 }
 

@@ -103,15 +103,18 @@ func (h *serviceHost) watchListeners(ctx context.Context, a *Agent) {
 	}
 	servicecheck.WatchListeners(ctx, servicecheck.ListenerOptions{Ports: h.scope.Ports, Addresses: addresses, Log: a.Log,
 		IsActive: func() bool { return h.clusterRecord().Primary == a.Config.Node },
-		Report:   func(listening []uint16) { a.postEvent(func(l *loop) { l.onServicePorts(h.scope.Ports, listening) }) }})
+		Report: func(listening []uint16, missingSince cluster.Instant) {
+			a.postEvent(func(l *loop) { l.onServicePorts(h.scope.Ports, listening, missingSince) })
+		}})
 }
 
-// onServicePorts handles a change of the ports on which the service listens.
-func (l *loop) onServicePorts(ports, listening []uint16) {
+// onServicePorts handles a change of the ports on which the service listens. In the timeline, an
+// outage begins when the listener was first missed, which is before its absence is confirmed.
+func (l *loop) onServicePorts(ports, listening []uint16, missingSince cluster.Instant) {
 	wasUp := l.Server.State == cluster.ServerUp
 	l.UpdateServicePorts(ports, listening)
 	if wasUp && l.Server.State != cluster.ServerUp && l.Cache.Record.Primary == l.Self {
-		l.timeline.RecordInstantStep(timeline.StepDetectFailure, timeline.OutcomeOK, l.LocalFact().Service.DescribeClosedPorts())
+		l.timeline.BeginStepAt(timeline.StepDetectFailure, missingSince, l.LocalFact().Service.DescribeClosedPorts()).End(timeline.OutcomeOK, "")
 	}
 }
 

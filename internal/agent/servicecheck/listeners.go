@@ -34,7 +34,8 @@ type ListenerOptions struct {
 	Addresses []netip.Addr
 	IsActive  func() bool
 	// Report receives the ports that have a listener: first the initial state, then every change.
-	Report func(listening []uint16)
+	// missingSince is when the port that stopped last was first found without a listener.
+	Report func(listening []uint16, missingSince cluster.Instant)
 	Log    *slog.Logger
 }
 
@@ -58,7 +59,7 @@ func WatchListeners(ctx context.Context, o ListenerOptions) {
 			if listening := tracker.observe(sockets, now); !hasReported || !slices.Equal(listening, reported) {
 				o.Log.Info("the service's listeners changed", "listening", listening, "ports", o.Ports)
 				reported, hasReported = listening, true
-				o.Report(slices.Clone(listening))
+				o.Report(slices.Clone(listening), tracker.lastMissingSince)
 			}
 		} else if !hasWarned && ctx.Err() == nil {
 			o.Log.Warn("failed to list the service's listeners, will retry", "err", err)
@@ -78,7 +79,8 @@ type listenerTracker struct {
 	ports        []uint16
 	isSocketOpen func(inodes []uint32) bool
 
-	listeners map[uint16]listener // the ports that count as listening
+	listeners        map[uint16]listener // the ports that count as listening
+	lastMissingSince cluster.Instant     // missingSince of the port that stopped last
 }
 
 // listener is the state of one port.
@@ -116,6 +118,7 @@ func (t *listenerTracker) observe(sockets map[uint16][]uint32, now cluster.Insta
 		}
 		if l.hasStopped(now) {
 			delete(t.listeners, port)
+			t.lastMissingSince = l.missingSince
 			continue
 		}
 		t.listeners[port] = l

@@ -51,6 +51,16 @@ func TestListenerTracker(t *testing.T) {
 	}
 }
 
+func TestListenerTracker_DatesStopFromFirstMiss(t *testing.T) {
+	tracker := listenerTracker{ports: []uint16{80}, isSocketOpen: func([]uint32) bool { return false }}
+	firstMiss := cluster.Instant(time.Hour)
+	tracker.observe(map[uint16][]uint32{80: {7}}, firstMiss.Add(-time.Second))
+	tracker.observe(nil, firstMiss)
+	if listening := tracker.observe(nil, firstMiss.Add(closedListenerGrace)); len(listening) > 0 || tracker.lastMissingSince != firstMiss {
+		t.Errorf("the ports %v listen, and the stop is dated %v, want %v", listening, tracker.lastMissingSince, firstMiss)
+	}
+}
+
 var loopback = []netip.Addr{netip.MustParseAddr("127.0.0.1")}
 
 func listen(t *testing.T, port uint16) (*net.TCPListener, uint16) {
@@ -68,7 +78,7 @@ func TestWatchListeners_ReportsStopAndStart(t *testing.T) {
 	_, b := listen(t, 0)
 	r := runUntilCleanup(t, func(ctx context.Context, report func(string)) {
 		WatchListeners(ctx, ListenerOptions{Ports: []uint16{a, b}, Addresses: loopback, IsActive: func() bool { return true },
-			Report: func(listening []uint16) { report(fmt.Sprint(listening)) }, Log: slog.New(slog.DiscardHandler)})
+			Report: func(listening []uint16, _ cluster.Instant) { report(fmt.Sprint(listening)) }, Log: slog.New(slog.DiscardHandler)})
 	})
 	r.want(t, fmt.Sprint([]uint16{a, b}))
 	first.Close()
