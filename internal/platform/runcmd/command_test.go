@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -30,6 +31,17 @@ func TestRun_PassesInputAndEnvironmentAndReturnsOutput(t *testing.T) {
 	got, err := c.Run(t.Context())
 	if want := `{"epoch":7} 1 / oops`; err != nil || got != want {
 		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestRun_DoesNotPassOnRealTimePriority(t *testing.T) {
+	runtime.LockOSThread() // never unlocked, so the thread exits with the test
+	if err := unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}, 0); err != nil {
+		t.Skipf("NOT TESTED: needs permission to use real-time priority: %v", err)
+	}
+	const policyField = "41" // in proc_pid_stat(5)
+	if got, err := shellCommand("cut -d ' ' -f " + policyField + " /proc/self/stat").Run(t.Context()); err != nil || got != "0" {
+		t.Errorf("the command has scheduling policy %q (%v), want 0", got, err)
 	}
 }
 
