@@ -190,6 +190,7 @@ func testFlappingCheckMovesNothing(t *testing.T, l *lab.Lab) {
 	setCheckBehaviour(t, l, countRun+"[ $((runs % 2)) = 0 ]", active)
 	setCheckBehaviour(t, l, countRun+"[ $((runs % 8)) -ge 4 ]", standby)
 	requireCondition(t, l, standby, cluster.CheckFlapping)
+	requireCondition(t, l, active, cluster.CheckFlapping)
 	noError(t, lab.WaitUntil(oneMinuteContext(t), "the check has run 20 times on "+active, func(context.Context) error {
 		if runs, err := os.ReadFile(filepath.Join(l.HostDir(active), "runs")); len(runs) < 20 {
 			return errors.Join(err, fmt.Errorf("it has run %d times", len(runs)))

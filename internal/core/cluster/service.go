@@ -42,6 +42,9 @@ type CheckResult struct {
 	// passed.
 	Failures int    `json:"failures,omitempty"`
 	Detail   string `json:"detail,omitempty"`
+	// Intermittent is set while the check fails often, but fewer than fall times in a row. It is
+	// reported as flapping, and delays no failover.
+	Intermittent bool `json:"intermittent,omitempty"`
 	// Period is the longest time between two results of the check.
 	Period time.Duration `json:"period,omitempty"`
 }

@@ -1,6 +1,7 @@
 package detect
 
 import (
+	"math/bits"
 	"strings"
 	"time"
 
@@ -13,6 +14,9 @@ const (
 	// evidenceRefresh is how often the evidence of a check is updated while its state stays the
 	// same. Every update is a write to the store, and a command's output may differ in every run.
 	evidenceRefresh = 10 * time.Second
+	// intermittentRecoveries is how often a check must recover from the suspect state within 32
+	// runs to count as intermittent. It counts as stable again at one such recovery.
+	intermittentRecoveries = 5
 )
 
 // CheckLimits are the settings of one health check of a service.
@@ -26,7 +30,8 @@ type CheckLimits struct {
 // type: Observe returns the updated tracker.
 type CheckTracker struct {
 	limits           CheckLimits
-	failures, passes int // lengths of the current series of failed and of passed runs
+	failures, passes int    // lengths of the current series of failed and of passed runs
+	recoveries       uint32 // one bit for each recent run, set if the run ended the suspect state
 	result           cluster.CheckResult
 	updatedAt        cluster.Instant
 }
@@ -58,7 +63,14 @@ func (t CheckTracker) Observe(outcome cluster.CheckState, detail string, now clu
 	}
 	next.Failures = t.failures
 
-	changed := next.State != t.result.State || (next.Failures == 0) != (t.result.Failures == 0)
+	t.recoveries <<= 1
+	if t.result.State == cluster.CheckSuspect && next.State == cluster.CheckPassing {
+		t.recoveries |= 1
+	}
+	recoveries := bits.OnesCount32(t.recoveries)
+	next.Intermittent = recoveries >= intermittentRecoveries || next.Intermittent && recoveries > 1
+
+	changed := next.State != t.result.State || next.Intermittent != t.result.Intermittent || (next.Failures == 0) != (t.result.Failures == 0)
 	if changed || next.State == cluster.CheckSuspect || now.Sub(t.updatedAt) >= evidenceRefresh {
 		t.result, t.updatedAt = next, now
 	}

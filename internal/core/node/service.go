@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -46,10 +47,20 @@ func (n *Node) updateServiceConditions(f cluster.Fact) {
 	s, r := f.Service, n.Cache.Record
 	n.Conditions.Set(cluster.ServerDown, s.DescribeClosedPorts())
 	n.Conditions.Set(cluster.CheckFailed, s.DescribeChecks(cluster.CheckFailing))
-	n.Conditions.setIf(cluster.CheckFlapping, s.IsFlapping(),
-		"its checks have failed and recovered repeatedly; it counts as stable once they have passed for %s", s.FlapHold)
+	n.Conditions.Set(cluster.CheckFlapping, describeFlapping(s))
 	n.Conditions.setIf(cluster.MultipleWritable, n.Mode == cluster.ModeObserve && n.Host.AnswersOnVIPs() && r.Primary != "" && r.Primary != n.Self,
 		"this node has a VIP although %s is the active node, and it only observes, so it does not block clients", r.Primary)
+}
+
+// describeFlapping says how the checks of a service flap, or returns "".
+func describeFlapping(s cluster.ServiceFact) string {
+	if s.IsFlapping() {
+		return fmt.Sprintf("its checks have failed and recovered repeatedly; it counts as stable once they have passed for %s", s.FlapHold)
+	}
+	if i := slices.IndexFunc(s.Checks, func(c cluster.CheckResult) bool { return c.Intermittent }); i >= 0 {
+		return fmt.Sprintf("check %s fails often, but recovers before it reaches its fall count", s.Checks[i].Name)
+	}
+	return ""
 }
 
 // updateNoHealthyNodeCondition reports an active node that keeps the VIPs although it fails its
