@@ -270,14 +270,16 @@ func phasesAfterFencing(set cluster.Settings, t DurationEstimate, past []timelin
 	return applicablePhases(set, []OutagePhase{
 		phaseFromHistory("election", timeline.MilestoneDuration(timeline.KindFailover, timeline.MilestoneVotesReceived, timeline.MilestoneCandidateChosen), past, "failovers"),
 		backlogPhase(t, timeline.KindFailover),
-		commonOutagePhase("promotion", past, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
+		commonOutagePhase(promotionPhaseName, past, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
 		commonOutagePhase("open the gate and bind the VIPs", past, timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),
 	})
 }
 
-// applicablePhases removes the phase that a service does not have.
+// applicablePhases removes the phases that a service does not have.
 func applicablePhases(set cluster.Settings, phases []OutagePhase) []OutagePhase {
-	return slices.DeleteFunc(phases, func(p OutagePhase) bool { return set.Service && p.Name == backlogPhaseName })
+	return slices.DeleteFunc(phases, func(p OutagePhase) bool {
+		return set.Service && (p.Name == backlogPhaseName || p.Name == promotionPhaseName)
+	})
 }
 
 // commonOutagePhase returns a phase that failovers and switchovers have in common. If the history
@@ -302,10 +304,13 @@ func switchoverScenario(set cluster.Settings, t DurationEstimate, past []timelin
 		reaching(set.Terms().Pick("drain (clients can write until the old primary refuses writes)", "pause the clients"), timeline.MilestoneDrained),
 		reaching(set.Terms().Text("choose the new primary"), timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
 		backlogPhase(t, ""),
-		reaching("promotion", timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
+		reaching(promotionPhaseName, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
 		reaching("open the gate and bind the VIPs", timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),
 	}))
 }
+
+// promotionPhaseName names the phase in which a database server becomes the primary.
+const promotionPhaseName = "promotion"
 
 // backlogPhaseName names the phase whose duration depends on the replica's current apply backlog.
 const backlogPhaseName = "apply the relay log"
