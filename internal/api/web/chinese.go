@@ -53,7 +53,7 @@ var chineseTexts = map[string]string{
 
 	// Translations for the nodes of a service.
 	"active": "主用", "standby": "备用", "service": "服务", "listening": "正在监听", "not listening on %s": "没有监听 %s", "check %s": "检查 %s",
-	"passing": "通过", "inconclusive": "无法判断", "suspect": "可疑", "failing": "未通过", "no result yet": "尚无结果", "failed runs: %d": "连续失败 %d 次",
+	"passing": "通过", "inconclusive": "无法判断", "suspect": "可疑", "failing": "未通过", "no result yet": "尚无结果",
 	"%s is active but fails a health check": "%s 是主用节点，但没有通过健康检查",
 
 	// Translations for endpoints and conditions.

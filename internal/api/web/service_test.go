@@ -47,7 +47,7 @@ func TestServicePage_ShowsPortsAndChecks(t *testing.T) {
 		want            []string
 	}{
 		{tokens[auth.Viewer], "en", []string{"banner bad", "lb1 is active but fails a health check", ">standby<", "not listening on 443",
-			"failing: &lt;b&gt;503&lt;/b&gt; · failed runs: 3", "The service on this node does not listen."}},
+			"failing: &lt;b&gt;503&lt;/b&gt; (3×)", "The service on this node does not listen."}},
 		{tokens[auth.Viewer], "zh", []string{"lb1 是主用节点，但没有通过健康检查", ">备用<", "没有监听 443", "未通过", "这个节点的服务没有监听。"}},
 		{"", "en", []string{"check page", "failing: " + api.Withheld}},
 	} {

@@ -14,6 +14,7 @@ var serviceTexts = map[string]struct{ en, zh string }{
 	"Drag onto the server that should become primary": {"Drag onto the node that should become active", "拖到要成为主用节点的节点上"},
 	"Make primary": {"Make active", "设为主用"},
 	"Clients wait during the switchover, and no writes are lost.": {"New connections wait during the switchover, and open connections are reset.", "新连接在此期间等待，已建立的连接会被重置。"},
+	"Active conditions":               {"Current conditions", "异常情况"},
 	"write outage":                    {"outage", "中断时间"},
 	"Writes were unavailable for %s.": {"The service was unavailable for %s.", "服务中断了 %s。"},
 }
