@@ -50,6 +50,9 @@ func TestService_OperationsUseNoDatabaseWords(t *testing.T) {
 	}
 	for _, n := range o.receivedNotices() {
 		expectServiceText(t, "a notification", n.Text())
+		if n.Reason == cluster.NoHealthyNode && n.Node == "" {
+			t.Errorf("the condition of the active node was notified again for the cluster: %s", n.Title())
+		}
 	}
 }
 
@@ -261,12 +264,20 @@ func (o *serviceOperator) testPauseAndFailedCheck(t *testing.T) {
 	o.awaitActive(t, o.standby)
 	o.awaitReadiness(t, cluster.FailoverAtRisk, cluster.CheckFailed)
 	o.readEverything(t)
+
+	noError(t, o.l.Service.SetHealthy(testContext(t), o.standby, false))
+	o.awaitNotice(t, `^\[CRITICAL\] edge/`+o.standby+": no-healthy-node$")
+	o.baton(t, o.standby, "explain", "meaning +The active node fails a health check, and no other node passes")
+	// The active node recovers first, so that the VIP stays there.
+	noError(t, o.l.Service.SetHealthy(testContext(t), o.standby, true))
+	waitForCheckState(t, o.l, o.standby, "page", cluster.CheckPassing)
 	noError(t, o.l.Service.SetHealthy(testContext(t), o.active, true))
 }
 
 func (o *serviceOperator) testCrash(t *testing.T) {
 	crash, err := lab.FaultByName("crash")
 	noError(t, err)
+	o.awaitReadiness(t, cluster.FailoverReady)
 	noError(t, o.l.Faults.Inject(testContext(t), crash, o.active))
 	o.awaitActive(t, o.standby)
 	o.baton(t, o.active, "status", "^"+o.active+" +standby +- +not listening on 80 ", "failover +not possible")
