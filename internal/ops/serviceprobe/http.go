@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/coord/pki"
@@ -64,10 +65,15 @@ func checkJSONField(body []byte, pointer, want string) error {
 		return fmt.Errorf("the response is not JSON: %w", err)
 	case err != nil:
 		return err
-	case value != want && !isSameNumber(value, want):
+	case value != want && !isSameNumber(value, want) && !isSameBoolean(value, want):
 		return fmt.Errorf("%s is %s, expected %s", pointer, cmp.Or(value, "empty"), want)
 	}
 	return nil
+}
+
+// isSameBoolean reports whether want is a YAML spelling, such as True, of the JSON boolean value.
+func isSameBoolean(value, want string) bool {
+	return (value == "true" || value == "false") && strings.EqualFold(value, want)
 }
 
 // isSameNumber reports whether two texts are the same number, such as 1 and 1.0.

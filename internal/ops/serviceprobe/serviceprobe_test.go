@@ -93,6 +93,7 @@ func TestRun_HTTP(t *testing.T) {
 		"required redirect":      {config.ServiceCheck{HTTP: "/moved", Status: 302}, Passed, ""},
 		"string field":           {config.ServiceCheck{HTTP: "/health", JSON: "/status", Equals: "healthy"}, Passed, ""},
 		"boolean field":          {config.ServiceCheck{HTTP: "/health", JSON: "/a~1b/0", Equals: "true"}, Passed, ""},
+		"capitalized boolean":    {config.ServiceCheck{HTTP: "/health", JSON: "/a~1b/0", Equals: "True"}, Passed, ""},
 		"number field":           {config.ServiceCheck{HTTP: "/health", JSON: "/a~1b/1", Equals: "1.0"}, Passed, ""},
 		"Host header":            {config.ServiceCheck{HTTP: "/health", Host: "www.example.com", JSON: "/host", Equals: "www.example.com"}, Passed, ""},
 		"another value":          {config.ServiceCheck{HTTP: "/health", JSON: "/status", Equals: "up"}, Failed, "/status is healthy, expected up"},

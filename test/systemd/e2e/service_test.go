@@ -19,14 +19,14 @@ var (
 	serviceHosts = []string{"lb1", "lb2", "w1"}
 )
 
-// The first four of the five commands that lead from the package to a protected pair. The fifth is
-// `baton status`.
+// The five commands that lead from the package to a protected pair (docs/services.md).
 const (
 	installCommand     = "apt-get install -y ./baton_*_amd64.deb"
 	serviceInitCommand = "baton init --cluster edge --service 80 --check http://127.0.0.1/health " +
 		"--data lb1=10.0.0.11 --data lb2=10.0.0.12 --witness w1=10.0.0.13 --address 10.0.0.50@eth0"
 	serviceCopyCommand  = "for host in lb2 w1; do scp -rp baton-edge/$host $host:baton-edge; done"
 	serviceSetupCommand = "baton setup baton-edge"
+	serviceWaitCommand  = "baton status --wait"
 )
 
 // startNginxScript starts a site that responds with the host name. Its health page fails while
@@ -133,9 +133,9 @@ func TestService_FromPackageToFailover(t *testing.T) {
 	runOn(t, h, "lb1", "test ! -e /etc/baton/baton.yaml && systemctl start nginx")
 
 	setUpService(t, h)
+	t.Log(runOn(t, h, "w1", serviceWaitCommand))
 	waitForActiveNode(t, h, "lb1")
 	waitForStandby(t, h, "lb2")
-	t.Log(runOn(t, h, "w1", "baton status"))
 	for _, node := range serviceNodes {
 		runOn(t, h, node, "baton config check")
 		if files := runOn(t, h, node, "find /etc/baton /etc/mysql -name '*.password' -o -name '*baton*.cnf'"); files != "" {
@@ -154,6 +154,6 @@ func TestService_FromPackageToFailover(t *testing.T) {
 
 	t.Log(runOn(t, h, "lb3", inviteNode(t, h, "lb1", "lb3=10.0.0.14")))
 	waitForStandby(t, h, "lb3")
-	runOn(t, h, "lb1", "baton switchover --to lb3 --yes")
+	runOn(t, h, "lb1", "baton switchover --to lb3")
 	waitForActiveNode(t, h, "lb3")
 }

@@ -149,6 +149,16 @@ func TestRespond_NameServersDefaultToNodes(t *testing.T) {
 	}
 }
 
+func TestRespond_SRVRecordHasNameOfService(t *testing.T) {
+	s, z := testSnapshot(), testZone()
+	z.SRVService = "edge"
+	for name, want := range map[string]int{"_edge._tcp.primary.shop.test.": 1, "_mysql._tcp.primary.shop.test.": 0} {
+		if m, _ := z.respond(query{msg: newQuery(name, dns.TypeSRV), receivedAt: 1000}, z.buildContents(&s)); len(m.Answer) != want {
+			t.Errorf("%s: %s", name, formatResponse(m))
+		}
+	}
+}
+
 // A malformed or unsupported query gets the response code that the protocol requires. The reason is
 // included if the client supports EDNS.
 func TestRespond_RejectsInvalidQueries(t *testing.T) {
