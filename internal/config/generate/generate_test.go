@@ -201,6 +201,9 @@ func TestConfiguration_DocumentsEveryKey(t *testing.T) {
 		if strings.Contains(k.Path, "[]") || list && k.Path != "nodes" && k.Path != "addresses" {
 			continue // such lists are empty unless the operator adds entries
 		}
+		if strings.HasPrefix(k.Path, "service.") {
+			continue // the file of a database cluster cannot have a service block
+		}
 		flat := strings.Join(strings.Fields(strings.ReplaceAll(string(text), "#", "")), " ")
 		if !strings.Contains(flat, k.Doc) {
 			t.Errorf("the file does not describe %s", k.Path)
@@ -237,7 +240,7 @@ func TestInit_RejectsInvalidInput(t *testing.T) {
 		},
 		"no nodes": {
 			func(o *Options) { o.Nodes = nil },
-			[]string{"nodes: is missing; specify every node with its address, such as --node db1=10.77.0.11; at least three are required, and one of them may be a witness"},
+			[]string{"nodes: is missing; specify every node with its address, such as --data db1=10.77.0.11; at least three are required, and one of them may be a witness"},
 		},
 		"node name with path traversal": {
 			func(o *Options) { o.Nodes[0].Name = "../etc" },

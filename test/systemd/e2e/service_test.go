@@ -130,7 +130,9 @@ func TestService_FromPackageToFailover(t *testing.T) {
 
 	runOn(t, h, "lb1", "systemctl stop nginx")
 	assertCommandFails(t, h, "lb1", serviceSetupCommand, "nothing on this host listens for clients of 10.0.0.50:80")
-	runOn(t, h, "lb1", "test ! -e /etc/baton/baton.yaml && systemctl start nginx")
+	runOn(t, h, "lb1", "systemctl start nginx")
+	assertCommandFails(t, h, "lb1", serviceSetupCommand+" --restart-server", "a flag for a database server is set")
+	runOn(t, h, "lb1", "test ! -e /etc/baton/baton.yaml")
 
 	setUpService(t, h)
 	t.Log(runOn(t, h, "w1", serviceWaitCommand))
@@ -142,8 +144,13 @@ func TestService_FromPackageToFailover(t *testing.T) {
 			t.Errorf("%s has files for a database: %s", node, files)
 		}
 	}
-	runOn(t, h, "w1", "baton config set 'service.checks[http].fall=2'")
-	waitForScript(t, h, "lb2", `baton config show | grep -E '^service.checks\[http\].fall +2 '`)
+
+	// A cluster setting changes the running checks. They now fail on both nodes, so the VIP stays.
+	runOn(t, h, "w1", "baton config set 'service.checks[http].status=204'")
+	waitForScript(t, h, "lb2", "(baton status || true) | grep '^lb2 .*status 200, expected 204'")
+	runOn(t, h, "w1", "baton config set 'service.checks[http].status=200'")
+	waitForStandby(t, h, "lb2")
+	waitForActiveNode(t, h, "lb1")
 
 	runOn(t, h, "lb1", "systemctl stop nginx")
 	waitForActiveNode(t, h, "lb2")
