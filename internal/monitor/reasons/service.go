@@ -29,7 +29,7 @@ func serviceEntries() []Entry {
 	return []Entry{
 		{cluster.CheckFailed, Warning, "A health check of the service fails on this node.",
 			"A check in service.checks failed `fall` times in a row, and has not passed `rise` times since. The detail gives the check and its result. The reason has the same meaning in the history, and when a node is rejected in an election.",
-			"If the node is active, Baton moves the VIPs to a standby node that passes all its checks. The VIPs do not move back automatically. A standby node that fails a check takes over only if the active node is lost and no other node is left.",
+			"If the node is active, Baton moves the VIPs to a standby node that passes all its checks. The VIPs do not move back automatically. A standby node that fails a check takes over only if the active node's host or service is down and no healthy node is left.",
 			"Fix the cause in the detail. `baton status` shows the checks of all nodes."},
 		{cluster.NoHealthyNode, Critical, "The active node fails a health check, and no other node passes its checks.",
 			"The active node fails a check, and every standby node fails a check too, is down, or may not be promoted.",
