@@ -367,7 +367,8 @@ func newDownCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 func newClientCommand(e *cli.Env, o *lab.Options) *cobra.Command {
 	var load load.Options
 	var length time.Duration
-	cmd := &cobra.Command{
+	var cmd *cobra.Command
+	cmd = &cobra.Command{
 		Use: "client", Short: "Write through the VIPs and report outages and lost writes",
 		Long: `Writes increasing IDs from several clients until --for has passed or you press Ctrl-C.
 Then reports the longest time without an acknowledged write, the acknowledged writes
@@ -383,6 +384,9 @@ without a response, and the requests that were answered while two nodes answered
 				return cli.UsageErrorf("--workers, --pace and --for must be greater than 0")
 			}
 			if l.Options.Service != nil {
+				if cmd.Flags().Changed("workers") || cmd.Flags().Changed("pace") {
+					return cli.UsageErrorf("--workers and --pace apply only to a database lab")
+				}
 				return runServiceClients(e, ctx, l, length)
 			}
 			if e.IsTerminal && !e.JSON() {
