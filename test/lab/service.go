@@ -149,7 +149,7 @@ func (s *Service) Reload(ctx context.Context, node string) error {
 			return err
 		}
 		// HAProxy ignores the signal while it completes the previous reload.
-		if time.Since(signalled) > time.Second {
+		if time.Since(signalled) > 200*time.Millisecond {
 			signalled = time.Now()
 			if err := before[0].Signal(s.kind().reloadSignal); err != nil {
 				return err
