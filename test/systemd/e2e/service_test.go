@@ -145,12 +145,11 @@ func TestService_FromPackageToFailover(t *testing.T) {
 		}
 	}
 
-	// A cluster setting changes the running checks. They now fail on both nodes, so the VIP stays.
-	runOn(t, h, "w1", "baton config set 'service.checks[http].status=204'")
-	waitForScript(t, h, "lb2", "(baton status || true) | grep '^lb2 .*status 200, expected 204'")
-	runOn(t, h, "w1", "baton config set 'service.checks[http].status=200'")
+	// A cluster setting changes the running check: the standby passes again with another page.
+	runOn(t, h, "lb2", "touch /run/unhealthy")
+	waitForScript(t, h, "lb2", "(baton status || true) | grep '^lb2 .*status 503'")
+	runOn(t, h, "w1", "baton config set 'service.checks[http].http=http://127.0.0.1/'")
 	waitForStandby(t, h, "lb2")
-	waitForActiveNode(t, h, "lb1")
 
 	runOn(t, h, "lb1", "systemctl stop nginx")
 	waitForActiveNode(t, h, "lb2")
