@@ -220,14 +220,14 @@ func (a *Agents) checkAgreement(ctx context.Context) error {
 		return err
 	}
 	if since, err := time.Parse(time.RFC3339Nano, st.Since); err == nil && len(st.Lease.Voters) == 0 &&
-		a.AgentBinary == "" && time.Since(since) < quorumLeaseTimeout {
+		len(a.Nodes()) > 2 && a.AgentBinary == "" && time.Since(since) < quorumLeaseTimeout {
 		return errors.New("the lease is still renewed through the store, not by a quorum of nodes")
 	}
 	return a.vips.checkOnlyHolder(ctx, string(st.Primary))
 }
 
 // quorumLeaseTimeout is how long the lab waits for lease renewal to move from the store to a quorum
-// of nodes. Agents of earlier versions do not support this.
+// of nodes. Agents of earlier versions do not support this, and two nodes always use the store.
 const quorumLeaseTimeout = 8 * time.Second
 
 // checkObserveMode returns an error until every agent in observe mode sees all nodes, has

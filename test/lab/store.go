@@ -81,9 +81,13 @@ func (s *Store) dial(node string) (*store.Etcd, error) {
 	if err != nil {
 		return nil, err
 	}
+	from := s.ClientHosts()[0]
+	if s.ClientNet { // the clients have no route to the store
+		from = s.StoreHosts()[len(s.StoreHosts())-1]
+	}
 	return store.Dial(store.DialOptions{Endpoints: s.storeEndpoints(), TLS: tls,
 		Dialer: func(ctx context.Context, address string) (net.Conn, error) {
-			return s.net.DialContext(ctx, s.ClientHosts()[0], "tcp", address)
+			return s.net.DialContext(ctx, from, "tcp", address)
 		}})
 }
 
