@@ -55,11 +55,17 @@ func (c *faultInjector) injectServiceFault(f Fault, h *host) {
 		}
 	case StrayVIP:
 		for _, o := range w.serviceHosts() {
-			if o != w.activeHost() && o.gate.mode != reconcile.GateMissing { // without a gate, nothing can stop the other program
+			if o != w.activeHost() && o.isManaged() { // on other hosts, nothing can stop the other program
 				o.vip = vipState{bound: true, until: forever}
 			}
 		}
 	}
+}
+
+// isManaged reports whether the host has a gate, or its agent has had time to install one.
+func (h *host) isManaged() bool {
+	a := h.agent
+	return h.gate.mode != reconcile.GateMissing || a != nil && a.n.AppliedRecordRev != 0 && !a.lanes.HasRunningSteps()
 }
 
 // breakCheck makes a check fail after a delay, for the given time.

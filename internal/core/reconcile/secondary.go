@@ -17,7 +17,9 @@ func planSecondary(in Input, plan *Plan) {
 			planReplicaGate(in, plan)
 			planUnblockAllReplicas(in, plan)
 		}
-		if !planRejoin(in, plan) {
+		if in.Settings.Service {
+			planSpeculativeVIPProbe(in, plan)
+		} else if !planRejoin(in, plan) {
 			planReplication(in, plan)
 		}
 		return

@@ -25,6 +25,8 @@ func TestService_Steps(t *testing.T) {
 		"standby node": {replicaInput(gate(GateMissing), asService), []StepKind{StepGateClose}},
 		"standby node with a stopped service": {replicaInput(gate(GateClosed), asService, stopped,
 			editHost(func(h *Host) { h.CanStartServer = true })), nil},
+		"former active node probes the VIPs before a lease expires": {replicaInput(gate(GateClosed), asService, inPhase(cluster.PhaseSteady, 5, "db1", "db2"),
+			func(in *Input) { in.Record.Planned, in.VoteGrantedUntil = true, testNow+1 }), []StepKind{StepProbeAddresses}},
 		"promotion": {replicaInput(gate(GateClosed), asService, inPhase(cluster.PhasePromoting, 6, "db2", "db1")),
 			[]StepKind{StepProbeAddresses, StepGateLease, StepBindAddresses, StepVerifyEndpoints}},
 		"adoption interrupts no client": {primaryInput(gate(GateMissing), asService, inPhase(cluster.PhasePromoting, 6, "db1", "")),
