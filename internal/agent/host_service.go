@@ -62,11 +62,16 @@ func (h *serviceHost) attachToLoop(a *Agent, l *loop) {
 	}
 
 	// The first state that this node publishes must show whether it has the VIPs.
-	h.vip = adoptableVIPs{Addresses: h.vip, onHost: observedVIPs{configuredVIPs: h.scope.Only}, record: h.clusterRecord}
+	h.vip = adoptableVIPs{Addresses: h.vip, onHost: observedVIPs{configuredVIPs: h.scope.Only}, isAdopted: h.isAdopted}
+	h.executor.Addresses = h.vip
 	if bound, muted, err := h.vip.Observe(context.Background()); err == nil {
 		l.UpdateAddresses(bound, muted)
 	}
 }
+
+// isAdopted reports whether there is a cluster record, and a firewall gate that stops this node when
+// its lease expires.
+func (h *serviceHost) isAdopted() bool { return h.clusterRecord().Epoch != 0 && h.firewall() != nil }
 
 // vipsOfFencedNode returns the VIPs if the previous active node of the current failover is fenced
 // and still has all of them. That node no longer answers ARP, so a probe for another owner would
@@ -141,16 +146,17 @@ func (h *serviceHost) prepareGateRemoval(ctx context.Context) bool {
 func (h *serviceHost) close() error { return nil }
 
 // adoptableVIPs also reports the VIPs that another program, such as keepalived, has bound on this
-// host, until there is a cluster record. The node that has them becomes the first active node.
+// host, until the host is adopted. The node that has them becomes the first active node, and the
+// other nodes do not replace it while it has them without a firewall gate.
 type adoptableVIPs struct {
 	Addresses
-	onHost Addresses
-	record func() cluster.Record
+	onHost    Addresses
+	isAdopted func() bool
 }
 
 func (v adoptableVIPs) Observe(ctx context.Context) (bound []string, muted bool, err error) {
 	bound, muted, err = v.Addresses.Observe(ctx)
-	if err == nil && len(bound) == 0 && v.record().Epoch == 0 {
+	if err == nil && len(bound) == 0 && !v.isAdopted() {
 		return v.onHost.Observe(ctx)
 	}
 	return bound, muted, err

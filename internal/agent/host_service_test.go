@@ -155,6 +155,33 @@ func TestServiceHost_ReportsForeignVIPUntilFirstRecord(t *testing.T) {
 	}
 }
 
+// Nothing stops an adopted node before it has a gate, so the other nodes must see its VIP until then.
+func TestServiceHost_ReportsForeignVIPUntilGateIsInstalled(t *testing.T) {
+	setupTwoNamespaces(t)
+	runIP(t, "addr", "add", "10.9.0.50/24", "dev", "e0")
+	a := newServiceAgent(t, serviceVIP)
+	h, err := openHost(t.Context(), a)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.close(context.Background())
+	l := newPrimaryLoop()
+	h.attachToLoop(a, l)
+	l.clusterState.set(cluster.Record{Epoch: 1}, nil)
+	expect := func(when string, want int) {
+		t.Helper()
+		polled, _, err := h.vip.Observe(t.Context())
+		if afterStep := h.executor.ObserveVIPs(t.Context()).Bound; err != nil || len(polled) != want || len(afterStep) != want {
+			t.Errorf("%s: the node reports the VIPs %v, and after a step %v, want %d; error %v", when, polled, afterStep, want, err)
+		}
+	}
+	expect("without a gate", 1)
+	if err := h.gate.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	expect("with a gate", 0)
+}
+
 func TestServiceFailover_SkipsProbeOnlyForVIPsOfFencedNode(t *testing.T) {
 	held := []string{"10.9.0.50"}
 	for name, tt := range map[string]struct {
