@@ -181,9 +181,9 @@ func (f *candidatePool) rejectLastResortNodes() {
 		func(r *contender) (cluster.Reason, string) { return cluster.UnfitAsPrimary, r.UnfitReason },
 		func(r *contender) (cluster.Reason, string) { return cluster.RejectedNetworkLost, r.NetworkProblem },
 		func(r *contender) (cluster.Reason, string) { return cluster.CheckFailed, r.Service.DescribeProblems() },
-		func(r *contender) (cluster.Reason, string) { return cluster.CheckFlapping, r.describeFlapping() },
 		func(r *contender) (cluster.Reason, string) { return cluster.RejectedDegraded, r.CheckBreach },
 		func(r *contender) (cluster.Reason, string) { return cluster.RejectedFailedBefore, r.describeFailure() },
+		func(r *contender) (cluster.Reason, string) { return cluster.CheckFlapping, r.describeFlapping() },
 		// A candidate may have failed while it fetched transactions from another replica. So among
 		// failed candidates, prefer those that need not fetch any.
 		func(r *contender) (cluster.Reason, string) {

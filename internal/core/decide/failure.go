@@ -143,7 +143,8 @@ func (w World) isFactNewerThanLease(n cluster.NodeName) bool {
 // over. Without one, a failover would not help.
 func (w World) hasCandidatePassingCheck(p cluster.NodeName, check string, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
-		return w.fact(n.Name).BreachOf(check) == nil && w.fact(n.Name).Service.IsHealthy() && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
+		f := w.fact(n.Name)
+		return f.BreachOf(check) == nil && f.Service.IsHealthy() && !f.Service.IsFlapping() && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
 	})
 }
 
@@ -194,8 +195,9 @@ func explainNoFailover(w World, now cluster.Instant) Outcome {
 // The limits prevent flapping, but never leave a cluster without a writer for more than some
 // seconds. A primary that has stopped serving is replaced regardless of the cool-down. A primary
 // that runs but accepts no writes is replaced after a short warm-up period. The full cool-down
-// applies only to a degraded primary that still serves. A service has no warm-up period, so
-// nothing else is delayed for it; earliestTakeover limits the failovers of flapping checks.
+// applies only to a degraded primary that still serves. A service has no warm-up period. Its
+// hourly limit also applies to an unreachable node, because an overload moves with the VIP;
+// earliestTakeover limits the failovers of flapping checks.
 func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome {
 	if w.Record.Paused != nil {
 		return noChange(cluster.ClusterPaused, fmt.Sprintf("paused by %s; pending failover: %s, %s", w.Record.Paused.By, f.why, f.detail))
@@ -209,10 +211,13 @@ func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome
 	}
 	recent := dropFutureTimes(w.Record.FailoverTimes, w.WallTime)
 	serves := f.why == cluster.PrimaryDegraded
-	if w.Settings.Service && !serves {
-		return Outcome{}
-	}
 	coolDown := w.Settings.CoolDown
+	if w.Settings.Service && !serves {
+		if f.why != cluster.PrimaryUnreachable && f.why != cluster.NetworkLost {
+			return Outcome{}
+		}
+		coolDown = 0
+	}
 	if !serves {
 		coolDown = min(coolDown, warmupGrace)
 	}

@@ -44,7 +44,7 @@ func (h CheckHistory) Update(w World, now cluster.Instant) CheckHistory {
 // holds the lease. If it has a problem but keeps the VIP, the Outcome explains why.
 func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome) {
 	p := w.Record.Primary
-	if down := w.observersReporting(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() && w.hasCandidateWithNetwork(p, now) {
+	if down := w.observersReporting(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() && w.hasHealthyStandby(now) {
 		return primaryFailure{why: cluster.PrimaryUnreachable, detail: fmt.Sprintf("%s cannot reach the service of %s", formatNames(down), p)}, Outcome{}
 	}
 
@@ -70,6 +70,15 @@ func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome
 		}
 	}
 	return primaryFailure{}, held
+}
+
+// hasHealthyStandby reports whether a node with a working network and healthy checks could take
+// over. Without one, an election would choose an unreachable active node again.
+func (w World) hasHealthyStandby(now cluster.Instant) bool {
+	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
+		f := w.fact(n.Name)
+		return f.Service.IsHealthy() && !isCheckFailing(f.Network) && w.canTakeOver(n, w.Record.Primary, now)
+	})
 }
 
 // earliestTakeover returns the healthy node that may first take over from an active node whose

@@ -107,6 +107,11 @@ func TestService_Next(t *testing.T) {
 	switchover := func(to cluster.NodeName) worldOption {
 		return withRequest(cluster.Request{Kind: cluster.RequestSwitchover, To: to})
 	}
+	unreachable := func(w *World) {
+		withView("db2", cluster.HealthDown, "db1")(w)
+		withView("db3", cluster.HealthDown, "db1")(w)
+	}
+	oneFailover := editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{1_000_000} })
 	type options = []worldOption
 	for _, c := range []struct {
 		name         string
@@ -137,6 +142,12 @@ func TestService_Next(t *testing.T) {
 		{"resource check needs a healthy node", time.Hour, options{degraded, withCheck(cluster.CheckFailing, "db2", "db3")}, cluster.NoReason, "", ""},
 		{"unreachable", time.Hour, options{withView("db2", cluster.HealthDown, "db1"), withView("db3", cluster.HealthDown, "db1"),
 			editFact("db2", func(f *cluster.Fact) { f.Promise = &cluster.Promise{Epoch: 5} })}, cluster.PrimaryUnreachable, "", ""},
+		{"unreachable right after a failover", time.Hour, options{unreachable, oneFailover}, cluster.PrimaryUnreachable, "", ""},
+		{"unreachable again and again", time.Hour, options{unreachable, limitsReached}, cluster.TooManyFailovers, "", ""},
+		{"network lost again and again", time.Hour, options{withNetworkState("db1", cluster.HealthDown), limitsReached}, cluster.TooManyFailovers, "", ""},
+		{"unreachable without a healthy node", time.Hour, options{unreachable, withCheck(cluster.CheckSuspect, "db2", "db3")}, cluster.NoReason, "", ""},
+		{"unreachable with flapping nodes", time.Hour, options{unreachable, flapping}, cluster.PrimaryUnreachable, "", ""},
+		{"resource check with flapping nodes", time.Hour, options{degraded, flapping}, cluster.NoReason, "", ""},
 
 		{"election waits only for its winner", 0, options{electingAfterDb1, withPreference(2, 1), withServicePromise("db3")}, cluster.ElectionDecided, "db3", ""},
 		{"election waits for the preferred node", 0, options{electingAfterDb1, withPreference(2, 1), withServicePromise("db2")}, cluster.AwaitingPromises, "", "db3"},
@@ -144,6 +155,9 @@ func TestService_Next(t *testing.T) {
 			cluster.ElectionDecided, "db2", ""},
 		{"failing node is better than none", 0, options{electingAfterDb1, withStoppedService("db1", "db2"), withCheck(cluster.CheckFailing, "db3"), withServicePromise("db3")},
 			cluster.ElectionDecided, "db3", ""},
+		{"flapping node is better than the failed one", 0, options{electingAfterDb1, flapping, withServicePromise("db1", "db2", "db3"),
+			editFact("db1", func(f *cluster.Fact) { f.Server.State = cluster.ServerUp }),
+			editRecord(func(r *cluster.Record) { r.Failed = []cluster.NodeName{"db1"} })}, cluster.ElectionDecided, "db2", ""},
 		{"down everywhere", 0, options{electingAfterDb1, withStoppedService("db1", "db2", "db3")}, cluster.NoEligibleCandidate, "", "nothing listens on port 80"},
 
 		{"bootstrap adopts the node with the VIP", 0, options{beforeBootstrap("db3"), withPreference(0, 100), withStoppedService("db2")}, cluster.Bootstrapped, "db3", ""},
