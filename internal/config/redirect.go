@@ -37,6 +37,14 @@ func (c *Config) secretDestinations() map[string]string {
 	for _, n := range c.Nodes { // all nodes receive the probe and replication passwords
 		all[fmt.Sprintf("nodes[%s].address", n.Name)] = n.Address.String()
 	}
+	for _, check := range c.Service.Checks {
+		// Such a check logs in with the client certificate, or shows a value of the response in the
+		// status. That value could be a credential that only this host can read.
+		if check.TLS.Cert != "" || check.JSON != "" {
+			entry := serviceCheckList + "[" + check.Name + "]"
+			all[entry+".http"], all[entry+".host"] = check.HTTP, check.Host
+		}
+	}
 	values := c.values()
 	for i, e := range c.Endpoints {
 		// Without a keys_file, a cloud endpoint sends the credentials of the instance.
