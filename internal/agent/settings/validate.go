@@ -55,6 +55,7 @@ func (m *Manager) validate(ctx context.Context, s config.Shared) validationResul
 	if next != nil {
 		// A restart also runs the host checks, and the agent must be able to start again.
 		found = append(found, preflight.CheckStart(ctx, next)...)
+		found = append(found, preflight.CheckServiceChange(ctx, now, next)...)
 		v.Redirects = now.RedirectedSecrets(next)
 	}
 	for _, f := range found.Errors() {

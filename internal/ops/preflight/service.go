@@ -30,6 +30,25 @@ func CheckService(ctx context.Context, cfg *config.Config) config.Findings {
 	return config.CheckService(cfg, seen)
 }
 
+// CheckServiceChange reports the ports that would have no listener if next replaced the
+// configuration of a running service. The node would count as stopped and release the VIPs.
+func CheckServiceChange(ctx context.Context, current, next *config.Config) config.Findings {
+	if !current.IsService() || !next.IsService() || current.IsWitness() || next.IsWitness() {
+		return nil
+	}
+	listenerErrors := func(cfg *config.Config) config.Findings {
+		listeners, err := inspectListeners(ctx, cfg)
+		if err != nil {
+			return config.CheckService(cfg, config.ServiceInfo{ListenersError: oneLine(err)}).Errors()
+		}
+		return config.CheckService(cfg, config.ServiceInfo{Listeners: listeners}).Errors()
+	}
+	if len(listenerErrors(current)) > 0 {
+		return nil // a stopped service must not block changes, such as the correction of its ports
+	}
+	return listenerErrors(next)
+}
+
 // inspectListeners returns how the service listens at each of its client addresses.
 func inspectListeners(ctx context.Context, cfg *config.Config) ([]config.ListenerInfo, error) {
 	ports := clientPorts(cfg)
