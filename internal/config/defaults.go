@@ -32,6 +32,9 @@ func (l *loader) applyDefaults() {
 			set(path, v, text)
 		}
 	})
+	if l.cfg.IsService() && l.cfg.Profile == ShortProfile && !l.isKeySet("timing.lease") {
+		l.cfg.Timing.Lease = ShortServiceLease
+	}
 
 	walkValues(c, "", func(path string, v reflect.Value) {
 		if k, ok := l.table.lookup(path); ok && k.deriveDefault != nil && !l.isKeySet(path) {

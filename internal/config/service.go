@@ -234,6 +234,10 @@ func isAtOrBelow(path, block string) bool {
 	return ok && (rest == "" || rest[0] == '.' || rest[0] == '[')
 }
 
+// ShortServiceLease is the default lease of a service in the short profile. It is shorter than that
+// of a database, because a needless failover of a service loses no cache and no transaction.
+const ShortServiceLease = 250 * time.Millisecond
+
 // applyServiceValues replaces the database settings with the values that describe a service: an
 // asynchronous cluster that has no data to copy, repair or measure.
 func (c *Config) applyServiceValues() {

@@ -45,6 +45,22 @@ func TestParse_ReportsAllServiceProblemsAtOnce(t *testing.T) {
 	compareGolden(t, "testdata/wrong-service.golden", found.String()+"\n")
 }
 
+func TestParse_ServiceLease(t *testing.T) {
+	for extra, want := range map[string]time.Duration{
+		"":                 2 * time.Second,
+		"profile: short\n": 250 * time.Millisecond,
+		"profile: short\ntiming: {lease: 400ms}\n": 400 * time.Millisecond,
+	} {
+		cfg, found := Parse("baton.yaml", []byte(serviceConfig+extra))
+		if cfg == nil || strings.Contains(found.String(), "timing.") {
+			t.Fatalf("%q: %s", extra, found)
+		}
+		if s := cfg.Settings(); s.Lease != want || s.RenewInterval != want/4 {
+			t.Errorf("%q: the lease is %s and is renewed every %s, want a lease of %s", extra, s.Lease, s.RenewInterval, want)
+		}
+	}
+}
+
 func TestParse_ServicePortConflicts(t *testing.T) {
 	const nodes = serviceNodes + serviceWitness
 	wantFindings(t, nodes+"service:\n",

@@ -18,6 +18,7 @@ func timingKeys() []Key {
 	return []Key{
 		newKey("timing.lease", Duration).withProfileDefaults("750ms", "2s", "10s").withShortDefault("350ms").withRange("100ms", "5m").sameOnAllNodes().
 			withDoc("The lease duration L: how long the primary may serve after it has requested a renewal from the other nodes. A failed host is replaced after about L.",
+				"For a service, the default in the short profile is "+FormatDuration(ShortServiceLease)+".",
 				"If the agents cannot all reach each other on peer.port, the lease is renewed through the store and lasts at least timing.pace.",
 				"Change it with `baton config set`: if the files of the nodes have different values, automatic failovers are suspended."),
 		newKey("timing.renew", Duration).withDerivedDefault("lease / 4", fractionOfLease(1, 4)).withRange("10ms", "5m").sameOnAllNodes().

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/test/lab/network"
 )
@@ -235,7 +236,12 @@ var leaseByProfile = map[string]time.Duration{"short": 350 * time.Millisecond, "
 	"balanced": 2 * time.Second, "wan": 10 * time.Second}
 
 // LeaseDuration returns the lease duration that the lab's agents use.
-func (l *Layout) LeaseDuration() time.Duration { return leaseByProfile[l.Profile] }
+func (l *Layout) LeaseDuration() time.Duration {
+	if l.Service != nil && l.Profile == "short" {
+		return config.ShortServiceLease
+	}
+	return leaseByProfile[l.Profile]
+}
 
 // modeOf returns the mode that a node's agent runs in.
 func (l *Layout) modeOf(node string) cluster.Mode {

@@ -87,6 +87,9 @@ func (w *world) startRandomService() {
 	r, p := w.rng, &w.params
 	s := cluster.Settings{Cluster: "sim", Service: true, Durability: cluster.Async, Drift: 0.01, CoolDown: time.Minute, MaxPerHour: 3}
 	profile := w.chooseTiming(&s)
+	if profile == "short" {
+		s.Lease = 250 * time.Millisecond
+	}
 	layout := []struct{ services, witnesses, storeHosts int }{{2, 1, 0}, {2, 1, 0}, {2, 0, 3}, {2, 0, 3}, {3, 0, 0}, {2, 3, 0}}[r.IntN(6)]
 	for i := range layout.services {
 		s.Nodes = append(s.Nodes, cluster.Node{Name: cluster.NodeName(fmt.Sprintf("lb%d", i+1)), Role: cluster.DataRole, Preference: r.IntN(100)})
