@@ -21,6 +21,7 @@ import (
 	"github.com/baton-db/baton/internal/fence"
 	"github.com/baton-db/baton/internal/monitor/timeline"
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/internal/platform/nlconn"
 )
 
 const serviceVIP = "addresses: [{address: 10.9.0.50, interface: e0}]"
@@ -98,6 +99,14 @@ func TestServiceWithoutVIP_LeavesClientsAlone(t *testing.T) {
 	_, writeErr := client.Write([]byte{1})
 	if _, err := server.Read(make([]byte, 1)); errors.Join(writeErr, err) != nil {
 		t.Errorf("the client of the node's own address was disconnected: %v", errors.Join(writeErr, err))
+	}
+}
+
+func TestServiceWithVIP_NeedsNftables(t *testing.T) {
+	setupTwoNamespaces(t)
+	t.Setenv(nlconn.MissingFeaturesEnv, string(nlconn.FilterChain))
+	if _, err := openHost(t.Context(), newServiceAgent(t, serviceVIP)); !errors.Is(err, fence.ErrUnavailable) {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
 
