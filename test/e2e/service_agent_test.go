@@ -42,9 +42,7 @@ func testStoppingServiceAgentHandsOver(t *testing.T, l *lab.Lab) {
 	waitUntilNodeAnswers(t, l, active)
 	assertOneNodeAnswered(t, l.Requests.Evaluate(clients.Stop(), lab.WholeRun()))
 
-	if history := mustRunBaton(t, l, active, "history"); !strings.Contains(history, "switchover") || strings.Contains(history, "failover") {
-		t.Errorf("the role did not move by a switchover:\n%s", history)
-	}
+	assertLastChangeReason(t, l, active, cluster.SwitchoverRequested)
 	for _, vip := range l.WriterVIPs() {
 		if holders, err := l.VIPs.HoldersOf(testContext(t), vip); err != nil || len(holders) != 1 || holders[0] != active {
 			t.Errorf("%s is on %v (error: %v), want only %s", vip, holders, err, active)
@@ -52,6 +50,13 @@ func testStoppingServiceAgentHandsOver(t *testing.T, l *lab.Lab) {
 	}
 	requireAnswerFrom(t, direct, stopped)
 	noError(t, l.Agents.Start(testContext(t), stopped))
+}
+
+func assertLastChangeReason(t *testing.T, l *lab.Lab, node string, want cluster.Reason) {
+	t.Helper()
+	if st, err := l.Agents.Status(testContext(t), node); err != nil || st.Reason != want {
+		t.Errorf("the role moved for the reason %q (error: %v), want %s", st.Reason, err, want)
+	}
 }
 
 func testServiceNeedsNftables(t *testing.T, l *lab.Lab, program string) {
@@ -90,9 +95,7 @@ health:
 	targets[degraded].load.Store("0.9")
 	active := waitForNewPrimary(t, l, degraded)
 	waitUntilNodeAnswers(t, l, active)
-	if history := mustRunBaton(t, l, active, "history"); !strings.Contains(history, string(cluster.PrimaryDegraded)) {
-		t.Errorf("the resource check did not cause the failover:\n%s", history)
-	}
+	assertLastChangeReason(t, l, active, cluster.PrimaryDegraded)
 	targets[degraded].load.Store("0.1")
 	waitSteady(t, l)
 

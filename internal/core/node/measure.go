@@ -98,6 +98,9 @@ func (n *Node) refineLagFromPeers(of cluster.NodeName, lag cluster.Lag, since cl
 // heartbeats arrive, that is the measured lag. Otherwise it is the time from when the replica was
 // last caught up until asOf, because the primary may have committed at any time since.
 func (n *Node) ReadLag(of cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
+	if n.Settings.Service {
+		return 0, true // a service has no data that could be outdated
+	}
 	primary := n.lastServerStatus(n.Cache.Record.Primary, asOf)
 	if lag := n.lags[of]; lag.IsExact() && primary.isTrusted(asOf, n.Settings.HeartbeatInterval+2*n.Settings.PollInterval()) {
 		return lag.Time, true
