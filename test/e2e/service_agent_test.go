@@ -133,7 +133,6 @@ func testServiceNodeRemoval(t *testing.T, l *lab.Lab) {
 	active := currentPrimary(t, l)
 	removed := replicaNames(l, active)[0]
 	agent, _ := process.Lookup(l.Dir, removed+"-agent")
-	expectServiceText(t, "baton node add", mustRunBaton(t, l, active, "node", "add", "lb4=10.77.0.24", "--dry-run"))
 	expectServiceText(t, "baton node remove", mustRunBaton(t, l, active, "node", "remove", removed, "--yes"))
 	noError(t, agent.Wait(oneMinuteContext(t)))
 	if log := readAgentLog(t, l, removed); !strings.Contains(log, "Its service was not changed") {

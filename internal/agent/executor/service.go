@@ -59,7 +59,8 @@ const serviceDrainTimeout = 30 * time.Millisecond
 
 // drainService ends this node's role as the active node in a switchover. New connections wait for
 // the next active node, requests in progress get a short time to finish, and then the firewall gate
-// pauses all traffic. The connections stay open, so a rollback interrupts no client.
+// pauses all traffic and the VIPs are muted. The connections stay open, so a rollback interrupts no
+// client.
 func (h *Host) drainService(ctx context.Context, epoch cluster.Epoch) (node.StepResult, error) {
 	if err := h.PendingConns.Pause(ctx); err != nil {
 		h.Log.Warn("failed to pause new connections; some may be reset", "err", err)
@@ -83,6 +84,14 @@ func (h *Host) drainService(ctx context.Context, epoch cluster.Epoch) (node.Step
 	if err != nil {
 		h.resumeNewConns(ctx)
 		return r, err
+	}
+
+	// The next active node may announce the VIPs before this node has seen the new cluster record.
+	// Unless they are muted by then, this node would take that for a conflict and announce them too.
+	if muted, err := h.silenceVIPs(ctx, epoch); err != nil {
+		h.Log.Warn("failed to mute the VIPs before the switchover", "err", err)
+	} else {
+		r.Addresses = muted.Addresses
 	}
 	r.FinalPosition = &cluster.Position{Epoch: epoch}
 	return r, nil

@@ -100,10 +100,11 @@ func TestServiceDrain_LetsRequestsFinishBeforePausingClients(t *testing.T) {
 					return 0, nil
 				}
 				r, err := h.Perform(t.Context(), reconcile.Step{StepKind: reconcile.StepDrain, Epoch: 5})
-				if err != nil || r.FinalPosition == nil || r.FinalPosition.Epoch != 5 || r.Gate.Mode != reconcile.GateClientsPaused {
+				if err != nil || r.FinalPosition == nil || r.FinalPosition.Epoch != 5 || r.Gate.Mode != reconcile.GateClientsPaused ||
+					!r.Addresses.ARPSilenced {
 					t.Fatalf("got %+v, error %v", r, err)
 				}
-				if want := []string{"pause new connections", "hold all"}; !slices.Equal(s.calls, want) || time.Since(begun) != tt.wantWait {
+				if want := []string{"pause new connections", "hold all", "mute"}; !slices.Equal(s.calls, want) || time.Since(begun) != tt.wantWait {
 					t.Errorf("got %q after %s, want %q after %s", s.calls, time.Since(begun), want, tt.wantWait)
 				}
 			})
