@@ -246,7 +246,16 @@ func (a *Agent) onSwapResult(s swapRequest, rev cluster.Revision, err error) {
 	if s.outcome.Why == cluster.ElectionDecided || len(s.outcome.LossRisks) > 0 {
 		a.recorder.RecordDataLossCheck(s.outcome.LossRisks)
 	}
-	a.postEvent(func(l *loop) { l.onClusterRecord(s.nextRecord, rev) })
+	a.postEvent(func(l *loop) { l.onOwnRecordWrite(s, rev) })
+}
+
+// onOwnRecordWrite applies this node's own write before the watch reports it. The same transaction
+// has deleted the completed requests; if they stayed in the cache, the node would execute them again.
+func (l *loop) onOwnRecordWrite(s swapRequest, rev cluster.Revision) {
+	for _, id := range s.completedRequests {
+		delete(l.Cache.Requests, id)
+	}
+	l.onClusterRecord(s.nextRecord, rev)
 }
 
 // run runs all components until ctx is cancelled. It then shuts down in order: it hands over the

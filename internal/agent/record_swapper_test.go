@@ -2,11 +2,13 @@ package agent
 
 import (
 	"context"
+	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/decide"
+	"github.com/baton-db/baton/internal/platform/clock"
 )
 
 func TestRecordSwapper_SwitchoverRequiresUnchangedRequest(t *testing.T) {
@@ -23,5 +25,25 @@ func TestRecordSwapper_SwitchoverRequiresUnchangedRequest(t *testing.T) {
 		if got := (<-sent).requestRev; got != want {
 			t.Errorf("the swap to phase %s requires revision %d of the request, want %d", phase, got, want)
 		}
+	}
+}
+
+// The result of a swap usually arrives before the watch reports the deletion of the request.
+func TestSwapResult_CompletedRequestIsNotExecutedAgain(t *testing.T) {
+	l := newPrimaryLoop()
+	l.timeline, l.observeNow = newRecorderInSwitch(5), func() {}
+	l.saveState = func(persistentState) error { return nil }
+	l.Cache.UpdateRequest(cluster.Request{ID: "pause", Kind: cluster.RequestPause}, 52, clock.Now())
+	l.Cache.UpdateRequest(cluster.Request{ID: "resume", Kind: cluster.RequestResume}, 53, clock.Now())
+	paused := l.Cache.Record
+	paused.Paused = &cluster.Pause{By: "root"}
+
+	a := &Agent{events: make(chan event, 1), recorder: l.timeline}
+	a.Log = slog.New(slog.DiscardHandler)
+	a.onSwapResult(swapRequest{nextRecord: paused, completedRequests: []string{"pause"}}, 54, nil)
+	(<-a.events)(l)
+
+	if pending := l.Cache.SortedRequests(); l.Cache.RecordRev != 54 || len(pending) != 1 || pending[0].Value.ID != "resume" {
+		t.Errorf("at revision %d, the pending requests are %+v; want only the resume at revision 54", l.Cache.RecordRev, pending)
 	}
 }
