@@ -94,7 +94,7 @@ func (l *loop) checkRestartAllowed() error {
 	switch unreachable, _ := l.storeLiveness.state(clock.Now()); {
 	case unreachable:
 		return refuse("this node cannot reach the store", "restore the store first")
-	case l.Cache.RecordRev != 0 && r.Phase != cluster.PhaseSteady:
+	case l.Cache.RecordRev != 0 && r.Phase != cluster.PhaseSteady && !l.isServiceDownEverywhere():
 		return refuse(fmt.Sprintf("a failover or switchover is in progress: %s, epoch %d", r.Phase, r.Epoch), "try again when it has finished")
 	case l.stepQueues.HasRunningSteps():
 		return refuse("this host is executing a step", "try again in a moment")
@@ -102,6 +102,12 @@ func (l *loop) checkRestartAllowed() error {
 		return refuse("this is the primary, and its BGP sessions end with this process: routers would have no route to it for several seconds", "move the primary role first: baton switchover")
 	}
 	return nil
+}
+
+// isServiceDownEverywhere reports whether an election waits because no node of a service can take
+// over. The remedy can be a change of service.ports, which needs a restart of the agents.
+func (l *loop) isServiceDownEverywhere() bool {
+	return l.Settings.Service && l.Cache.Record.Phase == cluster.PhaseElecting && l.Outcome.Why == cluster.NoEligibleCandidate
 }
 
 // restartEndsBGPSessions reports whether restarting this agent now would end the BGP sessions that

@@ -79,6 +79,29 @@ func TestCheckRestartAllowed_RefusesUnsafeRestart(t *testing.T) {
 	}
 }
 
+// If the service has moved to another port, the election ends only after the agents have restarted
+// with the corrected service.ports.
+func TestCheckRestartAllowed_ServiceWithoutCandidate(t *testing.T) {
+	for name, tt := range map[string]struct {
+		isService bool
+		waitsFor  cluster.Reason
+		isAllowed bool
+	}{
+		"no service node can take over": {true, cluster.NoEligibleCandidate, true},
+		"the election makes progress":   {true, cluster.AwaitingPromises, false},
+		"database":                      {false, cluster.NoEligibleCandidate, false},
+	} {
+		l := newPrimaryLoop()
+		l.storeLiveness.tracker.PollInterval = time.Minute
+		l.storeLiveness.recordResponse(clock.Now())
+		l.Cache.Record = cluster.Record{Phase: cluster.PhaseElecting}
+		l.Settings.Service, l.Outcome.Why = tt.isService, tt.waitsFor
+		if err := l.checkRestartAllowed(); (err == nil) != tt.isAllowed {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
 // The next agent may take longer to start than a short lease lasts.
 func TestAgentRestart_ExtendsLeaseBeforehand(t *testing.T) {
 	s := cluster.Settings{Lease: restartLeaseDuration * 3 / 4, RenewInterval: 100 * time.Millisecond, StoreTimeout: time.Second, HeartbeatInterval: time.Second}
