@@ -205,8 +205,11 @@ func (c *checker) checkOtherClusters(seen HostInfo) {
 				c.reportKeyProblem(Warning, own.key, problem, "change it in cluster "+other.Cluster)
 				continue
 			}
-			c.reportKeyProblem(Error, own.key, problem,
-				"use another value, or remove that cluster from this host (docs/multiple-clusters.md)")
+			remedy := "use another value"
+			if own.key == "store.peer_port" || own.key == "peer.port" {
+				remedy = "use another port on all nodes (for a new cluster, repeat `baton init` with an unused --instance number)"
+			}
+			c.reportKeyProblem(Error, own.key, problem, remedy+", or remove that cluster from this host (docs/multiple-clusters.md)")
 		}
 	}
 }

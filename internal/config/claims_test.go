@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -80,6 +81,20 @@ func TestOtherClusters_ConflictingClaimsAreErrors(t *testing.T) {
 				t.Errorf("errors for %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestOtherClusters_AgentPortConflictSuggestsInstanceFlag(t *testing.T) {
+	const service = "service: {ports: [80]}\n" + firstVIP
+	found := conflictsOf(parseCluster(t, "edge", "witness", service), parseCluster(t, "www", "data", service))
+	var got []string
+	for _, f := range found {
+		if strings.Contains(f.Remedy, "--instance") {
+			got = append(got, f.Key)
+		}
+	}
+	if want := []string{"store.peer_port", "peer.port"}; !slices.Equal(got, want) || len(found) != 3 {
+		t.Errorf("--instance is the remedy for %q, want %q: %v", got, want, found)
 	}
 }
 

@@ -112,7 +112,7 @@ func SetSharedKey(text, key, value string) (string, error) {
 		}
 		if at = resolveAlias(next); m[2] != "" {
 			if at = findEntryByID(at, m[2]); at == nil {
-				return "", refuse(fmt.Sprintf("%s has no entry %s: add it with `baton config edit`", m[1], m[2]))
+				return "", refuse(fmt.Sprintf("%s has no entry %s: select an entry by its name or address, or add one with `baton config edit`", m[1], m[2]))
 			}
 			if rest == "" {
 				return "", refuse("specify a key of the entry, such as " + key + ".prefer")

@@ -1,6 +1,8 @@
 package decide
 
 import (
+	"slices"
+
 	"github.com/baton-db/baton/internal/core/candidate"
 	"github.com/baton-db/baton/internal/core/cluster"
 	"github.com/baton-db/baton/internal/core/gtid"
@@ -78,6 +80,9 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 		if out.Choice != nil {
 			o.Choice = *out.Choice
 		}
+		if w.Settings.Service && out.Why == cluster.NoEligibleCandidate {
+			o.BlockDetail = describeRejections(withoutRejection(o.Choice, p))
+		}
 		out = s.simulateFailover(now, true)
 	case out.Choice == nil:
 		o.BlockReason, o.BlockDetail = cluster.AwaitingPromises, "the election would first wait for the "+out.Detail
@@ -106,4 +111,11 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 		}
 	}
 	return o, true
+}
+
+// withoutRejection omits the node whose loss is only simulated, so that a message does not report
+// a healthy node as down.
+func withoutRejection(c candidate.Choice, lost cluster.NodeName) candidate.Choice {
+	c.Rejected = slices.DeleteFunc(slices.Clone(c.Rejected), func(r candidate.Rejection) bool { return r.Node == lost })
+	return c
 }

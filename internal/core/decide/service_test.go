@@ -210,6 +210,9 @@ func TestService_Readiness(t *testing.T) {
 		for _, why := range r.Reasons {
 			reasons = append(reasons, why.Reason)
 			requireServiceWords(t, why.Detail)
+			if strings.Contains(why.Detail, "db1: server-down") {
+				t.Errorf("%s: the healthy active node is reported as down: %s", name, why.Detail)
+			}
 		}
 		if got := fmt.Sprintf("%s %s %v", r.State, r.Winner, reasons); got != c.want || r.MayLoseWrites {
 			t.Errorf("%s: got %+v, want %s", name, r, c.want)

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/baton-db/baton/internal/config"
 	"github.com/baton-db/baton/internal/core/cluster"
@@ -77,6 +78,8 @@ func describeError(err error, check config.ServiceCheck) string {
 			return fmt.Sprintf("no response from Prometheus within %s", check.Timeout)
 		}
 		return fmt.Sprintf("timed out after %s", check.Timeout)
+	case check.Prometheus.URL == "" && errors.Is(err, syscall.ECONNREFUSED) && errors.As(err, &network):
+		return fmt.Sprintf("connection refused by %s", network.Addr) // the status shows only the beginning of a detail
 	case errors.As(err, &network) && network.Source != nil:
 		withoutSource := *network
 		withoutSource.Source = nil

@@ -110,7 +110,7 @@ func TestRun_HTTP(t *testing.T) {
 			wantResult(t, tt.check, tt.outcome, tt.detail)
 		})
 	}
-	wantResult(t, config.ServiceCheck{HTTP: "http://user:" + password + "@" + closedAddress() + "/?key=" + password}, Failed, "connection refused")
+	wantResult(t, config.ServiceCheck{HTTP: "http://user:" + password + "@" + closedAddress() + "/?key=" + password}, Failed, "connection refused by 127.0.0.1:")
 }
 
 // A connection that an old process of the service still serves must not hide a broken new process.
