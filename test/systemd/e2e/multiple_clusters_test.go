@@ -8,6 +8,7 @@ import (
 
 	"github.com/baton-db/baton/internal/api"
 	"github.com/baton-db/baton/internal/core/cluster"
+	"github.com/baton-db/baton/test/lab/load"
 	"github.com/baton-db/baton/test/systemd"
 )
 
@@ -32,6 +33,10 @@ func testMultipleClusters(t *testing.T, h *systemd.Hosts) {
 		runOn(t, h, "db1", `systemctl is-enabled baton@billing; baton --cluster billing config check
 			grep -Fx '[mysqld.billing]' /etc/mysql/mariadb.conf.d/zz-baton@billing.cnf
 			test ! -e /etc/mysql/mariadb.conf.d/zz-baton.cnf`)
+		// The instance keeps its values if the default server's file is written later.
+		runOn(t, h, "db2", `file=/etc/mysql/mariadb.conf.d/zz-baton.cnf; printf '[mysqld]\nserver_id = 99\n' >$file
+			options=$(mariadbd --defaults-group-suffix=.billing --print-defaults); rm $file
+			echo "$options" | grep -E -- '--server_id=99 .*--server_id=2 '`)
 		assertFails(t, h, "db1", "baton switchover", "several clusters (shop, billing)")
 	})
 
@@ -97,11 +102,11 @@ func testMultipleClusters(t *testing.T, h *systemd.Hosts) {
 		runOn(t, h, node, "systemctl start baton@edge")
 	})
 
-	journal, _ := stopClientsAndVerify(t, h, clients)
-	assertNoFailedConnects(t, journal)
+	assertClientsUndisturbed(t, h, clients)
 
 	billing := snapshotCluster(t, h, "billing")
 	t.Run("restart of the first server", func(t *testing.T) {
+		waitForScript(t, h, "db1", "baton check throttle") // a switchover needs a replica without lag
 		before, clients := waitSteady(t, h), startClients(t, h, systemd.VirtualAddress)
 		runOn(t, h, before, "systemctl restart mariadb")
 		journal, now := stopClientsAndVerify(t, h, clients)
@@ -115,8 +120,7 @@ func testMultipleClusters(t *testing.T, h *systemd.Hosts) {
 		runPageBlocks(t, h, removal, nil)
 		runOnAllNodes(t, h, `! nft list tables | grep billing && ! ip address | grep -F 10.0.0.51/`)
 	})
-	journal, primary := stopClientsAndVerify(t, h, clients)
-	assertNoFailedConnects(t, journal)
+	primary := assertClientsUndisturbed(t, h, clients)
 
 	t.Run("package removal", func(t *testing.T) {
 		node := nextNode(primary)
@@ -125,6 +129,19 @@ func testMultipleClusters(t *testing.T, h *systemd.Hosts) {
 			t.Errorf("%s still has kernel state: %s", node, left)
 		}
 	})
+}
+
+// assertClientsUndisturbed stops the clients of shop, checks that none lost a write or a connection,
+// and returns the primary. Slow responses are accepted, because the clusters share the CPUs.
+func assertClientsUndisturbed(t *testing.T, h *systemd.Hosts, clients *load.Client) string {
+	t.Helper()
+	journal, primary := stopClientsAndVerify(t, h, clients)
+	failedWrites := load.CountFailures(journal, 0)
+	delete(failedWrites, load.Timeout)
+	if c := load.CountConnects(journal, 0, true); c.Total == 0 || len(c.Failed)+len(failedWrites) > 0 {
+		t.Errorf("of %d connection attempts, these failed: %v; these writes failed: %v", c.Total, c.Failed, failedWrites)
+	}
+	return primary
 }
 
 // writeToBilling inserts a row through the VIP of the cluster billing.
