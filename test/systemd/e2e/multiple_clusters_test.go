@@ -116,14 +116,17 @@ func testMultipleClusters(t *testing.T, h *systemd.Hosts) {
 	})
 
 	shop, clients = snapshotCluster(t, h, "shop"), startClients(t, h, systemd.VirtualAddress)
-	step("removal of the second cluster", func(t *testing.T) {
+	node := primaryOf(t, h, "billing")
+	step("removal of the second cluster from a host", func(t *testing.T) {
+		removal[0].Hosts = []string{node}
 		runPageBlocks(t, h, removal, nil)
-		runOnAllNodes(t, h, `! nft list tables | grep billing && ! ip address | grep -F 10.0.0.51/`)
+		runOn(t, h, node, `! nft list tables | grep billing && ! ip address | grep -F 10.0.0.51/`)
+		waitForScript(t, h, node, writeToBilling) // the other two nodes still serve
 	})
-	primary := assertClientsUndisturbed(t, h, clients)
+	assertClientsUndisturbed(t, h, clients)
 
 	t.Run("package removal", func(t *testing.T) {
-		node := nextNode(primary)
+		waitForScript(t, h, node, "baton --cluster shop switchover --dry-run") // this host may be the primary
 		runOn(t, h, node, "dpkg -r baton; ! pgrep -x baton && ! ls /etc/systemd/system/*.wants/baton*")
 		if left := listKernelState(t, h, node); left != "" {
 			t.Errorf("%s still has kernel state: %s", node, left)
@@ -131,17 +134,16 @@ func testMultipleClusters(t *testing.T, h *systemd.Hosts) {
 	})
 }
 
-// assertClientsUndisturbed stops the clients of shop, checks that none lost a write or a connection,
-// and returns the primary. Slow responses are accepted, because the clusters share the CPUs.
-func assertClientsUndisturbed(t *testing.T, h *systemd.Hosts, clients *load.Client) string {
+// assertClientsUndisturbed stops the clients of shop, and checks that none lost a write or a
+// connection. Slow responses are accepted, because the clusters share the CPUs.
+func assertClientsUndisturbed(t *testing.T, h *systemd.Hosts, clients *load.Client) {
 	t.Helper()
-	journal, primary := stopClientsAndVerify(t, h, clients)
+	journal, _ := stopClientsAndVerify(t, h, clients)
 	failedWrites := load.CountFailures(journal, 0)
 	delete(failedWrites, load.Timeout)
 	if c := load.CountConnects(journal, 0, true); c.Total == 0 || len(c.Failed)+len(failedWrites) > 0 {
 		t.Errorf("of %d connection attempts, these failed: %v; these writes failed: %v", c.Total, c.Failed, failedWrites)
 	}
-	return primary
 }
 
 // writeToBilling inserts a row through the VIP of the cluster billing.
