@@ -58,6 +58,9 @@ type ApplierOptions struct {
 type Applier struct {
 	opts     ApplierOptions
 	reloadMu sync.Mutex // held while the configuration is reloaded
+	// waitingVersion is the version for which this node waits for its turn to restart, or 0. Only
+	// Run's goroutine accesses it.
+	waitingVersion int
 }
 
 // NewApplier returns an Applier for a node that has joined the store.

@@ -122,6 +122,9 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 			return a.restoreInStore(ctx, now.Shared)
 		}
 	}
+	if a.isStillWaitingForTurn(ctx, next, since) {
+		return restartTurnPollInterval
+	}
 	failed := func(err error) time.Duration {
 		a.opts.Log.Warn("failed to apply the cluster settings, will retry", "version", next.Version, "err", err)
 		a.reportOutdated(fmt.Sprintf("version %d is not active on this node: %v", next.Version, err))
@@ -148,6 +151,7 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 	case err != nil:
 		return retryInterval
 	case !turn:
+		a.waitingVersion = next.Version
 		return restartTurnPollInterval
 	}
 	if err := preflight.CheckStart(ctx, wanted).Err(); err != nil {
@@ -168,6 +172,20 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 		return time.Second // usually a step is still in progress
 	}
 	return failed(err)
+}
+
+// isStillWaitingForTurn reports whether this node already waited for its turn to restart with this
+// version, and must wait longer. It does not parse the settings again, which at every poll would use
+// a third of a CPU core.
+func (a *Applier) isStillWaitingForTurn(ctx context.Context, next config.Shared, since cluster.Instant) bool {
+	if a.waitingVersion != 0 && a.waitingVersion == next.Version {
+		turn, err := queryLoop(ctx, a.opts.Loop, func(n *node.Node) bool { return isTurnToRestart(n, next, since, clock.Now()) })
+		if err == nil && !turn {
+			return true
+		}
+	}
+	a.waitingVersion = 0
+	return false
 }
 
 // reportOutdated raises a condition that explains why this node does not run the latest

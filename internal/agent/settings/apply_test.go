@@ -93,3 +93,49 @@ server: {password_file: secret, replication: {password_file: secret}, probe: {pa
 		t.Errorf("after the retry: version %d is saved, timing.hang is %s, propagated %d times", saved, hang, agent.propagated)
 	}
 }
+
+func TestApplySettings_WaitingForTurnDoesNotParseSettingsAgain(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "baton.yaml")
+	err := os.WriteFile(file, []byte(`
+node: lb2
+cluster: edge
+data_dir: `+filepath.Dir(file)+`
+nodes: [{name: lb1, address: 10.0.0.11}, {name: lb2, address: 10.0.0.12}, {name: w1, role: witness, address: 10.0.0.13}]
+service: {ports: [80]}
+`), 0o600)
+	c, found := config.Load(file)
+	if err = errors.Join(err, found.Err()); err != nil {
+		t.Fatal(err)
+	}
+	text, err := c.SharedText()
+	if err == nil {
+		text, err = config.SetSharedKey(text, "service.ports", "[81]")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	agent := &fakeAgent{active: c, state: node.Node{Self: "lb2", Settings: c.Settings(), Cache: node.NewClusterCache()}}
+	applier := NewApplier(ApplierOptions{Config: c, Agent: agent, Loop: agent, Log: slog.New(slog.DiscardHandler)})
+	next := config.Shared{Version: 1, Text: text}
+	var rev cluster.Revision
+	report := func(version int) {
+		rev++
+		agent.state.Cache.UpdateFact("lb1", cluster.Fact{Node: "lb1", Seq: uint64(rev), SettingsVersion: version,
+			Server: cluster.ServerFact{State: cluster.ServerUp}}, rev, clock.Now())
+	}
+
+	// AllocsPerRun does not count the first call, which parses the settings.
+	allocations := testing.AllocsPerRun(3, func() {
+		report(0)
+		if wait := applier.applyVersion(t.Context(), next, clock.Now()); wait != restartTurnPollInterval {
+			t.Errorf("before its turn, the node waits %s", wait)
+		}
+	})
+	if allocations > 100 {
+		t.Errorf("each poll allocates %.0f objects", allocations)
+	}
+	report(1)
+	if applier.isStillWaitingForTurn(t.Context(), next, clock.Now()) {
+		t.Error("the node still waits although lb1 has the settings")
+	}
+}
