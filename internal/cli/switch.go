@@ -43,7 +43,9 @@ primary, use switchover instead.
 
 An election waits for a promise from enough nodes to cover every acknowledged
 transaction. With a promise, a node reports its position and stops receiving from the
-old primary. --force does not wait for missing promises, so acknowledged writes may be lost.`,
+old primary. --force does not wait for missing promises, so acknowledged writes may be lost.
+
+In a service cluster, a standby node becomes active, and open connections are reset.`,
 		Example: `  baton failover
   baton failover --to db3 --yes
   baton failover --force --dry-run

@@ -35,3 +35,32 @@ func TestForcedFailover_PromotesOnlySurvivingNode(t *testing.T) {
 	noError(t, err)
 	assertSafetyGuarantees(t, v)
 }
+
+func TestForcedFailover_ActivatesOnlySurvivingServiceNode(t *testing.T) {
+	t.Parallel()
+	skipUnlessEtcdInstalled(t)
+	l, ctx := startServiceLab(t, lab.Options{Store: lab.StoreExternal, Witness: true, Sites: []string{"a", "b", "a"},
+		Service: &lab.ServiceOptions{Program: lab.HAProxy}}), testContext(t)
+	const active, survivor = "lb1", "lb2"
+	noError(t, l.WaitSteady(ctx))
+	if currentPrimary(t, l) == survivor {
+		noError(t, l.Agents.Switchover(ctx, active))
+		noError(t, l.WaitSteady(ctx))
+	}
+	waitForLeaseVoters(t, l, len(l.Nodes()))
+	clients := l.Requests.Start(ctx)
+	defer clients.Stop()
+	noError(t, l.Requests.WaitForEachHost(ctx, clients, 0))
+
+	span := lab.FaultSpan{InjectedAt: clients.Now()}
+	mustInjectFault(t, l, "site", active)
+	mustRunBaton(t, l, survivor, "failover", "--force", "--yes")
+	waitUntilNodeAnswers(t, l, survivor)
+
+	span.HealedAt = clients.Now()
+	_, err := l.Faults.Heal(ctx)
+	noError(t, err)
+	waitForLeaseVoters(t, l, len(l.Nodes()))
+	waitUntilNodeAnswers(t, l, survivor)
+	assertOneNodeAnswered(t, l.Requests.Evaluate(clients.Stop(), span))
+}

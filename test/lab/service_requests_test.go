@@ -8,8 +8,9 @@ import (
 )
 
 func TestRequests_EvaluateFindsOutageAndOverlap(t *testing.T) {
-	request := func(host, node string, sentMS, endedMS time.Duration) httpload.Request {
-		return httpload.Request{Host: host, Node: node, Sent: sentMS * time.Millisecond, Ended: endedMS * time.Millisecond}
+	request := func(host, node string, sentMS, endedMS int) httpload.Request {
+		return httpload.Request{Host: host, Node: node, Sent: time.Duration(sentMS) * time.Millisecond,
+			Ended: time.Duration(endedMS) * time.Millisecond}
 	}
 	for name, tt := range map[string]struct {
 		requests            []httpload.Request

@@ -1,12 +1,8 @@
 package e2e_test
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"os"
 	"strings"
 	"sync"
@@ -14,6 +10,7 @@ import (
 	"time"
 
 	"github.com/baton-db/baton/internal/platform/clock"
+	"github.com/baton-db/baton/test/lab/httpload"
 	"github.com/baton-db/baton/test/systemd"
 )
 
@@ -135,23 +132,11 @@ func startHTTPClients(t *testing.T, h *systemd.Hosts) (stop func()) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { stop(); conn.Close() })
-		repeat("open connection to "+vip, time.Second, func() (string, error) { return getOnConnection(conn) }) // nginx closes it after 1000 requests
+		repeat("open connection to "+vip, time.Second, func() (string, error) { // nginx closes it after 1000 requests
+			ctx, cancel := context.WithTimeout(requests, 10*time.Second)
+			defer cancel()
+			return httpload.AskNodeName(ctx, conn)
+		})
 	}
 	return stop
-}
-
-func getOnConnection(conn net.Conn) (string, error) {
-	if err := conn.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
-		return "", err
-	}
-	if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: vip\r\n\r\n"); err != nil {
-		return "", err
-	}
-	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil {
-		return "", err
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	return string(body), err
 }
