@@ -43,7 +43,7 @@
 # Benchmarks (FLAVOR=mysql, RUNS=3)
 #   make bench               20 min  the outage that clients see for each fault
 #   make bench-keepalived    15 min  the same with keepalived instead of Baton
-#   make bench-service       8 min   a pair of HAProxy hosts with Baton and with keepalived (RUNS=5)
+#   make bench-service       6 min   a pair of HAProxy hosts with Baton and with keepalived (RUNS=5)
 #   make bench-systemd       30 min  the same on Debian hosts with systemd and default settings
 #   make bench-load          hours   failover, switchover and throughput under sysbench (ONLY=outage,lag)
 #   make bench-clients       hours   recovery time of drivers and pools (ONLY=hikari FAULTS=crash WAYS=address)
