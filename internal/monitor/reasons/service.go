@@ -36,7 +36,7 @@ func serviceEntries() []Entry {
 			"Baton leaves the VIPs on the active node, because a failover would reset the clients and not help. Baton fails over as soon as a standby node is healthy.",
 			"Look for something that the nodes share, such as a backend or the check's own settings. `baton status` shows the checks of all nodes."},
 		{cluster.CheckFlapping, Warning, "The health checks of this node fail and recover repeatedly.",
-			"The node's checks have failed and recovered several times in a short period.",
+			"The node's checks have failed and recovered several times in a short period. Or a check fails often, but never `fall` times in a row; that raises only the alert and delays no failover.",
 			"Baton waits longer before a failed check moves the VIPs to this node, so that they do not move back and forth. The node still takes over at once if the active node is lost or its service stops.",
 			"Find the cause of the intermittent failure. If the check is too strict, raise its timeout or `fall`."},
 		{cluster.AwaitingChecks, Notice, "The active node fails a health check, and the other nodes have not confirmed their health yet.",

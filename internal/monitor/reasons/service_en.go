@@ -2,8 +2,8 @@ package reasons
 
 import "github.com/baton-db/baton/internal/core/cluster"
 
-// serviceTexts has the English texts that need more than other role words in a service cluster. An
-// empty text keeps the entry's own.
+// serviceTexts has the English texts for a service cluster that cannot be derived by replacing the
+// database terms. If a field is empty, the entry's text is used with those terms replaced.
 var serviceTexts = map[cluster.Reason]translation{
 	cluster.PrimaryResigned: {
 		evidence:    "Nothing listened on one of service.ports, the host shut down, or the agent was stopped. The agent fenced its host before it requested an election.",
@@ -60,10 +60,10 @@ var serviceTexts = map[cluster.Reason]translation{
 		evidence: "Fewer than half of the observers report a failure. The detail names them.",
 		remedy:   "Check the network of the nodes in the detail."},
 	cluster.CoolingDown: {
-		evidence: "The last automatic failover was less than automation.cool_down ago, or less than 10 s ago if the service is unreachable or fails a check.",
+		evidence: "The last automatic failover was less than automation.cool_down ago, and the active node only exceeds a resource limit. The cool-down delays no other failover of a service.",
 		remedy:   "Look for a cause that moves with the VIPs, such as a request or load. To fail over now, run `baton failover`."},
 	cluster.TooManyFailovers: {
-		batonAction: "If the service has stopped or fails a check, Baton continues with a backoff since the last failover (1 s, 2 s, 4 s and so on, at most 30 s). A node that only exceeds a resource limit stays active until the number of failovers in the last hour is below the limit."},
+		batonAction: "If the active node is unreachable or has lost its client network, Baton continues with a backoff since the last failover (1 s, 2 s, 4 s and so on, at most 30 s). A node that only exceeds a resource limit stays active until the number of failovers in the last hour is below the limit. The limit does not apply to a lost host, a stopped service or a failed health check."},
 	cluster.NoEligibleCandidate: {
 		evidence:    "Every node was rejected. The detail gives the reason for each.",
 		batonAction: "Baton re-evaluates the nodes after every change.",

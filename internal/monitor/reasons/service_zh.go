@@ -19,7 +19,7 @@ var serviceEntriesZH = map[cluster.Reason]translation{
 		"把虚拟 IP 留在主用节点上：故障切换只会重置客户端连接，不能解决问题。一旦有备用节点恢复正常，就进行故障切换。",
 		"查找各节点共用的东西，例如后端或检查本身的配置。`baton status` 会显示所有节点的检查。"},
 	cluster.CheckFlapping: {"这个节点的健康检查反复失败又恢复。",
-		"它的检查在短时间内多次失败又恢复。",
+		"它的检查在短时间内多次失败又恢复。或者某项检查经常失败，但从未连续失败 `fall` 次；这种情况只会告警，不会推迟故障切换。",
 		"因检查失败而把虚拟 IP 移到这个节点之前，会等待更长时间，以免来回切换。如果主用节点丢失或它的服务停止，这个节点仍会立即接替。",
 		"查明间歇性故障的原因。如果检查过于严格，调大它的超时时间或 `fall`。"},
 	cluster.AwaitingChecks: {"主用节点没有通过健康检查，其他节点还没有确认自己正常。",
@@ -85,10 +85,10 @@ var serviceTextsZH = map[cluster.Reason]translation{
 		evidence: "报告问题的观察节点不到半数。详情中会列出它们。",
 		remedy:   "检查所列节点的网络。"},
 	cluster.CoolingDown: {
-		evidence: "距上次自动故障切换不到 `automation.cool_down`；如果服务无法连接或没有通过检查，则是不到 10 秒。",
+		evidence: "距上次自动故障切换不到 `automation.cool_down`，而主用节点只是资源超限。冷却时间不会推迟服务的其他故障切换。",
 		remedy:   "查找跟着虚拟 IP 走的原因，例如某个请求或负载。如果必须马上切换：`baton failover`。"},
 	cluster.TooManyFailovers: {
-		batonAction: "如果服务已停止或没有通过检查，会在距上次故障切换 1 秒、2 秒、4 秒……最多 30 秒后继续。如果只是资源超限，该节点继续担任主用节点，直到最近一小时内的次数低于上限。"},
+		batonAction: "如果主用节点无法连接或失去了客户端网络，会在距上次故障切换 1 秒、2 秒、4 秒……最多 30 秒后继续。如果只是资源超限，该节点继续担任主用节点，直到最近一小时内的次数低于上限。主机丢失、服务停止和健康检查失败不受这个上限的限制。"},
 	cluster.NoEligibleCandidate: {
 		evidence:    "所有节点都已落选。详情中有每个节点的原因。",
 		batonAction: "每次有变化时重新判断。",
