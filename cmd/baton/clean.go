@@ -15,7 +15,7 @@ import (
 func cleanHost(ctx context.Context, c cli.CleanOptions) (cli.CleanResult, error) {
 	all := installed.List()
 	for _, other := range all {
-		// An agent whose cluster is unknown may own anything.
+		// An agent whose cluster is unknown may be using any of the resources.
 		if other.PID != 0 && (c.Cluster == "" || other.Name == c.Cluster || other.Name == "") {
 			return cli.CleanResult{}, cli.AgentRunningError(other)
 		}

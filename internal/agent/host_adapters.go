@@ -157,7 +157,7 @@ type vipAdapter struct {
 	*vip.Set
 	setCondition func(cluster.Reason, string)
 	log          *slog.Logger
-	// knownFree returns the VIPs if they need no probe, and otherwise nil. It may be nil.
+	// knownFree returns the VIPs if they need no probe, and otherwise nil. The function is optional.
 	knownFree func() []netip.Addr
 
 	mu           sync.Mutex

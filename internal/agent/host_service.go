@@ -29,7 +29,7 @@ type serviceHost struct {
 func openServiceHost(a *Agent, host *hostComponents) *serviceHost {
 	h := &serviceHost{hostComponents: host, scope: fenceScope(a.Config)}
 	if !h.hasVIPs() {
-		h.executor.Sockets = noSockets{} // a scope without addresses would cover all of them
+		h.executor.Sockets = noSockets{} // an empty scope would cover all local addresses
 		return h
 	}
 	h.executor.CountActiveConns = func(ctx context.Context, period time.Duration) (int, error) {
@@ -135,7 +135,7 @@ func (h *serviceHost) prepareGateRemoval(ctx context.Context) bool {
 	if h.writerVIPs == nil {
 		return false
 	}
-	_, _ = h.executor.Sockets.DestroyClients(ctx) // the resets only spare the clients a timeout
+	_, _ = h.executor.Sockets.DestroyClients(ctx) // without a reset, a client only has to wait for its timeout
 	if err := h.writerVIPs.Drop(ctx); err != nil {
 		return false
 	}

@@ -19,8 +19,8 @@ type serviceProber struct {
 	clientTarget probe.Target
 	record       func() cluster.Record
 
-	// answeredEpoch is the last epoch in which the port answered. Until it has, a failure is no
-	// evidence: a firewall may keep this host from the port, or the VIP may still be moving.
+	// answeredEpoch is the last epoch in which the port answered. A failure counts only after an
+	// answer in the same epoch, because a firewall may block this host, or the VIP may still be moving.
 	answeredEpoch cluster.Epoch
 }
 

@@ -17,7 +17,7 @@ import (
 )
 
 // readOnlyCommands lists the commands that change nothing. On a host with several clusters, they
-// show the default cluster. All other commands refuse to guess.
+// show the default cluster. All other commands fail unless a cluster is selected.
 var readOnlyCommands = []string{
 	"baton actions", "baton advise client", "baton check health", "baton check primary", "baton check replica",
 	"baton check throttle", "baton config check", "baton config history", "baton config keepalived", "baton config show",

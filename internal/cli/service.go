@@ -13,8 +13,8 @@ import (
 )
 
 // databaseOnlyCommands lists the commands that a service cluster refuses, and the flags of other
-// commands that it refuses. The health checks are not listed, because the agent refuses them and
-// they must not cost a second request.
+// commands that it refuses. The `baton check` commands are not listed. The agent refuses them
+// itself, which saves a second request in every check.
 var databaseOnlyCommands = []string{
 	"baton advise client", "baton drill", "baton hook mha", "baton hook orchestrator", "baton hook replication-manager",
 	"baton lost", "baton rejoin", "baton switchover --slow-writers",

@@ -33,8 +33,9 @@ type storeEntry[T any] struct {
 	rev   cluster.Revision
 }
 
-// store simulates a linearizable store with one member on every host, or on hosts of its own. It is available while its
-// leader can reach a quorum. A host that cannot reach the leader cannot use the store.
+// store simulates a linearizable store with one member on every host, or on separate hosts. It is
+// available while its leader can reach a quorum. A host that cannot reach the leader cannot use the
+// store.
 type store struct {
 	w       *world
 	rev     cluster.Revision

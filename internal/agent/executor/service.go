@@ -87,7 +87,7 @@ func (h *Host) drainService(ctx context.Context, epoch cluster.Epoch) (node.Step
 	}
 
 	// The next active node may announce the VIPs before this node has seen the new cluster record.
-	// Unless they are muted by then, this node would take that for a conflict and announce them too.
+	// Unless they are muted by then, this node would see an address conflict and announce them too.
 	if muted, err := h.silenceVIPs(ctx, epoch); err != nil {
 		h.Log.Warn("failed to mute the VIPs before the switchover", "err", err)
 	} else {

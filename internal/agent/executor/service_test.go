@@ -117,7 +117,7 @@ type ignoredHoldGate struct{ Gate }
 
 func (ignoredHoldGate) Hold(context.Context, bool) error { return nil }
 
-// The other node takes over on the strength of the final position.
+// The other node takes over as soon as the final position is reported.
 func TestServiceDrain_ReportsNoFinalPositionWhileClientsPass(t *testing.T) {
 	for name, breakHost := range map[string]func(*fakeHost, *Host, context.CancelFunc){
 		"the gate fails":        func(s *fakeHost, _ *Host, _ context.CancelFunc) { s.fails["hold all"] = true },

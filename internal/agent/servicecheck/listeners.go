@@ -34,7 +34,7 @@ type ListenerOptions struct {
 	Addresses []netip.Addr
 	IsActive  func() bool
 	// Report receives the ports that have a listener: first the initial state, then every change.
-	// missingSince is when the port that stopped last was first found without a listener.
+	// missingSince is the first poll without a listener, for the port that stopped most recently.
 	Report func(listening []uint16, missingSince cluster.Instant)
 	Log    *slog.Logger
 }

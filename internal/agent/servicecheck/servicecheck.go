@@ -102,7 +102,7 @@ func (s *scheduler) repeatCheck(ctx context.Context, index int, check config.Ser
 	for next := range clock.Wakeups(ctx, nil) {
 		next.Reset(check.Every)
 		if isStuck && len(finished) > 0 {
-			<-finished // the late result says nothing about the present
+			<-finished // ignore the result, because it is outdated
 			isStuck = false
 		}
 		result := serviceprobe.Result{Outcome: serviceprobe.Failed,

@@ -175,8 +175,8 @@ func (a *Applier) applyVersion(ctx context.Context, next config.Shared, since cl
 }
 
 // isStillWaitingForTurn reports whether this node already waited for its turn to restart with this
-// version, and must wait longer. It does not parse the settings again, which at every poll would use
-// a third of a CPU core.
+// version, and must wait longer. It does not parse the settings, because parsing them at every poll
+// would use a third of a CPU core.
 func (a *Applier) isStillWaitingForTurn(ctx context.Context, next config.Shared, since cluster.Instant) bool {
 	if a.waitingVersion != 0 && a.waitingVersion == next.Version {
 		turn, err := queryLoop(ctx, a.opts.Loop, func(n *node.Node) bool { return isTurnToRestart(n, next, since, clock.Now()) })

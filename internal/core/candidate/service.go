@@ -6,9 +6,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// disqualifyServiceNode rejects a node of a service that must not be chosen. Failing checks make a
-// node only a last resort, except in a switchover from a healthy node, which a failover would undo
-// at once.
+// disqualifyServiceNode rejects a node of a service that must not be chosen. In an election, a
+// node with failing checks stays eligible as the last choice. In a switchover from a healthy node it
+// is rejected, because a failover would move the VIP back at once.
 func (r *contender) disqualifyServiceNode(e Election) {
 	switch {
 	case r.AgentUnresponsive:

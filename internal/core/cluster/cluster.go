@@ -185,8 +185,8 @@ func (s Settings) DataNodesExcept(excluded NodeName) []NodeName {
 // Majority returns the smallest number of nodes that is more than half of the cluster.
 func (s Settings) Majority() int { return len(s.Nodes)/2 + 1 }
 
-// IsPair reports whether the cluster is a service of two nodes. A pair needs an external store,
-// which always keeps its lease: one surviving node would be no majority of two voters.
+// IsPair reports whether the cluster is a service of two nodes. A pair always keeps its lease in an
+// external store, because one surviving node is not a majority of two voters.
 func (s Settings) IsPair() bool { return s.Service && len(s.Nodes) == 2 }
 
 // SortNodes sorts nodes by name, as Settings.Nodes requires.

@@ -38,8 +38,8 @@ type Fact struct {
 	NewestSeenEpoch Epoch `json:"seen,omitempty"`
 
 	Server ServerFact `json:"server,omitzero"` // state of the database server; zero on a witness node
-	// Service holds the ports and health checks of a service. Of the field Server, a service sets
-	// only State, and ReadOnly unless it accepts clients on the VIPs.
+	// Service holds the ports and health checks of a service. In the field Server, a service sets
+	// only State and ReadOnly. ReadOnly is true unless the node accepts clients on the VIPs.
 	Service ServiceFact `json:"service,omitzero"`
 
 	// Promise states that this node no longer takes part in any epoch before Promise.Epoch. Its

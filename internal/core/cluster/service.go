@@ -87,7 +87,7 @@ func (s ServiceFact) DescribeChecks(states ...CheckState) string {
 	return strings.Join(parts, "; ")
 }
 
-// DescribeProblems lists the checks because of which the service is not healthy, or returns "".
+// DescribeProblems lists the checks that are pending, suspect or failing, or returns "".
 func (s ServiceFact) DescribeProblems() string {
 	return s.DescribeChecks(CheckPending, CheckSuspect, CheckFailing)
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Terms words Baton's messages for a kind of cluster. Messages are written for a database, and the
+// Terms adapts Baton's messages to a kind of cluster. Messages are written for a database, and the
 // zero value leaves them unchanged.
 type Terms struct{ service bool }
 

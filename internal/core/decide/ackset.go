@@ -191,7 +191,7 @@ func addAckMember(w World, q cluster.AckQuorum, n cluster.NodeName) Outcome {
 // isHealthyReplica reports whether n replicates from the current primary and an election could rely
 // on it. A node in observe mode does not qualify, because it would neither vote nor promote its
 // server. A delayed replica does not qualify, because an election would have to wait for its
-// acknowledged transactions. A standby service only has to run.
+// acknowledged transactions. For a service, it is enough that the service runs on n.
 func (w World) isHealthyReplica(n cluster.NodeName, now cluster.Instant) bool {
 	if w.Settings.Service {
 		return w.isAlive(n, now) && !w.isObserveOnly(n)

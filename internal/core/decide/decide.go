@@ -104,7 +104,8 @@ func decideFencing(w World, now cluster.Instant) Outcome {
 
 // isWritableWithoutLease reports whether the primary to be fenced was adopted while writable, and
 // no node has held a lease since. An elected candidate, in contrast, is read-only until it holds
-// the lease. An adopted service also counts if it took the lease but has not reported a gate.
+// the lease. It also returns true for an adopted service node that has not reported a gate yet, even
+// if that node has taken the lease.
 func (w World) isWritableWithoutLease() bool {
 	if w.hasVIPWithoutGate(w.Record.Previous) {
 		return true

@@ -189,8 +189,8 @@ func (w World) simulateElection(next cluster.Record, now cluster.Instant) *Outco
 	return &out
 }
 
-// withExpectedPromises returns a copy of w in which every live, active node that is expected to
-// vote has given its election promise.
+// withExpectedPromises returns a copy of w in which every node that is expected to vote has given
+// its election promise. It skips nodes that are down, held or in observe mode.
 func (w World) withExpectedPromises(now cluster.Instant, expected func(cluster.NodeName) bool) World {
 	return w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
 		if !expected(n) || !w.isAlive(n, now) || w.isObserveOnly(n) || s.Value.HoldReason != "" {

@@ -195,9 +195,11 @@ func explainNoFailover(w World, now cluster.Instant) Outcome {
 // The limits prevent flapping, but never leave a cluster without a writer for more than some
 // seconds. A primary that has stopped serving is replaced regardless of the cool-down. A primary
 // that runs but accepts no writes is replaced after a short warm-up period. The full cool-down
-// applies only to a degraded primary that still serves. A service has no warm-up period. Its
-// hourly limit also applies to an unreachable node, because an overload moves with the VIP;
-// earliestTakeover limits the failovers of flapping checks.
+// applies only to a degraded primary that still serves.
+//
+// For a service, the cool-down applies only to a degraded node. The hourly limit also applies to a
+// node that is unreachable or has lost its client network, because an overload moves with the VIP.
+// No other failure is delayed here; earliestTakeover limits the failovers of flapping checks.
 func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome {
 	if w.Record.Paused != nil {
 		return noChange(cluster.ClusterPaused, fmt.Sprintf("paused by %s; pending failover: %s, %s", w.Record.Paused.By, f.why, f.detail))

@@ -10,7 +10,7 @@ import (
 )
 
 // CheckHistory records since when this node has seen the health checks of a service in their
-// current state. The zero value knows nothing.
+// current state. The zero value is an empty history.
 type CheckHistory struct {
 	healthySince map[cluster.NodeName]cluster.Instant // nodes whose service runs and passes its checks
 	failedSince  map[nodeCheck]cluster.Instant        // checks that are suspect or failing
@@ -21,7 +21,7 @@ type nodeCheck struct {
 	check string
 }
 
-// Update returns the history after one more look at the nodes' published states.
+// Update returns the history, updated with the nodes' current published states.
 func (h CheckHistory) Update(w World, now cluster.Instant) CheckHistory {
 	if !w.Settings.Service {
 		return h
@@ -106,8 +106,8 @@ func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (tar
 	return target, earliest
 }
 
-// sharedFailureWindow returns how much later than one node another node may report the same change
-// of check c.
+// sharedFailureWindow returns the longest time between the reports of two nodes about the same
+// change of check c.
 func (w World) sharedFailureWindow(c cluster.CheckResult) time.Duration {
 	return c.Period + w.Settings.PollInterval()
 }

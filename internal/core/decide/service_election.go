@@ -69,7 +69,8 @@ func awaitBestServiceNode(w World, promised []cluster.NodeName, now cluster.Inst
 	if now >= until {
 		return Outcome{}
 	}
-	// The last state of a lost host looks alive, so the old active node must have reported since.
+	// A lost host still looks alive in its last published state. So expect a promise from the old
+	// active node only if it has reported that it is fenced.
 	expected := w.withExpectedPromises(now, func(n cluster.NodeName) bool { return n != w.Record.Previous || w.hasReportedFence(n) })
 	if best, ok := chooseCandidate(expected, w.Record.Candidate, now); ok && !slices.Contains(promised, best.Winner) {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for %s to vote in the election", best.Winner)).withWakeAt(until)

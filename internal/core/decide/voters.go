@@ -87,7 +87,7 @@ func (w World) UnreachablePeers(n cluster.NodeName) []cluster.NodeName {
 
 // IsFullyConnected reports whether all live nodes reach each other directly, according to their
 // published states, and are enough to grant a lease. With an external store, all nodes must be
-// alive; see chooseLeaseVoters. A pair never grants a lease.
+// alive; see chooseLeaseVoters. A pair always keeps its lease in the store.
 func (w World) IsFullyConnected(now cluster.Instant) bool {
 	if w.Settings.IsPair() {
 		return false

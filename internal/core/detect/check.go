@@ -15,7 +15,7 @@ const (
 	// same. Every update is a write to the store, and a command's output may differ in every run.
 	evidenceRefresh = 10 * time.Second
 	// intermittentRecoveries is how often a check must recover from the suspect state within 32
-	// runs to count as intermittent. It counts as stable again at one such recovery.
+	// runs to count as intermittent. It is stable again when those runs have at most one recovery.
 	intermittentRecoveries = 5
 )
 

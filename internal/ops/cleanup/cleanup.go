@@ -27,8 +27,8 @@ type Options struct {
 	DryRun bool // only report what would be removed
 	// Cluster limits the cleanup to one cluster. If it is empty, all clusters are cleaned.
 	Cluster string
-	// Config is the configuration of Cluster, or nil. Routes carry no mark of their cluster, so they
-	// are kept without it.
+	// Config is the configuration of Cluster, or nil. A route does not show its cluster, so no route is
+	// removed if Cluster is set and Config is nil.
 	Config *config.Config
 	// ForceOpenGate also removes the firewall gate of a server that may accept writes.
 	ForceOpenGate bool

@@ -38,8 +38,8 @@ type Result struct {
 	Detail string
 }
 
-// maxRedactedBytes limits the text that is searched for secrets. It is far more than a detail
-// shows, so a secret that the limit cuts does not appear.
+// maxRedactedBytes limits the text that is searched for secrets. A detail shows far less text,
+// so it cannot contain the beginning of a secret that this limit has cut.
 const maxRedactedBytes = 16 << 10
 
 // Run runs a check on this host, within the check's timeout. node replaces $node in a Prometheus

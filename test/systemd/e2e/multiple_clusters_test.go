@@ -54,7 +54,7 @@ func testMultipleClusters(t *testing.T, h *systemd.Hosts) {
 			assertFails(t, h, "db1", "timeout 60 baton "+command,
 				"cluster billing on this host also uses the TCP port 3307", "cluster shop on this host also uses the VIP 10.0.0.50")
 		}
-		// A conflicting file that is installed by hand does not keep the holders from restarting.
+		// A conflicting file that is installed by hand must not prevent the restart of a running cluster.
 		runOn(t, h, "db1", `test ! -e /etc/baton/crm; cp -r baton-crm/db1 /etc/baton/crm
 			baton --cluster billing restart; rm -r /etc/baton/crm`)
 	})
