@@ -38,7 +38,7 @@
 #   make test-load           hours   the load tests at production size (ONLY=SaturatedHost)
 #   make test-all            hours   every test and every fault REPEAT=10 times, on all server versions
 #   make sim                 25 min  simulate clusters under random faults (SEEDS=1000 FROM=0)
-#   make sim-mutants         15 min  check that the simulator detects every injected bug
+#   make sim-mutants         20 min  check that the simulator detects every injected bug
 #
 # Benchmarks (FLAVOR=mysql, RUNS=3)
 #   make bench               20 min  the outage that clients see for each fault

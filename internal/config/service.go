@@ -153,7 +153,7 @@ func serviceKeys() []Key {
 		}).withRange("10ms", "10m").
 			withDoc("A run that takes longer than this has failed."),
 		newKey(check+"fall", Integer).withDefault("3").withRange("1", "100").withUnitName("runs").
-			withDoc("The number of consecutive failures after which the active node is replaced. A standby node cannot take over from its first failure on."),
+			withDoc("The number of consecutive failures after which the active node is replaced. After its first failure, a standby node takes over only as a last resort."),
 		newKey(check+"rise", Integer).withDefault("2").withRange("1", "100").withUnitName("runs").
 			withDoc("The number of consecutive successes after which a failed check passes again."))
 	for i, k := range keys {

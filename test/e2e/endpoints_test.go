@@ -58,6 +58,22 @@ func TestEndpoints_BuiltInBGPRoutesToPrimary(t *testing.T) {
 	}
 }
 
+// TestEndpoints_RouteToActiveServiceNode runs the endpoints with a pair of HAProxy hosts in place of
+// the database servers.
+func TestEndpoints_RouteToActiveServiceNode(t *testing.T) {
+	skipUnlessExtendedRun(t)
+	for _, endpoints := range [][]string{{"dns", "haproxy", "zookeeper", "webhook", "route", "frr"}, {"bgp"}} {
+		t.Run(strings.Join(endpoints, ","), func(t *testing.T) {
+			l := startServiceLab(t, lab.Options{Endpoints: endpoints, Service: &lab.ServiceOptions{Program: lab.HAProxy}})
+			for _, fault := range []string{"crash", "switchover", "power", "partition"} {
+				if !t.Failed() {
+					t.Run(fault, func(t *testing.T) { testEndpointsAfterFault(t, l, fault) })
+				}
+			}
+		})
+	}
+}
+
 // startLabWithEndpoints starts a lab with the given endpoints, or skips the test if the machine
 // lacks a prerequisite.
 func startLabWithEndpoints(t *testing.T, endpoints ...string) *lab.Lab {

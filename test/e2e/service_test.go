@@ -23,7 +23,7 @@ func TestService_OneNodeAnswersUnderEveryFault(t *testing.T) {
 	l := startServiceLab(t, lab.Options{Profile: "fast", Endpoints: []string{"template"}, Service: &lab.ServiceOptions{Program: lab.HAProxy}})
 	var all []subtest
 	for _, f := range l.Faults.Applicable() {
-		if f.Name == "busy" && !isFullSizeRun() {
+		if f.Name == "busy" && !isExtendedRun() {
 			continue // it would slow down the labs of the parallel tests
 		}
 		for i := range runsPerFault(t) {
@@ -45,7 +45,7 @@ func TestService_TwoNodesWithExternalEtcd(t *testing.T) {
 	}
 	all := []subtest{{"reloads move nothing", func(t *testing.T) { testReloadsMoveNothing(t, l) }}}
 	faults := []string{"site", "partition", "clients-link", "clients-cut"} // a site has one host
-	if isFullSizeRun() {
+	if isExtendedRun() {
 		faults = append(faults, "power", "crash", "agent-kill", "agent-freeze", "partition-pair", "store-leader", "store-loss")
 	}
 	for _, name := range faults {
@@ -157,7 +157,7 @@ func testIdleServiceClientsAreReset(t *testing.T, l *lab.Lab) {
 
 func testReloadsMoveNothing(t *testing.T, l *lab.Lab) {
 	reloads := 10
-	if isFullSizeRun() {
+	if isExtendedRun() {
 		reloads = 100
 	}
 	assertUnchanged := rememberActiveNode(t, l)

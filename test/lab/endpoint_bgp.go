@@ -26,7 +26,8 @@ type bgpEndpoints struct{ *Endpoints }
 func (p bgpEndpoints) builtinEndpoint() Endpoint {
 	r := Endpoint{
 		Name: "bgp", Help: "a loopback VIP that the agents announce to the router with their built-in BGP",
-		needsRouter: true, replaces: "frr",
+		supportsService: true,
+		needsRouter:     true, replaces: "frr",
 		requirements: []requirement{{file: "bird", debianPackage: "bird2"}},
 		configEntry: func() configSection {
 			var neighbors []configSection
@@ -90,7 +91,8 @@ type frrEndpoint struct{ bgpEndpoints }
 func (f frrEndpoint) endpoint() Endpoint {
 	r := Endpoint{
 		Name: "frr", Help: "a loopback VIP that FRR on each host announces to the router with BGP",
-		needsRouter: true,
+		supportsService: true,
+		needsRouter:     true,
 		requirements: []requirement{{file: "vtysh", debianPackage: "frr"}, {file: "zebra", dirs: []string{frrLibDir}, debianPackage: "frr"},
 			{file: "bgpd", dirs: []string{frrLibDir}, debianPackage: "frr"},
 			{file: "bfdd", dirs: []string{frrLibDir}, debianPackage: "frr"}, {file: "bird", debianPackage: "bird2"}},

@@ -15,14 +15,15 @@ type haproxyEndpoints struct{ *Endpoints }
 func (h haproxyEndpoints) runtimeAPIEndpoint() Endpoint {
 	r := Endpoint{
 		Name: "haproxy", Help: "a HAProxy whose backend server the agents set through the runtime API",
-		requirements: []requirement{{file: "haproxy", debianPackage: "haproxy"}},
+		supportsService: true,
+		requirements:    []requirement{{file: "haproxy", debianPackage: "haproxy"}},
 		configEntry: func() configSection {
 			return configSection{"haproxy": configSection{"sockets": []string{h.runtimeAPIAddress()},
 				"backend": "mysql-write", "server": "current"}}
 		},
 		clientTarget: h.prober.lookupByAddress(h.HAProxyAddress),
 		redirect: func(ctx context.Context, to string) error {
-			return h.runCommand(ctx, fmt.Sprintf("set server mysql-write/current addr %s port %d", h.address(to), Port))
+			return h.runCommand(ctx, fmt.Sprintf("set server mysql-write/current addr %s port %d", h.address(to), h.publishedPort()))
 		},
 	}
 

@@ -14,7 +14,8 @@ import (
 func (e *Endpoints) routeEndpoint() Endpoint {
 	return Endpoint{
 		Name: "route", Help: "kernel routes on the witness host to a loopback VIP, over two uplinks",
-		needsWitness: true, needsUplinks: true,
+		supportsService: true,
+		needsWitness:    true, needsUplinks: true,
 		configEntry: func() configSection {
 			var ways []configSection
 			for _, n := range e.DataNodes() {

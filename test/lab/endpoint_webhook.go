@@ -21,7 +21,8 @@ type webhookEndpoint struct{ *Endpoints }
 func (c webhookEndpoint) endpoint() Endpoint {
 	r := Endpoint{
 		Name: "webhook", Help: "a configuration service that the agents update with signed HTTP requests and applications query",
-		writeFiles: func() error { return writeFile(c.secretFile(), []byte(c.Secrets.Probe+"\n"), 0o600) },
+		supportsService: true,
+		writeFiles:      func() error { return writeFile(c.secretFile(), []byte(c.Secrets.Probe+"\n"), 0o600) },
 		configEntry: func() configSection {
 			return configSection{"webhook": configSection{"url": c.url(), "method": http.MethodPut, "body": "{{.Value}}",
 				"secret_file": c.secretFile(),

@@ -24,7 +24,8 @@ type zooKeeperEndpoint struct{ *Endpoints }
 func (z zooKeeperEndpoint) endpoint() Endpoint {
 	r := Endpoint{
 		Name: "zookeeper", Help: "a ZooKeeper znode from which applications read the primary",
-		requirements: []requirement{{file: "java", debianPackage: "default-jre-headless"}, {file: zookeeperJar, debianPackage: "libzookeeper-java"}},
+		supportsService: true,
+		requirements:    []requirement{{file: "java", debianPackage: "default-jre-headless"}, {file: zookeeperJar, debianPackage: "libzookeeper-java"}},
 		configEntry: func() configSection {
 			return configSection{"zookeeper": configSection{"servers": []string{z.serverAddress()}, "node": zookeeperNode}}
 		},
@@ -95,7 +96,7 @@ func (l *Layout) nodeFromValue(text []byte) (string, error) {
 		return "", fmt.Errorf("parse %q: %w", text, err)
 	}
 	node, err := l.nodeByAddress(v.Address)
-	if err == nil && (string(v.Node) != node || v.Port != Port || v.Cluster != clusterName) {
+	if err == nil && (string(v.Node) != node || int(v.Port) != l.publishedPort() || v.Cluster != clusterName) {
 		err = fmt.Errorf("the address belongs to %s, but the value is %s", node, text)
 	}
 	return node, err
@@ -104,7 +105,7 @@ func (l *Layout) nodeFromValue(text []byte) (string, error) {
 // endpointValueFor returns a configuration store value that points to the node and has no epoch.
 func (l *Layout) endpointValueFor(node string) []byte {
 	b, err := json.Marshal(endpoint.Value{Cluster: clusterName, Node: cluster.NodeName(node),
-		Address: l.host(node).IPv4(), Port: Port})
+		Address: l.host(node).IPv4(), Port: l.publishedPort()})
 	if err != nil {
 		panic(err)
 	}

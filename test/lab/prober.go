@@ -56,20 +56,27 @@ func (v *Prober) IdentifyServer(ctx context.Context, from, address string) (node
 	return v.nodeByServerID(id), !sqlbase.IsReadOnly(readOnly), nil
 }
 
+// identifyNode returns the node whose database server or service responds at an address.
+func (v *Prober) identifyNode(ctx context.Context, from, address string) (node string, err error) {
+	if v.Service == nil {
+		node, _, err = v.IdentifyServer(ctx, from, address)
+		return node, err
+	}
+	body, err := v.httpGet(ctx, from, "http://"+address+"/")
+	return string(bytes.TrimSpace(body)), err
+}
+
 // lookupByAddress returns a function that reports which node a client on host cl reaches at the
 // address.
 func (v *Prober) lookupByAddress(address func() string) targetLookup {
-	return func(ctx context.Context) (node string, err error) {
-		node, _, err = v.IdentifyServer(ctx, "cl", address())
-		return node, err
-	}
+	return func(ctx context.Context) (string, error) { return v.identifyNode(ctx, "cl", address()) }
 }
 
 // probeLoopbackVIPs connects to both loopback VIPs and returns the node that responds. Both VIPs
 // must point to the same node.
 func (v *Prober) probeLoopbackVIPs(ctx context.Context, from string) (node string, err error) {
 	for _, a := range loopbackVIPs() {
-		n, _, err := v.IdentifyServer(ctx, from, fmt.Sprintf("[%s]:%d", a, Port))
+		n, err := v.identifyNode(ctx, from, netip.AddrPortFrom(a, uint16(v.publishedPort())).String())
 		switch {
 		case err != nil:
 			return "", err

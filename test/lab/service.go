@@ -50,6 +50,15 @@ func (l *Layout) servicePorts() []int {
 	return ports
 }
 
+// publishedPort returns the port that the endpoints publish: the database port, or the first port
+// of a service.
+func (l *Layout) publishedPort() int {
+	if l.Service == nil {
+		return Port
+	}
+	return l.servicePorts()[0]
+}
+
 func (s *Service) setUp(ctx context.Context, progress io.Writer) error {
 	fmt.Fprintf(progress, "starting %s on %s\n", s.Service.Program, strings.Join(s.DataNodes(), ", "))
 	nodes := s.DataNodes()

@@ -101,7 +101,7 @@ func (o Options) validateService() error {
 	}
 	for _, r := range AllEndpoints() {
 		if !r.supportsService && slices.Contains(o.Endpoints, r.Name) {
-			problems = append(problems, fmt.Errorf("the lab sets up the endpoint %s only for a database: with a service, use dns or template", r.Name))
+			problems = append(problems, fmt.Errorf("the lab sets up the endpoint %s only for a database: omit it, or omit --service", r.Name))
 		}
 	}
 	return errors.Join(problems...)
