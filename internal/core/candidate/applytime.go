@@ -9,18 +9,19 @@ import (
 )
 
 const (
-	// unknownApplyTime ranks a node without an estimate after all nodes that have one.
+	// unknownApplyTime is the apply time of a replica that has no estimate. It ranks that replica
+	// after all replicas with an estimate.
 	unknownApplyTime = time.Duration(1 << 62)
-	// blockedApplierPenalty is added to the estimate of a node whose applier is blocked. It is
-	// about the worst-case delay with such a candidate: either the blocking session is killed, or
-	// the candidate is replaced as stalled.
+	// blockedApplierPenalty is added to the estimated apply time of a replica whose applier is
+	// blocked. It is about the longest delay that such a candidate can cause, because Baton then
+	// either kills the blocking session or replaces the stalled candidate.
 	blockedApplierPenalty = 10 * time.Second
 )
 
 // compareByApplyTime prefers the node that needs less time before it can serve. It compares whole
 // seconds, because smaller differences are noise. Ties are broken by the number of transactions to
 // apply, and then by the progress in the current transaction.
-func (f *candidatePool) compareByApplyTime(a, b *contender) (int, string) {
+func (f *candidatePool) compareByApplyTime(a, b *evaluatedReplica) (int, string) {
 	ta, tb := f.applyTime(a), f.applyTime(b)
 	x, y := f.transactionsToApply(a), f.transactionsToApply(b)
 	byTime, byCount := cmp.Compare(ta, tb), cmp.Compare(x, y)
@@ -35,14 +36,14 @@ func (f *candidatePool) compareByApplyTime(a, b *contender) (int, string) {
 		"it has applied less of the current transaction"
 }
 
-func (f *candidatePool) transactionsToApply(r *contender) uint64 {
+func (f *candidatePool) transactionsToApply(r *evaluatedReplica) uint64 {
 	return f.applyTarget.CountAhead(r.Server.Executed)
 }
 
 // applyTime estimates how long r needs to apply its backlog, taking the other replicas'
 // measurements into account. A transaction that is slow on another replica is assumed to be slow on
 // r too, unless r's own apply rate shows otherwise.
-func (f *candidatePool) applyTime(r *contender) time.Duration {
+func (f *candidatePool) applyTime(r *evaluatedReplica) time.Duration {
 	longest := f.reportedApplyTime(r)
 	for _, other := range f.contenders {
 		current := other.activeTransaction()
@@ -61,7 +62,7 @@ func (f *candidatePool) applyTime(r *contender) time.Duration {
 
 // reportedApplyTime estimates how long r needs to apply its backlog, in whole seconds. It uses only
 // the state that r itself published.
-func (f *candidatePool) reportedApplyTime(r *contender) time.Duration {
+func (f *candidatePool) reportedApplyTime(r *evaluatedReplica) time.Duration {
 	s := r.Server
 	var blocked time.Duration
 	if state := s.Replica.Backlog.Current.State; state != "" && r.activeTransaction().State == "" && f.transactionsToApply(r) > 0 {
@@ -76,7 +77,7 @@ func (f *candidatePool) reportedApplyTime(r *contender) time.Duration {
 
 // activeTransaction returns the long transaction in which r's applier is making progress, or the
 // zero value if there is no such transaction.
-func (r *contender) activeTransaction() cluster.LongTransaction {
+func (r *evaluatedReplica) activeTransaction() cluster.LongTransaction {
 	if t := r.Server.Replica.Backlog.Current; t.IsProgressing() && t.State != cluster.ApplierRollback {
 		return t
 	}
@@ -85,7 +86,7 @@ func (r *contender) activeTransaction() cluster.LongTransaction {
 
 // hasMeasuredBacklog reports whether r's apply time estimate uses more than a count of
 // transactions.
-func (r *contender) hasMeasuredBacklog() bool {
+func (r *evaluatedReplica) hasMeasuredBacklog() bool {
 	b := r.Server.Replica.Backlog
 	return b.Bytes > 0 || b.Current.State != ""
 }

@@ -54,9 +54,10 @@ type Election struct {
 	// Replicas are the data nodes that could be chosen or whose data must be considered. A failover
 	// includes the old primary; a switchover does not.
 	Replicas []Replica
-	// Quorums are the ack quorums of the cluster record. If the running servers satisfy them, those
-	// servers have every acknowledged transaction, so the other servers cannot block the election.
-	// Without quorums, the transactions of every node that gave an election promise are required.
+	// Quorums are the ack quorums of the cluster record. If the running servers satisfy these
+	// quorums, they have every acknowledged transaction, and the other servers cannot block the
+	// election. If Quorums is empty, the winner needs the transactions of every node that has
+	// voted.
 	Quorums       []cluster.AckQuorum
 	OldPrimary    cluster.NodeName // the primary that is being replaced
 	OldSite       string           // the old primary's site
@@ -84,7 +85,8 @@ type Choice struct {
 	// Required.
 	Source cluster.NodeName
 	// WinnerOnly holds transactions that were written directly on the winner while it was a
-	// replica. A replica that is already past their sequence numbers would never receive them.
+	// replica. Another replica would never receive them if its GTID position is already past their
+	// sequence numbers.
 	WinnerOnly gtid.Set
 	// DecidedBy is the comparison that ranked the winner above the second-best node, or
 	// OnlyCandidate or RequestedByOperator. Without a winner, it is the reason why no node was
@@ -121,22 +123,22 @@ func Choose(e Election) (Choice, bool) {
 		}
 	}
 
-	c, strays, found := chooseWithLocalWrites(e, "")
+	c, strays, found := chooseAllowingLocalWrites(e, "")
 	for _, n := range strays {
 		if found {
 			break
 		}
-		if with, _, can := chooseWithLocalWrites(e, n); can {
+		if with, _, can := chooseAllowingLocalWrites(e, n); can {
 			return with, true
 		}
 	}
 	return c, found
 }
 
-// chooseWithLocalWrites elects a primary. Transactions written directly on a replica count as
-// errant, unless that replica is the one named by counted. It also returns the other replicas that
-// have such transactions.
-func chooseWithLocalWrites(e Election, counted cluster.NodeName) (c Choice, strays []cluster.NodeName, found bool) {
+// chooseAllowingLocalWrites elects a primary. It treats transactions written directly on a replica
+// as errant, except on the replica given in the parameter counted. It also returns the other
+// replicas that have such transactions.
+func chooseAllowingLocalWrites(e Election, counted cluster.NodeName) (c Choice, strays []cluster.NodeName, found bool) {
 	f := newCandidatePool(e, counted)
 	c, found = f.chooseWinner()
 	for _, r := range f.contenders {
@@ -154,14 +156,14 @@ func chooseWithLocalWrites(e Election, counted cluster.NodeName) (c Choice, stra
 func (f *candidatePool) chooseWinner() (Choice, bool) {
 	e := f.election
 	if e.RequestedNode != "" {
-		f.rejectUnrequested(e.RequestedNode)
+		f.rejectAllButRequestedNode(e.RequestedNode)
 	}
 	if len(f.eligibleNodes()) == 0 {
-		return f.noWinner(cluster.NoEligibleCandidate)
+		return f.choiceWithoutWinner(cluster.NoEligibleCandidate)
 	}
-	f.rejectIncomplete()
+	f.rejectNodesMissingTransactions()
 	if len(f.eligibleNodes()) == 0 {
-		return f.noWinner(cluster.NoCompleteReplica)
+		return f.choiceWithoutWinner(cluster.NoCompleteReplica)
 	}
 	f.rejectLastResortNodes()
 	return f.pickWinner(), true

@@ -2,7 +2,7 @@ package candidate
 
 import "testing"
 
-func TestChoose_CurrentReplicaFetchesFromLaggingOne(t *testing.T) {
+func TestChoose_CandidateFetchesMissingWritesFromLaggingReplica(t *testing.T) {
 	lagging := newTestReplica("db2", "0-1-100", withReceived("0-1-5001"))
 	lagging.Server.Replica.Backlog.Bytes = 20 << 20
 	c, ok := Choose(electionAmong(lagging, newTestReplica("db3", "0-1-5000")).withAckQuorum(1, "db2", "db3"))

@@ -9,7 +9,7 @@ import (
 
 // A user wrote directly on the replica db2 just before the primary failed, and its agent has not
 // noticed yet. If those writes were required, no node could be elected.
-func TestChoose_LocalWritesAreNotRequired(t *testing.T) {
+func TestChoose_CandidateMayLackWritesMadeDirectlyOnReplica(t *testing.T) {
 	id := func(n uint32) replicaOption { return func(r *Replica) { r.Server.ID = n } }
 	settled := cluster.AckQuorum{Epoch: previousEpoch, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}
 	before := cluster.AckQuorum{Epoch: previousEpoch - 1, Primary: "db2", Members: []cluster.NodeName{"db1", "db3"}, K: 1}
@@ -57,7 +57,7 @@ func TestChoose_ReplicaWithLocalWritesIsLastResort(t *testing.T) {
 
 // No replica acknowledged db1's last writes, and its server lost them in a restart. db2 had
 // received them, and has had a direct write since.
-func TestChoose_RequiresWritesTruncatedOnPrimary(t *testing.T) {
+func TestChoose_CandidateNeedsWritesThatPrimaryLostInRestart(t *testing.T) {
 	id := func(n uint32) replicaOption { return func(r *Replica) { r.Server.ID = n } }
 	again := func(r *Replica) { r.Server.Incarnation, r.Promise.Incarnation = "second", "second" }
 	e := electionAmong(newTestReplica("db1", "0-1-100", id(1), again), newTestReplica("db2", "0-1-105,0-2-106", id(2)), newTestReplica("db3", "0-1-90", id(3)))

@@ -13,17 +13,17 @@ import (
 // candidatePool holds all replicas of one election, including the rejected ones.
 type candidatePool struct {
 	election      Election
-	oldSeries     releaseSeries // the old primary's release series; zero if unknown
-	contenders    []*contender  // all replicas of the election, sorted by name
+	oldSeries     releaseSeries       // the old primary's release series; zero if unknown
+	contenders    []*evaluatedReplica // all replicas of the election, sorted by name
 	requiredGTIDs gtid.Set
 	applyTarget   gtid.Set // the transactions that the winner must apply before it serves
 }
 
-// contender is a replica together with the results of its evaluation in an election.
-type contender struct {
+// evaluatedReplica is a replica together with the results of its evaluation in an election.
+type evaluatedReplica struct {
 	Replica
 	series         releaseSeries
-	availableGTIDs gtid.Set // the transactions that the node can be relied on to have
+	availableGTIDs gtid.Set // transactions that the node is certain to have
 	source         cluster.NodeName
 	missingGTIDs   gtid.Set // the required transactions that the node lacks
 	localWrites    gtid.Set // writes made directly on the replica and not yet reported as errant
@@ -32,7 +32,7 @@ type contender struct {
 	rejectDetail string
 }
 
-func (r *contender) reject(why cluster.Reason, detail string) {
+func (r *evaluatedReplica) reject(why cluster.Reason, detail string) {
 	r.rejectReason, r.rejectDetail = why, detail
 }
 
@@ -40,9 +40,9 @@ func newCandidatePool(e Election, counted cluster.NodeName) *candidatePool {
 	f := &candidatePool{election: e, oldSeries: parseReleaseSeries(e.OldVersion)}
 	for _, r := range e.Replicas {
 		f.contenders = append(f.contenders,
-			&contender{Replica: r, series: parseReleaseSeries(r.Server.Version), availableGTIDs: r.availableTransactions(e.Planned, e.Force)})
+			&evaluatedReplica{Replica: r, series: parseReleaseSeries(r.Server.Version), availableGTIDs: r.availableTransactions(e.Planned, e.Force)})
 	}
-	slices.SortFunc(f.contenders, func(a, b *contender) int { return cmp.Compare(a.Node.Name, b.Node.Name) })
+	slices.SortFunc(f.contenders, func(a, b *evaluatedReplica) int { return cmp.Compare(a.Node.Name, b.Node.Name) })
 	if !e.Planned {
 		f.findLocalWrites(counted)
 	}
@@ -66,13 +66,13 @@ func newCandidatePool(e Election, counted cluster.NodeName) *candidatePool {
 	return f
 }
 
-func (f *candidatePool) eligibleNodes() []*contender {
-	return slices.DeleteFunc(slices.Clone(f.contenders), func(r *contender) bool { return r.rejectReason != "" })
+func (f *candidatePool) eligibleNodes() []*evaluatedReplica {
+	return slices.DeleteFunc(slices.Clone(f.contenders), func(r *evaluatedReplica) bool { return r.rejectReason != "" })
 }
 
 // disqualify rejects a node that must not be chosen, regardless of the other nodes. It checks the
 // most permanent reasons first, because they are the most useful to the operator.
-func (r *contender) disqualify(e Election) {
+func (r *evaluatedReplica) disqualify(e Election) {
 	s, planned, force := r.Server, e.Planned, e.Force && !e.Planned
 	switch {
 	case r.Node.NeverPromote:
@@ -101,7 +101,7 @@ func (r *contender) disqualify(e Election) {
 		r.reject(cluster.RejectedNoBinLog, "its binary log is disabled")
 	case !s.LogUpdates:
 		r.reject(cluster.RejectedNoBinLog, "it does not write replicated transactions to its binary log")
-	case planned && s.Connection.UnfitReason != "": // the other replicas could not connect to it
+	case planned && s.Connection.UnfitReason != "": // the other replicas could not connect to this server over TLS
 		r.reject(cluster.UnfitAsPrimary, s.Connection.UnfitReason)
 	case planned && s.Replica.Broken, !planned && !force && r.isPermanentlyBroken():
 		r.reject(cluster.RejectedFailedBefore, "it cannot apply its relay log: "+s.Replica.Error)
@@ -112,7 +112,7 @@ func (r *contender) disqualify(e Election) {
 // election may choose such a node, because the other nodes would permanently lack those
 // transactions.
 func (f *candidatePool) rejectDiverged() {
-	hasUndiverged := slices.ContainsFunc(f.eligibleNodes(), func(r *contender) bool { return r.Errant.IsZero() })
+	hasUndiverged := slices.ContainsFunc(f.eligibleNodes(), func(r *evaluatedReplica) bool { return r.Errant.IsZero() })
 	for _, r := range f.eligibleNodes() {
 		if hasUndiverged && !r.Errant.IsZero() {
 			r.reject(cluster.RejectedDiverged, "it has errant transactions: "+r.Errant.String())
@@ -120,25 +120,25 @@ func (f *candidatePool) rejectDiverged() {
 	}
 }
 
-// rejectUnrequested rejects every node except the one that the operator requested. That node stays
+// rejectAllButRequestedNode rejects every node except the one that the operator requested. That node stays
 // eligible even if it failed before, because the operator chose it deliberately.
-func (f *candidatePool) rejectUnrequested(wanted cluster.NodeName) {
+func (f *candidatePool) rejectAllButRequestedNode(wanted cluster.NodeName) {
 	for _, r := range f.eligibleNodes() {
 		if r.Node.Name != wanted {
 			r.reject(cluster.RejectedNotRequested, fmt.Sprintf("%s was requested", wanted))
-		} else if why := f.describeTooNew(r); why != "" && !f.election.Force {
+		} else if why := f.describeTooNewVersion(r); why != "" && !f.election.Force {
 			r.reject(cluster.RejectedNewerServer, why)
 		}
 	}
 }
 
-// rejectIncomplete rejects the nodes that neither have all required transactions nor can fetch
-// them. If that applies to all nodes and the election is forced, it keeps the most advanced nodes,
-// and the winner's data becomes the requirement.
-func (f *candidatePool) rejectIncomplete() {
-	able := func(r *contender) bool { return r.missingGTIDs.IsZero() || r.source != "" }
+// rejectNodesMissingTransactions rejects the nodes that lack required transactions and cannot fetch
+// them. If that is true of all nodes and the election is forced, it keeps the nodes with the most
+// complete data, and only the winner's transactions are required.
+func (f *candidatePool) rejectNodesMissingTransactions() {
+	able := func(r *evaluatedReplica) bool { return r.missingGTIDs.IsZero() || r.source != "" }
 	for _, r := range f.eligibleNodes() {
-		r.source = f.findSource(r)
+		r.source = f.findCatchUpSource(r)
 	}
 	if f.election.Force && !slices.ContainsFunc(f.eligibleNodes(), able) {
 		f.rejectLessAdvanced()
@@ -156,7 +156,7 @@ func (f *candidatePool) rejectIncomplete() {
 func (f *candidatePool) rejectLessAdvanced() {
 	all := f.eligibleNodes()
 	for _, r := range all {
-		better := slices.IndexFunc(all, func(o *contender) bool {
+		better := slices.IndexFunc(all, func(o *evaluatedReplica) bool {
 			return o.rejectReason == "" && o.availableGTIDs.Contains(r.nonErrantGTIDs()) && !r.availableGTIDs.Contains(o.nonErrantGTIDs())
 		})
 		if better >= 0 {
@@ -167,7 +167,7 @@ func (f *candidatePool) rejectLessAdvanced() {
 }
 
 // nonErrantGTIDs returns the node's available transactions without the errant ones.
-func (r *contender) nonErrantGTIDs() gtid.Set { return r.availableGTIDs.Subtract(r.Errant) }
+func (r *evaluatedReplica) nonErrantGTIDs() gtid.Set { return r.availableGTIDs.Subtract(r.Errant) }
 
 // rejectLastResortNodes rejects the nodes that should become primary only if no better node is
 // eligible.
@@ -175,23 +175,33 @@ func (f *candidatePool) rejectLastResortNodes() {
 	if f.election.RequestedNode != "" {
 		return
 	}
-	for _, why := range []func(*contender) (cluster.Reason, string){
-		func(r *contender) (cluster.Reason, string) { return cluster.RejectedNewerServer, f.describeTooNew(r) },
-		func(r *contender) (cluster.Reason, string) { return cluster.OlderServer, f.describeTooOld(r) },
-		func(r *contender) (cluster.Reason, string) { return cluster.UnfitAsPrimary, r.UnfitReason },
-		func(r *contender) (cluster.Reason, string) { return cluster.RejectedNetworkLost, r.NetworkProblem },
-		func(r *contender) (cluster.Reason, string) { return cluster.CheckFailed, r.Service.DescribeProblems() },
-		func(r *contender) (cluster.Reason, string) { return cluster.RejectedDegraded, r.CheckBreach },
-		func(r *contender) (cluster.Reason, string) { return cluster.RejectedFailedBefore, r.describeFailure() },
-		func(r *contender) (cluster.Reason, string) { return cluster.CheckFlapping, r.describeFlapping() },
-		// A candidate may have failed while it fetched transactions from another replica. So among
-		// failed candidates, prefer those that need not fetch any.
-		func(r *contender) (cluster.Reason, string) {
-			return cluster.RejectedIncomplete, r.describeFailedAndIncomplete()
+	for _, why := range []func(*evaluatedReplica) (cluster.Reason, string){
+		func(r *evaluatedReplica) (cluster.Reason, string) {
+			return cluster.RejectedNewerServer, f.describeTooNewVersion(r)
+		},
+		func(r *evaluatedReplica) (cluster.Reason, string) {
+			return cluster.OlderServer, f.describeTooOldVersion(r)
+		},
+		func(r *evaluatedReplica) (cluster.Reason, string) { return cluster.UnfitAsPrimary, r.UnfitReason },
+		func(r *evaluatedReplica) (cluster.Reason, string) {
+			return cluster.RejectedNetworkLost, r.NetworkProblem
+		},
+		func(r *evaluatedReplica) (cluster.Reason, string) {
+			return cluster.CheckFailed, r.Service.DescribeProblems()
+		},
+		func(r *evaluatedReplica) (cluster.Reason, string) { return cluster.RejectedDegraded, r.CheckBreach },
+		func(r *evaluatedReplica) (cluster.Reason, string) {
+			return cluster.RejectedFailedBefore, r.describeFailure()
+		},
+		func(r *evaluatedReplica) (cluster.Reason, string) { return cluster.CheckFlapping, r.describeFlapping() },
+		// A candidate may have failed while it fetched transactions from another replica. Among
+		// candidates that have failed, therefore prefer those that have all required transactions.
+		func(r *evaluatedReplica) (cluster.Reason, string) {
+			return cluster.RejectedIncomplete, r.describeFailureAndMissingGTIDs()
 		},
 	} {
 		left := f.eligibleNodes()
-		willing := func(r *contender) bool { _, detail := why(r); return detail == "" }
+		willing := func(r *evaluatedReplica) bool { _, detail := why(r); return detail == "" }
 		if !slices.ContainsFunc(left, willing) {
 			continue
 		}
@@ -203,22 +213,22 @@ func (f *candidatePool) rejectLastResortNodes() {
 	}
 }
 
-func (r *contender) describeFailure() string {
+func (r *evaluatedReplica) describeFailure() string {
 	if !r.Failed {
 		return ""
 	}
 	return "it already failed in this failover"
 }
 
-func (r *contender) describeFailedAndIncomplete() string {
+func (r *evaluatedReplica) describeFailureAndMissingGTIDs() string {
 	if !r.Failed || r.missingGTIDs.IsZero() {
 		return ""
 	}
 	return fmt.Sprintf("it already failed in this failover, and would have to fetch %s", r.missingGTIDs)
 }
 
-// noWinner returns the Choice of an election in which no node is eligible.
-func (f *candidatePool) noWinner(why cluster.Reason) (Choice, bool) {
+// choiceWithoutWinner returns the Choice of an election in which no node is eligible.
+func (f *candidatePool) choiceWithoutWinner(why cluster.Reason) (Choice, bool) {
 	c := Choice{Required: f.requiredGTIDs, DecidedBy: why}
 	for _, r := range f.contenders {
 		c.Rejected = append(c.Rejected, Rejection{r.Node.Name, r.rejectReason, r.rejectDetail})
@@ -232,7 +242,7 @@ func (f *candidatePool) noWinner(why cluster.Reason) (Choice, bool) {
 // pickWinner ranks the eligible nodes and returns the Choice for the best one.
 func (f *candidatePool) pickWinner() Choice {
 	running := f.eligibleNodes()
-	slices.SortFunc(running, func(a, b *contender) int { order, _, _ := f.rank(a, b); return order })
+	slices.SortFunc(running, func(a, b *evaluatedReplica) int { order, _, _ := f.rank(a, b); return order })
 	first := running[0]
 	c := Choice{Winner: first.Node.Name, Required: f.requiredGTIDs, DecidedBy: cluster.OnlyCandidate}
 	if !first.missingGTIDs.IsZero() {

@@ -16,10 +16,9 @@ func (r Replica) restartedSincePromise() bool {
 	return r.Promise != nil && r.Promise.Incarnation != r.Server.Incarnation
 }
 
-// availableTransactions returns the transactions that the node can be relied on to have.
-// Transactions that were received but not applied are lost once the server has stopped: MariaDB
-// purges the relay log, and MySQL fetches it again (relay_log_recovery) from a source that may be
-// dead.
+// availableTransactions returns the transactions that the node is certain to have. Transactions
+// that were received but not applied are lost once the server has stopped: MariaDB purges the relay
+// log, and MySQL fetches it again (relay_log_recovery) from a source that may be dead.
 func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 	switch {
 	case planned:
@@ -27,8 +26,8 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 	case r.Promise == nil:
 		return gtid.Set{}
 	case !r.isUp():
-		// The applier kept running after the node gave its election promise. The transactions that
-		// it applied are durable, and may be the reason why the promise is still valid.
+		// The server is down, so use its applied transactions, which are durable. They include
+		// those applied after the node voted, which may be the reason why its vote is still valid.
 		return r.appliedTransactions()
 	case r.restartedSincePromise():
 		return r.Server.Executed
@@ -36,8 +35,9 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 		return r.appliedTransactions()
 	}
 
-	// After the election promise, the applier continues with the transactions already received. Add
-	// the executed set, because it lists transactions that a MariaDB GTID position only implies.
+	// After the node has voted, its applier continues with the transactions already received. Add
+	// the executed GTID set, because it explicitly lists transactions that a MariaDB GTID position
+	// only implies.
 	return r.Promise.Transactions().Union(r.Server.Executed)
 }
 
@@ -46,9 +46,9 @@ func (r Replica) availableTransactions(planned, forced bool) gtid.Set {
 // repairs its replication.
 func (r Replica) isPermanentlyBroken() bool { return r.Failed && r.Server.Replica.Broken }
 
-// markerEpoch returns the newest epoch whose epoch marker (the first transaction of a new primary)
+// lastAppliedEpoch returns the newest epoch whose epoch marker (the first transaction of a new primary)
 // the node has applied.
-func (r Replica) markerEpoch() cluster.Epoch {
+func (r Replica) lastAppliedEpoch() cluster.Epoch {
 	if r.Promise == nil {
 		return 0
 	}
@@ -58,10 +58,10 @@ func (r Replica) markerEpoch() cluster.Epoch {
 	return max(r.Promise.Marker, r.Server.Marker)
 }
 
-// isReliable reports whether all of the node's transactions may be required of the next primary.
-// That is the case if its election promise is valid, its server is up, it has no errant
-// transactions and it is not on hold.
-func (r *contender) isReliable() bool {
+// hasTrustedGTIDSet reports whether the next primary can be required to have all of this node's
+// transactions. That is the case if the node's election promise is valid, its server is up, it has
+// no errant transactions and it is not on hold.
+func (r *evaluatedReplica) hasTrustedGTIDSet() bool {
 	return r.Promise != nil && r.isUp() && !r.restartedSincePromise() && r.Errant.IsZero() && r.HoldReason == ""
 }
 
@@ -80,13 +80,13 @@ func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 	}
 	for _, r := range f.contenders {
 		served := slices.ContainsFunc(quorums, func(q cluster.AckQuorum) bool {
-			return q.Primary == r.Node.Name || q.RestartedPrimary == r.Node.Name // a primary still counts after its server has restarted
+			return q.Primary == r.Node.Name || q.RestartedPrimary == r.Node.Name // a node still counts as a former primary after its server has restarted
 		})
-		if served || !r.isReliable() || r.Server.ID == 0 {
+		if served || !r.hasTrustedGTIDSet() || r.Server.ID == 0 {
 			continue
 		}
 		for _, o := range f.contenders {
-			if o != r && o.isReliable() && o.markerEpoch() >= quorums[0].Epoch {
+			if o != r && o.hasTrustedGTIDSet() && o.lastAppliedEpoch() >= quorums[0].Epoch {
 				r.localWrites = r.availableGTIDs.Subtract(o.availableGTIDs).OfServer(r.Server.ID)
 				break
 			}
@@ -110,43 +110,43 @@ func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 func (f *candidatePool) rejectOldEpochs() {
 	var newest cluster.Epoch
 	for _, r := range f.contenders {
-		if r.isReliable() {
-			newest = max(newest, r.markerEpoch())
+		if r.hasTrustedGTIDSet() {
+			newest = max(newest, r.lastAppliedEpoch())
 		}
 	}
 
-	marked := slices.DeleteFunc(slices.Clone(f.contenders), func(r *contender) bool { return !r.isReliable() || r.markerEpoch() < newest })
-	reaches := (*contender).hasReceivedAllOf
+	marked := slices.DeleteFunc(slices.Clone(f.contenders), func(r *evaluatedReplica) bool { return !r.hasTrustedGTIDSet() || r.lastAppliedEpoch() < newest })
+	reaches := (*evaluatedReplica).hasReceivedAllOf
 	if members, epoch := f.latestAckSetNodes(); epoch > newest && len(members) > 0 {
 		newest, marked = epoch, members
-		reaches = func(r, m *contender) bool { return r.availableGTIDs.Contains(m.availableGTIDs.WithoutCovered()) }
+		reaches = func(r, m *evaluatedReplica) bool { return r.availableGTIDs.Contains(m.availableGTIDs.WithoutCovered()) }
 	}
 	for _, r := range f.contenders {
-		if r.Promise == nil || r.markerEpoch() >= newest || slices.Contains(marked, r) {
+		if r.Promise == nil || r.lastAppliedEpoch() >= newest || slices.Contains(marked, r) {
 			continue
 		}
-		if slices.ContainsFunc(marked, func(m *contender) bool { return reaches(r, m) }) {
+		if slices.ContainsFunc(marked, func(m *evaluatedReplica) bool { return reaches(r, m) }) {
 			continue
 		}
 		var known gtid.Set
 		for _, m := range marked {
-			known = known.Union(m.availableGTIDs.WithoutCovered()) // GTIDs that a MariaDB position only implies may be the old primary's writes
+			known = known.Union(m.availableGTIDs.WithoutCovered()) // skip wildcard ranges, which may include the old primary's writes
 		}
-		if !known.Contains(f.ackedButUnapplied(r)) {
+		if !known.Contains(f.ackedButUnappliedGTIDs(r)) {
 			continue // writes made directly on a replica make this node's epoch uncertain
 		}
 		r.availableGTIDs = r.availableGTIDs.Subtract(r.availableGTIDs.Subtract(known))
 		if r.rejectReason == "" {
-			r.reject(cluster.RejectedOldEpoch, fmt.Sprintf("its data is from epoch %d, but the newest epoch is %d", r.markerEpoch(), newest))
+			r.reject(cluster.RejectedOldEpoch, fmt.Sprintf("its data is from epoch %d, but the newest epoch is %d", r.lastAppliedEpoch(), newest))
 		}
 	}
 }
 
-// ackedButUnapplied returns the transactions that a node may have acknowledged although its applied
-// data is older. These are the transactions that it received, but did not apply, from a primary
-// whose ack set included it. A relay log comes from a single source, because changing the source
-// discards it. An unknown source may have been that primary.
-func (f *candidatePool) ackedButUnapplied(r *contender) gtid.Set {
+// ackedButUnappliedGTIDs returns the transactions that a replica may have acknowledged but has not
+// applied yet. It counts only transactions received from a primary whose ack set included the
+// replica. A relay log comes from a single source, because changing the source discards it. If the
+// source is unknown, it is assumed to be that primary.
+func (f *candidatePool) ackedButUnappliedGTIDs(r *evaluatedReplica) gtid.Set {
 	source := r.Server.Replica.Source
 	if !slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
 		return slices.Contains(q.Members, r.Node.Name) && (source == "" || source == q.Primary || source == q.RestartedPrimary)
@@ -160,12 +160,12 @@ func (f *candidatePool) ackedButUnapplied(r *contender) gtid.Set {
 // the reliable nodes that were primary or in the ack set in that epoch or a later one. At least
 // some of them have received the marker. So even if no node has applied it yet, the last writes of
 // an earlier primary are not mistaken for the newest data.
-func (f *candidatePool) latestAckSetNodes() (members []*contender, epoch cluster.Epoch) {
+func (f *candidatePool) latestAckSetNodes() (members []*evaluatedReplica, epoch cluster.Epoch) {
 	if len(f.election.Quorums) == 0 || f.election.Quorums[0].K == 0 {
 		return nil, 0
 	}
 	for _, r := range f.contenders {
-		if r.isReliable() && slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
+		if r.hasTrustedGTIDSet() && slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
 			return q.Primary == r.Node.Name || slices.Contains(q.Members, r.Node.Name)
 		}) {
 			members = append(members, r)
@@ -183,7 +183,7 @@ func (f *candidatePool) latestAckSetNodes() (members []*contender, epoch cluster
 // rest, it does not. But if r received more than it applied, its source accepted its applied
 // position, so that position is part of the common history. If m has all of it, r lacks nothing
 // below it.
-func (r *contender) hasReceivedAllOf(m *contender) bool {
+func (r *evaluatedReplica) hasReceivedAllOf(m *evaluatedReplica) bool {
 	if r.availableGTIDs.Contains(m.appliedTransactions()) {
 		return true
 	}
@@ -200,7 +200,7 @@ func (r *contender) hasReceivedAllOf(m *contender) bool {
 }
 
 // appliedTransactions returns the transactions that the node has applied. For a reliable node (see
-// isReliable), they include the epoch marker that the node reported.
+// hasTrustedGTIDSet), they include the epoch marker that the node reported.
 func (r Replica) appliedTransactions() gtid.Set { return r.Promise.Executed.Union(r.Server.Executed) }
 
 // requiredTransactions returns the GTID set that the next primary must have: every transaction that
@@ -213,14 +213,14 @@ func (f *candidatePool) requiredTransactions() gtid.Set {
 	var names []cluster.NodeName
 	var reliable, all gtid.Set
 	for _, r := range f.contenders {
-		if r.isReliable() {
+		if r.hasTrustedGTIDSet() {
 			names = append(names, r.Node.Name)
 			reliable = reliable.Union(r.availableGTIDs)
 		}
 		all = all.Union(r.availableGTIDs.Subtract(r.Errant))
 	}
 
-	if f.primaryMayHaveTruncated() {
+	if f.primaryMayHaveLostBinlogTail() {
 		for _, r := range f.contenders {
 			if !r.localWrites.IsZero() {
 				reliable = reliable.Union(r.availableGTIDs.Subtract(r.Errant))
@@ -236,34 +236,34 @@ func (f *candidatePool) requiredTransactions() gtid.Set {
 	return reliable.Union(all)
 }
 
-// primaryMayHaveTruncated reports whether a primary with an empty ack set has restarted, and so may
-// have lost the end of its binary log. Those transactions are then required from any replica that
-// received them, even one with direct writes.
-func (f *candidatePool) primaryMayHaveTruncated() bool {
+// primaryMayHaveLostBinlogTail reports whether a primary with an empty ack set has restarted, and
+// so may have lost the end of its binary log. The next primary must then get those transactions
+// from any replica that received them, even from a replica on which clients wrote directly.
+func (f *candidatePool) primaryMayHaveLostBinlogTail() bool {
 	return slices.ContainsFunc(f.election.Quorums, func(q cluster.AckQuorum) bool {
-		return len(q.Members) == 0 && slices.ContainsFunc(f.contenders, func(r *contender) bool {
+		return len(q.Members) == 0 && slices.ContainsFunc(f.contenders, func(r *evaluatedReplica) bool {
 			return r.Node.Name == q.Primary && r.Promise != nil && q.PrimaryRestarted(r.Promise.Incarnation)
 		})
 	})
 }
 
-// findSource returns the node from which r can fetch its missing transactions. That node must have
+// findCatchUpSource returns the node from which r can fetch its missing transactions. That node must have
 // all required transactions, and r must be able to replicate from it. The result is empty if r
 // lacks nothing or no node qualifies.
-func (f *candidatePool) findSource(r *contender) cluster.NodeName {
+func (f *candidatePool) findCatchUpSource(r *evaluatedReplica) cluster.NodeName {
 	if r.missingGTIDs.IsZero() || r.availableGTIDs.IsPastAnyOf(r.missingGTIDs) {
 		return ""
 	}
-	late := func(s *contender) bool {
+	late := func(s *evaluatedReplica) bool {
 		return s.Server.Replica.IsDelayedOrBroken() && !s.Server.Executed.Contains(f.requiredGTIDs)
 	}
-	var best *contender
+	var best *evaluatedReplica
 	for _, s := range f.contenders {
-		if s == r || late(s) || !s.isReliable() || !s.missingGTIDs.IsZero() || !s.Server.BinLog || !s.Server.LogUpdates ||
+		if s == r || late(s) || !s.hasTrustedGTIDSet() || !s.missingGTIDs.IsZero() || !s.Server.BinLog || !s.Server.LogUpdates ||
 			s.series.newerThan(r.series) {
 			continue
 		}
-		if best == nil || f.compareAsSource(s, best) < 0 {
+		if best == nil || f.compareCatchUpSources(s, best) < 0 {
 			best = s
 		}
 	}
@@ -274,9 +274,9 @@ func (f *candidatePool) findSource(r *contender) cluster.NodeName {
 	return best.Node.Name
 }
 
-// compareAsSource prefers the source that has not failed, and then the one that can provide the
+// compareCatchUpSources prefers the source that has not failed, and then the one that can provide the
 // transactions sooner.
-func (f *candidatePool) compareAsSource(a, b *contender) int {
+func (f *candidatePool) compareCatchUpSources(a, b *evaluatedReplica) int {
 	if a.Failed != b.Failed {
 		if a.Failed {
 			return 1

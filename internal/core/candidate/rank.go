@@ -12,19 +12,19 @@ import (
 // a is better. rank also returns the comparison that decided, and a description of why the other
 // node is worse.
 //
-// Both nodes have every acknowledged transaction or can fetch it (see rejectIncomplete). So a
+// Both nodes have every acknowledged transaction or can fetch it (see rejectNodesMissingTransactions). So a
 // farther or less preferred node does not win merely because it received a little more. If site and
 // preference are equal, a node that must fetch ranks lower, because it depends on another server
 // staying up, unless the complete node lags.
-func (f *candidatePool) rank(a, b *contender) (order int, by cluster.Reason, detail string) {
+func (f *candidatePool) rank(a, b *evaluatedReplica) (order int, by cluster.Reason, detail string) {
 	for _, c := range []struct {
 		by      cluster.Reason
-		compare func(*candidatePool, *contender, *contender) (int, string)
+		compare func(*candidatePool, *evaluatedReplica, *evaluatedReplica) (int, string)
 	}{
-		{cluster.RejectedOldPrimaryHealthy, (*candidatePool).compareByOldPrimary},
+		{cluster.RejectedOldPrimaryHealthy, (*candidatePool).comparePreferringOldPrimary},
 		{cluster.RejectedFartherSite, (*candidatePool).compareBySite},
 		{cluster.RejectedLessPreferred, (*candidatePool).compareByPreference},
-		{cluster.RejectedIncomplete, (*candidatePool).compareByCompleteness},
+		{cluster.RejectedIncomplete, (*candidatePool).compareByMissingTransactions},
 		{cluster.RejectedLargerBacklog, (*candidatePool).compareByApplyTime},
 		{cluster.RejectedByNameOrder, (*candidatePool).compareByName},
 	} {
@@ -35,11 +35,11 @@ func (f *candidatePool) rank(a, b *contender) (order int, by cluster.Reason, det
 	return 0, cluster.RejectedByNameOrder, ""
 }
 
-// compareByOldPrimary prefers the old primary. If it is eligible, its epoch ended without a fault
-// of its own, and moving the primary role would disturb clients for no benefit. An old primary that
-// failed is never compared here with a healthy node.
-func (f *candidatePool) compareByOldPrimary(a, b *contender) (int, string) {
-	rank := func(r *contender) int {
+// comparePreferringOldPrimary prefers the old primary as candidate. If the old primary is eligible,
+// it did not cause the failover, and promoting another node would disturb clients for no benefit.
+// An old primary that failed is never compared here with a healthy node.
+func (f *candidatePool) comparePreferringOldPrimary(a, b *evaluatedReplica) (int, string) {
+	rank := func(r *evaluatedReplica) int {
 		if r.Node.Name == f.election.OldPrimary && !r.Failed {
 			return 0
 		}
@@ -51,7 +51,7 @@ func (f *candidatePool) compareByOldPrimary(a, b *contender) (int, string) {
 
 // compareBySite prefers the old primary's site, then the sites in their configured order, then
 // sites that are not listed.
-func (f *candidatePool) compareBySite(a, b *contender) (int, string) {
+func (f *candidatePool) compareBySite(a, b *evaluatedReplica) (int, string) {
 	nearer, farther := a, b
 	order := cmp.Compare(f.siteRank(a), f.siteRank(b))
 	if order > 0 {
@@ -60,7 +60,7 @@ func (f *candidatePool) compareBySite(a, b *contender) (int, string) {
 	return order, fmt.Sprintf("site %q is less preferred than %q", farther.Node.Site, nearer.Node.Site)
 }
 
-func (f *candidatePool) siteRank(r *contender) int {
+func (f *candidatePool) siteRank(r *evaluatedReplica) int {
 	if r.Node.Site == f.election.OldSite {
 		return -1
 	}
@@ -71,16 +71,16 @@ func (f *candidatePool) siteRank(r *contender) int {
 }
 
 // compareByPreference prefers the node with the higher configured preference.
-func (f *candidatePool) compareByPreference(a, b *contender) (int, string) {
+func (f *candidatePool) compareByPreference(a, b *evaluatedReplica) (int, string) {
 	return cmp.Compare(b.Node.Preference, a.Node.Preference),
 		fmt.Sprintf("prefer %d is less than %d", min(a.Node.Preference, b.Node.Preference), max(a.Node.Preference, b.Node.Preference))
 }
 
-// compareByCompleteness prefers a node that has all required transactions to one that must fetch
-// some. There is no preference if the complete node needs longer to apply them, because the other
-// node can fetch from its relay log.
-func (f *candidatePool) compareByCompleteness(a, b *contender) (int, string) {
-	incomplete := func(r *contender) int {
+// compareByMissingTransactions prefers a node that has all required transactions to a node that
+// must fetch some. It prefers neither if the first node needs longer to apply its backlog, because
+// the second node can fetch the transactions from the first node's relay log.
+func (f *candidatePool) compareByMissingTransactions(a, b *evaluatedReplica) (int, string) {
+	incomplete := func(r *evaluatedReplica) int {
 		if r.missingGTIDs.IsZero() {
 			return 0
 		}
@@ -98,6 +98,6 @@ func (f *candidatePool) compareByCompleteness(a, b *contender) (int, string) {
 }
 
 // compareByName breaks ties by node name, so that every node makes the same choice.
-func (f *candidatePool) compareByName(a, b *contender) (int, string) {
+func (f *candidatePool) compareByName(a, b *evaluatedReplica) (int, string) {
 	return cmp.Compare(a.Node.Name, b.Node.Name), "the candidates are equal, so the node name decides"
 }

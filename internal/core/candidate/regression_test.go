@@ -21,7 +21,7 @@ func withReceived(position string) replicaOption {
 // Server 2 wrote up to 189, server 1 up to 199, server 2 up to 298, and server 1 again in this
 // epoch. db3 acknowledged everything and has applied up to 199. It lacks 0-2-195, which never
 // existed. That must not make its data look older, because only db3 has the newest transactions.
-func TestChoose_RelayLogSpanningEpochsIsCurrent(t *testing.T) {
+func TestChoose_ReplicaWithMultiEpochRelayLogIsNotOutdated(t *testing.T) {
 	db3 := newTestReplica("db3", "0-1-199,0-2-189", withMarker(previousEpoch-1), withReceived("0-1-354"))
 	db2 := newTestReplica("db2", "0-1-345,0-2-298")
 	c, ok := Choose(electionAmong(db2, db3).withAckQuorum(1, "db2", "db3"))
@@ -46,7 +46,7 @@ func TestChoose_RejectsReplicaOfOldPrimary(t *testing.T) {
 // db1 was primary and died with the unacknowledged transactions 0-1-432..438. Server 2 continued
 // from 431. db3 has received the newest epoch's transactions in that range, so its position covers
 // db1's sequence numbers without containing its transactions.
-func TestChoose_OldWritesImpliedByGTIDPositionAreNotRequired(t *testing.T) {
+func TestChoose_CandidateMayLackUnacknowledgedWritesOfOldEpoch(t *testing.T) {
 	db1 := newTestReplica("db1", "0-1-438,0-2-431", withMarker(previousEpoch-1), restartedWith("0-1-438,0-2-431"),
 		func(r *Replica) { r.Promise.Incarnation = "second" })
 	db2 := newTestReplica("db2", "0-1-49,0-2-453")
@@ -61,7 +61,7 @@ func TestChoose_OldWritesImpliedByGTIDPositionAreNotRequired(t *testing.T) {
 // db2 was the last primary and is dead. Only db3 acknowledged in that epoch, and it has not applied
 // the marker. db1, an earlier primary, has returned with the unacknowledged transactions
 // 0-1-163..165.
-func TestChoose_OldPrimaryWritesAreNotNewest(t *testing.T) {
+func TestChoose_DoesNotPreferUnacknowledgedWritesOfEarlierPrimary(t *testing.T) {
 	db1 := newTestReplica("db1", "0-1-165,0-3-126", withMarker(previousEpoch-1))
 	db3 := newTestReplica("db3", "0-1-133,0-3-126", withMarker(previousEpoch-3), withReceived("0-2-164"))
 	e := electionAmong(db1, db3)
@@ -76,7 +76,7 @@ func TestChoose_OldPrimaryWritesAreNotNewest(t *testing.T) {
 // db3 was the primary and is dead. Only db2 acknowledged its last writes, and db2 has not applied
 // the marker. Because of a direct write on one of the replicas, db2 does not have everything that
 // db1 has applied.
-func TestChoose_RequiresUnappliedAcksDespiteLocalWrites(t *testing.T) {
+func TestChoose_KeepsAcknowledgedWritesDespiteErrantWrites(t *testing.T) {
 	const (
 		of1 = "11111111-1111-1111-1111-111111111111"
 		of3 = "33333333-3333-3333-3333-333333333333"

@@ -46,10 +46,10 @@ func (r releaseSeries) newerThan(o releaseSeries) bool {
 
 func (r releaseSeries) String() string { return fmt.Sprintf("%d.%d", r.major, r.minor) }
 
-// describeTooNew names a node that could not replicate from r, or returns "" if all nodes could. It
-// ignores the difference if r is no newer than the old primary, because the replicas already had a
-// source of that series.
-func (f *candidatePool) describeTooNew(r *contender) string {
+// describeTooNewVersion names a node whose server version is too old to replicate from candidate r.
+// It returns "" if there is no such node. It also returns "" if r is no newer than the old primary,
+// because the replicas already replicated from that version.
+func (f *candidatePool) describeTooNewVersion(r *evaluatedReplica) string {
 	if f.oldSeries != (releaseSeries{}) && !r.series.newerThan(f.oldSeries) {
 		return ""
 	}
@@ -62,9 +62,9 @@ func (f *candidatePool) describeTooNew(r *contender) string {
 	return ""
 }
 
-// describeTooOld describes the version difference if r is older than the old primary, and otherwise
+// describeTooOldVersion describes the version difference if r is older than the old primary, and otherwise
 // returns "".
-func (f *candidatePool) describeTooOld(r *contender) string {
+func (f *candidatePool) describeTooOldVersion(r *evaluatedReplica) string {
 	return DescribeOlderVersion(r.Server.Version, f.election.OldVersion)
 }
 

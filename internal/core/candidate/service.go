@@ -9,7 +9,7 @@ import (
 // disqualifyServiceNode rejects a node of a service that must not be chosen. In an election, a
 // node with failing checks stays eligible as the last choice. In a switchover from a healthy node it
 // is rejected, because a failover would move the VIP back at once.
-func (r *contender) disqualifyServiceNode(e Election) {
+func (r *evaluatedReplica) disqualifyServiceNode(e Election) {
 	switch {
 	case r.AgentUnresponsive:
 		r.reject(cluster.RejectedServerDown, "its agent has not reported recently")
@@ -22,7 +22,7 @@ func (r *contender) disqualifyServiceNode(e Election) {
 	}
 }
 
-func (r *contender) describeFlapping() string {
+func (r *evaluatedReplica) describeFlapping() string {
 	if !r.Service.IsFlapping() {
 		return ""
 	}
