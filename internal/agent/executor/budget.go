@@ -28,7 +28,7 @@ type blockBudget struct {
 
 func blockBudgetOf(s cluster.Settings) blockBudget {
 	limit := s.ClientBlockLimit()
-	return blockBudget{maxCatchUpRound: catchup.MaxFinalRoundTime(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
+	return blockBudget{maxCatchUpRound: catchup.MaxFinalRoundDuration(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
 }
 
 // attemptDeadline is the deadline of one attempt to stop the writes.

@@ -71,9 +71,10 @@ func (t *Tracker) IsSampleDue(now cluster.Instant) bool {
 // catch-up deadline stay unchanged.
 func (t *Tracker) DiscardSamples() { t.points = nil }
 
-// MaxFinalRoundTime returns how long the candidate may take to reach the primary's last sampled
-// position. A switchover blocks clients only after a catch-up round that is this short.
-func MaxFinalRoundTime(s cluster.Settings) time.Duration { return s.ClientBlockLimit() / 5 }
+// MaxFinalRoundDuration returns how long the candidate may take to reach the primary's last sampled
+// GTID position. A switchover starts to block clients only after the candidate has reached a
+// sampled position within this time.
+func MaxFinalRoundDuration(s cluster.Settings) time.Duration { return s.ClientBlockLimit() / 5 }
 
 // Add records a sample of the GTID positions, and increases the commit delay if necessary.
 func (t *Tracker) Add(s Sample) {
@@ -92,14 +93,15 @@ func (t *Tracker) Add(s Sample) {
 	}
 
 	if s.At.Sub(t.appliedAt) >= max(t.rateWindow()/4, 3*SampleInterval) {
-		t.ratesValidFrom = s.At // the rate during a lock or long transaction predicts nothing
+		t.ratesValidFrom = s.At // discard rates measured during a lock wait or long transaction
 	}
 	if applied > 0 || p.backlog == 0 {
 		t.appliedAt, t.progressedAt = s.At, s.At
 	} else if s.InLongTransaction {
 		t.progressedAt = s.At
 	}
-	// Slower writers do not help a candidate that makes no progress.
+	// Delay commits on the primary only while the candidate makes progress. Otherwise the delay
+	// would not help.
 	if t.SlowWriters && (applied > 0 || s.InLongTransaction) && 2*written > applied && t.CommitDelay < t.maxCommitDelay() {
 		t.CommitDelay, t.ratesValidFrom = min(max(2*t.CommitDelay, initialCommitDelay), t.maxCommitDelay()), s.At
 	}
@@ -186,5 +188,5 @@ func (t *Tracker) describeExceededLimit() string {
 			return fmt.Sprintf(", and the switchover would block clients for about %s (timing.max_block is %s)", lag, limit)
 		}
 	}
-	return fmt.Sprintf(" (it must be less than %s behind, a fifth of timing.max_block)", MaxFinalRoundTime(t.Settings))
+	return fmt.Sprintf(" (it must be less than %s behind, a fifth of timing.max_block)", MaxFinalRoundDuration(t.Settings))
 }
