@@ -26,8 +26,9 @@ func (p TLSPolicy) IsMetBy(t cluster.ChannelTLS) bool {
 type TLSState struct {
 	Baseline  cluster.ChannelTLS `json:"found,omitzero"`
 	Encrypted bool               `json:"encrypted,omitempty"` // the channel has connected to a source that offered TLS
-	// Trial holds options that Baton has set but with which the channel has not connected yet. They
-	// are not part of the baseline, so Baton can revert them, even after a restart of the agent.
+	// Trial holds TLS options that Baton has set on the replication channel, but that have not led
+	// to a successful connection yet. They are kept apart from the baseline options, so that Baton
+	// can revert them, even after the agent restarts.
 	Trial cluster.ChannelTLS `json:"trial,omitzero"`
 }
 
