@@ -21,7 +21,7 @@ func openClientLedger(a *Agent, c *config.Config) *clientconn.Ledger {
 	if len(services) == 0 || c.Conns.Limit == 0 {
 		return nil
 	}
-	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Terms: a.settings.Terms(), Log: a.Log,
+	o := clientconn.Options{Self: c.Node, Services: services, Limit: c.Conns.Limit, Terms: a.settings.Terminology(), Log: a.Log,
 		ScanInterval: func() time.Duration { return a.activeConfig().config.Conns.Every },
 		SetCondition: func(why cluster.Reason, detail string) { a.postEvent(func(l *loop) { l.Conditions.Set(why, detail) }) }}
 	if c.HasPeerTLS() {

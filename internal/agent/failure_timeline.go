@@ -66,7 +66,7 @@ func (l *loop) recordPrimaryFailure(primary cluster.NodeName, why cluster.Reason
 		return
 	}
 	if at := l.lastResponses.get(primary); at != 0 && (!missed || at > l.voter.currentVote().LastContact(l.Cache.Lease)) {
-		l.timeline.BeginStepAt(timeline.StepDetectFailure, at, l.Settings.Terms().Sprintf("the server of %s had answered until then", primary)).End(
+		l.timeline.BeginStepAt(timeline.StepDetectFailure, at, l.Settings.Terminology().Sprintf("the server of %s had answered until then", primary)).End(
 			timeline.OutcomeOK, "")
 	}
 	l.missedRenewalsEvent.End(timeline.OutcomeOK, "")

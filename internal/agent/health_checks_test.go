@@ -11,7 +11,7 @@ func TestHealthCheck_BreachSetsDegradedCondition(t *testing.T) {
 	l := newPrimaryLoop()
 	l.CheckBreaches = []cluster.CheckBreach{{Check: "cpu", Detail: "cpu: 99 %"}, {Check: "disk", Detail: "disk: 95 %"}}
 	f := l.LocalFact()
-	if f.BreachOf("cpu") == nil || f.BreachOf("disk") == nil || f.BreachOf("locks") != nil {
+	if f.ThresholdBreachOf("cpu") == nil || f.ThresholdBreachOf("disk") == nil || f.ThresholdBreachOf("locks") != nil {
 		t.Errorf("the fact has %v", f.CheckBreaches)
 	}
 	l.UpdateConditions(f)

@@ -69,7 +69,7 @@ func unhealthyReason(in reconcile.Input, w decide.World) string {
 	case w.DecodeError != "":
 		return "a value in the store cannot be read: " + w.DecodeError
 	case self.Role == cluster.DataRole && in.LocalFact.Server.State != cluster.ServerUp:
-		return in.Settings.Terms().Sprintf("the server is %s", cmp.Or(string(in.LocalFact.Server.State), "in an unknown state"))
+		return in.Settings.Terminology().Sprintf("the server is %s", cmp.Or(string(in.LocalFact.Server.State), "in an unknown state"))
 	case in.LocalFact.Service.HasFailingCheck():
 		return "a health check fails: " + in.LocalFact.Service.DescribeChecks(cluster.CheckFailing)
 	}

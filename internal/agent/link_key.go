@@ -42,7 +42,7 @@ func (a *Agent) leaseLink(ctx context.Context) *peer.Link {
 func (a *Agent) listenWithLinkKey(ctx context.Context) (*peer.Link, error) {
 	c := a.Config
 	if slices.Contains(fenceScope(c).Ports, uint16(c.PeerLink.Port)) {
-		return nil, errors.New(a.settings.Terms().Text("peer.port is also a port of the database server"))
+		return nil, errors.New(a.settings.Terminology().Text("peer.port is also a port of the database server"))
 	}
 	key, err := loadOrCreateLinkKey(c.StateDir(), c.Node, a.Wall())
 	if err != nil {

@@ -13,13 +13,13 @@ func withClusterTerms(log *slog.Logger, s cluster.Settings) *slog.Logger {
 	if !s.Service {
 		return log
 	}
-	return slog.New(termsHandler{log.Handler(), s.Terms()})
+	return slog.New(termsHandler{log.Handler(), s.Terminology()})
 }
 
 // termsHandler rewords log messages. They are constants, so they contain no text of the user.
 type termsHandler struct {
 	slog.Handler
-	terms cluster.Terms
+	terms cluster.Terminology
 }
 
 func (h termsHandler) Handle(ctx context.Context, r slog.Record) error {

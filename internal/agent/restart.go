@@ -89,7 +89,7 @@ func queryLoop[T any](ctx context.Context, a *Agent, query func(*loop) T) (resul
 func (l *loop) checkRestartAllowed() error {
 	r := l.Cache.Record
 	refuse := func(message, hint string) error {
-		return &api.Error{Status: http.StatusConflict, Message: l.Settings.Terms().Text(message), Hint: l.Settings.Terms().Text(hint)}
+		return &api.Error{Status: http.StatusConflict, Message: l.Settings.Terminology().Text(message), Hint: l.Settings.Terminology().Text(hint)}
 	}
 	switch unreachable, _ := l.storeLiveness.state(clock.Now()); {
 	case unreachable:
@@ -133,7 +133,7 @@ func (a *Agent) extendLeaseForRestart(ctx context.Context) error {
 	if !k.isRenewing(now) {
 		return nil // the node has just handed over the role and lets its lease expire
 	}
-	until := now.Add(max(a.settings.ForStoreLease().Lease, restartLeaseDuration))
+	until := now.Add(max(a.settings.AdjustedForLeaseInStore().Lease, restartLeaseDuration))
 	if k.requestLeaseUntil(until) {
 		return k.awaitLeaseUntil(ctx, held.Epoch, until) // voters wait for the duration that was requested
 	}

@@ -131,7 +131,7 @@ func (l *loop) previewSwitchover(w decide.World, now cluster.Instant) *api.Switc
 			Detail: fmt.Sprintf("open transactions, for at most %s", l.Settings.DrainTimeout)},
 		{For: cluster.AwaitingCatchUp, Node: plan.Candidate, Detail: fmt.Sprintf(
 			"its backlog, for at most %s while clients write; they are then blocked for at most %s",
-			l.Settings.CatchUpLimit(), l.Settings.ClientBlockLimit())},
+			l.Settings.CatchUpTimeout(), l.Settings.MaxClientBlockTime())},
 	}
 	return &api.SwitchPreview{Switchover: plan}
 }

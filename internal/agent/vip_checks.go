@@ -141,7 +141,7 @@ func (h *hostComponents) startVIPChecks(ctx context.Context, a *Agent) {
 		return
 	}
 	s := &netcheck.StrayVIPRemover{Node: a.netcheckNode(a.loop), Host: h.linkProber, IPs: writerIPs(a.Config),
-		HasFence: h.writerVIPs != nil, Terms: a.settings.Terms(), Log: a.Log,
+		HasFence: h.writerVIPs != nil, Terms: a.settings.Terminology(), Log: a.Log,
 		NotifyPrimary: func(ctx context.Context, primary cluster.NodeName) {
 			if a.peerLink == nil {
 				return // the primary announces the VIPs every few seconds anyway

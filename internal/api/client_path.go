@@ -139,7 +139,7 @@ func idleClientPhases(clientPath ClientPath, b OutageEstimate, past []timeline.S
 	switch measured := phaseFromHistory(phase.Name, tickleDuration, past, ""); {
 	case !clientPath.Tickle:
 		phase.Source = "connections.tickle is off: the client waits for its own keepalive or its next " +
-			cluster.TermsFor(b.Service).Pick("statement", "request")
+			cluster.TerminologyFor(b.Service).SelectMessage("statement", "request")
 	case measured.Duration == nil:
 		phase.Source = "clients are notified (connections.tickle); the history has no such switch"
 	default:

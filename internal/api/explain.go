@@ -226,7 +226,9 @@ func newFailoverForecast(s Snapshot, o decide.FailoverForecast, past []timeline.
 // describeRisks describes the risks of losing the primary in plain text.
 func describeRisks(s Snapshot, o decide.FailoverForecast, g FailoverForecast) []string {
 	var lines []string
-	add := func(format string, args ...any) { lines = append(lines, s.Settings.Terms().Sprintf(format, args...)) }
+	add := func(format string, args ...any) {
+		lines = append(lines, s.Settings.Terminology().Sprintf(format, args...))
+	}
 	switch {
 	case len(o.MissingQuorums) > 0:
 		add("no node could be elected until the quorum is back: %s", g.Blocked.Detail)
@@ -276,7 +278,7 @@ func formatAnyOf(nodes []cluster.NodeName) string {
 // apply the GTID set target. left is the number of those transactions that are not applied yet.
 func estimateDuration(lease timeline.Millis, history timeline.DurationStats, left uint64, candidate cluster.ServerFact, target gtid.Set) DurationEstimate {
 	t := DurationEstimate{Lease: lease, History: history, Backlog: left}
-	switch estimate, known := candidate.ApplyTime(target); {
+	switch estimate, known := candidate.EstimateApplyTime(target); {
 	case left == 0:
 		t.Apply = new(timeline.Millis)
 	case known && !target.IsZero():

@@ -80,7 +80,7 @@ func (b OutageEstimate) DescribeScenario(name string) string {
 	case ScenarioServerCrash:
 		name = "the server crashes, but its agent keeps running"
 	}
-	return cluster.TermsFor(b.Service).Text(name)
+	return cluster.TerminologyFor(b.Service).Text(name)
 }
 
 // OutagePhase is one phase of an outage.
@@ -161,7 +161,7 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 
 	for _, h := range b.Hosts {
 		for _, n := range convergence.ExplainSettings(h) {
-			n.Effect = s.Settings.Terms().Text(n.Effect)
+			n.Effect = s.Settings.Terminology().Text(n.Effect)
 			b.Notes = append(b.Notes, n)
 		}
 	}
@@ -301,8 +301,8 @@ func switchoverScenario(set cluster.Settings, t DurationEstimate, past []timelin
 		return phaseFromHistory(name, timeline.MilestoneDuration(timeline.KindSwitchover, milestones...), past, "switchovers")
 	}
 	return newScenario(ScenarioSwitchover, timeline.SwitchoverDuration, past, applicablePhases(set, []OutagePhase{
-		reaching(set.Terms().Pick("drain (clients can write until the old primary refuses writes)", "pause the clients"), timeline.MilestoneDrained),
-		reaching(set.Terms().Text("choose the new primary"), timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
+		reaching(set.Terminology().SelectMessage("drain (clients can write until the old primary refuses writes)", "pause the clients"), timeline.MilestoneDrained),
+		reaching(set.Terminology().Text("choose the new primary"), timeline.MilestoneRelayLogApplied, timeline.MilestoneCandidateChosen),
 		backlogPhase(t, ""),
 		reaching(promotionPhaseName, timeline.MilestonePromoted, timeline.MilestoneLeaseAcquired),
 		reaching("open the gate and bind the VIPs", timeline.MilestoneFirewallOpened, timeline.MilestoneVIPBound),

@@ -26,7 +26,7 @@ const (
 
 // advisor collects suggestions to shorten an outage.
 type advisor struct {
-	terms       cluster.Terms
+	terms       cluster.Terminology
 	suggestions []Advice
 }
 
@@ -36,7 +36,7 @@ func (a *advisor) addAdvice(saves time.Duration, of, format string, args ...any)
 
 // buildAdvice returns suggestions to shorten an outage, largest saving first.
 func buildAdvice(s Snapshot, clientPath ClientPath, b OutageEstimate, past []timeline.Switch) []Advice {
-	a := advisor{terms: s.Settings.Terms()}
+	a := advisor{terms: s.Settings.Terminology()}
 	a.checkSettings(s.Settings, clientPath)
 	a.checkReplication(s.Settings, b, clientPath, past)
 	a.checkEndpoints(b)

@@ -41,15 +41,15 @@ func DatabaseOnlyError(operation, clusterName string) *Error {
 }
 
 // Terms returns the terms for messages about the cluster.
-func (st Status) Terms() cluster.Terms { return cluster.TermsFor(st.Service) }
+func (st Status) Terms() cluster.Terminology { return cluster.TerminologyFor(st.Service) }
 
 // RoleName returns the word with which operators of this cluster know a role.
 func (st Status) RoleName(role RuntimeRole) string {
 	switch role {
 	case RolePrimary:
-		return st.Terms().PrimaryRole()
+		return st.Terms().PrimaryRoleName()
 	case RoleReplica:
-		return st.Terms().ReplicaRole()
+		return st.Terms().ReplicaRoleName()
 	}
 	return string(role)
 }

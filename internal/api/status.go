@@ -218,7 +218,7 @@ func endpointStatuses(s Snapshot) []cluster.EndpointStatus {
 func leaseStatus(s Snapshot) LeaseStatus {
 	length := s.Settings.Lease
 	if len(s.Record.Voters) == 0 {
-		length = s.Settings.ForStoreLease().Lease
+		length = s.Settings.AdjustedForLeaseInStore().Lease
 	}
 	return LeaseStatus{
 		Holder: s.Lease.Value.Holder, AgeMS: s.Lease.Age.Milliseconds(), LengthMS: length.Milliseconds(),
@@ -322,7 +322,7 @@ func (st Status) Headline() string {
 	case st.Phase == cluster.PhasePromoting:
 		return fmt.Sprintf("%s %s", st.Phase, st.Primary)
 	}
-	return fmt.Sprintf("%s, %s %s", st.Phase, st.Terms().PrimaryRole(), st.Primary)
+	return fmt.Sprintf("%s, %s %s", st.Phase, st.Terms().PrimaryRoleName(), st.Primary)
 }
 
 // IsSettled reports whether the cluster is stable: a primary serves and every other server

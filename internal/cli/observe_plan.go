@@ -14,7 +14,7 @@ type labeledLine struct{ label, text string }
 
 // observePlanLines describes what active agents would and would not do, and why.
 func observePlanLines(w api.ObserveModePlan, service bool) []labeledLine {
-	terms := cluster.TermsFor(service)
+	terms := cluster.TerminologyFor(service)
 	var lines []labeledLine
 	add := func(label, format string, args ...any) {
 		lines = append(lines, labeledLine{label, Printable(terms.Sprintf(format, args...))})

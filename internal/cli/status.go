@@ -170,8 +170,8 @@ func (e *Env) printSummary(b *strings.Builder, st api.Status) {
 	}
 }
 
-func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.Terms) string {
-	outage := timeline.FormatDuration(l.Took.Duration()) + terms.Pick(" without writes", " without service")
+func lastPrimaryChangeText(l api.SwitchSummary, terms cluster.Terminology) string {
+	outage := timeline.FormatDuration(l.Took.Duration()) + terms.SelectMessage(" without writes", " without service")
 	if l.Ongoing {
 		return fmt.Sprintf("%s from %s since %s, %s so far (%s); baton history %d", l.Kind, l.From,
 			timeline.FormatTimestamp(l.At), outage, l.Reason, l.Epoch)
@@ -373,7 +373,7 @@ func (e *Env) printProblems(b *strings.Builder, st api.Status) {
 				return o.Mode == cluster.ModeActive && o.RuntimeRole != api.RoleUnreachable
 			}) {
 			add("", "its agent is in observe mode (mode: observe): the node is never promoted"+
-				st.Terms().Pick(", and its acknowledgements do not count", ""))
+				st.Terms().SelectMessage(", and its acknowledgements do not count", ""))
 		}
 		for _, lack := range r.MissingPrerequisites {
 			add("prevents active mode: ", lack)

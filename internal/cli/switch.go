@@ -84,7 +84,7 @@ func (e *Env) primaryChangeCommand(kind cluster.RequestKind, cmd *cobra.Command,
 		if err != nil || state.Status != api.Done || e.JSON() {
 			return err
 		}
-		if err := e.printText(fmt.Sprintf("%s is %s at epoch %d\n", state.Primary, st.Terms().PrimaryRole(), state.Epoch)); err != nil {
+		if err := e.printText(fmt.Sprintf("%s is %s at epoch %d\n", state.Primary, st.Terms().PrimaryRoleName(), state.Epoch)); err != nil {
 			return err
 		}
 		return e.reportFinishedPrimaryChange(ctx, c, state.Epoch, verbose)

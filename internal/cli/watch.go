@@ -61,7 +61,7 @@ func (e *Env) watchLines(ctx context.Context, c *api.Client) error {
 	return err
 }
 
-func eventText(ev api.Event, terms cluster.Terms) string {
+func eventText(ev api.Event, terms cluster.Terminology) string {
 	switch {
 	case ev.Record != nil:
 		r := ev.Record
@@ -70,7 +70,7 @@ func eventText(ev api.Event, terms cluster.Terms) string {
 		case r.Phase == cluster.PhaseHandoff:
 			text += fmt.Sprintf(", %s to %s", r.Primary, r.Candidate)
 		case r.Primary != "":
-			text += fmt.Sprintf(", %s %s", terms.PrimaryRole(), r.Primary)
+			text += fmt.Sprintf(", %s %s", terms.PrimaryRoleName(), r.Primary)
 		}
 		if ev.Paused {
 			text += ", paused"

@@ -102,7 +102,7 @@ func (c *Config) clientPortsKey() string {
 }
 
 // terms returns the terms for messages about this cluster.
-func (c *Config) terms() cluster.Terms { return cluster.TermsFor(c.IsService()) }
+func (c *Config) terms() cluster.Terminology { return cluster.TerminologyFor(c.IsService()) }
 
 const serviceCheckList = "service.checks"
 

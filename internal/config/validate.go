@@ -137,7 +137,7 @@ func (l *loader) validateRoles() {
 	switch {
 	case len(data) < 2:
 	case len(promotable) == 0:
-		l.reportError("nodes", "every data node has never: true, so no node can become "+l.cfg.terms().PrimaryRole(),
+		l.reportError("nodes", "every data node has never: true, so no node can become "+l.cfg.terms().PrimaryRoleName(),
 			"remove never: true from at least two of them")
 	case len(promotable) == 1:
 		l.warn("nodes", fmt.Sprintf("all data nodes except %s have never: true, so no node can take over from it", promotable[0]),
@@ -187,7 +187,7 @@ func (l *loader) validateSiteLossTolerance() {
 	}
 	if len(promotable) > 1 && len(slices.Compact(promotable)) == 1 {
 		l.warn("nodes", fmt.Sprintf("only %s has nodes that can become %s, so no failover is possible if it is lost",
-			describeSite(promotable[0]), l.cfg.terms().PrimaryRole()), "add a data node in another site")
+			describeSite(promotable[0]), l.cfg.terms().PrimaryRoleName()), "add a data node in another site")
 	}
 	if l.cfg.Store.IsExternal() {
 		return // the members of an external etcd do not run on the nodes

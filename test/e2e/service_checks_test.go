@@ -84,7 +84,7 @@ func waitForCheckState(t *testing.T, l *lab.Lab, node, check string, state clust
 		noError(t, lab.WaitUntil(oneMinuteContext(t), what, func(ctx context.Context) error {
 			facts, err := l.Agents.Facts(ctx, asked)
 			service := facts[cluster.NodeName(node)].Service
-			for _, found = range service.ChecksIn(state) {
+			for _, found = range service.ChecksInStates(state) {
 				if found.Name == check {
 					return nil
 				}

@@ -91,11 +91,11 @@ func TestBackFill_ClusterRecoversAfterInterruption(t *testing.T) {
 		"candidate's agent is killed":  func(w *world, h *host) { h.killAgent(); w.scheduleAfter(time.Second, h.startAgent) },
 		"candidate's server crashes":   func(w *world, h *host) { h.srv.crash(""); w.scheduleAfter(3*time.Second, h.srv.start) },
 		"candidate's host loses power": func(w *world, h *host) { h.crash(); w.scheduleAfter(8*time.Second, h.start) },
-		"old primary restarts":         func(w *world, h *host) { w.hostByName(w.store.record.value.PreviousWriter()).srv.start() },
+		"old primary restarts":         func(w *world, h *host) { w.hostByName(w.store.record.value.LastWritablePrimary()).srv.start() },
 	} {
 		for seed := range uint64(5) {
 			injectIfPossible := func(w *world, h *host) {
-				if h != nil && (name != "old primary restarts" || w.store.record.value.PreviousWriter() != "") {
+				if h != nil && (name != "old primary restarts" || w.store.record.value.LastWritablePrimary() != "") {
 					inject(w, h)
 				}
 			}

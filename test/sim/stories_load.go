@@ -95,10 +95,10 @@ func storyHostLostWhileReplicasLag(t *storyRun) {
 // for longer than the limit. It reports whether the primary changed and whether clients were
 // blocked at all.
 func (t *storyRun) switchWithinLimit(to *host) (moved, blocked bool) {
-	w, limit := t.w, t.w.settings.ClientBlockLimit()
+	w, limit := t.w, t.w.settings.MaxClientBlockTime()
 	t.runAction("request a switchover to "+string(to.name), func() { _ = t.submitRequest(scenario.Switchover, to.name) })
 	writableAt := w.now
-	t.advanceUntil(w.settings.CatchUpLimit()+2*w.settings.HandoffTimeout, func() bool {
+	t.advanceUntil(w.settings.CatchUpTimeout()+2*w.settings.HandoffTimeout, func() bool {
 		if acceptsWrites(t.primary) || acceptsWrites(to) {
 			t.failIf(fmt.Sprintf("clients were blocked for %s", time.Duration(w.now-writableAt)),
 				blocked && w.now-writableAt > int64(limit))

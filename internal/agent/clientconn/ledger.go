@@ -58,7 +58,7 @@ type Options struct {
 	// link between the agents.
 	Stream       func(ctx context.Context, from cluster.NodeName) (io.ReadCloser, error)
 	SetCondition func(cluster.Reason, string)
-	Terms        cluster.Terms
+	Terms        cluster.Terminology
 	Log          *slog.Logger
 }
 

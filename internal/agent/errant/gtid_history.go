@@ -84,7 +84,7 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	}
 	// A change of the GTID history is kept until every node is repaired: an agent of an earlier
 	// version drops it from the cluster record, and it must then be written there again.
-	if !managed || !r.LacksHistoryChange(w.state.Change) && (r.Reset == nil || len(r.Reset.Outdated) == 0) {
+	if !managed || !r.IsNewGTIDHistoryChange(w.state.Change) && (r.Reset == nil || len(r.Reset.Outdated) == 0) {
 		w.state.Change = cluster.HistoryChange{}
 	}
 	if !reflect.DeepEqual(withoutPositions(before), withoutPositions(w.state)) {

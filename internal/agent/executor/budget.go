@@ -27,7 +27,7 @@ type blockBudget struct {
 }
 
 func blockBudgetOf(s cluster.Settings) blockBudget {
-	limit := s.ClientBlockLimit()
+	limit := s.MaxClientBlockTime()
 	return blockBudget{maxCatchUpRound: catchup.MaxFinalRoundDuration(s), loginWait: min(limit*3/10, maxLoginDuration), attemptTimeout: limit / 2}
 }
 

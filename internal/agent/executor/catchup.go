@@ -84,7 +84,7 @@ func (h *Host) catchUp(ctx context.Context, s reconcile.Step) (node.StepResult, 
 // awaitStatementsWithinLimit waits until no long statement runs, or refuses after timing.catch_up.
 // It holds no session meanwhile, because the primary's other steps go on.
 func (f *candidateTracker) awaitStatementsWithinLimit(ctx context.Context) (waited bool, refusal string, err error) {
-	h, limit := f.host, f.tracker.Settings.CatchUpLimit()
+	h, limit := f.host, f.tracker.Settings.CatchUpTimeout()
 	for ; ; waited = true {
 		var running string
 		err := h.InSession(ctx, func(session db.Session) (err error) {

@@ -17,7 +17,7 @@ func (h *Host) setServerID(ctx context.Context, session db.Session) error {
 	if _, err := session.StopReceiver(ctx); err != nil {
 		return err
 	}
-	id := h.Settings().SpareServerID(h.Self)
+	id := h.Settings().FallbackServerID(h.Self)
 	h.Log.Warn("another node has this server's server_id; changing it until the server restarts", "server_id", id)
 	return setter.SetServerID(ctx, id)
 }

@@ -72,8 +72,8 @@ func (n Notice) Title() string {
 	if n.Node != "" {
 		place += "/" + string(n.Node)
 	}
-	terms := cluster.TermsFor(n.Service)
-	role := terms.PrimaryRole()
+	terms := cluster.TerminologyFor(n.Service)
+	role := terms.PrimaryRoleName()
 	switch n.Kind {
 	case ProblemRaised:
 		return fmt.Sprintf("[%s] %s: %s", strings.ToUpper(string(n.Severity)), place, n.Reason)

@@ -152,11 +152,11 @@ func (h *handler) checkPrimary() checkResult {
 	case obs.NotPrimary != "":
 		return failedCheck(obs.NotPrimary)
 	case !s.GateOpen:
-		return failedCheck(cluster.TermsFor(obs.Service).Pick("the gate is not open for clients that write", "the gate is not open"))
+		return failedCheck(cluster.TerminologyFor(obs.Service).SelectMessage("the gate is not open for clients that write", "the gate is not open"))
 	case now >= s.Until || s.Epoch != obs.Epoch:
 		return failedCheck("the lease has expired")
 	}
-	return checkResult{true, string(obs.Node) + " is " + cluster.TermsFor(obs.Service).PrimaryRole()}
+	return checkResult{true, string(obs.Node) + " is " + cluster.TerminologyFor(obs.Service).PrimaryRoleName()}
 }
 
 func (h *handler) checkHealth() checkResult {
@@ -243,7 +243,7 @@ func (h *handler) checkReplica(limit time.Duration) checkResult {
 	case obs.NotReplica != "":
 		return failedCheck(obs.NotReplica)
 	case limit == noLagLimit:
-		return checkResult{true, string(obs.Node) + " is a " + cluster.TermsFor(obs.Service).ReplicaRole()}
+		return checkResult{true, string(obs.Node) + " is a " + cluster.TerminologyFor(obs.Service).ReplicaRoleName()}
 	case obs.AppliedAt == 0:
 		return failedCheck("the replication lag of this server is unknown")
 	}

@@ -91,7 +91,7 @@ func (t *trackedRequest) nextState(s api.Snapshot) api.RequestState {
 		st.Epoch, st.Phase, st.Primary = r.Epoch, r.Phase, r.Primary
 		st.Status, st.Detail = api.Accepted, ""
 		if r.Phase == cluster.PhaseSteady {
-			return t.finalState(st, r, s.Settings.Terms())
+			return t.finalState(st, r, s.Settings.Terminology())
 		}
 		return st
 	}
@@ -115,14 +115,14 @@ func (t *trackedRequest) nextState(s api.Snapshot) api.RequestState {
 
 // finalState returns whether a requested failover or switchover succeeded or failed, based on the
 // first cluster record that is back in the steady phase.
-func (t *trackedRequest) finalState(st api.RequestState, r cluster.Record, terms cluster.Terms) api.RequestState {
+func (t *trackedRequest) finalState(st api.RequestState, r cluster.Record, terms cluster.Terminology) api.RequestState {
 	st.Status = api.Done
 	switch {
 	case r.Reason == cluster.HandoffTimedOut || r.Reason == cluster.HandoffAborted:
-		st.Status, st.Reason, st.Detail = api.Failed, r.Reason, fmt.Sprintf("rolled back, %s is %s: %s", r.Primary, terms.PrimaryRole(), r.Detail)
+		st.Status, st.Reason, st.Detail = api.Failed, r.Reason, fmt.Sprintf("rolled back, %s is %s: %s", r.Primary, terms.PrimaryRoleName(), r.Detail)
 	case t.request.To != "" && t.request.To != r.Primary:
 		st.Status, st.Reason, st.Detail = api.Failed, r.Reason,
-			fmt.Sprintf("%s was requested, but %s became %s: %s", t.request.To, r.Primary, terms.PrimaryRole(), r.Detail)
+			fmt.Sprintf("%s was requested, but %s became %s: %s", t.request.To, r.Primary, terms.PrimaryRoleName(), r.Detail)
 	}
 	return st
 }

@@ -137,7 +137,7 @@ func (s *Server) submitScheduledRequest(ctx context.Context, snap api.Snapshot, 
 		SlowWriters: p.SlowWriters, Epoch: snap.Record.Epoch, At: s.Now().UTC().Format(time.RFC3339Nano)}
 	a := auth.Action{ID: p.ID, At: auth.FormatTimestamp(s.Now()), Who: auth.Principal{Name: p.By}, Node: string(snap.Node),
 		What: describeRequest(q) + ", as scheduled", Why: p.Why, Epoch: uint64(q.Epoch)}
-	err := errors.New(snap.Settings.Terms().Sprintf("the operation was due %s ago, but there was no primary to submit it", late.Round(time.Second)))
+	err := errors.New(snap.Settings.Terminology().Sprintf("the operation was due %s ago, but there was no primary to submit it", late.Round(time.Second)))
 	if late <= maxScheduleDelay {
 		s.writeAuditEntry(ctx, a)
 		s.trackPendingAction(q.ID, a)

@@ -105,7 +105,7 @@ func validateRequest(a api.OperationRequest, settings cluster.Settings) error {
 	case (a.Method != "" || a.Drop) && a.Kind != cluster.RequestRejoin:
 		return bad(fmt.Sprintf("a %s does not accept \"method\" or \"drop\"", a.Kind), "omit these fields")
 	case a.To != "" && !slices.Contains(data, a.To):
-		return bad(settings.Terms().Sprintf("%q is not a data node of cluster %s", a.To, settings.Cluster),
+		return bad(settings.Terminology().Sprintf("%q is not a data node of cluster %s", a.To, settings.Cluster),
 			fmt.Sprintf("use one of %s", api.JoinNames(data)))
 	case a.Kind == cluster.RequestRejoin && !slices.Contains(data, a.Node):
 		return bad(fmt.Sprintf("%q is not a data node of cluster %s", a.Node, settings.Cluster),

@@ -63,7 +63,7 @@ func (s *Server) confirmWithdrawal(ctx context.Context, id string) error {
 	}
 	snap, _ := s.Live.Snapshot()
 	return &api.Error{Status: http.StatusServiceUnavailable,
-		Message: snap.Settings.Terms().Sprintf("the primary has not confirmed the withdrawal of request %s", id), Hint: "see `baton status`"}
+		Message: snap.Settings.Terminology().Sprintf("the primary has not confirmed the withdrawal of request %s", id), Hint: "see `baton status`"}
 }
 
 // submittedRequest returns the request with the given ID as it was submitted.

@@ -29,7 +29,7 @@ func Configuration(opts Options, node cluster.NodeName) ([]byte, config.Findings
 		return nil, found
 	}
 	w := newConfigWriter(explicitValues(opts, node))
-	w.terms = cluster.TermsFor(opts.isService())
+	w.terms = cluster.TerminologyFor(opts.isService())
 	header := configHeader
 	if opts.isService() {
 		header = serviceConfigHeader
@@ -167,7 +167,7 @@ func Quote(s string) string {
 // configWriter writes keys in row order. It opens each block when it reaches the block's first key.
 type configWriter struct {
 	b            strings.Builder
-	terms        cluster.Terms // the terms of the comments
+	terms        cluster.Terminology // the terms of the comments
 	keys         map[string]config.Key
 	explicit     map[string]string
 	openBlocks   []string // the path of the current block

@@ -68,7 +68,7 @@ func (f *candidatePool) reportedApplyTime(r *evaluatedReplica) time.Duration {
 	if state := s.Replica.Backlog.Current.State; state != "" && r.activeTransaction().State == "" && f.transactionsToApply(r) > 0 {
 		s.Replica.Backlog.Current, blocked = cluster.LongTransaction{}, blockedApplierPenalty
 	}
-	t, known := s.ApplyTime(f.applyTarget)
+	t, known := s.EstimateApplyTime(f.applyTarget)
 	if !known {
 		return unknownApplyTime
 	}

@@ -46,7 +46,7 @@ func (f *candidatePool) comparePreferringOldPrimary(a, b *evaluatedReplica) (int
 		return 1
 	}
 	return cmp.Compare(rank(a), rank(b)),
-		fmt.Sprintf(cluster.TermsFor(f.election.Service).Pick("%s was the primary and is healthy", "%s was the active node, and no other node is healthier"), f.election.OldPrimary)
+		fmt.Sprintf(cluster.TerminologyFor(f.election.Service).SelectMessage("%s was the primary and is healthy", "%s was the active node, and no other node is healthier"), f.election.OldPrimary)
 }
 
 // compareBySite prefers the old primary's site, then the sites in their configured order, then

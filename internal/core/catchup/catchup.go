@@ -59,7 +59,7 @@ func (t *Tracker) rateWindow() time.Duration { return max(t.Settings.HandoffTime
 // maxCommitDelay returns the upper limit of the commit delay. It is well below timing.max_block and
 // the timeout of the write probe.
 func (t *Tracker) maxCommitDelay() time.Duration {
-	return min(t.Settings.ClientBlockLimit()/2, t.Settings.HangTimeout/4, time.Second)
+	return min(t.Settings.MaxClientBlockTime()/2, t.Settings.HangTimeout/4, time.Second)
 }
 
 // IsSampleDue reports whether it is time to sample the GTID positions again.
@@ -74,7 +74,7 @@ func (t *Tracker) DiscardSamples() { t.points = nil }
 // MaxFinalRoundDuration returns how long the candidate may take to reach the primary's last sampled
 // GTID position. A switchover starts to block clients only after the candidate has reached a
 // sampled position within this time.
-func MaxFinalRoundDuration(s cluster.Settings) time.Duration { return s.ClientBlockLimit() / 5 }
+func MaxFinalRoundDuration(s cluster.Settings) time.Duration { return s.MaxClientBlockTime() / 5 }
 
 // Add records a sample of the GTID positions, and increases the commit delay if necessary.
 func (t *Tracker) Add(s Sample) {
@@ -157,7 +157,7 @@ func (t *Tracker) DescribeProgress() string {
 // waiting can still succeed.
 func (t *Tracker) RefusalReason() string {
 	const wait = "wait until it has caught up (baton status), or name another node"
-	now, limit := t.lastSample.At, t.Settings.CatchUpLimit()
+	now, limit := t.lastSample.At, t.Settings.CatchUpTimeout()
 	if stalled := now.Sub(t.progressedAt); stalled >= t.Settings.HandoffTimeout {
 		return fmt.Sprintf("%s has %d transactions still to apply and has made no progress for %s. It has to apply them first: "+
 			"check that node for a lock, a backup or stopped replication (SHOW PROCESSLIST), %s",
@@ -182,7 +182,7 @@ func (t *Tracker) RefusalReason() string {
 
 // describeExceededLimit names the limit that the candidate's lag exceeds.
 func (t *Tracker) describeExceededLimit() string {
-	limit := t.Settings.ClientBlockLimit()
+	limit := t.Settings.MaxClientBlockTime()
 	if applied, _ := t.rates(); applied > 0 {
 		if lag := secondsToDuration(float64(t.backlog()) / applied).Round(100 * time.Millisecond); lag > limit {
 			return fmt.Sprintf(", and the switchover would block clients for about %s (timing.max_block is %s)", lag, limit)

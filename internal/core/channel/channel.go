@@ -40,7 +40,7 @@ func (m TLSState) Observe(r cluster.ReplicaFact, source cluster.TLSSupport, p TL
 		return TLSState{} // the operator has turned TLS off, and the configuration allows it
 	case !r.TLS.Enabled:
 	case r.Receiver:
-		return TLSState{Baseline: r.TLS, Encrypted: m.Encrypted || source.IsOffered()}
+		return TLSState{Baseline: r.TLS, Encrypted: m.Encrypted || source.AcceptsTLS()}
 	case r.TLS != m.Trial:
 		m.Baseline = r.TLS
 	}

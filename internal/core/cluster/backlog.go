@@ -25,7 +25,8 @@ type Backlog struct {
 	// ByteRate and TransactionRate are the recent apply rates per second; 0 if not measured.
 	ByteRate        float64 `json:"byte_rate,omitempty"`
 	TransactionRate float64 `json:"transaction_rate,omitempty"`
-	// Current is set while the applier has work and has not committed anything for about a second.
+	// Current describes the long transaction that is being applied. It is set while the applier has
+	// work but has not committed anything for about a second.
 	Current LongTransaction `json:"current,omitzero"`
 	// RelayPosition is the applier's position in the relay log. Only the local agent uses it.
 	RelayPosition LogPosition `json:"-"`
@@ -71,13 +72,13 @@ func (t LongTransaction) SecondsLeft() (seconds float64, known bool) {
 	return 0, false
 }
 
-// ApplyTime estimates how long the server needs until it has applied target, for example its own
+// EstimateApplyTime estimates how long the server needs until it has applied target, for example its own
 // Replica.Received or the primary's Executed. Transactions written later are not included.
 //
 // known is false if the applier is broken or blocked, or is in a transaction whose end cannot be
 // estimated. The estimate extrapolates the recent rate: a short statement that will run for long,
 // such as DDL, is recognized only about a second after the applier has begun it.
-func (s ServerFact) ApplyTime(target gtid.Set) (estimate time.Duration, known bool) {
+func (s ServerFact) EstimateApplyTime(target gtid.Set) (estimate time.Duration, known bool) {
 	left := float64(target.CountAhead(s.Executed))
 	if left == 0 {
 		return 0, true

@@ -30,7 +30,7 @@ func TestApplyTime_EstimatesFromBacklogAndRate(t *testing.T) {
 		"blocked":                   {"0-1-101", "0-1-101", Backlog{ByteRate: mb, Current: LongTransaction{State: ApplierBlocked, SourceSeconds: 60}}, unknown},
 	} {
 		s := ServerFact{Executed: gtid.MustParse("0-1-100"), Replica: ReplicaFact{Received: gtid.MustParse(tt.received), Backlog: tt.backlog}}
-		got, known := s.ApplyTime(gtid.MustParse(tt.target))
+		got, known := s.EstimateApplyTime(gtid.MustParse(tt.target))
 		if !known {
 			got = unknown
 		}

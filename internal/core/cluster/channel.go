@@ -20,9 +20,9 @@ func (c Channel) String() string {
 	return fmt.Sprintf("replication channel %q from %s", c.Name, c.Source)
 }
 
-// PreventsReplicaRole reports whether the channel is incompatible with the role of a replica. A
-// running channel writes despite read_only, and a replica needs the default channel for the
-// primary.
+// PreventsReplicaRole reports whether this external replication channel prevents the server from
+// becoming a replica in the cluster. A running channel writes despite read_only, and a replica
+// needs the default channel to replicate from the primary.
 func (c Channel) PreventsReplicaRole() bool { return c.Running || c.Name == "" }
 
 // StopStatement returns the statement that stops the channel on a server of that flavor.

@@ -65,7 +65,7 @@ type EmptyAckSetPolicy string
 
 // The policies for an empty ack set.
 const (
-	EmptyAckSetContinue EmptyAckSetPolicy = "continue" // commit without acknowledgement; only this primary's data may be elected
+	EmptyAckSetContinue EmptyAckSetPolicy = "continue" // commit without acknowledgement; a failover then needs this primary's data
 	EmptyAckSetWait     EmptyAckSetPolicy = "wait"     // commits wait until a replica is back
 )
 
@@ -101,13 +101,13 @@ type Settings struct {
 	HeartbeatInterval   time.Duration `json:"beat"`          // each agent publishes its state and probe results at least this often
 	HangTimeout         time.Duration `json:"hang"`          // a server that does not respond for this long is hung
 	DrainTimeout        time.Duration `json:"drain"`         // time for open transactions to finish before a switchover
-	HandoffTimeout      time.Duration `json:"handoff"`       // a switchover that has not started the promotion by then is rolled back
+	HandoffTimeout      time.Duration `json:"handoff"`       // time limit for a switchover to reach the promotion; then it is rolled back
 	PromoteStallTimeout time.Duration `json:"promote_stall"` // a candidate without progress for this long is fenced
 	AckLeaveTimeout     time.Duration `json:"ack_leave"`     // a replica that does not acknowledge for this long leaves the ack set
 	PromiseWait         time.Duration `json:"promise_wait"`  // in async mode, how long an election waits for more nodes to vote
 
-	// MaxBlock and CatchUp are the time limits of a switchover. Read them with ClientBlockLimit and
-	// CatchUpLimit.
+	// MaxBlock and CatchUp are the time limits of a switchover. Read them with MaxClientBlockTime and
+	// CatchUpTimeout.
 	MaxBlock time.Duration `json:"max_block,omitempty"`
 	CatchUp  time.Duration `json:"catch_up,omitempty"`
 
@@ -137,9 +137,9 @@ func (s Settings) GracePeriod() time.Duration { return cmp.Or(s.Grace, s.Lease) 
 // server.
 func (s Settings) PollInterval() time.Duration { return s.GracePeriod() / 4 }
 
-// ForStoreLease returns the settings for a lease that is kept in the store. Each renewal then
+// AdjustedForLeaseInStore returns the settings for a lease that is kept in the store. Each renewal then
 // writes to several disks, so the lease is at least as long as the grace period.
-func (s Settings) ForStoreLease() Settings {
+func (s Settings) AdjustedForLeaseInStore() Settings {
 	if s.GracePeriod() > s.Lease {
 		s.Lease, s.RenewInterval = s.GracePeriod(), s.PollInterval()
 	}
@@ -185,9 +185,9 @@ func (s Settings) DataNodesExcept(excluded NodeName) []NodeName {
 // Majority returns the smallest number of nodes that is more than half of the cluster.
 func (s Settings) Majority() int { return len(s.Nodes)/2 + 1 }
 
-// IsPair reports whether the cluster is a service of two nodes. A pair always keeps its lease in an
+// IsTwoNodeService reports whether the cluster is a service of two nodes. A pair always keeps its lease in an
 // external store, because one surviving node is not a majority of two voters.
-func (s Settings) IsPair() bool { return s.Service && len(s.Nodes) == 2 }
+func (s Settings) IsTwoNodeService() bool { return s.Service && len(s.Nodes) == 2 }
 
 // SortNodes sorts nodes by name, as Settings.Nodes requires.
 func SortNodes(nodes []Node) {

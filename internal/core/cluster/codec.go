@@ -99,39 +99,43 @@ type (
 
 // MarshalJSON encodes the cluster record, including unknown fields written by a newer version.
 func (r Record) MarshalJSON() ([]byte, error) {
-	return MarshalWithUnknown(plainRecord(r), r.unknownFields)
+	return MarshalWithUnknownFields(plainRecord(r), r.unknownFields)
 }
 
 // UnmarshalJSON decodes the cluster record and preserves unknown fields.
 func (r *Record) UnmarshalJSON(b []byte) error {
-	unknown, err := UnmarshalWithUnknown(b, (*plainRecord)(r))
+	unknown, err := UnmarshalWithUnknownFields(b, (*plainRecord)(r))
 	r.unknownFields = unknown
 	return err
 }
 
 // MarshalJSON encodes the node fact, including unknown fields written by a newer version.
-func (f Fact) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainFact(f), f.unknownFields) }
+func (f Fact) MarshalJSON() ([]byte, error) {
+	return MarshalWithUnknownFields(plainFact(f), f.unknownFields)
+}
 
 // UnmarshalJSON decodes the node fact and preserves unknown fields.
 func (f *Fact) UnmarshalJSON(b []byte) error {
-	unknown, err := UnmarshalWithUnknown(b, (*plainFact)(f))
+	unknown, err := UnmarshalWithUnknownFields(b, (*plainFact)(f))
 	f.unknownFields = unknown
 	return err
 }
 
 // MarshalJSON encodes the probe results, including unknown fields written by a newer version.
-func (v View) MarshalJSON() ([]byte, error) { return MarshalWithUnknown(plainView(v), v.unknownFields) }
+func (v View) MarshalJSON() ([]byte, error) {
+	return MarshalWithUnknownFields(plainView(v), v.unknownFields)
+}
 
 // UnmarshalJSON decodes the probe results and preserves unknown fields.
 func (v *View) UnmarshalJSON(b []byte) error {
-	unknown, err := UnmarshalWithUnknown(b, (*plainView)(v))
+	unknown, err := UnmarshalWithUnknownFields(b, (*plainView)(v))
 	v.unknownFields = unknown
 	return err
 }
 
-// MarshalWithUnknown encodes a value together with the unknown fields that UnmarshalWithUnknown
+// MarshalWithUnknownFields encodes a value together with the unknown fields that UnmarshalWithUnknownFields
 // returned. Other packages use it for their own stored values.
-func MarshalWithUnknown(plain any, unknown map[string]json.RawMessage) ([]byte, error) {
+func MarshalWithUnknownFields(plain any, unknown map[string]json.RawMessage) ([]byte, error) {
 	known, err := json.Marshal(plain)
 	if err != nil || len(unknown) == 0 {
 		return known, err
@@ -145,9 +149,9 @@ func MarshalWithUnknown(plain any, unknown map[string]json.RawMessage) ([]byte, 
 	return append(joined, rest[1:]...), nil
 }
 
-// UnmarshalWithUnknown decodes b into plain, a pointer to a struct without methods, and returns the
+// UnmarshalWithUnknownFields decodes b into plain, a pointer to a struct without methods, and returns the
 // top-level fields that the struct does not have.
-func UnmarshalWithUnknown(b []byte, plain any) (map[string]json.RawMessage, error) {
+func UnmarshalWithUnknownFields(b []byte, plain any) (map[string]json.RawMessage, error) {
 	if err := json.Unmarshal(b, plain); err != nil {
 		return nil, err
 	}

@@ -42,8 +42,9 @@ type Fact struct {
 	// only State and ReadOnly. ReadOnly is true unless the node accepts clients on the VIPs.
 	Service ServiceFact `json:"service,omitzero"`
 
-	// Promise states that this node no longer takes part in any epoch before Promise.Epoch. Its
-	// receiver is stopped and its connection to the old source is blocked.
+	// Promise is this node's election vote: the node no longer takes part in any epoch before
+	// Promise.Epoch. Its replication receiver is stopped, and its connection to the old source is
+	// blocked.
 	Promise *Promise `json:"promise,omitempty"`
 	// FencedEpoch is the highest epoch for which this host has completed fencing. No client can
 	// write here in that epoch or an earlier one.
@@ -72,9 +73,9 @@ type Fact struct {
 	MarkerAckedEpoch Epoch `json:"marked,omitempty"`
 	// EndpointsEpoch is the epoch for which all endpoints were verified to point to this host.
 	EndpointsEpoch Epoch `json:"endpoints,omitempty"`
-	// EndpointStatuses shows operators where the endpoints point that this node manages in addition
-	// to its VIPs, such as DNS names, load balancers and keys in other stores. No failover or
-	// switchover waits for them.
+	// EndpointStatuses shows operators the current target of each endpoint that this node manages,
+	// such as a DNS name, a load balancer or a key in another store. VIPs are not included. No
+	// failover or switchover waits for these endpoints.
 	EndpointStatuses []EndpointStatus `json:"leads,omitempty"`
 	// Network is the state of the client network on this host, or zero if the host does not monitor
 	// it. The state is Suspect after the first failed check, and Down if the failure persists.
@@ -90,15 +91,17 @@ type Fact struct {
 	// is the primary's GTID position, read after the latest block took effect. Those nodes have
 	// acknowledged nothing beyond that position.
 	CutReplicas []NodeName `json:"ack_cut,omitempty"`
-	// PendingCuts are the nodes whose replication the firewall gate is about to block, or has
-	// blocked before CutPosition was read. The primary publishes them first, so that their failed
-	// health checks are not taken as evidence against its server.
+	// PendingCuts are the replicas that the primary's firewall gate is about to block, or has
+	// blocked while CutPosition is not read yet. The primary publishes this list before it blocks
+	// them, so that their failing probes of the primary do not count as evidence of a server
+	// failure.
 	PendingCuts []NodeName `json:"cutting,omitempty"`
 	CutPosition gtid.Set   `json:"cut_at,omitzero"`
 	// ForeignAcks describes, on a primary, the acknowledgements of replicas outside the cluster.
 	ForeignAcks ForeignAcks `json:"foreign_acks,omitzero"`
-	// UnprotectedEpoch is the epoch in which this node last served as primary, if commits did not
-	// wait for the ack set at that time. It outlasts the server, for the report of the failover.
+	// UnprotectedEpoch is the last epoch in which this node was primary, if commits did not wait
+	// for the ack set at that time. The value is kept after the server stops, because the failover
+	// report needs it.
 	UnprotectedEpoch Epoch `json:"unprotected_epoch,omitempty"`
 	// Errant is the set of transactions that this server has and the primary lacks.
 	Errant gtid.Set `json:"errant,omitzero"`
@@ -111,12 +114,14 @@ type Fact struct {
 	// rejoin in progress, for operators.
 	RejoinResult   *RejoinResult `json:"rejoined,omitempty"`
 	RejoinProgress string        `json:"rejoining,omitempty"`
-	// PreheatResult describes, for operators, the last time that this replica loaded the data that
-	// the primary has in memory.
+	// PreheatResult describes, for operators, the last buffer pool warm-up, in which this replica
+	// loaded the pages that the primary has in memory.
 	PreheatResult string `json:"preheated,omitempty"`
-	// Links are the nodes whose agents respond to this agent directly, sorted.
+	// Links lists, in sorted order, the nodes whose agents this agent can reach over a direct
+	// connection.
 	Links []NodeName `json:"links,omitempty"`
-	// BlockedBy are the nodes whose servers refuse this host with error 1129, sorted.
+	// BlockedBy lists, in sorted order, the nodes whose database servers refuse this host with
+	// error 1129 (too many connection errors).
 	BlockedBy []NodeName `json:"blocked_by,omitempty"`
 	// Store is the etcd membership as this node sees it. Only the failover readiness check uses it.
 	Store StoreFact `json:"store,omitzero"`
@@ -212,7 +217,7 @@ func (l EndpointStatus) String() string {
 	if l.Wanted == "" {
 		return fmt.Sprintf("%s is not ready to point to this node, because %s", name, l.Because)
 	}
-	text := fmt.Sprintf("%s points to %s", name, nameOrNowhere(l.To))
+	text := fmt.Sprintf("%s points to %s", name, formatOptionalNodeName(l.To))
 	if l.TargetUnknown {
 		text = fmt.Sprintf("the target of %s is unknown", name)
 	}
@@ -228,7 +233,7 @@ func (l EndpointStatus) String() string {
 	return text
 }
 
-func nameOrNowhere(n NodeName) string {
+func formatOptionalNodeName(n NodeName) string {
 	if n == "" {
 		return "nowhere"
 	}
@@ -242,8 +247,8 @@ type CheckBreach struct {
 	Detail string `json:"detail,omitempty"`
 }
 
-// BreachOf returns the breach of the named check on this host, or nil if the check passes.
-func (f Fact) BreachOf(check string) *CheckBreach {
+// ThresholdBreachOf returns the breach of the named check on this host, or nil if the check passes.
+func (f Fact) ThresholdBreachOf(check string) *CheckBreach {
 	i := slices.IndexFunc(f.CheckBreaches, func(s CheckBreach) bool { return s.Check == check })
 	if i < 0 {
 		return nil

@@ -28,15 +28,15 @@ type HistoryReset struct {
 	Outdated []NodeName `json:"outdated,omitempty"`
 }
 
-// HasOutdatedHistory reports whether the GTID positions of node n belong to a different GTID
+// HasOutdatedGTIDHistory reports whether the GTID positions of node n belong to a different GTID
 // history than the primary's.
-func (r Record) HasOutdatedHistory(n NodeName) bool {
+func (r Record) HasOutdatedGTIDHistory(n NodeName) bool {
 	return r.Reset != nil && slices.Contains(r.Reset.Outdated, n)
 }
 
-// LacksHistoryChange reports whether c is a change of a GTID history that the cluster record does
-// not contain yet.
-func (r Record) LacksHistoryChange(c HistoryChange) bool {
+// IsNewGTIDHistoryChange reports whether c, a change of a server's GTID history such as RESET
+// MASTER, is not yet stored in the cluster record.
+func (r Record) IsNewGTIDHistoryChange(c HistoryChange) bool {
 	return c.ID != "" && (r.Reset == nil || r.Reset.ID != c.ID)
 }
 
@@ -51,13 +51,13 @@ func (s ServerFact) PurgedGTIDsNeededFrom(source ServerFact) gtid.Set {
 	return needs
 }
 
-// HistoryHoldReason returns why the GTID sets of n cannot be compared with the cluster's, or "" if
+// GTIDHistoryMismatchReason returns why the GTID sets of n cannot be compared with the cluster's, or "" if
 // they can. Such a node does not replicate, is not elected and is never rewound.
-func (r Record) HistoryHoldReason(n NodeName, s ServerFact) string {
+func (r Record) GTIDHistoryMismatchReason(n NodeName, s ServerFact) string {
 	switch {
-	case r.HasOutdatedHistory(n):
+	case r.HasOutdatedGTIDHistory(n):
 		return fmt.Sprintf("its GTID history is not the primary's (%s: %s)", r.Reset.Node, r.Reset.What)
-	case n != r.Primary && r.LacksHistoryChange(s.History):
+	case n != r.Primary && r.IsNewGTIDHistoryChange(s.History):
 		return "its GTID history does not describe its data: " + s.History.What
 	case r.LacksGTIDPosition(n, s):
 		return "it has data of this cluster and an empty GTID state, so it would apply transactions twice"

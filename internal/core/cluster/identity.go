@@ -2,9 +2,9 @@ package cluster
 
 import "hash/fnv"
 
-// SpareServerID returns the server_id that Baton gives to the server of n when another node has
+// FallbackServerID returns the server_id that Baton gives to the server of n when another node has
 // the same one. It depends only on the names, and is far above the values in common use.
-func (s Settings) SpareServerID(n NodeName) uint32 {
+func (s Settings) FallbackServerID(n NodeName) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(s.Cluster + "/" + string(n))) // writing to a hash never fails
 	return 1<<30 | h.Sum32()>>2

@@ -16,7 +16,7 @@ type Lag struct {
 	// Time is the age of the oldest unapplied transaction, or 0 if all are applied.
 	Time time.Duration
 	// LowerBound is true if the real lag may exceed Time, because the oldest unapplied transaction
-	// predates every running agent.
+	// was written before any of the running agents started.
 	LowerBound bool
 }
 

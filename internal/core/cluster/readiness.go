@@ -39,7 +39,7 @@ const (
 	NoPrimary               Reason = "no-primary"            // there is no primary to fail over from
 	PrimaryChangeInProgress Reason = "switch-in-progress"    // a failover or switchover is in progress
 	Asynchronous            Reason = "asynchronous"          // commits do not wait for any replica
-	ReplicationFilter       Reason = "replication-filter"    // a server that the failover depends on omits changes
+	ReplicationFilter       Reason = "replication-filter"    // a server needed for the failover has replication or binlog filters
 	BinlogPurged            Reason = "binlog-purged"         // a replica would need transactions that were purged
 	ReplicaLag              Reason = "replica-lag"           // the failover would wait for a replica to catch up
 	SurvivorsPartitioned    Reason = "survivors-partitioned" // the remaining nodes do not all reach each other

@@ -35,8 +35,8 @@ const (
 	AckSetJoined       Reason = "ack-joined"          // a replica joined the ack set
 	AckSetJoining      Reason = "ack-joining"         // a replica starts to join an empty ack set
 	AckSetLeft         Reason = "ack-left"            // a replica that did not acknowledge was removed from the ack set
-	LeaseMovedToVoters Reason = "lease-to-nodes"      // a majority of the nodes keeps the lease from now on
-	LeaseMovedToStore  Reason = "lease-to-store"      // the store keeps the lease from now on
+	LeaseMovedToVoters Reason = "lease-to-nodes"      // from now on, a majority of the nodes grants the lease
+	LeaseMovedToStore  Reason = "lease-to-store"      // from now on, the lease is renewed in the store
 	PausedByRequest    Reason = "paused-by-request"   // the operator paused the cluster
 	ResumedByRequest   Reason = "resumed-by-request"  // the operator resumed the cluster
 	MaintenanceBegan   Reason = "maintenance-began"   // the operator put a node in maintenance
@@ -112,7 +112,7 @@ const (
 	CheckFailed    Reason = "check-failed"    // a health check fails; a failover reason, a rejection reason and a condition
 	CheckFlapping  Reason = "check-flapping"  // health checks fail and recover repeatedly; also a reason to defer a failover
 	NoHealthyNode  Reason = "no-healthy-node" // the active node fails a health check, and no other node passes its checks
-	AwaitingChecks Reason = "awaiting-checks" // it is not known yet whether all nodes share the failure of a health check
+	AwaitingChecks Reason = "awaiting-checks" // it is not known yet whether the health check also fails on the other nodes
 )
 
 // Results of a backfill from the binary log of a failed primary.
@@ -148,7 +148,7 @@ const (
 	FirewallGateUnavailable   Reason = "gate-unavailable"      // nftables is unavailable, so fencing is weaker
 	LeaseRenewalLate          Reason = "renewal-late"          // a renewal of the primary's lease was late
 	NotRealtime               Reason = "not-realtime"          // the agent runs without real-time priority
-	UnfitAsPrimary            Reason = "unfit-as-primary"      // the server's settings would cost clients data or access; also a rejection reason
+	UnfitAsPrimary            Reason = "unfit-as-primary"      // as primary, the server would lose data or reject clients; also a rejection reason
 	PrimaryIsNeverPromote     Reason = "primary-marked-never"  // the current primary is configured never to be promoted
 	OlderServer               Reason = "older-server"          // the server is of an older release than the primary; also a rejection reason
 	MisconfiguredNode         Reason = "server-misconfigured"  // a server setting is unsafe: for example, it starts writable or has no binary log
@@ -170,8 +170,8 @@ const (
 	Degraded                  Reason = "degraded"              // a resource check exceeded its limit
 	CheckUnknown              Reason = "check-unknown"         // a resource check cannot be measured
 	WritesLocked              Reason = "writes-locked"         // a session holds a lock that blocks all writes
-	ServingWithoutStore       Reason = "serving-on-promises"   // the store is unavailable; a majority of the nodes keeps the lease
-	NodesNotLinked            Reason = "nodes-apart"           // agents cannot reach each other directly, so the store keeps the lease
+	ServingWithoutStore       Reason = "serving-on-promises"   // the store is unavailable; a majority of the nodes grants the lease
+	NodesNotLinked            Reason = "nodes-apart"           // agents cannot reach each other directly, so the lease is renewed in the store
 	ConnectionLedgerStale     Reason = "ledger-stale"          // this node does not receive the primary's list of client connections
 	ConnectionLedgerFull      Reason = "ledger-full"           // there are more client connections than the connection ledger can track
 	HookFailed                Reason = "hook-failed"           // the last run of a hook on this node failed or was killed

@@ -52,8 +52,8 @@ type Record struct {
 	Candidate NodeName `json:"candidate,omitempty"`
 	// Previous is the former primary, or the primary that is being fenced.
 	Previous NodeName `json:"previous,omitempty"`
-	// Planned is true after a switchover: the previous primary has drained and is alive, so VIPs
-	// move make-before-break.
+	// Planned is true after a switchover. The previous primary has stopped writes and is alive, so
+	// the new primary can bind the VIPs before the previous one releases them.
 	Planned bool `json:"planned,omitempty"`
 
 	Reason  Reason   `json:"reason"`            // the reason for the latest change
@@ -91,8 +91,8 @@ type Record struct {
 	// last one belongs to the current epoch. Earlier ones are kept until the current epoch marker
 	// is acknowledged.
 	Quorums []AckQuorum `json:"quorums,omitempty"`
-	// Joining is a replica that starts to acknowledge while the ack set is empty. It enters the set
-	// once it has all earlier transactions.
+	// Joining is the replica that has started to acknowledge commits while the ack set is empty. It
+	// enters the ack set once it has all earlier transactions.
 	Joining NodeName `json:"joining,omitempty"`
 
 	Paused *Pause `json:"paused,omitempty"`
@@ -122,17 +122,17 @@ type Record struct {
 	unknownFields map[string]json.RawMessage
 }
 
-// ReleasedLease states that all leases of Node up to Token have ended. The agent that held the
-// newest of them has reported that it is fenced, or that it has permanently blocked its clients.
-// Leases of other nodes are not affected.
+// ReleasedLease states that all leases of Node, up to store revision Token, have ended. The agent
+// that held the newest of these leases has reported that it is fenced, or that it has permanently
+// blocked its clients. Leases of other nodes are not affected.
 type ReleasedLease struct {
 	Node  NodeName `json:"node"`
 	Token Revision `json:"token"`
 }
 
-// WithVoters returns a copy of the cluster record in which a majority of the given nodes grants the
+// WithLeaseVoters returns a copy of the cluster record in which a majority of the given nodes grants the
 // lease. Without voters, the lease is renewed in the store.
-func (r Record) WithVoters(voters []NodeName) Record {
+func (r Record) WithLeaseVoters(voters []NodeName) Record {
 	r.Voters, r.SchemaVersion = voters, SchemaVersion
 	if len(voters) > 0 {
 		r.SchemaVersion = schemaWithVoters
@@ -202,8 +202,9 @@ type AckQuorum struct {
 	// acknowledged.
 	BootIDs map[NodeName]string `json:"boots,omitempty"`
 
-	// These two fields are set only during an election. RebootedMembers may have lost acknowledged
-	// transactions. RestartedPrimary is the node whose election promise is then required as well.
+	// These two fields are set only during an election. RebootedMembers are the ack set members
+	// that may have lost acknowledged transactions. RestartedPrimary is the former primary, which
+	// must then vote as well although its server has restarted.
 	RebootedMembers  []NodeName `json:"-"`
 	RestartedPrimary NodeName   `json:"-"`
 }
@@ -263,10 +264,10 @@ func (q AckQuorum) MissingPromises(promised []NodeName) []NodeName {
 	return missing
 }
 
-// WithoutMembers returns the members that remain when the nodes in gone leave the ack set, and
-// whether those nodes may leave. They may if enough remaining members have every transaction in at,
-// the primary's position after it blocked replication to the leaving nodes. The caller decides
-// whether an empty set is acceptable.
+// WithoutMembers returns the ack set without the given nodes, and whether it is safe to remove
+// them. It is safe if enough remaining members have every transaction up to the GTID position at,
+// which the primary read after it blocked replication to the removed nodes. The caller decides
+// whether an empty ack set is acceptable.
 func (q AckQuorum) WithoutMembers(gone []NodeName, at gtid.Set, held func(NodeName) gtid.Set) (rest []NodeName, may bool) {
 	rest = slices.DeleteFunc(slices.Clone(q.Members), func(m NodeName) bool { return slices.Contains(gone, m) })
 	hold := 0
@@ -287,10 +288,10 @@ func (r Record) CurrentAckQuorum() AckQuorum {
 	return r.Quorums[len(r.Quorums)-1]
 }
 
-// PreviousWriter returns the primary of the last earlier epoch that accepted writes. In
+// LastWritablePrimary returns the primary of the last earlier epoch that accepted writes. In
 // asynchronous mode, the newest transactions may exist only there. The result is empty once the
 // current epoch marker is acknowledged, or if there was no such primary.
-func (r Record) PreviousWriter() NodeName {
+func (r Record) LastWritablePrimary() NodeName {
 	if n := len(r.Quorums); n > 1 && r.Quorums[n-1].Epoch == r.Epoch {
 		return r.Quorums[n-2].Primary
 	}
@@ -334,9 +335,9 @@ type Lease struct {
 	Length time.Duration `json:"length,omitempty"`
 	// PreviousLength is the length of the longest earlier lease that voters may still be granting.
 	PreviousLength time.Duration `json:"earlier,omitempty"`
-	// IsolationLimit is the maximum time that the holder serves after the store, or every voter,
-	// last confirmed the lease. 0 means that it serves as long as a majority of the voters grants
-	// the lease.
+	// IsolationLimit is how long the lease holder may keep serving after the last confirmation of
+	// its lease by the store or by all voters. 0 means that it serves as long as a majority of the
+	// voters grants the lease.
 	IsolationLimit time.Duration `json:"isolation,omitempty"`
 }
 

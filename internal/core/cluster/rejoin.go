@@ -58,10 +58,10 @@ func (r Record) RejoinOf(n NodeName) *Rejoin {
 	return r.Rejoin
 }
 
-// NeedsDataOf reports whether an election could need the data of node n. That is the case if n is
+// ElectionNeedsDataOf reports whether an election could need the data of node n. That is the case if n is
 // the primary, the candidate, or in the ack set, now or in an earlier epoch whose ack quorum still
 // applies.
-func (r Record) NeedsDataOf(n NodeName) bool {
+func (r Record) ElectionNeedsDataOf(n NodeName) bool {
 	return r.Primary == n || r.Candidate == n || r.Joining == n ||
 		slices.ContainsFunc(r.Quorums, func(q AckQuorum) bool { return q.Primary == n || slices.Contains(q.Members, n) })
 }

@@ -73,7 +73,8 @@ type ServerFact struct {
 	// Purged is the set of transactions purged from the binary log. It is zero if nothing was
 	// purged or the set is unknown.
 	Purged gtid.Set `json:"purged,omitzero"`
-	// History is a change of this server's GTID history outside replication.
+	// History describes a change of this server's GTID history that replication did not cause, such
+	// as RESET MASTER.
 	History HistoryChange `json:"history,omitzero"`
 	// StrayPosition is the part of a MariaDB primary's gtid_slave_pos that no replica can receive.
 	StrayPosition gtid.Set `json:"stray_position,omitzero"`
@@ -85,7 +86,8 @@ type ServerFact struct {
 
 	// Channels are the replication channels from servers outside the cluster.
 	Channels []Channel `json:"channels,omitempty"`
-	// Connected are the replicas of this server. They are read only while some replica acknowledges.
+	// Connected lists the replicas that are connected to this server. The list is read only while
+	// at least one replica sends semi-sync acknowledgements.
 	Connected []ConnectedReplica `json:"connected,omitempty"`
 	// ConnectedKnown is true if the list of connected replicas could be read. That needs a
 	// privilege that the agent may lack.

@@ -11,8 +11,9 @@ import (
 type ServiceFact struct {
 	Ports  []PortState   `json:"ports,omitempty"`
 	Checks []CheckResult `json:"checks,omitempty"`
-	// FlapHold is set while the node's health checks are flapping. A failed check moves the VIP to
-	// this node only if the active node has failed for this long.
+	// FlapHold is a failover delay that is set while this node's health checks are flapping. After
+	// a failed check on the active node, the VIP moves to this node only if the failure has lasted
+	// this long.
 	FlapHold time.Duration `json:"flap_hold,omitempty"`
 }
 
@@ -30,8 +31,8 @@ const (
 	CheckPending      CheckState = "pending" // the check has no result yet
 	CheckPassing      CheckState = "passing"
 	CheckInconclusive CheckState = "inconclusive" // the last run gave no evidence, for example because Prometheus is down
-	CheckSuspect      CheckState = "suspect"      // the last run failed, but fewer than fall runs in a row
-	CheckFailing      CheckState = "failing"      // fall runs in a row failed, and fewer than rise have passed since
+	CheckSuspect      CheckState = "suspect"      // the last run failed, but the `fall` threshold is not reached
+	CheckFailing      CheckState = "failing"      // the `fall` threshold was reached, and the `rise` threshold not yet
 )
 
 // CheckResult is the state of one health check of a service, with its evidence.
@@ -42,14 +43,16 @@ type CheckResult struct {
 	// passed.
 	Failures int    `json:"failures,omitempty"`
 	Detail   string `json:"detail,omitempty"`
-	// Intermittent is set while the check fails often, but fewer than fall times in a row. It is
-	// reported as flapping, and delays no failover.
+	// Intermittent is set while the health check fails often, but never reaches the `fall`
+	// threshold of consecutive failures. This is reported as flapping, but does not delay a
+	// failover.
 	Intermittent bool `json:"intermittent,omitempty"`
 	// Period is the longest time between two results of the check.
 	Period time.Duration `json:"period,omitempty"`
 }
 
-// IsHealthy reports whether the check has run and gives no evidence against the service.
+// IsHealthy reports whether the health check has run and does not indicate a failure of the
+// service.
 func (c CheckResult) IsHealthy() bool { return c.State == CheckPassing || c.State == CheckInconclusive }
 
 func (c CheckResult) String() string {
@@ -59,29 +62,30 @@ func (c CheckResult) String() string {
 	return c.Name + ": " + c.Detail
 }
 
-// IsHealthy reports whether every check has run and none gives evidence against the service.
+// IsHealthy reports whether every health check has run and none indicates a failure of the service.
 func (s ServiceFact) IsHealthy() bool {
 	return !slices.ContainsFunc(s.Checks, func(c CheckResult) bool { return !c.IsHealthy() })
 }
 
-// HasFailingCheck reports whether a check has failed fall times in a row and has not recovered.
-func (s ServiceFact) HasFailingCheck() bool { return len(s.ChecksIn(CheckFailing)) > 0 }
+// HasFailingCheck reports whether a health check has reached its `fall` threshold of consecutive
+// failures and has not recovered.
+func (s ServiceFact) HasFailingCheck() bool { return len(s.ChecksInStates(CheckFailing)) > 0 }
 
 // IsFlapping reports whether the node's checks have recently failed and recovered several times.
 func (s ServiceFact) IsFlapping() bool { return s.FlapHold > 0 }
 
 // CountPassing returns the number of checks that pass.
-func (s ServiceFact) CountPassing() int { return len(s.ChecksIn(CheckPassing)) }
+func (s ServiceFact) CountPassing() int { return len(s.ChecksInStates(CheckPassing)) }
 
-// ChecksIn returns the checks that are in one of the given states.
-func (s ServiceFact) ChecksIn(states ...CheckState) []CheckResult {
+// ChecksInStates returns the checks that are in one of the given states.
+func (s ServiceFact) ChecksInStates(states ...CheckState) []CheckResult {
 	return slices.DeleteFunc(slices.Clone(s.Checks), func(c CheckResult) bool { return !slices.Contains(states, c.State) })
 }
 
 // DescribeChecks lists the checks that are in one of the given states, with their evidence.
 func (s ServiceFact) DescribeChecks(states ...CheckState) string {
 	var parts []string
-	for _, c := range s.ChecksIn(states...) {
+	for _, c := range s.ChecksInStates(states...) {
 		parts = append(parts, c.String())
 	}
 	return strings.Join(parts, "; ")

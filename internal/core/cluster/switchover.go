@@ -8,11 +8,11 @@ import (
 // DefaultMaxBlock is the default of Settings.MaxBlock.
 const DefaultMaxBlock = 500 * time.Millisecond
 
-// ClientBlockLimit returns how long a switchover may block clients.
-func (s Settings) ClientBlockLimit() time.Duration { return cmp.Or(s.MaxBlock, DefaultMaxBlock) }
+// MaxClientBlockTime returns how long a switchover may block clients.
+func (s Settings) MaxClientBlockTime() time.Duration { return cmp.Or(s.MaxBlock, DefaultMaxBlock) }
 
-// CatchUpLimit returns how long a switchover waits for its candidate to catch up.
-func (s Settings) CatchUpLimit() time.Duration { return cmp.Or(s.CatchUp, 6*s.HandoffTimeout) }
+// CatchUpTimeout returns how long a switchover waits for its candidate to catch up.
+func (s Settings) CatchUpTimeout() time.Duration { return cmp.Or(s.CatchUp, 6*s.HandoffTimeout) }
 
 // CatchUp is the state of a requested switchover that waits for its candidate to catch up. Until it
 // is done, the cluster stays in the steady phase and clients keep writing. Only the primary's agent

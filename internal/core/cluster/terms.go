@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// Terms adapts Baton's messages to a kind of cluster. Messages are written for a database, and the
+// Terminology adapts Baton's messages to a kind of cluster. Messages are written for a database, and the
 // zero value leaves them unchanged.
-type Terms struct{ service bool }
+type Terminology struct{ service bool }
 
-// serviceTerms maps the terms of a database cluster to those of a service. The first match wins, so
-// a phrase precedes the words that it begins with.
-func serviceTerms() [][2]string {
+// serviceTerminology maps database words, such as "replica", to the words for a service, such as
+// "standby node". The first match wins, so longer phrases come before their prefixes.
+func serviceTerminology() [][2]string {
 	return [][2]string{
 		{"a primary", "an active node"},
 		{"primary role", "active role"},
@@ -28,56 +28,58 @@ func serviceTerms() [][2]string {
 	}
 }
 
-// TermsFor returns the terms of a service cluster or of a database cluster.
-func TermsFor(service bool) Terms { return Terms{service} }
+// TerminologyFor returns the message wording for a service cluster or for a database cluster.
+func TerminologyFor(service bool) Terminology { return Terminology{service} }
 
-// Terms returns the terms for messages about this cluster.
-func (s Settings) Terms() Terms { return TermsFor(s.Service) }
+// Terminology returns the wording, database or service, for messages about this cluster.
+func (s Settings) Terminology() Terminology { return TerminologyFor(s.Service) }
 
-// PrimaryRole returns the name of the role of the node that serves clients.
-func (t Terms) PrimaryRole() string { return t.Pick("primary", "active") }
+// PrimaryRoleName returns the word that messages use for the role of the node that serves clients.
+func (t Terminology) PrimaryRoleName() string { return t.SelectMessage("primary", "active") }
 
-// ReplicaRole returns the name of the role of a node that can take over.
-func (t Terms) ReplicaRole() string { return t.Pick("replica", "standby") }
+// ReplicaRoleName returns the word that messages use for the role of a node that can take over.
+func (t Terminology) ReplicaRoleName() string { return t.SelectMessage("replica", "standby") }
 
-// Pick returns one of two messages, for the few that differ in more than their terms.
-func (t Terms) Pick(forDatabase, forService string) string {
+// SelectMessage returns the database or the service variant of a message. It is for the few
+// messages that cannot be converted by replacing words.
+func (t Terminology) SelectMessage(forDatabase, forService string) string {
 	if t.service {
 		return forService
 	}
 	return forDatabase
 }
 
-// Sprintf formats a message in these terms. Only the format is reworded, so the user's text and
-// node names in args stay unchanged.
-func (t Terms) Sprintf(format string, args ...any) string {
+// Sprintf formats a message with the wording for this kind of cluster. Only the format string is
+// reworded, so the user's text and node names in args stay unchanged.
+func (t Terminology) Sprintf(format string, args ...any) string {
 	return fmt.Sprintf(t.Text(format), args...)
 }
 
-// Text returns a message in these terms. The message must not contain text of the user. Only whole
-// words are replaced, so reason codes, configuration keys, flags and paths stay unchanged.
-func (t Terms) Text(message string) string {
+// Text returns a message with the wording for this kind of cluster. The message must not contain
+// user input. Only whole words are replaced, so reason codes, configuration keys, flags and paths
+// stay unchanged.
+func (t Terminology) Text(message string) string {
 	if !t.service {
 		return message
 	}
 	var b strings.Builder
 	for rest := message; rest != ""; {
-		from, to := nextTerm(rest)
+		from, to := translateNextWord(rest)
 		b.WriteString(to)
 		rest = rest[len(from):]
 	}
 	return b.String()
 }
 
-// nextTerm returns the term, other word or single character with which text begins, and its
-// replacement for a service.
-func nextTerm(text string) (from, to string) {
-	for _, term := range serviceTerms() {
+// translateNextWord returns the first token of text and its replacement in messages about a
+// service. A token is a phrase from serviceTerminology, another word or a single character.
+func translateNextWord(text string) (from, to string) {
+	for _, term := range serviceTerminology() {
 		n := len(term[0])
 		if len(text) < n || text[0]|0x20 != term[0][0] || text[1:n] != term[0][1:] || wordLength(text[n:]) > 0 {
 			continue
 		}
-		if text[0] != term[0][0] { // the term begins a sentence
+		if text[0] != term[0][0] { // the phrase is capitalized, so capitalize its replacement
 			return text[:n], strings.ToUpper(term[1][:1]) + term[1][1:]
 		}
 		return term[0], term[1]

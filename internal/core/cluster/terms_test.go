@@ -2,7 +2,7 @@ package cluster
 
 import "testing"
 
-func TestTerms_Text(t *testing.T) {
+func TestTerminology_RewordsMessagesForServiceCluster(t *testing.T) {
 	for message, want := range map[string]string{
 		"the primary is gone":                             "the active node is gone",
 		"A primary, a replica and the primary's server.":  "An active node, a standby node and the active node's service.",
@@ -12,17 +12,17 @@ func TestTerms_Text(t *testing.T) {
 		"/primary max_replicas observer replication data": "/primary max_replicas observer replication data",
 		"主库 primary":                                      "主库 active node",
 	} {
-		if got := TermsFor(true).Text(message); got != want {
+		if got := TerminologyFor(true).Text(message); got != want {
 			t.Errorf("for a service, %q became %q, want %q", message, got, want)
 		}
-		if got := TermsFor(false).Text(message); got != message {
+		if got := TerminologyFor(false).Text(message); got != message {
 			t.Errorf("for a database, %q became %q", message, got)
 		}
 	}
 }
 
-func TestTerms_SprintfKeepsArguments(t *testing.T) {
-	got := TermsFor(true).Sprintf("the primary is %s: %s", "primary", "the database server is down")
+func TestTerminology_SprintfDoesNotRewordArguments(t *testing.T) {
+	got := TerminologyFor(true).Sprintf("the primary is %s: %s", "primary", "the database server is down")
 	if want := "the active node is primary: the database server is down"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -26,8 +26,8 @@ const (
 	TLSUsable     TLSSupport = "usable"     // the certificate passes verification, or no CA is configured
 )
 
-// IsOffered reports whether the server is known to accept TLS connections.
-func (s TLSSupport) IsOffered() bool { return s == TLSUnverified || s == TLSUsable }
+// AcceptsTLS reports whether the server is known to accept TLS connections.
+func (s TLSSupport) AcceptsTLS() bool { return s == TLSUnverified || s == TLSUsable }
 
 // ConnectionFact is the state of a node's replication connection settings.
 type ConnectionFact struct {

@@ -28,7 +28,7 @@ func (w World) ApplyWait() (ApplyWait, bool) {
 	}
 	target := r.Required.Union(s.Transactions())
 	c := ApplyWait{Node: node, Transactions: target.CountAhead(s.Executed), Backlog: s.Replica.Backlog}
-	c.Estimate, c.HasEstimate = s.ApplyTime(target)
+	c.Estimate, c.HasEstimate = s.EstimateApplyTime(target)
 	return c, r.Phase == cluster.PhasePromoting && c.Transactions > 0
 }
 

@@ -90,7 +90,7 @@ func decideFencing(w World, now cluster.Instant) Outcome {
 	if w.isWritableWithoutLease() && !r.Force {
 		return noChange(cluster.AwaitingFence, fmt.Sprintf(
 			"%s %s before it held a lease, so lease expiry does not stop it: it must report that it is fenced, or the operator must confirm that it is down (baton failover --force)",
-			r.Previous, w.terms().Pick("was writable", "had the VIP")))
+			r.Previous, w.terms().SelectMessage("was writable", "had the VIP")))
 	}
 	if out, applies := forceWithoutVoters(w, now); applies {
 		return out

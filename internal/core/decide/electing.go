@@ -131,7 +131,7 @@ func (w World) hasReportedFence(n cluster.NodeName) bool {
 // that triggers failover or a health check of its service.
 func (w World) isLastResort(n cluster.NodeName) bool {
 	degraded := slices.ContainsFunc(w.Settings.FailOverOn,
-		func(check string) bool { return w.fact(n).BreachOf(check) != nil })
+		func(check string) bool { return w.fact(n).ThresholdBreachOf(check) != nil })
 	return slices.Contains(w.Record.Failed, n) || isCheckFailing(w.fact(n).Network) || degraded ||
 		w.fact(n).Server.WhyUnfitAsPrimary() != "" || !w.fact(n).Service.IsHealthy()
 }

@@ -60,7 +60,7 @@ func (w World) whyBinlogInsufficient(n cluster.NodeName, now cluster.Instant) st
 // whyRecloneRequired returns why neither replication nor a rewind can repair n, or "" if one of
 // them may.
 func (w World) whyRecloneRequired(n cluster.NodeName) string {
-	if hold := w.Record.HistoryHoldReason(n, w.fact(n).Server); hold != "" {
+	if hold := w.Record.GTIDHistoryMismatchReason(n, w.fact(n).Server); hold != "" {
 		return hold
 	}
 	if missing := w.transactionsLostByPrimary(n); !missing.IsZero() {

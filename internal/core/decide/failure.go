@@ -108,7 +108,7 @@ func detectHostFailure(w World, now cluster.Instant) primaryFailure {
 		return primaryFailure{why: cluster.NetworkLost, detail: fmt.Sprintf("%s: %s", p, f.Network.Evidence)}
 	}
 	for _, check := range w.Settings.FailOverOn {
-		if s := f.BreachOf(check); s != nil && w.hasCandidatePassingCheck(p, check, now) {
+		if s := f.ThresholdBreachOf(check); s != nil && w.hasCandidatePassingCheck(p, check, now) {
 			return primaryFailure{why: cluster.PrimaryDegraded, detail: fmt.Sprintf("%s: %s", p, s.Detail)}
 		}
 	}
@@ -144,7 +144,7 @@ func (w World) isFactNewerThanLease(n cluster.NodeName) bool {
 func (w World) hasCandidatePassingCheck(p cluster.NodeName, check string, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
 		f := w.fact(n.Name)
-		return f.BreachOf(check) == nil && f.Service.IsHealthy() && !f.Service.IsFlapping() && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
+		return f.ThresholdBreachOf(check) == nil && f.Service.IsHealthy() && !f.Service.IsFlapping() && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
 	})
 }
 

@@ -33,7 +33,7 @@ func forceWithoutVoters(w World, now cluster.Instant) (o Outcome, applies bool) 
 			"%s do not answer and may still grant the lease to %s; without the store it stops serving within %s",
 			formatNames(unreachable), w.Lease.Holder, wait.Round(time.Second))).withWakeAt(until), true
 	}
-	next := r.WithVoters(nil)
+	next := r.WithLeaseVoters(nil)
 	next.Phase = cluster.PhaseElecting
 	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.LeaseExpired, fmt.Sprintf(
 		"neither the store nor %s has confirmed the lease of %s for %s; the store keeps the lease from now on",

@@ -12,7 +12,7 @@ func TestForcedFailover_ProceedsWithoutLeaseVoters(t *testing.T) {
 	survivor := func(w *World) {
 		electingAfterDb1(w)
 		w.Self, w.ExternalStore, w.Record.Force = "db3", true, true
-		w.Record = w.Record.WithVoters(w.Settings.NodeNames())
+		w.Record = w.Record.WithLeaseVoters(w.Settings.NodeNames())
 		w.Lease.IsolationLimit, w.Lease.Votes.Needed, w.Lease.Votes.Expired = 10*time.Second, 2, 1
 	}
 	late := inPhase(cluster.PhaseFencing, limit)

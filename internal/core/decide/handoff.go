@@ -88,7 +88,7 @@ func completeHandoff(w World, final cluster.Position, now cluster.Instant) Outco
 	next.Quorums = appendAckQuorum(w, next.Epoch, r.Candidate, members)
 	next = w.endRejoinOfNewPrimary(next)
 	o := replaceRecord(w.withReleasedLease(next, r.Primary), r.Reason, r.Detail).withReason(cluster.DrainedAndApplied,
-		fmt.Sprintf(w.terms().Pick("%s has applied all transactions of %s", "%s is ready, and %s has paused its clients"), r.Candidate, r.Primary)).withLeaseGuard(w)
+		fmt.Sprintf(w.terms().SelectMessage("%s has applied all transactions of %s", "%s is ready, and %s has paused its clients"), r.Candidate, r.Primary)).withLeaseGuard(w)
 	o.LossRisks = w.switchoverLossRisks(r.Candidate)
 	return o
 }

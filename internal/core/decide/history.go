@@ -27,7 +27,7 @@ func recordHistoryReset(w World) Outcome {
 	f := w.fact(p)
 	change := f.Server.History
 	onlyCopy := !r.HasPrimary() && q.K > 0 && len(q.Members) == 0 && r.RejoinOf(p) == nil
-	if !r.LacksHistoryChange(change) || !change.Writable && f.ServingEpoch != r.Epoch && !onlyCopy {
+	if !r.IsNewGTIDHistoryChange(change) || !change.Writable && f.ServingEpoch != r.Epoch && !onlyCopy {
 		return Outcome{}
 	}
 
@@ -96,11 +96,11 @@ const (
 
 func (w World) gtidHistoryOf(n cluster.NodeName) historyClass {
 	switch r := w.Record; {
-	case n != r.Primary && r.LacksHistoryChange(w.fact(n).Server.History):
+	case n != r.Primary && r.IsNewGTIDHistoryChange(w.fact(n).Server.History):
 		return brokenHistory
 	case r.LacksGTIDPosition(n, w.fact(n).Server):
 		return brokenHistory
-	case r.HasOutdatedHistory(n):
+	case r.HasOutdatedGTIDHistory(n):
 		return oldHistory
 	}
 	return currentHistory
@@ -116,7 +116,7 @@ func (w World) restrictToOneGTIDHistory(now cluster.Instant) World {
 	elected := w.electedHistory(now)
 	return w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
 		f := &s.Value
-		hold := w.Record.HistoryHoldReason(n, f.Server)
+		hold := w.Record.GTIDHistoryMismatchReason(n, f.Server)
 		switch {
 		case w.gtidHistoryOf(n) != elected:
 			f.HoldReason, f.Promise = cmp.Or(hold, "the operator chose a node with another GTID history"), nil
@@ -150,12 +150,12 @@ func (w World) electedHistory(now cluster.Instant) historyClass {
 // outdated node. The nodes with the newer history become outdated.
 func (w World) adoptOldHistory(next cluster.Record) cluster.Record {
 	r := w.Record
-	if !r.HasOutdatedHistory(next.Primary) {
+	if !r.HasOutdatedGTIDHistory(next.Primary) {
 		return next
 	}
 	return withHistoryReset(w, next, cluster.HistoryReset{ID: fmt.Sprintf("forced-%d", next.Epoch), Node: next.Primary,
 		What: fmt.Sprintf("it was promoted by force with data from before the change on %s", r.Reset.Node)},
-		func(n cluster.NodeName) bool { return !r.HasOutdatedHistory(n) })
+		func(n cluster.NodeName) bool { return !r.HasOutdatedGTIDHistory(n) })
 }
 
 // planRejoinAsIs checks a request for `baton rejoin --as-is`, with which the operator states that a
@@ -164,7 +164,7 @@ func (w World) planRejoinAsIs(p *RejoinPlan) {
 	s := w.fact(p.Node).Server
 	beyond := s.Transactions().Subtract(w.fact(w.Record.Primary).Server.Executed)
 	switch {
-	case w.Record.HistoryHoldReason(p.Node, s) == "":
+	case w.Record.GTIDHistoryMismatchReason(p.Node, s) == "":
 		p.Refused = fmt.Sprintf("%s is not held because of a changed GTID history, and --as-is ends no other hold", p.Node)
 	case s.State != cluster.ServerUp:
 		p.Refused = fmt.Sprintf("the server of %s is %s: start it first", p.Node, s.State)

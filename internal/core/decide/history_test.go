@@ -39,7 +39,7 @@ func TestGTIDReset_IsRecordedInEveryPhase(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := Next(newWorld(withBinlogReset("db1", true), c), testNow).Next
-			if r == nil || !r.HasOutdatedHistory("db2") || !r.HasOutdatedHistory("db3") || r.HasOutdatedHistory("db1") {
+			if r == nil || !r.HasOutdatedGTIDHistory("db2") || !r.HasOutdatedGTIDHistory("db3") || r.HasOutdatedGTIDHistory("db1") {
 				t.Fatalf("the record becomes %+v", r)
 			}
 			if r.Primary == "db2" || r.Candidate != "" || len(r.CurrentAckQuorum().Members) > 0 || r.CurrentAckQuorum().Primary != "db1" ||
@@ -69,11 +69,11 @@ func TestReplicaRestoredWithoutGTIDs_IsPutOnHold(t *testing.T) {
 	if out := Next(w, testNow); out.Next != nil {
 		t.Errorf("the record changes: %s", out.Detail)
 	}
-	if hold := w.Record.HistoryHoldReason("db3", w.fact("db3").Server); !strings.Contains(hold, "empty GTID state") {
+	if hold := w.Record.GTIDHistoryMismatchReason("db3", w.fact("db3").Server); !strings.Contains(hold, "empty GTID state") {
 		t.Errorf("the hold is %q", hold)
 	}
 	w.Record = cluster.Record{Epoch: 6, Phase: cluster.PhaseElecting, Quorums: []cluster.AckQuorum{{Members: w.Settings.DataNodes(), K: 1}}}
-	if hold := w.Record.HistoryHoldReason("db3", w.fact("db3").Server); hold != "" {
+	if hold := w.Record.GTIDHistoryMismatchReason("db3", w.fact("db3").Server); hold != "" {
 		t.Errorf("a cluster restored from one backup cannot elect: %s", hold)
 	}
 }
@@ -115,7 +115,7 @@ func TestGTIDReset_ElectionUsesOnlyOneHistory(t *testing.T) {
 			if r == nil || r.Primary != tt.winner || r.Required.String() != tt.required || !slices.Equal(r.Reset.Outdated, tt.outdated) {
 				t.Fatalf("%s: %+v", out.Detail, r)
 			}
-			if slices.ContainsFunc(r.CurrentAckQuorum().Members, r.HasOutdatedHistory) {
+			if slices.ContainsFunc(r.CurrentAckQuorum().Members, r.HasOutdatedGTIDHistory) {
 				t.Errorf("the ack set is %v", r.CurrentAckQuorum().Members)
 			}
 		})
@@ -158,7 +158,7 @@ func TestGTIDReset_NodeStaysOutdatedUntilRepaired(t *testing.T) {
 	for failed, outdated := range map[string]bool{"": false, "the copy broke off": true} {
 		r := Next(newWorld(afterReset, withRejoin("db3"),
 			editFact("db3", func(f *cluster.Fact) { f.RejoinResult = &cluster.RejoinResult{ID: "r0", Failed: failed} })), testNow).Next
-		if r == nil || r.HasOutdatedHistory("db3") != outdated || !r.HasOutdatedHistory("db2") {
+		if r == nil || r.HasOutdatedGTIDHistory("db3") != outdated || !r.HasOutdatedGTIDHistory("db2") {
 			t.Errorf("failed %q: the record becomes %+v", failed, r)
 		}
 	}

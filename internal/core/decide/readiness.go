@@ -170,7 +170,7 @@ func (w World) winnerRisks(o FailoverForecast) []cluster.ReadinessReason {
 	all := w.conditionsOf(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
 		cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ChannelOnReplica, cluster.CheckFailed, cluster.CheckFlapping)
 	for _, check := range w.Settings.FailOverOn {
-		if s := w.fact(winner).BreachOf(check); s != nil {
+		if s := w.fact(winner).ThresholdBreachOf(check); s != nil {
 			all = append(all, cluster.ReadinessReason{Reason: cluster.Degraded, Node: winner, Detail: s.Detail})
 		}
 	}

@@ -40,7 +40,7 @@ func withWitnesses(names ...cluster.NodeName) worldOption {
 
 // leaseKeptByNodes makes all nodes voters that reach each other.
 func leaseKeptByNodes(w *World) {
-	w.Record = w.Record.WithVoters(w.Settings.NodeNames())
+	w.Record = w.Record.WithLeaseVoters(w.Settings.NodeNames())
 	for _, n := range w.Settings.NodeNames() {
 		editFact(n, func(f *cluster.Fact) {
 			f.Links = slices.DeleteFunc(w.Settings.NodeNames(), func(m cluster.NodeName) bool { return m == n })

@@ -14,12 +14,12 @@ import (
 func (w World) DescribeExcessiveLag(n cluster.NodeName) string {
 	srv := w.fact(n).Server
 	left, b := srv.Replica.Received.CountAhead(srv.Executed), srv.Replica.Backlog
-	takes, known := srv.ApplyTime(srv.Replica.Received)
+	takes, known := srv.EstimateApplyTime(srv.Replica.Received)
 	// An apply rate that was measured just after a lock wait is far too low. Assume at least the
 	// default rate; the catch-up measures the real rate later.
 	assumed := time.Duration(min(left/cluster.AssumedTransactionRate, 1e9)) * time.Second
 	takes = min(takes, assumed)
-	limit, key := w.Settings.CatchUpLimit(), "timing.catch_up"
+	limit, key := w.Settings.CatchUpTimeout(), "timing.catch_up"
 	if !b.Current.IsProgressing() && (!known || b.TransactionRate == 0 && b.ByteRate == 0) {
 		takes, limit, key = assumed, w.Settings.HandoffTimeout, "timing.handoff"
 	}

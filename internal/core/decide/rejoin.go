@@ -206,7 +206,7 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 	}
 
 	acks := w.Record.CurrentAckQuorum().Members
-	if w.Record.HasOutdatedHistory(q.Node) && p.Donor == w.Record.Primary && len(acks) == 0 &&
+	if w.Record.HasOutdatedGTIDHistory(q.Node) && p.Donor == w.Record.Primary && len(acks) == 0 &&
 		w.Settings.Durability == cluster.Lossless && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
 		p.Refused = fmt.Sprintf("commits on %s wait for a replica (durability.alone: wait), and such a server cannot be copied: "+
 			"set durability.alone to continue until the repair is complete", p.Donor)

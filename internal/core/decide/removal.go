@@ -37,9 +37,9 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 		return RemovalPlan{Refused: w.terms().Sprintf("%s is the primary: move the primary role first (baton switchover)", n)}
 	case w.RecordRev != 0 && r.Phase != cluster.PhaseSteady:
 		return RemovalPlan{Refused: fmt.Sprintf("a failover or switchover is in progress (%s at epoch %d): wait for it to end", r.Phase, r.Epoch)}
-	case len(left.Nodes) < 3 && !(left.IsPair() && w.ExternalStore):
+	case len(left.Nodes) < 3 && !(left.IsTwoNodeService() && w.ExternalStore):
 		return RemovalPlan{Refused: fmt.Sprintf("only %d nodes would remain, and losing one of them would %s: add another node first; a witness is enough",
-			len(left.Nodes), w.terms().Pick("stop all writes", "leave the VIP on no host"))}
+			len(left.Nodes), w.terms().SelectMessage("stop all writes", "leave the VIP on no host"))}
 	case len(left.DataNodes()) < 2:
 		return RemovalPlan{Refused: w.terms().Sprintf("only %s would have a server, so no node could take over from it: add another data node first",
 			formatNames(left.DataNodes()))}
@@ -59,7 +59,7 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 		}
 		if answer < all/2+1 {
 			against("only %d of the %d other members of the store respond, which is not a quorum: %s", answer, all,
-				w.terms().Pick("writes would stop", "no failover would be possible"))
+				w.terms().SelectMessage("writes would stop", "no failover would be possible"))
 		}
 	}
 	if node.Role == cluster.WitnessRole || r.Primary == "" {
@@ -72,7 +72,7 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 	}
 	if !slices.ContainsFunc(left.DataNodes(), successor) {
 		against("no other node could take over from %s now: %s", r.Primary,
-			w.terms().Pick("no other promotable replica replicates from it", "no other standby node is ready"))
+			w.terms().SelectMessage("no other promotable replica replicates from it", "no other standby node is ready"))
 	}
 	acks := r.CurrentAckQuorum().Members
 	if slices.Contains(acks, n) && len(acks) == 1 {
@@ -88,7 +88,7 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 
 // DescribeFaultTolerance describes how many nodes of the cluster may fail at the same time.
 func DescribeFaultTolerance(s cluster.Settings) string {
-	if s.IsPair() {
+	if s.IsTwoNodeService() {
 		return "of 2 nodes, 1 may fail while the external store has its quorum"
 	}
 	all := len(s.Nodes)

@@ -75,7 +75,7 @@ func handleMaintenanceRequest(w World, q cluster.Request) Outcome {
 		case r.Primary:
 			return refuseRequest(q, w.terms().Sprintf("%s is the primary: move the primary role first (baton switchover), or stop all automatic changes (baton pause)", q.Node))
 		case r.Candidate:
-			return refuseRequest(q, fmt.Sprintf("%s is about to become %s: wait for the failover or switchover to end", q.Node, w.terms().PrimaryRole()))
+			return refuseRequest(q, fmt.Sprintf("%s is about to become %s: wait for the failover or switchover to end", q.Node, w.terms().PrimaryRoleName()))
 		}
 		next, why = r.WithMaintenance(cluster.Maintenance{Node: q.Node, By: q.By, Why: q.Why, At: q.At}),
 			cluster.MaintenanceBegan
@@ -152,7 +152,7 @@ func handleFailoverRequest(w World, q cluster.Request) Outcome {
 	case r.Phase == cluster.PhaseFencing || r.Phase == cluster.PhaseElecting:
 		if !q.Force {
 			return refuseRequest(q, fmt.Sprintf("a failover is already in progress (%s at epoch %d); --force decides it with the available promises%s",
-				r.Phase, r.Epoch, w.terms().Pick(" and may lose acknowledged writes", "")))
+				r.Phase, r.Epoch, w.terms().SelectMessage(" and may lose acknowledged writes", "")))
 		}
 		next := r
 		next.Force, next.Candidate, next.Request = true, q.To, q.ID

@@ -32,7 +32,7 @@ func (h CheckHistory) Update(w World, now cluster.Instant) CheckHistory {
 		if w.isAlive(n, now) && service.IsHealthy() {
 			next.healthySince[n] = cmp.Or(h.healthySince[n], now)
 		}
-		for _, c := range service.ChecksIn(cluster.CheckSuspect, cluster.CheckFailing) {
+		for _, c := range service.ChecksInStates(cluster.CheckSuspect, cluster.CheckFailing) {
 			key := nodeCheck{n, c.Name}
 			next.failedSince[key] = cmp.Or(h.failedSince[key], now)
 		}
@@ -49,7 +49,7 @@ func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome
 	}
 
 	var held Outcome
-	for _, c := range w.fact(p).Service.ChecksIn(cluster.CheckFailing) {
+	for _, c := range w.fact(p).Service.ChecksInStates(cluster.CheckFailing) {
 		failure := fmt.Sprintf("%s fails its check %s", p, c)
 		target, at := w.earliestTakeover(c, now)
 		switch {
@@ -93,7 +93,7 @@ func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (tar
 	failedSince := cmp.Or(w.CheckHistory.failedSince[nodeCheck{p, c.Name}], now)
 	for _, n := range w.Settings.Nodes {
 		service := w.fact(n.Name).Service
-		passes := slices.ContainsFunc(service.ChecksIn(cluster.CheckPassing), func(own cluster.CheckResult) bool { return own.Name == c.Name })
+		passes := slices.ContainsFunc(service.ChecksInStates(cluster.CheckPassing), func(own cluster.CheckResult) bool { return own.Name == c.Name })
 		if !passes || !service.IsHealthy() || !w.canTakeOver(n, p, now) || isCheckFailing(w.fact(n.Name).Network) {
 			continue
 		}

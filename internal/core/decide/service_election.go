@@ -19,7 +19,7 @@ func bootstrapService(w World, now cluster.Instant) Outcome {
 		case !w.isFactFresh(n.Name, now, w.maxFactAge()):
 			missing = append(missing, n.Name)
 		case n.Role == cluster.WitnessRole:
-		case f.Server.State == cluster.ServerUnknown, f.Server.State == cluster.ServerUp && len(f.Service.ChecksIn(cluster.CheckPending)) > 0:
+		case f.Server.State == cluster.ServerUnknown, f.Server.State == cluster.ServerUp && len(f.Service.ChecksInStates(cluster.CheckPending)) > 0:
 			missing = append(missing, n.Name)
 		case f.Mode == cluster.ModeObserve:
 			observing = append(observing, n.Name)

@@ -177,7 +177,9 @@ func TestService_Next(t *testing.T) {
 		{"second failover request", 0, options{electingAfterDb1, withRequest(cluster.Request{Kind: cluster.RequestFailover})}, cluster.RequestRefused, "", "--force"},
 		{"rejoin", 0, options{withRequest(cluster.Request{Kind: cluster.RequestRejoin, Node: "db2"})}, cluster.RequestRefused, "", "no data"},
 		{"lease of a pair moves to the store", 0, options{asPair, seenFrom("db1"), editFact("db1", func(f *cluster.Fact) { f.Links = []cluster.NodeName{"db2"} }),
-			func(w *World) { w.Record, w.LeaseHeldUntil = w.Record.WithVoters(w.Settings.NodeNames()), testNow+1 }}, cluster.LeaseMovedToStore, "db1", ""},
+			func(w *World) {
+				w.Record, w.LeaseHeldUntil = w.Record.WithLeaseVoters(w.Settings.NodeNames()), testNow+1
+			}}, cluster.LeaseMovedToStore, "db1", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			out := Next(newServiceWorld(c.unchangedFor, c.changes...), testNow)

@@ -22,14 +22,14 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 		return Outcome{}, false
 	}
 	change := func(voters []cluster.NodeName, why cluster.Reason, detail string) (Outcome, bool) {
-		o := replaceRecord(r.WithVoters(voters), r.Reason, r.Detail).withReason(why, detail).withLeaseGuard(w)
+		o := replaceRecord(r.WithLeaseVoters(voters), r.Reason, r.Detail).withReason(why, detail).withLeaseGuard(w)
 		o.ChangesVoters = true
 		return o, true
 	}
 
 	if len(r.Voters) > 0 {
 		switch lost := w.UnreachablePeers(w.Self); {
-		case w.Settings.IsPair():
+		case w.Settings.IsTwoNodeService():
 			return change(nil, cluster.LeaseMovedToStore, "one of two nodes would be no majority")
 		case w.VotersMissingSince != 0 && now >= w.StoreFallbackAt():
 			return change(nil, cluster.LeaseMovedToStore, w.terms().Text("the primary cannot reach a majority of the nodes directly, but can reach the store"))
@@ -49,7 +49,7 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 // reach each other.
 func (w World) withInitialVoters(o Outcome) Outcome {
 	if o.Next != nil && w.ConnectedSince != 0 {
-		next := o.Next.WithVoters(w.Settings.NodeNames())
+		next := o.Next.WithLeaseVoters(w.Settings.NodeNames())
 		o.Next = &next
 	}
 	return o
@@ -89,7 +89,7 @@ func (w World) UnreachablePeers(n cluster.NodeName) []cluster.NodeName {
 // published states, and are enough to grant a lease. With an external store, all nodes must be
 // alive; see chooseLeaseVoters. A pair always keeps its lease in the store.
 func (w World) IsFullyConnected(now cluster.Instant) bool {
-	if w.Settings.IsPair() {
+	if w.Settings.IsTwoNodeService() {
 		return false
 	}
 	var living []cluster.NodeName

@@ -29,7 +29,7 @@ func TestChooseLeaseVoters_SwitchesBetweenNodesAndStore(t *testing.T) {
 		}
 		return links
 	}
-	byNodes := editRecord(func(r *cluster.Record) { *r = r.WithVoters(names{"db1", "db2", "db3"}) })
+	byNodes := editRecord(func(r *cluster.Record) { *r = r.WithLeaseVoters(names{"db1", "db2", "db3"}) })
 	lasting := func(since time.Duration) worldOption {
 		return func(w *World) {
 			if w.IsFullyConnected(testNow) {
@@ -84,7 +84,7 @@ func TestChooseLeaseVoters_SwitchesBetweenNodesAndStore(t *testing.T) {
 func TestFencedPrimary_ReleasesLease(t *testing.T) {
 	fenced := editFact("db1", func(f *cluster.Fact) { f.FencedEpoch = 5 })
 	late := func(w *World) { s := w.Facts["db1"]; s.Rev = w.Lease.Rev + 1; w.Facts["db1"] = s }
-	byNodes := editRecord(func(r *cluster.Record) { *r = r.WithVoters([]cluster.NodeName{"db1", "db2", "db3"}) })
+	byNodes := editRecord(func(r *cluster.Record) { *r = r.WithLeaseVoters([]cluster.NodeName{"db1", "db2", "db3"}) })
 	o := Next(newWorld(byNodes, fenced, late), testNow)
 	if o.Next == nil || o.Next.Released == nil || *o.Next.Released != (cluster.ReleasedLease{Node: "db1", Token: 90}) {
 		t.Fatalf("%s: %+v", o.Why, o.Next)

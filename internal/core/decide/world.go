@@ -190,7 +190,7 @@ func (w World) isAgentConfirmedAlive(n cluster.NodeName, now cluster.Instant) bo
 
 func (w World) fact(n cluster.NodeName) cluster.Fact { return w.Facts[n].Value }
 
-func (w World) terms() cluster.Terms { return w.Settings.Terms() }
+func (w World) terms() cluster.Terminology { return w.Settings.Terminology() }
 
 // isAlive reports whether n's agent has reported recently, and its server is up and accepts the
 // agent's login.

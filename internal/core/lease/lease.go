@@ -117,7 +117,7 @@ func (w Observation) ExpiresAt(s cluster.Settings) cluster.Instant {
 	if w.Votes.Needed > 0 {
 		return w.Votes.NextCheck
 	}
-	s = s.ForStoreLease()
+	s = s.AdjustedForLeaseInStore()
 	expires := w.SeenAt.Add(SafeWait(max(s.Lease, w.Length), s))
 	if w.StoreRecoveredAt != 0 {
 		expires = max(expires, w.StoreRecoveredAt.Add(s.RenewInterval+2*s.StoreTimeout+s.Margin))

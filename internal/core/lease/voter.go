@@ -105,7 +105,7 @@ func (v Voter) HandleRequest(q VoteRequest, now cluster.Instant, storeAvailable 
 	case now < v.GrantedUntil && v.GrantedTo != q.Holder:
 		return v, VoteResponse{Why: fmt.Sprintf("%s may hold a lease for another %s", holderName(v.GrantedTo), v.GrantedUntil.Sub(now))}
 	case storeAvailable && q.StoreOutage > IsolationLimit(s):
-		return v, VoteResponse{Why: s.Terms().Sprintf("the store responds to this voter, but has not responded to the primary for %s",
+		return v, VoteResponse{Why: s.Terminology().Sprintf("the store responds to this voter, but has not responded to the primary for %s",
 			q.StoreOutage.Round(time.Second))}
 	}
 

@@ -37,7 +37,7 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 
 	setIf(cluster.FirewallGateUnavailable, n.Host.NoFirewall || n.Host.Gate == reconcile.GateMissing && n.Cache.RecordRev != 0,
 		"no firewall gate: only %s and connection resets block clients, and only while this agent runs",
-		n.Settings.Terms().Pick("read_only", "the removal of the VIPs"))
+		n.Settings.Terminology().SelectMessage("read_only", "the removal of the VIPs"))
 	setIf(cluster.NotRealtime, n.WantRealtime && !n.Realtime,
 		"the lease is renewed without real-time priority: under load it may expire on a healthy host")
 }
@@ -111,7 +111,7 @@ func withCause(why string) string {
 func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
 	var wrong, unseen []string
 	if serving && (n.Host.BoundCount < n.Host.AddressCount || n.Host.ARPSilenced) {
-		wrong = append(wrong, n.Settings.Terms().Sprintf("%d of %d VIPs are bound and active on the primary%s", n.activeVIPCount(),
+		wrong = append(wrong, n.Settings.Terminology().Sprintf("%d of %d VIPs are bound and active on the primary%s", n.activeVIPCount(),
 			n.Host.AddressCount, withCause(n.BindError)))
 	}
 	for _, l := range n.EndpointStatuses {

@@ -32,7 +32,7 @@ func (n *Node) LocalFact() cluster.Fact {
 
 // currentHoldReason returns why this server must not replicate, or "" if nothing prevents it.
 func (n *Node) currentHoldReason() string {
-	return cmp.Or(n.Host.UnfinishedReclone, n.Host.UnfinishedRewind, n.Cache.Record.HistoryHoldReason(n.Self, n.Server), n.Divergence.HoldReason())
+	return cmp.Or(n.Host.UnfinishedReclone, n.Host.UnfinishedRewind, n.Cache.Record.GTIDHistoryMismatchReason(n.Self, n.Server), n.Divergence.HoldReason())
 }
 
 // currentErrantSummary returns the audit summary only if it describes exactly the current errant

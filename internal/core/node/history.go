@@ -21,14 +21,14 @@ func (n *Node) updateHistoryConditions(f cluster.Fact, now cluster.Instant) {
 func (n *Node) historyProblem(srv cluster.ServerFact) string {
 	r := n.Cache.Record
 	switch {
-	case r.Primary != n.Self && r.HistoryHoldReason(n.Self, srv) != "":
+	case r.Primary != n.Self && r.GTIDHistoryMismatchReason(n.Self, srv) != "":
 		return "this server cannot replicate and is not promoted; its data is kept. To repair: baton rejoin --all"
 	case r.Primary != n.Self:
 		return ""
 	case r.Reset != nil && len(r.Reset.Outdated) > 0:
 		return fmt.Sprintf("%s: %s; no replication or failover to %v. To repair: baton rejoin --all",
 			r.Reset.Node, r.Reset.What, r.Reset.Outdated)
-	case r.LacksHistoryChange(srv.History):
+	case r.IsNewGTIDHistoryChange(srv.History):
 		return srv.History.What
 	case !srv.StrayPosition.IsZero():
 		return fmt.Sprintf("gtid_slave_pos names %s, which is in no binary log, as after a restored dump; a switchover cannot finish. "+
@@ -80,7 +80,7 @@ func (n *Node) identityProblem(srv cluster.ServerFact) string {
 			found = append(found, fmt.Sprintf("server_id %d is also used by %s: give each server a unique server_id", srv.ID, name))
 		}
 	}
-	if srv.ID == n.Settings.SpareServerID(n.Self) {
+	if srv.ID == n.Settings.FallbackServerID(n.Self) {
 		found = append(found, fmt.Sprintf("another node had the same server_id, so Baton set %d until the next restart: "+
 			"choose another unused server_id, write it into the option file and apply it with SET GLOBAL", srv.ID))
 	}

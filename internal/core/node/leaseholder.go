@@ -154,7 +154,7 @@ func (k *LeaseHolder) leaseValue(voters []cluster.NodeName, now cluster.Instant)
 // normalLength returns the normal length of a lease that the given voters keep.
 func (k *LeaseHolder) normalLength(voters []cluster.NodeName) time.Duration {
 	if len(voters) == 0 {
-		return k.Settings.ForStoreLease().Lease
+		return k.Settings.AdjustedForLeaseInStore().Lease
 	}
 	return k.Settings.Lease
 }
@@ -171,7 +171,7 @@ func (k *LeaseHolder) TimeToNextWrite(now cluster.Instant) time.Duration {
 		confirm, _ := k.isolationDeadlines()
 		return min(k.Settings.HeartbeatInterval, confirm.Sub(now))
 	}
-	s := k.Settings.ForStoreLease()
+	s := k.Settings.AdjustedForLeaseInStore()
 	due := k.lastWriteAt.Add(s.RenewInterval / 2)
 	if k.epoch == 0 || now.Sub(max(k.lastWriteAt, k.firstWriteAt)) > 2*s.Lease {
 		due = k.lastAttemptAt.Add(s.RenewInterval)
@@ -206,7 +206,7 @@ func (k *LeaseHolder) RecordRenewal(epoch cluster.Epoch, sent, now cluster.Insta
 		return RenewResult{Changed: true}
 	}
 	k.token = max(k.token, rev)
-	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.Settings.ForStoreLease().Lease))
+	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.Settings.AdjustedForLeaseInStore().Lease))
 	if len(k.voters) > 0 {
 		return RenewResult{Changed: true} // the voters can be asked now
 	}

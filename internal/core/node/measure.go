@@ -65,7 +65,7 @@ func (n *Node) measureLags(now cluster.Instant) {
 
 	for _, name := range n.Settings.DataNodesExcept(r.Primary) {
 		replica := n.lastServerStatus(name, now)
-		if !replica.isTrusted(now, maxAge) || r.HistoryHoldReason(name, replica.ServerFact) != "" {
+		if !replica.isTrusted(now, maxAge) || r.GTIDHistoryMismatchReason(name, replica.ServerFact) != "" {
 			continue
 		}
 		lag := n.PrimaryHistory.Measure(replica.Executed, replica.at)

@@ -11,12 +11,12 @@ import (
 // backfill, because a commit without an acknowledgement was never confirmed to a client.
 func needsBackfill(in Input) bool {
 	r, s := in.Record, in.Settings
-	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned && r.PreviousWriter() != "" && r.PreviousWriter() != in.Self &&
+	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned && r.LastWritablePrimary() != "" && r.LastWritablePrimary() != in.Self &&
 		in.Host.CompletedSteps[StepBackfill] != r.Epoch
 }
 
 func planBackfill(in Input, plan *Plan) {
-	if n := in.Record.PreviousWriter(); needsBackfill(in) {
+	if n := in.Record.LastWritablePrimary(); needsBackfill(in) {
 		plan.addStep(LaneServer, Step{StepKind: StepBackfill, Epoch: in.Record.Epoch, Node: n, SkipReason: BackfillObstacle(n, in.Peers[n])})
 	}
 }
@@ -26,7 +26,7 @@ func planBackfill(in Input, plan *Plan) {
 func isBackfillSource(in Input) bool {
 	r, s := in.Record, in.Settings
 	return s.Durability == cluster.Async && s.BackFill > 0 && !r.Planned &&
-		r.Phase == cluster.PhasePromoting && r.PreviousWriter() == in.Self &&
+		r.Phase == cluster.PhasePromoting && r.LastWritablePrimary() == in.Self &&
 		in.Peers[r.Primary].ServingEpoch != r.Epoch
 }
 

@@ -26,16 +26,16 @@ func IsServingVIPs(in Input) bool {
 
 // WhyNotWritable returns why writes must not be routed to this node, or "" if they may.
 func WhyNotWritable(in Input) string {
-	r, terms := in.Record, in.Settings.Terms()
+	r, terms := in.Record, in.Settings.Terminology()
 	switch {
 	case r.Primary == "":
 		return terms.Text("the cluster has no primary now")
 	case r.Primary != in.Self:
 		return terms.Sprintf("the primary is %s, this is %s", r.Primary, in.Self)
 	case in.Host.Gate != GateOpenLeased:
-		return terms.Pick("the gate is not open for clients that write", "the gate is not open for clients")
+		return terms.SelectMessage("the gate is not open for clients that write", "the gate is not open for clients")
 	case ServingEpoch(in) != r.Epoch:
-		return terms.Pick("this server does not accept writes now", "the service does not accept clients now")
+		return terms.SelectMessage("this server does not accept writes now", "the service does not accept clients now")
 	}
 	return ""
 }
@@ -60,11 +60,11 @@ func WhyNotReadable(node cluster.NodeName, fact cluster.Fact, gate GateMode, in 
 	behindGate := gate != GateOpenRead && gate != GateMissing
 	switch {
 	case self.Role != cluster.DataRole:
-		return in.Settings.Terms().Text("a witness has no server")
+		return in.Settings.Terminology().Text("a witness has no server")
 	case in.Rev == 0:
 		return "there is no record of the cluster yet"
 	case r.Primary == node:
-		return "this node is " + in.Settings.Terms().PrimaryRole()
+		return "this node is " + in.Settings.Terminology().PrimaryRoleName()
 	case r.MaintenanceOf(node) != nil:
 		return "this node is in maintenance"
 	case in.Settings.Service:

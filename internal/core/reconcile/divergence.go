@@ -47,7 +47,7 @@ func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 		d = DivergenceDetector{incarnation: srv.Incarnation, Errant: d.Errant.Subtract(lost)}
 	}
 	if r.Primary == "" || p.ServingEpoch != r.Epoch || srv.State != cluster.ServerUp ||
-		r.HistoryHoldReason(in.Self, srv) != "" || r.LacksHistoryChange(p.Server.History) {
+		r.GTIDHistoryMismatchReason(in.Self, srv) != "" || r.IsNewGTIDHistoryChange(p.Server.History) {
 		return DivergenceDetector{incarnation: d.incarnation, Errant: d.Errant} // no comparison is possible, so keep the previous result
 	}
 

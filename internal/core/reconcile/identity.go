@@ -13,7 +13,7 @@ import (
 func mustChangeServerID(in Input) bool {
 	r, srv := in.Record, in.LocalFact.Server
 	if r.Phase == cluster.PhaseHandoff || r.MaintenanceOf(in.Self) != nil || !srv.ReadOnly ||
-		srv.ID == 0 || srv.ID == in.Settings.SpareServerID(in.Self) {
+		srv.ID == 0 || srv.ID == in.Settings.FallbackServerID(in.Self) {
 		return false
 	}
 	return slices.ContainsFunc(in.Settings.DataNodes(), func(n cluster.NodeName) bool {

@@ -23,7 +23,7 @@ func planPrimary(in Input, plan *Plan) {
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
 	case srv.State == cluster.ServerStopped && !keepsRoleWhileStopped(in), srv.State == cluster.ServerExiting:
-		plan.WaitReason = in.Settings.Terms().Text("the server is gone")
+		plan.WaitReason = in.Settings.Terminology().Text("the server is gone")
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
 	case serverRestarted(in):
@@ -31,7 +31,7 @@ func planPrimary(in Input, plan *Plan) {
 		planFenceIfNeeded(in, plan, r.Epoch)
 		return
 	case srv.State == cluster.ServerUnknown, srv.State == cluster.ServerStarting:
-		plan.WaitReason = in.Settings.Terms().Text("the server does not respond yet")
+		plan.WaitReason = in.Settings.Terminology().Text("the server does not respond yet")
 		if r.Phase != cluster.PhasePromoting {
 			plan.Lease = r.Epoch
 		}
@@ -129,7 +129,7 @@ func planPromotion(in Input, plan *Plan) bool {
 		return false
 
 	case needsBackfill(in):
-		plan.WaitReason = fmt.Sprintf("it fetches the remaining transactions from the binary log of %s", r.PreviousWriter())
+		plan.WaitReason = fmt.Sprintf("it fetches the remaining transactions from the binary log of %s", r.LastWritablePrimary())
 		planBackfill(in, plan)
 		return false
 	case canStillReceive(in) && (in.Host.NoFirewall || srv.Replica.Foreign != ""):

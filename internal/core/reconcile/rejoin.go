@@ -21,7 +21,7 @@ func planRejoin(in Input, plan *Plan) bool {
 	}
 	srv := in.LocalFact.Server
 	up := srv.State == cluster.ServerUp
-	reliedOn := in.Record.NeedsDataOf(in.Self)
+	reliedOn := in.Record.ElectionNeedsDataOf(in.Self)
 	rewindStarted := in.Host.UnfinishedRewind != "" // no node can use this server's data until the rewind finishes
 	commitsWaitForIt := reliedOn && in.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait
 	// If commits wait for this node, the rewind runs even if nothing is left to undo. Otherwise, if
@@ -67,4 +67,6 @@ func planRejoin(in Input, plan *Plan) bool {
 // mustKeepReceiving reports whether this server must keep receiving despite a problem with its
 // data. Commits may wait for it, and it cannot be removed from the ack set while the store is
 // unavailable.
-func mustKeepReceiving(in Input) bool { return in.StoreUnavailable && in.Record.NeedsDataOf(in.Self) }
+func mustKeepReceiving(in Input) bool {
+	return in.StoreUnavailable && in.Record.ElectionNeedsDataOf(in.Self)
+}

@@ -91,7 +91,7 @@ const shortBacklog = 50 * time.Millisecond
 // appliesSlowly reports whether a server needs longer than shortBacklog to apply target, or has
 // already taken longer.
 func appliesSlowly(in Input, s cluster.ServerFact, target gtid.Set) bool {
-	needs, known := s.ApplyTime(target)
+	needs, known := s.EstimateApplyTime(target)
 	return !known || needs > shortBacklog || in.Now.Sub(in.PhaseStartedAt) > 2*shortBacklog
 }
 

@@ -163,10 +163,10 @@ func planElectionPromise(in Input, plan *Plan) {
 	srv := in.LocalFact.Server
 	switch p := in.LocalFact.Promise; {
 	case srv.State != cluster.ServerUp:
-		plan.WaitReason = in.Settings.Terms().Sprintf("the server is %s, so this node cannot vote in the election", srv.State)
+		plan.WaitReason = in.Settings.Terminology().Sprintf("the server is %s, so this node cannot vote in the election", srv.State)
 		planServerStart(in, plan)
 	case in.Now < in.VoteGrantedUntil:
-		plan.WaitReason = in.Settings.Terms().Text("the previous primary may still hold the lease by this node's own vote")
+		plan.WaitReason = in.Settings.Terminology().Text("the previous primary may still hold the lease by this node's own vote")
 		plan.wakeBy(in.VoteGrantedUntil)
 	case in.LocalFact.HoldReason != "" && !mayElectDivergedServer(in):
 		plan.WaitReason = in.LocalFact.HoldReason
@@ -180,7 +180,7 @@ func planElectionPromise(in Input, plan *Plan) {
 // diverged, or that can be rewound, are preferred (see decide.rewindForForcedElection).
 func mayElectDivergedServer(in Input) bool {
 	own, j := in.LocalFact, in.Record.RejoinOf(in.Self)
-	if hold := in.Record.HistoryHoldReason(in.Self, own.Server); hold != "" {
+	if hold := in.Record.GTIDHistoryMismatchReason(in.Self, own.Server); hold != "" {
 		return in.Record.Force && own.HoldReason == hold // package decide chooses which GTID history takes part in the election
 	}
 	failed := j != nil && j.Method == cluster.RejoinRewind && j.IsDoneOnHost(own) && own.RejoinResult.Failed != ""

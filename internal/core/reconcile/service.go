@@ -87,5 +87,5 @@ func (s Step) DescriptionFor(settings cluster.Settings) string {
 		StepElectionPromise: "report to the other nodes that this node is ready to take over",
 		StepDrain:           "pause the clients at the firewall gate",
 	}
-	return settings.Terms().Pick(s.Description(), cmp.Or(forService[s.StepKind], s.Description()))
+	return settings.Terminology().SelectMessage(s.Description(), cmp.Or(forService[s.StepKind], s.Description()))
 }

@@ -80,7 +80,7 @@ func (s Switch) Title() string {
 	title := fmt.Sprintf("%s, %s: ", epochs, s.kindText())
 	switch {
 	case s.Kind == KindRolledBack:
-		return title + fmt.Sprintf("%s stays %s", s.From, cluster.TermsFor(s.Service).PrimaryRole())
+		return title + fmt.Sprintf("%s stays %s", s.From, cluster.TerminologyFor(s.Service).PrimaryRoleName())
 	case s.From == "":
 		return title + cmp.Or(string(s.To), "-")
 	}

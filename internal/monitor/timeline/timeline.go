@@ -172,12 +172,12 @@ type nodePartJSON NodePart
 
 // MarshalJSON encodes the node's timeline, including the unknown fields that a newer version wrote.
 func (p NodePart) MarshalJSON() ([]byte, error) {
-	return cluster.MarshalWithUnknown(nodePartJSON(p), p.unknownFields)
+	return cluster.MarshalWithUnknownFields(nodePartJSON(p), p.unknownFields)
 }
 
 // UnmarshalJSON decodes the node's timeline and preserves unknown fields.
 func (p *NodePart) UnmarshalJSON(b []byte) error {
-	unknown, err := cluster.UnmarshalWithUnknown(b, (*nodePartJSON)(p))
+	unknown, err := cluster.UnmarshalWithUnknownFields(b, (*nodePartJSON)(p))
 	p.unknownFields = unknown
 	return err
 }
