@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDatabaseWords_FindsWordsButNotIdentifiers(t *testing.T) {
+func TestFindDatabaseTerminology_IgnoresIdentifiers(t *testing.T) {
 	for text, want := range map[string][]string{
 		"The Primary's server is read-only; no data loss.":                 {"data loss", "primary", "read-only", "server"},
 		"replication: 3 GTIDs, semi-sync":                                  {"gtids", "replication", "semi-sync"},
