@@ -80,7 +80,7 @@ func (w *HistoryWatch) Observe(ctx context.Context, read func(context.Context) (
 	defer w.mu.Unlock()
 	before := w.state
 	if complete && !w.paused && round == w.generation {
-		w.state = w.state.Next(sample, rand.Text())
+		w.state = w.state.WithSample(sample, rand.Text())
 	}
 	// A change of the GTID history is kept until every node is repaired: an agent of an earlier
 	// version drops it from the cluster record, and it must then be written there again.

@@ -43,8 +43,9 @@ type State struct {
 	// Change is the detected change of the GTID history. It stays set until the cluster record
 	// contains it, the data is replaced, or the operator sets a GTID position.
 	Change cluster.HistoryChange `json:"change,omitzero"`
-	// StrayPosition is the part of a writable MariaDB server's gtid_slave_pos that its binary log
-	// does not contain, after a reset or after the variable was set. No replica can receive it.
+	// StrayPosition holds the GTIDs that are in a writable MariaDB server's gtid_slave_pos but not
+	// in its binary log. This happens after a binary log reset or after the variable was set
+	// manually. No replica can receive these transactions.
 	StrayPosition gtid.Set `json:"stray,omitzero"`
 	// Discarded holds the transactions that a MariaDB replica had logged before a harmless RESET
 	// MASTER.
@@ -55,22 +56,22 @@ type State struct {
 // log.
 func (s State) PurgedGTIDs() gtid.Set { return s.Last.Oldest.Before.Union(s.Discarded) }
 
-// Next returns the state after a new sample. If the sample shows a history change, the change gets
+// WithSample returns the state after a new sample. If the sample shows a history change, the change gets
 // the given id.
-func (s State) Next(now Sample, id string) State {
+func (s State) WithSample(now Sample, id string) State {
 	last := s.Last
 	if last.DataDirID != "" && now.DataDirID != "" && last.DataDirID != now.DataDirID {
 		s, last = State{}, Sample{} // the data was restored or recloned, so the previous state does not apply
 	}
 
 	writable := last.Writable || now.Writable
-	what := describeChange(last, now)
+	what := describeGTIDHistoryChange(last, now)
 	switch {
-	case !writable && isPositionSet(last, now, what != ""):
+	case !writable && wasPositionSetByOperator(last, now, what != ""):
 		s.Change = cluster.HistoryChange{}
 	case what != "":
 		s.Change = cluster.HistoryChange{ID: id, What: what, Writable: writable}
-	case !now.isMySQL() && last.Incarnation == now.Incarnation && isLogReplaced(last, now):
+	case !now.isMySQL() && last.Incarnation == now.Incarnation && wasOldestBinlogReplaced(last, now):
 		s.Discarded = last.Logged
 	}
 
@@ -89,13 +90,13 @@ func (s State) Next(now Sample, id string) State {
 	return s
 }
 
-// describeChange describes how the GTID history changed between two samples. It returns "" if the
+// describeGTIDHistoryChange describes how the GTID history changed between two samples. It returns "" if the
 // history is continuous.
-func describeChange(last, now Sample) string {
+func describeGTIDHistoryChange(last, now Sample) string {
 	if last.Incarnation == "" {
 		return ""
 	}
-	if isReset(last, now) {
+	if wasBinlogReset(last, now) {
 		statement := "RESET MASTER"
 		if now.isMySQL() {
 			statement = "RESET BINARY LOGS AND GTIDS or RESET MASTER"
@@ -112,10 +113,10 @@ func describeChange(last, now Sample) string {
 	return ""
 }
 
-// isReset reports whether the binary log was reset and the server lost its GTID position.
-func isReset(last, now Sample) bool {
+// wasBinlogReset reports whether the binary log was reset and the server lost its GTID position.
+func wasBinlogReset(last, now Sample) bool {
 	known := last.Oldest.Number != 0 && now.Oldest.Number != 0
-	replaced := isLogReplaced(last, now)
+	replaced := wasOldestBinlogReplaced(last, now)
 	if replaced && now.Oldest.Before.Contains(last.Logged) {
 		return false // the new log continues the old one, as after a purge
 	}
@@ -123,7 +124,8 @@ func isReset(last, now Sample) bool {
 		if now.isMySQL() && now.Base.Contains(last.Logged) {
 			return false // the logs were removed or renamed, and mysql.gtid_executed has kept the history
 		}
-		// Crash recovery may shorten the log, and a replica may have been restored in place.
+		// After a restart, a shorter binary log does not prove a reset: crash recovery may truncate
+		// it, and a replica may have been restored in place.
 		return replaced && last.Writable && last.DataDirID != "" && last.DataDirID == now.DataDirID
 	}
 
@@ -138,21 +140,21 @@ func isReset(last, now Sample) bool {
 	return last.Writable || now.Writable || !now.Base.Covering(now.Base).Contains(last.Logged)
 }
 
-// isLogReplaced reports whether the oldest binary log file was replaced by a file whose number is
+// wasOldestBinlogReplaced reports whether the oldest binary log file was replaced by a file whose number is
 // not higher.
-func isLogReplaced(last, now Sample) bool {
+func wasOldestBinlogReplaced(last, now Sample) bool {
 	was, is := last.Oldest, now.Oldest
 	return is.Number != 0 && (is.Number < was.Number || is.Number == was.Number && is.Created != was.Created)
 }
 
-// isPositionSet reports whether the operator has set the position of a replica, for example by
+// wasPositionSetByOperator reports whether the operator has set the position of a replica, for example by
 // restoring a dump. The GTID state then describes the data again.
-func isPositionSet(last, now Sample, reset bool) bool {
+func wasPositionSetByOperator(last, now Sample, reset bool) bool {
 	if last.Incarnation != now.Incarnation || now.Base.IsZero() || now.Base.Equal(last.Base) {
 		return false
 	}
 	if !now.isMySQL() {
-		return !last.Applying && !now.Applying // the applier advances gtid_slave_pos, too
+		return !last.Applying && !now.Applying // a running applier also changes gtid_slave_pos
 	}
 	return reset || !last.Logged.Contains(now.Base) // a purge advances gtid_purged, too
 }

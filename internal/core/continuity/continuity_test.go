@@ -85,12 +85,12 @@ func TestState_DetectsGTIDHistoryChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			sample := tt.first
-			state := State{}.Next(sample, "id")
+			state := State{}.WithSample(sample, "id")
 			for _, edits := range tt.steps {
 				for _, e := range edits {
 					e(&sample)
 				}
-				state = state.Next(sample, "id")
+				state = state.WithSample(sample, "id")
 			}
 			if got := state.Change.What; (got == "") != (tt.change == "") || !strings.Contains(got, tt.change) {
 				t.Errorf("change is %q, want %q", got, tt.change)
