@@ -88,13 +88,13 @@ func summarizeNeighbours(hosts []convergence.Host) (n neighbourSummary) {
 	for _, h := range hosts {
 		isNeighbour, ignores := false, false
 		for _, p := range h.Paths {
-			if !p.IsNeighbour() {
+			if !p.IsOnLink() {
 				continue
 			}
 			isNeighbour = true
-			heeds, known := convergence.AcceptsAnnouncements(p.Sysctls, p.Address.Is6())
+			heeds, known := convergence.AcceptsGratuitousARP(p.Sysctls, p.Address.Is6())
 			ignores = ignores || known && !heeds || p.Entry == "permanent"
-			least, most, known := convergence.StaleEntryDuration(p.Sysctls)
+			least, most, known := convergence.StaleARPEntryDuration(p.Sysctls)
 			if n.staleTimeUnknown = n.staleTimeUnknown || !known; !known {
 				continue
 			}

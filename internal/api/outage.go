@@ -137,7 +137,7 @@ const maxRecentSwitches = 5
 func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) OutageEstimate {
 	x := NewExplanation(s, past)
 	b := OutageEstimate{Schema: OutageEstimateSchema, Cluster: x.Cluster, Service: x.Service, Node: x.Node, At: x.At, Epoch: x.Epoch, Primary: x.Primary,
-		Hosts: clientPath.Hosts, TypicalBehavior: convergence.DocumentedTimeouts()}
+		Hosts: clientPath.Hosts, TypicalBehavior: convergence.ThirdPartyTimeouts()}
 	if g := x.Forecast; g != nil && g.Blocked == nil {
 		b.Scenarios = failoverScenarios(s.Settings, clientPath, g.Took, past)
 	}
@@ -160,7 +160,7 @@ func EstimateOutage(s Snapshot, past []timeline.Switch, clientPath ClientPath) O
 	}
 
 	for _, h := range b.Hosts {
-		for _, n := range convergence.ExplainSettings(h) {
+		for _, n := range convergence.ExplainHostSettings(h) {
 			n.Effect = s.Settings.Terminology().Text(n.Effect)
 			b.Notes = append(b.Notes, n)
 		}

@@ -28,7 +28,7 @@ func TestDoctor_InspectsEveryHost(t *testing.T) {
 			t.Errorf("incomplete report for host %s: %+v", h.Node, h)
 		}
 		for _, p := range h.Paths {
-			if here := string(h.Node) == primary; p.IsLocal != here || p.IsNeighbour() == here ||
+			if here := string(h.Node) == primary; p.IsLocal != here || p.IsOnLink() == here ||
 				p.Sysctls["base_reachable_time_ms"] == 0 {
 				t.Errorf("unexpected network path for host %s: %+v", h.Node, p)
 			}

@@ -90,5 +90,5 @@ func summarizeTimers(watches []fence.ConnTimers) convergence.ClientConnections {
 		all[i] = convergence.ConnTimer{KeepaliveRunning: w.Timer == fence.KeepaliveTimer,
 			OtherTimerRunning: w.Timer != fence.KeepaliveTimer && w.Timer != fence.NoTimer, Expires: w.Expires}
 	}
-	return convergence.SummarizeTimers(all)
+	return convergence.SummarizeTCPTimers(all)
 }

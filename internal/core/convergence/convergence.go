@@ -55,9 +55,9 @@ type AddressPath struct {
 	ReadError string `json:"why,omitempty"`
 }
 
-// IsNeighbour reports whether the host would resolve the VIP directly with ARP or neighbour
+// IsOnLink reports whether the host would resolve the VIP directly with ARP or neighbour
 // discovery.
-func (p AddressPath) IsNeighbour() bool {
+func (p AddressPath) IsOnLink() bool {
 	return p.ReadError == "" && !p.IsLocal && !p.Gateway.IsValid() && p.Interface != "" && !p.Loopback
 }
 
@@ -124,11 +124,11 @@ type Distribution struct {
 	Sum    int64 `json:"sum_us"`
 }
 
-// StaleEntryDuration returns how long a Linux host keeps sending to an outdated neighbour table
+// StaleARPEntryDuration returns how long a Linux host keeps sending to an outdated neighbour table
 // entry if it receives no announcement. The entry stays valid for 0.5 to 1.5 times
 // base_reachable_time. The host then waits for delay_first_probe_time and sends ucast_solicit
 // probes, one every retrans_time, before it broadcasts. See RFC 4861, sections 6.3.2 and 7.3.3.
-func StaleEntryDuration(s Sysctls) (least, most time.Duration, known bool) {
+func StaleARPEntryDuration(s Sysctls) (least, most time.Duration, known bool) {
 	base, ok1 := s["base_reachable_time_ms"]
 	first, ok2 := s["delay_first_probe_time"]
 	asks, ok3 := s["ucast_solicit"]
@@ -140,9 +140,9 @@ func StaleEntryDuration(s Sysctls) (least, most time.Duration, known bool) {
 	return time.Duration(base/2)*time.Millisecond + rest, time.Duration(base*3/2)*time.Millisecond + rest, true
 }
 
-// AcceptsAnnouncements reports whether a host immediately updates an existing entry from a
+// AcceptsGratuitousARP reports whether a host immediately updates an existing entry from a
 // gratuitous ARP or an unsolicited neighbour advertisement.
-func AcceptsAnnouncements(s Sysctls, v6 bool) (heeds, known bool) {
+func AcceptsGratuitousARP(s Sysctls, v6 bool) (heeds, known bool) {
 	name := "drop_gratuitous_arp"
 	if v6 {
 		name = "drop_unsolicited_na"

@@ -18,7 +18,7 @@ func linuxDefaults() convergence.Sysctls {
 		"retrans_time_ms": 1000, "gc_stale_time": 60, "drop_gratuitous_arp": 0}
 }
 
-func TestStaleEntryDuration_FollowsNeighbourSysctls(t *testing.T) {
+func TestStaleARPEntryDuration_DependsOnNeighbourSysctls(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change      func(convergence.Sysctls)
 		least, most time.Duration
@@ -35,7 +35,7 @@ func TestStaleEntryDuration_FollowsNeighbourSysctls(t *testing.T) {
 	} {
 		s := linuxDefaults()
 		tt.change(s)
-		if least, most, known := convergence.StaleEntryDuration(s); least != tt.least || most != tt.most || known != tt.known {
+		if least, most, known := convergence.StaleARPEntryDuration(s); least != tt.least || most != tt.most || known != tt.known {
 			t.Errorf("%s: from %s to %s (%v), want from %s to %s (%v)", name, least, most, known, tt.least, tt.most, tt.known)
 		}
 	}
@@ -116,7 +116,7 @@ func TestExplainSettings_RecommendsBetterValues(t *testing.T) {
 			tt.change(&h)
 			var got []string
 			seen := map[string]bool{}
-			for _, n := range convergence.ExplainSettings(h) {
+			for _, n := range convergence.ExplainHostSettings(h) {
 				if n.Node != h.Node || n.Effect == "" || seen[n.Setting] {
 					t.Errorf("the note is a duplicate, names the wrong node, or has no explanation: %+v", n)
 				}
@@ -131,8 +131,8 @@ func TestExplainSettings_RecommendsBetterValues(t *testing.T) {
 	}
 }
 
-func TestDocumentedTimeouts_AreComplete(t *testing.T) {
-	for _, k := range convergence.DocumentedTimeouts() {
+func TestThirdPartyTimeouts_HaveAllFields(t *testing.T) {
+	for _, k := range convergence.ThirdPartyTimeouts() {
 		if k.System == "" || k.Subject == "" || k.Duration == "" || k.Advice == "" || k.Source == "" {
 			t.Errorf("something is missing in %+v", k)
 		}

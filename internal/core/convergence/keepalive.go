@@ -11,7 +11,7 @@ import (
 type ConnCounters struct {
 	Client     netip.AddrPort
 	SegmentsIn uint32 // all received segments
-	DataIn     uint32 // received and sent segments that carried data
+	DataIn     uint32 // number of received (DataIn) and sent (DataOut) segments with data
 	DataOut    uint32
 	// AckAge is the time since the kernel last accepted an acknowledgement.
 	AckAge time.Duration
@@ -103,8 +103,8 @@ type ConnTimer struct {
 	Expires                             int64 // time until the keepalive timer expires, in milliseconds
 }
 
-// SummarizeTimers counts the client connections by the kind of timer that runs for them.
-func SummarizeTimers(all []ConnTimer) ClientConnections {
+// SummarizeTCPTimers counts the client connections by the kind of timer that runs for them.
+func SummarizeTCPTimers(all []ConnTimer) ClientConnections {
 	c := ClientConnections{Connections: len(all)}
 	for _, w := range all {
 		switch {

@@ -19,8 +19,8 @@ type Note struct {
 	Recommendation string `json:"mend,omitempty"`
 }
 
-// ExplainSettings returns a note for each setting of the host that affects a change of primary.
-func ExplainSettings(h Host) []Note {
+// ExplainHostSettings returns a note for each setting of the host that affects a change of primary.
+func ExplainHostSettings(h Host) []Note {
 	var all []Note
 	seen := map[string]bool{}
 	for _, p := range h.Paths {
@@ -73,8 +73,8 @@ func isNeighbourSetting(name string) bool {
 	return false
 }
 
-// NeighbourSettingNames returns the neighbour table settings that affect the move of a VIP.
-func NeighbourSettingNames() []string {
+// NeighbourSysctlNames returns the neighbour table settings that affect the move of a VIP.
+func NeighbourSysctlNames() []string {
 	return []string{"base_reachable_time_ms", "delay_first_probe_time", "gc_stale_time", "locktime",
 		"retrans_time_ms", "ucast_solicit"}
 }
@@ -92,13 +92,13 @@ func explainInterfaceSetting(p AddressPath, name string, v int64) (effect, fix s
 
 	case "drop_gratuitous_arp":
 		if v != 0 {
-			return "as a neighbour, it ignores the announcements of a new primary and keeps using the old primary's MAC address for " + describeStaleTime(p.Sysctls), "set it to 0"
+			return "as a neighbour, it ignores the announcements of a new primary and keeps using the old primary's MAC address for " + describeStaleARPDuration(p.Sysctls), "set it to 0"
 		}
 		return "as a neighbour, it accepts announcements", ""
 
 	case "drop_unsolicited_na":
 		if v != 0 {
-			return "as a neighbour, it ignores the advertisements of a new primary and keeps using the old primary's MAC address for " + describeStaleTime(p.Sysctls), "set it to 0"
+			return "as a neighbour, it ignores the advertisements of a new primary and keeps using the old primary's MAC address for " + describeStaleARPDuration(p.Sysctls), "set it to 0"
 		}
 		return "as a neighbour, it accepts advertisements", ""
 
@@ -145,7 +145,7 @@ func explainInterfaceSetting(p AddressPath, name string, v int64) (effect, fix s
 func explainNeighbourSetting(p AddressPath, name string, v int64) (effect, fix string) {
 	switch name {
 	case "base_reachable_time_ms":
-		if least, most, known := StaleEntryDuration(p.Sysctls); known {
+		if least, most, known := StaleARPEntryDuration(p.Sysctls); known {
 			return fmt.Sprintf("as a neighbour that misses the announcement, it would detect the move after %s to %s",
 				least.Round(time.Second), most.Round(time.Second)), ""
 		}
@@ -160,8 +160,8 @@ func explainNeighbourSetting(p AddressPath, name string, v int64) (effect, fix s
 	return "", ""
 }
 
-func describeStaleTime(s Sysctls) string {
-	least, most, known := StaleEntryDuration(s)
+func describeStaleARPDuration(s Sysctls) string {
+	least, most, known := StaleARPEntryDuration(s)
 	if !known {
 		return "an unknown time"
 	}

@@ -10,9 +10,9 @@ type DocumentedTimeout struct {
 	Source   string `json:"source"`
 }
 
-// DocumentedTimeouts returns typical timeouts of third-party systems, taken from their
+// ThirdPartyTimeouts returns typical timeouts of third-party systems, taken from their
 // documentation, with advice.
-func DocumentedTimeouts() []DocumentedTimeout {
+func ThirdPartyTimeouts() []DocumentedTimeout {
 	return []DocumentedTimeout{
 		{"switches", "MAC table entry", "300 s",
 			"Baton's announcement updates every switch on the path immediately; port security that pins a MAC address to a port prevents a virtual MAC from moving",

@@ -217,7 +217,7 @@ func interfaceSettings(name, family string, v6 bool) (s convergence.Sysctls, mis
 		s[setting] = of
 	}
 
-	neighbours, more := readSysctls(filepath.Join(family, "neigh", name), convergence.NeighbourSettingNames()...)
+	neighbours, more := readSysctls(filepath.Join(family, "neigh", name), convergence.NeighbourSysctlNames()...)
 	maps.Copy(s, neighbours)
 	return s, append(missing, more...)
 }

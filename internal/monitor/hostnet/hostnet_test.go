@@ -94,7 +94,7 @@ func TestInspect_ReadsCurrentKernelState(t *testing.T) {
 	}
 	var neighbours []bool
 	for _, p := range h.Paths {
-		neighbours = append(neighbours, p.IsNeighbour())
+		neighbours = append(neighbours, p.IsOnLink())
 	}
 	if diff := cmp.Diff([]bool{false, true, true, false, true, false, false}, neighbours); diff != "" {
 		t.Errorf("Neighbour() of each path: %s", diff)
