@@ -66,9 +66,9 @@ func TestPrimaryHandover_SelectsNextActionOfStoppingAgent(t *testing.T) {
 			l.storeLiveness.recordResponse(clock.Now())
 			l.Self, l.Cache.Record, l.Cache.RecordRev = "db1", tt.record, 9
 			l.Host.BoundCount, l.Host.Gate, l.Server.Replica.Started = tt.bound, tt.gate, tt.replicating
-			l.Cache.Requests = map[string]decide.Observed[cluster.Request]{}
+			l.Cache.Requests = map[string]decide.ObservedValue[cluster.Request]{}
 			if tt.requestExists {
-				l.Cache.Requests[requestID] = decide.Observed[cluster.Request]{Value: cluster.Request{ID: requestID, Refused: tt.refused}}
+				l.Cache.Requests[requestID] = decide.ObservedValue[cluster.Request]{Value: cluster.Request{ID: requestID, Refused: tt.refused}}
 			}
 			if d := handoverStateOf(l, tt.requestID, reasonAgentStopping); (d.request != nil) != tt.wantRequest || d.done != tt.wantDone {
 				t.Errorf("got %+v, want request: %t, done: %t", d, tt.wantRequest, tt.wantDone)

@@ -12,7 +12,7 @@ import (
 )
 
 func TestRecordSwapper_SwitchoverRequiresUnchangedRequest(t *testing.T) {
-	w := decide.World{Record: cluster.Record{Phase: cluster.PhaseSteady}, Requests: []decide.Observed[cluster.Request]{
+	w := decide.World{Record: cluster.Record{Phase: cluster.PhaseSteady}, Requests: []decide.ObservedValue[cluster.Request]{
 		{Value: cluster.Request{ID: "other"}, Rev: 5},
 		{Value: cluster.Request{ID: "switchover"}, Rev: 7},
 	}}

@@ -114,7 +114,7 @@ func (l *loop) previewSwitchover(w decide.World, now cluster.Instant) *api.Switc
 	if l.Cache.RecordRev == 0 {
 		return nil
 	}
-	w.Requests = []decide.Observed[cluster.Request]{
+	w.Requests = []decide.ObservedValue[cluster.Request]{
 		{Value: cluster.Request{SchemaVersion: cluster.SchemaVersion, ID: "preview", Kind: cluster.RequestSwitchover, By: string(l.Self)}}}
 	var plan api.SwitchPlan
 	switch out := decide.Next(w, now); {

@@ -14,15 +14,15 @@ import (
 // A switchover with --to would be refused for a node that is too far behind, so the dry run does
 // not show that node as possible.
 func TestSwitchoverPreview_ExcludesLaggingCandidates(t *testing.T) {
-	server := func(received string) decide.Observed[cluster.Fact] {
+	server := func(received string) decide.ObservedValue[cluster.Fact] {
 		var f cluster.Fact
 		f.Server.Executed, f.Server.Replica.Received = gtid.MustParse("0-1-100"), gtid.MustParse(received)
-		return decide.Observed[cluster.Fact]{Value: f}
+		return decide.ObservedValue[cluster.Fact]{Value: f}
 	}
 
 	w := decide.World{
 		Settings: cluster.Settings{HandoffTimeout: 10 * time.Second},
-		Facts: map[cluster.NodeName]decide.Observed[cluster.Fact]{"db2": server("0-1-100"),
+		Facts: map[cluster.NodeName]decide.ObservedValue[cluster.Fact]{"db2": server("0-1-100"),
 			"db3": server("0-1-90100"), "db4": server("0-1-200")},
 	}
 

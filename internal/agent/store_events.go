@@ -57,14 +57,14 @@ func (l *loop) onStoreSnapshot(s store.Snapshot, now cluster.Instant) {
 	}
 
 	maps.DeleteFunc(l.Cache.Facts, func(n cluster.NodeName,
-		_ decide.Observed[cluster.Fact]) bool {
+		_ decide.ObservedValue[cluster.Fact]) bool {
 		return s.Facts[n].Rev == 0
 	})
 	maps.DeleteFunc(l.Cache.Views, func(n cluster.NodeName,
-		_ decide.Observed[cluster.View]) bool {
+		_ decide.ObservedValue[cluster.View]) bool {
 		return s.Views[n].Rev == 0
 	})
-	maps.DeleteFunc(l.Cache.Requests, func(id string, _ decide.Observed[cluster.Request]) bool {
+	maps.DeleteFunc(l.Cache.Requests, func(id string, _ decide.ObservedValue[cluster.Request]) bool {
 		return s.Requests[id].Rev == 0
 	})
 }

@@ -188,7 +188,7 @@ func TestVIPBind_FailureIsReportedAndRetried(t *testing.T) {
 			w := l.DecisionInput(l.tickInput(clock.Now()))
 			w.Record.Phase, w.PhaseStartedAt = cluster.PhasePromoting, clock.Now()
 			w.Settings.PromoteStallTimeout = time.Second
-			w.Facts = map[cluster.NodeName]decide.Observed[cluster.Fact]{
+			w.Facts = map[cluster.NodeName]decide.ObservedValue[cluster.Fact]{
 				"db1": {Value: cluster.Fact{Node: "db1", ServingEpoch: 5, MarkerAckedEpoch: 5,
 					Server: cluster.ServerFact{State: cluster.ServerUp}}, At: clock.Now(), Rev: 99}}
 			w.Lease, w.StoreUnavailable = lease.Observation{Holder: "db1", Epoch: 5, SeenAt: w.PhaseStartedAt.Add(time.Second), Rev: 60}, false

@@ -32,7 +32,7 @@ func newApplyProgress(s Snapshot) *ApplyProgress {
 	if s.World == nil {
 		return nil
 	}
-	w, waits := s.World.ApplyWait()
+	w, waits := s.World.PromotionBacklog()
 	if !waits {
 		return nil
 	}

@@ -435,7 +435,7 @@ func (a *agent) handleWatchEvent(n watchEvent) {
 		for name, e := range n.views {
 			b.UpdateView(name, e.value, e.rev, now)
 		}
-		b.Requests = map[string]decide.Observed[cluster.Request]{}
+		b.Requests = map[string]decide.ObservedValue[cluster.Request]{}
 		for _, e := range n.requests {
 			b.UpdateRequest(e.value, e.rev, now)
 		}

@@ -43,7 +43,7 @@ func (n *zoneFixture) updateZone() {
 	n.zone.OnTick(context.Background(), &n.Node, node.TickResult{Input: n.in})
 }
 
-func (n *zoneFixture) change(who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {
+func (n *zoneFixture) change(who cluster.NodeName, edit func(*decide.ObservedValue[cluster.Fact])) {
 	nodetest.EditFact(&n.Node, who, edit)
 }
 
@@ -65,7 +65,7 @@ func TestDNSZone_ResolvesToPrimaryAndReplicas(t *testing.T) {
 		"all nodes are healthy": {func(*zoneFixture) {}, "db1", both},
 		"the primary has just died": {func(n *zoneFixture) {
 			n.in.LocalFact.Server.Replica.Receiving = false
-			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Replica.Receiving = false })
+			n.change("db2", func(s *decide.ObservedValue[cluster.Fact]) { s.Value.Server.Replica.Receiving = false })
 		}, "db1", both},
 		"the primary drains":               {phase(cluster.PhaseHandoff, "db1", ""), "db1", both},
 		"the primary is being fenced":      {phase(cluster.PhaseFencing, "", "db1"), "db1", both},
@@ -73,7 +73,7 @@ func TestDNSZone_ResolvesToPrimaryAndReplicas(t *testing.T) {
 		"the candidate does not serve yet": {phase(cluster.PhasePromoting, "db2", "db1"), "db1", onlyDB3},
 		"the candidate serves": {func(n *zoneFixture) {
 			phase(cluster.PhasePromoting, "db2", "db1")(n)
-			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.ServingEpoch = 6 })
+			n.change("db2", func(s *decide.ObservedValue[cluster.Fact]) { s.Value.ServingEpoch = 6 })
 		}, "db2", onlyDB3},
 		"this node is the candidate and does not serve yet": {phase(cluster.PhasePromoting, "db3", "db1"),
 			"db1", []cluster.NodeName{"db2"}},
@@ -82,17 +82,17 @@ func TestDNSZone_ResolvesToPrimaryAndReplicas(t *testing.T) {
 			n.in.LocalFact.ServingEpoch = 6
 		}, "db3", []cluster.NodeName{"db2"}},
 		"a replica stops reporting": {func(n *zoneFixture) {
-			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.At = 95 * second })
+			n.change("db2", func(s *decide.ObservedValue[cluster.Fact]) { s.At = 95 * second })
 		}, "db1", onlyDB3},
 		"a replica has never reported": {func(n *zoneFixture) { delete(n.Cache.Facts, "db2") }, "db1", onlyDB3},
 		"a replica has a replication error": {func(n *zoneFixture) {
-			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Replica.Error = "1062" })
+			n.change("db2", func(s *decide.ObservedValue[cluster.Fact]) { s.Value.Server.Replica.Error = "1062" })
 		}, "db1", onlyDB3},
 		"a replica's gate is closed": {func(n *zoneFixture) {
-			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Gate = string(reconcile.GateClosed) })
+			n.change("db2", func(s *decide.ObservedValue[cluster.Fact]) { s.Value.Gate = string(reconcile.GateClosed) })
 		}, "db1", onlyDB3},
 		"a replica is too far behind": {func(n *zoneFixture) {
-			n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
+			n.change("db2", func(s *decide.ObservedValue[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
 		}, "db1", onlyDB3},
 		"a replica's lag is unknown": {func(n *zoneFixture) { n.in.LocalFact.Server.Executed = gtid.MustParse("0-1-99") },
 			"db1", []cluster.NodeName{"db2"}},
@@ -138,7 +138,9 @@ func TestDNSZone_IgnoresMissingOrUnreadableClusterRecord(t *testing.T) {
 		t.Errorf("an unreadable record counts as an update at %s", time.Duration(got.LastStoreContact))
 	}
 	n.w.DecodeError = ""
-	n.change("db2", func(s *decide.Observed[cluster.Fact]) { s.Rev, s.At, s.Value.HoldReason = 70, 130*second, "diverged" })
+	n.change("db2", func(s *decide.ObservedValue[cluster.Fact]) {
+		s.Rev, s.At, s.Value.HoldReason = 70, 130*second, "diverged"
+	})
 	n.in.LocalFact.Server.Executed = gtid.MustParse("0-1-201")
 	n.PrimaryHistory.Add(130*second, gtid.MustParse("0-1-201"))
 	n.updateZone()

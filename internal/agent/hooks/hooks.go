@@ -120,7 +120,7 @@ func (s *Set) enqueue(h hook, m hookEvent) {
 // StartPreSwitchover starts the hooks that a switchover waits for, once per request.
 func (s *Set) StartPreSwitchover(w decide.World, now cluster.Instant) {
 	maps.DeleteFunc(s.startedRequests, func(id string, _ bool) bool {
-		return !slices.ContainsFunc(w.Requests, func(q decide.Observed[cluster.Request]) bool { return q.Value.ID == id })
+		return !slices.ContainsFunc(w.Requests, func(q decide.ObservedValue[cluster.Request]) bool { return q.Value.ID == id })
 	})
 	if q, next, ok := decide.SwitchoverAwaitingHooks(w, now); ok && !s.startedRequests[q.ID] {
 		s.startedRequests[q.ID] = true

@@ -128,7 +128,7 @@ func (m *Manager) storeVoters(ctx context.Context, s Store, n cluster.NodeName) 
 // "" if the next step may start.
 
 func awaitAckSetExit(_ context.Context, snap api.Snapshot, n cluster.NodeName, _ bool) (string, error) {
-	return decide.WhyStillNeeded(snap.Record, n), nil
+	return decide.WhyNodeIsStillNeeded(snap.Record, n), nil
 }
 
 // isAgentAlive reports whether a node's agent has sent a heartbeat recently.

@@ -75,11 +75,11 @@ func TestSendTest_ReachesSelectedTargets(t *testing.T) {
 // Conditions of a node in maintenance, and those that need no action, are not.
 func TestNotifier_ReportsActionableConditions(t *testing.T) {
 	now := clock.Now()
-	w := decide.World{Self: "db1", Facts: map[cluster.NodeName]decide.Observed[cluster.Fact]{}}
+	w := decide.World{Self: "db1", Facts: map[cluster.NodeName]decide.ObservedValue[cluster.Fact]{}}
 	w.Record = cluster.Record{Primary: "db1", Maintenance: []cluster.Maintenance{{Node: "db3"}}}
 	for _, n := range []cluster.NodeName{"db1", "db2", "db3"} {
 		w.Settings.Nodes = append(w.Settings.Nodes, cluster.Node{Name: n, Role: cluster.DataRole})
-		w.Facts[n] = decide.Observed[cluster.Fact]{At: now, Value: cluster.Fact{Node: n, Conditions: []cluster.Condition{
+		w.Facts[n] = decide.ObservedValue[cluster.Fact]{At: now, Value: cluster.Fact{Node: n, Conditions: []cluster.Condition{
 			{Reason: cluster.ReplicaBroken, Detail: "on " + string(n)},
 			{Reason: cluster.ObserveOnly, Detail: "it only watches"}}}}
 	}

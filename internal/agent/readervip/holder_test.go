@@ -374,7 +374,7 @@ func TestReaderVIP_OnlyHealthyReplicasAreCandidates(t *testing.T) {
 		"one is held":   {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.LocalFact.HoldReason = "diverged" }, both[:1], false},
 		"one is far behind": {func(h *Holder, n *node.Node, _ *reconcile.Input) {
 			h.MaxLag = 25 * time.Second
-			nodetest.EditFact(n, "db2", func(s *decide.Observed[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
+			nodetest.EditFact(n, "db2", func(s *decide.ObservedValue[cluster.Fact]) { s.Value.Server.Executed = gtid.MustParse("0-1-100") })
 		}, []readers.Candidate{{Name: "db2", Lag: 19 * time.Second}, both[1]}, true},
 		"this node is the primary but does not serve": {func(_ *Holder, _ *node.Node, in *reconcile.Input) { in.Record.Primary = "db3" }, nil, false},
 		"this node is the serving primary": {func(_ *Holder, _ *node.Node, in *reconcile.Input) {

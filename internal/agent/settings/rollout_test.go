@@ -12,9 +12,9 @@ import (
 
 func TestIsTurnToRestart_OneAtATimePrimaryLast(t *testing.T) {
 	const since = cluster.Instant(time.Hour)
-	type facts map[cluster.NodeName]decide.Observed[cluster.Fact]
-	runs := func(version int, seen time.Duration) decide.Observed[cluster.Fact] {
-		return decide.Observed[cluster.Fact]{At: since.Add(seen),
+	type facts map[cluster.NodeName]decide.ObservedValue[cluster.Fact]
+	runs := func(version int, seen time.Duration) decide.ObservedValue[cluster.Fact] {
+		return decide.ObservedValue[cluster.Fact]{At: since.Add(seen),
 			Value: cluster.Fact{SettingsVersion: version, Server: cluster.ServerFact{State: cluster.ServerUp}}}
 	}
 	starting := runs(7, 0)
@@ -51,11 +51,11 @@ func TestIsTurnToRestart_OneAtATimePrimaryLast(t *testing.T) {
 // cluster does not spread its own settings.
 func TestSettingsAdoption_RequiresMajority(t *testing.T) {
 	now := cluster.Instant(time.Hour)
-	fact := func(version int, seen time.Duration) decide.Observed[cluster.Fact] {
-		return decide.Observed[cluster.Fact]{At: now.Add(-seen), Value: cluster.Fact{SettingsVersion: version}}
+	fact := func(version int, seen time.Duration) decide.ObservedValue[cluster.Fact] {
+		return decide.ObservedValue[cluster.Fact]{At: now.Add(-seen), Value: cluster.Fact{SettingsVersion: version}}
 	}
 	for name, tt := range map[string]struct {
-		db2, db3 decide.Observed[cluster.Fact]
+		db2, db3 decide.ObservedValue[cluster.Fact]
 		want     versionAdoption
 	}{
 		"all nodes run the version":        {fact(7, 0), fact(7, 0), adoptedByMajority},
@@ -66,7 +66,7 @@ func TestSettingsAdoption_RequiresMajority(t *testing.T) {
 	} {
 		n := &node.Node{Self: "db1", Cache: node.NewClusterCache(), Settings: cluster.Settings{Nodes: []cluster.Node{
 			{Name: "db1"}, {Name: "db2"}, {Name: "db3"}}}}
-		n.Cache.Facts = map[cluster.NodeName]decide.Observed[cluster.Fact]{"db1": fact(7, 0), "db2": tt.db2, "db3": tt.db3}
+		n.Cache.Facts = map[cluster.NodeName]decide.ObservedValue[cluster.Fact]{"db1": fact(7, 0), "db2": tt.db2, "db3": tt.db3}
 		if got := adoptionOf(n, 7, now); got != tt.want {
 			t.Errorf("%s: %d, want %d", name, got, tt.want)
 		}

@@ -124,13 +124,13 @@ func WithDecisionInput(s api.Snapshot) api.Snapshot {
 		StoreUnavailable: s.Store.Unreachable,
 		Lease: lease.Observation{Rev: 1, Holder: s.Lease.Value.Holder, Epoch: s.Lease.Value.Epoch,
 			SeenAt: s.WorldAt.Add(-s.Lease.Age)},
-		Facts: map[cluster.NodeName]decide.Observed[cluster.Fact]{}, Views: map[cluster.NodeName]decide.Observed[cluster.View]{},
+		Facts: map[cluster.NodeName]decide.ObservedValue[cluster.Fact]{}, Views: map[cluster.NodeName]decide.ObservedValue[cluster.View]{},
 	}
 	for n, f := range s.Facts {
-		w.Facts[n] = decide.Observed[cluster.Fact]{Value: f.Value, Rev: 1, At: s.WorldAt.Add(-f.Age)}
+		w.Facts[n] = decide.ObservedValue[cluster.Fact]{Value: f.Value, Rev: 1, At: s.WorldAt.Add(-f.Age)}
 	}
 	for n, v := range s.Views {
-		w.Views[n] = decide.Observed[cluster.View]{Value: v.Value, Rev: 1, At: s.WorldAt.Add(-v.Age)}
+		w.Views[n] = decide.ObservedValue[cluster.View]{Value: v.Value, Rev: 1, At: s.WorldAt.Add(-v.Age)}
 	}
 	w.Lags = computeLags(s)
 	s.World = &w

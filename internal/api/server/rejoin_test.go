@@ -82,14 +82,14 @@ func TestPlanRejoin_ReportsPlanAndProblems(t *testing.T) {
 	settings := cluster.Settings{Cluster: "shop", Nodes: nodes, HeartbeatInterval: time.Second, AckLeaveTimeout: time.Second}
 	world := decide.World{Self: "db1", Settings: settings, RecordRev: 1,
 		Record: cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"},
-		Facts:  map[cluster.NodeName]decide.Observed[cluster.Fact]{}}
+		Facts:  map[cluster.NodeName]decide.ObservedValue[cluster.Fact]{}}
 	for _, n := range nodes {
 		f := cluster.Fact{Node: n.Name, Mode: cluster.ModeActive, Epoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}
 		f.Server.Replica = cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, Applier: true}
 		if n.Name == "db1" {
 			f.ServingEpoch, f.Server.Replica = 5, cluster.ReplicaFact{}
 		}
-		world.Facts[n.Name] = decide.Observed[cluster.Fact]{Value: f}
+		world.Facts[n.Name] = decide.ObservedValue[cluster.Fact]{Value: f}
 	}
 
 	requestPlan := func(body string, h fakeRejoinInspector, w *decide.World) (int, api.RejoinPlan, string) {

@@ -54,7 +54,7 @@ func recordMemberReboot(w World, q cluster.AckQuorum, now cluster.Instant) Outco
 	for _, m := range q.Members {
 		s := w.fact(m).Server
 		if q.BootIDs[m] == "" || s.Incarnation == "" || cluster.BootIDOf(s.Incarnation) == q.BootIDs[m] ||
-			!w.isHealthyReplica(m, now) || !s.Replica.SemiSync || !w.hasCheckpoint(m) {
+			!w.isHealthyReplica(m, now) || !s.Replica.SemiSync || !w.hasReachedCheckpoint(m) {
 			continue
 		}
 		next := w.Record
@@ -73,7 +73,7 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 	cut := slices.DeleteFunc(slices.Clone(q.Members),
 		func(m cluster.NodeName) bool { return !slices.Contains(own.CutReplicas, m) })
 	if len(cut) == 0 || own.CutPosition.IsZero() {
-		return Outcome{} // the position at the time of the block is unknown; package reconcile blocks again
+		return Outcome{} // the GTID position at the replication block is unknown; package reconcile repeats the block
 	}
 	rest, may := q.WithoutMembers(cut, own.CutPosition, func(m cluster.NodeName) gtid.Set { return w.fact(m).Server.Transactions() })
 	if len(rest) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
@@ -114,8 +114,8 @@ func shrinkAckSet(w World, q cluster.AckQuorum) Outcome {
 // replica that is dropped may still acknowledge, so its replication is blocked first.
 //
 // Replicas at the primary's site are considered last, and are usually not added (see
-// siteAllowsAck). A replica that must acknowledge in order to replicate is added regardless, until
-// it has recovered its own lost transactions (see RemoteAckState.RemovableLocalMembers).
+// isAllowedInAckSetBySite). A replica that must acknowledge in order to replicate is added regardless, until
+// it has recovered its own lost transactions (see RemoteSiteAckState.RemovableLocalAckMembers).
 func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 	own := w.fact(w.Self)
 	if j := w.Record.Joining; j != "" {
@@ -127,7 +127,7 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 			return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetLeft,
 				fmt.Sprintf("replication to %s was blocked before it joined the ack set", j))
 		case !w.isHealthyReplica(j, now):
-		case own.Server.SemiSyncSource.Enabled && f.Server.Replica.SemiSync && w.hasCheckpoint(j):
+		case own.Server.SemiSyncSource.Enabled && f.Server.Replica.SemiSync && w.hasReachedCheckpoint(j):
 			return addAckMember(w, q, j)
 		}
 		return Outcome{}
@@ -144,15 +144,15 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 			return addAckMember(w, q, n)
 		}
 		if len(q.Members) == 0 && w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait && w.mustRecoverOwnTransactions(n, now) {
-			return startAckSetJoin(w, n) // commits are blocked, and this replica cannot replicate without acknowledging
+			return startAddingToAckSet(w, n) // commits are blocked, and this replica can recover only as a semi-sync replica
 		}
-		if !w.isHealthyReplica(n, now) || len(q.Members) > 0 && !w.siteAllowsAck(n) {
+		if !w.isHealthyReplica(n, now) || len(q.Members) > 0 && !w.isAllowedInAckSetBySite(n) {
 			continue
 		}
 		if w.countUnreceivedTransactions(n) > maxJoinLag {
 			continue
 		}
-		if 0 < len(q.Members) && len(q.Members) < q.K && !w.hasCheckpoint(n) {
+		if 0 < len(q.Members) && len(q.Members) < q.K && !w.hasReachedCheckpoint(n) {
 			continue
 		}
 		if len(q.Members) > 0 {
@@ -161,13 +161,13 @@ func growAckSet(w World, q cluster.AckQuorum, now cluster.Instant) Outcome {
 		if w.JoinBackoff.isBackingOff(n, now) && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait {
 			continue
 		}
-		return startAckSetJoin(w, n)
+		return startAddingToAckSet(w, n)
 	}
 
 	return Outcome{}
 }
 
-func startAckSetJoin(w World, n cluster.NodeName) Outcome {
+func startAddingToAckSet(w World, n cluster.NodeName) Outcome {
 	next := w.Record
 	next.Joining = n
 	return replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.AckSetJoining, fmt.Sprintf("%s is joining the ack set", n))
@@ -243,7 +243,7 @@ func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 		watched = append(watched, w.Record.Joining)
 	}
 	for _, m := range watched {
-		if !(m == w.Record.Joining && w.isJoinBlockingCommits()) && w.isHealthyReplica(m, now) && w.fact(m).Server.Replica.SemiSync &&
+		if !(m == w.Record.Joining && w.isJoiningReplicaBlockingCommits()) && w.isHealthyReplica(m, now) && w.fact(m).Server.Replica.SemiSync &&
 			w.isFactFresh(m, now, w.Settings.HeartbeatInterval+w.Settings.AckLeaveTimeout/2) && !w.isReplicationStalled(m) {
 			continue
 		}
@@ -254,7 +254,7 @@ func TrackMissingAcks(before map[cluster.NodeName]cluster.Instant, w World,
 		if since, ok := before[m]; ok {
 			missing[m] = since
 		}
-		if m == w.Record.Joining && w.isJoinBlockingCommits() && now.Sub(missing[m]) >= joinStallTimeout {
+		if m == w.Record.Joining && w.isJoiningReplicaBlockingCommits() && now.Sub(missing[m]) >= joinStallTimeout {
 			missing[m] = min(missing[m], timedOutAt)
 		}
 	}
@@ -285,9 +285,9 @@ func (w World) isReplicationStalled(m cluster.NodeName) bool {
 	return own.SemiSyncSource.Stuck && !own.ScanningBinlog && !w.fact(m).Server.Replica.Receiving
 }
 
-// isPreparingToChangeSource reports whether replica m must finish or roll back one long transaction
-// before it can replicate from this primary, and is making progress in it. If commits need not wait
-// for a replica (durability.alone), they wait for m only if it is expected to finish within
+// isPreparingToChangeSource reports whether replica m is making progress in a long transaction that
+// it must finish or roll back before it can replicate from this primary. If durability.alone allows
+// commits without any replica, the result is true only if m is not expected to need longer than
 // timing.handoff.
 func (w World) isPreparingToChangeSource(m cluster.NodeName, now cluster.Instant) bool {
 	f := w.fact(m)

@@ -8,9 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ApplyWait describes the transactions that must be applied before a promotion can finish.
-type ApplyWait struct {
-	// Node is the candidate, or the replica that has to apply before the candidate can fetch from it.
+// PromotionBacklog describes the transactions that must be applied before a promotion can finish.
+type PromotionBacklog struct {
+	// Node is the node whose applier the promotion waits for: the candidate, or the replica from
+	// which the candidate will fetch missing transactions.
 	Node         cluster.NodeName
 	Transactions uint64
 	Backlog      cluster.Backlog
@@ -18,16 +19,16 @@ type ApplyWait struct {
 	HasEstimate  bool
 }
 
-// ApplyWait returns the apply work that the current promotion waits for. It returns false if the
+// PromotionBacklog returns the apply work that the current promotion waits for. It returns false if the
 // promotion does not wait for an applier.
-func (w World) ApplyWait() (ApplyWait, bool) {
+func (w World) PromotionBacklog() (PromotionBacklog, bool) {
 	r := w.Record
 	node, s := r.Primary, w.fact(r.Primary).Server
 	if source := w.fact(r.Source).Server; w.isCandidateFetching() && !source.Executed.Contains(r.Required) {
 		node, s = r.Source, source
 	}
 	target := r.Required.Union(s.Transactions())
-	c := ApplyWait{Node: node, Transactions: target.CountAhead(s.Executed), Backlog: s.Replica.Backlog}
+	c := PromotionBacklog{Node: node, Transactions: target.CountAhead(s.Executed), Backlog: s.Replica.Backlog}
 	c.Estimate, c.HasEstimate = s.EstimateApplyTime(target)
 	return c, r.Phase == cluster.PhasePromoting && c.Transactions > 0
 }
@@ -41,10 +42,10 @@ func (w World) isCandidateFetching() bool {
 // describePromotion describes the candidate's current activity for the operator.
 func (w World) describePromotion() string {
 	r := w.Record
-	c, waits := w.ApplyWait()
+	c, waits := w.PromotionBacklog()
 	switch {
 	case !waits:
-		step, _, _ := strings.Cut(w.fact(r.Primary).Progress, "|") // a GTID position follows the separator
+		step, _, _ := strings.Cut(w.fact(r.Primary).Progress, "|") // drop the GTID position that follows the "|"
 		return fmt.Sprintf("%s: %s", r.Primary, step)
 	case c.Node != r.Primary:
 		return fmt.Sprintf("%s fetches from %s, which first has %s", r.Primary, c.Node, c)
@@ -56,7 +57,7 @@ func (w World) describePromotion() string {
 
 // String describes the work, for example "3 transactions to apply: app.orders, 400 of about 1000
 // rows, 50 rows/s; about 12s left".
-func (c ApplyWait) String() string {
+func (c PromotionBacklog) String() string {
 	text := fmt.Sprintf("%d transactions to apply", c.Transactions)
 	if c.Transactions == 1 {
 		text = "1 transaction to apply"

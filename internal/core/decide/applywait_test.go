@@ -55,7 +55,7 @@ func TestPromoting_WaitingForSourceIsNotAStall(t *testing.T) {
 	}
 }
 
-func TestPromoting_SourceProgressDoesNotExcuseHungCandidate(t *testing.T) {
+func TestPromotion_HungCandidateTimesOutDespiteSourceProgress(t *testing.T) {
 	hung := editFact("db2", func(f *cluster.Fact) { f.Server.State = cluster.ServerHung })
 	w := newWorld(db2IsApplying, fetchesFromDb3, hung, inPhase(cluster.PhasePromoting, time.Minute))
 	source := w.Facts["db3"]

@@ -124,7 +124,7 @@ func TestRequests_RefusalGivesReasonAndRemedy(t *testing.T) {
 func TestRequests_SecondConcurrentSwitchoverIsRefused(t *testing.T) {
 	two := func(w *World) {
 		for i, to := range []cluster.NodeName{"db2", "db3"} {
-			w.Requests = append(w.Requests, Observed[cluster.Request]{Rev: cluster.Revision(60 + i),
+			w.Requests = append(w.Requests, ObservedValue[cluster.Request]{Rev: cluster.Revision(60 + i),
 				Value: cluster.Request{SchemaVersion: 1, ID: "r" + string(to), Kind: cluster.RequestSwitchover, To: to, By: "ann"}})
 		}
 	}
@@ -145,7 +145,7 @@ func TestRequests_SecondConcurrentSwitchoverIsRefused(t *testing.T) {
 }
 
 // The message must name the newest schema that this build reads, not the older one that it writes.
-func TestNext_NewerSchemaNamesSupportedVersion(t *testing.T) {
+func TestNewerRecordSchema_ErrorNamesSupportedVersion(t *testing.T) {
 	w := newWorld(func(w *World) { w.Record.SchemaVersion = cluster.MaxSchemaVersion + 1 })
 	want := fmt.Sprintf("the record has schema %d, but this build supports schema %d",
 		cluster.MaxSchemaVersion+1, cluster.MaxSchemaVersion)

@@ -43,8 +43,8 @@ func bootstrap(w World, now cluster.Instant) Outcome {
 	case len(observing) > 0:
 		return noChange(cluster.ObserveOnly, fmt.Sprintf(
 			"%s run in observe mode, so their servers could not be fenced or promoted: set mode: active", formatNames(observing)))
-	case len(w.nodesWithOtherConfig(now)) > 0:
-		return noChange(cluster.ConfigDiffers, fmt.Sprintf("%s has different settings than %s", formatNames(w.nodesWithOtherConfig(now)), w.Self))
+	case len(w.nodesWithDifferentConfig(now)) > 0:
+		return noChange(cluster.ConfigDiffers, fmt.Sprintf("%s has different settings than %s", formatNames(w.nodesWithDifferentConfig(now)), w.Self))
 	case len(writable) > 1:
 		return noChange(cluster.MultipleWritable, fmt.Sprintf(
 			"%s are writable: set read_only on all but the one that clients use", formatNames(writable)))

@@ -5,9 +5,9 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// PendingCatchUp returns the requested switchover whose candidate must first catch up with the
+// SwitchoverAwaitingCatchUp returns the requested switchover whose candidate must first catch up with the
 // primary. It returns false unless this node is the primary.
-func PendingCatchUp(w World, now cluster.Instant) (cluster.CatchUp, bool) {
+func SwitchoverAwaitingCatchUp(w World, now cluster.Instant) (cluster.CatchUp, bool) {
 	if w.Self != w.Record.Primary || w.Record.Phase != cluster.PhaseSteady || w.StoreUnavailable {
 		return cluster.CatchUp{}, false
 	}
@@ -38,8 +38,9 @@ func chooseSwitchoverTarget(w World, q cluster.Request, now cluster.Instant) (ca
 // catch-up. caughtUp is true if the switchover may start.
 func evaluateCatchUp(w World, q cluster.Request, to cluster.NodeName) (out Outcome, caughtUp bool) {
 	primary, c := w.fact(w.Record.Primary), w.CatchUp
-	// Once the primary measures the catch-up, the lag estimate is no longer used. The estimate also
-	// cannot predict the rates while writers are slowed down.
+	// The estimated lag can refuse a switchover only until the primary measures the actual
+	// catch-up. The estimate is also not used if commits will be delayed (--slow-writers), because
+	// it cannot predict that effect.
 	measured := c.Request == q.ID || primary.CatchUp != nil && primary.CatchUp.Request == q.ID ||
 		q.SlowWriters && primary.RunsCatchUp
 	if why := w.DescribeExcessiveLag(to); why != "" && !measured {

@@ -36,7 +36,7 @@ func TestSwitchover_WaitsForCatchUp(t *testing.T) {
 		"primary of an earlier version":         {world: world("db2", cluster.CatchUp{}, oldPrimary), begun: "db2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, awaited := PendingCatchUp(tt.world, testNow)
+			c, awaited := SwitchoverAwaitingCatchUp(tt.world, testNow)
 			if c.Candidate != tt.awaited || c.SlowWriters != awaited {
 				t.Errorf("awaits %+v, want a catch-up of %q", c, tt.awaited)
 			}

@@ -31,22 +31,22 @@ func Next(w World, now cluster.Instant) Outcome {
 	w = w.restrictToOneGTIDHistory(now)
 	switch w.Record.Phase {
 	case cluster.PhaseSteady:
-		return decideSteady(w, now)
+		return decideInSteadyPhase(w, now)
 	case cluster.PhaseHandoff:
-		return decideHandoff(w, now)
+		return decideInHandoffPhase(w, now)
 	case cluster.PhaseFencing:
-		return decideFencing(w, now)
+		return decideInFencingPhase(w, now)
 	case cluster.PhaseElecting:
-		return decideElecting(w, now)
+		return decideInElectingPhase(w, now)
 	case cluster.PhasePromoting:
-		return decidePromoting(w, now)
+		return decideInPromotingPhase(w, now)
 	}
 	return noChange(cluster.NewerSchema, fmt.Sprintf("the record's phase %q is not known to this build", w.Record.Phase))
 }
 
-// decideSteady decides while a primary serves. It handles requests first, then failures, then the
+// decideInSteadyPhase decides while a primary serves. It handles requests first, then failures, then the
 // ack set.
-func decideSteady(w World, now cluster.Instant) Outcome {
+func decideInSteadyPhase(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
@@ -74,31 +74,31 @@ func decideSteady(w World, now cluster.Instant) Outcome {
 	return held
 }
 
-// decideFencing waits until the previous primary certainly cannot serve, and then starts the
+// decideInFencingPhase waits until the previous primary certainly cannot serve, and then starts the
 // election.
-func decideFencing(w World, now cluster.Instant) Outcome {
+func decideInFencingPhase(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
 	r := w.Record
 	next := r
 	next.Phase = cluster.PhaseElecting
-	if f := w.fact(r.Previous); f.FencedEpoch+1 >= r.Epoch && f.FencedEpoch > 0 && w.isFactNewerThanLease(r.Previous) {
+	if f := w.fact(r.Previous); f.FencedEpoch+1 >= r.Epoch && f.FencedEpoch > 0 && w.hasReportedSinceLeaseRenewal(r.Previous) {
 		return replaceRecord(w.withReleasedLease(next, r.Previous), r.Reason, r.Detail).withReason(cluster.PrimaryFenced,
-			fmt.Sprintf("%s reports that it is fenced", r.Previous)).withLeaseGuard(w)
+			fmt.Sprintf("%s reports that it is fenced", r.Previous)).onlyIfLeaseUnchanged(w)
 	}
 	if w.isWritableWithoutLease() && !r.Force {
 		return noChange(cluster.AwaitingFence, fmt.Sprintf(
 			"%s %s before it held a lease, so lease expiry does not stop it: it must report that it is fenced, or the operator must confirm that it is down (baton failover --force)",
-			r.Previous, w.terms().SelectMessage("was writable", "had the VIP")))
+			r.Previous, w.terminology().SelectMessage("was writable", "had the VIP")))
 	}
-	if out, applies := forceWithoutVoters(w, now); applies {
+	if out, applies := forceFailoverWithoutVoterQuorum(w, now); applies {
 		return out
 	}
 	if w.Lease.Expired(now, w.Settings) {
-		return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.LeaseExpired, w.describeLeaseExpiry(r.Previous, now)).withLeaseGuard(w)
+		return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.LeaseExpired, w.describeLeaseExpiry(r.Previous, now)).onlyIfLeaseUnchanged(w)
 	}
-	return noChange(cluster.AwaitingFence, fmt.Sprintf("%s may still hold its lease", r.Previous)).withWakeAt(
+	return noChange(cluster.AwaitingFence, fmt.Sprintf("%s may still hold its lease", r.Previous)).withWakeupTime(
 		w.Lease.ExpiresAt(w.Settings))
 }
 
@@ -107,7 +107,7 @@ func decideFencing(w World, now cluster.Instant) Outcome {
 // the lease. It also returns true for an adopted service node that has not reported a gate yet, even
 // if that node has taken the lease.
 func (w World) isWritableWithoutLease() bool {
-	if w.hasVIPWithoutGate(w.Record.Previous) {
+	if w.hasVIPWithoutFirewallGate(w.Record.Previous) {
 		return true
 	}
 	s := w.fact(w.Record.Previous).Server
@@ -121,8 +121,8 @@ func (o Outcome) withReason(why cluster.Reason, detail string) Outcome {
 	return o
 }
 
-// decidePromoting waits until the new primary serves or its promotion has failed.
-func decidePromoting(w World, now cluster.Instant) Outcome {
+// decideInPromotingPhase waits until the new primary serves or its promotion has failed.
+func decideInPromotingPhase(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
@@ -136,7 +136,7 @@ func decidePromoting(w World, now cluster.Instant) Outcome {
 		if why, detail, at := checkCandidateProgress(w, now); why != cluster.NoReason {
 			return endEpoch(w, primaryFailure{why: why, detail: detail})
 		} else {
-			return noChange(cluster.AwaitingCatchUp, w.describePromotion()).withWakeAt(at)
+			return noChange(cluster.AwaitingCatchUp, w.describePromotion()).withWakeupTime(at)
 		}
 	}
 
@@ -148,10 +148,10 @@ func decidePromoting(w World, now cluster.Instant) Outcome {
 	}
 	grace := w.PhaseStartedAt.Add(w.Settings.PromoteStallTimeout)
 	if f.EndpointsEpoch != r.Epoch && now < grace {
-		return noChange(cluster.AwaitingEndpoints, fmt.Sprintf("%s serves; not every endpoint is verified", c)).withWakeAt(grace)
+		return noChange(cluster.AwaitingEndpoints, fmt.Sprintf("%s serves; not every endpoint is verified", c)).withWakeupTime(grace)
 	}
 	if source := f.Server.Replica.Source; source != "" && now < grace {
-		return noChange(cluster.AwaitingDetach, fmt.Sprintf("%s serves, but is still configured as a replica of %s", c, source)).withWakeAt(grace)
+		return noChange(cluster.AwaitingDetach, fmt.Sprintf("%s serves, but is still configured as a replica of %s", c, source)).withWakeupTime(grace)
 	}
 	next := r
 	next.Phase = cluster.PhaseSteady
@@ -182,10 +182,10 @@ func checkCandidateProgress(w World, now cluster.Instant) (cluster.Reason, strin
 		return cluster.CandidateStalled, fmt.Sprintf("%s cannot apply its relay log: %s", c, f.Server.Replica.Error), 0
 	}
 	progressAt := max(seen.ProgressAt, w.PhaseStartedAt, w.StoreRecoveredAt)
-	if source := w.Record.Source; source != "" && !isStalledByOwnServer(seen.Value.Server, w.Record) {
-		// The source must apply a transaction before it can send it. The source's progress still
-		// counts after the candidate has received the transaction, because the candidate has only
-		// just started to apply it.
+	if source := w.Record.Source; source != "" && !isPromotionBlockedByCandidate(seen.Value.Server, w.Record) {
+		// The source replica must apply a transaction before it can send it, so its progress counts
+		// as progress of the promotion. This also holds after the candidate has received the
+		// transaction, because the candidate has only just started to apply it.
 		progressAt = max(progressAt, w.Facts[source].ProgressAt)
 	}
 	stallAt := progressAt.Add(w.Settings.PromoteStallTimeout)
@@ -195,9 +195,9 @@ func checkCandidateProgress(w World, now cluster.Instant) (cluster.Reason, strin
 	return cluster.NoReason, "", min(lostAt, stallAt)
 }
 
-// isStalledByOwnServer reports whether a candidate's own server blocks the promotion, regardless of
-// the replica that it fetches from.
-func isStalledByOwnServer(s cluster.ServerFact, r cluster.Record) bool {
+// isPromotionBlockedByCandidate reports whether the promotion is blocked by the candidate's own
+// server, and not by the replica from which it fetches transactions.
+func isPromotionBlockedByCandidate(s cluster.ServerFact, r cluster.Record) bool {
 	return s.State != cluster.ServerUp || s.Transactions().Contains(r.Required) && s.Replica.Backlog.Current.State == cluster.ApplierBlocked
 }
 

@@ -8,7 +8,7 @@ import (
 
 // db1's agent fenced itself and was killed. Its report was still in flight when the next agent took
 // the lease. The report is newer than the latest renewal, but is no evidence about the new agent.
-func TestFenceReport_OfEarlierAgentIsIgnored(t *testing.T) {
+func TestFenceReport_IsIgnoredIfSentByPreviousAgentProcess(t *testing.T) {
 	word := func(agent string) worldOption {
 		return func(w *World) {
 			editFact("db1", func(f *cluster.Fact) { f.Agent, f.FencedEpoch = agent, 5 })(w)

@@ -7,11 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// lostDiscardedBacklog reports whether node m became primary after the epoch of q, and then crashed
-// and lost some of the transactions with which it was elected. An ack set member that replicates
-// from m may have discarded its own copy (see reconcile.canDiscardRelayLog), so the members'
-// election promises no longer cover every acknowledged write.
-func (w World) lostDiscardedBacklog(q cluster.AckQuorum, m cluster.NodeName) bool {
+// mayHaveLostDiscardedRelayLog reports whether node m became primary after the epoch of ack quorum
+// q, and then lost required transactions in a crash. Replicas of m may have discarded the same
+// transactions from their relay logs (see reconcile.canDiscardRelayLog). The votes of the ack set
+// then no longer cover every acknowledged write.
+func (w World) mayHaveLostDiscardedRelayLog(q cluster.AckQuorum, m cluster.NodeName) bool {
 	own := w.fact(m).Promise
 	restarted := own != nil && slices.ContainsFunc(w.Record.Quorums, func(later cluster.AckQuorum) bool {
 		return later.Epoch > q.Epoch && later.Primary == m && later.PrimaryRestarted(own.Incarnation)

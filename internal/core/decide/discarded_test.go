@@ -8,7 +8,7 @@ import (
 )
 
 // db2 was elected with 500 transactions and crashed before its marker was acknowledged.
-func TestElection_WaitsIfPrimaryLostDiscardedRelayLog(t *testing.T) {
+func TestElection_WaitsIfPrimaryLostWritesThatReplicaDiscarded(t *testing.T) {
 	for name, c := range map[string]struct {
 		recovered, laggardSource string
 		want                     bool
@@ -17,8 +17,8 @@ func TestElection_WaitsIfPrimaryLostDiscardedRelayLog(t *testing.T) {
 		"recovery dropped transactions that the replica discarded": {"0-1-490", "db2", false},
 		"no member has changed its source to it":                   {"0-1-490", "db1", true},
 	} {
-		fact := func(start, holds, source string) Observed[cluster.Fact] {
-			return Observed[cluster.Fact]{Value: cluster.Fact{
+		fact := func(start, holds, source string) ObservedValue[cluster.Fact] {
+			return ObservedValue[cluster.Fact]{Value: cluster.Fact{
 				Server:  cluster.ServerFact{Incarnation: start, Replica: cluster.ReplicaFact{Source: cluster.NodeName(source)}},
 				Promise: &cluster.Promise{Epoch: 3, Incarnation: start, Executed: gtid.MustParse(holds)}}}
 		}
@@ -28,7 +28,7 @@ func TestElection_WaitsIfPrimaryLostDiscardedRelayLog(t *testing.T) {
 				{Epoch: 1, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1},
 				{Epoch: 2, Primary: "db2", Members: []cluster.NodeName{"db3"}, K: 1, PrimaryIncarnation: "boot-1"},
 			}},
-			Facts: map[cluster.NodeName]Observed[cluster.Fact]{
+			Facts: map[cluster.NodeName]ObservedValue[cluster.Fact]{
 				"db2": fact("boot-2", c.recovered, ""), "db3": fact("boot-1", "0-1-10", c.laggardSource)},
 		}
 		if got := w.effectiveQuorums()[0].IsSatisfiedBy(w.nodesWithPromise()); got != c.want {

@@ -9,16 +9,16 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// decideElecting waits for enough election promises and then chooses the new primary.
-func decideElecting(w World, now cluster.Instant) Outcome {
+// decideInElectingPhase waits for enough election promises and then chooses the new primary.
+func decideInElectingPhase(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
-	if out, applies := forceWithoutVoters(w, now); applies {
+	if out, applies := forceFailoverWithoutVoterQuorum(w, now); applies {
 		return out
 	}
 	promised := w.nodesWithPromise()
-	awaitPromises := awaitDataPromises
+	awaitPromises := awaitPromisesCoveringData
 	if w.Settings.Service {
 		awaitPromises = awaitBestServiceNode
 	}
@@ -30,11 +30,11 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 	requestDeadline := w.PhaseStartedAt.Add(w.Settings.PromoteStallTimeout)
 	if !ok && w.Record.Candidate != "" {
 		if now < requestDeadline {
-			o := noChange(cluster.NoEligibleCandidate, describeRejections(choice)).withWakeAt(requestDeadline)
+			o := noChange(cluster.NoEligibleCandidate, describeRejections(choice)).withWakeupTime(requestDeadline)
 			o.Choice = &choice
 			return o
 		}
-		choice, ok = chooseCandidate(w, "", now) // any primary is better than no primary
+		choice, ok = chooseCandidate(w, "", now) // the requested node is not eligible, so choose any other node
 	}
 	if !ok {
 		if out := rewindNoOpTransactions(w, w.Settings.DataNodes(), promised, now); out.Next != nil {
@@ -46,17 +46,17 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 	}
 
 	if until := w.PhaseStartedAt.Add(w.Settings.GracePeriod()); now < until && !w.Record.Force && w.isLastResort(choice.Winner) {
-		if n := w.pendingBetterCandidate(promised, now); n != "" {
+		if n := w.betterCandidateYetToVote(promised, now); n != "" {
 			return noChange(cluster.AwaitingPromises, fmt.Sprintf(
-				"%s is a candidate of last resort; waiting for the promise of %s", choice.Winner, n)).withWakeAt(until)
+				"%s is a candidate of last resort; waiting for the promise of %s", choice.Winner, n)).withWakeupTime(until)
 		}
 	}
 
 	if until := w.PhaseStartedAt.Add(w.Settings.GracePeriod()); now < until && !w.Record.Force && choice.DecidedBy != cluster.RequestedByOperator &&
 		!w.Settings.IsAtPrimarySite(w.Record.Previous, choice.Winner) {
-		if n := w.pendingLocalCandidate(promised, now); n != "" {
+		if n := w.sameSiteCandidateYetToVote(promised, now); n != "" {
 			return noChange(cluster.AwaitingPromises, fmt.Sprintf("%s could serve; waiting for the promise of %s, which is at the same site as %s",
-				choice.Winner, n, w.Record.Previous)).withWakeAt(until)
+				choice.Winner, n, w.Record.Previous)).withWakeupTime(until)
 		}
 	}
 
@@ -67,13 +67,14 @@ func decideElecting(w World, now cluster.Instant) Outcome {
 		detail = fmt.Sprintf("%s, forced by the operator with promises from %s only", detail, formatNames(promised))
 	}
 	o := replaceRecord(next, w.Record.Reason, w.Record.Detail).withReason(cluster.ElectionDecided, detail)
-	o.Choice, o.LossRisks = &choice, w.electionLossRisks(choice.Winner, w.nodesWithValidPromise(promised, now))
+	o.Choice, o.LossRisks = &choice, w.electionDataLossRisks(choice.Winner, w.nodesWithValidPromise(promised, now))
 	return o
 }
 
-// awaitDataPromises makes the election of a database wait until its promises cover the data. Why is
-// NoReason if the election need not wait.
-func awaitDataPromises(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
+// awaitPromisesCoveringData makes the election of a database primary wait until the nodes that have
+// voted have every acknowledged transaction. The outcome's reason is NoReason if the election need
+// not wait.
+func awaitPromisesCoveringData(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
 	if out := rewindForForcedElection(w, promised, now); out.Why != cluster.NoReason {
 		return out
 	}
@@ -83,7 +84,7 @@ func awaitDataPromises(w World, promised []cluster.NodeName, now cluster.Instant
 			if out := rewindNoOpTransactions(w, append(slices.Clone(q.Members), q.Primary), promised, now); out.Next != nil {
 				return out
 			}
-			return noChange(cluster.AwaitingPromises, describeMissingPromises(w, w.Record.Quorums[i], valid, now)).withWakeAt(now.Add(w.Settings.PollInterval()))
+			return noChange(cluster.AwaitingPromises, describeMissingPromises(w, w.Record.Quorums[i], valid, now)).withWakeupTime(now.Add(w.Settings.PollInterval()))
 		}
 	}
 
@@ -92,36 +93,36 @@ func awaitDataPromises(w World, promised []cluster.NodeName, now cluster.Instant
 	}
 	if n, lost := w.findTruncatedTransactions(promised, now); n != "" && !w.Record.Force {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
-			"%s lost %s in a restart; waiting for %s, which has received these transactions", w.Record.CurrentAckQuorum().Primary, lost, n)).withWakeAt(
+			"%s lost %s in a restart; waiting for %s, which has received these transactions", w.Record.CurrentAckQuorum().Primary, lost, n)).withWakeupTime(
 			now.Add(w.Settings.PollInterval()))
 	}
 
 	if until := w.PhaseStartedAt.Add(w.Settings.PromiseWait); now < until && !w.Record.Force &&
 		w.awaitsHealthyOldPrimary(promised, now) {
 		return noChange(cluster.AwaitingPromises, fmt.Sprintf(
-			"waiting for the promise of %s, which is healthy although it lost its lease", w.Record.Previous)).withWakeAt(until)
+			"waiting for the promise of %s, which is healthy although it lost its lease", w.Record.Previous)).withWakeupTime(until)
 	}
 
 	if (w.Record.CurrentAckQuorum().K == 0 || w.reliesOnRestartedPrimary(promised)) && !w.Record.Force {
 		if until, more := w.awaitsMorePromises(promised, now); more {
-			return noChange(cluster.AwaitingPromises, "waiting for more nodes to vote in the election").withWakeAt(until)
+			return noChange(cluster.AwaitingPromises, "waiting for more nodes to vote in the election").withWakeupTime(until)
 		}
 	}
 	return Outcome{}
 }
 
-// awaitsHealthyOldPrimary reports whether the old primary is healthy, did not cause the end of its
-// epoch (for example, the store was down), and has not given its election promise yet. Without
-// waiting for it, the election would replace a healthy primary. Its report that it is fenced proves
-// that it was alive after its lease ended.
+// awaitsHealthyOldPrimary reports whether the election should wait for the old primary's vote. That
+// is the case if the old primary is healthy, did not cause the failover (for example, the store was
+// down) and has not voted yet. Otherwise the election would replace a healthy primary. The old
+// primary's report that it is fenced proves that it was alive after its lease ended.
 func (w World) awaitsHealthyOldPrimary(promised []cluster.NodeName, now cluster.Instant) bool {
 	p := w.Record.Previous
 	return p != "" && !slices.Contains(w.Record.Failed, p) && !slices.Contains(promised, p) &&
-		w.isAlive(p, now) && w.hasReportedFence(p) && w.fact(p).HoldReason == ""
+		w.isAlive(p, now) && w.hasReportedBeingFenced(p) && w.fact(p).HoldReason == ""
 }
 
-// hasReportedFence reports whether n has published that it is fenced for the previous epoch.
-func (w World) hasReportedFence(n cluster.NodeName) bool {
+// hasReportedBeingFenced reports whether n has published that it is fenced for the previous epoch.
+func (w World) hasReportedBeingFenced(n cluster.NodeName) bool {
 	fenced := w.fact(n).FencedEpoch
 	return fenced+1 >= w.Record.Epoch && fenced > 0
 }
@@ -136,10 +137,10 @@ func (w World) isLastResort(n cluster.NodeName) bool {
 		w.fact(n).Server.WhyUnfitAsPrimary() != "" || !w.fact(n).Service.IsHealthy()
 }
 
-// pendingBetterCandidate returns a live node that is not a last resort and has not given its
-// election promise yet. If one promise covers every acknowledged write, the old primary's promise
-// arrives first, and the old primary must not win merely for that reason.
-func (w World) pendingBetterCandidate(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
+// betterCandidateYetToVote returns a live node that has not voted in the election yet and is better
+// than a last-resort candidate. The old primary's vote may arrive first and be enough to decide the
+// election, but it must not win only for that reason.
+func (w World) betterCandidateYetToVote(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
 		if w.canTakeOver(n, w.Record.Previous, now) && !slices.Contains(promised, n.Name) && !w.isLastResort(n.Name) {
 			return n.Name
@@ -148,10 +149,11 @@ func (w World) pendingBetterCandidate(promised []cluster.NodeName, now cluster.I
 	return ""
 }
 
-// pendingLocalCandidate returns a live node at the old primary's site that has not given its
-// election promise yet. The replicas at other sites acknowledged, so their promises are sufficient.
-// But the primary role must not leave the site merely because they responded first.
-func (w World) pendingLocalCandidate(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
+// sameSiteCandidateYetToVote returns a live node at the old primary's site that has not voted in
+// the election yet. The votes from other sites are enough to decide the election, because those
+// replicas acknowledged the commits. But the primary role must not move to another site only
+// because its nodes voted first.
+func (w World) sameSiteCandidateYetToVote(promised []cluster.NodeName, now cluster.Instant) cluster.NodeName {
 	for _, n := range w.Settings.Nodes {
 		if w.Settings.IsAtPrimarySite(w.Record.Previous, n.Name) && w.canTakeOver(n, w.Record.Previous, now) &&
 			w.isFactFresh(n.Name, now, w.maxCandidateFactAge(false)) &&
@@ -236,7 +238,7 @@ func (w World) effectiveQuorums() []cluster.AckQuorum {
 func (w World) rebootedAckMembers(q cluster.AckQuorum) []cluster.NodeName {
 	return slices.DeleteFunc(slices.Clone(q.Members), func(m cluster.NodeName) bool {
 		p := w.fact(m).Promise
-		return p == nil || (q.BootIDs[m] == "" || cluster.BootIDOf(p.Incarnation) == q.BootIDs[m]) && !w.lostDiscardedBacklog(q, m)
+		return p == nil || (q.BootIDs[m] == "" || cluster.BootIDOf(p.Incarnation) == q.BootIDs[m]) && !w.mayHaveLostDiscardedRelayLog(q, m)
 	})
 }
 

@@ -3,12 +3,11 @@ package decide
 import "github.com/baton-db/baton/internal/core/cluster"
 
 // LocalEndpointTarget returns the primary to which a node points its host-local endpoints, such as
-// a proxy's configuration file. It returns "" if they should stay unchanged. The target is the
-// primary in the cluster record, from the moment when it accepts clients until there is another
-// primary.
+// a proxy's configuration file. It returns "" if they should stay unchanged. A new primary becomes
+// the target as soon as it accepts clients, and stays the target until there is another primary.
 //
-// A node that may not have the newest record changes nothing. Its clients keep their old target,
-// which refuses them if it is no longer primary.
+// A node whose cluster record may be outdated changes nothing. Its clients keep connecting to the
+// old server, which refuses them if it is no longer primary.
 func LocalEndpointTarget(w World) cluster.NodeName {
 	r := w.Record
 	switch {

@@ -8,9 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// transactionsLostByPrimary returns the errant transactions of n that the primary once had, because
-// it wrote them or was elected with them. They show that the primary's GTID history has changed.
-// The primary may still have their rows, so they are not evidence that the data of n is unwanted.
+// transactionsLostByPrimary returns the errant transactions of node n that the primary once had,
+// because it wrote them or was elected with them. They show that the primary's GTID history has
+// changed. The primary may still have the rows, so these transactions are no reason to discard the
+// data of n.
 func (w World) transactionsLostByPrimary(n cluster.NodeName) gtid.Set {
 	primary, errant := cmp.Or(w.Record.Primary, w.Record.Previous), w.fact(n).Errant
 	if primary == n {
@@ -31,19 +32,19 @@ func (w World) wroteAllErrantTransactions(n cluster.NodeName) bool {
 	return f.Errant.OfServer(f.Server.ID).Equal(f.Errant) && w.DescribeDuplicateServerID(n) == ""
 }
 
-// unauditedWrites returns the transactions that were written on n after its errant set was last
+// writesSinceLastErrantCheck returns the transactions that were written on n after its errant set was last
 // computed.
-func (w World) unauditedWrites(n cluster.NodeName) gtid.Set {
+func (w World) writesSinceLastErrantCheck(n cluster.NodeName) gtid.Set {
 	if !w.Record.HasPrimary() {
-		return gtid.Set{} // errant transactions are determined only against a primary
+		return gtid.Set{} // without a primary, errant transactions cannot be determined
 	}
 	f := w.fact(n)
 	return f.Server.Executed.OfServer(f.Server.ID).Subtract(w.fact(w.Record.Primary).Server.Executed).Subtract(f.Errant)
 }
 
-// whyBinlogInsufficient returns why the primary's binary log cannot bring n up to date, or "" if it
+// whyCannotCatchUpFromBinlog returns why the primary's binary log cannot bring n up to date, or "" if it
 // may be able to. Nodes with errant transactions are handled by the rejoin policy instead.
-func (w World) whyBinlogInsufficient(n cluster.NodeName, now cluster.Instant) string {
+func (w World) whyCannotCatchUpFromBinlog(n cluster.NodeName, now cluster.Instant) string {
 	r, f := w.Record, w.fact(n)
 	if n == r.Primary || !f.Errant.IsZero() {
 		return ""

@@ -61,7 +61,7 @@ func TestAutomaticRejoin_SkippedIfDataMayBeNeeded(t *testing.T) {
 	}
 }
 
-func TestPlanRejoin_PrimaryLostItsOwnTransactions(t *testing.T) {
+func TestPlanRejoin_ReclonesIfRewindWouldDeleteRowsThatPrimaryHas(t *testing.T) {
 	w := newWorld(errantOn("db3", "0-1-5..100", cluster.ErrantSummary{}), rejoinPolicyIs(cluster.RejoinRewind))
 	if p := PlanRejoin(w, cluster.Request{Node: "db3", Method: cluster.RejoinRewind}, testNow); !strings.Contains(p.Refused, "--reclone") {
 		t.Errorf("a rewind would delete rows that the primary has: %+v", p)

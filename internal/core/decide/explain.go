@@ -33,8 +33,8 @@ type Explanation struct {
 	IfPrimaryLost *Outcome
 }
 
-// Explain simulates the decisions that follow from w. If no node is active, it assumes that all
-// nodes are. If some are active, nodes in observe mode are treated as they are.
+// Explain simulates the decisions that agents in active mode would make in state w. If all agents
+// are in observe mode, it treats all as active. Otherwise each agent keeps its actual mode.
 func Explain(w World, now cluster.Instant) Explanation {
 	w.Requests = nil
 	var e Explanation
@@ -55,7 +55,7 @@ func Explain(w World, now cluster.Instant) Explanation {
 	e.Current = Next(w, now)
 	if e.RecordInferred && e.Current.Why == cluster.PrimaryResigned {
 		p := w.Record.Primary
-		e.Current.Detail = w.terms().Sprintf("the server of %s is %s, and its agent would resign immediately", p,
+		e.Current.Detail = w.terminology().Sprintf("the server of %s is %s, and its agent would resign immediately", p,
 			w.fact(p).Server.State)
 	}
 
@@ -78,7 +78,7 @@ func (w World) hasActiveDataNode(now cluster.Instant) bool {
 // withAllAgentsActive returns a copy of w in which every agent is in active mode, and every live
 // agent has just published its state.
 func (w World) withAllAgentsActive(now cluster.Instant) World {
-	return w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
+	return w.withFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
 		s.Value.Mode = cluster.ModeActive
 		if w.isFactFresh(n, now, w.maxFactAge()) {
 			s.At, s.ProgressAt = now, now
@@ -86,7 +86,7 @@ func (w World) withAllAgentsActive(now cluster.Instant) World {
 	})
 }
 
-func (w World) withFacts(edit func(cluster.NodeName, *Observed[cluster.Fact])) World {
+func (w World) withFacts(edit func(cluster.NodeName, *ObservedValue[cluster.Fact])) World {
 	facts := maps.Clone(w.Facts)
 	for n, s := range facts {
 		edit(n, &s)
@@ -112,8 +112,8 @@ func (w World) withInferredRecord(now cluster.Instant) (World, bool) {
 	}
 
 	q.Members = w.Settings.SelectAckSet(p, q.Members)
-	seen := w.Facts[p].At // a live agent would renew the lease
-	w = w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
+	seen := w.Facts[p].At // assume that a live agent renews the lease whenever it reports
+	w = w.withFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
 		s.Rev, s.Value.Epoch, s.Value.RecordRev = 2, 1, 1
 		if n != p {
 			return
@@ -185,14 +185,14 @@ func (w World) simulateElection(next cluster.Record, now cluster.Instant) *Outco
 	w.Record.Phase = cluster.PhaseElecting
 	w.RecordRev++
 	w = w.restrictToOneGTIDHistory(now)
-	out := decideElecting(w.withExpectedPromises(now, func(cluster.NodeName) bool { return true }), now)
+	out := decideInElectingPhase(w.withExpectedPromises(now, func(cluster.NodeName) bool { return true }), now)
 	return &out
 }
 
 // withExpectedPromises returns a copy of w in which every node that is expected to vote has given
 // its election promise. It skips nodes that are down, held or in observe mode.
 func (w World) withExpectedPromises(now cluster.Instant, expected func(cluster.NodeName) bool) World {
-	return w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
+	return w.withFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
 		if !expected(n) || !w.isAlive(n, now) || w.isObserveOnly(n) || s.Value.HoldReason != "" {
 			return
 		}

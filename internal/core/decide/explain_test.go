@@ -138,7 +138,7 @@ func TestExplain_DoesNotModifyItsInput(t *testing.T) {
 	}
 }
 
-func TestDescribeDuplicateServerID(t *testing.T) {
+func TestDescribeDuplicateServerID_ReportsNodesWithSameID(t *testing.T) {
 	same := editFact("db1", func(f *cluster.Fact) { f.Server.ID = 7 })
 	w := newObservedWorld(same, editFact("db3", func(f *cluster.Fact) { f.Server.ID = 7 }),
 		editFact("db2", func(f *cluster.Fact) { f.Server.ID = 8 }))

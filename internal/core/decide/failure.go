@@ -52,7 +52,7 @@ func approveFailover(w World, now cluster.Instant) (primaryFailure, Outcome) {
 func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 	r := w.Record
 	p, f := r.Primary, w.fact(r.Primary)
-	if f.FencedEpoch >= r.Epoch && w.isFactNewerThanLease(p) {
+	if f.FencedEpoch >= r.Epoch && w.hasReportedSinceLeaseRenewal(p) {
 		up := f.Server.State == cluster.ServerUp
 		if !up && f.Server.ShutDown {
 			return primaryFailure{why: cluster.PrimaryResigned, cannotServe: true, fenced: true, byOperator: true,
@@ -64,12 +64,12 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 
 	holds := w.Lease.Holder == p && (r.Phase != cluster.PhasePromoting || w.Lease.Epoch == r.Epoch)
 	if holds && w.Lease.Expired(now, w.Settings) {
-		unfenced := r.Phase == cluster.PhasePromoting && w.hasVIPWithoutGate(p)
+		unfenced := r.Phase == cluster.PhasePromoting && w.hasVIPWithoutFirewallGate(p)
 		return primaryFailure{why: cluster.LeaseExpired, cannotServe: !unfenced, notAtFault: w.isAlive(p, now),
 			detail: w.describeLeaseExpiry(p, now)}
 	}
 	if r.Phase == cluster.PhasePromoting && f.ServingEpoch != r.Epoch {
-		return primaryFailure{} // not serving yet: only its promotion progress is evaluated
+		return primaryFailure{} // the new primary does not serve yet, so only its promotion progress is checked
 	}
 	if !w.isFactFresh(p, now, w.maxFactAge()) {
 		return primaryFailure{}
@@ -81,19 +81,19 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 		return detectHostFailure(w, now)
 	}
 	if f.Server.WriteError != "" {
-		return primaryFailure{why: writeFailureReason(f.Server), detail: fmt.Sprintf("%s: %s", p, f.Server.WriteError)}
+		return primaryFailure{why: reasonForFailedWrites(f.Server), detail: fmt.Sprintf("%s: %s", p, f.Server.WriteError)}
 	}
-	down := w.observersReporting(p, now, func(v cluster.NodeView) bool { return isCheckFailing(v.Server) })
+	down := w.nodesWithMatchingProbeResult(p, now, func(v cluster.NodeView) bool { return isCheckFailing(v.Server) })
 	if f.Server.State == cluster.ServerHung && len(down)+1 >= w.Settings.Majority() {
 		return primaryFailure{why: cluster.PrimaryHung, detail: fmt.Sprintf(
 			"the server of %s responds neither to its own agent nor to %s", p, formatNames(down))}
 	}
-	if f.Server.State == cluster.ServerHung && f.Server.CommitsBlocked != "" && w.hasFitCandidate(p, now) {
+	if f.Server.State == cluster.ServerHung && f.Server.CommitsBlocked != "" && w.hasSuitableCandidate(p, now) {
 		return primaryFailure{why: cluster.PrimaryHung, detail: fmt.Sprintf(
 			"the server of %s does not answer its agent's status query; %s", p, f.Server.CommitsBlocked)}
 	}
-	if down := w.observersReporting(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() &&
-		len(w.replicasReceivingFrom(p, now)) == 0 && w.hasFitCandidate(p, now) {
+	if down := w.nodesWithMatchingProbeResult(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() &&
+		len(w.replicasReceivingFrom(p, now)) == 0 && w.hasSuitableCandidate(p, now) {
 		return primaryFailure{why: cluster.PrimaryUnreachable,
 			detail: fmt.Sprintf("%s cannot reach the server of %s, and no replica receives from it", formatNames(down), p)}
 	}
@@ -104,7 +104,7 @@ func detectPrimaryFailure(w World, now cluster.Instant) primaryFailure {
 // check that triggers failover, while another node does not.
 func detectHostFailure(w World, now cluster.Instant) primaryFailure {
 	p, f := w.Record.Primary, w.fact(w.Record.Primary)
-	if f.Network.State == cluster.HealthDown && w.hasCandidateWithNetwork(p, now) {
+	if f.Network.State == cluster.HealthDown && w.hasCandidateWithWorkingNetwork(p, now) {
 		return primaryFailure{why: cluster.NetworkLost, detail: fmt.Sprintf("%s: %s", p, f.Network.Evidence)}
 	}
 	for _, check := range w.Settings.FailOverOn {
@@ -118,7 +118,7 @@ func detectHostFailure(w World, now cluster.Instant) primaryFailure {
 
 // describeServer describes the state of a node's database server or service.
 func describeServer(w World, f cluster.Fact) string {
-	return cmp.Or(f.Service.DescribeClosedPorts(), w.terms().Sprintf("server %s", f.Server.State))
+	return cmp.Or(f.Service.DescribeClosedPorts(), w.terminology().Sprintf("server %s", f.Server.State))
 }
 
 // describeLeaseExpiry describes the evidence that the lease of n has expired.
@@ -130,26 +130,26 @@ func (w World) describeLeaseExpiry(n cluster.NodeName, now cluster.Instant) stri
 	return fmt.Sprintf("%s has not renewed its lease for %s", n, now.Sub(w.Lease.SeenAt).Round(time.Millisecond))
 }
 
-// isFactNewerThanLease reports whether node n published its state after its latest lease renewal,
+// hasReportedSinceLeaseRenewal reports whether node n published its state after its latest lease renewal,
 // from the same agent process. A write can be delayed: the state of a killed agent may arrive after
 // the next agent has taken the lease. Only the agent that renewed last knows the current state of
 // the lease.
-func (w World) isFactNewerThanLease(n cluster.NodeName) bool {
+func (w World) hasReportedSinceLeaseRenewal(n cluster.NodeName) bool {
 	l := w.Lease
 	return w.Facts[n].Rev > l.Rev && (l.Holder != n || l.Agent == "" || l.Agent == w.fact(n).Agent)
 }
 
-// hasCandidatePassingCheck reports whether another data node that passes the given check could take
-// over. Without one, a failover would not help.
+// hasCandidatePassingCheck reports whether another data node passes the given health check and
+// could become primary. Without such a node, a failover would not help.
 func (w World) hasCandidatePassingCheck(p cluster.NodeName, check string, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
 		f := w.fact(n.Name)
-		return f.ThresholdBreachOf(check) == nil && f.Service.IsHealthy() && !f.Service.IsFlapping() && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
+		return f.ThresholdBreachOf(check) == nil && f.Service.IsHealthy() && !f.Service.IsFlapping() && w.isSuitableAsPrimary(n) && w.canTakeOver(n, p, now)
 	})
 }
 
-// writeFailureReason returns the failover reason for a primary whose writes do not complete.
-func writeFailureReason(s cluster.ServerFact) cluster.Reason {
+// reasonForFailedWrites returns the failover reason for a primary whose writes do not complete.
+func reasonForFailedWrites(s cluster.ServerFact) cluster.Reason {
 	switch s.WriteErrorReason {
 	case cluster.PrimaryDiskFull, cluster.PrimaryDiskReadOnly, cluster.PrimaryDiskStuck:
 		return s.WriteErrorReason
@@ -162,7 +162,7 @@ func writeFailureReason(s cluster.ServerFact) cluster.Reason {
 func explainNoFailover(w World, now cluster.Instant) Outcome {
 	if w.Settings.Service {
 		_, held := detectServiceFailure(w, now)
-		return held.withWakeAt(w.Lease.ExpiresAt(w.Settings))
+		return held.withWakeupTime(w.Lease.ExpiresAt(w.Settings))
 	}
 	p := w.Record.Primary
 	o := noChange(cluster.NoReason, "")
@@ -175,7 +175,7 @@ func explainNoFailover(w World, now cluster.Instant) Outcome {
 		o = noChange(cluster.NoMajority, fmt.Sprintf("the server of %s does not answer its agent's status query, "+
 			"but no majority sees it down; it is replaced if its commits stop making progress", p))
 	}
-	if down := w.observersReporting(p, now, isServerUnreachable); len(down) > 0 {
+	if down := w.nodesWithMatchingProbeResult(p, now, isServerUnreachable); len(down) > 0 {
 		receiving := w.replicasReceivingFrom(p, now)
 		switch {
 		case len(receiving) > 0:
@@ -186,7 +186,7 @@ func explainNoFailover(w World, now cluster.Instant) Outcome {
 				formatNames(down), len(w.Settings.Nodes), p))
 		}
 	}
-	return o.withWakeAt(w.Lease.ExpiresAt(w.Settings))
+	return o.withWakeupTime(w.Lease.ExpiresAt(w.Settings))
 }
 
 // checkFailoverLimits returns why a confirmed failure does not cause a failover yet. Why is
@@ -204,14 +204,14 @@ func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome
 	if w.Record.Paused != nil {
 		return noChange(cluster.ClusterPaused, fmt.Sprintf("paused by %s; pending failover: %s, %s", w.Record.Paused.By, f.why, f.detail))
 	}
-	if differ := w.nodesWithIncompatibleRules(now); len(differ) > 0 {
+	if differ := w.nodesWithIncompatibleSettings(now); len(differ) > 0 {
 		return noChange(cluster.ConfigDiffers, fmt.Sprintf("%s has different settings than %s; pending failover: %s, %s",
 			formatNames(differ), w.Self, f.why, f.detail))
 	}
 	if f.byOperator {
 		return Outcome{}
 	}
-	recent := dropFutureTimes(w.Record.FailoverTimes, w.WallTime)
+	recent := dropFutureTimestamps(w.Record.FailoverTimes, w.WallTime)
 	serves := f.why == cluster.PrimaryDegraded
 	coolDown := w.Settings.CoolDown
 	if w.Settings.Service && !serves {
@@ -225,7 +225,7 @@ func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome
 	}
 	if n := len(recent); !f.cannotServe && n > 0 && w.WallTime-recent[n-1] < int64(coolDown.Seconds()) {
 		why := fmt.Sprintf("the last failover was %d s ago and the cool-down is %s", w.WallTime-recent[n-1], coolDown)
-		return deferFailover(cluster.CoolingDown, f, why, recent[n-1]+int64(coolDown.Seconds())).withWakeAt(now.Add(w.Settings.HeartbeatInterval))
+		return deferFailover(cluster.CoolingDown, f, why, recent[n-1]+int64(coolDown.Seconds())).withWakeupTime(now.Add(w.Settings.HeartbeatInterval))
 	}
 	hour, limit := timesInLastHour(recent, w.WallTime), w.Settings.MaxPerHour
 	n := len(hour)
@@ -234,14 +234,14 @@ func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome
 	}
 	why := fmt.Sprintf("there were %d automatic failovers within the last hour and the limit is %d", n, limit)
 	if serves {
-		return deferFailover(cluster.TooManyFailovers, f, why, hour[n-limit]+3600).withWakeAt(now.Add(w.Settings.HeartbeatInterval))
+		return deferFailover(cluster.TooManyFailovers, f, why, hour[n-limit]+3600).withWakeupTime(now.Add(w.Settings.HeartbeatInterval))
 	}
 	if f.cannotServe && f.notAtFault {
 		return Outcome{} // the primary is healthy and is elected again, so the role does not move
 	}
 	if until := hour[n-1] + failoverBackoffSeconds(n-limit); w.WallTime < until {
 		return deferFailover(cluster.TooManyFailovers, f, why,
-			until).withWakeAt(now.Add(min(w.Settings.HeartbeatInterval, time.Duration(until-w.WallTime)*time.Second)))
+			until).withWakeupTime(now.Add(min(w.Settings.HeartbeatInterval, time.Duration(until-w.WallTime)*time.Second)))
 	}
 	return Outcome{}
 }
@@ -250,10 +250,10 @@ func checkFailoverLimits(w World, f primaryFailure, now cluster.Instant) Outcome
 // clients reconnect at once.
 const warmupGrace = 10 * time.Second
 
-// failoverBackoffSeconds returns the minimum time since the last failover when clients cannot
-// write. more is the number of failovers above the hourly limit. The backoff grows, so that a
-// recurring fault causes fewer failovers. It stays short, because the cluster has no writer
-// meanwhile, and the next failure may have a different cause.
+// failoverBackoffSeconds returns the minimum time between two failovers while clients cannot write.
+// Its argument is the number of failovers above the hourly limit. The backoff grows, so that a
+// recurring fault causes fewer failovers. It stays short, because the cluster has no writable
+// primary meanwhile, and the next failure may have a different cause.
 func failoverBackoffSeconds(more int) int64 { return min(int64(1)<<min(more, 10), 30) }
 
 func ordinal(n int) string {
@@ -276,15 +276,15 @@ func deferFailover(why cluster.Reason, f primaryFailure, because string, until i
 		time.Unix(until, 0).UTC().Format(time.RFC3339), f.detail, f.why, because))
 }
 
-// dropFutureTimes removes the times that are more than a minute ahead of wall. A node with a wrong
+// dropFutureTimestamps removes the times that are more than a minute ahead of wall. A node with a wrong
 // clock must not block failovers on the other nodes.
-func dropFutureTimes(times []int64, wall int64) []int64 {
+func dropFutureTimestamps(times []int64, wall int64) []int64 {
 	return slices.DeleteFunc(slices.Clone(times), func(t int64) bool { return t > wall+60 })
 }
 
 // timesInLastHour returns the times that are less than an hour before wall.
 func timesInLastHour(times []int64, wall int64) []int64 {
-	return slices.DeleteFunc(dropFutureTimes(times, wall), func(t int64) bool { return wall-t >= 3600 })
+	return slices.DeleteFunc(dropFutureTimestamps(times, wall), func(t int64) bool { return wall-t >= 3600 })
 }
 
 // endEpoch returns the outcome that ends the epoch and removes the primary from the cluster record.
@@ -300,8 +300,9 @@ func endEpoch(w World, f primaryFailure) Outcome {
 	next.Planned, next.Request, next.Force, next.Joining = false, "", false, ""
 	if n := len(r.Quorums); r.Phase == cluster.PhasePromoting && n > 1 &&
 		r.Quorums[n-1].Epoch == r.Epoch && w.Lease.Epoch != r.Epoch {
-		// The candidate never took the lease; the compare-and-swap fails if it did. So it never
-		// served, and nothing was acknowledged in its epoch.
+		// The candidate never took the lease, so it never served and no write was acknowledged in
+		// its epoch. Its ack quorum can be dropped. If it has taken the lease meanwhile, the
+		// compare-and-swap fails.
 		next.Quorums = slices.Clone(r.Quorums[:n-1])
 	}
 
@@ -314,7 +315,7 @@ func endEpoch(w World, f primaryFailure) Outcome {
 	if !f.byOperator && !w.isFailoverUnfinished() {
 		next.FailoverTimes = append(slices.Clone(timesInLastHour(r.FailoverTimes, w.WallTime)), w.WallTime)
 	}
-	return replaceRecord(next, f.why, f.detail).withLeaseGuard(w)
+	return replaceRecord(next, f.why, f.detail).onlyIfLeaseUnchanged(w)
 }
 
 // isFailoverUnfinished reports whether the primary in the cluster record has won an election but
@@ -337,10 +338,11 @@ func isServerUnreachable(v cluster.NodeView) bool {
 	return v.Server.State == cluster.HealthDown || v.Port.State == cluster.HealthDown
 }
 
-// isPathBlocked reports whether a firewall gate may block traffic between node n and primary p.
-// Either n has given an election promise in this epoch and blocks the path until it replicates from
-// p, or p blocks replication to n. In both cases, n's health checks of p are not evidence.
-func (w World) isPathBlocked(n, p cluster.NodeName) bool {
+// mayFirewallBlockPathToPrimary reports whether Baton's own firewall gate may block traffic between
+// node n and primary p. There are two cases: n has voted in this epoch and does not replicate from
+// p yet, or p blocks replication to n. In both cases, a failed probe from n does not show that p
+// has failed.
+func (w World) mayFirewallBlockPathToPrimary(n, p cluster.NodeName) bool {
 	if w.Settings.Service {
 		return false
 	}
@@ -349,13 +351,13 @@ func (w World) isPathBlocked(n, p cluster.NodeName) bool {
 		f.Promise != nil && f.Promise.Epoch == w.Record.Epoch && f.Server.Replica.Source != p
 }
 
-// observersReporting returns the other nodes whose recent health checks of node p satisfy the
+// nodesWithMatchingProbeResult returns the other nodes whose recent health checks of node p satisfy the
 // predicate.
-func (w World) observersReporting(p cluster.NodeName, now cluster.Instant, matches func(cluster.NodeView) bool) []cluster.NodeName {
+func (w World) nodesWithMatchingProbeResult(p cluster.NodeName, now cluster.Instant, matches func(cluster.NodeView) bool) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range w.Settings.Nodes {
 		seen, ok := w.Views[n.Name]
-		if n.Name == p || !ok || w.isPathBlocked(n.Name, p) || now.Sub(max(seen.At, w.StoreRecoveredAt)) > w.maxFactAge() {
+		if n.Name == p || !ok || w.mayFirewallBlockPathToPrimary(n.Name, p) || now.Sub(max(seen.At, w.StoreRecoveredAt)) > w.maxFactAge() {
 			continue
 		}
 		if matches(seen.Value.Nodes[p]) {
@@ -377,22 +379,22 @@ func (w World) replicasReceivingFrom(p cluster.NodeName, now cluster.Instant) []
 	return names
 }
 
-// hasFitCandidate reports whether another suitable data node could take over.
-func (w World) hasFitCandidate(p cluster.NodeName, now cluster.Instant) bool {
-	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool { return w.isFitAsPrimary(n) && w.canTakeOver(n, p, now) })
+// hasSuitableCandidate reports whether another suitable data node could take over.
+func (w World) hasSuitableCandidate(p cluster.NodeName, now cluster.Instant) bool {
+	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool { return w.isSuitableAsPrimary(n) && w.canTakeOver(n, p, now) })
 }
 
-// isFitAsPrimary reports whether the settings of n's server are suitable for a primary. A running
+// isSuitableAsPrimary reports whether the settings of n's server are suitable for a primary. A running
 // primary is never replaced by an unsuitable node.
-func (w World) isFitAsPrimary(n cluster.Node) bool {
+func (w World) isSuitableAsPrimary(n cluster.Node) bool {
 	return w.fact(n.Name).Server.WhyUnfitAsPrimary() == ""
 }
 
-// hasCandidateWithNetwork reports whether another data node with a working client network could
+// hasCandidateWithWorkingNetwork reports whether another data node with a working client network could
 // take over. If the network check fails on all nodes, the gateway is at fault.
-func (w World) hasCandidateWithNetwork(p cluster.NodeName, now cluster.Instant) bool {
+func (w World) hasCandidateWithWorkingNetwork(p cluster.NodeName, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.Nodes, func(n cluster.Node) bool {
-		return !isCheckFailing(w.fact(n.Name).Network) && w.isFitAsPrimary(n) && w.canTakeOver(n, p, now)
+		return !isCheckFailing(w.fact(n.Name).Network) && w.isSuitableAsPrimary(n) && w.canTakeOver(n, p, now)
 	})
 }
 

@@ -56,7 +56,7 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 		return FailoverForecast{}, false
 	}
 	o := FailoverForecast{Primary: p}
-	if out := w.whyUndecidable(now); out.Why != cluster.NoReason {
+	if out := w.whyCannotDecide(now); out.Why != cluster.NoReason {
 		o.MissingQuorums = []cluster.ReadinessReason{{Reason: out.Why,
 			Detail: out.Detail + "; ask another node for the current state"}}
 		return o, true
@@ -81,7 +81,7 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 			o.Choice = *out.Choice
 		}
 		if w.Settings.Service && out.Why == cluster.NoEligibleCandidate {
-			o.BlockDetail = describeRejections(withoutRejection(o.Choice, p))
+			o.BlockDetail = describeRejections(withoutRejectionOfNode(o.Choice, p))
 		}
 		out = s.simulateFailover(now, true)
 	case out.Choice == nil:
@@ -104,7 +104,7 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 		return o, true
 	}
 	o.Choice, o.nextRecord = *out.Choice, *out.Next
-	o.ProvenLossless = len(w.lossRisks(winner)) == 0
+	o.ProvenLossless = len(w.dataLossRisks(winner)) == 0
 	for _, n := range s.deciding {
 		if rest := w.withoutHosts(now, p, n); len(rest.missingQuorums) > 0 || rest.simulateFailover(now, false).Next == nil {
 			o.CriticalNodes = append(o.CriticalNodes, n)
@@ -113,9 +113,9 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 	return o, true
 }
 
-// withoutRejection omits the node whose loss is only simulated, so that a message does not report
-// a healthy node as down.
-func withoutRejection(c candidate.Choice, lost cluster.NodeName) candidate.Choice {
+// withoutRejectionOfNode removes the node whose loss is only simulated from the list of rejected
+// candidates, so that no message reports a healthy node as down.
+func withoutRejectionOfNode(c candidate.Choice, lost cluster.NodeName) candidate.Choice {
 	c.Rejected = slices.DeleteFunc(slices.Clone(c.Rejected), func(r candidate.Rejection) bool { return r.Node == lost })
 	return c
 }

@@ -86,17 +86,17 @@ func injectValue(w *World, kind int, b []byte) bool {
 	case corruptPrimaryFact, corruptReplicaFact:
 		var f cluster.Fact
 		f, err = cluster.DecodeFact(b)
-		w.Facts[map[int]cluster.NodeName{corruptPrimaryFact: "db1", corruptReplicaFact: "db2"}[kind]] = Observed[cluster.Fact]{
+		w.Facts[map[int]cluster.NodeName{corruptPrimaryFact: "db1", corruptReplicaFact: "db2"}[kind]] = ObservedValue[cluster.Fact]{
 			Value: f, Rev: 92, At: at, ProgressAt: at}
 
 	case corruptView:
 		var v cluster.View
 		v, err = cluster.DecodeView(b)
-		w.Views["db3"] = Observed[cluster.View]{Value: v, Rev: 92, At: at}
+		w.Views["db3"] = ObservedValue[cluster.View]{Value: v, Rev: 92, At: at}
 	case corruptRequest:
 		var q cluster.Request
 		q, err = cluster.DecodeRequest(b)
-		w.Requests = []Observed[cluster.Request]{{Value: q, Rev: 92, At: at}}
+		w.Requests = []ObservedValue[cluster.Request]{{Value: q, Rev: 92, At: at}}
 	}
 	return err == nil
 }

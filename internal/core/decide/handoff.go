@@ -10,10 +10,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// decideHandoff decides during a switchover, while the primary drains and the candidate catches up
+// decideInHandoffPhase decides during a switchover, while the primary drains and the candidate catches up
 // with its final position. Any problem before the candidate has that position returns the role to
 // the primary in a new epoch, without losing data or moving endpoints.
-func decideHandoff(w World, now cluster.Instant) Outcome {
+func decideInHandoffPhase(w World, now cluster.Instant) Outcome {
 	if out, acted := handleNextRequest(w, now); acted {
 		return out
 	}
@@ -37,7 +37,7 @@ func decideHandoff(w World, now cluster.Instant) Outcome {
 	}
 	switch {
 	case !w.isAlive(r.Candidate, now):
-		return rollBackHandoff(w, cluster.HandoffAborted, w.terms().Sprintf(
+		return rollBackHandoff(w, cluster.HandoffAborted, w.terminology().Sprintf(
 			"the agent of %s does not respond, or its server is %s", r.Candidate, c.Server.State))
 	case c.HoldReason != "" || !c.Errant.IsZero():
 		return rollBackHandoff(w, cluster.HandoffAborted, fmt.Sprintf("%s diverged: %s", r.Candidate, c.Errant))
@@ -46,7 +46,7 @@ func decideHandoff(w World, now cluster.Instant) Outcome {
 			fmt.Sprintf("the switchover did not finish within %s: %s", now.Sub(w.PhaseStartedAt).Round(time.Millisecond), describeHandoff(p, c, r)))
 	}
 
-	return noChange(cluster.AwaitingDrain, describeHandoff(p, c, r)).withWakeAt(min(deadline, w.Lease.ExpiresAt(w.Settings)))
+	return noChange(cluster.AwaitingDrain, describeHandoff(p, c, r)).withWakeupTime(min(deadline, w.Lease.ExpiresAt(w.Settings)))
 }
 
 // lastProgressAt returns the last time that either of the two nodes made progress.
@@ -64,8 +64,9 @@ func describeHandoff(p, c cluster.Fact, r cluster.Record) string {
 		p.FinalPosition.At.Subtract(c.Server.Executed))
 }
 
-// completeHandoff makes the candidate primary. The candidate has all transactions, and the old
-// primary is read-only and alive, so VIPs move make-before-break.
+// completeHandoff makes the candidate of a switchover the primary. The candidate has all
+// transactions, and the old primary is read-only and alive. So the new primary can bind the VIPs
+// before the old one releases them.
 func completeHandoff(w World, final cluster.Position, now cluster.Instant) Outcome {
 	r := w.Record
 	next := r
@@ -88,8 +89,8 @@ func completeHandoff(w World, final cluster.Position, now cluster.Instant) Outco
 	next.Quorums = appendAckQuorum(w, next.Epoch, r.Candidate, members)
 	next = w.endRejoinOfNewPrimary(next)
 	o := replaceRecord(w.withReleasedLease(next, r.Primary), r.Reason, r.Detail).withReason(cluster.DrainedAndApplied,
-		fmt.Sprintf(w.terms().SelectMessage("%s has applied all transactions of %s", "%s is ready, and %s has paused its clients"), r.Candidate, r.Primary)).withLeaseGuard(w)
-	o.LossRisks = w.switchoverLossRisks(r.Candidate)
+		fmt.Sprintf(w.terminology().SelectMessage("%s has applied all transactions of %s", "%s is ready, and %s has paused its clients"), r.Candidate, r.Primary)).onlyIfLeaseUnchanged(w)
+	o.LossRisks = w.switchoverDataLossRisks(r.Candidate)
 	return o
 }
 
@@ -109,7 +110,7 @@ func rollBackHandoff(w World, why cluster.Reason, detail string) Outcome {
 		// restarted meanwhile, it may have lost transactions, and its agent must detect that.
 		next.Quorums[len(next.Quorums)-1].PrimaryIncarnation = q.PrimaryIncarnation
 	}
-	return replaceRecord(next, why, detail).withLeaseGuard(w)
+	return replaceRecord(next, why, detail).onlyIfLeaseUnchanged(w)
 }
 
 // appendAckQuorum returns the ack quorums of the cluster record, plus one for a new epoch. Until
@@ -133,13 +134,13 @@ func promoteWinner(w World, choice candidate.Choice, now cluster.Instant) cluste
 	next.Planned = false
 	next.Required, next.Source = choice.Required, choice.Source
 	if f := w.fact(choice.Winner); f.Server.Flavor != "mysql" {
-		// An earlier winner with errant transactions may never have served, so drop those that the
-		// new winner lacks.
+		// PrimaryOnly may hold errant transactions of an earlier election winner that never served.
+		// Remove those that the new winner lacks.
 		gone := next.PrimaryOnly.Subtract(f.Server.Transactions().Union(choice.Required).WithoutCovered())
 		next.PrimaryOnly = next.PrimaryOnly.Subtract(gone).Union(f.Errant).Union(choice.WinnerOnly)
 	}
 	next.Quorums = appendAckQuorum(w, next.Epoch, choice.Winner, w.initialAckSet(choice.Winner, now))
-	return w.adoptOldHistory(w.endRejoinOfNewPrimary(next))
+	return w.adoptOldGTIDHistory(w.endRejoinOfNewPrimary(next))
 }
 
 // initialAckSet returns the ack set of a new epoch: the nodes that have given an election promise,

@@ -12,16 +12,16 @@ import (
 // trackGTIDHistory updates the cluster record when the primary's GTID history changes or an
 // outdated node is repaired. See docs/dev/safety.md, "A changed GTID history".
 func trackGTIDHistory(w World) Outcome {
-	if out := recordHistoryReset(w); out.Next != nil {
+	if out := recordGTIDHistoryReset(w); out.Next != nil {
 		return out
 	}
 	return clearRepairedNodes(w)
 }
 
-// recordHistoryReset adopts the primary's changed GTID history as the cluster's history. It marks
+// recordGTIDHistoryReset adopts the primary's changed GTID history as the cluster's history. It marks
 // all other nodes as outdated and empties the ack set. An acknowledgement or election promise from
 // the old history proves nothing about the new one, so only the primary's data may be elected.
-func recordHistoryReset(w World) Outcome {
+func recordGTIDHistoryReset(w World) Outcome {
 	r, q := w.Record, w.Record.CurrentAckQuorum()
 	p := cmp.Or(r.Primary, q.Primary)
 	f := w.fact(p)
@@ -31,7 +31,7 @@ func recordHistoryReset(w World) Outcome {
 		return Outcome{}
 	}
 
-	next := withHistoryReset(w, r, cluster.HistoryReset{ID: change.ID, Node: p, What: change.What},
+	next := withGTIDHistoryReset(w, r, cluster.HistoryReset{ID: change.ID, Node: p, What: change.What},
 		func(n cluster.NodeName) bool { return n != p })
 	next.Required, next.Source, next.PrimaryOnly, next.EmptyBootstrapEpoch, next.Joining = gtid.Set{}, "", gtid.Set{}, 0, ""
 	next.Quorums = []cluster.AckQuorum{{Epoch: q.Epoch, Primary: p, K: q.K, PrimaryIncarnation: q.PrimaryIncarnation}}
@@ -43,9 +43,9 @@ func recordHistoryReset(w World) Outcome {
 	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.HistoryChanged, detail)
 }
 
-// withHistoryReset returns r with a new GTID history. It ends a rejoin in progress, which belongs
+// withGTIDHistoryReset returns r with a new GTID history. It ends a rejoin in progress, which belongs
 // to the old history.
-func withHistoryReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated func(cluster.NodeName) bool) cluster.Record {
+func withGTIDHistoryReset(w World, r cluster.Record, reset cluster.HistoryReset, outdated func(cluster.NodeName) bool) cluster.Record {
 	reset.Outdated = slices.DeleteFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return !outdated(n) })
 	slices.Sort(reset.Outdated)
 	r.Reset = &reset
@@ -74,8 +74,8 @@ func clearRepairedNodes(w World) Outcome {
 	detail := fmt.Sprintf("nodes that still have the old GTID history: %s", formatNames(reset.Outdated))
 	switch {
 	case len(reset.Outdated) < len(r.Reset.Outdated):
-		// An election since the reset may have required a GTID position of the primary that no
-		// replica can receive.
+		// Clear Required: an election after the GTID reset may have set it to a position that no
+		// replica can reach.
 		next.Reset, next.Required = &reset, gtid.Set{}
 	case len(reset.Outdated) == 0 && r.Rejoin == nil && w.fact(reset.Node).Server.History.ID != reset.ID:
 		next.Reset, detail = nil, "all nodes have the primary's GTID history"
@@ -85,16 +85,16 @@ func clearRepairedNodes(w World) Outcome {
 	return replaceRecord(next, r.Reason, r.Detail).withReason(cluster.HistoryRepaired, detail)
 }
 
-// historyClass groups nodes whose GTID sets can be compared, in order of preference.
-type historyClass int
+// gtidHistoryClass groups nodes whose GTID sets can be compared, in order of preference.
+type gtidHistoryClass int
 
 const (
-	currentHistory historyClass = iota
-	oldHistory                  // the GTID history from before the primary's reset
-	brokenHistory               // the node itself was reset, or restored without a GTID position
+	currentHistory gtidHistoryClass = iota
+	oldHistory                      // the GTID history from before the primary's reset
+	brokenHistory                   // the node itself was reset, or restored without a GTID position
 )
 
-func (w World) gtidHistoryOf(n cluster.NodeName) historyClass {
+func (w World) gtidHistoryOf(n cluster.NodeName) gtidHistoryClass {
 	switch r := w.Record; {
 	case n != r.Primary && r.IsNewGTIDHistoryChange(w.fact(n).Server.History):
 		return brokenHistory
@@ -113,8 +113,8 @@ func (w World) restrictToOneGTIDHistory(now cluster.Instant) World {
 	if !slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool { return w.gtidHistoryOf(n) != currentHistory }) {
 		return w
 	}
-	elected := w.electedHistory(now)
-	return w.withFacts(func(n cluster.NodeName, s *Observed[cluster.Fact]) {
+	elected := w.gtidHistoryForElection(now)
+	return w.withFacts(func(n cluster.NodeName, s *ObservedValue[cluster.Fact]) {
 		f := &s.Value
 		hold := w.Record.GTIDHistoryMismatchReason(n, f.Server)
 		switch {
@@ -126,10 +126,10 @@ func (w World) restrictToOneGTIDHistory(now cluster.Instant) World {
 	})
 }
 
-// electedHistory returns the GTID history whose nodes take part in an election. That is the
+// gtidHistoryForElection returns the GTID history whose nodes take part in an election. That is the
 // cluster's history, unless the election is forced. A forced election uses the history of the
 // requested node, or the best history that has a running server.
-func (w World) electedHistory(now cluster.Instant) historyClass {
+func (w World) gtidHistoryForElection(now cluster.Instant) gtidHistoryClass {
 	r := w.Record
 	if !r.Force || r.HasPrimary() {
 		return currentHistory
@@ -146,14 +146,15 @@ func (w World) electedHistory(now cluster.Instant) historyClass {
 	return best
 }
 
-// adoptOldHistory restores the old GTID history as the cluster's if a forced election chose an
-// outdated node. The nodes with the newer history become outdated.
-func (w World) adoptOldHistory(next cluster.Record) cluster.Record {
+// adoptOldGTIDHistory makes the GTID history from before a reset valid again if a forced election
+// chose a node that still has it. The nodes with the newer GTID history are then marked as
+// outdated.
+func (w World) adoptOldGTIDHistory(next cluster.Record) cluster.Record {
 	r := w.Record
 	if !r.HasOutdatedGTIDHistory(next.Primary) {
 		return next
 	}
-	return withHistoryReset(w, next, cluster.HistoryReset{ID: fmt.Sprintf("forced-%d", next.Epoch), Node: next.Primary,
+	return withGTIDHistoryReset(w, next, cluster.HistoryReset{ID: fmt.Sprintf("forced-%d", next.Epoch), Node: next.Primary,
 		What: fmt.Sprintf("it was promoted by force with data from before the change on %s", r.Reset.Node)},
 		func(n cluster.NodeName) bool { return !r.HasOutdatedGTIDHistory(n) })
 }

@@ -29,8 +29,8 @@ func SwitchoverAwaitingHooks(w World, now cluster.Instant) (q cluster.Request, n
 	return q, next, false
 }
 
-// applyResult makes a switchover that could start wait for its hooks, and refuses it if a hook has
-// refused it.
+// applyResult applies the result of the operator's hooks to a switchover that is ready to start.
+// The switchover waits until the hooks have run, and is refused if a hook rejects it.
 func (h HookState) applyResult(q cluster.Request, out Outcome) (result Outcome, waits bool) {
 	if !h.Configured || q.Kind != cluster.RequestSwitchover || out.Next == nil {
 		return out, false

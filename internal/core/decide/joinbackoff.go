@@ -8,11 +8,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// JoinBackoff tracks, on the primary, the replicas that failed to join an empty ack set. Commits
+// AckSetJoinBackoff tracks, on the primary, the replicas that failed to join an empty ack set. Commits
 // wait for a replica while it joins, which is acceptable only briefly. A replica that does not
 // succeed is dropped (see TrackMissingAcks) and retried with exponential backoff. It is a value
 // type, and the zero value is ready to use.
-type JoinBackoff struct {
+type AckSetJoinBackoff struct {
 	epoch    cluster.Epoch
 	joining  cluster.NodeName // the replica that was joining the ack set at the last update
 	failures map[cluster.NodeName]int
@@ -23,10 +23,10 @@ type JoinBackoff struct {
 const maxJoinBackoff = time.Minute
 
 // Update returns the backoff state after observing the cluster record at now.
-func (j JoinBackoff) Update(w World, now cluster.Instant) JoinBackoff {
+func (j AckSetJoinBackoff) Update(w World, now cluster.Instant) AckSetJoinBackoff {
 	r := w.Record
 	if j.epoch != r.Epoch || w.Self != r.Primary {
-		return JoinBackoff{epoch: r.Epoch, joining: r.Joining}
+		return AckSetJoinBackoff{epoch: r.Epoch, joining: r.Joining}
 	}
 	if was := j.joining; was != "" && was != r.Joining {
 		j.failures, j.retryAt = maps.Clone(j.failures), maps.Clone(j.retryAt)
@@ -47,13 +47,13 @@ func (j JoinBackoff) Update(w World, now cluster.Instant) JoinBackoff {
 }
 
 // isBackingOff reports whether replica n must wait before its next attempt to join the ack set.
-func (j JoinBackoff) isBackingOff(n cluster.NodeName, now cluster.Instant) bool {
+func (j AckSetJoinBackoff) isBackingOff(n cluster.NodeName, now cluster.Instant) bool {
 	return now < j.retryAt[n]
 }
 
-// isJoinBlockingCommits reports whether commits are stalled only because a replica is joining the
+// isJoiningReplicaBlockingCommits reports whether commits are stalled only because a replica is joining the
 // empty ack set.
-func (w World) isJoinBlockingCommits() bool {
+func (w World) isJoiningReplicaBlockingCommits() bool {
 	return w.Record.Joining != "" && len(w.Record.CurrentAckQuorum().Members) == 0 && w.Settings.OnEmptyAckSet != cluster.EmptyAckSetWait &&
 		w.fact(w.Self).Server.SemiSyncSource.Stuck
 }

@@ -36,7 +36,7 @@ func TestJoinBackoff_GrowsWithFailures(t *testing.T) {
 	joining := editRecord(func(r *cluster.Record) { r.Joining = "db2" })
 	idle, asked := newWorld(seenFrom("db1"), alone, only), newWorld(seenFrom("db1"), alone, only, joining)
 
-	var j JoinBackoff
+	var j AckSetJoinBackoff
 	now := testNow
 	var pauses []time.Duration
 	for range 3 {

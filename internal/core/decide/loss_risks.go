@@ -8,13 +8,13 @@ import (
 	"github.com/baton-db/baton/internal/core/flavor"
 )
 
-// electionLossRisks lists why the winner of an election may lack acknowledged writes. promised
+// electionDataLossRisks lists why the winner of an election may lack acknowledged writes. promised
 // contains the nodes whose election promises are valid.
-func (w World) electionLossRisks(winner cluster.NodeName, promised []cluster.NodeName) []cluster.ReadinessReason {
+func (w World) electionDataLossRisks(winner cluster.NodeName, promised []cluster.NodeName) []cluster.ReadinessReason {
 	if w.Settings.Service {
 		return nil
 	}
-	risks := w.lossRisks(winner)
+	risks := w.dataLossRisks(winner)
 	q := w.Record.CurrentAckQuorum()
 	if e := w.fact(q.Primary).UnprotectedEpoch; e != 0 && e >= q.Epoch && !slices.ContainsFunc(risks, isSemiSyncRisk) {
 		risks = append(risks, cluster.ReadinessReason{Reason: cluster.SemiSyncOff, Node: q.Primary,
@@ -45,10 +45,10 @@ func (w World) reliesOnRebootedMembers(promised []cluster.NodeName) bool {
 	})
 }
 
-// switchoverLossRisks lists why the candidate of a switchover may lack acknowledged writes. It has
+// switchoverDataLossRisks lists why the candidate of a switchover may lack acknowledged writes. It has
 // applied every transaction, so only its own replication filters matter.
-func (w World) switchoverLossRisks(candidate cluster.NodeName) []cluster.ReadinessReason {
-	return slices.DeleteFunc(w.lossRisks(candidate), func(r cluster.ReadinessReason) bool {
+func (w World) switchoverDataLossRisks(candidate cluster.NodeName) []cluster.ReadinessReason {
+	return slices.DeleteFunc(w.dataLossRisks(candidate), func(r cluster.ReadinessReason) bool {
 		return r.Reason != cluster.ReplicationFilter || r.Node != candidate
 	})
 }

@@ -70,7 +70,7 @@ func TestElection_VoteOfRebootedReplicaIsNotEnough(t *testing.T) {
 }
 
 // A replica's host rebooted so quickly that it never left the ack set.
-func TestAckSet_RecordsRebootAfterCatchUp(t *testing.T) {
+func TestAckSet_UpdatesBootIDOnlyAfterRebootedReplicaCatchesUp(t *testing.T) {
 	before := func(w *World) {
 		w.Self = "db1"
 		w.Record.Quorums[0].BootIDs = map[cluster.NodeName]string{"db2": "b1", "db3": "s"}

@@ -21,7 +21,7 @@ type FailoverPreview struct {
 // PreviewFailover simulates a failover request and its election on the current state. Unlike
 // AssessReadiness, it removes no host, so a live primary takes part. to may be empty.
 func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Instant) FailoverPreview {
-	if out := w.whyUndecidable(now); out.Why != cluster.NoReason {
+	if out := w.whyCannotDecide(now); out.Why != cluster.NoReason {
 		return FailoverPreview{Refused: out.Detail}
 	}
 	asked := handleRequest(w, cluster.Request{Kind: cluster.RequestFailover, To: to, Force: force}, now)
@@ -34,7 +34,7 @@ func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Insta
 	}
 
 	var p FailoverPreview
-	out := s.electWithRecord(*asked.Next, now)
+	out := s.simulateElectionForRecord(*asked.Next, now)
 	if out.Choice != nil {
 		p.Choice = *out.Choice
 	}
@@ -48,6 +48,6 @@ func PreviewFailover(w World, to cluster.NodeName, force bool, now cluster.Insta
 
 	unforced := *asked.Next
 	unforced.Force = false
-	p.MayLoseWrites = len(w.lossRisks(p.Choice.Winner)) > 0 || force && s.electWithRecord(unforced, now).Next == nil
+	p.MayLoseWrites = len(w.dataLossRisks(p.Choice.Winner)) > 0 || force && s.simulateElectionForRecord(unforced, now).Next == nil
 	return p
 }

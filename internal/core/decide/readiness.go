@@ -23,7 +23,7 @@ func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	var risks []cluster.ReadinessReason
 	switch o.DeferReason {
 	case cluster.NoReason:
-	case cluster.TooManyFailovers: // this delay ends by itself within seconds
+	case cluster.TooManyFailovers: // the failover limit delays the failover only by seconds
 		risks = append(risks, cluster.ReadinessReason{Reason: o.DeferReason, Detail: o.DeferDetail})
 	default:
 		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.DeferReason, Detail: o.DeferDetail})
@@ -32,7 +32,7 @@ func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 		obstacles = append(obstacles, cluster.ReadinessReason{Reason: o.BlockReason, Detail: o.BlockDetail})
 	}
 
-	losses := w.lossRisks(o.Choice.Winner)
+	losses := w.dataLossRisks(o.Choice.Winner)
 	r := cluster.Readiness{MayLoseWrites: len(losses) > 0 || o.BlockReason == cluster.AwaitingPromises}
 	if len(obstacles) > 0 {
 		r.State, r.Reasons = cluster.FailoverNotPossible, slices.Concat(obstacles, losses, risks)
@@ -40,7 +40,7 @@ func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 	}
 
 	r.State, r.Winner = cluster.FailoverReady, o.Choice.Winner
-	r.Reasons = slices.Concat(losses, risks, w.clusterRisks(o, now), w.winnerRisks(o), w.catchUpRisks(o, now))
+	r.Reasons = slices.Concat(losses, risks, w.clusterRisks(o, now), w.electionWinnerRisks(o), w.catchUpRisks(o, now))
 	if len(r.Reasons) > 0 {
 		r.State = cluster.FailoverAtRisk
 	}
@@ -49,7 +49,7 @@ func AssessReadiness(w World, now cluster.Instant) cluster.Readiness {
 
 // whyNoPrimary returns the readiness reason for a cluster without a primary.
 func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
-	if out := w.whyUndecidable(now); out.Why != cluster.NoReason {
+	if out := w.whyCannotDecide(now); out.Why != cluster.NoReason {
 		return cluster.ReadinessReason{Reason: out.Why, Detail: out.Detail}
 	}
 	r := cluster.ReadinessReason{Reason: cluster.NoPrimary, Detail: "the cluster has not been bootstrapped"}
@@ -57,14 +57,14 @@ func whyNoPrimary(w World, now cluster.Instant) cluster.ReadinessReason {
 	case w.RecordRev != 0:
 		r.Detail = fmt.Sprintf("epoch %d is in phase %s", w.Record.Epoch, w.Record.Phase)
 	case slices.ContainsFunc(w.Settings.DataNodes(), w.isObserveOnly):
-		r.Reason, r.Detail = cluster.ObserveOnly, w.terms().Text("the cluster is not managed while a data node runs with mode: observe")
+		r.Reason, r.Detail = cluster.ObserveOnly, w.terminology().Text("the cluster is not managed while a data node runs with mode: observe")
 	}
 	return r
 }
 
-// lossRisks lists why acknowledged writes could be missing although an election has all the votes
+// dataLossRisks lists why acknowledged writes could be missing although an election has all the votes
 // that it needs. winner may be empty.
-func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
+func (w World) dataLossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 	if w.Settings.Service {
 		return nil
 	}
@@ -84,8 +84,9 @@ func (w World) lossRisks(winner cluster.NodeName) []cluster.ReadinessReason {
 			Detail: "some commits may have been acknowledged only by a replica outside the cluster"})
 	}
 
-	// A member of the ack set may be the only replica that receives a transaction. The
-	// winner then fetches it from that member's binary log, without the filtered changes.
+	// An ack set member may be the only replica that has received a transaction. The election
+	// winner then fetches the transaction from that member's binary log, and misses any changes
+	// that the member's replication filters dropped.
 	for _, n := range w.Settings.DataNodes() {
 		filters := w.fact(n).Server.Filters
 		switch {
@@ -123,7 +124,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	if r := w.Record; r.Phase != cluster.PhaseSteady {
 		add(cluster.PrimaryChangeInProgress, "", "epoch %d is in phase %s", r.Epoch, r.Phase)
 	}
-	if differ := w.asSeenByNode(winner).nodesWithIncompatibleRules(now); len(differ) > 0 {
+	if differ := w.asSeenByNode(winner).nodesWithIncompatibleSettings(now); len(differ) > 0 {
 		add(cluster.ConfigDiffers, "", "%s has different settings than %s", formatNames(differ), winner)
 	}
 
@@ -143,7 +144,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 		}
 	}
 
-	cutOff := o.survivors.observersReporting(winner, now, isServerUnreachable)
+	cutOff := o.survivors.nodesWithMatchingProbeResult(winner, now, isServerUnreachable)
 	for _, n := range o.survivors.deciding {
 		missing := slices.DeleteFunc(slices.Clone(o.survivors.deciding), func(m cluster.NodeName) bool {
 			return !(len(w.Record.Voters) > 0 && slices.Contains(w.UnreachablePeers(n), m) ||
@@ -163,9 +164,9 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	return all
 }
 
-// winnerRisks lists why the winner would be a poor primary. The election takes such a node
+// electionWinnerRisks lists why the winner would be a poor primary. The election takes such a node
 // only if there is no better one.
-func (w World) winnerRisks(o FailoverForecast) []cluster.ReadinessReason {
+func (w World) electionWinnerRisks(o FailoverForecast) []cluster.ReadinessReason {
 	winner := o.Choice.Winner
 	all := w.conditionsOf(winner, cluster.UnfitAsPrimary, cluster.NetworkLost, cluster.DiskUnfit, cluster.OlderServer,
 		cluster.MisconfiguredNode, cluster.AccountRefused, cluster.ChannelOnReplica, cluster.CheckFailed, cluster.CheckFlapping)
@@ -199,7 +200,7 @@ func (w World) catchUpRisks(o FailoverForecast, now cluster.Instant) (all []clus
 		}
 
 		if n != winner && slices.Contains(w.Record.CurrentAckQuorum().Members, n) {
-			if why, detail := w.sourceRisk(n, winner); why != cluster.NoReason {
+			if why, detail := w.catchUpSourceRisk(n, winner); why != cluster.NoReason {
 				add(why, n, "it may be the only replica with the last transaction, and %s could not fetch it: %s", winner, detail)
 			}
 		}
@@ -215,8 +216,8 @@ func (w World) catchUpRisks(o FailoverForecast, now cluster.Instant) (all []clus
 	return all
 }
 
-// sourceRisk returns why the winner could not replicate from a member of the ack set.
-func (w World) sourceRisk(member, winner cluster.NodeName) (cluster.Reason, string) {
+// catchUpSourceRisk returns why the winner could not replicate from a member of the ack set.
+func (w World) catchUpSourceRisk(member, winner cluster.NodeName) (cluster.Reason, string) {
 	source, replica := w.fact(member).Server, w.fact(winner).Server
 	node, _ := w.Settings.Node(member)
 	electable := !node.NeverPromote && w.Record.MaintenanceOf(member) == nil

@@ -33,7 +33,7 @@ func withWitnesses(names ...cluster.NodeName) worldOption {
 	return func(w *World) {
 		for _, n := range names {
 			w.Settings.Nodes = append(w.Settings.Nodes, cluster.Node{Name: n, Role: cluster.WitnessRole})
-			w.Facts[n] = Observed[cluster.Fact]{Value: cluster.Fact{Node: n, ConfigHash: "c1", Mode: cluster.ModeActive}, At: testNow}
+			w.Facts[n] = ObservedValue[cluster.Fact]{Value: cluster.Fact{Node: n, ConfigHash: "c1", Mode: cluster.ModeActive}, At: testNow}
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestAssessReadiness_ReportsFailoverRisksAndObstacles(t *testing.T) {
 		"host down, store just back from an outage": {[]worldOption{db3Down, func(w *World) { w.StoreRecoveredAt = testNow }},
 			"not-possible, no-store-quorum"},
 		"host down, its stored fact just read": {[]worldOption{func(w *World) {
-			w.Facts["db3"] = Observed[cluster.Fact]{Value: w.fact("db3"), At: testNow, AgeUnknown: true}
+			w.Facts["db3"] = ObservedValue[cluster.Fact]{Value: w.fact("db3"), At: testNow, AgeUnknown: true}
 		}}, "not-possible, no-store-quorum"},
 		"witness down":                                {[]worldOption{db3IsWitness, withStaleFact("db3")}, "not-possible, no-store-quorum"},
 		"one of four hosts down":                      {[]worldOption{withWitnesses("w1"), withStaleFact("w1")}, "not-possible, no-store-quorum"},

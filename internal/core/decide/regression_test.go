@@ -9,7 +9,7 @@ import (
 
 // db2 was primary, crashed, and lost the end of its binary log. It can recover those transactions
 // only while it acknowledges, so it waits to enter the ack set.
-func TestAckSet_AdmitsNodeThatLostItsTransactions(t *testing.T) {
+func TestAckSet_AdmitsFormerPrimaryWithTruncatedBinlog(t *testing.T) {
 	back := func(edit func(*cluster.Fact)) worldOption {
 		return func(w *World) {
 			editFact("db1", func(f *cluster.Fact) { f.Server.Executed = mustParseGTID("0-1-100,0-2-90") })(w)

@@ -28,7 +28,7 @@ type RejoinPlan struct {
 // PlanRejoin evaluates a rejoin request without starting it.
 func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 	w = w.restrictToOneGTIDHistory(now)
-	p := RejoinPlan{Node: q.Node, Method: q.Method, Cause: cmp.Or(w.whyRecloneRequired(q.Node), w.whyBinlogInsufficient(q.Node, now))}
+	p := RejoinPlan{Node: q.Node, Method: q.Method, Cause: cmp.Or(w.whyRecloneRequired(q.Node), w.whyCannotCatchUpFromBinlog(q.Node, now))}
 	if p.Refused = w.whyRejoinRefused(q, now); p.Refused != "" {
 		return p
 	}
@@ -66,7 +66,7 @@ func PlanRejoin(w World, q cluster.Request, now cluster.Instant) RejoinPlan {
 func (w World) whyRejoinRefused(q cluster.Request, now cluster.Instant) string {
 	r := w.Record
 	n, ok := w.Settings.Node(q.Node)
-	toElect := r.Phase == cluster.PhaseElecting && q.Method == cluster.RejoinRewind // the election may need the node's data
+	toElect := r.Phase == cluster.PhaseElecting && q.Method == cluster.RejoinRewind // a rewind is allowed during an election, which may need this node's data
 	switch {
 	case !ok || n.Role != cluster.DataRole:
 		return fmt.Sprintf("%q is not a data node of this cluster; the data nodes are %s", q.Node, formatNames(w.Settings.DataNodes()))
@@ -125,9 +125,9 @@ func (w World) whyRewindRefused(q cluster.Request, f cluster.Fact) string {
 		return ""
 	case f.ErrantReport.ReportPath == "" && f.ErrantReport.UndoObstacle == "":
 		return fmt.Sprintf("its agent is still auditing the transactions %s: try again in a moment", f.Errant)
-	case !w.unauditedWrites(q.Node).IsZero():
+	case !w.writesSinceLastErrantCheck(q.Node).IsZero():
 		return fmt.Sprintf("%s was written on %s after its last audit: stop the writes there, and try again in a few seconds",
-			w.unauditedWrites(q.Node), q.Node)
+			w.writesSinceLastErrantCheck(q.Node), q.Node)
 	case !f.ErrantReport.Undoable:
 		return fmt.Sprintf("the errant transactions cannot be undone: %s. So %s", f.ErrantReport.UndoObstacle, remedy)
 	}
@@ -152,7 +152,7 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 		}
 		q := cluster.Request{ID: fmt.Sprintf("policy-%d-%s", w.RecordRev, n), Kind: cluster.RequestRejoin, Node: n}
 		p, why := PlanRejoin(w, q, now), "according to the rejoin policy"
-		if p.Method == cluster.RejoinHold && w.shouldRewindAsLastCandidate(n) {
+		if p.Method == cluster.RejoinHold && w.shouldRewindLastCandidate(n) {
 			q.Method = cluster.RejoinRewind
 			p, why = PlanRejoin(w, q, now), "because no other node could take over"
 		}
@@ -168,14 +168,14 @@ func startAutomaticRejoin(w World, now cluster.Instant) Outcome {
 	return Outcome{}
 }
 
-// shouldRewindAsLastCandidate reports whether every possible candidate has diverged, and the errant
+// shouldRewindLastCandidate reports whether every possible candidate has diverged, and the errant
 // transactions of n are direct writes on a replica. Those are saved in a report, and rewinding them
 // lets the cluster survive the loss of its primary. Transactions that clients may have written
 // while n was primary are left for the operator to review.
-func (w World) shouldRewindAsLastCandidate(n cluster.NodeName) bool {
+func (w World) shouldRewindLastCandidate(n cluster.NodeName) bool {
 	r := w.Record
 	node, _ := w.Settings.Node(n)
-	lossless := w.Settings.Durability == cluster.Lossless && r.ForcedEpoch == 0 && // no acknowledged client write was left on an old primary
+	lossless := w.Settings.Durability == cluster.Lossless && r.ForcedEpoch == 0 && // if true, no old primary has acknowledged writes that the cluster lacks
 		!w.fact(n).ErrantReport.ForeignAcks
 	return lossless && !node.NeverPromote && n != r.Previous && w.wroteAllErrantTransactions(n) && !slices.ContainsFunc(w.Settings.Nodes, func(o cluster.Node) bool {
 		return o.Role == cluster.DataRole && !o.NeverPromote && o.Name != n && o.Name != r.Primary &&
@@ -213,7 +213,7 @@ func (w World) planReclone(q cluster.Request, now cluster.Instant, p *RejoinPlan
 		return
 	}
 	if w.Settings.Durability == cluster.Lossless && slices.Contains(acks, q.Node) &&
-		len(acks) == 1 && !w.hasLocalAckSubstitute(q.Node, now) {
+		len(acks) == 1 && !w.hasOtherSameSiteAckReplica(q.Node, now) {
 		if w.Settings.OnEmptyAckSet == cluster.EmptyAckSetWait {
 			p.Refused = fmt.Sprintf("%s is the only acknowledging replica, and commits wait for it (durability.alone: wait): restore another replica first", q.Node)
 			return

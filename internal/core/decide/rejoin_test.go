@@ -57,7 +57,7 @@ func TestRejoin_ValidatesRequests(t *testing.T) {
 	from := func(n cluster.NodeName) func(*cluster.Request) { return func(q *cluster.Request) { q.To = n } }
 	fourth := func(w *World) { // db4 is a new node
 		w.Settings.Nodes = append(slices.Clone(w.Settings.Nodes), cluster.Node{Name: "db4", Role: cluster.DataRole})
-		w.Facts["db4"] = Observed[cluster.Fact]{Value: cluster.Fact{Node: "db4", Agent: "a4", Mode: cluster.ModeActive, Epoch: 5,
+		w.Facts["db4"] = ObservedValue[cluster.Fact]{Value: cluster.Fact{Node: "db4", Agent: "a4", Mode: cluster.ModeActive, Epoch: 5,
 			Server: cluster.ServerFact{State: cluster.ServerStopped}}, At: testNow}
 	}
 

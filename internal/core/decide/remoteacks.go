@@ -7,10 +7,10 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// RemoteAckState tracks, on the primary, whether replicas at other sites acknowledge commits (see
+// RemoteSiteAckState tracks, on the primary, whether replicas at other sites acknowledge commits (see
 // Settings.SelectAckSet). It determines when replicas at the primary's site must acknowledge
 // instead, and when they can stop. It is a value type, and the zero value is ready to use.
-type RemoteAckState struct {
+type RemoteSiteAckState struct {
 	epoch cluster.Epoch
 	// missingSince is the time since which no remote replica acknowledges, or 0 if one does.
 	missingSince cluster.Instant
@@ -21,25 +21,26 @@ type RemoteAckState struct {
 	outageCount       int             // number of recent outages of the remote sites
 }
 
-// Each outage of a remote site blocks commits for one lease, until the outage is detected. So the
-// probation before the primary relies on that site again doubles with each outage.
+// Each outage of a remote site blocks commits for one lease duration, until the outage is detected.
+// So the time for which that site must be healthy before the primary relies on it again doubles
+// with each outage.
 const (
 	maxRemoteProbation    = 10 * time.Minute
 	outageCountResetAfter = time.Hour
 )
 
 // Update returns the state after observing w at now.
-func (a RemoteAckState) Update(w World, now cluster.Instant) RemoteAckState {
+func (a RemoteSiteAckState) Update(w World, now cluster.Instant) RemoteSiteAckState {
 	r := w.Record
 	switch {
 	case w.Self != r.Primary || !w.Settings.RequiresRemoteAck():
-		return RemoteAckState{}
+		return RemoteSiteAckState{}
 	case a.epoch != r.Epoch || w.fact(w.Self).ServingEpoch != r.Epoch:
-		return RemoteAckState{epoch: r.Epoch, lastUnavailableAt: now}
+		return RemoteSiteAckState{epoch: r.Epoch, lastUnavailableAt: now}
 	case w.StoreUnavailable:
-		return a // while the store is down, outdated node states prove nothing
+		return a // while the store is down, node states are outdated, so change nothing
 	}
-	if w.hasRemoteAcks() {
+	if w.hasAcksFromOtherSite() {
 		a.missingSince = 0
 	} else if a.missingSince == 0 {
 		a.missingSince = now
@@ -60,14 +61,14 @@ func (a RemoteAckState) Update(w World, now cluster.Instant) RemoteAckState {
 	return a
 }
 
-// RemovableLocalMembers returns the ack set members at the primary's site that are no longer
+// RemovableLocalAckMembers returns the ack set members at the primary's site that are no longer
 // needed. That requires that the remote members have passed their probation, and that one of them
 // has caught up, so that commits do not wait for its backlog. A member that is recovering its own
 // lost transactions must keep acknowledging until it has them (see
 // cluster.ServerFact.MissingOwnTransactions).
-func (a RemoteAckState) RemovableLocalMembers(w World, now cluster.Instant) []cluster.NodeName {
+func (a RemoteSiteAckState) RemovableLocalAckMembers(w World, now cluster.Instant) []cluster.NodeName {
 	if a.epoch == 0 || a.epoch != w.Record.Epoch || a.Unavailable || a.missingSince != 0 || w.StoreUnavailable ||
-		now < a.lastUnavailableAt.Add(a.probationPeriod(w.Settings)) {
+		now < a.lastUnavailableAt.Add(a.requiredHealthyDuration(w.Settings)) {
 		return nil
 	}
 	own := w.fact(w.Self).Server.Executed
@@ -85,9 +86,9 @@ func (a RemoteAckState) RemovableLocalMembers(w World, now cluster.Instant) []cl
 	})
 }
 
-// probationPeriod returns how long the ack set members at other sites must be healthy before the
+// requiredHealthyDuration returns how long the ack set members at other sites must be healthy before the
 // primary relies on them alone. It is longer than the time needed to detect an unresponsive node.
-func (a RemoteAckState) probationPeriod(s cluster.Settings) time.Duration {
+func (a RemoteSiteAckState) requiredHealthyDuration(s cluster.Settings) time.Duration {
 	return min((s.AckLeaveTimeout+s.HeartbeatInterval)<<min(max(a.outageCount-1, 0), 10), max(maxRemoteProbation, s.AckLeaveTimeout+s.HeartbeatInterval))
 }
 
@@ -106,13 +107,13 @@ func (w World) isAckMemberUnavailable(m cluster.NodeName) bool {
 		w.Record.MaintenanceOf(m) != nil || w.isRejoining(m)
 }
 
-// hasRemoteAcks reports whether commits complete with acknowledgements from another site.
-func (w World) hasRemoteAcks() bool {
+// hasAcksFromOtherSite reports whether commits complete with acknowledgements from another site.
+func (w World) hasAcksFromOtherSite() bool {
 	return !w.fact(w.Self).Server.SemiSyncSource.Stuck && slices.ContainsFunc(w.remoteAckMembers(), w.isAcknowledging)
 }
 
-// allRemoteMembersUnavailable reports whether no ack set member at another site is worth waiting
-// for.
+// allRemoteMembersUnavailable reports whether all ack set members at other sites are down, in
+// maintenance or rejoining, so that commits should not wait for them.
 func (w World) allRemoteMembersUnavailable() bool {
 	return !slices.ContainsFunc(w.remoteAckMembers(), func(m cluster.NodeName) bool { return !w.isAckMemberUnavailable(m) })
 }
@@ -132,8 +133,8 @@ func (w World) dataNodesRemoteFirst() []cluster.NodeName {
 }
 
 // ackCandidates returns the nodes that could acknowledge the commits of a new primary. If the old
-// primary has not seen the election, a node qualifies only if it has seen the election itself.
-// Otherwise a node that was lost together with the old primary could still look alive, and commits
+// primary has not reported the election's epoch, only nodes that have reported that epoch qualify.
+// Otherwise a node that failed together with the old primary could still appear alive, and commits
 // would wait for it.
 func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cluster.NodeName {
 	knows := func(n cluster.NodeName) bool { return w.fact(n).Epoch == w.Record.Epoch }
@@ -146,17 +147,17 @@ func (w World) ackCandidates(primary cluster.NodeName, now cluster.Instant) []cl
 	})
 }
 
-// hasLocalAckSubstitute reports whether a replica at the primary's site could acknowledge commits
+// hasOtherSameSiteAckReplica reports whether a replica at the primary's site could acknowledge commits
 // in place of the given node.
-func (w World) hasLocalAckSubstitute(gone cluster.NodeName, now cluster.Instant) bool {
+func (w World) hasOtherSameSiteAckReplica(gone cluster.NodeName, now cluster.Instant) bool {
 	return slices.ContainsFunc(w.Settings.DataNodes(), func(n cluster.NodeName) bool {
 		return n != gone && w.Settings.IsAtPrimarySite(w.Record.Primary, n) && w.isHealthyReplica(n, now)
 	})
 }
 
-// siteAllowsAck reports whether the site of replica n allows it to enter the ack set. At most k-1
+// isAllowedInAckSetBySite reports whether the site of replica n allows it to enter the ack set. At most k-1
 // members may be at the primary's site, unless the remote members are unavailable.
-func (w World) siteAllowsAck(n cluster.NodeName) bool {
+func (w World) isAllowedInAckSetBySite(n cluster.NodeName) bool {
 	members := w.Record.CurrentAckQuorum().Members
 	return !w.Settings.IsAtPrimarySite(w.Record.Primary, n) || w.RemoteAcks.Unavailable ||
 		slices.Contains(w.Settings.SelectAckSet(w.Record.Primary, append(slices.Clone(members), n)), n)

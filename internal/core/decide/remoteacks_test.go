@@ -27,7 +27,7 @@ var commitsStalled = editFact("db1", func(f *cluster.Fact) { f.Server.SemiSyncSo
 
 // observedFor updates the ack tracking every 100 ms for the duration d, ending at testNow.
 func (w World) observedFor(d time.Duration) World {
-	var a RemoteAckState
+	var a RemoteSiteAckState
 	silent := w.AckMissingSince
 	for now := testNow.Add(-d); now <= testNow; now = now.Add(100 * time.Millisecond) {
 		silent = TrackMissingAcks(silent, w, now)
@@ -96,7 +96,7 @@ func TestAckSet_PrefersReplicasAtOtherSites(t *testing.T) {
 			if tt.spare != "" {
 				want = append(want, tt.spare)
 			}
-			if got := tt.world.RemoteAcks.RemovableLocalMembers(tt.world, testNow); !slices.Equal(got, want) {
+			if got := tt.world.RemoteAcks.RemovableLocalAckMembers(tt.world, testNow); !slices.Equal(got, want) {
 				t.Errorf("%v may leave the ack set, want %v", got, want)
 			}
 		})
@@ -122,12 +122,12 @@ func lostOwnTransactions(n cluster.NodeName) worldOption {
 
 // The link between two sites fails repeatedly. Each failure blocks commits until it is detected, so
 // the probation of the remote site must grow.
-func TestRemoteAckState_ProbationGrowsWithOutages(t *testing.T) {
+func TestRemoteSite_WaitsLongerToJoinAckSetAfterEachOutage(t *testing.T) {
 	both := newWorld(withTwoSites, withAckMembers("db2", "db3"), withSemiSync("db2"))
 	cut := newWorld(withTwoSites, withAckMembers("db2", "db3"), withSemiSync("db2"),
 		editFact("db3", func(f *cluster.Fact) { f.Server.Replica.Receiver = false }))
 	now := testNow
-	var a RemoteAckState
+	var a RemoteSiteAckState
 	observe := func(w World) World {
 		now = now.Add(100 * time.Millisecond)
 		w.StoreRecoveredAt = now // keep all facts fresh
@@ -146,7 +146,7 @@ func TestRemoteAckState_ProbationGrowsWithOutages(t *testing.T) {
 			t.Fatal("the remote site was down for longer than a lease, but is not marked unavailable")
 		}
 		from := now
-		for w := observe(both); len(a.RemovableLocalMembers(w, now)) == 0; w = observe(both) {
+		for w := observe(both); len(a.RemovableLocalAckMembers(w, now)) == 0; w = observe(both) {
 			if now.Sub(from) > time.Hour {
 				t.Fatal("the probation of the remote site never ends")
 			}
@@ -165,7 +165,7 @@ func TestRemoteAckState_ProbationGrowsWithOutages(t *testing.T) {
 		observe(cut)
 	}
 	from := now
-	for w := observe(both); len(a.RemovableLocalMembers(w, now)) == 0; w = observe(both) {
+	for w := observe(both); len(a.RemovableLocalAckMembers(w, now)) == 0; w = observe(both) {
 	}
 	if got := now.Sub(from).Round(time.Second); got != trials[0] {
 		t.Errorf("got probation %s after an hour without outages, want the initial value", got)

@@ -34,14 +34,14 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 	r := w.Record
 	switch {
 	case n == r.Primary:
-		return RemovalPlan{Refused: w.terms().Sprintf("%s is the primary: move the primary role first (baton switchover)", n)}
+		return RemovalPlan{Refused: w.terminology().Sprintf("%s is the primary: move the primary role first (baton switchover)", n)}
 	case w.RecordRev != 0 && r.Phase != cluster.PhaseSteady:
 		return RemovalPlan{Refused: fmt.Sprintf("a failover or switchover is in progress (%s at epoch %d): wait for it to end", r.Phase, r.Epoch)}
 	case len(left.Nodes) < 3 && !(left.IsTwoNodeService() && w.ExternalStore):
 		return RemovalPlan{Refused: fmt.Sprintf("only %d nodes would remain, and losing one of them would %s: add another node first; a witness is enough",
-			len(left.Nodes), w.terms().SelectMessage("stop all writes", "leave the VIP on no host"))}
+			len(left.Nodes), w.terminology().SelectMessage("stop all writes", "leave the VIP on no host"))}
 	case len(left.DataNodes()) < 2:
-		return RemovalPlan{Refused: w.terms().Sprintf("only %s would have a server, so no node could take over from it: add another data node first",
+		return RemovalPlan{Refused: w.terminology().Sprintf("only %s would have a server, so no node could take over from it: add another data node first",
 			formatNames(left.DataNodes()))}
 	}
 
@@ -59,7 +59,7 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 		}
 		if answer < all/2+1 {
 			against("only %d of the %d other members of the store respond, which is not a quorum: %s", answer, all,
-				w.terms().SelectMessage("writes would stop", "no failover would be possible"))
+				w.terminology().SelectMessage("writes would stop", "no failover would be possible"))
 		}
 	}
 	if node.Role == cluster.WitnessRole || r.Primary == "" {
@@ -72,7 +72,7 @@ func PlanRemoval(w World, n cluster.NodeName, v StoreMembers, now cluster.Instan
 	}
 	if !slices.ContainsFunc(left.DataNodes(), successor) {
 		against("no other node could take over from %s now: %s", r.Primary,
-			w.terms().SelectMessage("no other promotable replica replicates from it", "no other standby node is ready"))
+			w.terminology().SelectMessage("no other promotable replica replicates from it", "no other standby node is ready"))
 	}
 	acks := r.CurrentAckQuorum().Members
 	if slices.Contains(acks, n) && len(acks) == 1 {
@@ -100,8 +100,8 @@ func DescribeFaultTolerance(s cluster.Settings) string {
 	return text
 }
 
-// WhyStillNeeded returns why the cluster record still depends on node n, or "" if it does not.
-func WhyStillNeeded(r cluster.Record, n cluster.NodeName) string {
+// WhyNodeIsStillNeeded returns why the cluster record still depends on node n, or "" if it does not.
+func WhyNodeIsStillNeeded(r cluster.Record, n cluster.NodeName) string {
 	for _, q := range r.Quorums {
 		if slices.Contains(q.Members, n) {
 			return fmt.Sprintf("%s has not yet removed it from the replicas that acknowledge commits", r.Primary)

@@ -85,7 +85,7 @@ func TestWhyStillNeeded_ExplainsWhyNodeCannotBeRemoved(t *testing.T) {
 	} {
 		changed := r
 		tt.edit(&changed)
-		if got := WhyStillNeeded(changed, tt.node); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+		if got := WhyNodeIsStillNeeded(changed, tt.node); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
 			t.Errorf("%s: %q, want %q", name, got, tt.want)
 		}
 	}

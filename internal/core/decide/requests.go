@@ -41,7 +41,7 @@ func handleRequest(w World, q cluster.Request, now cluster.Instant) Outcome {
 
 	if q.To != "" {
 		if n, ok := w.Settings.Node(q.To); !ok || n.Role != cluster.DataRole {
-			return refuseRequest(q, w.terms().Sprintf("%q is not a data node of this cluster; the data nodes are %s", q.To, formatNames(w.Settings.DataNodes())))
+			return refuseRequest(q, w.terminology().Sprintf("%q is not a data node of this cluster; the data nodes are %s", q.To, formatNames(w.Settings.DataNodes())))
 		}
 	}
 
@@ -73,9 +73,9 @@ func handleMaintenanceRequest(w World, q cluster.Request) Outcome {
 	if q.Kind == cluster.RequestMaintenance {
 		switch q.Node {
 		case r.Primary:
-			return refuseRequest(q, w.terms().Sprintf("%s is the primary: move the primary role first (baton switchover), or stop all automatic changes (baton pause)", q.Node))
+			return refuseRequest(q, w.terminology().Sprintf("%s is the primary: move the primary role first (baton switchover), or stop all automatic changes (baton pause)", q.Node))
 		case r.Candidate:
-			return refuseRequest(q, fmt.Sprintf("%s is about to become %s: wait for the failover or switchover to end", q.Node, w.terms().PrimaryRoleName()))
+			return refuseRequest(q, fmt.Sprintf("%s is about to become %s: wait for the failover or switchover to end", q.Node, w.terminology().PrimaryRoleName()))
 		}
 		next, why = r.WithMaintenance(cluster.Maintenance{Node: q.Node, By: q.By, Why: q.Why, At: q.At}),
 			cluster.MaintenanceBegan
@@ -112,7 +112,7 @@ func handleSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) Ou
 		return refuseRequest(q, fmt.Sprintf("a failover or switchover is already in progress (%s at epoch %d): wait for it to end", r.Phase, r.Epoch))
 	}
 	if q.To == r.Primary {
-		return refuseRequest(q, w.terms().Sprintf("%s is the primary already: name another node if you want a switchover", q.To))
+		return refuseRequest(q, w.terminology().Sprintf("%s is the primary already: name another node if you want a switchover", q.To))
 	}
 	if f := w.fact(r.Primary); f.ServingEpoch != r.Epoch || w.Lease.Expired(now, w.Settings) {
 		return refuseRequest(q, fmt.Sprintf("%s does not serve now, so a switchover is not possible: see `baton status`", r.Primary))
@@ -139,7 +139,7 @@ func handleSwitchoverRequest(w World, q cluster.Request, now cluster.Instant) Ou
 	next.Request = q.ID
 	next.Failed = nil
 	next.Joining = ""
-	o := markRequestDone(q, replaceRecord(next, cluster.SwitchoverRequested, describeRequester(q)).withLeaseGuard(w))
+	o := markRequestDone(q, replaceRecord(next, cluster.SwitchoverRequested, describeRequester(q)).onlyIfLeaseUnchanged(w))
 	o.Choice = &choice
 	return o
 }
@@ -152,13 +152,13 @@ func handleFailoverRequest(w World, q cluster.Request) Outcome {
 	case r.Phase == cluster.PhaseFencing || r.Phase == cluster.PhaseElecting:
 		if !q.Force {
 			return refuseRequest(q, fmt.Sprintf("a failover is already in progress (%s at epoch %d); --force decides it with the available promises%s",
-				r.Phase, r.Epoch, w.terms().SelectMessage(" and may lose acknowledged writes", "")))
+				r.Phase, r.Epoch, w.terminology().SelectMessage(" and may lose acknowledged writes", "")))
 		}
 		next := r
 		next.Force, next.Candidate, next.Request = true, q.To, q.ID
 		return markRequestDone(q, replaceRecord(next, r.Reason, r.Detail).withReason(cluster.FailoverRequested, describeRequester(q)))
 	case q.To == r.Primary:
-		return refuseRequest(q, w.terms().Sprintf("%s is the primary already", q.To))
+		return refuseRequest(q, w.terminology().Sprintf("%s is the primary already", q.To))
 	}
 
 	o := endEpoch(w, primaryFailure{why: cluster.FailoverRequested, detail: describeRequester(q), byOperator: true})

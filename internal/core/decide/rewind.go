@@ -45,7 +45,7 @@ func rewindForForcedElection(w World, promised []cluster.NodeName, now cluster.I
 	if best == "" {
 		return Outcome{}
 	}
-	return startElectionRewind(w, best, "because no other node can take over")
+	return startRewindDuringElection(w, best, "because no other node can take over")
 }
 
 // rewindNoOpTransactions starts the rewind of a node whose vote the election needs, if its errant
@@ -63,13 +63,13 @@ func rewindNoOpTransactions(w World, lacking, promised []cluster.NodeName, now c
 			continue
 		}
 		if PlanRejoin(w, cluster.Request{Kind: cluster.RequestRejoin, Node: n, Method: cluster.RejoinRewind}, now).Refused == "" {
-			return startElectionRewind(w, n, "because the election needs its promise and no data changed")
+			return startRewindDuringElection(w, n, "because the election needs its promise and no data changed")
 		}
 	}
 	return Outcome{}
 }
 
-func startElectionRewind(w World, n cluster.NodeName, why string) Outcome {
+func startRewindDuringElection(w World, n cluster.NodeName, why string) Outcome {
 	next := w.Record
 	next.Rejoin = &cluster.Rejoin{ID: fmt.Sprintf("elect-%d-%s", w.RecordRev, n), Node: n, Method: cluster.RejoinRewind}
 	next.Rejoined = nil

@@ -81,7 +81,7 @@ func TestElection_RewindsWhenAllReplicasAreOnHold(t *testing.T) {
 
 // The winner's errant transactions cannot be undone, and the operator forces the election. MariaDB
 // replicas never receive those transactions by replication.
-func TestElection_DivergedWinnerRequiresReclones(t *testing.T) {
+func TestElection_ReplicasNeedRecloneIfDivergedNodeWins(t *testing.T) {
 	w := newWorld(withDivergence("db2"), withErrantReport("db2", cluster.ErrantSummary{ReportPath: "there", UndoObstacle: "DDL"}), withStaleFact("db3"),
 		electingAfterDb1, editRecord(func(r *cluster.Record) { r.Force = true }))
 	delete(w.Facts, "db1")

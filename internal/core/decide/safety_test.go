@@ -48,7 +48,7 @@ func withFactAge(n cluster.NodeName, d time.Duration) worldOption {
 
 // An agent that restarted, or whose cut was interrupted, finds the cut in the kernel without the
 // matching position. Only db3 may have acknowledged 0-1-101.
-func TestAckSet_RemovalNeedsPositionAfterReplicationBlock(t *testing.T) {
+func TestAckSet_KeepsBlockedMemberUntilItsGTIDPositionIsKnown(t *testing.T) {
 	w := newWorld(seenFrom("db1"), editFact("db1", func(f *cluster.Fact) {
 		f.CutReplicas,
 			f.Server.Executed = []cluster.NodeName{"db3"}, mustParseGTID("0-1-101")
@@ -59,7 +59,7 @@ func TestAckSet_RemovalNeedsPositionAfterReplicationBlock(t *testing.T) {
 }
 
 // The server of a joining replica may keep acknowledging after its agent has died.
-func TestAckSet_JoiningReplicaIsDroppedOnlyAfterBlock(t *testing.T) {
+func TestAckSet_DropsJoiningReplicaOnlyAfterBlockingReplication(t *testing.T) {
 	joining := editRecord(func(r *cluster.Record) { r.Quorums[0].Members, r.Joining = nil, "db2" })
 	if out := Next(newWorld(seenFrom("db1"), joining, withStaleFact("db2")), testNow); out.Next != nil {
 		t.Fatalf("the joining replica was dropped while its server may acknowledge: %+v", out.Next)
@@ -99,7 +99,7 @@ func TestAckSet_ReplicaJoinsOnlyWhenSafe(t *testing.T) {
 
 // A candidate that never took the lease wrote nothing, so the next election does not need its
 // promise. Here the old primary has returned and has all transactions.
-func TestEndEpoch_DropsQuorumIfLeaseNeverTaken(t *testing.T) {
+func TestEndEpoch_DropsAckQuorumIfCandidateNeverHeldLease(t *testing.T) {
 	promoting := func(w *World) {
 		electingAfterDb1(w)
 		w.Record.Phase, w.Record.Primary = cluster.PhasePromoting, "db2"
@@ -117,7 +117,7 @@ func TestEndEpoch_DropsQuorumIfLeaseNeverTaken(t *testing.T) {
 }
 
 // The node that the operator requested dies during the election.
-func TestElection_RequestedNodeWaitTimesOut(t *testing.T) {
+func TestElection_StopsWaitingForRequestedNodeAfterTimeout(t *testing.T) {
 	wished := editRecord(func(r *cluster.Record) { r.Candidate = "db3" })
 	dead := editFact("db3", func(f *cluster.Fact) { f.Server.State = cluster.ServerStopped })
 	world := func(since time.Duration) World {
@@ -172,7 +172,7 @@ func TestFailoverLimits_IgnoreFutureTimes(t *testing.T) {
 
 // A node that has promised blocks its own path to every other server until it replicates from the
 // new primary.
-func TestFailover_IgnoresObserversWithBlockedPath(t *testing.T) {
+func TestFailover_IgnoresProbesFromNodesThatBlockPathToPrimary(t *testing.T) {
 	serving := func(w *World) {
 		electingAfterDb1(w)
 		w.Record.Phase, w.Record.Primary = cluster.PhasePromoting, "db2"
@@ -210,7 +210,7 @@ func TestLeaseExpiry_UsesHolderLeaseLength(t *testing.T) {
 
 // The gate also resets the health checks of the replicas that it cuts off. Both replicas are broken
 // and were cut off; the primary is healthy.
-func TestFailover_IgnoresObserversBlockedByPrimary(t *testing.T) {
+func TestFailover_IgnoresProbesFromNodesBlockedByPrimary(t *testing.T) {
 	both := []cluster.NodeName{"db2", "db3"}
 	for name, cut := range map[string]worldOption{
 		"both are cut off":                      editFact("db1", func(f *cluster.Fact) { f.CutReplicas = both }),
@@ -265,7 +265,7 @@ func promiseWaitElapsed(w *World) { w.PhaseStartedAt = testNow.Add(-w.Settings.P
 // restarted and may have lost the end of its binary log, which db2 had received. If db1 were
 // promoted without those transactions, it would reuse their sequence numbers, and the two histories
 // could not be told apart.
-func TestElection_WaitsForTruncatedTransactions(t *testing.T) {
+func TestElection_WaitsForTransactionsThatPrimaryLostInRestart(t *testing.T) {
 	began := func(start string) worldOption {
 		return editRecord(func(r *cluster.Record) {
 			r.Failed, r.Quorums[0].PrimaryIncarnation, r.Quorums[0].Members = nil, start, nil

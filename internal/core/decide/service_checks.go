@@ -12,8 +12,8 @@ import (
 // CheckHistory records since when this node has seen the health checks of a service in their
 // current state. The zero value is an empty history.
 type CheckHistory struct {
-	healthySince map[cluster.NodeName]cluster.Instant // nodes whose service runs and passes its checks
-	failedSince  map[nodeCheck]cluster.Instant        // checks that are suspect or failing
+	healthySince map[cluster.NodeName]cluster.Instant // since when each node's service has passed its checks
+	failedSince  map[nodeCheck]cluster.Instant        // since when each check has been suspect or failing
 }
 
 type nodeCheck struct {
@@ -44,7 +44,7 @@ func (h CheckHistory) Update(w World, now cluster.Instant) CheckHistory {
 // holds the lease. If it has a problem but keeps the VIP, the Outcome explains why.
 func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome) {
 	p := w.Record.Primary
-	if down := w.observersReporting(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() && w.hasHealthyStandby(now) {
+	if down := w.nodesWithMatchingProbeResult(p, now, isServerUnreachable); len(down) >= w.Settings.Majority() && w.hasHealthyStandby(now) {
 		return primaryFailure{why: cluster.PrimaryUnreachable, detail: fmt.Sprintf("%s cannot reach the service of %s", formatNames(down), p)}, Outcome{}
 	}
 
@@ -58,15 +58,16 @@ func detectServiceFailure(w World, now cluster.Instant) (primaryFailure, Outcome
 		case c.Failures == 0:
 			held = noChange(cluster.AwaitingChecks, fmt.Sprintf("%s passes its check %s again, but not often enough yet", p, c.Name))
 		case now >= at:
-			// The election compares the checks again, and keeps this node if all others fail by then.
+			// The election compares the health checks again. It keeps the current active node if
+			// the checks of all other nodes fail by then.
 			return primaryFailure{why: cluster.CheckFailed, detail: failure, notAtFault: true}, Outcome{}
 		case w.fact(target).Service.IsFlapping():
 			return primaryFailure{}, noChange(cluster.CheckFlapping, fmt.Sprintf(
 				"%s, but the checks of %s are flapping: the VIP moves once %s has failed, or %[2]s has passed, for %[4]s, or when you run `baton switchover`",
-				failure, target, p, w.fact(target).Service.FlapHold)).withWakeAt(at)
+				failure, target, p, w.fact(target).Service.FlapHold)).withWakeupTime(at)
 		default:
 			return primaryFailure{}, noChange(cluster.AwaitingChecks,
-				fmt.Sprintf("%s; waiting for the next result of %s, which may share the failure", failure, target)).withWakeAt(at)
+				fmt.Sprintf("%s; waiting for the next result of %s, which may share the failure", failure, target)).withWakeupTime(at)
 		}
 	}
 	return primaryFailure{}, held
@@ -82,12 +83,13 @@ func (w World) hasHealthyStandby(now cluster.Instant) bool {
 }
 
 // earliestTakeover returns the healthy node that may first take over from an active node whose
-// check c fails, and from when. It returns "" if no node is healthy.
+// health check c fails, and the time from which it may do so. It returns "" if no node is healthy.
 //
-// The nodes run their checks at different moments, so a failure that they share begins and ends up
-// to one period apart. The active node must therefore fail, while the other node passes, for longer
-// than one period and the time to publish a result. A node that is flapping takes over only from an
-// active node that has failed for the hold time. See docs/dev/design.md, "Services".
+// The nodes run their checks at different moments, so they detect the start and end of a common
+// failure up to one check period apart. The check must therefore fail on the active node and pass
+// on the other node for longer than one period plus the time to publish a result. A flapping node
+// takes over only after the active node has failed for ServiceFact.FlapHold. See
+// docs/dev/design.md, "Services".
 func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (target cluster.NodeName, earliest cluster.Instant) {
 	p := w.Record.Primary
 	failedSince := cmp.Or(w.CheckHistory.failedSince[nodeCheck{p, c.Name}], now)
@@ -98,7 +100,7 @@ func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (tar
 			continue
 		}
 		since := max(failedSince, cmp.Or(w.CheckHistory.healthySince[n.Name], now), w.PhaseStartedAt, w.StoreRecoveredAt)
-		at := max(since.Add(w.sharedFailureWindow(c)), failedSince.Add(service.FlapHold))
+		at := max(since.Add(w.maxCheckDelayBetweenNodes(c)), failedSince.Add(service.FlapHold))
 		if target == "" || at < earliest {
 			target, earliest = n.Name, at
 		}
@@ -106,9 +108,9 @@ func (w World) earliestTakeover(c cluster.CheckResult, now cluster.Instant) (tar
 	return target, earliest
 }
 
-// sharedFailureWindow returns the longest time between the reports of two nodes about the same
+// maxCheckDelayBetweenNodes returns the longest time between the reports of two nodes about the same
 // change of check c.
-func (w World) sharedFailureWindow(c cluster.CheckResult) time.Duration {
+func (w World) maxCheckDelayBetweenNodes(c cluster.CheckResult) time.Duration {
 	return c.Period + w.Settings.PollInterval()
 }
 

@@ -33,8 +33,8 @@ func bootstrapService(w World, now cluster.Instant) Outcome {
 	case len(observing) > 0:
 		return noChange(cluster.ObserveOnly, fmt.Sprintf(
 			"%s run in observe mode, so they could not be fenced or made active: set mode: active", formatNames(observing)))
-	case len(w.nodesWithOtherConfig(now)) > 0:
-		return noChange(cluster.ConfigDiffers, fmt.Sprintf("%s has different settings than %s", formatNames(w.nodesWithOtherConfig(now)), w.Self))
+	case len(w.nodesWithDifferentConfig(now)) > 0:
+		return noChange(cluster.ConfigDiffers, fmt.Sprintf("%s has different settings than %s", formatNames(w.nodesWithDifferentConfig(now)), w.Self))
 	case len(holders) > 1:
 		return noChange(cluster.MultipleWritable, fmt.Sprintf(
 			"%s each have a VIP of this cluster: move all VIPs to the node that clients use", formatNames(holders)))
@@ -54,16 +54,16 @@ func (w World) nodesAnsweringOnVIP() []cluster.NodeName {
 	})
 }
 
-// hasVIPWithoutGate reports whether n is a node of a service that has a VIP from another program
+// hasVIPWithoutFirewallGate reports whether n is a node of a service that has a VIP from another program
 // and no firewall gate yet. The expiry of a lease does not stop such a node.
-func (w World) hasVIPWithoutGate(n cluster.NodeName) bool {
+func (w World) hasVIPWithoutFirewallGate(n cluster.NodeName) bool {
 	f := w.fact(n)
 	return w.Settings.Service && len(f.Addresses) > 0 && f.ServingEpoch == 0 && (f.Gate == "" || f.Gate == cluster.NoGate)
 }
 
-// awaitBestServiceNode makes the election of a service wait for the promise of the node that would
-// win if every live node had voted. No other promise matters, because the nodes hold no data. Why
-// is NoReason if the election need not wait.
+// awaitBestServiceNode makes the election of a service wait for the vote of the node that would win
+// if every live node had voted. No other vote matters, because the nodes hold no data. The
+// outcome's reason is NoReason if the election need not wait.
 func awaitBestServiceNode(w World, promised []cluster.NodeName, now cluster.Instant) Outcome {
 	until := w.PhaseStartedAt.Add(w.Settings.PromiseWait)
 	if now >= until {
@@ -71,9 +71,9 @@ func awaitBestServiceNode(w World, promised []cluster.NodeName, now cluster.Inst
 	}
 	// A lost host still looks alive in its last published state. So expect a promise from the old
 	// active node only if it has reported that it is fenced.
-	expected := w.withExpectedPromises(now, func(n cluster.NodeName) bool { return n != w.Record.Previous || w.hasReportedFence(n) })
+	expected := w.withExpectedPromises(now, func(n cluster.NodeName) bool { return n != w.Record.Previous || w.hasReportedBeingFenced(n) })
 	if best, ok := chooseCandidate(expected, w.Record.Candidate, now); ok && !slices.Contains(promised, best.Winner) {
-		return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for %s to vote in the election", best.Winner)).withWakeAt(until)
+		return noChange(cluster.AwaitingPromises, fmt.Sprintf("waiting for %s to vote in the election", best.Winner)).withWakeupTime(until)
 	}
 	return Outcome{}
 }

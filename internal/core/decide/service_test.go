@@ -90,7 +90,7 @@ func requireServiceWords(t *testing.T, messages ...string) {
 	}
 }
 
-func TestService_Next(t *testing.T) {
+func TestServiceCluster_DecidesWhenToFailOver(t *testing.T) {
 	fails := withCheck(cluster.CheckFailing, "db1")
 	flapping := editFacts([]cluster.NodeName{"db2", "db3"}, func(f *cluster.Fact) { f.Service.FlapHold = 20 * time.Second })
 	limitsReached := editRecord(func(r *cluster.Record) { r.FailoverTimes = []int64{999_990, 999_995, 999_999, 1_000_000} })
@@ -198,7 +198,7 @@ func TestService_Next(t *testing.T) {
 	}
 }
 
-func TestService_Readiness(t *testing.T) {
+func TestServiceCluster_ReportsFailoverReadiness(t *testing.T) {
 	for name, c := range map[string]struct {
 		change worldOption
 		want   string
@@ -222,7 +222,7 @@ func TestService_Readiness(t *testing.T) {
 	}
 }
 
-func TestService_ExplainInObserveModeStartsFromTheNodeWithTheVIP(t *testing.T) {
+func TestServiceInObserveMode_ExplainTreatsVIPOwnerAsActive(t *testing.T) {
 	observing := editFacts([]cluster.NodeName{"db1", "db2", "db3"}, func(f *cluster.Fact) { f.Mode = cluster.ModeObserve })
 	w := newServiceWorld(time.Hour, beforeBootstrap("db3"), observing, withCheck(cluster.CheckFailing, "db3"), withPreference(1, 1))
 	if out := Next(w, testNow); out.Next != nil || out.Why != cluster.ObserveOnly {
@@ -234,7 +234,7 @@ func TestService_ExplainInObserveModeStartsFromTheNodeWithTheVIP(t *testing.T) {
 	}
 }
 
-func TestService_RemovalLeavesAPairOnlyWithAnExternalStore(t *testing.T) {
+func TestServiceCluster_ShrinksToTwoNodesOnlyWithExternalStore(t *testing.T) {
 	for _, external := range []bool{false, true} {
 		w := newServiceWorld(time.Hour)
 		w.ExternalStore = external

@@ -48,7 +48,7 @@ func TestLoginError_CausesNoFailoverAndPreventsElection(t *testing.T) {
 	}
 }
 
-func TestElection_DelayedReplica(t *testing.T) {
+func TestElection_HandlesDelayedReplica(t *testing.T) {
 	only := func(members ...cluster.NodeName) worldOption {
 		return editRecord(func(r *cluster.Record) { r.Quorums[0].Members = members })
 	}

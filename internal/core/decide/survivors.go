@@ -30,8 +30,8 @@ const expiredAge = 100 * time.Hour
 // members and votes.
 func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survivingCluster {
 	past := now.Add(-expiredAge)
-	// The grace period after an outage of the store delays failovers, but does not prove that a
-	// node is alive.
+	// Ignore the grace period that follows a store outage. It delays failovers, but does not prove
+	// that a node is alive.
 	w.Requests, w.StoreRecoveredAt = nil, past
 	w = w.withEqualizedPositions(now)
 
@@ -42,7 +42,7 @@ func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survi
 		}
 	}
 	var members []cluster.NodeName
-	if len(gone) > 0 { // if no host is removed, the store's responses prove its quorum
+	if len(gone) > 0 { // if no host is removed, the store has a quorum because it responds
 		members = w.storeMembers(now)
 	}
 	mostMembers, mostVotes := 0, 0
@@ -66,14 +66,14 @@ func (w World) withoutHosts(now cluster.Instant, gone ...cluster.NodeName) survi
 		lacks(cluster.NoStoreQuorum, "no node that reaches the store would remain")
 	case len(voters) > 0 && mostVotes < lease.Majority(voters):
 		lacks(cluster.NoLeaseQuorum, "%s would reach %d of the %d lease voters, and %d are needed",
-			w.terms().Text("a new primary"), mostVotes, len(voters), lease.Majority(voters))
+			w.terminology().Text("a new primary"), mostVotes, len(voters), lease.Majority(voters))
 	}
 	if i := slices.IndexFunc(s.online, func(n cluster.NodeName) bool { return w.fact(n).Store.Alarm != "" }); i >= 0 {
 		lacks(cluster.StoreNearlyFull, "the store refuses writes: %s", w.fact(s.online[i]).Store.Alarm)
 	}
 
-	s.World = w.withFacts(func(n cluster.NodeName, seen *Observed[cluster.Fact]) {
-		if slices.Contains(gone, n) { // the election still compares versions with the old primary's
+	s.World = w.withFacts(func(n cluster.NodeName, seen *ObservedValue[cluster.Fact]) {
+		if slices.Contains(gone, n) { // keep only the server version, which the election compares
 			seen.Value = cluster.Fact{Node: n, Server: cluster.ServerFact{Version: seen.Value.Server.Version}}
 		}
 		if !slices.Contains(s.deciding, n) {
@@ -142,7 +142,7 @@ func (w World) withEqualizedPositions(now cluster.Instant) World {
 	for _, n := range current {
 		newest = newest.Union(w.fact(n).Server.Transactions())
 	}
-	return w.withFacts(func(n cluster.NodeName, seen *Observed[cluster.Fact]) {
+	return w.withFacts(func(n cluster.NodeName, seen *ObservedValue[cluster.Fact]) {
 		if !slices.Contains(current, n) {
 			return
 		}
@@ -168,8 +168,8 @@ func (w World) asSeenByNode(n cluster.NodeName) World {
 	return w
 }
 
-// failoverObstacle returns the reason that would prevent every surviving node from ending the lost
-// primary's epoch after its lease has expired. Why is NoReason if one of them would end it.
+// failoverObstacle returns the reason why no surviving node would start a failover after the failed
+// primary's lease has expired. The outcome's reason is NoReason if some node would start it.
 func (s survivingCluster) failoverObstacle(now cluster.Instant) Outcome {
 	w, p := s.World, s.Record.Primary
 	w.Lease.SeenAt, w.Lease.StoreRecoveredAt, w.Lease.Votes = now.Add(-expiredAge), 0, lease.ExpiryVotes{}
@@ -201,12 +201,12 @@ func (s survivingCluster) failoverObstacle(now cluster.Instant) Outcome {
 func (s survivingCluster) simulateFailover(now cluster.Instant, force bool) *Outcome {
 	next := *endEpoch(s.World, primaryFailure{why: cluster.LeaseExpired, cannotServe: true}).Next
 	next.Force = force
-	return s.electWithRecord(next, now)
+	return s.simulateElectionForRecord(next, now)
 }
 
-// electWithRecord returns the result of the election for the cluster record r. A replica with a
+// simulateElectionForRecord returns the result of the election for the cluster record r. A replica with a
 // broken applier would be tried and would fail, so it counts as failed from the start.
-func (s survivingCluster) electWithRecord(r cluster.Record, now cluster.Instant) *Outcome {
+func (s survivingCluster) simulateElectionForRecord(r cluster.Record, now cluster.Instant) *Outcome {
 	for _, n := range s.deciding {
 		if s.fact(n).Server.Replica.Broken {
 			r.Failed = append(slices.Clone(r.Failed), n)
@@ -215,8 +215,9 @@ func (s survivingCluster) electWithRecord(r cluster.Record, now cluster.Instant)
 	return s.simulateElection(r, now)
 }
 
-// whyUndecidable returns why this node cannot make any decision. Why is NoReason if it can.
-func (w World) whyUndecidable(now cluster.Instant) Outcome {
+// whyCannotDecide returns why this node cannot make any decision. The outcome's reason is NoReason
+// if it can.
+func (w World) whyCannotDecide(now cluster.Instant) Outcome {
 	if w.StoreUnavailable || w.StoreRollback != "" || w.DecodeError != "" || w.Record.SchemaVersion > cluster.MaxSchemaVersion {
 		return Next(w, now)
 	}

@@ -8,9 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// isStableSince reports whether a network state has lasted long enough to justify changing the
-// lease voters. Each change is a write that all nodes must see.
-func (w World) isStableSince(since, now cluster.Instant) bool {
+// isNetworkStableLongEnough reports whether the connectivity between the nodes has stayed the same
+// for long enough to change the lease voters. Such changes should be rare, because each is a store
+// write that all nodes must see.
+func (w World) isNetworkStableLongEnough(since, now cluster.Instant) bool {
 	return since != 0 && now.Sub(since) >= 3*w.Settings.HeartbeatInterval
 }
 
@@ -22,7 +23,7 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 		return Outcome{}, false
 	}
 	change := func(voters []cluster.NodeName, why cluster.Reason, detail string) (Outcome, bool) {
-		o := replaceRecord(r.WithLeaseVoters(voters), r.Reason, r.Detail).withReason(why, detail).withLeaseGuard(w)
+		o := replaceRecord(r.WithLeaseVoters(voters), r.Reason, r.Detail).withReason(why, detail).onlyIfLeaseUnchanged(w)
 		o.ChangesVoters = true
 		return o, true
 	}
@@ -31,15 +32,15 @@ func chooseLeaseVoters(w World, now cluster.Instant) (Outcome, bool) {
 		switch lost := w.UnreachablePeers(w.Self); {
 		case w.Settings.IsTwoNodeService():
 			return change(nil, cluster.LeaseMovedToStore, "one of two nodes would be no majority")
-		case w.VotersMissingSince != 0 && now >= w.StoreFallbackAt():
-			return change(nil, cluster.LeaseMovedToStore, w.terms().Text("the primary cannot reach a majority of the nodes directly, but can reach the store"))
+		case w.VotersMissingSince != 0 && now >= w.LeaseFallbackToStoreAt():
+			return change(nil, cluster.LeaseMovedToStore, w.terminology().Text("the primary cannot reach a majority of the nodes directly, but can reach the store"))
 		case w.ExternalStore && len(lost) > 0:
-			return change(nil, cluster.LeaseMovedToStore, w.terms().Sprintf("%s does not respond to the primary; with the lease in the store, the remaining nodes can take over even if more are lost", formatNames(lost)))
-		case w.isStableSince(w.IsolatedSince, now):
+			return change(nil, cluster.LeaseMovedToStore, w.terminology().Sprintf("%s does not respond to the primary; with the lease in the store, the remaining nodes can take over even if more are lost", formatNames(lost)))
+		case w.isNetworkStableLongEnough(w.IsolatedSince, now):
 			return change(nil, cluster.LeaseMovedToStore, fmt.Sprintf("%s could not take over, because it cannot reach a majority of the nodes directly", formatNames(w.IsolatedNodes(now))))
 		}
 	}
-	if all := w.Settings.NodeNames(); w.isStableSince(w.ConnectedSince, now) && !slices.Equal(r.Voters, all) {
+	if all := w.Settings.NodeNames(); w.isNetworkStableLongEnough(w.ConnectedSince, now) && !slices.Equal(r.Voters, all) {
 		return change(all, cluster.LeaseMovedToVoters, "the nodes reach each other directly")
 	}
 	return Outcome{}, false
@@ -55,22 +56,22 @@ func (w World) withInitialVoters(o Outcome) Outcome {
 	return o
 }
 
-// VoterTimeoutAt returns the time at which the voters count as unresponsive unless they renew this
-// node's lease before. It returns 0 if this node holds no lease from voters. Renewals are much more
-// frequent, so reaching this time means that no majority responds.
-func (w World) VoterTimeoutAt() cluster.Instant {
+// LeaseVoterDeadline returns the deadline by which the voters must renew this node's lease before
+// they count as unresponsive. It returns 0 if this node holds no lease from voters. Renewals
+// normally happen much sooner, so a missed deadline means that no majority responds.
+func (w World) LeaseVoterDeadline() cluster.Instant {
 	if len(w.Record.Voters) == 0 || w.LeaseHeldUntil == 0 {
 		return 0
 	}
 	return w.LeaseHeldUntil.Add(-w.Settings.Lease * 5 / 8)
 }
 
-// StoreFallbackAt returns when the primary falls back to a lease in the store, because the store
+// LeaseFallbackToStoreAt returns when the primary falls back to a lease in the store, because the store
 // responds and the voters do not. It returns 0 in any other situation. After a short network
 // outage, the store may recover just before the voters and be slow to complete a compare-and-swap.
 // The voters alone cannot renew the lease during that write, so they get a short time to recover
 // first.
-func (w World) StoreFallbackAt() cluster.Instant {
+func (w World) LeaseFallbackToStoreAt() cluster.Instant {
 	if w.VotersMissingSince == 0 {
 		return 0
 	}
@@ -98,7 +99,7 @@ func (w World) IsFullyConnected(now cluster.Instant) bool {
 			living = append(living, n.Name)
 		}
 	}
-	if len(living) < w.Settings.Majority() || w.ExternalStore && len(living) < len(w.Settings.Nodes) || len(w.nodesWithIncompatibleRules(now)) > 0 {
+	if len(living) < w.Settings.Majority() || w.ExternalStore && len(living) < len(w.Settings.Nodes) || len(w.nodesWithIncompatibleSettings(now)) > 0 {
 		return false
 	}
 	for _, n := range living {

@@ -18,16 +18,16 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// Observed is a shared value with its revision and the time when this node received it.
-type Observed[T any] struct {
+// ObservedValue is a shared value with its revision and the time when this node received it.
+type ObservedValue[T any] struct {
 	Value T
 	Rev   cluster.Revision
 	At    cluster.Instant // when this node last saw the value change
 	// ProgressAt is the time when this node last saw Fact.Progress change. It is set only if the
 	// value is a node fact.
 	ProgressAt cluster.Instant
-	// AgeUnknown is true for the first state of a node that this agent read. That value may have
-	// been in the store for any length of time.
+	// AgeUnknown is true for the first state of a node that this agent read from the store. The
+	// agent cannot know how long ago that state was written.
 	AgeUnknown bool
 }
 
@@ -53,9 +53,9 @@ type World struct {
 	PhaseStartedAt cluster.Instant // when this node first saw the current epoch and phase
 	Lease          lease.Observation
 
-	Facts    map[cluster.NodeName]Observed[cluster.Fact]
-	Views    map[cluster.NodeName]Observed[cluster.View]
-	Requests []Observed[cluster.Request] // the operators' pending requests, oldest first
+	Facts    map[cluster.NodeName]ObservedValue[cluster.Fact]
+	Views    map[cluster.NodeName]ObservedValue[cluster.View]
+	Requests []ObservedValue[cluster.Request] // the operators' pending requests, oldest first
 	// Announcement is the latest message that a new primary sent to this node directly, before its
 	// state arrived through the store.
 	Announcement PrimaryAnnouncement
@@ -69,8 +69,8 @@ type World struct {
 	// lease.
 	LeaseHeldUntil cluster.Instant
 	// ConnectedSince is the time since which all nodes reach each other directly. IsolatedSince is
-	// the time since which a possible candidate reaches too few nodes. Each is 0 if its condition
-	// is false.
+	// the time since which a node that could become primary reaches too few nodes to hold a lease.
+	// Each is 0 if its condition is false.
 	ConnectedSince, IsolatedSince cluster.Instant
 	// VotersMissingSince is the time since which this primary reaches the store but no majority of
 	// the voters, or 0.
@@ -90,15 +90,15 @@ type World struct {
 	AckMissingSince map[cluster.NodeName]cluster.Instant
 	// Checkpoint is the position that a replica must have before an election may rely on it. It is
 	// set only on the primary.
-	Checkpoint Checkpoint
+	Checkpoint GTIDCheckpoint
 	// Lags has the lag of every replica for which it is known.
 	Lags map[cluster.NodeName]cluster.Lag
 	// JoinBackoff tracks the replicas that failed to join the ack set. It is set only on the
 	// primary.
-	JoinBackoff JoinBackoff
+	JoinBackoff AckSetJoinBackoff
 	// RemoteAcks tracks the acknowledgements of replicas at other sites. It is set only on the
 	// primary.
-	RemoteAcks RemoteAckState
+	RemoteAcks RemoteSiteAckState
 	// CheckHistory tracks how long the health checks of a service have had their state.
 	CheckHistory CheckHistory
 	// WallTime is the wall-clock time that most nodes agree on, in Unix seconds. Only the cool-down
@@ -109,8 +109,8 @@ type World struct {
 
 	// NodesWithoutStore are the nodes that report directly that they cannot reach the store.
 	NodesWithoutStore []cluster.NodeName
-	// PrimaryPositions holds earlier positions of the primary, or zero if unknown. A replica that
-	// has reached Recently counts as current.
+	// PrimaryPositions.Recently is the primary's GTID position from about two heartbeats ago, or
+	// zero if unknown. A replica that has reached this position counts as caught up.
 	PrimaryPositions struct{ Recently gtid.Set }
 }
 
@@ -147,7 +147,7 @@ type Outcome struct {
 
 func noChange(why cluster.Reason, detail string) Outcome { return Outcome{Why: why, Detail: detail} }
 
-func (o Outcome) withWakeAt(at cluster.Instant) Outcome {
+func (o Outcome) withWakeupTime(at cluster.Instant) Outcome {
 	if o.WakeAt == 0 || at < o.WakeAt {
 		o.WakeAt = at
 	}
@@ -160,9 +160,9 @@ func replaceRecord(next cluster.Record, why cluster.Reason, detail string) Outco
 	return Outcome{Next: &next, Why: why, Detail: detail}
 }
 
-// withLeaseGuard makes the write of the cluster record fail if the lease was renewed in the
+// onlyIfLeaseUnchanged makes the write of the cluster record fail if the lease was renewed in the
 // meantime.
-func (o Outcome) withLeaseGuard(w World) Outcome {
+func (o Outcome) onlyIfLeaseUnchanged(w World) Outcome {
 	rev := w.Lease.Rev
 	o.LeaseRev = &rev
 	return o
@@ -173,8 +173,8 @@ func (w World) maxFactAge() time.Duration {
 	return max(3*w.Settings.HeartbeatInterval, w.Settings.AckLeaveTimeout)
 }
 
-// isFactFresh reports whether node n published its state, or the store recovered, within the given
-// time.
+// isFactFresh reports whether node n published its state within the given time. It is also true if
+// the store recovered from an outage within that time.
 func (w World) isFactFresh(n cluster.NodeName, now cluster.Instant, within time.Duration) bool {
 	seen, ok := w.Facts[n]
 	return ok && now.Sub(max(seen.At, w.StoreRecoveredAt)) <= within
@@ -190,7 +190,7 @@ func (w World) isAgentConfirmedAlive(n cluster.NodeName, now cluster.Instant) bo
 
 func (w World) fact(n cluster.NodeName) cluster.Fact { return w.Facts[n].Value }
 
-func (w World) terms() cluster.Terminology { return w.Settings.Terminology() }
+func (w World) terminology() cluster.Terminology { return w.Settings.Terminology() }
 
 // isAlive reports whether n's agent has reported recently, and its server is up and accepts the
 // agent's login.
@@ -203,9 +203,9 @@ func (w World) isAlive(n cluster.NodeName, now cluster.Instant) bool {
 // but takes no action.
 func (w World) isObserveOnly(n cluster.NodeName) bool { return w.fact(n).Mode == cluster.ModeObserve }
 
-// nodesWithOtherConfig returns the nodes that have reported recently and whose settings differ from
+// nodesWithDifferentConfig returns the nodes that have reported recently and whose settings differ from
 // this node's.
-func (w World) nodesWithOtherConfig(now cluster.Instant) []cluster.NodeName {
+func (w World) nodesWithDifferentConfig(now cluster.Instant) []cluster.NodeName {
 	var names []cluster.NodeName
 	for _, n := range slices.Sorted(maps.Keys(w.Facts)) {
 		if w.isFactFresh(n, now, w.maxFactAge()) && w.fact(n).ConfigHash != w.ConfigHash {
@@ -215,10 +215,10 @@ func (w World) nodesWithOtherConfig(now cluster.Instant) []cluster.NodeName {
 	return names
 }
 
-// nodesWithIncompatibleRules returns the nodes whose settings differ so much from this node's that
+// nodesWithIncompatibleSettings returns the nodes whose settings differ so much from this node's that
 // they must not decide about the same lease.
-func (w World) nodesWithIncompatibleRules(now cluster.Instant) []cluster.NodeName {
-	return slices.DeleteFunc(w.nodesWithOtherConfig(now), func(n cluster.NodeName) bool {
+func (w World) nodesWithIncompatibleSettings(now cluster.Instant) []cluster.NodeName {
+	return slices.DeleteFunc(w.nodesWithDifferentConfig(now), func(n cluster.NodeName) bool {
 		rules := w.fact(n).RulesHash
 		return rules != "" && (rules == w.RulesHash || slices.Contains(w.CompatibleRules, rules))
 	})

@@ -45,8 +45,8 @@ func newWorld(changes ...worldOption) World {
 			Quorums: []cluster.AckQuorum{{Epoch: 5, Primary: "db1", Members: []cluster.NodeName{"db2", "db3"}, K: 1}}},
 		RecordRev: 50, PhaseStartedAt: testNow.Add(-time.Hour),
 		Lease:    lease.Observation{Rev: 90, Holder: "db1", Epoch: 5, Agent: "a-db1", SeenAt: testNow.Add(-100 * time.Millisecond)},
-		Facts:    map[cluster.NodeName]Observed[cluster.Fact]{},
-		Views:    map[cluster.NodeName]Observed[cluster.View]{},
+		Facts:    map[cluster.NodeName]ObservedValue[cluster.Fact]{},
+		Views:    map[cluster.NodeName]ObservedValue[cluster.View]{},
 		WallTime: 1_000_000,
 	}
 
@@ -63,8 +63,8 @@ func newWorld(changes ...worldOption) World {
 			f.Server.Replica = cluster.ReplicaFact{Source: "db1", Receiver: true, Started: true, Applier: true, Receiving: true,
 				SemiSync: true, Received: mustParseGTID("0-1-100")}
 		}
-		w.Facts[n] = Observed[cluster.Fact]{Value: f, Rev: 80, At: testNow.Add(-200 * time.Millisecond)}
-		w.Views[n] = Observed[cluster.View]{Value: cluster.View{Observer: n, Nodes: map[cluster.NodeName]cluster.NodeView{}},
+		w.Facts[n] = ObservedValue[cluster.Fact]{Value: f, Rev: 80, At: testNow.Add(-200 * time.Millisecond)}
+		w.Views[n] = ObservedValue[cluster.View]{Value: cluster.View{Observer: n, Nodes: map[cluster.NodeName]cluster.NodeView{}},
 			At: testNow.Add(-200 * time.Millisecond)}
 	}
 
@@ -143,6 +143,6 @@ func receivesNothing(names ...cluster.NodeName) worldOption {
 func withRequest(q cluster.Request) worldOption {
 	return func(w *World) {
 		q.SchemaVersion, q.ID, q.By = cluster.SchemaVersion, "r1", "alice"
-		w.Requests = append(w.Requests, Observed[cluster.Request]{Value: q})
+		w.Requests = append(w.Requests, ObservedValue[cluster.Request]{Value: q})
 	}
 }

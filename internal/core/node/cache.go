@@ -26,9 +26,9 @@ type ClusterCache struct {
 	InitialRecord  InitialRecord
 
 	Lease    lease.Observation
-	Facts    map[cluster.NodeName]decide.Observed[cluster.Fact]
-	Views    map[cluster.NodeName]decide.Observed[cluster.View]
-	Requests map[string]decide.Observed[cluster.Request]
+	Facts    map[cluster.NodeName]decide.ObservedValue[cluster.Fact]
+	Views    map[cluster.NodeName]decide.ObservedValue[cluster.View]
+	Requests map[string]decide.ObservedValue[cluster.Request]
 	// Announcement names the latest epoch whose primary reported directly that it accepts clients.
 	Announcement decide.PrimaryAnnouncement
 
@@ -55,9 +55,9 @@ type InitialRecord struct {
 // NewClusterCache returns an empty cache.
 func NewClusterCache() ClusterCache {
 	return ClusterCache{
-		Facts:        map[cluster.NodeName]decide.Observed[cluster.Fact]{},
-		Views:        map[cluster.NodeName]decide.Observed[cluster.View]{},
-		Requests:     map[string]decide.Observed[cluster.Request]{},
+		Facts:        map[cluster.NodeName]decide.ObservedValue[cluster.Fact]{},
+		Views:        map[cluster.NodeName]decide.ObservedValue[cluster.View]{},
+		Requests:     map[string]decide.ObservedValue[cluster.Request]{},
 		DecodeErrors: map[string]error{},
 		WallOffsets:  map[cluster.NodeName]int64{},
 	}
@@ -131,7 +131,7 @@ func (b *ClusterCache) UpdateFact(n cluster.NodeName, f cluster.Fact, rev cluste
 // replaceFact replaces the cached state of node n and updates its timestamps.
 func (b *ClusterCache) replaceFact(n cluster.NodeName, f cluster.Fact, rev cluster.Revision, now cluster.Instant) {
 	before, known := b.Facts[n]
-	seen := decide.Observed[cluster.Fact]{Value: f, Rev: rev, At: now, ProgressAt: before.ProgressAt, AgeUnknown: !known}
+	seen := decide.ObservedValue[cluster.Fact]{Value: f, Rev: rev, At: now, ProgressAt: before.ProgressAt, AgeUnknown: !known}
 	if !known || before.Value.Progress != f.Progress || before.Value.Epoch != f.Epoch || before.Value.Agent != f.Agent {
 		seen.ProgressAt = now
 	}
@@ -144,24 +144,24 @@ func (b *ClusterCache) replaceFact(n cluster.NodeName, f cluster.Fact, rev clust
 // UpdateView stores a version of the probe results that node n published.
 func (b *ClusterCache) UpdateView(n cluster.NodeName, v cluster.View, rev cluster.Revision, now cluster.Instant) {
 	if rev > b.Views[n].Rev {
-		b.Views[n] = decide.Observed[cluster.View]{Value: v, Rev: rev, At: now}
+		b.Views[n] = decide.ObservedValue[cluster.View]{Value: v, Rev: rev, At: now}
 	}
 }
 
 // UpdateRequest stores a version of a request.
 func (b *ClusterCache) UpdateRequest(q cluster.Request, rev cluster.Revision, now cluster.Instant) {
 	if rev > b.Requests[q.ID].Rev {
-		b.Requests[q.ID] = decide.Observed[cluster.Request]{Value: q, Rev: rev, At: now}
+		b.Requests[q.ID] = decide.ObservedValue[cluster.Request]{Value: q, Rev: rev, At: now}
 	}
 }
 
 // SortedRequests returns the requests, oldest first.
-func (b *ClusterCache) SortedRequests() []decide.Observed[cluster.Request] {
-	var all []decide.Observed[cluster.Request]
+func (b *ClusterCache) SortedRequests() []decide.ObservedValue[cluster.Request] {
+	var all []decide.ObservedValue[cluster.Request]
 	for _, q := range b.Requests {
 		all = append(all, q)
 	}
-	slices.SortFunc(all, func(x, y decide.Observed[cluster.Request]) int {
+	slices.SortFunc(all, func(x, y decide.ObservedValue[cluster.Request]) int {
 		return cmp.Or(cmp.Compare(x.Rev, y.Rev), cmp.Compare(x.Value.ID, y.Value.ID))
 	})
 	return all

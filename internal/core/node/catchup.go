@@ -9,7 +9,7 @@ import (
 // trackCatchUp checks whether a requested switchover waits for its candidate to catch up, and
 // passes that to package reconcile.
 func (n *Node) trackCatchUp(w decide.World, in *reconcile.Input) {
-	awaited, ok := decide.PendingCatchUp(w, in.Now)
+	awaited, ok := decide.SwitchoverAwaitingCatchUp(w, in.Now)
 	if ok && awaited != n.CatchUp {
 		n.CatchUp, n.Progress = awaited, ""
 	}

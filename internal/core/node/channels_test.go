@@ -28,7 +28,7 @@ func TestDefaultChannel_ExternalSourceOnPrimaryIsUnmanaged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := Node{Self: "db1", Cache: NewClusterCache(), OutsideSource: tt.remembered, Settings: cluster.Settings{
 				Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}}
-			n.Cache.Facts["db2"] = decide.Observed[cluster.Fact]{Value: cluster.Fact{Server: cluster.ServerFact{ID: 2}}}
+			n.Cache.Facts["db2"] = decide.ObservedValue[cluster.Fact]{Value: cluster.Fact{Server: cluster.ServerFact{ID: 2}}}
 			if tt.primary != "" {
 				n.ReceiveRecord(cluster.Record{Epoch: 1, Primary: tt.primary}, 1, 1)
 			}

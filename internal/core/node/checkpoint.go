@@ -9,7 +9,7 @@ import (
 
 // checkpointTracker maintains the decide.Checkpoint on the primary.
 type checkpointTracker struct {
-	decide.Checkpoint
+	decide.GTIDCheckpoint
 	state string          // everything that determines which servers hold an acknowledged commit
 	since cluster.Instant // when the ack set, semi-sync settings or a server process last changed
 }
@@ -20,7 +20,7 @@ type checkpointTracker struct {
 func (c checkpointTracker) update(n *Node, now cluster.Instant) checkpointTracker {
 	r, semi := n.Cache.Record, n.Server.SemiSyncSource
 	if r.Primary != n.Self {
-		return checkpointTracker{Checkpoint: decide.Checkpoint{AwaitsRead: true}}
+		return checkpointTracker{GTIDCheckpoint: decide.GTIDCheckpoint{AwaitsRead: true}}
 	}
 	state := fmt.Sprint(r.Epoch, r.CurrentAckQuorum().Members, r.Joining, semi.IsEnforced(), semi.Active, semi.WaitCount)
 	for _, name := range n.Settings.DataNodes() {
@@ -29,9 +29,9 @@ func (c checkpointTracker) update(n *Node, now cluster.Instant) checkpointTracke
 
 	switch {
 	case state != c.state:
-		return checkpointTracker{Checkpoint: decide.Checkpoint{AwaitsRead: true}, state: state, since: now}
+		return checkpointTracker{GTIDCheckpoint: decide.GTIDCheckpoint{AwaitsRead: true}, state: state, since: now}
 	case c.AwaitsRead && n.readAt > c.since:
-		c.Checkpoint = decide.Checkpoint{Position: n.Server.Executed}
+		c.GTIDCheckpoint = decide.GTIDCheckpoint{Position: n.Server.Executed}
 	}
 	return c
 }

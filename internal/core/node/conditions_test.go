@@ -16,7 +16,7 @@ func TestUpdateConditions_ReportsHostProblems(t *testing.T) {
 			Settings: cluster.Settings{Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole},
 				{Name: "db2", Role: cluster.DataRole}}, Durability: cluster.Async}}
 		n.Cache.Record = cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
-		n.Cache.Facts["db2"] = decide.Observed[cluster.Fact]{Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2}}}
+		n.Cache.Facts["db2"] = decide.ObservedValue[cluster.Fact]{Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2}}}
 		n.Host.AddressCount, n.Host.BoundCount = 2, 2
 		return n, cluster.Fact{Node: "db1", ServingEpoch: 5,
 			Server: cluster.ServerFact{State: cluster.ServerUp, ID: 1, BinLog: true, LogUpdates: true}}
@@ -40,12 +40,12 @@ func TestUpdateConditions_ReportsHostProblems(t *testing.T) {
 		}, cluster.ServerDown, "the server is stopped"},
 		"the replica is older than its primary": {func(n *Node, f *cluster.Fact) {
 			n.Cache.Record.Primary, f.ServingEpoch, f.Server.Version = "db2", 0, "8.0.33"
-			n.Cache.Facts["db2"] = decide.Observed[cluster.Fact]{
+			n.Cache.Facts["db2"] = decide.ObservedValue[cluster.Fact]{
 				Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2, Version: "8.4.2"}}}
 		}, cluster.OlderServer, "its server version 8.0 is older than the primary's version 8.4"},
 		"the replica is newer than its primary": {func(n *Node, f *cluster.Fact) {
 			n.Cache.Record.Primary, f.ServingEpoch, f.Server.Version = "db2", 0, "8.4.2"
-			n.Cache.Facts["db2"] = decide.Observed[cluster.Fact]{
+			n.Cache.Facts["db2"] = decide.ObservedValue[cluster.Fact]{
 				Value: cluster.Fact{Node: "db2", Server: cluster.ServerFact{ID: 2, Version: "8.0.33"}}}
 		}, "", ""},
 		"an address is not bound": {func(n *Node, _ *cluster.Fact) { n.Host.BoundCount = 1 }, cluster.EndpointWrong,

@@ -78,7 +78,7 @@ func (n *Node) ReceiveHeartbeat(from cluster.NodeName, beat Heartbeat, now clust
 		b.replaceFact(from, f, seen.Rev, now)
 	}
 	if seen, known := b.Views[from]; known && seen.Value.Agent == beat.Agent && seen.Value.Seq == beat.ViewSeq {
-		b.Views[from] = decide.Observed[cluster.View]{Value: seen.Value, Rev: seen.Rev, At: now}
+		b.Views[from] = decide.ObservedValue[cluster.View]{Value: seen.Value, Rev: seen.Rev, At: now}
 	}
 	if n.links.heartbeats == nil {
 		n.links.heartbeats = map[cluster.NodeName]Heartbeat{}

@@ -27,7 +27,7 @@ func TestLogsPurged_NamesOnlyDisconnectedReplicas(t *testing.T) {
 		n := Node{Self: "db1", Cache: NewClusterCache(), Conditions: Conditions{}, Settings: cluster.Settings{HeartbeatInterval: time.Second,
 			Nodes: []cluster.Node{{Name: "db1", Role: cluster.DataRole}, {Name: "db2", Role: cluster.DataRole}}}}
 		n.Cache.Record = cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
-		n.Cache.Facts["db2"] = decide.Observed[cluster.Fact]{At: now.Add(-tt.silent), Value: cluster.Fact{Server: cluster.ServerFact{
+		n.Cache.Facts["db2"] = decide.ObservedValue[cluster.Fact]{At: now.Add(-tt.silent), Value: cluster.Fact{Server: cluster.ServerFact{
 			State: cluster.ServerUp, Executed: gtid.MustParse(tt.executed), Replica: cluster.ReplicaFact{Receiver: tt.receiver}}}}
 		n.updateHistoryConditions(cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Purged: gtid.MustParse("0-1-50")}}, now)
 		if got := n.Conditions[cluster.LogsPurged].Detail; (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {

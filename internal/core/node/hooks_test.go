@@ -11,7 +11,7 @@ import (
 func TestSetHookResult_DropsResultsOfDeletedRequests(t *testing.T) {
 	n := Node{Cache: NewClusterCache()}
 	for _, id := range []string{"a", "b"} {
-		n.Cache.Requests[id] = decide.Observed[cluster.Request]{Value: cluster.Request{ID: id}}
+		n.Cache.Requests[id] = decide.ObservedValue[cluster.Request]{Value: cluster.Request{ID: id}}
 		n.SetHookResult(id, "no "+id)
 	}
 	handedOut := n.Hooks.Results

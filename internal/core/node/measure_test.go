@@ -44,7 +44,7 @@ func TestPositionHistory_Measure(t *testing.T) {
 }
 
 func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
-	type seen = decide.Observed[cluster.Fact]
+	type seen = decide.ObservedValue[cluster.Fact]
 	for name, change := range map[string]func(*seen){
 		"current":     nil,
 		"silent":      func(s *seen) { s.At = atSecond(90) },

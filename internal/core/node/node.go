@@ -107,8 +107,8 @@ type Node struct {
 	ErrantReport       cluster.ErrantSummary // the audit summary of errant transactions
 	AuditedErrant      gtid.Set              // the transactions that ErrantReport describes
 	AckMissingSince    map[cluster.NodeName]cluster.Instant
-	JoinBackoff        decide.JoinBackoff
-	RemoteAcks         decide.RemoteAckState
+	JoinBackoff        decide.AckSetJoinBackoff
+	RemoteAcks         decide.RemoteSiteAckState
 	Conditions         Conditions
 	View               map[cluster.NodeName]cluster.NodeView
 	ViewChanged        bool
@@ -216,7 +216,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	n.Outcome = decide.Next(w, now)
 
 	in.AckTimedOut = decide.TimedOutAckMembers(n.AckMissingSince, n.Settings, now)
-	in.AckRemovable = n.RemoteAcks.RemovableLocalMembers(w, now)
+	in.AckRemovable = n.RemoteAcks.RemovableLocalAckMembers(w, now)
 	in.ReconnectTurn = n.hasReconnectTurn(in.LocalFact, now)
 	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
@@ -230,11 +230,11 @@ func (n *Node) Tick(s TickInput) TickResult {
 	result.ExpiryQuery, result.WakeAt = inquiry, earliest(result.WakeAt, next)
 	if s.Lease.IsValid(n.Cache.Record.Epoch, now) {
 		result.WakeAt = earliest(result.WakeAt, s.Lease.ExpiresAt)
-		if doubt := w.VoterTimeoutAt(); doubt != 0 {
+		if doubt := w.LeaseVoterDeadline(); doubt != 0 {
 			result.PollStore = now >= doubt && s.StoreRespondedAt < doubt
 			result.WakeAt = earliest(result.WakeAt, max(doubt, now.Add(n.Settings.Lease/16)))
 		}
-		if at := w.StoreFallbackAt(); at > now {
+		if at := w.LeaseFallbackToStoreAt(); at > now {
 			result.WakeAt = earliest(result.WakeAt, at)
 		}
 	}
@@ -290,7 +290,7 @@ func (n *Node) DecisionInput(s TickInput) decide.World {
 		Self: n.Self, ConfigHash: n.ConfigHash, RulesHash: n.RulesHash, CompatibleRules: n.CompatibleRules, Settings: n.Settings, Sites: n.Sites,
 		Record: n.Cache.Record, RecordRev: n.Cache.RecordRev, PhaseStartedAt: n.Cache.PhaseStartedAt, Lease: n.Cache.Lease,
 		Facts: n.knownFacts(s.Now), Views: n.Cache.Views, Requests: n.Cache.SortedRequests(), Announcement: n.Cache.Announcement,
-		Checkpoint: n.checkpoint.Checkpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp, CheckHistory: n.checkHistory,
+		Checkpoint: n.checkpoint.GTIDCheckpoint, Lags: n.lags, Hooks: n.Hooks, CatchUp: n.CatchUp, CheckHistory: n.checkHistory,
 		ExternalStore: n.ExternalStore, StoreRollback: n.Cache.StoreRollback, StoreUnavailable: s.StoreUnavailable, StoreRespondedAt: s.StoreRespondedAt, StoreRecoveredAt: s.StoreRecoveredAt, WallTime: n.medianWallTime(s.WallTime, s.Now),
 	}
 
@@ -318,7 +318,7 @@ func (n *Node) applyLocalHeartbeat(beat Heartbeat, now cluster.Instant) {
 // knownFacts returns the newest state of every node. It removes from this node's own state any
 // replication block that is no longer in force, because a replica may acknowledge again before that
 // change is published.
-func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.Observed[cluster.Fact] {
+func (n *Node) knownFacts(now cluster.Instant) map[cluster.NodeName]decide.ObservedValue[cluster.Fact] {
 	own, published := n.Cache.Facts[n.Self]
 	if !published {
 		return n.Cache.Facts

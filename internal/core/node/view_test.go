@@ -38,11 +38,11 @@ func TestProbeResults_OmitChecksBlockedByFirewall(t *testing.T) {
 		},
 		"the node is cut off": func(n *Node, blocked bool) {
 			f := cluster.Fact{Node: "db1", CutReplicas: map[bool][]cluster.NodeName{true: {"db2"}}[blocked]}
-			n.Cache.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
+			n.Cache.Facts["db1"] = decide.ObservedValue[cluster.Fact]{Value: f}
 		},
 		"the node is about to be cut off": func(n *Node, blocked bool) {
 			f := cluster.Fact{Node: "db1", PendingCuts: map[bool][]cluster.NodeName{true: {"db2"}}[blocked]}
-			n.Cache.Facts["db1"] = decide.Observed[cluster.Fact]{Value: f}
+			n.Cache.Facts["db1"] = decide.ObservedValue[cluster.Fact]{Value: f}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -57,7 +57,7 @@ func canDiscardRelayLog(in Input) bool {
 }
 
 // isLossDetectable reports whether the next election would notice that the primary has lost its
-// copy of the discarded transactions in a crash (decide.lostDiscardedBacklog). The cluster record
+// copy of the discarded transactions in a crash (decide.mayHaveLostDiscardedRelayLog). The cluster record
 // keeps an epoch's ack set only if its primary took the lease, and agents of earlier versions do
 // not make that check.
 func isLossDetectable(in Input) bool {

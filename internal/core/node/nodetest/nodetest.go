@@ -31,14 +31,14 @@ func SetUpReplica(n *node.Node) reconcile.Input {
 	}
 	for i, f := range []cluster.Fact{replica("db2"),
 		{Node: "db1", Mode: cluster.ModeActive, ServingEpoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}} {
-		n.Cache.Facts[f.Node] = decide.Observed[cluster.Fact]{Value: f, Rev: cluster.Revision(41 - i), At: 99 * Second}
+		n.Cache.Facts[f.Node] = decide.ObservedValue[cluster.Fact]{Value: f, Rev: cluster.Revision(41 - i), At: 99 * Second}
 	}
 	return reconcile.Input{Self: "db3", Now: 100 * Second, Settings: n.Settings, Record: n.Cache.Record, Rev: 51,
 		LocalFact: replica("db3")}
 }
 
 // EditFact modifies the cached state of a node.
-func EditFact(n *node.Node, who cluster.NodeName, edit func(*decide.Observed[cluster.Fact])) {
+func EditFact(n *node.Node, who cluster.NodeName, edit func(*decide.ObservedValue[cluster.Fact])) {
 	seen := n.Cache.Facts[who]
 	edit(&seen)
 	n.Cache.Facts[who] = seen
