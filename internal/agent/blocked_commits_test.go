@@ -39,7 +39,7 @@ func TestCommitProgress_DetectsBlockedCommits(t *testing.T) {
 			}
 			defer log.Close()
 			var commits commitProgress
-			var writes detect.WriteTracker
+			var writes detect.WriteProbeTracker
 			var progress detect.ProgressTracker
 			var logs hoststat.BinaryLogs
 			var monitor node.ServerMonitor
@@ -55,9 +55,9 @@ func TestCommitProgress_DetectsBlockedCommits(t *testing.T) {
 				logs = hoststat.ReadBinaryLogs(os.Getpid(), "")
 				progress = progress.Observe(detect.ActivitySample{At: now, LogWritten: logs.WasWrittenSince(before),
 					LogSent: logs.WasReadSince(before)}, limit)
-				monitor.RecordProgress(progress.ServerEvidence())
+				monitor.RecordProgress(progress.ProgressExplainingSlowStatus())
 				commits.observe(probe, tt.noResponse && monitor.RecordNoResponse(true, now, limit).State == cluster.ServerHung)
-				writes = writes.Observe(probe).WithProgress(progress.CommitEvidence().At)
+				writes = writes.Observe(probe).WithServerProgress(progress.ProgressExplainingSlowCommit().At)
 			}
 			why, _ := writes.FailureReason(limit)
 			if blocked := commits.describeBlockedCommits(now, limit); (blocked != "") != tt.blocked || (why != cluster.NoReason) != tt.failed {

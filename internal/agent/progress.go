@@ -126,10 +126,10 @@ func (h *databaseHost) sampleWhileServerIsSlow(ctx context.Context, a *Agent) {
 		m.latest.Store(new(progress))
 
 		took := s.At.Sub(began)
-		if e := progress.PromotionEvidence(); e.At == s.At && m.promotion.hasLasted(hang) {
+		if e := progress.ProgressExplainingSlowPromotion(); e.At == s.At && m.promotion.hasLasted(hang) {
 			h.executor.ReportProgress(fmt.Sprintf("%s, after %s", e.What, took.Round(100*time.Millisecond)))
 		}
-		for _, e := range []detect.ProgressEvidence{progress.ServerEvidence(), progress.FenceEvidence()} {
+		for _, e := range []detect.ProgressEvidence{progress.ProgressExplainingSlowStatus(), progress.ProgressExplainingSlowFence()} {
 			if e.At == s.At && took >= hang/2 && !logged[e.What] {
 				logged[e.What] = true
 				a.Log.Info("the server is busy but making progress", "doing", e.What)
@@ -195,7 +195,7 @@ func (p fenceProgress) Watch() (stop func()) {
 }
 
 func (p fenceProgress) IsBusy() bool {
-	return p.monitor.lastProgress().FenceEvidence().IsYoungerThan(clock.Now(), p.hangTimeout())
+	return p.monitor.lastProgress().ProgressExplainingSlowFence().IsYoungerThan(clock.Now(), p.hangTimeout())
 }
 
 func (p fenceProgress) IsStalled() bool {

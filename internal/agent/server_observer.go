@@ -100,7 +100,7 @@ func (o *serverObserver) readWithProgress(ctx context.Context) (cluster.ServerFa
 	if err == nil || ctx.Err() == nil {
 		o.progress.statusQuery.end()
 	}
-	o.monitor.RecordProgress(o.progress.lastProgress().ServerEvidence())
+	o.monitor.RecordProgress(o.progress.lastProgress().ProgressExplainingSlowStatus())
 	return fact, tick, err
 }
 

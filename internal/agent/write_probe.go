@@ -22,7 +22,7 @@ const eventRecordInterval = 10 * time.Second
 // detects a full or stuck disk. A commit that waits for an acknowledgement or a lock counts as a
 // response. The user-defined write statement, if configured, must also succeed.
 func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
-	var own, business detect.WriteTracker
+	var own, business detect.WriteProbeTracker
 	stalls := writeStallTracker{timeline: a.recorder}
 	var recorded cluster.Instant
 	var commits commitProgress
@@ -32,7 +32,7 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 		r, _ := h.executor.ClusterState()
 		serves := r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhasePromoting
 		if r.Primary != a.Config.Node || !serves || !h.process.Alive() {
-			own, business, commits = detect.WriteTracker{}, detect.WriteTracker{}, commitProgress{}
+			own, business, commits = detect.WriteProbeTracker{}, detect.WriteProbeTracker{}, commitProgress{}
 			stalls.reset()
 			h.progress.write.end()
 			h.progress.awaitsAck.Store(false)
@@ -61,18 +61,18 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 		}
 		h.progress.awaitsAck.Store(attempt.Outcome == detect.WriteAwaitsAck)
 		commits.observe(attempt, h.observer.isServerHung())
-		own = own.Observe(attempt).WithProgress(h.progress.lastProgress().CommitEvidence().At)
+		own = own.Observe(attempt).WithServerProgress(h.progress.lastProgress().ProgressExplainingSlowCommit().At)
 		stalls.observe(attempt, hang/2)
 		if attempt.Outcome == detect.WriteDone {
 			h.lastWriteDuration.Store(int64(max(attempt.EndedAt.Sub(attempt.StartedAt), 1)))
 		}
 		p := writeProbeResult{refusalReason: response.RefusalReason, blockedDetail: commits.describeBlockedCommits(clock.Now(), hang)}
 		p.failureReason, p.failureDetail = own.FailureReason(hang)
-		if locked := own.LockedFor(clock.Now()); locked >= hang {
+		if locked := own.LockWaitDuration(clock.Now()); locked >= hang {
 			p.lockDetail = "the write probe has been blocked by a lock for " + locked.Round(time.Second).String()
 		}
 		if statement := now.config.ServerOf(a.Config.Node).BusinessQueries.Write; statement == "" {
-			business = detect.WriteTracker{}
+			business = detect.WriteProbeTracker{}
 		} else {
 			business = h.probeBusinessWrite(ctx, business, statement, now.config.Detection.Timeout.Business)
 			if why, stuck := business.FailureReason(h.hangTimeout(now.settings)); business.HasSucceeded && p.failureDetail == "" && why != cluster.NoReason {
@@ -87,7 +87,7 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 		if response.Verdict == db.VerdictNoSchema && r.Phase == cluster.PhaseSteady {
 			p.refusalReason = h.recreateBatonSchema(ctx, a, r.Epoch)
 		}
-		h.writeTimedOut.Store(own.LastTimedOut())
+		h.writeTimedOut.Store(own.LastProbeTimedOut())
 		if _, failing := own.LastFailure(); failing || stalls.isStalled() {
 			next.Reset(now.config.Detection.Critical)
 		}
@@ -98,7 +98,7 @@ func (h *databaseHost) runWriteProbes(ctx context.Context, a *Agent) {
 // probeBusinessWrite runs the user-defined write statement. If it gets no response while the server
 // makes progress, Baton's own write probe decides whether all commits are queued or only this
 // statement is stuck.
-func (h *databaseHost) probeBusinessWrite(ctx context.Context, writes detect.WriteTracker, statement string, limit time.Duration) detect.WriteTracker {
+func (h *databaseHost) probeBusinessWrite(ctx context.Context, writes detect.WriteProbeTracker, statement string, limit time.Duration) detect.WriteProbeTracker {
 	h.progress.businessWrite.begin()
 	defer h.progress.businessWrite.end()
 	probe := func(ctx context.Context) db.ProbeResult { return h.database.BusinessProbe(ctx, statement) }
@@ -107,11 +107,11 @@ func (h *databaseHost) probeBusinessWrite(ctx context.Context, writes detect.Wri
 	if result.Outcome != detect.WriteTimedOut {
 		return writes
 	}
-	if h.progress.lastProgress().CommitEvidence().At < result.StartedAt {
+	if h.progress.lastProgress().ProgressExplainingSlowCommit().At < result.StartedAt {
 		return writes
 	}
 	if own, _ := h.probeWrite(ctx, limit/5, h.database.WriteProbe, classifyBuiltinWrite); own.Outcome != detect.WriteDone {
-		return writes.WithProgress(h.progress.lastProgress().CommitEvidence().At)
+		return writes.WithServerProgress(h.progress.lastProgress().ProgressExplainingSlowCommit().At)
 	}
 	result, _ = h.probeWrite(ctx, limit/5, probe, classifyBusinessWrite) // retry, because the commit queue may have cleared just now
 	return writes.Observe(result)
@@ -252,7 +252,7 @@ func (h *databaseHost) watchDisk(ctx context.Context, a *Agent) {
 			continue
 		}
 		h.disk.Store(&d)
-		if why := d.StartProblem(); why != unfit {
+		if why := d.WhyServerCannotStart(); why != unfit {
 			a.Log.Info("the state of the data directory's disk changed", "dir", dir, "unfit", why, "free", d.Free)
 			unfit = why
 			a.postEvent(func(l *loop) { l.Host.DiskUnfit = why })

@@ -72,13 +72,13 @@ type checker struct {
 	passwords     map[string]config.Secret // passwords of the Prometheus checks, by check name
 	readDiskStats func(dir string) (hoststat.DiskStats, error)
 
-	gauges        map[string]detect.Gauge
+	gauges        map[string]detect.ThresholdTracker
 	measureErrors map[string]string // checks that could not be measured, and why
 	previous      previousCounters
 }
 
 func newChecker(self cluster.NodeName, host Host) *checker {
-	return &checker{self: self, host: host, readDiskStats: hoststat.ReadDiskStats, gauges: map[string]detect.Gauge{}}
+	return &checker{self: self, host: host, readDiskStats: hoststat.ReadDiskStats, gauges: map[string]detect.ThresholdTracker{}}
 }
 
 // measure takes every measurement once and returns the threshold breaches that have lasted long

@@ -240,7 +240,7 @@ func formatOptionalNodeName(n NodeName) string {
 	return string(n)
 }
 
-// CheckBreach is a resource check (see detect.Gauge) that has exceeded its limit for the configured
+// CheckBreach is a resource check (see detect.ThresholdTracker) that has exceeded its limit for the configured
 // duration.
 type CheckBreach struct {
 	Check  string `json:"check"`

@@ -30,8 +30,8 @@ type CheckLimits struct {
 // type: Observe returns the updated tracker.
 type CheckTracker struct {
 	limits           CheckLimits
-	failures, passes int    // lengths of the current series of failed and of passed runs
-	recoveries       uint32 // one bit for each recent run, set if the run ended the suspect state
+	failures, passes int    // numbers of consecutive failed runs and consecutive passed runs
+	recoveries       uint32 // one bit for each recent run, set if the check went from suspect to passing
 	result           cluster.CheckResult
 	updatedAt        cluster.Instant
 }
@@ -80,8 +80,9 @@ func (t CheckTracker) Observe(outcome cluster.CheckState, detail string, now clu
 // Result returns the state of the check.
 func (t CheckTracker) Result() cluster.CheckResult { return t.result }
 
-// Checks that fail flapFailures times count as flapping. Failures are counted until the checks have
-// passed for flapMemory. The hold time doubles with every further failure.
+// Health checks that start to fail flapFailures times count as flapping. The count is reset after
+// the checks have passed for flapMemory. The time that they must pass to count as stable starts at
+// minFlapHold and doubles with every further failure.
 const (
 	flapFailures = 3
 	flapMemory   = 10 * time.Minute
@@ -111,9 +112,9 @@ func (d FlapDetector) Observe(failing bool, now cluster.Instant) FlapDetector {
 	return d
 }
 
-// Hold returns how long the checks must pass before the node counts as stable again, or 0 if it is
+// RequiredHealthyDuration returns how long the checks must pass before the node counts as stable again, or 0 if it is
 // stable.
-func (d FlapDetector) Hold(now cluster.Instant) time.Duration {
+func (d FlapDetector) RequiredHealthyDuration(now cluster.Instant) time.Duration {
 	if d.failures < flapFailures {
 		return 0
 	}

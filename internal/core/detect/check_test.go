@@ -12,7 +12,7 @@ import (
 
 const checkSecond = cluster.Instant(time.Second)
 
-func TestCheckTracker_AppliesFallAndRise(t *testing.T) {
+func TestCheckTracker_AppliesFailureAndSuccessThresholds(t *testing.T) {
 	outcomes := map[rune]cluster.CheckState{'+': cluster.CheckPassing, '-': cluster.CheckFailing, '?': cluster.CheckInconclusive}
 	for runs, want := range map[string]cluster.CheckState{
 		"": cluster.CheckPending, "+": cluster.CheckPassing, "-": cluster.CheckSuspect, "--": cluster.CheckSuspect,
@@ -31,7 +31,7 @@ func TestCheckTracker_AppliesFallAndRise(t *testing.T) {
 	}
 }
 
-func TestCheckTracker_ChangingOutputRarelyChangesTheResult(t *testing.T) {
+func TestCheckTracker_RateLimitsUpdatesOfCheckOutput(t *testing.T) {
 	tracker, changes := NewCheckTracker("script", CheckLimits{Every: time.Second, Fall: 1, Rise: 1}), 0
 	for i := range 30 {
 		before := tracker.Result()
@@ -44,14 +44,14 @@ func TestCheckTracker_ChangingOutputRarelyChangesTheResult(t *testing.T) {
 	}
 }
 
-func TestCheckTracker_BoundsTheDetail(t *testing.T) {
+func TestCheckTracker_TruncatesLongDetailText(t *testing.T) {
 	got := NewCheckTracker("script", CheckLimits{Fall: 1}).Observe(cluster.CheckFailing, strings.Repeat("错", 1<<10), checkSecond).Result().Detail
 	if got == "" || len(got) > maxCheckDetail || !utf8.ValidString(got) {
 		t.Errorf("the detail has %d bytes: %q", len(got), got)
 	}
 }
 
-func TestFlapDetector_HoldGrowsAndEnds(t *testing.T) {
+func TestFlapDetector_RequiredHealthyTimeGrowsAndResets(t *testing.T) {
 	var d FlapDetector
 	now := checkSecond
 	failOnce := func() {
@@ -59,19 +59,19 @@ func TestFlapDetector_HoldGrowsAndEnds(t *testing.T) {
 		now += 3 * checkSecond
 	}
 	for i, want := range []time.Duration{0, 0, 10, 20, 40, 80, 160, 300, 300} {
-		if failOnce(); d.Hold(now) != want*time.Second {
-			t.Fatalf("after failure %d, the hold time is %s, want %s", i+1, d.Hold(now), want*time.Second)
+		if failOnce(); d.RequiredHealthyDuration(now) != want*time.Second {
+			t.Fatalf("after failure %d, the hold time is %s, want %s", i+1, d.RequiredHealthyDuration(now), want*time.Second)
 		}
 	}
-	if now = now.Add(maxFlapHold); d.Hold(now) != 0 {
+	if now = now.Add(maxFlapHold); d.RequiredHealthyDuration(now) != 0 {
 		t.Errorf("the node is still flapping after it has passed for the hold time")
 	}
-	if failOnce(); d.Hold(now) != maxFlapHold {
-		t.Errorf("the earlier failures were forgotten too soon: the hold time is %s", d.Hold(now))
+	if failOnce(); d.RequiredHealthyDuration(now) != maxFlapHold {
+		t.Errorf("the earlier failures were forgotten too soon: the hold time is %s", d.RequiredHealthyDuration(now))
 	}
 	now = now.Add(flapMemory)
 	d = d.Observe(false, now)
-	if failOnce(); d.Hold(now) != 0 {
-		t.Errorf("failures from before a long healthy period still count: the hold time is %s", d.Hold(now))
+	if failOnce(); d.RequiredHealthyDuration(now) != 0 {
+		t.Errorf("failures from before a long healthy period still count: the hold time is %s", d.RequiredHealthyDuration(now))
 	}
 }

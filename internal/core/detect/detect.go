@@ -24,10 +24,10 @@ const (
 	BusinessProbe ProbeKind = "business" // the user-defined SQL check
 )
 
-// countsTimeouts reports whether each timed-out probe counts as a failure. A host that responds to
+// treatsTimeoutAsFailure reports whether each timed-out probe counts as a failure. A host that responds to
 // neither ping nor TCP connect is down. A server may only be slow, so the hang timeout applies to
 // it instead.
-func (l ProbeKind) countsTimeouts() bool { return l == HostProbe || l == PortProbe }
+func (l ProbeKind) treatsTimeoutAsFailure() bool { return l == HostProbe || l == PortProbe }
 
 // ProbeOutcome classifies the result of one probe.
 type ProbeOutcome uint8
@@ -96,12 +96,12 @@ func NewHealthTracker(layer ProbeKind, limits Limits) HealthTracker {
 }
 
 // Tick records that the observer is running at now.
-func (t HealthTracker) Tick(now cluster.Instant) HealthTracker { return t.advance(now) }
+func (t HealthTracker) Tick(now cluster.Instant) HealthTracker { return t.advanceAndDetectHang(now) }
 
 // ProbeStarted records that a probe starts at now. away is how long the caller may take to call
 // again: the probe's timeout if it blocks, or 0 if it calls Tick meanwhile.
 func (t HealthTracker) ProbeStarted(now cluster.Instant, away time.Duration) HealthTracker {
-	t = t.advance(now)
+	t = t.advanceAndDetectHang(now)
 	if t.probesInFlight == 0 {
 		t.inFlightSince = t.lastCallAt
 	}
@@ -161,7 +161,7 @@ func (t HealthTracker) recordFailure(r ProbeResult) HealthTracker {
 	t.failures++
 	t.failureSentAt = max(t.failureSentAt, r.Sent)
 	t.evidence = r.Error
-	if r.ProbeOutcome == Refused || t.probeKind.countsTimeouts() {
+	if r.ProbeOutcome == Refused || t.probeKind.treatsTimeoutAsFailure() {
 		t.countedFailures++
 	}
 	if r.ProbeOutcome == NoResponse {
@@ -176,13 +176,13 @@ func (t HealthTracker) recordFailure(r ProbeResult) HealthTracker {
 
 	t.recoveries = 0
 	if r.ProbeOutcome == NoResponse && (t.failures > 1 || t.lastCallAt.Sub(t.awaitingSince) >= t.limits.HangTimeout) {
-		return t.markIfHung() // one lost probe proves no hang, unless it lasted the whole hang timeout
+		return t.markIfHung() // one lost probe does not prove a hang, unless it took the whole hang timeout
 	}
 	return t
 }
 
-// markAwaitingResponse records that a response is awaited since the given time, unless one was
-// already awaited.
+// markAwaitingResponse records the time since which the tracker waits for a probe response. It does
+// nothing if the tracker is already waiting.
 func (t HealthTracker) markAwaitingResponse(since cluster.Instant) HealthTracker {
 	if !t.awaitingResponse {
 		t.awaitingResponse, t.awaitingSince = true, since
@@ -190,9 +190,9 @@ func (t HealthTracker) markAwaitingResponse(since cluster.Instant) HealthTracker
 	return t
 }
 
-// advance moves the tracker to now, and detects a hang while a probe is in flight. It detects no
+// advanceAndDetectHang moves the tracker to now, and detects a hang while a probe is in flight. It detects no
 // hang if no probe is in flight or the probe has only just started.
-func (t HealthTracker) advance(now cluster.Instant) HealthTracker {
+func (t HealthTracker) advanceAndDetectHang(now cluster.Instant) HealthTracker {
 	t = t.advanceClock(now)
 	if t.isSlow() {
 		return t.markIfHung()
@@ -238,8 +238,8 @@ func (t HealthTracker) markIfHung() HealthTracker {
 	return t
 }
 
-// unresponsiveFor returns how long there has been no response, counted from the last one. Of the
-// idle time before the first failed probe, at most a quarter of the hang timeout counts.
+// unresponsiveFor returns the time since the last response to a probe. The idle time between that
+// response and the first failed probe counts for at most a quarter of the hang timeout.
 func (t HealthTracker) unresponsiveFor() time.Duration {
 	if !t.awaitingResponse {
 		return 0
@@ -259,7 +259,7 @@ func (t HealthTracker) isSlow() bool {
 // Evaluate returns the state of the health check at now. The evidence text stays the same as long
 // as the cause does.
 func (t HealthTracker) Evaluate(now cluster.Instant) cluster.HealthResult {
-	t = t.advance(now)
+	t = t.advanceAndDetectHang(now)
 	v := cluster.HealthResult{State: t.state, Evidence: t.evidence, Micros: t.latency.Microseconds()}
 	if (v.State == cluster.HealthUp || v.State == cluster.HealthUnknown) && t.isSlow() {
 		v.State = cluster.HealthSuspect

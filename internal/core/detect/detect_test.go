@@ -170,7 +170,7 @@ func TestHealthTracker_DerivesStateFromProbeResults(t *testing.T) {
 	}
 }
 
-func TestHealthTracker_ProbeIntervals(t *testing.T) {
+func TestHealthTracker_ComputesNextProbeInterval(t *testing.T) {
 	track := NewHealthTracker(PortProbe, testLimits)
 	for i, tt := range []struct {
 		scenarioStep
@@ -192,7 +192,7 @@ func TestHealthTracker_ProbeIntervals(t *testing.T) {
 	}
 }
 
-func TestHealthTracker_RecoveryThreshold(t *testing.T) {
+func TestHealthTracker_RecoversAfterEnoughSuccessfulProbes(t *testing.T) {
 	slow := testLimits
 	slow.RecoverAfter = 3
 	runScenario(t, NewHealthTracker(PortProbe, slow), []scenarioStep{
@@ -208,12 +208,12 @@ func TestHealthTracker_RecoveryThreshold(t *testing.T) {
 func TestHealthTracker_DetectsHang(t *testing.T) {
 	track := runScenario(t, NewHealthTracker(ServerProbe, testLimits), []scenarioStep{{0, probeResponded(0), up}, {0, startProbe, up},
 		{900 * ms, tickBetween(0, 900*ms), suspect}})
-	if track.advance(scenarioStart.Add(999*ms)).hung || !track.advance(scenarioStart.Add(1000*ms)).hung {
+	if track.advanceAndDetectHang(scenarioStart.Add(999*ms)).hung || !track.advanceAndDetectHang(scenarioStart.Add(1000*ms)).hung {
 		t.Error("the hang must be detected exactly at the hang timeout")
 	}
 	refusing := runScenario(t, NewHealthTracker(ServerProbe, testLimits), []scenarioStep{{0, probeRefused(0), suspect}, {100 * ms, probeRefused(100 * ms), suspect},
 		{200 * ms, probeRefused(200 * ms), down}})
-	if refusing.advance(scenarioStart.Add(300 * ms)).hung {
+	if refusing.advanceAndDetectHang(scenarioStart.Add(300 * ms)).hung {
 		t.Error("a server that refuses probes was marked as hung")
 	}
 }

@@ -36,9 +36,9 @@ func (t Threshold) isClearedBy(v float64) bool {
 	return v <= t.Limit-margin
 }
 
-// Gauge evaluates repeated measurements against a Threshold. It is a value type: Observe returns
+// ThresholdTracker evaluates repeated measurements against a Threshold. It is a value type: Observe returns
 // the updated gauge. The zero value is ready to use.
-type Gauge struct {
+type ThresholdTracker struct {
 	breachedSince  cluster.Instant // since when the limit is exceeded; 0 if it is not
 	recoveredSince cluster.Instant // since when the value is good again during a breach; 0 if it is not
 	breached       bool
@@ -47,10 +47,10 @@ type Gauge struct {
 
 // Observe records a value measured at now. A breach starts when the value has exceeded the limit
 // continuously for t.Duration. It ends when the value has been good for a quarter of that time.
-func (g Gauge) Observe(v float64, now cluster.Instant, t Threshold) Gauge {
+func (g ThresholdTracker) Observe(v float64, now cluster.Instant, t Threshold) ThresholdTracker {
 	switch {
 	case t.Limit == 0:
-		return Gauge{}
+		return ThresholdTracker{}
 	case !t.isBreachedBy(v):
 		g.breachedSince = 0
 	case g.breachedSince == 0:
@@ -74,14 +74,14 @@ func (g Gauge) Observe(v float64, now cluster.Instant, t Threshold) Gauge {
 	}
 
 	if g.recoveredSince != 0 && now.Sub(g.recoveredSince) >= t.For/4 {
-		return Gauge{}
+		return ThresholdTracker{}
 	}
 	return g
 }
 
 // Breach returns the current breach, or nil if there is no breach. Its text stays the same while
 // the breach lasts.
-func (g Gauge) Breach(t Threshold) *cluster.CheckBreach {
+func (g ThresholdTracker) Breach(t Threshold) *cluster.CheckBreach {
 	if !g.breached {
 		return nil
 	}

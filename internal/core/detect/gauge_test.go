@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestGauge_BreachHysteresis(t *testing.T) {
+func TestThresholdTracker_AppliesHysteresis(t *testing.T) {
 	type sample struct {
 		at    int // seconds
 		value float64
@@ -40,7 +40,7 @@ func TestGauge_BreachHysteresis(t *testing.T) {
 		"a zero limit disables the check": {Threshold{Name: "cpu"}, []sample{{0, 100}, {1000, 100}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var g Gauge
+			var g ThresholdTracker
 			for _, l := range tt.samples {
 				g = g.Observe(l.value, cluster.Instant(time.Hour+time.Duration(l.at)*time.Second), tt.threshold)
 			}

@@ -7,11 +7,11 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// ThreadTask is work of a server thread that can delay commits or fencing.
+// ThreadTask is a kind of work in a database server thread that can delay commits or fencing.
 type ThreadTask uint8
 
-// The tasks. Threads without a task, such as query threads and background flushing, are never
-// evidence of progress, because they also run in a server whose commits are deadlocked.
+// The kinds of thread task. Activity of other threads, such as queries and background flushing,
+// never counts as progress, because it continues in a server whose commits are deadlocked.
 const (
 	NoTask     ThreadTask = iota
 	SyncLog               // the thread waits in fsync of a binary log
@@ -67,7 +67,7 @@ func (e ProgressEvidence) IsYoungerThan(now cluster.Instant, limit time.Duration
 	return e.At != 0 && now.Sub(e.At) < limit
 }
 
-func newestEvidence(all ...ProgressEvidence) (e ProgressEvidence) {
+func newestProgressEvidence(all ...ProgressEvidence) (e ProgressEvidence) {
 	for _, other := range all {
 		if other.At > e.At {
 			e = other
@@ -134,7 +134,8 @@ func (p ProgressTracker) Observe(s ActivitySample, hang time.Duration) ProgressT
 		switch is, exists := s.Threads[id]; {
 		case !exists:
 		case was.Task == SyncLog && is.ContextSwitches > was.ContextSwitches:
-			// Only a completed request wakes a thread in fsync.
+			// A thread in fsync wakes up only when a disk request completes, so a context switch
+			// shows progress.
 			p.binlogSync = ProgressEvidence{s.At, "syncing the binary log"}
 		case was.Task == EndSession:
 			cleanup = cmp.Or(is.activitySince(was, s.At.Sub(last.At)), cleanup)
@@ -191,24 +192,28 @@ func (t ThreadSample) activitySince(was ThreadSample, elapsed time.Duration) str
 	return "running a commit or DDL statement"
 }
 
-// CommitEvidence returns the latest progress that explains a write which does not complete.
-func (p ProgressTracker) CommitEvidence() ProgressEvidence {
-	return newestEvidence(p.binlogWrite, p.binlogSync, p.otherActivity)
+// ProgressExplainingSlowCommit returns the latest evidence that the server is busy, not hung, while
+// a write does not complete.
+func (p ProgressTracker) ProgressExplainingSlowCommit() ProgressEvidence {
+	return newestProgressEvidence(p.binlogWrite, p.binlogSync, p.otherActivity)
 }
 
-// ServerEvidence returns the latest progress that explains a status query without a response. That
-// query can be queued behind a commit that waits for its acknowledgement.
-func (p ProgressTracker) ServerEvidence() ProgressEvidence {
-	return newestEvidence(p.CommitEvidence(), p.binlogSend)
+// ProgressExplainingSlowStatus returns the latest evidence that the server is busy, not hung, while
+// a status query gets no response. That query can be queued behind a commit that waits for its
+// acknowledgement.
+func (p ProgressTracker) ProgressExplainingSlowStatus() ProgressEvidence {
+	return newestProgressEvidence(p.ProgressExplainingSlowCommit(), p.binlogSend)
 }
 
-// FenceEvidence returns the latest progress that explains why a server has not become read-only.
-func (p ProgressTracker) FenceEvidence() ProgressEvidence {
-	return newestEvidence(p.CommitEvidence(), p.rollback, p.sessionCleanup)
+// ProgressExplainingSlowFence returns the latest evidence that the server is busy, not hung, while
+// it fails to become read-only.
+func (p ProgressTracker) ProgressExplainingSlowFence() ProgressEvidence {
+	return newestProgressEvidence(p.ProgressExplainingSlowCommit(), p.rollback, p.sessionCleanup)
 }
 
-// PromotionEvidence returns the latest progress of a candidate other than applying transactions.
-// Such work uses no CPU, or does not change the GTID position.
-func (p ProgressTracker) PromotionEvidence() ProgressEvidence {
-	return newestEvidence(p.binlogSync, p.rollback, p.otherActivity)
+// ProgressExplainingSlowPromotion returns the latest evidence that a candidate is busy with work
+// other than applying transactions, such as a binary log sync or a rollback. Such work uses no CPU,
+// or does not change the GTID position.
+func (p ProgressTracker) ProgressExplainingSlowPromotion() ProgressEvidence {
+	return newestProgressEvidence(p.binlogSync, p.rollback, p.otherActivity)
 }

@@ -71,7 +71,7 @@ func firstDownAfter(changes []stateChange, after time.Duration) (time.Duration, 
 	return 0, false
 }
 
-func TestHealthTracker_SimulatedObserver(t *testing.T) {
+func TestHealthTracker_DetectsOnlyRealFailuresInSimulation(t *testing.T) {
 	layers := rapid.SampledFrom([]ProbeKind{HostProbe, PortProbe, ServerProbe, BusinessProbe})
 	within := func(t *rapid.T, label string, from, to time.Duration) time.Duration {
 		return time.Duration(rapid.Int64Range(int64(from/ms), int64(to/ms)).Draw(t, label)) * ms
@@ -158,7 +158,7 @@ func FuzzHealthTracker(f *testing.F) {
 
 			v := track.Evaluate(now)
 			switch {
-			case track.advance(now).hung && v.State != down:
+			case track.advanceAndDetectHang(now).hung && v.State != down:
 				t.Fatalf("step %d: hung, but %s", i, v.State)
 			case v.State == up && v.Evidence != "":
 				t.Fatalf("step %d: up with evidence %q", i, v.Evidence)

@@ -29,8 +29,8 @@ const (
 // disk's state is unknown.
 func (d Disk) WriteProblem() string { return d.describeProblem(minFreeToWrite) }
 
-// StartProblem returns why a server must not be started on the disk, or "" if it may.
-func (d Disk) StartProblem() string { return d.describeProblem(minFreeToStart) }
+// WhyServerCannotStart returns why a server must not be started on the disk, or "" if it may.
+func (d Disk) WhyServerCannotStart() string { return d.describeProblem(minFreeToStart) }
 
 func (d Disk) describeProblem(room uint64) string {
 	switch {
@@ -52,8 +52,8 @@ const (
 	// WriteTimedOut means that there was no response before the deadline.
 	WriteTimedOut WriteOutcome = iota
 	WriteDone
-	// WriteExpectedError means that the server rejected the write as it was configured to. The
-	// server works.
+	// WriteExpectedError means that the write probe failed for a reason that is not a server fault,
+	// for example because the server is read-only.
 	WriteExpectedError
 	// WriteLocked means that another session holds a lock that the write would have to wait for.
 	WriteLocked
@@ -83,9 +83,9 @@ type WriteAttempt struct {
 	BlockedThreads     []int  // the server's threads that wait for a disk
 }
 
-// WriteTracker evaluates a series of write probes. It is a value type: Observe returns the updated
+// WriteProbeTracker evaluates a series of write probes. It is a value type: Observe returns the updated
 // tracker. The zero value is ready to use.
-type WriteTracker struct {
+type WriteProbeTracker struct {
 	// HasSucceeded is true if a write probe has succeeded in this epoch.
 	HasSucceeded bool
 
@@ -101,7 +101,7 @@ type WriteTracker struct {
 // Observe returns the tracker after one more probe. A failure counts from the start of its probe. A
 // lock is not a failure unless the disk is full or read-only. In that case the lock holder is
 // waiting for the disk, or the lock hides the disk's failure.
-func (w WriteTracker) Observe(a WriteAttempt) WriteTracker {
+func (w WriteProbeTracker) Observe(a WriteAttempt) WriteProbeTracker {
 	if a.Outcome != WriteLocked {
 		w.lockedSince = 0
 	} else if w.lockedSince == 0 {
@@ -111,11 +111,11 @@ func (w WriteTracker) Observe(a WriteAttempt) WriteTracker {
 	w.refusalMessage = ""
 	switch {
 	case a.Outcome == WriteRefused:
-		return WriteTracker{HasSucceeded: w.HasSucceeded, refusalMessage: a.Message}
+		return WriteProbeTracker{HasSucceeded: w.HasSucceeded, refusalMessage: a.Message}
 	case a.Outcome == WriteNoConnection:
 		return w
 	case a.Outcome == WriteDone, a.Outcome == WriteExpectedError, a.Outcome == WriteAwaitsAck, a.Outcome == WriteLocked && a.Disk.WriteProblem() == "":
-		return WriteTracker{HasSucceeded: w.HasSucceeded || a.Outcome == WriteDone, lockedSince: w.lockedSince}
+		return WriteProbeTracker{HasSucceeded: w.HasSucceeded || a.Outcome == WriteDone, lockedSince: w.lockedSince}
 	case w.failingSince == 0:
 		w.failingSince, w.blockedThreads = a.StartedAt, a.BlockedThreads
 	default:
@@ -126,33 +126,32 @@ func (w WriteTracker) Observe(a WriteAttempt) WriteTracker {
 	return w
 }
 
-// WithProgress records that the server made progress at the given time. If the last probe timed
+// WithServerProgress records that the server made progress at the given time. If the last probe timed
 // out, it was queued behind that work, so the failures count only from then.
-func (w WriteTracker) WithProgress(at cluster.Instant) WriteTracker {
-	if w.LastTimedOut() {
+func (w WriteProbeTracker) WithServerProgress(at cluster.Instant) WriteProbeTracker {
+	if w.LastProbeTimedOut() {
 		w.failingSince = max(w.failingSince, at)
 	}
 	return w
 }
 
 // LastFailure returns the message of the last failed probe, and whether writes are still failing.
-func (w WriteTracker) LastFailure() (message string, failing bool) {
+func (w WriteProbeTracker) LastFailure() (message string, failing bool) {
 	return w.lastAttempt.Message, w.failingSince != 0
 }
 
 // LastRefusal returns the server's message if it refused the last probe, and otherwise "".
-func (w WriteTracker) LastRefusal() string { return w.refusalMessage }
+func (w WriteProbeTracker) LastRefusal() string { return w.refusalMessage }
 
-// LastTimedOut reports whether the last probe failed without any response. Any statement that has
+// LastProbeTimedOut reports whether the last probe failed without any response. Any statement that has
 // to wait for commits would then hang too.
-func (w WriteTracker) LastTimedOut() bool {
+func (w WriteProbeTracker) LastProbeTimedOut() bool {
 	return w.failingSince != 0 && w.lastAttempt.Outcome == WriteTimedOut
 }
 
-// NextTimeout returns the timeout for a probe that starts at now: the time until writes will have
-// failed for limit. It is the whole limit if no probe has failed, and never less than a fifth of
-// it.
-func (w WriteTracker) NextTimeout(now cluster.Instant, limit time.Duration) time.Duration {
+// NextTimeout returns the timeout for a write probe that starts now. It is limit minus the time for
+// which writes have already been failing, but at least a fifth of limit.
+func (w WriteProbeTracker) NextTimeout(now cluster.Instant, limit time.Duration) time.Duration {
 	if w.failingSince == 0 {
 		return limit
 	}
@@ -161,24 +160,24 @@ func (w WriteTracker) NextTimeout(now cluster.Instant, limit time.Duration) time
 
 // FailureReason returns the reason and detail if writes have failed for at least limit. Otherwise
 // the reason is cluster.NoReason.
-func (w WriteTracker) FailureReason(limit time.Duration) (cluster.Reason, string) {
+func (w WriteProbeTracker) FailureReason(limit time.Duration) (cluster.Reason, string) {
 	if w.failingSince == 0 || w.lastAttempt.EndedAt.Sub(w.failingSince) < limit {
 		return cluster.NoReason, ""
 	}
 	wrong := w.lastAttempt.Disk.WriteProblem()
 	switch {
 	case w.lastAttempt.Disk.ReadOnly || w.lastAttempt.Outcome == WriteDiskReadOnly:
-		return cluster.PrimaryDiskReadOnly, w.messageWith(wrong)
+		return cluster.PrimaryDiskReadOnly, w.messageWithEvidence(wrong)
 	case wrong != "" || w.lastAttempt.Outcome == WriteDiskFull:
-		return cluster.PrimaryDiskFull, w.messageWith(wrong)
+		return cluster.PrimaryDiskFull, w.messageWithEvidence(wrong)
 	case w.lastAttempt.Outcome == WriteTimedOut && len(w.blockedThreads) > 0:
-		return cluster.PrimaryDiskStuck, w.messageWith(fmt.Sprintf(
+		return cluster.PrimaryDiskStuck, w.messageWithEvidence(fmt.Sprintf(
 			"%d threads of the server have been waiting for a disk during every failed write", len(w.blockedThreads)))
 	}
 	return cluster.PrimaryCannotWrite, w.lastAttempt.Message
 }
 
-func (w WriteTracker) messageWith(evidence string) string {
+func (w WriteProbeTracker) messageWithEvidence(evidence string) string {
 	switch {
 	case evidence == "":
 		return w.lastAttempt.Message
@@ -188,8 +187,8 @@ func (w WriteTracker) messageWith(evidence string) string {
 	return w.lastAttempt.Message + "; " + evidence
 }
 
-// LockedFor returns how long every write probe has been blocked by a lock, as of now.
-func (w WriteTracker) LockedFor(now cluster.Instant) time.Duration {
+// LockWaitDuration returns how long every write probe has been blocked by a lock, as of now.
+func (w WriteProbeTracker) LockWaitDuration(now cluster.Instant) time.Duration {
 	if w.lockedSince == 0 {
 		return 0
 	}

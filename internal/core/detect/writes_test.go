@@ -8,7 +8,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestWriteTracker_FailureReason(t *testing.T) {
+func TestWriteProbeTracker_ReportsReasonOfLastingFailure(t *testing.T) {
 	const limit = time.Second
 	at := func(ms int, how WriteOutcome, change ...func(*WriteAttempt)) WriteAttempt {
 		asked := cluster.Instant(time.Duration(ms) * time.Millisecond)
@@ -67,7 +67,7 @@ func TestWriteTracker_FailureReason(t *testing.T) {
 				at(1700, WriteTimedOut, waits(8))}, cluster.PrimaryDiskStuck, "1 threads"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var w WriteTracker
+			var w WriteProbeTracker
 			for _, a := range tt.writes {
 				w = w.Observe(a)
 			}
@@ -78,17 +78,17 @@ func TestWriteTracker_FailureReason(t *testing.T) {
 	}
 }
 
-func TestWriteTracker_NextTimeout(t *testing.T) {
+func TestWriteProbeTracker_ComputesNextProbeTimeout(t *testing.T) {
 	const limit = time.Second
 	now := cluster.Instant(time.Hour)
-	failed := func(since time.Duration) WriteTracker {
-		return WriteTracker{}.Observe(WriteAttempt{StartedAt: now.Add(-since), EndedAt: now, Outcome: WriteTimedOut})
+	failed := func(since time.Duration) WriteProbeTracker {
+		return WriteProbeTracker{}.Observe(WriteAttempt{StartedAt: now.Add(-since), EndedAt: now, Outcome: WriteTimedOut})
 	}
 	for name, tt := range map[string]struct {
-		w    WriteTracker
+		w    WriteProbeTracker
 		want time.Duration
 	}{
-		"nothing failed":            {WriteTracker{}, limit},
+		"nothing failed":            {WriteProbeTracker{}, limit},
 		"failing for a while":       {failed(600 * time.Millisecond), 400 * time.Millisecond},
 		"the timeout has a minimum": {failed(950 * time.Millisecond), 200 * time.Millisecond},
 		"over":                      {failed(5 * time.Second), 200 * time.Millisecond},
@@ -100,7 +100,7 @@ func TestWriteTracker_NextTimeout(t *testing.T) {
 }
 
 func TestWriteTracker_ReportsRefusalUntilSuccess(t *testing.T) {
-	w := WriteTracker{}.Observe(WriteAttempt{Outcome: WriteDone}).Observe(WriteAttempt{Outcome: WriteRefused, Message: "the password has expired"})
+	w := WriteProbeTracker{}.Observe(WriteAttempt{Outcome: WriteDone}).Observe(WriteAttempt{Outcome: WriteRefused, Message: "the password has expired"})
 	if w.LastRefusal() != "the password has expired" || !w.HasSucceeded {
 		t.Errorf("%+v", w)
 	}
@@ -114,16 +114,16 @@ func TestWriteTracker_MeasuresHowLongWritesAreLocked(t *testing.T) {
 		return WriteAttempt{StartedAt: cluster.Instant(time.Duration(s) * time.Second),
 			EndedAt: cluster.Instant(time.Duration(s) * time.Second), Outcome: how}
 	}
-	w := WriteTracker{}.Observe(at(1, WriteDone)).Observe(at(2, WriteLocked)).Observe(at(3, WriteLocked))
-	if got := w.LockedFor(cluster.Instant(5 * time.Second)); got != 3*time.Second {
+	w := WriteProbeTracker{}.Observe(at(1, WriteDone)).Observe(at(2, WriteLocked)).Observe(at(3, WriteLocked))
+	if got := w.LockWaitDuration(cluster.Instant(5 * time.Second)); got != 3*time.Second {
 		t.Errorf("locked for %s, want 3s", got)
 	}
-	if got := w.Observe(at(6, WriteDone)).LockedFor(cluster.Instant(7 * time.Second)); got != 0 {
+	if got := w.Observe(at(6, WriteDone)).LockWaitDuration(cluster.Instant(7 * time.Second)); got != 0 {
 		t.Errorf("got lock time %s after a successful write", got)
 	}
 }
 
-func TestDisk_WriteAndStartProblems(t *testing.T) {
+func TestDisk_ReportsWhyServerCannotWriteOrStart(t *testing.T) {
 	for name, tt := range map[string]struct {
 		d            Disk
 		wrong, unfit bool
@@ -135,8 +135,8 @@ func TestDisk_WriteAndStartProblems(t *testing.T) {
 		"read-only":                      {Disk{Dir: "/d", Free: 1 << 30, Size: 1 << 40, ReadOnly: true}, true, true},
 		"a small disk with enough space": {Disk{Dir: "/d", Free: 4 << 20, Size: 8 << 20}, false, false},
 	} {
-		if (tt.d.WriteProblem() != "") != tt.wrong || (tt.d.StartProblem() != "") != tt.unfit {
-			t.Errorf("%s: wrong %q, unfit %q", name, tt.d.WriteProblem(), tt.d.StartProblem())
+		if (tt.d.WriteProblem() != "") != tt.wrong || (tt.d.WhyServerCannotStart() != "") != tt.unfit {
+			t.Errorf("%s: wrong %q, unfit %q", name, tt.d.WriteProblem(), tt.d.WhyServerCannotStart())
 		}
 	}
 }

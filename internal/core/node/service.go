@@ -39,7 +39,7 @@ func (n *Node) serverFact() cluster.ServerFact {
 // trackFlapping updates the hold time of a service whose checks fail and recover repeatedly.
 func (n *Node) trackFlapping(now cluster.Instant) {
 	n.flaps = n.flaps.Observe(n.service.HasFailingCheck(), now)
-	n.service.FlapHold = n.flaps.Hold(now)
+	n.service.FlapHold = n.flaps.RequiredHealthyDuration(now)
 }
 
 // updateServiceConditions sets or clears the conditions that follow from the state of the service.
