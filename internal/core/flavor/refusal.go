@@ -15,12 +15,12 @@ const (
 	remedyAuthPlugin      = "let the account log in with a password again (ALTER USER … IDENTIFIED BY '…'), or load its authentication plugin"
 )
 
-// RemedyForRefusal returns the operator's remedy for an error with which a server permanently
+// RemedyForAccountError returns the operator's remedy for an error with which a server permanently
 // refuses an account or one of its statements. It returns false for all other errors.
 //
 // The codes are from "MariaDB Error Codes" in the MariaDB Knowledge Base and the MySQL Error
 // Message Reference. Codes from 3000 to 3999 exist only in MySQL, and higher ones only in MariaDB.
-func RemedyForRefusal(code uint16) (remedy string, refused bool) {
+func RemedyForAccountError(code uint16) (remedy string, refused bool) {
 	switch code {
 	case 1045: // access denied
 		return "set the account's password to the one in Baton's password file, or " + remedyRecreateAccounts, true

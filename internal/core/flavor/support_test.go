@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestCheckSupported_Versions(t *testing.T) {
+func TestCheckSupported_AcceptsOnlySupportedServerVersions(t *testing.T) {
 	for version, want := range map[string]string{
 		"10.11.19-MariaDB-0+deb12u1":    "",
 		"10.5.9-MariaDB":                "",

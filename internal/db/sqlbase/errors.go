@@ -69,7 +69,7 @@ func IsConnectionBroken(err error) bool {
 
 // VerdictOf classifies an error as a db.Verdict.
 func VerdictOf(err error) db.Verdict {
-	if _, refused := flavor.RemedyForRefusal(ErrorCode(err)); refused || isAuthNegotiationError(err) {
+	if _, refused := flavor.RemedyForAccountError(ErrorCode(err)); refused || isAuthNegotiationError(err) {
 		return db.VerdictDenied
 	}
 	switch ErrorCode(err) {
@@ -141,7 +141,7 @@ func wrapAccountRefused(user string, err error) error {
 	if VerdictOf(err) != db.VerdictDenied || errors.As(err, &known) {
 		return err
 	}
-	hint, _ := flavor.RemedyForRefusal(ErrorCode(err))
+	hint, _ := flavor.RemedyForAccountError(ErrorCode(err))
 	return &db.AccountRefusedError{User: user, Err: err, Hint: hint}
 }
 

@@ -33,7 +33,7 @@ func redactBatonError(err error) error {
 // redactUserError redacts the error of a user's statement, which may read any row.
 func redactUserError(err error) error {
 	e, ok := errors.AsType[*mysql.MySQLError](err)
-	if _, refused := flavor.RemedyForRefusal(ErrorCode(err)); !ok || refused {
+	if _, refused := flavor.RemedyForAccountError(ErrorCode(err)); !ok || refused {
 		return err
 	}
 	return redactedError{e}

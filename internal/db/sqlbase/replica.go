@@ -93,7 +93,7 @@ func (r Replica) toReplicaFact(nodeOf func(string, int) (cluster.NodeName, bool)
 	f.TLSFailed = !f.Receiver && r.IOErrno == CrSSLConnection
 	f.HostBlocked = !f.Receiver && r.IOErrno == flavor.CodeHostBlocked
 	f.Purged = r.IsReceiverStopped() && strings.Contains(r.IOError, "purged") // both flavors say "purged", but with different error numbers
-	if hint, refused := flavor.RemedyForRefusal(uint16(r.IOErrno)); refused {
+	if hint, refused := flavor.RemedyForAccountError(uint16(r.IOErrno)); refused {
 		f.Error += " (" + hint + ")"
 		f.Denied = !f.Receiver && !f.HostBlocked
 	}

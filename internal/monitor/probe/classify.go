@@ -60,7 +60,7 @@ func classifyServerError(e *mysql.MySQLError) (Class, string) {
 	if e.Number == flavor.CodeHostBlocked {
 		return ClassHostBlocked, "the server blocks this host (max_connect_errors)"
 	}
-	if remedy, refused := flavor.RemedyForRefusal(e.Number); refused {
+	if remedy, refused := flavor.RemedyForAccountError(e.Number); refused {
 		return ClassAccessDenied, fmt.Sprintf("%v (%s)", e, remedy)
 	}
 	switch e.Number {
