@@ -92,7 +92,7 @@ func (w *world) checkStepResult(h *host, seen node.StepResult) {
 	}
 
 	if p := seen.Promise; p != nil && p.Incarnation == srv.incarnationID() {
-		own := srv.executedGTIDs().OfServer(srv.id) // an operator may write to this server by mistake
+		own := srv.executedGTIDs().FilterByServerID(srv.id) // an operator may write to this server by mistake
 		named := p.Received.Union(own)
 		switch {
 		case srv.replica.started:
@@ -105,7 +105,7 @@ func (w *world) checkStepResult(h *host, seen node.StepResult) {
 	if seen.PositionAfterBlock != nil {
 		for _, n := range seen.Gate.BlockedReplicas {
 			r := w.hostByName(n).srv
-			got := r.receivedGTIDs().OfServer(srv.id)
+			got := r.receivedGTIDs().FilterByServerID(srv.id)
 			got = got.Subtract(got.Subtract(srv.executedGTIDs())) // the rest belongs to an earlier epoch and was rewound on this server
 			if r.replica.source == h && r.replica.sourceIncarnation == srv.incarnation && !seen.PositionAfterBlock.Contains(got) {
 				w.reportViolation("%s reports that it blocked replica %s at %s, but the replica has received %s", h.name, n, seen.PositionAfterBlock, r.receivedGTIDs())
@@ -339,7 +339,7 @@ func (w *world) describeUnreportedWrite(s, p *server, f cluster.Fact) string {
 		if t.write == nil || !t.write.acked || p.hasWrite(t.write) {
 			continue
 		}
-		if !f.Errant.OfServer(t.server).IsZero() {
+		if !f.Errant.FilterByServerID(t.server).IsZero() {
 			continue
 		}
 		return fmt.Sprintf("%s has acknowledged write %d (0-%d-%d), which %s lacks, and does not report it as errant", s.h.name,

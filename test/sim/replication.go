@@ -37,7 +37,7 @@ func (s *server) receivedGTIDs() gtid.Set {
 	held := s.executedGTIDs()
 	if n := len(s.replica.relay); n > 0 {
 		t := s.replica.relay[n-1]
-		held, _ = held.WithReceived(fmt.Sprintf("0-%d-%d", t.server, t.seq))
+		held, _ = held.ExtendToReceivedPosition(fmt.Sprintf("0-%d-%d", t.server, t.seq))
 	}
 	return held
 }

@@ -79,7 +79,7 @@ func (t *Receiver) replayRelayLog(ctx context.Context, s reconcile.Step, require
 		return fetched, errors.New("the relay log holds no transaction that this server lacks")
 	case !required.Contains(tail):
 		return fetched, fmt.Errorf("the relay log holds %s, which the election did not require", tail.Subtract(required))
-	case !tail.OfServer(own.ID).IsZero():
+	case !tail.FilterByServerID(own.ID).IsZero():
 		return fetched, errors.New("the relay log holds transactions with this server's id, which the receiver would skip")
 	}
 	_, err = t.replay(ctx, ctx, in, own.Flavor)

@@ -239,7 +239,7 @@ func (s nodeState) ackClassifier() (classify func(gtid.Set) txreport.AckStatus, 
 	classify = func(one gtid.Set) txreport.AckStatus {
 		// For another server's transactions, whose epoch is not recorded here, and for MySQL, the
 		// result is certain only if no election was ever forced.
-		known := one.OfServer(s.server.ID).Equal(one) || forced == 0
+		known := one.FilterByServerID(s.server.ID).Equal(one) || forced == 0
 		if known && t.FinalPosition.Contains(one) {
 			return txreport.NotAcknowledged
 		}

@@ -235,7 +235,7 @@ func (f *candidateTracker) awaitFinalPosition(ctx context.Context, final gtid.Se
 	for !f.hasApplied(ctx, final, d.remaining()) && !f.isPositionDenied {
 		if d.isExpired() {
 			return fmt.Errorf("%w: %s had %d transactions still to apply%s", errSwitchoverTooSlow, f.tracker.Candidate,
-				final.CountAhead(f.executed), f.errorSuffix())
+				final.CountMissingFrom(f.executed), f.errorSuffix())
 		}
 		if f.host.Time.Sleep(ctx, fastPollInterval/2); ctx.Err() != nil {
 			return ctx.Err()

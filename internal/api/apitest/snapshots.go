@@ -229,7 +229,7 @@ func computeLags(s api.Snapshot) map[cluster.NodeName]cluster.Lag {
 	due := s.Facts[s.Record.Primary].Value.Server.Executed
 	for _, n := range s.Settings.DataNodesExcept(s.Record.Primary) {
 		if srv := s.Facts[n].Value.Server; !due.IsZero() && srv.State != "" {
-			behind := due.CountAhead(srv.Executed)
+			behind := due.CountMissingFrom(srv.Executed)
 			all[n] = cluster.Lag{Known: true, PrimaryPosition: due, Transactions: behind, Time: time.Duration(behind) * time.Second / 10}
 		}
 	}

@@ -37,7 +37,7 @@ func (f *candidatePool) compareByApplyTime(a, b *evaluatedReplica) (int, string)
 }
 
 func (f *candidatePool) transactionsToApply(r *evaluatedReplica) uint64 {
-	return f.applyTarget.CountAhead(r.Server.Executed)
+	return f.applyTarget.CountMissingFrom(r.Server.Executed)
 }
 
 // applyTime estimates how long r needs to apply its backlog, taking the other replicas'

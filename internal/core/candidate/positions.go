@@ -87,7 +87,7 @@ func (f *candidatePool) findLocalWrites(counted cluster.NodeName) {
 		}
 		for _, o := range f.contenders {
 			if o != r && o.hasTrustedGTIDSet() && o.lastAppliedEpoch() >= quorums[0].Epoch {
-				r.localWrites = r.availableGTIDs.Subtract(o.availableGTIDs).OfServer(r.Server.ID)
+				r.localWrites = r.availableGTIDs.Subtract(o.availableGTIDs).FilterByServerID(r.Server.ID)
 				break
 			}
 		}
@@ -119,7 +119,9 @@ func (f *candidatePool) rejectOldEpochs() {
 	reaches := (*evaluatedReplica).hasReceivedAllOf
 	if members, epoch := f.latestAckSetNodes(); epoch > newest && len(members) > 0 {
 		newest, marked = epoch, members
-		reaches = func(r, m *evaluatedReplica) bool { return r.availableGTIDs.Contains(m.availableGTIDs.WithoutCovered()) }
+		reaches = func(r, m *evaluatedReplica) bool {
+			return r.availableGTIDs.Contains(m.availableGTIDs.WithoutUnknownOrigin())
+		}
 	}
 	for _, r := range f.contenders {
 		if r.Promise == nil || r.lastAppliedEpoch() >= newest || slices.Contains(marked, r) {
@@ -130,7 +132,7 @@ func (f *candidatePool) rejectOldEpochs() {
 		}
 		var known gtid.Set
 		for _, m := range marked {
-			known = known.Union(m.availableGTIDs.WithoutCovered()) // skip wildcard ranges, which may include the old primary's writes
+			known = known.Union(m.availableGTIDs.WithoutUnknownOrigin()) // skip wildcard ranges, which may include the old primary's writes
 		}
 		if !known.Contains(f.ackedButUnappliedGTIDs(r)) {
 			continue // writes made directly on a replica make this node's epoch uncertain
@@ -191,7 +193,7 @@ func (r *evaluatedReplica) hasReceivedAllOf(m *evaluatedReplica) bool {
 	if own.Contains(r.availableGTIDs) || !m.appliedTransactions().Contains(own) {
 		return false
 	}
-	filled := r.availableGTIDs.Covering(own)
+	filled := r.availableGTIDs.WithUnknownOriginUpTo(own)
 	if !filled.Contains(m.appliedTransactions()) {
 		return false
 	}
@@ -251,7 +253,7 @@ func (f *candidatePool) primaryMayHaveLostBinlogTail() bool {
 // all required transactions, and r must be able to replicate from it. The result is empty if r
 // lacks nothing or no node qualifies.
 func (f *candidatePool) findCatchUpSource(r *evaluatedReplica) cluster.NodeName {
-	if r.missingGTIDs.IsZero() || r.availableGTIDs.IsPastAnyOf(r.missingGTIDs) {
+	if r.missingGTIDs.IsZero() || r.availableGTIDs.HasSkippedAnyOf(r.missingGTIDs) {
 		return ""
 	}
 	late := func(s *evaluatedReplica) bool {

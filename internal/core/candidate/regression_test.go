@@ -10,7 +10,7 @@ import (
 // withReceived makes the node receive transactions up to the position without applying them.
 func withReceived(position string) replicaOption {
 	return func(r *Replica) {
-		held, err := r.Promise.Executed.WithReceived(position)
+		held, err := r.Promise.Executed.ExtendToReceivedPosition(position)
 		if err != nil {
 			panic(err)
 		}
@@ -96,7 +96,7 @@ func TestChoose_KeepsAcknowledgedWritesDespiteErrantWrites(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, _ := Choose(e); !got.Required.WithoutCovered().Contains(last) {
+			if got, _ := Choose(e); !got.Required.WithoutUnknownOrigin().Contains(last) {
 				t.Errorf("%s, source %q: %q is chosen and needs %s (%s)", name, source, got.Winner, got.Required, got.Summary())
 			}
 		}

@@ -78,14 +78,14 @@ func MaxFinalRoundDuration(s cluster.Settings) time.Duration { return s.MaxClien
 
 // Add records a sample of the GTID positions, and increases the commit delay if necessary.
 func (t *Tracker) Add(s Sample) {
-	p := samplePoint{at: s.At, backlog: s.Primary.CountAhead(s.Candidate)}
+	p := samplePoint{at: s.At, backlog: s.Primary.CountMissingFrom(s.Candidate)}
 	if len(t.points) == 0 {
 		t.lastSample, t.points = s, []samplePoint{p}
 		t.appliedAt, t.progressedAt, t.ratesValidFrom = s.At, s.At, s.At
 		return
 	}
 	before := t.points[len(t.points)-1]
-	written, applied := s.Primary.CountAhead(t.lastSample.Primary), s.Candidate.CountAhead(t.lastSample.Candidate)
+	written, applied := s.Primary.CountMissingFrom(t.lastSample.Primary), s.Candidate.CountMissingFrom(t.lastSample.Candidate)
 	p.written, p.applied = before.written+written, before.applied+applied
 	t.lastSample, t.points = s, append(t.points, p)
 	for s.At.Sub(t.points[1].at) >= t.rateWindow() {

@@ -79,7 +79,7 @@ func (t LongTransaction) SecondsLeft() (seconds float64, known bool) {
 // estimated. The estimate extrapolates the recent rate: a short statement that will run for long,
 // such as DDL, is recognized only about a second after the applier has begun it.
 func (s ServerFact) EstimateApplyTime(target gtid.Set) (estimate time.Duration, known bool) {
-	left := float64(target.CountAhead(s.Executed))
+	left := float64(target.CountMissingFrom(s.Executed))
 	if left == 0 {
 		return 0, true
 	}
@@ -88,7 +88,7 @@ func (s ServerFact) EstimateApplyTime(target gtid.Set) (estimate time.Duration, 
 	}
 
 	b := s.Replica.Backlog
-	relayed := float64(s.Replica.Received.CountAhead(s.Executed))
+	relayed := float64(s.Replica.Received.CountMissingFrom(s.Executed))
 	var seconds float64
 	if b.Current.State != "" {
 		if seconds, known = b.Current.SecondsLeft(); !known {

@@ -45,7 +45,7 @@ func (r Record) IsNewGTIDHistoryChange(c HistoryChange) bool {
 func (s ServerFact) PurgedGTIDsNeededFrom(source ServerFact) gtid.Set {
 	has := s.Executed.Union(s.Replica.Received) // a delayed replica keeps received transactions in its relay log
 	needs := source.Purged.Subtract(has)
-	if s.Executed.IsZero() || has.IsPastAnyOf(needs) {
+	if s.Executed.IsZero() || has.HasSkippedAnyOf(needs) {
 		return gtid.Set{} // the replica's position is unknown, or it would not request these GTIDs
 	}
 	return needs

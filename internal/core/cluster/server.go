@@ -190,5 +190,5 @@ func (s ServerFact) MissingOwnTransactions(primary gtid.Set) gtid.Set {
 	if s.ID == 0 {
 		return gtid.Set{}
 	}
-	return primary.Subtract(s.Transactions()).OfServer(s.ID)
+	return primary.Subtract(s.Transactions()).FilterByServerID(s.ID)
 }

@@ -106,7 +106,7 @@ func describeGTIDHistoryChange(last, now Sample) string {
 	if now.isMySQL() && last.Writable && last.Incarnation == now.Incarnation && !last.HasChannel && !now.HasChannel {
 		// The server's own transactions may have been written and purged since the last sample.
 		added := now.Base.Subtract(last.Logged)
-		if added = added.Subtract(added.OfUUID(now.UUID)); !added.IsZero() {
+		if added = added.Subtract(added.FilterByServerUUID(now.UUID)); !added.IsZero() {
 			return fmt.Sprintf("gtid_purged was set, as by a restored dump: %s is in no binary log", added)
 		}
 	}
@@ -131,13 +131,13 @@ func wasBinlogReset(last, now Sample) bool {
 
 	expected := last.Logged
 	if known && !replaced && !now.Logged.IsZero() {
-		expected = expected.InDomainsOf(now.Logged) // ignore domains removed by FLUSH BINARY LOGS DELETE_DOMAIN_ID
+		expected = expected.FilterByDomainsOf(now.Logged) // ignore domains removed by FLUSH BINARY LOGS DELETE_DOMAIN_ID
 	}
 	if !replaced && now.Logged.Contains(expected) {
 		return false
 	}
 	// A MariaDB replica keeps gtid_slave_pos and continues to replicate from that position.
-	return last.Writable || now.Writable || !now.Base.Covering(now.Base).Contains(last.Logged)
+	return last.Writable || now.Writable || !now.Base.WithUnknownOriginUpTo(now.Base).Contains(last.Logged)
 }
 
 // wasOldestBinlogReplaced reports whether the oldest binary log file was replaced by a file whose number is

@@ -28,7 +28,7 @@ func (w World) PromotionBacklog() (PromotionBacklog, bool) {
 		node, s = r.Source, source
 	}
 	target := r.Required.Union(s.Transactions())
-	c := PromotionBacklog{Node: node, Transactions: target.CountAhead(s.Executed), Backlog: s.Replica.Backlog}
+	c := PromotionBacklog{Node: node, Transactions: target.CountMissingFrom(s.Executed), Backlog: s.Replica.Backlog}
 	c.Estimate, c.HasEstimate = s.EstimateApplyTime(target)
 	return c, r.Phase == cluster.PhasePromoting && c.Transactions > 0
 }

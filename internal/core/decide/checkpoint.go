@@ -26,7 +26,7 @@ func (w World) hasReachedCheckpoint(n cluster.NodeName) bool {
 // countUnreceivedTransactions counts the transactions that the primary had, and n had not received,
 // when n was last observed.
 func (w World) countUnreceivedTransactions(n cluster.NodeName) uint64 {
-	return w.positionOrLocalGTIDExecuted(w.Lags[n].PrimaryPosition).CountAhead(w.fact(n).Server.Transactions())
+	return w.positionOrLocalGTIDExecuted(w.Lags[n].PrimaryPosition).CountMissingFrom(w.fact(n).Server.Transactions())
 }
 
 func (w World) positionOrLocalGTIDExecuted(position gtid.Set) gtid.Set {

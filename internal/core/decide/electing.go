@@ -193,7 +193,7 @@ func (w World) findTruncatedTransactions(promised []cluster.NodeName, now cluste
 		if id == 0 || f.HoldReason != "" || !f.Errant.IsZero() {
 			continue
 		}
-		if lost := f.Server.Transactions().Subtract(held).OfServer(id); !lost.IsZero() {
+		if lost := f.Server.Transactions().Subtract(held).FilterByServerID(id); !lost.IsZero() {
 			return n, lost
 		}
 	}

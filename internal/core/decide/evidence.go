@@ -18,9 +18,9 @@ func (w World) transactionsLostByPrimary(n cluster.NodeName) gtid.Set {
 		return gtid.Set{}
 	}
 	s := w.fact(primary).Server
-	missing := errant.OfServer(s.ID).Union(errant.OfUUID(s.UUID))
+	missing := errant.FilterByServerID(s.ID).Union(errant.FilterByServerUUID(s.UUID))
 	if w.Record.HasPrimary() {
-		missing = missing.Union(errant.Subtract(errant.Subtract(w.Record.Required.WithoutCovered())))
+		missing = missing.Union(errant.Subtract(errant.Subtract(w.Record.Required.WithoutUnknownOrigin())))
 	}
 	return missing
 }
@@ -29,7 +29,7 @@ func (w World) transactionsLostByPrimary(n cluster.NodeName) gtid.Set {
 // itself.
 func (w World) wroteAllErrantTransactions(n cluster.NodeName) bool {
 	f := w.fact(n)
-	return f.Errant.OfServer(f.Server.ID).Equal(f.Errant) && w.DescribeDuplicateServerID(n) == ""
+	return f.Errant.FilterByServerID(f.Server.ID).Equal(f.Errant) && w.DescribeDuplicateServerID(n) == ""
 }
 
 // writesSinceLastErrantCheck returns the transactions that were written on n after its errant set was last
@@ -39,7 +39,7 @@ func (w World) writesSinceLastErrantCheck(n cluster.NodeName) gtid.Set {
 		return gtid.Set{} // without a primary, errant transactions cannot be determined
 	}
 	f := w.fact(n)
-	return f.Server.Executed.OfServer(f.Server.ID).Subtract(w.fact(w.Record.Primary).Server.Executed).Subtract(f.Errant)
+	return f.Server.Executed.FilterByServerID(f.Server.ID).Subtract(w.fact(w.Record.Primary).Server.Executed).Subtract(f.Errant)
 }
 
 // whyCannotCatchUpFromBinlog returns why the primary's binary log cannot bring n up to date, or "" if it

@@ -98,7 +98,7 @@ func ForecastFailover(w World, now cluster.Instant) (FailoverForecast, bool) {
 	}
 	winner := out.Choice.Winner
 	o.Unreplicated = w.fact(p).Server.Executed.Subtract(out.Choice.Required)
-	o.ToApply = out.Choice.Required.CountAhead(s.fact(winner).Server.Executed)
+	o.ToApply = out.Choice.Required.CountMissingFrom(s.fact(winner).Server.Executed)
 	if o.BlockReason != cluster.NoReason {
 		o.ForcedWinner = winner
 		return o, true

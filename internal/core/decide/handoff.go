@@ -136,7 +136,7 @@ func promoteWinner(w World, choice candidate.Choice, now cluster.Instant) cluste
 	if f := w.fact(choice.Winner); f.Server.Flavor != "mysql" {
 		// PrimaryOnly may hold errant transactions of an earlier election winner that never served.
 		// Remove those that the new winner lacks.
-		gone := next.PrimaryOnly.Subtract(f.Server.Transactions().Union(choice.Required).WithoutCovered())
+		gone := next.PrimaryOnly.Subtract(f.Server.Transactions().Union(choice.Required).WithoutUnknownOrigin())
 		next.PrimaryOnly = next.PrimaryOnly.Subtract(gone).Union(f.Errant).Union(choice.WinnerOnly)
 	}
 	next.Quorums = appendAckQuorum(w, next.Epoch, choice.Winner, w.initialAckSet(choice.Winner, now))

@@ -138,7 +138,7 @@ func (w World) clusterRisks(o FailoverForecast, now cluster.Instant) (all []clus
 		// The node's agent takes seconds to confirm errant transactions, and may put the node on
 		// hold during the election.
 		srv := w.fact(n).Server
-		own := srv.Executed.OfServer(srv.ID).Union(srv.Executed.OfUUID(srv.UUID))
+		own := srv.Executed.FilterByServerID(srv.ID).Union(srv.Executed.FilterByServerUUID(srv.UUID))
 		if errant := own.Subtract(w.fact(o.Primary).Server.Executed); !errant.IsZero() {
 			add(cluster.Diverged, n, "it has transactions that the primary lacks: %s", errant)
 		}

@@ -13,7 +13,7 @@ import (
 // apply rate is a guess, so the lower timing.handoff applies.
 func (w World) DescribeExcessiveLag(n cluster.NodeName) string {
 	srv := w.fact(n).Server
-	left, b := srv.Replica.Received.CountAhead(srv.Executed), srv.Replica.Backlog
+	left, b := srv.Replica.Received.CountMissingFrom(srv.Executed), srv.Replica.Backlog
 	takes, known := srv.EstimateApplyTime(srv.Replica.Received)
 	// An apply rate that was measured just after a lock wait is far too low. Assume at least the
 	// default rate; the catch-up measures the real rate later.

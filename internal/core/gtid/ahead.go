@@ -5,14 +5,14 @@ package gtid
 // that a domain's 2^64 numbers do not run out.
 const SequenceGap = 1_000_000_000
 
-// CountAhead returns the number of transactions that s has and o lacks, for display and for
+// CountMissingFrom returns the number of transactions that s has and o lacks, for display and for
 // estimating apply time.
 //
 // In a MariaDB domain, sequence numbers increase regardless of the server that writes. So a range
 // that extends beyond the highest number of o counts only from that number. Each number counts
 // once, and skipped numbers (see SequenceGap) do not count. Missing ranges below the highest number
 // of o count in full.
-func (s Set) CountAhead(o Set) uint64 {
+func (s Set) CountMissingFrom(o Set) uint64 {
 	var n uint64
 	beyond := map[uint32]seqRanges{}
 	for _, e := range s.Subtract(o).entries {
@@ -31,7 +31,7 @@ func (s Set) CountAhead(o Set) uint64 {
 
 	for _, all := range beyond {
 		for _, r := range all {
-			n += (r.size()-1)%(SequenceGap-1) + 1 // count only the real transaction after a skipped range of numbers
+			n += (r.size()-1)%(SequenceGap-1) + 1 // do not count the sequence numbers skipped by a SequenceGap
 		}
 	}
 	return n

@@ -2,7 +2,7 @@ package gtid
 
 import "testing"
 
-func TestSet_CountAhead(t *testing.T) {
+func TestGTIDSet_CountsTransactionsThatOtherSetLacks(t *testing.T) {
 	for name, tt := range map[string]struct {
 		primary, replica string
 		want             uint64
@@ -23,7 +23,7 @@ func TestSet_CountAhead(t *testing.T) {
 		"the replica is ahead of the primary": {"0-1-100", "0-1-100,0-2-105", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := MustParse(tt.primary).CountAhead(MustParse(tt.replica)); got != tt.want {
+			if got := MustParse(tt.primary).CountMissingFrom(MustParse(tt.replica)); got != tt.want {
 				t.Errorf("%s is ahead of %s by %d, want %d", tt.primary, tt.replica, got, tt.want)
 			}
 		})

@@ -2,32 +2,32 @@ package gtid
 
 import "testing"
 
-func TestSet_AddsAndRemovesWildcardRanges(t *testing.T) {
-	held, err := MustParse("0-1-49,0-2-373").WithReceived("0-2-450")
+func TestSet_AddsAndRemovesRangesWithUnknownServerID(t *testing.T) {
+	held, err := MustParse("0-1-49,0-2-373").ExtendToReceivedPosition("0-2-450")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := held.WithoutCovered().String(); got != "0-1-49,0-2-450" {
+	if got := held.WithoutUnknownOrigin().String(); got != "0-1-49,0-2-450" {
 		t.Errorf("got named transactions %s", got)
 	}
-	if tail := MustParse("0-1-400"); held.WithoutCovered().Contains(tail) || held.Contains(tail) {
+	if tail := MustParse("0-1-400"); held.WithoutUnknownOrigin().Contains(tail) || held.Contains(tail) {
 		t.Errorf("%s contains %s, of which 50..373 are another server's", held, tail)
 	}
-	if got := held.Covering(MustParse("0-1-49,0-2-373")); !got.Contains(MustParse("0-1-400")) ||
+	if got := held.WithUnknownOriginUpTo(MustParse("0-1-49,0-2-373")); !got.Contains(MustParse("0-1-400")) ||
 		got.Contains(MustParse("0-3-451")) {
 		t.Errorf("%s should cover up to 450 and no more", got)
 	}
 	mysql := MustParse("3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5")
-	if !mysql.WithoutCovered().Equal(mysql) || !mysql.Covering(mysql).Equal(mysql) {
+	if !mysql.WithoutUnknownOrigin().Equal(mysql) || !mysql.WithUnknownOriginUpTo(mysql).Equal(mysql) {
 		t.Error("a set of MySQL names everything and covers nothing")
 	}
 }
 
 // A replica has applied up to 0-1-201 and received up to 0-2-205. The origin of 202 to 204 is known
 // only once it has applied them.
-func TestCoversBeyond_DetectsTransactionsOfUnknownOrigin(t *testing.T) {
+func TestGTIDSet_DetectsTransactionsOfUnknownOrigin(t *testing.T) {
 	executed := MustParse("0-1-201")
-	received, err := executed.WithReceived("0-2-205")
+	received, err := executed.ExtendToReceivedPosition("0-2-205")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestCoversBeyond_DetectsTransactionsOfUnknownOrigin(t *testing.T) {
 		"empty sets":                            {Set{}, Set{}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := tt.set.CoversBeyond(tt.by); got != tt.want {
+			if got := tt.set.HasUnknownOriginBeyond(tt.by); got != tt.want {
 				t.Errorf("%s beyond %s: %t", tt.set, tt.by, got)
 			}
 		})

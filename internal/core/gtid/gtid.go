@@ -66,7 +66,7 @@ func (s Set) Equal(o Set) bool {
 // only as a MariaDB position, such as 0-*-100, is ignored.
 func (s Set) Contains(o Set) bool {
 	for _, e := range o.entries {
-		if e.from.isCovering() {
+		if e.from.matchesAnyServer() {
 			continue
 		}
 		if len(s.missingRanges(e)) > 0 {
@@ -107,7 +107,7 @@ func (s Set) Union(o Set) Set {
 func (s Set) Subtract(o Set) Set {
 	var left []sourceEntry
 	for _, e := range s.entries {
-		if e.from.isCovering() {
+		if e.from.matchesAnyServer() {
 			continue
 		}
 		if have := o.missingRanges(e); len(have) > 0 {
@@ -124,7 +124,7 @@ func (s Set) Subtract(o Set) Set {
 func (s Set) Count() uint64 {
 	var n uint64
 	for _, e := range s.entries {
-		if e.from.isCovering() {
+		if e.from.matchesAnyServer() {
 			continue
 		}
 		for _, r := range e.ranges {
@@ -143,7 +143,7 @@ func (s Set) Count() uint64 {
 func (s Set) missingRanges(e sourceEntry) seqRanges {
 	left := e.ranges.subtract(s.rangesOf(e.from))
 	if e.from.flavorKind == kindMariaDB && len(left) > 0 {
-		left = left.subtract(s.rangesOf(coveringSource(e.from.domain)))
+		left = left.subtract(s.rangesOf(anyServerSource(e.from.domain)))
 	}
 	return left
 }
@@ -157,12 +157,12 @@ func (s Set) rangesOf(from source) seqRanges {
 	return s.entries[i].ranges
 }
 
-// OfServer returns the transactions in s that originated on one MariaDB server, in all domains. The
+// FilterByServerID returns the transactions in s that originated on one MariaDB server, in all domains. The
 // result is empty for a MySQL set, whose sources are UUIDs.
-func (s Set) OfServer(id uint32) Set {
+func (s Set) FilterByServerID(id uint32) Set {
 	var of Set
 	for _, e := range s.entries {
-		if e.from.flavorKind == kindMariaDB && !e.from.isCovering() && e.from.server == id {
+		if e.from.flavorKind == kindMariaDB && !e.from.matchesAnyServer() && e.from.server == id {
 			of.entries = append(of.entries, e)
 		}
 	}

@@ -127,7 +127,7 @@ func TestParse_TruncatesLongTextInError(t *testing.T) {
 	}
 }
 
-func TestSet_Operations(t *testing.T) {
+func TestGTIDSet_ComputesUnionDifferenceAndContainment(t *testing.T) {
 	for name, tt := range map[string]struct {
 		a, b     string
 		contains bool
@@ -161,7 +161,7 @@ func TestSet_Operations(t *testing.T) {
 	}
 }
 
-func TestSet_Count(t *testing.T) {
+func TestGTIDSet_CountsTransactions(t *testing.T) {
 	for text, want := range map[string]uint64{
 		"":                               0,
 		uuidA + ":1-3:7," + uuidB + ":5": 5,
@@ -177,7 +177,7 @@ func TestSet_Count(t *testing.T) {
 	}
 }
 
-func TestSet_JSON(t *testing.T) {
+func TestGTIDSet_JSONRoundTrip(t *testing.T) {
 	type fact struct {
 		Has Set `json:"has,omitzero"`
 	}

@@ -35,30 +35,30 @@ func ParseExecuted(binlogState, slavePos, oldestLogged string) (Set, error) {
 			covered = min(covered, first.seq-1)
 		}
 		if covered > 0 {
-			b.add(coveringSource(domain), seqRange{1, covered})
+			b.add(anyServerSource(domain), seqRange{1, covered})
 		}
 	}
 	return state.Union(b.build()), nil
 }
 
-// WithReceived returns s extended by all transactions received up to position. For MariaDB,
-// position is Gtid_IO_Pos, and s is the executed set when the receiver started. For MySQL, position
-// is Retrieved_Gtid_Set. In each domain the result covers only the range after s, so that an errant
-// transaction with a lower number is still detected.
-func (s Set) WithReceived(position string) (Set, error) {
-	received, err := s.parseReceived(position)
+// ExtendToReceivedPosition returns s plus all transactions that a replica has received up to
+// position. For MariaDB, position is Gtid_IO_Pos, and s is the executed set when the receiver
+// started. For MySQL, position is Retrieved_Gtid_Set. In each MariaDB domain, only sequence numbers
+// after s are added, so that an errant transaction with a lower number is still detected.
+func (s Set) ExtendToReceivedPosition(position string) (Set, error) {
+	received, err := s.parseReceiverPosition(position)
 	if err != nil {
 		return Set{}, err
 	}
 	return s.Union(received), nil
 }
 
-// WithoutCovered returns only the transactions that s lists explicitly, without wildcard ranges
+// WithoutUnknownOrigin returns only the transactions that s lists explicitly, without wildcard ranges
 // such as 0-*-100.
-func (s Set) WithoutCovered() Set {
+func (s Set) WithoutUnknownOrigin() Set {
 	var named []sourceEntry
 	for _, e := range s.entries {
-		if !e.from.isCovering() {
+		if !e.from.matchesAnyServer() {
 			named = append(named, e)
 		}
 	}
@@ -74,43 +74,44 @@ func (s Set) HasSameLastGTIDs(o Set) bool {
 	})
 }
 
-// CoversBeyond reports whether a wildcard range of s, such as 0-*-100, extends above the highest
+// HasUnknownOriginBeyond reports whether a wildcard range of s, such as 0-*-100, extends above the highest
 // sequence number in the given set. Such transactions exist, but their originating server is not
 // known yet.
-func (s Set) CoversBeyond(by Set) bool {
+func (s Set) HasUnknownOriginBeyond(by Set) bool {
 	for _, e := range s.entries {
-		if e.from.isCovering() && e.ranges[len(e.ranges)-1].last > by.highestSequence(e.from.domain) {
+		if e.from.matchesAnyServer() && e.ranges[len(e.ranges)-1].last > by.highestSequence(e.from.domain) {
 			return true
 		}
 	}
 	return false
 }
 
-// IsPastAnyOf reports whether, for some MariaDB server, position s is already past the last of the
-// given missing transactions. A source sends only transactions after the replica's position, so the
-// replica can never fetch that transaction.
-func (s Set) IsPastAnyOf(lacks Set) bool {
+// HasSkippedAnyOf reports whether a replica at MariaDB position s has already passed the last
+// missing transaction of some server. A source sends only transactions after the replica's
+// position, so the replica can never fetch that transaction.
+func (s Set) HasSkippedAnyOf(lacks Set) bool {
 	return slices.ContainsFunc(lacks.entries, func(e sourceEntry) bool {
-		return e.from.flavorKind == kindMariaDB && !e.from.isCovering() && e.ranges[len(e.ranges)-1].last <= s.highestSequence(e.from.domain)
+		return e.from.flavorKind == kindMariaDB && !e.from.matchesAnyServer() && e.ranges[len(e.ranges)-1].last <= s.highestSequence(e.from.domain)
 	})
 }
 
-// Covering returns s with a wildcard range for each MariaDB domain, up to the highest sequence
-// number in past. The caller must know that all of past is common history.
-func (s Set) Covering(past Set) Set {
+// WithUnknownOriginUpTo returns s plus a wildcard range, such as 0-*-100, for each MariaDB domain
+// in the set past, up to its highest sequence number there. The caller must know that past contains
+// no errant transactions.
+func (s Set) WithUnknownOriginUpTo(past Set) Set {
 	b := setBuilder{}
 	for _, e := range past.entries {
 		if e.from.flavorKind == kindMariaDB {
-			b.add(coveringSource(e.from.domain), seqRange{1, past.highestSequence(e.from.domain)})
+			b.add(anyServerSource(e.from.domain), seqRange{1, past.highestSequence(e.from.domain)})
 		}
 	}
 	return s.Union(b.build())
 }
 
-// parseReceived parses the position of a replica's receiver, and adds a wildcard range for the
+// parseReceiverPosition parses the position of a replica's receiver, and adds a wildcard range for the
 // sequence numbers after s. As in a binary log state, a GTID in the position includes all earlier
 // transactions of its server.
-func (s Set) parseReceived(position string) (Set, error) {
+func (s Set) parseReceiverPosition(position string) (Set, error) {
 	if !isMariaDB(position) {
 		return Parse(position)
 	}
@@ -122,7 +123,7 @@ func (s Set) parseReceived(position string) (Set, error) {
 	for domain, g := range reached {
 		b.add(g.from, seqRange{1, g.seq})
 		if after := s.highestSequence(domain); after < g.seq {
-			b.add(coveringSource(domain), seqRange{after + 1, g.seq})
+			b.add(anyServerSource(domain), seqRange{after + 1, g.seq})
 		}
 	}
 	return b.build(), nil
@@ -216,7 +217,7 @@ func (b *setBuilder) parseMariaDBElement(at int, s string) error {
 		return b.syntaxError(at, s, want)
 	}
 	if everyone {
-		g.from = coveringSource(g.from.domain)
+		g.from = anyServerSource(g.from.domain)
 	}
 	first := uint64(1)
 	if isRange {

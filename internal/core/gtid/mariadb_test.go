@@ -4,14 +4,14 @@ import "testing"
 
 func mustParsePosition(t *testing.T, text string) Set {
 	t.Helper()
-	s, err := Set{}.WithReceived(text)
+	s, err := Set{}.ExtendToReceivedPosition(text)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func TestWithReceived_ParsesPositions(t *testing.T) {
+func TestExtendToReceivedPosition_ParsesGTIDPositions(t *testing.T) {
 	for name, tt := range map[string]struct{ text, want string }{
 		"a position covers its domain":           {"0-1-100", "0-*-100,0-1-100"},
 		"each domain is covered separately":      {"1-7-5, 0-1-100", "0-*-100,0-1-100,1-*-5,1-7-5"},
@@ -34,7 +34,7 @@ func TestWithReceived_ParsesPositions(t *testing.T) {
 		"half a GTID":                       "0-1",
 	} {
 		t.Run(name, func(t *testing.T) {
-			if s, err := (Set{}).WithReceived(text); err == nil {
+			if s, err := (Set{}).ExtendToReceivedPosition(text); err == nil {
 				t.Errorf("read as %q", s)
 			}
 		})
@@ -43,7 +43,7 @@ func TestWithReceived_ParsesPositions(t *testing.T) {
 
 // The test compares the transactions of two servers. Each is given as gtid_binlog_state,
 // gtid_slave_pos and, if known, the first logged GTID.
-func TestParseExecuted_ComparesServers(t *testing.T) {
+func TestExecutedGTIDSets_AreComparableAcrossServers(t *testing.T) {
 	type server struct{ state, slavePos, oldest string }
 	for name, tt := range map[string]struct {
 		a, b     server
@@ -100,7 +100,7 @@ func TestParseExecuted_ErrorNamesInvalidInput(t *testing.T) {
 	}
 }
 
-func TestWithReceived_CoversOnlyNewRange(t *testing.T) {
+func TestExtendToReceivedPosition_AddsOnlyGTIDsAfterExecutedSet(t *testing.T) {
 	for name, tt := range map[string]struct{ executed, io, want string }{
 		"the range between executed and received is covered": {"0-1-60", "0-1-120", "0-*-61..120,0-1-120"},
 		"the position is from another server":                {"0-1-60", "0-2-120", "0-*-61..120,0-1-60,0-2-120"},
@@ -112,7 +112,7 @@ func TestWithReceived_CoversOnlyNewRange(t *testing.T) {
 		"MySQL names the received transactions":              {uuidA + ":1-5", uuidA + ":4-9", uuidA + ":1-9"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, err := MustParse(tt.executed).WithReceived(tt.io)
+			s, err := MustParse(tt.executed).ExtendToReceivedPosition(tt.io)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -122,21 +122,21 @@ func TestWithReceived_CoversOnlyNewRange(t *testing.T) {
 		})
 	}
 
-	if s, err := MustParse("0-1-5").WithReceived("0-1-6,0-1-7"); err == nil {
+	if s, err := MustParse("0-1-5").ExtendToReceivedPosition("0-1-6,0-1-7"); err == nil {
 		t.Errorf("two of one domain: %s", s)
 	}
-	behind, _ := MustParse("0-1-60").WithReceived("0-1-120")
+	behind, _ := MustParse("0-1-60").ExtendToReceivedPosition("0-1-120")
 	if !behind.Contains(MustParse("0-2-61..80")) || behind.Contains(MustParse("0-3-59..59")) {
 		t.Errorf("%s covers the wrong part", behind)
 	}
 
 	// A primary that started to write at 61 lists these transactions as 0-2-120.
-	if behind, _ = MustParse("0-1-60").WithReceived("0-2-120"); !behind.Contains(MustParse("0-1-60,0-2-120")) {
+	if behind, _ = MustParse("0-1-60").ExtendToReceivedPosition("0-2-120"); !behind.Contains(MustParse("0-1-60,0-2-120")) {
 		t.Errorf("%s seems to lack some of what it received", behind)
 	}
 }
 
-func TestParseTransaction(t *testing.T) {
+func TestParseTransaction_AcceptsOnlySingleGTID(t *testing.T) {
 	for text, want := range map[string]string{
 		"0-1-105":      "0-1-105..105",
 		" 0-1-1\n":     "0-1-1",
@@ -156,7 +156,7 @@ func TestParseTransaction(t *testing.T) {
 	}
 }
 
-func TestHasSameLastGTIDs(t *testing.T) {
+func TestHasSameLastGTIDs_ComparesNewestTransactions(t *testing.T) {
 	before, after := MustParse("0-1-24,0-2-33"), MustParse("0-1-24,0-2-33,0-3-34")
 	primary, err := ParseExecuted("0-1-24,0-2-33", "0-1-24", "")
 	if err != nil {

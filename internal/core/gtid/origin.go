@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// OfUUID returns the transactions in s that originated on one MySQL server, with any tag.
-func (s Set) OfUUID(uuid string) Set {
+// FilterByServerUUID returns the transactions in s that originated on one MySQL server, with any tag.
+func (s Set) FilterByServerUUID(uuid string) Set {
 	var of Set
 	for _, e := range s.entries {
 		if e.from.flavorKind == kindMySQL && strings.EqualFold(string(appendUUID(nil, e.from.uuid)), uuid) {
@@ -16,8 +16,8 @@ func (s Set) OfUUID(uuid string) Set {
 	return of
 }
 
-// InDomainsOf returns s without the MariaDB domains that do not occur in o.
-func (s Set) InDomainsOf(o Set) Set {
+// FilterByDomainsOf returns s without the MariaDB domains that do not occur in o.
+func (s Set) FilterByDomainsOf(o Set) Set {
 	return Set{slices.DeleteFunc(slices.Clone(s.entries), func(e sourceEntry) bool {
 		return e.from.flavorKind == kindMariaDB && o.highestSequence(e.from.domain) == 0
 	})}

@@ -14,9 +14,9 @@ const maxMySQLSequence = math.MaxInt64 - 1
 
 // SyntaxError describes an invalid part of a GTID text and its location.
 type SyntaxError struct {
-	Text   string // the whole text that was parsed
+	Text   string // the whole GTID text that was parsed
 	Offset int    // offset of the invalid part, in bytes from 0
-	Part   string // the invalid part
+	Part   string // the invalid part of the GTID text
 	Want   string // a description of the expected input
 }
 
@@ -38,7 +38,7 @@ func quoteTruncated(s string) string {
 // the servers, it accepts white space, line breaks, upper case and empty elements. Any error is a
 // *SyntaxError.
 //
-// A MariaDB position has a different meaning; parse it with Set.WithReceived or ParseExecuted.
+// A MariaDB position has a different meaning; parse it with Set.ExtendToReceivedPosition or ParseExecuted.
 func Parse(text string) (Set, error) {
 	b := setBuilder{text: text}
 	for at, element := range splitElements(text) {
@@ -140,7 +140,7 @@ func (b *setBuilder) parseMySQLElement(at int, s string) error {
 		return b.syntaxError(at, s, "an interval after the UUID, such as "+id+":1-5")
 	}
 	from := source{flavorKind: kindMySQL, uuid: uuid}
-	bare := false // true if the last tag has no interval yet
+	bare := false // true if the last GTID tag is not yet followed by an interval
 	for pos := at + len(head) + 1; ; {
 		part, after, more := strings.Cut(rest, ":")
 		start, word := trimWithOffset(pos, part)

@@ -233,12 +233,12 @@ func FuzzWithReceived(f *testing.F) {
 		if err != nil {
 			return
 		}
-		now, err := s.WithReceived(position)
+		now, err := s.ExtendToReceivedPosition(position)
 		if err != nil {
 			return
 		}
 		// A server that has reached a position has the transactions that the position names.
-		reached, err := Set{}.WithReceived(position)
+		reached, err := Set{}.ExtendToReceivedPosition(position)
 		if err != nil || !now.Contains(s) || !now.Contains(reached) {
 			t.Fatalf("%q through %q is %q, %v", had, position, now, err)
 		}

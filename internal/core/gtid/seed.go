@@ -8,12 +8,12 @@ import (
 
 // BinlogStateAt returns the gtid_binlog_state that a MariaDB server had when position was the last
 // transaction in its binary log. A copy of the server must be initialized with this state, because
-// the copy does not include the binary log. before and after are the states read before and after
-// the copy.
+// the copy does not include the binary log. The arguments before and after are the states read
+// before and after the copy.
 //
-// For each server, the result has its number from after if that is below the position, and
-// otherwise its number from before. The position's own server comes last in its domain, as MariaDB
-// requires.
+// For each server ID, the result takes the sequence number from the later state if that number does
+// not exceed the position, and otherwise from the earlier state. The server ID of the position
+// comes last in its domain, as MariaDB requires.
 func BinlogStateAt(before, after, position string) (string, error) {
 	point, err := parsePosition(position)
 	if err != nil {

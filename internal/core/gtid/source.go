@@ -14,7 +14,8 @@ const (
 	kindMariaDB
 )
 
-// source identifies the origin of a range of transaction numbers.
+// source identifies where a range of GTIDs originated: a MySQL server UUID and tag, or a MariaDB
+// domain and server ID.
 type source struct {
 	flavorKind flavorKind
 
@@ -26,14 +27,14 @@ type source struct {
 	server    uint32 // the server_id of a MariaDB source
 }
 
-// coveringSource returns the wildcard source that stands for every server of a MariaDB domain.
-func coveringSource(domain uint32) source {
+// anyServerSource returns the wildcard source that stands for every server of a MariaDB domain.
+func anyServerSource(domain uint32) source {
 	return source{flavorKind: kindMariaDB, domain: domain, anyServer: true}
 }
 
-// isCovering reports whether the source is a wildcard for every server of a MariaDB domain, as in
+// matchesAnyServer reports whether the source is a wildcard for every server of a MariaDB domain, as in
 // 0-*-100.
-func (f source) isCovering() bool { return f.anyServer }
+func (f source) matchesAnyServer() bool { return f.anyServer }
 
 func (f source) compare(o source) int {
 	if f.flavorKind != o.flavorKind {
@@ -60,7 +61,7 @@ func (s Set) String() string {
 	var b []byte
 	for i, e := range s.entries {
 		if e.from.flavorKind == kindMariaDB {
-			b = appendMariaDB(b, e)
+			b = appendMariaDBFormat(b, e)
 			continue
 		}
 		// One UUID with several tags is written once: uuid:1-5:tag:1-3.
@@ -70,7 +71,7 @@ func (s Set) String() string {
 			b = appendComma(b)
 			b = append(appendUUID(b, e.from.uuid), ':')
 		}
-		b = appendMySQL(b, e)
+		b = appendMySQLFormat(b, e)
 	}
 	return string(b)
 }
@@ -92,7 +93,7 @@ func appendUUID(b []byte, u [16]byte) []byte {
 	return b
 }
 
-func appendMySQL(b []byte, e sourceEntry) []byte {
+func appendMySQLFormat(b []byte, e sourceEntry) []byte {
 	if e.from.tag != "" {
 		b = append(append(b, e.from.tag...), ':')
 	}
@@ -108,7 +109,7 @@ func appendMySQL(b []byte, e sourceEntry) []byte {
 	return b
 }
 
-func appendMariaDB(b []byte, e sourceEntry) []byte {
+func appendMariaDBFormat(b []byte, e sourceEntry) []byte {
 	for _, r := range e.ranges {
 		b = appendComma(b)
 		b = append(strconv.AppendUint(b, uint64(e.from.domain), 10), '-')

@@ -56,7 +56,7 @@ func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 		b.Current = cluster.LongTransaction{State: cluster.ApplierBlocked, Seconds: now.Sub(m.stalledSince).Seconds()}
 	}
 
-	switch applied := s.Executed.CountAhead(m.executed); {
+	switch applied := s.Executed.CountMissingFrom(m.executed); {
 	case m.intervalStart == 0:
 		m.beginInterval(s, now)
 	case now.Sub(m.intervalStart) < minRateInterval:

@@ -85,7 +85,7 @@ func (l *PositionHistory) Measure(executed gtid.Set, at cluster.Instant) cluster
 		return lag
 	}
 
-	lag.Transactions = due.CountAhead(executed)
+	lag.Transactions = due.CountMissingFrom(executed)
 	after := l.samples[next]
 	if next == 0 {
 		lag.Time, lag.LowerBound = at.Sub(after.since), true
@@ -93,7 +93,7 @@ func (l *PositionHistory) Measure(executed gtid.Set, at cluster.Instant) cluster
 	}
 	// The commits between two samples are assumed to be evenly spaced.
 	before := l.samples[next-1]
-	missing, all := after.executed.CountAhead(executed), after.executed.CountAhead(before.executed)
+	missing, all := after.executed.CountMissingFrom(executed), after.executed.CountMissingFrom(before.executed)
 	share := float64(min(missing, all)) / (float64(all) + 1)
 	lag.Time = at.Sub(after.since) + time.Duration(share*float64(after.since.Sub(before.at)))
 	return lag

@@ -59,7 +59,7 @@ func TestCachedLocalState_IsAtMostOneHeartbeatOld(t *testing.T) {
 	p.tick("boot1", 1)
 	for range 40 {
 		w := p.tick("boot1", p.committed).World
-		if behind := seqPosition(p.committed).CountAhead(w.Facts["db1"].Value.Server.Executed); behind > 5000 {
+		if behind := seqPosition(p.committed).CountMissingFrom(w.Facts["db1"].Value.Server.Executed); behind > 5000 {
 			t.Fatalf("the own position is %d transactions old", behind)
 		}
 		if age := p.now.Sub(w.Views["db1"].At); age > p.Settings.HeartbeatInterval {

@@ -43,7 +43,7 @@ func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 		return DivergenceDetector{}
 	}
 	if srv.State == cluster.ServerUp && d.incarnation != srv.Incarnation {
-		lost := d.Errant.Subtract(srv.Executed.WithoutCovered())
+		lost := d.Errant.Subtract(srv.Executed.WithoutUnknownOrigin())
 		d = DivergenceDetector{incarnation: srv.Incarnation, Errant: d.Errant.Subtract(lost)}
 	}
 	if r.Primary == "" || p.ServingEpoch != r.Epoch || srv.State != cluster.ServerUp ||
@@ -62,9 +62,9 @@ func (d DivergenceDetector) Update(in Input) DivergenceDetector {
 		return d
 	}
 	d.Errant = d.snapshot.Subtract(p.Server.Executed)
-	if !d.Errant.OfServer(srv.ID).IsZero() {
+	if !d.Errant.FilterByServerID(srv.ID).IsZero() {
 		// Transactions written on this server since the snapshot are errant too.
-		d.Errant = d.Errant.Union(srv.Executed.OfServer(srv.ID).Subtract(p.Server.Executed))
+		d.Errant = d.Errant.Union(srv.Executed.FilterByServerID(srv.ID).Subtract(p.Server.Executed))
 	}
 	return d.takeSnapshot(in)
 }

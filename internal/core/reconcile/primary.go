@@ -111,7 +111,7 @@ func planPromotion(in Input, plan *Plan) bool {
 			// A replica skips its own lost transactions unless it uses semi-sync, and a wildcard
 			// range in Record.Required may contain such transactions. The source's commits do not
 			// wait for acknowledgements now, so acknowledging is harmless.
-			own := !srv.MissingOwnTransactions(r.Required).IsZero() || !r.Required.WithoutCovered().Equal(r.Required)
+			own := !srv.MissingOwnTransactions(r.Required).IsZero() || !r.Required.WithoutUnknownOrigin().Equal(r.Required)
 			plan.addStep(LaneServer, Step{StepKind: StepReplicate, Epoch: r.Epoch, Node: r.Source, On: own})
 			return false
 		}

@@ -18,7 +18,7 @@ func WantsReconnect(r cluster.Record, f cluster.Fact) bool {
 		r.Paused != nil || r.MaintenanceOf(f.Node) != nil || !s.Replica.Applier {
 		return false
 	}
-	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.CountAhead(s.Executed) <= maxReconnectLag
+	return !s.Replica.Receiver || s.Replica.Delay > 0 || s.Replica.Received.CountMissingFrom(s.Executed) <= maxReconnectLag
 }
 
 // PeerReconnectsFirst reports whether this node must wait for peer before it interrupts its own

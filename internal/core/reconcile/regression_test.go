@@ -139,7 +139,7 @@ func TestLostTransactions_ReplicaWaitsUntilTheirOriginIsKnown(t *testing.T) {
 		in.Record.Quorums[0].Members = []cluster.NodeName{"db3"}
 		p := in.Peers["db1"]
 		p.Server.Executed = mustParseGTID("0-1-97,0-2-97")
-		received, err := p.Server.Executed.WithReceived("0-1-100")
+		received, err := p.Server.Executed.ExtendToReceivedPosition("0-1-100")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -287,7 +287,7 @@ func planReplication(in Input, plan *Plan) {
 			// ahead of the primary's known position.
 			plan.addStep(LaneServer, Step{StepKind: StepStopReplication})
 		}
-	case !acknowledge && r.Required.Union(p.Transactions()).CoversBeyond(p.Executed):
+	case !acknowledge && r.Required.Union(p.Transactions()).HasUnknownOriginBeyond(p.Executed):
 		// The primary's unapplied transactions may include this server's own lost ones, which this
 		// server would skip.
 		plan.WaitReason = fmt.Sprintf("%s has not applied its whole backlog yet, so it is unknown whether that includes transactions which this server wrote and lost", r.Primary)

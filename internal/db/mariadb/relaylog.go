@@ -61,7 +61,7 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Connection, r rep
 	if !r.Configured {
 		return executed, true, nil
 	}
-	received, err := executed.WithReceived(r.receivedGTIDs)
+	received, err := executed.ExtendToReceivedPosition(r.receivedGTIDs)
 	if err != nil {
 		return gtid.Set{}, false, fmt.Errorf("read the received position: %w", err)
 	}
@@ -82,7 +82,7 @@ func (s *Server) receivedGTIDs(ctx context.Context, l *sqlbase.Connection, r rep
 	for _, f := range scan.transactions {
 		ids = append(ids, f.id)
 	}
-	received, err = executed.WithReceived(formatPosition(newestByDomain(ids...)))
+	received, err = executed.ExtendToReceivedPosition(formatPosition(newestByDomain(ids...)))
 	if err != nil {
 		return gtid.Set{}, false, fmt.Errorf("read the relay log: %w", err)
 	}

@@ -51,7 +51,7 @@ func TestReceivedGTIDs_CompleteIfApplierDeletesRelayLogFiles(t *testing.T) {
 	outdated := status()
 	executed, err := server.executedGTIDs(t.Context(), conn)
 	check(err)
-	want, err := executed.WithReceived(last)
+	want, err := executed.ExtendToReceivedPosition(last)
 	check(err)
 
 	checkReceived := func(when string) {
