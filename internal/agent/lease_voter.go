@@ -71,7 +71,7 @@ func (v *leaseVoter) isLeaseExpired(token cluster.Revision) bool {
 	now := clock.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.leaseKey.Rev == token && now >= v.vote.ExpiryOf(v.leaseKey, v.settings)
+	return v.leaseKey.Rev == token && now >= v.vote.LeaseExpiresAt(v.leaseKey, v.settings)
 }
 
 // peerMessage is a message that agents send to each other directly.

@@ -96,7 +96,7 @@ func (a *agent) confirmLeaseExpiry(q node.ExpiryQuery) {
 			continue
 		}
 		a.sendToPeer(o, func(v *agent) {
-			if key := v.n.Cache.Lease; key.Rev != q.Token || v.h.clock() < v.vote.ExpiryOf(key, v.n.Settings) {
+			if key := v.n.Cache.Lease; key.Rev != q.Token || v.h.clock() < v.vote.LeaseExpiresAt(key, v.n.Settings) {
 				return
 			}
 			v.sendToPeer(a.h, func(by *agent) {

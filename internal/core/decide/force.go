@@ -28,7 +28,7 @@ func forceFailoverWithoutVoterQuorum(w World, now cluster.Instant) (o Outcome, a
 			"%s may still grant the lease to %s, whose agent is of an older version and serves without the store indefinitely: bring one of them back",
 			formatNames(unreachable), w.Lease.Holder)), true
 	}
-	wait := lease.SafeWait(max(w.Settings.Lease, w.Lease.LongestLength())+w.Lease.IsolationLimit, w.Settings)
+	wait := lease.SafeExpiryWait(max(w.Settings.Lease, w.Lease.LongestLeaseDuration())+w.Lease.IsolationLimit, w.Settings)
 	if until := w.PhaseStartedAt.Add(wait); now < until {
 		return noChange(cluster.AwaitingFence, fmt.Sprintf(
 			"%s do not answer and may still grant the lease to %s; without the store it stops serving within %s",

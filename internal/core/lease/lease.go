@@ -34,10 +34,10 @@ func (h Lease) Remaining(epoch cluster.Epoch, now cluster.Instant) time.Duration
 	return h.ExpiresAt.Sub(now)
 }
 
-// Renewed returns the lease after a grant that lasts to until and is processed at now. The grant is
-// ignored if the epoch was revoked, if it would shorten the lease, or if it arrives after its own
-// expiry. If the lease has expired in the meantime, the epoch is revoked: the holder has stopped
-// serving and needs a new epoch.
+// Renewed returns the lease extended to the time until, for a grant that is processed at now. It
+// ignores the grant if the epoch was revoked, if the grant would shorten the lease, or if the grant
+// has already expired. If the lease has expired in the meantime, the epoch is revoked: the holder
+// has stopped serving and needs a new epoch.
 func (h Lease) Renewed(epoch cluster.Epoch, until, now cluster.Instant) Lease {
 	switch {
 	case epoch <= h.RevokedEpoch, epoch < h.Epoch, until <= h.ExpiresAt, now >= until:
@@ -69,7 +69,7 @@ const maxLeaseLength = 24 * time.Hour
 
 // Observation is what a node has observed of the lease key in the store.
 type Observation struct {
-	Rev    cluster.Revision // revision of the newest version seen; 0 if there is no key
+	Rev    cluster.Revision // newest revision of the lease key seen; 0 if there is no key
 	Holder cluster.NodeName
 	Epoch  cluster.Epoch
 	Agent  string
@@ -77,10 +77,11 @@ type Observation struct {
 	Length time.Duration
 	// PreviousLength is the length of earlier leases, as long as one of them may still be valid.
 	PreviousLength time.Duration
-	// IsolationLimit is how long the holder may serve without a confirmation from the store or from
-	// every voter. 0 means no limit.
+	// IsolationLimit is how long the lease holder may keep serving without a confirmation of its
+	// lease from the store or from all voters. 0 means no limit.
 	IsolationLimit time.Duration
-	// SeenAt is when this node saw the newest version, or when it first read the key.
+	// SeenAt is when this node saw the newest version of the lease key, or when it first read the
+	// key.
 	SeenAt cluster.Instant
 	// StoreRecoveredAt is when the store last responded to this node after an outage, or zero if
 	// there was no outage.
@@ -90,17 +91,18 @@ type Observation struct {
 	Votes ExpiryVotes
 }
 
-// ForRecord returns the observation adjusted for the cluster record r. Once the holder's epoch is
-// steady, a majority has granted its lease, so all earlier leases have ended.
-func (w Observation) ForRecord(r cluster.Record) Observation {
+// AdjustedForClusterRecord returns the lease observation adjusted for the cluster record r. It
+// clears PreviousLength once the holder's epoch is in the steady phase: a majority has granted the
+// new lease by then, so all earlier leases have ended.
+func (w Observation) AdjustedForClusterRecord(r cluster.Record) Observation {
 	if r.Phase == cluster.PhaseSteady && r.Epoch == w.Epoch {
 		w.PreviousLength = 0
 	}
 	return w
 }
 
-// LongestLength returns the length of the longest lease that may still be valid.
-func (w Observation) LongestLength() time.Duration { return max(w.Length, w.PreviousLength) }
+// LongestLeaseDuration returns the length of the longest lease that may still be valid.
+func (w Observation) LongestLeaseDuration() time.Duration { return max(w.Length, w.PreviousLength) }
 
 // ExpiresAt returns when this node may conclude that the holder has stopped, if the lease key does
 // not change before then.
@@ -118,7 +120,7 @@ func (w Observation) ExpiresAt(s cluster.Settings) cluster.Instant {
 		return w.Votes.NextCheck
 	}
 	s = s.AdjustedForLeaseInStore()
-	expires := w.SeenAt.Add(SafeWait(max(s.Lease, w.Length), s))
+	expires := w.SeenAt.Add(SafeExpiryWait(max(s.Lease, w.Length), s))
 	if w.StoreRecoveredAt != 0 {
 		expires = max(expires, w.StoreRecoveredAt.Add(s.RenewInterval+2*s.StoreTimeout+s.Margin))
 	}
@@ -134,9 +136,9 @@ func (w Observation) Expired(now cluster.Instant, s cluster.Settings) bool {
 	return now >= w.ExpiresAt(s)
 }
 
-// SafeWait returns how long other nodes must wait for a lease of the given length, from the time
+// SafeExpiryWait returns how long other nodes must wait for a lease of the given length, from the time
 // when they learned of it. The holder counts from before its request, so it has certainly stopped
 // by then.
-func SafeWait(length time.Duration, s cluster.Settings) time.Duration {
+func SafeExpiryWait(length time.Duration, s cluster.Settings) time.Duration {
 	return time.Duration(float64(min(length, maxLeaseLength))*(1+s.Drift)) + s.Margin
 }

@@ -32,26 +32,28 @@ type VoteResponse struct {
 // The state is kept only in memory. An agent that has just started grants nothing until it has read
 // the store (see NewVoter). It then honors any grant that the previous agent may have made.
 type Voter struct {
-	// Epoch and Token are the newest ones that the voter has seen. A request with older ones is
-	// refused, even if the newer request was refused too. Otherwise an old holder could serve again
-	// after a newer one has served.
+	// Epoch and Token are the newest epoch and lease key revision that the voter has seen. The
+	// voter refuses a request with older values, even if it also refused the newer request.
+	// Otherwise an old lease holder could serve again after a newer one has served.
 	Epoch cluster.Epoch
 	Token cluster.Revision
 
-	// GrantedTo is the node that got the last grant, and GrantedToken is its token. No other node
-	// gets a grant before GrantedUntil.
+	// GrantedTo is the node to which this voter last granted the lease, and GrantedToken is the
+	// lease key revision of that grant. The voter grants the lease to no other node before
+	// GrantedUntil.
 	GrantedTo    cluster.NodeName
 	GrantedToken cluster.Revision
 	GrantedUntil cluster.Instant
-	// GrantedAt is the time of the last granted request.
+	// GrantedAt is the time when this voter last granted a lease request.
 	GrantedAt cluster.Instant
 
 	initialized bool
 }
 
-// NewVoter returns the lease voter of an agent that started at the given time, and has read the
-// cluster record and the lease key from a quorum of the store. The grants of the previous agent are
-// unknown, but they end no later than the longest lease that the key names.
+// NewVoter returns the lease voter of an agent that started at the given time. The agent must have
+// read the cluster record and the lease key from a quorum of the store. The grants of the previous
+// agent process are unknown, but they last no longer than the longest lease duration in the lease
+// key.
 //
 // In an established epoch, the primary has held a majority more recently than any earlier holder,
 // so only its lease can still be valid.
@@ -60,7 +62,7 @@ func NewVoter(started cluster.Instant, r cluster.Record, key Observation, s clus
 	if key.Rev == 0 {
 		return v.ObserveStore(r, key) // no node has ever held a lease
 	}
-	v.GrantedUntil = started.Add(SafeWait(max(s.Lease, key.LongestLength()), s))
+	v.GrantedUntil = started.Add(SafeExpiryWait(max(s.Lease, key.LongestLeaseDuration()), s))
 	if (r.Phase == cluster.PhaseSteady || r.Phase == cluster.PhaseHandoff) && r.Primary == key.Holder {
 		v.GrantedTo, v.GrantedToken = key.Holder, key.Rev
 	}
@@ -73,21 +75,21 @@ func (v Voter) ObserveStore(r cluster.Record, key Observation) Voter {
 	if len(r.Voters) > 0 {
 		v.Token = max(v.Token, key.Rev)
 	}
-	return v.cancelReleasedGrant(r.Released)
+	return v.cancelGrantIfLeaseReleased(r.Released)
 }
 
-// cancelReleasedGrant cancels the voter's grant if that lease has been released.
-func (v Voter) cancelReleasedGrant(over *cluster.ReleasedLease) Voter {
+// cancelGrantIfLeaseReleased cancels the voter's grant if that lease has been released.
+func (v Voter) cancelGrantIfLeaseReleased(over *cluster.ReleasedLease) Voter {
 	if over != nil && over.Node == v.GrantedTo && v.GrantedToken <= over.Token {
 		v.GrantedUntil = 0
 	}
 	return v
 }
 
-// IsolationLimit returns how long a primary may serve without the store while the store responds to
+// MaxTimeWithoutStore returns how long a primary may serve without the store while the store responds to
 // other nodes. Such a primary can serve, but it could not remove an unresponsive replica from the
 // ack set, so commits would block.
-func IsolationLimit(s cluster.Settings) time.Duration { return max(10*time.Second, 2*s.Lease) }
+func MaxTimeWithoutStore(s cluster.Settings) time.Duration { return max(10*time.Second, 2*s.Lease) }
 
 // HandleRequest processes a holder's vote request, and returns the updated voter and the response.
 // storeAvailable is true if the store responds to this node.
@@ -99,18 +101,18 @@ func (v Voter) HandleRequest(q VoteRequest, now cluster.Instant, storeAvailable 
 		return v, VoteResponse{Why: fmt.Sprintf("it has seen a newer lease, of epoch %d", v.Epoch)}
 	}
 	v.Epoch, v.Token = q.Epoch, q.Token
-	v = v.cancelReleasedGrant(q.Released)
+	v = v.cancelGrantIfLeaseReleased(q.Released)
 
 	switch {
 	case now < v.GrantedUntil && v.GrantedTo != q.Holder:
 		return v, VoteResponse{Why: fmt.Sprintf("%s may hold a lease for another %s", holderName(v.GrantedTo), v.GrantedUntil.Sub(now))}
-	case storeAvailable && q.StoreOutage > IsolationLimit(s):
+	case storeAvailable && q.StoreOutage > MaxTimeWithoutStore(s):
 		return v, VoteResponse{Why: s.Terminology().Sprintf("the store responds to this voter, but has not responded to the primary for %s",
 			q.StoreOutage.Round(time.Second))}
 	}
 
 	v.GrantedTo, v.GrantedToken, v.GrantedAt = q.Holder, q.Token, now
-	v.GrantedUntil = max(v.GrantedUntil, now.Add(SafeWait(q.Length, s)))
+	v.GrantedUntil = max(v.GrantedUntil, now.Add(SafeExpiryWait(q.Length, s)))
 	return v, VoteResponse{Granted: true}
 }
 
@@ -130,15 +132,16 @@ func (v Voter) GrantedToOtherUntil(self cluster.NodeName) cluster.Instant {
 	return v.GrantedUntil
 }
 
-// ExpiryOf returns when the lease in key expires for this voter, unless it grants the lease again.
-// The holder may not have sent a request yet. If the voter had to refuse the holder, for example
-// after a restart during a promotion, it allows time for another request.
-func (v Voter) ExpiryOf(key Observation, s cluster.Settings) cluster.Instant {
+// LeaseExpiresAt returns when the lease in key expires for this voter, unless the voter grants the
+// lease again. The holder may not have sent a vote request yet. If the voter had to refuse the
+// holder, for example after a restart during a promotion, the result includes time for the holder
+// to send another request.
+func (v Voter) LeaseExpiresAt(key Observation, s cluster.Settings) cluster.Instant {
 	if v.GrantedTo == key.Holder && v.GrantedToken >= key.Rev {
 		return v.GrantedUntil
 	}
 
-	ends := key.SeenAt.Add(SafeWait(max(s.Lease, key.Length), s))
+	ends := key.SeenAt.Add(SafeExpiryWait(max(s.Lease, key.Length), s))
 	if v.GrantedToOtherUntil(key.Holder) != 0 {
 		return max(ends, v.GrantedUntil.Add(s.RenewInterval))
 	}
@@ -163,8 +166,8 @@ type ExpiryVotes struct {
 // Majority returns the smallest number of voters that is more than half of them.
 func Majority(voters []cluster.NodeName) int { return len(voters)/2 + 1 }
 
-// ExpiryQuorum returns the number of voters for which a lease must have expired, so that the
-// remaining ones are not a majority.
+// ExpiryQuorum returns how many voters must consider a lease expired, so that the remaining voters
+// cannot form a majority.
 func ExpiryQuorum(voters []cluster.NodeName) int { return len(voters) - Majority(voters) + 1 }
 
 // MajorityGrantedUntil returns the time until which a majority of the voters has granted the lease,

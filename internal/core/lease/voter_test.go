@@ -99,16 +99,16 @@ func TestNewVoter_HonorsGrantsOfPreviousAgent(t *testing.T) {
 
 // A voter that restarts during a promotion refuses the candidate for one lease. That time must not
 // count as the candidate's failure to renew.
-func TestVoter_RefusedHolderGetsTimeToRetry(t *testing.T) {
+func TestVoter_GivesLeaseHolderTimeToRetryAfterRefusal(t *testing.T) {
 	s := testSettings
 	s.RenewInterval = 250 * time.Millisecond
 	key := Observation{Rev: 70, Holder: "a", Epoch: 7, SeenAt: 1000 * ms}
 	promoting := cluster.Record{Epoch: 7, Phase: cluster.PhasePromoting, Primary: "a", Voters: threeVoters}
 
-	if ends := NewVoter(1000*ms, promoting, key, s).ExpiryOf(key, s); ends != 2270*ms {
+	if ends := NewVoter(1000*ms, promoting, key, s).LeaseExpiresAt(key, s); ends != 2270*ms {
 		t.Errorf("the voter grants from 2020 ms on, but the lease expires for it at %d ms", ends/ms)
 	}
-	if ends := (Voter{GrantedTo: "b", GrantedUntil: 900 * ms}).ExpiryOf(key, s); ends != 2020*ms {
+	if ends := (Voter{GrantedTo: "b", GrantedUntil: 900 * ms}).LeaseExpiresAt(key, s); ends != 2020*ms {
 		t.Errorf("the voter refuses no request, but the lease expires for it at %d ms", ends/ms)
 	}
 }
@@ -124,7 +124,7 @@ func TestVoter_RefusesPrimaryIsolatedFromStore(t *testing.T) {
 	}
 }
 
-func TestMajorityGrantedUntil_ReturnsLeaseEndOfMajority(t *testing.T) {
+func TestLeaseExpiry_IsLatestTimeGrantedByMajority(t *testing.T) {
 	granted := map[cluster.NodeName]cluster.Instant{"a": 5000 * ms, "b": 4000 * ms}
 	for _, tt := range []struct {
 		voters []cluster.NodeName

@@ -84,7 +84,7 @@ func (b *ClusterCache) UpdateRecord(r cluster.Record, rev cluster.Revision, now 
 		b.InitialRecord = InitialRecord{&r, rev}
 	}
 	b.Record, b.RecordRev, b.NewestEpoch = r, rev, r.Epoch
-	b.Lease = b.Lease.ForRecord(r)
+	b.Lease = b.Lease.AdjustedForClusterRecord(r)
 	delete(b.DecodeErrors, RecordKey)
 	b.StoreRollback = ""
 	return true
@@ -97,7 +97,7 @@ func (b *ClusterCache) UpdateLease(l cluster.Lease, rev cluster.Revision, now cl
 	}
 	heard := b.Lease.StoreRecoveredAt
 	b.Lease = lease.Observation{Rev: rev, Holder: l.Holder, Epoch: l.Epoch, Agent: l.Agent,
-		Length: l.Length, PreviousLength: l.PreviousLength, IsolationLimit: l.IsolationLimit, SeenAt: now, StoreRecoveredAt: heard}.ForRecord(b.Record)
+		Length: l.Length, PreviousLength: l.PreviousLength, IsolationLimit: l.IsolationLimit, SeenAt: now, StoreRecoveredAt: heard}.AdjustedForClusterRecord(b.Record)
 	return true
 }
 

@@ -32,7 +32,7 @@ func (n *Node) countExpiryVotes(v lease.Voter, now cluster.Instant) lease.Expiry
 	if len(voters) == 0 {
 		return lease.ExpiryVotes{}
 	}
-	ends := v.ExpiryOf(key, n.Settings)
+	ends := v.LeaseExpiresAt(key, n.Settings)
 	votes := lease.ExpiryVotes{Needed: lease.ExpiryQuorum(voters), NextCheck: ends}
 	if now >= ends {
 		votes.NextCheck = now.Add(n.Settings.HeartbeatInterval)
@@ -50,7 +50,7 @@ func (n *Node) countExpiryVotes(v lease.Voter, now cluster.Instant) lease.Expiry
 // next check. The interval grows with the time for which the lease has been expired without the
 // epoch ending.
 func (n *Node) nextExpiryQuery(v lease.Voter, now cluster.Instant) (q *ExpiryQuery, next cluster.Instant) {
-	r, ends := n.Cache.Record, v.ExpiryOf(n.Cache.Lease, n.Settings)
+	r, ends := n.Cache.Record, v.LeaseExpiresAt(n.Cache.Lease, n.Settings)
 	switch {
 	case len(r.Voters) == 0 || r.Phase == cluster.PhaseElecting:
 		return nil, 0

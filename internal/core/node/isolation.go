@@ -17,7 +17,7 @@ func (k *LeaseHolder) isolationLimit(voters []cluster.NodeName) time.Duration {
 	if !k.ExternalStore || len(voters) == 0 {
 		return 0
 	}
-	return lease.IsolationLimit(k.Settings)
+	return lease.MaxTimeWithoutStore(k.Settings)
 }
 
 // isolationDeadlines returns when the lease key must be rewritten as a confirmation, and when the

@@ -93,7 +93,7 @@ func (k *LeaseHolder) RequireLeaseUntil(until cluster.Instant) {
 // the lease for a restart. The other nodes must wait until that time too. Otherwise they would
 // conclude from this agent's shorter leases that the gate is closed.
 func (k *LeaseHolder) ObserveLeaseKey(w lease.Observation) {
-	k.keyRev, k.longestKnownLease = max(k.keyRev, w.Rev), w.LongestLength()
+	k.keyRev, k.longestKnownLease = max(k.keyRev, w.Rev), w.LongestLeaseDuration()
 	switch {
 	case w.Holder != k.Self:
 	case w.Agent != k.Agent:
