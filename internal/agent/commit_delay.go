@@ -73,7 +73,7 @@ func openCommitDelay(server db.GroupCommitter, stateDir string, log *slog.Logger
 
 // OnTick allows or forbids the commit delay, according to the node's state.
 func (c *commitDelay) OnTick(_ context.Context, n *node.Node, tick node.TickResult) {
-	c.setAllowed(n.MaySlowWriters(tick.World.StoreUnavailable))
+	c.setAllowed(n.MayDelayCommits(tick.World.StoreUnavailable))
 }
 
 // setAllowed sets whether a switchover may delay commits now. It does not block.

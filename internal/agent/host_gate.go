@@ -92,7 +92,7 @@ func (h *hostComponents) pollKernelState(ctx context.Context, a *Agent) {
 			a.postEvent(func(l *loop) { l.onGateState(gate) })
 		}
 		if bound, muted, err := h.vip.Observe(ctx); err == nil {
-			a.postEvent(func(l *loop) { l.UpdateAddresses(bound, muted) })
+			a.postEvent(func(l *loop) { l.UpdateBoundVIPs(bound, muted) })
 		}
 	})
 }

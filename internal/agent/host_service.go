@@ -65,7 +65,7 @@ func (h *serviceHost) attachToLoop(a *Agent, l *loop) {
 	h.vip = adoptableVIPs{Addresses: h.vip, onHost: observedVIPs{configuredVIPs: h.scope.Only}, isAdopted: h.isAdopted}
 	h.executor.Addresses = h.vip
 	if bound, muted, err := h.vip.Observe(context.Background()); err == nil {
-		l.UpdateAddresses(bound, muted)
+		l.UpdateBoundVIPs(bound, muted)
 	}
 }
 

@@ -47,7 +47,7 @@ type leaseRenewer struct {
 // not wait for the lock, and then releases the lock. Use it after any change to either state.
 func (k *leaseRenewer) publishAndUnlock() {
 	k.publishedState.Store(&public.LeaseState{Epoch: k.holder.Current.Epoch, Until: k.holder.Current.ExpiresAt, GateOpen: k.holder.GateOpen,
-		LowestRemaining: k.holder.MinRemaining(clock.Now())})
+		LowestRemaining: k.holder.MinTimeLeftAtRenewal(clock.Now())})
 	k.mu.Unlock()
 }
 
@@ -58,7 +58,7 @@ func (k *leaseRenewer) setDesiredEpoch(epoch cluster.Epoch, b *node.ClusterCache
 	k.mu.Lock()
 	k.holder.InitialRecord = b.InitialRecord
 	k.holder.ObserveLeaseKey(b.Lease)
-	changed := k.holder.SetDesired(epoch, b.RecordRev, b.Record.Voters)
+	changed := k.holder.SetDesiredLease(epoch, b.RecordRev, b.Record.Voters)
 	k.mu.Unlock()
 	if changed {
 		signal(k.renewNow)

@@ -118,7 +118,7 @@ func (l *loop) onStepResult(f stepResult) {
 	if f.err != nil {
 		l.RecordStepFailure(f.step)
 	}
-	l.ApplyResult(f.step, f.result)
+	l.ApplyStepResult(f.step, f.result)
 	if f.step.StepKind == reconcile.StepFence && f.result.FencedEpoch != 0 {
 		l.observeNow()
 	}
@@ -160,7 +160,7 @@ func (l *loop) tick(ctx context.Context) time.Duration {
 	}
 
 	l.runComponents(ctx, afterSteps, result)
-	l.MarkRecordApplied(l.stepQueues.AllRunningWanted(result.Plan.Steps))
+	l.MarkRecordApplied(l.stepQueues.AreRunningStepsStillPlanned(result.Plan.Steps))
 	l.updateObserveModePlan(result.World, result.Input, now)
 	l.updateErrantState()
 	l.publishStatus(result.Input, result.World)
@@ -275,7 +275,7 @@ func (l *loop) onServerState(s cluster.ServerFact, began cluster.Instant) {
 		l.Host.StoppedBy = ""
 	}
 	l.setAccountError("observing this server", s.LoginError)
-	l.UpdateServer(s, began)
+	l.UpdateServerStatus(s, began)
 }
 
 // onProcessEvent handles a state change of the server's process, which is known before any query

@@ -40,7 +40,7 @@ func TestMainLoop_StepSeesLatestClusterRecord(t *testing.T) {
 
 	l.Cache.Record = cluster.Record{SchemaVersion: cluster.SchemaVersion, Epoch: 6, Phase: cluster.PhasePromoting, Primary: "db2",
 		Previous: "db1", Planned: true}
-	l.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}, clock.Now())
+	l.UpdateServerStatus(cluster.ServerFact{State: cluster.ServerUp, ReadOnly: true, SemiSyncSource: cluster.SemiSyncFact{Enabled: true}}, clock.Now())
 	l.tick(t.Context())
 	l.stepQueues.runningSteps.Wait()
 

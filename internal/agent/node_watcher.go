@@ -75,7 +75,7 @@ func newWatchers(a *Agent, c *config.Config) ([]*nodeWatcher, error) {
 			onReadResult: func(n cluster.NodeName, problem string) {
 				a.postEvent(func(l *loop) { l.onReadProbeResult(n, problem) })
 			},
-			onHostBlocked: func(is bool) { a.postEvent(func(l *loop) { l.SetProbeBlocked(n, is) }) },
+			onHostBlocked: func(is bool) { a.postEvent(func(l *loop) { l.SetProbeBlockedByServer(n, is) }) },
 			onAccountRefused: func(why string) {
 				a.postEvent(func(l *loop) { l.setAccountError("probing the server of "+string(n), why) })
 			}})

@@ -83,7 +83,9 @@ func (w *primaryAnnouncer) OnTick(ctx context.Context, _ *node.Node, tick node.T
 func (a *Agent) registerAnnouncementHandler(link *peer.Link) {
 	link.Handle(announcementPath, peer.JSONHandler(func(_ context.Context, from cluster.NodeName, s primaryAnnouncement) (struct{}, error) {
 		if s.Open {
-			a.postEvent(func(l *loop) { l.Cache.SetAnnouncement(decide.PrimaryAnnouncement{Primary: from, Epoch: s.Epoch}) })
+			a.postEvent(func(l *loop) {
+				l.Cache.SetPrimaryAnnouncement(decide.PrimaryAnnouncement{Primary: from, Epoch: s.Epoch})
+			})
 		}
 		return struct{}{}, nil
 	}))

@@ -15,7 +15,7 @@ import (
 // snapshot returns the cluster state as this node knows it, for the API. The argument own is this
 // node's current state, which an unreachable store may not have received.
 func (l *loop) snapshot(w decide.World, own cluster.Fact, now cluster.Instant) api.Snapshot {
-	forecast := l.ForecastWorld(w, own, now)
+	forecast := l.FailoverForecastInput(w, own, now)
 	s := api.Snapshot{
 		Node: l.Self, Agent: l.Agent, Build: l.Build, Mode: l.Mode, Wall: l.wallClock(), Settings: l.Settings,
 		Record: l.Cache.Record, Rev: l.Cache.RecordRev,

@@ -114,7 +114,7 @@ func newHealthyReplicaLoop(t *testing.T, good map[string]any) (*loop, []string) 
 				Lease: time.Minute, RenewInterval: 15 * time.Second, StoreTimeout: 7 * time.Second, HeartbeatInterval: time.Minute,
 				AckLeaveTimeout: 2 * time.Minute, Acks: 1}}}
 
-	l.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: true, BinLog: true, LogUpdates: true,
+	l.UpdateServerStatus(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: true, BinLog: true, LogUpdates: true,
 		Replica: cluster.ReplicaFact{Source: "db1", Started: true, Receiver: true, SemiSync: true}}, clock.Now())
 	now := clock.Now()
 	l.onClusterRecord(good["record"].(cluster.Record), 50)

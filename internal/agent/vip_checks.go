@@ -179,7 +179,7 @@ func (h *hostComponents) watchVIPConflicts(ctx context.Context, a *Agent) {
 func (h *hostComponents) onVIPLost(ctx context.Context, a *Agent, address string, expected bool) {
 	addresses := h.executor.ObserveVIPs(ctx)
 	a.postEvent(func(l *loop) {
-		l.UpdateAddresses(addresses.Bound, addresses.ARPSilenced)
+		l.UpdateBoundVIPs(addresses.Bound, addresses.ARPSilenced)
 		if expected {
 			detail := address + " was removed from this host by something other than Baton: it is bound again"
 			l.timeline.RecordInstantStep(timeline.StepVIPLost, timeline.OutcomeFailed, detail)

@@ -175,7 +175,7 @@ func (a *agent) tick() {
 	}
 	a.leaseHolder.InitialRecord = a.n.Cache.InitialRecord
 	a.leaseHolder.ObserveLeaseKey(a.n.Cache.Lease)
-	if a.leaseHolder.SetDesired(tickResult.Plan.Lease, a.n.Cache.RecordRev, a.n.Cache.Record.Voters) && a.h.isData {
+	if a.leaseHolder.SetDesiredLease(tickResult.Plan.Lease, a.n.Cache.RecordRev, a.n.Cache.Record.Voters) && a.h.isData {
 		a.scheduleRenewal(0)
 	}
 	turn := a.lanes.Schedule(tickResult.Plan.Steps, now)
@@ -185,7 +185,7 @@ func (a *agent) tick() {
 	for _, s := range turn.Start {
 		a.startStep(s)
 	}
-	a.n.MarkRecordApplied(a.lanes.AllRunningWanted(tickResult.Plan.Steps))
+	a.n.MarkRecordApplied(a.lanes.AreRunningStepsStillPlanned(tickResult.Plan.Steps))
 	a.peers = tickResult.Input.Peers
 	at := tickResult.WakeAt
 	if turn.WakeAt != 0 {
@@ -470,7 +470,7 @@ func (a *agent) readGate() {
 	a.n.UpdateGate(a.h.gateMode(), append([]cluster.NodeName(nil), g.cut...), append([]cluster.NodeName(nil), g.blocked...))
 }
 
-func (a *agent) readVIPs() { a.n.UpdateAddresses(a.h.boundVIPs(), a.h.vip.muted) }
+func (a *agent) readVIPs() { a.n.UpdateBoundVIPs(a.h.boundVIPs(), a.h.vip.muted) }
 
 // observeNow reads the state of the local database server, if there is one.
 func (a *agent) observeNow() {
@@ -490,7 +490,7 @@ func (a *agent) observeServer(done func(cluster.ServerFact, error)) {
 	srv, s, began := a.h.srv, a.w.settings, a.h.clock()
 	finish := func(f cluster.ServerFact, err error) {
 		a.isObserving = false
-		a.n.UpdateServer(f, began)
+		a.n.UpdateServerStatus(f, began)
 		done(f, err)
 		next := a.pendingObservations
 		a.pendingObservations = nil

@@ -141,7 +141,7 @@ func (w *world) bestVerdict() (verdict cluster.Readiness) {
 		}
 		n, in := &h.agent.n, h.agent.lastTick.Input
 		if verdict.State != cluster.FailoverReady {
-			verdict = decide.AssessReadiness(n.ForecastWorld(h.agent.lastTick.World, in.LocalFact, in.Now), in.Now)
+			verdict = decide.AssessReadiness(n.FailoverForecastInput(h.agent.lastTick.World, in.LocalFact, in.Now), in.Now)
 		}
 	}
 	return verdict

@@ -92,7 +92,7 @@ func (a *agent) finishStep(s reconcile.Step, seen node.StepResult, err error) {
 		a.n.RecordStepFailure(s)
 	}
 	w.checkStepResult(a.h, seen)
-	a.n.ApplyResult(s, seen)
+	a.n.ApplyStepResult(s, seen)
 
 	if seen.FencedEpoch != 0 {
 		a.observeNow()

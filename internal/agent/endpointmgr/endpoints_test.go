@@ -77,7 +77,7 @@ func TestOnTick_SetsSharedAndHostLocalTargets(t *testing.T) {
 		"a new primary is used as soon as it announces itself": {cluster.PhasePromoting, "db2",
 			func(r *fixture, in *reconcile.Input) {
 				in.Lease = lease.Lease{}
-				r.Cache.SetAnnouncement(decide.PrimaryAnnouncement{Primary: "db2", Epoch: 5})
+				r.Cache.SetPrimaryAnnouncement(decide.PrimaryAnnouncement{Primary: "db2", Epoch: 5})
 			}, "", "db2", own("db2")},
 		"a primary with a closed gate does not set shared endpoints": {cluster.PhaseSteady, "db1", func(_ *fixture, in *reconcile.Input) {
 			in.Host.Gate = reconcile.GateClosed

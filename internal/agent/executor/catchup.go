@@ -28,7 +28,7 @@ type Replica interface {
 }
 
 // CommitDelay throttles the clients of this host's server. The agent restores the server's own
-// setting once no switchover needs the delay (node.Node.MaySlowWriters).
+// setting once no switchover needs the delay (node.Node.MayDelayCommits).
 type CommitDelay interface {
 	Current() time.Duration
 	// Set delays every commit by d; 0 restores the server's own setting.

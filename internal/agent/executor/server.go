@@ -26,7 +26,7 @@ func (h *Host) performOnServer(ctx context.Context, s reconcile.Step) (r node.St
 	if err != nil || s.StepKind == reconcile.StepElectionPromise || s.StepKind == reconcile.StepRotateBinlog { // the server's state was already read, or is unchanged
 		return r, err
 	}
-	if node.HasKnownEffect(s.StepKind) {
+	if node.StepHasKnownEffect(s.StepKind) {
 		r.ChangedAt = h.Time.Now()
 		return r, nil
 	}

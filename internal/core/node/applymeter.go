@@ -17,29 +17,29 @@ const (
 	applierBlockedAfter = 1500 * time.Millisecond
 )
 
-// applyMeter measures a replica's apply rates from successive status queries of its server.
-type applyMeter struct {
+// applyRateMeter measures a replica's apply rates from successive status queries of its server.
+type applyRateMeter struct {
 	incarnation   string // identifies the server process
 	intervalStart cluster.Instant
 	executed      gtid.Set // the executed GTID set at the start of the interval
 	appliedTo     cluster.LogPosition
 	received      gtid.Set // the received GTID set at the last measurement
 
-	// saturated is true if the applier was busy throughout the last interval, so that the rates are
-	// its capacity. Otherwise they are the rates at which transactions arrived.
+	// saturated is true if the applier was busy throughout the last interval, so that the measured
+	// rates are its maximum throughput. Otherwise they are the rates at which transactions arrived.
 	saturated                 bool
 	byteRate, transactionRate float64
 
 	stalledPosition gtid.Set
-	stalledSince    cluster.Instant // since when the applier has a backlog at stalledPosition; 0 if idle
+	stalledSince    cluster.Instant // when the applier stalled at stalledPosition; 0 if it has no backlog
 }
 
 // measure adds the apply rates and the applier state to the backlog in a server's status.
-func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
+func (m *applyRateMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 	b := &s.Replica.Backlog
 	b.RelayPosition = cluster.LogPosition{} // an idle replica's backlog is zero
 	if s.Incarnation != m.incarnation || s.Replica.Received.IsZero() {
-		*m = applyMeter{incarnation: s.Incarnation}
+		*m = applyRateMeter{incarnation: s.Incarnation}
 	}
 	if s.Replica.Received.IsZero() {
 		*b = cluster.Backlog{}
@@ -66,7 +66,7 @@ func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 	case !hadWork:
 		m.saturated, m.byteRate, m.transactionRate = false, 0, 0
 		m.beginInterval(s, now)
-	case b.Current.State == cluster.ApplierBlocked: // time spent waiting does not indicate the rate
+	case b.Current.State == cluster.ApplierBlocked: // time that the applier spent waiting says nothing about its apply rate
 		m.beginInterval(s, now)
 	default:
 		m.received = s.Replica.Received
@@ -74,12 +74,12 @@ func (m *applyMeter) measure(s *cluster.ServerFact, now cluster.Instant) {
 	b.ByteRate, b.TransactionRate = m.byteRate, m.transactionRate
 }
 
-func (m *applyMeter) beginInterval(s *cluster.ServerFact, now cluster.Instant) {
+func (m *applyRateMeter) beginInterval(s *cluster.ServerFact, now cluster.Instant) {
 	m.intervalStart, m.executed, m.appliedTo, m.received = now, s.Executed, s.Replica.AppliedTo, s.Replica.Received
 }
 
-// updateRates accounts for an interval in which transactions were applied.
-func (m *applyMeter) updateRates(s *cluster.ServerFact, applied uint64, interval time.Duration) {
+// updateRates updates the apply rates after an interval in which the replica applied transactions.
+func (m *applyRateMeter) updateRates(s *cluster.ServerFact, applied uint64, interval time.Duration) {
 	transactions, bytes := float64(applied)/interval.Seconds(), m.byteRate
 	if to := s.Replica.AppliedTo; to.File == m.appliedTo.File && to.Offset >= m.appliedTo.Offset {
 		bytes = float64(to.Offset-m.appliedTo.Offset) / interval.Seconds()
@@ -88,7 +88,7 @@ func (m *applyMeter) updateRates(s *cluster.ServerFact, applied uint64, interval
 	saturated := !s.Executed.Contains(m.received)
 	switch {
 	case !saturated:
-		m.byteRate, m.transactionRate = rateIfAbove(bytes, cluster.AssumedByteRate), rateIfAbove(transactions, cluster.AssumedTransactionRate)
+		m.byteRate, m.transactionRate = rateIfAboveAssumed(bytes, cluster.AssumedByteRate), rateIfAboveAssumed(transactions, cluster.AssumedTransactionRate)
 	case !m.saturated:
 		m.byteRate, m.transactionRate = bytes, transactions
 	default:
@@ -99,9 +99,9 @@ func (m *applyMeter) updateRates(s *cluster.ServerFact, applied uint64, interval
 	m.saturated = saturated
 }
 
-// rateIfAbove returns an arrival rate if it shows that the applier is faster than assumed, and
-// otherwise 0.
-func rateIfAbove(rate, assumed float64) float64 {
+// rateIfAboveAssumed returns the rate at which transactions arrived if it exceeds the assumed apply
+// rate, and otherwise 0. A higher rate shows that the applier is faster than assumed.
+func rateIfAboveAssumed(rate, assumed float64) float64 {
 	if rate > assumed {
 		return rate
 	}

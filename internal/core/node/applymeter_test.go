@@ -46,7 +46,7 @@ func TestApplyMeter_MeasuresApplyRates(t *testing.T) {
 	}
 }
 
-func TestBacklog_CausesNoStoreWrite(t *testing.T) {
+func TestReplicationBacklogChange_CausesNoStoreWrite(t *testing.T) {
 	var busy cluster.Fact
 	busy.Server.Replica.Backlog = cluster.Backlog{Bytes: 1, ByteRate: 2, Current: cluster.LongTransaction{Rows: 3}}
 	busy.Server.Replica.AppliedTo.Offset = 4

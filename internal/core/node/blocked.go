@@ -7,8 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// SetProbeBlocked records whether another node's server refuses this host's probes with error 1129.
-func (n *Node) SetProbeBlocked(server cluster.NodeName, blocked bool) {
+// SetProbeBlockedByServer records whether another node's server refuses this host's probes with error 1129.
+func (n *Node) SetProbeBlockedByServer(server cluster.NodeName, blocked bool) {
 	n.probesBlocked = slices.DeleteFunc(n.probesBlocked, func(s cluster.NodeName) bool { return s == server })
 	if blocked {
 		n.probesBlocked = append(n.probesBlocked, server)

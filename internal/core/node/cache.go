@@ -45,8 +45,8 @@ type ClusterCache struct {
 	DecodeErrors map[string]error
 }
 
-// InitialRecord is the first version of the cluster record that an agent saw. Earlier agents on the
-// same host cannot have seen a later one.
+// InitialRecord is the first version of the cluster record that an agent process saw after it
+// started. Earlier agent processes on the same host cannot have seen a newer version.
 type InitialRecord struct {
 	Record *cluster.Record
 	Rev    cluster.Revision
@@ -63,9 +63,9 @@ func NewClusterCache() ClusterCache {
 	}
 }
 
-// SetAnnouncement stores a primary's direct announcement, unless one with the same or a newer epoch
+// SetPrimaryAnnouncement stores a primary's direct announcement, unless one with the same or a newer epoch
 // is known.
-func (b *ClusterCache) SetAnnouncement(w decide.PrimaryAnnouncement) {
+func (b *ClusterCache) SetPrimaryAnnouncement(w decide.PrimaryAnnouncement) {
 	if w.Epoch > b.Announcement.Epoch {
 		b.Announcement = w
 	}
@@ -137,7 +137,7 @@ func (b *ClusterCache) replaceFact(n cluster.NodeName, f cluster.Fact, rev clust
 	}
 	b.Facts[n] = seen
 	if known && f.WallTime != 0 {
-		b.WallOffsets[n] = f.WallTime - instantSeconds(now)
+		b.WallOffsets[n] = f.WallTime - instantToSeconds(now)
 	}
 }
 
@@ -148,14 +148,14 @@ func (b *ClusterCache) UpdateView(n cluster.NodeName, v cluster.View, rev cluste
 	}
 }
 
-// UpdateRequest stores a version of a request.
+// UpdateRequest caches a version of an operator's request, such as a switchover.
 func (b *ClusterCache) UpdateRequest(q cluster.Request, rev cluster.Revision, now cluster.Instant) {
 	if rev > b.Requests[q.ID].Rev {
 		b.Requests[q.ID] = decide.ObservedValue[cluster.Request]{Value: q, Rev: rev, At: now}
 	}
 }
 
-// SortedRequests returns the requests, oldest first.
+// SortedRequests returns the cached operator requests, oldest first.
 func (b *ClusterCache) SortedRequests() []decide.ObservedValue[cluster.Request] {
 	var all []decide.ObservedValue[cluster.Request]
 	for _, q := range b.Requests {

@@ -25,8 +25,9 @@ func (n *Node) finishCatchUp(s reconcile.Step, refusal string) {
 	}
 }
 
-// catchUpProgress returns the progress of a switchover candidate that is catching up. It returns
-// nil if the candidate catches up immediately, which saves a write to the store.
+// catchUpProgress returns the progress of a switchover candidate that is catching up with the
+// primary. It returns nil if the candidate catches up immediately, so that this node need not write
+// the progress to the store.
 func (n *Node) catchUpProgress() *cluster.CatchUpProgress {
 	if !n.catchingUp || n.Progress == "" {
 		return nil
@@ -34,9 +35,9 @@ func (n *Node) catchUpProgress() *cluster.CatchUpProgress {
 	return &cluster.CatchUpProgress{Request: n.CatchUp.Request, Detail: n.Progress}
 }
 
-// MaySlowWriters reports whether a switchover that may delay commits on this node is in progress.
+// MayDelayCommits reports whether a switchover that may delay commits on this node is in progress.
 // Whenever it is false, the agent restores the server's own commit delay.
-func (n *Node) MaySlowWriters(storeSilent bool) bool {
+func (n *Node) MayDelayCommits(storeSilent bool) bool {
 	c, r := n.CatchUp, n.Cache.Record
 	if !c.SlowWriters || c.Refusal != "" || r.Primary != n.Self || n.ShuttingDown || storeSilent {
 		return false

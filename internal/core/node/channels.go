@@ -8,14 +8,14 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// classifyDefaultChannel moves the default channel from s.Replica to s.Channels if it belongs to
-// the operator. That is the case if it replicates from outside the cluster, and did so while this
-// server was the writable primary. On any other server, Baton owns the default channel, whatever
-// its source is.
+// classifyDefaultChannel moves the default replication channel from s.Replica to s.Channels if the
+// operator manages it instead of Baton. That is the case if the channel replicates from outside the
+// cluster, and did so while this server was the writable primary. On any other server, Baton
+// manages the default channel, whatever its source is.
 func (n *Node) classifyDefaultChannel(s *cluster.ServerFact) {
 	rep, primary, unmanaged := s.Replica, n.Cache.Record.Primary == n.Self, n.Cache.NewestEpoch == 0
 	if s.Incarnation == "" {
-		return // the server has not been read yet
+		return // the server's status has not been read yet
 	}
 	fromNode := rep.SourceID != 0 && slices.ContainsFunc(n.Settings.DataNodesExcept(n.Self),
 		func(m cluster.NodeName) bool { return n.Cache.Facts[m].Value.Server.ID == rep.SourceID })
@@ -50,7 +50,8 @@ func (n *Node) updateChannelConditions(srv cluster.ServerFact, serving bool) {
 		misplaced = append(misplaced, fmt.Sprintf("%s %s. Run on %s: %s", c, effect, n.Self, c.ReplicaRoleFixStatements(srv.Flavor)))
 	}
 
-	// The primary reports these channels, because the host that has them may be down.
+	// The primary reports the external replication channels that remain on other nodes, because
+	// those nodes may be down.
 	for _, m := range n.Settings.DataNodesExcept(n.Self) {
 		other := n.Cache.Facts[m].Value.Server
 		for _, c := range other.Channels {

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-func TestDefaultChannel_ExternalSourceOnPrimaryIsUnmanaged(t *testing.T) {
+func TestDefaultChannel_IsUnmanagedIfPrimaryReplicatesFromExternalSource(t *testing.T) {
 	const source = "legacy:3306"
 	for name, tt := range map[string]struct {
 		primary    cluster.NodeName // empty: there is no record yet
@@ -32,7 +32,7 @@ func TestDefaultChannel_ExternalSourceOnPrimaryIsUnmanaged(t *testing.T) {
 			if tt.primary != "" {
 				n.ReceiveRecord(cluster.Record{Epoch: 1, Primary: tt.primary}, 1, 1)
 			}
-			n.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: tt.readOnly,
+			n.UpdateServerStatus(cluster.ServerFact{State: cluster.ServerUp, Incarnation: "s", ReadOnly: tt.readOnly,
 				Replica: cluster.ReplicaFact{Foreign: source, ExternalSource: source, SourceID: tt.sourceID}}, 1)
 			if _, got := n.Server.ExternalDefaultChannel(); got != tt.want || (n.Server.Replica.Foreign == "") != tt.want {
 				t.Errorf("channels %v, replica %+v; want the operator's: %t", n.Server.Channels, n.Server.Replica, tt.want)

@@ -7,7 +7,8 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// checkpointTracker maintains the decide.Checkpoint on the primary.
+// checkpointTracker maintains decide.GTIDCheckpoint on the primary: the GTID position that was read
+// after the last change of the ack set, the semi-sync settings or a server process.
 type checkpointTracker struct {
 	decide.GTIDCheckpoint
 	state string          // everything that determines which servers hold an acknowledged commit

@@ -8,8 +8,8 @@ import (
 	"github.com/baton-db/baton/internal/core/reconcile"
 )
 
-// RecordStoreContact records when the store last sent trustworthy data. sinceContact is the time
-// since the store's last response.
+// RecordStoreContact records when the store last sent valid data, which could be decoded and was
+// not rolled back. sinceContact is the time since the store's last response.
 func (n *Node) RecordStoreContact(in reconcile.Input, w decide.World, sinceContact time.Duration) {
 	if in.Rev != 0 && w.DecodeError == "" && w.StoreRollback == "" { // unreadable or rolled-back data does not count
 		n.StoreContactAt = in.Now.Add(-sinceContact)
@@ -54,7 +54,8 @@ func (n *Node) CanServeReads(of cluster.NodeName, in reconcile.Input, maxLag tim
 		reconcile.WhyNotReadable(of, f, reconcile.GateMode(f.Gate), in) != "" {
 		return 0, false
 	}
-	// The primary's position is known only up to the last contact with the store.
-	behind, known := n.ReadLag(of, f.Server.Executed, min(at, n.StoreContactAt))
+	// This node knows the primary's GTID position only up to its last contact with the store, so it
+	// measures the lag at that time at the latest.
+	behind, known := n.LagForReadRouting(of, f.Server.Executed, min(at, n.StoreContactAt))
 	return behind, known && behind <= maxLag
 }

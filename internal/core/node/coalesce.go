@@ -15,28 +15,29 @@ import (
 // a phase.
 const coalesceWindow = 75 * time.Millisecond
 
-// coalesceUntil returns the time until which non-critical changes are delayed, or 0 if they are not
-// delayed.
-func (n *Node) coalesceUntil(now cluster.Instant) cluster.Instant {
+// publishDelayDeadline returns the time until which this node delays publishing non-critical
+// changes of its state, or 0 if it does not delay them.
+func (n *Node) publishDelayDeadline(now cluster.Instant) cluster.Instant {
 	r, end := n.Cache.Record, n.Cache.PhaseStartedAt.Add(min(coalesceWindow, n.Settings.PollInterval()))
 	waiting := r.Phase == cluster.PhaseElecting ||
 		r.Phase == cluster.PhasePromoting && n.Cache.Facts[r.Primary].Value.MarkerAckedEpoch != r.Epoch
-	// With an empty ack set, the state that a replica publishes before its election promise may be
-	// the only information ever received from it.
+	// With an empty ack set, do not delay publishing during an election. The state that a replica
+	// publishes before its election promise may be the only information that the other nodes ever
+	// receive from it.
 	if !waiting || now >= end || r.Phase == cluster.PhaseElecting && len(r.CurrentAckQuorum().Members) == 0 {
 		return 0
 	}
 	return end
 }
 
-// criticalFields returns the fields of a node fact that a normal failover or switchover waits for.
+// failoverCriticalFields returns the fields of a node fact that a normal failover or switchover waits for.
 // The old primary releases its clients once the new one serves and has the VIPs. The VIPs follow a
 // moment later, so both are published in one write.
-func (n *Node) criticalFields(f cluster.Fact) cluster.Fact {
+func (n *Node) failoverCriticalFields(f cluster.Fact) cluster.Fact {
 	if len(f.Addresses) < n.Host.AddressCount {
 		f.ServingEpoch = 0
 		if n.Settings.Service {
-			f.MarkerAckedEpoch = 0 // it only repeats ServingEpoch
+			f.MarkerAckedEpoch = 0 // for a service, MarkerAckedEpoch only repeats ServingEpoch
 		}
 	}
 	return cluster.Fact{

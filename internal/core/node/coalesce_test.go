@@ -43,7 +43,7 @@ func TestPublish_DelaysNonCriticalChangesInFailover(t *testing.T) {
 }
 
 // The old primary's clients wait until it has read that the new primary has the VIPs.
-func TestPublish_ServingAndVIPsInOneWrite(t *testing.T) {
+func TestPublish_ReportsServingStateAndVIPsInOneStoreWrite(t *testing.T) {
 	for _, addresses := range [][]string{nil, {"10.0.0.50", "fd00::50"}} {
 		n, f := newPublishedNode(cluster.PhasePromoting)
 		n.Host.AddressCount = len(addresses)

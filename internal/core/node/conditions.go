@@ -25,7 +25,7 @@ func (n *Node) UpdateConditions(f cluster.Fact) {
 	}
 	setIf(cluster.NetworkLost, f.Network.State == cluster.HealthDown, "%s", f.Network.Evidence)
 	setIf(cluster.PrimaryIsNeverPromote, self.NeverPromote && r.Primary == n.Self, "nodes[%s].never is true", n.Self)
-	setIf(cluster.Degraded, len(f.CheckBreaches) > 0, "%s", describeBreaches(f))
+	setIf(cluster.Degraded, len(f.CheckBreaches) > 0, "%s", describeThresholdBreaches(f))
 	if n.Settings.Service {
 		n.updateServiceConditions(f)
 	} else {
@@ -68,7 +68,7 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 		"commits do not wait although %v must acknowledge%s", r.CurrentAckQuorum().Members, withCause(srv.SemiSyncSource.WeakSetting))
 	setIf(cluster.AckSetEmpty, serving && n.Settings.Durability == cluster.Lossless && len(r.CurrentAckQuorum().Members) == 0,
 		"no replica acknowledges commits: if this host fails, its unreplicated transactions are lost")
-	near := n.sufficientLocalAckMembers()
+	near := n.sameSiteAckMembersIfEnough()
 	setIf(cluster.AcksFromOneSite, serving && len(near) > 0,
 		"writes may exist only at this site, acknowledged by %v: if the site is lost, the newest writes are lost", near)
 	if n.Mode == cluster.ModeObserve {
@@ -85,9 +85,10 @@ func (n *Node) updateDatabaseConditions(f cluster.Fact, self cluster.Node, servi
 	n.updateChannelConditions(srv, serving)
 }
 
-// sufficientLocalAckMembers returns the ack set members at this primary's site if they alone can
-// acknowledge a commit. It returns nil if every commit also needs another site.
-func (n *Node) sufficientLocalAckMembers() []cluster.NodeName {
+// sameSiteAckMembersIfEnough returns the ack set members at this primary's site if their
+// acknowledgements alone are enough for a commit. It returns nil if every commit also needs an
+// acknowledgement from another site.
+func (n *Node) sameSiteAckMembersIfEnough() []cluster.NodeName {
 	q := n.Cache.Record.CurrentAckQuorum()
 	near := slices.DeleteFunc(slices.Clone(q.Members),
 		func(m cluster.NodeName) bool { return !n.Settings.IsAtPrimarySite(n.Self, m) })
@@ -115,7 +116,7 @@ func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
 			n.Host.AddressCount, withCause(n.BindError)))
 	}
 	for _, l := range n.EndpointStatuses {
-		first := l.TargetUnknown && l.Because == "" // the first attempt is still running, and has a timeout
+		first := l.TargetUnknown && l.Because == "" // the first endpoint update is still running, and has a timeout
 		switch {
 		case !serving && l.On == "":
 		case !l.Settled && !l.Unverifiable && !first:
@@ -127,7 +128,8 @@ func (n *Node) endpointProblems(serving bool) (astray, unobservable string) {
 	return strings.Join(wrong, "; "), strings.Join(unseen, "; ")
 }
 
-// activeVIPCount returns the number of VIPs that this host has bound and responds for.
+// activeVIPCount returns the number of VIPs bound on this host, or 0 if the host has stopped
+// sending ARP replies for them.
 func (n *Node) activeVIPCount() int {
 	if n.Host.ARPSilenced {
 		return 0
@@ -161,8 +163,9 @@ func (n *Node) expectedAckCount() int {
 	return members
 }
 
-// describeBreaches joins the details of a host's breached resource checks.
-func describeBreaches(f cluster.Fact) string {
+// describeThresholdBreaches joins the details of the resource checks whose thresholds a host
+// exceeds.
+func describeThresholdBreaches(f cluster.Fact) string {
 	var details []string
 	for _, s := range f.CheckBreaches {
 		details = append(details, s.Detail)

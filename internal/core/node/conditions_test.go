@@ -124,7 +124,7 @@ func TestLocalFact_OmitsStaleErrantReport(t *testing.T) {
 	}
 }
 
-func TestUnprotectedEpoch_OutlastsTheServer(t *testing.T) {
+func TestEpochWithoutSemiSync_IsRememberedAfterServerCrash(t *testing.T) {
 	n := &Node{Conditions: Conditions{}}
 	serving := cluster.Fact{ServingEpoch: 5, Server: cluster.ServerFact{State: cluster.ServerUp}}
 	crashed := cluster.Fact{ServingEpoch: 5, Server: cluster.ServerFact{State: cluster.ServerStopped}}

@@ -14,9 +14,9 @@ type stepEffect struct {
 	step reconcile.Step
 }
 
-// HasKnownEffect reports whether the effect of this kind of step is known, so that the server need
-// not be read after it.
-func HasKnownEffect(k reconcile.StepKind) bool {
+// StepHasKnownEffect reports whether the agent knows how this kind of step changes the database
+// server, so that it need not query the server's status after the step.
+func StepHasKnownEffect(k reconcile.StepKind) bool {
 	return k == reconcile.StepPromote || k == reconcile.StepSetWritable
 }
 
@@ -27,9 +27,9 @@ func (n *Node) recordStepEffect(e stepEffect) {
 	e.applyTo(&n.Server)
 }
 
-// applyLaterEffects updates a server's status with the changes that steps made after the status
+// applyNewerStepEffects updates a server's status with the changes that steps made after the status
 // query started.
-func (n *Node) applyLaterEffects(s *cluster.ServerFact, began cluster.Instant) {
+func (n *Node) applyNewerStepEffects(s *cluster.ServerFact, began cluster.Instant) {
 	n.stepEffects = slices.DeleteFunc(n.stepEffects, func(e stepEffect) bool { return e.at <= began })
 	for _, e := range n.stepEffects {
 		e.applyTo(s)

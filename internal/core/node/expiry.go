@@ -5,14 +5,14 @@ import (
 	"github.com/baton-db/baton/internal/core/lease"
 )
 
-// expiryReport is another voter's report that a lease has expired, with the time when it arrived.
-type expiryReport struct {
+// leaseExpiryReport is another voter's report that a lease has expired, with the time when it arrived.
+type leaseExpiryReport struct {
 	token cluster.Revision
 	at    cluster.Instant
 }
 
-// ExpiryQuery asks the other voters whether a lease has expired for them. A node sends it once the
-// lease has expired for itself.
+// ExpiryQuery asks the other voters whether they consider a lease expired. A node sends the query
+// once it considers the lease expired itself.
 type ExpiryQuery struct {
 	Token cluster.Revision `json:"token"`
 }
@@ -20,14 +20,14 @@ type ExpiryQuery struct {
 // RecordLeaseExpiry records that the lease with the given token has expired for another voter.
 func (n *Node) RecordLeaseExpiry(by cluster.NodeName, token cluster.Revision, now cluster.Instant) {
 	if n.links.expiryReports == nil {
-		n.links.expiryReports = map[cluster.NodeName]expiryReport{}
+		n.links.expiryReports = map[cluster.NodeName]leaseExpiryReport{}
 	}
-	n.links.expiryReports[by] = expiryReport{token, now}
+	n.links.expiryReports[by] = leaseExpiryReport{token, now}
 }
 
-// countExpiryVotes counts the voters for which the current lease has expired. Reports of other
+// countLeaseExpiryVotes counts the voters for which the current lease has expired. Reports of other
 // voters are valid only briefly, because those voters may have granted the lease again.
-func (n *Node) countExpiryVotes(v lease.Voter, now cluster.Instant) lease.ExpiryVotes {
+func (n *Node) countLeaseExpiryVotes(v lease.Voter, now cluster.Instant) lease.ExpiryVotes {
 	voters, key := n.Cache.Record.Voters, n.Cache.Lease
 	if len(voters) == 0 {
 		return lease.ExpiryVotes{}
@@ -46,10 +46,10 @@ func (n *Node) countExpiryVotes(v lease.Voter, now cluster.Instant) lease.Expiry
 	return votes
 }
 
-// nextExpiryQuery returns the query to send to the other voters now, if any, and the time of the
-// next check. The interval grows with the time for which the lease has been expired without the
-// epoch ending.
-func (n *Node) nextExpiryQuery(v lease.Voter, now cluster.Instant) (q *ExpiryQuery, next cluster.Instant) {
+// nextLeaseExpiryQuery returns the lease expiry query to send to the other voters now, if any, and
+// the time of the next check. The longer the lease has been expired without a new epoch, the longer
+// the interval between queries.
+func (n *Node) nextLeaseExpiryQuery(v lease.Voter, now cluster.Instant) (q *ExpiryQuery, next cluster.Instant) {
 	r, ends := n.Cache.Record, v.LeaseExpiresAt(n.Cache.Lease, n.Settings)
 	switch {
 	case len(r.Voters) == 0 || r.Phase == cluster.PhaseElecting:

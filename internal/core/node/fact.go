@@ -35,8 +35,9 @@ func (n *Node) currentHoldReason() string {
 	return cmp.Or(n.Host.UnfinishedReclone, n.Host.UnfinishedRewind, n.Cache.Record.GTIDHistoryMismatchReason(n.Self, n.Server), n.Divergence.HoldReason())
 }
 
-// currentErrantSummary returns the audit summary only if it describes exactly the current errant
-// set. The summary determines what happens to those transactions, so a stale one must not be used.
+// currentErrantSummary returns the summary of the errant transaction report only if it covers
+// exactly the current errant GTID set. The summary determines what happens to those transactions,
+// so a stale one must not be used.
 func (n *Node) currentErrantSummary() cluster.ErrantSummary {
 	if n.Divergence.Errant.IsZero() || !n.Divergence.Errant.Equal(n.AuditedErrant) {
 		return cluster.ErrantSummary{}
@@ -53,9 +54,9 @@ func (n *Node) displayedGateMode() string {
 	return string(n.Host.Gate)
 }
 
-// completeFact returns the full state that this node publishes, including the fields that depend on
+// buildFullFact returns the full state that this node publishes, including the fields that depend on
 // the reconcile input.
-func (n *Node) completeFact(in reconcile.Input, wall time.Time) cluster.Fact {
+func (n *Node) buildFullFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	f := n.LocalFact()
 	f.ServingEpoch = reconcile.ServingEpoch(in)
 	f.Server.WriteError, f.Server.WriteErrorReason = n.WriteError, n.WriteErrorReason
@@ -74,14 +75,15 @@ func (n *Node) completeFact(in reconcile.Input, wall time.Time) cluster.Fact {
 	}
 	f.WallTime = wall.Unix()
 	n.UpdateConditions(f)
-	n.updateHistoryConditions(f, in.Now)
+	n.updateGTIDHistoryConditions(f, in.Now)
 	f.Conditions = n.Conditions.sortedByReason(wall)
 	f.UnprotectedEpoch = n.updateUnprotectedEpoch(f)
 	return f
 }
 
-// updateUnprotectedEpoch returns the value of cluster.Fact.UnprotectedEpoch. The conditions that it
-// is based on are cleared when the primary stops serving, so it changes only while this node serves.
+// updateUnprotectedEpoch updates and returns cluster.Fact.UnprotectedEpoch, the epoch in which this
+// primary may confirm commits that the ack set lacks. The value changes only while this node
+// serves, because the conditions that it is based on are cleared when the primary stops serving.
 func (n *Node) updateUnprotectedEpoch(f cluster.Fact) cluster.Epoch {
 	if f.ServingEpoch == 0 || f.Server.State != cluster.ServerUp {
 		return n.unprotectedEpoch
@@ -99,23 +101,27 @@ func (n *Node) updateUnprotectedEpoch(f cluster.Fact) cluster.Epoch {
 // relevant field has changed or the rewrite interval has passed. In a steady epoch, a new GTID
 // position alone does not cause a write.
 func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact {
-	if n.coalesceUntil(now) != 0 && reflect.DeepEqual(n.criticalFields(n.publishedFact), n.criticalFields(f)) {
+	if n.publishDelayDeadline(now) != 0 && reflect.DeepEqual(n.failoverCriticalFields(n.publishedFact), n.failoverCriticalFields(f)) {
 		return nil
 	}
 
-	interval := n.rewriteInterval()
-	// Without a cluster record, no node waits for an agent in observe mode.
+	interval := n.republishInterval()
+	// An agent in observe mode without a cluster record also publishes rarely, because no other
+	// node waits for its state.
 	quiescent := n.Cache.Record.Phase == cluster.PhaseSteady || n.Cache.RecordRev == 0 && n.Mode == cluster.ModeObserve
 	if !quiescent || n.Cache.Record.Joining != "" || f.Server.SemiSyncSource.Stuck {
-		// Each of these updates makes a replica resend a lost acknowledgement.
+		// Publish once per poll interval. While commits are stuck, each update makes a replica
+		// resend its lost semi-sync acknowledgement.
 		interval = n.Settings.PollInterval()
 	}
-	// Once the new primary is chosen, no node waits for positions.
+	// Once the new primary is chosen, no node waits for GTID positions, so a changed position alone
+	// is not published.
 	positions := !quiescent && n.Cache.Record.Phase != cluster.PhasePromoting
 	was, is := withoutVolatileFields(n.publishedFact, positions), withoutVolatileFields(f, positions)
 	if now.Sub(n.publishedAt) < n.Settings.PollInterval() {
-		// No node waits for the revision of the cluster record, so it is sent with the next change.
-		// During a failover or switchover, every write costs all hosts time while clients wait.
+		// No node waits to learn which revision of the cluster record this node has seen, so
+		// publish it only with the next other change. During a failover or switchover, every write
+		// to the store delays all hosts while clients wait.
 		was.RecordRev = is.RecordRev
 	}
 	if now.Sub(n.publishedAt) < interval && reflect.DeepEqual(was, is) {
@@ -126,18 +132,18 @@ func (n *Node) factToPublish(f cluster.Fact, now cluster.Instant) *cluster.Fact 
 	return &f
 }
 
-// rewriteInterval returns how often this node publishes its state and probe results if they are
-// unchanged. The interval is long if heartbeats confirm that nothing has changed. They can confirm
-// only a state that this agent has written to the store.
-func (n *Node) rewriteInterval() time.Duration {
+// republishInterval returns how often this node publishes its state and probe results if they are
+// unchanged. The interval is long if heartbeats can tell the other nodes that nothing has changed.
+// That works only after this agent process has written its state to the store.
+func (n *Node) republishInterval() time.Duration {
 	if n.links.allReachable && n.Cache.Facts[n.Self].Value.Agent == n.Agent && len(n.Cache.DecodeErrors) == 0 {
 		return heartbeatsPerRewrite * n.Settings.HeartbeatInterval
 	}
 	return n.Settings.HeartbeatInterval
 }
 
-// withoutVolatileFields returns f without the fields that change constantly. Positions change with
-// every commit, and are kept only if positions is true.
+// withoutVolatileFields returns the node state f without the fields that change constantly. GTID
+// positions change with every commit, so they are kept only if the argument positions is true.
 func withoutVolatileFields(f cluster.Fact, positions bool) cluster.Fact {
 	f.Seq, f.WallTime, f.Server.ReadCount = 0, 0, 0
 	f.Server.Replica.Backlog, f.Server.Replica.AppliedTo = cluster.Backlog{}, cluster.LogPosition{}
@@ -148,7 +154,7 @@ func withoutVolatileFields(f cluster.Fact, positions bool) cluster.Fact {
 	return f
 }
 
-// Conditions holds the current problems of this host, by reason.
+// Conditions holds the current problems of this host, by reason code.
 type Conditions map[cluster.Reason]cluster.Condition
 
 // Set sets a condition, or clears it if detail is empty.

@@ -8,10 +8,10 @@ import (
 	"github.com/baton-db/baton/internal/core/decide"
 )
 
-// ForecastWorld returns a copy of w for the failover readiness check and for dry runs. It adds data
+// FailoverForecastInput returns a copy of w for the failover readiness check and for dry runs. It adds data
 // that no decision depends on: this node's unpublished state, an earlier position of the primary,
 // and the nodes that report that they cannot reach the store.
-func (n *Node) ForecastWorld(w decide.World, own cluster.Fact, now cluster.Instant) decide.World {
+func (n *Node) FailoverForecastInput(w decide.World, own cluster.Fact, now cluster.Instant) decide.World {
 	w.Facts, w.Views = maps.Clone(w.Facts), maps.Clone(w.Views)
 	if seen, published := w.Facts[n.Self]; published && own.Node != "" {
 		seen.Value = own

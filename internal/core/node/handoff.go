@@ -5,22 +5,22 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-// handoffStart captures the primary's GTID position from the first status query after a switchover
+// switchoverStartPosition captures the primary's GTID position from the first status query after a switchover
 // started.
-type handoffStart struct {
+type switchoverStartPosition struct {
 	epoch            cluster.Epoch // the epoch of the switchover; 0 if none is in progress
 	readCountAtStart uint64        // the number of status queries when the switchover started
 	captured         bool
 	position         gtid.Set
 }
 
-func (h handoffStart) update(n *Node) handoffStart {
+func (h switchoverStartPosition) update(n *Node) switchoverStartPosition {
 	r := n.Cache.Record
 	if r.Phase != cluster.PhaseHandoff || r.Primary != n.Self {
-		return handoffStart{}
+		return switchoverStartPosition{}
 	}
 	if h.epoch != r.Epoch {
-		h = handoffStart{epoch: r.Epoch, readCountAtStart: n.Server.ReadCount}
+		h = switchoverStartPosition{epoch: r.Epoch, readCountAtStart: n.Server.ReadCount}
 	}
 	if !h.captured && n.Server.ReadCount > h.readCountAtStart {
 		h.captured, h.position = true, n.Server.Executed

@@ -18,7 +18,7 @@ const heartbeatsPerRewrite = 60
 type Heartbeat struct {
 	Agent    string `json:"agent"`
 	Count    uint64 `json:"count"` // a counter that increases with every heartbeat
-	FactSeq  uint64 `json:"fact"`  // sequence number of the last stored node fact, whose other fields still apply
+	FactSeq  uint64 `json:"fact"`  // sequence number of the node state that the sender last wrote to the store
 	ViewSeq  uint64 `json:"view"`  // sequence number of the last stored probe results
 	WallTime int64  `json:"wall,omitempty"`
 
@@ -30,10 +30,10 @@ type Heartbeat struct {
 
 	Backlog cluster.Backlog `json:"backlog,omitzero"`
 
-	// ReadingAge is the age of the positions when the heartbeat was sent. It is 0 for agents of
-	// earlier versions.
+	// ReadingAge is how old the GTID positions were when the heartbeat was sent. It is 0 in
+	// heartbeats from earlier versions of Baton.
 	ReadingAge time.Duration   `json:"reading_age,omitempty"`
-	readAt     cluster.Instant // when the positions were read, by the sender's clock
+	readAt     cluster.Instant // when the GTID positions were read, by the sender's clock
 	arrivedAt  cluster.Instant // when the heartbeat arrived, by the receiver's clock
 	// Lags are the non-zero replication lags that the sender has measured, for agents that started
 	// too recently to measure them.

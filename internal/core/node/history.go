@@ -11,14 +11,14 @@ import (
 // connected.
 const maxMissedHeartbeats = 10
 
-// updateHistoryConditions sets the conditions about GTID history and server identity.
-func (n *Node) updateHistoryConditions(f cluster.Fact, now cluster.Instant) {
-	n.Conditions.Set(cluster.HistoryChanged, n.historyProblem(f.Server))
+// updateGTIDHistoryConditions sets the conditions about GTID history and server identity.
+func (n *Node) updateGTIDHistoryConditions(f cluster.Fact, now cluster.Instant) {
+	n.Conditions.Set(cluster.HistoryChanged, n.describeGTIDHistoryProblem(f.Server))
 	n.Conditions.Set(cluster.LogsPurged, n.describePurgedLogs(f.Server, now))
-	n.Conditions.Set(cluster.ClonedServer, n.identityProblem(f.Server))
+	n.Conditions.Set(cluster.ClonedServer, n.describeDuplicateServerID(f.Server))
 }
 
-func (n *Node) historyProblem(srv cluster.ServerFact) string {
+func (n *Node) describeGTIDHistoryProblem(srv cluster.ServerFact) string {
 	r := n.Cache.Record
 	switch {
 	case r.Primary != n.Self && r.GTIDHistoryMismatchReason(n.Self, srv) != "":
@@ -63,9 +63,9 @@ func (n *Node) describePurgedLogs(srv cluster.ServerFact, now cluster.Instant) s
 	return "binary logs were purged, and " + strings.Join(found, "; ") + ". To repair: baton rejoin --all"
 }
 
-// identityProblem names the nodes with the same server_id or server_uuid as this server, and gives
+// describeDuplicateServerID names the nodes with the same server_id or server_uuid as this server, and gives
 // the remedy.
-func (n *Node) identityProblem(srv cluster.ServerFact) string {
+func (n *Node) describeDuplicateServerID(srv cluster.ServerFact) string {
 	if srv.State != cluster.ServerUp {
 		return ""
 	}

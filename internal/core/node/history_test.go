@@ -10,7 +10,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestLogsPurged_NamesOnlyDisconnectedReplicas(t *testing.T) {
+func TestPurgedBinlogWarning_NamesOnlyDisconnectedReplicas(t *testing.T) {
 	const now = cluster.Instant(time.Hour)
 	for name, tt := range map[string]struct {
 		executed string
@@ -29,7 +29,7 @@ func TestLogsPurged_NamesOnlyDisconnectedReplicas(t *testing.T) {
 		n.Cache.Record = cluster.Record{Epoch: 5, Phase: cluster.PhaseSteady, Primary: "db1"}
 		n.Cache.Facts["db2"] = decide.ObservedValue[cluster.Fact]{At: now.Add(-tt.silent), Value: cluster.Fact{Server: cluster.ServerFact{
 			State: cluster.ServerUp, Executed: gtid.MustParse(tt.executed), Replica: cluster.ReplicaFact{Receiver: tt.receiver}}}}
-		n.updateHistoryConditions(cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Purged: gtid.MustParse("0-1-50")}}, now)
+		n.updateGTIDHistoryConditions(cluster.Fact{Server: cluster.ServerFact{State: cluster.ServerUp, Purged: gtid.MustParse("0-1-50")}}, now)
 		if got := n.Conditions[cluster.LogsPurged].Detail; (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
 			t.Errorf("%s: the condition is %q, want %q", name, got, tt.want)
 		}

@@ -1,7 +1,8 @@
 package node
 
-// SetHookResult records the result of the hooks for a request. why is the reason for refusing the
-// request, or "" if it may start. Results of requests that no longer exist are dropped.
+// SetHookResult records the result of the hooks that ran for an operator's request. The argument
+// why is the reason for refusing the request, or "" if it may start. Results of requests that no
+// longer exist are dropped.
 func (n *Node) SetHookResult(request, why string) {
 	results := map[string]string{} // use a new map, because API handlers may be reading the old one
 	for _, q := range n.Cache.SortedRequests() {

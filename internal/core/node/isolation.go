@@ -10,20 +10,21 @@ import (
 
 const noDeadline = cluster.Instant(math.MaxInt64)
 
-// isolationLimit returns how long a lease kept by voters may last without a confirmation by the
-// store or by all voters. 0 means no limit. An external store can survive the loss of most nodes,
-// and the limit lets a surviving node conclude that the primary has stopped.
-func (k *LeaseHolder) isolationLimit(voters []cluster.NodeName) time.Duration {
+// maxTimeWithoutConfirmation returns how long a lease that voters grant may last without a
+// confirmation by the store or by all voters. 0 means no limit. The limit applies only with an
+// external store, which can survive the loss of most nodes. It lets a surviving node conclude that
+// the primary has stopped.
+func (k *LeaseHolder) maxTimeWithoutConfirmation(voters []cluster.NodeName) time.Duration {
 	if !k.ExternalStore || len(voters) == 0 {
 		return 0
 	}
 	return lease.MaxTimeWithoutStore(k.Settings)
 }
 
-// isolationDeadlines returns when the lease key must be rewritten as a confirmation, and when the
-// lease ends without one.
-func (k *LeaseHolder) isolationDeadlines() (confirm, end cluster.Instant) {
-	limit := k.isolationLimit(k.voters)
+// confirmationDeadlines returns when the holder must rewrite the lease key to have the store
+// confirm its lease, and when the lease ends without that confirmation.
+func (k *LeaseHolder) confirmationDeadlines() (confirm, end cluster.Instant) {
+	limit := k.maxTimeWithoutConfirmation(k.voters)
 	if limit == 0 {
 		return noDeadline, noDeadline
 	}
@@ -38,6 +39,6 @@ func (k *LeaseHolder) isolationDeadlines() (confirm, end cluster.Instant) {
 // canSkipLeaseWrite reports whether the lease key needs no write now, because voters grant the
 // lease and it was confirmed recently.
 func (k *LeaseHolder) canSkipLeaseWrite(now cluster.Instant) bool {
-	confirm, _ := k.isolationDeadlines()
+	confirm, _ := k.confirmationDeadlines()
 	return k.UsesVoters() && k.token != 0 && now < confirm
 }

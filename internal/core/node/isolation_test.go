@@ -13,7 +13,7 @@ import (
 func holdLease(k *LeaseHolder, granting []cluster.NodeName, storeAnswers bool) (held time.Duration, late int) {
 	const start, step = cluster.Instant(time.Hour), 100 * time.Millisecond
 	k.Settings, k.Self = cluster.Settings{Lease: 2 * time.Second, RenewInterval: 500 * time.Millisecond, HeartbeatInterval: time.Second}, "db1"
-	k.SetDesired(1, 7, []cluster.NodeName{"db1", "db2", "db3"})
+	k.SetDesiredLease(1, 7, []cluster.NodeName{"db1", "db2", "db3"})
 	rev := cluster.Revision(8)
 	for ; held < time.Minute; held += step {
 		now := start.Add(held)
@@ -32,7 +32,7 @@ func holdLease(k *LeaseHolder, granting []cluster.NodeName, storeAnswers bool) (
 	return held, k.LateRenewals
 }
 
-func TestLeaseHolder_IsolationLimit(t *testing.T) {
+func TestLeaseHolder_LimitsServingTimeWithoutStore(t *testing.T) {
 	all := []cluster.NodeName{"db1", "db2", "db3"}
 	for name, tt := range map[string]struct {
 		external, storeAnswers bool

@@ -12,22 +12,25 @@ import (
 // 1/lagResolution of their age apart. A day of continuous writes needs about 400 samples.
 const lagResolution = 32
 
-// PositionHistory records the primary's positions by this node's monotonic clock. It is used to
-// measure replication lag. The zero value is empty.
+// PositionHistory records the primary's GTID positions over time, by this node's monotonic clock.
+// It is used to measure replication lag. The zero value is empty.
 type PositionHistory struct {
 	samples []positionSample // the primary's positions, oldest first
 }
 
 type positionSample struct {
-	since, at cluster.Instant // when the position was first and last seen
+	since, at cluster.Instant // when the GTID position was first and last seen
 	executed  gtid.Set
 }
 
-// Add records a position that the primary had at the given instant or later.
-func (l *PositionHistory) Add(at cluster.Instant, executed gtid.Set) { l.addBetween(at, at, executed) }
+// Add records a GTID position that the primary had at the given instant or later.
+func (l *PositionHistory) Add(at cluster.Instant, executed gtid.Set) {
+	l.addWithTimeRange(at, at, executed)
+}
 
-// addBetween records a position that the primary had at some time between at and latest.
-func (l *PositionHistory) addBetween(at, latest cluster.Instant, executed gtid.Set) {
+// addWithTimeRange records a GTID position that the primary had at some time between the instants
+// at and latest.
+func (l *PositionHistory) addWithTimeRange(at, latest cluster.Instant, executed gtid.Set) {
 	if executed.IsZero() || len(l.samples) > 0 && l.samples[len(l.samples)-1].at >= at {
 		return
 	}
@@ -59,8 +62,8 @@ func (l *PositionHistory) PositionAt(by cluster.Instant) (gtid.Set, bool) {
 	return gtid.Set{}, false
 }
 
-// CaughtUpAt returns the latest instant at which the primary had nothing beyond the given position,
-// or false if it is unknown.
+// CaughtUpAt returns the latest instant at which the given GTID set contained all of the primary's
+// transactions, or false if that instant is unknown.
 func (l *PositionHistory) CaughtUpAt(executed gtid.Set) (cluster.Instant, bool) {
 	for _, s := range slices.Backward(l.samples) {
 		if executed.Contains(s.executed) {
@@ -70,8 +73,9 @@ func (l *PositionHistory) CaughtUpAt(executed gtid.Set) (cluster.Instant, bool) 
 	return 0, false
 }
 
-// Measure returns the lag of a server that had the given position at the given instant.
-func (l *PositionHistory) Measure(executed gtid.Set, at cluster.Instant) cluster.Lag {
+// MeasureLag returns the replication lag of a server that had the given GTID position at the given
+// instant.
+func (l *PositionHistory) MeasureLag(executed gtid.Set, at cluster.Instant) cluster.Lag {
 	due, known := l.PositionAt(at)
 	next := len(l.samples) // the sample with the oldest transaction that the server lacks
 	for next > 0 && !executed.Contains(l.samples[next-1].executed) {

@@ -9,7 +9,7 @@ import (
 	"github.com/baton-db/baton/internal/core/gtid"
 )
 
-func TestPositionHistory_CaughtUpAt(t *testing.T) {
+func TestPositionHistory_FindsTimeUpToWhichReplicaIsCaughtUp(t *testing.T) {
 	at := func(s int) cluster.Instant { return cluster.Instant(s) * cluster.Instant(time.Second) }
 	var l PositionHistory
 	if _, ok := l.CaughtUpAt(gtid.MustParse("0-1-100")); ok {
@@ -32,7 +32,7 @@ func TestPositionHistory_CaughtUpAt(t *testing.T) {
 
 // A replica's lag excludes transactions written after its last report, and includes all earlier
 // ones, however old.
-func TestPositionHistory_PositionAt(t *testing.T) {
+func TestPositionHistory_ReturnsGTIDPositionAtGivenTime(t *testing.T) {
 	at := func(s int) cluster.Instant { return cluster.Instant(s) * cluster.Instant(time.Second) }
 	var l PositionHistory
 	l.Add(at(10), gtid.MustParse("0-1-100"))
@@ -46,7 +46,7 @@ func TestPositionHistory_PositionAt(t *testing.T) {
 }
 
 // The test simulates one hour of continuous writes on the primary.
-func TestPositionHistory_ThinsOldSamples(t *testing.T) {
+func TestPositionHistory_DownsamplesOldEntries(t *testing.T) {
 	var l PositionHistory
 	for s := range 3600 {
 		l.Add(cluster.Instant(s+1)*cluster.Instant(time.Second), gtid.MustParse(fmt.Sprintf("0-1-%d", s+1)))

@@ -99,9 +99,9 @@ func (l *StepScheduler) MarkFinished(s reconcile.Step, failed bool, now cluster.
 	l.retries[key] = retryState{retryAt: now.Add(wait), wait: wait}
 }
 
-// AllRunningWanted reports whether every running step is among steps. If so, no step that was
+// AreRunningStepsStillPlanned reports whether every running step is among steps. If so, no step that was
 // planned for an earlier cluster record is still running.
-func (l *StepScheduler) AllRunningWanted(steps []reconcile.Step) bool {
+func (l *StepScheduler) AreRunningStepsStillPlanned(steps []reconcile.Step) bool {
 	for _, r := range l.running {
 		if !slices.ContainsFunc(steps, func(s reconcile.Step) bool { return s.Key() == r.Key() }) {
 			return false

@@ -25,31 +25,31 @@ type LeaseHolder struct {
 	GateOpen     bool // the firewall gate is open for this lease, so renewals extend its timeout
 	LateRenewals int  // number of renewals that came more than half a lease after the previous one
 
-	requiredUntil     cluster.Instant  // every lease request must last at least until this time
+	requiredUntil     cluster.Instant  // every requested lease must last at least until this time
 	epoch             cluster.Epoch    // the desired epoch; 0 if no lease is wanted
 	recordRev         cluster.Revision // writes of the lease key require this revision of the cluster record
 	keyRev            cluster.Revision // the newest revision of the lease key seen, from any writer
 	longestKnownLease time.Duration    // the longest lease duration in the lease key
 	token             cluster.Revision // the newest lease key revision that this agent wrote in this epoch; 0 if none
 	seq               uint64
-	lastAttemptAt     cluster.Instant // when NextRenewal was last called
-	firstWriteAt      cluster.Instant // when this agent sent its first write
-	lastWriteAt       cluster.Instant // send time of the newest write that the store accepted
-	storeGrantUntil   cluster.Instant // end of the store's grant for this epoch
+	lastAttemptAt     cluster.Instant // when NextRenewal last prepared a lease renewal
+	firstWriteAt      cluster.Instant // when this agent sent its first write of the lease key
+	lastWriteAt       cluster.Instant // send time of the newest lease write that the store accepted
+	storeGrantUntil   cluster.Instant // when the lease that the store granted for this epoch ends
 	lastExtendedAt    cluster.Instant // when the lease was last extended
-	lastLength        time.Duration   // the normal lease length at the last extension
-	minRemaining      remainingLeaseWindow
+	lastLength        time.Duration   // the normal lease duration when the lease was last extended
+	minRemaining      minRemainingLeaseTracker
 
 	voters             []cluster.NodeName // the nodes that grant the lease; empty if the store grants it
 	votes              voteTally
 	pendingVoterChange *voterChange
-	changeBackoffUntil cluster.Instant // no voter change is attempted before then, because the last one failed
+	changeBackoffUntil cluster.Instant // after a failed change of the lease voters, no retry before this time
 }
 
-// SetDesired sets the epoch whose lease to hold, the revision of the cluster record that lease
+// SetDesiredLease sets the epoch whose lease to hold, the revision of the cluster record that lease
 // writes require, and the voters. Without voters, the lease is renewed in the store. It reports
 // whether the epoch or revision is new.
-func (k *LeaseHolder) SetDesired(epoch cluster.Epoch, record cluster.Revision, voters []cluster.NodeName) bool {
+func (k *LeaseHolder) SetDesiredLease(epoch cluster.Epoch, record cluster.Revision, voters []cluster.NodeName) bool {
 	changed := epoch != 0 && (k.epoch != epoch || k.recordRev != record)
 	if k.epoch != epoch {
 		k.token, k.storeGrantUntil, k.votes = 0, 0, voteTally{}
@@ -99,13 +99,13 @@ func (k *LeaseHolder) ObserveLeaseKey(w lease.Observation) {
 	case w.Agent != k.Agent:
 		k.RequireLeaseUntil(w.SeenAt.Add(w.Length))
 	case w.Epoch == k.epoch && k.token != 0:
-		k.token = max(k.token, w.Rev) // the response to this write was lost
+		k.token = max(k.token, w.Rev) // the store accepted this agent's lease write, but the response was lost
 	}
 }
 
-// requestedLength returns the lease length to request at now. It is never shorter than the time for
+// leaseDurationToRequest returns the lease length to request at now. It is never shorter than the time for
 // which the firewall gate is already open.
-func (k *LeaseHolder) requestedLength(l time.Duration, now cluster.Instant) time.Duration {
+func (k *LeaseHolder) leaseDurationToRequest(l time.Duration, now cluster.Instant) time.Duration {
 	return max(l, k.requiredUntil.Sub(now))
 }
 
@@ -113,13 +113,14 @@ func (k *LeaseHolder) requestedLength(l time.Duration, now cluster.Instant) time
 type Renewal struct {
 	Epoch  cluster.Epoch
 	Record cluster.Revision // the write succeeds only if the cluster record still has this revision
-	// Key is the revision that the lease key must still have, or nil for no such guard. A killed
-	// agent may have a write in flight, which must not override its successor's.
+	// Key is the revision that the lease key must still have for the write to succeed, or nil if
+	// any revision is accepted. A killed agent may have a write in flight, which must not overwrite
+	// the lease of the next agent.
 	Key   *cluster.Revision
 	Lease cluster.Lease
-	// RewriteRecord is the cluster record if it must be rewritten unchanged in the same
-	// transaction. The store then refuses renewals of earlier agents, which may name a shorter
-	// lease.
+	// RewriteRecord, if not nil, is the cluster record to write again, unchanged, in the same
+	// transaction. Its new revision makes the store refuse renewals from earlier agents, which may
+	// specify a shorter lease.
 	RewriteRecord *cluster.Record
 }
 
@@ -144,15 +145,15 @@ func (k *LeaseHolder) NextRenewal(now cluster.Instant) Renewal {
 	return r
 }
 
-// leaseValue returns the value of the lease key for a lease that the given voters keep.
+// leaseValue returns the value to write to the lease key when the given voters grant the lease.
 func (k *LeaseHolder) leaseValue(voters []cluster.NodeName, now cluster.Instant) cluster.Lease {
 	k.seq++
 	return cluster.Lease{SchemaVersion: cluster.SchemaVersion, Epoch: k.epoch, Holder: k.Self, Agent: k.Agent, Seq: k.seq,
-		Length: k.requestedLength(k.normalLength(voters), now), IsolationLimit: k.isolationLimit(voters)}
+		Length: k.leaseDurationToRequest(k.normalLeaseDuration(voters), now), IsolationLimit: k.maxTimeWithoutConfirmation(voters)}
 }
 
-// normalLength returns the normal length of a lease that the given voters keep.
-func (k *LeaseHolder) normalLength(voters []cluster.NodeName) time.Duration {
+// normalLeaseDuration returns the normal duration of a lease that the given voters grant.
+func (k *LeaseHolder) normalLeaseDuration(voters []cluster.NodeName) time.Duration {
 	if len(voters) == 0 {
 		return k.Settings.AdjustedForLeaseInStore().Lease
 	}
@@ -168,7 +169,7 @@ func (k *LeaseHolder) normalLength(voters []cluster.NodeName) time.Duration {
 // retries slow down. A lease that voters keep needs no more writes once it is taken.
 func (k *LeaseHolder) TimeToNextWrite(now cluster.Instant) time.Duration {
 	if k.canSkipLeaseWrite(now) {
-		confirm, _ := k.isolationDeadlines()
+		confirm, _ := k.confirmationDeadlines()
 		return min(k.Settings.HeartbeatInterval, confirm.Sub(now))
 	}
 	s := k.Settings.AdjustedForLeaseInStore()
@@ -193,8 +194,9 @@ type RenewResult struct {
 	// Changed is true if the node should re-evaluate its state, because the lease was taken or the
 	// response did not extend it.
 	Changed bool
-	// RenewNow is true if the next renewal must be sent immediately. The store has just replaced
-	// the lease voters, and has seen few renewals so far.
+	// RenewNow is true if the next lease renewal must be sent immediately. That happens when the
+	// store has just taken over granting the lease from the voters, and has seen few renewals so
+	// far.
 	RenewNow bool
 }
 
@@ -208,15 +210,15 @@ func (k *LeaseHolder) RecordRenewal(epoch cluster.Epoch, sent, now cluster.Insta
 	k.token = max(k.token, rev)
 	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.Settings.AdjustedForLeaseInStore().Lease))
 	if len(k.voters) > 0 {
-		return RenewResult{Changed: true} // the voters can be asked now
+		return RenewResult{Changed: true} // the holder can now request the lease from the voters
 	}
-	return k.extendToGrants(now)
+	return k.extendLeaseToGrantedTime(now)
 }
 
-// extendToGrants extends the lease to the time until which it has been granted.
-func (k *LeaseHolder) extendToGrants(now cluster.Instant) RenewResult {
+// extendLeaseToGrantedTime extends the lease to the time until which it has been granted.
+func (k *LeaseHolder) extendLeaseToGrantedTime(now cluster.Instant) RenewResult {
 	k.abandonStalledVoterChange(now)
-	_, isolated := k.isolationDeadlines()
+	_, isolated := k.confirmationDeadlines()
 	until := min(k.grantedUntil(k.voters), isolated)
 	if k.pendingVoterChange != nil {
 		until = min(until, k.grantedUntil(k.pendingVoterChange.newVoters))
@@ -229,28 +231,29 @@ func (k *LeaseHolder) extendToGrants(now cluster.Instant) RenewResult {
 	result := RenewResult{ExtendGate: k.GateOpen, Changed: before.Epoch != k.epoch || !before.IsValid(k.epoch, now)}
 	if before.Epoch == k.epoch {
 		k.minRemaining = k.minRemaining.observe(before.ExpiresAt.Sub(now), now)
-		// A lease that was extended for a restart needs no renewal for a while.
+		// Count the renewal as late only if less than half of the lease was left. A lease that was
+		// extended for an agent restart needs no renewal for a while.
 		if late := now.Sub(k.lastExtendedAt); k.lastExtendedAt != 0 && late > k.lastLength/2 && before.ExpiresAt.Sub(now) < k.lastLength/2 {
 			k.LateRenewals++
 			result.LateInterval, result.LeaseLength = late, k.lastLength
 		}
 	}
-	k.lastExtendedAt, k.lastLength = now, k.normalLength(k.voters)
+	k.lastExtendedAt, k.lastLength = now, k.normalLeaseDuration(k.voters)
 	return result
 }
 
-// MinRemaining returns the shortest remaining lease time at a renewal in the last one to two
+// MinTimeLeftAtRenewal returns the shortest remaining lease time at a renewal in the last one to two
 // minutes, or 0 if there was no renewal.
-func (k *LeaseHolder) MinRemaining(now cluster.Instant) time.Duration {
+func (k *LeaseHolder) MinTimeLeftAtRenewal(now cluster.Instant) time.Duration {
 	if now.Sub(k.minRemaining.startedAt) > 2*remainingWindowLength {
 		return 0
 	}
 	return k.minRemaining.minimum()
 }
 
-// remainingLeaseWindow tracks the shortest remaining lease time in the current minute and in the
+// minRemainingLeaseTracker tracks the shortest remaining lease time in the current minute and in the
 // previous one.
-type remainingLeaseWindow struct {
+type minRemainingLeaseTracker struct {
 	startedAt cluster.Instant
 	current   time.Duration
 	previous  time.Duration // the minimum of the previous minute; 0 if unknown
@@ -258,26 +261,26 @@ type remainingLeaseWindow struct {
 
 const remainingWindowLength = time.Minute
 
-func (l remainingLeaseWindow) observe(left time.Duration, now cluster.Instant) remainingLeaseWindow {
+func (l minRemainingLeaseTracker) observe(left time.Duration, now cluster.Instant) minRemainingLeaseTracker {
 	switch since := now.Sub(l.startedAt); {
 	case l.startedAt == 0 || since > 2*remainingWindowLength:
-		return remainingLeaseWindow{startedAt: now, current: left}
+		return minRemainingLeaseTracker{startedAt: now, current: left}
 	case since > remainingWindowLength:
-		return remainingLeaseWindow{startedAt: now, current: left, previous: l.current}
+		return minRemainingLeaseTracker{startedAt: now, current: left, previous: l.current}
 	}
 	l.current = min(l.current, left)
 	return l
 }
 
-func (l remainingLeaseWindow) minimum() time.Duration {
+func (l minRemainingLeaseTracker) minimum() time.Duration {
 	if l.previous == 0 {
 		return l.current
 	}
 	return min(l.current, l.previous)
 }
 
-// grantedUntil returns the time until which the given voters, or the store if there are no voters,
-// have granted the lease.
+// grantedUntil returns the time until which the lease is granted by the given voters or, if there
+// are no voters, by the store.
 func (k *LeaseHolder) grantedUntil(voters []cluster.NodeName) cluster.Instant {
 	if len(voters) == 0 {
 		return k.storeGrantUntil

@@ -13,7 +13,7 @@ func TestLeaseHolder_RetriesUnansweredRenewal(t *testing.T) {
 		StoreTimeout: 100 * time.Millisecond}, Self: "db1"}
 	start := cluster.Instant(time.Hour)
 	due := func(after time.Duration) time.Duration { return k.TimeToNextWrite(start.Add(after)) }
-	k.SetDesired(1, 7, nil)
+	k.SetDesiredLease(1, 7, nil)
 	r := k.NextRenewal(start)
 	k.RecordRenewal(r.Epoch, start, start.Add(time.Millisecond), 8)
 	if got := due(10 * time.Millisecond); got != 90*time.Millisecond {
@@ -31,7 +31,7 @@ func TestLeaseHolder_RetriesUnansweredRenewal(t *testing.T) {
 
 // The previous agent left the gate open for 5 s, and this agent's leases last 1 s. The other nodes
 // must not conclude from them that the gate is closed.
-func TestLeaseHolder_CoversPreviousAgentLease(t *testing.T) {
+func TestLeaseHolder_FirstLeaseOutlastsLeaseOfPreviousAgent(t *testing.T) {
 	start := cluster.Instant(time.Hour)
 	for name, tt := range map[string]struct {
 		agent string
@@ -46,7 +46,7 @@ func TestLeaseHolder_CoversPreviousAgentLease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			k := LeaseHolder{Settings: cluster.Settings{Lease: time.Second}, Self: "db1", Agent: "new"}
 			k.ObserveLeaseKey(lease.Observation{Holder: "db1", Agent: tt.agent, Length: 5 * time.Second, SeenAt: start})
-			k.SetDesired(1, 7, nil)
+			k.SetDesiredLease(1, 7, nil)
 			if got := k.NextRenewal(start.Add(tt.after)).Lease.Length; got != tt.want {
 				t.Errorf("got lease length %s, want %s", got, tt.want)
 			}
@@ -58,7 +58,7 @@ func TestLeaseHolder_ExtendsLeaseOnlyAsFarAsRequested(t *testing.T) {
 	k := LeaseHolder{Settings: cluster.Settings{Lease: time.Second}, Self: "db1", GateOpen: true}
 	start := cluster.Instant(time.Hour)
 	until := start.Add(5 * time.Second)
-	k.SetDesired(1, 7, nil)
+	k.SetDesiredLease(1, 7, nil)
 	k.RecordRenewal(1, start, start, 8)
 	if k.ExtendTo(1, until, start) {
 		t.Error("the lease was extended although the other nodes wait only one second")
@@ -76,17 +76,17 @@ func TestLeaseHolder_ExtendsLeaseOnlyAsFarAsRequested(t *testing.T) {
 	}
 }
 
-func TestLeaseHolder_MinRemaining(t *testing.T) {
+func TestLeaseHolder_TracksMinimumTimeLeftAtRenewal(t *testing.T) {
 	k := LeaseHolder{Settings: cluster.Settings{Lease: time.Second}, Self: "db1"}
 	start := cluster.Instant(time.Hour)
-	k.SetDesired(1, 7, nil)
+	k.SetDesiredLease(1, 7, nil)
 	for i, at := range []time.Duration{0, 200 * time.Millisecond, 900 * time.Millisecond, 1100 * time.Millisecond} {
 		k.RecordRenewal(1, start.Add(at), start.Add(at), cluster.Revision(8+i))
 	}
 	for after, want := range map[time.Duration]time.Duration{
 		time.Second: 300 * time.Millisecond, time.Minute: 300 * time.Millisecond, 3 * time.Minute: 0,
 	} {
-		if got := k.MinRemaining(start.Add(after)); got != want {
+		if got := k.MinTimeLeftAtRenewal(start.Add(after)); got != want {
 			t.Errorf("after %s: %s, want %s", after, got, want)
 		}
 	}
@@ -98,7 +98,7 @@ func TestLeaseHolder_RetriesFirstRenewalQuickly(t *testing.T) {
 	k := LeaseHolder{Settings: cluster.Settings{Lease: 800 * time.Millisecond, RenewInterval: 200 * time.Millisecond,
 		StoreTimeout: 100 * time.Millisecond}, Self: "db1"}
 	start := cluster.Instant(time.Hour)
-	k.SetDesired(1, 7, nil)
+	k.SetDesiredLease(1, 7, nil)
 	k.NextRenewal(start)
 	if got := k.TimeToNextWrite(start.Add(k.RetryInterval())); got > 0 {
 		t.Errorf("after a first write without a response the next is due in %s, want immediately", got)

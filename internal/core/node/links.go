@@ -18,11 +18,11 @@ type peerLinks struct {
 
 	ownHeartbeatAt cluster.Instant // when this node last processed its own heartbeat
 
-	connectedSince, isolatedSince, votersMissingSince cluster.Instant    // since when each network state has lasted; see decide.World
+	connectedSince, isolatedSince, votersMissingSince cluster.Instant    // when each connectivity state began; see decide.World
 	lastVoters                                        []cluster.NodeName // the voters at the last update
 
-	expiryReports   map[cluster.NodeName]expiryReport // voters that reported an expired lease
-	expiryQueriedAt cluster.Instant                   // when the last ExpiryQuery was sent
+	expiryReports   map[cluster.NodeName]leaseExpiryReport // voters that reported an expired lease
+	expiryQueriedAt cluster.Instant                        // when the last ExpiryQuery was sent
 }
 
 // RecordPeerResponse records that another node's agent has responded to this one directly.
@@ -50,8 +50,8 @@ func (n *Node) reachablePeers(now cluster.Instant) (all []cluster.NodeName) {
 	return all
 }
 
-// update tracks since when all nodes reach each other, a node is isolated, or only the store
-// responds, and copies these times to w.
+// update records when each of three connectivity states began: all nodes reach each other, a node
+// is isolated, or only the store responds. It copies these times to w.
 func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 	if !slices.Equal(l.lastVoters, w.Record.Voters) {
 		l.lastVoters, l.connectedSince, l.isolatedSince = w.Record.Voters, 0, 0 // the voters have just changed, so restart the timers
@@ -70,8 +70,8 @@ func (l *peerLinks) update(w *decide.World, now cluster.Instant) {
 	w.ConnectedSince, w.IsolatedSince, w.VotersMissingSince = l.connectedSince, l.isolatedSince, l.votersMissingSince
 }
 
-// updateLinkConditions reports a serving primary that cannot reach the store, or whose lease is in
-// the store because some agents cannot reach each other.
+// updateLinkConditions sets the conditions for two cases: a serving primary cannot reach the store,
+// or the store grants its lease because some agents cannot reach each other.
 func (n *Node) updateLinkConditions(w decide.World, now cluster.Instant) {
 	withoutStore, unlinked := "", ""
 	if w.LeaseHeldUntil > now && len(w.Record.Voters) > 0 && w.StoreUnavailable {

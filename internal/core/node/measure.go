@@ -10,7 +10,8 @@ import (
 // serverStatus is the latest state of a server that this node has received.
 type serverStatus struct {
 	cluster.ServerFact
-	// The server had this GTID position at some time between at and latest, by this node's clock.
+	// The server had the reported GTID position at some time between the instants at and latest, by
+	// this node's clock.
 	at, latest cluster.Instant
 	ageKnown   bool // false if it is unknown how old the status is
 }
@@ -38,9 +39,9 @@ func (n *Node) lastServerStatus(of cluster.NodeName, now cluster.Instant) server
 // isUnreadable reports whether the server counts as up although its agent cannot query it.
 func (r serverStatus) isUnreadable() bool { return r.LoginError != "" || r.BusyReason != "" }
 
-// isTrusted reports whether the server status is at most maxAge old and shows the server's real
+// isFreshAndAccurate reports whether the server status is at most maxAge old and shows the server's real
 // position.
-func (r serverStatus) isTrusted(now cluster.Instant, maxAge time.Duration) bool {
+func (r serverStatus) isFreshAndAccurate(now cluster.Instant, maxAge time.Duration) bool {
 	stopped := r.State == cluster.ServerStopped || r.State == cluster.ServerExiting
 	return r.ageKnown && now.Sub(r.at) <= maxAge && !r.isUnreadable() &&
 		(r.State == cluster.ServerUp || stopped && !r.Executed.IsZero())
@@ -56,19 +57,19 @@ func (n *Node) measureLags(now cluster.Instant) {
 	r := n.Cache.Record
 	primary := n.lastServerStatus(r.Primary, now)
 	if primary.ageKnown {
-		n.PrimaryHistory.addBetween(primary.at, primary.latest, primary.Executed)
+		n.PrimaryHistory.addWithTimeRange(primary.at, primary.latest, primary.Executed)
 	}
-	maxAge := 2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval()) // allows for one lost heartbeat
-	if !primary.isTrusted(now, maxAge) {
+	maxAge := 2 * (n.Settings.HeartbeatInterval + n.Settings.PollInterval()) // the age limit tolerates one lost heartbeat
+	if !primary.isFreshAndAccurate(now, maxAge) {
 		return
 	}
 
 	for _, name := range n.Settings.DataNodesExcept(r.Primary) {
 		replica := n.lastServerStatus(name, now)
-		if !replica.isTrusted(now, maxAge) || r.GTIDHistoryMismatchReason(name, replica.ServerFact) != "" {
+		if !replica.isFreshAndAccurate(now, maxAge) || r.GTIDHistoryMismatchReason(name, replica.ServerFact) != "" {
 			continue
 		}
-		lag := n.PrimaryHistory.Measure(replica.Executed, replica.at)
+		lag := n.PrimaryHistory.MeasureLag(replica.Executed, replica.at)
 		switch {
 		case !lag.Known:
 			continue
@@ -81,8 +82,8 @@ func (n *Node) measureLags(now cluster.Instant) {
 	}
 }
 
-// refineLagFromPeers replaces a lower bound of the lag with the newest measurement that another
-// agent has sent since the given time.
+// refineLagFromPeers replaces a replication lag that is known only as a lower bound. It uses the
+// newest measurement that another agent has sent since the given time.
 func (n *Node) refineLagFromPeers(of cluster.NodeName, lag cluster.Lag, since cluster.Instant) cluster.Lag {
 	lowerBound := lag.Time
 	for _, peer := range n.Settings.NodeNames() {
@@ -94,15 +95,16 @@ func (n *Node) refineLagFromPeers(of cluster.NodeName, lag cluster.Lag, since cl
 	return lag
 }
 
-// ReadLag returns the lag that is compared with the limits for readers. While the primary's
-// heartbeats arrive, that is the measured lag. Otherwise it is the time from when the replica was
-// last caught up until asOf, because the primary may have committed at any time since.
-func (n *Node) ReadLag(of cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
+// LagForReadRouting returns the replication lag that decides whether a replica may serve reads.
+// While the primary's heartbeats arrive, that is the measured lag. Otherwise it is the time from
+// when the replica was last caught up until asOf, because the primary may have committed at any
+// time since.
+func (n *Node) LagForReadRouting(of cluster.NodeName, executed gtid.Set, asOf cluster.Instant) (time.Duration, bool) {
 	if n.Settings.Service {
 		return 0, true // a service has no data that could be outdated
 	}
 	primary := n.lastServerStatus(n.Cache.Record.Primary, asOf)
-	if lag := n.lags[of]; lag.IsExact() && primary.isTrusted(asOf, n.Settings.HeartbeatInterval+2*n.Settings.PollInterval()) {
+	if lag := n.lags[of]; lag.IsExact() && primary.isFreshAndAccurate(asOf, n.Settings.HeartbeatInterval+2*n.Settings.PollInterval()) {
 		return lag.Time, true
 	}
 	applied, known := n.PrimaryHistory.CaughtUpAt(executed)

@@ -11,7 +11,7 @@ import (
 
 func atSecond(s float64) cluster.Instant { return cluster.Instant(s * float64(time.Second)) }
 
-func TestPositionHistory_Measure(t *testing.T) {
+func TestPositionHistory_MeasuresReplicationLag(t *testing.T) {
 	const source = "3e11fa47-71ca-11e1-9e33-c80aa9429562:"
 	var history PositionHistory // 99 commits a second, then idle from 12 s to 60 s, then one commit
 	for _, s := range []struct {
@@ -35,7 +35,7 @@ func TestPositionHistory_Measure(t *testing.T) {
 		"older than the history":     {"1-50", 20, cluster.Lag{Known: true, Transactions: 248, Time: 10 * time.Second, LowerBound: true}},
 		"read before the history":    {"1-50", 9, cluster.Lag{}},
 	} {
-		got := history.Measure(gtid.MustParse(source+tt.executed), atSecond(tt.at))
+		got := history.MeasureLag(gtid.MustParse(source+tt.executed), atSecond(tt.at))
 		if got.Known != tt.want.Known || got.Transactions != tt.want.Transactions || got.LowerBound != tt.want.LowerBound ||
 			got.Time.Round(time.Millisecond) != tt.want.Time {
 			t.Errorf("%s: %+v, want %+v", name, got, tt.want)
@@ -43,7 +43,7 @@ func TestPositionHistory_Measure(t *testing.T) {
 	}
 }
 
-func TestMeasureLags_UnknownIsNotZero(t *testing.T) {
+func TestMeasureLags_DoesNotReportUnknownLagAsZero(t *testing.T) {
 	type seen = decide.ObservedValue[cluster.Fact]
 	for name, change := range map[string]func(*seen){
 		"current":     nil,
@@ -87,7 +87,7 @@ func TestPositionHistory_IgnoresLostTransactions(t *testing.T) {
 	var history PositionHistory
 	history.Add(atSecond(10), gtid.MustParse("0-1-100,0-3-120"))
 	history.Add(atSecond(20), gtid.MustParse("0-1-100"))
-	if lag := history.Measure(gtid.MustParse("0-1-100"), atSecond(90)); !lag.IsExact() || lag.Time != 0 {
+	if lag := history.MeasureLag(gtid.MustParse("0-1-100"), atSecond(90)); !lag.IsExact() || lag.Time != 0 {
 		t.Errorf("the replica has all transactions of the current primary, but its lag is %+v", lag)
 	}
 }

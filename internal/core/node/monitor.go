@@ -21,7 +21,7 @@ type ServerMonitor struct {
 	readCount    uint64
 	receiveState receiveTracker
 	commitStall  stallDetector
-	applyRates   applyMeter
+	applyRates   applyRateMeter
 }
 
 // ReceiveTimeoutFor returns how long a replica may receive nothing and still count as receiving. It
@@ -92,7 +92,7 @@ func (j *ServerMonitor) RecordNoResponse(alive bool, now cluster.Instant, hang t
 	if j.lastStatus.State == cluster.ServerUp && j.respondedAt == 0 {
 		j.respondedAt = now
 	}
-	j.lastStatus.State, j.lastStatus.LoginError = j.stateWithoutResponse(alive, now, hang), ""
+	j.lastStatus.State, j.lastStatus.LoginError = j.unresponsiveServerState(alive, now, hang), ""
 	j.lastStatus.BusyReason = ""
 	if j.lastStatus.State == cluster.ServerUp && now.Sub(j.respondedAt) >= hang {
 		j.lastStatus.BusyReason = j.progress.What
@@ -116,8 +116,8 @@ func (j *ServerMonitor) NextReadTimeout(now cluster.Instant, hang time.Duration)
 	return half
 }
 
-// stateWithoutResponse returns the state of a server that did not respond.
-func (j *ServerMonitor) stateWithoutResponse(alive bool, now cluster.Instant, hang time.Duration) cluster.ServerState {
+// unresponsiveServerState returns the state of a server that did not respond.
+func (j *ServerMonitor) unresponsiveServerState(alive bool, now cluster.Instant, hang time.Duration) cluster.ServerState {
 	switch {
 	case !alive:
 		return cluster.ServerStopped

@@ -35,8 +35,8 @@ type Node struct {
 	Sites      []string
 	ConfigHash string // hash of the settings
 	RulesHash  string // hash of the settings on which elections and the lease depend
-	// CompatibleRules are other values of RulesHash. This node may still make decisions together
-	// with nodes that have them.
+	// CompatibleRules lists other values of RulesHash that are compatible with this node's. This
+	// node may still make decisions together with nodes that publish one of them.
 	CompatibleRules []string
 	// SettingsVersion is the version of the cluster-wide settings in use. 0 means that only the
 	// configuration file applies.
@@ -47,7 +47,7 @@ type Node struct {
 	// The observed state of this host.
 	Server      cluster.ServerFact
 	readAt      cluster.Instant // start time of the newest successful status query
-	stepEffects []stepEffect    // changes by steps that a running status query may not show
+	stepEffects []stepEffect    // recent changes to the server that a running status query may miss
 	service     cluster.ServiceFact
 	flaps       detect.FlapDetector
 	Host        reconcile.Host
@@ -68,9 +68,9 @@ type Node struct {
 	MarkerAckedEpoch   cluster.Epoch
 	EndpointsEpoch     cluster.Epoch
 	PositionAfterBlock gtid.Set
-	BlockedReplicas    []cluster.NodeName // the replicas that were blocked before PositionAfterBlock was read
-	SettledReadCount   uint64             // the first status query that certainly shows the outcome of a failed step
-	AppliedRecordRev   cluster.Revision   // the newest cluster record for which no step of an earlier one is running
+	BlockedReplicas    []cluster.NodeName // replicas whose replication was blocked before PositionAfterBlock was read
+	SettledReadCount   uint64             // number of the first status query that shows whether a failed step took effect
+	AppliedRecordRev   cluster.Revision   // cluster record revision; all steps for older revisions have ended
 	// RejoinResult is the result of the latest rejoin on this host. RejoinProgress describes a
 	// rejoin in progress.
 	RejoinResult   *cluster.RejoinResult
@@ -80,11 +80,11 @@ type Node struct {
 	// WriteError is set if writes have been failing for the hang timeout.
 	WriteError       string
 	WriteErrorReason cluster.Reason
-	CommitsBlocked   string   // set if commits in a hung server make no progress
+	CommitsBlocked   string   // set if the server is hung and its commits make no progress
 	UnfitReason      string   // why the server's settings are unsuitable for a primary
 	Filters          []string // the server's replication and binary log filters
 	Progress         string
-	CheckBreaches    []cluster.CheckBreach    // the breached resource checks on this host
+	CheckBreaches    []cluster.CheckBreach    // resource checks whose thresholds this host exceeds
 	UnknownChecks    string                   // describes the resource checks that cannot be measured
 	EndpointStatuses []cluster.EndpointStatus // the targets of the endpoints that this node manages
 	Network          cluster.HealthResult     // the state of the client network on this host
@@ -99,12 +99,13 @@ type Node struct {
 	UnmanagedReplicaHosts string // addresses of the replicas outside the cluster, for operators
 	// unprotectedEpoch is published as cluster.Fact.UnprotectedEpoch.
 	unprotectedEpoch cluster.Epoch
-	// OutsideSource is the source of the default replication channel while that channel belongs to
-	// the operator (see classifyDefaultChannel). The agent keeps it across restarts.
+	// OutsideSource is the source of the default replication channel while the operator manages
+	// that channel instead of Baton (see classifyDefaultChannel). The agent keeps it across
+	// restarts.
 	OutsideSource string
 
 	Divergence         reconcile.DivergenceDetector
-	ErrantReport       cluster.ErrantSummary // the audit summary of errant transactions
+	ErrantReport       cluster.ErrantSummary // summary of the errant transaction report
 	AuditedErrant      gtid.Set              // the transactions that ErrantReport describes
 	AckMissingSince    map[cluster.NodeName]cluster.Instant
 	JoinBackoff        decide.AckSetJoinBackoff
@@ -117,22 +118,22 @@ type Node struct {
 	Store               cluster.StoreFact // the store's members, as last probed
 	ExternalStore       bool              // the store is not embedded
 	HasPeerCertificates bool              // certificates exist for direct connections between the agents
-	LinkKey             string            // identifies this node to its peers if there are no certificates
+	LinkKey             string            // the key that authenticates this node to its peers without certificates
 
 	links          peerLinks
 	PrimaryHistory PositionHistory                    // earlier positions of the primary
 	lags           map[cluster.NodeName]cluster.Lag   // the replication lag of each replica at the last tick
-	sharedLags     map[cluster.NodeName]time.Duration // the measured lags that this node sends in its heartbeats
+	sharedLags     map[cluster.NodeName]time.Duration // the measured replication lags that this node sends in its heartbeats
 	StoreContactAt cluster.Instant                    // when the store last sent trustworthy data
 
 	probesBlocked      []cluster.NodeName // the nodes whose servers refuse this host's probes with error 1129
-	reconnectTurnSince cluster.Instant    // since when this replica is next in line to reconnect; 0 if it is not
+	reconnectTurnSince cluster.Instant    // when this replica's turn to reconnect began; 0 if it is not its turn
 
 	checkpoint   checkpointTracker
 	checkHistory decide.CheckHistory
 
-	handoffStart      handoffStart
-	commitsStuckSince cluster.Instant // since when the primary reports stuck commits; 0 if it does not
+	handoffStart      switchoverStartPosition
+	commitsStuckSince cluster.Instant // when the primary began to report stuck commits; 0 if it reports none
 
 	CatchUp    cluster.CatchUp // the latest switchover that waited for its candidate to catch up
 	catchingUp bool            // a switchover currently waits for its candidate to catch up
@@ -187,7 +188,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 	n.Divergence = n.Divergence.Update(in)
 	n.UnmanagedReplicas = n.UnmanagedReplicas.Update(in)
 	in.UnmanagedReplicas = n.UnmanagedReplicas
-	in.LocalFact = n.completeFact(in, s.WallTime)
+	in.LocalFact = n.buildFullFact(in, s.WallTime)
 	in.LocalFact.Links = n.reachablePeers(now)
 	n.links.allReachable = len(in.LocalFact.Links) == len(n.Settings.Nodes)-1
 	result.Fact = n.factToPublish(in.LocalFact, now)
@@ -217,7 +218,7 @@ func (n *Node) Tick(s TickInput) TickResult {
 
 	in.AckTimedOut = decide.TimedOutAckMembers(n.AckMissingSince, n.Settings, now)
 	in.AckRemovable = n.RemoteAcks.RemovableLocalAckMembers(w, now)
-	in.ReconnectTurn = n.hasReconnectTurn(in.LocalFact, now)
+	in.ReconnectTurn = n.isTurnToReconnect(in.LocalFact, now)
 	n.trackCatchUp(w, &in)
 	n.Plan = reconcile.Next(in)
 	n.WithdrawReplicationBlocks(n.Plan)
@@ -225,8 +226,8 @@ func (n *Node) Tick(s TickInput) TickResult {
 
 	result.WakeAt = earliest(now.Add(n.Settings.PollInterval()), n.Outcome.WakeAt)
 	result.WakeAt = earliest(result.WakeAt, n.Plan.WakeAt)
-	result.WakeAt = earliest(result.WakeAt, n.coalesceUntil(now))
-	inquiry, next := n.nextExpiryQuery(s.Vote, now)
+	result.WakeAt = earliest(result.WakeAt, n.publishDelayDeadline(now))
+	inquiry, next := n.nextLeaseExpiryQuery(s.Vote, now)
 	result.ExpiryQuery, result.WakeAt = inquiry, earliest(result.WakeAt, next)
 	if s.Lease.IsValid(n.Cache.Record.Epoch, now) {
 		result.WakeAt = earliest(result.WakeAt, s.Lease.ExpiresAt)
@@ -248,8 +249,9 @@ func earliest(a, b cluster.Instant) cluster.Instant {
 	return a
 }
 
-// MarkRecordApplied is called after a tick's steps were scheduled. settled is true if all running
-// steps are still wanted. The current cluster record then counts as applied on this host.
+// MarkRecordApplied records that this host has applied the current cluster record, provided that
+// settled is true. settled means that all running steps are still wanted. Call it after the steps
+// of a tick were scheduled.
 func (n *Node) MarkRecordApplied(settled bool) {
 	if settled && n.Server.ReadCount >= n.SettledReadCount {
 		n.AppliedRecordRev = n.Cache.RecordRev
@@ -294,7 +296,7 @@ func (n *Node) DecisionInput(s TickInput) decide.World {
 		ExternalStore: n.ExternalStore, StoreRollback: n.Cache.StoreRollback, StoreUnavailable: s.StoreUnavailable, StoreRespondedAt: s.StoreRespondedAt, StoreRecoveredAt: s.StoreRecoveredAt, WallTime: n.medianWallTime(s.WallTime, s.Now),
 	}
 
-	w.Lease.StoreRecoveredAt, w.Lease.Votes = s.StoreRecoveredAt, n.countExpiryVotes(s.Vote, s.Now)
+	w.Lease.StoreRecoveredAt, w.Lease.Votes = s.StoreRecoveredAt, n.countLeaseExpiryVotes(s.Vote, s.Now)
 	if s.Lease.IsValid(n.Cache.Record.Epoch, s.Now) {
 		w.LeaseHeldUntil = s.Lease.ExpiresAt
 	}
@@ -305,9 +307,10 @@ func (n *Node) DecisionInput(s TickInput) decide.World {
 	return w
 }
 
-// applyLocalHeartbeat keeps this node's own cache entries as fresh as its peers' entries, by the
-// same mechanism. A heartbeat updates only GTID positions, and only in the stored node fact that it
-// names. So election promises and replication blocks still count only once they are in the store.
+// applyLocalHeartbeat processes this node's own heartbeat like one from a peer, so that its own
+// cache entries are as fresh as those of its peers. A heartbeat updates only GTID positions, and
+// only in the stored node fact that it names. So election promises and replication blocks still
+// take effect only once they are in the store.
 func (n *Node) applyLocalHeartbeat(beat Heartbeat, now cluster.Instant) {
 	if now.Sub(n.links.ownHeartbeatAt) >= n.Settings.HeartbeatInterval {
 		n.links.ownHeartbeatAt = now
@@ -345,7 +348,7 @@ func (n *Node) WithdrawReplicationBlocks(plan reconcile.Plan) {
 // RecordUpdate classifies a version of the cluster record that a node has received.
 type RecordUpdate uint8
 
-// The kinds of update of the cluster record.
+// The possible results of receiving a version of the cluster record.
 const (
 	RecordUnchanged RecordUpdate = iota // the node has already seen this version
 	RecordNewer                         // this version is now the current cluster record
@@ -368,10 +371,10 @@ func (n *Node) ReceiveRecord(r cluster.Record, rev cluster.Revision, now cluster
 	return RecordNewer
 }
 
-// UpdateServer stores the result of a status query of the server. began is the time when the query
+// UpdateServerStatus stores the result of a status query of the server. began is the time when the query
 // started.
-func (n *Node) UpdateServer(s cluster.ServerFact, began cluster.Instant) {
-	n.applyLaterEffects(&s, began)
+func (n *Node) UpdateServerStatus(s cluster.ServerFact, began cluster.Instant) {
+	n.applyNewerStepEffects(&s, began)
 	n.classifyDefaultChannel(&s)
 	if n.Promise != nil && n.Promise.Incarnation != s.Incarnation && s.State == cluster.ServerUp {
 		n.Promise = nil // the relay log may be lost, so the node must give a new election promise
@@ -397,8 +400,8 @@ func (n *Node) UpdateGate(mode reconcile.GateMode, cut, blocked []cluster.NodeNa
 	n.BlockedReplicas = slices.DeleteFunc(slices.Clone(n.BlockedReplicas), func(c cluster.NodeName) bool { return !slices.Contains(cut, c) })
 }
 
-// UpdateAddresses stores which VIPs are bound on this host.
-func (n *Node) UpdateAddresses(bound []string, muted bool) {
+// UpdateBoundVIPs stores which VIPs are bound on this host.
+func (n *Node) UpdateBoundVIPs(bound []string, muted bool) {
 	n.Addresses, n.Host.BoundCount, n.Host.ARPSilenced = bound, len(bound), muted
 }
 

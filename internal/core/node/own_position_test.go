@@ -41,7 +41,7 @@ func (p *busyPrimary) tick(boot string, held int) TickResult {
 	p.Cache.UpdateFact("db2", cluster.Fact{Node: "db2", Agent: "b", Mode: cluster.ModeActive, Epoch: 2,
 		Server: cluster.ServerFact{State: cluster.ServerUp, Incarnation: boot + "-1", ReadOnly: true, Executed: seqPosition(held),
 			Replica: cluster.ReplicaFact{Source: "db1", Receiver: true, Applier: true, SemiSync: true}}}, p.rev-1, p.now)
-	p.UpdateServer(cluster.ServerFact{State: cluster.ServerUp, ReadCount: p.Server.ReadCount + 1, Executed: seqPosition(p.committed),
+	p.UpdateServerStatus(cluster.ServerFact{State: cluster.ServerUp, ReadCount: p.Server.ReadCount + 1, Executed: seqPosition(p.committed),
 		SemiSyncSource: cluster.SemiSyncFact{Enabled: true, Active: true}}, p.now)
 
 	result := p.Tick(TickInput{Now: p.now, RenewalsExtendGate: true, Lease: lease.Lease{Epoch: 2, ExpiresAt: p.now.Add(time.Second)}})

@@ -11,9 +11,9 @@ import (
 // replication channel. In that time, it and the other replicas see each other's published state.
 const reconnectTurnDelay = time.Second
 
-// hasReconnectTurn reports whether this replica may interrupt its replication channel to update the
+// isTurnToReconnect reports whether this replica may interrupt its replication channel to update the
 // connection settings. Replicas take turns so that the primary keeps receiving acknowledgements.
-func (n *Node) hasReconnectTurn(own cluster.Fact, now cluster.Instant) bool {
+func (n *Node) isTurnToReconnect(own cluster.Fact, now cluster.Instant) bool {
 	next := reconcile.WantsReconnect(n.Cache.Record, own)
 	stale := max(3*n.Settings.HeartbeatInterval, n.Settings.AckLeaveTimeout)
 	for _, seen := range n.Cache.Facts {

@@ -7,7 +7,7 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-func TestReconnectTurn_OneReplicaAtATime(t *testing.T) {
+func TestReplicas_ReconnectOneAtATime(t *testing.T) {
 	replica := func(name cluster.NodeName, drifted, connected bool) cluster.Fact {
 		return cluster.Fact{Node: name, Server: cluster.ServerFact{State: cluster.ServerUp,
 			Connection: cluster.ConnectionFact{Drifted: drifted},
@@ -29,10 +29,10 @@ func TestReconnectTurn_OneReplicaAtATime(t *testing.T) {
 		n.Cache.Record = cluster.Record{Primary: "db1", Phase: cluster.PhaseSteady}
 		now, own := cluster.Instant(0).Add(time.Hour), replica("db3", true, true)
 		n.Cache.UpdateFact(tt.peer.Node, tt.peer, 1, now.Add(-tt.age))
-		if n.hasReconnectTurn(own, now) {
+		if n.isTurnToReconnect(own, now) {
 			t.Errorf("%s: the replica did not wait for the others to see its fact", name)
 		}
-		if got := n.hasReconnectTurn(own, now.Add(reconnectTurnDelay)); got != tt.want {
+		if got := n.isTurnToReconnect(own, now.Add(reconnectTurnDelay)); got != tt.want {
 			t.Errorf("%s: got %t, want %t", name, got, tt.want)
 		}
 	}

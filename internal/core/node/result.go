@@ -25,7 +25,7 @@ type StepResult struct {
 	// read afterwards.
 	ChangedAt cluster.Instant
 
-	// Done is true if a one-time step has succeeded for its epoch.
+	// Done is true if a step that runs only once per epoch has succeeded.
 	Done             bool
 	FencedEpoch      cluster.Epoch
 	ClientsReset     cluster.Epoch
@@ -63,13 +63,13 @@ type RejoinState struct {
 	Rewound          bool   // all errant transactions were undone
 }
 
-// ApplyResult updates the node's state with the result of a step.
-func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
+// ApplyStepResult updates the node's state with the result of a step.
+func (n *Node) ApplyStepResult(s reconcile.Step, r StepResult) {
 	if g := r.Gate; g != nil {
 		n.UpdateGate(g.Mode, g.BlockedReplicas, g.Blocked)
 	}
 	if a := r.Addresses; a != nil {
-		n.UpdateAddresses(a.Bound, a.ARPSilenced)
+		n.UpdateBoundVIPs(a.Bound, a.ARPSilenced)
 		if s.StepKind == reconcile.StepVerifyEndpoints && len(a.Bound) >= n.Host.AddressCount && !a.ARPSilenced {
 			n.EndpointsEpoch = s.Epoch
 		}
@@ -86,7 +86,7 @@ func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 	if r.FinalPosition != nil {
 		n.FinalPosition = r.FinalPosition
 		if n.Host.Gate == reconcile.GateOpenLeased {
-			n.Host.Gate = reconcile.GateClientsPaused // the drain left clients blocked at the firewall gate, which is not read again
+			n.Host.Gate = reconcile.GateClientsPaused // the drain paused clients at the firewall gate; the gate is not read back
 		}
 	}
 
@@ -122,7 +122,7 @@ func (n *Node) ApplyResult(s reconcile.Step, r StepResult) {
 			n.RejoinResult = j.Finished
 		}
 		if j.Rewound {
-			n.Divergence = n.Divergence.AfterRewind() // there may be no primary to compare with
+			n.Divergence = n.Divergence.AfterRewind() // clear the errant set now; there may be no primary to compare with
 		}
 	}
 }

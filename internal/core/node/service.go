@@ -36,7 +36,8 @@ func (n *Node) serverFact() cluster.ServerFact {
 	return s
 }
 
-// trackFlapping updates the hold time of a service whose checks fail and recover repeatedly.
+// trackFlapping updates how long the health checks of a flapping service must pass before the
+// service counts as stable again.
 func (n *Node) trackFlapping(now cluster.Instant) {
 	n.flaps = n.flaps.Observe(n.service.HasFailingCheck(), now)
 	n.service.FlapHold = n.flaps.RequiredHealthyDuration(now)
@@ -52,7 +53,8 @@ func (n *Node) updateServiceConditions(f cluster.Fact) {
 		"this node has a VIP although %s is the active node, and it only observes, so it does not block clients", r.Primary)
 }
 
-// describeFlapping says how the checks of a service flap, or returns "".
+// describeFlapping returns a message that the health checks of a service fail and recover
+// repeatedly, or "" if they do not.
 func describeFlapping(s cluster.ServiceFact) string {
 	if s.IsFlapping() {
 		return fmt.Sprintf("its checks have failed and recovered repeatedly; it counts as stable once they have passed for %s", s.FlapHold)

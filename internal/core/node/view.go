@@ -47,8 +47,8 @@ func (n *Node) ignoreProbesOfBlockedPeers(now cluster.Instant) {
 // viewToPublish returns this node's probe results if they have changed or the rewrite interval has
 // passed, and otherwise nil.
 func (n *Node) viewToPublish(now cluster.Instant) *cluster.View {
-	due := now.Sub(n.viewPublishedAt) >= n.rewriteInterval()
-	if !n.ViewChanged && !due || n.coalesceUntil(now) != 0 {
+	due := now.Sub(n.viewPublishedAt) >= n.republishInterval()
+	if !n.ViewChanged && !due || n.publishDelayDeadline(now) != 0 {
 		return nil
 	}
 	n.ViewChanged = false

@@ -21,7 +21,7 @@ type voterChange struct {
 	newVoters  []cluster.NodeName
 	recordRev  cluster.Revision // the revision of the cluster record to replace
 	startedAt  cluster.Instant
-	writesSent int // number of writes of this change that the store may have applied
+	writesSent int // number of sent writes of this voter change that the store may have applied
 }
 
 // UsesVoters reports whether a majority of the nodes grants the lease, instead of the store.
@@ -37,9 +37,9 @@ func (k *LeaseHolder) NextVoteRequest(now cluster.Instant, storeOutage time.Dura
 	if !k.IsRenewing(now) || k.token == 0 || len(recipients) == 0 {
 		return lease.VoteRequest{}, nil
 	}
-	length := k.requestedLength(k.Settings.Lease, now)
+	length := k.leaseDurationToRequest(k.Settings.Lease, now)
 	if k.pendingVoterChange != nil {
-		length = max(length, k.Current.ExpiresAt.Sub(now)) // the firewall gate may be open for a longer lease from the store
+		length = max(length, k.Current.ExpiresAt.Sub(now)) // the firewall gate may still be open for a longer lease that the store granted
 	}
 	return lease.VoteRequest{Epoch: k.epoch, Holder: k.Self, Token: k.token, Length: length, StoreOutage: storeOutage}, recipients
 }
@@ -77,7 +77,7 @@ func (k *LeaseHolder) RecordVote(voter cluster.NodeName, q lease.VoteRequest, se
 	if len(k.voters) == 0 && k.pendingVoterChange == nil {
 		return RenewResult{}
 	}
-	result := k.extendToGrants(now)
+	result := k.extendLeaseToGrantedTime(now)
 	result.Changed = result.Changed || k.pendingVoterChange != nil
 	return result
 }
@@ -106,7 +106,7 @@ func (k *LeaseHolder) PrepareVoterChange(to []cluster.NodeName, record cluster.R
 	}
 	k.pendingVoterChange.writesSent++
 	value = k.leaseValue(to, now)
-	value.Length = max(value.Length, k.Current.ExpiresAt.Sub(now)) // match the length requested from the voters
+	value.Length = max(value.Length, k.Current.ExpiresAt.Sub(now)) // match the lease duration that was requested from the voters
 	return value, true
 }
 
@@ -118,8 +118,8 @@ func (k *LeaseHolder) CommitVoterChange(rev cluster.Revision, sent, now cluster.
 	}
 	k.voters, k.pendingVoterChange = k.pendingVoterChange.newVoters, nil
 	k.recordRev, k.keyRev, k.token, k.lastWriteAt = rev, rev, rev, max(k.lastWriteAt, sent)
-	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.normalLength(nil)))
-	result := k.extendToGrants(now)
+	k.storeGrantUntil = max(k.storeGrantUntil, sent.Add(k.normalLeaseDuration(nil)))
+	result := k.extendLeaseToGrantedTime(now)
 	result.RenewNow = !k.UsesVoters()
 	return result
 }
@@ -134,8 +134,9 @@ func (k *LeaseHolder) RecordVoterChangeRefused() {
 	}
 }
 
-// abandonStalledVoterChange drops a change whose new voters do not respond, before it endangers the
-// lease. A change that was already sent cannot be dropped, because it may have been applied.
+// abandonStalledVoterChange cancels a change of the lease voters if the new voters do not respond,
+// before the lease is at risk of expiring. A change that was already sent to the store cannot be
+// canceled, because it may have been applied.
 func (k *LeaseHolder) abandonStalledVoterChange(now cluster.Instant) {
 	if c := k.pendingVoterChange; c != nil && c.writesSent == 0 && now.Sub(c.startedAt) > k.Settings.Lease/4 {
 		k.pendingVoterChange, k.changeBackoffUntil = nil, now.Add(10*k.Settings.GracePeriod())

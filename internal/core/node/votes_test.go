@@ -16,7 +16,7 @@ var testVoters = []cluster.NodeName{"db1", "db2", "db3"}
 func newTestHolder(voters []cluster.NodeName) LeaseHolder {
 	k := LeaseHolder{Self: "db1", Agent: "a", GateOpen: true, Settings: cluster.Settings{Lease: time.Second,
 		RenewInterval: 250 * time.Millisecond, StoreTimeout: 125 * time.Millisecond, Drift: 0.01, Margin: 10 * time.Millisecond}}
-	k.SetDesired(7, 70, voters)
+	k.SetDesiredLease(7, 70, voters)
 	r := k.NextRenewal(1000 * ms)
 	k.RecordRenewal(r.Epoch, 1000*ms, 1005*ms, 71)
 	return k
@@ -133,17 +133,17 @@ func TestVoterChange_FallsBackToLeaseInStore(t *testing.T) {
 	if kept := k.CommitVoterChange(80, 1600*ms, 1700*ms); !kept.ExtendGate || !kept.RenewNow || k.Current.ExpiresAt != 2600*ms {
 		t.Errorf("it lasts until %d, and is renewed at once: %t", k.Current.ExpiresAt, kept.RenewNow)
 	}
-	k.SetDesired(7, 70, testVoters) // the main loop has not seen the swap yet
+	k.SetDesiredLease(7, 70, testVoters) // the main loop has not seen the swap yet
 	if r := k.NextRenewal(1750 * ms); r.Epoch != 7 || r.Record != 80 || r.Key != nil {
 		t.Errorf("the next renewal is %+v", r)
 	}
 }
 
 // The new agent requests votes for as long as the previous agent left the gate open.
-func TestVoteRequest_CoversPreviousAgentLease(t *testing.T) {
+func TestVoteRequest_LastsAsLongAsLeaseOfPreviousAgent(t *testing.T) {
 	k := LeaseHolder{Settings: cluster.Settings{Lease: time.Second}, Self: "db1", Agent: "new"}
 	k.ObserveLeaseKey(lease.Observation{Rev: 60, Holder: "db1", Agent: "old", Length: 5 * time.Second, SeenAt: 1000 * ms})
-	k.SetDesired(7, 70, testVoters)
+	k.SetDesiredLease(7, 70, testVoters)
 	r := k.NextRenewal(2000 * ms)
 	if r.Key == nil || *r.Key != 60 || r.Lease.Length != 4*time.Second {
 		t.Fatalf("unexpected renewal: %+v", r)
@@ -158,7 +158,7 @@ func TestVoteRequest_CoversPreviousAgentLease(t *testing.T) {
 func TestVoterChange_StoresRequestedLeaseLength(t *testing.T) {
 	const now = cluster.Instant(time.Hour)
 	k := LeaseHolder{Self: "db1", Settings: cluster.Settings{Lease: 350 * time.Millisecond, Grace: 750 * time.Millisecond}}
-	k.SetDesired(1, 1, nil)
+	k.SetDesiredLease(1, 1, nil)
 	k.RecordRenewal(1, now, now, 2)
 
 	to := []cluster.NodeName{"db1", "db2", "db3"}
@@ -179,7 +179,7 @@ func TestRenewal_KeepsPreviousLeaseLengthUntilSteadyPhase(t *testing.T) {
 		b.UpdateRecord(cluster.Record{Epoch: 2, Phase: phase}, b.RecordRev+1, 1)
 		k := LeaseHolder{Self: "db1"}
 		k.ObserveLeaseKey(b.Lease)
-		k.SetDesired(3, 9, []cluster.NodeName{"db1", "db2", "db3"})
+		k.SetDesiredLease(3, 9, []cluster.NodeName{"db1", "db2", "db3"})
 		return k.NextRenewal(1).Lease.PreviousLength
 	}
 	if first, then := handedOn(cluster.PhasePromoting), handedOn(cluster.PhaseSteady); first != time.Minute || then != time.Second {

@@ -16,7 +16,7 @@ func (n *Node) medianWallTime(own time.Time, now cluster.Instant) int64 {
 	all := []int64{self}
 	for node, wall := range n.Cache.WallOffsets {
 		if _, member := n.Settings.Node(node); member && node != n.Self {
-			all = append(all, wall+instantSeconds(now))
+			all = append(all, wall+instantToSeconds(now))
 		}
 	}
 	slices.Sort(all)
@@ -24,5 +24,5 @@ func (n *Node) medianWallTime(own time.Time, now cluster.Instant) int64 {
 	return min(max(self, low), high)
 }
 
-// instantSeconds converts an instant to whole seconds, the unit of the wall clocks here.
-func instantSeconds(t cluster.Instant) int64 { return int64(t / cluster.Instant(time.Second)) }
+// instantToSeconds converts an instant to whole seconds, the unit of the wall clocks here.
+func instantToSeconds(t cluster.Instant) int64 { return int64(t / cluster.Instant(time.Second)) }
