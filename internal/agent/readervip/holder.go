@@ -77,7 +77,7 @@ type Holder struct {
 
 	mu              sync.Mutex
 	state           clusterState
-	assignments     readers.Assignments
+	assignments     readers.VIPAssignments
 	desired         map[netip.Addr]cluster.NodeName
 	unboundSince    map[netip.Addr]cluster.Instant // since when each VIP has been on no host
 	unmanagedClaims map[string]cluster.Instant     // VIP claims by hosts outside the cluster, and when each was last seen
@@ -97,7 +97,7 @@ type Holder struct {
 func New(o Options) *Holder {
 	lasts := lease.SafeExpiryWait(max(o.AssignmentTTL, o.Settings.Lease), o.Settings) + kernelExpiryDelay
 	return &Holder{Options: o, interval: o.AssignmentTTL / 8, resetConns: fence.ResetLocalAddrConns, now: clock.Now, wake: make(chan struct{}, 1),
-		assignments:     readers.Assignments{GrantDuration: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
+		assignments:     readers.VIPAssignments{GrantDuration: lasts, Nodes: o.Settings.DataNodes(), Self: o.Self},
 		unmanagedClaims: map[string]cluster.Instant{}, assignedUntil: map[netip.Addr]cluster.Instant{}}
 }
 
@@ -267,13 +267,13 @@ func (r *Holder) HandleRequest(from cluster.NodeName, q readers.AddressRequest) 
 		maps.DeleteFunc(r.assignedUntil, func(ip netip.Addr, _ cluster.Instant) bool { return !slices.Contains(q.Bound, ip) })
 	}
 
-	healthy := slices.DeleteFunc(slices.Clone(r.state.healthyReplicas), func(n readers.Candidate) bool { return !r.assignments.IsAvailable(n.Name, now) })
+	healthy := slices.DeleteFunc(slices.Clone(r.state.healthyReplicas), func(n readers.Candidate) bool { return !r.assignments.IsNodeAvailable(n.Name, now) })
 	var fallback cluster.NodeName
 	if r.FallbackToPrimary {
 		fallback = r.Self
 	}
 	barred := func(n cluster.NodeName, ip netip.Addr) bool { return r.assignments.HasRecentBindFailure(n, ip, now) }
-	r.desired = readers.Assign(r.Addresses, healthy, fallback, r.assignments.Holders(now), barred)
+	r.desired = readers.AssignVIPs(r.Addresses, healthy, fallback, r.assignments.Holders(now), barred)
 	return r.assignments.Grant(from, r.desired, now), nil
 }
 

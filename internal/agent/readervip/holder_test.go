@@ -71,7 +71,7 @@ func newTestCluster() *testCluster {
 			}})
 
 		h.now = func() cluster.Instant { return c.now }
-		h.assignments = readers.Assignments{GrantDuration: 5 * time.Second, Nodes: []cluster.NodeName{"db1", "db2", "db3"}, Self: n}
+		h.assignments = readers.VIPAssignments{GrantDuration: 5 * time.Second, Nodes: []cluster.NodeName{"db1", "db2", "db3"}, Self: n}
 		h.resetConns = func(_ context.Context, at []netip.AddrPort) (int, error) {
 			h.actions = append(h.actions, fmt.Sprintf("reset %v", at))
 			return 1, nil

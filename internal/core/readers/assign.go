@@ -26,11 +26,11 @@ type Candidate struct {
 	CaughtUp bool
 }
 
-// Assign assigns each address to a healthy node, or else to fallback. If fallback is empty, such an
-// address is omitted. Assign keeps current assignments where possible: a healthy node keeps an
-// address unless another node has two fewer. barred reports whether a node has recently failed to
-// take an address.
-func Assign(addresses []netip.Addr, healthy []Candidate, fallback cluster.NodeName, current map[netip.Addr]cluster.NodeName,
+// AssignVIPs assigns each reader VIP to a healthy node, or else to the fallback node. If fallback
+// is empty, such a VIP is omitted. Assign keeps current assignments where possible: a healthy node
+// keeps a VIP unless another node has at least two fewer VIPs. The function barred reports whether
+// a node has recently failed to bind a VIP.
+func AssignVIPs(addresses []netip.Addr, healthy []Candidate, fallback cluster.NodeName, current map[netip.Addr]cluster.NodeName,
 	barred func(cluster.NodeName, netip.Addr) bool) map[netip.Addr]cluster.NodeName {
 	to, count := map[netip.Addr]cluster.NodeName{}, map[cluster.NodeName]int{}
 	give := func(a netip.Addr, n cluster.NodeName) {
@@ -70,8 +70,8 @@ func Assign(addresses []netip.Addr, healthy []Candidate, fallback cluster.NodeNa
 	return to
 }
 
-// bestCandidate chooses the node for an address. It prefers nodes that are caught up, then those
-// with the fewest addresses, then the lowest lag in whole seconds. The name breaks ties.
+// bestCandidate chooses the node for a reader VIP. It prefers nodes that are caught up, then those
+// with the fewest VIPs, then the lowest lag in whole seconds. The node name breaks ties.
 func bestCandidate(healthy []Candidate, count map[cluster.NodeName]int, barred func(cluster.NodeName) bool) (Candidate, bool) {
 	able := slices.DeleteFunc(slices.Clone(healthy), func(n Candidate) bool { return barred(n.Name) })
 	if len(able) == 0 {

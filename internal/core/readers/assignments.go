@@ -9,45 +9,48 @@ import (
 	"github.com/baton-db/baton/internal/core/cluster"
 )
 
-// AddressRequest is the request that each node sends periodically to the primary's agent.
+// AddressRequest is the request for reader VIPs that each node sends periodically to the primary's
+// agent.
 type AddressRequest struct {
 	Epoch cluster.Epoch `json:"epoch"`
-	// Agent and Seq identify an older request that arrives out of order.
+	// Agent and Seq let the primary detect an older request that arrives out of order.
 	Agent string `json:"agent"`
 	Seq   uint64 `json:"seq"`
-	// Bound are the addresses that the node's kernel has. Failed are those that it could not bind.
+	// Bound lists the reader VIPs that are bound on the node. Failed lists those that the node
+	// could not bind.
 	Bound  []netip.Addr `json:"has,omitempty"`
 	Failed []netip.Addr `json:"failed,omitempty"`
 	// Unable is true if the node considers itself unable to serve reads.
 	Unable bool `json:"unable,omitempty"`
 }
 
-// AddressResponse lists the addresses that the node should have. The node counts their lifetime
-// from before its request, so a delayed response can only shorten it.
+// AddressResponse lists the reader VIPs that a node should bind. The node counts their lifetime
+// from before it sent its request, so a delayed response can only shorten the lifetime.
 type AddressResponse struct {
 	Addresses []netip.Addr `json:"addresses,omitempty"`
 }
 
-// Assignments is the primary's table of which node has which reader VIP. It is empty at the start
+// VIPAssignments is the primary's table of which node has which reader VIP. It is empty at the start
 // of an epoch, and is filled from the nodes' requests.
-type Assignments struct {
-	// GrantDuration is how long the primary must assume that a node has an address after a grant.
-	// It is longer than the node's own count, so that the node's kernel has certainly removed the
-	// address.
+type VIPAssignments struct {
+	// GrantDuration is how long the primary must assume that a node has a reader VIP after granting
+	// it. It is longer than the lifetime that the node itself uses, so that the node's kernel has
+	// certainly removed the VIP by then.
 	GrantDuration time.Duration
-	// Nodes are all nodes that may have an address. Self is the node that owns this table.
+	// Nodes lists all nodes that may have a reader VIP. Self is the node that keeps this assignment
+	// table.
 	Nodes []cluster.NodeName
 	Self  cluster.NodeName
 
 	resetAt        cluster.Instant
 	localAddresses []netip.Addr
-	hadHolder      map[netip.Addr]bool // addresses that had a known holder in this epoch, so no other node has them
-	grants         map[netip.Addr]addressGrant
+	hadHolder      map[netip.Addr]bool // reader VIPs with a known holder in this epoch, which no other node can have
+	grants         map[netip.Addr]vipGrant
 	requests       map[cluster.NodeName]lastRequest
 	bindRetryAt    map[bindFailure]cluster.Instant
 }
 
-type addressGrant struct {
+type vipGrant struct {
 	node  cluster.NodeName
 	until cluster.Instant
 }
@@ -67,18 +70,18 @@ type bindFailure struct {
 // bindFailureBackoff is how long a node that failed to bind an address is not granted it again.
 const bindFailureBackoff = 30 * time.Second
 
-// Reset clears the table when an epoch starts, or resumes after a pause in which another node may
-// have granted addresses. The argument own lists this node's unexpired reader VIPs that it has not
-// reported as released to any primary, so no other node can have been granted them. Like every
-// node, it reports in its requests whether it still has them.
-func (b *Assignments) Reset(now cluster.Instant, own ...netip.Addr) {
+// Reset clears the table of reader VIP assignments when an epoch starts, or resumes after a pause
+// in which another node may have granted VIPs. The argument own lists this node's unexpired reader
+// VIPs that it has not reported as released to any primary, so no other node can have been granted
+// them. Like every node, this node reports in its requests whether it still has them.
+func (b *VIPAssignments) Reset(now cluster.Instant, own ...netip.Addr) {
 	b.resetAt, b.localAddresses, b.hadHolder = now, own, map[netip.Addr]bool{}
-	b.grants, b.requests, b.bindRetryAt = map[netip.Addr]addressGrant{}, map[cluster.NodeName]lastRequest{}, map[bindFailure]cluster.Instant{}
+	b.grants, b.requests, b.bindRetryAt = map[netip.Addr]vipGrant{}, map[cluster.NodeName]lastRequest{}, map[bindFailure]cluster.Instant{}
 }
 
 // RecordRequest processes a node's request and reports whether it is new. It ignores a request that
 // is older than a known one.
-func (b *Assignments) RecordRequest(node cluster.NodeName, q AddressRequest, now cluster.Instant) bool {
+func (b *VIPAssignments) RecordRequest(node cluster.NodeName, q AddressRequest, now cluster.Instant) bool {
 	if before, is := b.requests[node]; is && before.agent == q.Agent && before.seq >= q.Seq {
 		return false
 	}
@@ -91,7 +94,7 @@ func (b *Assignments) RecordRequest(node cluster.NodeName, q AddressRequest, now
 
 	for _, ip := range q.Bound {
 		if g, is := b.grants[ip]; !is || g.until <= now {
-			b.grants[ip], b.hadHolder[ip] = addressGrant{node, now.Add(b.GrantDuration)}, true
+			b.grants[ip], b.hadHolder[ip] = vipGrant{node, now.Add(b.GrantDuration)}, true
 		}
 	}
 
@@ -103,7 +106,7 @@ func (b *Assignments) RecordRequest(node cluster.NodeName, q AddressRequest, now
 
 // Grant returns the reader VIPs that a requesting node may bind now, among those that the desired
 // assignment gives to it.
-func (b *Assignments) Grant(node cluster.NodeName, want map[netip.Addr]cluster.NodeName, now cluster.Instant) AddressResponse {
+func (b *VIPAssignments) Grant(node cluster.NodeName, want map[netip.Addr]cluster.NodeName, now cluster.Instant) AddressResponse {
 	var a AddressResponse
 	for _, ip := range slices.SortedFunc(maps.Keys(want), netip.Addr.Compare) {
 		if want[ip] != node {
@@ -111,19 +114,19 @@ func (b *Assignments) Grant(node cluster.NodeName, want map[netip.Addr]cluster.N
 		}
 		g, is := b.grants[ip]
 		is = is && g.until > now
-		if is && g.node != node || !is && !b.isKnownFree(ip, now) {
+		if is && g.node != node || !is && !b.isVIPKnownUnbound(ip, now) {
 			continue
 		}
-		b.grants[ip], b.hadHolder[ip] = addressGrant{node, now.Add(b.GrantDuration)}, true
+		b.grants[ip], b.hadHolder[ip] = vipGrant{node, now.Add(b.GrantDuration)}, true
 		a.Addresses = append(a.Addresses, ip)
 	}
 	return a
 }
 
-// isKnownFree reports whether an address without a grant is certainly not on any node. That is the
-// case if it had a holder since the last Reset, if all possible holders have reported, or if all
-// earlier grants have expired.
-func (b *Assignments) isKnownFree(ip netip.Addr, now cluster.Instant) bool {
+// isVIPKnownUnbound reports whether a reader VIP that is not granted is certainly not bound on any
+// node. That is the case if the VIP had a holder since the last Reset, if all possible holders have
+// reported, or if all earlier grants have expired.
+func (b *VIPAssignments) isVIPKnownUnbound(ip netip.Addr, now cluster.Instant) bool {
 	hasReported := func(n cluster.NodeName) bool { return b.requests[n].at != 0 }
 	switch {
 	case now >= b.resetAt.Add(b.GrantDuration) || b.hadHolder[ip]:
@@ -134,8 +137,8 @@ func (b *Assignments) isKnownFree(ip netip.Addr, now cluster.Instant) bool {
 	return !slices.ContainsFunc(b.Nodes, func(n cluster.NodeName) bool { return !hasReported(n) })
 }
 
-// Holders returns the node that has, or may have, each address.
-func (b *Assignments) Holders(now cluster.Instant) map[netip.Addr]cluster.NodeName {
+// Holders returns the node that has, or may have, each reader VIP.
+func (b *VIPAssignments) Holders(now cluster.Instant) map[netip.Addr]cluster.NodeName {
 	all := map[netip.Addr]cluster.NodeName{}
 	for ip, g := range b.grants {
 		if g.until > now {
@@ -145,14 +148,14 @@ func (b *Assignments) Holders(now cluster.Instant) map[netip.Addr]cluster.NodeNa
 	return all
 }
 
-// IsAvailable reports whether a node has sent a recent request and can serve reads. Only such a
+// IsNodeAvailable reports whether a node has sent a recent request and can serve reads. Only such a
 // node can be granted an address.
-func (b *Assignments) IsAvailable(node cluster.NodeName, now cluster.Instant) bool {
+func (b *VIPAssignments) IsNodeAvailable(node cluster.NodeName, now cluster.Instant) bool {
 	a, is := b.requests[node]
 	return is && !a.unable && now < a.at.Add(b.GrantDuration)
 }
 
 // HasRecentBindFailure reports whether a node has recently failed to bind the address.
-func (b *Assignments) HasRecentBindFailure(node cluster.NodeName, ip netip.Addr, now cluster.Instant) bool {
+func (b *VIPAssignments) HasRecentBindFailure(node cluster.NodeName, ip netip.Addr, now cluster.Instant) bool {
 	return now < b.bindRetryAt[bindFailure{node, ip}]
 }

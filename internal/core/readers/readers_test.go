@@ -59,11 +59,11 @@ func TestAssign_SpreadsReaderVIPsOverHealthyNodes(t *testing.T) {
 			func(_ cluster.NodeName, ip netip.Addr) bool { return ip == vip1 }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := Assign([]netip.Addr{vip1, vip2, vip3}, tt.well, tt.otherwise, tt.had, tt.barred)
+			got := AssignVIPs([]netip.Addr{vip1, vip2, vip3}, tt.well, tt.otherwise, tt.had, tt.barred)
 			if diff := cmp.Diff(tt.want, got, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
 				t.Error(diff)
 			}
-			if again := Assign([]netip.Addr{vip1, vip2, vip3}, tt.well, tt.otherwise, got, tt.barred); !cmp.Equal(got, again,
+			if again := AssignVIPs([]netip.Addr{vip1, vip2, vip3}, tt.well, tt.otherwise, got, tt.barred); !cmp.Equal(got, again,
 				cmp.Comparer(func(a, b netip.Addr) bool { return a == b })) {
 				t.Errorf("a second call changed the assignment to %v", again)
 			}
@@ -74,13 +74,13 @@ func TestAssign_SpreadsReaderVIPsOverHealthyNodes(t *testing.T) {
 const second = cluster.Instant(time.Second)
 
 // newTestAssignments returns db1's table for an epoch that started at 100 s.
-func newTestAssignments() *Assignments {
-	b := &Assignments{GrantDuration: 5 * time.Second, Nodes: []cluster.NodeName{"db1", "db2", "db3"}, Self: "db1"}
+func newTestAssignments() *VIPAssignments {
+	b := &VIPAssignments{GrantDuration: 5 * time.Second, Nodes: []cluster.NodeName{"db1", "db2", "db3"}, Self: "db1"}
 	b.Reset(100 * second)
 	return b
 }
 
-func (b *Assignments) request(node cluster.NodeName, want map[netip.Addr]cluster.NodeName, at cluster.Instant,
+func (b *VIPAssignments) request(node cluster.NodeName, want map[netip.Addr]cluster.NodeName, at cluster.Instant,
 	has ...netip.Addr) []netip.Addr {
 	b.RecordRequest(node, AddressRequest{Agent: "x", Seq: b.requests[node].seq + 1, Bound: has}, at)
 	return b.Grant(node, want, at).Addresses
@@ -124,10 +124,10 @@ func TestAssignments_WaitForUnknownVIPHolderTimesOut(t *testing.T) {
 	if got := b.request("db2", want, 105*second); len(got) != 1 {
 		t.Errorf("got %v after db3's possible grant has expired", got)
 	}
-	if b.IsAvailable("db3", 105*second) || !b.IsAvailable("db2", 105*second) || b.IsAvailable("db2", 111*second) {
+	if b.IsNodeAvailable("db3", 105*second) || !b.IsNodeAvailable("db2", 105*second) || b.IsNodeAvailable("db2", 111*second) {
 		t.Error("IsAvailable does not match the recent requests")
 	}
-	if b.RecordRequest("db2", AddressRequest{Agent: "y", Seq: 1, Unable: true}, 105*second); b.IsAvailable("db2", 105*second) {
+	if b.RecordRequest("db2", AddressRequest{Agent: "y", Seq: 1, Unable: true}, 105*second); b.IsNodeAvailable("db2", 105*second) {
 		t.Error("a node that cannot serve reads counts as available")
 	}
 }
@@ -181,7 +181,7 @@ func TestAssignments_NeverDuplicateAnAddress(t *testing.T) {
 	given := 0
 	for run := range 60 {
 		rnd := rand.New(rand.NewPCG(7, uint64(run)))
-		b := &Assignments{GrantDuration: lasts, Nodes: names}
+		b := &VIPAssignments{GrantDuration: lasts, Nodes: names}
 		now := 100 * second
 		b.Reset(now)
 		kernel := map[cluster.NodeName]map[netip.Addr]cluster.Instant{}
@@ -193,7 +193,7 @@ func TestAssignments_NeverDuplicateAnAddress(t *testing.T) {
 		for step := range 400 {
 			now = now.Add(time.Duration(rnd.IntN(600)) * time.Millisecond)
 			if rnd.IntN(60) == 0 {
-				b = &Assignments{GrantDuration: lasts, Nodes: names, Self: names[rnd.IntN(len(names))]} // a new primary's epoch starts
+				b = &VIPAssignments{GrantDuration: lasts, Nodes: names, Self: names[rnd.IntN(len(names))]} // a new primary's epoch starts
 				var own []netip.Addr
 				of := kernel[b.Self]
 				for ip, until := range of {
@@ -226,13 +226,13 @@ func TestAssignments_NeverDuplicateAnAddress(t *testing.T) {
 			}
 			var well []Candidate
 			for _, w := range names {
-				if b.IsAvailable(w, now) && rnd.IntN(4) > 0 {
+				if b.IsNodeAvailable(w, now) && rnd.IntN(4) > 0 {
 					well = append(well, Candidate{w, time.Duration(rnd.IntN(9)) * time.Second, rnd.IntN(2) == 0})
 				}
 			}
 
 			barred := func(n cluster.NodeName, ip netip.Addr) bool { return b.HasRecentBindFailure(n, ip, now) }
-			answer := b.Grant(n, Assign(addresses, well, "db1", b.Holders(now), barred), now)
+			answer := b.Grant(n, AssignVIPs(addresses, well, "db1", b.Holders(now), barred), now)
 			now = now.Add(time.Duration(rnd.IntN(200)) * time.Millisecond)
 			if rnd.IntN(10) == 0 {
 				continue // the response is lost
